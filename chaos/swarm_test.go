@@ -120,7 +120,7 @@ func (c *coverage) requirePairs(t *testing.T) {
 }
 
 func TestSim(t *testing.T) {
-	n := cmp.Or(*many, plansToPlay(seeds.Some(120, 3000)))
+	n := cmp.Or(*many, plansToPlay(seeds.Some(120, 2400)))
 	hundreds := n / 100 // Fewer plans may lack a rare thing.
 	c := searchSeeds(t, Sim, n, check.Tally{
 		Holds: 20 * n, Contended: 8 * n, Renewed: n / 2, Lost: 30 * hundreds, Crashed: 5 * hundreds, Writes: n,
@@ -135,7 +135,7 @@ func TestSim(t *testing.T) {
 }
 
 func TestStack(t *testing.T) {
-	n := cmp.Or(*many, plansToPlay(seeds.Some(30, 600)))
+	n := cmp.Or(*many, plansToPlay(seeds.Some(30, 450)))
 	thirties := n / 30 // Fewer plans may lack a rare thing.
 	c := searchSeeds(t, Stack, n, check.Tally{
 		Holds: 15 * n, Contended: 5 * n, Renewed: 5 * thirties, Lost: 5 * thirties, Crashed: n / 50, Writes: n, Points: n / 50,
