@@ -128,7 +128,7 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 	a.pollState = pollInFlight
 	a.nextPollAt = time.Time{}
 	a.forgetOldDeparturesAttemptsAndSuccessors()
-	a.scheduleRemovalOfExpiredEntries()
+	lapsing := a.scheduleRemovalOfExpiredEntries()
 
 	poll := &Poll{
 		agent:          a,
@@ -148,7 +148,7 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 		SlotCount: topic.Slots,
 		FirstSlot: a.freeSlotPageStart,
 		LockerID:  m.cfg.Locker,
-		Entries:   a.entriesToSend(poll),
+		Entries:   append(lapsing, a.entriesToSend(poll)...),
 		// A node may have offered a free key only to an entry that is now removed. The next waiter must be told.
 		WakeOthers: a.nextPollWakesOtherLockers || len(a.waiterIDsToRemove) > 0,
 		Announce:   a.nextAnnouncement,
@@ -163,18 +163,26 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 // scheduleRemovalOfExpiredEntries lets the next poll remove the expired entries at the head of the local queues, which
 // the nodes may keep for longer. A node takes an entry that a poll does not name for that of another Locker. It would
 // list that entry in place of the other Lockers' first writer.
-func (a *agent) scheduleRemovalOfExpiredEntries() {
+//
+// It returns the removals of the entries that the nodes are about to drop anyway. These are sent but not scheduled, so
+// that they cause no wake-ups and no further polls. Under overload nearly every poll has some, and the queue would collapse.
+func (a *agent) scheduleRemovalOfExpiredEntries() (lapsing []node.QueueEntry) {
 	for _, queue := range a.localQueues() {
 		for entry := range queue.all {
 			if a.entryLifetime(entry) > 0 {
 				break
 			}
-			if entry.storedOnNodes {
+			switch {
+			case !entry.storedOnNodes:
+			case entry.hasExpiredEarly(a.now()):
+				lapsing = append(lapsing, node.QueueEntry{Waiter: entry.waiterID})
+			default:
 				entry.expiresEarlyAt = a.now()
 				a.scheduleRemovalFromNodes(entry)
 			}
 		}
 	}
+	return lapsing
 }
 
 // entriesToSend returns the entries that a poll removes from the nodes, followed by the entries that
