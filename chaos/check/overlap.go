@@ -19,7 +19,7 @@ func (r run) overlap() Result {
 		believed := fmt.Sprintf("%s believed in it from %v to %v", who(other), other.Return, history.End(other))
 		if h.Mode == history.Permit {
 			found.add(TooMany, about(other, h),
-				"%s: %s was granted a permit at %v (token %d), the %dth of %d at that moment; one of the others is that of: %s",
+				"%s: %s was granted a permit at %v (token %d), which made %d holders of %d permits; one of the others is that of: %s",
 				h.Name, who(h), h.Return, h.Token, crowd.Holders, crowd.Room, believed)
 		} else {
 			found.add(DoubleGrant, about(other, h), "%s: %s was granted the lock at %v while %s (tokens %d and %d)",
