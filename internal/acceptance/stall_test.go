@@ -117,6 +117,9 @@ func TestNewConnectionDuringAStall(t *testing.T) {
 		l := t.lockerWithDefaults(t.Clients()[:1])
 		stall(t.Nodes()[:1], 2900*time.Millisecond)
 		t.takes("on a second connection", 2900*time.Millisecond, func() { t.unlock(t.try(l, "x")) })
+		// The first copy of the acquire may run after the release. The next stall must not hold up its clean-up (R6).
+		time.Sleep(time.Millisecond)
+		t.all(t.Nodes()[:1], "x", "")
 
 		stall(t.Nodes()[:1], 2500*time.Millisecond)
 		t.takes("New", defaultNodeTimeout, func() { l = t.closing(redlock.New(t.Clients()[:1])) })
