@@ -173,7 +173,9 @@ func (f *Found) judge(r check.Result, x *Exhibit) {
 func (f *Found) addCheck(o report.Check) {
 	c := cmp.Or(f.Checks[o.Name], &report.Check{Name: o.Name, Claim: o.Claim, Verdict: o.Verdict})
 	f.Checks[o.Name] = c
-	c.Verdict, c.Checked, c.Found = c.Verdict.And(o.Verdict), c.Checked+o.Checked, c.Found+o.Found
+	c.Verdict = c.Verdict.And(o.Verdict)
+	c.Checked += o.Checked
+	c.Found += o.Found
 	c.Findings = append(c.Findings, o.Findings[:min(len(o.Findings), fewFindings-len(c.Findings))]...)
 }
 
@@ -182,7 +184,10 @@ func (f *Found) addCell(o Cell) {
 	c := cmp.Or(f.Matrix[key], &Cell{Kind: o.Kind, Config: o.Config, C1: o.C1, C2: o.C2, C3: o.C3, C4: o.C4})
 	f.Matrix[key] = c
 	c.Stats.Add(o.Stats)
-	c.C1, c.C2, c.C3, c.C4 = c.C1.And(o.C1), c.C2.And(o.C2), c.C3.And(o.C3), c.C4.And(o.C4)
+	c.C1 = c.C1.And(o.C1)
+	c.C2 = c.C2.And(o.C2)
+	c.C3 = c.C3.And(o.C3)
+	c.C4 = c.C4.And(o.C4)
 }
 
 // show keeps a run if it is worth more of a look than others.
@@ -207,7 +212,8 @@ func inside(x Exhibit) int {
 // added to it.
 func (f *Found) Next(cfg Config) Config {
 	cfg.Seed += uint64(f.Runs)
-	if cfg.Keep = cmp.Or(cfg.Keep, fewKept) - f.Kept; cfg.Keep <= 0 {
+	cfg.Keep = cmp.Or(cfg.Keep, fewKept) - f.Kept
+	if cfg.Keep <= 0 {
 		cfg.Dir = ""
 	}
 	return cfg

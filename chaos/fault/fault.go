@@ -310,7 +310,8 @@ func Parse(text string) (Fault, error) {
 			}
 		}
 	case what == "node" && !t.client:
-		if f.Nodes = parseNodes(who); f.Nodes == nil && who != "?" {
+		f.Nodes = parseNodes(who)
+		if f.Nodes == nil && who != "?" {
 			return bad("nodes are numbered from 1, or ? with a point")
 		}
 	default:

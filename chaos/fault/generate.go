@@ -111,7 +111,8 @@ func (g *generator) place(f *Fault) bool {
 		}
 		return g.onNodes(f, careless)
 	}
-	if f.Client = 1 + g.IntN(g.p.Clients); g.busy[spot{"client", f.Client}] > f.At {
+	f.Client = 1 + g.IntN(g.p.Clients)
+	if g.busy[spot{"client", f.Client}] > f.At {
 		return false
 	}
 	if t.from {
@@ -122,7 +123,9 @@ func (g *generator) place(f *Fault) bool {
 }
 
 func (g *generator) onNodes(f *Fault, careless bool) bool {
-	t, count, what := traits[f.Kind], 1, "server"
+	t := traits[f.Kind]
+	count := 1
+	what := "server"
 	if t.network {
 		what = "network"
 	}

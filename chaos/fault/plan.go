@@ -216,7 +216,8 @@ func parse(text string, at any) (err error) {
 	case *float64:
 		*v, err = strconv.ParseFloat(text, 64)
 	case *bool:
-		if *v = text == "on"; !*v && text != "off" {
+		*v = text == "on"
+		if !*v && text != "off" {
 			err = errors.New("is on or off")
 		}
 	case *[]float64:

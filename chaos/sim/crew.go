@@ -145,7 +145,9 @@ func (p *process) replace() {
 		p.w.mu.Unlock()
 		for _, h := range holds {
 			r := h.record
-			r.How, r.Until, r.End = history.Crashed, c.At(h.lock.Until()), cmp.Or(r.End, c.Log.Now())
+			r.How = history.Crashed
+			r.Until = c.At(h.lock.Until())
+			r.End = cmp.Or(r.End, c.Log.Now())
 			c.Log.Add(r)
 		}
 	}
@@ -206,7 +208,10 @@ func (p *process) employ(n int, locks workload.Locker) {
 	c := &client{Log: w.log, p: p, number: n, holds: make(map[string]openHold)}
 	p.clients = append(p.clients, c)
 	worker, ttl := stage.Worker(w.plan, n, locks, w.store, c), w.plan.TTLOf(p.number)
-	worker.TTL, worker.Patience, worker.Began, worker.Frees = ttl, cmp.Or(w.plan.Patience, 2*ttl), c.has, c.has
+	worker.TTL = ttl
+	worker.Patience = cmp.Or(w.plan.Patience, 2*ttl)
+	worker.Began = c.has
+	worker.Frees = c.has
 	worker.Dice = fault.NewDice(w.plan.Seed, uint64(100*w.born+n))
 	ctx, end := context.WithCancel(p.serving)
 	context.AfterFunc(w.ctx, func() {

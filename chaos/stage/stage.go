@@ -172,7 +172,9 @@ func Recover(ctx context.Context, locker workload.Locker, name string, how workl
 	var held []workload.Held
 	for len(held) < max(how.Permits, 1) && r.Outcome == history.OK {
 		if k, err := locker.Lock(patience, name, how); err != nil {
-			r.Outcome, r.Text, r.Token = history.Fail, err.Error(), 0
+			r.Outcome = history.Fail
+			r.Text = err.Error()
+			r.Token = 0
 		} else {
 			held = append(held, k)
 			r.Token = held[0].Token()
@@ -253,7 +255,8 @@ func (s *Stage) visits(ctx context.Context, name string) (left []string, err err
 			time.Sleep(s.Plan.TTL / 20)
 			continue
 		}
-		switch had++; {
+		had++
+		switch {
 		case s.Plan.Tier == "sim": // each Locker looks for itself when it is closed, and knows what is a stray of others
 		case realTime(s.Plan):
 			// On a busy machine a node may do what it was asked after the client has gone.
