@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/redis/go-redis/v9"
@@ -114,7 +117,7 @@ func (n *Node) configureProcess(cfg *config, index int) error {
 
 // newProcess prepares a redis-server process for the node with the given index, but does not start it.
 func (n *Node) newProcess(cfg *config, index int) (*process.Server, error) {
-	addr, err := n.reserveFreePort()
+	addr, err := n.reserveServerPorts(cfg.serverArgs)
 	if err != nil {
 		return nil, err
 	}
@@ -136,9 +139,20 @@ func (n *Node) newProcess(cfg *config, index int) (*process.Server, error) {
 	return server, err
 }
 
+// reserveServerPorts reserves the ports on which a server with the given arguments listens, and returns its address.
+func (n *Node) reserveServerPorts(args []string) (string, error) {
+	enablesCluster := func(arg string) bool { return strings.EqualFold(arg, "--cluster-enabled") }
+	if slices.ContainsFunc(args, enablesCluster) {
+		return n.reserveUntilClose(ports.ReserveWithClusterBus)
+	}
+	return n.reserveFreePort()
+}
+
 // reserveFreePort finds a loopback address on which nothing listens, and reserves it until the node is closed.
-func (n *Node) reserveFreePort() (string, error) {
-	addr, reservation, err := ports.Reserve()
+func (n *Node) reserveFreePort() (string, error) { return n.reserveUntilClose(ports.Reserve) }
+
+func (n *Node) reserveUntilClose(reserve func() (string, io.Closer, error)) (string, error) {
+	addr, reservation, err := reserve()
 	if err != nil {
 		return "", err
 	}

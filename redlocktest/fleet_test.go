@@ -205,6 +205,24 @@ func TestPortOfAKilledNode(t *testing.T) {
 	_ = c.Close()
 }
 
+// A server in cluster mode also listens on a second port. An outgoing connection must not be able to take that one.
+func TestPortOfAClusterBus(t *testing.T) {
+	RequireServer(t)
+	const firstEphemeralPort = 32768
+	f := New(t, 1, Processes(), Args("--cluster-enabled", "yes"))
+	f.Node(0).Kill()
+	addr, err := net.ResolveTCPAddr("tcp", f.Node(0).Addr())
+	must(t, err)
+	busPort := addr.Port + ports.ClusterBusOffset
+	if busPort >= firstEphemeralPort {
+		t.Errorf("the bus has port %d, which outgoing connections use too", busPort)
+	}
+	if reservation, err := ports.ReserveAddr(ports.Loopback(busPort)); err == nil {
+		_ = reservation.Close()
+		t.Errorf("port %d of the bus is free", busPort)
+	}
+}
+
 const childProcessEnv = "REDLOCKTEST_CHILD"
 
 // rerunInChildProcess returns a command that runs the current test in a new process, with childProcessEnv set.

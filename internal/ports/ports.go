@@ -3,6 +3,7 @@
 package ports
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -16,9 +17,15 @@ const (
 	maxPort = 32000
 )
 
+// ClusterBusOffset is what a server in cluster mode adds to its port to get the default port of its cluster bus.
+const ClusterBusOffset = 10000
+
+// maxAttempts is how many random ports a search tries.
+const maxAttempts = 200
+
 // Reserve finds a loopback address on which nothing listens, and reserves it until the reservation is closed.
 func Reserve() (addr string, reservation io.Closer, err error) {
-	for range 200 {
+	for range maxAttempts {
 		addr = Loopback(minPort + rand.IntN(maxPort-minPort))
 		reservation, err = ReserveAddr(addr)
 		if err == nil {
@@ -26,6 +33,37 @@ func Reserve() (addr string, reservation io.Closer, err error) {
 		}
 	}
 	return "", nil, fmt.Errorf("redlocktest: no free port between %d and %d: %w", minPort, maxPort, err)
+}
+
+// ReserveWithClusterBus is like Reserve, but also reserves the default port of the cluster bus, within the same range.
+func ReserveWithClusterBus() (addr string, reservation io.Closer, err error) {
+	for range maxAttempts {
+		port := minPort + rand.IntN(maxPort-ClusterBusOffset-minPort)
+		reservation, err = reservePair(port)
+		if err == nil {
+			return Loopback(port), reservation, nil
+		}
+	}
+	return "", nil, fmt.Errorf("redlocktest: no free ports for a server and its cluster bus between %d and %d: %w",
+		minPort, maxPort, err)
+}
+
+// pair holds the reservations of a server's port and of the port of its cluster bus.
+type pair struct{ server, bus io.Closer }
+
+func (p pair) Close() error { return errors.Join(p.server.Close(), p.bus.Close()) }
+
+func reservePair(port int) (io.Closer, error) {
+	server, err := ReserveAddr(Loopback(port))
+	if err != nil {
+		return nil, err
+	}
+	bus, err := ReserveAddr(Loopback(port + ClusterBusOffset))
+	if err != nil {
+		_ = server.Close()
+		return nil, err
+	}
+	return pair{server: server, bus: bus}, nil
 }
 
 // ReserveAddr checks that a TCP port is free, and reserves it by binding the UDP port with the same number. The TCP
