@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -42,6 +43,7 @@ func TestFirstProgram(t *testing.T) {
 
 // With a node that it cannot reach, the program retries until its Wait is over, so the test shortens that.
 func TestFirstProgramGivesUp(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	source := firstProgram(t)
 	impatient := strings.Replace(source, "redlock.Wait(time.Minute)", "redlock.Wait(2*time.Second)", 1)

@@ -102,9 +102,10 @@ func TestTokensRiseOverRestarts(t *testing.T) {
 	onBoth(t, func(t *bed) {
 		var w witness
 		settled := w.watch(redlock.NodeSettled)
+		shortQuarantine := redlock.WithMinQuarantine(time.Second)
 		lockers := []*redlock.Locker{ // the clocks of two are of no help to them
-			t.locker(time.Second, settled), t.skewedLocker(time.Second, -3*time.Hour, settled),
-			t.locker(time.Second, settled), t.skewedLocker(time.Second, 5*time.Hour, settled),
+			t.locker(time.Second, settled), t.skewedLocker(time.Second, -3*time.Hour, settled, shortQuarantine),
+			t.locker(time.Second, settled), t.skewedLocker(time.Second, 5*time.Hour, settled, shortQuarantine),
 		}
 		wanted := 50
 		hold := 25 * time.Millisecond // The test lasts for two quarantines, however many locks are taken meanwhile.

@@ -10,8 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/quorumlock/redlock/internal/slowtest"
 )
 
 const (
@@ -31,31 +29,25 @@ var beside = []string{"otel", "prometheus", "rueidis", "valkey", "gocron"}
 // version does not exist, or lacks what the module uses by now: see
 // CONTRIBUTING.md.
 //
-// To build them takes minutes where nothing is in the cache. So it is done with
-// REDLOCK_TEST_LONG, as in CI; without, each is only got.
+// To build them takes minutes where nothing is in the cache. So the test needs
+// REDLOCK_TEST_LONG, with which the gate runs it beside the other tests.
 func TestInstall(t *testing.T) {
+	if os.Getenv("REDLOCK_TEST_LONG") == "" {
+		t.Skip("this test builds every module: set REDLOCK_TEST_LONG=1")
+	}
 	repo := clone(t)
 	user := newUser(t, repo)
-	build := os.Getenv("REDLOCK_TEST_LONG") != ""
 	all := append([]string{"redlock"}, beside...) // of the main one a package, as most people get it
 	t.Run("main", func(t *testing.T) {
 		for _, folder := range all {
 			t.Run(folder, func(t *testing.T) {
-				if folder != "redlock" && folder != "rueidis" {
-					slowtest.SkipUnlessEnabled(t) // One add-on stands for all, and this one has few dependencies.
-				}
 				t.Parallel()
 				dir := user.gets(t, "main", folder)
 				user.run(t, dir, "go", "list", "-deps")
-				if build {
-					user.run(t, dir, "go", "build", module+"/"+folder) // not linked: that takes most of the time
-				}
+				user.run(t, dir, "go", "build", module+"/"+folder) // not linked: that takes most of the time
 			})
 		}
 	})
-	if !build {
-		return
-	}
 	const version = "v0.1.0-rc.1" // with a hyphen, which .ci/pin must not take for that of a pseudo-version
 	release(t, repo, version)
 	t.Run(version, func(t *testing.T) {
