@@ -56,7 +56,9 @@ func (a *agent) departureNeedsPoll(entry *queueEntry, wasAttempting bool) bool {
 		return wasAttempting && a.callCount > 0
 	case entry.call.deadlinePassed(a.now()) && a.callCount > 0 && !wasAttempting:
 		// The entry expires on the nodes by itself. A poll helps only if the next call could acquire now.
-		return a.hasUnassignedSlot || a.viewsByNode.AnyHeldByReaders()
+		// A poll in flight may yet find a free permit, which the nodes then keep for this entry.
+		mayFindFreePermit := a.pollState == pollInFlight && !a.topic.isLock()
+		return a.hasUnassignedSlot || mayFindFreePermit || a.viewsByNode.AnyHeldByReaders()
 	}
 	return true
 }

@@ -29,7 +29,8 @@ type queueEntry struct {
 	// lets other waiters go first, and after the call has left.
 	listElement *list.Element
 	// storedOnNodes is true if a poll has stored the entry on the nodes and no removal has been
-	// scheduled. A hand-over may have removed the entry from the nodes all the same.
+	// scheduled. A hand-over may have removed the entry from the nodes all the same. So may a poll, if the entry was
+	// about to lapse. The field then stays true, so that the call's departure still wakes the next waiter.
 	storedOnNodes bool
 	// storedTicket is the ticket with which a poll last stored the entry on the nodes.
 	storedTicket uint64

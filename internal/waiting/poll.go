@@ -164,8 +164,8 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 // the nodes may keep for longer. A node takes an entry that a poll does not name for that of another Locker. It would
 // list that entry in place of the other Lockers' first writer.
 //
-// It returns the removals of the entries that the nodes are about to drop anyway. These are sent but not scheduled, so
-// that they cause no wake-ups and no further polls. Under overload nearly every poll has some, and the queue would collapse.
+// It returns the removals of the entries that the nodes are about to drop anyway. These stay out of waiterIDsToRemove,
+// which would wake other Lockers. Under overload nearly every poll has some, and those wake-ups would collapse the queue.
 func (a *agent) scheduleRemovalOfExpiredEntries() (lapsing []node.QueueEntry) {
 	for _, queue := range a.localQueues() {
 		for entry := range queue.all {

@@ -23,8 +23,8 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 		if a.hasLostItsPlace(entry) {
 			continue // The turn belongs to a later call, which has the time to use it.
 		}
-		if entry.hasRegainedItsPlace && grant.addressee.inLocalQueue() && entry.arrivedBefore(grant.addressee) {
-			continue // The hand-over has removed the later call's entry, so that call would lose its place for nothing.
+		if a.mayHaveRegainedItsPlaceAfter(grant, entry) {
+			continue // The hand-over then removed a later call's entry, and that call would lose its place for nothing.
 		}
 		reader := a.firstWithTimeLeft(&a.readerQueue)
 		readerIsFirst := reader != nil && reader.arrivedBefore(entry)
@@ -34,6 +34,13 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 		return entry
 	}
 	return nil
+}
+
+// mayHaveRegainedItsPlaceAfter reports whether the entry may have been missing on the nodes when they handed the key to
+// a later call, which still waits.
+func (a *agent) mayHaveRegainedItsPlaceAfter(grant *trackedGrant, entry *queueEntry) bool {
+	wasMeantForLaterCall := grant.addressee.inLocalQueue() && entry.arrivedBefore(grant.addressee)
+	return entry.hasRegainedItsPlace && wasMeantForLaterCall && a.pollMayHaveRestoredEntry(grant)
 }
 
 // wouldOvertakeOtherLockersWaiter reports whether giving the key to the entry would be unfair. That is so if a

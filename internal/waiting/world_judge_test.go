@@ -271,8 +271,11 @@ func (j *judge) isBeingHandedAPermit(c *caller) bool {
 	for slot := range topic.Slots {
 		holding := 0
 		for _, s := range j.w.servers {
-			value, _ := s.Get(keyspace.Slot(topic.Key, slot))
-			if value != "" && j.w.nameOf(value) == c.name {
+			key := keyspace.Slot(topic.Key, slot)
+			value, _ := s.Get(key)
+			// A value names the call for which it was meant, even after another call has taken it.
+			_, isSettled := j.fates[node.Entry{Key: key, Value: value}]
+			if value != "" && !isSettled && j.w.nameOf(value) == c.name {
 				holding++
 			}
 		}
