@@ -236,7 +236,8 @@ func TestBypassesOutnumberTheLanesOfAPool(t *testing.T) {
 	t.Parallel()
 	behindProxy(t, "pooled bypass", func(f *fake) {
 		f.master.delay("extend", forever)
-		f.do(fmt.Sprint(maxPooledLanes+1, "x & extend k$i mine -> unknown timeout"))
+		// A request that misses the first batch stays unsent behind it, and takes a bypass too.
+		f.do(fmt.Sprint(maxPooledLanes+1, "x & extend k$i mine -> unknown timeout unsent?"))
 		f.do("await")
 		f.wantCount("bypass", maxPooledLanes+1)
 	})
