@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261231013017-d4e995a4849b
+	github.com/quorumlock/redlock v0.0.0-20261231020805-463681e3e980
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261231013017-d4e995a4849b
+	github.com/quorumlock/redlock v0.0.0-20261231020805-463681e3e980
 	github.com/redis/rueidis v1.0.79
 )
 
