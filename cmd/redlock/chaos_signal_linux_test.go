@@ -35,15 +35,36 @@ func sessionMembers(leader int) map[int]int {
 	return members
 }
 
-// childAtWork returns a child that plays or takes locks, and has run for longer than its start
-// takes. It returns 0 if there is none.
-func childAtWork(leader int) int {
-	for pid, ticks := range sessionMembers(leader) {
-		if ticks >= 6 && strings.Contains(clitest.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)), "REDLOCK_CHAOS_PART=") {
-			return pid
-		}
+// hasTakenUpItsPart reports whether a process is a child of a chaos run whose start is over. Such a child ignores SIGTERM.
+func hasTakenUpItsPart(pid int) bool {
+	if !strings.Contains(clitest.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)), "REDLOCK_CHAOS_PART=") {
+		return false
 	}
-	return 0
+	_, afterLabel, _ := strings.Cut(clitest.ReadFile(fmt.Sprintf("/proc/%d/status", pid)), "SigIgn:")
+	var ignored uint64
+	_, _ = fmt.Sscanf(afterLabel, "%x", &ignored) // A process that has ended ignores nothing.
+	return ignored&(1<<(syscall.SIGTERM-1)) != 0
+}
+
+// awaitChildAtWork returns a child that plays or takes locks. The processor time of a child's start does not count as
+// work, because it has no upper limit.
+func awaitChildAtWork(t *testing.T, leader int) (child int) {
+	t.Helper()
+	const ticksOfWork = 4
+	ticksAfterStart := map[int]int{}
+	clitest.Eventually(t, "a child is at work", func() bool {
+		for pid, ticks := range sessionMembers(leader) {
+			before, hasStarted := ticksAfterStart[pid]
+			if !hasStarted && hasTakenUpItsPart(pid) {
+				ticksAfterStart[pid] = ticks
+			}
+			if hasStarted && ticks >= before+ticksOfWork {
+				child = pid
+			}
+		}
+		return child != 0
+	})
+	return child
 }
 
 // longProcessesPlan returns the file of a plan that goes on until a signal ends it.
@@ -74,7 +95,7 @@ func TestChaosEndsOnSignals(t *testing.T) {
 			cmd := exec.Command(binary, append(append([]string{"chaos"}, c.args...), "--report", t.TempDir())...)
 			cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 			process := start(t, cmd, "GOMAXPROCS=1")
-			clitest.Eventually(t, "a child is at work", func() bool { return childAtWork(cmd.Process.Pid) != 0 })
+			awaitChildAtWork(t, cmd.Process.Pid)
 			clitest.Must(t, syscall.Kill(-cmd.Process.Pid, c.signal))
 			_ = cmd.Wait() // The status is looked at below.
 			status := cmd.ProcessState.ExitCode()
@@ -94,11 +115,7 @@ func TestChaosReportsACrashBeforeTheSignal(t *testing.T) {
 	cmd := exec.Command(binary, "chaos", "replay", longProcessesPlan(t), "--report", t.TempDir())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	process := start(t, cmd)
-	var client int
-	clitest.Eventually(t, "a client is at work", func() bool {
-		client = childAtWork(cmd.Process.Pid)
-		return client != 0
-	})
+	client := awaitChildAtWork(t, cmd.Process.Pid)
 	clitest.Must(t, syscall.Kill(client, syscall.SIGKILL))
 	clitest.Must(t, cmd.Process.Signal(syscall.SIGTERM))
 	_ = cmd.Wait() // The status is looked at below.
@@ -117,7 +134,7 @@ func TestChaosWritesItsReportWithoutAReader(t *testing.T) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Stdout = writer
 	start(t, cmd, "GOMAXPROCS=1")
-	clitest.Eventually(t, "a child is at work", func() bool { return childAtWork(cmd.Process.Pid) != 0 })
+	awaitChildAtWork(t, cmd.Process.Pid)
 	clitest.Must(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
 	clitest.Must(t, reader.Close())
 	_ = cmd.Wait() // Too little may have been tried.
