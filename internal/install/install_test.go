@@ -29,8 +29,8 @@ var beside = []string{"otel", "prometheus", "rueidis", "valkey", "gocron"}
 // version does not exist, or lacks what the module uses by now: see
 // CONTRIBUTING.md.
 //
-// To build them takes minutes where nothing is in the cache. So the test needs
-// REDLOCK_TEST_LONG, with which the gate runs it beside the other tests.
+// To build them takes minutes where nothing is in the cache. So the test runs only with
+// REDLOCK_TEST_LONG=1. The gate sets that for this package.
 func TestInstall(t *testing.T) {
 	if os.Getenv("REDLOCK_TEST_LONG") == "" {
 		t.Skip("this test builds every module: set REDLOCK_TEST_LONG=1")
