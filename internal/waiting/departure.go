@@ -55,12 +55,17 @@ func (a *agent) departureNeedsPoll(entry *queueEntry, wasAttempting bool) bool {
 		// poll.
 		return wasAttempting && a.callCount > 0
 	case entry.call.deadlinePassed(a.now()) && a.callCount > 0 && !wasAttempting:
-		// The entry expires on the nodes by itself. A poll helps only if the next call could acquire now.
-		// A poll in flight may yet find a free permit, which the nodes then keep for this entry.
-		mayFindFreePermit := a.pollState == pollInFlight && !a.topic.isLock()
-		return a.hasUnassignedSlot || mayFindFreePermit || a.viewsByNode.AnyHeldByReaders()
+		// The entry expires on the nodes by itself. A poll helps only if the next waiter could acquire now.
+		// If a poll is in flight, wakeCallsAndScheduleNextPoll asks again with its replies.
+		return a.nextWaiterMayAcquire()
 	}
 	return true
+}
+
+// nextWaiterMayAcquire reports whether the nodes' latest replies show something that a waiter could get, if no entry
+// were ahead of it.
+func (a *agent) nextWaiterMayAcquire() bool {
+	return a.hasUnassignedSlot || a.viewsByNode.AnyHeldByReaders()
 }
 
 // scheduleRemovalFromNodes makes the next poll remove an entry from the nodes, if the entry is stored there.

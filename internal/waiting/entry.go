@@ -29,8 +29,8 @@ type queueEntry struct {
 	// lets other waiters go first, and after the call has left.
 	listElement *list.Element
 	// storedOnNodes is true if a poll has stored the entry on the nodes and no removal has been
-	// scheduled. A hand-over may have removed the entry from the nodes all the same. So may a poll, if the entry was
-	// about to lapse. The field then stays true, so that the call's departure still wakes the next waiter.
+	// scheduled. It stays true if a hand-over removes the entry, or if a poll removes the entry just before it lapses.
+	// The call's departure then still wakes the next waiter.
 	storedOnNodes bool
 	// storedTicket is the ticket with which a poll last stored the entry on the nodes.
 	storedTicket uint64
@@ -38,8 +38,8 @@ type queueEntry struct {
 	// shortened its life for a deadline or an expected cancellation, or if a poll has removed it for that reason.
 	// Otherwise it is zero.
 	expiresEarlyAt time.Time
-	// hasRegainedItsPlace is true once a poll has stored the entry again after it had expired early.
-	hasRegainedItsPlace bool
+	// restoredBy is the last poll that has stored the entry again after it had expired early, or nil.
+	restoredBy *Poll
 	// pollsStartedAtEnqueue is how many polls the agent had started when the entry joined its local queue.
 	pollsStartedAtEnqueue int
 	// coveredBySuccessfulPoll is true once a majority has replied to a poll that started after the entry last joined

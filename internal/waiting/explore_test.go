@@ -20,6 +20,7 @@ var smallScripts = []struct{ name, actions string }{
 	{"deadline at a hand-over", "a holds x, b1 waits x wait=11ms, b2 waits x TTL=20s hold=3ms, 8ms, a unlocks"},
 	{"deadline at a turn", "a holds x, b1 waits x wait=11ms, b2 waits x hold=3ms, 8ms, a releases"},
 	{"deadline at an expiry", "z seizes x 20ms, b1 waits x wait=25ms, b2 waits x hold=3ms"},
+	{"deadline during a poll", "z seizes x 20ms, b1 waits x wait=23ms, 2ms, c waits x hold=1ms, 2ms, b2 waits x hold=1ms"},
 	{"close", "a holds x, b1-2 waits x, 1ms, c waits x hold=3ms, 7ms, a unlocks, 1ms, b closes"},
 	{"fair", "a holds x, b1 waits x Fair hold=3ms, 10ms, c waits x Fair hold=3ms, 10ms, b2 waits x Fair hold=3ms, 8ms, a unlocks"},
 	{"readers", "a holds x, b1 waits x shared hold=3ms, 1ms, a1 waits x hold=3ms, 1ms, b2 waits x shared hold=3ms, 8ms, a unlocks"},

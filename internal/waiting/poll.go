@@ -164,8 +164,9 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 // the nodes may keep for longer. A node takes an entry that a poll does not name for that of another Locker. It would
 // list that entry in place of the other Lockers' first writer.
 //
-// It returns the removals of the entries that the nodes are about to drop anyway. These stay out of waiterIDsToRemove,
-// which would wake other Lockers. Under overload nearly every poll has some, and those wake-ups would collapse the queue.
+// It returns the removals of the entries that the nodes are about to drop anyway. They are not added to
+// waiterIDsToRemove, because a poll with such removals wakes other Lockers. Under overload nearly every poll has some,
+// and those wake-ups would collapse the queue.
 func (a *agent) scheduleRemovalOfExpiredEntries() (lapsing []node.QueueEntry) {
 	for _, queue := range a.localQueues() {
 		for entry := range queue.all {
@@ -219,7 +220,7 @@ func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
 		entry.storedOnNodes = true
 		entry.storedTicket = nodeEntry.Ticket
 		if entry.hasExpiredEarly(a.now()) {
-			entry.hasRegainedItsPlace = true
+			entry.restoredBy = poll
 		}
 		entry.expiresEarlyAt = time.Time{}
 		if nodeEntry.Live < a.machine.maxEntryLifetime() {

@@ -111,6 +111,9 @@ func (a *agent) wakeCallsAndScheduleNextPoll() {
 		return
 	}
 	a.pollIfTooFewEntriesOnNodes()
+	if len(a.waiterIDsToRemove) > 0 && a.nextWaiterMayAcquire() {
+		a.pollNow() // A call has left since the poll began, and other Lockers may wait behind its entry.
+	}
 	if a.storedTicketNeedsCorrection() {
 		a.pollNow()
 	}

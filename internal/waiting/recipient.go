@@ -23,7 +23,7 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 		if a.hasLostItsPlace(entry) {
 			continue // The turn belongs to a later call, which has the time to use it.
 		}
-		if a.mayHaveRegainedItsPlaceAfter(grant, entry) {
+		if a.mayHaveMissedHandOver(entry, grant) {
 			continue // The hand-over then removed a later call's entry, and that call would lose its place for nothing.
 		}
 		reader := a.firstWithTimeLeft(&a.readerQueue)
@@ -36,11 +36,21 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 	return nil
 }
 
-// mayHaveRegainedItsPlaceAfter reports whether the entry may have been missing on the nodes when they handed the key to
-// a later call, which still waits.
-func (a *agent) mayHaveRegainedItsPlaceAfter(grant *trackedGrant, entry *queueEntry) bool {
+// mayHaveMissedHandOver reports whether the entry may have been missing on the nodes when they handed the key to a
+// later call, which still waits.
+func (a *agent) mayHaveMissedHandOver(entry *queueEntry, grant *trackedGrant) bool {
 	wasMeantForLaterCall := grant.addressee.inLocalQueue() && entry.arrivedBefore(grant.addressee)
-	return entry.hasRegainedItsPlace && wasMeantForLaterCall && a.pollMayHaveRestoredEntry(grant)
+	if entry.restoredBy == nil || !wasMeantForLaterCall {
+		return false
+	}
+	nodesRestoredInTime := 0
+	for i, reply := range entry.restoredBy.replies {
+		handOver := grant.Nodes[i]
+		if handOver.MessageReceived && isSuccess(reply) && reply.Now < handOver.nodeMicros {
+			nodesRestoredInTime++
+		}
+	}
+	return nodesRestoredInTime < a.machine.majority()
 }
 
 // wouldOvertakeOtherLockersWaiter reports whether giving the key to the entry would be unfair. That is so if a
