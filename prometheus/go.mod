@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261231024456-af56aeb0e895
+	github.com/quorumlock/redlock v0.0.0-20261231041218-2aa5d0d0117a
 )
 
 require (
