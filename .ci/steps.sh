@@ -7,19 +7,21 @@ declare -A job_groups=() # Each job that has not been awaited has its process gr
 
 finish() {
 	local status=$? name
+	set +e # Output that cannot be written must not stop the clean-up.
 	for name in "${!job_groups[@]}"; do
-		kill -- "-${job_groups[$name]}" 2>/dev/null || true
-		wait "${job_groups[$name]}" 2>/dev/null || true
+		kill -- "-${job_groups[$name]}" 2>/dev/null
+		wait "${job_groups[$name]}" 2>/dev/null
 		if grep -qsE '^(--- FAIL|FAIL|panic:|\*\*\* FAILED)' "$scratch/$name.log"; then # What it has found must not be lost.
 			printf '\n##### Ended early in the background: %s\n' "$name"
 			cat "$scratch/$name.log"
 		fi
 	done
-	rm -rf "$scratch" || true # The children of a job may still be writing there.
+	rm -rf "$scratch" # This may fail, since the children of a job may still be writing there.
 	[ "$status" -eq 0 ] || printf '\n*** FAILED: %s\n' "$title" >&2
 }
 trap finish EXIT
-trap 'trap "" HUP INT TERM; exit 1' HUP INT TERM # A second signal would cut finish short, and leave the jobs running.
+# A second signal would cut finish short, and leave the jobs running. So would a pipe whose reader has had the signal too.
+trap 'trap "" HUP INT PIPE TERM; exit 1' HUP INT PIPE TERM
 
 # step runs a command under a heading and prints how long it took.
 step() {
