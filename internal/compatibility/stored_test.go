@@ -197,16 +197,29 @@ func testStoredLongLock(t *testing.T, b bed) {
 	old := b.old.start(t, Settings{URLs: b.urls})
 	call[Nothing](old, "Bootstrap", Nothing{})
 	grant := old.take(lease(time.Hour), name)
+	// The call has returned when a majority had answered. A node that the holder never reaches stays without the lock.
+	listing := b.awaitListsOfLongLocks(t, 3)
 	old.kill()
 
-	listing := slices.IndexFunc(b.servers, func(server *redlocktest.Node) bool {
-		return len(server.Client().Keys(t.Context(), "*"+keyspace.LongLocks).Val()) > 0
-	})
-	if listing < 0 {
-		t.Fatal("no server lists the lock")
-	}
-	must(t, b.servers[listing].RestartEmpty())
+	must(t, listing[0].RestartEmpty())
 	awaitOnAllNodes(t, openThisTree(t, b.urls).For(name), name, grant.Value)
+}
+
+// awaitListsOfLongLocks returns the servers that have a list of long locks, as soon as there are count of them.
+func (d deployment) awaitListsOfLongLocks(t *testing.T, count int) []*redlocktest.Node {
+	t.Helper()
+	hasNoList := func(server *redlocktest.Node) bool {
+		return len(server.Client().Keys(t.Context(), "*"+keyspace.LongLocks).Val()) == 0
+	}
+	for deadline := time.Now().Add(callTimeout); ; time.Sleep(10 * time.Millisecond) {
+		listing := slices.DeleteFunc(slices.Clone(d.servers), hasNoList)
+		if len(listing) == count {
+			return listing
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%d servers have a list of long locks after %v, want %d", len(listing), callTimeout, count)
+		}
+	}
 }
 
 func awaitOnAllNodes(t *testing.T, locker *redlock.Locker, name, value string) {
