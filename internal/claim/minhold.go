@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -58,6 +59,17 @@ func (c *Claim) MinHold() *MinHold { return c.minHold }
 func (c *Claim) newPlaceholder() string {
 	text := strings.TrimPrefix(MetaOf(c.Value())+", ended", ", ")
 	return c.registry.NewValue(c.Shared(), text)
+}
+
+// repeatedExpireLocked returns the request that repeats the release of a claim with a MinHold. It keeps the name taken
+// only for the time that remains. It is a plain release if none does, or if the MinHold was withdrawn.
+func (c *Claim) repeatedExpireLocked() node.Request {
+	expire := protocol.ExpireOf(&c.releaseBroadcast.Request)
+	expire.PlaceholderTTL -= c.registry.group.Clock.Now().Sub(c.releaseBroadcast.Start)
+	if expire.PlaceholderTTL <= 0 || c.minHold.placeholderDeletionBegun {
+		return protocol.Release{Key: expire.Key, Value: expire.Value, RepeatFor: expire.RepeatFor}.Request()
+	}
+	return expire.Request()
 }
 
 // newestClaim returns the claim whose release was sent last.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -200,16 +199,10 @@ func (c *Claim) prepareRepetition() (req node.Request, failedOn []int) {
 			failedOn = append(failedOn, i)
 		}
 	}
-	req = c.releaseRequestLocked(nil)
-	if c.minHold == nil {
-		return req, failedOn
+	if c.minHold != nil {
+		return c.repeatedExpireLocked(), failedOn
 	}
-	expire := protocol.ExpireOf(&c.releaseBroadcast.Request)
-	expire.PlaceholderTTL -= c.registry.group.Clock.Now().Sub(c.releaseBroadcast.Start)
-	if expire.PlaceholderTTL <= 0 || c.minHold.placeholderDeletionBegun {
-		return protocol.Release{Key: expire.Key, Value: expire.Value, RepeatFor: expire.RepeatFor}.Request(), failedOn
-	}
-	return expire.Request(), failedOn
+	return c.releaseRequestLocked(nil), failedOn
 }
 
 // Unreleased returns the values whose release is owed, whether it has failed or is unanswered. A value may be listed

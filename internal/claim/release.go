@@ -178,27 +178,25 @@ func (h releaseHandler) HandleReply(i int, reply node.Reply) {
 
 // repeatRelease sends the release again to node i, which may have set the value after the first release. It does
 // nothing if Release has not been called. The repetition always goes out after the first release, whose reply must
-// show whether the node still had the lock. A hand-over, or a MinHold that was withdrawn, is repeated as a plain
-// release.
+// show whether the node still had the lock.
 func (c *Claim) repeatRelease(i int) {
 	c.mu.Lock()
-	sent := c.releaseSent
-	if c.releaseBroadcast != nil && !sent {
-		c.nodesToRepeatReleaseOn = append(c.nodesToRepeatReleaseOn, i)
-	}
-	placeholderWithdrawn := c.minHold != nil && c.minHold.placeholderDeletionBegun
-	c.mu.Unlock()
-	if !sent {
+	if !c.releaseSent {
+		if c.releaseBroadcast != nil {
+			c.nodesToRepeatReleaseOn = append(c.nodesToRepeatReleaseOn, i)
+		}
+		c.mu.Unlock()
 		return
 	}
 	req := c.releaseBroadcast.Request
-	switch {
-	case placeholderWithdrawn:
-		req = protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: protocol.ExpireOf(&req).RepeatFor}.Request()
-	case req.Op == protocol.OpPass:
+	switch req.Op {
+	case protocol.OpExpire:
+		req = c.repeatedExpireLocked()
+	case protocol.OpPass:
 		// The waiter may have had the key and released it already. A second hand-over would give out the same value
 		// again, which nobody would release (R6).
 		req = protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: protocol.PassOf(&req).RepeatFor}.Request()
 	}
+	c.mu.Unlock()
 	c.registry.group.Nodes[i].Send(req, func(node.Reply) {})
 }

@@ -87,7 +87,7 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 			n.rejectLocked(c, nodeerror.ErrClientClosed, true)
 		default:
 			c.sent = true
-			n.discountStall(c, c.queuedAt)
+			n.discountStall(c)
 			w.batch = append(w.batch, c)
 			w.batchCost += protocol.Cost(len(c.req.All))
 			w.newestQueuedAt = latest(w.newestQueuedAt, c.queuedAt)

@@ -25,7 +25,7 @@ func TestFastPathTakesOnlyPlainGrants(t *testing.T) {
 		"server has changed": {request: "acquire k mine", change: func(w *worker, c *call) { w.serverIdentifiedAt = c.queuedAt.Add(time.Second) }},
 		"node has abstained": {request: "acquire k mine", change: func(w *worker, _ *call) { w.node.status.abstention = nodeerror.ErrQuarantine }},
 		"node never worked":  {request: "acquire k mine", change: func(w *worker, _ *call) { w.node.everWorked.Store(false) }},
-		"release is pending": {request: "release k mine", change: func(w *worker, c *call) { w.node.releases.add(*c.req) }},
+		"release is pending": {request: "release k mine", change: func(w *worker, c *call) { w.node.releases.add(c) }},
 		"acquire is unconfirmed": {request: "release k mine", change: func(w *worker, _ *call) {
 			w.node.unconfirmedAcquires["mine"] = new(call)
 		}},

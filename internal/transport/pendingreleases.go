@@ -88,8 +88,9 @@ func (p *pendingRelease) backOff(now time.Time) {
 	p.retryDelay = min(2*p.retryDelay, maxReleaseRetryDelay)
 }
 
-// add makes a release pending. It returns nil if too many are pending already.
-func (s *pendingReleases) add(req protocol.Request) *pendingRelease {
+// add makes the release of a call pending. It returns nil if too many are pending already.
+func (s *pendingReleases) add(c *call) *pendingRelease {
+	req := *c.req
 	limit := maxPendingReleases
 	if req.TTL > time.Minute {
 		limit *= 2 // The releases of short locks must not crowd out one whose key would block its name for long.
@@ -105,7 +106,7 @@ func (s *pendingReleases) add(req protocol.Request) *pendingRelease {
 	s.lastSequenceNumber++
 	p := &pendingRelease{req: req, retryDelay: minReleaseRetryDelay, sequenceNumber: s.lastSequenceNumber}
 	if req.Op == protocol.OpExpire {
-		p.placeholderEnd = time.Now().Add(protocol.ExpireOf(&req).PlaceholderTTL)
+		p.placeholderEnd = c.placeholderEnd()
 	}
 	s.byValue[req.Value] = p
 	return p

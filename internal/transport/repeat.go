@@ -79,7 +79,7 @@ func (w *worker) markAsRepeated() (active bool) {
 	}
 	for i, c := range w.batch {
 		c.repeated = !wire.HasResult(w.results[i])
-		n.discountStall(c, latest(w.takenAt, c.queuedAt)) // The call may come from a later batch.
+		n.discountStall(c)
 		w.requests[i] = c.req
 		if c.repeated && c.maySetKey() {
 			c.otherRequestMaySetValue = true

@@ -135,16 +135,17 @@ func (n *Node) recoverFromStallLocked(silence time.Duration) {
 
 // discountStall shortens the placeholder of a MinHold by the time for which its request has waited for a silent node.
 // Otherwise the name would stay taken for that much longer.
-func (n *Node) discountStall(c *call, waitingSince time.Time) {
+func (n *Node) discountStall(c *call) {
 	if c.req.Op != protocol.OpExpire {
 		return
 	}
-	waited := time.Since(waitingSince)
+	waited := time.Since(c.queuedAt)
 	if waited <= n.options.Timeout {
 		return
 	}
 	req := c.ownRequest()
-	req.Live = max(req.Live-waited, time.Millisecond)
+	req.Live = max(req.Live+c.stallDiscount-waited, time.Millisecond)
+	c.stallDiscount = waited
 }
 
 // latest returns the later of two times.
