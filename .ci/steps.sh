@@ -7,6 +7,8 @@ declare -A job_groups=() # Each job that has not been awaited has its process gr
 
 finish() {
 	local status=$? name
+	# A second signal would leave the jobs running. So would SIGPIPE, if the reader of the output has gone.
+	trap '' HUP INT PIPE TERM
 	set +e # Output that cannot be written must not stop the clean-up.
 	for name in "${!job_groups[@]}"; do
 		kill -- "-${job_groups[$name]}" 2>/dev/null
@@ -20,8 +22,7 @@ finish() {
 	[ "$status" -eq 0 ] || printf '\n*** FAILED: %s\n' "$title" >&2
 }
 trap finish EXIT
-# A second signal would cut finish short, and leave the jobs running. So would a pipe whose reader has had the signal too.
-trap 'trap "" HUP INT PIPE TERM; exit 1' HUP INT PIPE TERM
+trap 'trap "" HUP INT PIPE TERM; exit 1' HUP INT PIPE TERM # A second signal may come before finish begins.
 
 # step runs a command under a heading and prints how long it took.
 step() {
