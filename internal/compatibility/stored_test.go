@@ -197,8 +197,9 @@ func testStoredLongLock(t *testing.T, b bed) {
 	old := b.old.start(t, Settings{URLs: b.urls})
 	call[Nothing](old, "Bootstrap", Nothing{})
 	grant := old.take(lease(time.Hour), name)
-	// The call has returned when a majority had answered. A node that the holder never reaches stays without the lock.
-	listing := b.awaitListsOfLongLocks(t, 3)
+	// take returns once a majority has answered. If the holder died now, the last node might never get the lock.
+	const nodesPerName = 3
+	listing := b.awaitListsOfLongLocks(t, nodesPerName)
 	old.kill()
 
 	must(t, listing[0].RestartEmpty())
