@@ -178,7 +178,8 @@ func (h releaseHandler) HandleReply(i int, reply node.Reply) {
 
 // repeatRelease sends the release again to node i, which may have set the value after the first release. It does
 // nothing if Release has not been called. The repetition always goes out after the first release, whose reply must
-// show whether the node still had the lock.
+// show whether the node still had the lock. A hand-over is repeated as a plain release, and a MinHold with the time
+// that remains.
 func (c *Claim) repeatRelease(i int) {
 	c.mu.Lock()
 	if !c.releaseSent {

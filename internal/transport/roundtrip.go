@@ -71,6 +71,9 @@ func (w *worker) dropUnsendableCalls() (anyLeft bool) {
 		return false
 	}
 	w.stage = stageWriting
+	for _, c := range w.batch {
+		n.discountStall(c) // The handshake may have taken long.
+	}
 	w.batch = slices.DeleteFunc(w.batch, func(c *call) bool {
 		err := checkPlacement(n.Placement(), c.req)
 		permanent := err != nil

@@ -60,6 +60,21 @@ func TestStallLeavesASharedExpireUnchanged(t *testing.T) {
 	})
 }
 
+// A call may wait in the queue, and again for a handshake. Counting the first wait twice would end a MinHold early.
+func TestStallIsDiscountedOnce(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		req := protocol.Expire{PlaceholderTTL: time.Minute}.Request()
+		c := &call{req: &req, queuedAt: time.Now()}
+		for range 2 {
+			time.Sleep(time.Second)
+			s.discountStall(c)
+		}
+		want(s.t, "placeholder's TTL", protocol.ExpireOf(c.req).PlaceholderTTL, 58*time.Second)
+		want(s.t, "time until its end", time.Until(c.placeholderEnd()), 58*time.Second)
+	})
+}
+
 func TestFlushLeavesASharedReleaseUnchanged(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(s *subject) {

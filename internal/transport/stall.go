@@ -134,7 +134,7 @@ func (n *Node) recoverFromStallLocked(silence time.Duration) {
 }
 
 // discountStall shortens the placeholder of a MinHold by the time for which its request has waited for a silent node.
-// Otherwise the name would stay taken for that much longer.
+// Otherwise the name would stay taken for that much longer. It may be called again, and takes no time off twice.
 func (n *Node) discountStall(c *call) {
 	if c.req.Op != protocol.OpExpire {
 		return
