@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261231041218-2aa5d0d0117a
+	github.com/quorumlock/redlock v0.0.0-20261231054234-a0564c1d4c90
 )
 
 require (
