@@ -8,9 +8,6 @@ computing_packages=(./internal/waiting ./internal/fleetmodel ./internal/fleetmod
 # These are the searches of ./chaos in virtual time. A test that is missing here runs with those on real servers.
 computing_chaos_tests='^Test(Sim|Stack|LeaderOnHostedEndpoints|MaintenanceInSimulatedTime)$'
 
-# The whole table of ./redlock would take both cores for the hour. So each day has the cells for one state of the nodes.
-table_states=('well' 'one silent' 'one left out' 'one restarted empty' 'two silent for 2 s' 'replies of two lost for 2 s')
-
 long_failures=$scratch/failures # This file has the titles of the steps that have failed.
 
 # long_packages prints the folders, in any module, whose tests ask whether the run is long.
@@ -41,12 +38,6 @@ has_whole_history() {
 		echo 'the tests build earlier commits: fetch the whole history (git fetch --unshallow)' >&2
 		return 1
 	fi
-}
-
-# test_table plays the cells of the table for one state of the nodes, and fails if that state has none.
-test_table() {
-	TABLE="*/*/*/*/$1" long_test ./redlock -v -run '^TestTable$' | tee "$scratch/table"
-	grep -qE ': [1-9][0-9]* cells$' "$scratch/table"
 }
 
 # test_usual_cells plays all of the cells of which the gate plays a sample.
@@ -80,12 +71,12 @@ search_chaos() {
 
 search_models() {
 	local pkg day=$(($(date +%s) / 86400))
-	local state=${table_states[day % ${#table_states[@]}]}
 	for pkg in "${computing_packages[@]}"; do
-		long_step "$pkg" long_test "$pkg"
+		long_step "$pkg" with_more_memory long_test "$pkg"
 	done
 	long_step 'the usual cells of the table of ./redlock' test_usual_cells
-	long_step "the table of ./redlock, with nodes in the state '$state'" test_table "$state"
+	# The whole table would take both cores for more than an hour. So each day plays another part of it.
+	long_step "the table of ./redlock, with -day $day" long_test ./redlock -run '^TestTable$' -day "$day"
 }
 
 long_run() {

@@ -35,7 +35,7 @@ make_workspaces() {
 # go_in runs the go command in a folder.
 go_in() { GOWORK=$(workspace_of "$1") go -C "$1" "${@:2}"; }
 
-# with_more_memory lets compilers and analysers collect their garbage less often.
+# with_more_memory lets compilers, analysers and searches collect their garbage less often.
 with_more_memory() { GOGC=300 GOMEMLIMIT=4GiB "$@"; }
 
 # compile compiles packages and their tests, and links nothing. Its arguments are a folder, build flags and packages.

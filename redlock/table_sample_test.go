@@ -1,6 +1,7 @@
 package redlock_test
 
 import (
+	"flag"
 	"os"
 
 	"github.com/quorumlock/redlock/internal/racecrash"
@@ -11,15 +12,21 @@ import (
 const (
 	shortStride = 23
 	slowStride  = 5
+	dailyStride = 13
 )
+
+var tableDay = flag.Int("day", 0, "play only the cells of this day; 13 consecutive days cover a table")
 
 // sampleOf returns the cells of a table that this run plays. Samples with consecutive offsets have different cells.
 func sampleOf[Cell any](cells []Cell, offset int) (sample []Cell) {
-	if os.Getenv("TABLE") != "" || os.Getenv("REDLOCK_TEST_LONG") != "" {
-		return cells
-	}
 	stride := shortStride
-	if slowtest.Enabled() && !racecrash.On {
+	switch {
+	case *tableDay > 0:
+		stride = dailyStride
+		offset += *tableDay
+	case os.Getenv("TABLE") != "" || os.Getenv("REDLOCK_TEST_LONG") != "":
+		return cells
+	case slowtest.Enabled() && !racecrash.On:
 		stride = slowStride
 	}
 	for i := offset % stride; i < len(cells); i += stride {
