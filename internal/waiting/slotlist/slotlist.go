@@ -33,7 +33,7 @@ func Free(pages [][]int, minNodes int) (free []int) {
 func NextPage(pages [][]int, minNodes int) int {
 	completeUpTo := -1 // Up to this slot, no page has been truncated.
 	for _, page := range pages {
-		if isFullPage(page) && (completeUpTo < 0 || page[len(page)-1] < completeUpTo) {
+		if mayBeTruncated(page) && (completeUpTo < 0 || page[len(page)-1] < completeUpTo) {
 			completeUpTo = page[len(page)-1]
 		}
 	}
@@ -45,7 +45,7 @@ func NextPage(pages [][]int, minNodes int) int {
 		index, _ := slices.BinarySearch(page, completeUpTo+1)
 		if index < len(page) {
 			candidates = append(candidates, page[index])
-		} else if isFullPage(page) {
+		} else if mayBeTruncated(page) {
 			candidates = append(candidates, completeUpTo+1)
 		}
 	}
@@ -56,5 +56,6 @@ func NextPage(pages [][]int, minNodes int) int {
 	return candidates[minNodes-1]
 }
 
-// isFullPage reports whether a page has the maximum length, so that the node may have more free slots.
-func isFullPage(page []int) bool { return len(page) >= protocol.MaxFreeSlotsListed }
+// mayBeTruncated reports whether the node may have more free slots than a page shows. That is not only so at the maximum
+// length: a node looks for further free slots only when it knows fewer than a small semaphore has (see vacancies.lua).
+func mayBeTruncated(page []int) bool { return len(page) >= protocol.MaxSlotsReadDirectly }

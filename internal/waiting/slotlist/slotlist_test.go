@@ -24,7 +24,9 @@ func TestFreeAndNextPage(t *testing.T) {
 		{"complete lists have nothing in common", [][]int{{0}, {1}, nil}, nil, 0},
 		{"a list that was cut short may go on to the slot", [][]int{cutShort, {900}, nil}, nil, 900},
 		{"two such lists go on where they end", [][]int{cutShort, cutShort, nil}, cutShort, protocol.MaxFreeSlotsListed},
-		{"one such list alone leads nowhere", [][]int{cutShort, nil, nil}, nil, 0},
+		{"so do lists of all that a sweep has left", [][]int{cutShort[:100], cutShort[:100], nil}, cutShort[:100], 100},
+		{"shorter lists are complete", [][]int{cutShort[:99], cutShort[:99], nil}, cutShort[:99], 0},
+		{"one list that was cut short leads nowhere", [][]int{cutShort, nil, nil}, nil, 0},
 		{"a page may have some, and be followed by more", [][]int{cutShort, {7, 900}, nil}, []int{7}, 900},
 	} {
 		if got := Free(c.lists, majority); !slices.Equal(got, c.free) {
@@ -43,7 +45,7 @@ func pageOf(free []int, first int) []int {
 }
 
 // Each node has random runs of free slots. No slot that is free on a majority may lie between two pages, and each
-// further page must begin behind the shortest full page before it.
+// further page must begin behind the shortest page before it that may have been cut short.
 func TestPagesFindEverySlotThatIsFreeOnAMajority(t *testing.T) {
 	const slots, majority = 600, 2
 	random := rand.New(rand.NewPCG(1, 2))
@@ -64,7 +66,7 @@ func TestPagesFindEverySlotThatIsFreeOnAMajority(t *testing.T) {
 			found = append(found, Free(pages, majority)...)
 			next := NextPage(pages, majority)
 			isLast = next == 0
-			if !isLast && next < first+protocol.MaxFreeSlotsListed {
+			if !isLast && next < first+protocol.MaxSlotsReadDirectly {
 				t.Fatalf("fleet %d: the page from slot %d is followed by one from slot %d", fleet, first, next)
 			}
 			first = next
