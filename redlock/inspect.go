@@ -64,8 +64,9 @@ func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 // [WithRevocation] it learns at once.
 //
 // If some nodes that have the lock cannot be reached, and nobody else takes the lock, the old
-// holder may keep it. Check with [Locker.Inspect], and repeat the call if necessary. A key of
-// another Redis type is not a lock, and is left alone.
+// holder may keep it. Such a node also keeps its key until the key expires, unless the old holder
+// releases it. Check with [Locker.Inspect], and repeat the call if necessary. A key of another
+// Redis type is not a lock, and is left alone.
 //
 // ForceUnlock returns [ErrNoQuorum] if no majority confirmed the deletion. That also happens just after the
 // servers have closed their connections: the request is never repeated, because the name may have a new holder.

@@ -26,6 +26,9 @@ func TestTableLeases(t *testing.T) {
 	if part != "" {
 		cells = slices.DeleteFunc(cells, func(c leaseCell) bool { return !matches(part, c.String()) })
 	}
+	if len(cells) == 0 {
+		t.Skip("TABLE selects no cell of this table")
+	}
 	found := make(findings)
 	for _, c := range sampleOf(cells, 0) {
 		found.add(c.String(), c.play(t))

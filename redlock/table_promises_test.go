@@ -81,6 +81,9 @@ func (w *world) judge(a *answer) {
 		limit = 6 * time.Second
 	} else if a.is&(inside|outside) != 0 {
 		limit = 3 * time.Second
+	} else if states[w.state].silentMinority && a.is&(downs|resumes) != 0 && a.begun&downs != 0 && a.begun&resumes != 0 {
+		// A node at which the other call is under way does not vote, so this call waits out the stall (R7).
+		limit += 3 * time.Second
 	}
 	w.never(a.took > limit, "%s: took %v", a.name, a.took.Round(time.Second))
 }
@@ -298,12 +301,21 @@ func (w *world) free() {
 	if w.state > 0 {
 		time.Sleep(2 * ttl) // what a node was not told expires
 	}
-	masters := w.masters
-	if w.is&long != 0 && w.begun&closes != 0 && w.state > 0 && !w.bad {
-		masters = masters[1:] // A minority that was silent keeps the lease, since nobody is left to release it there.
-	}
-	for _, m := range masters {
+	for i, m := range w.masters {
 		left := m.held("")
+		if i == 0 {
+			left = slices.DeleteFunc(left, w.silentNodeMayKeep)
+		}
 		w.never(len(left) > 0, "left behind: %v", left)
 	}
+}
+
+// silentNodeMayKeep reports whether a key may stay on the first node, since that node was silent and nobody is left to
+// release a long lock there. A closed Locker cannot. A detached lock has no holder, and ForceUnlock is never repeated.
+func (w *world) silentNodeMayKeep(key string) bool {
+	if w.is&long == 0 || !states[w.state].silentMinority {
+		return false
+	}
+	detached := slices.ContainsFunc(w.detached, func(value string) bool { return value != "" })
+	return w.begun&closes != 0 || key == "x" && detached && w.done&forces != 0
 }
