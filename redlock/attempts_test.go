@@ -140,7 +140,7 @@ func TestListingOfManyPagesEndsWithItsCall(t *testing.T) {
 	})
 }
 
-// Each listed slot turns out to be taken. The search of a large semaphore has more tries only if it has no queue to
+// Each listed slot turns out to be reserved. The search of a large semaphore has more tries only if it has no queue to
 // fall back on.
 func TestSearchForAPermitEndsAfterAFewLostRounds(t *testing.T) {
 	type row struct {
@@ -155,7 +155,7 @@ func TestSearchForAPermitEndsAfterAFewLostRounds(t *testing.T) {
 	}, func(direct *client, r row) {
 		c := direct.withEditedReplies(func(req node.Request, reply *node.Reply) {
 			if req.Op == node.Acquire {
-				*reply = node.Reply{Vote: quorum.Refused, Sent: true, Holder: stranger, Left: sec}
+				*reply = node.Reply{Vote: quorum.Refused, Sent: true}
 			}
 		})
 		c.is(c.err(r.take), ErrHeld)

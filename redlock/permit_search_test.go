@@ -1,6 +1,10 @@
 package redlock_test
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -68,5 +72,91 @@ func TestWaiterOutsideTheQueuesCompetesWhenItRetries(t *testing.T) {
 		permit := c.get(acquiring(2), Wait(sec))
 		c.same("searches", c.asked(node.Slots), 2)
 		c.done(permit)
+	})
+}
+
+// Tries of different Lockers may pick the same slot, and then one of them loses its round. It must find another slot.
+func TestTriesForPermitsAllWinIfThereIsRoomForAll(t *testing.T) {
+	type crowd struct{ nodes, tries, permitsOfEach, permits int }
+	crowds := map[string]crowd{
+		"single permits on one node":    {1, 60, 1, 60},
+		"single permits on three nodes": {3, 60, 1, 60},
+		"sets on one node":              {1, 10, 3, 30},
+		"sets on three nodes":           {3, 10, 3, 30},
+		"sets that fill a page":         {3, 8, 80, 2000},
+	}
+	for name, row := range crowds {
+		modelled(row.nodes).run(t, name, func(f *client) {
+			dice := newDice(1)
+			jitter := func(node.Request) (there, back time.Duration) { return ms + dice.upTo(ms), ms + dice.upTo(ms) }
+			var clients []*client
+			for range row.tries {
+				c := f.client(unobserved)
+				c.set(func(w *weather) { w.delay = jitter })
+				clients = append(clients, c)
+			}
+			take := tryPermits(row.permitsOfEach, row.permits)
+			for round := range 5 {
+				var results []func() error
+				for _, c := range clients {
+					results = append(results, begin(func(context.Context) error { return errOf(take(c, fmt.Sprint("job", round))) }))
+				}
+				for _, result := range results {
+					f.ok(result())
+				}
+			}
+		})
+	}
+}
+
+// The listings show free slots, but a new rival has always just taken the one that the call picks.
+func TestTryForAPermitOutlastsItsRivalsButNotForEver(t *testing.T) {
+	const permits = 10
+	type row struct {
+		rivals, rounds int
+		err            error
+	}
+	rows(t, modelled(1), map[string]row{
+		"a rival for each other permit": {permits - 1, permits, nil},
+		"endless rivals":                {1000, 4 * permits, ErrHeld},
+	}, func(direct *client, r row) {
+		var rounds atomic.Int64
+		c := direct.through(func(_ int, n *link) node.Node {
+			return contestedAtFirst{alwaysContested{Node: n, rivals: new(atomic.Int64)}, &rounds, int64(r.rivals)}
+		})
+		err := c.err(tryAcquiring(permits))
+		c.that(errors.Is(err, r.err), "the error is %v, not %v", err, r.err)
+		c.same("rounds", rounds.Load(), r.rounds)
+	})
+}
+
+// contestedAtFirst is like alwaysContested for the first rounds, and then like the node below it.
+type contestedAtFirst struct {
+	alwaysContested
+	rounds          *atomic.Int64
+	contestedRounds int64
+}
+
+func (n contestedAtFirst) Send(req node.Request, done func(node.Reply)) {
+	if req.Op == node.Acquire && n.rounds.Add(1) <= n.contestedRounds {
+		n.alwaysContested.Send(req, done)
+		return
+	}
+	n.Node.Send(req, done)
+}
+
+// The restarted node lists all slots as free, but does not vote. The only other node has a holder for each of them.
+func TestTryForAPermitDoesNotGoThroughSlotsThatOnlyLookFree(t *testing.T) {
+	const permits = 20
+	modelled(3).play(t, func(c *client) {
+		c.set(dead, 2)
+		for range permits {
+			c.get(tryAcquiring(permits), Lease(ttl))
+		}
+		time.Sleep(sec) // Fresh keys would look like ties.
+		c.masters[0].restart()
+		late := c.client()
+		late.is(late.err(tryAcquiring(permits)), ErrHeld)
+		late.same("listings", late.asked(node.Slots), 4)
 	})
 }

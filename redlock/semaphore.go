@@ -53,7 +53,7 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, err
 // TryAcquire takes a permit if one is free. The option [Wait] only limits how long it waits for
 // silent nodes. If TryAcquire gets no permit, it returns
 //
-//   - [ErrHeld] if no permit is free, or if other calls were quicker.
+//   - [ErrHeld] if no permit is free, or if other calls were quicker to take all free ones.
 //   - [ErrNoQuorum] if too few nodes answered.
 //
 // TryAcquire needs one round trip to find a free slot, and another to take it. It skips the first

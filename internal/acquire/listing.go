@@ -34,6 +34,8 @@ func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 	if err != nil {
 		return slotListing{}, err
 	}
+	c.listedSlotsByNode = make([][]int, c.Group.Size())
+	c.recordListedSlots(listing)
 	for len(listing.freeSlots) < wanted && listing.nextPageFirstSlot > 0 {
 		if c.attemptIsOverdue() {
 			return slotListing{}, errs.ErrWaitOver
@@ -45,10 +47,18 @@ func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 		if err != nil {
 			return slotListing{}, err
 		}
+		c.recordListedSlots(listing)
 		listing.freeSlots = append(earlierPages, listing.freeSlots...)
 	}
 	c.FreeSlots.SetContended(c.semaphore.slots, listing.waitersNeedAllFreeSlots)
 	return listing, nil
+}
+
+// recordListedSlots adds one page to c.listedSlotsByNode.
+func (c *call) recordListedSlots(page slotListing) {
+	for i := range page.tally.Replies {
+		c.listedSlotsByNode[i] = append(c.listedSlotsByNode[i], page.tally.Replies[i].Free...)
+	}
 }
 
 // listFirstPageWithCatchUp asks for the first page. If too few nodes vote only because some must first catch up after

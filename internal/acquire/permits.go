@@ -1,6 +1,7 @@
 package acquire
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -8,9 +9,11 @@ import (
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
 )
 
 // baseTriesPerPermitSearch is how many seemingly free slots a call tries to lock in one search for a permit. In
@@ -129,6 +132,29 @@ func (c *call) roundForFreeSlot(slot int, spare bool) error {
 func lostToAnotherClient(err error) bool {
 	refusal := claim.AsRefusal(err)
 	return refusal != nil && !refusal.Permanent && refusal.HeldByAnother()
+}
+
+// lostSlotSinceListing reports whether err is the loss of a round in which a node named a holder for a slot that the
+// same node had just listed as free.
+//
+// A round can also be lost for a lasting reason, which another listing would not show either. The slot may be reserved
+// for a waiter, or a node that has listed it may be in quarantine.
+func (c *call) lostSlotSinceListing(err error) bool {
+	refusal := claim.AsRefusal(err)
+	if !lostToAnotherClient(err) || refusal.Bid == nil {
+		return false
+	}
+	for i, listed := range c.listedSlotsByNode {
+		reply := &refusal.Tally.Replies[i]
+		if reply.Vote != quorum.Refused || reply.Holder == "" {
+			continue
+		}
+		takenKey := cmp.Or(reply.Key, refusal.Bid.Request.Key)
+		if _, slot, _ := keyspace.ParseSlot(takenKey); slices.Contains(listed, slot) {
+			return true
+		}
+	}
+	return false
 }
 
 // attemptPermitSet makes one attempt to take several permits of a semaphore. It takes all of them or none.

@@ -20,10 +20,26 @@ import (
 
 // tryOrWait makes attempts as wait does. If the call is a try, each attempt includes the rounds that break a tie.
 func (c *call) tryOrWait(attempt func() error) error {
-	if c.options.IsTry() {
-		return c.wait(func() error { return c.attemptAndRetryTies(attempt) })
+	switch {
+	case !c.options.IsTry():
+		return c.wait(attempt)
+	case c.semaphore != nil:
+		return c.wait(func() error { return c.attemptAndRetryOtherSlots(attempt) })
 	}
-	return c.wait(attempt)
+	return c.wait(func() error { return c.attemptAndRetryTies(attempt) })
+}
+
+// attemptAndRetryOtherSlots makes the attempt of a try for permits, and repeats it while rivals are quicker to take the
+// slots that it picks. Other slots may be free then, and only another listing can tell. It makes at most one attempt
+// for each permit, since that many rivals could have taken all.
+func (c *call) attemptAndRetryOtherSlots(attempt func() error) error {
+	for attempts := 1; ; attempts++ {
+		err := c.attemptAndRetryTies(attempt)
+		mayGoOn := attempts < c.semaphore.slots.Permits && c.timeToTakeLock() > 0
+		if !mayGoOn || !c.lostSlotSinceListing(err) {
+			return err
+		}
+	}
 }
 
 // attemptAndRetryTies makes the attempt of a try, and repeats it only after a tie.
