@@ -80,7 +80,7 @@ func (s *Set) Lock(ctx context.Context, opts ...redlock.LockOption) (*Lock, erro
 // Clients that try at the same moment break a tie with further rounds, as in
 // [redlock.Locker.TryLock], also if their sets only overlap. For a [Join], they must have the
 // same order of Lockers; see the package comment. A try for [Permits] that loses its slots to
-// another client goes on while enough other slots are free.
+// another client tries other free slots, unless waiters need them.
 func (s *Set) TryLock(ctx context.Context, opts ...redlock.LockOption) (*Lock, error) {
 	return s.acquire(ctx, opts, true)
 }

@@ -75,6 +75,18 @@ func TestWaiterOutsideTheQueuesCompetesWhenItRetries(t *testing.T) {
 	})
 }
 
+// crowd returns further clients whose messages take between 1 and 2 ms.
+func (c *client) crowd(size int) (clients []*client) {
+	dice := newDice(1)
+	jitter := func(node.Request) (there, back time.Duration) { return ms + dice.upTo(ms), ms + dice.upTo(ms) }
+	for range size {
+		member := c.client(unobserved)
+		member.set(func(w *weather) { w.delay = jitter })
+		clients = append(clients, member)
+	}
+	return clients
+}
+
 // Tries of different Lockers may pick the same slot, and then one of them loses its round. It must find another slot.
 func TestTriesForPermitsAllWinIfThereIsRoomForAll(t *testing.T) {
 	type crowd struct{ nodes, tries, permitsOfEach, permits int }
@@ -87,14 +99,7 @@ func TestTriesForPermitsAllWinIfThereIsRoomForAll(t *testing.T) {
 	}
 	for name, row := range crowds {
 		modelled(row.nodes).run(t, name, func(f *client) {
-			dice := newDice(1)
-			jitter := func(node.Request) (there, back time.Duration) { return ms + dice.upTo(ms), ms + dice.upTo(ms) }
-			var clients []*client
-			for range row.tries {
-				c := f.client(unobserved)
-				c.set(func(w *weather) { w.delay = jitter })
-				clients = append(clients, c)
-			}
+			clients := f.crowd(row.tries)
 			take := tryPermits(row.permitsOfEach, row.permits)
 			for round := range 5 {
 				var results []func() error
@@ -115,16 +120,22 @@ func TestTryForAPermitOutlastsItsRivalsButNotForEver(t *testing.T) {
 	type row struct {
 		rivals, rounds int
 		err            error
+		othersWait     bool
+		opts           []LockOption
 	}
 	rows(t, modelled(1), map[string]row{
-		"a rival for each other permit": {permits - 1, permits, nil},
-		"endless rivals":                {1000, 4 * permits, ErrHeld},
+		"a rival for each other permit": {rivals: permits - 1, rounds: permits},
+		"endless rivals":                {rivals: 1000, rounds: 3 + permits, err: ErrHeld},
+		"waiters need the slots":        {rivals: 1000, rounds: 4, err: ErrHeld, othersWait: true},
+		"half of the MinHold passes":    {rivals: 1000, rounds: 4, err: ErrHeld, opts: []LockOption{WaitForNodes(sec), MinHold(20 * ms)}},
 	}, func(direct *client, r row) {
 		var rounds atomic.Int64
 		c := direct.through(func(_ int, n *link) node.Node {
-			return contestedAtFirst{alwaysContested{Node: n, rivals: new(atomic.Int64)}, &rounds, int64(r.rivals)}
+			tellOfWaiters := func(_ node.Request, reply *node.Reply) { reply.First = !r.othersWait }
+			listing := replyEditor{Node: n, edit: tellOfWaiters}
+			return contestedAtFirst{alwaysContested{Node: listing, rivals: new(atomic.Int64)}, &rounds, int64(r.rivals)}
 		})
-		err := c.err(tryAcquiring(permits))
+		err := c.err(tryAcquiring(permits), r.opts...)
 		c.that(errors.Is(err, r.err), "the error is %v, not %v", err, r.err)
 		c.same("rounds", rounds.Load(), r.rounds)
 	})
@@ -145,7 +156,8 @@ func (n contestedAtFirst) Send(req node.Request, done func(node.Reply)) {
 	n.Node.Send(req, done)
 }
 
-// The restarted node lists all slots as free, but does not vote. The only other node has a holder for each of them.
+// The restarted node lists all slots as free, but does not vote. The second node has a holder for each of them.
+// On the third node the tries meet each other's keys, but could not have won without those either.
 func TestTryForAPermitDoesNotGoThroughSlotsThatOnlyLookFree(t *testing.T) {
 	const permits = 20
 	modelled(3).play(t, func(c *client) {
@@ -155,8 +167,14 @@ func TestTryForAPermitDoesNotGoThroughSlotsThatOnlyLookFree(t *testing.T) {
 		}
 		time.Sleep(sec) // Fresh keys would look like ties.
 		c.masters[0].restart()
-		late := c.client()
-		late.is(late.err(tryAcquiring(permits)), ErrHeld)
-		late.same("listings", late.asked(node.Slots), 4)
+		clients := c.crowd(5 * permits)
+		var tries []func() error
+		for _, late := range clients {
+			tries = append(tries, begin(func(context.Context) error { return late.err(tryAcquiring(permits)) }))
+		}
+		for i, late := range clients {
+			c.is(tries[i](), ErrHeld)
+			c.that(late.asked(node.Slots) <= 4, "%d listings", late.asked(node.Slots))
+		}
 	})
 }

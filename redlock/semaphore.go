@@ -53,13 +53,14 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, err
 // TryAcquire takes a permit if one is free. The option [Wait] only limits how long it waits for
 // silent nodes. If TryAcquire gets no permit, it returns
 //
-//   - [ErrHeld] if no permit is free, or if other calls were quicker to take all free ones.
+//   - [ErrHeld] if no permit is free, or if other calls were quicker.
 //   - [ErrNoQuorum] if too few nodes answered.
 //
 // TryAcquire needs one round trip to find a free slot, and another to take it. It skips the first
 // if this Locker has just released a permit. In a semaphore with more than 100 permits, an expired
 // permit may go unnoticed for up to a second. Clients that try for the last permit at the same
-// moment break their tie as in [Locker.TryLock].
+// moment break their tie as in [Locker.TryLock]. A call that loses its slot to another one tries the
+// other free slots, unless waiters need them.
 func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
 	return asLock(s.semaphore().TryAcquire(ctx, settings.ApplyLockOptions(opts)))
 }

@@ -81,11 +81,18 @@ func (w *world) judge(a *answer) {
 		limit = 6 * time.Second
 	} else if a.is&(inside|outside) != 0 {
 		limit = 3 * time.Second
-	} else if states[w.state].silentMinority && a.is&(downs|resumes) != 0 && a.begun&downs != 0 && a.begun&resumes != 0 {
-		// A node at which the other call is under way does not vote, so this call waits out the stall (R7).
+	} else if w.mayWaitOutStall(a) {
 		limit += 3 * time.Second
 	}
 	w.never(a.took > limit, "%s: took %v", a.name, a.took.Round(time.Second))
+}
+
+// mayWaitOutStall reports whether a Downgrade and a Resume may have met while a node is silent. A node at which one of
+// them is under way does not vote for the other (R7). That lasts until its final release, a moment after it has returned.
+func (w *world) mayWaitOutStall(a *answer) bool {
+	isOneOfThem := a.is&(downs|resumes) != 0 && a.is&expires == 0
+	haveMet := a.begun&downs != 0 && a.begun&resumes != 0 && w.when != often
+	return states[w.state].silentMinority && isOneOfThem && haveMet
 }
 
 // call makes a call, and judges it.

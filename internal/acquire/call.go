@@ -78,8 +78,8 @@ type call struct {
 	// lostSlotRound is the refusal of the last round for a slot in the current attempt of a try, or nil.
 	lostSlotRound *claim.Refusal
 
-	// listedSlotsByNode has the free slots that each node has named in the call's last listing.
-	listedSlotsByNode [][]int
+	// lastListing is the call's last listing of free slots, or nil.
+	lastListing *slotListing
 
 	// retainsSubscriptions is true if the call keeps the Locker subscribed to the nodes' messages. The call
 	// does so from when it first joins a queue until it stops waiting.

@@ -127,7 +127,7 @@ func (c *call) tryPart(part *setPart) ([]*held.Handle, error) {
 	inner.late = c.late
 	var err error
 	if part.options.IsTry() {
-		err = inner.attemptAndRetryTies(inner.attemptSet)
+		err = inner.try(inner.attemptSet)
 	} else {
 		err = inner.attemptSet()
 	}

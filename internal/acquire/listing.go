@@ -20,6 +20,9 @@ type slotListing struct {
 	// freeSlots lists the slots that are free on a majority of the nodes.
 	freeSlots []int
 
+	// freeSlotsByNode has the slots that each node has listed as free.
+	freeSlotsByNode [][]int
+
 	// waitersNeedAllFreeSlots is true if the waiters in the queues need all free slots.
 	waitersNeedAllFreeSlots bool
 
@@ -34,8 +37,6 @@ func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 	if err != nil {
 		return slotListing{}, err
 	}
-	c.listedSlotsByNode = make([][]int, c.Group.Size())
-	c.recordListedSlots(listing)
 	for len(listing.freeSlots) < wanted && listing.nextPageFirstSlot > 0 {
 		if c.attemptIsOverdue() {
 			return slotListing{}, errs.ErrWaitOver
@@ -43,22 +44,19 @@ func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 		firstSlot := listing.nextPageFirstSlot
 		// Slots from firstSlot on are dropped here, because the next page lists them again.
 		earlierPages := slices.DeleteFunc(listing.freeSlots, func(slot int) bool { return slot >= firstSlot })
+		earlierPagesByNode := listing.freeSlotsByNode
 		listing, err = c.listPage(firstSlot, wanted-len(earlierPages))
 		if err != nil {
 			return slotListing{}, err
 		}
-		c.recordListedSlots(listing)
 		listing.freeSlots = append(earlierPages, listing.freeSlots...)
+		for i, earlier := range earlierPagesByNode {
+			listing.freeSlotsByNode[i] = slices.Concat(earlier, listing.freeSlotsByNode[i])
+		}
 	}
+	c.lastListing = &listing
 	c.FreeSlots.SetContended(c.semaphore.slots, listing.waitersNeedAllFreeSlots)
 	return listing, nil
-}
-
-// recordListedSlots adds one page to c.listedSlotsByNode.
-func (c *call) recordListedSlots(page slotListing) {
-	for i := range page.tally.Replies {
-		c.listedSlotsByNode[i] = append(c.listedSlotsByNode[i], page.tally.Replies[i].Free...)
-	}
 }
 
 // listFirstPageWithCatchUp asks for the first page. If too few nodes vote only because some must first catch up after
@@ -115,6 +113,7 @@ func readListing(t broadcast.Tally, wanted int) (listing slotListing, certain bo
 	listing = slotListing{
 		tally:                   t,
 		freeSlots:               slotlist.Free(freeByNode, majority),
+		freeSlotsByNode:         freeByNode,
 		nextPageFirstSlot:       slotlist.NextPage(freeByNode, majority),
 		waitersNeedAllFreeSlots: !broadcast.IsMajority(t.Replies, func(r *node.Reply) bool { return r.First }),
 	}

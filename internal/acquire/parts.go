@@ -15,7 +15,8 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// maxSetSize is how many locks one request may take. A longer script would block the node for other clients.
+// maxSetSize is how many locks one request may take. A longer script would block the node for other clients. It
+// must not exceed protocol.MaxSlotsReadDirectly, or a set would ask a small semaphore for a second page of slots.
 const maxSetSize = 100
 
 // setPart has those names of a set that belong to one Locker.

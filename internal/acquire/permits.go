@@ -23,7 +23,8 @@ const baseTriesPerPermitSearch = 4
 // attemptPermit makes one attempt to take one permit of a semaphore.
 func (c *call) attemptPermit() error {
 	if c.options.IsTry() && c.firstAttemptDone {
-		// After a tie, a try asks for one slot. A whole search would repeat lost rounds without the pause that breaks ties.
+		// After its first search, a try asks for one slot at a time. A whole search would repeat lost rounds without
+		// the pause that breaks ties.
 		_, err := c.listAndTakeSlot(true)
 		return err
 	}
@@ -134,27 +135,32 @@ func lostToAnotherClient(err error) bool {
 	return refusal != nil && !refusal.Permanent && refusal.HeldByAnother()
 }
 
-// lostSlotSinceListing reports whether err is the loss of a round in which a node named a holder for a slot that the
-// same node had just listed as free.
+// lostSpareSlotsToRival reports whether err is the loss of a round for slots that no waiter needs, and that the call
+// would have won if no rival had taken one of them since the last listing.
 //
-// A round can also be lost for a lasting reason, which another listing would not show either. The slot may be reserved
-// for a waiter, or a node that has listed it may be in quarantine.
-func (c *call) lostSlotSinceListing(err error) bool {
+// It returns false if the loss has a lasting cause, which another listing would not show either. The slot may be
+// reserved for a waiter, or a node that has listed it may be in quarantine.
+func (c *call) lostSpareSlotsToRival(err error) bool {
 	refusal := claim.AsRefusal(err)
 	if !lostToAnotherClient(err) || refusal.Bid == nil {
 		return false
 	}
-	for i, listed := range c.listedSlotsByNode {
+	if c.lastListing == nil || c.lastListing.waitersNeedAllFreeSlots {
+		return false
+	}
+	nodesLostToRivals := 0
+	for i, listed := range c.lastListing.freeSlotsByNode {
 		reply := &refusal.Tally.Replies[i]
 		if reply.Vote != quorum.Refused || reply.Holder == "" {
 			continue
 		}
 		takenKey := cmp.Or(reply.Key, refusal.Bid.Request.Key)
 		if _, slot, _ := keyspace.ParseSlot(takenKey); slices.Contains(listed, slot) {
-			return true
+			nodesLostToRivals++
 		}
 	}
-	return false
+	nodesNotLost := refusal.Tally.Count(quorum.Granted) + refusal.Tally.Count(quorum.Pending)
+	return nodesLostToRivals > 0 && nodesLostToRivals+nodesNotLost >= c.Group.Majority()
 }
 
 // attemptPermitSet makes one attempt to take several permits of a semaphore. It takes all of them or none.

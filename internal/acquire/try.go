@@ -16,36 +16,34 @@ import (
 
 // A try is a call that does not wait for a holder: one of the Try methods, or any call with a Wait of 0. In a tie,
 // simultaneous clients split the votes so that none has a majority. If all of them gave up, a job that each host
-// tries once would run nowhere. So every try, for names or for permits, goes through attemptAndRetryTies.
+// tries once would run nowhere. So every try, for names or for permits, goes through the method try.
 
 // tryOrWait makes attempts as wait does. If the call is a try, each attempt includes the rounds that break a tie.
 func (c *call) tryOrWait(attempt func() error) error {
-	switch {
-	case !c.options.IsTry():
-		return c.wait(attempt)
-	case c.semaphore != nil:
-		return c.wait(func() error { return c.attemptAndRetryOtherSlots(attempt) })
+	if c.options.IsTry() {
+		return c.wait(func() error { return c.try(attempt) })
 	}
-	return c.wait(func() error { return c.attemptAndRetryTies(attempt) })
+	return c.wait(attempt)
 }
 
-// attemptAndRetryOtherSlots makes the attempt of a try for permits, and repeats it while rivals are quicker to take the
-// slots that it picks. Other slots may be free then, and only another listing can tell. It makes at most one attempt
-// for each permit, since that many rivals could have taken all.
-func (c *call) attemptAndRetryOtherSlots(attempt func() error) error {
-	for attempts := 1; ; attempts++ {
+// try makes the attempt of a try. A try for permits repeats it while rivals are quicker to take the slots that it picks,
+// since other slots may be free. It stops after as many losses as there are permits: the rivals could have taken all.
+func (c *call) try(attempt func() error) error {
+	c.firstAttemptDone = false // A try that has waited for the nodes begins anew.
+	for losses := 1; ; losses++ {
 		err := c.attemptAndRetryTies(attempt)
-		mayGoOn := attempts < c.semaphore.slots.Permits && c.timeToTakeLock() > 0
-		if !mayGoOn || !c.lostSlotSinceListing(err) {
+		if c.semaphore == nil || !c.lostSpareSlotsToRival(err) {
+			return err
+		}
+		if losses >= c.semaphore.slots.Permits || c.timeToTakeLock() <= 0 {
 			return err
 		}
 	}
 }
 
-// attemptAndRetryTies makes the attempt of a try, and repeats it only after a tie.
+// attemptAndRetryTies makes an attempt, and repeats it only after a tie.
 func (c *call) attemptAndRetryTies(attempt func() error) error {
 	began := time.Now()
-	c.firstAttemptDone = false // A try that has waited for the nodes begins anew.
 	var previous broadcast.Tally
 	for rounds := 1; ; rounds++ {
 		c.lostSlotRound = nil

@@ -56,6 +56,8 @@ func NextPage(pages [][]int, minNodes int) int {
 	return candidates[minNodes-1]
 }
 
-// mayBeTruncated reports whether the node may have more free slots than a page shows. That is not only so at the maximum
-// length: a node looks for further free slots only when it knows fewer than a small semaphore has (see vacancies.lua).
+// mayBeTruncated reports whether the node may have more free slots than a page shows. A node sweeps again only when
+// fewer than 100 vacancies are left (see vacancies.lua), so any page of 100 or more may be incomplete.
+//
+// A small semaphore has no further page. Nobody asks for one, since 100 free slots are enough for the largest set.
 func mayBeTruncated(page []int) bool { return len(page) >= protocol.MaxSlotsReadDirectly }
