@@ -44,8 +44,9 @@ var reasons = []struct {
 		return a.part || a.others || a.took < time.Second || a.begun&robs != 0 || w.bad || len(w.detached) > 0 || w.is&kept != 0
 	}},
 	{redlock.ErrNoQuorum, func(w *world, a *answer) bool {
-		// A renewal holds the first call back for a round trip.
-		together := w.when == 0 || w.is&eager != 0 && w.when > 0 && w.when < 6*ms
+		// A renewal holds the first call back for a round trip. So may Close's release of another lock of a set.
+		heldBack := w.is&eager != 0 || w.is&partial != 0 && w.first.is&closes != 0
+		together := w.when == 0 || heldBack && w.when > 0 && w.when < 6*ms
 
 		split := w.state > 0 && together && a.begun&robs != 0                                                    // each of two calls is first on one node, and the third is away
 		minority := w.is&bare != 0 && w.state > 0                                                                // the MinHold reaches one node
