@@ -27,7 +27,7 @@ func TestTableLeases(t *testing.T) {
 		cells = slices.DeleteFunc(cells, func(c leaseCell) bool { return !matches(part, c.String()) })
 	}
 	if len(cells) == 0 {
-		t.Skip("TABLE selects no cell of this table")
+		t.Fatal("TABLE selects no cell of TestTableLeases: correct it, or play only TestTable with -run 'TestTable$'")
 	}
 	found := make(findings)
 	for _, c := range sampleOf(cells, 0) {

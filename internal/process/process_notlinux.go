@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// fsyncWatcher is a stub on this system, because watching fsyncs needs the /proc of Linux.
+// fsyncWatcher cannot be started on this system, because watching fsyncs needs the /proc of Linux.
 type fsyncWatcher struct{ aofPath string }
 
 func startFsyncWatcher(int, string) (*fsyncWatcher, error) {
