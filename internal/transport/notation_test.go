@@ -57,6 +57,9 @@ func (s *subject) expand(line string) string {
 			return newValue()
 		case name == "id":
 			return s.info("replication", "master_replid")
+		case name == "otherid":
+			// The scripts compare only as many digits as the epoch has, so a short identity could match by chance.
+			return strings.Repeat("a", 40)
 		case name == "name":
 			return s.Addr()
 		case name == "op":
