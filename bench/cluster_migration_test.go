@@ -12,6 +12,7 @@ import (
 	"github.com/go-redsync/redsync/v4"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 
+	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -28,7 +29,7 @@ func TestMigrationOnACluster(t *testing.T) {
 		t.Cleanup(func() { _ = locker.Close() })
 		return locker
 	}
-	if err := open().Bootstrap(t.Context()); err != nil {
+	if err := procs.Bootstrap(t.Context(), open()); err != nil {
 		t.Fatal(err)
 	}
 	withRedsync := deployRedsync(redsync.New(goredis.NewPool(cluster.Client())))

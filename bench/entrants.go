@@ -18,6 +18,7 @@ import (
 	"github.com/redis/rueidis/rueidislock"
 
 	"github.com/quorumlock/redlock/chaos"
+	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -112,8 +113,8 @@ func lowerFloorByAMinute(client redis.UniversalClient, epochKey string) {
 }
 
 func using(l *redlock.Locker, waiting ...redlock.LockOption) subject {
-	err := l.Bootstrap(context.Background())                               // the fleet is new, or was vouched for by the one before
-	for try := 1; try < 20 && errors.Is(err, redlock.ErrNoQuorum); try++ { // a busy machine may keep a node from answering
+	err := l.Bootstrap(context.Background())                             // the fleet is new, or was vouched for by the one before
+	for try := 1; try < 20 && errs.BootstrapMayHaveStalled(err); try++ { // a busy machine may keep a node from answering
 		time.Sleep(250 * time.Millisecond) // A node that did not answer is left out for a while.
 		err = l.Bootstrap(context.Background())
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/acquire"
 	"github.com/quorumlock/redlock/internal/engine"
+	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -51,7 +52,12 @@ func (f *Fleet) bootstrapOnce(locker *redlock.Locker) error {
 	if f.bootstrapped[settings.Keys.Namespace] {
 		return nil
 	}
-	if err := locker.Bootstrap(context.Background()); err != nil {
+	err := locker.Bootstrap(context.Background())
+	if errors.Is(err, errs.ErrVouchRefused) {
+		// A busy machine may have delayed the request past its deadline, which is no fault of the test.
+		err = locker.Bootstrap(context.Background())
+	}
+	if err != nil {
 		return err
 	}
 	f.bootstrapped[settings.Keys.Namespace] = true

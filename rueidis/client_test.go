@@ -66,7 +66,7 @@ func TestFromClients(t *testing.T) {
 	redlocktest.RequireServer(t)
 	server := redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Proxied()).Node(0)
 	c, ctx := theirs(t, option(nil, server.Addr())), t.Context()
-	locker, err := FromClients([]rueidis.Client{c})
+	locker, err := FromClients([]rueidis.Client{c}, redlock.WithNodeTimeout(2*time.Second)) // The machine may be busy.
 	if err != nil {
 		t.Fatal(err)
 	}

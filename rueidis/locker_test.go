@@ -24,7 +24,7 @@ func TestLocker(t *testing.T) {
 	}
 	fleet, ctx := redlocktest.New(t, 3), t.Context()
 	a, b, c := option(nil, fleet.Node(0).Addr()), option(nil, fleet.Node(1).Addr()), option(nil, fleet.Node(2).Addr())
-	locker, err := New([]rueidis.ClientOption{a, b, c}, redlock.WithTTL(3*time.Second))
+	locker, err := New([]rueidis.ClientOption{a, b, c}, redlock.WithTTL(3*time.Second), redlock.WithNodeTimeout(time.Second))
 	is(err, nil)
 	defer locker.Close()
 	is(locker.Bootstrap(ctx), nil)

@@ -113,8 +113,7 @@ func Bootstrap(ctx context.Context, l *redlock.Locker) (err error) {
 	for end := time.Now().Add(30 * time.Second); ctx.Err() == nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		again := err != nil
 		err = l.Bootstrap(ctx)
-		wasTooSlow := errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, errs.ErrVouchRefused)
-		if wasTooSlow {
+		if errs.BootstrapMayHaveStalled(err) {
 			continue
 		}
 		if again && errors.Is(err, redlock.ErrConfig) {

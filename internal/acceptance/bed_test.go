@@ -21,6 +21,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/ports"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -145,7 +146,7 @@ func (t *bed) closing(l *redlock.Locker, err error) *redlock.Locker {
 func (t *bed) bootstrap(l *redlock.Locker) *redlock.Locker {
 	t.Helper()
 	err := l.Bootstrap(t.ctx())
-	for tries := 0; errors.Is(err, redlock.ErrNoQuorum) && tries < 20; tries++ { // a busy machine may keep a node from answering
+	for tries := 0; errs.BootstrapMayHaveStalled(err) && tries < 20; tries++ { // a busy machine may keep a node from answering
 		time.Sleep(50 * time.Millisecond)
 		err = l.Bootstrap(t.ctx())
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/internal/sentineltest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -51,7 +52,7 @@ func TestNewUniversalOnACluster(t *testing.T) {
 	cluster := redlocktest.NewCluster(t, 3, redlocktest.ClusterReplicas(0))
 	client := cluster.Client()
 	voters := mustOpen(t)(redlock.NewUniversal(embeddingClient{client}))
-	if err := voters.Bootstrap(t.Context()); err != nil {
+	if err := procs.Bootstrap(t.Context(), voters); err != nil {
 		t.Fatal(err)
 	}
 	wantKey(t, voters, client, "voters", false, true)
@@ -94,7 +95,7 @@ func TestNewUniversalBehindSentinel(t *testing.T) {
 	defer routed.Close()
 
 	locker := mustOpen(t)(redlock.NewUniversal(embeddingClient{routed}))
-	if err := locker.Bootstrap(t.Context()); err != nil {
+	if err := procs.Bootstrap(t.Context(), locker); err != nil {
 		t.Fatal(err)
 	}
 	// Only a client that is known to follow Sentinel gets the restart guard's rules for failovers.

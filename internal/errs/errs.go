@@ -33,6 +33,13 @@ var ErrGaveUp = errors.New("redlock: gave up")
 // ErrVouchRefused means that a node which Bootstrap had found new has then refused to vote at once. It comes with ErrConfig.
 var ErrVouchRefused = errors.New("a node changed while Bootstrap looked at it, or got the request too late")
 
+// BootstrapMayHaveStalled reports whether a busy machine can explain an error of Bootstrap. Whoever has just started
+// the nodes may then call it again. Bootstrap does not do that itself, because each call states anew that nobody holds
+// a lock.
+func BootstrapMayHaveStalled(err error) bool {
+	return errors.Is(err, ErrNoQuorum) || errors.Is(err, ErrVouchRefused)
+}
+
 // ErrWaitOver means that the time limit of a wait has passed, usually that of the option Wait. It never
 // reaches users: the call returns the result of its last attempt instead.
 var ErrWaitOver = errors.New("redlock: waited")

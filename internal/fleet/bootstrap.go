@@ -119,6 +119,8 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 			return a.surveyRequest()
 		}
 		// The deadline includes the time that the slowest node took to scan its keys, not just this node.
+		// It must not grow to the stall timeout. By then the request has been repeated (R6), so its first copy could
+		// arrive after Bootstrap has succeeded, and let a node vote that has granted a lock and been flushed since.
 		allowance := time.Since(began) + 2*a.group.Settings.NodeTimeout
 		if vouch.Force {
 			// A forced Vouch replaces an epoch. After a longer delay, that may be the epoch of a later quarantine.

@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -74,7 +75,7 @@ func (s *Scene) Given(is bool, premise string) {
 // Bootstrap lets a guarded majority vote at once. A busy machine may keep a real node from answering for a while.
 func (s *Scene) Bootstrap(l *redlock.Locker) {
 	err := l.Bootstrap(s.Ctx)
-	for end := time.Now().Add(5 * s.TTL); errors.Is(err, redlock.ErrNoQuorum) && time.Now().Before(end); {
+	for end := time.Now().Add(5 * s.TTL); errs.BootstrapMayHaveStalled(err) && time.Now().Before(end); {
 		time.Sleep(s.TTL / 40)
 		err = l.Bootstrap(s.Ctx)
 	}

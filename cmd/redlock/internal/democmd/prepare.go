@@ -2,7 +2,6 @@ package democmd
 
 import (
 	"context"
-	"errors"
 	"io"
 	"slices"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/load"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -65,7 +65,7 @@ func (d *demo) prepareNodes(ctx context.Context, stderr io.Writer) error {
 func (d *demo) bootstrap(ctx context.Context, lockers *groups.Groups) {
 	err := lockers.Bootstrap(ctx)
 	// On a busy machine the nodes may need longer than a node timeout to start answering.
-	for retries := 0; retries < 2 && errors.Is(err, redlock.ErrNoQuorum); retries++ {
+	for retries := 0; retries < 2 && errs.BootstrapMayHaveStalled(err); retries++ {
 		err = lockers.Bootstrap(ctx)
 	}
 	if err != nil {
