@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261231094843-b808031f82bb
+	github.com/quorumlock/redlock v0.0.0-20261231103551-d5c72db7740a
 	github.com/redis/rueidis v1.0.79
 )
 
