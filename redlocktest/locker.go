@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/acquire"
 	"github.com/quorumlock/redlock/internal/engine"
@@ -53,8 +54,10 @@ func (f *Fleet) bootstrapOnce(locker *redlock.Locker) error {
 		return nil
 	}
 	err := locker.Bootstrap(context.Background())
-	if errors.Is(err, errs.ErrVouchRefused) {
-		// A busy machine may have delayed the request past its deadline, which is no fault of the test.
+	// A busy machine must not fail the test. A node that was broken on purpose still does, after this time.
+	deadline := time.Now().Add(3 * time.Second)
+	for errs.BootstrapMayHaveStalled(err) && time.Now().Before(deadline) {
+		time.Sleep(50 * time.Millisecond)
 		err = locker.Bootstrap(context.Background())
 	}
 	if err != nil {

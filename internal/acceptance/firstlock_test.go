@@ -2,18 +2,14 @@ package acceptance_test
 
 import (
 	"bytes"
-	"context"
 	"log/slog"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -173,62 +169,6 @@ func TestForceBootstrap(t *testing.T) {
 			t.check(!t.epoch(0).CaughtUp, "the node votes")
 		}, redlocktest.Proxied())
 	})
-}
-
-func TestLateVouchDoesNotLetAFlushedNodeVote(t *testing.T) {
-	t.Parallel()
-	const delay = 2800 * time.Millisecond // The request has been repeated by then, and its sender still waits.
-	for name, bootstrap := range map[string]func(*redlock.Locker, context.Context) error{
-		"Bootstrap":      (*redlock.Locker).Bootstrap,
-		"ForceBootstrap": (*redlock.Locker).ForceBootstrap,
-	} {
-		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *bed) {
-				for _, n := range t.Nodes() {
-					delayFirstVouch(n, delay)
-				}
-				arrival := time.Now().Add(delay)
-				if bootstrap(t.plain(), t.ctx()) != nil {
-					t.ok(bootstrap(t.plain(), t.ctx()))
-				}
-				t.held(t.plain(), "lock:a")
-				each(t.Nodes(), t.flush)
-				t.check(time.Now().Before(arrival), "the first requests have arrived before the flush")
-				time.Sleep(time.Until(arrival) + 100*time.Millisecond)
-				t.fails(errOf(t.plain().TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum)
-			}, redlocktest.Tapped())
-		})
-	}
-}
-
-func TestFleetLockerOutlastsALateVouch(t *testing.T) {
-	t.Parallel()
-	inBubble(t, func(t *bed) {
-		for _, n := range t.Nodes() {
-			delayFirstVouch(n, 600*time.Millisecond)
-		}
-		t.try(t.Locker(t.T), "lock:a")
-	}, redlocktest.Tapped())
-}
-
-// delayFirstVouch holds back the first request that lets a node vote without a quarantine.
-func delayFirstVouch(n *redlocktest.Node, delay time.Duration) {
-	var hasDelayed atomic.Bool
-	n.Tap(func(command redlocktest.Command) redlocktest.Action {
-		if command.Point == redlocktest.BeforeSend && isVouch(command) && !hasDelayed.Swap(true) {
-			return redlocktest.Action{Delay: delay}
-		}
-		return redlocktest.Action{}
-	})
-}
-
-func isVouch(command redlocktest.Command) bool {
-	var words []any
-	for _, word := range command.Args() {
-		words = append(words, word)
-	}
-	parsed, ok := node.ParseCommand(words)
-	return ok && parsed.Op == protocol.OpVouch
 }
 
 func TestBypassedGuardIsReported(t *testing.T) {

@@ -2,6 +2,7 @@ package broadcast
 
 import (
 	"context"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -33,6 +34,7 @@ func (g *Group) GatherPages(ctx context.Context, requestFor func(i int) node.Req
 		return Tally{}, err
 	}
 	b := g.NewGather(node.Request{})
+	repliedAt := make([]time.Time, g.Size())
 	for i, n := range g.Nodes {
 		req := requestFor(i)
 		protocol.SetPatience(&req, b.Patience())
@@ -41,12 +43,17 @@ func (g *Group) GatherPages(ctx context.Context, requestFor func(i int) node.Req
 			// fallen behind may drop the Scan, so that it does not delay the caller.
 			req.Decided = b.decided
 		}
-		sendPaged(ctx, n, req, nil, func(reply node.Reply) { b.Record(i, reply) })
+		sendPaged(ctx, n, req, nil, func(reply node.Reply) {
+			repliedAt[i] = time.Now()
+			b.Record(i, reply)
+		})
 	}
 	if err := g.Await(ctx, b.Complete()); err != nil {
 		return Tally{}, err
 	}
-	return b.Tally(), nil
+	tally := b.Tally()
+	tally.RepliedAt = repliedAt
+	return tally, nil
 }
 
 // sendPaged requests one page after the other, and calls done after the last. earlierKeys are the keys

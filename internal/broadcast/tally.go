@@ -24,6 +24,9 @@ type Tally struct {
 	// dropped it (DropPlainGrants).
 	Replies []node.Reply
 
+	// RepliedAt has the time at which the last page of each node has arrived. Only GatherPages sets it.
+	RepliedAt []time.Time
+
 	group *Group
 }
 

@@ -34,8 +34,8 @@ var ErrGaveUp = errors.New("redlock: gave up")
 var ErrVouchRefused = errors.New("a node changed while Bootstrap looked at it, or got the request too late")
 
 // BootstrapMayHaveStalled reports whether a busy machine can explain an error of Bootstrap. Whoever has just started
-// the nodes may then call it again. Bootstrap does not do that itself, because each call states anew that nobody holds
-// a lock.
+// the nodes may then call it again. Bootstrap does not do that itself, because only the caller knows that still nobody
+// holds a lock.
 func BootstrapMayHaveStalled(err error) bool {
 	return errors.Is(err, ErrNoQuorum) || errors.Is(err, ErrVouchRefused)
 }

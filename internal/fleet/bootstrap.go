@@ -118,10 +118,7 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 			// An earlier Bootstrap has let this node vote. Only check that it still does.
 			return a.surveyRequest()
 		}
-		// The deadline includes the time that the slowest node took to scan its keys, not just this node.
-		// It must not grow to the stall timeout. By then the request has been repeated (R6), so its first copy could
-		// arrive after Bootstrap has succeeded, and let a node vote that has granted a lock and been flushed since.
-		allowance := time.Since(began) + 2*a.group.Settings.NodeTimeout
+		allowance := a.vouchAllowance(began, survey.RepliedAt[i])
 		if vouch.Force {
 			// A forced Vouch replaces an epoch. After a longer delay, that may be the epoch of a later quarantine.
 			allowance = min(allowance, a.group.Settings.MinQuarantine)
@@ -139,6 +136,20 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 	}
 	a.tokens.Observe(vouch.Floor)
 	return nil
+}
+
+// vouchAllowance returns for how long after its survey a node may accept a Vouch that is sent now. The node has read
+// its clock at some time between surveyBegan and repliedAt.
+//
+// A Vouch needs two node timeouts from now, and counting from surveyBegan grants them in any case. But a survey that was
+// slow on its way to the node then adds its delay. So a limit that counts from repliedAt ends the Vouch before it is
+// repeated, after three quarters of the stall timeout (R6). Otherwise its first copy could arrive after Bootstrap has
+// succeeded, and let a node vote that has granted a lock and been flushed since.
+func (a *Admin) vouchAllowance(surveyBegan, repliedAt time.Time) time.Duration {
+	margin := 2 * a.group.Settings.NodeTimeout
+	needed := time.Since(surveyBegan) + margin
+	limit := time.Since(repliedAt) + max(margin, a.group.Settings.StallTimeout/2)
+	return min(needed, limit)
 }
 
 // QuarantineDuration returns how long a new node has no vote if it is not bootstrapped.
