@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261231103551-d5c72db7740a
+	github.com/quorumlock/redlock v0.0.0-20261231103953-75e49c26f202
 )
 
 require (
