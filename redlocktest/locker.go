@@ -54,7 +54,7 @@ func (f *Fleet) bootstrapOnce(locker *redlock.Locker) error {
 		return nil
 	}
 	err := locker.Bootstrap(context.Background())
-	// A busy machine must not fail the test. A node that was broken on purpose still does, after this time.
+	// A busy machine must not fail the test. If a node was broken on purpose, the test fails after this time.
 	deadline := time.Now().Add(3 * time.Second)
 	for errs.BootstrapMayHaveStalled(err) && time.Now().Before(deadline) {
 		time.Sleep(50 * time.Millisecond)

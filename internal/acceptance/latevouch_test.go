@@ -1,6 +1,7 @@
 package acceptance_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -13,19 +14,21 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+var bootstrapsByName = map[string]func(*redlock.Locker, context.Context) error{
+	"Bootstrap":      (*redlock.Locker).Bootstrap,
+	"ForceBootstrap": (*redlock.Locker).ForceBootstrap,
+}
+
 func TestLateVouchDoesNotLetAFlushedNodeVote(t *testing.T) {
 	t.Parallel()
 	// The first copy of the Vouch arrives after its repetition on a new connection.
 	const vouchDelay = 2600 * time.Millisecond
-	for name, bootstrap := range map[string]func(*redlock.Locker, context.Context) error{
-		"Bootstrap":      (*redlock.Locker).Bootstrap,
-		"ForceBootstrap": (*redlock.Locker).ForceBootstrap,
-	} {
+	for name, bootstrap := range bootstrapsByName {
 		for _, surveyDelay := range []time.Duration{0, 2200 * time.Millisecond} {
 			t.Run(fmt.Sprint(name, ", survey delayed by ", surveyDelay), func(t *testing.T) {
 				inBubble(t, func(t *bed) {
 					for _, n := range t.Nodes() {
-						delayFirstRequests(n, map[node.Op]time.Duration{protocol.OpSurvey: surveyDelay, protocol.OpVouch: vouchDelay})
+						delayFirstRequests(n, redlocktest.BeforeSend, map[node.Op]time.Duration{protocol.OpSurvey: surveyDelay, protocol.OpVouch: vouchDelay})
 					}
 					arrival := time.Now().Add(surveyDelay + vouchDelay)
 					// The first call fails if the nodes refuse the repetition. An operator then calls again.
@@ -45,18 +48,18 @@ func TestLateVouchDoesNotLetAFlushedNodeVote(t *testing.T) {
 
 func TestBootstrapOutlastsASlowReplyToItsSurvey(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *bed) {
-		for _, n := range t.Nodes() {
-			n.Tap(func(command redlocktest.Command) redlocktest.Action {
-				op, isRequest := opOf(command)
-				if isRequest && op == protocol.OpSurvey && command.Point == redlocktest.BeforeReply {
-					return redlocktest.Action{Delay: 700 * time.Millisecond}
-				}
-				return redlocktest.Action{}
+	for name, bootstrap := range bootstrapsByName {
+		for _, delay := range []time.Duration{700 * time.Millisecond, 1400 * time.Millisecond, 2200 * time.Millisecond} {
+			t.Run(fmt.Sprint(name, ", ", delay), func(t *testing.T) {
+				inBubble(t, func(t *bed) {
+					for _, n := range t.Nodes() {
+						delayFirstRequests(n, redlocktest.BeforeReply, map[node.Op]time.Duration{protocol.OpSurvey: delay})
+					}
+					t.ok(bootstrap(t.plain(), t.ctx()))
+				}, redlocktest.Tapped())
 			})
 		}
-		t.ok(t.plain().Bootstrap(t.ctx()))
-	}, redlocktest.Tapped())
+	}
 }
 
 func TestFleetLockerOutlastsALateVouch(t *testing.T) {
@@ -65,7 +68,7 @@ func TestFleetLockerOutlastsALateVouch(t *testing.T) {
 		t.Run(fmt.Sprint(lateNodes, " late"), func(t *testing.T) {
 			inBubble(t, func(t *bed) {
 				for _, n := range t.Nodes()[:lateNodes] {
-					delayFirstRequests(n, map[node.Op]time.Duration{protocol.OpVouch: 600 * time.Millisecond})
+					delayFirstRequests(n, redlocktest.BeforeSend, map[node.Op]time.Duration{protocol.OpVouch: 600 * time.Millisecond})
 				}
 				t.try(t.Locker(t.T), "lock:a")
 				t.check(t.epoch(0).CaughtUp, "the late node does not vote")
@@ -74,15 +77,16 @@ func TestFleetLockerOutlastsALateVouch(t *testing.T) {
 	}
 }
 
-// delayFirstRequests holds back the first request of each of the given operations on its way to a node.
-func delayFirstRequests(n *redlocktest.Node, delays map[node.Op]time.Duration) {
+// delayFirstRequests holds back the first request of each of the given operations, or its result.
+func delayFirstRequests(n *redlocktest.Node, point redlocktest.Point, delays map[node.Op]time.Duration) {
 	wasSeen := map[node.Op]*atomic.Bool{}
 	for op := range delays {
 		wasSeen[op] = new(atomic.Bool)
 	}
 	n.Tap(func(command redlocktest.Command) redlocktest.Action {
 		op, isRequest := opOf(command)
-		if !isRequest || command.Point != redlocktest.BeforeSend || delays[op] == 0 || wasSeen[op].Swap(true) {
+		isScriptMissing := bytes.Contains(command.Reply(), []byte("NOSCRIPT"))
+		if !isRequest || command.Point != point || isScriptMissing || delays[op] == 0 || wasSeen[op].Swap(true) {
 			return redlocktest.Action{}
 		}
 		return redlocktest.Action{Delay: delays[op]}

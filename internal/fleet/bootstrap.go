@@ -71,6 +71,11 @@ func (a *Admin) surveyRequest() node.Request {
 	return protocol.Survey{Pattern: a.group.Settings.Keys.Pattern("")}.Request()
 }
 
+// quickSurveyRequest makes a survey for callers to whom keys do not matter. With its pattern it ends at the first key.
+func quickSurveyRequest() node.Request {
+	return protocol.Survey{Pattern: "*"}.Request()
+}
+
 // checkFleetIsNew returns ErrConfig unless the replies in survey show that no lock can be held. voting is the
 // number of nodes that vote already. It may exceed 0 only if this call continues an unfinished Bootstrap of
 // this Locker.
@@ -112,20 +117,27 @@ func floorAbove(survey broadcast.Tally, highestCounter uint64) uint64 {
 // letAllVoteWithoutQuarantine completes the Vouch request for each node and sends it, which lets the node vote without a
 // quarantine. survey has the replies that allow this, and began is a time before the nodes were asked for them.
 func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.Vouch, survey broadcast.Tally, began time.Time) error {
+	clocks, err := a.readClocksIfSurveyWasSlow(ctx, survey, began)
+	if err != nil {
+		return err
+	}
 	vouched, err := a.askEach(ctx, func(i int) node.Request {
 		surveyed := protocol.SurveyReplyOf(&survey.Replies[i])
 		if surveyed.State == node.Valid && !vouch.Force {
 			// An earlier Bootstrap has let this node vote. Only check that it still does.
 			return a.surveyRequest()
 		}
-		allowance := a.vouchAllowance(began, survey.RepliedAt[i])
+		// The deadline includes the time that the slowest node took to scan its keys, not just this node.
+		allowance := time.Since(began) + 2*a.group.Settings.NodeTimeout
 		if vouch.Force {
 			// A forced Vouch replaces an epoch. After a longer delay, that may be the epoch of a later quarantine.
 			allowance = min(allowance, a.group.Settings.MinQuarantine)
 		}
+		// The allowance counts the delay of the survey on its way to the node a second time, so it needs a limit.
+		limit := time.Since(clocks.RepliedAt[i]) + a.longestVouchLife()
 		forNode := vouch
 		forNode.Identity = surveyed.Identity
-		forNode.Deadline = surveyed.Now + uint64(allowance.Microseconds())
+		forNode.Deadline = min(surveyed.Now+uint64(allowance.Microseconds()), clocks.Replies[i].Now+uint64(limit.Microseconds()))
 		return forNode.Request()
 	})
 	if err != nil {
@@ -138,18 +150,22 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 	return nil
 }
 
-// vouchAllowance returns for how long after its survey a node may accept a Vouch that is sent now. The node has read
-// its clock at some time between surveyBegan and repliedAt.
+// longestVouchLife returns for how long after its sending a node may accept a Vouch at most.
 //
-// A Vouch needs two node timeouts from now, and counting from surveyBegan grants them in any case. But a survey that was
-// slow on its way to the node then adds its delay. So a limit that counts from repliedAt ends the Vouch before it is
-// repeated, after three quarters of the stall timeout (R6). Otherwise its first copy could arrive after Bootstrap has
-// succeeded, and let a node vote that has granted a lock and been flushed since.
-func (a *Admin) vouchAllowance(surveyBegan, repliedAt time.Time) time.Duration {
-	margin := 2 * a.group.Settings.NodeTimeout
-	needed := time.Since(surveyBegan) + margin
-	limit := time.Since(repliedAt) + max(margin, a.group.Settings.StallTimeout/2)
-	return min(needed, limit)
+// On a silent connection a request is repeated after three quarters of the stall timeout (R6), and the Vouch must have
+// expired by then. Otherwise its first copy could arrive after Bootstrap has succeeded, and let a node vote that has
+// granted a lock and been flushed since. For the time that is left, docs/safety.md assumes that nobody flushes a node.
+func (a *Admin) longestVouchLife() time.Duration {
+	return max(2*a.group.Settings.NodeTimeout, a.group.Settings.StallTimeout/2)
+}
+
+// readClocksIfSurveyWasSlow returns replies that tell the clock of each node: those of survey, or else new ones. The
+// time that a reply took to come back is lost to the life of the Vouch, so after a stall none would be left.
+func (a *Admin) readClocksIfSurveyWasSlow(ctx context.Context, survey broadcast.Tally, began time.Time) (broadcast.Tally, error) {
+	if time.Since(began) <= a.longestVouchLife()/2 {
+		return survey, nil
+	}
+	return a.askAll(ctx, quickSurveyRequest())
 }
 
 // QuarantineDuration returns how long a new node has no vote if it is not bootstrapped.

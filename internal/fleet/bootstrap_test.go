@@ -49,7 +49,7 @@ func TestAVouchIsBoundToTheSurveyOfItsNode(t *testing.T) {
 			f := newStubFleet(3)
 			f.nodes[1].clockAhead = time.Hour
 			f.before = func(n *stubNode, req node.Request) {
-				if n == f.nodes[2] && req.Op == protocol.OpSurvey {
+				if n == f.nodes[2] && req.Op == protocol.OpSurvey && len(n.received(protocol.OpSurvey)) == 1 {
 					time.Sleep(c.surveyTime)
 				}
 			}

@@ -122,8 +122,7 @@ type fleetReading struct {
 // readFleet reads all nodes. It reads the identities first: a node that restarts afterwards refuses its Vouch, so
 // the counters belong to the data that is vouched for.
 func (a *Admin) readFleet(ctx context.Context) (fleetReading, error) {
-	// Keys do not matter here, and with this pattern the survey ends at the first one.
-	survey, err := a.askAll(ctx, protocol.Survey{Pattern: "*"}.Request())
+	survey, err := a.askAll(ctx, quickSurveyRequest())
 	if err != nil {
 		return fleetReading{}, err
 	}
