@@ -22,10 +22,11 @@ fault 3.5s node 2 planned-failover
 fault 4.5s node 3 planned-failover
 fault 5.5s node 1 planned-failover`,
 	// A restarted master serves nothing for 2 s more, whatever the TTL. Keys with a short one would expire on it meanwhile.
+	// The holders must outlast the last restart, which on a busy machine is over only after about 35 s.
 	"servers restart in turn": shortClusterMaintenance + `ttl 10s
 maxttl 10s
 longttl 14s
-duration 33s
+duration 41s
 maxpause 19s
 fault 5s +500ms node 2 replica-away
 fault 6.5s +500ms node 3 kill-keep
