@@ -12,21 +12,21 @@ import (
 
 // shortMaintenancePlans are those on real servers that are short enough for every run of the slow tests. Each has four
 // short and four long locks. A cluster's lag is 17 s here, so no lock outlasts a quarantine that includes it.
+// A plan lasts longer than its duration if its faults end late, as three failovers do by 10 to 30 s.
 var shortMaintenancePlans = map[string]string{
 	"masters fail over in turn": shortClusterMaintenance + `ttl 5s
 maxttl 5s
 longttl 7s
-duration 33s
+duration 18s
 maxpause 12s
 fault 3.5s node 2 planned-failover
 fault 4.5s node 3 planned-failover
 fault 5.5s node 1 planned-failover`,
 	// A restarted master serves nothing for 2 s more, whatever the TTL. Keys with a short one would expire on it meanwhile.
-	// The holders must outlast the last restart, which on a busy machine is over only after about 35 s.
 	"servers restart in turn": shortClusterMaintenance + `ttl 10s
 maxttl 10s
 longttl 14s
-duration 41s
+duration 32s
 maxpause 19s
 fault 5s +500ms node 2 replica-away
 fault 6.5s +500ms node 3 kill-keep

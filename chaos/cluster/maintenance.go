@@ -49,7 +49,7 @@ func restarts(nodes []int, kinds []fault.Kind) stage.Event {
 	return e
 }
 
-// failovers replaces the master of each node, a second apart.
+// failovers replaces the master of each node. They are planned a second apart, but each waits for a healthy cluster.
 func failovers(nodes []int) stage.Event {
 	return stage.Event{Faults: stage.InTurn(fault.Fault{Kind: fault.PlannedFailover}, nodes, time.Second), Pause: 15 * time.Second}
 }
