@@ -30,6 +30,20 @@ func (g *Group) Gather(ctx context.Context, req node.Request) (Tally, error) {
 // a Scan in pages is asked again until the last page, and its reply then has the keys of all pages. The
 // error is ErrClosed or ctx.Err().
 func (g *Group) GatherPages(ctx context.Context, requestFor func(i int) node.Request) (Tally, error) {
+	sendAllPages := func(n node.Node, req node.Request, done func(node.Reply)) { sendPaged(ctx, n, req, nil, done) }
+	return g.gatherWith(ctx, requestFor, sendAllPages)
+}
+
+// GatherFirstPages is like GatherPages with the same request for all nodes, but asks each node only once.
+func (g *Group) GatherFirstPages(ctx context.Context, req node.Request) (Tally, error) {
+	return g.gatherWith(ctx, func(int) node.Request { return req }, node.Node.Send)
+}
+
+// sendFunc sends a request to a node, and calls done once with the reply.
+type sendFunc func(n node.Node, req node.Request, done func(node.Reply))
+
+// gatherWith asks each node through send, waits for all replies, and notes when each has come.
+func (g *Group) gatherWith(ctx context.Context, requestFor func(i int) node.Request, send sendFunc) (Tally, error) {
 	if err := g.CheckOpen(ctx); err != nil {
 		return Tally{}, err
 	}
@@ -43,7 +57,7 @@ func (g *Group) GatherPages(ctx context.Context, requestFor func(i int) node.Req
 			// fallen behind may drop the Scan, so that it does not delay the caller.
 			req.Decided = b.decided
 		}
-		sendPaged(ctx, n, req, nil, func(reply node.Reply) {
+		send(n, req, func(reply node.Reply) {
 			repliedAt[i] = time.Now()
 			b.Record(i, reply)
 		})

@@ -24,7 +24,7 @@ type Tally struct {
 	// dropped it (DropPlainGrants).
 	Replies []node.Reply
 
-	// RepliedAt has the time at which the last page of each node has arrived. Only GatherPages sets it.
+	// RepliedAt has the time at which the reply of each node was complete. Only GatherPages and GatherFirstPages set it.
 	RepliedAt []time.Time
 
 	group *Group

@@ -71,9 +71,14 @@ func (a *Admin) surveyRequest() node.Request {
 	return protocol.Survey{Pattern: a.group.Settings.Keys.Pattern("")}.Request()
 }
 
-// quickSurveyRequest makes a survey for callers to whom keys do not matter. With its pattern it ends at the first key.
-func quickSurveyRequest() node.Request {
-	return protocol.Survey{Pattern: "*"}.Request()
+// surveyFirstPage reads the identity, the role and the clock of every node, for callers to whom keys do not matter.
+// Further pages could cover a whole database, because the pattern of a voter matches only keys of its hash slot.
+func (a *Admin) surveyFirstPage(ctx context.Context) (broadcast.Tally, error) {
+	survey, err := a.group.GatherFirstPages(ctx, protocol.Survey{Pattern: "*"}.Request())
+	if err != nil {
+		return broadcast.Tally{}, errs.OrGaveUp(ctx, err, nil)
+	}
+	return survey, a.checkAllAnswered(ctx, survey)
 }
 
 // checkFleetIsNew returns ErrConfig unless the replies in survey show that no lock can be held. voting is the
@@ -134,10 +139,11 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 			allowance = min(allowance, a.group.Settings.MinQuarantine)
 		}
 		// The allowance counts the delay of the survey on its way to the node a second time, so it needs a limit.
-		limit := time.Since(clocks.RepliedAt[i]) + a.longestVouchLife()
+		nodeClock := max(clockLowerBound(survey, i), clockLowerBound(clocks, i))
+		limit := nodeClock + uint64(a.longestVouchLife().Microseconds())
 		forNode := vouch
 		forNode.Identity = surveyed.Identity
-		forNode.Deadline = min(surveyed.Now+uint64(allowance.Microseconds()), clocks.Replies[i].Now+uint64(limit.Microseconds()))
+		forNode.Deadline = min(surveyed.Now+uint64(allowance.Microseconds()), limit)
 		return forNode.Request()
 	})
 	if err != nil {
@@ -150,6 +156,12 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 	return nil
 }
 
+// clockLowerBound returns a time in µs that the clock of node i has reached by now. It is too low by the time that
+// the node's reply took to come back.
+func clockLowerBound(survey broadcast.Tally, i int) uint64 {
+	return survey.Replies[i].Now + uint64(time.Since(survey.RepliedAt[i]).Microseconds())
+}
+
 // longestVouchLife returns for how long after its sending a node may accept a Vouch at most.
 //
 // On a silent connection a request is repeated after three quarters of the stall timeout (R6), and the Vouch must have
@@ -160,12 +172,12 @@ func (a *Admin) longestVouchLife() time.Duration {
 }
 
 // readClocksIfSurveyWasSlow returns replies that tell the clock of each node: those of survey, or else new ones. The
-// time that a reply took to come back is lost to the life of the Vouch, so after a stall none would be left.
+// time that a reply took to come back shortens the life of the Vouch, so after a stall none would be left.
 func (a *Admin) readClocksIfSurveyWasSlow(ctx context.Context, survey broadcast.Tally, began time.Time) (broadcast.Tally, error) {
 	if time.Since(began) <= a.longestVouchLife()/2 {
 		return survey, nil
 	}
-	return a.askAll(ctx, quickSurveyRequest())
+	return a.surveyFirstPage(ctx)
 }
 
 // QuarantineDuration returns how long a new node has no vote if it is not bootstrapped.

@@ -71,6 +71,44 @@ func TestAVouchIsBoundToTheSurveyOfItsNode(t *testing.T) {
 	}
 }
 
+func TestAVouchLosesOnlyTheDelayOfTheQuickerClockReading(t *testing.T) {
+	const quick, slow = 1200 * time.Millisecond, 2 * time.Second
+	for name, delays := range map[string][]time.Duration{"first": {quick, slow}, "second": {slow, quick}} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newStubFleet(1)
+			f.nodes[0].replyDelays = delays
+			want(t, "error", f.Bootstrap(t.Context()), nil)
+			vouch := protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0])
+			want(t, "deadline", vouch.Deadline, microsFromNow(1500*time.Millisecond-quick))
+		})
+	}
+}
+
+func TestALargeDatabaseIsScannedOnlyForLocks(t *testing.T) {
+	const pages = 30
+	newLargeFleet := func() *stubFleet {
+		f := newStubFleet(1)
+		f.before = func(n *stubNode, _ node.Request) {
+			time.Sleep(200 * time.Millisecond)
+			n.state = protocol.StateMore
+			if len(n.received(protocol.OpSurvey))%pages == 0 {
+				n.state = node.Blank
+			}
+		}
+		return f
+	}
+	inBubble(t, "Bootstrap scans once, and then reads the clock", func(t *testing.T) {
+		f := newLargeFleet()
+		want(t, "error", f.Bootstrap(t.Context()), nil)
+		want(t, "pages", f.countReceived(protocol.OpSurvey), pages+1)
+	})
+	inBubble(t, "ForceBootstrap does not scan", func(t *testing.T) {
+		f := newLargeFleet()
+		want(t, "error", ForceBootstrap(t.Context(), f.Admin), nil)
+		want(t, "pages", f.countReceived(protocol.OpSurvey), 1)
+	})
+}
+
 func TestAnUnfinishedBootstrapGoesOnOnlyIfNoNodeCanHaveVoted(t *testing.T) {
 	for name, c := range map[string]struct {
 		meanwhile func(ctx context.Context, f *stubFleet)

@@ -91,14 +91,19 @@ func (a *Admin) askEach(ctx context.Context, requestFor func(i int) node.Request
 	if err != nil {
 		return broadcast.Tally{}, errs.OrGaveUp(ctx, err, nil)
 	}
+	return t, a.checkAllAnswered(ctx, t)
+}
+
+// checkAllAnswered returns an error unless the tally has an answer of every node.
+func (a *Admin) checkAllAnswered(ctx context.Context, t broadcast.Tally) error {
 	if t.NodeErrors() == nil {
-		return t, nil
+		return nil
 	}
 	// If Close or the end of ctx has made the requests fail, no node is to blame.
 	if err := a.group.CheckOpen(ctx); err != nil {
-		return t, errs.OrGaveUp(ctx, err, nil)
+		return errs.OrGaveUp(ctx, err, nil)
 	}
-	return t, t.Explain(errs.ErrNoQuorum, "all nodes must answer")
+	return t.Explain(errs.ErrNoQuorum, "all nodes must answer")
 }
 
 // hasMajorityWithout reports whether a majority remains if the given number of nodes is taken away.

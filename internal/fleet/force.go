@@ -122,7 +122,7 @@ type fleetReading struct {
 // readFleet reads all nodes. It reads the identities first: a node that restarts afterwards refuses its Vouch, so
 // the counters belong to the data that is vouched for.
 func (a *Admin) readFleet(ctx context.Context) (fleetReading, error) {
-	survey, err := a.askAll(ctx, quickSurveyRequest())
+	survey, err := a.surveyFirstPage(ctx)
 	if err != nil {
 		return fleetReading{}, err
 	}

@@ -48,6 +48,8 @@ type stubNode struct {
 	clockAhead time.Duration
 	longLocks  []protocol.LongLock
 
+	// replyDelays are the times that the next replies take to come back.
+	replyDelays []time.Duration
 	// failure, if set, is the reply to every request.
 	failure *node.Reply
 	// replyByOp replaces the reply to all requests of an operation.
@@ -72,7 +74,12 @@ func (n *stubNode) Send(req node.Request, done func(node.Reply)) {
 	case isReplaced:
 		done(reply)
 	default:
-		done(n.answer(req))
+		reply = n.answer(req)
+		if len(n.replyDelays) > 0 {
+			time.Sleep(n.replyDelays[0])
+			n.replyDelays = n.replyDelays[1:]
+		}
+		done(reply)
 	}
 }
 
