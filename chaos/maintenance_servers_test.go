@@ -12,7 +12,7 @@ import (
 
 // shortMaintenancePlans are those on real servers that are short enough for every run of the slow tests. Each has four
 // short and four long locks. A cluster's lag is 17 s here, so no lock outlasts a quarantine that includes it.
-// A plan lasts longer than its duration if its faults end late, as three failovers do by 10 to 30 s.
+// Each plan goes on for more than its maxpause after the beginning of its last fault, so that a longer pause shows.
 var shortMaintenancePlans = map[string]string{
 	"masters fail over in turn": shortClusterMaintenance + `ttl 5s
 maxttl 5s
@@ -26,7 +26,7 @@ fault 5.5s node 1 planned-failover`,
 	"servers restart in turn": shortClusterMaintenance + `ttl 10s
 maxttl 10s
 longttl 14s
-duration 32s
+duration 39s
 maxpause 19s
 fault 5s +500ms node 2 replica-away
 fault 6.5s +500ms node 3 kill-keep

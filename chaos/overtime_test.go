@@ -94,7 +94,7 @@ func TestOvertime(t *testing.T) {
 			plan:         twentySecondMaintenance + "fault 25s +500ms node 1 pause\n",
 			wantDuration: 20 * time.Second, wantFinding: "only 0 of 1 faults happened",
 		},
-		"a point is not waited for": {
+		"a fault that waits for a request does not prolong the plan": {
 			plan:         twentySecondMaintenance + "fault 19.99s +1ms node ? pause on extend after 1\n",
 			wantDuration: 20 * time.Second, wantFinding: "only 0 of 1 faults happened",
 		},

@@ -45,7 +45,7 @@ type driver struct {
 	errs []error
 }
 
-// Run carries out the faults until ctx ends, then heals what is still broken.
+// Run carries out the faults, and returns when all have ended. If ctx ends first, it heals what is still broken.
 // It records each fault when it is healed. The errors are those of the target:
 // what could not be done was not injected, and a run with one proves less than
 // it says.
@@ -66,7 +66,6 @@ func Run(ctx context.Context, target Victim, faults []fault.Fault, log *history.
 			d.heal(f, f.Nodes, began)
 		})
 	}
-	<-ctx.Done()
 	wg.Wait()
 	return d.errs
 }

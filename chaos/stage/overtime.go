@@ -3,17 +3,18 @@ package stage
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/nemesis"
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
 // getsOvertime says whether a plan is prolonged if its faults end late.
 //
 // The holders of a maintenance plan must outlast its faults, and no fixed duration ensures that on real servers. For
-// example, a cluster learns of a failover through pings between random members, which may take ten seconds or more.
+// example, the members of a cluster may need ten seconds or more to agree on all roles after a failover.
 func getsOvertime(p fault.Plan) bool {
 	// Only the end of the plan ends the wait for a point that no request reaches.
 	waitsForPoint := slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return f.On != nil })
@@ -28,32 +29,17 @@ func plannedEndOfFaults(p fault.Plan) (end time.Duration) {
 	return end
 }
 
-// awaitEndOfOvertime waits until as much time has passed after the last fault as the plan leaves there, or until ctx
-// ends. It returns the duration of the plan with its overtime.
-func (s *Stage) awaitEndOfOvertime(ctx context.Context) time.Duration {
-	timeAfterFaults := s.Plan.Duration - plannedEndOfFaults(s.Plan)
-	end := s.Plan.Duration
-	for {
-		workload.Idle(ctx, end-s.Log.Now())
-		postponed := s.earliestEndOfFaults() + timeAfterFaults
-		if ctx.Err() != nil || postponed <= end {
-			return end
-		}
-		end = postponed
-	}
-}
-
-// earliestEndOfFaults returns when the last fault has ended, or the present time if one has yet to end.
-func (s *Stage) earliestEndOfFaults() (end time.Duration) {
-	unfinished := len(s.Plan.Faults)
-	for _, r := range s.Log.Records() {
-		if r.Kind == history.Fault { // A fault is recorded when it ends.
-			unfinished--
-			end = max(end, r.Return)
-		}
-	}
-	if unfinished > 0 {
-		return s.Log.Now()
-	}
-	return end
+// workWithOvertime is workUnderFaults for a plan that gets overtime. After the last fault the clients work for as long
+// as the plan leaves there. The returned duration includes the overtime.
+func (s *Stage) workWithOvertime(ctx context.Context) (duration time.Duration, errs []error) {
+	acting, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() { s.Work(acting) })
+	errs = nemesis.Run(ctx, s.Target, s.Plan.Faults, s.Log)
+	workload.Idle(ctx, s.Plan.Duration-plannedEndOfFaults(s.Plan))
+	// The time is read before the clients are stopped, because the checkers excuse only calls that fail after it.
+	duration = max(s.Plan.Duration, s.Log.Now())
+	stop()
+	wg.Wait()
+	return duration, errs
 }

@@ -89,7 +89,13 @@ type Result struct {
 // Nothing counts that fails afterwards, since the signal that has ended ctx may have ended the
 // servers too: the last phase is left out, or cut short.
 func (s *Stage) Play(ctx context.Context) Result {
-	played, errs := s.workUnderFaults(ctx)
+	played := s.Plan
+	var errs []error
+	if getsOvertime(s.Plan) {
+		played.Duration, errs = s.workWithOvertime(ctx)
+	} else {
+		errs = s.workUnderFaults(ctx)
+	}
 	h := Header(played)
 	if ctx.Err() == nil && s.Scripts != nil {
 		h.Cost = true
@@ -105,27 +111,16 @@ func (s *Stage) Play(ctx context.Context) Result {
 	return Result{h, s.Log.Records(), errors.Join(errs...)}
 }
 
-// workUnderFaults runs the clients and the nemesis until the plan ends. The plan that it returns has any overtime in
-// its duration, from which the checkers know when the clients were stopped.
-func (s *Stage) workUnderFaults(ctx context.Context) (played fault.Plan, errs []error) {
-	played = s.Plan
-	var wg sync.WaitGroup
-	var acting context.Context
-	var stop context.CancelFunc
-	if getsOvertime(s.Plan) {
-		acting, stop = context.WithCancel(ctx)
-		wg.Go(func() {
-			played.Duration = s.awaitEndOfOvertime(ctx)
-			stop()
-		})
-	} else {
-		acting, stop = context.WithTimeout(ctx, s.Plan.Duration-s.Log.Now())
-	}
+// workUnderFaults runs the clients and the nemesis for the duration of the plan.
+func (s *Stage) workUnderFaults(ctx context.Context) (errs []error) {
+	acting, stop := context.WithTimeout(ctx, s.Plan.Duration-s.Log.Now())
 	defer stop()
+	var wg sync.WaitGroup
 	wg.Go(func() { errs = nemesis.Run(acting, s.Target, s.Plan.Faults, s.Log) })
 	s.Work(acting)
+	<-acting.Done()
 	wg.Wait()
-	return played, errs
+	return errs
 }
 
 // recordLoads records how many scripts each node has run.
