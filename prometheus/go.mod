@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261231104845-2633f22bcb63
+	github.com/quorumlock/redlock v0.0.0-20261231132705-efd43fe24779
 )
 
 require (
