@@ -27,7 +27,7 @@ import (
 //     Each call confirms anew that nobody holds a lock.
 //   - [ErrConfig] if a node has been in use, or has a key that may be a lock. Wait for the quarantine
 //     instead, which the first attempt to lock begins at the latest. The nodes then vote by themselves. Or call
-//     [Locker.ForceBootstrap]. If the error says that a request may have come too late, you may call Bootstrap again
+//     [Locker.ForceBootstrap]. If the error says "got the request too late", you may also call Bootstrap again
 //     as after ErrNoQuorum.
 //   - [ErrClosed] after Close.
 func (l *Locker) Bootstrap(ctx context.Context) error {

@@ -72,7 +72,8 @@ func (a *Admin) surveyRequest() node.Request {
 }
 
 // surveyFirstPage reads the identity, the role and the clock of every node, for callers to whom keys do not matter.
-// Further pages could cover a whole database, because the pattern of a voter matches only keys of its hash slot.
+// With its pattern the page ends at the first key. But a voter sees only the keys of its hash slot, so further pages
+// could cover a whole database.
 func (a *Admin) surveyFirstPage(ctx context.Context) (broadcast.Tally, error) {
 	survey, err := a.group.GatherFirstPages(ctx, protocol.Survey{Pattern: "*"}.Request())
 	if err != nil {
@@ -122,7 +123,7 @@ func floorAbove(survey broadcast.Tally, highestCounter uint64) uint64 {
 // letAllVoteWithoutQuarantine completes the Vouch request for each node and sends it, which lets the node vote without a
 // quarantine. survey has the replies that allow this, and began is a time before the nodes were asked for them.
 func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.Vouch, survey broadcast.Tally, began time.Time) error {
-	clocks, err := a.readClocksIfSurveyWasSlow(ctx, survey, began)
+	clocks, err := a.readClocks(ctx, survey, began)
 	if err != nil {
 		return err
 	}
@@ -139,8 +140,7 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 			allowance = min(allowance, a.group.Settings.MinQuarantine)
 		}
 		// The allowance counts the delay of the survey on its way to the node a second time, so it needs a limit.
-		nodeClock := max(clockLowerBound(survey, i), clockLowerBound(clocks, i))
-		limit := nodeClock + uint64(a.longestVouchLife().Microseconds())
+		limit := clocks.lowerBound(i) + uint64(a.longestVouchLife().Microseconds())
 		forNode := vouch
 		forNode.Identity = surveyed.Identity
 		forNode.Deadline = min(surveyed.Now+uint64(allowance.Microseconds()), limit)
@@ -156,12 +156,6 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 	return nil
 }
 
-// clockLowerBound returns a time in µs that the clock of node i has reached by now. It is too low by the time that
-// the node's reply took to come back.
-func clockLowerBound(survey broadcast.Tally, i int) uint64 {
-	return survey.Replies[i].Now + uint64(time.Since(survey.RepliedAt[i]).Microseconds())
-}
-
 // longestVouchLife returns for how long after its sending a node may accept a Vouch at most.
 //
 // On a silent connection a request is repeated after three quarters of the stall timeout (R6), and the Vouch must have
@@ -169,15 +163,6 @@ func clockLowerBound(survey broadcast.Tally, i int) uint64 {
 // granted a lock and been flushed since. For the time that is left, docs/safety.md assumes that nobody flushes a node.
 func (a *Admin) longestVouchLife() time.Duration {
 	return max(2*a.group.Settings.NodeTimeout, a.group.Settings.StallTimeout/2)
-}
-
-// readClocksIfSurveyWasSlow returns replies that tell the clock of each node: those of survey, or else new ones. The
-// time that a reply took to come back shortens the life of the Vouch, so after a stall none would be left.
-func (a *Admin) readClocksIfSurveyWasSlow(ctx context.Context, survey broadcast.Tally, began time.Time) (broadcast.Tally, error) {
-	if time.Since(began) <= a.longestVouchLife()/2 {
-		return survey, nil
-	}
-	return a.surveyFirstPage(ctx)
 }
 
 // QuarantineDuration returns how long a new node has no vote if it is not bootstrapped.

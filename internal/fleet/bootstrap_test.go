@@ -84,6 +84,21 @@ func TestAVouchLosesOnlyTheDelayOfTheQuickerClockReading(t *testing.T) {
 	}
 }
 
+func TestAClockThatJumpsBackBetweenItsReadingsDoesNotProlongAVouch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newStubFleet(1)
+		f.nodes[0].replyDelays = []time.Duration{2 * time.Second}
+		f.before = func(n *stubNode, _ node.Request) {
+			if len(n.received(protocol.OpSurvey)) > 1 {
+				n.clockAhead = -time.Hour
+			}
+		}
+		want(t, "error", f.Bootstrap(t.Context()), nil)
+		vouch := protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0])
+		want(t, "deadline", vouch.Deadline, microsFromNow(1500*time.Millisecond-time.Hour))
+	})
+}
+
 func TestALargeDatabaseIsScannedOnlyForLocks(t *testing.T) {
 	const pages = 30
 	newLargeFleet := func() *stubFleet {
@@ -102,7 +117,7 @@ func TestALargeDatabaseIsScannedOnlyForLocks(t *testing.T) {
 		want(t, "error", f.Bootstrap(t.Context()), nil)
 		want(t, "pages", f.countReceived(protocol.OpSurvey), pages+1)
 	})
-	inBubble(t, "ForceBootstrap does not scan", func(t *testing.T) {
+	inBubble(t, "ForceBootstrap reads one page", func(t *testing.T) {
 		f := newLargeFleet()
 		want(t, "error", ForceBootstrap(t.Context(), f.Admin), nil)
 		want(t, "pages", f.countReceived(protocol.OpSurvey), 1)
