@@ -128,6 +128,11 @@ func TestInterruptEndsOvertime(t *testing.T) {
 		if end := endOfLastHold(outcome).Round(time.Second); end != interruptAt {
 			t.Errorf("the last hold ended at %v, want %v", end, interruptAt)
 		}
+		played, err := fault.ParsePlayedPlan(outcome.Header.Plan)
+		must(t, err)
+		if played.Duration.Round(time.Second) != interruptAt {
+			t.Errorf("the history has the duration %v, want %v", played.Duration, interruptAt)
+		}
 		if findings := findingsOf(outcome); findings != "" {
 			t.Error(findings)
 		}

@@ -46,6 +46,7 @@ type driver struct {
 }
 
 // Run carries out the faults, and returns when all have ended. If ctx ends first, it heals what is still broken.
+// A fault whose point is never reached ends only with ctx.
 // It records each fault when it is healed. The errors are those of the target:
 // what could not be done was not injected, and a run with one proves less than
 // it says.

@@ -29,15 +29,23 @@ func plannedEndOfFaults(p fault.Plan) (end time.Duration) {
 	return end
 }
 
-// workWithOvertime is workUnderFaults for a plan that gets overtime. After the last fault the clients work for as long
-// as the plan leaves there. The returned duration includes the overtime.
+// workWithOvertime is workUnderFaults for a plan that gets overtime. When the faults have ended, the clients go on for
+// the time that the plan has between its last fault and its end. The returned duration includes the overtime.
 func (s *Stage) workWithOvertime(ctx context.Context) (duration time.Duration, errs []error) {
 	acting, stop := context.WithCancel(ctx)
+	faultsEnded := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() { s.Work(acting) })
-	errs = nemesis.Run(ctx, s.Target, s.Plan.Faults, s.Log)
-	workload.Idle(ctx, s.Plan.Duration-plannedEndOfFaults(s.Plan))
-	// The time is read before the clients are stopped, because the checkers excuse only calls that fail after it.
+	wg.Go(func() {
+		errs = nemesis.Run(acting, s.Target, s.Plan.Faults, s.Log)
+		close(faultsEnded)
+	})
+	select {
+	case <-faultsEnded:
+		workload.Idle(ctx, s.Plan.Duration-plannedEndOfFaults(s.Plan))
+	case <-ctx.Done():
+	}
+	// The time is read before stop, because the checkers excuse a call that is cut short only after the duration.
 	duration = max(s.Plan.Duration, s.Log.Now())
 	stop()
 	wg.Wait()
