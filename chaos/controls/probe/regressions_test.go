@@ -50,7 +50,6 @@ var regressions = schedules{
 	// nodes 4 and 5 arrive when the original lease would have ended.
 	"Detach after ExtendFor": func(w *world) {
 		first, b, c := w.prepareHandOver()
-		time.Sleep(ttl / 2) // A renewal sets the key on all nodes, so that all of them take part in the hand-over.
 		got := b.Waits(workload.How{Lease: ttl / 4})
 		b.mute(4, 5)
 		first.Unlock()

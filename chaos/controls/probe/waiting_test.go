@@ -18,9 +18,15 @@ func (w *world) prepareHandOver() (first *scene.Hold, b, c client) {
 	w.subscribes = false
 	before := b.Gets(plain)
 	got := a.Waits(plain)
+	// Without a delay, the request of client 1 could overtake the release on some nodes. These would lack its key,
+	// and so hand nothing over.
+	a.configure(func(l *link) { l.requestDelay = time.Microsecond })
 	before.Unlock()
 	first = got()
+	a.configure(func(l *link) { l.requestDelay = 0 })
+	time.Sleep(time.Microsecond) // The call has returned with a majority, and the other nodes follow.
 	w.Given(first != nil, "client 1 gets the lock")
+	w.Given(len(w.fleet.Keys(name)[name]) == nodes, "all nodes have the key of client 1")
 	b.Patience = 4 * ttl
 	return first, b, w.client()
 }
@@ -78,7 +84,6 @@ var waiting = schedules{
 	// first call already has the lock.
 	"value given out twice": func(w *world) {
 		first, b, _ := w.prepareHandOver()
-		time.Sleep(ttl / 2) // A renewal sets the key on all nodes, so that all of them take part in the hand-over.
 		got := b.Waits(plain)
 		w.Actor(b.Locker).Within(ttl).Waits(plain)
 		b.configure(func(l *link) { l.messageDelay = timeout / 10 }, 4, 5)
@@ -110,7 +115,6 @@ var waiting = schedules{
 	// the messages arrive.
 	"detached and forgotten": func(w *world) {
 		first, b, c := w.prepareHandOver()
-		time.Sleep(ttl / 2) // A renewal sets the key on all nodes, so that all of them take part in the hand-over.
 		got := b.Waits(plain)
 		b.mute(4, 5)
 		first.Unlock()
