@@ -54,7 +54,9 @@ func TestClockRate(t *testing.T) {
 	n := f.Node(2)
 	begin, pid := read(t, n), field(t, n, "process_id")
 	must(t, n.Restart())
-	if gained, least, _ := read(t, n).since(begin); gained < 2*least-0.1 {
+	// The clock runs at the real rate until the new process has loaded libfaketime, which may take most of the restart.
+	// A clock that forgot its drift would lose the 1.5 s that it has gained above.
+	if gained, least, _ := read(t, n).since(begin); gained < least-slack {
 		t.Errorf("a restart set the clock back: it gained %.3fs in %.3fs", gained, least)
 	}
 	if left, _ := filepath.Glob("/dev/shm/*faketime*_" + pid); len(left) > 0 {
