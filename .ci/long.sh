@@ -4,7 +4,7 @@
 # in virtual time use what is left of the cores, at a lower priority.
 
 # All long tests of these packages run in virtual time, or without a clock.
-computing_packages=(./internal/waiting ./internal/fleetmodel ./internal/fleetmodel/longlocks ./chaos/sim)
+computing_packages=(./internal/waiting ./internal/test/fleetmodel ./internal/test/fleetmodel/longlocks ./chaos/sim)
 # These are the searches of ./chaos in virtual time. A test that is missing here runs with those on real servers.
 computing_chaos_tests='^Test(Sim|Stack|LeaderOnHostedEndpoints|MaintenanceInSimulatedTime)$'
 
@@ -51,15 +51,15 @@ test_in_real_time() {
 		./chaos) long_step "$pkg in real time" long_test "$pkg" -skip "$computing_chaos_tests" ;;
 		./chaos/controls) ;; # This package runs alone, in the end.
 		./redlock) long_step "$pkg" long_test "$pkg" -skip '^TestTable$' ;;
-		./internal/maintenance) long_step "$pkg" long_test "$pkg" -parallel 6 ;;
+		./internal/test/maintenance) long_step "$pkg" long_test "$pkg" -parallel 6 ;;
 		*) long_step "$pkg" long_test "$pkg" ;;
 		esac
 	done
-	long_step './internal/acceptance with -race' race_whole_stack
+	long_step './internal/test/acceptance with -race' race_whole_stack
 }
 
-# race_whole_stack shows the race detector the bubbles of ./internal/acceptance too, for which the gate has no time.
-race_whole_stack() { REDLOCK_TEST_LONG='' long_test ./internal/acceptance "${race_flags[@]}"; }
+# race_whole_stack shows the race detector the bubbles of ./internal/test/acceptance too, for which the gate has no time.
+race_whole_stack() { REDLOCK_TEST_LONG='' long_test ./internal/test/acceptance "${race_flags[@]}"; }
 
 # race_slow_tests shows the race detector the slow tests of ./redlock too, for which the gate has no time.
 race_slow_tests() { REDLOCK_TEST_LONG='' long_test ./redlock "${race_flags[@]}" -skip "$real_time_tests|^TestTable\$"; }

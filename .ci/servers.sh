@@ -91,7 +91,7 @@ go_test_on() {
 # test_library_on tests the scripts, the transport and the whole stack. The longest package is named first, so that
 # it starts first.
 test_library_on() {
-	go_test_on "$1" ./internal/{acceptance,transport,wire,goredis} . ./node
+	go_test_on "$1" ./internal/{test/acceptance,transport,wire,goredis} . ./node
 }
 
 # test_briefly_on runs the library's tests beside those of clusters, which mostly wait.
@@ -119,7 +119,7 @@ test_thoroughly_on() {
 	local folder=$1 module status=0
 	test_library_on "$folder" || status=1
 	# These tests and examples give redlocktest a stand-in for their test, which cannot skip.
-	go_test_on "$folder" -skip 'NewLocker|^Example' ./cmd/redlock ./redlocktest ./internal/sentineltest ./leader || status=1
+	go_test_on "$folder" -skip 'NewLocker|^Example' ./cmd/redlock ./redlocktest ./internal/test/sentineltest ./leader || status=1
 	go_test_on "$folder" -run '^Test(Cluster|KillInMidAcquire|.*RealServers)$' ./chaos || status=1
 	for module in rueidis valkey; do
 		(cd "$module" && go_test_on "$folder" ./...) || status=1

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/maintenance"
+	"github.com/quorumlock/redlock/internal/test/maintenance"
 	"github.com/quorumlock/redlock/redlock"
 )
 

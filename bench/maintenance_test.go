@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/maintenance"
+	"github.com/quorumlock/redlock/internal/test/maintenance"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/redlock/internal/load"
 	"github.com/quorumlock/redlock/redlocktest"
 
-	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
 )
 
 func want(t *testing.T, got any, part string) {

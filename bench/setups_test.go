@@ -16,9 +16,9 @@ import (
 
 	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/internal/ports"
-	"github.com/quorumlock/redlock/internal/sentineltest"
-	"github.com/quorumlock/redlock/internal/serviceproxy"
+	"github.com/quorumlock/redlock/internal/test/ports"
+	"github.com/quorumlock/redlock/internal/test/sentineltest"
+	"github.com/quorumlock/redlock/internal/test/serviceproxy"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/slowtest"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -25,7 +25,7 @@ func TestFirstProgram(t *testing.T) {
 		must(t, single.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
 		run := startProgram(t, program, single.URLs()...)
 		run.awaitOutput(t, "no lock is granted for about 10s")
-		// The operator ends the wait. That it also ends by itself is shown in virtual time, in internal/acceptance.
+		// The operator ends the wait. That it also ends by itself is shown in virtual time, in internal/test/acceptance.
 		operator := openOperator(t, single.URLs())
 		must(t, errors.Join(operator.ForceBootstrap(t.Context()), operator.Close()))
 		run.wantAtItsEnd(t, "mine, with token")

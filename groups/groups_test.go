@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 
-	_ "github.com/quorumlock/redlock/internal/racecrash" // It keeps bubbles from crashing under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It keeps bubbles from crashing under -race.
 )
 
 // inBubble runs a test on three fleets of three embedded nodes each.

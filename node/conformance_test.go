@@ -6,8 +6,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/conformance"
 	"github.com/quorumlock/redlock/internal/goredis"
+	"github.com/quorumlock/redlock/internal/test/conformance"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )

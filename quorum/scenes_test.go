@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/redlock/internal/scenario"
+	"github.com/quorumlock/redlock/internal/test/scenario"
 	"github.com/quorumlock/redlock/quorum"
 )
 

@@ -3,7 +3,7 @@ package redlock_test
 import (
 	"testing"
 
-	"github.com/quorumlock/redlock/internal/racecrash"
+	"github.com/quorumlock/redlock/internal/test/racecrash"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	. "github.com/quorumlock/redlock/redlock"

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/machine"
+	"github.com/quorumlock/redlock/internal/bootclock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -165,7 +165,7 @@ func (n *link) now() weather {
 
 // Suspended is what a Locker asks its first node. It begins far below 0, as it may in a time namespace. So
 // a time of Go's clock does not pass for one of the Locker's in any test.
-func (n *link) Suspended() machine.Asleep { return machine.Asleep(n.now().slept - 1000*time.Hour) }
+func (n *link) Suspended() bootclock.Asleep { return bootclock.Asleep(n.now().slept - 1000*time.Hour) }
 
 // clock turns a time of the node into what the Locker reads.
 func (n *link) clock(µs uint64) uint64 {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/internal/model"
+	"github.com/quorumlock/redlock/internal/test/model"
 	wireformat "github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"

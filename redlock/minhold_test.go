@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/machine"
+	"github.com/quorumlock/redlock/internal/bootclock"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -18,7 +18,7 @@ type drowsyLink struct {
 	armed  *atomic.Bool
 }
 
-func (n drowsyLink) Suspended() machine.Asleep {
+func (n drowsyLink) Suspended() bootclock.Asleep {
 	asleep := n.link.Suspended()
 	if n.armed.Swap(false) {
 		n.client.suspend(ttl)

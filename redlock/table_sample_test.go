@@ -4,8 +4,8 @@ import (
 	"flag"
 	"os"
 
-	"github.com/quorumlock/redlock/internal/racecrash"
-	"github.com/quorumlock/redlock/internal/slowtest"
+	"github.com/quorumlock/redlock/internal/test/racecrash"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // The strides of the samples are primes, so that they do not keep meeting the same state, fate or moment.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/quorumlock/redlock/internal/scenario"
+	"github.com/quorumlock/redlock/internal/test/scenario"
 )
 
 // failureRecorder keeps the first failure of a line instead of failing the test.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/ports"
-	"github.com/quorumlock/redlock/internal/process"
+	"github.com/quorumlock/redlock/internal/test/ports"
+	"github.com/quorumlock/redlock/internal/test/process"
 	"github.com/quorumlock/redlock/redlocktest/internal/embedded"
 )
 

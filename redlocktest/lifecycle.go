@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/ports"
+	"github.com/quorumlock/redlock/internal/test/ports"
 	"github.com/quorumlock/redlock/redlocktest/internal/pipe"
 )
 

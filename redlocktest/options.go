@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/process"
+	"github.com/quorumlock/redlock/internal/test/process"
 )
 
 // Persistence says which data a node still has after Kill and Restart.

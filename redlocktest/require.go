@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/redlock/internal/process"
+	"github.com/quorumlock/redlock/internal/test/process"
 )
 
 // HasServer reports whether the option Processes can work here: redis-server is on PATH, and the system is a Unix.

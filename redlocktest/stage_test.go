@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
-	"github.com/quorumlock/redlock/internal/scenario"
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	"github.com/quorumlock/redlock/internal/test/scenario"
 )
 
 // hang bounds every wait. The limit catches a broken implementation, and says nothing about speed.

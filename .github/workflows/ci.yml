@@ -15,7 +15,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # internal/install gets versions from the history
+          fetch-depth: 0 # internal/test/install gets versions from the history
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
@@ -79,7 +79,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: go test -timeout 20m . ./node/... ./internal/transport ./internal/wire ./internal/goredis ./redlock/... ./multilock/... ./redlocktest/... ./cmd/redlock/... ./internal/acceptance
+      - run: go test -timeout 20m . ./node/... ./internal/transport ./internal/wire ./internal/goredis ./redlock/... ./multilock/... ./redlocktest/... ./cmd/redlock/... ./internal/test/acceptance
 
   fuzz:
     runs-on: ubuntu-latest

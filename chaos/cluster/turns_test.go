@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
-	_ "github.com/quorumlock/redlock/internal/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
 // Each fault takes longer than the time until the next, so all but the first have to wait.

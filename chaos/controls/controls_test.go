@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/chaos/ladder"
-	"github.com/quorumlock/redlock/internal/slowtest"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 

@@ -42,7 +42,7 @@ func undoneFixes() []Control {
 			replace("internal/fleet/tombstones.go", "ended = append(ended, entries[k])", "_ = k")),
 		undo("a hand-over leaves no tombstone",
 			replace("internal/wire/lua/pass.lua", "unlist_long_lock(key, ARGV[1], released_mark)", "unlist_long_lock(key, ARGV[1])"),
-			replace("internal/model/pass.go", "s.endLongLock(req.Key, req.Value, protocol.TombstoneOfRelease)", "s.unlistLongLock(req.Key, req.Value)")),
+			replace("internal/test/model/pass.go", "s.endLongLock(req.Key, req.Value, protocol.TombstoneOfRelease)", "s.unlistLongLock(req.Key, req.Value)")),
 		undo("a holder that was away is not told",
 			replace("internal/held/longlocks.go", "t.scheduleChecks(false)", "")),
 		undo("cancellations are not expected",

@@ -37,7 +37,7 @@ var longLockControls = []Control{
 		Search: sim,
 		Edits: []Edit{
 			replace("internal/wire/lua/copylong.lua", "  list_long_lock(key, value, ttl, ARGV[4])", ""),
-			replace("internal/model/longlocks.go", "s.listLongLock(lock.Key, lock.Value, ttl)", ""),
+			replace("internal/test/model/longlocks.go", "s.listLongLock(lock.Key, lock.Value, ttl)", ""),
 		},
 	},
 	{
@@ -47,7 +47,7 @@ var longLockControls = []Control{
 		Search: sim,
 		Edits: []Edit{
 			replace("internal/wire/lua/extend.lua", "    list_long_lock(key, value, ttl, ARGV[6])", ""),
-			replace("internal/model/locks.go", "s.listLongLock(req.Key, req.Value, toMillis(req.TTL))", ""),
+			replace("internal/test/model/locks.go", "s.listLongLock(req.Key, req.Value, toMillis(req.TTL))", ""),
 		},
 	},
 	{

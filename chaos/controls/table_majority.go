@@ -65,7 +65,7 @@ var majorityControls = []Control{
 		// which the schedule sets through an environment variable, to the clock and to the timers.
 		Edits: []Edit{
 			replace("internal/bootclock/clock.go", "now := time.Now()", "now := time.Now().Add(wallStep())"),
-			replace("internal/timers/schedule.go", "earliest.Sub(now)", "earliest.Sub(now)-wallStep()"),
+			replace("internal/held/timers/schedule.go", "earliest.Sub(now)", "earliest.Sub(now)-wallStep()"),
 		},
 	},
 	{
@@ -109,7 +109,7 @@ var majorityControls = []Control{
 			replace("internal/wire/lua/promotion.lua",
 				"if expiry_after_admission < full_lag and",
 				"if false and"),
-			replace("internal/model/guard.go", "if lag == 0 {", "if true {"),
+			replace("internal/test/model/guard.go", "if lag == 0 {", "if true {"),
 		},
 	},
 	{
@@ -125,7 +125,7 @@ var majorityControls = []Control{
 		Breaks: "a server votes for only one node of a client, however many addresses lead to the server",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/peers/peers.go", "if b.owner == member {", "if true {"),
+			replace("internal/transport/peers/peers.go", "if b.owner == member {", "if true {"),
 		},
 	},
 	{
@@ -143,7 +143,7 @@ var majorityControls = []Control{
 		Breaks: "a server may vote for another node once no connection of its previous node leads to it",
 		By:     check.Stuck,
 		Edits: []Edit{
-			replace("internal/peers/peers.go",
+			replace("internal/transport/peers/peers.go",
 				"return b.connections == 0 && !t.Before(b.expiresAt)",
 				"return t.IsZero()"),
 		},

@@ -50,7 +50,7 @@ var quarantineControls = []Control{
 			replace("internal/wire/lua/extend.lua",
 				"abstention = (is_long or not left) and vote_once()",
 				"abstention = is_long and vote_once()"),
-			replace("internal/model/locks.go", "if isLong || !holderMatches {", "if isLong {"),
+			replace("internal/test/model/locks.go", "if isLong || !holderMatches {", "if isLong {"),
 		},
 	},
 	{
@@ -152,7 +152,7 @@ var quarantineControls = []Control{
 		Search: sim,
 		Edits: []Edit{
 			replace("internal/wire/lua/admit.lua", "math.max(longest_unlisted_ttl(max_ttl), ARGV[3] + 0)", "ARGV[3]"),
-			replace("internal/model/guard.go",
+			replace("internal/test/model/guard.go",
 				"max(s.longestTTL(maxTTL), toMillis(req.MinQuarantine))",
 				"toMillis(req.MinQuarantine)"),
 			replace("internal/fleet/settle.go",

@@ -52,7 +52,7 @@ var waitingControls = []Control{
 		Edits: []Edit{
 			replace("internal/waiting/deadwaiters.go", "c.TTL <= min(c.MaxTTL, longestFullHandOver)", "true"),
 			replace("internal/wire/lua/pass.lua", "tonumber(ttl) > max_ttl", "false"),
-			replace("internal/model/pass.go", "s.isLong(rules, ttl)", "false"),
+			replace("internal/test/model/pass.go", "s.isLong(rules, ttl)", "false"),
 		},
 	},
 	{

@@ -13,7 +13,7 @@ import (
 	"sync"
 
 	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/internal/sentineltest"
+	"github.com/quorumlock/redlock/internal/test/sentineltest"
 )
 
 // Kinds are the faults that a group can suffer.

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
-	"github.com/quorumlock/redlock/internal/machine"
+	"github.com/quorumlock/redlock/internal/bootclock"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -196,9 +196,9 @@ func (t *turns) tell(reply node.Reply, done func(node.Reply)) {
 	}
 }
 
-// Suspended implements machine.Sleeper.
-func (t *turns) Suspended() machine.Asleep {
+// Suspended implements bootclock.Sleeper.
+func (t *turns) Suspended() bootclock.Asleep {
 	t.l.n.mu.Lock()
 	defer t.l.n.mu.Unlock()
-	return machine.Asleep(t.l.n.slept)
+	return bootclock.Asleep(t.l.n.slept)
 }

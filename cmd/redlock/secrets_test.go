@@ -14,7 +14,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/address/addresstest"
-	"github.com/quorumlock/redlock/internal/slowtest"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/quorumlock/redlock/internal/bootclock"
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/errs"
-	_ "github.com/quorumlock/redlock/internal/racecrash" // It lets bubbles run under -race.
 	"github.com/quorumlock/redlock/internal/settings"
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 	"github.com/quorumlock/redlock/internal/waiting"
 	"github.com/quorumlock/redlock/node"
 )

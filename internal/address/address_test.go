@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/neweroptions"
+	"github.com/quorumlock/redlock/internal/goredis/neweroptions"
 )
 
 // describe returns all that an address says, leaving out what has its default value.

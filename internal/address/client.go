@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/redlock/internal/driver"
-	"github.com/quorumlock/redlock/internal/neweroptions"
+	"github.com/quorumlock/redlock/internal/goredis/neweroptions"
 )
 
 const (

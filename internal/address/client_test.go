@@ -17,7 +17,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	_ "github.com/quorumlock/redlock/internal/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
 func TestEachKindOfClientLeavesRetriesAndTimeOutsToTheLibrary(t *testing.T) {

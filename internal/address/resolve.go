@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorumlock/redlock/internal/neweroptions"
+	"github.com/quorumlock/redlock/internal/goredis/neweroptions"
 	"github.com/quorumlock/redlock/internal/padding"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 
-	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
 )
 
 // pending stands for a reply that has not arrived.

@@ -21,8 +21,8 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/goredis/neweroptions"
 	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/internal/neweroptions"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 

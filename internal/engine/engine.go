@@ -32,12 +32,11 @@ import (
 	"github.com/quorumlock/redlock/internal/fleet"
 	"github.com/quorumlock/redlock/internal/freeslots"
 	"github.com/quorumlock/redlock/internal/held"
-	"github.com/quorumlock/redlock/internal/machine"
-	"github.com/quorumlock/redlock/internal/polladapter"
 	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/internal/subscriptions"
 	"github.com/quorumlock/redlock/internal/tokens"
 	"github.com/quorumlock/redlock/internal/waitqueue"
+	"github.com/quorumlock/redlock/internal/waitqueue/polladapter"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -208,7 +207,7 @@ func (e *Engine) createComponents(admissionTimeout time.Duration, suspensions bo
 // suspensionSource returns the function that tells how long this machine has been suspended. The answer comes
 // from n if n is a simulated node, and otherwise from the operating system.
 func suspensionSource(n node.Node) bootclock.Source {
-	simulated, ok := n.(machine.Sleeper)
+	simulated, ok := n.(bootclock.Sleeper)
 	if !ok {
 		return bootclock.System
 	}

@@ -9,18 +9,18 @@ import (
 
 	"github.com/quorumlock/redlock/internal/bootclock"
 	"github.com/quorumlock/redlock/internal/broadcast"
-	"github.com/quorumlock/redlock/internal/model"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/test/model"
 	"github.com/quorumlock/redlock/internal/tokens"
 	"github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 
-	_ "github.com/quorumlock/redlock/internal/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
-// These tests put an event between two steps of a copy. internal/acceptance has the copies on the real scripts.
+// These tests put an event between two steps of a copy. internal/test/acceptance has the copies on the real scripts.
 
 const quarantine = 10 * time.Second
 

@@ -20,7 +20,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/internal/testnode"
+	"github.com/quorumlock/redlock/internal/test/testnode"
 	"github.com/quorumlock/redlock/internal/wire"
 )
 

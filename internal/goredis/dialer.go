@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/driver"
-	"github.com/quorumlock/redlock/internal/neweroptions"
+	"github.com/quorumlock/redlock/internal/goredis/neweroptions"
 )
 
 // maxLateConnAge is how long the connection of a late dial waits for a request. It exceeds the pause between two probes.

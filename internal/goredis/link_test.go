@@ -1,4 +1,4 @@
 package goredis_test
 
 // The tests inside the package get their nodes through this import, which they cannot have themselves.
-import _ "github.com/quorumlock/redlock/internal/testnode/link"
+import _ "github.com/quorumlock/redlock/internal/test/testnode/link"

@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/driver"
-	"github.com/quorumlock/redlock/internal/testnode"
+	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
 func TestLenderClosed(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/driver"
-	"github.com/quorumlock/redlock/internal/neweroptions"
+	"github.com/quorumlock/redlock/internal/goredis/neweroptions"
 )
 
 func TestOnlyASlowDialBehindSentinelStartsAnother(t *testing.T) {

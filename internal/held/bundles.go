@@ -3,9 +3,9 @@ package held
 import (
 	"time"
 
-	"github.com/quorumlock/redlock/internal/backlog"
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/held/backlog"
 )
 
 // dueRenewal is a renewal or a short renewal in the backlog.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/held/timers"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/settings"
-	"github.com/quorumlock/redlock/internal/timers"
 )
 
 // Lock is the state of one held lock. Its times are on the Locker's clock, unless their comment says

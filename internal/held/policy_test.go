@@ -12,14 +12,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/bootclock"
 	"github.com/quorumlock/redlock/internal/held"
-	"github.com/quorumlock/redlock/internal/machine"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 
-	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
 )
 
 const (
@@ -133,10 +133,10 @@ func (f *fixture) Send(req node.Request, done func(node.Reply)) {
 	}
 }
 
-func (f *fixture) Suspended() machine.Asleep {
+func (f *fixture) Suspended() bootclock.Asleep {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return machine.Asleep(f.suspended)
+	return bootclock.Asleep(f.suspended)
 }
 
 func (f *fixture) suspend(d time.Duration) {

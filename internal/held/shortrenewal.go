@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/claim"
-	"github.com/quorumlock/redlock/internal/timers"
+	"github.com/quorumlock/redlock/internal/held/timers"
 )
 
 // shortRenewals keeps a lock alive while the nodes do not confirm its long extension.

@@ -27,11 +27,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/backlog"
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/freeslots"
+	"github.com/quorumlock/redlock/internal/held/backlog"
+	"github.com/quorumlock/redlock/internal/held/timers"
 	"github.com/quorumlock/redlock/internal/subscriptions"
-	"github.com/quorumlock/redlock/internal/timers"
 	"github.com/quorumlock/redlock/internal/waitqueue"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/load"
-	_ "github.com/quorumlock/redlock/internal/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
 const ms = time.Millisecond

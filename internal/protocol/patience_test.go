@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	_ "github.com/quorumlock/redlock/internal/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
 func TestTheEndOfAPatienceIsToldOnceToEachRequest(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	_ "github.com/quorumlock/redlock/internal/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
 // healthyNodes is a cluster whose master a has the hash slot 7, and the replica r. The ID of each server is its host.

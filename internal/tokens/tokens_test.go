@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/tokens"
 
-	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
 )
 
 func TestProposalFollowsTheClockAndExceedsAllKnownTokens(t *testing.T) {

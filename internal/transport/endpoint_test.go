@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/servercheck"
-	"github.com/quorumlock/redlock/internal/testnode"
+	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
 // A failover behind a plain address.

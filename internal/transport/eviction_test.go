@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/servercheck"
-	"github.com/quorumlock/redlock/internal/testnode"
+	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
 // These tests cover servers that hide something, which testdata/eviction.txt cannot express.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/servercheck"
-	"github.com/quorumlock/redlock/internal/testnode"
+	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
 // R9 on real masters and their replicas. See also testdata/failover.txt.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/driver"
-	"github.com/quorumlock/redlock/internal/peers"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/transport/peers"
 )
 
 // fake is a subject whose client and servers are fakes. It takes the lines of testdata/README.md that concern only

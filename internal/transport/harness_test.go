@@ -20,12 +20,12 @@ import (
 
 	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/internal/peers"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/servercheck"
-	"github.com/quorumlock/redlock/internal/testnode"
+	"github.com/quorumlock/redlock/internal/test/testnode"
+	"github.com/quorumlock/redlock/internal/transport/peers"
 
-	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/redlock/internal/scenario"
-	"github.com/quorumlock/redlock/internal/testnode"
+	"github.com/quorumlock/redlock/internal/test/scenario"
+	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
 // TestScenes plays the scenes in testdata, each on an empty server.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/quorumlock/redlock/internal/peers"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/transport/peers"
 )
 
 // R13: when a subscription counts, and when it is made again.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/scenario"
+	"github.com/quorumlock/redlock/internal/test/scenario"
 )
 
 // collapse returns the actions by which the Fair calls b1 to b8 waste their turns. Each is cancelled during its round, at

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/scenario"
+	"github.com/quorumlock/redlock/internal/test/scenario"
 	"github.com/quorumlock/redlock/node"
 )
 

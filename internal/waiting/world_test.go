@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/model"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/model"
 	"github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/node"
 )

@@ -23,10 +23,10 @@ import (
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/fleet"
-	"github.com/quorumlock/redlock/internal/polladapter"
 	"github.com/quorumlock/redlock/internal/subscriptions"
 	"github.com/quorumlock/redlock/internal/tokens"
 	"github.com/quorumlock/redlock/internal/waiting"
+	"github.com/quorumlock/redlock/internal/waitqueue/polladapter"
 	"github.com/quorumlock/redlock/node"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/fleet"
 	"github.com/quorumlock/redlock/internal/protocol"
-	_ "github.com/quorumlock/redlock/internal/racecrash" // It lets bubbles run under -race.
 	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/internal/subscriptions"
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 	"github.com/quorumlock/redlock/internal/tokens"
 	"github.com/quorumlock/redlock/internal/waiting"
 	"github.com/quorumlock/redlock/node"

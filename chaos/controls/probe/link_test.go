@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/machine"
+	"github.com/quorumlock/redlock/internal/bootclock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -155,7 +155,7 @@ func (l *link) applyClocks(req node.Request) node.Request {
 }
 
 // Suspended reports to the Locker how long its machine has been suspended. See world.suspend.
-func (l *link) Suspended() machine.Asleep { return machine.Asleep(l.suspended.Load()) }
+func (l *link) Suspended() bootclock.Asleep { return bootclock.Asleep(l.suspended.Load()) }
 
 // subscribingLink is a link that also carries the messages that the node publishes.
 type subscribingLink struct{ *link }

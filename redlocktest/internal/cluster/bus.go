@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/ports"
+	"github.com/quorumlock/redlock/internal/test/ports"
 )
 
 // The first message of a bus connection is a PING or MEET. Its header has the ID of the sender at these positions.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/process"
+	"github.com/quorumlock/redlock/internal/test/process"
 )
 
 // commandTimeout limits each command of the Admin.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/proctree"
-	_ "github.com/quorumlock/redlock/internal/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
 // fixture is a supervisor with a job that only records what is done to it. Its locks end

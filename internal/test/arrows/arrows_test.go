@@ -1,0 +1,190 @@
+// Package arrows_test keeps the structure of this repository: who may import whom, and where key names are
+// spelled. The rules are in map_test.go. The package has no code besides these tests.
+package arrows_test
+
+import (
+	"bytes"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+const (
+	module  = "github.com/quorumlock/redlock"
+	goRedis = "github.com/redis/go-redis/v9"
+	root    = "../../.."
+)
+
+// structureFaults returns every violation of the rules in a tree of files.
+func structureFaults(t *testing.T, tree fs.FS) []string {
+	t.Helper()
+	var faults []string
+	packages := make(map[string]bool)
+	err := fs.WalkDir(tree, ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
+			return err
+		}
+		source, err := fs.ReadFile(tree, name)
+		if err != nil {
+			return err
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		packages[path.Dir(name)] = true
+		faults = append(faults, importFaults(name, file)...)
+		faults = append(faults, keyNameFaults(name, file)...)
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for pkg := range packages {
+		if isUnder(pkg, "internal") && layerOf(pkg) < 0 && !isTool(pkg) {
+			faults = append(faults, pkg+" is not on the map: add it to layers, or move it to internal/test")
+		}
+	}
+	return faults
+}
+
+func importFaults(name string, file *ast.File) []string {
+	var faults []string
+	for _, spec := range file.Imports {
+		imported := strings.Trim(spec.Path.Value, "\"`")
+		if rule := importFault(path.Dir(name), imported); rule != "" {
+			faults = append(faults, fmt.Sprintf("%s must not import %s: %s", name, imported, rule))
+		}
+	}
+	return faults
+}
+
+// keyNameLiteral matches a string literal that spells a key or channel of the library. Error texts differ by
+// a blank after the colon.
+var keyNameLiteral = regexp.MustCompile("^[\"`](redlock:[^ ]+|.*:permit(:.*)?)[\"`]$")
+
+// keyNameFaults finds key and channel names that are spelled outside internal/keyspace.
+func keyNameFaults(name string, file *ast.File) []string {
+	pkg := path.Dir(name)
+	if !isProduct(pkg) || pkg == "internal/keyspace" {
+		return nil
+	}
+	var faults []string
+	ast.Inspect(file, func(n ast.Node) bool {
+		literal, ok := n.(*ast.BasicLit)
+		if !ok {
+			return true
+		}
+		// The markers look like keys, but are values.
+		isMarker := strings.Contains(literal.Value, protocol.ReadersMarker) || strings.Contains(literal.Value, protocol.BarrierMarker)
+		if keyNameLiteral.MatchString(literal.Value) && !isMarker {
+			faults = append(faults, fmt.Sprintf("%s spells the name %s: take it from internal/keyspace", name, literal.Value))
+		}
+		return true
+	})
+	return faults
+}
+
+func TestStructure(t *testing.T) {
+	for _, layer := range layers {
+		for _, pkg := range layer {
+			if _, err := os.Stat(path.Join(root, pkg)); err != nil {
+				t.Errorf("the map names a package that does not exist: %v", err)
+			}
+		}
+	}
+	for _, fault := range structureFaults(t, os.DirFS(root)) {
+		t.Error(fault)
+	}
+}
+
+// Each rule can fail, and allows what it should.
+func TestPlantedFaults(t *testing.T) {
+	imports := func(path string) string { return fmt.Sprintf("import _ %q", path) }
+	ours := func(pkg string) string { return imports(module + "/" + pkg) }
+	for _, c := range []struct {
+		file, source string
+		fine         bool
+	}{
+		{"quorum/a.go", imports("osmosis.example/x"), true},
+		{"quorum/a.go", imports("math/rand/v2"), false},
+		{"quorum/a_test.go", imports("net"), true},
+		{"internal/waiting/nodeview/a.go", imports("sync"), false},
+		{"node/a.go", imports(goRedis), true},
+		{"node/sub/a.go", ours("redlock"), false},
+		{"multilock/a.go", imports(goRedis), false},
+		{"redlocktest/a.go", ours("node"), false},
+		{"otel/a.go", ours("node"), false},
+		{"new/a.go", ours("redlock"), false},
+		{"internal/held/a.go", ours("internal/claim"), true},
+		{"internal/claim/a.go", ours("internal/held"), false},
+		{"internal/fleet/a.go", ours("internal/subscriptions"), false},
+		{"internal/held/a.go", ours("internal/test/model"), false},
+		{"internal/held/a.go", ours("internal/wire"), false},
+		{"internal/transport/a.go", imports(goRedis), false},
+		{"internal/claim/a.go", ours("internal/goredis"), false},
+		{"internal/unlisted/a.go", "", false},
+		{"cmd/redlock/internal/execcmd/a.go", ours("cmd/redlock/internal/cli"), true},
+		{"cmd/redlock/internal/execcmd/a.go", ours("cmd/redlock/internal/listcmd"), false},
+		{"redlock/a.go", `const a = "redlock: an error"`, true},
+		{"redlock/a.go", `const a = "redlock:queue:"`, false},
+		{"internal/keyspace/a.go", `const a = "redlock:queue:"`, true},
+	} {
+		tree := fstest.MapFS{c.file: {Data: []byte("package a\n" + c.source)}}
+		if faults := structureFaults(t, tree); (len(faults) == 0) != c.fine {
+			t.Errorf("%s with %.60q: %q", c.file, c.source, faults)
+		}
+	}
+}
+
+// CONTRIBUTING.md describes every package of the library, and every path that it names exists.
+func TestContributingShowsTheMap(t *testing.T) {
+	text, err := os.ReadFile(path.Join(root, "CONTRIBUTING.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, pkg := range slices.Concat(layers...) {
+		if !bytes.Contains(text, []byte("`"+pkg+"/`")) && !strings.HasPrefix(pkg, "internal/waiting/") {
+			t.Errorf("CONTRIBUTING.md does not describe `%s/`", pkg)
+		}
+	}
+	quotedPath := regexp.MustCompile("`([a-z.]+/[a-z_./]*)`")
+	for _, match := range quotedPath.FindAllSubmatch(text, -1) {
+		named := string(match[1])
+		if _, isRootFolder := mayImport[rootFolder(named)]; !isRootFolder {
+			continue
+		}
+		if _, err := os.Stat(path.Join(root, named)); err != nil {
+			t.Errorf("CONTRIBUTING.md names %s, which does not exist", named)
+		}
+	}
+}
+
+// A program that imports redlock compiles go-redis, what that needs, and nothing else from outside.
+func TestShortDependencyList(t *testing.T) {
+	ours, needed := modulesOf(t, module+"/redlock"), modulesOf(t, goRedis)
+	if extra := slices.DeleteFunc(ours, func(m string) bool { return slices.Contains(needed, m) }); !slices.Equal(extra, []string{module}) {
+		t.Errorf("beside go-redis, importing redlock compiles %q", extra)
+	}
+}
+
+func modulesOf(t *testing.T, pkg string) []string {
+	t.Helper()
+	out, err := exec.Command("go", "list", "-deps", "-f", "{{with .Module}}{{.Path}}{{end}}", pkg).Output()
+	if err != nil {
+		t.Fatalf("go list %s: %v", pkg, err)
+	}
+	return slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
+}

@@ -1,0 +1,79 @@
+// Package compatibility tests this tree against real clients of each released commit, which it builds from the git
+// history. They share real servers, with default options:
+//
+//	REDLOCK_TEST_LONG=1 go test ./internal/test/compatibility
+//
+// Package maintenance has the previous release beside this tree while servers restart and fail over.
+// .ci/api compares the Go API with that of each release.
+package compatibility
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// Release is a commit against which programs are written.
+type Release string
+
+// Releases returns all releases, the oldest first.
+func Releases() []Release { return []Release{"4403c7a", "965958b", "cf9e098", "85c2d61"} }
+
+// Previous returns the latest release.
+func Previous() Release {
+	all := Releases()
+	return all[len(all)-1]
+}
+
+// Includes reports whether r is the other release or a later one. Every release includes "".
+func (r Release) Includes(other Release) bool {
+	return slices.Index(Releases(), r) >= slices.Index(Releases(), other)
+}
+
+// BuildTest compiles test files of the current folder as a package of their own in the tree of the release, with the
+// dependencies of that tree. It returns the path of the program.
+//
+// If the clone lacks the commit, BuildTest skips the test, or fails it if REDLOCK_TEST_REQUIRE contains "history".
+func (r Release) BuildTest(t *testing.T, files ...string) (program string) {
+	t.Helper()
+	folder := filepath.Join(r.extract(t), "guest")
+	if err := os.Mkdir(folder, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	runIn(t, ".", "cp", slices.Concat(files, []string{folder})...)
+	program = filepath.Join(folder, "program")
+	// With -trimpath the build cache serves the next run, whose tree is in another temporary folder.
+	runIn(t, folder, "go", "test", "-c", "-vet=off", "-trimpath", "-buildvcs=false", "-o", program)
+	return program
+}
+
+// extract writes the files of the release into a temporary folder.
+func (r Release) extract(t *testing.T) (tree string) {
+	t.Helper()
+	const repository = "../../.." // All tests that build a release are in a folder of internal/test.
+	tree = t.TempDir()
+	archive := filepath.Join(tree, "release.tar")
+	git := exec.Command("git", "-c", "safe.directory=*", "-C", repository, "archive", "--output", archive, string(r))
+	if output, err := git.CombinedOutput(); err != nil {
+		reason := fmt.Sprintf("cannot get %s from this clone; fetch the whole history (git fetch --unshallow): %v: %s", r, err, output)
+		if strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), "history") {
+			t.Fatal(reason)
+		}
+		t.Skip(reason)
+	}
+	runIn(t, tree, "tar", "-xf", archive)
+	return tree
+}
+
+func runIn(t *testing.T, dir, name string, args ...string) {
+	t.Helper()
+	command := exec.Command(name, args...)
+	command.Dir = dir
+	if output, err := command.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", command, err, output)
+	}
+}

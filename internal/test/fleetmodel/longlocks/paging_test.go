@@ -1,0 +1,212 @@
+package longlocks
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/fleetmodel"
+)
+
+// This file has the model of paging. One client reads the list of one source, while entries are
+// renewed, released and added, and the source restarts. The reading must find every lock that was held
+// from its first page to its last. Any other was released, or was granted without the restarted node.
+
+const entryMissed = "a held lock was not read"
+
+const (
+	entries  = 4
+	maxScore = 3
+)
+
+// A pagingDraft changes one rule of the model of paging.
+type pagingDraft uint8
+
+const (
+	pagesByOffset pagingDraft = iota + 1
+	pagesCutTies
+	pagesDescend
+	renewalsLowerScores
+	endsWithoutLiveEntry
+	epochUnchecked
+)
+
+type entry struct {
+	// score is the expiry, or 0 if the entry is not in the list.
+	score uint8
+
+	// stale is true if the key no longer holds the value.
+	stale bool
+
+	// needed is true if the lock has been held since the reading began.
+	needed, found bool
+}
+
+type reading struct {
+	begun, ended bool
+
+	// cursor is the last score that was read, or in one draft the number of entries.
+	cursor uint8
+
+	// inQuarantine and epochChanged are about the source.
+	inQuarantine, epochChanged bool
+}
+
+type pagingState struct {
+	list [entries]entry
+	reading
+}
+
+type paging struct {
+	pageSize int
+	draft    pagingDraft
+	stepper[pagingState]
+}
+
+func (m *paging) First() pagingState { return pagingState{} }
+
+func (m *paging) ID(s *pagingState) uint64 {
+	if m.draft == pagesByOffset || m.draft == pagesCutTies {
+		// These drafts depend on the order of entries that tie.
+		return fleetmodel.Hash(s.reading, [][entries]entry{s.list})
+	}
+	return fleetmodel.Hash(s.reading, s.list[:])
+}
+
+func (m *paging) Describe(step fleetmodel.Step, s *pagingState) string {
+	return fmt.Sprintf("%s (cursor %d)", describe(step, s.list[:], (*entry).String), s.cursor)
+}
+
+func (e *entry) String() string { return fmt.Sprintf("score %d", e.score) }
+
+func (m *paging) Fault(s *pagingState) string {
+	if s.ended && count(s.list[:], func(e *entry) bool { return e.needed && !e.found }) > 0 {
+		return entryMissed
+	}
+	return holds
+}
+
+// Goals has one bit, for a finished reading of a full list.
+func (m *paging) Goals(s *pagingState) uint {
+	if s.ended && count(s.list[:], func(e *entry) bool { return e.needed }) == entries {
+		return 1
+	}
+	return 0
+}
+
+func (m *paging) Steps(from *pagingState, visit func(fleetmodel.Step, *pagingState)) {
+	m.begin(from, visit)
+	if from.ended {
+		return
+	}
+	for i := range from.list {
+		m.entrySteps(i)
+	}
+	m.restartSteps()
+	sourceChanged := from.inQuarantine || from.epochChanged && m.draft != epochUnchecked
+	if !sourceChanged {
+		m.step("a page is read", nobody, nobody, m.readPage)
+	}
+}
+
+func (m *paging) entrySteps(i int) {
+	e := m.from.list[i]
+	for score := uint8(1); score <= maxScore; score++ {
+		// A needed entry is missing only after a restart, and comes back as a copy with any score.
+		if !e.stale && (score > e.score || m.draft == renewalsLowerScores) {
+			m.step("is added or renewed", nobody, i, func(s *pagingState) { s.list[i].score = score })
+		}
+	}
+	m.step("is released", nobody, i, func(s *pagingState) { s.list[i] = entry{} })
+	if e.score > 0 {
+		m.step("is released, but stays listed", nobody, i, func(s *pagingState) {
+			s.list[i] = entry{score: e.score, stale: true}
+		})
+	}
+}
+
+// restartSteps empties the source, and lets it vote again once it has its copy of the held locks.
+func (m *paging) restartSteps() {
+	m.step("the source restarts empty", nobody, nobody, func(s *pagingState) {
+		s.inQuarantine = true
+		s.epochChanged = s.begun
+		for i := range s.list {
+			s.list[i].score = 0
+			s.list[i].stale = false
+		}
+	})
+	uncopied := count(m.from.list[:], func(e *entry) bool { return e.needed && e.score == 0 })
+	if m.from.inQuarantine && uncopied == 0 {
+		m.step("the source votes again", nobody, nobody, func(s *pagingState) { s.inQuarantine = false })
+	}
+}
+
+func (m *paging) readPage(s *pagingState) {
+	if !s.begun {
+		s.begun = true
+		for i, e := range s.list {
+			s.list[i].needed = e.score > 0 && !e.stale
+		}
+	}
+	page := m.nextPage(s)
+	hasLiveEntry := false
+	for _, e := range page {
+		e.found = e.needed
+		hasLiveEntry = hasLiveEntry || !e.stale
+	}
+	switch {
+	case len(page) < m.pageSize, !hasLiveEntry && m.draft == endsWithoutLiveEntry:
+		s.ended = true
+	case m.draft == pagesByOffset:
+		s.cursor += uint8(len(page))
+	default:
+		s.cursor = m.rank(page[len(page)-1])
+	}
+}
+
+// rank is the place of an entry in the order of reading.
+func (m *paging) rank(e *entry) uint8 {
+	if m.draft == pagesDescend {
+		return maxScore + 1 - e.score
+	}
+	return e.score
+}
+
+// nextPage returns the next entries above the cursor, and all that tie with the last of them.
+func (m *paging) nextPage(s *pagingState) []*entry {
+	var rest []*entry
+	for i := range s.list {
+		e := &s.list[i]
+		if e.score > 0 && (m.rank(e) > s.cursor || m.draft == pagesByOffset) {
+			rest = append(rest, e)
+		}
+	}
+	slices.SortStableFunc(rest, func(a, b *entry) int { return cmp.Compare(m.rank(a), m.rank(b)) })
+	if m.draft == pagesByOffset {
+		rest = rest[min(int(s.cursor), len(rest)):]
+	}
+	size := min(m.pageSize, len(rest))
+	for size < len(rest) && rest[size].score == rest[size-1].score && m.draft != pagesCutTies {
+		size++
+	}
+	return rest[:size]
+}
+
+func TestPaging(t *testing.T) {
+	for _, c := range []struct {
+		name, fault string
+		paging
+	}{
+		{"pages of one", holds, paging{pageSize: 1}},
+		{"pages of two", holds, paging{pageSize: 2}},
+		{"draft: pages by offset", entryMissed, paging{pageSize: 2, draft: pagesByOffset}},
+		{"draft: a page ends among ties", entryMissed, paging{pageSize: 2, draft: pagesCutTies}},
+		{"draft: the highest scores come first", entryMissed, paging{pageSize: 2, draft: pagesDescend}},
+		{"draft: a shorter renewal lowers the score", entryMissed, paging{pageSize: 2, draft: renewalsLowerScores}},
+		{"draft: a page without a live entry is the last", entryMissed, paging{pageSize: 2, draft: endsWithoutLiveEntry}},
+		{"draft: the epoch is not compared between pages", entryMissed, paging{pageSize: 2, draft: epochUnchecked}},
+	} {
+		t.Run(c.name, func(t *testing.T) { check(t, quick, &c.paging, c.fault, 1) })
+	}
+}
