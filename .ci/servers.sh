@@ -76,7 +76,7 @@ require_version() {
 	version=$("$1/redis-server" --version | grep -oP ' v=\K\S+')
 	echo "${1##*/} $version"
 	if dpkg --compare-versions "$version" lt "$2"; then
-		echo "docs/servers.md names version $2, which Debian did not give" >&2
+		echo "docs/internals/servers.md names version $2, which Debian did not give" >&2
 		return 1
 	fi
 }

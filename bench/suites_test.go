@@ -105,7 +105,8 @@ func TestSuites(t *testing.T) {
 					}
 				}
 			}
-			_, shown, _ := tableAbove(string(must(os.ReadFile("../docs/benchmarks.md"))), "(`go -C bench run . "+suite+" ")
+			pages := string(must(os.ReadFile("../docs/benchmarks.md"))) + string(must(os.ReadFile("../docs/internals/benchmarks.md")))
+			_, shown, _ := tableAbove(pages, "(`go -C bench run . "+suite+" ")
 			cut := strings.Contains("faults scorecard crowd failover", suite) // these have other rows or columns here
 			cut = cut || suite == "arrivals" && flags != ""
 			if shown != "" && !cut && r.refill(shown) == "" {

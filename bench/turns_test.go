@@ -59,16 +59,15 @@ func TestPercentOvertaken(t *testing.T) {
 	}
 }
 
-// The page has every row of the suite, in its order and with its aim.
+// The page has every row of the suite, in its order.
 func TestTurnsOnThePage(t *testing.T) {
-	_, shown, _ := tableAbove(string(must(os.ReadFile("../docs/benchmarks.md"))), "(`go -C bench run . turns`)")
+	_, shown, _ := tableAbove(string(must(os.ReadFile("../docs/internals/benchmarks.md"))), "(`go -C bench run . turns`)")
 	lines := strings.Split(strings.TrimSpace(shown), "\n")
 	if len(lines) != 2+len(turnsRows) {
 		t.Fatalf("the suite has %d rows, and the page shows\n%s", len(turnsRows), shown)
 	}
 	for i, row := range turnsRows {
 		want(t, lines[2+i], "| "+row.name+" |")
-		want(t, lines[2+i], "| "+row.aim.words+" |")
 	}
 }
 

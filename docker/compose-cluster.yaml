@@ -45,7 +45,7 @@ x-server: &server
     - --repl-diskless-sync-delay
     - "0"
     # The ports are open to this machine only. Before you open them further, set a
-    # password or an ACL user (docs/operations.md).
+    # password or an ACL user (docs/servers.md).
     - --protected-mode
     - "no"
   # The owner of /data. The official images change to it in the entrypoint that is replaced here.

@@ -50,7 +50,7 @@ x-master: &master
     - ""
     # Clients come over a published port, not from the container's loopback. The
     # ports below are open to this machine only; before you open them further,
-    # set a password or an ACL user (docs/operations.md).
+    # set a password or an ACL user (docs/servers.md).
     - --protected-mode
     - "no"
   healthcheck:

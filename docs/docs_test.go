@@ -58,7 +58,7 @@ func glob(t *testing.T, pattern string) []string {
 // pages are all texts in Markdown that this module shows its users, by their paths.
 func pages(t *testing.T) map[string]page {
 	all := map[string]page{}
-	for _, path := range slices.Concat(glob(t, "*.md"), glob(t, "docs/*.md"), glob(t, "examples/*.md")) {
+	for _, path := range slices.Concat(glob(t, "*.md"), glob(t, "docs/*.md"), glob(t, "docs/internals/*.md"), glob(t, "examples/*.md")) {
 		p, err := parse(path, read(t, path))
 		must(t, err)
 		all[path] = p

@@ -15,13 +15,13 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// wantLimit fails the test unless the row of an input in docs/limits.md has a limit that begins with this text.
-func wantLimit(t *testing.T, input, limit string) {
+// wantLimit fails the test unless the row of an input on a page has a limit that begins with this text.
+func wantLimit(t *testing.T, path, input, limit string) {
 	t.Helper()
 	row := fmt.Sprintf("| %s | %s", input, limit)
-	_, rest, found := strings.Cut(read(t, "docs/limits.md"), row)
+	_, rest, found := strings.Cut(read(t, path), row)
 	if !found || !strings.HasPrefix(strings.TrimLeft(rest, ",;"), " ") { // 1 is not the beginning of 1,000.
-		t.Errorf("docs/limits.md has no row that begins with %q", row)
+		t.Errorf("%s has no row that begins with %q", path, row)
 	}
 }
 
@@ -69,7 +69,7 @@ func TestLimitsOfTheLibrary(t *testing.T) {
 			return locker.TryLock(ctx, "minhold", redlock.MinHold(time.Duration(n)*year))
 		}},
 	} {
-		wantLimit(t, c.input, c.limit)
+		wantLimit(t, "docs/reference.md", c.input, c.limit)
 		if _, err := c.try(c.most + 1); !errors.Is(err, redlock.ErrConfig) {
 			t.Errorf("%s beyond its limit: %.200v", c.input, err)
 		}
@@ -99,6 +99,6 @@ func TestLimitsOfPlansAndHistories(t *testing.T) {
 		"records of a history":                       grouped(history.MaxRecords) + ", of which " + grouped(fault.MaxFaults),
 		"a line of a history":                        fmt.Sprintf("%d MiB, and %d nodes", history.MaxLineSize>>20, fault.MaxNodes),
 	} {
-		wantLimit(t, input, limit)
+		wantLimit(t, "docs/internals/chaos.md", input, limit)
 	}
 }

@@ -69,24 +69,21 @@ func TestModulesAreLookedAfter(t *testing.T) {
 
 // A "go get -u" or a new dependency can raise go-redis unnoticed, and with it the go-redis of every importer.
 func TestImportedModulesRequireTheOldestGoRedis(t *testing.T) {
-	oldest := regexp.MustCompile(`go-redis (v9\.\d+\.\d+) or later`).FindStringSubmatch(read(t, "docs/releasing.md"))
+	oldest := regexp.MustCompile(`go-redis (v9\.\d+\.\d+) or later`).FindStringSubmatch(read(t, "docs/reference.md"))
 	if oldest == nil {
-		t.Fatal("docs/releasing.md does not name the oldest go-redis")
+		t.Fatal("docs/reference.md does not name the oldest go-redis")
 	}
 	for _, module := range []string{".", "otel", "prometheus", "gocron", "rueidis", "valkey"} {
 		if !strings.Contains(read(t, path.Join(module, "go.mod")), "github.com/redis/go-redis/v9 "+oldest[1]) {
-			t.Errorf("%s/go.mod does not require go-redis %s, as docs/releasing.md promises", module, oldest[1])
+			t.Errorf("%s/go.mod does not require go-redis %s, as docs/reference.md promises", module, oldest[1])
 		}
 	}
 }
 
 // A workflow that users are to copy is one, and has the actions in the versions of ours.
 func TestWorkflowsToCopy(t *testing.T) {
-	ours, workflows := read(t, ".github/workflows/ci.yml"), blocks(t, "yaml")
+	ours := read(t, ".github/workflows/ci.yml")
 	for _, file := range glob(t, "docs/*.yml") {
-		workflows = append(workflows, block{text: read(t, file), at: file})
-	}
-	for _, b := range workflows {
 		var w struct {
 			Name        string
 			On          map[string]any
@@ -101,16 +98,16 @@ func TestWorkflowsToCopy(t *testing.T) {
 				}
 			}
 		}
-		if err := strictly(b.text, &w); err != nil || len(w.On) == 0 || w.Permissions["contents"] != "read" || len(w.Jobs) == 0 {
-			t.Errorf("%s is no workflow that only reads: %v", b.at, err)
+		if err := strictly(read(t, file), &w); err != nil || len(w.On) == 0 || w.Permissions["contents"] != "read" || len(w.Jobs) == 0 {
+			t.Errorf("%s is no workflow that only reads: %v", file, err)
 		}
 		for name, job := range w.Jobs {
 			if job.Timeout == 0 || len(job.Steps) == 0 {
-				t.Errorf("%s: job %s has no steps, or no end", b.at, name)
+				t.Errorf("%s: job %s has no steps, or no end", file, name)
 			}
 			for _, s := range job.Steps {
 				if s.Run == "" && !strings.Contains(ours, "uses: "+s.Uses+"\n") {
-					t.Errorf("%s: %q is not what ours use", b.at, s.Uses)
+					t.Errorf("%s: %q is not what ours use", file, s.Uses)
 				}
 			}
 		}

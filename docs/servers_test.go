@@ -27,16 +27,16 @@ func TestStringsToPaste(t *testing.T) {
 	}
 }
 
-// The versions that servers.md names for a step of .ci/run are those that the step demands, and no others.
+// The versions that internals/servers.md names for a step of .ci/run are those that the step demands, and no others.
 func TestTestedVersions(t *testing.T) {
-	script, text := read(t, ".ci/servers.sh"), read(t, "docs/servers.md")
+	script, text := read(t, ".ci/servers.sh"), read(t, "docs/internals/servers.md")
 	for step, function := range map[string]string{"servers": "servers", "newest": "newest_servers"} {
 		_, body, _ := strings.Cut(script, "\n"+function+"() {\n")
 		body, _, _ = strings.Cut(body, "\n}\n")
 		demanded := serverVersions(`require_version "\$folder/(\w+)" (\d+\.\d+)`, body)
 		claimed := serverVersions(`\| (\w+) (\d+\.\d+)\.\d+ \| .\.ci/run `+step, text)
 		if len(demanded) == 0 || !slices.Equal(claimed, demanded) {
-			t.Errorf(".ci/run %s tests %q, but docs/servers.md names %q", step, demanded, claimed)
+			t.Errorf(".ci/run %s tests %q, but docs/internals/servers.md names %q", step, demanded, claimed)
 		}
 	}
 }

@@ -183,7 +183,7 @@ func TestServer(t *testing.T) {
 
 // The rights of the user are those that are documented, and tested word by word.
 func TestRights(t *testing.T) {
-	docs, err := os.ReadFile("../../docs/operations.md")
+	docs, err := os.ReadFile("../../docs/servers.md")
 	must(t, err)
 	rights := regexp.MustCompile(`~lock:\* .*\+\w+`).FindString(string(docs))
 	if rights == "" || !strings.HasSuffix(users(t, "x"), " "+rights+"\n") {

@@ -1,4 +1,4 @@
-// Package schedulers has the recipes of docs/schedulers.md.
+// Package schedulers has the recipes of docs/guide.md.
 package schedulers
 
 import (

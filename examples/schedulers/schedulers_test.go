@@ -102,7 +102,7 @@ func TestOnceAMinute(t *testing.T) {
 
 // What the page shows is what is tested here.
 func TestPage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/schedulers.md")
+	page, err := os.ReadFile("../../docs/guide.md")
 	blocks := strings.Split(string(page), "```golang\n")[1:]
 	if len(blocks) != len(recipes) {
 		t.Fatalf("%d blocks (%v)", len(blocks), err)

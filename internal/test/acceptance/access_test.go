@@ -29,14 +29,14 @@ var waking = []string{"&redlock:*", "+zrangebyscore", "+zrem", "+publish", "+sub
 const userTTL, waitTTL = 2 * time.Second, 4 * time.Second
 
 // The documentation grants these rights and no others, in one place, which the README leads to.
-// (docker/kubernetes has a test for its manifest.)
+// The line for a cluster, whose patterns begin with a hash tag, and the manifest for Kubernetes have tests of their own.
 func TestRightsInDocs(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/operations.md")
-	lines := regexp.MustCompile(`(?m)^ACL SETUSER \S+ on >\S+ (.*)$`).FindAllStringSubmatch(string(text), -1)
+	text, err := os.ReadFile("../../../docs/servers.md")
+	lines := regexp.MustCompile(`(?m)^ACL SETUSER \S+ on >\S+ (~[^{].*)$`).FindAllStringSubmatch(string(text), -1)
 	if len(lines) != 1 || lines[0][1] != leastPrivilege {
-		t.Errorf("docs/operations.md grants %q, want %q: %v", lines, leastPrivilege, err)
+		t.Errorf("docs/servers.md grants %q, want %q: %v", lines, leastPrivilege, err)
 	}
-	const link = "(docs/operations.md#a-user-with-the-least-rights)"
+	const link = "(docs/servers.md#a-user-with-the-least-rights)"
 	if readme, err := os.ReadFile("../../../README.md"); !strings.Contains(string(readme), link) {
 		t.Errorf("the README does not link to %s: %v", link, err)
 	}

@@ -95,13 +95,13 @@ func (t *clusterBed) reaching(servers []*redlocktest.ClusterServer, claimed redl
 	return t.closing(redlock.NewCluster(client, claimed, patient(ttl, nil)...))
 }
 
-// addDocumentedUser gives all servers the user of docs/cluster.md, and returns the cluster's URL with its login. change
+// addDocumentedUser gives all servers the user of docs/servers.md, and returns the cluster's URL with its login. change
 // may be nil.
 func (t *clusterBed) addDocumentedUser(change *strings.Replacer) (url string) {
 	t.Helper()
-	docs, err := os.ReadFile("../../../docs/cluster.md")
+	docs, err := os.ReadFile("../../../docs/servers.md")
 	t.ok(err)
-	line := regexp.MustCompile(`ACL SETUSER locks .*`).FindString(string(docs))
+	line := regexp.MustCompile(`ACL SETUSER locks \S+ \S+ ~\{.*`).FindString(string(docs))
 	if change != nil {
 		line = change.Replace(line)
 	}

@@ -80,7 +80,7 @@ func TestClusterRollCallWithTheWitnessGuard(tt *testing.T) {
 // The user has the pattern with which the docs keep the whole lag.
 func TestClusterKeepsTheLagWithoutTheOwnerRecord(tt *testing.T) {
 	t := newClusterBed(tt, 3)
-	docs, err := os.ReadFile("../../../docs/cluster.md")
+	docs, err := os.ReadFile("../../../docs/internals/servers.md")
 	t.ok(err)
 	patterns := regexp.MustCompile("replace\\s+`(~\\S+)` by `(~\\S+)`").FindStringSubmatch(string(docs))
 	url := t.addDocumentedUser(strings.NewReplacer(patterns[1], patterns[2]))

@@ -1,0 +1,27 @@
+# Copy to .github/workflows/judge.yml. It runs the tests with Judge in their name every night.
+name: judge
+on:
+  schedule:
+    - cron: '17 3 * * *'
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  judge:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server # for redlocktest.Processes
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: go test -timeout 25m -run Judge ./...
+        env:
+          REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # plans and histories of what failed
+      - if: failure()
+        uses: actions/upload-artifact@v7
+        with:
+          name: chaos
+          path: ${{ runner.temp }}/chaos
+          if-no-files-found: ignore # something else failed
