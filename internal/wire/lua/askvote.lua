@@ -8,6 +8,7 @@
 
 -- A client would write, and then wait for the replicas to acknowledge that. This script cannot, so it takes the
 -- acknowledgement as given. Otherwise an idle master would never show that it is in quarantine too.
+-- exports is the table that vote_details returns; see defineAtOnce in scripts.go.
 function exports.check_replicas(epoch)
   local abstention = check_replicas(epoch)
   local reason = abstention and abstention[1]

@@ -27,5 +27,3 @@ local function unlist_deleted_locks()
     end
   end
 end
-
-local exports = {unlist_deleted_locks = unlist_deleted_locks}
