@@ -26,5 +26,5 @@ end
 -- format_epoch returns the text in which an epoch is stored.
 local function format_epoch(epoch)
   local floor = epoch.floor and string.format('%.0f', epoch.floor) or ''
-  return string.format('%s|%.0f|%s|%.0f|%.0f|%s', epoch.identity, epoch.max_ttl, epoch.n, epoch.admitted, epoch.quarantine, floor)
+  return string.format('${epoch_format}', epoch.identity, epoch.max_ttl, epoch.n, epoch.admitted, epoch.quarantine, floor)
 end
