@@ -54,9 +54,10 @@ func overlay(module, dir string, controls []Control) (string, error) {
 	var scripts strings.Builder
 	for _, file := range slices.Sorted(maps.Keys(versionsByFile)) {
 		if path.Ext(file) == ".lua" {
+			embeddedPath := strings.TrimPrefix(file, path.Dir(scriptLoader)+"/")
 			for _, v := range versionsByFile[file] {
 				fmt.Fprintf(&scripts, "\tif broken(%q) && file == %q {\n\t\treturn []byte(%q), nil\n\t}\n",
-					v.control, "lua/"+path.Base(file), v.text)
+					v.control, embeddedPath, v.text)
 			}
 			continue
 		}

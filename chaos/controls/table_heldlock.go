@@ -146,7 +146,7 @@ var heldLockControls = []Control{
 		By:     check.Stuck,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/wire/lua/readers.lua",
+			replace("internal/wire/lua/lib/readers.lua",
 				"  local readers, last = readers_key(key),",
 				"  ttl = 1e9\n  local readers, last = readers_key(key),"),
 		},

@@ -27,7 +27,7 @@ var longLockControls = []Control{
 		Breaks: "a lock with a longer TTL than the MaxTTL is listed on the nodes that grant it",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/guard.lua", "epoch.floor, epoch.max_ttl", "epoch.floor, math.huge"),
+			replace("internal/wire/lua/lib/guard.lua", "epoch.floor, epoch.max_ttl", "epoch.floor, math.huge"),
 		},
 	},
 	{

@@ -15,10 +15,10 @@ var quarantineControls = []Control{
 		Breaks: "a quarantine counts from when a client found the node empty, not from uptime_in_seconds",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/quarantine.lua",
+			replace("internal/wire/lua/lib/quarantine.lua",
 				"local left = epoch.admitted + epoch.quarantine - now",
 				"local left = epoch.quarantine - 1000 * string.match(redis.call('INFO', 'server'), 'uptime_in_seconds:(%d+)')"),
-			replace("internal/wire/lua/quarantine.lua", "return {'behind'}", "epoch.floor = 0\nreturn nil"),
+			replace("internal/wire/lua/lib/quarantine.lua", "return {'behind'}", "epoch.floor = 0\nreturn nil"),
 		},
 	},
 	{
@@ -38,7 +38,7 @@ var quarantineControls = []Control{
 		By:     check.Idle,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/wire/lua/identity.lua", "if not has_kept_data then", "if true then"),
+			replace("internal/wire/lua/lib/identity.lua", "if not has_kept_data then", "if true then"),
 		},
 	},
 	{
@@ -88,7 +88,7 @@ var quarantineControls = []Control{
 		Breaks: "a quarantine ends on time when the node's clock is set back",
 		By:     check.Stuck,
 		Edits: []Edit{
-			replace("internal/wire/lua/quarantine.lua", "if now < epoch.admitted then", "if false then"),
+			replace("internal/wire/lua/lib/quarantine.lua", "if now < epoch.admitted then", "if false then"),
 		},
 	},
 	{
@@ -96,7 +96,7 @@ var quarantineControls = []Control{
 		Breaks: "a node grants nothing from the moment at which it has evicted keys",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/vote.lua", "(eviction ~= '' or always_count_evictions) and", "always_count_evictions and"),
+			replace("internal/wire/lua/lib/vote.lua", "(eviction ~= '' or always_count_evictions) and", "always_count_evictions and"),
 		},
 	},
 	{
@@ -114,7 +114,7 @@ var quarantineControls = []Control{
 		Breaks: "without the restart guard, a node that has evicted keys does not vote",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/guard.lua", "vote_details().evicted_ever(eviction) and", "false and"),
+			replace("internal/wire/lua/lib/guard.lua", "vote_details().evicted_ever(eviction) and", "false and"),
 		},
 	},
 	{

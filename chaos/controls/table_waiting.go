@@ -100,7 +100,7 @@ var waitingControls = []Control{
 			replace("internal/keyspace/keyspace.go",
 				`return QueuePrefix + ":" + lockKey`,
 				"return QueuePrefix + lockKey"),
-			replace("internal/wire/lua/queuekey.lua", "'${queue_prefix}:' .. key", "'${queue_prefix}' .. key"),
+			replace("internal/wire/lua/lib/queuekey.lua", "'${queue_prefix}:' .. key", "'${queue_prefix}' .. key"),
 		},
 	},
 	{

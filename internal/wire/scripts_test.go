@@ -12,13 +12,10 @@ import (
 // Only package keyspace spells the names of keys, and the scripts get all of them from there.
 func TestScriptsSpellNoKeyName(t *testing.T) {
 	t.Parallel()
-	files, err := sources.ReadDir("lua")
-	want(t, "error", err, nil)
-	for _, file := range files {
-		source, _ := sources.ReadFile("lua/" + file.Name())
-		want(t, file.Name()+" spells a name", strings.Contains(string(source), "'redlock:"), false)
-		code := loadLuaFiles(strings.TrimSuffix(file.Name(), ".lua"))
-		want(t, file.Name()+" has an unknown placeholder", strings.Contains(code, "${"), false)
+	for _, file := range luaFiles(t) {
+		want(t, file.path+" spells a name", strings.Contains(file.text, "'redlock:"), false)
+		code := loadLuaFiles(file.name)
+		want(t, file.path+" has an unknown placeholder", strings.Contains(code, "${"), false)
 	}
 }
 
@@ -26,12 +23,9 @@ func TestScriptsSpellNoKeyName(t *testing.T) {
 func TestScriptsQualifyEveryName(t *testing.T) {
 	t.Parallel()
 	namePlaceholder := regexp.MustCompile(`(namespace \.\. ')?\$\{\w+_(key|prefix)\}`)
-	files, err := sources.ReadDir("lua")
-	want(t, "error", err, nil)
-	for _, file := range files {
-		source, _ := sources.ReadFile("lua/" + file.Name())
-		for _, use := range namePlaceholder.FindAllString(string(source), -1) {
-			want(t, file.Name()+" qualifies "+use, strings.HasPrefix(use, "namespace"), true)
+	for _, file := range luaFiles(t) {
+		for _, use := range namePlaceholder.FindAllString(file.text, -1) {
+			want(t, file.path+" qualifies "+use, strings.HasPrefix(use, "namespace"), true)
 		}
 	}
 }

@@ -1,4 +1,4 @@
--- This is what releasefast.lua does, for a batch of one lock. It comes before that file, whose tables and
+-- This is the fast path of release.lua for a batch of one lock. It comes before releasefast.lua, whose tables and
 -- functions would slow down the most frequent release.
 
 if #KEYS == 1 and ARGV[2] == '' then
