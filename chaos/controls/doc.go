@@ -10,8 +10,8 @@
 //
 // Each control is tested in two ways:
 //
-//   - A directed schedule in package probe must catch the control, and must find nothing in the unchanged
-//     library. Otherwise the tests fail.
+//   - A directed schedule in package probe plays calls and faults that were chosen for this control. It must
+//     catch the control, and must find nothing in the unchanged library. Otherwise the tests fail.
 //   - A random search tries seeds from 1 upward. The number of seeds and the time that the search took are
-//     only reported.
+//     reported, but never fail a test.
 package controls

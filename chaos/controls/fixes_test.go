@@ -11,24 +11,24 @@ import (
 	"time"
 )
 
-var from = flag.Uint64("from", 0, "the first seed of TestRandomPlansFindUndoneFixes")
+var firstSeed = flag.Uint64("from", 0, "the first seed of TestRandomPlansFindUndoneFixes")
 
 const (
 	// timePerFix is how long random plans may search for one flaw, with one core for each simulated tier.
 	timePerFix = 2 * time.Minute
-	// fixCount is how many undoneFixes there are, and leastFound is how many of them the plans must find.
-	fixCount   = 15
-	leastFound = 12
+	// fixCount is how many undoneFixes there are, and minFound is how many of them the plans must find.
+	fixCount = 15
+	minFound = 12
 )
 
-// undoneFixes each bring back a flaw that the library has had, and that a simulation can show.
+// undoneFixes returns controls that each undo a bug fix in the library. A simulation can reveal each of these flaws.
 func undoneFixes() []Control {
-	known := slices.DeleteFunc(All(), func(c Control) bool {
+	fromTables := slices.DeleteFunc(All(), func(c Control) bool {
 		return !slices.Contains([]string{
 			"no short renewal", "hands over the whole lease", "reservations add up", "long first reservation", "deadline ends every turn",
 		}, c.Name)
 	})
-	return append(known,
+	return append(fromTables,
 		undo("a stall fails calls",
 			replace("internal/transport/stall.go", "return n.options.StallTimeout > n.options.Timeout", "return false"),
 			replace("internal/transport/stall.go", "return max(n.options.Timeout, n.options.StallTimeout)", "return n.options.Timeout")),
@@ -56,24 +56,24 @@ func undoneFixes() []Control {
 
 func undo(name string, edits ...Edit) Control { return Control{Name: name, Edits: edits} }
 
-// Some of the flaws are controls that are chosen by name, and a renamed one would be left out in silence.
+// undoneFixes selects some controls by name, so without this test it would silently omit a renamed control.
 func TestUndoneFixesAreComplete(t *testing.T) {
 	if got := len(undoneFixes()); got != fixCount {
 		t.Errorf("%d flaws, want %d", got, fixCount)
 	}
 }
 
-// The plans of the seeds must find most of these flaws by themselves: no schedule helps, and no plan is changed.
+// Ordinary random plans must find most flaws of undoneFixes, without the help of a directed schedule.
 func TestRandomPlansFindUndoneFixes(t *testing.T) {
 	if os.Getenv("REDLOCK_TEST_LONG") == "" {
 		t.Skip("this takes up to two minutes for each flaw: set REDLOCK_TEST_LONG=1")
 	}
-	p := probe{module: module, dir: t.TempDir(), others: undoneFixes()}
+	p := probe{module: module, dir: t.TempDir(), customControls: undoneFixes()}
 	if err := p.build(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	var missed []string
-	for _, fix := range p.others {
+	for _, fix := range p.customControls {
 		t.Run(fix.Name, func(t *testing.T) {
 			began := time.Now()
 			if finding := searchBothTiers(t, p, fix.Name); finding != "" {
@@ -84,8 +84,8 @@ func TestRandomPlansFindUndoneFixes(t *testing.T) {
 			missed = append(missed, fix.Name)
 		})
 	}
-	if len(p.others)-len(missed) < leastFound {
-		t.Errorf("at least %d of %d must be found, and these were not: %q", leastFound, len(p.others), missed)
+	if len(p.customControls)-len(missed) < minFound {
+		t.Errorf("at least %d of %d must be found, and these were not: %q", minFound, len(p.customControls), missed)
 	}
 }
 
@@ -112,14 +112,15 @@ func searchBothTiers(t *testing.T, p probe, flaw string) (finding string) {
 	return finding
 }
 
-// searchTier plays seeds until one has a finding, or ctx ends. That seed must have none without the flaw.
+// searchTier plays seeds until one has a finding, or ctx ends. It fails the test if that seed also has a
+// finding in the unchanged library.
 func searchTier(ctx context.Context, t *testing.T, p probe, flaw, tier string) (finding string) {
-	// The probe has a process group of its own. So only its timeout ends it if this test is interrupted.
+	// The probe has its own process group, so an interrupt of this test does not reach it. The timeout then ends it.
 	timeout := fmt.Sprint("-test.timeout=", timePerFix+time.Minute)
-	out, err := p.run(ctx, flaw, "TestSeeds", timeout, "-test.cpu=1", "-tier="+tier, fmt.Sprint("-from=", *from))
+	out, err := p.run(ctx, flaw, "TestSeeds", timeout, "-test.cpu=1", "-tier="+tier, fmt.Sprint("-from=", *firstSeed))
 	_, finding, _ = strings.Cut(out, Mark)
 	var seed uint64
-	if _, unread := fmt.Sscanf(finding, "seed %d", &seed); unread != nil {
+	if _, scanErr := fmt.Sscanf(finding, "seed %d", &seed); scanErr != nil {
 		if ctx.Err() == nil {
 			t.Errorf("%s: %v\n%.4000s", tier, err, out)
 		}

@@ -14,17 +14,17 @@ import (
 	"strings"
 )
 
-// editedFiles returns the text of each file that the control changes, with the edits applied, by path.
+// editedFiles maps the path of each file that the control changes to its text after the edits.
 func (c Control) editedFiles(module string) (map[string]string, error) {
 	texts := map[string]string{}
 	for _, e := range c.Edits {
 		text, ok := texts[e.File]
 		if !ok {
-			b, err := os.ReadFile(filepath.Join(module, e.File))
+			source, err := os.ReadFile(filepath.Join(module, e.File))
 			if err != nil {
 				return nil, fmt.Errorf("control %q: %w", c.Name, err)
 			}
-			text = string(b)
+			text = string(source)
 		}
 		if n := strings.Count(text, e.Old); n != 1 {
 			return nil, fmt.Errorf(`control %q: %s has the following %d times instead of once:
@@ -50,13 +50,13 @@ func overlay(module, dir string, controls []Control) (string, error) {
 		}
 	}
 	texts := map[string]string{}
-	// scripts collects Go statements that return the edited text of a Lua script if its control is active.
-	var scripts strings.Builder
+	// substitutions collects Go statements that return the edited text of a Lua script if its control is active.
+	var substitutions strings.Builder
 	for _, file := range slices.Sorted(maps.Keys(versionsByFile)) {
 		if path.Ext(file) == ".lua" {
 			embeddedPath := strings.TrimPrefix(file, path.Dir(scriptLoader)+"/")
 			for _, v := range versionsByFile[file] {
-				fmt.Fprintf(&scripts, "\tif broken(%q) && file == %q {\n\t\treturn []byte(%q), nil\n\t}\n",
+				fmt.Fprintf(&substitutions, "\tif broken(%q) && file == %q {\n\t\treturn []byte(%q), nil\n\t}\n",
 					v.control, embeddedPath, v.text)
 			}
 			continue
@@ -68,7 +68,7 @@ func overlay(module, dir string, controls []Control) (string, error) {
 		texts[file] = merged
 		texts[path.Dir(file)+"/0_controls.go"] = fmt.Sprintf(helperFile, path.Base(path.Dir(file)), Env)
 	}
-	if err := interceptScripts(module, scripts.String(), texts); err != nil {
+	if err := interceptScripts(module, substitutions.String(), texts); err != nil {
 		return "", err
 	}
 	return writeOverlay(module, dir, texts)
@@ -85,11 +85,11 @@ func interceptScripts(module, substitutions string, texts map[string]string) err
 	if err != nil {
 		return err
 	}
-	const read = "sources.ReadFile("
-	if strings.Count(string(loader), read) != 1 {
-		return fmt.Errorf("%s does not read its scripts with one %q", scriptLoader, read)
+	const readCall = "sources.ReadFile("
+	if strings.Count(string(loader), readCall) != 1 {
+		return fmt.Errorf("%s does not read its scripts with one %q", scriptLoader, readCall)
 	}
-	texts[scriptLoader] = strings.Replace(string(loader), read, "controlled(", 1)
+	texts[scriptLoader] = strings.Replace(string(loader), readCall, "controlled(", 1)
 	dir := path.Dir(scriptLoader)
 	texts[dir+"/0_controls.go"] = fmt.Sprintf(helperFile, path.Base(dir), Env) +
 		"\nfunc controlled(file string) ([]byte, error) {\n" + substitutions + "\treturn sources.ReadFile(file)\n}\n"
@@ -101,18 +101,18 @@ func interceptScripts(module, substitutions string, texts map[string]string) err
 func writeOverlay(module, dir string, texts map[string]string) (string, error) {
 	replacements := map[string]string{}
 	for file, text := range texts {
-		at := filepath.Join(dir, strings.ReplaceAll(file, "/", "_"))
-		if err := os.WriteFile(at, []byte(text), 0o600); err != nil {
+		replacement := filepath.Join(dir, strings.ReplaceAll(file, "/", "_"))
+		if err := os.WriteFile(replacement, []byte(text), 0o600); err != nil {
 			return "", err
 		}
-		replacements[filepath.Join(module, file)] = at
+		replacements[filepath.Join(module, file)] = replacement
 	}
 	list, err := json.Marshal(map[string]any{"Replace": replacements})
 	if err != nil {
 		return "", err
 	}
-	at := filepath.Join(dir, "overlay.json")
-	return at, os.WriteFile(at, list, 0o600)
+	overlayFile := filepath.Join(dir, "overlay.json")
+	return overlayFile, os.WriteFile(overlayFile, list, 0o600)
 }
 
 // version is the text of a file with the edits of one control applied.
@@ -142,7 +142,9 @@ func mergeVersions(file string, versions []version) (string, error) {
 		for i, part := range edited {
 			switch {
 			case len(edited) == len(original) && part == original[i]:
-			case i == 0 && parts[0] == original[0]: // Only one control may add imports to a file.
+				// The control leaves this part unchanged.
+			case i == 0 && parts[0] == original[0]:
+				// The first part has the imports, which only one control may change.
 				parts[0] = part
 			case len(edited) != len(original) || i%2 == 0:
 				return "", fmt.Errorf("control %q changes more of %s than the bodies of functions", v.control, file)
@@ -164,15 +166,16 @@ func splitAtBodies(file, text string) (parts []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	var done token.Pos
+	var previousEnd token.Pos
 	for _, d := range tree.Decls {
 		if fn, ok := d.(*ast.FuncDecl); ok {
-			from, to := fn.Body.Pos()-tree.FileStart, fn.Body.End()-tree.FileStart
-			parts = append(parts, text[done:from], text[from:to])
-			done = to
+			from := fn.Body.Pos() - tree.FileStart
+			to := fn.Body.End() - tree.FileStart
+			parts = append(parts, text[previousEnd:from], text[from:to])
+			previousEnd = to
 		}
 	}
-	return append(parts, text[done:]), nil
+	return append(parts, text[previousEnd:]), nil
 }
 
 // helperFile is the source of a file that is added to each changed package, for the edited code to call. The

@@ -28,7 +28,8 @@ const (
 var ErrNotHere = errors.New("controls: not run")
 
 // Run tests every control, with its schedule and a random search, on the library whose source is in the
-// directory module. A control that was not caught is no error: the Evidence of its result says why.
+// directory module. Run returns no error for a control that was not caught. The Evidence of that control's
+// result gives the reason.
 func Run(ctx context.Context, module string) ([]report.Control, error) {
 	dir, err := os.MkdirTemp("", "redlock-controls-")
 	if err != nil {
@@ -41,15 +42,15 @@ func Run(ctx context.Context, module string) ([]report.Control, error) {
 	}
 	results := make([]report.Control, len(All()))
 	running := make(chan struct{}, runtime.NumCPU())
-	var all sync.WaitGroup
+	var plays sync.WaitGroup
 	for i, c := range All() {
-		all.Go(func() {
+		plays.Go(func() {
 			running <- struct{}{}
 			results[i] = p.play(ctx, c, true)
 			<-running
 		})
 	}
-	all.Wait()
+	plays.Wait()
 	return results, ctx.Err()
 }
 
@@ -57,8 +58,9 @@ func Run(ctx context.Context, module string) ([]report.Control, error) {
 // The library's source is in the directory module, and the build products go to dir.
 type probe struct {
 	module, dir string
-	// others, if set, are compiled in instead of all controls, and with optimizations, since they are searched for long.
-	others []Control
+	// customControls, if set, are compiled in instead of those of All. The build is then optimized, because the
+	// random search for each of them can take minutes.
+	customControls []Control
 }
 
 func (p probe) binary() string { return filepath.Join(p.dir, "probe.test") }
@@ -72,18 +74,21 @@ func (p probe) command(ctx context.Context, program string, args ...string) *exe
 	return cmd
 }
 
+// build compiles the test binary. It returns ErrNotHere if the source or the go tool is missing.
 func (p probe) build(ctx context.Context) error {
 	module, err := filepath.Abs(p.module) // The paths in an overlay must be absolute.
-	if _, missing := os.Stat(filepath.Join(module, "chaos", "controls", "probe")); err != nil || missing != nil {
+	if _, statErr := os.Stat(filepath.Join(module, "chaos", "controls", "probe")); err != nil || statErr != nil {
 		return fmt.Errorf("%w: the source is not in %s", ErrNotHere, p.module)
 	}
 	if _, err := exec.LookPath("go"); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotHere, err)
 	}
+	controls := All()
 	// Optimizations are off, because the build takes longer than the schedules do.
-	controls, compilerFlags := All(), "-gcflags=github.com/quorumlock/redlock/...=-N -l"
-	if p.others != nil {
-		controls, compilerFlags = p.others, "-gcflags="
+	compilerFlags := "-gcflags=github.com/quorumlock/redlock/...=-N -l"
+	if p.customControls != nil {
+		controls = p.customControls
+		compilerFlags = "-gcflags="
 	}
 	file, err := overlay(module, p.dir, controls)
 	if err != nil {
@@ -110,8 +115,9 @@ func (p probe) play(ctx context.Context, c Control, search bool) report.Control 
 		return r
 	}
 	out, err := p.run(ctx, c.Name, "TestControl", fmt.Sprintf("-test.short=%t", !search))
-	if _, line, _ := strings.Cut(out, Mark); err == nil {
-		err = json.NewDecoder(strings.NewReader(line)).Decode(&r)
+	if err == nil {
+		_, resultJSON, _ := strings.Cut(out, Mark)
+		err = json.NewDecoder(strings.NewReader(resultJSON)).Decode(&r)
 	}
 	if err != nil {
 		r.Evidence = fmt.Sprintf("probe: %v\n%.4000s", err, out)

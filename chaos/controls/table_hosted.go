@@ -2,7 +2,8 @@ package controls
 
 import "github.com/quorumlock/redlock/chaos/check"
 
-// hostedControls break the rules by which callers outlast the faults of rented endpoints.
+// hostedControls break the rules that keep calls from failing when a hosted Redis service fails over, rejects a
+// login or closes a connection.
 var hostedControls = []Control{
 	{
 		Name:   "failover ends a wait",

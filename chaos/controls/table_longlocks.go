@@ -2,7 +2,7 @@ package controls
 
 import "github.com/quorumlock/redlock/chaos/check"
 
-// longLockControls break the rules by which a lock above the MaxTTL survives restarts (R19).
+// longLockControls break the rules by which a lock with a TTL above the MaxTTL survives restarts (R19).
 var longLockControls = []Control{
 	{
 		Name:   "no copy",

@@ -2,7 +2,8 @@ package controls
 
 import "github.com/quorumlock/redlock/chaos/check"
 
-// maintenanceControls break the rules by which held locks outlast routine maintenance. None of them gives two holders.
+// maintenanceControls break the rules that keep a lock held during routine maintenance of the servers. These
+// controls make a holder lose its lock, but never let two clients hold it at once.
 var maintenanceControls = []Control{
 	{
 		Name:   "no short renewal",

@@ -2,7 +2,7 @@ package controls
 
 import "github.com/quorumlock/redlock/chaos/check"
 
-// tokenControls break the rules that make fencing tokens rise and take effect.
+// tokenControls break the rules that make fencing tokens increase, and that make a store reject an old token.
 var tokenControls = []Control{
 	{
 		Name:   "unfenced store",

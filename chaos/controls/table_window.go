@@ -15,7 +15,8 @@ var windowControls = []Control{
 		},
 	},
 	{
-		// The schedule catches the early repetition. A reply that is only delivered early leaves no key behind there.
+		// The schedule catches this control when a batch is repeated ahead of an earlier one. It does not detect a
+		// reply that is only delivered early, because that leaves no key behind in this schedule.
 		Name:   "delivered in any order",
 		Breaks: "a batch is neither repeated nor delivered ahead of an earlier one",
 		By:     check.Left,
@@ -25,8 +26,8 @@ var windowControls = []Control{
 		},
 	},
 	{
-		// Only the second try on the same connection goes ahead. A batch that replaced the connection under later ones
-		// would crash the library before any check could judge it.
+		// The edit resends requests early only if the connection still works. If a batch replaced a connection that
+		// later batches still use, the library would crash before any check could report a finding.
 		Name:   "resent alone",
 		Breaks: "a batch absorbs the later ones before any of its requests is sent again",
 		By:     check.Left,
@@ -38,8 +39,8 @@ var windowControls = []Control{
 		},
 	},
 	{
-		// After a broken connection, the batches are repeated in order. What can still run after a release is the first
-		// copy of its acquire.
+		// After a broken connection, the batches are repeated in order on a new one. But the acquire that was
+		// sent on the old connection may still reach the server after the release, and set the key again.
 		Name:   "first copy forgotten",
 		Breaks: "an acquire that is repeated on a new connection may still arrive on the old one, so its release is repeated",
 		By:     check.Left,
