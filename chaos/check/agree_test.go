@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// small is a random history of one name, as likely wrong as right.
+// small returns a short random history of one name, which is about as likely to break the rules as to keep them.
 func small(r *rand.Rand, modes []history.Mode) (holds []history.Record) {
 	at := func(from, spread int) time.Duration { return time.Duration(from + r.IntN(spread)) }
 	now := 0
@@ -26,7 +26,7 @@ func small(r *rand.Rand, modes []history.Mode) (holds []history.Record) {
 	return holds
 }
 
-// byDefinition is what the rules mean, pair by pair.
+// byDefinition applies the rules directly to every pair of holds, as an oracle for the checkers.
 func byDefinition(holds []history.Record, leases bool) (doubles int, ordered bool) {
 	ordered = true
 	for i, a := range holds {
@@ -36,7 +36,8 @@ func byDefinition(holds []history.Record, leases bool) (doubles int, ordered boo
 		for j, b := range holds {
 			since, until := b.Believed()
 			held, exclude := from < to && since < until, a.Mode == history.Exclusive || b.Mode == history.Exclusive
-			if held && (since < from || since == from && j < i) && from < until { // a began inside of b
+			if held && (since < from || since == from && j < i) && from < until {
+				// Hold a began during hold b.
 				inside, clash = inside+1, clash || exclude
 			}
 			switch {
@@ -46,12 +47,12 @@ func byDefinition(holds []history.Record, leases bool) (doubles int, ordered boo
 				ordered = ordered && a.Token != b.Token
 			}
 		}
-		count(&doubles, clash || a.Mode == history.Permit && inside > a.Permits)
+		countIf(&doubles, clash || a.Mode == history.Permit && inside > a.Permits)
 	}
 	return doubles, ordered
 }
 
-// The sweeps say what the definition says, of a whole history and hold by hold.
+// The checkers agree with the oracle, both on a whole history and when they get one hold at a time.
 func TestAgreeWithTheDefinition(t *testing.T) {
 	r := rand.New(rand.NewPCG(6, 6))
 	for _, modes := range [][]history.Mode{{history.Exclusive}, {history.Exclusive, history.Shared, history.Shared}, {history.Permit}} {
@@ -85,14 +86,15 @@ func TestAgreeWithTheDefinition(t *testing.T) {
 	}
 }
 
-// However long a run goes on, what is remembered of it does not grow, and all is counted.
+// A live checker keeps a bounded number of holds however long the run is, and still counts every hold.
 func TestLiveForgets(t *testing.T) {
 	o := NewOverlap(history.Header{Leases: true})
-	for at := range time.Duration(recent + 10) {
+	for at := range time.Duration(maxRecentHolds + 10) {
 		o.Add(history.Record{Kind: history.Hold, Name: "x", Return: at, End: at + 1, How: history.Released, Token: uint64(at)})
 	}
-	o.Add(history.Record{Kind: history.Hold, Name: "x", Return: 10, End: 17, How: history.Released, Token: 10}) // very late
-	if got := counted(t, o.Result()); got != "double grant x7" || len(o.holds["x"]) != recent {
+	// This hold is recorded long after it ended.
+	o.Add(history.Record{Kind: history.Hold, Name: "x", Return: 10, End: 17, How: history.Released, Token: 10})
+	if got := counted(t, o.Result()); got != "double grant x7" || len(o.holds["x"]) != maxRecentHolds {
 		t.Errorf("%s, %d holds are kept", got, len(o.holds["x"]))
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 const plan = "tier sim\nnodes 5\nclients 6\nnames 1\nttl 1s\nmaxttl 1s\nduration 1m\n"
 
-// parse reads a history in the words of testdata/cases.txt.
+// parse reads a history in the notation of testdata/cases.txt.
 func parse(t *testing.T, text string) (h history.Header, records []history.Record) {
 	h = history.Header{Plan: plan, Lock: "redlock", Leases: true, Tokens: true, Progress: true, Cost: true}
 	claims := map[string]*bool{"leases": &h.Leases, "tokens": &h.Tokens, "progress": &h.Progress, "cost": &h.Cost}
@@ -79,14 +79,14 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// counted is what some results have found, in the words of testdata/cases.txt.
+// counted formats the findings of the results in the notation of testdata/cases.txt.
 func counted(t *testing.T, results ...Result) string {
 	var list []string
 	for _, r := range results {
 		kept, verdict := 0, True
 		for kind, n := range r.Counts {
 			list = append(list, strings.TrimSuffix(fmt.Sprintf("%s x%d", kind, n), " x1"))
-			kept, verdict = kept+min(n, perKind), verdict.And(Finding{Kind: kind}.Verdict())
+			kept, verdict = kept+min(n, findingsPerKind), verdict.And(Finding{Kind: kind}.Verdict())
 		}
 		if len(r.Findings) != kept || r.Verdict != verdict || strings.Contains(fmt.Sprint(r.Findings), "%!") {
 			t.Errorf("%+v, want %v and %d findings in sentences", r, verdict, kept)
@@ -96,11 +96,10 @@ func counted(t *testing.T, results ...Result) string {
 	return strings.Join(list, ", ")
 }
 
-// Each kind of finding is found where it is, and not where it nearly is, in whichever order
-// the records were written down.
+// The checkers report each kind of violation and accept the near misses, whatever the order of the records.
 func TestCases(t *testing.T) { judgeCases(t, "testdata/cases.txt", 0, "") }
 
-// The same holds for histories that claim progress for each call.
+// These cases cover histories that claim progress for each call.
 func TestCasesOfEachCall(t *testing.T) { judgeCases(t, "testdata/calls.txt", time.Millisecond, "") }
 
 // These checks need exact times, as simulations have them.
@@ -144,7 +143,8 @@ func judgeCases(t *testing.T, file string, roundTrip time.Duration, common strin
 	}
 }
 
-// Each claim is made by its own field of the header, and sets leave progress out unless it is claimed for each call.
+// Each claim depends on its own field of the header. A history with sets waives progress unless progress is claimed for
+// each call.
 func TestClaims(t *testing.T) {
 	const all = "overlap C1, tokens C2, store C2, model C1, recovery C3, leftovers C3, progress C3, cost C4, complete , coverage "
 	for text, waived := range map[string]string{

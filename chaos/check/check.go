@@ -1,6 +1,5 @@
-// Package check judges histories of the chaos suite, each as a whole and from memory.
-// Four claims are judged apart, see Claim. What cannot be decided is Unknown, and never
-// passes in silence.
+// Package check judges histories of the chaos suite. It loads a whole history into memory and judges four claims
+// separately; see Claim. A rule that cannot be decided gets the verdict Unknown, which does not pass.
 package check
 
 import (
@@ -12,11 +11,11 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Verdict of a checker: the history keeps the rule, breaks it, or leaves it
-// open. Only True passes. False beats Unknown beats True.
+// Verdict says whether a history keeps a rule (True), breaks it (False) or leaves it undecided (Unknown). Only True
+// passes.
 type Verdict int
 
-// The verdicts. What nobody has judged is Unknown.
+// These are the verdicts. The zero value is Unknown, so that a rule that was never checked does not pass.
 const (
 	Unknown Verdict = iota
 	True
@@ -25,10 +24,10 @@ const (
 
 func (v Verdict) String() string { return [...]string{"unknown", "true", "false"}[v] }
 
-// MarshalText is for JSON.
+// MarshalText encodes the verdict by its name, for JSON.
 func (v Verdict) MarshalText() ([]byte, error) { return []byte(v.String()), nil }
 
-// And is the verdict on two rules at once.
+// And returns the worse of two verdicts. False is worse than Unknown, and Unknown is worse than True.
 func (v Verdict) And(w Verdict) Verdict {
 	switch {
 	case v == False || w == False:
@@ -39,55 +38,86 @@ func (v Verdict) And(w Verdict) Verdict {
 	return True
 }
 
-// Claim is what a rule is part of; "" for those that say whether a run is worth
-// anything, and whether all worked again in the end.
+// Claim names the guarantee to which a rule belongs. It is empty for the rules that check whether a history is complete
+// and whether the run tested enough.
 type Claim string
 
-// The claims.
+// These are the claims.
 const (
-	C1 Claim = "C1" // intervals in which holders believed never overlap, and a MinHold is kept
-	C2 Claim = "C2" // no stale access is accepted, no update is lost
-	C3 Claim = "C3" // a free name is had in time and in turn, and who leaves leaves nothing locked
-	C4 Claim = "C4" // the scripts on a node are bounded by acquisitions and by time
+	// C1 is mutual exclusion: conflicting holds never overlap, and every MinHold is respected.
+	C1 Claim = "C1"
+	// C2 is fencing: the store accepts no stale access and loses no update.
+	C2 Claim = "C2"
+	// C3 is progress: a free name is granted in time and in turn, and a departing client leaves nothing locked.
+	C3 Claim = "C3"
+	// C4 is cost: the number of scripts that a node runs is bounded by the number of calls and the elapsed time.
+	C4 Claim = "C4"
 )
 
 // Kind is a kind of finding.
 type Kind string
 
-// What checkers find.
+// These are the kinds of findings, each with the claim that it violates. The last three make a verdict Unknown.
 const (
-	DoubleGrant   Kind = "double grant"     // C1: a lock was granted while another client believed in it
-	TooMany       Kind = "too many permits" // C1: a permit of a semaphore was granted while all were held
-	EarlyGrant    Kind = "early grant"      // C1: a lock was granted before the MinHold of another was over
-	NoOrder       Kind = "no order"         // C1, the model: no order of the holds explains the history
-	NoTokenOrder  Kind = "no token order"   // C2, the model: none in which tokens grow
-	TokenMissing  Kind = "token missing"    // C2: a lock without one
-	TokenRepeated Kind = "token repeated"   // C2: two locks with the same
-	TokenBack     Kind = "token goes back"  // C2: a later lock with a smaller one
-	StaleAccess   Kind = "stale access"     // C2: the store accepted a token below one that it had seen
-	LostUpdate    Kind = "lost update"      // C2: a write over a value that its client had not seen
-	WrongValue    Kind = "wrong value"      // C2: a value that nobody wrote, or that was there no more
-	Stuck         Kind = "stuck"            // C3: a name that could not be had again in time
-	Left          Kind = "leftover"         // C3: a key of ours that nobody holds
-	Idle          Kind = "idle"             // C3: a name or a permit that stayed free though it was wanted
-	Overtaken     Kind = "overtaken"        // C3: a call that went on waiting while much later ones were served
-	GaveUp        Kind = "gave up"          // C3: leader.Run returned before its context had ended
-	Leaderless    Kind = "leaderless"       // C3: nobody was elected in time
-	NoReconnect   Kind = "no reconnect"     // C3: a try failed only because idle connections had been closed
-	LostLock      Kind = "lost lock"        // C3: routine maintenance took a lock from its holder
-	LongPause     Kind = "long pause"       // C3: routine maintenance stopped new locks for longer than its plan allows
-	TooMuch       Kind = "too much"         // C4: a node had to run more scripts than its clients' calls and time explain
-	TooLittle     Kind = "too little"       // the run did not try enough
-	Missing       Kind = "missing"          // the history is not whole
-	Undecided     Kind = "undecided"        // the checker could not decide
+	// DoubleGrant means that a lock was granted while another client believed that it held the lock (C1).
+	DoubleGrant Kind = "double grant"
+	// TooMany means that a permit was granted while all permits of the semaphore were held (C1).
+	TooMany Kind = "too many permits"
+	// EarlyGrant means that a lock was granted before the MinHold of an earlier hold was over (C1).
+	EarlyGrant Kind = "early grant"
+	// NoOrder means that no sequential order of the holds explains the history (C1).
+	NoOrder Kind = "no order"
+	// NoTokenOrder means that no possible order of the holds has increasing tokens (C2).
+	NoTokenOrder Kind = "no token order"
+	// TokenMissing means that a lock was granted without a token (C2).
+	TokenMissing Kind = "token missing"
+	// TokenRepeated means that two locks had the same token (C2).
+	TokenRepeated Kind = "token repeated"
+	// TokenBack means that the token of a later lock was no larger than that of an earlier lock (C2).
+	TokenBack Kind = "token goes back"
+	// StaleAccess means that the store accepted a token after it had seen a larger token (C2).
+	StaleAccess Kind = "stale access"
+	// LostUpdate means that a write replaced a value that its client had not read (C2).
+	LostUpdate Kind = "lost update"
+	// WrongValue means that an access has a value or a position that the earlier accesses do not explain (C2).
+	WrongValue Kind = "wrong value"
+	// Stuck means that a name could not be acquired in time after all faults were healed (C3).
+	Stuck Kind = "stuck"
+	// Left means that a key of the library stayed on a node although nobody held it (C3).
+	Left Kind = "leftover"
+	// Idle means that a name or a permit stayed free although a client wanted it (C3).
+	Idle Kind = "idle"
+	// Overtaken means that a call kept waiting while much later calls were served (C3).
+	Overtaken Kind = "overtaken"
+	// GaveUp means that leader.Run returned before its context had ended (C3).
+	GaveUp Kind = "gave up"
+	// Leaderless means that no leader was elected in time (C3).
+	Leaderless Kind = "leaderless"
+	// NoReconnect means that a try failed only because idle connections had been closed (C3).
+	NoReconnect Kind = "no reconnect"
+	// LostLock means that a holder lost its lock during routine maintenance or without any fault (C3).
+	LostLock Kind = "lost lock"
+	// LongPause means that routine maintenance stopped new locks for longer than the plan allows (C3).
+	LongPause Kind = "long pause"
+	// TooMuch means that a node ran more scripts than the calls and the elapsed time explain (C4).
+	TooMuch Kind = "too much"
+	// TooLittle means that the run tested too little.
+	TooLittle Kind = "too little"
+	// Missing means that the history is incomplete or damaged.
+	Missing Kind = "missing"
+	// Undecided means that the checker could not reach a verdict.
+	Undecided Kind = "undecided"
 )
 
 // Finding is one thing that a checker found.
 type Finding struct {
-	Kind    Kind             `json:"kind"`
-	Name    string           `json:"name,omitempty"` // of the lock
-	Text    string           `json:"text"`           // a sentence
-	From    time.Duration    `json:"from"`           // the time that the records take
+	Kind Kind `json:"kind"`
+	// Name is the name of the lock.
+	Name string `json:"name,omitempty"`
+	// Text describes the finding in a sentence.
+	Text string `json:"text"`
+	// From and To delimit the time that the Records cover.
+	From    time.Duration    `json:"from"`
 	To      time.Duration    `json:"to"`
 	Records []history.Record `json:"records,omitempty"`
 }
@@ -105,26 +135,28 @@ type Result struct {
 	Name    string  `json:"name"`
 	Claim   Claim   `json:"claim,omitempty"`
 	Verdict Verdict `json:"verdict"`
-	// Waived is set where the rule is not claimed for this history: C1 outside
-	// of its assumptions, C2 with a store that checks nothing. The verdict is
-	// what was seen, and fails no run. A control that must be caught is caught
-	// by it all the same.
-	Waived   bool         `json:"waived,omitempty"`
-	Checked  int          `json:"checked"`            // records judged
-	Counts   map[Kind]int `json:"counts,omitempty"`   // of all findings
-	Findings []Finding    `json:"findings,omitempty"` // the first of each kind
+	// Waived says that the rule is not claimed for this history, such as C1 outside its assumptions, or C2 with a store
+	// that ignores tokens. Verdict still says what the checker saw, but does not fail the run. A violation of a waived
+	// rule does count as catching a control.
+	Waived bool `json:"waived,omitempty"`
+	// Checked is the number of records that were judged.
+	Checked int `json:"checked"`
+	// Counts has the number of findings of each kind, including those that Findings omits.
+	Counts map[Kind]int `json:"counts,omitempty"`
+	// Findings has the earliest few findings of each kind.
+	Findings []Finding `json:"findings,omitempty"`
 }
 
 // Passes says whether the result lets a run pass.
 func (r Result) Passes() bool { return r.Waived || r.Verdict == True }
 
-// perKind is how many findings of a kind a Result keeps.
-const perKind = 5
+// findingsPerKind is how many findings of a kind a Result keeps.
+const findingsPerKind = 5
 
-// findings are all that a checker has found.
+// findings collects the findings of one checker.
 type findings []Finding
 
-// add takes a finding about some records, and the name that they are about.
+// add appends a finding, whose name and times it derives from the records.
 func (f *findings) add(kind Kind, records []history.Record, format string, args ...any) {
 	found := Finding{Kind: kind, Text: fmt.Sprintf(format, args...), Records: records}
 	for i, r := range records {
@@ -139,7 +171,7 @@ func (f *findings) add(kind Kind, records []history.Record, format string, args 
 
 func about(records ...history.Record) []history.Record { return records }
 
-// into completes a result: it is True unless something was found.
+// into returns r with the findings and their verdict filled in. The verdict is True if there are no findings.
 func (f findings) into(r Result) Result {
 	r.Verdict = True
 	if len(f) > 0 {
@@ -148,14 +180,14 @@ func (f findings) into(r Result) Result {
 	slices.SortStableFunc(f, func(a, b Finding) int { return cmp.Compare(a.From, b.From) })
 	for _, found := range f {
 		r.Verdict = r.Verdict.And(found.Verdict())
-		if r.Counts[found.Kind]++; r.Counts[found.Kind] <= perKind {
+		if r.Counts[found.Kind]++; r.Counts[found.Kind] <= findingsPerKind {
 			r.Findings = append(r.Findings, found)
 		}
 	}
 	return r
 }
 
-// who is a record's client in a sentence.
+// who names the client of a record, for the text of a finding.
 func who(r history.Record) string {
 	if r.Kind == history.Recover {
 		return "the last phase"

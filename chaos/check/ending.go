@@ -9,25 +9,25 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// complete says that the history is whole: its plan and all its lines could be read, its
-// records make sense, and the last phase has one for each name of the plan. If not, the
-// verdict is Unknown: what is missing may be what the other checkers look for.
-func (r run) complete(planErr, broken error) Result {
+// complete checks that the plan and all lines of the history are readable, that each record is valid, and that the last
+// phase has a record for each name of the plan. Otherwise the verdict is Unknown, because the missing part may contain
+// a violation.
+func (r run) complete(planErr, readErr error) Result {
 	var found findings
 	if planErr != nil {
 		found.add(Missing, nil, "the plan of the history cannot be read: %v", planErr)
 	}
-	if broken != nil {
-		found.add(Missing, nil, "the history ends early: %v", broken)
+	if readErr != nil {
+		found.add(Missing, nil, "the history ends early: %v", readErr)
 	}
 	for _, rec := range r.records {
-		if why := senseless(rec); why != "" {
+		if why := whyInvalid(rec); why != "" {
 			found.add(Missing, about(rec), "a record makes no sense, %s: %+v", why, rec)
 		}
 	}
-	once := func(kind history.Kind, names []string, format string) {
+	expectOneEach := func(kind history.Kind, names []string, format string) {
 		counts := map[string]int{}
-		for _, rec := range r.of(kind) {
+		for _, rec := range r.recordsOf(kind) {
 			counts[rec.Name]++
 		}
 		for _, name := range names {
@@ -39,34 +39,34 @@ func (r run) complete(planErr, broken error) Result {
 	}
 	if !r.interrupted() {
 		recovers, finals := stage.Expect(r.plan)
-		once(history.Recover, recovers, "%d records say whether %s could be had in the end, and 1 should")
-		once(history.Final, finals, "%d records have the final value of %s, and 1 should")
+		expectOneEach(history.Recover, recovers, "%d records say whether %s could be had in the end, and 1 should")
+		expectOneEach(history.Final, finals, "%d records have the final value of %s, and 1 should")
 	}
 	return found.into(Result{Name: "complete", Checked: len(r.records)})
 }
 
-// interrupted says whether the run was ended early. What its last phase had found by then
-// counts, but it is not claimed that there was nothing more to find.
+// interrupted reports whether the run was ended early. The findings of its last phase still count, but their absence
+// proves nothing.
 func (r run) interrupted() bool {
 	return slices.ContainsFunc(r.records, func(rec history.Record) bool { return rec.Kind == history.Interrupt })
 }
 
-// The kinds that a checker of this version knows: those that are about a lock, and the others.
+// These are the kinds of records that this version knows, divided by whether a record must have a Name.
 var (
-	named = []history.Kind{
+	namedKinds = []history.Kind{
 		history.Hold, history.Try, history.Read, history.Write, history.Recover, history.Leftover, history.Final, history.Visit,
 		history.Candidacy,
 	}
-	unnamed = []history.Kind{history.Fault, history.Node, history.Event, history.Load, history.Interrupt}
+	unnamedKinds = []history.Kind{history.Fault, history.Node, history.Event, history.Load, history.Interrupt}
 )
 
-// senseless says why a record cannot be true.
-func senseless(r history.Record) string {
+// whyInvalid returns the reason why a record is invalid, or "" if it is valid.
+func whyInvalid(r history.Record) string {
 	answered := r.Outcome == history.OK || r.Outcome == history.Fail
 	switch {
-	case !slices.Contains(named, r.Kind) && !slices.Contains(unnamed, r.Kind):
+	case !slices.Contains(namedKinds, r.Kind) && !slices.Contains(unnamedKinds, r.Kind):
 		return "its kind is unknown"
-	case slices.Contains(named, r.Kind) && r.Name == "":
+	case slices.Contains(namedKinds, r.Kind) && r.Name == "":
 		return "it has no name"
 	case r.Call < 0, r.Return != 0 && r.Return < r.Call:
 		return "it returned before it was called"
@@ -92,11 +92,11 @@ func senseless(r history.Record) string {
 	return ""
 }
 
-// recovery is C3 in the end: after all was healed every name could be had again, within
-// the bound of the plan.
+// recovery checks a part of C3: after all faults were healed, every name could be acquired again within the bound of
+// the plan.
 func (r run) recovery() Result {
 	var found findings
-	last := r.of(history.Recover)
+	last := r.recordsOf(history.Recover)
 	for _, l := range last {
 		bound := stage.Bound(stage.ForName(r.plan, l.Name))
 		switch took := l.Return - l.Call; {
@@ -109,10 +109,10 @@ func (r run) recovery() Result {
 	return found.into(Result{Name: "recovery", Claim: C3, Waived: r.interrupted() && len(found) == 0, Checked: len(last)})
 }
 
-// leftovers is the rest of C3: no key of ours was left on a node when all was released.
+// leftovers checks a part of C3: no key of the library was left on a node after all locks were released.
 func (r run) leftovers() Result {
 	var found findings
-	for _, key := range r.of(history.Leftover) {
+	for _, key := range r.recordsOf(history.Leftover) {
 		text := fmt.Sprintf("the key %q was left, and nobody holds it", key.Name)
 		if r.plan.Leases && key.Text != "" {
 			text += fmt.Sprintf(": %s (nodes %v)", key.Text, key.Nodes)
@@ -123,21 +123,22 @@ func (r run) leftovers() Result {
 }
 
 const (
-	// perCall is how many scripts a node runs for a call at most that waits for
-	// nothing: an acquire and its release, and again where the votes were split; a place in a
-	// queue, taken and left; a token written back; what was lost, sent again.
-	perCall = 16
-	// perRetry is how many for a Resume that the client repeats: the request, its release, and that again for a late grant.
-	perRetry = 3
-	// perBeat is how many for each client in a beat: those who wait look once, and
-	// repeat what was not answered.
-	perBeat = 4
-	// longestBeat is the longest pause of one who waits without a quorum.
-	longestBeat = 100 * time.Millisecond
+	// scriptsPerCall is the most scripts that a node may run for one call, apart from waiting. It covers an acquire and a
+	// release, both again after a split vote, joining and leaving a queue, writing back a token, and resending lost
+	// requests.
+	scriptsPerCall = 16
+	// scriptsPerRetry is the most scripts for each Resume that a client repeats. It covers the request, its release, and
+	// another release after a late grant.
+	scriptsPerRetry = 3
+	// scriptsPerPoll is the most scripts for each client in one polling interval. A waiter polls once, and repeats unanswered
+	// requests.
+	scriptsPerPoll = 4
+	// longestPollInterval is the longest polling interval of a waiter that has no quorum.
+	longestPollInterval = 100 * time.Millisecond
 )
 
-// cost is C4: what a node has to do is bounded by the calls that clients make, and by
-// time, whatever they wait for.
+// cost checks C4: the number of scripts that a node runs is bounded by the number of calls and the elapsed time,
+// whatever the clients wait for.
 func (r run) cost() Result {
 	var found findings
 	if !r.hasPlan {
@@ -145,15 +146,17 @@ func (r run) cost() Result {
 	}
 	calls := 0
 	retries := 0
-	for _, c := range r.of(history.Hold, history.Try, history.Fault) { // who was killed in a call has not recorded it
+	// Each fault counts as a call, because a client that was killed during a call has not recorded that call.
+	for _, c := range r.recordsOf(history.Hold, history.Try, history.Fault) {
 		calls += max(1, c.Set)
 		retries += c.Retries
 	}
-	clients, beat := r.plan.Clients, min(longestBeat, max(r.plan.TTL/10, 1))
-	loads := r.of(history.Load) // none where it is not claimed
+	clients, pollInterval := r.plan.Clients, min(longestPollInterval, max(r.plan.TTL/10, 1))
+	// A history that does not claim C4 has no Load records.
+	loads := r.recordsOf(history.Load)
 	for _, l := range loads {
 		took := l.Return - l.Call
-		most := int64(perCall*(calls+clients)+perRetry*retries) + int64(perBeat*clients)*int64(took/beat+1)
+		most := int64(scriptsPerCall*(calls+clients)+scriptsPerRetry*retries) + int64(scriptsPerPoll*clients)*int64(took/pollInterval+1)
 		if l.Value > most && len(l.Nodes) > 0 {
 			found.add(TooMuch, about(l),
 				"node %d had to run %d scripts within %v, for %d calls and %d repeated Resumes of %d clients: at most %d are allowed",

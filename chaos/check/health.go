@@ -10,10 +10,10 @@ import (
 )
 
 // outages has for each node the times at which a caller cannot count on its vote.
-type outages [][]stretch
+type outages [][]interval
 
-// add notes an outage of some nodes, counted from 1, or of all if none is listed.
-func (o outages) add(nodes []int, s stretch) {
+// add records an outage of the given nodes, which are counted from 1. A nil list means all nodes.
+func (o outages) add(nodes []int, s interval) {
 	for i := range o {
 		if nodes == nil || slices.Contains(nodes, i+1) {
 			o[i] = append(o[i], s)
@@ -22,11 +22,11 @@ func (o outages) add(nodes []int, s stretch) {
 }
 
 // majority returns the times at which more than half of the nodes have no outage.
-func (o outages) majority() []stretch { return outside(o.ofAtLeast(len(o) - len(o)/2)) }
+func (o outages) majority() []interval { return outside(o.ofAtLeast(len(o) - len(o)/2)) }
 
-// ofAtLeast returns the times at which so many nodes or more have an outage.
-func (o outages) ofAtLeast(nodes int) []stretch {
-	var all []stretch
+// ofAtLeast returns the times at which at least the given number of nodes have an outage.
+func (o outages) ofAtLeast(nodes int) []interval {
+	var all []interval
 	for _, ofNode := range o {
 		all = append(all, covered(ofNode, 1)...)
 	}
@@ -35,64 +35,69 @@ func (o outages) ofAtLeast(nodes int) []stretch {
 
 // health says when a client can count on a majority of the nodes.
 //
-// A fault of a node takes that node from everybody. A fault of a client takes nodes from the
-// clients of its process. It takes them from the others only for as long as keys and places may
-// live that the process has left there, so a long partition excuses nobody else in its middle.
+// A fault of a node makes that node unavailable to all clients. A fault of a client makes nodes unavailable to the
+// clients of the same process. It affects other processes only while the keys and queue entries that the faulty process
+// left on those nodes may live. So the middle of a long partition excuses no delay in another process.
 type health struct {
-	share    int               // clients in one process
-	calm     []stretch         // when no fault has any effect
-	others   []stretch         // when a process without faults of its own has a majority
-	affected map[int][]stretch // the same for each process with faults of its own
-	absent   map[int][]stretch // when each process surely has no majority, and all that it has left on the nodes is gone
+	// clientsPerProcess is the number of clients that share one Locker.
+	clientsPerProcess int
+	// calm has the times at which no fault has any effect.
+	calm []interval
+	// commonMajority has the times at which a process without faults of its own has a majority.
+	commonMajority []interval
+	// majorityByProcess has the times with a majority for each process that has faults of its own.
+	majorityByProcess map[int][]interval
+	// absent has, for each process, the times at which it certainly has no majority and all its keys have expired.
+	absent map[int][]interval
 
 	// noClientFault has the times at which no fault of a client has any effect.
-	noClientFault []stretch
+	noClientFault []interval
 }
 
-// whilePresent returns the parts of a time in which the calls of a client may be in the way of others.
-func (h health) whilePresent(client int, s stretch) []stretch {
+// whilePresent returns the parts of s in which the calls of a client may block other calls.
+func (h health) whilePresent(client int, s interval) []interval {
 	absent := h.absent[h.process(client)]
 	if absent == nil {
-		return []stretch{s}
+		return []interval{s}
 	}
 	return within(outside(absent), s)
 }
 
 // majority returns the times at which a client can count on a majority.
-func (h health) majority(client int) []stretch {
-	if own, ok := h.affected[h.process(client)]; ok {
+func (h health) majority(client int) []interval {
+	if own, ok := h.majorityByProcess[h.process(client)]; ok {
 		return own
 	}
-	return h.others
+	return h.commonMajority
 }
 
-func (h health) process(client int) int { return (client - 1) / h.share }
+func (h health) process(client int) int { return (client - 1) / h.clientsPerProcess }
 
-// health works that out from the faults of the history.
+// health computes from the faults of the history when each client can count on a majority.
 func (r run) health(t timing, work *budget) health {
-	h := health{share: max(1, r.plan.Share), affected: make(map[int][]stretch), absent: make(map[int][]stretch)}
+	h := health{clientsPerProcess: max(1, r.plan.Share), majorityByProcess: make(map[int][]interval), absent: make(map[int][]interval)}
 	common := r.waitsForSilentNodes()
 	ofProcess := make(map[int][]history.Record)
 	disturbed := slices.Concat(common...)
-	var clientFaults []stretch
+	var clientFaults []interval
 	for rec, f := range r.faults {
-		whole := stretch{rec.Call, r.wellAgain(rec, f.Kind)}
+		whole := interval{rec.Call, r.recoveredBy(rec, f.Kind)}
 		disturbed = append(disturbed, whole)
 		if f.Client == 0 {
 			common.add(rec.Nodes, whole)
 			continue
 		}
 		clientFaults = append(clientFaults, whole)
-		litter := r.litter(rec, f.Kind, t)
+		strayKeys := r.strayKeyTimes(rec, f.Kind, t)
 		losesMajority := rec.Nodes == nil || 2*len(rec.Nodes) >= r.plan.Nodes
-		if f.Kind == fault.Part && losesMajority && litter[0].to < rec.Return {
+		if f.Kind == fault.Part && losesMajority && strayKeys[0].to < rec.Return {
 			process := h.process(f.Client)
-			h.absent[process] = append(h.absent[process], stretch{litter[0].to, rec.Return})
+			h.absent[process] = append(h.absent[process], interval{strayKeys[0].to, rec.Return})
 		}
 		if f.Kind == fault.KillClient && work.spend(len(r.records)) {
-			litter = append(litter, stretch{r.lastRecorded(h, rec), rec.Call})
+			strayKeys = append(strayKeys, interval{r.lastRecorded(h, rec), rec.Call})
 		}
-		for _, s := range litter {
+		for _, s := range strayKeys {
 			common.add(rec.Nodes, s)
 			disturbed = append(disturbed, s)
 		}
@@ -102,7 +107,7 @@ func (r run) health(t timing, work *budget) health {
 	}
 	h.calm = outside(disturbed)
 	h.noClientFault = outside(clientFaults)
-	h.others = common.majority()
+	h.commonMajority = common.majority()
 	for process, faults := range ofProcess {
 		if !work.spend(len(common) * len(disturbed)) {
 			break
@@ -112,17 +117,18 @@ func (r run) health(t timing, work *budget) health {
 			own[i] = slices.Clone(common[i])
 		}
 		for _, rec := range faults {
-			own.add(rec.Nodes, stretch{rec.Call, rec.Return})
+			own.add(rec.Nodes, interval{rec.Call, rec.Return})
 		}
-		h.affected[process] = own.majority()
+		h.majorityByProcess[process] = own.majority()
 	}
 	return h
 }
 
-// lastRecorded returns until when the history has all calls of a process that was killed. Those
-// that were under way are in no record, and others may rightly have waited behind them.
+// lastRecorded returns the time up to which the history has all calls of a killed process. Calls that were under way at
+// the kill have no record, and other calls may rightly have waited for them.
 func (r run) lastRecorded(h health, kill history.Record) time.Duration {
-	busy := make(map[int]time.Duration) // until when each client of the process is known to have made no further call
+	// busy has, for each client of the process, the end of its last recorded call or hold.
+	busy := make(map[int]time.Duration)
 	for i := range r.records {
 		rec := &r.records[i]
 		isCall := rec.Kind == history.Hold || rec.Kind == history.Try
@@ -131,45 +137,50 @@ func (r run) lastRecorded(h health, kill history.Record) time.Duration {
 		}
 	}
 	last := kill.Call
-	first := h.process(kill.Client)*h.share + 1
-	for client := first; client < first+h.share && client <= r.plan.Clients && last > 0; client++ {
+	first := h.process(kill.Client)*h.clientsPerProcess + 1
+	for client := first; client < first+h.clientsPerProcess && client <= r.plan.Clients && last > 0; client++ {
 		last = min(last, busy[client])
 	}
 	return last
 }
 
-// litter returns when the fault of a client may leave keys of that client in the way of others.
-func (r run) litter(rec history.Record, kind fault.Kind, t timing) []stretch {
-	// Its place lapses within four heartbeats, and until then it may be handed the lock.
+// strayKeyTimes returns the times at which keys that a faulty client has left on the nodes may block other clients.
+func (r run) strayKeyTimes(rec history.Record, kind fault.Kind, t timing) []interval {
+	// The client's queue entry expires within four heartbeats. Until then the lock may be handed to that client.
 	life := 4*t.heartbeat + r.keyLife + stage.LongestMinHold(r.plan)
 	if r.plan.MayUse(fault.PermitsFeature) {
 		life += permitExpiry
 	}
-	if kind == fault.PartOut { // The nodes go on granting what it asks for.
-		return []stretch{{rec.Call, rec.Return + life}}
+	if kind == fault.PartOut {
+		// Only replies are lost, so the nodes keep granting the client's requests throughout the fault.
+		return []interval{{rec.Call, rec.Return + life}}
 	}
-	end := rec.Return + life // What the fault has held up arrives afterwards.
+	// Requests that the fault has delayed arrive after it is healed.
+	end := rec.Return + life
 	if kind.Late() {
 		end += stage.Strays(r.plan, rec.Return-rec.Call)
 	}
-	return []stretch{{rec.Call, rec.Call + life}, {rec.Return, end}}
+	return []interval{{rec.Call, rec.Call + life}, {rec.Return, end}}
 }
 
-// wellAgain is when the nodes that a fault has hit must vote again, and for everybody.
-func (r run) wellAgain(rec history.Record, kind fault.Kind) time.Duration {
+// recoveredBy returns the time by which the nodes that a fault has hit must vote again for all clients.
+func (r run) recoveredBy(rec history.Record, kind fault.Kind) time.Duration {
 	// A release that the fault has held up begins its MinHold late.
 	at := rec.Return + r.keyLife + stage.LongestMinHold(r.plan) + stage.Settling
 	if kind.Late() {
 		at += stage.Strays(r.plan, rec.Return-rec.Call)
 	}
 	switch {
-	case kind == fault.Backup && !r.plan.Forgets(kind): // it leaves nothing
+	case kind == fault.Backup && !r.plan.Forgets(kind):
+		// Such a backup has no lasting effect.
 		return rec.Return
-	case kind == fault.Jump: // keys and quarantines end when its clock says so
+	case kind == fault.Jump:
+		// Keys and quarantines end by the node's clock, so no bound holds once that clock has jumped.
 		return never
 	case r.plan.Forgets(kind):
 		if from, to := stage.Rest(r.plan); r.plan.Work == "once" && rec.Return > from && rec.Call < to {
-			at += max(0, to-rec.Return) // nobody is there to notice: its quarantine begins with the next client
+			// No client runs during the plan's Rest, so the node's quarantine begins only with the next client.
+			at += max(0, to-rec.Return)
 		}
 		at += stage.Voting(r.plan)
 	}
@@ -178,7 +189,7 @@ func (r run) wellAgain(rec history.Record, kind fault.Kind) time.Duration {
 
 // faults yields the faults that were injected, with their records.
 func (r run) faults(yield func(history.Record, fault.Fault) bool) {
-	for _, rec := range r.of(history.Fault) {
+	for _, rec := range r.recordsOf(history.Fault) {
 		if f, err := fault.Parse(rec.Text); err == nil && !yield(rec, f) {
 			return
 		}

@@ -9,17 +9,17 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// kept is C3 for holders: a lock that no fault touches from its call to its end is not lost before its time. A plan
-// with the line routine claims more: no lock is lost under its faults either, and a short stall fails no try.
+// kept checks C3 for holders: a lock is not lost early if no fault has any effect between its call and its end. A plan
+// with Routine also claims that its faults cost no lock, and that a short stall fails no try.
 func (r run) kept() Result {
 	var found findings
 	if !r.Progress {
 		return found.into(Result{Name: "kept", Claim: C3, Waived: true})
 	}
-	holds := r.of(history.Hold)
+	holds := r.recordsOf(history.Hold)
 	lost := slices.DeleteFunc(slices.Clone(holds), func(hold history.Record) bool { return !hold.Early })
-	for _, group := range splitOffLongLocks(lost) {
-		r.forName(group[0].Name).findUnexcusedLosses(group, &found)
+	for _, losses := range splitOffLongLocks(lost) {
+		r.forName(losses[0].Name).findUnexcusedLosses(losses, &found)
 	}
 	if r.hasOnlyShortStalls() {
 		r.findStalledTries(&found)
@@ -34,7 +34,7 @@ func (r run) findUnexcusedLosses(lost []history.Record, found *findings) {
 	for _, hold := range lost {
 		if r.plan.Routine {
 			r.reportLoss(hold, found)
-		} else if contains(calm, stretch{hold.Call, hold.End}) {
+		} else if contains(calm, interval{hold.Call, hold.End}) {
 			found.add(LostLock, about(hold), "%s lost %s at %v, though no fault had any effect%s", who(hold), hold.Name, hold.End, reason(hold))
 		}
 	}
@@ -54,7 +54,7 @@ func (r run) hasOnlyShortStalls() bool {
 
 // findStalledTries adds a finding for each try that got no answer.
 func (r run) findStalledTries(found *findings) {
-	for _, try := range r.of(history.Try) {
+	for _, try := range r.recordsOf(history.Try) {
 		if try.Once && try.Outcome == history.Unknown && try.Granted == 0 && strings.Contains(try.Text, nodeTimeoutText) {
 			found.add(LongPause, about(try), "%s: the try of %s failed at %v, %s; a stall this short must fail no call%s",
 				try.Name, who(try), try.Return, r.sinceLastFault(try.Return), reason(try))

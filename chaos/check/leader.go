@@ -8,12 +8,12 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// leader is C3 for elections: no call of leader.Run returns before its context ends, and while no fault is in force
-// the office is never vacant for longer than stage.Bound. Terms are recorded as holds, so overlap and tokens judge
-// whether there were two leaders at once, and whether the tokens of terms rise.
+// leader checks C3 for elections: no call of leader.Run returns before its context ends, and while no fault is in force
+// a leader is elected within stage.Bound. Terms are recorded as holds, so the checkers overlap and tokens judge whether
+// there were two leaders at once, and whether the tokens of terms rise.
 func (r run) leader() Result {
 	var found findings
-	candidacies := r.of(history.Candidacy)
+	candidacies := r.recordsOf(history.Candidacy)
 	for _, c := range candidacies {
 		if c.Outcome != history.OK {
 			found.add(GaveUp, about(c), "%s: leader.Run of %s returned at %v, before its context had ended: %s", c.Name, who(c), c.Return, c.Text)
@@ -31,28 +31,29 @@ func (r run) leader() Result {
 }
 
 // vacancies returns the times at which nobody led, although no fault was in force and the clients were not at rest.
-func (r run) vacancies() []stretch {
+func (r run) vacancies() []interval {
 	restFrom, restTo := stage.Rest(r.plan)
-	excused := []stretch{{restFrom, restTo}, {r.plan.Duration, never}}
-	for _, interrupt := range r.of(history.Interrupt) {
-		excused = append(excused, stretch{interrupt.Call, never})
+	excused := []interval{{restFrom, restTo}, {r.plan.Duration, never}}
+	for _, interrupt := range r.recordsOf(history.Interrupt) {
+		excused = append(excused, interval{interrupt.Call, never})
 	}
 	for rec := range r.faults {
-		excused = append(excused, stretch{rec.Call, rec.Return + 1}) // A fault without a length counts too.
+		// The extra nanosecond keeps the interval of an instant fault from being empty.
+		excused = append(excused, interval{rec.Call, rec.Return + 1})
 	}
 	for _, t := range r.terms() {
-		excused = append(excused, stretch{t.Return, history.End(t)})
+		excused = append(excused, interval{t.Return, history.End(t)})
 	}
 	return outside(excused)
 }
 
-// terms returns the holds of the office, if the clients of the plan stand for election.
+// terms returns the holds that were terms of a leader. It returns nil if the plan has no election.
 func (r run) terms() []history.Record {
 	if !r.hasPlan || r.plan.Work != fault.LeaderWork {
 		return nil
 	}
 	office := stage.Names(r.plan)[0]
-	return slices.DeleteFunc(r.of(history.Hold), func(h history.Record) bool { return h.Name != office })
+	return slices.DeleteFunc(r.recordsOf(history.Hold), func(h history.Record) bool { return h.Name != office })
 }
 
 // electedAfterFaults says whether a term began after the end of the last fault.

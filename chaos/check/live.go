@@ -6,42 +6,46 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Overlap and Tokens are the checkers of these names for who cannot wait for the end of a
-// run, which may have none. They are not safe for use by several goroutines at once.
+// Overlap and Tokens run the checkers "overlap" and "tokens" one hold at a time, for callers that cannot wait for the
+// end of a run. They are not safe for concurrent use.
 type (
 	Overlap struct{ live }
 	Tokens  struct{ live }
 )
 
-// NewOverlap is for holds of a history with this header.
+// NewOverlap returns an overlap checker for a history with the given header.
 func NewOverlap(h history.Header) *Overlap { return &Overlap{newLive(h, run.overlap)} }
 
-// NewTokens is for holds of a history with this header.
+// NewTokens returns a token checker for a history with the given header.
 func NewTokens(h history.Header) *Tokens { return &Tokens{newLive(h, run.tokens)} }
 
-// A new hold is compared with the recent ones of its name. Of a lock that is badly broken
-// nearly all have to do with it, and the nearest are enough.
-const recent, nearest = 8192, 256
+// A live checker keeps the last maxRecentHolds holds of each name, and compares a new hold with at most
+// maxComparedHolds of them. If a lock is badly broken, nearly all holds conflict, and the latest suffice to show that.
+const maxRecentHolds, maxComparedHolds = 8192, 256
 
+// live makes a checker of whole histories incremental. For each new hold it judges the recent holds that may conflict
+// with it twice, with and without the new hold, and adds the difference to the result.
 type live struct {
-	judge func([]history.Record) Result
-	holds map[string][]history.Record
-	all   Result
+	judge  func([]history.Record) Result
+	holds  map[string][]history.Record
+	result Result
 }
 
 func newLive(h history.Header, checker func(run) Result) live {
 	judge := func(holds []history.Record) Result { return checker(run{Header: h, records: holds}) }
 	l := live{judge, make(map[string][]history.Record), judge(nil)}
-	l.all.Counts = make(map[Kind]int)
+	l.result.Counts = make(map[Kind]int)
 	return l
 }
 
-// Add takes a hold that has ended. What is found with it, and not without, is new.
+// Add judges a hold that has ended, and records the findings that this hold causes.
 func (l *live) Add(r history.Record) {
 	holds := l.holds[r.Name]
-	l.holds[r.Name] = append(holds[max(0, len(holds)+1-recent):], r)
-	var near []history.Record // not those wholly before it with smaller tokens, or after it with larger ones
-	for i := len(holds) - 1; i >= 0 && len(near) < nearest; i-- {
+	l.holds[r.Name] = append(holds[max(0, len(holds)+1-maxRecentHolds):], r)
+	// near omits the holds that cannot conflict with r: earlier holds with smaller tokens, and later holds with larger
+	// tokens.
+	var near []history.Record
+	for i := len(holds) - 1; i >= 0 && len(near) < maxComparedHolds; i-- {
 		if h := &holds[i]; (h.End > r.Return || h.Token >= r.Token) && (h.Return < r.End || h.Token <= r.Token) {
 			near = append(near, holds[i])
 		}
@@ -50,16 +54,16 @@ func (l *live) Add(r history.Record) {
 	before, now := l.judge(near), l.judge(append(near, r))
 	for _, f := range now.Findings {
 		known := slices.ContainsFunc(before.Findings, func(old Finding) bool { return old.Text == f.Text })
-		if !known && l.all.Counts[f.Kind] < perKind {
-			l.all.Findings = append(l.all.Findings, f)
+		if !known && l.result.Counts[f.Kind] < findingsPerKind {
+			l.result.Findings = append(l.result.Findings, f)
 		}
 	}
 	for kind, n := range now.Counts {
-		l.all.Counts[kind] += max(0, n-before.Counts[kind])
+		l.result.Counts[kind] += max(0, n-before.Counts[kind])
 	}
-	l.all.Checked += now.Checked - before.Checked
-	l.all.Verdict = l.all.Verdict.And(now.Verdict)
+	l.result.Checked += now.Checked - before.Checked
+	l.result.Verdict = l.result.Verdict.And(now.Verdict)
 }
 
-// Result is what was seen until now. It holds until the next Add.
-func (l *live) Result() Result { return l.all }
+// Result returns the result so far. It is valid until the next call of Add.
+func (l *live) Result() Result { return l.result }

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// This file has what long locks promise less than others (R19).
+// This file adapts the checks to long locks, whose guarantees are weaker than those of other locks (R19).
 
 // longestLongTTL returns the longest TTL of a long lock in the plan, or 0 if it has none.
 func (r run) longestLongTTL() time.Duration {
@@ -47,8 +47,9 @@ func (r run) lowestMaxTTLUntil(end time.Duration) time.Duration {
 	return lowest
 }
 
-// whileSafe returns the history as far as C1 is claimed for it: the hold of a long lock ends when it is first at risk.
-// A maintenance plan claims that none ever is.
+// whileSafe returns a copy of the history in which each hold of a long lock ends when the lock is first at risk,
+// because C1 is claimed only until then. A plan of routine maintenance claims that no lock is ever at risk, so its
+// history is unchanged.
 func (r run) whileSafe() run {
 	if !r.hasPlan || r.longestLongTTL() == 0 || r.plan.ClaimsRoutine() {
 		return r
@@ -67,27 +68,27 @@ func (r run) whileSafe() run {
 	return r
 }
 
-// risks returns the times at which a long lock may be forgotten. A history does not say which nodes have a lock, only
-// that a majority has. So the lock is at risk while each node of some majority has lost its data and not caught up,
-// or is silent. Silence alone takes nothing away: at least one of them has lost its data.
-func (r run) risks() []stretch {
+// risks returns the times at which the nodes may forget a long lock. A history says only that a majority has a lock,
+// and not which nodes. So the lock is at risk while each node of some majority either is silent, or has lost its data
+// and not caught up. At least one node must have lost its data, because silence alone loses no lock.
+func (r run) risks() []interval {
 	emptied := r.emptied()
-	unhelpful := r.silences()
-	for i := range unhelpful {
-		unhelpful[i] = append(unhelpful[i], emptied[i]...)
+	silentOrEmpty := r.silences()
+	for i := range silentOrEmpty {
+		silentOrEmpty[i] = append(silentOrEmpty[i], emptied[i]...)
 	}
-	return covered(append(unhelpful.ofAtLeast(r.plan.Nodes/2+1), emptied.ofAtLeast(1)...), 2)
+	return covered(append(silentOrEmpty.ofAtLeast(r.plan.Nodes/2+1), emptied.ofAtLeast(1)...), 2)
 }
 
 // emptied returns for each node the times from a loss of its data until a client has seen it vote again.
 func (r run) emptied() outages {
-	settled := make(map[int][]time.Duration)
-	for _, e := range r.of(history.Event) {
+	caughtUp := make(map[int][]time.Duration)
+	for _, e := range r.recordsOf(history.Event) {
 		if e.Text == string(redlock.NodeSettled) && len(e.Nodes) == 1 {
-			settled[e.Nodes[0]] = append(settled[e.Nodes[0]], e.Call)
+			caughtUp[e.Nodes[0]] = append(caughtUp[e.Nodes[0]], e.Call)
 		}
 	}
-	for _, times := range settled {
+	for _, times := range caughtUp {
 		slices.Sort(times)
 	}
 	emptied := make(outages, r.plan.Nodes)
@@ -96,13 +97,13 @@ func (r run) emptied() outages {
 			continue
 		}
 		for _, n := range rec.Nodes {
-			// An event that comes much sooner than a quarantine ends is a late one about an earlier restart.
-			next, _ := slices.BinarySearch(settled[n], rec.Call+r.plan.Least()/2)
+			// An event that comes long before this quarantine can end belongs to an earlier restart.
+			next, _ := slices.BinarySearch(caughtUp[n], rec.Call+r.plan.Least()/2)
 			until := never
-			if next < len(settled[n]) {
-				until = settled[n][next]
+			if next < len(caughtUp[n]) {
+				until = caughtUp[n][next]
 			}
-			emptied.add([]int{n}, stretch{rec.Call, until})
+			emptied.add([]int{n}, interval{rec.Call, until})
 		}
 	}
 	return emptied
@@ -113,16 +114,18 @@ func (r run) silences() outages {
 	silent := make(outages, r.plan.Nodes)
 	for rec, f := range r.faults {
 		if f.Kind.Silent() {
-			silent.add(rec.Nodes, stretch{rec.Call, rec.Return + stage.Settling})
+			silent.add(rec.Nodes, interval{rec.Call, rec.Return + stage.Settling})
 		}
 	}
 	return silent
 }
 
-// waitsForSilentNodes returns for each node the times at which it may not vote after its quarantine, because it gets
-// no copy of the long locks. That takes a silent node, and too few others that vote. It lasts until no node is silent,
-// and at most for the TTL of a long lock. The library's own events play no part, or a node that never votes again
-// would be its own excuse.
+// waitsForSilentNodes returns for each node the times at which its catch-up may be blocked, because it cannot get a
+// copy of the long locks. This happens if a node is silent and too few other nodes vote. The wait lasts until no node
+// is silent, and at most for the TTL of a long lock.
+//
+// The times do not depend on the library's own events. Otherwise a bug that keeps a node from ever voting again would
+// excuse itself.
 func (r run) waitsForSilentNodes() outages {
 	waits := make(outages, r.plan.Nodes)
 	longTTL := r.longestLongTTL()
@@ -135,7 +138,7 @@ func (r run) waitsForSilentNodes() outages {
 	notVoting := r.silences()
 	for rec, f := range r.faults {
 		if r.plan.Forgets(f.Kind) {
-			quarantine := stretch{rec.Call, rec.Return + stage.Settling + stage.Voting(r.plan)}
+			quarantine := interval{rec.Call, rec.Return + stage.Settling + stage.Voting(r.plan)}
 			quarantines.add(rec.Nodes, quarantine)
 			notVoting.add(rec.Nodes, quarantine)
 		}
@@ -147,11 +150,11 @@ func (r run) waitsForSilentNodes() outages {
 			if len(silences) == 0 || !touches(tooFewVote, quarantine) {
 				continue
 			}
-			// A note is rounded up by at most a tenth.
-			longest := stretch{quarantine.from, quarantine.to + longTTL*11/10}
+			// The expiry that the nodes note for long locks is rounded up by at most a tenth.
+			longest := interval{quarantine.from, quarantine.to + longTTL*11/10}
 			for _, s := range silences {
 				if s.from < quarantine.to {
-					waits[i] = append(waits[i], stretch{longest.from, min(longest.to, s.to+stage.Settling)})
+					waits[i] = append(waits[i], interval{longest.from, min(longest.to, s.to+stage.Settling)})
 				}
 			}
 		}
@@ -159,7 +162,7 @@ func (r run) waitsForSilentNodes() outages {
 	return waits
 }
 
-// splitOffLongLocks returns the calls for the names of long locks apart from the others. No group is empty.
+// splitOffLongLocks separates the calls for ordinary locks from the calls for long locks. It omits an empty list.
 func splitOffLongLocks(calls []history.Record) [][]history.Record {
 	var short, long []history.Record
 	for _, c := range calls {
@@ -169,7 +172,7 @@ func splitOffLongLocks(calls []history.Record) [][]history.Record {
 			short = append(short, c)
 		}
 	}
-	return slices.DeleteFunc([][]history.Record{short, long}, func(group []history.Record) bool { return group == nil })
+	return slices.DeleteFunc([][]history.Record{short, long}, func(part []history.Record) bool { return part == nil })
 }
 
 // forName returns the history with the bounds for a name. A value that a fault has left on a node blocks the name of a
@@ -180,20 +183,20 @@ func (r run) forName(name string) run {
 	return r
 }
 
-// outlasted counts the long locks that were safe while a majority of the nodes lost their data, one after the other.
-// Only a copy can have kept those.
+// outlasted counts the long locks that stayed safe while a majority of the nodes lost their data, one after the other.
+// Such a lock can have survived only by being copied between nodes.
 func (r run) outlasted() (holds int) {
 	if !r.hasPlan || r.longestLongTTL() == 0 {
 		return 0
 	}
 	emptied := r.emptied()
 	for _, h := range history.Held(r.whileSafe().records) {
-		isWithinHold := func(s stretch) bool { return s.from > h.Return && s.to < history.End(h) }
+		isWithinHold := func(s interval) bool { return s.from > h.Return && s.to < history.End(h) }
 		nodes := 0
 		for _, ofNode := range emptied {
-			count(&nodes, slices.ContainsFunc(ofNode, isWithinHold))
+			countIf(&nodes, slices.ContainsFunc(ofNode, isWithinHold))
 		}
-		count(&holds, r.mayBeLong(h) && nodes > r.plan.Nodes/2)
+		countIf(&holds, r.mayBeLong(h) && nodes > r.plan.Nodes/2)
 	}
 	return holds
 }

@@ -14,13 +14,13 @@ import (
 // without new locks for longer than the plan's MaxPause. In any other plan a holder may lose its lock if it is told.
 func (r run) maintenance() Result {
 	var found findings
-	holds := r.of(history.Hold)
+	holds := r.recordsOf(history.Hold)
 	for _, hold := range holds {
 		if hold.How == history.Lost {
 			r.reportLoss(hold, &found)
 		}
 	}
-	ownNames := slices.DeleteFunc(r.of(history.Hold, history.Try), func(c history.Record) bool { return !workload.IsPrivate(c.Name) })
+	ownNames := slices.DeleteFunc(r.recordsOf(history.Hold, history.Try), func(c history.Record) bool { return !workload.IsPrivate(c.Name) })
 	for _, calls := range byName(ownNames) {
 		r.findPauses(calls, &found)
 	}
@@ -57,7 +57,8 @@ func (r run) findPauses(calls []history.Record, found *findings) {
 		}
 		began := calls[first].Call
 		if pause := last.Return - began; pause > r.plan.MaxPause {
-			// The error in the middle tells what the client waited for, and the first one only how it began.
+			// The error of the middle call shows what the client waited for. The first error shows only how the pause
+			// began.
 			typical := calls[(first+i)/2]
 			found.add(LongPause, about(calls[first], last), "%s got no new lock for %v from %v on, %s; the plan allows %v%s",
 				who(last), pause.Round(time.Millisecond), began.Round(time.Millisecond), r.sinceLastFault(began), r.plan.MaxPause, reason(typical))
@@ -71,7 +72,7 @@ func (r run) untested(holds, ownNames []history.Record) string {
 	if len(ownNames) == 0 {
 		return "nobody asked for a new lock"
 	}
-	faults := r.of(history.Fault)
+	faults := r.recordsOf(history.Fault)
 	if len(faults) < len(r.plan.Faults) {
 		return fmt.Sprintf("only %d of %d faults happened", len(faults), len(r.plan.Faults))
 	}
@@ -84,7 +85,7 @@ func (r run) untested(holds, ownNames []history.Record) string {
 	return ""
 }
 
-// sinceLastFault is a clause that places a time after the last fault that had begun by then.
+// sinceLastFault returns a clause for a finding that says how long before the given time the latest fault began.
 func (r run) sinceLastFault(at time.Duration) string {
 	var last *history.Record
 	for i := range r.records {

@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// minHold is a part of C1: if Unlock of a lock with a MinHold has returned nil, nobody whom that
-// lock excluded gets the name before the MinHold is over (R11).
+// minHold checks a part of C1: if Unlock of a lock with a MinHold has returned nil, no conflicting call gets the name
+// before the MinHold is over (R11).
 //
 // Nobody renews a MinHold, so one node that loses its data can end it. That excuses an early
 // grant. So does a suspension of the clients' machine, whose time passes on the nodes but not
@@ -42,7 +42,7 @@ func (r run) minHold() Result {
 				continue
 			}
 			next, end := excluded[i], r.earliestEnd(h)
-			if next.Return < end && !touches(excuses, stretch{h.Call, next.Return}) {
+			if next.Return < end && !touches(excuses, interval{h.Call, next.Return}) {
 				found.add(EarlyGrant, about(h, next), "%s: %s was granted the lock at %v, though %s had left it at %v with a MinHold of %v, until %v",
 					h.Name, who(next), next.Return, who(h), h.End, h.MinHold, end)
 			}
@@ -51,12 +51,12 @@ func (r run) minHold() Result {
 	return found.into(Result{Name: "minhold", Claim: C1, Waived: !r.Leases, Checked: checked})
 }
 
-// findEarlyPermits adds a finding for each permit that was granted while holders and MinHolds had all of its semaphore.
-// It returns how many MinHolds it has checked.
-func (r run) findEarlyPermits(holds []history.Record, excuses []stretch, found *findings) (checked int) {
+// findEarlyPermits adds a finding for each permit that was granted while all permits were held or kept by a MinHold. It
+// returns the number of MinHolds that it has checked.
+func (r run) findEarlyPermits(holds []history.Record, excuses []interval, found *findings) (checked int) {
 	for i, h := range holds {
 		end := r.earliestEnd(h)
-		if confirmedMinHold(h) && !touches(excuses, stretch{h.Call, end}) {
+		if confirmedMinHold(h) && !touches(excuses, interval{h.Call, end}) {
 			checked++
 			holds[i].End = max(h.End, end)
 		}
@@ -73,8 +73,8 @@ func confirmedMinHold(h history.Record) bool {
 	return h.MinHold > 0 && h.How == history.Released && h.Text == ""
 }
 
-// earliestEnd is before when the MinHold of a hold is not over on any node. Their clocks may be
-// fast by the drift, and they count in milliseconds.
+// earliestEnd returns the earliest time at which the MinHold of a hold may end on any node. The clocks of the nodes may
+// be fast by the drift, and they count in milliseconds.
 func (r run) earliestEnd(h history.Record) time.Duration {
 	began := max(h.Call, h.Acquired)
 	if isDowngraded(h) {
@@ -84,18 +84,19 @@ func (r run) earliestEnd(h history.Record) time.Duration {
 }
 
 // minHoldExcuses are the times at which a fault may have ended a MinHold.
-func (r run) minHoldExcuses() []stretch {
-	var list []stretch
+func (r run) minHoldExcuses() []interval {
+	var list []interval
 	for rec, f := range r.faults {
 		if r.plan.Forgets(f.Kind) || f.Kind == fault.Sleep {
-			list = append(list, stretch{rec.Call, rec.Return + 1}) // An instant fault has a length too.
+			// The extra nanosecond keeps the interval of an instant fault from being empty.
+			list = append(list, interval{rec.Call, rec.Return + 1})
 		}
 	}
 	return covered(list, 1)
 }
 
-// minHoldLeft is for how long at most the release of a hold asks the nodes to keep the name.
-// A lock that was lost has no MinHold.
+// minHoldLeft returns the longest time for which the release of a hold asks the nodes to keep the name. A lock that was
+// lost has no MinHold.
 func (r run) minHoldLeft(h history.Record) time.Duration {
 	if h.MinHold == 0 || h.How == history.Lost {
 		return 0
@@ -104,5 +105,5 @@ func (r run) minHoldLeft(h history.Record) time.Duration {
 	return time.Duration(float64(left) / (1 - r.plan.Drift))
 }
 
-// isDowngraded says whether a hold is that of a reader which has had its name since it was a writer.
+// isDowngraded reports whether a shared hold came from downgrading an exclusive hold.
 func isDowngraded(h history.Record) bool { return h.Mode == history.Shared && h.Call == h.Return }

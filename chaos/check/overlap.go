@@ -9,9 +9,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// overlap is C1: of one name, the intervals in which holders believed never overlap, but
-// for those of shared holds among one another; and of a semaphore there are never more
-// than it has permits.
+// overlap checks C1: two holds of a lock never overlap unless both are shared, and a semaphore never has more holders
+// than permits.
 func (r run) overlap() Result {
 	var found findings
 	for _, crowd := range history.Crowds(r.records) {
@@ -26,12 +25,12 @@ func (r run) overlap() Result {
 				h.Name, who(h), h.Return, believed, h.Token, other.Token)
 		}
 	}
-	return r.withAllHolders(found.into(Result{Name: "overlap", Claim: C1, Waived: !r.Leases, Checked: len(r.of(history.Hold))}))
+	return r.withAllHolders(found.into(Result{Name: "overlap", Claim: C1, Waived: !r.Leases, Checked: len(r.recordsOf(history.Hold))}))
 }
 
-// withAllHolders gives each finding about a permit too many the records of all that held the name
-// then, since any two of them may be within their rights. It is called for the few findings that a
-// result keeps: for every crowd it would cost the square of the number of holders.
+// withAllHolders adds the records of all simultaneous holders to each TooMany finding, since two holders alone need not
+// show a violation. It handles only the few findings that a result keeps, because handling every crowd would take time
+// quadratic in the number of holders.
 func (r run) withAllHolders(result Result) Result {
 	for i, f := range result.Findings {
 		if f.Kind != TooMany {
@@ -60,10 +59,11 @@ func (r run) holdersUpTo(last history.Record) (open []history.Record) {
 	return append(open, last)
 }
 
-// model asks for one order of all holds of a name, each granted at a moment between its call and
-// its return, that a lock with leases could have played, by the rules that are claimed. It needs
-// no search: leases fit unless there is a crowd, and tokens allow one order only. Its claim is C1
-// where that is claimed, unless tokens alone are out of order.
+// model checks that the holds of each name are linearizable: a correct lock with leases could have granted them in some
+// order, each between its call and its return. Only the claimed rules apply. No search is needed, because the leases
+// fit unless there is a crowd, and the tokens allow only one order.
+//
+// The result counts towards C2 if C1 is not claimed or only the tokens are out of order, and otherwise towards C1.
 func (r run) model() Result {
 	const text = "%s: no order of the holds explains the history: that of %s, granted between %v and %v with token %d, has no place, since %s"
 	var found findings
@@ -73,7 +73,7 @@ func (r run) model() Result {
 			h := crowds[0].Hold
 			found.add(NoOrder, about(crowds[0].Other, h), text, h.Name, who(h), h.Call, h.Return, h.Token,
 				"the lease of the holder before had not ended")
-		} else if h, is := r.misplaced(ofName); r.Tokens && is {
+		} else if h, isMisplaced := r.misplaced(ofName); r.Tokens && isMisplaced {
 			found.add(NoTokenOrder, about(h), text, h.Name, who(h), h.Call, h.Return, h.Token, "their tokens do not grow")
 		}
 	}
@@ -83,14 +83,16 @@ func (r run) model() Result {
 	return found.into(Result{Name: "model", Claim: claim, Waived: !r.Leases && !r.Tokens, Checked: len(holds)})
 }
 
-// misplaced plays holds in the order of their tokens, and returns the first that came too early
-// for its place. An exclusive hold comes after all with smaller tokens; another after the last
-// exclusive one, and so after the readers before that, which no comparison of two holds shows.
+// misplaced replays holds in the order of their tokens, and returns the first hold that happened too early for its
+// position. An exclusive hold must follow all holds with smaller tokens. Any other hold must follow the last exclusive
+// hold, and therefore also the readers before that hold. Comparing holds in pairs would miss this last condition.
 func (r run) misplaced(holds []history.Record) (history.Record, bool) {
 	slices.SortFunc(holds, func(a, b history.Record) int {
 		return cmp.Or(cmp.Compare(a.Token, b.Token), cmp.Compare(a.Mode, b.Mode))
 	})
-	var all, writer struct { // the latest and largest of all until now, and until the last exclusive hold
+	// The variable all has the latest times and the largest token so far. The variable writer is a copy of it from the
+	// last exclusive hold.
+	var all, writer struct {
 		called, got time.Duration
 		token       uint64
 	}

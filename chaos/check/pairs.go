@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// Pair is a feature with another feature, or with a kind of fault. Most flaws lie where two of these meet.
+// Pair combines a feature with another feature or with a kind of fault. Most bugs appear where two of these interact.
 type Pair struct{ Feature, Other string }
 
 func (p Pair) String() string { return p.Feature + " with " + p.Other }
@@ -35,7 +35,7 @@ func planHas(plan fault.Plan, part string) bool {
 	return plan.MayUse(fault.Feature(part)) || fault.Has(plan, fault.Kind(part))
 }
 
-// These count as features of a call too, although its plan decides on them.
+// These settings of a plan also count as features of its calls.
 const (
 	longLockFeature    = "longttl"
 	hourLeaseFeature   = "leases"
@@ -43,8 +43,8 @@ const (
 	maintenanceFeature = "routine"
 )
 
-// Pairs returns the pairs that a history has met. Two things meet if a call or a hold with the one is under way while
-// a call or hold with the other is, or while that fault is in force.
+// Pairs returns the pairs that meet in a history. Two features meet if they are in use at the same time. A feature
+// meets a fault if it is in use while the fault is in force.
 func Pairs(h history.Header, records []history.Record) (met []Pair) {
 	plan, err := fault.ParsePlayedPlan(h.Plan)
 	if err != nil {
@@ -52,13 +52,14 @@ func Pairs(h history.Header, records []history.Record) (met []Pair) {
 	}
 	r := run{Header: h, plan: plan, records: records}
 	inUse := r.featuresInUse()
-	inForce := make(map[fault.Kind][]stretch)
+	inForce := make(map[fault.Kind][]interval)
 	for rec, f := range r.faults {
-		inForce[f.Kind] = append(inForce[f.Kind], stretch{rec.Call, rec.Return + 1}) // An instant fault has a length too.
+		// The extra nanosecond keeps the interval of an instant fault from being empty.
+		inForce[f.Kind] = append(inForce[f.Kind], interval{rec.Call, rec.Return + 1})
 	}
 	features := slices.Sorted(maps.Keys(inUse))
 	for i, feature := range features {
-		meets := func(s stretch) bool { return touches(inUse[feature], s) }
+		meets := func(s interval) bool { return touches(inUse[feature], s) }
 		for _, other := range features[i+1:] {
 			if slices.ContainsFunc(inUse[other], meets) {
 				met = append(met, Pair{feature, other})
@@ -74,9 +75,9 @@ func Pairs(h history.Header, records []history.Record) (met []Pair) {
 }
 
 // featuresInUse returns for each feature the times at which some call or hold has it.
-func (r run) featuresInUse() map[string][]stretch {
-	inUse := make(map[string][]stretch)
-	for _, c := range r.of(history.Hold, history.Try) {
+func (r run) featuresInUse() map[string][]interval {
+	inUse := make(map[string][]interval)
+	for _, c := range r.recordsOf(history.Hold, history.Try) {
 		for _, feature := range slices.Concat(c.Features, r.featuresFromPlan(c.Name)) {
 			if s, isUsed := timeOfUse(c, fault.Feature(feature)); isUsed {
 				inUse[feature] = append(inUse[feature], s)
@@ -94,13 +95,13 @@ var featuresOfHolders = []fault.Feature{
 	fault.MaxHoldFeature, fault.MinHoldFeature, fault.ExtendFeature, fault.DetachFeature, fault.ReentrantFeature,
 }
 
-// timeOfUse returns when a call or hold uses one of its features. A call without a grant never uses those of holders.
-func timeOfUse(c history.Record, feature fault.Feature) (s stretch, isUsed bool) {
+// timeOfUse returns when a call or hold uses one of its features. A call without a grant never uses featuresOfHolders.
+func timeOfUse(c history.Record, feature fault.Feature) (s interval, isUsed bool) {
 	end := max(c.Return, c.End, c.Freed)
 	if !slices.Contains(featuresOfHolders, feature) {
-		return stretch{c.Call, end}, true
+		return interval{c.Call, end}, true
 	}
-	return stretch{cmp.Or(c.Granted, c.Return), end}, c.Kind == history.Hold || c.Granted > 0
+	return interval{cmp.Or(c.Granted, c.Return), end}, c.Kind == history.Hold || c.Granted > 0
 }
 
 // featuresFromPlan returns the features that the plan gives to each call for a name.
@@ -120,8 +121,8 @@ func (r run) featuresFromPlan(name string) (features []string) {
 	return features
 }
 
-// PossiblePairs returns all pairs that the plans of a simulated tier can meet. That tier can do these kinds of faults,
-// and some of them count as routine.
+// PossiblePairs returns all pairs that can meet in the plans of a simulated tier. The tier can inject the faults in
+// kinds, of which routineKinds count as routine maintenance.
 func PossiblePairs(tier string, kinds, routineKinds []fault.Kind) (all []Pair) {
 	features := []string{longLockFeature, hourLeaseFeature, maintenanceFeature}
 	if tier == "stack" {

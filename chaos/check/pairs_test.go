@@ -20,7 +20,7 @@ func TestPairsMeetOnlyAtTheSameTime(t *testing.T) {
 	}
 }
 
-// A call that never gets its lock neither extends nor detaches it, whatever it had in mind.
+// A call that never gets its lock does not count as extending or detaching it, even if it lists those features.
 func TestPairsOfHoldersNeedALock(t *testing.T) {
 	h, records := parse(t, `
 		try 0 100 features=fair,extend,detach,reentrant,maxhold,minhold

@@ -7,12 +7,12 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// progress is C3 while a run goes on. It has two parts: judgeCalls asks whether each caller was
-// served in time and in turn, and judgeNames only whether somebody got a free name. The second is
-// all that is claimed of other locks, and of the histories of versions that recorded too little
-// for the first. docs/chaos.md lists the bounds.
+// progress checks C3 for the calls of a run. It has two parts: judgeCalls checks that each caller was served in time
+// and in turn, and judgeNames only that some client got a free name. Only judgeNames applies to other lock
+// implementations, and to histories of versions that recorded too little for judgeCalls. docs/chaos.md lists the
+// bounds.
 func (r run) progress() Result {
-	calls := r.of(history.Hold, history.Try, history.Visit)
+	calls := r.recordsOf(history.Hold, history.Try, history.Visit)
 	eachCall := r.claimsEachCall()
 	hasSets := slices.ContainsFunc(calls, func(c history.Record) bool { return c.Set > 0 })
 	var found findings
@@ -20,22 +20,23 @@ func (r run) progress() Result {
 		return found.into(Result{Name: "progress", Claim: C3, Waived: true})
 	}
 	calls = slices.DeleteFunc(calls, r.wasRefusedForItsTTL)
-	for _, group := range splitOffLongLocks(calls) {
-		ofGroup := r.forName(group[0].Name)
+	for _, part := range splitOffLongLocks(calls) {
+		ofPart := r.forName(part[0].Name)
 		if eachCall {
-			found = append(found, ofGroup.judgeCalls(group)...)
+			found = append(found, ofPart.judgeCalls(part)...)
 		}
-		// Only judgeNames sees tries that keep each other from a free name. It knows no reservations.
+		// Only judgeNames detects tries that keep each other from a free name. It cannot judge sets, because it does
+		// not allow for their reservations.
 		if len(found) == 0 && !hasSets {
-			found = ofGroup.judgeNames(group)
+			found = ofPart.judgeNames(part)
 		}
 	}
 	return found.into(Result{Name: "progress", Claim: C3, Checked: len(calls)})
 }
 
-// claimsEachCall says whether a history promises progress to each call. One without a round trip
-// does so only if it was put together by hand, and so names no lock. That does not hold for the
-// tier nodes, where earlier versions of chaos.Judge named no lock if the Subject had no Name.
+// claimsEachCall reports whether a history promises progress to each call. A history without a RoundTrip does so only
+// if it was written by hand, which an empty Lock indicates. The tier "nodes" is an exception, because earlier versions
+// of chaos.Judge left Lock empty if the Subject had no Name.
 func (r run) claimsEachCall() bool {
 	byHand := r.Lock == "" && r.plan.Tier != "nodes"
 	return r.RoundTrip > 0 || byHand

@@ -7,28 +7,30 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// These are promises of the library. They are repeated here, so that a change of the library
-// does not change what it is judged by.
+// These constants are promises of the library. They are repeated here so that a change in the library cannot loosen the
+// bounds by which the library is judged.
 const (
-	// newcomerGrace is for how long after a call later ones may still get ahead of it.
+	// newcomerGrace is how much later than a waiter a call may begin and still overtake that waiter.
 	newcomerGrace = 50 * time.Millisecond
-	// tryGrace is that time for a set, and for later calls that do not wait.
+	// tryGrace is how much later than a waiting set a try may begin and still overtake that set.
 	tryGrace = 2 * time.Second
-	// permitExpiry is within which time a waiter finds a permit that has expired.
+	// permitExpiry is the longest time that a waiter needs to notice an expired permit.
 	permitExpiry = time.Second
-	// firstReservation is for how long a set keeps free names from later calls at first, without the grace period.
+	// firstReservation is how long a set initially withholds free names from later calls, excluding the grace period.
 	firstReservation = 15 * time.Millisecond
-	// laterReservation is that time for a set that has seen each of its names free.
+	// laterReservation is the length of a reservation once the set has seen each of its names free.
 	laterReservation = 350 * time.Millisecond
-	// reservationGrowth is the factor by which that time grows whenever the set has reserved in vain, and then sees its names free again.
+	// reservationGrowth is the factor by which a reservation grows whenever the set has reserved in vain and then sees
+	// its names free again.
 	reservationGrowth = 4
 	// maxWastedTurns is how many turns in a row may go to calls that give up before they are served.
 	maxWastedTurns = 2
-	// maxWastedTurnsWithoutDeadlines is that number where calls are cancelled. Each Locker first has to learn when they are (R13).
+	// maxWastedTurnsWithoutDeadlines replaces maxWastedTurns if calls end by cancellation. It is larger because each
+	// Locker first has to learn how soon its calls are cancelled (R13).
 	maxWastedTurnsWithoutDeadlines = 6
 )
 
-// timing is what the bounds of a history are made of. Where clients differ, the slowest counts.
+// timing has the durations from which the bounds are computed. If clients differ, the slowest client counts.
 type timing struct {
 	roundTrip, ttl, heartbeat, nodeTimeout, clockSkew time.Duration
 }
@@ -44,21 +46,29 @@ func (r run) timing() timing {
 	}
 }
 
-// heartbeat is the longest time between two looks of a waiter with this TTL.
+// heartbeat returns the longest time between two polls of a waiter with this TTL.
 func heartbeat(ttl time.Duration) time.Duration { return min(ttl/10, time.Second) }
 
-// bounds are the times that the library may take.
+// bounds has the longest time that the library may take for each step of a call.
 type bounds struct {
-	round   time.Duration // from a call until the nodes have voted on its first round
-	enqueue time.Duration // from a call until it stands in the queues
-	grant   time.Duration // from when a name or a permit is free until a waiter has it
-	order   time.Duration // by how much a call may be later than one that it gets ahead of
+	// round is the time from a call until the nodes have voted on its first round.
+	round time.Duration
+	// enqueue is the time from a call until it has joined the queues.
+	enqueue time.Duration
+	// grant is the time from when a name or a permit becomes free until a waiter has it.
+	grant time.Duration
+	// order is how much later than a waiter a call may begin and still overtake that waiter.
+	order time.Duration
 
-	lockSplit   time.Duration // what a split hand-over of a lock costs beyond the bound for a grant
-	permitSplit time.Duration // the same for a permit that is split among callers
+	// lockSplit is the extra time for a grant if the nodes hand a lock to different waiters.
+	lockSplit time.Duration
+	// permitSplit is the extra time for a grant if the nodes give a permit to different callers.
+	permitSplit time.Duration
 
-	shortReservation time.Duration // of a set that is still behind a holder that it found when it called
-	grace            time.Duration // by which every reservation is longer, for the messages about it
+	// shortReservation is the reservation of a set that still waits for a holder that was there when the set called.
+	shortReservation time.Duration
+	// grace is added to every reservation, to allow for the delay of messages.
+	grace time.Duration
 }
 
 // calm returns the bounds for times at which no fault has any effect.
@@ -72,7 +82,8 @@ func (t timing) calm() bounds {
 		grant:   grant,
 		order:   newcomerGrace + 8*t.roundTrip,
 
-		lockSplit:   min(2*(grace+grant), nextPoll), // Its parts are given back after the grace period, and may be split again.
+		// The waiters give back a split lock after the grace period, and it may then be split again.
+		lockSplit:   min(2*(grace+grant), nextPoll),
 		permitSplit: nextPoll,
 
 		shortReservation: firstReservation + grace,
@@ -87,15 +98,16 @@ func (t timing) nearFault() bounds {
 	b.enqueue += 2 * t.nodeTimeout
 	b.grant += t.heartbeat + 2*t.nodeTimeout
 	b.order += t.heartbeat + 2*t.nodeTimeout
-	b.order += t.clockSkew // Tickets go by the median clock of the nodes, which differs for a Locker that has never reached one of them.
+	// Tickets use the median clock of the nodes. That median differs for a Locker that has never reached some node.
+	b.order += t.clockSkew
 	b.lockSplit = 0
 	b.permitSplit = 0
 	b.shortReservation = laterReservation + b.grace // A name that is held may look free to a set.
 	return b
 }
 
-// budget counts the steps that are left. A history in which all calls and faults have to do with
-// each other would take hours, and is undecided instead.
+// budget is the number of computation steps that a checker has left. Judging a history in which all calls and faults
+// overlap would take hours, so the checker stops and reports Undecided when the budget runs out.
 type budget int
 
 // maxSteps is the budget of one history.

@@ -15,8 +15,10 @@ import (
 // call is a Hold or a Try, with the times that matter to other callers.
 type call struct {
 	history.Record
-	served time.Duration // when it was granted or gave up
-	gone   time.Duration // from when on it is in nobody's way
+	// served is when the call was granted or gave up.
+	served time.Duration
+	// gone is when the call stopped blocking other calls.
+	gone time.Duration
 }
 
 // waits says whether the call may stand in the queues.
@@ -30,9 +32,10 @@ type callJudge struct {
 	run
 	timing
 	health health
-	names  []string // of the history, in order
-	steps  budget
-	found  findings
+	// names has the sorted names that the calls ask for.
+	names []string
+	steps budget
+	found findings
 }
 
 // judgeCalls is the part of progress that is about each call.
@@ -41,7 +44,7 @@ func (r run) judgeCalls(records []history.Record) findings {
 	j.health = r.health(j.timing, &j.steps)
 	calls := j.callsByName(records)
 	j.names = slices.Sorted(maps.Keys(calls))
-	calm := j.newView(calls, j.calm(), func(int) []stretch { return j.health.calm })
+	calm := j.newView(calls, j.calm(), func(int) []interval { return j.health.calm })
 	nearFault := j.newView(calls, j.nearFault(), j.health.majority)
 	distinct := j.distinct(calls)
 	for _, d := range j.demands(distinct) {
@@ -89,7 +92,7 @@ func (j *callJudge) callsByName(records []history.Record) map[string][]*call {
 	return calls
 }
 
-// distinct returns each call once. A set is listed under each of its names, and counts at the first.
+// distinct returns each call once. A set is listed under each of its names, so only its first name is used.
 func (j *callJudge) distinct(calls map[string][]*call) (list []*call) {
 	for _, name := range j.names {
 		for _, c := range calls[name] {
@@ -102,7 +105,7 @@ func (j *callJudge) distinct(calls map[string][]*call) (list []*call) {
 	return list
 }
 
-// gone returns when the keys of a call have left the nodes, and waiters must know that.
+// gone returns the time by which the keys of a call have left the nodes and the waiters must have noticed.
 func (j *callJudge) gone(c history.Record) time.Duration {
 	// Nobody is told of a key that expires, and the clock of its node may be slow.
 	unnoticed := j.heartbeat + time.Duration(2*j.plan.Drift*float64(j.ttl))
@@ -115,30 +118,34 @@ func (j *callJudge) gone(c history.Record) time.Duration {
 		return released + j.keyLife + unnoticed
 	case c.Kind != history.Hold:
 		return released
-	case c.How == history.Lost && contains(j.health.calm, stretch{c.Return, released}): // Its time was up.
+	case c.How == history.Lost && contains(j.health.calm, interval{c.Return, released}):
+		// No fault had any effect, so the hold simply ran out of time.
 		return released + unnoticed
-	case c.How != history.Released || c.Text != "": // Not all nodes were told.
+	case c.How != history.Released || c.Text != "":
+		// The release may not have reached all nodes.
 		return released + j.keyLife + unnoticed
-	case slices.Contains(c.Features, string(fault.DetachFeature)) && !contains(j.health.noClientFault, stretch{c.Return, released}):
-		return released + j.keyLife + unnoticed // The process that has resumed it may not reach all nodes.
+	case slices.Contains(c.Features, string(fault.DetachFeature)) && !contains(j.health.noClientFault, interval{c.Return, released}):
+		// The process that resumed the lock may not reach all nodes.
+		return released + j.keyLife + unnoticed
 	case c.MinHold > 0:
 		return released + unnoticed
 	}
 	return released
 }
 
-// view is a history as it looks by one set of bounds.
+// view judges the calls of a history by one set of bounds, at the times when those bounds apply.
 type view struct {
 	*callJudge
 	bounds
-	applies func(client int) []stretch // when these bounds hold for a client
-	lines   map[string]*line
+	// applies returns the times at which the bounds hold for a client.
+	applies func(client int) []interval
+	indexes map[string]*callIndex
 }
 
-func (j *callJudge) newView(calls map[string][]*call, b bounds, applies func(client int) []stretch) *view {
-	v := &view{callJudge: j, bounds: b, applies: applies, lines: make(map[string]*line)}
+func (j *callJudge) newView(calls map[string][]*call, b bounds, applies func(client int) []interval) *view {
+	v := &view{callJudge: j, bounds: b, applies: applies, indexes: make(map[string]*callIndex)}
 	for name, list := range calls {
-		v.lines[name] = newLine(list, b, j.health)
+		v.indexes[name] = newCallIndex(list, b, j.health)
 	}
 	return v
 }
@@ -146,13 +153,13 @@ func (j *callJudge) newView(calls map[string][]*call, b bounds, applies func(cli
 // judge reports whether a try was answered rightly or a waiter was served in turn, and adds one finding if not.
 func (v *view) judge(c *call) (ok bool) {
 	if !c.waits() {
-		return !v.refusedForNothing(c)
+		return !v.refusedWithoutCause(c)
 	}
 	for _, s := range endingAfter(v.applies(c.Client), c.Call) {
 		if s.from >= c.served || !v.steps.spend(1) {
 			break
 		}
-		wait := stretch{max(s.from, c.Call), min(s.to, c.served)}
+		wait := interval{max(s.from, c.Call), min(s.to, c.served)}
 		if c.Set > 0 && v.starved(c, wait) {
 			return false
 		}
@@ -164,17 +171,19 @@ func (v *view) judge(c *call) (ok bool) {
 }
 
 // overtaken reports whether a much later call got what a waiter wanted.
-func (v *view) overtaken(c *call, wait stretch) bool {
-	// Of two permits that are granted together either may arrive first, and who gives up leaves before it returns.
+func (v *view) overtaken(c *call, wait interval) bool {
+	// The end of the wait is not judged. Two permits that are granted together may arrive in either order, and a call
+	// that gives up leaves the queues before it returns.
 	if c.Mode == history.Permit || c.Kind == history.Try || wait.to < c.served {
 		wait.to -= v.grant
 	}
-	l := v.lines[c.Name]
+	l := v.indexes[c.Name]
 	later := l.order.overtaker(c.Mode, wait.from, v.bounds)
 	if later == nil {
 		return false
 	}
-	if c.Mode == history.Permit && touches(l.splits, stretch{later.served, later.served + 1}) { // Its own permit may have been split.
+	if c.Mode == history.Permit && touches(l.splits, interval{later.served, later.served + 1}) {
+		// The waiter's own permit may have been split among callers.
 		wait.to -= v.permitSplit
 	}
 	if later.served >= wait.to {
@@ -188,9 +197,9 @@ func (v *view) overtaken(c *call, wait stretch) bool {
 // nodeTimeoutText is how the error of a call says that a node has not answered in time.
 const nodeTimeoutText = "no answer within the node timeout"
 
-// refusedForNothing reports whether a try failed though there was room for it beside all others who held or asked.
-func (v *view) refusedForNothing(c *call) bool {
-	during := stretch{c.Call, c.Return + 1}
+// refusedWithoutCause reports whether a try failed although the other holders and callers left room for it.
+func (v *view) refusedWithoutCause(c *call) bool {
+	during := interval{c.Call, c.Return + 1}
 	cutShort := c.Return >= v.plan.Duration
 	if c.Kind != history.Try || c.Granted > 0 || cutShort || !contains(v.applies(c.Client), during) {
 		return false
@@ -201,7 +210,7 @@ func (v *view) refusedForNothing(c *call) bool {
 		return false
 	}
 	for _, name := range v.namesOf(c) {
-		if !v.steps.spend(1) || touches(v.lines[name].crowded[c.Mode], during) {
+		if !v.steps.spend(1) || touches(v.indexes[name].crowded[c.Mode], during) {
 			return false
 		}
 	}

@@ -9,9 +9,11 @@ import (
 )
 
 const (
-	// fewestFairCalls is how many Fair calls a name needs before the share that was overtaken means anything.
+	// fewestFairCalls is the smallest number of Fair calls for a name at which the percentage of overtaken calls is
+	// judged.
 	fewestFairCalls = 30
-	// mostOvertakenPercent is that share at most. R14 has exceptions for single calls, which do not add up to so many.
+	// mostOvertakenPercent is the largest percentage of Fair calls that may be overtaken. The exceptions that R14 makes
+	// for single calls stay below it.
 	mostOvertakenPercent = 10
 )
 
@@ -22,7 +24,7 @@ func (j *callJudge) findUnfairOrder(calls []*call) {
 		isServedWaiter := c.Kind == history.Hold && c.waits() && c.Set == 0 && c.Mode != history.Shared
 		// A call whose Wait is over before it has seen the queues makes a last attempt as a newcomer.
 		isFair := c.uses(fault.FairFeature) && !c.uses(fault.DeadlineFeature)
-		return !isServedWaiter || !isFair || !contains(j.health.calm, stretch{c.Call, c.served})
+		return !isServedWaiter || !isFair || !contains(j.health.calm, interval{c.Call, c.served})
 	})
 	if len(fair) < fewestFairCalls {
 		return

@@ -13,11 +13,13 @@ import (
 // Idleness is judged for a demand, and not for each of its calls. If a new call comes every millisecond and gives up
 // after 30 ms, none of them waits for long, and yet their name may stay free for ever.
 type demand struct {
-	names []string // in order
-	calls []*call  // in the order in which they were made
+	// names is sorted.
+	names []string
+	// calls is sorted by the time of the call.
+	calls []*call
 }
 
-// demands groups the waiting calls by the names that they want.
+// demands collects the waiting calls by the names that they want.
 func (j *callJudge) demands(calls []*call) (all []*demand) {
 	byNames := make(map[string]*demand)
 	for _, c := range calls {
@@ -36,9 +38,10 @@ func (j *callJudge) demands(calls []*call) (all []*demand) {
 	return all
 }
 
-// leftIdle reports whether the names of a demand had room for longer than is allowed, and adds a finding for each time.
+// leftIdle reports whether the names of a demand stayed available for too long, and adds a finding for each such
+// interval.
 func (v *view) leftIdle(d *demand) (found bool) {
-	var unserved []stretch
+	var unserved []interval
 	for _, c := range d.calls {
 		unserved = append(unserved, v.couldUse(c, d.names)...)
 	}
@@ -58,11 +61,11 @@ func (v *view) leftIdle(d *demand) (found bool) {
 	return found
 }
 
-// couldUse returns the moments at which a call stood in the queues and all its names had room, and within the bound
-// for a grant it was not served.
-func (v *view) couldUse(c *call, names []string) (times []stretch) {
-	for _, wait := range within(v.applies(c.Client), stretch{c.Call, c.served}) {
-		if queued := (stretch{wait.from + v.enqueue, wait.to - v.grant}); queued.from < queued.to {
+// couldUse returns the times at which a call was queued and all its names were available, and yet the call was not
+// served within the bound for a grant.
+func (v *view) couldUse(c *call, names []string) (times []interval) {
+	for _, wait := range within(v.applies(c.Client), interval{c.Call, c.served}) {
+		if queued := (interval{wait.from + v.enqueue, wait.to - v.grant}); queued.from < queued.to {
 			times = append(times, queued)
 		}
 		if !v.steps.spend(1) {
@@ -70,9 +73,9 @@ func (v *view) couldUse(c *call, names []string) (times []stretch) {
 		}
 	}
 	for _, name := range names {
-		var spare []stretch
+		var spare []interval
 		for _, s := range times {
-			spare = append(spare, within(v.lines[name].spare[c.Mode], s)...)
+			spare = append(spare, within(v.indexes[name].spare[c.Mode], s)...)
 		}
 		times = spare
 		if !v.steps.spend(1 + len(times)) {
@@ -83,21 +86,22 @@ func (v *view) couldUse(c *call, names []string) (times []stretch) {
 }
 
 // firstUnserved returns the earliest call of a demand that could have used its names in an idle time.
-func (v *view) firstUnserved(d *demand, idle stretch) *call {
+func (v *view) firstUnserved(d *demand, idle interval) *call {
 	for _, c := range d.calls {
 		if touches(v.couldUse(c, d.names), idle) {
 			return c
 		}
 	}
-	return d.calls[0] // The steps have run out.
+	// This is reached only if the budget has run out.
+	return d.calls[0]
 }
 
-// allowance returns for how long the names of a demand may be idle at a stretch. That is one reservation for each name
+// allowance returns how long the names of a demand may be idle without a break. It allows one reservation for each name
 // and a few wasted turns, however many sets wait and however many calls give up.
-func (v *view) allowance(d *demand, idle stretch) (allowed time.Duration) {
+func (v *view) allowance(d *demand, idle interval) (allowed time.Duration) {
 	wasted := 0
 	for _, name := range d.names {
-		l := v.lines[name]
+		l := v.indexes[name]
 		allowed += v.reservation(l, d, idle)
 		wasted = max(wasted, l.giveUpsBetween(idle.from, idle.to+v.grant))
 	}
@@ -108,8 +112,8 @@ func (v *view) allowance(d *demand, idle stretch) (allowed time.Duration) {
 	return allowed + time.Duration(min(wasted, mostWasted))*v.grant
 }
 
-// reservation returns the longest time for which one of the sets in a line may keep its name from a demand.
-func (v *view) reservation(l *line, d *demand, idle stretch) (longest time.Duration) {
+// reservation returns the longest time for which one of the waiting sets in l may withhold that name from a demand.
+func (v *view) reservation(l *callIndex, d *demand, idle interval) (longest time.Duration) {
 	for _, set := range l.sets {
 		if set.Call >= idle.to || !v.steps.spend(1) {
 			break
@@ -139,13 +143,13 @@ func (v *view) wantsMoreThan(set *call, d *demand) bool {
 // A reservation grows only when the set sees each of its names free. So what counts is how long the set had waited
 // when a writer took one of its names who holds it throughout. Suppose a set calls at 0, and such a writer is granted
 // at 400 ms. Then the set has had time for one long reservation in vain, but not for two, however long the writer holds.
-func (v *view) reservationOf(set *call, idle stretch) time.Duration {
+func (v *view) reservationOf(set *call, idle interval) time.Duration {
 	if set.uses(fault.FairFeature) {
 		return v.fairReservation(idle.from - set.Call)
 	}
 	lastSeenFree := max(idle.from, set.Call+1)
 	for _, name := range v.namesOf(set) {
-		if writer := v.lines[name].writerAt(idle.to); writer != nil {
+		if writer := v.indexes[name].writerAt(idle.to); writer != nil {
 			lastSeenFree = min(lastSeenFree, writer.served)
 		}
 	}
@@ -161,7 +165,8 @@ func (v *view) reservationOf(set *call, idle stretch) time.Duration {
 	return min(reserved, max(v.ttl, laterReservation)) + v.grace
 }
 
-// fairReservation returns the longest reservation of a Fair set that has waited for so long. It grows without a limit.
+// fairReservation returns the longest reservation of a Fair set after the given wait. Such a reservation grows without
+// a limit.
 func (v *view) fairReservation(waited time.Duration) time.Duration {
 	reserved := max(10*v.heartbeat, laterReservation)
 	for waited >= reserved && reserved < never/reservationGrowth {

@@ -10,40 +10,40 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// judgeNames is the part of progress that any lock has to keep: where a majority of the nodes is
-// well, a name that is free, and that somebody wants, is had by somebody within stage.Soon. Who
-// that is, is left open. A fault of any client counts as one of all nodes.
+// judgeNames checks the progress that every lock implementation must make: while a majority of the nodes is healthy, a
+// free name that clients want is granted to one of them within stage.Soon. A fault of any client counts as an outage of
+// all nodes.
 func (r run) judgeNames(calls []history.Record) (found findings) {
-	ills := r.waitsForSilentNodes()
+	unavailable := r.waitsForSilentNodes()
 	for rec, f := range r.faults {
 		nodes := rec.Nodes
 		if f.Kind.OfClient() {
 			nodes = nil
 		}
-		ills.add(nodes, stretch{rec.Call, r.wellAgain(rec, f.Kind)})
+		unavailable.add(nodes, interval{rec.Call, r.recoveredBy(rec, f.Kind)})
 	}
-	healthy := r.tooLong(ills.majority())
+	healthy := r.tooLong(unavailable.majority())
 	for _, ofName := range byName(calls) {
-		r.idle(ofName, healthy, &found)
+		r.findIdleTimes(ofName, healthy, &found)
 	}
 	return found
 }
 
-// retryPause is within which time a client has to try again, to have wanted a name all the time.
+// retryPause returns the longest pause between two tries in which a client still counts as wanting the name.
 func (r run) retryPause() time.Duration { return stage.Soon(r.plan) / 4 }
 
-// tooLong keeps the stretches that are too long for a name to be free and wanted.
-func (r run) tooLong(list []stretch) []stretch {
+// tooLong keeps only the intervals that are longer than a wanted name may stay free.
+func (r run) tooLong(list []interval) []interval {
 	allowed := stage.Soon(r.plan) + r.retryPause()
-	return slices.DeleteFunc(list, func(s stretch) bool { return s.to-s.from <= allowed })
+	return slices.DeleteFunc(list, func(s interval) bool { return s.to-s.from <= allowed })
 }
 
-// idle looks for times in which a name was free, and wanted, for too long, while a majority was healthy.
-func (r run) idle(calls []history.Record, healthy []stretch, found *findings) {
+// findIdleTimes adds a finding whenever a wanted name stayed free for too long while a majority was healthy.
+func (r run) findIdleTimes(calls []history.Record, healthy []interval, found *findings) {
 	pause := r.retryPause()
-	var wanted, taken []stretch
+	var wanted, taken []interval
 	for _, c := range calls {
-		s := stretch{c.Call, c.Return}
+		s := interval{c.Call, c.Return}
 		if c.Kind != history.Hold && c.Outcome != history.OK {
 			s.to += pause
 		}
@@ -58,15 +58,15 @@ func (r run) idle(calls []history.Record, healthy []stretch, found *findings) {
 			if len(*found) >= maxFindings {
 				return
 			}
-			found.add(Idle, firstCalls(calls, stretch{s.from - pause, s.to}),
+			found.add(Idle, firstCalls(calls, interval{s.from - pause, s.to}),
 				"%s was free from %v to %v, and nobody got it who wanted it, though a majority of the nodes was well: %v are allowed",
 				calls[0].Name, s.from, s.to, stage.Soon(r.plan))
 		}
 	}
 }
 
-// firstCalls returns up to three calls that were under way in a stretch.
-func firstCalls(calls []history.Record, s stretch) (first []history.Record) {
+// firstCalls returns up to three calls that were under way during s.
+func firstCalls(calls []history.Record, s interval) (first []history.Record) {
 	for _, c := range calls {
 		if c.Call < s.to && c.Return > s.from && len(first) < 3 {
 			first = append(first, c)
@@ -75,15 +75,17 @@ func firstCalls(calls []history.Record, s stretch) (first []history.Record) {
 	return first
 }
 
-// taken is when the keys of a call were on the nodes.
-func (r run) taken(c history.Record) stretch {
+// taken returns the interval in which the keys of a call were on the nodes.
+func (r run) taken(c history.Record) interval {
 	switch {
-	case c.Kind == history.Hold && (c.How == history.Crashed || c.Text != ""): // nobody, or not everybody, was told
-		return stretch{c.Return, max(c.End, c.Freed) + r.keyLife + r.minHoldLeft(c)}
+	case c.Kind == history.Hold && (c.How == history.Crashed || c.Text != ""):
+		// The release was never sent, or did not reach all nodes.
+		return interval{c.Return, max(c.End, c.Freed) + r.keyLife + r.minHoldLeft(c)}
 	case c.Kind == history.Hold:
-		return stretch{c.Return, max(c.End, c.Freed) + r.minHoldLeft(c)}
-	case strings.Contains(c.Text, workload.ErrDetached.Error()): // its keys live out their time
-		return stretch{c.Call, c.Return + r.keyLife}
+		return interval{c.Return, max(c.End, c.Freed) + r.minHoldLeft(c)}
+	case strings.Contains(c.Text, workload.ErrDetached.Error()):
+		// The keys of the detached lock stay until they expire.
+		return interval{c.Call, c.Return + r.keyLife}
 	}
-	return stretch{}
+	return interval{}
 }

@@ -7,18 +7,20 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// order finds the calls for one name that have overtaken a waiter. Its slices go by the index of calls.
+// order finds the calls for one name that have overtaken a waiter. For each position in calls it stores a summary of
+// the earlier and of the later calls, so that a query needs only binary searches.
 type order struct {
-	calls []*call // in the order in which they were made
-	// first has the call of each class that was granted first from an index on.
+	// calls is sorted by the time of the call.
+	calls []*call
+	// first[k][i] is the call of class k in calls[i:] that was granted first.
 	first map[class][]*call
-	// readersUntil has the time at which the last of the readers before an index was served.
+	// readersUntil[i] is when the last reader in calls[:i] was served.
 	readersUntil []time.Duration
-	// setsUntil has the last time at which a try could overtake one of the waiting sets before an index.
+	// setsUntil[i] is the last time at which a try could overtake a waiting set in calls[:i].
 	setsUntil []time.Duration
 }
 
-// class is what decides whom a call may get ahead of.
+// class has the properties of a call that decide which waiters it may overtake.
 type class struct{ reads, once bool }
 
 var classes = []class{{false, false}, {false, true}, {true, false}, {true, true}}
@@ -46,7 +48,7 @@ func newOrder(calls []*call) order {
 	return o
 }
 
-// firstGrants returns for each index of calls the first of a class that was granted from there on.
+// firstGrants returns, for each index i, the call of class k in calls[i:] that was granted first.
 func firstGrants(calls []*call, k class) []*call {
 	first := make([]*call, len(calls)+1)
 	for i := len(calls) - 1; i >= 0; i-- {
@@ -73,8 +75,8 @@ func (o order) after(at time.Duration) int {
 	return sort.Search(len(o.calls), func(i int) bool { return o.calls[i].Call > at })
 }
 
-// overtaker returns the first to be granted of the calls that must not get ahead of a waiter, or nil.
-// The waiter has this mode, and has been waiting since that time.
+// overtaker considers the calls that must not overtake a waiter, and returns the call that was granted first, or nil.
+// The arguments mode and since give the mode of the waiter and the start of its wait.
 //
 // Nodes look only at the first waiter when they admit a newcomer. So a reader may join readers that
 // are before a writer, and a try that overtakes a set also overtakes those who wait behind that set.

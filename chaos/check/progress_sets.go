@@ -19,7 +19,7 @@ func (j *callJudge) namesOf(c *call) []string {
 	if len(c.Names) == 0 {
 		return j.names
 	}
-	// The history may lack the record of one of its names.
+	// The history may have no record for some name of the set.
 	return slices.DeleteFunc(slices.Clone(c.Names), func(name string) bool {
 		_, known := slices.BinarySearch(j.names, name)
 		return !known
@@ -28,17 +28,18 @@ func (j *callJudge) namesOf(c *call) []string {
 
 // starved reports whether later calls kept a set waiting for too long.
 //
-// When all who came before it are gone, it is the first at each of its names. Later calls get the names at which it
-// gives way. But it returns to these with a long reservation, which grows until it outlasts their holds
-// or reaches a TTL.
-func (v *view) starved(c *call, wait stretch) bool {
+// Once all earlier calls are gone, the set is first in the queue of each of its names. Later calls still get the names
+// that the set yields. But the set returns to those names with a long reservation, which grows until it outlasts the
+// later holds or reaches a TTL.
+func (v *view) starved(c *call, wait interval) bool {
 	earlier, later := v.rivals(c, wait)
 	if slices.ContainsFunc(earlier, isReader) || slices.ContainsFunc(later, isReader) {
 		return false // A set that gives way to readers leaves all its queues for a while.
 	}
-	first := wait.from + v.enqueue // From then on nobody is before it.
+	// first becomes the time from which no other call is ahead of the set.
+	first := wait.from + v.enqueue
 	for _, rival := range earlier {
-		for _, present := range v.health.whilePresent(rival.Client, stretch{rival.Call, min(rival.gone, wait.to)}) {
+		for _, present := range v.health.whilePresent(rival.Client, interval{rival.Call, min(rival.gone, wait.to)}) {
 			first = max(first, present.to)
 		}
 	}
@@ -58,7 +59,8 @@ func (v *view) starved(c *call, wait stretch) bool {
 		}
 	}
 	due := first + v.setBound(c, longest)
-	if passed == 0 || due >= wait.to { // If nobody has passed it, its names were idle, which leftIdle judges.
+	if passed == 0 || due >= wait.to {
+		// If no call has overtaken the set, its names were idle, and leftIdle judges that case.
 		return false
 	}
 	v.found.add(Overtaken, about(c.Record), "%s: %s reached a majority and waited for a set from %v to %v; it was the first from %v on and due at %v, after %d later holds",
@@ -68,11 +70,11 @@ func (v *view) starved(c *call, wait stretch) bool {
 
 func isReader(c *call) bool { return c.Mode == history.Shared }
 
-// rivals returns the other calls for the names of a set that matter to its wait: those that may be before it, and
-// the later ones that were granted meanwhile, in the order of their grants.
-func (v *view) rivals(c *call, wait stretch) (earlier, later []*call) {
+// rivals returns the calls that compete with a set for its names. The earlier calls may be ahead of the set. The later
+// calls were granted during its wait, and are sorted by the time of their grant.
+func (v *view) rivals(c *call, wait interval) (earlier, later []*call) {
 	for _, name := range v.namesOf(c) {
-		l := v.lines[name]
+		l := v.indexes[name]
 		firstLater := l.order.after(wait.from + v.order)
 		end := max(firstLater, l.order.after(wait.to))
 		if !v.steps.spend(1 + end) {
@@ -92,8 +94,9 @@ func (v *view) rivals(c *call, wait stretch) (earlier, later []*call) {
 	return earlier, later
 }
 
-// setBound returns how long a set may wait that is the first at all its names, beside holds up to some length. It may
-// wait for a hold and give way at each name in turn. Then it waits for one more hold with each long reservation.
+// setBound returns how long a set may wait once it is first in all its queues, if no rival holds a name for longer than
+// hold. At each name in turn, the set may wait for one hold and then yield. After that it waits for one more hold with
+// each long reservation.
 func (v *view) setBound(c *call, hold time.Duration) time.Duration {
 	turn := hold + v.grant
 	bound := v.shortReservation + v.enqueue + time.Duration(c.Set+1)*turn

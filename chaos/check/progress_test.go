@@ -41,7 +41,8 @@ func TestOldHistoryOfUnnamedRivalMayBeUnfair(t *testing.T) {
 	}
 }
 
-// Each set has to be compared with all calls before it. That must neither take hours nor pass.
+// Each set has to be compared with all earlier calls. If that takes too many steps, the checker must stop without
+// passing the history.
 func TestTooManyWaitingSetsAreUndecided(t *testing.T) {
 	const sets = 2000
 	records := about(longHold(0, history.Exclusive, 0))

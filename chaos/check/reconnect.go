@@ -12,8 +12,8 @@ import (
 // closedConnection matches the errors of a connection that the other side has closed.
 var closedConnection = regexp.MustCompile(`EOF|connection reset|broken pipe`)
 
-// reconnect is C3 for connections that were closed while they were idle: on nodes to which nothing else has happened,
-// the next try of a free name gets an answer.
+// reconnect checks a part of C3: after healthy nodes have closed their idle connections, the next try of a free name
+// gets an answer.
 func (r run) reconnect() Result {
 	var found findings
 	tries := r.triesAfterClose()
@@ -34,27 +34,28 @@ func (r run) triesAfterClose() (tries []history.Record) {
 	if !r.hasPlan || r.plan.Work != fault.LeaderWork {
 		return nil
 	}
-	var closes []stretch
-	disturbed := []stretch{{r.plan.Duration, never}}
-	for _, interrupt := range r.of(history.Interrupt) {
-		disturbed = append(disturbed, stretch{interrupt.Call - r.plan.TTL, never})
+	var closes []interval
+	disturbed := []interval{{r.plan.Duration, never}}
+	for _, interrupt := range r.recordsOf(history.Interrupt) {
+		disturbed = append(disturbed, interval{interrupt.Call - r.plan.TTL, never})
 	}
 	for rec, f := range r.faults {
 		if f.Kind == fault.Close {
-			closes = append(closes, stretch{rec.Call, rec.Return + 1})
+			closes = append(closes, interval{rec.Call, rec.Return + 1})
 		} else {
-			disturbed = append(disturbed, stretch{rec.Call, r.wellAgain(rec, f.Kind)})
+			disturbed = append(disturbed, interval{rec.Call, r.recoveredBy(rec, f.Kind)})
 		}
 	}
 	calm := outside(append(disturbed, closes...))
 	closes = covered(closes, 1)
-	lastCall := make(map[string]history.Record) // by name
-	for _, call := range r.of(history.Hold, history.Try) {
+	// lastCall has the previous call for each name.
+	lastCall := make(map[string]history.Record)
+	for _, call := range r.recordsOf(history.Hold, history.Try) {
 		if !workload.IsPrivate(call.Name) {
 			continue
 		}
-		idle := stretch{lastCall[call.Name].Return, call.Call}
-		if call.Once && touches(closes, idle) && contains(calm, stretch{call.Call, call.Return + 1}) {
+		idle := interval{lastCall[call.Name].Return, call.Call}
+		if call.Once && touches(closes, idle) && contains(calm, interval{call.Call, call.Return + 1}) {
 			tries = append(tries, call)
 		}
 		lastCall[call.Name] = call

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// largeHistories make the i-th records of histories in which each record has to do with all others.
+// Each function in largeHistories makes the i-th records of a history in which all records affect one another.
 var largeHistories = map[string]func(i int) []history.Record{
 	"simultaneous readers": func(i int) []history.Record { return about(longHold(i, history.Shared, 0)) },
 	"simultaneous writers": func(i int) []history.Record { return about(longHold(i, history.Exclusive, 0)) },
@@ -57,7 +57,7 @@ func TestCheckersAreNotQuadratic(t *testing.T) {
 	}
 }
 
-// The numbers in a history say nothing of how long it takes to judge it.
+// Huge numbers in a history do not make judging it slow.
 func TestHugeGapInTheStore(t *testing.T) {
 	const huge = 1 << 62
 	records := about(

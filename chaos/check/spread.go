@@ -6,34 +6,34 @@ import (
 	"time"
 )
 
-// Spread is how durations are spread: counts per bucket, each at most 1/32 of
-// its durations wide, so that it needs the same memory for any number of them
-// and two can be added.
+// Spread is a histogram of durations. The width of a bucket is at most 1/32 of the durations in it. The buckets are
+// fixed, so a Spread needs constant memory and two Spreads can be added.
 type Spread struct {
 	N       int
 	Max     time.Duration
-	buckets [64 * fine]int32
+	buckets [64 * subBuckets]int32
 }
 
-const fine = 32 // buckets per power of two
+// subBuckets is the number of buckets for each power of two.
+const subBuckets = 32
 
-// bucket of a duration: below fine one each, then fine per power of two.
+// bucket returns the index of the bucket for d. Each duration below subBuckets nanoseconds has its own bucket.
 func bucket(d time.Duration) int {
 	v := uint64(max(d, 0))
-	if v < fine {
+	if v < subBuckets {
 		return int(v)
 	}
-	shift := bits.Len64(v) - bits.Len64(fine)
-	return shift*fine + int(v>>shift)
+	shift := bits.Len64(v) - bits.Len64(subBuckets)
+	return shift*subBuckets + int(v>>shift)
 }
 
-// top is the largest duration in a bucket.
-func top(b int) time.Duration {
-	if b < 2*fine {
+// bucketMax is the largest duration in a bucket.
+func bucketMax(b int) time.Duration {
+	if b < 2*subBuckets {
 		return time.Duration(b)
 	}
-	shift := b/fine - 1
-	return time.Duration(uint64(b-shift*fine+1)<<shift - 1)
+	shift := b/subBuckets - 1
+	return time.Duration(uint64(b-shift*subBuckets+1)<<shift - 1)
 }
 
 // Take adds one duration.
@@ -43,7 +43,7 @@ func (s *Spread) Take(d time.Duration) {
 	s.buckets[bucket(d)]++
 }
 
-// Add adds those of another.
+// Add adds all durations of o.
 func (s *Spread) Add(o *Spread) {
 	s.N += o.N
 	s.Max = max(s.Max, o.Max)
@@ -52,13 +52,13 @@ func (s *Spread) Add(o *Spread) {
 	}
 }
 
-// Quantile is the duration that the part q of all does not exceed, too large by
-// 3 % at most; 0 without any.
+// Quantile returns the q-quantile of the durations, which it overestimates by about 3 % at most. It returns 0 for an
+// empty Spread.
 func (s *Spread) Quantile(q float64) time.Duration {
 	rank, seen := int(q*float64(s.N)+0.999999), 0
 	for b, n := range s.buckets {
 		if seen += int(n); n > 0 && seen >= max(rank, 1) {
-			return min(top(b), s.Max)
+			return min(bucketMax(b), s.Max)
 		}
 	}
 	return 0
@@ -70,8 +70,7 @@ type spreadJSON struct {
 	Buckets map[int]int32 `json:"buckets"`
 }
 
-// MarshalJSON keeps all of a spread, so that one process can add up what others
-// have measured.
+// MarshalJSON encodes the histogram without loss, so that one process can add up what other processes have measured.
 func (s Spread) MarshalJSON() ([]byte, error) {
 	j := spreadJSON{Max: s.Max, Buckets: make(map[int]int32)}
 	for b, n := range s.buckets {

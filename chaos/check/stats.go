@@ -10,24 +10,23 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Stats are figures for the report, which judge nothing. Those of several runs
-// can be added.
+// Stats has the statistics of a run for the report. The Stats of several runs can be added.
 type Stats struct {
 	Tally
-	Waits Spread // of calls that got the lock
+	// Waits has the waiting times of the calls that got their lock.
+	Waits Spread
 	Slots Slots
-	// Recovery is, by kind of fault, from its beginning to the next acquisition
-	// of any name that was called after it, and Never how often there was none.
+	// Recovery has, for each kind of fault, the times from the start of a fault until a call made after that start
+	// first got a lock. Never counts the faults after which no call got a lock.
 	Recovery map[fault.Kind]*Spread
 	Never    map[fault.Kind]int
 }
 
-// Slots tell how available locks were: of the slots of time in which a client
-// wanted or held a name, those in which somebody held it. Names count apart. A
-// slot is a tenth of a TTL long.
+// Slots measures the availability of locks. Time is divided into periods of a tenth of a TTL. Wanted counts the periods
+// in which a client wanted or held a name, and Held those in which a client held it. Each name is counted separately.
 type Slots struct{ Wanted, Held int }
 
-// Part of the slots in which the lock was available; 1 without any.
+// Part returns Held as a fraction of Wanted, or 1 if Wanted is 0.
 func (s Slots) Part() float64 {
 	if s.Wanted == 0 {
 		return 1
@@ -35,7 +34,7 @@ func (s Slots) Part() float64 {
 	return float64(s.Held) / float64(s.Wanted)
 }
 
-// Add is the figures of two runs together.
+// Add adds the statistics of another run to s.
 func (s *Stats) Add(o Stats) {
 	s.Tally.Add(o.Tally)
 	s.Waits.Add(&o.Waits)
@@ -54,17 +53,18 @@ func (s *Stats) Add(o Stats) {
 }
 
 func (r run) stats() Stats {
-	s := Stats{Tally: r.tally(), Slots: r.slots(), Recovery: make(map[fault.Kind]*Spread), Never: make(map[fault.Kind]int)}
-	holds := r.of(history.Hold)
+	s := Stats{Tally: r.tally(), Slots: r.availability(), Recovery: make(map[fault.Kind]*Spread), Never: make(map[fault.Kind]int)}
+	holds := r.recordsOf(history.Hold)
 	slices.SortFunc(holds, func(a, b history.Record) int { return cmp.Compare(a.Call, b.Call) })
-	got := make([]time.Duration, len(holds)+1) // when the first returned of those from this one on
-	got[len(holds)] = never
+	// firstGrant[i] is the earliest Return in holds[i:].
+	firstGrant := make([]time.Duration, len(holds)+1)
+	firstGrant[len(holds)] = never
 	for i, h := range slices.Backward(holds) {
 		s.Waits.Take(h.Return - h.Call)
-		got[i] = min(h.Return, got[i+1])
+		firstGrant[i] = min(h.Return, firstGrant[i+1])
 	}
 	for rec, f := range r.faults {
-		next := got[sort.Search(len(holds), func(i int) bool { return holds[i].Call >= rec.Call })]
+		next := firstGrant[sort.Search(len(holds), func(i int) bool { return holds[i].Call >= rec.Call })]
 		if next == never {
 			s.Never[f.Kind]++
 			continue
@@ -75,81 +75,102 @@ func (r run) stats() Stats {
 	return s
 }
 
-func (r run) slots() (s Slots) {
-	for _, calls := range byName(r.of(history.Hold, history.Try)) {
-		var wanted, held []stretch
+func (r run) availability() (s Slots) {
+	for _, calls := range byName(r.recordsOf(history.Hold, history.Try)) {
+		var wanted, held []interval
 		for _, c := range calls {
-			wanted = append(wanted, stretch{c.Call, max(c.Return, history.End(c))})
+			wanted = append(wanted, interval{c.Call, max(c.Return, history.End(c))})
 			if c.Return < history.End(c) {
-				held = append(held, stretch{c.Return, history.End(c)})
+				held = append(held, interval{c.Return, history.End(c)})
 			}
 		}
-		s.Wanted += r.touched(wanted)
-		s.Held += r.touched(held)
+		s.Wanted += r.countPeriods(wanted)
+		s.Held += r.countPeriods(held)
 	}
 	return s
 }
 
-// touched counts the slots that the stretches touch, with their ends too. The last phase
-// has none.
-func (r run) touched(list []stretch) (n int) {
-	slot := r.plan.TTL / 10
-	var slots []stretch // by their numbers
+// countPeriods counts the periods of a tenth of a TTL that the intervals touch, even if only with their end points. It
+// leaves out the last phase of the run.
+func (r run) countPeriods(list []interval) (n int) {
+	period := r.plan.TTL / 10
+	// These intervals are ranges of period numbers, not of times.
+	var periods []interval
 	for _, s := range list {
-		if to := min(s.to, r.plan.Duration-1); slot > 0 && s.from <= to {
-			slots = append(slots, stretch{s.from / slot, to/slot + 1})
+		if to := min(s.to, r.plan.Duration-1); period > 0 && s.from <= to {
+			periods = append(periods, interval{s.from / period, to/period + 1})
 		}
 	}
-	for _, s := range covered(slots, 1) {
+	for _, s := range covered(periods, 1) {
 		n += int(s.to - s.from)
 	}
 	return n
 }
 
-// Tally counts what a run tried. As a floor it says how much of it a run must
-// have tried at least to be worth anything.
+// Tally counts what happened in a run. A Tally is also used to give floors, which are the minimum counts that a run
+// must reach to pass.
 type Tally struct {
-	Holds      int // locks acquired
-	Contended  int // calls that met another holder: refused, or granted after waiting for him
-	Refused    int // calls that got a plain refusal
-	Unanswered int // calls that got neither
-	Renewed    int // holds that were believed in for longer than a TTL
-	Shared     int // holds that were shared, and permits of semaphores
-	Permits    int
-	Together   int // of both, those that began while another client had the same
-	InSets     int // holds of names that were taken together with others
-	MinHolds   int // holds that were released with a MinHold
-	Lost       int // holds whose holder was told, or noticed, that they were over
-	Crashed    int // holds whose client was killed
-	Reads      int // that the store accepted
-	Writes     int
-	Stale      int // accesses that the store refused
-	Points     int // faults at a point of the protocol
-	Injected   int // faults of all kinds
-	Faults     map[fault.Kind]int
+	// Holds counts the locks that were acquired.
+	Holds int
+	// Contended counts the calls that were refused, or were granted after waiting for another holder.
+	Contended int
+	// Refused counts the calls that got a plain refusal.
+	Refused int
+	// Unanswered counts the calls that got neither a lock nor a plain refusal.
+	Unanswered int
+	// Renewed counts the holds that lasted longer than a TTL.
+	Renewed int
+	// Shared counts the shared holds.
+	Shared int
+	// Permits counts the holds of permits.
+	Permits int
+	// Together counts the shared holds and permits that overlapped with another client's hold of the same name.
+	Together int
+	// InSets counts the holds of names that were acquired as part of a set.
+	InSets int
+	// MinHolds counts the holds that were released with a MinHold.
+	MinHolds int
+	// Lost counts the holds whose holder noticed or was told that the lock was lost.
+	Lost int
+	// Crashed counts the holds whose client was killed.
+	Crashed int
+	// Reads and Writes count the accesses that the store accepted.
+	Reads  int
+	Writes int
+	// Stale counts the accesses that the store refused.
+	Stale int
+	// Points counts the faults that were injected at a failpoint.
+	Points int
+	// Injected counts all faults, and Faults counts them by kind.
+	Injected int
+	Faults   map[fault.Kind]int
 
-	Outlasted int // long locks that were held, and promised to be safe, while a majority of the nodes lost data
+	// Outlasted counts the long locks that were held, and promised to be safe, while a majority of the nodes lost data.
+	Outlasted int
 
-	Terms      int // holds that were terms of a leader
-	Reelected  int // plans in which a term began after the last fault
-	Reconnects int // tries of a free name on healthy nodes that had closed the idle connections
+	// Terms counts the holds that were terms of a leader.
+	Terms int
+	// Reelected counts the plans in which a term began after the last fault.
+	Reelected int
+	// Reconnects counts the tries of a free name on healthy nodes that had closed their idle connections.
+	Reconnects int
 }
 
-// Floor is one number of a Tally that had to be reached.
+// Floor compares one count of a Tally with its required minimum.
 type Floor struct {
 	Name string `json:"name"`
 	Got  int    `json:"got"`
 	Want int    `json:"want"`
 }
 
-type number struct {
-	name string
-	n    *int
+type counter struct {
+	name  string
+	value *int
 }
 
-// numbers are all of a tally, but the faults.
-func (t *Tally) numbers() []number {
-	return []number{
+// counters returns all counts of the tally with their labels, except for the map Faults.
+func (t *Tally) counters() []counter {
+	return []counter{
 		{"acquisitions", &t.Holds}, {"contended acquisitions", &t.Contended}, {"refusals", &t.Refused},
 		{"calls without an answer", &t.Unanswered}, {"renewed holds", &t.Renewed}, {"shared holds", &t.Shared},
 		{"permits", &t.Permits}, {"shared holds and permits that were held together", &t.Together},
@@ -161,11 +182,11 @@ func (t *Tally) numbers() []number {
 	}
 }
 
-// Add is the tally of two runs together.
+// Add adds the counts of u to t.
 func (t *Tally) Add(u Tally) {
-	mine, other := t.numbers(), u.numbers()
+	mine, other := t.counters(), u.counters()
 	for i := range mine {
-		*mine[i].n += *other[i].n
+		*mine[i].value += *other[i].value
 	}
 	if t.Faults == nil {
 		t.Faults = make(map[fault.Kind]int, len(u.Faults))
@@ -175,15 +196,15 @@ func (t *Tally) Add(u Tally) {
 	}
 }
 
-// None says whether nothing was counted, or is asked for.
+// None reports whether all counts are zero.
 func (t Tally) None() bool { return len(t.Against(t)) == 0 }
 
-// Against compares the tally with its floors: one entry for each that was set.
+// Against compares the tally with floors, and returns an entry for each floor above zero.
 func (t Tally) Against(floors Tally) (list []Floor) {
-	got := t.numbers()
-	for i, want := range floors.numbers() {
-		if *want.n > 0 {
-			list = append(list, Floor{want.name, *got[i].n, *want.n})
+	got := t.counters()
+	for i, want := range floors.counters() {
+		if *want.value > 0 {
+			list = append(list, Floor{want.name, *got[i].value, *want.value})
 		}
 	}
 	for _, k := range fault.Kinds() {
@@ -194,7 +215,7 @@ func (t Tally) Against(floors Tally) (list []Floor) {
 	return list
 }
 
-// coverage is the floor under a run: what tried too little proves nothing.
+// coverage checks that a run has reached its floors, because a run that tested too little proves nothing.
 func coverage(t, floors Tally) Result {
 	var found findings
 	list := t.Against(floors)
@@ -206,9 +227,9 @@ func coverage(t, floors Tally) Result {
 	return found.into(Result{Name: "coverage", Checked: len(list)})
 }
 
-// count adds one if something is so.
-func count(n *int, so bool) {
-	if so {
+// countIf increments *n if the condition is true.
+func countIf(n *int, condition bool) {
+	if condition {
 		*n++
 	}
 }
@@ -216,42 +237,43 @@ func count(n *int, so bool) {
 func (r run) tally() Tally {
 	t := Tally{Faults: make(map[fault.Kind]int), Terms: len(r.terms()), Reconnects: len(r.triesAfterClose())}
 	t.Outlasted = r.outlasted()
-	count(&t.Reelected, r.electedAfterFaults())
-	latest := map[string]history.Record{} // by name, the hold that was believed in until last
+	countIf(&t.Reelected, r.electedAfterFaults())
+	// latest has, for each name, the hold that ends last among those seen so far.
+	latest := map[string]history.Record{}
 	for _, rec := range r.records {
 		switch rec.Kind {
 		case history.Hold:
 			t.Holds++
-			count(&t.Renewed, history.End(rec)-rec.Return > r.plan.TTL && r.plan.TTL > 0)
-			count(&t.MinHolds, confirmedMinHold(rec))
-			count(&t.InSets, rec.Set > 0)
-			count(&t.Shared, rec.Mode == history.Shared)
-			count(&t.Permits, rec.Mode == history.Permit)
-			count(&t.Lost, rec.How == history.Lost)
-			count(&t.Crashed, rec.How == history.Crashed)
-			// The holder before is known by now, if he was quick to record it; if not,
-			// this counts too few.
+			countIf(&t.Renewed, history.End(rec)-rec.Return > r.plan.TTL && r.plan.TTL > 0)
+			countIf(&t.MinHolds, confirmedMinHold(rec))
+			countIf(&t.InSets, rec.Set > 0)
+			countIf(&t.Shared, rec.Mode == history.Shared)
+			countIf(&t.Permits, rec.Mode == history.Permit)
+			countIf(&t.Lost, rec.How == history.Lost)
+			countIf(&t.Crashed, rec.How == history.Crashed)
+			// The previous hold is known here only if its client recorded it before this hold. Otherwise the counts are
+			// too low.
 			last := latest[rec.Name]
 			together := rec.Mode == last.Mode && rec.Mode != history.Exclusive
-			count(&t.Together, together && rec.Client != last.Client && rec.Return < history.End(last) && last.Return < history.End(rec))
-			count(&t.Contended, !together && rec.Call < history.End(last) && last.Return < rec.Return)
+			countIf(&t.Together, together && rec.Client != last.Client && rec.Return < history.End(last) && last.Return < history.End(rec))
+			countIf(&t.Contended, !together && rec.Call < history.End(last) && last.Return < rec.Return)
 			if history.End(rec) > history.End(last) {
 				latest[rec.Name] = rec
 			}
 		case history.Try:
-			count(&t.Refused, rec.Outcome == history.Fail)
-			count(&t.Contended, rec.Outcome == history.Fail)
-			count(&t.Unanswered, rec.Outcome != history.Fail)
+			countIf(&t.Refused, rec.Outcome == history.Fail)
+			countIf(&t.Contended, rec.Outcome == history.Fail)
+			countIf(&t.Unanswered, rec.Outcome != history.Fail)
 		case history.Read, history.Write:
-			count(&t.Stale, rec.Outcome == history.Fail)
-			count(&t.Reads, rec.Outcome == history.OK && rec.Kind == history.Read)
-			count(&t.Writes, rec.Outcome == history.OK && rec.Kind == history.Write)
+			countIf(&t.Stale, rec.Outcome == history.Fail)
+			countIf(&t.Reads, rec.Outcome == history.OK && rec.Kind == history.Read)
+			countIf(&t.Writes, rec.Outcome == history.OK && rec.Kind == history.Write)
 		}
 	}
 	for _, f := range r.faults {
 		t.Faults[f.Kind]++
 		t.Injected++
-		count(&t.Points, f.On != nil)
+		countIf(&t.Points, f.On != nil)
 	}
 	return t
 }

@@ -13,20 +13,20 @@ import (
 
 // Summary is what all checkers say of one history.
 type Summary struct {
-	Verdict Verdict  `json:"verdict"` // on the run: what is waived does not count
+	// Verdict combines the verdicts of all results that are not waived.
+	Verdict Verdict  `json:"verdict"`
 	Results []Result `json:"results"`
 	Stats   Stats    `json:"-"`
 }
 
-// Records judges a history. Floors are what the run must have tried; a run of many has
-// none, and their tallies are compared together.
+// Records judges a history. The floors are the minimum counts that the run must reach. For one run of a series, pass no
+// floors and compare the sum of the tallies instead.
 func Records(h history.Header, records []history.Record, floors Tally) Summary {
 	return judge(h, records, floors, nil)
 }
 
-// Read judges a history from a file. What is behind a line that cannot be read
-// makes the verdict Unknown at best; there is an error only without a header, and for a
-// history beyond the limits.
+// Read judges a history from a file. An unreadable line makes the verdict Unknown at best. Read returns an error only
+// if the header is unreadable or the history exceeds the limits.
 func Read(r io.Reader, floors Tally) (history.Header, Summary, error) {
 	h, records, err := history.ReadAll(r)
 	if h == (history.Header{}) {
@@ -35,26 +35,29 @@ func Read(r io.Reader, floors Tally) (history.Header, Summary, error) {
 	return h, judge(h, records, floors, err), nil
 }
 
-// run is a history. The checkers are its methods.
+// run is a history together with its parsed plan. The checkers are its methods.
 type run struct {
 	history.Header
-	plan    fault.Plan
-	hasPlan bool             // If the plan could not be read, no bound that follows from it is checked.
-	records []history.Record // as they were written down: a hold when it has ended
-	keyLife time.Duration    // how long a key lives at most that nobody renews
+	plan fault.Plan
+	// hasPlan is false if the plan could not be read. The bounds that depend on the plan are not checked then.
+	hasPlan bool
+	// records is in the order of recording. A hold is recorded when it ends.
+	records []history.Record
+	// keyLife is the longest time that a key lives without renewal.
+	keyLife time.Duration
 }
 
 func keyLife(p fault.Plan) time.Duration { return stage.KeyTTL(p) * 11 / 10 }
 
-// judge is told by broken why the rest of the history could not be read.
-func judge(h history.Header, records []history.Record, floors Tally, broken error) Summary {
+// judge runs all checkers that apply to a history. If only a part of the history could be read, readErr says why.
+func judge(h history.Header, records []history.Record, floors Tally, readErr error) Summary {
 	plan, planErr := fault.ParsePlayedPlan(h.Plan)
 	r := run{Header: h, plan: plan, hasPlan: planErr == nil, records: records, keyLife: keyLife(plan)}
 	promised := r.whileSafe()
 	sum := Summary{Verdict: True, Stats: r.stats()}
 	sum.Results = []Result{
 		promised.overlap(), promised.tokens(), r.store(), promised.model(), r.recovery(), r.leftovers(), r.progress(), r.cost(),
-		r.complete(planErr, broken), coverage(sum.Stats.Tally, floors),
+		r.complete(planErr, readErr), coverage(sum.Stats.Tally, floors),
 	}
 	if r.isSimulation() && plan.Work != fault.MaintenanceWork {
 		sum.Results = append(sum.Results, r.kept())
@@ -79,8 +82,8 @@ func judge(h history.Header, records []history.Record, floors Tally, broken erro
 	return sum
 }
 
-// of are the records of some kinds, in a slice of their own.
-func (r run) of(kinds ...history.Kind) (list []history.Record) {
+// recordsOf returns a new slice with the records of the given kinds.
+func (r run) recordsOf(kinds ...history.Kind) (list []history.Record) {
 	for _, rec := range r.records {
 		if slices.Contains(kinds, rec.Kind) {
 			list = append(list, rec)
@@ -89,7 +92,7 @@ func (r run) of(kinds ...history.Kind) (list []history.Record) {
 	return list
 }
 
-// byName has a list for each name.
+// byName splits records into one list for each name. The lists are sorted by name.
 func byName(records []history.Record) (lists [][]history.Record) {
 	names := map[string][]history.Record{}
 	for _, r := range records {
@@ -101,7 +104,7 @@ func byName(records []history.Record) (lists [][]history.Record) {
 	return lists
 }
 
-// Result of the checker with this name.
+// Result returns the result of the named checker. Its verdict is Unknown if that checker did not run.
 func (s Summary) Result(name string) Result {
 	for _, r := range s.Results {
 		if r.Name == name {
@@ -111,7 +114,7 @@ func (s Summary) Result(name string) Result {
 	return Result{Name: name}
 }
 
-// Claim is the verdict on C1 to C4, and whether it is claimed for the history.
+// Claim returns the verdict on one claim, and whether the history makes that claim.
 func (s Summary) Claim(c Claim) (v Verdict, claimed bool) {
 	for _, r := range s.Results {
 		if r.Claim == c && !r.Waived {
@@ -124,8 +127,7 @@ func (s Summary) Claim(c Claim) (v Verdict, claimed bool) {
 	return v, claimed
 }
 
-// Violations are everything that breaks a rule, waived or not: what a control that
-// must be caught is caught by.
+// Violations returns the findings that break a rule, even a waived rule. These findings show that a control was caught.
 func (s Summary) Violations() (list []Finding) {
 	for _, r := range s.Results {
 		for _, f := range r.Findings {
@@ -137,7 +139,7 @@ func (s Summary) Violations() (list []Finding) {
 	return list
 }
 
-// Kinds are those of some findings, each once.
+// Kinds returns the distinct kinds of the findings.
 func Kinds(list []Finding) (kinds []Kind) {
 	for _, f := range list {
 		if !slices.Contains(kinds, f.Kind) {

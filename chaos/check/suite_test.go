@@ -31,8 +31,8 @@ func read(t *testing.T, text string, floors Tally) Summary {
 	return sum
 }
 
-// Saved histories give the verdicts that they always gave: each violation is found by
-// the checker that should see it, and by no other; one that is waived is seen all the same.
+// Saved histories keep their verdicts. Each violation is found only by the checkers that should see it, even if its
+// rule is waived.
 func TestSavedHistories(t *testing.T) {
 	files, err := filepath.Glob("../testdata/histories/*.jsonl")
 	must(t, err)
@@ -96,9 +96,9 @@ func TestFloors(t *testing.T) {
 	floors := map[string]Tally{
 		"faults: pause": {Faults: map[fault.Kind]int{fault.Pause: 2}}, "faults: flush": {Faults: map[fault.Kind]int{fault.Flush: 1}},
 	}
-	for i, n := range reached.numbers() {
+	for i, n := range reached.counters() {
 		high := reached
-		*high.numbers()[i].n++
+		*high.counters()[i].value++
 		floors[n.name] = high
 	}
 	for name, high := range floors {
@@ -139,7 +139,7 @@ func TestStats(t *testing.T) {
 	var s Stats
 	s.Add(one)
 	s.Add(one)
-	// In slots of 100 ms it is wanted for a second, and held in the first three; the last phase has none.
+	// The name is wanted in ten periods of 100 ms, and held in the first three. The last phase is not counted.
 	if s.Slots != (Slots{Wanted: 20, Held: 6}) || s.Slots.Part() != 0.3 || (Slots{}).Part() != 1 {
 		t.Errorf("%+v", s.Slots)
 	}
@@ -160,14 +160,15 @@ func TestSpread(t *testing.T) {
 	for i, d := range exact {
 		halves[i%2].Take(d)
 	}
-	var s Spread // as another process is told it
+	// s receives the histogram through JSON, as another process would.
+	var s Spread
 	text, err := json.Marshal(halves[0])
 	must(t, err)
 	must(t, json.Unmarshal(text, &s))
 	s.Add(&halves[1])
 	slices.Sort(exact)
 	for i, want := range exact {
-		if got := s.Quantile(float64(i+1) / 1024); got < want || got-want > want/fine {
+		if got := s.Quantile(float64(i+1) / 1024); got < want || got-want > want/subBuckets {
 			t.Errorf("the %d. of all is %v, want %v", i+1, got, want)
 		}
 	}

@@ -7,45 +7,42 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// tokens is a part of C2: of one name, no two locks have the same token, and a lock whose
-// Lock was called after another's had returned has the larger one. Where C1 is claimed
-// too, a lock that was believed in after another has the larger one even if the calls
-// overlapped.
+// tokens checks a part of C2 for each name. No two locks have the same token, and a call that began after another call
+// had returned gets a larger token. If C1 is claimed too, the later of two holds has the larger token even if their
+// calls overlapped.
 //
-// Shared holds are not ordered among one another, and may have the same. Of permits only
-// those are ordered whose calls do not overlap: tokens are drawn from one counter, but
-// nobody waits for it.
+// Shared holds are not ordered among one another, and may have the same token. Two permits are ordered only if their
+// calls do not overlap, because their tokens come from one counter but the callers do not wait for each other.
 func (r run) tokens() Result {
 	var found findings
-	locks := slices.DeleteFunc(r.of(history.Hold, history.Recover), func(l history.Record) bool {
+	locks := slices.DeleteFunc(r.recordsOf(history.Hold, history.Recover), func(l history.Record) bool {
 		return l.Kind == history.Recover && l.Outcome != history.OK || l.Token == 0 && !r.Tokens
 	})
 	for _, ofName := range byName(locks) {
 		slices.SortFunc(ofName, func(a, b history.Record) int {
 			return cmp.Or(cmp.Compare(b.Token, a.Token), cmp.Compare(a.Return, b.Return))
 		})
-		above := map[history.Mode]larger{}
+		above := map[history.Mode]largerTokens{}
 		for i := range ofName {
 			l := &ofName[i]
 			held := r.Leases && l.Kind == history.Hold && l.Return < history.End(*l) && l.Mode != history.Permit
-			compare(l, held, above, &found)
+			checkToken(l, held, above, &found)
 			above[l.Mode] = above[l.Mode].with(l, held)
 		}
 	}
 	return found.into(Result{Name: "tokens", Claim: C2, Waived: !r.Tokens, Checked: len(locks)})
 }
 
-// ordered are the modes of the locks with whose tokens that of a lock is compared.
-var ordered = map[history.Mode][]history.Mode{
+// comparedModes lists, for the mode of a lock, the modes of the locks with which its token is compared.
+var comparedModes = map[history.Mode][]history.Mode{
 	history.Exclusive: {history.Shared, history.Exclusive}, history.Shared: {history.Exclusive}, history.Permit: {history.Permit},
 }
 
-// larger is what matters of the locks of one mode whose tokens are no smaller than that of
-// the lock at hand: the one with the smallest, the one that was got first, and of those
-// that were held the one that ended first.
-type larger struct{ smallest, gotFirst, endedFirst *history.Record }
+// largerTokens summarises the locks of one mode that a sweep from the largest token downwards has passed. It keeps the
+// lock with the smallest token, the lock that was granted first, and the held lock that ended first.
+type largerTokens struct{ smallest, gotFirst, endedFirst *history.Record }
 
-func (s larger) with(l *history.Record, held bool) larger {
+func (s largerTokens) with(l *history.Record, held bool) largerTokens {
 	s.smallest = l
 	if s.gotFirst == nil || l.Return < s.gotFirst.Return {
 		s.gotFirst = l
@@ -56,14 +53,15 @@ func (s larger) with(l *history.Record, held bool) larger {
 	return s
 }
 
-// compare finds at most one thing that is wrong with the token of a lock.
-func compare(l *history.Record, held bool, above map[history.Mode]larger, found *findings) {
+// checkToken adds at most one finding about the token of a lock.
+func checkToken(l *history.Record, held bool, above map[history.Mode]largerTokens, found *findings) {
 	if l.Token == 0 {
 		found.add(TokenMissing, about(*l), "%s: %s got the lock at %v without a token", l.Name, who(*l), l.Return)
 		return
 	}
-	var before *history.Record // with a token that is no smaller
-	for _, mode := range ordered[l.Mode] {
+	// before is an earlier lock whose token is no smaller than that of l.
+	var before *history.Record
+	for _, mode := range comparedModes[l.Mode] {
 		switch s := above[mode]; {
 		case s.smallest == nil:
 		case s.smallest.Token == l.Token && mode != history.Permit:

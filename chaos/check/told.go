@@ -6,27 +6,27 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// told is the part of C1 that holds for a long lock even when all its nodes have lost it: a holder that reaches the
-// nodes learns of that within seconds (R19). So two holders are excused only near a fault.
+// told checks the part of C1 that applies even if all nodes have lost a long lock: a holder that reaches the nodes
+// learns of the loss within seconds (R19). So two simultaneous holders are excused only during or soon after a fault.
 func (r run) told() Result {
 	var found findings
 	if !r.Progress || !r.Leases {
 		return found.into(Result{Name: "told", Claim: C1, Waived: true})
 	}
-	// A holder is back once its probe has found a node, and checks its locks at least once in a quarantine.
+	// A holder uses a node again once a probe has reached it, and checks its locks at least once per quarantine.
 	allowed := stage.Settling + r.plan.Least()
-	var nearFault []stretch
+	var nearFault []interval
 	for rec := range r.faults {
-		nearFault = append(nearFault, stretch{rec.Call, rec.Return + allowed})
+		nearFault = append(nearFault, interval{rec.Call, rec.Return + allowed})
 	}
 	calm := outside(nearFault)
 	for _, crowd := range history.Crowds(r.records) {
 		first, second := crowd.Other, crowd.Hold
-		both := stretch{second.Return, min(history.End(first), history.End(second))}
+		both := interval{second.Return, min(history.End(first), history.End(second))}
 		if workload.IsLongLock(second.Name) && second.Mode != history.Permit && touches(calm, both) {
 			found.add(DoubleGrant, about(first, second), "%s: %s believed in its lock until %v, though %s had it from %v on; a holder must be told within %v of the last fault",
 				first.Name, who(first), history.End(first), who(second), second.Return, allowed)
 		}
 	}
-	return found.into(Result{Name: "told", Claim: C1, Checked: len(r.of(history.Hold))})
+	return found.into(Result{Name: "told", Claim: C1, Checked: len(r.recordsOf(history.Hold))})
 }

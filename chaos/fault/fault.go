@@ -1,6 +1,5 @@
-// Package fault describes what is done to nodes, networks, clocks and clients:
-// as data that can be printed, parsed and replayed. Nothing here does any of
-// it; see package nemesis.
+// Package fault describes faults of nodes, networks, clocks and clients as data that can be printed, parsed and
+// replayed. Package nemesis injects the faults.
 package fault
 
 import (
@@ -12,33 +11,54 @@ import (
 	"time"
 )
 
-// Kind is one fault with its end: what is broken at its beginning is healed
-// after its For.
+// Kind is a type of fault. It determines both what breaks when the fault begins and how it is healed after Fault.For.
 type Kind string
 
 const (
-	KillEmpty   Kind = "kill-empty"   // SIGKILL; comes back with nothing
-	KillKeep    Kind = "kill-keep"    // SIGKILL; comes back with what its persistence kept
-	PowerLoss   Kind = "power-loss"   // comes back with what had been fsynced
-	Pause       Kind = "pause"        // SIGSTOP; executes later what it was sent meanwhile
-	Slow        Kind = "slow"         // By longer in each direction
-	Cut         Kind = "cut"          // packets vanish in both directions
-	CutIn       Kind = "cut-in"       // requests vanish
-	CutOut      Kind = "cut-out"      // requests are executed, replies vanish
-	Reset       Kind = "reset"        // connections are reset, in mid-reply where one is under way
-	Flush       Kind = "flush"        // FLUSHALL
-	ScriptFlush Kind = "script-flush" // SCRIPT FLUSH
-	Jump        Kind = "jump"         // the node's wall clock steps by By
-	StopClient  Kind = "stop-client"  // SIGSTOP of a client's process
-	KillClient  Kind = "kill-client"  // SIGKILL of it; another takes its place
-	Sleep       Kind = "sleep"        // the machine of all clients is suspended for By: only others notice that time pass
-	Part        Kind = "part"         // packets between a client and some nodes vanish; others reach them
-	PartIn      Kind = "part-in"      // its requests to them vanish
-	PartOut     Kind = "part-out"     // its requests are executed, replies vanish
-	Backup      Kind = "backup"       // its data are copied as to a replica: another master_replid, and nothing lost
-	Failover    Kind = "failover"     // its replica is promoted; the master before it takes writes too until the end
-	Restore     Kind = "restore"      // SIGKILL; comes back with the data of its last Backup, or with nothing
-	SetMaxTTL   Kind = "set-maxttl"   // an operator sets the MaxTTL of the fleet to By, for all clients
+	// KillEmpty kills a node with SIGKILL and restarts it without data.
+	KillEmpty Kind = "kill-empty"
+	// KillKeep kills a node with SIGKILL and restarts it with the data that it had persisted.
+	KillKeep Kind = "kill-keep"
+	// PowerLoss stops a node and restarts it with only the data that it had fsynced.
+	PowerLoss Kind = "power-loss"
+	// Pause stops a node with SIGSTOP. Afterwards the node executes the requests that were sent meanwhile.
+	Pause Kind = "pause"
+	// Slow delays the traffic of a node by Fault.By in each direction.
+	Slow Kind = "slow"
+	// Cut drops the packets to and from a node.
+	Cut Kind = "cut"
+	// CutIn drops the requests to a node.
+	CutIn Kind = "cut-in"
+	// CutOut drops the replies of a node, which still executes the requests.
+	CutOut Kind = "cut-out"
+	// Reset resets the connections of a node, in the middle of a reply if one is under way.
+	Reset Kind = "reset"
+	// Flush runs FLUSHALL on a node.
+	Flush Kind = "flush"
+	// ScriptFlush runs SCRIPT FLUSH on a node.
+	ScriptFlush Kind = "script-flush"
+	// Jump steps the wall clock of a node by Fault.By.
+	Jump Kind = "jump"
+	// StopClient stops the process of a client with SIGSTOP.
+	StopClient Kind = "stop-client"
+	// KillClient kills the process of a client with SIGKILL. A new process takes its place.
+	KillClient Kind = "kill-client"
+	// Sleep suspends the machine of all clients for Fault.By, while time goes on for the nodes.
+	Sleep Kind = "sleep"
+	// Part drops the packets between one client and some nodes. Other clients still reach those nodes.
+	Part Kind = "part"
+	// PartIn drops the requests of one client to some nodes.
+	PartIn Kind = "part-in"
+	// PartOut drops the replies of some nodes to one client. The nodes still execute the requests.
+	PartOut Kind = "part-out"
+	// Backup copies the data of a node as a replica would. The node gets a new master_replid and loses nothing.
+	Backup Kind = "backup"
+	// Failover promotes the replica of a node. The former master also accepts writes until the fault ends.
+	Failover Kind = "failover"
+	// Restore kills a node with SIGKILL and restarts it from its last Backup, or without data if there is none.
+	Restore Kind = "restore"
+	// SetMaxTTL sets the MaxTTL of the fleet to Fault.By for all clients, as an operator would.
+	SetMaxTTL Kind = "set-maxttl"
 )
 
 // CloseClient closes the Locker of a client's process in the middle of its calls and holds. When Close has returned,
@@ -49,50 +69,67 @@ const CloseClient Kind = "close-client"
 // It is done on the tier stack only.
 const Evict Kind = "evict"
 
-// The faults of rented endpoints.
+// These are the faults of hosted Redis endpoints.
 const (
-	// Close closes the connections of all clients in an orderly way, as a server or a proxy does. At a point, that
-	// happens in the middle of a request.
+	// Close closes the connections of all clients in an orderly way, as a server or a proxy does. With a Point, it does
+	// so in the middle of a request.
 	Close Kind = "close"
-	// EndpointFailover is a failover behind one address. First the master takes writes for By that its replica does not
-	// get. Then it is demoted, and for For the address leads to a replica. After that it leads to the promoted one.
+	// EndpointFailover is a failover in which the address of the node stays the same. For the duration Fault.By, the
+	// master accepts writes that its replica does not get. Then the master is demoted, and for the duration Fault.For
+	// the address leads to a replica. After that the address leads to the new master.
 	EndpointFailover Kind = "endpoint-failover"
 	// RejectLogin closes the connections of all clients, and answers new ones with WRONGPASS or NOAUTH.
 	RejectLogin Kind = "reject-login"
 )
 
-// The faults of a Redis Cluster. A node is a hash slot there, and a fault of a node hits the master that has the slot.
-// PlannedFailover and ReplicaAway also happen behind Sentinel.
+// These are the faults of a Redis Cluster. A node is a hash slot there, and a fault of a node hits the master that
+// serves the hash slot. PlannedFailover and ReplicaAway also apply to a Sentinel deployment.
 const (
-	// CutBus cuts the master off from the other servers, while clients still reach it. If that lasts, it is replaced.
+	// CutBus cuts the master off from the other servers, while clients still reach it. If the fault lasts long enough,
+	// the cluster replaces the master.
 	CutBus Kind = "cut-bus"
 	// PlannedFailover makes the master and its replica change roles. In a cluster no write is lost.
 	PlannedFailover Kind = "planned-failover"
 	// ReplicaAway ends one replica of the master, and starts it again after For.
 	ReplicaAway Kind = "replica-away"
-	// ForcedFailover keeps the writes of the master from its replica for For. Then the replica takes over.
+	// ForcedFailover withholds the writes of the master from its replica for the duration Fault.For. Then the replica
+	// takes over.
 	ForcedFailover Kind = "forced-failover"
-	// MoveSlot moves the slot to another master. Half of its keys are moved at the beginning, and the rest at the end.
+	// MoveSlot moves the hash slot to another master. Half of its keys move when the fault begins, and the rest when it
+	// ends.
 	MoveSlot Kind = "move-slot"
 	// AbandonMove begins like MoveSlot, but the move is called off at the end. The keys that were moved are lost.
 	AbandonMove Kind = "abandon-move"
 )
 
-// trait is what the generator and the checkers know of a kind.
+// trait has the properties of a kind of fault on which the parser, the generator and the checkers depend.
 type trait struct {
-	instant bool // over at once: For is 0
-	by      bool // takes a By
-	client  bool // is done to a client
-	all     bool // … to all at once
-	network bool // is done to the way to the node: goes with a fault of the node itself
-	silent  bool // the node does not vote meanwhile
-	forgets bool // the node sits out a MaxTTL after it
-	late    bool // requests that vanish meanwhile may be sent again, and arrive after it
-	outside bool // outside of the assumptions of C1
-	from    bool // of a client: from which Nodes
-	mixed   bool // is done in simulated time only, and Whole leaves it out
-	hosted  bool // is a fault of rented endpoints, which Whole leaves out
-	cluster bool // is a fault of a Redis Cluster, which Whole leaves out
+	// instant means that the fault has no duration, so Fault.For is 0.
+	instant bool
+	// takesBy means that the fault needs a value in Fault.By.
+	takesBy bool
+	// client means that the fault hits a client rather than a node.
+	client bool
+	// allClients means that the fault hits all clients at once.
+	allClients bool
+	// network means that the fault hits the network path to a node, so it may overlap with a fault of the server.
+	network bool
+	// silent means that the node does not vote during the fault.
+	silent bool
+	// forgets means that the node may have forgotten locks, so it is quarantined after the fault.
+	forgets bool
+	// late means that requests dropped during the fault may be retransmitted and arrive after it.
+	late bool
+	// outsideC1 means that the fault breaks the assumptions of C1.
+	outsideC1 bool
+	// partition means that the fault separates a client from the nodes in Fault.Nodes.
+	partition bool
+	// simulatedOnly means that the fault exists only in simulated time. Whole omits such faults.
+	simulatedOnly bool
+	// hosted marks a fault of hosted endpoints. Whole omits such faults.
+	hosted bool
+	// cluster marks a fault of a Redis Cluster. Whole omits such faults.
+	cluster bool
 }
 
 var traits = map[Kind]trait{
@@ -100,29 +137,29 @@ var traits = map[Kind]trait{
 	KillKeep:    {silent: true, forgets: true},
 	PowerLoss:   {silent: true, forgets: true},
 	Pause:       {silent: true},
-	Slow:        {by: true, network: true},
+	Slow:        {takesBy: true, network: true},
 	Cut:         {network: true, silent: true, late: true},
 	CutIn:       {network: true, silent: true, late: true},
 	CutOut:      {network: true, silent: true},
 	Reset:       {network: true, instant: true},
 	Flush:       {instant: true, forgets: true},
 	ScriptFlush: {instant: true},
-	Jump:        {instant: true, by: true, outside: true},
+	Jump:        {instant: true, takesBy: true, outsideC1: true},
 	StopClient:  {client: true},
 	KillClient:  {client: true, instant: true},
-	Sleep:       {client: true, all: true, instant: true, by: true},
-	Part:        {client: true, from: true, late: true},
-	PartIn:      {client: true, from: true, late: true},
-	PartOut:     {client: true, from: true},
+	Sleep:       {client: true, allClients: true, instant: true, takesBy: true},
+	Part:        {client: true, partition: true, late: true},
+	PartIn:      {client: true, partition: true, late: true},
+	PartOut:     {client: true, partition: true},
 	Backup:      {instant: true},
 	Failover:    {forgets: true},
-	Restore:     {silent: true, forgets: true, mixed: true},
-	SetMaxTTL:   {client: true, all: true, instant: true, by: true, mixed: true},
-	CloseClient: {client: true, instant: true, mixed: true},
-	Evict:       {instant: true, forgets: true, mixed: true},
+	Restore:     {silent: true, forgets: true, simulatedOnly: true},
+	SetMaxTTL:   {client: true, allClients: true, instant: true, takesBy: true, simulatedOnly: true},
+	CloseClient: {client: true, instant: true, simulatedOnly: true},
+	Evict:       {instant: true, forgets: true, simulatedOnly: true},
 
 	Close:            {hosted: true, network: true, instant: true},
-	EndpointFailover: {hosted: true, by: true, silent: true, forgets: true},
+	EndpointFailover: {hosted: true, takesBy: true, silent: true, forgets: true},
 	RejectLogin:      {hosted: true, silent: true},
 
 	CutBus:          {cluster: true, silent: true, forgets: true},
@@ -133,57 +170,62 @@ var traits = map[Kind]trait{
 	AbandonMove:     {cluster: true, silent: true, forgets: true},
 }
 
-// Kinds are all of them, in the order of their names.
+// Kinds returns all kinds of faults, sorted by name.
 func Kinds() []Kind { return slices.Sorted(maps.Keys(traits)) }
 
-// HostedKinds are the faults of rented endpoints.
+// HostedKinds returns the faults of hosted endpoints.
 func HostedKinds() []Kind {
 	return slices.DeleteFunc(Kinds(), func(k Kind) bool { return !k.Hosted() })
 }
 
-// Hosted says whether it is a fault of rented endpoints.
+// Hosted reports whether k is a fault of hosted endpoints.
 func (k Kind) Hosted() bool { return traits[k].hosted }
 
-// OfCluster says whether it is among the faults of a Redis Cluster, which independent masters cannot suffer.
+// OfCluster reports whether k is a fault of a Redis Cluster, which independent masters cannot suffer.
 func (k Kind) OfCluster() bool { return traits[k].cluster }
 
 // Known says whether there is such a kind.
 func Known(k Kind) bool { _, known := traits[k]; return known }
 
-// Inside says whether a plan with this fault stays inside the assumptions under
-// which two leases never overlap (C1). Under the others only C2 is claimed.
-func (k Kind) Inside() bool { return !traits[k].outside }
+// Inside reports whether this fault stays inside the assumptions under which two leases never overlap (C1). A plan with
+// any other fault does not claim C1, but still claims C2.
+func (k Kind) Inside() bool { return !traits[k].outsideC1 }
 
-// Forgets says whether a node may have forgotten locks after it.
+// Forgets reports whether a node may have forgotten locks after the fault.
 func (k Kind) Forgets() bool { return traits[k].forgets }
 
-// Silent says whether a client may get no answer from the node meanwhile.
-func (k Kind) Silent() bool { return traits[k].silent || traits[k].from || k == Slow }
+// Silent reports whether a client may get no answer from the node during the fault.
+func (k Kind) Silent() bool { return traits[k].silent || traits[k].partition || k == Slow }
 
-// Late says whether requests may arrive after it that were sent before its end, by clients
-// that are no more.
+// Late reports whether requests sent during the fault may arrive after it, even if their client has ended by then.
 func (k Kind) Late() bool { return traits[k].late }
 
-// OfClient says whether it is done to a client, not to a node.
+// OfClient reports whether the fault hits a client rather than a node.
 func (k Kind) OfClient() bool { return traits[k].client }
 
-// OfNetwork says whether it is done to the way to a node, not to the node.
+// OfNetwork reports whether the fault hits the network path to a node rather than the node itself.
 func (k Kind) OfNetwork() bool { return traits[k].network }
 
-// Instant says whether it has no end.
+// Instant reports whether the fault happens at one moment and has no duration.
 func (k Kind) Instant() bool { return traits[k].instant }
 
 // Fault is one entry of a plan.
 type Fault struct {
-	At   time.Duration // when it begins; with On, when it is armed
-	For  time.Duration // from its beginning until it is healed
+	// At is when the fault begins. If On is set, At is when the failpoint is armed.
+	At time.Duration
+	// For is the time from the beginning of the fault until it is healed.
+	For  time.Duration
 	Kind Kind
-	// Nodes are those hit, from 1. With On there are none: it hits the node at
-	// which the point is reached. Of Part and its kin: those out of reach.
-	Nodes  []int
-	Client int           // from 1; of a fault of clients; 0 for all
-	By     time.Duration // of Slow, Jump, Sleep, SetMaxTTL and EndpointFailover
-	On     *Point
+	// Nodes lists the nodes that the fault hits, counted from 1. It is empty if On is set, because the fault then hits
+	// the node that reaches the failpoint. For Part, PartIn and PartOut it lists the nodes that the client is cut off
+	// from.
+	Nodes []int
+	// Client is the client that the fault hits, counted from 1. It is 0 for a fault of all clients or of nodes.
+	Client int
+	// By is the parameter of Slow, Jump, Sleep, SetMaxTTL and EndpointFailover.
+	By time.Duration
+	// On is the failpoint that triggers the fault, or nil.
+	On *Point
 }
 
 // length is the time from the beginning of a fault until it is healed.
@@ -194,23 +236,24 @@ func (f Fault) length() time.Duration {
 	return f.For
 }
 
-// Op is what a request does, as far as points go.
+// Op is the type of request that triggers a Point.
 type Op string
 
-// The requests that a point may wait for.
+// These are the requests that a Point can wait for.
 const (
 	Acquire Op = "acquire"
 	Extend  Op = "extend"
 	Release Op = "release"
 )
 
-// Point is a moment in the protocol, and so a failpoint: the Vote-th node that
-// gets a request with one value, before the node executes it, or after it has
-// executed it and before the reply.
+// Point is a failpoint, a moment in the protocol at which a fault begins. It triggers at the Vote-th node that receives
+// the request Op for one lock value. The fault begins before that node executes the request or, if After is set,
+// between the execution and the reply.
 type Point struct {
 	Op    Op
 	After bool
-	Vote  int // from 1
+	// Vote is counted from 1.
+	Vote int
 }
 
 func (p Point) String() string {
@@ -221,7 +264,7 @@ func (p Point) String() string {
 	return fmt.Sprintf("on %s %s %d", p.Op, when, p.Vote)
 }
 
-// String is the fault as Parse reads it:
+// String returns the fault in the format that Parse reads:
 //
 //	1.2s +800ms node 2,3 kill-empty
 //	2s +500ms node ? pause on acquire after 2
@@ -235,7 +278,7 @@ func (f Fault) String() string {
 		words = append(words, "+"+f.For.String())
 	}
 	switch {
-	case traits[f.Kind].all:
+	case traits[f.Kind].allClients:
 		words = append(words, "client", "all")
 	case f.Kind.OfClient():
 		words = append(words, "client", strconv.Itoa(f.Client))
@@ -245,10 +288,10 @@ func (f Fault) String() string {
 		words = append(words, "node", format(f.Nodes))
 	}
 	words = append(words, string(f.Kind))
-	if traits[f.Kind].from {
+	if traits[f.Kind].partition {
 		words = append(words, format(f.Nodes))
 	}
-	if traits[f.Kind].by {
+	if traits[f.Kind].takesBy {
 		words = append(words, f.By.String())
 	}
 	if f.On != nil {
@@ -257,7 +300,7 @@ func (f Fault) String() string {
 	return strings.Join(words, " ")
 }
 
-// parseNodes reads a list of nodes; nil if it is none.
+// parseNodes parses a comma-separated list of node numbers. It returns nil if the list is invalid.
 func parseNodes(text string) (nodes []int) {
 	if parseList(text, &nodes) != nil || slices.Min(nodes) < 1 {
 		return nil
@@ -296,7 +339,7 @@ func Parse(text string) (Fault, error) {
 		return bad(fmt.Sprintf("kind %q is none of %v", f.Kind, Kinds()))
 	}
 	switch {
-	case what == "client" && t.all:
+	case what == "client" && t.allClients:
 		if who != "all" {
 			return bad(string(f.Kind) + " is done to all clients: client all")
 		}
@@ -304,7 +347,7 @@ func Parse(text string) (Fault, error) {
 		if f.Client, err = strconv.Atoi(who); err != nil || f.Client < 1 {
 			return bad("clients are numbered from 1")
 		}
-		if t.from {
+		if t.partition {
 			if f.Nodes = parseNodes(next()); f.Nodes == nil {
 				return bad(string(f.Kind) + " needs the nodes that are out of reach")
 			}
@@ -317,7 +360,7 @@ func Parse(text string) (Fault, error) {
 	default:
 		return bad("it is done to a node or to a client, as its kind is")
 	}
-	if t.by {
+	if t.takesBy {
 		if f.By, err = time.ParseDuration(next()); err != nil {
 			return bad(string(f.Kind) + " needs a duration")
 		}

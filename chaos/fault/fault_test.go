@@ -12,7 +12,7 @@ func base(seed uint64) Plan {
 		Duration: 20 * time.Second, Persist: "none", Guard: true, Fencing: true}
 }
 
-// What is printed is what is parsed, for every plan that is generated.
+// Every generated plan is unchanged after it is printed and parsed.
 func TestPlansAreTheirText(t *testing.T) {
 	for seed := range uint64(300) {
 		p := Generate(base(seed), Kinds(), true)
@@ -34,7 +34,7 @@ func TestPlansAreTheirText(t *testing.T) {
 	}
 }
 
-// All that can be in a plan is in some plan, and plans keep their promises.
+// The generated plans together cover everything that the generator can draw, and each plan keeps the generator's rules.
 func TestGenerate(t *testing.T) {
 	kinds, points, careless := map[Kind]int{}, map[Op]int{}, 0
 	for seed := range uint64(300) {

@@ -2,32 +2,45 @@ package fault
 
 import "slices"
 
-// Feature is something of the library that calls may use, whatever the Work of their plan is.
+// Feature is a feature of the library that calls may use, independently of the Work of their plan.
 type Feature string
 
-// The features that change what a call takes.
+// These features change what a call acquires.
 const (
-	SharedFeature  Feature = "shared"  // shared locks, and Downgrade
-	PermitsFeature Feature = "permits" // permits of semaphores
-	SetsFeature    Feature = "sets"    // two names at once
+	// SharedFeature uses shared locks and Downgrade.
+	SharedFeature Feature = "shared"
+	// PermitsFeature uses permits of semaphores.
+	PermitsFeature Feature = "permits"
+	// SetsFeature acquires two names at once.
+	SetsFeature Feature = "sets"
 )
 
-// The features that change how a call waits.
+// These features change how a call waits.
 const (
-	TryFeature      Feature = "try"      // calls that do not wait
-	FairFeature     Feature = "fair"     // the option Fair
-	DeadlineFeature Feature = "deadline" // calls that soon give up, by their context or by the option Wait
+	// TryFeature makes calls that do not wait.
+	TryFeature Feature = "try"
+	// FairFeature uses the option Fair.
+	FairFeature Feature = "fair"
+	// DeadlineFeature makes calls that soon give up, through their context or the option Wait.
+	DeadlineFeature Feature = "deadline"
 )
 
-// The features that change how a lock is held.
+// These features change how a lock is held.
 const (
-	LeaseFeature     Feature = "lease"     // the option Lease
-	MaxHoldFeature   Feature = "maxhold"   // the option MaxHold
-	MinHoldFeature   Feature = "minhold"   // the option MinHold
-	ExtendFeature    Feature = "extend"    // Extend and ExtendFor
-	DetachFeature    Feature = "detach"    // Detach, and Resume by another Locker where there is one
-	DoFeature        Feature = "do"        // Do and TryDo
-	ReentrantFeature Feature = "reentrant" // the option Reentrant
+	// LeaseFeature uses the option Lease.
+	LeaseFeature Feature = "lease"
+	// MaxHoldFeature uses the option MaxHold.
+	MaxHoldFeature Feature = "maxhold"
+	// MinHoldFeature uses the option MinHold.
+	MinHoldFeature Feature = "minhold"
+	// ExtendFeature calls Extend and ExtendFor.
+	ExtendFeature Feature = "extend"
+	// DetachFeature calls Detach and then Resume, on another Locker if there is one.
+	DetachFeature Feature = "detach"
+	// DoFeature calls Do and TryDo.
+	DoFeature Feature = "do"
+	// ReentrantFeature uses the option Reentrant.
+	ReentrantFeature Feature = "reentrant"
 )
 
 // Features returns all features.
@@ -38,11 +51,12 @@ func Features() []Feature {
 	}
 }
 
-// featuresOfWork has the features that a work uses by itself, as far as the bounds of a plan depend on them.
+// featuresOfWork maps a workload to a feature that it implies. It lists only features on which the bounds of a plan
+// depend.
 var featuresOfWork = map[string]Feature{"permits": PermitsFeature, "any": DetachFeature, MinHoldWork: MinHoldFeature}
 
-// MayUse reports whether a plan names a feature, or has a work that uses it. Of works it knows only which take permits,
-// detach locks or have a MinHold.
+// MayUse reports whether a plan lists a feature or has a workload that implies it. Only PermitsFeature, DetachFeature
+// and MinHoldFeature are inferred from the workload.
 func (p Plan) MayUse(f Feature) bool {
 	return featuresOfWork[p.Work] == f || slices.Contains(p.Features, f)
 }

@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// Dice draw a plan. Each part of a plan has dice of its own, so that a seed keeps
-// its other parts when one is added or changed.
+// Dice is the source of random numbers for one part of a plan. Each part has its own source, so that adding or changing
+// one part does not change what a seed yields for the other parts.
 type Dice struct{ *rand.Rand }
 
-// NewDice are those of a seed for one part of its plan.
+// NewDice returns the source for one part of the plan of a seed.
 func NewDice(seed, part uint64) Dice { return Dice{rand.New(rand.NewPCG(seed, part))} }
 
-// Upto is a duration below most.
+// Upto returns a random duration in [0, most).
 func (d Dice) Upto(most time.Duration) time.Duration { return time.Duration(d.Int64N(int64(most))) }
 
-// Between is a duration from from on, and below to.
+// Between returns a random duration in [from, to).
 func (d Dice) Between(from, to time.Duration) time.Duration { return from + d.Upto(to-from) }
 
-// OneIn is true once in n times.
+// OneIn returns true with probability 1/n.
 func (d Dice) OneIn(n int) bool { return d.IntN(n) == 0 }
 
-// Order is the nodes 1 to n, in any order.
+// Order returns the nodes 1 to n in random order.
 func (d Dice) Order(n int) []int {
 	nodes := d.Perm(n)
 	for i := range nodes {
@@ -31,30 +31,28 @@ func (d Dice) Order(n int) []int {
 	return nodes
 }
 
-// some are one node or more out of n.
-func (d Dice) some(n int) []int { return Sorted(d.Order(n)[:1+d.IntN(n)]) }
+// someNodes returns a random, sorted subset of the nodes 1 to n that is not empty.
+func (d Dice) someNodes(n int) []int { return Sorted(d.Order(n)[:1+d.IntN(n)]) }
 
-// Nap is a Sleep, for less than a lock lives or for more. A machine takes longer to wake
-// than 50 ms, and the library counts nothing below that.
+// Nap returns a Sleep fault that may be shorter or longer than the TTL. It always lasts more than 50 ms, because a real
+// machine needs longer than that to wake and the library ignores shorter suspensions.
 func (d Dice) Nap(at, ttl time.Duration) Fault {
 	return Fault{At: at, Kind: Sleep, By: 60*time.Millisecond + d.Upto(3*ttl)}
 }
 
-// Pick is one of some choices.
+// Pick returns one of the choices at random.
 func Pick[T any](d Dice, choices ...T) T { return choices[d.IntN(len(choices))] }
 
-// Sorted are nodes as a fault has them.
+// Sorted returns a sorted copy of nodes, for use as Fault.Nodes.
 func Sorted(nodes []int) []int { return slices.Sorted(slices.Values(nodes)) }
 
-// Generate makes the faults of a plan from its seed: the same arguments give the
-// same plan. Only the kinds listed occur, at points of the protocol too if
-// points is set.
+// Generate replaces the faults of a plan with faults drawn from its seed, so the same arguments give the same plan. It
+// uses only the given kinds. If points is set, some faults are triggered by failpoints.
 //
-// Most faults leave a majority that votes, or there would be nothing to see;
-// one in eight takes no care of that. The first and the last tenth of the
-// duration stay calm.
+// Most faults leave a voting majority, because without one no lock is granted and nothing is tested. One in eight
+// faults of nodes ignores that rule. No fault is scheduled in the first or the last tenth of the duration.
 func Generate(p Plan, kinds []Kind, points bool) Plan {
-	g := &generator{p: p, Dice: NewDice(p.Seed, 0), points: points, busy: make(map[spot]time.Duration)}
+	g := &generator{plan: p, Dice: NewDice(p.Seed, 0), points: points, busyUntil: make(map[resource]time.Duration)}
 	p.Faults = nil
 	calm := p.Duration / 10
 	for at := calm; len(kinds) > 0; {
@@ -68,22 +66,25 @@ func Generate(p Plan, kinds []Kind, points bool) Plan {
 	return p
 }
 
+// generator draws faults in the order of time. It tracks which resources the earlier faults occupy, so that it can
+// avoid conflicting faults and preserve a voting majority.
 type generator struct {
 	Dice
-	p      Plan
+	plan   Plan
 	points bool
-	busy   map[spot]time.Duration // until when a fault has it
+	// busyUntil has the time until which a fault occupies each resource.
+	busyUntil map[resource]time.Duration
 }
 
-// spot is a client, or a node's "server", "network" or "vote".
-type spot struct {
-	what   string
+// resource is something that a fault occupies: a "client", or the "server", "network" or "vote" of a node.
+type resource struct {
+	kind   string
 	number int
 }
 
-// place draws the rest of a fault, and says whether there is room for it.
+// place draws the remaining fields of a fault, and reports whether the resources that the fault needs are free.
 func (g *generator) place(f *Fault) bool {
-	t, ttl := traits[f.Kind], g.p.TTL
+	t, ttl := traits[f.Kind], g.plan.TTL
 	if !t.instant {
 		f.For = g.Between(ttl/20, ttl*5/4)
 	}
@@ -97,91 +98,94 @@ func (g *generator) place(f *Fault) bool {
 	case Sleep:
 		*f = g.Nap(f.At, ttl)
 		return true
-	case SetMaxTTL: // never below the TTL of a client
-		f.By = g.Between(g.p.Least(), 2*g.p.Least())
-		if g.p.LongTTL > 0 && f.By >= g.p.LongTTL { // Long locks have to stay long.
-			f.By = g.p.Least()
+	case SetMaxTTL:
+		// The MaxTTL must never fall below the TTL of a client.
+		f.By = g.Between(g.plan.Least(), 2*g.plan.Least())
+		if g.plan.LongTTL > 0 && f.By >= g.plan.LongTTL { // Long locks have to stay long.
+			f.By = g.plan.Least()
 		}
 		return true
 	}
 	if !t.client {
-		careless := g.IntN(8) == 0
-		if g.points && t.silent && !t.hosted && !careless && g.IntN(3) == 0 {
+		mayBreakQuorum := g.IntN(8) == 0
+		if g.points && t.silent && !t.hosted && !mayBreakQuorum && g.IntN(3) == 0 {
 			return g.atPoint(f)
 		}
-		return g.onNodes(f, careless)
+		return g.onNodes(f, mayBreakQuorum)
 	}
-	f.Client = 1 + g.IntN(g.p.Clients)
-	if g.busy[spot{"client", f.Client}] > f.At {
+	f.Client = 1 + g.IntN(g.plan.Clients)
+	if g.busyUntil[resource{"client", f.Client}] > f.At {
 		return false
 	}
-	if t.from {
-		f.Nodes = g.some(g.p.Nodes)
+	if t.partition {
+		f.Nodes = g.someNodes(g.plan.Nodes)
 	}
-	g.busy[spot{"client", f.Client}] = f.At + f.For + ttl/4
+	g.busyUntil[resource{"client", f.Client}] = f.At + f.For + ttl/4
 	return true
 }
 
-func (g *generator) onNodes(f *Fault, careless bool) bool {
+func (g *generator) onNodes(f *Fault, mayBreakQuorum bool) bool {
 	t := traits[f.Kind]
 	count := 1
-	what := "server"
+	kind := "server"
 	if t.network {
-		what = "network"
+		kind = "network"
 	}
-	if careless {
-		count = 1 + g.IntN(g.p.Nodes)
+	if mayBreakQuorum {
+		count = 1 + g.IntN(g.plan.Nodes)
 	} else if g.IntN(4) == 0 {
 		count = 2
 	}
-	for _, n := range g.Order(g.p.Nodes) {
-		needed := !careless && (t.silent || t.forgets) && g.free("vote", f.At) <= g.p.Nodes/2+1
-		if len(f.Nodes) < count && g.busy[spot{what, n}] <= f.At && !needed {
+	for _, n := range g.Order(g.plan.Nodes) {
+		needed := !mayBreakQuorum && (t.silent || t.forgets) && g.countFree("vote", f.At) <= g.plan.Nodes/2+1
+		if len(f.Nodes) < count && g.busyUntil[resource{kind, n}] <= f.At && !needed {
 			f.Nodes = Sorted(append(f.Nodes, n))
-			g.busy[spot{what, n}] = f.At + f.length() + g.p.TTL/50 // its end takes a moment
-			g.hush(n, f)
+			// The margin allows for the time that healing the fault takes.
+			g.busyUntil[resource{kind, n}] = f.At + f.length() + g.plan.TTL/50
+			g.markNotVoting(n, f)
 		}
 	}
 	placed := len(f.Nodes) > 0
 	// Half of the resets and closes break a connection in the middle of a request.
-	if d := NewDice(g.p.Seed, uint64(f.At)); (f.Kind == Reset || f.Kind == Close) && g.points && d.IntN(2) > 0 {
-		f.Nodes, f.On = nil, &Point{Op: Pick(d, Acquire, Extend, Release), After: true, Vote: 1 + d.IntN(g.p.Nodes)}
+	if d := NewDice(g.plan.Seed, uint64(f.At)); (f.Kind == Reset || f.Kind == Close) && g.points && d.IntN(2) > 0 {
+		f.Nodes, f.On = nil, &Point{Op: Pick(d, Acquire, Extend, Release), After: true, Vote: 1 + d.IntN(g.plan.Nodes)}
 	}
 	return placed
 }
 
-// atPoint has a fault hit whichever node reaches a point. Which one is not known, so all
-// are counted as busy meanwhile: no two faults shall meet on one node.
+// atPoint attaches a fault to a random failpoint. The node that will reach the failpoint is unknown, so all nodes are
+// marked busy to keep two faults from hitting the same node.
 func (g *generator) atPoint(f *Fault) bool {
-	if g.free("server", f.At) < g.p.Nodes || g.free("network", f.At) < g.p.Nodes {
+	if g.countFree("server", f.At) < g.plan.Nodes || g.countFree("network", f.At) < g.plan.Nodes {
 		return false
 	}
-	f.On = &Point{After: g.IntN(2) == 0, Vote: 1 + g.IntN(g.p.Nodes)}
+	f.On = &Point{After: g.IntN(2) == 0, Vote: 1 + g.IntN(g.plan.Nodes)}
 	f.On.Op = Pick(g.Dice, Extend, Release, Acquire, Acquire, Acquire, Acquire)
-	end := f.At + g.p.TTL/2 + f.For // it is hit soon after it is armed, or not at all
-	for n := 1; n <= g.p.Nodes; n++ {
-		g.busy[spot{"server", n}], g.busy[spot{"network", n}] = end, end
+	// A failpoint triggers soon after it is armed, or not at all.
+	end := f.At + g.plan.TTL/2 + f.For
+	for n := 1; n <= g.plan.Nodes; n++ {
+		g.busyUntil[resource{"server", n}], g.busyUntil[resource{"network", n}] = end, end
 	}
-	g.hush(1+g.IntN(g.p.Nodes), f)
+	g.markNotVoting(1+g.IntN(g.plan.Nodes), f)
 	return true
 }
 
-// hush notes until when a fault keeps node n from voting.
-func (g *generator) hush(n int, f *Fault) {
+// markNotVoting records until when a fault keeps node n from voting.
+func (g *generator) markNotVoting(n int, f *Fault) {
 	until := f.At
 	if traits[f.Kind].silent {
 		until += f.length()
 	}
 	if f.Kind.Forgets() {
-		until += g.p.MaxTTL
+		until += g.plan.MaxTTL
 	}
-	g.busy[spot{"vote", n}] = max(g.busy[spot{"vote", n}], until)
+	g.busyUntil[resource{"vote", n}] = max(g.busyUntil[resource{"vote", n}], until)
 }
 
-// free is of how many nodes no fault has that spot at a time.
-func (g *generator) free(what string, at time.Duration) (nodes int) {
-	for n := 1; n <= g.p.Nodes; n++ {
-		if g.busy[spot{what, n}] <= at {
+// countFree returns the number of nodes whose resource of the given kind is free at a time.
+func (g *generator) countFree(kind string, at time.Duration) (nodes int) {
+	for n := 1; n <= g.plan.Nodes; n++ {
+		if g.busyUntil[resource{kind, n}] <= at {
 			nodes++
 		}
 	}

@@ -11,71 +11,86 @@ import (
 	"time"
 )
 
-// Plan is all that a run depends on but the machine it runs on.
+// Plan describes a run: its nodes, its clients, their workload and the faults. Apart from the plan, a run depends only
+// on the machine.
 type Plan struct {
-	Tier     string
-	Seed     uint64
-	Nodes    int
-	Clients  int // workers; each is a process where clients can be stopped
-	Share    int // clients with one Locker, in simulated time; 0 for one or two, by the seed
-	Names    int
-	TTL      time.Duration
-	MaxTTL   time.Duration // of the fleet, at first
+	Tier  string
+	Seed  uint64
+	Nodes int
+	// Clients is the number of workers. On tiers that can stop clients, each worker is a process.
+	Clients int
+	// Share is the number of clients that share a Locker in simulated time. If it is 0, the seed chooses one or two.
+	Share int
+	Names int
+	TTL   time.Duration
+	// MaxTTL is the initial MaxTTL of the fleet.
+	MaxTTL   time.Duration
 	Drift    float64
 	Duration time.Duration
-	Persist  string        // none, everysec or always
-	Guard    bool          // the restart guard
-	Fencing  bool          // tokens
-	Rates    []float64     // of the nodes' clocks; none for all 1
-	Work     string        // one of Works; empty for exclusive locks alone
-	Rest     time.Duration // for so long nobody wants anything, in the middle
-	Faults   []Fault       // in the order of At
+	// Persist is the persistence of the nodes: "none", "everysec" or "always".
+	Persist string
+	// Guard enables the restart guard.
+	Guard bool
+	// Fencing enables fencing tokens.
+	Fencing bool
+	// Rates has the speed of each node's clock. If it is empty, all clocks have the speed 1.
+	Rates []float64
+	// Work names the workload, which is one of Works. The empty workload takes only exclusive locks.
+	Work string
+	// Rest is the length of a pause in the middle of the run, during which no client asks for a lock.
+	Rest time.Duration
+	// Faults is sorted by At.
+	Faults []Fault
 
-	// TTLs are those of the clients' processes, in turn, which are then not told the MaxTTL.
-	// Without any, all have the TTL. In simulated time only.
+	// TTLs are assigned to the client processes in rotation, and those processes are not told the MaxTTL. If the list
+	// is empty, all processes use TTL. It applies only in simulated time.
 	TTLs []time.Duration
-	// MinQuarantine is the least quarantine; 0 for the MaxTTL.
+	// MinQuarantine is the minimum length of a quarantine. If it is 0, the MaxTTL is used.
 	MinQuarantine time.Duration
-	// LongTTL, if set, is the TTL of all clients but the first ShortClients. It is above the MaxTTL, and those
-	// clients have names of their own. In simulated time only. With MaintenanceWork it is the TTL of
-	// the locks on those names, also in real time.
+	// LongTTL, if set, is the TTL of all clients except the first ShortClients. It is above the MaxTTL, and the clients
+	// that use it lock separate names. It applies only in simulated time, except with MaintenanceWork, where it is the
+	// TTL of the locks on those names in real time too.
 	LongTTL time.Duration
-	// Leases makes all long locks leases of the LongTTL that are held only briefly. The run does not wait for
-	// their end, but judges each key that outlives the MaxTTL. In simulated time only.
+	// Leases turns all long locks into leases of the LongTTL that are held only briefly. The run does not wait for the
+	// leases to expire, but judges each key that outlives the MaxTTL. It applies only in simulated time.
 	Leases bool
 
-	// Features are used by some of the calls that the Work makes. The seed decides by how many. In simulated time only.
+	// Features lists features that some calls of the workload use. The seed decides how many calls do. It applies only
+	// in simulated time.
 	Features []Feature
-	// Namespace is that of all Lockers. On the tier stack only.
+	// Namespace is the namespace of all Lockers. It applies only on the tier stack.
 	Namespace string
-	// Eviction is the maxmemory-policy of all nodes: VolatileEviction or AllKeysEviction. Without it the nodes have the
-	// first in a plan with the fault Evict, and otherwise none. On the tier stack only.
+	// Eviction is the maxmemory-policy of all nodes: VolatileEviction or AllKeysEviction. If it is empty, the nodes use
+	// VolatileEviction in a plan with the fault Evict, and otherwise evict nothing. It applies only on the tier stack.
 	Eviction string
-	// DefaultTimeout leaves the node timeout of the tier sim to the library, which then waits out stalls. Other tiers always do.
+	// DefaultTimeout makes the tier sim use the library's default node timeout, which waits out stalls. The other tiers
+	// always use the default.
 	DefaultTimeout bool
-	// Routine claims that the faults of the plan cost no held lock, as MaintenanceWork does. In simulated time only.
+	// Routine claims that the faults of the plan cost no held lock, as MaintenanceWork does. It applies only in
+	// simulated time.
 	Routine bool
 
-	// Permits is how many each semaphore has; 0 for two.
+	// Permits is the size of each semaphore. The value 0 means two permits.
 	Permits int
-	// Patience is for how long a call waits at most; 0 for two TTLs.
+	// Patience is the longest time that a call waits. The value 0 means two TTLs.
 	Patience time.Duration
 	// Cancel ends a call after the Patience by cancelling its context, so that the library knows of no deadline.
 	Cancel bool
-	// Eager clients call again as soon as they have released a lock, and none of them only holds for long.
+	// Eager makes clients call again as soon as they have released a lock. No client is then set aside for long holds.
 	Eager bool
-	// Calm keeps the network of the tier sim from losing, repeating or cutting off anything
-	// but what the faults say. Without it the seed decides.
+	// Calm keeps the network of the tier sim from losing, repeating or cutting off messages, except through the listed
+	// faults. If Calm is false, the seed decides how the network behaves.
 	Calm bool
 
 	// ClusterTimeout is the cluster-node-timeout on the tier cluster, and 0 on all others.
 	ClusterTimeout time.Duration
 
-	// MaxPause is for how long at most a client of MaintenanceWork may get no new lock. It is 0 with any other work.
+	// MaxPause is the longest time that a client of MaintenanceWork may go without a new lock. It is 0 with any other
+	// workload.
 	MaxPause time.Duration
 }
 
-// The values of Eviction.
+// These are the values of Plan.Eviction.
 const (
 	// VolatileEviction evicts locks, but not the list of long locks.
 	VolatileEviction = "volatile-lru"
@@ -86,8 +101,9 @@ const (
 // ShortClients is how many clients keep the TTL in a plan with a LongTTL.
 const ShortClients = 2
 
-// Forgets says whether a node may have forgotten locks after a fault of this kind. In a cluster that includes a
-// pause, during which the master may be replaced. Where replicas are promoted it includes a backup, which looks alike (R9).
+// Forgets reports whether a node may have forgotten locks after a fault of this kind. In a cluster that includes a
+// Pause, during which the master may be replaced. In a plan with failovers it includes a Backup, which looks like a
+// failover to the library (R9).
 func (p Plan) Forgets(k Kind) bool {
 	switch k {
 	case Pause:
@@ -98,7 +114,8 @@ func (p Plan) Forgets(k Kind) bool {
 	return k.Forgets()
 }
 
-// LosesData says whether a fault of this kind may really take locks from a node, and not only make it wait.
+// LosesData reports whether a fault of this kind may really remove locks from a node, rather than only cause a
+// quarantine.
 func (p Plan) LosesData(k Kind) bool {
 	switch k {
 	case KillKeep:
@@ -116,8 +133,8 @@ func (p Plan) LosesData(k Kind) bool {
 // Inside says whether the plan stays inside the assumptions of C1.
 func (p Plan) Inside() bool {
 	for _, r := range p.Rates {
-		// Until is what drift leaves of the TTL on the holder's clock; a node's
-		// key must not end before that.
+		// A holder trusts its lock for the TTL minus the drift allowance. A node's clock must not be so fast that the
+		// key expires earlier.
 		if r > 1/(1-p.Drift) {
 			return false
 		}
@@ -130,10 +147,10 @@ func Has(p Plan, kinds ...Kind) bool {
 	return slices.ContainsFunc(p.Faults, func(f Fault) bool { return slices.Contains(kinds, f.Kind) })
 }
 
-// ClaimsRoutine says whether a held lock that is lost is a violation, whatever fault of the plan is near.
+// ClaimsRoutine reports whether the loss of a held lock is a violation even during the faults of the plan.
 func (p Plan) ClaimsRoutine() bool { return p.Routine || p.Work == MaintenanceWork }
 
-// TTLOf is the TTL of a process of clients, from 1. Process 0 is the suite's own.
+// TTLOf returns the TTL of a client process. Client processes are counted from 1, and process 0 is the suite itself.
 func (p Plan) TTLOf(process int) time.Duration {
 	if process == 0 || len(p.TTLs) == 0 {
 		return p.TTL
@@ -141,7 +158,7 @@ func (p Plan) TTLOf(process int) time.Duration {
 	return p.TTLs[(process-1)%len(p.TTLs)]
 }
 
-// Least is the least quarantine.
+// Least returns the minimum length of a quarantine.
 func (p Plan) Least() time.Duration { return cmp.Or(p.MinQuarantine, p.MaxTTL, p.TTL) }
 
 // Longest is the highest MaxTTL that the fleet ever has.
@@ -155,11 +172,12 @@ func (p Plan) Longest() time.Duration {
 	return most
 }
 
-// field is a line of a plan before its faults.
+// field connects a line in the text of a plan with a field of Plan.
 type field struct {
 	name   string
-	at     any
-	always bool // else it is left out where it is not set
+	target any
+	// always says that the line is written even if the field has its zero value.
+	always bool
 }
 
 func (p *Plan) fields() []field {
@@ -177,11 +195,11 @@ func (p *Plan) fields() []field {
 	}
 }
 
-// String is the plan as ParsePlan reads it: a field or a fault per line.
+// String returns the plan in the format that ParsePlan reads, with one field or fault per line.
 func (p Plan) String() string {
 	var b strings.Builder
 	for _, f := range p.fields() {
-		if v := reflect.ValueOf(f.at).Elem(); f.always || !v.IsZero() && format(v.Interface()) != "" {
+		if v := reflect.ValueOf(f.target).Elem(); f.always || !v.IsZero() && format(v.Interface()) != "" {
 			fmt.Fprintln(&b, f.name, format(v.Interface()))
 		}
 	}
@@ -199,8 +217,8 @@ func format(v any) string {
 	return strings.ReplaceAll(strings.Trim(fmt.Sprint(v), "[]"), " ", ",")
 }
 
-func parse(text string, at any) (err error) {
-	switch v := at.(type) {
+func parse(text string, target any) (err error) {
+	switch v := target.(type) {
 	case *string:
 		*v = text
 	case *Feature:
@@ -237,13 +255,13 @@ func parseList[T any](text string, list *[]T) (err error) {
 	return err
 }
 
-// ParsePlan reads what String writes. Empty lines and lines that begin with #
-// are skipped. Words may be separated by any white space, and lines by LF, CRLF or CR. The text is UTF-8, or
-// UTF-16 with a byte-order mark. A plan beyond the limits, MaxPlanSize and those beside it, is an error.
+// ParsePlan reads what String writes. Empty lines and lines that begin with # are skipped. Words may be separated by
+// any white space, and lines by LF, CRLF or CR. The text is UTF-8, or UTF-16 with a byte-order mark. A plan that
+// exceeds a limit, such as MaxPlanSize or MaxNodes, is an error.
 func ParsePlan(text string) (Plan, error) { return parsePlan(text, (*Plan).validate) }
 
-// ParsePlayedPlan is ParsePlan for the plan of a history, and has only the limits that judging
-// needs. Another version, or the tier of another program, may have played more than ParsePlan allows.
+// ParsePlayedPlan is like ParsePlan for the plan in a history, but enforces only the limits that the checkers need.
+// Another version, or the tier of another program, may have played a plan that ParsePlan refuses.
 func ParsePlayedPlan(text string) (Plan, error) { return parsePlan(text, (*Plan).validatePlayed) }
 
 func parsePlan(text string, validate func(*Plan) error) (Plan, error) {
@@ -286,7 +304,7 @@ func (p *Plan) set(name, value string) error {
 	if i < 0 {
 		return fmt.Errorf("unknown field %q", name)
 	}
-	if err := parse(value, p.fields()[i].at); err != nil {
+	if err := parse(value, p.fields()[i].target); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil

@@ -7,7 +7,8 @@ import (
 	"unicode/utf16"
 )
 
-// plainText removes byte-order marks, which joined files also have in their middle, and makes all line ends alike.
+// plainText normalises line ends and removes all byte-order marks. Concatenated files have such marks in the middle
+// too.
 var plainText = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n")
 
 // linesOf returns the lines of a plan, whichever editor or shell has saved it.

@@ -9,34 +9,38 @@ import (
 	"unicode"
 )
 
-// The limits of a plan. They keep its run within the time and the memory of an ordinary machine.
+// These limits keep the run of a plan within the time and the memory of an ordinary machine.
 const (
-	MaxPlanSize  = 1 << 20 // bytes of its text
-	MaxLineSize  = 4 << 10 // bytes of one line
-	MaxNodes     = 200
-	MaxClients   = 1000
-	MaxProcesses = 100 // clients on the tier processes, where each is a process
+	// MaxPlanSize is the largest size of a plan's text in bytes.
+	MaxPlanSize = 1 << 20
+	// MaxLineSize is the largest size of one line in bytes.
+	MaxLineSize = 4 << 10
+	MaxNodes    = 200
+	MaxClients  = 1000
+	// MaxProcesses bounds the clients on the tier processes, where each client is a process.
+	MaxProcesses = 100
 	MaxNames     = 1000
 	MaxPermits   = 1000
 	MaxFaults    = 10_000
 	// MinClusterNodes and MaxClusterNodes bound the nodes on the tier cluster, where each takes two servers.
 	MinClusterNodes, MaxClusterNodes = 3, 9
-	// MaxLoad bounds what a run has to do: its nodes, times its clients, times its duration in TTLs.
+	// MaxLoad bounds the load of a run, which is the product of its nodes, its clients and its duration in TTLs.
 	MaxLoad = 1_000_000
-	// MaxSimLoad is that bound on the tier sim, where a plan that takes minutes counts as a hang.
+	// MaxSimLoad bounds the load on the tier sim, where a plan that takes minutes counts as a hang.
 	MaxSimLoad = 100_000
-	// MaxStackLoad is that bound on the tier stack, whose embedded nodes are slower still.
+	// MaxStackLoad bounds the load on the tier stack, whose embedded nodes are slower than those of the tier sim.
 	MaxStackLoad = 20_000
-	// MaxTTLRatio is how many times the TTL any other TTL or a quarantine may be.
+	// MaxTTLRatio bounds every other TTL and the quarantine, as a multiple of Plan.TTL.
 	MaxTTLRatio = 1000
 
 	ShortestTTL = time.Millisecond
 	LongestTTL  = 24 * time.Hour
-	// MaxDuration bounds the duration and the rest of a plan, and all times of its faults.
+	// MaxDuration bounds the Duration, Rest and Patience of a plan, and all times of its faults.
 	MaxDuration = 30 * 24 * time.Hour
 
 	minRate, maxRate = 0.01, 100
-	maxTierSize      = 64 // bytes
+	// maxTierSize is the largest size of a tier's name in bytes.
+	maxTierSize = 64
 	// maxProblems is how many problems of a plan an error names.
 	maxProblems = 10
 )
@@ -44,7 +48,7 @@ const (
 // persistences are the values of Persist, which may also be left out.
 var persistences = []string{"none", "everysec", "always"}
 
-// problems are all that is wrong with a plan.
+// problems collects the validation errors of a plan, up to maxProblems.
 type problems []error
 
 func (list *problems) add(format string, args ...any) {
@@ -109,7 +113,7 @@ func (p *Plan) validateBasics(list *problems) {
 }
 
 func (p *Plan) validateWords(list *problems) {
-	// Programs register tiers of their own, so whoever plays the plan says whether its tier is known.
+	// Programs can register their own tiers, so only the code that plays the plan can refuse an unknown tier.
 	if len(p.Tier) > maxTierSize || strings.ContainsFunc(p.Tier, unicode.IsControl) {
 		list.add("tier %.64q: must be a name of at most %d bytes, without control characters", p.Tier, maxTierSize)
 	}
@@ -140,7 +144,8 @@ func (p *Plan) validateTimes(list *problems) {
 	inRange(list, "rest", p.Rest, 0, MaxDuration)
 	inRange(list, "ttl", p.TTL, ShortestTTL, LongestTTL)
 	if p.TTL < ShortestTTL || p.TTL > LongestTTL {
-		return // The other limits are multiples of it.
+		// The remaining limits are multiples of the TTL, so they need a valid TTL.
+		return
 	}
 	inRange(list, "maxttl", p.MaxTTL, 0, MaxTTLRatio*p.TTL)
 	inRange(list, "minquarantine", p.MinQuarantine, 0, MaxTTLRatio*p.TTL)
@@ -209,7 +214,7 @@ func (p *Plan) validateFeatures(list *problems) {
 	}
 }
 
-// validateStack checks the lines that only the real scripts can play.
+// validateStack checks the fields that need the real Lua scripts of the tier stack.
 func (p *Plan) validateStack(list *problems) {
 	if p.Tier != "stack" && (p.Namespace != "" || p.Eviction != "") {
 		list.add("namespace and eviction are for the tier stack")
@@ -251,12 +256,12 @@ func (p *Plan) validateCluster(list *problems) {
 	}
 	listed := make(map[string]bool)
 	for _, f := range p.Faults {
-		// Faults take turns there, and are told apart by their text.
+		// The tier cluster injects faults in turn, and identifies each fault by its text.
 		if listed[f.String()] {
 			list.add("fault %.100s: it is listed twice", f)
 		}
 		listed[f.String()] = true
-		// The cluster has one master without a node, and slots move only there.
+		// A hash slot can move only to the one master of the cluster that serves no node.
 		if (f.Kind == MoveSlot || f.Kind == AbandonMove) && len(f.Nodes) > 1 {
 			list.add("fault %.100s: one slot moves at a time", f)
 		}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Each field is accepted at its limit, and refused beyond it with its name.
+// Each field is accepted at its limit. Beyond the limit it is refused with an error that names the field.
 func TestLimits(t *testing.T) {
 	const flush = "fault 1s node 1 flush\n"
 	const maintenance = "work maintenance\nmaxpause 1s\n"

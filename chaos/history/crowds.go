@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// Crowd is a hold that began while its name had no room for it.
+// Crowd describes a hold that began although other holds of the same name should have excluded it.
 type Crowd struct {
 	Hold Record
-	// Other is the one that ends last of the holds that were in its way.
+	// Other is the conflicting hold that ends last.
 	Other Record
-	// Holders is how many held the name when Hold began, with that.
+	// Holders is the number of holders when Hold began, including Hold itself.
 	Holders int
-	// Room is how many may: one, unless all of them had permits.
+	// Room is the number of holders that are allowed. It is 1 unless all the holds are permits.
 	Room int
 }
 
-// Crowds returns the holds that found no room, in the order in which they began. Shared holds
-// are not in the way of one another. Where the number of permits is changed, the largest in use
-// counts. One hold may begin at the moment at which another ends.
+// Crowds returns the holds that other holds should have excluded, in the order in which they began. Shared holds do not
+// exclude one another. If holders disagree on the number of permits, the largest number in use counts. One hold may
+// begin at the moment at which another ends.
 //
 // It takes O(n log n) steps for n holds, however many of them are simultaneous.
 func Crowds(records []Record) (crowds []Crowd) {
@@ -45,19 +45,23 @@ func Crowds(records []Record) (crowds []Crowd) {
 	return crowds
 }
 
-// holders sums up the holds of one name that have begun, for a sweep through time. Of any group
-// of them, some hold is still open if and only if the one that ends last is.
+// holders summarises the holds of one name that have begun so far in a sweep through time. A set of holds contains an
+// open hold if and only if the hold that ends last is open, so one hold can stand for each set.
 type holders struct {
-	ends  []time.Duration // of all holds of the name, in order
+	// ends has the sorted end times of all holds of the name, including those that have not begun.
+	ends  []time.Duration
 	begun int
 
-	last         *Record // ends last of all
-	lastUnshared *Record // ends last of the exclusive holds and permits
-	lastLock     *Record // ends last of the exclusive and shared holds
-	permits      permitHeap
+	// last is the hold that ends last.
+	last *Record
+	// lastUnshared is the exclusive hold or permit that ends last.
+	lastUnshared *Record
+	// lastLock is the exclusive or shared hold that ends last.
+	lastLock *Record
+	permits  permitHeap
 }
 
-// crowd says whether a hold that begins now finds no room.
+// crowd reports whether the open holds should have excluded h, which begins now.
 func (s *holders) crowd(h *Record) (Crowd, bool) {
 	open := func(other *Record) bool { return other != nil && End(*other) > h.Return }
 	other := s.last
@@ -78,7 +82,7 @@ func (s *holders) crowd(h *Record) (Crowd, bool) {
 	return crowd, crowd.Holders > crowd.Room
 }
 
-// add takes a hold that begins now.
+// add records a hold that begins now.
 func (s *holders) add(h *Record) {
 	s.begun++
 	s.last = endsLater(s.last, h)
@@ -100,7 +104,7 @@ func endsLater(first, second *Record) *Record {
 	return first
 }
 
-// permitHeap has on its top the permit whose semaphore is the largest.
+// permitHeap is a heap of holds whose top is the hold with the largest Permits.
 type permitHeap []*Record
 
 func (p permitHeap) Len() int           { return len(p) }

@@ -12,26 +12,31 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// Version of the format. A reader refuses others.
+// Version is the version of the file format. ReadAll refuses any other version.
 const Version = 1
 
 // Header is the first line of a file.
 type Header struct {
-	Version int    `json:"version"`
-	Plan    string `json:"plan"`             // as text: see package fault
-	Lock    string `json:"lock"`             // what was tested: "redlock", or the name of a rung or control
-	Tokens  bool   `json:"tokens"`           // the store checks tokens, so that C2 is claimed
-	Leases  bool   `json:"leases"`           // C1 is claimed: the plan stays inside the assumptions
-	Server  string `json:"server,omitempty"` // version of the nodes
-	// Progress and Cost: C3 and C4 are claimed. Histories from before there were
-	// these claims do not tell what they need.
+	Version int `json:"version"`
+	// Plan is the plan of the run, in the text format of package fault.
+	Plan string `json:"plan"`
+	// Lock names the lock under test: "redlock", a rung of the ladder or a control.
+	Lock string `json:"lock"`
+	// Tokens says that the store checks fencing tokens, so C2 is claimed.
+	Tokens bool `json:"tokens"`
+	// Leases says that the plan stays inside the assumptions of C1, so C1 is claimed.
+	Leases bool `json:"leases"`
+	// Server is the server version of the nodes.
+	Server string `json:"server,omitempty"`
+	// Progress says that C3 is claimed, and Cost that C4 is. Histories that predate these claims lack the records that
+	// are needed to check them.
 	Progress bool `json:"progress,omitempty"`
 	Cost     bool `json:"cost,omitempty"`
-	// RoundTrip is how long a request and its answer take while nothing is wrong. With it, C3 is
-	// claimed for each call, within bounds that are multiples of it. Without it, a history that
-	// names its Lock claims only that somebody gets a free name, as those of earlier versions do.
+	// RoundTrip is how long a request and its reply take without a fault. If it is set, C3 is claimed for each call,
+	// within bounds that are multiples of RoundTrip. If it is 0 and Lock is set, as in the histories of earlier
+	// versions, the only claim is that some client gets a free name.
 	RoundTrip time.Duration `json:"roundtrip,omitempty"`
-	// ClockSkew is how far the clocks of the nodes are apart at most, without a fault.
+	// ClockSkew is the largest difference between the clocks of the nodes without a fault.
 	ClockSkew time.Duration `json:"clockskew,omitempty"`
 }
 
@@ -40,21 +45,24 @@ func WriteAll(w io.Writer, h Header, records []Record) error {
 	out := bufio.NewWriter(w)
 	lines := json.NewEncoder(out)
 	h.Version = Version
-	_ = lines.Encode(h) // only the writer can fail, and Flush says so
+	// Encode can fail only if the writer fails, and Flush returns that error.
+	_ = lines.Encode(h)
 	for _, r := range records {
 		_ = lines.Encode(r)
 	}
 	return out.Flush()
 }
 
-// ReadAll reads a history as far as it can: with an error, which names the line, come
-// the records before it, and an empty header if not even that could be read. A last
-// line without an end is an error too: its writer was killed, and nobody knows what
-// is missing. A history beyond the limits gives ErrTooLarge, and nothing else.
+// ReadAll reads as much of a history as it can. If a line is unreadable, it returns the records before that line and an
+// error that names the line. The header is empty if it was itself unreadable.
+//
+// A last line without a newline is an error too, because the writer was killed and records may be missing. For a
+// history beyond the limits, ReadAll returns ErrTooLarge without a header or records.
 func ReadAll(r io.Reader) (Header, []Record, error) {
-	limited := &limitedReader{r: r}
+	limited := &limitedReader{source: r}
 	h, records, err := readLines(limited)
-	if limited.exceeded != nil { // It may have cut a line in two, whose error would mislead.
+	if limited.exceeded != nil {
+		// The limit may have cut a line in two, and the syntax error of that line would mislead.
 		return Header{}, nil, limited.exceeded
 	}
 	return h, records, err
@@ -62,11 +70,11 @@ func ReadAll(r io.Reader) (Header, []Record, error) {
 
 func readLines(r io.Reader) (h Header, records []Record, err error) {
 	var line, faults int
-	var cut bool
+	var truncated bool
 	in := bufio.NewScanner(r)
 	in.Buffer(nil, MaxLineSize+len("\n"))
 	in.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		cut = cut || atEOF && len(data) > 0 && bytes.IndexByte(data, '\n') < 0
+		truncated = truncated || atEOF && len(data) > 0 && bytes.IndexByte(data, '\n') < 0
 		return bufio.ScanLines(data, atEOF)
 	})
 	for in.Scan() {
@@ -98,7 +106,7 @@ func readLines(r io.Reader) (h Header, records []Record, err error) {
 		err = fmt.Errorf("history, line %d: more than %d MiB: %w", line+1, MaxLineSize>>20, in.Err())
 	case in.Err() != nil:
 		err = fmt.Errorf("history, line %d: %w", line+1, in.Err())
-	case cut:
+	case truncated:
 		err = fmt.Errorf("history, line %d has no end, so the file was cut off: %w", line, io.ErrUnexpectedEOF)
 	case line == 0:
 		err = errors.New("history: the file is empty")

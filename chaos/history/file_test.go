@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// file has every field, with the names that other programs read, and the extremes.
+// file is a history with every field and with extreme values. Other programs rely on these field names.
 const file = `{"version":1,"plan":"nodes 5\n","lock":"redlock","tokens":true,"leases":true,"server":"7.0.15","progress":true,"cost":true}
 {"kind":"hold","client":1,"name":"a \"name\"\n","call":1,"return":2,"until":9,"end":5,"freed":6,"how":"lost","mode":"permit","permits":3,"set":2}
 {"kind":"write","nodes":[2,3],"call":0,"token":18446744073709551615,"value":1,"saw":-5,"order":2,"outcome":"fail","text":"stale"}
@@ -28,7 +28,8 @@ func TestRoundTrip(t *testing.T) {
 		t.Errorf("%+v %+v, %v", h, records, err)
 	}
 	var again strings.Builder
-	h.Version = 0 // the writer knows it
+	// WriteAll sets the version itself.
+	h.Version = 0
 	if err := WriteAll(&again, h, records); err != nil || again.String() != file {
 		t.Errorf("written again: %s, %v", &again, err)
 	}
@@ -55,7 +56,7 @@ func TestBadFiles(t *testing.T) {
 		{file + "\n" + file, "line 4", 2},
 		{file + `{"kind":"try","call":1} {}` + "\n", "line 4", 2},
 		{file + `{"kind":"try","call":"soon"}` + "\n", "line 4", 2},
-		// A plan may have a megabyte, but what never ends is not read for ever.
+		// A line may hold a plan of a megabyte, but the reader gives up on an endless line.
 		{strings.Replace(file, "nodes 5", strings.Repeat("x", 1<<20), 1) + strings.Repeat("x", MaxLineSize+1), "line 4: more than 2 MiB", 2},
 		{file + `{"kind":"fault","nodes":[1` + strings.Repeat(",1", 200) + "]}\n", "line 4: more than 200 nodes", 2},
 	} {
@@ -69,7 +70,7 @@ func TestBadFiles(t *testing.T) {
 	}
 }
 
-// A log takes records from many at once, and keeps them or hands them on.
+// A log accepts records from many goroutines, and either keeps them or passes them to its sink.
 func TestLog(t *testing.T) {
 	handed := 0
 	keeps, hands := NewLog(nil), NewLog(func(Record) { handed++ })

@@ -9,9 +9,10 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// The limits of a history, which is judged as a whole and from memory.
+// The size of a history is limited because the checkers keep all of it in memory.
 const (
-	MaxFileSize = 256 << 20 // bytes
+	// MaxFileSize is the largest size of a history in bytes.
+	MaxFileSize = 256 << 20
 	// MaxLineSize leaves room for a header with the largest plan.
 	MaxLineSize = 2 * fault.MaxPlanSize
 	MaxRecords  = 1_000_000
@@ -29,19 +30,20 @@ var (
 // CheckSize reads a history without keeping it, and refuses one with too many bytes or records.
 // ReadAll has the same limits, but has used the memory for a whole history when it reaches them.
 func CheckSize(r io.Reader) error {
-	_, err := io.Copy(io.Discard, &limitedReader{r: r})
+	_, err := io.Copy(io.Discard, &limitedReader{source: r})
 	return err
 }
 
 // limitedReader fails when it has read more bytes or lines than a history may have.
 type limitedReader struct {
-	r            io.Reader
+	source       io.Reader
 	bytes, lines int
-	exceeded     error // nil while it is within the limits
+	// exceeded is the error for the limit that was exceeded, or nil.
+	exceeded error
 }
 
 func (l *limitedReader) Read(buffer []byte) (int, error) {
-	n, err := l.r.Read(buffer)
+	n, err := l.source.Read(buffer)
 	l.bytes += n
 	l.lines += bytes.Count(buffer[:n], []byte("\n"))
 	switch {

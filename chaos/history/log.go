@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Log takes records from many goroutines.
+// Log collects the records of a run. It is safe for concurrent use.
 type Log struct {
 	start time.Time
 
@@ -15,25 +15,24 @@ type Log struct {
 	sink    func(Record)
 }
 
-// NewLog begins a run now. Each record is also handed to sink, if there is one,
-// one at a time; the log does not keep records then, so that a long run needs
-// no more memory than a short one.
+// NewLog returns a log for a run that begins now. If sink is not nil, the log passes the records to sink one at a time
+// and does not keep them, so that a long run needs no more memory than a short one.
 func NewLog(sink func(Record)) *Log { return NewLogAt(time.Now(), sink) }
 
-// NewLogAt is a log of a run that began at start, on this process's monotonic
-// clock: for a client that is a process of its own.
+// NewLogAt is like NewLog for a run that began at start, on the monotonic clock of this process. A client that runs in
+// a separate process needs it.
 func NewLogAt(start time.Time, sink func(Record)) *Log { return &Log{start: start, sink: sink} }
 
-// At is a time as records have it.
+// At converts t to the time since the run began, which is how records store times.
 func (l *Log) At(t time.Time) time.Duration { return t.Sub(l.start) }
 
-// Now is the present time as records have it.
+// Now returns the time since the run began.
 func (l *Log) Now() time.Duration { return time.Since(l.start) }
 
 // Start is when the run began.
 func (l *Log) Start() time.Time { return l.start }
 
-// Add takes a record.
+// Add appends a record to the log, or passes it to the sink if there is one.
 func (l *Log) Add(r Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -44,7 +43,7 @@ func (l *Log) Add(r Record) {
 	l.records = append(l.records, r)
 }
 
-// Records are those that were added, in that order; none with a sink.
+// Records returns a copy of the records in the order in which they were added. A log with a sink returns none.
 func (l *Log) Records() []Record {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,6 +1,5 @@
-// Package history is what happened in a run of the chaos suite: one header and
-// one record per line, as JSON. Every tier writes it, every checker and the
-// report read it.
+// Package history records what happened in a run of the chaos suite. A history file has a header followed by one record
+// per line, all in JSON. The tiers write histories, and the checkers and the report read them.
 //
 // Times are nanoseconds since the run began, on one monotonic clock.
 package history
@@ -15,100 +14,103 @@ import (
 type Kind string
 
 const (
-	// Hold is a lock that was acquired, and what became of it. It is believed
-	// from Return (of Lock) to the earlier of End and Until.
+	// Hold records a lock that was acquired, and how it ended. Record.Believed returns the interval in which the client
+	// believed that it held the lock.
 	Hold Kind = "hold"
-	// Try is a call of Lock that gave none: Text has the error, Outcome is
-	// Fail for a plain refusal and Unknown for everything else.
+	// Try records a call that did not get its lock. Text has the error. Outcome is Fail for a plain refusal and Unknown
+	// for any other error.
 	Try Kind = "try"
 	// Read and Write are accesses to the store that the lock protects, made
 	// with Token. Outcome is Fail where the store refused a stale token, and
 	// Unknown where no answer came.
 	Read  Kind = "read"
 	Write Kind = "write"
-	// Fault is what the nemesis did: Call is when it began, Return when it was
-	// healed. Text is the fault as its plan has it; Nodes are those hit.
+	// Fault records a fault that the nemesis injected at Call and healed at Return. Text is the fault as written in the
+	// plan, and Nodes lists the affected nodes.
 	Fault Kind = "fault"
-	// Node is a node that changed its state, which is in Text: "up", "down",
-	// "quarantined".
+	// Node records that a node changed its state. Text has the new state: "up", "down" or "quarantined".
 	Node Kind = "node"
-	// Event is what a Locker told its observer; Text is its kind.
+	// Event records an event that a Locker reported to its observer. Text has the kind of the event.
 	Event Kind = "event"
-	// Recover is the last phase: after all was healed, Name had to be acquired.
+	// Recover records the attempt to acquire Name in the last phase of a run, after all faults were healed.
 	Recover Kind = "recover"
-	// Leftover is what was found on a node when all was released: Name is the
-	// key. Its absence is the good case.
+	// Leftover records a key that was still on a node after all locks were released. Name is the key. A correct run has
+	// no such record.
 	Leftover Kind = "leftover"
 	// Final is the value that the store had for Name at the end.
 	Final Kind = "final"
-	// Visit is a client of the last phase that lived for one try, as from cron: it
-	// was made, tried to lock Name, let go of what it got, and was closed.
+	// Visit records a short-lived client of the last phase, which behaves like a cron job. The client starts, tries
+	// once to lock Name, releases the lock if it got it, and closes.
 	Visit Kind = "visit"
-	// Load is what a node had to do from Call to Return: Value is how many scripts
-	// clients had it run.
+	// Load records the work of one node from Call to Return. Value is the number of scripts that it ran for clients.
 	Load Kind = "load"
-	// Candidacy is a call of leader.Run for the office Name; its terms are Holds. Outcome is OK
-	// if it returned after its context had ended, and Fail if before. Text has its error.
+	// Candidacy records a call of leader.Run for the election Name. Each term as leader is recorded as a Hold. Outcome
+	// is OK if the call returned after its context had ended, and Fail if it returned earlier. Text has the error.
 	Candidacy Kind = "candidacy"
 	// Interrupt says that the run was ended early, so that its last phase is missing in
 	// whole or in part.
 	Interrupt Kind = "interrupt"
 )
 
-// Outcome of an operation. Without an answer it is Unknown: it may or may not
-// have come into effect.
+// Outcome is the result of an operation. An operation without an answer is Unknown, because it may or may not have
+// taken effect.
 type Outcome string
 
-// The outcomes.
+// These are the values of Outcome.
 const (
 	OK      Outcome = "ok"
 	Fail    Outcome = "fail"
 	Unknown Outcome = "unknown"
 )
 
-// How a hold ended.
+// These are the values of Record.How, which says how a hold ended.
 const (
-	Released = "released" // Unlock was called in time
-	Lost     = "lost"     // the holder was told, or noticed at Until
-	Crashed  = "crashed"  // the holder's process was killed
+	// Released means that the holder called Unlock in time.
+	Released = "released"
+	// Lost means that the holder was told of the loss, or noticed that Until had passed.
+	Lost = "lost"
+	// Crashed means that the holder's process was killed.
+	Crashed = "crashed"
 )
 
-// Mode is how a hold shares its name with others. A name is that of a lock or
-// that of a semaphore, never both.
+// Mode says how a hold shares its name with other holds. A name belongs to a lock or to a semaphore, never to both.
 type Mode string
 
-// The modes. Histories from before there were others have only the first.
+// These are the values of Mode. Histories that predate Shared and Permit have only Exclusive.
 const (
 	Exclusive Mode = ""
-	Shared    Mode = "shared" // with other shared ones
-	Permit    Mode = "permit" // with others, up to Permits in all
+	// Shared holds may overlap with other shared holds.
+	Shared Mode = "shared"
+	// Permit holds may overlap with one another, up to Record.Permits at a time.
+	Permit Mode = "permit"
 )
 
-// Record is one line. Which fields count depends on Kind; the others are left
-// out.
+// Record is one line of a history. Kind decides which fields apply, and the other fields are omitted.
 type Record struct {
-	Kind   Kind          `json:"kind"`
-	Client int           `json:"client,omitempty"` // from 1
-	Nodes  []int         `json:"nodes,omitempty"`  // from 1
+	Kind Kind `json:"kind"`
+	// Client is the number of the client, counted from 1.
+	Client int `json:"client,omitempty"`
+	// Nodes has the numbers of the nodes, counted from 1.
+	Nodes  []int         `json:"nodes,omitempty"`
 	Name   string        `json:"name,omitempty"`
 	Call   time.Duration `json:"call"`
 	Return time.Duration `json:"return,omitempty"`
 
-	// Of a Hold. Until is the last that its holder knew; End is when Unlock
-	// was called, or when the loss was noticed; Freed is when Unlock returned.
+	// These fields describe a Hold. Until is the last expiry time that the holder knew. End is when the holder called
+	// Unlock or noticed the loss. Freed is when Unlock returned.
 	Until time.Duration `json:"until,omitempty"`
 	End   time.Duration `json:"end,omitempty"`
 	Freed time.Duration `json:"freed,omitempty"`
 	How   string        `json:"how,omitempty"`
 	Token uint64        `json:"token,omitempty"`
 
-	// Of a Hold with a MinHold, which counts from when the lock was acquired. That was
-	// not before Acquired, and not after Return. Nor was it before Call, unless the lock was downgraded.
+	// These fields describe a Hold with a MinHold. The MinHold counts from the moment of acquisition, which lies
+	// between Acquired and Return. That moment is not before Call either, unless the lock was downgraded.
 	MinHold  time.Duration `json:"minhold,omitempty"`
 	Acquired time.Duration `json:"acquired,omitempty"`
 
-	// Of a Hold, a Try or a Recover. Permits is how many a semaphore has; Set is
-	// how many names were taken at once, this one among them.
+	// These fields describe a Hold, a Try or a Recover. Permits is the size of the semaphore. Set is the number of
+	// names that the call asked for together, including Name.
 	Mode    Mode `json:"mode,omitempty"`
 	Permits int  `json:"permits,omitempty"`
 	Set     int  `json:"set,omitempty"`
@@ -116,22 +118,22 @@ type Record struct {
 	// Retries is how often the client of a Hold or a Try has called Resume again, because there was no quorum.
 	Retries int `json:"retries,omitempty"`
 
-	// Of a Hold or a Try. Names are all names of a set. Once says that the call was not to
-	// wait, as TryLock. Granted is when the library granted the lock, if the call went on
-	// after that to move it to another process.
+	// These fields describe a Hold or a Try. Names lists all names of a set. Once marks a call that does not wait, such
+	// as TryLock. Granted is when the library granted the lock, if the call then went on to move the lock to another
+	// process.
 	Names   []string      `json:"names,omitempty"`
 	Once    bool          `json:"once,omitempty"`
 	Granted time.Duration `json:"granted,omitempty"`
 
-	// Features are those that a Hold or a Try has used, by their names in plans.
+	// Features lists the features that a Hold or a Try used, spelled as in plans.
 	Features []string `json:"features,omitempty"`
 	// Early says that a Hold was lost before its Lease or MaxHold was over, and not by Close. Histories of
 	// earlier versions never say so.
 	Early bool `json:"early,omitempty"`
 
-	// Of a Read, Write or Final: the value that was read or written, and for a
-	// Write the value that its client had read before. Order is the store's own
-	// count of accepted accesses to the name.
+	// These fields describe a Read, a Write or a Final. Value is the value that was read or written. Saw is the value
+	// that the client had read before a Write. Order is the position of the access among all accesses to the name that
+	// the store accepted.
 	Value int64 `json:"value,omitempty"`
 	Saw   int64 `json:"saw,omitempty"`
 	Order int64 `json:"order,omitempty"`
@@ -140,10 +142,11 @@ type Record struct {
 	Text    string  `json:"text,omitempty"`
 }
 
-// Believed is the interval in which the holder of a Hold believed in it. It is
-// empty (from ≥ to) where Lock returned after its end. A holder who unlocked
-// had just asked, and been told that it was held: he believed until then, even
-// if that is after the Until that the lock gave.
+// Believed returns the interval in which the client of a Hold believed that it held the lock. The interval is empty
+// (from ≥ to) if Lock returned after the lock had expired.
+//
+// A released hold lasts until End even if End is after Until, because the library had confirmed just before Unlock that
+// the lock was still held.
 func (r Record) Believed() (from, to time.Duration) {
 	if r.How == Released {
 		return r.Return, r.End
@@ -151,7 +154,7 @@ func (r Record) Believed() (from, to time.Duration) {
 	return r.Return, min(r.End, r.Until)
 }
 
-// Held are the holds that somebody believed in, in the order in which they began.
+// Held returns the holds whose Believed interval is not empty, in the order in which they began.
 func Held(records []Record) (holds []Record) {
 	for _, r := range records {
 		if r.Kind == Hold && r.Return < End(r) {
@@ -162,7 +165,7 @@ func Held(records []Record) (holds []Record) {
 	return holds
 }
 
-// End is when the holder of a hold ceased to believe in it.
+// End returns when the client of a hold stopped believing that it held the lock.
 func End(h Record) time.Duration {
 	_, to := h.Believed()
 	return to

@@ -11,30 +11,40 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// drawing is a timeline laid out, in pixels.
+// drawing is the layout of a timeline in pixels, which timeline.html renders. Time runs from left to right. The lanes
+// of the nodes are at the top. Below them each name has a heading and one row for each of its clients.
 type drawing struct {
 	Timeline
-	Prefix  string // of the ids in it
-	Cut     bool   // the window was narrowed: too much happened in it
-	W, H    float64
-	HoldsY  float64 // where the lanes of names begin
-	Ticks   []box
-	Lanes   []box // labels in the margin
-	Shades  []box // faults, over the lanes of names
-	States  []box
-	Faults  []box
-	Holds   []hold
-	Tries   []box
-	Uses    []box // of the store
-	Doubles []box // two holders
-	Found   []box // what checkers found
-	Rows    []row
+	// Prefix starts every element id, so that the drawings on one page have distinct ids.
+	Prefix string
+	// Cut says that the window was narrowed because it had too many records.
+	Cut  bool
+	W, H float64
+	// HoldsY is the top of the lanes of the names.
+	HoldsY float64
+	Ticks  []box
+	// Lanes has the labels in the margin.
+	Lanes []box
+	// Shades has the faults of nodes, as shading over the lanes of the names.
+	Shades []box
+	States []box
+	Faults []box
+	Holds  []hold
+	Tries  []box
+	// Uses has the accesses to the store.
+	Uses []box
+	// Doubles marks the times at which a lock had two holders.
+	Doubles []box
+	// Found marks the findings of the checkers.
+	Found []box
+	Rows  []row
 
-	places []place // in their order
+	// places lists the rows of the names from top to bottom.
+	places []place
 	rowY   map[place]float64
 }
 
-// place is a row of the lanes of names; client 0 is the name's own.
+// place identifies the row of one client under one name. Client 0 stands for the heading of the name.
 type place struct {
 	name   string
 	client int
@@ -48,16 +58,19 @@ type box struct {
 	Instant, Inside               bool
 }
 
-// hold is the bar of a Hold, which is the time in which it was believed in.
+// hold is the bar of a Hold. It spans the time in which the client believed that it held the lock.
 type hold struct {
 	box
-	How            string
-	Record, Client int     // its index in the history, and its holder
-	CallX, HowX    float64 // where it began to wait, and where it ended
-	TailX, TailW   float64 // not believed any more, though nodes may keep it
+	How string
+	// Record is the index of the hold in the history, and Client is its holder.
+	Record, Client int
+	// CallX is where the call began, and HowX is where the hold ended.
+	CallX, HowX float64
+	// TailX and TailW span the time after the hold in which nodes may still have its key.
+	TailX, TailW float64
 }
 
-// row is a line of the table that says the same in words.
+// row is a line of the table that describes the drawing in words.
 type row struct {
 	At, Until time.Duration
 	Who, What string
@@ -65,44 +78,46 @@ type row struct {
 
 const (
 	minWidth, maxWidth = 1000, 6000
-	perTTL             = 200.0 // pixels of a TTL, inside of those
-	axis               = 22.0
-	rowH, barH         = 18.0, 12.0
-	charW              = 6.0 // about that of a label's letter
+	// perTTL is the width of one TTL, as long as the drawing stays between minWidth and maxWidth.
+	perTTL     = 200.0
+	axis       = 22.0
+	rowH, barH = 18.0, 12.0
+	// charW is the approximate width of a character in a label.
+	charW = 6.0
 )
 
-// draw lays a timeline out. At most limit records are in it.
+// draw lays out a timeline, and narrows its window if that has more than limit records.
 func (t Timeline) draw(prefix string, limit int) *drawing {
 	d := &drawing{Timeline: t, Prefix: prefix, rowY: map[place]float64{}}
 	d.To = max(d.To, d.From+1)
 	d.Window = d.narrow(limit)
 	d.Cut = d.Window != t.Window && t.To > t.From
-	d.W = when(t.Plan.TTL > 0, math.Round(min(maxWidth, max(minWidth, perTTL*float64(d.To-d.From)/float64(t.Plan.TTL)))), minWidth)
-	d.ruler()
+	d.W = ifElse(t.Plan.TTL > 0, math.Round(min(maxWidth, max(minWidth, perTTL*float64(d.To-d.From)/float64(t.Plan.TTL)))), minWidth)
+	d.drawRuler()
 	faults := d.faults()
-	d.HoldsY = d.nodes(faults, axis+4) + 6
-	d.H = d.names(d.HoldsY) + axis
-	d.shades(faults)
-	d.fill()
-	d.Doubles, d.Found = d.wrong(overlaps(d.Records)), d.wrong(d.Marks)
+	d.HoldsY = d.drawNodes(faults, axis+4) + 6
+	d.H = d.drawNames(d.HoldsY) + axis
+	d.drawShades(faults)
+	d.drawRecords()
+	d.Doubles, d.Found = d.markBoxes(overlaps(d.Records)), d.markBoxes(d.Marks)
 	return d
 }
 
-// x is where a time is, at most at the edges.
+// x returns the horizontal position of a time, clamped to the edges of the drawing.
 func (d *drawing) x(t time.Duration) float64 {
 	t = max(d.From, min(t, d.To))
 	return math.Round(d.W*float64(t-d.From)/float64(d.To-d.From)*10) / 10
 }
 
-// over places a box from one time to another, at least so wide.
-func (d *drawing) over(from, to time.Duration, least float64, b box) box {
+// spanning returns b placed between two times, with a width of no less than least.
+func (d *drawing) spanning(from, to time.Duration, least float64, b box) box {
 	b.X = d.x(from)
 	b.W = max(least, math.Round((d.x(to)-b.X)*10)/10)
 	return b
 }
 
-// ruler marks round times, about 100 pixels apart.
-func (d *drawing) ruler() {
+// drawRuler marks round times, about 100 pixels apart.
+func (d *drawing) drawRuler() {
 	perNS := d.W / float64(d.To-d.From)
 	step := time.Duration(1)
 	for by := 0; perNS*float64(step) < 90; by++ {
@@ -113,8 +128,8 @@ func (d *drawing) ruler() {
 	}
 }
 
-// label puts a text into a box, or beside it where it does not fit or the box
-// is hatched, and says where the whole ends.
+// label puts a text inside the box, or beside it if the text does not fit or the box is hatched. It returns the right
+// edge of the box and the text together.
 func (b *box) label(text string) (end float64) {
 	b.Label = text
 	switch {
@@ -130,11 +145,11 @@ func (b *box) label(text string) (end float64) {
 
 func width(label string) float64 { return charW * float64(len([]rune(label))) }
 
-// names makes a lane for each name, and in it one for each client that wants it
-// in the window: so two holders are one above the other. It returns the end.
-func (d *drawing) names(y float64) float64 {
+// drawNames adds a lane for each name, starting at y, and returns the bottom of the last lane. Each client that uses
+// the name in the window gets its own row, so that simultaneous holders do not hide each other.
+func (d *drawing) drawNames(y float64) float64 {
 	for _, r := range d.Records {
-		if d.shown(r) && r.Kind != history.Fault && r.Name != "" {
+		if d.shows(r) && r.Kind != history.Fault && r.Name != "" {
 			d.rowY[place{r.Name, 0}], d.rowY[place{r.Name, r.Client}] = 0, 0
 		}
 	}
@@ -151,5 +166,5 @@ func (d *drawing) names(y float64) float64 {
 	return y
 }
 
-// colour is the class of a client. There are eight; the lanes tell more apart.
+// colour returns the CSS class of a client. The eight colours repeat, and rows tell clients of one colour apart.
 func colour(client int) string { return "c" + strconv.Itoa((client-1)%8+1) }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// number groups digits by three.
+// number formats n with thousands separators.
 func number(n int) string {
 	s := strconv.Itoa(n)
 	for at := len(s) - 3; at > 0 && s[at-1] != '-'; at -= 3 {
@@ -16,28 +16,28 @@ func number(n int) string {
 	return s
 }
 
-// count is a number with its noun.
+// count formats a number followed by a noun in the singular or plural.
 func count(n int, of string) string { return number(n) + " " + noun(n, of) }
 
-func noun(n int, of string) string { return when(n == 1, of, of+"s") }
+func noun(n int, of string) string { return ifElse(n == 1, of, of+"s") }
 
-// when is one of two values.
-func when[T any](so bool, then, otherwise T) T {
-	if so {
+// ifElse returns then if the condition is true, and otherwise its last argument.
+func ifElse[T any](condition bool, then, otherwise T) T {
+	if condition {
 		return then
 	}
 	return otherwise
 }
 
-// server is the name and the version of what a server says of itself, which has its build
-// in it too: "Redis server v=7.0.15 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64 build=…".
-func server(says string) string {
-	name, rest, found := strings.Cut(says, " server v=")
+// server extracts the name and the version from a server's version line, such as "Redis server v=7.0.15 sha=00000000:0
+// malloc=jemalloc-5.3.0 bits=64 build=…".
+func server(versionLine string) string {
+	name, rest, found := strings.Cut(versionLine, " server v=")
 	version, _, _ := strings.Cut(rest, " ")
-	return when(found, name+" "+version, says)
+	return ifElse(found, name+" "+version, versionLine)
 }
 
-// span is a duration to three digits, for tables.
+// span formats a duration for tables, with about three significant digits.
 func span(d time.Duration) string {
 	switch abs := d.Abs(); {
 	case d == 0:
@@ -45,11 +45,11 @@ func span(d time.Duration) string {
 	case abs < time.Microsecond:
 		return fmt.Sprintf("%d ns", d)
 	case abs < time.Millisecond:
-		return digits(float64(d)/1e3) + " µs"
+		return threeDigits(float64(d)/1e3) + " µs"
 	case abs < time.Second:
-		return digits(float64(d)/1e6) + " ms"
+		return threeDigits(float64(d)/1e6) + " ms"
 	case abs < time.Minute:
-		return digits(d.Seconds()) + " s"
+		return threeDigits(d.Seconds()) + " s"
 	case abs < time.Hour:
 		d = d.Round(time.Second)
 		return fmt.Sprintf("%d min %d s", d/time.Minute, d%time.Minute/time.Second)
@@ -58,18 +58,18 @@ func span(d time.Duration) string {
 	return fmt.Sprintf("%d h %d min", d/time.Hour, d%time.Hour/time.Minute)
 }
 
-// digits is three of them, and no exponent.
-func digits(f float64) string {
+// threeDigits formats f with three significant digits and no exponent.
+func threeDigits(f float64) string {
 	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(f, 'g', 3, 64), 64)
 	return strconv.FormatFloat(rounded, 'f', -1, 64)
 }
 
-// signed is a span with its sign, for clock offsets.
+// signed is like span, but also writes a plus sign, as clock offsets need.
 func signed(d time.Duration) string {
-	return when(d > 0, "+", "") + strings.Replace(span(d), "-", "−", 1)
+	return ifElse(d > 0, "+", "") + strings.Replace(span(d), "-", "−", 1)
 }
 
-// percent of a part from 0 to 1. Only all is 100 %, and only nothing is 0 %.
+// percent formats a fraction from 0 to 1 as a percentage. It never rounds up to 100 % or down to 0 %.
 func percent(part float64) string {
 	s := strconv.FormatFloat(part*100, 'f', 1, 64)
 	switch {
@@ -81,23 +81,24 @@ func percent(part float64) string {
 	return strings.TrimSuffix(s, ".0") + " %"
 }
 
-// moment is a time since the run began, without needless digits.
+// moment formats a time since the run began in seconds, without trailing zeros.
 func moment(t time.Duration) string {
-	s := fmt.Sprintf("%d.%09d", t/time.Second, t%time.Second) // exact, as no float64 is
+	// Integer arithmetic keeps every nanosecond, whereas a float64 would round.
+	s := fmt.Sprintf("%d.%09d", t/time.Second, t%time.Second)
 	return strings.TrimRight(strings.TrimRight(s, "0"), ".") + " s"
 }
 
-// between says a time from one to another exactly.
+// between formats the exact start, end and length of an interval.
 func between(from, to time.Duration) string {
 	return fmt.Sprintf("%s to %s (%s)", moment(from), moment(to), to-from)
 }
 
-// those are the ones of a list of which something is so.
-func those[T any](list []T, so func(T) bool) (some []T) {
+// filter returns a new slice with the elements for which keep is true.
+func filter[T any](list []T, keep func(T) bool) (kept []T) {
 	for _, x := range list {
-		if so(x) {
-			some = append(some, x)
+		if keep(x) {
+			kept = append(kept, x)
 		}
 	}
-	return some
+	return kept
 }

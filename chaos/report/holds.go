@@ -10,12 +10,13 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// fill draws what clients did.
-func (d *drawing) fill() {
-	common := d.common()
-	latest := map[float64]int{} // the last hold of each row
+// drawRecords draws the holds, tries and store accesses of the clients, and fills the table of the timeline.
+func (d *drawing) drawRecords() {
+	common := d.commonDigits()
+	// latest maps the Y of each row to the index of its last hold.
+	latest := map[float64]int{}
 	for i, r := range d.Records {
-		if !d.shown(r) {
+		if !d.shows(r) {
 			continue
 		}
 		who, y := "client "+strconv.Itoa(r.Client), d.rowY[place{r.Name, r.Client}]
@@ -25,7 +26,7 @@ func (d *drawing) fill() {
 			if token := shorten(r.Token, common); width(token)+4 <= h.W {
 				h.Label = token
 			}
-			// A client that took it again believes in nothing older.
+			// The tail of the previous hold is cut off where the same client calls again.
 			if last, ok := latest[h.Y]; ok && d.Holds[last].TailX+d.Holds[last].TailW > h.CallX {
 				d.Holds[last].TailW = max(0, h.CallX-d.Holds[last].TailX)
 			}
@@ -35,9 +36,9 @@ func (d *drawing) fill() {
 			d.Rows = append(d.Rows, row{from, to, who, fmt.Sprintf("held %s, token %d%s, %s", r.Name, r.Token, minHold(r), r.How)})
 		case history.Try:
 			title := fmt.Sprintf("%s did not get %s, %s: %s", who, r.Name, between(r.Call, r.Return), r.Text)
-			d.Tries = append(d.Tries, d.over(r.Call, r.Return, 1, box{Class: string(r.Outcome), Title: title, Y: y + rowH/2}))
+			d.Tries = append(d.Tries, d.spanning(r.Call, r.Return, 1, box{Class: string(r.Outcome), Title: title, Y: y + rowH/2}))
 		case history.Read, history.Write:
-			u := d.use(r, y)
+			u := d.accessBox(r, y)
 			d.Uses = append(d.Uses, u)
 			if r.Outcome != history.OK {
 				d.Rows = append(d.Rows, row{r.Call, r.Return, who, u.Title})
@@ -49,23 +50,24 @@ func (d *drawing) fill() {
 	slices.SortStableFunc(d.Rows, func(a, b row) int { return cmp.Compare(a.At, b.At) })
 }
 
-// minHold is the clause that names the MinHold of a hold; empty if it has none.
-func minHold(r history.Record) string { return when(r.MinHold > 0, ", MinHold "+span(r.MinHold), "") }
+// minHold returns a clause that names the MinHold of a hold, or "" if the hold has none.
+func minHold(r history.Record) string { return ifElse(r.MinHold > 0, ", MinHold "+span(r.MinHold), "") }
 
-// victims says to whom a fault was done.
+// victims names the clients or nodes that a fault has hit.
 func victims(r history.Record) string {
 	nodes := "node " + strings.NewReplacer("[", "", "]", "", " ", ", ").Replace(fmt.Sprint(r.Nodes))
-	return when(r.Client > 0, "client "+strconv.Itoa(r.Client), when(len(r.Nodes) == 0, "all clients", nodes))
+	return ifElse(r.Client > 0, "client "+strconv.Itoa(r.Client), ifElse(len(r.Nodes) == 0, "all clients", nodes))
 }
 
 func (d *drawing) hold(i int, r history.Record, y float64) hold {
 	from, to := r.Believed()
 	h := hold{Record: i, Client: r.Client, How: r.How, CallX: d.x(r.Call)}
-	seen := from < to && to >= d.From // else it came too late, or was held before the window and noticed in it
-	h.box = d.over(from, max(from, to), when(seen, 1.5, 0), box{Class: colour(r.Client), Y: y + (rowH-barH)/2})
+	// A hold has no visible bar if it had expired when it was granted, or if it ended before the window.
+	visible := from < to && to >= d.From
+	h.box = d.spanning(from, max(from, to), ifElse(visible, 1.5, 0), box{Class: colour(r.Client), Y: y + (rowH-barH)/2})
 	h.HowX = h.X + h.W
 	if r.Until > max(to, d.From) && from < d.To {
-		tail := d.over(max(from, to), r.Until, 0, box{})
+		tail := d.spanning(max(from, to), r.Until, 0, box{})
 		h.TailX, h.TailW = tail.X, tail.W
 	}
 	h.Title = fmt.Sprintf("client %d held %s, token %d%s. Called at %s; believed %s; until %s; %s at %s",
@@ -74,13 +76,13 @@ func (d *drawing) hold(i int, r history.Record, y float64) hold {
 		h.Title = fmt.Sprintf("client %d got %s, token %d, too late to believe in it: %s, until %s",
 			r.Client, r.Name, r.Token, moment(r.Return), moment(r.Until))
 	}
-	h.Title += when(r.Text != "", "; "+r.Text, "")
+	h.Title += ifElse(r.Text != "", "; "+r.Text, "")
 	return h
 }
 
-func (d *drawing) use(r history.Record, y float64) box {
+func (d *drawing) accessBox(r history.Record, y float64) box {
 	u := box{Class: string(r.Kind), X: d.x(r.Call), Y: y + rowH/2}
-	did := fmt.Sprint(when(r.Kind == history.Write, "wrote ", "read "), r.Value)
+	did := fmt.Sprint(ifElse(r.Kind == history.Write, "wrote ", "read "), r.Value)
 	switch r.Outcome {
 	case history.Fail:
 		u.Class, did = "refused", fmt.Sprintf("%s refused as stale", r.Kind)
@@ -91,42 +93,44 @@ func (d *drawing) use(r history.Record, y float64) box {
 	return u
 }
 
-// wrong draws what is wrong over all lanes of its name, or of all names.
-func (d *drawing) wrong(marks []Mark) (boxes []box) {
-	for _, m := range those(marks, func(m Mark) bool { return m.From <= d.To && m.To >= d.From }) {
+// markBoxes returns a box for each mark in the window. A box covers the rows of the mark's name, or of all names if
+// that name has no lane.
+func (d *drawing) markBoxes(marks []Mark) (boxes []box) {
+	for _, m := range filter(marks, func(m Mark) bool { return m.From <= d.To && m.To >= d.From }) {
 		top, bottom := d.HoldsY, d.H-axis
 		for _, p := range d.places {
 			if p.name == m.Name {
 				top, bottom = d.rowY[place{p.name, 0}], d.rowY[p]+rowH
 			}
 		}
-		b := d.over(m.From, m.To, 2, box{Title: m.Text + ", " + between(m.From, m.To), Y: top, H: bottom - top})
+		b := d.spanning(m.From, m.To, 2, box{Title: m.Text + ", " + between(m.From, m.To), Y: top, H: bottom - top})
 		b.LabelX = b.X + b.W + 4
 		boxes = append(boxes, b)
 	}
 	return boxes
 }
 
-// common is how many digits all tokens of the window begin with. Three always stay.
-func (d *drawing) common() (n int) {
+// commonDigits returns how many leading digits all tokens in the window share. It never counts the last three digits.
+func (d *drawing) commonDigits() (n int) {
 	var all []string
 	for _, r := range d.Records {
-		if r.Kind == history.Hold && r.Token > 0 && d.shown(r) {
+		if r.Kind == history.Hold && r.Token > 0 && d.shows(r) {
 			all = append(all, fmt.Sprint(r.Token))
 		}
 	}
 	if len(all) > 1 {
 		low, high := slices.Min(all), slices.Max(all)
-		for len(low) == len(high) && n < len(low)-3 && low[n] == high[n] { // of other lengths a prefix would mislead
+		// A common prefix would mislead if the tokens differed in length.
+		for len(low) == len(high) && n < len(low)-3 && low[n] == high[n] {
 			n++
 		}
 	}
 	return n
 }
 
-// shorten writes a token for a bar: without the digits that all have in common, if they are many.
+// shorten formats a token for a bar. It omits the common leading digits if there are at least four.
 func shorten(token uint64, common int) string {
-	s := when(token > 0, fmt.Sprint(token), "")
+	s := ifElse(token > 0, fmt.Sprint(token), "")
 	if common < 4 || len(s) <= common {
 		return s
 	}

@@ -18,8 +18,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Whatever a name, an error or a plan has in it, it is text on the page, which has nothing
-// that runs or is fetched.
+// The page escapes all names, errors and plans, and contains nothing that runs or is fetched.
 func TestEverythingIsEscaped(t *testing.T) {
 	const evil = `</title></style></script>"'><script>alert(1)</script><img>`
 	r := drawn(t)
@@ -28,7 +27,8 @@ func TestEverythingIsEscaped(t *testing.T) {
 	text, err := json.Marshal(r)
 	must(t, err)
 	quoted, _ := json.Marshal(evil)
-	text = regexp.MustCompile(`([:\[])"[^"]*[^"Z]"([,}\]])`).ReplaceAll(text, fmt.Append(nil, "$1", string(quoted), "$2")) // all but the time
+	// This replaces every string value except the timestamp.
+	text = regexp.MustCompile(`([:\[])"[^"]*[^"Z]"([,}\]])`).ReplaceAll(text, fmt.Append(nil, "$1", string(quoted), "$2"))
 	must(t, json.Unmarshal(text, r))
 	r.Tiers[0].Faults[evil] = 1
 	for i := range r.Timelines[0].Records {
@@ -90,8 +90,8 @@ func TestContrast(t *testing.T) {
 	}
 }
 
-// probe tells the page around it what a page looks like from inside: whether its policy lets an image load,
-// what is wider than the page and does not scroll, and where the bars are. It is put into a copy only.
+// probe is a script that the test adds to a copy of the page. It tells the enclosing page whether the security policy
+// lets an image load, which elements overflow without scrolling, and where the bars are.
 const probe = `<img src="data:image/gif;base64,R0lGODlhAQABAAAAACwAAAAAAQABAAACAkQBADs="><script>onload = () => {
   const all = s => [...document.querySelectorAll(s)], box = e => e.getBoundingClientRect();
   const say = text => parent.document.body.append('[' + frameElement.id + ': ' + text + ']');
@@ -105,8 +105,8 @@ const probe = `<img src="data:image/gif;base64,R0lGODlhAQABAAAAACwAAAAAAQABAAACA
   }
 }</script></body>`
 
-// In a browser holds are at their times and in the lanes of their clients, nothing is loaded, and
-// on a phone nothing is wider than the page. A window cannot be as narrow; a frame in it can.
+// In a browser, each hold appears at its time and in the lane of its client, and nothing is loaded. At the width of a
+// phone nothing overflows. The test uses a frame, because a browser window cannot be that narrow.
 func TestInABrowser(t *testing.T) {
 	var page strings.Builder
 	var want []string

@@ -1,19 +1,18 @@
-// Package report shows what a run of the chaos suite came to: report.html for
-// people and summary.json for programs. The page is one file without a script
-// that loads nothing, so it can be mailed, archived and opened years later.
+// Package report writes the results of a run of the chaos suite: report.html for people and summary.json for programs.
+// The page is a single file that has no scripts and loads nothing, so it can be mailed, archived and opened years
+// later.
 //
-// The types are plain data. They know nothing of the checkers: who ran the
-// suite fills them in.
+// The types are plain data and do not depend on the checkers. The code that ran the suite fills them in.
 package report
 
 import "time"
 
-// Verdict on a claim, a check or a whole run. False beats unknown beats true:
-// whatever is none of the others counts as Undecided.
+// Verdict is the result of a claim, a check or a whole run. Violated is worse than Undecided, and Undecided is worse
+// than OK. An unknown value counts as Undecided.
 type Verdict string
 
-// The verdicts. NotClaimed is for a claim that was not made, such as C1 of a
-// run outside of its assumptions; it never decides anything.
+// These are the verdicts. NotClaimed is for a claim that was not made, such as C1 in a run outside its assumptions. It
+// never affects a combined verdict.
 const (
 	OK         Verdict = "ok"
 	Violated   Verdict = "violated"
@@ -21,10 +20,12 @@ const (
 	NotClaimed Verdict = "not claimed"
 )
 
-// Report is a run. In JSON all durations are nanoseconds.
+// Report has the results of one run of the suite. In JSON all durations are nanoseconds.
 type Report struct {
-	Command  string        `json:"command"` // reproduces the run
-	Seed     uint64        `json:"seed"`    // the one that the command was given, or drew
+	// Command is the command line that reproduces the run.
+	Command string `json:"command"`
+	// Seed is the seed that the command was given or chose at random.
+	Seed     uint64        `json:"seed"`
 	Began    time.Time     `json:"began"`
 	Took     time.Duration `json:"took_ns"`
 	Versions Versions      `json:"versions"`
@@ -36,71 +37,84 @@ type Report struct {
 
 	Timelines []Timeline `json:"timelines,omitempty"`
 
-	// NotCovered is what this run says nothing about, in a sentence each, beyond
-	// the Assumptions. Skipped is what it could have covered and did not.
+	// NotCovered has a sentence for each thing that this run does not test, in addition to the assumptions that the
+	// page always lists. Skipped lists the parts that could have run but did not.
 	NotCovered []string `json:"not_covered,omitempty"`
 	Skipped    []Skip   `json:"skipped,omitempty"`
 }
 
-// Versions are those of all that took part.
+// Versions has the versions of the software in the run.
 type Versions struct {
-	Library  string `json:"library"`
-	Go       string `json:"go"`
-	Server   string `json:"server,omitempty"` // of the nodes; empty without real ones
+	Library string `json:"library"`
+	Go      string `json:"go"`
+	// Server is the server version of the nodes. It is empty if no real server ran.
+	Server   string `json:"server,omitempty"`
 	Platform string `json:"platform,omitempty"`
 }
 
-// Skip is a part that did not run. An interrupted run has one for its rest.
+// Skip describes a part of the suite that did not run. An interrupted run has a Skip for the remainder.
 type Skip struct {
-	What   string `json:"what"`
-	Why    string `json:"why"`
-	Failed bool   `json:"failed,omitempty"` // it was to run, and could not
+	What string `json:"what"`
+	Why  string `json:"why"`
+	// Failed says that the part should have run but could not.
+	Failed bool `json:"failed,omitempty"`
 }
 
-// Tier is all that ran in one: core, sim, stack, processes, docker, or the
-// nodes of a user.
+// Tier has the results of all runs on one tier, such as core, sim, stack, processes, docker or a user's own nodes.
 type Tier struct {
-	Name      string        `json:"name"`
-	What      string        `json:"what"` // what runs in it, in a line
-	Runs      int           `json:"runs"`
-	Unit      string        `json:"unit"` // of Runs: schedules, trials, vote vectors
+	Name string `json:"name"`
+	// What describes the tier in one line.
+	What string `json:"what"`
+	Runs int    `json:"runs"`
+	// Unit names what Runs counts, such as schedules or rounds.
+	Unit      string        `json:"unit"`
 	FirstSeed uint64        `json:"first_seed"`
 	LastSeed  uint64        `json:"last_seed"`
 	Took      time.Duration `json:"took_ns"`
 
-	Holds      int            `json:"holds"` // locks acquired
-	Tries      int            `json:"tries"` // calls that got none
+	// Holds counts the locks that were acquired.
+	Holds int `json:"holds"`
+	// Tries counts the calls that got no lock.
+	Tries      int            `json:"tries"`
 	Faults     map[string]int `json:"faults,omitempty"`
 	Failpoints int            `json:"failpoint_hits"`
 
-	// DoubleGrants and StaleWrites are those that break a claim. Two holders
-	// outside of the assumptions of C1 are none.
+	// DoubleGrants and StaleWrites count only violations of a claim. Two holders in a run outside the assumptions of C1
+	// are not counted.
 	DoubleGrants int `json:"double_grants"`
 	StaleWrites  int `json:"stale_writes"`
 
 	Checks   []Check `json:"checks"`
 	Coverage []Floor `json:"coverage,omitempty"`
-	// Errors are what the target could not do: the run proves less than it says.
+	// Errors lists the actions that the target failed to carry out. With any such error, the run tested less than it
+	// planned.
 	Errors []string `json:"errors,omitempty"`
 }
 
 // Check is what one checker said of all runs of a tier.
 type Check struct {
-	Name     string    `json:"name"`
-	Claim    string    `json:"claim,omitempty"` // C1 to C4, where it judges one
-	Verdict  Verdict   `json:"verdict"`
-	Checked  int       `json:"checked"` // what it judged: records, or vote vectors
-	Found    int       `json:"found"`   // all findings; a checker may keep only the first
+	Name string `json:"name"`
+	// Claim is one of C1 to C4, or empty if the checker judges no claim.
+	Claim   string  `json:"claim,omitempty"`
+	Verdict Verdict `json:"verdict"`
+	// Checked counts the records or vote vectors that were judged.
+	Checked int `json:"checked"`
+	// Found counts all findings, of which Findings may have only the first few.
+	Found    int       `json:"found"`
 	Findings []Finding `json:"findings,omitempty"`
 }
 
 // Finding is one thing that a checker found, and how to see it again.
 type Finding struct {
-	Text    string `json:"text"` // a sentence
-	Seed    uint64 `json:"seed"`
-	Plan    string `json:"plan,omitempty"`    // file
-	History string `json:"history,omitempty"` // file
-	Replay  string `json:"replay,omitempty"`  // command
+	// Text describes the finding in a sentence.
+	Text string `json:"text"`
+	Seed uint64 `json:"seed"`
+	// Plan is the path of the plan file.
+	Plan string `json:"plan,omitempty"`
+	// History is the path of the history file.
+	History string `json:"history,omitempty"`
+	// Replay is the command that replays the run.
+	Replay string `json:"replay,omitempty"`
 }
 
 // Floor is a number that must be reached for a run to count.
@@ -110,51 +124,59 @@ type Floor struct {
 	Want int    `json:"want"`
 }
 
-// Cell is all runs of one configuration that had one kind of fault.
+// Cell summarises the runs of one configuration that had one kind of fault.
 type Cell struct {
-	Fault        string  `json:"fault"`
-	Config       string  `json:"config"` // for example: no persistence, guard on
+	Fault string `json:"fault"`
+	// Config describes the configuration, for example "no persistence, guard on".
+	Config       string  `json:"config"`
 	Injections   int     `json:"injections"`
 	Acquisitions int     `json:"acquisitions"`
 	C1           Verdict `json:"c1"`
 	C2           Verdict `json:"c2"`
-	C3           Verdict `json:"c3,omitempty"` // empty where nobody looked
-	C4           Verdict `json:"c4,omitempty"`
-	// Availability is, of the slots of time in which somebody wanted or held a
-	// name, the part in which somebody held it; 0 to 1.
+	// C3 and C4 are empty if they were not checked.
+	C3 Verdict `json:"c3,omitempty"`
+	C4 Verdict `json:"c4,omitempty"`
+	// Availability is a fraction from 0 to 1. It divides the periods in which a client held a name by the periods in
+	// which a client wanted or held it.
 	Availability float64 `json:"availability"`
-	// Recovery is from the beginning of a fault to the next lock that was asked
-	// for after it. Both are 0 where it was not measured.
+	// RecoveryP50 and RecoveryP99 are percentiles of the time from the start of a fault until a call made after that
+	// start first got a lock. Both are 0 if the time was not measured.
 	RecoveryP50 time.Duration `json:"recovery_p50_ns,omitempty"`
 	RecoveryP99 time.Duration `json:"recovery_p99_ns,omitempty"`
-	// Never is how many faults were followed by no lock until the end of their
-	// run: those near the end, and those that nobody could survive.
+	// Never counts the faults after which no lock was acquired in their run. Such a fault either came near the end of
+	// the run or made locking impossible.
 	Never int `json:"never_recovered,omitempty"`
 }
 
 // Control is a lock with a known flaw, which the suite must find.
 type Control struct {
-	Name     string     `json:"name"`
-	Changed  string     `json:"changed"` // what was changed in the library
-	Caught   bool       `json:"caught"`
-	Evidence string     `json:"evidence,omitempty"` // what was found, in a sentence
-	Schedule string     `json:"schedule,omitempty"` // the plan that shows it, as text
-	Directed *Detection `json:"directed,omitempty"` // by that schedule
-	Random   *Detection `json:"random,omitempty"`   // by random schedules
+	Name string `json:"name"`
+	// Changed says what was changed in the library to create the flaw.
+	Changed string `json:"changed"`
+	Caught  bool   `json:"caught"`
+	// Evidence says in a sentence what the suite found.
+	Evidence string `json:"evidence,omitempty"`
+	// Schedule is the text of the plan that exposes the flaw.
+	Schedule string `json:"schedule,omitempty"`
+	// Directed is the result of playing Schedule.
+	Directed *Detection `json:"directed,omitempty"`
+	// Random is the result of searching with random schedules.
+	Random *Detection `json:"random,omitempty"`
 }
 
-// Detection is how long one way of looking took. It is nil where that way was
-// not tried.
+// Detection is the result and the cost of one search for a flaw. A nil Detection means that the search was not run.
 type Detection struct {
-	Found bool          `json:"found"`
-	Seeds int           `json:"seeds"` // schedules that were run, up to the one that showed it
+	Found bool `json:"found"`
+	// Seeds counts the schedules that were run, up to the one that exposed the flaw.
+	Seeds int           `json:"seeds"`
 	Took  time.Duration `json:"took_ns"`
 }
 
 // Rung is one lock of the ladder.
 type Rung struct {
-	Name     string `json:"name"`
-	Flaw     string `json:"flaw,omitempty"` // that must be found; empty for this library
+	Name string `json:"name"`
+	// Flaw describes the flaw that the suite must find. It is empty for this library.
+	Flaw     string `json:"flaw,omitempty"`
 	Found    bool   `json:"found"`
 	Evidence string `json:"evidence,omitempty"`
 	Schedule string `json:"schedule,omitempty"`

@@ -33,14 +33,14 @@ func read(t *testing.T, path ...string) []byte {
 	return text
 }
 
-// small has one of everything, and a violation.
+// small returns a report with one entry of each kind and a violation.
 func small(t *testing.T) (r *Report) {
 	must(t, json.Unmarshal(read(t, "testdata", JSON), &r))
 	return r
 }
 
-// drawn is small with a second of a history that has all that can be drawn, at a pixel for
-// each millisecond, and some of it before and after.
+// drawn returns the report of small with a timeline of one second, at one pixel per millisecond. The history has
+// everything that can be drawn, and some records outside the window.
 func drawn(t *testing.T) *Report {
 	h, records, err := history.ReadAll(bytes.NewReader(read(t, "testdata", "timeline.jsonl")))
 	plan, planErr := fault.ParsePlan(h.Plan)
@@ -53,15 +53,15 @@ func drawn(t *testing.T) *Report {
 	return r
 }
 
-// written is one of the files of a report.
+// written writes a report and returns the content of the named file.
 func written(t *testing.T, r *Report, name string) string {
 	dir := filepath.Join(t.TempDir(), "new")
 	must(t, Write(dir, r))
 	return string(read(t, dir, name))
 }
 
-// Programs of users read the summary, and people the page: a change of either is to be seen.
-// Open testdata/report.html to look at it.
+// Programs read the summary and people read the page, so golden files make any change of either visible. Open
+// testdata/report.html to look at the page.
 func TestWrite(t *testing.T) {
 	for name, r := range map[string]*Report{JSON: small(t), HTML: drawn(t)} {
 		got := written(t, r, name)
@@ -78,7 +78,7 @@ func TestWrite(t *testing.T) {
 	}
 }
 
-// False beats unknown beats true, and each reason is said.
+// The worst verdict of any part becomes the verdict of the run, and every reason is reported.
 func TestJudge(t *testing.T) {
 	for _, c := range []struct {
 		change func(*Report, *Tier)
@@ -169,10 +169,10 @@ func TestWorst(t *testing.T) {
 	}
 }
 
-// Each kind of fault has a look of its own, or one that it shares.
+// Every kind of fault has a CSS class.
 func TestLooks(t *testing.T) {
 	for _, kind := range fault.Kinds() {
-		if looks[kind] == "" {
+		if faultClasses[kind] == "" {
 			t.Errorf("%s has none", kind)
 		}
 	}
@@ -190,7 +190,7 @@ func TestMinHoldIsNamed(t *testing.T) {
 	}
 }
 
-// Tokens leave out what all have in common, never so much that they mislead.
+// The labels of tokens omit common leading digits, unless that would mislead.
 func TestTokens(t *testing.T) {
 	for want, tokens := range map[string][2]uint64{
 		"…123 …456":                     {17950000000123, 17950000000456},
@@ -212,7 +212,8 @@ func TestRuler(t *testing.T) {
 		{0, 1000 * ms}:           "0 s 0.1 s 0.2 s 0.3 s 0.4 s 0.5 s 0.6 s 0.7 s 0.8 s 0.9 s 1 s",
 		{7 * ms, 12 * ms}:        "0.007 s 0.0075 s 0.008 s 0.0085 s 0.009 s 0.0095 s 0.01 s 0.0105 s 0.011 s 0.0115 s 0.012 s",
 		{30 * time.Second, 41e9}: "30 s 31 s 32 s 33 s 34 s 35 s 36 s 37 s 38 s 39 s 40 s 41 s",
-		{5, 5}:                   "0.000000005 s 0.000000006 s", // not drawn without end
+		// An empty window must not make the ruler loop for ever.
+		{5, 5}: "0.000000005 s 0.000000006 s",
 	} {
 		var got []string
 		for _, tick := range (Timeline{Window: w}).draw("t", 9).Ticks {

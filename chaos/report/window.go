@@ -10,12 +10,15 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Timeline is a window of one history, which is drawn.
+// Timeline is a part of one history that the page draws.
 type Timeline struct {
-	Title   string `json:"title"` // whose history: the tier and the seed
-	Why     string `json:"why"`   // this window, as Worst says it
+	// Title identifies the history by its tier and seed.
+	Title string `json:"title"`
+	// Why is the reason for choosing this window, as Worst returns it.
+	Why     string `json:"why"`
 	History string `json:"history,omitempty"`
-	Replay  string `json:"replay,omitempty"` // command
+	// Replay is the command that replays the run.
+	Replay string `json:"replay,omitempty"`
 	Window
 	Marks []Mark `json:"marks,omitempty"`
 
@@ -23,13 +26,13 @@ type Timeline struct {
 	Records []history.Record `json:"-"`
 }
 
-// Window is a part of a history, in the time of its records.
+// Window is an interval of a history, measured from the start of the run.
 type Window struct {
 	From time.Duration `json:"from_ns"`
 	To   time.Duration `json:"to_ns"`
 }
 
-// Mark is what a checker found at a time, and for a Name if it has one.
+// Mark locates a finding on a timeline. Name is empty if the finding is not about one lock.
 type Mark struct {
 	Name string        `json:"name,omitempty"`
 	From time.Duration `json:"from_ns"`
@@ -37,9 +40,8 @@ type Mark struct {
 	Text string        `json:"text"`
 }
 
-// Worst chooses the window of a history that is worth a look, and says why:
-// around the first of the marks or of two holds at once, whichever comes first,
-// else where most faults meet.
+// Worst chooses the most interesting window of a history, and returns the reason for the choice. The window surrounds
+// the earliest mark or double grant. If there is neither, it is the window in which the most faults begin.
 func Worst(records []history.Record, marks []Mark, width time.Duration) (Window, string) {
 	end := time.Duration(0)
 	var starts []time.Duration
@@ -70,8 +72,8 @@ func Worst(records []history.Record, marks []Mark, width time.Duration) (Window,
 	return fit(starts[best] - width/20), fmt.Sprintf("where the most faults meet: %d", most)
 }
 
-// overlaps are the times at which two clients believed in one name that they may
-// not share. (Too many permits are not among them: a checker counts those.)
+// overlaps returns the times at which two clients had conflicting holds of one lock. It leaves semaphores with too many
+// holders to the checkers.
 func overlaps(records []history.Record) (found []Mark) {
 	for _, crowd := range history.Crowds(records) {
 		if first, then := crowd.Other, crowd.Hold; then.Mode != history.Permit {
@@ -83,21 +85,21 @@ func overlaps(records []history.Record) (found []Mark) {
 	return found
 }
 
-// shown says whether a record has a part in the window.
-func (w Window) shown(r history.Record) bool {
+// shows reports whether a record is of a kind that is drawn and lies at least partly in the window.
+func (w Window) shows(r history.Record) bool {
 	drawn := slices.Contains([]history.Kind{history.Hold, history.Try, history.Read, history.Write, history.Fault}, r.Kind)
 	return drawn && r.Call <= w.To && max(r.Call, r.Return, r.End) >= w.From
 }
 
-// narrow makes the window smaller until at most limit records are drawn in it,
-// around its first mark, or else its middle.
+// narrow shrinks the window until it shows at most limit records. It shrinks towards the first mark in the window, or
+// towards the middle if there is no mark.
 func (t Timeline) narrow(limit int) Window {
 	w := t.Window
 	focus := (w.From + w.To) / 2
 	if i := slices.IndexFunc(t.Marks, func(m Mark) bool { return m.From >= w.From && m.From <= w.To }); i >= 0 {
 		focus = t.Marks[i].From
 	}
-	for in := those(t.Records, w.shown); len(in) > limit && w.To-w.From >= time.Microsecond; in = those(in, w.shown) {
+	for in := filter(t.Records, w.shows); len(in) > limit && w.To-w.From >= time.Microsecond; in = filter(in, w.shows) {
 		w.From, w.To = focus-(focus-w.From)*4/5, focus+(w.To-focus)*4/5
 	}
 	return w

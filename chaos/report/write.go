@@ -19,17 +19,19 @@ var templates embed.FS
 //go:embed style.css
 var style template.CSS
 
-// Files that Write makes.
+// These are the names of the files that Write creates.
 const (
 	HTML = "report.html"
 	JSON = "summary.json"
 )
 
-// Of what there may be thousands, the page shows so many, and says so: it must
-// stay one that a phone can open. The summary has all of it.
+// These limits keep the page small enough for a phone. The page says when it omits something, and summary.json has all
+// findings of the Report.
 const (
-	findingsShown = 10   // of a check
-	recordsDrawn  = 1500 // by all timelines together
+	// findingsShown is the most findings that are shown for one check.
+	findingsShown = 10
+	// recordsDrawn is the most records that are drawn in all timelines together.
+	recordsDrawn = 1500
 )
 
 var page = template.Must(template.New("page.html").Funcs(template.FuncMap{
@@ -41,8 +43,8 @@ var page = template.Must(template.New("page.html").Funcs(template.FuncMap{
 	"few":     func(all []Finding) []Finding { return all[:min(len(all), findingsShown)] },
 }).ParseFS(templates, "*.html"))
 
-// summary is the report with its verdict. Its JSON is without the records of timelines; its
-// methods are for the page.
+// summary is a report together with its verdict. Its JSON omits the records of the timelines. The template of the page
+// calls its methods.
 type summary struct {
 	Verdict Verdict  `json:"verdict"`
 	Line    string   `json:"line"`
@@ -80,7 +82,7 @@ func (s summary) Found() bool {
 	})
 }
 
-// Drawings are the timelines, laid out.
+// Drawings returns the layout of each timeline.
 func (s summary) Drawings() (list []*drawing) {
 	for i, t := range s.Timelines {
 		list = append(list, t.draw(fmt.Sprintf("t%d", i+1), recordsDrawn/len(s.Timelines)))
@@ -88,8 +90,8 @@ func (s summary) Drawings() (list []*drawing) {
 	return list
 }
 
-// grid is the matrix: its faults and configurations, in the order in which they first occur,
-// and the cells by both.
+// grid arranges the matrix as a table. Faults and Configs are in the order of their first occurrence, and Cells is
+// indexed by fault and then by configuration.
 type grid struct {
 	Faults, Configs []string
 	Cells           map[string]map[string]*Cell

@@ -1,0 +1,139 @@
+package check
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+)
+
+// callIndex has all calls for one name, with precomputed intervals, so that judging one call needs no pass over the
+// others. The key of each map is the mode of the call that is judged.
+type callIndex struct {
+	// calls is sorted by the time of the call.
+	calls []*call
+	// sets has the waiting calls that ask for a set of names.
+	sets []*call
+	// writes has the exclusive holds, in the order in which they were granted.
+	writes []*call
+	// giveUps has the times at which waiters for a lock gave up, in order.
+	giveUps []time.Duration
+	// spare has the times at which the name was available and no call took it within the bound for a grant.
+	spare map[history.Mode][]interval
+	// crowded has the times at which a try may fail, since too many others hold or ask.
+	crowded map[history.Mode][]interval
+	// splits has the times at which the name or a permit may be split among callers.
+	splits []interval
+	order  order
+}
+
+// newCallIndex prepares the calls for a name.
+//
+// A hold counts as using the name from b.grant before its grant. So if 9 of 100 permits are held at some moment, and 8
+// more are granted within b.grant, then 83 were spare at that moment. It would be wrong to ask only whether some permit
+// is free all the time, because in a busy semaphore a permit is always on its way to a waiter.
+//
+// A waiter for a permit that gives up also counts as use, since the nodes may just have chosen it. A waiter for a lock
+// that gives up does not count, because a stream of such waiters would hide that the lock is free. Fair calls for
+// permits are served one or two at a time, so no permit is spare during the turn of such a call.
+func newCallIndex(calls []*call, b bounds, h health) *callIndex {
+	l := &callIndex{calls: calls, splits: splits(calls, b), order: newOrder(calls)}
+	permits := 1
+	var used, present, writers, fairTurns []interval
+	for _, c := range calls {
+		permits = max(permits, c.Permits)
+		if c.Set > 0 && c.waits() {
+			l.sets = append(l.sets, c)
+		}
+		if c.Kind == history.Hold && c.Mode == history.Exclusive {
+			l.writes = append(l.writes, c)
+		}
+		if c.Kind == history.Hold || c.Granted > 0 || c.waits() && c.Mode == history.Permit {
+			used = append(used, interval{c.served - b.grant, c.gone})
+		} else if c.waits() {
+			l.giveUps = append(l.giveUps, c.served)
+		}
+		if c.Mode == history.Permit && c.waits() && c.uses(fault.FairFeature) {
+			fairTurns = append(fairTurns, interval{c.served - b.grant, c.served})
+		}
+		present = append(present, h.whilePresent(c.Client, interval{c.Call, c.gone + b.grant})...)
+		if c.Mode == history.Exclusive {
+			// A writer blocks later readers even while it is only waiting.
+			writers = append(writers, h.whilePresent(c.Client, interval{c.Call - b.grant, c.gone + b.grant})...)
+		}
+	}
+	slices.Sort(l.giveUps)
+	slices.SortStableFunc(l.writes, func(a, b *call) int { return cmp.Compare(a.served, b.served) })
+	unused := outside(slices.Concat(used, l.splits))
+	l.spare = map[history.Mode][]interval{
+		history.Exclusive: unused,
+		history.Shared:    covered(append(outside(slices.Concat(writers, l.splits)), unused...), 1),
+		history.Permit:    outside(slices.Concat(covered(used, permits), nearlyFull(used, permits, l.splits), fairTurns)),
+	}
+	// The thresholds allow for the fact that present includes the try that is judged.
+	l.crowded = map[history.Mode][]interval{
+		history.Exclusive: covered(present, 2),
+		history.Shared:    covered(writers, 1),
+		history.Permit:    covered(present, permits+1),
+	}
+	return l
+}
+
+// giveUpsBetween returns how many waiters gave up after one time and before another.
+func (l *callIndex) giveUpsBetween(after, before time.Duration) int {
+	first, _ := slices.BinarySearch(l.giveUps, after+1)
+	end, _ := slices.BinarySearch(l.giveUps, before)
+	return end - first
+}
+
+// writerAt returns the call that holds the name exclusively at a time, or nil.
+func (l *callIndex) writerAt(at time.Duration) *call {
+	granted := sort.Search(len(l.writes), func(i int) bool { return l.writes[i].served > at })
+	if granted == 0 || history.End(l.writes[granted-1].Record) < at {
+		return nil
+	}
+	return l.writes[granted-1]
+}
+
+// splits returns the times at which the nodes may have given a name or a permit to different callers. A split needs no
+// fault, only two requests that reach the nodes in different orders. A release can race with a waiter that enters or
+// leaves the queues. For permits, any two releases or first rounds can race as well.
+func splits(calls []*call, b bounds) []interval {
+	var releases, moves, forPermits []interval
+	for _, c := range calls {
+		release := interval{c.End, c.Freed}
+		releases = append(releases, release)
+		if c.waits() {
+			moves = append(moves, interval{c.Call, min(c.Call+b.enqueue, c.served)})
+		}
+		if c.waits() && c.Kind == history.Try {
+			moves = append(moves, interval{c.served - b.round, c.served + b.round})
+		}
+		if c.Mode == history.Permit {
+			forPermits = append(forPermits, release, interval{c.Call, min(c.Call+b.round, c.served)})
+		}
+	}
+	races := covered(append(covered(releases, 1), covered(moves, 1)...), 2)
+	races = append(races, covered(forPermits, 2)...)
+	cost := b.lockSplit
+	if len(forPermits) > 0 {
+		cost = b.permitSplit
+	}
+	for i := range races {
+		races[i].to += cost
+	}
+	return covered(races, 1)
+}
+
+// nearlyFull returns the times at which splits explain all unused permits. Splits may explain two permits or a tenth of
+// the permits, whichever is more, because the requests for a large semaphore overlap all the time.
+func nearlyFull(used []interval, permits int, splits []interval) []interval {
+	least := permits - max(2, permits/10)
+	if least < 1 {
+		return splits
+	}
+	return covered(append(covered(used, least), splits...), 2)
+}
