@@ -180,7 +180,8 @@ func (f findings) into(r Result) Result {
 	slices.SortStableFunc(f, func(a, b Finding) int { return cmp.Compare(a.From, b.From) })
 	for _, found := range f {
 		r.Verdict = r.Verdict.And(found.Verdict())
-		if r.Counts[found.Kind]++; r.Counts[found.Kind] <= findingsPerKind {
+		r.Counts[found.Kind]++
+		if r.Counts[found.Kind] <= findingsPerKind {
 			r.Findings = append(r.Findings, found)
 		}
 	}

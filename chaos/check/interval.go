@@ -28,7 +28,8 @@ func covered(list []interval, least int) (times []interval) {
 	slices.SortFunc(edges, func(a, b edge) int { return cmp.Or(cmp.Compare(a.at, b.at), b.step-a.step) })
 	n := 0
 	for _, e := range edges {
-		if n += e.step; n == least && e.step > 0 {
+		n += e.step
+		if n == least && e.step > 0 {
 			times = append(times, interval{e.at, never})
 		} else if n == least-1 && e.step < 0 {
 			times[len(times)-1].to = e.at
@@ -41,7 +42,8 @@ func covered(list []interval, least int) (times []interval) {
 func outside(list []interval) (times []interval) {
 	from := time.Duration(0)
 	for _, s := range covered(list, 1) {
-		times, from = append(times, interval{from, s.from}), s.to
+		times = append(times, interval{from, s.from})
+		from = s.to
 	}
 	return append(times, interval{from, never})
 }

@@ -57,7 +57,8 @@ func (s *Spread) Add(o *Spread) {
 func (s *Spread) Quantile(q float64) time.Duration {
 	rank, seen := int(q*float64(s.N)+0.999999), 0
 	for b, n := range s.buckets {
-		if seen += int(n); n > 0 && seen >= max(rank, 1) {
+		seen += int(n)
+		if n > 0 && seen >= max(rank, 1) {
 			return min(bucketMax(b), s.Max)
 		}
 	}
@@ -90,7 +91,8 @@ func (s *Spread) UnmarshalJSON(text []byte) error {
 	*s = Spread{Max: j.Max}
 	for b, n := range j.Buckets {
 		if b >= 0 && b < len(s.buckets) {
-			s.buckets[b], s.N = n, s.N+int(n)
+			s.buckets[b] = n
+			s.N += int(n)
 		}
 	}
 	return nil

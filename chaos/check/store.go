@@ -100,7 +100,9 @@ func (c *cell) replay(accesses []history.Record, kills int) {
 
 // accept checks the next accepted access and advances the state.
 func (c *cell) accept(r history.Record) {
-	gap, value, pair := r.Order-c.last.Order-1, c.last.Value, about(c.last, r)
+	gap := r.Order - c.last.Order - 1
+	value := c.last.Value
+	pair := about(c.last, r)
 	if gap < 0 {
 		c.found.add(WrongValue, pair, "%s: the store accepted two accesses as its %d. (of %s at %v, and of %s at %v)",
 			r.Name, r.Order, who(c.last), c.last.Call, who(r), r.Call)
@@ -127,7 +129,8 @@ func (c *cell) accept(r history.Record) {
 		c.missing += int(min(gap, hugeGap))
 		c.unexplainedWrites += int(min(c.unexplained(value, observed), hugeGap))
 	}
-	c.maxToken, c.last = max(c.maxToken, r.Token), r
+	c.maxToken = max(c.maxToken, r.Token)
+	c.last = r
 	if r.Kind == history.Write {
 		c.lastWrite = r
 	}

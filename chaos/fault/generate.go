@@ -56,7 +56,8 @@ func Generate(p Plan, kinds []Kind, points bool) Plan {
 	p.Faults = nil
 	calm := p.Duration / 10
 	for at := calm; len(kinds) > 0; {
-		if at += time.Duration(g.ExpFloat64() * float64(p.TTL) * 2 / 3); at >= p.Duration-calm {
+		at += time.Duration(g.ExpFloat64() * float64(p.TTL) * 2 / 3)
+		if at >= p.Duration-calm {
 			break
 		}
 		if f := (Fault{At: at, Kind: Pick(g.Dice, kinds...)}); g.place(&f) {

@@ -121,7 +121,8 @@ func (d *drawing) drawRuler() {
 	perNS := d.W / float64(d.To-d.From)
 	step := time.Duration(1)
 	for by := 0; perNS*float64(step) < 90; by++ {
-		step = step * []time.Duration{2, 5, 2}[by%3] / []time.Duration{1, 2, 1}[by%3] // 1, 2, 5, 10
+		// The step grows in the sequence 1, 2, 5, 10, 20, 50.
+		step = step * []time.Duration{2, 5, 2}[by%3] / []time.Duration{1, 2, 1}[by%3]
 	}
 	for at := (d.From + step - 1) / step * step; at <= d.To; at += step {
 		d.Ticks = append(d.Ticks, box{X: d.x(at), Label: moment(at)})
@@ -157,7 +158,9 @@ func (d *drawing) drawNames(y float64) float64 {
 	for _, p := range d.places {
 		l := box{Label: "client " + strconv.Itoa(p.client), Class: "client " + colour(p.client), Y: y, H: rowH}
 		if p.client == 0 {
-			l.Label, l.Class, l.H = p.name, "name", rowH+4
+			l.Label = p.name
+			l.Class = "name"
+			l.H = rowH + 4
 		}
 		d.Lanes = append(d.Lanes, l)
 		d.rowY[p] = y

@@ -27,7 +27,8 @@ func (r *Report) Totals() (t Totals) {
 		t.DoubleGrants += tier.DoubleGrants
 		t.StaleWrites += tier.StaleWrites
 		for kind, n := range tier.Faults {
-			if t.Faults += n; n > 0 {
+			t.Faults += n
+			if n > 0 {
 				kinds[kind] = true
 			}
 		}

@@ -105,7 +105,8 @@ func (s summary) Grid() grid {
 			g.Configs = append(g.Configs, c.Config)
 		}
 		if g.Cells[c.Fault] == nil {
-			g.Faults, g.Cells[c.Fault] = append(g.Faults, c.Fault), map[string]*Cell{}
+			g.Faults = append(g.Faults, c.Fault)
+			g.Cells[c.Fault] = map[string]*Cell{}
 		}
 		g.Cells[c.Fault][c.Config] = &c
 	}

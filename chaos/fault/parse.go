@@ -1,0 +1,143 @@
+package fault
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Parse reads a fault in the format that Fault.String writes.
+func Parse(text string) (Fault, error) {
+	p := faultParser{words: strings.Fields(text)}
+	if err := p.parse(); err != nil {
+		return Fault{}, fmt.Errorf("fault %q: %v; write for example: 1.2s +800ms node 2,3 kill-empty", text, err)
+	}
+	return p.fault, nil
+}
+
+// faultParser consumes the words of one fault from left to right, and fills in the fault as it goes.
+type faultParser struct {
+	words []string
+	fault Fault
+}
+
+// next consumes one word. It returns "" if no word is left.
+func (p *faultParser) next() string {
+	if len(p.words) == 0 {
+		return ""
+	}
+	word := p.words[0]
+	p.words = p.words[1:]
+	return word
+}
+
+// parse reads the whole fault, and stops at the first problem.
+func (p *faultParser) parse() (err error) {
+	if err := p.parseTimes(); err != nil {
+		return err
+	}
+	targetType := p.next()
+	target := p.next()
+	f := &p.fault
+	f.Kind = Kind(p.next())
+	t, known := traits[f.Kind]
+	if !known {
+		return fmt.Errorf("kind %q is none of %v", f.Kind, Kinds())
+	}
+	if err := p.parseTarget(targetType, target); err != nil {
+		return err
+	}
+	if t.takesBy {
+		f.By, err = time.ParseDuration(p.next())
+		if err != nil {
+			return fmt.Errorf("%s needs a duration", f.Kind)
+		}
+	}
+	if err := p.parsePoint(); err != nil {
+		return err
+	}
+	switch {
+	case len(p.words) > 0:
+		return fmt.Errorf("too much at its end: %s", strings.Join(p.words, " "))
+	case (f.On == nil) == (target == "?"):
+		return errors.New("a point goes with node ?, and node ? with a point")
+	case t.instant != (f.For == 0):
+		return errors.New("how long it lasts is missing, or does not apply")
+	}
+	return nil
+}
+
+// parseTimes reads the start of the fault and its optional duration.
+func (p *faultParser) parseTimes() (err error) {
+	f := &p.fault
+	f.At, err = time.ParseDuration(p.next())
+	if err != nil || f.At < 0 {
+		return errors.New("it begins with the time, from 0 on")
+	}
+	if len(p.words) > 0 && strings.HasPrefix(p.words[0], "+") {
+		f.For, err = time.ParseDuration(p.next()[1:])
+		if err != nil || f.For <= 0 {
+			return errors.New("after + comes how long it lasts")
+		}
+	}
+	return nil
+}
+
+// parseTarget interprets the two words before the kind, such as "node 2,3" or "client all". For a partition it also
+// reads the list of nodes that follows the kind.
+func (p *faultParser) parseTarget(targetType, target string) (err error) {
+	f := &p.fault
+	t := traits[f.Kind]
+	switch {
+	case targetType == "client" && t.allClients:
+		if target != "all" {
+			return fmt.Errorf("%s is done to all clients: client all", f.Kind)
+		}
+	case targetType == "client" && t.client:
+		f.Client, err = strconv.Atoi(target)
+		if err != nil || f.Client < 1 {
+			return errors.New("clients are numbered from 1")
+		}
+		if t.partition {
+			f.Nodes = parseNodes(p.next())
+			if f.Nodes == nil {
+				return fmt.Errorf("%s needs the nodes that are out of reach", f.Kind)
+			}
+		}
+	case targetType == "node" && !t.client:
+		f.Nodes = parseNodes(target)
+		if f.Nodes == nil && target != "?" {
+			return errors.New("nodes are numbered from 1, or ? with a point")
+		}
+	default:
+		return errors.New("it is done to a node or to a client, as its kind is")
+	}
+	return nil
+}
+
+// parsePoint reads the optional failpoint at the end, such as "on acquire after 2".
+func (p *faultParser) parsePoint() error {
+	if len(p.words) != 4 || p.words[0] != "on" {
+		return nil
+	}
+	op := Op(p.words[1])
+	when := p.words[2]
+	vote, err := strconv.Atoi(p.words[3])
+	if err != nil || vote < 1 || (when != "before" && when != "after") || !slices.Contains([]Op{Acquire, Extend, Release}, op) {
+		return errors.New("a point is: on acquire|extend|release before|after VOTE")
+	}
+	p.fault.On = &Point{Op: op, After: when == "after", Vote: vote}
+	p.words = nil
+	return nil
+}
+
+// parseNodes parses a comma-separated list of node numbers. It returns nil if the list is invalid.
+func parseNodes(text string) (nodes []int) {
+	if parseList(text, &nodes) != nil || slices.Min(nodes) < 1 {
+		return nil
+	}
+	return nodes
+}
