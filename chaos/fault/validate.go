@@ -263,7 +263,7 @@ func (p *Plan) validateCluster(list *problems) {
 		listed[f.String()] = true
 		// A hash slot can move only to the one master of the cluster that serves no node.
 		if (f.Kind == MoveSlot || f.Kind == AbandonMove) && len(f.Nodes) > 1 {
-			list.add("fault %.100s: one slot moves at a time", f)
+			list.add("fault %.100s: one hash slot moves at a time", f)
 		}
 		if f.On != nil && f.Kind.OfCluster() && f.Kind != CutBus {
 			list.add("fault %.100s: it takes too long to happen at a point", f)
