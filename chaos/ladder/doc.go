@@ -1,18 +1,15 @@
-// Package ladder has the locks that people build on one Redis before they come
-// to a majority, from a bare SETNX to a watchdog, and then that majority
-// without and with the restart guard. Each rung mends what the one below it
-// gets wrong, and has a flaw of its own, which a schedule shows on real
-// servers. The last is this library, in which nothing may be found.
+// Package ladder shows that the checkers find the flaws of well-known Redis locks. Each lock is a rung of a ladder. The
+// rungs lead from a bare SETNX on one server to a lock with a renewing watchdog, and then to a majority without and
+// with the restart guard. Each rung improves on the one below, but has a flaw that a schedule shows on real servers.
+// The exception is the last rung: it is this library, and must pass every schedule.
 //
-// The rungs are what their users would write, mistakes included: none of them
-// is to be used.
+// The lower rungs contain their usual mistakes on purpose. Do not use them as locks.
 //
-// # What a holder believes
+// # How long a lock counts as held
 //
-// A lock is believed for as long as its user would. On the rungs below the
-// watchdog nobody counts the time: whoever has acquired goes on until he has
-// unlocked, whatever the key's expiry (Until is for ever). With the watchdog the
-// holder reckons as Redisson's users do: a TTL from the last renewal that was
-// confirmed, or from the acquisition, by his own clock from before the command
-// was sent; and he is told when a renewal finds the lock gone.
+// A lock counts as held for as long as its user would rely on it. Below the watchdog rung, a holder does not track
+// time. It works until it unlocks, even if the key has expired, so Until lies in the far future. With the watchdog, a
+// holder relies on the lock as Redisson's users do: for one TTL from the acquisition or the last confirmed renewal.
+// That TTL runs on the holder's clock from just before the command was sent. The holder is also told when a renewal
+// finds the lock gone.
 package ladder

@@ -15,7 +15,7 @@ func init() { logging.Disable() }
 // Every flaw is found, and none in this library.
 func TestEveryRungIsCaught(t *testing.T) {
 	redlocktest.RequireServer(t)
-	t.Parallel() // it mostly waits
+	t.Parallel() // The test mostly waits.
 	rungs, err := Run(t.Context())
 	if err != nil {
 		t.Error(err)
@@ -28,8 +28,8 @@ func TestEveryRungIsCaught(t *testing.T) {
 	}
 }
 
-// On each rung the flaw of the one before is gone. (Those of the last two are
-// covered above, with this library.)
+// The flaw of each rung is gone on the rung that claims to mend it. TestEveryRungIsCaught covers the last step, from
+// the unguarded majority to this library.
 func TestEveryRungMendsTheLast(t *testing.T) {
 	redlocktest.RequireServer(t)
 	t.Parallel()
@@ -37,12 +37,12 @@ func TestEveryRungMendsTheLast(t *testing.T) {
 	var plays sync.WaitGroup // The schedules mostly wait, and each has servers of its own.
 	for i, r := range rungs[:len(rungs)-2] {
 		better := rungs[i+1]
-		if better.shownBy == r.shownBy { // the same in another way
+		if better.shownBy == r.shownBy { // The next rung has the same flaw.
 			better = rungs[i+2]
 		}
 		s := schedules[slices.IndexFunc(schedules, func(s schedule) bool { return s.name == r.shownBy })]
 		plays.Go(func() {
-			if _, found, err := better.perform(t.Context(), s); err != nil || slices.ContainsFunc(found, s.shows) {
+			if _, found, err := better.playWithRetries(t.Context(), s); err != nil || slices.ContainsFunc(found, s.shows) {
 				t.Errorf("%s, %s: %v, %v", better.Title, s.name, found, err)
 			}
 		})

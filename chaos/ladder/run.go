@@ -18,16 +18,15 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Run plays every rung under the schedule that shows its flaw, and this library under all of them, on
-// real redis-server processes. Good news is that each flaw is found, and nothing on the last rung.
-// The error tells of schedules that could not be played. If ctx ends, the error is that of ctx, and
-// only those rungs are returned on which something was found before.
+// Run plays each flawed rung under the schedule that shows its flaw, and this library under all schedules, on real
+// redis-server processes. The expected result is a finding on every rung but the last. The error reports schedules that
+// could not be played. If ctx ends, Run returns the error of ctx and only the rungs that already have a finding.
 func Run(ctx context.Context) ([]report.Rung, error) {
 	found := make([]report.Rung, len(Rungs()))
 	var errs error
 	var mu sync.Mutex
 	var all sync.WaitGroup
-	free := make(chan struct{}, 6) // they mostly wait
+	running := make(chan struct{}, 6) // Schedules mostly wait, so several can run at once.
 	for i, r := range Rungs() {
 		entry := &found[i]
 		entry.Name, entry.Flaw = r.Title, r.Flaw
@@ -37,9 +36,9 @@ func Run(ctx context.Context) ([]report.Rung, error) {
 			}
 			entry.Schedule = strings.TrimPrefix(entry.Schedule+"; "+s.name, "; ")
 			all.Go(func() {
-				free <- struct{}{}
-				holds, findings, err := r.perform(ctx, s)
-				<-free
+				running <- struct{}{}
+				holds, findings, err := r.playWithRetries(ctx, s)
+				<-running
 				mu.Lock()
 				defer mu.Unlock()
 				entry.Holds += holds
@@ -59,7 +58,7 @@ func Run(ctx context.Context) ([]report.Rung, error) {
 
 // shows says whether a finding is the one that the schedule is about.
 func (s schedule) shows(f check.Finding) bool {
-	if s.pair == nil {
+	if s.doubleHolders == nil {
 		return f.Kind == check.Stuck
 	}
 	var pair []int
@@ -67,14 +66,14 @@ func (s schedule) shows(f check.Finding) bool {
 		pair = append(pair, r.Client)
 	}
 	slices.Sort(pair)
-	return f.Kind == check.DoubleGrant && slices.Equal(pair, s.pair)
+	return f.Kind == check.DoubleGrant && slices.Equal(pair, s.doubleHolders)
 }
 
-// perform plays a schedule. If that shows nothing, or not the flaw that it is there for, the machine
-// may be busy: it is played again with twice the TTL, by which all of its times are measured.
-func (r Rung) perform(ctx context.Context, s schedule) (holds int, findings []check.Finding, err error) {
+// playWithRetries plays a schedule. If the schedule fails or misses the expected flaw, the machine may be busy. It is
+// then repeated with twice the TTL, which doubles all its times.
+func (r Rung) playWithRetries(ctx context.Context, s schedule) (holds int, findings []check.Finding, err error) {
 	for ttl := 2 * time.Second; ttl <= 32*time.Second && ctx.Err() == nil; ttl *= 2 {
-		holds, findings, err = r.once(ctx, s, ttl)
+		holds, findings, err = r.playOnce(ctx, s, ttl)
 		if err == nil && (r.shownBy != s.name || slices.ContainsFunc(findings, s.shows)) {
 			break
 		}
@@ -95,14 +94,15 @@ type play struct {
 	fleet *redlocktest.Fleet
 }
 
-// once judges a play by the rules of a lock without tokens: C1, and that its names can be had again.
-func (r Rung) once(ctx context.Context, s schedule, ttl time.Duration) (holds int, findings []check.Finding, err error) {
+// playOnce plays a schedule on new servers. It checks only what a lock without tokens can promise: C1, and that the
+// name can be acquired again.
+func (r Rung) playOnce(ctx context.Context, s schedule, ttl time.Duration) (holds int, findings []check.Finding, err error) {
 	fleet, err := redlocktest.Start(r.nodes(), redlocktest.Processes())
 	if err != nil {
 		return 0, nil, err
 	}
 	defer fleet.Close()
-	p := &play{scene.Scene{Name: name, TTL: ttl, Patience: ttl * 3 / 2}, r, fleet}
+	p := &play{scene.Scene{Name: lockName, TTL: ttl, Patience: ttl * 3 / 2}, r, fleet}
 	records, err := p.Play(ctx, func() {
 		first := p.actor()
 		if ours, ok := first.Locker.(workload.Redlock); ok {
@@ -116,19 +116,19 @@ func (r Rung) once(ctx context.Context, s schedule, ttl time.Duration) (holds in
 	return sum.Stats.Holds, sum.Violations(), err
 }
 
-// actor is a process of its own, as far as servers can see.
+// actor is a client with its own connections, so that the servers see it as a separate process.
 type actor struct {
 	scene.Actor
-	*leash
+	*clientHook
 }
 
 func (p *play) actor() actor {
-	l, clients := &leash{}, p.fleet.Clients()
+	hook, clients := &clientHook{}, p.fleet.Clients()
 	for _, c := range clients {
-		c.AddHook(l)
+		c.AddHook(hook)
 	}
 	lock, end, err := p.rung.Open(clients, p.TTL)
 	p.Check(err)
 	p.Defer(end)
-	return actor{p.Actor(lock), l}
+	return actor{p.Actor(lock), hook}
 }

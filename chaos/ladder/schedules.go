@@ -10,18 +10,21 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-const name = "ladder"
+const lockName = "ladder"
 
 var plain workload.How
 
 func lease(d time.Duration) workload.How { return workload.How{Lease: d} }
 
-// schedule is one course of events that a lock has to survive. Its steps wait
-// for one another, not for the clock, so that it shows the same on any machine.
+// schedule is one sequence of events that a lock has to survive. Its steps wait for one another, not for the clock, so
+// that it has the same result on any machine.
 type schedule struct {
 	name string
-	pair []int                  // the clients who hold at once because of its flaw; none for a name that is locked for ever
-	play func(p *play, a actor) // a is client 1
+	// doubleHolders are the two clients that hold a flawed lock at the same time. It is nil if the flaw leaves the name
+	// locked for ever.
+	doubleHolders []int
+	// play runs the steps. The actor a is client 1.
+	play func(p *play, a actor)
 }
 
 var schedules = []schedule{
@@ -32,7 +35,7 @@ var schedules = []schedule{
 		p.actor().Needs(plain, p.Bound())
 	}},
 	{"dies acquiring", nil, func(p *play, a actor) {
-		a.doomed.Store(true)
+		a.diesAfterCommand.Store(true)
 		a.Within(p.TTL / 3).Fails(plain)
 		p.actor().Needs(plain, p.Bound())
 	}},
@@ -46,51 +49,53 @@ var schedules = []schedule{
 		first.Unlock()
 		p.actor().Within(p.TTL / 8).Try(plain)
 	}},
-	// 1 unlocks in time, but is stopped before the command that deletes, until 2 has the lock.
+	// Client 1 unlocks in time, but is paused before the command that deletes the key, until client 2 has the lock.
 	{"expires between compare and delete", []int{2, 3}, func(p *play, a actor) {
 		first := a.Gets(lease(p.TTL / 3))
-		a.deletes.Lock()
+		a.deleteGate.Lock()
 		p.Go(first.Unlock)
 		second := p.actor().Try(lease(p.TTL))
-		a.deletes.Unlock()
+		a.deleteGate.Unlock()
 		p.Given(second != nil, "client 2 gets the lock")
-		first.Unlock() // waits for the one above
+		first.Unlock() // This call waits until the concurrent Unlock has returned.
 		p.actor().Within(p.TTL / 8).Try(plain)
 	}},
-	// 1 holds on all servers, and one loses its data, as a replica does that is promoted before it
-	// has heard of the lock.
+	// Client 1 holds the lock on all servers. One server then loses its data, like a replica that is promoted before it
+	// has received the lock.
 	{"restarts empty", []int{1, 2}, func(p *play, a actor) {
 		first := a.Gets(plain)
-		for len(p.fleet.Keys(name)[name]) < p.fleet.Len() {
-			p.inTime(first)
+		for len(p.fleet.Keys(lockName)[lockName]) < p.fleet.Len() {
+			p.requireTimeLeft(first)
 			time.Sleep(time.Millisecond)
 		}
-		p.forget(a, first, p.fleet.Node(0))
+		p.restartEmpty(a, first, p.fleet.Node(0))
 		p.actor().Within(p.TTL / 4).Try(plain)
 	}},
-	// 1 holds on nodes 1 to 3, since 4 and 5 are down. Node 3 restarts empty, 4 and 5 return,
-	// and 2, which never saw the fleet before, tries.
+	// Client 1 holds the lock on nodes 1 to 3, since nodes 4 and 5 are down. Node 3 restarts empty, and nodes 4 and 5
+	// return. Then client 2, which has never seen the fleet, tries the lock.
 	{"a voter restarts empty", []int{1, 2}, func(p *play, a actor) {
 		p.fleet.Node(3).Kill()
 		p.fleet.Node(4).Kill()
-		p.forget(a, a.Gets(plain), p.fleet.Nodes()[2:]...)
+		p.restartEmpty(a, a.Gets(plain), p.fleet.Nodes()[2:]...)
 		p.actor().Within(p.TTL / 4).Try(plain)
 	}},
 }
 
-// forget restarts nodes empty while a holds the lock, and is cut off so that it does not hear of it.
-func (p *play) forget(a actor, h *scene.Hold, nodes ...*redlocktest.Node) {
+// restartEmpty restarts nodes without their data while an actor holds the lock. It first cuts the actor off, so that
+// the actor cannot notice the loss.
+func (p *play) restartEmpty(a actor, h *scene.Hold, nodes ...*redlocktest.Node) {
 	a.dead.Store(true)
 	var all sync.WaitGroup
 	for _, n := range nodes {
 		all.Go(func() { p.Check(n.RestartEmpty()) })
 	}
 	all.Wait()
-	p.inTime(h)
+	p.requireTimeLeft(h)
 }
 
-// inTime ends a schedule that shows nothing, since a hold was nearly over when its turn came.
-func (p *play) inTime(h *scene.Hold) {
+// requireTimeLeft ends the schedule with an error if half of a hold's TTL has passed. The hold could otherwise expire
+// before the next step, which would hide the flaw.
+func (p *play) requireTimeLeft(h *scene.Hold) {
 	if p.Log.Now()-h.Record.Call > p.TTL/2 {
 		p.Check(errors.New("the servers took too long"))
 	}

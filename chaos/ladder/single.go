@@ -18,11 +18,11 @@ var (
 	errOver = errors.New("ladder: lost or released")
 )
 
-// forever is how long a holder believes who does not count.
+// forever is the validity of a lock whose holder does not track its expiry.
 const forever = 100 * 365 * 24 * time.Hour
 
-// key is one attempt at a lock. Its methods are the steps that rungs differ in, as their users wrote
-// them. Each says whether the key is, or was, the caller's.
+// key is one attempt at a lock. Its methods are the ways in which the rungs acquire, renew and release a lock. Each
+// returns whether the caller owns, or owned, the key.
 type key struct {
 	db          redis.UniversalClient
 	name, value string
@@ -65,24 +65,25 @@ func (k key) run(ctx context.Context, script *redis.Script) (bool, error) {
 	return script.Run(ctx, k.db, []string{k.name}, k.value, k.ttl.Milliseconds()).Bool()
 }
 
-// single is a lock on one server. With renew it has a watchdog.
+// single is a lock on one server, assembled from methods of key. It has a watchdog if renew is set.
 type single struct {
-	take, drop, renew func(key, context.Context) (bool, error)
-	db                redis.UniversalClient
-	ttl               time.Duration
+	acquire, release, renew func(key, context.Context) (bool, error)
+	db                      redis.UniversalClient
+	ttl                     time.Duration
 }
 
-// Lock polls until the key is there. What it may have taken when an error ends
-// it is left behind, as its users leave it.
+// Lock polls until it has set the key. After an error it does not delete a key that it may have set, just like the
+// locks that it imitates.
 func (s single) Lock(ctx context.Context, name string, how workload.How) (workload.Held, error) {
 	for {
 		k, began := key{s.db, name, rand.Text(), cmp.Or(how.Lease, s.ttl)}, time.Now()
-		if ok, err := s.take(k, ctx); err != nil {
+		if ok, err := s.acquire(k, ctx); err != nil {
 			return nil, err
 		} else if ok {
 			return s.hold(k, began, how.Lease == 0), nil
 		}
-		if workload.Idle(ctx, 25*time.Millisecond); ctx.Err() != nil {
+		workload.Idle(ctx, 25*time.Millisecond)
+		if ctx.Err() != nil {
 			return nil, errors.Join(errHeld, ctx.Err())
 		}
 	}
@@ -90,18 +91,18 @@ func (s single) Lock(ctx context.Context, name string, how workload.How) (worklo
 
 func (single) Refused(err error) bool { return errors.Is(err, errHeld) }
 
-// held is a lock of one server.
+// held is an acquired lock on one server.
 type held struct {
 	single
-	key   key
-	ctx   context.Context
-	end   context.CancelFunc
-	until atomic.Pointer[time.Time]
+	key    key
+	ctx    context.Context
+	cancel context.CancelFunc
+	until  atomic.Pointer[time.Time]
 }
 
 func (s single) hold(k key, began time.Time, renews bool) *held {
 	h := &held{single: s, key: k}
-	h.ctx, h.end = context.WithCancel(context.Background())
+	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.until.Store(new(began.Add(forever)))
 	if s.renew != nil {
 		h.until.Store(new(began.Add(k.ttl)))
@@ -110,10 +111,10 @@ func (s single) hold(k key, began time.Time, renews bool) *held {
 	return h
 }
 
-// watchdog renews every third of the TTL, and notices the end. No answer is no news: the lock is
-// believed in for as long as it was.
+// watchdog cancels the lock's context when the lock expires or is lost. If renews is set, it also renews the lock every
+// third of the TTL. A renewal that gets no reply leaves the validity unchanged.
 func (h *held) watchdog(renews bool) {
-	defer h.end()
+	defer h.cancel()
 	for {
 		workload.Idle(h.ctx, min(h.key.ttl/3, time.Until(h.Until())))
 		if h.Err() != nil {
@@ -141,11 +142,11 @@ func (h *held) Err() error {
 }
 
 func (h *held) Unlock(ctx context.Context) error {
-	defer h.end()
+	defer h.cancel()
 	if err := h.Err(); err != nil {
 		return err
 	}
-	if ours, err := h.drop(h.key, ctx); !ours || err != nil {
+	if ours, err := h.release(h.key, ctx); !ours || err != nil {
 		return cmp.Or(err, errOver)
 	}
 	return nil

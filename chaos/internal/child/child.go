@@ -1,5 +1,5 @@
-// Package child starts this program again, for a part that needs a process of its own,
-// and speaks with it in gob, over its standard input and output.
+// Package child starts a copy of this program for a part of the suite that needs its own process. Parent and child
+// exchange gob messages over the child's standard input and output.
 package child
 
 import (
@@ -14,26 +14,29 @@ import (
 	"syscall"
 )
 
-// partEnv says which part a process has.
+// partEnv is the environment variable that tells a child which part of the suite to run.
 const partEnv = "REDLOCK_CHAOS_PART"
 
-// Line is one end of the way between a process and its child.
+// Line is one end of the connection between a parent and its child.
 type Line struct {
 	*gob.Encoder
 	*gob.Decoder
 }
 
-// Process is a child, as its parent has it.
+// Process is the parent's handle on a child.
 type Process struct {
 	Line
 	*exec.Cmd
-	Input io.Closer    // to close it asks the child to end
-	Said  bytes.Buffer // its standard error, to be read after Wait
+	// Input is the child's standard input. Closing it asks the child to exit.
+	Input io.Closer
+	// Said collects the child's standard error. Read it only after Wait.
+	Said bytes.Buffer
 }
 
-// Start returns when the child has taken up its part.
+// Start starts a child for a part, with additional environment variables. It returns when the child has called Is.
 func Start(part string, env ...string) (*Process, error) {
-	if os.Getenv(partEnv) != "" { // or there would be no end to them
+	// A child that missed its call of Is runs the parent's code, and would start further children without end.
+	if os.Getenv(partEnv) != "" {
 		return nil, errors.New("chaos: main, or TestMain, has to call chaos.Main first")
 	}
 	self, err := os.Executable()
@@ -41,13 +44,16 @@ func Start(part string, env ...string) (*Process, error) {
 		return nil, err
 	}
 	p := &Process{Cmd: exec.Command(self)}
-	p.Env, p.Stderr = append(append(os.Environ(), env...), partEnv+"="+part), &p.Said
+	p.Env = append(os.Environ(), env...)
+	p.Env = append(p.Env, partEnv+"="+part)
+	p.Stderr = &p.Said
 	in, inErr := p.StdinPipe()
 	out, outErr := p.StdoutPipe()
 	if err := errors.Join(inErr, outErr, p.Cmd.Start()); err != nil {
 		return nil, err
 	}
-	p.Line, p.Input = Line{gob.NewEncoder(in), gob.NewDecoder(out)}, in
+	p.Line = Line{gob.NewEncoder(in), gob.NewDecoder(out)}
+	p.Input = in
 	if err := p.Decode(&part); err != nil {
 		_ = p.Process.Kill()
 		err = errors.Join(err, p.Wait())
@@ -62,16 +68,17 @@ func (p *Process) End() error {
 	return p.Wait()
 }
 
-// Is says whether this process was started for a part, and then tells its parent that it is ready.
+// Is says whether this process was started for the given part. If so, it tells the parent that the child is ready, and
+// returns the connection to the parent.
 func Is(part string) (Line, bool) {
 	if os.Getenv(partEnv) != part {
 		return Line{}, false
 	}
-	// A terminal, timeout(1) and systemd signal all processes of a run. The parent decides when
-	// its children end, or it could not tell their death from a crash.
+	// A terminal, timeout(1) and systemd signal all processes of a run. Only the parent may end a child, because it
+	// would take any other exit for a crash.
 	signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	l := Line{gob.NewEncoder(os.Stdout), gob.NewDecoder(os.Stdin)}
-	os.Stdout = os.Stderr // for whoever prints
-	_ = l.Encode(part)    // if the parent is gone, reading finds out
+	os.Stdout = os.Stderr // Printed text must not corrupt the gob stream.
+	_ = l.Encode(part)    // If the parent is gone, the next read fails.
 	return l, true
 }

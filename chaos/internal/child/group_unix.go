@@ -7,9 +7,8 @@ import (
 	"syscall"
 )
 
-// OwnGroup gives a command of exec.CommandContext a process group of its own. A signal to the
-// group of this process does not reach it then, so that its context alone decides when it ends.
-// When that ends, the command is killed with all that it has started.
+// OwnGroup puts a command from exec.CommandContext into a new process group. Signals to the caller's process group then
+// do not reach the command, so only its context ends it. When the context ends, the whole new process group is killed.
 func OwnGroup(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

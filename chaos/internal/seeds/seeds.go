@@ -3,10 +3,10 @@ package seeds
 
 import "os"
 
-// Long is the variable that asks for all of them, as each night: with any value.
+// Long is the environment variable that asks for all plans, as the nightly run does. Any non-empty value counts.
 const Long = "REDLOCK_TEST_LONG"
 
-// Some is few, or all where Long asks for it.
+// Some returns all if the variable Long is set, and otherwise few.
 func Some[T any](few, all T) T {
 	if os.Getenv(Long) != "" {
 		return all
