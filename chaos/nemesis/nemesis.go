@@ -15,29 +15,30 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// Target is a Victim that knows what it can suffer.
+// Target is a Victim that can say which faults it supports.
 type Target interface {
 	Victim
-	// Can says whether it can do a kind of fault, and whether at a point.
+	// Can says whether the target supports a kind of fault, at a fixed time or, with atPoint, at a fault.Point.
 	Can(kind fault.Kind, atPoint bool) bool
 }
 
-// Victim is what faults are done to. Its methods are called from several
-// goroutines, but never at the same time for one node or client.
+// Victim is the system into which faults are injected. Its methods are called from several goroutines, but never at the
+// same time for one node or client.
 type Victim interface {
-	// Begin does the fault f to one node (from 1), or to f.Client.
+	// Begin injects the fault f into one node, counted from 1, or into f.Client.
 	Begin(ctx context.Context, f fault.Fault, node int) error
-	// End heals it.
+	// End heals the fault that Begin has injected.
 	End(ctx context.Context, f fault.Fault, node int) error
-	// Arm has Begin done at the first node at which f.On is reached, in the
-	// very moment of the point; hit is called then, once at most, and must not
-	// block. After disarm it is not called any more.
+	// Arm makes the victim inject f at the moment when a request reaches the point f.On, into the node that has the
+	// request. The victim then calls hit, which must not block. It calls hit at most once, and never after disarm has
+	// returned.
 	Arm(f fault.Fault, hit func(node int)) (disarm func())
 }
 
-// driver is one run of a plan.
+// driver holds the state that the goroutines of one Run share. Each fault has its own goroutine.
 type driver struct {
-	ctx    context.Context // ends when all is to be healed
+	// ctx ends when all faults have to be healed.
+	ctx    context.Context
 	target Victim
 	log    *history.Log
 
@@ -45,25 +46,26 @@ type driver struct {
 	errs []error
 }
 
-// Run carries out the faults, and returns when all have ended. If ctx ends first, it heals what is still broken.
-// A fault whose point is never reached ends only with ctx.
-// It records each fault when it is healed. The errors are those of the target:
-// what could not be done was not injected, and a run with one proves less than
-// it says.
+// Run injects the faults at their times, and returns when all have ended. It records each fault when it is healed. If
+// ctx ends first, Run heals the faults that are still active. A fault whose point is never reached ends only with ctx.
+//
+// Run returns the errors of the target. After such an error the history may list a fault that did not happen as
+// planned.
 func Run(ctx context.Context, target Victim, faults []fault.Fault, log *history.Log) []error {
 	d := &driver{ctx: ctx, target: target, log: log}
 	var wg sync.WaitGroup
 	for _, f := range fault.With(fault.Plan{}, faults...).Faults {
-		if workload.Idle(ctx, f.At-log.Now()); ctx.Err() != nil {
+		workload.Idle(ctx, f.At-log.Now())
+		if ctx.Err() != nil {
 			break
 		}
 		if f.On != nil {
-			wg.Go(func() { d.ambush(f) })
+			wg.Go(func() { d.injectAtPoint(f) })
 			continue
 		}
 		wg.Go(func() {
 			began := log.Now()
-			d.each("inject", target.Begin, f, f.Nodes)
+			d.applyToAll("inject", target.Begin, f, f.Nodes)
 			d.heal(f, f.Nodes, began)
 		})
 	}
@@ -71,9 +73,9 @@ func Run(ctx context.Context, target Victim, faults []fault.Fault, log *history.
 	return d.errs
 }
 
-// ambush waits for the point of a fault. One that was not reached by the end is
-// not recorded.
-func (d *driver) ambush(f fault.Fault) {
+// injectAtPoint arms a fault, waits until a request triggers it, and heals it. A fault that is not triggered before the
+// plan ends is not recorded.
+func (d *driver) injectAtPoint(f fault.Fault) {
 	hits := make(chan int, 1)
 	disarm := d.target.Arm(f, func(node int) { hits <- node })
 	select {
@@ -81,8 +83,9 @@ func (d *driver) ambush(f fault.Fault) {
 		d.heal(f, []int{node}, d.log.Now())
 		disarm()
 	case <-d.ctx.Done():
-		if disarm(); len(hits) > 0 { // in the last moment
-			d.each("heal", d.target.End, f, []int{<-hits})
+		disarm()
+		if len(hits) > 0 { // The fault was triggered just as the plan ended.
+			d.applyToAll("heal", d.target.End, f, []int{<-hits})
 		}
 	}
 }
@@ -91,13 +94,13 @@ func (d *driver) ambush(f fault.Fault) {
 func (d *driver) heal(f fault.Fault, nodes []int, began time.Duration) {
 	if !f.Kind.Instant() {
 		workload.Idle(d.ctx, f.For)
-		d.each("heal", d.target.End, f, nodes)
+		d.applyToAll("heal", d.target.End, f, nodes)
 	}
 	d.log.Add(history.Record{Kind: history.Fault, Call: began, Return: d.log.Now(), Client: f.Client, Nodes: nodes, Text: f.String()})
 }
 
-// each does something to all nodes at the same time, or to the client of the fault.
-func (d *driver) each(what string, do func(context.Context, fault.Fault, int) error, f fault.Fault, nodes []int) {
+// applyToAll calls do for all given nodes concurrently, or once for a fault of a client. It collects the errors.
+func (d *driver) applyToAll(what string, do func(context.Context, fault.Fault, int) error, f fault.Fault, nodes []int) {
 	if f.Kind.OfClient() {
 		nodes = []int{0}
 	}
@@ -114,41 +117,46 @@ func (d *driver) each(what string, do func(context.Context, fault.Fault, int) er
 	wg.Wait()
 }
 
-// Trap is a fault that waits for its point, as Victim.Arm was given it.
+// Trap is a fault that waits for its point, and helps to implement Victim.Arm. For each lock value it counts the nodes
+// that a matching request has reached. It is triggered when a count reaches On.Vote.
 type Trap struct {
 	fault.Fault
-	Hit    func(node int)
-	Acting sync.WaitGroup   // for a target whose faults take a while, as a kill does
-	seen   map[string][]int // by value: the nodes that it has come to
+	// Hit is the callback that Arm was given.
+	Hit func(node int)
+	// Acting lets disarm wait for an injection that takes a while, such as a kill.
+	Acting sync.WaitGroup
+	// nodesByValue lists the nodes that the requests with each lock value have reached.
+	nodesByValue map[string][]int
 }
 
-// Traps are those that are set. They are guarded by whoever has them.
+// Traps is the list of armed traps. Its owner must serialize all calls.
 type Traps []*Trap
 
 // Set adds a trap.
 func (ts *Traps) Set(f fault.Fault, hit func(node int)) *Trap {
-	t := &Trap{Fault: f, Hit: hit, seen: make(map[string][]int)}
+	t := &Trap{Fault: f, Hit: hit, nodesByValue: make(map[string][]int)}
 	*ts = append(*ts, t)
 	return t
 }
 
-// Remove takes one away, if it is still there.
+// Remove removes a trap if it is still in the list.
 func (ts *Traps) Remove(t *Trap) {
 	*ts = slices.DeleteFunc(*ts, func(other *Trap) bool { return other == t })
 }
 
-var ops = map[node.Op]fault.Op{
+var faultOps = map[node.Op]fault.Op{
 	node.Acquire: fault.Acquire, node.Extend: fault.Extend, node.Release: fault.Release, node.Pass: fault.Release,
 }
 
-// Spring notes that a request about a value has come to a node, which has executed it or
-// not yet. It removes and returns the first trap whose point that is; nil if there is none.
+// Spring notes that a request with a lock value has reached a node; after says whether the node has executed it. Spring
+// removes and returns the first trap that this request triggers, or returns nil.
 func (ts *Traps) Spring(op node.Op, value string, number int, after bool) *Trap {
 	for _, t := range *ts {
-		if t.On.Op != ops[op] || t.On.After != after || slices.Contains(t.seen[value], number) {
+		if t.On.Op != faultOps[op] || t.On.After != after || slices.Contains(t.nodesByValue[value], number) {
 			continue
 		}
-		if t.seen[value] = append(t.seen[value], number); len(t.seen[value]) == t.On.Vote {
+		t.nodesByValue[value] = append(t.nodesByValue[value], number)
+		if len(t.nodesByValue[value]) == t.On.Vote {
 			ts.Remove(t)
 			return t
 		}
@@ -156,7 +164,8 @@ func (ts *Traps) Spring(op node.Op, value string, number int, after bool) *Trap 
 	return nil
 }
 
-// SpringOnAny is Spring for a command that is about several values. It adds one to Acting of the trap that it returns.
+// SpringOnAny is like Spring, for a command that carries several lock values. If it returns a trap, the caller must
+// call Acting.Done on it after the injection.
 func (ts *Traps) SpringOnAny(op node.Op, values []string, number int, after bool) *Trap {
 	for _, value := range values {
 		if trap := ts.Spring(op, value, number, after); trap != nil {

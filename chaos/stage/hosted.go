@@ -13,10 +13,10 @@ func DrawsHostedPlan(seed uint64) bool { return fault.NewDice(seed, 28).OneIn(12
 
 // HostedPlan makes a plan with the faults of rented endpoints, in which three candidates stand for election.
 //
-// It begins with idle connections that are closed, since a try has to succeed after that only while nothing else has
-// gone wrong. Failovers, rejected logins and connections that are closed in mid-request follow in any order, and
-// may meet the quarantine of a failover. The plan goes on until a leader must have been elected, but not for the
-// time that Bound adds for a busy machine. So in real time only a floor on check.Tally.Reelected demands that leader.
+// The plan first closes idle connections, because the next attempt is required to succeed only if no other fault has
+// happened. Failovers, rejected logins and connections that are closed in mid-request follow in any order, and may
+// overlap the quarantine after a failover. The plan lasts until a leader must have been elected, without the allowance
+// for a busy machine. So in real time only a floor on check.Tally.Reelected detects a missing leader.
 //
 // Any number of nodes may lose their last writes. That is within the assumptions of C1, because no lock is longer
 // than the quarantine, and a demoted master takes no writes.
@@ -39,11 +39,11 @@ func HostedPlan(tier string, seed uint64, ttl time.Duration) fault.Plan {
 		p.Faults = append(p.Faults, f)
 		at = f.At + f.By + f.For
 	}
-	p.Duration = at + Bound(p) - busy(p) + ttl
+	p.Duration = at + Bound(p) - busyAllowance(p) + ttl
 	return p
 }
 
-// hostedFault draws all of a fault but its time.
+// hostedFault draws a fault of the given kind. The caller sets its start time.
 func hostedFault(d fault.Dice, p fault.Plan, kind fault.Kind) fault.Fault {
 	if kind == fault.Close {
 		op := fault.Pick(d, fault.Acquire, fault.Extend, fault.Release)
@@ -56,8 +56,8 @@ func hostedFault(d fault.Dice, p fault.Plan, kind fault.Kind) fault.Fault {
 	return f
 }
 
-// hostedVictims draws the nodes that a fault hits. Mostly these are all, as with one token or one maintenance window
-// for all endpoints.
+// hostedVictims draws the nodes that a fault hits. Most often it hits all nodes, as happens when the endpoints share an
+// access token or a maintenance window.
 func hostedVictims(d fault.Dice, nodes int) []int {
 	count := fault.Pick(d, nodes, nodes, nodes/2+1, 1)
 	return fault.Sorted(d.Order(nodes)[:count])

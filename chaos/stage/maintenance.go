@@ -14,8 +14,8 @@ const waitingClients = 2
 // keptNames are the names that the clients of a maintenance plan hold: first those of short locks, then the others.
 func keptNames(p fault.Plan) []string { return append(Names(p), LongLockNames(p)...) }
 
-// assignMaintenance gives a client its part in a maintenance plan. The first clients are rivals, and each of the
-// others keeps one name. If there are more of those than names, some wait.
+// assignMaintenance gives a client its role in a maintenance plan. The first clients contend for all names, and each
+// further client holds one name. If there are more such holders than names, the extra ones wait.
 func assignMaintenance(p fault.Plan, client *workload.Client) {
 	client.Names = keptNames(p)
 	if client.Number <= fault.ShortClients {
@@ -33,7 +33,7 @@ func assignMaintenance(p fault.Plan, client *workload.Client) {
 type Event struct {
 	// Faults are in order. Their times count from the beginning of the event.
 	Faults []fault.Fault
-	// Pause is for how long it may stop new locks on a machine that is not busy.
+	// Pause is how long the event may prevent new locks on a machine that is not busy.
 	Pause time.Duration
 }
 
@@ -48,7 +48,7 @@ func InTurn(f fault.Fault, nodes []int, gap time.Duration) (faults []fault.Fault
 }
 
 // MaintenancePlan completes a plan that has its tier, seed, nodes, names and TTLs. The event begins when all locks are
-// held. The plan goes on until new locks must be back, and a lock that the event has cost must have ended.
+// held. The plan lasts until new locks must be granted again, and until any lock that was lost in the event has ended.
 func MaintenancePlan(p fault.Plan, e Event) fault.Plan {
 	d := fault.NewDice(p.Seed, 24)
 	p.Work = fault.MaintenanceWork
@@ -58,7 +58,7 @@ func MaintenancePlan(p fault.Plan, e Event) fault.Plan {
 	p.Persist = fault.Pick(d, "everysec", "always")
 	p.Guard = true
 	p.Fencing = true
-	p.MaxPause = e.Pause + busy(p)/2
+	p.MaxPause = e.Pause + busyAllowance(p)/2
 
 	longestTTL := cmp.Or(p.LongTTL, p.TTL)
 	start := workload.RenewalInterval(longestTTL) + d.Between(p.TTL/5, p.TTL/2)
@@ -90,15 +90,15 @@ func DrawEvent(p fault.Plan, kinds []fault.Kind) Event {
 	return fault.Pick(d, events...)(p, d)
 }
 
-// restarts restarts one node, a majority or all in turn, without waiting for any quarantine. With a TTL of 10 s each
-// is away for up to 3 s, and the next goes 2 to 8 s after it is back.
+// restarts draws an event that restarts one node, a majority or all nodes in turn, without waiting for any quarantine.
+// With a TTL of 10 s each node is down for up to 3 s, and the next stops 2 to 8 s after its return.
 func restarts(p fault.Plan, d fault.Dice) Event {
 	nodes := d.Order(p.Nodes)[:fault.Pick(d, 1, p.Nodes/2+1, p.Nodes, p.Nodes)]
 	restart := fault.Fault{Kind: fault.KillKeep, For: d.Between(p.TTL/20, p.TTL*3/10)}
 	e := Event{Faults: InTurn(restart, nodes, d.Between(p.TTL/5, p.TTL*4/5)), Pause: Settling}
 
-	// No majority votes from when the first node too many goes, at most until the last one too many has left its
-	// quarantine.
+	// The fleet can spare a minority of its nodes. So the pause begins when one more node stops, and ends at the latest
+	// when all but a minority have left their quarantine.
 	if spare := (p.Nodes - 1) / 2; len(nodes) > spare {
 		first := e.Faults[spare]
 		last := e.Faults[len(nodes)-1-spare]
@@ -107,7 +107,7 @@ func restarts(p fault.Plan, d fault.Dice) Event {
 	return e
 }
 
-// votesAgainAt returns when the node of a restart may vote again, apart from the time that it needs to settle.
+// votesAgainAt returns when a restarted node may vote again, not counting the time of its catch-up.
 func votesAgainAt(p fault.Plan, restart fault.Fault, all []fault.Fault) time.Duration {
 	quarantineEnd := restart.At + restart.For + p.TTL
 	if p.LongTTL == 0 {

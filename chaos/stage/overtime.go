@@ -16,9 +16,9 @@ import (
 // The holders of a maintenance plan must outlast its faults, and no fixed duration ensures that on real servers. For
 // example, the members of a cluster may need ten seconds or more to agree on all roles after a failover.
 func getsOvertime(p fault.Plan) bool {
-	// Only the end of the plan ends the wait for a point that no request reaches.
+	// A fault whose point no request reaches ends only with the plan, so the plan must not wait for such a fault.
 	waitsForPoint := slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return f.On != nil })
-	return realTime(p) && p.Work == fault.MaintenanceWork && !waitsForPoint && plannedEndOfFaults(p) < p.Duration
+	return isRealTime(p) && p.Work == fault.MaintenanceWork && !waitsForPoint && plannedEndOfFaults(p) < p.Duration
 }
 
 // plannedEndOfFaults returns when the last fault ends if none is late.

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Header is that of a plan for this library.
+// Header returns the history header for a plan that is played with this library.
 func Header(p fault.Plan) history.Header {
 	return history.Header{
 		Version: history.Version, Plan: p.String(), Lock: "redlock", Tokens: p.Fencing, Leases: p.Inside(),
@@ -20,12 +20,14 @@ func Header(p fault.Plan) history.Header {
 	}
 }
 
-// RoundTrip is how long a request and its answer may take, where the tier does not know better.
-// In real time any few of them may meet a machine that is busy.
-func RoundTrip(p fault.Plan) time.Duration { return min(p.TTL, 500*time.Millisecond)/100 + busy(p)/4 }
+// RoundTrip returns the default bound on the time of a request and its reply. In real time it includes a share of the
+// allowance for a busy machine.
+func RoundTrip(p fault.Plan) time.Duration {
+	return min(p.TTL, 500*time.Millisecond)/100 + busyAllowance(p)/4
+}
 
-// Options are those that a plan gives to the Locker of a process. Process 0 bootstraps the
-// fleet, so it always knows the MaxTTL.
+// Options returns the options for the Locker of a client process. Process 0 bootstraps the fleet, so it always gets the
+// MaxTTL.
 func Options(p fault.Plan, process int) []redlock.Option {
 	opts := []redlock.Option{redlock.WithTTL(p.TTLOf(process)), redlock.WithMinQuarantine(p.Least()), redlock.WithDrift(p.Drift)}
 	if process == 0 || len(p.TTLs) == 0 && p.LongTTL == 0 { // WithMaxTTL would refuse long locks.
@@ -43,8 +45,8 @@ func Options(p fault.Plan, process int) []redlock.Option {
 	return opts
 }
 
-// ForName is the plan from which the bounds for a name follow. For the names of long locks, that is a plan
-// whose clients have the LongTTL.
+// ForName returns the plan from which to compute the time bounds for a name. For the name of a long lock, it is a copy
+// of p whose clients have the LongTTL.
 func ForName(p fault.Plan, name string) fault.Plan {
 	if workload.IsLongLock(name) {
 		p.TTLs = []time.Duration{p.LongTTL}
@@ -52,20 +54,21 @@ func ForName(p fault.Plan, name string) fault.Plan {
 	return p
 }
 
-// IsBrief says whether the clients of a process, counted from 1, live for one lock each.
+// IsBrief says whether the clients of a process, counted from 1, open a new Locker for each lock.
 func IsBrief(p fault.Plan, process int) bool {
 	return p.Work == "once" || p.Work == "any" && (p.Seed+uint64(process))%4 == 0
 }
 
-// Rest is when nobody wants anything.
+// Rest returns the interval in which no client asks for a lock.
 func Rest(p fault.Plan) (from, to time.Duration) { return p.Duration / 3, p.Duration/3 + p.Rest }
 
-// Names are those that the clients of a plan contend for; those that are held
-// for long are apart.
+// Names returns the lock names that the clients of a plan contend for. Locks that are held for long have separate
+// names.
 func Names(p fault.Plan) (names []string) {
 	for i := range p.Names {
 		name := fmt.Sprintf("chaos/%d", i+1)
-		if p.Work == "any" && i%2 > 0 { // the same but for the braces, which decide on a hash slot
+		// Every second name differs from the previous one only by braces, which Redis reads as a hash tag.
+		if p.Work == "any" && i%2 > 0 {
 			name = "{" + names[i-1] + "}"
 		}
 		names = append(names, name)
@@ -87,8 +90,8 @@ func LongLockNames(p fault.Plan) (names []string) {
 // Permits is how many permits each semaphore of a plan has.
 func Permits(p fault.Plan) int { return cmp.Or(p.Permits, workload.Permits) }
 
-// Expect is what the last phase of a plan records when it is whole: a Recover for each of
-// Names and of those that workloads make of them, and a Final for each of Names.
+// Expect returns the names for which a complete last phase writes records. It writes a Recover record for each of Names
+// and for the names that workloads derive from them, and a Final record for each of Names.
 func Expect(p fault.Plan) (recovers, finals []string) {
 	for _, n := range Names(p) {
 		recovers = append(recovers, n, n+"/long")
@@ -107,23 +110,24 @@ func Expect(p fault.Plan) (recovers, finals []string) {
 	return recovers, Names(p)
 }
 
-// Settling is how long after the end of the last fault a node may need to be
-// found back: the longest pause of a breaker, and the time to catch up.
+// Settling is how long clients may need to use a node again after the last fault has ended. It covers the longest pause
+// of a circuit breaker and the node's catch-up.
 const Settling = 2 * time.Second
 
-// Bound is how long a name may take to be acquirable after all was healed: what
-// crashed holders left expires within a TTL, a MinHold ends, and a majority that may have
-// forgotten is in quarantine for a MaxTTL. (A clock that steps back prolongs one.)
+// Bound returns how long a name may stay unavailable after all faults are healed. It allows a TTL for the keys of
+// crashed holders to expire, and time for a MinHold to end. It adds a quarantine if nodes may have forgotten locks, or
+// if a clock may jump back.
 func Bound(p fault.Plan) time.Duration {
 	bound := ClientTTL(p)
 	if slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return p.Forgets(f.Kind) || f.Kind == fault.Jump }) {
 		bound += quarantine(p)
 	}
-	return bound + LongestMinHold(p) + Settling + busy(p)
+	return bound + LongestMinHold(p) + Settling + busyAllowance(p)
 }
 
-// ShortKeysGone is how long after all was healed only the keys of long locks can be left. By then what the faults held
-// up has arrived, each node has caught up, and what it pruned or handed over has expired.
+// ShortKeysGone returns the time, counted from the healing of all faults, after which only the keys of long locks can
+// be left. By then all delayed requests have arrived, each node has caught up, and the keys that it pruned or handed
+// over have expired.
 func ShortKeysGone(p fault.Plan) time.Duration {
 	var longestOutage time.Duration
 	for _, f := range p.Faults {
@@ -156,12 +160,13 @@ func LongestMinHold(p fault.Plan) time.Duration {
 	return workload.LongestMinHold(longestTTL(p))
 }
 
-// longestTTL is the longest that a client has.
+// longestTTL returns the longest TTL with which a client's Locker is configured.
 func longestTTL(p fault.Plan) time.Duration {
 	return slices.Max(append([]time.Duration{p.TTL}, p.TTLs...))
 }
 
-// Beside is for how long at most a master is served beside its replica, and a bit.
+// Beside returns the longest time for which a former master still takes writes after its replica was promoted, plus a
+// margin.
 func Beside(p fault.Plan) (most time.Duration) {
 	for _, f := range p.Faults {
 		if f.Kind == fault.Failover {
@@ -171,12 +176,13 @@ func Beside(p fault.Plan) (most time.Duration) {
 	return most
 }
 
+// quarantine returns the longest time that a quarantine lasts in a plan.
 func quarantine(p fault.Plan) time.Duration {
 	return max(p.Longest(), p.Least()) + Beside(p) + clusterLag(p) + sentinelLag(p)
 }
 
-// sentinelLag is by how much a quarantine behind Sentinel ends later: by the lag of 3.5 s, and by the 5 s for which
-// a new master waits by default before it sends its replicas their copy.
+// sentinelLag returns how much longer a quarantine lasts in a Sentinel deployment. It is the lag of 3.5 s, plus the 5 s
+// for which a new master waits by default before it sends its data to its replicas.
 func sentinelLag(p fault.Plan) time.Duration {
 	if p.Tier != "sentinel" {
 		return 0
@@ -192,19 +198,18 @@ func clusterLag(p fault.Plan) time.Duration {
 	return p.ClusterTimeout*3/2 + 2*time.Second
 }
 
-// Voting is how long a node that may have forgotten locks does not vote at most.
+// Voting returns the longest time until a node that may have forgotten locks votes again.
 func Voting(p fault.Plan) time.Duration { return quarantine(p) + time.Second }
 
-// Soon is how long a name may stay free at most that somebody wants, while a majority
-// of the nodes is well (C3): some looks of one who waits, each a tenth of a TTL after
-// the one before.
+// Soon returns how long a name may stay free while a client waits for it and a majority of the nodes is healthy (C3).
+// It allows for several polls by the waiter, which are a tenth of a TTL apart.
 func Soon(p fault.Plan) time.Duration {
-	return longestTTL(p)/2 + busy(p)
+	return longestTTL(p)/2 + busyAllowance(p)
 }
 
-// Strays is how long after an outage a request may arrive that was lost in it, and whose
-// client has ended, so that nobody releases what it takes: TCP sends it again after pauses
-// that double, the last of which is as long as the outage and a bit.
+// Strays returns how long after an outage a request from an ended client may still arrive. Nobody releases the key that
+// such a request sets. TCP doubles the pause before each retransmission, so the last pause can be slightly longer than
+// the outage.
 func Strays(p fault.Plan, outage time.Duration) time.Duration {
 	if p.Work != "once" && p.Work != "any" && !fault.Has(p, fault.KillClient, fault.CloseClient) {
 		return 0
@@ -212,14 +217,14 @@ func Strays(p fault.Plan, outage time.Duration) time.Duration {
 	return outage + 5*min(p.TTL, 500*time.Millisecond)/4
 }
 
-func realTime(p fault.Plan) bool {
+func isRealTime(p fault.Plan) bool {
 	return slices.Contains([]string{"processes", "cluster", "sentinel", "docker", "nodes"}, p.Tier)
 }
 
-// busy is how much longer all may take on a machine that has other things to do: in real
-// time a bound is only there to catch a name that is stuck. Simulated time is exact.
-func busy(p fault.Plan) time.Duration {
-	if realTime(p) {
+// busyAllowance returns the time that is added to bounds because the machine may be busy. It is generous, since a bound
+// in real time only has to catch a stuck name. Simulated time needs no allowance.
+func busyAllowance(p fault.Plan) time.Duration {
+	if isRealTime(p) {
 		return 10 * time.Second
 	}
 	return 0

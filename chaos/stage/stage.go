@@ -1,5 +1,5 @@
-// Package stage plays a plan: clients work on a target while the nemesis
-// breaks it; then all is healed, and what must work again is tried.
+// Package stage plays one plan, in the same way on every tier. It also derives from a plan the time bounds that the
+// checkers apply.
 package stage
 
 import (
@@ -18,7 +18,9 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// Stage is what a tier brings.
+// Stage holds what a tier provides to play a plan. First the clients work while the nemesis injects faults into Target.
+// When all faults are healed, the last phase records whether every name can be acquired again, what the store holds,
+// and which keys are left on the nodes.
 type Stage struct {
 	Plan   fault.Plan
 	Target nemesis.Victim
@@ -29,18 +31,17 @@ type Stage struct {
 	Work func(ctx context.Context)
 	// Fresh is a Locker for the last phase, which no fault has touched.
 	Fresh workload.Locker
-	// Left lists the keys of ours on the nodes that hold locks.
+	// Left lists the keys of the suite's locks that are still on the nodes.
 	Left func(ctx context.Context) ([]string, error)
-	// Visitor, if set, makes a client that lives for one try, on nodes that are well.
+	// Visitor, if set, opens a Locker that the last phase closes again after a single attempt.
 	Visitor func() (workload.Closer, error)
-	// Scripts counts what clients had each node run until now; nil where nobody
-	// counts, so that C4 is not claimed.
+	// Scripts returns how many scripts each node has run so far. If it is nil, C4 is not claimed.
 	Scripts func(ctx context.Context) ([]int64, error)
 	// Audit is needed for a plan with Leases. It records the leftovers on the names of long locks, and frees those names.
 	Audit func(ctx context.Context) error
 }
 
-// Worker makes client number (from 1) of a plan.
+// Worker returns the client of a plan with the given number, counted from 1.
 func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Store, log workload.Sink) *workload.Client {
 	kinds := workload.Mix[p.Work]
 	if p.Eager && p.Work == "" {
@@ -51,7 +52,7 @@ func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Sto
 		Number: number, Kind: kinds[(number-1)%len(kinds)], Names: Names(p),
 		TTL: p.TTL, Patience: cmp.Or(p.Patience, 2*p.TTL), Permits: p.Permits, Eager: p.Eager, Locker: locker, Store: store, Log: log,
 		Dice: fault.NewDice(p.Seed, uint64(100+number)), RestFrom: from, RestTo: to, Cancels: p.Cancel,
-		Punctual: !realTime(p) && !fault.Has(p, fault.StopClient, fault.Sleep),
+		Punctual: !isRealTime(p) && !fault.Has(p, fault.StopClient, fault.Sleep),
 	}
 	client.Features = rarities(p)
 	assignWaiting(p, client)
@@ -67,7 +68,7 @@ func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Sto
 }
 
 // rarities draws how often the clients of a plan use each of its features. Some plans use a feature in every call,
-// since a fault that needs two such calls to meet would hardly show otherwise.
+// since a bug that needs two concurrent calls with that feature would rarely show otherwise.
 func rarities(p fault.Plan) workload.Rarities {
 	d := fault.NewDice(p.Seed, 27)
 	drawn := make(workload.Rarities)
@@ -77,17 +78,18 @@ func rarities(p fault.Plan) workload.Rarities {
 	return drawn
 }
 
-// Result is what became of a plan. With an empty Header nothing was played.
+// Result is the history of one played plan. If Header is empty, nothing was played.
 type Result struct {
 	Header  history.Header
 	Records []history.Record
-	Err     error // what could not be done: the run proves less than it says
+	// Err reports what the suite could not do, such as inject a fault. The history then covers less than the plan.
+	Err error
 }
 
-// Play runs the plan. ctx ends it early, and what ran until then counts.
+// Play runs the plan. If ctx ends early, it returns the history up to that moment.
 //
-// Nothing counts that fails afterwards, since the signal that has ended ctx may have ended the
-// servers too: the last phase is left out, or cut short.
+// An interrupted plan skips the rest of its last phase and reports no errors, because the signal that has ended ctx may
+// have ended the servers too.
 func (s *Stage) Play(ctx context.Context) Result {
 	played := s.Plan
 	var errs []error
@@ -132,19 +134,19 @@ func (s *Stage) recordLoads(ctx context.Context) error {
 	return err
 }
 
-// lastPhase tries what must work again when all faults are healed.
+// lastPhase runs after all faults are healed. It acquires every name, reads the store, and looks for leftover keys.
 func (s *Stage) lastPhase(ctx context.Context) error {
 	var errs []error
 	var wg sync.WaitGroup
 	names, stored := Expect(s.Plan)
-	remaining := s.Plan // The waits follow from the locks that may still be on the nodes.
+	remaining := s.Plan // The time bounds depend on the locks that may still be on the nodes.
 	if s.Plan.Leases && s.Audit != nil {
 		errs = append(errs, s.Audit(ctx))
 		remaining.LongTTL = s.Plan.TTL
 	}
 	for _, name := range names {
-		wg.Go(func() { Recover(ctx, s.Fresh, name, s.how(name), Bound(ForName(remaining, name)), s.Log) })
-		time.Sleep(time.Microsecond) // no two at the same moment
+		wg.Go(func() { Recover(ctx, s.Fresh, name, s.lockModeOf(name), Bound(ForName(remaining, name)), s.Log) })
+		time.Sleep(time.Microsecond) // No two calls begin at the same simulated moment.
 	}
 	wg.Wait()
 	for _, name := range stored {
@@ -155,27 +157,27 @@ func (s *Stage) lastPhase(ctx context.Context) error {
 		}
 		s.Log.Add(history.Record{Kind: history.Final, Name: name, Call: s.Log.Now(), Value: r.Value})
 	}
-	keys, err := s.leftovers(ctx, names, remaining.LongTTL)
+	keys, err := s.findLeftovers(ctx, names, remaining.LongTTL)
 	s.recordLeftovers(ctx, keys)
 	errs = append(errs, err)
 	if s.Visitor != nil {
-		keys, err := s.visits(ctx, names[0])
+		keys, err := s.runVisitors(ctx, names[0])
 		s.recordLeftovers(ctx, keys)
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
 
-// how is what of a name must be had in the end: of a semaphore, all permits.
-func (s *Stage) how(name string) workload.How {
+// lockModeOf returns how the last phase acquires a name: with all permits for a semaphore, and otherwise exclusively.
+func (s *Stage) lockModeOf(name string) workload.How {
 	if strings.HasSuffix(name, workload.Semaphore("")) {
 		return workload.How{Mode: history.Permit, Permits: Permits(s.Plan)}
 	}
 	return workload.How{}
 }
 
-// Recover acquires a name within the bound, lets it go, and records both. Of a
-// semaphore it is all permits at once. A failure is not recorded if ctx has ended.
+// Recover acquires a name within the bound, releases it, and records the result. For a semaphore it acquires all
+// permits before it releases any. A failure is not recorded if ctx has ended.
 func Recover(ctx context.Context, locker workload.Locker, name string, how workload.How, bound time.Duration, log workload.Sink) {
 	patience, stop := context.WithTimeout(ctx, bound)
 	defer stop()
@@ -212,14 +214,13 @@ func (s *Stage) recordLeftovers(ctx context.Context, keys []string) {
 	}
 }
 
-// leftovers looks whether locks leave keys behind. What crashed clients left has
-// expired a TTL after all was healed. Then each name is used once more, and
-// nothing may remain of that for longer than a release takes: not a TTL, since by
-// then any key is gone, whoever forgot it.
+// findLeftovers returns the keys that released locks leave on the nodes. It first waits a TTL, so that the keys of
+// crashed clients expire. It then locks and unlocks each name, and allows the keys only the time of a release to
+// disappear. Allowing a whole TTL would hide a missing release, because the key would expire.
 //
-// What a fault has held up may arrive only now, and a busy machine may be late. So
-// keys count when they are there each time, until the end of the bound.
-func (s *Stage) leftovers(ctx context.Context, names []string, longTTL time.Duration) ([]string, error) {
+// A request that a fault has delayed may arrive only now, and a busy machine may be slow. So the test is repeated until
+// a deadline, and keys are reported only if no repetition is clean.
+func (s *Stage) findLeftovers(ctx context.Context, names []string, longTTL time.Duration) ([]string, error) {
 	for end := time.Now().Add(2*Bound(s.Plan) + longTTL); ; {
 		workload.Idle(ctx, s.Plan.TTL)
 		if ctx.Err() != nil {
@@ -227,26 +228,27 @@ func (s *Stage) leftovers(ctx context.Context, names []string, longTTL time.Dura
 		}
 		for i, name := range names {
 			if strings.HasSuffix(name, "/long") {
-				continue // a lock like the others
+				continue // This name would test nothing that the other names do not.
 			}
-			// The second gives up while its requests are on their way: nodes grant it all the
-			// same, and it has to be rolled back.
+			// The second attempt gives up while its requests are in flight. The nodes still grant the lock, so the
+			// library has to roll it back.
 			for _, patience := range []time.Duration{s.Plan.TTL, s.Plan.TTL / 5000 * time.Duration(i+1)} {
 				bound, stop := context.WithTimeout(ctx, patience)
-				if k, err := s.Fresh.Lock(bound, name, s.how(name)); err == nil {
+				if k, err := s.Fresh.Lock(bound, name, s.lockModeOf(name)); err == nil {
 					_ = k.Unlock(ctx)
 				}
 				stop()
 			}
 		}
-		if keys, err := s.remain(ctx); err == nil && len(keys) == 0 || time.Now().After(end) {
+		if keys, err := s.awaitNoKeys(ctx); err == nil && len(keys) == 0 || time.Now().After(end) {
 			return keys, err
 		}
 	}
 }
 
-// remain waits until no key is left, for two node timeouts at most, and those are long.
-func (s *Stage) remain(ctx context.Context) ([]string, error) {
+// awaitNoKeys waits until no key of a lock is left, and returns the keys that remain. It waits at most a quarter of the
+// TTL, which is two generous node timeouts.
+func (s *Stage) awaitNoKeys(ctx context.Context) ([]string, error) {
 	within := s.Plan.TTL / 4
 	for end := time.Now().Add(within); ; time.Sleep(within / 20) {
 		keys, err := s.Left(ctx)
@@ -256,24 +258,25 @@ func (s *Stage) remain(ctx context.Context) ([]string, error) {
 	}
 }
 
-// visits has clients come one after the other that live for one try. All nodes are
-// well and nobody holds anything, so the first gets the lock, and leaves in order:
-// nothing of it may be there when it has gone, neither for the next nor on a node.
-func (s *Stage) visits(ctx context.Context, name string) (left []string, err error) {
-	for had, end := 0, time.Now().Add(2*Soon(s.Plan)); had < 3 && err == nil && ctx.Err() == nil && time.Now().Before(end); {
+// runVisitors runs short-lived clients one after the other, until three have had the lock. All nodes are healthy and
+// the name is free, so each attempt should succeed. A closed Locker must leave no key that could block the next client.
+// runVisitors returns the keys that were left.
+func (s *Stage) runVisitors(ctx context.Context, name string) (left []string, err error) {
+	for successes, end := 0, time.Now().Add(2*Soon(s.Plan)); successes < 3 && err == nil && ctx.Err() == nil && time.Now().Before(end); {
 		var ok bool
 		if ok, err = s.visit(ctx, name); !ok || err != nil {
 			time.Sleep(s.Plan.TTL / 20)
 			continue
 		}
-		had++
+		successes++
 		switch {
-		case s.Plan.Tier == "sim": // each Locker looks for itself when it is closed, and knows what is a stray of others
-		case realTime(s.Plan):
-			// On a busy machine a node may do what it was asked after the client has gone.
-			// So keys count if the next clients leave some too, until the end of the bound.
-			if left, err = s.remain(ctx); len(left) > 0 {
-				had = 0
+		case s.Plan.Tier == "sim":
+			// The simulator checks each Locker when it is closed, and can tell its keys from those of other clients.
+		case isRealTime(s.Plan):
+			// On a busy machine a node may execute a release after the client has gone. So keys are reported only if
+			// later clients keep leaving some until the deadline.
+			if left, err = s.awaitNoKeys(ctx); len(left) > 0 {
+				successes = 0
 			}
 		default:
 			if left, err = s.Left(ctx); len(left) > 0 {
@@ -284,6 +287,8 @@ func (s *Stage) visits(ctx context.Context, name string) (left []string, err err
 	return left, err
 }
 
+// visit opens a Locker, tries the lock once, releases it and closes the Locker. ok says whether both the attempt and
+// the release succeeded.
 func (s *Stage) visit(ctx context.Context, name string) (ok bool, err error) {
 	r := history.Record{Kind: history.Visit, Name: name, Call: s.Log.Now(), Outcome: history.OK}
 	v, err := s.Visitor()

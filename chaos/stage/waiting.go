@@ -7,11 +7,11 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// assignWaiting gives a client its part in a plan of cron jobs, of the bank or of deadlines. In the last two the last
-// client makes calls back up, by holding the first name for long.
+// assignWaiting gives a client its role in the workloads CronWork, BankWork and DeadlinesWork. In BankWork and
+// DeadlinesWork the last client holds the first name for a long time, so that other calls queue up.
 //
-// The other clients of a plan of deadlines begin when that name is held. They call at even intervals, since with random
-// ones a turn soon meets a call that has time left, and that hides how many turns are wasted.
+// In DeadlinesWork the other clients begin once that name is held, and call at even intervals. With random intervals
+// the lock would soon be offered to a call that has time left, which would hide how many offers are wasted.
 func assignWaiting(p fault.Plan, client *workload.Client) {
 	if p.Work == fault.CronWork {
 		client.Period = p.TTL / 2
