@@ -1,13 +1,13 @@
-// Package cluster does the faults of a plan to a real Redis Cluster.
+// Package cluster injects the faults of a plan into a real Redis Cluster.
 //
-// The nodes of the plan are the voters of the library: hash slots. A fault of a node hits the server that is the
-// master of that slot when the fault begins. The cluster has one shard more than there are nodes, and each shard has
-// a master and a replica. A slot moves only to the shard without a node. So no two nodes ever share a master, and
-// the checkers know which votes a fault has cost.
+// Each node of the plan is a hash slot that the library uses as a voter. A fault of a node hits the server that is the
+// master of that hash slot when the fault begins. The cluster has one shard more than there are nodes, and each shard
+// has a master and a replica. A hash slot moves only to the shard without a node. So no two nodes ever share a master,
+// and the checkers know which votes a fault has cost.
 //
-// How soon a cluster recovers is up to Redis and to the machine, and a replica that is not in sync cannot take over.
-// So faults take turns: each waits until the one before has ended and the cluster is healthy again, and the history
-// counts that wait as part of the fault. Quarantines are not waited for, so a fault may meet that of an earlier one.
+// How soon a cluster recovers is up to Redis and to the machine, and a replica that is not in sync cannot take over. So
+// faults take turns: each waits until the one before has ended and the cluster is healthy again, and the history counts
+// that wait as part of the fault. A fault does not wait for the quarantine that an earlier fault has caused.
 package cluster
 
 import (
@@ -33,9 +33,9 @@ func Kinds() []fault.Kind {
 // Target is a cluster that has been started for one plan. It is a nemesis.Target.
 type Target struct {
 	cluster *redlocktest.Cluster
-	// slots holds the hash slot of each node.
-	slots []int
-	turns turns
+	// hashSlots holds the hash slot of each node.
+	hashSlots []int
+	turns     turns
 	// failoverMu serializes failovers. Two replicas that ask for votes at once get the same epoch, and one of them
 	// has to wait for seconds.
 	failoverMu sync.Mutex
@@ -55,11 +55,11 @@ func Start(p fault.Plan) (*Target, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Target{cluster: cluster, slots: keyspace.VoterSlots(p.Nodes, 0, 1), heals: map[int]func() error{}}, nil
+	return &Target{cluster: cluster, hashSlots: keyspace.VoterSlots(p.Nodes, 0, 1), heals: map[int]func() error{}}, nil
 }
 
 // URL returns the address for redlock.Open.
-func (t *Target) URL() string { return fmt.Sprintf("%s&voters=%d", t.cluster.URL(), len(t.slots)) }
+func (t *Target) URL() string { return fmt.Sprintf("%s&voters=%d", t.cluster.URL(), len(t.hashSlots)) }
 
 // Close ends all servers.
 func (t *Target) Close() { t.cluster.Close() }
@@ -72,7 +72,7 @@ func (t *Target) Can(kind fault.Kind, atPoint bool) bool {
 
 // masterOf returns the present master of a node, counted from 1.
 func (t *Target) masterOf(node int) (*redlocktest.ClusterServer, error) {
-	master := t.cluster.MasterOf(t.slots[node-1])
+	master := t.cluster.MasterOf(t.hashSlots[node-1])
 	if master == nil {
 		return nil, fmt.Errorf("node %d has no master", node)
 	}
@@ -91,8 +91,8 @@ func (t *Target) replicaOf(master *redlocktest.ClusterServer) (*redlocktest.Clus
 // masters returns the present master of each node. The entry is nil if no server knows that master.
 func (t *Target) masters() []*redlocktest.ClusterServer {
 	var masters []*redlocktest.ClusterServer
-	for _, slot := range t.slots {
-		masters = append(masters, t.cluster.MasterOf(slot))
+	for _, hashSlot := range t.hashSlots {
+		masters = append(masters, t.cluster.MasterOf(hashSlot))
 	}
 	return masters
 }

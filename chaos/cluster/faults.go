@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Begin waits for the fault's turn, and does it to a node, counted from 1.
+// Begin waits for the fault's turn, and injects the fault into a node, counted from 1.
 func (t *Target) Begin(ctx context.Context, f fault.Fault, node int) error {
 	// On a busy machine a master may have been taken for failed since the last fault.
 	err := t.turns.await(f, t.cluster.AwaitHealthy)
@@ -44,7 +44,7 @@ func (t *Target) begin(kind fault.Kind, node int) error {
 	return t.beginOn(master, kind, node)
 }
 
-// beginOn does a fault to the master of a node, and notes how it is to be ended.
+// beginOn injects a fault into the master of a node, and stores the function that heals it.
 func (t *Target) beginOn(master *redlocktest.ClusterServer, kind fault.Kind, node int) (err error) {
 	var heal func() error
 	switch kind {
@@ -114,14 +114,15 @@ func (t *Target) prepareFailover(master *redlocktest.ClusterServer, force bool) 
 
 // beginMove moves the first half of a node's keys to the spare master, and returns the function that ends the move.
 //
-// Most keys of the suite's locks sort before the library's own. So if there are several, they leave and the epoch stays.
-// That is the worst case: if the move is called off, only a client that has seen it keeps the node from voting at once.
+// Most keys of the suite's locks sort before the library's own keys. So if there are several locks, their keys move
+// while the epoch stays. That is the worst case: if the move is called off, the node votes at once unless a client has
+// noticed the move.
 func (t *Target) beginMove(node int, callOff bool) (end func() error, err error) {
 	spare, err := t.spareMaster()
 	if err != nil {
 		return nil, err
 	}
-	move, err := t.cluster.BeginMove(t.slots[node-1], spare)
+	move, err := t.cluster.BeginMove(t.hashSlots[node-1], spare)
 	if err != nil {
 		return nil, err
 	}

@@ -13,8 +13,8 @@ func RoutineKinds() []fault.Kind {
 	return []fault.Kind{fault.KillKeep, fault.PlannedFailover, fault.ReplicaAway}
 }
 
-// MaintenancePlan makes the plan of a seed out of some of the RoutineKinds: the masters fail over in turn, or the
-// servers restart in turn. Seeds that follow each other take turns with these. The TTL, the quarantine and the
+// MaintenancePlan makes the plan of a seed from a subset of the RoutineKinds. Either the masters fail over in turn, or
+// the servers restart in turn; consecutive seeds alternate between the two events. The TTL, the quarantine and the
 // cluster-node-timeout are the defaults.
 func MaintenancePlan(seed uint64, nodes int, kinds []fault.Kind) fault.Plan {
 	p := fault.Plan{
@@ -49,7 +49,8 @@ func restarts(nodes []int, kinds []fault.Kind) stage.Event {
 	return e
 }
 
-// failovers replaces the master of each node. They are planned a second apart, but each waits for a healthy cluster.
+// failovers returns an event that replaces the master of each node. The failovers are planned a second apart, but each
+// waits for a healthy cluster.
 func failovers(nodes []int) stage.Event {
 	return stage.Event{Faults: stage.InTurn(fault.Fault{Kind: fault.PlannedFailover}, nodes, time.Second), Pause: 15 * time.Second}
 }

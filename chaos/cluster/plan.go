@@ -10,8 +10,9 @@ import (
 // leastFaults is how many faults a plan has even if fewer kinds are asked for.
 const leastFaults = 4
 
-// WithFaults gives a plan one fault of each of these kinds, in an order that its seed decides, and the duration that
-// they take. Half of them wait for the quarantine of the one before, and the others meet it.
+// WithFaults gives a plan at least one fault of each given kind, in an order that the seed decides, and sets its
+// duration to fit. About half of the faults begin after the quarantine that the previous fault has caused, and the
+// others begin during it.
 func WithFaults(p fault.Plan, kinds []fault.Kind) fault.Plan {
 	d := fault.NewDice(p.Seed, 23)
 	if len(kinds) > 0 {
@@ -33,7 +34,7 @@ func WithFaults(p fault.Plan, kinds []fault.Kind) fault.Plan {
 	return p
 }
 
-// drawFault draws all of a fault but its time.
+// drawFault draws a fault of the given kind. The caller sets its start time.
 func drawFault(d fault.Dice, p fault.Plan, kind fault.Kind) fault.Fault {
 	f := fault.Fault{Kind: kind, Nodes: d.Order(p.Nodes)[:1]}
 	switch kind {

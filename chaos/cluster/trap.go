@@ -41,9 +41,10 @@ func (t *Target) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
 	}
 }
 
-// tap looks at one command at one point. The fault is in force before the command, or its reply, goes on.
+// tap injects a fault if a command has reached the point of a trap. The fault takes effect before the proxy forwards
+// the command or its reply.
 func (t *Target) tap(master *redlocktest.ClusterServer, number int, c redlocktest.Command) (action redlocktest.Action) {
-	trap := t.sprung(number, c)
+	trap := t.triggeredTrap(number, c)
 	if trap == nil {
 		return action
 	}
@@ -57,8 +58,8 @@ func (t *Target) tap(master *redlocktest.ClusterServer, number int, c redlocktes
 	return action
 }
 
-// sprung returns the trap whose point this command is, or nil. A command may be about several values.
-func (t *Target) sprung(number int, c redlocktest.Command) *nemesis.Trap {
+// triggeredTrap returns the trap whose point a command has reached, or nil. A command may carry several lock values.
+func (t *Target) triggeredTrap(number int, c redlocktest.Command) *nemesis.Trap {
 	op, values, _ := node.Recognise(c.Args())
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// turns lets one fault at a time have the cluster, in the order in which they ask for it. So a plan keeps its order
-// when its faults fall behind their times. The nodes of a fault share its turn.
+// turns gives the cluster to one fault at a time, in the order in which the faults ask for it. So the faults of a plan
+// keep their order even when they run late. All nodes of a fault share its turn.
 type turns struct {
 	mu sync.Mutex
 	// queue holds the turns that have not ended. The first one has the cluster.
@@ -28,7 +28,7 @@ type turn struct {
 
 // await returns when it is the fault's turn. Each node of the fault calls await, and later done.
 //
-// One node of the fault calls prepare, while the others wait. They get no error from it.
+// Only one of these calls runs prepare and returns its error. The other calls wait for it and return nil.
 func (t *turns) await(f fault.Fault, prepare func() error) (err error) {
 	own := t.join(f)
 	<-own.begun

@@ -1,10 +1,9 @@
-// Package docker brings the tier of containers to the chaos suite: masters that are
-// killed by the kernel, frozen as a process group, and unplugged from their network.
+// Package docker registers the tier docker of the chaos suite. Its masters run in containers, which are killed, frozen
+// and disconnected from their network.
 //
-// It needs the docker command, and talks to the daemon that this one talks to. The
-// image is made once of the redis-server and redis-cli of this machine, so that no
-// registry is needed; REDLOCK_IMAGE in the environment names another, such as
-// redis:7.4 or valkey/valkey:8 (see EnsureImage).
+// The package runs the docker command, and so uses the daemon that the command is configured for. It builds its image
+// once from this machine's redis-server and redis-cli, so that no registry is needed. The environment variable
+// REDLOCK_IMAGE selects another image, such as redis:7.4 or valkey/valkey:8 (see EnsureImage).
 package docker
 
 import (
@@ -22,22 +21,23 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/child"
 )
 
-// docker runs the docker command, which knows how to reach the daemon, and returns
-// what it prints. An error has the whole command, to be typed again.
+// docker runs the docker command and returns its output. An error includes the whole command line, so that a user can
+// repeat it.
 func docker(ctx context.Context, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute) // for a daemon that hangs
+	ctx, cancel := context.WithTimeout(ctx, time.Minute) // The daemon may hang.
 	defer cancel()
-	return long(ctx, nil, args...)
+	return dockerWithoutTimeout(ctx, nil, args...)
 }
 
-// do is docker where nobody reads what it prints.
-func do(ctx context.Context, args ...string) error {
+// runDocker is like docker, but discards the output.
+func runDocker(ctx context.Context, args ...string) error {
 	_, err := docker(ctx, args...)
 	return err
 }
 
-// long is docker for what takes its time, and may read something.
-func long(ctx context.Context, in io.Reader, args ...string) (string, error) {
+// dockerWithoutTimeout is like docker, for slow commands such as pull and import. The command reads its standard input
+// from in, which may be nil.
+func dockerWithoutTimeout(ctx context.Context, in io.Reader, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "docker", args...)
 	cmd.Stdin = in
 	child.OwnGroup(cmd) // A Ctrl-C that ends a run must not end the commands that heal its nodes.
@@ -54,19 +54,18 @@ func long(ctx context.Context, in io.Reader, args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-// ready returns nil if a daemon answers, else why it does not.
+// ready returns an error unless a Docker daemon answers.
 func ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if err := do(ctx, "version", "--format", "{{.Server.Version}}"); err != nil {
+	if err := runDocker(ctx, "version", "--format", "{{.Server.Version}}"); err != nil {
 		return fmt.Errorf("start Docker, or say with DOCKER_HOST where it is: no answer from the daemon: %w", err)
 	}
 	return nil
 }
 
-// RequireDocker skips the test where no daemon answers, saying what is left
-// out. With REDLOCK_TEST_REQUIRE containing "docker" in the environment, as in
-// CI, it fails the test instead: a run that skipped is not a run that passed.
+// RequireDocker skips the test if no Docker daemon answers. If the environment variable REDLOCK_TEST_REQUIRE contains
+// "docker", it fails the test instead, so that CI cannot pass by skipping.
 func RequireDocker(t testing.TB) {
 	t.Helper()
 	if err := ready(t.Context()); err != nil {
@@ -74,8 +73,7 @@ func RequireDocker(t testing.TB) {
 	}
 }
 
-// Missing skips or fails the test as RequireDocker does, for something else
-// that containers need.
+// Missing skips or fails the test as RequireDocker does. Call it when another prerequisite of containers is missing.
 func Missing(t testing.TB, why string) {
 	t.Helper()
 	why += ": the part on containers is left out"

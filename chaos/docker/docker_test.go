@@ -29,13 +29,17 @@ import (
 )
 
 const (
-	guard   = 30 * time.Second       // there for hangs
-	silence = 300 * time.Millisecond // how long nothing must come for it to count as that
+	// hangTimeout ends a wait that should have ended long before.
+	hangTimeout = 30 * time.Second
+	// silence is how long a connection must deliver nothing to count as silent.
+	silence = 300 * time.Millisecond
 )
 
 func TestMain(m *testing.M) {
-	logging.Disable()                  // what go-redis has to say about dead nodes
-	_ = flag.Set("test.parallel", "6") // unless the command line says otherwise: tests mostly wait for the daemon
+	// The go-redis log would be full of lines about dead nodes.
+	logging.Disable()
+	// The tests mostly wait for the daemon, so several can run at once. The command line overrides this default.
+	_ = flag.Set("test.parallel", "6")
 	os.Exit(m.Run())
 }
 
@@ -46,8 +50,8 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
-// hear tells the next line of a connection: "silence" if none comes in time, "broken" if it breaks.
-func hear(conn net.Conn, wait time.Duration) string {
+// readLine returns the next line from a connection, or "silence" after a timeout, or "broken" if the connection breaks.
+func readLine(conn net.Conn, wait time.Duration) string {
 	_ = conn.SetReadDeadline(time.Now().Add(wait))
 	line, err := bufio.NewReader(conn).ReadString('\n')
 	switch {
@@ -59,11 +63,11 @@ func hear(conn net.Conn, wait time.Duration) string {
 	return strings.TrimSpace(line)
 }
 
-// strike begins the faults on the first node, each twice, and ends them in the same order. It
-// tells what a client sees that is connected and writes meanwhile, and what is left afterwards.
-func strike(t *testing.T, f *fleet, want string, kinds ...fault.Kind) {
+// checkFaults begins each fault twice on the first node, and ends the faults in the same order. want describes what a
+// connected client sees when it writes meanwhile, and which data is left afterwards.
+func checkFaults(t *testing.T, f *fleet, want string, kinds ...fault.Kind) {
 	ctx, n := t.Context(), f.nodes[0]
-	c := redis.NewClient(&redis.Options{Addr: n.addr, ReadTimeout: guard})
+	c := redis.NewClient(&redis.Options{Addr: n.addr, ReadTimeout: hangTimeout})
 	defer c.Close()
 	runID := func() string { return regexp.MustCompile(`run_id:\w+`).FindString(c.Info(ctx, "server").Val()) }
 	script, id := c.ScriptLoad(ctx, "return 1"), runID()
@@ -71,13 +75,13 @@ func strike(t *testing.T, f *fleet, want string, kinds ...fault.Kind) {
 	must(t, err, script.Err(), c.Del(ctx, "late").Err(), c.Set(ctx, "key", 1, 0).Err(), c.Save(ctx).Err())
 	defer conn.Close()
 	fmt.Fprint(conn, "PING\r\n")
-	saw := []string{hear(conn, guard)}
+	saw := []string{readLine(conn, hangTimeout)}
 	for _, kind := range kinds {
 		must(t, f.Begin(ctx, fault.Fault{Kind: kind}, 1), f.Begin(ctx, fault.Fault{Kind: kind}, 1))
 	}
 	fmt.Fprint(conn, "SET late 1\r\n")
-	patience := map[bool]time.Duration{true: silence, false: guard}[strings.HasPrefix(want, "silence")]
-	saw = append(saw, hear(conn, patience))
+	patience := map[bool]time.Duration{true: silence, false: hangTimeout}[strings.HasPrefix(want, "silence")]
+	saw = append(saw, readLine(conn, patience))
 	for i, kind := range kinds {
 		brief, cancel := context.WithTimeout(ctx, silence)
 		if err := n.command(brief, "ping"); err == nil && !kind.Instant() {
@@ -87,7 +91,7 @@ func strike(t *testing.T, f *fleet, want string, kinds ...fault.Kind) {
 		must(t, f.nodes[1].command(ctx, "ping"), f.End(ctx, fault.Fault{Kind: kind}, 1))
 	}
 	if saw[1] == "silence" {
-		saw = append(saw, hear(conn, guard))
+		saw = append(saw, readLine(conn, hangTimeout))
 	}
 	saw = append(saw, fmt.Sprint("key ", c.Exists(ctx, "key").Val()), fmt.Sprint("late ", c.Exists(ctx, "late").Val()))
 	saw = append(saw, fmt.Sprint("script ", c.ScriptExists(ctx, script.Val()).Val()), fmt.Sprint("same ", runID() == id))
@@ -96,17 +100,17 @@ func strike(t *testing.T, f *fleet, want string, kinds ...fault.Kind) {
 	}
 }
 
-// Nodes are struck in every way, for clients on published ports and for those in the nodes' network.
-// To start a container takes most of the time, so each of the two has one fleet for all of it.
+// Faults are tested both through published ports and with direct access. Starting containers takes most of the time, so
+// each of the two tests uses one fleet for all its faults.
 func TestFaultsOnPublishedPorts(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	f := started(t, "everysec", false)
-	strike(t, f, "silence, +OK, key 1, late 1, script [true], same true", fault.Pause)
-	strike(t, f, "broken, key 1, late 0, script [true], same true", fault.Cut)
-	strike(t, f, "+OK, key 0, late 1, script [true], same true", fault.Flush)
-	strike(t, f, "+OK, key 1, late 1, script [false], same true", fault.ScriptFlush)
-	strike(t, f, "broken, key 1, late 0, script [false], same false", fault.KillKeep, fault.Cut)
-	strike(t, f, "broken, key 0, late 0, script [false], same false", fault.KillEmpty, fault.Cut)
+	f := startFleet(t, "everysec", false)
+	checkFaults(t, f, "silence, +OK, key 1, late 1, script [true], same true", fault.Pause)
+	checkFaults(t, f, "broken, key 1, late 0, script [true], same true", fault.Cut)
+	checkFaults(t, f, "+OK, key 0, late 1, script [true], same true", fault.Flush)
+	checkFaults(t, f, "+OK, key 1, late 1, script [false], same true", fault.ScriptFlush)
+	checkFaults(t, f, "broken, key 1, late 0, script [false], same false", fault.KillKeep, fault.Cut)
+	checkFaults(t, f, "broken, key 0, late 0, script [false], same false", fault.KillEmpty, fault.Cut)
 	for _, kind := range fault.Kinds() {
 		if f.Can(kind, true) || !f.Can(kind, false) && f.Begin(t.Context(), fault.Fault{Kind: kind}, 1) == nil {
 			t.Errorf("%s: it claims to know points, or does what it cannot", kind)
@@ -119,17 +123,18 @@ func TestFaultsInTheNetwork(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("containers are reached by their addresses on Linux only: partitions are left out")
 	}
-	f := started(t, "none", true)
-	strike(t, f, "silence, +OK, key 1, late 1, script [true], same true", fault.Cut)
-	strike(t, f, "broken, key 0, late 0, script [false], same false", fault.Pause, fault.KillKeep)
+	f := startFleet(t, "none", true)
+	checkFaults(t, f, "silence, +OK, key 1, late 1, script [true], same true", fault.Cut)
+	checkFaults(t, f, "broken, key 0, late 0, script [false], same false", fault.Pause, fault.KillKeep)
 	// Nodes that were away together come back at their own addresses, in whatever order.
 	a, b, ctx := f.nodes[0], f.nodes[1], t.Context()
-	must(t, b.command(ctx, "set", "mine", 1), a.kill(ctx), a.pause(ctx, true), b.unplug(ctx, true))
-	must(t, b.unplug(ctx, false), a.restart(ctx, false), b.command(ctx, "get", "mine"))
+	must(t, b.command(ctx, "set", "mine", 1), a.kill(ctx), a.setPaused(ctx, true), b.setDisconnected(ctx, true))
+	must(t, b.setDisconnected(ctx, false), a.restart(ctx, false), b.command(ctx, "get", "mine"))
 }
 
-// started is a fleet of two, of which nothing may be left, however they were broken.
-func started(t *testing.T, persist string, direct bool) *fleet {
+// startFleet starts two nodes. Its clean-up checks that closing the fleet removes everything, whatever state the nodes
+// are in.
+func startFleet(t *testing.T, persist string, direct bool) *fleet {
 	RequireDocker(t)
 	t.Parallel()
 	f, err := start(t.Context(), 2, persist, direct)
@@ -137,18 +142,18 @@ func started(t *testing.T, persist string, direct bool) *fleet {
 	t.Cleanup(func() {
 		ctx, a, b := context.Background(), f.nodes[0], f.nodes[1]
 		volume, err := docker(ctx, "inspect", "--format", "{{range .Mounts}}{{.Name}}{{end}}", a.name)
-		must(t, err, a.kill(ctx), a.unplug(ctx, true), b.pause(ctx, true), f.close())
-		if there(a.name) || there(b.name) || there(f.name) || (volume != "") != a.persists() || volume != "" && there(volume) {
+		must(t, err, a.kill(ctx), a.setDisconnected(ctx, true), b.setPaused(ctx, true), f.close())
+		if exists(a.name) || exists(b.name) || exists(f.name) || (volume != "") != a.persists() || volume != "" && exists(volume) {
 			t.Errorf("something is left of %s, or of its volume %q", f.name, volume)
 		}
 	})
 	return f
 }
 
-// there says whether the daemon knows something of that name.
-func there(name string) bool { return do(context.Background(), "inspect", name) == nil }
+// exists says whether the daemon has an object with the given name.
+func exists(name string) bool { return runDocker(context.Background(), "inspect", name) == nil }
 
-// What a program left that has ended is removed by the next start, and nothing of one that runs.
+// Starting a fleet removes what ended processes have left, and nothing that belongs to a running process.
 func TestAbandoned(t *testing.T) {
 	RequireDocker(t)
 	ended := exec.Command("docker", "--version")
@@ -156,16 +161,16 @@ func TestAbandoned(t *testing.T) {
 	must(t, err, ended.Run())
 	runs, left := &fleet{name: fmt.Sprint("redlock-runs-", os.Getpid())}, fmt.Sprint("redlock-left-", os.Getpid())
 	defer runs.close()
-	must(t, do(t.Context(), append(append([]string{"create", "--name", runs.name}, labels(runs.name)...), image)...))
+	must(t, runDocker(t.Context(), append(append([]string{"create", "--name", runs.name}, labels(runs.name)...), image)...))
 	dead := fmt.Sprint(pidLabel, "=", ended.Process.Pid)
-	must(t, do(t.Context(), append(append([]string{"create", "--name", left}, labels(left)...), "--label", dead, image)...))
+	must(t, runDocker(t.Context(), append(append([]string{"create", "--name", left}, labels(left)...), "--label", dead, image)...))
 
-	// This one fails, for an image without a server, and must leave nothing itself.
-	t.Setenv("REDLOCK_IMAGE", decoy(t))
+	// This start fails because the image has no server. It must clean up after itself.
+	t.Setenv("REDLOCK_IMAGE", emptyImage(t))
 	_, err = start(t.Context(), 1, "none", false)
 	name := regexp.MustCompile(`redlock-[0-9a-f]{8}`).FindString(fmt.Sprint(err))
-	if name == "" || there(name) || there(left) || !there(runs.name) {
-		t.Errorf("%v; left of it: %v, of one that has ended: %v, of one that runs: %v", err, there(name), there(left), there(runs.name))
+	if name == "" || exists(name) || exists(left) || !exists(runs.name) {
+		t.Errorf("%v; left of it: %v, of one that has ended: %v, of one that runs: %v", err, exists(name), exists(left), exists(runs.name))
 	}
 	for _, n := range []int{0, maxNodes + 1} {
 		if _, err := start(t.Context(), n, "none", false); err == nil || !strings.Contains(err.Error(), "1 to 200 nodes") {
@@ -174,12 +179,12 @@ func TestAbandoned(t *testing.T) {
 	}
 }
 
-// decoy makes an empty image, and returns its tag.
-func decoy(t *testing.T) string {
+// emptyImage makes an empty image, and returns its tag.
+func emptyImage(t *testing.T) string {
 	tag := fmt.Sprint("redlock-decoy:", os.Getpid())
-	id, err := long(t.Context(), bytes.NewReader(make([]byte, 1024)), "import", "--change", `ENTRYPOINT ["none"]`, "-", tag)
+	id, err := dockerWithoutTimeout(t.Context(), bytes.NewReader(make([]byte, 1024)), "import", "--change", `ENTRYPOINT ["none"]`, "-", tag)
 	must(t, err)
-	t.Cleanup(func() { _ = do(context.Background(), "rmi", tag, id) })
+	t.Cleanup(func() { _ = runDocker(context.Background(), "rmi", tag, id) })
 	return tag
 }
 
@@ -187,7 +192,7 @@ func decoy(t *testing.T) string {
 func TestImage(t *testing.T) {
 	RequireDocker(t)
 	redlocktest.RequireServer(t)
-	tag := decoy(t)
+	tag := emptyImage(t)
 	var ids [3]string
 	for i := range ids {
 		id, err := docker(t.Context(), "inspect", "--format", "{{.Id}}", tag)
@@ -195,14 +200,14 @@ func TestImage(t *testing.T) {
 		ids[i] = id
 	}
 	first, _ := hostImage()
-	if again, err := readImage(); err != nil || again.content != first.content || ids[1] == ids[0] || ids[2] != ids[1] {
-		t.Errorf("read twice: %s and %s, %v; images %q", first.content, again.content, err, ids)
+	if again, err := readImage(); err != nil || again.contentHash != first.contentHash || ids[1] == ids[0] || ids[2] != ids[1] {
+		t.Errorf("read twice: %s and %s, %v; images %q", first.contentHash, again.contentHash, err, ids)
 	}
 	t.Setenv("REDLOCK_IMAGE", ids[1])
 	if image, err := EnsureImage(t.Context()); err != nil || image != ids[1] {
 		t.Errorf("an image that is there: %s, %v", image, err)
 	}
-	t.Setenv("REDLOCK_IMAGE", "No Image") // the command refuses the name, and asks no registry
+	t.Setenv("REDLOCK_IMAGE", "No Image") // The docker command refuses this name without asking a registry.
 	if image, err := EnsureImage(t.Context()); err == nil || !strings.Contains(err.Error(), "was not pulled") {
 		t.Errorf("an image that cannot be had: %s, %v", image, err)
 	}
@@ -217,28 +222,28 @@ func TestMissingLibrary(t *testing.T) {
 	}
 }
 
-// ending is a test that tells how it was ended first.
-type ending struct {
+// endRecorder is a fake test that records whether it was first skipped or failed.
+type endRecorder struct {
 	testing.TB
 	said string
 }
 
-func (e *ending) Fatal(why ...any) { e.said += fmt.Sprint("fail ", why) }
-func (e *ending) Skip(why ...any)  { e.said += fmt.Sprint("skip ", why) }
+func (e *endRecorder) Fatal(why ...any) { e.said += fmt.Sprint("fail ", why) }
+func (e *endRecorder) Skip(why ...any)  { e.said += fmt.Sprint("skip ", why) }
 
 func TestRequireDocker(t *testing.T) {
 	t.Setenv("PATH", "")
 	for require, want := range map[string]string{"": "skip", "redis,docker": "fail"} {
 		t.Setenv("REDLOCK_TEST_REQUIRE", require)
-		e := &ending{TB: t}
+		e := &endRecorder{TB: t}
 		if RequireDocker(e); !strings.HasPrefix(e.said, want) || !strings.Contains(e.said, "no answer from the daemon") {
 			t.Errorf("REDLOCK_TEST_REQUIRE=%q: %s", require, e.said)
 		}
 	}
 }
 
-// short has each fault once, and few containers.
-const short = `tier docker
+// shortPlan has each fault once, and few containers.
+const shortPlan = `tier docker
 seed 1
 nodes 3
 clients 4
@@ -257,13 +262,13 @@ fault 6.5s node 1 flush
 fault 8s node 2 script-flush
 `
 
-// A plan on containers, which are killed, frozen, unplugged and flushed.
+// This test plays a plan in which containers are killed, frozen, disconnected and flushed.
 func TestTier(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	RequireDocker(t)
 	t.Parallel()
 	floors := check.Tally{Holds: 20, Contended: 5, Renewed: 1, Writes: 5,
 		Faults: map[fault.Kind]int{fault.KillEmpty: 1, fault.Pause: 1, fault.Cut: 1, fault.Flush: 1}}
-	cfg := chaos.Config{Tier: chaos.Docker, Plan: seeds.Some(short, ""), Work: chaos.Exclusive, Dir: chaos.Dir(t), Floors: floors}
+	cfg := chaos.Config{Tier: chaos.Docker, Plan: seeds.Some(shortPlan, ""), Work: chaos.Exclusive, Dir: chaos.Dir(t), Floors: floors}
 	must(t, chaos.RunInTest(t, cfg).Err())
 }

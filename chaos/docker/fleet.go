@@ -14,24 +14,28 @@ import (
 	"syscall"
 )
 
-const maxNodes = 200 // addresses in the network of a fleet
+// maxNodes is limited by the addresses in the network of a fleet.
+const maxNodes = 200
 
 // fleet is a number of independent masters in containers, on a network of their own.
 //
-// Clients reach them over their addresses in that network (direct), which needs a Linux
-// whose own daemon this is, or over ports that are published on 127.0.0.1. Both stay the
-// same for the life of the fleet. Only for the first is a cut a partition: silence in both
-// directions, and what was sent is delivered afterwards. Docker's proxy for a port ends with
-// the node's place in the network, and its connections with it, so that a client sees a crash.
+// Clients reach the masters either directly at their addresses in that network, or through ports that are published on
+// 127.0.0.1. Direct access needs Linux and a local daemon. In both cases the addresses never change.
+//
+// A cut is a true partition only with direct access: nothing passes in either direction, and what was sent is delivered
+// afterwards. With a published port, Docker's proxy exits when the node is disconnected. That closes its connections,
+// so clients see a crash.
 type fleet struct {
 	name, image string
-	persist     string // as a plan has it. A kill is not a power loss: what Redis has written, the kernel keeps.
-	direct      bool
-	nodes       []*node
+	// persist is the plan's Persist. Killing a container is not a power loss, because the kernel keeps what Redis has
+	// written.
+	persist string
+	direct  bool
+	nodes   []*node
 }
 
-// start returns when n masters answer. After an error nothing is left of them. What a program
-// left that was killed before it could close its fleet is removed first.
+// start starts n masters, and returns when all answer. If it fails, it removes them. It first removes the fleets of
+// programs that were killed before they could clean up.
 func start(ctx context.Context, n int, persist string, direct bool) (*fleet, error) {
 	if n < 1 || n > maxNodes {
 		return nil, fmt.Errorf("docker: a fleet has 1 to %d nodes, not %d", maxNodes, n)
@@ -40,7 +44,7 @@ func start(ctx context.Context, n int, persist string, direct bool) (*fleet, err
 	if err != nil {
 		return nil, err
 	}
-	_ = removeAbandoned(ctx) // best effort: somebody else may be removing the same at this moment
+	_ = removeAbandoned(ctx) // This may fail because another program is removing the same fleets.
 	f := &fleet{name: fmt.Sprintf("redlock-%08x", rand.Uint32()), image: image, persist: persist, direct: direct}
 	if err := f.populate(ctx, n); err != nil {
 		return nil, errors.Join(err, f.close())
@@ -58,14 +62,16 @@ func (f *fleet) populate(ctx context.Context, n int) error {
 	var wg sync.WaitGroup
 	for i := range n {
 		ip := subnet.Addr().As4()
-		ip[3] += byte(10 + i) // clear of the gateway's
+		ip[3] += byte(10 + i) // The offset avoids the address of the gateway.
 		node := &node{fleet: f, name: fmt.Sprintf("%s-%d", f.name, i+1), ip: netip.AddrFrom4(ip).String()}
-		if node.addr = node.ip + ":6379"; !f.direct {
+		node.addr = node.ip + ":6379"
+		if !f.direct {
 			node.addr = fmt.Sprintf("127.0.0.1:%d", port+i)
 		}
 		f.nodes = append(f.nodes, node)
 		wg.Go(func() {
-			if errs[i] = node.create(ctx); errs[i] == nil {
+			errs[i] = node.create(ctx)
+			if errs[i] == nil {
 				errs[i] = node.start(ctx)
 			}
 		})
@@ -79,29 +85,29 @@ func (f *fleet) close() error {
 	return remove(context.Background(), fleetLabel+"="+f.name, func(int) bool { return true })
 }
 
-// createNetwork makes the fleet's network. Docker gives out the address of a
-// dead or disconnected container again, and fixes addresses only in a network
-// whose subnet was asked for. So it is left to choose a free one, which is then
-// asked for.
+// createNetwork creates the fleet's network. Nodes need fixed addresses, because Docker reuses the address of a dead or
+// disconnected container. Docker allows fixed addresses only in a network with an explicit subnet. So createNetwork
+// lets Docker choose a free subnet, removes that network, and creates it again with the subnet named.
 func (f *fleet) createNetwork(ctx context.Context) (netip.Prefix, error) {
 	create := append([]string{"network", "create"}, labels(f.name)...)
 	for attempt := 1; ; attempt++ {
-		if err := do(ctx, append(create, f.name)...); err != nil {
+		if err := runDocker(ctx, append(create, f.name)...); err != nil {
 			return netip.Prefix{}, err
 		}
 		offered, err := docker(ctx, "network", "inspect", "--format", "{{range .IPAM.Config}}{{.Subnet}} {{end}}", f.name)
-		subnet, roomErr := roomy(offered)
-		if err := errors.Join(err, roomErr, do(ctx, "network", "rm", f.name)); err != nil {
+		subnet, roomErr := largeEnoughSubnet(offered)
+		if err := errors.Join(err, roomErr, runDocker(ctx, "network", "rm", f.name)); err != nil {
 			return subnet, err
 		}
-		if err := do(ctx, append(create, "--subnet", subnet.String(), f.name)...); err == nil || attempt == 5 { // else somebody was faster
+		// Another program may have taken the subnet meanwhile, so a failure is retried.
+		if err := runDocker(ctx, append(create, "--subnet", subnet.String(), f.name)...); err == nil || attempt == 5 {
 			return subnet, err
 		}
 	}
 }
 
-// roomy returns the one of some subnets that has room for a fleet.
-func roomy(subnets string) (netip.Prefix, error) {
+// largeEnoughSubnet returns the first IPv4 subnet in a space-separated list that has room for a fleet.
+func largeEnoughSubnet(subnets string) (netip.Prefix, error) {
 	for text := range strings.FieldsSeq(subnets) {
 		if subnet, err := netip.ParsePrefix(text); err == nil && subnet.Addr().Is4() && subnet.Bits() <= 24 {
 			return subnet.Masked(), nil
@@ -110,9 +116,9 @@ func roomy(subnets string) (netip.Prefix, error) {
 	return netip.Prefix{}, fmt.Errorf("docker: no room for %d nodes in the subnets %q", maxNodes, subnets)
 }
 
-// FreePorts returns the first of n free ports in a row on 127.0.0.1. It ends in 1, as those of
-// compose.yaml do. They are below the range that systems hand out to outgoing connections, and
-// outside of the one that redlocktest uses; fleets are kept apart by chance.
+// FreePorts returns the first of n consecutive free ports on 127.0.0.1. Its last digit is 1, as in compose.yaml. The
+// ports are below the range for outgoing connections, and outside the range that redlocktest uses. They are not
+// reserved: only the random choice keeps concurrent fleets apart.
 func FreePorts(n int) (first int, err error) {
 search:
 	for range 50 {
@@ -132,9 +138,11 @@ search:
 // Every container and network has these labels. Volumes have none: they are
 // anonymous, and go with their container.
 const (
-	fleetLabel = "io.quorumlock.redlock.fleet" // the fleet's name
-	hostLabel  = "io.quorumlock.redlock.host"  // where its program runs
-	pidLabel   = "io.quorumlock.redlock.pid"
+	// fleetLabel holds the name of the fleet.
+	fleetLabel = "io.quorumlock.redlock.fleet"
+	// hostLabel and pidLabel identify the process that has started the fleet.
+	hostLabel = "io.quorumlock.redlock.host"
+	pidLabel  = "io.quorumlock.redlock.pid"
 )
 
 func labels(fleet string) []string {
@@ -148,34 +156,34 @@ func hostname() string {
 	return name
 }
 
-// removeAbandoned removes the fleets whose program has ended. Of other machines it cannot know
-// that: several may share a daemon. If the number of a process was given out again, what it left
-// stays a while longer.
+// removeAbandoned removes the fleets whose process has ended. Several machines may share a daemon, so it looks only at
+// the fleets of this host. If a process ID has been reused, the fleet stays until the new process has ended too.
 func removeAbandoned(ctx context.Context) error {
 	return remove(ctx, hostLabel+"="+hostname(), func(pid int) bool {
 		p, err := os.FindProcess(pid)
 		if err != nil {
-			return true // on Windows; a Unix always finds it
+			return true // Only Windows gets here. On Unix FindProcess always succeeds.
 		}
 		defer func() { _ = p.Release() }()
 		return errors.Is(p.Signal(syscall.Signal(0)), os.ErrProcessDone)
 	})
 }
 
-// remove takes away the containers and then the networks that have a label, if their program is done with them.
+// remove removes the containers and then the networks that have a label, if done returns true for the process that
+// created them.
 func remove(ctx context.Context, label string, done func(pid int) bool) (err error) {
-	only := []string{"--no-trunc", "--filter", "label=" + label, "--format", fmt.Sprintf("{{.ID}} {{.Label %q}}", pidLabel)}
+	filterArgs := []string{"--no-trunc", "--filter", "label=" + label, "--format", fmt.Sprintf("{{.ID}} {{.Label %q}}", pidLabel)}
 	for _, c := range []struct{ list, remove string }{{"ps --all", "rm --force --volumes"}, {"network ls", "network rm"}} {
-		said, listErr := docker(ctx, append(strings.Fields(c.list), only...)...)
+		output, listErr := docker(ctx, append(strings.Fields(c.list), filterArgs...)...)
 		var ids []string
-		for line := range strings.Lines(said) {
+		for line := range strings.Lines(output) {
 			id, number, _ := strings.Cut(strings.TrimSpace(line), " ")
 			if pid, err := strconv.Atoi(number); err == nil && done(pid) {
 				ids = append(ids, id)
 			}
 		}
 		if err = errors.Join(err, listErr); len(ids) > 0 {
-			err = errors.Join(err, do(ctx, append(strings.Fields(c.remove), ids...)...))
+			err = errors.Join(err, runDocker(ctx, append(strings.Fields(c.remove), ids...)...))
 		}
 	}
 	return err

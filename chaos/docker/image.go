@@ -24,8 +24,7 @@ import (
 const (
 	// LocalImage is the tag of the image that EnsureImage makes.
 	LocalImage = "redlock-redis:local"
-	// contentLabel tells an image that was made of other files, or in another
-	// way, from what would be made now.
+	// contentLabel holds a hash of the image's files and configuration, by which an outdated image is recognised.
 	contentLabel = "io.quorumlock.redlock.content"
 	binDir       = "/usr/local/bin"
 	// redisUser owns /data, as in the official images: nothing in the container
@@ -33,75 +32,79 @@ const (
 	redisUser = 999
 )
 
-// EnsureImage returns the image that fleets run, and sees to it that the daemon
-// has it: the one that REDLOCK_IMAGE in the environment names, pulled if need be,
-// else LocalImage.
+// EnsureImage returns the name of the image that fleets run, and makes sure that the daemon has it. If the environment
+// variable REDLOCK_IMAGE names an image, that image is used, and pulled if necessary. The default is LocalImage.
 //
-// LocalImage is made of redis-server and redis-cli on PATH and the libraries that
-// they load, and made again when those have changed since another program did so.
-// That needs a Linux of the daemon's architecture; where it cannot be done but an
-// image is there, that one is used. A failure leaves no image behind.
+// LocalImage is built from the redis-server and redis-cli on PATH and their shared libraries. It is rebuilt if those
+// files have changed since an earlier process built it. Building needs Linux with the daemon's architecture. If this
+// machine's files cannot be used, an existing LocalImage is accepted as it is. A failed build leaves no image.
 func EnsureImage(ctx context.Context) (string, error) {
 	image := padding.Trim(os.Getenv("REDLOCK_IMAGE"))
 	if image == "" {
 		return LocalImage, build(ctx, LocalImage)
 	}
-	if do(ctx, "image", "inspect", "--format", "{{.Id}}", image) != nil { // it may be a digest or an id
-		if _, err := long(ctx, nil, "pull", "--quiet", image); err != nil {
+	// The command inspect accepts a digest or an ID as well as a tag.
+	if runDocker(ctx, "image", "inspect", "--format", "{{.Id}}", image) != nil {
+		if _, err := dockerWithoutTimeout(ctx, nil, "pull", "--quiet", image); err != nil {
 			return "", fmt.Errorf("REDLOCK_IMAGE=%s is not here and was not pulled: %w", image, err)
 		}
 	}
 	return image, nil
 }
 
-// build imports a root file system, without a Dockerfile: no builder is needed, of which there
-// are two kinds.
+// build creates the image unless it is up to date. It imports a root file system, because a Dockerfile would depend on
+// one of Docker's two builders.
 func build(ctx context.Context, tag string) error {
-	now, cannot := hostImage()
+	wanted, hostErr := hostImage()
 	list := []string{"images", "--quiet", tag}
-	if cannot == nil {
-		list = append(list, "--filter", "label="+contentLabel+"="+now.content)
+	if hostErr == nil {
+		list = append(list, "--filter", "label="+contentLabel+"="+wanted.contentHash)
 	}
 	if have, err := docker(ctx, list...); err != nil || have != "" {
 		return err
 	}
-	if cannot != nil {
+	if hostErr != nil {
 		return fmt.Errorf("docker: %s cannot be made of this machine's files: %w;"+
-			" REDLOCK_IMAGE can name an image of a registry, such as redis:7.4", tag, cannot)
+			" REDLOCK_IMAGE can name an image of a registry, such as redis:7.4", tag, hostErr)
 	}
-	args := []string{"import", "--change", "LABEL " + contentLabel + "=" + now.content}
-	for _, line := range now.config {
+	args := []string{"import", "--change", "LABEL " + contentLabel + "=" + wanted.contentHash}
+	for _, line := range wanted.config {
 		args = append(args, "--change", line)
 	}
-	_, err := long(ctx, bytes.NewReader(now.rootfs), append(args, "-", tag)...)
+	_, err := dockerWithoutTimeout(ctx, bytes.NewReader(wanted.rootfs), append(args, "-", tag)...)
 	return err
 }
 
+// image is the input of docker import.
 type image struct {
-	rootfs  []byte // a tar archive
-	config  []string
-	content string // the same for the same image
+	// rootfs is a tar archive of the root file system.
+	rootfs []byte
+	// config holds Dockerfile instructions.
+	config []string
+	// contentHash is a hash of rootfs and config.
+	contentHash string
 }
 
-// hostImage is the image that would be made now. A fleet is started in a second, and
-// a good part of that would go into reading the same files again.
+// hostImage returns the image that this machine's files give. It is cached, because reading the files would take a good
+// part of the second in which a fleet starts.
 var hostImage = sync.OnceValues(readImage)
 
-// readImage packs redis-server, redis-cli and the libraries that they load. Flags
-// alone are a complete command, as with the official images of Redis and Valkey.
+// readImage packs redis-server, redis-cli and the libraries that they load. The entry point is redis-server, so a
+// container needs only flags as its command, as with the official images of Redis and Valkey.
 func readImage() (image, error) {
 	if runtime.GOOS != "linux" {
 		return image{}, fmt.Errorf("they are for %s", runtime.GOOS)
 	}
-	files := map[string]string{} // in the image → here
+	// files maps each path in the image to a path on this machine.
+	files := map[string]string{}
 	libs := map[string]bool{}
 	for _, name := range []string{"redis-server", "redis-cli"} {
-		here, lookErr := exec.LookPath(name)
-		needs, err := libraries(here)
+		hostPath, lookErr := exec.LookPath(name)
+		needs, err := libraries(hostPath)
 		if err := cmp.Or(lookErr, err); err != nil {
 			return image{}, err
 		}
-		files[path.Join(binDir, name)] = here
+		files[path.Join(binDir, name)] = hostPath
 		for _, lib := range needs {
 			files[lib] = lib
 			libs[path.Dir(lib)] = true
@@ -117,34 +120,35 @@ func readImage() (image, error) {
 		"EXPOSE 6379",
 		`ENTRYPOINT ["redis-server"]`,
 	}}
-	i.content = fmt.Sprintf("%x", sha256.Sum256(fmt.Append(rootfs, i.config)))
+	i.contentHash = fmt.Sprintf("%x", sha256.Sum256(fmt.Append(rootfs, i.config)))
 	return i, err
 }
 
-// loaded finds the files in what ldd says, and not what the kernel brings:
+// lddLibraryPath matches the paths in the output of ldd. It skips the vDSO, which the kernel provides:
 //
 //	linux-vdso.so.1 (0x00007f59d183b000)
 //	libm.so.6 => /lib/x86_64-linux-gnu/libm.so.6 (0x00007f59d173a000)
 //	/lib64/ld-linux-x86-64.so.2 (0x00007f59d183d000)
-var loaded = regexp.MustCompile(`(/\S+) \(0x`)
+var lddLibraryPath = regexp.MustCompile(`(/\S+) \(0x`)
 
 // libraries lists what the dynamic loader would load for a program, the loader
 // itself included. A static one needs nothing.
 func libraries(program string) (libs []string, err error) {
 	out, err := exec.Command("ldd", program).CombinedOutput()
-	said := string(bytes.TrimSpace(out))
-	static := strings.Contains(said, "not a dynamic executable") || strings.Contains(said, "statically linked")
-	if !static && (err != nil || strings.Contains(said, "not found")) {
-		return nil, errors.Join(fmt.Errorf("ldd %s: %s", program, said), err)
+	output := string(bytes.TrimSpace(out))
+	static := strings.Contains(output, "not a dynamic executable") || strings.Contains(output, "statically linked")
+	if !static && (err != nil || strings.Contains(output, "not found")) {
+		return nil, errors.Join(fmt.Errorf("ldd %s: %s", program, output), err)
 	}
-	for _, match := range loaded.FindAllStringSubmatch(said, -1) {
+	for _, match := range lddLibraryPath.FindAllStringSubmatch(output, -1) {
 		libs = append(libs, match[1])
 	}
 	return libs, nil
 }
 
-// pack makes the root of the image. Links are followed: the name is what the loader looks for.
-// Files have no time, so that the same ones make the same image.
+// pack returns the image's root file system as a tar archive. It stores the target of a symbolic link under the link's
+// name, which is the name that the loader looks for. It stores no modification times, so that the same files give the
+// same image.
 func pack(files map[string]string) ([]byte, error) {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)

@@ -23,7 +23,7 @@ func init() {
 	chaos.Register(chaos.Docker, chaos.Player{
 		What: "redis-server in containers, partitioned by the network of Docker",
 		Unit: "plans", Kinds: kinds,
-		// A container takes its time to start, so nodes have more of it.
+		// The TTL is longer than on the tier processes, because a container is slow to start.
 		Plan: func(seed uint64, cfg chaos.Config) fault.Plan {
 			return fault.Generate(chaos.RealTime(chaos.Docker, seed, 2*time.Second, cfg), cfg.Chosen(kinds), false)
 		},
@@ -52,7 +52,7 @@ func play(ctx context.Context, _ *testing.T, p fault.Plan) chaos.Outcome {
 	return o
 }
 
-// bootstrap lets containers vote at once that this process has just started.
+// bootstrap lets the nodes vote at once. That is safe because this process has just started their containers.
 func bootstrap(ctx context.Context, open procs.Opener) error {
 	l, err := open()
 	if err != nil {
@@ -65,15 +65,16 @@ func bootstrap(ctx context.Context, open procs.Opener) error {
 	return nil
 }
 
-// Can knows what a container can suffer. Nobody looks at the wire here, so there are no points.
+// Can says whether containers support a kind of fault. No proxy inspects the commands, so no fault can happen at a
+// point.
 func (f *fleet) Can(kind fault.Kind, atPoint bool) bool {
 	return !atPoint && slices.Contains(kinds, kind)
 }
 
-// Arm does nothing: Can says no to every point.
+// Arm does nothing, since no fault can happen at a point.
 func (f *fleet) Arm(fault.Fault, func(node int)) (disarm func()) { return func() {} }
 
-// Begin does a fault to a node, counted from 1.
+// Begin injects a fault into a node, counted from 1.
 func (f *fleet) Begin(ctx context.Context, x fault.Fault, node int) error {
 	n := f.nodes[node-1]
 	switch x.Kind {
@@ -82,26 +83,26 @@ func (f *fleet) Begin(ctx context.Context, x fault.Fault, node int) error {
 	case fault.ScriptFlush:
 		return n.command(ctx, "script", "flush")
 	}
-	return n.suffer(ctx, x.Kind, true)
+	return n.setFault(ctx, x.Kind, true)
 }
 
-// End heals it.
+// End heals a node, counted from 1.
 func (f *fleet) End(ctx context.Context, x fault.Fault, node int) error {
 	if x.Kind.Instant() {
 		return nil
 	}
-	return f.nodes[node-1].suffer(ctx, x.Kind, false)
+	return f.nodes[node-1].setFault(ctx, x.Kind, false)
 }
 
-// suffer begins or ends a fault that lasts.
-func (n *node) suffer(ctx context.Context, kind fault.Kind, on bool) error {
+// setFault begins or ends a fault that has a duration.
+func (n *node) setFault(ctx context.Context, kind fault.Kind, on bool) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
 	case kind == fault.Pause:
-		return n.pause(ctx, on)
+		return n.setPaused(ctx, on)
 	case kind == fault.Cut:
-		return n.unplug(ctx, on)
+		return n.setDisconnected(ctx, on)
 	case kind != fault.KillEmpty && kind != fault.KillKeep:
 		return fmt.Errorf("docker: cannot do %s", kind)
 	case on:

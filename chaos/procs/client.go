@@ -18,13 +18,16 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// job is what a client process is told. It ends when its input does.
+// job is the only message that a client process receives. The client works on it until its standard input is closed.
 type job struct {
 	Plan   fault.Plan
 	Number int
-	Start  time.Duration // of the run, on the monotonic clock
-	Nodes  []string      // URLs
-	Store  string        // address
+	// Start is the reading of the machine's monotonic clock at which the plan began.
+	Start time.Duration
+	// Nodes are the URLs of the nodes.
+	Nodes []string
+	// Store is the address of the server that holds the store.
+	Store string
 }
 
 func (j job) open() (*redlock.Locker, error) {
@@ -37,30 +40,31 @@ func (j job) open() (*redlock.Locker, error) {
 	return Open(j.Plan, urls)
 }
 
-// said is what it tells: a record, or one of a hold that has not ended yet.
-type said struct {
+// clientMessage carries one record from a client process to its parent.
+type clientMessage struct {
 	history.Record
+	// Holds marks the provisional record of a hold that has not ended. The parent needs it if it kills the client.
 	Holds bool
 }
 
-// ClientMain is the whole program of a client process, and returns at once in any other.
+// ClientMain runs the client and exits if this process was started as a client. Otherwise it returns at once.
 func ClientMain() {
 	if parent, ok := child.Is("client"); ok {
-		if err := client(parent); err != nil {
+		if err := runClient(parent); err != nil {
 			log.Fatal("chaos client: ", err)
 		}
 		os.Exit(0)
 	}
 }
 
-func client(parent child.Line) (err error) {
+func runClient(parent child.Line) (err error) {
 	var j job
 	if err := parent.Decode(&j); err != nil {
 		return err
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
-		_ = parent.Decode(new(job)) // until the parent closes it, or is gone
+		_ = parent.Decode(new(job)) // This blocks until the parent closes the pipe or dies.
 		stop()
 	}()
 	open := Opener(j.open).Visitor
@@ -79,28 +83,29 @@ func client(parent child.Line) (err error) {
 		}
 	}
 	defer locker.Close()
-	say := func(r history.Record, holds bool) {
-		if failed := parent.Encode(said{r, holds}); failed != nil {
+	send := func(r history.Record, holds bool) {
+		if failed := parent.Encode(clientMessage{r, holds}); failed != nil {
 			err = failed
 		}
 	}
-	log := history.NewLogAt(epoch().Add(j.Start), func(r history.Record) { say(r, false) })
+	log := history.NewLogAt(monotonicOrigin().Add(j.Start), func(r history.Record) { send(r, false) })
 	store := workload.Redis{Client: redis.NewClient(&redis.Options{Addr: j.Store}), Checks: j.Plan.Fencing}
 	c := stage.Worker(j.Plan, j.Number, locker, store, log)
 	c.Began = func(k workload.Held, r history.Record) {
 		r.Until = log.At(k.Until())
-		say(r, true)
+		send(r, true)
 	}
 	c.Frees = c.Began
 	c.Run(ctx)
 	return err
 }
 
-// epoch is the moment on this process's own clock at which the machine's
-// monotonic clock was 0. The two are read one after the other, and a process may
-// be stopped in between for longer than a lock takes to change hands: of several
-// readings the one counts that took the shortest.
-func epoch() (best time.Time) {
+// monotonicOrigin returns the time on this process's clock at which the machine's monotonic clock read 0. It lets all
+// processes record on one time axis.
+//
+// The two clocks are read one after the other, and the process may be suspended in between for longer than a lock takes
+// to change hands. So the fastest of several readings is used.
+func monotonicOrigin() (best time.Time) {
 	least := time.Hour
 	for range 50 {
 		before := monotonic()

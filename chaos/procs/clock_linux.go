@@ -10,6 +10,7 @@ import (
 func monotonic() time.Duration {
 	var ts syscall.Timespec
 	const clockMonotonic = 1
-	_, _, _ = syscall.Syscall(syscall.SYS_CLOCK_GETTIME, clockMonotonic, uintptr(unsafe.Pointer(&ts)), 0) // never fails
+	// The call cannot fail with a valid clock and pointer.
+	_, _, _ = syscall.Syscall(syscall.SYS_CLOCK_GETTIME, clockMonotonic, uintptr(unsafe.Pointer(&ts)), 0)
 	return time.Duration(ts.Nano())
 }

@@ -4,6 +4,6 @@ package procs
 
 import "time"
 
-// monotonic is the wall clock, where the system has no monotonic clock that
-// processes share: a step of it during a run makes the history worthless.
+// monotonic falls back to the wall clock, which all processes share. If that clock jumps during a run, the history is
+// invalid.
 func monotonic() time.Duration { return time.Duration(time.Now().UnixNano()) }

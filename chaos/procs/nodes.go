@@ -14,20 +14,24 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Nodes does the faults of nodes to a redlocktest fleet, of any kind.
+// Nodes injects faults into the nodes of any redlocktest fleet. It is a nemesis.Target. For a fault at a point, it taps
+// the commands to all nodes and injects the fault from within the tap.
 type Nodes struct {
 	Fleet *redlocktest.Fleet
 
-	mu    sync.Mutex
-	clock map[int]time.Duration // by node: how far its clock is off
-	traps nemesis.Traps
+	// mu guards clockOffsets and traps.
+	mu sync.Mutex
+	// clockOffsets holds the sum of the clock jumps of each node.
+	clockOffsets map[int]time.Duration
+	traps        nemesis.Traps
 
-	// failoverMu guards failovers. It is not mu, which taps need while a promotion waits for them.
+	// failoverMu guards failovers. Using mu would deadlock: a promotion waits for the taps, and the taps need mu.
 	failoverMu sync.Mutex
-	failovers  map[int]int // by node: the faults EndpointFailover that have begun and not ended
+	// failovers counts, for each node, the EndpointFailover faults that have begun and not ended.
+	failovers map[int]int
 }
 
-// Can says what this fleet can do.
+// Can says whether the fleet supports a kind of fault, at a fixed time or at a point.
 func (n *Nodes) Can(kind fault.Kind, atPoint bool) bool {
 	able := n.Fleet.Abilities()
 	switch {
@@ -37,11 +41,11 @@ func (n *Nodes) Can(kind fault.Kind, atPoint bool) bool {
 		return able.Clock && !atPoint
 	case kind == fault.PowerLoss:
 		return able.Power
-	case kind == fault.Backup: // not of masters that are somebody's
+	case kind == fault.Backup: // The data of a user's masters must not be copied.
 		return able.Empty
 	case kind == fault.EndpointFailover, kind == fault.RejectLogin:
 		return able.Empty && able.Network
-	case kind == fault.Failover, kind == fault.Restore: // these nodes have no Sentinel, and keep no backups
+	case kind == fault.Failover, kind == fault.Restore: // These nodes have no Sentinel, and keep no backups.
 		return false
 	case kind.OfCluster(), kind == fault.Evict:
 		return false
@@ -49,7 +53,7 @@ func (n *Nodes) Can(kind fault.Kind, atPoint bool) bool {
 	return true
 }
 
-// Begin does a fault to a node.
+// Begin injects a fault into a node, counted from 1.
 func (n *Nodes) Begin(ctx context.Context, f fault.Fault, number int) error {
 	if f.Kind.OfClient() || f.Kind.OfCluster() || f.Kind == fault.Failover || f.Kind == fault.Restore || f.Kind == fault.Evict {
 		return fmt.Errorf("%s is not for these nodes", f.Kind)
@@ -78,15 +82,16 @@ func (n *Nodes) Begin(ctx context.Context, f fault.Fault, number int) error {
 	case fault.EndpointFailover:
 		return n.beginFailover(number, f.By)
 	case fault.Flush, fault.ScriptFlush, fault.Backup:
-		return command(ctx, f.Kind, node)
+		return injectByCommand(ctx, f.Kind, node)
 	case fault.Jump:
 		return n.jump(number, f.By)
 	}
 	return nil
 }
 
-// beginFailover demotes a node, which loses the writes of the time before. A real replica takes a while to start, so
-// on a busy machine the last failover may not be over yet. The two then become one, which lasts until both have ended.
+// beginFailover lets a node take writes for the duration lost, which its replica does not get, and then demotes it. A
+// real replica takes a while to start, so on a busy machine the previous failover may not be over yet. The two then
+// merge into one failover, which lasts until both have ended.
 func (n *Nodes) beginFailover(number int, lost time.Duration) error {
 	n.failoverMu.Lock()
 	if n.failovers == nil {
@@ -117,9 +122,9 @@ func (n *Nodes) endFailover(number int) error {
 	return n.Fleet.Node(number - 1).Promote()
 }
 
-// command has a node do something to itself. One that is paused does it when it
-// goes on, and one that is down not at all: that is no fault of ours.
-func command(ctx context.Context, kind fault.Kind, node *redlocktest.Node) error {
+// injectByCommand injects a fault that consists of a Redis command. A paused node executes the command when it resumes.
+// A node that is down is skipped, which is not an error.
+func injectByCommand(ctx context.Context, kind fault.Kind, node *redlocktest.Node) error {
 	ctx, stop := context.WithTimeout(ctx, 2*time.Second)
 	defer stop()
 	client, plain := node.Client().(*redis.Client)
@@ -131,7 +136,7 @@ func command(ctx context.Context, kind fault.Kind, node *redlocktest.Node) error
 	case kind == fault.ScriptFlush:
 		return node.Client().ScriptFlush(ctx).Err()
 	}
-	// A backup begins to copy the data, as redis-cli --rdb does, and leaves.
+	// A backup asks for a copy of the data, as redis-cli --rdb does, and then disconnects.
 	o := client.Options()
 	c, err := o.Dialer(ctx, o.Network, o.Addr)
 	if err != nil {
@@ -148,11 +153,11 @@ func command(ctx context.Context, kind fault.Kind, node *redlocktest.Node) error
 // jump steps a node's clock, on top of earlier steps.
 func (n *Nodes) jump(number int, by time.Duration) error {
 	n.mu.Lock()
-	if n.clock == nil {
-		n.clock = make(map[int]time.Duration)
+	if n.clockOffsets == nil {
+		n.clockOffsets = make(map[int]time.Duration)
 	}
-	n.clock[number] += by
-	offset := n.clock[number]
+	n.clockOffsets[number] += by
+	offset := n.clockOffsets[number]
 	n.mu.Unlock()
 	return n.Fleet.Node(number - 1).SetClock(offset)
 }
@@ -179,8 +184,8 @@ func (n *Nodes) End(_ context.Context, f fault.Fault, number int) error {
 	return nil
 }
 
-// Arm sets a trap. All nodes are tapped while there is one: under the lock, or
-// whoever disarms the last trap could take the taps of the next one away.
+// Arm sets a trap. All nodes are tapped as long as any trap is set. The taps are changed under mu, because disarming
+// the last trap could otherwise remove the taps of a new one.
 func (n *Nodes) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -189,7 +194,8 @@ func (n *Nodes) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
 		node.Tap(func(c redlocktest.Command) redlocktest.Action { return n.tap(i+1, c) })
 	}
 	return func() {
-		defer t.Acting.Wait() // or nobody would heal the node
+		// A fault that is being injected must be reported before disarm returns, or nobody would heal the node.
+		defer t.Acting.Wait()
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.traps.Remove(t)
@@ -201,28 +207,28 @@ func (n *Nodes) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
 	}
 }
 
-// tap looks at one command at one point. The fault is in force before the
-// command, or its reply, goes on.
+// tap injects a fault if a command has reached the point of a trap. The fault takes effect before the proxy forwards
+// the command or its reply.
 func (n *Nodes) tap(number int, c redlocktest.Command) (action redlocktest.Action) {
-	t := n.sprung(number, c)
+	t := n.triggeredTrap(number, c)
 	if t == nil {
 		return action
 	}
 	defer t.Acting.Done()
-	if t.Kind == fault.Reset { // of this connection, in mid-reply
+	if t.Kind == fault.Reset { // Only this connection is reset, in the middle of the reply.
 		action.Fate = redlocktest.Tear
 	} else if n.Begin(context.Background(), t.Fault, number) != nil {
-		return action // it counts as not hit
+		return action // A fault that could not be injected is not reported as a hit.
 	}
 	t.Hit(number)
 	if t.Kind == fault.Pause && t.On.After {
-		action.Delay = t.For // the node has replied, but as one that was stopped before
+		action.Delay = t.For // The reply has left the server already, so the proxy holds it back for the pause.
 	}
 	return action
 }
 
-// sprung returns the trap that this command is the one for. It may be about several values.
-func (n *Nodes) sprung(number int, c redlocktest.Command) *nemesis.Trap {
+// triggeredTrap returns the trap whose point a command has reached, or nil. A command may carry several lock values.
+func (n *Nodes) triggeredTrap(number int, c redlocktest.Command) *nemesis.Trap {
 	op, values, _ := node.Recognise(c.Args())
 	n.mu.Lock()
 	defer n.mu.Unlock()

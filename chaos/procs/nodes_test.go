@@ -24,7 +24,7 @@ func tapped(t *testing.T, n int, opts ...redlocktest.Option) (*Nodes, *redlock.L
 	return &Nodes{Fleet: fleet}, l
 }
 
-// A trap that is set while the last one is taken away works all the same.
+// A trap works even if it is armed while the previous trap is being disarmed.
 func TestArmWhileDisarming(t *testing.T) {
 	nodes, l := tapped(t, 5)
 	f := fault.Fault{Kind: fault.ScriptFlush, On: &fault.Point{Op: fault.Acquire, Vote: 5}}
@@ -41,18 +41,18 @@ func TestArmWhileDisarming(t *testing.T) {
 			t.Fatal(err)
 		}
 		select {
-		case <-hits: // all nodes are tapped
+		case <-hits: // The nodes are still tapped.
 		case <-time.After(5 * time.Second):
 			t.Fatalf("round %d: nobody was trapped", i)
 		}
-		if err := k.Unlock(t.Context()); err != nil && !errors.Is(err, redlock.ErrNoQuorum) { // on a busy machine
+		if err := k.Unlock(t.Context()); err != nil && !errors.Is(err, redlock.ErrNoQuorum) { // A busy machine may miss the quorum.
 			t.Fatal(err)
 		}
 	}
 }
 
-// A backup gives the data of a real server another identity, and nothing is forgotten. (On embedded nodes
-// the control "backup for a restart" needs the same.)
+// A backup changes the replication ID of a real server, but loses no data. The control "backup for a restart" relies on
+// the same behaviour in embedded nodes.
 func TestBackup(t *testing.T) {
 	redlocktest.RequireServer(t)
 	nodes := &Nodes{Fleet: redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Tapped())}
@@ -93,8 +93,8 @@ func TestFailoversThatOverlap(t *testing.T) {
 	}
 }
 
-// A trap that is taken away while it does its fault has told of it by then, or the node
-// would stay as it is.
+// If a trap is disarmed during its injection, it reports the hit before disarm returns. Otherwise nobody would heal the
+// node.
 func TestDisarmInMidFault(t *testing.T) {
 	redlocktest.RequireServer(t)
 	nodes, l := tapped(t, 1, redlocktest.Processes())

@@ -13,10 +13,12 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/child"
 )
 
-// pool is the client processes of a run, and with its nodes the nemesis.Victim.
+// pool runs the client processes of a plan, and copies their records into one log. It is the plan's nemesis.Victim: it
+// injects the faults of clients with signals, and passes all other faults to Nodes.
 type pool struct {
 	Nodes
-	job job // of all; Number and Start are each one's
+	// job is the template for all clients. assignJob fills in Number and Start.
+	job job
 	log *history.Log
 
 	mu      sync.Mutex
@@ -29,22 +31,25 @@ type pool struct {
 // process is one client.
 type process struct {
 	*child.Process
-	read    chan struct{}             // closed when all that it told has been read
-	killed  bool                      // by us
-	holding map[string]history.Record // by name, as far as it told
+	// outputRead is closed when all messages of the client have been read.
+	outputRead chan struct{}
+	// killed says that the pool has killed the client, so that its exit is not an error.
+	killed bool
+	// holding maps each name that the client has reported as held to the provisional record of that hold.
+	holding map[string]history.Record
 }
 
-// spawn starts a client, which waits for its job. A busy machine takes its time for that.
+// spawn starts a client process, which then waits for its job. Starting can take long on a busy machine.
 func spawn() (*process, error) {
 	c, err := child.Start("client")
-	return &process{Process: c, read: make(chan struct{}), holding: make(map[string]history.Record)}, err
+	return &process{Process: c, outputRead: make(chan struct{}), holding: make(map[string]history.Record)}, err
 }
 
-// work has the clients work, and returns when ctx has ended and they are done.
+// work gives each client its job, and returns when ctx has ended and all clients have exited.
 func (p *pool) work(ctx context.Context) {
 	p.mu.Lock()
 	for i, c := range p.clients {
-		p.employ(c, i+1)
+		p.assignJob(c, i+1)
 	}
 	p.mu.Unlock()
 	<-ctx.Done()
@@ -58,23 +63,28 @@ func (p *pool) work(ctx context.Context) {
 	p.wg.Wait()
 }
 
-// employ gives a client its job, and takes what it tells, and its end. (With p.mu held.)
-func (p *pool) employ(c *process, number int) {
+// assignJob sends a client its job, and starts a goroutine that collects the client's records and exit status. The
+// caller must hold p.mu.
+func (p *pool) assignJob(c *process, number int) {
 	j := p.job
-	j.Number, j.Start, p.clients[number-1] = number, p.log.Start().Sub(epoch()), c
-	told := c.Encode(j)
+	j.Number = number
+	j.Start = p.log.Start().Sub(monotonicOrigin())
+	p.clients[number-1] = c
+	sendErr := c.Encode(j)
 	p.wg.Go(func() {
-		for s := new(said); c.Decode(s) == nil; s = new(said) { // what it did not finish to tell is lost with it
-			if s.Holds {
-				c.holding[s.Name] = s.Record
+		// If the client is killed in the middle of a message, that message is lost.
+		for message := new(clientMessage); c.Decode(message) == nil; message = new(clientMessage) {
+			if message.Holds {
+				c.holding[message.Name] = message.Record
 				continue
 			}
-			if p.log.Add(s.Record); s.Kind == history.Hold {
-				delete(c.holding, s.Name)
+			p.log.Add(message.Record)
+			if message.Kind == history.Hold {
+				delete(c.holding, message.Name)
 			}
 		}
-		close(c.read)
-		err := errors.Join(told, c.Wait())
+		close(c.outputRead)
+		err := errors.Join(sendErr, c.Wait())
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if err != nil && !c.killed {
@@ -102,7 +112,8 @@ func (p *pool) End(ctx context.Context, f fault.Fault, node int) error {
 	return p.Nodes.End(ctx, f, node)
 }
 
-// signal returns the client that it has sent one to: none when the run is over, or the next is still starting.
+// signal sends a signal to a client, and returns that client. It returns nil without sending if the plan is over, or if
+// the client was killed and its replacement is still starting.
 func (p *pool) signal(number int, s os.Signal) (*process, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -114,19 +125,19 @@ func (p *pool) signal(number int, s os.Signal) (*process, error) {
 	return c, c.Cmd.Process.Signal(s)
 }
 
-// kill ends a client at once and puts another in its place. What it held is
-// recorded as crashed: it was believed until then, at least as long as its
-// first Until said; renewals are not known here, so that it may have been
-// believed for longer.
+// kill kills a client and starts a replacement. The client's open holds are recorded as crashed. Clients do not report
+// renewals, so a record has only the last reported Until, although the client may have relied on the lock for longer.
 func (p *pool) kill(number int) error {
 	c, err := p.signal(number, os.Kill)
 	if c == nil || err != nil {
 		return err
 	}
 	at := p.log.Now()
-	<-c.read
+	<-c.outputRead
 	for _, h := range c.holding {
-		h.How, h.End, h.Freed = history.Crashed, cmp.Or(h.End, at), at
+		h.How = history.Crashed
+		h.End = cmp.Or(h.End, at)
+		h.Freed = at
 		p.log.Add(h)
 	}
 	if c, err = spawn(); err != nil {
@@ -135,9 +146,9 @@ func (p *pool) kill(number int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ended {
-		_ = c.End() // it has got no job
+		_ = c.End() // The replacement has no job, so its exit status does not matter.
 	} else {
-		p.employ(c, number)
+		p.assignJob(c, number)
 	}
 	return nil
 }

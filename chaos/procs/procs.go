@@ -1,6 +1,5 @@
-// Package procs plays a plan on real redis-server processes, behind proxies,
-// with clients that are processes of their own: they are killed and stopped as
-// the nodes are.
+// Package procs plays a plan on real redis-server processes behind proxies. Each client is a separate process, so that
+// clients can be killed and stopped like nodes.
 package procs
 
 import (
@@ -25,8 +24,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Kinds are the faults that processes on this machine can suffer. No client is parted from
-// nodes: proxies stand before these, and are there for all clients.
+// Kinds returns the faults that this tier supports on this machine. It cannot partition a single client from the nodes,
+// because all clients share the proxy of each node.
 func Kinds() []fault.Kind {
 	kinds := append(fault.Whole(fault.Failover, fault.Sleep), fault.HostedKinds()...)
 	slices.Sort(kinds)
@@ -35,49 +34,49 @@ func Kinds() []fault.Kind {
 	})
 }
 
-// Play runs a plan on a fleet of its own.
+// Play starts a fleet and the client processes, plays a plan on them, and stops them.
 func Play(ctx context.Context, p fault.Plan) stage.Result {
-	fleet, err := redlocktest.Start(p.Nodes, options(p)...)
+	fleet, err := redlocktest.Start(p.Nodes, fleetOptions(p)...)
 	if err != nil {
 		return stage.Result{Err: err}
 	}
 	defer fleet.Close()
-	vault, err := redlocktest.Start(1, redlocktest.Processes())
+	storeFleet, err := redlocktest.Start(1, redlocktest.Processes())
 	if err != nil {
 		return stage.Result{Err: err}
 	}
-	defer vault.Close()
-	crew := &pool{Nodes: Nodes{Fleet: fleet}, job: job{Plan: p, Nodes: fleet.URLs(), Store: vault.Node(0).Addr()}}
-	fresh, err := crew.job.open()
+	defer storeFleet.Close()
+	clientPool := &pool{Nodes: Nodes{Fleet: fleet}, job: job{Plan: p, Nodes: fleet.URLs(), Store: storeFleet.Node(0).Addr()}}
+	fresh, err := clientPool.job.open()
 	if err != nil {
 		return stage.Result{Err: err}
 	}
 	defer fresh.Close()
-	for err = Bootstrap(ctx, fresh); err == nil && len(crew.clients) < p.Clients; {
+	for err = Bootstrap(ctx, fresh); err == nil && len(clientPool.clients) < p.Clients; {
 		var c *process
 		if c, err = spawn(); err == nil {
-			crew.clients = append(crew.clients, c)
+			clientPool.clients = append(clientPool.clients, c)
 		}
 	}
 	if err != nil {
-		for _, c := range crew.clients {
+		for _, c := range clientPool.clients {
 			_ = c.End()
 		}
 		return stage.Result{Err: err}
 	}
-	crew.log = history.NewLog(nil) // the clock of a plan starts when all are ready
+	clientPool.log = history.NewLog(nil) // The plan's clock starts only when all clients are ready.
 	s := stage.Stage{
-		Plan: p, Target: crew, Store: workload.Redis{Client: vault.Clients()[0]}, Log: crew.log, Work: crew.work,
-		Fresh: workload.Redlock{Locker: fresh}, Visitor: Opener(crew.job.open).Visitor,
+		Plan: p, Target: clientPool, Store: workload.Redis{Client: storeFleet.Clients()[0]}, Log: clientPool.log, Work: clientPool.work,
+		Fresh: workload.Redlock{Locker: fresh}, Visitor: Opener(clientPool.job.open).Visitor,
 		Left: Admins(fleet).Left, Scripts: Clients(fleet.Clients()).Scripts,
 	}
 	r := s.Play(ctx)
 	// A client ignores signals before it gets its job, so its errors count in an interrupted run too.
-	r.Err = errors.Join(append(crew.errs, r.Err)...)
+	r.Err = errors.Join(append(clientPool.errs, r.Err)...)
 	return r
 }
 
-func options(p fault.Plan) []redlocktest.Option {
+func fleetOptions(p fault.Plan) []redlocktest.Option {
 	opts := []redlocktest.Option{redlocktest.Processes(), redlocktest.Proxied(), redlocktest.Tapped()}
 	if how, ok := map[string]redlocktest.Persistence{"everysec": redlocktest.Everysec, "always": redlocktest.Always}[p.Persist]; ok {
 		opts = append(opts, redlocktest.Persist(how))
@@ -91,8 +90,8 @@ func options(p fault.Plan) []redlocktest.Option {
 	return opts
 }
 
-// Open makes the lock under test as a plan has it. Its node timeout is more of the TTL
-// than by default, since a busy machine would otherwise see no quorum for long.
+// Open opens a Locker with the options of a plan. Its node timeout is a larger share of the TTL than the default,
+// because a busy machine would otherwise go without a quorum for long periods.
 func Open(p fault.Plan, urls []string) (*redlock.Locker, error) {
 	return redlock.Open(urls, append(stage.Options(p, 0), redlock.WithNodeTimeout(p.TTL/5))...)
 }
@@ -100,23 +99,25 @@ func Open(p fault.Plan, urls []string) (*redlock.Locker, error) {
 // Opener opens a Locker.
 type Opener func() (*redlock.Locker, error)
 
-// Visitor opens one as workloads know it.
+// Visitor opens a Locker and adapts it to workload.Closer.
 func (open Opener) Visitor() (workload.Closer, error) {
 	l, err := open()
 	return workload.Redlock{Locker: l}, err
 }
 
-// Bootstrap lets nodes vote at once that the caller has just started; it is never for those
-// of a user. A busy machine may need longer than a node timeout to begin. If some of the
-// nodes have heard of it by then, the others will vote after their quarantine.
+// Bootstrap lets nodes that the caller has just started vote at once. Never use it on a user's nodes.
+//
+// It retries, because a busy machine may need longer than a node timeout for the first request. A retry may be refused
+// because an earlier attempt has reached some of the nodes. That is not an error: the other nodes vote after their
+// quarantine.
 func Bootstrap(ctx context.Context, l *redlock.Locker) (err error) {
 	for end := time.Now().Add(30 * time.Second); ctx.Err() == nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		again := err != nil
+		isRetry := err != nil
 		err = l.Bootstrap(ctx)
 		if errs.BootstrapMayHaveStalled(err) {
 			continue
 		}
-		if again && errors.Is(err, redlock.ErrConfig) {
+		if isRetry && errors.Is(err, redlock.ErrConfig) {
 			return nil
 		}
 		return err
@@ -124,18 +125,19 @@ func Bootstrap(ctx context.Context, l *redlock.Locker) (err error) {
 	return err
 }
 
-// Clients are one for each node.
+// Clients holds one go-redis client for each node.
 type Clients []redis.UniversalClient
 
 var scriptCalls = regexp.MustCompile(`cmdstat_eval(?:sha)?:calls=(\d+)`)
 
-// Scripts is how many each node has run since its last start, as it counts them: not
-// all, where it was killed.
+// Scripts returns how many scripts each node has run, according to INFO commandstats. A node that was restarted reports
+// only the scripts since its restart.
 func (nodes Clients) Scripts(ctx context.Context) (list []int64, err error) {
 	for _, n := range nodes {
 		var text string
 		var failed error
-		for range 30 { // a client may say for a second that a node is gone which is back
+		// After a node has returned, go-redis may still report it as unreachable for a second.
+		for range 30 {
 			if text, failed = n.Info(ctx, "commandstats").Result(); failed == nil || ctx.Err() != nil {
 				break
 			}
@@ -144,7 +146,7 @@ func (nodes Clients) Scripts(ctx context.Context) (list []int64, err error) {
 		err = errors.Join(err, failed)
 		var runs int64
 		for _, calls := range scriptCalls.FindAllStringSubmatch(text, -1) {
-			n, _ := strconv.ParseInt(calls[1], 10, 64) // they are digits
+			n, _ := strconv.ParseInt(calls[1], 10, 64) // The pattern matches only digits.
 			runs += n
 		}
 		list = append(list, runs)
@@ -193,7 +195,7 @@ func (nodes Clients) scan(ctx context.Context, pattern string) (keys []string, e
 	return keys, err
 }
 
-// Admins are clients of a fleet's nodes that no fault of the network touches.
+// Admins returns a client for each node of a fleet. Network faults do not affect these clients.
 func Admins(fleet *redlocktest.Fleet) (clients Clients) {
 	for _, n := range fleet.Nodes() {
 		clients = append(clients, n.Client())

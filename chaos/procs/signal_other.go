@@ -4,4 +4,5 @@ package procs
 
 import "os"
 
-var sigStop, sigCont os.Signal // processes cannot be stopped and continued here
+// sigStop and sigCont are nil, because this system cannot stop and continue processes.
+var sigStop, sigCont os.Signal

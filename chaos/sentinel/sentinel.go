@@ -1,5 +1,5 @@
-// Package sentinel does the faults of a plan to a real master with two replicas and three Sentinels, all with the
-// default settings of Redis and an append-only file. The whole group is the one node of the plan.
+// Package sentinel injects the faults of a plan into a real Sentinel deployment: a master, two replicas and three
+// Sentinels, with the default settings of Redis and an append-only file. The whole deployment is the plan's only node.
 //
 // A failover needs a replica that is in sync. So each fault waits until the servers that run are healthy, and the
 // history counts that wait as part of the fault.
@@ -16,12 +16,12 @@ import (
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 )
 
-// Kinds are the faults that a group can suffer.
+// Kinds returns the faults that a Sentinel deployment supports.
 func Kinds() []fault.Kind { return []fault.Kind{fault.PlannedFailover, fault.ReplicaAway} }
 
-// Target is a group that has been started for one plan. It is a nemesis.Target.
+// Target is a Sentinel deployment that has been started for one plan. It is a nemesis.Target.
 type Target struct {
-	group *sentineltest.Group
+	deployment *sentineltest.Group
 
 	// mu guards away.
 	mu sync.Mutex
@@ -29,22 +29,22 @@ type Target struct {
 	away []*sentineltest.Server
 }
 
-// Start starts a group. The caller must close it.
+// Start starts a Sentinel deployment. The caller must close it.
 func Start() (*Target, error) {
-	group, err := sentineltest.StartGroup(sentineltest.Config{Replicas: 2})
+	deployment, err := sentineltest.StartGroup(sentineltest.Config{Replicas: 2})
 	if err != nil {
 		return nil, err
 	}
-	return &Target{group: group}, nil
+	return &Target{deployment: deployment}, nil
 }
 
 // URL returns the address for redlock.Open.
-func (t *Target) URL() string { return t.group.URL() }
+func (t *Target) URL() string { return t.deployment.URL() }
 
 // Close ends all servers and Sentinels.
-func (t *Target) Close() { t.group.Close() }
+func (t *Target) Close() { t.deployment.Close() }
 
-// Can says whether the group can suffer a kind of fault. None can happen at a point.
+// Can says whether the deployment supports a kind of fault. No fault can happen at a point.
 func (t *Target) Can(kind fault.Kind, atPoint bool) bool {
 	return !atPoint && slices.Contains(Kinds(), kind)
 }
@@ -52,14 +52,14 @@ func (t *Target) Can(kind fault.Kind, atPoint bool) bool {
 // Arm does nothing, since no fault can happen at a point.
 func (t *Target) Arm(fault.Fault, func(node int)) (disarm func()) { return func() {} }
 
-// Begin waits until the group is healthy, and does a fault to it.
+// Begin waits until the deployment is healthy, and injects a fault.
 func (t *Target) Begin(_ context.Context, f fault.Fault, _ int) error {
-	if err := t.group.AwaitHealthy(); err != nil {
+	if err := t.deployment.AwaitHealthy(); err != nil {
 		return err
 	}
 	switch f.Kind {
 	case fault.PlannedFailover:
-		_, err := t.group.FailOver()
+		_, err := t.deployment.FailOver()
 		return err
 	case fault.ReplicaAway:
 		return t.stopReplica()
@@ -71,7 +71,7 @@ func (t *Target) Begin(_ context.Context, f fault.Fault, _ int) error {
 func (t *Target) stopReplica() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	replicas := t.group.Replicas()
+	replicas := t.deployment.Replicas()
 	index := slices.IndexFunc(replicas, (*sentineltest.Server).Running)
 	if index < 0 {
 		return errors.New("all replicas are away already")
