@@ -26,38 +26,37 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Attack breaks a fleet of the caller's while clients work on it through Lockers
-// with the caller's options, and judges what they did: Found.Err is nil if the
-// locks kept their promises. All faults are injected that the fleet can suffer
-// (see [redlocktest.Fleet.Abilities]) but jumps and [fault.HostedKinds], or those of
-// cfg.Faults. For masters that are not of a test there is [redlocktest.Before], which touches
-// only the network; their script cache is flushed only if cfg.Faults or cfg.Plan says so.
+// Attack injects faults into the caller's fleet while clients take locks on it with the caller's options. It then
+// checks the history: [Found.Err] is nil if the locks kept their promises.
 //
-// cfg.TTL is the TTL of the locks (WithTTL and WithMaxTTL are set from it, and so is
-// WithNodeTimeout, to an eighth), of which a plan takes twenty. Locks have names that begin
-// with "chaos/", and are gone at the end. The error is that of a configuration that cannot
-// work, of nodes of which no majority votes, or of ctx.
+// It injects the kinds in cfg.Faults. The default is every kind that the fleet supports (see
+// [redlocktest.Fleet.Abilities]) except clock jumps and [fault.HostedKinds]. For masters that the test has not started,
+// use [redlocktest.Before], which disturbs only the network. The script cache of such masters is flushed only if
+// cfg.Faults or cfg.Plan asks for that.
 //
-// With the Work "maintenance" nodes only restart and stall, and no held lock may be lost. The fleet
-// has to keep its data then (see [redlocktest.Persist]), and a busy machine needs a TTL of some seconds.
+// cfg.TTL is the TTL of the locks, and a plan lasts twenty TTLs. Attack sets WithTTL and WithMaxTTL to cfg.TTL, and
+// WithNodeTimeout to an eighth of it. The names of the locks begin with "chaos/", and their keys are gone at the end.
+// Attack returns an error if the configuration is invalid, if no majority of the nodes votes, or if ctx ends.
 //
-// Attack never calls Bootstrap: it waits until the quarantine of new nodes is over, and tells
-// cfg.Notify so. That takes cfg.TTL on nodes that redlocktest has started, and the default
-// of WithMinQuarantine, 10 s, behind [redlocktest.Before].
+// If cfg.Work is "maintenance", nodes only restart and stall, and no held lock may be lost. The fleet then has to keep
+// its data (see [redlocktest.Persist]), and a busy machine needs a TTL of several seconds.
 //
-// A plan that failed is kept in cfg.Dir (in a test: Dir). Load makes the cfg that
-// plays it again.
+// Attack never calls Bootstrap. It waits until the quarantine of new nodes is over, and reports the wait to cfg.Notify.
+// On nodes that redlocktest has started the quarantine lasts cfg.TTL. With [redlocktest.Before] it lasts 10 s, the
+// default of WithMinQuarantine.
 //
-// WithoutRestartGuard, WithoutFencing and WithBestEffort among the options are not known here:
-// C1 and C2 are claimed all the same, and will not be kept. URLs with ?guard=best-effort are refused.
+// A plan that fails is saved in cfg.Dir, for which a test can use [Dir]. [Load] returns a Config that replays it.
+//
+// Attack does not detect the options WithoutRestartGuard, WithoutFencing and WithBestEffort. It still checks C1 and C2,
+// although these options give up those promises. URLs with ?guard=best-effort are refused.
 func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...redlock.Option) (*Found, error) {
-	cfg, p, err := cfg.on(fleet, true)
+	cfg, p, err := cfg.forFleet(fleet, true)
 	if err != nil {
 		return nil, err
 	}
 	defaults := []redlock.Option{redlock.WithTTL(cfg.TTL), redlock.WithMaxTTL(cfg.TTL), redlock.WithNodeTimeout(cfg.TTL / 8)}
-	// Only nodes of a test can be emptied, and need a short quarantine. Any other node may have
-	// forgotten locks that are much longer than those of the suite.
+	// Only nodes that a test has started can be emptied, so only they need a short quarantine. Any other node may have
+	// forgotten locks that are much longer than the suite's locks.
 	if fleet.Abilities().Empty {
 		defaults = append(defaults, redlock.WithMinQuarantine(cfg.TTL))
 	}
@@ -68,7 +67,7 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	}
 	l, err := open()
 	if err != nil {
-		return nil, err // before a plan is spent on it
+		return nil, err // Invalid options are reported before any plan is played.
 	}
 	// The wait comes before the plans, so that it does not use up cfg.Duration.
 	err = errors.Join(awaitQuorum(ctx, l.Ready, cfg.Notify), l.Close())
@@ -76,13 +75,14 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 		return nil, err
 	}
 	p.What = "nodes of yours, with your options"
-	// The advice leaves out the URLs, which may hold passwords. Without the namespace it would attack another fleet.
-	p.again = "redlock chaos replay %s --nodes URL,…" + strings.ReplaceAll(keysOf(l).Namespace.Flag(), "%", "%%")
+	// The replay command leaves out the URLs, which may hold passwords. It names the namespace, because it would
+	// otherwise attack another fleet.
+	p.replayFormat = "redlock chaos replay %s --nodes URL,…" + strings.ReplaceAll(keysOf(l).Namespace.Flag(), "%", "%%")
 	target := &procs.Nodes{Fleet: fleet}
 	p.Play = func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 		return PlayOn(ctx, p, target, procs.Admins(fleet), open)
 	}
-	return enough(ctx, nil, cfg, p), ctx.Err()
+	return playUntilFloors(ctx, nil, cfg, p), ctx.Err()
 }
 
 // openerOf returns the function that makes a Locker on a fleet.
@@ -94,7 +94,7 @@ func openerOf(fleet *redlocktest.Fleet, opts []redlock.Option) (procs.Opener, er
 	if address.IsBestEffort(addresses) {
 		return nil, errors.New("chaos: the suite checks promises that best effort does not make: leave ?guard=best-effort out")
 	}
-	// A client cannot say which hash slot it stands for.
+	// Only a URL can name the hash slot of a node; a go-redis client cannot.
 	if slices.ContainsFunc(addresses, func(a *address.Address) bool { return a.HashSlot != nil }) {
 		return func() (*redlock.Locker, error) { return redlock.Open(fleet.URLs(), opts...) }, nil
 	}
@@ -106,7 +106,8 @@ func keysOf(l *redlock.Locker) keyspace.Space {
 	return (*engine.Ref)(l).Acquirer().Group.Settings.Keys
 }
 
-// optionsInURLs returns what the URLs of a fleet say about locks. Its clients cannot carry that.
+// optionsInURLs returns the Locker options that the URLs of a fleet contain. A Locker that is made from the fleet's
+// go-redis clients would otherwise miss them.
 func optionsInURLs(fleet *redlocktest.Fleet) (opts []redlock.Option) {
 	addresses, _ := address.ParseList(fleet.URLs()) // The fleet has checked its URLs.
 	for _, a := range addresses {
@@ -120,39 +121,40 @@ func optionsInURLs(fleet *redlocktest.Fleet) (opts []redlock.Option) {
 	return opts
 }
 
-// on completes cfg for a fleet, and begins its Player: with the faults that the fleet can suffer, and plans of these.
-func (cfg Config) on(fleet *redlocktest.Fleet, tokens bool) (Config, Player, error) {
+// forFleet completes and validates cfg for a fleet. It also returns a Player that draws plans from the faults that the
+// fleet supports. The caller has to set the Player's Play.
+func (cfg Config) forFleet(fleet *redlocktest.Fleet, tokens bool) (Config, Player, error) {
 	cfg.Tier = Nodes
 	cfg.Size = fleet.Len()
 	cfg.TTL = cmp.Or(cfg.TTL, 600*time.Millisecond)
 	target, able := &procs.Nodes{Fleet: fleet}, fleet.Abilities()
-	suffers := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool {
+	supported := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool {
 		empties := k == fault.KillEmpty || k == fault.Flush
 		return !target.Can(k, false) || empties && !able.Empty
 	})
-	can := suffers
+	drawable := supported
 	if len(cfg.Faults) == 0 {
 		// Jumps have to be asked for, because they void C1.
-		can = Without(can, fault.Jump)
+		drawable = Without(drawable, fault.Jump)
 		// The faults of rented endpoints have to be asked for, because they would change the plan of every seed.
-		can = slices.DeleteFunc(can, fault.Kind.Hosted)
+		drawable = slices.DeleteFunc(drawable, fault.Kind.Hosted)
 		if !able.Empty {
-			can = Without(can, fault.ScriptFlush) // It would delete the scripts of other programs too.
+			drawable = Without(drawable, fault.ScriptFlush) // It would delete the scripts of other programs too.
 		}
 	}
-	player := Player{Unit: "plans", Kinds: can, Plan: func(seed uint64, cfg Config) fault.Plan {
+	player := Player{Unit: "plans", Kinds: drawable, Plan: func(seed uint64, cfg Config) fault.Plan {
 		p := RealTime(Nodes, seed, cfg.TTL, cfg)
 		p.Fencing = tokens
-		return fault.Generate(p, cfg.Chosen(can), able.Tap)
+		return fault.Generate(p, cfg.Chosen(drawable), able.Tap)
 	}}
 	player.maintenance = realTimeMaintenance(cfg.TTL)
 	if cfg.TTL < fault.ShortestTTL || cfg.TTL > fault.LongestTTL {
 		return cfg, player, fmt.Errorf("chaos: ttl %v: must be from %v to %v", cfg.TTL, fault.ShortestTTL, fault.LongestTTL)
 	}
-	if err := cfg.possibleMaintenance(player); err != nil {
+	if err := cfg.checkMaintenance(player); err != nil {
 		return cfg, player, err
 	}
-	if err := cfg.possible(can); err != nil || cfg.Plan == "" {
+	if err := cfg.checkSizeAndFaults(drawable); err != nil || cfg.Plan == "" {
 		return cfg, player, err
 	}
 	p, err := cfg.plan(player, cfg.Seed)
@@ -162,11 +164,11 @@ func (cfg Config) on(fleet *redlocktest.Fleet, tokens bool) (Config, Player, err
 	if p.Nodes != cfg.Size {
 		return cfg, player, fmt.Errorf("chaos: the plan is for %d nodes, and the fleet has %d", p.Nodes, cfg.Size)
 	}
-	return cfg, player, playable(p, suffers)
+	return cfg, player, checkPlayable(p, supported)
 }
 
-// playable refuses a plan that has a fault of another kind than these.
-func playable(p fault.Plan, kinds []fault.Kind) error {
+// checkPlayable returns an error if a plan has a fault whose kind is not among kinds.
+func checkPlayable(p fault.Plan, kinds []fault.Kind) error {
 	for _, f := range p.Faults {
 		if !slices.Contains(kinds, f.Kind) {
 			return fmt.Errorf("chaos: the plan has the fault %q, and tier %s cannot do %s here: it can %v", f, p.Tier, f.Kind, kinds)
@@ -175,11 +177,12 @@ func playable(p fault.Plan, kinds []fault.Kind) error {
 	return nil
 }
 
-// PlayOn plays a plan on nodes that are there, with clients in this process,
-// which share two Lockers, and the store in its memory. It waits until a majority
-// of the nodes votes: whoever has started them may call Bootstrap before.
+// PlayOn plays a plan on nodes that are already running. The clients run in this process and share two Lockers, and the
+// store is in memory. PlayOn first waits until a majority of the nodes votes. A caller that has just started the nodes
+// can avoid the wait by calling Bootstrap.
 func PlayOn(ctx context.Context, p fault.Plan, target nemesis.Target, nodes []redis.UniversalClient, open func() (*redlock.Locker, error)) Outcome {
-	lockers := make([]*redlock.Locker, 3) // the third has seen no fault
+	// The clients share the first two Lockers. The third takes locks only after all faults are healed.
+	lockers := make([]*redlock.Locker, 3)
 	for i := range lockers {
 		l, err := open()
 		if err != nil {
@@ -192,7 +195,7 @@ func PlayOn(ctx context.Context, p fault.Plan, target nemesis.Target, nodes []re
 		return Outcome{Err: err}
 	}
 	visitor := procs.Opener(open).Visitor
-	s := inProcess(p, target, nodes, workload.Redlock{Locker: lockers[2]}, func(client int) workload.Locker {
+	s := inProcessStage(p, target, nodes, workload.Redlock{Locker: lockers[2]}, func(client int) workload.Locker {
 		if stage.IsBrief(p, client) {
 			return workload.Brief{Open: visitor}
 		}
@@ -202,21 +205,23 @@ func PlayOn(ctx context.Context, p fault.Plan, target nemesis.Target, nodes []re
 	s.Left = func(ctx context.Context) ([]string, error) {
 		return procs.Clients(nodes).LeftIn(ctx, keysOf(lockers[2]))
 	}
-	if p.Tier != string(Nodes) { // masters of the caller's may have other clients
+	// The caller's masters may have other clients, whose scripts would distort the count.
+	if p.Tier != string(Nodes) {
 		s.Scripts = procs.Clients(nodes).Scripts
 	}
 	return Outcome(s.Play(ctx))
 }
 
-// inProcess is the stage of clients in this process, with the store in its memory. They may share Lockers.
-func inProcess(p fault.Plan, target nemesis.Target, nodes procs.Clients,
-	fresh workload.Locker, of func(client int) workload.Locker,
+// inProcessStage returns a Stage whose clients are goroutines and whose store is in memory. lockerOf may return the
+// same Locker for several clients.
+func inProcessStage(p fault.Plan, target nemesis.Target, nodes procs.Clients,
+	fresh workload.Locker, lockerOf func(client int) workload.Locker,
 ) *stage.Stage {
 	log, store := history.NewLog(nil), &workload.Memory{Checks: p.Fencing}
 	return &stage.Stage{Plan: p, Target: target, Store: store, Log: log, Fresh: fresh, Left: nodes.Left, Work: func(ctx context.Context) {
 		var wg sync.WaitGroup
 		for n := 1; n <= p.Clients; n++ {
-			wg.Go(func() { stage.Worker(p, n, of(n), store, log).Run(ctx) })
+			wg.Go(func() { stage.Worker(p, n, lockerOf(n), store, log).Run(ctx) })
 		}
 		wg.Wait()
 	}}

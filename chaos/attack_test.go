@@ -25,7 +25,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// usersNode returns a new node, and a fleet that has it as the master of somebody else.
+// usersNode starts a node. It also returns a proxied fleet that treats this node as a user's master.
 func usersNode(t *testing.T) (own, proxied *redlocktest.Fleet) {
 	own = redlocktest.New(t, 1)
 	proxied, err := redlocktest.Before(own.URLs())
@@ -87,8 +87,8 @@ func TestAttackWaitsForTheQuarantineAndSaysWhy(t *testing.T) {
 	found, err := Attack(t.Context(), proxied, cfg, redlock.WithMinQuarantine(4*time.Second), redlock.WithNamespace("shop:"))
 	must(t, err)
 	judge(t, found)
-	if !strings.HasSuffix(found.again, " --namespace=shop:") {
-		t.Errorf("a plan would be replayed by %q", found.again)
+	if !strings.HasSuffix(found.replayFormat, " --namespace=shop:") {
+		t.Errorf("a plan would be replayed by %q", found.replayFormat)
 	}
 	if len(notices) != 1 || !strings.Contains(notices[0], "quarantine") {
 		t.Errorf("notices: %q", notices)
@@ -107,7 +107,7 @@ func TestUsersNodesKeepTheirScripts(t *testing.T) {
 		"a user's nodes":  {fleet: proxied},
 		"on request":      {fleet: proxied, faults: []fault.Kind{fault.ScriptFlush}, flushes: true},
 	} {
-		cfg, player, err := Config{Faults: c.faults}.on(c.fleet, true)
+		cfg, player, err := Config{Faults: c.faults}.forFleet(c.fleet, true)
 		must(t, err)
 		flushes := false
 		for seed := range uint64(20) {
@@ -119,7 +119,7 @@ func TestUsersNodesKeepTheirScripts(t *testing.T) {
 	}
 }
 
-// Nor can the choice of faults make a user's master evict its keys.
+// No choice of faults can make a user's master evict its keys.
 func TestUsersNodesDoNotEvict(t *testing.T) {
 	_, proxied := usersNode(t)
 	if _, err := Attack(t.Context(), proxied, Config{Faults: []fault.Kind{fault.Evict}}); err == nil || !strings.Contains(err.Error(), "cannot do evict") {

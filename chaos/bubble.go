@@ -14,141 +14,151 @@ import (
 	"github.com/quorumlock/redlock/chaos/procs"
 )
 
-// Main has to be called first by the main function of a program that runs the
-// suite, of a test by TestMain. Where the program was started again by the
-// suite it is the whole program: a client that can be stopped and killed, or,
-// outside of go test, a bubble. Otherwise it returns at once.
+// Main must be the first call in the main function, or in TestMain, of a program that runs the suite.
+//
+// The suite starts copies of the program as child processes: clients that it can stop and kill, and processes that play
+// plans in simulated time for [Run]. In such a child, Main does the child's work and exits. In any other process it
+// returns at once.
 func Main() {
 	procs.ClientMain()
 	if parent, ok := child.Is("bubble"); ok {
-		asTest(func(t *testing.T) { serve(t, parent) })
+		asTest(func(t *testing.T) { servePlans(t, parent) })
 	}
 }
 
-// asTest makes a test of this process, and exits.
+// asTest runs a function as the only test of this process, and exits.
 //
-// Simulated time is to be had from synctest.Test alone, which wants a *testing.T, as Player.Play
-// does. Package testing gives one to a program that go test has not built only through Main,
-// MainStart and RunTests, none of which it promises to keep; of these it calls Main preserved "as much
-// as possible". If that goes, only this function has to change, and RunInTest works all the same.
+// Only synctest.Test provides simulated time, and it needs a *testing.T. A program that go test has not built can get
+// one only from testing.Main, MainStart or RunTests. Go's compatibility promise covers none of these, but testing.Main
+// is documented as preserved "as much as possible". If it is removed, only this function has to change, and RunInTest
+// is not affected.
 func asTest(test func(*testing.T)) {
 	os.Args = []string{os.Args[0], "-test.timeout=0"}
 	testing.Main(func(_, _ string) (bool, error) { return true, nil }, []testing.InternalTest{{Name: "Bubble", F: test}}, nil, nil)
 }
 
-// errand is what a bubble is given to play.
-type errand struct {
+// playRequest asks the child of a bubbleProcess to play one plan.
+type playRequest struct {
 	Tier Tier
 	Plan fault.Plan
 }
 
-// played is what it tells of that: of an error, the text.
-type played struct {
+// playReply answers a playRequest. Since gob cannot encode arbitrary errors, Failed carries the text of Outcome.Err.
+type playReply struct {
 	Outcome
 	Failed string
 }
 
-// serve plays errands until the parent has no more; one under way is ended early then.
-func serve(t *testing.T, parent child.Line) {
+// servePlans plays the plans that the parent sends, until the parent closes the pipe. Closing it also cancels the
+// context of a plan that is under way.
+func servePlans(t *testing.T, parent child.Line) {
 	ctx, stop := context.WithCancel(t.Context())
-	errands := make(chan errand)
+	requests := make(chan playRequest)
 	go func() {
-		for e := new(errand); parent.Decode(e) == nil; e = new(errand) {
-			errands <- *e
+		for request := new(playRequest); parent.Decode(request) == nil; request = new(playRequest) {
+			requests <- *request
 		}
 		stop()
-		close(errands)
-		// A simulation does not heed ctx, and a parent that was killed cannot end it.
-		time.Sleep(2 * grace)
+		close(requests)
+		// The process ends itself, because a simulation ignores ctx and the parent may have been killed.
+		time.Sleep(2 * interruptGrace)
 		os.Exit(1)
 	}()
-	for e := range errands {
-		told := played{Outcome: players[e.Tier].Play(ctx, t, e.Plan)}
-		if told.Err != nil {
-			told.Err, told.Failed = nil, told.Err.Error()
+	for request := range requests {
+		reply := playReply{Outcome: players[request.Tier].Play(ctx, t, request.Plan)}
+		if reply.Err != nil {
+			reply.Err, reply.Failed = nil, reply.Err.Error()
 		}
-		if err := parent.Encode(told); err != nil {
+		if err := parent.Encode(reply); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// bubble plays the plans of a tier in another process, one after the other. If that does not
-// live to tell, it is a finding: a library must neither panic nor hang nor leave a goroutine
-// behind, whatever happens to its nodes.
-type bubble struct {
-	tier  Tier
-	child *child.Process // nil before the first plan, and after a crash
+// bubbleProcess plays the plans of a tier one after the other, in synctest bubbles in a child process. If the child
+// dies before it replies, that is a finding: the library must not panic, hang or leak a goroutine, whatever happens to
+// its nodes. The next plan then gets a new child.
+type bubbleProcess struct {
+	tier Tier
+	// child is nil before the first plan and after a crash.
+	child *child.Process
 }
 
-// crash is the Err of such a plan.
+// crash is the error of a child process that has died or failed.
 type crash struct {
 	error
-	said string // by the process
+	// stderr is everything that the process has printed.
+	stderr string
 	// interrupted says that the process was killed because the run was ended early. It may
 	// have hung, or its plan may only have been long.
 	interrupted bool
 }
 
 var (
-	// patience is the time after which a plan is taken to hang.
-	patience = 5 * time.Minute
-	// grace is how long a plan may go on after the run was ended early.
-	grace = 5 * time.Second
+	// hangTimeout is the time after which a plan is taken to hang.
+	hangTimeout = 5 * time.Minute
+	// interruptGrace is how long a plan may go on after the run was ended early.
+	interruptGrace = 5 * time.Second
 )
 
-func (b *bubble) start() (err error) {
-	if b.child == nil { // each plan is a world that is garbage soon, and has little use for a second processor
+// start starts the child process unless it is running.
+func (b *bubbleProcess) start() (err error) {
+	if b.child == nil {
+		// A plan allocates much short-lived memory, and gains little from a second processor.
 		b.child, err = child.Start("bubble", "GOGC=400", "GOMAXPROCS=1")
 	}
 	return err
 }
 
-// end returns a crash unless the process ends well. One that has played all may not: after a data race, say.
-func (b *bubble) end() error {
+// end stops the child process, and returns a crash unless it exits successfully. A child can fail even after it has
+// played all plans, for example because of a data race.
+func (b *bubbleProcess) end() error {
 	c := b.child
-	if b.child = nil; c == nil {
+	b.child = nil
+	if c == nil {
 		return nil
 	}
 	if err := c.End(); err != nil {
-		return crash{error: err, said: c.Said.String()}
+		return crash{error: err, stderr: c.Said.String()}
 	}
 	return nil
 }
 
-func (b *bubble) play(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
+// play sends a plan to the child process and waits for the outcome. It kills a child that takes too long.
+func (b *bubbleProcess) play(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 	if err := b.start(); err != nil {
 		return Outcome{Err: err}
 	}
 	c, began := b.child, time.Now()
-	hung := time.AfterFunc(patience, func() {
-		if c.Process.Signal(syscall.SIGQUIT) == nil { // the Go runtime says where all goroutines are
+	killTimer := time.AfterFunc(hangTimeout, func() {
+		// SIGQUIT makes the Go runtime print the stacks of all goroutines.
+		if c.Process.Signal(syscall.SIGQUIT) == nil {
 			time.Sleep(5 * time.Second)
 		}
 		_ = c.Process.Kill()
 	})
-	stop := context.AfterFunc(ctx, func() { hung.Reset(grace) })
-	var told played
-	err := c.Encode(errand{b.tier, p})
+	stop := context.AfterFunc(ctx, func() { killTimer.Reset(interruptGrace) })
+	var reply playReply
+	err := c.Encode(playRequest{b.tier, p})
 	if err == nil {
 		defer context.AfterFunc(ctx, func() { _ = c.Input.Close() })()
-		err = c.Decode(&told)
+		err = c.Decode(&reply)
 	}
 	stop()
-	inTime := hung.Stop()
+	inTime := killTimer.Stop()
 	if err == nil {
-		if told.Failed != "" {
-			told.Err = errors.New(told.Failed)
+		if reply.Failed != "" {
+			reply.Err = errors.New(reply.Failed)
 		}
-		return told.Outcome
+		return reply.Outcome
 	}
 	exit := b.end()
-	failure := crash{said: c.Said.String()}
+	failure := crash{stderr: c.Said.String()}
 	switch {
 	case inTime:
 		failure.error = fmt.Errorf("%v", exit)
-	case time.Since(began) < patience:
-		failure.error = fmt.Errorf("it went on for %v after the run was ended early, and was killed", grace)
+	case time.Since(began) < hangTimeout:
+		failure.error = fmt.Errorf("it went on for %v after the run was ended early, and was killed", interruptGrace)
 		failure.interrupted = true
 	default:
 		failure.error = fmt.Errorf("it hung, and was ended: %v", exit)

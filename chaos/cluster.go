@@ -14,13 +14,14 @@ func init() {
 	Register(Cluster, Player{
 		What: "a Redis Cluster of redis-server processes, in which a node is a hash slot",
 		Unit: "plans", Kinds: cluster.Kinds(), Plan: clusterPlan, Play: playOnCluster, Ready: requireServer,
-		maintenance: &maintenance{kinds: cluster.RoutineKinds(), draw: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {
+		maintenance: &maintenancePlanner{kinds: cluster.RoutineKinds(), draw: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {
 			return cluster.MaintenancePlan(seed, cmp.Or(cfg.Size, fault.MinClusterNodes), kinds)
 		}},
 	})
 }
 
-// clusterPlan has three nodes unless cfg asks for more. Its times are short, since each fault costs a quarantine.
+// clusterPlan returns the plan of a seed, with three nodes unless cfg asks for more. The TTL and the cluster's timeout
+// are short, since each fault costs a quarantine.
 func clusterPlan(seed uint64, cfg Config) fault.Plan {
 	cfg.Size = cmp.Or(cfg.Size, fault.MinClusterNodes)
 	p := RealTime(Cluster, seed, 600*time.Millisecond, cfg)
@@ -32,7 +33,7 @@ func clusterPlan(seed uint64, cfg Config) fault.Plan {
 	return cluster.WithFaults(p, kinds)
 }
 
-// playOnCluster plays a plan on a cluster of its own.
+// playOnCluster starts a cluster, plays a plan on it, and stops it.
 func playOnCluster(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 	target, err := cluster.Start(p)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 )
 
 // A quarantine lasts 4.1 s in this plan. All nodes lose their last writes at once, which only the restart guard makes
-// safe. After that each fault leaves a majority, except for the kill, which may meet the quarantine before it. The kill
-// needs a request to reach its point, so the plan goes on for five seconds in case the faults have fallen behind.
+// safe. After that each fault leaves a majority, except for the kill, which may overlap the previous quarantine. The
+// kill needs a request to reach its point, so the plan goes on for five seconds in case the faults run late.
 const shortClusterPlan = `
 tier cluster
 nodes 3
@@ -51,7 +51,7 @@ func TestCluster(t *testing.T) {
 	judge(t, RunInTest(t, Config{Tier: Cluster, Plan: shortClusterPlan, Dir: Dir(t), Floors: floors}))
 }
 
-// One plan for each of the things to lock, and one with five nodes.
+// Each kind of lock gets one plan, and a further plan has five nodes.
 func TestClusterSeeds(t *testing.T) {
 	if seeds.Some(true, false) {
 		t.Skip("each plan takes a minute: set " + seeds.Long)

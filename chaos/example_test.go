@@ -12,8 +12,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Attack in a test of your own: your nodes, your settings of the lock. (With
-// redlocktest.Processes in the options of the fleet, on real servers.)
+// This example tests your own lock options on your own fleet. Add redlocktest.Processes to the options of the fleet to
+// use real servers.
 func ExampleAttack() {
 	fleet, err := redlocktest.Start(5, redlocktest.Tapped())
 	if err != nil {
@@ -29,8 +29,8 @@ func ExampleAttack() {
 	fmt.Println("promises that were broken:", found.Err())
 }
 
-// Judge a lock of your own: here one that many have, SET NX on one Redis, which forgets
-// now and then. (Found.Err says what was found, and when.)
+// This example judges a common lock: SET NX on a single Redis, which here loses its data now and then. Found.Err says
+// which violations were found, and when they happened.
 func ExampleJudge() {
 	fleet, err := redlocktest.Start(1)
 	if err != nil {

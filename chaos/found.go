@@ -16,29 +16,39 @@ import (
 	"github.com/quorumlock/redlock/chaos/report"
 )
 
-// Found is what the plans of a run came to. It does not grow with their number.
+// Found sums up the results of all plans of a run. It keeps counts and a few examples, so its size does not grow with
+// the number of plans.
 type Found struct {
 	Config Config
-	What   string // plays the plans
-	Unit   string // what they are called
-	Runs   int
-	Took   time.Duration
-	Stats  check.Stats
-	// Checks are the verdicts of each checker on all runs, by its name.
+	// What describes the tier in one line.
+	What string
+	// Unit is the report's word for the plans of the tier.
+	Unit string
+	// Runs is the number of plans, including those that could not be played.
+	Runs  int
+	Took  time.Duration
+	Stats check.Stats
+	// Checks maps the name of each checker to its combined verdict on all plans.
 	Checks map[string]*report.Check
-	// Matrix is by kind of fault and configuration.
+	// Matrix has one Cell for each combination of a kind of fault and a configuration.
 	Matrix map[string]*Cell
-	Errors []string  // what could not be done, of the first runs
-	Worst  []Exhibit // the runs that are worth a look, of which there are few
-	Grants int       // double grants that break C1
-	Stale  int       // stale accesses that break C2
-	Kept   int       // failed runs whose plan and history were kept
-	again  string    // see Player
+	// Errors holds the first few errors of the suite itself, such as a fault that could not be injected.
+	Errors []string
+	// Worst holds the few plans that are most worth inspecting, ordered by their number of findings.
+	Worst []Exhibit
+	// Grants counts the double grants, which violate C1.
+	Grants int
+	// Stale counts the stale accesses and lost updates, which violate C2.
+	Stale int
+	// Kept counts the failed plans that were saved in Config.Dir.
+	Kept int
+	// replayFormat is a copy of Player.replayFormat.
+	replayFormat string
 	// plannedFaults is how many faults the plans had. leastFaults is the floor that the run was given for them.
 	plannedFaults, leastFaults int
 }
 
-// Cell is all runs of a configuration that had a kind of fault.
+// Cell sums up all plans of one configuration in which one kind of fault was injected.
 type Cell struct {
 	Kind           fault.Kind
 	Config         string
@@ -46,32 +56,43 @@ type Cell struct {
 	C1, C2, C3, C4 report.Verdict
 }
 
-// Exhibit is a run to be drawn.
+// Exhibit is a played plan that a report can draw as a timeline. Plan, File and Replay are empty unless the plan was
+// saved.
 type Exhibit struct {
 	Outcome
-	Seed   uint64
-	Marks  []report.Mark
-	Plan   string // file
-	File   string // history
-	Replay string // command
+	Seed uint64
+	// Marks locate the findings on the timeline.
+	Marks []report.Mark
+	// Plan is the path of the saved plan.
+	Plan string
+	// File is the path of the saved history.
+	File string
+	// Replay is the command that plays the plan again.
+	Replay string
+	// Faults is the number of faults in the plan.
 	Faults int
 }
 
+// These limits bound the memory and the disk space of a long run.
 const (
-	fewErrors   = 10
-	fewExhibits = 3
-	fewFindings = 10 // of a checker
-	fewKept     = 100
+	maxErrors             = 10
+	maxExhibits           = 3
+	maxFindingsPerChecker = 10
+	defaultKeep           = 100
 )
 
 func newFound(cfg Config, p Player) *Found {
 	cfg.Progress, cfg.Notify = nil, nil
 	cfg.Floors = cfg.floors()
-	return &Found{Config: cfg, What: p.What, Unit: p.Unit, Checks: map[string]*report.Check{}, Matrix: map[string]*Cell{}, again: p.again}
+	return &Found{
+		Config: cfg, What: p.What, Unit: p.Unit, replayFormat: p.replayFormat,
+		Checks: map[string]*report.Check{}, Matrix: map[string]*Cell{},
+	}
 }
 
-// notePlannedFaults keeps a run from failing only because its few seeds have drawn no fault, as a quarter of the simulated
-// plans do. A floor above one fault stays as it is, and so does that of a run whose faults or plan the caller has chosen.
+// notePlannedFaults counts planned faults, and waives a floor of one injected fault while no plan has had any. A
+// quarter of the simulated plans have no fault, so a run of a few seeds could otherwise fail by chance. A higher floor
+// is never waived, and neither is the floor of a run whose faults or plan the caller has chosen.
 func (f *Found) notePlannedFaults(count int) {
 	f.leastFaults = max(f.leastFaults, f.Config.Floors.Injected)
 	f.plannedFaults += count
@@ -81,26 +102,27 @@ func (f *Found) notePlannedFaults(count int) {
 	}
 }
 
-// take judges one run.
-func (f *Found) take(p fault.Plan, o Outcome) {
+// addOutcome runs the checkers on the history of one plan, and adds their results.
+func (f *Found) addOutcome(p fault.Plan, o Outcome) {
 	f.Runs++
 	f.notePlannedFaults(len(p.Faults))
 	if c, ok := errors.AsType[crash](o.Err); ok {
-		f.crashed(p, c)
+		f.addCrash(p, c)
 	} else if o.Err != nil {
-		f.fail(fmt.Sprintf("seed %d: %v", p.Seed, o.Err))
+		f.addError(fmt.Sprintf("seed %d: %v", p.Seed, o.Err))
 	}
 	if o.Header.Version == 0 {
-		return // nothing was played
+		return // Nothing was played.
 	}
 	sum := check.Records(o.Header, o.Records, check.Tally{})
-	x := Exhibit{Outcome: o, Seed: p.Seed, Faults: len(p.Faults)}
+	exhibit := Exhibit{Outcome: o, Seed: p.Seed, Faults: len(p.Faults)}
 	if sum.Verdict != check.True {
-		x.Plan, x.File, x.Replay = f.keep(p, ".history", func(w io.Writer) error { return history.WriteAll(w, o.Header, o.Records) })
+		writeHistory := func(w io.Writer) error { return history.WriteAll(w, o.Header, o.Records) }
+		exhibit.Plan, exhibit.File, exhibit.Replay = f.keep(p, ".history", writeHistory)
 	}
 	for _, r := range sum.Results {
-		if r.Name != "coverage" { // which is of all runs together
-			f.judge(r, &x)
+		if r.Name != "coverage" { // Coverage is judged over all plans together.
+			f.addResult(r, &exhibit)
 		}
 	}
 	config := string(f.Config.Tier)
@@ -112,34 +134,34 @@ func (f *Found) take(p fault.Plan, o Outcome) {
 		f.addCell(Cell{kind, config, sum.Stats, claim(check.C1), claim(check.C2), claim(check.C3), claim(check.C4)})
 	}
 	f.Stats.Add(sum.Stats)
-	f.show(x)
+	f.addExhibit(exhibit)
 }
 
-// why finds the line in which the Go runtime says why a process ends, with what follows.
-var why = regexp.MustCompile(`(?s)(panic|fatal error|SIGQUIT): .*`)
+// crashReason matches the Go runtime's message about why a process ends, and all output after it.
+var crashReason = regexp.MustCompile(`(?s)(panic|fatal error|SIGQUIT): .*`)
 
-// crashed takes a run whose process did not live to tell. All that it said is kept beside the plan.
-func (f *Found) crashed(p fault.Plan, c crash) {
+// addCrash records a plan whose process died before it replied. The output of the process is saved with the plan.
+func (f *Found) addCrash(p fault.Plan, c crash) {
 	verdict, fate := report.Violated, "crashed"
 	if c.interrupted {
 		verdict, fate = report.Undecided, "did not finish"
 	}
-	text := fmt.Sprintf("the process that played it %s (%v): %.2000s", fate, c, cmp.Or(why.FindString(c.said), c.said))
+	text := fmt.Sprintf("the process that played it %s (%v): %.2000s", fate, c, cmp.Or(crashReason.FindString(c.stderr), c.stderr))
 	found := report.Finding{Seed: p.Seed, Text: text}
 	found.Plan, _, found.Replay = f.keep(p, ".log", func(w io.Writer) error {
-		_, err := io.WriteString(w, c.said)
+		_, err := io.WriteString(w, c.stderr)
 		return err
 	})
 	f.addCheck(report.Check{Name: "process", Verdict: verdict, Checked: 1, Found: 1, Findings: []report.Finding{found}})
 }
 
-func (f *Found) fail(text string) {
-	if len(f.Errors) < fewErrors {
+func (f *Found) addError(text string) {
+	if len(f.Errors) < maxErrors {
 		f.Errors = append(f.Errors, text)
 	}
 }
 
-// verdict of a checker on one run, as the report has it.
+// verdict converts a checker's verdict on one plan into the verdict of a report.
 func verdict(v check.Verdict, claimed bool) report.Verdict {
 	switch {
 	case !claimed:
@@ -152,8 +174,8 @@ func verdict(v check.Verdict, claimed bool) report.Verdict {
 	return report.Undecided
 }
 
-// judge takes what one checker said of a run.
-func (f *Found) judge(r check.Result, x *Exhibit) {
+// addResult adds the result of one checker on one plan, and marks its findings in the exhibit.
+func (f *Found) addResult(r check.Result, x *Exhibit) {
 	c := report.Check{Name: r.Name, Claim: string(r.Claim), Verdict: verdict(r.Verdict, !r.Waived), Checked: 1}
 	if r.Waived {
 		r.Counts, r.Findings = nil, nil
@@ -176,7 +198,7 @@ func (f *Found) addCheck(o report.Check) {
 	c.Verdict = c.Verdict.And(o.Verdict)
 	c.Checked += o.Checked
 	c.Found += o.Found
-	c.Findings = append(c.Findings, o.Findings[:min(len(o.Findings), fewFindings-len(c.Findings))]...)
+	c.Findings = append(c.Findings, o.Findings[:min(len(o.Findings), maxFindingsPerChecker-len(c.Findings))]...)
 }
 
 func (f *Found) addCell(o Cell) {
@@ -190,36 +212,36 @@ func (f *Found) addCell(o Cell) {
 	c.C4 = c.C4.And(o.C4)
 }
 
-// show keeps a run if it is worth more of a look than others.
-func (f *Found) show(x Exhibit) {
+// addExhibit adds a plan to Worst, and drops the least interesting plan if there are too many.
+func (f *Found) addExhibit(x Exhibit) {
 	f.Worst = append(f.Worst, x)
 	slices.SortStableFunc(f.Worst, func(a, b Exhibit) int {
-		return cmp.Or(len(b.Marks)-len(a.Marks), inside(b)-inside(a), b.Faults-a.Faults)
+		return cmp.Or(len(b.Marks)-len(a.Marks), rankByC1(b)-rankByC1(a), b.Faults-a.Faults)
 	})
-	f.Worst = f.Worst[:min(len(f.Worst), fewExhibits)]
+	f.Worst = f.Worst[:min(len(f.Worst), maxExhibits)]
 }
 
-// inside is 1 for a run in which C1 is claimed: two holders at once would be a
-// finding, not what was to be expected.
-func inside(x Exhibit) int {
+// rankByC1 returns 1 if C1 is claimed for a plan, and otherwise 0. Such a plan makes the better exhibit, because two
+// simultaneous holders in its timeline are always a violation.
+func rankByC1(x Exhibit) int {
 	if x.Header.Leases {
 		return 1
 	}
 	return 0
 }
 
-// Next is the configuration of a run that goes on where one with cfg ended, to be
-// added to it.
+// Next returns the configuration that continues the run of cfg with the following seeds. Use [Found.Add] to merge the
+// results.
 func (f *Found) Next(cfg Config) Config {
 	cfg.Seed += uint64(f.Runs)
-	cfg.Keep = cmp.Or(cfg.Keep, fewKept) - f.Kept
+	cfg.Keep = cmp.Or(cfg.Keep, defaultKeep) - f.Kept
 	if cfg.Keep <= 0 {
 		cfg.Dir = ""
 	}
 	return cfg
 }
 
-// Add is what two runs of one tier found.
+// Add merges the results of another run on the same tier into f.
 func (f *Found) Add(o *Found) {
 	f.Runs += o.Runs
 	f.notePlannedFaults(o.plannedFaults)
@@ -235,22 +257,23 @@ func (f *Found) Add(o *Found) {
 		f.addCell(*c)
 	}
 	for _, e := range o.Errors {
-		f.fail(e)
+		f.addError(e)
 	}
 	for _, x := range o.Worst {
-		f.show(x)
+		f.addExhibit(x)
 	}
 }
 
-// short is the floors that were not reached.
-func (f *Found) short() []check.Floor {
+// missedFloors returns the floors that were not reached.
+func (f *Found) missedFloors() []check.Floor {
 	return slices.DeleteFunc(f.Stats.Against(f.Config.Floors), func(f check.Floor) bool { return f.Got >= f.Want })
 }
 
-// Err is nil if all that ran kept its promises, and enough of it did.
+// Err returns nil if every claimed check has passed, all floors were reached, and the suite itself had no error.
+// Otherwise the error lists what went wrong.
 func (f *Found) Err() error {
-	var faults []string
-	for _, c := range f.tier().Checks {
+	var problems []string
+	for _, c := range f.tierReport().Checks {
 		if c.Verdict == report.OK || c.Verdict == report.NotClaimed {
 			continue
 		}
@@ -261,14 +284,14 @@ func (f *Found) Err() error {
 				text += "\n\t\t" + found.Replay
 			}
 		}
-		faults = append(faults, text)
+		problems = append(problems, text)
 	}
-	for _, floor := range f.short() {
-		faults = append(faults, fmt.Sprintf("too little was tried: %d %s, at least %d are needed", floor.Got, floor.Name, floor.Want))
+	for _, floor := range f.missedFloors() {
+		problems = append(problems, fmt.Sprintf("too little was tried: %d %s, at least %d are needed", floor.Got, floor.Name, floor.Want))
 	}
-	faults = append(faults, f.Errors...)
-	if len(faults) == 0 {
+	problems = append(problems, f.Errors...)
+	if len(problems) == 0 {
 		return nil
 	}
-	return fmt.Errorf("chaos: tier %s: %s", f.Config.Tier, strings.Join(faults, "\n"))
+	return fmt.Errorf("chaos: tier %s: %s", f.Config.Tier, strings.Join(problems, "\n"))
 }

@@ -77,7 +77,7 @@ func TestLeaderOnRealServers(t *testing.T) {
 	}
 }
 
-// One endpoint, and three with one token and one maintenance window, are what most teams rent.
+// Most teams rent either one endpoint, or three that share an access token and a maintenance window.
 func TestHostedPlansHitAllEndpointsAtOnce(t *testing.T) {
 	type hit struct {
 		kind         fault.Kind
@@ -118,7 +118,7 @@ func TestChosenFaultsKeepTheWorkOfTheSeed(t *testing.T) {
 	}
 }
 
-// In real time a hosted plan ends before the check "leader" can object to a vacant office, so a floor has to.
+// In real time a hosted plan ends before the check "leader" can report that no leader was elected, so a floor has to.
 func TestRealTimeNeedsAnElectionAfterTheLastFault(t *testing.T) {
 	cfg := Config{Tier: Processes, Work: fault.LeaderWork}
 	plan, err := cfg.plan(players[Processes], 1)

@@ -25,7 +25,7 @@ func (deadLocker) Lock(ctx context.Context, _ string, _ workload.How) (workload.
 	return nil, ctx.Err()
 }
 
-// A run that is ended early stops at once. What went wrong before counts, and nothing else.
+// An interrupted run stops at once, and reports only what went wrong before the interruption.
 func TestInterruptedPlan(t *testing.T) {
 	plan, err := fault.ParsePlan("tier sim\nnodes 3\nclients 2\nnames 1\nttl 1s\nduration 10s\nguard on\n")
 	must(t, err)
@@ -72,7 +72,7 @@ func TestInterruptedPlan(t *testing.T) {
 func TestInterruptedStart(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	found := play(ctx, nil, Config{}, odd(func(fault.Plan) Outcome {
+	found := play(ctx, nil, Config{}, fakePlayer(func(fault.Plan) Outcome {
 		stop()
 		return Outcome{Err: errors.New("the server was terminated")}
 	}))

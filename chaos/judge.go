@@ -15,36 +15,39 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Subject is a lock of any library.
+// Subject describes a lock implementation for [Judge] to test.
 type Subject struct {
-	Name string // for reports
-	// Take takes the lock on name, and waits for it until ctx ends. It lives for ttl
-	// unless it is renewed. ctx also ends when Take returns, so the lock must not depend on it.
+	// Name identifies the implementation in reports.
+	Name string
+	// Take acquires the lock on name, and waits for it until ctx ends. The lock expires after ttl unless it is renewed.
+	// ctx also ends when Take returns, so the lock must not depend on ctx.
 	Take func(ctx context.Context, name string, ttl time.Duration) (*Taken, error)
 	// Tokens says that each lock has a fencing token, so that C2 is claimed.
 	Tokens bool
-	// RoundTrip, if set, claims C3 for each call: within the bounds of this library, no caller
-	// waits for a free name, and none is overtaken. It is the longest that a request and its
-	// answer take, the pauses of a busy machine included. Without it C3 is only that somebody
-	// gets a free name.
+	// RoundTrip is the longest time that a request and its reply take, including the pauses of a busy machine. If it is
+	// set, C3 is checked for each call with the bounds of this library: no caller may be left waiting for a free name,
+	// or be overtaken. If it is zero, C3 only requires that some caller gets a free name.
 	RoundTrip time.Duration
 }
 
 // Taken is a lock that a Subject took.
 type Taken struct {
+	// Unlock releases the lock. It must not be nil.
 	Unlock func(ctx context.Context) error
-	// Lost is closed when the holder hears that it has lost the lock; nil if it never does.
+	// Lost is closed when the holder learns that it has lost the lock. It is nil if losses are not reported.
 	Lost <-chan struct{}
-	// Until is when its holder ceases to believe in it all the same, as of now. Without it
-	// that is a TTL after Take was called, or never, for one that hears of a loss.
+	// Until returns the present end of the lock's validity, which applies even if Lost is not closed. If Until is nil,
+	// the lock counts as valid until Lost is closed. If both are nil, it counts as valid for one TTL from the call of
+	// Take.
 	Until func() time.Time
+	// Token is the fencing token, if Subject.Tokens is set.
 	Token uint64
 }
 
-// Judge is Attack on the lock of another library: it breaks the fleet while clients work
-// with that lock, and says which promises were broken. C1 is that no two hold a name at a
-// time, C2 that the store is safe by tokens, and C3 that a free name can be had. Where a
-// lock does not promise to survive some fault, leave that out of cfg.Faults.
+// Judge is like [Attack], but tests the lock of another library. It injects faults into the fleet while clients use
+// that lock, and reports which claims were violated. C1 says that no two clients hold a name at the same time, C2 that
+// fencing tokens protect the store, and C3 that a free name can be acquired. If the lock does not promise to survive
+// every kind of fault, list the kinds that it should survive in cfg.Faults.
 func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subject) (*Found, error) {
 	if lock.Take == nil {
 		return nil, errors.New("chaos: the Subject has no Take")
@@ -53,51 +56,51 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 		return nil, errors.New("chaos: the RoundTrip of the Subject is below 0")
 	}
 	cfg.Work = Exclusive
-	cfg, p, err := cfg.on(fleet, lock.Tokens)
+	cfg, p, err := cfg.forFleet(fleet, lock.Tokens)
 	if err != nil {
 		return nil, err
 	}
 	if plan, err := fault.ParsePlan(cfg.Plan); err == nil && (plan.Work == fault.LeaderWork || plan.Work == fault.MaintenanceWork) {
 		return nil, fmt.Errorf("chaos: the plan has the line \"work %s\", which is only for this library: play it with Attack", plan.Work)
 	}
-	locker, target := &subject{Subject: lock, ttl: cfg.TTL}, &procs.Nodes{Fleet: fleet}
+	locker, target := &subjectLocker{Subject: lock, ttl: cfg.TTL}, &procs.Nodes{Fleet: fleet}
 	p.What = "the lock of " + lock.Name + " on nodes of yours"
-	p.again = "play it again: cfg, err := chaos.Load(%q, cfg), then chaos.Judge with that cfg"
+	p.replayFormat = "play it again: cfg, err := chaos.Load(%q, cfg), then chaos.Judge with that cfg"
 	p.Play = func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
-		o := inProcess(p, target, procs.Admins(fleet), locker, func(int) workload.Locker { return locker }).Play(ctx)
+		o := inProcessStage(p, target, procs.Admins(fleet), locker, func(int) workload.Locker { return locker }).Play(ctx)
 		o.Header.Lock = cmp.Or(lock.Name, "unnamed") // A history without a name would be judged call by call.
 		o.Header.RoundTrip = lock.RoundTrip
-		if locker.misused.Load() {
+		if locker.missingUnlock.Load() {
 			o.Err = errors.Join(errNoUnlock, o.Err)
 		}
 		return Outcome(o)
 	}
-	return enough(ctx, nil, cfg, p), ctx.Err()
+	return playUntilFloors(ctx, nil, cfg, p), ctx.Err()
 }
 
 var errNoUnlock = errors.New("chaos: Take has returned a lock without Unlock: set that of Taken, or return an error")
 
-// subject is a Subject as workloads know locks.
-type subject struct {
+// subjectLocker adapts a Subject to workload.Locker.
+type subjectLocker struct {
 	Subject
-	ttl     time.Duration
-	misused atomic.Bool
+	ttl           time.Duration
+	missingUnlock atomic.Bool
 }
 
-// Refused is false: what the errors of others mean is not known.
-func (*subject) Refused(error) bool { return false }
+// Refused always returns false, because the suite cannot interpret the errors of another library.
+func (*subjectLocker) Refused(error) bool { return false }
 
-func (s *subject) Lock(ctx context.Context, name string, how workload.How) (workload.Held, error) {
+func (s *subjectLocker) Lock(ctx context.Context, name string, how workload.How) (workload.Held, error) {
 	ttl, began := cmp.Or(how.Lease, s.ttl), time.Now()
 	taken, err := s.Take(ctx, name, ttl)
 	if err != nil {
 		return nil, err
 	}
 	if taken == nil || taken.Unlock == nil {
-		s.misused.Store(true)
+		s.missingUnlock.Store(true)
 		return nil, errNoUnlock
 	}
-	h := &taking{Taken: taken, until: taken.Until}
+	h := &subjectLock{Taken: taken, until: taken.Until}
 	if h.until == nil {
 		ends := began.Add(ttl)
 		if taken.Lost != nil {
@@ -105,26 +108,27 @@ func (s *subject) Lock(ctx context.Context, name string, how workload.How) (work
 		}
 		h.until = func() time.Time { return ends }
 	}
-	h.ctx, h.end = context.WithCancelCause(context.WithoutCancel(ctx))
+	h.ctx, h.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	go h.watch()
 	return h, nil
 }
 
-// taking is a lock that was taken, as workloads know it.
-type taking struct {
+// subjectLock adapts a Taken to workload.Held.
+type subjectLock struct {
 	*Taken
-	until func() time.Time
-	ctx   context.Context
-	end   context.CancelCauseFunc
-	lost  atomic.Pointer[time.Time] // when it heard so
+	until  func() time.Time
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	// lostAt is when Lost was first seen to be closed.
+	lostAt atomic.Pointer[time.Time]
 }
 
 const forever = 365 * 24 * time.Hour
 
 var errOver = errors.New("chaos: the lock is over")
 
-// watch ends the context with the lock.
-func (h *taking) watch() {
+// watch cancels the lock's context when the lock expires or is lost.
+func (h *subjectLock) watch() {
 	for h.Err() == nil {
 		select {
 		case <-time.After(time.Until(h.Until())):
@@ -132,25 +136,25 @@ func (h *taking) watch() {
 		case <-h.ctx.Done():
 		}
 	}
-	h.end(errOver)
+	h.cancel(errOver)
 }
 
-func (h *taking) Context() context.Context { return h.ctx }
-func (h *taking) Token() uint64            { return h.Taken.Token }
+func (h *subjectLock) Context() context.Context { return h.ctx }
+func (h *subjectLock) Token() uint64            { return h.Taken.Token }
 
-func (h *taking) Until() time.Time {
+func (h *subjectLock) Until() time.Time {
 	until := h.until()
-	if lost := h.lost.Load(); lost != nil && lost.Before(until) {
+	if lost := h.lostAt.Load(); lost != nil && lost.Before(until) {
 		return *lost
 	}
 	return until
 }
 
-func (h *taking) Err() error {
+func (h *subjectLock) Err() error {
 	select {
 	case <-h.Lost:
 		now := time.Now()
-		h.lost.CompareAndSwap(nil, &now)
+		h.lostAt.CompareAndSwap(nil, &now)
 		return errOver
 	default:
 	}
@@ -160,7 +164,7 @@ func (h *taking) Err() error {
 	return nil
 }
 
-func (h *taking) Unlock(ctx context.Context) error {
-	h.end(errOver)
+func (h *subjectLock) Unlock(ctx context.Context) error {
+	h.cancel(errOver)
 	return h.Taken.Unlock(ctx)
 }

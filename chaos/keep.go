@@ -18,12 +18,11 @@ import (
 	"github.com/quorumlock/redlock/internal/padding"
 )
 
-// DirEnv is the variable that names the folder in which tests keep plans and
-// histories of runs that failed.
+// DirEnv is the environment variable that names the folder in which tests save failed plans and their histories.
 const DirEnv = "REDLOCK_CHAOS_DIR"
 
-// Dir is where a test keeps them: in the folder that DirEnv names, or else in a
-// new one, which stays if the test fails.
+// Dir returns a folder for the Config.Dir of a test. That is the folder that [DirEnv] names, or else a temporary
+// folder, which is removed unless the test fails.
 func Dir(t testing.TB) string {
 	if dir := padding.Trim(os.Getenv(DirEnv)); dir != "" {
 		return dir
@@ -40,31 +39,31 @@ func Dir(t testing.TB) string {
 	return dir
 }
 
-// keep writes a plan, and beside it a file with that ending, if there is a place and room
-// for them. It says how to play the plan again.
-func (f *Found) keep(p fault.Plan, ending string, write func(io.Writer) error) (plan, beside, replay string) {
-	if f.Config.Dir == "" || f.Kept >= cmp.Or(f.Config.Keep, fewKept) {
+// keep saves a plan, and a second file with the given extension that write fills. It returns both paths and the command
+// that replays the plan. It saves nothing if Config.Dir is empty or the limit Config.Keep is reached.
+func (f *Found) keep(p fault.Plan, extension string, write func(io.Writer) error) (plan, evidence, replay string) {
+	if f.Config.Dir == "" || f.Kept >= cmp.Or(f.Config.Keep, defaultKeep) {
 		return "", "", ""
 	}
 	f.Kept++
-	file, err := create(f.Config.Dir, p)
+	file, err := createPlanFile(f.Config.Dir, p)
 	if err == nil {
-		plan, beside = file.Name(), strings.TrimSuffix(file.Name(), ".plan")+ending
-		replay = fmt.Sprintf(cmp.Or(f.again, "redlock chaos replay %s"), plan)
+		plan, evidence = file.Name(), strings.TrimSuffix(file.Name(), ".plan")+extension
+		replay = fmt.Sprintf(cmp.Or(f.replayFormat, "redlock chaos replay %s"), plan)
 		var text bytes.Buffer
 		_, err = file.WriteString(p.String())
-		err = errors.Join(err, file.Close(), write(&text), os.WriteFile(beside, text.Bytes(), 0o666))
+		err = errors.Join(err, file.Close(), write(&text), os.WriteFile(evidence, text.Bytes(), 0o666))
 	}
 	if err != nil {
-		f.fail(fmt.Sprintf("seed %d: keep the plan and its %s: %v", p.Seed, ending[1:], err))
+		f.addError(fmt.Sprintf("seed %d: keep the plan and its %s: %v", p.Seed, extension[1:], err))
 	}
-	return plan, beside, replay
+	return plan, evidence, replay
 }
 
-// create makes the file of a plan: tier-seed.plan, or tier-seed-2.plan and so on,
-// since what was kept before is evidence too. (A plan is played again, and several
-// tests play the same seeds with other settings.)
-func create(dir string, p fault.Plan) (*os.File, error) {
+// createPlanFile creates tier-seed.plan, or tier-seed-2.plan and so on if that file exists. Earlier files are evidence
+// and must not be overwritten. Names collide when a plan is replayed, or when several tests play the same seed with
+// different settings.
+func createPlanFile(dir string, p fault.Plan) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
@@ -79,9 +78,9 @@ func create(dir string, p fault.Plan) (*os.File, error) {
 	}
 }
 
-// Replay plays the plan in a file again. In a simulation the history is the
-// same to the nanosecond, on the stack verdict and order of faults are, and
-// elsewhere the plan is. One of Attack needs its nodes: see Load.
+// Replay plays the plan in a file again. The tier sim reproduces the history to the nanosecond, and the tier stack
+// reproduces the verdict and the order of the faults. On other tiers only the plan is the same. A plan that Attack has
+// saved needs the caller's nodes, so replay it with [Load] and [Attack].
 func Replay(ctx context.Context, path string, cfg Config) (*Found, error) {
 	cfg, err := Load(path, cfg)
 	if err != nil {
@@ -93,8 +92,7 @@ func Replay(ctx context.Context, path string, cfg Config) (*Found, error) {
 	return Run(ctx, cfg)
 }
 
-// Load reads a plan that a run has left into the configuration of one that plays
-// it again.
+// Load reads a saved plan, and returns cfg with the Tier, Seed, Plan and TTL that replay it.
 func Load(path string, cfg Config) (Config, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -109,11 +107,14 @@ func Load(path string, cfg Config) (Config, error) {
 	if err != nil {
 		return cfg, fmt.Errorf("%s: %w", path, err)
 	}
-	cfg.Tier, cfg.Seed, cfg.Plan, cfg.TTL = Tier(p.Tier), p.Seed, string(text), p.TTL
+	cfg.Tier = Tier(p.Tier)
+	cfg.Seed = p.Seed
+	cfg.Plan = string(text)
+	cfg.TTL = p.TTL
 	return cfg, nil
 }
 
-// Recheck judges a history in a file again.
+// Recheck runs the checkers on a saved history.
 func Recheck(path string) (history.Header, check.Summary, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -25,13 +25,13 @@ func TestGeneratedPlansAreWithinTheLimits(t *testing.T) {
 				if _, err := fault.ParsePlan(plan.String()); err != nil {
 					t.Fatalf("%v\n%v", err, plan)
 				}
-				must(t, playable(plan, Kinds(tier)))
+				must(t, checkPlayable(plan, Kinds(tier)))
 			}
 		}
 	}
 }
 
-// The controls and the replays of package sim take their plans from there, so the tiers must play the same.
+// The controls and the replay tests take their plans directly from package sim, so the tiers must draw the same plans.
 func TestSeedsGiveTheSamePlansEverywhere(t *testing.T) {
 	for tier, planOf := range map[Tier]func(uint64) fault.Plan{Sim: sim.Plan, Stack: sim.StackPlan} {
 		for seed := range uint64(20) {
@@ -43,7 +43,7 @@ func TestSeedsGiveTheSamePlansEverywhere(t *testing.T) {
 	}
 }
 
-// What no plan can have is refused before anything is played.
+// A configuration beyond the limits of a plan is refused before anything is played.
 func TestConfigBeyondTheLimits(t *testing.T) {
 	_, proxied := usersNode(t)
 	if _, err := Attack(t.Context(), proxied, Config{TTL: 25 * time.Hour}); err == nil || !strings.Contains(err.Error(), "ttl 25h") {

@@ -11,28 +11,29 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// maintenance makes the maintenance plans of a tier.
-type maintenance struct {
-	// kinds are the faults that count as routine there.
+// maintenancePlanner makes the maintenance plans of a tier.
+type maintenancePlanner struct {
+	// kinds are the faults that count as routine on the tier.
 	kinds []fault.Kind
-	// draw makes the plan of a seed out of some of these.
+	// draw makes the plan of a seed from a subset of the routine kinds.
 	draw func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan
 }
 
-func (m *maintenance) plan(seed uint64, cfg Config) fault.Plan {
+func (m *maintenancePlanner) plan(seed uint64, cfg Config) fault.Plan {
 	return m.draw(seed, cfg, cfg.Chosen(m.kinds))
 }
 
-// simulatedMaintenance is that of the tiers sim and stack.
-func simulatedMaintenance() *maintenance {
-	return &maintenance{kinds: stage.RoutineKinds(), draw: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {
+// simulatedMaintenance returns the planner for the tiers sim and stack.
+func simulatedMaintenance() *maintenancePlanner {
+	return &maintenancePlanner{kinds: stage.RoutineKinds(), draw: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {
 		return sim.MaintenancePlan(string(cfg.Tier), seed, kinds)
 	}}
 }
 
-// realTimeMaintenance is that of independent masters in real time, where all locks have this TTL.
-func realTimeMaintenance(ttl time.Duration) *maintenance {
-	return &maintenance{kinds: stage.RoutineKinds(), draw: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {
+// realTimeMaintenance returns the planner for independent masters in real time. All locks of its plans have the given
+// TTL.
+func realTimeMaintenance(ttl time.Duration) *maintenancePlanner {
+	return &maintenancePlanner{kinds: stage.RoutineKinds(), draw: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {
 		p := fault.Plan{Tier: string(cfg.Tier), Seed: seed, Nodes: cmp.Or(cfg.Size, 5), Names: 4, TTL: ttl}
 		return stage.MaintenancePlan(p, stage.DrawEvent(p, kinds))
 	}}
@@ -43,9 +44,9 @@ func (cfg Config) drawsMaintenance() bool {
 	return cfg.Plan == "" && cfg.Work == fault.MaintenanceWork
 }
 
-// possibleMaintenance refuses maintenance plans that a tier cannot draw. Under any other fault than a routine one a
-// correct lock may be lost, and the run would report violations that are none.
-func (cfg Config) possibleMaintenance(p Player) error {
+// checkMaintenance returns an error if cfg asks for maintenance plans that the tier cannot draw. A fault that is not
+// routine may cost a correct library its lock, so the run would report false violations.
+func (cfg Config) checkMaintenance(p Player) error {
 	if !cfg.drawsMaintenance() {
 		return nil
 	}

@@ -79,7 +79,7 @@ func TestMaintenanceThatIsRefused(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	if err := (Config{Tier: "mine", Work: work}).possibleMaintenance(Player{}); err == nil {
+	if err := (Config{Tier: "mine", Work: work}).checkMaintenance(Player{}); err == nil {
 		t.Error("a tier without maintenance plans is accepted")
 	}
 }

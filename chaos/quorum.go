@@ -20,9 +20,9 @@ const (
 const quarantineNotice = "waiting for the quarantine of the nodes to end: about %v. They are new or have lost data, " +
 	"so they may have forgotten locks that are still held"
 
-// awaitQuorum returns when ready, which is Locker.Ready, finds a majority that grants locks. If it
-// has to wait for a quarantine, it calls notify once, unless that is nil. It waits for the length
-// of one quarantine only: a node that keeps evicting begins one after the other.
+// awaitQuorum polls ready, which is Locker.Ready, until a majority of the nodes grants locks. If it has to wait for a
+// quarantine, it calls notify once, unless notify is nil. It allows for only one quarantine, because a node that keeps
+// evicting keys would begin new ones for ever.
 //
 // It does not call Bootstrap, although that would save the wait. A node that was emptied looks
 // like a new one, and only its operator can know that nobody holds a lock that it has forgotten.
@@ -49,8 +49,8 @@ func awaitQuorum(ctx context.Context, ready func(context.Context) error, notify 
 	}
 }
 
-// longestQuarantine is the most that is left of a quarantine in err, where errors.As would find
-// only that of the first node. It is 0 if no end of one is known.
+// longestQuarantine returns the longest remaining quarantine that err reports, or 0 if it reports none with a known
+// end. It walks the error tree itself, because errors.As would stop at the first node.
 func longestQuarantine(err error) (longest time.Duration) {
 	switch err := err.(type) {
 	case interface{ Left() time.Duration }:

@@ -19,7 +19,7 @@ func (quarantined) Error() string         { return "in quarantine" }
 func (quarantined) Unwrap() error         { return node.ErrQuarantine }
 func (q quarantined) Left() time.Duration { return time.Duration(q) }
 
-// The wait outlasts every quarantine that ends, and no other.
+// awaitQuorum waits for any quarantine that ends, and gives up on one that does not.
 func TestAwaitQuorum(t *testing.T) {
 	for name, c := range map[string]struct {
 		failures func(elapsed time.Duration) error

@@ -2,6 +2,6 @@
 
 package chaos
 
-// The race detector makes all ten times slower, so a tenth of the seeds runs, and
-// plans in real time take twice as long.
+// The race detector makes the code ten times slower. So the number of seeds is divided by part, and the times of plans
+// in real time are multiplied by pace.
 const part, pace = 10, 2

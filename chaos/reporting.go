@@ -12,11 +12,14 @@ import (
 	"github.com/quorumlock/redlock/chaos/report"
 )
 
-// order is that of checkers in a report: those of the claims first.
-var order = []string{"process", "overlap", "minhold", "told", "tokens", "store", "model", "maintenance", "kept", "progress", "leader", "reconnect", "recovery", "leftovers", "cost", "complete"}
+// checkerOrder is the order of the checkers in a report. Crashes and the checkers of the claims come first.
+var checkerOrder = []string{
+	"process", "overlap", "minhold", "told", "tokens", "store", "model", "maintenance", "kept",
+	"progress", "leader", "reconnect", "recovery", "leftovers", "cost", "complete",
+}
 
-// tier is the part of a report on a tier.
-func (f *Found) tier() report.Tier {
+// tierReport returns the section of a report that describes this run's tier.
+func (f *Found) tierReport() report.Tier {
 	t := report.Tier{
 		Name: string(f.Config.Tier), What: f.What, Unit: f.Unit, Runs: f.Runs,
 		FirstSeed: f.Config.Seed, LastSeed: f.Config.Seed + uint64(max(f.Runs-1, 0)), Took: f.Took,
@@ -26,7 +29,8 @@ func (f *Found) tier() report.Tier {
 	for kind, n := range f.Stats.Faults {
 		t.Faults[string(kind)] = n
 	}
-	rank := func(name string) uint { return uint(slices.Index(order, name)) } // the others last
+	// The conversion turns -1 into the largest rank, so unlisted checkers come last.
+	rank := func(name string) uint { return uint(slices.Index(checkerOrder, name)) }
 	for _, name := range slices.SortedFunc(maps.Keys(f.Checks), func(a, b string) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), strings.Compare(a, b))
 	}) {
@@ -38,9 +42,9 @@ func (f *Found) tier() report.Tier {
 	return t
 }
 
-// Report enters the run into a report.
+// Report adds the results of the run to r.
 func (f *Found) Report(r *report.Report) {
-	r.Tiers = append(r.Tiers, f.tier())
+	r.Tiers = append(r.Tiers, f.tierReport())
 	for _, key := range slices.Sorted(maps.Keys(f.Matrix)) {
 		c := f.Matrix[key]
 		cell := report.Cell{
@@ -54,11 +58,11 @@ func (f *Found) Report(r *report.Report) {
 	}
 	for i, x := range f.Worst {
 		if i > 0 && len(x.Marks) == 0 {
-			break // one that is good is enough
+			break // A plan without findings is drawn only if it is the first.
 		}
 		plan, err := fault.ParsePlayedPlan(x.Header.Plan)
 		if err != nil {
-			continue // Complete has said so
+			continue // The checker "complete" has reported the unreadable plan.
 		}
 		width := max(6*plan.TTL, time.Second)
 		window, why := report.Worst(x.Records, x.Marks, width)

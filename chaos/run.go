@@ -16,96 +16,101 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// Config of a run. Its zero value is one plan of seed 0.
+// Config says which plans a run plays. If only Tier is set, the run plays the plan of seed 0.
 type Config struct {
 	Tier Tier
-	// Plans have the seeds Seed, Seed+1, …: so many as Runs says, or, with
-	// Duration, as many as are begun before it is over.
-	Seed     uint64
-	Runs     int
+	// Seed is the seed of the first plan. Further plans have Seed+1, Seed+2 and so on.
+	Seed uint64
+	// Runs is the number of plans. Zero means one.
+	Runs int
+	// Duration, if set, replaces Runs: new plans begin until this time has passed.
 	Duration time.Duration
-	// Faults are the kinds to inject; none for all that the tier can do, see
-	// Kinds.
+	// Faults are the kinds of fault to inject. If it is empty, the tier chooses from all that it supports; see [Kinds].
 	Faults []fault.Kind
-	// Work is what clients take: exclusive, or one of fault.Works. Without it the
-	// seed decides, but never for minhold. With leader and without Faults, the tiers stack
-	// and processes play only plans with the faults of rented endpoints. With maintenance,
-	// which is the default on the tier sentinel, each plan is a routine event: a held lock
-	// that is lost is a violation then, and so is a long pause of new locks.
+	// Work is the workload of the clients: [Exclusive], or one of [fault.Works]. If it is empty, the seed chooses a
+	// workload, but never "minhold".
+	//
+	// With "leader" and no Faults, the tiers stack and processes play only plans with the faults of rented endpoints.
+	// With "maintenance", the default on the tier sentinel, each plan is a routine event. Losing a held lock is then a
+	// violation, and so is a long time in which no new lock is granted.
 	Work string
-	Size int           // nodes; 0 for five, and for three in a cluster. Behind Sentinel there is one, and the plans of simulations draw it.
-	TTL  time.Duration // of Attack; 0 for 600 ms
-	// Plan, if set, is played instead, Runs times: the text of a plan that a run
-	// that failed has left. Load reads it from its file.
+	// Size is the number of nodes. Zero means five, or three on the tier cluster. The tier sentinel always has one
+	// node, and simulated plans draw their own number.
+	Size int
+	// TTL is the TTL of the locks in Attack and Judge. Zero means 600 ms.
+	TTL time.Duration
+	// Plan, if set, is the text of a plan that is played Runs times in place of drawn plans. [Load] reads it from the
+	// file that a failed run has saved.
 	Plan string
-	// Floors are what all plans together must have tried: a run below them
-	// proves nothing. Without any there are low ones for locks and faults, and on
-	// the tiers sim and stack further seeds follow while these are not reached.
-	// A few also follow a Duration that was too short for the floors.
-	// There a floor of one fault lapses if the seeds draw none.
+	// Floors are the minimum counts of locks, faults and other events that all plans together must reach. A run below
+	// its floors proves nothing, and fails. The default is a low floor for locks and one for faults.
+	//
+	// The tiers sim and stack play a few further seeds if the default floors are missed, or if Duration was too short
+	// for the floors. They also waive a floor of one fault if the seeds draw no fault.
 	Floors check.Tally
-	// Dir is where plans and histories of runs that failed are put; empty for
-	// nowhere. Keep is how many of them at most; 0 for a hundred.
-	Dir  string
+	// Dir is the folder in which failed plans and their histories are saved. If it is empty, nothing is saved.
+	Dir string
+	// Keep is the most plans that are saved in Dir. Zero means 100.
 	Keep int
-	// Progress, if set, is told now and then what was found so far.
+	// Progress, if set, is called after each plan with the results so far.
 	Progress func(*Found) `json:"-"`
-	// Notify, if set, is told in a sentence why a run waits before its first plan.
+	// Notify, if set, is called with a sentence that explains why a run waits before its first plan.
 	Notify func(text string) `json:"-"`
 
-	slower int // so many times as much time for plans; 0 is 1
+	// slowdown is the factor by which the times of each plan are stretched. Zero means 1.
+	slowdown int
 }
 
-// Run plays plans on a tier and judges them. What it found is worth something
-// even with an error, which says why not all was played: ctx ended, say. Of the plan
-// that is under way then, only what happened before is judged.
+// Run plays plans on a tier and checks their histories; [Found.Err] gives the verdict. If the run cannot start, Run
+// returns nil and an error. If ctx ends, it returns the results so far together with the error of ctx. A plan that is
+// under way is then checked up to the interruption.
 //
-// Tiers in simulated time play in another process, which is this program
-// started again: see Main.
+// Tiers in simulated time play in child processes that are copies of this program, so the program must call [Main].
 func Run(ctx context.Context, cfg Config) (*Found, error) {
 	p, err := cfg.player()
 	if err == nil && p.Ready != nil {
 		err = p.Ready(ctx)
 	}
-	if err == nil && p.Bubble { // a program that cannot be one is no finding
-		var b bubble
+	// A trial start keeps a program that cannot run as a child from being reported as a crash of the library.
+	if err == nil && p.Bubble {
+		var b bubbleProcess
 		err = cmp.Or(b.start(), b.end())
 	}
 	if err != nil {
 		return nil, err
 	}
 	if p.Bubble {
-		return enough(ctx, nil, cfg, p), ctx.Err()
+		return playUntilFloors(ctx, nil, cfg, p), ctx.Err()
 	}
 	return play(ctx, nil, cfg, p), ctx.Err()
 }
 
-// RunInTest is Run in the process of a test, which is not failed by what was
-// found: see Found.Err. Plans in simulated time are played on all processors; in
-// real time more plans follow while the floors are not reached, for a while.
-// If a plan in simulated time hangs for five minutes, the test panics with the text of that plan.
+// RunInTest is like [Run], but plays simulated plans in the process of the test, on all processors. Findings do not
+// fail the test, so the caller has to check [Found.Err]. In real time, a limited number of further plans follow while
+// the floors are not reached. If a plan in simulated time hangs for five minutes, the test panics with the text of that
+// plan.
 func RunInTest(t *testing.T, cfg Config) *Found {
 	t.Helper()
 	p, err := cfg.player()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return enough(t.Context(), t, cfg, p)
+	return playUntilFloors(t.Context(), t, cfg, p)
 }
 
-// enough plays until the floors are reached, five times at most: on a busy machine
-// clients get few locks of a plan's time, and few faults meet their point. So plans
-// in real time take longer each time, but for those of Attack, whose TTL is the caller's.
-func enough(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
+// playUntilFloors calls play until the floors are reached, at most five times. On a busy machine clients get few locks
+// during a plan, and few faults reach their point. So each repetition in real time stretches its plans, up to
+// eightfold. The plans of Attack and Judge are not stretched, because the caller has chosen their TTL.
+func playUntilFloors(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 	all := play(ctx, t, cfg, p)
-	for try := 1; try < 5 && cfg.mayPlayMore(p) && ctx.Err() == nil && len(all.short()) > 0; try++ {
+	for try := 1; try < 5 && cfg.mayPlayMore(p) && ctx.Err() == nil && len(all.missedFloors()) > 0; try++ {
 		next := all.Next(cfg)
 		if next.Duration > 0 { // The time is up, so only a few plans follow.
 			next.Duration = 0
 			next.Runs = try
 		}
 		if cfg.Tier != Nodes && !p.Bubble {
-			next.slower = min(1<<try, 8)
+			next.slowdown = min(1<<try, 8)
 		}
 		all.Add(play(ctx, t, next, p))
 	}
@@ -114,9 +119,9 @@ func enough(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 
 // mayPlayMore says whether further plans may follow those that were asked for, to reach the floors.
 //
-// In simulated time that is for the default floors, and for a Duration, which may have room for a single plan. That can
-// miss the floors with a correct library: its crowd may wait behind one MinHold, or its only fault for a request that
-// never comes.
+// In simulated time they may follow if the floors are the defaults, or if the run has a Duration, which may allow only
+// one plan. A single plan can miss the floors with a correct library: all its clients may wait for one MinHold to end,
+// or its only fault may wait for a request that never comes.
 func (cfg Config) mayPlayMore(p Player) bool {
 	if !p.Bubble {
 		return cfg.Duration == 0
@@ -124,17 +129,17 @@ func (cfg Config) mayPlayMore(p Player) bool {
 	return cfg.isSimulated() && cfg.Plan == "" && (cfg.Floors.None() || cfg.Duration > 0)
 }
 
-// hopeless is after how many plans in a row that could not be played at all the rest is
-// not tried.
-const hopeless = 5
+// maxUnplayedInARow is the number of consecutive plans that could not be played after which a run gives up.
+const maxUnplayedInARow = 5
 
-// play plays the plans: those in bubbles on all processors, and without a test in other processes.
+// play plays the plans that cfg asks for. Plans in real time run one after the other. Simulated plans run on all
+// processors: as subtests of t, or in child processes if t is nil.
 func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 	all, began := newFound(cfg, p), time.Now()
 	var mu sync.Mutex
-	var next, failed atomic.Int64
-	each := func(t *testing.T, playOne playFunc) {
-		for ctx.Err() == nil && failed.Load() < hopeless {
+	var next, unplayedInARow atomic.Int64
+	playRemaining := func(t *testing.T, playOne playFunc) {
+		for ctx.Err() == nil && unplayedInARow.Load() < maxUnplayedInARow {
 			i := next.Add(1) - 1
 			if cfg.Duration > 0 && time.Since(began) > cfg.Duration || cfg.Duration == 0 && i >= int64(max(cfg.Runs, 1)) {
 				return
@@ -147,12 +152,12 @@ func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 			if ctx.Err() != nil && o.Header.Version == 0 && !errors.As(o.Err, new(crash)) {
 				return // The run was ended before this plan began.
 			}
-			failed.Add(1)
+			unplayedInARow.Add(1)
 			if o.Header.Version != 0 {
-				failed.Store(0)
+				unplayedInARow.Store(0)
 			}
 			mu.Lock()
-			all.take(plan, o)
+			all.addOutcome(plan, o)
 			all.Took = time.Since(began)
 			if cfg.Progress != nil {
 				cfg.Progress(all)
@@ -161,24 +166,24 @@ func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 		}
 	}
 	if !p.Bubble {
-		each(t, p.Play)
+		playRemaining(t, p.Play)
 		return all
 	}
-	// Each plan is a world that is garbage soon: a quarter of the time would go into collecting it.
+	// Plans allocate much short-lived memory. By default the garbage collector would take a quarter of the time.
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	var wg sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
 			if t != nil {
-				t.Run(string(cfg.Tier), func(t *testing.T) { each(t, withWatchdog(p.Play, panicWithAllStacks)) })
+				t.Run(string(cfg.Tier), func(t *testing.T) { playRemaining(t, withWatchdog(p.Play, panicWithAllStacks)) })
 				return
 			}
-			b := bubble{tier: cfg.Tier}
-			each(nil, b.play)
+			b := bubbleProcess{tier: cfg.Tier}
+			playRemaining(nil, b.play)
 			if c, ok := errors.AsType[crash](b.end()); ok {
 				mu.Lock()
 				defer mu.Unlock()
-				all.fail(fmt.Sprintf("the process of the bubble: %v\n%.2000s", c, c.said))
+				all.addError(fmt.Sprintf("the process of the bubble: %v\n%.2000s", c, c.stderr))
 			}
 		})
 	}
@@ -186,6 +191,7 @@ func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 	return all
 }
 
+// plan returns the plan to play for a seed: cfg.Plan if that is set, and otherwise a drawn plan.
 func (cfg Config) plan(p Player, seed uint64) (plan fault.Plan, err error) {
 	switch {
 	case cfg.drawsMaintenance():
@@ -201,5 +207,5 @@ func (cfg Config) plan(p Player, seed uint64) (plan fault.Plan, err error) {
 			err = errors.New("the plan is for the tier " + plan.Tier)
 		}
 	}
-	return plan.Slower(max(cfg.slower, 1)), err
+	return plan.Slower(max(cfg.slowdown, 1)), err
 }

@@ -22,8 +22,8 @@ import (
 
 var playedNothing = Outcome{Header: history.Header{Version: history.Version}}
 
-// odd is a Player whose plans come to what play says.
-func odd(play func(fault.Plan) Outcome) Player {
+// fakePlayer returns a Player whose outcomes come from play.
+func fakePlayer(play func(fault.Plan) Outcome) Player {
 	return Player{
 		Plan: func(seed uint64, _ Config) fault.Plan {
 			return fault.Plan{Tier: "odd", Seed: seed, TTL: time.Second, Duration: 3 * time.Second, Faults: []fault.Fault{{At: time.Second}}}
@@ -32,10 +32,10 @@ func odd(play func(fault.Plan) Outcome) Player {
 	}
 }
 
-// Tiers whose fourth plan is too much for them.
+// These fake tiers panic or hang on the plan of seed 4.
 func init() {
 	for tier, end := range map[Tier]func(){"panic: too much": func() { panic("too much") }, "SIGQUIT": func() { time.Sleep(time.Hour) }} {
-		p := odd(func(p fault.Plan) Outcome {
+		p := fakePlayer(func(p fault.Plan) Outcome {
 			if p.Seed == 4 {
 				end()
 			}
@@ -44,7 +44,7 @@ func init() {
 		p.Bubble = true
 		Register(tier, p)
 	}
-	// As the race detector does, this one lets all be played and fails the process in the end.
+	// This tier plays all plans and then fails its process, as the race detector does.
 	p := players["SIGQUIT"]
 	p.Play = func(_ context.Context, t *testing.T, _ fault.Plan) Outcome {
 		t.Error("a race")
@@ -53,17 +53,17 @@ func init() {
 	Register("races", p)
 }
 
-// A process that dies is a violation, its plan is kept, and the next are played.
-// One that hangs can be ended, and says where it was. That is undecided: its plan may be long.
+// If a child process dies, that is a violation: its plan is saved, and the run continues. If the run is interrupted
+// while a child hangs, the child prints its stacks. The verdict is then undecided, since the plan may only be long.
 func TestCrash(t *testing.T) {
-	defer func(was time.Duration) { grace = was }(grace)
-	grace = 500 * time.Millisecond
+	defer func(was time.Duration) { interruptGrace = was }(interruptGrace)
+	interruptGrace = 500 * time.Millisecond
 	for why, runs := range map[string]int{"panic: too much": 10, "SIGQUIT": 4} {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		found, err := Run(ctx, Config{Tier: Tier(why), Seed: 1, Runs: runs, Dir: t.TempDir(), Progress: func(f *Found) {
 			if why == "SIGQUIT" && f.Runs == 3 {
-				time.AfterFunc(grace, stop) // when the fourth has begun
+				time.AfterFunc(interruptGrace, stop) // By then the fourth plan has begun.
 			}
 		}})
 		var r report.Report
@@ -91,7 +91,7 @@ func TestBubbleThatEndsBadly(t *testing.T) {
 	}
 }
 
-// What is asked for is in the plan, or is refused.
+// A requested kind of fault either appears in the plan or is refused with an error.
 func TestFaultsThatWereAskedFor(t *testing.T) {
 	for _, tier := range []Tier{Sim, Stack, Processes} {
 		for _, kind := range []fault.Kind{fault.PowerLoss, fault.KillEmpty, fault.Jump} {
@@ -113,7 +113,7 @@ func TestFaultsThatWereAskedFor(t *testing.T) {
 	}
 }
 
-// A run that took no lock, or broke nothing, proves nothing, whether or not its caller has thought of that.
+// A run without locks or without faults proves nothing, so it fails even if the caller has set no floors.
 func TestLeastFloors(t *testing.T) {
 	const calm = "tier sim\nnodes 1\nclients 1\nnames 1\nttl 1s\nduration 1s"
 	for name, c := range map[string]struct {
@@ -140,10 +140,10 @@ func TestLeastFloors(t *testing.T) {
 func TestFloorOfFaultsFollowsTheSeeds(t *testing.T) {
 	f := newFound(Config{Tier: Sim}, Player{})
 	f.Stats.Holds = 99
-	if f.take(fault.Plan{}, Outcome{}); f.Err() != nil {
+	if f.addOutcome(fault.Plan{}, Outcome{}); f.Err() != nil {
 		t.Errorf("without a fault in any plan: %v", f.Err())
 	}
-	if f.take(fault.Plan{Faults: make([]fault.Fault, 1)}, Outcome{}); f.Err() == nil {
+	if f.addOutcome(fault.Plan{Faults: make([]fault.Fault, 1)}, Outcome{}); f.Err() == nil {
 		t.Error("a run passes although its only fault did not happen")
 	}
 }
@@ -156,7 +156,7 @@ func TestFloorOfChosenFaultsStays(t *testing.T) {
 	} {
 		f := newFound(cfg, Player{})
 		f.Stats.Holds = 99
-		if f.take(fault.Plan{}, Outcome{}); f.Err() == nil {
+		if f.addOutcome(fault.Plan{}, Outcome{}); f.Err() == nil {
 			t.Errorf("%+v passes without a fault", cfg)
 		}
 	}
@@ -172,7 +172,7 @@ func TestSeedsFollowUntilTheDefaultFloorsAreReached(t *testing.T) {
 		"the caller's floors": {Config{Tier: Sim, Seed: 7, Floors: check.Tally{Holds: 1}}, "[7]"},
 	} {
 		var seeds []uint64
-		player := odd(func(p fault.Plan) Outcome {
+		player := fakePlayer(func(p fault.Plan) Outcome {
 			seeds = append(seeds, p.Seed)
 			if p.TTL != time.Second {
 				t.Errorf("%s: seed %d has the TTL %v, which is not its own", name, p.Seed, p.TTL)
@@ -180,18 +180,18 @@ func TestSeedsFollowUntilTheDefaultFloorsAreReached(t *testing.T) {
 			return playedNothing
 		})
 		player.Bubble = true
-		enough(t.Context(), t, c.Config, player)
+		playUntilFloors(t.Context(), t, c.Config, player)
 		if fmt.Sprint(seeds) != c.wantSeeds {
 			t.Errorf("%s: played the seeds %v, want %s", name, seeds, c.wantSeeds)
 		}
 	}
 }
 
-// On a machine on which too little happens, plans get more time.
+// If a slow machine misses the floors, further plans are stretched.
 func TestSlowMachine(t *testing.T) {
 	for tier, want := range map[Tier]string{Processes: "[1s 2s 4s 8s 8s]", Nodes: "[1s 1s 1s 1s 1s]"} {
 		var ttls []time.Duration
-		enough(t.Context(), t, Config{Tier: tier, Floors: check.Tally{Holds: 1}}, odd(func(p fault.Plan) Outcome {
+		playUntilFloors(t.Context(), t, Config{Tier: tier, Floors: check.Tally{Holds: 1}}, fakePlayer(func(p fault.Plan) Outcome {
 			if ttls = append(ttls, p.TTL); p.Duration != 3*p.TTL || p.Faults[0].At != p.TTL {
 				t.Errorf("%v", p)
 			}
@@ -205,18 +205,18 @@ func TestSlowMachine(t *testing.T) {
 
 // Where no plan can be played, as without an image for Docker, a run gives up.
 func TestGivesUp(t *testing.T) {
-	p := odd(func(p fault.Plan) Outcome { return map[uint64]Outcome{2: playedNothing}[p.Seed] })
-	if f := play(t.Context(), nil, Config{Runs: 100}, p); f.Runs != 3+hopeless {
-		t.Errorf("%d plans, want %d", f.Runs, 3+hopeless)
+	p := fakePlayer(func(p fault.Plan) Outcome { return map[uint64]Outcome{2: playedNothing}[p.Seed] })
+	if f := play(t.Context(), nil, Config{Runs: 100}, p); f.Runs != 3+maxUnplayedInARow {
+		t.Errorf("%d plans, want %d", f.Runs, 3+maxUnplayedInARow)
 	}
 }
 
-// A night in which all goes wrong leaves so much, and not a full disk.
+// A long run in which every plan fails saves only a limited number of plans, so that it cannot fill the disk.
 func TestKeepsFew(t *testing.T) {
-	cfg, p := Config{Dir: t.TempDir(), Runs: 2, Keep: 3}, odd(func(fault.Plan) Outcome { return playedNothing })
+	cfg, p := Config{Dir: t.TempDir(), Runs: 2, Keep: 3}, fakePlayer(func(fault.Plan) Outcome { return playedNothing })
 	all := play(t.Context(), nil, cfg, p)
 	again := all.Next(cfg)
-	again.Seed = 0 // whose files are there
+	again.Seed = 0 // The files of this seed exist already.
 	all.Add(play(t.Context(), nil, again, p))
 	files, err := os.ReadDir(cfg.Dir)
 	if all.Runs != 4 || all.Kept != 3 || len(files) != 6 || err != nil || all.Next(cfg).Dir != "" || all.Next(cfg).Seed != 4 {
@@ -301,8 +301,8 @@ func TestJudgeEachCall(t *testing.T) {
 
 // A plan that goes on for longer than any should is a violation.
 func TestHang(t *testing.T) {
-	defer func(was time.Duration) { patience = was }(patience)
-	patience = 500 * time.Millisecond
+	defer func(was time.Duration) { hangTimeout = was }(hangTimeout)
+	hangTimeout = 500 * time.Millisecond
 	found, err := Run(t.Context(), Config{Tier: "SIGQUIT", Seed: 4})
 	if c := found.Checks["process"]; err != nil || c == nil || c.Verdict != report.Violated {
 		t.Errorf("%v, %v", err, found.Err())

@@ -9,7 +9,7 @@ import (
 )
 
 func init() {
-	routine := &maintenance{kinds: sentinel.Kinds(), draw: func(seed uint64, _ Config, kinds []fault.Kind) fault.Plan {
+	routine := &maintenancePlanner{kinds: sentinel.Kinds(), draw: func(seed uint64, _ Config, kinds []fault.Kind) fault.Plan {
 		return sentinel.MaintenancePlan(seed, kinds)
 	}}
 	Register(Sentinel, Player{
@@ -18,7 +18,7 @@ func init() {
 		Plan: func(seed uint64, cfg Config) fault.Plan {
 			p := routine.plan(seed, cfg)
 			if cfg.Work != "" {
-				// Other clients meet the same faults, and may lose their locks.
+				// Other workloads get the same faults, but are allowed to lose their locks.
 				p.MaxPause = 0
 				p.LongTTL = 0
 			}
@@ -27,7 +27,7 @@ func init() {
 	})
 }
 
-// playBehindSentinel plays a plan on a group of its own.
+// playBehindSentinel starts a Sentinel deployment, plays a plan on it, and stops it.
 func playBehindSentinel(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 	target, err := sentinel.Start()
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// playAtURL plays a plan on servers that this process has just started, and that one URL stands for.
+// playAtURL plays a plan on servers that this process has just started. A single URL addresses all their nodes.
 func playAtURL(ctx context.Context, p fault.Plan, target nemesis.Target, url string) Outcome {
 	urls := []string{url}
 	open := func() (*redlock.Locker, error) { return procs.Open(p, urls) }

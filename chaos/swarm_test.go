@@ -22,14 +22,15 @@ type coverage struct {
 
 	mu     sync.Mutex
 	events map[string]int
-	pairs  map[check.Pair]int // It counts the plans that have met each.
+	// pairs counts the plans in which each pair has occurred.
+	pairs map[check.Pair]int
 }
 
 func newCoverage(tier Tier, nextSeed uint64) *coverage {
 	return &coverage{tier: tier, nextSeed: nextSeed, events: make(map[string]int), pairs: make(map[check.Pair]int)}
 }
 
-// searchSeeds plays and judges the plans of some seeds. From a hundred on, each kind of fault has a floor.
+// searchSeeds plays and checks the plans of some seeds. With a hundred plans or more, each kind of fault has a floor.
 func searchSeeds(t *testing.T, tier Tier, plans int, floors check.Tally) *coverage {
 	c := newCoverage(tier, *from+uint64(plans))
 	floors.Faults = make(map[fault.Kind]int)

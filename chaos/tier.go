@@ -13,60 +13,77 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// Tier is a way to play plans. All have the same faults, as far as they can do
-// them, the same workloads, histories and checkers.
+// Tier is an environment in which plans are played. All tiers share the workloads, the history format and the checkers,
+// and each supports a subset of the faults.
 type Tier string
 
-// The tiers, from the fastest to the one that is closest to a data centre.
+// The tiers are listed from the fastest to the most realistic.
 const (
-	Core      Tier = "core"      // the decision core against an oracle: no plans, no time
-	Sim       Tier = "sim"       // the library on simulated nodes, in simulated time
-	Stack     Tier = "stack"     // go-redis and the Lua scripts on embedded nodes, in simulated time
-	Processes Tier = "processes" // redis-server processes behind proxies, clients that are processes
-	Cluster   Tier = "cluster"   // a Redis Cluster of redis-server processes, in which a node is a hash slot
-	Sentinel  Tier = "sentinel"  // one master with two replicas behind Sentinels, all redis-server processes
-	Docker    Tier = "docker"    // redis-server in containers: import chaos/docker for it
-	Nodes     Tier = "nodes"     // nodes of the caller's: see Attack
+	// Core compares the decision core with an oracle. It has no plans and no clock; see [RunCore].
+	Core Tier = "core"
+	// Sim runs the library on simulated nodes, in simulated time.
+	Sim Tier = "sim"
+	// Stack runs go-redis and the Lua scripts on embedded nodes, in simulated time.
+	Stack Tier = "stack"
+	// Processes runs redis-server processes behind proxies. Each client is a process too.
+	Processes Tier = "processes"
+	// Cluster runs a Redis Cluster of redis-server processes, in which a node is a hash slot.
+	Cluster Tier = "cluster"
+	// Sentinel runs one master, two replicas and three Sentinels as redis-server processes.
+	Sentinel Tier = "sentinel"
+	// Docker runs redis-server in containers. Import chaos/docker to register it.
+	Docker Tier = "docker"
+	// Nodes uses the caller's own nodes; see [Attack].
+	Nodes Tier = "nodes"
 )
 
-// Player plays the plans of a tier.
+// Player implements a tier. For each seed, a run calls Plan, passes the result to Play, and checks the history that
+// Play returns.
 type Player struct {
-	What   string // plays what, in a line
-	Unit   string // what a plan is called
-	Bubble bool   // in a synctest bubble, so that Play needs a *testing.T
-	Kinds  []fault.Kind
-	Works  []string // of plans; none for all
-	Plan   func(seed uint64, cfg Config) fault.Plan
-	Play   func(ctx context.Context, t *testing.T, p fault.Plan) Outcome
-	// Ready, if set, says what is missing to play here, and what to do about it.
+	// What describes the tier in one line.
+	What string
+	// Unit is the report's word for the plans of the tier, in the plural.
+	Unit string
+	// Bubble says that Play uses a synctest bubble, and so needs a *testing.T.
+	Bubble bool
+	// Kinds are the faults that the tier supports.
+	Kinds []fault.Kind
+	// Works are the workloads that the tier supports. Nil means all.
+	Works []string
+	// Plan draws the plan of a seed.
+	Plan func(seed uint64, cfg Config) fault.Plan
+	// Play plays one plan. Unless Bubble is set, t may be nil.
+	Play func(ctx context.Context, t *testing.T, p fault.Plan) Outcome
+	// Ready, if set, returns an error that says what this machine lacks for the tier, and how to get it.
 	Ready func(ctx context.Context) error
 
-	again string // how to play a plan again that was kept, with a verb for its file; empty for the command
-	// findKinds, if set, gives the Kinds when they are needed. That may start a server, which no program may do just
-	// because it imports this package.
+	// replayFormat formats the advice on how to replay a saved plan, with one verb for the path. If it is empty, the
+	// advice is "redlock chaos replay".
+	replayFormat string
+	// findKinds, if set, computes the Kinds on demand. Computing them may start a server, which must not happen merely
+	// because a program imports this package.
 	findKinds func() []fault.Kind
 	// maintenance makes the plans of fault.MaintenanceWork. It is nil on a tier that has none.
-	maintenance *maintenance
+	maintenance *maintenancePlanner
 }
 
-// Outcome is what became of a plan.
+// Outcome is the history of one played plan. If Header is empty, nothing was played.
 type Outcome struct {
 	Header  history.Header
 	Records []history.Record
-	// Err is what could not be done: the run proves less than it says. With an
-	// empty Header nothing was played.
+	// Err reports what the suite could not do, such as inject a fault. The history then covers less than the plan.
 	Err error
 }
 
 var players = map[Tier]Player{}
 
-// Register adds a tier. It is for init functions of packages that bring one.
+// Register adds a tier. Call it from an init function of the package that implements the tier.
 func Register(t Tier, p Player) { players[t] = p }
 
-// Known says whether plans can be played on a tier here.
+// Known says whether a tier is registered in this program.
 func Known(t Tier) bool { _, known := players[t]; return known }
 
-// Kinds are the faults that a tier can do here; none for one that is not known.
+// Kinds returns the faults that a tier supports on this machine, or nil if the tier is not registered.
 func Kinds(t Tier) []fault.Kind {
 	if find := players[t].findKinds; find != nil {
 		return find()
@@ -74,8 +91,8 @@ func Kinds(t Tier) []fault.Kind {
 	return slices.Clone(players[t].Kinds)
 }
 
-// player is that of the tier, if it can do what is asked for: a run without the
-// faults that it was to have would prove nothing.
+// player returns the Player of cfg.Tier, or an error if the tier cannot do what cfg asks for. A run that silently left
+// out requested faults would prove nothing.
 func (cfg Config) player() (Player, error) {
 	p, known := players[cfg.Tier]
 	if !known {
@@ -85,26 +102,26 @@ func (cfg Config) player() (Player, error) {
 	if work := cfg.work(); p.Works != nil && !slices.Contains(p.Works, work) || !slices.Contains(fault.Works(), work) {
 		return p, fmt.Errorf("chaos: tier %s cannot work on %s", cfg.Tier, work)
 	}
-	if err := cfg.possibleMaintenance(p); err != nil {
+	if err := cfg.checkMaintenance(p); err != nil {
 		return p, err
 	}
-	if err := cfg.possible(p.Kinds); err != nil || cfg.Plan == "" {
+	if err := cfg.checkSizeAndFaults(p.Kinds); err != nil || cfg.Plan == "" {
 		return p, err
 	}
 	plan, err := cfg.plan(p, cfg.Seed)
 	if err != nil {
 		return p, fmt.Errorf("chaos: %w", err)
 	}
-	if p.Kinds == nil { // A tier of another program need not list them.
+	if p.Kinds == nil { // A tier that another package registers need not list its kinds.
 		return p, nil
 	}
-	return p, playable(plan, p.Kinds)
+	return p, checkPlayable(plan, p.Kinds)
 }
 
-// Exclusive is the Work of clients that take locks of their own only.
+// Exclusive is the Config.Work in which clients take only exclusive locks.
 const Exclusive = "exclusive"
 
-// work is Work as plans have it.
+// work returns cfg.Work as plans spell it, where Exclusive is the empty string.
 func (cfg Config) work() string {
 	if cfg.Work == Exclusive {
 		return ""
@@ -112,16 +129,16 @@ func (cfg Config) work() string {
 	return cfg.Work
 }
 
-// isSimulated says whether the tier is one of the two whose seeds draw a random subset of everything.
+// isSimulated says whether the tier is sim or stack. Their seeds draw a random subset of the faults and features.
 func (cfg Config) isSimulated() bool { return cfg.Tier == Sim || cfg.Tier == Stack }
 
-// Possible says why the tier cannot do what is asked for here, nil if it can.
+// Possible returns an error if the tier does not support the configuration on this machine.
 func (cfg Config) Possible() error {
 	_, err := cfg.player()
 	return err
 }
 
-func (cfg Config) possible(can []fault.Kind) error {
+func (cfg Config) checkSizeAndFaults(supported []fault.Kind) error {
 	if cfg.Size > fault.MaxNodes {
 		return fmt.Errorf("chaos: %d nodes: at most %d", cfg.Size, fault.MaxNodes)
 	}
@@ -132,15 +149,15 @@ func (cfg Config) possible(can []fault.Kind) error {
 		return fmt.Errorf("chaos: %d nodes: tier sentinel has 1", cfg.Size)
 	}
 	for _, k := range cfg.Faults {
-		if !slices.Contains(can, k) {
-			return fmt.Errorf("chaos: tier %s cannot do %s here: it can %v", cfg.Tier, k, can)
+		if !slices.Contains(supported, k) {
+			return fmt.Errorf("chaos: tier %s cannot do %s here: it can %v", cfg.Tier, k, supported)
 		}
 	}
 	return nil
 }
 
-// floors are those of the configuration, or low ones: somebody has had locks, and
-// something was broken, unless the plan says otherwise.
+// floors returns cfg.Floors, or the defaults if none is set. The defaults require a few locks, and one fault unless
+// cfg.Plan has none.
 func (cfg Config) floors() check.Tally {
 	if !cfg.Floors.None() {
 		return cfg.Floors
@@ -157,18 +174,17 @@ func (cfg Config) floors() check.Tally {
 	if work == fault.LeaderWork {
 		least.Terms = 1
 	}
-	// In real time a hosted plan ends before the check "leader" can object to a vacant office.
+	// In real time a hosted plan ends before the check "leader" can report that no leader was elected.
 	if work == fault.LeaderWork && cfg.Plan == "" && cfg.Tier == Processes && cfg.playsHostedPlan(cfg.Seed) {
 		least.Reelected = 1
 	}
 	return least
 }
 
-// Header is that of a plan for this library.
+// Header returns the history header for a plan that is played with this library.
 func Header(p fault.Plan) history.Header { return stage.Header(p) }
 
-// RealTime is the start of a plan for a tier that does not simulate: one whose
-// faults are still to be generated.
+// RealTime returns a plan without faults for a tier that runs in real time. Add the faults with [fault.Generate].
 func RealTime(t Tier, seed uint64, ttl time.Duration, cfg Config) fault.Plan {
 	p := fault.Plan{
 		Tier: string(t), Seed: seed, Nodes: 5, Clients: 6, Names: 2, TTL: ttl, MaxTTL: ttl, Drift: 0.01,
@@ -178,13 +194,12 @@ func RealTime(t Tier, seed uint64, ttl time.Duration, cfg Config) fault.Plan {
 		p.Nodes = cfg.Size
 	}
 	if p.Persist == "none" && slices.Contains(cfg.Faults, fault.PowerLoss) {
-		p.Persist = "everysec" // or it would be a kill
+		p.Persist = "everysec" // Without persistence a power loss is the same as a kill.
 	}
 	return p
 }
 
-// Chosen are the kinds of faults that were asked for, of those that a tier can
-// do.
+// Chosen returns the kinds in can that cfg.Faults asks for. If cfg.Faults is empty, it returns all of them.
 func (cfg Config) Chosen(can []fault.Kind) []fault.Kind {
 	if len(cfg.Faults) == 0 {
 		return can
@@ -192,7 +207,7 @@ func (cfg Config) Chosen(can []fault.Kind) []fault.Kind {
 	return slices.DeleteFunc(slices.Clone(can), func(k fault.Kind) bool { return !slices.Contains(cfg.Faults, k) })
 }
 
-// Without is a list of kinds but for one.
+// Without returns a copy of kinds from which one kind is removed.
 func Without(kinds []fault.Kind, not fault.Kind) []fault.Kind {
 	return slices.DeleteFunc(slices.Clone(kinds), func(k fault.Kind) bool { return k == not })
 }

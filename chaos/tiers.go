@@ -18,8 +18,8 @@ import (
 )
 
 func init() {
-	simulated(Sim, simPlan, "the library on simulated masters, networks, clocks and processes, in simulated time")
-	simulated(Stack, stackPlan, "go-redis and the Lua scripts on embedded nodes, in simulated time")
+	registerSimulated(Sim, simPlan, "the library on simulated masters, networks, clocks and processes, in simulated time")
+	registerSimulated(Stack, stackPlan, "go-redis and the Lua scripts on embedded nodes, in simulated time")
 	Register(Processes, Player{
 		What: "redis-server processes behind proxies, with clients that are processes",
 		Unit: "plans", findKinds: procs.Kinds, Plan: processPlan,
@@ -36,7 +36,7 @@ func requireServer(context.Context) error {
 	return nil
 }
 
-func simulated(tier Tier, plan func(seed uint64, cfg Config) fault.Plan, what string) {
+func registerSimulated(tier Tier, plan func(seed uint64, cfg Config) fault.Plan, what string) {
 	kinds := sim.Kinds(string(tier))
 	works := fault.Works()
 	if tier == Sim {
@@ -56,10 +56,10 @@ func simulated(tier Tier, plan func(seed uint64, cfg Config) fault.Plan, what st
 	})
 }
 
-// withChosenFaults replaces the faults of a simulated plan by random ones of these kinds, and withdraws what the plan
-// could claim only under its own.
+// withChosenFaults replaces the faults of a simulated plan by random faults of the given kinds. It also resets the
+// settings that were valid only with the original faults.
 func withChosenFaults(p fault.Plan, kinds []fault.Kind) fault.Plan {
-	p.TTLs = nil // The chosen faults may empty a majority, which different TTLs do not bear.
+	p.TTLs = nil // The chosen faults may empty a majority, which is unsafe with mixed TTLs.
 	p.MinQuarantine = 0
 	p.Routine = false
 	p.Calm = p.Leases // A request that arrives twice would set a released lease again.
@@ -94,8 +94,8 @@ func (cfg Config) playsHostedPlan(seed uint64) bool {
 	return len(cfg.Faults) == 0 && (stage.DrawsHostedPlan(seed) || cfg.Work == fault.LeaderWork)
 }
 
-// processPlan keeps jumps of clocks, which void C1, to one plan in four, and the faults of rented endpoints to
-// plans of their own.
+// processPlan returns the plan of a seed on the tier processes. Unless cfg chooses the faults, only one plan in four
+// may have clock jumps, because they void C1, and only hosted plans have the faults of rented endpoints.
 func processPlan(seed uint64, cfg Config) fault.Plan {
 	const ttl = 600 * time.Millisecond
 	if cfg.playsHostedPlan(seed) {
@@ -107,7 +107,7 @@ func processPlan(seed uint64, cfg Config) fault.Plan {
 		kinds = slices.DeleteFunc(kinds, fault.Kind.Hosted)
 	}
 	if p.Persist == "none" {
-		kinds = Without(kinds, fault.PowerLoss) // which is a kill there
+		kinds = Without(kinds, fault.PowerLoss) // Without persistence a power loss is the same as a kill.
 	}
 	if seed%4 != 3 && len(cfg.Faults) == 0 {
 		kinds = Without(kinds, fault.Jump)
@@ -115,23 +115,23 @@ func processPlan(seed uint64, cfg Config) fault.Plan {
 	return fault.Generate(p, kinds, true)
 }
 
-// RunCore plays rounds of votes against an oracle: all vectors and orders of up
-// to five nodes, and random ones of up to nine until cfg.Duration is over. There
-// are no locks in it, so it has a report and no Found.
+// RunCore compares the decision core with an oracle. It tries every combination and order of votes for up to five
+// nodes, and then random votes for up to nine nodes until cfg.Duration is over. It takes no locks, so it returns a
+// section of a report and no Found.
 func RunCore(ctx context.Context, cfg Config) report.Tier {
 	began := time.Now()
 	t := report.Tier{Name: string(Core), What: "the decision core against an oracle", Unit: "rounds", FirstSeed: cfg.Seed, LastSeed: cfg.Seed}
 	c := report.Check{Name: "oracle", Claim: "C1", Verdict: report.OK, Checked: 1}
-	take := func(what string, r core.Result) {
+	addResult := func(what string, r core.Result) {
 		t.Runs += r.Rounds
 		if r.Wrong != nil {
 			c.Verdict, c.Found = report.Violated, 1
 			c.Findings = []report.Finding{{Text: fmt.Sprintf("%s: %v", what, r.Wrong), Seed: t.LastSeed}}
 		}
 	}
-	take("every vector and order of votes", core.Exhaust(5))
+	addResult("every vector and order of votes", core.Exhaust(5))
 	for ; c.Found == 0 && ctx.Err() == nil && time.Since(began) < cfg.Duration; t.LastSeed++ {
-		take("random votes", core.Random(t.LastSeed, 10_000))
+		addResult("random votes", core.Random(t.LastSeed, 10_000))
 	}
 	t.Took, t.Checks = time.Since(began), []report.Check{c}
 	return t

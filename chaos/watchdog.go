@@ -13,12 +13,12 @@ import (
 // playFunc plays one plan, like Player.Play.
 type playFunc = func(context.Context, *testing.T, fault.Plan) Outcome
 
-// withWatchdog returns a function that plays like play, and calls onHang if a plan outlasts the patience. Call that
-// function outside a bubble, so that it measures real time.
+// withWatchdog wraps play so that onHang is called if a plan outlasts hangTimeout. Call the returned function outside a
+// bubble, so that it measures real time.
 func withWatchdog(play playFunc, onHang func(message string)) playFunc {
 	return func(ctx context.Context, t *testing.T, plan fault.Plan) Outcome {
-		message := fmt.Sprintf("chaos: this plan has not ended within %v:\n%v", patience, plan)
-		watchdog := time.AfterFunc(patience, func() { onHang(message) })
+		message := fmt.Sprintf("chaos: this plan has not ended within %v:\n%v", hangTimeout, plan)
+		watchdog := time.AfterFunc(hangTimeout, func() { onHang(message) })
 		defer watchdog.Stop()
 		return play(ctx, t, plan)
 	}

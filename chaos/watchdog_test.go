@@ -13,7 +13,7 @@ import (
 func TestWatchdogNamesOnlyThePlanThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var messages []string
-		durationsBySeed := map[uint64]time.Duration{927: patience - time.Second, 928: patience + time.Second}
+		durationsBySeed := map[uint64]time.Duration{927: hangTimeout - time.Second, 928: hangTimeout + time.Second}
 		sleep := func(_ context.Context, _ *testing.T, plan fault.Plan) Outcome {
 			time.Sleep(durationsBySeed[plan.Seed])
 			return Outcome{}
