@@ -1,3 +1,5 @@
+// Code generated from ../rueidis/borrowed.go by "go test -run Same -write". DO NOT EDIT.
+
 package redlockvalkey
 
 import (

@@ -1,3 +1,5 @@
+// Code generated from ../rueidis/client.go by "go test -run Same -write". DO NOT EDIT.
+
 // Package redlockvalkey has valkey-go speak to the nodes, in place of go-redis.
 //
 //	locker, err := redlockvalkey.New([]valkey.ClientOption{

@@ -2,6 +2,7 @@ package redlockvalkey_test
 
 import (
 	"flag"
+	"fmt"
 	"go/format"
 	"os"
 	"strings"
@@ -26,6 +27,9 @@ var names = strings.NewReplacer(
 	"rueidis", "valkey",
 )
 
+// generatedMark begins each copy. Its empty line keeps it out of the package's documentation.
+const generatedMark = "// Code generated from ../rueidis/%s by \"go test -run Same -write\". DO NOT EDIT.\n\n"
+
 func TestSameAsRueidis(t *testing.T) {
 	files := []string{
 		"borrowed.go", "client.go", "duplex.go", "options.go", "replies.go", "results.go", "setup.go", "writes.go",
@@ -40,7 +44,7 @@ func TestSameAsRueidis(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := string(text)
+		want := fmt.Sprintf(generatedMark, file) + string(text)
 		if *write {
 			if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 				t.Fatal(err)
