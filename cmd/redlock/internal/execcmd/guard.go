@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/groups"
@@ -29,7 +28,7 @@ func (c *Command) startExplainingGuard(lockers *groups.Groups, progress *progres
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		workload.Idle(ctx, firstNoticeDelay)
+		sleep(ctx, firstNoticeDelay)
 		c.explainQuarantine(ctx, lockers, progress, notices)
 		if !c.Try { // A try ends soon, and its error has the explanation.
 			c.explainLongLockWait(ctx, lockers, progress, notices)
@@ -60,7 +59,7 @@ func (c *Command) explainQuarantine(ctx context.Context, lockers *groups.Groups,
 // explainLongLockWait says once that no majority votes because a restarted node waits out the long locks while another
 // node is down (R19). That may begin at any time during the wait for the locks, so it keeps checking until ctx ends.
 func (c *Command) explainLongLockWait(ctx context.Context, lockers *groups.Groups, progress *progressMonitor, notices chan<- string) {
-	for ; ctx.Err() == nil; workload.Idle(ctx, longLockWaitCheckInterval) {
+	for ; ctx.Err() == nil; sleep(ctx, longLockWaitCheckInterval) {
 		for _, fleet := range progress.fleets {
 			if !progress.hasNodeDown(fleet) {
 				continue

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
@@ -145,7 +144,7 @@ func (m *progressMonitor) startPrintingWaitReasons(names []string, describeBlock
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		lastReason := ""
-		workload.Idle(ctx, firstNoticeDelay)
+		sleep(ctx, firstNoticeDelay)
 		for ctx.Err() == nil {
 			reason := describeBlocker()
 			m.mu.Lock()
@@ -173,7 +172,7 @@ func (m *progressMonitor) startPrintingWaitReasons(names []string, describeBlock
 func (m *progressMonitor) awaitNextCheck(ctx context.Context) {
 	select {
 	case <-m.nodeChanged:
-		workload.Idle(ctx, firstNoticeDelay)
+		sleep(ctx, firstNoticeDelay)
 	case <-time.After(holderCheckInterval):
 	case <-ctx.Done():
 	}
@@ -241,4 +240,12 @@ func (c *Command) listHolders(lockers *groups.Groups) string {
 		}
 	}
 	return strings.Join(holders, ", ")
+}
+
+// sleep returns after the duration, or as soon as ctx ends.
+func sleep(ctx context.Context, duration time.Duration) {
+	select {
+	case <-time.After(duration):
+	case <-ctx.Done():
+	}
 }
