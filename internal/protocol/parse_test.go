@@ -3,6 +3,7 @@ package protocol
 import (
 	"fmt"
 	"testing"
+	"time"
 )
 
 func TestMalformedEpochs(t *testing.T) {
@@ -13,6 +14,21 @@ func TestMalformedEpochs(t *testing.T) {
 		_, ok := ParseEpoch(text)
 		want(t, text+" is read", ok, false)
 	}
+}
+
+func TestRecordedTTLs(t *testing.T) {
+	t.Parallel()
+	until := time.UnixMilli(5000)
+	for member, wanted := range map[string]RecordedTTL{
+		"30000":   {TTL: 30 * time.Second, Until: until},
+		"30000.0": {TTL: 30 * time.Second, IsOfLongLocks: true, Until: until},
+		"x":       {Until: until},
+	} {
+		want(t, member, ParseRecordedTTL(member, 5000), wanted)
+	}
+	recorded := RecordedTTL{Until: until}
+	want(t, "it has ended in its last millisecond", recorded.HasEnded(until.Add(time.Millisecond-1)), false)
+	want(t, "it has ended afterwards", recorded.HasEnded(until.Add(time.Millisecond)), true)
 }
 
 // message writes a message as publish in queue.lua does.

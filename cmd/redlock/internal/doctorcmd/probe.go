@@ -187,22 +187,19 @@ func (n *nodeReport) newEpochReport(epoch protocol.EpochRecord, guard restartDet
 
 // applyTTLs records which locks above the MaxTTL may exist. now is the time on the node's clock.
 func (e *epochReport) applyTTLs(guard restartDetectionReplies, now time.Time) {
-	// Each member of this sorted set is a TTL in milliseconds, which ends in ".0" if it is that of long locks. Its
-	// score is the time at which the last lock with that TTL expires (see ttls.lua).
 	for _, entry := range guard.oldTTLsKey.Val() {
-		millis, isOfLongLocks := strings.CutSuffix(fmt.Sprint(entry.Member), ".0")
-		ttl, _ := time.ParseDuration(millis + "ms")
+		recorded := protocol.ParseRecordedTTL(fmt.Sprint(entry.Member), entry.Score)
 		switch {
-		case int64(entry.Score) < now.UnixMilli():
+		case recorded.HasEnded(now):
 			// All locks with this TTL have expired.
-		case isOfLongLocks:
-			e.longLockTTL = max(e.longLockTTL, ttl)
+		case recorded.IsOfLongLocks:
+			e.longLockTTL = max(e.longLockTTL, recorded.TTL)
 		default:
-			e.longestTTLFromBeforeLowering = max(e.longestTTLFromBeforeLowering, ttl)
+			e.longestTTLFromBeforeLowering = max(e.longestTTLFromBeforeLowering, recorded.TTL)
 		}
 	}
 	for _, entry := range guard.lastLongLock.Val() {
-		left := time.UnixMilli(int64(entry.Score)).Sub(now)
+		left := protocol.ExpiryOfScore(entry.Score).Sub(now)
 		e.holdsLongLocks = left > 0
 		e.longLockTTL = max(e.longLockTTL, left)
 	}
