@@ -1,0 +1,164 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// guardCase is a state of a fleet of two nodes. The first node always votes. A lock needs both, so it shows whether
+// the second one does.
+type guardCase struct {
+	// prepare changes the nodes, which both vote with a MaxTTL of 30 s at first.
+	prepare func(s *script)
+	// wantState is what the doctor calls the second node.
+	wantState string
+	// wantLock is true if a lock can be taken now.
+	wantLock bool
+	// wantWait is how long the quarantine of the second node lasts from now on, or 0 if none is due.
+	wantWait time.Duration
+}
+
+var guardCases = map[string]guardCase{
+	"unchanged": {
+		prepare:   func(*script) {},
+		wantState: "votes",
+		wantLock:  true,
+	},
+	"flushed": {
+		prepare:   func(s *script) { s.play("node 2 FLUSHALL", "") },
+		wantState: "new",
+		wantWait:  clitest.SlowTTL,
+	},
+	"restarted with its data": {
+		prepare:   func(s *script) { s.play("node 2 restarted", "") },
+		wantState: "restarted",
+		wantWait:  clitest.SlowTTL,
+	},
+	"in quarantine": {
+		prepare:   func(s *script) { s.storeQuarantine(10*time.Minute, time.Hour) },
+		wantState: "quarantine",
+		wantWait:  50 * time.Minute,
+	},
+	"its clock was set back during the quarantine": {
+		prepare:   func(s *script) { s.storeQuarantine(-time.Hour, clitest.SlowTTL) },
+		wantState: "restarted",
+		wantWait:  clitest.SlowTTL,
+	},
+	"after its quarantine": {
+		prepare:   func(s *script) { s.storeQuarantine(10*time.Minute, clitest.SlowTTL) },
+		wantState: "catching up",
+		wantLock:  true,
+	},
+	"locks from before the MaxTTL was lowered prolong the quarantine": {
+		prepare: func(s *script) {
+			s.storeQuarantine(10*time.Minute, clitest.SlowTTL)
+			s.storeRecordedTTL("3600000", time.Hour)
+		},
+		wantState: "quarantine",
+		wantWait:  50 * time.Minute,
+	},
+	"expired locks do not prolong the quarantine": {
+		prepare: func(s *script) {
+			s.storeQuarantine(10*time.Minute, clitest.SlowTTL)
+			s.storeRecordedTTL("3600000", -time.Minute)
+		},
+		wantState: "catching up",
+		wantLock:  true,
+	},
+	"long locks do not prolong the quarantine": {
+		prepare: func(s *script) {
+			s.storeQuarantine(10*time.Minute, clitest.SlowTTL)
+			s.storeRecordedTTL("3600000.0", time.Hour)
+		},
+		wantState: "catching up",
+		wantLock:  true,
+	},
+}
+
+// The doctor may not write, so it predicts from the stored records what the restart guard will do with a node. Here
+// both meet the same states. Replicas, evictions and the witness guard are in testdata/unix/doctor-vote.txt.
+func TestDoctorAgreesWithGuard(t *testing.T) {
+	t.Parallel()
+	for name, c := range guardCases {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newScript(t, nil)
+			s.play("nodes 2 processes durable", "")
+			began := time.Now()
+			c.prepare(s)
+			// The doctor goes first, because a lock changes the nodes.
+			c.checkDoctor(s, began)
+			c.checkGuard(s, began)
+		})
+	}
+}
+
+func (c guardCase) checkDoctor(s *script, began time.Time) {
+	var report struct {
+		Usable        bool
+		RestartMillis float64 `json:"restart_ms"`
+		Nodes         [2]struct {
+			State string
+			Epoch struct {
+				LeftMillis float64 `json:"quarantine_left_ms"`
+			}
+		}
+	}
+	_, stdout, _ := s.redlock(nil, []string{"doctor"})
+	clitest.Must(s.t, json.Unmarshal([]byte(stdout), &report))
+	second := report.Nodes[1]
+	millis := second.Epoch.LeftMillis
+	if second.State == "new" || second.State == "restarted" {
+		// The quarantine has not begun yet.
+		millis = report.RestartMillis
+	}
+	wait := time.Duration(millis) * time.Millisecond
+	if second.State != c.wantState || report.Usable != c.wantLock || !c.isWantedWait(wait, began) {
+		s.t.Errorf("doctor says %q, usable %t, wait %v; want %q, %t, %v",
+			second.State, report.Usable, wait, c.wantState, c.wantLock, c.wantWait)
+	}
+}
+
+func (c guardCase) checkGuard(s *script, began time.Time) {
+	_, err := s.openLocker().TryLock(s.t.Context(), "a")
+	wait := connect.QuarantineLeft(err, s.Len())
+	if (err == nil) != c.wantLock || !c.isWantedWait(wait, began) {
+		s.t.Errorf("TryLock ends with %v; want a lock: %t, and a wait of %v", err, c.wantLock, c.wantWait)
+	}
+}
+
+// isWantedWait allows for the time that has passed since the case began, and for rounding.
+func (c guardCase) isWantedWait(wait time.Duration, began time.Time) bool {
+	if wait == 0 || c.wantWait == 0 {
+		return wait == c.wantWait
+	}
+	return wait <= c.wantWait+time.Second && wait >= c.wantWait-time.Since(began)-time.Second
+}
+
+// storeQuarantine gives the second node the epoch of a quarantine that began some time ago.
+func (s *script) storeQuarantine(ago, length time.Duration) {
+	ctx := s.t.Context()
+	client := s.Node(1).Client()
+	epoch, ok := protocol.ParseEpoch(client.Get(ctx, keyspace.Epoch).Val())
+	if !ok {
+		s.t.Fatal("the second node has no epoch")
+	}
+	admitted := time.Now().Add(-ago)
+	text := fmt.Sprintf("%s|%d|%d|%d|%d|", epoch.Identity, epoch.MaxTTL.Milliseconds(), epoch.N, admitted.UnixMilli(), length.Milliseconds())
+	clitest.Must(s.t, client.Set(ctx, keyspace.Epoch, text, 0).Err())
+}
+
+// storeRecordedTTL adds a member to the TTL record of the first node. Its last lock expires after the time left.
+func (s *script) storeRecordedTTL(member string, left time.Duration) {
+	entry := redis.Z{Member: member, Score: float64(time.Now().Add(left).UnixMilli())}
+	clitest.Must(s.t, s.Node(0).Client().ZAdd(s.t.Context(), keyspace.TTLs, entry).Err())
+}
