@@ -27,7 +27,9 @@ func (n *nodeReport) askVote(ctx context.Context, client *redis.Client) {
 	vote, err := n.vote, n.voteErr
 	if errors.Is(vote.Abstention, nodeerror.ErrLayout) {
 		// Only a client with the recorded layout is told whether the epoch is valid.
-		rules.N, rules.Groups, rules.Group = n.Epoch.layout.N, n.Epoch.layout.Groups, n.Epoch.layout.Group
+		rules.N = n.Epoch.layout.N
+		rules.Groups = n.Epoch.layout.Groups
+		rules.Group = n.Epoch.layout.Group
 		vote, err = connect.AskVote(ctx, client, rules, n.evictionState())
 	}
 	if err == nil && !errors.Is(vote.Abstention, nodeerror.ErrReplica) {
