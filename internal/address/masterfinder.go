@@ -202,7 +202,7 @@ func (f *masterFinder) checkLocked(s *sentinel) error {
 	case s.err != nil:
 		return s.err
 	case !s.isListed && !f.belongsToGroupLocked(s.report):
-		return fmt.Errorf("%s is not known to be a Sentinel of this group any more", s.conn.addr)
+		return fmt.Errorf("%s is not known to be a Sentinel of this deployment any more", s.conn.addr)
 	case s.report.isCutOff:
 		return errSentinelCutOff
 	}

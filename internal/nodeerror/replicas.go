@@ -20,7 +20,7 @@ var (
 	// ErrReplicaUnconfirmed means that no client has used the master for a time. It may have been frozen and replaced
 	// meanwhile, which the next acknowledgement of a replica rules out.
 	ErrReplicaUnconfirmed = errors.New("waits for a replica to confirm that it is still the master; " +
-		"if that lasts, the replicas are far behind")
+		"if that lasts, replication is too slow")
 )
 
 // ReplicasMissing returns the ErrReplicaMissing of a master that has a replica, but lacks two or more.

@@ -49,7 +49,7 @@ type Description struct {
 }
 
 var errServerIsSentinel = fmt.Errorf("%w: this is a Sentinel, which keeps no locks: "+
-	"write redis+sentinel://HOST:26379/NAME for each group, or give redlock.New a redis.NewFailoverClient", nodeerror.ErrConfig)
+	"write redis+sentinel://HOST:26379/NAME for each master, or give redlock.New a redis.NewFailoverClient", nodeerror.ErrConfig)
 
 var errNeedsKeyInEachScript = nodeerror.UnsafeServer(
 	"the server wants a key in each script, as ElastiCache Serverless does, and so hides the servers that have the keys",

@@ -109,7 +109,7 @@ func (a *Admin) checkAcquainted() error {
 	})
 }
 
-// checkAgreement returns an error if v suspects one of the members, or gives it another role or other slots than the
+// checkAgreement returns an error if v suspects one of the members, or gives it another role or other hash slots than the
 // reference does.
 func checkAgreement(v, reference view, members []*Member) error {
 	for _, m := range members {
@@ -119,7 +119,7 @@ func checkAgreement(v, reference view, members []*Member) error {
 			return fmt.Errorf("%s has failed", m.announcedAddr)
 		}
 		if entry.masterID != expected.masterID || !slices.Equal(entry.slots, expected.slots) {
-			return fmt.Errorf("%s has another role or other slots than elsewhere", m.announcedAddr)
+			return fmt.Errorf("%s has another role or other hash slots than elsewhere", m.announcedAddr)
 		}
 	}
 	return nil
@@ -129,7 +129,7 @@ func checkAgreement(v, reference view, members []*Member) error {
 func (a *Admin) checkRole(m *Member, entry viewEntry, withinReach []*Member) error {
 	if !slices.Contains(withinReach, m) {
 		if len(entry.slots) > 0 {
-			return fmt.Errorf("redlocktest: %s is down, paused or cut off, and no replica has its slots", m.announcedAddr)
+			return fmt.Errorf("redlocktest: %s is down, paused or cut off, and no replica has its hash slots", m.announcedAddr)
 		}
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// runOnKnownFlawedLocks runs the suite on locks with known flaws, to prove that it detects them. There are two groups.
+// runOnKnownFlawedLocks runs the suite on locks with known flaws, to prove that it detects them. There are two kinds.
 // The "ladder" is a series of simpler lock algorithms. A "negative control" is this library with one line changed.
 func (s *session) runOnKnownFlawedLocks() {
 	if !redlocktest.HasServer() {

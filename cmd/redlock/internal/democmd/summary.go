@@ -96,7 +96,7 @@ func (d *demo) printSafetyRowsLocked(table summaryTable) {
 func (d *demo) printLivenessRowsLocked(table summaryTable) {
 	available, total, percent := d.availability(d.elapsed)
 	table.row("availability", display.Normal.Sprintf("%.1f %%", percent),
-		"%d of %d slots of 100ms with an acquisition", available, total)
+		"%d of %d intervals of 100ms with an acquisition", available, total)
 	longestGap := max(d.longestAcquisitionGap, d.elapsed-d.lastAcquisitionAt)
 	table.row("longest gap", display.Normal.Sprintf("%s", display.Duration(longestGap)), "without an acquisition")
 	table.row("waits", display.Normal.Sprintf("p50 %s", d.waitQuantile(.5)),

@@ -35,7 +35,7 @@ func (r *fleetReport) checkReplicas(n *nodeReport) nodeState {
 	return stateVoting
 }
 
-// checkSpareReplica reports a master that has enough replicas, but should not lose another server of its group.
+// checkSpareReplica reports a master that has enough replicas, but should not lose another server of its deployment.
 func (r *fleetReport) checkSpareReplica(n *nodeReport) {
 	replicas := n.vote.Replicas
 	const onlyOne = "has only one replica, and neither grants nor renews locks while either server is away"
@@ -50,7 +50,7 @@ func (r *fleetReport) checkSpareReplica(n *nodeReport) {
 		r.addFinding(warning, n, "a replica is still getting its copy, and cannot stand in for another server yet")
 	case replicas.Online > 1:
 	case quorum.Majority(n.layout.N) == n.layout.N:
-		// A promoted master does not know how many servers its group had, so its old master may be the one that is away.
+		// A promoted master does not know how many servers its deployment had, so its old master may be the one that is away.
 		r.lacksSpareReplica = true
 		r.addFinding(warning, n, onlyOne+": bring back the third server, or add one")
 	default:

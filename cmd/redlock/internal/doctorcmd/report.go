@@ -36,7 +36,7 @@ type fleetReport struct {
 	keyPrefix string
 	// masterIsIndispensable is true if some master of a cluster must not be restarted, although all voters may vote.
 	masterIsIndispensable bool
-	// lacksSpareReplica is true if some master behind Sentinel cannot spare another server of its group.
+	// lacksSpareReplica is true if some master behind Sentinel cannot spare another server of its deployment.
 	lacksSpareReplica bool
 	// restartLosesLongLocks is true if some long lock is held only by a node that keeps nothing on disk.
 	restartLosesLongLocks bool

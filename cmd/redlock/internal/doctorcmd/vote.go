@@ -133,12 +133,12 @@ func (r *fleetReport) checkQuarantine(n *nodeReport) nodeState {
 		r.addFinding(warning, n, "in quarantine, and votes in %s: it is new, or %s, and may have forgotten locks",
 			left, n.causesOfInvalidEpoch())
 	case longLockTTLOf(r.fleets()[n.layout.Group]) > 0:
-		r.addFinding(warning, n, "out of quarantine, and not yet given the long locks of the others: "+
+		r.addFinding(warning, n, "catching up after its quarantine, and not yet given the long locks of the others: "+
 			"do not restart another node before it is. A running client sees to that within seconds, "+
 			"if its user may read and write the keys of all locks; without one, take any lock as such a user")
 		return stateCatchingUp
 	default:
-		r.addFinding(warning, n, "out of quarantine, and not yet above the tokens of the others: "+
+		r.addFinding(warning, n, "catching up after its quarantine, and not yet above the tokens of the others: "+
 			"do not restart another node before it is. "+
 			"A running client sees to that within seconds; without one, take any lock")
 		return stateCatchingUp

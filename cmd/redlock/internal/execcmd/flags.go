@@ -83,7 +83,7 @@ func (c *Command) Validate() error {
 
 // checkNameLimits returns an error if there are too many names, or if they are too long together.
 func (c *Command) checkNameLimits() error {
-	const tooMany = "--name: %d names, and at most %d can be %s together: use one name that stands for a group of them"
+	const tooMany = "--name: %d names, and at most %d can be %s together: use one name that stands for several of them"
 	switch {
 	case c.Shared && len(c.Names) > MaxSharedNames:
 		return fmt.Errorf(tooMany, len(c.Names), MaxSharedNames, "shared")

@@ -208,14 +208,14 @@ func (c *Command) endWaitsForSilentNodes(lockers *groups.Groups, out io.Writer) 
 	for _, locker := range lockers.Lockers() {
 		admins = append(admins, (*engine.Ref)(locker).Acquirer().Fleet)
 	}
-	settled := fleet.EndWaitsForSilentNodes(context.Background(), admins...)
-	for _, name := range settled {
+	caughtUp := fleet.EndWaitsForSilentNodes(context.Background(), admins...)
+	for _, name := range caughtUp {
 		fmt.Fprintf(out, "%s votes again, with the long locks of the nodes that answer\n", name)
 	}
-	if len(settled) > 0 && c.MaxTTL != 0 {
+	if len(caughtUp) > 0 && c.MaxTTL != 0 {
 		fmt.Fprintf(out, "the MaxTTL is unchanged: when all nodes answer, run %s --max-ttl %v\n", c.Advise("init"), c.MaxTTL)
 	}
-	return len(settled) > 0
+	return len(caughtUp) > 0
 }
 
 // maxTTLsOf returns the MaxTTL of each group.

@@ -24,7 +24,7 @@ var errNoReplicaOnline = errors.New("no replica is online, and behind Sentinel a
 	"start a replica, wait until it has its copy, and run this again")
 
 var errTooFewReplicasToWrite = errors.New("its min-replicas-to-write asks for more replicas than it has, " +
-	"so it takes no writes: lower that setting on all servers of the group, and run this again")
+	"so it takes no writes: lower that setting on the master and all its replicas, and run this again")
 
 // checkReplicas returns an error if a master behind Sentinel would lack the replicas to vote after a bootstrap. It
 // leaves all other faults to that bootstrap.
