@@ -17,8 +17,8 @@ import (
 )
 
 // audit begins the last phase of a plan with Leases. It waits until only the keys of long locks can be left, and
-// records those that break the promise of the ledger. Then it deletes all, as an operator does, so that the rest
-// of the last phase need not wait for their end.
+// records the keys that break the promise described at ledger. Then it force-unlocks every long lock, as an operator
+// would, so that the rest of the phase need not wait for the leases to expire.
 func (w *world) audit(ctx context.Context) error {
 	time.Sleep(stage.ShortKeysGone(w.plan))
 	var errs []error
@@ -33,7 +33,8 @@ func (w *world) audit(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// inspect returns the state of a name and those of the permits of its semaphore, as far as the plan takes them.
+// inspect returns the state of a name and the states of the permits of its semaphore. It omits whichever of the two the
+// plan does not use.
 func (w *world) inspect(ctx context.Context, name string) ([]redlock.State, error) {
 	semaphore := w.operator.Semaphore(workload.Semaphore(name), stage.Permits(w.plan))
 	if w.plan.Work == "permits" {
@@ -47,12 +48,13 @@ func (w *world) inspect(ctx context.Context, name string) ([]redlock.State, erro
 	return append(permits, state), err
 }
 
-// recordObjections records each value of a state that must not be there.
+// recordObjections adds a Leftover record for each value in state that should no longer be on the nodes.
 func (w *world) recordObjections(state redlock.State) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	judge := func(value string, nodes []int) {
-		// Where a release can be undone, a value on a majority is excused like one that a minority has kept.
+		// If the faults of the plan can undo a release, a value on a majority is judged as leniently as one on a
+		// minority.
 		onMajority := len(nodes) >= quorum.Majority(w.plan.Nodes) && !mayUndoReleases(w.plan)
 		if why := w.objection(state.Name, value, onMajority); why != "" {
 			w.record(history.Record{Kind: history.Leftover, Name: state.Name, Nodes: nodes, Text: why})
@@ -75,9 +77,9 @@ func (w *world) recordObjections(state redlock.State) {
 	}
 }
 
-// mayUndoReleases reports whether the faults of a plan may take a release and all its tombstones from the nodes (R19).
-// A released lease stays away only if nodes lose their data one at a time while the others are healthy, and clients
-// find each node before the next one goes.
+// mayUndoReleases reports whether the faults of a plan may erase a release and all its tombstones from the nodes (R19).
+// A released lease is sure not to reappear only if nodes lose their data one at a time while the others are healthy,
+// and clients reconnect to each node before the next one fails.
 func mayUndoReleases(p fault.Plan) bool {
 	var losses []fault.Fault
 	mayMissRelease := false
@@ -112,7 +114,8 @@ func nodesWith(state redlock.State, value string) (nodes []int) {
 	return nodes
 }
 
-// objection asks the ledger of the Locker that owns a value. (With w.mu held.)
+// objection returns why a value must not be left on the nodes, or "" if it may be. It asks the ledger of the Locker
+// that owns the value. The caller must hold w.mu.
 func (w *world) objection(name, value string, onMajority bool) string {
 	hasExcuse := false
 	for _, l := range w.lockers {
@@ -121,7 +124,7 @@ func (w *world) objection(name, value string, onMajority bool) string {
 		}
 		hasExcuse = hasExcuse || l.ledger.mayHaveLeft(name)
 	}
-	// A barrier belongs to no Locker, and does not show for which values it stands.
+	// A barrier belongs to no Locker, and does not show which values it stands for. So any Locker's excuse covers it.
 	if hasExcuse || !onMajority {
 		return ""
 	}

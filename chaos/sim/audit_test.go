@@ -13,9 +13,10 @@ func plainLeasePlan(tier string) fault.Plan {
 	return FindPlan(tier, 0, func(p fault.Plan) bool { return p.Leases && p.Nodes == 3 && !p.Routine }).WithWork("")
 }
 
-// All nodes go back to a time before some releases. No lock can know of those, so their leases are no leftovers.
+// All nodes are restored to a time before some releases. The library cannot know of those releases, so the leases that
+// reappear do not count as leftovers.
 func TestAuditExcusesReleasesThatAllNodesLost(t *testing.T) {
-	defer alone()()
+	defer limitProcessors()()
 	synctest.Test(t, func(t *testing.T) {
 		p := plainLeasePlan("sim")
 		p.Duration = p.TTL
@@ -36,7 +37,8 @@ func TestAuditExcusesReleasesThatAllNodesLost(t *testing.T) {
 	})
 }
 
-// That excuse must not blind the audit in too many of the plans that seeds give, nor in all that have backups.
+// The audit is lenient if a plan may undo releases. That must not apply to too many random plans, nor to all plans with
+// backups.
 func TestManyLeasePlansUndoNoRelease(t *testing.T) {
 	var all, strict, strictWithBackups int
 	for seed := range uint64(1000) {

@@ -6,30 +6,38 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// batch is a pipeline that is on its way. This file has its way to the master and back, and conn.go the client's end.
+// batch is a pipeline of commands in flight. It passes through send, arrive, execute and reply, and the network may
+// delay or lose it in either direction. This file simulates the network and the master. The client's side is in
+// conn.go.
 type batch struct {
 	*link
 	conn     *conn
 	commands [][]any
-	era      int    // the resets of its link, when it was sent
-	draw     uint64 // what befalls it
-	tries    int    // retransmissions
-	lost     bool   // for good
-	extra    bool   // a second delivery: nobody waits for its answer
-	over     bool   // nobody waits any more
-	done     chan outcome
-	sentAt   int64
-	recalled *bool // its client was closed at that very moment: it never left
+	// resetsAtSend is how often the link had been reset when the batch was sent.
+	resetsAtSend int
+	// draw is the hash that determines the latency of the batch, and whether it is lost or duplicated.
+	draw            uint64
+	retransmissions int
+	// lost is true if the batch never reaches the master.
+	lost bool
+	// isDuplicate is true for the second delivery of a batch, which gets no reply.
+	isDuplicate bool
+	// isFinished is true once the client has stopped waiting for the batch.
+	isFinished bool
+	done       chan outcome
+	sentAt     int64
+	// recalled is set if the batch was cancelled at the moment at which it was sent. It then counts as never sent.
+	recalled *bool
 
-	// written receives true when isWritten is set, and is closed when the batch is over.
+	// written receives true when isWritten is set, and is closed when the batch is finished.
 	written   chan bool
 	isWritten bool
 	// deadline is when the client gives up. It is postponed by the time for which waitsForEarlier is set.
 	deadline int64
 	// waitsForEarlier says that an earlier batch on the connection is unanswered.
 	waitsForEarlier bool
-	// early is the outcome that was known before the batch could have it, or nil.
-	early *outcome
+	// earlyOutcome keeps an outcome that was known before it was this batch's turn. It is nil if there is none.
+	earlyOutcome *outcome
 	// isHeldUp says that the batch has reached its master before an earlier one was executed.
 	isHeldUp bool
 }
@@ -42,43 +50,51 @@ type outcome struct {
 // send puts a batch on the wire.
 func (b *batch) send() {
 	c := b.conn
-	now := b.n.now()
-	if c.m == nil {
-		c.m = b.m
+	now := b.network.now()
+	if c.master == nil {
+		c.master = b.master
 		c.resets = b.resets
 	}
-	b.era = b.resets
+	b.resetsAtSend = b.resets
 	b.sentAt = now
-	if b.p.dead() {
+	if b.process.dead() {
 		return // The batch of a killed process reaches nobody.
 	}
-	b.draw = mix(b.n.plan.Seed, b.id, uint64(now), uint64(len(b.commands)), c.number)
-	there, lost := b.weather.there(b.draw)
+	b.draw = mix(b.network.plan.Seed, b.id, uint64(now), uint64(len(b.commands)), c.number)
+	delay, lost := b.conditions.requestDelay(b.draw)
 	b.lost = lost
 	c.unexecuted = append(c.unexecuted, b)
-	b.at(now+there+int64(c.m.slow), b.draw, b.arrive)
+	b.schedule(now+delay+int64(c.master.extraLatency), b.draw, b.arrive)
 }
 
-// arrive is a batch at its master, unless something is in the way.
+// arrive runs when a batch is due at its master. It executes the batch unless a fault or an earlier batch prevents
+// that.
 func (b *batch) arrive() {
-	c, m := b.conn, b.conn.m
+	c, m := b.conn, b.conn.master
 	switch {
 	case *b.recalled:
-	case b.lost, b.cutIn(m) && (b.tries == 4 || b.extra):
-		b.n.seen["lost"]++
-	case b.cutIn(m): // TCP sends it again, later and later, also when its connection was given up long ago
-		b.tries++
-		rto := b.weather.rto
-		b.at(b.n.now()+rto<<(b.tries-1)+int64(mix(b.draw, uint64(b.tries))%uint64(rto)), b.draw, b.arrive)
-	case c.resets != b.era, c.boot != 0 && c.boot != m.boot: // a connection that is no more
+	case b.lost, b.dropsRequests(m) && (b.retransmissions == 4 || b.isDuplicate):
+		b.network.seen["lost"]++
+	case b.dropsRequests(m):
+		// TCP retransmits with exponential backoff, even if the client has long abandoned the connection.
+		b.retransmissions++
+		rto := b.conditions.rto
+		b.schedule(b.network.now()+rto<<(b.retransmissions-1)+int64(mix(b.draw, uint64(b.retransmissions))%uint64(rto)), b.draw, b.arrive)
+	case c.resets != b.resetsAtSend, c.boot != 0 && c.boot != m.boot:
+		// The connection was reset before the batch was sent, or the server has restarted.
 		b.fail(syscall.ECONNRESET)
-	case m.downs > 0:
+	case m.downFaults > 0:
 		b.fail(syscall.ECONNREFUSED)
-	case b.era != b.resets && b.draw&1 == 0: // it was reset meanwhile, and what was on it arrives or not
-	case !b.extra && c.unexecuted[0] != b:
+	case b.resetsAtSend != b.resets && b.draw&1 == 0:
+		// The connection was reset while the batch was in flight. Half of such batches are dropped.
+	case !b.isDuplicate && c.unexecuted[0] != b:
 		b.isHeldUp = true
-	case m.stopped: // it goes on connection by connection, in no certain order of these
-		m.later = append(m.later, func() { b.at(b.n.now()+int64(mix(b.draw, uint64(b.n.now()))%4096)*slots, b.draw, b.arrive) })
+	case m.stopped:
+		// When the master resumes, it serves its connections in random order.
+		m.onResume = append(m.onResume, func() {
+			delay := int64(mix(b.draw, uint64(b.network.now()))%4096) * tickPeriod
+			b.schedule(b.network.now()+delay, b.draw, b.arrive)
+		})
 	default:
 		b.execute()
 	}
@@ -86,71 +102,75 @@ func (b *batch) arrive() {
 
 func (b *batch) execute() {
 	c := b.conn
-	m := c.m
+	m := c.master
 	c.boot = m.boot
-	faultHasBegun := b.n.reached(b, false)
+	faultHasBegun := b.network.triggerFaults(b, false)
 	if faultHasBegun {
-		// The fault that was waiting for this batch may now be in its way.
+		// The fault that this batch has triggered may now prevent its execution.
 		b.arrive()
 		return
 	}
-	if b.extra {
-		b.n.seen["executed twice"]++
-	} else if b.over {
-		b.n.seen["executed late"]++
+	if b.isDuplicate {
+		b.network.seen["executed twice"]++
+	} else if b.isFinished {
+		b.network.seen["executed late"]++
 	}
 	answers := m.execute(b.commands)
 	b.excusePrunedCopies()
-	if !b.extra {
+	if !b.isDuplicate {
 		b.admitNext()
 		b.maybeDeliverAgain()
 	}
 	// A fault that was waiting for the execution begins here, so it may keep the reply from leaving.
-	b.n.reached(b, true)
+	b.network.triggerFaults(b, true)
 	switch {
-	case b.extra || c.boot != m.boot:
+	case b.isDuplicate || c.boot != m.boot:
 	case m.stopped:
-		m.later = append(m.later, func() { b.reply(answers) })
+		m.onResume = append(m.onResume, func() { b.reply(answers) })
 	default:
 		b.reply(answers)
 	}
 }
 
-// admitNext lets the master go on to the batch behind this one, which it has executed.
+// admitNext removes an executed batch from the queue of its connection, and schedules the next batch if that was held
+// up.
 func (b *batch) admitNext() {
 	c := b.conn
 	c.unexecuted = c.unexecuted[1:]
 	if len(c.unexecuted) > 0 && c.unexecuted[0].isHeldUp {
 		next := c.unexecuted[0]
-		b.at(b.n.now()+1, next.draw, next.arrive)
+		b.schedule(b.network.now()+1, next.draw, next.arrive)
 	}
 }
 
-// maybeDeliverAgain has an executed batch arrive once more, if the weather says so. The copy keeps no order with later
-// batches, like one that a proxy repeats.
+// maybeDeliverAgain schedules a duplicate of an executed batch, at the link's rate of duplicates. Later batches may
+// overtake the duplicate, as they may when a proxy repeats a request.
 func (b *batch) maybeDeliverAgain() {
-	after, again := b.weather.twice(b.draw)
+	after, again := b.conditions.duplicates(b.draw)
 	if !again {
 		return
 	}
 	second := *b
-	second.extra = true
-	b.ill = true // What was released may come back.
-	b.at(b.n.now()+after, b.draw, second.arrive)
+	second.isDuplicate = true
+	// The duplicate may set a key again after its release.
+	b.mayLeaveKeys = true
+	b.schedule(b.network.now()+after, b.draw, second.arrive)
 }
 
 // reply takes the answers back to the client.
 func (b *batch) reply(answers []node.Result) {
-	if b.cutOut(b.conn.m) || b.weather.loses(b.draw) {
-		b.n.seen["lost"]++
-		return // it comes too late for anybody
+	if b.dropsReplies(b.conn.master) || b.conditions.losesReply(b.draw) {
+		b.network.seen["lost"]++
+		// A retransmission is not simulated, because it would arrive after the client has timed out.
+		return
 	}
-	b.at(b.n.now()+b.weather.back(b.draw)+int64(b.conn.m.slow), b.draw, func() { b.hear(outcome{answers: answers}) })
+	arrival := b.network.now() + b.conditions.replyDelay(b.draw) + int64(b.conn.master.extraLatency)
+	b.schedule(arrival, b.draw, func() { b.receive(outcome{answers: answers}) })
 }
 
-// fail tells the client that the connection is gone, unless that is lost too.
+// fail reports a connection error to the client, unless the replies of the master are cut off.
 func (b *batch) fail(why error) {
-	if !b.extra && !b.cutOut(b.conn.m) {
-		b.at(b.n.now()+b.weather.back(b.draw), b.draw, func() { b.hear(outcome{err: why}) })
+	if !b.isDuplicate && !b.dropsReplies(b.conn.master) {
+		b.schedule(b.network.now()+b.conditions.replyDelay(b.draw), b.draw, func() { b.receive(outcome{err: why}) })
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// commandHook is a redis.Hook that is told the words of each command before it is sent.
+// commandHook is a redis.Hook that calls the function with the arguments of each command before the command is sent.
 type commandHook func(words []any)
 
 func (commandHook) DialHook(next redis.DialHook) redis.DialHook { return next }

@@ -14,9 +14,10 @@ import (
 // These keys of Result.Seen count the batches that were written while an earlier one on their connection was unanswered.
 const (
 	seenFollower = "written behind an unanswered batch"
-	// seenFollowedMissingScript counts those that were in flight when the one before them came back with NOSCRIPT.
+	// seenFollowedMissingScript counts the batches that were in flight when the previous batch returned NOSCRIPT.
 	seenFollowedMissingScript = "followed a missing script"
-	// seenFollowedBreak and seenFollowedSilence count those that ended because an earlier one failed or timed out.
+	// seenFollowedBreak and seenFollowedSilence count the batches that ended because an earlier batch failed or timed
+	// out.
 	seenFollowedBreak   = "followed on a broken connection"
 	seenFollowedSilence = "followed on a silent connection"
 )
@@ -25,14 +26,18 @@ const (
 // batches in the order in which they were written, and the client gets their outcomes in that order. So a batch or a
 // reply that is late or lost holds up all that is behind it.
 type conn struct {
-	l      *link
-	number uint64  // two may send at one moment
-	m      *master // at its other end: not the one of its link for ever
-	boot   int     // of the server there; 0 before there was an answer
-	resets int     // of its link, before it was opened
+	link *link
+	// number distinguishes the connections of a link, which may send at the same moment.
+	number uint64
+	// master is the server at the other end. After a failover it differs from the master of the link.
+	master *master
+	// boot is the master's boot number when the connection first reached it, and 0 until then.
+	boot int
+	// resets is how often the link had been reset when the connection was opened.
+	resets int
 
-	// unexecuted has the written batches that the master has not executed, the oldest first. One that it will never
-	// execute stays here, and so blocks the others for good.
+	// unexecuted has the written batches that the master has not executed, the oldest first. A lost batch stays in the
+	// list, and so blocks all later batches permanently.
 	unexecuted []*batch
 	// unanswered has the written batches for which the client still waits, the oldest first.
 	unanswered []*batch
@@ -59,9 +64,9 @@ func (c duplexConn) Exchange(ctx context.Context, commands [][]any, results []no
 
 // roundTrip sends a batch and waits for its outcome. onWritten is nil if no other batch may follow meanwhile.
 func (c *conn) roundTrip(ctx context.Context, commands [][]any, results []node.Result, onWritten func()) error {
-	if c.l.n.plan.Leases {
+	if c.link.network.plan.Leases {
 		for _, words := range commands {
-			c.l.ledger.noteCommand(words)
+			c.link.ledger.noteCommand(words)
 		}
 	}
 	b := c.begin(ctx, commands, onWritten != nil)
@@ -76,20 +81,20 @@ func (c *conn) roundTrip(ctx context.Context, commands [][]any, results []node.R
 
 // begin makes a batch, and writes it now or after a while. Until it is written, another batch could overtake it.
 func (c *conn) begin(ctx context.Context, commands [][]any, mayWriteSlowly bool) *batch {
-	n, l := c.l.n, c.l
+	n, l := c.link.network, c.link
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	b := &batch{
-		link: l, conn: c, commands: slices.Clone(commands), deadline: n.now() + int64(n.timeout),
+		link: l, conn: c, commands: slices.Clone(commands), deadline: n.now() + int64(n.nodeTimeout),
 		written: make(chan bool, 1), done: make(chan outcome, 1), recalled: new(false),
 	}
 	if at, ok := ctx.Deadline(); ok {
 		b.deadline = min(b.deadline, int64(at.Sub(n.start)))
 	}
-	l.flying = append(l.flying, b)
-	writeTime := l.weather.writeTime(mix(n.plan.Seed, l.id, uint64(n.now()), c.number))
+	l.inFlight = append(l.inFlight, b)
+	writeTime := l.conditions.writeTime(mix(n.plan.Seed, l.id, uint64(n.now()), c.number))
 	if mayWriteSlowly && writeTime > 0 {
-		l.until(n.now()+writeTime, c.number, &b.over, b.write)
+		l.scheduleUnless(n.now()+writeTime, c.number, &b.isFinished, b.write)
 	} else {
 		b.write()
 	}
@@ -97,19 +102,19 @@ func (c *conn) begin(ctx context.Context, commands [][]any, mayWriteSlowly bool)
 	return b
 }
 
-// write gives a batch its place on the connection, as soon as its process runs.
+// write queues a batch on its connection and sends it. If the process is stopped, that happens when it resumes.
 func (b *batch) write() {
 	c := b.conn
 	switch {
-	case b.over, b.held(b.write):
+	case b.isFinished, b.deferIfStopped(b.write):
 		return
 	case c.failure != nil:
-		b.until(b.n.now()+1, c.number, &b.over, func() { b.end(outcome{err: c.failure}) })
+		b.scheduleUnless(b.network.now()+1, c.number, &b.isFinished, func() { b.end(outcome{err: c.failure}) })
 		return
 	}
 	b.waitsForEarlier = len(c.unanswered) > 0
 	if b.waitsForEarlier {
-		b.n.seen[seenFollower]++
+		b.network.seen[seenFollower]++
 	}
 	c.unanswered = append(c.unanswered, b)
 	b.send()
@@ -117,27 +122,28 @@ func (b *batch) write() {
 	b.written <- true
 }
 
-// watchDeadline has the batch time out, unless it ends before or its deadline is postponed.
+// watchDeadline schedules the timeout of the batch. The timeout is ignored if the batch ends first or its deadline is
+// postponed.
 func (b *batch) watchDeadline() {
 	if b.waitsForEarlier {
 		return
 	}
-	// The node itself gives up at the deadline, and must always be the first to do so.
-	at := b.deadline + 2*slots
-	b.until(at, b.conn.number, &b.over, func() {
-		if !b.waitsForEarlier && b.n.now() >= b.deadline+2*slots {
+	// The library's own timer fires at the deadline. This timeout comes slightly later, so that their order is fixed.
+	at := b.deadline + 2*tickPeriod
+	b.scheduleUnless(at, b.conn.number, &b.isFinished, func() {
+		if !b.waitsForEarlier && b.network.now() >= b.deadline+2*tickPeriod {
 			b.end(outcome{err: os.ErrDeadlineExceeded})
 		}
 	})
 }
 
-// cancel ends a batch whose context has ended, and with it all that are unanswered on its connection.
+// cancel ends a batch whose context has ended, and all other unanswered batches on its connection.
 func (b *batch) cancel(why error) {
-	b.n.mu.Lock()
-	defer b.n.mu.Unlock()
-	now := b.n.now()
+	b.network.mu.Lock()
+	defer b.network.mu.Unlock()
+	now := b.network.now()
 	isAboutToTimeOut := !b.waitsForEarlier && now >= b.deadline
-	if b.over || isAboutToTimeOut {
+	if b.isFinished || isAboutToTimeOut {
 		return
 	}
 	for _, each := range append(slices.Clone(b.conn.unanswered), b) {
@@ -146,20 +152,20 @@ func (b *batch) cancel(why error) {
 	}
 }
 
-// hear is what has come to the client. The batch gets it when all earlier ones have ended.
-func (b *batch) hear(o outcome) {
+// receive handles an outcome that has reached the client. The batch ends with it once all earlier batches have ended.
+func (b *batch) receive(o outcome) {
 	switch {
-	case b.p.dead(), b.held(func() { b.hear(o) }):
+	case b.process.dead(), b.deferIfStopped(func() { b.receive(o) }):
 	case b.waitsForEarlier:
-		b.early = cmp.Or(b.early, &o)
+		b.earlyOutcome = cmp.Or(b.earlyOutcome, &o)
 	default:
-		b.end(*cmp.Or(b.early, &o))
+		b.end(*cmp.Or(b.earlyOutcome, &o))
 	}
 }
 
-// end ends a batch, once, and gives the next on its connection its turn.
+// end finishes a batch unless it is finished already, and lets the next batch on the connection take its turn.
 func (b *batch) end(o outcome) {
-	if b.over {
+	if b.isFinished {
 		return
 	}
 	c := b.conn
@@ -168,7 +174,7 @@ func (b *batch) end(o outcome) {
 		return
 	}
 	if slices.ContainsFunc(o.answers, isMissingScript) {
-		b.n.seen[seenFollowedMissingScript]++
+		b.network.seen[seenFollowedMissingScript]++
 	}
 	c.unanswered[0].takeTurn()
 }
@@ -177,39 +183,39 @@ func isMissingScript(r node.Result) bool {
 	return r.Err != nil && strings.HasPrefix(r.Err.Error(), "NOSCRIPT")
 }
 
-// takeTurn makes a batch the one whose outcome the client reads next. An outcome that is known already comes at a
-// nanosecond of its own, so that the goroutines of two batches never wake together.
+// takeTurn makes b the batch whose outcome the client reads next. If that outcome is already known, it is delivered in
+// a separate event, so that the goroutines of two batches never wake together.
 func (b *batch) takeTurn() {
-	c, now := b.conn, b.n.now()
+	c, now := b.conn, b.network.now()
 	b.waitsForEarlier = false
 	b.deadline += now - b.sentAt
 	if c.failure != nil {
 		if os.IsTimeout(c.failure) {
-			b.n.seen[seenFollowedSilence]++
+			b.network.seen[seenFollowedSilence]++
 		} else {
-			b.n.seen[seenFollowedBreak]++
+			b.network.seen[seenFollowedBreak]++
 		}
-		b.early = &outcome{err: c.failure}
-		b.until(now+1, b.draw, &b.over, func() { b.end(*b.early) })
+		b.earlyOutcome = &outcome{err: c.failure}
+		b.scheduleUnless(now+1, b.draw, &b.isFinished, func() { b.end(*b.earlyOutcome) })
 		return
 	}
 	b.watchDeadline()
-	if b.early != nil {
-		b.until(now+1, b.draw, &b.over, func() { b.hear(*b.early) })
+	if b.earlyOutcome != nil {
+		b.scheduleUnless(now+1, b.draw, &b.isFinished, func() { b.receive(*b.earlyOutcome) })
 	}
 }
 
 // finish hands a batch's outcome to the goroutine that waits for it, once.
 func (b *batch) finish(o outcome) {
-	if b.over {
+	if b.isFinished {
 		return
 	}
 	c := b.conn
-	b.over = true
-	b.ill = b.ill || o.err != nil
+	b.isFinished = true
+	b.mayLeaveKeys = b.mayLeaveKeys || o.err != nil
 	c.failure = cmp.Or(c.failure, o.err)
 	isThis := func(other *batch) bool { return other == b }
-	b.flying = slices.DeleteFunc(b.flying, isThis)
+	b.inFlight = slices.DeleteFunc(b.inFlight, isThis)
 	c.unanswered = slices.DeleteFunc(c.unanswered, isThis)
 	close(b.written)
 	b.done <- o

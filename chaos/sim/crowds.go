@@ -6,8 +6,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// drawCrowd draws a work in which callers have to wait all the time. The network is calm, so that progress is judged
-// by its tightest bounds. Such a work is costly, so its plan lasts only a few TTLs.
+// drawCrowd draws a workload in which callers have to wait all the time. The network is calm, so that progress is
+// judged by the tightest bounds. Such a workload is expensive to simulate, so its plan lasts only a few TTLs.
 func (d *draft) drawCrowd() {
 	d.Calm = true
 	d.Nodes = min(d.Nodes, 5)
@@ -21,7 +21,7 @@ func (d *draft) drawCrowd() {
 	}
 }
 
-// drawBriefFaults gives some plans of a crowd a few faults, without making them longer.
+// drawBriefFaults adds a few faults to some of the plans from drawCrowd, without making the plans longer.
 func (d *draft) drawBriefFaults() {
 	switch d.IntN(6) {
 	case 0:
@@ -31,19 +31,20 @@ func (d *draft) drawBriefFaults() {
 	}
 }
 
-// eager has a few clients that never pause.
+// eager draws a workload of a few clients that never pause.
 func (d *draft) eager() {
 	d.Eager = true
 	d.Clients = 3 + d.IntN(6)
 	d.Names = 1
 	d.Plan = d.WithWork(fault.Pick(d.Dice, "", "shared", "permits", "sets", "sets", "any"))
 	if d.Work == "sets" && d.OneIn(2) {
-		d.setTTLInUse() // Many holds outlast a long reservation then.
+		// With this TTL, many holds outlast a long reservation.
+		d.setRealisticTTL()
 	}
 	d.Duration = 3 * d.TTL
 }
 
-// manyPermits has more clients than a large semaphore can serve, in a few processes.
+// manyPermits draws a workload of more clients than a large semaphore can serve, in a few processes.
 func (d *draft) manyPermits() {
 	d.Work = "permits"
 	d.Permits = fault.Pick(d.Dice, 10, 30, 100)
@@ -58,12 +59,14 @@ func (d *draft) manyPermits() {
 	d.Duration = 3 * d.TTL / 2
 }
 
-// setTTLInUse gives the plan a TTL of some seconds. Reservations do not grow with the TTL, and a short one would hide it if they did.
-func (d *draft) setTTLInUse() { d.setTTL(d.TTL * time.Duration(14+d.IntN(6))) }
+// setRealisticTTL gives the plan a TTL of several seconds. Reservations must not grow with the TTL, and a short TTL
+// would hide such growth.
+func (d *draft) setRealisticTTL() { d.setTTL(d.TTL * time.Duration(14+d.IntN(6))) }
 
-// bank has transfers between ten accounts, one of which is held for long. Most clients soon wait for that one.
+// bank draws a workload of transfers between ten accounts. One account is held for a long time, so most clients soon
+// wait for it.
 func (d *draft) bank() {
-	d.setTTLInUse()
+	d.setRealisticTTL()
 	d.Work = fault.BankWork
 	d.Names = 11
 	d.Nodes = min(d.Nodes, 3)
@@ -73,7 +76,8 @@ func (d *draft) bank() {
 	d.Duration = d.TTL * 2 / 3
 }
 
-// nested has clients that take two names one after the other, and five times as many that take them as a set.
+// nested draws a workload in which some clients take two names one after the other, and five times as many take both
+// names as a set.
 func (d *draft) nested() {
 	d.setTTL(4 * d.TTL)
 	d.Work = fault.NestedWork
@@ -84,7 +88,8 @@ func (d *draft) nested() {
 	d.Duration = d.TTL
 }
 
-// loops has a set behind clients that lock its names singly. With the longer TTL many holds outlast a long reservation.
+// loops draws a workload in which one client waits for a set while the others keep locking its names singly. With the
+// longer of the two TTLs, many holds outlast a long reservation.
 func (d *draft) loops() {
 	d.setTTL(d.TTL * time.Duration(fault.Pick(d.Dice, 16, 400)))
 	d.Work = fault.LoopsWork
@@ -97,14 +102,14 @@ func (d *draft) loops() {
 	}
 }
 
-// deadlines has far more calls for a name or a set than can be served. They give up at intervals below a round trip,
-// so the first in line is always about to leave.
+// deadlines draws a workload with far more calls for a name or a set than can be served. The calls give up less than a
+// round trip apart, so the first waiter in the queue is always about to leave.
 func (d *draft) deadlines() {
 	d.Work = fault.DeadlinesWork
 	d.Names = 1 + d.IntN(2)
 	d.Nodes = min(d.Nodes, 3)
 	d.Share = fault.Pick(d.Dice, 120, 60, 40)
-	// The last client has a Locker of its own. That has never waited, so it does not hand the name over.
+	// The last client has a Locker of its own. That Locker has never waited, so it does not hand the name over.
 	d.Clients = 121
 	d.Cancel = d.OneIn(2)
 	d.Patience = 90 * time.Millisecond // That is 20 round trips, and too long for newcomers to get ahead.

@@ -6,9 +6,10 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// This file has the episodes in which clients leave, in order or not.
+// This file has the episodes in which clients shut down, are killed or are cut off.
 
-// contenders returns the clients that take the long locks if the plan has any, and otherwise all. They are in any order.
+// contenders returns, in random order, the clients that take long locks. If the plan has no long locks, it returns all
+// clients.
 func (d *draft) contenders() []int {
 	first := 0
 	if d.LongTTL > 0 {
@@ -21,7 +22,7 @@ func (d *draft) contenders() []int {
 	return clients
 }
 
-// closeLockers closes the Lockers of two clients one by one, and then all.
+// closeLockers closes the Lockers of two clients one after the other, and then continues with closeAllLockers.
 func (d *draft) closeLockers(at time.Duration) (ends time.Duration) {
 	for _, client := range d.contenders()[:2] {
 		at += d.Upto(d.TTL / 4)
@@ -41,26 +42,28 @@ func (d *draft) closeAllLockers(at time.Duration) (ends time.Duration) {
 	return at
 }
 
-// loseClients kills one client. It cuts two others off from all nodes, whose connections stay open. One of these dies
-// before the network is mended, and the other is closed meanwhile or lives on.
+// loseClients kills one client, and cuts two others off from all nodes while their connections stay open. One of those
+// two is killed before its partition ends. The other is either closed during its partition or keeps running.
 func (d *draft) loseClients(at time.Duration) (ends time.Duration) {
 	clients := d.contenders()
 	all := fault.Sorted(d.Order(d.Nodes))
 	dying := fault.Fault{At: at, For: d.TTL, Kind: fault.Part, Client: clients[0], Nodes: all}
-	// The other faults come when the first client has had its turn. If they hit the holder, nobody has a turn.
+	// The other faults wait until the lock has been handed over to the first client. An earlier fault could hit the
+	// holder, and then no hand-over would happen.
 	leaving := fault.Fault{At: at + d.Between(d.TTL/3, d.TTL/2), For: 3 * d.TTL / 4, Kind: fault.Part, Client: clients[1], Nodes: all}
 	d.addFaults(dying, leaving,
 		fault.Fault{At: dying.At + dying.For*9/10, Kind: fault.KillClient, Client: dying.Client},
 		fault.Fault{At: at + d.Between(d.TTL/2, d.TTL), Kind: fault.KillClient, Client: clients[2]})
 	if !d.OneIn(4) {
-		after := d.Upto(fault.Pick(d.Dice, leaving.For, d.TTL/25)) // So soon it may still hold its lock.
+		// After the shorter delay, the client may still hold its lock.
+		after := d.Upto(fault.Pick(d.Dice, leaving.For, d.TTL/25))
 		d.addFaults(fault.Fault{At: leaving.At + 1 + after, Kind: fault.CloseClient, Client: leaving.Client})
 	}
 	return at + 5*d.TTL/4
 }
 
-// longPartition lets one client reach only a minority, for much longer than its keys live. Mostly a node is down too,
-// so that the others need one of those that it reaches.
+// longPartition lets one client reach only a minority of the nodes, for much longer than its keys live. Usually one of
+// the remaining nodes is down too, so that the other clients need a node of that minority.
 func (d *draft) longPartition(at time.Duration) (ends time.Duration) {
 	d.Share = 1
 	d.Clients = max(d.Clients, 5) // The client has to be waiting when the partition begins.

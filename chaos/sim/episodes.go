@@ -8,16 +8,17 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// episode adds faults that belong together, from a time on, and returns when they are over. Independent faults would
-// hardly ever come in such an order.
+// episode adds a sequence of related faults that starts at the given time, and returns when the sequence ends.
+// Independent random faults would hardly ever form such a sequence.
 type episode func(at time.Duration) (ends time.Duration)
 
-// drawEpisodes draws up to two episodes, one after the other, and then faults that may fall into any of them.
+// drawEpisodes draws up to two consecutive episodes, and then background faults that may overlap them.
 func (d *draft) drawEpisodes() {
 	at := d.Between(d.TTL/3, d.TTL)
 	hasBackground := !d.OneIn(3)
 	if d.Leases {
-		hasBackground = d.OneIn(3) // Beside a loss of data, any other fault excuses a lease that comes back.
+		// Background faults are rarer here, because together with a loss of data they excuse a lease that reappears.
+		hasBackground = d.OneIn(3)
 	}
 	if hasBackground && d.OneIn(3) {
 		at = d.missFirstGrants() + d.Upto(d.TTL)
@@ -26,7 +27,8 @@ func (d *draft) drawEpisodes() {
 		at = fault.Pick(d.Dice, d.episodes()...)(at) + d.Between(d.TTL/10, 2*d.TTL)
 	}
 	d.Duration = max(3*d.TTL, at+d.TTL)
-	if d.Work == "once" { // Quarantines have to end by the same clients.
+	if d.Work == "once" {
+		// The plan needs time to show that short-lived clients alone can end a quarantine.
 		d.Duration += 2*d.MaxTTL + time.Second
 	}
 	if hasBackground {
@@ -39,20 +41,21 @@ func (d *draft) drawEpisodes() {
 	}
 }
 
-// episodes returns those that the plan can have. An episode that is listed twice is twice as likely.
+// episodes returns the episodes that suit the plan. An episode that is listed twice is twice as likely.
 func (d *draft) episodes() []episode {
 	all := []episode{
-		d.random, d.random, d.burst, d.burst, d.burst, d.ambush, d.ambush,
+		d.random, d.random, d.burst, d.burst, d.burst, d.interruptRequests, d.interruptRequests,
 		d.restartInTurn, d.restartMost, d.restartBesideSilence, d.longPartition, d.closeLockers, d.loseClients,
 	}
 	switch {
 	case d.Leases:
 		all = append(all, d.closeLockers, d.loseClients, d.loseClients, d.restoreInTurn, d.restoreInTurn, d.restoreInTurn, d.restoreInTurn)
 	case d.LongTTL > 0:
-		all = append(all, d.restartMost, d.forgetBehindHolders, d.forgetBehindHolders, d.forgetBehindHolders)
+		all = append(all, d.restartMost, d.forgetWithHoldersCutOff, d.forgetWithHoldersCutOff, d.forgetWithHoldersCutOff)
 		all = append(all, d.emptyInTurn, d.emptyInTurn, d.emptyInTurn, d.emptyInTurn)
 	default:
-		all = append(all, d.random, d.random, d.random, d.random, d.randomOnMinority, d.randomOnMinority, d.forgetBetweenSilences, d.forgetBetweenSilences)
+		all = append(all, d.random, d.random, d.random, d.random, d.randomOnMinority, d.randomOnMinority)
+		all = append(all, d.forgetBetweenSilences, d.forgetBetweenSilences)
 	}
 	if d.Tier == "sim" {
 		all = append(all, d.failOverUnderHolder)
@@ -61,19 +64,21 @@ func (d *draft) episodes() []episode {
 		all = append(all, d.evictMost, d.evictMost)
 	}
 	if d.Tier == "stack" && d.LongTTL > 0 && !d.Leases {
-		all = append(all, slices.Repeat([]episode{d.evictBehindHolders}, 8)...) // Few plans of this tier can be played.
+		// This tier is slow and plays few plans, so the episode gets a high weight.
+		all = append(all, slices.Repeat([]episode{d.evictWithHoldersCutOff}, 8)...)
 	}
 	return all
 }
 
-// drawBackground adds some of what needs no time of its own: faults of the network and of clients, suspensions of
+// drawBackground may add faults that run alongside the episodes: faults of the network and of clients, suspensions of
 // the clients' machine, and clocks of different speeds.
 func (d *draft) drawBackground() {
 	if d.OneIn(3) {
 		kinds := slices.DeleteFunc(d.someKinds(), func(k fault.Kind) bool { return !k.OfNetwork() && !k.OfClient() })
 		d.addFaults(fault.Generate(d.Plan, kinds, false).Faults...)
 	}
-	if d.OneIn(2) && !orderly(d.Plan) { // In an orderly plan tokens depend on who can be asked.
+	// If nodes forget one at a time, tokens depend on reaching the other nodes, so no partitions are added.
+	if d.OneIn(2) && !forgetsOneAtATime(d.Plan) {
 		d.Plan = d.WithParts()
 	}
 	if d.Tier != "sim" {
@@ -92,7 +97,8 @@ func (d *draft) drawBackground() {
 // drawTTLs varies the times of a plan that has no long locks.
 func (d *draft) drawTTLs() {
 	switch d.IntN(8) {
-	case 0: // With TTLs as they are in use, pauses that are not a part of them are short.
+	case 0:
+		// This gives realistic TTLs, against which the pauses that do not scale with the TTL are short.
 		d.Plan = d.Slower(5 + d.IntN(40))
 	case 1:
 		d.MaxTTL += d.Upto(d.TTL).Truncate(time.Millisecond)
@@ -105,16 +111,18 @@ func (d *draft) drawTTLs() {
 	d.Plan = d.WithTTLs()
 }
 
-// forgetAtRest replaces the faults: most nodes forget while nobody wants anything. That lasts until they must vote
-// again, so that the next who wants a name must have it at once.
+// forgetAtRest sometimes replaces all faults by one that restarts or flushes a majority while the clients rest. The
+// rest lasts until those nodes must vote again, so the first call after it must get its lock at once.
 func (d *draft) forgetAtRest() {
-	if d.Work == "once" || !d.OneIn(3) { // Clients that live for one lock are not there to notice.
+	// Short-lived clients have no Locker during the rest that could notice the fault.
+	if d.Work == "once" || !d.OneIn(3) {
 		return
 	}
 	d.Faults = nil
 	d.Rest = 3*d.TTL + stage.Settling + stage.Voting(d.Plan)
-	d.Duration = (d.Rest + 2*d.TTL) * 3 / 2 // A third of it goes before the rest.
-	d.add(fault.Pick(d.Dice, fault.Flush, fault.KillEmpty, fault.KillKeep), d.Duration/3+d.TTL, d.TTL/2, d.most()...)
+	// The rest begins after a third of the duration.
+	d.Duration = (d.Rest + 2*d.TTL) * 3 / 2
+	d.add(fault.Pick(d.Dice, fault.Flush, fault.KillEmpty, fault.KillKeep), d.Duration/3+d.TTL, d.TTL/2, d.drawMajority()...)
 }
 
 // independentKinds returns the faults that may come at any time. A new MaxTTL has to suit the TTLs of the plan.
@@ -125,7 +133,8 @@ func (d *draft) independentKinds() []fault.Kind {
 // someKinds draws two kinds of faults or more.
 func (d *draft) someKinds() []fault.Kind {
 	kinds := d.independentKinds()
-	if d.OneIn(2) { // A jump voids C1.
+	if d.OneIn(2) {
+		// A clock jump voids the claim of mutual exclusion (C1), so half of the draws leave such faults out.
 		kinds = slices.DeleteFunc(kinds, func(k fault.Kind) bool { return !k.Inside() })
 	}
 	if d.OneIn(4) { // Where no node forgets, clocks may be far apart.
@@ -150,15 +159,15 @@ func (d *draft) randomFaults(at, length time.Duration, kinds []fault.Kind) (faul
 	return faults, ends
 }
 
-// burst has a few faults of one kind, so that each kind often meets calls that no other fault has hindered.
+// burst adds a few faults of one kind, so that each kind often hits calls that no other fault has disturbed.
 func (d *draft) burst(at time.Duration) (ends time.Duration) {
 	faults, ends := d.randomFaults(at, 3*d.TTL, []fault.Kind{fault.Pick(d.Dice, d.independentKinds()...)})
 	d.addFaults(faults...)
 	return ends
 }
 
-// ambush has three faults, one after the other, each of which hits a node in the middle of a request.
-func (d *draft) ambush(at time.Duration) (ends time.Duration) {
+// interruptRequests adds three consecutive faults, each of which hits a node in the middle of a request.
+func (d *draft) interruptRequests(at time.Duration) (ends time.Duration) {
 	for range 3 {
 		op := fault.Pick(d.Dice, fault.Acquire, fault.Acquire, fault.Extend, fault.Release)
 		f := fault.Fault{
@@ -167,23 +176,25 @@ func (d *draft) ambush(at time.Duration) (ends time.Duration) {
 			On:   &fault.Point{Op: op, After: d.OneIn(2), Vote: 1 + d.IntN(d.Nodes)},
 		}
 		d.addFaults(f)
-		at += d.TTL/2 + f.For // It mostly happens soon after it is armed.
+		// The fault is usually triggered soon after it is armed.
+		at += d.TTL/2 + f.For
 	}
 	return at
 }
 
-// random has faults of several kinds.
+// random adds independent faults of several kinds.
 func (d *draft) random(at time.Duration) (ends time.Duration) {
 	faults, ends := d.randomFaults(at, 6*d.TTL, d.someKinds())
 	d.addFaults(faults...)
 	return ends
 }
 
-// randomOnMinority has all random faults hit the same minority of the nodes, so that names must be had all the time.
+// randomOnMinority adds random faults that all hit the same minority of the nodes, so locks must stay available
+// throughout.
 func (d *draft) randomOnMinority(at time.Duration) (ends time.Duration) {
 	spared := d.Order(d.Nodes)[d.minority():]
 	faults, ends := d.randomFaults(at, 6*d.TTL, d.someKinds())
-	for _, f := range slices.DeleteFunc(faults, aimless) {
+	for _, f := range slices.DeleteFunc(faults, hitsUnevenly) {
 		f.Nodes = slices.DeleteFunc(f.Nodes, func(n int) bool { return slices.Contains(spared, n) })
 		d.addFaults(f)
 	}

@@ -12,14 +12,14 @@ import (
 // ampleMemory is a limit in bytes that an embedded node never reaches.
 const ampleMemory = 100 << 20
 
-// setEvictionPolicy gives a node the policy of the plan, if that has one.
+// setEvictionPolicy configures eviction on a running node, if the plan has an eviction policy or an Evict fault.
 func (s *stack) setEvictionPolicy(ctx context.Context, number int) error {
 	n := s.Fleet.Node(number - 1)
-	hasPolicy := s.w.plan.Eviction != "" || fault.Has(s.w.plan, fault.Evict)
+	hasPolicy := s.world.plan.Eviction != "" || fault.Has(s.world.plan, fault.Evict)
 	if !hasPolicy || !n.Running() {
 		return nil
 	}
-	policy := cmp.Or(s.w.plan.Eviction, fault.VolatileEviction)
+	policy := cmp.Or(s.world.plan.Eviction, fault.VolatileEviction)
 	return errors.Join(s.limitMemory(ctx, number, ampleMemory), n.Client().ConfigSet(ctx, "maxmemory-policy", policy).Err())
 }
 

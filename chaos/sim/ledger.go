@@ -19,19 +19,21 @@ import (
 // ledger is what the program of one Locker knows about its leases. In a plan with Leases, it decides whether a value
 // that is still on a node at the end may be there (see audit).
 //
-// The promise is that a key which no caller was given lives for at most the MaxTTL, or the program is told; and that
-// a lease which was released does not come back. A program that is killed can be told nothing. It rightly leaves
-// the leases that it holds, and those for which its own request was on its way, but none that a node handed over.
+// The library promises two things. A key that no caller was given lives for at most the MaxTTL, unless the program gets
+// an error about it. And a released lease does not reappear. A killed program cannot get an error, so it may leave the
+// leases that it held or had requested itself. It must not leave a lease that a node merely handed over.
 type ledger struct {
-	// meta ends all values of the Locker, also those that are handed over to it.
+	// meta is the suffix of all values of the Locker, including those that are handed over to it.
 	meta   string
 	maxTTL time.Duration
 
-	mu         sync.Mutex
-	requested  map[string]bool // The Locker has asked a node to keep these values for longer than the MaxTTL.
-	given      map[string]leaseState
-	killed     bool
-	unreleased []string // The program has got an error which says that these names may stay taken.
+	mu sync.Mutex
+	// requested has the values that the Locker has asked a node to keep for longer than the MaxTTL.
+	requested map[string]bool
+	given     map[string]leaseState
+	killed    bool
+	// unreleased has the names that may stay taken, according to an error that the program has received.
+	unreleased []string
 }
 
 // leaseState is what became of a lease that a caller was given.
@@ -95,7 +97,8 @@ func (l *ledger) noteKill() {
 	l.killed = true
 }
 
-// noteClose notes the result of Close. Nobody hears it if the program has been killed.
+// noteClose notes the names that Close could not release. It ignores them if the program was killed, since the program
+// then never sees the error.
 func (l *ledger) noteClose(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -118,7 +121,7 @@ func (l *ledger) wasTold(name string) bool {
 	return slices.Contains(l.unreleased, name)
 }
 
-// mayHaveLeft reports whether the Locker may rightly have left some lease on a name.
+// mayHaveLeft reports whether the Locker has an excuse for leaving a lease on a name.
 func (l *ledger) mayHaveLeft(name string) bool {
 	if l.wasTold(name) {
 		return true

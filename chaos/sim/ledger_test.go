@@ -26,7 +26,8 @@ func TestLedgerObjects(t *testing.T) {
 	closeNames := func(names ...string) step {
 		return func(l *ledger) { l.noteClose(&redlock.UnreleasedError{Names: names}) }
 	}
-	tenOthers := slices.Repeat([]string{"another"}, 10) // The text of the error has no more names than that.
+	// The text of the error lists at most ten names.
+	tenOthers := slices.Repeat([]string{"another"}, 10)
 	var (
 		requests    step = func(l *ledger) { l.requested[value] = true }
 		isKilled    step = (*ledger).noteKill
@@ -36,8 +37,9 @@ func TestLedgerObjects(t *testing.T) {
 		loses            = hold(history.Record{Freed: 1, How: history.Lost, Text: "unlock: locker closed"})
 	)
 	for title, c := range map[string]struct {
-		steps                  []step
-		onMinority, onMajority bool // whether it objects
+		steps []step
+		// onMinority and onMajority say whether the ledger must object to a value on so many nodes.
+		onMinority, onMajority bool
 	}{
 		"handed over":                   {nil, true, true},
 		"handed over to a dead waiter":  {[]step{isKilled}, true, true},
@@ -67,7 +69,7 @@ func TestLedgerObjects(t *testing.T) {
 
 // A ledger that missed the requests of its Locker would take every value for one that was handed over.
 func TestLedgerSeesRequests(t *testing.T) {
-	defer alone()()
+	defer limitProcessors()()
 	for _, tier := range []string{"sim", "stack"} {
 		synctest.Test(t, func(t *testing.T) {
 			p := plainLeasePlan(tier)
@@ -78,7 +80,7 @@ func TestLedgerSeesRequests(t *testing.T) {
 			if _, err := w.run(); err != nil {
 				t.Fatal(err)
 			}
-			l := w.crew[p.Clients].lockers[0].ledger
+			l := w.processes[p.Clients].lockers[0].ledger
 			for value := range l.given {
 				if !l.owns(value) || !l.requested[value] {
 					t.Errorf("%s: %q is not among %v", tier, value, l.requested)

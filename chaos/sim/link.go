@@ -6,96 +6,114 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// link is one Locker's way to one master: a node.Client on a simulated network.
+// link is the simulated network path from one Locker to one node. It implements node.Client, and carries the Locker's
+// connections and its subscription. Each link schedules its events at nanoseconds that are reserved for it (see
+// tickPeriod), so that events of different links do not coincide.
 type link struct {
-	n         *network
-	p         *process
-	ledger    *ledger // of its Locker
-	m         *master
-	id, first uint64 // its own, and that of its Locker's first
-	weather   weather
-	boot      int    // of the master, when the link was made
-	ill       bool   // something on it was lost, late, doubled or out of order
-	locker    string // with which the values of its Locker begin; "" before there is one
+	network *network
+	process *process
+	// ledger belongs to the Locker that uses the link.
+	ledger *ledger
+	master *master
+	// id identifies this link, and firstID the first link of the same Locker. Both are below tickPeriod.
+	id, firstID uint64
+	conditions  conditions
+	// boot is the master's boot number when the link was created.
+	boot int
+	// mayLeaveKeys exempts the link from the check for leftover keys. It is set, for example, when traffic on the link
+	// is lost, held back or duplicated.
+	mayLeaveKeys bool
+	// lockerID is the prefix of all values of the Locker. It is empty until the Locker has sent a value.
+	lockerID string
 
-	conns  uint64   // that were made
-	resets int      // connections from before them are gone
-	flying []*batch // not answered yet
+	// connsOpened counts the connections that were created.
+	connsOpened uint64
+	// resets counts the resets of the link. Each breaks all connections that were open.
+	resets int
+	// inFlight has the batches for which the client still waits.
+	inFlight []*batch
 }
 
-func (l *link) Target() node.Target { return node.Target{Name: l.n.addrs[l.m.number-1]} }
+func (l *link) Target() node.Target { return node.Target{Name: l.network.addrs[l.master.number-1]} }
 func (l *link) Closed() bool        { return false }
 func (l *link) Close()              {}
 
 func (l *link) Connect() node.Conn {
-	l.n.mu.Lock()
-	defer l.n.mu.Unlock()
-	l.conns++
-	c := &conn{l: l, number: l.conns}
-	if hasDuplexConns(l.n.plan) {
+	l.network.mu.Lock()
+	defer l.network.mu.Unlock()
+	l.connsOpened++
+	c := &conn{link: l, number: l.connsOpened}
+	if hasDuplexConns(l.network.plan) {
 		return duplexConn{c}
 	}
 	return c
 }
 
-// slots is how many links can have nanoseconds of their own: whatever happens
-// on a link happens at a time that is its number modulo slots.
-const slots = 1024
+// tickPeriod is the number of nanoseconds between two ticks of a link. A tick is a time that equals the link's id
+// modulo tickPeriod, and all events of the link happen at its ticks. So up to tickPeriod links never share a tick.
+const tickPeriod = 1024
 
-// slot is the first nanosecond from at on that is this link's own.
-func (l *link) slot(at int64) int64 { return at + int64((l.id+slots-uint64(at)%slots)%slots) }
-
-// at plans an event of this link. tie is what it is about.
-func (l *link) at(at int64, tie uint64, run func()) { l.until(at, tie, nil, run) }
-
-// until is at, for what need not happen if void is set by then.
-func (l *link) until(at int64, tie uint64, void *bool, run func()) {
-	l.n.schedule(&event{l.slot(at), l.n.now(), tie, run, void})
+// nextTick returns the first tick of the link that is not before at.
+func (l *link) nextTick(at int64) int64 {
+	return at + int64((l.id+tickPeriod-uint64(at)%tickPeriod)%tickPeriod)
 }
 
-// held says whether the process is stopped, and then has run happen when it continues.
-func (l *link) held(run func()) bool {
-	if l.p.gate == nil {
+// schedule arranges for run to be called at nextTick(at). The argument tie orders simultaneous events (see event).
+func (l *link) schedule(at int64, tie uint64, run func()) { l.scheduleUnless(at, tie, nil, run) }
+
+// scheduleUnless is like schedule, but the event may be dropped once *obsolete is true.
+func (l *link) scheduleUnless(at int64, tie uint64, obsolete *bool, run func()) {
+	l.network.schedule(&event{at: l.nextTick(at), scheduledAt: l.network.now(), tie: tie, run: run, obsolete: obsolete})
+}
+
+// deferIfStopped reports whether the process is stopped. If so, it arranges for run to be called when the process
+// resumes.
+func (l *link) deferIfStopped(run func()) bool {
+	if l.process.resumed == nil {
 		return false
 	}
-	l.ill = true
-	l.p.later = append(l.p.later, func(turn int) {
-		l.n.mu.Lock()
-		defer l.n.mu.Unlock()
-		l.at(l.n.now()+int64(turn+1)*slots, uint64(turn), run)
+	l.mayLeaveKeys = true
+	l.process.onResume = append(l.process.onResume, func(turn int) {
+		l.network.mu.Lock()
+		defer l.network.mu.Unlock()
+		l.schedule(l.network.now()+int64(turn+1)*tickPeriod, uint64(turn), run)
 	})
 	return true
 }
 
-// cutIn says whether requests vanish on the way to a master, and cutOut whether its replies do.
-func (l *link) cutIn(m *master) bool {
-	return m.cuts.in+l.p.cuts[m.number].in+l.weather.cuts(l.n.now()).in > 0
+// dropsRequests reports whether a partition or an outage drops the link's requests to m.
+func (l *link) dropsRequests(m *master) bool {
+	return m.cuts.in+l.process.cuts[m.number].in+l.conditions.cuts(l.network.now()).in > 0
 }
 
-func (l *link) cutOut(m *master) bool {
-	return m.cuts.out+l.p.cuts[m.number].out+l.weather.cuts(l.n.now()).out > 0
+// dropsReplies reports whether a partition or an outage drops the replies of m on the link.
+func (l *link) dropsReplies(m *master) bool {
+	return m.cuts.out+l.process.cuts[m.number].out+l.conditions.cuts(l.network.now()).out > 0
 }
 
-// astray says whether the master cannot be heard.
-func (l *link) astray() bool { return l.m.stopped || l.cutIn(l.m) || l.cutOut(l.m) }
+// isUnreachable reports whether the master is paused, or cut off in either direction.
+func (l *link) isUnreachable() bool {
+	return l.master.stopped || l.dropsRequests(l.master) || l.dropsReplies(l.master)
+}
 
-// reset ends all connections for batches, with what is out on them.
+// reset breaks all connections of the link except its subscription, and fails the batches in flight.
 func (l *link) reset() {
 	l.resets++
-	for _, b := range l.flying {
-		if b.conn.m != nil { // else it has not been sent yet
+	for _, b := range l.inFlight {
+		// A connection has no master until its first batch is sent.
+		if b.conn.master != nil {
 			b.fail(syscall.ECONNRESET)
 		}
 	}
 }
 
-// hangUp ends the subscription too.
+// hangUp breaks all connections of the link, including its subscription.
 func (l *link) hangUp() {
 	l.reset()
-	for channel, e := range l.m.ears {
-		if now := l.n.now(); e.link == l {
-			delete(l.m.ears, channel)
-			e.say(now+l.weather.back(uint64(now)), said{err: syscall.ECONNRESET})
+	for channel, sub := range l.master.subscriptions {
+		if now := l.network.now(); sub.link == l {
+			delete(l.master.subscriptions, channel)
+			sub.deliver(now+l.conditions.replyDelay(uint64(now)), notification{err: syscall.ECONNRESET})
 		}
 	}
 }

@@ -16,42 +16,48 @@ import (
 // locker is a Locker of a process, with connections of its own.
 type locker struct {
 	workload.Redlock
-	p      *process
-	ledger *ledger
-	closed func() // nil when it has been called
-	// strays says that the Locker may rightly leave keys: it has asked for a lock that is to be detached, or has a MinHold.
-	strays bool
+	process *process
+	ledger  *ledger
+	// onClosed is the fleet's clean-up for the Locker. Close calls it once and sets it to nil.
+	onClosed func()
+	// mayLeaveKeys is true once the Locker has requested a lock whose keys may outlive it: a lock that will be
+	// detached, or a lock with a MinHold.
+	mayLeaveKeys bool
 }
 
 func (p *process) open() (*locker, error) {
-	p.w.mu.Lock()
-	p.w.opened++
-	l := &locker{p: p, ledger: newLedger(p.w.opened, p.w.plan.Longest())}
-	p.w.mu.Unlock()
-	inner, closed, err := p.w.connect(l, append(stage.Options(p.w.plan, p.number), redlock.WithObserver(p.observe)))
+	p.world.mu.Lock()
+	p.world.lockersOpened++
+	l := &locker{process: p, ledger: newLedger(p.world.lockersOpened, p.world.plan.Longest())}
+	p.world.mu.Unlock()
+	inner, closed, err := p.world.connect(l, append(stage.Options(p.world.plan, p.number), redlock.WithObserver(p.observe)))
 	if err != nil {
 		closed()
 		return nil, err
 	}
-	p.w.mu.Lock()
-	defer p.w.mu.Unlock()
-	l.Redlock, l.closed = workload.Redlock{Locker: inner, Heir: l.heir}, closed
-	if p.w.plan.Leases {
+	p.world.mu.Lock()
+	defer p.world.mu.Unlock()
+	l.Redlock = workload.Redlock{Locker: inner, Heir: l.heir}
+	l.onClosed = closed
+	if p.world.plan.Leases {
 		l.Options = []redlock.LockOption{redlock.Meta(l.ledger.meta)}
 	}
 	p.lockers = append(p.lockers, l)
-	p.w.lockers = append(p.w.lockers, l)
-	context.AfterFunc(p.life, func() { _ = l.Close() }) // until then it goes on by itself, unheard
+	p.world.lockers = append(p.world.lockers, l)
+	// The Locker of a killed process reaches no node, but its goroutines run until it is closed.
+	context.AfterFunc(p.alive, func() { _ = l.Close() })
 	return l, nil
 }
 
-func (p *process) visitor() (workload.Closer, error) { return p.open() }
+func (p *process) openCloser() (workload.Closer, error) { return p.open() }
 
-// heir is the Locker of another process that lives on, if there is one.
+// heir returns the Locker that resumes the locks that l detaches. That is a long-lived Locker of another process if
+// possible, and otherwise l's own.
 func (l *locker) heir() *redlock.Locker {
-	w := l.p.w
+	w := l.process.world
 	if fault.Has(w.plan, fault.CloseClient) || w.plan.Routine && fault.Has(w.plan, fault.KillClient) {
-		return l.Locker // The other process might end under the lock, which its holder would not expect.
+		// The other process might end while the lock is held, which the holder would not expect.
+		return l.Locker
 	}
 	if w.plan.Leases {
 		return l.Locker // A ledger knows only the requests of its own Locker.
@@ -59,7 +65,9 @@ func (l *locker) heir() *redlock.Locker {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, other := range w.lockers {
-		if n := other.p.number; n != l.p.number && n > 0 && !other.p.dead() && other.closed != nil && !stage.IsBrief(w.plan, n) {
+		n := other.process.number
+		isOtherClient := n != l.process.number && n > 0
+		if isOtherClient && !other.process.dead() && other.onClosed != nil && !stage.IsBrief(w.plan, n) {
 			return other.Locker
 		}
 	}
@@ -67,48 +75,50 @@ func (l *locker) heir() *redlock.Locker {
 }
 
 func (l *locker) Lock(ctx context.Context, name string, how workload.How) (workload.Held, error) {
-	l.p.w.mu.Lock()
-	l.strays = l.strays || how.Way == workload.Moved || how.MinHold > 0
-	l.p.w.mu.Unlock()
+	l.process.world.mu.Lock()
+	l.mayLeaveKeys = l.mayLeaveKeys || how.Way == workload.Moved || how.MinHold > 0
+	l.process.world.mu.Unlock()
 	k, err := l.Redlock.Lock(ctx, name, how)
 	if errors.Is(err, workload.ErrDetached) {
 		l.ledger.noteTold(name)
 	}
-	if how.Way == workload.Moved && err == nil { // another process has it now, and would renew it for ever
-		context.AfterFunc(l.p.life, func() { _ = k.Unlock(context.Background()) })
+	if how.Way == workload.Moved && err == nil {
+		// Another process may have the lock now, and would renew it for ever if this process were killed.
+		context.AfterFunc(l.process.alive, func() { _ = k.Unlock(context.Background()) })
 	}
 	return k, err
 }
 
 func (l *locker) Close() error {
-	time.Sleep(2 * slots) // not at the moment at which a node has given up on something
+	// The delay keeps Close from coinciding with the timeout of a request.
+	time.Sleep(2 * tickPeriod)
 	err := l.Locker.Close()
 	l.ledger.noteClose(err)
-	l.p.w.mu.Lock()
-	closed := l.closed
-	l.closed = nil
-	l.p.w.mu.Unlock()
+	l.process.world.mu.Lock()
+	closed := l.onClosed
+	l.onClosed = nil
+	l.process.world.mu.Unlock()
 	if closed != nil {
 		closed()
 	}
 	return err
 }
 
-// notable is what a history has to tell of: what the clients did is in it already.
-var notable = []redlock.EventKind{
+// recordedEvents are the library events that go into the history. The clients record their own calls.
+var recordedEvents = []redlock.EventKind{
 	redlock.LockLost, redlock.LockForgotten, redlock.TokenWrittenBack,
 	redlock.NodeDown, redlock.NodeUp, redlock.NodeQuarantined, redlock.NodeSettled,
 }
 
 func (p *process) observe(_ context.Context, e redlock.Event) {
-	if p.dead() || !slices.Contains(notable, e.Kind) {
+	if p.dead() || !slices.Contains(recordedEvents, e.Kind) {
 		return
 	}
 	r := history.Record{Kind: history.Event, Name: e.Name, Token: e.Token, Text: string(e.Kind)}
-	if i := slices.Index(p.w.addrs, e.Node); i >= 0 {
+	if i := slices.Index(p.world.addrs, e.Node); i >= 0 {
 		r.Nodes = []int{i + 1}
 	}
-	p.w.mu.Lock()
-	defer p.w.mu.Unlock()
-	p.w.record(r)
+	p.world.mu.Lock()
+	defer p.world.mu.Unlock()
+	p.world.record(r)
 }

@@ -24,7 +24,7 @@ func MaintenancePlan(tier string, seed uint64, kinds []fault.Kind) fault.Plan {
 // that break, and clients that are replaced.
 var harmlessKinds = []fault.Kind{fault.Backup, fault.ScriptFlush, fault.Reset, fault.CloseClient, fault.KillClient}
 
-// RoutineKinds are all faults that a SwarmPlan with the line routine may have.
+// RoutineKinds returns all kinds of faults that a SwarmPlan may have if its field Routine is set.
 func RoutineKinds() []fault.Kind { return slices.Concat(stage.RoutineKinds(), harmlessKinds) }
 
 // drawMaintenance gives the plan one routine event, and the library's default TTL and quarantine. The plan then claims

@@ -10,119 +10,142 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// master is one simulated Redis: its data, its clock, and whether it runs.
+// master is one simulated Redis server. A model.Server executes the commands, and master adds what faults act on: a
+// wall clock, a disk, a backup, and a process that can be paused or killed. A restart reuses the master, whereas a
+// failover creates a new master with the same number.
 type master struct {
-	n      *network
-	number int     // from 1
-	rate   float64 // of its clock
-	offset int64   // of its clock, in ns
+	network *network
+	// number is the node number, from 1.
+	number int
+	// clockRate is the speed of the wall clock. A correct clock has the rate 1.
+	clockRate float64
+	// clockOffset is added to the wall clock, in nanoseconds.
+	clockOffset int64
 
 	server model.Server
-	synced model.Data // what has been fsynced, with everysec
-	backup model.Data // the last one
-	syncs  int64      // the number of the last fsync
+	// synced is the data as of the last fsync under the policy everysec.
+	synced model.Data
+	// backup is the data as of the last backup.
+	backup model.Data
+	// lastSyncSecond is the second of the simulation in which the last fsync happened.
+	lastSyncSecond int64
 
-	downs   int      // faults that keep it down
-	boot    int      // number of its start, from 1: connections do not outlive it
-	stopped bool     // SIGSTOP
-	later   []func() // what it does when it continues
-	cuts    cuts
-	slow    time.Duration
-	ears    map[string]*ear // subscriptions, by channel
-	before  *master         // whose replica it was
+	// downFaults counts the active faults that keep the server down.
+	downFaults int
+	// boot rises whenever the server starts or terminates. A connection works only while boot is unchanged.
+	boot int
+	// stopped is true while the server is paused, as by SIGSTOP.
+	stopped bool
+	// onResume has the work that waits for the end of the pause.
+	onResume     []func()
+	cuts         cuts
+	extraLatency time.Duration
+	// subscriptions has the subscriber of each channel.
+	subscriptions map[string]*subscription
+	// formerMaster is the master that this one replaced in a failover, or nil.
+	formerMaster *master
 }
 
 func newMaster(n *network, i int) *master {
-	m := &master{n: n, number: i + 1, rate: 1, synced: model.NewData(), backup: model.NewData()}
+	m := &master{network: n, number: i + 1, clockRate: 1, synced: model.NewData(), backup: model.NewData()}
 	if len(n.plan.Rates) > 0 {
-		m.rate = n.plan.Rates[i]
+		m.clockRate = n.plan.Rates[i]
 	}
-	m.offset = int64((fraction(n.plan.Seed, uint64(i), 1) - 0.5) * float64(clockSkew(n.plan)))
+	m.clockOffset = int64((fraction(n.plan.Seed, uint64(i), 1) - 0.5) * float64(clockSkew(n.plan)))
 	m.start(model.NewData(), false)
 	return m
 }
 
-// clockSkew is how far the wall clocks of the nodes may be apart. Exclusion must not depend on that.
-// The order of waiters does, near a fault, so the plans that are about waiting have clocks that agree.
+// clockSkew returns how far the wall clocks of the nodes may be apart. Mutual exclusion must not depend on the skew.
+// Around a fault the order of waiters does depend on it, so plans that test waiting have nearly equal clocks.
 func clockSkew(p fault.Plan) time.Duration {
 	switch {
 	case p.Calm:
 		return 10 * time.Millisecond
-	case told(p):
+	case canRecoverTokens(p):
 		return time.Minute
 	}
 	return p.TTL / 2
 }
 
-// start begins a new process, whose data is another's than before.
+// start starts a new server process with the given data and a new identity.
 func (m *master) start(data model.Data, promoted bool) {
 	m.boot++
-	m.stopped, m.later, m.ears = false, nil, make(map[string]*ear)
-	m.server.Clock, m.server.Publish, m.server.Data, m.server.Promoted = m.clock, m.publish, data, promoted
-	m.server.Start(m.name(1))
-	m.server.Identity = m.name(2)
-	m.synced, m.syncs = data.Clone(), m.n.now()/everysec
+	m.stopped = false
+	m.onResume = nil
+	m.subscriptions = make(map[string]*subscription)
+	m.server.Clock = m.clock
+	m.server.Publish = m.publish
+	m.server.Data = data
+	m.server.Promoted = promoted
+	m.server.Start(m.uniqueID(1))
+	m.server.Identity = m.uniqueID(2)
+	m.synced = data.Clone()
+	m.lastSyncSecond = m.network.now() / fsyncInterval
 }
 
-// name is one that nothing else has.
-func (m *master) name(what uint64) string {
-	return fmt.Sprintf("%016x", mix(uint64(m.number), uint64(m.boot), uint64(m.n.now()), what))
+// uniqueID returns an identifier that differs for each node, boot, time and salt.
+func (m *master) uniqueID(salt uint64) string {
+	return fmt.Sprintf("%016x", mix(uint64(m.number), uint64(m.boot), uint64(m.network.now()), salt))
 }
 
 // clock is the master's wall clock, in ns.
 func (m *master) clock() int64 {
-	return m.n.start.UnixNano() + m.offset + int64(float64(m.n.now())*m.rate) + int64(m.n.slept)
+	return m.network.start.UnixNano() + m.clockOffset + int64(float64(m.network.now())*m.clockRate) + int64(m.network.suspendedFor)
 }
 
-// note records a change of its state.
-func (m *master) note(state string) {
-	m.n.record(history.Record{Kind: history.Node, Nodes: []int{m.number}, Text: state})
+// recordState adds a change of the master's state to the history.
+func (m *master) recordState(state string) {
+	m.network.record(history.Record{Kind: history.Node, Nodes: []int{m.number}, Text: state})
 }
 
-// held lists the keys that hold locks whose values begin so.
-func (m *master) held(prefix string) (keys []string) {
+// heldKeys lists the keys of the locks whose values begin with prefix.
+func (m *master) heldKeys(prefix string) (keys []string) {
 	for _, key := range m.server.Held(prefix) {
 		keys = append(keys, fmt.Sprintf("%s on node %d", key, m.number))
 	}
 	return keys
 }
 
-// execute has the server do what has arrived.
+// execute runs the commands of a batch, and records it if they start a quarantine.
 func (m *master) execute(commands [][]any) []node.Result {
 	m.sync()
-	answers, admissions := make([]node.Result, len(commands)), m.server.Seen.Admissions
+	answers := make([]node.Result, len(commands))
+	admissions := m.server.Seen.Admissions
 	for i, words := range commands {
 		answers[i] = m.server.Do(words)
 	}
 	if m.server.Seen.Admissions > admissions {
-		m.note("quarantined")
+		m.recordState("quarantined")
 	}
 	return answers
 }
 
-// everysec is how often the kernel is told to write the append-only file down.
-const everysec = int64(time.Second)
+// fsyncInterval is the time between two fsyncs of the append-only file under the policy everysec.
+const fsyncInterval = int64(time.Second)
 
-// sync takes note of what the last fsync has written, before anything changes.
+// sync performs the fsync that has become due since the last call, if any. No timer does this, so sync must be called
+// before each change of the data.
 func (m *master) sync() {
-	if n := m.n.now() / everysec; n > m.syncs && m.n.plan.Persist == "everysec" {
-		m.synced, m.syncs = m.server.Data.Clone(), n
+	if n := m.network.now() / fsyncInterval; n > m.lastSyncSecond && m.network.plan.Persist == "everysec" {
+		m.synced = m.server.Data.Clone()
+		m.lastSyncSecond = n
 	}
 }
 
-// suffer begins a fault.
-func (m *master) suffer(f fault.Fault) {
+// beginFault applies a fault to the master.
+func (m *master) beginFault(f fault.Fault) {
 	m.sync()
 	switch f.Kind {
 	case fault.KillEmpty, fault.KillKeep, fault.PowerLoss, fault.Restore:
-		m.server.Data = m.survives(f.Kind).Clone()
+		m.server.Data = m.survivingData(f.Kind).Clone()
 		m.synced = m.server.Data
-		m.note("down")
-		m.retire()
+		m.recordState("down")
+		m.terminate()
 	case fault.Pause:
-		m.stopped = m.downs == 0
+		m.stopped = m.downFaults == 0
 	case fault.Slow:
-		m.slow += f.By
+		m.extraLatency += f.By
 	case fault.Cut, fault.CutIn, fault.CutOut:
 		m.cuts.count(f.Kind, 1)
 	case fault.Reset:
@@ -132,17 +155,19 @@ func (m *master) suffer(f fault.Fault) {
 	case fault.ScriptFlush:
 		m.server.FlushScripts()
 	case fault.Backup:
-		m.server.Identity, m.backup = m.name(3), m.server.Data.Clone()
+		m.server.Identity = m.uniqueID(3)
+		m.backup = m.server.Data.Clone()
 	case fault.Jump:
-		m.offset += int64(f.By)
+		m.clockOffset += int64(f.By)
 	case fault.Failover:
 		m.promote(f.For)
 	}
 }
 
-// survives is the data that it comes back with. What was written to a file outlives its process in the page cache.
-func (m *master) survives(kind fault.Kind) *model.Data {
-	switch persist := m.n.plan.Persist; {
+// survivingData returns the data with which the master restarts after a fault. Writes that were not fsynced survive a
+// kill in the page cache, but they do not survive a power loss.
+func (m *master) survivingData(kind fault.Kind) *model.Data {
+	switch persist := m.network.plan.Persist; {
 	case kind == fault.Restore:
 		return &m.backup
 	case kind == fault.KillEmpty, persist != "everysec" && persist != "always":
@@ -153,57 +178,60 @@ func (m *master) survives(kind fault.Kind) *model.Data {
 	return &m.server.Data
 }
 
-// recover ends a fault.
-func (m *master) recover(f fault.Fault) {
+// endFault heals a fault that beginFault has applied.
+func (m *master) endFault(f fault.Fault) {
 	switch f.Kind {
 	case fault.KillEmpty, fault.KillKeep, fault.PowerLoss, fault.Restore:
-		if m.downs--; m.downs == 0 {
+		m.downFaults--
+		if m.downFaults == 0 {
 			m.start(m.server.Data, false)
-			m.note("up")
+			m.recordState("up")
 		}
 	case fault.Pause:
-		for _, run := range m.later {
+		for _, run := range m.onResume {
 			run()
 		}
-		m.stopped, m.later = false, nil
+		m.stopped, m.onResume = false, nil
 	case fault.Slow:
-		m.slow -= f.By
+		m.extraLatency -= f.By
 	case fault.Cut, fault.CutIn, fault.CutOut:
 		m.cuts.count(f.Kind, -1)
 	case fault.Failover:
-		m.before.retire()
+		m.formerMaster.terminate()
 	}
 }
 
-// retire ends the process. Connections are gone, and what waited in them.
-func (m *master) retire() {
-	m.downs++
+// terminate ends the server process. Its connections break, and the batches that waited in them are dropped.
+func (m *master) terminate() {
+	m.downFaults++
 	m.boot++
-	m.stopped, m.later = false, nil
+	m.stopped, m.onResume = false, nil
 	m.eachLink((*link).hangUp)
 }
 
 func (m *master) eachLink(do func(*link)) {
-	for _, l := range m.n.links {
-		if l.m == m {
+	for _, l := range m.network.links {
+		if l.master == m {
 			do(l)
 		}
 	}
 }
 
-// promote puts the replica of a master in its place, as a Sentinel does. That has what it had
-// been sent, and is another server. Clients hear of it one after the other, and until then the
-// master before it serves them: for a time the node is there twice.
+// promote replaces a master by its replica, as Sentinel does. The replica is a different server with a copy of the
+// master's current data. Each client switches to it at a random moment within the given time, and uses the former
+// master until then. So for a while two servers act as the same node.
 func (m *master) promote(within time.Duration) {
-	heir, now := *m, m.n.now()
-	heir.before, m.n.masters[m.number-1] = m, &heir
-	heir.start(m.server.Data.Clone(), true)
+	now := m.network.now()
+	replica := *m
+	replica.formerMaster = m
+	m.network.masters[m.number-1] = &replica
+	replica.start(m.server.Data.Clone(), true)
 	m.eachLink(func(l *link) {
-		hears := int64(fraction(m.n.plan.Seed, mix(uint64(l.p.number), l.first), uint64(now), 15) * float64(within) * 0.9)
-		l.at(now+hears, l.id, func() {
-			if !l.p.dead() {
+		switchDelay := int64(fraction(m.network.plan.Seed, mix(uint64(l.process.number), l.firstID), uint64(now), 15) * float64(within) * 0.9)
+		l.schedule(now+switchDelay, l.id, func() {
+			if !l.process.dead() {
 				l.hangUp()
-				l.m = &heir
+				l.master = &replica
 			}
 		})
 	})

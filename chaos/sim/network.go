@@ -14,80 +14,94 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// network is the fleet of modelled masters, and the events on the links to them. What
-// is not called from outside is called with the mutex of the world held.
+// network is the fleet of the tier sim: modelled masters, and the links to them. It is a discrete-event simulation.
+// Links put events into one sorted queue, and a single timer runs each event when it is due.
+//
+// The mutex of the world guards the network with its masters, links and batches. The entry points for the library, the
+// stage and the timer lock that mutex. All other methods expect it to be held.
 type network struct {
 	*world
-	timeout time.Duration // of a node
-	start   time.Time
-	slept   time.Duration // for how long the clients' machine has been suspended
-	masters []*master
-	links   []*link
-	traps   nemesis.Traps
-	ids     map[string]uint64 // of values: see identify
+	nodeTimeout time.Duration
+	start       time.Time
+	// suspendedFor is the total time for which the clients' machine has been suspended.
+	suspendedFor time.Duration
+	masters      []*master
+	links        []*link
+	traps        nemesis.Traps
+	// valueIDs maps the random value of each lock to a reproducible number (see identify).
+	valueIDs map[string]uint64
 
-	queue []*event // the next is the last
+	// queue has the pending events in reverse order, so the next event is the last element.
+	queue []*event
 	timer *time.Timer
-	last  int64 // when the last event ran
+	// lastEventAt is the time of the latest event that has run.
+	lastEventAt int64
 }
 
 func newNetwork(w *world) *network {
-	n := &network{world: w, start: time.Now(), ids: make(map[string]uint64)}
-	n.timeout = stage.NodeTimeout(w.plan.TTL)
-	n.timer = time.AfterFunc(math.MaxInt64/4, n.ring)
+	n := &network{world: w, start: time.Now(), valueIDs: make(map[string]uint64)}
+	n.nodeTimeout = stage.NodeTimeout(w.plan.TTL)
+	n.timer = time.AfterFunc(math.MaxInt64/4, n.runDueEvents)
 	for i := range w.plan.Nodes {
 		n.masters = append(n.masters, newMaster(n, i))
 		w.addrs = append(w.addrs, fmt.Sprintf("node%d:6379", i+1))
 	}
-	w.share = 1 + int(mix(w.plan.Seed, 5)%3)/2
+	w.clientsPerProcess = 1 + int(mix(w.plan.Seed, 5)%3)/2
 	return n
 }
 
 // now is the time since the world began, in ns.
 func (n *network) now() int64 { return int64(time.Since(n.start)) }
 
-// event is something that happens at a time.
+// event is a function call that is due at a simulated time. Events are ordered by at, then by scheduledAt, and then by
+// tie.
 type event struct {
-	at      int64
-	planned int64  // when: of two at the same time, what was planned first comes first
-	tie     uint64 // … and then this decides
-	run     func()
-	void    *bool // set if it is not worth waking for any more; may be nil
+	at          int64
+	scheduledAt int64
+	tie         uint64
+	run         func()
+	// obsolete may be nil. If it points to true, the event may be dropped before it is due, which saves a wake-up.
+	obsolete *bool
 }
 
 func (n *network) schedule(e *event) {
 	i, _ := slices.BinarySearchFunc(n.queue, e, func(a, b *event) int {
-		return cmp.Or(cmp.Compare(b.at, a.at), cmp.Compare(b.planned, a.planned), cmp.Compare(b.tie, a.tie))
+		return cmp.Or(cmp.Compare(b.at, a.at), cmp.Compare(b.scheduledAt, a.scheduledAt), cmp.Compare(b.tie, a.tie))
 	})
-	if n.queue = slices.Insert(n.queue, i, e); i == len(n.queue)-1 {
+	n.queue = slices.Insert(n.queue, i, e)
+	if i == len(n.queue)-1 {
 		n.timer.Reset(time.Duration(e.at - n.now()))
 	}
 }
 
-// ring runs the events that are due, and sets the timer for the next.
-func (n *network) ring() {
+// runDueEvents runs the events that are due, and sets the timer for the next.
+func (n *network) runDueEvents() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for now := n.now(); len(n.queue) > 0; {
 		e := n.queue[len(n.queue)-1]
-		if e.at > now && (e.void == nil || !*e.void) {
+		if e.at > now && (e.obsolete == nil || !*e.obsolete) {
 			n.timer.Reset(time.Duration(e.at - now))
 			return
 		}
-		switch n.queue = n.queue[:len(n.queue)-1]; {
+		n.queue = n.queue[:len(n.queue)-1]
+		switch {
 		case e.at > now:
-		case e.at <= n.last: // on the same link: no two goroutines shall wake at one moment
-			e.at = n.last + slots
+			// The event is obsolete.
+		case e.at <= n.lastEventAt:
+			// Another event has used this tick. This event moves to the next tick, so that no two goroutines wake
+			// together.
+			e.at = n.lastEventAt + tickPeriod
 			n.schedule(e)
 		default:
-			n.last = e.at
+			n.lastEventAt = e.at
 			e.run()
 		}
 	}
 }
 
-// outside makes an event of a call of foreign code, which is made without the mutex.
-func (n *network) outside(call func()) func() {
+// withoutMutex wraps a call into the library so that it can run as an event. The mutex is released during the call.
+func (n *network) withoutMutex(call func()) func() {
 	return func() {
 		n.mu.Unlock()
 		defer n.mu.Lock()
@@ -99,14 +113,15 @@ func (n *network) Begin(_ context.Context, f fault.Fault, number int) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if f.Kind != fault.Sleep {
-		n.masters[number-1].suffer(f)
+		n.masters[number-1].beginFault(f)
 		return nil
 	}
-	// The clock of a bubble cannot stand still for some, so that of the masters is ahead from now on.
-	n.slept += f.By
+	// The clock of a bubble cannot stop for the clients alone, so the clocks of the masters jump ahead instead.
+	n.suspendedFor += f.By
 	for _, m := range n.masters {
-		if m.before != nil {
-			m.before.retire() // its time beside the next master is over by now
+		if m.formerMaster != nil {
+			// The time for which a former master keeps serving has passed during the suspension.
+			m.formerMaster.terminate()
 		}
 	}
 	return nil
@@ -115,7 +130,7 @@ func (n *network) Begin(_ context.Context, f fault.Fault, number int) error {
 func (n *network) End(_ context.Context, f fault.Fault, number int) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.masters[number-1].recover(f)
+	n.masters[number-1].endFault(f)
 	return nil
 }
 
@@ -130,13 +145,14 @@ func (n *network) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
 	}
 }
 
-// reached begins the faults that wait for a request of this batch, before or after it is
-// executed, and says whether there were any. A master that was replaced has none: nobody would heal it.
-func (n *network) reached(b *batch, after bool) (sprung bool) {
-	if len(n.traps) == 0 || b.extra {
+// triggerFaults begins the armed faults that wait for a request of this batch, and reports whether there were any. The
+// argument after says whether the batch has been executed. A replaced master triggers no fault, because End heals only
+// the current master.
+func (n *network) triggerFaults(b *batch, after bool) (triggered bool) {
+	if len(n.traps) == 0 || b.isDuplicate {
 		return false
 	}
-	m := b.conn.m
+	m := b.conn.master
 	for _, words := range b.commands {
 		c, _ := node.ParseCommand(words)
 		for _, req := range c.Requests {
@@ -145,28 +161,28 @@ func (n *network) reached(b *batch, after bool) (sprung bool) {
 				if t == nil {
 					break
 				}
-				m.suffer(t.Fault)
+				m.beginFault(t.Fault)
 				t.Hit(m.number)
-				sprung = true
+				triggered = true
 			}
 		}
 	}
-	return sprung
+	return triggered
 }
 
-// roundTrip is the mean of the slowest link. A request may wait as long again for the batch
-// before it, but a call needs neither the slowest link nor that wait for each of its requests.
+// roundTrip returns the mean round-trip time of the slowest link. A request may wait another round trip for the
+// previous batch. That wait is left out, because not every request of a call waits, or needs the slowest link.
 func (n *network) roundTrip() time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	slowest := 0.0
 	for _, l := range n.links {
-		slowest = max(slowest, l.weather.base)
+		slowest = max(slowest, l.conditions.meanLatency)
 	}
 	return time.Duration(2 * slowest)
 }
 
-func (n *network) scripts(context.Context) (list []int64, _ error) {
+func (n *network) scriptCounts(context.Context) (list []int64, _ error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, m := range n.masters {
@@ -175,11 +191,11 @@ func (n *network) scripts(context.Context) (list []int64, _ error) {
 	return list, nil
 }
 
-func (n *network) left(context.Context) (keys []string, _ error) {
+func (n *network) leftoverKeys(context.Context) (keys []string, _ error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, m := range n.masters {
-		keys = append(keys, m.held("")...)
+		keys = append(keys, m.heldKeys("")...)
 	}
 	return keys, nil
 }

@@ -9,40 +9,43 @@ import (
 	"time"
 )
 
-// pipe is one connection of a process to an embedded node.
+// pipe is one connection from a process to an embedded node. It applies the faults of the process: traffic is held back
+// while the process is stopped, and dropped if the process is killed or partitioned.
 type pipe struct {
 	net.Conn
-	s       *stack
-	p       *process
+	stack   *stack
+	process *process
 	node    int
 	once    sync.Once
 	closed  chan struct{}
-	in, out bool // requests were lost, or replies: none comes through any more
+	// dropsRequests and dropsReplies stay true once they are set, because a stream cannot continue after a gap.
+	dropsRequests, dropsReplies bool
 	// unansweredSince is when scripts were first written after the last read. It is zero if none were.
 	unansweredSince time.Time
 }
 
-// eval is in each command that runs a script, and in hardly anything else.
+// eval occurs in each command that runs a script, and in hardly any other traffic.
 var eval = []byte("\r\neval")
 
-// Write keeps what a stopped process writes for later, and throws away what leads nowhere.
+// Write holds the data back while the process is stopped, and discards it if the process is killed or cut off.
 func (c *pipe) Write(b []byte) (int, error) {
-	c.p.w.mu.Lock()
-	c.s.sent[c.node-1] += int64(bytes.Count(b, eval))
-	c.in = c.in || c.p.dead() || c.p.cuts[c.node].in > 0
-	passes := !c.in && c.p.gate == nil
+	c.process.world.mu.Lock()
+	c.stack.scriptsSent[c.node-1] += int64(bytes.Count(b, eval))
+	c.dropsRequests = c.dropsRequests || c.process.dead() || c.process.cuts[c.node].in > 0
+	passes := !c.dropsRequests && c.process.resumed == nil
 	if passes && bytes.Contains(b, eval) {
 		c.countBatch()
 	}
-	if !c.in && !passes {
+	if !c.dropsRequests && !passes {
 		kept := bytes.Clone(b)
-		c.p.later = append(c.p.later, func(int) {
-			if !c.p.dead() {
-				_, _ = c.Conn.Write(kept) // whoever reads finds out
+		c.process.onResume = append(c.process.onResume, func(int) {
+			if !c.process.dead() {
+				// If the connection is broken, the next Read reports that.
+				_, _ = c.Conn.Write(kept)
 			}
 		})
 	}
-	c.p.w.mu.Unlock()
+	c.process.world.mu.Unlock()
 	if passes {
 		return c.Conn.Write(b)
 	}
@@ -50,34 +53,34 @@ func (c *pipe) Write(b []byte) (int, error) {
 }
 
 // countBatch counts a write of scripts if it follows an unanswered batch. Writes of one moment may be parts of one
-// batch. (With w.mu held.)
+// batch. The caller must hold world.mu.
 func (c *pipe) countBatch() {
 	if c.unansweredSince.IsZero() {
 		c.unansweredSince = time.Now()
 	} else if time.Now().After(c.unansweredSince) {
-		c.p.w.seen[seenFollower]++
+		c.process.world.seen[seenFollower]++
 	}
 }
 
-// Read lets a stopped process wait for what has come, and does not find what was lost.
+// Read blocks while the process is stopped, and discards the replies if the process is killed or cut off.
 func (c *pipe) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	for {
-		c.p.w.mu.Lock()
-		c.out = c.out || c.p.dead() || c.p.cuts[c.node].out > 0
+		c.process.world.mu.Lock()
+		c.dropsReplies = c.dropsReplies || c.process.dead() || c.process.cuts[c.node].out > 0
 		c.unansweredSince = time.Time{}
-		lost, gate := c.out, c.p.gate
-		c.p.w.mu.Unlock()
+		lost, resumed := c.dropsReplies, c.process.resumed
+		c.process.world.mu.Unlock()
 		switch {
 		case lost && err == nil:
 			n, err = c.Conn.Read(b)
 		case lost:
 			return 0, err
-		case gate == nil:
+		case resumed == nil:
 			return n, err
 		default:
 			select {
-			case <-gate:
+			case <-resumed:
 			case <-c.closed:
 				return 0, net.ErrClosed
 			}
@@ -90,7 +93,7 @@ func (c *pipe) Close() error {
 	return c.Conn.Close()
 }
 
-// SyscallConn is what go-redis asks whether an idle connection is still open.
+// SyscallConn lets go-redis check whether an idle connection is still open.
 func (c *pipe) SyscallConn() (syscall.RawConn, error) {
 	if s, ok := c.Conn.(syscall.Conn); ok {
 		return s.SyscallConn()

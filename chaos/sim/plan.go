@@ -8,15 +8,16 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// unreal is what embedded nodes cannot suffer: they have no clock of their own, no Sentinel,
-// and no disk that could lose what was written to it.
-var unreal = []fault.Kind{fault.Jump, fault.PowerLoss, fault.Failover, fault.Sleep}
+// modelOnlyKinds are the faults that cannot be applied to embedded nodes. Those nodes have no clock of their own, no
+// Sentinel, and no disk that could lose writes.
+var modelOnlyKinds = []fault.Kind{fault.Jump, fault.PowerLoss, fault.Failover, fault.Sleep}
 
-// Kinds are the faults of a tier. Only stack has a client library for those of rented endpoints, and nodes that evict.
+// Kinds returns the kinds of faults that a tier supports. Only the tier stack has evictions, and the faults of hosted
+// endpoints, which need a real client library.
 func Kinds(tier string) []fault.Kind {
 	kinds := slices.DeleteFunc(fault.Kinds(), fault.Kind.OfCluster)
 	if tier == "stack" {
-		return slices.DeleteFunc(kinds, func(k fault.Kind) bool { return slices.Contains(unreal, k) })
+		return slices.DeleteFunc(kinds, func(k fault.Kind) bool { return slices.Contains(modelOnlyKinds, k) })
 	}
 	return slices.DeleteFunc(kinds, func(k fault.Kind) bool { return k.Hosted() || k == fault.Evict })
 }
@@ -32,8 +33,8 @@ func StackPlan(seed uint64) fault.Plan {
 	return SwarmPlan("stack", seed)
 }
 
-// HostedPlan makes the plan of a seed for the tier stack in which leaders are elected on rented endpoints. Its TTL is
-// long enough for several polls of a waiter, and a probe of a node that is left out, to fall into most faults.
+// HostedPlan makes the plan of a seed for the tier stack in which leaders are elected on hosted endpoints. The TTL is
+// long enough that most faults span several polls of a waiter, and a probe of a node that the client considers down.
 func HostedPlan(seed uint64) fault.Plan {
 	ttl := time.Second + fault.NewDice(seed, 20).Upto(3*time.Second).Truncate(time.Millisecond)
 	return stage.HostedPlan("stack", seed, ttl)
@@ -45,8 +46,8 @@ type draft struct {
 	fault.Dice
 }
 
-// SwarmPlan makes a plan for the tier sim or stack out of a random subset of everything: a work, some features, a
-// length of locks, settings of the nodes, and some episodes of faults.
+// SwarmPlan makes a plan for the tier sim or stack from a random subset of what the suite offers: a workload, some
+// features, a length of locks, settings of the nodes, and some episodes of faults.
 //
 // Leaving things out matters as much as combining them. A holder that dies blocks its name, and a lossy network
 // excuses any delay, so a plan with everything would show little.
@@ -70,7 +71,7 @@ func SwarmPlan(tier string, seed uint64) fault.Plan {
 	return d.Plan
 }
 
-// FindPlan returns the first SwarmPlan that is wanted, from a seed on.
+// FindPlan tries the seeds from seed upwards, and returns the first SwarmPlan that isWanted accepts.
 func FindPlan(tier string, seed uint64, isWanted func(fault.Plan) bool) fault.Plan {
 	for ; ; seed++ {
 		if p := SwarmPlan(tier, seed); isWanted(p) {
@@ -112,7 +113,7 @@ func (d *draft) setTTL(ttl time.Duration) {
 	d.MaxTTL = d.TTL
 }
 
-// drawLockLength gives some plans long locks, and some leases of an hour.
+// drawLockLength gives half of the plans long locks. In half of those plans, the long locks are leases of an hour.
 func (d *draft) drawLockLength() {
 	if d.OneIn(2) {
 		return
@@ -123,13 +124,14 @@ func (d *draft) drawLockLength() {
 	}
 	d.LongTTL = time.Hour
 	d.Leases = true
-	d.Share = 1   // A ledger belongs to one Locker, which a fault of its only client ends.
+	// Each client gets its own Locker and ledger, so that a fault of one client ends no other client's leases.
+	d.Share = 1
 	d.Calm = true // A request that arrives twice would set a released lease again.
 	d.Plan = d.WithWork(fault.Pick(d.Dice, "", "", "shared", "permits", "sets"))
 }
 
-// addLongLocks makes the clients take long locks (R19), beside some more that do not. The TTL becomes some seconds, so
-// that a client finds a restarted node well within a quarantine.
+// addLongLocks makes the clients take long locks (R19), and adds some clients that take short ones. The TTL becomes
+// several seconds, so that a client notices a restarted node well within its quarantine.
 func (d *draft) addLongLocks() {
 	d.setTTL(d.Between(4*time.Second, 5*time.Second))
 	d.Clients += fault.ShortClients
@@ -149,17 +151,19 @@ func (d *draft) drawFeatures() {
 	}
 }
 
-// add has a fault hit some nodes, for a twentieth of a TTL and up to so much longer, if it lasts at all.
-func (d *draft) add(kind fault.Kind, at, upto time.Duration, nodes ...int) (ends time.Duration) {
+// add adds a fault of the given nodes, and returns when it ends. Unless the fault is instantaneous, it lasts a
+// twentieth of the TTL plus a random time of at most maxExtra.
+func (d *draft) add(kind fault.Kind, at, maxExtra time.Duration, nodes ...int) (ends time.Duration) {
 	f := fault.Fault{At: at, Kind: kind, Nodes: fault.Sorted(nodes)}
 	if !kind.Instant() {
-		f.For = d.TTL/20 + d.Upto(upto)
+		f.For = d.TTL/20 + d.Upto(maxExtra)
 	}
 	d.addFaults(f)
 	return f.At + f.For
 }
 
-// addFaults adds faults to the plan. It leaves out those that hit nothing, as with a minority of one node.
+// addFaults adds faults to the plan. It skips a fault that needs nodes and has none, such as a fault of a minority in a
+// fleet of one node.
 func (d *draft) addFaults(faults ...fault.Fault) {
 	for _, f := range faults {
 		needsNodes := f.On == nil && !f.Kind.OfClient() || f.Kind == fault.Part
@@ -169,5 +173,5 @@ func (d *draft) addFaults(faults ...fault.Fault) {
 	}
 }
 
-// minority is how many nodes may fail without taking the majority along.
+// minority returns how many nodes may fail while a majority remains.
 func (d *draft) minority() int { return (d.Nodes - 1) / 2 }

@@ -23,7 +23,8 @@ func TestSwarmPlansCanBeSavedAndRead(t *testing.T) {
 	}
 }
 
-// The long run counts the pairs that were really met. This shows much sooner that a change has ruled one out.
+// A long chaos run counts the pairs that were really exercised. This test shows much sooner that a change has made a
+// pair impossible to draw.
 func TestSeedsCombineEachFeatureWithEachFault(t *testing.T) {
 	for _, tier := range []string{"sim", "stack"} {
 		unmet := check.PossiblePairs(tier, Kinds(tier), RoutineKinds())

@@ -8,8 +8,9 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// excusePrunedCopies spares a Locker the check for leftovers on a master where this batch has pruned one of its
-// values. Another client has copied that lock just as it was released, and such a copy is left to expire (R19).
+// excusePrunedCopies exempts a Locker from the check for leftover keys on a master if this batch has pruned one of the
+// Locker's values there. That happens when another client has copied a lock just as it was released. Such a copy is
+// left to expire (R19).
 func (b *batch) excusePrunedCopies() {
 	source, hash := wire.ScriptOf(protocol.OpCopyLongLocks)
 	for _, words := range b.commands {
@@ -26,9 +27,9 @@ func (b *batch) excusePrunedCopies() {
 }
 
 func (b *batch) excuseHolder(value string) {
-	for _, l := range b.n.links {
-		if l.m == b.conn.m && l.locker != "" && strings.HasPrefix(value, l.locker) {
-			l.ill = true
+	for _, l := range b.network.links {
+		if l.master == b.conn.master && l.lockerID != "" && strings.HasPrefix(value, l.lockerID) {
+			l.mayLeaveKeys = true
 		}
 	}
 }

@@ -7,21 +7,23 @@ import (
 	"sync"
 )
 
-// Under -race the process has one processor while there is any bubble: package racecrash has
-// the reason. That package takes the others for good, which the tests of users would suffer from.
+// Under the race detector, GOMAXPROCS is 1 while any bubble runs. Package racecrash explains why. That package is not
+// imported here because it lowers GOMAXPROCS permanently, which would slow down the tests of users.
 func init() {
 	var mu sync.Mutex
 	var bubbles, processors int
-	alone = func() func() {
+	limitProcessors = func() func() {
 		mu.Lock()
 		defer mu.Unlock()
-		if bubbles++; bubbles == 1 {
+		bubbles++
+		if bubbles == 1 {
 			processors = runtime.GOMAXPROCS(1)
 		}
 		return func() {
 			mu.Lock()
 			defer mu.Unlock()
-			if bubbles--; bubbles == 0 {
+			bubbles--
+			if bubbles == 0 {
 				runtime.GOMAXPROCS(processors)
 			}
 		}

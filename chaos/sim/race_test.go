@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// Whoever imports the suite keeps his processors, but for the time of bubbles.
+// A program that imports the suite keeps its GOMAXPROCS, except while a bubble runs.
 func TestProcessors(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(3))
-	first, second := alone(), alone()
+	first, second := limitProcessors(), limitProcessors()
 	first()
 	during := runtime.GOMAXPROCS(0)
 	if second(); during != 1 || runtime.GOMAXPROCS(0) != 3 {

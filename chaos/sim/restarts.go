@@ -6,9 +6,9 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// This file has the episodes in which nodes lose their data, or may have.
+// This file has the episodes in which nodes restart or lose their data.
 
-// restartKind draws how a node loses its data, or does not.
+// restartKind draws a kind of fault after which a node may have lost data.
 func (d *draft) restartKind() fault.Kind {
 	kinds := []fault.Kind{fault.KillEmpty, fault.KillEmpty, fault.Flush, fault.KillKeep}
 	if d.Tier == "sim" {
@@ -20,10 +20,10 @@ func (d *draft) restartKind() fault.Kind {
 	return fault.Pick(d.Dice, kinds...)
 }
 
-// most draws a majority of the nodes, or more.
-func (d *draft) most() []int { return d.Order(d.Nodes)[:d.Nodes/2+1+d.IntN((d.Nodes+1)/2)] }
+// drawMajority draws a majority of the nodes, or more.
+func (d *draft) drawMajority() []int { return d.Order(d.Nodes)[:d.Nodes/2+1+d.IntN((d.Nodes+1)/2)] }
 
-// missFirstGrants keeps the first requests from a minority, so that some locks are on a bare majority.
+// missFirstGrants drops the first requests to a minority of the nodes, so that some locks are on a bare majority.
 func (d *draft) missFirstGrants() (ends time.Duration) {
 	return d.add(fault.CutIn, 0, d.TTL, d.Order(d.Nodes)[:d.minority()]...)
 }
@@ -36,7 +36,8 @@ func (d *draft) restartInTurn(at time.Duration) (ends time.Duration) {
 	return d.inTurn(d.restartKind(), at, d.drawPause())
 }
 
-// emptyInTurn empties each node when the one before votes again. Only their copies can keep a long lock through that.
+// emptyInTurn empties the nodes one at a time, each after the previous node votes again. A long lock survives that only
+// if each catch-up copies it.
 func (d *draft) emptyInTurn(at time.Duration) (ends time.Duration) {
 	d.LongTTL = max(d.LongTTL, 12*d.TTL)
 	return d.inTurn(fault.Pick(d.Dice, fault.KillEmpty, fault.Flush), at, catchUpTime(d.Plan)+d.TTL/4)
@@ -50,7 +51,7 @@ func (d *draft) drawPause() time.Duration {
 	return fault.Pick(d.Dice, hasty, brisk, brisk, brisk, patient)
 }
 
-// inTurn does a fault to one node after the other, with a pause after each.
+// inTurn applies a fault to one node after the other, with a pause after each.
 func (d *draft) inTurn(kind fault.Kind, at, pause time.Duration) (ends time.Duration) {
 	for _, n := range d.Order(d.Nodes) {
 		ends = d.add(kind, at, d.TTL/8, n)
@@ -68,10 +69,11 @@ func (d *draft) restoreInTurn(at time.Duration) (ends time.Duration) {
 // catchUpTime is how long after a loss of data a node has ended its quarantine, and has copied the long locks.
 func catchUpTime(p fault.Plan) time.Duration { return 3 * p.Longest() / 2 }
 
-// restartMost restarts a majority at once, or all nodes. When their quarantine is over names must be had again.
+// restartMost restarts at least a majority of the nodes at once. Locks must be available again after the quarantine.
 func (d *draft) restartMost(at time.Duration) (ends time.Duration) {
-	most := d.most()
-	others := fault.KillKeep // They keep the long locks, so that the first has to get a copy.
+	most := d.drawMajority()
+	// The other nodes keep the long locks, so that the first node has to copy them.
+	others := fault.KillKeep
 	if d.LongTTL == 0 {
 		others = fault.Pick(d.Dice, fault.Flush, fault.KillEmpty, fault.KillKeep)
 	}
@@ -79,26 +81,28 @@ func (d *draft) restartMost(at time.Duration) (ends time.Duration) {
 	return d.add(d.restartKind(), at+d.Upto(d.TTL/4), d.TTL/4, most[0]) + 2*d.MaxTTL + time.Second
 }
 
-// forgetBehindHolders empties all nodes while most clients with long locks are cut off. These come back when the
-// quarantine is over, and must learn of a loss all the same.
-func (d *draft) forgetBehindHolders(at time.Duration) (ends time.Duration) {
-	return d.behindHolders(fault.KillEmpty, at)
+// forgetWithHoldersCutOff empties all nodes while most clients with long locks are cut off. Those clients reconnect
+// only after the quarantine, and must still learn that their locks are lost.
+func (d *draft) forgetWithHoldersCutOff(at time.Duration) (ends time.Duration) {
+	return d.withHoldersCutOff(fault.KillEmpty, at)
 }
 
-// evictBehindHolders fills the memory of all nodes while most clients with long locks are cut off. So the nodes have to
-// keep these locks without their holders' help.
-func (d *draft) evictBehindHolders(at time.Duration) (ends time.Duration) {
-	return d.behindHolders(fault.Evict, at)
+// evictWithHoldersCutOff fills the memory of all nodes while most clients with long locks are cut off. So the nodes
+// have to keep these locks without their holders' help.
+func (d *draft) evictWithHoldersCutOff(at time.Duration) (ends time.Duration) {
+	return d.withHoldersCutOff(fault.Evict, at)
 }
 
-// behindHolders does a fault to all nodes, and cuts all contenders but one off until the nodes vote again.
-func (d *draft) behindHolders(kind fault.Kind, at time.Duration) (ends time.Duration) {
-	d.LongTTL = max(d.LongTTL, 8*d.TTL) // A shorter lock would be over by then.
+// withHoldersCutOff applies a fault to all nodes, and cuts off all contenders but one until the nodes vote again.
+func (d *draft) withHoldersCutOff(kind fault.Kind, at time.Duration) (ends time.Duration) {
+	// A shorter lock would expire before the nodes vote again.
+	d.LongTTL = max(d.LongTTL, 8*d.TTL)
 	d.Share = 1
-	d.Calm = true // A lossy network would excuse a holder that is not told.
+	// A lossy network would excuse a holder that does not learn of its loss.
+	d.Calm = true
 	back := d.add(kind, at+d.TTL/8, d.TTL/8, d.Order(d.Nodes)...) + catchUpTime(d.Plan)
 	for i, client := range d.contenders()[1:] {
-		from := at + apart(i)
+		from := at + stagger(i)
 		d.addFaults(fault.Fault{At: from, For: back - at, Kind: fault.Part, Client: client, Nodes: fault.Sorted(d.Order(d.Nodes))})
 	}
 	return back + 3*d.TTL
@@ -106,10 +110,10 @@ func (d *draft) behindHolders(kind fault.Kind, at time.Duration) (ends time.Dura
 
 // evictMost fills the memory of a majority at once, as a large write to all nodes does.
 func (d *draft) evictMost(at time.Duration) (ends time.Duration) {
-	return d.add(fault.Evict, at, 0, d.most()...) + catchUpTime(d.Plan)
+	return d.add(fault.Evict, at, 0, d.drawMajority()...) + catchUpTime(d.Plan)
 }
 
-// restartBesideSilence restarts one node while so many are silent that it cannot get a copy.
+// restartBesideSilence restarts one node while so many others are silent that its catch-up cannot copy the long locks.
 func (d *draft) restartBesideSilence(at time.Duration) (ends time.Duration) {
 	nodes := d.Order(d.Nodes)
 	length := d.Between(2*d.TTL, 6*d.TTL)
@@ -123,12 +127,13 @@ func (d *draft) silence(at, length time.Duration, nodes []int) fault.Fault {
 	return fault.Fault{At: at, For: length, Kind: fault.Pick(d.Dice, fault.Cut, fault.CutIn, fault.Pause), Nodes: fault.Sorted(nodes)}
 }
 
-// forgetBetweenSilences silences a minority, lets one of the others forget, and when that has caught up silences
-// another minority. A lock that the first majority has granted is known to none of those that may grant the next,
-// but to the one that forgot: only its floor keeps its tokens above.
+// forgetBetweenSilences silences a minority, and then lets one of the other nodes lose its data. After that node's
+// catch-up it silences a different minority. The majorities before and after may then overlap only in the node that
+// lost its data, so only that node's token floor keeps the tokens rising.
 func (d *draft) forgetBetweenSilences(at time.Duration) (ends time.Duration) {
 	if d.Work != fault.CronWork {
-		d.Names = 4 + d.IntN(8) // With few locks a name, not every node knows of the last.
+		// With many names each is locked seldom, so some nodes miss its latest token.
+		d.Names = 4 + d.IntN(8)
 	}
 	nodes := d.Order(d.Nodes)
 	few := d.minority()
@@ -139,12 +144,13 @@ func (d *draft) forgetBetweenSilences(at time.Duration) (ends time.Duration) {
 	return after.At + after.For
 }
 
-// failOverUnderHolder has a client that holds for long rely on a node whose replica is promoted, since it does not
-// reach some others. The rest may still use the master before it (R9).
+// failOverUnderHolder cuts a long-holding client off from a minority, and then fails over one of the nodes on which the
+// client depends. Other clients may still use the former master (R9).
 func (d *draft) failOverUnderHolder(at time.Duration) (ends time.Duration) {
 	nodes := d.Order(d.Nodes)
 	few := d.minority()
-	d.Clients = max(d.Clients, 4) // The second and the fourth hold for long.
+	// The second and the fourth client hold their locks for several TTLs.
+	d.Clients = max(d.Clients, 4)
 	d.addFaults(
 		fault.Fault{At: at, For: 4 * d.TTL, Kind: fault.Part, Client: 2, Nodes: fault.Sorted(nodes[:few])},
 		fault.Fault{At: at + d.Between(d.TTL/2, d.TTL*3/2), For: d.Between(d.TTL, 2*d.TTL), Kind: fault.Failover, Nodes: []int{nodes[few]}})

@@ -1,17 +1,22 @@
-// Package sim plays plans in simulated time, in a synctest bubble: clients in processes
-// that are stopped, parted and killed, on a fleet of one of two kinds.
+// Package sim plays plans in simulated time, in a synctest bubble. Clients run in simulated processes, which faults can
+// stop, partition and kill. The tier of the plan selects one of two kinds of fleet.
 //
-// The tier "stack" has go-redis and the Lua scripts on embedded nodes, over connections that
-// are no sockets. A plan gives the same faults in the same order and the same verdict again,
-// but not the same history: the scheduler of goroutines has a say there.
+// The tier "stack" runs go-redis and the Lua scripts on embedded nodes, over in-memory connections. Replaying a plan
+// gives the same faults in the same order and the same verdict. The history may differ, because it depends on the
+// goroutine scheduler.
 //
-// The tier "sim" has the masters of package model, with clocks, disks and replicas, behind
-// networks with weather. There a plan always gives the same history, which needs care, since
-// goroutines that wake at the same time run in no certain order. So nothing is drawn from a
-// sequence: what befalls a batch is a hash of the seed, the link and the time. All events of
-// the network happen one after the other, each at a nanosecond that no other link has. What
-// a client sends at one moment is put in order (see turns). And the random values of locks,
-// which differ from run to run, go into nothing.
+// The tier "sim" runs the masters of package model, with clocks, disks and replicas, on a network that delays, loses
+// and duplicates packets. It aims to give the same history in each replay of a plan. Goroutines that wake at the
+// same time run in random order, so the tier follows four rules:
+//
+//   - The network uses no sequence of random numbers. A hash of the seed, the link and the time decides what
+//     happens to a batch.
+//   - Network events run one at a time, each at a nanosecond that is reserved for its link.
+//   - Requests that a client sends at the same moment are sorted (see orderedNode).
+//   - No decision depends on the random values of locks, which differ from run to run.
+//
+// Some differences between replays remain, for example in tokens, in the choice among free permits, and in the timing
+// of detached locks.
 package sim
 
 import (
@@ -33,15 +38,16 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Result is what became of a plan.
+// Result is the outcome of playing a plan. Its records are sorted by the time at which they end.
 type Result struct {
-	stage.Result                // with records in order of their ends
-	Seen         map[string]int // what the run went through that its history does not show
+	stage.Result
+	// Seen counts events of the run that the history does not show, such as lost batches.
+	Seen map[string]int
 }
 
 // Run plays a plan in a bubble of its own, on the fleet of its tier.
 func Run(t *testing.T, p fault.Plan) (r Result) {
-	defer alone()()
+	defer limitProcessors()()
 	synctest.Test(t, func(*testing.T) {
 		w := newWorld(p)
 		r.Header, r.Err = w.run()
@@ -53,7 +59,8 @@ func Run(t *testing.T, p fault.Plan) (r Result) {
 	return r
 }
 
-// byEnd is an order of all records: goroutines add those of one moment in any.
+// byEnd orders records by the time at which they end. Simultaneous records arrive in random order, so ties are broken
+// by content.
 func byEnd(a, b history.Record) int {
 	return cmp.Or(
 		cmp.Compare(max(a.Return, a.Call, a.Freed), max(b.Return, b.Call, b.Freed)),
@@ -63,43 +70,57 @@ func byEnd(a, b history.Record) int {
 	)
 }
 
-// alone is what a bubble needs of the process until end is called: see race.go.
-var alone = func() (end func()) { return func() {} }
+// limitProcessors prepares the Go runtime for a bubble, and returns a function that undoes the change. It does nothing
+// unless the race detector is on (see race.go).
+var limitProcessors = func() (end func()) { return func() {} }
 
-// fleet is the nodes of a world and the ways to them.
+// fleet is the nodes of a world and the connections to them. The type network implements it for the tier sim, and the
+// type stack for the tier stack.
 type fleet interface {
 	nemesis.Victim
-	// connect makes the Locker of l, and says what is to be done when that is closed.
+	// connect creates the Locker for l. The caller must call closed after closing that Locker, or if connect fails.
 	connect(l *locker, opts []redlock.Option) (_ *redlock.Locker, closed func(), _ error)
-	left(context.Context) ([]string, error)
-	scripts(context.Context) ([]int64, error)
+	// leftoverKeys lists the keys that should be gone at the end of a run.
+	leftoverKeys(context.Context) ([]string, error)
+	// scriptCounts returns the number of script calls so far, by node.
+	scriptCounts(context.Context) ([]int64, error)
+	// roundTrip returns the usual round-trip time to the slowest node.
 	roundTrip() time.Duration
 	close()
 }
 
-// world is all that is simulated, and the nemesis.Victim of its plan.
+// world is one simulation: a fleet, the client processes, and the store that their locks protect. It is the
+// nemesis.Victim of its plan. It applies the faults of clients itself, and passes the faults of nodes to the fleet.
 type world struct {
 	fleet
-	plan     fault.Plan
-	addrs    []string // of the nodes
-	share    int      // clients with one process, unless the plan says
-	store    *workload.Memory
-	operator *locker
-	seen     map[string]int // see Result
+	plan fault.Plan
+	// addrs has the address of each node.
+	addrs []string
+	// clientsPerProcess is chosen by the fleet, unless the plan sets Share.
+	clientsPerProcess int
+	store             *workload.Memory
+	operator          *locker
+	// seen becomes Result.Seen.
+	seen map[string]int
 
-	mu      sync.Mutex   // also of the fleet, and of all processes
-	log     *history.Log // nil before the run
-	ctx     context.Context
-	crew    map[int]*process // the last of each number
-	born    int              // clients in all
-	opened  int              // Lockers in all, also those that could not connect
-	lockers []*locker
-	errs    []error
-	wg      sync.WaitGroup
+	// mu guards the fields below, and also the state of the fleet and of all processes.
+	mu sync.Mutex
+	// log is nil until the fleet has been bootstrapped.
+	log *history.Log
+	ctx context.Context
+	// processes has the latest process of each number. A replacement takes the number of its predecessor.
+	processes map[int]*process
+	// clientsStarted counts all clients, including replacements.
+	clientsStarted int
+	// lockersOpened counts all Lockers, including those that could not connect.
+	lockersOpened int
+	lockers       []*locker
+	errs          []error
+	wg            sync.WaitGroup
 }
 
 func newWorld(p fault.Plan) *world {
-	return &world{plan: p, store: &workload.Memory{Checks: p.Fencing}, crew: make(map[int]*process), seen: make(map[string]int)}
+	return &world{plan: p, store: &workload.Memory{Checks: p.Fencing}, processes: make(map[int]*process), seen: make(map[string]int)}
 }
 
 func (w *world) run() (h history.Header, err error) {
@@ -108,7 +129,7 @@ func (w *world) run() (h history.Header, err error) {
 	} else if w.fleet, err = newStack(w); err != nil {
 		return h, err
 	}
-	defer w.end()
+	defer w.shutDown()
 	ctx, own := context.Background(), w.newProcess(0)
 	if w.operator, err = own.open(); err != nil {
 		return h, err
@@ -118,40 +139,44 @@ func (w *world) run() (h history.Header, err error) {
 	}
 	w.mu.Lock()
 	if n, ok := w.fleet.(*network); ok {
-		// Bootstrap starts tokens a minute ahead, which is longer than most plans. The clocks of
-		// clients decide tokens only in an older fleet, so that is what the model starts as.
+		// Bootstrap sets the token floor a minute ahead, which is longer than most plans last. Lowering the floor
+		// simulates an older fleet, in which the clocks of the clients determine the tokens.
 		for _, m := range n.masters {
 			m.server.LowerFloor(time.Minute)
 		}
 	}
-	w.log, w.share = history.NewLog(nil), cmp.Or(w.plan.Share, w.share)
+	w.log = history.NewLog(nil)
+	w.clientsPerProcess = cmp.Or(w.plan.Share, w.clientsPerProcess)
 	w.mu.Unlock()
 	s := stage.Stage{
 		Plan: w.plan, Target: w, Store: w.store, Log: w.log, Work: w.work, Fresh: w.operator,
-		Left: w.left, Visitor: own.visitor, Scripts: w.scripts, Audit: w.audit,
+		Left: w.leftoverKeys, Visitor: own.openCloser, Scripts: w.scriptCounts, Audit: w.audit,
 	}
-	s.Plan.Share = w.share // The history has to say which clients a fault of one of them hits.
+	// A fault hits all clients of a process, so the history has to say which clients share one.
+	s.Plan.Share = w.clientsPerProcess
 	r := s.Play(ctx)
 	r.Header.RoundTrip = w.roundTrip()
 	r.Header.ClockSkew = clockSkew(w.plan)
 	if w.plan.Tier == "stack" {
 		r.Header.Server = "miniredis"
 	} else {
-		r.Header.Progress = fair(w.plan)
+		r.Header.Progress = hasReliableLinks(w.plan)
 	}
 	return r.Header, errors.Join(append(w.errs, r.Err)...)
 }
 
-// end closes all, so that the bubble can end.
-func (w *world) end() {
-	for _, l := range w.lockers { // nobody makes any more
+// shutDown closes all Lockers and the fleet, so that the bubble can end.
+func (w *world) shutDown() {
+	// No Locker is opened after the run, so the list can be read without the mutex.
+	for _, l := range w.lockers {
 		_ = l.Close()
 	}
-	time.Sleep(time.Second) // those that were killed close by themselves
+	// The Lockers of killed processes may still be closing in the background.
+	time.Sleep(time.Second)
 	w.close()
 }
 
-// record adds what happens now to the history, once there is one. (With w.mu held.)
+// record adds a record with the current time to the history, if the history has begun. The caller must hold w.mu.
 func (w *world) record(r history.Record) {
 	if w.log != nil {
 		r.Call = w.log.Now()
@@ -162,13 +187,13 @@ func (w *world) record(r history.Record) {
 func (w *world) Begin(ctx context.Context, f fault.Fault, node int) error {
 	switch {
 	case f.Kind == fault.SetMaxTTL:
-		// It is given once: where a node does not answer, the fleet stays as that leaves it,
-		// changed on some nodes or on none, which must be safe too.
+		// The change is not retried. If nodes do not answer, the new MaxTTL may be on only some nodes or on none, and
+		// that state must be safe too.
 		if _, err := w.operator.SetMaxTTL(ctx, f.By); !errors.Is(err, redlock.ErrNoQuorum) {
 			return err
 		}
 	case f.Client > 0:
-		w.befall(f, 1)
+		w.applyClientFault(f, 1)
 	default:
 		return w.fleet.Begin(ctx, f, node)
 	}
@@ -179,6 +204,6 @@ func (w *world) End(ctx context.Context, f fault.Fault, node int) error {
 	if f.Client == 0 {
 		return w.fleet.End(ctx, f, node)
 	}
-	w.befall(f, -1)
+	w.applyClientFault(f, -1)
 	return nil
 }

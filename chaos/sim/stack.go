@@ -19,12 +19,15 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// stack is the fleet of embedded nodes.
+// stack is the fleet of the tier stack. Its embedded nodes run the real Lua scripts, and clients reach them with
+// go-redis through pipes.
 type stack struct {
 	procs.Nodes
-	w       *world
-	sent    []int64 // scripts, by node
-	backups [][]any // by node: what saveLua has returned
+	world *world
+	// scriptsSent counts the script calls, by node.
+	scriptsSent []int64
+	// backups has the last result of saveLua, by node.
+	backups [][]any
 }
 
 func newStack(w *world) (*stack, error) {
@@ -36,12 +39,12 @@ func newStack(w *world) (*stack, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &stack{Nodes: procs.Nodes{Fleet: fleet}, w: w, sent: make([]int64, fleet.Len()), backups: make([][]any, fleet.Len())}
+	s := &stack{Nodes: procs.Nodes{Fleet: fleet}, world: w, scriptsSent: make([]int64, fleet.Len()), backups: make([][]any, fleet.Len())}
 	for i, n := range fleet.Nodes() {
-		n.Delay(s.distance(i + 1))
+		n.Delay(s.latency(i + 1))
 		w.addrs = append(w.addrs, n.Addr())
 	}
-	w.share = 1 + int(w.plan.Seed%2)
+	w.clientsPerProcess = 1 + int(w.plan.Seed%2)
 	for number := 1; number <= fleet.Len(); number++ {
 		if err := s.setEvictionPolicy(context.Background(), number); err != nil {
 			fleet.Close()
@@ -51,35 +54,38 @@ func newStack(w *world) (*stack, error) {
 	return s, nil
 }
 
-// distance is how long a packet takes to a node when nothing is wrong: no two answer at the same time.
-func (s *stack) distance(number int) time.Duration {
-	ttl := min(s.w.plan.TTL, 10*time.Second) // The node timeout grows no further either.
+// latency returns how long a packet takes to a healthy node. It differs by node, so that no two nodes answer at the
+// same time.
+func (s *stack) latency(number int) time.Duration {
+	// The latency stops growing with the TTL where the node timeout does.
+	ttl := min(s.world.plan.TTL, 10*time.Second)
 	return time.Duration(number)*(ttl/1500) + time.Duration(7*number-6)*time.Microsecond
 }
 
-func (s *stack) roundTrip() time.Duration { return 2 * s.distance(s.w.plan.Nodes) }
+func (s *stack) roundTrip() time.Duration { return 2 * s.latency(s.world.plan.Nodes) }
 
 func (s *stack) close() { s.Fleet.Close() }
 
-// left lists the keys that hold locks, and all keys outside the namespace of the plan.
-func (s *stack) left(ctx context.Context) ([]string, error) {
+// leftoverKeys lists the keys that hold locks, and all keys outside the namespace of the plan.
+func (s *stack) leftoverKeys(ctx context.Context) ([]string, error) {
 	admins := procs.Admins(s.Fleet)
 	keys, err := admins.Left(ctx)
-	if err != nil || s.w.plan.Namespace == "" {
+	if err != nil || s.world.plan.Namespace == "" {
 		return keys, err
 	}
-	outside, err := admins.Outside(ctx, s.w.plan.Namespace)
+	outside, err := admins.Outside(ctx, s.world.plan.Namespace)
 	return append(keys, outside...), err
 }
 
-func (s *stack) scripts(context.Context) ([]int64, error) {
-	s.w.mu.Lock()
-	defer s.w.mu.Unlock()
-	return slices.Clone(s.sent), nil
+func (s *stack) scriptCounts(context.Context) ([]int64, error) {
+	s.world.mu.Lock()
+	defer s.world.mu.Unlock()
+	return slices.Clone(s.scriptsSent), nil
 }
 
-// Embedded nodes write no files, so scripts copy their data: strings and sorted sets, which
-// is all that the library keeps. For each key: its name, type, end in ms or 0, and value.
+// Embedded nodes write no files, so these scripts back up and restore their data. They handle strings and sorted sets,
+// the only types that the library stores. A backup has each key's name, type, expiry time and value. The expiry time is
+// in milliseconds, and 0 for a key that does not expire.
 const (
 	saveLua = `local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -110,15 +116,15 @@ func (s *stack) Begin(ctx context.Context, f fault.Fault, number int) (err error
 	case f.Kind == fault.Evict:
 		return s.evict(ctx, number)
 	case f.Kind == fault.Slow:
-		f.By += s.distance(number)
+		f.By += s.latency(number)
 	case f.Kind == fault.Restore:
 		f.Kind = fault.KillEmpty
-	case f.Kind == fault.Backup && fault.Has(s.w.plan, fault.Restore) && s.Fleet.Node(number-1).Running():
+	case f.Kind == fault.Backup && fault.Has(s.world.plan, fault.Restore) && s.Fleet.Node(number-1).Running():
 		var data []any
 		data, err = s.Fleet.Node(number-1).Client().Eval(ctx, saveLua, nil).Slice()
-		s.w.mu.Lock()
+		s.world.mu.Lock()
 		s.backups[number-1] = data
-		s.w.mu.Unlock()
+		s.world.mu.Unlock()
 	}
 	return errors.Join(err, s.Nodes.Begin(ctx, f, number))
 }
@@ -127,20 +133,21 @@ func (s *stack) End(ctx context.Context, f fault.Fault, number int) error {
 	if err := s.heal(ctx, f, number); err != nil || !f.Kind.Forgets() {
 		return err
 	}
-	// An embedded node restarts without its settings. They are back before any client arrives, since only the way of
-	// a client to the node takes simulated time.
+	// An embedded node restarts without its settings. No client sees that state, because restoring the settings takes
+	// no simulated time, whereas a client's request does.
 	return s.setEvictionPolicy(ctx, number)
 }
 
 func (s *stack) heal(ctx context.Context, f fault.Fault, number int) error {
 	switch n := s.Fleet.Node(number - 1); f.Kind {
 	case fault.Slow:
-		n.Delay(s.distance(number))
+		n.Delay(s.latency(number))
 		return nil
-	case fault.Restore: // no client sees it empty: this takes no time, and their way to it does
-		s.w.mu.Lock()
+	case fault.Restore:
+		// No client sees the empty node, because the restore takes no simulated time, whereas a client's request does.
+		s.world.mu.Lock()
 		data := s.backups[number-1]
-		s.w.mu.Unlock()
+		s.world.mu.Unlock()
 		return errors.Join(n.RestartEmpty(), n.Client().Eval(ctx, restoreLua, nil, data...).Err())
 	}
 	return s.Nodes.End(ctx, f, number)
@@ -150,14 +157,14 @@ func (s *stack) connect(l *locker, opts []redlock.Option) (*redlock.Locker, func
 	var clients []redis.UniversalClient
 	for i, n := range s.Fleet.Nodes() {
 		o := n.Options()
-		o.Username, o.Password = stage.Credentials(s.w.plan, l.p.number)
+		o.Username, o.Password = stage.Credentials(s.world.plan, l.process.number)
 		dial := o.Dialer
 		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := dial(ctx, network, addr)
 			if err != nil {
 				return node.NoConn{Err: err}, nil
 			}
-			return &pipe{Conn: c, s: s, p: l.p, node: i + 1, closed: make(chan struct{})}, nil
+			return &pipe{Conn: c, stack: s, process: l.process, node: i + 1, closed: make(chan struct{})}, nil
 		}
 		o.PoolSize = 4
 		o.MaxRetries = -1
@@ -167,14 +174,14 @@ func (s *stack) connect(l *locker, opts []redlock.Option) (*redlock.Locker, func
 		o.WriteBufferSize = 4096
 		o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 		client := redis.NewClient(o)
-		if s.w.plan.Leases {
+		if s.world.plan.Leases {
 			client.AddHook(commandHook(l.ledger.noteCommand))
 		}
 		clients = append(clients, client)
 	}
-	s.w.mu.Lock()
-	retry := workload.Retry(s.w.plan.Seed*1000 + uint64(len(s.w.lockers)+1))
-	s.w.mu.Unlock()
+	s.world.mu.Lock()
+	retry := workload.Retry(s.world.plan.Seed*1000 + uint64(len(s.world.lockers)+1))
+	s.world.mu.Unlock()
 	locker, err := redlock.New(clients, append(opts, redlock.WithRetry(retry))...)
 	return locker, func() {
 		for _, c := range clients {
