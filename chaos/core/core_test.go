@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// The oracle finds flaws, and shows the round. That it finds none in package quorum is tested there.
+// The oracle must find each injected flaw and print the round. The tests of package quorum run it on the real code.
 func TestFlaws(t *testing.T) {
 	after := func(change func(a *attempt, e event, s *quorum.Step)) func(*attempt, event) quorum.Step {
 		return func(a *attempt, e event) quorum.Step {
@@ -19,20 +19,23 @@ func TestFlaws(t *testing.T) {
 		}
 	}
 	for why, flaw := range map[string]func(*attempt, event) quorum.Step{
-		"outcome|the vote of": func(a *attempt, e event) quorum.Step { // a minority wins: who does not answer counts
+		"outcome|the vote of": func(a *attempt, e event) quorum.Step {
+			// A node that does not answer counts as a grant, so a minority can win.
 			if e.vote == quorum.Unknown {
 				e.vote = quorum.Granted
 			}
 			return a.step(e)
 		},
-		"want late": func(a *attempt, e event) quorum.Step { // by a nanosecond
-			if e != leave {
+		"want late": func(a *attempt, e event) quorum.Step {
+			// The validity lasts one nanosecond too long.
+			if e != ownerLeaves {
 				e.now = e.now.Add(-1)
 			}
 			return a.step(e)
 		},
-		"for ever": after(func(_ *attempt, e event, s *quorum.Step) { // late grants stay
-			if !s.Decided && e != leave {
+		"for ever": after(func(_ *attempt, e event, s *quorum.Step) {
+			// Late grants are never released.
+			if !s.Decided && e != ownerLeaves {
 				s.Release = nil
 			}
 		}),
@@ -44,7 +47,7 @@ func TestFlaws(t *testing.T) {
 	} {
 		all, some := newGame(), newGame()
 		all.step, some.step = flaw, flaw
-		all.exhaust(3, nil, times[1:3])
+		all.exhaust(3, nil, voteTimes[1:3])
 		for _, r := range []Result{all.Result, some.random(1, 5000)} {
 			if text := fmt.Sprint(r.Wrong); !regexp.MustCompile("(?s)nodes:\n\t.*(" + why + ")").MatchString(text) {
 				t.Errorf("%q was not found in %d rounds: %v", why, r.Rounds, r.Wrong)

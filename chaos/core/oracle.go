@@ -9,19 +9,20 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// tally is how many nodes voted what.
+// tally counts the nodes by their vote.
 type tally [quorum.Unknown + 1]int
 
-// wins is whether some of the ways in which a round can go on win, and whether all do.
+// wins says whether a round reaches a majority for some values of its pending votes, and whether it does for all.
 type wins struct{ some, all bool }
 
-// oracle remembers what it found out about tallies.
+// oracle finds out by brute force whether a tally can reach a majority. The map caches its answers.
 type oracle map[tally]wins
 
-// wins tries every way, vote by vote.
+// wins tries every value for each pending vote.
 func (o oracle) wins(t tally) wins {
 	if t[quorum.Pending] == 0 {
-		won := t[quorum.Granted] > t[quorum.Refused]+t[quorum.Unknown] // a majority: more than all others together
+		// The grants are a majority if they outnumber all other votes together.
+		won := t[quorum.Granted] > t[quorum.Refused]+t[quorum.Unknown]
 		return wins{won, won}
 	}
 	w, known := o[t]
@@ -38,111 +39,121 @@ func (o oracle) wins(t tally) wins {
 	return w
 }
 
-// witness watches one round and knows what has to be true of it. It keeps no
-// count and makes no decision: it looks at what the nodes may hold.
-type witness struct {
+// referee feeds the events of one round to an attempt, and checks each step. It derives the expected outcome from the
+// oracle, and tracks which nodes may still hold the value. It shares no counting logic with package quorum.
+type referee struct {
 	*game
 	attempt *attempt
-	nodes   []known
+	nodes   []nodeState
 	outcome quorum.Outcome
-	seen    int // events
+	// played counts the events that have been fed to the attempt.
+	played int
 }
 
-// known is what a witness knows of a node.
-type known struct {
+// nodeState is what a referee knows about a node.
+type nodeState struct {
 	vote     quorum.Vote
 	released bool
-	clean    bool // it has refused, or was released after its vote: what is under way may get there after a release
+	// clean is true if the node cannot hold the value, because it refused or was released after its vote. An earlier
+	// release does not count, since a request in flight may arrive after it.
+	clean bool
 }
 
-// watch judges each event, and then the end: if the round is not a lock, no node may
-// hold its value. Whatever is said once more changes nothing.
-func (w *witness) watch(events []event) error {
-	a := w.attempt
+// watch plays the events and checks each step. A repeated event must change nothing. At the end no node may hold the
+// value, unless the round was won.
+func (r *referee) watch(events []event) error {
+	a := r.attempt
 	if !a.Until().Equal(until) {
 		return fmt.Errorf("validity ends at %v, not at %v", a.Until(), until)
 	}
 	for _, e := range events {
-		w.seen++
-		if e != leave && w.changes(event{e.node, quorum.Pending, e.now}) {
+		r.played++
+		if e != ownerLeaves && r.changes(event{e.node, quorum.Pending, e.now}) {
 			return errors.New("it was changed by what is no vote")
 		}
-		if err := cmp.Or(w.judge(e, w.step(a, e)), a.split); err != nil {
+		if err := cmp.Or(r.judge(e, r.step(a, e)), a.disagreement); err != nil {
 			return err
 		}
 		for _, v := range answers {
-			if e != leave {
+			if e != ownerLeaves {
 				e.vote = v
 			}
-			if w.changes(e) {
+			if r.changes(e) {
 				return fmt.Errorf("it was changed by a repetition: %v", e)
 			}
 		}
 	}
-	for i, n := range w.nodes {
-		if !n.clean && w.outcome != quorum.Won {
+	for i, n := range r.nodes {
+		if !n.clean && r.outcome != quorum.Won {
 			return fmt.Errorf("node %d may hold the value for ever", i+1)
 		}
 		if a.Vote(i) != n.vote {
 			return fmt.Errorf("the vote of node %d is said to be %v", i+1, a.Vote(i))
 		}
 	}
-	return a.split
+	return a.disagreement
 }
 
-func (w *witness) changes(e event) bool {
-	s := w.step(w.attempt, e)
-	return s.Decided || len(s.Release) > 0 || w.attempt.Outcome() != w.outcome
+func (r *referee) changes(e event) bool {
+	s := r.step(r.attempt, e)
+	return s.Decided || len(s.Release) > 0 || r.attempt.Outcome() != r.outcome
 }
 
-// verdict is what the round must have come to with an event.
-func (w *witness) verdict(e event) quorum.Outcome {
+// expectedOutcome returns the outcome that the round must have after an event.
+func (r *referee) expectedOutcome(e event) quorum.Outcome {
 	var t tally
-	for _, n := range w.nodes {
+	for _, n := range r.nodes {
 		t[n.vote]++
 	}
-	willing := t // had those that refused granted
-	willing[quorum.Granted], willing[quorum.Refused] = t[quorum.Granted]+t[quorum.Refused], 0
-	silent := t // had those that said nothing granted
-	silent[quorum.Granted], silent[quorum.Unknown] = t[quorum.Granted]+t[quorum.Unknown], 0
-	lost := !w.oracle.wins(t).some
+	ifRefusedGranted := t
+	ifRefusedGranted[quorum.Granted] += t[quorum.Refused]
+	ifRefusedGranted[quorum.Refused] = 0
+	ifUnknownGranted := t
+	ifUnknownGranted[quorum.Granted] += t[quorum.Unknown]
+	ifUnknownGranted[quorum.Unknown] = 0
+	lost := !r.oracle.wins(t).some
 	switch {
-	case e == leave && w.outcome <= quorum.Won:
+	case e == ownerLeaves && r.outcome <= quorum.Won:
 		return quorum.Abandoned
-	case w.outcome != quorum.Undecided:
-		return w.outcome
-	case lost && w.certain && !w.oracle.wins(silent).some: // no majority can have the value
+	case r.outcome != quorum.Undecided:
+		return r.outcome
+	case lost && r.certain && !r.oracle.wins(ifUnknownGranted).some:
+		// No majority can have the value.
 		return quorum.Held
-	case lost && w.certain && w.oracle.wins(silent).all: // one may have it, whatever is still to come
+	case lost && r.certain && r.oracle.wins(ifUnknownGranted).all:
+		// A majority may have the value, whatever the pending votes are.
 		return quorum.NoQuorum
-	case lost && !w.certain && w.oracle.wins(willing).some:
+	case lost && !r.certain && r.oracle.wins(ifRefusedGranted).some:
 		return quorum.Held
-	case lost && !w.certain:
+	case lost && !r.certain:
 		return quorum.NoQuorum
 	case !e.now.Before(until):
 		return quorum.Late
-	case w.oracle.wins(t).all:
+	case r.oracle.wins(t).all:
 		return quorum.Won
 	}
 	return quorum.Undecided
 }
 
-// judge says what is wrong with the step that an event has brought.
-func (w *witness) judge(e event, step quorum.Step) error {
-	if e != leave {
-		w.nodes[e.node].vote, w.nodes[e.node].clean = e.vote, e.vote == quorum.Refused
+// judge returns an error if step is not the correct response to the event.
+func (r *referee) judge(e event, step quorum.Step) error {
+	if e != ownerLeaves {
+		r.nodes[e.node].vote = e.vote
+		r.nodes[e.node].clean = e.vote == quorum.Refused
 	}
-	before, want := w.outcome, w.verdict(e)
-	switch w.outcome = w.attempt.Outcome(); {
-	case w.outcome != want:
-		return fmt.Errorf("outcome %v, want %v", w.outcome, want)
+	before := r.outcome
+	want := r.expectedOutcome(e)
+	r.outcome = r.attempt.Outcome()
+	switch {
+	case r.outcome != want:
+		return fmt.Errorf("outcome %v, want %v", r.outcome, want)
 	case step.Decided != (before == quorum.Undecided && want != quorum.Undecided):
 		return fmt.Errorf("decided %t, from %v to %v", step.Decided, before, want)
 	case len(step.Release) > 0 && want <= quorum.Won:
 		return fmt.Errorf("releases %v of a round that is %v", step.Release, want)
 	}
 	for k, i := range step.Release {
-		n := &w.nodes[i]
+		n := &r.nodes[i]
 		switch {
 		case slices.Contains(step.Release[:k], i):
 			return fmt.Errorf("releases node %d twice at once", i+1)
@@ -151,9 +162,10 @@ func (w *witness) judge(e event, step quorum.Step) error {
 		case n.released && i != e.node:
 			return fmt.Errorf("releases node %d once more for nothing", i+1)
 		case n.released:
-			w.Again++
+			r.Again++
 		}
-		n.released, n.clean = true, n.vote != quorum.Pending
+		n.released = true
+		n.clean = n.vote != quorum.Pending
 	}
 	return nil
 }
