@@ -9,134 +9,140 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// draw draws a round as the client's kind has it.
-func (c *Client) draw() want {
-	w := want{name: fault.Pick(c.Dice, c.Names...), kind: c.Kind}
-	if w.kind == Any { // permits have plans of their own
-		w.kind = fault.Pick(c.Dice, Contend, Contend, Contend, Modify, Renew, Share, Share, Once)
+// draw draws a basic round for the client's kind.
+func (c *Client) draw() roundPlan {
+	round := roundPlan{name: fault.Pick(c.Dice, c.Names...), kind: c.Kind}
+	if round.kind == Any {
+		// Permit is left out, because separate plans cover semaphores.
+		round.kind = fault.Pick(c.Dice, Contend, Contend, Contend, Modify, Renew, Share, Share, Once)
 	}
-	w.hold = c.Dice.Between(c.TTL/500, c.TTL/25)
-	c.drawForKind(&w)
-	if w.kind == Share || w.kind == Permit || w.kind == Set {
-		w.hold = c.Dice.Between(c.TTL/500, c.TTL/8)
+	round.hold = c.Dice.Between(c.TTL/500, c.TTL/25)
+	c.drawForKind(&round)
+	if round.kind == Share || round.kind == Permit || round.kind == Set {
+		round.hold = c.Dice.Between(c.TTL/500, c.TTL/8)
 		if c.oneIn(16) {
-			w.hold = c.Dice.Between(c.TTL, c.TTL*3/2)
+			round.hold = c.Dice.Between(c.TTL, c.TTL*3/2)
 		}
-		w.modify = w.kind == Share && w.Mode == history.Exclusive && c.oneIn(2)
+		round.modify = round.kind == Share && round.Mode == history.Exclusive && c.oneIn(2)
 	}
-	if w.Permits > Permits { // Short holds would never fill a large semaphore.
-		w.hold += c.TTL / 4
+	if round.Permits > Permits { // Short holds would never fill a large semaphore.
+		round.hold += c.TTL / 4
 	}
-	return w
+	return round
 }
 
 // drawForKind draws what is special about the kind of a round.
-func (c *Client) drawForKind(w *want) {
-	switch w.kind {
+func (c *Client) drawForKind(round *roundPlan) {
+	switch round.kind {
 	case Contend:
-		c.drawContention(w)
+		c.drawContention(round)
 	case Modify: // Now and then the work takes longer than the lease.
-		w.hold = c.Dice.Between(c.TTL/10, c.TTL*23/20)
-		w.Lease = c.TTL
-		w.modify = true
-	case Renew: // These rounds have a name of their own, or nobody else would ever get it.
-		w.name += heldForLong
-		w.hold = c.Dice.Between(c.TTL, c.TTL*4)
+		round.hold = c.Dice.Between(c.TTL/10, c.TTL*23/20)
+		round.Lease = c.TTL
+		round.modify = true
+	case Renew:
+		// These rounds use a separate name, because their long holds would starve the other clients.
+		round.name += renewedSuffix
+		round.hold = c.Dice.Between(c.TTL, c.TTL*4)
 	case Once:
-		w.Try = !c.oneIn(4)
-		w.modify = c.oneIn(2)
+		round.Try = !c.oneIn(4)
+		round.modify = c.oneIn(2)
 	case Share:
-		w.Mode = fault.Pick(c.Dice, history.Exclusive, history.Shared, history.Shared, history.Shared)
+		round.Mode = fault.Pick(c.Dice, history.Exclusive, history.Shared, history.Shared, history.Shared)
 	case MinHold:
-		c.drawMinHold(w)
+		c.drawMinHold(round)
 	case Audit:
-		w.name = c.Names[0]
-		w.hold = c.TTL/10 + c.Dice.Between(c.Patience, c.Patience*9/8)
+		round.name = c.Names[0]
+		round.hold = c.TTL/10 + c.Dice.Between(c.Patience, c.Patience*9/8)
 	case Transfer:
-		c.drawTransfer(w)
+		c.drawTransfer(round)
 	case Whole:
-		w.name = c.Names[0]
-		w.With = c.Names[1:]
-		w.hold = c.briefHold()
+		round.name = c.Names[0]
+		round.With = c.Names[1:]
+		round.hold = c.briefHold()
 	case Job:
-		w.name = c.Names[0]
-		w.With = c.Names[1:]
-		w.Try = true
-		w.hold = c.Period / 4
+		round.name = c.Names[0]
+		round.With = c.Names[1:]
+		round.Try = true
+		round.hold = c.Period / 4
 	case Permit:
-		c.makePermit(w)
-		w.Try = c.oneIn(4)
+		c.makePermit(round)
+		round.Try = c.oneIn(4)
 	case Set:
-		c.drawSet(w)
+		c.drawSet(round)
 	}
 }
 
 // drawContention draws a brief round that gets in the way of another kind of client.
-func (c *Client) drawContention(w *want) {
+func (c *Client) drawContention(round *roundPlan) {
 	switch c.Dice.IntN(6) {
-	case 0: // If a holder relies on the renewals of a minority, this round gets the lock beside it.
-		w.name += heldForLong
+	case 0:
+		// If a holder relies on renewals by a minority, this round gets the lock at the same time and reveals the flaw.
+		round.name += renewedSuffix
 	case 1, 2, 3: // If another client writes too late, the update of this round is lost.
-		w.modify = true
+		round.modify = true
 	}
 }
 
-// drawSet draws two of the names, if there are so many.
-func (c *Client) drawSet(w *want) {
+// drawSet draws a set of two names, if the client has at least two.
+func (c *Client) drawSet(round *roundPlan) {
 	names := slices.Clone(c.Names)
 	c.Dice.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	if len(names) > 1 {
-		w.name = names[0]
-		w.With = names[1:2]
-		w.Try = c.oneIn(4)
+		round.name = names[0]
+		round.With = names[1:2]
+		round.Try = c.oneIn(4)
 	}
 }
 
-// makePermit makes a call one for a permit of the semaphore beside its name.
-func (c *Client) makePermit(w *want) {
-	w.kind = Permit
-	w.name = Semaphore(w.name)
-	w.Mode = history.Permit
-	w.Permits = cmp.Or(c.Permits, Permits)
+// makePermit changes a round to take a permit of the semaphore that belongs to its name.
+func (c *Client) makePermit(round *roundPlan) {
+	round.kind = Permit
+	round.name = Semaphore(round.name)
+	round.Mode = history.Permit
+	round.Permits = cmp.Or(c.Permits, Permits)
 }
 
-// LongestMinHold is the limit of the MinHolds of a client with this TTL.
+// LongestMinHold returns the longest MinHold that a client with this TTL draws.
 func LongestMinHold(ttl time.Duration) time.Duration { return 2 * ttl }
 
 // drawMinHoldLength draws a MinHold. Most are short, so that a plan has many of them.
 func (c *Client) drawMinHoldLength() time.Duration {
 	short := c.Dice.Between(c.TTL/50, c.TTL/3)
-	if c.oneIn(10) { // It outlasts the keys of the lock, and in most plans the MaxTTL.
+	if c.oneIn(10) {
+		// This MinHold is longer than the lock's TTL, and in most plans longer than the MaxTTL.
 		return c.Dice.Between(c.TTL, LongestMinHold(c.TTL))
 	}
 	return short
 }
 
 // drawMinHold draws a lock with a MinHold.
-func (c *Client) drawMinHold(w *want) {
-	w.MinHold = c.drawMinHoldLength()
-	w.Try = c.oneIn(4)
-	w.Fair = c.oneIn(4)
+func (c *Client) drawMinHold(round *roundPlan) {
+	round.MinHold = c.drawMinHoldLength()
+	round.Try = c.oneIn(4)
+	round.Fair = c.oneIn(4)
 	switch c.Dice.IntN(8) {
 	case 0:
-		w.Mode = history.Shared
+		round.Mode = history.Shared
 	case 1: // The lease may end before the work does, and then there is no MinHold.
-		w.Lease = c.TTL / 2
-		w.hold = c.Dice.Between(c.TTL/4, c.TTL*3/4)
+		round.Lease = c.TTL / 2
+		round.hold = c.Dice.Between(c.TTL/4, c.TTL*3/4)
 	default:
-		w.modify = c.oneIn(2)
+		round.modify = c.oneIn(2)
 	}
 }
 
 // vary draws in which way a lock is taken, and with which options.
-func (c *Client) vary(w *want) {
-	w.Try, w.Fair = w.Try || c.oneIn(8), c.oneIn(4)
-	if n := c.Dice.IntN(8); n == 0 && w.Lease == 0 {
-		w.MaxHold = c.Dice.Between(w.hold/2, 2*w.hold+1)
+func (c *Client) vary(round *roundPlan) {
+	round.Try = round.Try || c.oneIn(8)
+	round.Fair = c.oneIn(4)
+	if n := c.Dice.IntN(8); n == 0 && round.Lease == 0 {
+		round.MaxHold = c.Dice.Between(round.hold/2, 2*round.hold+1)
 	} else if n == 1 {
-		w.Lease = c.Dice.Between(c.TTL/2, c.TTL)
+		round.Lease = c.Dice.Between(c.TTL/2, c.TTL)
 	}
-	if w.Mode == history.Exclusive {
-		w.Way, w.Pause = fault.Pick(c.Dice, Plain, Do, Nested, Called, Moved), c.Dice.Between(c.TTL/2000, c.TTL/50)
+	if round.Mode == history.Exclusive {
+		round.Way = fault.Pick(c.Dice, Plain, Do, Nested, Called, Moved)
+		round.Pause = c.Dice.Between(c.TTL/2000, c.TTL/50)
 	}
 }

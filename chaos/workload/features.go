@@ -8,80 +8,81 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Rarities says for each feature of a plan in one of how many calls a client uses it.
+// Rarities maps each feature of a plan to a number n. A client uses the feature in one of n calls, on average.
 type Rarities map[fault.Feature]int
 
-// uses draws whether the next call has a feature. It rolls no dice for one that the plan lacks, so that
-// plans without features keep their histories.
+// uses draws whether the next call has a feature. It consumes no random number for a feature that the plan lacks, so
+// that plans without features keep their histories.
 func (c *Client) uses(f fault.Feature) bool {
 	rarity, isInPlan := c.Features[f]
 	return isInPlan && c.oneIn(rarity)
 }
 
 // mixKind turns some calls for a plain lock into calls for a permit, a shared lock or a set.
-func (c *Client) mixKind(w *want) {
-	isPlain := w.Mode == history.Exclusive && len(w.With) == 0
-	if !isPlain || w.kind == Audit || strings.HasSuffix(w.name, heldForLong) {
+func (c *Client) mixKind(round *roundPlan) {
+	isPlain := round.Mode == history.Exclusive && len(round.With) == 0
+	if !isPlain || round.kind == Audit || strings.HasSuffix(round.name, renewedSuffix) {
 		return
 	}
 	switch {
 	case c.uses(fault.PermitsFeature):
-		c.makePermit(w)
+		c.makePermit(round)
 	case c.uses(fault.SharedFeature):
-		w.kind = Share
-		w.Mode = fault.Pick(c.Dice, history.Exclusive, history.Shared, history.Shared)
+		round.kind = Share
+		round.Mode = fault.Pick(c.Dice, history.Exclusive, history.Shared, history.Shared)
 	case len(c.Names) > 1 && c.uses(fault.SetsFeature):
-		others := slices.DeleteFunc(slices.Clone(c.Names), func(name string) bool { return name == w.name })
-		w.kind = Set
-		w.With = []string{fault.Pick(c.Dice, others...)}
+		others := slices.DeleteFunc(slices.Clone(c.Names), func(name string) bool { return name == round.name })
+		round.kind = Set
+		round.With = []string{fault.Pick(c.Dice, others...)}
 	default:
 		return
 	}
-	w.modify = w.modify && w.kind == Share && w.Mode == history.Exclusive
-	w.Way = Plain
+	round.modify = round.modify && round.kind == Share && round.Mode == history.Exclusive
+	round.Way = Plain
 }
 
 // mixOptions draws the options of a call.
-func (c *Client) mixOptions(w *want) {
-	w.Try = w.Try || c.uses(fault.TryFeature)
-	w.Fair = w.Fair || c.uses(fault.FairFeature)
-	w.extends = c.uses(fault.ExtendFeature)
-	renews := w.Lease == 0 && w.MaxHold == 0
+func (c *Client) mixOptions(round *roundPlan) {
+	round.Try = round.Try || c.uses(fault.TryFeature)
+	round.Fair = round.Fair || c.uses(fault.FairFeature)
+	round.extends = c.uses(fault.ExtendFeature)
+	renews := round.Lease == 0 && round.MaxHold == 0
 	switch {
-	case renews && w.TTL == 0 && c.uses(fault.LeaseFeature):
-		w.Lease = c.Dice.Between(c.TTL/2, c.TTL)
+	case renews && round.TTL == 0 && c.uses(fault.LeaseFeature):
+		round.Lease = c.Dice.Between(c.TTL/2, c.TTL)
 	case renews && c.uses(fault.MaxHoldFeature):
-		w.MaxHold = c.TTL/10 + c.Dice.Upto(2*w.hold)
+		round.MaxHold = c.TTL/10 + c.Dice.Upto(2*round.hold)
 	}
 	if c.uses(fault.MinHoldFeature) {
-		w.MinHold = c.drawMinHoldLength()
+		round.MinHold = c.drawMinHoldLength()
 	}
 }
 
-// mixWay draws how a lock is taken and let go of, and for how long its call waits.
-func (c *Client) mixWay(w *want) {
-	isLock := w.Mode != history.Permit && len(w.With) == 0
-	mayChange := isLock && w.Way == Plain && len(c.Features) > 0
+// mixWay draws how a lock is taken and released, and how long its call waits.
+func (c *Client) mixWay(round *roundPlan) {
+	isLock := round.Mode != history.Permit && len(round.With) == 0
+	mayChange := isLock && round.Way == Plain && len(c.Features) > 0
 	switch {
 	case mayChange && c.uses(fault.DetachFeature):
-		w.Way = Moved
+		round.Way = Moved
 	case mayChange && c.uses(fault.DoFeature):
-		w.Way = Do
-	case mayChange && w.Mode == history.Exclusive && c.uses(fault.ReentrantFeature):
-		w.Way = fault.Pick(c.Dice, Nested, Called)
+		round.Way = Do
+	case mayChange && round.Mode == history.Exclusive && c.uses(fault.ReentrantFeature):
+		round.Way = fault.Pick(c.Dice, Nested, Called)
 	}
 	if mayChange {
-		w.Pause = c.Dice.Between(c.TTL/2000, c.TTL/50)
+		round.Pause = c.Dice.Between(c.TTL/2000, c.TTL/50)
 	}
-	// The other ways go on with the context of the call after they have the lock.
-	if w.Try || w.Way != Plain && w.Way != Do || !c.uses(fault.DeadlineFeature) {
+	// Only Plain and Do get a short deadline, because the other ways still use the call's context after the
+	// acquisition.
+	if round.Try || round.Way != Plain && round.Way != Do || !c.uses(fault.DeadlineFeature) {
 		return
 	}
 	limit := c.Dice.Between(c.TTL/2000, fault.Pick(c.Dice, c.TTL/100, c.TTL/8))
 	if c.oneIn(3) {
-		w.Wait = limit
+		round.Wait = limit
 	} else {
-		w.Patience = limit
+		round.Patience = limit
 	}
 }
 

@@ -24,7 +24,7 @@ func (r Redlock) Election(office, identity string) *leader.Election {
 // standForElection is one call of leader.Run, which lasts until ctx ends or the client's rest begins. Each term is
 // recorded as a Hold, and the wait after the last term as a Try.
 //
-// Run rightly gives up on nodes that have never worked for its Locker. So a new client first gets a lock of its own.
+// Run is meant to give up if its Locker has never reached the nodes. So a new client first locks its private name.
 func (c *Client) standForElection(ctx context.Context) {
 	if !c.connected {
 		c.takePrivateName(ctx)
@@ -80,7 +80,7 @@ func (c *Client) lead(t *term, r history.Record) {
 	r.Token = t.Token()
 	r.Return = c.Log.Now()
 	t.confirm()
-	tell(c.Began, t, r)
+	reportHold(c.Began, t, r)
 	end := r.Return + c.Dice.Between(c.TTL/2, c.TTL*5/2)
 	for c.Log.Now() < end && t.confirm() {
 		read := c.Read(t.ctx, r.Name, r.Token)
@@ -92,7 +92,7 @@ func (c *Client) lead(t *term, r history.Record) {
 	c.Free(t, r)
 }
 
-// term is a leader's term as a Held.
+// term adapts a leader's term to the interface Held.
 type term struct {
 	*leader.Term
 	// ctx is the context of OnStartedLeading. It is all that a leader learns about the end of its term.
@@ -124,7 +124,8 @@ func (t *term) Until() time.Time {
 func (t *term) Context() context.Context         { return t.ctx }
 func (t *term) Unlock(ctx context.Context) error { return t.Resign(ctx) }
 
-// Err tells a term that was lost from one whose work has ended with the run.
+// Err returns an error if the term itself has ended. It returns nil if only the callback was cancelled by the end of
+// the run.
 func (t *term) Err() error {
 	if t.ctx.Err() == nil {
 		return nil
@@ -132,16 +133,16 @@ func (t *term) Err() error {
 	return t.Term.Context().Err()
 }
 
-// privateNames begins the names that only one client uses.
-const privateNames = "chaos/private/"
+// privatePrefix is the prefix of the names that only one client uses.
+const privatePrefix = "chaos/private/"
 
 // IsPrivate says whether only one client uses a name, so that the name is free whenever that client asks for it.
-func IsPrivate(name string) bool { return strings.HasPrefix(name, privateNames) }
+func IsPrivate(name string) bool { return strings.HasPrefix(name, privatePrefix) }
 
 // takePrivateName takes a free name and releases it at once. Until a client has had its first lock it waits, because it
 // has yet to connect. All later calls are tries.
 func (c *Client) takePrivateName(ctx context.Context) {
-	k, r := c.Acquire(ctx, fmt.Sprint(privateNames, c.Number), How{Try: c.connected})
+	k, r := c.Acquire(ctx, fmt.Sprint(privatePrefix, c.Number), How{Try: c.connected})
 	if k == nil {
 		return
 	}

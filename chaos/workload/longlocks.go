@@ -9,45 +9,49 @@ import (
 
 const longLockSuffix = "/longttl"
 
-// LongLock is the name beside another on which long locks are taken. They have names of their own, so that
-// the other names can be judged by the bounds of their short TTL.
+// LongLock derives the name for long locks from an ordinary name. Long locks have separate names, so that the ordinary
+// names can be judged by the bounds of their short TTL.
 func LongLock(name string) string { return name + longLockSuffix }
 
 // IsLongLock says whether a name is from LongLock, or is the semaphore of such a name.
 func IsLongLock(name string) bool { return strings.Contains(name, longLockSuffix) }
 
-// lengthen makes a long lock of what the client has drawn: a lease, a renewed lock, or a short lease that
-// is then extended. Most are held over several quarantines, while the other clients keep asking.
-func (c *Client) lengthen(w *want) {
-	w.name = strings.TrimSuffix(w.name, heldForLong)
-	w.modify = false // The store is only waited for during a few short TTLs.
-	w.MaxHold = 0
-	w.Lease = 0
+// lengthen changes a round to take a long lock: a lease, a renewed lock, or a short lease that is then extended. Most
+// long locks are held over several quarantines, while the other clients keep asking for them.
+func (c *Client) lengthen(round *roundPlan) {
+	round.name = strings.TrimSuffix(round.name, renewedSuffix)
+	// An update of the store times out after a few short TTLs.
+	round.modify = false
+	round.MaxHold = 0
+	round.Lease = 0
 	if c.Leases {
-		w.Lease = c.LongTTL
-		// Others wait meanwhile, and the turn of one that has fallen silent comes before its queue entry expires.
-		w.hold = c.Dice.Between(c.TTL/25, c.TTL/10)
+		round.Lease = c.LongTTL
+		// The hold is long enough for other clients to queue up. It is short enough that a waiter that has been cut off
+		// gets its turn before its queue entry expires.
+		round.hold = c.Dice.Between(c.TTL/25, c.TTL/10)
 		return
 	}
-	mayGrow := w.Mode == history.Exclusive && w.Way == Plain && len(w.With) == 0
+	mayGrow := round.Mode == history.Exclusive && round.Way == Plain && len(round.With) == 0
 	switch n := c.Dice.IntN(6); {
 	case n == 0 && mayGrow:
-		w.Lease = c.TTL
-		w.grows = true
+		round.Lease = c.TTL
+		round.grows = true
 	case n < 4:
-		w.Lease = c.Dice.Between((c.TTL+c.LongTTL)/2, c.LongTTL)
+		round.Lease = c.Dice.Between((c.TTL+c.LongTTL)/2, c.LongTTL)
 	default:
-		w.TTL = c.LongTTL
+		round.TTL = c.LongTTL
 	}
 	if !c.oneIn(3) {
-		w.hold = c.Dice.Between(c.LongTTL/4, c.LongTTL*5/4)
+		round.hold = c.Dice.Between(c.LongTTL/4, c.LongTTL*5/4)
 	}
-	if w.TTL > 0 && c.Routine { // Only a lock that is held throughout an outage and a quarantine can run out in them.
-		w.hold *= 4
+	if round.TTL > 0 && c.Routine {
+		// An outage and its quarantine can only make a lock expire if the lock is held throughout both.
+		round.hold *= 4
 	}
 }
 
-// grow extends a lock for the LongTTL, after a while. What comes of it, k tells.
+// grow holds the lock for a while and then extends it for the LongTTL. Errors are ignored, because k.Until and k.Err
+// show the result.
 func (c *Client) grow(ctx context.Context, k Held) {
 	c.use(ctx, k, c.Dice.Upto(c.TTL/2))
 	bound, stop := context.WithTimeout(ctx, c.TTL)

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Held is a lock that was acquired. *redlock.Lock is one.
+// Held is a lock that was acquired. *redlock.Lock implements it.
 type Held interface {
 	Context() context.Context
 	Until() time.Time
@@ -19,10 +19,10 @@ type Held interface {
 	Unlock(context.Context) error
 }
 
-// Downgrader is a Held that can become a shared one.
+// Downgrader is an exclusive Held that can become a shared lock.
 type Downgrader interface{ Downgrade(context.Context) error }
 
-// extender is a Held that can be asked for more time.
+// extender is a Held whose validity can be extended.
 type extender interface {
 	Extend(context.Context) error
 	ExtendFor(context.Context, time.Duration) error
@@ -31,38 +31,50 @@ type extender interface {
 // explainer is a Held that can say why it has ended.
 type explainer interface{ Reason() error }
 
-// How says what a client wants of a lock.
+// How has the options of one call for a lock.
 type How struct {
-	Lease   time.Duration // fixed, without renewal; 0 for one that renews itself
-	TTL     time.Duration // of a lock that renews itself; 0 for that of the Locker
-	Mode    history.Mode
-	Permits int      // of the semaphore, in that mode
-	With    []string // other names that are taken at the same time, in the exclusive one
-	Try     bool     // one round, without waiting
-	Fair    bool
-	MaxHold time.Duration // 0 for none
-	MinHold time.Duration // 0 for none
-	Wait    time.Duration // 0 for none
-	// Patience replaces that of the client, if it is set.
+	// Lease is the length of a lock that is not renewed. Zero means that the lock renews itself.
+	Lease time.Duration
+	// TTL is the TTL of a lock that renews itself. Zero means the TTL of the Locker.
+	TTL  time.Duration
+	Mode history.Mode
+	// Permits is the size of the semaphore if Mode is history.Permit.
+	Permits int
+	// With has further names that are taken together with the first, as an exclusive set.
+	With []string
+	// Try makes a single attempt without waiting.
+	Try  bool
+	Fair bool
+	// MaxHold, MinHold and Wait set the lock options of the same names, unless they are zero.
+	MaxHold time.Duration
+	MinHold time.Duration
+	Wait    time.Duration
+	// Patience, if set, overrides Client.Patience.
 	Patience time.Duration
 	Way      Way
-	Pause    time.Duration // in the middle of that, as programs have it
+	// Pause simulates the time that a program spends between the steps of its Way, such as Detach and Resume.
+	Pause time.Duration
 
-	extends bool       // Its holder will ask for more time.
-	granted *time.Time // If it is set, a move notes there when it had the lock.
-	retries *int       // If it is set, a move counts there how often it has repeated its Resume.
+	// extends is true if the holder will extend the lock.
+	extends bool
+	// granted, if set, receives the time at which a Moved lock was first acquired.
+	granted *time.Time
+	// retries, if set, counts how often Resume was repeated for a Moved lock.
+	retries *int
 }
 
-// Locker takes locks for a client. Refused says whether an error of Lock means
-// that somebody else has it, as against no answer.
+// Locker takes locks for a client. Refused reports whether an error from Lock means that another client holds the lock,
+// and not that the nodes failed to answer.
 type Locker interface {
 	Lock(ctx context.Context, name string, how How) (Held, error)
 	Refused(err error) bool
 }
 
-// Acquire takes a lock and begins its record, for Free. If there is none it
-// records that and returns nil. For a lock with a Lease or a MaxHold, the field Until of that record is the
-// earliest time at which the lock may end by itself. Free tells an early loss by it, and then overwrites it.
+// Acquire takes a lock, and returns it with an unfinished record that the caller must pass to Free. If the call fails,
+// Acquire records the attempt and returns a nil lock.
+//
+// For a lock with a Lease or a MaxHold, the record's Until is the earliest time at which the lock may end by itself.
+// Free uses that time to recognize an early loss, and then overwrites it.
 func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, history.Record) {
 	r := history.Record{Client: c.Number, Name: name, Mode: how.Mode, Permits: how.Permits, Once: how.Try}
 	if len(how.With) > 0 {
@@ -76,7 +88,8 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 	defer stop()
 	r.Call = c.Log.Now()
 	k, err := c.Locker.Lock(patience, name, how)
-	r.Return = c.Log.Now() // before anything else: belief begins here
+	// The time is read first, because the client relies on the lock from this moment.
+	r.Return = c.Log.Now()
 	if !how.granted.IsZero() {
 		r.Granted = c.Log.At(*how.granted)
 	}
@@ -96,20 +109,22 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 	r.MinHold = how.MinHold
 	hasKnownValidity := how.MaxHold == 0 && how.Way == Plain && c.Kind != Any
 	if how.MinHold > 0 && c.Punctual && hasKnownValidity {
-		// The validity counts from before the acquisition. A client that may have been stopped
-		// cannot use that: its lock may have been renewed since.
+		// The validity counts from just before the acquisition, so Until reveals that time. This does not work for a
+		// client that may have been stopped, whose lock may have been renewed since.
 		r.Acquired = c.Log.At(k.Until()) - cmp.Or(how.Lease, how.TTL, c.TTL)
 	}
 	if how.Lease > 0 || how.MaxHold > 0 {
 		r.Until = c.Log.At(k.Until())
 	}
-	tell(c.Began, k, r)
+	reportHold(c.Began, k, r)
 	return k, r
 }
 
 // Free releases the lock and records the hold.
 func (c *Client) Free(k Held, r history.Record) {
-	r.End, r.How = c.Log.Now(), history.Released // before Err: what says now that it is held was held then
+	// The time is read before Err is called. If Err then returns nil, the lock was still held at that time.
+	r.End = c.Log.Now()
+	r.How = history.Released
 	if k.Err() != nil {
 		r.How = history.Lost
 		r.Early = r.Until == 0 || r.End < r.Until
@@ -117,31 +132,34 @@ func (c *Client) Free(k Held, r history.Record) {
 			r.Text = cmp.Or(r.Text, explained.Reason().Error())
 		}
 	}
-	r.Until = c.until(k)
-	tell(c.Frees, k, r)
-	bound, stop := c.bound()
+	r.Until = c.reliedUntil(k)
+	reportHold(c.Frees, k, r)
+	bound, stop := c.boundedContext()
 	defer stop()
 	if err := k.Unlock(bound); err != nil {
 		r.Text = cmp.Or(r.Text, fmt.Sprintf("unlock: %v", err))
 	}
 	r.Freed = c.Log.Now()
-	tell(func(_ Held, r history.Record) { c.Log.Add(r) }, k, r)
+	reportHold(func(_ Held, r history.Record) { c.Log.Add(r) }, k, r)
 }
 
-// downgrade makes a reader of a writer, whose record it ends: r is that of the reader then.
-// If it fails, nothing is held any more.
+// downgrade turns an exclusive lock into a shared lock. It records the exclusive hold, and changes r into the record of
+// the shared hold. If the downgrade fails, it unlocks k and returns false.
 func (c *Client) downgrade(k Held, d Downgrader, r *history.Record) (ok bool) {
 	writer := *r
-	writer.Until = c.until(k)
-	writer.MinHold = 0       // Only the release of the reader begins it.
-	writer.End = c.Log.Now() // Nobody believes in writing from now on.
+	writer.Until = c.reliedUntil(k)
+	// The MinHold takes effect only when the shared lock is released.
+	writer.MinHold = 0
+	// The client no longer relies on exclusive access from this moment.
+	writer.End = c.Log.Now()
 	writer.How = history.Released
-	tell(c.Frees, k, writer)
-	bound, stop := c.bound()
+	reportHold(c.Frees, k, writer)
+	bound, stop := c.boundedContext()
 	defer stop()
 	err := d.Downgrade(bound)
 	if err != nil {
-		writer.How, writer.Text = history.Lost, fmt.Sprintf("downgrade: %v", err)
+		writer.How = history.Lost
+		writer.Text = fmt.Sprintf("downgrade: %v", err)
 		_ = k.Unlock(bound)
 	}
 	writer.Freed = c.Log.Now()
@@ -151,35 +169,37 @@ func (c *Client) downgrade(k Held, d Downgrader, r *history.Record) (ok bool) {
 	}
 	r.Mode = history.Shared
 	// The shared hold begins as the exclusive one ends, since no writer comes in between.
-	if r.MinHold > 0 { // It still counts from the acquisition of the writer.
+	if r.MinHold > 0 {
+		// The MinHold still counts from the acquisition of the exclusive lock.
 		r.Acquired = max(r.Call, r.Acquired)
 	}
 	r.Call = writer.End
 	r.Return = writer.End
 	r.Token = k.Token()
 	r.Granted = 0
-	r.Retries = 0 // The record of the writer has them, and each raises the allowed cost.
-	tell(c.Began, k, *r)
+	// The exclusive hold has recorded the retries. Counting them twice would raise the allowed cost.
+	r.Retries = 0
+	reportHold(c.Began, k, *r)
 	return true
 }
 
-// tell gives the records of a hold, one for each name, to whom there is.
-func tell(whom func(Held, history.Record), k Held, r history.Record) {
+// reportHold calls report with one record for each name of a hold. It does nothing if report is nil.
+func reportHold(report func(Held, history.Record), k Held, r history.Record) {
 	names := []string{r.Name}
 	if s, ok := unwrap(k).(set); ok {
 		names = s.names
 	}
 	for _, r.Name = range names {
-		if whom != nil {
-			whom(k, r)
+		if report != nil {
+			report(k, r)
 		}
 	}
 }
 
-// until is when the client stops to believe in a lock.
-func (c *Client) until(k Held) time.Duration {
+// reliedUntil returns the time until which the client relies on a lock.
+func (c *Client) reliedUntil(k Held) time.Duration {
 	if c.Punctual {
-		return max(c.Log.At(k.Until()), c.heard)
+		return max(c.Log.At(k.Until()), c.contextWatchedUntil)
 	}
 	return c.Log.At(k.Until())
 }
@@ -203,7 +223,8 @@ func (c *Client) access(ctx context.Context, r history.Record) history.Record {
 	if errors.Is(err, ErrStale) {
 		r.Outcome = history.Fail
 	} else if err != nil {
-		r.Outcome, r.Text = history.Unknown, err.Error()
+		r.Outcome = history.Unknown
+		r.Text = err.Error()
 	}
 	c.Log.Add(r)
 	return r

@@ -20,7 +20,7 @@ func (l retryingLocker) Lock(ctx context.Context, name string, how How) (Held, e
 	return l.Redlock.Lock(ctx, name, how)
 }
 
-// The check of the cost adds up the retries of all records, so a second copy would raise its limit.
+// The cost check adds up the retries of all records, so retries that are recorded twice would raise its limit.
 func TestDowngradeRecordsRetriesOnce(t *testing.T) {
 	const retries = 5
 	log := history.NewLog(nil)

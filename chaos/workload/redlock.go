@@ -14,13 +14,13 @@ import (
 // Redlock is the lock under test.
 type Redlock struct {
 	*redlock.Locker
-	// Heir is who takes over what is detached; nil for the Locker itself.
+	// Heir returns the Locker that resumes a detached lock. If Heir is nil, the same Locker resumes it.
 	Heir func() *redlock.Locker
 	// Options are given to every call, beside those that How asks for.
 	Options []redlock.LockOption
 }
 
-// Lock takes a lock, a share of one, a permit or a set.
+// Lock takes an exclusive lock, a shared lock, a permit or a set.
 func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 	opts := append([]redlock.LockOption(nil), r.Options...)
 	if how.Lease > 0 {
@@ -35,7 +35,8 @@ func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 	if how.MinHold > 0 {
 		opts = append(opts, redlock.MinHold(how.MinHold))
 	}
-	lives := opts // those that Resume takes too
+	// Resume accepts only the options up to here.
+	resumeOpts := opts
 	if how.Fair {
 		opts = append(opts, redlock.Fair())
 	}
@@ -48,7 +49,7 @@ func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 	case len(how.With) > 0:
 		names := append([]string{name}, how.With...)
 		m := multilock.New(r.Locker, names...)
-		all, err := either(how, m.Lock, m.TryLock)(ctx, opts...)
+		all, err := waitOrTry(how, m.Lock, m.TryLock)(ctx, opts...)
 		if err != nil {
 			return nil, err
 		}
@@ -56,25 +57,26 @@ func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 	case how.Way == Do:
 		return r.do(ctx, name, how, opts)
 	case how.Mode == history.Shared:
-		k, err = either(how, r.RLock, r.TryRLock)(ctx, name, opts...)
+		k, err = waitOrTry(how, r.RLock, r.TryRLock)(ctx, name, opts...)
 	case how.Mode == history.Permit:
 		s := r.Semaphore(name, how.Permits)
-		k, err = either(how, s.Acquire, s.TryAcquire)(ctx, opts...)
+		k, err = waitOrTry(how, s.Acquire, s.TryAcquire)(ctx, opts...)
 	default:
-		k, err = either(how, r.Locker.Lock, r.TryLock)(ctx, name, opts...)
+		k, err = waitOrTry(how, r.Locker.Lock, r.TryLock)(ctx, name, opts...)
 	}
 	switch {
 	case err != nil:
-		return nil, err // and no *redlock.Lock in an interface
+		// Returning k would wrap a nil pointer in a non-nil interface.
+		return nil, err
 	case how.Way == Nested, how.Way == Called:
 		return r.nest(ctx, name, how, k)
 	case how.Way == Moved:
-		return r.move(ctx, name, how, k, lives)
+		return r.move(ctx, name, how, k, resumeOpts)
 	}
 	return k, nil
 }
 
-func either[F any](how How, wait, try F) F {
+func waitOrTry[F any](how How, wait, try F) F {
 	if how.Try {
 		return try
 	}
@@ -102,13 +104,13 @@ func Values(k Held) (values []string) {
 	return values
 }
 
-// Refused says whether the name was held by another.
+// Refused reports whether err means that another client held the name.
 func (Redlock) Refused(err error) bool {
 	return errors.Is(err, redlock.ErrHeld) && !errors.Is(err, redlock.ErrNoQuorum)
 }
 
-// Retry is a backoff for WithRetry whose jitter comes from a seed, so that a
-// simulation can be replayed: the default's does not.
+// Retry returns a backoff for WithRetry. Unlike the default backoff, it derives its jitter from a seed, so that a
+// simulation can be replayed.
 func Retry(seed uint64) func(attempt int) time.Duration {
 	return func(attempt int) time.Duration {
 		pause := min(2*time.Millisecond<<min(attempt, 6), 100*time.Millisecond)
@@ -123,11 +125,11 @@ type Closer interface {
 	Close() error
 }
 
-// Brief is a Locker of clients that live for one lock, as from cron: each is made for
-// it, and closed when it has let go of it, or has not got it.
+// Brief is a Locker that simulates short-lived programs, such as cron jobs. It opens a new Locker for each call, and
+// closes that Locker when the call fails or the lock is released.
 type Brief struct{ Open func() (Closer, error) }
 
-// Lock makes a client, and takes a lock with it.
+// Lock opens a new Locker and takes a lock with it.
 func (b Brief) Lock(ctx context.Context, name string, how How) (Held, error) {
 	l, err := b.Open()
 	if err != nil {
@@ -137,26 +139,30 @@ func (b Brief) Lock(ctx context.Context, name string, how How) (Held, error) {
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
-	return guest{k, l}, nil
+	return briefLock{k, l}, nil
 }
 
-func (Brief) Close() error           { return nil } // each client is closed when it has let go
+// Close does nothing, because each Locker is closed when its lock is released.
+func (Brief) Close() error { return nil }
+
+// Refused reports whether err means that another client held the name.
 func (Brief) Refused(err error) bool { return Redlock{}.Refused(err) }
 
-// guest is a lock that its client does not outlive.
-type guest struct {
+// briefLock is a lock that Brief has taken. Unlock also closes its Locker.
+type briefLock struct {
 	Held
-	of Closer
+	locker Closer
 }
 
-func (g guest) Unlock(ctx context.Context) error {
-	return errors.Join(g.Held.Unlock(ctx), g.of.Close())
+func (b briefLock) Unlock(ctx context.Context) error {
+	return errors.Join(b.Held.Unlock(ctx), b.locker.Close())
 }
 
-// unwrap is the lock with all that it can do.
+// unwrap returns the lock inside a briefLock, so that type assertions see all its methods. It returns any other lock
+// unchanged.
 func unwrap(k Held) Held {
-	if g, ok := k.(guest); ok {
-		return g.Held
+	if b, ok := k.(briefLock); ok {
+		return b.Held
 	}
 	return k
 }

@@ -11,24 +11,26 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Store is what the lock protects: a number per name, 0 at first. Each access carries the
-// token of the lock under which it is made; a store that checks them refuses one below the
-// largest it has seen, for reads too: a read under an old token followed by a write under
-// it, between which a newer holder has read, would lose an update.
+// Store is the resource that the locks protect. It has one number for each name, initially 0. Each access carries the
+// fencing token of its lock, and a store that checks tokens refuses any token below the largest that it has seen.
+//
+// Reads count too. Otherwise an old holder could write after a newer holder has read, and that update would be lost.
 type Store interface {
-	// Access does what a record of a Read or a Write says, and enters its Value and Order.
+	// Access performs the Read or Write that r describes, and fills in r.Value and r.Order.
 	Access(ctx context.Context, r *history.Record) error
 }
 
-// ErrStale is how a store refuses. Nothing was read or written.
+// ErrStale means that a store has refused an outdated token. Nothing was read or written.
 var ErrStale = errors.New("stale token")
 
 // Memory is a Store in this process.
 type Memory struct {
-	Checks bool // tokens; a store that does not is a negative control
+	// Checks makes the store check tokens. A store without the check is a negative control.
+	Checks bool
 
-	mu   sync.Mutex
-	last map[string]history.Record // access, by name
+	mu sync.Mutex
+	// last has the latest accepted access to each name.
+	last map[string]history.Record
 }
 
 func (m *Memory) Access(_ context.Context, r *history.Record) error {
@@ -41,22 +43,25 @@ func (m *Memory) Access(_ context.Context, r *history.Record) error {
 	if m.Checks && r.Token < last.Token {
 		return ErrStale
 	}
-	if r.Order = last.Order + 1; r.Kind != history.Write {
+	r.Order = last.Order + 1
+	if r.Kind != history.Write {
 		r.Value = last.Value
 	}
 	m.last[r.Name] = *r
 	return nil
 }
 
-// Redis is a Store on a server of its own, which no fault hits: for clients that are
-// processes. It checks tokens inside a script, as an SQL store would inside a transaction.
+// Redis is a Store for clients that run in separate processes. It uses a server of its own, which no fault hits. It
+// checks tokens inside a script, as an SQL store would inside a transaction.
 type Redis struct {
 	Client redis.UniversalClient
-	Checks bool // tokens
+	// Checks makes the store check tokens.
+	Checks bool
 }
 
-// Tokens are compared as strings of one length: as floating point numbers two next to each other would be one.
-var access = redis.NewScript(`
+// accessScript compares tokens as strings of equal length, because Lua's floating-point numbers cannot tell large
+// adjacent tokens apart.
+var accessScript = redis.NewScript(`
 if ARGV[1] == '1' and ARGV[2] < (redis.call('HGET', KEYS[1], 'token') or '') then
   return {}
 end
@@ -69,13 +74,13 @@ return {redis.call('HINCRBY', KEYS[1], 'value', 0), redis.call('HINCRBY', KEYS[1
 
 func (s Redis) Access(ctx context.Context, r *history.Record) error {
 	token := fmt.Sprintf("%020d", r.Token)
-	said, err := access.Run(ctx, s.Client, []string{"store:" + r.Name}, s.Checks, token, string(r.Kind), r.Value).Int64Slice()
+	reply, err := accessScript.Run(ctx, s.Client, []string{"store:" + r.Name}, s.Checks, token, string(r.Kind), r.Value).Int64Slice()
 	if err != nil {
 		return err
 	}
-	if len(said) == 0 {
+	if len(reply) == 0 {
 		return ErrStale
 	}
-	r.Value, r.Order = said[0], said[1]
+	r.Value, r.Order = reply[0], reply[1]
 	return nil
 }

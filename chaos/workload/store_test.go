@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Both stores refuse an older token, of fewer digits or by one in 2^60, unless they do not check.
+// A store that checks tokens must refuse an older token, even if it has fewer digits or differs by only one in 2^60.
 func TestStores(t *testing.T) {
 	const token = 1 << 60
 	for checks, want := range map[bool]string{true: "[0,1 7,2 stale token stale token 7,3]", false: "[0,1 7,2 8,3 8,4 8,5]"} {

@@ -8,22 +8,22 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// briefHold draws the length of a hold that is far shorter than the reservation of a set, at the TTLs that seeds give.
+// briefHold draws the length of a hold. At the TTLs of random plans, it is far shorter than the reservation of a set.
 func (c *Client) briefHold() time.Duration { return c.Dice.Between(c.TTL/1000, c.TTL/200) }
 
 // drawTransfer draws a transfer between two accounts, or a deposit to one. The last name is the account for the fees,
-// which every other transfer needs too.
-func (c *Client) drawTransfer(w *want) {
-	w.hold = c.briefHold()
+// which half of the transfers need too.
+func (c *Client) drawTransfer(round *roundPlan) {
+	round.hold = c.briefHold()
 	accounts := len(c.Names) - 1
 	if accounts < 2 || c.oneIn(4) {
 		return
 	}
 	order := c.Dice.Perm(accounts)
-	w.name = c.Names[order[0]]
-	w.With = []string{c.Names[order[1]]}
+	round.name = c.Names[order[0]]
+	round.With = []string{c.Names[order[1]]}
 	if c.oneIn(2) {
-		w.With = append(w.With, c.Names[accounts])
+		round.With = append(round.With, c.Names[accounts])
 	}
 }
 
@@ -35,14 +35,14 @@ func (c *Client) nest(ctx context.Context) (held bool) {
 	if outer == nil {
 		return false
 	}
-	// The sets that came since the first call stand before the second one.
+	// Sets that begin to wait during this pause are queued ahead of the second call.
 	c.use(ctx, outer, c.briefHold())
 	inner, innerRecord := c.Acquire(ctx, c.Names[len(c.Names)-1], How{})
 	if inner != nil {
 		c.use(ctx, inner, c.briefHold())
 		c.Free(inner, innerRecord)
 	}
-	c.heard = 0 // The client has not watched the outer lock meanwhile.
+	c.contextWatchedUntil = 0 // The client has not watched the outer lock meanwhile.
 	c.Free(outer, outerRecord)
 	return inner != nil
 }
@@ -59,7 +59,7 @@ func (c *Client) roundOnSchedule(ctx context.Context) {
 	}
 }
 
-// withPatience returns the context of a call, which ends when its patience does.
+// withPatience returns a context for a call, which ends after the duration patience.
 func (c *Client) withPatience(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
 	if !c.Cancels {
 		return context.WithTimeout(ctx, patience)

@@ -10,37 +10,46 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Way is how a lock is taken, kept and let go of.
+// Way is the sequence of library calls by which a lock is taken, held and released.
 type Way string
 
-// The ways.
+// These are the ways to hold a lock.
 const (
-	Plain  Way = ""       // Lock and Unlock
-	Do     Way = "do"     // Do, which unlocks when its function returns
-	Nested Way = "nested" // a handle that is taken with the context of another one, which leaves at once
-	Called Way = "called" // … and which stays, as a function's caller does
-	Moved  Way = "moved"  // detached, and resumed by its value, by another process where there is one
+	// Plain calls Lock and Unlock.
+	Plain Way = ""
+	// Do calls Locker.Do, which unlocks when its function returns.
+	Do Way = "do"
+	// Nested takes a second, reentrant handle, and unlocks the outer handle at once.
+	Nested Way = "nested"
+	// Called takes a second, reentrant handle and unlocks it at once, as a function called by the holder would.
+	Called Way = "called"
+	// Moved detaches the lock and resumes it by its value, in another process if there is one.
+	Moved Way = "moved"
 )
 
-// do has the lock held by a function that returns when it is unlocked, or over.
+// do takes a lock with Locker.Do or one of its variants, in a new goroutine. The callback blocks until the returned
+// Held is unlocked or the lock ends.
 func (r Redlock) do(ctx context.Context, name string, how How, opts []redlock.LockOption) (Held, error) {
-	got, d := make(chan done, 1), done{leave: make(chan struct{}), over: make(chan error, 1)}
-	all, end := context.WithCancel(context.WithoutCancel(ctx))
-	holds := context.AfterFunc(ctx, end) // which is for the wait alone
-	run := either(how, r.Do, r.TryDo)
+	acquired := make(chan callbackLock, 1)
+	d := callbackLock{release: make(chan struct{}), result: make(chan error, 1)}
+	doCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	// ctx limits only the wait, so the callback stops this cancellation once it has the lock.
+	stopCancellation := context.AfterFunc(ctx, cancel)
+	run := waitOrTry(how, r.Do, r.TryDo)
 	if how.Mode == history.Shared {
-		run = either(how, r.RDo, r.TryRDo)
+		run = waitOrTry(how, r.RDo, r.TryRDo)
 	}
 	go func() {
-		defer end()
-		d.over <- run(all, name, func(ctx context.Context, k *redlock.Lock) error {
-			if !holds() {
+		defer cancel()
+		d.result <- run(doCtx, name, func(ctx context.Context, k *redlock.Lock) error {
+			if !stopCancellation() {
 				return ctx.Err()
 			}
-			got <- done{k, ctx, d.leave, d.over}
+			acquired <- callbackLock{k, ctx, d.release, d.result}
 			select {
-			case <-d.leave:
-				if how.MinHold > 0 || how.Lease > 0 { // Their checks must know of an unconfirmed release, which Do only logs.
+			case <-d.release:
+				if how.MinHold > 0 || how.Lease > 0 {
+					// The checks of MinHolds and leases must know of an unconfirmed release, which Do would only log.
 					return k.Unlock(context.WithoutCancel(ctx))
 				}
 			case <-ctx.Done():
@@ -50,30 +59,30 @@ func (r Redlock) do(ctx context.Context, name string, how How, opts []redlock.Lo
 		}, opts...)
 	}()
 	select {
-	case d := <-got:
+	case d := <-acquired:
 		return d, nil
-	case err := <-d.over:
+	case err := <-d.result:
 		return nil, err
 	}
 }
 
-// done is a lock that Do has taken.
-type done struct {
+// callbackLock is a lock that a callback of Do holds. Unlock makes the callback return, and waits for the result of Do.
+type callbackLock struct {
 	*redlock.Lock
-	ctx   context.Context // of the function
-	leave chan struct{}
-	over  chan error
+	// ctx is the context that Do has passed to the callback.
+	ctx     context.Context
+	release chan struct{}
+	result  chan error
 }
 
-func (d done) Context() context.Context { return d.ctx }
+func (d callbackLock) Context() context.Context { return d.ctx }
 
-func (d done) Unlock(context.Context) error {
-	close(d.leave)
-	return <-d.over
+func (d callbackLock) Unlock(context.Context) error {
+	close(d.release)
+	return <-d.result
 }
 
-// nest takes a second handle, and has one of them leave: the lock is held by the other
-// from here on.
+// nest takes a reentrant second handle of k. It unlocks one of the two handles, as how.Way says, and returns the other.
 func (r Redlock) nest(ctx context.Context, name string, how How, k *redlock.Lock) (Held, error) {
 	inner, err := r.Locker.Lock(k.Context(), name, redlock.Reentrant())
 	if err == nil && how.Way == Called {
@@ -81,9 +90,9 @@ func (r Redlock) nest(ctx context.Context, name string, how How, k *redlock.Lock
 			return k, nil
 		}
 	}
-	if left := k.Unlock(ctx); err == nil && left != nil {
+	if unlockErr := k.Unlock(ctx); err == nil && unlockErr != nil {
 		_ = inner.Unlock(ctx)
-		err = left
+		err = unlockErr
 	}
 	if err != nil {
 		return nil, fmt.Errorf("nest: %w", err)
@@ -91,11 +100,10 @@ func (r Redlock) nest(ctx context.Context, name string, how How, k *redlock.Lock
 	return inner, nil
 }
 
-// ErrDetached is of a lock that was detached, and that nobody could resume: it goes when
-// its time is up.
+// ErrDetached means that a lock was detached and could not be resumed. Its keys stay until they expire.
 var ErrDetached = errors.New("detached for nothing")
 
-// move detaches the lock, and has it taken over by its value.
+// move detaches the lock, and resumes it by its value on the Locker that Heir selects.
 func (r Redlock) move(ctx context.Context, name string, how How, k *redlock.Lock, opts []redlock.LockOption) (Held, error) {
 	if how.granted != nil {
 		*how.granted = time.Now()
@@ -110,7 +118,8 @@ func (r Redlock) move(ctx context.Context, name string, how How, k *redlock.Lock
 	if r.Heir != nil {
 		to = r.Heir()
 	}
-	for pause := how.Pause; ; pause = max(pause, 20*time.Millisecond) { // a quorum is not back at once
+	// Retries pause for at least 20 ms, because a lost quorum takes time to return.
+	for pause := how.Pause; ; pause = max(pause, 20*time.Millisecond) {
 		time.Sleep(pause)
 		k, err = to.Resume(ctx, name, value, opts...)
 		if err == nil {

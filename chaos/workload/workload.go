@@ -1,8 +1,8 @@
-// Package workload has the clients of a chaos run: they take locks, believe in
-// them as far as they may, use the store behind them, and record what they did.
+// Package workload has the clients of a chaos run. They take locks, rely on each lock for as long as its contract
+// allows, access the store that the locks protect, and record what they did.
 //
-// The same workloads run on every lock, those of the ladder and the negative
-// controls included, so they know nothing of nodes.
+// The same workloads run on every lock implementation, including those of package ladder and the negative controls. So
+// the workloads know nothing about nodes.
 package workload
 
 import (
@@ -16,32 +16,50 @@ import (
 // Kind is what a client does.
 type Kind string
 
-// The workloads.
+// These are the kinds of clients.
 const (
-	Contend Kind = "contend" // read, hold shortly, write: few names, one after the other
-	Modify  Kind = "modify"  // read, hold about a TTL long on a Lease, write
-	Renew   Kind = "renew"   // holds over many TTLs
-	Share   Kind = "share"   // readers, and writers who mostly become readers
-	Permit  Kind = "permit"  // permits of semaphores
-	Set     Kind = "set"     // two names at a time, in any order
-	Once    Kind = "once"    // one try, mostly: for clients that do not live for longer
-	Any     Kind = "any"     // locks, shared or not, in all ways that the library has
-	MinHold Kind = "minhold" // short holds, shared or not, whose name stays taken after Unlock
-	Lead    Kind = "lead"    // stands for election with leader.Run, and resigns after each term of a TTL or two
-	Seldom  Kind = "seldom"  // now and then a try of a name of its own, over connections that were idle
-	Keep    Kind = "keep"    // holds its one name until the run ends, and writes to the store meanwhile
-	Rival   Kind = "rival"   // tries a name of its own, and then one that others keep
+	// Contend holds one of a few names briefly, and often updates the store meanwhile.
+	Contend Kind = "contend"
+	// Modify takes a lease, reads the store, works for up to about a TTL, and writes.
+	Modify Kind = "modify"
+	// Renew holds a lock for several TTLs.
+	Renew Kind = "renew"
+	// Share takes shared locks, and exclusive locks that it usually downgrades.
+	Share Kind = "share"
+	// Permit takes permits of semaphores.
+	Permit Kind = "permit"
+	// Set takes two names at once, in random order.
+	Set Kind = "set"
+	// Once usually makes a single attempt without waiting, as a short-lived client does.
+	Once Kind = "once"
+	// Any takes exclusive and shared locks in all the ways that the library offers.
+	Any Kind = "any"
+	// MinHold briefly holds exclusive or shared locks whose names stay taken after Unlock.
+	MinHold Kind = "minhold"
+	// Lead stands for election with leader.Run, and resigns after each term of a TTL or two.
+	Lead Kind = "lead"
+	// Seldom tries a private name now and then, over connections that have been idle.
+	Seldom Kind = "seldom"
+	// Keep holds one name until the run ends, and writes to the store meanwhile.
+	Keep Kind = "keep"
+	// Rival tries a private name, and then a name that a Keep client holds.
+	Rival Kind = "rival"
 
-	Audit    Kind = "audit"    // holds the first name for longer than calls wait
-	Transfer Kind = "transfer" // short holds of one, two or three names out of many
-	Nest     Kind = "nest"     // holds the first name while it waits for the last
-	Whole    Kind = "whole"    // short holds of all names at once
-	Job      Kind = "job"      // a try of all names at once, and a hold that outlasts the tries of its rivals
+	// Audit holds the first name for longer than other calls wait.
+	Audit Kind = "audit"
+	// Transfer briefly holds one, two or three names out of many.
+	Transfer Kind = "transfer"
+	// Nest holds the first name while it waits for the last.
+	Nest Kind = "nest"
+	// Whole briefly holds all names at once.
+	Whole Kind = "whole"
+	// Job tries all names at once, and holds them until its rivals have made their attempts.
+	Job Kind = "job"
 )
 
-// Mix is the workloads of a plan's clients, one after the other, by its work. From four
-// clients on two of them renew: one alone would have its long names for itself. Beside
-// readers and sets there is always one who wants the plain lock.
+// Mix maps the Work of a plan to the kinds that its clients get in turn. The default has two Renew clients among four,
+// so that they compete for their names. The mixes with shared locks and with sets include a client that takes plain
+// locks.
 var Mix = map[string][]Kind{
 	"": {Contend, Renew, Modify, Renew}, "shared": {Share, Contend, Share}, "sets": {Set, Contend, Set},
 	"permits": {Permit}, "once": {Once}, "any": {Any}, fault.MinHoldWork: {MinHold, Contend, MinHold, Share},
@@ -50,49 +68,62 @@ var Mix = map[string][]Kind{
 	fault.LoopsWork: {Whole, Contend, Contend, Contend, Contend, Contend, Contend, Contend}, fault.CronWork: {Job},
 }
 
-// heldForLong ends the names that clients renew over many TTLs.
-const heldForLong = "/long"
+// renewedSuffix is the suffix of the names that clients hold for several TTLs.
+const renewedSuffix = "/long"
 
-// Permits is how many a semaphore has, unless the plan says otherwise.
+// Permits is the number of permits of a semaphore, unless the plan says otherwise.
 const Permits = 2
 
-// Semaphore is the one beside a name.
+// Semaphore returns the name of the semaphore that belongs to a lock name.
 func Semaphore(name string) string { return name + "/permits" }
 
-// Client is one worker.
+// Client is one worker, which plays rounds until the run ends. In each round it draws a call according to its Kind and
+// Features, takes the lock, uses it and releases it. It records each step in its Log.
 type Client struct {
-	Number   int // from 1
-	Kind     Kind
-	Names    []string
-	TTL      time.Duration
-	LongTTL  time.Duration // If it is set, the client takes long locks.
-	Leases   bool          // All its long locks are leases of the LongTTL, and are held only briefly.
-	Routine  bool          // Its plan claims that no held lock is lost.
-	Patience time.Duration // of a Lock
-	Cancels  bool          // The context of a Lock has no deadline, and is cancelled after the Patience.
-	Permits  int           // of each semaphore; 0 for the constant Permits
-	Eager    bool          // It does not pause after it has released a lock.
+	// Number identifies the client, and counts from 1.
+	Number int
+	Kind   Kind
+	Names  []string
+	TTL    time.Duration
+	// LongTTL, if set, makes the client take long locks.
+	LongTTL time.Duration
+	// Leases makes every long lock a lease of the LongTTL that is held only briefly.
+	Leases bool
+	// Routine is true if the plan claims that no held lock is lost.
+	Routine bool
+	// Patience is how long a call waits for a lock.
+	Patience time.Duration
+	// Cancels gives each call a context without a deadline, which is cancelled after the Patience.
+	Cancels bool
+	// Permits is the size of each semaphore. Zero means the constant Permits.
+	Permits int
+	// Eager omits the pause after a release.
+	Eager    bool
 	Features Rarities
 	Locker   Locker
 	Store    Store
 	Log      Sink
-	Dice     fault.Dice // its own; they draw to the nanosecond, so that no two clients of a simulation wake at the same time
-	// Punctual: contexts of locks end in time here, since no process or machine stops. So
-	// the client believes in a lock for as long as it has waited on its context.
-	Punctual  bool
-	heard     time.Duration // until when it last has
-	connected bool          // It has had its private name once, so a majority of the nodes has worked for it.
-	// From RestFrom to RestTo, as records have it, it wants nothing.
+	// Dice must not be shared with another client. Durations are drawn to the nanosecond, so that no two clients of a
+	// simulation wake at the same time.
+	Dice fault.Dice
+	// Punctual is true if no process or machine is ever stopped, so that the context of a lock must end on time. The
+	// client then relies on a lock for as long as it has waited on the lock's context.
+	Punctual bool
+	// contextWatchedUntil is when the client last stopped waiting on the context of a lock.
+	contextWatchedUntil time.Duration
+	// connected is true once the client has locked its private name, which shows that it has reached a majority.
+	connected bool
+	// RestFrom and RestTo are the times in the history between which the client begins no round.
 	RestFrom, RestTo time.Duration
 	// If Period is set, the client calls only at Phase, and at multiples of Period after that.
 	Period, Phase time.Duration
-	// Began, if set, is told of each hold when it begins, and Frees when it is about to be
-	// let go: for clients who may not live to record its end.
+	// Began, if set, is called when a hold begins. Frees, if set, is called just before the release. They let the
+	// caller record the holds of a client that is killed.
 	Began, Frees func(k Held, r history.Record)
 }
 
-// Sink takes records. *history.Log is one. A client asks for Now before it does anything
-// that others could see, so that is where a simulation can stop it.
+// Sink receives the records of a client. *history.Log implements it. A client calls Now before each action that others
+// could observe, so a simulation can stop the client by blocking in Now.
 type Sink interface {
 	At(time.Time) time.Duration
 	Now() time.Duration
@@ -117,14 +148,16 @@ func (c *Client) Run(ctx context.Context) {
 	}
 }
 
-// want is what a client is up to in one round.
-type want struct {
+// roundPlan describes one round of a client: which lock it takes, how, and what it does while holding the lock.
+type roundPlan struct {
 	How
-	kind   Kind
-	name   string
-	hold   time.Duration
-	modify bool // the store's number
-	grows  bool // The lock is taken for a TTL, and then extended for the LongTTL.
+	kind Kind
+	name string
+	hold time.Duration
+	// modify is true if the client increments the number in the store.
+	modify bool
+	// grows is true if the lock is taken for a TTL, and then extended for the LongTTL.
+	grows bool
 }
 
 // round acquires one name, uses it, and releases it. It reports whether an eager client may go on at once.
@@ -147,85 +180,85 @@ func (c *Client) round(ctx context.Context) (held bool) {
 	case Nest:
 		return c.nest(ctx)
 	}
-	return c.take(ctx, c.compose())
+	return c.take(ctx, c.planRound())
 }
 
-// compose draws all of the client's next round.
-func (c *Client) compose() want {
-	w := c.draw()
+// planRound draws the client's next round, with all its features and options.
+func (c *Client) planRound() roundPlan {
+	round := c.draw()
 	if c.Kind == Any {
-		c.vary(&w)
+		c.vary(&round)
 	}
-	c.mixKind(&w)
+	c.mixKind(&round)
 	if c.LongTTL > 0 {
-		c.lengthen(&w)
+		c.lengthen(&round)
 	}
-	c.mixOptions(&w)
-	c.mixWay(&w)
-	return w
+	c.mixOptions(&round)
+	c.mixWay(&round)
+	return round
 }
 
 // take plays a round, and reports whether it got the lock.
-func (c *Client) take(ctx context.Context, w want) (held bool) {
-	k, r := c.Acquire(ctx, w.name, w.How)
+func (c *Client) take(ctx context.Context, round roundPlan) (held bool) {
+	k, r := c.Acquire(ctx, round.name, round.How)
 	if k == nil {
 		return false
 	}
-	if w.modify && !w.extends {
-		c.modify(ctx, k, w)
+	if round.modify && !round.extends {
+		c.modify(ctx, k, round)
 	} else {
-		if w.Mode == history.Shared {
-			c.Read(ctx, w.name, k.Token())
+		if round.Mode == history.Shared {
+			c.Read(ctx, round.name, k.Token())
 		}
-		if w.grows {
+		if round.grows {
 			c.grow(ctx, k)
 		}
-		if w.extends || c.Kind == Any && c.oneIn(8) {
-			c.extend(ctx, k, w.hold/2)
+		if round.extends || c.Kind == Any && c.oneIn(8) {
+			c.extend(ctx, k, round.hold/2)
 		}
-		c.use(ctx, k, w.hold)
+		c.use(ctx, k, round.hold)
 	}
-	mayDowngrade := w.kind == Share && w.Mode == history.Exclusive
+	mayDowngrade := round.kind == Share && round.Mode == history.Exclusive
 	if d, ok := unwrap(k).(Downgrader); ok && mayDowngrade && !c.oneIn(4) && c.holds(k) {
 		if !c.downgrade(k, d, &r) {
 			return true
 		}
-		c.use(ctx, k, w.hold)
+		c.use(ctx, k, round.hold)
 	}
 	c.Free(k, r)
 	return true
 }
 
-// use holds the lock for a while. The end of the run cuts it short.
+// use holds the lock for d, or until the lock's context or ctx ends.
 func (c *Client) use(ctx context.Context, k Held, d time.Duration) {
 	held, stop := context.WithCancel(k.Context())
 	defer stop()
 	defer context.AfterFunc(ctx, stop)()
 	Idle(held, d)
-	c.heard = c.Log.Now()
+	c.contextWatchedUntil = c.Log.Now()
 }
 
-// holds says whether the lock is held, when the client gets to look.
+// holds reports whether the lock is still held. It first calls Now, which blocks while a simulated process is stopped.
 func (c *Client) holds(k Held) bool {
 	c.Log.Now()
 	return k.Err() == nil
 }
 
-// modify adds one to the store's number, as a client without the lock's context
-// would: it looks at the lock before it writes, and then may be late all the
-// same. That is what tokens are for.
-func (c *Client) modify(ctx context.Context, k Held, w want) {
-	bound, stop := c.bound()
+// modify reads the number in the store, works for a while, and writes the number plus one. Half of the time it ignores
+// the lock meanwhile. Otherwise it checks the lock before writing, but the write may still come too late. Fencing
+// tokens must protect the store in both cases.
+func (c *Client) modify(ctx context.Context, k Held, round roundPlan) {
+	bound, stop := c.boundedContext()
 	defer stop()
-	r := c.Read(bound, w.name, k.Token())
+	r := c.Read(bound, round.name, k.Token())
 	if r.Outcome != history.OK {
 		return
 	}
 	if !c.oneIn(2) {
-		Idle(bound, w.hold)
+		Idle(bound, round.hold)
 	} else {
 		// This holder watches its lock, and stops when that is lost.
-		c.use(ctx, k, w.hold)
+		c.use(ctx, k, round.hold)
 		if k.Err() != nil {
 			return
 		}
@@ -233,7 +266,7 @@ func (c *Client) modify(ctx context.Context, k Held, w want) {
 	c.Write(bound, r)
 }
 
-// extend asks for more time, after a while. What comes of it, k tells.
+// extend holds the lock for a while and then extends it. Errors are ignored, because k.Until and k.Err show the result.
 func (c *Client) extend(ctx context.Context, k Held, after time.Duration) {
 	c.use(ctx, k, after)
 	bound, stop := context.WithTimeout(ctx, c.TTL)
@@ -245,9 +278,9 @@ func (c *Client) extend(ctx context.Context, k Held, after time.Duration) {
 	}
 }
 
-// bound is for what the end of the run does not cut short. The library has a bound of its own,
-// a node timeout; the locks of the ladder have none.
-func (c *Client) bound() (context.Context, context.CancelFunc) {
+// boundedContext returns a context for a call that must outlast the end of the run. The timeout is for the locks of
+// package ladder, which unlike the library have no node timeout.
+func (c *Client) boundedContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), 4*c.TTL)
 }
 
