@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/sim"
 )
 
-// hosted are the schedules about rented endpoints. Each is a plan of the tier stack, in which three clients stand for
-// election and a fourth tries a name of its own now and then.
+// hosted are the schedules about hosted endpoints. Each is a plan of the tier stack, in which three clients stand for
+// election and a fourth tries a private name now and then.
 var hosted = schedules{
 	"failover ends a wait": func(w *world) {
 		w.playPlan(electionPlan + "nodes 1\nfault 2s +2s node 1 endpoint-failover 500ms")

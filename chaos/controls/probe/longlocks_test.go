@@ -98,7 +98,7 @@ var longLocks = schedules{
 		}
 		w.recordLeftovers()
 	},
-	// Only a Locker that has made its nodes itself hears from them that no majority votes.
+	// A Locker learns from its nodes that no majority votes only if it has created those nodes itself.
 	"loss of a long lock unseen": func(w *world) {
 		hold := w.Actor(workload.Redlock{Locker: w.lockerWithoutLinks()}).Gets(longLease)
 		b := w.client()

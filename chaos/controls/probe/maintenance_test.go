@@ -31,7 +31,7 @@ var maintenance = schedules{
 	},
 }
 
-// onCluster are the schedules of that kind that need a real Redis Cluster, and real time.
+// onCluster are the maintenance schedules that need a real Redis Cluster and real time.
 var onCluster = schedules{
 	// Without a roll call, a new master renews nothing for a lag of 9.5 s.
 	"no roll call": func(w *world) {

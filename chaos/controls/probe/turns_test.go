@@ -21,7 +21,7 @@ maxttl 10s
 patience 1s
 duration 6s`
 
-// nestedPlan has five clients that take a set for each one that nests the same two names.
+// nestedPlan has five clients that take two names as a set for each client that takes them one after the other.
 const nestedPlan = calmPlan + `work nested
 eager on
 share 4
@@ -59,8 +59,8 @@ var turns = schedules{
 	"deadline ends every turn": func(w *world) { w.playSeeds(deadlinesPlan) },
 }
 
-// playSeeds plays a plan with a few seeds, until one finds something. Whether a single seed does depends on the timing
-// of every request, and so changes with the library.
+// playSeeds plays a plan with a few seeds, until one reveals a violation. A single seed would not be reliable, because
+// its result depends on the timing of every request, which changes with the library.
 func (w *world) playSeeds(text string) {
 	for seed := 0; seed < 5 && len(w.foundInPlan) == 0; seed++ {
 		w.playPlan(fmt.Sprintf("seed %d\n%s", seed, text))

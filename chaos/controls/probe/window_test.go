@@ -22,25 +22,25 @@ var windows = schedules{
 	// The release is ready while the acquire is still being written.
 	"written in any order": func(w *world) {
 		a, server := w.clientOfDistantServer()
-		server.expect(mishap{writeTime: timeout + 2*stall/3})
+		server.expect(batchFault{writeTime: timeout + 2*stall/3})
 		w.lockBriefly(a)
 	},
 	// The connection breaks after the acquire has run, and before the release has. Both are repeated.
 	"delivered in any order": func(w *world) {
 		a, server := w.clientOfDistantServer()
-		server.expect(mishap{replyDelay: stall, losesReply: true}, mishap{neverArrives: true})
+		server.expect(batchFault{replyDelay: stall, losesReply: true}, batchFault{neverArrives: true})
 		w.lockBriefly(a)
 	},
 	// The server lacks the script of the acquire, and has that of the release.
 	"resent alone": func(w *world) {
 		a, server := w.clientOfDistantServer()
-		server.expect(mishap{replyDelay: stall, lacksScripts: true})
+		server.expect(batchFault{replyDelay: stall, lacksScripts: true})
 		w.lockBriefly(a)
 	},
 	// The connection breaks. A proxy still has the acquire, and passes it on after both batches have been repeated.
 	"first copy forgotten": func(w *world) {
 		a, server := w.clientOfDistantServer()
-		server.expect(mishap{replyDelay: stall, arrivesAfter: 6 * timeout, losesReply: true}, mishap{neverArrives: true})
+		server.expect(batchFault{replyDelay: stall, arrivesAfter: 6 * timeout, losesReply: true}, batchFault{neverArrives: true})
 		w.lockBriefly(a)
 	},
 }
@@ -84,17 +84,17 @@ func (w *world) distantNode() node.Node {
 	return n
 }
 
-// mishap is what befalls one batch. The zero value is an ordinary round trip.
-type mishap struct {
+// batchFault describes what goes wrong with one batch. The zero value is an ordinary round trip.
+type batchFault struct {
 	// writeTime is how long the batch takes to get into the socket.
 	writeTime time.Duration
-	// replyDelay is added to its round trip.
+	// replyDelay is added to the round trip of the batch.
 	replyDelay time.Duration
 	// lacksScripts has the server answer each command with NOSCRIPT.
 	lacksScripts bool
 	// arrivesAfter, if set, is how much later the server executes the batch. It needs losesReply.
 	arrivesAfter time.Duration
-	// losesReply and neverArrives break the connection, after the batch has left or before.
+	// losesReply breaks the connection after the batch has been sent, and neverArrives breaks it before.
 	losesReply, neverArrives bool
 }
 
@@ -103,23 +103,23 @@ type mishap struct {
 type distantServer struct {
 	db redis.UniversalClient
 
-	// mu guards mishaps, which are those of the next batches.
-	mu      sync.Mutex
-	mishaps []mishap
+	// mu guards faults, which has the faults of the next batches in order.
+	mu     sync.Mutex
+	faults []batchFault
 }
 
-func (s *distantServer) expect(mishaps ...mishap) {
+func (s *distantServer) expect(faults ...batchFault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mishaps = mishaps
+	s.faults = faults
 }
 
-func (s *distantServer) nextMishap() (next mishap) {
+func (s *distantServer) nextFault() (next batchFault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.mishaps) > 0 {
-		next = s.mishaps[0]
-		s.mishaps = s.mishaps[1:]
+	if len(s.faults) > 0 {
+		next = s.faults[0]
+		s.faults = s.faults[1:]
 	}
 	return next
 }
@@ -158,7 +158,7 @@ func (c distantConn) Do(_ context.Context, commands [][]any, results []node.Resu
 }
 
 func (c distantConn) Exchange(_ context.Context, commands [][]any, results []node.Result, onWritten func()) error {
-	m := c.server.nextMishap()
+	m := c.server.nextFault()
 	time.Sleep(m.writeTime)
 	var answers []node.Result
 	switch {
