@@ -12,18 +12,18 @@ import (
 // contain the word "redlock", so that "pkill redlock" leaves the helpers running.
 const (
 	supervisorName = "job-supervisor"
-	witnessName    = "job-witness"
+	listenerName   = "job-listener"
 )
 
-// RunIfHelper checks whether this process was started as a supervisor or a witness. If so, it runs that
+// RunIfHelper checks whether this process was started as a supervisor or a listener. If so, it runs that
 // helper and exits. The function main must call RunIfHelper first.
 func RunIfHelper() {
 	var helperMain func()
 	switch os.Args[0] {
 	case supervisorName:
 		helperMain = supervisor.Main
-	case witnessName:
-		helperMain = witnessMain
+	case listenerName:
+		helperMain = listenerMain
 	default:
 		return
 	}

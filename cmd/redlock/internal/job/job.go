@@ -3,7 +3,7 @@
 //
 // [Job.Run] starts a supervisor (see package supervisor), and keeps it informed of each renewal, of a lost
 // lock, and of the signals that redlock receives. On Linux, redlock starts its own program again as up to two
-// helper processes. One is the supervisor. The other, the witness, runs only in a terminal, and detects
+// helper processes. One is the supervisor. The other, the listener, runs only in a terminal, and detects
 // signals sent to the whole process group. On other systems, or if the supervisor process cannot be started,
 // the supervisor is a goroutine.
 package job
@@ -50,7 +50,7 @@ type supervisorLink struct {
 	// outcome receives one value when the job is over.
 	outcome <-chan supervisor.Outcome
 	// groupSignals carries the signals that were sent to redlock's whole process group. The channel is nil if
-	// the helper process that detects such signals (see witness) is not running.
+	// the helper process that detects such signals (see listener) is not running.
 	groupSignals <-chan syscall.Signal
 }
 

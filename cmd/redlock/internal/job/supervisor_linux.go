@@ -28,9 +28,9 @@ type supervisorProcess struct {
 	ready atomic.Bool
 	// exited receives the supervisor's wait status when the process has ended.
 	exited chan syscall.WaitStatus
-	// witness is the helper process that detects signals sent to redlock's whole process group. It is nil if
+	// listener is the helper process that detects signals sent to redlock's whole process group. It is nil if
 	// the job has a group of its own, or if the helper could not be started.
-	witness *witness
+	listener *listener
 	// orphanFinder finds the processes of the job if the supervisor is killed.
 	orphanFinder proctree.Procfs
 }
@@ -44,7 +44,7 @@ func (j *Job) startSupervisor() (link supervisorLink, interruptedBy syscall.Sign
 	}
 	p := &supervisorProcess{job: j, exited: make(chan syscall.WaitStatus, 1)}
 	if !j.Spec.OwnGroup {
-		p.witness = startWitness()
+		p.listener = startListener()
 	}
 	// redlock may already have children that do not belong to the job, as after "helper & exec redlock …".
 	unrelated := map[int]bool{}
@@ -54,10 +54,10 @@ func (j *Job) startSupervisor() (link supervisorLink, interruptedBy syscall.Sign
 	p.orphanFinder.Excluded = unrelated
 
 	supervisorEndedBy, err := p.startAndAwaitReady()
-	p.witness.discardSignals()
+	p.listener.discardSignals()
 	interruptedBy = cmp.Or(j.takeTerminatingSignal(), supervisorEndedBy)
 	if interruptedBy != 0 {
-		p.witness.stop()
+		p.listener.stop()
 		if err == nil {
 			_ = p.socket.Close() // The supervisor exits when its socket is closed.
 			<-p.exited
@@ -65,7 +65,7 @@ func (j *Job) startSupervisor() (link supervisorLink, interruptedBy syscall.Sign
 		return supervisorLink{}, interruptedBy
 	}
 	if err != nil {
-		p.witness.stop()
+		p.listener.stop()
 		chans.TrySend(j.Notices, fmt.Sprintf("cannot start the %s process (%v): "+
 			"the job can outlive its lock if redlock is stopped or killed", supervisorName, err))
 		return j.startSupervisorGoroutine(), 0
@@ -154,8 +154,8 @@ func (p *supervisorProcess) startJob() supervisorLink {
 		send:    func(update supervisor.Update) { _ = encoder.Encode(update) },
 		outcome: outcome,
 	}
-	if p.witness != nil {
-		link.groupSignals = p.witness.groupSignals
+	if p.listener != nil {
+		link.groupSignals = p.listener.groupSignals
 	}
 	return link
 }
@@ -186,7 +186,7 @@ func (p *supervisorProcess) reapChildren(supervisorPID int) {
 // awaitOutcome passes on the supervisor's notices until the job is over, and returns the job's outcome.
 func (p *supervisorProcess) awaitOutcome() supervisor.Outcome {
 	defer p.socket.Close()
-	defer p.witness.stop()
+	defer p.listener.stop()
 	for {
 		var report supervisor.Report
 		if err := p.reports.Decode(&report); err != nil {

@@ -11,27 +11,27 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
 )
 
-// witness is a helper process that only reports the signals it receives. It runs in the process group
+// listener is a helper process that only reports the signals it receives. It runs in the process group
 // that redlock shares with a job in the foreground of a terminal.
 //
 // A process cannot tell whether a signal was sent to it alone or to its whole group. But redlock needs to
 // know: it must forward "kill -INT pid", and must not forward Ctrl-C, which the job has received already. If
-// the witness receives the signal too, the signal was sent to the group. The supervisor cannot play this
+// the listener receives the signal too, the signal was sent to the group. The supervisor cannot play this
 // role, because it has to stay outside the group.
 //
-// The methods discardSignals and stop do nothing on a nil witness.
-type witness struct {
+// The methods discardSignals and stop do nothing on a nil listener.
+type listener struct {
 	process *os.Process
-	// groupSignals carries the signals that the witness has received.
+	// groupSignals carries the signals that the listener has received.
 	groupSignals chan syscall.Signal
 }
 
-// startWitness starts the helper process that reports signals sent to the process group, and waits until it
+// startListener starts the helper process that reports signals sent to the process group, and waits until it
 // is ready. It returns nil on failure. That is not an error, because the locks protect the job without this
 // helper too.
-func startWitness() *witness {
-	runtime.LockOSThread() // The kernel kills the witness when the thread that started it ends.
-	cmd := helperCommand(witnessName)
+func startListener() *listener {
+	runtime.LockOSThread() // The kernel kills the listener when the thread that started it ends.
+	cmd := helperCommand(listenerName)
 	proctree.DieWithParent(cmd.SysProcAttr)
 	output, err := cmd.StdoutPipe()
 	if err != nil {
@@ -44,14 +44,14 @@ func startWitness() *witness {
 	if _, err := output.Read(readyByte[:]); err != nil {
 		return nil
 	}
-	w := &witness{process: cmd.Process, groupSignals: make(chan syscall.Signal, 16)}
+	w := &listener{process: cmd.Process, groupSignals: make(chan syscall.Signal, 16)}
 	go w.relaySignals(output)
 	return w
 }
 
-// relaySignals reads signal numbers from the output of the witness process and sends them on w.groupSignals,
+// relaySignals reads signal numbers from the output of the listener process and sends them on w.groupSignals,
 // until that process ends.
-func (w *witness) relaySignals(output io.ReadCloser) {
+func (w *listener) relaySignals(output io.ReadCloser) {
 	defer output.Close()
 	var number [1]byte
 	for {
@@ -63,23 +63,23 @@ func (w *witness) relaySignals(output io.ReadCloser) {
 }
 
 // discardSignals drops the signals reported so far. They cannot have reached a job that has not started yet.
-func (w *witness) discardSignals() {
+func (w *listener) discardSignals() {
 	if w != nil {
 		chans.Drain(w.groupSignals)
 	}
 }
 
-// stop kills the witness process and waits for its end.
-func (w *witness) stop() {
+// stop kills the listener process and waits for its end.
+func (w *listener) stop() {
 	if w != nil {
 		_ = w.process.Kill()
-		_, _ = w.process.Wait() // Wait fails harmlessly if reapChildren has collected the witness first.
+		_, _ = w.process.Wait() // Wait fails harmlessly if reapChildren has collected the listener first.
 	}
 }
 
-// witnessMain is the main function of a witness process. It writes a zero byte when it is ready, and
+// listenerMain is the main function of a listener process. It writes a zero byte when it is ready, and
 // then the number of each signal that it receives, as one byte.
-func witnessMain() {
+func listenerMain() {
 	received := make(chan os.Signal, 16)
 	signals.NotifyForwarded(received)
 	var number syscall.Signal
