@@ -20,8 +20,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/internal/address"
-	"github.com/quorumlock/redlock/internal/engine"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -103,7 +103,7 @@ func openerOf(fleet *redlocktest.Fleet, opts []redlock.Option) (procs.Opener, er
 
 // keysOf returns the namespace and the key prefix of a Locker.
 func keysOf(l *redlock.Locker) keyspace.Space {
-	return (*engine.Ref)(l).Acquirer().Group.Settings.Keys
+	return opaque.Pointer(l).Acquirer().Group.Settings.Keys
 }
 
 // optionsInURLs returns the Locker options that the URLs of a fleet contain. A Locker that is made from the fleet's

@@ -35,10 +35,10 @@ import (
 
 	"github.com/quorumlock/redlock/internal/acquire"
 	"github.com/quorumlock/redlock/internal/address"
-	"github.com/quorumlock/redlock/internal/engine"
 	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/fleet"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/multilock"
@@ -263,4 +263,4 @@ func newLayoutCheck(group0 *redlock.Locker) func(context.Context) error {
 	}
 }
 
-func acquirerOf(locker *redlock.Locker) *acquire.Acquirer { return (*engine.Ref)(locker).Acquirer() }
+func acquirerOf(locker *redlock.Locker) *acquire.Acquirer { return opaque.Pointer(locker).Acquirer() }

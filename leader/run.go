@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/opaque"
 )
 
 // Callbacks are the functions that Run calls. Each may be nil.
@@ -89,7 +90,7 @@ func requestLeaderCheck(refresh chan<- struct{}) {
 // returned. Once ctx has ended too, it waits only for callbackReturnGracePeriod, and then returns ErrStillWorking.
 func (t *Term) runLeaderCallbacks(ctx context.Context, c Callbacks) error {
 	// The callback's context is a child of ctx that also ends with the lock, as in Locker.Do.
-	work, stop := held.NewWorkContext(ctx, t.lock.Context(), (*held.Handle)(t.lock))
+	work, stop := held.NewWorkContext(ctx, t.lock.Context(), opaque.Value(t.lock))
 	defer stop()
 	done := make(chan struct{})
 	go func() {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -83,11 +84,8 @@ func (k *Lock) Locks() []*redlock.Lock {
 	if k.isZero() {
 		return nil
 	}
-	locks := make([]*redlock.Lock, len(k.handles))
-	for i, h := range k.handles {
-		locks[i] = (*redlock.Lock)(h)
-	}
-	return locks
+	k.publicLocksOnce.Do(k.makePublicLocks)
+	return slices.Clone(k.publicLocks)
 }
 
 // Name returns the names, in the order of Locks, separated by commas.

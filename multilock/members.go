@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -15,6 +16,11 @@ import (
 type heldSet struct {
 	handles  []*held.Handle
 	lifetime *lifetime
+
+	// publicLocks has a redlock.Lock for each handle, so that Locks always returns the same pointers. publicLocksOnce
+	// makes them at the first call, because many callers never ask.
+	publicLocks     []*redlock.Lock
+	publicLocksOnce sync.Once
 
 	// unlocked is true once Unlock has been called on a set that was not lost.
 	unlocked atomic.Bool
@@ -45,6 +51,13 @@ func newHeldSet(ctx context.Context, handles []*held.Handle) *heldSet {
 		l.OnEnd(onEnd)
 	}
 	return &heldSet{handles: handles, lifetime: t}
+}
+
+func (s *heldSet) makePublicLocks() {
+	s.publicLocks = make([]*redlock.Lock, len(s.handles))
+	for i, h := range s.handles {
+		s.publicLocks[i] = opaque.Wrap[redlock.Lock](h)
+	}
 }
 
 // end ends the set. endedBy is the lock whose end caused this, or nil if the set is being unlocked. Only the first

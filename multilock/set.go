@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/quorumlock/redlock/internal/acquire"
-	"github.com/quorumlock/redlock/internal/engine"
 	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -112,7 +112,7 @@ func (s *Set) acquire(ctx context.Context, opts []redlock.LockOption, try bool) 
 	var handles []*held.Handle
 	var err error
 	if s.permitCount != 0 || s.semaphore != nil {
-		handles, err = (*acquire.Semaphore)(s.semaphore).AcquireSet(ctx, s.permitCount, options, try)
+		handles, err = opaque.Pointer(s.semaphore).AcquireSet(ctx, s.permitCount, options, try)
 	} else {
 		handles, err = acquire.LockSet(ctx, s.acquirerOfName, s.names, options, try)
 	}
@@ -123,4 +123,4 @@ func (s *Set) acquire(ctx context.Context, opts []redlock.LockOption, try bool) 
 }
 
 // acquirerOf returns the part of a Locker that takes locks, or nil for a nil Locker.
-func acquirerOf(locker *redlock.Locker) *acquire.Acquirer { return (*engine.Ref)(locker).Acquirer() }
+func acquirerOf(locker *redlock.Locker) *acquire.Acquirer { return opaque.Pointer(locker).Acquirer() }

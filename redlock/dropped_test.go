@@ -64,6 +64,11 @@ func TestDroppedLockerClosesOnDistantNode(t *testing.T) {
 
 func TestWhatKeepsALockerOpen(t *testing.T) {
 	rows(t, scripted(3), map[string]func(c *client, l *Locker) (use func() error){
+		"a copy": func(_ *client, l *Locker) func() error {
+			copied := new(Locker)
+			copyLocker(copied, l)
+			return func() error { return copied.Do(background, "x", doNothing) }
+		},
 		"Semaphore": func(_ *client, l *Locker) func() error {
 			s := l.Semaphore("s", 2)
 			return func() error { return s.Do(background, doNothing) }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/opaque"
 )
 
 // Lock is an exclusive lock, a shared lock or a permit that has been acquired. It is safe for
@@ -14,13 +15,25 @@ import (
 // A nil or zero Lock, as a mock may return, holds nothing: its methods return [ErrNotHeld] or zero
 // values, and its Context has ended. For real locks in tests, see package
 // [github.com/quorumlock/redlock/redlocktest].
-type Lock held.Handle
+type Lock struct {
+	_ noCopyOrCompare
+	handleBox
+}
 
-// handle converts k to the internal type that implements its methods.
-func (k *Lock) handle() *held.Handle { return (*held.Handle)(k) }
+// handleBox holds a pointer, because the contexts of a lock refer to its Handle too. The lock counts as dropped
+// when that Handle is garbage, which may be later than the Lock.
+type handleBox = opaque.Box[*held.Handle]
 
-// asLock converts an internal handle to the public type Lock, and passes err through.
-func asLock(h *held.Handle, err error) (*Lock, error) { return (*Lock)(h), err }
+// handle returns the implementation of k, or nil if k is nil or zero.
+func (k *Lock) handle() *held.Handle { return opaque.Value(k) }
+
+// asLock makes the Lock for a new handle, and passes err through. A nil handle gives a nil Lock.
+func asLock(h *held.Handle, err error) (*Lock, error) {
+	if h == nil {
+		return nil, err
+	}
+	return opaque.Wrap[Lock](h), err
+}
 
 // Context returns a context that ends when the lock is released or lost, when the Locker is closed,
 // and at [Lock.Until] at the latest. context.Cause then returns [ErrReleased], [ErrLost] or

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -159,7 +160,7 @@ func TestDroppedNestedHandle(t *testing.T) {
 		c.ok(errOf(locking(c, outer.Context(), Reentrant())))
 		var freed atomic.Bool
 		c.ok(c.Do(outer.Context(), "x", func(_ context.Context, k *Lock) error {
-			runtime.AddCleanup(k, freed.Store, true)
+			runtime.AddCleanup(opaque.Value(k), freed.Store, true)
 			return nil
 		}, Reentrant()))
 		collect()

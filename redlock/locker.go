@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"sync"
 
 	"github.com/redis/go-redis/v9"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/engine"
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/node"
 )
@@ -24,11 +26,23 @@ import (
 // collector has found it. It first waits until its calls have returned, its locks have ended, and their
 // keys are released or have expired. A [Lock] or [Semaphore] keeps its Locker open. So does an observer,
 // logger or hook that refers to the Locker: close such a Locker yourself.
-type Locker engine.Ref
+type Locker struct {
+	_ noCopyOrCompare
+	engineBox
+}
 
-func (l *Locker) engine() *engine.Engine { return (*engine.Ref)(l).Engine() }
+type engineBox = opaque.Box[engine.Ref]
 
-func (l *Locker) acquirer() *acquire.Acquirer { return (*engine.Ref)(l).Acquirer() }
+// noCopyOrCompare keeps programs from comparing a struct by value, and lets go vet report a copy. As the first field
+// it takes no space.
+type noCopyOrCompare struct {
+	_ [0]func()
+	_ [0]sync.Mutex
+}
+
+func (l *Locker) engine() *engine.Engine { return opaque.Pointer(l).Engine() }
+
+func (l *Locker) acquirer() *acquire.Acquirer { return opaque.Pointer(l).Acquirer() }
 
 // group returns the nodes of l. The result does not keep l open, so the caller needs runtime.KeepAlive: see engine.Ref.
 func (l *Locker) group() *broadcast.Group { return l.acquirer().Group }
@@ -120,7 +134,10 @@ type nodeMaker interface {
 // newLocker makes a Locker that creates its nodes with newNode, and closes them when it is closed.
 func newLocker(s settings.Locker, nodeCount int, newNode engine.NodeFactory) (*Locker, error) {
 	ref, err := engine.New(engineConfig(s), nodeCount, newNode)
-	return (*Locker)(ref), err
+	if err != nil {
+		return nil, err
+	}
+	return opaque.Wrap[Locker](ref), nil
 }
 
 func engineConfig(s settings.Locker) engine.Config {
@@ -154,7 +171,7 @@ func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
 		}
 	}
 	ref := engine.NewWithNodes(engineConfig(s), nodes)
-	return (*Locker)(ref), nil
+	return opaque.Wrap[Locker](ref), nil
 }
 
 // isNil reports whether v is nil, or is an interface that holds a nil pointer.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/quorumlock/redlock/internal/acquire"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/settings"
 )
 
@@ -25,10 +26,14 @@ import (
 // The number of permits may be changed at any time, even while others use the old number.
 // There are never more holders than the largest number in use. After a reduction, permits
 // above the new number stay held until they are released.
-type Semaphore acquire.Semaphore
+type Semaphore struct {
+	semaphoreBox
+}
 
-// semaphore converts s to the internal type that implements its methods.
-func (s *Semaphore) semaphore() *acquire.Semaphore { return (*acquire.Semaphore)(s) }
+type semaphoreBox = opaque.Box[acquire.Semaphore]
+
+// semaphore returns the implementation of s, or nil if s is nil.
+func (s *Semaphore) semaphore() *acquire.Semaphore { return opaque.Pointer(s) }
 
 // MaxPermits is the largest number of permits of a Semaphore: 10,000.
 const MaxPermits = acquire.MaxPermits
@@ -37,7 +42,7 @@ const MaxPermits = acquire.MaxPermits
 // on the same name: they do not exclude each other. A wrong name or number is reported by
 // Acquire and TryAcquire, with ErrConfig.
 func (l *Locker) Semaphore(name string, permits int) *Semaphore {
-	return (*Semaphore)(l.acquirer().Semaphore(name, permits))
+	return opaque.Wrap[Semaphore](l.acquirer().Semaphore(name, permits))
 }
 
 // Acquire takes a permit, and waits for one if necessary. It accepts the options of [Locker.Lock]

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/acquire"
-	"github.com/quorumlock/redlock/internal/engine"
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -90,4 +90,4 @@ func Lose(t testing.TB, locker *redlock.Locker, name string) {
 	}
 }
 
-func partsOf(locker *redlock.Locker) *acquire.Acquirer { return (*engine.Ref)(locker).Acquirer() }
+func partsOf(locker *redlock.Locker) *acquire.Acquirer { return opaque.Pointer(locker).Acquirer() }

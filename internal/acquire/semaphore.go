@@ -21,8 +21,8 @@ import (
 const MaxPermits = 10_000
 
 // Semaphore is a name with a number of permits. It has one key, called a slot, per permit, and holding a permit
-// is holding an ordinary lock on a slot (R15). The public type redlock.Semaphore is defined as this struct, so
-// the struct must have no exported field.
+// is holding an ordinary lock on a slot (R15). The public type redlock.Semaphore contains this struct, which
+// must stay comparable because programs may compare that type.
 type Semaphore struct {
 	acquirer *Acquirer
 	name     string
@@ -33,9 +33,9 @@ type Semaphore struct {
 }
 
 // Semaphore makes a Semaphore. Its name and size are checked when it is used.
-func (a *Acquirer) Semaphore(name string, permits int) *Semaphore {
+func (a *Acquirer) Semaphore(name string, permits int) Semaphore {
 	family, keysShareHashSlot := a.Group.Settings.Keys.SemaphoreFamily(name)
-	return &Semaphore{
+	return Semaphore{
 		acquirer:          a,
 		name:              name,
 		slots:             freeslots.Semaphore{Family: family, Permits: permits},

@@ -85,7 +85,7 @@ type NodeFactory func(i int, options node.Options) (owned *node.Redis, used node
 
 // New makes an Engine that creates its nodes and later closes them. It checks their identities, and lets every
 // node whose quarantine is over vote again.
-func New(config Config, nodeCount int, newNode NodeFactory) (*Ref, error) {
+func New(config Config, nodeCount int, newNode NodeFactory) (Ref, error) {
 	e := newEngine(config)
 	peers := node.NewPeers()
 	for i := range nodeCount {
@@ -96,7 +96,7 @@ func New(config Config, nodeCount int, newNode NodeFactory) (*Ref, error) {
 	e.createComponents(e.settings.NodeTimeout, suspensionSource(e.group.Nodes[0]))
 	if err := e.parts.Fleet.CheckNodes(); err != nil {
 		_ = e.Close()
-		return nil, err
+		return Ref{}, err
 	}
 	e.parts.Fleet.Rejoin()
 	for i := range nodeCount {
@@ -108,7 +108,7 @@ func New(config Config, nodeCount int, newNode NodeFactory) (*Ref, error) {
 }
 
 // NewWithNodes makes an Engine on nodes that the user has supplied. The Engine neither checks nor closes them.
-func NewWithNodes(config Config, nodes []node.Node) *Ref {
+func NewWithNodes(config Config, nodes []node.Node) Ref {
 	e := newEngine(config)
 	s := &e.settings
 	if s.RestartGuard {

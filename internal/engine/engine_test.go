@@ -44,11 +44,12 @@ func play(t *testing.T, test func(f *fixture)) {
 		s := settings.Defaults()
 		s.Resolve()
 		s.Events.Observer = f.observe
-		f.Engine = NewWithNodes(Config{
+		ref := NewWithNodes(Config{
 			Settings:           s,
 			NewNodeError:       func(addr string, err error) error { return fmt.Errorf("%s %w", addr, err) },
 			NewUnreleasedError: func(names []string, err error) error { return fmt.Errorf("%v %w", names, err) },
-		}, []node.Node{namedNode("a"), namedNode("b")}).Engine()
+		}, []node.Node{namedNode("a"), namedNode("b")})
+		f.Engine = ref.Engine()
 		defer f.Close()
 		f.wantEvents("[0s node added a <nil> 0s node added b <nil>]")
 		test(f)

@@ -10,6 +10,7 @@ import (
 	"weak"
 
 	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -42,7 +43,7 @@ func TestEveryEndReachesThoseWhoComeTooLate(t *testing.T) {
 	for title, ending := range endings {
 		play(t, title, func(f *fixture) {
 			k := f.lock("x")
-			h := (*held.Handle)(k)
+			h := opaque.Value(k)
 			f.sleepUntil(sec)
 			ending.end(f, k)
 
@@ -208,7 +209,7 @@ func TestOnlyUnlockSendsItsReleaseDirectly(t *testing.T) {
 		want string
 	}{
 		"Unlock": {unlock, "true"},
-		"a set":  {func(f *fixture, k *redlock.Lock) { held.UnlockAll(f.Context(), []*held.Handle{(*held.Handle)(k)}) }, "false"},
+		"a set":  {func(f *fixture, k *redlock.Lock) { held.UnlockAll(f.Context(), []*held.Handle{opaque.Value(k)}) }, "false"},
 		"during a Downgrade": {func(f *fixture, k *redlock.Lock) {
 			f.follow(grants.exceptFor(isResume, grants.after(sec)))
 			f.begin(k.Downgrade)
@@ -228,19 +229,19 @@ func TestUnlockThatIsOvertakenReportsTheOtherEnd(t *testing.T) {
 	play(t, "Close", func(f *fixture) {
 		k := f.lock("x")
 		_ = f.locker.Close()
-		f.wantError(held.UnlockAll(f.Context(), []*held.Handle{(*held.Handle)(k)})[0], redlock.ErrClosed, "")
+		f.wantError(held.UnlockAll(f.Context(), []*held.Handle{opaque.Value(k)})[0], redlock.ErrClosed, "")
 		f.want("last events", len(f.eventsOf(redlock.ReleaseEnded)), "1")
 	})
 	play(t, "a loss, whose release it awaits", func(f *fixture) {
 		k := f.lock("x")
 		lockOf(k).Lose(nil)
 		f.follow(grants.after(sec))
-		f.wantError(held.UnlockAll(f.Context(), []*held.Handle{(*held.Handle)(k)})[0], redlock.ErrLost, "")
+		f.wantError(held.UnlockAll(f.Context(), []*held.Handle{opaque.Value(k)})[0], redlock.ErrLost, "")
 		f.want("took", time.Since(f.began), "1s")
 		f.want("events of a release", len(f.eventsOf(redlock.ReleaseEnded)), "0")
 	})
 	play(t, "another Unlock", func(f *fixture) {
-		handles := []*held.Handle{(*held.Handle)(f.lock("x"))}
+		handles := []*held.Handle{opaque.Value(f.lock("x"))}
 		f.wantError(held.UnlockAll(f.Context(), handles)[0], nil, "")
 		f.wantError(held.UnlockAll(f.Context(), handles)[0], redlock.ErrReleased, "")
 		f.want("last events", len(f.eventsOf(redlock.ReleaseEnded)), "1")
@@ -249,7 +250,7 @@ func TestUnlockThatIsOvertakenReportsTheOtherEnd(t *testing.T) {
 
 func TestFinishedWorkDoesNotKeepItsHandle(t *testing.T) {
 	play(t, "nested", func(f *fixture) {
-		outer := (*held.Handle)(f.lock("x"))
+		outer := opaque.Value(f.lock("x"))
 		inner := outer.Nest(f.Context(), false)
 		inner.Pin() // The garbage collector must not call into the bubble.
 		work, stop := held.NewWorkContext(f.Context(), outer.Context(), inner)

@@ -12,9 +12,8 @@ import (
 	"github.com/quorumlock/redlock/internal/settings"
 )
 
-// Handle is a user's reference to a held lock. redlock.Lock is defined as this struct, and documents the
-// methods that have the same names there. Those methods accept a nil or zero Handle. The struct must have
-// no exported field, since that would become part of the public API.
+// Handle is a user's reference to a held lock. A redlock.Lock points to a Handle, and documents the
+// methods that have the same names there. Those methods accept a nil or zero Handle.
 type Handle struct {
 	lock *Lock
 

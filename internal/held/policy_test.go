@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/bootclock"
 	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -226,4 +227,4 @@ func (f *fixture) endingAfter(d time.Duration) context.Context {
 	return ctx
 }
 
-func lockOf(k *redlock.Lock) *held.Lock { return (*held.Handle)(k).Lock() }
+func lockOf(k *redlock.Lock) *held.Lock { return opaque.Value(k).Lock() }

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/acquire"
-	"github.com/quorumlock/redlock/internal/engine"
 	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -59,14 +59,14 @@ func granted(tb testing.TB, release time.Duration, opts ...redlock.Option) (*red
 	return l, n
 }
 
-func partsOf(l *redlock.Locker) *acquire.Acquirer { return (*engine.Ref)(l).Acquirer() }
+func partsOf(l *redlock.Locker) *acquire.Acquirer { return opaque.Pointer(l).Acquirer() }
 
 func taken(tb testing.TB, l *redlock.Locker) *held.Handle {
 	k, err := l.TryLock(context.Background(), "x")
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return (*held.Handle)(k)
+	return opaque.Value(k)
 }
 
 // A claim may be released while a request that sets its value is being given to the nodes. The release must

@@ -1,5 +1,6 @@
-// Package arrows_test keeps the structure of this repository: who may import whom, and where key names are
-// spelled. The rules are in map_test.go. The package has no code besides these tests.
+// Package arrows_test keeps the structure of this repository: who may import whom, where key names are
+// spelled, and how public types are defined. The rules for imports are in map_test.go. The package has no code besides
+// these tests.
 package arrows_test
 
 import (
@@ -8,6 +9,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -47,6 +49,7 @@ func structureFaults(t *testing.T, tree fs.FS) []string {
 		packages[path.Dir(name)] = true
 		faults = append(faults, importFaults(name, file)...)
 		faults = append(faults, keyNameFaults(name, file)...)
+		faults = append(faults, publicTypeFaults(name, file)...)
 		return nil
 	})
 	if err != nil {
@@ -97,6 +100,45 @@ func keyNameFaults(name string, file *ast.File) []string {
 	return faults
 }
 
+// publicTypeFaults finds public types that are defined as a type of an internal package. For such a type, go doc
+// shows only a name that users cannot import. Aliases are allowed, because package node needs them.
+func publicTypeFaults(name string, file *ast.File) []string {
+	if isInternal(name) {
+		return nil
+	}
+	var faults []string
+	ast.Inspect(file, func(n ast.Node) bool {
+		spec, ok := n.(*ast.TypeSpec)
+		if !ok {
+			return true
+		}
+		isAlias := spec.Assign.IsValid()
+		if spec.Name.IsExported() && !isAlias && isInternal(importPathOf(spec.Type, file)) {
+			faults = append(faults, fmt.Sprintf("%s defines %s as an internal type: see internal/opaque", name, spec.Name))
+		}
+		return false
+	})
+	return faults
+}
+
+// importPathOf returns the path of the imported package that declares a type, or "" if the type is not imported.
+func importPathOf(typeExpr ast.Expr, file *ast.File) string {
+	qualifier, _, _ := strings.Cut(types.ExprString(typeExpr), ".")
+	for _, spec := range file.Imports {
+		imported := strings.Trim(spec.Path.Value, "\"`")
+		localName := path.Base(imported)
+		if spec.Name != nil {
+			localName = spec.Name.Name
+		}
+		if localName == qualifier {
+			return imported
+		}
+	}
+	return ""
+}
+
+func isInternal(path string) bool { return slices.Contains(strings.Split(path, "/"), "internal") }
+
 func TestStructure(t *testing.T) {
 	for _, layer := range layers {
 		for _, pkg := range layer {
@@ -112,7 +154,7 @@ func TestStructure(t *testing.T) {
 
 // Each rule can fail, and allows what it should.
 func TestPlantedFaults(t *testing.T) {
-	imports := func(path string) string { return fmt.Sprintf("import _ %q", path) }
+	imports := func(path string) string { return fmt.Sprintf("import %q", path) }
 	ours := func(pkg string) string { return imports(module + "/" + pkg) }
 	for _, c := range []struct {
 		file, source string
@@ -141,6 +183,13 @@ func TestPlantedFaults(t *testing.T) {
 		{"redlock/a.go", `const a = "redlock: an error"`, true},
 		{"redlock/a.go", `const a = "redlock:queue:"`, false},
 		{"internal/keyspace/a.go", `const a = "redlock:queue:"`, true},
+		{"redlock/a.go", ours("internal/held") + "; type A held.Handle", false},
+		{"redlock/a.go", `import h "` + module + `/internal/held"; type A h.Generic[int]`, false},
+		{"redlock/a.go", ours("internal/held") + "; type A struct{ h *held.Handle }", true},
+		{"redlock/a.go", ours("internal/held") + "; type a held.Handle", true},
+		{"redlock/a.go", imports("time") + "; type A time.Duration", true},
+		{"node/a.go", ours("internal/protocol") + "; type A = protocol.Op", true},
+		{"internal/engine/a.go", ours("internal/held") + "; type A held.Handle", true},
 	} {
 		tree := fstest.MapFS{c.file: {Data: []byte("package a\n" + c.source)}}
 		if faults := structureFaults(t, tree); (len(faults) == 0) != c.fine {

@@ -54,7 +54,7 @@ var layers = [][]string{
 		"quorum", "internal/keyspace", "internal/admission", "internal/bootclock", "internal/event",
 		"internal/tokens", "internal/waiting/timerheap", "internal/held/backlog", "internal/goredis/neweroptions",
 	},
-	{"internal/padding"},
+	{"internal/padding", "internal/opaque"},
 }
 
 // behindNode lists the packages that know Redis commands or connections. The layers above package node reach

@@ -11,8 +11,8 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/internal/address"
-	"github.com/quorumlock/redlock/internal/engine"
 	"github.com/quorumlock/redlock/internal/goredis"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/padding"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -70,7 +70,7 @@ var ErrKeysAreSpread = errors.New("the keys are on several servers, which cannot
 // FindSpreadNode returns the name of a node that has been found to have its keys on several servers, if there is one.
 func FindSpreadNode(lockers ...*redlock.Locker) (name string, found bool) {
 	for _, locker := range lockers {
-		for _, n := range (*engine.Ref)(locker).Acquirer().Group.OwnedNodes {
+		for _, n := range opaque.Pointer(locker).Acquirer().Group.OwnedNodes {
 			if !n.HasOneServer() {
 				return n.Addr(), true
 			}

@@ -17,8 +17,8 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/groups"
-	"github.com/quorumlock/redlock/internal/engine"
 	"github.com/quorumlock/redlock/internal/fleet"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -206,7 +206,7 @@ func (c *Command) forceBootstrap(out io.Writer) error {
 func (c *Command) endWaitsForSilentNodes(lockers *groups.Groups, out io.Writer) (ended bool) {
 	var admins []*fleet.Admin
 	for _, locker := range lockers.Lockers() {
-		admins = append(admins, (*engine.Ref)(locker).Acquirer().Fleet)
+		admins = append(admins, opaque.Pointer(locker).Acquirer().Fleet)
 	}
 	caughtUp := fleet.EndWaitsForSilentNodes(context.Background(), admins...)
 	for _, name := range caughtUp {
