@@ -20,7 +20,7 @@ type Member struct {
 // On makes a Member for Join.
 func On(locker *redlock.Locker, name string) Member { return Member{locker: locker, name: name} }
 
-// Set is a group of names, or of permits, that are locked together. It can be locked
+// Set is a list of names, or of permits, that are locked together. It can be locked
 // again and again. Goroutines that lock the same names exclude each other.
 type Set struct {
 	names []string

@@ -12,16 +12,37 @@ import (
 // The names in this file expose details of how the library stores locks. They keep working. No Client
 // needs them, and a Node can rely on the comments of Request and of the operations instead.
 
-// These are the keys, and the prefixes of keys, that the library keeps on every node.
+// These constants are details of how the library stores locks.
 //
-// Deprecated: The rules of the protocol (docs/rules.md) list the keys.
+// Deprecated: The rules of the protocol (docs/rules.md) list the keys, and [Request] describes the values.
 const (
+	// These are the keys, and the prefixes of keys, that the library keeps on every node.
 	EpochKey      = keyspace.Epoch
 	IdentityKey   = keyspace.Identity
 	TTLsKey       = keyspace.TTLs
 	CountersKey   = keyspace.Counters
 	QueuePrefix   = keyspace.QueuePrefix
 	ReadersPrefix = keyspace.ReadersPrefix
+
+	// MaxSlots is the semaphore size up to which the Lua scripts read each slot individually.
+	//
+	// Deprecated: Despite its name, MaxSlots does not limit the size of a semaphore.
+	MaxSlots = protocol.MaxSlotsReadDirectly
+
+	// LockerID is the length of the Locker's ID, with which every value begins.
+	//
+	// Deprecated: [Listener.Listen] gets the ID itself.
+	LockerID = protocol.LockerIDLength
+
+	// ReadersHold is what a key holds while readers share it.
+	//
+	// Deprecated: The Readers of a [Reply] show that readers share a key.
+	ReadersHold = protocol.ReadersMarker
+
+	// ReaderMark follows the Locker's ID in the value of a reader.
+	//
+	// Deprecated: The form of a value is a detail of the library.
+	ReaderMark = protocol.ReaderMark
 )
 
 // QueueKey returns the key of the queue for a lock's key.
@@ -57,26 +78,6 @@ func ParseSlot(key string) (family string, slot int, ok bool) { return keyspace.
 //
 // Deprecated: The rules of the protocol (docs/rules.md) list the keys.
 func Family(key string) string { return keyspace.Family(key) }
-
-// MaxSlots is the semaphore size up to which the Lua scripts read each slot individually.
-//
-// Deprecated: Despite its name, MaxSlots does not limit the size of a semaphore.
-const MaxSlots = protocol.MaxSlotsReadDirectly
-
-// LockerID is the length of the Locker's ID, with which every value begins.
-//
-// Deprecated: [Listener.Listen] gets the ID itself.
-const LockerID = protocol.LockerIDLength
-
-// ReadersHold is what a key holds while readers share it.
-//
-// Deprecated: The Readers of a [Reply] show that readers share a key.
-const ReadersHold = protocol.ReadersMarker
-
-// ReaderMark follows the Locker's ID in the value of a reader.
-//
-// Deprecated: The form of a value is a detail of the library.
-const ReaderMark = protocol.ReaderMark
 
 // Reader reports whether a value is that of a reader.
 //

@@ -12,6 +12,9 @@
 //
 // The plain data types are aliases of types that the library's internal packages share. The comment
 // of each alias lists its fields and methods, all of which are covered by the version policy.
+//
+// Start with the types named above. The untyped constants, and most of the functions that build or
+// parse keys and values, are deprecated.
 package node
 
 import "github.com/quorumlock/redlock/internal/protocol"
@@ -54,7 +57,7 @@ type Node interface {
 //	Wake         bool            see Poll
 //	Announce     MessageKind     see Poll
 //	Decided      <-chan struct{} if set, is closed when the other nodes have decided the outcome; a node
-//	                             that has fallen behind may then reply Unknown without sending the request
+//	                             that is slow may then reply Unknown without sending the request
 //
 // A holder's Value begins with the 11 bytes of its Locker's ID. If "~" follows the ID, the value is that
 // of a reader, and the request is about that reader's share of the key: an Acquire joins the other
@@ -75,8 +78,8 @@ type Request = protocol.Request
 //	                        login or TLS are not permanent
 //	Repeated  bool          the request was sent twice, because a connection broke; the first copy may
 //	                        still take effect, so the request needs a release even if it was refused
-//	Behind    bool          the quarantine is over, but the node grants nothing until a Settle gives it
-//	                        a token floor; the vote is Unknown
+//	Behind    bool          the quarantine is over, but the node grants nothing until its catch-up, in
+//	                        which a Settle gives it a token floor; the vote is Unknown
 //	MaxTTL    time.Duration the node's MaxTTL, in reply to Mark, Survey and SetMaxTTL
 //
 // The comment of each [Op] says which of the other fields it sets:

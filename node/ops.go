@@ -102,9 +102,9 @@ const (
 	// and MaxTTL. Its Token is the node's highest counter, and its Left is the longest TTL that a lock on
 	// the node may have.
 	Mark Op = protocol.OpMark
-	// Settle ends a node's quarantine, and keeps the node's fencing tokens above Token from then on. Send it
-	// when a reply of the node has Behind set. First send a Survey to this node, and then read the other nodes.
-	// Settle uses these fields of Request with special meanings:
+	// Settle completes a node's catch-up: it ends the quarantine, and keeps the node's fencing tokens above Token
+	// from then on. Send it when a reply of the node has Behind set. First send a Survey to this node, and then
+	// read the other nodes. Settle uses these fields of Request with special meanings:
 	//
 	//	Other      the Now of the reply to that Survey; the quarantine must have been over by then
 	//	Next       if set, the MaxTTL in ms that the Survey reported; the node refuses if it has changed

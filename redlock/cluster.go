@@ -28,14 +28,14 @@ type ClusterOptions struct {
 	ClusterNodeTimeout time.Duration
 }
 
-// NewCluster makes a Locker whose nodes are hash slots of one Redis Cluster. The slots are fixed, and lie on
+// NewCluster makes a Locker whose nodes are hash slots of one Redis Cluster. The hash slots are fixed, and lie on
 // different masters if the cluster is split evenly. Every kind of lock works, with the restart guard and with
-// fencing tokens. After a restart, a failover or a move, a slot grants no locks for the MaxTTL, 10 s by default.
-// The other slots go on meanwhile. docs/safety.md says what is promised on a cluster.
+// fencing tokens. After a restart, a failover or a move, a hash slot grants no locks for the MaxTTL, 10 s by
+// default. The others go on meanwhile. docs/safety.md says what is promised on a cluster.
 //
-// For that the Locker asks every server of the cluster whether it still has the slot. If one does not answer, or
-// the client has ClusterSlots, the slot first waits for a replaced master to stop, and may refuse renewals. That
-// takes one and a half times the cluster-node-timeout, plus 2 s: 24.5 s by default.
+// For that the Locker asks every server of the cluster whether it still has the hash slot. If one does not answer,
+// or the client has ClusterSlots, the hash slot first waits for a replaced master to stop, and may refuse renewals.
+// That takes one and a half times the cluster-node-timeout, plus 2 s: 24.5 s by default.
 //
 // The Locker makes its own connections, with the addresses, TLS, credentials, Dialer, OnConnect, NewClient and
 // ClusterSlots of the client's options. It neither uses nor closes the client, whose hooks do not run. Hooks

@@ -11,9 +11,9 @@
 //
 // A program needs one [Locker] for each set of nodes, and closes it when it is done.
 //
-//   - [Open] takes URLs and makes the clients itself. Start with this one.
+//   - [Open] takes URLs and makes the clients itself, also for Sentinel or a cluster. Start with this one.
 //   - [NewUniversal] takes the one go-redis client that a program has, of whatever kind.
-//   - [New] takes go-redis clients that you have configured: for Sentinel, a tls.Config, or hooks.
+//   - [New] takes go-redis clients that you have configured: with a tls.Config or hooks, for example.
 //   - [NewCluster] takes one go-redis ClusterClient, some of whose hash slots become the nodes.
 //   - [NewClients] takes clients of another library. The modules rueidis and valkey of this
 //     repository make them.
@@ -51,6 +51,8 @@
 //
 //   - [ErrHeld]: another client has the lock. Try again later.
 //   - [ErrNoQuorum]: too few nodes answered. A [NodeError] for each failed node says why.
+//   - [ErrOverloaded]: the Locker takes no new locks while its renewals are late. Try again later,
+//     or hold fewer locks. The error also matches ErrNoQuorum or ErrHeld.
 //   - [ErrLost]: a held lock is not valid any more, and another client may have it. Stop the work.
 //   - [ErrReleased]: the lock has been released already.
 //   - [ErrNotHeld]: the *Lock is nil or zero.

@@ -102,7 +102,7 @@ const (
 	// NodeUp reports that the node answers again and is not in quarantine, or that its quarantine
 	// is over.
 	NodeUp EventKind = event.NodeUp
-	// NodeSettled reports that the quarantine of the node is over, and that this Locker has given
+	// NodeSettled reports the catch-up of a node: its quarantine is over, and this Locker has given
 	// it a token floor: a number that its tokens must stay above. Token is that floor. Err is set
 	// if too few other nodes answer and are sure to have kept their tokens. Whether tokens still rise
 	// then depends on the clocks of the nodes. Err is nil if all nodes answer and look new.
@@ -122,7 +122,7 @@ type Event struct {
 	Name string
 	// Node is the name of the node, as in a NodeError.
 	Node string
-	// Token is the fencing token of the lock, or the token floor of a node that has settled.
+	// Token is the fencing token of the lock, or the token floor of a node after its catch-up.
 	Token uint64
 	// Rounds is how often all nodes were asked for the lock.
 	Rounds int

@@ -181,10 +181,14 @@ func (k *Lock) Detach() (value string, err error) {
 // time. If fewer nodes have confirmed that, the error is ErrNoQuorum. If the lock was lost, no node
 // keeps the name taken.
 //
-// If the lock was won without some nodes or is being downgraded, and no majority confirms the
-// release, Unlock waits for all nodes. It then asks each node that has lost the key whether it has
-// lost all its data, which may take another node timeout for each. Unlock does not notice a loss
-// that only a silent or emptied node could show.
+// Unlock can take longer if no majority confirms the release. A missing key does not always prove
+// that the lock was lost: for example, the node may never have had it, or a Downgrade may be
+// replacing it. In such cases Unlock waits for all nodes. It may also ask each node whose key has
+// vanished whether it is in quarantine, and so grants no locks. That takes up to one more node
+// timeout for each.
+//
+// Unlock does not report a loss if the only nodes that could show it do not answer, or have lost
+// their data. Use [Lock.Token] to protect writes against that.
 func (k *Lock) Unlock(ctx context.Context) error {
 	defer runtime.KeepAlive(k)
 	return k.handle().Unlock(ctx)

@@ -52,13 +52,18 @@ func MaxHold(d time.Duration) LockOption {
 // nil only if a majority has confirmed that. [Locker.ForceUnlock] frees the name at once.
 //
 // Nobody renews the name during that time, so it becomes free early if a majority of the nodes no
-// longer has it. If the lock was won by a bare majority, it is enough that one node loses its data
-// and finishes its quarantine.
+// longer has it. For example, if two of three nodes had the lock and one of the two restarts empty,
+// the name may be free when that node's quarantine ends.
 //
-// It is the release that starts the hold. So there is no hold if the holder dies, if the lock is
-// lost, as at the end of a [Lease] or [MaxHold], or if the call for a set of locks fails. Close,
-// however, judges each name of a set by itself: if it takes the release to show that one name was
-// lost, the other names stay taken. [Lock.Detach] does not pass the MinHold on to [Locker.Resume].
+// The nodes learn of the MinHold only when a held lock is released. So it has no effect if
+//
+//   - the holder dies.
+//   - the lock is lost, as at the end of a [Lease] or [MaxHold].
+//   - the lock is given up with [Lock.Detach]. [Locker.Resume] does not inherit the MinHold.
+//   - a call of package multilock fails to get its whole set.
+//
+// The release of a set may reveal that one of its names was lost. The set's Unlock then frees all
+// names at once, but [Locker.Close] leaves the other names taken until d has passed.
 func MinHold(d time.Duration) LockOption {
 	return func(c *lockConfig) { c.MinHold = d }
 }

@@ -37,7 +37,7 @@ func ClusterNodeTimeout(d time.Duration) Option { return func(c *config) { c.nod
 // NewCluster starts a cluster with the given number of masters, and closes it when the test ends. It calls
 // [RequireServer] first, and ends the test with t.Fatal if the cluster does not start.
 //
-// The slots are split evenly and in order, as redis-cli --cluster create does. NewCluster returns when the cluster
+// The hash slots are split evenly and in order, as redis-cli --cluster create does. NewCluster returns when the cluster
 // is healthy (see [Cluster.AwaitHealthy]).
 //
 // It takes the options ClusterReplicas, ClusterNodeTimeout, Persist, Proxied, Tapped and Args. Unless Args says
@@ -126,10 +126,10 @@ func (c *Cluster) Client() *redis.ClusterClient {
 }
 
 // Servers returns all servers, in a new slice and always in the same order: first those that began as masters, by
-// their slots, then the first replica of each, then the second, and so on.
+// their hash slots, then the first replica of each, then the second, and so on.
 func (c *Cluster) Servers() []*ClusterServer { return append([]*ClusterServer(nil), c.servers...) }
 
-// MasterOf returns the master of a slot, in the view of most of the servers that are neither down nor paused. A
+// MasterOf returns the master of a hash slot, in the view of most of the servers that are neither down nor paused. A
 // master that is down stays the master until a replica has taken over. MasterOf returns nil if no server answers.
 func (c *Cluster) MasterOf(slot int) *ClusterServer {
 	master := c.admin.MasterOf(slot)
@@ -148,8 +148,8 @@ func (c *Cluster) ReplicasOf(master *ClusterServer) []*ClusterServer {
 	return replicas
 }
 
-// AwaitHealthy waits until the servers that are neither down, paused nor cut off from the bus agree on all slots
-// and roles, suspect none among them and report cluster_state:ok, and until each slot has a master among them, with
+// AwaitHealthy waits until the servers that are neither down, paused nor cut off from the bus agree on all hash slots
+// and roles, suspect none among them and report cluster_state:ok, and until each hash slot has a master among them, with
 // its replicas in sync. These then have the master's writes from before the call. After a minute plus four node
 // timeouts it returns an error that says what is missing.
 func (c *Cluster) AwaitHealthy() error { return c.admin.AwaitHealthy() }

@@ -54,7 +54,7 @@
 //	replica.CutReplication()      the replica falls behind its master
 //	replica.Failover()            a planned failover, which loses no write
 //	replica.ForceFailover()       a failover that does not ask the master
-//	cluster.MoveSlot(slot, to)    a slot moves, key by key
+//	cluster.MoveSlot(slot, to)    a hash slot moves, key by key
 //	cluster.BeginMove(slot, to)   the same in single steps, which can be called off
 //	cluster.AwaitHealthy()        waits until the cluster has recovered
 //
