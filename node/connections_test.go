@@ -19,11 +19,11 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// stubTimeout is the node timeout of the tests in this file, which run on the fake clock of synctest.
-const stubTimeout = 100 * time.Millisecond
+// nodeTimeout is the node timeout of the tests in this file, which run on the fake clock of synctest.
+const nodeTimeout = 100 * time.Millisecond
 
-// stubServer is the state of the server behind a stubClient.
-type stubServer struct {
+// serverState is the state of the server behind a grantingClient.
+type serverState struct {
 	// runIDs are the identities that INFO reports in turn. Several of them stand for several servers.
 	runIDs []string
 	// mode and role are the values of redis_mode and role in INFO.
@@ -34,50 +34,50 @@ type stubServer struct {
 	failure error
 }
 
-// stubClient is a node.Client whose server completes the handshake and grants every acquire.
-type stubClient struct {
+// grantingClient is a node.Client whose server completes the handshake and grants every acquire.
+type grantingClient struct {
 	target node.Target
 	// openConns counts the connections that the node has made and not closed.
 	openConns atomic.Int32
 
 	mu     sync.Mutex
-	server stubServer
+	server serverState
 	// identified counts the replies to INFO server, which selects the next of the runIDs.
 	identified int
 	// echoText is the text that the node first published to test its subscription.
 	echoText string
 }
 
-func newStubClient(target node.Target) *stubClient {
-	server := stubServer{runIDs: []string{"first"}, mode: "standalone", role: "master"}
-	return &stubClient{target: target, server: server}
+func newGrantingClient(target node.Target) *grantingClient {
+	server := serverState{runIDs: []string{"first"}, mode: "standalone", role: "master"}
+	return &grantingClient{target: target, server: server}
 }
 
 // newNode returns a node that uses the client and is closed at the end of the test.
-func (c *stubClient) newNode(t *testing.T) *node.Redis {
-	n := node.NewClient(c, node.Options{Name: "stub", Timeout: stubTimeout, Peers: node.NewPeers()})
+func (c *grantingClient) newNode(t *testing.T) *node.Redis {
+	n := node.NewClient(c, node.Options{Name: "granting", Timeout: nodeTimeout, Peers: node.NewPeers()})
 	t.Cleanup(n.Close)
 	return n
 }
 
-func (c *stubClient) changeServer(change func(*stubServer)) {
+func (c *grantingClient) changeServer(change func(*serverState)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change(&c.server)
 }
 
-func (c *stubClient) Target() node.Target { return c.target }
-func (c *stubClient) Closed() bool        { return false }
-func (c *stubClient) Close()              {}
+func (c *grantingClient) Target() node.Target { return c.target }
+func (c *grantingClient) Closed() bool        { return false }
+func (c *grantingClient) Close()              {}
 
-func (c *stubClient) Connect() node.Conn {
+func (c *grantingClient) Connect() node.Conn {
 	c.openConns.Add(1)
-	return stubConn{client: c}
+	return grantingConn{client: c}
 }
 
 // Subscribe holds the echo text back until the subscription ends, like a client library that had
 // already read the message at that moment.
-func (c *stubClient) Subscribe(ctx context.Context, _ string, _ time.Duration, up func(), deliver func(string)) error {
+func (c *grantingClient) Subscribe(ctx context.Context, _ string, _ time.Duration, up func(), deliver func(string)) error {
 	up()
 	<-ctx.Done()
 	c.mu.Lock()
@@ -88,7 +88,7 @@ func (c *stubClient) Subscribe(ctx context.Context, _ string, _ time.Duration, u
 }
 
 // reply returns the server's reply to one command. The caller holds c.mu.
-func (c *stubClient) reply(words []any) any {
+func (c *grantingClient) reply(words []any) any {
 	if words[0] == "info" && words[1] == "server" {
 		c.identified++
 		runID := c.server.runIDs[c.identified%len(c.server.runIDs)]
@@ -110,12 +110,12 @@ func (c *stubClient) reply(words []any) any {
 	return slices.Repeat([]any{int64(0)}, len(command.Requests))
 }
 
-// stubConn is a connection of a stubClient.
-type stubConn struct{ client *stubClient }
+// grantingConn is a connection of a grantingClient.
+type grantingConn struct{ client *grantingClient }
 
-func (c stubConn) Close(bool) { c.client.openConns.Add(-1) }
+func (c grantingConn) Close(bool) { c.client.openConns.Add(-1) }
 
-func (c stubConn) Do(_ context.Context, commands [][]any, results []node.Result) error {
+func (c grantingConn) Do(_ context.Context, commands [][]any, results []node.Result) error {
 	c.client.mu.Lock()
 	server := c.client.server
 	if server.failure == nil {
@@ -140,8 +140,8 @@ func sendAcquire(n node.Node) node.Reply {
 // then accepts that a different server answers each time.
 func TestPooledClientOfAClusterAcceptsEveryServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := newStubClient(node.Target{Pooled: true})
-		client.changeServer(func(s *stubServer) {
+		client := newGrantingClient(node.Target{Pooled: true})
+		client.changeServer(func(s *serverState) {
 			s.mode = "cluster"
 			s.runIDs = []string{"first", "second", "third"}
 		})
@@ -157,8 +157,8 @@ func TestPooledClientOfAClusterAcceptsEveryServer(t *testing.T) {
 // While a Redis Cluster is down, every probe closes the connection that it has made.
 func TestFailedProbesLeaveNoConnectionOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := newStubClient(node.Target{Cluster: true})
-		client.changeServer(func(s *stubServer) { s.failure = io.EOF })
+		client := newGrantingClient(node.Target{Cluster: true})
+		client.changeServer(func(s *serverState) { s.failure = io.EOF })
 		n := client.newNode(t)
 		for range 3 { // Three failures open the circuit.
 			sendAcquire(n)
@@ -174,12 +174,12 @@ func TestFailedProbesLeaveNoConnectionOpen(t *testing.T) {
 // A handshake that ends after Close does not keep its connection, since nothing would close it later.
 func TestCloseDuringCheckLeavesNoConnectionOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := newStubClient(node.Target{})
-		client.changeServer(func(s *stubServer) { s.latency = 10 * time.Millisecond })
+		client := newGrantingClient(node.Target{})
+		client.changeServer(func(s *serverState) { s.latency = 10 * time.Millisecond })
 		n := client.newNode(t)
 		time.AfterFunc(time.Millisecond, n.Close)
 		_ = n.Check(t.Context()) // Either result is right for a node that is being closed.
-		time.Sleep(stubTimeout)
+		time.Sleep(nodeTimeout)
 		if open := client.openConns.Load(); open != 0 {
 			t.Errorf("%d connections are open, want none", open)
 		}
@@ -191,13 +191,13 @@ func TestCloseDuringCheckLeavesNoConnectionOpen(t *testing.T) {
 func TestClosedConnectionReplacesAPermanentFaultUnlessTLS(t *testing.T) {
 	for usesTLS, want := range map[bool]error{false: io.EOF, true: node.ErrReplica} {
 		synctest.Test(t, func(t *testing.T) {
-			client := newStubClient(node.Target{TLS: usesTLS})
-			client.changeServer(func(s *stubServer) { s.role = "slave" })
+			client := newGrantingClient(node.Target{TLS: usesTLS})
+			client.changeServer(func(s *serverState) { s.role = "slave" })
 			n := client.newNode(t)
 			if reply := sendAcquire(n); !errors.Is(reply.Err, node.ErrReplica) {
 				t.Fatalf("TLS %t: error %v, want ErrReplica", usesTLS, reply.Err)
 			}
-			client.changeServer(func(s *stubServer) { s.failure = io.EOF })
+			client.changeServer(func(s *serverState) { s.failure = io.EOF })
 			time.Sleep(time.Second)
 			if reply := sendAcquire(n); !errors.Is(reply.Err, want) || reply.Permanent != usesTLS {
 				t.Errorf("TLS %t: error %v, permanent %t, want %v", usesTLS, reply.Err, reply.Permanent, want)
@@ -210,14 +210,14 @@ func TestClosedConnectionReplacesAPermanentFaultUnlessTLS(t *testing.T) {
 // still arrives. Waiters would otherwise rely on messages that do not come.
 func TestSubscriptionToAReplacedServerIsNotReportedUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := newStubClient(node.Target{})
+		client := newGrantingClient(node.Target{})
 		n := client.newNode(t)
 		var reports atomic.Int32
 		stop, _ := n.Listen("locker", func(node.Message) {}, func(bool) { reports.Add(1) })
 		defer stop()
 		synctest.Wait()
 
-		client.changeServer(func(s *stubServer) { s.runIDs = []string{"second"} })
+		client.changeServer(func(s *serverState) { s.runIDs = []string{"second"} })
 		if err := n.Check(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -245,7 +245,7 @@ func TestSlowCredentialsProviderIsNotCalledAgain(t *testing.T) {
 		}
 		client := redis.NewClient(options)
 		defer client.Close()
-		n := node.New(client, node.Options{Timeout: stubTimeout})
+		n := node.New(client, node.Options{Timeout: nodeTimeout})
 		defer n.Close()
 
 		sendAcquire(n)

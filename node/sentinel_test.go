@@ -18,13 +18,13 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// stubSentinel names the master "127.0.0.1:1" after its latency, unless it hangs.
-type stubSentinel struct {
+// fixedMasterSentinel names the master "127.0.0.1:1" after its latency, unless it hangs.
+type fixedMasterSentinel struct {
 	latency time.Duration
 	hangs   atomic.Bool
 }
 
-func (s *stubSentinel) serve(conn net.Conn) {
+func (s *fixedMasterSentinel) serve(conn net.Conn) {
 	lines := bufio.NewScanner(conn)
 	for lines.Scan() {
 		var wordCount int
@@ -55,7 +55,7 @@ func (s *stubSentinel) serve(conn net.Conn) {
 func TestMasterIsReachedWhileASentinelHangs(t *testing.T) {
 	t.Parallel()
 	master := redlocktest.New(t, 1, redlocktest.Piped()).Node(0)
-	sentinels := map[string]*stubSentinel{"127.0.0.1:2": {}, "127.0.0.1:3": {latency: 50 * time.Millisecond}}
+	sentinels := map[string]*fixedMasterSentinel{"127.0.0.1:2": {}, "127.0.0.1:3": {latency: 50 * time.Millisecond}}
 	client := redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName:    "master",
 		SentinelAddrs: []string{"127.0.0.1:2", "127.0.0.1:3"},
@@ -93,7 +93,7 @@ func TestNewMasterIsReachedWhileADialToTheOldOneHangs(t *testing.T) {
 		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if addr == "127.0.0.1:2" {
 				near, far := net.Pipe()
-				go new(stubSentinel).serve(far)
+				go new(fixedMasterSentinel).serve(far)
 				return near, nil
 			}
 			if masterDials.Add(1) == 1 {

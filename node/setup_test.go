@@ -23,7 +23,7 @@ import (
 )
 
 // slowStepTime is far above the time for a connection, which is eight node timeouts.
-const slowStepTime = 30 * stubTimeout
+const slowStepTime = 30 * nodeTimeout
 
 // slowStep takes slowStepTime at every call, and counts the calls.
 type slowStep struct {
@@ -117,7 +117,7 @@ func newSlowClient(t *testing.T, option string, step *slowStep) *redis.Client {
 }
 
 func newNodeOf(t *testing.T, client redis.UniversalClient) *node.Redis {
-	n := node.New(client, node.Options{Timeout: stubTimeout})
+	n := node.New(client, node.Options{Timeout: nodeTimeout})
 	t.Cleanup(n.Close)
 	return n
 }
@@ -125,7 +125,7 @@ func newNodeOf(t *testing.T, client redis.UniversalClient) *node.Redis {
 // awaitGrant repeats an acquire until it is granted, and returns the errors on the way.
 func awaitGrant(t *testing.T, n node.Node, within time.Duration) (errs []error) {
 	t.Helper()
-	for deadline := time.Now().Add(within); time.Now().Before(deadline); time.Sleep(stubTimeout) {
+	for deadline := time.Now().Add(within); time.Now().Before(deadline); time.Sleep(nodeTimeout) {
 		reply := sendAcquire(n)
 		if reply.Vote == quorum.Granted {
 			return errs
