@@ -95,7 +95,7 @@ func TestClusterPlansThatAreRefused(t *testing.T) {
 		"clustertimeout 0s":                "clustertimeout 0s: must be from",
 		"tier sim":                         "clustertimeout is for the tier cluster",
 		"rates 1,1,1":                      "rates are not for",
-		"fault 1s +1s node 1,2 move-slot":  "one slot moves at a time",
+		"fault 1s +1s node 1,2 move-slot":  "one hash slot moves at a time",
 		"fault 17.5s +3s node 2 pause":     "listed twice",
 		"fault 1s +1s node 1 reject-login": "cannot do reject-login",
 		"fault 1s +1s node ? forced-failover on acquire after 1": "too long to happen at a point",

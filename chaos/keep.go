@@ -78,9 +78,10 @@ func createPlanFile(dir string, p fault.Plan) (*os.File, error) {
 	}
 }
 
-// Replay plays the plan in a file again. The tier sim reproduces the history to the nanosecond, and the tier stack
-// reproduces the verdict and the order of the faults. On other tiers only the plan is the same. A plan that Attack has
-// saved needs the caller's nodes, so replay it with [Load] and [Attack].
+// Replay plays the plan in a file again. The tier sim reproduces the history to the nanosecond, unless the plan
+// has permits or detached locks. The tier stack reproduces the verdict and the order of the faults. On other tiers
+// only the plan is the same. A plan that Attack has saved needs the caller's nodes, so replay it with [Load] and
+// [Attack].
 func Replay(ctx context.Context, path string, cfg Config) (*Found, error) {
 	cfg, err := Load(path, cfg)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
 	"github.com/quorumlock/redlock/chaos/sim"
+	"github.com/quorumlock/redlock/chaos/workload"
 )
 
 // coverage adds up what the plans of a simulated tier go through.
@@ -84,6 +85,9 @@ func (c *coverage) play(_ context.Context, t *testing.T, plan fault.Plan) Outcom
 		if record.Kind == history.Event {
 			c.events[record.Text]++
 		}
+		if record.Kind == history.Hold && workload.IsLongLock(record.Name) {
+			c.events["long locks held"]++
+		}
 	}
 	for _, pair := range pairs {
 		c.pairs[pair]++
@@ -143,6 +147,7 @@ func TestStack(t *testing.T) {
 		Shared: 15 * thirties, Permits: 30 * thirties, Together: 10 * thirties, InSets: 15 * thirties, MinHolds: 15 * thirties,
 	})
 	c.requireEvents(t, 10*n, "written behind an unanswered batch")
+	c.requireEvents(t, 5*thirties, "long locks held")
 	c.requirePairs(t)
 }
 

@@ -3,6 +3,7 @@ package docs_test
 import (
 	"cmp"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -43,6 +44,34 @@ func TestDocsLinks(t *testing.T) {
 	}
 	if checked == 0 {
 		t.Error("no link found")
+	}
+}
+
+// Comments, error messages and scripts send their readers to pages, so those pages must exist.
+func TestSourceNamesExistingPages(t *testing.T) {
+	pagePath := regexp.MustCompile(`\bdocs/[a-z/]+\.md`)
+	sourceExtensions := []string{".go", ".lua", ".txt", ".sh", ".yaml", ".yml"}
+	checked := 0
+	must(t, filepath.WalkDir(".", func(file string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() && entry.Name() == ".git" {
+			return fs.SkipDir
+		}
+		if entry.IsDir() || !slices.Contains(sourceExtensions, filepath.Ext(file)) {
+			return nil
+		}
+		for _, named := range pagePath.FindAllString(read(t, file), -1) {
+			checked++
+			if _, err := os.Stat(named); err != nil {
+				t.Errorf("%s names %s, which does not exist", file, named)
+			}
+		}
+		return nil
+	}))
+	if checked == 0 {
+		t.Error("no file names a page")
 	}
 }
 

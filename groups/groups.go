@@ -20,7 +20,7 @@
 // and refuse such a client with [redlock.ErrConfig]. That includes a plain Locker, which has one group. Keep the
 // same nodes in group 0 for any number of groups, as a cluster does by itself. Each client checks the number there
 // before its first lock. Until then, all locks need a majority of group 0 to answer. Nothing is checked
-// with [redlock.WithoutRestartGuard]. docs/cluster.md says how to change the number.
+// with [redlock.WithoutRestartGuard]. docs/operations.md says how to change the number.
 package groups
 
 import (

@@ -102,6 +102,6 @@
 //
 // The pages at https://github.com/quorumlock/redlock/tree/main/docs say what each error
 // means, which servers can be nodes, and how to run them. A comment that names a rule,
-// such as R9, refers to docs/rules.md there. That page also explains how Lock waits, and
+// such as R9, refers to docs/internals/rules.md there. That page also explains how Lock waits, and
 // lists all keys on the nodes.
 package redlock

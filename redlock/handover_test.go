@@ -101,7 +101,7 @@ func TestHandOverWithoutFencing(t *testing.T) {
 	})
 }
 
-// These are the formulas of docs/operations.md. A message to node i takes d(i), and m is the majority-th smallest
+// These are the formulas of docs/internals/benchmarks.md. A message to node i takes d(i), and m is the majority-th smallest
 // of these:
 //   - a lock takes 2m, however slow the other nodes are;
 //   - a hand-over takes 2m: m for the release, and m for the message to the waiter;

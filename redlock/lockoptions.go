@@ -87,7 +87,7 @@ func Reentrant() LockOption {
 //
 // A waiter whose process has died or is cut off loses its queue entry after three tenths of the
 // TTL, and after 3 s at the latest. There is no order if the nodes cannot send messages (R13 in
-// docs/rules.md).
+// docs/internals/rules.md).
 func Fair() LockOption {
 	return func(c *lockConfig) { c.Fair = true }
 }

@@ -22,7 +22,7 @@ import (
 //	host:6380,password=…,ssl=True,abortConnect=False
 //
 // It also takes the schemes and options of other client libraries, such as valkey:// and ?ssl=true.
-// docs/addresses.md lists them all. [SplitNodes] makes the list from one string, such as an environment
+// docs/reference.md describes them. [SplitNodes] makes the list from one string, such as an environment
 // variable. Open makes the clients, and Close closes them.
 //
 // One cluster is a whole fleet, as with [NewCluster]. The options ?voters=5 and ?cluster_node_timeout=15s are the

@@ -52,7 +52,7 @@ func WithMaxTTL(d time.Duration) Option {
 // WithMinQuarantine sets the shortest quarantine, which is the time for which a node that may have
 // forgotten locks has no vote. It matters if the MaxTTL of the fleet is shorter than d. The default
 // is 10 s. Locks of up to that length are safe even if all nodes lose all their data (R9 in
-// docs/rules.md). A round that takes longer than d does not count as won.
+// docs/internals/rules.md). A round that takes longer than d does not count as won.
 //
 // A lower value is meant for tests that restart nodes in real time. All clients of the nodes must
 // then use the same value.

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/redlock/internal/settings"
 )
 
-// Semaphore lets a limited number of holders in at a time (R15 in docs/rules.md). It is safe
+// Semaphore lets a limited number of holders in at a time (R15 in docs/internals/rules.md). It is safe
 // for concurrent use. It has no state of its own and needs no Close: make one with
 // [Locker.Semaphore] where you use it.
 //
@@ -50,7 +50,7 @@ func (l *Locker) Semaphore(name string, permits int) *Semaphore {
 // from the Contexts of all permits, because the call would wait for itself.
 //
 // Waiters are served in the order of their arrival. Without [Fair], a call may overtake one that
-// arrived a moment earlier: see R14 in docs/rules.md.
+// arrived a moment earlier: see R14 in docs/internals/rules.md.
 func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
 	return asLock(s.semaphore().Acquire(ctx, settings.ApplyLockOptions(opts)))
 }

@@ -60,11 +60,11 @@ func TestEveryControlIsCaught(t *testing.T) {
 	})
 }
 
-// The page docs/chaos.md must state the current number of controls and of flawed locks in the ladder.
+// The page docs/internals/chaos.md must state the current number of controls and of flawed locks in the ladder.
 func TestDocumented(t *testing.T) {
-	text, err := os.ReadFile(module + "/docs/chaos.md")
+	text, err := os.ReadFile(module + "/docs/internals/chaos.md")
 	if want := fmt.Sprintf("All %d controls and the %d flawed locks", len(All()), len(ladder.Rungs())-1); !strings.Contains(string(text), want) {
-		t.Errorf("docs/chaos.md does not say %q: %v", want, err)
+		t.Errorf("docs/internals/chaos.md does not say %q: %v", want, err)
 	}
 }
 

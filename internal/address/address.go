@@ -1,4 +1,4 @@
-// Package address reads the addresses of nodes, and makes go-redis clients for them. docs/addresses.md lists
+// Package address reads the addresses of nodes, and makes go-redis clients for them. docs/internals/addresses.md lists
 // every form and option.
 //
 // [Split] cuts a list into single addresses, and [Parse] reads one in three steps. First the text is taken

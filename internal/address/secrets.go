@@ -118,7 +118,7 @@ var (
 
 // unknownOptionError names an unknown option, or gives its position if the name may be a piece of a password.
 func unknownOptionError(o option, earlier []option) error {
-	const advice = "docs/addresses.md lists all options"
+	const advice = "docs/reference.md lists the options"
 	followsPassword := endsWithPassword(earlier)
 	position := len(earlier) + 1
 	switch {

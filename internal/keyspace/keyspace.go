@@ -3,7 +3,7 @@
 // The key of a lock is the user's key prefix followed by the lock's name; see [Space]. All other
 // keys begin with "redlock:". Some exist once on each node, such as [Epoch]. The others belong to
 // one lock or semaphore, such as its [Queue], and are named so that a Redis Cluster puts them
-// into the hash slot of that lock. docs/rules.md lists what each key holds.
+// into the hash slot of that lock. docs/internals/rules.md lists what each key holds.
 //
 // A [Namespace] comes before all of these names. The constants and functions for the library's own keys return
 // the names in the default namespace, so pass their results to [Namespace.Qualify].
@@ -55,7 +55,7 @@ const (
 	// witness.lua.
 	Witness = libraryPrefix + "witness"
 	// Owner is the key that names the last server known to be the only master of a hash slot (R18); see owner.lua. No
-	// other key may begin with the same letter, because docs/cluster.md has an ACL pattern that denies it by that.
+	// other key may begin with the same letter, because docs/internals/servers.md has an ACL pattern that denies it by that.
 	Owner = libraryPrefix + "owner"
 	// RollCall is the key by which clients take turns at the roll call of a hash slot; see rollcall.lua.
 	RollCall = libraryPrefix + "rollcall"
