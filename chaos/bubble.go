@@ -60,7 +60,8 @@ func servePlans(t *testing.T, parent child.Line) {
 		}
 		stop()
 		close(requests)
-		// The process ends itself, because a simulation ignores ctx and the parent may have been killed.
+		// A simulation ignores ctx and may keep running. The parent may be dead and unable to kill this process, so the
+		// process exits by itself.
 		time.Sleep(2 * interruptGrace)
 		os.Exit(1)
 	}()

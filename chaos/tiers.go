@@ -73,8 +73,8 @@ func withChosenFaults(p fault.Plan, kinds []fault.Kind) fault.Plan {
 
 func simPlan(seed uint64, _ Config) fault.Plan { return sim.Plan(seed) }
 
-// stackPlan returns the plan that sim.StackPlan chooses for a seed, unless the configuration asks for elections, or for
-// faults that rule them out.
+// stackPlan returns the plan of the tier stack for a seed. If cfg.Work asks for elections, that is always a plan with
+// elections. Otherwise sim.StackPlan chooses, but its plans with elections are replaced if cfg.Faults is set.
 func stackPlan(seed uint64, cfg Config) fault.Plan {
 	if cfg.Work == fault.LeaderWork {
 		return sim.HostedPlan(seed)

@@ -54,7 +54,7 @@ func (r run) whileSafe() run {
 	if !r.hasPlan || r.longestLongTTL() == 0 || r.plan.ClaimsRoutine() {
 		return r
 	}
-	risks := r.risks()
+	risks := r.timesAtRisk()
 	r.records = slices.Clone(r.records)
 	for i, rec := range r.records {
 		if rec.Kind != history.Hold || !r.mayBeLong(rec) {
@@ -68,10 +68,10 @@ func (r run) whileSafe() run {
 	return r
 }
 
-// risks returns the times at which the nodes may forget a long lock. A history says only that a majority has a lock,
-// and not which nodes. So the lock is at risk while each node of some majority either is silent, or has lost its data
-// and not caught up. At least one node must have lost its data, because silence alone loses no lock.
-func (r run) risks() []interval {
+// timesAtRisk returns the times at which the nodes may forget a long lock. A history says only that a majority has a
+// lock, and not which nodes. So the lock is at risk while each node of some majority either is silent, or has lost its
+// data and not caught up. At least one node must have lost its data, because silence alone loses no lock.
+func (r run) timesAtRisk() []interval {
 	emptied := r.emptied()
 	silentOrEmpty := r.silences()
 	for i := range silentOrEmpty {

@@ -7,10 +7,9 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// progress checks C3 for the calls of a run. It has two parts: judgeCalls checks that each caller was served in time
-// and in turn, and judgeNames only that some client got a free name. Only judgeNames applies to other lock
-// implementations, and to histories of versions that recorded too little for judgeCalls. docs/internals/chaos.md lists the
-// bounds.
+// progress checks C3 for the calls of a run, in two parts. judgeCalls checks that each caller was served in time and in
+// turn. judgeNames checks only that some client got a free name. judgeCalls is skipped for other lock implementations,
+// and for histories of versions that recorded too little. docs/internals/chaos.md lists the bounds.
 func (r run) progress() Result {
 	calls := r.recordsOf(history.Hold, history.Try, history.Visit)
 	eachCall := r.claimsEachCall()

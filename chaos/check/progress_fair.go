@@ -30,7 +30,7 @@ func (j *callJudge) findUnfairOrder(calls []*call) {
 		return
 	}
 	margin := j.calm().round
-	order := newOrder(fair)
+	order := newGrantOrder(fair)
 	var overtaken []history.Record
 	for _, c := range fair {
 		later := order.first[class{}][order.after(c.Call+margin)]

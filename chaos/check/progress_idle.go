@@ -112,7 +112,8 @@ func (v *view) allowance(d *demand, idle interval) (allowed time.Duration) {
 	return allowed + time.Duration(min(wasted, mostWasted))*v.grant
 }
 
-// reservation returns the longest time for which one of the waiting sets in l may withhold that name from a demand.
+// reservation returns the longest time for which a waiting set may withhold a name from the demand d. The index l has
+// the calls for that name.
 func (v *view) reservation(l *callIndex, d *demand, idle interval) (longest time.Duration) {
 	for _, set := range l.sets {
 		if set.Call >= idle.to || !v.steps.spend(1) {

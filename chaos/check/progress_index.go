@@ -27,7 +27,7 @@ type callIndex struct {
 	crowded map[history.Mode][]interval
 	// splits has the times at which the name or a permit may be split among callers.
 	splits []interval
-	order  order
+	order  grantOrder
 }
 
 // newCallIndex prepares the calls for a name.
@@ -40,7 +40,7 @@ type callIndex struct {
 // that gives up does not count, because a stream of such waiters would hide that the lock is free. Fair calls for
 // permits are served one or two at a time, so no permit is spare during the turn of such a call.
 func newCallIndex(calls []*call, b bounds, h health) *callIndex {
-	l := &callIndex{calls: calls, splits: splits(calls, b), order: newOrder(calls)}
+	l := &callIndex{calls: calls, splits: splits(calls, b), order: newGrantOrder(calls)}
 	permits := 1
 	var used, present, writers, fairTurns []interval
 	for _, c := range calls {

@@ -7,9 +7,9 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// order finds the calls for one name that have overtaken a waiter. For each position in calls it stores a summary of
-// the earlier and of the later calls, so that a query needs only binary searches.
-type order struct {
+// grantOrder finds the calls for one name that have overtaken a waiter. For each position in calls it stores a summary
+// of the earlier and of the later calls, so that a query needs only binary searches.
+type grantOrder struct {
 	// calls is sorted by the time of the call.
 	calls []*call
 	// first[k][i] is the call of class k in calls[i:] that was granted first.
@@ -25,8 +25,8 @@ type class struct{ reads, once bool }
 
 var classes = []class{{false, false}, {false, true}, {true, false}, {true, true}}
 
-func newOrder(calls []*call) order {
-	o := order{
+func newGrantOrder(calls []*call) grantOrder {
+	o := grantOrder{
 		calls:        calls,
 		first:        make(map[class][]*call),
 		readersUntil: make([]time.Duration, len(calls)+1),
@@ -71,7 +71,7 @@ func servedFirst(a, b *call) *call {
 }
 
 // after returns the index of the first call that was made after a time.
-func (o order) after(at time.Duration) int {
+func (o grantOrder) after(at time.Duration) int {
 	return sort.Search(len(o.calls), func(i int) bool { return o.calls[i].Call > at })
 }
 
@@ -80,7 +80,7 @@ func (o order) after(at time.Duration) int {
 //
 // Nodes look only at the first waiter when they admit a newcomer. So a reader may join readers that
 // are before a writer, and a try that overtakes a set also overtakes those who wait behind that set.
-func (o order) overtaker(mode history.Mode, since time.Duration, b bounds) (first *call) {
+func (o grantOrder) overtaker(mode history.Mode, since time.Duration, b bounds) (first *call) {
 	earlier := o.after(since + b.order)
 	for _, k := range classes {
 		if k.reads && mode == history.Shared {

@@ -66,8 +66,8 @@ type Plan struct {
 	// DefaultTimeout makes the tier sim use the library's default node timeout, which waits out stalls. The other tiers
 	// always use the default.
 	DefaultTimeout bool
-	// Routine claims that the faults of the plan cost no held lock, as MaintenanceWork does. It applies only in
-	// simulated time.
+	// Routine claims that no held lock is lost, even during the faults of the plan. Only the tiers sim and stack accept
+	// it. A plan with MaintenanceWork makes the same claim without this field.
 	Routine bool
 
 	// Permits is the size of each semaphore. The value 0 means two permits.

@@ -54,7 +54,7 @@ func TestHugePage(t *testing.T) {
 	r.Timelines = append(r.Timelines, *line)
 	r.Timelines[1].Marks = nil
 	page := written(t, r, HTML)
-	if n := strings.Count(page, "data-record"); len(page) > 2<<20 || n > recordsDrawn || n < recordsDrawn*3/4 {
+	if n := strings.Count(page, "data-record"); len(page) > 2<<20 || n > maxRecordsDrawn || n < maxRecordsDrawn*3/4 {
 		t.Errorf("the page has %d bytes and %d holds", len(page), n)
 	}
 	for _, want := range []string{"The first 10 of 20,000 are shown. summary.json has 5,000.", "Too much happened", "In sight."} {

@@ -30,8 +30,8 @@ const (
 const (
 	// findingsShown is the most findings that are shown for one check.
 	findingsShown = 10
-	// recordsDrawn is the most records that are drawn in all timelines together.
-	recordsDrawn = 1500
+	// maxRecordsDrawn limits the number of records in all timelines together.
+	maxRecordsDrawn = 1500
 )
 
 var page = template.Must(template.New("page.html").Funcs(template.FuncMap{
@@ -85,7 +85,7 @@ func (s summary) Found() bool {
 // Drawings returns the layout of each timeline.
 func (s summary) Drawings() (list []*drawing) {
 	for i, t := range s.Timelines {
-		list = append(list, t.draw(fmt.Sprintf("t%d", i+1), recordsDrawn/len(s.Timelines)))
+		list = append(list, t.draw(fmt.Sprintf("t%d", i+1), maxRecordsDrawn/len(s.Timelines)))
 	}
 	return list
 }

@@ -178,7 +178,7 @@ func canRecoverTokens(p fault.Plan) bool {
 func forgetsOneAtATime(p fault.Plan) bool {
 	// The catch-up after the latest loss happens between from and until.
 	var from, until time.Duration
-	// silentUntil is when the last node fault that loses no data ends.
+	// silentUntil is the latest end of the node faults so far, not counting those that lose data.
 	var silentUntil time.Duration
 	for _, f := range p.Faults {
 		switch {

@@ -63,8 +63,8 @@ func (d *draft) manyPermits() {
 // would hide such growth.
 func (d *draft) setRealisticTTL() { d.setTTL(d.TTL * time.Duration(14+d.IntN(6))) }
 
-// bank draws a workload of transfers between ten accounts. One account is held for a long time, so most clients soon
-// wait for it.
+// bank draws a workload of transfers between ten accounts, with an eleventh account for the fees. One account is held
+// for a long time, so most clients soon wait for it.
 func (d *draft) bank() {
 	d.setRealisticTTL()
 	d.Work = fault.BankWork

@@ -170,7 +170,8 @@ func (p *process) replace() {
 func (p *process) closeAndReplace() {
 	p.resume()
 	if p.world.plan.Work == fault.LeaderWork {
-		p.stopServing() // A candidacy that Close ends would count as given up.
+		// The candidates stop first, because the checker reports a leader.Run that returns before its context ends.
+		p.stopServing()
 	}
 	p.world.mu.Lock()
 	lockers := slices.Clone(p.lockers)

@@ -60,7 +60,8 @@ func (d *draft) inTurn(kind fault.Kind, at, pause time.Duration) (ends time.Dura
 	return ends
 }
 
-// restoreInTurn restarts each node from a backup, which has locks that were released since.
+// restoreInTurn backs up all nodes, and later restarts one after another from its backup. That brings back locks that
+// were released in the meantime.
 func (d *draft) restoreInTurn(at time.Duration) (ends time.Duration) {
 	d.add(fault.Backup, at, 0, d.Order(d.Nodes)...)
 	return d.inTurn(fault.Restore, at+d.TTL/2, d.drawPause())

@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// draw draws a basic round for the client's kind.
-func (c *Client) draw() roundPlan {
+// drawBasicRound draws a basic round for the client's kind.
+func (c *Client) drawBasicRound() roundPlan {
 	round := roundPlan{name: fault.Pick(c.Dice, c.Names...), kind: c.Kind}
 	if round.kind == Any {
 		// Permit is left out, because separate plans cover semaphores.

@@ -20,7 +20,7 @@ func IsLongLock(name string) bool { return strings.Contains(name, longLockSuffix
 // long locks are held over several quarantines, while the other clients keep asking for them.
 func (c *Client) lengthen(round *roundPlan) {
 	round.name = strings.TrimSuffix(round.name, renewedSuffix)
-	// An update of the store times out after a few short TTLs.
+	// The round does not update the store, because an update times out after four TTLs and the hold may last longer.
 	round.modify = false
 	round.MaxHold = 0
 	round.Lease = 0

@@ -185,7 +185,7 @@ func (c *Client) round(ctx context.Context) (held bool) {
 
 // planRound draws the client's next round, with all its features and options.
 func (c *Client) planRound() roundPlan {
-	round := c.draw()
+	round := c.drawBasicRound()
 	if c.Kind == Any {
 		c.vary(&round)
 	}
