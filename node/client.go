@@ -109,7 +109,7 @@ type Target = driver.Target
 // which the whole process shares, and does not use the node for another second after it is back.
 type NoConn = driver.NoConn
 
-// ParseURL is [redis.ParseURL] for all the addresses that redlock.Open takes, which docs/reference.md lists.
+// ParseURL is [redis.ParseURL] for all the addresses that redlock.Open takes, which docs/reference.md describes.
 // Among the further options are three for TLS. Each is the path of a PEM file, percent-encoded. They
 // correspond to the options of redis-cli:
 //

@@ -184,8 +184,8 @@ func (k *Lock) Detach() (value string, err error) {
 // Unlock can take longer if no majority confirms the release. A missing key does not always prove
 // that the lock was lost: for example, the node may never have had it, or a Downgrade may be
 // replacing it. In such cases Unlock waits for all nodes. It may also ask each node whose key has
-// vanished whether it is in quarantine, and so grants no locks. That takes up to one more node
-// timeout for each.
+// vanished whether it is in quarantine, because it then cannot grant the lock to another client.
+// That takes up to one more node timeout for each.
 //
 // Unlock does not report a loss if the only nodes that could show it do not answer, or have lost
 // their data. Use [Lock.Token] to protect writes against that.

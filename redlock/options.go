@@ -32,8 +32,8 @@ func resolveOptions(opts []Option) (settings.Locker, []error) {
 //
 // The TTL can also set the quarantine: the time for which a new or restarted node grants no lock to
 // any client. If this Locker is the first to ask new nodes for a lock, a TTL from 10 s to a minute
-// becomes their quarantine, also for later restarts. Any other TTL gives 10 s. [WithMaxTTL] and
-// [WithMinQuarantine] change that.
+// becomes their quarantine, also for later restarts as long as some node keeps its data. Any other TTL
+// gives 10 s. [WithMaxTTL] and [WithMinQuarantine] change that.
 func WithTTL(d time.Duration) Option {
 	return func(c *config) { c.TTL = d }
 }

@@ -29,7 +29,7 @@ func main() {
 	defer stop()
 	nodes := redlock.SplitNodes(os.Getenv("REDLOCK_NODES"))
 	if err := run(ctx, nodes, probes); err != nil {
-		// Inside run, this exit would skip Close.
+		// log.Fatal skips deferred calls, so it comes after run has closed the Locker.
 		log.Fatal(err)
 	}
 }

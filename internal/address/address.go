@@ -1,5 +1,5 @@
-// Package address reads the addresses of nodes, and makes go-redis clients for them. docs/internals/addresses.md lists
-// every form and option.
+// Package address reads the addresses of nodes, and makes go-redis clients for them. docs/reference.md and
+// docs/internals/addresses.md list the forms and options.
 //
 // [Split] cuts a list into single addresses, and [Parse] reads one in three steps. First the text is taken
 // apart by its syntax, which is that of a URL (url.go) or of a connection string (connectionstring.go). Then each

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// noteSuffix ends the members of the TTL record that are about long locks.
-const noteSuffix = ".0"
+// longLocksSuffix ends the members of the TTL record that are about long locks.
+const longLocksSuffix = ".0"
 
 // RecordedTTL is a member of a node's TTL record: the sorted set of the TTLs above the MaxTTL that locks may still
 // have. Like [EpochRecord], it serves only for reports to operators. The scripts read the record with ttls.lua.
@@ -21,7 +21,7 @@ type RecordedTTL struct {
 
 // ParseRecordedTTL reads a member of the TTL record and its score. The TTL is 0 if the member cannot be read.
 func ParseRecordedTTL(member string, score float64) RecordedTTL {
-	millis, isOfLongLocks := strings.CutSuffix(member, noteSuffix)
+	millis, isOfLongLocks := strings.CutSuffix(member, longLocksSuffix)
 	ttl, _ := time.ParseDuration(millis + "ms")
 	return RecordedTTL{TTL: ttl, IsOfLongLocks: isOfLongLocks, Until: ExpiryOfScore(score)}
 }

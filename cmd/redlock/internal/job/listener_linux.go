@@ -44,36 +44,36 @@ func startListener() *listener {
 	if _, err := output.Read(readyByte[:]); err != nil {
 		return nil
 	}
-	w := &listener{process: cmd.Process, groupSignals: make(chan syscall.Signal, 16)}
-	go w.relaySignals(output)
-	return w
+	l := &listener{process: cmd.Process, groupSignals: make(chan syscall.Signal, 16)}
+	go l.relaySignals(output)
+	return l
 }
 
-// relaySignals reads signal numbers from the output of the listener process and sends them on w.groupSignals,
+// relaySignals reads signal numbers from the output of the listener process and sends them on l.groupSignals,
 // until that process ends.
-func (w *listener) relaySignals(output io.ReadCloser) {
+func (l *listener) relaySignals(output io.ReadCloser) {
 	defer output.Close()
 	var number [1]byte
 	for {
 		if _, err := output.Read(number[:]); err != nil {
 			return
 		}
-		chans.TrySend(w.groupSignals, syscall.Signal(number[0]))
+		chans.TrySend(l.groupSignals, syscall.Signal(number[0]))
 	}
 }
 
 // discardSignals drops the signals reported so far. They cannot have reached a job that has not started yet.
-func (w *listener) discardSignals() {
-	if w != nil {
-		chans.Drain(w.groupSignals)
+func (l *listener) discardSignals() {
+	if l != nil {
+		chans.Drain(l.groupSignals)
 	}
 }
 
 // stop kills the listener process and waits for its end.
-func (w *listener) stop() {
-	if w != nil {
-		_ = w.process.Kill()
-		_, _ = w.process.Wait() // Wait fails harmlessly if reapChildren has collected the listener first.
+func (l *listener) stop() {
+	if l != nil {
+		_ = l.process.Kill()
+		_, _ = l.process.Wait() // Wait fails harmlessly if reapChildren has collected the listener first.
 	}
 }
 
