@@ -17,6 +17,7 @@ import (
 // [github.com/quorumlock/redlock/redlocktest].
 type Lock struct {
 	_ noCopyOrCompare
+	//lint:ignore U1000 Package opaque reaches this field through its promoted method.
 	handleBox
 }
 

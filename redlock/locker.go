@@ -28,6 +28,7 @@ import (
 // logger or hook that refers to the Locker: close such a Locker yourself.
 type Locker struct {
 	_ noCopyOrCompare
+	//lint:ignore U1000 Package opaque reaches this field through its promoted method.
 	engineBox
 }
 

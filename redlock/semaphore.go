@@ -27,6 +27,7 @@ import (
 // There are never more holders than the largest number in use. After a reduction, permits
 // above the new number stay held until they are released.
 type Semaphore struct {
+	//lint:ignore U1000 Package opaque reaches this field through its promoted method.
 	semaphoreBox
 }
 
