@@ -158,6 +158,15 @@ func DescribeReaders(values []string) string {
 	return text + " (" + strings.Join(names, ", ") + ")"
 }
 
+// lifetimeInMillis converts the remaining lifetime of a key. A key that never expires gets -1 ms, because JSON would
+// round a negative nanosecond to -0, which a script does not see as negative.
+func lifetimeInMillis(left time.Duration) display.Millis {
+	if left < 0 {
+		return display.Millis(-time.Millisecond)
+	}
+	return display.Millis(left)
+}
+
 // TimeLeft formats the remaining lifetime of a key. A negative lifetime means that the key never expires.
 func TimeLeft(left display.Millis) string {
 	if left < 0 {

@@ -97,7 +97,7 @@ func (in Inspector) newLock(state redlock.State, counts []tokenAndWaiterCounts) 
 		Held:     state.Held,
 		Holder:   state.Meta,
 		Value:    in.shortenUnlessShowValues(state.Value),
-		Left:     display.Millis(state.Left),
+		Left:     lifetimeInMillis(state.Left),
 		Majority: quorum.Majority(len(state.Nodes)),
 		Nodes:    []LockOnNode{},
 		State:    state,
@@ -109,7 +109,7 @@ func (in Inspector) newLock(state redlock.State, counts []tokenAndWaiterCounts) 
 	mostNodes := 0
 	for i, reply := range state.Nodes {
 		onNode := LockOnNode{
-			Node: reply.Node, Value: in.shortenUnlessShowValues(reply.Value), Left: display.Millis(reply.Left),
+			Node: reply.Node, Value: in.shortenUnlessShowValues(reply.Value), Left: lifetimeInMillis(reply.Left),
 		}
 		if reply.Err != nil {
 			onNode.Error = connect.WithoutAddress(reply.Err).Error()
