@@ -195,7 +195,7 @@ var heldLockControls = []Control{
 		Edits: []Edit{
 			replace("internal/acquire/semaphore.go",
 				"options.DisableWaiting()\n\tc := s.newCall(ctx, options, 1)",
-				"options.DisableWaiting()\nc := s.newCall(ctx, options, 1)\nc.semaphore = s.acquirer.Semaphore(s.name, s.slots.Permits+1)"),
+				"options.DisableWaiting()\nc := s.newCall(ctx, options, 1)\nc.semaphore = new(s.acquirer.Semaphore(s.name, s.slots.Permits+1))"),
 		},
 	},
 	{
