@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261231170042-ff9f1c9401ef
+	github.com/quorumlock/redlock v0.0.0-20261231181223-2918627684ce
 	github.com/redis/rueidis v1.0.79
 )
 
