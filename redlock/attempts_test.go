@@ -93,8 +93,8 @@ func TestSetOfOnePermitTakesAReleasedSlotWithoutAListing(t *testing.T) {
 func TestValueOfAPermitIsRefusedOnlyUnderTheNameOfItsSemaphore(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
 		permit := c.get(tryAcquiring(2))
-		c.is(c.Release(background, "x", ValueOf(permit)), ErrConfig)
-		err := c.Release(background, "y", ValueOf(permit))
+		c.is(c.Release(background, "x", permit.Value()), ErrConfig)
+		err := c.Release(background, "y", permit.Value())
 		c.that(err != nil && !errors.Is(err, ErrConfig), "under another name, the error is %v", err)
 		c.done(permit)
 	})

@@ -19,11 +19,3 @@ func (l *Locker) Planned() int { return l.acquirer().Held.Scheduled() }
 
 // Saw makes the Locker propose tokens above n, as if its clock were ahead.
 func (l *Locker) Saw(n uint64) { l.acquirer().Tokens.Observe(n) }
-
-// ValueOf is Lock.Value for the checks of a test. Unlike a program's call, it does not make a lock leave its keys.
-func ValueOf(k *Lock) string {
-	if k.Name() == "" {
-		return k.Value()
-	}
-	return k.handle().Lock().Claim().Value()
-}

@@ -69,8 +69,7 @@ func (k *Lock) Name() string {
 // Value returns the random value that identifies this holder on the nodes. If the lock has a [Meta]
 // text, the value ends with that text.
 //
-// Any Locker can pass the value to [Locker.Extend]. So after this call, a [Lease] that runs out
-// without Unlock leaves its keys to expire, which takes the allowance for drift longer than a release.
+// Any Locker can pass the value to [Locker.Extend] or [Locker.Release].
 func (k *Lock) Value() string {
 	return k.handle().Value()
 }

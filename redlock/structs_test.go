@@ -89,7 +89,7 @@ func TestPrintingHidesTheValueOfALock(t *testing.T) {
 			slog.New(handler).Info("held", "lock", k, "locker", c.Locker, "semaphore", semaphore)
 		}
 		text := output.String()
-		c.that(!strings.Contains(text, ValueOf(k)), "the output has the value of the lock")
+		c.that(!strings.Contains(text, k.Value()), "the output has the value of the lock")
 		c.that(strings.Contains(text, `"lock":{},"locker":{},"semaphore":{}`), "the JSON output has fields")
 		c.unlock(k)
 	})

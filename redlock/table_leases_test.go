@@ -257,7 +257,7 @@ func (c leaseCell) judge(w *world, p *waitingProgram) {
 	var rightful []string // These values may stay.
 	if got != nil && c.fate.dies {
 		for _, k := range (holder{handle: got}).locks() {
-			rightful = append(rightful, redlock.ValueOf(k))
+			rightful = append(rightful, k.Value())
 		}
 	} else if got != nil {
 		err := got.Unlock(background)

@@ -74,7 +74,7 @@ func (w *world) judge(a *answer) {
 		w.never(!r.fits(w, a), "%s: untrue: %v", a.name, a.err)
 	}
 	w.never(!known, "%s: an error of no kind: %v", a.name, a.err)
-	w.never(a.begun&downs == 0 && strings.HasPrefix(a.name, "Lock") && a.got != nil && protocol.IsReader(redlock.ValueOf(a.got[0])), "%s: gives a reader", a.name)
+	w.never(a.begun&downs == 0 && strings.HasPrefix(a.name, "Lock") && a.got != nil && protocol.IsReader(a.got[0].Value()), "%s: gives a reader", a.name)
 	w.never(a.err == nil && a.held && a.is&downs != 0 && (w.is&permit != 0 || w.is&(nests|reader) == nests && w.others[0].held()), "%s: a permit or nested, and no ErrConfig", a.name)
 	w.never(a.is&inside != 0 && a.held && !a.rivals && a.took > time.Second && !w.bad, "%s: waits for itself", a.name)
 	limit := 600 * ms
@@ -122,7 +122,7 @@ func (w *world) call(c call) {
 	w.mu.Unlock()
 	for _, k := range others {
 		if k.held() {
-			a.others, a.rivals = true, a.rivals || redlock.ValueOf(k.locks()[0]) != redlock.ValueOf(w.h.one)
+			a.others, a.rivals = true, a.rivals || k.locks()[0].Value() != w.h.one.Value()
 		}
 	}
 	w.judge(a)
@@ -191,18 +191,18 @@ func (w *world) got(k holder, err error) error {
 	w.mu.Unlock()
 	values := map[string]bool{}
 	for _, new := range k.locks() {
-		values[redlock.ValueOf(new)] = true
+		values[new.Value()] = true
 		for _, other := range held {
 			for _, old := range other.locks() {
-				same := redlock.ValueOf(old) == redlock.ValueOf(new)
+				same := old.Value() == new.Value()
 				if old.Err() != nil || robbed {
 					continue
 				}
 				w.never(same && other.permit != k.permit, "two holders: a permit passes for a lock")
 				if k.permit && other.permit {
-					values[redlock.ValueOf(old)] = true
+					values[old.Value()] = true
 				} else if !k.permit && !other.permit && !same && old.Name() == new.Name() {
-					w.never(!protocol.IsReader(redlock.ValueOf(new)) || !protocol.IsReader(redlock.ValueOf(old)) && !reads, "two holders")
+					w.never(!protocol.IsReader(new.Value()) || !protocol.IsReader(old.Value()) && !reads, "two holders")
 				}
 			}
 		}
@@ -260,7 +260,7 @@ func (w *world) agree(k holder) {
 	for _, l := range k.locks() {
 		on := 0
 		for _, m := range w.masters {
-			on += min(1, len(m.held(redlock.ValueOf(l))))
+			on += min(1, len(m.held(l.Value())))
 		}
 		w.never(err == nil && on < 2 && w.begun&robs == 0, "held, and on %d nodes", on)
 	}

@@ -114,7 +114,7 @@ func (c cell) play(t *testing.T) []string {
 	return c.in(t, func(w *world) {
 		began := time.Now()
 		h := w.taken()
-		w.h = &ours{h, h.locks()[0], redlock.ValueOf(h.locks()[0]), h.Until(), began}
+		w.h = &ours{h, h.locks()[0], h.locks()[0].Value(), h.Until(), began}
 		time.Sleep(10 * ms)
 		states[c.state].set(w)
 		w.meet()

@@ -165,7 +165,7 @@ func (s *stage) readAcquireMethod(step *scenario.Step, method string) way {
 		return tryAcquiring(step.IntOption("permits", 1))
 	case "Resume":
 		if owner, ok := step.Option("from"); ok {
-			return resuming(ValueOf(s.handleOf(step, owner)))
+			return resuming(s.handleOf(step, owner).Value())
 		}
 		step.OneOf("wrong-value")
 		return resuming("wrong")
@@ -260,7 +260,7 @@ func (s *stage) checkTokenRises(caller string, k *Lock) {
 	defer s.mu.Unlock()
 	last := s.writerTokens[k.Name()]
 	s.that(k.Token() > last, "%s has the token %d after %d", caller, k.Token(), last)
-	if !protocol.IsReader(ValueOf(k)) {
+	if !protocol.IsReader(k.Value()) {
 		s.writerTokens[k.Name()] = k.Token()
 	}
 }
@@ -274,7 +274,7 @@ func (s *stage) lockResult(k *Lock, err error) callResult {
 	defer s.mu.Unlock()
 	until := s.stopwatchAt(k.Until())
 	result := callResult{err: err, text: fmt.Sprint("held until ", until), numbers: map[string]time.Duration{"until": until}}
-	if protocol.IsReader(ValueOf(k)) {
+	if protocol.IsReader(k.Value()) {
 		result.text = fmt.Sprint("shared until ", until)
 	}
 	if k.Token() != 0 {

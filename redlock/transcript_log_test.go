@@ -199,7 +199,7 @@ func (s *stage) keyOwners() []string {
 	s.mu.Lock()
 	for caller, k := range s.handles {
 		// Nested handles share a value, which then goes by the first of their names.
-		ownerOf[ValueOf(k)] = min(cmp.Or(ownerOf[ValueOf(k)], caller), caller)
+		ownerOf[k.Value()] = min(cmp.Or(ownerOf[k.Value()], caller), caller)
 	}
 	s.mu.Unlock()
 	var owners []string
@@ -231,7 +231,7 @@ func (s *stage) describeState(state State) string {
 	defer s.mu.Unlock()
 	for caller, k := range s.handles {
 		if k != nil {
-			text = strings.ReplaceAll(text, ValueOf(k), caller)
+			text = strings.ReplaceAll(text, k.Value(), caller)
 		}
 	}
 	return strings.NewReplacer(" Err:<nil>", "", "Node:", "", " Value: ", " ").Replace(text)

@@ -87,14 +87,14 @@ func (s *stage) wantOfCaller(step *scenario.Step, caller string) {
 	case "event":
 		s.wantEvent(step, caller, step.Word())
 	case "value":
-		wantText(step, redlock.ValueOf(s.handleOf(step, caller)))
+		wantText(step, s.handleOf(step, caller).Value())
 	case "held":
 		if err := s.handleOf(step, caller).Err(); err != nil {
 			step.Errorf("the lock has ended: %v", err)
 		}
 	case "keys-outlive-validity":
 		until := s.stopwatchAt(s.handleOf(step, caller).Until())
-		nodes := s.have(redlock.ValueOf(s.handleOf(step, caller)))
+		nodes := s.have(s.handleOf(step, caller).Value())
 		nodes = slices.DeleteFunc(nodes, func(i int) bool { return s.expiry(i) < until })
 		if len(nodes) < s.majority() {
 			step.Errorf("only %d keys live until %v", len(nodes), until)

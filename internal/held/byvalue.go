@@ -52,17 +52,18 @@ func (l *Lock) ExtendByValue(ctx context.Context, ttl time.Duration) (time.Time,
 	return time.Time{}, err
 }
 
-// mayLeaveKeysLocked reports whether the lock has simply run out, while the program may have passed its value to the
-// Extend of another Locker. A release would then end a lock that somebody relies on. If nobody has extended the keys, they
-// expire by themselves after the allowance for drift (R11).
+// mayLeaveKeysLocked reports whether the lock has run out, and was not being renewed. Another Locker may have extended it
+// by its value, so a release could end a lock that somebody relies on. If nobody has extended the keys, they expire by
+// themselves after the allowance for drift (R11).
 func (l *Lock) mayLeaveKeysLocked() bool {
-	if l.IsPermit() || l.downgradeClaim != nil || l.mayRenewAtLocked(l.now()) || !l.expiredLocked() {
+	endedWithoutUnlock := l.state == stateLost || l.state == stateClosed
+	if !endedWithoutUnlock || l.downgradeClaim != nil || l.mayRenewAtLocked(l.now()) || !l.expiredLocked() {
 		return false
 	}
 	// An extension that has failed may have reached the nodes, and must not keep the name taken. One by value is the
 	// exception, since the program may have repeated it on another Locker.
 	extensionHasFailed := l.requestedUntil.After(l.validUntil)
-	return l.wasExtendedByValue || l.valueWasRead && !extensionHasFailed
+	return l.wasExtendedByValue || !extensionHasFailed
 }
 
 // HasLeftKeys reports whether the lock has run out and left its keys. Only the nodes know whether its value is still held.
@@ -70,6 +71,9 @@ func (l *Lock) HasLeftKeys() bool {
 	_ = l.expireIfDue()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !l.keysReleased {
+		return l.mayLeaveKeysLocked()
+	}
 	return l.leavesKeys
 }
 

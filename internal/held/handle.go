@@ -117,11 +117,7 @@ func (h *Handle) Value() string {
 	if h.isZero() {
 		return ""
 	}
-	l := h.lock
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.valueWasRead = true
-	return l.claim.Value()
+	return h.lock.Claim().Value()
 }
 
 // Token implements redlock.Lock.Token.

@@ -81,9 +81,7 @@ type Lock struct {
 	// keysReleased is true once the release of the keys has begun.
 	keysReleased bool
 
-	// valueWasRead is true once the program has called Value, and wasExtendedByValue once it has passed the value to
-	// this Locker's Extend.
-	valueWasRead       bool
+	// wasExtendedByValue is true once the program has passed the value to this Locker's Extend.
 	wasExtendedByValue bool
 
 	// leavesKeys is true if the lock has run out, and its keys are left to expire; see mayLeaveKeysLocked.

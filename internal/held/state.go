@@ -96,9 +96,6 @@ func (l *Lock) endWithoutReleasingKeys(final state, lossCause error) bool {
 	if final == stateLost {
 		l.recordLossLocked(lossCause)
 	}
-	if final == stateLost && lossCause == nil || final == stateClosed {
-		l.leavesKeys = l.mayLeaveKeysLocked()
-	}
 	// The contexts are cancelled under the mutex, so whoever sees the new state also finds them ended.
 	l.cancel(final.err())
 	for _, cancel := range l.workCancels {

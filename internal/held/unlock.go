@@ -136,6 +136,7 @@ func (l *Lock) releaseKeys() {
 	firstCall := !l.keysReleased
 	l.keysReleased = true
 	if firstCall {
+		l.leavesKeys = l.mayLeaveKeysLocked()
 		l.prepareMinHoldLocked()
 	}
 	final := l.state
