@@ -76,8 +76,10 @@ func (l *listener) subscribe(ctx context.Context) (worked bool) {
 	stopWatchingServer := context.AfterFunc(s.untilServerChanges, s.cancel)
 	defer stopWatchingServer()
 
+	// A subscription ends after two such silences. It must outlast a stall as requests do, because the server may hand a
+	// key over as soon as it goes on.
+	maxSilence := max(n.options.Timeout, n.options.StallTimeout/2, minSubscriptionSilence)
 	// Whatever error ends the subscription, run starts another.
-	maxSilence := max(n.options.Timeout, minSubscriptionSilence)
 	_ = n.client.Subscribe(s.ctx, l.channel, maxSilence, s.handleSubscribed, s.handlePublishedText)
 	if s.reachesExpectedServer {
 		l.onStateChange(false)

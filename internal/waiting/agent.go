@@ -66,6 +66,8 @@ type agent struct {
 	// pendingGrants holds the keys that were handed over to this Locker and are not yet given to a call or
 	// released.
 	pendingGrants []*trackedGrant
+	// grantsExpireBy is when every key has expired that a node can hand to the entries that were stored so far.
+	grantsExpireBy time.Time
 
 	overloadSigns
 	pollSchedule

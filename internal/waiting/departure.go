@@ -91,9 +91,12 @@ func (a *agent) shutDownBy(deadline time.Time) {
 	for a.machine.closed && len(a.pendingGrants) > 0 {
 		a.returnGrant(a.pendingGrants[0])
 	}
-	if len(a.waiterIDsToRemove) > 0 {
+	switch {
+	case len(a.waiterIDsToRemove) > 0:
 		a.pollBy(deadline)
-	} else if a.pollState == pollIdle && a.outstandingReplies == 0 && len(a.pendingGrants) == 0 {
+	case a.mayHaveUnseenGrant() && !a.machine.closed:
+		a.pollWithin(a.machine.cfg.Heartbeat)
+	case a.pollState == pollIdle && a.outstandingReplies == 0 && len(a.pendingGrants) == 0:
 		a.machine.timers.Stop(&a.pollTimer)
 		a.forgetDepartedUpTo(a.now())
 		delete(a.machine.agents, a.topic)

@@ -70,11 +70,13 @@ type trackedGrant struct {
 	addressee *queueEntry
 	// settled is true once the key has been given to a call, released or passed on. That happens only once.
 	settled bool
-	// returned is true if no call took the key, so that the key was released or passed on to another waiter.
-	returned bool
+	// returnedAt is when the key was released or passed on because no call took it. It is zero for any other key.
+	returnedAt time.Time
 	// majorityTimer ends the wait for messages from a majority of the nodes.
 	majorityTimer timerheap.Timer
 }
+
+func (g *trackedGrant) wasReturned() bool { return !g.returnedAt.IsZero() }
 
 // handleGrantMessage handles the message that node i has handed a key to the addressee. The result is false if
 // that key was already used or released, or belongs to another lock or semaphore. The value then either belongs to
@@ -82,7 +84,7 @@ type trackedGrant struct {
 func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Message) bool {
 	grant := a.findOrCreatePendingGrant(addressee, node.Entry{Key: msg.Key, Value: msg.Value})
 	if grant == nil {
-		if known := addressee.grantsByValue[msg.Value]; known == nil || known.returned {
+		if known := addressee.grantsByValue[msg.Value]; known == nil || known.wasReturned() {
 			a.machine.pollAfterStrayGrant(msg.Key)
 		}
 		return false
@@ -126,20 +128,6 @@ func (m *Machine) pollAfterStrayGrant(key string) {
 	for _, topic := range topics {
 		if m.HasWaiters(topic) {
 			m.agents[topic].pollNowOrAfterHandOverBurst()
-		}
-	}
-}
-
-// recordGrantsFoundByPoll records the keys that a poll found handed over to this agent on node i. The
-// messages about those hand-overs may still be in transit, or may be lost.
-func (a *agent) recordGrantsFoundByPoll(i int, found []node.Entry) {
-	for _, handed := range found {
-		addressee := a.machine.entriesByValuePrefix[protocol.Stem(handed.Value)]
-		if addressee == nil || addressee.agent != a {
-			continue
-		}
-		if grant := a.findOrCreatePendingGrant(addressee, handed); grant != nil {
-			grant.Nodes[i].foundByPoll = true
 		}
 	}
 }
@@ -264,7 +252,7 @@ func (a *agent) pollMayHaveRestoredEntry(grant *trackedGrant) bool {
 // returnGrant asks the owner of the Machine to release a grant or to hand the key to the next waiter.
 func (a *agent) returnGrant(grant *trackedGrant) {
 	a.markGrantSettledAndStopTracking(grant)
-	grant.returned = true
+	grant.returnedAt = a.now()
 
 	// A key is not passed on while a local call tries to acquire the key. The key would come back for the
 	// next local entry, and be passed on again, without end.
@@ -274,7 +262,7 @@ func (a *agent) returnGrant(grant *trackedGrant) {
 	if passOn && a.handOversMayOverlap() {
 		returned.Next = a.designateSuccessor(a.otherLockersWaiters(a.viewsByNode.Newest(), slot))
 	}
-	a.machine.pendingEffects.Returns = append(a.machine.pendingEffects.Returns, returned)
+	a.machine.emitReturn(returned)
 	if a.callCount > 0 {
 		// The hand-over removed one of the agent's entries, and a poll restores the entry.
 		a.pollNowOrAfterHandOverBurst()

@@ -242,6 +242,11 @@ func (m *Machine) emitWakeup(wakeup Wakeup) {
 	m.pendingEffects.Wakeups = append(m.pendingEffects.Wakeups, wakeup)
 }
 
+// emitReturn adds the return of a grant to the pending effects.
+func (m *Machine) emitReturn(unwanted Return) {
+	m.pendingEffects.Returns = append(m.pendingEffects.Returns, unwanted)
+}
+
 // updateTicket sets a call's ticket, which is its arrival time by the nodes' clocks. An existing ticket is
 // replaced only if newer clock readings show that it is too late.
 func (m *Machine) updateTicket(c *Call) {

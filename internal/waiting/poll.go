@@ -45,6 +45,8 @@ type pollSchedule struct {
 	consecutiveFailedPolls int
 	// lastDecidedPoll is the most recent poll that succeeded or failed.
 	lastDecidedPoll *Poll
+	// lastSuccessfulPollStart is when the last poll began to which a majority has replied.
+	lastSuccessfulPollStart time.Time
 	// roundTrip is how long a majority took to reply to the last successful poll.
 	roundTrip time.Duration
 }
@@ -227,6 +229,7 @@ func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
 			entry.expiresEarlyAt = a.now().Add(nodeEntry.Live)
 		}
 		a.lastPollStoredAnyEntry = true
+		a.expectGrantsUntil(a.now().Add(a.machine.maxEntryLifetime() + entry.handOverTTL))
 
 		// The validity of a hand-over counts from the last poll, so polls must be frequent relative to the TTL.
 		// For a lock below two node timeouts, that would flood the nodes. Its call rewrites a key that is handed over.
@@ -254,7 +257,7 @@ func (a *agent) assignIncreasingTickets(entries []*queueEntry) {
 // forgetOldDeparturesAttemptsAndSuccessors drops the records of departures, attempts and chosen successors that are
 // too old to matter.
 func (a *agent) forgetOldDeparturesAttemptsAndSuccessors() {
-	a.forgetDepartedUpTo(a.now().Add(-a.machine.cfg.Heartbeat))
+	a.forgetEntriesWithoutGrants()
 	maps.DeleteFunc(a.lastStalePollByAttemptedSlot, func(_, lastStalePoll int) bool {
 		return lastStalePoll < a.pollsStarted-1
 	})

@@ -22,7 +22,7 @@ func (m *Machine) HandlePollReply(now time.Time, poll *Poll, i int, reply node.R
 	a.updateView(poll, i, reply)
 	if isSuccess(reply) {
 		m.nodeClocks.Record(i, poll.startedAt, reply.Now)
-		a.recordGrantsFoundByPoll(i, reply.Handed)
+		a.recordGrantsFoundByPoll(poll, i)
 	}
 
 	undecided := a.pollState == pollInFlight && poll.number == a.pollsStarted
@@ -76,6 +76,7 @@ func (poll *Poll) countReplies(predicate func(node.Reply) bool) (n int) {
 func (a *agent) onPollSucceeded(poll *Poll) {
 	a.state = agentHasQuorum
 	a.consecutiveFailedPolls = 0
+	a.lastSuccessfulPollStart = poll.startedAt
 	a.roundTrip = a.now().Sub(poll.startedAt)
 	a.lastDecidedPoll = poll
 	a.pollState = pollIdle

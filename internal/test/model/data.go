@@ -22,6 +22,8 @@ type Data struct {
 	queues map[string]*queue
 	// vacancies holds the vacancies of large semaphores by family.
 	vacancies map[string]*vacancies
+	// handed holds the permits of large semaphores that were handed over.
+	handed map[agentInQueue]handedKeys
 	// longLocks holds the expiry in ms of each listed value.
 	longLocks map[protocol.Entry]int64
 	// tombstones holds the expiry in ms that each released long lock had. Unlike on a real node, there is no limit.
@@ -54,6 +56,7 @@ func NewData() Data {
 		counters:  make(map[string]uint64),
 		queues:    make(map[string]*queue),
 		vacancies: make(map[string]*vacancies),
+		handed:    make(map[agentInQueue]handedKeys),
 		ttls:      make(map[int64]int64),
 		notes:     make(map[int64]int64),
 		longLocks: make(map[protocol.Entry]int64),
@@ -67,6 +70,7 @@ func (d Data) Clone() Data {
 	c := d
 	c.keys = maps.Clone(d.keys)
 	c.counters = maps.Clone(d.counters)
+	c.handed = maps.Clone(d.handed)
 	c.ttls = maps.Clone(d.ttls)
 	c.notes = maps.Clone(d.notes)
 	c.longLocks = maps.Clone(d.longLocks)

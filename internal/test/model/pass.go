@@ -70,6 +70,9 @@ func (s *Server) handOver(rules *node.Rules, req protocol.Pass, holderMatches bo
 	if req.SlotCount > 1 {
 		q.recordHandOver(giver, next.agent(), s.nowMillis())
 	}
+	if req.SlotCount > protocol.MaxSlotsReadDirectly {
+		s.recordHandedKey(next.agent(), req.Key, ttl)
+	}
 	if !s.publish(node.Granted, req.Key, value, token, successor, more...) {
 		return false
 	}

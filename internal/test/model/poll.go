@@ -49,7 +49,7 @@ func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
 	if req.Announce != "" && len(free) > 0 {
 		s.announceIdle(req, q, ownEntries, len(free))
 	}
-	return []any{decimal(s.nowMicros()), decimal(int64(counter)), left, "", integerList(free), others, s.findHandovers(req)}
+	return []any{decimal(s.nowMicros()), decimal(int64(counter)), left, "", integerList(free), others, s.findHandedPermits(req)}
 }
 
 // updateEntries refreshes and removes the entries of a Poll. A node that does not vote removes them
@@ -103,7 +103,7 @@ func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]boo
 	if req.Announce != "" && (!taken || shared) {
 		s.announceIdle(req, q, ownEntries, len(free))
 	}
-	return []any{decimal(s.nowMicros()), "0", left, e.value, integerList(free), others, s.findHandovers(req)}
+	return []any{decimal(s.nowMicros()), "0", left, e.value, integerList(free), others, s.findHandedLock(req)}
 }
 
 // othersAtLock returns the entries of other waiters that affect whose turn it is; see others_at_lock in poll.lua.
@@ -161,27 +161,4 @@ func (s *Server) offerSlots(family string, q *queue, ownEntries map[string]bool,
 		}
 		free = slices.Concat(free[:index], free[min(index+p.slotsNeeded(), len(free)):])
 	}
-}
-
-// findHandovers lists the keys that were handed over to one of the entries of a Poll, each followed by
-// its value.
-func (s *Server) findHandovers(req protocol.Poll) []any {
-	handed := []any{}
-	if req.SlotCount > protocol.MaxSlotsReadDirectly || len(req.Entries) == 0 {
-		return handed
-	}
-	stems := make(map[string]bool, len(req.Entries))
-	for _, p := range req.Entries {
-		stems[protocol.Stem(p.Value())] = true
-	}
-	for slot := range max(req.SlotCount, 1) {
-		key := req.Key
-		if req.SlotCount > 0 {
-			key = keyspace.Slot(req.Key, slot)
-		}
-		if e, found := s.lookup(key); found && stems[protocol.Stem(e.value)] {
-			handed = append(handed, key, e.value)
-		}
-	}
-	return handed
 }

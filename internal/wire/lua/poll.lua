@@ -24,8 +24,8 @@
 --             free: the list of free slots; a free lock is slot 0
 --             others: the first entries of other waiters, each followed by its ticket; for a
 --               semaphore also those of the first watchers
---             handed: the keys that were handed over to one of the entries, each followed by its
---               value; empty for more than 100 slots
+--             handed: keys that may have been handed over, each followed by its value: the lock if one of
+--               the entries has it, or the Locker's permits; of more than 100 slots see handed.lua
 
 local key = KEYS[1]
 local queue = KEYS[2]
@@ -221,20 +221,25 @@ local function announce_idle(own_entries, free_count)
   end
 end
 
--- find_handovers returns the keys that were handed over to these entries, each followed by its value,
--- because the message about a hand-over may have been lost.
-local function find_handovers(own_entries)
-  local handed, stems = {}, {}
-  if slots > max_slots_read or next(own_entries) == nil then
-    return handed
-  end
+-- find_handed_lock returns the key and its value if the lock was handed over to one of these entries.
+local function find_handed_lock(own_entries)
   for entry in pairs(own_entries) do
-    stems[stem_of(value_of(entry))] = true
+    if stem_of(value_of(entry)) == stem_of(holder) then
+      return {key, holder}
+    end
   end
-  for _, lock_key in ipairs(slots == 0 and {key} or slot_keys(key, 0, slots)) do
-    local value = slots == 0 and holder or redis.pcall('GET', lock_key)
-    if type(value) == 'string' and stems[stem_of(value)] then
-      table.insert(handed, lock_key)
+  return {}
+end
+
+-- find_handed_permits returns the keys of the Locker's permits, each followed by its value. A permit may
+-- have been handed to an entry that the request no longer names.
+local function find_handed_permits()
+  local handed = {}
+  local candidates = slots <= max_slots_read and slot_keys(key, 0, slots) or last_handed_keys(queue, agent_of(locker, slots))
+  for _, slot_key in ipairs(candidates) do
+    local value = redis.pcall('GET', slot_key)
+    if type(value) == 'string' and locker_of(value) == locker then
+      table.insert(handed, slot_key)
       table.insert(handed, value)
     end
   end
@@ -269,4 +274,6 @@ local counter = 0
 if slots > 0 and ARGV[6] ~= '' then
   counter = math.max(floor, tonumber(redis.call('ZSCORE', KEYS[4], ARGV[6]) or 0))
 end
-return {string.format('%.0f', now_micros()), string.format('%.0f', counter), left, holder, free, others, find_handovers(own_entries)}
+-- The message about a hand-over may have been lost.
+local handed = slots == 0 and find_handed_lock(own_entries) or find_handed_permits()
+return {string.format('%.0f', now_micros()), string.format('%.0f', counter), left, holder, free, others, handed}

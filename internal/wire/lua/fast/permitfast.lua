@@ -99,6 +99,7 @@ local function pass_permit_fast(keys, argv)
   local token = permit_token_fast(keys[4], argv[5], argv[6], floor + 0, now + 60000000)
   if giver then
     record_hand_over(queue, giver, agent, score, now_millis + 0)
+    record_handed_key(queue, agent, slots + 0, key, ttl, now_millis)
   end
   return grant_fast(key, named_value, suffix, ttl, now, token, '', rival)
 end

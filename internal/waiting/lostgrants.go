@@ -1,0 +1,66 @@
+package waiting
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+// The message about a hand-over can be lost, and only a poll then shows the key (R13). The agent recognises such a key by
+// the entry that it was handed to. So it remembers the entries of departed calls, and goes on polling, until the nodes
+// have answered. A value without an entry is left alone, since it may be that of a lock that was detached.
+
+// recordGrantsFoundByPoll records the keys that a poll found handed over to this agent on node i. The
+// messages about those hand-overs may still be in transit, or may be lost.
+func (a *agent) recordGrantsFoundByPoll(poll *Poll, i int) {
+	reply := &poll.replies[i]
+	found := reply.Handed
+	if a.topic.isLock() && len(found) == 0 {
+		// A node lists a lock only if the poll names its entry, which an earlier poll may have removed.
+		found = []node.Entry{{Key: a.topic.Key, Value: reply.Holder}}
+	}
+	for _, handed := range found {
+		addressee := a.machine.entriesByValuePrefix[protocol.Stem(handed.Value)]
+		if addressee == nil || addressee.agent != a {
+			continue
+		}
+		if grant := a.findOrCreatePendingGrant(addressee, handed); grant != nil {
+			grant.Nodes[i].foundByPoll = true
+		} else if known := addressee.grantsByValue[handed.Value]; known != nil {
+			a.returnAgainIfOvertaken(known, poll)
+		}
+	}
+}
+
+// returnAgainIfOvertaken releases a grant once more if a poll has found it well after its return. The release has then
+// reached that node before the hand-over.
+func (a *agent) returnAgainIfOvertaken(grant *trackedGrant, poll *Poll) {
+	if !grant.wasReturned() || poll.startedAt.Sub(grant.returnedAt) < a.propagationGracePeriod() {
+		return
+	}
+	grant.returnedAt = a.now()
+	a.machine.emitReturn(Return{Topic: a.topic, Grant: &grant.Grant})
+}
+
+// mayHaveUnseenGrant reports whether the last poll has failed, while a key that was handed over may still be on the nodes.
+func (a *agent) mayHaveUnseenGrant() bool {
+	return a.state == agentLostQuorum && a.now().Before(a.grantsExpireBy)
+}
+
+// forgetEntriesWithoutGrants drops the entries of departed calls whose keys a poll would have shown by now. A holder may
+// name a waiter for some time after its departure, if the holder's messages or requests are delayed.
+func (a *agent) forgetEntriesWithoutGrants() {
+	seenUpTo := a.now()
+	if seenUpTo.Before(a.grantsExpireBy) {
+		seenUpTo = a.lastSuccessfulPollStart
+	}
+	a.forgetDepartedUpTo(seenUpTo.Add(-a.machine.maxEntryLifetime()))
+}
+
+// expectGrantsUntil records that a key which is handed to one of the agent's entries may live until the given time.
+func (a *agent) expectGrantsUntil(expiry time.Time) {
+	if expiry.After(a.grantsExpireBy) {
+		a.grantsExpireBy = expiry
+	}
+}
