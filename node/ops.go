@@ -63,7 +63,7 @@ const (
 	//	Free         the free slots; a free lock is slot 0
 	//	Left         the time until the next taken key may expire
 	//	QueueEntries the first queue entries of other Lockers
-	//	Handed       the keys that were handed over to one of the request's entries
+	//	Handed       the keys that were handed over to one of the request's entries, and perhaps other keys of the Locker
 	//	Token        for a semaphore, an upper bound for the tokens of its permits on this node
 	Poll Op = protocol.OpPoll
 	// Pass is a Release that hands Key over to the waiter Next. If Next is empty, the first waiter in the

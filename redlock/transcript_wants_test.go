@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/scenario"
-	"github.com/quorumlock/redlock/redlock"
 )
 
 // This file checks the want lines of a scene.

@@ -71,13 +71,11 @@ func (c *Claim) ListenLocked(holder Holder) {
 // Listens reports whether the claim receives messages.
 func (c *Claim) Listens() bool { return c.inbox != nil }
 
-// NextWaiter returns the waiter that most nodes have named as the next, or "" if none is known. Listens
-// must be true for the claim.
-func (c *Claim) NextWaiter() string {
+// NextWaiter returns the waiter that most nodes have named as the next, or "" if none is known, and the number of those
+// nodes. Listens must be true for the claim.
+func (c *Claim) NextWaiter() (best string, mostNodes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var best string
-	mostNodes := 0
 	for _, report := range c.inbox.reportsByNode {
 		agrees := func(other *nodeReport) bool { return other.nextWaiter == report.nextWaiter }
 		nodes := broadcast.Count(c.inbox.reportsByNode, agrees)
@@ -86,7 +84,7 @@ func (c *Claim) NextWaiter() string {
 			mostNodes = nodes
 		}
 	}
-	return best
+	return best, mostNodes
 }
 
 // HandleMessage records a message from node i. It returns false for a Free message, which is meant for a waiter.

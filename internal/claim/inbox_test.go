@@ -73,7 +73,8 @@ func TestNextWaiterIsTheOneThatMostNodesName(t *testing.T) {
 	play(t, "from the hand-over", 3, func(f *fixture) {
 		c := f.handedOver(short)
 		c.ListenLocked(new(lossCounter))
-		f.want("next", c.NextWaiter(), "first")
+		next, _ := c.NextWaiter()
+		f.want("next", next, "first")
 	})
 	for named, want := range map[string]string{"a,b,b": "b", "b,b,a": "b", ",,a": "a", "a,b,": "a", ",,": ""} {
 		for _, kind := range []node.MessageKind{node.Waits, node.Granted} {
@@ -82,7 +83,8 @@ func TestNextWaiterIsTheOneThatMostNodesName(t *testing.T) {
 				for i, next := range strings.Split(named, ",") {
 					f.nodes[i].publish(node.Message{Kind: kind, Key: "x", Value: c.Value(), Next: next})
 				}
-				f.want("next", c.NextWaiter(), want)
+				next, _ := c.NextWaiter()
+				f.want("next", next, want)
 			})
 		}
 	}

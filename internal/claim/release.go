@@ -172,7 +172,16 @@ func (h releaseHandler) HandleReply(i int, reply node.Reply) {
 		c.recordReleaseReply(i, &reply)
 	}
 	if progress.Complete && c.minHold == nil {
+		c.relayFailedRelease()
 		c.registry.untrack(c)
+	}
+}
+
+// relayFailedRelease lets other waiters release a lock on the nodes that this Locker no longer reaches. That is left out
+// unless the Locker has waited lately, or the failure of a node would cost a further request for every held lock.
+func (c *Claim) relayFailedRelease() {
+	if c.releaseHasFailed.Load() && c.Listens() {
+		c.registry.subscriptions.RelayIfStranded(c.releaseBroadcast, c.hadValue)
 	}
 }
 

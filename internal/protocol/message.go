@@ -24,6 +24,8 @@ const (
 	MessageLongIdle MessageKind = "longidle"
 	// MessageForced reports that a Force has deleted the key, which held Value.
 	MessageForced MessageKind = "forced"
+	// MessageRelay asks a waiter to release Value, which another Locker has given up; see [Relay].
+	MessageRelay MessageKind = "relay"
 	// MessageLast is what a Locker that closes has a node publish to it, after all messages that matter.
 	MessageLast MessageKind = "last"
 )

@@ -53,6 +53,10 @@ const (
 
 	OpFindTombstone
 
+	// A Locker sends this after a release has failed on another node.
+
+	OpRelay
+
 	// OpCount is the number of operations.
 	OpCount = int(iota)
 )
@@ -77,6 +81,7 @@ var opNames = [OpCount]string{
 	OpSlots:              "look at permits",
 	OpLeaveSlots:         "leave of permits",
 	OpEcho:               "echo",
+	OpRelay:              "relay of a release",
 	OpMark:               "mark",
 	OpSettle:             "settle",
 	OpSurvey:             "survey",

@@ -68,6 +68,7 @@ func TestTypedFormsSurviveTheirEnvelopes(t *testing.T) {
 	checkRequest(t, OpSlots, SlotsOf)
 	checkRequest(t, OpLeaveSlots, LeaveSlotsOf)
 	checkRequest(t, OpEcho, EchoOf)
+	checkRequest(t, OpRelay, RelayOf)
 	checkRequest(t, OpSetMaxTTL, SetMaxTTLOf)
 	checkRequest(t, OpExpire, ExpireOf)
 	checkRequest(t, OpScan, ScanOf)

@@ -255,3 +255,22 @@ func (e Echo) Request() Request {
 func EchoOf(req *Request) Echo {
 	return Echo{Channel: req.Other, LockerID: req.Value, Text: req.Next}
 }
+
+// Relay is a request that asks the other Lockers in a key's queue to release a value too. They may reach nodes that its
+// own Locker does not. The vote is Granted if any of them was told.
+type Relay struct {
+	// Key is the key of the lock or slot.
+	Key string
+	// Value must be one that nobody can hold any more.
+	Value string
+}
+
+// Request converts the Relay to the generic Request that is sent to a node.
+func (r Relay) Request() Request {
+	return Request{Op: OpRelay, Key: r.Key, Value: r.Value}
+}
+
+// RelayOf reads the parameters of the Relay operation from a generic Request.
+func RelayOf(req *Request) Relay {
+	return Relay{Key: req.Key, Value: req.Value}
+}

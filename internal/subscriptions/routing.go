@@ -30,8 +30,12 @@ func (m *Manager) Unregister(value string) {
 // dispatch delivers a message from node i, to the waiting calls first and to a registered receiver second. A lock
 // value moves only from a waiting call to a receiver, so in this order a message cannot miss both.
 func (m *Manager) dispatch(i int, message node.Message) {
-	if message.Kind == protocol.MessageLast {
+	switch message.Kind {
+	case protocol.MessageLast:
 		m.stopAwaitingLastMessage(i)
+		return
+	case protocol.MessageRelay:
+		m.releaseRelayed(message)
 		return
 	}
 	if m.waiters.HandleMessage(i, message) {

@@ -7,13 +7,14 @@
 // A message is offered to the waiters of the Locker first, and then to the [Receiver] that is registered
 // for its value. If nobody wants it, the Manager undoes what it announces, so that no key or queue entry
 // is left behind for a call that has gone (routing.go). [Manager.Close] does so for the messages that are
-// still on their way (close.go).
+// still on their way (close.go). Lockers also release values for each other (relay.go).
 package subscriptions
 
 import (
 	"context"
 	"crypto/rand"
 	"encoding/base64"
+	"slices"
 	"sync"
 	"time"
 
@@ -75,6 +76,9 @@ type Manager struct {
 
 	// removalsUnderWay has the queue entries that some of those requests remove.
 	removalsUnderWay map[entryOnNode]bool
+
+	// lastRelayedValue is the value that this Locker has last released for another.
+	lastRelayedValue string
 
 	// awaitsLastMessageByNode has the nodes whose last message Close still waits for.
 	awaitsLastMessageByNode map[int]bool
@@ -209,6 +213,13 @@ func (m *Manager) Ready() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.unsubscribeFuncs != nil && broadcast.IsMajority(m.isSubscribedByNode, isTrue)
+}
+
+// AllReady reports whether the subscriptions on all nodes work.
+func (m *Manager) AllReady() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.unsubscribeFuncs != nil && !slices.Contains(m.isSubscribedByNode, false)
 }
 
 // AwaitReady waits until Ready is true, for at most maxWait and at most a node timeout. If the result is false,

@@ -262,13 +262,24 @@ func (a *agent) returnGrant(grant *trackedGrant) {
 	if passOn && a.handOversMayOverlap() {
 		returned.Next = a.designateSuccessor(a.otherLockersWaiters(a.viewsByNode.Newest(), slot))
 	}
-	a.machine.emitReturn(returned)
+	a.emitReturn(returned)
 	if a.callCount > 0 {
 		// The hand-over removed one of the agent's entries, and a poll restores the entry.
 		a.pollNowOrAfterHandOverBurst()
 	} else {
 		a.shutDownBy(a.now().Add(a.propagationGracePeriod()))
 	}
+}
+
+// emitReturn completes the return of a grant, and adds it to the pending effects.
+func (a *agent) emitReturn(unwanted Return) {
+	// A node may have executed one more poll than it has answered.
+	oldestRelevantPoll := a.now().Add(-a.machine.maxEntryLifetime() - a.machine.cfg.Heartbeat)
+	unwanted.HadEntriesByNode = make([]bool, len(a.viewsByNode))
+	for i := range a.viewsByNode {
+		unwanted.HadEntriesByNode[i] = a.viewsByNode[i].Clock.PollStart.After(oldestRelevantPoll)
+	}
+	a.machine.pendingEffects.Returns = append(a.machine.pendingEffects.Returns, unwanted)
 }
 
 // markGrantSettledAndStopTracking marks a handed-over key as used, so that no later message can give the key to

@@ -75,6 +75,8 @@ type Return struct {
 	PassOn bool
 	// Next is the waiter to hand the key to if PassOn is true, or "" for the first in each node's queue.
 	Next string
+	// HadEntriesByNode says for each node whether it has lately stored the agent's entries, and so may have the key.
+	HadEntriesByNode []bool
 }
 
 // Machine is the state of all waiting calls of one Locker. It is not safe for concurrent use. After
@@ -240,11 +242,6 @@ func (m *Machine) maxEntryLifetime() time.Duration { return 3 * m.cfg.Heartbeat 
 // emitWakeup adds a wake-up to the pending effects.
 func (m *Machine) emitWakeup(wakeup Wakeup) {
 	m.pendingEffects.Wakeups = append(m.pendingEffects.Wakeups, wakeup)
-}
-
-// emitReturn adds the return of a grant to the pending effects.
-func (m *Machine) emitReturn(unwanted Return) {
-	m.pendingEffects.Returns = append(m.pendingEffects.Returns, unwanted)
 }
 
 // updateTicket sets a call's ticket, which is its arrival time by the nodes' clocks. An existing ticket is

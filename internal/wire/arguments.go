@@ -161,6 +161,8 @@ func (c *argumentCodec) queueEntries(entries *[]protocol.QueueEntry) {
 	}
 }
 
+func relayArguments(c *argumentCodec, req *protocol.Request) { c.preparedValue(&req.Value) }
+
 func passArguments(c *argumentCodec, req *protocol.Request) {
 	pass := protocol.PassOf(req)
 	c.preparedValue(&pass.Value)

@@ -146,3 +146,21 @@ func (q *queue) recordHandOver(giver, receiver agent, nowMillis int64) {
 		q.agents[giver] = agentState{lapses: nowMillis + longestAgentLifetimeMillis}
 	}
 }
+
+// relay asks the other Lockers that wait for a key to release a value, as relay.lua does.
+func (s *Server) relay(req protocol.Relay) any {
+	key := keyspace.Queue(req.Key)
+	if family, _, isSlot := slotOf(req.Key); isSlot {
+		key = keyspace.SemaphoreQueue(family)
+	}
+	isInformed := map[string]bool{lockerOf(req.Value): true}
+	anyWasTold := false
+	for _, p := range s.queue(key).inLine() {
+		locker := lockerOf(p.value())
+		if !isInformed[locker] && s.publishTo(locker, protocol.MessageRelay, req.Key, req.Value, 0, "") {
+			anyWasTold = true
+		}
+		isInformed[locker] = true
+	}
+	return boolResult(anyWasTold)
+}

@@ -195,13 +195,17 @@ func (q *queue) successor(slot int) string {
 // publish sends a message to the Locker that owns a value, and reports whether that Locker is
 // subscribed. more are the fields that only some messages have.
 func (s *Server) publish(kind node.MessageKind, key, value string, token int64, next string, more ...string) bool {
+	return s.publishTo(lockerOf(value), kind, key, value, token, next, more...)
+}
+
+func (s *Server) publishTo(locker string, kind node.MessageKind, key, value string, token int64, next string, more ...string) bool {
 	var b strings.Builder
 	for _, part := range append([]string{decimal(s.nowMicros()), string(kind), key, value, decimal(token), next}, more...) {
 		b.WriteString(strconv.Itoa(len(part)))
 		b.WriteByte(':')
 		b.WriteString(part)
 	}
-	return s.Publish(keyspace.Channel(lockerOf(value)), b.String())
+	return s.Publish(keyspace.Channel(locker), b.String())
 }
 
 func (s *Server) publishFree(p queueEntry, key string) bool {

@@ -170,6 +170,8 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 		return s.poll(rules, protocol.PollOf(req))
 	case node.Slots:
 		return s.slots(protocol.SlotsOf(req))
+	case protocol.OpRelay:
+		return s.relay(protocol.RelayOf(req))
 	case node.Echo:
 		echo := protocol.EchoOf(req)
 		return boolResult(s.Publish(echo.Channel, echo.Text))
