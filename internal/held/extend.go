@@ -106,6 +106,7 @@ func (l *Lock) extendBackoff(attempt int) time.Duration {
 func (l *Lock) newExtensionLocked(ttl time.Duration, now time.Time) *claim.Bid {
 	bid := l.claim.NewExtensionLocked(l.ttl, ttl, l.mayRepairLocked(now), now)
 	l.requestedUntil = later(l.requestedUntil, bid.ValidUntil())
+	l.watchRepairsLocked(bid)
 	return l.excuseDataLossLocked(bid)
 }
 

@@ -111,6 +111,11 @@ type Lock struct {
 	// check, which is sent only if a node may lack the value.
 	checksForGaps bool
 
+	// repairIsBlocked is true if a repair has found another value since the latest request was made. repairRepeats counts
+	// the requests in a row that have followed such a repair.
+	repairIsBlocked bool
+	repairRepeats   uint8
+
 	// lastExtensionTTL is the TTL of the extension that has set validUntil, or 0 if there was none.
 	lastExtensionTTL time.Duration
 

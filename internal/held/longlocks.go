@@ -60,5 +60,6 @@ func (l *Lock) newCheckLocked(ttl time.Duration, now time.Time) *claim.Bid {
 	if l.claim.MayBeListedLocked() && !l.checkIsUrgent {
 		bid.IgnoreDataLoss()
 	}
+	l.watchRepairsLocked(bid)
 	return bid
 }

@@ -92,6 +92,9 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 	}
 	if !holderMatches {
 		if found && !(forReader && e.value == protocol.ReadersMarker) {
+			if req.Repair {
+				s.expectRepair(req.Key)
+			}
 			return append(s.holderResult(req.Key), boolResult(lacksFloor))
 		}
 		if !req.Repair {
@@ -133,6 +136,7 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 	if holderMatches {
 		return resultYes
 	}
+	delete(s.queueWithLapsed(keyspace.Queue(req.Key)).agents, expectedRepair)
 	s.Seen.Repaired++
 	return resultRepaired
 }

@@ -273,6 +273,9 @@ func (s *Server) tryOvertakes(p queueEntry, standing node.Standing) bool {
 // firstIsOverdue reports whether the first waiter for a slot has waited so long that a newcomer must
 // not overtake it. It tells that waiter that the key is free.
 func (s *Server) firstIsOverdue(q *queue, key string, slot int, standing node.Standing) bool {
+	if q.hasAgent(expectedRepair) {
+		return true
+	}
 	first, found := q.firstFor(slot)
 	if !found || s.tryOvertakes(first, standing) {
 		return false
@@ -298,6 +301,24 @@ func (s *Server) queueBarsReader(key string, standing node.Standing) bool {
 	if standing == node.InTurn {
 		return false
 	}
-	first, found := s.queueOfLock(key).firstFor(0)
+	q := s.queueOfLock(key)
+	if q.hasAgent(expectedRepair) {
+		return true
+	}
+	first, found := q.firstFor(0)
 	return found && !first.isReader() && !s.tryOvertakes(first, standing)
+}
+
+// expectedRepair is the member of a queue that keeps newcomers out until a repair is repeated; see repair.lua.
+var expectedRepair = agent{locker: "repair"}
+
+func (s *Server) expectRepair(key string) {
+	const repairWaitMillis = 500
+	q := s.queueWithLapsed(keyspace.Queue(key))
+	if q.agents == nil {
+		q.agents = make(map[agent]agentState)
+	}
+	q.agents[expectedRepair] = agentState{lapses: s.nowMillis() + repairWaitMillis}
+	q.expires = s.nowMillis() + idleLifetimeMillis
+	s.Data.queues[keyspace.Queue(key)] = q
 }

@@ -74,6 +74,9 @@ local function extend(key, value, ttl, counter, token, repair)
   end
   if not left then
     if holder and not (for_reader and holder == readers_marker) then
+      if repair == '1' then
+        expect_repair(key)
+      end
       return {redis.call('PTTL', key), holder, lacks_floor and 1 or 0}
     elseif repair ~= '1' then
       return {-2, '', lacks_floor and 1 or 0}
@@ -112,6 +115,9 @@ local function extend(key, value, ttl, counter, token, repair)
     redis.call('SET', key, value, 'PX', ttl)
   elseif left < ttl_number then
     redis.call('PEXPIRE', key, ttl)
+  end
+  if not left then
+    stop_expecting_repair(key)
   end
   if stores_tokens and for_reader and not holder then
     -- A repair makes this the first reader here. Writers may have come since it got its token.

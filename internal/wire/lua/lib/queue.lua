@@ -1,9 +1,10 @@
 -- Scripts that use the queue of a lock or semaphore include this file (R13, R14). A queue is a sorted
--- set with three kinds of members:
+-- set with four kinds of members:
 --   "TTL|value"   the entry of a waiter, with its ticket as the score; see QueueEntry in package protocol
 --   "!TTL|value"  the negated time in ms at which that entry lapses, as the score
 --   "@Locker#k"   the negated time in ms at which the last entry of an agent lapses, as the score;
 --                 unconfirmed.lua may lower that time, and keeps a count in the fraction
+--   "@repair"     the negated time in ms until which a repair is expected, as the score; see repair.lua
 --
 -- The entry of a watcher has its ticket raised by ${watcher_ticket_offset}. A watcher is a set that has given way
 -- and keeps nobody waiting, but is told of releases. Older clients take it for the last in the queue.
@@ -233,9 +234,11 @@ end
 
 -- first_is_overdue returns true if the first waiter for a slot has waited for more than 50 ms, so that
 -- a newcomer must not overtake it. That waiter is told that the key is free, which also proves that
--- its Locker is still subscribed.
+-- its Locker is still subscribed. A repair that is expected counts as such a waiter.
 local function first_is_overdue(queue, key, slot, standing)
-  purge_lapsed(queue)
+  if purge_lapsed(queue) and in_queue(queue, '@repair') then
+    return true
+  end
   local first = first_entry_for(queue, slot)
   if not first or try_overtakes(queue, first, standing) then
     return false
@@ -265,9 +268,10 @@ local function acquire_shared(key, value, ttl, standing)
   local admits_readers = not holder or had_readers
   if admits_readers and standing ~= 'turn' then
     local queue = queue_key(key)
-    purge_lapsed(queue)
+    local awaits_repair = purge_lapsed(queue) and in_queue(queue, '@repair')
     local first = first_entry_for(queue, 0)
-    admits_readers = not first or is_reader(value_of(first)) or try_overtakes(queue, first, standing)
+    local may_pass_first = not first or is_reader(value_of(first)) or try_overtakes(queue, first, standing)
+    admits_readers = may_pass_first and not awaits_repair
   end
   if admits_readers or had_readers and reader_time_left(key, value, holder) then
     add_reader(key, value, ttl, holder)

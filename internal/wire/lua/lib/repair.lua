@@ -1,0 +1,20 @@
+-- The script that extends locks includes this file (R12). Each try for a held lock has the key
+-- for a round trip on a node that lacks the lock, and frequent tries leave no gap for the repair. So a
+-- repair that finds the key taken leaves a member in the key's queue, which keeps newcomers out until
+-- the repair is repeated. It lapses as an agent does; see queue.lua.
+
+local repair_member = '@repair'
+-- repair_wait is how long the member lasts, in ms. It covers the holder's pause and a round trip.
+local repair_wait = 500
+
+-- expect_repair keeps newcomers away from a key. It uses pcall, because some users may not write queues.
+local function expect_repair(key)
+  local queue = queue_key(key)
+  redis.pcall('ZADD', queue, string.format('%.0f', -now_millis() - repair_wait), repair_member)
+  redis.pcall('PEXPIRE', queue, '5000')
+end
+
+local function stop_expecting_repair(key)
+  local queue = queue_key(key)
+  redis.pcall('ZREM', queue, repair_member)
+end
