@@ -91,6 +91,9 @@ func (c *Claim) releaseRequestLocked(successor *Successor) node.Request {
 // prepareReleaseLocked makes the broadcast of the release.
 func (c *Claim) prepareReleaseLocked(successor *Successor) {
 	req := c.withPreparedArguments(c.releaseRequestLocked(successor))
+	if c.isStored {
+		protocol.MarkTTLAsUnknown(&req)
+	}
 	group := c.registry.group
 	c.releaseBroadcast = group.New(req, group.Clock.Now(), c.mu)
 	if group.Closed() {

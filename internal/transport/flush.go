@@ -35,6 +35,7 @@ func (n *Node) beginFlush() (replied <-chan struct{}, count int) {
 	if n.closed || n.breaker.isOpen {
 		return nil, 0
 	}
+	n.reviewRecentReleasesLocked()
 	for _, p := range n.releases.oldestFirst() {
 		if !p.isQueuedOrInFlight() {
 			n.submitInternalLocked(p.startTry())

@@ -88,28 +88,43 @@ func (p *pendingRelease) backOff(now time.Time) {
 	p.retryDelay = min(2*p.retryDelay, maxReleaseRetryDelay)
 }
 
-// add makes the release of a call pending. It returns nil if too many are pending already.
-func (s *pendingReleases) add(c *call) *pendingRelease {
+// newPendingRelease returns what it takes to repeat the release of a call.
+func newPendingRelease(c *call) *pendingRelease {
 	req := *c.req
-	limit := maxPendingReleases
-	if req.TTL > time.Minute {
-		limit *= 2 // The releases of short locks must not crowd out one whose key would block its name for long.
-	}
-	if len(s.byValue) >= limit {
-		return nil
-	}
 	req.Decided = nil
 	protocol.SetPatience(&req, nil)
 	if req.Op == protocol.OpPass {
 		req.Op = protocol.OpRelease // No hand-over now: the next waiter is notified by other nodes, or polls.
 	}
-	s.lastSequenceNumber++
-	p := &pendingRelease{req: req, retryDelay: minReleaseRetryDelay, sequenceNumber: s.lastSequenceNumber}
+	p := &pendingRelease{req: req, retryDelay: minReleaseRetryDelay}
 	if req.Op == protocol.OpExpire {
 		p.placeholderEnd = c.placeholderEnd()
 	}
-	s.byValue[req.Value] = p
 	return p
+}
+
+// add makes the release of a call pending. It returns nil if too many are pending already.
+func (s *pendingReleases) add(c *call) *pendingRelease {
+	p := newPendingRelease(c)
+	if !s.insert(p) {
+		return nil
+	}
+	return p
+}
+
+// insert makes a release pending, and returns false if too many are pending already.
+func (s *pendingReleases) insert(p *pendingRelease) bool {
+	limit := maxPendingReleases
+	if p.req.TTL > time.Minute {
+		limit *= 2 // The releases of short locks must not crowd out one whose key would block its name for long.
+	}
+	if len(s.byValue) >= limit {
+		return false
+	}
+	s.lastSequenceNumber++
+	p.sequenceNumber = s.lastSequenceNumber
+	s.byValue[p.req.Value] = p
+	return true
 }
 
 // oldestFirst returns all pending releases.

@@ -1,0 +1,83 @@
+package transport
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// A master goes on confirming releases for a moment after its replica has been promoted, and one that crashes may not have
+// replicated its last. The successor then has those keys, and its quarantine does not outlast a long lock. So a Node
+// remembers such releases, and makes them pending again if it finds another server (R5).
+
+// replicationTime is how long, beyond its lag, a master must go on voting until a release is taken to be on its replicas.
+const replicationTime = 10 * time.Second
+
+// recentRelease is a confirmed release that the successor of its server may lack.
+type recentRelease struct {
+	release *pendingRelease
+	// runID identifies the server that has confirmed the release.
+	runID       string
+	confirmedAt time.Time
+}
+
+// failoverMayUndoLocked reports whether the key of a release could block its name after a failover.
+func (n *Node) failoverMayUndoLocked(release *protocol.Request) bool {
+	mayFailOver := n.mayHaveDouble() || n.address.endpoint.isReplicated
+	noticesFailover := n.monitorTimer != nil && n.address.runID != ""
+	if !mayFailOver || !noticesFailover {
+		return false
+	}
+	return release.TTL > n.MaxTTL() || protocol.HasUnknownTTL(release)
+}
+
+// rememberReleaseLocked keeps a release that the server of the window has confirmed, if a failover may undo it.
+func (n *Node) rememberReleaseLocked(c *call, now time.Time) {
+	if !n.failoverMayUndoLocked(c.req) {
+		return
+	}
+	if len(n.recentReleases) == maxPendingReleases {
+		n.recentReleases[0] = recentRelease{}
+		n.recentReleases = n.recentReleases[1:]
+	}
+	recent := recentRelease{release: newPendingRelease(c), runID: n.address.runID, confirmedAt: now}
+	if conn := n.window.conn; conn != nil {
+		recent.runID = conn.runID // A Check may have reached the successor already.
+	}
+	n.recentReleases = append(n.recentReleases, recent)
+}
+
+// reviewRecentReleasesLocked repeats the releases that another server than the present one has confirmed. It forgets those
+// that are old enough, unless the server may have been replaced.
+func (n *Node) reviewRecentReleasesLocked() {
+	now := time.Now()
+	searchesSuccessor := now.Before(n.address.endpoint.searchEnd)
+	isStillMaster := n.status.isVoting() && !searchesSuccessor
+	kept := n.recentReleases[:0]
+	for _, recent := range n.recentReleases {
+		isReplicated := isStillMaster && now.Sub(recent.confirmedAt) > n.FailoverLag()+replicationTime
+		if recent.runID != n.address.runID {
+			n.repeatOnSuccessorLocked(recent.release, now)
+		} else if !isReplicated {
+			kept = append(kept, recent)
+		}
+	}
+	if len(kept) < len(n.recentReleases) {
+		n.recentReleases = slices.Clone(kept) // The copy frees the memory of a burst.
+	}
+}
+
+func (n *Node) repeatOnSuccessorLocked(p *pendingRelease, now time.Time) {
+	if pending := n.releases.byValue[p.req.Value]; pending != nil {
+		pending.replaceExpireIfReleased(p.req.Op)
+		return
+	}
+	if !n.releases.insert(p) {
+		n.reportAbandonedLocked(p.req, errTooManyReleases)
+		return
+	}
+	p.lastUnansweredAt = now
+	p.dueAt = now
+	n.armReleaseTimerLocked(now)
+}
