@@ -68,8 +68,8 @@ func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 // releases it. Check with [Locker.Inspect], and repeat the call if necessary. A key of another
 // Redis type is not a lock, and is left alone.
 //
-// ForceUnlock returns [ErrNoQuorum] if no majority confirmed the deletion. That also happens just after the
-// servers have closed their connections: the request is never repeated, because the name may have a new holder.
+// ForceUnlock first reads who holds the name, and deletes only those holders. It returns [ErrNoQuorum] if no majority
+// confirmed that. The deletion may then still happen, but it spares whoever takes the name after the call.
 // It is not an error if nobody holds the name.
 func (l *Locker) ForceUnlock(ctx context.Context, name string) error {
 	defer runtime.KeepAlive(l)
@@ -204,20 +204,6 @@ func inspectAll(ctx context.Context, group *broadcast.Group, names []string) ([]
 		return err
 	})
 	return states, err
-}
-
-func forceUnlock(ctx context.Context, group *broadcast.Group, name string) error {
-	if err := group.Settings.CheckName(name); err != nil {
-		return errs.Detail(ErrConfig, err)
-	}
-	t, err := group.Gather(ctx, protocol.Force{Key: group.Settings.Keys.Key(name)}.Request())
-	if err != nil {
-		return err
-	}
-	if t.TooFewVoted() {
-		return t.NoQuorumError()
-	}
-	return nil
 }
 
 // maxConcurrentNames is how many names forEachName works on at once. It is high enough for requests to be sent

@@ -219,23 +219,45 @@ const MaxListedReaders = 100
 type Inspect struct {
 	// Key is the key of the lock.
 	Key string
+	// ListsAll has the reply list all readers, or all values of a barrier.
+	ListsAll bool
 }
 
 // Request converts the Inspect to the generic Request that is sent to a node.
 func (i Inspect) Request() Request {
-	return Request{Op: OpInspect, Key: i.Key}
+	return Request{Op: OpInspect, Key: i.Key, Held: i.ListsAll}
 }
 
-// Force is a request that deletes a lock's key, whoever holds it. The vote is Granted if there was a key.
+// InspectOf reads the parameters of the Inspect operation from a generic Request.
+func InspectOf(req *Request) Inspect {
+	return Inspect{Key: req.Key, ListsAll: req.Held}
+}
+
+// Force is a request that takes a lock away from its holders. The vote is Granted if it has deleted anything.
 // A key whose Redis type is not that of a lock is left alone.
 type Force struct {
 	// Key is the key of the lock.
 	Key string
+	// Values, unless empty, are the only values to delete. A late copy of the request then leaves later holders alone.
+	Values []string
 }
 
 // Request converts the Force to the generic Request that is sent to a node.
 func (f Force) Request() Request {
-	return Request{Op: OpForce, Key: f.Key}
+	req := Request{Op: OpForce, Key: f.Key}
+	for _, value := range f.Values {
+		req.All = append(req.All, Entry{Key: f.Key, Value: value})
+	}
+	return req
+}
+
+// ForceOf reads the parameters of the Force operation from a generic Request.
+func ForceOf(req *Request) Force {
+	force := Force{Key: req.Key}
+	for _, entry := range req.All {
+		force.Values = append(force.Values, entry.Value)
+	}
+	return force
 }
 
 // Scan is a request that lists one page of the keys that hold locks; see [ScanReply].

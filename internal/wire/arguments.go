@@ -106,6 +106,27 @@ func expireArguments(c *argumentCodec, req *protocol.Request) {
 	}
 }
 
+func inspectArguments(c *argumentCodec, req *protocol.Request) {
+	inspect := protocol.InspectOf(req)
+	c.boolArgument(&inspect.ListsAll)
+	if c.decoding {
+		*req = inspect.Request()
+	}
+}
+
+func forceArguments(c *argumentCodec, req *protocol.Request) {
+	force := protocol.ForceOf(req)
+	if c.decoding {
+		force.Values = make([]string, len(c.commandWords))
+	}
+	for i := range force.Values {
+		c.stringArgument(&force.Values[i])
+	}
+	if c.decoding {
+		*req = force.Request()
+	}
+}
+
 func scanArguments(c *argumentCodec, req *protocol.Request) {
 	scan := protocol.ScanOf(req)
 	c.keyPatternArgument(&scan.Pattern)

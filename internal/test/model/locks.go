@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
@@ -246,7 +247,8 @@ func (s *Server) fence(rules *node.Rules, req protocol.Fence) any {
 	return resultYes
 }
 
-func (s *Server) force(key string) any {
+func (s *Server) force(req protocol.Force) any {
+	key := req.Key
 	e, found := s.lookup(key)
 	if !found {
 		return resultNo
@@ -255,19 +257,38 @@ func (s *Server) force(key string) any {
 	if holdsSet(e.value) {
 		holders = s.readersOf(key)
 	}
-	delete(s.Data.keys, key)
-	delete(s.Data.readers, key)
+	var forced []string
 	for _, value := range holders {
-		s.endLongLock(key, value.(string), protocol.TombstoneOfForce)
-		s.publish(node.Forced, key, value.(string), 0, "")
+		if len(req.Values) == 0 || slices.Contains(req.Values, value.(string)) {
+			forced = append(forced, value.(string))
+		}
 	}
-	s.wakeWaiters(key)
+	freesKey := len(forced) == len(holders)
+	switch {
+	case freesKey:
+		delete(s.Data.keys, key)
+		delete(s.Data.readers, key)
+	case len(forced) == 0:
+		return resultNo
+	default:
+		for _, value := range forced {
+			delete(s.Data.readers[key], value)
+		}
+		s.expireWithLastReader(key)
+	}
+	for _, value := range forced {
+		s.endLongLock(key, value, protocol.TombstoneOfForce)
+		s.publish(node.Forced, key, value, 0, "")
+	}
+	if freesKey {
+		s.wakeWaiters(key)
+	}
 	return resultYes
 }
 
-func (s *Server) inspect(key string) any {
-	if e, _ := s.lookup(key); e.value == protocol.ReadersMarker {
-		return append(s.holderResult(key), s.readersOf(key)...)
+func (s *Server) inspect(req protocol.Inspect) any {
+	if e, _ := s.lookup(req.Key); e.value == protocol.ReadersMarker || req.ListsAll && holdsSet(e.value) {
+		return append(s.holderResult(req.Key), s.readersOf(req.Key)...)
 	}
-	return s.holderResult(key)
+	return s.holderResult(req.Key)
 }

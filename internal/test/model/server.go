@@ -157,9 +157,9 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 	case node.Fence:
 		return s.fence(rules, protocol.FenceOf(req))
 	case node.Inspect:
-		return s.inspect(req.Key)
+		return s.inspect(protocol.InspectOf(req))
 	case node.Force:
-		return s.force(req.Key)
+		return s.force(protocol.ForceOf(req))
 	case node.Enter:
 		return s.enter(protocol.EnterOf(req))
 	case node.Leave:
