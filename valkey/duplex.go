@@ -83,6 +83,8 @@ func (c *duplexConn) connectIfNew(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.setup = s
 	return nil
 }
@@ -145,6 +147,15 @@ func (c *duplexConn) failLocked(reason error) {
 	c.failure = reason
 	if c.setup != nil {
 		c.setup.discard()
+	}
+}
+
+// Linger has the connection end in the orderly way. The node calls it for the last releases of its Locker.
+func (c *duplexConn) Linger() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.setup != nil {
+		c.setup.lingers.Store(true)
 	}
 }
 

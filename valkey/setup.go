@@ -42,6 +42,8 @@ type setup struct {
 	isLate bool
 	// writes sees all that is written to the master.
 	writes writeWatcher
+	// lingers spares the connection to the master its reset.
+	lingers atomic.Bool
 	// readErr is the last error of a read from the master, or nil.
 	readErr atomic.Pointer[error]
 	// lastSentinel is the index in InitAddress of the Sentinel that was dialed last.
@@ -140,15 +142,15 @@ func (s *setup) dial(_ context.Context, addr string, d *net.Dialer, t *tls.Confi
 	if err != nil {
 		return nil, err
 	}
+	if !isSentinel && !s.subscribes {
+		conn = resettingConn{replyLimitConn: &replyLimitConn{Conn: conn}, lingers: &s.lingers}
+	}
 	context.AfterFunc(s.ctx, func() { _ = conn.Close() })
 	if isSentinel {
 		return conn, nil
 	}
-	if !s.subscribes {
-		conn = &replyLimitConn{Conn: conn}
-	}
-	conn = readErrorConn{Conn: conn, readErr: &s.readErr}
-	return watchedConn{Conn: conn, watcher: &s.writes}, nil
+	recording := readErrorConn{Conn: conn, readErr: &s.readErr}
+	return watchedConn{Conn: recording, watcher: &s.writes}, nil
 }
 
 // whyBroken returns the error for a request whose connection has broken while it was idle. The library has dropped the

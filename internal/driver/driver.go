@@ -122,6 +122,12 @@ type Conn interface {
 	Close(reusable bool)
 }
 
+// Lingerer is a Conn that ends with a reset if a request is unanswered, so that the request cannot arrive later.
+type Lingerer interface {
+	// Linger has the connection end in the orderly way instead. It may be called while a pipeline is under way.
+	Linger()
+}
+
 // Target is what is known about a server before it has replied.
 type Target struct {
 	// Name is the server's name in errors: its address, without a password.

@@ -58,6 +58,9 @@ func (c writeReportingConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
+// NetConn returns the wrapped connection, so that it can be reset.
+func (c writeReportingConn) NetConn() net.Conn { return c.Conn }
+
 type writeReportingSocket struct {
 	writeReportingConn
 	syscall.Conn

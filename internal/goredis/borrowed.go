@@ -79,7 +79,7 @@ func (b *borrowedClient) HasBypass() bool {
 
 // NewBypass implements driver.Wrapped.
 func (b *borrowedClient) NewBypass() driver.Client {
-	bypass := newClientForLane(b.unwrapped.(*redis.Client), b.timeout)
+	bypass := newOwnConnectionsClient(b.unwrapped.(*redis.Client), b.timeout, 0)
 	// twemproxy closes the connection on HELLO. The program's hook that drops it does not see how our connections are set up.
 	bypass.OmitHello()
 	return bypass
