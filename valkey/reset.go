@@ -1,0 +1,34 @@
+// Code generated from ../rueidis/reset.go by "go test -run Same -write". DO NOT EDIT.
+
+package redlockvalkey
+
+import (
+	"net"
+	"sync/atomic"
+)
+
+// resettingConn ends with a reset if a request is unanswered. After an orderly close the kernel would go on sending that
+// request for minutes, and a call that has failed could still take its lock.
+type resettingConn struct {
+	*replyLimitConn
+	// lingers is set if the kernel must deliver what was written, as it must the last releases of a Locker.
+	lingers *atomic.Bool
+}
+
+func (c resettingConn) Close() error {
+	if c.repliesDue.Load() > 0 && !c.lingers.Load() {
+		resetOnClose(c.Conn)
+	}
+	return c.Conn.Close()
+}
+
+// resetOnClose makes Close discard what a connection has not delivered. It looks through TLS, and through other wrappers
+// that have the method NetConn.
+func resetOnClose(conn net.Conn) {
+	switch conn := conn.(type) {
+	case interface{ SetLinger(seconds int) error }:
+		_ = conn.SetLinger(0) // It fails only if the connection has ended already.
+	case interface{ NetConn() net.Conn }:
+		resetOnClose(conn.NetConn())
+	}
+}
