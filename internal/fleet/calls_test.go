@@ -167,3 +167,29 @@ func TestWhetherANodeVotesIsAskedOnceForAllEarlierLocks(t *testing.T) {
 		want(t, "requests", f.requestCount, 3)
 	})
 }
+
+func TestSetMaxTTLWaitsForTheReplicaOfAnIdleMaster(t *testing.T) {
+	for name, c := range map[string]struct {
+		acknowledgesAfter time.Duration
+		takes             time.Duration
+		sentinel          error
+	}{
+		"the replica acknowledges": {time.Second, time.Second, nil},
+		"it stays silent":          {time.Hour, 2 * time.Second, errs.ErrNoQuorum},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newVotingFleet(3)
+			f.nodes[1].replyByOp[protocol.OpMark] = node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrReplicaUnconfirmed}
+			began := time.Now()
+			f.before = func(n *stubNode, _ node.Request) {
+				if time.Since(began) >= c.acknowledgesAfter {
+					delete(n.replyByOp, protocol.OpMark)
+				}
+			}
+			changed, err := f.SetMaxTTL(t.Context(), time.Minute)
+			wantError(t, err, c.sentinel, "")
+			want(t, "changed", changed, c.sentinel == nil)
+			want(t, "time", time.Since(began), c.takes)
+		})
+	}
+}

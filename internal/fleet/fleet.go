@@ -10,6 +10,7 @@
 //     keeps released ones from coming back.
 //   - bootstrap.go lets the empty nodes of a new fleet vote without a quarantine, and force.go those that are not empty.
 //   - maxttl.go changes the MaxTTL while the fleet is in use.
+//   - marks.go reads all nodes for an operator's call.
 //   - layout.go lets the Lockers of other groups check the number of groups.
 //
 // While all nodes vote, this package sends no request.

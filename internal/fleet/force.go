@@ -126,7 +126,7 @@ func (a *Admin) readFleet(ctx context.Context) (fleetReading, error) {
 	if err != nil {
 		return fleetReading{}, err
 	}
-	marks, err := a.askAll(ctx, protocol.Mark{}.Request())
+	marks, err := a.readAllMarks(ctx)
 	if err != nil {
 		return fleetReading{}, err
 	}

@@ -28,7 +28,7 @@ func (a *Admin) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bo
 	// Each pass first reads every node's MaxTTL, so that nothing is written while a node is down. After a write
 	// the loop reads again, because a node that was catching up may have copied the old value meanwhile.
 	for {
-		read, err := a.askAll(ctx, protocol.Mark{}.Request())
+		read, err := a.readAllMarks(ctx)
 		switch {
 		case err != nil:
 			return changed, err
