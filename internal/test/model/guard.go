@@ -86,6 +86,10 @@ func (s *Server) setMaxTTL(rules *node.Rules, req protocol.SetMaxTTL) any {
 	case ep.n != rules.N:
 		return []any{"config", decimal(old), strconv.Itoa(ep.n)}
 	case old > toMillis(req.MaxTTL):
+		if !ep.caughtUp {
+			quarantineEnd := min(ep.admitted, s.nowMillis()) + ep.quarantine
+			s.Data.ttls[old] = max(s.Data.ttls[old], quarantineEnd)
+		}
 		s.recordTTLInUse(old)
 	}
 	ep.maxTTL = toMillis(req.MaxTTL)

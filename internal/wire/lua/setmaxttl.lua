@@ -20,6 +20,12 @@ end
 -- allow_writes_when_full in readers.lua.
 redis.call('DEL', KEYS[2] .. ':')
 if tonumber(old_max_ttl) > tonumber(ARGV[1]) then
+  if not epoch.floor then
+    -- A catch-up may compute the quarantine anew from the TTL record. So the old MaxTTL must stay there until
+    -- the quarantine ends, which a failover lag makes later than one MaxTTL from now.
+    local quarantine_end = math.min(epoch.admitted, read_clock_ms()) + epoch.quarantine
+    redis.call('ZADD', ttls_key, 'GT', string.format('%.0f', quarantine_end), old_max_ttl)
+  end
   record_ttl_in_use(old_max_ttl, ARGV[3])
 end
 epoch.max_ttl = tonumber(ARGV[1])
