@@ -47,9 +47,10 @@ func TestDocsLinks(t *testing.T) {
 	}
 }
 
-// Comments, error messages and scripts send their readers to pages, so those pages must exist.
+// Comments, error messages and scripts send their readers to pages, so those pages and headings must exist.
 func TestSourceNamesExistingPages(t *testing.T) {
-	pagePath := regexp.MustCompile(`\bdocs/[a-z/]+\.md`)
+	pagePath := regexp.MustCompile(`\bdocs/[a-z/]+\.md(#[a-z0-9-]+)?`)
+	all := pages(t)
 	sourceExtensions := []string{".go", ".lua", ".txt", ".sh", ".yaml", ".yml"}
 	checked := 0
 	must(t, filepath.WalkDir(".", func(file string, entry fs.DirEntry, err error) error {
@@ -64,8 +65,11 @@ func TestSourceNamesExistingPages(t *testing.T) {
 		}
 		for _, named := range pagePath.FindAllString(read(t, file), -1) {
 			checked++
-			if _, err := os.Stat(named); err != nil {
+			path, anchor, _ := strings.Cut(named, "#")
+			if _, err := os.Stat(path); err != nil {
 				t.Errorf("%s names %s, which does not exist", file, named)
+			} else if anchor != "" && !all[filepath.FromSlash(path)].anchors()[anchor] {
+				t.Errorf("%s names %s: no such heading", file, named)
 			}
 		}
 		return nil

@@ -67,18 +67,19 @@ func (l *Locker) MaxTTL() time.Duration {
 	return l.group().MaxTTL()
 }
 
-// SetMaxTTL changes the MaxTTL of the fleet while it works, as `redlock init --max-ttl` does.
+// SetMaxTTL changes the MaxTTL of the fleet while it works, as `redlock max-ttl` does.
 // It reports whether any node had a different MaxTTL.
 //
 // From then on a restarted node waits for d, and at least 10 s. Locks that are held stay held. After
 // the MaxTTL has been lowered, a restarted node still waits out the old, longer quarantine, until the
-// old MaxTTL has passed and no lock with a longer TTL is renewed any more.
+// old MaxTTL has passed and no lock with a longer TTL is renewed any more. A quarantine that has
+// begun gets no shorter.
 //
 // SetMaxTTL needs an answer from every node. It returns
 //
 //   - [ErrNoQuorum] if a node did not answer. The nodes may now have different values, which is safe.
 //     Call it again.
-//   - [ErrConfig] if d is too short, if the nodes are new (see [Locker.Bootstrap]), or if their clients
+//   - [ErrConfig] if d is too short, if the nodes are all new or emptied, or if their clients
 //     list another number of nodes.
 //   - [ErrClosed] after Close.
 func (l *Locker) SetMaxTTL(ctx context.Context, d time.Duration) (changed bool, err error) {

@@ -32,6 +32,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/inspectcmd"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/job"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/listcmd"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/maxttlcmd"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/unlockcmd"
 )
 
@@ -58,7 +59,8 @@ type commandLine struct {
 	List    listcmd.Command    `cmd:"" help:"Show what is held, by whom, and for how long."`
 	Inspect inspectcmd.Command `cmd:"" help:"Show who holds a lock, as each node sees it."`
 	Unlock  unlockcmd.Command  `cmd:"" help:"Delete a lock, whoever holds it."`
-	Init    initcmd.Command    `cmd:"" help:"Let the nodes of a new fleet vote at once, or change the MaxTTL of one in use."`
+	Init    initcmd.Command    `cmd:"" help:"Let the nodes of a new fleet vote at once. You vouch that nobody holds a lock."`
+	MaxTTL  maxttlcmd.Command  `cmd:"" name:"max-ttl" help:"Show or change the MaxTTL: how long a node that restarts grants no locks."`
 	Bench   benchcmd.Command   `cmd:"" help:"Measure locks on your masters: how many a second, how long those wait who want the same one."`
 	Demo    democmd.Command    `cmd:"" help:"Watch locks under attack: five nodes are killed and emptied, paused and cut off while workers contend."`
 	Chaos   chaoscmd.Command   `cmd:"" help:"Prove that locks keep their promises while everything breaks, and that the proof can fail."`

@@ -37,7 +37,7 @@ func TestMisplacedAddressesAreHidden(t *testing.T) {
 	nodes := " --node-timeout 3s --nodes " + redlocktest.New(t, 1).URLs()[0]
 	lines := []string{
 		"TEXT", "doctor TEXT", "doctor --node=TEXT", "doctor --nodesTEXT", "doctor --node-timeout TEXT", "completion TEXT",
-		"chaos recheck TEXT", "exec --name a TEXT", "exec --name a --ttl=TEXT -- true",
+		"max-ttl TEXT", "chaos recheck TEXT", "exec --name a TEXT", "exec --name a --ttl=TEXT -- true",
 		"doctor --namespace TEXT" + nodes, "doctor --prefix=TEXT" + nodes,
 		"inspect TEXT" + nodes, "inspect TEXT --table" + nodes, "inspect TEXT --permits 2" + nodes,
 		"list TEXT --table" + nodes, "unlock TEXT --force" + nodes,

@@ -146,6 +146,7 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 		forNode.Deadline = min(surveyed.Now+uint64(allowance.Microseconds()), limit)
 		return forNode.Request()
 	})
+	a.vouchedNodes.Store(int64(vouched.Count(quorum.Granted)))
 	if err != nil {
 		return err
 	}
@@ -155,6 +156,10 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 	a.tokens.Observe(vouch.Floor)
 	return nil
 }
+
+// VouchedNodes returns how many nodes have agreed when this Admin last asked them to skip their quarantine. The error of
+// a Bootstrap does not tell that: it is nil on nodes that vote already, and a call that fails may have reached some.
+func (a *Admin) VouchedNodes() int { return int(a.vouchedNodes.Load()) }
 
 // longestVouchLife returns for how long after its sending a node may accept a Vouch at most.
 //

@@ -46,6 +46,9 @@ type Admin struct {
 	// unfinishedBootstrap is set from when Bootstrap finds all nodes empty until it has let all of them vote.
 	unfinishedBootstrap *emptyFleetRecord
 
+	// vouchedNodes is the result of VouchedNodes.
+	vouchedNodes atomic.Int64
+
 	// votingCheckByNode maps the index of a node to the latest votingCheck of KnownNotToVote.
 	votingCheckByNode sync.Map
 

@@ -10,13 +10,11 @@ import (
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
-
-var errAllVote = errors.New("all nodes vote already, so there is no quarantine to end: " +
-	"to change their MaxTTL, leave out --force (in Go: call SetMaxTTL)")
 
 // ForceBootstrap implements redlock.Locker.ForceBootstrap for one Admin, and groups.Groups.ForceBootstrap for
 // those of all groups.
@@ -62,7 +60,8 @@ func forceAllNodes(ctx context.Context, admins []*Admin) error {
 		waiting = append(waiting, reading)
 	}
 	if len(waiting) == 0 {
-		return errs.Config([]error{errAllVote})
+		return errs.Config([]error{fmt.Errorf("all nodes vote already, so there is no quarantine to end: "+
+			"to change their MaxTTL, use redlock max-ttl%s (in Go: SetMaxTTL)", admins[0].group.Settings.Keys.Namespace.Flag())})
 	}
 	maxTTL := cmp.Or(longestMaxTTL, admins[0].group.Settings.MaxTTLForBootstrap())
 	for _, reading := range waiting {
@@ -174,9 +173,12 @@ func (r fleetReading) checkNoLongLock() error {
 				continue
 			}
 			lock := page.Locks[index]
+			// The lock may have another prefix than this Locker, so the advice has the prefix in the name.
+			keys := keyspace.Space{Namespace: a.group.Settings.Keys.Namespace}
+			unlock := "redlock unlock" + keys.Namespace.Flag() + keyspace.NameArgument(keys.Name(lock.Key))
 			fault := fmt.Errorf("has the lock %q for another %v: the nodes vote by themselves after a quarantine of %v, and keep it; "+
-				"if nobody holds it, redlock unlock frees it",
-				lock.Key, lock.Left.Round(time.Second), a.QuarantineDuration())
+				"if nobody holds it, %s frees it",
+				lock.Key, lock.Left.Round(time.Second), a.QuarantineDuration(), unlock)
 			return errs.Config([]error{a.group.NodeError(i, fault)})
 		}
 	}

@@ -11,8 +11,9 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// ErrNoMaxTTL is the reason why SetMaxTTL fails if no node has an epoch.
-var ErrNoMaxTTL = errors.New("the nodes are new, and have no MaxTTL yet: call Bootstrap")
+// ErrNoMaxTTL is the reason why SetMaxTTL fails if no node has an epoch. It does not advise Bootstrap, because
+// whoever changes the MaxTTL takes the nodes to be in use, so locks may be held.
+var ErrNoMaxTTL = errors.New("the nodes are new or have lost their data, and have no MaxTTL yet: see docs/operations.md#maxttl")
 
 // SetMaxTTL implements redlock.Locker.SetMaxTTL.
 func (a *Admin) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bool, err error) {

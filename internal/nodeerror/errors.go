@@ -122,6 +122,10 @@ func (e longLockWaitError) Error() string {
 		e.ttl.Round(time.Second), e.obstacle)
 }
 
+// LayoutChangeAdvice says how to change the number of nodes, voters or groups. It names no step, because a part of
+// that procedure can give a lock two holders.
+const LayoutChangeAdvice = "follow docs/operations.md#changing-nodes"
+
 // LayoutMismatch returns the error for a client whose layout (listed) differs from the one that is stored on the
 // node (recorded). space is that of the node.
 func LayoutMismatch(recorded, listed protocol.Layout, space keyspace.NodeSpace) error {
@@ -138,12 +142,7 @@ func LayoutMismatch(recorded, listed protocol.Layout, space keyspace.NodeSpace) 
 	default:
 		fault = fmt.Sprintf("list %d nodes, this one lists %d: give all the same list", recorded.N, listed.N)
 	}
-	remedy := fmt.Sprintf("delete the key %s on every node", space.Qualify(keyspace.Epoch))
-	if space.HashTag != "" {
-		remedy = fmt.Sprintf("delete all keys that end in %s and begin with %s, on every master",
-			"}"+keyspace.Epoch, string(space.Namespace)+keyspace.HashTagPrefix)
-	}
-	return fmt.Errorf("%w: other clients of this node %s; to change %s, stop all clients and %s", ErrLayout, fault, changed, remedy)
+	return fmt.Errorf("%w: other clients of this node %s; to change %s, %s", ErrLayout, fault, changed, LayoutChangeAdvice)
 }
 
 // ServerError is an error that the server returned, as opposed to one of the network or the client.

@@ -297,7 +297,7 @@ func TestClusterWithGroups(tt *testing.T) {
 	t.fails(t.refusal("&groups=2"), redlock.ErrConfig, "groups.Open")
 	threeGroups := []string{t.cluster.URL() + "&groups=3"}
 	t.fails(errOf(groups.Open(threeGroups, patient(long, nil)...)), redlock.ErrConfig,
-		"have groups=2, this one has groups=3", "delete all keys that end in }redlock:epoch and begin with {redlock:")
+		"have groups=2, this one has groups=3", "follow docs/operations.md#changing-nodes")
 
 	// The advice works.
 	t.ok(g.Close())

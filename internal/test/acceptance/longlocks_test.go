@@ -190,7 +190,7 @@ func TestLongLocksSurviveRestarts(t *testing.T) {
 		t.Node(0).Cut()
 		t.restore("", 1)
 		t.fails(errOf(l.Lock(t.within(3*least), "lock:a")), context.DeadlineExceeded, redlock.ErrNoQuorum, "catching up")
-		t.check(log.count("bring it back, even empty") == 1, "the wait is not explained exactly once")
+		t.check(log.count("bring it back with its data") == 1, "the wait is not explained exactly once")
 		t.Node(0).Mend()
 		t.awaitVotes()
 		t.isHeld(l, "lock:a")

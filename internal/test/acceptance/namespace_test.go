@@ -85,7 +85,7 @@ func TestNamespacesShareNothing(t *testing.T) {
 		t.check(plain.MaxTTL() < long && shop.MaxTTL() == long, "the MaxTTLs are %v and %v", plain.MaxTTL(), shop.MaxTTL())
 
 		// Advice must not lead an operator to the other team's fleet.
-		t.fails(errOf(redlock.New(t.Clients(), inShop, unhurried)), redlock.ErrConfig, "delete the key shop:redlock:epoch")
+		t.fails(errOf(redlock.New(t.Clients(), inShop, unhurried)), redlock.ErrConfig, "follow docs/operations.md#changing-nodes")
 		t.fails(errOf(shop.TryLock(t.ctx(), "redlock:epoch")), redlock.ErrConfig, "keeps for itself")
 
 		t.doAll(t.Nodes(), "DEL", "shop:"+keyspace.Epoch)

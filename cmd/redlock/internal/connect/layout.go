@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -38,19 +39,9 @@ func (f *Flags) VerifyRead(readErr error, fleets ...Fleet) error {
 	if fleets[0][0].Layout.Group != 0 {
 		fleets = slices.Concat(f.Fleets()[:1], fleets)
 	}
-	// The library gives a node two node timeouts to connect, since TLS takes several round trips.
-	timeout := DiagnosticTimeout
-	if f.NodeTimeout != 0 {
-		timeout = 2 * f.NodeTimeout
-	}
-	replies := Ask(slices.Concat(fleets...), timeout, readLayout)
-	for _, reply := range replies {
-		if reply.needsClusterURL {
-			return fmt.Errorf("%w: node %s: %s", redlock.ErrConfig, reply.node.Name(), nodeerror.ClusterMemberAdvice)
-		}
-		if reply.hasEpoch && reply.recorded != reply.node.Layout {
-			return reply.mismatchError()
-		}
+	replies, err := f.ReadEpochs(slices.Concat(fleets...))
+	if err != nil {
+		return err
 	}
 	if readErr != nil {
 		return nil
@@ -63,16 +54,36 @@ func (f *Flags) VerifyRead(readErr error, fleets ...Fleet) error {
 	return nil
 }
 
+// ReadEpochs reads the epoch of each node, and changes nothing. It returns ErrConfig if a node shows that its other
+// clients have another layout. The failure of a single node is in its reply.
+func (f *Flags) ReadEpochs(nodes []Node) ([]EpochReply, error) {
+	// The library gives a node two node timeouts to connect, since TLS takes several round trips.
+	timeout := DiagnosticTimeout
+	if f.NodeTimeout != 0 {
+		timeout = 2 * f.NodeTimeout
+	}
+	replies := Ask(nodes, timeout, readEpoch)
+	for _, reply := range replies {
+		if reply.needsClusterURL {
+			return nil, fmt.Errorf("%w: node %s: %s", redlock.ErrConfig, reply.Node.Name(), nodeerror.ClusterMemberAdvice)
+		}
+		if reply.hasEpoch && reply.recorded != reply.Node.Layout {
+			return nil, reply.mismatchError()
+		}
+	}
+	return replies, nil
+}
+
 // checkEnoughAnswered returns ErrNoQuorum if the nodes of a fleet that did not answer may hide a wrong layout.
-func checkEnoughAnswered(replies []layoutReply) error {
+func checkEnoughAnswered(replies []EpochReply) error {
 	answered := 0
 	anyEpoch := false
 	anySilentVoter := false
 	var lastFailure error
 	for _, reply := range replies {
-		if reply.err != nil {
-			lastFailure = fmt.Errorf("node %s: %w", reply.node.Name(), reply.err)
-			anySilentVoter = anySilentVoter || reply.node.IsVoter()
+		if reply.Err != nil {
+			lastFailure = fmt.Errorf("node %s: %w", reply.Node.Name(), reply.Err)
+			anySilentVoter = anySilentVoter || reply.Node.IsVoter()
 			continue
 		}
 		answered++
@@ -90,29 +101,31 @@ func checkEnoughAnswered(replies []layoutReply) error {
 	return nil
 }
 
-// layoutReply is the layout of the fleet according to one node.
-type layoutReply struct {
-	node Node
+// EpochReply is what the epoch of one node says about its fleet.
+type EpochReply struct {
+	Node Node
+	// MaxTTL is 0 if the node has no epoch.
+	MaxTTL time.Duration
 	// hasEpoch is false if the node is new, has lost its data, or is used without the restart guard.
 	hasEpoch bool
 	// recorded is the layout in the node's epoch.
 	recorded protocol.Layout
 	// needsClusterURL is true if the node is listed as a standalone master, but its cluster has voters.
 	needsClusterURL bool
-	// err is set if the node did not answer.
-	err error
+	// Err is set if the node did not answer.
+	Err error
 }
 
 // mismatchError returns the ErrConfig for a node that has recorded another layout than the flags give.
-func (r layoutReply) mismatchError() error {
-	n := r.node
+func (r EpochReply) mismatchError() error {
+	n := r.Node
 	if n.IsVoter() || n.Layout.Groups > 1 || r.recorded.Groups > 1 {
 		return fmt.Errorf("%w: node %s: %s", redlock.ErrConfig, n.Name(), DescribeMismatch(r.recorded, n.Layout, n.Space))
 	}
 	return fmt.Errorf("%w: node %s: its other clients list %s, this command lists %d: "+
 		"give --nodes or REDLOCK_NODES the same list, with the nodes that are down; "+
-		"to change the number, stop all clients and delete the key %s on every node",
-		redlock.ErrConfig, n.Name(), display.Plural(r.recorded.N, "node"), n.Layout.N, n.Space.Qualify(keyspace.Epoch))
+		"to change the number, %s",
+		redlock.ErrConfig, n.Name(), display.Plural(r.recorded.N, "node"), n.Layout.N, nodeerror.LayoutChangeAdvice)
 }
 
 // DescribeMismatch says how the layout that a node has recorded differs from the one that is listed, and what to do.
@@ -121,18 +134,18 @@ func DescribeMismatch(recorded, listed protocol.Layout, space keyspace.NodeSpace
 	return strings.TrimPrefix(text, nodeerror.ErrClientConfig.Error()+": ")
 }
 
-// readLayout reads the layout that one node has recorded in its epoch.
-func readLayout(n Node, client redis.UniversalClient) layoutReply {
+// readEpoch reads the epoch of one node.
+func readEpoch(n Node, client redis.UniversalClient) EpochReply {
 	text, err := client.Get(context.Background(), n.Space.Qualify(keyspace.Epoch)).Result()
 	if err != nil && !errors.Is(err, redis.Nil) && !isEpochUnreadable(n, err) {
-		return layoutReply{node: n, err: nodeerror.ForHashSlot(err)}
+		return EpochReply{Node: n, Err: nodeerror.ForHashSlot(err)}
 	}
 	if !n.IsVoter() && !n.IsBestEffort() && isInClusterWithVoters(n, client) {
-		return layoutReply{node: n, needsClusterURL: true}
+		return EpochReply{Node: n, needsClusterURL: true}
 	}
 	epoch, hasEpoch := protocol.ParseEpoch(text)
 	recorded := protocol.Layout{N: epoch.N, Groups: epoch.Groups, Group: epoch.Group}
-	return layoutReply{node: n, hasEpoch: hasEpoch, recorded: recorded}
+	return EpochReply{Node: n, MaxTTL: epoch.MaxTTL, hasEpoch: hasEpoch, recorded: recorded}
 }
 
 // isInClusterWithVoters reports whether a server is part of a Redis Cluster on which voters are in use. On any other

@@ -43,7 +43,7 @@ func (f *Flags) DescribeQuarantine(left time.Duration) string {
 		max(time.Second, left.Round(time.Second)), f.Advise("init"))
 	if left > LongQuarantine {
 		text += fmt.Sprintf(" The length of a quarantine is the MaxTTL, which the nodes have from init or from their first client. "+
-			"Each restart takes as long, until that much time after %s --max-ttl %v.", f.Advise("init"), DefaultMaxTTL)
+			"Each restart takes as long, until that much time after %s %v.", f.Advise("max-ttl"), DefaultMaxTTL)
 	}
 	return text
 }

@@ -218,7 +218,7 @@ func (r *fleetReport) checkExpectedMaxTTL(n *nodeReport) {
 	}
 	maxTTL := time.Duration(n.Epoch.MaxTTL)
 	if maxTTL != r.expectedMaxTTL {
-		r.addFinding(problem, n, "is used with a MaxTTL of %v, not of %v: to change it run %s --max-ttl %[2]v",
-			maxTTL, r.expectedMaxTTL, r.initCommand())
+		r.addFinding(problem, n, "is used with a MaxTTL of %v, not of %v: to change it run %s %[2]v",
+			maxTTL, r.expectedMaxTTL, r.maxTTLCommand())
 	}
 }

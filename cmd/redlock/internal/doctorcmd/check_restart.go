@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
-	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
 // maxDelayToVoteAfterQuarantine is how long a running client may need to notice that a node's quarantine has ended, and
@@ -69,26 +68,18 @@ func (r *fleetReport) addNoteOnRestartQuarantine() {
 	switch {
 	case r.longestTTL > max(maxTTL, connect.DefaultMaxTTL):
 		r.addFleetFinding(note, length+": locks from before MaxTTL was lowered may be that long. "+
-			"This ends when they must be over. If you are sure that there are none, %s",
-			maxTTL, quarantine, r.adviseDeletingTTLs())
+			"This ends when they must be over. If you are sure that there are none, see docs/operations.md#maxttl",
+			maxTTL, quarantine)
 	case maxTTL > connect.DefaultMaxTTL:
-		r.addFleetFinding(note, length+". If that is too long, run, for instance, %s --max-ttl %v. "+
-			"Longer locks are still granted, but at risk if every node that has one loses it", maxTTL, quarantine, r.initCommand(), connect.DefaultMaxTTL)
+		r.addFleetFinding(note, length+". If that is too long, run, for instance, %s %v. "+
+			"Longer locks are still granted, but at risk if every node that has one loses it", maxTTL, quarantine, r.maxTTLCommand(), connect.DefaultMaxTTL)
 	case maxTTL < connect.DefaultMaxTTL:
 		r.addFleetFinding(note, length+". Locks with the default TTL count as long locks, which cost the nodes more: "+
-			"to change that, run %s --max-ttl %v",
-			maxTTL, quarantine, r.initCommand(), connect.DefaultMaxTTL)
+			"to change that, run %s %v",
+			maxTTL, quarantine, r.maxTTLCommand(), connect.DefaultMaxTTL)
 	default:
 		r.addFleetFinding(note, length, maxTTL, quarantine)
 	}
-}
-
-// adviseDeletingTTLs says how to make the nodes forget the longer TTLs that were once in use.
-func (r *fleetReport) adviseDeletingTTLs() string {
-	if r.hasVoters() {
-		return "delete the keys that match " + voterPattern(r.namespace, keyspace.TTLs) + " on every master"
-	}
-	return "run redis-cli del " + r.namespace.Qualify(keyspace.TTLs) + " on every node"
 }
 
 // checkSafeToRestart decides whether one more node may be restarted or replaced now, and adds a note that says so.
@@ -110,7 +101,7 @@ func (r *fleetReport) checkSafeToRestart() {
 		switch {
 		case epoch.MaxTTL != r.MaxTTL:
 			r.addFinding(problem, n, "has a MaxTTL of %v, and others have %v: "+
-				"run %s --max-ttl with the one that all should have", time.Duration(epoch.MaxTTL), maxTTL, r.initCommand())
+				"run %s with the one that all should have", time.Duration(epoch.MaxTTL), maxTTL, r.maxTTLCommand())
 		case epoch.timeSinceQuarantineEnded < restoreTime && returnedAfterOthers:
 			safe = false
 			r.addFinding(warning, n, "votes again, and held locks are still coming back to it: for another %s",

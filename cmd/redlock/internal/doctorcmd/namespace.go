@@ -67,7 +67,8 @@ func (r *fleetReport) checkOtherNamespaces() {
 	slices.Sort(others)
 	for _, other := range slices.Compact(others) {
 		r.addFleetFinding(warning, "the nodes also serve clients %s. On a key that both lock they exclude those %s, "+
-			"but the restart guard and the order of tokens do not span the two: give all who share a lock one namespace",
+			"but the restart guard and the order of tokens do not span the two: give all who share a lock one namespace, "+
+			"as in docs/operations.md#moving-into-a-namespace",
 			describeNamespace(other), describeNamespace(string(r.namespace)))
 	}
 }
@@ -81,3 +82,6 @@ func describeNamespace(namespace string) string {
 
 // initCommand returns the command line of "redlock init" for the fleet that is examined.
 func (r *fleetReport) initCommand() string { return "redlock init" + r.namespace.Flag() }
+
+// maxTTLCommand returns the command line of "redlock max-ttl" for the fleet that is examined.
+func (r *fleetReport) maxTTLCommand() string { return "redlock max-ttl" + r.namespace.Flag() }

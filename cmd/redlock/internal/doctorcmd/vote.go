@@ -120,7 +120,8 @@ func (r *fleetReport) checkQuarantine(n *nodeReport) nodeState {
 	switch {
 	case epoch.awaitsSilentNode:
 		r.addFinding(warning, n, "out of quarantine, but cannot get a copy of the long locks, because too few nodes vote and "+
-			"one does not answer. Bring that node back, even empty. Or, if nobody holds a lock above the MaxTTL, "+
+			"one does not answer. Bring that node back with its data, or see docs/operations.md#a-node-that-does-not-vote. "+
+			"Or, if nobody holds a lock above the MaxTTL, "+
 			"run redlock init%s --force. Otherwise this one votes in %s, when those locks must have expired",
 			r.namespace.Flag(), left)
 	case errors.Is(n.vote.Abstention, nodeerror.QuarantineAfterEviction(n.vote.QuarantineLeft)):

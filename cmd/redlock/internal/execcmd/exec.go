@@ -142,7 +142,7 @@ func (c *Command) runJob(
 	stopPostponing()
 	renewalErr := progress.lastRenewalError(c.TTL)
 	lossErr = errorIfLostDuringJob(held, outcome, renewalErr)
-	return outcome, grace.withAdvice(lossErr, renewalErr, c.Advise("init"))
+	return outcome, grace.withAdvice(lossErr, renewalErr, c.Advise("max-ttl"))
 }
 
 // releaseAndShutDown releases the held locks and closes the Lockers. It returns the error of the release, unless the

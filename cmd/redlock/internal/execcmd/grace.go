@@ -83,13 +83,13 @@ func (r graceRule) postponeWhileConfirmed(ctx context.Context, held heldLocks, p
 }
 
 // withAdvice adds advice to lossErr if the job was ended for the sake of its --grace, while nodes in quarantine
-// refused its long renewal with renewalErr. initCommand is how the user runs "redlock init" on these nodes.
-func (r graceRule) withAdvice(lossErr, renewalErr error, initCommand string) error {
+// refused its long renewal with renewalErr. maxTTLCommand is how the user runs "redlock max-ttl" on these nodes.
+func (r graceRule) withAdvice(lossErr, renewalErr error, maxTTLCommand string) error {
 	endedForGrace := errors.Is(lossErr, errRenewalFailed) && errors.Is(renewalErr, node.ErrQuarantine)
 	if !endedForGrace || !r.chosen || !r.exceedsShortRenewals() {
 		return lossErr
 	}
 	return fmt.Errorf("%w; nodes in quarantine renew a lock for only %v, which is too short for --grace %v: "+
-		"leave that flag out, give at most %v, or run %s --max-ttl %v",
-		lossErr, r.maxTTL, r.grace, r.leastGrace(), initCommand, r.ttl)
+		"leave that flag out, give at most %v, or run %s %v",
+		lossErr, r.maxTTL, r.grace, r.leastGrace(), maxTTLCommand, r.ttl)
 }

@@ -74,5 +74,5 @@ func (c *Command) warnOfUnreleased(lockers *groups.Groups, unreleased []string, 
 	}
 	advice += c.Advise("unlock") + keyspace.PrefixFlag(c.Prefix) + keyspace.NameArgument(unreleased[0])
 	chans.TrySend(notices, fmt.Sprintf("%s may stay taken for up to %v, because too few nodes have confirmed the release; "+
-		"when they are back, %s", quoteNames(unreleased), c.TTL, advice))
+		"when they are back, and unless another client has taken over, %s", quoteNames(unreleased), c.TTL, advice))
 }

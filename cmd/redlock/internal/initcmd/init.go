@@ -1,6 +1,7 @@
-// Package initcmd implements "redlock init", which has two uses. On new nodes it calls
+// Package initcmd implements "redlock init". On new nodes it calls
 // Locker.Bootstrap, so that they vote without waiting for their quarantine. On nodes that are in use,
-// with --max-ttl, it calls Locker.SetMaxTTL. The user does not have to say which case applies.
+// with --max-ttl, it calls Locker.SetMaxTTL. That use stays for existing scripts, but no message advises it,
+// because nodes that have just lost their data look new. Package maxttlcmd is the safe way.
 // With --force it calls Locker.ForceBootstrap, for nodes that cannot be seen to be new, or that wait for a silent one.
 // With --recount-replicas it makes masters behind Sentinel forget replicas that are gone for good.
 package initcmd
@@ -16,6 +17,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/fleet"
 	"github.com/quorumlock/redlock/internal/opaque"
@@ -26,7 +28,7 @@ import (
 // Command holds the flags of "redlock init".
 type Command struct {
 	connect.Flags
-	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"How long a restarted node grants no locks, but at least 10s (default: 10s on new nodes; the others keep theirs)."`
+	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"The MaxTTL of new nodes: how long one that restarts grants no locks, but at least 10s (default: 10s). To change it later, use redlock max-ttl."`
 	Force  bool          `help:"Also serve nodes that have other data, or are in quarantine. You confirm that nobody holds a lock."`
 
 	RecountReplicas bool `help:"Make masters behind Sentinel expect only the replicas that they have now. You confirm that the missing servers are off for good."`
@@ -40,7 +42,7 @@ func (c *Command) Run(streams cli.Streams) int {
 	if c.RecountReplicas {
 		return c.recountReplicas(streams)
 	}
-	err := c.initialize(streams.Stdout)
+	err := c.initialize(streams)
 	isTransient := errors.Is(err, redlock.ErrNoQuorum) &&
 		!errors.Is(err, redlock.ErrConfig) && !errors.Is(err, node.ErrReplica)
 	switch {
@@ -55,15 +57,15 @@ func (c *Command) Run(streams cli.Streams) int {
 }
 
 // initialize changes the MaxTTL of nodes that are in use, if --max-ttl asks for another value. Otherwise it
-// bootstraps the nodes, so that new nodes vote at once. It reports success on out.
-func (c *Command) initialize(out io.Writer) error {
+// bootstraps the nodes, so that new nodes vote at once. It reports what it has done.
+func (c *Command) initialize(streams cli.Streams) error {
 	switch {
 	case c.IsGuardOff():
-		return c.checkUnguardedNodes(out)
+		return c.checkUnguardedNodes(streams.Stdout)
 	case c.Force:
-		return c.forceBootstrap(out)
+		return c.forceBootstrap(streams)
 	case c.MaxTTL == 0:
-		return c.bootstrap(out)
+		return c.bootstrap(streams)
 	}
 	changed, err := c.setMaxTTL()
 	switch {
@@ -72,15 +74,15 @@ func (c *Command) initialize(out io.Writer) error {
 	case !changed && cli.IsUsageError(err):
 		// This error may mean that the nodes are new and need bootstrap. If not, bootstrap fails with the
 		// same error.
-		return c.bootstrap(out)
+		return c.bootstrap(streams)
 	case err != nil:
 		return err
 	case changed:
-		fmt.Fprintf(out, "the MaxTTL of all %d nodes is %v now; %s says how long a restart lasts\n",
+		fmt.Fprintf(streams.Stdout, "the MaxTTL of all %d nodes is %v now; %s says how long a restart lasts\n",
 			len(c.AllNodes()), c.MaxTTL, c.Advise("doctor"))
 		return nil
 	}
-	if err := c.bootstrap(out); err != nil {
+	if err := c.bootstrap(streams); err != nil {
 		return fmt.Errorf("the MaxTTL is %v already, but not all nodes vote: %w", c.MaxTTL, err)
 	}
 	return nil
@@ -122,7 +124,7 @@ func (c *Command) explainEmptyGroups(lockers *groups.Groups, err error) error {
 		return err
 	}
 	return fmt.Errorf("%w: group %d is new, or has lost its data, so only those in use have the new MaxTTL. "+
-		"If nobody holds a lock, run %s, and then this command again", errSomeGroupsEmpty, emptyGroups[0], c.Advise("init"))
+		"See docs/operations.md#maxttl", errSomeGroupsEmpty, emptyGroups[0])
 }
 
 // open returns Lockers that give new nodes the MaxTTL of the flag, or else the default.
@@ -154,8 +156,8 @@ func (c *Command) whatTurnsGuardOff() string {
 	return "?guard=off"
 }
 
-// bootstrap lets new nodes vote at once, and reports success on out.
-func (c *Command) bootstrap(out io.Writer) error {
+// bootstrap lets new nodes vote at once, and reports that.
+func (c *Command) bootstrap(streams cli.Streams) error {
 	lockers, err := c.open()
 	if err != nil {
 		return err
@@ -164,39 +166,43 @@ func (c *Command) bootstrap(out io.Writer) error {
 	if err := c.checkReplicas(); err != nil {
 		return err
 	}
-	if err := lockers.Bootstrap(context.Background()); err != nil {
+	err = lockers.Bootstrap(context.Background())
+	warnIfVouched(streams.Stderr, lockers)
+	if err != nil {
 		return err
 	}
-	fmt.Fprintln(out, describeVotingNodes(c.AllNodes(), slices.Min(maxTTLsOf(lockers))))
+	fmt.Fprintln(streams.Stdout, describeVotingNodes(c.AllNodes(), slices.Min(maxTTLsOf(lockers))))
 	return nil
 }
 
-// forceBootstrap lets nodes vote at once although they may not be new, and reports success on out. They keep their
+// forceBootstrap lets nodes vote at once although they may not be new, and reports that. They keep their
 // longest MaxTTL. If --max-ttl asks for a longer one, that is then set as on nodes in use.
-func (c *Command) forceBootstrap(out io.Writer) error {
+func (c *Command) forceBootstrap(streams cli.Streams) error {
 	lockers, err := c.open()
 	if err != nil {
 		return err
 	}
 	defer lockers.Close()
-	if ended := c.endWaitsForSilentNodes(lockers, out); ended {
+	if ended := c.endWaitsForSilentNodes(lockers, streams.Stdout); ended {
 		return nil
 	}
 	if err := c.checkReplicas(); err != nil {
 		return err
 	}
-	if err := lockers.ForceBootstrap(context.Background()); err != nil {
+	err = lockers.ForceBootstrap(context.Background())
+	warnIfVouched(streams.Stderr, lockers)
+	if err != nil {
 		return err
 	}
 	keptMaxTTL := slices.Max(maxTTLsOf(lockers))
 	if c.MaxTTL > keptMaxTTL {
 		if _, err := lockers.SetMaxTTL(context.Background(), c.MaxTTL); err != nil {
-			return fmt.Errorf("all nodes vote, but their MaxTTL is not %v yet: run this again without --force: %w", c.MaxTTL, err)
+			return fmt.Errorf("all nodes vote, but their MaxTTL is not %v yet: run %s %v: %w", c.MaxTTL, c.Advise("max-ttl"), c.MaxTTL, err)
 		}
 	}
-	fmt.Fprintln(out, describeVotingNodes(c.AllNodes(), max(c.MaxTTL, keptMaxTTL)))
+	fmt.Fprintln(streams.Stdout, describeVotingNodes(c.AllNodes(), max(c.MaxTTL, keptMaxTTL)))
 	if c.MaxTTL != 0 && c.MaxTTL < keptMaxTTL {
-		fmt.Fprintf(out, "--force keeps the longest MaxTTL: to lower it, run %s --max-ttl %v\n", c.Advise("init"), c.MaxTTL)
+		fmt.Fprintf(streams.Stdout, "--force keeps the longest MaxTTL: to lower it, run %s %v\n", c.Advise("max-ttl"), c.MaxTTL)
 	}
 	return nil
 }
@@ -204,18 +210,36 @@ func (c *Command) forceBootstrap(out io.Writer) error {
 // endWaitsForSilentNodes lets the nodes vote that wait out long locks because another is silent, and reports on out if
 // there were any. ForceBootstrap does so too, but its result would not tell that from a fleet whose nodes all vote.
 func (c *Command) endWaitsForSilentNodes(lockers *groups.Groups, out io.Writer) (ended bool) {
-	var admins []*fleet.Admin
-	for _, locker := range lockers.Lockers() {
-		admins = append(admins, opaque.Pointer(locker).Acquirer().Fleet)
-	}
-	caughtUp := fleet.EndWaitsForSilentNodes(context.Background(), admins...)
+	caughtUp := fleet.EndWaitsForSilentNodes(context.Background(), adminsOf(lockers)...)
 	for _, name := range caughtUp {
 		fmt.Fprintf(out, "%s votes again, with the long locks of the nodes that answer\n", name)
 	}
 	if len(caughtUp) > 0 && c.MaxTTL != 0 {
-		fmt.Fprintf(out, "the MaxTTL is unchanged: when all nodes answer, run %s --max-ttl %v\n", c.Advise("init"), c.MaxTTL)
+		fmt.Fprintf(out, "the MaxTTL is unchanged: when all nodes answer, run %s %v\n", c.Advise("max-ttl"), c.MaxTTL)
 	}
 	return len(caughtUp) > 0
+}
+
+// warnIfVouched says on out if the Lockers have let nodes skip their quarantine. The user may have taken those nodes
+// to be in use, and only wanted another MaxTTL.
+func warnIfVouched(out io.Writer, lockers *groups.Groups) {
+	vouched := 0
+	for _, admin := range adminsOf(lockers) {
+		vouched += admin.VouchedNodes()
+	}
+	if vouched > 0 {
+		fmt.Fprintf(out, "redlock: vouched for %s and skipped the quarantine: "+
+			"if a lock from before is still held, it can get a second holder\n", display.Plural(vouched, "node"))
+	}
+}
+
+// adminsOf returns the Admin of each group.
+func adminsOf(lockers *groups.Groups) []*fleet.Admin {
+	var admins []*fleet.Admin
+	for _, locker := range lockers.Lockers() {
+		admins = append(admins, opaque.Pointer(locker).Acquirer().Fleet)
+	}
+	return admins
 }
 
 // maxTTLsOf returns the MaxTTL of each group.

@@ -82,7 +82,7 @@ func (c *Command) checkRecountFlags() error {
 	}
 	switch {
 	case c.Force || c.MaxTTL != 0:
-		return errors.New("redlock: --recount-replicas goes with neither --force nor --max-ttl: run it by itself, and the other afterwards")
+		return errors.New("redlock: --recount-replicas goes with neither --force nor --max-ttl: run it by itself")
 	case cli.IsCommandLineError(err):
 		return err
 	case c.IsGuardOff():
