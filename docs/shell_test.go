@@ -113,7 +113,7 @@ func exists(words []string, help func(sub string) string) error {
 func knows(args []string, help func(sub string) string) error {
 	var sub []string
 	for _, a := range args {
-		if !regexp.MustCompile(`^[a-z]+$`).MatchString(a) || len(sub) == 2 {
+		if !regexp.MustCompile(`^[a-z][a-z-]*$`).MatchString(a) || len(sub) == 2 {
 			break
 		}
 		sub = append(sub, a)
