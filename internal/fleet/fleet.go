@@ -10,6 +10,7 @@
 //     keeps released ones from coming back.
 //   - bootstrap.go lets the empty nodes of a new fleet vote without a quarantine, and force.go those that are not empty.
 //   - maxttl.go changes the MaxTTL while the fleet is in use.
+//   - marks.go reads all nodes for an operator's call.
 //   - layout.go lets the Lockers of other groups check the number of groups.
 //
 // While all nodes vote, this package sends no request.
@@ -44,6 +45,9 @@ type Admin struct {
 
 	// unfinishedBootstrap is set from when Bootstrap finds all nodes empty until it has let all of them vote.
 	unfinishedBootstrap *emptyFleetRecord
+
+	// vouchedNodes is the result of VouchedNodes.
+	vouchedNodes atomic.Int64
 
 	// votingCheckByNode maps the index of a node to the latest votingCheck of KnownNotToVote.
 	votingCheckByNode sync.Map
