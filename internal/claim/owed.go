@@ -3,6 +3,7 @@ package claim
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -17,8 +18,8 @@ import (
 // The Registry remembers a claim whose release has failed for as long as that release is owed. So a shutdown can repeat
 // it, wait for it, and name it to the program (R5).
 
-// minOwedToPrune is the least number of owed releases at which the Registry looks for those whose keys have expired.
-const minOwedToPrune = 1024
+// owedPruneInterval is how often the Registry looks for owed releases whose keys have expired, while any are owed.
+const owedPruneInterval = 10 * time.Second
 
 // releaseResult is what is known of a release on one node, from the first request and its repetitions.
 type releaseResult struct {
@@ -106,9 +107,23 @@ func (r *Registry) setOwed(c *Claim, isOwed bool) {
 		return
 	}
 	r.owedByValue[c.Value()] = owedRelease{claim: c, keysExpireBy: c.releaseBroadcast.Start.Add(c.longestTTLLocked())}
-	if len(r.owedByValue) >= max(minOwedToPrune, 2*r.owedAfterPruning) {
-		r.pruneOwedLocked()
+	r.schedulePruneLocked()
+}
+
+// schedulePruneLocked has the owed releases pruned until none is left, so that an outage leaves no claims in memory.
+func (r *Registry) schedulePruneLocked() {
+	if r.isPruneScheduled || len(r.owedByValue) == 0 || r.group.Closed() {
+		return
 	}
+	r.isPruneScheduled = true
+	time.AfterFunc(owedPruneInterval, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.isPruneScheduled = false
+		r.pruneOwedLocked()
+		r.owedByValue = maps.Collect(maps.All(r.owedByValue)) // A map never shrinks.
+		r.schedulePruneLocked()
+	})
 }
 
 // pruneOwedLocked forgets the owed releases whose keys have expired.
@@ -119,7 +134,6 @@ func (r *Registry) pruneOwedLocked() {
 			delete(r.owedByValue, value)
 		}
 	}
-	r.owedAfterPruning = len(r.owedByValue)
 }
 
 // Owed returns the claims whose release has failed and is still owed.

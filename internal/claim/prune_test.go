@@ -1,7 +1,6 @@
 package claim
 
 import (
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,26 +10,23 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// Only a shutdown asks for the owed releases. In a long outage they must not pile up until then, nor may each new one
-// cost a look at all others.
-func TestExpiredReleasesArePrunedWhenTheirNumberHasDoubled(t *testing.T) {
+// Only a shutdown asks for the owed releases. Their claims must not stay in memory until then.
+func TestOwedReleasesAreForgottenWhenTheirKeysHaveExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := NewRegistry(&broadcast.Group{Clock: bootclock.New(func(time.Time) time.Duration { return 0 })}, nil, nil, nil)
-		added := 0
-		owe := func(count, wantKept int) {
-			t.Helper()
-			release := &broadcast.Broadcast{Start: time.Now()}
-			for range count {
-				added++
-				r.setOwed(&Claim{firstRequest: node.Request{Value: strconv.Itoa(added), TTL: time.Second}, releaseBroadcast: release}, true)
-			}
-			if kept := len(r.owedByValue); kept != wantKept {
-				t.Errorf("%d of %d releases are kept, want %d", kept, added, wantKept)
+		release := &broadcast.Broadcast{Start: time.Now()}
+		for _, ttl := range []time.Duration{time.Second, 25 * time.Second} {
+			r.setOwed(&Claim{firstRequest: node.Request{Value: ttl.String(), TTL: ttl}, releaseBroadcast: release}, true)
+		}
+		for _, want := range []int{1, 1, 0} {
+			time.Sleep(owedPruneInterval)
+			synctest.Wait()
+			r.mu.Lock()
+			kept := len(r.owedByValue)
+			r.mu.Unlock()
+			if kept != want {
+				t.Errorf("%d releases are kept after %v, want %d", kept, time.Since(release.Start), want)
 			}
 		}
-		owe(minOwedToPrune, minOwedToPrune)
-		time.Sleep(time.Second)
-		owe(minOwedToPrune-1, 2*minOwedToPrune-1)
-		owe(1, minOwedToPrune)
 	})
 }

@@ -55,8 +55,8 @@ type Registry struct {
 	// owedByValue has the releases that have failed and are still owed.
 	owedByValue map[string]owedRelease
 
-	// owedAfterPruning is how many releases were owed when the expired ones were last removed.
-	owedAfterPruning int
+	// isPruneScheduled is true while a timer is set that prunes owedByValue.
+	isPruneScheduled bool
 }
 
 // NewRegistry makes a Registry without claims.

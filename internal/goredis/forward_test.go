@@ -196,9 +196,7 @@ func TestBufferOfALargePipelineIsNotKept(t *testing.T) {
 		exchange := startExchange(t, conn, strings.Repeat("k", 1<<20))
 		server.reply(":1")
 		want(t, "result", exchange.outcome(), "1")
-		for _, chain := range conn.(*dedicatedConn).idleHookChains {
-			want(t, "the buffer is small", cap(chain.encoded) < 1<<20, true)
-		}
+		want(t, "the buffer is small", cap(*encodingBuffers.Get().(*[]byte)) < 1<<20, true)
 	})
 }
 

@@ -1,0 +1,98 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+func liveHeap() int {
+	// The second collection empties the pools, and the third frees what cleanups have dropped.
+	for range 3 {
+		runtime.GC()
+	}
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc)
+}
+
+// heapOfLocker returns how much memory a Locker keeps a minute after its use. The servers share the heap, so that is
+// measured by what its end frees.
+func heapOfLocker(t *testing.T, fleet *redlocktest.Fleet, use func(*Locker)) int {
+	locker, err := New(fleet.Clients())
+	if err != nil {
+		t.Fatal(err)
+	}
+	use(locker)
+	time.Sleep(time.Minute)
+	withLocker := liveHeap()
+	_ = locker.Close()
+	time.Sleep(time.Minute)
+	return withLocker - liveHeap()
+}
+
+// lockEachSecond takes and releases a lock until ctx ends. All callers begin together, so that batches are large.
+func lockEachSecond(ctx context.Context, locker *Locker, caller int) {
+	options := []LockOption{Wait(time.Duration(caller%3) * sec)}
+	if caller%10 == 0 {
+		options = append(options, Lease(time.Hour))
+	}
+	for ctx.Err() == nil {
+		if k, err := locker.Lock(ctx, fmt.Sprint("x", caller), options...); err == nil {
+			time.Sleep(500 * ms)
+			_ = k.Unlock(ctx)
+		}
+		time.Sleep(time.Until(time.Now().Truncate(sec).Add(sec)))
+	}
+}
+
+func causeOutages(fleet *redlocktest.Fleet) {
+	random := rand.New(rand.NewPCG(1, 2))
+	faults := []func(*redlocktest.Node){(*redlocktest.Node).Cut, (*redlocktest.Node).Pause, (*redlocktest.Node).CutOut}
+	for round := range 12 {
+		time.Sleep(time.Duration(random.IntN(3000)) * ms)
+		nodes := fleet.Nodes()[round%2:]
+		for _, n := range nodes {
+			faults[round%len(faults)](n)
+		}
+		time.Sleep(time.Duration(random.IntN(8000)) * ms)
+		for _, n := range nodes {
+			n.Resume()
+			n.Mend()
+		}
+	}
+}
+
+func TestHeapShrinksAfterOutages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fleet := redlocktest.New(t, 3, redlocktest.Piped())
+		_ = fleet.Locker(t).Close() // It skips the first quarantine.
+		for _, n := range fleet.Nodes() {
+			n.Delay(2 * ms)
+		}
+		calm := heapOfLocker(t, fleet, func(locker *Locker) { lockEachSecond(cancelled(2*sec), locker, 1) })
+		afterOutages := heapOfLocker(t, fleet, func(locker *Locker) {
+			ctx, stop := context.WithCancel(background)
+			var callers sync.WaitGroup
+			for caller := range 200 {
+				callers.Go(func() { lockEachSecond(ctx, locker, caller) })
+			}
+			causeOutages(fleet)
+			stop()
+			callers.Wait()
+		})
+		t.Logf("a Locker keeps %d KB, and %d KB after outages", calm>>10, afterOutages>>10)
+		const allowance = 1 << 20
+		if afterOutages > calm+allowance {
+			t.Errorf("outages have left more than %d KB", allowance>>10)
+		}
+	})
+}
