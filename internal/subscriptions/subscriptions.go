@@ -16,6 +16,7 @@ import (
 	"encoding/base64"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
@@ -42,6 +43,9 @@ type Manager struct {
 
 	// onMajoritySubscribed is called whenever the number of working subscriptions rises to a majority.
 	onMajoritySubscribed func()
+
+	// relaysUnderWay counts the relays that are still being repeated.
+	relaysUnderWay atomic.Int32
 
 	mu        sync.Mutex
 	closed    bool

@@ -276,8 +276,8 @@ func (a *agent) emitReturn(unwanted Return) {
 	// A node may have executed one more poll than it has answered.
 	oldestRelevantPoll := a.now().Add(-a.machine.maxEntryLifetime() - a.machine.cfg.Heartbeat)
 	unwanted.HadEntriesByNode = make([]bool, len(a.viewsByNode))
-	for i := range a.viewsByNode {
-		unwanted.HadEntriesByNode[i] = a.viewsByNode[i].Clock.PollStart.After(oldestRelevantPoll)
+	for i, polledAt := range a.machine.lastAnsweredPollByNode {
+		unwanted.HadEntriesByNode[i] = polledAt.After(oldestRelevantPoll)
 	}
 	a.machine.pendingEffects.Returns = append(a.machine.pendingEffects.Returns, unwanted)
 }

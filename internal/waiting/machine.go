@@ -75,7 +75,7 @@ type Return struct {
 	PassOn bool
 	// Next is the waiter to hand the key to if PassOn is true, or "" for the first in each node's queue.
 	Next string
-	// HadEntriesByNode says for each node whether it has lately stored the agent's entries, and so may have the key.
+	// HadEntriesByNode says for each node whether it has lately stored entries of this Locker, and so may have the key.
 	HadEntriesByNode []bool
 }
 
@@ -97,6 +97,8 @@ type Machine struct {
 	// nodeClocks estimates the clocks of the nodes. The estimates order the waiters, and tell how long a
 	// handed-over key is valid.
 	nodeClocks nodeclock.Estimator
+	// lastAnsweredPollByNode has, for each node, the start of the last poll of any agent that it has answered.
+	lastAnsweredPollByNode []time.Time
 	// timers holds the pending timers of all agents, grants and calls.
 	timers timerheap.Heap
 	// random is seeded with the time passed to New, so that a simulation is reproducible.
@@ -108,11 +110,12 @@ type Machine struct {
 // New returns a Machine with no waiting calls.
 func New(cfg Config, now time.Time) *Machine {
 	return &Machine{
-		cfg:                  cfg,
-		agents:               make(map[Topic]*agent),
-		entriesByValuePrefix: make(map[string]*queueEntry),
-		nodeClocks:           nodeclock.NewEstimator(now, cfg.Nodes, cfg.Heartbeat, cfg.Drift),
-		random:               rand.New(rand.NewPCG(uint64(now.UnixNano()), 0)),
+		cfg:                    cfg,
+		agents:                 make(map[Topic]*agent),
+		entriesByValuePrefix:   make(map[string]*queueEntry),
+		nodeClocks:             nodeclock.NewEstimator(now, cfg.Nodes, cfg.Heartbeat, cfg.Drift),
+		lastAnsweredPollByNode: make([]time.Time, cfg.Nodes),
+		random:                 rand.New(rand.NewPCG(uint64(now.UnixNano()), 0)),
 	}
 }
 

@@ -22,6 +22,7 @@ func (m *Machine) HandlePollReply(now time.Time, poll *Poll, i int, reply node.R
 	a.updateView(poll, i, reply)
 	if isSuccess(reply) {
 		m.nodeClocks.Record(i, poll.startedAt, reply.Now)
+		m.lastAnsweredPollByNode[i] = poll.startedAt
 		a.recordGrantsFoundByPoll(poll, i)
 	}
 

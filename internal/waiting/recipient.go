@@ -66,8 +66,9 @@ func (a *agent) wouldOvertakeOtherLockersWaiter(grant *trackedGrant, entry *queu
 	}
 	a.machine.updateTicket(entry.call)
 	nodesWithEarlierRival := grant.countNodes(func(n NodeGrant) bool {
-		return n.otherLockersFirstTicket > 0 &&
-			n.otherLockersFirstTicket+uint64(bound.Microseconds()) < entry.call.ticket
+		// A call has no ticket until a poll has read the clocks, and then cannot show that it came in time.
+		cameTooLate := entry.call.ticket == 0 || n.otherLockersFirstTicket+uint64(bound.Microseconds()) < entry.call.ticket
+		return n.otherLockersFirstTicket > 0 && cameTooLate
 	})
 	return nodesWithEarlierRival >= a.machine.majority()
 }

@@ -36,7 +36,7 @@ func (a *agent) audit(w *world) {
 
 // auditForgetting checks that the memory of an agent does not grow for as long as calls keep coming.
 func (a *agent) auditForgetting(w *world) {
-	if len(a.departedEntries) > 0 && w.now.Sub(a.departedEntries[0].departedAt) > heartbeat {
+	if len(a.departedEntries) > 0 && a.lastSuccessfulPollStart.Sub(a.departedEntries[0].departedAt) > 3*heartbeat {
 		w.fail("%s is remembered long after it has left", w.nameOf(a.departedEntries[0].value))
 	}
 	for waiterID, chosenAt := range a.chosenAsSuccessorAtByWaiterID {

@@ -84,7 +84,11 @@ func (l *locker) carryOut() {
 
 func (l *locker) giveBack(returned Return) {
 	g := returned.Grant
-	l.w.judge.settled(node.Entry{Key: g.Key, Value: g.Value}, "given back")
+	handed := node.Entry{Key: g.Key, Value: g.Value}
+	repeatsRelease := l.w.judge.fates[handed] == "given back" && !returned.PassOn
+	if !repeatsRelease {
+		l.w.judge.settled(handed, "given back")
+	}
 	req := node.Request{Op: node.Release, Key: g.Key, Value: g.Value}
 	if returned.PassOn {
 		l.observeToken(slices.Max(tokensOf(g)))
