@@ -38,8 +38,8 @@ const (
 	// share the key, Readers has the values of at most 100 of them, or with Held of all.
 	Inspect Op = protocol.OpInspect
 	// Force deletes Key, whatever value it holds, and is granted if there was a key. A key whose Redis
-	// type is not that of a lock is left alone. If All is set, a node should delete only those values, so
-	// that a late request spares later holders.
+	// type is not that of a lock is left alone. If All has values for Key, a node should delete only those,
+	// so that a late request spares later holders.
 	Force Op = protocol.OpForce
 	// Scan finds the Keys of locks that match the pattern Other. If the reply's State is More, repeat
 	// the request with the reply's Key as Value.

@@ -10,34 +10,54 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// forceUnlock deletes the values that the nodes have for a name now. A request can reach a node long after its call has
-// failed, so one for any value could delete a later holder's lock.
+// maxForceRounds limits how often ForceUnlock reads the holders. A name whose holder keeps changing is not stuck.
+const maxForceRounds = 3
+
 func forceUnlock(ctx context.Context, group *broadcast.Group, name string) error {
 	if err := group.Settings.CheckName(name); err != nil {
 		return errs.Detail(ErrConfig, err)
 	}
-	force := protocol.Force{Key: group.Settings.Keys.Key(name)}
-	found, err := group.Gather(ctx, protocol.Inspect{Key: force.Key, ListsAll: true}.Request())
+	for range maxForceRounds {
+		missed, err := deleteHolders(ctx, group, group.Settings.Keys.Key(name))
+		if !missed {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteHolders deletes the values that the nodes have in a key now. A request can reach a node long after its call has
+// failed, so one for any value could delete a later holder's lock. missed is true if the value has changed on a majority
+// before it could be deleted, as by a Downgrade.
+func deleteHolders(ctx context.Context, group *broadcast.Group, key string) (missed bool, err error) {
+	force := protocol.Force{Key: key}
+	found, err := group.Gather(ctx, protocol.Inspect{Key: key, ListsAll: true}.Request())
 	switch {
 	case err != nil:
-		return err
+		return false, err
 	case len(group.OwnedNodes) == 0 && found.FailedPermanently():
 		// A user's nodes may have Force without Inspect.
 	case found.TooFewVoted():
-		return found.NoQuorumError()
+		return false, found.NoQuorumError()
 	case found.Count(quorum.Granted) == 0:
-		return nil
+		return false, nil
 	default:
 		force.Values = valuesOnAnyNode(found)
 	}
 	deleted, err := group.Gather(ctx, force.Request())
 	if err != nil {
-		return err
+		return false, err
 	}
 	if deleted.TooFewVoted() {
-		return deleted.NoQuorumError()
+		return false, deleted.NoQuorumError()
 	}
-	return nil
+	changedNodes := 0
+	for i, vote := range deleted.Votes {
+		if vote == quorum.Refused && found.Votes[i] == quorum.Granted {
+			changedNodes++
+		}
+	}
+	return changedNodes >= group.Majority(), nil
 }
 
 // valuesOnAnyNode returns each value in the replies to an Inspect once.

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/opaque"
@@ -74,7 +73,7 @@ func TestErrAndContextAgree(t *testing.T) {
 				})
 			}
 			asked.Wait()
-			synctest.Wait() // it is released
+			time.Sleep(sec) // Its key expires.
 		}
 	})
 }
@@ -191,6 +190,9 @@ func TestSuspended(t *testing.T) {
 			c.suspend(ttl)
 			look(c, k)
 			c.ended(k, ErrLost)
+			if opt != nil {
+				c.at(ttl) // A lease leaves its keys, and these nodes have not counted the suspension.
+			}
 			c.clean()
 			c.same("extensions", c.count(node.Extend), 0)
 		})

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/multilock"
 	. "github.com/quorumlock/redlock/redlock"
 )
 
@@ -121,7 +122,7 @@ func TestDroppedLockerLeavesTheExtensionOfAnotherLocker(t *testing.T) {
 	})
 }
 
-func TestLeaseWhoseValueWasReadLeavesNothingLocked(t *testing.T) {
+func TestLeaseThatRunsOutLeavesNothingLocked(t *testing.T) {
 	scripted(3).run(t, "a long one", func(c *client) {
 		_ = c.plain().hold(Lease(30 * sec)).Value()
 		waits := c.plain().queue(locking)
@@ -150,7 +151,6 @@ func TestLeaseWhoseValueWasReadLeavesNothingLocked(t *testing.T) {
 	})
 	scripted(3).run(t, "a long extension without replies", func(c *client) {
 		k := c.plain().hold(Lease(sec))
-		_ = k.Value()
 		c.delayAll(50 * ms)
 		c.is(k.ExtendFor(c.ending(10*ms), time.Hour), expired, errOwn)
 		c.at(500 * ms)
@@ -171,5 +171,24 @@ func TestLeaseWhoseValueWasReadLeavesNothingLocked(t *testing.T) {
 		_ = c.hold(Lease(time.Hour)).Value()
 		c.ok(c.Close())
 		c.empty()
+	})
+}
+
+func TestSetOfLeasesLeavesNamesThatWereExtendedElsewhere(t *testing.T) {
+	rows(t, modelled(3), map[string]func(c *client, set *multilock.Lock){
+		"all run out together": func(*client, *multilock.Lock) {},
+		"one runs out first":   func(c *client, set *multilock.Lock) { c.ok(set.Locks()[1].ExtendFor(background, 2*sec)) },
+	}, func(c *client, prepare func(*client, *multilock.Lock)) {
+		set, err := multilock.New(c.Locker, "x", "y").Lock(background, Lease(sec))
+		c.ok(err)
+		prepare(c, set)
+		other := c.client()
+		for _, k := range set.Locks() {
+			c.ok(errOf(other.Extend(background, k.Name(), k.Value(), ttl)))
+		}
+		time.Sleep(3 * sec)
+		for _, k := range set.Locks() {
+			c.is(errOf(other.TryLock(background, k.Name())), ErrHeld)
+		}
 	})
 }

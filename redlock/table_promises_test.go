@@ -85,6 +85,9 @@ func (w *world) judge(a *answer) {
 	} else if w.mayWaitOutStall(a) {
 		limit += 3 * time.Second
 	}
+	if a.is&forces != 0 {
+		limit += 2 * nodeTimeout // Each of its two calls waits for a silent node once more, to read the holders.
+	}
 	w.never(a.took > limit, "%s: took %v", a.name, a.took.Round(time.Second))
 }
 

@@ -103,7 +103,8 @@ func (c *call) releaseAfterFailure(handles []*held.Handle, err error) error {
 		}
 		// Nobody needs the result, but AwaitUnlock emits the lock's last event.
 		go h.AwaitUnlock(context.WithoutCancel(c.ctx), time.Now())
-		if refusal != nil {
+		// A lease that has run out is released under another claim, so a wait for its own would never end.
+		if refusal != nil && !h.Lock().HasLeftKeys() {
 			refusal.RolledBack = append(slices.Clip(refusal.RolledBack), h.Lock().Claim())
 		}
 	}

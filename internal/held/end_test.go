@@ -89,22 +89,18 @@ func TestRevokeEndsOnlyTheLocksOnItsNameAndAwaitsTheirRelease(t *testing.T) {
 	})
 }
 
-func TestLockThatRunsOutLeavesItsKeysOnlyIfItsValueMayBeInUse(t *testing.T) {
-	readValue := func(_ *fixture, k *redlock.Lock) { k.Value() }
+func TestLockThatRunsOutLeavesItsKeysUnlessItHasAskedForMore(t *testing.T) {
 	lease := redlock.Lease(5 * sec)
 	for title, row := range map[string]struct {
 		option   redlock.LockOption
 		use      func(f *fixture, k *redlock.Lock)
 		releases string
 	}{
-		"nobody knows the value": {lease, func(*fixture, *redlock.Lock) {}, "[4.998s]"},
-		"the value was read":     {lease, readValue, "[]"},
+		"nothing happens": {lease, func(*fixture, *redlock.Lock) {}, "[]"},
 		"its renewals have failed": {redlock.TTL(5 * sec), func(f *fixture, k *redlock.Lock) {
-			k.Value()
 			f.table.StopTimers()
 		}, "[6s]"},
 		"an Extend has failed": {lease, func(f *fixture, k *redlock.Lock) {
-			k.Value()
 			f.follow(fails)
 			_ = k.ExtendFor(f.endingAfter(ms), shortTTL)
 			_ = k.ExtendFor(f.endingAfter(ms), sec)
@@ -114,23 +110,19 @@ func TestLockThatRunsOutLeavesItsKeysOnlyIfItsValueMayBeInUse(t *testing.T) {
 			_, _ = f.locker.Extend(f.Context(), "x", k.Value(), shortTTL)
 		}, "[]"},
 		"it is lost for another reason at its end": {lease, func(f *fixture, k *redlock.Lock) {
-			k.Value()
 			f.table.StopTimers()
 			f.sleepUntil(5 * sec)
 			lockOf(k).Lose(errRevoked)
-		}, "[5s]"},
+		}, "[]"},
 		"Close comes before its timer": {lease, func(f *fixture, k *redlock.Lock) {
-			k.Value()
 			f.table.StopTimers()
 			f.sleepUntil(5 * sec)
 			_ = f.locker.Close()
 		}, "[]"},
 		"it was lost before": {lease, func(_ *fixture, k *redlock.Lock) {
-			k.Value()
 			lockOf(k).Lose(nil)
-		}, "[4.998s]"},
+		}, "[]"},
 		"a Downgrade is under way": {lease, func(f *fixture, k *redlock.Lock) {
-			k.Value()
 			f.follow(grants.exceptFor(isResume, grants.after(time.Minute)))
 			f.begin(k.Downgrade)
 		}, "[4.998s 4.998s]"},
@@ -184,7 +176,7 @@ func TestMinHoldThatIsJustOverLeavesNoPlaceholder(t *testing.T) {
 // The timer of the expiry is not moved by each extension, so it may fire early and find the lock lost already.
 func TestKeysOfALostLockGoAtTheEndOfItsLastExtension(t *testing.T) {
 	play(t, "extended", func(f *fixture) {
-		k := f.lock("x", redlock.Lease(sec))
+		k := f.lock("x", redlock.TTL(sec))
 		f.wantError(k.ExtendFor(f.Context(), 5*sec), nil, "")
 		lockOf(k).Lose(errRevoked)
 		f.sleepUntil(6 * sec)

@@ -180,6 +180,9 @@ func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 	if outcome == quorum.Won && !bid.WithinQuarantine(now) {
 		outcome = quorum.Late
 	}
+	if outcome == quorum.Held {
+		l.wasExtendedByValue = false // No other Locker can extend a value that the nodes have lost.
+	}
 	if outcome != quorum.Won {
 		l.failedBid = bid
 		l.scheduleShortRenewalLocked(now)

@@ -255,7 +255,9 @@ func (f Force) Request() Request {
 func ForceOf(req *Request) Force {
 	force := Force{Key: req.Key}
 	for _, entry := range req.All {
-		force.Values = append(force.Values, entry.Value)
+		if entry.Key == req.Key {
+			force.Values = append(force.Values, entry.Value)
+		}
 	}
 	return force
 }

@@ -24,12 +24,17 @@ type recentRelease struct {
 
 // failoverMayUndoLocked reports whether the key of a release could block its name after a failover.
 func (n *Node) failoverMayUndoLocked(release *protocol.Request) bool {
-	mayFailOver := n.mayHaveDouble() || n.address.endpoint.isReplicated
+	// A service may hide its replicas. That matters only without other nodes, which would outvote the successor.
+	mayFailOver := n.mayHaveDouble() || n.address.endpoint.isReplicated || n.options.N == 1
 	noticesFailover := n.monitorTimer != nil && n.address.runID != ""
 	if !mayFailOver || !noticesFailover {
 		return false
 	}
-	return release.TTL > n.MaxTTL() || protocol.HasUnknownTTL(release)
+	longestShortTTL := n.MaxTTL()
+	if !n.options.Guard {
+		longestShortTTL = replicationTime // No quarantine waits a key out, so only a brief block is put up with.
+	}
+	return release.TTL > longestShortTTL || protocol.HasUnknownTTL(release)
 }
 
 // rememberReleaseLocked keeps a release that the server of the window has confirmed, if a failover may undo it.

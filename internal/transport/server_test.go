@@ -170,7 +170,7 @@ func TestCluster(t *testing.T) {
 	s.do("pass {x}:permit:110 mine slots=120 suffix=x -> granted")
 	s.do("poll foo A -> granted free=0")
 	s.do("poll {x}:permit A slots=120 -> granted free=0..119")
-	client.Del(t.Context(), "redlock:queue:{x}:permit:free")
+	client.Del(t.Context(), "redlock:queue:{x}:permit:free", "redlock:queue:{x}:permit:@AAAAAAAAAAA#120")
 	a.do("DBSIZE -> 0")
 	b.do("DBSIZE -> 0")
 

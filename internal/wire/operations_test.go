@@ -40,6 +40,9 @@ func TestParseCommand(t *testing.T) {
 		{protocol.Request{Op: protocol.OpScan, Other: "*", Value: "7"}, ""},
 		{protocol.Request{Op: protocol.OpInspect, Key: "k"}, ""},
 		{protocol.Request{Op: protocol.OpForce, Key: "k"}, ""},
+		{protocol.Inspect{Key: "k", ListsAll: true}.Request(), ""},
+		{protocol.Force{Key: "k", Values: []string{"v"}}.Request(), "v"},
+		{protocol.Relay{Key: "k", Value: "v"}.Request(), "v"},
 		{protocol.Request{Op: protocol.OpEcho, Other: "redlock:x", Next: "text"}, ""},
 		{protocol.Request{Op: protocol.OpMark}, ""},
 		{protocol.Request{Op: protocol.OpSettle, Token: 7, Other: "9", Value: "8", Live: time.Second, Quarantine: time.Minute}, ""},
@@ -58,7 +61,7 @@ func TestParseCommand(t *testing.T) {
 			roundTrip(t, rules, requests, false, c.values)
 		}
 	}
-	c, _ := ParseCommand([]any{"evalsha", operations[protocol.OpInspect].script[defaultVariant]().hash, 1, 7})
+	c, _ := ParseCommand([]any{"evalsha", operations[protocol.OpInspect].script[defaultVariant]().hash, 1, 7, ""})
 	want(t, "a key that is a number", c.Requests[0].Key, "7")
 	want(t, "a TTL is rounded up, even by a ns", protocol.CeilMillis(time.Minute+1), 60_001)
 	acquire := "evalsha " + operations[protocol.OpAcquire].script[defaultVariant]().hash
@@ -92,7 +95,7 @@ func TestReplies(t *testing.T) {
 	list := func(parts ...any) any { return parts }
 	const no, one, two, three = int64(0), int64(1), int64(2), int64(3)
 	grants := []protocol.Op{protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpResume}
-	done := slices.Concat(grants, []protocol.Op{protocol.OpRelease, protocol.OpFence, protocol.OpForce, protocol.OpLeave, protocol.OpLeaveSlots, protocol.OpEcho, protocol.OpPass, protocol.OpExpire, protocol.OpSettle, protocol.OpVouch, protocol.OpSetMaxTTL})
+	done := slices.Concat(grants, []protocol.Op{protocol.OpRelease, protocol.OpFence, protocol.OpForce, protocol.OpLeave, protocol.OpLeaveSlots, protocol.OpEcho, protocol.OpRelay, protocol.OpPass, protocol.OpExpire, protocol.OpSettle, protocol.OpVouch, protocol.OpSetMaxTTL})
 	every := slices.Concat(done, []protocol.Op{protocol.OpWatch, protocol.OpExtend, protocol.OpInspect, protocol.OpMark, protocol.OpSurvey, protocol.OpEnter, protocol.OpSlots, protocol.OpScan, protocol.OpPoll})
 	for _, c := range []struct {
 		said any

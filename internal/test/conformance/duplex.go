@@ -34,6 +34,7 @@ type duplexSubject struct {
 
 // TestDuplex tests the contract of node.DuplexConn. newClient makes the client to be tested, which TestDuplex closes.
 func TestDuplex(t *testing.T, newClient func(t *testing.T, n *redlocktest.Node, dial Dial) node.Client) {
+	testResets(t, newClient)
 	tests := map[string]func(*duplexSubject){
 		"order":              testPipelinesKeepOrder,
 		"late writes":        testLateWrites,

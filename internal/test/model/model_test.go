@@ -297,9 +297,13 @@ func random(r *rand.Rand, guard bool) node.Request {
 	case 10:
 		req.Op = node.Fence
 	case 11:
-		req.Op = node.Inspect
+		req = protocol.Inspect{Key: req.Key, ListsAll: req.TTL > time.Second}.Request()
 	case 12:
-		req = node.Request{Op: node.Force, Key: req.Key}
+		force := protocol.Force{Key: req.Key}
+		if req.TTL > time.Second {
+			force.Values = []string{req.Value}
+		}
+		req = force.Request()
 	case 13:
 		req = node.Request{Op: node.Mark}
 	case 14:

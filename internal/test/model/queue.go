@@ -319,6 +319,6 @@ func (s *Server) expectRepair(key string) {
 		q.agents = make(map[agent]agentState)
 	}
 	q.agents[expectedRepair] = agentState{lapses: s.nowMillis() + repairWaitMillis}
-	q.expires = s.nowMillis() + idleLifetimeMillis
+	q.expires = max(q.expires, s.nowMillis()+repairWaitMillis)
 	s.Data.queues[keyspace.Queue(key)] = q
 }

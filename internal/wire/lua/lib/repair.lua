@@ -11,7 +11,10 @@ local repair_wait = 500
 local function expect_repair(key)
   local queue = queue_key(key)
   redis.pcall('ZADD', queue, string.format('%.0f', -now_millis() - repair_wait), repair_member)
-  redis.pcall('PEXPIRE', queue, '5000')
+  local left = redis.pcall('PTTL', queue)
+  if type(left) == 'number' and left < repair_wait then
+    redis.pcall('PEXPIRE', queue, repair_wait)
+  end
 end
 
 local function stop_expecting_repair(key)
