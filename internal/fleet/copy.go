@@ -19,6 +19,8 @@ var errCopyRefused = errors.New("another client is copying, or the node has chan
 // reads them twice. It copies the first reading. A release may have reached the target before that copy, and would
 // leave a lock there that nobody holds. So the job then prunes what the second reading lacks. That also removes
 // the released locks of an old snapshot.
+//
+// If the target is among the sources, the second reading finds the copy itself. Tombstones then tell what has ended.
 type copyJob struct {
 	admin   *Admin
 	target  int
@@ -95,9 +97,11 @@ func (j *copyJob) readSources() (reading, error) {
 		}
 	}
 	// Usually all sources have a lock, so its release has reached no majority. Only the others are worth a question.
+	// But sources that catch up together may all have got a lock back from a copy that a ForceUnlock has overtaken.
+	mayReadCopies := !j.sourcesMustVote && len(j.sources) > 1
 	var disputed []protocol.Entry
 	for _, lock := range found.locks() {
-		if sourceCounts[lock.Entry] < len(j.sources) {
+		if mayReadCopies || sourceCounts[lock.Entry] < len(j.sources) {
 			disputed = append(disputed, lock.Entry)
 		}
 	}

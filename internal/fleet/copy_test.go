@@ -86,6 +86,16 @@ func (n *modelNode) beforePage(number int, f func()) {
 	}
 }
 
+// beforeCopy calls f once, with the first request that brings the node a lock, before the node executes it.
+func (n *modelNode) beforeCopy(f func(copyRequest node.Request)) {
+	n.before = func(req node.Request) {
+		if req.Op == protocol.OpCopyLongLocks && len(protocol.CopyLongLocksOf(&req).Locks) > 0 {
+			n.before = nil
+			f(req)
+		}
+	}
+}
+
 // onFleet runs f with three nodes that vote, and an Admin for them.
 func onFleet(t *testing.T, f func(t *testing.T, admin *Admin, nodes []*modelNode)) {
 	synctest.Test(t, func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
 )
 
 // The helpers are in copy_test.go.
@@ -83,4 +84,47 @@ func TestTombstonesOfAForcedUnlockCountOnlyIfNoMajorityIsLeft(t *testing.T) {
 			wantHolders(t, nodes, holders)
 		})
 	}
+}
+
+// Each node is a source of the others, so the second reading finds the copies on all of them.
+func TestALockThatEndsWhileAllNodesCatchUpStaysEnded(t *testing.T) {
+	for name, end := range map[string]node.Request{
+		"release":       protocol.Release{Key: "k", Value: "holder"}.Request(),
+		"forced unlock": protocol.Force{Key: "k"}.Request(),
+	} {
+		t.Run(name, func(t *testing.T) {
+			onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+				leaseOnAll(nodes)
+				for _, n := range nodes {
+					n.restartWithData()
+				}
+				time.Sleep(2 * quarantine)
+				nodes[0].beforeCopy(func(copyRequest node.Request) {
+					for _, n := range nodes {
+						n.ask(end)
+						n.ask(copyRequest)
+					}
+				})
+				<-admin.CatchUp(0)
+				wantHolders(t, nodes, 0)
+			})
+		})
+	}
+}
+
+// The release leaves no tombstone on the empty node, which then takes the copy and is its own source.
+func TestAReleaseThatReachesAnEmptyNodeBeforeItsCopyIsFinished(t *testing.T) {
+	onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		leaseOnAll(nodes)
+		nodes[0].restartEmpty()
+		nodes[1].restartEmpty()
+		time.Sleep(2 * quarantine)
+		nodes[0].beforeCopy(func(node.Request) {
+			for _, n := range nodes {
+				n.release("k")
+			}
+		})
+		<-admin.CatchUp(0)
+		wantHolders(t, nodes, 0)
+	})
 }

@@ -187,11 +187,20 @@ func (s *Server) copyLongLocks(rules *node.Rules, req protocol.CopyLongLocks) an
 	for _, lock := range req.Locks {
 		if lock.Left == 0 {
 			s.prune(lock.Entry)
-		} else {
+		} else if !s.hasEnded(rules, lock.Entry) {
 			s.copyLongLock(lock)
 		}
 	}
 	return resultYes
+}
+
+// hasEnded mirrors has_ended in copylong.lua.
+func (s *Server) hasEnded(rules *node.Rules, entry protocol.Entry) bool {
+	if rules.N == 1 {
+		_, isListed := s.Data.longLocks[entry]
+		return !isListed
+	}
+	return s.Data.tombstones[tombstone{Entry: entry, kind: protocol.TombstoneOfRelease}] >= s.nowMillis()
 }
 
 func (s *Server) copyLongLock(lock protocol.LongLock) {

@@ -178,6 +178,9 @@ func TestModel(t *testing.T) {
 func ask(t *testing.T, seed uint64, asked map[node.Op]int) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	rules := node.Rules{Guard: seed%5 > 0, Fencing: seed%7 > 0, MaxTTL: 4995 * time.Millisecond, MinQuarantine: 2995 * time.Millisecond, N: 1}
+	if seed >= 4 {
+		rules.N = 3 // The only node of a fleet takes no copy of what it does not list.
+	}
 	if seed%4 == 1 { // as if it had replicas
 		rules.Lag = 2 * time.Second
 	}
@@ -218,6 +221,8 @@ func ask(t *testing.T, seed uint64, asked map[node.Op]int) {
 			time.Sleep(step - time.Duration(time.Now().UnixNano())%step)
 		case 4, 5, 6:
 			resumes(r, real)
+		case 7, 8:
+			copyAfterEnd(r, real)
 		}
 		few := 1 + r.IntN(6)/4*r.IntN(8) // those of one moment are often one command
 		for range few {
@@ -232,6 +237,25 @@ func ask(t *testing.T, seed uint64, asked map[node.Op]int) {
 		}
 		time.Sleep(time.Duration(1+r.IntN(10)) * step)
 		tw.hear(sub)
+	}
+}
+
+// copyAfterEnd copies a long lock, ends it, and copies it again.
+func copyAfterEnd(r *rand.Rand, real *node.Redis) {
+	lock := protocol.LongLock{Entry: node.Entry{Key: "k0", Value: value(r)}, Left: 5995 * time.Millisecond}
+	copyLock := protocol.CopyLongLocks{
+		Copier:     lockers[0],
+		Turn:       95 * time.Millisecond,
+		SurveyedAt: uint64(time.Now().UnixMicro()),
+		Locks:      []protocol.LongLock{lock},
+	}.Request()
+	end := protocol.Release{Key: lock.Key, Value: lock.Value}.Request()
+	if r.IntN(2) == 0 {
+		end = protocol.Force{Key: lock.Key}.Request()
+	}
+	for _, req := range []node.Request{copyLock, end, copyLock, protocol.ReadLongLocks{}.Request()} {
+		real.Send(req, func(node.Reply) {})
+		time.Sleep(step)
 	}
 }
 

@@ -62,6 +62,22 @@ local function set_or_join(key, value, ttl)
   return true
 end
 
+-- The last three digits of a layout are its number of nodes (R17).
+local is_only_node = ARGV[5] % 1000 == 1
+
+-- has_ended returns true if this node knows that nobody holds a value. Its release may have come after the
+-- lists were read.
+local function has_ended(key, value)
+  local entry = list_entry(key, value)
+  if is_only_node then
+    -- The entry was read from this very list, so its absence also shows an end that has left no tombstone.
+    return not redis.call('ZSCORE', long_locks_key, entry)
+  end
+  -- One tombstone of a ForceUnlock proves nothing, so the client counts those.
+  local expires_at = redis.call('ZSCORE', tombstones_key, tombstone_of(entry) .. released_mark)
+  return tonumber(expires_at or 0) >= now_millis()
+end
+
 local function copy(key, value, ttl)
   -- Usually the node is empty, and one command sets the key.
   local was_free = not is_reader(value) and redis.call('SET', key, value, 'NX', 'PX', ttl)
@@ -90,7 +106,7 @@ for i = 1, #KEYS - 1 do
   local ttl = ARGV[2 * i + 5]
   if ttl == '0' then
     prune(KEYS[i], value)
-  else
+  elseif not has_ended(KEYS[i], value) then
     copy(KEYS[i], value, ttl)
   end
 end

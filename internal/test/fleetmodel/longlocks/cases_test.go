@@ -122,6 +122,9 @@ func TestTombstonesHold(t *testing.T) {
 		{"Downgrade", slow, world{clients: of(downgraded), losses: emptied, tombstones: 1}},
 		{"no ghost of a missed release, if nodes keep their data", quick, world{clients: of(lease), losses: kept, releases: missOne, tombstones: 1}},
 		{"no ghost of a missed release that has left two tombstones", slow, world{clients: of(lease), losses: emptiedOrKept, releases: missOne, tombstones: 2}},
+		{"no ghost on a node that is its own source", quick, world{size: 1, clients: of(lease), losses: kept, majorityRestarts: true, overlap: true, releases: forcedOnAll, tombstones: 1}},
+		{"no ghost if nodes catch up together", quick, world{size: 2, clients: of(lease), losses: kept, majorityRestarts: true, overlap: true, releases: reachAll, tombstones: 2}},
+		{"no ghost of a ForceUnlock if all nodes are sources", quick, world{size: 2, clients: of(lease), losses: kept, majorityRestarts: true, overlap: true, takesTurns: true, releases: forcedOnAll, tombstones: 2}},
 		{"no ghost in a quick rolling restart", slow, world{clients: of(lease), losses: emptiedOrKept, rolling: true, durableNode: true, releases: reachAll, tombstones: 1}},
 	})
 }
@@ -182,6 +185,9 @@ func TestDraftsLeaveGhosts(t *testing.T) {
 		{"no second reading", quick, world{clients: of(lease), losses: emptied, releases: reachAll, draft: noSecondReading}},
 		{"a node keeps its own long locks", quick, world{clients: of(lease), losses: kept, releases: reachAll, draft: ownListIsSource}},
 		{"any key makes an entry live", quick, world{clients: of(lease, brief), losses: emptied, releases: leaveEntries, draft: anyKeyMakesLive}},
+		{"the only node copies what it no longer lists", quick, world{size: 1, clients: of(lease), losses: kept, majorityRestarts: true, releases: reachAll, tombstones: 1, draft: endedValuesAreCopied}},
+		{"a copy ignores the tombstone on its node", quick, world{size: 2, clients: of(lease), losses: kept, majorityRestarts: true, overlap: true, releases: reachAll, tombstones: 2, draft: endedValuesAreCopied}},
+		{"nodes that catch up together believe each other", quick, world{size: 2, clients: of(lease), losses: kept, majorityRestarts: true, overlap: true, takesTurns: true, releases: forcedOnAll, tombstones: 2, draft: agreeingSourcesAreBelieved}},
 		{"tombstones are ignored", quick, world{clients: of(lease), losses: kept, releases: missOne, tombstones: 1, draft: tombstonesIgnored}},
 		{"tombstones are read only before the copy", quick, world{clients: of(lease), losses: kept, releases: missOne, tombstones: 1, draft: tombstonesReadOnce}},
 		{"tombstones are read only after the quarantine", quick, world{clients: of(lease), losses: emptiedOrKept, rolling: true, durableNode: true, releases: reachAll, tombstones: 1, draft: tombstonesReadAfterQuarantine}},

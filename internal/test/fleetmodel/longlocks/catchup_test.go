@@ -70,14 +70,15 @@ func (f *fleet) beginCatchUps(i int) {
 		f.step("a client that ignores notes lets it vote", nobody, i, func(s *state) { f.letVote(s, i) })
 	}
 	k := slices.Index(f.from.catchUps[:], catchUp{})
-	if k < 0 || k > 0 && !f.overlap {
+	lacksTurn := f.takesTurns && slices.Contains(n.targetOf[:], true)
+	if k < 0 || k > 0 && !f.overlap || lacksTurn {
 		return
 	}
 	begin := func(action string, method method) {
 		f.step(action, nobody, i, func(s *state) {
 			s.catchUps[k] = catchUp{method: method, surveyedAge: n.age}
 			s.nodes[i].targetOf[k] = true
-			f.finishReleases(s)
+			f.finishReleasesAfterReading(s, method)
 			f.beginReading(s, k)
 		})
 	}
@@ -199,7 +200,9 @@ func (f *fleet) copySteps(k, target int) {
 			continue
 		}
 		f.step("a catch-up copies a value", nobody, target, func(s *state) {
-			f.copyValue(&s.nodes[target], value(v), left)
+			if !f.hasEnded(&s.nodes[target], value(v)) {
+				f.copyValue(&s.nodes[target], value(v), left)
+			}
 			s.catchUps[k].found[v] = 0
 			s.catchUps[k].copied[v] = true
 			s.endReading(k)
@@ -222,7 +225,7 @@ func (f *fleet) pruneStep(k, target int) {
 	f.step("a catch-up prunes", nobody, target, func(s *state) {
 		c := &s.catchUps[k]
 		if f.draft != tombstonesReadOnce {
-			f.finishReleases(s)
+			f.finishReleasesAfterReading(s, c.method)
 		}
 		f.prune(&s.nodes[target], c.found)
 		*c = catchUp{method: c.method, phase: pruned, surveyedAge: c.surveyedAge, mustWait: c.mustWait}

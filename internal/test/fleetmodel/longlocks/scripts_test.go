@@ -131,6 +131,17 @@ func (w *world) isLive(n *node, v value) bool {
 	return v == original && n.restorable > 0 && w.draft != replacedValueNotLive
 }
 
+// hasEnded reports whether a node refuses the copy of v, because it knows that nobody holds v.
+func (w *world) hasEnded(n *node, v value) bool {
+	switch {
+	case w.draft == endedValuesAreCopied:
+		return false
+	case w.size == 1:
+		return !n.isListed(v)
+	}
+	return n.tombstones[v] && w.releases != forcedOnAll
+}
+
 // copyValue adds v to the key, the list and the notes. Where v competes with another value, the key
 // becomes a barrier that keeps both.
 func (w *world) copyValue(n *node, v value, left uint8) {

@@ -2,10 +2,27 @@ package longlocks
 
 // This file has what catch-ups do about values that have a tombstone.
 
-// hasTombstone reports whether any node says that v was released.
+// hasTombstone reports whether enough nodes say that v has ended.
 func (f *fleet) hasTombstone(s *state, v value) bool {
 	reports := func(n *node) bool { return n.tombstones[v] }
-	return f.draft != tombstonesIgnored && count(f.nodes(s), reports) > 0
+	needed := 1
+	if f.releases == forcedOnAll {
+		needed = f.sourcesNeeded()
+	}
+	return f.draft != tombstonesIgnored && count(f.nodes(s), reports) >= needed
+}
+
+// finishReleasesAfterReading leaves out the search for tombstones where a catch-up believes nodes that all list the same.
+func (f *fleet) finishReleasesAfterReading(s *state, method method) {
+	mayReadCopies := method == fromAll && f.size > 1 && f.draft != agreeingSourcesAreBelieved
+	for v := range value(len(times{})) {
+		listing := count(f.nodes(s), func(n *node) bool { return f.isLive(n, v) })
+		isDisputed := listing > 0 && listing < f.size
+		if mayReadCopies || isDisputed {
+			f.finishReleases(s)
+			return
+		}
+	}
 }
 
 // finishReleases releases each value that has a tombstone on all nodes that run.

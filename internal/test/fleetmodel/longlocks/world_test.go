@@ -40,6 +40,9 @@ type world struct {
 	// overlap lets two catch-ups be under way.
 	overlap bool
 
+	// takesTurns lets overlapping catch-ups be only for different nodes, as they are unless a client stalls in its turn.
+	takesTurns bool
+
 	// olderCatchUps lets older clients end quarantines. They copy nothing, and wait out all notes.
 	olderCatchUps bool
 
@@ -97,6 +100,9 @@ const (
 	// reachAll makes a release reach all nodes at once, except those that have just restarted.
 	reachAll
 
+	// forcedOnAll is like reachAll, but the tombstones are those of a ForceUnlock.
+	forcedOnAll
+
 	// leaveEntries is like reachAll, but the lists stay as they are, as with an older client's ForceUnlock.
 	leaveEntries
 
@@ -149,6 +155,8 @@ const (
 	oneForcedTombstoneCounts
 	barrierLiftedAmongRivals
 	releaseLiftsNoBarrier
+	endedValuesAreCopied
+	agreeingSourcesAreBelieved
 )
 
 func (w *world) majority() int { return w.size/2 + 1 }
