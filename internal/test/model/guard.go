@@ -202,7 +202,7 @@ func (s *Server) checkOldMaster(rules *node.Rules, left int64) []any {
 	switch {
 	case reasonOf(abstention) == "config", reasonOf(abstention) == "new":
 		return abstention
-	case s.nowMicros()+left*1000 < s.microsAfterAdmission(lag):
+	case !s.Data.epoch.caughtUp && s.nowMicros()+left*1000 < s.microsAfterAdmission(lag):
 		return []any{"double"}
 	}
 	return nil

@@ -25,6 +25,10 @@ local function check_old_master(vote, lag, left, eviction)
   if abstention and reason ~= 'attached' and vote_details().is_about_replicas(abstention) then
     return abstention
   end
+  -- A node that has caught up has outlasted its lag, even if its clock was set back since.
+  if epoch.floor then
+    return nil
+  end
   local expiry_after_admission = read_clock_ms() + left - epoch.admitted
   local full_lag = vote_details().longest_lag(epoch, lag + 0)
   -- The first comparison saves reading the result of a roll call once the lag is over anyway.
