@@ -10,6 +10,14 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
+// promoteWithStuckCopy promotes the replica b. It lists a as getting its copy, although a is back at the old master.
+func promoteWithStuckCopy(old *master) *master {
+	old.detach("b")
+	successor := old.promote()
+	successor.attach("a", time.Hour)
+	return successor
+}
+
 // Each schedule ends with a master that votes. It has two holders if one part of the rule is taken out, and only then.
 func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 	t.Parallel()
@@ -194,6 +202,30 @@ func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 				successor.detach("a")
 				old.attach("a at a new address", 0)
 				return old
+			},
+		},
+		{
+			rule:     "the stuck copy of a successor's first replica hides no break",
+			without:  edit{"loading = table.concat(count.loading, ' '),", "loading = '',"},
+			replicas: []string{"a", "b"},
+			play: func(old *master) *master {
+				successor := promoteWithStuckCopy(old)
+				old.pass(afterAnyQuarantine)
+				old.hasClient = false
+				successor.attach("the old master", 0)
+				return successor
+			},
+		},
+		{
+			rule:     "a stuck copy hides no break in the first seconds of a quarantine",
+			without:  edit{"have_followed and ", ""},
+			replicas: []string{"a", "b"},
+			play: func(old *master) *master {
+				successor := promoteWithStuckCopy(old)
+				old.pass(2 * time.Second)
+				old.cut("a")
+				successor.attach("a", 0)
+				return successor
 			},
 		},
 	} {

@@ -157,6 +157,18 @@ func TestRenewalsOnASuccessorWhoseReplicaLoadsItsCopy(t *testing.T) {
 	want(t, "once the replica follows", successor.renew(time.Second), nil)
 }
 
+func TestCopiesThatArriveCostASuccessorNoSecondQuarantine(t *testing.T) {
+	t.Parallel()
+	old := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	old.detach("a", "b")
+	successor := old.promote()
+	successor.attach("a", 5*time.Second)
+	successor.pass(time.Second)
+	successor.attach("the old master", 6*time.Second)
+	successor.pass(groupTTL + protocol.ReplicaLag)
+	want(t, "error", successor.lastErr, nil)
+}
+
 func TestRecountOfReplicasThatAreGoneForGood(t *testing.T) {
 	t.Parallel()
 	m := newGroup(t, newScriptServer(t), edit{}, "a", "b", "c")

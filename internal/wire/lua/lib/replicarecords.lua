@@ -27,7 +27,7 @@ end
 --   commands         how many commands the server had run by then, or unreachable_count after CONFIG RESETSTAT
 --   short_since      since when scripts have seen without a pause that one replica is missing, or 0
 --   old_masters_lag  the lag in the Sentinel record of the master before this one
---   loading          the addresses of the replicas that lacked their copy when enough last followed, between spaces
+--   loading          the addresses of the replicas that lacked their copy at followed_at, between spaces
 --
 -- Its second result is true if the key has the record of other data.
 local function read_follow_record(identity)

@@ -93,7 +93,8 @@ end
 
 -- new_follow_record returns the follow record of a master whose replicas are watched from now on.
 local function new_follow_record(sentinel, now, old_masters_lag)
-  local has_enough = count_replicas(0).attached >= needed_replicas(sentinel)
+  local count = count_replicas(1)
+  local has_enough = count.attached >= needed_replicas(sentinel)
   return {
     checked_at = 0,
     min_offset = 0,
@@ -102,11 +103,11 @@ local function new_follow_record(sentinel, now, old_masters_lag)
     commands = count_commands(),
     short_since = 0,
     old_masters_lag = old_masters_lag,
-    loading = '',
+    loading = table.concat(count.loading, ' '),
   }
 end
 
--- count_still_loading returns how many replicas have been loading their copy since enough others last followed.
+-- count_still_loading returns how many replicas have been loading their copy since followed_at.
 local function count_still_loading(count, follow)
   local still_loading = 0
   for _, address in ipairs(count.loading) do
@@ -118,9 +119,11 @@ local function count_still_loading(count, follow)
 end
 
 -- has_had_break returns true if so many replicas may have been away that they could have let another master
--- vote. That is ruled out if they were seen a moment ago, or if enough of them have never connected anew.
-local function has_had_break(follow, now, attached, needed)
-  if math.abs(now - follow.followed_at) <= silence_limit then
+-- vote. That is ruled out if they followed a moment ago, or if enough of them have never connected anew.
+local function has_had_break(epoch, follow, now, attached, needed)
+  -- As the quarantine began they were only attached, and may have been cut off during their copy long before.
+  local have_followed = follow.followed_at ~= epoch.admitted
+  if have_followed and math.abs(now - follow.followed_at) <= silence_limit then
     return false
   end
   local connected = count_syncs() - follow.syncs
@@ -201,7 +204,7 @@ local function check_replicas(epoch)
     distrust_acknowledgements(epoch.identity, follow)
     remember_reset(epoch.identity, follow)
     return {count.attached == 0 and 'alone' or 'missing'}
-  elseif has_had_break(follow, now, count.attached - may_have_left, needed) then
+  elseif has_had_break(epoch, follow, now, count.attached - may_have_left, needed) then
     return {'new'}
   end
 
