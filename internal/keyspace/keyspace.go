@@ -59,8 +59,7 @@ const (
 	Owner = libraryPrefix + "owner"
 	// RollCall is the key by which clients take turns at the roll call of a hash slot; see rollcall.lua.
 	RollCall = libraryPrefix + "rollcall"
-	// Received is the key that stores how many bytes the master of a hash slot has received by replication; see
-	// identity.lua.
+	// Received is the key that stores how many bytes a master has received by replication; see identity.lua.
 	Received = libraryPrefix + "received"
 )
 

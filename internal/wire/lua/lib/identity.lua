@@ -1,8 +1,8 @@
 -- This file is a part of check_vote (R9). A node that restarted, was flushed or failed over may have forgotten
 -- grants. Such a node is recognised by the identity of its data, master_replid.
 
--- In a cluster, the record of received bytes is a string key: master_replid|total_net_repl_input_bytes, from
--- when the epoch was last valid. A master that has received nothing needs none.
+-- The record of received bytes is a string key: master_replid|total_net_repl_input_bytes, from when the epoch
+-- was last valid. A master that has received nothing needs none.
 local received_key = namespace .. '${received_key}'
 
 -- read_identity returns the identity of the node's data.
@@ -12,13 +12,14 @@ end
 
 -- read_received_bytes returns as text how much the server has received by replication, or nil if it does not tell.
 local function read_received_bytes()
-  return string.match(read_info('stats'), 'total_net_repl_input_bytes:(%d+)')
+  local allowed, stats = pcall(read_info, 'stats')
+  return string.match(allowed and stats or '', 'total_net_repl_input_bytes:(%d+)')
 end
 
--- record_received_bytes runs on a node whose epoch is valid. Since Redis 8.4 a master also counts the hash slots
--- that it imports as received by replication. That has changed nothing here, or the epoch would not be valid.
+-- record_received_bytes runs on a node whose epoch is valid. A promoted replica keeps its count, and since
+-- Redis 8.4 a master also counts the hash slots that it imports. Neither has replaced the data of this epoch.
 local function record_received_bytes(identity)
-  local bytes = in_cluster and read_received_bytes()
+  local bytes = read_received_bytes()
   if bytes and bytes ~= '0' and redis.pcall('GET', received_key) ~= identity .. '|' .. bytes then
     -- A refusal costs at most a quarantine.
     redis.pcall('SET', received_key, identity .. '|' .. bytes)
@@ -28,15 +29,15 @@ end
 -- has_received_nothing returns true if no other server can have replaced the data since the epoch was valid.
 local function has_received_nothing(epoch)
   local bytes = read_received_bytes()
-  return bytes == '0' or in_cluster and bytes and redis.pcall('GET', received_key) == epoch.identity .. '|' .. bytes
+  return bytes == '0' or bytes and redis.pcall('GET', received_key) == epoch.identity .. '|' .. bytes
 end
 
 -- adopt_identity gives an epoch the node's new identity if the node has forgotten nothing, and then returns true.
 --
 -- A master gets a new master_replid with its first replica, with a backup by redis-cli --rdb, and some time
 -- after its last replica has gone. Since Redis 8.4 a move of any hash slot counts as a replica. The master has
--- forgotten nothing then, if it is still the same process and has not been a replica. CONFIG RESETSTAT can hide
--- that a server was a replica, but master_replid2 still shows it for repl-backlog-ttl.
+-- forgotten nothing then, if it is still the same process and has not been a replica since. CONFIG RESETSTAT can
+-- hide that a server was a replica, but master_replid2 still shows it for repl-backlog-ttl.
 local function adopt_identity(epoch_key, epoch)
   local identity = read_identity()
   local run_id, known_identity = string.match(redis.call('GET', identity_key) or '', '^(%x+)|(%x+)$')
