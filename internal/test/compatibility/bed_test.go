@@ -1,6 +1,7 @@
 package compatibility_test
 
 import (
+	"net"
 	"net/rpc"
 	"os"
 	"os/exec"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/compatibility"
+	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/internal/test/serviceproxy"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -34,19 +36,24 @@ type layout struct {
 type deployment struct {
 	urls    []string
 	servers []*redlocktest.Node
+	// replicas follow the only server of a layout with a Sentinel.
+	replicas []*redlocktest.Node
 }
 
 var (
 	threeMasters    = layout{"three masters", "", masters(3, "")}
 	namespace       = layout{"namespace", "85c2d61", masters(3, "?namespace=shop:")}
 	groupsOfMasters = layout{"groups of masters", "85c2d61", masters(6, "?groups=2")}
+	clusterVoters   = layout{"cluster voters", "85c2d61", cluster("")}
+	sentinel        = layout{"Sentinel", "3376dd3c", behindSentinel}
 
 	allLayouts = []layout{
 		{"one master", "", masters(1, "")},
 		threeMasters,
 		namespace,
 		groupsOfMasters,
-		{"cluster voters", "85c2d61", cluster("")},
+		clusterVoters,
+		sentinel,
 		{"cluster groups in a namespace", "85c2d61", cluster("&groups=2&namespace=shop:")},
 		{"witness guard", "85c2d61", serviceWithoutInfo},
 	}
@@ -71,6 +78,28 @@ func cluster(options string) func(*testing.T) deployment {
 		}
 		return d
 	}
+}
+
+// behindSentinel starts a master with three replicas, so that it needs two of them.
+func behindSentinel(t *testing.T) deployment {
+	nodes := redlocktest.New(t, 4, redlocktest.Processes(), redlocktest.Args("--repl-diskless-sync-delay", "0")).Nodes()
+	d := deployment{servers: nodes[:1], replicas: nodes[1:]}
+	host, port, err := net.SplitHostPort(nodes[0].Addr())
+	must(t, err)
+	for _, replica := range d.replicas {
+		must(t, replica.Client().Do(t.Context(), "REPLICAOF", host, port).Err())
+	}
+	d.awaitReplicas(t, len(d.replicas))
+	d.urls = []string{"redis+sentinel://" + sentineltest.Start(t, port) + "?master_name=" + sentineltest.MasterName}
+	return d
+}
+
+func (d deployment) awaitReplicas(t *testing.T, count int) {
+	t.Helper()
+	await(t, "the master lists its replicas", func() bool {
+		info := d.servers[0].Client().Info(t.Context(), "replication").Val()
+		return strings.Count(info, "state=online") == count
+	})
 }
 
 func serviceWithoutInfo(t *testing.T) deployment {
@@ -206,6 +235,15 @@ func wantRising(t *testing.T, earlier, later uint64) {
 	t.Helper()
 	if later <= earlier {
 		t.Errorf("the token %d is not above %d", later, earlier)
+	}
+}
+
+func await(t *testing.T, what string, isTrue func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(callTimeout); !isTrue(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("not true after %v: %s", callTimeout, what)
+		}
 	}
 }
 

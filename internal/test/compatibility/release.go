@@ -21,7 +21,7 @@ import (
 type Release string
 
 // Releases returns all releases, the oldest first.
-func Releases() []Release { return []Release{"4403c7a", "965958b", "cf9e098", "85c2d61"} }
+func Releases() []Release { return []Release{"4403c7a", "965958b", "cf9e098", "85c2d61", "3376dd3c"} }
 
 // Previous returns the latest release.
 func Previous() Release {

@@ -57,7 +57,7 @@ func testSharing(t *testing.T, b bed) {
 		for _, roles := range [][2]version{{b.old, thisTree}, {thisTree, b.old}} {
 			title := s.title + ", " + roles[0].name + " first"
 			t.Run(title, func(t *testing.T) {
-				s.play(roles[0].start(t, settings), roles[1].start(t, settings), strings.ReplaceAll(title, " ", "-"))
+				s.play(roles[0].start(t, settings), roles[1].start(t, settings), allowedPrefix+strings.ReplaceAll(title, " ", "-"))
 			})
 		}
 	}
