@@ -63,7 +63,7 @@ func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 // it. The old holder learns of the loss from its next renewal, and at its Until at the latest. With
 // [WithRevocation] it learns at once.
 //
-// If some nodes that have the lock cannot be reached, and nobody else takes the lock, the old
+// If some nodes that have the lock cannot be reached, and nobody else has it at its next renewal, the old
 // holder may keep it. Such a node also keeps its key until the key expires, unless the old holder
 // releases it. Check with [Locker.Inspect], and repeat the call if necessary. A key of another
 // Redis type is not a lock, and is left alone.

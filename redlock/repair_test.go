@@ -31,3 +31,14 @@ func TestBlockedRepairIsNoProofOfALoss(t *testing.T) {
 	modelled(3).run(t, "if the other key goes", func(c *client) { c.ok(beside(c, 300*ms).Extend(background)) })
 	modelled(3).run(t, "unless it stays", func(c *client) { c.ended(beside(c, ttl), ErrLost) })
 }
+
+func TestRepairThatMeetsTheNextHolderEndsTheLock(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		c.seize(ttl, 2)
+		k := c.hold()
+		c.seize(ttl, 0)
+		c.at(ttl/3 + 20*ms)
+		c.ended(k, ErrLost)
+		c.says(k.Reason(), "somebody else")
+	})
+}

@@ -87,3 +87,20 @@ func TestBothSidesOfAPartitionGetTurns(t *testing.T) {
 		callers.Wait()
 	})
 }
+
+// The holder has never waited, and so is not subscribed.
+func TestEachRelayedValueIsReleasedOnce(t *testing.T) {
+	scripted(3).play(t, func(c *client) {
+		holder := c.plain()
+		readers := []*Lock{holder.get(reading), holder.get(reading), holder.get(reading)}
+		time.Sleep(100 * ms)
+		c.queue(locking)
+		c.embedded.Node(2).Cut()
+		c.unlock(readers[:2]...)
+		time.Sleep(ttl)
+		for _, k := range readers[:2] {
+			releases := c.requests(func(s sent) bool { return s.Value == k.Value() }, 2)
+			c.same("releases", len(releases), 1)
+		}
+	})
+}

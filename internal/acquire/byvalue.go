@@ -18,7 +18,7 @@ func (a *Acquirer) Release(ctx context.Context, name, value string) error {
 	if faults != nil {
 		return errs.Config(faults)
 	}
-	if lock != nil && !lock.HasLeftKeys() {
+	if lock != nil && !lock.LeavesKeys() {
 		return lock.ReleaseByValue(ctx)
 	}
 	return a.Claims.ReleaseStored(ctx, a.Group.Settings.Keys.Key(name), value)
@@ -34,7 +34,7 @@ func (a *Acquirer) Extend(ctx context.Context, name, value string, ttl time.Dura
 	if lock != nil {
 		until, err := lock.ExtendByValue(ctx, ttl)
 		// The Lock may have run out before or during the call, although another Locker has extended its keys.
-		if err == nil || !lock.HasLeftKeys() {
+		if err == nil || !lock.LeavesKeys() {
 			return until, err
 		}
 	}

@@ -104,7 +104,7 @@ func (c *call) releaseAfterFailure(handles []*held.Handle, err error) error {
 		// Nobody needs the result, but AwaitUnlock emits the lock's last event.
 		go h.AwaitUnlock(context.WithoutCancel(c.ctx), time.Now())
 		// A lease that has run out is released under another claim, so a wait for its own would never end.
-		if refusal != nil && !h.Lock().HasLeftKeys() {
+		if refusal != nil && !h.Lock().LeavesKeys() {
 			refusal.RolledBack = append(slices.Clip(refusal.RolledBack), h.Lock().Claim())
 		}
 	}

@@ -71,8 +71,8 @@ func (c *Claim) releaseVote(i int) quorum.Vote {
 	return c.releaseBroadcast.VoteLocked(i)
 }
 
-// hadValue reports whether node i is known to have had the value.
-func (c *Claim) hadValue(i int) bool {
+// HadValue reports whether node i is known to have had the value.
+func (c *Claim) HadValue(i int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.presence.Had(i)
@@ -117,7 +117,7 @@ func (c *Claim) awaitCombinedReleaseOutcome(original *Claim, outcome quorum.Outc
 		if vote == quorum.Granted {
 			confirmingNodes++
 		}
-		lostTheValue := vote == quorum.Refused && original.hadValue(i)
+		lostTheValue := vote == quorum.Refused && original.HadValue(i)
 		if outcome == quorum.Held && lostTheValue && r.fleet.KnownNotToVote(i, start) {
 			emptiedNodes++
 		}

@@ -180,11 +180,17 @@ func (h releaseHandler) HandleReply(i int, reply node.Reply) {
 	}
 }
 
-// relayFailedRelease lets other waiters release a lock on the nodes that this Locker no longer reaches. That is left out
-// unless the Locker has waited lately, or the failure of a node would cost a further request for every held lock.
+// relayFailedRelease lets waiters release a lock on the nodes that this Locker no longer reaches. A roll-back is not
+// relayed, since that of a Resume must restore the old value.
 func (c *Claim) relayFailedRelease() {
-	if c.releaseHasFailed.Load() && c.Listens() {
-		c.registry.subscriptions.RelayIfStranded(c.releaseBroadcast, c.hadValue)
+	if !c.releaseHasFailed.Load() {
+		return
+	}
+	c.mu.Lock()
+	wasGranted := c.becameLock || c.handedOver
+	c.mu.Unlock()
+	if wasGranted {
+		c.registry.subscriptions.RelayIfStranded(c.releaseBroadcast, c.HadValue)
 	}
 }
 

@@ -39,7 +39,7 @@ func (l *Lock) ReleaseByValue(ctx context.Context) error {
 // ExtendByValue extends the lock by ttl, and returns its Until. Unlike ExtendFor, it gives up after one failed round.
 func (l *Lock) ExtendByValue(ctx context.Context, ttl time.Duration) (time.Time, error) {
 	l.mu.Lock()
-	l.wasExtendedByValue = true
+	l.isManagedByValue = true
 	l.mu.Unlock()
 	h := &Handle{lock: l}
 	err := h.extend(ctx, ttl, failAfterOneRound)
@@ -54,20 +54,20 @@ func (l *Lock) ExtendByValue(ctx context.Context, ttl time.Duration) (time.Time,
 
 // mayLeaveKeysLocked reports whether the lock has run out, and was not being renewed. Another Locker may have extended it
 // by its value, so a release could end a lock that somebody relies on. If nobody has extended the keys, they expire by
-// themselves after the allowance for drift (R11).
+// themselves after the allowance for drift (R11). A permit cannot be extended in that way.
 func (l *Lock) mayLeaveKeysLocked() bool {
 	endedWithoutUnlock := l.state == stateLost || l.state == stateClosed
-	if !endedWithoutUnlock || l.downgradeClaim != nil || l.mayRenewAtLocked(l.now()) || !l.expiredLocked() {
+	if !endedWithoutUnlock || l.IsPermit() || l.downgradeClaim != nil || l.mayRenewAtLocked(l.now()) || !l.expiredLocked() {
 		return false
 	}
 	// An extension that has failed may have reached the nodes, and must not keep the name taken. One by value is the
 	// exception, since the program may have repeated it on another Locker.
 	extensionHasFailed := l.requestedUntil.After(l.validUntil)
-	return l.wasExtendedByValue || !extensionHasFailed
+	return l.isManagedByValue || !extensionHasFailed
 }
 
-// HasLeftKeys reports whether the lock has run out and left its keys. Only the nodes know whether its value is still held.
-func (l *Lock) HasLeftKeys() bool {
+// LeavesKeys reports whether the lock has run out and leaves its keys. Only the nodes know whether its value is still held.
+func (l *Lock) LeavesKeys() bool {
 	_ = l.expireIfDue()
 	l.mu.Lock()
 	defer l.mu.Unlock()

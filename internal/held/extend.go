@@ -145,18 +145,21 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 	isAboutToExpire := outcome == quorum.NoQuorum && !ended && l.isAboutToExpireLocked()
 	l.mu.Unlock()
 
+	if outcome == quorum.NoQuorum && bid.RepairMetNewHolder() {
+		outcome = quorum.Held
+	}
 	if !ended {
 		l.emitRenewal(ctx, bid, previousFailed)
 	}
 	switch {
-	case isAboutToExpire:
-		l.table.group.ReconnectNow()
 	case outcome == quorum.Held && isRenewal:
 		// Lose leaves the LockLost event to another goroutine. This goroutine delivers a node's replies, so an
 		// observer that called Unlock from here would wait for those replies for ever.
 		l.Lose(nil)
 	case outcome == quorum.Held:
 		l.loseAndEmit()
+	case isAboutToExpire:
+		l.table.group.ReconnectNow()
 	}
 	return outcome == quorum.Won || outcome == quorum.Held
 }
@@ -181,7 +184,7 @@ func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 		outcome = quorum.Late
 	}
 	if outcome == quorum.Held {
-		l.wasExtendedByValue = false // No other Locker can extend a value that the nodes have lost.
+		l.isManagedByValue = false // No other Locker can extend a value that the nodes have lost.
 	}
 	if outcome != quorum.Won {
 		l.failedBid = bid

@@ -81,8 +81,8 @@ type Lock struct {
 	// keysReleased is true once the release of the keys has begun.
 	keysReleased bool
 
-	// wasExtendedByValue is true once the program has passed the value to this Locker's Extend, until the nodes refuse it.
-	wasExtendedByValue bool
+	// isManagedByValue is true once the program has passed the value to this Locker's Extend, until the nodes refuse it.
+	isManagedByValue bool
 
 	// leavesKeys is true if the lock has run out, and its keys are left to expire; see mayLeaveKeysLocked.
 	leavesKeys bool

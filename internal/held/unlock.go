@@ -118,7 +118,7 @@ func (l *Lock) newestClaim() *claim.Claim {
 // If the lock has left its keys, their release begins here, because the program has asked for it.
 func (l *Lock) awaitReleaseOfLostLock(ctx context.Context) {
 	current := l.Claim()
-	if l.HasLeftKeys() {
+	if l.LeavesKeys() {
 		current.ReleaseDetached(ctx)
 		return
 	}

@@ -37,6 +37,9 @@ func (m *Manager) RelayIfStranded(release *broadcast.Broadcast, mayHaveValue fun
 	if !isStranded || len(reachable) == 0 || m.relaysUnderWay.Load() >= maxRelaysUnderWay {
 		return
 	}
+	if len(m.group.OwnedNodes) == 0 && !m.Subscribed() {
+		return // A user's nodes may know nothing of queues.
+	}
 	m.relaysUnderWay.Add(1)
 	m.sendRelay(protocol.Relay{Key: release.Request.Key, Value: release.Request.Value}, reachable, relayRepeats)
 }
@@ -56,15 +59,27 @@ func (m *Manager) sendRelay(relay protocol.Relay, through []node.Node, repeats i
 
 // releaseRelayed releases a value of another Locker on all nodes. Close does not wait for that.
 func (m *Manager) releaseRelayed(message node.Message) {
-	m.mu.Lock()
-	isRepetition := m.lastRelayedValue == message.Value // Several nodes send the same message, several times.
-	m.lastRelayedValue = message.Value
-	m.mu.Unlock()
-	if isRepetition {
+	if isFirst := m.recordRelayed(message.Value); !isFirst {
 		return
 	}
 	release := protocol.Release{Key: message.Key, Value: message.Value, RepeatFor: m.group.MaxTTL()}
 	for _, n := range m.group.Nodes {
 		n.Send(release.Request(), func(node.Reply) {})
 	}
+}
+
+// recordRelayed remembers a value for as long as its relay is repeated. Each repetition comes from several nodes.
+func (m *Manager) recordRelayed(value string) (isFirst bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.relayedValues[value] {
+		return false
+	}
+	m.relayedValues[value] = true
+	time.AfterFunc((relayRepeats+1)*m.group.Settings.Heartbeat(), func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.relayedValues, value)
+	})
+	return true
 }

@@ -81,8 +81,8 @@ type Manager struct {
 	// removalsUnderWay has the queue entries that some of those requests remove.
 	removalsUnderWay map[entryOnNode]bool
 
-	// lastRelayedValue is the value that this Locker has last released for another.
-	lastRelayedValue string
+	// relayedValues has the values that this Locker has lately released for others.
+	relayedValues map[string]bool
 
 	// awaitsLastMessageByNode has the nodes whose last message Close still waits for.
 	awaitsLastMessageByNode map[int]bool
@@ -100,6 +100,7 @@ func NewManager(group *broadcast.Group) *Manager {
 		lockerID:                base64.RawURLEncoding.EncodeToString(random[:]),
 		subscriptionEstablished: make(chan struct{}),
 		receiversByLockValue:    make(map[string]Receiver),
+		relayedValues:           make(map[string]bool),
 		removalsUnderWay:        make(map[entryOnNode]bool),
 		awaitsLastMessageByNode: make(map[int]bool),
 		progress:                make(chan struct{}, 1),

@@ -275,9 +275,9 @@ func (a *agent) returnGrant(grant *trackedGrant) {
 func (a *agent) emitReturn(unwanted Return) {
 	// A node may have executed one more poll than it has answered.
 	oldestRelevantPoll := a.now().Add(-a.machine.maxEntryLifetime() - a.machine.cfg.Heartbeat)
-	unwanted.HadEntriesByNode = make([]bool, len(a.viewsByNode))
+	unwanted.hadEntriesByNode = make([]bool, len(a.viewsByNode))
 	for i, polledAt := range a.machine.lastAnsweredPollByNode {
-		unwanted.HadEntriesByNode[i] = polledAt.After(oldestRelevantPoll)
+		unwanted.hadEntriesByNode[i] = polledAt.After(oldestRelevantPoll)
 	}
 	a.machine.pendingEffects.Returns = append(a.machine.pendingEffects.Returns, unwanted)
 }

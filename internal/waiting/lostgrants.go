@@ -48,9 +48,9 @@ func (a *agent) mayHaveUnseenGrant() bool {
 	return a.state == agentLostQuorum && a.now().Before(a.grantsExpireBy)
 }
 
-// forgetEntriesWithoutGrants drops the entries of departed calls whose keys a poll would have shown by now. A holder may
+// forgetLongDeparted drops the entries of departed calls whose keys a poll would have shown by now. A holder may
 // name a waiter for some time after its departure, if the holder's messages or requests are delayed.
-func (a *agent) forgetEntriesWithoutGrants() {
+func (a *agent) forgetLongDeparted() {
 	seenUpTo := a.now()
 	if seenUpTo.Before(a.grantsExpireBy) {
 		seenUpTo = a.lastSuccessfulPollStart

@@ -75,9 +75,12 @@ type Return struct {
 	PassOn bool
 	// Next is the waiter to hand the key to if PassOn is true, or "" for the first in each node's queue.
 	Next string
-	// HadEntriesByNode says for each node whether it has lately stored entries of this Locker, and so may have the key.
-	HadEntriesByNode []bool
+	// hadEntriesByNode says for each node whether it has lately stored entries of this Locker, and so may have the key.
+	hadEntriesByNode []bool
 }
+
+// MayBeOn reports whether node i may have handed the key over.
+func (r Return) MayBeOn(i int) bool { return r.hadEntriesByNode[i] }
 
 // Machine is the state of all waiting calls of one Locker. It is not safe for concurrent use. After
 // each event, the owner must carry out the [Machine.Effects] and set a timer for [Machine.NextTick].

@@ -257,7 +257,7 @@ func (a *agent) assignIncreasingTickets(entries []*queueEntry) {
 // forgetOldDeparturesAttemptsAndSuccessors drops the records of departures, attempts and chosen successors that are
 // too old to matter.
 func (a *agent) forgetOldDeparturesAttemptsAndSuccessors() {
-	a.forgetEntriesWithoutGrants()
+	a.forgetLongDeparted()
 	maps.DeleteFunc(a.lastStalePollByAttemptedSlot, func(_, lastStalePoll int) bool {
 		return lastStalePoll < a.pollsStarted-1
 	})

@@ -215,7 +215,7 @@ func (d *Driver) runOnMachineAndApplyEffects(event func(now time.Time)) {
 	// the queue entry that the hand-over removed, or a newcomer would find that nobody waits for the name.
 	for _, unwanted := range effects.Returns {
 		if unwanted.PassOn {
-			d.broadcastGrantReturn(d.requestToReturnGrant(unwanted), unwanted.HadEntriesByNode)
+			d.broadcastGrantReturn(d.requestToReturnGrant(unwanted), unwanted.MayBeOn)
 		}
 	}
 	for _, topic := range effects.Polls {
@@ -223,7 +223,7 @@ func (d *Driver) runOnMachineAndApplyEffects(event func(now time.Time)) {
 	}
 	for _, unwanted := range effects.Returns {
 		if !unwanted.PassOn {
-			d.broadcastGrantReturn(d.requestToReturnGrant(unwanted), unwanted.HadEntriesByNode)
+			d.broadcastGrantReturn(d.requestToReturnGrant(unwanted), unwanted.MayBeOn)
 		}
 	}
 }

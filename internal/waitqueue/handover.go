@@ -29,7 +29,7 @@ func (d *Driver) SuccessorOfName(c *claim.Claim, holderQueued bool) *claim.Succe
 		waiter, namedBy = c.NextWaiter()
 	}
 	if waiter != "" && namedBy < d.deps.Group.Majority() && !d.deps.Subscriptions.AllReady() {
-		// In a partition, most of these nodes know only the waiters of this side. Hand-overs would starve the other.
+		// In a partition, only the nodes that both sides reach know all waiters. Following the others would starve one side.
 		return nil
 	}
 	if waiter == "" && !holderQueued {
@@ -87,7 +87,7 @@ func (d *Driver) AnyOverloaded(topics []waiting.Topic) bool {
 func (d *Driver) GiveBack(c *claim.Claim) {
 	d.deps.Subscriptions.Unregister(c.Value())
 	d.deps.Subscriptions.Retain()
-	d.broadcastGrantReturn(c.PlainRelease(), nil)
+	d.broadcastGrantReturn(c.PlainRelease(), c.HadValue)
 }
 
 // requestToReturnGrant makes the request for a handed-over key that no call wants. The request releases the key, or
@@ -106,16 +106,14 @@ func (d *Driver) requestToReturnGrant(unwanted waiting.Return) node.Request {
 }
 
 // broadcastGrantReturn sends all nodes the request that gives up a handed-over key. The caller must have called
-// Subscriptions.Retain. broadcastGrantReturn calls Release when all nodes have answered. If mayHaveKeyByNode is not
-// nil, a failure on one of those nodes is relayed to the other waiters.
-func (d *Driver) broadcastGrantReturn(req node.Request, mayHaveKeyByNode []bool) {
+// Subscriptions.Retain. broadcastGrantReturn calls Release when all nodes have answered. A failure on a node that may have
+// the key is relayed to the other waiters.
+func (d *Driver) broadcastGrantReturn(req node.Request, mayHaveKey func(i int) bool) {
 	b := d.deps.Group.NewGather(req)
 	handleReply := func(i int, reply node.Reply) {
 		progress := b.Record(i, reply)
-		if progress.Complete && mayHaveKeyByNode != nil {
-			d.deps.Subscriptions.RelayIfStranded(b, func(i int) bool { return mayHaveKeyByNode[i] })
-		}
 		if progress.Complete {
+			d.deps.Subscriptions.RelayIfStranded(b, mayHaveKey)
 			d.deps.Subscriptions.Release()
 		}
 	}

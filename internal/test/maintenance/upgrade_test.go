@@ -25,9 +25,8 @@ const (
 	grantTimeout = 2 * time.Minute
 )
 
-// A program is upgraded one process at a time, so clients of two releases share their servers for a while. They may
-// lose locks then, since the previous release asks for longer quarantines. But they exclude each other, their tokens
-// rise, and both get locks again.
+// A program is upgraded one process at a time, so clients of two releases share their servers for a while. They
+// exclude each other, their tokens rise, and both get locks again.
 func TestPreviousReleaseBesideThisOne(t *testing.T) {
 	if os.Getenv("REDLOCK_TEST_LONG") == "" {
 		t.Skip("this test takes minutes: set REDLOCK_TEST_LONG=1")
@@ -35,9 +34,6 @@ func TestPreviousReleaseBesideThisOne(t *testing.T) {
 	redlocktest.RequireServer(t)
 	programs := map[release]string{previous: compatibility.Previous().BuildTest(t, "contender_test.go"), current: os.Args[0]}
 	for _, event := range maintenance.Events() {
-		if event.Topology == maintenance.Sentinel {
-			event.Settings = append(event.Settings, "min-replicas-to-write 1") // The previous release demands it.
-		}
 		t.Run(event.Name, func(t *testing.T) {
 			t.Parallel()
 			deployment, err := event.Deploy()

@@ -119,6 +119,11 @@ local function purge_lapsed(queue)
   return true
 end
 
+-- awaits_repair is like purge_lapsed, but returns true only if a repair is expected; see repair.lua.
+local function awaits_repair(queue)
+  return purge_lapsed(queue) and in_queue(queue, '@repair')
+end
+
 -- prolong_queue lets a queue live longer than any entry in it.
 local function prolong_queue(queue)
   redis.call('PEXPIRE', queue, '5000')
@@ -236,7 +241,7 @@ end
 -- a newcomer must not overtake it. That waiter is told that the key is free, which also proves that
 -- its Locker is still subscribed. A repair that is expected counts as such a waiter.
 local function first_is_overdue(queue, key, slot, standing)
-  if purge_lapsed(queue) and in_queue(queue, '@repair') then
+  if awaits_repair(queue) then
     return true
   end
   local first = first_entry_for(queue, slot)
@@ -268,10 +273,10 @@ local function acquire_shared(key, value, ttl, standing)
   local admits_readers = not holder or had_readers
   if admits_readers and standing ~= 'turn' then
     local queue = queue_key(key)
-    local awaits_repair = purge_lapsed(queue) and in_queue(queue, '@repair')
+    local is_kept_for_repair = awaits_repair(queue)
     local first = first_entry_for(queue, 0)
     local may_pass_first = not first or is_reader(value_of(first)) or try_overtakes(queue, first, standing)
-    admits_readers = may_pass_first and not awaits_repair
+    admits_readers = may_pass_first and not is_kept_for_repair
   end
   if admits_readers or had_readers and reader_time_left(key, value, holder) then
     add_reader(key, value, ttl, holder)
