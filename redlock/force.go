@@ -19,7 +19,7 @@ func forceUnlock(ctx context.Context, group *broadcast.Group, name string) error
 	}
 	for range maxForceRounds {
 		missed, err := deleteHolders(ctx, group, group.Settings.Keys.Key(name))
-		if !missed {
+		if err != nil || !missed {
 			return err
 		}
 	}
@@ -36,7 +36,7 @@ func deleteHolders(ctx context.Context, group *broadcast.Group, key string) (mis
 	case err != nil:
 		return false, err
 	case len(group.OwnedNodes) == 0 && found.FailedPermanently():
-		// A user's nodes may have Force without Inspect.
+		// A user's nodes may have Force without Inspect. Without values, the request deletes any holder.
 	case found.TooFewVoted():
 		return false, found.NoQuorumError()
 	case found.Count(quorum.Granted) == 0:

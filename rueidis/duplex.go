@@ -148,12 +148,12 @@ func (c *duplexConn) failLocked(reason error) {
 	}
 }
 
-// Linger has the connection end in the orderly way. The node calls it for the last releases of its Locker.
-func (c *duplexConn) Linger() {
+// Linger says whether the connection is to end in the orderly way. The node asks for that while it carries releases.
+func (c *duplexConn) Linger(lingers bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.setup != nil {
-		c.setup.lingers.Store(true)
+		c.setup.lingers.Store(lingers)
 	}
 }
 

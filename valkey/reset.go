@@ -11,7 +11,7 @@ import (
 // request for minutes, and a call that has failed could still take its lock.
 type resettingConn struct {
 	*replyLimitConn
-	// lingers is set if the kernel must deliver what was written, as it must the last releases of a Locker.
+	// lingers is set if the kernel must deliver what was written, because that is a release.
 	lingers *atomic.Bool
 }
 

@@ -100,7 +100,11 @@ func (a *Address) cluster(timeout, dialTimeout time.Duration) cluster.Cluster {
 	newClient := func(addr string) *redis.Client {
 		options := a.tunedOptions(timeout, dialTimeout)
 		options.Addr = addr
-		options.Dialer = driver.WithoutDialErrors(a.clusterDialer(options))
+		dial := a.clusterDialer(options)
+		if a.IsWholeCluster() {
+			dial = driver.WithResetAfterTimeout(dial) // Its requests go through the pools of go-redis.
+		}
+		options.Dialer = driver.WithoutDialErrors(dial)
 		return redis.NewClient(options)
 	}
 	return cluster.Cluster{Seeds: a.endpoints, NewClient: newClient, Timeout: timeout}

@@ -124,8 +124,8 @@ type Conn interface {
 
 // Lingerer is a Conn that ends with a reset if a request is unanswered, so that the request cannot arrive later.
 type Lingerer interface {
-	// Linger has the connection end in the orderly way instead. It may be called while a pipeline is under way.
-	Linger()
+	// Linger says whether the connection is to end in the orderly way instead. A pipeline may be under way.
+	Linger(lingers bool)
 }
 
 // Target is what is known about a server before it has replied.

@@ -37,11 +37,11 @@ func TestSocketIsResetOnlyIfARequestIsGivenUp(t *testing.T) {
 		beforeClose func(s *pooledSocket, server net.Conn)
 		wantErr     error
 	}{
-		"it is unanswered":     {func(*pooledSocket, net.Conn) {}, syscall.ECONNRESET},
-		"under TLS":            {func(s *pooledSocket, _ net.Conn) { s.Conn = tls.Client(s.Conn, nil) }, syscall.ECONNRESET},
-		"under node.Telling":   {func(s *pooledSocket, _ net.Conn) { s.Conn = driver.ReportWrites(s.Conn, nil) }, syscall.ECONNRESET},
-		"it is a last release": {func(s *pooledSocket, _ net.Conn) { s.lingers.Store(true) }, nil},
-		"the program exits":    {func(s *pooledSocket, _ net.Conn) { _ = s.Conn.Close() }, nil},
+		"it is unanswered":   {func(*pooledSocket, net.Conn) {}, syscall.ECONNRESET},
+		"under TLS":          {func(s *pooledSocket, _ net.Conn) { s.Conn = tls.Client(s.Conn, nil) }, syscall.ECONNRESET},
+		"under node.Telling": {func(s *pooledSocket, _ net.Conn) { s.Conn = driver.ReportWrites(s.Conn, nil) }, syscall.ECONNRESET},
+		"it is a release":    {func(s *pooledSocket, _ net.Conn) { s.lingers.Store(true) }, nil},
+		"the program exits":  {func(s *pooledSocket, _ net.Conn) { _ = s.Conn.Close() }, nil},
 		"it is answered": {func(s *pooledSocket, server net.Conn) {
 			_, _ = server.Write([]byte("1"))
 			_, _ = s.Read(make([]byte, 1))

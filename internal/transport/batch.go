@@ -56,6 +56,7 @@ func (w *worker) enterWindowLocked() {
 		w.conn = nil
 		w.stage = stageConnecting
 	}
+	n.updateLingerLocked()
 	w.replyTimeout = n.oldConnTimeoutLocked(w.takenAt)
 	n.socketWrite.nextWriteIsBatch.Store(false) // The previous batch may have failed before its write.
 	if w.followsOthers {

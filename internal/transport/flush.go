@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
@@ -57,24 +56,7 @@ func (n *Node) beginFlush() (replied <-chan struct{}, count int) {
 		n.armTimeoutLocked(n.callDeadlineLocked(c))
 		count++
 	}
-	n.lingerForReleasesLocked()
 	return signals, count
-}
-
-// lingerForReleasesLocked spares the connection its reset if it carries a release, or is idle and about to. The Node is
-// being closed and will not repeat that release, so only the kernel can still deliver it.
-func (n *Node) lingerForReleasesLocked() {
-	if n.window.conn == nil {
-		return
-	}
-	calls := slices.Collect(n.window.calls)
-	if len(calls) == 0 {
-		calls = n.queue
-	}
-	isRelease := func(c *call) bool { return protocol.IsRelease(c.req.Op) }
-	if conn, ok := n.window.conn.Conn.(driver.Lingerer); ok && slices.ContainsFunc(calls, isRelease) {
-		conn.Linger()
-	}
 }
 
 // signalAfterReply has the reply to a call also send a signal, for which the channel must have room.

@@ -11,12 +11,21 @@ import (
 // replicated its last. The successor then has those keys, and its quarantine does not outlast a long lock. So a Node
 // remembers such releases, and makes them pending again if it finds another server (R5).
 
-// replicationTime is how long, beyond its lag, a master must go on voting until a release is taken to be on its replicas.
-const replicationTime = 10 * time.Second
+const (
+	// replicationTime is how long, beyond its lag, a master must go on voting until a release is taken to be on its
+	// replicas. Without the guard, a replaced master votes until Sentinel demotes it some 10 s later.
+	replicationTime = 30 * time.Second
 
-// recentRelease is a confirmed release that the successor of its server may lack.
+	// shortTTLWithoutGuard is the longest TTL whose release is not remembered where no quarantine waits a key out.
+	shortTTLWithoutGuard = 10 * time.Second
+)
+
+// recentRelease is a confirmed release that the successor of its server may lack. A busy Node has thousands, so it keeps
+// no whole request.
 type recentRelease struct {
-	release *pendingRelease
+	release protocol.Release
+	// minHold is set instead if the release has left a placeholder.
+	minHold *pendingRelease
 	// runID identifies the server that has confirmed the release.
 	runID       string
 	confirmedAt time.Time
@@ -32,7 +41,7 @@ func (n *Node) failoverMayUndoLocked(release *protocol.Request) bool {
 	}
 	longestShortTTL := n.MaxTTL()
 	if !n.options.Guard {
-		longestShortTTL = replicationTime // No quarantine waits a key out, so only a brief block is put up with.
+		longestShortTTL = shortTTLWithoutGuard
 	}
 	return release.TTL > longestShortTTL || protocol.HasUnknownTTL(release)
 }
@@ -46,7 +55,12 @@ func (n *Node) rememberReleaseLocked(c *call, now time.Time) {
 		n.recentReleases[0] = recentRelease{}
 		n.recentReleases = n.recentReleases[1:]
 	}
-	recent := recentRelease{release: newPendingRelease(c), runID: n.address.runID, confirmedAt: now}
+	recent := recentRelease{runID: n.address.runID, confirmedAt: now}
+	if c.req.Op == protocol.OpExpire {
+		recent.minHold = newPendingRelease(c)
+	} else {
+		recent.release = protocol.ReleaseOf(c.req) // A hand-over is repeated as a plain release (R6).
+	}
 	if conn := n.window.conn; conn != nil {
 		recent.runID = conn.runID // A Check may have reached the successor already.
 	}
@@ -63,7 +77,7 @@ func (n *Node) reviewRecentReleasesLocked() {
 	for _, recent := range n.recentReleases {
 		isReplicated := isStillMaster && now.Sub(recent.confirmedAt) > n.FailoverLag()+replicationTime
 		if recent.runID != n.address.runID {
-			n.repeatOnSuccessorLocked(recent.release, now)
+			n.repeatOnSuccessorLocked(recent, now)
 		} else if !isReplicated {
 			kept = append(kept, recent)
 		}
@@ -73,7 +87,12 @@ func (n *Node) reviewRecentReleasesLocked() {
 	}
 }
 
-func (n *Node) repeatOnSuccessorLocked(p *pendingRelease, now time.Time) {
+func (n *Node) repeatOnSuccessorLocked(recent recentRelease, now time.Time) {
+	p := recent.minHold
+	if p == nil {
+		p = &pendingRelease{req: recent.release.Request(), retryDelay: minReleaseRetryDelay}
+		protocol.MarkTTLAsUnknown(&p.req) // The successor may fail over too, so it must be remembered again.
+	}
 	if pending := n.releases.byValue[p.req.Value]; pending != nil {
 		pending.replaceExpireIfReleased(p.req.Op)
 		return

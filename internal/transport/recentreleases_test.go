@@ -11,13 +11,13 @@ func TestReleaseIsRepeatedOnTheSuccessor(t *testing.T) {
 		calm, outage string
 		wantKey      string
 	}{
-		"a long lock":          {mayFailOver, "release k mine ttl=1h", "12s", "0s", "nil"},
+		"a long lock":          {mayFailOver, "release k mine ttl=1h", "32s", "0s", "nil"},
 		"a hand-over":          {mayFailOver, "pass k mine ttl=1h", "1s", "0s", "nil"},
 		"a MinHold":            {mayFailOver, "expire k mine ttl=1h next=placeholder live=1m", "1s", "0s", "placeholder"},
 		"a slow failover":      {mayFailOver, "release k mine ttl=1h", "1s", "2m", "nil"},
 		"no guard":             {"watching maxttl=1h lag=3s", "release k mine ttl=1h", "1s", "0s", "nil"},
 		"not a short lock":     {mayFailOver, "release k mine ttl=10s", "1s", "0s", "mine"},
-		"not an old release":   {mayFailOver, "release k mine ttl=1h", "15s", "0s", "mine"},
+		"not an old release":   {mayFailOver, "release k mine ttl=1h", "35s", "0s", "mine"},
 		"not without replicas": {"guard watching maxttl=10s n=3", "release k mine ttl=1h", "1s", "0s", "mine"},
 		"the only node":        {"guard watching maxttl=10s n=1", "release k mine ttl=1h", "1s", "0s", "nil"},
 	} {

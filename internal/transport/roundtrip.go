@@ -108,6 +108,7 @@ func (w *worker) reconnect() error {
 	if !w.isActiveLocked() {
 		return nodeerror.ErrTimeout
 	}
+	n.updateLingerLocked()
 	n.timeouts.silentSince = time.Now()
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // IsSafeToRepeat reports whether a request may be sent again although it may have been executed (R6). A Force
-// names no value, so its second run could delete the lock of the next holder. The second run of a SetMaxTTL would
+// without values could, in its second run, delete the lock of the next holder. The second run of a SetMaxTTL would
 // report the new MaxTTL as the old one.
 func IsSafeToRepeat(op protocol.Op) bool { return op != protocol.OpForce && op != protocol.OpSetMaxTTL }
 

@@ -15,21 +15,19 @@ import (
 // lostKey is the key of a request that never reaches the server.
 const lostKey = "lost-on-its-way"
 
-// testResets checks that a connection which is given up ends with a reset, unless it carries the last release of its node.
+// testResets checks that a connection which is given up ends with a reset, unless it carries only a release.
 func testResets(t *testing.T, newClient func(t *testing.T, n *redlocktest.Node, dial Dial) node.Client) {
 	wait := func(*subject) {}
 	closeNode := func(s *subject) { s.Close() }
-	flush := func(s *subject) { s.Flush(s.Context()) }
 	for name, row := range map[string]struct {
 		op        node.Op
 		next      func(*subject)
 		wantReset bool
 	}{
-		"an acquire times out":           {node.Acquire, wait, true},
-		"a release times out":            {node.Release, wait, true},
-		"Close during an acquire":        {node.Acquire, closeNode, true},
-		"Close during a release":         {node.Release, closeNode, false},
-		"a release times out in a Flush": {node.Release, flush, false},
+		"an acquire times out":    {node.Acquire, wait, true},
+		"a release times out":     {node.Release, wait, false},
+		"Close during an acquire": {node.Acquire, closeNode, true},
+		"Close during a release":  {node.Release, closeNode, false},
 	} {
 		t.Run("reset/"+name, func(t *testing.T) {
 			t.Parallel()
@@ -42,6 +40,7 @@ func testResets(t *testing.T, newClient func(t *testing.T, n *redlocktest.Node, 
 			s.Redis = node.NewClient(newClient(t, s.server, dial), node.Options{Timeout: timeout})
 			defer s.Close()
 			s.awaitGrant(node.Acquire)
+			s.awaitGrant(node.Release)
 			s.send(row.op, lostKey, "lost")
 			conn := receive(s, losses)
 			row.next(s)
