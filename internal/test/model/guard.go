@@ -242,8 +242,10 @@ func (s *Server) settle(rules *node.Rules, req protocol.Settle) any {
 	case req.SurveyedMaxTTL != 0 && toMillis(req.SurveyedMaxTTL) != ep.maxTTL:
 		return resultNo
 	}
+	left := ep.admitted + ep.quarantine - s.nowMillis()
+	onlyLagIsLeft := 0 < left && left <= toMillis(rules.Lag)
 	waitForLongLocks := toMillis(req.LongLockTTL) + toMillis(rules.Lag)
-	if req.LongLockStep != protocol.WaitOutLongLocks && req.LongLockTTL != 0 {
+	if !onlyLagIsLeft && req.LongLockStep != protocol.WaitOutLongLocks && req.LongLockTTL != 0 {
 		needed := max(s.longestTTL(ep.maxTTL), toMillis(req.MinQuarantine)) + toMillis(rules.Lag)
 		isFromShorterNote := needed+toMillis(time.Minute) < ep.quarantine && ep.quarantine < waitForLongLocks
 		if ep.quarantine == waitForLongLocks || isFromShorterNote {
@@ -253,7 +255,7 @@ func (s *Server) settle(rules *node.Rules, req protocol.Settle) any {
 	if req.MaxTTL != 0 {
 		if loweredBy := ep.maxTTL - toMillis(req.MaxTTL); loweredBy > 0 {
 			s.recordTTLInUse(ep.maxTTL)
-			if req.Grace == 0 {
+			if req.Grace == 0 && !onlyLagIsLeft {
 				ep.quarantine -= loweredBy
 			}
 		}

@@ -7,7 +7,7 @@
 -- ARGV[2]     for how many ms its turn lasts from now, or 0 to end the turn
 -- ARGV[3]     this node's time in µs before the other nodes were read; see settle.lua
 -- ARGV[4]     the eviction state; see evictions.lua
--- ARGV[5]     the number of nodes
+-- ARGV[5]     the layout, which without groups is the number of nodes
 -- ARGV[6…]    for each lock: its value, and the ms that it has left, or 0 to prune it
 -- Result      1 if it is done; 0 if it is another copy's turn, or if the node votes or has lost data
 --               since the other nodes were read

@@ -45,8 +45,12 @@ local lag = proven_lag(epoch, full_lag)
 if lag < full_lag then
   shorten_quarantine(epoch, math.max(longest_unlisted_ttl(epoch.max_ttl), tonumber(ARGV[6])), full_lag, lag)
 end
+-- The next two steps cut a quarantine that is longer than the other nodes explain. But after a lowering, those
+-- report the old MaxTTL only until it has passed, which may be during the lag. So nothing is cut in that time.
+local left = epoch.admitted + epoch.quarantine - read_clock_ms()
+local only_lag_is_left = 0 < left and left <= full_lag
 local wait_for_long_locks = ARGV[10] + lag
-if step ~= 'wait' and ARGV[10] ~= '0' then
+if not only_lag_is_left and step ~= 'wait' and ARGV[10] ~= '0' then
   -- An older client copies no long locks, and makes the quarantine as long as a note. A longer note may have
   -- come since. An excess of up to a minute may instead be a failover lag that only another client knows.
   local needed = math.max(longest_unlisted_ttl(epoch.max_ttl), tonumber(ARGV[6])) + lag
@@ -63,7 +67,10 @@ if ARGV[5] ~= '0' then
     record_ttl_in_use(string.format('%.0f', epoch.max_ttl), ARGV[9])
     -- The node's own MaxTTL was a client's guess or came from an old snapshot, so the quarantine may
     -- shrink.
-    epoch.quarantine = ARGV[3] == '0' and epoch.quarantine - lowered_by or epoch.quarantine
+    local enough_others_vote = ARGV[3] == '0'
+    if enough_others_vote and not only_lag_is_left then
+      epoch.quarantine = epoch.quarantine - lowered_by
+    end
   end
   epoch.max_ttl = tonumber(ARGV[5])
   epoch.quarantine = math.max(epoch.quarantine, ARGV[6] + lag)
