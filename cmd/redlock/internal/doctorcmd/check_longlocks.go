@@ -83,5 +83,7 @@ func (r *fleetReport) checkLongLocks(fleet []*nodeReport) {
 	}
 }
 
-// persistenceAdvice says how a single node keeps its long locks.
-const persistenceAdvice = "use three nodes, or set appendonly yes and appendfsync always"
+// persistenceAdvice says how a single node keeps its long locks. It warns of a restart, because a server that starts
+// with appendonly yes ignores its snapshot, and so is empty the first time.
+const persistenceAdvice = "use three nodes, or set appendonly yes and appendfsync always without a restart, " +
+	"as in docs/operations.md#persistence"

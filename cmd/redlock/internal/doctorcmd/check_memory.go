@@ -45,6 +45,8 @@ func (n *nodeReport) evictionState() wire.EvictionState {
 // checkMemory reports a node that evicts keys, or that may soon do so.
 func (r *fleetReport) checkMemory(n *nodeReport) {
 	const evicts = "evicts keys when its memory is full (maxmemory-policy %s)"
+	// Where no quarantine follows an eviction, the new policy lets the node grant an evicted lock at once.
+	const adviceAfterEviction = "set noeviction when the locks that were held have ended"
 	switch {
 	case !n.hasEvictionPolicy():
 	case !n.mayEvict():
@@ -52,21 +54,21 @@ func (r *fleetReport) checkMemory(n *nodeReport) {
 			n.EvictionPolicy)
 	case n.guardOff && n.evictionState() == wire.HasEvicted:
 		r.markUnusable(n, evicts+", and has done so, which ends its vote with ?guard=off: "+
-			"set noeviction when the locks that were held have ended", n.EvictionPolicy)
+			adviceAfterEviction, n.EvictionPolicy)
 		return
 	case n.guardOff:
 		r.addFinding(warning, n, evicts+", and then has no vote until you set noeviction: set it now", n.EvictionPolicy)
 	case n.mayEvictRecords() && (n.usesWitness() || !strings.HasPrefix(n.EvictionPolicy, "allkeys-")):
-		r.markUnusable(n, evicts+", also those that the restart guard needs: CONFIG SET maxmemory-policy noeviction",
+		r.markUnusable(n, evicts+", also those that the restart guard needs: "+adviceAfterEviction,
 			n.EvictionPolicy)
 		return
 	case n.EvictedKeys == nil:
-		r.markUnusable(n, evicts+", and does not say when it has: CONFIG SET maxmemory-policy noeviction",
+		r.markUnusable(n, evicts+", and does not say when it has: "+adviceAfterEviction,
 			n.EvictionPolicy)
 		return
 	case n.evictionState() == wire.HasEvicted:
 		r.markUnusable(n, evicts+", and has done so, which ends its vote under the witness guard: "+
-			"set noeviction when the locks that were held have ended", n.EvictionPolicy)
+			adviceAfterEviction, n.EvictionPolicy)
 		return
 	case n.usesWitness():
 		r.addFinding(warning, n, evicts+", and then has no vote until you set noeviction: set it now", n.EvictionPolicy)

@@ -73,6 +73,11 @@ func (c *Command) warnOfUnreleased(lockers *groups.Groups, unreleased []string, 
 		advice = "free each with a command like "
 	}
 	advice += c.Advise("unlock") + keyspace.PrefixFlag(c.Prefix) + keyspace.NameArgument(unreleased[0])
+	condition := "unless another client has taken over"
+	if c.Shared {
+		// A forced unlock deletes all readers, also those that have held the lock beside this one.
+		condition = "only if no other client holds or shares the lock"
+	}
 	chans.TrySend(notices, fmt.Sprintf("%s may stay taken for up to %v, because too few nodes have confirmed the release; "+
-		"when they are back, and unless another client has taken over, %s", quoteNames(unreleased), c.TTL, advice))
+		"when they are back, and %s, %s", quoteNames(unreleased), c.TTL, condition, advice))
 }
