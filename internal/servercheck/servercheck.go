@@ -207,15 +207,16 @@ func (d Description) CheckEvictionsDetectable() error {
 	sparesRecords := strings.HasPrefix(d.EvictionPolicy, "volatile-")
 	// With a witness no quarantine follows an eviction, so the node would vote again without its counters.
 	catchesUp := strings.HasPrefix(d.EvictionPolicy, "allkeys-") && !d.NeedsWitness
+	const advice = "set noeviction when the locks that were held have ended"
 	switch {
 	case d.EvictionPolicy == "":
 		return nil
 	case !sparesRecords && !catchesUp:
 		return nodeerror.UnsafeServer(fmt.Sprintf("the node evicts keys of any kind when its memory is full (maxmemory-policy %s), "+
-			"also those that the restart guard needs", d.EvictionPolicy), "set noeviction")
+			"also those that the restart guard needs", d.EvictionPolicy), advice)
 	case d.EvictedKeys == "":
 		return nodeerror.UnsafeServer(fmt.Sprintf("the node evicts keys when its memory is full (maxmemory-policy %s), "+
-			"and does not say when it has (no evicted_keys in INFO)", d.EvictionPolicy), "set noeviction")
+			"and does not say when it has (no evicted_keys in INFO)", d.EvictionPolicy), advice)
 	}
 	return nil
 }
