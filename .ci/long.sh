@@ -50,6 +50,7 @@ test_in_real_time() {
 		case $pkg in
 		./chaos) long_step "$pkg in real time" long_test "$pkg" -skip "$computing_chaos_tests" ;;
 		./chaos/controls) ;; # This package runs alone, in the end.
+		./chaos/docker) long_step "$pkg" long_test "$pkg" -exec "${as_root[*]:+sudo -E}" ;; # Dropping packets takes root.
 		./redlock) long_step "$pkg" long_test "$pkg" -skip '^TestTable$' ;;
 		./internal/test/maintenance) long_step "$pkg" long_test "$pkg" -parallel 6 ;;
 		*) long_step "$pkg" long_test "$pkg" ;;
