@@ -71,16 +71,23 @@ func withChosenFaults(p fault.Plan, kinds []fault.Kind) fault.Plan {
 	return p
 }
 
-func simPlan(seed uint64, _ Config) fault.Plan { return sim.Plan(seed) }
+// simPlan returns the plan of the tier sim for a seed. Only a SwarmPlan stays valid with other work or faults.
+func simPlan(seed uint64, cfg Config) fault.Plan {
+	if cfg.Work != "" || len(cfg.Faults) > 0 {
+		return sim.SwarmPlan(string(Sim), seed)
+	}
+	return sim.Plan(seed)
+}
 
 // stackPlan returns the plan of the tier stack for a seed. If cfg.Work asks for elections, that is always a plan with
-// elections. Otherwise sim.StackPlan chooses, but its plans with elections are replaced if cfg.Faults is set.
+// elections. Otherwise sim.StackPlan chooses. But other faults need a SwarmPlan, and so does other work unless the
+// plan has elections.
 func stackPlan(seed uint64, cfg Config) fault.Plan {
 	if cfg.Work == fault.LeaderWork {
 		return sim.HostedPlan(seed)
 	}
 	p := sim.StackPlan(seed)
-	if p.Work == fault.LeaderWork && len(cfg.Faults) > 0 {
+	if len(cfg.Faults) > 0 || cfg.Work != "" && p.Work != fault.LeaderWork {
 		return sim.SwarmPlan(string(Stack), seed)
 	}
 	return p

@@ -174,6 +174,9 @@ func (r run) recoveredBy(rec history.Record, kind fault.Kind) time.Duration {
 	case kind == fault.Backup && !r.plan.Forgets(kind):
 		// Such a backup has no lasting effect.
 		return rec.Return
+	case kind == fault.Pause && r.hasOnlyShortStalls():
+		// No request is given up in such a stall, so no key has to expire.
+		return at - r.keyLife
 	case kind == fault.Jump:
 		// Keys and quarantines end by the node's clock, so no bound holds once that clock has jumped.
 		return never

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
@@ -12,7 +13,7 @@ import (
 
 // judgeNames checks the progress that every lock implementation must make: while a majority of the nodes is healthy, a
 // free name that clients want is granted to one of them within stage.Soon. A fault of any client counts as an outage of
-// all nodes.
+// all nodes, unless it is part of a two-sided partition.
 func (r run) judgeNames(calls []history.Record) (found findings) {
 	unavailable := r.waitsForSilentNodes()
 	for rec, f := range r.faults {
@@ -23,10 +24,17 @@ func (r run) judgeNames(calls []history.Record) (found findings) {
 		unavailable.add(nodes, interval{rec.Call, r.recoveredBy(rec, f.Kind)})
 	}
 	healthy := r.tooLong(unavailable.majority())
+	if r.isPartitionedInTwo() {
+		healthy = []interval{{0, never}}
+	}
 	for _, ofName := range byName(calls) {
 		r.findIdleTimes(ofName, healthy, &found)
 	}
 	return found
+}
+
+func (r run) isPartitionedInTwo() bool {
+	return r.isSimulation() && r.plan.TTL == 10*time.Second && r.plan.Eager && fault.HasOnly(r.plan, fault.Part)
 }
 
 // retryPause returns the longest pause between two tries in which a client still counts as wanting the name.

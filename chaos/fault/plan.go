@@ -147,6 +147,11 @@ func Has(p Plan, kinds ...Kind) bool {
 	return slices.ContainsFunc(p.Faults, func(f Fault) bool { return slices.Contains(kinds, f.Kind) })
 }
 
+// HasOnly says whether a plan has no fault of another kind than these.
+func HasOnly(p Plan, kinds ...Kind) bool {
+	return !slices.ContainsFunc(p.Faults, func(f Fault) bool { return !slices.Contains(kinds, f.Kind) })
+}
+
 // ClaimsRoutine reports whether the loss of a held lock is a violation even during the faults of the plan.
 func (p Plan) ClaimsRoutine() bool { return p.Routine || p.Work == MaintenanceWork }
 

@@ -81,6 +81,12 @@ func (w *world) recordObjections(state redlock.State) {
 // A released lease is sure not to reappear only if nodes lose their data one at a time while the others are healthy,
 // and clients reconnect to each node before the next one fails.
 func mayUndoReleases(p fault.Plan) bool {
+	if fault.HasOnly(p, fault.KillKeep, fault.Slow) && !p.LosesData(fault.KillKeep) {
+		return false // The nodes restart with all their tombstones.
+	}
+	if len(p.Faults) == 1 && fault.Has(p, fault.Failover, fault.EndpointFailover) {
+		return false // All Lockers go on running, and repeat their releases at the successor.
+	}
 	var losses []fault.Fault
 	mayMissRelease := false
 	for _, f := range p.Faults {

@@ -42,6 +42,9 @@ type batch struct {
 	isHeldUp bool
 }
 
+// resumeTicks is the number of ticks within which a master serves the connections that have waited during its pause.
+const resumeTicks = 4096
+
 type outcome struct {
 	answers []node.Result
 	err     error
@@ -92,7 +95,7 @@ func (b *batch) arrive() {
 	case m.stopped:
 		// When the master resumes, it serves its connections in random order.
 		m.onResume = append(m.onResume, func() {
-			delay := int64(mix(b.draw, uint64(b.network.now()))%4096) * tickPeriod
+			delay := int64(mix(b.draw, uint64(b.network.now()))%resumeTicks) * tickPeriod
 			b.schedule(b.network.now()+delay, b.draw, b.arrive)
 		})
 	default:

@@ -88,7 +88,10 @@ func (c *conn) begin(ctx context.Context, commands [][]any, mayWriteSlowly bool)
 		link: l, conn: c, commands: slices.Clone(commands), deadline: n.now() + int64(n.nodeTimeout),
 		written: make(chan bool, 1), done: make(chan outcome, 1), recalled: new(false),
 	}
-	if at, ok := ctx.Deadline(); ok {
+	if at, ok := ctx.Deadline(); ok && n.plan.DefaultTimeout && n.plan.Routine {
+		// The batch keeps its connection in a stall. Otherwise its lost reply would excuse a key that stays.
+		b.deadline = int64(at.Sub(n.start))
+	} else if ok {
 		b.deadline = min(b.deadline, int64(at.Sub(n.start)))
 	}
 	l.inFlight = append(l.inFlight, b)

@@ -22,15 +22,22 @@ func Kinds(tier string) []fault.Kind {
 	return slices.DeleteFunc(kinds, func(k fault.Kind) bool { return k.Hosted() || k == fault.Evict })
 }
 
-// Plan makes the plan of a seed for the tier sim.
-func Plan(seed uint64) fault.Plan { return SwarmPlan("sim", seed) }
+// Plan makes the plan of a seed for the tier sim: now and then that of one incident, and otherwise a SwarmPlan.
+func Plan(seed uint64) fault.Plan { return incidentOrSwarmPlan("sim", seed) }
 
-// StackPlan makes the plan of a seed for the tier stack: now and then a HostedPlan, and otherwise a SwarmPlan.
+// StackPlan makes the plan of a seed for the tier stack: now and then a HostedPlan, and otherwise as Plan does.
 func StackPlan(seed uint64) fault.Plan {
 	if stage.DrawsHostedPlan(seed) {
 		return HostedPlan(seed)
 	}
-	return SwarmPlan("stack", seed)
+	return incidentOrSwarmPlan("stack", seed)
+}
+
+func incidentOrSwarmPlan(tier string, seed uint64) fault.Plan {
+	if drawsIncident(seed) {
+		return incidentPlan(tier, seed)
+	}
+	return SwarmPlan(tier, seed)
 }
 
 // HostedPlan makes the plan of a seed for the tier stack in which leaders are elected on hosted endpoints. The TTL is
@@ -46,13 +53,17 @@ type draft struct {
 	fault.Dice
 }
 
+func newDraft(tier string, seed uint64) *draft {
+	return &draft{Dice: fault.NewDice(seed, 2), Plan: fault.Plan{Tier: tier, Seed: seed, Drift: 0.01, Guard: true, Fencing: true}}
+}
+
 // SwarmPlan makes a plan for the tier sim or stack from a random subset of what the suite offers: a workload, some
 // features, a length of locks, settings of the nodes, and some episodes of faults.
 //
 // Leaving things out matters as much as combining them. A holder that dies blocks its name, and a lossy network
 // excuses any delay, so a plan with everything would show little.
 func SwarmPlan(tier string, seed uint64) fault.Plan {
-	d := &draft{Dice: fault.NewDice(seed, 2), Plan: fault.Plan{Tier: tier, Seed: seed, Drift: 0.01, Guard: true, Fencing: true}}
+	d := newDraft(tier, seed)
 	d.drawFleet()
 	if d.OneIn(3) {
 		d.drawCrowd()

@@ -13,6 +13,8 @@ type subscription struct {
 	*link
 	// isClosed is true once Subscribe has returned.
 	isClosed bool
+	// isCloseUnread is true while a master that was paused has not yet read the end of the connection.
+	isCloseUnread bool
 	// lastArrival is when the newest message reaches the client. The next message must arrive later.
 	lastArrival int64
 	// published counts the messages that the master has sent.
@@ -36,6 +38,9 @@ func (l *link) Subscribe(ctx context.Context, channel string, timeout time.Durat
 		l.network.mu.Lock()
 		defer l.network.mu.Unlock()
 		sub.isClosed = true
+		if l.master.stopped {
+			sub.closeAfterPause()
+		}
 		if l.master.subscriptions[channel] == sub && !sub.seemsOpen(l.master) {
 			delete(l.master.subscriptions, channel)
 		}
@@ -57,10 +62,22 @@ func (l *link) Subscribe(ctx context.Context, channel string, timeout time.Durat
 	}
 }
 
+// closeAfterPause lets a paused master notice the end of the subscription only after the requests that wait for it.
+func (sub *subscription) closeAfterPause() {
+	sub.isCloseUnread = true
+	sub.mayLeaveKeys = true // A closing Locker cannot release a key if it has missed the message about its hand-over.
+	sub.master.onResume = append(sub.master.onResume, func() {
+		sub.schedule(sub.network.now()+resumeTicks*tickPeriod, 0, func() { sub.isCloseUnread = false })
+	})
+}
+
 // seemsOpen reports whether a master cannot notice the end of the subscription, because nothing from the client reaches
 // it. The master then still counts the client as a subscriber, and hands locks over to it. Only plans with Leases or
-// Features model this, so that saved plans keep their histories.
+// Features model this for partitions, so that saved plans keep their histories.
 func (sub *subscription) seemsOpen(m *master) bool {
+	if sub.isCloseUnread {
+		return true
+	}
 	return (sub.network.plan.Leases || len(sub.network.plan.Features) > 0) && sub.dropsRequests(m)
 }
 

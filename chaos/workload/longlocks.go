@@ -29,6 +29,10 @@ func (c *Client) lengthen(round *roundPlan) {
 		// The hold is long enough for other clients to queue up. It is short enough that a waiter that has been cut off
 		// gets its turn before its queue entry expires.
 		round.hold = c.Dice.Between(c.TTL/25, c.TTL/10)
+		if c.Routine && c.oneIn(2) {
+			// No lease is granted during a quarantine. So only one that outlasts it can be released during the catch-up.
+			round.hold = c.Dice.Between(c.TTL*11/10, c.TTL*13/10)
+		}
 		return
 	}
 	mayGrow := round.Mode == history.Exclusive && round.Way == Plain && len(round.With) == 0

@@ -97,7 +97,7 @@ type Client struct {
 	Cancels bool
 	// Permits is the size of each semaphore. Zero means the constant Permits.
 	Permits int
-	// Eager omits the pause after a release.
+	// Eager omits the pause after a release, and makes a Rival try several times in a row.
 	Eager    bool
 	Features Rarities
 	Locker   Locker
@@ -176,6 +176,9 @@ func (c *Client) round(ctx context.Context) (held bool) {
 	case Rival:
 		c.takePrivateName(ctx)
 		c.tryKeptName(ctx)
+		for c.Eager && ctx.Err() == nil && !c.oneIn(8) {
+			c.tryKeptName(ctx)
+		}
 		return false
 	case Nest:
 		return c.nest(ctx)
