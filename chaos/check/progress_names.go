@@ -13,7 +13,7 @@ import (
 
 // judgeNames checks the progress that every lock implementation must make: while a majority of the nodes is healthy, a
 // free name that clients want is granted to one of them within stage.Soon. A fault of any client counts as an outage of
-// all nodes, unless it is part of a two-sided partition.
+// all nodes, unless waitersKeepMajorities is true.
 func (r run) judgeNames(calls []history.Record) (found findings) {
 	unavailable := r.waitsForSilentNodes()
 	for rec, f := range r.faults {
@@ -24,7 +24,7 @@ func (r run) judgeNames(calls []history.Record) (found findings) {
 		unavailable.add(nodes, interval{rec.Call, r.recoveredBy(rec, f.Kind)})
 	}
 	healthy := r.tooLong(unavailable.majority())
-	if r.isPartitionedInTwo() {
+	if r.waitersKeepMajorities() {
 		healthy = []interval{{0, never}}
 	}
 	for _, ofName := range byName(calls) {
@@ -33,8 +33,19 @@ func (r run) judgeNames(calls []history.Record) (found findings) {
 	return found
 }
 
-func (r run) isPartitionedInTwo() bool {
-	return r.isSimulation() && r.plan.TTL == 10*time.Second && r.plan.Eager && fault.HasOnly(r.plan, fault.Part)
+// waitersKeepMajorities says whether clients wait for busy locks, and the only faults part each process once from a
+// minority of the nodes. A key that one process cannot release then excuses nothing, since the others can (R13).
+func (r run) waitersKeepMajorities() bool {
+	isParted := make(map[int]bool)
+	for _, f := range r.faults {
+		process := (f.Client - 1) / max(1, r.plan.Share)
+		if f.Kind != fault.Part || 2*len(f.Nodes) >= r.plan.Nodes || isParted[process] {
+			return false
+		}
+		isParted[process] = true
+	}
+	waitForBusyLocks := r.plan.Eager && r.plan.Work == "" && len(r.plan.Features) == 0
+	return r.isSimulation() && waitForBusyLocks && stage.Soon(r.plan) > stage.Settling
 }
 
 // retryPause returns the longest pause between two tries in which a client still counts as wanting the name.

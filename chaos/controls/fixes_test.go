@@ -17,8 +17,8 @@ const (
 	// timePerFix is how long random plans may search for one flaw, with one core for each simulated tier.
 	timePerFix = 2 * time.Minute
 	// fixCount is how many undoneFixes there are, and minFound is how many of them the plans must find.
-	fixCount = 15
-	minFound = 12
+	fixCount = 20
+	minFound = 17
 )
 
 // undoneFixes returns controls that each undo a bug fix in the library. A simulation can reveal each of these flaws.
@@ -51,6 +51,18 @@ func undoneFixes() []Control {
 			replace("internal/waiting/fairpermits.go", "return c.Fair && c.Kind == Single && c.Topics[0].Slots > 1", "return false")),
 		undo("sets break no ties",
 			replace("internal/acquire/set.go", "c.tryOrWait(attempt)", "c.wait(attempt)")),
+		undo("a stall strands a hand-over",
+			replace("internal/transport/listen.go", "n.options.StallTimeout/2, ", ""),
+			replace("internal/waiting/poll.go", "a.forgetEntriesWithoutGrants()", "a.forgetDepartedUpTo(a.now().Add(-a.machine.cfg.Heartbeat))")),
+		undo("two sides block each other",
+			replace("internal/subscriptions/routing.go", "m.releaseRelayed(message)", "")),
+		undo("tries keep a repair away",
+			replace("internal/held/repair.go", "bid.OnRepairBlocked = l.scheduleRepairLocked", "")),
+		undo("a catch-up undoes a release",
+			replace("internal/wire/lua/copylong.lua", "not has_ended(KEYS[i], value)", "true"),
+			replace("internal/test/model/longlocks.go", "!s.hasEnded(rules, lock.Entry)", "true")),
+		undo("a failover undoes a release",
+			replace("internal/transport/release.go", "n.rememberReleaseLocked(c, now)", "")),
 	)
 }
 

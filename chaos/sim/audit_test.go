@@ -42,7 +42,7 @@ func TestAuditExcusesReleasesThatAllNodesLost(t *testing.T) {
 func TestManyLeasePlansUndoNoRelease(t *testing.T) {
 	var all, strict, strictWithBackups int
 	for seed := range uint64(1000) {
-		p := Plan(seed)
+		p := SwarmPlan("sim", seed)
 		if !p.Leases {
 			continue
 		}
