@@ -84,7 +84,8 @@ func mayUndoReleases(p fault.Plan) bool {
 	if fault.HasOnly(p, fault.KillKeep, fault.Slow) && !p.LosesData(fault.KillKeep) {
 		return false // The nodes restart with all their tombstones.
 	}
-	if len(p.Faults) == 1 && fault.Has(p, fault.Failover, fault.EndpointFailover) {
+	isExpectedFailover := fault.Has(p, fault.Failover) || p.Nodes == 1 && fault.Has(p, fault.EndpointFailover)
+	if len(p.Faults) == 1 && isExpectedFailover {
 		return false // All Lockers go on running, and repeat their releases at the successor.
 	}
 	var losses []fault.Fault

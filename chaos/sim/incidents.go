@@ -107,11 +107,13 @@ func (d *draft) releaseInCatchUp() {
 // releaseInFailover replaces all masters, which for a while go on confirming releases that their successors lack.
 func (d *draft) releaseInFailover() {
 	d.drawLeases(4)
-	f := fault.Fault{At: d.Between(d.TTL/10, d.TTL/2), For: d.Between(d.TTL/20, d.TTL/4), Kind: fault.Failover, Nodes: fault.Sorted(d.Order(d.Nodes))}
+	f := fault.Fault{At: d.Between(d.TTL/10, d.TTL/2), For: d.Between(d.TTL/20, d.TTL/4), Kind: fault.Failover}
 	if d.Tier == "stack" {
+		d.Nodes = 1 // Embedded nodes show no replica, so clients expect a failover only of a single one.
 		f.Kind = fault.EndpointFailover
 		f.By = d.Between(d.TTL/50, d.TTL/10)
 	}
+	f.Nodes = fault.Sorted(d.Order(d.Nodes))
 	d.addFaults(f)
 	d.Duration = f.At + 2*d.TTL
 }
