@@ -7,8 +7,11 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
+// seedsPerIncident is a prime, so that it is independent of other choices that use a remainder of the seed.
+const seedsPerIncident = 11
+
 // drawsIncident reports whether a seed gives an incidentPlan.
-func drawsIncident(seed uint64) bool { return seed%11 == 7 }
+func drawsIncident(seed uint64) bool { return seed%seedsPerIncident == 7 }
 
 // incidentPlan makes a plan in which one kind of fault meets the work that it is most likely to harm.
 //
@@ -21,7 +24,10 @@ func incidentPlan(tier string, seed uint64) fault.Plan {
 	d.Calm = true
 	d.DefaultTimeout = tier == "sim"
 	d.setTTL(10 * time.Second)
-	fault.Pick(d.Dice, d.giveUpInStalls, d.partitionInTwo, d.restartAmongTries, d.releaseInCatchUp, d.releaseInFailover)()
+	incidents := []func(){d.giveUpInStalls, d.partitionInTwo, d.restartAmongTries, d.releaseInCatchUp, d.releaseInFailover}
+	// The incidents take turns, so that even a short run has each.
+	turn := seed / seedsPerIncident % uint64(len(incidents))
+	incidents[turn]()
 	return d.Plan
 }
 
