@@ -8,7 +8,7 @@ import (
 
 // Release releases the lock that has this name and value, for a program that has stored the two in place of
 // the [Lock]. It deletes nothing of another holder, so it can be repeated. See [Locker.Extend] for the values
-// that it takes.
+// that it takes. The Locker may repeat the release later, as after a failover, so no other lock may reuse the value.
 //
 // Release waits for the nodes as [Lock.Unlock] does, works even if ctx has ended, and wakes the waiters. If
 // a Lock of this Locker still has the value, that Lock ends with all its handles, as after their Unlock. A Lock of

@@ -45,7 +45,8 @@ func (r run) waitersKeepMajorities() bool {
 		isParted[process] = true
 	}
 	waitForBusyLocks := r.plan.Eager && r.plan.Work == "" && len(r.plan.Features) == 0
-	return r.isSimulation() && waitForBusyLocks && stage.Soon(r.plan) > stage.Settling
+	leavesTimeToRelay := stage.Soon(r.plan) > stage.Settling
+	return r.isSimulation() && waitForBusyLocks && leavesTimeToRelay
 }
 
 // retryPause returns the longest pause between two tries in which a client still counts as wanting the name.

@@ -29,6 +29,9 @@ func (b *Bid) RepairsAny() bool {
 // RepairMetNewHolder reports whether a value that has blocked a repair is on a majority. It is then no passing try, and
 // the lock is lost.
 func (b *Bid) RepairMetNewHolder() bool {
+	if b.OnRepairBlocked == nil {
+		return false
+	}
 	replies := b.Tally().Replies
 	for _, blocked := range replies {
 		hasSameHolder := func(reply *node.Reply) bool { return reply.Holder == blocked.Holder }

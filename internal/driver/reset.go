@@ -39,10 +39,20 @@ type resettingConn struct{ net.Conn }
 
 func (c resettingConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	c.resetIfTimedOut(err)
+	return n, err
+}
+
+func (c resettingConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	c.resetIfTimedOut(err)
+	return n, err
+}
+
+func (c resettingConn) resetIfTimedOut(err error) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		ResetOnClose(c.Conn)
 	}
-	return n, err
 }
 
 // resettingSocket still exposes the socket, which go-redis inspects before it reuses an idle connection.

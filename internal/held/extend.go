@@ -128,6 +128,7 @@ func (l *Lock) mayRepairLocked(now time.Time) bool {
 // applyExtension updates the lock with the outcome of an extension or renewal. It returns true if the lock is
 // extended or is known to be lost. It returns false if the nodes should be asked again.
 func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive bool) {
+	metNewHolder := bid.RepairMetNewHolder()
 	l.mu.Lock()
 	isRenewal := l.renewalInFlight == bid || l.short.inFlight == bid
 	if l.renewalInFlight == bid {
@@ -142,12 +143,15 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 	ended := l.state.ended()
 	previousFailed := l.failedBid != nil
 	outcome := l.recordExtensionLocked(bid)
+	if metNewHolder {
+		outcome = quorum.Held
+	}
+	if outcome == quorum.Held {
+		l.isManagedByValue = false // No other Locker can extend a value that the nodes have lost.
+	}
 	isAboutToExpire := outcome == quorum.NoQuorum && !ended && l.isAboutToExpireLocked()
 	l.mu.Unlock()
 
-	if outcome == quorum.NoQuorum && bid.RepairMetNewHolder() {
-		outcome = quorum.Held
-	}
 	if !ended {
 		l.emitRenewal(ctx, bid, previousFailed)
 	}
@@ -182,9 +186,6 @@ func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 	outcome := bid.OutcomeLocked()
 	if outcome == quorum.Won && !bid.WithinQuarantine(now) {
 		outcome = quorum.Late
-	}
-	if outcome == quorum.Held {
-		l.isManagedByValue = false // No other Locker can extend a value that the nodes have lost.
 	}
 	if outcome != quorum.Won {
 		l.failedBid = bid

@@ -14,7 +14,8 @@ func (n *Node) updateLingerLocked() {
 	if conn == nil {
 		return
 	}
-	// twemproxy keeps a socket until all its requests are answered, so repeated releases would use up its sockets.
+	// twemproxy keeps a socket until all its requests are answered, so repeated releases would use up its sockets. A Node
+	// that is closed repeats none.
 	mayLinger := n.closed || n.Placement() == keyspace.OneServer
 	if lingerer, ok := conn.Conn.(driver.Lingerer); ok {
 		lingerer.Linger(mayLinger && n.window.isWorthDeliveringLate())
@@ -24,7 +25,7 @@ func (n *Node) updateLingerLocked() {
 func (win *window) isWorthDeliveringLate() bool {
 	hasRelease := false
 	for c := range win.calls {
-		if c.maySetKey() || !wire.IsSafeToRepeat(c.req.Op) {
+		if c.takesOrExtends() || !wire.IsSafeToRepeat(c.req.Op) {
 			return false
 		}
 		hasRelease = hasRelease || protocol.IsRelease(c.req.Op)

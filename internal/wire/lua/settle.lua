@@ -45,7 +45,7 @@ local lag = proven_lag(epoch, full_lag)
 if lag < full_lag then
   shorten_quarantine(epoch, math.max(longest_unlisted_ttl(epoch.max_ttl), tonumber(ARGV[6])), full_lag, lag)
 end
--- The next two steps cut a quarantine that is longer than the other nodes explain. But after a lowering, those
+-- The next two rules cut a quarantine that is longer than the other nodes explain. But after a lowering, those
 -- report the old MaxTTL only until it has passed, which may be during the lag. So nothing is cut in that time.
 local left = epoch.admitted + epoch.quarantine - read_clock_ms()
 local only_lag_is_left = 0 < left and left <= full_lag
