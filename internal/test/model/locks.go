@@ -126,10 +126,7 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 		s.set(req.Key, req.Value, req.TTL)
 	}
 	if rules.Fencing {
-		if forReader && !found { // Writers may have come since this reader got its token.
-			s.raiseCounterTo(req.Key, s.Counter(req.Key)+1)
-		}
-		s.raiseCounterTo(req.Key, req.Token)
+		s.storeToken(req, forReader && !found)
 	}
 	if abstention != nil {
 		return abstention
@@ -140,6 +137,14 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 	delete(s.queueWithLapsed(keyspace.Queue(req.Key)).agents, expectedRepair)
 	s.Seen.Repaired++
 	return resultRepaired
+}
+
+// storeToken raises the counter to the token of an extension.
+func (s *Server) storeToken(req protocol.Extend, isFirstReader bool) {
+	if isFirstReader { // Writers may have come since this reader got its token.
+		s.raiseCounterTo(req.Key, s.Counter(req.Key)+1)
+	}
+	s.raiseCounterTo(req.Key, req.Token)
 }
 
 // replacementKey returns the key that records by which value a Resume has replaced this one.
