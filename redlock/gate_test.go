@@ -225,7 +225,7 @@ func TestTryBesideAWokenCrowd(t *testing.T) {
 	})
 }
 
-// ForceUnlock waits for a slow node too, and is not sent long after its caller has gone.
+// ForceUnlock waits for a slow node too, and deletes nothing if its caller has gone before that has answered.
 func TestCrowdOfForceUnlocks(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	scripted(3).play(t, func(c *client) {
@@ -236,7 +236,7 @@ func TestCrowdOfForceUnlocks(t *testing.T) {
 		c.is(c.ForceUnlock(c.ending(50*ms), "crowd/999"), expired)
 		done()
 		time.Sleep(500 * ms)
-		c.same("keys", c.embedded.Keys("crowd/*"), "map[crowd/999:[2]]")
+		c.same("keys", c.embedded.Keys("crowd/*"), "map[crowd/999:[0 1 2]]")
 	})
 }
 

@@ -41,7 +41,9 @@ var reasons = []struct {
 	fits func(w *world, a *answer) bool
 }{
 	{redlock.ErrHeld, func(w *world, a *answer) bool {
-		return a.part || a.others || a.took < time.Second || a.begun&robs != 0 || w.bad || len(w.detached) > 0 || w.is&kept != 0
+		// A lease leaves its keys, which outlive it by the allowance for drift.
+		hasJustLapsed := w.lapsed() && time.Since(w.h.one.Until()) < ttl/50
+		return hasJustLapsed || a.part || a.others || a.took < time.Second || a.begun&robs != 0 || w.bad || len(w.detached) > 0 || w.is&kept != 0
 	}},
 	{redlock.ErrNoQuorum, func(w *world, a *answer) bool {
 		// A renewal holds the first call back for a round trip. So may Close's release of another lock of a set.
