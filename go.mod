@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/alecthomas/kong v1.17.0
 	github.com/alicebob/miniredis/v2 v2.40.0
-	github.com/redis/go-redis/v9 v9.16.0
+	github.com/redis/go-redis/v9 v9.17.3
 	github.com/yuin/gopher-lua v1.1.1
 	golang.org/x/term v0.46.0
 	gopkg.in/yaml.v3 v3.0.1
