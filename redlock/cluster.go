@@ -60,6 +60,9 @@ func NewCluster(client *redis.ClusterClient, clusterOptions ClusterOptions, opts
 // newOnWholeCluster makes a best-effort Locker whose only node is a cluster. faults are those of the options.
 func newOnWholeCluster(client redis.UniversalClient, clusterOptions ClusterOptions, s settings.Locker, faults []error) (*Locker, error) {
 	faults = append(faults, checkClusterClient(goredis.Unwrap(client).(*redis.ClusterClient))...)
+	if s.SkipsHooks {
+		faults = append(faults, errHooksUnavoidable)
+	}
 	if clusterOptions.Voters != 0 || s.Group.Count > 1 {
 		faults = append(faults, errors.New("with best effort a cluster is one node, and its keys are the plain names: "+
 			"leave out Voters and groups"))
@@ -89,7 +92,8 @@ func newWithVoters(client *redis.ClusterClient, clusterOptions ClusterOptions, s
 	servers := cluster.FromOptions(client.Options(), s.NodeTimeout)
 	return newLockerWithOwnClients(s, len(voters), func(i int, options node.Options) (*node.Redis, io.Closer) {
 		slotClient, slot := servers.NewVoter(voters[i])
-		return node.NewClient(goredis.NewInSlot(slotClient, slot, s.NodeTimeout), options), slotClient
+		config := goredis.Config{Timeout: s.NodeTimeout, HashSlot: slot, SkipsHooks: s.SkipsHooks, HasOwnDialer: true}
+		return node.NewClient(goredis.NewWith(slotClient, config), options), slotClient
 	})
 }
 

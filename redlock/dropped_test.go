@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 	"github.com/quorumlock/redlock/multilock"
 	. "github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -262,7 +263,7 @@ func TestCallKeepsItsLockerOpen(t *testing.T) {
 func TestClosedFailoverClientKeepsItsConnection(t *testing.T) {
 	scripted(1).play(t, func(c *client) {
 		u := c.unclosed()
-		u.programs[0].Options().Addr = "FailoverClient"
+		u.programs[0].Options().Addr = userclient.FailoverAddr
 		l := u.newLocker(WithoutRestartGuard())
 		defer l.Close()
 		c.ok(l.Do(background, "x", doNothing))

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,12 +54,19 @@ var errNoClients = errors.New("no nodes: give at least one client (five are usua
 
 // New makes a Locker from go-redis clients, each connected to one independent master. It accepts a
 // redis.Client, which may use Sentinel, TLS or hooks. A ClusterClient belongs in [NewUniversal]: New takes
-// it as one node, and only with [WithBestEffort], or [WithoutRestartGuard] and [WithoutFencing]. An AutoPipeliner, or
-// a struct of yours around a client, counts as the client in it: see [node.Unwrap].
+// it as one node, and only with [WithBestEffort], or [WithoutRestartGuard] and [WithoutFencing].
 //
 // The caller keeps ownership of the clients: the Locker does not change them, and [Locker.Close]
-// leaves them open. The Locker does not use their pools. It makes its own connection to each node
-// with the client's options, and a second connection for messages while a call waits.
+// leaves them open. The Locker does not use the pool of a redis.Client. It makes its own connection to each
+// node with the client's options, and a second connection for messages while a call waits.
+//
+// Add hooks before New, since later ones do not run. They see the Locker's dials, and its requests as pipelines
+// without a caller's context, but not its periodic check of the nodes. A prefix that they put before every key
+// acts as a namespace. With a hook for tracing, use [WithoutHooks].
+//
+// A struct of yours around a client, or an AutoPipeliner, is accepted if the client in it is: see [node.Unwrap].
+// Everything then goes through its pool and its hooks. As with redsync, a full pool can cost a lock, and waiting
+// calls retry instead of being woken. New logs a warning about that.
 //
 // Close the Locker before its clients. A node whose client is closed grants and renews no lock. As
 // soon as the Locker holds nothing, it stops checking that node and drops its connections. Behind
@@ -87,18 +95,31 @@ func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 		faults = append(faults, errNoClients)
 	}
 	faults = append(faults, s.CheckNodeNames(len(clients))...)
+	var firstWarning string
 	for i, client := range clients {
-		if err := checkClientType(&s, client); err != nil {
+		var warning string
+		err := checkClientType(&s, client)
+		if err == nil {
+			warning, err = checkHooks(&s, client)
+		}
+		if err != nil {
 			faults = append(faults, fmt.Errorf("node %d: %w", i+1, err))
 		}
+		firstWarning = cmp.Or(firstWarning, warning)
 	}
 	if err := errs.Config(faults); err != nil {
 		return nil, err
 	}
-	return newLocker(s, len(clients), func(i int, options node.Options) (*node.Redis, node.Node) {
-		n := node.New(clients[i], options)
+	l, err := newLocker(s, len(clients), func(i int, options node.Options) (*node.Redis, node.Node) {
+		n := nodeOfClient(&s, clients[i], options)
 		return n, n
 	})
+	if err == nil && firstWarning != "" {
+		events := &l.group().Settings.Events
+		events.Logger.Warn(firstWarning)
+		events.FlushLog()
+	}
+	return l, err
 }
 
 // NewClients is like [New], for a client library other than go-redis: see [node.Client]. Unlike the

@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9/auth"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
@@ -24,7 +25,7 @@ func TestEachKindOfClientLeavesRetriesAndTimeOutsToTheLibrary(t *testing.T) {
 	const timeout = time.Second
 	const tuning = "?max_retries=5&read_timeout=1m&write_timeout=1m&protocol=3&pool_size=50"
 	for text, wantAddr := range map[string]string{
-		"redis://h:1": "h:1", "redis+sentinel://h:1/m": failoverClientAddr, "redis+cluster://h:1": "h:1/slot-5397",
+		"redis://h:1": "h:1", "redis+sentinel://h:1/m": userclient.FailoverAddr, "redis+cluster://h:1": "h:1/slot-5397",
 	} {
 		a := Fleets([]*Address{mustParse(t, text+tuning)})[0][0]
 		forLocker := a.NewLockerClient(timeout)

@@ -11,12 +11,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
-
-// failoverClientAddr is the address that go-redis gives to a client that follows a Sentinel. Package goredis knows
-// such a client by it.
-const failoverClientAddr = "FailoverClient"
 
 // newFailoverClient returns a client with these options that follows the master which the Sentinels name. A
 // *redis.Client cannot close anything but its own connections, so each dial hangs up on the Sentinels.
@@ -33,7 +30,7 @@ func (a *Address) newClientOfMaster(
 	options *redis.Options, d *dialer, findMaster func(context.Context) (string, error),
 ) *redis.Client {
 	var everConnected atomic.Bool
-	options.Addr = failoverClientAddr
+	options.Addr = userclient.FailoverAddr
 	options.Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		master, err := findMaster(ctx)
 		if err != nil {

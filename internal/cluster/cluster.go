@@ -22,6 +22,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/goredis/neweroptions"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
@@ -77,6 +78,11 @@ func serverOptions(cluster *redis.ClusterOptions, addr string) *redis.Options {
 		Protocol:                 2,
 		DisableIdentity:          true,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+	}
+	const noDeadlines = -2
+	if cluster.ReadTimeout == noDeadlines || cluster.WriteTimeout == noDeadlines {
+		options.ReadTimeout = noDeadlines
+		options.WriteTimeout = noDeadlines
 	}
 	neweroptions.InheritFromCluster(options, cluster)
 	return options
@@ -156,7 +162,8 @@ func (c Cluster) dial(ctx context.Context, addr string) (net.Conn, error) {
 	client := c.NewClient(addr)
 	defer client.Close()
 	options := client.Options()
-	conn, err := options.Dialer(ctx, options.Network, options.Addr)
+	hooks, _ := userclient.Hooks(client)
+	conn, err := userclient.Dialer(options, hooks)(ctx, options.Network, options.Addr)
 	if failed, ok := conn.(driver.NoConn); ok {
 		return nil, failed.Err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
@@ -84,7 +85,7 @@ func TestFailoverClientDialsOnlyASingleMaster(t *testing.T) {
 		"master: [{0 1 ":             listing([]redis.ClusterSlot{servedBy(0, 1, "a:1"), servedBy(2, 16383, "b:1")}, nil),
 	} {
 		client := c.NewFailoverClient()
-		_, err := client.Options().Dialer(t.Context(), "tcp", failoverClientAddr)
+		_, err := client.Options().Dialer(t.Context(), "tcp", userclient.FailoverAddr)
 		if !strings.Contains(fmt.Sprint(err), says) {
 			t.Errorf("got %v, want %q", err, says)
 		}

@@ -9,11 +9,9 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
-)
 
-// failoverClientAddr is the address that go-redis gives to a client that follows a Sentinel. Package goredis knows
-// such a client by it.
-const failoverClientAddr = "FailoverClient"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
+)
 
 // FollowsSentinel reports whether these are the options of a client from redis.NewFailoverClusterClient, which has one
 // master behind Sentinel and no cluster. The only sign is that this function has made their ClusterSlots.
@@ -29,7 +27,7 @@ func FollowsSentinel(options *redis.ClusterOptions) bool {
 // redis.NewFailoverClient does. c must come from options for which [FollowsSentinel] is true. The caller must close
 // the client.
 func (c Cluster) NewFailoverClient() *redis.Client {
-	client := c.NewClient(failoverClientAddr)
+	client := c.NewClient(userclient.FailoverAddr)
 	client.Options().Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		slots, err := c.ReadSlots(ctx)
 		if err != nil {

@@ -71,7 +71,7 @@ func (e *Engine) explainWaitIfAllNodesAreNew(i int, state error) {
 	headStart := max(0, age.Truncate(time.Second)-time.Second) // It begins with the first periodic check.
 	wait := e.parts.Fleet.QuarantineDuration().Round(100*time.Millisecond) - headStart
 	if wait > 0 {
-		e.settings.Events.Logger.Warn(fmt.Sprintf(firstWaitMessage, wait, e.settings.Keys.Namespace.Flag()))
+		e.settings.Events.Logger.Warn(fmt.Sprintf(firstWaitMessage, wait, e.settings.Keys.NamespaceFlag()))
 	}
 }
 

@@ -61,7 +61,7 @@ func forceAllNodes(ctx context.Context, admins []*Admin) error {
 	}
 	if len(waiting) == 0 {
 		return errs.Config([]error{fmt.Errorf("all nodes vote already, so there is no quarantine to end: "+
-			"to change their MaxTTL, use redlock max-ttl%s (in Go: SetMaxTTL)", admins[0].group.Settings.Keys.Namespace.Flag())})
+			"to change their MaxTTL, use redlock max-ttl%s (in Go: SetMaxTTL)", admins[0].group.Settings.Keys.NamespaceFlag())})
 	}
 	maxTTL := cmp.Or(longestMaxTTL, admins[0].group.Settings.MaxTTLForBootstrap())
 	for _, reading := range waiting {
@@ -175,7 +175,7 @@ func (r fleetReading) checkNoLongLock() error {
 			lock := page.Locks[index]
 			// The lock may have another prefix than this Locker, so the advice has the prefix in the name.
 			keys := keyspace.Space{Namespace: a.group.Settings.Keys.Namespace}
-			unlock := "redlock unlock" + keys.Namespace.Flag() + keyspace.NameArgument(keys.Name(lock.Key))
+			unlock := "redlock unlock" + keys.NamespaceFlag() + keyspace.NameArgument(keys.Name(lock.Key))
 			fault := fmt.Errorf("has the lock %q for another %v: the nodes vote by themselves after a quarantine of %v, and keep it; "+
 				"if nobody holds it, %s frees it",
 				lock.Key, lock.Left.Round(time.Second), a.QuarantineDuration(), unlock)

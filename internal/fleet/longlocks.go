@@ -82,7 +82,7 @@ func (a *Admin) settleWithoutCopy(i int, plan catchUpPlan, obstacle error) quoru
 func (a *Admin) explainWait(i int, plan catchUpPlan, obstacle error) {
 	if obstacle == errTooFewSources {
 		obstacle = fmt.Errorf("%w; or, if nobody holds a lock above the MaxTTL, run redlock init%s --force (in Go: ForceBootstrap)",
-			obstacle, a.group.Settings.Keys.Namespace.Flag())
+			obstacle, a.group.Settings.Keys.NamespaceFlag())
 	}
 	a.group.ExplainCatchUp(i, nodeerror.WaitsOutLongLocks(plan.request.LongLockTTL, obstacle))
 

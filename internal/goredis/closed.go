@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 )
 
 // closedFlagOf returns the flag that go-redis sets to 1 when the program closes its client.
@@ -14,21 +16,10 @@ import (
 // version of go-redis lacks the field, the result is a flag that is never set, and the node goes on working over its own
 // connections.
 func closedFlagOf(client *redis.Client) *atomic.Uint32 {
-	flag := fieldOf(fieldOf(reflect.ValueOf(client), "connPool"), "_closed")
+	flag := userclient.Field(userclient.Field(reflect.ValueOf(client), "connPool"), "_closed")
 	// Older versions have a uint32 that they access atomically. An atomic.Uint32 is nothing else.
 	if flag.CanAddr() && (flag.Kind() == reflect.Uint32 || flag.Type() == reflect.TypeFor[atomic.Uint32]()) {
 		return (*atomic.Uint32)(flag.Addr().UnsafePointer())
 	}
 	return new(atomic.Uint32)
-}
-
-// fieldOf returns a field of the struct to which value leads, or the zero Value if there is none.
-func fieldOf(value reflect.Value, name string) reflect.Value {
-	for value.Kind() == reflect.Interface || value.Kind() == reflect.Pointer {
-		value = value.Elem()
-	}
-	if value.Kind() != reflect.Struct {
-		return reflect.Value{}
-	}
-	return value.FieldByName(name)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/goredis/neweroptions"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 )
 
 // maxLateConnAge is how long the connection of a late dial waits for a request. It exceeds the pause between two probes.
@@ -67,7 +68,7 @@ func newDialer(untilClosed context.Context, options *redis.Options, nodeTimeout 
 		offers:          make(chan *pendingDial),
 		sentinelTimeout: max(options.ReadTimeout, 0),
 	}
-	if options.Addr == failoverClientAddr {
+	if options.Addr == userclient.FailoverAddr {
 		d.sentinelChange = &backgroundTask{untilClosed: untilClosed, step: func(ctx context.Context) {
 			dial := d.newPendingDial(ctx, avoidance{lateDials: true})
 			defer dial.giveUp()

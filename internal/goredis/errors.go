@@ -23,7 +23,17 @@ func translateError(err error) error {
 	case errors.As(err, &refusal):
 		return refusalAsServerError{refusalHiddenFromGoRedis: refusal}
 	}
-	return withoutEchoedPassword(err)
+	return withoutEchoedPassword(unwrapServerError(err))
+}
+
+// unwrapServerError returns the reply of the server if a hook has wrapped one, since the beginning of its text tells
+// what it means. Any other error is returned unchanged.
+func unwrapServerError(err error) error {
+	var reply nodeerror.ServerError
+	for inner := err; errors.As(inner, &reply); inner = errors.Unwrap(reply) {
+		err = reply
+	}
+	return err
 }
 
 // isRefusedLogin reports whether the server wants a login, or has rejected the one that it got.

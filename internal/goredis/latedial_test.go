@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 )
 
 const (
@@ -209,7 +210,7 @@ func TestSlowMasterBehindSentinelGetsOneHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"slow": slowHandshake}}
 		servers.leadTo("slow")
-		dialUntilConnected(t, servers.newDialer(t, failoverClientAddr))
+		dialUntilConnected(t, servers.newDialer(t, userclient.FailoverAddr))
 		want(t, "handshakes", servers.handshakesWith("slow"), 1)
 	})
 }
@@ -218,7 +219,7 @@ func TestSubscriptionBehindSentinelMakesOneHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"slow": slowHandshake}}
 		servers.leadTo("slow")
-		_, err := servers.newDialer(t, failoverClientAddr).dial(t.Context(), "tcp", "master")
+		_, err := servers.newDialer(t, userclient.FailoverAddr).dial(t.Context(), "tcp", "master")
 		want(t, "dial", err, nil)
 		want(t, "handshakes", servers.handshakesWith("slow"), 1)
 	})

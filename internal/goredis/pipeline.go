@@ -43,9 +43,7 @@ func runPipeline(
 		if pairs, isMap := results[i].Value.(map[any]any); isMap {
 			results[i].Value = flattenMap(pairs)
 		}
-		if err != nil {
-			results[i].Err = translateError(results[i].Err)
-		}
+		results[i].Err = translateError(results[i].Err)
 	}
 	clear(*buffer)
 	return translateError(err)

@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 )
 
 // DialRaw implements servercheck.RawDialer.
@@ -23,7 +24,8 @@ func (b *borrowedClient) DialRaw(ctx context.Context) (net.Conn, error) {
 		return nil, errors.ErrUnsupported
 	}
 	options := inner.Options()
-	return options.Dialer(ctx, options.Network, options.Addr)
+	hooks, _ := userclient.Hooks(inner)
+	return userclient.Dialer(options, hooks)(ctx, options.Network, options.Addr)
 }
 
 // FindPeer implements driver.PeerFinder.

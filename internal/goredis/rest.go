@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 )
 
 // DropIdle implements driver.IdleDropper.
@@ -23,9 +25,9 @@ func newClosedCheck(client redis.UniversalClient) func() bool {
 		flag := closedFlagOf(inner)
 		return func() bool { return flag.Load() != 0 }
 	case *redis.ClusterClient:
-		return newGuardedClosedCheck(fieldOf(reflect.ValueOf(inner), "nodes"))
+		return newGuardedClosedCheck(userclient.Field(reflect.ValueOf(inner), "nodes"))
 	case *redis.Ring:
-		return newGuardedClosedCheck(fieldOf(reflect.ValueOf(inner), "sharding"))
+		return newGuardedClosedCheck(userclient.Field(reflect.ValueOf(inner), "sharding"))
 	}
 	return neverClosed
 }
@@ -48,7 +50,7 @@ func neverClosed() bool { return false }
 
 // addressOfField returns nil unless the struct to which owner leads has a field of this name and type.
 func addressOfField[T any](owner reflect.Value, name string) *T {
-	field := fieldOf(owner, name)
+	field := userclient.Field(owner, name)
 	if !field.CanAddr() || field.Type() != reflect.TypeFor[T]() {
 		return nil
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 )
 
 // answerAsSentinel names the master "master:1", and knows no other Sentinel.
@@ -61,7 +63,7 @@ func TestDialLeavesASentinelWhoseHostHasVanished(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 			if programDialsFirst {
 				for range 3 {
-					_, _ = program.Options().Dialer(t.Context(), "tcp", failoverClientAddr)
+					_, _ = program.Options().Dialer(t.Context(), "tcp", userclient.FailoverAddr)
 				}
 			}
 			awaitConnection(t, d)
@@ -72,7 +74,7 @@ func TestDialLeavesASentinelWhoseHostHasVanished(t *testing.T) {
 func awaitConnection(t *testing.T, d *dialer) {
 	t.Helper()
 	for limit := time.Now().Add(10 * time.Second); ; time.Sleep(200 * time.Millisecond) {
-		conn, err := d.dialForRequest("tcp", failoverClientAddr)
+		conn, err := d.dialForRequest("tcp", userclient.FailoverAddr)
 		if err == nil {
 			_ = conn.Close()
 			return

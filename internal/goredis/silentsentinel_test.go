@@ -11,11 +11,12 @@ import (
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/goredis/neweroptions"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 )
 
 func TestOnlyASlowDialBehindSentinelStartsAnother(t *testing.T) {
 	hangs := scriptedDial{takes: forEver, err: errHostDown, ignoresContext: true}
-	playDialCases(t, failoverClientAddr, nil, map[string]dialCase{
+	playDialCases(t, userclient.FailoverAddr, nil, map[string]dialCase{
 		"a quick connection": {
 			dials: []scriptedDial{{}}, requestsAt: milliseconds(0),
 			wantRequests: "dial 1 at 0s", wantDials: "connects at 0s",
@@ -37,7 +38,7 @@ func TestOnlyASlowDialBehindSentinelStartsAnother(t *testing.T) {
 			wantRequests: "error at 1s, dial 3 at 3s", wantDials: "fails at 1h0m0s, fails at 2s, connects at 3s",
 		},
 	})
-	playDialCases(t, failoverClientAddr, new(tls.Config), map[string]dialCase{
+	playDialCases(t, userclient.FailoverAddr, new(tls.Config), map[string]dialCase{
 		"with TLS no server is reached": {
 			dials: []scriptedDial{hangs, {takes: time.Second}}, requestsAt: milliseconds(0, 3000),
 			wantRequests: "error at 1s, dial 2 at 3s", wantDials: "fails at 1h0m0s, connects at 2s",
@@ -79,10 +80,10 @@ func TestDialPastASilentSentinelTriesTwice(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				script := newDialScript(c.dials...)
-				d := newDialer(t.Context(), script.options(failoverClientAddr), requestWait/2)
+				d := newDialer(t.Context(), script.options(userclient.FailoverAddr), requestWait/2)
 				ctx, cancel := context.WithTimeout(t.Context(), c.limit)
 				defer cancel()
-				script.describeDial(d.dialPastSilentSentinel(ctx, "tcp", failoverClientAddr))
+				script.describeDial(d.dialPastSilentSentinel(ctx, "tcp", userclient.FailoverAddr))
 				script.wantOutcomes(t, c.wantDials)
 			})
 		})
@@ -91,10 +92,10 @@ func TestDialPastASilentSentinelTriesTwice(t *testing.T) {
 
 func TestWrapperDialsPastASentinelOnlyIfItFollowsOne(t *testing.T) {
 	for name, c := range map[string]struct{ firstAddr, currentAddr, wantDials string }{
-		"behind Sentinel":                 {failoverClientAddr, failoverClientAddr, "connects at 0s"},
+		"behind Sentinel":                 {userclient.FailoverAddr, userclient.FailoverAddr, "connects at 0s"},
 		"without Sentinel":                {"127.0.0.1:1", "127.0.0.1:1", ""},
-		"replaced by one without":         {failoverClientAddr, "127.0.0.1:1", ""},
-		"replaced by one of another type": {failoverClientAddr, "", ""},
+		"replaced by one without":         {userclient.FailoverAddr, "127.0.0.1:1", ""},
+		"replaced by one of another type": {userclient.FailoverAddr, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

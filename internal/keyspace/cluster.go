@@ -1,9 +1,6 @@
 package keyspace
 
-import (
-	"strconv"
-	"strings"
-)
+import "strconv"
 
 const (
 	// HashSlotCount is the number of hash slots in every Redis Cluster.
@@ -60,43 +57,4 @@ func updateCRC16(crc uint16, text string) uint16 {
 		}
 	}
 	return crc
-}
-
-// NodeSpace maps the keys of a fleet to those on one of its nodes.
-//
-// On a master the two are the same. A node that is a hash slot has its hash tag after the namespace of every key
-// and channel. Only requests on the wire carry the tag, so that all nodes get the same requests.
-type NodeSpace struct {
-	Namespace Namespace
-	// HashTag is the [SlotTag] of the node, or empty if the node is a master.
-	HashTag string
-}
-
-// Prefix returns what begins every key and channel on the node.
-func (s NodeSpace) Prefix() string { return string(s.Namespace) + s.HashTag }
-
-// Qualify is [Namespace.Qualify] for this node.
-func (s NodeSpace) Qualify(name string) string { return s.Prefix() + name }
-
-// ToNode returns the key under which the node keeps a lock, given the result of [Space.Key].
-func (s NodeSpace) ToNode(key string) string {
-	return replacePrefix(key, string(s.Namespace), s.Prefix())
-}
-
-// FromNode is the reverse of [NodeSpace.ToNode].
-func (s NodeSpace) FromNode(key string) string {
-	return replacePrefix(key, s.Prefix(), string(s.Namespace))
-}
-
-// PatternToNode is [NodeSpace.ToNode] for the result of [Space.Pattern].
-func (s NodeSpace) PatternToNode(pattern string) string {
-	escaped := globEscaper.Replace(string(s.Namespace))
-	return replacePrefix(pattern, escaped, escaped+s.HashTag)
-}
-
-func replacePrefix(text, oldPrefix, newPrefix string) string {
-	if oldPrefix == newPrefix {
-		return text
-	}
-	return newPrefix + strings.TrimPrefix(text, oldPrefix)
 }

@@ -8,7 +8,12 @@ type Space struct {
 	Namespace Namespace
 	// Prefix is the user's key prefix, which comes before every name. It may be empty.
 	Prefix string
+	// HookPrefix is what a hook of the program's client was seen to put before each key. It serves only for advice.
+	HookPrefix string
 }
+
+// NamespaceFlag is [Namespace.Flag] for the namespace in which the command, which has no hooks, finds these keys.
+func (s Space) NamespaceFlag() string { return (Namespace(s.HookPrefix) + s.Namespace).Flag() }
 
 // Key returns the key of the lock with this name.
 func (s Space) Key(name string) string { return string(s.Namespace) + s.Prefix + name }

@@ -40,9 +40,18 @@ type Rules struct {
 	// BestEffort accepts any server that runs scripts with a key, and ignores evictions (R20). Guard, Witness and Fencing
 	// must be false.
 	BestEffort bool
+
+	// hookPrefix is keyspace.NodeSpace.HookPrefix. The node sets it.
+	hookPrefix string
+}
+
+// WithHookPrefix returns the rules for a node whose client puts a prefix before each key.
+func WithHookPrefix(rules Rules, prefix string) *Rules {
+	rules.hookPrefix = prefix
+	return &rules
 }
 
 // NodeSpaceOf returns how a node with these rules names its keys.
 func NodeSpaceOf(rules *Rules) keyspace.NodeSpace {
-	return keyspace.NodeSpace{Namespace: keyspace.Namespace(rules.Namespace), HashTag: rules.HashTag}
+	return keyspace.NodeSpace{HookPrefix: rules.hookPrefix, Namespace: keyspace.Namespace(rules.Namespace), HashTag: rules.HashTag}
 }

@@ -58,6 +58,7 @@ type Locker struct {
 	BestEffort    bool
 	Revocation    bool
 	EarlyUnlock   bool
+	SkipsHooks    bool
 	Events        event.Emitter
 	Group         Group
 

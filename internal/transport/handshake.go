@@ -43,7 +43,10 @@ func (n *Node) handshake(ctx context.Context, conn *identifiedConn) error {
 	if err := server.CheckCommands(); err != nil {
 		return err
 	}
-	if err := server.CheckVersion(ctx, conn, &n.options.Rules); err != nil {
+	if err := n.checkHooks(ctx, conn); err != nil {
+		return err
+	}
+	if err := server.CheckVersion(ctx, conn, n.rules()); err != nil {
 		return err
 	}
 	if n.options.Guard {
@@ -110,11 +113,11 @@ func (n *Node) admit(ctx context.Context, conn *identifiedConn) error {
 	if err != nil {
 		return servercheck.ExplainWitnessError(err)
 	}
-	if abstention, abstains := wire.ParseAbstention(values[0], &n.options.Rules); abstains {
+	if abstention, abstains := wire.ParseAbstention(values[0], n.rules()); abstains {
 		return abstention.Err
 	}
-	reply := wire.ParseReply(&req, wire.Result{Value: values[0]}, &n.options.Rules)
-	conn.abstention = wire.WhyNodeAbstains(values[0], &n.options.Rules)
+	reply := wire.ParseReply(&req, wire.Result{Value: values[0]}, n.rules())
+	conn.abstention = wire.WhyNodeAbstains(values[0], n.rules())
 	status := protocol.EpochStatusOf(&reply)
 	n.epochs.RecordStatus(n.member, status)
 	if !n.everWorked.Load() {

@@ -19,6 +19,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/goredis"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/servercheck"
@@ -138,7 +139,7 @@ func (s *subject) another(settings string, changes ...func(*redis.Options)) *sub
 		"sentinel": &behindSentinel,
 	})
 	if behindSentinel {
-		o.Addr = "FailoverClient" // go-redis gives this address to a client that asks Sentinel.
+		o.Addr = userclient.FailoverAddr
 	}
 	for _, change := range changes {
 		change(o)

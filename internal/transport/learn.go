@@ -101,7 +101,7 @@ func (n *Node) learnFromCheckLocked(reply *protocol.Reply, result wire.Result) {
 		n.submitInternalLocked(admit.Request())
 		return
 	}
-	abstention := wire.WhyNodeAbstains(result.Value, &n.options.Rules)
+	abstention := wire.WhyNodeAbstains(result.Value, n.rules())
 	n.status.recordCheck(abstention)
 	if reply.Err == nil {
 		n.followWatchLocked(abstention == nil)

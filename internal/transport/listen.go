@@ -21,8 +21,8 @@ const (
 // listener keeps a Locker subscribed to the messages of one node (R13). It passes messages on only while its
 // subscription is known to lead to the server that gets the node's requests.
 type listener struct {
-	node    *Node
-	channel string
+	node     *Node
+	lockerID string
 	// onMessage and onStateChange are the arguments of Listen.
 	onMessage     func(protocol.Message)
 	onStateChange func(working bool)
@@ -36,12 +36,12 @@ func (n *Node) Listen(
 ) (stop func(), ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.target.Deaf || n.refusesMessages.Load() || n.Placement() != keyspace.OneServer || n.closed {
+	if n.target.Deaf || n.refusesMessages.Load() || n.hooksHideKeys() || n.Placement() != keyspace.OneServer || n.closed {
 		return nil, false
 	}
 	l := &listener{
 		node:          n,
-		channel:       n.space().Qualify(keyspace.Channel(lockerID)),
+		lockerID:      lockerID,
 		onMessage:     onMessage,
 		onStateChange: onStateChange,
 	}
@@ -79,8 +79,10 @@ func (l *listener) subscribe(ctx context.Context) (worked bool) {
 	// A subscription ends after two such silences. It must outlast a stall as requests do, because the server may hand a
 	// key over as soon as it goes on.
 	maxSilence := max(n.options.Timeout, n.options.StallTimeout/2, minSubscriptionSilence)
+	// If a handshake finds the prefix of a hook only later, the Echo misses this channel and ends the subscription.
+	channel := n.space().Qualify(keyspace.Channel(l.lockerID))
 	// Whatever error ends the subscription, run starts another.
-	_ = n.client.Subscribe(s.ctx, l.channel, maxSilence, s.handleSubscribed, s.handlePublishedText)
+	_ = n.client.Subscribe(s.ctx, channel, maxSilence, s.handleSubscribed, s.handlePublishedText)
 	if s.reachesExpectedServer {
 		l.onStateChange(false)
 		n.options.Peers.Unbind(s.runID, n.member, false)

@@ -29,11 +29,11 @@ func (n *Node) Placement() keyspace.Placement { return keyspace.Placement(n.plac
 
 // describeServer asks the server of a new connection about itself, as far as the rules need it.
 func (n *Node) describeServer(ctx context.Context, conn driver.Conn) (servercheck.Description, error) {
-	rules := &n.options.Rules
+	rules := n.rules()
 	if !rules.BestEffort {
 		return servercheck.Describe(ctx, conn, rules)
 	}
-	server, err := servercheck.DescribeForBestEffort(ctx, conn, keyspace.Namespace(rules.Namespace))
+	server, err := servercheck.DescribeForBestEffort(ctx, conn, n.space().NamespaceOnNode())
 	if err == nil {
 		n.placement.Store(int32(server.Placement))
 		n.refusesMessages.Store(server.RefusesMessages)

@@ -162,7 +162,7 @@ func (n *Node) sendRollCall(ctx context.Context, conn driver.Conn, req wire.Roll
 	n.mu.Lock()
 	req.KnownOwner = n.rollCalls.knownOwner
 	n.mu.Unlock()
-	rules := n.options.Rules
+	rules := *n.rules()
 	rules.Lag = n.FailoverLag()
 	rules.Witness = n.usesWitness.Load()
 	values, err := servercheck.Query(ctx, conn, req.Command(&rules))

@@ -133,7 +133,7 @@ func (w *worker) refreshServerState() {
 
 // configureEncoder gives an encoder the rules of the node, with what was learnt from the servers.
 func (n *Node) configureEncoder(encoder *wire.Encoder) {
-	rules := n.options.Rules
+	rules := *n.rules()
 	rules.Lag = n.FailoverLag()
 	rules.Witness = n.usesWitness.Load()
 	encoder.Configure(rules, n.MaxTTL(), n.evictionState.Load().(wire.EvictionState))
@@ -146,7 +146,7 @@ func (w *worker) sendPass(requests []*protocol.Request, results []wire.Result, h
 	p := &w.pipeline
 	p.encode(requests, how)
 	began := n.monotonicNow()
-	ctx := driver.WithPassiveDeadline(n.patientCtx, began.Add(w.replyTimeout))
+	ctx := driver.WithPassiveDeadline(n.batchContext(requests), began.Add(w.replyTimeout))
 	err := w.conn.exchange(ctx, p.commands, p.commandResults, w.onWritten)
 	w.longestRoundTrip = max(w.longestRoundTrip, time.Since(began))
 	p.splitResults(requests, results)

@@ -59,8 +59,8 @@ func (s *subscription) handlePublishedText(text string) {
 }
 
 // handleEcho is called when the test message has arrived. It waits for the server's count of subscribers, and marks
-// the subscription as verified. It ends the subscription instead if the node's server has changed, or belongs to
-// another node.
+// the subscription as verified. It ends the subscription instead if the node's server has changed or belongs to
+// another node, or if a handshake has meanwhile found that messages are of no use.
 func (s *subscription) handleEcho() {
 	select {
 	case <-s.counted:
@@ -68,7 +68,7 @@ func (s *subscription) handleEcho() {
 		return
 	}
 	s.runID, _ = s.node.currentServer()
-	if s.untilServerChanges.Err() != nil {
+	if s.untilServerChanges.Err() != nil || s.node.hooksHideKeys() {
 		s.cancel()
 		return
 	}
@@ -103,7 +103,7 @@ func (s *subscription) sendEchoes() {
 	defer ticker.Stop()
 	deadline := time.Now().Add(max(2*s.node.options.Timeout, 3*echoInterval))
 	for time.Now().Before(deadline) {
-		s.node.Send(protocol.Echo{Channel: s.channel, Text: s.echoText}.Request(), s.handleEchoReply)
+		s.node.Send(protocol.Echo{LockerID: s.lockerID, Text: s.echoText}.Request(), s.handleEchoReply)
 		select {
 		case <-ticker.C:
 		case <-s.echoArrived:

@@ -54,8 +54,8 @@ func ParseReply(req *protocol.Request, result Result, rules *protocol.Rules) pro
 		err := fmt.Errorf("%s: unexpected reply %v: is there a proxy that rewrites replies?", req.Op, result.Value)
 		reply = protocol.Reply{Vote: quorum.Unknown, Err: err}
 	}
-	if rules.HashTag != "" {
-		removeHashTag(&reply, protocol.NodeSpaceOf(rules))
+	if space := protocol.NodeSpaceOf(rules); space.RenamesKeys() {
+		restoreKeys(&reply, space)
 	}
 	reply.Sent = true
 	return reply
@@ -79,8 +79,8 @@ func parseExtendMany(req *protocol.Request, result any, rules *protocol.Rules) (
 	return many.Reply(), len(list) == len(req.All)
 }
 
-// removeHashTag turns the keys that a hash slot has listed in its reply into those of the fleet.
-func removeHashTag(reply *protocol.Reply, space keyspace.NodeSpace) {
+// restoreKeys turns the keys that a node has listed in its reply into those of the fleet.
+func restoreKeys(reply *protocol.Reply, space keyspace.NodeSpace) {
 	for i, key := range reply.Keys {
 		reply.Keys[i] = space.FromNode(key)
 	}
@@ -113,7 +113,7 @@ func ParseAbstention(result any, rules *protocol.Rules) (reply protocol.Reply, o
 		reply.Left = time.Duration(millis) * time.Millisecond
 		reply.Err = nodeerror.QuarantineAfterEviction(reply.Left)
 	case unpackList(result, &reason) && reason == "missing":
-		reply.Err = nodeerror.ReplicasMissing(keyspace.Namespace(rules.Namespace))
+		reply.Err = nodeerror.ReplicasMissing(protocol.NodeSpaceOf(rules).NamespaceOnNode())
 	case unpackList(result, &reason):
 		reply, ok = abstentionsByReason[reason]
 		return reply, ok

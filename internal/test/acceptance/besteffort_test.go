@@ -12,6 +12,7 @@ import (
 	resp "github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
@@ -165,7 +166,7 @@ func leaveReplacedMaster(t *testing.T, rightToInfo string) {
 	client := b.owned(redis.NewClient(&redis.Options{
 		Username: "app",
 		Password: "secret",
-		Addr:     "FailoverClient", // This is how go-redis marks a client whose Dialer asks a Sentinel.
+		Addr:     userclient.FailoverAddr,
 		Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, master.Load().Addr())
 		},

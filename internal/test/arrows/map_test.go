@@ -46,6 +46,7 @@ var layers = [][]string{
 	{"node"},
 	{"internal/transport", "internal/goredis", "internal/address"},
 	{"internal/cluster", "internal/servercheck"},
+	{"internal/goredis/userclient"},
 	{"internal/driver", "internal/transport/peers"},
 	{"internal/wire"},
 	{"internal/nodeerror"},
@@ -64,7 +65,10 @@ var behindNode = []string{
 }
 
 // goRedisUsers lists the only packages of the library that may import go-redis or its adapter.
-var goRedisUsers = []string{"internal/goredis", "internal/address", "internal/cluster", "internal/goredis/neweroptions", "node", "redlock", "leader"}
+var goRedisUsers = []string{
+	"internal/goredis", "internal/address", "internal/cluster", "internal/goredis/neweroptions", "internal/goredis/userclient",
+	"node", "redlock", "leader",
+}
 
 // isTool reports whether a package below internal/ serves tests or benchmarks, and so is not part of the library.
 func isTool(pkg string) bool {

@@ -1,0 +1,79 @@
+package userclient
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// Hooks returns the hooks that a client has now, the outermost first. They are in an unexported field. ok is false if a
+// later version of go-redis keeps them elsewhere.
+func Hooks(client *redis.Client) (hooks []redis.Hook, ok bool) {
+	owner := Field(reflect.ValueOf(client), "hooksMixin")
+	// Newer versions have the list behind an atomic.Pointer.
+	if state := Field(owner, "state"); state.Kind() == reflect.Pointer && !state.IsNil() {
+		load := reflect.NewAt(state.Type().Elem(), state.UnsafePointer()).MethodByName("Load")
+		if !load.IsValid() {
+			return nil, false
+		}
+		owner = load.Call(nil)[0]
+	}
+	list := Field(owner, "slice")
+	if !list.CanAddr() || list.Type() != reflect.TypeFor[[]redis.Hook]() {
+		return nil, false
+	}
+	return slices.Clone(*(*[]redis.Hook)(list.Addr().UnsafePointer())), true
+}
+
+// KeyOfCommand returns what the hooks make of the key of a single command. No server gets that command.
+func KeyOfCommand(ctx context.Context, hooks []redis.Hook, key string) string {
+	run := func(_ context.Context, cmd redis.Cmder) error {
+		key = keyOfScript(cmd, key)
+		return nil
+	}
+	for _, hook := range slices.Backward(hooks) {
+		if wrapped := hook.ProcessHook(run); wrapped != nil {
+			run = wrapped
+		}
+	}
+	ignoreFailure(func() error { return run(ctx, newScript(ctx, key)) })
+	return key
+}
+
+// KeyInPipeline is [KeyOfCommand] for a command in a pipeline.
+func KeyInPipeline(ctx context.Context, hooks []redis.Hook, key string) string {
+	run := func(_ context.Context, cmds []redis.Cmder) error {
+		for _, cmd := range cmds {
+			key = keyOfScript(cmd, key)
+		}
+		return nil
+	}
+	for _, hook := range slices.Backward(hooks) {
+		if wrapped := hook.ProcessPipelineHook(run); wrapped != nil {
+			run = wrapped
+		}
+	}
+	ignoreFailure(func() error { return run(ctx, []redis.Cmder{newScript(ctx, key)}) })
+	return key
+}
+
+func newScript(ctx context.Context, key string) redis.Cmder {
+	return redis.NewCmd(ctx, "eval", "return 1", 1, key)
+}
+
+// keyOfScript returns the key of a command from newScript, and fallback for a command that a hook has added.
+func keyOfScript(cmd redis.Cmder, fallback string) string {
+	if words := cmd.Args(); cmd.Name() == "eval" && len(words) == 4 {
+		return fmt.Sprint(words[3])
+	}
+	return fallback
+}
+
+// ignoreFailure runs hooks that may rely on the values in a request's context, and so may fail or panic without them.
+func ignoreFailure(runHooks func() error) {
+	defer func() { _ = recover() }()
+	_ = runHooks()
+}

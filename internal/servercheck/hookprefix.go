@@ -1,0 +1,35 @@
+package servercheck
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/wire"
+)
+
+// HookPrefix returns what is put before each key on its way to the server. It returns an ErrConfig if keys are changed
+// in another way.
+func HookPrefix(ctx context.Context, conn driver.Conn, space keyspace.NodeSpace) (string, error) {
+	// The key is sent twice, because some hooks change only the first key of a command.
+	key := space.Qualify(keyspace.Epoch)
+	values, err := Query(ctx, conn, wire.KeysProbe(key, key))
+	if err != nil {
+		return "", err
+	}
+	first, second, ok := wire.ParseKeysProbe(values[0])
+	if !ok {
+		return "", fmt.Errorf("unexpected reply %v", values[0])
+	}
+	prefix, isPrefixed := strings.CutSuffix(first, key)
+	movesHashSlot := space.HashTag != "" && strings.Contains(prefix, "{")
+	if !isPrefixed || second != first || movesHashSlot {
+		return "", nodeerror.UnsafeServer(
+			fmt.Sprintf("a hook of the client turns the keys %q and %q into %q and %q, which scripts cannot follow", key, key, first, second),
+			"use a client without that hook on all hosts, and WithNamespace to keep programs apart")
+	}
+	return prefix, nil
+}
