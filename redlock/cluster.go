@@ -90,6 +90,9 @@ func newWithVoters(client *redis.ClusterClient, clusterOptions ClusterOptions, s
 		return nil, err
 	}
 	servers := cluster.FromOptions(client.Options(), s.NodeTimeout)
+	if err := checkHooksOfServers(&s, servers); err != nil {
+		return nil, err
+	}
 	return newLockerWithOwnClients(s, len(voters), func(i int, options node.Options) (*node.Redis, io.Closer) {
 		slotClient, slot := servers.NewVoter(voters[i])
 		config := goredis.Config{Timeout: s.NodeTimeout, HashSlot: slot, SkipsHooks: s.SkipsHooks, HasOwnDialer: true}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/cluster"
+	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/settings"
@@ -54,6 +56,16 @@ func checkHooks(s *settings.Locker, client redis.UniversalClient) (warning strin
 		return wrapperWarning, nil
 	}
 	return "", nil
+}
+
+// checkHooksOfServers is checkHooks for the hooks that the option NewClient of a ClusterClient adds.
+func checkHooksOfServers(s *settings.Locker, servers cluster.Cluster) error {
+	client := servers.NewSlotClient(0)
+	defer client.Close()
+	if _, err := checkHooks(s, client); err != nil {
+		return errs.Config([]error{err})
+	}
+	return nil
 }
 
 // compareKeys returns an error if the hooks change the keys of single commands, as redsync sends them, but not the Locker's.

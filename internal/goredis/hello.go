@@ -7,9 +7,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// errNoHello stands for the reply of a server without HELLO. go-redis 9.16 goes on only after an error of its own
-// internal type, which this constant gets from redis.Nil.
-const errNoHello = redis.Nil + ": unknown command 'hello'"
+// errNoHello stands for the reply of a server without HELLO.
+const errNoHello = serverError("ERR unknown command 'hello'")
 
 // OmitHello implements driver.HelloOmitter.
 func (c *ownConnectionsClient) OmitHello() { c.helloHook.omitsHello.Store(true) }

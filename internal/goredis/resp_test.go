@@ -111,8 +111,8 @@ func allocatedBytes() uint64 {
 func FuzzReadValue(f *testing.F) {
 	for _, seed := range []string{
 		"+OK\r\n", "-NOSCRIPT No matching script\r\n", ":-12\r\n", "$0\r\n\r\n", "$4\r\na\r\nb\r\n", "$-1\r\n", "*-1\r\n", "_\r\n",
-		"*0\r\n", "*4\r\n:1\r\n$-1\r\n-OOM full\r\n*1\r\n+a\r\n", "=6\r\ntxt:ab\r\n", "=6\r\nmkd:ab\r\n", "%1\r\n+a\r\n:1\r\n",
-		"$536870912\r\nab", strings.Repeat("*16777216\r\n", maxListDepth), "\x15\x03\x03\x00\x02\x02\x32",
+		"*0\r\n", "*4\r\n:1\r\n$-1\r\n-WRONGTYPE of key\r\n*1\r\n+a\r\n", "=6\r\ntxt:ab\r\n", "=6\r\nmkd:ab\r\n", "%1\r\n+a\r\n:1\r\n",
+		"*1\r\n-OOM full\r\n", "$536870912\r\nab", strings.Repeat("*16777216\r\n", maxListDepth), "\x15\x03\x03\x00\x02\x02\x32",
 		"-" + strings.Repeat("e", 40) + "\r\n", "$40\r\n" + strings.Repeat("s", 40) + "\r\n",
 	} {
 		f.Add(seed)
@@ -140,6 +140,9 @@ func FuzzReadValue(f *testing.F) {
 		setResult(ours, value)
 		theirs := redis.NewCmd(t.Context(), "get", "a")
 		runInGoRedis(theirs, reply)
+		if _, isList := value.([]any); isList && errors.As(theirs.Err(), new(redis.Error)) {
+			return // go-redis 9.17 stops reading a list at an error such as OOM. The scripts list only the errors of a GET.
+		}
 		want(t, "error", describe(ours.Err()), describe(theirs.Err()))
 		want(t, "value", describe(ours.Val()), describe(theirs.Val()))
 	})

@@ -35,7 +35,7 @@ func TestShardOfAKeyIsUnknownUntilTheClusterHasAnswered(t *testing.T) {
 		want(t, "at first", shards.AddrOf("key"), "")
 		time.Sleep(2 * time.Second)
 		began := time.Now()
-		// go-redis 9.16 leaves out a loopback host that comes from ClusterSlots.
+		// An older go-redis leaves out a loopback host that comes from ClusterSlots.
 		want(t, "later", strings.TrimPrefix(shards.AddrOf("key"), "127.0.0.1"), ":1")
 		want(t, "the wait", time.Since(began), 0)
 	})

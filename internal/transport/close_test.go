@@ -82,7 +82,7 @@ func TestCloseUnderLoad(t *testing.T) {
 func TestWrittenAfterAnUnwrittenBatch(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(s *subject) {
-		s.program.AddHook(hook(func(cmds []redis.Cmder) error {
+		s.addHook(hook(func(cmds []redis.Cmder) error {
 			if cmds[0].Args()[1] == scriptOf("extend", s.hasGuard).hash {
 				return errors.New("refused by a hook")
 			}

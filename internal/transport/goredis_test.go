@@ -32,17 +32,16 @@ func TestHooks(t *testing.T) {
 		}
 		s.program.AddHook(into(&early))
 		s.of(s.program, "")
-		s.program.AddHook(into(&late)) // in time for the first connection
+		s.program.AddHook(into(&late))
 		s.do("acquire k mine -> granted")
 		s.do("+ extend k mine")
 		s.do("+ release k mine -> granted") // it brings its script at once
 		s.do("inspect x -> refused")
 		s.do("cut")
 		s.do("acquire k mine -> unknown timeout")
-		for _, seen := range []*record[string]{&early, &late} {
-			want(s.t, "batches", strings.Join(seen.drain(), " "),
-				"info info eval info info | evalsha | eval | evalsha eval evalsha | eval eval eval | evalsha |")
-		}
+		want(s.t, "batches", strings.Join(early.drain(), " "),
+			"info info eval info info | eval | evalsha | eval | evalsha eval evalsha | eval eval eval | evalsha |")
+		want(s.t, "commands that the later hook has seen", len(late.drain()), 0)
 	})
 }
 

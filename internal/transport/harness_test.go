@@ -75,6 +75,8 @@ type stage struct {
 // subject is a node that is tested, with all around it. Tests speak to it in the notation
 // of testdata/README.md.
 type subject struct {
+	// remake replaces the node by one of the same client and settings.
+	remake func()
 	*stage
 	*Node
 	router   *Router // takes single requests in the place of Node, if it is set
@@ -158,6 +160,7 @@ func (s *subject) another(settings string, changes ...func(*redis.Options)) *sub
 
 // of replaces the node by one of this client.
 func (s *subject) of(client redis.UniversalClient, settings string) *subject {
+	s.remake = func() { s.of(client, settings) }
 	s.nodes++
 	o := Options{Timeout: ample, Name: fmt.Sprint("node", s.nodes), Rules: protocol.Rules{MaxTTL: time.Minute, N: 3}}
 	o.OnStatusChange = func(_ string, err error) { s.told.add(err) }
@@ -190,6 +193,12 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 		s.locked(func() { s.monitorTimer.Stop() })
 	}
 	return s
+}
+
+// addHook gives the program's client a hook, and replaces the node, which runs only the hooks that it was made with.
+func (s *subject) addHook(hook redis.Hook) {
+	s.program.AddHook(hook)
+	s.remake()
 }
 
 func (s *subject) locked(f func()) {

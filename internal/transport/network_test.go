@@ -97,7 +97,7 @@ func (h hook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessP
 // hang keeps the pipelines whose first command begins so from returning, until end is called.
 func (s *subject) hang(command string) (end func()) {
 	until := make(chan struct{})
-	s.program.AddHook(hook(func(cmds []redis.Cmder) error {
+	s.addHook(hook(func(cmds []redis.Cmder) error {
 		if strings.HasPrefix(cmds[0].Name(), command) {
 			<-until
 		}

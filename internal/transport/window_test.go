@@ -18,7 +18,7 @@ import (
 func (s *subject) distant(settings string, hooks ...redis.Hook) *subject {
 	s = s.another(settings)
 	for _, hook := range hooks {
-		s.program.AddHook(hook)
+		s.addHook(hook)
 	}
 	s.do("load acquire release inspect")
 	s.do("delay 20ms")

@@ -1,0 +1,129 @@
+package hooks
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// prefix has characters with a meaning in the pattern of a SCAN.
+const prefix = "[prod]:"
+
+// wantTurnWithin lets one Locker wait for the lock of another, and checks how soon after the release it is served.
+func wantTurnWithin(t *testing.T, limit time.Duration, holder, waiter *redlock.Locker) {
+	t.Helper()
+	const hold = 1300 * time.Millisecond
+	lock, err := holder.Lock(t.Context(), "order", redlock.Wait(time.Minute))
+	must(t, err)
+	time.AfterFunc(hold, func() { _ = lock.Unlock(context.Background()) })
+	began := time.Now()
+	must(t, waiter.Do(t.Context(), "order", nothing, redlock.Wait(time.Minute)))
+	if delay := time.Since(began) - hold; delay < 0 || delay > limit {
+		t.Errorf("the waiter was served %v after the release, want at most %v", delay, limit)
+	}
+}
+
+func TestPrefixOfAHookActsAsANamespace(t *testing.T) {
+	for name, guard := range map[string]redlock.Option{"defaults": nil, "best effort": redlock.WithBestEffort()} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fleet := newFleet(t)
+				hooked := newLocker(t, clientsOf(t, fleet, affix(prefix, "")), guard)
+				plain := newLocker(t, clientsOf(t, fleet), guard, redlock.WithNamespace(prefix))
+				wantTurnWithin(t, time.Millisecond, hooked, plain)
+				wantTurnWithin(t, time.Millisecond, plain, hooked)
+
+				_, err := hooked.TryRLock(t.Context(), prefix+"shared")
+				must(t, err)
+				wantHeld(t, plain, prefix+"shared")
+				_, err = plain.TryRLock(t.Context(), prefix+"shared")
+				must(t, err)
+
+				locks, err := hooked.List(t.Context(), "")
+				must(t, err)
+				if len(locks) != 1 || locks[0].Name != prefix+"shared" {
+					t.Errorf("listed: %+v", locks)
+				}
+				for _, key := range fleet.Node(0).Client().Keys(t.Context(), "*").Val() {
+					if !strings.HasPrefix(key, prefix) || strings.HasPrefix(key, prefix+prefix+"redlock") {
+						t.Errorf("the key %q does not have the prefix once", key)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestLongLockBehindAPrefixSurvivesRollingRestarts(t *testing.T) {
+	for name, isWrapped := range map[string]bool{"plain": false, "wrapped": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fleet := newFleet(t)
+				clients := clientsOf(t, fleet, affix("prod:", ""))
+				if isWrapped {
+					clients = wrapped(clients)
+				}
+				var log logBuffer
+				locker := newLocker(t, clients, redlock.WithNamespace("shop:"), log.option())
+				lock, err := locker.Lock(t.Context(), "cart", redlock.Lease(time.Hour), redlock.Wait(time.Minute))
+				must(t, err)
+				log.want(t, 1, "redlock init --namespace=prod:shop: --force")
+				_, err = lock.Detach()
+				must(t, err)
+				for _, n := range fleet.Nodes() {
+					must(t, n.RestartEmpty())
+					time.Sleep(15 * time.Second)
+				}
+				wantHeld(t, locker, "cart")
+			})
+		})
+	}
+}
+
+func TestPrefixIsFoundOnNodesThatWereDownAtFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fleet := newFleet(t)
+		for _, n := range fleet.Nodes() {
+			n.Kill()
+			time.AfterFunc(time.Second, func() { must(t, n.Restart()) })
+		}
+		first := newLocker(t, clientsOf(t, fleet, affix(prefix, "")))
+		second := newLocker(t, clientsOf(t, fleet, affix(prefix, "")))
+		wantTurnWithin(t, time.Millisecond, first, second)
+		wantTurnWithin(t, time.Millisecond, second, first)
+	})
+}
+
+func TestHookThatChangesKeysOtherwiseNeedsBestEffort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clients := clientsOf(t, newFleet(t), affix("", ":prod"))
+		wantRefusal(t, "WithBestEffort", clients)
+		holder := newLocker(t, clients, redlock.WithBestEffort())
+		waiter := newLocker(t, clients, redlock.WithBestEffort())
+		wantTurnWithin(t, 300*time.Millisecond, holder, waiter)
+	})
+}
+
+func TestWithoutHooksDropsNoPrefixInSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clients := clientsOf(t, newFleet(t), affix("prod:", ""))
+		wantRefusal(t, `WithNamespace("prod:")`, clients, redlock.WithoutHooks())
+		advised := newLocker(t, clients, redlock.WithoutHooks(), redlock.WithNamespace("prod:"))
+		wantTurnWithin(t, time.Millisecond, newLocker(t, clients), advised)
+	})
+}
+
+func TestPrefixThatPipelinesLackIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log logBuffer
+		clients := clientsOf(t, newFleet(t), hook{single: affix("prod:", "").single})
+		newLocker(t, clients, log.option(), redlock.WithNamespace("prod:"))
+		log.want(t, 0, "WithNamespace")
+		newLocker(t, clients, log.option())
+		log.want(t, 1, "WithNamespace")
+	})
+}

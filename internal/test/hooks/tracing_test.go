@@ -1,0 +1,68 @@
+package hooks
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// counting returns a hook that counts dials and pipelined commands.
+func counting(count *atomic.Int32) hook {
+	countDials := func(next redis.DialHook) redis.DialHook {
+		return func(ctx context.Context, network, addr string) (net.Conn, error) {
+			count.Add(1)
+			return next(ctx, network, addr)
+		}
+	}
+	return hook{dial: countDials, pipelined: func(redis.Cmder) { count.Add(1) }}
+}
+
+func TestHooksSeeNothingOfAnIdleLocker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var seen atomic.Int32
+		locker := newLocker(t, clientsOf(t, newFleet(t), counting(&seen), affix(prefix, "")))
+		for _, state := range []string{"new nodes", "nodes that vote"} {
+			synctest.Wait()
+			if seen.Swap(0) == 0 {
+				t.Error("the hook has seen nothing of a call")
+			}
+			time.Sleep(15 * time.Second)
+			if count := seen.Load(); count > 0 {
+				t.Errorf("on %s the hook has seen %d commands or dials", state, count)
+			}
+			must(t, locker.Do(t.Context(), "job", nothing, redlock.Wait(time.Minute)))
+		}
+	})
+}
+
+func TestWithoutHooks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var seen atomic.Int32
+		needsRequest := hook{single: func(redis.Cmder) { panic("no tenant in the context") }}
+		clients := clientsOf(t, newFleet(t), counting(&seen), needsRequest)
+		locker := newLocker(t, clients, redlock.WithoutHooks())
+		wantTurnWithin(t, time.Millisecond, locker, locker)
+		if count := seen.Load(); count > 0 {
+			t.Errorf("the hook has seen %d commands or dials", count)
+		}
+		wantRefusal(t, "pass the *redis.Client itself", wrapped(clients), redlock.WithoutHooks())
+	})
+}
+
+func TestStructAroundAClientIsReportedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log logBuffer
+		clients := clientsOf(t, newFleet(t))
+		newLocker(t, clients, log.option())
+		log.want(t, 0, "pool")
+		newLocker(t, wrapped(clients), log.option())
+		log.want(t, 1, "a full pool")
+	})
+}
