@@ -5,6 +5,12 @@
 //	…
 //	locker, err := redlock.Open(urls, redlock.WithObserver(observe))
 //
+// If the Locker's go-redis client has the hook of redisotel, add [redlock.WithoutHooks]. Each
+// pipeline of the Locker would otherwise start a trace of its own, whatever the sampling of the
+// request:
+//
+//	locker, err := redlock.NewUniversal(client, redlock.WithoutHooks(), redlock.WithObserver(observe))
+//
 // Metrics (durations in seconds; error.type is there only where it failed):
 //
 //	redlock.acquire.duration    histogram   Lock, TryLock and the like    error.type
