@@ -42,6 +42,7 @@ func New(masters []rueidis.ClientOption, opts ...redlock.Option) (*redlock.Locke
 func Client(o rueidis.ClientOption) node.Client { return newClient(o) }
 
 func newClient(o rueidis.ClientOption) *client {
+	o = cloneStrings(o)
 	target := node.Target{Name: strings.Join(o.InitAddress, ","), DB: o.SelectDB, TLS: o.TLSConfig != nil}
 	target.Failover = o.Sentinel.MasterSet != ""
 	if target.Failover {

@@ -1,7 +1,7 @@
 package redlockrueidis
 
 import (
-	"slices"
+	"strings"
 
 	"github.com/redis/rueidis"
 )
@@ -9,7 +9,6 @@ import (
 // dedicatedOption returns the program's option without the features that break the promise of a node.Conn: one
 // ordered connection to one server, on which nothing is sent twice.
 func dedicatedOption(o rueidis.ClientOption) rueidis.ClientOption {
-	o.InitAddress = slices.Clone(o.InitAddress)
 	o.ShuffleInit = false // The client orders the Sentinels itself.
 	o.ForceSingleClient = o.Sentinel.MasterSet == ""
 
@@ -33,9 +32,27 @@ func dedicatedOption(o rueidis.ClientOption) rueidis.ClientOption {
 	o.RingScaleEachConn = rueidis.DefaultRingScale
 
 	o.OnInvalidations = nil
+	o.ClientTrackingOptions = nil
 	o.DisableCache = true
 	o.AlwaysRESP2 = true
 	// CLIENT SETINFO needs a permission that few users have.
 	o.ClientSetInfo = rueidis.DisableClientSetInfo
+	return o
+}
+
+// cloneStrings returns o with copies of the strings that a client uses, since the caller may reuse their memory.
+func cloneStrings(o rueidis.ClientOption) rueidis.ClientOption {
+	addresses := make([]string, len(o.InitAddress))
+	for i, address := range o.InitAddress {
+		addresses[i] = strings.Clone(address)
+	}
+	o.InitAddress = addresses
+	o.Username = strings.Clone(o.Username)
+	o.Password = strings.Clone(o.Password)
+	o.ClientName = strings.Clone(o.ClientName)
+	o.Sentinel.MasterSet = strings.Clone(o.Sentinel.MasterSet)
+	o.Sentinel.Username = strings.Clone(o.Sentinel.Username)
+	o.Sentinel.Password = strings.Clone(o.Sentinel.Password)
+	o.Sentinel.ClientName = strings.Clone(o.Sentinel.ClientName)
 	return o
 }

@@ -22,6 +22,10 @@ var (
 // maxLateSetupAge is how long the result of a late setup waits for a request. It exceeds the pause between two probes.
 const maxLateSetupAge = 5 * time.Second
 
+// sentinelDialMark is the Deadline of the dialer for Sentinels, and never passes. It tells their dials from those of the
+// master. The address cannot, because the library also dials Sentinels that InitAddress does not list.
+var sentinelDialMark = time.Now().AddDate(100, 0, 0)
+
 // setup makes a rueidis.Client in a goroutine, because NewClient has no context.
 //
 // A DNS lookup or a credentials provider may take longer than a request waits. If each request cancelled them, they
@@ -67,6 +71,7 @@ func (c *client) startSetup(stepTimeout time.Duration, subscribes bool) *setup {
 	if o.AuthCredentialsFn != nil {
 		o.AuthCredentialsFn = s.askProvider
 	}
+	o.Sentinel.Dialer.Deadline = sentinelDialMark
 	o.Dialer.Timeout = stepTimeout
 	if subscribes {
 		s.dialsLeft.Store(1)             // With RESP2 a subscription takes a second connection.
@@ -116,13 +121,15 @@ func (s *setup) isInSlowStep() bool { return s.dialing.Load() > 0 || s.askingPro
 // dial is the DialCtxFn of the setup's client.
 func (s *setup) dial(_ context.Context, addr string, d *net.Dialer, t *tls.Config) (net.Conn, error) {
 	c := s.owner
-	sentinel := slices.Index(c.option.InitAddress, addr)
-	isSentinel := c.target.Failover && sentinel >= 0
+	isSentinel := d.Deadline.Equal(sentinelDialMark)
 	programTimeout := c.option.Dialer.Timeout
 	if isSentinel {
-		s.lastSentinel.Store(int32(sentinel))
+		if index := slices.Index(c.option.InitAddress, addr); index >= 0 {
+			s.lastSentinel.Store(int32(index))
+		}
 		programTimeout = c.option.Sentinel.Dialer.Timeout
 	} else if s.isFinished() && s.dialsLeft.Add(-1) < 0 {
+		s.stopSearchForMaster()
 		return nil, s.whyBroken()
 	}
 	if err := s.ctx.Err(); err != nil {
@@ -149,6 +156,15 @@ func (s *setup) dial(_ context.Context, addr string, d *net.Dialer, t *tls.Confi
 	}
 	recording := readErrorConn{Conn: conn, readErr: &s.readErr}
 	return watchedConn{Conn: recording, watcher: &s.writes}, nil
+}
+
+// stopSearchForMaster closes a client behind Sentinel whose dial of a master is refused, as after a failover. The node
+// then connects anew. An open client would ask all Sentinels again and again, each time on new connections, and each
+// connection that it closes would start one more such loop.
+func (s *setup) stopSearchForMaster() {
+	if s.owner.target.Failover && s.client != nil {
+		go s.client.Close() // Close waits for the dial.
+	}
 }
 
 // whyBroken returns the error for a request whose connection has broken while it was idle. The library has dropped the

@@ -44,6 +44,7 @@ func New(masters []valkey.ClientOption, opts ...redlock.Option) (*redlock.Locker
 func Client(o valkey.ClientOption) node.Client { return newClient(o) }
 
 func newClient(o valkey.ClientOption) *client {
+	o = cloneStrings(o)
 	target := node.Target{Name: strings.Join(o.InitAddress, ","), DB: o.SelectDB, TLS: o.TLSConfig != nil}
 	target.Failover = o.Sentinel.MasterSet != ""
 	if target.Failover {

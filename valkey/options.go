@@ -3,7 +3,7 @@
 package redlockvalkey
 
 import (
-	"slices"
+	"strings"
 
 	"github.com/valkey-io/valkey-go"
 )
@@ -11,7 +11,6 @@ import (
 // dedicatedOption returns the program's option without the features that break the promise of a node.Conn: one
 // ordered connection to one server, on which nothing is sent twice.
 func dedicatedOption(o valkey.ClientOption) valkey.ClientOption {
-	o.InitAddress = slices.Clone(o.InitAddress)
 	o.ShuffleInit = false // The client orders the Sentinels itself.
 	o.ForceSingleClient = o.Sentinel.MasterSet == ""
 
@@ -35,9 +34,27 @@ func dedicatedOption(o valkey.ClientOption) valkey.ClientOption {
 	o.RingScaleEachConn = valkey.DefaultRingScale
 
 	o.OnInvalidations = nil
+	o.ClientTrackingOptions = nil
 	o.DisableCache = true
 	o.AlwaysRESP2 = true
 	// CLIENT SETINFO needs a permission that few users have.
 	o.ClientSetInfo = valkey.DisableClientSetInfo
+	return o
+}
+
+// cloneStrings returns o with copies of the strings that a client uses, since the caller may reuse their memory.
+func cloneStrings(o valkey.ClientOption) valkey.ClientOption {
+	addresses := make([]string, len(o.InitAddress))
+	for i, address := range o.InitAddress {
+		addresses[i] = strings.Clone(address)
+	}
+	o.InitAddress = addresses
+	o.Username = strings.Clone(o.Username)
+	o.Password = strings.Clone(o.Password)
+	o.ClientName = strings.Clone(o.ClientName)
+	o.Sentinel.MasterSet = strings.Clone(o.Sentinel.MasterSet)
+	o.Sentinel.Username = strings.Clone(o.Sentinel.Username)
+	o.Sentinel.Password = strings.Clone(o.Sentinel.Password)
+	o.Sentinel.ClientName = strings.Clone(o.Sentinel.ClientName)
 	return o
 }

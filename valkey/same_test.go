@@ -33,7 +33,7 @@ const generatedMark = "// Code generated from ../rueidis/%s by \"go test -run Sa
 func TestSameAsRueidis(t *testing.T) {
 	files := []string{
 		"borrowed.go", "client.go", "duplex.go", "options.go", "replies.go", "reset.go", "results.go", "setup.go", "writes.go",
-		"borrowed_test.go", "client_test.go", "replies_test.go", "setup_test.go", "writes_test.go",
+		"borrowed_test.go", "client_test.go", "options_test.go", "replies_test.go", "sentinel_test.go", "setup_test.go", "writes_test.go",
 	}
 	for _, file := range files {
 		theirs, err := os.ReadFile("../rueidis/" + file)
