@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/settings"
@@ -111,7 +112,7 @@ func Wait(d time.Duration) LockOption {
 // restart or a failover. A try is [Locker.TryLock] or another Try call, or any call with a [Wait] of
 // 0. It still returns [ErrHeld] at once if somebody has the lock, and it does not wait for a fault
 // that an operator must correct. After d the error is [ErrNoQuorum]. Other calls wait for the nodes
-// anyway, and ignore this option.
+// anyway, and ignore this option. For the opposite, see [FailOnNoQuorum].
 //
 // With [MinHold], a job that several hosts wait for runs on only one of them:
 //
@@ -127,8 +128,24 @@ func WaitForNodes(d time.Duration) LockOption {
 	return func(c *lockConfig) { c.WaitForNodes = d }
 }
 
+// FailOnNoQuorum lets a call wait for a holder, but not for the nodes. The call returns
+// [ErrNoQuorum] as soon as [Locker.TryLock] would, as during an outage, a failover or a quarantine.
+// Another client may hold the lock then, so go on without it only if the work may run twice.
+//
+// Silent nodes get as long as in a try; see [WithNodeTimeout]. A call that already waits notices an
+// outage up to a second later, so it cuts longer pauses of [WithRetry] short. It goes on waiting
+// while a try would return [ErrHeld] or [ErrOverloaded]. A [Fair] call may overtake others if the
+// nodes come back just as it is about to give up.
+//
+// The option has no effect on a try, or on the lock once it is held. Together with [WaitForNodes]
+// it gives [ErrConfig].
+func FailOnNoQuorum() LockOption {
+	return func(c *lockConfig) { c.FailOnNoQuorum = true }
+}
+
 // Meta attaches a text that [Locker.Inspect] shows, such as a host name or a job number. The text
 // is part of the lock's value on the nodes, so keep it short. The limit is 1024 bytes.
 func Meta(s string) LockOption {
-	return func(c *lockConfig) { c.Meta = s }
+	text := strings.Clone(s) // Some web frameworks reuse the memory behind their strings.
+	return func(c *lockConfig) { c.Meta = text }
 }

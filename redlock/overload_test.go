@@ -77,6 +77,9 @@ func TestOverload(t *testing.T) {
 		c.is(c.err(locking, Wait(sec)), ErrNoQuorum, ErrOverloaded)
 		c.took(sec)
 
+		c.is(c.err(locking, Wait(sec), FailOnNoQuorum()), ErrNoQuorum, ErrOverloaded)
+		c.took(2 * sec)
+
 		waiter := c.ask(locking)
 		time.Sleep(2 * sec)
 		waiter.still()

@@ -86,6 +86,8 @@ func (c *call) newWaiter() *waiting.Call {
 		MaxTTL:    c.Group.MaxTTL(),
 		StartedAt: c.beganOnLockerClock,
 		Deadline:  c.deadline(),
+
+		LeavesOnFailedPoll: c.options.FailOnNoQuorum,
 	}
 	if c.options.Shared {
 		waiter.Kind = waiting.Reader

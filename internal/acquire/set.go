@@ -74,7 +74,7 @@ func (p *setPart) newCall(ctx context.Context, options settings.Lock) call {
 // acquireAllNames takes all names of the call or none, and ends the call. It holds nothing while it waits.
 func (c *call) acquireAllNames() ([]*held.Handle, error) {
 	attempt := c.attemptSet
-	if len(c.targets) == 1 || c.options.IsTry() {
+	if len(c.targets) == 1 || c.options.IsTry() || c.options.FailOnNoQuorum {
 		attempt = func() error { return c.roundWithCatchUp(c.targets) }
 	}
 	err := c.emitEndAndConvertError(c.tryOrWait(attempt))

@@ -20,7 +20,7 @@ const maxConcurrentPermitSearches = 8
 //   - the error of ctx, if that ends;
 //   - ErrWaitOver, if the Wait runs out;
 //   - ErrClosed, if the Locker is closed;
-//   - the Refusal of the last attempt, if a retry cannot succeed.
+//   - the Refusal of the last attempt, if a retry cannot succeed, or FailOnNoQuorum forbids it.
 func (c *call) wait(attempt func() error) error {
 	defer c.releaseSubscriptions()
 	if c.options.IsTry() {
@@ -58,6 +58,10 @@ func (c *call) wait(attempt func() error) error {
 			return err
 		}
 		c.admissionLane = admission.LaneRetries
+		if c.options.FailOnNoQuorum {
+			// During an outage the lane of retries hardly moves, so the call would learn of it late.
+			c.admissionLane = admission.LaneWaiters
+		}
 	}
 }
 
@@ -106,6 +110,10 @@ func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 	}
 	c.Group.Admission.SetOutage(refusal.Outage())
 	c.lastFailure = refusal.Err
+	// An inherited round does not count, because the call that began it may have given silent nodes less time.
+	if c.options.FailOnNoQuorum && errors.Is(refusal.Err, errs.ErrNoQuorum) && !c.finishesInheritedRound {
+		return nil, refusal
+	}
 	return refusal, nil
 }
 
@@ -136,6 +144,9 @@ func (c *call) longestPause() time.Duration {
 	if c.options.IsTry() {
 		// A try that slept for longer than a heartbeat could miss the MinHold of another host.
 		return min(c.waitForNodesLeft(), c.settings().Heartbeat())
+	}
+	if c.options.FailOnNoQuorum {
+		return min(c.waitLeft(), c.settings().Heartbeat())
 	}
 	return c.waitLeft()
 }

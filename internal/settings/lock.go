@@ -41,6 +41,8 @@ type Lock struct {
 
 	// WaitForNodes is how long a try goes on while too few nodes vote.
 	WaitForNodes time.Duration
+	// FailOnNoQuorum is true if the call waits only for holders, and not for the nodes.
+	FailOnNoQuorum bool
 
 	MinHold time.Duration
 	// DeferredMinHold takes the place of MinHold in a call for a set, which applies it only once all locks are held.
@@ -109,6 +111,9 @@ func (s *Locker) ResolveLock(o *Lock) []error {
 	}
 	if o.WaitForNodes < 0 {
 		faults = append(faults, fmt.Errorf("WaitForNodes %v: must not be below 0", o.WaitForNodes))
+	}
+	if o.WaitForNodes > 0 && o.FailOnNoQuorum {
+		faults = append(faults, errors.New("WaitForNodes and FailOnNoQuorum exclude each other: a call either waits for the nodes or does not"))
 	}
 	if len(o.Meta) > maxMetaBytes {
 		faults = append(faults, fmt.Errorf("Meta of %d bytes: at most %d", len(o.Meta), maxMetaBytes))

@@ -34,6 +34,8 @@ type Call struct {
 	Size int
 	// Fair is true if the call must not overtake waiters that arrived earlier (R14).
 	Fair bool
+	// LeavesOnFailedPoll is true if the call wants the wake-up PollsUnanswered after any poll that reaches no majority.
+	LeavesOnFailedPoll bool
 	// TTL is the time to live of the lock that the call wants.
 	TTL time.Duration
 	// MaxTTL is the fleet's MaxTTL when the call began to wait. No key is handed over to the call for longer.
@@ -137,7 +139,7 @@ const (
 	PollsUnsupported
 	// PollsUnanswered tells the call that the first few polls have all failed. The call must Depart, and try to
 	// acquire directly before it queues again. Other implementations of a node may grant locks without supporting
-	// polls.
+	// polls. With LeavesOnFailedPoll, one failed poll is enough.
 	PollsUnanswered
 )
 

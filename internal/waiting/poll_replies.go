@@ -1,6 +1,7 @@
 package waiting
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -183,6 +184,7 @@ func (a *agent) onPollFailed(poll *Poll) {
 			}
 		}
 	}
+	a.wakeCallsThatLeaveOnFailedPoll()
 	a.notifyIfBlocked(a.unpolledEntries...)
 	neverSucceeded := a.consecutiveFailedPolls == a.pollsStarted
 	if neverSucceeded && a.consecutiveFailedPolls >= 3 {
@@ -193,6 +195,21 @@ func (a *agent) onPollFailed(poll *Poll) {
 		a.pollNow()
 	case a.callCount > 0:
 		a.pollWithin(a.backOffDelay(a.consecutiveFailedPolls))
+	}
+}
+
+// wakeCallsThatLeaveOnFailedPoll tells the calls that do not wait for the nodes to make an attempt outside the queues.
+// The poll alone must not end them: it also fails on nodes that are about to catch up, or that reject only polls.
+func (a *agent) wakeCallsThatLeaveOnFailedPoll() {
+	entries := slices.Clone(a.givenWayEntries)
+	for _, queue := range a.localQueues() {
+		entries = slices.AppendSeq(entries, queue.all)
+	}
+	for _, entry := range entries {
+		if entry.call.LeavesOnFailedPoll {
+			a.machine.stopTimerAndQueue(entry.call)
+			a.machine.wakeForAttempt(Wakeup{Call: entry.call, Reason: PollsUnanswered}, nodeview.AllSlots)
+		}
 	}
 }
 
