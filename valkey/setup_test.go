@@ -209,7 +209,8 @@ func TestResultsAreThoseOfGoRedis(t *testing.T) {
 			{"CONFIG", "GET", "min-replicas-max-lag"},
 			{"SELECT", 99},
 			{"EVALSHA", strings.Repeat("0", 40), 0},
-			{"EVAL", "return {1.5, true, false, {}, 'text', redis.error_reply('OOM full'), redis.error_reply('ERR bad')}", 0},
+			// Some versions of go-redis cannot read a list with an error that has a type of its own there, such as OOM.
+			{"EVAL", "return {1.5, true, false, {}, 'text', redis.error_reply('WRONGTYPE list'), redis.error_reply('ERR bad')}", 0},
 		} {
 			value, wantErr := server.Client().Do(t.Context(), words...).Result()
 			if _, isMap := value.(map[any]any); isMap {
