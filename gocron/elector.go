@@ -3,6 +3,7 @@ package redlockgocron
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -42,7 +43,7 @@ func NewElector(locks *redlock.Locker, name string) (*Elector, error) {
 	state, _ := locks.Inspect(context.Background(), name)
 	return &Elector{
 		locks:             locks,
-		name:              name,
+		name:              strings.Clone(name),
 		longestQuarantine: defaultLongestQuarantine,
 		turn:              make(chan struct{}, 1),
 		followsAnother:    state.Held,

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"strings"
 
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -16,7 +17,7 @@ type Election struct {
 // New makes an Election for an office, which is the name of a lock. identity tells others
 // who leads, such as a host or pod name. It is stored in the lock as its [redlock.Meta].
 func New(locker *redlock.Locker, office, identity string) *Election {
-	return &Election{locker: locker, lockName: office, identity: identity}
+	return &Election{locker: locker, lockName: strings.Clone(office), identity: strings.Clone(identity)}
 }
 
 // Campaign waits until this candidate leads. Candidates are served in the order in which

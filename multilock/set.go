@@ -3,6 +3,7 @@ package multilock
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/quorumlock/redlock/internal/acquire"
 	"github.com/quorumlock/redlock/internal/held"
@@ -18,7 +19,9 @@ type Member struct {
 }
 
 // On makes a Member for Join.
-func On(locker *redlock.Locker, name string) Member { return Member{locker: locker, name: name} }
+func On(locker *redlock.Locker, name string) Member {
+	return Member{locker: locker, name: strings.Clone(name)}
+}
 
 // Set is a list of names, or of permits, that are locked together. It can be locked
 // again and again. Goroutines that lock the same names exclude each other.
@@ -37,7 +40,11 @@ type Set struct {
 // names are wrong: none at all, an empty one, one that is listed twice, or more than 100.
 func New(locker *redlock.Locker, names ...string) *Set {
 	acquirerOfName := slices.Repeat([]*acquire.Acquirer{acquirerOf(locker)}, len(names))
-	return &Set{names: slices.Clone(names), acquirerOfName: acquirerOfName}
+	copies := make([]string, len(names))
+	for i, name := range names {
+		copies[i] = strings.Clone(name)
+	}
+	return &Set{names: copies, acquirerOfName: acquirerOfName}
 }
 
 // Join makes a Set from names of several Lockers. The same name may be listed with

@@ -20,7 +20,7 @@ func (instantNode) Send(req node.Request, done func(node.Reply)) {
 
 // The count is that of the layers above the transport. Two of its allocations are closures that only a user's node needs.
 func TestAllocationsOfALockAndUnlock(t *testing.T) {
-	limit := 29.0
+	limit := 30.0
 	if racecrash.On {
 		limit++
 	}

@@ -3,6 +3,7 @@ package redlock
 import (
 	"context"
 	"runtime"
+	"strings"
 	"time"
 )
 
@@ -24,7 +25,7 @@ import (
 //   - [ErrClosed] after Close.
 func (l *Locker) Release(ctx context.Context, name, value string) error {
 	defer runtime.KeepAlive(l)
-	return l.acquirer().Release(ctx, name, value)
+	return l.acquirer().Release(ctx, strings.Clone(name), strings.Clone(value))
 }
 
 // Extend keeps the lock that has this name and value for at least ttl from now, and returns until when it is valid,
@@ -55,5 +56,5 @@ func (l *Locker) Release(ctx context.Context, name, value string) error {
 //   - [ErrClosed] after Close.
 func (l *Locker) Extend(ctx context.Context, name, value string, ttl time.Duration) (until time.Time, err error) {
 	defer runtime.KeepAlive(l)
-	return l.acquirer().Extend(ctx, name, value, ttl)
+	return l.acquirer().Extend(ctx, strings.Clone(name), strings.Clone(value), ttl)
 }

@@ -98,6 +98,14 @@
 // the token of every earlier lock on its name. Send the token with each write, and let
 // the store refuse a token below the largest that it has seen.
 //
+// # Web frameworks
+//
+// The library copies the strings and slices that it keeps, so a name may come from a buffer that Fiber or fasthttp
+// reuses. It does not read a ctx after its call has returned. But [Lock.Context], the ctx that Do gives to its function,
+// and the ctx of an [Event] look their values up in the ctx that took the lock. If you use one of them after the request,
+// or have an observer of your own that reads values, do not pass a context from a pool: with Gin, pass
+// c.Request.Context() instead of c.
+//
 // # More
 //
 // The pages at https://github.com/quorumlock/redlock/tree/main/docs say what each error

@@ -5,6 +5,7 @@ import (
 	"context"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -55,7 +56,7 @@ type NodeState struct {
 // State that has the answers that did arrive.
 func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 	defer runtime.KeepAlive(l)
-	return inspect(ctx, l.group(), name)
+	return inspect(ctx, l.group(), strings.Clone(name))
 }
 
 // ForceUnlock deletes the lock on name on all nodes, whoever holds it. It is meant for operators.
@@ -73,7 +74,7 @@ func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 // It is not an error if nobody holds the name.
 func (l *Locker) ForceUnlock(ctx context.Context, name string) error {
 	defer runtime.KeepAlive(l)
-	return forceUnlock(ctx, l.group(), name)
+	return forceUnlock(ctx, l.group(), strings.Clone(name))
 }
 
 // Inspect asks all nodes who holds the permits, and changes nothing. It returns a [State]

@@ -3,6 +3,7 @@ package redlock
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
@@ -150,6 +151,7 @@ func WithNodeTimeout(d time.Duration) Option {
 
 // WithKeyPrefix puts s before every name to make its key. The default is no prefix.
 func WithKeyPrefix(s string) Option {
+	s = strings.Clone(s)
 	return func(c *config) { c.Keys.Prefix = s }
 }
 
@@ -164,6 +166,7 @@ func WithKeyPrefix(s string) Option {
 //
 // Nodes for [NewNodes] need the same namespace in their [node.Rules].
 func WithNamespace(namespace string) Option {
+	namespace = strings.Clone(namespace)
 	return func(c *config) { c.Keys.Namespace = keyspace.Namespace(namespace) }
 }
 
@@ -195,7 +198,11 @@ func WithEarlyUnlock() Option {
 // go-redis does not reveal the address of a Sentinel client, so such a node is called "sentinel#3"
 // if it is the third in the list.
 func WithNodeNames(names ...string) Option {
-	return func(c *config) { c.NodeNames = append([]string{}, names...) }
+	copies := make([]string, len(names))
+	for i, name := range names {
+		copies[i] = strings.Clone(name)
+	}
+	return func(c *config) { c.NodeNames = copies }
 }
 
 // WithLogger sets a logger for what the caller cannot learn from a return value. By default nothing
@@ -210,6 +217,7 @@ func WithNodeNames(names ...string) Option {
 //
 // Lines are written in the background, so a logger that blocks costs no lock. Up to 65,536 lines wait
 // for it. Further ones are dropped, and a warning says how many. [Locker.Close] waits for the last lines.
+// The handler gets context.Background, since the call that a line is about may have returned.
 func WithLogger(l *slog.Logger) Option {
 	return func(c *config) { c.Events.Logger = l }
 }

@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"strings"
 
 	"github.com/quorumlock/redlock/internal/acquire"
 	"github.com/quorumlock/redlock/internal/opaque"
@@ -43,7 +44,7 @@ const MaxPermits = acquire.MaxPermits
 // on the same name: they do not exclude each other. A wrong name or number is reported by
 // Acquire and TryAcquire, with ErrConfig.
 func (l *Locker) Semaphore(name string, permits int) *Semaphore {
-	return opaque.Wrap[Semaphore](l.acquirer().Semaphore(name, permits))
+	return opaque.Wrap[Semaphore](l.acquirer().Semaphore(strings.Clone(name), permits))
 }
 
 // Acquire takes a permit, and waits for one if necessary. It accepts the options of [Locker.Lock]

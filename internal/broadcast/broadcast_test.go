@@ -67,3 +67,11 @@ func TestDispatchLeavesKnownVotesOnTheStack(t *testing.T) {
 		t.Errorf("a broadcast makes %v allocations with known votes, and %v without", with, without)
 	}
 }
+
+// The name was copied when the program passed it. Another copy for each node would cost throughput.
+func TestNodeNeedNotCopyTheRequestOfABroadcast(t *testing.T) {
+	group := groupOf(1, func(_ int, req node.Request, _ func(node.Reply)) {
+		want(t, "allocations", testing.AllocsPerRun(1, func() { protocol.OwnMemory(&req) }), 0)
+	})
+	group.NewGather(node.Request{Key: "name"}).Send()
+}

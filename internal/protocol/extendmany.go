@@ -48,6 +48,7 @@ func (e ExtendMany) Request() Request {
 		}
 	}
 	req.prepareWithEntries(all)
+	MarkMemoryAsOwned(&req) // A copy would lose the TTLs and tokens, which only the prepared arguments have.
 	return req
 }
 
