@@ -141,6 +141,7 @@ var commentLine = regexp.MustCompile("(?m)^\\s*(#|//\\s|```)")
 
 // Parse reads one address. It opens no file and no connection.
 func Parse(text string) (*Address, error) {
+	text = strings.Clone(text) // The Address keeps parts of it, and the program may reuse its memory.
 	takeApart := parseURL
 	switch {
 	case strings.TrimSpace(text) == "":
