@@ -30,7 +30,10 @@ func (g *Group) Gather(ctx context.Context, req node.Request) (Tally, error) {
 // a Scan in pages is asked again until the last page, and its reply then has the keys of all pages. The
 // error is ErrClosed or ctx.Err().
 func (g *Group) GatherPages(ctx context.Context, requestFor func(i int) node.Request) (Tally, error) {
-	sendAllPages := func(n node.Node, req node.Request, done func(node.Reply)) { sendPaged(ctx, n, req, nil, done) }
+	// A page may arrive after the call has returned. A child can be asked for its error without a use of the caller's ctx.
+	paging, cancel := context.WithCancel(ctx)
+	defer cancel()
+	sendAllPages := func(n node.Node, req node.Request, done func(node.Reply)) { sendPaged(paging, n, req, nil, done) }
 	return g.gatherWith(ctx, requestFor, sendAllPages)
 }
 

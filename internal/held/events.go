@@ -11,6 +11,14 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
+// eventContext is the context of an event that belongs to no running call, such as a renewal. It has the values of
+// the call that took the lock. They are only for the program's observer: a framework may have reused that call's context.
+type eventContext struct{ context.Context }
+
+// OutlivesCall tells the otel module not to read this context. That module cannot import this package, so it looks for
+// a method of this name.
+func (eventContext) OutlivesCall() {}
+
 // emit fills in the lock's fields of an event, and emits it. Until Announce is called, emit only stores the event,
 // so that it never comes before AcquireEnded. A lock can end that early, for example while the other locks of
 // its set are still being acquired.

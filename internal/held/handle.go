@@ -181,7 +181,7 @@ func (l *Lock) onHandleGarbageCollected() {
 	ended := l.state.ended()
 	l.mu.Unlock()
 	if !ended {
-		l.emit(l.ctx, event.Event{Kind: event.LockForgotten})
+		l.emit(eventContext{l.ctx}, event.Event{Kind: event.LockForgotten})
 	}
 }
 

@@ -100,7 +100,7 @@ func (l *Lock) newShortRenewalLocked(now time.Time) *claim.Bid {
 // onShortRenewalDecided applies the outcome of a short renewal, and schedules the next. One that has failed is repeated
 // as soon as the renewal of a lock with its TTL would be.
 func (l *Lock) onShortRenewalDecided(bid *claim.Bid) {
-	l.applyExtension(l.ctx, bid)
+	l.applyExtension(eventContext{l.ctx}, bid)
 	majorityUnsent := bid.Tally().MajorityUnsent()
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -162,7 +162,7 @@ func (l *Lock) emitLossAndReleaseIfExpired() {
 		return
 	}
 	if !emittedBefore {
-		l.emit(l.ctx, event.Event{Kind: event.LockLost, Err: l.LossError()})
+		l.emit(eventContext{l.ctx}, event.Event{Kind: event.LockLost, Err: l.LossError()})
 	}
 	if expired {
 		l.releaseKeys()

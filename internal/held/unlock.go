@@ -91,6 +91,11 @@ func (h *Handle) endWhileLockIsHeld() {
 	h.lock.cancelWork(h, errs.ErrReleased)
 }
 
+// FinishUnlockInBackground replaces AwaitUnlock for a caller that needs no result. The lock still gets its last event.
+func (h *Handle) FinishUnlockInBackground() {
+	go h.AwaitUnlock(eventContext{context.WithoutCancel(h.lock.ctx)}, time.Now())
+}
+
 // AwaitUnlock is the second half of an Unlock that began at the given time. It waits for the release and emits
 // ReleaseEnded. It emits nothing for a lost lock, whose last event is LockLost.
 func (h *Handle) AwaitUnlock(ctx context.Context, began time.Time) error {
@@ -182,7 +187,7 @@ func (l *Lock) releaseKeys() {
 
 // EmitReleaseByClose emits the last event of a lock that [Table.Close] has ended.
 func (l *Lock) EmitReleaseByClose() {
-	l.emit(l.ctx, event.Event{Kind: event.ReleaseEnded, Err: errs.ErrClosed})
+	l.emit(eventContext{l.ctx}, event.Event{Kind: event.ReleaseEnded, Err: errs.ErrClosed})
 }
 
 // chooseSuccessor returns the waiter that is to get the released key, or nil if the key is simply deleted.
@@ -250,6 +255,6 @@ func (h *Handle) Detach() (value string, err error) {
 	c := l.Claim()
 	l.table.remove(l)
 	c.Detach()
-	l.emit(l.ctx, event.Event{Kind: event.LockDetached})
+	l.emit(eventContext{l.ctx}, event.Event{Kind: event.LockDetached})
 	return c.Value(), nil
 }

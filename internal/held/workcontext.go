@@ -39,6 +39,9 @@ func NewWorkContext(ctx, lockCtx context.Context, handles ...*Handle) (work cont
 // Err calls Err on both parents first. That makes a lock's context read the clock, so an expired lock is noticed
 // even if its timer is late.
 func (c workContext) Err() error {
+	if err := c.Context.Err(); err != nil {
+		return err // The call may have returned, and then callerCtx must not be used.
+	}
 	_ = c.callerCtx.Err()
 	_ = c.lockCtx.Err()
 	return c.Context.Err()
