@@ -83,7 +83,8 @@ type node struct {
 
 // record is an acquisition, and then its lock.
 type record struct {
-	acquire, wait trace.Span // wait is nil while there is none
+	acquire, wait trace.Span      // wait is nil while there is none
+	caller        context.Context // has the span and the baggage of the call, but no reference to its ctx
 	acquired      bool
 	over          bool // told before it was acquired: it was lost in between
 }
@@ -116,7 +117,10 @@ func (o *observer) observe(ctx context.Context, e redlock.Event) {
 	case redlock.OverloadEnded:
 		o.overloaded.Add(ctx, -1)
 	default:
-		o.trace(ctx, e)
+		ctx, hasParent := o.readableContext(ctx, e)
+		if hasParent {
+			o.trace(ctx, e)
+		}
 		o.count(ctx, e, o.labels(e))
 	}
 }

@@ -20,9 +20,10 @@ const (
 func (o *observer) trace(ctx context.Context, e redlock.Event) {
 	if e.Kind == redlock.AcquireStarted {
 		_, span := o.tracer.Start(ctx, "redlock.acquire", trace.WithAttributes(nameKey.String(valid(e.Name))))
+		caller := copyTraceContext(ctx)
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		o.known[e.ID] = &record{acquire: span}
+		o.known[e.ID] = &record{acquire: span, caller: caller}
 		return
 	}
 	r := o.record(e)
