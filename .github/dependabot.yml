@@ -29,6 +29,14 @@ updates:
     groups:
       all:
         patterns: ["*"]
+  - package-ecosystem: gomod
+    directory: /internal/test/programs
+    schedule: {interval: monthly}
+    groups:
+      all:
+        patterns: ["*"]
+    ignore: # With the go-redis of the library, the gate need not compile the library once more.
+      - dependency-name: github.com/redis/go-redis/*
   - package-ecosystem: github-actions
     directory: /
     schedule: {interval: monthly}

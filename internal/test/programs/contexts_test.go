@@ -1,0 +1,187 @@
+package programs_test
+
+import (
+	"context"
+	"log/slog"
+	"runtime/debug"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	redlockgocron "github.com/quorumlock/redlock/gocron"
+	"github.com/quorumlock/redlock/leader"
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// pooledContext stands for a context of Gin, which belongs to another request once its handler has returned.
+type pooledContext struct {
+	request  context.Context
+	t        *testing.T
+	recycled atomic.Bool
+}
+
+func (c *pooledContext) use() context.Context {
+	if c.recycled.Load() && !c.t.Failed() {
+		c.t.Errorf("a context is used after its call has returned:\n%s", debug.Stack())
+	}
+	return c.request
+}
+
+func (c *pooledContext) Deadline() (time.Time, bool) { return c.use().Deadline() }
+func (c *pooledContext) Done() <-chan struct{}       { return c.use().Done() }
+func (c *pooledContext) Err() error                  { return c.use().Err() }
+func (c *pooledContext) Value(key any) any           { return c.use().Value(key) }
+
+type requestIDKey struct{}
+
+// contextReader is a slow slog.Handler that looks for the ID of a request.
+type contextReader struct{ slog.Handler }
+
+func (contextReader) Enabled(ctx context.Context, _ slog.Level) bool {
+	ctx.Value(requestIDKey{})
+	return true
+}
+
+func (contextReader) Handle(ctx context.Context, _ slog.Record) error {
+	time.Sleep(time.Millisecond)
+	ctx.Value(requestIDKey{})
+	return nil
+}
+
+// service is a program with a logger and the observer of the otel module.
+type service struct {
+	*testing.T
+	fleet  *redlocktest.Fleet
+	locker *redlock.Locker
+}
+
+func newService(t *testing.T) service {
+	fleet := redlocktest.New(t, 3, redlocktest.Piped())
+	logger := slog.New(contextReader{slog.DiscardHandler})
+	locker := fleet.Locker(t, redlock.WithLogger(logger), newTracing().observerOption(t))
+	for i, n := range fleet.Nodes() {
+		n.Delay(time.Duration(i+1) * time.Millisecond)
+	}
+	return service{T: t, fleet: fleet, locker: locker}
+}
+
+// lock takes a lock that stays held after the request.
+func (s service) lock(ctx context.Context, opts ...redlock.LockOption) *redlock.Lock {
+	lock, err := s.locker.Lock(ctx, "name", opts...)
+	must(s.T, err)
+	s.Cleanup(func() { _ = lock.Unlock(context.Background()) })
+	return lock
+}
+
+func (s service) pauseMajority() {
+	s.fleet.Node(0).Pause()
+	s.fleet.Node(1).Pause()
+}
+
+// endlessPages is a slow node whose every reply announces another page.
+type endlessPages struct{}
+
+func (endlessPages) Addr() string { return "endless" }
+
+func (endlessPages) Send(_ node.Request, done func(node.Reply)) {
+	time.AfterFunc(time.Second, func() { done(node.Reply{Vote: quorum.Granted, State: node.More}) })
+}
+
+const requestTimeout = 100 * time.Millisecond
+
+// handlers make calls that leave work behind.
+var handlers = map[string]func(context.Context, service){
+	"Lock":        func(ctx context.Context, s service) { s.lock(ctx) },
+	"a long lock": func(ctx context.Context, s service) { s.lock(ctx, redlock.TTL(12*time.Second)) },
+	"Reentrant":   func(ctx context.Context, s service) { s.lock(s.lock(ctx).Context(), redlock.Reentrant()) },
+	"Do":          func(ctx context.Context, s service) { must(s.T, s.locker.Do(ctx, "name", workFor(0))) },
+	"Downgrade":   func(ctx context.Context, s service) { must(s.T, s.lock(ctx).Downgrade(ctx)) },
+	"the ctx of Do is checked after the request": func(ctx context.Context, s service) {
+		must(s.T, s.locker.Do(ctx, "name", func(work context.Context, _ *redlock.Lock) error {
+			time.AfterFunc(time.Second, func() { _ = work.Err() })
+			return nil
+		}))
+	},
+	"Detach after the request": func(ctx context.Context, s service) {
+		lock := s.lock(ctx)
+		time.AfterFunc(time.Second, func() { _, _ = lock.Detach() })
+	},
+	"a wait in vain": func(ctx context.Context, s service) {
+		s.lock(s.Context())
+		_, _ = s.locker.Lock(ctx, "name")
+	},
+	"Extend in an outage": func(ctx context.Context, s service) {
+		lock := s.lock(s.Context())
+		s.pauseMajority()
+		_ = lock.Extend(ctx)
+	},
+	"Unlock in an outage": func(ctx context.Context, s service) {
+		lock := s.lock(s.Context())
+		s.pauseMajority()
+		_ = lock.Unlock(ctx)
+	},
+	"Shutdown in an outage": func(ctx context.Context, s service) {
+		s.lock(s.Context())
+		s.pauseMajority()
+		_ = s.locker.Shutdown(ctx)
+	},
+	"List that gives up between pages": func(ctx context.Context, s service) {
+		locker, err := redlock.NewNodes([]node.Node{endlessPages{}})
+		must(s.T, err)
+		defer locker.Close()
+		_, _ = locker.List(ctx, "")
+	},
+	"Check of a silent node": func(ctx context.Context, s service) {
+		s.pauseMajority()
+		n := node.New(s.fleet.Clients()[0], node.Options{Timeout: time.Second})
+		s.Cleanup(n.Close)
+		_ = n.Check(ctx)
+	},
+	"a set": func(ctx context.Context, s service) {
+		lock, err := multilock.New(s.locker, "a", "b").Lock(ctx)
+		must(s.T, err)
+		s.Cleanup(func() { _ = lock.Unlock(context.Background()) })
+	},
+	"a set of two Lockers that is rolled back": func(ctx context.Context, s service) {
+		other := s.fleet.Locker(s)
+		s.lock(s.Context())
+		_, _ = multilock.Join(multilock.On(s.locker, "a"), multilock.On(other, "name")).TryLock(ctx)
+	},
+	"an election": func(ctx context.Context, s service) {
+		must(s.T, leader.New(s.locker, "office", "me").Run(ctx, leader.Callbacks{OnNewLeader: func(string) {}}))
+	},
+	"an Elector": func(ctx context.Context, s service) {
+		elector, err := redlockgocron.NewElector(s.locker, "office")
+		must(s.T, err)
+		must(s.T, elector.IsLeader(ctx))
+		s.Cleanup(func() { _ = elector.Resign(context.Background()) })
+	},
+}
+
+func TestNoContextIsUsedAfterItsCall(t *testing.T) {
+	endings := map[string]func(service){
+		"an outage": service.pauseMajority,
+		"Close":     func(s service) { _ = s.locker.Close() },
+	}
+	for name, handle := range handlers {
+		for ending, end := range endings {
+			t.Run(name+", then "+ending, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					t.Cleanup(func() { time.Sleep(time.Minute) }) // The logger gets the time for its last lines.
+					s := newService(t)
+					ctx := &pooledContext{request: endingAfter(t, requestTimeout), t: t}
+					handle(ctx, s)
+					ctx.recycled.Store(true)
+					time.Sleep(5 * time.Second) // Locks are renewed.
+					end(s)
+					time.Sleep(15 * time.Second) // Locks expire.
+				})
+			})
+		}
+	}
+}

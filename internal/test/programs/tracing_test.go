@@ -1,0 +1,122 @@
+package programs_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/extra/redisotel/v9"
+	"go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
+	redlockotel "github.com/quorumlock/redlock/otel"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// tracing records the spans of a program.
+type tracing struct {
+	*tracetest.SpanRecorder
+	provider *trace.TracerProvider
+}
+
+func newTracing() tracing {
+	recorder := tracetest.NewSpanRecorder()
+	return tracing{SpanRecorder: recorder, provider: trace.NewTracerProvider(trace.WithSpanProcessor(recorder))}
+}
+
+func (tr tracing) observerOption(t *testing.T) redlock.Option {
+	meters := metric.NewMeterProvider(metric.WithReader(metric.NewManualReader()))
+	observe, err := redlockotel.Observer(redlockotel.WithTracerProvider(tr.provider), redlockotel.WithMeterProvider(meters))
+	must(t, err)
+	return redlock.WithObserver(observe)
+}
+
+// newLocker returns a Locker on clients with the hooks of redisotel. It has taken a lock, whose spans are forgotten.
+func (tr tracing) newLocker(t *testing.T, opts ...redlock.Option) *redlock.Locker {
+	clients := redlocktest.New(t, 3, redlocktest.Piped()).Clients()
+	for _, client := range clients {
+		must(t, redisotel.InstrumentTracing(client, redisotel.WithTracerProvider(tr.provider)))
+	}
+	locker, err := redlock.New(clients, opts...)
+	must(t, err)
+	t.Cleanup(func() { must(t, locker.Close()) })
+	must(t, locker.Bootstrap(t.Context()))
+	must(t, locker.Do(t.Context(), "first", workFor(0)))
+	synctest.Wait()
+	tr.Reset()
+	return locker
+}
+
+func (tr tracing) spanNames() (names []string) {
+	for _, span := range tr.Started() {
+		names = append(names, span.Name())
+	}
+	return names
+}
+
+func TestIdleLockerStartsNoSpan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr := newTracing()
+		tr.newLocker(t, tr.observerOption(t))
+		time.Sleep(5 * time.Minute)
+		if names := tr.spanNames(); len(names) > 0 {
+			t.Errorf("an idle Locker has started %d spans, the first of which is %q", len(names), names[0])
+		}
+	})
+}
+
+func TestRedisotelSeesTheCommandsOfALock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr := newTracing()
+		must(t, tr.newLocker(t).Do(t.Context(), "order-1", workFor(time.Second)))
+		synctest.Wait()
+		commands := 0
+		for _, span := range tr.Ended() {
+			for _, attribute := range span.Attributes() {
+				if attribute.Key == "db.statement" && strings.Contains(attribute.Value.AsString(), "order-1") {
+					commands++
+				}
+			}
+		}
+		if commands < 6 {
+			t.Errorf("%d of the spans %q name the lock, want an acquire and a release for each node", commands, tr.spanNames())
+		}
+	})
+}
+
+func TestWithoutHooksAllSpansAreChildrenOfTheRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr := newTracing()
+		locker := tr.newLocker(t, redlock.WithoutHooks(), tr.observerOption(t))
+		ctx, request := tr.provider.Tracer("test").Start(t.Context(), "request")
+		must(t, locker.Do(ctx, "order-1", workFor(5*time.Second)))
+		synctest.Wait()
+		want := []string{"request", "redlock.acquire", "redlock.renew", "redlock.release"}
+		if got := tr.spanNames(); !slices.Equal(got, want) {
+			t.Fatalf("the spans are %q, want %q", got, want)
+		}
+		for _, span := range tr.Ended() {
+			if !span.Parent().Equal(request.SpanContext()) {
+				t.Errorf("%s is no child of the request", span.Name())
+			}
+		}
+	})
+}
+
+func TestSpanOfExtendIsAChildOfItsOwnRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr := newTracing()
+		lock, err := redlocktest.NewLocker(t, tr.observerOption(t)).Lock(t.Context(), "order-1")
+		must(t, err)
+		ctx, request := tr.provider.Tracer("test").Start(lock.Context(), "request")
+		tr.Reset()
+		must(t, lock.Extend(ctx))
+		if spans := tr.Ended(); len(spans) != 1 || !spans[0].Parent().Equal(request.SpanContext()) {
+			t.Errorf("the spans are %q, want one child of the request", tr.spanNames())
+		}
+	})
+}
