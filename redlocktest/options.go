@@ -91,7 +91,11 @@ func Persist(p Persistence) Option { return func(c *config) { c.persistence = p 
 // With --requirepass, Node.Client knows the password. Fleet.Clients and Fleet.URLs do not, so that a test can
 // show what happens without the password.
 func Args(args ...string) Option {
-	return func(c *config) { c.serverArgs = append(c.serverArgs, args...) }
+	copies := make([]string, len(args))
+	for i, arg := range args {
+		copies[i] = strings.Clone(arg)
+	}
+	return func(c *config) { c.serverArgs = append(c.serverArgs, copies...) }
 }
 
 // Proxied puts a TCP proxy in front of each process, so that Node.Delay, Node.Cut and the other network faults

@@ -3,7 +3,6 @@ package acquire
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/errs"
@@ -101,8 +100,7 @@ func (c *call) releaseAfterFailure(handles []*held.Handle, err error) error {
 		if releasing, _ := h.BeginUnlock(); !releasing {
 			continue
 		}
-		// Nobody needs the result, but AwaitUnlock emits the lock's last event.
-		go h.AwaitUnlock(context.WithoutCancel(c.ctx), time.Now())
+		h.FinishUnlockInBackground()
 		// A lease that has run out is released under another claim, so a wait for its own would never end.
 		if refusal != nil && !h.Lock().LeavesKeys() {
 			refusal.RolledBack = append(slices.Clip(refusal.RolledBack), h.Lock().Claim())

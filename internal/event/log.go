@@ -27,7 +27,7 @@ type backgroundLog struct {
 }
 
 // add has the handler write a line, unless too many are waiting.
-func (l *backgroundLog) add(ctx context.Context, handler slog.Handler, line slog.Record) {
+func (l *backgroundLog) add(handler slog.Handler, line slog.Record) {
 	if l.lines.Len() >= maxWaitingLines {
 		l.dropLine(handler)
 		return
@@ -36,7 +36,7 @@ func (l *backgroundLog) add(ctx context.Context, handler slog.Handler, line slog
 		if l.isTooLate(line.Time) {
 			l.dropLine(handler)
 		} else {
-			_ = handler.Handle(ctx, line)
+			_ = handler.Handle(context.Background(), line)
 		}
 	})
 }
@@ -59,14 +59,19 @@ func (l *backgroundLog) warnOfDroppedLines(handler slog.Handler) {
 	_ = handler.Handle(context.Background(), warning)
 }
 
-// backgroundHandler is the slog.Handler that writes to a backgroundLog.
+// backgroundHandler is the slog.Handler that writes to a backgroundLog. It passes no context on. A line may be written
+// after its call has returned, when a framework has given that call's context to another request.
 type backgroundHandler struct {
 	slog.Handler
 	log *backgroundLog
 }
 
-func (h backgroundHandler) Handle(ctx context.Context, line slog.Record) error {
-	h.log.add(ctx, h.Handler, line.Clone())
+func (h backgroundHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return h.Handler.Enabled(context.Background(), level)
+}
+
+func (h backgroundHandler) Handle(_ context.Context, line slog.Record) error {
+	h.log.add(h.Handler, line.Clone())
 	return nil
 }
 
