@@ -38,8 +38,8 @@ type ClusterOptions struct {
 // That takes one and a half times the cluster-node-timeout, plus 2 s: 24.5 s by default.
 //
 // The Locker makes its own connections, with the addresses, TLS, credentials, Dialer, OnConnect, NewClient and
-// ClusterSlots of the client's options. It neither uses nor closes the client, whose hooks do not run. Hooks
-// that the option NewClient adds do.
+// ClusterSlots of the client's options. It neither uses nor closes the client, whose hooks do not run, and
+// neither do those of OnNewNode. Hooks that the option NewClient adds do, so add a DialHook there.
 //
 // The voters have keys of their own, so they do not exclude redsync, redislock, or a Locker that [New] makes of the
 // same client. To move a running program to them, follow docs/migration.md.
@@ -89,14 +89,13 @@ func newWithVoters(client *redis.ClusterClient, clusterOptions ClusterOptions, s
 	if err := errs.Config(faults); err != nil {
 		return nil, err
 	}
-	servers := cluster.FromOptions(client.Options(), s.NodeTimeout)
-	if err := checkHooksOfServers(&s, servers); err != nil {
+	if err := reviewClientsOfServers(&s, client); err != nil {
 		return nil, err
 	}
+	servers := cluster.FromOptions(client.Options(), s.NodeTimeout, s.SkipsHooks)
 	return newLockerWithOwnClients(s, len(voters), func(i int, options node.Options) (*node.Redis, io.Closer) {
 		slotClient, slot := servers.NewVoter(voters[i])
-		config := goredis.Config{Timeout: s.NodeTimeout, HashSlot: slot, SkipsHooks: s.SkipsHooks, HasOwnDialer: true}
-		return node.NewClient(goredis.NewWith(slotClient, config), options), slotClient
+		return node.NewClient(goredis.NewInSlot(slotClient, slot, s.NodeTimeout), options), slotClient
 	})
 }
 

@@ -22,9 +22,9 @@ import (
 //
 // A DialHook is left out too: if it chooses the way to the server, make it the client's Dialer.
 //
-// The constructor shows the hooks one command, which no server gets. If they put a prefix before its key, it returns
-// [ErrConfig] unless the Locker has that prefix too, as from [WithNamespace]. It also returns ErrConfig if requests have to
-// go through the client: with a struct around one, or with a ClusterClient or Ring as one node.
+// The constructor passes one command through the hooks of each client, which a tracer records but no server gets. If they
+// put a prefix before its key, it returns [ErrConfig] unless the Locker has that prefix too, as from [WithNamespace]. It also
+// returns ErrConfig if requests have to go through the client: with a struct around one, or a ClusterClient or Ring as one node.
 func WithoutHooks() Option {
 	return func(c *config) { c.SkipsHooks = true }
 }
@@ -33,11 +33,11 @@ var errHooksUnavoidable = errors.New("WithoutHooks needs connections of the Lock
 	"pass the *redis.Client itself if there is one (node.Unwrap), or leave the option out and pass a client without hooks")
 
 const wrapperWarning = "redlock: requests go through the pool and the hooks of a struct around a client, " +
-	"so a full pool can cost locks, and waiting calls are not woken: pass the *redis.Client itself"
+	"so a full pool can cost locks, waiting calls are not woken, and the checks of idle nodes are traced: pass the *redis.Client itself"
 
-// checkHooks looks at the way that requests would take through a client. It records the prefix of its hooks in s, and
+// reviewClient looks at the way that requests would take through a client. It records the prefix of its hooks in s, and
 // returns a line for the log, or an error if the Locker must not use the client.
-func checkHooks(s *settings.Locker, client redis.UniversalClient) (warning string, err error) {
+func reviewClient(s *settings.Locker, client redis.UniversalClient) (warning string, err error) {
 	_, hasOwnConnections := client.(*redis.Client)
 	if s.SkipsHooks && !hasOwnConnections {
 		return "", errHooksUnavoidable
@@ -58,17 +58,19 @@ func checkHooks(s *settings.Locker, client redis.UniversalClient) (warning strin
 	return "", nil
 }
 
-// checkHooksOfServers is checkHooks for the hooks that the option NewClient of a ClusterClient adds.
-func checkHooksOfServers(s *settings.Locker, servers cluster.Cluster) error {
-	client := servers.NewSlotClient(0)
+// reviewClientsOfServers is reviewClient for the hooks that the option NewClient of a ClusterClient adds.
+func reviewClientsOfServers(s *settings.Locker, program *redis.ClusterClient) error {
+	const skipsHooks = false
+	client := cluster.FromOptions(program.Options(), s.NodeTimeout, skipsHooks).NewSlotClient(0)
 	defer client.Close()
-	if _, err := checkHooks(s, client); err != nil {
+	if _, err := reviewClient(s, client); err != nil {
 		return errs.Config([]error{err})
 	}
 	return nil
 }
 
 // compareKeys returns an error if the hooks change the keys of single commands, as redsync sends them, but not the Locker's.
+// If they give both a prefix, it records that in s.
 func compareKeys(s *settings.Locker, client *redis.Client) error {
 	const key = "NAME"
 	ctx, cancel := context.WithTimeout(context.Background(), s.NodeTimeout)
@@ -94,15 +96,14 @@ func compareKeys(s *settings.Locker, client *redis.Client) error {
 		advice = fmt.Sprintf("use WithNamespace(%q)", prefix+string(s.Keys.Namespace))
 	}
 	return fmt.Errorf("a hook turns the key %s into %q, but not for this Locker, "+
-		"which so does not exclude programs that lock through the hook: %s", key, keyOfOthers, advice)
+		"which therefore does not exclude programs that lock through the hook: %s", key, keyOfOthers, advice)
 }
 
 // nodeOfClient is node.New with the choice of [WithoutHooks].
 func nodeOfClient(s *settings.Locker, client redis.UniversalClient, options node.Options) *node.Redis {
-	plain, isPlain := client.(*redis.Client)
-	if !isPlain {
+	if !s.SkipsHooks {
 		return node.New(client, options)
 	}
-	config := goredis.Config{Timeout: options.Timeout, NodeNumber: options.Number, SkipsHooks: s.SkipsHooks}
-	return node.NewClient(goredis.NewWith(plain, config), options)
+	plain := client.(*redis.Client) // reviewClient has refused any other type.
+	return node.NewClient(goredis.NewWithoutHooks(plain, options.Timeout, options.Number), options)
 }

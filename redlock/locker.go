@@ -60,9 +60,9 @@ var errNoClients = errors.New("no nodes: give at least one client (five are usua
 // leaves them open. The Locker does not use the pool of a redis.Client. It makes its own connection to each
 // node with the client's options, and a second connection for messages while a call waits.
 //
-// Add hooks before New, since later ones do not run. They see the Locker's dials, and its requests as pipelines
-// without a caller's context, but not its periodic check of the nodes. A prefix that they put before every key
-// acts as a namespace. With a hook for tracing, use [WithoutHooks].
+// Add hooks before New, since later ones do not run. They see the Locker's requests, as pipelines without a caller's
+// context, and each of its tries to connect. They do not see the periodic check on an open connection. A prefix that
+// they put before every key acts as a namespace. With a hook for tracing, use [WithoutHooks].
 //
 // A struct of yours around a client, or an AutoPipeliner, is accepted if the client in it is: see [node.Unwrap].
 // Everything then goes through its pool and its hooks. As with redsync, a full pool can cost a lock, and waiting
@@ -100,7 +100,7 @@ func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 		var warning string
 		err := checkClientType(&s, client)
 		if err == nil {
-			warning, err = checkHooks(&s, client)
+			warning, err = reviewClient(&s, client)
 		}
 		if err != nil {
 			faults = append(faults, fmt.Errorf("node %d: %w", i+1, err))

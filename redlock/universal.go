@@ -56,8 +56,7 @@ func newBehindSentinel(client *redis.ClusterClient, s settings.Locker, faults []
 		return nil, err
 	}
 	return newLockerWithOwnClients(s, 1, func(_ int, options node.Options) (*node.Redis, io.Closer) {
-		master := cluster.FromOptions(client.Options(), s.NodeTimeout).NewFailoverClient()
-		config := goredis.Config{Timeout: s.NodeTimeout, NodeNumber: options.Number, SkipsHooks: s.SkipsHooks, HasOwnDialer: true}
-		return node.NewClient(goredis.NewWith(master, config), options), master
+		master := cluster.FromOptions(client.Options(), s.NodeTimeout, s.SkipsHooks).NewFailoverClient()
+		return node.New(master, options), master
 	})
 }

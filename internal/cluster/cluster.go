@@ -22,7 +22,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/goredis/neweroptions"
-	"github.com/quorumlock/redlock/internal/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
@@ -42,13 +41,11 @@ type Cluster struct {
 	Timeout time.Duration
 }
 
-// FromOptions returns the Cluster that a redis.ClusterClient with these options talks to.
-func FromOptions(options *redis.ClusterOptions, timeout time.Duration) Cluster {
+// FromOptions returns the Cluster that a redis.ClusterClient with these options talks to. skipsHooks leaves out the
+// hooks that the option NewClient adds.
+func FromOptions(options *redis.ClusterOptions, timeout time.Duration, skipsHooks bool) Cluster {
 	newClient := func(addr string) *redis.Client {
-		client := options.NewClient(serverOptions(options, addr))
-		// The dialer is wrapped only now, because the program's factory may add TLS to the options.
-		client.Options().Dialer = driver.WithoutDialErrors(client.Options().Dialer)
-		return client
+		return withCompleteDialer(options.NewClient(serverOptions(options, addr)), skipsHooks)
 	}
 	return Cluster{Seeds: options.Addrs, NewClient: newClient, ReadSlots: options.ClusterSlots, Timeout: timeout}
 }
@@ -162,8 +159,7 @@ func (c Cluster) dial(ctx context.Context, addr string) (net.Conn, error) {
 	client := c.NewClient(addr)
 	defer client.Close()
 	options := client.Options()
-	hooks, _ := userclient.Hooks(client)
-	conn, err := userclient.Dialer(options, hooks)(ctx, options.Network, options.Addr)
+	conn, err := options.Dialer(ctx, options.Network, options.Addr)
 	if failed, ok := conn.(driver.NoConn); ok {
 		return nil, failed.Err
 	}

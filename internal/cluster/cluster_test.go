@@ -56,7 +56,7 @@ func listing(ranges []redis.ClusterSlot, err error) Cluster {
 		NewClient:    redis.NewClient,
 		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) { return ranges, err },
 		Dialer:       func(_ context.Context, _, addr string) (net.Conn, error) { return nil, errors.New("dial " + addr) },
-	}, timeout)
+	}, timeout, false)
 }
 
 func servedBy(start, end int, addrs ...string) redis.ClusterSlot {
@@ -127,7 +127,7 @@ func TestNewConnectionRunsOnConnectAndChecksItsCluster(t *testing.T) {
 				return c.onConnectErr
 			}
 			options := &redis.ClusterOptions{Addrs: []string{"seed:1"}, Dialer: n.dial, NewClient: n.newClient, OnConnect: onConnect}
-			client := FromOptions(options, timeout).NewSlotClient(0)
+			client := FromOptions(options, timeout, false).NewSlotClient(0)
 			defer client.Close()
 			want(t, name, fmt.Sprint(client.Ping(t.Context()).Err()), c.says)
 		})

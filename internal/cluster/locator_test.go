@@ -45,7 +45,7 @@ func newNetwork(t *testing.T) *network {
 
 func (n *network) cluster(seeds ...string) Cluster {
 	options := &redis.ClusterOptions{Addrs: seeds, Dialer: n.dial, NewClient: n.newClient}
-	return FromOptions(options, timeout)
+	return FromOptions(options, timeout, false)
 }
 
 func (n *network) newClient(options *redis.Options) *redis.Client {

@@ -11,6 +11,8 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
+const errNoScript = serverError("NOSCRIPT No matching script")
+
 // translateError turns the errors of go-redis into those that package nodeerror recognises.
 func translateError(err error) error {
 	if err == nil {
@@ -22,15 +24,17 @@ func translateError(err error) error {
 		return nodeerror.ErrClientClosed
 	case errors.As(err, &refusal):
 		return refusalAsServerError{refusalHiddenFromGoRedis: refusal}
+	case !nodeerror.ServerReplied(err) && strings.Contains(err.Error(), string(errNoScript)):
+		return errNoScript // A hook may have kept only the text.
 	}
 	return withoutEchoedPassword(unwrapServerError(err))
 }
 
 // unwrapServerError returns the reply of the server if a hook has wrapped one, since the beginning of its text tells
-// what it means. Any other error is returned unchanged.
+// what it means. Any other error is returned unchanged, and so is one around redis.Nil, which alone says nothing.
 func unwrapServerError(err error) error {
 	var reply nodeerror.ServerError
-	for inner := err; errors.As(inner, &reply); inner = errors.Unwrap(reply) {
+	for inner := err; errors.As(inner, &reply) && reply != redis.Nil; inner = errors.Unwrap(reply) {
 		err = reply
 	}
 	return err

@@ -268,7 +268,7 @@ func TestPipelinesInTurnShareOneHookChain(t *testing.T) {
 			server.reply(reply)
 			want(t, "result", exchange.outcome(), reply[1:])
 			want(t, "only the first chain is idle", slices.Equal(conn.idleHookChains, []*hookChain{chain}), true)
-			want(t, "errors that it has kept", len(chain.unknownScriptErrors), 0)
+			want(t, "errors that it has kept", len(chain.serverErrors), 0)
 		}
 	})
 }

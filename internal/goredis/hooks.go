@@ -24,7 +24,7 @@ func (c *ownConnectionsClient) newHookedConn() *redis.Conn {
 	if c.programHooks.areHidden {
 		return c.userClient.Conn()
 	}
-	conn := c.subscriptionClient.Conn()
+	conn := c.subscriptionClient.Conn() // Any client without hooks of the program would do.
 	for _, hook := range c.programHooks.list {
 		conn.AddHook(hook)
 	}

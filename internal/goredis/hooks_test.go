@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,25 +44,26 @@ func (e annotatedReply) Unwrap() error { return e.cause }
 func (annotatedReply) RedisError()     {}
 
 func TestServerErrorIsFoundInTheErrorOfAHook(t *testing.T) {
-	for name, wrap := range map[string]func(error) error{
-		"%w":       func(err error) error { return fmt.Errorf("cache: %w", err) },
-		"joined":   func(err error) error { return errors.Join(errors.New("cache"), err) },
-		"own type": func(err error) error { return annotatedReply{cause: err} },
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				server := newScriptedServer()
-				wrapErrors := func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
-					err := next(ctx, cmds)
-					cmds[0].SetErr(wrap(cmds[0].Err()))
-					return wrap(err)
-				}
-				exchange := startExchange(t, connectWithHook(t, server.options(), wrapErrors), "a")
-				server.reply("-MOVED 1 other:1")
-				want(t, "the result", exchange.outcome(), "MOVED 1 other:1")
-			})
-		})
-	}
+	const moved = serverError("MOVED 1 other:1")
+	want(t, "%w", translateError(fmt.Errorf("cache: %w", moved)), error(moved))
+	want(t, "joined", translateError(errors.Join(errors.New("cache"), moved)), error(moved))
+	want(t, "own type", translateError(annotatedReply{cause: moved}), error(moved))
+	want(t, "%v", translateError(fmt.Errorf("cache: %v. Please use EVAL", errNoScript)), error(errNoScript))
+	want(t, "nil", translateError(fmt.Errorf("no Sentinel: %w", redis.Nil)).Error(), "no Sentinel: redis: nil")
+}
+
+func TestHookCannotHideAServerErrorOnAnOwnConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		replaceError := func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+			_ = next(ctx, cmds)
+			cmds[0].SetErr(errors.New("the cache has failed"))
+			return cmds[0].Err()
+		}
+		exchange := startExchange(t, connectWithHook(t, server.options(), replaceError), "a")
+		server.reply("-MOVED 1 other:1")
+		want(t, "the result", exchange.outcome(), "MOVED 1 other:1")
+	})
 }
 
 func TestReplyThatOnConnectHasLeftUnreadGoesToNoRequest(t *testing.T) {
@@ -81,5 +83,33 @@ func TestReplyThatOnConnectHasLeftUnreadGoesToNoRequest(t *testing.T) {
 		want(t, "the error is the time-out", errors.Is(err, os.ErrDeadlineExceeded), true)
 		time.Sleep(time.Second)
 		want(t, "commands", server.newCommands(), "client setname orders")
+	})
+}
+
+func TestShiftedReplyFromTheProgramsPoolIsDiscarded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		options := server.options()
+		options.Protocol = 2
+		options.DisableIdentity = true
+		options.OnConnect = func(context.Context, *redis.Conn) error { return nil }
+		program := redis.NewClient(options)
+		defer program.Close()
+		client := New(struct{ *redis.Client }{program}, time.Second, 0)
+		defer client.Close()
+		runScript := func(replies func(marker string) []string) wire.Result {
+			go func() {
+				commands := strings.Fields(server.newCommands())
+				server.reply(replies(commands[len(commands)-1])...)
+			}()
+			results := make([]wire.Result, 1)
+			_ = client.Connect().Do(t.Context(), [][]any{{"evalsha", "hash", 1, "key"}}, results)
+			time.Sleep(time.Second)
+			return results[0]
+		}
+		inOrder := runScript(func(marker string) []string { return []string{":0", "+" + marker} })
+		want(t, "in order", inOrder, wire.Result{Value: int64(0)})
+		shifted := runScript(func(string) []string { return []string{":1", ":0"} })
+		want(t, "shifted", shifted, wire.Result{Err: errShiftedReply})
 	})
 }

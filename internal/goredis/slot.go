@@ -9,10 +9,14 @@ import (
 	"github.com/quorumlock/redlock/internal/driver"
 )
 
-// NewInSlot is [New] for a client of package address or cluster, whose connections lead to the master of a hash slot.
-// If slot is nil, the node is an ordinary master.
+// NewInSlot is [New] for a client whose connections lead to the master of a hash slot, such as one of package
+// cluster. If slot is nil, the node is an ordinary master.
 func NewInSlot(client *redis.Client, slot *driver.HashSlot, timeout time.Duration) driver.Client {
-	return NewWith(client, Config{Timeout: timeout, HashSlot: slot, HasOwnDialer: true})
+	adapter := newOwnConnectionsClient(client, programHooksOf(client), timeout, 0)
+	if slot == nil {
+		return adapter
+	}
+	return &slotClient{ownConnectionsClient: adapter, slot: *slot}
 }
 
 // slotClient implements driver.SlotClient.

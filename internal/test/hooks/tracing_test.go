@@ -28,7 +28,7 @@ func TestHooksSeeNothingOfAnIdleLocker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen atomic.Int32
 		locker := newLocker(t, clientsOf(t, newFleet(t), counting(&seen), affix(prefix, "")))
-		for _, state := range []string{"new nodes", "nodes that vote"} {
+		for _, state := range []string{"new nodes", "nodes that vote, after a wait"} {
 			synctest.Wait()
 			if seen.Swap(0) == 0 {
 				t.Error("the hook has seen nothing of a call")
@@ -37,7 +37,7 @@ func TestHooksSeeNothingOfAnIdleLocker(t *testing.T) {
 			if count := seen.Load(); count > 0 {
 				t.Errorf("on %s the hook has seen %d commands or dials", state, count)
 			}
-			must(t, locker.Do(t.Context(), "job", nothing, redlock.Wait(time.Minute)))
+			wantTurnWithin(t, time.Millisecond, locker, locker)
 		}
 	})
 }

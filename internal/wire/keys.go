@@ -13,16 +13,21 @@ func ParseKeysProbe(result any) (first, second string, ok bool) {
 	return first, second, ok
 }
 
-// TrimKeys takes a prefix off the keys of a command, for a hook that will put it back.
-func TrimKeys(command []any, prefix string) {
-	var keys []any
+// KeysOf returns the words of a command of the library that are keys. They share its memory.
+func KeysOf(command []any) []any {
 	switch command[0] {
 	case "eval", "evalsha":
-		keyCount := command[headerWordCount-1].(int)
-		keys = command[headerWordCount : headerWordCount+keyCount]
+		keyCount, _ := command[headerWordCount-1].(int)
+		return command[headerWordCount : headerWordCount+keyCount]
 	case "pttl":
-		keys = command[1:]
+		return command[1:]
 	}
+	return nil
+}
+
+// TrimKeys takes a prefix off the keys of a command, for a hook that will put it back.
+func TrimKeys(command []any, prefix string) {
+	keys := KeysOf(command)
 	for i, key := range keys {
 		keys[i] = strings.TrimPrefix(key.(string), prefix)
 	}
