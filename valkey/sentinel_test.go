@@ -130,3 +130,27 @@ func TestConnectionOutlastsAChangeOfSentinel(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The Sentinel still names the old master, as after the command FAILOVER. So the library dials no other server.
+func TestSearchThatFindsNoMasterSparesTheSentinels(t *testing.T) {
+	t.Parallel()
+	master := startServer(t)
+	o := startSentinel(t, master)
+	sentinel := o.InitAddress[0]
+	dials := countDials(&o, sentinel)
+	client := Client(o)
+	defer client.Close()
+	openConn(t, client)
+	awaitSubscribers(t, sentinel, 1)
+	host, port, _ := net.SplitHostPort(startServer(t).Addr())
+	if err := master.Client().Do(t.Context(), "REPLICAOF", host, port).Err(); err != nil {
+		t.Fatal(err)
+	}
+
+	dials.Store(0)
+	tell(t, sentinel, "CLIENT", "KILL", "TYPE", "pubsub")
+	time.Sleep(500 * time.Millisecond)
+	if got := dials.Load(); got > 10 {
+		t.Errorf("the Sentinel got %d connections", got)
+	}
+}

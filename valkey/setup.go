@@ -24,6 +24,9 @@ var (
 // maxLateSetupAge is how long the result of a late setup waits for a request. It exceeds the pause between two probes.
 const maxLateSetupAge = 5 * time.Second
 
+// sentinelRedialPause is the pause before each dial of a Sentinel after NewClient has returned.
+const sentinelRedialPause = 200 * time.Millisecond
+
 // sentinelDialMark is the Deadline of the dialer for Sentinels, and never passes. It tells their dials from those of the
 // master. The address cannot, because the library also dials Sentinels that InitAddress does not list.
 var sentinelDialMark = time.Now().AddDate(100, 0, 0)
@@ -130,6 +133,7 @@ func (s *setup) dial(_ context.Context, addr string, d *net.Dialer, t *tls.Confi
 			s.lastSentinel.Store(int32(index))
 		}
 		programTimeout = c.option.Sentinel.Dialer.Timeout
+		s.slowSearchForMaster()
 	} else if s.isFinished() && s.dialsLeft.Add(-1) < 0 {
 		s.stopSearchForMaster()
 		return nil, s.whyBroken()
@@ -160,12 +164,25 @@ func (s *setup) dial(_ context.Context, addr string, d *net.Dialer, t *tls.Confi
 	return watchedConn{Conn: recording, watcher: &s.writes}, nil
 }
 
+// slowSearchForMaster delays a client that has lost its Sentinel and dials another. While the Sentinels name a replica
+// or no server at all, the library asks them in ever more loops. These take turns, so one pause slows them all. The client
+// stays open, because its connection to the master may be healthy.
+func (s *setup) slowSearchForMaster() {
+	if !s.isFinished() {
+		return
+	}
+	select {
+	case <-time.After(sentinelRedialPause):
+	case <-s.ctx.Done():
+	}
+}
+
 // stopSearchForMaster closes a client behind Sentinel whose dial of a master is refused, as after a failover. The node
 // then connects anew. An open client would ask all Sentinels again and again, each time on new connections, and each
 // connection that it closes would start one more such loop.
 func (s *setup) stopSearchForMaster() {
 	if s.owner.target.Failover && s.client != nil {
-		go s.client.Close() // Close waits for the dial.
+		go s.client.Close() // Close needs a mutex that the library may hold during this dial.
 	}
 }
 
