@@ -132,10 +132,11 @@ func WaitForNodes(d time.Duration) LockOption {
 // [ErrNoQuorum] as soon as [Locker.TryLock] would, as during an outage, a failover or a quarantine.
 // Another client may hold the lock then, so go on without it only if the work may run twice.
 //
-// Silent nodes get as long as in a try; see [WithNodeTimeout]. A call that already waits notices an
-// outage up to a second later, so it cuts longer pauses of [WithRetry] short. It goes on waiting
-// while a try would return [ErrHeld] or [ErrOverloaded]. A [Fair] call may overtake others if the
-// nodes come back just as it is about to give up.
+// Silent nodes get as long as in a try; see [WithNodeTimeout]. A call that waits for a holder, or
+// behind other calls, may notice an outage a second later than a try. To keep that limit, the pauses
+// of [WithRetry] last at most a second. The call goes on waiting while a try would return [ErrHeld]
+// or [ErrOverloaded]. A [Fair] call may overtake others if the nodes come back just as it is about
+// to give up.
 //
 // The option has no effect on a try, or on the lock once it is held. Together with [WaitForNodes]
 // it gives [ErrConfig].

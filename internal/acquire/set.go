@@ -74,6 +74,7 @@ func (p *setPart) newCall(ctx context.Context, options settings.Lock) call {
 // acquireAllNames takes all names of the call or none, and ends the call. It holds nothing while it waits.
 func (c *call) acquireAllNames() ([]*held.Handle, error) {
 	attempt := c.attemptSet
+	// A set that does not retry after ErrNoQuorum must let the nodes catch up within its attempt.
 	if len(c.targets) == 1 || c.options.IsTry() || c.options.FailOnNoQuorum {
 		attempt = func() error { return c.roundWithCatchUp(c.targets) }
 	}

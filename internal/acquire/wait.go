@@ -146,6 +146,7 @@ func (c *call) longestPause() time.Duration {
 		return min(c.waitForNodesLeft(), c.settings().Heartbeat())
 	}
 	if c.options.FailOnNoQuorum {
+		// Outside the queues, only an attempt shows the call an outage.
 		return min(c.waitLeft(), c.settings().Heartbeat())
 	}
 	return c.waitLeft()

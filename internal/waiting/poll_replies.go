@@ -207,7 +207,7 @@ func (a *agent) wakeCallsThatLeaveOnFailedPoll() {
 	}
 	for _, entry := range entries {
 		if entry.call.LeavesOnFailedPoll {
-			a.machine.stopTimerAndQueue(entry.call)
+			a.machine.stopTimerAndQueue(entry.call) // A set cannot be woken while it watches or pauses.
 			a.machine.wakeForAttempt(Wakeup{Call: entry.call, Reason: PollsUnanswered}, nodeview.AllSlots)
 		}
 	}
