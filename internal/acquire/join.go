@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/admission"
@@ -38,16 +39,20 @@ func lockAcrossLockers(ctx context.Context, parts []*setPart, size int) ([]*held
 // call that waits on one Locker would not notice that another has been closed.
 func cancelOnAnyClose(ctx context.Context, parts []*setPart) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
+	var watchers sync.WaitGroup
 	for _, part := range parts {
-		go func() {
+		watchers.Go(func() {
 			select {
 			case <-part.acquirer.Group.Closing:
 				cancel(errs.ErrClosed)
 			case <-ctx.Done():
 			}
-		}()
+		})
 	}
-	return ctx, func() { cancel(nil) }
+	return ctx, func() {
+		cancel(nil)
+		watchers.Wait() // A watcher's cancel reads the caller's context, which must not happen after the call.
+	}
 }
 
 // attemptParts locks the names of one Locker after the other. It stores each handle in result, at the index

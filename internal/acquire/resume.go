@@ -32,9 +32,8 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 	// Wait until the nodes know that this Resume has won. Before that, they tell a competing Resume to try
 	// again. An error is ignored, because the lock is held already.
 	handle := c.targets[0].handle
-	waitCtx, cancel := context.WithTimeout(ctx, time.Until(handle.Until())/2)
-	defer cancel()
-	_ = a.Group.Await(waitCtx, release.Decided())
+	timeout := time.After(time.Until(handle.Until()) / 2)
+	_ = a.Group.AwaitUntil(ctx, release.Decided(), timeout)
 	return handle, nil
 }
 

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	redlockgocron "github.com/quorumlock/redlock/gocron"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
@@ -36,6 +38,25 @@ func (c *pooledContext) Deadline() (time.Time, bool) { return c.use().Deadline()
 func (c *pooledContext) Done() <-chan struct{}       { return c.use().Done() }
 func (c *pooledContext) Err() error                  { return c.use().Err() }
 func (c *pooledContext) Value(key any) any           { return c.use().Value(key) }
+
+// stallingContext holds up the first goroutine that calls Done after stallAt, as a busy scheduler might. Package context
+// calls Done on the parent of a context that it has just cancelled.
+type stallingContext struct {
+	context.Context
+	stallAt    time.Time
+	hasStalled atomic.Bool
+}
+
+func stallingAfter(ctx context.Context, d time.Duration) context.Context {
+	return &stallingContext{Context: ctx, stallAt: time.Now().Add(d)}
+}
+
+func (c *stallingContext) Done() <-chan struct{} {
+	if time.Now().After(c.stallAt) && c.hasStalled.CompareAndSwap(false, true) {
+		time.Sleep(time.Second)
+	}
+	return c.Context.Done()
+}
 
 type requestIDKey struct{}
 
@@ -141,6 +162,41 @@ var handlers = map[string]func(context.Context, service){
 		n := node.New(s.fleet.Clients()[0], node.Options{Timeout: time.Second})
 		s.Cleanup(n.Close)
 		_ = n.Check(ctx)
+	},
+	"Check with an OnConnect that outlasts it": func(ctx context.Context, s service) {
+		options := s.fleet.Node(0).Options()
+		options.OnConnect = func(ctx context.Context, _ *redis.Conn) error {
+			time.Sleep(2 * requestTimeout)
+			ctx.Value(requestIDKey{})
+			return nil
+		}
+		client := redis.NewClient(options)
+		s.Cleanup(func() { _ = client.Close() })
+		n := node.New(client, node.Options{Timeout: time.Second})
+		s.Cleanup(n.Close)
+		_ = n.Check(ctx)
+	},
+	"Resume that stops waiting for its second round": func(ctx context.Context, s service) {
+		value, err := s.lock(s.Context()).Detach()
+		must(s.T, err)
+		for _, n := range s.fleet.Nodes() {
+			n.Delay(20 * time.Millisecond)
+		}
+		_, err = s.locker.Resume(stallingAfter(ctx, 50*time.Millisecond), "name", value, redlock.TTL(100*time.Millisecond))
+		must(s.T, err)
+	},
+	"a set of two Lockers, one of which closes": func(ctx context.Context, s service) {
+		other := s.fleet.Locker(s)
+		s.lock(s.Context())
+		time.AfterFunc(50*time.Millisecond, func() { _ = other.Close() })
+		set := multilock.Join(multilock.On(s.locker, "name"), multilock.On(other, "other"))
+		_, _ = set.Lock(stallingAfter(ctx, time.Millisecond))
+	},
+	"Unlock with the lock's context after the request, without an observer": func(ctx context.Context, s service) {
+		locker := s.fleet.Locker(s, redlock.WithLogger(slog.New(contextReader{slog.DiscardHandler})))
+		lock, err := locker.Lock(ctx, "name")
+		must(s.T, err)
+		time.AfterFunc(time.Second, func() { _ = lock.Unlock(lock.Context()) })
 	},
 	"a set": func(ctx context.Context, s service) {
 		lock, err := multilock.New(s.locker, "a", "b").Lock(ctx)
