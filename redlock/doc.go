@@ -101,10 +101,12 @@
 // # Web frameworks
 //
 // The library copies the strings and slices that it keeps, so a name may come from a buffer that Fiber or fasthttp
-// reuses. It does not read a ctx after its call has returned. But [Lock.Context], the ctx that Do gives to its function,
-// and the ctx of an [Event] look their values up in the ctx that took the lock. If you use one of them after the request,
-// or have an observer of your own that reads values, do not pass a context from a pool: with Gin, pass
-// c.Request.Context() instead of c.
+// reuses.
+//
+// Frameworks also reuse their contexts. If a lock outlives its request, take it with c.Request.Context() in Gin, and
+// with c.UserContext() in Fiber 2. The library itself reads no ctx after its call. But [Lock.Context], the ctx that Do
+// gives to its function, and the ctx of an [Event] look their values up in the ctx that took the lock. So any later use
+// of them may read that ctx, even lock.Unlock(lock.Context()).
 //
 // # More
 //

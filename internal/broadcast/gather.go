@@ -30,7 +30,7 @@ func (g *Group) Gather(ctx context.Context, req node.Request) (Tally, error) {
 // a Scan in pages is asked again until the last page, and its reply then has the keys of all pages. The
 // error is ErrClosed or ctx.Err().
 func (g *Group) GatherPages(ctx context.Context, requestFor func(i int) node.Request) (Tally, error) {
-	// A page may arrive after the call has returned. A child can be asked for its error without a use of the caller's ctx.
+	// A page may arrive after the call has returned, when ctx must not be read. The Err of a child does not read its parent.
 	paging, cancel := context.WithCancel(ctx)
 	defer cancel()
 	sendAllPages := func(n node.Node, req node.Request, done func(node.Reply)) { sendPaged(paging, n, req, nil, done) }

@@ -12,11 +12,11 @@ import (
 )
 
 // eventContext is the context of an event that belongs to no running call, such as a renewal. It has the values of
-// the call that took the lock. They are only for the program's observer: a framework may have reused that call's context.
+// the call that took the lock. The library must not read them, because a framework may have reused that call's context.
 type eventContext struct{ context.Context }
 
-// OutlivesCall tells the otel module not to read this context. That module cannot import this package, so it looks for
-// a method of this name.
+// OutlivesCall tells the otel module not to read this context. That module has versions of its own, so it looks for
+// a method of this name instead of importing this package.
 func (eventContext) OutlivesCall() {}
 
 // emit fills in the lock's fields of an event, and emits it. Until Announce is called, emit only stores the event,
