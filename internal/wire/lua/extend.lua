@@ -13,7 +13,7 @@
 -- ARGV[7]     '1' if the TTL only reaches the end that the locks have already; see Check in package protocol
 -- ARGV[8]     '1' if the locks come without the last three arguments; see ExtendMany in package protocol
 -- ARGV[9…]    for each lock: the holder's value, its TTL if ARGV[1] is '', the number of its counter,
---               its token, and '1' to repair
+--               its token, and '1' to repair, which is ignored without the guard
 -- Result      a list with one of these for each lock:
 --             1 if the key holds the value; 2 if the value was missing and was set again;
 --             {PTTL, value, lost} of another holder, or {-2, '', lost} if the key is free or fails a
@@ -73,15 +73,14 @@ local function extend(key, value, ttl, counter, token, repair)
     return abstention
   end
   if not left then
+    local may_repair = repair == '1' and has_guard
     if holder and not (for_reader and holder == readers_marker) then
-      if repair == '1' then
+      if may_repair then
         expect_repair(key)
       end
       return {redis.call('PTTL', key), holder, lacks_floor and 1 or 0}
-    elseif repair ~= '1' then
+    elseif not may_repair then
       return {-2, '', lacks_floor and 1 or 0}
-    elseif not has_guard then
-      return redis.error_reply('ERR a repair needs the restart guard')
     end
   end
   local ttl_number = shared_ttl_number or tonumber(ttl)
