@@ -52,7 +52,9 @@ func TestBestEffortBesideRedsync(t *testing.T) {
 			b.run(t, "readers", b.sharesAmongReaders)
 			b.run(t, "permits", b.limitsPermits)
 			b.run(t, "sets", b.takesSetsOrSaysWhyNot)
-			b.run(t, "default options", b.refusalNamesBothWaysOut)
+			if b.refusal != "" {
+				b.run(t, "default options", b.refusalNamesBothWaysOut)
+			}
 		})
 	}
 }

@@ -30,7 +30,7 @@ type setUp struct {
 	url string
 	// placement says which keys are on one server.
 	placement keyspace.Placement
-	// refusal is the remedy that the error of New or Lock must name with default options.
+	// refusal is the remedy that the error of New or Lock must name with default options, or empty if those work.
 	refusal string
 	// deniesLibraryKeys says that the user has no right to the keys that readers and semaphores need.
 	deniesLibraryKeys bool
@@ -90,9 +90,7 @@ func evictingCache(policy string) func(*testing.T) setUp {
 }
 
 func startMiniredis(t *testing.T) setUp {
-	s := plainSetUp(miniredis.RunT(t).Addr())
-	s.refusal = "guard=off"
-	return s
+	return plainSetUp(miniredis.RunT(t).Addr())
 }
 
 // oldRedis runs the program that REDLOCK_TEST_REDIS5 or REDLOCK_TEST_REDIS6 names. Debian has no Redis 5 any more. Without

@@ -156,3 +156,6 @@ type ServerError interface {
 func ServerReplied(err error) bool {
 	return err == nil || errors.As(err, new(ServerError))
 }
+
+// ErrMiniredis is the reply to a request about the restart guard of miniredis.
+var ErrMiniredis = errors.New("the server is miniredis, which has no restart guard, quarantine or MaxTTL")

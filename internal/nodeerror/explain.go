@@ -85,8 +85,6 @@ var knownServerErrors = []knownServerError{
 	{prefix: "syntax error", advice: "the restart guard needs ZADD GT of Redis 6.2 for this: use Redis 7 or newer, or Valkey; " +
 		BestEffortAdvice},
 	{prefix: "DENIED", advice: "the node is in protected mode: set a password or bind address there"},
-	{prefix: "section (", advice: "this is a plain miniredis, which lacks what locks need: " +
-		"start the nodes of tests with package redlocktest"},
 }
 
 // adviceByDeniedCommand maps a Redis command to the advice to give if the user may not run it. These

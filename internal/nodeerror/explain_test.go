@@ -50,7 +50,6 @@ func TestPermanentServerErrors(t *testing.T) {
 		"?guard=witness": {"ERR Unknown Redis command called from script", "ERR This Redis command is not allowed from script"},
 		"Redis 6.2":      {inScript6 + "ERR syntax error"},
 		"protected":      {"DENIED Redis is running in protected mode because protected mode is enabled"},
-		"redlocktest":    {"section (server) is not supported"}, // a plain miniredis
 	} {
 		for _, text := range texts {
 			for _, err := range []error{said(text), fmt.Errorf("failed to authenticate: %w", said(text))} {

@@ -37,6 +37,8 @@ func nameOf(command []any) string {
 	switch {
 	case command[0] != "eval":
 		return strings.TrimSpace(fmt.Sprintln(command...))
+	case command[1] == serverNameProbe:
+		return "name"
 	case command[1] == publishProbe:
 		return "publish"
 	case command[1] == wire.EmptyScript()[1]:
@@ -113,7 +115,6 @@ func TestWhichServersMayHoldGuardedLocks(t *testing.T) {
 		"optional INFO is lost":   {fakeServer{"info stats": hangsUp}, passing("EOF")},
 		"a reply is missing":      {fakeServer{"info replication": {}}, passing("no reply")},
 		"a Sentinel":              {fakeServer{"info server": says("server_mode:sentinel")}, unusable("Sentinel")},
-		"miniredis":               {fakeServer{"info server": refuses("section (server) is not supported")}, unsafe("miniredis")},
 		"a loading server":        {fakeServer{"info server": refuses(loading)}, passing(loading)},
 		"INFO is renamed":         {fakeServer{"info server": refuses("ERR unknown command 'info'")}, unsafe("command INFO")},
 		"Envoy":                   {fakeServer{"info server": refuses("invalid request")}, unsafe("command INFO")},
@@ -160,7 +161,7 @@ func TestTheShortDescriptionJudgesTheGuardAlike(t *testing.T) {
 		want    verdict
 	}{
 		"a master":          {},
-		"miniredis":         {fakeServer{"info replication": refuses("section (replication) is not supported")}, unsafe("miniredis")},
+		"miniredis":         {fakeServer{"info replication": refuses("section (replication) is not supported")}, unsafe("master_replid")},
 		"a loading server":  {fakeServer{"commands with INFO": refuses(loading)}, passing(loading)},
 		"scripts lack INFO": {fakeServer{"commands with INFO": says([]any{"INFO"})}, unsafe("?guard=witness")},
 	} {
@@ -298,5 +299,29 @@ func TestOnlyABacklogWithASizeUsesMemory(t *testing.T) {
 	t.Parallel()
 	for info, uses := range map[string]bool{"": false, "mem_replication_backlog:0": false, "mem_replication_backlog:9": true} {
 		want(t, info, UsesMemoryForReplication(info), uses)
+	}
+}
+
+func TestOnlyMiniredisIsTakenForIt(t *testing.T) {
+	unsupported := refuses("section (server) is not supported")
+	for title, c := range map[string]struct {
+		info, name wire.Result
+		want       bool
+	}{
+		"miniredis":                      {unsupported, says("miniredis"), true},
+		"Redis behind a proxy":           {unsupported, refuses("ERR This Redis command is not allowed from script"), false},
+		"another server with that error": {unsupported, says("redis"), false},
+		"a lost connection":              {unsupported, hangsUp, false},
+		"a user without INFO":            {refuses("NOPERM no permissions to run the 'info' command"), says("miniredis"), false},
+		"a node of redlocktest":          {says("run_id:process"), says("miniredis"), false},
+	} {
+		server := masterWith(fakeServer{"info server": c.info, "name": c.name})
+		got, err := Describe(t.Context(), server, &protocol.Rules{Guard: true})
+		if got.IsMiniredis != c.want {
+			t.Errorf("%s: IsMiniredis is %v, with the error %v", title, got.IsMiniredis, err)
+		}
+		if c.info.Err != nil && got.CheckDataIdentity(true) == nil {
+			t.Errorf("%s: the server counts as fit for the restart guard", title)
+		}
 	}
 }

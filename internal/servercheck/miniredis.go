@@ -1,22 +1,46 @@
 package servercheck
 
 import (
+	"context"
 	"regexp"
 
+	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
-
-// miniredisDescription stands for the answers that miniredis does not give. That server is always a master, has
-// all commands that locks need, and never evicts keys.
-var miniredisDescription = Description{IsMaster: true, isMiniredis: true}
-
-var errMiniredisWithGuard = nodeerror.UnsafeServer("this is miniredis, on which the restart guard cannot work",
-	"add ?guard=off to the URL (WithoutRestartGuard), or test with package redlocktest")
 
 // unsupportedSection matches how miniredis refuses a section of INFO. Redis answers with an empty text instead.
 var unsupportedSection = regexp.MustCompile(`section \(\w+\) is not supported$`)
 
-// isRefusalByMiniredis reports whether the error of an INFO command shows that the server is miniredis.
-func isRefusalByMiniredis(err error) bool {
+// serverNameProbe returns the name that a server gives itself. Redis allows no HELLO in a script, but miniredis does.
+// A script reaches the server that has the locks, whatever a proxy answers, and leaves the connection's protocol alone.
+const serverNameProbe = "return redis.call('HELLO', '2')[2]"
+
+// IsUnsupportedSection reports whether an INFO command has failed as it does on miniredis.
+func IsUnsupportedSection(err error) bool {
 	return err != nil && unsupportedSection.MatchString(err.Error())
+}
+
+// DescribeAfterMiniredis is [Describe] for an address that has led to miniredis before. It spares that server INFO stats,
+// on which miniredis panics if the test is closing it at that moment.
+func DescribeAfterMiniredis(ctx context.Context, conn driver.Conn, rules *protocol.Rules) (Description, error) {
+	_, err := RunID(ctx, conn)
+	if IsUnsupportedSection(err) {
+		return describeLikelyMiniredis(ctx, conn)
+	}
+	if err != nil {
+		return Description{}, explainRefusedInfo(err)
+	}
+	return Describe(ctx, conn, rules)
+}
+
+// describeLikelyMiniredis describes a server that refuses INFO as miniredis does, which is always a master, has all
+// commands that locks need, and never evicts keys. Since miniredis gets no restart guard, the wording of an error is
+// not proof enough: the server must also give that name.
+func describeLikelyMiniredis(ctx context.Context, conn driver.Conn) (Description, error) {
+	values, err := Query(ctx, conn, []any{"eval", serverNameProbe, 0})
+	if !nodeerror.ServerReplied(err) {
+		return Description{}, err
+	}
+	return Description{IsMaster: true, IsMiniredis: values[0] == "miniredis"}, nil
 }

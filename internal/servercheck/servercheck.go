@@ -37,9 +37,9 @@ type Description struct {
 	EvictionPolicy string
 	// EvictedKeys is the number of keys that the server has evicted, or empty if it hides that.
 	EvictedKeys string
+	// IsMiniredis says that the server is that test double, whose INFO tells nothing.
+	IsMiniredis bool
 
-	// isMiniredis says that the server is the stand-in for tests, whose INFO tells nothing.
-	isMiniredis bool
 	// version is the server's redis_version, or empty if it hides that.
 	version string
 	// replicationInfo is the text of INFO replication.
@@ -70,8 +70,8 @@ func Describe(ctx context.Context, conn driver.Conn, rules *protocol.Rules) (Des
 	if isSentinel(serverInfo) {
 		return Description{}, errServerIsSentinel
 	}
-	if isRefusalByMiniredis(err) {
-		return miniredisDescription, nil
+	if IsUnsupportedSection(err) {
+		return describeLikelyMiniredis(ctx, conn)
 	}
 	if values[0] == nil {
 		return Description{}, explainRefusedInfo(err)
@@ -186,8 +186,6 @@ func ExplainWitnessError(err error) error {
 // either master_replid in INFO, or a witness. witnessAllowed says that the user has chosen the witness guard.
 func (d Description) CheckDataIdentity(witnessAllowed bool) error {
 	switch {
-	case d.isMiniredis:
-		return errMiniredisWithGuard
 	case strings.Count(d.replicationInfo, "master_replid:") > 1:
 		return errSeveralShards
 	case d.NeedsWitness && witnessAllowed:
@@ -225,8 +223,8 @@ func (d Description) CheckEvictionsDetectable() error {
 // CheckDataIdentity may be called on the result.
 func DescribeForGuard(ctx context.Context, conn driver.Conn) (Description, error) {
 	values, err := Query(ctx, conn, []any{"info", "replication"}, wire.MissingCommandsProbe("INFO"))
-	if isRefusalByMiniredis(err) {
-		return miniredisDescription, nil
+	if IsUnsupportedSection(err) {
+		return Description{}, nil
 	}
 	if err != nil {
 		return Description{}, err

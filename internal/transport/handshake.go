@@ -23,6 +23,7 @@ func (n *Node) handshake(ctx context.Context, conn *identifiedConn) error {
 		return err
 	}
 	n.everReplied.Store(true)
+	n.recordWhetherMiniredis(conn, server.IsMiniredis)
 	if err := n.checkRole(ctx, conn, server); err != nil {
 		return err
 	}
@@ -49,7 +50,7 @@ func (n *Node) handshake(ctx context.Context, conn *identifiedConn) error {
 	if err := server.CheckVersion(ctx, conn, n.rules()); err != nil {
 		return err
 	}
-	if n.options.Guard {
+	if conn.hasGuard() {
 		if err := cmp.Or(server.CheckDataIdentity(n.options.Witness), server.CheckEvictionsDetectable()); err != nil {
 			return err
 		}
@@ -58,12 +59,12 @@ func (n *Node) handshake(ctx context.Context, conn *identifiedConn) error {
 	n.usesWitness.Store(n.options.Witness && server.NeedsWitness)
 	n.recordEvictionPolicy(server.EvictionPolicy, server.EvictedKeys)
 	n.recordReplication(runID, server.Replication())
-	if n.options.Guard {
+	if conn.hasGuard() {
 		if err := n.runRestartGuardCheck(ctx, conn); err != nil {
 			return err
 		}
 	}
-	if n.options.Guard && n.hashSlot != nil {
+	if conn.hasGuard() && n.hashSlot != nil {
 		if err := n.checkOwner(ctx, conn); err != nil {
 			return err
 		}
@@ -76,6 +77,8 @@ func (n *Node) checkRole(ctx context.Context, conn *identifiedConn, server serve
 	// The address of a rented cluster may lead to a replica. On a node that has worked, that is a failover.
 	startsAtReplica := !server.IsMaster && !n.everWorked.Load()
 	switch {
+	case server.IsMiniredis:
+		return nil // The one server may stand for a whole cluster.
 	case n.hashSlot != nil:
 		return n.checkHashSlot(ctx, conn)
 	case server.InCluster && !n.target.Pooled && (n.options.Guard || startsAtReplica):
@@ -107,7 +110,7 @@ func (n *Node) runRestartGuardCheck(ctx context.Context, conn *identifiedConn) e
 // admit starts the server's quarantine if it needs one, and records whether the server votes.
 func (n *Node) admit(ctx context.Context, conn *identifiedConn) error {
 	var encoder wire.Encoder
-	n.configureEncoder(&encoder)
+	n.configureEncoder(&encoder, conn)
 	req := n.newAdmit().Request()
 	values, err := servercheck.Query(ctx, conn, encoder.Encode([]*protocol.Request{&req}, true))
 	if err != nil {

@@ -30,6 +30,9 @@ func (n *Node) Placement() keyspace.Placement { return keyspace.Placement(n.plac
 // describeServer asks the server of a new connection about itself, as far as the rules need it.
 func (n *Node) describeServer(ctx context.Context, conn driver.Conn) (servercheck.Description, error) {
 	rules := n.rules()
+	if n.lastServerWasMiniredis.Load() {
+		return servercheck.DescribeAfterMiniredis(ctx, conn, rules)
+	}
 	if !rules.BestEffort {
 		return servercheck.Describe(ctx, conn, rules)
 	}

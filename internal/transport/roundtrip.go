@@ -27,7 +27,7 @@ func (w *worker) sendFirstPass() error {
 		}
 	}
 	w.refreshServerState()
-	if !w.connIsOld || w.pipeline.keysOnManyServers {
+	if !w.connIsOld || w.pipeline.keysOnManyServers || w.conn.isMiniredis {
 		if anyLeft := w.dropUnsendableCalls(); !anyLeft {
 			return nil
 		}
@@ -62,7 +62,7 @@ func (w *worker) hasOpenRequests(connErr error) bool {
 
 // dropUnsendableCalls removes what must not be sent from the batch, which from then on may reach the server. A forced unlock
 // may have become obsolete, or an acquire been given up, while the batch waited for its connection. And only the handshake
-// tells whether the server can run a script with several keys. Nothing is left to send if the window was abandoned.
+// tells whether the server can run each script. Nothing is left to send if the window was abandoned.
 func (w *worker) dropUnsendableCalls() (anyLeft bool) {
 	n := w.node
 	n.mu.Lock()
@@ -75,7 +75,7 @@ func (w *worker) dropUnsendableCalls() (anyLeft bool) {
 		n.discountStall(c) // The handshake may have taken long.
 	}
 	w.batch = slices.DeleteFunc(w.batch, func(c *call) bool {
-		err := checkPlacement(n.Placement(), c.req)
+		err := cmp.Or(checkPlacement(n.Placement(), c.req), w.conn.checkMiniredisCanRun(c.req))
 		permanent := err != nil
 		if c.isObsoleteForce() || c.givenUpDuringHandshake {
 			err = nodeerror.ErrWithdrawn
@@ -125,17 +125,21 @@ func (w *worker) closeConn() {
 // refreshServerState brings the worker and its pipeline up to date with the server of w.conn.
 func (w *worker) refreshServerState() {
 	w.serverIdentifiedAt = w.conn.serverIdentifiedAt
-	w.node.configureEncoder(&w.pipeline.encoder)
+	w.node.configureEncoder(&w.pipeline.encoder, w.conn)
 	w.pipeline.keysOnManyServers = w.node.Placement() != keyspace.OneServer
 	w.pipeline.serverIsUnknown = w.node.target.Pooled && w.conn.runID == ""
 	w.pipeline.loadedScripts = &w.conn.loadedScripts
 }
 
 // configureEncoder gives an encoder the rules of the node, with what was learnt from the servers.
-func (n *Node) configureEncoder(encoder *wire.Encoder) {
+func (n *Node) configureEncoder(encoder *wire.Encoder, conn *identifiedConn) {
 	rules := *n.rules()
 	rules.Lag = n.FailoverLag()
 	rules.Witness = n.usesWitness.Load()
+	if conn.isMiniredis {
+		rules.Guard = false
+		rules.Sentinel = false
+	}
 	encoder.Configure(rules, n.MaxTTL(), n.evictionState.Load().(wire.EvictionState))
 }
 
