@@ -8,6 +8,9 @@
 //		redlocktest.Lose(t, locker, "orders/42") // the job must stop now
 //	}
 //
+// A program that makes its own Locker needs no change for its tests. It works on a
+// plain miniredis, and on a real server at once after [BootstrapThrowAway].
+//
 // # Fleets
 //
 // A [Fleet] is a number of independent masters, on which several Lockers can compete:

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/quorumlock/redlock/internal/acquire"
-	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -53,14 +51,7 @@ func (f *Fleet) bootstrapOnce(locker *redlock.Locker) error {
 	if f.bootstrapped[settings.Keys.Namespace] {
 		return nil
 	}
-	err := locker.Bootstrap(context.Background())
-	// A busy machine must not fail the test. If a node was broken on purpose, the test fails after this time.
-	deadline := time.Now().Add(3 * time.Second)
-	for errs.BootstrapMayHaveStalled(err) && time.Now().Before(deadline) {
-		time.Sleep(50 * time.Millisecond)
-		err = locker.Bootstrap(context.Background())
-	}
-	if err != nil {
+	if err := retryStalledBootstrap(context.Background(), locker.Bootstrap); err != nil {
 		return err
 	}
 	f.bootstrapped[settings.Keys.Namespace] = true

@@ -162,6 +162,7 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 		NewEpoch:        func() { e.parts.Held.CheckLongLocksNow() },
 		MayEvict:        func(addr string, err error) { e.emitNodeEvent(event.NodeMayEvict, addr, err) },
 		HasReplicas:     func(addr string, err error) { e.emitNodeEvent(event.NodeHasReplicas, addr, err) },
+		FoundMiniredis:  e.warnOfMiniredis,
 
 		ReleasedLate:     func(value string) { e.parts.Claims.RecordLateRelease(i, value) },
 		ReleaseAbandoned: func(release node.Request, err error) { e.onReleaseAbandoned(i, release, err) },

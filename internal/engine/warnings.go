@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/event"
@@ -19,6 +20,8 @@ import (
 type warningState struct {
 	// bypassedNodes is the set of the indexes of nodes for which NodeGuardBypassed was emitted.
 	bypassedNodes sync.Map
+	// miniredisReported is set when the first node is found to be miniredis.
+	miniredisReported atomic.Bool
 
 	// mu guards the fields below.
 	mu sync.Mutex
@@ -53,6 +56,13 @@ func (e *Engine) warnIfGuardIsBypassed(i int) {
 			e.emitNodeEvent(event.NodeGuardBypassed, n.Addr(), errGuardBypassed)
 		}
 	})
+}
+
+// warnOfMiniredis logs that the restart guard is left out, once for all nodes and connections.
+func (e *Engine) warnOfMiniredis(addr string) {
+	if reported := e.warnings.miniredisReported.Swap(true); !reported {
+		e.settings.Events.Logger.Warn("redlock: the server is miniredis, a test double, so the restart guard is left out there", "node", addr)
+	}
 }
 
 // firstWaitMessage explains the quarantine to somebody who has never heard of it.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -43,6 +44,9 @@ func (a *Admin) Bootstrap(ctx context.Context) error {
 
 	began := time.Now()
 	survey, err := a.askAll(ctx, a.surveyRequest())
+	if a.areAllMiniredis(survey) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -64,6 +68,12 @@ func (a *Admin) Bootstrap(ctx context.Context) error {
 	}
 	a.unfinishedBootstrap = nil
 	return nil
+}
+
+// areAllMiniredis reports whether a survey has found only miniredis, which has no quarantine to skip.
+func (a *Admin) areAllMiniredis(survey broadcast.Tally) bool {
+	isMiniredis := func(r *node.Reply) bool { return errors.Is(r.Err, nodeerror.ErrMiniredis) }
+	return broadcast.Count(survey.Replies, isMiniredis) == a.group.Size()
 }
 
 // surveyRequest makes the request that asks a node whether it is new and has no keys that may be locks.

@@ -42,13 +42,18 @@ func forceAllNodes(ctx context.Context, admins []*Admin) error {
 	began := time.Now()
 	var waiting []fleetReading
 	var longestMaxTTL time.Duration
+	anyFleetVotes := false
 	for _, a := range admins {
 		reading, err := a.readFleet(ctx)
+		if a.areAllMiniredis(reading.survey) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
 		longestMaxTTL = max(longestMaxTTL, reading.longestMaxTTL)
 		if reading.voting == a.group.Size() {
+			anyFleetVotes = true
 			continue
 		}
 		if err := reading.checkNoNodeVotes(); err != nil {
@@ -59,18 +64,34 @@ func forceAllNodes(ctx context.Context, admins []*Admin) error {
 		}
 		waiting = append(waiting, reading)
 	}
-	if len(waiting) == 0 {
+	if len(waiting) == 0 && anyFleetVotes {
 		return errs.Config([]error{fmt.Errorf("all nodes vote already, so there is no quarantine to end: "+
 			"to change their MaxTTL, use redlock max-ttl%s (in Go: SetMaxTTL)", admins[0].group.Settings.Keys.NamespaceFlag())})
 	}
 	maxTTL := cmp.Or(longestMaxTTL, admins[0].group.Settings.MaxTTLForBootstrap())
 	for _, reading := range waiting {
-		vouch := protocol.Vouch{Floor: floorAbove(reading.survey, reading.highestCounter), MaxTTL: maxTTL, Force: true}
-		if err := reading.admin.letAllVoteWithoutQuarantine(ctx, vouch, reading.survey, began); err != nil {
+		if err := reading.forceVotes(ctx, maxTTL, began); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// EndAllQuarantines is ForceBootstrap for the servers of a test: it goes ahead even if there are signs of held locks.
+// Nodes that vote already stay as they are.
+func (a *Admin) EndAllQuarantines(ctx context.Context) error {
+	if !a.group.Settings.RestartGuard {
+		return nil
+	}
+	began := time.Now()
+	reading, err := a.readFleet(ctx)
+	if a.areAllMiniredis(reading.survey) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return reading.forceVotes(ctx, cmp.Or(reading.longestMaxTTL, a.group.Settings.MaxTTLForBootstrap()), began)
 }
 
 // EndWaitsForSilentNodes lets those nodes vote that are out of quarantine, and only wait out long locks because another
@@ -119,11 +140,11 @@ type fleetReading struct {
 }
 
 // readFleet reads all nodes. It reads the identities first: a node that restarts afterwards refuses its Vouch, so
-// the counters belong to the data that is vouched for.
+// the counters belong to the data that is vouched for. If the survey fails, the result still has its replies.
 func (a *Admin) readFleet(ctx context.Context) (fleetReading, error) {
 	survey, err := a.surveyFirstPage(ctx)
 	if err != nil {
-		return fleetReading{}, err
+		return fleetReading{survey: survey}, err
 	}
 	marks, err := a.readAllMarks(ctx)
 	if err != nil {
@@ -139,6 +160,12 @@ func (a *Admin) readFleet(ctx context.Context) (fleetReading, error) {
 		}
 	}
 	return reading, nil
+}
+
+// forceVotes lets the nodes that were read vote at once. began is a time before the reading.
+func (r fleetReading) forceVotes(ctx context.Context, maxTTL time.Duration, began time.Time) error {
+	vouch := protocol.Vouch{Floor: floorAbove(r.survey, r.highestCounter), MaxTTL: maxTTL, Force: true}
+	return r.admin.letAllVoteWithoutQuarantine(ctx, vouch, r.survey, began)
 }
 
 // checkNoNodeVotes returns ErrConfig if a node votes, or never can. A node that votes shows that the fleet is in

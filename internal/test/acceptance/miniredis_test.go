@@ -1,28 +1,42 @@
 package acceptance_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
+	resp "github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // miniredisBed is a test with plain miniredis servers, as a user has them, and two Lockers on these.
 type miniredisBed struct {
 	*bed
-	servers []*miniredis.Miniredis
-	// first is made of URLs, and second of go-redis clients.
+	servers       []*miniredis.Miniredis
 	first, second *redlock.Locker
 	// secondEvents has the events of the second Locker.
 	secondEvents witness
 }
 
+// miniredisPatience lets fastForward wait for every server, also on a busy machine.
+var miniredisPatience = redlock.WithNodeTimeout(2 * time.Second)
+
+// newMiniredisBed gives the Lockers one node for each server.
 func newMiniredisBed(t *testing.T, nodeCount int) *miniredisBed {
 	takeServerSlot(t)
 	b := &miniredisBed{bed: &bed{T: t}}
@@ -31,13 +45,57 @@ func newMiniredisBed(t *testing.T, nodeCount int) *miniredisBed {
 	for range nodeCount {
 		server := miniredis.RunT(t)
 		b.servers = append(b.servers, server)
-		urls = append(urls, "redis://"+server.Addr()+"?guard=off")
-		clients = append(clients, b.owned(redis.NewClient(&redis.Options{Addr: server.Addr()})))
+		urls = append(urls, "redis://"+server.Addr())
+		clients = append(clients, b.plainClientAt(server.Addr()))
 	}
-	patience := redlock.WithNodeTimeout(2 * time.Second)
-	b.first = b.closing(redlock.Open(urls, patience))
-	b.second = b.closing(redlock.New(clients, patience, redlock.WithoutRestartGuard(), b.secondEvents.watch()))
+	b.first = b.closing(redlock.Open(urls, miniredisPatience))
+	b.second = b.closing(redlock.New(clients, miniredisPatience, b.secondEvents.watch()))
 	return b
+}
+
+// newMiniredisBedWith has one server, which both Lockers reach through a client of newClient.
+func newMiniredisBedWith(t *testing.T, newClient clientMaker) *miniredisBed {
+	takeServerSlot(t)
+	server := miniredis.RunT(t)
+	b := &miniredisBed{bed: &bed{T: t}, servers: []*miniredis.Miniredis{server}}
+	client := newClient(b.bed, server.Addr())
+	b.first = b.closing(redlock.NewUniversal(client, miniredisPatience))
+	b.second = b.closing(redlock.NewUniversal(client, miniredisPatience, b.secondEvents.watch()))
+	return b
+}
+
+type clientMaker func(t *bed, addr string) redis.UniversalClient
+
+var miniredisClients = map[string]clientMaker{
+	"a Client":                 (*bed).plainClientAt,
+	"a struct around a Client": (*bed).wrappedClientAt,
+	"a ClusterClient":          (*bed).clusterClientAt,
+	"a failover client":        (*bed).failoverClientAt,
+}
+
+func (t *bed) plainClientAt(addr string) redis.UniversalClient {
+	return t.owned(redis.NewClient(&redis.Options{Addr: addr}))
+}
+
+func (t *bed) wrappedClientAt(addr string) redis.UniversalClient {
+	return struct{ redis.UniversalClient }{t.plainClientAt(addr)}
+}
+
+func (t *bed) clusterClientAt(addr string) redis.UniversalClient {
+	return t.owned(redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{addr}}))
+}
+
+// failoverClientAt starts a stand-in for a Sentinel that names addr as the master.
+func (t *bed) failoverClientAt(addr string) redis.UniversalClient {
+	sentinel := miniredis.RunT(t)
+	t.ok(sentinel.Server().Register("SENTINEL", func(peer *resp.Peer, _ string, args []string) {
+		if strings.EqualFold(args[0], "get-master-addr-by-name") {
+			peer.WriteStrings(strings.Split(addr, ":"))
+		} else {
+			peer.WriteLen(0)
+		}
+	}))
+	return t.owned(redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "main", SentinelAddrs: []string{sentinel.Addr()}}))
 }
 
 // fastForward lets keys expire on all servers, once these have answered the earlier requests of both Lockers.
@@ -142,6 +200,52 @@ var miniredisUses = map[string]func(*miniredisBed){
 		t.fastForward(20 * time.Minute)
 		t.unlock(t.got(t.second.Resume(t.ctx(), "a", value)))
 	},
+	"a stored value extends and releases a lease": func(t *miniredisBed) {
+		value, err := t.try(t.first, "a", redlock.Lease(time.Hour)).Detach()
+		t.ok(err)
+		t.ok(errOf(t.second.Extend(t.ctx(), "a", value, 3*time.Hour)))
+		t.fastForward(2 * time.Hour)
+		t.isHeld("a")
+		t.ok(t.second.Release(t.ctx(), "a", value))
+		t.try(t.second, "a")
+	},
+	"FlushAll ends a lease, and causes no quarantine": func(t *miniredisBed) {
+		k := t.try(t.first, "a", redlock.Lease(time.Hour))
+		t.fastForward(0)
+		for _, server := range t.servers {
+			server.FlushAll()
+		}
+		t.fails(k.Extend(t.ctx()), redlock.ErrLost)
+		t.try(t.second, "a")
+	},
+	"a lock outlasts Restart": func(t *miniredisBed) {
+		k := t.try(t.first, "a")
+		t.fastForward(0)
+		for _, server := range t.servers {
+			server.Close()
+			t.ok(server.Restart())
+		}
+		t.lock(t.second, "b")
+		t.isHeld("a")
+		t.unlock(k)
+	},
+	"SetError fails calls until it is cleared": func(t *miniredisBed) {
+		for _, server := range t.servers {
+			server.SetError("out of order")
+		}
+		t.fails(t.first.Ready(t.ctx()), redlock.ErrNoQuorum, "out of order")
+		for _, server := range t.servers {
+			server.SetError("")
+		}
+		t.try(t.first, "a")
+	},
+	"there is nothing to bootstrap": func(t *miniredisBed) {
+		t.try(t.first, "a")
+		t.ok(t.second.Bootstrap(t.ctx()))
+		t.ok(t.second.ForceBootstrap(t.ctx()))
+		t.ok(redlocktest.BootstrapThrowAwayNodes(t.ctx(), t.second))
+		t.isHeld("a")
+	},
 	"a MinHold ends with FastForward": func(t *miniredisBed) {
 		t.unlock(t.try(t.first, "a", redlock.MinHold(time.Minute)))
 		t.fastForward(50 * time.Second)
@@ -161,17 +265,104 @@ var miniredisUses = map[string]func(*miniredisBed){
 func TestMiniredis(t *testing.T) {
 	t.Parallel()
 	for title, use := range miniredisUses {
-		for _, nodeCount := range []int{1, 3} {
-			t.Run(fmt.Sprintf("%s, on %d", title, nodeCount), func(t *testing.T) {
+		t.Run(title+", on three servers", func(t *testing.T) {
+			t.Parallel()
+			use(newMiniredisBed(t, 3))
+		})
+		for kind, newClient := range miniredisClients {
+			if title == "a lock is handed over" && kind == "a struct around a Client" {
+				continue // Such a client gets no messages, on any server.
+			}
+			t.Run(fmt.Sprintf("%s, through %s", title, kind), func(t *testing.T) {
+				if kind != "a Client" {
+					slowtest.SkipUnlessEnabled(t)
+				}
 				t.Parallel()
-				use(newMiniredisBed(t, nodeCount))
+				use(newMiniredisBedWith(t, newClient))
 			})
 		}
 	}
 }
 
-func TestMiniredisWithTheGuard(t *testing.T) {
+func TestMiniredisThatStartsLateIsServedAndLoggedOnce(t *testing.T) {
 	t.Parallel()
-	_, err := redlock.Open([]string{"redis://" + miniredis.RunT(t).Addr()}, redlock.WithNodeTimeout(2*time.Second))
-	(&bed{T: t}).fails(err, redlock.ErrConfig, "miniredis", "?guard=off")
+	for kind, newClient := range miniredisClients {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			b := &bed{T: t}
+			server := miniredis.RunT(t)
+			client := newClient(b, server.Addr())
+			server.Close()
+			var log strings.Builder
+			l := b.closing(redlock.NewUniversal(client, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))))
+			b.ok(server.Restart())
+			b.unlock(b.lock(l, "a"))
+			b.ok(l.Close())
+			b.check(strings.Count(log.String(), "miniredis") == 1, "the log is %s", &log)
+		})
+	}
+}
+
+func TestMiniredisLeavesTheGuardOnOtherNodes(t *testing.T) {
+	t.Parallel()
+	b := &bed{T: t}
+	urls := append(redlocktest.New(t, 2).URLs(), "redis://"+miniredis.RunT(t).Addr())
+	l := b.closing(redlock.Open(urls))
+	b.fails(l.Bootstrap(b.ctx()), redlock.ErrNoQuorum, "miniredis")
+	b.fails(l.Ready(b.ctx()), redlock.ErrNoQuorum, node.ErrQuarantine)
+}
+
+func TestMiniredisLeavesTheGuardOnItsSuccessor(t *testing.T) {
+	t.Parallel()
+	for _, isWrapped := range []bool{false, true} {
+		b := &bed{T: t}
+		double := miniredis.RunT(t)
+		var addr atomic.Pointer[string]
+		addr.Store(new(double.Addr()))
+		dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", *addr.Load()) }
+		client := b.owned(redis.NewClient(&redis.Options{Addr: double.Addr(), Dialer: dial}))
+		if isWrapped {
+			client = struct{ redis.UniversalClient }{client}
+		}
+		l := b.closing(redlock.NewUniversal(client))
+		b.unlock(b.try(l, "a"))
+
+		addr.Store(new(redlocktest.New(t, 1).Node(0).Addr()))
+		double.Close()
+		b.eventually("the successor is in quarantine", func() bool {
+			err := l.Ready(b.ctx())
+			b.fails(err, redlock.ErrNoQuorum)
+			return errors.Is(err, node.ErrQuarantine)
+		})
+	}
+}
+
+func TestMiniredisGetsNoRepair(t *testing.T) {
+	t.Parallel()
+	b := newMiniredisBed(t, 3)
+	k := b.try(b.first, "a")
+	b.fastForward(0)
+	b.servers[0].FlushAll()
+	b.ok(k.Extend(b.ctx())) // The holder learns that this node needs a repair.
+	b.fastForward(0)
+	b.servers[1].FlushAll()
+	b.fails(k.Extend(b.within(3*time.Second)), redlock.ErrLost)
+}
+
+// The doubles panic on some commands while or after miniredis closes, so a Locker must not send those unasked.
+func TestMiniredisIsLeftAlone(t *testing.T) {
+	t.Parallel()
+	b := newMiniredisBed(t, 1)
+	server := b.servers[0]
+	server.Close()
+	b.ok(server.Restart())
+	server.Server().SetPreHook(func(_ *resp.Peer, _ string, args ...string) bool {
+		if slices.Contains(args, "stats") {
+			t.Error("a new connection has asked for INFO stats")
+		}
+		return false
+	})
+	time.Sleep(1200 * time.Millisecond) // A periodic check is due meanwhile.
+	b.check(server.TotalConnectionCount() == 0, "an idle Locker has reconnected")
+	b.lock(b.first, "a")
 }
