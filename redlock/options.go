@@ -67,8 +67,8 @@ func WithMinQuarantine(d time.Duration) Option {
 // than an earlier one, since a node that forgot its counters does not ask the others:
 // tokens then rise only as far as the clocks of the clients agree.
 //
-// Use it for tests and development: a throw-away Redis then grants locks at once, and miniredis
-// works. [Open] also takes it from the URLs, as ?guard=off. In production it is only for nodes that are
+// Use it for tests and development: a throw-away Redis then grants locks at once.
+// [Open] also takes it from the URLs, as ?guard=off. In production it is only for nodes that are
 // known never to forget. For a server that is refused even so, see [WithBestEffort].
 //
 // One such Locker voids the guard for all other clients of its nodes: see [NodeGuardBypassed].

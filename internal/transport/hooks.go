@@ -76,7 +76,7 @@ func (n *Node) batchContext(requests []*protocol.Request) context.Context {
 	servesProgram := func(req *protocol.Request) bool {
 		return req.Op != protocol.OpWatch && req.Op != protocol.OpAdmit && !wire.IsInfo(req.Op)
 	}
-	if n.target.Pooled || slices.ContainsFunc(requests, servesProgram) {
+	if n.hookEffect.Load() == nil || n.target.Pooled || slices.ContainsFunc(requests, servesProgram) {
 		return n.patientCtx
 	}
 	return driver.WithoutHooks(n.patientCtx)

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/wire"
@@ -61,7 +62,9 @@ func newTwins(t *testing.T, rules node.Rules, asked map[node.Op]int, options ...
 	client := redis.NewClient(server.Options())
 	t.Cleanup(func() { _ = client.Close() })
 	client.AddHook(tw)
-	real := node.New(client, node.Options{Timeout: time.Second, Rules: rules})
+	// The struct hides that the client has a hook, which the periodic check would otherwise avoid.
+	adapter := struct{ node.Client }{goredis.New(client, time.Second, 0)}
+	real := node.NewClient(adapter, node.Options{Timeout: time.Second, Rules: rules})
 	t.Cleanup(func() { real.Close() })
 	return tw, real
 }
