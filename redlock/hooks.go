@@ -23,8 +23,9 @@ import (
 // A DialHook is left out too: if it chooses the way to the server, make it the client's Dialer.
 //
 // The constructor passes one command through the hooks of each client, which a tracer records but no server gets. If they
-// put a prefix before its key, it returns [ErrConfig] unless the Locker has that prefix too, as from [WithNamespace]. It also
-// returns ErrConfig if requests have to go through the client: with a struct around one, or a ClusterClient or Ring as one node.
+// put a prefix before its key, put that prefix before the text of [WithNamespace], so that the locks keep their keys. The
+// constructor returns [ErrConfig] for a namespace without it. It also does if requests have to go through the client: with a
+// struct around one, or with a ClusterClient or Ring as one node.
 func WithoutHooks() Option {
 	return func(c *config) { c.SkipsHooks = true }
 }
@@ -72,11 +73,11 @@ func reviewClientsOfServers(s *settings.Locker, program *redis.ClusterClient) er
 // compareKeys returns an error if the hooks change the keys of single commands, as redsync sends them, but not the Locker's.
 // If they give both a prefix, it records that in s.
 func compareKeys(s *settings.Locker, client *redis.Client) error {
-	const key = "NAME"
+	const key = userclient.SampleKey
 	ctx, cancel := context.WithTimeout(context.Background(), s.NodeTimeout)
 	defer cancel()
 	hooks, _ := userclient.Hooks(client)
-	keyOfOthers := userclient.KeyOfCommand(ctx, hooks, key)
+	keyOfOthers := userclient.KeyOfCommand(ctx, hooks)
 	if keyOfOthers == key {
 		return nil
 	}
@@ -84,18 +85,18 @@ func compareKeys(s *settings.Locker, client *redis.Client) error {
 	if !isPrefixed {
 		prefix = ""
 	}
-	if !s.SkipsHooks && userclient.KeyInPipeline(ctx, hooks, key) == keyOfOthers {
+	if !s.SkipsHooks && userclient.KeyInPipeline(ctx, hooks) == keyOfOthers {
 		s.Keys.HookPrefix = prefix
 		return nil
 	}
-	if isPrefixed && strings.HasPrefix(s.Keys.Key(""), prefix) {
+	if isPrefixed && strings.HasPrefix(string(s.Keys.Namespace), prefix) {
 		return nil
 	}
 	advice := "let the hook change pipelines too, and do not use WithoutHooks"
 	if isPrefixed {
 		advice = fmt.Sprintf("use WithNamespace(%q)", prefix+string(s.Keys.Namespace))
 	}
-	return fmt.Errorf("a hook turns the key %s into %q, but not for this Locker, "+
+	return fmt.Errorf("a hook turns the key %q into %q, but not for this Locker, "+
 		"which therefore does not exclude programs that lock through the hook: %s", key, keyOfOthers, advice)
 }
 

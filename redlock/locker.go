@@ -60,7 +60,7 @@ var errNoClients = errors.New("no nodes: give at least one client (five are usua
 // leaves them open. The Locker does not use the pool of a redis.Client. It makes its own connection to each
 // node with the client's options, and a second connection for messages while a call waits.
 //
-// Add hooks before New, since later ones do not run. They see the Locker's requests, as pipelines without a caller's
+// Add hooks before New, since later ones may not run. They see the Locker's requests, as pipelines without a caller's
 // context, and each of its tries to connect. They do not see the periodic check on an open connection. A prefix that
 // they put before every key acts as a namespace. With a hook for tracing, use [WithoutHooks].
 //

@@ -7,8 +7,13 @@ type Hooked interface {
 	HasHooks() bool
 }
 
-// WithoutHooks marks the context of a pipeline that the program's hooks are not to see. A Client that is Pooled cannot
-// avoid them.
+// HookSkipper is a Conn that may be able to send a pipeline past the hooks.
+type HookSkipper interface {
+	CanSkipHooks() bool
+}
+
+// WithoutHooks marks the context of a pipeline that the program's hooks are not to see. It is only for a [HookSkipper]
+// that can skip them.
 func WithoutHooks(ctx context.Context) context.Context {
 	return context.WithValue(ctx, noHooksContextKey{}, true)
 }

@@ -201,7 +201,8 @@ func (r fleetReading) checkNoLongLock() error {
 			}
 			lock := page.Locks[index]
 			// The lock may have another prefix than this Locker, so the advice has the prefix in the name.
-			keys := keyspace.Space{Namespace: a.group.Settings.Keys.Namespace}
+			keys := a.group.Settings.Keys
+			keys.Prefix = ""
 			unlock := "redlock unlock" + keys.NamespaceFlag() + keyspace.NameArgument(keys.Name(lock.Key))
 			fault := fmt.Errorf("has the lock %q for another %v: the nodes vote by themselves after a quarantine of %v, and keep it; "+
 				"if nobody holds it, %s frees it",

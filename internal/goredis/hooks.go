@@ -10,18 +10,18 @@ import (
 // changes keys would otherwise begin to do so at any new connection, while locks are held under the old keys.
 type programHooks struct {
 	list []redis.Hook
-	// areHidden says that this version of go-redis does not show them. Only those for pipelines run then.
-	areHidden bool
+	// areUnreadable says that this version of go-redis does not show them. Only those for pipelines run then.
+	areUnreadable bool
 }
 
 func programHooksOf(client *redis.Client) programHooks {
 	list, ok := userclient.Hooks(client)
-	return programHooks{list: list, areHidden: !ok}
+	return programHooks{list: list, areUnreadable: !ok}
 }
 
 // newHookedConn returns a redis.Conn that has the program's hooks. Nothing may be sent on its own connection.
 func (c *ownConnectionsClient) newHookedConn() *redis.Conn {
-	if c.programHooks.areHidden {
+	if c.programHooks.areUnreadable {
 		return c.userClient.Conn()
 	}
 	conn := c.subscriptionClient.Conn() // Any client without hooks of the program would do.
@@ -33,8 +33,12 @@ func (c *ownConnectionsClient) newHookedConn() *redis.Conn {
 
 // HasHooks implements driver.Hooked.
 func (c *ownConnectionsClient) HasHooks() bool {
-	return c.programHooks.areHidden || len(c.programHooks.list) > 0
+	return c.programHooks.areUnreadable || len(c.programHooks.list) > 0
 }
 
 // HasHooks implements driver.Hooked. A wrapper can do all that a hook can.
 func (b *borrowedClient) HasHooks() bool { return true }
+
+// CanSkipHooks implements driver.HookSkipper. The stream never opens if a hook answers by itself or sends through another
+// client, and such a hook has to run.
+func (c *dedicatedConn) CanSkipHooks() bool { return c.stream.isOpen() }

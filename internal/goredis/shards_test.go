@@ -85,3 +85,33 @@ func TestOnlyAPipelineWithoutAReplyLooksForAFailover(t *testing.T) {
 		})
 	}
 }
+
+// In the queue of another shard, a request would share that shard's outages.
+func TestShardIsChosenByTheKeyAfterTheHooks(t *testing.T) {
+	affix := pipelineHook(func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+		cmds[0].Args()[3] = "prod:" + cmds[0].Args()[3].(string) + ":v2"
+		return next(ctx, cmds)
+	})
+	readSlots := func(context.Context) ([]redis.ClusterSlot, error) {
+		return []redis.ClusterSlot{
+			{End: 8191, Nodes: []redis.ClusterNode{{Addr: "127.0.0.1:1"}}},
+			{Start: 8192, End: 16383, Nodes: []redis.ClusterNode{{Addr: "127.0.0.1:2"}}},
+		}, nil
+	}
+	for _, program := range []redis.UniversalClient{
+		redis.NewRing(&redis.RingOptions{Dialer: refuseDial, Addrs: map[string]string{"a": "127.0.0.1:1", "b": "127.0.0.1:2"}}),
+		redis.NewClusterClient(&redis.ClusterOptions{Dialer: refuseDial, ClusterSlots: readSlots}),
+	} {
+		client := newBorrowedClient(program, time.Second, 0)
+		plain := client.NewShardMap()
+		plain.Load(t.Context())
+		program.AddHook(affix)
+		hooked := client.NewShardMap()
+		hooked.Load(t.Context())
+		for key := range strings.SplitSeq("abcdefghijklmnop", "") {
+			want(t, key, hooked.AddrOf(key), plain.AddrOf("prod:"+key+":v2"))
+		}
+		client.Close()
+		_ = program.Close()
+	}
+}

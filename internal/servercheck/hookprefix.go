@@ -28,7 +28,7 @@ func HookPrefix(ctx context.Context, conn driver.Conn, space keyspace.NodeSpace)
 	movesHashSlot := space.HashTag != "" && strings.Contains(prefix, "{")
 	if !isPrefixed || second != first || movesHashSlot {
 		return "", nodeerror.UnsafeServer(
-			fmt.Sprintf("a hook of the client turns the keys %q and %q into %q and %q, which scripts cannot follow", key, key, first, second),
+			fmt.Sprintf("a hook of the client turns two copies of the key %q into %q and %q, which scripts cannot follow", key, first, second),
 			"use a client without that hook on all hosts, and WithNamespace to keep programs apart")
 	}
 	return prefix, nil

@@ -23,7 +23,8 @@ var ErrClosesOnInfo = nodeerror.UnsafeServer(
 
 var (
 	errNoRole = nodeerror.UnsafeServer(
-		"INFO replication has no role, without which a master cannot be told from a replica", proxyAdvice)
+		"INFO replication has no role, without which a master cannot be told from a replica",
+		"let no hook change the argument of INFO; "+proxyAdvice)
 	errSeveralShards = nodeerror.UnsafeServer(
 		"INFO replication describes several servers, and the restart guard needs all keys on one", proxyAdvice)
 )

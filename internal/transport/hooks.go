@@ -24,8 +24,8 @@ import (
 type hookEffect struct {
 	// rules are Options.Rules with the prefix of the hooks.
 	rules *protocol.Rules
-	// hidesKeys says that no prefix was found although the hooks may change keys. Waiters would not recognise their keys in
-	// messages, so they get none, and retry.
+	// hidesKeys says that a key on the server does not show from which key the hooks have made it. Waiters would not recognise
+	// their keys in messages, so they get none, and retry.
 	hidesKeys bool
 }
 
@@ -48,15 +48,42 @@ func (n *Node) checkHooks(ctx context.Context, conn *identifiedConn) error {
 	if !isHooked || !client.HasHooks() || n.hookEffect.Load() != nil || n.Placement() != keyspace.OneServer {
 		return nil
 	}
-	prefix, err := servercheck.HookPrefix(ctx, conn, protocol.NodeSpaceOf(&n.options.Rules))
-	// Only the restart guard cannot do without the prefix. Other users may lack the right to the key of the probe.
-	isRefused := nodeerror.ServerReplied(err) && !nodeerror.IsBusy(err) || errors.Is(err, nodeerror.ErrConfig)
-	if err != nil && (n.options.Guard || !isRefused) {
-		return err
+	effect, err := n.probeHooks(ctx, conn)
+	if err != nil {
+		// Only the restart guard needs the prefix. A client without it may even lack the right to the key of the probe.
+		if n.options.Guard || mayPass(err) {
+			return err
+		}
+		effect = &hookEffect{rules: &n.options.Rules, hidesKeys: true}
 	}
-	rules := protocol.WithHookPrefix(n.options.Rules, prefix)
-	n.hookEffect.CompareAndSwap(nil, &hookEffect{rules: rules, hidesKeys: err != nil})
+	n.hookEffect.CompareAndSwap(nil, effect)
+	if n.space().HookPrefix != "" {
+		n.refusesMessages.Store(false) // This handshake has tried a channel without the prefix.
+	}
 	return nil
+}
+
+// mayPass reports whether a probe that has failed may succeed on the next connection.
+func mayPass(err error) bool {
+	if nodeerror.ServerReplied(err) {
+		return nodeerror.IsBusy(err)
+	}
+	return !errors.Is(err, nodeerror.ErrConfig)
+}
+
+func (n *Node) probeHooks(ctx context.Context, conn *identifiedConn) (*hookEffect, error) {
+	prefix, err := servercheck.HookPrefix(ctx, conn, protocol.NodeSpaceOf(&n.options.Rules))
+	effect := &hookEffect{rules: protocol.WithHookPrefix(n.options.Rules, prefix)}
+	if err != nil || prefix == "" {
+		return effect, err
+	}
+	// Some hooks leave a key alone that has the prefix already. Only such a hook passes this probe without a change.
+	again, err := servercheck.HookPrefix(ctx, conn, protocol.NodeSpaceOf(effect.rules))
+	if err != nil && mayPass(err) {
+		return nil, err
+	}
+	effect.hidesKeys = err == nil && again == ""
+	return effect, nil
 }
 
 // trimKeysForHooks takes the prefix off the keys of commands that are about to pass the hooks.
@@ -72,12 +99,15 @@ func (n *Node) trimKeysForHooks(ctx context.Context, commands [][]any) {
 
 // batchContext returns the context for a batch of these requests. The periodic check avoids the program's hooks, because a
 // hook for tracing would start a trace for each.
-func (n *Node) batchContext(requests []*protocol.Request) context.Context {
+func (n *Node) batchContext(conn driver.Conn, requests []*protocol.Request) context.Context {
 	servesProgram := func(req *protocol.Request) bool {
 		return req.Op != protocol.OpWatch && req.Op != protocol.OpAdmit && !wire.IsInfo(req.Op)
 	}
-	if n.hookEffect.Load() == nil || n.target.Pooled || slices.ContainsFunc(requests, servesProgram) {
+	if n.hookEffect.Load() == nil || slices.ContainsFunc(requests, servesProgram) {
 		return n.patientCtx
 	}
-	return driver.WithoutHooks(n.patientCtx)
+	if skipper, ok := conn.(driver.HookSkipper); ok && skipper.CanSkipHooks() {
+		return driver.WithoutHooks(n.patientCtx)
+	}
+	return n.patientCtx
 }

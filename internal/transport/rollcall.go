@@ -165,7 +165,9 @@ func (n *Node) sendRollCall(ctx context.Context, conn driver.Conn, req wire.Roll
 	rules := *n.rules()
 	rules.Lag = n.FailoverLag()
 	rules.Witness = n.usesWitness.Load()
-	values, err := servercheck.Query(ctx, conn, req.Command(&rules))
+	command := req.Command(&rules)
+	wire.TrimKeys(command, n.space().HookPrefix) // This connection is no identifiedConn, which would do that.
+	values, err := servercheck.Query(ctx, conn, command)
 	if err != nil {
 		return wire.RollCallReply{}, err
 	}

@@ -150,7 +150,7 @@ func (w *worker) sendPass(requests []*protocol.Request, results []wire.Result, h
 	p := &w.pipeline
 	p.encode(requests, how)
 	began := n.monotonicNow()
-	ctx := driver.WithPassiveDeadline(n.batchContext(requests), began.Add(w.replyTimeout))
+	ctx := driver.WithPassiveDeadline(n.batchContext(w.conn.Conn, requests), began.Add(w.replyTimeout))
 	err := w.conn.exchange(ctx, p.commands, p.commandResults, w.onWritten)
 	w.longestRoundTrip = max(w.longestRoundTrip, time.Since(began))
 	p.splitResults(requests, results)

@@ -19,8 +19,8 @@ func KeysOf(command []any) []any {
 	case "eval", "evalsha":
 		keyCount, _ := command[headerWordCount-1].(int)
 		return command[headerWordCount : headerWordCount+keyCount]
-	case "pttl":
-		return command[1:]
+	case "pttl", "zadd":
+		return command[1:2]
 	}
 	return nil
 }

@@ -81,6 +81,10 @@ func parseExtendMany(req *protocol.Request, result any, rules *protocol.Rules) (
 
 // restoreKeys turns the keys that a node has listed in its reply into those of the fleet.
 func restoreKeys(reply *protocol.Reply, space keyspace.NodeSpace) {
+	// The readers' marker names the namespace, which on the node includes the prefix of a hook.
+	if space.HookPrefix != "" && reply.Holder == protocol.ReadersMarkerIn(space.NamespaceOnNode()) {
+		reply.Holder = protocol.ReadersMarkerIn(space.Namespace)
+	}
 	for i, key := range reply.Keys {
 		reply.Keys[i] = space.FromNode(key)
 	}

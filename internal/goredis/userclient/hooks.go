@@ -11,7 +11,7 @@ import (
 
 // Hooks returns the hooks that a client has now, the outermost first. They are in an unexported field. ok is false if a
 // later version of go-redis keeps them elsewhere.
-func Hooks(client *redis.Client) (hooks []redis.Hook, ok bool) {
+func Hooks(client redis.UniversalClient) (hooks []redis.Hook, ok bool) {
 	owner := Field(reflect.ValueOf(client), "hooksMixin")
 	// Newer versions have the list behind an atomic.Pointer.
 	if state := Field(owner, "state"); state.Kind() == reflect.Pointer && !state.IsNil() {
@@ -28,8 +28,12 @@ func Hooks(client *redis.Client) (hooks []redis.Hook, ok bool) {
 	return slices.Clone(*(*[]redis.Hook)(list.Addr().UnsafePointer())), true
 }
 
-// KeyOfCommand returns what the hooks make of the key of a single command. No server gets that command.
-func KeyOfCommand(ctx context.Context, hooks []redis.Hook, key string) string {
+// SampleKey is the key by which hooks are asked how they change keys.
+const SampleKey = "sample-key"
+
+// KeyOfCommand returns what the hooks make of the SampleKey in a single command. No server gets that command.
+func KeyOfCommand(ctx context.Context, hooks []redis.Hook) string {
+	key := SampleKey
 	run := func(_ context.Context, cmd redis.Cmder) error {
 		key = keyOfScript(cmd, key)
 		return nil
@@ -44,7 +48,8 @@ func KeyOfCommand(ctx context.Context, hooks []redis.Hook, key string) string {
 }
 
 // KeyInPipeline is [KeyOfCommand] for a command in a pipeline.
-func KeyInPipeline(ctx context.Context, hooks []redis.Hook, key string) string {
+func KeyInPipeline(ctx context.Context, hooks []redis.Hook) string {
+	key := SampleKey
 	run := func(_ context.Context, cmds []redis.Cmder) error {
 		for _, cmd := range cmds {
 			key = keyOfScript(cmd, key)

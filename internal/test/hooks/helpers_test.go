@@ -52,13 +52,18 @@ func (h hook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessP
 
 // affix returns a hook that puts texts around the keys of scripts.
 func affix(prefix, suffix string) hook {
+	return rewriting(func(key string) string { return prefix + key + suffix })
+}
+
+// rewriting returns a hook that changes the keys of scripts.
+func rewriting(change func(key string) string) hook {
 	rewrite := func(cmd redis.Cmder) {
 		if !strings.HasPrefix(cmd.Name(), "eval") {
 			return
 		}
 		keys := cmd.Args()[3:][:cmd.Args()[2].(int)]
 		for i, key := range keys {
-			keys[i] = prefix + key.(string) + suffix
+			keys[i] = change(key.(string))
 		}
 	}
 	return hook{single: rewrite, pipelined: rewrite}

@@ -7,7 +7,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // prefix has characters with a meaning in the pattern of a SCAN.
@@ -43,6 +47,11 @@ func TestPrefixOfAHookActsAsANamespace(t *testing.T) {
 				_, err = plain.TryRLock(t.Context(), prefix+"shared")
 				must(t, err)
 
+				state, err := hooked.Inspect(t.Context(), prefix+"shared")
+				must(t, err)
+				if len(state.Readers) != 2 {
+					t.Errorf("the readers are not recognised: %+v", state)
+				}
 				locks, err := hooked.List(t.Context(), "")
 				must(t, err)
 				if len(locks) != 1 || locks[0].Name != prefix+"shared" {
@@ -112,6 +121,7 @@ func TestWithoutHooksDropsNoPrefixInSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := clientsOf(t, newFleet(t), affix("prod:", ""))
 		wantRefusal(t, `WithNamespace("prod:")`, clients, redlock.WithoutHooks())
+		wantRefusal(t, `WithNamespace("prod:")`, clients, redlock.WithoutHooks(), redlock.WithKeyPrefix("prod:lock:"))
 		advised := newLocker(t, clients, redlock.WithoutHooks(), redlock.WithNamespace("prod:"))
 		wantTurnWithin(t, time.Millisecond, newLocker(t, clients), advised)
 	})
@@ -126,4 +136,32 @@ func TestPrefixThatPipelinesLackIsReported(t *testing.T) {
 		newLocker(t, clients, log.option())
 		log.want(t, 1, "WithNamespace")
 	})
+}
+
+func TestHookThatSparesKeysWithItsPrefix(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sparing := rewriting(func(key string) string { return prefix + strings.TrimPrefix(key, prefix) })
+		clients := clientsOf(t, newFleet(t), sparing)
+		holder := newLocker(t, clients, redlock.WithKeyPrefix(prefix))
+		waiter := newLocker(t, clients, redlock.WithKeyPrefix(prefix))
+		wantTurnWithin(t, 300*time.Millisecond, holder, waiter)
+	})
+}
+
+// Without a roll call, the first lock would wait for the lag of 92 s.
+func TestRollCallWorksBehindAPrefix(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	t.Parallel()
+	options := redlocktest.NewCluster(t, 3, redlocktest.ClusterNodeTimeout(time.Minute)).Options()
+	options.NewClient = func(options *redis.Options) *redis.Client {
+		client := redis.NewClient(options)
+		client.AddHook(affix(prefix, ""))
+		return client
+	}
+	client := redis.NewClusterClient(options)
+	defer client.Close()
+	locker, err := redlock.NewUniversal(client)
+	must(t, err)
+	defer locker.Close()
+	must(t, locker.Do(t.Context(), "job", nothing, redlock.Wait(45*time.Second)))
 }
