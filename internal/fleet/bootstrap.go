@@ -70,10 +70,10 @@ func (a *Admin) Bootstrap(ctx context.Context) error {
 	return nil
 }
 
-// areAllMiniredis reports whether a survey has found only miniredis, which has no quarantine to skip.
-func (a *Admin) areAllMiniredis(survey broadcast.Tally) bool {
+// areAllMiniredis reports whether a Survey or Mark has found only miniredis, which has no quarantine and no MaxTTL.
+func (a *Admin) areAllMiniredis(tally broadcast.Tally) bool {
 	isMiniredis := func(r *node.Reply) bool { return errors.Is(r.Err, nodeerror.ErrMiniredis) }
-	return broadcast.Count(survey.Replies, isMiniredis) == a.group.Size()
+	return broadcast.Count(tally.Replies, isMiniredis) == a.group.Size()
 }
 
 // surveyRequest makes the request that asks a node whether it is new and has no keys that may be locks.

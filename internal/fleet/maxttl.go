@@ -31,6 +31,8 @@ func (a *Admin) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bo
 	for {
 		read, err := a.readAllMarks(ctx)
 		switch {
+		case a.areAllMiniredis(read):
+			return false, nil
 		case err != nil:
 			return changed, err
 		case !slices.ContainsFunc(read.Replies, hasMaxTTL):

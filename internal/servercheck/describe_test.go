@@ -309,6 +309,7 @@ func TestOnlyMiniredisIsTakenForIt(t *testing.T) {
 		want       bool
 	}{
 		"miniredis":                      {unsupported, says("miniredis"), true},
+		"a hook that adds to errors":     {refuses("section (server) is not supported (in INFO)"), says("miniredis"), true},
 		"Redis behind a proxy":           {unsupported, refuses("ERR This Redis command is not allowed from script"), false},
 		"another server with that error": {unsupported, says("redis"), false},
 		"a lost connection":              {unsupported, hangsUp, false},

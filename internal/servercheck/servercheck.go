@@ -70,7 +70,7 @@ func Describe(ctx context.Context, conn driver.Conn, rules *protocol.Rules) (Des
 	if isSentinel(serverInfo) {
 		return Description{}, errServerIsSentinel
 	}
-	if IsUnsupportedSection(err) {
+	if isUnsupportedSection(err) {
 		return describeLikelyMiniredis(ctx, conn)
 	}
 	if values[0] == nil {
@@ -223,7 +223,7 @@ func (d Description) CheckEvictionsDetectable() error {
 // CheckDataIdentity may be called on the result.
 func DescribeForGuard(ctx context.Context, conn driver.Conn) (Description, error) {
 	values, err := Query(ctx, conn, []any{"info", "replication"}, wire.MissingCommandsProbe("INFO"))
-	if IsUnsupportedSection(err) {
+	if isUnsupportedSection(err) {
 		return Description{}, nil
 	}
 	if err != nil {

@@ -4,8 +4,13 @@ package transport
 // for each connection. Other nodes thus keep their guard, and so does a real server that takes over the address.
 
 import (
+	"context"
+	"slices"
+
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/wire"
 )
 
 // hasGuard reports whether the restart guard applies to the server.
@@ -14,10 +19,27 @@ func (c *identifiedConn) hasGuard() bool { return c.node.options.Guard && !c.isM
 // recordWhetherMiniredis takes what a handshake has found, and tells the user if the guard is left out.
 func (n *Node) recordWhetherMiniredis(conn *identifiedConn, isMiniredis bool) {
 	conn.isMiniredis = isMiniredis
+	if isMiniredis {
+		conn.duplex = nil // Each batch has to pass doAndVerifyMiniredis.
+	}
 	n.lastServerWasMiniredis.Store(isMiniredis)
 	if isMiniredis && n.options.Guard && n.options.OnMiniredis != nil {
 		n.options.OnMiniredis(n.Addr())
 	}
+}
+
+// doAndVerifyMiniredis is Do for miniredis. It discards the results of any other server, to which a pool, a hook or a proxy
+// may switch without breaking the connection. If all commands fail, as after SetError, their errors are kept.
+func (c *identifiedConn) doAndVerifyMiniredis(ctx context.Context, commands [][]any, results []wire.Result) error {
+	allCommands := append([][]any{servercheck.AskServerName()}, commands...)
+	allResults := make([]wire.Result, len(allCommands))
+	err := c.Conn.Do(ctx, allCommands, allResults)
+	hasValue := func(result wire.Result) bool { return result.Value != nil }
+	if allResults[0].Value != servercheck.MiniredisName && slices.ContainsFunc(allResults, hasValue) {
+		return errOtherServerReplied
+	}
+	copy(results, allResults[1:])
+	return err
 }
 
 // checkMiniredisCanRun returns an error if the server is miniredis, and the request asks about its restart guard. The

@@ -243,6 +243,7 @@ var miniredisUses = map[string]func(*miniredisBed){
 		t.try(t.first, "a")
 		t.ok(t.second.Bootstrap(t.ctx()))
 		t.ok(t.second.ForceBootstrap(t.ctx()))
+		t.ok(errOf(t.second.SetMaxTTL(t.ctx(), time.Minute)))
 		t.ok(redlocktest.BootstrapThrowAwayNodes(t.ctx(), t.second))
 		t.isHeld("a")
 	},
@@ -312,17 +313,34 @@ func TestMiniredisLeavesTheGuardOnOtherNodes(t *testing.T) {
 	b.fails(l.Ready(b.ctx()), redlock.ErrNoQuorum, node.ErrQuarantine)
 }
 
+// divertingHook sends pipelines through another client, so the Locker sees no connection break when the server changes.
+type divertingHook struct{ target redis.UniversalClient }
+
+func (divertingHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (divertingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (h divertingHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		return errOf(h.target.Pipelined(ctx, func(pipeline redis.Pipeliner) error { return pipeline.BatchProcess(ctx, cmds...) }))
+	}
+}
+
 func TestMiniredisLeavesTheGuardOnItsSuccessor(t *testing.T) {
 	t.Parallel()
-	for _, isWrapped := range []bool{false, true} {
+	for _, route := range []string{"direct", "struct", "hook"} {
 		b := &bed{T: t}
 		double := miniredis.RunT(t)
 		var addr atomic.Pointer[string]
 		addr.Store(new(double.Addr()))
 		dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", *addr.Load()) }
 		client := b.owned(redis.NewClient(&redis.Options{Addr: double.Addr(), Dialer: dial}))
-		if isWrapped {
+		switch route {
+		case "struct":
 			client = struct{ redis.UniversalClient }{client}
+		case "hook":
+			hook := divertingHook{target: client}
+			client = b.plainClientAt(double.Addr())
+			client.AddHook(hook)
 		}
 		l := b.closing(redlock.NewUniversal(client))
 		b.unlock(b.try(l, "a"))
