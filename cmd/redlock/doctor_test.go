@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/alicebob/miniredis/v2"
+
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/servercheck"
@@ -79,6 +81,12 @@ func TestDoctorBalancer(t *testing.T) {
 	}()
 	newScript(t, nil).play(fmt.Sprintf("redlock doctor --node-timeout 10s --nodes redis://%s | json verdict nodes.0.state findings.0", front.Addr()),
 		"verdict: *failing*\n*unusable*\n*problem*leads to several masters*Service for each*\nexit 1")
+}
+
+func TestDoctorAcceptsMiniredis(t *testing.T) {
+	t.Parallel()
+	newScript(t, nil).play("redlock doctor --node-timeout 10s --nodes redis://"+miniredis.RunT(t).Addr()+" | json verdict findings.0",
+		"verdict: *ok, with warnings*\n*warning*is miniredis*")
 }
 
 // Doctor writes nothing, not even on a node where a lock would begin a quarantine. It also does not

@@ -14,6 +14,11 @@ import (
 // checkNode adds the findings about the node with index i, and sets the node's state.
 func (r *fleetReport) checkNode(i int) {
 	n := r.Nodes[i]
+	if n.isMiniredis {
+		n.State = stateVoting
+		r.addFinding(warning, n, "is miniredis, which gets no restart guard: use it only for tests")
+		return
+	}
 	if n.Voter != nil {
 		r.checkCluster(n)
 	}

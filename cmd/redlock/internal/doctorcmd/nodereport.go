@@ -100,6 +100,8 @@ type nodeReport struct {
 	needsForcedInit bool
 	// guardOff is true if the node's URL has ?guard=off, and with best effort.
 	guardOff bool
+	// isMiniredis is true for that test double, which gets no restart guard.
+	isMiniredis bool
 	// trial is nil unless the node is used with best effort.
 	trial *trialReport
 	// missingWitnessPermissions are the ACL rules that the user lacks for the witness guard.

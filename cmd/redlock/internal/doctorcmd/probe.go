@@ -101,6 +101,11 @@ func (n *nodeReport) probeServer(ctx context.Context, client *redis.Client, keys
 	n.Reachable = true
 	n.readSettings(ctx, client)
 	n.measureClock(ctx, client)
+	if n.RunID == "" && isMiniredis(ctx, client) {
+		n.isMiniredis = true
+		n.Server = servercheck.MiniredisName
+		return
+	}
 	if n.isClusterMemberListedAlone() {
 		n.commandErrs = nil // Most keys are on other servers, so the errors would only repeat that one fault.
 		return
@@ -116,6 +121,16 @@ func (n *nodeReport) probeServer(ctx context.Context, client *redis.Client, keys
 	if n.Voter == nil { // The hash tag of a voter follows the namespace, so two namespaces never share a key there.
 		n.OtherNamespaces = findOverlappingNamespaces(ctx, client, keys)
 	}
+}
+
+// isMiniredis reports whether a Locker would take the server for miniredis.
+func isMiniredis(ctx context.Context, client *redis.Client) bool {
+	adapter := goredis.New(client, client.Options().ReadTimeout, 0)
+	defer adapter.Close()
+	conn := adapter.Connect()
+	defer conn.Close(false)
+	server, err := servercheck.Describe(ctx, conn, &protocol.Rules{})
+	return err == nil && server.IsMiniredis
 }
 
 // restartDetectionReplies holds the replies to reading the keys with which the library detects a restart of a node.
