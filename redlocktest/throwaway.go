@@ -12,16 +12,19 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// BootstrapThrowAway makes a new, flushed or restarted Redis grant locks at once, also to Lockers that run already. It is
-// only for throw-away servers, such as the container of a test. It ends the quarantine without any check, so a lock that
-// the server has forgotten can get a second holder.
+// BootstrapThrowAway makes a new, flushed or restarted Redis grant locks at once. It is only for throw-away servers, such as
+// the container of a test. It ends the quarantine without any check, so a lock that the server has forgotten can get a
+// second holder.
 //
 // client is the program's own, of any kind that [redlock.NewUniversal] takes, and stays open. opts must have the program's
 // WithNamespace and WithWitnessGuard, if it uses them. The server gets the MaxTTL that follows from opts, unless it has
 // one. For a program with several clients or with ClusterOptions, use [BootstrapThrowAwayNodes].
 //
-// Call it again after each flush or restart. It deletes no lock, and is harmless on miniredis and on a server that grants
-// locks already. It returns the errors of NewUniversal and BootstrapThrowAwayNodes.
+// After a flush, Lockers that run already get locks at once too. After a restart they first have to reconnect, and TryLock
+// may fail until then. To wait for that, give the program's Locker to BootstrapThrowAwayNodes.
+//
+// Call BootstrapThrowAway after each flush or restart. It deletes no lock, and is harmless on miniredis and on a server that
+// grants locks already. It returns the errors of NewUniversal and BootstrapThrowAwayNodes.
 func BootstrapThrowAway(ctx context.Context, client redis.UniversalClient, opts ...redlock.Option) error {
 	locker, err := redlock.NewUniversal(client, opts...)
 	if err != nil {

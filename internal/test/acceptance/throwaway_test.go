@@ -77,6 +77,13 @@ func TestThrowAwayNodes(t *testing.T) {
 
 		t.Node(0).Kill()
 		t.fails(redlocktest.BootstrapThrowAwayNodes(t.ctx(), l), redlock.ErrNoQuorum)
+		t.Node(1).Kill()
+		time.Sleep(10 * time.Second) // The circuit breakers open meanwhile.
+		t.restartEmpty(t.Node(0))
+		t.restartEmpty(t.Node(1))
+		t.ok(redlocktest.BootstrapThrowAwayNodes(t.ctx(), l))
+		t.try(l, "b")
+
 		t.fails(redlocktest.BootstrapThrowAwayNodes(t.ctx(), nil), redlock.ErrConfig)
 		t.fails(redlocktest.BootstrapThrowAway(t.ctx(), nil), redlock.ErrConfig)
 	})
