@@ -82,6 +82,8 @@ func (l *Locker) MaxTTL() time.Duration {
 //   - [ErrConfig] if d is too short, if the nodes are all new or emptied, or if their clients
 //     list another number of nodes.
 //   - [ErrClosed] after Close.
+//
+// On miniredis it changes nothing, and returns no error.
 func (l *Locker) SetMaxTTL(ctx context.Context, d time.Duration) (changed bool, err error) {
 	defer runtime.KeepAlive(l)
 	return l.acquirer().Fleet.SetMaxTTL(ctx, d)

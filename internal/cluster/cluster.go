@@ -22,6 +22,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/goredis/neweroptions"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
@@ -45,7 +46,12 @@ type Cluster struct {
 // hooks that the option NewClient adds.
 func FromOptions(options *redis.ClusterOptions, timeout time.Duration, skipsHooks bool) Cluster {
 	newClient := func(addr string) *redis.Client {
-		return withCompleteDialer(options.NewClient(serverOptions(options, addr)), skipsHooks)
+		client := options.NewClient(serverOptions(options, addr))
+		if skipsHooks {
+			userclient.RemoveHooks(client)
+		}
+		moveDialHooksIntoDialer(client)
+		return client
 	}
 	return Cluster{Seeds: options.Addrs, NewClient: newClient, ReadSlots: options.ClusterSlots, Timeout: timeout}
 }

@@ -34,6 +34,7 @@ func translateError(err error) error {
 // what it means. Any other error is returned unchanged, and so is one around redis.Nil, which alone says nothing.
 func unwrapServerError(err error) error {
 	var reply nodeerror.ServerError
+	// A hook's error may itself claim to be one of the server, so the innermost counts.
 	for inner := err; errors.As(inner, &reply) && reply != redis.Nil; inner = errors.Unwrap(reply) {
 		err = reply
 	}

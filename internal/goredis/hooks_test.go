@@ -99,15 +99,16 @@ func TestShiftedReplyFromTheProgramsPoolIsDiscarded(t *testing.T) {
 		defer client.Close()
 		runScript := func(replies func(marker string) []string) wire.Result {
 			go func() {
-				commands := strings.Fields(server.newCommands())
-				server.reply(replies(commands[len(commands)-1])...)
+				first, _, _ := strings.Cut(server.newCommands(), ",")
+				words := strings.Fields(first)
+				server.reply(replies(words[len(words)-1])...)
 			}()
 			results := make([]wire.Result, 1)
 			_ = client.Connect().Do(t.Context(), [][]any{{"evalsha", "hash", 1, "key"}}, results)
 			time.Sleep(time.Second)
 			return results[0]
 		}
-		inOrder := runScript(func(marker string) []string { return []string{":0", "+" + marker} })
+		inOrder := runScript(func(marker string) []string { return []string{"+" + marker, ":0"} })
 		want(t, "in order", inOrder, wire.Result{Value: int64(0)})
 		shifted := runScript(func(string) []string { return []string{":1", ":0"} })
 		want(t, "shifted", shifted, wire.Result{Err: errShiftedReply})

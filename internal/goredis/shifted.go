@@ -2,7 +2,8 @@ package goredis
 
 // If an OnConnect function ignores a time-out, go-redis keeps the connection, and each later command on it gets the reply
 // to an earlier one. A grant would then count for the wrong lock. The adapter cannot close a connection of the program's
-// pool, so it follows each script with a marker, whose reply it knows.
+// pool, so it sends a marker, whose reply it knows, before each script. After the script the marker would prove less: it
+// might read the script's MOVED, and go-redis would repeat the marker alone.
 
 import (
 	"cmp"
@@ -31,33 +32,30 @@ func hasOnConnect(client redis.UniversalClient) bool {
 	return false
 }
 
-// markingConn discards the result of a script unless that of its marker comes next.
+// markingConn discards the result of a script unless that of its marker has come just before.
 type markingConn struct{ driver.Conn }
 
 func (c markingConn) Do(ctx context.Context, commands [][]any, results []wire.Result) error {
-	var marked [][]any
+	var allCommands [][]any
 	markers := make([]string, len(commands))
+	positions := make([]int, len(commands))
 	for i, command := range commands {
-		marked = append(marked, command)
 		if keys := wire.KeysOf(command); len(keys) > 0 {
 			markers[i] = rand.Text()
 			// The key leads the marker to the same server.
-			marked = append(marked, []any{"eval", "return ARGV[1]", 1, keys[0], markers[i]})
+			allCommands = append(allCommands, []any{"eval", "return ARGV[1]", 1, keys[0], markers[i]})
 		}
+		positions[i] = len(allCommands)
+		allCommands = append(allCommands, command)
 	}
-	unread := make([]wire.Result, len(marked))
-	err := c.Conn.Do(ctx, marked, unread)
-	for i, marker := range markers {
-		results[i] = unread[0]
-		unread = unread[1:]
-		if marker == "" {
-			continue
-		}
-		if results[i].Value != nil && unread[0].Value != marker {
+	allResults := make([]wire.Result, len(allCommands))
+	err := c.Conn.Do(ctx, allCommands, allResults)
+	for i, position := range positions {
+		results[i] = allResults[position]
+		if markers[i] != "" && results[i].Value != nil && allResults[position-1].Value != markers[i] {
 			results[i] = wire.Result{Err: errShiftedReply}
 			err = cmp.Or(err, errShiftedReply)
 		}
-		unread = unread[1:]
 	}
 	return err
 }

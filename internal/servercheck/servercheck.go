@@ -224,7 +224,7 @@ func (d Description) CheckEvictionsDetectable() error {
 func DescribeForGuard(ctx context.Context, conn driver.Conn) (Description, error) {
 	values, err := Query(ctx, conn, []any{"info", "replication"}, wire.MissingCommandsProbe("INFO"))
 	if isUnsupportedSection(err) {
-		return Description{}, nil
+		return Description{}, nil // The server tells nothing that the guard needs, which CheckDataIdentity reports.
 	}
 	if err != nil {
 		return Description{}, err

@@ -1,8 +1,6 @@
 package userclient
 
 import (
-	"context"
-	"fmt"
 	"reflect"
 	"slices"
 
@@ -12,6 +10,44 @@ import (
 // Hooks returns the hooks that a client has now, the outermost first. They are in an unexported field. ok is false if a
 // later version of go-redis keeps them elsewhere.
 func Hooks(client redis.UniversalClient) (hooks []redis.Hook, ok bool) {
+	hooks, ok = hookListOf(client)
+	return slices.Clone(hooks), ok
+}
+
+// RemoveDialHooks leaves a client only its hooks for commands and pipelines. The library must be the client's only user.
+func RemoveDialHooks(client *redis.Client) {
+	hooks, _ := hookListOf(client)
+	for i, hook := range hooks {
+		hooks[i] = withoutDialHook{Hook: hook}
+	}
+	if len(hooks) > 0 {
+		client.AddHook(noHook{}) // This makes go-redis chain its list anew.
+	}
+}
+
+// RemoveHooks is [RemoveDialHooks] for hooks of all kinds.
+func RemoveHooks(client *redis.Client) {
+	hooks, _ := hookListOf(client)
+	for i := range hooks {
+		hooks[i] = noHook{}
+	}
+	RemoveDialHooks(client)
+}
+
+type withoutDialHook struct{ redis.Hook }
+
+func (withoutDialHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+type noHook struct{}
+
+func (noHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (noHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+func (noHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+// hookListOf is [Hooks] without the copy.
+func hookListOf(client redis.UniversalClient) (hooks []redis.Hook, ok bool) {
 	owner := Field(reflect.ValueOf(client), "hooksMixin")
 	// Newer versions have the list behind an atomic.Pointer.
 	if state := Field(owner, "state"); state.Kind() == reflect.Pointer && !state.IsNil() {
@@ -25,60 +61,5 @@ func Hooks(client redis.UniversalClient) (hooks []redis.Hook, ok bool) {
 	if !list.CanAddr() || list.Type() != reflect.TypeFor[[]redis.Hook]() {
 		return nil, false
 	}
-	return slices.Clone(*(*[]redis.Hook)(list.Addr().UnsafePointer())), true
-}
-
-// SampleKey is the key by which hooks are asked how they change keys.
-const SampleKey = "sample-key"
-
-// KeyOfCommand returns what the hooks make of the SampleKey in a single command. No server gets that command.
-func KeyOfCommand(ctx context.Context, hooks []redis.Hook) string {
-	key := SampleKey
-	run := func(_ context.Context, cmd redis.Cmder) error {
-		key = keyOfScript(cmd, key)
-		return nil
-	}
-	for _, hook := range slices.Backward(hooks) {
-		if wrapped := hook.ProcessHook(run); wrapped != nil {
-			run = wrapped
-		}
-	}
-	ignoreFailure(func() error { return run(ctx, newScript(ctx, key)) })
-	return key
-}
-
-// KeyInPipeline is [KeyOfCommand] for a command in a pipeline.
-func KeyInPipeline(ctx context.Context, hooks []redis.Hook) string {
-	key := SampleKey
-	run := func(_ context.Context, cmds []redis.Cmder) error {
-		for _, cmd := range cmds {
-			key = keyOfScript(cmd, key)
-		}
-		return nil
-	}
-	for _, hook := range slices.Backward(hooks) {
-		if wrapped := hook.ProcessPipelineHook(run); wrapped != nil {
-			run = wrapped
-		}
-	}
-	ignoreFailure(func() error { return run(ctx, []redis.Cmder{newScript(ctx, key)}) })
-	return key
-}
-
-func newScript(ctx context.Context, key string) redis.Cmder {
-	return redis.NewCmd(ctx, "eval", "return 1", 1, key)
-}
-
-// keyOfScript returns the key of a command from newScript, and fallback for a command that a hook has added.
-func keyOfScript(cmd redis.Cmder, fallback string) string {
-	if words := cmd.Args(); cmd.Name() == "eval" && len(words) == 4 {
-		return fmt.Sprint(words[3])
-	}
-	return fallback
-}
-
-// ignoreFailure runs hooks that may rely on the values in a request's context, and so may fail or panic without them.
-func ignoreFailure(runHooks func() error) {
-	defer func() { _ = recover() }()
-	_ = runHooks()
+	return *(*[]redis.Hook)(list.Addr().UnsafePointer()), true
 }
