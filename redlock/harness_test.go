@@ -200,12 +200,22 @@ func (f *fleet) left() (found []string) {
 		for _, key := range s.keys() {
 			// The notes and tombstones of long locks outlast them by design, and block no name.
 			isRecord := key == "redlock:ttls" || key == "redlock:tombstones"
-			if value, _ := s.get(key); value != stranger && !isRecord {
+			if value, _ := s.get(key); value != stranger && !isRecord && !f.onlyExpectsRepair(i, key) {
 				found = append(found, fmt.Sprintf("node %d: %s=%s", i, key, value))
 			}
 		}
 	}
 	return found
+}
+
+// onlyExpectsRepair reports whether a key on node i is a queue with nothing but the member of a repair, which lapses after
+// half a second. A lock leaves that if it is released before its repair is repeated.
+func (f *fleet) onlyExpectsRepair(i int, key string) bool {
+	if f.embedded == nil {
+		return false
+	}
+	members := f.embedded.Node(i).Client().ZRange(background, key, 0, -1).Val()
+	return slices.Equal(members, []string{"@repair"})
 }
 
 // The stopwatch runs from the beginning of the test, or from start.
