@@ -187,6 +187,9 @@ var callsWithLoans = map[string]func(*lender){
 	"redlocktest.NewLocker":    func(l *lender) { l.keep(redlocktest.NewLocker(l, l.options()...)) },
 	"redlocktest.Fleet.Locker": func(l *lender) { l.keep(newServer(l).Locker(l, l.options()...)) },
 	"redlocktest.Fleet.Keys":   func(l *lender) { l.keep(newServer(l).Keys(l.lend("name*"))) },
+	"redlocktest.BootstrapThrowAway": func(l *lender) {
+		l.keep(redlocktest.BootstrapThrowAway(l.Context(), newServer(l).Clients()[0], l.options()...))
+	},
 	"redlocktest.Lose": func(l *lender) {
 		locker := redlocktest.NewLocker(l)
 		l.keep(locker.Lock(l.Context(), "name"))
