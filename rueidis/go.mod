@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261231232827-084dcb0e18a0
+	github.com/quorumlock/redlock v0.0.0-20270101031616-920268d6165d
 	github.com/redis/rueidis v1.0.79
 )
 
