@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/auth"
 
+	"github.com/quorumlock/redlock/internal/test/racecrash"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -196,6 +197,10 @@ func TestSlowDialerAndOnConnectFinish(t *testing.T) {
 
 func TestSlowStepsOfAWrappedClientFinish(t *testing.T) {
 	for _, option := range []string{"CredentialsProviderContext", "SubscribeWithContext", "OnConnect", "Dialer"} {
+		// go-redis 9.17 has a data race of its own if a pool sets up two connections with a streaming provider.
+		if option == "SubscribeWithContext" && racecrash.On {
+			continue
+		}
 		t.Run(option, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				wrapped := struct{ *redis.Client }{newSlowClient(t, option, new(slowStep))}
