@@ -107,6 +107,7 @@ func TestMasterWithoutSuccessorIsKept(t *testing.T) {
 	master.another("guard").do("vouch -> granted")
 	n := master.another(checksOften)
 	n.do("check -> none")
+	n.do("inspect k -> refused") // The periodic check may still be connecting, and must not reach the replica.
 	n.lead(replicas[1])
 	replicas[0].demote()
 	n.awaitLooks(3)
