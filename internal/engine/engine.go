@@ -32,6 +32,7 @@ import (
 	"github.com/quorumlock/redlock/internal/fleet"
 	"github.com/quorumlock/redlock/internal/freeslots"
 	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/internal/subscriptions"
 	"github.com/quorumlock/redlock/internal/tokens"
@@ -138,7 +139,7 @@ func newEngine(config Config) *Engine {
 
 func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 	s := &e.settings
-	return node.Options{
+	options := node.Options{
 		Name:         s.NodeName(i),
 		Number:       i + 1,
 		Timeout:      s.NodeTimeout,
@@ -162,11 +163,12 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 		NewEpoch:        func() { e.parts.Held.CheckLongLocksNow() },
 		MayEvict:        func(addr string, err error) { e.emitNodeEvent(event.NodeMayEvict, addr, err) },
 		HasReplicas:     func(addr string, err error) { e.emitNodeEvent(event.NodeHasReplicas, addr, err) },
-		FoundMiniredis:  e.warnOfMiniredis,
 
 		ReleasedLate:     func(value string) { e.parts.Claims.RecordLateRelease(i, value) },
 		ReleaseAbandoned: func(release node.Request, err error) { e.onReleaseAbandoned(i, release, err) },
 	}
+	*opaque.Pointer(&options) = e.warnOfMiniredis
+	return options
 }
 
 // createComponents makes all components of the Locker, lowest layer first. e.group must have its nodes already.
