@@ -20,9 +20,6 @@ type Claim struct {
 	// firstRequest is the Acquire or Resume that sets the value. For a stored value it is the Extend or Release.
 	firstRequest node.Request
 
-	// isStored is true for the release of a stored value. Only the replies can tell whether its lock was still held.
-	isStored bool
-
 	// releaseFinished is closed when every node has answered the release. With a MinHold, it also waits until the
 	// placeholder keys that keep the name taken have been confirmed or deleted.
 	releaseFinished chan struct{}
@@ -37,6 +34,9 @@ type Claim struct {
 
 	// releaseHasFailed is true once releaseResults is set. Replies to a release that works need not take the mutex again.
 	releaseHasFailed atomic.Bool
+
+	// isStored is true for the release of a stored value. Only the replies can tell whether its lock was still held.
+	isStored bool
 
 	// mu guards the fields below. The fields token, handedOver, inbox, release and minHold are set only once,
 	// and may be read without the mutex afterwards.
@@ -58,12 +58,12 @@ type Claim struct {
 	// replacesGrant is true if the claim's Resume replaces a value that was handed over. It is set before that is sent.
 	replacesGrant bool
 
+	// wasLong is true if a request for the value had a TTL above the MaxTTL of its time, which may have been raised since.
+	wasLong bool
+
 	// longestExtension is the longest TTL that ExtendFor has asked for. The key may live that long, so an
 	// unconfirmed release must be repeated for that long.
 	longestExtension time.Duration
-
-	// wasLong is true if a request for the value had a TTL above the MaxTTL of its time, which may have been raised since.
-	wasLong bool
 
 	// inbox collects the messages that the nodes publish about the value. It is nil if none are expected.
 	inbox *inbox

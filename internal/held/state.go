@@ -66,9 +66,9 @@ func (l *Lock) expiredLocked() bool { return !l.now().Before(l.validUntil) }
 func (l *Lock) expireIfDue() error {
 	l.mu.Lock()
 	current := l.state
-	expired := l.expiredLocked()
+	isDue := !current.ended() && l.expiredLocked()
 	l.mu.Unlock()
-	if current.ended() || !expired {
+	if !isDue {
 		return current.err()
 	}
 	// Another goroutine may end the lock first, for another reason. So the state is read again.
