@@ -4,6 +4,7 @@ import "context"
 
 // Hooked is a Client whose commands may pass through hooks of the program, which can trace or change them.
 type Hooked interface {
+	// HasHooks returns false only if nothing keeps a command after its pipeline, so that its memory can be reused.
 	HasHooks() bool
 }
 

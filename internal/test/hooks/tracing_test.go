@@ -3,6 +3,8 @@ package hooks
 import (
 	"context"
 	"net"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -38,6 +40,27 @@ func TestHooksSeeNothingOfAnIdleLocker(t *testing.T) {
 				t.Errorf("on %s the hook has seen %d commands or dials", state, count)
 			}
 			wantTurnWithin(t, time.Millisecond, locker, locker)
+		}
+	})
+}
+
+// A tracer may format a command only when it exports the span.
+func TestHookMayKeepItsCommands(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		argsWhenSent := make(map[redis.Cmder][]any)
+		keeping := hook{pipelined: func(cmd redis.Cmder) {
+			mu.Lock()
+			defer mu.Unlock()
+			argsWhenSent[cmd] = slices.Clone(cmd.Args())
+		}}
+		locker := newLocker(t, clientsOf(t, newFleet(t), keeping))
+		wantTurnWithin(t, time.Millisecond, locker, locker)
+		must(t, locker.Close())
+		for cmd, want := range argsWhenSent {
+			if !slices.Equal(cmd.Args(), want) {
+				t.Fatalf("the command %.20v has become %.20v", want, cmd.Args())
+			}
 		}
 	})
 }
