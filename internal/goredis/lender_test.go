@@ -104,7 +104,7 @@ func TestRunnerKeepsNothingOfEarlierPipelines(t *testing.T) {
 		client := borrowSlowly(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseDial}))
 		timeEcho(driver.Patient(t.Context()), client, time.Minute)
 		r := client.runner.Load()
-		want(t, "elements", len(r.words)+len(r.commands)+len(r.results)+len(r.buffer), 0)
+		want(t, "elements", len(r.commands)+len(r.results)+len(r.buffer), 0)
 		want(t, "the last command", r.buffer[:1][0], nil)
 	})
 }

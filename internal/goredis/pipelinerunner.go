@@ -2,6 +2,7 @@ package goredis
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -28,7 +29,6 @@ type pipelineRunner struct {
 
 	// The remaining fields hold the current pipeline, because its caller reuses its own memory after a time-out.
 
-	words    []any
 	commands [][]any
 	results  []wire.Result
 	buffer   []*redis.Cmd
@@ -74,16 +74,13 @@ func (r *pipelineRunner) run(ctx context.Context, commands [][]any, results []wi
 
 func (r *pipelineRunner) copyCommands(commands [][]any) {
 	for _, words := range commands {
-		first := len(r.words)
-		r.words = append(r.words, words...)
-		r.commands = append(r.commands, r.words[first:len(r.words):len(r.words)])
+		r.commands = append(r.commands, slices.Clone(words)) // A hook may keep the words.
 		r.results = append(r.results, wire.Result{})
 	}
 }
 
 // release empties the runner for the next pipeline.
 func (r *pipelineRunner) release() {
-	r.words = r.words[:0]
 	r.commands = r.commands[:0]
 	r.results = r.results[:0]
 	r.buffer = r.buffer[:0]

@@ -54,9 +54,12 @@ func TestHookMayKeepItsCommands(t *testing.T) {
 			defer mu.Unlock()
 			argsWhenSent[cmd] = slices.Clone(cmd.Args())
 		}}
-		locker := newLocker(t, clientsOf(t, newFleet(t), keeping))
-		wantTurnWithin(t, time.Millisecond, locker, locker)
-		must(t, locker.Close())
+		plain := clientsOf(t, newFleet(t), keeping)
+		for _, clients := range [][]redis.UniversalClient{plain, wrapped(plain)} {
+			locker := newLocker(t, clients)
+			wantTurnWithin(t, time.Second, locker, locker)
+			must(t, locker.Close())
+		}
 		for cmd, want := range argsWhenSent {
 			if !slices.Equal(cmd.Args(), want) {
 				t.Fatalf("the command %.20v has become %.20v", want, cmd.Args())
