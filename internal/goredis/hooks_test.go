@@ -112,5 +112,8 @@ func TestShiftedReplyFromTheProgramsPoolIsDiscarded(t *testing.T) {
 		want(t, "in order", inOrder, wire.Result{Value: int64(0)})
 		shifted := runScript(func(string) []string { return []string{":1", ":0"} })
 		want(t, "shifted", shifted, wire.Result{Err: errShiftedReply})
+		// The transport would believe that the script has not run, and repeat even a forced unlock.
+		refusal := runScript(func(string) []string { return []string{"+an earlier marker", "-NOSCRIPT unknown"} })
+		want(t, "shifted refusal", refusal, wire.Result{Err: errShiftedReply})
 	})
 }

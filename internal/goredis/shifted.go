@@ -52,7 +52,11 @@ func (c markingConn) Do(ctx context.Context, commands [][]any, results []wire.Re
 	err := c.Conn.Do(ctx, allCommands, allResults)
 	for i, position := range positions {
 		results[i] = allResults[position]
-		if markers[i] != "" && results[i].Value != nil && allResults[position-1].Value != markers[i] {
+		if markers[i] == "" {
+			continue
+		}
+		// If both have failed, the script's error says more.
+		if echo := allResults[position-1].Value; echo != markers[i] && (echo != nil || results[i].Value != nil) {
 			results[i] = wire.Result{Err: errShiftedReply}
 			err = cmp.Or(err, errShiftedReply)
 		}
