@@ -2,14 +2,14 @@ package goredis
 
 // If an OnConnect function ignores a time-out, go-redis keeps the connection, and each later command on it gets the reply
 // to an earlier one. A grant would then count for the wrong lock. The adapter cannot close a connection of the program's
-// pool, so it sends a marker, whose reply it knows, before each script. After the script the marker would prove less: it
-// might read the script's MOVED, and go-redis would repeat the marker alone.
+// pool, so it sends a marker, whose reply it knows, with each script.
 
 import (
 	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
+	"slices"
 
 	"github.com/redis/go-redis/v9"
 
@@ -32,21 +32,34 @@ func hasOnConnect(client redis.UniversalClient) bool {
 	return false
 }
 
-// markingConn discards the result of a script unless that of its marker has come just before.
-type markingConn struct{ driver.Conn }
+// markingConn discards the result of a script unless that of its marker has come next to it.
+type markingConn struct {
+	driver.Conn
+	// markerIsFirst is for a cluster. There a marker after the script might read the script's MOVED, and go-redis would repeat
+	// the marker alone. Other clients need the script first: they leave a demoted master only if the first reply is READONLY.
+	markerIsFirst bool
+}
 
 func (c markingConn) Do(ctx context.Context, commands [][]any, results []wire.Result) error {
 	var allCommands [][]any
 	markers := make([]string, len(commands))
 	positions := make([]int, len(commands))
+	markerOffset := 1
+	if c.markerIsFirst {
+		markerOffset = -1
+	}
 	for i, command := range commands {
+		positions[i] = len(allCommands)
+		allCommands = append(allCommands, command)
 		if keys := wire.KeysOf(command); len(keys) > 0 {
 			markers[i] = rand.Text()
 			// The key leads the marker to the same server.
 			allCommands = append(allCommands, []any{"eval", "return ARGV[1]", 1, keys[0], markers[i]})
+			if c.markerIsFirst {
+				slices.Reverse(allCommands[positions[i]:])
+				positions[i]++
+			}
 		}
-		positions[i] = len(allCommands)
-		allCommands = append(allCommands, command)
 	}
 	allResults := make([]wire.Result, len(allCommands))
 	err := c.Conn.Do(ctx, allCommands, allResults)
@@ -56,7 +69,7 @@ func (c markingConn) Do(ctx context.Context, commands [][]any, results []wire.Re
 			continue
 		}
 		// If both have failed, the script's error says more.
-		if echo := allResults[position-1].Value; echo != markers[i] && (echo != nil || results[i].Value != nil) {
+		if echo := allResults[position+markerOffset].Value; echo != markers[i] && (echo != nil || results[i].Value != nil) {
 			results[i] = wire.Result{Err: errShiftedReply}
 			err = cmp.Or(err, errShiftedReply)
 		}
