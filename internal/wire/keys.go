@@ -2,15 +2,16 @@ package wire
 
 import "strings"
 
-// KeysProbe returns a script whose result is its two keys, as they have reached the server.
+// KeysProbe returns a script whose result is its two keys, as they have reached the server. A mark before the first
+// protects it from a hook that takes its prefix off results, so that the two differ with such a hook.
 func KeysProbe(first, second string) []any {
-	return []any{"eval", "return KEYS", 2, first, second}
+	return []any{"eval", "return {'=' .. KEYS[1], KEYS[2]}", 2, first, second}
 }
 
 // ParseKeysProbe reads the result of a [KeysProbe].
 func ParseKeysProbe(result any) (first, second string, ok bool) {
 	ok = unpackList(result, &first, &second)
-	return first, second, ok
+	return strings.TrimPrefix(first, "="), second, ok
 }
 
 // KeysOf returns the words of a command of the library that are keys. They share its memory.

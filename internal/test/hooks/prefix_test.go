@@ -165,3 +165,35 @@ func TestRollCallWorksBehindAPrefix(t *testing.T) {
 	defer locker.Close()
 	must(t, locker.Do(t.Context(), "job", nothing, redlock.Wait(45*time.Second)))
 }
+
+// resultTrimmer is a hook that takes the prefix off the texts in a list that a command returns.
+type resultTrimmer struct{ hook }
+
+func (resultTrimmer) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		err := next(ctx, cmds)
+		for _, cmd := range cmds {
+			list, _ := cmd.(*redis.Cmd).Val().([]any)
+			for i, element := range list {
+				if text, isText := element.(string); isText {
+					list[i] = strings.TrimPrefix(text, prefix)
+				}
+			}
+		}
+		return err
+	}
+}
+
+// If its prefix went unnoticed, the periodic check would miss the epoch key and reconnect without end.
+func TestHookThatTakesItsPrefixOffResultsNeedsBestEffort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clients := clientsOf(t, newFleet(t), affix(prefix, ""))
+		for _, client := range clients {
+			client.AddHook(resultTrimmer{})
+		}
+		wantRefusal(t, "WithBestEffort", clients)
+		holder := newLocker(t, clients, redlock.WithBestEffort())
+		waiter := newLocker(t, clients, redlock.WithBestEffort())
+		wantTurnWithin(t, 300*time.Millisecond, holder, waiter)
+	})
+}
