@@ -47,6 +47,7 @@ type Cluster struct {
 func FromOptions(options *redis.ClusterOptions, timeout time.Duration, skipsHooks bool) Cluster {
 	newClient := func(addr string) *redis.Client {
 		client := options.NewClient(serverOptions(options, addr))
+		stopIdleDials(client)
 		if skipsHooks {
 			userclient.RemoveHooks(client)
 		}
@@ -54,6 +55,27 @@ func FromOptions(options *redis.ClusterOptions, timeout time.Duration, skipsHook
 		return client
 	}
 	return Cluster{Seeds: options.Addrs, NewClient: newClient, ReadSlots: options.ClusterSlots, Timeout: timeout}
+}
+
+// stopIdleDials replaces a client to which the program's factory has given MinIdleConns. Its pool reads the options on other
+// goroutines, so this package could not change them. The client keeps its address in memory, because its hooks may use it.
+func stopIdleDials(client *redis.Client) {
+	options := *client.Options()
+	if options.MinIdleConns == 0 {
+		return
+	}
+	hooks, _ := userclient.Hooks(client)
+	_ = client.Close()
+	options.MinIdleConns = 0
+	options.PushNotificationProcessor = nil
+	neweroptions.ClearPipelineMinIdleConns(&options)
+	*client = *redis.NewClient(&options)
+	// NewClient has taken the stored forms of these options for other settings.
+	stored := client.Options()
+	stored.MaxRetries, stored.ReadTimeout, stored.WriteTimeout = options.MaxRetries, options.ReadTimeout, options.WriteTimeout
+	for _, hook := range hooks {
+		client.AddHook(hook)
+	}
 }
 
 // serverOptions returns the options for one server: those that say how to connect and log in.
