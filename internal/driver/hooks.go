@@ -14,7 +14,7 @@ type HookSkipper interface {
 }
 
 // WithoutHooks marks the context of a pipeline that the program's hooks are not to see. It is only for a [HookSkipper]
-// that can skip them.
+// that can skip them. A dial with such a context avoids the hooks if it can.
 func WithoutHooks(ctx context.Context) context.Context {
 	return context.WithValue(ctx, noHooksContextKey{}, true)
 }

@@ -28,9 +28,9 @@ func (b *borrowedClient) DialRaw(ctx context.Context) (net.Conn, error) {
 	return userclient.Dialer(options, hooks)(ctx, options.Network, options.Addr)
 }
 
-// FindPeer implements driver.PeerFinder.
+// FindPeer implements driver.PeerFinder. It avoids the hooks, since it is a part of the periodic check.
 func (c *ownConnectionsClient) FindPeer(ctx context.Context) (string, error) {
-	conn, err := c.dialer.dial(ctx, c.options.Network, c.options.Addr)
+	conn, err := c.dialer.dial(driver.WithoutHooks(ctx), c.options.Network, c.options.Addr)
 	if err != nil {
 		return "", err
 	}

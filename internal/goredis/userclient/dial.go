@@ -40,10 +40,19 @@ func withDialHooks(dial driver.DialFunc, hooks []redis.Hook) driver.DialFunc {
 			hooked = wrapped
 		}
 	}
+	// canSkipHooks says that the Dialer has made the last connection. Otherwise only a hook may know the way.
+	var canSkipHooks atomic.Bool
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if driver.SkipsHooks(ctx) && canSkipHooks.Load() {
+			conn, err := dial(ctx, network, addr)
+			canSkipHooks.Store(err == nil)
+			return conn, err
+		}
 		var dialed atomic.Pointer[net.Conn]
 		conn, err := hooked(context.WithValue(ctx, dialedKey{}, &dialed), network, addr)
-		if inner := dialed.Load(); err == nil && inner != nil && hidesSocket(conn) {
+		inner := dialed.Load()
+		canSkipHooks.Store(inner != nil)
+		if err == nil && inner != nil && hidesSocket(conn) {
 			return hookedConn{Conn: conn, inner: *inner}, nil
 		}
 		return conn, err

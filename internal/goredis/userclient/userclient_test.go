@@ -55,6 +55,24 @@ func TestHooksAreFoundInTheirOrder(t *testing.T) {
 	}
 }
 
+func TestDialSkipsHooksOnlyWhileTheDialerFindsTheWay(t *testing.T) {
+	var dialed []string
+	dial := func(_ context.Context, _, addr string) (net.Conn, error) {
+		dialed = append(dialed, addr)
+		if len(dialed) == 3 {
+			return nil, io.EOF
+		}
+		return new(tunnelConn), nil
+	}
+	hooked := Dialer(&redis.Options{Dialer: dial}, []redis.Hook{suffixHook("hooked")})
+	for range 4 {
+		_, _ = hooked(driver.WithoutHooks(t.Context()), "tcp", "")
+	}
+	if want := []string{"hooked", "", "", "hooked"}; !slices.Equal(dialed, want) {
+		t.Errorf("dialed %q, want %q", dialed, want)
+	}
+}
+
 // tunnelConn refuses deadlines, and records a reset.
 type tunnelConn struct {
 	net.Conn

@@ -12,6 +12,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/sentineltest"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -91,4 +93,35 @@ func TestStructAroundAClientIsReportedOnce(t *testing.T) {
 		newLocker(t, wrapped(clients), log.option())
 		log.want(t, 1, "a full pool")
 	})
+}
+
+// Without INFO, the periodic check dials to learn which master Sentinel names.
+func TestHooksSeeNothingOfAnIdleLockerBehindSentinelWithoutInfo(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	t.Parallel()
+	group := sentineltest.NewGroup(t, sentineltest.Config{})
+	must(t, group.Master().Client().Do(t.Context(), "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all", "-info").Err())
+	options := group.FailoverOptions()
+	options.Username, options.Password = "app", "secret"
+	var dials, seen atomic.Int32
+	options.Dialer = counting(&dials).dial(new(net.Dialer).DialContext)
+	client := redis.NewFailoverClient(options)
+	t.Cleanup(func() { _ = client.Close() })
+	client.AddHook(counting(&seen))
+	newLocker(t, []redis.UniversalClient{client}, redlock.WithBestEffort(), redlock.WithNodeTimeout(time.Second))
+
+	awaitDials := func(count int32) {
+		dials.Store(0)
+		for began := time.Now(); dials.Load() < count; time.Sleep(10 * time.Millisecond) {
+			if time.Since(began) > time.Minute {
+				t.Fatal("the Locker does not look for a new master")
+			}
+		}
+	}
+	awaitDials(4) // The first check replaces the connection.
+	seen.Store(0)
+	awaitDials(2)
+	if count := seen.Load(); count > 0 {
+		t.Errorf("the hook has seen %d commands or dials", count)
+	}
 }
