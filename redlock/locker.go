@@ -66,7 +66,8 @@ var errNoClients = errors.New("no nodes: give at least one client (five are usua
 //
 // A struct of yours around a client, or an AutoPipeliner, is accepted if the client in it is: see [node.Unwrap].
 // Everything then goes through its pool and its hooks. As with redsync, a full pool can cost a lock, and waiting
-// calls retry instead of being woken. New logs a warning about that.
+// calls retry instead of being woken. New logs a warning about that. Never add a hook that changes keys after New:
+// it would run unnoticed, and a lock could get two holders.
 //
 // Close the Locker before its clients. A node whose client is closed grants and renews no lock. As
 // soon as the Locker holds nothing, it stops checking that node and drops its connections. Behind
