@@ -113,14 +113,16 @@ func (w *worker) connectPatiently() (*identifiedConn, error) {
 // waits for the connection, or nil.
 //
 // The client's pool may hand out idle connections that the server has closed; go-redis cannot check them under
-// TLS. Each failed handshake removes one from the pool, so connect tries again.
+// TLS. The program's pool may also have some to a demoted master. Each failed handshake removes at least one from the pool,
+// so connect tries again.
 func (n *Node) connect(ctx context.Context, waitingWindow *window) (*identifiedConn, error) {
 	for tries := 1; ; tries++ {
 		conn, err := n.connectOnce(ctx, waitingWindow)
 		if n.adaptToProxy(err) {
 			continue
 		}
-		mayHaveBeenIdle := nodeerror.IsClosedByServer(err) && n.everWorked.Load()
+		isStale := nodeerror.IsClosedByServer(err) || n.target.Pooled && err == nodeerror.ErrReplica
+		mayHaveBeenIdle := isStale && n.everWorked.Load()
 		if !mayHaveBeenIdle || tries == maxConnectTries || ctx.Err() != nil {
 			return conn, err
 		}

@@ -85,6 +85,9 @@ func (n *Node) checkRole(ctx context.Context, conn *identifiedConn, server serve
 		// The restart guard's keys are in different hash slots.
 		return nodeerror.ErrClusterMember
 	case !server.IsMaster:
+		if n.target.Pooled && !server.InCluster && !startsAtReplica {
+			servercheck.LeaveDemotedMaster(ctx, conn)
+		}
 		return nodeerror.ErrReplica
 	}
 	return nil
