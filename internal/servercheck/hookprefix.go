@@ -16,13 +16,18 @@ import (
 func HookPrefix(ctx context.Context, conn driver.Conn, space keyspace.NodeSpace) (string, error) {
 	// The key is sent twice, because some hooks change only the first key of a command.
 	key := space.Qualify(keyspace.Epoch)
-	values, err := Query(ctx, conn, wire.KeysProbe(key, key))
+	bySource, byHash := wire.KeysProbe(key, key)
+	values, err := queryWithOptionalCommands(ctx, conn, 1, bySource, byHash) // A SCRIPT FLUSH may come between the two.
 	if err != nil {
 		return "", err
 	}
 	first, second, ok := wire.ParseKeysProbe(values[0])
 	if !ok {
 		return "", fmt.Errorf("unexpected reply %v", values[0])
+	}
+	if firstByHash, secondByHash, ok := wire.ParseKeysProbe(values[1]); ok && (firstByHash != first || secondByHash != second) {
+		return "", fmt.Errorf("%w: a hook of the client changes the keys of only some scripts: let it treat EVAL and EVALSHA alike",
+			nodeerror.ErrConfig)
 	}
 	prefix, isPrefixed := strings.CutSuffix(first, key)
 	movesHashSlot := space.HashTag != "" && strings.Contains(prefix, "{")

@@ -40,7 +40,7 @@ func TestHooks(t *testing.T) {
 		s.do("cut")
 		s.do("acquire k mine -> unknown timeout")
 		want(s.t, "batches", strings.Join(early.drain(), " "),
-			"info info eval info info | eval | evalsha | eval | evalsha eval evalsha | eval eval eval | evalsha |")
+			"info info eval info info | eval evalsha | evalsha | eval | evalsha eval evalsha | eval eval eval | evalsha |")
 		want(s.t, "commands that the later hook has seen", len(late.drain()), 0)
 	})
 }

@@ -4,8 +4,9 @@ import "strings"
 
 // KeysProbe returns a script whose result is its two keys, as they have reached the server. A mark before the first
 // protects it from a hook that takes its prefix off results, so that the two differ with such a hook.
-func KeysProbe(first, second string) []any {
-	return []any{"eval", "return {'=' .. KEYS[1], KEYS[2]}", 2, first, second}
+func KeysProbe(first, second string) (bySource, byHash []any) {
+	probe := hashScript("return {'=' .. KEYS[1], KEYS[2]}")
+	return []any{"eval", probe.source, 2, first, second}, []any{"evalsha", probe.hash, 2, first, second}
 }
 
 // ParseKeysProbe reads the result of a [KeysProbe].

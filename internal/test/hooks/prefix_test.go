@@ -117,6 +117,20 @@ func TestHookThatChangesKeysOtherwiseNeedsBestEffort(t *testing.T) {
 	})
 }
 
+// With such a hook the handshake and the requests would use different epoch keys, and the node would never vote.
+func TestHookThatPrefixesOnlyOneKindOfScriptIsRefused(t *testing.T) {
+	for _, command := range []string{"eval", "evalsha"} {
+		synctest.Test(t, func(t *testing.T) {
+			partial := hook{pipelined: func(cmd redis.Cmder) {
+				if cmd.Name() == command {
+					affix(prefix, "").pipelined(cmd)
+				}
+			}}
+			wantRefusal(t, "EVAL and EVALSHA alike", clientsOf(t, newFleet(t), partial))
+		})
+	}
+}
+
 func TestWithoutHooksDropsNoPrefixInSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := clientsOf(t, newFleet(t), affix("prod:", ""))
