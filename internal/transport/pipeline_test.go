@@ -40,6 +40,18 @@ func TestWhichCommandsCarryTheirScript(t *testing.T) {
 	}
 }
 
+func TestReusedWordsServeTheNextPipeline(t *testing.T) {
+	p := pipeline{reusesWords: true, loadedScripts: new(loadedScripts)}
+	p.encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
+	requests := []*protocol.Request{new(protocol.Release{Key: "k", Value: "v"}.Request())}
+	p.encode(requests, encoding{})
+	firstWord := &p.commands[0][0]
+	p.splitResults(requests, make([]wire.Result, 1))
+	want(t, "the word after its pipeline", *firstWord, nil)
+	p.encode(requests, encoding{})
+	want(t, "the place of the next command", &p.commands[0][0], firstWord)
+}
+
 func kindOfCommand(words []any) string {
 	if _, isLoad := wire.ParseLoad(words); isLoad {
 		return "load"
