@@ -60,6 +60,7 @@ func reviewClient(s *settings.Locker, client redis.UniversalClient) (warning str
 }
 
 // reviewClientsOfServers is reviewClient for the hooks that the option NewClient of a ClusterClient adds.
+// It drops the warning, because voters have keys of their own, and so exclude no other library in any case.
 func reviewClientsOfServers(s *settings.Locker, program *redis.ClusterClient) error {
 	const skipsHooks = false
 	client := cluster.FromOptions(program.Options(), s.NodeTimeout, skipsHooks).NewSlotClient(0)

@@ -72,7 +72,9 @@ func stopIdleDials(client *redis.Client) {
 	*client = *redis.NewClient(&options)
 	// NewClient has taken the stored forms of these options for other settings.
 	stored := client.Options()
-	stored.MaxRetries, stored.ReadTimeout, stored.WriteTimeout = options.MaxRetries, options.ReadTimeout, options.WriteTimeout
+	stored.MaxRetries = options.MaxRetries
+	stored.ReadTimeout = options.ReadTimeout
+	stored.WriteTimeout = options.WriteTimeout
 	for _, hook := range hooks {
 		client.AddHook(hook)
 	}

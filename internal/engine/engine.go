@@ -167,7 +167,8 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 		ReleasedLate:     func(value string) { e.parts.Claims.RecordLateRelease(i, value) },
 		ReleaseAbandoned: func(release node.Request, err error) { e.onReleaseAbandoned(i, release, err) },
 	}
-	*opaque.Pointer(&options) = e.warnOfMiniredis
+	onMiniredis := opaque.Pointer(&options)
+	*onMiniredis = e.warnOfMiniredis
 	return options
 }
 

@@ -68,8 +68,9 @@ func (c markingConn) Do(ctx context.Context, commands [][]any, results []wire.Re
 		if markers[i] == "" {
 			continue
 		}
-		// If both have failed, the script's error says more.
-		if echo := allResults[position+markerOffset].Value; echo != markers[i] && (echo != nil || results[i].Value != nil) {
+		echo := allResults[position+markerOffset].Value
+		bothHaveFailed := echo == nil && results[i].Value == nil // The script's error says more then.
+		if echo != markers[i] && !bothHaveFailed {
 			results[i] = wire.Result{Err: errShiftedReply}
 			err = cmp.Or(err, errShiftedReply)
 		}

@@ -51,7 +51,7 @@ func (n *Node) checkHooks(ctx context.Context, conn *identifiedConn) error {
 	effect, err := n.probeHooks(ctx, conn)
 	if err != nil {
 		// Only the restart guard needs the prefix. A client without it may even lack the right to the key of the probe.
-		if n.options.Guard || mayPass(err) {
+		if n.options.Guard || isTemporary(err) {
 			return err
 		}
 		effect = &hookEffect{rules: &n.options.Rules, hidesKeys: true}
@@ -63,8 +63,8 @@ func (n *Node) checkHooks(ctx context.Context, conn *identifiedConn) error {
 	return nil
 }
 
-// mayPass reports whether a probe that has failed may succeed on the next connection.
-func mayPass(err error) bool {
+// isTemporary reports whether a probe that has failed may succeed on the next connection.
+func isTemporary(err error) bool {
 	if nodeerror.ServerReplied(err) {
 		return nodeerror.IsBusy(err)
 	}
@@ -79,10 +79,11 @@ func (n *Node) probeHooks(ctx context.Context, conn *identifiedConn) (*hookEffec
 	}
 	// Some hooks leave a key alone that has the prefix already. Only such a hook passes this probe without a change.
 	again, err := servercheck.HookPrefix(ctx, conn, protocol.NodeSpaceOf(effect.rules))
-	if err != nil && mayPass(err) {
+	if err != nil && isTemporary(err) {
 		return nil, err
 	}
-	effect.hidesKeys = err == nil && again == ""
+	sparesPrefixedKeys := err == nil && again == ""
+	effect.hidesKeys = sparesPrefixedKeys
 	return effect, nil
 }
 

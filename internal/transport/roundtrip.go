@@ -129,8 +129,8 @@ func (w *worker) refreshServerState() {
 	w.pipeline.keysOnManyServers = w.node.Placement() != keyspace.OneServer
 	w.pipeline.serverIsUnknown = w.node.target.Pooled && w.conn.runID == ""
 	w.pipeline.loadedScripts = &w.conn.loadedScripts
-	client, isHooked := w.node.client.(driver.Hooked)
-	w.pipeline.reusesWords = isHooked && !client.HasHooks()
+	client, knowsItsHooks := w.node.client.(driver.Hooked)
+	w.pipeline.reusesWords = knowsItsHooks && !client.HasHooks()
 }
 
 // configureEncoder gives an encoder the rules of the node, with what was learnt from the servers.
