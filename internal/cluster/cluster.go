@@ -61,7 +61,7 @@ func FromOptions(options *redis.ClusterOptions, timeout time.Duration, skipsHook
 // goroutines, so this package could not change them. The client keeps its address in memory, because its hooks may use it.
 func stopIdleDials(client *redis.Client) {
 	options := *client.Options()
-	if options.MinIdleConns == 0 {
+	if options.MinIdleConns == 0 && neweroptions.PipelineMinIdleConns(&options) <= 0 {
 		return
 	}
 	hooks, _ := userclient.Hooks(client)

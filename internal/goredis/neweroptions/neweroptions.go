@@ -14,6 +14,11 @@ import (
 // DisablePipelinePool makes pipelines use the client's ordinary pool.
 func DisablePipelinePool(options *redis.Options) { *field[int](options, "PipelinePoolSize") = -1 }
 
+// PipelineMinIdleConns returns how many connections the pool for pipelines dials in advance.
+func PipelineMinIdleConns(options *redis.Options) int {
+	return *field[int](options, "PipelineMinIdleConns")
+}
+
 // ClearPipelineMinIdleConns keeps the pool for pipelines from dialling before a connection is needed.
 func ClearPipelineMinIdleConns(options *redis.Options) { clearFields(options, "PipelineMinIdleConns") }
 
