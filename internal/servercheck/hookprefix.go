@@ -11,6 +11,10 @@ import (
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
+// ErrPartialHook rules out best effort too: a name would have two keys, and so two holders.
+var ErrPartialHook = fmt.Errorf("%w: a hook of the client changes the keys of only some scripts: let it treat EVAL and EVALSHA alike",
+	nodeerror.ErrConfig)
+
 // HookPrefix returns what is put before each key on its way to the server. It returns an ErrConfig if keys are changed
 // in another way.
 func HookPrefix(ctx context.Context, conn driver.Conn, space keyspace.NodeSpace) (string, error) {
@@ -26,8 +30,7 @@ func HookPrefix(ctx context.Context, conn driver.Conn, space keyspace.NodeSpace)
 		return "", fmt.Errorf("unexpected reply %v", values[0])
 	}
 	if firstByHash, secondByHash, ok := wire.ParseKeysProbe(values[1]); ok && (firstByHash != first || secondByHash != second) {
-		return "", fmt.Errorf("%w: a hook of the client changes the keys of only some scripts: let it treat EVAL and EVALSHA alike",
-			nodeerror.ErrConfig)
+		return "", ErrPartialHook
 	}
 	prefix, isPrefixed := strings.CutSuffix(first, key)
 	movesHashSlot := space.HashTag != "" && strings.Contains(prefix, "{")

@@ -51,7 +51,7 @@ func (n *Node) checkHooks(ctx context.Context, conn *identifiedConn) error {
 	effect, err := n.probeHooks(ctx, conn)
 	if err != nil {
 		// Only the restart guard needs the prefix. A client without it may even lack the right to the key of the probe.
-		if n.options.Guard || isTemporary(err) {
+		if n.options.Guard || isTemporary(err) || err == servercheck.ErrPartialHook {
 			return err
 		}
 		effect = &hookEffect{rules: &n.options.Rules, hidesKeys: true}

@@ -118,6 +118,7 @@ func TestHookThatChangesKeysOtherwiseNeedsBestEffort(t *testing.T) {
 }
 
 // With such a hook the handshake and the requests would use different epoch keys, and the node would never vote.
+// With best effort a name would have two keys, and so two holders.
 func TestHookThatPrefixesOnlyOneKindOfScriptIsRefused(t *testing.T) {
 	for _, command := range []string{"eval", "evalsha"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -127,6 +128,7 @@ func TestHookThatPrefixesOnlyOneKindOfScriptIsRefused(t *testing.T) {
 				}
 			}}
 			wantRefusal(t, "EVAL and EVALSHA alike", clientsOf(t, newFleet(t), partial))
+			wantRefusal(t, "EVAL and EVALSHA alike", clientsOf(t, newFleet(t), partial), redlock.WithBestEffort())
 		})
 	}
 }
