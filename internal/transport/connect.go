@@ -121,12 +121,23 @@ func (n *Node) connect(ctx context.Context, waitingWindow *window) (*identifiedC
 		if n.adaptToProxy(err) {
 			continue
 		}
-		isStale := nodeerror.IsClosedByServer(err) || n.target.Pooled && err == nodeerror.ErrReplica
+		isStale := nodeerror.IsClosedByServer(err) || err == nodeerror.ErrReplica && n.mayDrainPool()
 		mayHaveBeenIdle := isStale && n.everWorked.Load()
 		if !mayHaveBeenIdle || tries == maxConnectTries || ctx.Err() != nil {
 			return conn, err
 		}
 	}
+}
+
+// mayDrainPool reports whether the node may close connections of the program's pool now, to leave a demoted master. After a
+// while it does so only at intervals, because the address may stay a replica from which the program reads.
+func (n *Node) mayDrainPool() bool {
+	const interval = 30 * time.Second
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	outage := time.Since(n.breaker.openedAt)
+	isRecent := !n.breaker.isOpen || outage < successorSearchTime
+	return n.target.Pooled && (isRecent || outage%interval < 2*maxProbeDelay)
 }
 
 // connectOnce takes one connection from the client, and performs the handshake.

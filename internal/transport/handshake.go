@@ -85,7 +85,7 @@ func (n *Node) checkRole(ctx context.Context, conn *identifiedConn, server serve
 		// The restart guard's keys are in different hash slots.
 		return nodeerror.ErrClusterMember
 	case !server.IsMaster:
-		if n.target.Pooled && !server.InCluster && !startsAtReplica {
+		if !server.InCluster && !startsAtReplica && n.mayDrainPool() {
 			servercheck.LeaveDemotedMaster(ctx, conn)
 		}
 		return nodeerror.ErrReplica

@@ -3,8 +3,10 @@ package hooks
 import (
 	"context"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -47,4 +49,42 @@ func fillPool(t *testing.T, client *redis.Client) {
 		defer conn.Close()
 		must(t, conn.Ping(t.Context()).Err())
 	}
+}
+
+// replicaFeigner is a hook that makes INFO describe a replica.
+type replicaFeigner struct{ hook }
+
+func (replicaFeigner) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		err := next(ctx, cmds)
+		for _, cmd := range cmds {
+			if info, ok := cmd.(*redis.Cmd); ok && cmd.Name() == "info" {
+				text, _ := info.Text()
+				info.SetVal(strings.Replace(text, "role:master", "role:slave", 1))
+			}
+		}
+		return err
+	}
+}
+
+// The program may go on reading from that replica for days.
+func TestAddressThatStaysAReplicaCostsThePoolFewConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fleet := redlocktest.New(t, 1, redlocktest.Piped())
+		var dials atomic.Int32
+		clients := clientsOf(t, fleet, hook{dial: counting(&dials).dial})
+		locker := newLocker(t, wrapped(clients))
+		synctest.Wait()
+		clients[0].AddHook(replicaFeigner{})
+		fleet.Node(0).Pause()
+		_ = locker.Do(t.Context(), "job", nothing, redlock.Wait(20*time.Second))
+		fleet.Node(0).Resume()
+		time.Sleep(3 * time.Minute)
+
+		dials.Store(0)
+		time.Sleep(time.Minute)
+		if count := dials.Load(); count == 0 || count > 150 {
+			t.Errorf("%d dials in a minute, want a few, since the address may yet lead to a master", count)
+		}
+	})
 }
