@@ -69,6 +69,7 @@ func stopIdleDials(client *redis.Client) {
 	options.MinIdleConns = 0
 	options.PushNotificationProcessor = nil
 	neweroptions.ClearPipelineMinIdleConns(&options)
+	// The copy shares its hooks and its pool with the original, because a Client refers to both through a pointer.
 	*client = *redis.NewClient(&options)
 	// NewClient has taken the stored forms of these options for other settings.
 	stored := client.Options()
