@@ -153,16 +153,6 @@ func TestFailOnNoQuorum(t *testing.T) {
 		time.Sleep(2 * ttl)
 		c.ok(c.err(failing(doingTwoNames)))
 	})
-	scripted(1).run(t, "the failure of an inherited round does not count", func(c *client) {
-		c.seize(sec)
-		first := c.queue(locking)
-		heir := c.queue(failing(locking))
-		c.set(loses(node.Acquire, lostReply))
-		c.at(sec + 50*ms)
-		c.set(well)
-		first.cancel()
-		c.done(heir.lock())
-	})
 }
 
 func TestFailOnNoQuorumEndsASetIfOneOfItsLockersIsDown(t *testing.T) {

@@ -110,8 +110,7 @@ func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 	}
 	c.Group.Admission.SetOutage(refusal.Outage())
 	c.lastFailure = refusal.Err
-	// An inherited round does not count, because the call that began it may have given silent nodes less time.
-	if c.options.FailOnNoQuorum && errors.Is(refusal.Err, errs.ErrNoQuorum) && !c.finishesInheritedRound {
+	if c.options.FailOnNoQuorum && errors.Is(refusal.Err, errs.ErrNoQuorum) {
 		return nil, refusal
 	}
 	return refusal, nil

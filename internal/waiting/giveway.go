@@ -38,12 +38,12 @@ func (a *agent) handleIdleMessage(i int, msg node.Message) {
 }
 
 // makeBlockedSetsGiveWay takes each set out of the local queue that cannot use the given number of free slots, or that
-// waits for another name. A set that insists goes only after another one that did. If it never went, two of them could
+// waits for another name. A Fair set goes only with another Fair set. If it never went, two of them could
 // reserve in turns for ever.
 func (a *agent) makeBlockedSetsGiveWay(kind node.MessageKind, freeSlots int) {
 	for entry := range a.nonReaderQueue.all {
 		c := entry.call
-		if c.Kind != Set || c.insists() && kind != node.LongIdle {
+		if c.Kind != Set || c.Fair && kind != node.LongIdle {
 			continue
 		}
 		if freeSlots < c.Size || entry.waitsForAnotherName() {

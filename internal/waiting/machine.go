@@ -171,13 +171,9 @@ func (m *Machine) AttemptFailed(now time.Time, c *Call) {
 	}
 }
 
-// Depart ends the wait of a call, whether or not the call has acquired its lock. It does nothing if the call has
-// passed on its round, and so has departed already.
+// Depart ends the wait of a call, whether or not the call has acquired its lock.
 func (m *Machine) Depart(now time.Time, c *Call) {
 	m.now = now
-	if c.state == callDeparted {
-		return
-	}
 	m.timers.Stop(&c.reservationTimer)
 	wasAttempting := c.state == callAttempting
 	c.setState(callDeparted)
