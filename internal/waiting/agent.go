@@ -35,8 +35,6 @@ type agent struct {
 	// hasUnassignedSlot is true if a slot was still free on a majority of the nodes after the agent last woke the
 	// calls that could acquire.
 	hasUnassignedSlot bool
-	// lastReleaseSeenAt is when a node last offered a slot that the poll before had not found free.
-	lastReleaseSeenAt time.Time
 	// unusedSince is since when the agent has seen a slot free, or readers admitted, without a local attempt. It is
 	// zero while neither is the case.
 	unusedSince time.Time
@@ -107,6 +105,9 @@ func newAgent(m *Machine, topic Topic) *agent {
 		lastStalePollByAttemptedSlot:  make(map[int]int),
 		chosenAsSuccessorAtByWaiterID: make(map[string]time.Time),
 	}
+	overload := m.overloadsByTopic[topic]
+	a.lastGaveUpAt = overload.lastGaveUpAt
+	a.roundTrip = overload.roundTrip
 	a.pollTimer.Fire = a.requestPoll
 	return a
 }

@@ -208,13 +208,6 @@ func (e *queueEntry) wasPolledAsWatcher() bool {
 	return a.state == agentHasQuorum && a.lastDecidedPoll.number > e.pollsStartedAtWatch
 }
 
-// awaitsWatchers reports whether the watchers of other Lockers may be rejoining the queue, because a slot has just been
-// released. Later calls leave them their slots meanwhile. They do not wait longer, because a watcher that reaches other
-// nodes may disagree on what is free.
-func (a *agent) awaitsWatchers() bool {
-	return a.now().Sub(a.lastReleaseSeenAt) < a.propagationGracePeriod() && a.viewsByNode.AnyListsWatchers()
-}
-
 // markWatcherAsStored returns the entry by which a poll asks the nodes to tell the agent of releases. The earliest
 // watcher stands for all. The result ok is false if the agent has no watcher, or stores no entries.
 func (a *agent) markWatcherAsStored() (nodeEntry node.QueueEntry, ok bool) {

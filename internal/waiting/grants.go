@@ -233,8 +233,9 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 		slot, _ = a.topic.slotOf(grant.Key)
 	}
 	a.machine.wakeForAttempt(Wakeup{Call: recipient.call, Reason: Handed, Grant: &grant.Grant}, slot)
-	if grant.addressee.inLocalQueue() && !recipient.storedOnNodes {
-		// The hand-over removed the entry of a call that still waits, and a poll restores the entry.
+	tookPlaceOfAddressee := grant.addressee.inLocalQueue() && !recipient.storedOnNodes
+	if tookPlaceOfAddressee || a.callCount > 1 && a.hasLostItsPlace(recipient) {
+		// The hand-over may have removed the entry of a call that still waits, and a poll restores the entry.
 		a.pollNowOrAfterHandOverBurst()
 	}
 }

@@ -123,9 +123,6 @@ func (a *agent) wakeCallsAndScheduleNextPoll() {
 	if expiry, ok := a.viewsByNode.NextExpiry(a.now(), a.topic.isLock()); ok {
 		a.pollBy(expiry)
 	}
-	if a.hasUnassignedSlot && a.awaitsWatchers() {
-		a.pollBy(a.lastReleaseSeenAt.Add(a.propagationGracePeriod()))
-	}
 	if a.hasUnassignedSlot && a.mayGetSlotWithoutMessage() {
 		a.pollWithin(a.machine.cfg.Heartbeat / 4)
 	}

@@ -16,24 +16,35 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 	if slot, _ := a.topic.slotOf(grant.Key); a.isAttemptingSlot(slot) {
 		return nil // A poll follows the attempt: see requeueAfterFailedAttempt and departureNeedsPoll.
 	}
+	// An addressee that has lost its place gets the key if no later call may. The next Locker's first call would have
+	// lost its place too when the key arrives, and so on for ever.
+	var fallback *queueEntry
 	for entry := range a.nonReaderQueue.all {
 		if entry != grant.addressee && a.wasRecentlyChosenAsSuccessor(entry.waiterID) {
 			continue // Another permit is already being handed to this entry.
 		}
 		if a.hasLostItsPlace(entry) {
+			if entry == grant.addressee && a.mayTakeGrant(entry, grant) {
+				fallback = entry
+			}
 			continue // The turn belongs to a later call, which has the time to use it.
 		}
 		if a.mayHaveMissedHandOver(entry, grant) {
 			continue // The hand-over then removed a later call's entry, and that call would lose its place for nothing.
 		}
-		reader := a.firstWithTimeLeft(&a.readerQueue)
-		readerIsFirst := reader != nil && reader.arrivedBefore(entry)
-		if entry.call.Kind == Set || readerIsFirst || a.wouldOvertakeOtherLockersWaiter(grant, entry) {
-			return nil
+		if a.mayTakeGrant(entry, grant) {
+			return entry
 		}
-		return entry
+		break
 	}
-	return nil
+	return fallback
+}
+
+// mayTakeGrant reports whether the entry's call can use a handed-over key without overtaking more than R14 allows.
+func (a *agent) mayTakeGrant(entry *queueEntry, grant *trackedGrant) bool {
+	reader := a.firstWithTimeLeft(&a.readerQueue)
+	readerIsFirst := reader != nil && reader.arrivedBefore(entry)
+	return entry.call.Kind != Set && !readerIsFirst && !a.wouldOvertakeOtherLockersWaiter(grant, entry)
 }
 
 // mayHaveMissedHandOver reports whether the entry may have been missing on the nodes when they handed the key to a

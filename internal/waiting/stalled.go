@@ -3,12 +3,12 @@ package waiting
 import (
 	"time"
 
-	"github.com/quorumlock/redlock/internal/waiting/nodeview"
 	"github.com/quorumlock/redlock/node"
 )
 
 // stalledWaiter is another Locker's waiter that is first for a free slot but does not acquire the
-// slot. Older clients cause this: they keep their entries even if they reach only a minority of the nodes.
+// slot. It may reach other nodes than this Locker, and find a stale key there for as long as a lease lasts. Older
+// clients even keep their entries if they reach only a minority.
 type stalledWaiter struct {
 	// waiterID identifies the waiter, and is "" if no waiter is stalled.
 	waiterID string
@@ -55,22 +55,9 @@ func (a *agent) hasNonReaderAheadOf(other node.QueueEntry) bool {
 	return local != nil && local.coveredBySuccessfulPoll && local.asNodeEntry().Before(other)
 }
 
-// whomToSkip returns which earlier waiters the entry may overtake, because one of them has left a free slot unused.
-//
-// After a heartbeat that is the stalled waiter's Locker alone. A Fair call waits longer: until the entry of a silent
-// waiter would have expired. The waiters in between keep their turn, and each takes it within twice that time. If the
-// slot is still unused then, they have stalled too.
-func (a *agent) whomToSkip(entry *queueEntry) nodeview.Skip {
-	if a.stalledWaiter.waiterID == "" {
-		return nodeview.SkipNobody
-	}
-	heartbeat := a.machine.cfg.Heartbeat
-	fairTimeout := heartbeat + a.machine.maxEntryLifetime()
-	switch stalledFor := a.stalledWaiter.stallTime(a.now()); {
-	case stalledFor >= 2*fairTimeout:
-		return nodeview.SkipEverybody
-	case stalledFor >= fairTimeout, stalledFor >= heartbeat && !entry.call.Fair:
-		return nodeview.SkipFirstLocker
-	}
-	return nodeview.SkipNobody
+// queueHasStalled reports whether local calls may pass the waiters of other Lockers, because the first has left a slot
+// unused for too long. The entry of a dead waiter lapses before that, so a death does not disturb the order.
+func (a *agent) queueHasStalled() bool {
+	limit := a.machine.maxEntryLifetime() + a.machine.cfg.Heartbeat
+	return a.stalledWaiter.waiterID != "" && a.stalledWaiter.stallTime(a.now()) >= limit
 }

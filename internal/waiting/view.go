@@ -28,8 +28,8 @@ func (a *agent) updateView(poll *Poll, i int, reply node.Reply) {
 		Clock:         a.machine.nodeClocks.NextSample(a.now(), previous.Clock, poll.startedAt, &reply),
 		FreeSlots:     slices.Clone(reply.Free),
 		HeldByReaders: reply.Holder == protocol.ReadersMarkerIn(a.machine.cfg.Namespace),
+		OtherEntries:  a.otherLockersEntriesAndRemoveStaleOwn(reply.QueueEntries),
 	}
-	view.SetOthers(a.otherLockersEntriesAndRemoveStaleOwn(reply.QueueEntries))
 	lockIsFree := a.topic.isLock() && len(reply.Free) > 0
 	if reply.Left >= 0 && !lockIsFree {
 		// The node rounds the remaining time down to whole milliseconds.
@@ -84,9 +84,6 @@ func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg node.Message
 		return
 	case a.isAttemptingSlot(slot):
 		return // The poll that follows the attempt will show whether the slot is still free.
-	}
-	if a.isNewlyFree(slot) {
-		a.lastReleaseSeenAt = a.now()
 	}
 	if entry.call.isFairForPermit() {
 		a.keepTurnUnderOverload(entry)

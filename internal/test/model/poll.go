@@ -38,11 +38,6 @@ func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
 			others = append(others, p.waiter, decimal(int64(p.ticket)))
 		}
 	}
-	for i, p := range q.watchers() {
-		if len(free) > 0 && i < 32 && !ownEntries[p.waiter] {
-			others = append(others, p.waiter, decimal(int64(p.ticket)))
-		}
-	}
 	if req.WakeOthers {
 		s.offerSlots(req.Key, q, ownEntries, free)
 	}
@@ -84,7 +79,7 @@ func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]boo
 	e, taken := s.lookup(req.Key)
 	shared := e.value == protocol.ReadersMarker
 	others := []any{}
-	for _, p := range q.othersAtLock(ownEntries, !taken || shared) {
+	for _, p := range q.othersAtLock(ownEntries) {
 		others = append(others, p.waiter, decimal(int64(p.ticket)))
 	}
 	if taken && !shared {
@@ -107,22 +102,15 @@ func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]boo
 }
 
 // othersAtLock returns the entries of other waiters that affect whose turn it is; see others_at_lock in poll.lua.
-func (q *queue) othersAtLock(ownEntries map[string]bool, admitsReaders bool) (others []queueEntry) {
-	// Both maps are indexed by whether an entry belongs to the Locker of the first other entry.
-	hasEntry := make(map[bool]bool)
-	hasWriter := make(map[bool]bool)
+func (q *queue) othersAtLock(ownEntries map[string]bool) (others []queueEntry) {
 	for _, p := range q.inLine() {
 		if ownEntries[p.waiter] {
 			continue
 		}
-		isLeading := admitsReaders && (others == nil || lockerOf(p.value()) == lockerOf(others[0].value()))
-		if hasWriter[isLeading] || hasEntry[isLeading] && p.isReader() {
-			continue
+		if !p.isReader() || len(others) == 0 {
+			others = append(others, p)
 		}
-		others = append(others, p)
-		hasEntry[isLeading] = true
-		hasWriter[isLeading] = !p.isReader()
-		if hasWriter[false] {
+		if !p.isReader() {
 			break
 		}
 	}

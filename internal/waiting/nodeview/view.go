@@ -36,9 +36,6 @@ type View struct {
 	HeldByReaders bool
 	// OtherEntries lists the node's first queue entries, in order, without those of the Locker's own local queues.
 	OtherEntries []node.QueueEntry
-	// Watchers lists the sets of other Lockers that have given way at a semaphore, in order and with the tickets of
-	// their arrival.
-	Watchers []node.QueueEntry
 	// NextExpiry is the local time at which a held slot may expire, or zero if no slot will.
 	NextExpiry time.Time
 
@@ -56,18 +53,6 @@ type View struct {
 	mayHaveUnlistedWriters bool
 	// slotsOfSkippedWaiters is how many slots are needed by the waiters that offers have removed from OtherEntries.
 	slotsOfSkippedWaiters int
-}
-
-// SetOthers records the queue entries of other Lockers that a poll has listed.
-func (v *View) SetOthers(listed []node.QueueEntry) {
-	for _, entry := range listed {
-		if entry.Ticket < protocol.WatcherTicketOffset {
-			v.OtherEntries = append(v.OtherEntries, entry)
-			continue
-		}
-		entry.Ticket -= protocol.WatcherTicketOffset
-		v.Watchers = append(v.Watchers, entry)
-	}
 }
 
 // RecordRelease records a node's message to a watcher that a slot has come free. Unlike an offer, it does not say
@@ -149,32 +134,18 @@ func (v *View) MayHideWriterAheadOf(entry node.QueueEntry) bool {
 	return v.mayHaveUnlistedWriters && v.offeredTo.Before(entry)
 }
 
-// Skip says which of the earlier waiters an entry may pass, because they have stalled. A set is never passed, because
-// it gives way by itself.
-type Skip int
-
-const (
-	// SkipNobody lets an entry pass no waiter.
-	SkipNobody Skip = iota
-	// SkipFirstLocker lets an entry pass the waiters of the Locker that is first in the node's queue.
-	SkipFirstLocker
-	// SkipEverybody lets an entry pass all waiters.
-	SkipEverybody
-)
-
 // SlotsNeededAhead returns how many slots are needed by the waiters in OtherEntries that are ahead of entry. For a
-// reader's entry, other readers do not count, because readers share the lock.
-func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool, skip Skip) (slots int) {
-	if skip != SkipEverybody && isReader && v.MayHideWriterAheadOf(entry) {
+// reader's entry, other readers do not count, because readers share the lock. In a queue that has stalled only sets
+// count, because they give way by themselves.
+func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader, hasStalled bool) (slots int) {
+	if !hasStalled && isReader && v.MayHideWriterAheadOf(entry) {
 		return 1
 	}
 	for _, other := range v.OtherEntries {
 		if !other.Before(entry) {
 			break
 		}
-		isOfFirstLocker := protocol.LockerIDOf(other.Value()) == protocol.LockerIDOf(v.OtherEntries[0].Value())
-		isSkipped := skip == SkipEverybody || skip == SkipFirstLocker && isOfFirstLocker
-		if isSkipped && protocol.SetSize(other.Value()) == 0 {
+		if hasStalled && protocol.SetSize(other.Value()) == 0 {
 			continue
 		}
 		if !isReader || !protocol.IsReader(other.Value()) {
@@ -189,23 +160,10 @@ func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool, skip Skip)
 // An offer lets its entry skip the waiters ahead, but says nothing for the entries behind. Suppose that c, b1 and
 // b2 wait for two free slots, and the node offers one to c and one to b1. The views may list both, from a poll or
 // from two offers to b1. If b2 skipped c as well, it would take the slot that is due to c.
-//
-// With awaitWatchers, an earlier watcher counts too if enough is free for it.
-func (v *View) permitsNeededAhead(entry node.QueueEntry, skip Skip, awaitWatchers bool) int {
-	slots := v.SlotsNeededAhead(entry, false, skip)
-	if skip != SkipNobody {
-		return slots
-	}
-	if v.offeredTo.Before(entry) {
+func (v *View) permitsNeededAhead(entry node.QueueEntry, hasStalled bool) int {
+	slots := v.SlotsNeededAhead(entry, false, hasStalled)
+	if !hasStalled && v.offeredTo.Before(entry) {
 		slots += v.slotsOfSkippedWaiters
-	}
-	if !awaitWatchers {
-		return slots
-	}
-	for _, watcher := range v.Watchers {
-		if needed := slotsNeededBy(watcher); watcher.Before(entry) && slots+needed <= len(v.FreeSlots) {
-			slots += needed
-		}
 	}
 	return slots
 }

@@ -35,11 +35,6 @@ func (views Views) OthersWait() bool {
 	return views.OnMajority(func(v *View) bool { return len(v.OtherEntries) > 0 })
 }
 
-// AnyListsWatchers reports whether at least one node lists watchers of other Lockers.
-func (views Views) AnyListsWatchers() bool {
-	return views.Count(func(v *View) bool { return len(v.Watchers) > 0 }) > 0
-}
-
 // AnyHeldByReaders reports whether readers hold the lock on at least one node.
 func (views Views) AnyHeldByReaders() bool {
 	return views.Count(func(v *View) bool { return v.HeldByReaders }) > 0
@@ -69,12 +64,12 @@ func (views Views) CountFreeOrReleasedSlots() int {
 // PermitsNeededAhead returns how many free slots of a semaphore entry must leave to earlier waiters. It asks each
 // node that has a free slot, and returns the smallest number that is enough for a majority of the nodes. So a stale
 // entry on a minority delays nobody. If no majority has a free slot, the result is very large.
-func (views Views) PermitsNeededAhead(entry node.QueueEntry, skip Skip, awaitWatchers bool) int {
+func (views Views) PermitsNeededAhead(entry node.QueueEntry, hasStalled bool) int {
 	needed := make([]int, len(views))
 	for i := range views {
 		needed[i] = math.MaxInt32
 		if views[i].HasFreeSlot() {
-			needed[i] = views[i].permitsNeededAhead(entry, skip, awaitWatchers)
+			needed[i] = views[i].permitsNeededAhead(entry, hasStalled)
 		}
 	}
 	slices.Sort(needed)

@@ -26,17 +26,12 @@ func set(size int, ticket uint64) node.QueueEntry {
 	return entryOf("s", protocol.WithSetSize("s", size), ticket)
 }
 
-func watcher(size int, ticket uint64) node.QueueEntry {
-	return set(size, ticket+protocol.WatcherTicketOffset)
-}
-
 // polled returns the view after a poll that has found the lowest slots free, and has listed these waiters.
 func polled(free int, listed ...node.QueueEntry) View {
-	var v View
+	v := View{OtherEntries: listed}
 	for slot := range free {
 		v.FreeSlots = append(v.FreeSlots, slot)
 	}
-	v.SetOthers(listed)
 	return v
 }
 
@@ -52,24 +47,23 @@ func TestWhomAnEntryWaitsFor(t *testing.T) {
 	const ticket = 10
 	mixed := polled(1, writer("a", 1), reader("b", 2), writer("a", 3), set(4, 4), writer("c", 11))
 	tests := []struct {
-		name     string
-		view     View
-		isReader bool
-		skip     Skip
-		want     int
+		name       string
+		view       View
+		isReader   bool
+		hasStalled bool
+		want       int
 	}{
-		{"a writer waits for all earlier waiters", mixed, false, SkipNobody, 7},
-		{"a reader does not wait for readers", mixed, true, SkipNobody, 6},
-		{"a stalled Locker is passed alone", mixed, false, SkipFirstLocker, 5},
-		{"a set is never passed", mixed, false, SkipEverybody, 4},
-		{"an offer shows that nobody is ahead", offered(mixed, ticket), true, SkipNobody, 0},
-		{"a later reader may be behind an unlisted writer", offered(polled(0, writer("a", 1)), 5), true, SkipNobody, 1},
-		{"it passes that writer once all have stalled", offered(polled(0, writer("a", 1)), 5), true, SkipEverybody, 0},
-		{"a reader that has left hides no writer", offered(polled(0, reader("a", 1)), 5), true, SkipNobody, 0},
-		{"an offer says nothing about later waiters", offered(polled(0, set(3, 7)), 5), false, SkipNobody, 3},
+		{"a writer waits for all earlier waiters", mixed, false, false, 7},
+		{"a reader does not wait for readers", mixed, true, false, 6},
+		{"a set is never passed", mixed, false, true, 4},
+		{"an offer shows that nobody is ahead", offered(mixed, ticket), true, false, 0},
+		{"a later reader may be behind an unlisted writer", offered(polled(0, writer("a", 1)), 5), true, false, 1},
+		{"it passes that writer in a stalled queue", offered(polled(0, writer("a", 1)), 5), true, true, 0},
+		{"a reader that has left hides no writer", offered(polled(0, reader("a", 1)), 5), true, false, 0},
+		{"an offer says nothing about later waiters", offered(polled(0, set(3, 7)), 5), false, false, 3},
 	}
 	for _, test := range tests {
-		if got := test.view.SlotsNeededAhead(writer("z", ticket), test.isReader, test.skip); got != test.want {
+		if got := test.view.SlotsNeededAhead(writer("z", ticket), test.isReader, test.hasStalled); got != test.want {
 			t.Errorf("%s: %d slots are needed ahead, want %d", test.name, got, test.want)
 		}
 	}
@@ -77,25 +71,20 @@ func TestWhomAnEntryWaitsFor(t *testing.T) {
 
 func TestPermitsThatAreLeftToEarlierWaiters(t *testing.T) {
 	const ticket = 10
-	watched := polled(4, writer("a", 1), watcher(4, 2), watcher(3, 3))
 	tests := []struct {
-		name          string
-		views         Views
-		skip          Skip
-		awaitWatchers bool
-		want          int
+		name       string
+		views      Views
+		hasStalled bool
+		want       int
 	}{
-		{"a stale entry on a minority delays nobody", Views{polled(1, set(5, 1)), polled(1), polled(1, writer("a", 1))}, SkipNobody, false, 1},
-		{"a node without a free slot has no say", Views{polled(1, set(5, 1)), polled(0), polled(1)}, SkipNobody, false, 5},
-		{"an offer lets its own entry pass", Views{offered(polled(0, set(2, 1)), ticket)}, SkipNobody, false, 0},
-		{"an offer lets no later entry pass", Views{offered(polled(0, set(2, 1)), 5)}, SkipNobody, false, 2},
-		{"watchers are usually passed", Views{watched}, SkipNobody, false, 1},
-		{"a watcher is awaited if enough is left for it", Views{watched}, SkipNobody, true, 4},
-		{"a later watcher is not", Views{polled(4, watcher(2, 11))}, SkipNobody, true, 0},
-		{"none is behind a stalled waiter", Views{watched}, SkipFirstLocker, true, 0},
+		{"a stale entry on a minority delays nobody", Views{polled(1, set(5, 1)), polled(1), polled(1, writer("a", 1))}, false, 1},
+		{"a node without a free slot has no say", Views{polled(1, set(5, 1)), polled(0), polled(1)}, false, 5},
+		{"an offer lets its own entry pass", Views{offered(polled(0, set(2, 1)), ticket)}, false, 0},
+		{"an offer lets no later entry pass", Views{offered(polled(0, set(2, 1)), 5)}, false, 2},
+		{"a stalled queue is passed", Views{offered(polled(0, writer("a", 1)), 5)}, true, 0},
 	}
 	for _, test := range tests {
-		if got := test.views.PermitsNeededAhead(writer("z", ticket), test.skip, test.awaitWatchers); got != test.want {
+		if got := test.views.PermitsNeededAhead(writer("z", ticket), test.hasStalled); got != test.want {
 			t.Errorf("%s: %d permits are needed ahead, want %d", test.name, got, test.want)
 		}
 	}
@@ -164,13 +153,13 @@ func TestReleasedSlotCountsOnceOnEachNode(t *testing.T) {
 	}
 }
 
-func TestOneNodeShowsWatchersAndReadersButOnlyAMajorityShowsWaiters(t *testing.T) {
-	busy := polled(0, writer("a", 1), watcher(2, 2))
+func TestOneNodeShowsReadersButOnlyAMajorityShowsWaiters(t *testing.T) {
+	busy := polled(0, writer("a", 1))
 	busy.HeldByReaders = true
-	for busyNodes, want := range [][]bool{{false, false, false}, {true, true, false}, {true, true, true}} {
+	for busyNodes, want := range [][]bool{{false, false}, {true, false}, {true, true}} {
 		views := append(make(Views, 3-busyNodes), slices.Repeat(Views{busy}, busyNodes)...)
-		if got := []bool{views.AnyListsWatchers(), views.AnyHeldByReaders(), views.OthersWait()}; !slices.Equal(got, want) {
-			t.Errorf("with %d such nodes, watchers, readers and waiters are seen as %v, want %v", busyNodes, got, want)
+		if got := []bool{views.AnyHeldByReaders(), views.OthersWait()}; !slices.Equal(got, want) {
+			t.Errorf("with %d such nodes, readers and waiters are seen as %v, want %v", busyNodes, got, want)
 		}
 	}
 }

@@ -22,8 +22,7 @@
 --             left: the ms until the key or a slot may expire; negative if none will
 --             holder: for a lock, the value in its key, or ''
 --             free: the list of free slots; a free lock is slot 0
---             others: the first entries of other waiters, each followed by its ticket; for a
---               semaphore also those of the first watchers
+--             others: the first entries of other waiters, each followed by its ticket
 --             handed: keys that may have been handed over, each followed by its value: the lock if one of
 --               the entries has it, or the Locker's permits; of more than 100 slots see handed.lua
 
@@ -97,24 +96,17 @@ local function list_entry(list, entry)
 end
 
 -- others_at_lock returns the entries of other waiters that affect whose turn it is, and the first entry
--- of all. Those are the first other entry and the first other writer. If readers could take the lock,
--- the Locker of that entry may have stalled, so the same two are listed for the remaining Lockers.
-local function others_at_lock(own_entries, admits_readers)
-  local others, first, leading_locker = {}, nil, nil
-  -- Each of these records the kinds of entries that have been listed.
-  local of_leading, of_remaining = {}, {}
+-- of all. Those are the first other entry and the first other writer.
+local function others_at_lock(own_entries)
+  local others, first = {}, nil
   for entry in entries(queue) do
     first = first or entry
     if not own_entries[entry] then
-      local value = value_of(entry)
-      leading_locker = leading_locker or locker_of(value)
-      local listed = admits_readers and locker_of(value) == leading_locker and of_leading or of_remaining
-      local kind = is_reader(value) and 'reader' or 'writer'
-      if not listed[kind] and not listed.writer then
-        listed[kind] = true
+      local is_writer = not is_reader(value_of(entry))
+      if is_writer or #others == 0 then
         list_entry(others, entry)
       end
-      if of_remaining.writer then
+      if is_writer then
         break
       end
     end
@@ -127,7 +119,7 @@ end
 local function poll_lock(own_entries, has_removed)
   local left = redis.call('PTTL', key)
   local is_free = left == -2
-  local others, first = others_at_lock(own_entries, is_free or holder == readers_marker)
+  local others, first = others_at_lock(own_entries)
   if not is_free and holder ~= readers_marker then
     if first and own_entries[first] or has_removed then
       -- If the first entry is another Locker's and nothing was removed, that Locker's poll has told the
@@ -185,7 +177,7 @@ local function offer_slots(own_entries, free)
 end
 
 -- poll_semaphore returns the free slots, the time until another may expire, and the entries of other
--- waiters: enough for the free slots, and 32 more as successors. If a slot is free, 32 watchers follow.
+-- waiters: enough for the free slots, and 32 more as successors.
 local function poll_semaphore(own_entries)
   local free, left = free_slots(queue, key, slots, tonumber(ARGV[8]))
   local others = {}
@@ -194,11 +186,6 @@ local function poll_semaphore(own_entries)
       break
     end
     if not own_entries[entry] and can_use(entry, free[1] or 0) then
-      list_entry(others, entry)
-    end
-  end
-  for i, entry in ipairs(free[1] and watchers(queue) or {}) do
-    if i <= 32 and not own_entries[entry] then
       list_entry(others, entry)
     end
   end
