@@ -73,7 +73,7 @@ func TestSuites(t *testing.T) {
 		{"waiters", 15 * 2, "acquired scripts", "failed"},
 		{"permits", 10 * 3, "acquired scripts", "failed"},
 		{"handover --rounds 2", 2 * 8, "times p50 p99", "failed"},
-		{"turns --rows use:.10.p|grants|twice|overrun:.a.set,|overload:|fees|nested|overloaded.set|overtaken", 9 * 4, "trip_p50 longest", "surplus refused"},
+		{"turns --rows use:.10.p|grants|twice|overrun:.a.set,|overload:|fees|nested|overloaded.set|overtaken|with.deadlines|best.effort", 11 * 4, "trip_p50 longest", "surplus refused"},
 		{"crowd --locks 40 --rows ^12.names,.one|same|held", 2 + 2 + 1, "seconds mb", "failed lost"},
 		{"bystanders --locks 40 --each 100ms", 5, "ms tries", ""},
 		{"bystanders --locks 40 --rows away --rivals=false", 1, "tries", ""},

@@ -34,6 +34,9 @@ var (
 	isServed      = aim{"served", "${longest.0} ms[ (worst ${worst.0})]", "longest", atMost(ms(giveUpAfter))}
 	keepsMostRate = aim{"0.8 or more", keepsRate.figure, "ratio", atLeast(0.8)}
 	keepsOrder    = aim{"2 % at most", "${percent.1} % (${rate.0} grants per second)", "percent", atMost(2)}
+
+	servesManyHosts = aim{"0.75 or more", "${ratio.2} (${rate.0} of ${base.0} per second; redsync ${redsync.1})", "ratio", atLeast(0.75)}
+	keepsPace       = aim{"250 ms at most", "${longest.0} ms ([worst ${worst.0}; ]redsync ${redsync.0} ms)", "longest", atMost(250)}
 )
 
 // turnsRow is one row of the suite. Besides the numbers of its aim, measure may return how many calls
@@ -73,6 +76,10 @@ var turnsRows = []turnsRow{
 	{"deadlines: an overloaded lock, against `Wait`", keepsMostRate, deadlinesAgainstWait(writer())},
 	{"deadlines: an overloaded set, against `Wait`", keepsMostRate, deadlinesAgainstWait(setOfTwo)},
 	{"overtaken: `Fair` calls for 10 permits", keepsOrder, overtakenPermits},
+	{"many hosts: an overloaded name, 50 Lockers against 3, with `Wait`", servesManyHosts, manyHostsAgainstFew(limitedByWait)},
+	{"many hosts: an overloaded name, 50 Lockers against 3, with deadlines", servesManyHosts, manyHostsAgainstFew(limitedByDeadline)},
+	{"behind redsync: longest wait for a name held for 20 ms", keepsPace, behindRedsync()},
+	{"behind redsync: the same, with best effort", keepsPace, behindRedsync(redlock.WithBestEffort())},
 	sameNamesRow,
 }
 
@@ -85,9 +92,9 @@ func turns(r *run) {
 			met++
 		}
 	}
-	r.note("%d of %d aims are met. Three nodes; a proxy adds a round trip of %v or %v, and the last column has what a PING "+
+	r.note("%d of %d aims are met. Three nodes; a proxy adds a round trip of %v, %v or %v, and the last column has what a PING "+
 		"took through it meanwhile, p50 / p99 in ms. A longest wait or overrun is the median of the longest in each round. "+
-		"A failed call in any round misses the aim. %s", met, len(rows), roundTrip, shortTrip, r.where())
+		"A failed call in any round misses the aim. %s", met, len(rows), shortTrip, roundTrip, backlogTrip, r.where())
 	if slices.ContainsFunc(all, func(s series) bool { return s.sum("surplus") > 0 }) {
 		check(errors.New("there was a holder too many"))
 	}
