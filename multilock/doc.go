@@ -20,8 +20,15 @@
 // # Names of several Lockers
 //
 // [Join] takes the names of one Locker after those of another. It queues for the names of
-// the first Locker only. If a name of a later one is not free, it releases everything and
-// begins again after a pause. So it may never be served while others always wait for such a name.
+// one Locker at a time, beginning with the first. If a name of another is not free, it releases
+// everything and begins again after a pause. After at most four such attempts it waits at the
+// Locker that refused it, and leaves its other names alone. It may never be served while others
+// always wait for its names at two of the Lockers.
+//
+// With [redlock.FailOnNoQuorum] a set always waits at the first Locker, to notice an outage there.
+// While a name of a later one is held, it takes and releases the earlier names after each pause.
+// Many such sets keep tries from those names, and none is served while others always wait for
+// the held one.
 //
 // The order of the Lockers comes from the names of their nodes, not from the order of the
 // arguments. It is the same in all processes if they use the same names for the nodes,

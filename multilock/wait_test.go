@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/multilock"
@@ -167,4 +168,54 @@ func TestOverlappingSets(t *testing.T) {
 		}
 		users.Wait()
 	})
+}
+
+// Half of the sets queue at the second Locker when the others arrive at the first, so both queues move at once.
+func TestSetsThatWaitAtDifferentLockersAreServedPromptly(t *testing.T) {
+	const setsPerLocker = 6
+	synctest.Test(t, func(tt *testing.T) {
+		t := &bed{T: tt}
+		// With short pauses, a few sets keep both queues filled.
+		shortPauses := redlock.WithRetry(func(int) time.Duration { return time.Millisecond })
+		a, b := t.site(shortPauses), t.site(shortPauses)
+		for _, n := range append(a.Nodes(), b.Nodes()...) {
+			n.Delay(time.Millisecond)
+		}
+		joined := multilock.Join(multilock.On(a.l, "lock:x"), multilock.On(b.l, "lock:y"))
+		work := func(context.Context, *multilock.Lock) error { return nil }
+		var sets sync.WaitGroup
+		startSets := func() {
+			for range setsPerLocker {
+				sets.Go(func() {
+					err := joined.Do(t.Context(), work, redlock.Wait(time.Second))
+					t.check(err == nil, "a set was not served: %v", err)
+				})
+			}
+			time.Sleep(300 * time.Millisecond)
+		}
+		second := t.lock(multilock.New(b.l, "lock:y"))
+		startSets()
+		first := t.lock(multilock.New(a.l, "lock:x"))
+		startSets()
+
+		released := time.Now()
+		sets.Go(func() { t.unlock(first) })
+		t.unlock(second)
+		sets.Wait()
+		t.check(time.Since(released) < 200*time.Millisecond, "served after %v", time.Since(released))
+		t.quiet()
+	})
+}
+
+func TestSetThatWaitsAtALaterLockerEndsWhenAnyIsClosed(t *testing.T) {
+	for closed := range 2 {
+		bubble(t, func(t *bed, a, b site) {
+			t.do(b, "SET", "lock:y", "stranger")
+			began := time.Now()
+			time.AfterFunc(time.Second, func() { _ = t.sites[closed].l.Close() })
+			t.is(errOf(both(a, b).Lock(t.Context(), redlock.Wait(3*time.Second))), redlock.ErrClosed)
+			t.check(time.Since(began) == time.Second, "ended after %v", time.Since(began))
+			t.do(b, "DEL", "lock:y")
+		})
+	}
 }

@@ -12,6 +12,10 @@ import (
 	"github.com/quorumlock/redlock/internal/held"
 )
 
+// refusalsBeforeMovingOn is how often later parts must refuse a set before it waits for one of them. With fewer, sets
+// move for holders that are about to release, and then get in the way of those that have stayed.
+const refusalsBeforeMovingOn = 4
+
 // lockAcrossLockers locks a set of names that belong to several Lockers (see multilock.Join). Each part has the
 // names of one Locker. size is the total number of names.
 //
@@ -22,7 +26,8 @@ func lockAcrossLockers(ctx context.Context, parts []*setPart, size int) ([]*held
 	defer cancel()
 	outer := parts[0].acquirer.newCall(ctx, parts[0].options)
 	handles := make([]*held.Handle, size)
-	attempt := func() error { return outer.attemptParts(parts, handles) }
+	order := partOrder{sorted: parts}
+	attempt := func() error { return outer.attemptParts(&order, handles) }
 	err := outer.emitEndAndConvertError(outer.wait(attempt))
 
 	isClosed := func(p *setPart) bool { return p.acquirer.Group.Closed() }
@@ -55,12 +60,50 @@ func cancelOnAnyClose(ctx context.Context, parts []*setPart) (context.Context, c
 	}
 }
 
+// partOrder decides which of its parts a set waits for.
+//
+// A set that always waited for the first part would take those names again and again while a later one is held. So
+// it moves to the part that refuses it. But sets that wait for different parts get their hand-overs at the same time,
+// and refuse each other. If all of them moved at once, they would swap places for ever. So a set moves back at once,
+// but on only after several refusals, which gathers rival sets in one queue.
+type partOrder struct {
+	sorted []*setPart
+
+	// awaited is the index in sorted of the part that the set waits for.
+	awaited int
+
+	// refusals counts the failed attempts since the set last moved.
+	refusals int
+}
+
+// next returns the parts in the order of the next attempt, which begins with the awaited one.
+func (o *partOrder) next() []*setPart {
+	earlier := o.sorted[:o.awaited]
+	later := o.sorted[o.awaited+1:]
+	return slices.Concat([]*setPart{o.sorted[o.awaited]}, earlier, later)
+}
+
+// recordRefusal records that an attempt has failed at part, and may make that the awaited one.
+func (o *partOrder) recordRefusal(part *setPart) {
+	// Tries break their ties only if all use the same order. A call with FailOnNoQuorum must fail when a try would, so
+	// it has to keep asking the earlier Lockers.
+	if part.options.IsTry() || part.options.FailOnNoQuorum {
+		return
+	}
+	o.refusals++
+	index := slices.Index(o.sorted, part)
+	if index < o.awaited || o.refusals >= refusalsBeforeMovingOn {
+		o.awaited = index
+		o.refusals = 0
+	}
+}
+
 // attemptParts locks the names of one Locker after the other. It stores each handle in result, at the index
 // that its name has in the set.
 //
-// The call waits only for the names of the first part, while it holds nothing. The other parts must be free
-// at once. Waiting for them could deadlock, because their holder may be waiting for a name of the first part.
-func (c *call) attemptParts(parts []*setPart, result []*held.Handle) error {
+// The call waits only for the part that it takes first, while it holds nothing. The other parts must be free
+// at once. Waiting for them could deadlock, because their holder may be waiting for a name that the call has taken.
+func (c *call) attemptParts(order *partOrder, result []*held.Handle) error {
 	if c.admissionLane == admission.LaneRetries {
 		// A retry waits for admission control here, while it holds no lock. It passes the admission on unused,
 		// because each part asks for its own.
@@ -70,7 +113,10 @@ func (c *call) attemptParts(parts []*setPart, result []*held.Handle) error {
 		c.Group.Admission.FinishUnused(admission.OrdinaryCost)
 	}
 	var taken []*held.Handle
-	for i, part := range parts {
+	for i, part := range order.next() {
+		if c.attemptIsOverdue() {
+			return c.releaseAfterFailure(taken, errs.ErrWaitOver)
+		}
 		take := c.tryPart
 		if i == 0 && !part.options.IsTry() {
 			take = c.waitForPart
@@ -79,6 +125,7 @@ func (c *call) attemptParts(parts []*setPart, result []*held.Handle) error {
 		if err != nil {
 			// Switch to the Locker that refused, so that its settings decide the pause before the next attempt.
 			c.Acquirer = part.acquirer
+			order.recordRefusal(part)
 			return c.releaseAfterFailure(taken, err)
 		}
 		for j, h := range handles {
@@ -101,7 +148,7 @@ func (c *call) newCallForPart(part *setPart) call {
 	return inner
 }
 
-// waitForPart locks the names of the set's first Locker, and waits for them if necessary.
+// waitForPart locks the names that belong to one Locker, and waits for them if necessary.
 func (c *call) waitForPart(part *setPart) ([]*held.Handle, error) {
 	inner := c.newCallForPart(part)
 	handles, err := inner.acquireAllNames()
@@ -125,9 +172,6 @@ func (c *call) waitForPart(part *setPart) ([]*held.Handle, error) {
 // tryPart asks the nodes for the names that belong to one Locker, without waiting for a holder. A try breaks a tie
 // here, while it keeps the earlier parts. A call that may wait asks once, because it will retry the whole set.
 func (c *call) tryPart(part *setPart) ([]*held.Handle, error) {
-	if c.attemptIsOverdue() {
-		return nil, errs.ErrWaitOver
-	}
 	inner := c.newCallForPart(part)
 	inner.late = c.late
 	var err error

@@ -30,7 +30,7 @@ type setPart struct {
 }
 
 // splitSet groups the names of a set into one part per Locker, and validates and sorts the parts. acquirers[i]
-// is the Locker of names[i]. Sorting makes all clients take the parts in the same order, which avoids deadlock.
+// is the Locker of names[i]. Sorting makes all clients begin with the same part, so that they seldom refuse each other.
 func splitSet(acquirers []*Acquirer, names []string, options settings.Lock) ([]*setPart, error) {
 	var faults []error
 	if len(names) == 0 {
