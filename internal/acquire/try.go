@@ -141,7 +141,7 @@ func (c *call) isFresh(reply *node.Reply) bool {
 	if reply.Left < ttl-c.settings().NodeTimeout {
 		return false
 	}
-	mayBeLong := claim.LooksLikeValue(reply.Holder) || protocol.IsReadersMarker(reply.Holder)
+	mayBeLong := protocol.LooksLikeValue(reply.Holder) || protocol.IsReadersMarker(reply.Holder)
 	return mayBeLong || reply.Left <= max(ttl, c.Group.MaxTTL())
 }
 

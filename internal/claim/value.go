@@ -30,15 +30,9 @@ func (r *Registry) NewValue(shared bool, meta string) string {
 	return string(value) + metaSeparator + meta
 }
 
-// LooksLikeValue reports whether a text has the length of a writer's value that NewValue has made.
-func LooksLikeValue(text string) bool {
-	withoutMeta, _, _ := strings.Cut(text, metaSeparator)
-	return len(withoutMeta) == protocol.LockerIDLength+base64.RawURLEncoding.EncodedLen(randomBytesPerValue)
-}
-
 // LooksLikeReaderValue reports whether a text has the mark and the length of a reader's value that NewValue has made.
 func LooksLikeReaderValue(text string) bool {
-	return protocol.IsReader(text) && LooksLikeValue(strings.Replace(text, protocol.ReaderMark, "", 1))
+	return protocol.IsReader(text) && protocol.LooksLikeValue(strings.Replace(text, protocol.ReaderMark, "", 1))
 }
 
 // MetaOf returns the Meta text of a value, or "" if it has none.

@@ -19,7 +19,7 @@ func TestValuesAndSuffixesDoNotRepeat(t *testing.T) {
 func TestValueShowsItsKindAndItsMeta(t *testing.T) {
 	play(t, "all kinds", 1, func(f *fixture) {
 		kindOf := func(value string) string {
-			return fmt.Sprint(claim.LooksLikeValue(value), claim.LooksLikeReaderValue(value))
+			return fmt.Sprint(protocol.LooksLikeValue(value), claim.LooksLikeReaderValue(value))
 		}
 		for _, meta := range []string{"", "host:1"} {
 			writer := f.NewValue(false, meta)

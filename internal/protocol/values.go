@@ -81,6 +81,17 @@ func IsMarker(content string) bool {
 	return IsReadersMarker(content) || strings.HasPrefix(content, BarrierMarker)
 }
 
+// LooksLikeValue reports whether a text has the length of a writer's value. All releases have made values of this length.
+func LooksLikeValue(text string) bool {
+	head, _, _ := strings.Cut(text, metadataMark)
+	return len(head) == StemLength+SuffixLength
+}
+
+// IsForeign reports whether another library has written a key's content.
+func IsForeign(content string) bool {
+	return content != "" && !LooksLikeValue(content) && !IsMarker(content)
+}
+
 // Stem returns the start of a value: the Locker's ID, and enough random text to identify the waiter. When
 // a key is handed over to a waiter, its new value begins with the stem of the waiter's value.
 func Stem(value string) string { return value[:min(len(value), StemLength)] }

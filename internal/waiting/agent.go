@@ -196,6 +196,7 @@ func (a *agent) beginAttempt(entry *queueEntry, slot int) {
 	a.dequeueLocally(entry)
 	entry.attemptedSlot = slot
 	a.unusedSince = time.Time{}
+	a.retriesBehindForeignHolder = 0
 	for i := range a.viewsByNode {
 		a.viewsByNode[i].MarkTaken(slot, entry.isReader())
 	}

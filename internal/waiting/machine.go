@@ -28,6 +28,8 @@ type Config struct {
 	TTL time.Duration
 	// Drift is the fraction by which the rates of two clocks may differ.
 	Drift float64
+	// Backoff is the function that was given to WithRetry.
+	Backoff func(attempt int) time.Duration
 	// NewSuffix returns protocol.SuffixLength random characters.
 	NewSuffix func() string
 }

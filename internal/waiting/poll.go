@@ -43,6 +43,8 @@ type pollSchedule struct {
 	outstandingReplies int
 	// consecutiveFailedPolls counts the polls in a row that reached no majority.
 	consecutiveFailedPolls int
+	// retriesBehindForeignHolder counts the polls that have found a holder of another library, since the last attempt.
+	retriesBehindForeignHolder int
 	// lastDecidedPoll is the most recent poll that succeeded or failed.
 	lastDecidedPoll *Poll
 	// lastSuccessfulPollStart is when the last poll began to which a majority has replied.
@@ -76,6 +78,8 @@ type Poll struct {
 	startedAt time.Time
 	// nextPollWithin is the longest time that may pass between this poll's success and the next poll.
 	nextPollWithin time.Duration
+	// hasScheduledRetry is true once the replies have shown a holder of another library.
+	hasScheduledRetry bool
 	// newEntries lists the entries for which this is the first poll since they joined a local queue.
 	newEntries []*queueEntry
 	// replies holds the replies that have arrived, indexed by node.

@@ -114,6 +114,7 @@ func (a *agent) wakeCallsAndScheduleNextPoll() {
 		return
 	}
 	a.pollIfTooFewEntriesOnNodes()
+	a.pollIfHolderIsForeign()
 	if len(a.waiterIDsToRemove) > 0 && a.nextWaiterMayAcquire() {
 		a.pollNow() // A call has left since the poll began, and other Lockers may wait behind its entry.
 	}

@@ -24,11 +24,12 @@ func (a *agent) updateView(poll *Poll, i int, reply node.Reply) {
 	}
 	previous := *view
 	*view = nodeview.View{
-		PollNumber:    poll.number,
-		Clock:         a.machine.nodeClocks.NextSample(a.now(), previous.Clock, poll.startedAt, &reply),
-		FreeSlots:     slices.Clone(reply.Free),
-		HeldByReaders: reply.Holder == protocol.ReadersMarkerIn(a.machine.cfg.Namespace),
-		OtherEntries:  a.otherLockersEntriesAndRemoveStaleOwn(reply.QueueEntries),
+		PollNumber:      poll.number,
+		Clock:           a.machine.nodeClocks.NextSample(a.now(), previous.Clock, poll.startedAt, &reply),
+		FreeSlots:       slices.Clone(reply.Free),
+		HeldByReaders:   reply.Holder == protocol.ReadersMarkerIn(a.machine.cfg.Namespace),
+		HasForeignValue: protocol.IsForeign(reply.Holder),
+		OtherEntries:    a.otherLockersEntriesAndRemoveStaleOwn(reply.QueueEntries),
 	}
 	lockIsFree := a.topic.isLock() && len(reply.Free) > 0
 	if reply.Left >= 0 && !lockIsFree {

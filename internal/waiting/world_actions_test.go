@@ -133,7 +133,12 @@ func (w *world) actAs(name string, s *scenario.Step) {
 	case "busy":
 		w.locker(name).admission.last = w.now.Add(s.Duration())
 		w.judge.disturbed(delays)
-	case "seizes", "stands":
+	case "deletes":
+		key := s.Word()
+		for i := range nodes {
+			w.servers[i].Del(key)
+		}
+	case "seizes", "sets", "stands":
 		w.actAsStranger(name, verb, s)
 	default:
 		w.changeLinks(w.locker(name), verb, s)
@@ -148,6 +153,9 @@ func (w *world) actAsStranger(name, verb string, s *scenario.Step) {
 	indexes := readNodes(s)
 	w.judge.strangerStays(lifetime)
 	value := lockerID(name) + w.unique(protocol.StemLength+protocol.SuffixLength-protocol.LockerIDLength)
+	if verb == "sets" {
+		value = lockerID(name)
+	}
 	if verb == "stands" {
 		ticket := uint64(w.now.UnixMicro())
 		req := node.Request{Op: node.Enter, Key: topic.Key, Value: value, TTL: ttl, Token: ticket, Live: lifetime}

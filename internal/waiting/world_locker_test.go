@@ -46,6 +46,7 @@ func (w *world) locker(name string) *locker {
 		NodeTimeout: nodeTimeout,
 		TTL:         ttl,
 		Drift:       0.01,
+		Backoff:     func(attempt int) time.Duration { return time.Duration(attempt) * 10 * time.Millisecond },
 		NewSuffix:   func() string { return w.unique(protocol.SuffixLength) },
 	}, w.now)
 	for i := range l.links {

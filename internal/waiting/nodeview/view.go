@@ -34,6 +34,8 @@ type View struct {
 	FreeSlots []int
 	// HeldByReaders is true if the lock is held in shared mode.
 	HeldByReaders bool
+	// HasForeignValue is true if the poll has found a value of another library in the key of the lock.
+	HasForeignValue bool
 	// OtherEntries lists the node's first queue entries, in order, without those of the Locker's own local queues.
 	OtherEntries []node.QueueEntry
 	// NextExpiry is the local time at which a held slot may expire, or zero if no slot will.
