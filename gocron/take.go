@@ -41,7 +41,7 @@ func attempt(ctx context.Context, locks *redlock.Locker, name string, hold, long
 }
 
 // retry makes attempts until one is final, or patience is over. gocron asks only once for each run, so if nodes fail
-// at that moment, the job would run on no host. Ties need no retry, because TryLock breaks them.
+// at that moment, the job would run on no host. The same goes for a tie that TryLock could not settle.
 func retry(ctx context.Context, patience time.Duration, try func() outcome) (*redlock.Lock, error) {
 	began := time.Now()
 	for {

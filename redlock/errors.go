@@ -11,9 +11,10 @@ var (
 	// ErrHeld means that another client has the lock, or is acquiring it at this moment. Enough
 	// nodes answered to know that.
 	ErrHeld = errs.ErrHeld
-	// ErrNoQuorum means that too few nodes answered, or that they answered too late. Who holds the
-	// lock is not known. A [NodeError] for each node that failed is joined to the error. There is
-	// no NodeError if the [Wait] ended while the call was still behind a crowd of other calls.
+	// ErrNoQuorum means that too few nodes answered, or that they answered too late, or that a try
+	// could not settle a tie (see [Locker.TryLock]). Who holds the lock is not known. A [NodeError]
+	// for each node that failed is joined to the error. There may be none after a tie, or if the
+	// [Wait] ended while the call was still behind a crowd of other calls.
 	ErrNoQuorum = errs.ErrNoQuorum
 	// ErrOverloaded means that the Locker takes no new locks, because the renewals of those that it holds are
 	// late. That passes by itself after a burst, and otherwise when enough locks are released. Calls that may wait

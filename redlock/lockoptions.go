@@ -114,6 +114,8 @@ func Wait(d time.Duration) LockOption {
 // that an operator must correct. After d the error is [ErrNoQuorum]. Other calls wait for the nodes
 // anyway, and ignore this option. For the opposite, see [FailOnNoQuorum].
 //
+// The try also goes on after a tie that it could not settle.
+//
 // With [MinHold], a job that several hosts wait for runs on only one of them:
 //
 //   - A call that has waited out a quarantine gets a MinHold of at least 4 s, since the other hosts

@@ -258,30 +258,107 @@ func (n alwaysContested) Send(req node.Request, done func(node.Reply)) {
 }
 
 func TestTieThatNeverEndsIsGivenUp(t *testing.T) {
-	tries := map[string]struct {
-		try  tryKind
-		says string
-	}{
-		"a name":   {tryName, "held by another"},
-		"a set":    {trySet("b", "a"), `["joba"]`},
-		"a permit": {tryPermit, "held by another"},
-	}
-	for name, row := range tries {
-		modelled(3).run(t, name, func(direct *client) {
-			direct.set(dead, 2)
-			c := direct.through(func(i int, n *link) node.Node {
-				if i == 0 {
-					return alwaysContested{Node: n, rivals: new(atomic.Int64)}
-				}
-				return n
-			}, every(100*ms))
-			err := errOf(row.try(c, "job"))
-			c.is(err, ErrHeld)
-			c.says(err, row.says)
-			c.within(2*nodeTimeout, 3*nodeTimeout)
-			c.clean()
-		})
-	}
+	tries := map[string]tryKind{"a name": tryName, "a set": trySet("b", "a"), "a permit": tryPermit}
+	rows(t, modelled(3), tries, func(direct *client, try tryKind) {
+		c := inEndlessTie(direct)
+		err := errOf(try(c, "job"))
+		c.is(err, ErrNoQuorum)
+		c.says(err, "split the votes")
+		c.within(2*nodeTimeout, 3*nodeTimeout)
+		c.clean()
+	})
+}
+
+// inEndlessTie returns a client that gets the vote of node 1, while rivals get that of node 0, and node 2 is dead.
+func inEndlessTie(direct *client) *client {
+	direct.set(dead, 2)
+	return direct.through(func(i int, n *link) node.Node {
+		if i == 0 {
+			return alwaysContested{Node: n, rivals: new(atomic.Int64)}
+		}
+		return n
+	}, every(100*ms))
+}
+
+func TestContextThatEndsInATieDoesNotReportAHolder(t *testing.T) {
+	moments := map[string]time.Duration{"in the roll-back": 5 * ms, "in a pause": 50 * ms}
+	rows(t, modelled(3), moments, func(direct *client, d time.Duration) {
+		c := inEndlessTie(direct)
+		c.is(errOf(trying(c, c.ending(d))), expired, ErrNoQuorum)
+	})
+}
+
+func TestWaitForNodesOutlastsATie(t *testing.T) {
+	modelled(3).play(t, func(direct *client) {
+		c := inEndlessTie(direct)
+		direct.setAfter(2*sec, well, 2)
+		c.done(c.get(trying, WaitForNodes(time.Minute)))
+	})
+}
+
+// A rival may win at any time, even if a minority is in quarantine. A later lock could repeat its run.
+func TestJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
+	modelled(3).play(t, func(direct *client) {
+		c := inEndlessTie(direct)
+		direct.set(well, 2)
+		direct.set(faulty(node.ErrQuarantine), 2)
+		err := c.err(trying, WaitForNodes(time.Minute), MinHold(2*sec))
+		c.is(err, ErrNoQuorum)
+		c.says(err, "split the votes")
+		c.within(sec, sec+150*ms)
+	})
+}
+
+func TestKeyOfARivalIsNoHolderIfTooFewNodesVote(t *testing.T) {
+	modelled(3).play(t, func(direct *client) {
+		c := inEndlessTie(direct)
+		direct.set(hung, 1)
+		err := c.err(trying, Wait(ms))
+		c.is(err, ErrNoQuorum)
+		c.blames(err, 1, 2)
+	})
+}
+
+// The holder has a bare majority, of which one node is dead. Its TTL is longer, so its key never looks old.
+func TestKeyThatOutlastsARoundIsAHolder(t *testing.T) {
+	each(t, modelled(3), []int{0, 1}, func(c *client, i int) {
+		c.set(dead, 2)
+		c.seize(ttl, i)
+		c.is(c.err(trying, TTL(ttl/2), WaitForNodes(time.Minute)), ErrHeld)
+		c.within(nodeTimeout, 2*nodeTimeout)
+	})
+}
+
+func TestKeyOfASlowRivalIsNoHolder(t *testing.T) {
+	each(t, modelled(3), []int{0, 1}, func(c *client, i int) {
+		c.set(dead, 2)
+		c.seize(ttl, i)
+		later(nodeTimeout/2, func() { c.del("x", i) })
+		c.done(c.get(trying))
+	})
+}
+
+func TestOneOfThreeDistantHostsWinsWhileANodeIsDead(t *testing.T) {
+	modelled(3).play(t, func(f *client) {
+		var hosts []*client
+		for _, oneWay := range [][2]time.Duration{{61 * ms, 97 * ms}, {33 * ms, 100 * ms}, {51 * ms, 23 * ms}} {
+			c := f.client(every(4 * ms))
+			c.set(dead, 2)
+			for i, d := range oneWay {
+				c.set(takes(d, d), i)
+			}
+			hosts = append(hosts, c)
+		}
+		for round := range 6 {
+			job := fmt.Sprint("job", round)
+			var tries []func() error
+			for _, c := range hosts {
+				tries = append(tries, begin(func(context.Context) error { return errOf(tryName(c, job)) }))
+			}
+			won := slices.DeleteFunc(tries, func(result func() error) bool { return result() != nil })
+			f.same(job+": winners", len(won), 1)
+		}
+	})
 }
 
 // The holder's other node is away, so its fresh key looks like a tie at first.

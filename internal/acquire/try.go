@@ -6,7 +6,6 @@ import (
 	"hash/fnv"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -17,6 +16,12 @@ import (
 // A try is a call that does not wait for a holder: one of the Try methods, or any call with a Wait of 0. In a tie,
 // simultaneous clients split the votes so that none has a majority. If all of them gave up, a job that each host
 // tries once would run nowhere. So every try, for names or for permits, goes through the method try.
+//
+// Programs take ErrHeld to mean that another host runs the job. So a try that gives up in a tie returns ErrNoQuorum.
+
+// minRoundsPerTie is how many rounds a try makes before its time limit applies. With a silent or distant node, a
+// single round and its roll-back can use up that time.
+const minRoundsPerTie = 5
 
 // tryOrWait makes attempts as wait does. If the call is a try, each attempt includes the rounds that break a tie.
 func (c *call) tryOrWait(attempt func() error) error {
@@ -44,22 +49,43 @@ func (c *call) try(attempt func() error) error {
 // attemptAndRetryTies makes an attempt, and repeats it only after a tie.
 func (c *call) attemptAndRetryTies(attempt func() error) error {
 	began := time.Now()
-	var previous broadcast.Tally
 	for rounds := 1; ; rounds++ {
 		c.lostSlotRound = nil
 		err := attempt()
 		c.firstAttemptDone = true
 		refusal := c.lostRound(err)
-		if refusal == nil {
+		if refusal == nil || !refusal.HeldByAnother() || c.lostToHolder(refusal) {
 			return err
 		}
-		if tie := c.awaitVotesAndDetectTie(refusal, rounds, began); !tie {
+		tookTooLong := rounds >= minRoundsPerTie && time.Since(began) >= 2*c.settings().NodeTimeout
+
+		interrupted := c.awaitAllVotes(refusal)
+		t := refusal.Tally
+		switch {
+		case c.lostToHolder(refusal):
+			return err
+		case c.Group.Size()-len(t.NodeErrors()) < c.Group.Majority():
+			refusal.Err = t.NoQuorumError() // The rounds of the rivals may fail for the same reason.
+			return refusal
+		case t.Count(quorum.Granted)+t.Count(quorum.Pending) == 0:
+			return err // The rivals that have votes go on. A crowd would never settle a tie if all of it did.
+		}
+
+		refusal.Err = t.Explain(errs.ErrNoQuorum, "clients that tried at the same moment split the votes, and none is known to have won")
+		c.lastFailure = refusal.Err
+		if interrupted != nil {
+			return interrupted
+		}
+		if tookTooLong {
+			return refusal
+		}
+		if err := c.Group.Sleep(c.ctx, c.pauseAfterTie(refusal, rounds)); err != nil {
 			return err
 		}
-		if retry := c.pauseAfterTie(refusal, previous, rounds); !retry {
-			return err
+		if c.timeToTakeLock() <= 0 {
+			return refusal
 		}
-		previous = refusal.Tally
+		c.recordRivals(refusal)
 	}
 }
 
@@ -78,25 +104,32 @@ func (c *call) lostRound(err error) *claim.Refusal {
 	return refusal
 }
 
-// awaitVotesAndDetectTie reports whether an attempt failed because simultaneous clients split the votes, and is worth
-// repeating. To see every vote, it waits until the nodes have undone the attempt. It then updates refusal with
-// those votes. began is when the first of the rounds began.
-func (c *call) awaitVotesAndDetectTie(refusal *claim.Refusal, rounds int, began time.Time) bool {
-	nodeTimeout := c.settings().NodeTimeout
-	// The first two rounds are exempt from the time limit: with a silent node, one tie can take two node timeouts.
-	tookTooLong := rounds > 2 && time.Since(began) >= 2*nodeTimeout
-	if tookTooLong || !refusal.HeldByAnother() {
-		return false
-	}
-	if c.lostToHolder(refusal) {
-		return false
-	}
-	if err := c.awaitRollBack(refusal, nil); err != nil {
-		return false
-	}
+// awaitAllVotes waits until the nodes have undone a lost round, by when all of them have voted. It updates refusal
+// with the votes, even if the wait was interrupted.
+func (c *call) awaitAllVotes(refusal *claim.Refusal) error {
+	err := c.awaitRollBack(refusal, nil)
 	refusal.Tally = refusal.Bid.Tally()
 	refusal.Err = refusal.Bid.Explain(refusal.Tally)
-	return !c.lostToHolder(refusal) && refusal.Tally.Count(quorum.Granted) > 0
+	return err
+}
+
+// recordRivals records the values that the nodes have named in a tie, for outlastsRound.
+func (c *call) recordRivals(refusal *claim.Refusal) {
+	if c.firstSeenByValue == nil {
+		c.firstSeenByValue = make(map[string]time.Time)
+	}
+	for _, reply := range refusal.Tally.Replies {
+		if _, seen := c.firstSeenByValue[reply.Holder]; !seen {
+			c.firstSeenByValue[reply.Holder] = refusal.Bid.Start
+		}
+	}
+}
+
+// outlastsRound reports whether the call has met this value before, at least a node timeout ago. A rival uses a new
+// value for each round. So this shows a holder whose key looks fresh, as after a renewal or with a longer TTL.
+func (c *call) outlastsRound(value string) bool {
+	firstSeen, seen := c.firstSeenByValue[value]
+	return seen && c.Group.Clock.Now().Sub(firstSeen) >= c.settings().NodeTimeout
 }
 
 // lostToHolder reports whether the votes so far show a client that holds the lock, and is not merely acquiring it.
@@ -110,7 +143,8 @@ func (c *call) lostToHolder(refusal *claim.Refusal) bool {
 }
 
 // votersWithoutHolder returns the nodes that have voted, except those that name an established holder. holderSeen
-// is true if there are such nodes. A holder is established if a majority names it, or if one of its keys is not fresh.
+// is true if there are such nodes. A holder is established if a majority names it, or if one of its keys is too
+// old for a rival's.
 func (c *call) votersWithoutHolder(refusal *claim.Refusal) (voters []int, holderSeen bool) {
 	t := refusal.Tally
 	nodesByHolder := make(map[string]int)
@@ -121,7 +155,7 @@ func (c *call) votersWithoutHolder(refusal *claim.Refusal) (voters []int, holder
 		}
 		reply := &t.Replies[i]
 		nodesByHolder[reply.Holder]++
-		if !c.isFresh(reply) || nodesByHolder[reply.Holder] >= c.Group.Majority() {
+		if !c.isFresh(reply) || c.outlastsRound(reply.Holder) || nodesByHolder[reply.Holder] >= c.Group.Majority() {
 			established[reply.Holder] = true
 		}
 	}
@@ -145,31 +179,26 @@ func (c *call) isFresh(reply *node.Reply) bool {
 	return mayBeLong || reply.Left <= max(ttl, c.Group.MaxTTL())
 }
 
-// pauseAfterTie waits until this client should try again after clients have split the votes. It returns false
-// if the client should give up. previous has the replies to the attempt before this one.
+// pauseAfterTie returns how long this client should wait before it tries again after clients have split the votes.
 //
 // One node breaks the tie: the client that got its vote retries first. The other clients wait until that client
 // should have the lock, and then retry too. They must, because clients that use different node addresses or
 // TTLs may all have let another go first.
-func (c *call) pauseAfterTie(refusal *claim.Refusal, previous broadcast.Tally, rounds int) (retry bool) {
-	t := refusal.Tally
+func (c *call) pauseAfterTie(refusal *claim.Refusal, rounds int) time.Duration {
 	nodeTimeout := c.settings().NodeTimeout
 	voters, _ := c.votersWithoutHolder(refusal)
 	tieBreaker := tieBreakingNode(c.Group.Nodes, voters, contestedKey(refusal))
 	// The pause is capped, because the function given to WithRetry may return long pauses meant for Lock.
 	pause := min(c.settings().Backoff(rounds), nodeTimeout)
-	if t.Votes[tieBreaker] == quorum.Granted {
+	if refusal.Tally.Votes[tieBreaker] == quorum.Granted {
 		if rounds == 1 {
-			return true
+			return 0
 		}
-		return c.Group.Sleep(c.ctx, pause) == nil
+		return pause
 	}
-	// A competing try uses a new value each time. An unchanged value therefore means that the lock is held.
-	if rounds > 1 && t.Replies[tieBreaker].Holder == previous.Replies[tieBreaker].Holder {
-		return false
-	}
-	roundDuration := min(c.Group.Clock.Now().Sub(refusal.Bid.Start), nodeTimeout)
-	return c.Group.Sleep(c.ctx, roundDuration+pause) == nil
+	// The pause grows, because the client that goes first may be much further from the nodes than this one.
+	roundDuration := c.Group.Clock.Now().Sub(refusal.Bid.Start)
+	return min(time.Duration(rounds)*roundDuration, nodeTimeout) + pause
 }
 
 // contestedKey returns the key that a tie is about. For a set, that is the smallest key that the nodes have named

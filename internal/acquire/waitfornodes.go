@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// This file has the option WaitForNodes, with which a try goes on while too few nodes vote.
+// This file has the option WaitForNodes, with which a try goes on while too few nodes vote, or a tie is unsettled.
 //
 // With MinHold the try stands for one run of a job, and waiting must not repeat that run. Suppose that hosts A and B
 // ask at 0 s with a MinHold of 5 s, and B is cut off until 8 s. A runs the job, and at 8 s the name is free again. So
@@ -25,7 +25,7 @@ import (
 var errMayHaveRun = errors.New("the nodes vote again, but were out of reach for more than half of the MinHold: " +
 	"another client may have had the lock meanwhile")
 
-// waitForNodes is wait for a try. It repeats the attempt only while too few nodes vote, and WaitForNodes allows it.
+// waitForNodes is wait for a try. It repeats the attempt only while it lacks votes, and WaitForNodes allows it.
 func (c *call) waitForNodes(attempt func() error) error {
 	probe := c.probeForQuarantine // Bound inside the loop, the method would move every call to the heap.
 	next := attempt
@@ -38,8 +38,12 @@ func (c *call) waitForNodes(attempt func() error) error {
 		if c.waitForNodesLeft() <= 0 || !c.lacksOnlyVotes(refusal) {
 			return refusal
 		}
-		if isDueToQuarantine(refusal.Tally) {
+		// A quarantine beside a tie keeps nobody from the lock.
+		if refusal.Tally.TooFewVoted() && isDueToQuarantine(refusal.Tally) {
 			c.recordQuarantine()
+		}
+		if c.timeToTakeLock() <= 0 && refusal.HeldByAnother() && !refusal.Tally.TooFewVoted() {
+			return refusal // A probe would blame the nodes for this tie.
 		}
 		c.emitWaitStarted()
 		if err := c.backOff(attempts, refusal, time.Now(), nodeReturned); err != nil {
