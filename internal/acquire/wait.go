@@ -77,8 +77,8 @@ func (c *call) shouldQueueFirst() bool {
 	if c.queueTopics == nil {
 		return false
 	}
-	if c.waitLeft() < c.settings().NodeTimeout && !c.Subscriptions.Ready() {
-		// Queueing needs a subscription to the nodes' messages, and the option Wait could run out before it is ready.
+	if c.timeLeft() < c.settings().NodeTimeout && !c.Subscriptions.Ready() {
+		// Queueing needs a subscription to the nodes' messages, and the call's time could run out before it is ready.
 		return false
 	}
 	if len(c.targets) > 1 {
@@ -132,6 +132,11 @@ func (c *call) backOff(attempts int, refusal *claim.Refusal, refusedAt time.Time
 		pause = min(pause, refusal.FreeIn)
 	}
 	pause -= time.Since(refusedAt)
+	// A call makes a last attempt when its Wait ends. A context would cut that attempt short, so it comes earlier.
+	nodeTimeout := c.settings().NodeTimeout
+	if left := c.contextLeft(); pause >= left && left > nodeTimeout {
+		pause = left - nodeTimeout
+	}
 	if !refusal.Outage() {
 		nodeReturned = nil
 	}
