@@ -256,10 +256,10 @@ func nameGroup(err error, index, count int) error {
 
 // newLayoutCheck returns the function with which other groups ask group 0. It keeps that group's Locker open, since a
 // program may keep only the Locker of another group.
-func newLayoutCheck(group0 *redlock.Locker) func(context.Context) error {
-	return func(ctx context.Context) error {
+func newLayoutCheck(group0 *redlock.Locker) func(context.Context, time.Duration) error {
+	return func(ctx context.Context, patience time.Duration) error {
 		defer runtime.KeepAlive(group0)
-		return acquirerOf(group0).Fleet.ConfirmLayout(ctx)
+		return acquirerOf(group0).Fleet.ConfirmLayout(ctx, patience)
 	}
 }
 

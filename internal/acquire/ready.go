@@ -4,23 +4,25 @@ import (
 	"context"
 	"crypto/rand"
 	"sync"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/quorum"
 )
 
 // Ready implements redlock.Locker.Ready.
 func (a *Acquirer) Ready(ctx context.Context) error {
-	if err := a.Fleet.ConfirmGroupCount(ctx); err != nil {
+	if err := a.Fleet.ConfirmGroupCount(ctx, settings.Forever); err != nil {
 		return errs.OrGaveUp(ctx, err, nil)
 	}
 	var lastResult error
 	for range a.Fleet.MaxCatchUpAttempts() {
-		t, err := a.probe(ctx)
+		t, err := a.probe(ctx, settings.Forever)
 		if err != nil {
 			return errs.OrGaveUp(ctx, err, lastResult)
 		}
@@ -35,8 +37,9 @@ func (a *Acquirer) Ready(ctx context.Context) error {
 	return lastResult
 }
 
-// probe asks the nodes once to lock a random, unused name, and releases it again. It returns their replies.
-func (a *Acquirer) probe(ctx context.Context) (broadcast.Tally, error) {
+// probe asks the nodes once to lock a random, unused name, and releases it again. It returns their replies. patience
+// limits the wait for silent nodes.
+func (a *Acquirer) probe(ctx context.Context, patience time.Duration) (broadcast.Tally, error) {
 	if err := a.Group.CheckOpen(ctx); err != nil {
 		return broadcast.Tally{}, err
 	}
@@ -52,6 +55,7 @@ func (a *Acquirer) probe(ctx context.Context) (broadcast.Tally, error) {
 	}
 	defer c.Release(nil)
 	bid := a.Claims.NewBid(c.FirstRequest(), a.Group.Clock.Now(), []*claim.Claim{c})
+	bid.LimitPatience(patience)
 	bid.Send()
 	err := a.Group.Await(ctx, bid.Decided())
 	return bid.Tally(), err

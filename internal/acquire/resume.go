@@ -26,6 +26,7 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 	}
 	// The release also deletes the old value on any node that has not replaced it.
 	release := a.Group.NewGather(protocol.Release{Key: c.targets[0].key, Value: value, RepeatFor: options.TTL}.Request())
+	release.LimitPatience(c.patienceLeft())
 	release.Send()
 	c.emitEnd(nil)
 

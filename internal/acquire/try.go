@@ -107,7 +107,7 @@ func (c *call) lostRound(err error) *claim.Refusal {
 // awaitAllVotes waits until the nodes have undone a lost round, by when all of them have voted. It updates refusal
 // with the votes, even if the wait was interrupted.
 func (c *call) awaitAllVotes(refusal *claim.Refusal) error {
-	err := c.awaitRollBack(refusal, nil)
+	err := c.awaitRollBack(refusal)
 	refusal.Tally = refusal.Bid.Tally()
 	refusal.Err = refusal.Bid.Explain(refusal.Tally)
 	return err

@@ -120,7 +120,7 @@ func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 // have released the keys of the refused attempt, which would block the next one. During an outage, nodeReturned ends
 // the sleep.
 func (c *call) backOff(attempts int, refusal *claim.Refusal, refusedAt time.Time, nodeReturned <-chan struct{}) error {
-	if err := c.awaitRollBack(refusal, c.waitTimeout()); err != nil {
+	if err := c.awaitRollBack(refusal); err != nil {
 		return err
 	}
 	c.backoff = c.settings().Backoff(attempts)

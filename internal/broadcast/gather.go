@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -13,7 +14,15 @@ import (
 // Gather sends a request to every node and waits for all replies. Its error is ErrClosed, or says that
 // ctx has ended.
 func (g *Group) Gather(ctx context.Context, req node.Request) (Tally, error) {
+	t, err := g.GatherWithin(ctx, req, settings.Forever)
+	return t, errs.OrGaveUp(ctx, err, nil)
+}
+
+// GatherWithin is like Gather, but limits the wait for silent nodes; see LimitPatience. The error is ErrClosed or
+// ctx.Err().
+func (g *Group) GatherWithin(ctx context.Context, req node.Request, patience time.Duration) (Tally, error) {
 	b := g.NewGather(req)
+	b.LimitPatience(patience)
 	err := g.CheckOpen(ctx)
 	if err == nil {
 		// A node may drop a queued request once Request.Decided is closed. Gather wants every reply, so it allows
@@ -23,7 +32,7 @@ func (g *Group) Gather(ctx context.Context, req node.Request) (Tally, error) {
 		b.Send()
 		err = g.Await(ctx, b.Complete())
 	}
-	return b.Tally(), errs.OrGaveUp(ctx, err, nil)
+	return b.Tally(), err
 }
 
 // GatherPages sends each node its own request and waits for all replies. A node that answers a Survey or

@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -36,7 +37,7 @@ func (a *Admin) Bootstrap(ctx context.Context) error {
 		// Without the restart guard there is no quarantine to skip. Only ErrClosed is left to report.
 		return a.group.CheckOpen(context.Background())
 	}
-	if err := a.ConfirmGroupCount(ctx); err != nil {
+	if err := a.ConfirmGroupCount(ctx, settings.Forever); err != nil {
 		return errs.OrGaveUp(ctx, err, nil)
 	}
 	a.bootstrapMu.Lock()

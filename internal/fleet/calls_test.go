@@ -69,7 +69,7 @@ func TestBootstrapsSendNothingWithoutTheGuardOrWithAWrongNumberOfGroups(t *testi
 	errGroups := errors.New("another number of groups")
 	for _, name := range []string{"Bootstrap", "ForceBootstrap"} {
 		f := newStubFleet(3)
-		f.group.Settings.Group.ConfirmLayoutOfGroup0 = func(context.Context) error { return errGroups }
+		f.group.Settings.Group.ConfirmLayoutOfGroup0 = func(context.Context, time.Duration) error { return errGroups }
 		want(t, name, operatorCalls[name].run(t.Context(), f), errGroups)
 		f.group.Settings.RestartGuard = false
 		want(t, name+" without the guard", operatorCalls[name].run(t.Context(), f), nil)
@@ -129,10 +129,10 @@ func TestALayoutIsConfirmedByAMajorityWithEpochs(t *testing.T) {
 			f := newStubFleet(3)
 			f.nodes[1].failure = &c.second
 			f.nodes[2].failure = &denied
-			err := f.ConfirmLayout(t.Context())
+			err := f.ConfirmLayout(t.Context(), time.Hour)
 			wantError(t, err, c.sentinel, "")
 			want(t, "a retry may help", errors.Is(err, errs.ErrNoQuorum), c.sentinel == errs.ErrNoQuorum)
-			wantError(t, f.ConfirmLayout(t.Context()), c.sentinel, "")
+			wantError(t, f.ConfirmLayout(t.Context(), time.Hour), c.sentinel, "")
 			want(t, "one request has served both calls", len(f.nodes[0].requests) == 1, c.sentinel == nil)
 		})
 	}
@@ -141,15 +141,15 @@ func TestALayoutIsConfirmedByAMajorityWithEpochs(t *testing.T) {
 func TestOneCallConfirmsTheLayoutOfANewFleet(t *testing.T) {
 	f := newStubFleet(1)
 	f.lostRequest = 1
-	want(t, "error", f.ConfirmLayout(t.Context()), nil)
+	want(t, "error", f.ConfirmLayout(t.Context(), time.Hour), nil)
 }
 
 func TestNoLayoutIsAskedForAfterCloseOrWithoutTheGuard(t *testing.T) {
 	f := newStubFleet(3)
 	close(f.closing)
-	want(t, "after Close", f.ConfirmLayout(t.Context()), errs.ErrClosed)
+	want(t, "after Close", f.ConfirmLayout(t.Context(), time.Hour), errs.ErrClosed)
 	f.group.Settings.RestartGuard = false
-	want(t, "without the guard", f.ConfirmLayout(t.Context()), nil)
+	want(t, "without the guard", f.ConfirmLayout(t.Context(), time.Hour), nil)
 	want(t, "requests", f.requestCount, 0)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -24,7 +25,7 @@ func ForceBootstrap(ctx context.Context, admins ...*Admin) error {
 		// Without the restart guard there is no quarantine to end.
 		return first.group.CheckOpen(context.Background())
 	}
-	if err := first.ConfirmGroupCount(ctx); err != nil {
+	if err := first.ConfirmGroupCount(ctx, settings.Forever); err != nil {
 		return errs.OrGaveUp(ctx, err, nil)
 	}
 	err := forceAllNodes(ctx, admins)

@@ -3,6 +3,7 @@ package settings
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 )
@@ -15,7 +16,7 @@ type Group struct {
 	Count int
 	// ConfirmLayoutOfGroup0 returns nil once group 0 is known to have the same Count. It is nil for group 0 itself,
 	// whose nodes compare the number with each grant.
-	ConfirmLayoutOfGroup0 func(context.Context) error
+	ConfirmLayoutOfGroup0 func(ctx context.Context, patience time.Duration) error
 }
 
 // InGroup returns the redlock.Option that makes a Locker that of one group. It is generic because an Option takes

@@ -1,0 +1,60 @@
+package groups_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+func TestWaitBoundsTheQuestionToGroup0(t *testing.T) {
+	const wait = 400 * time.Millisecond
+	inBubble(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
+		fleets = fleets[:2]
+		want(t, open(t, fleets).Bootstrap(t.Context()), nil)
+		g := open(t, fleets)
+		name := nameIn(g, 1)
+		locker := g.For(name)
+		for _, n := range fleets[0].Nodes() {
+			n.Pause()
+		}
+		calls := []func() error{
+			func() error { return errOf(locker.Lock(t.Context(), name, redlock.Wait(wait), redlock.Fair())) },
+			func() error { return errOf(locker.Lock(t.Context(), name, redlock.Wait(wait))) },
+			func() error { return errOf(locker.TryLock(t.Context(), name, redlock.Wait(wait))) },
+			func() error { return errOf(locker.Semaphore(name, 2).Acquire(t.Context(), redlock.Wait(wait))) },
+		}
+		for i, call := range calls {
+			began := time.Now()
+			want(t, call(), redlock.ErrNoQuorum, "group 0 must confirm")
+			if took := time.Since(began); took > wait+wait/4 {
+				t.Errorf("call %d took %v", i, took)
+			}
+		}
+
+		// Nodes that answer are never cut short.
+		for _, n := range fleets[0].Nodes() {
+			n.Resume()
+			n.Delay(10 * time.Millisecond)
+		}
+		want(t, errOf(open(t, fleets).For(name).Lock(t.Context(), name, redlock.Wait(time.Nanosecond))), nil)
+	})
+}
+
+// A majority stalls. Neither the release of its lost round nor its probes may wait out that stall.
+func TestWaitBoundsTheLaterStepsOfATry(t *testing.T) {
+	inBubble(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
+		g := open(t, fleets[:1])
+		want(t, g.Bootstrap(t.Context()), nil)
+		fleets[0].Node(1).Pause()
+		fleets[0].Node(2).Pause()
+		began := time.Now()
+		_, err := g.For("x").TryLock(t.Context(), "x",
+			redlock.Wait(time.Millisecond), redlock.WaitForNodes(time.Second), redlock.MinHold(time.Second))
+		want(t, err, redlock.ErrNoQuorum)
+		if took := time.Since(began); took > 1500*time.Millisecond {
+			t.Errorf("the try took %v", took)
+		}
+	})
+}
