@@ -22,20 +22,24 @@ func Kinds(tier string) []fault.Kind {
 	return slices.DeleteFunc(kinds, func(k fault.Kind) bool { return k.Hosted() || k == fault.Evict })
 }
 
-// Plan makes the plan of a seed for the tier sim: now and then that of one incident, and otherwise a SwarmPlan.
-func Plan(seed uint64) fault.Plan { return incidentOrSwarmPlan("sim", seed) }
+// Plan makes the plan of a seed for the tier sim: now and then that of one incident or of many processes, and otherwise
+// a SwarmPlan.
+func Plan(seed uint64) fault.Plan { return planOfSeed("sim", seed) }
 
 // StackPlan makes the plan of a seed for the tier stack: now and then a HostedPlan, and otherwise as Plan does.
 func StackPlan(seed uint64) fault.Plan {
 	if stage.DrawsHostedPlan(seed) {
 		return HostedPlan(seed)
 	}
-	return incidentOrSwarmPlan("stack", seed)
+	return planOfSeed("stack", seed)
 }
 
-func incidentOrSwarmPlan(tier string, seed uint64) fault.Plan {
+func planOfSeed(tier string, seed uint64) fault.Plan {
 	if drawsIncident(seed) {
 		return incidentPlan(tier, seed)
+	}
+	if drawsLargePlan(seed) {
+		return largePlan(tier, seed)
 	}
 	return SwarmPlan(tier, seed)
 }

@@ -23,6 +23,28 @@ func TestSwarmPlansCanBeSavedAndRead(t *testing.T) {
 	}
 }
 
+// The gate plays the first 120 seeds.
+func TestFirstSeedsHaveManyProcesses(t *testing.T) {
+	var overloaded, others int
+	for seed := range uint64(120) {
+		p := Plan(seed)
+		if p.Share == 0 || p.Clients/p.Share < 20 {
+			continue
+		}
+		if _, err := fault.ParsePlan(p.String()); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+		if p.Work == fault.DeadlinesWork {
+			overloaded++
+		} else {
+			others++
+		}
+	}
+	if overloaded == 0 || others == 0 {
+		t.Errorf("of the plans with twenty processes or more, %d have overload and %d have other work", overloaded, others)
+	}
+}
+
 // A long chaos run counts the pairs that were really exercised. This test shows much sooner that a change has made a
 // pair impossible to draw.
 func TestSeedsCombineEachFeatureWithEachFault(t *testing.T) {
