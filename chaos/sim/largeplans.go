@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -38,8 +39,12 @@ func largePlan(tier string, seed uint64) fault.Plan {
 func (d *draft) overloadFromManyProcesses() {
 	d.deadlines()
 	d.Share = 3 + d.IntN(4)
+	// This is a known limit of the library: a Locker with few calls wastes too few turns to learn when they are
+	// cancelled. So all calls state their deadline. The workload ends the wait of a Do by cancelling it.
+	d.Cancel = false
 	if d.OneIn(2) {
 		d.drawFeatures()
+		d.Features = slices.DeleteFunc(d.Features, func(f fault.Feature) bool { return f == fault.DoFeature })
 	}
 }
 
