@@ -45,6 +45,13 @@ func calmPlanOf(work string) func(*fault.Plan) {
 	return planWith(func(p fault.Plan) bool { return p.Work == work && len(p.Features)+len(p.Faults) == 0 })
 }
 
+// overloadFromManyProcesses replaces a plan by the one of another seed, in which twenty processes or more cause overload.
+func overloadFromManyProcesses(p *fault.Plan) {
+	for seed := 1000 * p.Seed; p.Work != fault.DeadlinesWork || p.Clients < 20*p.Share; seed++ {
+		*p = sim.Plan(seed)
+	}
+}
+
 func anyWork(p *fault.Plan) { *p = p.WithWork("any") }
 
 // withoutGuard turns the restart guard off. The nodes then have no MaxTTL that a fault could change.
@@ -82,6 +89,7 @@ var planChanges = map[string]func(*fault.Plan){
 	"only short reservations":  calmPlanOf(fault.LoopsWork),
 	"reservations never grow":  calmPlanOf(fault.LoopsWork),
 	"deadline ends every turn": calmPlanOf(fault.DeadlinesWork),
+	"overload of one Locker":   overloadFromManyProcesses,
 }
 
 // search tries seeds until one catches the control. It gives up after 250 seeds or 10 s.

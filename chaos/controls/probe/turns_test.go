@@ -39,15 +39,14 @@ names 3
 patience 1h
 `
 
-// deadlinesPlan has a call for one name every millisecond, and a round trip of 4.5 ms.
+// deadlinesPlan has a call for all its names every millisecond, and a round trip of 4.5 ms.
 const deadlinesPlan = calmPlan + `work deadlines
 clients 121
-share 120
-names 1
 ttl 500ms
 maxttl 500ms
 patience 90ms
-duration 750ms`
+duration 750ms
+`
 
 // turns are the schedules in which a free name must soon go to a call that can use it (R14). Each is a plan.
 var turns = schedules{
@@ -56,7 +55,8 @@ var turns = schedules{
 	"reservation without end":  func(w *world) { w.playSeeds(nestedPlan + "clients 6") },
 	"only short reservations":  func(w *world) { w.playSeeds(loopsPlan + "ttl 8s\nmaxttl 8s\nduration 8s") },
 	"reservations never grow":  func(w *world) { w.playSeeds(loopsPlan + "ttl 200s\nmaxttl 200s\nduration 200s") },
-	"deadline ends every turn": func(w *world) { w.playSeeds(deadlinesPlan) },
+	"deadline ends every turn": func(w *world) { w.playSeeds(deadlinesPlan + "names 1\nshare 120") },
+	"overload of one Locker":   func(w *world) { w.playSeeds(deadlinesPlan + "names 2\nshare 6") },
 }
 
 // playSeeds plays a plan with a few seeds, until one reveals a violation. A single seed would not be reliable, because
