@@ -25,10 +25,8 @@
 // Locker that refused it, and leaves its other names alone. It may never be served while others
 // always wait for its names at two of the Lockers.
 //
-// With [redlock.FailOnNoQuorum] a set always waits at the first Locker, to notice an outage there.
-// While a name of a later one is held, it takes and releases the earlier names after each pause.
-// Many such sets keep tries from those names, and none is served while others always wait for
-// the held one.
+// While a set with [redlock.FailOnNoQuorum] waits for a holder, it notices an outage only at
+// the Locker of that name.
 //
 // The order of the Lockers comes from the names of their nodes, not from the order of the
 // arguments. It is the same in all processes if they use the same names for the nodes,

@@ -73,6 +73,7 @@ const (
 	//
 	// If Suffix is set, the Locker of Next gets the key even if that waiter has just left the queue. The
 	// new value is then the first 30 bytes of the waiter's value, Suffix, and the waiter's metadata.
+	// If that Locker has no waiter left, a lock may go to the first waiter instead.
 	Pass Op = protocol.OpPass
 	// Enter puts Value into the queue of Key for the time Live. Token is the ticket, by which the queue is
 	// sorted. With a Token of 0, Enter only reads. It is granted if the key holds Value. The reply has

@@ -89,11 +89,12 @@ func TestJoinLeavesItsOtherNamesAloneWhileALockerIsDown(t *testing.T) {
 	})
 }
 
-func TestJoinWithFailOnNoQuorumNoticesAnOutageWhileALaterNameIsHeld(t *testing.T) {
+func TestJoinWithFailOnNoQuorumLeavesItsFreeNameAloneToo(t *testing.T) {
 	modelled(1).play(t, func(c *client) {
-		set := joinWithHeldSecondName(c, time.Hour, 100*ms)
-		c.setAfter(sec, dead)
-		c.is(errOf(set.Lock(background, FailOnNoQuorum(), Wait(2*sec))), ErrNoQuorum)
+		lockers, joined := joinOfNewLockers(c.T, 2)
+		lockers[1].seize(time.Hour)
+		c.is(errOf(joined.Lock(background, FailOnNoQuorum(), Wait(3*sec))), ErrHeld)
+		c.same("rounds for the first name", len(lockers[0].rounds()), 4)
 	})
 }
 

@@ -138,7 +138,7 @@ func WaitForNodes(d time.Duration) LockOption {
 // behind other calls, may notice an outage a second later than a try. To keep that limit, the pauses
 // of [WithRetry] last at most a second. The call goes on waiting while a try would return [ErrHeld]
 // or [ErrOverloaded]. A [Fair] call may overtake others if the nodes come back just as it is about
-// to give up.
+// to give up. A set of several Lockers notices an outage only at the one where it waits.
 //
 // The option has no effect on a try, or on the lock once it is held. Together with [WaitForNodes]
 // it gives [ErrConfig].

@@ -85,9 +85,8 @@ func (o *partOrder) next() []*setPart {
 
 // recordRefusal records that an attempt has failed at part, and may make that the awaited one.
 func (o *partOrder) recordRefusal(part *setPart) {
-	// Tries break their ties only if all use the same order. A call with FailOnNoQuorum must fail when a try would, so
-	// it has to keep asking the earlier Lockers.
-	if part.options.IsTry() || part.options.FailOnNoQuorum {
+	// Tries break their ties only if all use the same order.
+	if part.options.IsTry() {
 		return
 	}
 	o.refusals++

@@ -83,7 +83,7 @@ func (c *call) shouldQueueFirst() bool {
 	}
 	if len(c.targets) > 1 {
 		// That other calls wait is no reason, because they may be sets that have given way.
-		return c.options.Fair || c.Waiters.AnyOverloaded(c.queueTopics)
+		return c.options.Fair
 	}
 	if c.semaphore != nil && c.FreeSlots.Searchers(c.semaphore.slots) >= maxConcurrentPermitSearches {
 		return true

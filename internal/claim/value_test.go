@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 func TestValuesAndSuffixesDoNotRepeat(t *testing.T) {

@@ -105,9 +105,6 @@ func newAgent(m *Machine, topic Topic) *agent {
 		lastStalePollByAttemptedSlot:  make(map[int]int),
 		chosenAsSuccessorAtByWaiterID: make(map[string]time.Time),
 	}
-	overload := m.overloadsByTopic[topic]
-	a.lastGaveUpAt = overload.lastGaveUpAt
-	a.roundTrip = overload.roundTrip
 	a.pollTimer.Fire = a.requestPoll
 	return a
 }

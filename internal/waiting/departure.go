@@ -99,7 +99,6 @@ func (a *agent) shutDownBy(deadline time.Time) {
 	case a.pollState == pollIdle && a.outstandingReplies == 0 && len(a.pendingGrants) == 0:
 		a.machine.timers.Stop(&a.pollTimer)
 		a.forgetDepartedUpTo(a.now())
-		a.rememberOverload()
 		delete(a.machine.agents, a.topic)
 	}
 }

@@ -96,8 +96,6 @@ type Machine struct {
 	arrivalCount int
 	// agents holds the queue state of each lock or semaphore that has waiting calls, or cleanup left to do.
 	agents map[Topic]*agent
-	// overloadsByTopic has the topics that were overloaded when their agents were deleted.
-	overloadsByTopic map[Topic]rememberedOverload
 	// entriesByValuePrefix finds a queue entry by its stem: the start of its lock value, which a hand-over leaves
 	// unchanged. An entry stays in the map for a while after its call has left, because messages may arrive late.
 	entriesByValuePrefix map[string]*queueEntry
@@ -119,7 +117,6 @@ func New(cfg Config, now time.Time) *Machine {
 	return &Machine{
 		cfg:                    cfg,
 		agents:                 make(map[Topic]*agent),
-		overloadsByTopic:       make(map[Topic]rememberedOverload),
 		entriesByValuePrefix:   make(map[string]*queueEntry),
 		nodeClocks:             nodeclock.NewEstimator(now, cfg.Nodes, cfg.Heartbeat, cfg.Drift),
 		lastAnsweredPollByNode: make([]time.Time, cfg.Nodes),

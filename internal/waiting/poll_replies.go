@@ -90,6 +90,7 @@ func (a *agent) onPollSucceeded(poll *Poll) {
 	for _, entry := range poll.newEntries {
 		a.machine.updateTicket(entry.call)
 		entry.coveredBySuccessfulPoll = entry.inLocalQueue() && entry.call.ticket > 0
+		a.detectLongLine(entry)
 		if !entry.hasTokenFloor {
 			entry.tokenFloor = highestToken
 			entry.hasTokenFloor = true

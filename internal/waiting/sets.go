@@ -46,9 +46,6 @@ func (a *agent) updateAndAdvanceFirstInLineSet(entry *queueEntry, available avai
 	}
 	a.firstInLineSetEntry = entry
 	entry.availability = available
-	if available != noneAvailable {
-		a.keepTurnUnderOverload(entry)
-	}
 	a.machine.advanceSet(entry.call)
 }
 

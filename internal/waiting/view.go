@@ -86,9 +86,6 @@ func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg node.Message
 	case a.isAttemptingSlot(slot):
 		return // The poll that follows the attempt will show whether the slot is still free.
 	}
-	if entry.call.isFairForPermit() {
-		a.keepTurnUnderOverload(entry)
-	}
 	view.RecordOffer(a.now(), msg.At, slot, entry.asNodeEntry())
 	a.wakeCallsThatCanAcquire()
 

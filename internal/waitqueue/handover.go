@@ -1,7 +1,6 @@
 package waitqueue
 
 import (
-	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
@@ -74,13 +73,6 @@ func (d *Driver) Contended(topic waiting.Topic) bool {
 	}
 	handedOverAt, ok := d.lastHandOverAtByTopic[topic]
 	return ok && time.Since(handedOverAt) < d.deps.Group.Settings.NodeTimeout
-}
-
-// AnyOverloaded reports whether a line of this Locker's calls is timing out at one of the topics.
-func (d *Driver) AnyOverloaded(topics []waiting.Topic) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return slices.ContainsFunc(topics, d.machine.HasOverloadedQueue)
 }
 
 // GiveBack releases a key that was handed over to a call, if the call does not keep the key as its lock.

@@ -36,6 +36,10 @@ func (s *Server) handOver(rules *node.Rules, req protocol.Pass, holderMatches bo
 		_, slot, _ = keyspace.ParseSlot(req.Key)
 	}
 	next := queueEntry{waiter: cmp.Or(req.Successor, q.successor(slot))}
+	stillWaits := q.has(next.waiter) || q.hasAgent(next.agent())
+	if req.Suffix != "" && !permit && !stillWaits {
+		next.waiter = q.successor(slot)
+	}
 	value, ttl, ok := protocol.ParseWaiterName(next.waiter)
 	if !ok || !next.acceptsHandover() || !next.canUse(slot) {
 		return false
