@@ -176,11 +176,11 @@ func (a *agent) pollIfTooFewEntriesOnNodes() {
 	}
 }
 
-// firstEntriesAreStoredOnNodes reports whether the nodes store the first n entries of a local queue. Entries that
-// storableEntries skips do not count.
+// firstEntriesAreStoredOnNodes reports whether the nodes store the first n entries of a local queue for long
+// enough. Entries that storableEntries skips do not count.
 func (a *agent) firstEntriesAreStoredOnNodes(queue *localQueue, n int) bool {
 	for entry := range a.storableEntries(queue, n) {
-		if !entry.storedOnNodes {
+		if !entry.storedOnNodes || a.expiresTooEarly(entry) {
 			return false
 		}
 	}
