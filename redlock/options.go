@@ -170,20 +170,19 @@ func WithNamespace(namespace string) Option {
 	return func(c *config) { c.Keys.Namespace = keyspace.Namespace(namespace) }
 }
 
-// WithRetry sets the back-off after a failed attempt. attempt counts from 1. The default grows from
-// 2 ms to 100 ms, and varies at random by half up or down. Let yours vary too, so that clients
-// that have collided do not collide again.
+// WithRetry sets the back-off after a failed attempt. attempt counts from 1 and has no upper limit.
+// The default grows from 2 ms to 100 ms, and varies at random by half up or down. Let yours vary
+// too, so that clients that have collided do not collide again.
 //
 // A waiting Lock is normally woken by the nodes. A holder of another library, such as redsync, wakes
 // nobody. Behind it the calls of one Locker ask together after each back-off, and at least once a
 // second. So backoff may run on any goroutine: it must return at once, and not use the Locker.
 //
-// A waiting Lock also backs off while too few nodes vote, or if they cannot send
-// messages. The back-off ends early if the replies have shown that the holder's TTL
-// runs out before. During an outage the calls of one Locker retry one at a time, with the back-off
-// (at most a second) between them. Extend backs off too, for at most a quarter of the validity
-// that is left. So does TryLock, for at most a node timeout, when several clients try at the same
-// moment.
+// A waiting Lock also backs off while too few nodes vote, or if they cannot send messages. The
+// back-off ends early if the replies have shown that the holder's TTL runs out before. During an
+// outage the calls of one Locker retry one at a time, with the back-off (at most a second) between
+// them. Extend backs off too, for at most a quarter of the validity that is left. So does TryLock,
+// for at most a node timeout, when several clients try at the same moment.
 func WithRetry(backoff func(attempt int) time.Duration) Option {
 	return func(c *config) { c.Backoff = backoff }
 }

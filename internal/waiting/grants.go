@@ -234,7 +234,8 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 	}
 	a.machine.wakeForAttempt(Wakeup{Call: recipient.call, Reason: Handed, Grant: &grant.Grant}, slot)
 	tookPlaceOfAddressee := grant.addressee.inLocalQueue() && !recipient.storedOnNodes
-	if tookPlaceOfAddressee || a.callCount > 1 && a.hasLostItsPlace(recipient) {
+	tookPlaceOfLaterCall := a.callCount > 1 && a.hasLostItsPlace(recipient)
+	if tookPlaceOfAddressee || tookPlaceOfLaterCall {
 		// The hand-over may have removed the entry of a call that still waits, and a poll restores the entry.
 		a.pollNowOrAfterHandOverBurst()
 	}

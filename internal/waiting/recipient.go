@@ -16,8 +16,8 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 	if slot, _ := a.topic.slotOf(grant.Key); a.isAttemptingSlot(slot) {
 		return nil // A poll follows the attempt: see requeueAfterFailedAttempt and departureNeedsPoll.
 	}
-	// An addressee that has lost its place gets the key if no later call may. The next Locker's first call would have
-	// lost its place too when the key arrives, and so on for ever.
+	// An addressee that has lost its place gets the key if no later call may. If the key were passed on, the next
+	// Locker's first call would have lost its place too when the key arrives, and so on for ever.
 	var fallback *queueEntry
 	for entry := range a.nonReaderQueue.all {
 		if entry != grant.addressee && a.wasRecentlyChosenAsSuccessor(entry.waiterID) {
