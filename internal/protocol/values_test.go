@@ -127,3 +127,26 @@ func TestAReleaseReusesTheArgumentsOfItsAcquire(t *testing.T) {
 	ReusePrepared(&release, &acquire)
 	want(t, "arguments", EnsurePrepared(&release), prepared)
 }
+
+func TestWhichContentsOfAKeyAreForeign(t *testing.T) {
+	t.Parallel()
+	own := strings.Repeat("v", StemLength+SuffixLength)
+	tests := []struct {
+		name, content string
+		want          bool
+	}{
+		{"a value of redsync", "c29tZSByYW5kb20gdmFsdQ==", true},
+		{"a value of redislock with metadata", "c29tZSByYW5kb20gdmFsdQhost:1", true},
+		{"a longer value", own + "v", true},
+		{"no key", "", false},
+		{"a value of this library", own, false},
+		{"a placeholder", own + ":ended", false},
+		{"readers", ReadersMarkerIn("shop:"), false},
+		{"a barrier", BarrierMarker, false},
+	}
+	for _, test := range tests {
+		if got := IsForeign(test.content); got != test.want {
+			t.Errorf("%s: got %v", test.name, got)
+		}
+	}
+}
