@@ -58,3 +58,22 @@ func TestWaitBoundsTheLaterStepsOfATry(t *testing.T) {
 		}
 	})
 }
+
+// The first attempt uses up the Wait, so the second gives silent nodes only the node timeout.
+func TestWaitOfATryForTwoGroupsCountsFromItsBeginning(t *testing.T) {
+	inBubble(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
+		fleets = fleets[:2]
+		g := open(t, fleets)
+		want(t, g.Bootstrap(t.Context()), nil)
+		for _, n := range fleets[1].Nodes() {
+			n.Pause()
+		}
+		began := time.Now()
+		set := g.Set(nameIn(g, 0), nameIn(g, 1))
+		_, err := set.TryLock(t.Context(), redlock.Wait(time.Second), redlock.WaitForNodes(1100*time.Millisecond))
+		want(t, err, redlock.ErrNoQuorum)
+		if took := time.Since(began); took > 2*time.Second {
+			t.Errorf("the try took %v", took)
+		}
+	})
+}

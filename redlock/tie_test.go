@@ -375,3 +375,15 @@ func TestSetNamesTheHeldLockAfterWhatLookedLikeATie(t *testing.T) {
 		}
 	})
 }
+
+// Each attempt of a Join makes new inner calls, which must not count the time anew.
+func TestJoinedJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
+	modelled(3).play(t, func(direct *client) {
+		c := inEndlessTie(direct)
+		direct.set(dead, 1)
+		direct.setAfter(800*ms, well, 1)
+		direct.setAfter(sec+50*ms, well, 2)
+		joined := multilock.Join(multilock.On(c.Locker, "a"), multilock.On(direct.Locker, "b"))
+		c.is(errOf(joined.TryLock(background, WaitForNodes(time.Minute), MinHold(2*sec))), ErrNoQuorum)
+	})
+}

@@ -142,8 +142,18 @@ func (c *call) newCallForPart(part *setPart) call {
 		// The minimum is 1 ns, because a Wait of 0 would make the inner call behave like TryLock.
 		options.Wait = max(c.waitLeft(), time.Nanosecond)
 	}
+	if options.SilentNodeWait > 0 {
+		// Here 0 would mean no limit.
+		options.SilentNodeWait = max(options.SilentNodeWait-time.Since(c.began), time.Nanosecond)
+	}
 	inner := part.newCall(c.ctx, options)
 	inner.firstAttemptDone = c.firstAttemptDone
+	if options.IsTry() {
+		// With a timeToTakeLock of its own, the inner call could repeat another host's run.
+		inner.beganOnLockerClock = c.beganOnLockerClock
+		inner.sawQuarantineAt = c.sawQuarantineAt
+		inner.options.DeferredMinHold = c.options.DeferredMinHold
+	}
 	return inner
 }
 
