@@ -387,3 +387,17 @@ func TestJoinedJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 		c.is(errOf(joined.TryLock(background, WaitForNodes(time.Minute), MinHold(2*sec))), ErrNoQuorum)
 	})
 }
+
+// Several rounds meet the same key within a moment. The wait for the hung node after that says nothing about the key's age.
+func TestWaitForAHungNodeDoesNotMakeARivalAHolder(t *testing.T) {
+	each(t, modelled(3, every(4*ms)), []int{0, 1}, func(c *client, i int) {
+		c.set(dead, 2)
+		c.seize(ttl, i)
+		later(20*ms, func() {
+			c.set(well, 2)
+			c.set(hung, 2)
+		})
+		later(nodeTimeout/2, func() { c.del("x", i) })
+		c.done(c.get(trying))
+	})
+}

@@ -57,26 +57,25 @@ func (c *call) attemptAndRetryTies(attempt func() error) error {
 		if refusal == nil || !refusal.HeldByAnother() || c.lostToHolder(refusal) {
 			return err
 		}
-		tookTooLong := rounds >= minRoundsPerTie && time.Since(began) >= 2*c.settings().NodeTimeout
+		isLastRound := rounds >= minRoundsPerTie && time.Since(began) >= 2*c.settings().NodeTimeout
 
+		// A round is lost before all votes are in, and the remaining ones may show that it was no tie.
 		interrupted := c.awaitAllVotes(refusal)
-		t := refusal.Tally
 		switch {
 		case c.lostToHolder(refusal):
 			return err
-		case c.Group.Size()-len(t.NodeErrors()) < c.Group.Majority():
-			refusal.Err = t.NoQuorumError() // The rounds of the rivals may fail for the same reason.
+		case c.tooManyNodesFailed(refusal):
+			refusal.Err = refusal.Tally.NoQuorumError() // The rounds of the rivals may fail for the same reason.
 			return refusal
-		case t.Count(quorum.Granted)+t.Count(quorum.Pending) == 0:
+		case gotNoVote(refusal):
 			return err // The rivals that have votes go on. A crowd would never settle a tie if all of it did.
 		}
 
-		refusal.Err = t.Explain(errs.ErrNoQuorum, "clients that tried at the same moment split the votes, and none is known to have won")
-		c.lastFailure = refusal.Err
+		c.recordTie(refusal)
 		if interrupted != nil {
 			return interrupted
 		}
-		if tookTooLong {
+		if isLastRound {
 			return refusal
 		}
 		if err := c.Group.Sleep(c.ctx, c.pauseAfterTie(refusal, rounds)); err != nil {
@@ -85,8 +84,17 @@ func (c *call) attemptAndRetryTies(attempt func() error) error {
 		if c.timeToTakeLock() <= 0 {
 			return refusal
 		}
-		c.recordRivals(refusal)
 	}
+}
+
+// tooManyNodesFailed is like Tally.TooFewVoted, but does not count a node whose request was withdrawn.
+func (c *call) tooManyNodesFailed(refusal *claim.Refusal) bool {
+	return c.Group.Size()-len(refusal.Tally.NodeErrors()) < c.Group.Majority()
+}
+
+// gotNoVote reports whether no node has granted a round, and none still may.
+func gotNoVote(refusal *claim.Refusal) bool {
+	return refusal.Tally.Count(quorum.Granted)+refusal.Tally.Count(quorum.Pending) == 0
 }
 
 // lostRound returns the refusal of the round whose loss may have caused err, the result of an attempt, or nil.
@@ -113,8 +121,11 @@ func (c *call) awaitAllVotes(refusal *claim.Refusal) error {
 	return err
 }
 
-// recordRivals records the values that the nodes have named in a tie, for outlastsRound.
-func (c *call) recordRivals(refusal *claim.Refusal) {
+// recordTie makes the tie the error of refusal and of the call, and records the rivals' values for outlastsRound.
+func (c *call) recordTie(refusal *claim.Refusal) {
+	refusal.Err = refusal.Tally.Explain(errs.ErrNoQuorum,
+		"clients that tried at the same moment split the votes, and none is known to have won")
+	c.lastFailure = refusal.Err
 	if c.firstSeenByValue == nil {
 		c.firstSeenByValue = make(map[string]time.Time)
 	}
@@ -125,11 +136,13 @@ func (c *call) recordRivals(refusal *claim.Refusal) {
 	}
 }
 
-// outlastsRound reports whether the call has met this value before, at least a node timeout ago. A rival uses a new
-// value for each round. So this shows a holder whose key looks fresh, as after a renewal or with a longer TTL.
-func (c *call) outlastsRound(value string) bool {
+// outlastsRound reports whether the call has also met this value in a round that began at least a node timeout before
+// bid. A rival uses a new value for each round. So this shows a holder whose key looks fresh, as after a renewal or
+// with a longer TTL. Readers have one marker for all rounds, so a writer leaves a long tie to them.
+// bid is nil if the refusal is not that of a round.
+func (c *call) outlastsRound(value string, bid *claim.Bid) bool {
 	firstSeen, seen := c.firstSeenByValue[value]
-	return seen && c.Group.Clock.Now().Sub(firstSeen) >= c.settings().NodeTimeout
+	return seen && bid != nil && bid.Start.Sub(firstSeen) >= c.settings().NodeTimeout
 }
 
 // lostToHolder reports whether the votes so far show a client that holds the lock, and is not merely acquiring it.
@@ -155,7 +168,8 @@ func (c *call) votersWithoutHolder(refusal *claim.Refusal) (voters []int, holder
 		}
 		reply := &t.Replies[i]
 		nodesByHolder[reply.Holder]++
-		if !c.isFresh(reply) || c.outlastsRound(reply.Holder) || nodesByHolder[reply.Holder] >= c.Group.Majority() {
+		isOld := !c.isFresh(reply) || c.outlastsRound(reply.Holder, refusal.Bid)
+		if isOld || nodesByHolder[reply.Holder] >= c.Group.Majority() {
 			established[reply.Holder] = true
 		}
 	}
@@ -186,7 +200,7 @@ func (c *call) isFresh(reply *node.Reply) bool {
 // TTLs may all have let another go first.
 func (c *call) pauseAfterTie(refusal *claim.Refusal, rounds int) time.Duration {
 	nodeTimeout := c.settings().NodeTimeout
-	voters, _ := c.votersWithoutHolder(refusal)
+	voters, _ := c.votersWithoutHolder(refusal) // Without a voter, lostToHolder would have ended the try.
 	tieBreaker := tieBreakingNode(c.Group.Nodes, voters, contestedKey(refusal))
 	// The pause is capped, because the function given to WithRetry may return long pauses meant for Lock.
 	pause := min(c.settings().Backoff(rounds), nodeTimeout)
