@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -246,7 +247,8 @@ type alwaysContested struct {
 }
 
 func (n alwaysContested) Send(req node.Request, done func(node.Reply)) {
-	if req.Op != node.Acquire && req.Op != node.AcquireAll {
+	isRound := req.Op == node.Acquire || req.Op == node.AcquireAll
+	if !isRound || keyspace.IsProbeName(req.Key) {
 		n.Node.Send(req, done)
 		return
 	}
@@ -305,7 +307,7 @@ func TestJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 		err := c.err(trying, WaitForNodes(time.Minute), MinHold(2*sec))
 		c.is(err, ErrNoQuorum)
 		c.says(err, "split the votes")
-		c.within(sec, sec+150*ms)
+		c.within(sec, sec+250*ms)
 	})
 }
 

@@ -22,7 +22,7 @@ import (
 //
 // Stretching the winner's MinHold over the whole wait would be simpler, but would also keep out the next runs.
 
-var errMayHaveRun = errors.New("the nodes vote again, but were out of reach for more than half of the MinHold: " +
+var errMayHaveRun = errors.New("the nodes were out of reach, or clients split the votes, for more than half of the MinHold: " +
 	"another client may have had the lock meanwhile")
 
 // waitForNodes is wait for a try. It repeats the attempt only while it lacks votes, and WaitForNodes allows it.
@@ -41,9 +41,6 @@ func (c *call) waitForNodes(attempt func() error) error {
 		// A quarantine beside a tie keeps nobody from the lock.
 		if refusal.Tally.TooFewVoted() && isDueToQuarantine(refusal.Tally) {
 			c.recordQuarantine()
-		}
-		if c.timeToTakeLock() <= 0 && refusal.HeldByAnother() && !refusal.Tally.TooFewVoted() {
-			return refusal // A probe would blame the nodes for this tie.
 		}
 		c.emitWaitStarted()
 		if err := c.backOff(attempts, refusal, time.Now(), nodeReturned); err != nil {
