@@ -77,3 +77,22 @@ func TestWaitOfATryForTwoGroupsCountsFromItsBeginning(t *testing.T) {
 		}
 	})
 }
+
+// The nodes stall after they have replaced the value, and before they get the release of the old one.
+func TestWaitBoundsTheLastStepOfResume(t *testing.T) {
+	inBubble(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
+		g := open(t, fleets[:1])
+		want(t, g.Bootstrap(t.Context()), nil)
+		lock, err := g.For("x").Lock(t.Context(), "x")
+		want(t, err, nil)
+		for _, n := range fleets[0].Nodes() {
+			n.Delay(10 * time.Millisecond)
+			time.AfterFunc(15*time.Millisecond, n.Pause)
+		}
+		began := time.Now()
+		want(t, errOf(g.For("x").Resume(t.Context(), "x", lock.Value(), redlock.Wait(time.Second))), nil)
+		if took := time.Since(began); took != time.Second {
+			t.Errorf("Resume took %v", took)
+		}
+	})
+}

@@ -403,3 +403,23 @@ func TestWaitForAHungNodeDoesNotMakeARivalAHolder(t *testing.T) {
 		c.done(c.get(trying))
 	})
 }
+
+func TestTryWithoutAVoteLeavesTheTieToItsRivals(t *testing.T) {
+	modelled(3).play(t, func(direct *client) {
+		c := inEndlessTie(direct)
+		c.seize(ttl, 1)
+		c.is(c.err(trying), ErrHeld)
+		c.same("rounds", direct.count(node.Acquire, 1), 1)
+	})
+}
+
+// The Wait ends the wait for each roll-back before the client has learned of its grant.
+func TestTryWhoseVoteIsLateStaysInATieForFiveRounds(t *testing.T) {
+	modelled(3).play(t, func(direct *client) {
+		c := inEndlessTie(direct)
+		direct.set(takes(ms, 3*nodeTimeout), 1)
+		direct.set(func(w *weather) { w.timeout = sec }, 1)
+		c.is(c.err(trying, Wait(ms)), ErrNoQuorum)
+		c.same("rounds", direct.count(node.Acquire, 1), 5)
+	})
+}

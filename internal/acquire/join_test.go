@@ -1,6 +1,14 @@
 package acquire
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/bootclock"
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/settings"
+)
 
 func TestSetMovesBackAtOnceButOnOnlyAfterFourRefusals(t *testing.T) {
 	parts := []*setPart{{names: []string{"a"}}, {names: []string{"b"}}, {names: []string{"c"}}}
@@ -29,4 +37,21 @@ func TestSetMovesBackAtOnceButOnOnlyAfterFourRefusals(t *testing.T) {
 			t.Fatalf("after step %d the order is %s, want %s", i, got, step.want)
 		}
 	}
+}
+
+func TestPartOfATryHasTheTimeThatAQuarantineGaveTheSet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clock := bootclock.New(func(time.Time) time.Duration { return 0 })
+		part := &setPart{
+			acquirer: &Acquirer{Group: &broadcast.Group{Clock: clock, Settings: new(settings.Locker)}},
+			options:  settings.Lock{WaitGiven: true, WaitForNodes: time.Minute, DeferredMinHold: time.Second},
+		}
+		outer := part.newCall(t.Context(), part.options)
+		time.Sleep(10 * time.Second)
+		outer.recordQuarantine()
+		inner := outer.newCallForPart(part)
+		if got, want := inner.timeToTakeLock(), outer.timeToTakeLock(); got != want {
+			t.Errorf("the part has %v, want %v", got, want)
+		}
+	})
 }
