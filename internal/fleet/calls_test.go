@@ -193,3 +193,10 @@ func TestSetMaxTTLWaitsForTheReplicaOfAnIdleMaster(t *testing.T) {
 		})
 	}
 }
+
+func TestNodeWithoutAnEpochIsAskedAgainWhenNoPatienceIsLeft(t *testing.T) {
+	f := newStubFleet(1)
+	f.nodes[0].failure = &node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrNoValidEpoch}
+	wantError(t, f.ConfirmLayout(t.Context(), 0), errs.ErrNoQuorum, "")
+	want(t, "requests", len(f.nodes[0].requests), 2)
+}
