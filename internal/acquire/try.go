@@ -61,9 +61,12 @@ func (c *call) attemptAndRetryTies(attempt func() error) error {
 
 		// A round is lost before all votes are in, and the remaining ones may show that it was no tie.
 		interrupted := c.awaitAllVotes(refusal)
+		mayAskAgain := rounds == 1 && interrupted == nil && c.patienceLeft() > 0
 		switch {
 		case c.lostToHolder(refusal):
 			return err
+		case c.tooManyNodesFailed(refusal) && mayAskAgain:
+			continue // A lost round stops waiting out a stall, so the silent nodes may have been about to answer.
 		case c.tooManyNodesFailed(refusal):
 			refusal.Err = refusal.Tally.NoQuorumError() // The rounds of the rivals may fail for the same reason.
 			return refusal
