@@ -10,13 +10,17 @@ import (
 const (
 	// seedsPerLargePlan is a prime, so that it is independent of other choices that use a remainder of the seed.
 	seedsPerLargePlan = 37
+	// firstLargePlanSeed lies beyond the seeds of the short run, which has no time for such a plan.
+	firstLargePlanSeed = 68
 	// A largePlan has this range of processes.
 	fewestProcesses = 20
 	mostProcesses   = 50
 )
 
 // drawsLargePlan reports whether a seed gives a largePlan.
-func drawsLargePlan(seed uint64) bool { return seed%seedsPerLargePlan == 31 }
+func drawsLargePlan(seed uint64) bool {
+	return seed >= firstLargePlanSeed && (seed-firstLargePlanSeed)%seedsPerLargePlan == 0
+}
 
 // largePlan makes a plan for the tier sim or stack with many processes that have few callers each. A rule that looks only
 // at the waiters of one Locker does not notice such a crowd.
@@ -25,7 +29,7 @@ func largePlan(tier string, seed uint64) fault.Plan {
 	d.drawFleet()
 	d.Nodes = min(d.Nodes, 3) // Each process polls every node.
 	d.Calm = true
-	// The kinds take turns, so that even a short run has both.
+	// The kinds take turns, so that the few seeds of the gate have both.
 	if seed/seedsPerLargePlan%2 == 0 {
 		d.overloadFromManyProcesses()
 	} else {
@@ -39,8 +43,8 @@ func largePlan(tier string, seed uint64) fault.Plan {
 func (d *draft) overloadFromManyProcesses() {
 	d.deadlines()
 	d.Share = 3 + d.IntN(4)
-	// This is a known limit of the library: a Locker with few calls wastes too few turns to learn when they are
-	// cancelled. So all calls state their deadline. The workload ends the wait of a Do by cancelling it.
+	// All calls state their deadline, because of a known limit of the library: a Locker with few calls wastes too few
+	// turns to learn when they are cancelled. That rules out Do too, whose wait the workload ends by cancelling it.
 	d.Cancel = false
 	if d.OneIn(2) {
 		d.drawFeatures()

@@ -23,13 +23,16 @@ func TestSwarmPlansCanBeSavedAndRead(t *testing.T) {
 	}
 }
 
-// The gate plays the first 120 seeds.
+// The gate plays the first 120 seeds, and the short run the first 40.
 func TestFirstSeedsHaveManyProcesses(t *testing.T) {
 	var overloaded, others int
 	for seed := range uint64(120) {
 		p := Plan(seed)
 		if p.Share == 0 || p.Clients/p.Share < 20 {
 			continue
+		}
+		if seed < 40 {
+			t.Errorf("seed %d has a large plan, which slows the short run", seed)
 		}
 		if _, err := fault.ParsePlan(p.String()); err != nil {
 			t.Errorf("seed %d: %v", seed, err)
