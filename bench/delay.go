@@ -4,6 +4,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // delayed returns a proxy that adds a round trip to the way to a server, half of it in each
@@ -29,6 +31,21 @@ func delayed(addr string, roundTrip time.Duration) net.Listener {
 		}
 	}()
 	return listener
+}
+
+// delayedAddrs returns the addresses of proxies that add a round trip to each node.
+func delayedAddrs(fleet *redlocktest.Fleet, trip time.Duration) (addrs []string, closeProxies func()) {
+	var proxies []net.Listener
+	for _, n := range fleet.Nodes() {
+		proxy := delayed(n.Addr(), trip)
+		proxies = append(proxies, proxy)
+		addrs = append(addrs, proxy.Addr().String())
+	}
+	return addrs, func() {
+		for _, proxy := range proxies {
+			_ = proxy.Close()
+		}
+	}
 }
 
 // parcel is what one Read returned, and when it is to be passed on.

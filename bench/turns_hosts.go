@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"sync"
 	"time"
@@ -52,9 +51,11 @@ func manyHostsAgainstFew(limited func(*redlock.Locker) take) func(time.Duration)
 			}
 			return serveRandomBacklog(by(b.lockers[0].Lock), hosts, window)
 		}
+		// The extra Locker is the first holder.
 		few := distantLockers(1 + fewHosts).run(serveLockers)
 		n := distantLockers(1 + manyHosts).run(func(b testbed) numbers { return against(serveLockers(b), few) })
-		n["redsync"] = distantLockers(1).run(func(b testbed) numbers { return b.serveRedsyncHosts(window) })["rate"]
+		rival := distantLockers(1).run(func(b testbed) numbers { return b.serveRedsyncHosts(window) })
+		n["redsync"] = rival["rate"]
 		return n
 	}
 }
@@ -63,7 +64,7 @@ func distantLockers(count int) layout { return slices.Repeat(layout{backlogTrip}
 
 // serveRedsyncHosts is serveRandomBacklog for manyHosts that run redsync.
 func (b testbed) serveRedsyncHosts(window time.Duration) numbers {
-	addrs, closeProxies := b.delayedAddrs(backlogTrip)
+	addrs, closeProxies := delayedAddrs(b.fleet, backlogTrip)
 	defer closeProxies()
 	var hosts []take
 	var connecting sync.WaitGroup
@@ -71,7 +72,7 @@ func (b testbed) serveRedsyncHosts(window time.Duration) numbers {
 		host := defaultRedsync(addrs)
 		defer host.close()
 		hosts = append(hosts, withBacklogDeadline(host.lock))
-		connecting.Go(func() { _ = host.pair(context.Background()) })
+		connecting.Go(func() { _ = host.pair(context.Background()) }) // It only opens the connections, so it may fail.
 	}
 	connecting.Wait()
 	return serveRandomBacklog(hosts[0], hosts[1:], window)
@@ -108,13 +109,13 @@ func serveRandomBacklog(firstHolder take, hosts []take, window time.Duration) nu
 func behindRedsync(opts ...redlock.Option) func(time.Duration) numbers {
 	return func(each time.Duration) numbers {
 		return nearLockers(1).run(func(b testbed) numbers {
-			addrs, closeProxies := b.delayedAddrs(shortTrip)
+			addrs, closeProxies := delayedAddrs(b.fleet, shortTrip)
 			defer closeProxies()
 			holder := defaultRedsync(addrs)
 			defer holder.close()
 			other := defaultRedsync(addrs)
 			defer other.close()
-			check(other.pair(context.Background())) // This opens the connections, which the Locker has too.
+			check(other.pair(context.Background())) // The Locker does not have to connect during its wait either.
 
 			m := &meter{room: 1} // It counts only failures, and a holder too many.
 			var longest, longestOfRedsync time.Duration
@@ -151,21 +152,6 @@ func waitBehind(m *meter, holder, waiter take) time.Duration {
 	}
 	m.hold(func() {}, unlock)
 	return waited
-}
-
-// delayedAddrs returns the addresses of proxies that add a round trip to each node.
-func (b testbed) delayedAddrs(trip time.Duration) (addrs []string, closeProxies func()) {
-	var proxies []net.Listener
-	for _, n := range b.fleet.Nodes() {
-		proxy := delayed(n.Addr(), trip)
-		proxies = append(proxies, proxy)
-		addrs = append(addrs, proxy.Addr().String())
-	}
-	return addrs, func() {
-		for _, proxy := range proxies {
-			_ = proxy.Close()
-		}
-	}
 }
 
 // defaultRedsync is a host with clients of its own, and with the default options of redsync and go-redis.
