@@ -423,3 +423,14 @@ func TestTryWhoseVoteIsLateStaysInATieForFiveRounds(t *testing.T) {
 		c.same("rounds", direct.count(node.Acquire, 1), 5)
 	})
 }
+
+func TestTryThatLacksVotesBesideARivalAsksOnceMoreWithinItsWait(t *testing.T) {
+	for wait, rounds := range map[time.Duration]int{nodeTimeout + 20*ms: 1, time.Minute: 2} {
+		modelled(3).play(t, func(direct *client) {
+			c := inEndlessTie(direct)
+			direct.set(hung, 1)
+			c.is(c.err(trying, Wait(wait)), ErrNoQuorum)
+			c.same("rounds", direct.count(node.Acquire, 1), rounds)
+		})
+	}
+}

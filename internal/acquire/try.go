@@ -61,7 +61,8 @@ func (c *call) attemptAndRetryTies(attempt func() error) error {
 
 		// A round is lost before all votes are in, and the remaining ones may show that it was no tie.
 		interrupted := c.awaitAllVotes(refusal)
-		mayAskAgain := rounds == 1 && interrupted == nil && c.patienceLeft() > 0
+		hasTimeForRound := c.patienceLeft() >= c.settings().NodeTimeout
+		mayAskAgain := rounds == 1 && interrupted == nil && hasTimeForRound
 		switch {
 		case c.lostToHolder(refusal):
 			return err
