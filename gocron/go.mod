@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/jonboulle/clockwork v0.5.0
-	github.com/quorumlock/redlock v0.0.0-20270101101454-d1977c46d363
+	github.com/quorumlock/redlock v0.0.0-20270101102219-8938d75afefc
 )
 
 require (
