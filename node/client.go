@@ -16,6 +16,9 @@ import (
 // Client is what a [Redis] needs of a client library: it sends batches, reads their replies, and
 // subscribes. [New] makes a Client from a go-redis client, and [NewClient] accepts any other. All
 // methods may be called at the same time.
+//
+// A Client must give each command its own result, or a lock can get two holders. The node checks that for go-redis and
+// for the modules rueidis and valkey, but not for a Client of yours, even one that wraps theirs.
 type Client interface {
 	// Target returns what the client knows about its server.
 	Target() Target

@@ -70,7 +70,7 @@ type Request = protocol.Request
 
 // Reply is the answer to a [Request]. Any reply may set these fields:
 //
-//	Vote      quorum.Vote   Granted, Refused or Unknown
+//	Vote      quorum.Vote   Granted, Refused or Unknown; any other value counts as Unknown
 //	Err       error         why the vote is Unknown
 //	Sent      bool          false if the request certainly did not leave, so that it needs no release
 //	Permanent bool          a retry will fail too: a wrong password, a missing permission, a replica,

@@ -16,9 +16,10 @@ type Command = wire.Command
 // strings or numbers. ok is false if the command is not a Node's operation.
 func ParseCommand(words []any) (c Command, ok bool) { return wire.ParseCommand(words) }
 
-// ParseReply reads the answer of a server to one request, as a [Redis] does.
+// ParseReply reads the answer of a server to one request, as a [Redis] does. It does not check that the answer
+// belongs to the request.
 func ParseReply(req Request, answer Result, rules Rules) Reply {
-	return wire.ParseReply(&req, answer, &rules)
+	return wire.ParseReply(&req, wire.WithoutReceipt(answer), &rules)
 }
 
 // Recognise returns the operation of a command on the wire, and the lock values that it contains. ok is

@@ -117,3 +117,6 @@ func (l *link) hangUp() {
 		}
 	}
 }
+
+// CarriesReceipts implements driver.ReceiptCarrier.
+func (*link) CarriesReceipts() {}

@@ -70,6 +70,7 @@ func (g *Group) gatherWith(ctx context.Context, requestFor func(i int) node.Requ
 			req.Decided = b.decided
 		}
 		send(n, req, func(reply node.Reply) {
+			protocol.ReplaceIfVoteless(&reply)
 			repliedAt[i] = time.Now()
 			b.Record(i, reply)
 		})

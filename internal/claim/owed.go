@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -189,6 +190,7 @@ func (r *Registry) RepeatReleases(ctx context.Context, claims []*Claim) {
 		for _, i := range failedOn {
 			sentCount++
 			r.group.Nodes[i].Send(req, func(reply node.Reply) {
+				protocol.ReplaceIfVoteless(&reply)
 				c.recordReleaseReply(i, &reply)
 				replied <- struct{}{}
 			})

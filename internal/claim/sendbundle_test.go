@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
 )
 
 // extensionsOf prepares a renewal of each claim, with repairs.
@@ -126,7 +127,7 @@ func TestBundleIsDecidedWithItsLastLock(t *testing.T) {
 		mayDrop := f.nodes[2].takeRequests()[0].Decided
 		state := func() string { return fmt.Sprint(calls.Load(), isClosed(mayDrop)) }
 		refusal := replyByLetter['R']
-		f.nodes[0].answer(protocol.ExtendManyReply{NotGranted: []*protocol.Reply{nil, &refusal}}.Reply())
+		f.nodes[0].answer(protocol.ExtendManyReply{Entries: []protocol.Reply{{Vote: quorum.Granted, Sent: true}, refusal}}.Reply())
 		f.answer(".G.")
 		time.Sleep(time.Second)
 		f.want("decided and dropped while one lock is open", state(), "0 false")

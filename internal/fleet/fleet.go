@@ -25,6 +25,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/tokens"
 	"github.com/quorumlock/redlock/node"
 )
@@ -81,7 +82,9 @@ func (a *Admin) Wait() {
 func (a *Admin) askNode(i int, req node.Request) node.Reply {
 	replies := make(chan node.Reply, 1)
 	a.group.Nodes[i].Send(req, func(reply node.Reply) { replies <- reply })
-	return <-replies
+	reply := <-replies
+	protocol.ReplaceIfVoteless(&reply)
+	return reply
 }
 
 // askAll sends the same request to every node. It returns ErrNoQuorum unless every node answers.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -84,76 +83,4 @@ func TestReplyThatOnConnectHasLeftUnreadGoesToNoRequest(t *testing.T) {
 		time.Sleep(time.Second)
 		want(t, "commands", server.newCommands(), "client setname orders")
 	})
-}
-
-func TestShiftedReplyFromTheProgramsPoolIsDiscarded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		server := newScriptedServer()
-		options := server.options()
-		options.Protocol = 2
-		options.DisableIdentity = true
-		options.OnConnect = func(context.Context, *redis.Conn) error { return nil }
-		program := redis.NewClient(options)
-		defer program.Close()
-		client := New(struct{ *redis.Client }{program}, time.Second, 0)
-		defer client.Close()
-		runScript := func(replies func(marker string) []string) wire.Result {
-			go func() {
-				words := strings.Fields(server.newCommands())
-				server.reply(replies(words[len(words)-1])...)
-			}()
-			results := make([]wire.Result, 1)
-			_ = client.Connect().Do(t.Context(), [][]any{{"evalsha", "hash", 1, "key"}}, results)
-			time.Sleep(time.Second)
-			return results[0]
-		}
-		inOrder := runScript(func(marker string) []string { return []string{":0", "+" + marker} })
-		want(t, "in order", inOrder, wire.Result{Value: int64(0)})
-		shifted := runScript(func(string) []string { return []string{":1", ":0"} })
-		want(t, "shifted", shifted, wire.Result{Err: errShiftedReply})
-		// The transport would believe that the script has not run, and repeat even a forced unlock.
-		refusal := runScript(func(string) []string { return []string{"-NOSCRIPT unknown", "+an earlier marker"} })
-		want(t, "shifted refusal", refusal, wire.Result{Err: errShiftedReply})
-	})
-}
-
-func TestRingWithOnConnectLeavesADemotedMaster(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		server := newScriptedServer()
-		ring := redis.NewRing(&redis.RingOptions{
-			Addrs:           map[string]string{"a": "127.0.0.1:1"},
-			Dialer:          server.options().Dialer,
-			Protocol:        2,
-			DisableIdentity: true,
-			OnConnect:       func(context.Context, *redis.Conn) error { return nil },
-		})
-		go func() {
-			var replies []string
-			for command := range strings.SplitSeq(server.newCommands(), ", ") {
-				if marker, isMarker := strings.CutPrefix(command, "eval return ARGV[1] 1 key "); isMarker {
-					replies = append(replies, "+"+marker)
-				} else {
-					replies = append(replies, "-READONLY replica")
-				}
-			}
-			server.reply(replies...)
-		}()
-		_, _ = send(t, adapt(t, ring, time.Second).Connect(), "evalsha", "hash", 1, "key")
-		time.Sleep(time.Millisecond)
-		want(t, "open sockets", server.openSockets.Load(), 0)
-	})
-}
-
-func TestMarkerPrecedesItsScriptOnACluster(t *testing.T) {
-	cluster := redis.NewClusterClient(&redis.ClusterOptions{OnConnect: func(context.Context, *redis.Conn) error { return nil }})
-	cluster.AddHook(pipelineHook(func(_ context.Context, cmds []redis.Cmder, _ redis.ProcessPipelineHook) error {
-		want(t, "first command", cmds[0].Name(), "eval")
-		for _, cmd := range cmds {
-			cmd.(*redis.Cmd).SetVal(cmd.Args()[4])
-		}
-		return nil
-	}))
-	results := make([]wire.Result, 1)
-	_ = adapt(t, cluster, time.Second).Connect().Do(t.Context(), [][]any{{"evalsha", "hash", 1, "key", "value"}}, results)
-	want(t, "result", results[0], wire.Result{Value: "value"})
 }

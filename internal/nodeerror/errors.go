@@ -41,6 +41,9 @@ var (
 	// ErrClientClosed means that the program has closed its Redis client while the node still uses it.
 	ErrClientClosed = fmt.Errorf("%w: the client was closed: close it after the Locker, and make a new one",
 		ErrClientConfig)
+	// ErrStrayReply means that a result lacks the receipt of its command (R21).
+	ErrStrayReply = errors.New("a reply belongs to another request: look for a proxy or a hook that mixes up or rewrites " +
+		"replies, or an OnConnect function that ignores the error of a command")
 	// ErrLayout is the ErrClientConfig of [LayoutMismatch]. It has the same text, and can be told apart by errors.Is.
 	ErrLayout = fmt.Errorf("%w", ErrClientConfig)
 	// ErrDataLost is the ErrQuarantine of a node that is new, has restarted or was flushed.

@@ -20,7 +20,8 @@
 // requests fail at once until a probe reaches the server again (breaker.go, probe.go). A release whose effect
 // is uncertain is repeated in the background (release.go, R5), and at once before Close (flush.go). So is one that a
 // failover may have undone (recentreleases.go). A batch that finds its
-// old connection closed is repeated once on a new one (repeat.go, R6). Node.isPermanent decides whether callers
+// old connection closed is repeated once on a new one (repeat.go, R6). A result without its command's receipt counts as a
+// broken connection (receipts.go, R21). Node.isPermanent decides whether callers
 // give up after an error, and status.go what the user is told. A Node that nobody needs can rest (rest.go).
 //
 // # Which server votes

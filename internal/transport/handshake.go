@@ -115,15 +115,16 @@ func (n *Node) admit(ctx context.Context, conn *identifiedConn) error {
 	var encoder wire.Encoder
 	n.configureEncoder(&encoder, conn)
 	req := n.newAdmit().Request()
-	values, err := servercheck.Query(ctx, conn, encoder.Encode([]*protocol.Request{&req}, true))
-	if err != nil {
-		return servercheck.ExplainWitnessError(err)
+	receipt := newReceipt(n.client)
+	result := runScript(ctx, conn, encoder.Encode([]*protocol.Request{&req}, true, receipt), receipt)
+	if result.Err != nil {
+		return servercheck.ExplainWitnessError(result.Err)
 	}
-	if abstention, abstains := wire.ParseAbstention(values[0], n.rules()); abstains {
+	if abstention, abstains := wire.ParseAbstention(result.Value, n.rules()); abstains {
 		return abstention.Err
 	}
-	reply := wire.ParseReply(&req, wire.Result{Value: values[0]}, n.rules())
-	conn.abstention = wire.WhyNodeAbstains(values[0], n.rules())
+	reply := wire.ParseReply(&req, result, n.rules())
+	conn.abstention = wire.WhyNodeAbstains(result.Value, n.rules())
 	status := protocol.EpochStatusOf(&reply)
 	n.epochs.RecordStatus(n.member, status)
 	if !n.everWorked.Load() {

@@ -98,13 +98,14 @@ func (n *Node) trimKeysForHooks(ctx context.Context, commands [][]any) {
 	}
 }
 
-// batchContext returns the context for a batch of these requests. The periodic check avoids the program's hooks, because a
+// batchContext returns the context for a batch of these calls. The periodic check avoids the program's hooks, because a
 // hook for tracing would start a trace for each.
-func (n *Node) batchContext(conn driver.Conn, requests []*protocol.Request) context.Context {
-	servesProgram := func(req *protocol.Request) bool {
-		return req.Op != protocol.OpWatch && req.Op != protocol.OpAdmit && !wire.IsInfo(req.Op)
+func (n *Node) batchContext(conn driver.Conn, calls []sentCall) context.Context {
+	servesProgram := func(sent sentCall) bool {
+		op := sent.req.Op
+		return op != protocol.OpWatch && op != protocol.OpAdmit && !wire.IsInfo(op)
 	}
-	if n.hookEffect.Load() == nil || slices.ContainsFunc(requests, servesProgram) {
+	if n.hookEffect.Load() == nil || slices.ContainsFunc(calls, servesProgram) {
 		return n.patientCtx
 	}
 	if skipper, ok := conn.(driver.HookSkipper); ok && skipper.CanSkipHooks() {

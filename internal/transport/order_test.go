@@ -115,10 +115,10 @@ func TestResultOfTheWrongShapeIsAnErrorForEachRequest(t *testing.T) {
 	t.Parallel()
 	req := protocol.Release{Key: "k", Value: "mine"}.Request()
 	for _, value := range []any{int64(1), []any{int64(1)}, []any{int64(1), int64(1), int64(1)}} {
-		parts := make([]wire.Result, 2)
-		splitResult(req.Op, wire.Result{Value: value}, parts)
+		parts := sentCallsOf(&req, &req)
+		sentCommand{calls: parts}.splitResult(wire.Result{Value: value})
 		for _, part := range parts {
-			reply := wire.ParseReply(&req, part, &protocol.Rules{})
+			reply := wire.ParseReply(&req, part.result, &protocol.Rules{})
 			want(t, fmt.Sprint(value, ": ", reply.Err), strings.Contains(fmt.Sprint(reply.Err), fmt.Sprint("unexpected reply ", value)), true)
 		}
 	}
@@ -143,8 +143,11 @@ func TestWhichAnsweredRequestsFollowOneThatIsSentAgain(t *testing.T) {
 		{"acquireall a,b us", "watch", true},
 		{"release b mine", "acquireall a,b us", true},
 	} {
-		requests := []*protocol.Request{new(s.request(split(c.open))), new(s.request(split(c.answered)))}
-		again := selectForResend(requests, []wire.Result{{Err: errNoScript}, {Value: int64(1)}}, isUnknownScript)
-		want(t, c.open+", "+c.answered, len(again.requests), 1+countIf(c.follows))
+		calls := []sentCall{
+			{req: new(s.request(split(c.open))), result: wire.Result{Err: errNoScript}},
+			{req: new(s.request(split(c.answered))), result: wire.Result{Value: int64(1)}},
+		}
+		again := selectForResend(calls, isUnknownScript)
+		want(t, c.open+", "+c.answered, len(again.calls), 1+countIf(c.follows))
 	}
 }

@@ -31,7 +31,7 @@ func TestWhichCommandsCarryTheirScript(t *testing.T) {
 		p := pipeline{keysOnManyServers: test.keysOnManyServers, loadedScripts: new(loadedScripts)}
 		p.loadedScripts[protocol.OpPass].Store(test.serverHasPass)
 		p.encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
-		p.encode(test.requests, test.how)
+		p.encode(sentCallsOf(test.requests...), test.how)
 		var kinds []string
 		for _, command := range p.commands {
 			kinds = append(kinds, kindOfCommand(command))
@@ -44,12 +44,19 @@ func TestReusedWordsServeTheNextPipeline(t *testing.T) {
 	p := pipeline{reusesWords: true, loadedScripts: new(loadedScripts)}
 	p.encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
 	requests := []*protocol.Request{new(protocol.Release{Key: "k", Value: "v"}.Request())}
-	p.encode(requests, encoding{})
+	p.encode(sentCallsOf(requests...), encoding{})
 	firstWord := &p.commands[0][0]
-	p.splitResults(requests, make([]wire.Result, 1))
+	p.splitResults()
 	want(t, "the word after its pipeline", *firstWord, nil)
-	p.encode(requests, encoding{})
+	p.encode(sentCallsOf(requests...), encoding{})
 	want(t, "the place of the next command", &p.commands[0][0], firstWord)
+}
+
+func sentCallsOf(requests ...*protocol.Request) (calls []sentCall) {
+	for _, req := range requests {
+		calls = append(calls, sentCall{req: req})
+	}
+	return calls
 }
 
 func kindOfCommand(words []any) string {

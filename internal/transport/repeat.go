@@ -2,18 +2,16 @@ package transport
 
 import (
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
 // One pass over a batch is not always enough: the server may lack a script, one key may fail the command that it shares
 // with others, or the connection may break. This file has the further passes, and resend.go chooses their requests.
 
-// resendOpenRequests completes w.results, for a worker that is alone in its window. connErr is the error of the connection
+// resendOpenRequests completes the results in w.sent, for a worker that is alone in its window. connErr is the error of the connection
 // so far, and the result is the final one.
 //
 // Servers and proxies close idle connections, often those of all nodes at once, and only the next batch notices.
@@ -22,7 +20,7 @@ import (
 // that stays silent.
 func (w *worker) resendOpenRequests(connErr error) error {
 	if connErr == nil {
-		connErr = w.sendOtherEncodings(w.requests, w.results)
+		connErr = w.sendOtherEncodings(w.sent)
 	}
 	mayBeDropped := w.node.waitsOutStalls() && isSilence(connErr)
 	isBroken := connErr != errOtherServerReplied && nodeerror.IsBrokenConnection(connErr)
@@ -47,20 +45,23 @@ func (w *worker) resendOpenRequests(connErr error) error {
 
 // sendOtherEncodings sends again, on the same connection, what has failed only because of its encoding. A request may lack
 // a result afterwards although the error is nil; see [wire.HasResult].
-func (w *worker) sendOtherEncodings(requests []*protocol.Request, results []wire.Result) error {
+func (w *worker) sendOtherEncodings(calls []sentCall) error {
 	how := w.pipeline.firstEncoding()
 	for {
 		next := encoding{
-			withSources: how.withSources || slices.ContainsFunc(results, isUnknownScript),
-			unshared:    how.unshared || slices.ContainsFunc(results, isSharedFailure),
+			withSources: how.withSources || anyResult(calls, isUnknownScript),
+			unshared:    how.unshared || anyResult(calls, isSharedFailure),
 		}
 		if next == how || !w.node.restartTimeoutIfCurrent(w.window) {
 			return nil
 		}
 		how = next
-		again := selectForResend(requests, results, needsOtherEncoding)
-		err := w.sendPass(again.requests, again.results, how)
-		again.mergeInto(results)
+		again := selectForResend(calls, needsOtherEncoding)
+		if len(again.calls) == 0 {
+			return nil
+		}
+		err := w.sendPass(again.calls, how)
+		again.mergeResults()
 		if err != nil {
 			return err
 		}
@@ -77,10 +78,12 @@ func (w *worker) markAsRepeated() (active bool) {
 	if !w.isActiveLocked() {
 		return false
 	}
-	for i, c := range w.batch {
-		c.repeated = !wire.HasResult(w.results[i])
+	for i := range w.sent {
+		sent := &w.sent[i]
+		c := sent.call
+		c.repeated = !wire.HasResult(sent.result)
 		n.discountStall(c)
-		w.requests[i] = c.req
+		sent.req = c.req
 		if c.repeated && c.maySetKey() {
 			c.otherRequestMaySetValue = true
 			firstCopy := &call{req: c.req, sent: true, otherRequestMaySetValue: true}
@@ -93,19 +96,20 @@ func (w *worker) markAsRepeated() (active bool) {
 // repeatUnansweredRequests completes a batch whose connection has broken, on a new one (R6). It returns the error of that.
 func (w *worker) repeatUnansweredRequests() error {
 	isOpen := func(result wire.Result) bool { return !wire.HasResult(result) || isUnknownScript(result) }
-	again := selectForResend(w.requests, w.results, isOpen)
-	for i, req := range w.requests {
-		if mayHaveRunUnseen(w.results[i]) && !wire.IsSafeToRepeat(req.Op) {
-			w.results[i] = wire.Result{Err: errNotRepeatable}
+	again := selectForResend(w.sent, isOpen)
+	for i := range w.sent {
+		sent := &w.sent[i]
+		if mayHaveRunUnseen(sent.result) && !wire.IsSafeToRepeat(sent.req.Op) {
+			sent.result = wire.Result{Err: errNotRepeatable}
 		}
 	}
-	if len(again.requests) == 0 {
+	if len(again.calls) == 0 {
 		return nil
 	}
-	err := w.sendPass(again.requests, again.results, w.pipeline.firstEncoding())
+	err := w.sendPass(again.calls, w.pipeline.firstEncoding())
 	if err == nil {
-		err = w.sendOtherEncodings(again.requests, again.results)
+		err = w.sendOtherEncodings(again.calls)
 	}
-	again.mergeInto(w.results)
+	again.mergeResults()
 	return err
 }

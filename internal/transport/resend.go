@@ -37,40 +37,45 @@ func needsOtherEncoding(result wire.Result) bool {
 	return isUnknownScript(result) || isSharedFailure(result)
 }
 
+// anyResult reports whether a condition holds for the result of any of the calls.
+func anyResult(calls []sentCall, condition func(wire.Result) bool) bool {
+	return slices.ContainsFunc(calls, func(sent sentCall) bool { return condition(sent.result) })
+}
+
 // resend is the part of a batch that is sent again.
 type resend struct {
-	// positions has the index of each request in the batch.
-	positions []int
-	requests  []*protocol.Request
-	// results receives the new results.
-	results []wire.Result
+	// calls receive the new results.
+	calls []sentCall
+	// firstResults points to the result so far of each of the calls.
+	firstResults []*wire.Result
 }
 
 // selectForResend returns the requests for whose results isOpen is true, and the later ones about the same keys.
 // The latter keep the order: otherwise a resent acquire could run after its own release. Answered requests about
-// other keys are left alone, because a second run could harm the next holder. A request that may have run and
-// is not safe to repeat is never sent again.
-func selectForResend(requests []*protocol.Request, results []wire.Result, isOpen func(wire.Result) bool) resend {
+// other keys are left alone, because a second run could harm the next holder. A request that is not safe to
+// repeat is never sent again. Not even NOSCRIPT proves that it has not run, since an error has no receipt (R21).
+func selectForResend(calls []sentCall, isOpen func(wire.Result) bool) resend {
 	var again resend
-	for i, req := range requests {
-		mustPrecede := func(earlier *protocol.Request) bool { return mustKeepOrder(earlier, req) }
-		if !isOpen(results[i]) && !slices.ContainsFunc(again.requests, mustPrecede) {
+	for i := range calls {
+		first := &calls[i]
+		req := first.req
+		mustPrecede := func(earlier sentCall) bool { return mustKeepOrder(earlier.req, req) }
+		if !isOpen(first.result) && !slices.ContainsFunc(again.calls, mustPrecede) {
 			continue
 		}
-		if !wire.IsSafeToRepeat(req.Op) && !wasRefusedBeforeRunning(results[i]) {
+		if !wire.IsSafeToRepeat(req.Op) {
 			continue
 		}
-		if req.Op == protocol.OpPass && !wasRefusedBeforeRunning(results[i]) {
+		if req.Op == protocol.OpPass {
 			// The waiter may have had the key and released it already. A second hand-over would give out the same
 			// value twice (R6).
 			release := *req
 			release.Op = protocol.OpRelease
 			req = &release
 		}
-		again.positions = append(again.positions, i)
-		again.requests = append(again.requests, req)
+		again.calls = append(again.calls, sentCall{call: first.call, req: req})
+		again.firstResults = append(again.firstResults, &first.result)
 	}
-	again.results = make([]wire.Result, len(again.requests))
 	return again
 }
 
@@ -106,14 +111,15 @@ func keysOf(req *protocol.Request) []string {
 	return keys
 }
 
-// mergeInto stores the new results among those of the batch, unless they would misreport what a request has done.
-func (r resend) mergeInto(results []wire.Result) {
-	for i, second := range r.results {
-		first := &results[r.positions[i]]
+// mergeResults stores the new results among those of the batch, unless they would misreport what a request has done.
+func (r resend) mergeResults() {
+	for i, sent := range r.calls {
+		first := r.firstResults[i]
+		second := sent.result
 		switch {
-		case wire.IsUnrepeatable(r.requests[i].Op, *first) && wire.HasResult(second):
+		case wire.IsUnrepeatable(sent.req.Op, *first) && wire.HasResult(second):
 			// The first result reports the change, which the second run has found already made.
-		case mayHaveRunUnseen(*first) && wire.MayFollowOwnChange(r.requests[i], second):
+		case mayHaveRunUnseen(*first) && wire.MayFollowOwnChange(sent.req, second):
 			*first = wire.Result{Err: errInconclusive}
 		default:
 			*first = second

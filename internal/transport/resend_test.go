@@ -31,11 +31,11 @@ func TestRepeatedExtendMany(t *testing.T) {
 		"a repair whose reply was lost":  {repair: true, first: lost, want: wire.Result{Err: errInconclusive}},
 		"a repair that was answered":     {repair: true, first: restored, want: restored},
 	} {
-		results := []wire.Result{c.first}
-		again := resend{positions: []int{0}, requests: []*protocol.Request{extendMany(c.repair, "a", "b")}, results: []wire.Result{found}}
-		again.mergeInto(results)
-		if fmt.Sprint(results[0]) != fmt.Sprint(c.want) {
-			t.Errorf("%s: got %v, want %v", name, results[0], c.want)
+		result := c.first
+		second := sentCall{req: extendMany(c.repair, "a", "b"), result: found}
+		resend{calls: []sentCall{second}, firstResults: []*wire.Result{&result}}.mergeResults()
+		if fmt.Sprint(result) != fmt.Sprint(c.want) {
+			t.Errorf("%s: got %v, want %v", name, result, c.want)
 		}
 	}
 }
@@ -43,10 +43,9 @@ func TestRepeatedExtendMany(t *testing.T) {
 // A repair that is sent again would otherwise undo the release of its lock.
 func TestReleasesFollowAResentExtendMany(t *testing.T) {
 	release := func(key string) *protocol.Request { return new(protocol.Release{Key: key, Value: "v"}.Request()) }
-	requests := []*protocol.Request{extendMany(true, "a", "b"), release("other"), release("b")}
-	results := []wire.Result{{}, {Value: int64(1)}, {Value: int64(0)}}
-	again := selectForResend(requests, results, func(result wire.Result) bool { return !wire.HasResult(result) })
-	if fmt.Sprint(again.positions) != "[0 2]" {
-		t.Errorf("the requests %v are sent again, want [0 2]", again.positions)
-	}
+	calls := sentCallsOf(extendMany(true, "a", "b"), release("other"), release("b"))
+	calls[1].result.Value = int64(1)
+	calls[2].result.Value = int64(0)
+	again := selectForResend(calls, func(result wire.Result) bool { return !wire.HasResult(result) })
+	want(t, "what is sent again", fmt.Sprint(again.calls), fmt.Sprint(sentCallsOf(calls[0].req, calls[2].req)))
 }

@@ -165,13 +165,14 @@ func (n *Node) sendRollCall(ctx context.Context, conn driver.Conn, req wire.Roll
 	rules := *n.rules()
 	rules.Lag = n.FailoverLag()
 	rules.Witness = n.usesWitness.Load()
-	command := req.Command(&rules)
+	receipt := newReceipt(n.client)
+	command := req.Command(&rules, receipt)
 	wire.TrimKeys(command, n.space().HookPrefix) // This connection is no identifiedConn, which would do that.
-	values, err := servercheck.Query(ctx, conn, command)
-	if err != nil {
-		return wire.RollCallReply{}, err
+	result := runScript(ctx, conn, command, receipt)
+	if result.Err != nil {
+		return wire.RollCallReply{}, result.Err
 	}
-	reply := wire.ParseRollCallReply(values[0])
+	reply := wire.ParseRollCallReply(result.Value)
 
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -46,7 +46,7 @@ func TestQuarantineOfAHashSlotIsFollowedToItsEnd(t *testing.T) {
 			rules := f.options.Rules
 			rules.Lag = clusterLag
 			report := wire.RollCall{Step: wire.RollCallEnd, Server: owner, Quarantine: "quarantine 1", LatestClock: f.began}
-			want(f.t, "the report", fmt.Sprint(ends[0].words[2:]), fmt.Sprint(report.Command(&rules)[2:]))
+			want(f.t, "the report", fmt.Sprint(ends[0].words[2:]), fmt.Sprint(report.Command(&rules, wire.NoReceipt)[2:]))
 			f.do("check -> none")
 			want(f.t, "the known owner in the end", f.take("look")[0].words[6], owner)
 		})

@@ -8,15 +8,13 @@ import (
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
-// sendFirstPass connects if necessary, sends the batch as one pipeline, and stores the results in w.results. It returns the
+// sendFirstPass connects if necessary, sends the batch as one pipeline, and stores the results in w.sent. It returns the
 // error of the connection.
 func (w *worker) sendFirstPass() error {
-	w.requests = w.requests[:0]
-	w.results = w.results[:0]
+	w.sent = w.sent[:0]
 	w.connIsOld = w.conn != nil
 	if len(w.batch) == 0 {
 		return nil
@@ -33,10 +31,9 @@ func (w *worker) sendFirstPass() error {
 		}
 	}
 	for _, c := range w.batch {
-		w.requests = append(w.requests, c.req)
+		w.sent = append(w.sent, sentCall{call: c, req: c.req})
 	}
-	w.results = append(w.results, make([]wire.Result, len(w.batch))...)
-	return w.sendPass(w.requests, w.results, w.pipeline.firstEncoding())
+	return w.sendPass(w.sent, w.pipeline.firstEncoding())
 }
 
 // completeBatch does all that follows the first pass, which has returned connErr. It waits for the earlier batches, sends
@@ -57,7 +54,7 @@ func (w *worker) completeBatch(connErr error) {
 
 // hasOpenRequests reports whether a batch was sent, but its first pass has not given each request its result.
 func (w *worker) hasOpenRequests(connErr error) bool {
-	return len(w.results) > 0 && (connErr != nil || slices.ContainsFunc(w.results, needsOtherEncoding))
+	return len(w.sent) > 0 && (connErr != nil || anyResult(w.sent, needsOtherEncoding))
 }
 
 // dropUnsendableCalls removes what must not be sent from the batch, which from then on may reach the server. A forced unlock
@@ -145,19 +142,22 @@ func (n *Node) configureEncoder(encoder *wire.Encoder, conn *identifiedConn) {
 	encoder.Configure(rules, n.MaxTTL(), n.evictionState.Load().(wire.EvictionState))
 }
 
-// sendPass sends requests as one pipeline, and stores one result for each. It returns the error of the connection.
+// sendPass sends calls as one pipeline, and stores one result for each. It returns the error of the connection.
 // Errors of the server are in the results.
-func (w *worker) sendPass(requests []*protocol.Request, results []wire.Result, how encoding) error {
+func (w *worker) sendPass(calls []sentCall, how encoding) error {
 	n := w.node
 	p := &w.pipeline
-	p.encode(requests, how)
+	p.encode(calls, how)
 	began := n.monotonicNow()
-	ctx := driver.WithPassiveDeadline(n.batchContext(w.conn.Conn, requests), began.Add(w.replyTimeout))
+	ctx := driver.WithPassiveDeadline(n.batchContext(w.conn.Conn, calls), began.Add(w.replyTimeout))
 	err := w.conn.exchange(ctx, p.commands, p.commandResults, w.onWritten)
 	w.longestRoundTrip = max(w.longestRoundTrip, time.Since(began))
-	p.splitResults(requests, results)
-	for _, result := range results {
-		if !wire.HasResult(result) && !isSharedFailure(result) {
+	p.splitResults()
+	if anyResult(calls, isStray) {
+		w.discardPass(calls)
+	}
+	for i := range calls {
+		if result := calls[i].result; !wire.HasResult(result) && !isSharedFailure(result) {
 			return cmp.Or(result.Err, err, nodeerror.ErrNoReply)
 		}
 	}

@@ -58,11 +58,16 @@ func (r *statusReporter) recordUp(abstention error) {
 	r.report(abstention)
 }
 
+// recordSessionFault records a fault of which a new connection may be free.
+func (r *statusReporter) recordSessionFault(cause error, now time.Time) {
+	r.sessionFaultAt = now
+	r.recordDown(cause)
+}
+
 // recordReply records the server's reply to a request.
 func (r *statusReporter) recordReply(req *protocol.Request, reply *protocol.Reply, now time.Time) {
 	if nodeerror.IsSessionFault(reply.Err) {
-		r.sessionFaultAt = now
-		r.recordDown(reply.Err)
+		r.recordSessionFault(reply.Err, now)
 		return
 	}
 	if r.isDown() && r.manyServers {

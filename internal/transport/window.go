@@ -201,8 +201,7 @@ func (w *worker) absorbLaterBatches(ownErr error) (active bool, connErr error) {
 			connErr = next.firstPassErr
 		}
 		w.batch = append(w.batch, next.batch...)
-		w.requests = append(w.requests, next.requests...)
-		w.results = append(w.results, next.results...)
+		w.sent = append(w.sent, next.sent...)
 		w.isWritten = w.isWritten && next.isWritten
 		w.newestQueuedAt = latest(w.newestQueuedAt, next.newestQueuedAt)
 		w.longestRoundTrip = max(w.longestRoundTrip, next.longestRoundTrip)

@@ -73,7 +73,7 @@ func TestEachScriptGetsTheCurrentSettingsThatItJudgesBy(t *testing.T) {
 		req := c.typed.Request()
 		command := func(rules protocol.Rules, eviction EvictionState) []any {
 			encoder.Configure(rules, hour, eviction)
-			return encoder.Encode([]*protocol.Request{&req}, false)
+			return encoder.Encode([]*protocol.Request{&req}, false, NoReceipt)
 		}
 		guarded := protocol.Rules{Guard: true}
 		plain := command(guarded, NoEviction)
@@ -105,7 +105,7 @@ func TestTheUsualCommandsAllocateOnlyTheirOwnList(t *testing.T) {
 		allocations := testing.AllocsPerRun(10, func() {
 			encoder.Configure(rules, minute, MayEvict)
 			protocol.EnsurePrepared(&req)
-			encoder.Encode(requests, false)
+			encoder.Encode(requests, false, NoReceipt)
 		})
 		want(t, req.Op.String(), allocations, 1)
 	}
@@ -138,11 +138,11 @@ func TestOtherCommandsAreNotTakenForThoseOfAnOperation(t *testing.T) {
 	_, hashInShop := ScriptWith(protocol.OpRelease, &protocol.Rules{Namespace: "shop:"})
 	_, hashOfFence := ScriptOf(protocol.OpFence)
 	for name, words := range map[string][]any{
-		"another command":        {"fcall", hash, 1, "k", "v", ""},
-		"another script":         {"evalsha", "0", 1, "k", "1", "", "", "3", "", "", "v", "0", "0"},
-		"more values than keys":  {"evalsha", hash, 1, "k", "v", "", "w", ""},
-		"no value":               {"evalsha", hash, 1, "k"},
-		"too few arguments":      {"evalsha", hashOfFence, 1, "k", "v"},
+		"another command":        {"fcall", hash, 1, "k", "v", "", ""},
+		"another script":         {"evalsha", "0", 1, "k", "1", "", "", "3", "", "", "v", "0", "0", ""},
+		"more values than keys":  {"evalsha", hash, 1, "k", "v", "", "w", "", ""},
+		"no value":               {"evalsha", hash, 1, "k", ""},
+		"too few arguments":      {"evalsha", hashOfFence, 1, "k", "v", ""},
 		"no namespace":           {"evalsha", hashInShop, 0},
 		"a hash without keys":    {"evalsha", hash, 0},
 		"a key that is left out": {"eval", source, 1},
@@ -180,7 +180,7 @@ func TestAVoteIsAskedForAsTheGuardOfTheClientWould(t *testing.T) {
 	t.Parallel()
 	for _, witness := range []bool{false, true} {
 		command := AskVote(&protocol.Rules{Guard: true, Witness: witness, N: 3, Namespace: "shop:"}, MayEvict)
-		want(t, "keys and arguments", fmt.Sprintln(command[2:]...), "1 shop:redlock:epoch 3 may shop:\n")
+		want(t, "keys and arguments", fmt.Sprintln(command[2:]...), "1 shop:redlock:epoch 3 may shop: \n")
 		want(t, "it has the witness", strings.Contains(command[1].(string), loadLuaFiles("readonlywitness")), witness)
 	}
 }

@@ -7,6 +7,7 @@
 //
 //   - An [Encoder] writes the EVALSHA command for a request, and [ParseCommand] reads such a command.
 //     Both run the operation's argument function in arguments.go, so they cannot disagree.
+//   - A [Receipt] shows that a result belongs to its command.
 //   - [ParseReply] turns the script's result into a reply.
 //
 // To add an operation, write its typed request in package protocol, and here its script, its

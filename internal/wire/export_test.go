@@ -9,6 +9,8 @@ var (
 	ReleaseFastLua = withoutNamespace(loadLuaFiles("releaseone", "holders", "releasefast"))
 	// FastPathEnd is the code that returns the result of a fast path.
 	FastPathEnd = "if fast_result then\nreturn fast_result\nend\n"
+	// ScriptEnd is the code that follows the body of each script.
+	ScriptEnd = "end\n" + loadLuaFiles("receipt")
 
 	QueueLua     = defaultVariant.prelude("in_cluster") + queueLua
 	KeyNamesLua  = defaultVariant.prelude("in_cluster") + loadLuaFiles("queuekey")

@@ -25,7 +25,7 @@ func extendMany(repair bool, keys []string, ttls ...time.Duration) *protocol.Req
 func encodeWithGuard(req *protocol.Request) []any {
 	var encoder wire.Encoder
 	encoder.Configure(protocol.Rules{N: 1, Guard: true, Fencing: true}, 2*time.Hour, wire.NoEviction)
-	return encoder.Encode([]*protocol.Request{req}, true)
+	return encoder.Encode([]*protocol.Request{req}, true, wire.NoReceipt)
 }
 
 func TestExtendManySendsTTLsOnlyIfTheyDiffer(t *testing.T) {

@@ -187,7 +187,7 @@ func describeReply(req *protocol.Request, result *redis.Cmd) string {
 func (b queueBed) command(req *protocol.Request, rules protocol.Rules, eviction wire.EvictionState, edit func(string) string) []any {
 	var encoder wire.Encoder
 	encoder.Configure(rules, 2*time.Hour, eviction)
-	command := encoder.Encode([]*protocol.Request{req}, true)
+	command := encoder.Encode([]*protocol.Request{req}, true, wire.NoReceipt)
 	command[0] = "evalsha"
 	command[1] = b.client.ScriptLoad(b.Context(), edit(command[1].(string))).Val()
 	return command
@@ -199,7 +199,7 @@ func unchanged(source string) string       { return source }
 func withoutFastPath(source string) string { return fastPathCall.ReplaceAllString(source, "= nil") }
 
 func onlyFastPath(source string) string {
-	return source[:strings.LastIndex(source, wire.FastPathEnd)] + wire.FastPathEnd
+	return source[:strings.LastIndex(source, wire.FastPathEnd)] + wire.FastPathEnd + wire.ScriptEnd
 }
 
 var usualRules = protocol.Rules{N: 1, Guard: true, Fencing: true}

@@ -55,7 +55,7 @@ func (w *watcher) admit(admit protocol.Admit) protocol.EpochStatus {
 	req := admit.Request()
 	var encoder wire.Encoder
 	encoder.Configure(w.rules, groupTTL, wire.NoEviction)
-	command := encoder.Encode([]*protocol.Request{&req}, true)
+	command := encoder.Encode([]*protocol.Request{&req}, true, wire.NoReceipt)
 	command[1] = fmt.Sprintf(clockStandIn, w.now.Unix(), w.now.Nanosecond()/1000) + command[1].(string)
 	value, err := w.server.Do(w.t.Context(), command...).Result()
 	reply := wire.ParseReply(&req, wire.Result{Value: value, Err: err}, &w.rules)

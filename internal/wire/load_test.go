@@ -34,7 +34,7 @@ func TestLoadCommandHasTheScriptOfItsRequests(t *testing.T) {
 	var encoder wire.Encoder
 	encoder.Configure(protocol.Rules{Namespace: "shop:"}, time.Minute, wire.NoEviction)
 	load := encoder.EncodeLoad(pass.Op)
-	command := encoder.Encode([]*protocol.Request{pass}, true)
+	command := encoder.Encode([]*protocol.Request{pass}, true, wire.NoReceipt)
 	want(t, "same script", load[1] == command[1], true)
 
 	op, isLoad := wire.ParseLoad(load)

@@ -61,7 +61,7 @@ func TestParseCommand(t *testing.T) {
 			roundTrip(t, rules, requests, false, c.values)
 		}
 	}
-	c, _ := ParseCommand([]any{"evalsha", operations[protocol.OpInspect].script[defaultVariant]().hash, 1, 7, ""})
+	c, _ := ParseCommand([]any{"evalsha", operations[protocol.OpInspect].script[defaultVariant]().hash, 1, 7, "", ""})
 	want(t, "a key that is a number", c.Requests[0].Key, "7")
 	want(t, "a TTL is rounded up, even by a ns", protocol.CeilMillis(time.Minute+1), 60_001)
 	acquire := "evalsha " + operations[protocol.OpAcquire].script[defaultVariant]().hash
@@ -159,7 +159,7 @@ func encode(rules protocol.Rules, requests []protocol.Request, withSource bool) 
 	}
 	var encoder Encoder
 	encoder.Configure(rules, rules.MaxTTL, NoEviction)
-	return encoder.Encode(copies, withSource)
+	return encoder.Encode(copies, withSource, NoReceipt)
 }
 
 func want[T comparable](t *testing.T, what string, got, wanted T) {

@@ -86,5 +86,5 @@ func commandOnEpoch(script scriptVariants, rules *protocol.Rules, arguments ...a
 	if variant.takesNamespace() {
 		command = append(command, space.Prefix())
 	}
-	return command
+	return append(command, NoReceipt.word())
 }

@@ -195,7 +195,7 @@ func (m *master) renew(left time.Duration) error {
 func (m *master) send(req protocol.Request) protocol.Reply {
 	var encoder wire.Encoder
 	encoder.Configure(m.rules, groupTTL, wire.NoEviction)
-	result := m.run(encoder.Encode([]*protocol.Request{&req}, true))
+	result := m.run(encoder.Encode([]*protocol.Request{&req}, true, wire.NoReceipt))
 	if wire.TakesSeveralLocks(req.Op) {
 		result = result.([]any)[0]
 	}

@@ -178,18 +178,6 @@ func TestAHashSlotListsTheKeysOfTheFleet(t *testing.T) {
 	want(t, "long locks", protocol.LongLockPageOf(&page).Locks[0].Key, "k")
 }
 
-func TestTheShortcutForGrantsAgreesWithTheFullParser(t *testing.T) {
-	t.Parallel()
-	for _, op := range []protocol.Op{protocol.OpAcquire, protocol.OpRelease, protocol.OpExtend} {
-		for _, result := range []Result{{Value: int64(0)}, {Value: int64(1)}, {Value: list(5, "x")}, {Value: int64(1), Err: io.EOF}} {
-			reply := ParseReply(&protocol.Request{Op: op}, result, &protocol.Rules{})
-			token, ok := ParsePlainGrant(op, result)
-			want(t, fmt.Sprint(op, result), ok, reply.Vote == quorum.Granted && op != protocol.OpExtend)
-			want(t, "token", token, reply.Token)
-		}
-	}
-}
-
 func TestWhichResultsASecondRunMayFalsify(t *testing.T) {
 	t.Parallel()
 	release := protocol.Request{Op: protocol.OpRelease}

@@ -56,12 +56,13 @@ type RollCall struct {
 }
 
 // Command returns the command for the request.
-func (r RollCall) Command(rules *protocol.Rules) []any {
+func (r RollCall) Command(rules *protocol.Rules, receipt Receipt) []any {
 	space := protocol.NodeSpaceOf(rules)
 	return []any{
 		"eval", rollCallScript[variantFor(rules)]().source, 1, space.Qualify(keyspace.Epoch),
 		string(r.Step), r.Server, r.KnownOwner, protocol.LayoutOf(rules).Code(),
 		rules.Lag.Milliseconds(), rules.MinQuarantine.Milliseconds(), r.Quarantine, r.LatestClock.UnixMilli(), space.Prefix(),
+		receipt.word(),
 	}
 }
 

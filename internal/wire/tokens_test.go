@@ -38,7 +38,7 @@ func TestTokensOfABatchRise(t *testing.T) {
 				acquire := protocol.Acquire{Key: key, Value: writer, TTL: time.Hour, ProposedToken: before - 1 + random.Uint64N(4)}
 				batch = append(batch, new(acquire.Request()))
 			}
-			command := encoder.Encode(batch, true)
+			command := encoder.Encode(batch, true, wire.NoReceipt)
 			for i, token := range eval(command[1:]...).([]any) {
 				stored := eval("return redis.call('ZSCORE', KEYS[1], ARGV[1]) + 0", 1, keyspace.Counters, keyspace.CounterMember(keys[i]))
 				if token.(int64) <= before || token.(int64) > stored.(int64) {

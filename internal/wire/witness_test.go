@@ -48,7 +48,7 @@ func TestEncodingsThatServeAsAWitness(t *testing.T) {
 			want(t, "error of RESETSTAT", client.ConfigResetStat(ctx).Err(), nil)
 			var encoder wire.Encoder
 			encoder.Configure(protocol.Rules{N: 1, Guard: true, Witness: true}, 0, wire.NoEviction)
-			command := encoder.Encode([]*protocol.Request{new(protocol.Watch{}.Request())}, true)
+			command := encoder.Encode([]*protocol.Request{new(protocol.Watch{}.Request())}, true, wire.NoReceipt)
 			standIn := fmt.Sprintf(encodingStandIn, server.afterSet, server.afterIncrBy, server.afterAppend)
 			command[1] = standIn + command[1].(string)
 

@@ -187,7 +187,7 @@ func (t *clusterBed) sendRollCall(master *redlocktest.ClusterServer, req wire.Ro
 	t.Helper()
 	req.Server = master.ID() + "@" + master.Addr()
 	rules := protocol.Rules{N: 3, Guard: true, Lag: lag, MinQuarantine: ttl, HashTag: keyspace.SlotTag(voterSlots[0])}
-	result, err := master.Client().Do(t.ctx(), req.Command(&rules)...).Result()
+	result, err := master.Client().Do(t.ctx(), req.Command(&rules, wire.NoReceipt)...).Result()
 	t.ok(err)
 	return wire.ParseRollCallReply(result)
 }

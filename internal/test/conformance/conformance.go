@@ -35,6 +35,8 @@ type subject struct {
 	slow atomic.Bool
 	// exited drops every write of the client, as if its program had exited.
 	exited atomic.Bool
+	// dials counts the connections of dialChangingReceipts, of which the first faultyDials get wrong receipts.
+	dials, faultyDials atomic.Int32
 }
 
 // Dial makes the connections of the client to be tested.
@@ -45,6 +47,7 @@ type Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 func Test(t *testing.T, plug func(n *redlocktest.Node, o node.Options, dial Dial) *node.Redis) {
 	tests := map[string]func(*subject){
 		"operations": testOperations, "looks": testPolls, "order": testOrder, "silence": testSilentServer, "restarts": testRestarts, "messages": testMessages, "exit": testProgramExit,
+		"receipts": testReceipts,
 	}
 	for kind, opts := range map[string][]redlocktest.Option{"embedded": nil, "processes": {redlocktest.Processes()}} {
 		for what, test := range tests {
@@ -59,6 +62,8 @@ func Test(t *testing.T, plug func(n *redlocktest.Node, o node.Options, dial Dial
 				switch what {
 				case "silence", "restarts":
 					o.Timeout = timeout
+				case "receipts":
+					dial = s.dialChangingReceipts
 				case "exit":
 					dial = s.dialUntilExit
 				}

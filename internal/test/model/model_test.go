@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -63,7 +64,10 @@ func newTwins(t *testing.T, rules node.Rules, asked map[node.Op]int, options ...
 	t.Cleanup(func() { _ = client.Close() })
 	client.AddHook(tw)
 	// The struct hides that the client has a hook, which the periodic check would otherwise avoid.
-	adapter := struct{ node.Client }{goredis.New(client, time.Second, 0)}
+	adapter := struct {
+		node.Client
+		driver.ReceiptCarrier
+	}{Client: goredis.New(client, time.Second, 0)}
 	real := node.NewClient(adapter, node.Options{Timeout: time.Second, Rules: rules})
 	t.Cleanup(func() { real.Close() })
 	return tw, real

@@ -113,10 +113,7 @@ func (s *Server) eval(words []any) node.Result {
 	for i := range c.Requests {
 		answers[i] = s.Answer(&c.Rules, &c.Requests[i])
 	}
-	if wire.TakesSeveralLocks(c.Op) {
-		return node.Result{Value: answers}
-	}
-	return node.Result{Value: answers[0]}
+	return node.Result{Value: WithReceipt(wire.ReceiptOf(words), c, answers)}
 }
 
 // Scripts and commands return these numbers.

@@ -23,4 +23,4 @@ for i, key in ipairs(KEYS) do
     replies[i] = 0
   end
 end
-return replies
+return replies, 'list'

@@ -98,11 +98,17 @@ end
 if #released_keys > 0 then
   redis.call('DEL', unpack(released_keys))
 end
+local shape = 'all granted'
+for i = 1, #replies do
+  if replies[i] ~= 1 then
+    shape = 'list'
+  end
+end
 -- Usually nobody waits and no lock is long, and one command shows both. An error means that the user may
 -- not read these keys.
 local existing = redis.pcall('EXISTS', long_locks_key, unpack(queues))
 if existing == 0 then
-  return replies
+  return replies, shape
 end
 local has_long_locks = redis.pcall('EXISTS', long_locks_key) == 1
 for i, key in ipairs(has_long_locks and KEYS or {}) do
@@ -120,4 +126,4 @@ local may_have_waiters = not (has_long_locks and existing == 1)
 for _, key in ipairs(may_have_waiters and released_keys or {}) do
   queue_functions().wake_waiters(key)
 end
-return replies
+return replies, shape

@@ -4,7 +4,7 @@
 -- It deletes the keys if each holds its value and has no queue, and the node has no long locks. In any
 -- other case it changes nothing.
 
--- release_fast returns the script's result, or nil.
+-- release_fast returns the script's result and its shape (see receipt.lua), or nil.
 local function release_fast()
   local keys = KEYS
   local argv = ARGV
@@ -38,10 +38,13 @@ local function release_fast()
       is_deleted[key] = true
     end
   end
-  return replies
+  return replies, has_duplicates and 'list' or 'all granted'
 end
 
-local fast_result = #KEYS > 1 and release_fast()
+local fast_result, fast_shape
+if #KEYS > 1 then
+  fast_result, fast_shape = release_fast()
+end
 if fast_result then
-  return fast_result
+  return fast_result, fast_shape
 end

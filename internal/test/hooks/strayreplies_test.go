@@ -1,0 +1,244 @@
+package hooks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// resultHook gives each pipeline to a function once it has its results.
+type resultHook struct {
+	hook
+	change func([]redis.Cmder)
+}
+
+func (h resultHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		err := next(ctx, cmds)
+		h.change(cmds)
+		return err
+	}
+}
+
+// onResult calls change for each command of an operation that has a result, one at a time.
+func onResult(clients []redis.UniversalClient, op node.Op, change func(*redis.Cmd)) {
+	var mu sync.Mutex
+	for _, client := range clients {
+		client.AddHook(resultHook{change: func(cmds []redis.Cmder) {
+			mu.Lock()
+			defer mu.Unlock()
+			for _, cmd := range cmds {
+				command, ok := node.ParseCommand(cmd.Args())
+				if ok && command.Op == op && cmd.(*redis.Cmd).Val() != nil {
+					change(cmd.(*redis.Cmd))
+				}
+			}
+		}})
+	}
+}
+
+// replayFirst returns a function that gives the result of the first command to the next count commands.
+func replayFirst(count int) func(*redis.Cmd) {
+	var first *redis.Cmd
+	return func(cmd *redis.Cmd) {
+		if first == nil {
+			first = redis.NewCmdResult(cmd.Val(), nil)
+		} else if count > 0 {
+			count--
+			cmd.SetVal(first.Val())
+		}
+	}
+}
+
+// always is a count for replayFirst that no test reaches.
+const always = 1 << 30
+
+func votingFleet(t *testing.T) *redlocktest.Fleet {
+	fleet := newFleet(t)
+	must(t, fleet.Locker(t).Close())
+	return fleet
+}
+
+func ask(n node.Node, req node.Request) node.Reply {
+	replies := make(chan node.Reply, 1)
+	n.Send(req, func(reply node.Reply) { replies <- reply })
+	return <-replies
+}
+
+func newNode(t *testing.T, client redis.UniversalClient, options node.Options) *node.Redis {
+	options.Timeout = time.Second
+	options.Rules = node.Rules{Guard: true, Fencing: true, N: 3, MaxTTL: 10 * time.Second}
+	n := node.New(client, options)
+	t.Cleanup(n.Close)
+	return n
+}
+
+func wantStray(t *testing.T, what string, err error) {
+	t.Helper()
+	if !errors.Is(err, nodeerror.ErrStrayReply) {
+		t.Errorf("%s: got %v, want a stray reply", what, err)
+	}
+}
+
+func TestReplyToAnEqualEarlierRequestIsNoVote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fleet := votingFleet(t)
+		for _, op := range []node.Op{
+			node.Acquire, node.AcquireAll, node.Extend, node.Resume, node.Fence, node.Release, node.Poll,
+			node.Mark, node.Survey, node.Settle, node.Vouch, protocol.OpReadLongLocks,
+		} {
+			clients := clientsOf(t, fleet)
+			onResult(clients, op, replayFirst(always))
+			n := newNode(t, clients[0], node.Options{})
+			req := node.Request{Op: op, Key: "k", Value: "0", TTL: time.Second, All: []node.Entry{{Key: "k", Value: "0"}}}
+			must(t, ask(n, req).Err)
+			wantStray(t, op.String(), ask(n, req).Err)
+		}
+	})
+}
+
+func TestHandshakeRefusesTheReplyToAnEarlierOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clients := clientsOf(t, votingFleet(t))
+		onResult(clients, protocol.OpAdmit, replayFirst(always))
+		n := newNode(t, clients[0], node.Options{})
+		must(t, n.Check(t.Context()))
+		wantStray(t, "Check", n.Check(t.Context()))
+	})
+}
+
+func TestGrantOfOneNodeCountsForNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fleet := votingFleet(t)
+		for name, clients := range map[string][]redis.UniversalClient{
+			"own connections": clientsOf(t, fleet),
+			"borrowed pools":  wrapped(clientsOf(t, fleet)),
+		} {
+			onResult(clients, node.Acquire, replayFirst(always))
+			_, err := newLocker(t, clients, new(logBuffer).option()).TryLock(t.Context(), name)
+			wantStray(t, name, err)
+			synctest.Wait()
+			_, err = fleet.Locker(t).TryLock(t.Context(), name)
+			must(t, err)
+		}
+	})
+}
+
+func TestOneStrayReplyIsReportedAndCostsNoVote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clients := clientsOf(t, votingFleet(t))
+		onResult(clients, node.Acquire, replayFirst(1))
+		var reports []error
+		n := newNode(t, clients[0], node.Options{Notify: func(_ string, err error) { reports = append(reports, err) }})
+		ask(n, protocol.Acquire{Key: "k", Value: "holder", TTL: time.Second}.Request())
+		reply := ask(n, protocol.Acquire{Key: "k", Value: "rival", TTL: time.Second}.Request())
+		if reply.Vote != quorum.Refused {
+			t.Errorf("got %+v, want a refusal", reply)
+		}
+		if !slices.Equal(reports, []error{nodeerror.ErrStrayReply, nil}) {
+			t.Errorf("the node has reported %v, want the stray reply and its return", reports)
+		}
+	})
+}
+
+func TestResultsSwappedWithinABundleExtendNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fleet := votingFleet(t)
+		clients := clientsOf(t, fleet)
+		onResult(clients, node.Extend, func(cmd *redis.Cmd) { slices.Reverse(cmd.Val().([]any)) })
+		locker := newLocker(t, clients, new(logBuffer).option())
+		var locks []*redlock.Lock
+		for i := range 2 {
+			lock, err := locker.Lock(t.Context(), fmt.Sprint(i), redlock.TTL(time.Second))
+			must(t, err)
+			locks = append(locks, lock)
+		}
+		synctest.Wait()
+		for _, n := range fleet.Nodes() {
+			must(t, n.Client().Set(t.Context(), "0", "rival", 0).Err())
+		}
+		time.Sleep(time.Second)
+		if locks[0].Err() == nil {
+			t.Error("the grant of its neighbour has renewed a lock that a rival has")
+		}
+	})
+}
+
+// A second run of either could harm the next holder.
+func TestStrayNoScriptRepeatsNoForcedUnlockOrHandOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fleet := votingFleet(t)
+		for _, op := range []node.Op{node.Force, node.Pass} {
+			clients := clientsOf(t, fleet)
+			noScript := clients[0].EvalSha(t.Context(), strings.Repeat("0", 40), nil).Err()
+			var runs atomic.Int32
+			onResult(clients, op, func(cmd *redis.Cmd) {
+				runs.Add(1)
+				cmd.SetVal(nil)
+				cmd.SetErr(noScript)
+			})
+			ask(newNode(t, clients[0], node.Options{}), node.Request{Op: op, Key: "k", Value: "v", TTL: time.Second})
+			if runs.Load() != 1 {
+				t.Errorf("%s has run %d times", op, runs.Load())
+			}
+		}
+	})
+}
+
+func TestSwappedSectionsOfInfoHideNoDuplicate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fleet := votingFleet(t)
+		clients := clientsOf(t, fleet)
+		options := fleet.Node(0).Options()
+		options.Addr = "127.0.0.1:1"
+		clients[1] = redis.NewClient(options)
+		defer clients[1].Close()
+		clients[1].AddHook(resultHook{change: func(cmds []redis.Cmder) {
+			first, _ := cmds[0].(*redis.Cmd)
+			if last, ok := cmds[len(cmds)-1].(*redis.Cmd); ok && slices.Contains(last.Args(), "stats") {
+				serverInfo := first.Val()
+				first.SetVal(last.Val())
+				last.SetVal(serverInfo)
+			}
+		}})
+		if _, err := redlock.New(clients); !errors.Is(err, redlock.ErrDuplicateNode) {
+			t.Errorf("got %v, want ErrDuplicateNode", err)
+		}
+	})
+}
+
+func TestHookCanReadResultsWithParseReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clients := clientsOf(t, votingFleet(t))
+		var seen node.Reply
+		onResult(clients, node.Acquire, func(cmd *redis.Cmd) {
+			command, _ := node.ParseCommand(cmd.Args())
+			seen = node.ParseReply(command.Requests[0], node.Result{Value: cmd.Val().([]any)[0]}, command.Rules)
+		})
+		n := newNode(t, clients[0], node.Options{})
+		for _, value := range []string{"holder", "rival"} {
+			token := uint64(time.Now().Add(time.Second).UnixMicro())
+			reply := ask(n, protocol.Acquire{Key: "k", Value: value, TTL: time.Second, ProposedToken: token}.Request())
+			must(t, reply.Err)
+			if fmt.Sprint(seen) != fmt.Sprint(reply) {
+				t.Errorf("the hook has read %+v, want %+v", seen, reply)
+			}
+		}
+	})
+}

@@ -1,0 +1,42 @@
+package model
+
+import (
+	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/node"
+)
+
+// WithReceipt returns the result of a command, given the answer to each of its requests, as receipt.lua does. It may
+// change answers.
+func WithReceipt(receipt wire.Receipt, c node.Command, answers []any) any {
+	isList := wire.TakesSeveralLocks(c.Op)
+	switch {
+	case receipt == wire.NoReceipt:
+	case !isList:
+		return []any{int64(receipt), answers[0]}
+	case areUsualGrants(c, answers):
+		answers[0] = int64(receipt)
+	default:
+		for i, answer := range answers {
+			answers[i] = []any{int64(receipt) - int64(i+1), answer}
+		}
+	}
+	if isList {
+		return answers
+	}
+	return answers[0]
+}
+
+func areUsualGrants(c node.Command, answers []any) bool {
+	for i, answer := range answers {
+		var proposal int64
+		if c.Rules.Fencing {
+			proposal = int64(c.Requests[i].Token)
+		}
+		isProposedToken := c.Op == node.Acquire && answer == proposal
+		isYes := (c.Op == node.Extend || c.Op == node.Release) && answer == resultYes
+		if !isProposedToken && !isYes {
+			return false
+		}
+	}
+	return true
+}
