@@ -24,7 +24,7 @@ updates:
     ignore:
       - dependency-name: github.com/redis/go-redis/v9
   - package-ecosystem: gomod
-    directories: [/bench, /examples, /docker/kubernetes, /docker/test]
+    directories: [/bench, /judge, /examples, /docker/kubernetes, /docker/test]
     schedule: {interval: monthly}
     groups:
       all:

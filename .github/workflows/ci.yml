@@ -109,7 +109,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        module: [., otel, prometheus, gocron, rueidis, valkey, examples, bench, docker/kubernetes, docker/test, internal/test/programs]
+        module: [., otel, prometheus, gocron, rueidis, valkey, examples, bench, judge, docker/kubernetes, docker/test, internal/test/programs]
     runs-on: ubuntu-latest
     timeout-minutes: 15
     steps:

@@ -25,6 +25,7 @@ var mayImport = map[string]string{
 	"docker":      "chaos",
 	"cmd":         "chaos redlock multilock groups node quorum redlocktest internal go-redis",
 	"bench":       "chaos redlock multilock groups node redlocktest internal go-redis",
+	"judge":       "",
 	"examples":    "redlock multilock leader gocron prometheus redlocktest go-redis",
 }
 

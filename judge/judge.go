@@ -1,0 +1,91 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+)
+
+// A verdict is what the judge says of a history. Only accepted passes.
+type verdict string
+
+const (
+	accepted   verdict = "accepted"
+	twoHolders verdict = "rejected, two holders"
+	badTokens  verdict = "rejected, tokens do not rise"
+	undecided  verdict = "undecided"
+)
+
+// judge reads a history, and returns its verdict with the reason. The timeout applies to each search of Porcupine.
+func judge(file io.Reader, timeout time.Duration) (verdict, string) {
+	h, err := readHistory(file)
+	if err != nil {
+		return undecided, err.Error()
+	}
+	// Exclusion is checked by itself first, so that bad tokens are never taken for two holders.
+	if v, reason := h.check(exclusion, twoHolders, timeout); v != accepted {
+		return v, reason
+	}
+	if !h.hasTokens {
+		return accepted, fmt.Sprintf("%d grants keep exclusion; the history claims no tokens", h.grants())
+	}
+	if v, reason := h.check(fencedExclusion, badTokens, timeout); v != accepted {
+		return v, reason
+	}
+	return accepted, fmt.Sprintf("%d grants keep exclusion, and their tokens rise", h.grants())
+}
+
+// check asks Porcupine whether the holds of each name are linearizable under a rule.
+func (h *history) check(mayGrant rule, ifBroken verdict, timeout time.Duration) (v verdict, reason string) {
+	v = accepted
+	for _, name := range slices.Sorted(maps.Keys(h.holdsByName)) {
+		result, info := porcupine.CheckOperationsVerbose(model(mayGrant), operations(h.holdsByName[name]), timeout)
+		switch result {
+		case porcupine.Ok:
+		case porcupine.Illegal:
+			return ifBroken, fmt.Sprintf("%q: %s", name, explain(h.holdsByName[name], info))
+		default: // A later name may still show a violation.
+			v = undecided
+			reason = fmt.Sprintf("%q: Porcupine has not finished in %v", name, timeout)
+		}
+	}
+	return v, reason
+}
+
+func (h *history) grants() (count int) {
+	for _, holds := range h.holdsByName {
+		count += len(holds)
+	}
+	return count
+}
+
+// explain names the earliest grant that is missing from the longest legal order. No verdict depends on it.
+func explain(holds []hold, info porcupine.LinearizationInfo) string {
+	var longest []porcupine.Operation
+	for _, order := range info.PartialLinearizationsOperations()[0] {
+		if len(order) > len(longest) {
+			longest = order
+		}
+	}
+	placed := make(map[hold]bool)
+	for _, op := range longest {
+		if g, isGrant := op.Input.(grant); isGrant {
+			placed[g.hold] = true
+		}
+	}
+	var first *hold
+	for _, h := range holds {
+		if !placed[h] && (first == nil || h.returned < first.returned) {
+			first = &h
+		}
+	}
+	if first == nil {
+		return "there is no legal order"
+	}
+	return fmt.Sprintf("the longest legal order has no place for line %d, granted at %v with token %d",
+		first.line, first.returned, first.token)
+}

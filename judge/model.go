@@ -1,0 +1,111 @@
+package main
+
+import (
+	"time"
+
+	"github.com/anishathalye/porcupine"
+)
+
+// A hold is one grant of one name to one client. All times are on one monotonic clock.
+type hold struct {
+	line   int // This is its line in the history file.
+	shared bool
+	token  uint64
+
+	called   time.Duration // The client asked for the lock.
+	returned time.Duration // The client got the lock, and began to rely on it.
+	ended    time.Duration // The client called Unlock, learnt of a loss or died, or else the lock expired.
+}
+
+// wasReliedOn is false if the lock had already ended when its call returned.
+func (h hold) wasReliedOn() bool { return h.returned < h.ended }
+
+// These are the inputs of the model.
+type (
+	grant struct{ hold }
+	end   struct{ hold }
+)
+
+// operations turns the holds of one name into the operations that Porcupine has to put in order.
+//
+// A grant takes effect at some moment during its call. An unlock or an expiry frees the lock at the moment when its
+// holder stops relying on it. The servers may free it later, but that only delays the next grant.
+func operations(holds []hold) []porcupine.Operation {
+	var ops []porcupine.Operation
+	for _, h := range holds {
+		ops = append(ops, porcupine.Operation{Input: grant{h}, Call: int64(h.called), Return: int64(h.returned)})
+		if h.wasReliedOn() {
+			ops = append(ops, porcupine.Operation{Input: end{h}, Call: int64(h.ended), Return: int64(h.ended)})
+		}
+	}
+	return ops
+}
+
+// A lock is the state of one name. Its zero value is free.
+type lock struct {
+	writers      int
+	readers      int
+	writerToken  uint64 // This is the token of the latest writer.
+	largestToken uint64 // Readers count here too.
+}
+
+// A rule says whether a lock may grant a hold.
+type rule func(lock, hold) bool
+
+// exclusion allows one writer or any number of readers.
+func exclusion(l lock, h hold) bool {
+	switch {
+	case !h.wasReliedOn():
+		return true
+	case h.shared:
+		return l.writers == 0
+	default:
+		return l.writers == 0 && l.readers == 0
+	}
+}
+
+// fencedExclusion also demands a token above those of all earlier holds that conflict with this one.
+func fencedExclusion(l lock, h hold) bool {
+	if h.shared {
+		return exclusion(l, h) && h.token > l.writerToken
+	}
+	return exclusion(l, h) && h.token > l.largestToken
+}
+
+func (l lock) afterGrant(h hold) lock {
+	l.largestToken = max(l.largestToken, h.token)
+	if !h.shared {
+		l.writerToken = h.token
+	}
+	switch {
+	case !h.wasReliedOn(): // It uses up its token, and keeps nobody out.
+	case h.shared:
+		l.readers++
+	default:
+		l.writers++
+	}
+	return l
+}
+
+func (l lock) afterEnd(h hold) lock {
+	if h.shared {
+		l.readers--
+	} else {
+		l.writers--
+	}
+	return l
+}
+
+// model is the sequential specification of a lock that grants by the given rule.
+func model(mayGrant rule) porcupine.Model {
+	return porcupine.Model{
+		Init: func() any { return lock{} },
+		Step: func(state, input, _ any) (bool, any) {
+			l := state.(lock)
+			if g, isGrant := input.(grant); isGrant {
+				return mayGrant(l, g.hold), l.afterGrant(g.hold)
+			}
+			return true, l.afterEnd(input.(end).hold)
+		},
+	}
+}
