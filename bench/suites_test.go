@@ -40,12 +40,23 @@ func requireValgrind(t *testing.T) {
 	}
 }
 
+// shortTrial is the first trial of the scorecard, up to the end of the first quarantine. The whole trial takes 20 s,
+// and the module judge tests empty restarts too.
+func shortTrial() trial {
+	plan := forgetful()
+	plan.Faults = plan.Faults[:2]
+	plan.Duration = 3 * judgedTTL
+	short := trials[0]
+	short.Plan = plan.String()
+	return short
+}
+
 // A suite that is cut short still measures all it promises. Its numbers mean nothing, and on a
 // busy machine some calls fail: that is for the table to tell.
 func TestSuites(t *testing.T) {
 	redlocktest.RequireServer(t)
 	allJudged, allTrials := judged, trials
-	judged, trials = judged[:1], trials[:1] // Each trial takes 20 s.
+	judged, trials = judged[:1], []trial{shortTrial()}
 	t.Cleanup(func() { judged, trials = allJudged, allTrials })
 	for _, c := range []struct {
 		args     string
