@@ -47,13 +47,14 @@ func textbook(fleet *redlocktest.Fleet) subject {
 	})
 }
 
-// sameScripts runs the scripts of this library, with guard and tokens, over bare sockets.
+// sameScripts runs the scripts of this library, with guard and tokens but no receipts, over bare sockets.
 func sameScripts(fleet *redlocktest.Fleet) subject {
 	ours()(fleet).close() // the nodes have to be admitted
 	acquireSource, _ := wire.ScriptOf(node.Acquire)
 	releaseSource, _ := wire.ScriptOf(node.Release)
 	acquire := loadScript(fleet, acquireSource)
 	release := loadScript(fleet, releaseSource)
+	noReceipt := []string{""}
 	return sockets(fleet, func(buf []byte, batch []call) []byte {
 		var keys, args []string
 		n := 0
@@ -65,7 +66,7 @@ func sameScripts(fleet *redlocktest.Fleet) subject {
 			}
 		}
 		if n > 0 {
-			buf = resp(buf, slices.Concat([]string{"EVALSHA", release, strconv.Itoa(n)}, keys, args)...)
+			buf = resp(buf, slices.Concat([]string{"EVALSHA", release, strconv.Itoa(n)}, keys, args, noReceipt)...)
 		}
 		if n == len(batch) {
 			return buf
@@ -75,7 +76,7 @@ func sameScripts(fleet *redlocktest.Fleet) subject {
 		for _, c := range batch[n:] {
 			keys, args = append(keys, c.key), append(args, c.value, keyspace.CounterMember(c.key), now)
 		}
-		return resp(buf, slices.Concat([]string{"EVALSHA", acquire, strconv.Itoa(len(keys) + 2)}, keys, args)...)
+		return resp(buf, slices.Concat([]string{"EVALSHA", acquire, strconv.Itoa(len(keys) + 2)}, keys, args, noReceipt)...)
 	})
 }
 

@@ -65,6 +65,9 @@ func (b borrowed) Closed() bool        { return false } // it does not tell; its
 func (b borrowed) Close()              {}
 func (b borrowed) Connect() node.Conn  { return &borrowedConn{lender: b} }
 
+// CarriesReceipts has the node check that each reply belongs to its request.
+func (borrowed) CarriesReceipts() {}
+
 // borrowedConn is a dedicated connection. It is no node.DuplexConn, because only its socket could show that a pipeline
 // has its place in the library's queue, and that the next one cannot overtake it.
 type borrowedConn struct {

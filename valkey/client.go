@@ -78,6 +78,9 @@ type client struct {
 func (c *client) Target() node.Target { return c.target }
 func (c *client) Closed() bool        { return false } // nobody else has it
 
+// CarriesReceipts has the node check that each reply belongs to its request.
+func (*client) CarriesReceipts() {}
+
 func (c *client) Close() {
 	c.signalClosed()
 	c.discardLateSetup()
