@@ -49,7 +49,7 @@ func assembledScripts() []string {
 	return assembled
 }
 
-// A file with which a script ends belongs in lua. A file whose first words say that it is a fast path, or serves
+// A file with which the body of a script ends belongs in lua. A file whose first words say that it is a fast path, or serves
 // fast paths, belongs in lua/fast. Every other file that a script includes belongs in lua/lib.
 func TestLuaFilesAreInTheirFolders(t *testing.T) {
 	t.Parallel()
@@ -58,7 +58,7 @@ func TestLuaFilesAreInTheirFolders(t *testing.T) {
 	for _, file := range luaFiles(t) {
 		code := loadLuaFile(file.name)
 		includesFile := func(script string) bool { return strings.Contains(script, code) }
-		endsWithFile := func(script string) bool { return strings.HasSuffix(script, code) }
+		endsWithFile := func(script string) bool { return strings.HasSuffix(strings.TrimSuffix(script, ScriptEnd), code) }
 		folder := libraryFolder
 		switch {
 		case !slices.ContainsFunc(scripts, includesFile):
