@@ -34,7 +34,7 @@ var windowControls = []Control{
 		Search: sim,
 		Edits: []Edit{
 			replace("internal/transport/roundtrip.go", "if w.hasOpenRequests(connErr) {",
-				"if connErr == nil && w.hasOpenRequests(nil) { connErr = w.sendOtherEncodings(w.requests, w.results) }; "+
+				"if connErr == nil && w.hasOpenRequests(nil) { connErr = w.sendOtherEncodings(w.sent) }; "+
 					"if w.hasOpenRequests(connErr) {"),
 		},
 	},
