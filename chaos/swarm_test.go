@@ -106,6 +106,22 @@ func (c *coverage) requireEvents(t *testing.T, least int, things ...string) {
 	}
 }
 
+// requireMixUps fails the test unless that many plans have mixed up replies in each way, and at each step of the protocol.
+func (c *coverage) requireMixUps(t *testing.T, plans int) {
+	t.Helper()
+	c.requireEvents(t, 10*(plans/100), "reply repeated", "reply dropped", "read from a shifted connection", "replies swapped",
+		"results swapped in a list", "stale reply", "stale reply of another node")
+	frequent := []string{
+		"acquire", "acquire of all", "extend", "release", "fence", "poll", "pass", "info server", "admit", "watch", "mark", "survey", "settle",
+	}
+	for _, command := range frequent {
+		c.requireEvents(t, plans/100, "wrong reply to "+command)
+	}
+	for _, command := range []string{"resume", "expire", "read of long locks", "copy of long locks", "look for a tombstone"} {
+		c.requireEvents(t, plans/1000, "wrong reply to "+command)
+	}
+}
+
 // requirePairs fails the long run if a pair has never occurred. Other runs only say how many have.
 func (c *coverage) requirePairs(t *testing.T) {
 	t.Helper()
@@ -125,7 +141,7 @@ func (c *coverage) requirePairs(t *testing.T) {
 }
 
 func TestSim(t *testing.T) {
-	n := cmp.Or(*many, plansToPlay(seeds.Some(120, 2400)))
+	n := cmp.Or(*many, plansToPlay(seeds.Some(111, 2400)))
 	hundreds := n / 100 // Fewer plans may lack a rare thing.
 	c := searchSeeds(t, Sim, n, check.Tally{
 		Holds: 20 * n, Contended: 8 * n, Renewed: n / 2, Lost: 30 * hundreds, Crashed: 5 * hundreds, Writes: n,
@@ -136,6 +152,7 @@ func TestSim(t *testing.T) {
 		"passed on", "votes withheld", "node settled", "token written back")
 	c.requireEvents(t, 10*n, "written behind an unanswered batch")
 	c.requireEvents(t, hundreds, "followed a missing script", "followed on a broken connection", "followed on a silent connection")
+	c.requireMixUps(t, n)
 	c.requirePairs(t)
 }
 

@@ -69,6 +69,10 @@ const CloseClient Kind = "close-client"
 // It is done on the tier stack only.
 const Evict Kind = "evict"
 
+// MixUp gives some commands to a node the replies to other commands, as a faulty proxy, hook or client library would.
+// Replies are repeated, dropped, swapped, or replaced by earlier ones. It is done on the tier sim only.
+const MixUp Kind = "mix-up"
+
 // These are the faults of hosted Redis endpoints.
 const (
 	// Close closes the connections of all clients in an orderly way, as a server or a proxy does. With a Point, it does
@@ -157,6 +161,7 @@ var traits = map[Kind]trait{
 	SetMaxTTL:   {client: true, allClients: true, instant: true, takesBy: true, simulatedOnly: true},
 	CloseClient: {client: true, instant: true, simulatedOnly: true},
 	Evict:       {instant: true, forgets: true, simulatedOnly: true},
+	MixUp:       {network: true, silent: true, simulatedOnly: true},
 
 	Close:            {hosted: true, network: true, instant: true},
 	EndpointFailover: {hosted: true, takesBy: true, silent: true, forgets: true},

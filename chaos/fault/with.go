@@ -56,7 +56,7 @@ func DrawWork(seed uint64) string {
 }
 
 // Whole returns all kinds of faults except those given. It also omits HostedKinds, the faults of a cluster, Part,
-// PartIn, PartOut, Restore, SetMaxTTL, CloseClient and Evict.
+// PartIn, PartOut, Restore, SetMaxTTL, CloseClient, Evict and MixUp.
 func Whole(but ...Kind) []Kind {
 	return slices.DeleteFunc(Kinds(), func(k Kind) bool {
 		return traits[k].partition || traits[k].simulatedOnly || k.Hosted() || k.OfCluster() || slices.Contains(but, k)

@@ -47,7 +47,7 @@ func (n *Nodes) Can(kind fault.Kind, atPoint bool) bool {
 		return able.Empty && able.Network
 	case kind == fault.Failover, kind == fault.Restore: // These nodes have no Sentinel, and keep no backups.
 		return false
-	case kind.OfCluster(), kind == fault.Evict:
+	case kind.OfCluster(), kind == fault.Evict, kind == fault.MixUp:
 		return false
 	}
 	return true
@@ -55,7 +55,8 @@ func (n *Nodes) Can(kind fault.Kind, atPoint bool) bool {
 
 // Begin injects a fault into a node, counted from 1.
 func (n *Nodes) Begin(ctx context.Context, f fault.Fault, number int) error {
-	if f.Kind.OfClient() || f.Kind.OfCluster() || f.Kind == fault.Failover || f.Kind == fault.Restore || f.Kind == fault.Evict {
+	needsSimulation := f.Kind == fault.Failover || f.Kind == fault.Restore || f.Kind == fault.Evict || f.Kind == fault.MixUp
+	if f.Kind.OfClient() || f.Kind.OfCluster() || needsSimulation {
 		return fmt.Errorf("%s is not for these nodes", f.Kind)
 	}
 	switch node := n.Fleet.Node(number - 1); f.Kind {

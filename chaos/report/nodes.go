@@ -16,7 +16,7 @@ import (
 var faultClasses = map[fault.Kind]string{
 	fault.KillEmpty: "down", fault.KillKeep: "down", fault.PowerLoss: "down", fault.Restore: "down",
 	fault.Pause: "paused", fault.StopClient: "paused", fault.Sleep: "paused", fault.KillClient: "down", fault.CloseClient: "down",
-	fault.Cut: "cut", fault.CutIn: "cut", fault.CutOut: "cut", fault.Reset: "cut",
+	fault.Cut: "cut", fault.CutIn: "cut", fault.CutOut: "cut", fault.Reset: "cut", fault.MixUp: "cut",
 	fault.Part: "cut", fault.PartIn: "cut", fault.PartOut: "cut",
 	fault.Slow: "slow", fault.Flush: "wiped", fault.ScriptFlush: "wiped", fault.Failover: "wiped", fault.Jump: "clock",
 	fault.Backup: "other", fault.SetMaxTTL: "other", fault.Evict: "wiped",

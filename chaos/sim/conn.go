@@ -41,6 +41,8 @@ type conn struct {
 	unexecuted []*batch
 	// unanswered has the written batches for which the client still waits, the oldest first.
 	unanswered []*batch
+	// unread has the surplus replies of a shifted connection, which the next batch takes for its own.
+	unread []*trackedReply
 	// failure is the first error with which a batch has ended. All later batches end with it too.
 	failure error
 }
@@ -172,6 +174,9 @@ func (b *batch) end(o outcome) {
 		return
 	}
 	c := b.conn
+	if b.network.pastReplies != nil && len(o.answers) > 0 {
+		o = b.mixUp(o.answers)
+	}
 	b.finish(o)
 	if !b.isWritten || len(c.unanswered) == 0 {
 		return

@@ -94,6 +94,26 @@ func (d *draft) drawBackground() {
 	}
 }
 
+// drawMixUp may add a MixUp, mostly of a majority. It spares the plans that hold the library to tight bounds, which it
+// would excuse: those without faults, with only routine ones, or with a rest.
+func (d *draft) drawMixUp() {
+	if d.Tier != "sim" || len(d.Faults) == 0 || d.ClaimsRoutine() || d.Rest > 0 || !d.OneIn(4) {
+		return
+	}
+	if d.Leases && fault.Has(d.Plan, fault.Restore) && !mayUndoReleases(d.Plan) {
+		return // Few plans can show that a backup brings no lease back, and a missed release would excuse that.
+	}
+	f := fault.Fault{At: d.Upto(d.Duration / 2), Kind: fault.MixUp}
+	if other := fault.Pick(d.Dice, d.Faults...); other.Kind.Forgets() {
+		// A catch-up is so brief that a fault at a random time would seldom meet it.
+		f.At = min(other.At+other.For+d.MaxTTL*3/4, d.Duration*3/4)
+	}
+	f.For = min(d.Between(d.TTL/2, 2*d.TTL), d.Duration*9/10-f.At)
+	count := fault.Pick(d.Dice, 1, d.Nodes/2+1, d.Nodes, d.Nodes)
+	f.Nodes = fault.Sorted(d.Order(d.Nodes)[:count])
+	d.addFaults(f)
+}
+
 // drawTTLs varies the times of a plan that has no long locks.
 func (d *draft) drawTTLs() {
 	switch d.IntN(8) {
@@ -125,9 +145,10 @@ func (d *draft) forgetAtRest() {
 	d.add(fault.Pick(d.Dice, fault.Flush, fault.KillEmpty, fault.KillKeep), d.Duration/3+d.TTL, d.TTL/2, d.drawMajority()...)
 }
 
-// independentKinds returns the faults that may come at any time. A new MaxTTL has to suit the TTLs of the plan.
+// independentKinds returns the faults that may come at any time. A new MaxTTL has to suit the TTLs of the plan, and
+// a MixUp is left to drawMixUp.
 func (d *draft) independentKinds() []fault.Kind {
-	return slices.DeleteFunc(Kinds(d.Tier), func(k fault.Kind) bool { return k == fault.SetMaxTTL })
+	return slices.DeleteFunc(Kinds(d.Tier), func(k fault.Kind) bool { return k == fault.SetMaxTTL || k == fault.MixUp })
 }
 
 // someKinds draws two kinds of faults or more.

@@ -40,6 +40,8 @@ type master struct {
 	onResume     []func()
 	cuts         cuts
 	extraLatency time.Duration
+	// mixUpFaults counts the active faults that mix up replies.
+	mixUpFaults int
 	// subscriptions has the subscriber of each channel.
 	subscriptions map[string]*subscription
 	// formerMaster is the master that this one replaced in a failover, or nil.
@@ -148,6 +150,8 @@ func (m *master) beginFault(f fault.Fault) {
 		m.extraLatency += f.By
 	case fault.Cut, fault.CutIn, fault.CutOut:
 		m.cuts.count(f.Kind, 1)
+	case fault.MixUp:
+		m.mixUpFaults++
 	case fault.Reset:
 		m.eachLink((*link).reset)
 	case fault.Flush:
@@ -196,6 +200,8 @@ func (m *master) endFault(f fault.Fault) {
 		m.extraLatency -= f.By
 	case fault.Cut, fault.CutIn, fault.CutOut:
 		m.cuts.count(f.Kind, -1)
+	case fault.MixUp:
+		m.mixUpFaults--
 	case fault.Failover:
 		m.formerMaster.terminate()
 	}

@@ -30,6 +30,8 @@ type network struct {
 	traps        nemesis.Traps
 	// valueIDs maps the random value of each lock to a reproducible number (see identify).
 	valueIDs map[string]uint64
+	// pastReplies has the latest replies that clients were due. It is nil unless the plan has a MixUp.
+	pastReplies map[commandKind][]*trackedReply
 
 	// queue has the pending events in reverse order, so the next event is the last element.
 	queue []*event
@@ -41,6 +43,9 @@ type network struct {
 func newNetwork(w *world) *network {
 	n := &network{world: w, start: time.Now(), valueIDs: make(map[string]uint64)}
 	n.nodeTimeout = stage.NodeTimeout(w.plan.TTL)
+	if fault.Has(w.plan, fault.MixUp) {
+		n.pastReplies = make(map[commandKind][]*trackedReply)
+	}
 	n.timer = time.AfterFunc(math.MaxInt64/4, n.runDueEvents)
 	for i := range w.plan.Nodes {
 		n.masters = append(n.masters, newMaster(n, i))

@@ -9,8 +9,8 @@ import (
 )
 
 // modelOnlyKinds are the faults that cannot be applied to embedded nodes. Those nodes have no clock of their own, no
-// Sentinel, and no disk that could lose writes.
-var modelOnlyKinds = []fault.Kind{fault.Jump, fault.PowerLoss, fault.Failover, fault.Sleep}
+// Sentinel, and no disk that could lose writes. Their connections carry bytes, and cannot tell one reply from the next.
+var modelOnlyKinds = []fault.Kind{fault.Jump, fault.PowerLoss, fault.Failover, fault.Sleep, fault.MixUp}
 
 // Kinds returns the kinds of faults that a tier supports. Only the tier stack has evictions, and the faults of hosted
 // endpoints, which need a real client library.
@@ -73,6 +73,7 @@ func SwarmPlan(tier string, seed uint64) fault.Plan {
 		d.drawCrowd()
 		d.drawFeatures()
 		d.drawBriefFaults()
+		d.drawMixUp()
 		return d.Plan
 	}
 	d.drawWork()
@@ -82,6 +83,7 @@ func SwarmPlan(tier string, seed uint64) fault.Plan {
 		d.drawMaintenance()
 	} else {
 		d.drawEpisodes()
+		d.drawMixUp()
 	}
 	return d.Plan
 }

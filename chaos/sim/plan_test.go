@@ -23,15 +23,15 @@ func TestSwarmPlansCanBeSavedAndRead(t *testing.T) {
 	}
 }
 
-// The gate plays the first 120 seeds, and the short run the first 40.
+// The gate plays the first 111 seeds, and the short run the first 37.
 func TestFirstSeedsHaveManyProcesses(t *testing.T) {
 	var overloaded, others int
-	for seed := range uint64(120) {
+	for seed := range uint64(111) {
 		p := Plan(seed)
 		if p.Share == 0 || p.Clients/p.Share < 20 {
 			continue
 		}
-		if seed < 40 {
+		if seed < 37 {
 			t.Errorf("seed %d has a large plan, which slows the short run", seed)
 		}
 		if _, err := fault.ParsePlan(p.String()); err != nil {

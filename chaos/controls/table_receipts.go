@@ -1,0 +1,16 @@
+package controls
+
+import "github.com/quorumlock/redlock/chaos/check"
+
+// receiptControls break the rule that a reply names its request (R21).
+var receiptControls = []Control{
+	{
+		Name:   "any receipt will do",
+		Breaks: "a reply counts only if it has the receipt of its own command",
+		By:     check.DoubleGrant,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/wire/receipt.go", "return element == int64(r)", "return isReceipt(element)"),
+		},
+	},
+}
