@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"os"
+	"path"
 	"slices"
 	"testing"
 	"time"
@@ -48,11 +49,11 @@ func agreedVerdict(t *testing.T, played chaos.Outcome) verdict {
 	return second
 }
 
-// save keeps the history of a failing test, and returns its path.
+// save writes a history and returns its path. The file stays if the test fails or REDLOCK_CHAOS_DIR is set.
 func save(t *testing.T, played chaos.Outcome) string {
 	dir := chaos.Dir(t)
 	must(t, os.MkdirAll(dir, 0o755))
-	file, err := os.CreateTemp(dir, "judge-*.jsonl")
+	file, err := os.CreateTemp(dir, path.Base(t.Name())+"-*.history")
 	must(t, err)
 	defer file.Close()
 	must(t, suite.WriteAll(file, played.Header, played.Records))

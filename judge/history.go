@@ -89,13 +89,13 @@ func (h *history) readRecord(text []byte, line int) error {
 		return err
 	}
 	switch r.Kind {
-	case "hold": // A set has one such record for each name. A resumed lock has one, which returns with Resume.
+	case "hold": // A set has one such record for each name. A resumed lock has one, whose Return is that of Resume.
 		ended, err := r.endOfHold()
 		if err != nil {
 			return err
 		}
 		return h.addHold(r, line, ended)
-	case "recover": // After the faults the suite takes each name once more, and does not rely on it.
+	case "recover": // After the faults the suite takes each name once more. Only its token can be judged.
 		if r.Outcome != "fail" {
 			return h.addHold(r, line, r.Return)
 		}
@@ -116,7 +116,7 @@ func (r record) endOfHold() (time.Duration, error) {
 	switch {
 	case r.End < r.Return:
 		return 0, errors.New("the hold ends before it begins")
-	case r.How == "released": // The lock has told its holder at this moment that it had not expired.
+	case r.How == "released": // The lock still claimed to be held at End, so the hold counts even beyond Until.
 		return r.End, nil
 	case r.How != "lost" && r.How != "crashed":
 		return 0, fmt.Errorf("the model does not cover a hold that ends as %q", r.How)

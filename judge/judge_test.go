@@ -61,6 +61,8 @@ func TestModel(t *testing.T) {
 		"writer with reader's token":  {fenced(reader(1, 2, 3, 2), reader(4, 5, 6, 1), writer(7, 8, 9, 2)), badTokens},
 		"waiting reader, large token": {fenced(reader(1, 2, 3, 2), writer(0, 5, 6, 1)), badTokens},
 		"waiting reader, small token": {fenced(writer(1, 2, 3, 2), reader(0, 5, 6, 1)), badTokens},
+		"interrupted run":             {fencedHeader + writer(1, 2, 3, 1) + `{"kind":"interrupt"}`, accepted},
+		"tokens fit only in pairs":    {fenced(writer(1, 3, 4, 1), writer(1, 5, 6, 2), writer(1, 2, 2, 3)), badTokens},
 		"byte-order mark":             {"\ufeff" + fenced(writer(1, 2, 3, 1)), accepted},
 	} {
 		if got, reason := judge(strings.NewReader(c.history), patience); got != c.want {

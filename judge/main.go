@@ -1,7 +1,7 @@
 // Judge checks a history of the chaos suite with Porcupine, against the model of a fenced lock that expires in model.go.
 // It imports nothing of this project, so that it shares no bug with the suite's own checkers.
 //
-//	go -C judge run . < history.jsonl
+//	go -C judge run . < HISTORY
 //
 // It exits with 0 if it accepts the history, with 1 if it rejects it, and with 2 if it cannot decide.
 //
@@ -32,7 +32,7 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	flags.SetOutput(stderr)
 	timeout := flags.Duration("timeout", 10*time.Second, "time limit of each search; must be above 0")
 	flags.Usage = func() {
-		fmt.Fprintln(stderr, "usage: judge [-timeout duration] < history.jsonl")
+		fmt.Fprintln(stderr, "usage: judge [-timeout duration] < HISTORY")
 		flags.PrintDefaults()
 	}
 	if err := flags.Parse(args); err != nil {

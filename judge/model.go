@@ -30,6 +30,7 @@ type (
 //
 // A grant takes effect at some moment during its call. An unlock or an expiry frees the lock at the moment when its
 // holder stops relying on it. The servers may free it later, but that only delays the next grant.
+// Porcupine lets operations at the same moment take either order, so a hold may begin just as another ends.
 func operations(holds []hold) []porcupine.Operation {
 	var ops []porcupine.Operation
 	for _, h := range holds {

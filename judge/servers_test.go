@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"flag"
+	"fmt"
 	"os"
 	"slices"
 	"testing"
@@ -45,56 +46,73 @@ fault 400ms +10ms node 1,2 kill-empty
 fault 2800ms +10ms node 2,3 kill-empty
 `
 
-// A player plays a plan with one lock implementation.
-type player func(*testing.T, *redlocktest.Fleet, fault.Plan) chaos.Outcome
-
-func TestEmptyRestartsOfRealServers(t *testing.T) {
-	redlocktest.RequireServer(t)
-	for name, c := range map[string]struct {
-		play player
-		want verdict
-	}{
-		"redlock":                  {playRedlock, accepted},
-		"redlock in all its ways":  {playInAllWays, accepted},
-		"redlock with guard=off":   {playWithoutGuard, twoHolders},
-		"redsync":                  {playRedsync, twoHolders},
-		"redsync without restarts": {playRedsyncWithoutFaults, accepted}, // So neither its adapter nor tokens are to blame.
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			playUntilConclusive(t, c.play, c.want)
-		})
-	}
+// A subject is a lock implementation, with the verdict that its histories must get.
+type subject struct {
+	name string
+	play func(*testing.T, *redlocktest.Fleet, fault.Plan) chaos.Outcome
+	want verdict
+	// If control is set, a run proves nothing until that subject is proven.
+	control  *subject
+	isProven bool
 }
 
-// playUntilConclusive repeats a run that shows nothing, with more time, since on a busy machine a restart may outlast
-// the locks. A disagreement, or the rejection of a lock that should be safe, fails the test at once.
-func playUntilConclusive(t *testing.T, play player, want verdict) {
+// On a busy machine a restart may outlast the locks, and then even a lock without a guard has no two holders. So the
+// plan is repeated more and more slowly, and this library is accepted only at a pace at which guard=off is rejected.
+func TestEmptyRestartsOfRealServers(t *testing.T) {
+	redlocktest.RequireServer(t)
 	plan, err := fault.ParsePlan(emptyRestarts)
 	must(t, err)
+	guardOff := &subject{name: "redlock with guard=off", play: playWithoutGuard, want: twoHolders}
+	pending := []*subject{
+		guardOff,
+		{name: "redlock", play: playRedlock, want: accepted, control: guardOff},
+		{name: "redlock with mixed work", play: playMixedWork, want: accepted, control: guardOff},
+		{name: "redsync", play: playRedsync, want: twoHolders},
+		// This shows that the restarts cause the rejection of redsync, and not its adapter.
+		{name: "redsync without restarts", play: playRedsyncWithoutFaults, want: accepted},
+	}
 	for _, slowdown := range []int{1, 2, 4, 8, 8} {
 		plan.Seed++
-		fleet := redlocktest.New(t, plan.Nodes, redlocktest.Processes())
-		played := play(t, fleet, plan.Slower(slowdown))
-		fleet.Close()
-		must(t, played.Err)
-		holds := suite.Held(played.Records)
-		if len(holds) == 0 {
-			t.Logf("slowdown %d: nobody got a lock", slowdown)
-			continue
-		}
-		got := agreedVerdict(t, played)
-		t.Logf("slowdown %d: %d holds, %d double grants: %s", slowdown, len(holds), len(suite.Crowds(played.Records)), got)
-		switch {
-		case want == accepted && got != accepted:
-			t.Fatalf("both judges say %q: see %s", got, save(t, played))
-		case want == accepted && !hasTestedEnough(t, played):
-			t.Log("the run has tested too little")
-		case got == want:
+		t.Run(fmt.Sprint("slowdown ", slowdown), func(t *testing.T) {
+			for _, s := range pending {
+				t.Run(s.name, func(t *testing.T) {
+					t.Parallel()
+					s.isProven = s.prove(t, plan.Slower(slowdown))
+				})
+			}
+		})
+		pending = slices.DeleteFunc(pending, func(s *subject) bool {
+			return s.isProven && (s.control == nil || s.control.isProven)
+		})
+		if t.Failed() || len(pending) == 0 {
 			return
 		}
 	}
-	t.Fatalf("no run has shown the verdict %q", want)
+	for _, s := range pending {
+		t.Errorf("%s: no run has proven the verdict %q", s.name, s.want)
+	}
+}
+
+// prove plays a plan once, and reports whether the run has shown the wanted verdict. A disagreement, or the rejection
+// of a lock that should be safe, fails the test.
+func (s *subject) prove(t *testing.T, plan fault.Plan) bool {
+	played := s.play(t, redlocktest.New(t, plan.Nodes, redlocktest.Processes()), plan)
+	must(t, played.Err)
+	holds := suite.Held(played.Records)
+	if len(holds) == 0 {
+		t.Log("nobody got a lock")
+		return false
+	}
+	got := agreedVerdict(t, played)
+	t.Logf("%d holds, %d double grants: %s: %s", len(holds), len(suite.Crowds(played.Records)), got, save(t, played))
+	switch {
+	case s.want == accepted && got != accepted:
+		t.Errorf("both judges say %q", got)
+	case s.want == accepted && !hasTestedEnough(t, played):
+		t.Log("the run has tested too little")
+		return false
+	}
+	return got == s.want
 }
 
 // hasTestedEnough reports whether a run has ten holds and, if its plan has restarts, one restart that a hold has
@@ -125,8 +143,8 @@ func playRedlock(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.
 	return chaos.PlayOn(t.Context(), plan, &procs.Nodes{Fleet: fleet}, procs.Admins(fleet), open)
 }
 
-// playInAllWays adds readers, downgrades and resumed locks.
-func playInAllWays(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.Outcome {
+// playMixedWork adds readers, downgrades and resumed locks.
+func playMixedWork(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.Outcome {
 	plan.Work = "any"
 	return playRedlock(t, fleet, plan)
 }
