@@ -43,7 +43,7 @@ func (r Redlock) do(ctx context.Context, name string, how How, opts []redlock.Lo
 		defer cancel()
 		d.result <- run(doCtx, name, func(ctx context.Context, k *redlock.Lock) error {
 			if !stopCancellation() {
-				return ctx.Err()
+				return context.Canceled // The cancellation has begun, but ctx may not show it yet.
 			}
 			acquired <- callbackLock{k, ctx, d.release, d.result}
 			select {
