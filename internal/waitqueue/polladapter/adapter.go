@@ -98,6 +98,7 @@ func (a *adapter) tryPoll(req node.Request, done func(node.Reply)) {
 			return
 		}
 		a.Listener.Send(readRequest(poll), func(read node.Reply) {
+			protocol.ReplaceIfVoteless(&read)
 			switch {
 			case read.Permanent:
 				done(reply)

@@ -79,6 +79,7 @@ func (a *adapter) sendAll(requests []node.Request, done func([]node.Reply)) {
 	outstanding.Store(int64(len(requests)))
 	for i, req := range requests {
 		a.Listener.Send(req, func(reply node.Reply) {
+			protocol.ReplaceIfVoteless(&reply)
 			replies[i] = reply
 			if outstanding.Add(-1) == 0 {
 				done(replies)
