@@ -92,9 +92,13 @@ func (b *batch) track(answers []node.Result) (replies []*trackedReply) {
 	return replies
 }
 
-// remember keeps replies for staleReply.
+// remember keeps replies for staleReply. It leaves out the run_id, because that of another server looks like a wrong
+// list of nodes, which the library rightly refuses.
 func (n *network) remember(replies []*trackedReply) {
 	for _, reply := range replies {
+		if reply.kind == "info server" {
+			continue
+		}
 		past := append(n.pastReplies[reply.kind], reply)
 		n.pastReplies[reply.kind] = past[max(0, len(past)-pastRepliesPerKind):]
 	}

@@ -76,8 +76,5 @@ func Credentials(p fault.Plan, process int) (user, password string) {
 // RefusedForNow says whether a fault of the plan may explain why a new Locker was refused. Its process is then started
 // again after a TTL.
 func RefusedForNow(p fault.Plan, err error) bool {
-	if errors.Is(err, redlock.ErrDuplicateNode) && fault.Has(p, fault.MixUp) {
-		return true // A node has answered with the INFO of another.
-	}
-	return errors.Is(err, redlock.ErrConfig) && fault.Has(p, fault.RejectLogin, fault.EndpointFailover, fault.MixUp)
+	return errors.Is(err, redlock.ErrConfig) && fault.Has(p, fault.RejectLogin, fault.EndpointFailover)
 }

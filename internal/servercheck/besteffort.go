@@ -27,6 +27,10 @@ func DescribeForBestEffort(ctx context.Context, conn driver.Conn, namespace keys
 	if err != nil {
 		return Description{}, err
 	}
+	// A stray reply could hide a proxy or the run_id (R21).
+	if isStrayForProbeWithoutKeys(conn, results[0]) || IsStrayInfo(conn, commands[2], results[2]) {
+		return Description{}, nodeerror.ErrStrayReply
+	}
 	serverInfo := fmt.Sprint(results[2].Value)
 	replicationInfo := fmt.Sprint(results[3].Value)
 	if isSentinel(serverInfo) {

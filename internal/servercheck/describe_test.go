@@ -51,6 +51,8 @@ func nameOf(command []any) string {
 
 func (fakeServer) Close(bool) {}
 
+func (fakeServer) HasReceipts() bool { return true }
+
 func (s fakeServer) Do(_ context.Context, commands [][]any, results []wire.Result) error {
 	for i, command := range commands {
 		results[i] = s[nameOf(command)]
@@ -67,8 +69,8 @@ func masterWith(changes fakeServer) fakeServer {
 		"info stats":         says("evicted_keys:0\r\n"),
 		"commands":           says([]any{}),
 		"commands with INFO": says([]any{}),
-		"0 keys":             says(int64(1)),
-		"2 keys":             says(int64(1)),
+		"0 keys":             says(int64(0)),
+		"2 keys":             says(int64(2)),
 		"publish":            says("number"),
 	}
 	maps.Copy(server, changes)
@@ -86,6 +88,8 @@ type verdict struct {
 func passing(text string) verdict  { return verdict{says: text} }
 func unusable(text string) verdict { return verdict{says: text, isConfig: true} }
 func unsafe(text string) verdict   { return verdict{says: text, isConfig: true, suitsBestEffort: true} }
+
+var stray = passing("another request")
 
 func (v verdict) check(t *testing.T, name string, err error) {
 	t.Helper()
@@ -119,6 +123,9 @@ func TestWhichServersMayHoldGuardedLocks(t *testing.T) {
 		"INFO is renamed":         {fakeServer{"info server": refuses("ERR unknown command 'info'")}, unsafe("command INFO")},
 		"Envoy":                   {fakeServer{"info server": refuses("invalid request")}, unsafe("command INFO")},
 		"SELECT is unknown":       {fakeServer{"info server": refuses("ERR unknown command `select`")}, unusable("command SELECT")},
+		"another section":         {fakeServer{"info server": says("# Memory")}, stray},
+		"a list for INFO":         {fakeServer{"info memory": says([]any{})}, stray},
+		"fixed sections":          {changes: fakeServer{"info memory": says("# Server\n# Stats")}},
 		"no role":                 {fakeServer{"info replication": says("")}, unsafe("no role")},
 		"no ID":                   {fakeServer{"info replication": says("role:master\nmaster_replid:000")}, unsafe("no master_replid")},
 		"two shards":              {fakeServer{"info replication": says("role:master\nmaster_replid:a\nmaster_replid:b")}, unsafe("several servers")},
@@ -181,6 +188,9 @@ func TestWhichServersMayHoldBestEffortLocks(t *testing.T) {
 		want    verdict
 	}{
 		"a Sentinel":       {fakeServer{"info server": says("redis_mode:sentinel")}, unusable("Sentinel")},
+		"another section":  {fakeServer{"info server": says("# Replication")}, stray},
+		"swapped probes":   {fakeServer{"0 keys": says(int64(2)), "2 keys": refuses(needsKey)}, stray},
+		"INFO for a probe": {fakeServer{"0 keys": says("# Server")}, stray},
 		"a lost reply":     {fakeServer{"publish": hangsUp}, passing("EOF")},
 		"a missing reply":  {fakeServer{"publish": {}}, passing("no reply")},
 		"a loading server": {fakeServer{"0 keys": refuses(loading)}, passing(loading)},
@@ -226,7 +236,7 @@ func TestWhatBestEffortLearnsOfAServer(t *testing.T) {
 	}
 }
 
-func setting(value string) wire.Result { return says([]any{"name", value}) }
+func setting(name, value string) wire.Result { return says([]any{name, value}) }
 
 func TestOnlyAnAnswerShowsThatTheClusterNodeTimeoutIsHidden(t *testing.T) {
 	t.Parallel()
@@ -235,8 +245,8 @@ func TestOnlyAnAnswerShowsThatTheClusterNodeTimeoutIsHidden(t *testing.T) {
 		timeout time.Duration
 		want    verdict
 	}{
-		"told":    {setting("1"), time.Millisecond, verdict{}},
-		"zero":    {setting("0"), 0, unsafe("?cluster_node_timeout=")},
+		"told":    {setting("cluster-node-timeout", "1"), time.Millisecond, verdict{}},
+		"zero":    {setting("cluster-node-timeout", "0"), 0, unsafe("?cluster_node_timeout=")},
 		"empty":   {says([]any{}), 0, unsafe("?cluster_node_timeout=")},
 		"denied":  {refuses("NOPERM"), 0, unsafe("?cluster_node_timeout=")},
 		"lost":    {hangsUp, 0, passing("EOF")},
@@ -251,14 +261,16 @@ func TestOnlyAnAnswerShowsThatTheClusterNodeTimeoutIsHidden(t *testing.T) {
 
 func TestFailoverLagNeedsBothSettings(t *testing.T) {
 	t.Parallel()
+	const replicas, maxLag = "min-replicas-to-write", "min-replicas-max-lag"
 	for name, c := range map[string]struct {
 		replicas, maxLag wire.Result
 		lag              time.Duration
 		want             verdict
 	}{
-		"the lowest values": {setting("1"), setting("1"), 3 * time.Second, verdict{}},
-		"no replica":        {setting("0"), setting("1"), 0, unsafe("goes on to grant")},
-		"no bound":          {setting("1"), setting("0"), 0, unsafe("not bounded")},
+		"the lowest values": {setting(replicas, "1"), setting(maxLag, "1"), 3 * time.Second, verdict{}},
+		"no replica":        {setting(replicas, "0"), setting(maxLag, "1"), 0, unsafe("goes on to grant")},
+		"swapped replies":   {setting(maxLag, "10"), setting(replicas, "1"), 0, unsafe("goes on to grant")},
+		"no bound":          {setting(replicas, "1"), setting(maxLag, "0"), 0, unsafe("not bounded")},
 		"denied":            {refuses("NOPERM"), refuses("NOPERM"), 0, passing("+config|get")},
 	} {
 		server := fakeServer{"config get min-replicas-to-write": c.replicas, "config get min-replicas-max-lag": c.maxLag}

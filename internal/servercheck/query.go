@@ -24,6 +24,11 @@ func queryWithOptionalCommands(ctx context.Context, conn driver.Conn, requiredCo
 	values := make([]any, len(commands))
 	err := conn.Do(ctx, commands, results)
 	for i, result := range results {
+		if IsStrayInfo(conn, commands[i], result) {
+			return values, nodeerror.ErrStrayReply
+		}
+	}
+	for i, result := range results {
 		values[i] = result.Value
 		if i >= requiredCount && wire.HasResult(result) {
 			continue

@@ -89,16 +89,14 @@ func Describe(ctx context.Context, conn driver.Conn, rules *protocol.Rules) (Des
 		return Description{}, err
 	}
 	missingCommands, lacksInfo := parseMissingCommands(values[2])
-	// INFO has no receipt (R21), and a field in the wrong reply must not count as one that the server hides.
-	info := fmt.Sprintf("%v\n%v\n%v\n%v\n%v", values...)
 	return Description{
-		RunID:           InfoField(info, "run_id"),
+		RunID:           InfoField(serverInfo, "run_id"),
 		IsMaster:        InfoField(replicationInfo, "role") == "master",
-		InCluster:       isInCluster(info),
+		InCluster:       isInCluster(serverInfo),
 		NeedsWitness:    lacksInfo,
-		EvictionPolicy:  EvictionPolicy(info),
-		EvictedKeys:     InfoField(info, "evicted_keys"),
-		version:         InfoField(info, "redis_version"),
+		EvictionPolicy:  EvictionPolicy(fmt.Sprint(values[3])),
+		EvictedKeys:     InfoField(fmt.Sprint(values[4]), "evicted_keys"),
+		version:         InfoField(serverInfo, "redis_version"),
 		replicationInfo: replicationInfo,
 		missingCommands: missingCommands,
 	}, nil

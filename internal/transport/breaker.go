@@ -35,6 +35,9 @@ const (
 type breaker struct {
 	// failedBatches counts the batches in a row that got no reply.
 	failedBatches int
+	// strayBatches counts the batches that have failed with a stray reply since strayCountBegan.
+	strayBatches    int
+	strayCountBegan time.Time
 	// isOpen is true while requests are kept away from the node.
 	isOpen bool
 	// err is the error for requests while the circuit is open. It is made once, because there may be thousands.
@@ -57,16 +60,31 @@ type breaker struct {
 // cause is permanent or the batch has waited for the whole stall timeout. It returns true if this batch has opened it.
 func (b *breaker) recordFailedBatch(cause error, permanent, outlastedStall bool, now time.Time) (opened bool) {
 	b.failedBatches++
-	if b.isOpen || (b.failedBatches < failedBatchesToOpen && !permanent && !outlastedStall) {
+	keepsStraying := errors.Is(cause, nodeerror.ErrStrayReply) && b.countStrayBatch(now) >= failedBatchesToOpen
+	if b.isOpen || (b.failedBatches < failedBatchesToOpen && !keepsStraying && !permanent && !outlastedStall) {
 		return false
 	}
 	b.isOpen = true
 	b.openedAt = now
 	b.setCause(cause, permanent)
 	b.probeDelay = minProbeDelay
+	if keepsStraying {
+		b.probeDelay = maxProbeDelay // A probe may pass although the fault lasts.
+	}
 	b.lastProbeBegan = now
 	b.lastProbeEnded = now
 	return true
+}
+
+// countStrayBatch counts a batch that has failed with a stray reply, and returns how many have within a second. They need
+// not come in a row: a hook may mix up only acquires, and each of those costs a connection.
+func (b *breaker) countStrayBatch(now time.Time) int {
+	if now.Sub(b.strayCountBegan) > time.Second {
+		b.strayCountBegan = now
+		b.strayBatches = 0
+	}
+	b.strayBatches++
+	return b.strayBatches
 }
 
 // setCause records why the circuit is open.

@@ -50,9 +50,9 @@ func newFakeServer(runID string) *fakeServer {
 	s.answer("admit", votesWithFloor(7))
 	s.answer("watch", votesWithFloor(7))
 	s.answer("cluster nodes", onlyMember)
-	s.answer("config get cluster-node-timeout", setting(2000))
-	s.answer("config get min-replicas-to-write", setting(1))
-	s.answer("config get min-replicas-max-lag", setting(7))
+	s.answer("config get cluster-node-timeout", []any{"cluster-node-timeout", "2000"})
+	s.answer("config get min-replicas-to-write", []any{"min-replicas-to-write", "1"})
+	s.answer("config get min-replicas-max-lag", []any{"min-replicas-max-lag", "7"})
 	s.answer("look", rollCallReply(wire.RollCallVotes))
 	return s
 }
@@ -106,8 +106,6 @@ const (
 	// onlyMember is CLUSTER NODES of a cluster with one server.
 	onlyMember = "me 127.0.0.1:1@2 myself,master - 0 0 1 connected 0-16383"
 )
-
-func setting(value int) []any { return []any{"name", fmt.Sprint(value)} }
 
 func rollCallReply(state wire.RollCallState) []any { return []any{string(state), "quarantine 1", ""} }
 

@@ -18,6 +18,12 @@ func newReceipt(client driver.Client) wire.Receipt {
 	return wire.NoReceipt
 }
 
+// HasReceipts tells package servercheck whether to look for stray replies.
+func (c *identifiedConn) HasReceipts() bool {
+	_, ok := c.node.client.(driver.ReceiptCarrier)
+	return ok
+}
+
 // runScript sends the command of one script outside any batch, and returns its checked result.
 func runScript(ctx context.Context, conn driver.Conn, command []any, receipt wire.Receipt) wire.Result {
 	values, err := servercheck.Query(ctx, conn, command)
@@ -26,15 +32,17 @@ func runScript(ctx context.Context, conn driver.Conn, command []any, receipt wir
 
 func isStray(result wire.Result) bool { return result.Err == nodeerror.ErrStrayReply }
 
-// discardPass ends a pass that had a stray reply as if its connection had broken, and tells the user. The other results
-// go too, because errors and the text of INFO have no receipts.
-func (w *worker) discardPass(pass []sentCall) {
-	for i := range pass {
-		pass[i].result = wire.Result{Err: nodeerror.ErrStrayReply}
+// discardResults ends a pipeline that had a stray reply as if its connection had broken, and tells the user. The other
+// results go too, because errors and the text of INFO have no receipts.
+func (w *worker) discardResults(calls []sentCall) {
+	for i := range calls {
+		calls[i].result = wire.Result{Err: nodeerror.ErrStrayReply}
 	}
 	n := w.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	w.window.discardConn()
-	n.status.recordSessionFault(nodeerror.ErrStrayReply, time.Now())
+	if w.isActiveLocked() {
+		n.status.recordSessionFault(nodeerror.ErrStrayReply, time.Now())
+	}
 }

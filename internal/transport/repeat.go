@@ -99,7 +99,7 @@ func (w *worker) repeatUnansweredRequests() error {
 	again := selectForResend(w.sent, isOpen)
 	for i := range w.sent {
 		sent := &w.sent[i]
-		if mayHaveRunUnseen(sent.result) && !wire.IsSafeToRepeat(sent.req.Op) {
+		if mayHaveRunUnseen(sent.req, sent.result) && !wire.IsSafeToRepeat(sent.req.Op) {
 			sent.result = wire.Result{Err: errNotRepeatable}
 		}
 	}

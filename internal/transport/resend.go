@@ -119,7 +119,7 @@ func (r resend) mergeResults() {
 		switch {
 		case wire.IsUnrepeatable(sent.req.Op, *first) && wire.HasResult(second):
 			// The first result reports the change, which the second run has found already made.
-		case mayHaveRunUnseen(*first) && wire.MayFollowOwnChange(sent.req, second):
+		case mayHaveRunUnseen(sent.req, *first) && wire.MayFollowOwnChange(sent.req, second):
 			*first = wire.Result{Err: errInconclusive}
 		default:
 			*first = second
@@ -129,11 +129,15 @@ func (r resend) mergeResults() {
 
 // mayHaveRunUnseen reports whether a request may have changed something that its result does not show. That is
 // so if its reply was lost, or if its script failed halfway because of another request.
-func mayHaveRunUnseen(result wire.Result) bool {
+// A repair must never count in its own round (R12), so it believes no error, which may be that of another command (R21).
+func mayHaveRunUnseen(req *protocol.Request, result wire.Result) bool {
+	if req.Repair && result.Err != nil {
+		return true
+	}
 	return !wire.HasResult(result) && !wasRefusedBeforeRunning(result)
 }
 
-// wasRefusedBeforeRunning reports whether the server has certainly not begun the script of a request.
+// wasRefusedBeforeRunning reports whether an error says that the server has not begun the script.
 func wasRefusedBeforeRunning(result wire.Result) bool {
 	if failure, isShared := result.Err.(sharedFailure); isShared {
 		return nodeerror.IsRefusalBeforeScript(failure.serverErr)

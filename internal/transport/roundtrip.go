@@ -153,8 +153,8 @@ func (w *worker) sendPass(calls []sentCall, how encoding) error {
 	err := w.conn.exchange(ctx, p.commands, p.commandResults, w.onWritten)
 	w.longestRoundTrip = max(w.longestRoundTrip, time.Since(began))
 	p.splitResults()
-	if anyResult(calls, isStray) {
-		w.discardPass(calls)
+	if err == nodeerror.ErrStrayReply || anyResult(calls, isStray) {
+		w.discardResults(calls)
 	}
 	for i := range calls {
 		if result := calls[i].result; !wire.HasResult(result) && !isSharedFailure(result) {

@@ -21,9 +21,6 @@ import (
 func TestManyBatchesInOrder(t *testing.T) {
 	t.Parallel()
 	s := process(t)
-	// A forced unlock is never sent again, so it would overtake a request whose script the server lacks.
-	s.do("acquire other v -> granted")
-	s.do("inspect k -> refused")
 	for i := range 3*maxBatchSize + 1 {
 		s.do(fmt.Sprint("+ acquire k v", i, " -> granted"))
 		s.do(fmt.Sprint("+ inspect k -> granted holder=v", i))

@@ -79,7 +79,8 @@ func (r Receipt) checkElement(whole Result, index, count int) Result {
 	case r.matches(list[0]):
 		return Result{Value: usualGrant{}}
 	}
-	return (r - Receipt(index+1)).Check(Result{Value: list[index]})
+	receiptOfElement := r - Receipt(index+1)
+	return receiptOfElement.Check(Result{Value: list[index]})
 }
 
 // checkBundle returns the result of an ExtendMany with count entries.

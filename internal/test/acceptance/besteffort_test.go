@@ -32,7 +32,7 @@ func withOneKeyPerScript(t *testing.T, proxy imitation) imitation {
 			client.WriteError("invalid request")
 			return true
 		}
-		if args[1] != "1" && args[0] != "return 1" {
+		if args[1] != "1" && args[0] != "return #KEYS" {
 			t.Errorf("a script has the keys and arguments %q", args[1:])
 		}
 		return false

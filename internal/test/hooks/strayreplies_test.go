@@ -201,25 +201,61 @@ func TestStrayNoScriptRepeatsNoForcedUnlockOrHandOver(t *testing.T) {
 	})
 }
 
-func TestSwappedSectionsOfInfoHideNoDuplicate(t *testing.T) {
+func TestRepairDoesNotVoteAfterAStrayNoScript(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fleet := votingFleet(t)
-		clients := clientsOf(t, fleet)
-		options := fleet.Node(0).Options()
-		options.Addr = "127.0.0.1:1"
-		clients[1] = redis.NewClient(options)
-		defer clients[1].Close()
-		clients[1].AddHook(resultHook{change: func(cmds []redis.Cmder) {
-			first, _ := cmds[0].(*redis.Cmd)
-			if last, ok := cmds[len(cmds)-1].(*redis.Cmd); ok && slices.Contains(last.Args(), "stats") {
-				serverInfo := first.Val()
-				first.SetVal(last.Val())
-				last.SetVal(serverInfo)
+		clients := clientsOf(t, votingFleet(t))
+		noScript := clients[0].EvalSha(t.Context(), strings.Repeat("0", 40), nil).Err()
+		onResult(clients, node.Extend, func(cmd *redis.Cmd) {
+			if cmd.Name() == "evalsha" {
+				cmd.SetVal(nil)
+				cmd.SetErr(noScript)
+			}
+		})
+		n := newNode(t, clients[0], node.Options{})
+		for _, key := range []string{"loads the script", "runs twice"} {
+			reply := ask(n, protocol.Extend{Key: key, Value: "v", TTL: time.Second, Repair: true}.Request())
+			if reply.Vote != quorum.Unknown {
+				t.Errorf("the repair that %s is %v", key, reply.Vote)
+			}
+		}
+	})
+}
+
+func TestLastingMixUpCostsFewConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clients := clientsOf(t, votingFleet(t))
+		onResult(clients, node.Acquire, replayFirst(always))
+		var handshakes atomic.Int32
+		onResult(clients, protocol.OpAdmit, func(*redis.Cmd) { handshakes.Add(1) })
+		n := newNode(t, clients[0], node.Options{})
+		for range 40 {
+			ask(n, protocol.Acquire{Key: "k", Value: "v", TTL: time.Second}.Request())
+			ask(n, protocol.Release{Key: "k", Value: "v"}.Request())
+			time.Sleep(10 * time.Millisecond)
+		}
+		if handshakes.Load() > 6 {
+			t.Errorf("%d handshakes, want two for each of three batches", handshakes.Load())
+		}
+		time.Sleep(time.Second)
+		must(t, ask(n, protocol.Inspect{Key: "k"}.Request()).Err)
+	})
+}
+
+func TestNumberInPlaceOfInfoIsAStrayReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clients := clientsOf(t, votingFleet(t))
+		var isShifted atomic.Bool
+		clients[0].AddHook(resultHook{change: func(cmds []redis.Cmder) {
+			if isShifted.Load() {
+				cmds[0].(*redis.Cmd).SetVal(int64(1))
 			}
 		}})
-		if _, err := redlock.New(clients); !errors.Is(err, redlock.ErrDuplicateNode) {
-			t.Errorf("got %v, want ErrDuplicateNode", err)
-		}
+		n := newNode(t, wrapped(clients)[0], node.Options{})
+		inspect := protocol.Inspect{Key: "k"}.Request()
+		must(t, ask(n, inspect).Err)
+		isShifted.Store(true)
+		wantStray(t, "the request", ask(n, inspect).Err)
+		wantStray(t, "a handshake", n.Check(t.Context()))
 	})
 }
 

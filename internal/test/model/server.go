@@ -84,13 +84,13 @@ func (s *Server) Do(words []any) node.Result {
 func (s *Server) info(section any) string {
 	switch section {
 	case "server":
-		return "run_id:" + s.Run + "\r\n"
+		return "# Server\r\nrun_id:" + s.Run + "\r\n"
 	case "replication":
-		return "role:master\r\nmaster_replid:" + s.Identity + "\r\n"
+		return "# Replication\r\nrole:master\r\nmaster_replid:" + s.Identity + "\r\n"
 	case "stats":
-		return "evicted_keys:0\r\n"
+		return "# Stats\r\nevicted_keys:0\r\n"
 	}
-	return "maxmemory:0\r\nmaxmemory_policy:noeviction\r\n"
+	return "# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n"
 }
 
 func (s *Server) eval(words []any) node.Result {

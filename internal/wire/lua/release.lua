@@ -98,7 +98,7 @@ end
 if #released_keys > 0 then
   redis.call('DEL', unpack(released_keys))
 end
-local shape = 'all granted'
+local shape = 'all usual'
 for i = 1, #replies do
   if replies[i] ~= 1 then
     shape = 'list'

@@ -38,7 +38,7 @@ local function release_fast()
       is_deleted[key] = true
     end
   end
-  return replies, has_duplicates and 'list' or 'all granted'
+  return replies, has_duplicates and 'list' or 'all usual'
 end
 
 local fast_result, fast_shape
