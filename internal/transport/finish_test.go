@@ -45,3 +45,16 @@ func TestFastPathTakesOnlyPlainGrants(t *testing.T) {
 		})
 	}
 }
+
+func TestResultDoesNotReachACallThatHasAnotherRequestByNow(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		reused := &call{req: new(s.request(split("acquire taken mine"))), handler: replyFunc(func(protocol.Reply) {})}
+		earlier := sentCall{call: reused, req: new(s.request(split("acquire free mine"))), result: wire.Result{Value: int64(1)}}
+		w := &worker{node: s.Node, batch: []*call{reused}, sent: []sentCall{earlier}}
+		s.locked(func() {
+			w.finishBatchLocked(nil)
+			want(s.t, "the call is unanswered", reused.handler != nil, true)
+		})
+	})
+}
