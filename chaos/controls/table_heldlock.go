@@ -156,7 +156,7 @@ var heldLockControls = []Control{
 		Breaks: "no other writer can get the lock during a Downgrade",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/claim/bid.go",
+			replace("internal/claim/downgrade.go",
 				"b.Send()\n\twriter.endReleaseDelay()",
 				"writer.endReleaseDelay()\nwriter.Release(nil)\nb.Request.Op = protocol.OpAcquire\nb.Send()"),
 		},

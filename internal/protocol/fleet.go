@@ -77,69 +77,6 @@ func SettleOf(req *Request) Settle {
 	}
 }
 
-// Survey is a request that finds out whether a node is new and empty; see [SurveyReply].
-type Survey struct {
-	// Pattern is the glob pattern of the keys that may be locks.
-	Pattern string
-	// Cursor is empty in the first request. To continue an unfinished Survey, set it to the Cursor of the
-	// last reply.
-	Cursor string
-}
-
-// Request converts the Survey to the generic Request that is sent to a node.
-func (s Survey) Request() Request {
-	return Request{Op: OpSurvey, Other: s.Pattern, Value: s.Cursor}
-}
-
-// SurveyOf reads the parameters of the Survey operation from a generic Request.
-func SurveyOf(req *Request) Survey {
-	return Survey{Pattern: req.Other, Cursor: req.Value}
-}
-
-// Vouch is a request that lets a new node vote at once, without a quarantine. Unless it is forced, a node
-// refuses if it already has an epoch (a membership record).
-type Vouch struct {
-	// Identity is the ID of the node's data, as an earlier Survey reported it. The node refuses if the ID
-	// has changed, as it does in a restart.
-	Identity string
-	// Floor is the number that the node's tokens must stay above.
-	Floor uint64
-	// Deadline is the node's time in µs after which the Vouch is refused. With 0 there is no deadline.
-	Deadline uint64
-	// MaxTTL is the MaxTTL that the node gets. With 0 it gets that of the client's Rules.
-	MaxTTL time.Duration
-	// Force replaces an epoch under which the node does not vote. The node keeps the MaxTTL of that epoch if it is
-	// longer. A node that votes already stays as it is, and agrees.
-	Force bool
-}
-
-// Request converts the Vouch to the generic Request that is sent to a node.
-func (v Vouch) Request() Request {
-	return Request{Op: OpVouch, Other: v.Identity, Token: v.Floor, Value: formatUnlessZero(v.Deadline), TTL: v.MaxTTL, Held: v.Force}
-}
-
-// VouchOf reads the parameters of the Vouch operation from a generic Request.
-func VouchOf(req *Request) Vouch {
-	return Vouch{Identity: req.Other, Floor: req.Token, Deadline: parseDeadline(req.Value), MaxTTL: req.TTL, Force: req.Held}
-}
-
-// SetMaxTTL is a request that changes a node's MaxTTL. The reply has the old MaxTTL. A node without an
-// epoch (a membership record) refuses.
-type SetMaxTTL struct {
-	// MaxTTL is the new MaxTTL.
-	MaxTTL time.Duration
-}
-
-// Request converts the SetMaxTTL to the generic Request that is sent to a node.
-func (s SetMaxTTL) Request() Request {
-	return Request{Op: OpSetMaxTTL, TTL: s.MaxTTL}
-}
-
-// SetMaxTTLOf reads the parameters of the SetMaxTTL operation from a generic Request.
-func SetMaxTTLOf(req *Request) SetMaxTTL {
-	return SetMaxTTL{MaxTTL: req.TTL}
-}
-
 // Watch is a request that checks that a node has lost no data since its epoch (its membership record) was
 // written; see [EpochStatus].
 type Watch struct {

@@ -2,7 +2,7 @@ package protocol
 
 import "time"
 
-// This file has the operations that take, extend, release and read locks.
+// This file has the operations that take, extend and release locks.
 
 // Acquire is a request that sets a free key to a value. The node also grants it if the key holds that
 // value already, so a client can repeat it after a lost reply (R6).
@@ -210,72 +210,4 @@ func ExpireOf(req *Request) Expire {
 		PlaceholderTTL: req.Live,
 		RepeatFor:      req.TTL,
 	}
-}
-
-// MaxListedReaders is how many readers the reply to an Inspect lists at most: those that expire first.
-const MaxListedReaders = 100
-
-// Inspect is a request that reads who holds a key. The vote is Granted if the key exists.
-type Inspect struct {
-	// Key is the key of the lock.
-	Key string
-	// ListsAll has the reply list all readers, or all values of a barrier.
-	ListsAll bool
-}
-
-// Request converts the Inspect to the generic Request that is sent to a node.
-func (i Inspect) Request() Request {
-	return Request{Op: OpInspect, Key: i.Key, Held: i.ListsAll}
-}
-
-// InspectOf reads the parameters of the Inspect operation from a generic Request.
-func InspectOf(req *Request) Inspect {
-	return Inspect{Key: req.Key, ListsAll: req.Held}
-}
-
-// Force is a request that takes a lock away from its holders. The vote is Granted if it has deleted anything.
-// A key whose Redis type is not that of a lock is left alone.
-type Force struct {
-	// Key is the key of the lock.
-	Key string
-	// Values, unless empty, are the only values to delete. A late copy of the request then leaves later holders alone.
-	Values []string
-}
-
-// Request converts the Force to the generic Request that is sent to a node.
-func (f Force) Request() Request {
-	req := Request{Op: OpForce, Key: f.Key}
-	for _, value := range f.Values {
-		req.All = append(req.All, Entry{Key: f.Key, Value: value})
-	}
-	return req
-}
-
-// ForceOf reads the parameters of the Force operation from a generic Request.
-func ForceOf(req *Request) Force {
-	force := Force{Key: req.Key}
-	for _, entry := range req.All {
-		if entry.Key == req.Key {
-			force.Values = append(force.Values, entry.Value)
-		}
-	}
-	return force
-}
-
-// Scan is a request that lists one page of the keys that hold locks; see [ScanReply].
-type Scan struct {
-	// Pattern is the glob pattern that the keys must match.
-	Pattern string
-	// Cursor is empty for the first page, and then the Cursor of the previous reply.
-	Cursor string
-}
-
-// Request converts the Scan to the generic Request that is sent to a node.
-func (s Scan) Request() Request {
-	return Request{Op: OpScan, Other: s.Pattern, Value: s.Cursor}
-}
-
-// ScanOf reads the parameters of the Scan operation from a generic Request.
-func ScanOf(req *Request) Scan {
-	return Scan{Pattern: req.Other, Cursor: req.Value}
 }

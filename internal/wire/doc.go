@@ -6,7 +6,7 @@
 // in operations.go ties an operation to its script:
 //
 //   - An [Encoder] writes the EVALSHA command for a request, and [ParseCommand] reads such a command.
-//     Both run the operation's argument function in arguments.go, so they cannot disagree.
+//     Both run the operation's argument function, so they cannot disagree.
 //   - A [Receipt] shows that a result belongs to its command.
 //   - [ParseReply] turns the script's result into a reply.
 //

@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// This file parses the results of the scripts that a catch-up runs for long locks (R19).
+// This file has the arguments and results of the scripts that a catch-up runs for long locks (R19).
 
 func parseLongLockPage(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var page protocol.LongLockPage
@@ -28,4 +28,38 @@ func parseTombstone(_ *protocol.Request, result any) (reply protocol.Reply, ok b
 	number, ok := result.(int64)
 	tombstone := protocol.Tombstone(number)
 	return tombstone.Reply(), ok && tombstone >= protocol.NoTombstone && tombstone <= protocol.TombstoneOfForce
+}
+
+func readLongLocksArguments(c *argumentCodec, req *protocol.Request) {
+	read := protocol.ReadLongLocksOf(req)
+	c.stringArgument(&read.Cursor)
+	c.layoutArgument()
+	c.evictionStateArgument()
+	if c.decoding {
+		*req = read.Request()
+	}
+}
+
+func copyLongLocksArguments(c *argumentCodec, req *protocol.Request) {
+	copyLocks := protocol.CopyLongLocksOf(req)
+	c.stringArgument(&copyLocks.Copier)
+	c.millisArgument(&copyLocks.Turn)
+	c.uintArgument(&copyLocks.SurveyedAt)
+	c.evictionStateArgument()
+	c.layoutArgument()
+	for i := range copyLocks.Locks {
+		c.stringArgument(&copyLocks.Locks[i].Value)
+		c.millisArgument(&copyLocks.Locks[i].Left)
+	}
+	if c.decoding {
+		*req = copyLocks.Request()
+	}
+}
+
+func findTombstoneArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
+	find := protocol.FindTombstoneOf(req)
+	c.preparedValue(&find.Value)
+	if c.decoding {
+		*req = find.Request()
+	}
 }

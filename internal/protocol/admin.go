@@ -1,0 +1,225 @@
+package protocol
+
+// This file has the requests that examine or administer a fleet, with their replies.
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// MaxListedReaders is how many readers the reply to an Inspect lists at most: those that expire first.
+const MaxListedReaders = 100
+
+// Inspect is a request that reads who holds a key. The vote is Granted if the key exists.
+type Inspect struct {
+	// Key is the key of the lock.
+	Key string
+	// ListsAll has the reply list all readers, or all values of a barrier.
+	ListsAll bool
+}
+
+// Request converts the Inspect to the generic Request that is sent to a node.
+func (i Inspect) Request() Request {
+	return Request{Op: OpInspect, Key: i.Key, Held: i.ListsAll}
+}
+
+// InspectOf reads the parameters of the Inspect operation from a generic Request.
+func InspectOf(req *Request) Inspect {
+	return Inspect{Key: req.Key, ListsAll: req.Held}
+}
+
+// Force is a request that takes a lock away from its holders. The vote is Granted if it has deleted anything.
+// A key whose Redis type is not that of a lock is left alone.
+type Force struct {
+	// Key is the key of the lock.
+	Key string
+	// Values, unless empty, are the only values to delete. A late copy of the request then leaves later holders alone.
+	Values []string
+}
+
+// Request converts the Force to the generic Request that is sent to a node.
+func (f Force) Request() Request {
+	req := Request{Op: OpForce, Key: f.Key}
+	for _, value := range f.Values {
+		req.All = append(req.All, Entry{Key: f.Key, Value: value})
+	}
+	return req
+}
+
+// ForceOf reads the parameters of the Force operation from a generic Request.
+func ForceOf(req *Request) Force {
+	force := Force{Key: req.Key}
+	for _, entry := range req.All {
+		if entry.Key == req.Key {
+			force.Values = append(force.Values, entry.Value)
+		}
+	}
+	return force
+}
+
+// Scan is a request that lists one page of the keys that hold locks; see [ScanReply].
+type Scan struct {
+	// Pattern is the glob pattern that the keys must match.
+	Pattern string
+	// Cursor is empty for the first page, and then the Cursor of the previous reply.
+	Cursor string
+}
+
+// Request converts the Scan to the generic Request that is sent to a node.
+func (s Scan) Request() Request {
+	return Request{Op: OpScan, Other: s.Pattern, Value: s.Cursor}
+}
+
+// ScanOf reads the parameters of the Scan operation from a generic Request.
+func ScanOf(req *Request) Scan {
+	return Scan{Pattern: req.Other, Cursor: req.Value}
+}
+
+// Survey is a request that finds out whether a node is new and empty; see [SurveyReply].
+type Survey struct {
+	// Pattern is the glob pattern of the keys that may be locks.
+	Pattern string
+	// Cursor is empty in the first request. To continue an unfinished Survey, set it to the Cursor of the
+	// last reply.
+	Cursor string
+}
+
+// Request converts the Survey to the generic Request that is sent to a node.
+func (s Survey) Request() Request {
+	return Request{Op: OpSurvey, Other: s.Pattern, Value: s.Cursor}
+}
+
+// SurveyOf reads the parameters of the Survey operation from a generic Request.
+func SurveyOf(req *Request) Survey {
+	return Survey{Pattern: req.Other, Cursor: req.Value}
+}
+
+// Vouch is a request that lets a new node vote at once, without a quarantine. Unless it is forced, a node
+// refuses if it already has an epoch (a membership record).
+type Vouch struct {
+	// Identity is the ID of the node's data, as an earlier Survey reported it. The node refuses if the ID
+	// has changed, as it does in a restart.
+	Identity string
+	// Floor is the number that the node's tokens must stay above.
+	Floor uint64
+	// Deadline is the node's time in µs after which the Vouch is refused. With 0 there is no deadline.
+	Deadline uint64
+	// MaxTTL is the MaxTTL that the node gets. With 0 it gets that of the client's Rules.
+	MaxTTL time.Duration
+	// Force replaces an epoch under which the node does not vote. The node keeps the MaxTTL of that epoch if it is
+	// longer. A node that votes already stays as it is, and agrees.
+	Force bool
+}
+
+// Request converts the Vouch to the generic Request that is sent to a node.
+func (v Vouch) Request() Request {
+	return Request{Op: OpVouch, Other: v.Identity, Token: v.Floor, Value: formatUnlessZero(v.Deadline), TTL: v.MaxTTL, Held: v.Force}
+}
+
+// VouchOf reads the parameters of the Vouch operation from a generic Request.
+func VouchOf(req *Request) Vouch {
+	return Vouch{Identity: req.Other, Floor: req.Token, Deadline: parseDeadline(req.Value), MaxTTL: req.TTL, Force: req.Held}
+}
+
+// SetMaxTTL is a request that changes a node's MaxTTL. The reply has the old MaxTTL. A node without an
+// epoch (a membership record) refuses.
+type SetMaxTTL struct {
+	// MaxTTL is the new MaxTTL.
+	MaxTTL time.Duration
+}
+
+// Request converts the SetMaxTTL to the generic Request that is sent to a node.
+func (s SetMaxTTL) Request() Request {
+	return Request{Op: OpSetMaxTTL, TTL: s.MaxTTL}
+}
+
+// SetMaxTTLOf reads the parameters of the SetMaxTTL operation from a generic Request.
+func SetMaxTTLOf(req *Request) SetMaxTTL {
+	return SetMaxTTL{MaxTTL: req.TTL}
+}
+
+// State is what a Survey finds on a node.
+type State string
+
+const (
+	// StateBlank means that the node has no epoch and no keys that may be locks.
+	StateBlank State = "blank"
+	// StateValid means that the node may vote.
+	StateValid State = "valid"
+	// StateEpoch means that the node has an epoch that is not valid for this client.
+	StateEpoch State = "epoch"
+	// StateKeys means that the node has no epoch, but keys that may be locks.
+	StateKeys State = "keys"
+	// StateEvicted means that the node has no epoch, but may have evicted it together with locks.
+	StateEvicted State = "evicted"
+	// StateReplica means that the node is not a master.
+	StateReplica State = "replica"
+	// StateMore means that more keys remain to be read with the cursor of the reply.
+	StateMore State = "more"
+)
+
+// SurveyReply is what a Survey has found on a node.
+type SurveyReply struct {
+	// State says whether the node is empty, in use, or not yet fully read.
+	State State
+	// Identity identifies the node's data. It changes when the node restarts.
+	Identity string
+	// Now is the node's time in µs.
+	Now uint64
+	// MaxTTL is the node's MaxTTL, or 0 if the node has no epoch (membership record).
+	MaxTTL time.Duration
+	// LongLockTTL is the longest TTL that a long lock on the node may have, or 0 if there can be none.
+	LongLockTTL time.Duration
+	// Cursor is where the next Survey continues, if State is StateMore.
+	Cursor string
+}
+
+// SurveyReplyOf reads the reply to a Survey.
+func SurveyReplyOf(reply *Reply) SurveyReply {
+	return SurveyReply{
+		State:       reply.State,
+		Identity:    reply.Identity,
+		Now:         reply.Now,
+		MaxTTL:      reply.MaxTTL,
+		Cursor:      reply.Key,
+		LongLockTTL: reply.long.orZero().ttl,
+	}
+}
+
+// Reply converts the SurveyReply to the generic Reply that a node returns.
+func (s SurveyReply) Reply() Reply {
+	reply := Reply{Vote: quorum.Granted, State: s.State, Identity: s.Identity, Now: s.Now, MaxTTL: s.MaxTTL, Key: s.Cursor}
+	return withTTLs(reply, 0, s.LongLockTTL)
+}
+
+// ScanReply is one page of the keys that a Scan has found.
+type ScanReply struct {
+	// Keys are the keys on this page that hold locks.
+	Keys []string
+	// More says that another page follows.
+	More bool
+	// Cursor is where the next Scan continues, if More is set.
+	Cursor string
+}
+
+// ScanReplyOf reads the reply to a Scan.
+func ScanReplyOf(reply *Reply) ScanReply {
+	return ScanReply{Keys: reply.Keys, More: reply.State == StateMore, Cursor: reply.Key}
+}
+
+// Reply converts the ScanReply to the generic Reply that a node returns.
+func (s ScanReply) Reply() Reply {
+	reply := Reply{Vote: quorum.Granted, Keys: s.Keys, Key: s.Cursor}
+	if s.More {
+		reply.State = StateMore
+	}
+	return reply
+}
+
+// NextPage returns the request that continues a Survey or a Scan after a reply. more is false if
+// the reply was the last page.
+func NextPage(req Request, reply *Reply) (next Request, more bool) {
+	req.Value = reply.Key
+	return req, reply.State == StateMore
+}
