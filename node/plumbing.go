@@ -50,7 +50,7 @@ func (r *Redis) NewFor() (age time.Duration, isNew bool) { return r.transport().
 //
 // It takes the next step to let a server vote again, which otherwise happens in the background. For an
 // empty server, it starts the quarantine. If a quarantine is over, it calls Options.Behind and returns
-// true. Call Rejoin after Check has run on all nodes of the fleet. It sends nothing if Check found the
+// true. Check must have run on all nodes of the fleet. It sends nothing if Check found the
 // server voting, or did not reach it.
 func (r *Redis) Rejoin(ctx context.Context) (behind bool) { return r.transport().Rejoin(ctx) }
 
@@ -96,5 +96,5 @@ func (r *Redis) ClientClosed() bool { return r.transport().ClientClosed() }
 // cannot connect again, so its connection stays.
 //
 // Rest returns false while a request or a probe is under way, or a release is to be repeated whose key may not have
-// expired. Call it again a second later.
+// expired. The Locker then asks again a second later.
 func (r *Redis) Rest(onWake func()) bool { return r.transport().Rest(onWake) }

@@ -27,9 +27,11 @@ func DescribeForBestEffort(ctx context.Context, conn driver.Conn, namespace keys
 	if err != nil {
 		return Description{}, err
 	}
-	// A stray reply could hide a proxy or the run_id (R21).
-	if isStrayForProbeWithoutKeys(conn, results[0]) || IsStrayInfo(conn, commands[2], results[2]) {
-		return Description{}, nodeerror.ErrStrayReply
+	for i, command := range commands {
+		// Best effort also takes a proxy that answers each INFO with its section "server".
+		if command[1] != "replication" && IsStray(conn, command, results[i]) {
+			return Description{}, nodeerror.ErrStrayReply
+		}
 	}
 	serverInfo := fmt.Sprint(results[2].Value)
 	replicationInfo := fmt.Sprint(results[3].Value)

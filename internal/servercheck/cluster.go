@@ -114,7 +114,7 @@ func ClusterNodeTimeout(ctx context.Context, conn driver.Conn, slot driver.HashS
 	if !nodeerror.ServerReplied(err) || nodeerror.IsSessionFault(err) || nodeerror.IsBusy(err) {
 		return 0, err
 	}
-	millis := parseConfigGetNumber(values[0], "cluster-node-timeout")
+	millis := parseConfigGetNumber(values[0])
 	if millis <= 0 {
 		return 0, nodeerror.UnsafeServer("CONFIG GET does not tell the cluster-node-timeout, on which the quarantine depends",
 			"add it to the URL, as in ?cluster_node_timeout=15s (ClusterOptions.ClusterNodeTimeout); "+

@@ -51,7 +51,7 @@ func nameOf(command []any) string {
 
 func (fakeServer) Close(bool) {}
 
-func (fakeServer) HasReceipts() bool { return true }
+func (fakeServer) ChecksReplies() bool { return true }
 
 func (s fakeServer) Do(_ context.Context, commands [][]any, results []wire.Result) error {
 	for i, command := range commands {
@@ -190,7 +190,7 @@ func TestWhichServersMayHoldBestEffortLocks(t *testing.T) {
 		"a Sentinel":       {fakeServer{"info server": says("redis_mode:sentinel")}, unusable("Sentinel")},
 		"another section":  {fakeServer{"info server": says("# Replication")}, stray},
 		"swapped probes":   {fakeServer{"0 keys": says(int64(2)), "2 keys": refuses(needsKey)}, stray},
-		"INFO for a probe": {fakeServer{"0 keys": says("# Server")}, stray},
+		"INFO for a probe": {fakeServer{"publish": says("# Server\n")}, stray},
 		"a lost reply":     {fakeServer{"publish": hangsUp}, passing("EOF")},
 		"a missing reply":  {fakeServer{"publish": {}}, passing("no reply")},
 		"a loading server": {fakeServer{"0 keys": refuses(loading)}, passing(loading)},
@@ -269,7 +269,7 @@ func TestFailoverLagNeedsBothSettings(t *testing.T) {
 	}{
 		"the lowest values": {setting(replicas, "1"), setting(maxLag, "1"), 3 * time.Second, verdict{}},
 		"no replica":        {setting(replicas, "0"), setting(maxLag, "1"), 0, unsafe("goes on to grant")},
-		"swapped replies":   {setting(maxLag, "10"), setting(replicas, "1"), 0, unsafe("goes on to grant")},
+		"swapped replies":   {setting(maxLag, "10"), setting(replicas, "1"), 0, stray},
 		"no bound":          {setting(replicas, "1"), setting(maxLag, "0"), 0, unsafe("not bounded")},
 		"denied":            {refuses("NOPERM"), refuses("NOPERM"), 0, passing("+config|get")},
 	} {

@@ -27,20 +27,20 @@ func FailoverLag(ctx context.Context, conn driver.Conn) (time.Duration, error) {
 	}
 	const advice = "set min-replicas-to-write to 1 or more and min-replicas-max-lag to a few seconds, " +
 		"on the master and its replicas"
-	if parseConfigGetNumber(values[0], "min-replicas-to-write") < 1 {
+	if parseConfigGetNumber(values[0]) < 1 {
 		return 0, nodeerror.UnsafeServer("behind Sentinel a master that is cut off goes on to grant locks", advice)
 	}
-	maxLagSeconds := parseConfigGetNumber(values[1], "min-replicas-max-lag")
+	maxLagSeconds := parseConfigGetNumber(values[1])
 	if maxLagSeconds < 1 {
 		return 0, nodeerror.UnsafeServer("behind Sentinel the lag of replicas is not bounded", advice)
 	}
 	return time.Duration(maxLagSeconds)*time.Second + failoverLagMargin, nil
 }
 
-// parseConfigGetNumber returns the number in a result of CONFIG GET, or 0 if that is not about this setting.
-func parseConfigGetNumber(result any, name string) int {
+// parseConfigGetNumber returns the number in a result of CONFIG GET, which is a name and a value, or else 0.
+func parseConfigGetNumber(result any) int {
 	nameAndValue, _ := result.([]any)
-	if len(nameAndValue) != 2 || nameAndValue[0] != name {
+	if len(nameAndValue) != 2 {
 		return 0
 	}
 	number, _ := strconv.Atoi(fmt.Sprint(nameAndValue[1]))

@@ -1,6 +1,7 @@
 package servercheck
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -8,35 +9,36 @@ import (
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
-// isChecked reports whether the replies on a connection are checked (R21). Those of a user's own client are not.
-func isChecked(conn driver.Conn) bool {
-	checked, ok := conn.(interface{ HasReceipts() bool })
-	return ok && checked.HasReceipts()
-}
-
-// isStrayForProbeWithoutKeys reports whether the first of the placementProbes has got the result of the second, or text.
-func isStrayForProbeWithoutKeys(conn driver.Conn, result wire.Result) bool {
-	_, isText := result.Value.(string)
-	return isChecked(conn) && (isText || result.Value == int64(2))
+// IsStray reports whether the result of a command without a receipt is plainly that of another (R21). Such a result could
+// make a server look safer than it is. The results of a user's own client are not checked.
+func IsStray(conn driver.Conn, command []any, result wire.Result) bool {
+	checked, ok := conn.(interface{ ChecksReplies() bool })
+	if !ok || !checked.ChecksReplies() || result.Value == nil {
+		return false
+	}
+	text, isText := result.Value.(string)
+	switch command[0] {
+	case "info":
+		return !isText || isOtherSection(text, fmt.Sprint(command[1]))
+	case "config":
+		nameAndValue, _ := result.Value.([]any)
+		return len(nameAndValue) > 0 && nameAndValue[0] != command[2]
+	case "eval":
+		if command[1] == wire.EmptyScript()[1] {
+			return result.Value != int64(len(wire.KeysOf(command)))
+		}
+		return strings.Contains(text, "\n") // Only INFO has several lines.
+	}
+	return false
 }
 
 // sectionsInUse are the sections of INFO for which a Locker asks.
 var sectionsInUse = []string{"server", "replication", "memory", "stats"}
 
-// IsStrayInfo reports whether a command is an INFO, and its result plainly that of another. INFO has no receipt (R21), and
-// a field that is missing would count as one that the server hides. A proxy may still leave out headings, or
-// answer each INFO with the same several sections.
-func IsStrayInfo(conn driver.Conn, command []any, result wire.Result) bool {
-	if command[0] != "info" || result.Value == nil || !isChecked(conn) {
-		return false
-	}
-	text, isText := result.Value.(string)
-	if !isText {
-		return true
-	}
-	text = strings.ToLower(text)
-	hasSection := func(section string) bool { return strings.Contains(text, "# "+section) }
-	wanted, _ := command[1].(string)
-	hasOneSection := !strings.Contains(text, "\n# ")
-	return hasOneSection && !hasSection(wanted) && slices.ContainsFunc(sectionsInUse, hasSection)
+// isOtherSection reports whether info is one section, but not the wanted one. A proxy may leave out the headings, or answer
+// each INFO with the same several sections.
+func isOtherSection(info, wanted string) bool {
+	heading, rest, _ := strings.Cut(info, "\n")
+	section := strings.ToLower(strings.Trim(heading, "# \r"))
+	return section != wanted && slices.Contains(sectionsInUse, section) && !strings.Contains(rest, "# ")
 }

@@ -56,12 +56,13 @@ type breaker struct {
 	urgentUntil    time.Time
 }
 
-// recordFailedBatch counts a batch without a reply. It opens the circuit after a few of them, and at once if the
+// recordFailedBatch counts a batch without a usable reply. It opens the circuit after a few of them, and at once if the
 // cause is permanent or the batch has waited for the whole stall timeout. It returns true if this batch has opened it.
 func (b *breaker) recordFailedBatch(cause error, permanent, outlastedStall bool, now time.Time) (opened bool) {
 	b.failedBatches++
 	keepsStraying := errors.Is(cause, nodeerror.ErrStrayReply) && b.countStrayBatch(now) >= failedBatchesToOpen
-	if b.isOpen || (b.failedBatches < failedBatchesToOpen && !keepsStraying && !permanent && !outlastedStall) {
+	mustOpen := b.failedBatches >= failedBatchesToOpen || keepsStraying || permanent || outlastedStall
+	if b.isOpen || !mustOpen {
 		return false
 	}
 	b.isOpen = true

@@ -18,8 +18,8 @@ func newReceipt(client driver.Client) wire.Receipt {
 	return wire.NoReceipt
 }
 
-// HasReceipts tells package servercheck whether to look for stray replies.
-func (c *identifiedConn) HasReceipts() bool {
+// ChecksReplies tells package servercheck whether to look for stray replies.
+func (c *identifiedConn) ChecksReplies() bool {
 	_, ok := c.node.client.(driver.ReceiptCarrier)
 	return ok
 }

@@ -157,6 +157,19 @@ func TestOneStrayReplyIsReportedAndCostsNoVote(t *testing.T) {
 	})
 }
 
+func TestStrayRenewalsOnEveryNodeLoseNoLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clients := clientsOf(t, votingFleet(t))
+		for i := range clients {
+			onResult(clients[i:i+1], node.Extend, replayFirst(2))
+		}
+		lock, err := newLocker(t, clients, new(logBuffer).option()).Lock(t.Context(), "k", redlock.TTL(time.Second))
+		must(t, err)
+		time.Sleep(2 * time.Second)
+		must(t, lock.Err())
+	})
+}
+
 func TestResultsSwappedWithinABundleExtendNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fleet := votingFleet(t)
@@ -173,8 +186,9 @@ func TestResultsSwappedWithinABundleExtendNothing(t *testing.T) {
 		for _, n := range fleet.Nodes() {
 			must(t, n.Client().Set(t.Context(), "0", "rival", 0).Err())
 		}
-		time.Sleep(time.Second)
-		if locks[0].Err() == nil {
+		until := locks[0].Until()
+		time.Sleep(time.Second / 2)
+		if locks[0].Until().After(until) {
 			t.Error("the grant of its neighbour has renewed a lock that a rival has")
 		}
 	})
