@@ -1,6 +1,6 @@
 package wire
 
-// This file has the arguments and results of the operations that examine or administer a fleet.
+// This file has the arguments and results of the operations that inspect locks or administer a fleet.
 
 import (
 	"cmp"
@@ -36,17 +36,6 @@ func scanArguments(c *argumentCodec, req *protocol.Request) {
 	c.stringArgument(&scan.Cursor)
 	if c.decoding {
 		*req = scan.Request()
-	}
-}
-
-func surveyArguments(c *argumentCodec, req *protocol.Request) {
-	survey := protocol.SurveyOf(req)
-	c.keyPatternArgument(&survey.Pattern)
-	c.layoutArgument()
-	c.stringArgument(&survey.Cursor)
-	c.evictionStateArgument()
-	if c.decoding {
-		*req = survey.Request()
 	}
 }
 
@@ -90,14 +79,6 @@ func parseInspect(_ *protocol.Request, result any) (reply protocol.Reply, ok boo
 func parseSetMaxTTL(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	oldMillis, ok := result.(int64)
 	return protocol.Reply{Vote: protocol.GrantedIf(oldMillis > 0), MaxTTL: time.Duration(oldMillis) * time.Millisecond}, ok
-}
-
-func parseSurvey(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
-	var survey protocol.SurveyReply
-	state := (*string)(&survey.State)
-	ok = unpackList(result, &survey.Identity, state, &survey.Now, &survey.Cursor) ||
-		unpackAtLeast(3, result, &survey.Identity, state, &survey.Now, &survey.MaxTTL, &survey.LongLockTTL)
-	return survey.Reply(), ok
 }
 
 func parseScan(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {

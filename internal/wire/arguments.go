@@ -182,3 +182,14 @@ func admitArguments(c *argumentCodec, req *protocol.Request) {
 		*req = admit.Request()
 	}
 }
+
+func surveyArguments(c *argumentCodec, req *protocol.Request) {
+	survey := protocol.SurveyOf(req)
+	c.keyPatternArgument(&survey.Pattern)
+	c.layoutArgument()
+	c.stringArgument(&survey.Cursor)
+	c.evictionStateArgument()
+	if c.decoding {
+		*req = survey.Request()
+	}
+}
