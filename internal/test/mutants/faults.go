@@ -15,7 +15,7 @@ import (
 
 // fault is one small change of the library's code, which a switch turns on at run time.
 type fault struct {
-	// number is the value of REDLOCK_MUTANT that turns the fault on.
+	// number is the value of REDLOCK_MUTANT that turns a fault in Go on.
 	number int
 	// position is where the changed code begins.
 	position token.Position
@@ -23,7 +23,11 @@ type fault struct {
 	kind string
 	// code is the original expression or statement, on one line.
 	code string
+	// faultyLua is the whole source of a Lua file with the fault. harmlessLua has a change without effect in its place.
+	faultyLua, harmlessLua string
 }
+
+func (f fault) isInLua() bool { return f.faultyLua != "" }
 
 func (f fault) String() string { return fmt.Sprintf("%s\t%s\t%.70s", f.position, f.kind, f.code) }
 
@@ -33,6 +37,7 @@ type planter struct {
 	// faults are the faults of all files that were rewritten so far.
 	faults    []fault
 	positions *token.FileSet
+	isChosen  fileFilter
 	// constants is the set of the names of all constants, whatever their package.
 	constants map[string]bool
 	// source is the text of the file that is being rewritten.
@@ -52,11 +57,14 @@ type edit struct {
 	text     string
 }
 
-// plantFile returns the source of a file with all its faults.
+// plantFile returns the source of a file with all its faults. A file that is not chosen gets none.
 func (p *planter) plantFile(path string) (string, error) {
 	source, err := os.ReadFile(path)
 	if err != nil {
 		return "", err
+	}
+	if !p.isChosen(path) {
+		return string(source), nil
 	}
 	file, err := parser.ParseFile(p.positions, path, source, 0)
 	if err != nil {

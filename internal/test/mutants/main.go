@@ -1,13 +1,17 @@
 // Mutants measures what the quick tests catch. It draws a seeded sample of one-line faults in the
-// library, and names for each fault the cheapest test that fails. From the root of the module:
+// library, and names for each fault a test that fails. From the root of the module:
 //
 //	go run ./internal/test/mutants > before.txt
 //	go run ./internal/test/mutants -again before.txt   # after tests were changed
+//	go run ./internal/test/mutants -page docs/internals/exclusion.md
 //
 // The library is the packages redlock, multilock and leader, and every package of this module that
 // they import. All possible faults are compiled into the test binaries at once, each behind a switch,
 // and an environment variable turns one switch on. A first run without a fault records which switches
 // each test reaches, so a fault is tried only with the tests that can notice it.
+//
+// A fault in Lua replaces its file when the library reads that. It counts as caught only by a test that
+// passes with a harmless change in the same place, and so does not merely compare the text of a script.
 //
 // Each line of the output has a verdict (caught, missed or undecided), the position of the fault, its
 // kind, the code that it changes and, for a caught fault, the test that failed.
@@ -29,10 +33,11 @@ var (
 	seed       = flag.Uint64("seed", 1, "the seed of the sample")
 	sampleSize = flag.Int("n", 200, "the size of the sample")
 	only       = flag.String("only", "", "draw only from faults that match this regular expression, such as ^quorum/")
+	page       = flag.String("page", "", "draw only from the files to which this Markdown page links (a relative path)")
 	again      = flag.String("again", "", "instead of a sample, try the faults that this earlier output lists as caught")
 	// The default of skippedTest takes as long as all other tests together.
 	skippedTest = flag.String("skip", "TestTable", "the name of a test that is not run")
-	extraTests  = flag.String("tests", "internal/test/acceptance internal/test/model .",
+	extraTests  = flag.String("tests", "internal/test/acceptance internal/test/hooks internal/test/model .",
 		"the packages whose tests are run besides those of the library")
 	timePerFault = flag.Duration("limit", 0,
 		"start no further test for a fault after this time, and report it as undecided (0 for no limit)")
@@ -64,11 +69,23 @@ func measure() error {
 	if err != nil {
 		return err
 	}
-	faults, overlay, err := plant(workDir, library)
+	isChosen := everyFile
+	if *page != "" {
+		isChosen, err = filesOfPage(*page)
+		if err != nil {
+			return err
+		}
+	}
+	inGo, overlay, err := plant(workDir, library, isChosen)
 	if err != nil {
 		return err
 	}
-	faults, err = selectFaults(faults)
+	inLua, err := listLuaFaults(isChosen)
+	if err != nil {
+		return err
+	}
+	log.Printf("%d faults are possible in Go, and %d in Lua", len(inGo), len(inLua))
+	faults, err := selectFaults(slices.Concat(inGo, inLua))
 	if err != nil {
 		return err
 	}

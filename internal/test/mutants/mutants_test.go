@@ -53,7 +53,7 @@ func TestVerdictsInAnImportedPackage(t *testing.T) {
 		t.Fatal(err)
 	}
 	workDir := t.TempDir()
-	faults, overlay, err := plant(workDir, packages)
+	faults, overlay, err := plant(workDir, packages, everyFile)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func TestLibraryCompilesWithAllFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, overlay, err := plant(t.TempDir(), library)
+	_, overlay, err := plant(t.TempDir(), library, everyFile)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,9 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path"
 	"strconv"
+	"strings"
 	"sync/atomic"
 )
 
@@ -33,6 +35,14 @@ func mutantOn(n int) bool {
 		fmt.Fprintln(mutantLog, n)
 	}
 	return n == mutantNumber
+}
+
+// mutantReadFile reads an embedded file, unless REDLOCK_MUTANT_LUA has another source for it.
+func mutantReadFile(read func(string) ([]byte, error), file string) ([]byte, error) {
+	if source, ok := strings.CutPrefix(os.Getenv("REDLOCK_MUTANT_LUA"), path.Base(file)+":"); ok {
+		return []byte(source), nil
+	}
+	return read(file)
 }
 
 // mutantCompare stands for the operators <, <=, > and >=. Fault n inverts the result for equal operands.
@@ -58,10 +68,10 @@ func mutantLower[T mutantNumeric](n int, a T) T {
 }
 `
 
-// plant writes copies of the packages with all their faults into workDir. It returns the faults, and
+// plant writes copies of the packages with all faults of the chosen files into workDir. It returns the faults, and
 // the path of a file for the -overlay flag of the go command, which substitutes the copies.
-func plant(workDir string, packages []goPackage) (faults []fault, overlay string, err error) {
-	p := planter{positions: token.NewFileSet(), constants: map[string]bool{}}
+func plant(workDir string, packages []goPackage, isChosen fileFilter) (faults []fault, overlay string, err error) {
+	p := planter{positions: token.NewFileSet(), isChosen: isChosen, constants: map[string]bool{}}
 	for _, pkg := range packages {
 		for _, file := range pkg.GoFiles {
 			if err := p.collectConstants(filepath.Join(pkg.Dir, file)); err != nil {
@@ -80,6 +90,12 @@ func plant(workDir string, packages []goPackage) (faults []fault, overlay string
 		}
 		switchCount := len(p.faults) + 1 // Faults are numbered from 1, across all packages.
 		sources[filepath.Join(pkg.Dir, "mutant.go")] = fmt.Sprintf(switchesFormat, pkg.Name, switchCount)
+	}
+	if loader := filepath.FromSlash(luaLoader); sources[loader] != "" {
+		sources[loader], err = redirectLuaLoader(sources[loader])
+		if err != nil {
+			return nil, "", err
+		}
 	}
 	overlay, err = writeOverlay(workDir, sources)
 	return p.faults, overlay, err

@@ -22,6 +22,10 @@ type test struct {
 	// binary is the path of the compiled tests of the package.
 	binary string
 	name   string
+	// namesInBinary are the names of all tests of the package.
+	namesInBinary []string
+	// passes says that the test passes without a fault.
+	passes bool
 	// reachedFaults are the numbers of the faults whose switches the test reaches.
 	reachedFaults []string
 	// cpuTime is the processor time that the test takes without a fault.
@@ -58,19 +62,25 @@ func buildTests(workDir, overlay string, packages []goPackage) ([]*test, error) 
 		if output, err := build.CombinedOutput(); err != nil {
 			return nil, fmt.Errorf("build of %s: %w\n%s", pkg.Dir, err, output)
 		}
-		list := exec.Command(binary, "-test.list=^(Test|Fuzz|Example)")
-		list.Dir = pkg.Dir
-		names, err := list.Output()
+		names, err := listTests(binary, pkg.Dir)
 		if err != nil {
 			return nil, fmt.Errorf("list of the tests of %s: %w", pkg.Dir, err)
 		}
-		for name := range strings.FieldsSeq(string(names)) {
+		for _, name := range names {
 			if name != *skippedTest {
-				tests = append(tests, &test{dir: pkg.Dir, binary: binary, name: name, timeout: 10 * time.Minute})
+				tests = append(tests, &test{dir: pkg.Dir, binary: binary, name: name, namesInBinary: names, timeout: 10 * time.Minute})
 			}
 		}
 	}
 	return tests, nil
+}
+
+// listTests returns the names of the tests in a binary, which runs in dir.
+func listTests(binary, dir string) ([]string, error) {
+	list := exec.Command(binary, "-test.list=^(Test|Fuzz|Example)")
+	list.Dir = dir
+	names, err := list.Output()
+	return strings.Fields(string(names)), err
 }
 
 // profileTests profiles every test, and sorts the tests so that the cheapest comes first.
@@ -80,7 +90,7 @@ func profileTests(tests []*test) {
 }
 
 // profile runs the test without a fault, to learn which faults it reaches and how long it takes. A test
-// that fails even then keeps an empty list of faults, so it is not run again.
+// that fails even then is not run again.
 func (t *test) profile() {
 	reachedFile := t.binary + "." + t.name
 	if err := os.WriteFile(reachedFile, nil, 0o600); err != nil {
@@ -95,6 +105,7 @@ func (t *test) profile() {
 		log.Printf("%s is left out: it fails without a fault", t)
 		return
 	}
+	t.passes = true
 	t.reachedFaults = strings.Fields(string(reached))
 	t.cpuTime = process.UserTime()
 	t.timeout = 20*time.Second + 5*elapsed
@@ -103,20 +114,48 @@ func (t *test) profile() {
 // tryFault runs the tests that reach the fault, in order, and returns the first test that fails. With
 // a limit above 0, tryFault starts no further test after that time.
 func tryFault(f fault, tests []*test, limit time.Duration) (verdict, *test) {
-	number := strconv.Itoa(f.number)
 	began := time.Now()
-	for _, t := range tests {
-		if !slices.Contains(t.reachedFaults, number) {
-			continue
-		}
+	for _, t := range testsFor(f, tests) {
 		if limit > 0 && time.Since(began) > limit {
 			return undecided, nil
 		}
-		if t.failsTwice("REDLOCK_MUTANT=" + number) {
+		if t.catches(f) {
 			return caught, t
 		}
 	}
 	return missed, nil
+}
+
+// testsFor returns the tests that may reach a fault, in the order in which to try them.
+func testsFor(f fault, tests []*test) []*test {
+	nearDirs := []string{filepath.ToSlash(filepath.Dir(f.position.Filename))}
+	if f.isInLua() {
+		nearDirs = luaTestDirs
+	}
+	distance := func(t *test) int {
+		if i := slices.Index(nearDirs, filepath.ToSlash(t.dir)); i >= 0 {
+			return i
+		}
+		return len(nearDirs)
+	}
+	var chosen []*test
+	for _, t := range tests {
+		mayReach := f.isInLua() || slices.Contains(t.reachedFaults, strconv.Itoa(f.number))
+		if t.passes && mayReach {
+			chosen = append(chosen, t)
+		}
+	}
+	slices.SortStableFunc(chosen, func(a, b *test) int { return distance(a) - distance(b) })
+	return chosen
+}
+
+// catches reports whether the test fails because of what the fault does.
+func (t *test) catches(f fault) bool {
+	if !f.isInLua() {
+		return t.failsTwice("REDLOCK_MUTANT=" + strconv.Itoa(f.number))
+	}
+	file := f.position.Filename
+	return t.failsTwice(luaVariable(file, f.faultyLua)) && !t.failsTwice(luaVariable(file, f.harmlessLua))
 }
 
 // failsTwice reports whether the test fails in two runs in a row. A single failure may come from a busy
@@ -130,9 +169,12 @@ func (t *test) failsTwice(variable string) bool {
 	return true
 }
 
-// run runs the test in a process of its own, with one more environment variable.
+// run runs the test in a process of its own, with one more environment variable. It skips all other
+// tests, because choosing this one with -run would enable the slow tests; see package slowtest.
 func (t *test) run(variable string) *os.ProcessState {
-	cmd := exec.Command(t.binary, "-test.run=^"+t.name+"$", "-test.failfast", "-test.timeout="+t.timeout.String())
+	others := slices.DeleteFunc(slices.Clone(t.namesInBinary), func(name string) bool { return name == t.name })
+	skipOthers := "-test.skip=^(" + strings.Join(others, "|") + ")$"
+	cmd := exec.Command(t.binary, skipOthers, "-test.failfast", "-test.timeout="+t.timeout.String())
 	cmd.Dir = t.dir
 	cmd.Env = append(os.Environ(), variable)
 	err := cmd.Run()

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/fstest"
+)
+
+func TestOnlyTheFilesOfAPageGetFaults(t *testing.T) {
+	t.Chdir(t.TempDir())
+	goFile := &fstest.MapFile{Data: []byte("package p\nvar _ = true\n")}
+	luaFile := &fstest.MapFile{Data: []byte("g()\n")}
+	err := os.CopyFS(".", fstest.MapFS{
+		"pages/page.md":       {Data: []byte("[a](../p/named.go), [b](../" + luaDir + "/named.lua), but not p/other.go")},
+		"p/named.go":          goFile,
+		"p/other.go":          goFile,
+		luaDir + "/named.lua": luaFile,
+		luaDir + "/other.lua": luaFile,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	isChosen, err := filesOfPage("pages/page.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	inGo, _, err := plant(t.TempDir(), []goPackage{{Dir: "p", GoFiles: []string{"named.go", "other.go"}}}, isChosen)
+	if err != nil {
+		t.Fatal(err)
+	}
+	inLua, err := listLuaFaults(isChosen)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, f := range slices.Concat(inGo, inLua) {
+		got = append(got, filepath.Base(f.position.Filename))
+	}
+	if want := []string{"named.go", "named.lua"}; !slices.Equal(got, want) {
+		t.Errorf("faults in %q, want %q", got, want)
+	}
+}
