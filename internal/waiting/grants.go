@@ -95,6 +95,7 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Messag
 	handOver := nodeclock.HandOver{
 		Value:        msg.Value,
 		NodeMicros:   msg.At,
+		TTL:          grant.TTL,
 		IsPermit:     !a.topic.isLock(),
 		EntryCreated: addressee.createdAt,
 	}

@@ -116,9 +116,32 @@ func TestValidityNeverStartsAfterTheHandOver(t *testing.T) {
 		for _, p := range test.polls {
 			sample = e.NextSample(local(p.at), sample, local(p.at), &node.Reply{Now: micros(p.nodeTime), Holder: p.holder})
 		}
-		handOver := HandOver{Value: "new", NodeMicros: micros(test.handedAt), IsPermit: test.isPermit, EntryCreated: local(0)}
+		handOver := HandOver{Value: "new", NodeMicros: micros(test.handedAt), TTL: time.Second, IsPermit: test.isPermit, EntryCreated: local(0)}
 		if got := e.ValidFrom(local(300*ms), sample, handOver); !got.Equal(test.want) {
 			t.Errorf("%s: valid from %v, want %v", test.name, got, test.want)
+		}
+	}
+}
+
+func TestValidityAllowsForAStepThatRepliesCannotShow(t *testing.T) {
+	type poll struct{ start, repliedAt, nodeTime time.Duration }
+	for name, test := range map[string]struct {
+		polls []poll
+		want  time.Duration
+	}{
+		"a slow reply and no step": {[]poll{{0, ms, 0}, {100 * ms, 900 * ms, 100 * ms}, {900 * ms, 901 * ms, 900 * ms}}, 900 * ms},
+		"one step":                 {[]poll{{0, ms, 0}, {100 * ms, 900 * ms, 100 * ms}, {900 * ms, 901 * ms, 400 * ms}}, 0},
+		"two small steps":          {[]poll{{0, 400 * ms, 0}, {400 * ms, 800 * ms, 100 * ms}, {800 * ms, 801 * ms, 200 * ms}}, 0},
+		"a late first reply":       {[]poll{{500 * ms, 501 * ms, 0}, {900 * ms, 901 * ms, 400 * ms}}, 0},
+	} {
+		e := estimatorAfter()
+		var sample Sample
+		for _, p := range test.polls {
+			sample = e.NextSample(local(p.repliedAt), sample, local(p.start), &node.Reply{Now: micros(p.nodeTime)})
+		}
+		handOver := HandOver{Value: "new", NodeMicros: sample.NodeMicros + 1, TTL: time.Second, EntryCreated: local(0)}
+		if got := e.ValidFrom(local(time.Second), sample, handOver); !got.Equal(local(test.want)) {
+			t.Errorf("%s: valid from %v, want %v", name, got, local(test.want))
 		}
 	}
 }

@@ -21,6 +21,11 @@ type Sample struct {
 	holder string
 	// clockLastSetBackAt is the local time at which a reply last showed that the node's clock had been set back.
 	clockLastSetBackAt time.Time
+	// firstRepliedAt is the repliedAt of the node's first Sample.
+	firstRepliedAt time.Time
+	// unprovenSetBack is how far the node's clock has fallen behind the starts of the polls since clockLastSetBackAt. Slow
+	// requests would explain that, but so would steps of the clock.
+	unprovenSetBack time.Duration
 }
 
 // NextSample returns the Sample for a node's reply to a poll that started at pollStart. Comparing the
@@ -32,11 +37,20 @@ func (e *Estimator) NextSample(now time.Time, previous Sample, pollStart time.Ti
 		repliedAt:          now,
 		holder:             reply.Holder,
 		clockLastSetBackAt: previous.clockLastSetBackAt,
+		firstRepliedAt:     now,
 	}
+	if previous.NodeMicros == 0 {
+		return next
+	}
+	next.firstRepliedAt = previous.firstRepliedAt
 	elapsed := pollStart.Sub(previous.repliedAt)
-	if previous.NodeMicros > 0 && previous.nodeTimeUntil(reply.Now) < elapsed-e.Tolerance(elapsed.Abs()) {
+	elapsedOnNode := previous.nodeTimeUntil(reply.Now)
+	if elapsedOnNode < elapsed-e.Tolerance(elapsed.Abs()) {
 		next.clockLastSetBackAt = now
+		return next
 	}
+	fellBehindBy := pollStart.Sub(previous.PollStart) - elapsedOnNode
+	next.unprovenSetBack = max(previous.unprovenSetBack+fellBehindBy, 0)
 	return next
 }
 
@@ -52,6 +66,8 @@ type HandOver struct {
 	Value string
 	// NodeMicros is the node's time at the hand-over, in µs.
 	NodeMicros uint64
+	// TTL is the TTL that the node gave the key.
+	TTL time.Duration
 	// IsPermit is true if the key is a slot of a semaphore, for which polls report no holder.
 	IsPermit bool
 	// EntryCreated is the local time at which the waiter's queue entry was created. The hand-over cannot be older,
@@ -73,11 +89,15 @@ func (e *Estimator) ValidFrom(now time.Time, sample Sample, handOver HandOver) t
 	if !handOver.IsPermit && sample.NodeMicros > 0 && afterPoll < 0 && sample.holder != handOver.Value {
 		return time.Time{} // A poll after the hand-over found another value in the key.
 	}
+	// A step back prolongs a key that lives, but makes one that has expired look new. That takes a step of most of the TTL. A
+	// slow reply can hide one, and so can the time before the first reply.
+	beforeFirstReply := sample.firstRepliedAt.Sub(handOver.EntryCreated)
+	mayHideLargeStep := max(sample.unprovenSetBack, beforeFirstReply) >= handOver.TTL/2
 	sincePoll := now.Sub(sample.PollStart)
 	wasSetForward := afterPoll > sincePoll+e.Tolerance(sincePoll)
-	wasSetBack := !sample.clockLastSetBackAt.Before(handOver.EntryCreated)
+	mayBeSetBack := mayHideLargeStep || !sample.clockLastSetBackAt.Before(handOver.EntryCreated)
 	validFrom := sample.PollStart.Add(min(afterPoll, 0))
-	if sample.NodeMicros == 0 || wasSetForward || wasSetBack || validFrom.Before(handOver.EntryCreated) {
+	if sample.NodeMicros == 0 || wasSetForward || mayBeSetBack || validFrom.Before(handOver.EntryCreated) {
 		return handOver.EntryCreated
 	}
 	return validFrom
