@@ -230,31 +230,3 @@ func (h *Handle) Released(ctx context.Context) (bool, error) {
 	}
 	return h.lock.newestClaim().CheckReleased(ctx)
 }
-
-// Detach implements redlock.Lock.Detach.
-func (h *Handle) Detach() (value string, err error) {
-	if err := h.Err(); err != nil {
-		return "", err
-	}
-	l := h.lock
-	l.mu.Lock()
-	nested := l.openHandles > 1
-	l.mu.Unlock()
-	if l.permits > 0 {
-		return "", errs.Because(errs.ErrConfig, "Detach: this is a permit, which cannot be resumed")
-	}
-	if nested {
-		return "", errs.Because(errs.ErrConfig, "Detach: the lock is nested: unlock its other handles first")
-	}
-	if ended := l.endWithoutReleasingKeys(stateDetached, nil); !ended {
-		if err := h.Err(); err != nil {
-			return "", err
-		}
-		return "", errs.Because(errs.ErrConfig, "Detach: a Downgrade is under way")
-	}
-	c := l.Claim()
-	l.table.remove(l)
-	c.Detach()
-	l.emit(eventContext{l.ctx}, event.Event{Kind: event.LockDetached})
-	return c.Value(), nil
-}

@@ -43,30 +43,6 @@ func AcquireOf(req *Request) Acquire {
 	}
 }
 
-// AcquireAll is a request that acquires several keys with one common token. It changes nothing if another
-// client holds any of them. Afterwards each key is extended and released separately.
-type AcquireAll struct {
-	// Entries lists the keys, each with its value. No key may appear twice.
-	Entries []Entry
-	// TTL is the time to live that every key gets.
-	TTL time.Duration
-	// ProposedToken is the token that the client suggests. The node answers with a higher one if its
-	// counter is ahead (R10).
-	ProposedToken uint64
-	// Standing says whether the request must give way to queued waiters, even if a key is free.
-	Standing Standing
-}
-
-// Request converts the AcquireAll to the generic Request that is sent to a node.
-func (a AcquireAll) Request() Request {
-	return Request{Op: OpAcquireAll, All: a.Entries, TTL: a.TTL, Token: a.ProposedToken, Standing: a.Standing}
-}
-
-// AcquireAllOf reads the parameters of the AcquireAll operation from a generic Request.
-func AcquireAllOf(req *Request) AcquireAll {
-	return AcquireAll{Entries: req.All, TTL: req.TTL, ProposedToken: req.Token, Standing: req.Standing}
-}
-
 // Extend is a request that prolongs the life of Key, if the key holds Value. It never shortens that life.
 type Extend struct {
 	// Key is the key of the lock.
@@ -171,43 +147,4 @@ func (f Fence) Request() Request {
 // FenceOf reads the parameters of the Fence operation from a generic Request.
 func FenceOf(req *Request) Fence {
 	return Fence{Key: req.Key, Value: req.Value, Token: req.Token}
-}
-
-// Expire is a request that releases a lock, but keeps others from taking it until its MinHold time is
-// over. The key holds a placeholder value meanwhile (R11).
-type Expire struct {
-	// Key is the key of the lock.
-	Key string
-	// Value is the holder's random value.
-	Value string
-	// Placeholder is the value, held by nobody, that replaces the holder's value.
-	Placeholder string
-	// PlaceholderTTL is the time after which the placeholder expires.
-	PlaceholderTTL time.Duration
-	// RepeatFor is the longest time that the key may still live. An unconfirmed release is repeated
-	// for that long (R5).
-	RepeatFor time.Duration
-}
-
-// Request converts the Expire to the generic Request that is sent to a node.
-func (e Expire) Request() Request {
-	return Request{
-		Op:    OpExpire,
-		Key:   e.Key,
-		Value: e.Value,
-		Next:  e.Placeholder,
-		Live:  e.PlaceholderTTL,
-		TTL:   e.RepeatFor,
-	}
-}
-
-// ExpireOf reads the parameters of the Expire operation from a generic Request.
-func ExpireOf(req *Request) Expire {
-	return Expire{
-		Key:            req.Key,
-		Value:          req.Value,
-		Placeholder:    req.Next,
-		PlaceholderTTL: req.Live,
-		RepeatFor:      req.TTL,
-	}
 }

@@ -31,7 +31,7 @@ func TestRecordedTTLs(t *testing.T) {
 	want(t, "it has ended afterwards", recorded.HasEnded(until.Add(time.Millisecond)), true)
 }
 
-// message writes a message as publish in queue.lua does.
+// message writes a message as publish in messages.lua does.
 func message(parts ...string) (text string) {
 	for _, p := range parts {
 		text += fmt.Sprint(len(p), ":", p)

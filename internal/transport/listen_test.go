@@ -44,7 +44,7 @@ func TestWhichClientsListen(t *testing.T) {
 	})
 }
 
-// message writes a message as publish in queue.lua does.
+// message writes a message as publish in messages.lua does.
 func message(parts ...string) (text string) {
 	for _, p := range parts {
 		text += fmt.Sprint(len(p), ":", p)

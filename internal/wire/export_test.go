@@ -15,5 +15,5 @@ var (
 	QueueLua     = defaultVariant.prelude("in_cluster") + queueLua
 	KeyNamesLua  = defaultVariant.prelude("in_cluster") + loadLuaFiles("queuekey")
 	CrossSlotLua = variantFor(&protocol.Rules{}).prelude("'EXISTS'")
-	ReadersLua   = defaultVariant.prelude("in_cluster") + loadLuaFiles("readers")
+	ReadersLua   = defaultVariant.prelude("in_cluster") + loadLuaFiles("now", "readers")
 )

@@ -64,7 +64,7 @@ local function poll_fast(keys, argv, ask_replicas, read_info, read_epoch_fields,
     successor = other or ''
   end
   if successor then
-    -- This is the message 'waits', as publish in queue.lua would write it.
+    -- This is the message 'waits', as publish in messages.lua would write it.
     local message = #now .. ':' .. now .. '5:waits' .. #key .. ':' .. key .. #holder .. ':' .. holder .. '1:0' .. #successor .. ':' .. successor
     publish_on(namespace .. '${channel_prefix}' .. string.sub(holder, 1, 11), message)
   end

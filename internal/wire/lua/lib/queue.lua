@@ -49,15 +49,6 @@ local function value_of(entry)
   return string.match(entry, '|(.*)$') or ''
 end
 
-local function locker_of(value)
-  return string.sub(value, 1, 11)
-end
-
--- stem_of returns the part of a value that a hand-over keeps; see Stem in package protocol.
-local function stem_of(value)
-  return string.sub(value, 1, 30)
-end
-
 -- slot_count_of returns the number of slots of the semaphore for which an entry waits, or nil.
 local function slot_count_of(entry)
   return tonumber(string.match(entry, '^[^:#]*#(%d+)') or '')
@@ -154,17 +145,6 @@ end
 local function successor(queue, slot)
   local first = first_entry_for(queue, slot)
   return first and accepts_handover(first) and first or ''
-end
-
--- publish sends a message to the Locker that owns a value. It returns false if nobody is subscribed.
--- ParseMessage in package protocol describes the format.
-local function publish(value, ...)
-  local parts = {string.format('%.0f', now_micros()), ...}
-  for i, part in ipairs(parts) do
-    parts[i] = #part .. ':' .. part
-  end
-  local receivers = publish_on(namespace .. '${channel_prefix}' .. locker_of(value), table.concat(parts))
-  return type(receivers) == 'number' and receivers > 0
 end
 
 -- publish_free tells the waiter with this entry that a key is free. It returns false if nobody is

@@ -54,22 +54,6 @@ local function allow_writes_when_full(key)
   redis.pcall('DEL', namespace .. '${readers_prefix}!' .. readers_key(key))
 end
 
--- now_micros returns the time in µs. It reads the clock once per script, and keeps that time in
--- cached_micros.
-local cached_micros
-local function now_micros()
-  if not cached_micros then
-    local time = redis.call('TIME')
-    cached_micros = time[1] * 1000000 + time[2]
-  end
-  return cached_micros
-end
-
--- now_millis returns the time of now_micros in ms.
-local function now_millis()
-  return math.floor(now_micros() / 1000)
-end
-
 -- current_holder returns the value in a key. A caller that has read it already passes it as known.
 local function current_holder(key, known)
   if known == nil then
@@ -161,12 +145,4 @@ local function add_more_readers(key, values, ttl)
     members[2 * i - 1], members[2 * i] = expires_at, value
   end
   raise_expiries(readers_key(key), members)
-end
-
--- holds_key returns true if the value has the key, alone or together with other readers.
-local function holds_key(key, value)
-  if is_reader(value) then
-    return reader_time_left(key, value) ~= nil
-  end
-  return redis.call('GET', key) == value
 end

@@ -1,0 +1,29 @@
+package protocol
+
+// This file has the operation that takes several names at once.
+
+import "time"
+
+// AcquireAll is a request that acquires several keys with one common token. It changes nothing if another
+// client holds any of them. Afterwards each key is extended and released separately.
+type AcquireAll struct {
+	// Entries lists the keys, each with its value. No key may appear twice.
+	Entries []Entry
+	// TTL is the time to live that every key gets.
+	TTL time.Duration
+	// ProposedToken is the token that the client suggests. The node answers with a higher one if its
+	// counter is ahead (R10).
+	ProposedToken uint64
+	// Standing says whether the request must give way to queued waiters, even if a key is free.
+	Standing Standing
+}
+
+// Request converts the AcquireAll to the generic Request that is sent to a node.
+func (a AcquireAll) Request() Request {
+	return Request{Op: OpAcquireAll, All: a.Entries, TTL: a.TTL, Token: a.ProposedToken, Standing: a.Standing}
+}
+
+// AcquireAllOf reads the parameters of the AcquireAll operation from a generic Request.
+func AcquireAllOf(req *Request) AcquireAll {
+	return AcquireAll{Entries: req.All, TTL: req.TTL, ProposedToken: req.Token, Standing: req.Standing}
+}
