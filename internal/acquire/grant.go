@@ -43,7 +43,7 @@ func (c *call) canKeepGrant(grant *waiting.Grant) bool {
 			return false
 		}
 	}
-	maxAge := c.options.TTL / 4
+	maxAge := c.options.TTL / 4 // Safety needs this limit too; see ValidFrom in package nodeclock.
 	if c.options.LeaseGiven {
 		// A Lease is never renewed, so it cannot regain the time that has passed. Its limit is stricter.
 		maxAge = c.options.TTL / 10

@@ -10,6 +10,7 @@ import (
 
 // A program may release or extend a lock by its value while a handle still has that lock. Such a call must go through
 // the Lock. Otherwise the handle would count as held after the release, or would end at its old expiry.
+// Detach gives up the handle for the value.
 
 // errAlreadyReleased is the error for the value of a lock whose release has begun. It matches what the nodes would say
 // a moment later.

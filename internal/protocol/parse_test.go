@@ -39,7 +39,7 @@ func message(parts ...string) (text string) {
 	return text
 }
 
-// Texts that queue.lua does not write are refused, since anybody can publish anything.
+// Texts that messages.lua does not write are refused, since anybody can publish anything.
 func TestMalformedMessages(t *testing.T) {
 	t.Parallel()
 	good := message("17", "granted", "k", "v", "5", "60000|w")

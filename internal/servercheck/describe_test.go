@@ -123,7 +123,7 @@ func TestWhichServersMayHoldGuardedLocks(t *testing.T) {
 		"INFO is renamed":         {fakeServer{"info server": refuses("ERR unknown command 'info'")}, unsafe("command INFO")},
 		"Envoy":                   {fakeServer{"info server": refuses("invalid request")}, unsafe("command INFO")},
 		"SELECT is unknown":       {fakeServer{"info server": refuses("ERR unknown command `select`")}, unusable("command SELECT")},
-		"another section":         {fakeServer{"info server": says("# Memory")}, stray},
+		"another section":         {fakeServer{"info server": says("txt:# Memory\r\n")}, stray},
 		"a list for INFO":         {fakeServer{"info memory": says([]any{})}, stray},
 		"fixed sections":          {changes: fakeServer{"info memory": says("# Server\n# Stats")}},
 		"no role":                 {fakeServer{"info replication": says("")}, unsafe("no role")},

@@ -39,6 +39,7 @@ var sectionsInUse = []string{"server", "replication", "memory", "stats"}
 // each INFO with the same several sections.
 func isOtherSection(info, wanted string) bool {
 	heading, rest, _ := strings.Cut(info, "\n")
-	section := strings.ToLower(strings.Trim(heading, "# \r"))
+	_, name, _ := strings.Cut(heading, "# ") // Under RESP3, rueidis leaves "txt:" before it.
+	section := strings.ToLower(strings.TrimSpace(name))
 	return section != wanted && slices.Contains(sectionsInUse, section) && !strings.Contains(rest, "# ")
 }

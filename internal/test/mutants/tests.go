@@ -176,7 +176,7 @@ func (t *test) run(variable string) *os.ProcessState {
 	skipOthers := "-test.skip=^(" + strings.Join(others, "|") + ")$"
 	cmd := exec.Command(t.binary, skipOthers, "-test.failfast", "-test.timeout="+t.timeout.String())
 	cmd.Dir = t.dir
-	cmd.Env = append(os.Environ(), variable)
+	cmd.Env = append(os.Environ(), "REDLOCK_TEST_SLOW=", "REDLOCK_TEST_LONG=", variable)
 	err := cmd.Run()
 	if cmd.ProcessState == nil { // The process did not start.
 		log.Fatal(err)

@@ -129,10 +129,12 @@ func TestValidityAllowsForAStepThatRepliesCannotShow(t *testing.T) {
 		polls []poll
 		want  time.Duration
 	}{
-		"a slow reply and no step": {[]poll{{0, ms, 0}, {100 * ms, 900 * ms, 100 * ms}, {900 * ms, 901 * ms, 900 * ms}}, 900 * ms},
-		"one step":                 {[]poll{{0, ms, 0}, {100 * ms, 900 * ms, 100 * ms}, {900 * ms, 901 * ms, 400 * ms}}, 0},
-		"two small steps":          {[]poll{{0, 400 * ms, 0}, {400 * ms, 800 * ms, 100 * ms}, {800 * ms, 801 * ms, 200 * ms}}, 0},
-		"a late first reply":       {[]poll{{500 * ms, 501 * ms, 0}, {900 * ms, 901 * ms, 400 * ms}}, 0},
+		"a slow reply and no step":       {[]poll{{0, ms, 0}, {100 * ms, 900 * ms, 100 * ms}, {900 * ms, 901 * ms, 900 * ms}}, 900 * ms},
+		"one step":                       {[]poll{{0, ms, 0}, {100 * ms, 900 * ms, 100 * ms}, {900 * ms, 901 * ms, 400 * ms}}, 0},
+		"two small steps":                {[]poll{{0, 400 * ms, 0}, {400 * ms, 800 * ms, 100 * ms}, {800 * ms, 801 * ms, 200 * ms}}, 0},
+		"a step that drift makes up for": {[]poll{{0, ms, 0}, {time.Minute, time.Minute, time.Minute}}, 0},
+		"a step before the entry":        {[]poll{{-900 * ms, -ms, -900 * ms}, {-ms, -ms, -800 * ms}, {900 * ms, 901 * ms, 101 * ms}}, 900 * ms},
+		"a late first reply":             {[]poll{{500 * ms, 501 * ms, 0}, {900 * ms, 901 * ms, 400 * ms}}, 0},
 	} {
 		e := estimatorAfter()
 		var sample Sample
@@ -140,7 +142,7 @@ func TestValidityAllowsForAStepThatRepliesCannotShow(t *testing.T) {
 			sample = e.NextSample(local(p.repliedAt), sample, local(p.start), &node.Reply{Now: micros(p.nodeTime)})
 		}
 		handOver := HandOver{Value: "new", NodeMicros: sample.NodeMicros + 1, TTL: time.Second, EntryCreated: local(0)}
-		if got := e.ValidFrom(local(time.Second), sample, handOver); !got.Equal(local(test.want)) {
+		if got := e.ValidFrom(sample.repliedAt, sample, handOver); !got.Equal(local(test.want)) {
 			t.Errorf("%s: valid from %v, want %v", name, got, local(test.want))
 		}
 	}

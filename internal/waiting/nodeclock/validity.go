@@ -28,6 +28,10 @@ type Sample struct {
 	unprovenSetBack time.Duration
 }
 
+// maxUnprovenSetBack is the sum above which a clock counts as set back. That costs only the present waiters a round trip,
+// whereas a sum that went on growing would cost all later ones too.
+const maxUnprovenSetBack = 500 * time.Millisecond
+
 // NextSample returns the Sample for a node's reply to a poll that started at pollStart. Comparing the
 // reply with the node's previous Sample shows whether the node's clock was set back in between.
 func (e *Estimator) NextSample(now time.Time, previous Sample, pollStart time.Time, reply *node.Reply) Sample {
@@ -45,12 +49,15 @@ func (e *Estimator) NextSample(now time.Time, previous Sample, pollStart time.Ti
 	next.firstRepliedAt = previous.firstRepliedAt
 	elapsed := pollStart.Sub(previous.repliedAt)
 	elapsedOnNode := previous.nodeTimeUntil(reply.Now)
-	if elapsedOnNode < elapsed-e.Tolerance(elapsed.Abs()) {
+	betweenStarts := pollStart.Sub(previous.PollStart)
+	// A clock that runs fast makes up for a part of a step.
+	carriedOver := max(previous.unprovenSetBack, e.Tolerance(betweenStarts.Abs()))
+	next.unprovenSetBack = carriedOver + betweenStarts - elapsedOnNode
+	isProven := elapsedOnNode < elapsed-e.Tolerance(elapsed.Abs())
+	if isProven || next.unprovenSetBack > maxUnprovenSetBack {
 		next.clockLastSetBackAt = now
-		return next
+		next.unprovenSetBack = 0
 	}
-	fellBehindBy := pollStart.Sub(previous.PollStart) - elapsedOnNode
-	next.unprovenSetBack = max(previous.unprovenSetBack+fellBehindBy, 0)
 	return next
 }
 
@@ -77,6 +84,7 @@ type HandOver struct {
 
 // ValidFrom returns a local time from which a key that was handed over lives for at least a TTL on
 // the node that the sample belongs to. ValidFrom returns the zero time if the key may be gone already.
+// The result must not be relied on if it is more than a quarter of the TTL ago.
 //
 // Counting from the arrival of the message would be wrong: a delayed message would make the lock
 // valid for longer than the node keeps the key. What is certain is that the node's clock showed
@@ -89,8 +97,8 @@ func (e *Estimator) ValidFrom(now time.Time, sample Sample, handOver HandOver) t
 	if !handOver.IsPermit && sample.NodeMicros > 0 && afterPoll < 0 && sample.holder != handOver.Value {
 		return time.Time{} // A poll after the hand-over found another value in the key.
 	}
-	// A step back prolongs a key that lives, but makes one that has expired look new. That takes a step of most of the TTL. A
-	// slow reply can hide one, and so can the time before the first reply.
+	// A step back prolongs a key that lives, but makes one that has expired look new. No call keeps a key that is older than a
+	// quarter of its TTL, so a step below half is harmless. A slow reply can hide a larger one, and so can a late first reply.
 	beforeFirstReply := sample.firstRepliedAt.Sub(handOver.EntryCreated)
 	mayHideLargeStep := max(sample.unprovenSetBack, beforeFirstReply) >= handOver.TTL/2
 	sincePoll := now.Sub(sample.PollStart)
