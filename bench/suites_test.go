@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 var rivals = regexp.MustCompile(`^(redsync|redislock|rueidislock)`)
 
 // patientSuites wait long for a plan or for other processes, and nothing that their tests check depends on speed.
-var patientSuites = []string{"scorecard", "instructions", "crowd"}
+var patientSuites = []string{"scorecard", "instructions", "crowd", "footprint"}
 
 // requireValgrind skips a test without valgrind. If REDLOCK_TEST_REQUIRE names it, the test goes on and fails.
 func requireValgrind(t *testing.T) {
@@ -68,6 +68,7 @@ func TestSuites(t *testing.T) {
 		{"cost --workers 4", 3*5 + 4, "rate server_us", ""},
 		{"renewal --steady 100ms --locks 20 --ttl 1s", 2 * 3, "cpu_us", "lost"},
 		{"capacity --steady 5s --locks 20 --ttl 1s", 4, "held", "lost"},
+		{"footprint --steady 2s", 3 * 2, "mb", ""},
 		{"distance", 3, "rate ratio", ""},
 		{"arrivals", 6 * 5, "lock_p50 lock_p99 ratio servers_us", ""},
 		{"arrivals --rows ^6.ms,.8", 5, "lock_p50", ""},
