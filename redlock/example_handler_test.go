@@ -1,0 +1,64 @@
+package redlock_test
+
+import (
+	"errors"
+	"fmt"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"time"
+
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// oneAtATime serves the requests for a path one after the other, or without a lock while Redis is down.
+func oneAtATime(locker *redlock.Locker, next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		k, err := locker.Lock(r.Context(), "render:"+r.URL.Path, redlock.Wait(time.Second), redlock.FailOnNoQuorum())
+		switch {
+		case err == nil:
+			defer k.Unlock(r.Context())
+		case errors.Is(err, redlock.ErrNoQuorum) && r.Context().Err() == nil:
+			log.Print("going on without the lock: ", err)
+		default:
+			http.Error(w, "try again", http.StatusServiceUnavailable)
+			return
+		}
+		next(w, r)
+	}
+}
+
+// The lock of this HTTP handler only saves duplicate work, so the handler goes on without it while Redis is down.
+func ExampleLocker_Lock_httpHandler() {
+	fleet, err := redlocktest.Start(1)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer fleet.Close()
+	locker, err := redlock.NewUniversal(fleet.Node(0).Client(), redlock.WithBestEffort())
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close()
+
+	render := func(http.ResponseWriter, *http.Request) { fmt.Println("rendering") }
+	serve := func(next http.HandlerFunc) int {
+		response := httptest.NewRecorder()
+		oneAtATime(locker, next)(response, httptest.NewRequest(http.MethodGet, "/thumbnails/42", nil))
+		return response.Code
+	}
+
+	serve(func(http.ResponseWriter, *http.Request) {
+		fmt.Println("during another request:", serve(render))
+	})
+	fmt.Println("after it:", serve(render))
+	fleet.Node(0).Kill()
+	fmt.Println("while Redis is down:", serve(render))
+	// Output:
+	// during another request: 503
+	// rendering
+	// after it: 200
+	// rendering
+	// while Redis is down: 200
+}
