@@ -16,28 +16,25 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// The program of the README locks on a new node with other data, and on three that vote. Without nodes it ends, and says why.
+// The program of the README locks on a new node with other data, and on one that votes.
 func TestFirstProgram(t *testing.T) {
 	t.Parallel()
 	program := buildProgram(t, firstProgram(t))
 	t.Run("new node", func(t *testing.T) {
 		single := redlocktest.New(t, 1)
 		must(t, single.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
-		run := startProgram(t, program, single.URLs()...)
+		run := startProgram(t, program, single.Node(0).Addr())
 		run.awaitOutput(t, "no lock is granted for about 10s")
 		// The operator ends the wait. That it also ends by itself is shown in virtual time, in internal/test/acceptance.
 		operator := openOperator(t, single.URLs())
 		must(t, errors.Join(operator.ForceBootstrap(t.Context()), operator.Close()))
 		run.wantAtItsEnd(t, "mine, with token")
 	})
-	t.Run("nodes that vote", func(t *testing.T) {
-		urls := redlocktest.New(t, 3).URLs()
-		operator := openOperator(t, urls)
+	t.Run("node that votes", func(t *testing.T) {
+		single := redlocktest.New(t, 1)
+		operator := openOperator(t, single.URLs())
 		must(t, errors.Join(operator.Bootstrap(t.Context()), operator.Close()))
-		startProgram(t, program, urls...).wantAtItsEnd(t, "mine, with token")
-	})
-	t.Run("no nodes", func(t *testing.T) {
-		startProgram(t, program).wantAtItsEnd(t, "unset or empty")
+		startProgram(t, program, single.Node(0).Addr()).wantAtItsEnd(t, "mine, with token")
 	})
 }
 
@@ -45,19 +42,26 @@ func TestFirstProgram(t *testing.T) {
 func TestFirstProgramGivesUp(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
-	source := firstProgram(t)
-	impatient := strings.Replace(source, "redlock.Wait(time.Minute)", "redlock.Wait(2*time.Second)", 1)
-	if impatient == source {
-		t.Fatal("the program has no redlock.Wait(time.Minute)")
-	}
-	address := "unix://" + filepath.Join(t.TempDir(), "sock")
-	startProgram(t, buildProgram(t, impatient), address).wantAtItsEnd(t, "no such file")
+	impatient := replaceOnce(t, firstProgram(t), "redlock.Wait(time.Minute)", "redlock.Wait(2*time.Second)")
+	missingSocket := filepath.Join(t.TempDir(), "sock")
+	startProgram(t, buildProgram(t, impatient), missingSocket).wantAtItsEnd(t, "no such file")
 }
 
-// firstProgram returns the first block of Go in the README.
+// firstProgram returns the first block of Go in the README. It takes its address as an argument, so that no test reaches
+// a server that happens to run on the default port.
 func firstProgram(t *testing.T) string {
 	code := pages(t)["README.md"].blocks
-	return code[slices.IndexFunc(code, func(b block) bool { return b.lang == "go" })].text
+	source := code[slices.IndexFunc(code, func(b block) bool { return b.lang == "go" })].text
+	source = replaceOnce(t, source, "import (", "import (\n\t\"os\"")
+	return replaceOnce(t, source, `"localhost:6379"`, "os.Args[1]")
+}
+
+func replaceOnce(t *testing.T, source, old, replacement string) string {
+	t.Helper()
+	if !strings.Contains(source, old) {
+		t.Fatalf("the program has no %s", old)
+	}
+	return strings.Replace(source, old, replacement, 1)
 }
 
 func openOperator(t *testing.T, urls []string) *redlock.Locker {
@@ -91,13 +95,12 @@ type programRun struct {
 	outputFile string
 }
 
-// startProgram starts an executable on the given nodes. It is killed when the test ends.
-func startProgram(t *testing.T, program string, urls ...string) programRun {
+// startProgram starts an executable on the node at address. It is killed when the test ends.
+func startProgram(t *testing.T, program, address string) programRun {
 	output, err := os.Create(filepath.Join(t.TempDir(), "output"))
 	must(t, err)
 	defer output.Close()
-	cmd := exec.CommandContext(t.Context(), program)
-	cmd.Env = append(os.Environ(), "REDLOCK_NODES="+strings.Join(urls, ","))
+	cmd := exec.CommandContext(t.Context(), program, address)
 	cmd.Stdout = output
 	cmd.Stderr = output
 	must(t, cmd.Start())

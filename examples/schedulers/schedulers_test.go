@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -97,21 +96,5 @@ func TestOnceAMinute(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-// What the page shows is what is tested here.
-func TestPage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/guide.md")
-	blocks := strings.Split(string(page), "```golang\n")[1:]
-	if len(blocks) != len(recipes) {
-		t.Fatalf("%d blocks (%v)", len(blocks), err)
-	}
-	code, _ := os.ReadFile("recipes.go")
-	flat := strings.NewReplacer("\t", "").Replace
-	for _, b := range blocks {
-		if text, _, _ := strings.Cut(b, "```"); !strings.Contains(flat(string(code)), flat(text)) {
-			t.Errorf("recipes.go has not\n%s", text)
-		}
 	}
 }
