@@ -16,9 +16,10 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Lock is a Set that is held. It is safe for concurrent use. If a program drops a Lock
-// without Unlock, its names are not renewed any more, as with a [redlock.Lock]. A Context
-// that is still in use prevents that.
+// Lock is a Set that is held. It is safe for concurrent use.
+//
+// A Lock that is no longer referenced ends, as a [redlock.Lock] does. Keep it with defer k.Unlock(ctx), or
+// use [Set.Do]. A Context that is still in use keeps it too.
 type Lock struct{ *heldSet }
 
 func (k *Lock) isZero() bool { return k == nil || k.heldSet == nil }

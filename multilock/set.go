@@ -75,6 +75,8 @@ func Permits(semaphore *redlock.Semaphore, n int) *Set {
 // name that could not be taken. ErrHeld comes at once if ctx descends from a lock on one
 // of the names, or from so many permits that too few are left. ErrConfig lists everything
 // that is wrong with the names and options.
+//
+// A [Lock] that is no longer referenced ends. Keep it with defer k.Unlock(ctx), or use [Set.Do].
 func (s *Set) Lock(ctx context.Context, opts ...redlock.LockOption) (*Lock, error) {
 	return s.acquire(ctx, opts, false)
 }
@@ -88,6 +90,8 @@ func (s *Set) Lock(ctx context.Context, opts ...redlock.LockOption) (*Lock, erro
 // [redlock.Locker.TryLock], also if their sets only overlap. For a [Join], they must have the
 // same order of Lockers; see the package comment. A try for [Permits] that loses its slots to
 // another client tries other free slots, unless waiters need them.
+//
+// A [Lock] that is no longer referenced ends. Keep it with defer k.Unlock(ctx), or use [Set.TryDo].
 func (s *Set) TryLock(ctx context.Context, opts ...redlock.LockOption) (*Lock, error) {
 	return s.acquire(ctx, opts, true)
 }

@@ -68,6 +68,8 @@
 // is a [Lease]. Each renewal that a majority confirms moves Until. The [Lock.Context]
 // ends with [ErrLost] at Until at the latest, whatever the network does.
 //
+// A [Lock] that is no longer referenced ends. Keep it with defer k.Unlock(ctx), or use [Locker.Do].
+//
 // No two holders overlap, as long as
 //
 //   - the clocks of nodes and holders run at about the same rate ([WithDrift]), and

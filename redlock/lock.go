@@ -12,6 +12,11 @@ import (
 // Lock is an exclusive lock, a shared lock or a permit that has been acquired. It is safe for
 // concurrent use, but goroutines that share a Lock or its Context do not exclude each other.
 //
+// A Lock that is no longer referenced ends: after a garbage collection it is not renewed, and another
+// client can take the name at [Lock.Until]. The event [LockForgotten] reports that. To keep a Lock k, even
+// for the life of the program, write defer k.Unlock(ctx), or use [Locker.Do]. A [Lock.Context] that is
+// still referenced, or whose Done method was called, keeps it too.
+//
 // A nil or zero Lock, as a mock may return, holds nothing: its methods return [ErrNotHeld] or zero
 // values, and its Context has ended. For real locks in tests, see package
 // [github.com/quorumlock/redlock/redlocktest].

@@ -53,6 +53,8 @@ func (l *Locker) Semaphore(name string, permits int) *Semaphore {
 //
 // Waiters are served in the order of their arrival. Without [Fair], a call may overtake one that
 // arrived a moment earlier: see R14 in docs/internals/rules.md.
+//
+// A [Lock] that is no longer referenced ends. Keep it with defer k.Unlock(ctx), or use [Semaphore.Do].
 func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
 	return asLock(s.semaphore().Acquire(ctx, settings.ApplyLockOptions(opts)))
 }
@@ -68,6 +70,8 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, err
 // permit may go unnoticed for up to a second. Clients that try for the last permit at the same
 // moment break their tie as in [Locker.TryLock]. A call that loses its slot to another one tries the
 // other free slots, unless waiters need them.
+//
+// A [Lock] that is no longer referenced ends. Keep it with defer k.Unlock(ctx), or use [Semaphore.TryDo].
 func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
 	return asLock(s.semaphore().TryAcquire(ctx, settings.ApplyLockOptions(opts)))
 }
