@@ -55,8 +55,8 @@ func (k *Lock) Reason() error {
 // deadline. It ends when the set is over, and at Until at the latest. context.Cause then
 // returns ErrReleased, ErrLost or ErrClosed.
 //
-// If you pass a ctx that descends from it to [redlock.Locker.Lock], with
-// [redlock.Reentrant], you get a nested lock on a name of the set.
+// A goroutine that should wait for a name of the set needs a ctx that does not descend from this one.
+// A nested call of [redlock.Locker.Lock] needs one that does, and [redlock.Reentrant].
 func (k *Lock) Context() context.Context {
 	if k.isZero() {
 		return (*redlock.Lock)(nil).Context()

@@ -72,9 +72,11 @@ func Permits(semaphore *redlock.Semaphore, n int) *Set {
 // and so is Fair if the names belong to several Lockers.
 //
 // After an error nothing is held. The errors are those of [redlock.Locker.Lock], for the
-// name that could not be taken. ErrHeld comes at once if ctx descends from a lock on one
-// of the names, or from so many permits that too few are left. ErrConfig lists everything
-// that is wrong with the names and options.
+// name that could not be taken. ErrConfig lists everything that is wrong with the names and options.
+//
+// ErrHeld comes at once if ctx descends from a lock on one of the names, or from so many permits
+// that too few are left. A goroutine that should wait for its turn needs a ctx that does not come
+// from them: see [redlock.Locker.Lock].
 //
 // A [Lock] that is no longer referenced ends. Keep it with defer k.Unlock(ctx), or use [Set.Do].
 func (s *Set) Lock(ctx context.Context, opts ...redlock.LockOption) (*Lock, error) {

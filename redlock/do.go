@@ -15,6 +15,9 @@ import (
 // must return when its ctx ends. The end of the caller's ctx does not release the lock before fn
 // has returned.
 //
+// If fn starts a goroutine that should wait for the same lock, give it context.WithoutCancel of the
+// caller's ctx. With any ctx that descends from that of fn, it gets [ErrHeld] while the lock is held.
+//
 // Do returns the error of fn, except in two cases. In both, another client may have held the lock
 // during the last steps of fn.
 //

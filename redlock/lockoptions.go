@@ -69,10 +69,13 @@ func MinHold(d time.Duration) LockOption {
 	return func(c *lockConfig) { c.MinHold = d }
 }
 
-// Reentrant lets a holder lock the same name again. If ctx descends from the Context of a
-// lock that this Locker holds on the name, Lock returns another handle of that lock at
-// once. Unlock each handle once; the last one releases the lock. Goroutines that share
-// the Context of a held lock all get a handle, and do not exclude each other.
+// Reentrant is only for a nested call, in which a holder locks the same name again. A goroutine that
+// should wait for its turn needs a ctx that does not come from the lock instead: context.Background, or
+// context.WithoutCancel of a ctx from before the lock. With Reentrant it would run beside the holder.
+//
+// If ctx descends from the Context of a lock that this Locker holds on the name, even through
+// context.WithoutCancel, Lock returns another handle of that lock at once. Unlock each handle once; the
+// last one releases the lock.
 //
 // RLock inside an exclusive lock gives a handle of that lock, so nobody else can read
 // until all handles are unlocked. Lock inside a shared lock returns ErrHeld.

@@ -49,7 +49,8 @@ func (l *Locker) Semaphore(name string, permits int) *Semaphore {
 
 // Acquire takes a permit, and waits for one if necessary. It accepts the options of [Locker.Lock]
 // except [Reentrant], and returns the same errors. It returns [ErrHeld] at once if ctx descends
-// from the Contexts of all permits, because the call would wait for itself.
+// from the Contexts of all permits, because the call would wait for itself. A goroutine that should
+// wait for its turn needs a ctx that does not come from a permit: see [Locker.Lock].
 //
 // Waiters are served in the order of their arrival. Without [Fair], a call may overtake one that
 // arrived a moment earlier: see R14 in docs/internals/rules.md.

@@ -19,11 +19,9 @@ package acquire
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/claim"
-	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/fleet"
 	"github.com/quorumlock/redlock/internal/freeslots"
 	"github.com/quorumlock/redlock/internal/held"
@@ -61,7 +59,7 @@ func (a *Acquirer) Lock(ctx context.Context, name string, options settings.Lock,
 		return nil, err
 	}
 	options.Shared = mode.Shared
-	nested, err := a.reenterIfAlreadyHeld(ctx, name, options)
+	nested, err := a.reenterIfAlreadyHeld(ctx, name, options, useReentrant)
 	if nested != nil || err != nil {
 		return nested, err
 	}
@@ -78,48 +76,4 @@ func (a *Acquirer) Lock(ctx context.Context, name string, options settings.Lock,
 		err = c.tryOrWait(c.attemptName)
 	}
 	return c.targets[0].handle, c.emitEndAndConvertError(err)
-}
-
-// reenterIfAlreadyHeld handles a call whose ctx descends from a held lock on the same name. With the option
-// Reentrant, it returns another handle of that lock. It returns ErrHeld if the call would wait for the caller's own
-// lock. If both results are nil, the call must acquire the lock as usual.
-func (a *Acquirer) reenterIfAlreadyHeld(ctx context.Context, name string, options settings.Lock) (*held.Handle, error) {
-	outerHandles := a.Held.HandlesIn(ctx, name, false)
-	if len(outerHandles) == 0 {
-		return nil, nil
-	}
-	outer := outerHandles[0]
-	if options.Reentrant {
-		if options.LeaseGiven || options.TTLGiven || options.MaxHold > 0 || options.MinHold > 0 {
-			return nil, errs.Because(errs.ErrConfig,
-				"TTL, Lease, MinHold and MaxHold do not apply to a nested lock: it lives as long as the outer one")
-		}
-		if nested := outer.Nest(ctx, options.Shared); nested != nil {
-			return nested, nil
-		}
-	}
-	switch {
-	case !outer.Lock().Claim().Shared():
-		return nil, errs.Detail(errs.ErrHeld, fmt.Errorf(
-			"this call would wait for itself, since ctx comes from the lock on %q: use Reentrant, or another ctx", name))
-	case !options.Shared:
-		return nil, errs.Detail(errs.ErrHeld, fmt.Errorf(
-			"this call would wait for itself, since ctx comes from a shared lock on %q: unlock that first, or take the name with Lock and then Downgrade",
-			name))
-	}
-	// The caller holds a shared lock and asks for a second one. That is allowed: see attemptNestedRLock.
-	return nil, nil
-}
-
-// attemptNestedRLock makes one attempt for an RLock whose caller already holds a shared lock on the name. If
-// another client is in the way, the call fails at once. That client can only be a writer that waits for the
-// caller's first lock, so waiting would deadlock. The call does still wait for failed nodes.
-func (c *call) attemptNestedRLock() error {
-	err := c.attemptName()
-	if refusal := claim.AsRefusal(err); refusal != nil && refusal.HeldByAnother() {
-		refusal.Permanent = true
-		refusal.Err = errs.Detail(errs.ErrHeld, fmt.Errorf(
-			"this call would wait for itself: a writer waits for the shared lock on %q that ctx comes from", c.targets[0].name))
-	}
-	return err
 }

@@ -156,9 +156,7 @@ func (s *Semaphore) checkNoSelfWait(ctx context.Context, count int) error {
 		}
 	}
 	if heldByCaller+count > s.slots.Permits {
-		return errs.Detail(errs.ErrHeld, fmt.Errorf(
-			"this call would wait for itself, since ctx comes from %d of %d permits: unlock them first, or use another ctx",
-			heldByCaller, s.slots.Permits))
+		return selfWaitError(fmt.Sprintf("%d of %d permits", heldByCaller, s.slots.Permits), unlockFirst)
 	}
 	return nil
 }

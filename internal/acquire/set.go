@@ -24,7 +24,7 @@ func LockSet(ctx context.Context, acquirers []*Acquirer, names []string, options
 			part.options.DisableWaiting()
 		}
 		for _, name := range part.names {
-			if _, err := part.acquirer.reenterIfAlreadyHeld(ctx, name, part.options); err != nil {
+			if _, err := part.acquirer.reenterIfAlreadyHeld(ctx, name, part.options, leaveNameOut); err != nil {
 				return nil, err
 			}
 		}
