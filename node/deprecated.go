@@ -14,7 +14,7 @@ import (
 
 // These constants are details of how the library stores locks.
 //
-// Deprecated: The rules of the protocol (docs/internals/rules.md) list the keys, and [Request] describes the values.
+// Deprecated: [Request] describes what a Node needs to know of keys and values.
 const (
 	// These are the keys, and the prefixes of keys, that the library keeps on every node.
 	EpochKey      = keyspace.Epoch
@@ -47,7 +47,7 @@ const (
 
 // QueueKey returns the key of the queue for a lock's key.
 //
-// Deprecated: The rules of the protocol (docs/internals/rules.md) list the keys.
+// Deprecated: The form of a key is a detail of the library.
 func QueueKey(key string) string { return keyspace.Queue(key) }
 
 // Counter returns the member of the sorted set at CountersKey from which a lock takes its tokens.
@@ -58,25 +58,25 @@ func Counter(key string) string { return keyspace.CounterMember(key) }
 // SlotsOf returns the part that the keys of a semaphore's slots share. ok is false for a name that
 // allows no common hash slot, because it contains "{}" or begins with "}".
 //
-// Deprecated: The rules of the protocol (docs/internals/rules.md) list the keys.
+// Deprecated: The form of a key is a detail of the library.
 func SlotsOf(prefix, name string) (family string, ok bool) {
 	return keyspace.Space{Prefix: prefix}.SemaphoreFamily(name)
 }
 
 // SlotKey returns the key of one slot of a semaphore.
 //
-// Deprecated: The rules of the protocol (docs/internals/rules.md) list the keys.
+// Deprecated: The form of a key is a detail of the library.
 func SlotKey(family string, slot int) string { return keyspace.Slot(family, slot) }
 
 // ParseSlot is the reverse of SlotKey. ok is false if the key is not that of a slot.
 //
-// Deprecated: The rules of the protocol (docs/internals/rules.md) list the keys.
+// Deprecated: The form of a key is a detail of the library.
 func ParseSlot(key string) (family string, slot int, ok bool) { return keyspace.ParseSlot(key) }
 
 // Family returns the part that the key of a slot shares with the other slots of its semaphore. Any
 // other key is returned unchanged.
 //
-// Deprecated: The rules of the protocol (docs/internals/rules.md) list the keys.
+// Deprecated: The form of a key is a detail of the library.
 func Family(key string) string { return keyspace.Family(key) }
 
 // Reader reports whether a value is that of a reader.

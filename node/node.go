@@ -133,7 +133,7 @@ const (
 	InTurn Standing = protocol.InTurn
 )
 
-// State is a string that says what a [Survey] has found on a node.
+// State is a string that says what a [Survey] has found on a node. [EpochRecord] says what an epoch is.
 type State = protocol.State
 
 const (
@@ -197,7 +197,7 @@ const (
 	// Idle reports to a waiting set that an earlier set has kept the lock or permits unused for as long as
 	// it may. Value is the waiter's value.
 	Idle MessageKind = protocol.MessageIdle
-	// LongIdle is Idle after a reservation so long that even a Fair set gives way.
+	// LongIdle is Idle after so long a time that even a Fair set gives way.
 	LongIdle MessageKind = protocol.MessageLongIdle
 	// Forced reports that a Force has deleted the key, which held Value.
 	Forced MessageKind = protocol.MessageForced

@@ -35,8 +35,8 @@ func (r *Redis) HasOneServer() bool { return r.transport().Placement() == keyspa
 // ExpectedLag is plumbing of the Locker, and not meant for programs.
 //
 // It returns by how much the node's quarantine is likely to be prolonged for an old master. That is the
-// [Redis.FailoverLag], or 0 for a hash slot of a Redis Cluster whose roll call is expected to end the lag. It serves
-// messages, and promises nothing.
+// [Redis.FailoverLag], or 0 for a hash slot of a Redis Cluster whose other servers are expected to confirm that
+// none of them is its master. It serves messages, and promises nothing.
 func (r *Redis) ExpectedLag() time.Duration { return r.transport().ExpectedLag() }
 
 // NewFor is plumbing of the Locker, and not meant for programs.

@@ -21,7 +21,7 @@
 // settled_by_clock where too few other nodes are sure to have kept their tokens,
 // may_evict where a node has an eviction policy, has_replicas where a plain address leads to a master with replicas,
 // guard_bypassed where a Locker without the restart guard shares a node with clients that have it, or
-// release_abandoned where keys of long locks are left on a node.
+// release_abandoned where keys that may outlive the MaxTTL are left on a node.
 //
 // Names of locks are no label, since their number has no bound: see [WithNames].
 //

@@ -1,26 +1,33 @@
-// Package redlock holds locks on a majority of N independent Redis or Valkey masters (the
-// Redlock algorithm).
+// Package redlock provides distributed locks on one Redis or Valkey server, or on a majority of
+// several (the Redlock algorithm). Give it the go-redis client that your program has:
 //
-//	locker, err := redlock.Open([]string{"redis://a:6379", "redis://b:6379", "redis://c:6379"})
-//	…
-//	err = locker.Do(ctx, "orders/42", func(ctx context.Context, k *redlock.Lock) error {
+//	locker, err := redlock.NewUniversal(client)
+//	if err != nil {
+//		return err
+//	}
+//	defer locker.Close()
+//	return locker.Do(ctx, "orders/42", func(ctx context.Context, k *redlock.Lock) error {
 //		return ship(ctx, k.Token()) // ctx ends when the lock is lost
 //	})
+//
+// The first lock on a server takes 10 s, because a new server looks like one that has just lost its
+// locks: see "Restarts". If locks only save duplicate work, [WithBestEffort] skips that wait, and takes
+// any server that redsync can use.
+//
+// Each master that votes on locks is a node. In a round, a call asks all nodes at once.
 //
 // # Which constructor to use
 //
 // A program needs one [Locker] for each set of nodes, and closes it when it is done.
 //
-//   - [Open] takes URLs and makes the clients itself, also for Sentinel or a cluster. Start with this one.
 //   - [NewUniversal] takes the one go-redis client that a program has, of whatever kind.
-//   - [New] takes go-redis clients that you have configured: with a tls.Config or hooks, for example.
-//   - [NewCluster] takes one go-redis ClusterClient, some of whose hash slots become the nodes.
+//   - [New] takes a go-redis client for each of several independent masters.
+//   - [Open] takes URLs and makes the clients itself, also for Sentinel or a cluster.
+//   - [NewCluster] takes one go-redis ClusterClient, some of whose hash slots become the nodes (voters).
 //   - [NewClients] takes clients of another library. The modules rueidis and valkey of this
 //     repository make them.
 //   - [NewNodes] takes your own implementations of [node.Node], such as simulated ones.
 //   - Package [github.com/quorumlock/redlock/groups] spreads names over several sets of nodes.
-//
-// If locks only save duplicate work, [WithBestEffort] takes any server that redsync can use.
 //
 // # Kinds of locks
 //
@@ -44,6 +51,9 @@
 // A call that has to wait joins a queue on the nodes, and is woken or handed the lock when its turn
 // comes. Its ctx and the option [Wait] limit the time. A newcomer may overtake the queue until the
 // first waiter has waited for 50 ms. Calls with [Fair] are served in the order of their arrival.
+//
+// The queue needs pub/sub. Without it, as for a Redis user who may not subscribe, calls retry after a
+// back-off ([WithRetry]) and are served in no order.
 //
 // # Errors
 //
@@ -113,7 +123,5 @@
 // # More
 //
 // The pages at https://github.com/quorumlock/redlock/tree/main/docs say what each error
-// means, which servers can be nodes, and how to run them. A comment that names a rule,
-// such as R9, refers to docs/internals/rules.md there. That page also explains how Lock waits, and
-// lists all keys on the nodes.
+// means, which servers can be nodes, and how to run them.
 package redlock

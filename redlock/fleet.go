@@ -96,7 +96,7 @@ func (l *Locker) SetMaxTTL(ctx context.Context, d time.Duration) (changed bool, 
 // Ready takes and releases a lock on a random name that begins with "redlock:ready:", after the key
 // prefix. The Redis user needs access to those keys. In this way Ready finds whatever keeps a lock
 // from being granted, such as a missing permission, a full node or a quarantine. Like any first
-// lock, it gives new nodes their epoch, so call [Locker.Bootstrap] first. Ready does not
+// lock, it starts the quarantine of new nodes, so call [Locker.Bootstrap] first. Ready does not
 // wait behind other calls, and emits none of the events of a lock.
 func (l *Locker) Ready(ctx context.Context) error {
 	defer runtime.KeepAlive(l)

@@ -89,9 +89,8 @@ func Reentrant() LockOption {
 // semaphore that several Lockers share to about three grants in four round trips. A set with Fair
 // keeps its free names from later callers for much longer: see package multilock.
 //
-// A waiter whose process has died or is cut off loses its queue entry after three tenths of the
-// TTL, and after 3 s at the latest. There is no order if the nodes cannot send messages (R13 in
-// docs/internals/rules.md).
+// A waiter whose process has died or is cut off loses its place after three tenths of the
+// TTL, and after 3 s at the latest. There is no order if the Locker cannot use pub/sub.
 func Fair() LockOption {
 	return func(c *lockConfig) { c.Fair = true }
 }

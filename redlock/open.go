@@ -22,8 +22,8 @@ import (
 //	host:6380,password=…,ssl=True,abortConnect=False
 //
 // It also takes the schemes and options of other client libraries, such as valkey:// and ?ssl=true.
-// docs/internals/addresses.md lists them. [SplitNodes] makes the list from one string, such as an
-// environment variable. Open makes the clients, and Close closes them.
+// [SplitNodes] makes the list from one string, such as an environment variable.
+// Open makes the clients, and Close closes them.
 //
 // One cluster is a whole fleet, as with [NewCluster]. The options ?voters=5 and ?cluster_node_timeout=15s are the
 // fields of [ClusterOptions]. Addresses with the option ?groups= are for package groups.

@@ -52,8 +52,8 @@ func WithMaxTTL(d time.Duration) Option {
 
 // WithMinQuarantine sets the shortest quarantine, which is the time for which a node that may have
 // forgotten locks has no vote. It matters if the MaxTTL of the fleet is shorter than d. The default
-// is 10 s. Locks of up to that length are safe even if all nodes lose all their data (R9 in
-// docs/internals/rules.md). A round that takes longer than d does not count as won.
+// is 10 s. Locks of up to that length are safe even if all nodes lose all their data.
+// A round that takes longer than d does not count as won.
 //
 // A lower value is meant for tests that restart nodes in real time. All clients of the nodes must
 // then use the same value.
@@ -178,7 +178,7 @@ func WithNamespace(namespace string) Option {
 // nobody. Behind it the calls of one Locker ask together after each back-off, and at least once a
 // second. So backoff may run on any goroutine: it must return at once, and not use the Locker.
 //
-// A waiting Lock also backs off while too few nodes vote, or if they cannot send messages. The
+// A waiting Lock also backs off while too few nodes vote, or if it cannot use pub/sub. The
 // back-off ends early if the replies have shown that the holder's TTL runs out before. During an
 // outage the calls of one Locker retry one at a time, with the back-off (at most a second) between
 // them. Extend backs off too, for at most a quarter of the validity that is left. So does TryLock,
@@ -214,7 +214,7 @@ func WithNodeNames(names ...string) Option {
 //   - Warn: a lock was lost or forgotten; a node is down, is in quarantine, may evict keys, or has
 //     caught up without enough of the other nodes; the release at the end of a Do was not
 //     confirmed; all nodes are new, so that the first lock has to wait; this Locker bypasses the
-//     restart guard of other clients; the release of a long lock was abandoned; the Locker is overloaded.
+//     restart guard of other clients; the Locker has given up a release ([ReleaseAbandoned]), or is overloaded.
 //   - Info: a node is back, or has caught up after its quarantine; an overload has ended.
 //   - Debug: a token was written back; a renewal has failed and is tried again.
 //

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/internal/settings"
 )
 
-// Semaphore lets a limited number of holders in at a time (R15 in docs/internals/rules.md). It is safe
+// Semaphore lets a limited number of holders in at a time. It is safe
 // for concurrent use. It has no state of its own and needs no Close: make one with
 // [Locker.Semaphore] where you use it.
 //
@@ -53,7 +53,7 @@ func (l *Locker) Semaphore(name string, permits int) *Semaphore {
 // wait for its turn needs a ctx that does not come from a permit: see [Locker.Lock].
 //
 // Waiters are served in the order of their arrival. Without [Fair], a call may overtake one that
-// arrived a moment earlier: see R14 in docs/internals/rules.md.
+// arrived up to 50 ms and a few round trips earlier.
 //
 // A [Lock] that is no longer referenced ends. Keep it with defer k.Unlock(ctx), or use [Semaphore.Do].
 func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, error) {

@@ -103,7 +103,7 @@ const ShortClients = 2
 
 // Forgets reports whether a node may have forgotten locks after a fault of this kind. In a cluster that includes a
 // Pause, during which the master may be replaced. In a plan with failovers it includes a Backup, which looks like a
-// failover to the library (R9).
+// failover to the library.
 func (p Plan) Forgets(k Kind) bool {
 	switch k {
 	case Pause:

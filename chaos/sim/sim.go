@@ -13,7 +13,7 @@
 //     happens to a batch.
 //   - Network events run one at a time, each at a nanosecond that is reserved for its link.
 //   - Requests that a client sends at the same moment are sorted (see orderedNode).
-//   - No decision depends on the random values of locks or on receipts, which differ from run to run.
+//   - No decision depends on the random values of locks or of commands, which differ from run to run.
 //
 // Some differences between replays remain, for example in tokens, in the choice among free permits, and in the timing
 // of detached locks.

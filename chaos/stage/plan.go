@@ -126,8 +126,8 @@ func Bound(p fault.Plan) time.Duration {
 }
 
 // ShortKeysGone returns the time, counted from the healing of all faults, after which only the keys of long locks can
-// be left. By then all delayed requests have arrived, each node has caught up, and the keys that it pruned or handed
-// over have expired.
+// be left. By then all delayed requests have arrived, each node has caught up, and the keys that it found outdated or
+// handed over have expired.
 func ShortKeysGone(p fault.Plan) time.Duration {
 	var longestOutage time.Duration
 	for _, f := range p.Faults {

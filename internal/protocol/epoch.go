@@ -13,7 +13,7 @@ type EpochRecord struct {
 	// Identity is the node's master_replid when the epoch was written. The epoch is invalid if the node
 	// has a different one now.
 	Identity string
-	// MaxTTL is the longest TTL that a quarantine covers. Longer locks are listed and copied (R19).
+	// MaxTTL is the longest TTL that a quarantine covers. Longer locks are copied from the other nodes.
 	MaxTTL time.Duration
 	// N is the number of nodes in the fleet.
 	N int

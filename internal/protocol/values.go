@@ -99,7 +99,7 @@ func Stem(value string) string { return value[:min(len(value), StemLength)] }
 type QueueEntry struct {
 	// Waiter names the waiter: the TTL of a hand-over to it in milliseconds, "|", and its value.
 	Waiter string
-	// Ticket is the sort key of the entry. Lower tickets come first (R14).
+	// Ticket is the sort key of the entry. Lower tickets come first.
 	Ticket uint64
 	// Live is the time until the entry expires. A Poll request removes an entry whose Live is 0.
 	Live time.Duration
