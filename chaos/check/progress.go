@@ -9,7 +9,7 @@ import (
 
 // progress checks C3 for the calls of a run, in two parts. judgeCalls checks that each caller was served in time and in
 // turn. judgeNames checks only that some client got a free name. judgeCalls is skipped for other lock implementations,
-// and for histories of versions that recorded too little. docs/internals/chaos.md lists the bounds.
+// and for histories of versions that recorded too little. progress_bounds.go has the bounds.
 func (r run) progress() Result {
 	calls := r.recordsOf(history.Hold, history.Try, history.Visit)
 	eachCall := r.claimsEachCall()
