@@ -1,5 +1,7 @@
 // Package fault describes faults of nodes, networks, clocks and clients as data that can be printed, parsed and
 // replayed. Package nemesis injects the faults.
+//
+// C1 to C4 are the claims of exclusion, fencing, progress and cost: see [github.com/quorumlock/redlock/chaos/check.Claim].
 package fault
 
 import (

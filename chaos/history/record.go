@@ -2,6 +2,8 @@
 // per line, all in JSON. The tiers write histories, and the checkers and the report read them.
 //
 // Times are nanoseconds since the run began, on one monotonic clock.
+//
+// C1 to C4 are the claims of exclusion, fencing, progress and cost: see [github.com/quorumlock/redlock/chaos/check.Claim].
 package history
 
 import (

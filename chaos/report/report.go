@@ -3,6 +3,8 @@
 // later.
 //
 // The types are plain data and do not depend on the checkers. The code that ran the suite fills them in.
+//
+// C1 to C4 are the claims of exclusion, fencing, progress and cost: see [github.com/quorumlock/redlock/chaos/check.Claim].
 package report
 
 import "time"

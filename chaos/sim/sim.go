@@ -17,6 +17,8 @@
 //
 // Some differences between replays remain, for example in tokens, in the choice among free permits, and in the timing
 // of detached locks.
+//
+// C1 to C4 are the claims of exclusion, fencing, progress and cost: see [github.com/quorumlock/redlock/chaos/check.Claim].
 package sim
 
 import (

@@ -1,5 +1,7 @@
 // Package stage plays one plan, in the same way on every tier. It also derives from a plan the time bounds that the
 // checkers apply.
+//
+// C1 to C4 are the claims of exclusion, fencing, progress and cost: see [github.com/quorumlock/redlock/chaos/check.Claim].
 package stage
 
 import (
