@@ -48,6 +48,8 @@ func (a *Acquirer) reenterIfAlreadyHeld(ctx context.Context, name string, option
 		if nested := outer.Nest(ctx, options.Shared); nested != nil {
 			return nested, nil
 		}
+		// Reentrant has not helped, as during a Downgrade, so the error must not advise it.
+		advice = unlockFirst
 	}
 	switch {
 	case !outer.Lock().Claim().Shared():
