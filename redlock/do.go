@@ -16,7 +16,8 @@ import (
 // has returned.
 //
 // If fn starts a goroutine that should wait for the same lock, give it context.WithoutCancel of the
-// caller's ctx. With any ctx that descends from that of fn, it gets [ErrHeld] while the lock is held.
+// caller's ctx, and do not wait for it in fn. With a ctx that descends from that of fn, it gets [ErrHeld]
+// while the lock is held.
 //
 // Do returns the error of fn, except in two cases. In both, another client may have held the lock
 // during the last steps of fn.

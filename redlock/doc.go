@@ -10,7 +10,7 @@
 //		return ship(ctx, k.Token()) // ctx ends when the lock is lost
 //	})
 //
-// The first lock on a server takes 10 s, because a new server looks like one that has just lost its
+// The first lock on a server takes 10 s or more, because a new server looks like one that has just lost its
 // locks: see "Restarts". If locks only save duplicate work, [WithBestEffort] skips that wait, and takes
 // any server that redsync can use.
 //

@@ -70,7 +70,7 @@ func MinHold(d time.Duration) LockOption {
 }
 
 // Reentrant is only for a nested call, in which a holder locks the same name again. A goroutine that
-// should wait for its turn needs a ctx that does not come from the lock instead: context.Background, or
+// should wait for its turn needs a ctx that does not come from the lock: context.Background, or
 // context.WithoutCancel of a ctx from before the lock. With Reentrant it would run beside the holder.
 //
 // If ctx descends from the Context of a lock that this Locker holds on the name, even through

@@ -21,8 +21,8 @@ import (
 //	redis+cluster://user:password@host:6379?addr=other:6379
 //	host:6380,password=…,ssl=True,abortConnect=False
 //
-// It also takes the schemes and options of other client libraries, such as valkey:// and ?ssl=true.
-// [SplitNodes] makes the list from one string, such as an environment variable.
+// It also takes the schemes and options of other client libraries, such as valkey:// and ?ssl=true:
+// see docs/reference.md. [SplitNodes] makes the list from one string, such as an environment variable.
 // Open makes the clients, and Close closes them.
 //
 // One cluster is a whole fleet, as with [NewCluster]. The options ?voters=5 and ?cluster_node_timeout=15s are the
