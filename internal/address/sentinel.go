@@ -81,11 +81,11 @@ func (a *Address) explainSentinelError(err error) (text string, permanent bool) 
 	switch {
 	case errors.Is(err, redis.Nil):
 		return fmt.Sprintf("the name %q is unknown there", a.masterName), true
-	case !permanent:
+	case !permanent && !nodeerror.ServerReplied(err):
 		return err.Error(), false
-	case !nodeerror.ServerReplied(err):
-		return explained.Error(), true
-	case strings.Contains(err.Error(), "unknown command"):
+	case !permanent, !nodeerror.ServerReplied(err):
+		return explained.Error(), permanent
+	case strings.Contains(strings.ToLower(err.Error()), "unknown command"):
 		return "the server is no Sentinel (give the port of a Sentinel, usually " + defaultSentinelPort + ")", true
 	}
 	return err.Error() + " (if the Sentinels have a login of their own, give it as sentinel_username and sentinel_password)", true

@@ -1,7 +1,6 @@
 package goredis
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -19,7 +18,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/driver"
-	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 	"github.com/quorumlock/redlock/internal/wire"
 )
@@ -214,16 +212,15 @@ func TestRefusalOfAuthShowsNoPassword(t *testing.T) {
 		}
 	}
 	options := &redis.Options{Addr: addr, Password: "secret"}
-	for name, program := range map[string]redis.UniversalClient{
-		"plain":   redis.NewClient(options),
-		"wrapped": struct{ *redis.Client }{redis.NewClient(options)},
-		"cluster": redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{addr}, Password: "secret"}),
-	} {
-		result, err := send(t, adapt(t, program, time.Minute).Connect(), "ping")
-		check(name, err)
-		check(name+", the result", cmp.Or(result.Err, err))
-		want(t, name+" has a reply", nodeerror.ServerReplied(err), true)
+	var seenByHook error
+	recordError := func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+		seenByHook = next(ctx, cmds)
+		return seenByHook
 	}
+	program := redis.NewClient(options)
+	program.AddHook(pipelineHook(recordError))
+	_, _ = send(t, adapt(t, program, time.Minute).Connect(), "time")
+	check("hook", seenByHook)
 	check("subscription", adapt(t, redis.NewClient(options), time.Minute).Subscribe(t.Context(), "news", time.Minute, nil, nil))
 
 	client := adapt(t, redis.NewClient(&redis.Options{Addr: addr, CredentialsProvider: func() (string, string) { return "", "" }}), time.Minute)

@@ -3,7 +3,6 @@ package goredis
 import (
 	"context"
 	"errors"
-	"regexp"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -27,7 +26,7 @@ func translateError(err error) error {
 	case !nodeerror.ServerReplied(err) && strings.Contains(err.Error(), string(errNoScript)):
 		return errNoScript // A hook may have kept only the text.
 	}
-	return withoutEchoedPassword(unwrapServerError(err))
+	return unwrapServerError(err)
 }
 
 // unwrapServerError returns the reply of the server if a hook has wrapped one, since the beginning of its text tells
@@ -51,24 +50,8 @@ func isRefusedLogin(err error) bool {
 	return strings.HasPrefix(text, "NOAUTH ") || strings.HasPrefix(text, "WRONGPASS ") || strings.Contains(text, "unauthenticated")
 }
 
-// unknownLoginCommand matches how a server refuses AUTH or HELLO if it does not know them, up to the command's name.
-var unknownLoginCommand = regexp.MustCompile("(?i)^.*?unknown command ['`](?:auth|hello)['`]")
-
-// withoutEchoedPassword cuts the arguments off the refusal of an unknown AUTH or HELLO. Redis repeats them, and one
-// is the password. Any other error is returned unchanged.
-func withoutEchoedPassword(err error) error {
-	var reply nodeerror.ServerError
-	if !errors.As(err, &reply) {
-		return err
-	}
-	if refusal := unknownLoginCommand.FindString(reply.Error()); refusal != "" {
-		return serverError(refusal)
-	}
-	return err
-}
-
-// serverError is an error of the server that go-redis has not read, or the beginning of one that it has. It implements
-// redis.Error, and go-redis's functions such as HasErrorPrefix recognise it by its text.
+// serverError is an error of the server that go-redis has not read. It implements redis.Error, and go-redis's
+// functions such as HasErrorPrefix recognise it by its text.
 type serverError string
 
 func (e serverError) Error() string { return string(e) }
@@ -87,8 +70,7 @@ func stripReplayedServerError(err error) error {
 
 // connectionRefusalHook preserves the error with which a server refuses a connection (too many clients, or
 // protected mode). Without the hook, go-redis would assume an old server that lacks HELLO, carry on, and report
-// only a broken pipe. The hook also takes the password out of a refusal of AUTH, before that reaches a subscription or
-// the program's hooks.
+// only a broken pipe.
 type connectionRefusalHook struct{}
 
 func (connectionRefusalHook) DialHook(next redis.DialHook) redis.DialHook { return next }
@@ -100,11 +82,8 @@ func (connectionRefusalHook) ProcessPipelineHook(next redis.ProcessPipelineHook)
 func (connectionRefusalHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		err := next(ctx, cmd)
-		if err == nil {
-			return nil
-		}
-		if cmd.Name() != "hello" {
-			return withoutEchoedPassword(err)
+		if err == nil || cmd.Name() != "hello" {
+			return err
 		}
 		text := err.Error()
 		if strings.Contains(text, "max number of clients") || strings.HasPrefix(text, "DENIED") {

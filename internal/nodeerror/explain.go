@@ -102,11 +102,12 @@ var scriptErrorPrefix = regexp.MustCompile(`^(ERR )?Error \w+ script.*?:\d+: (@u
 
 // Explain adds advice to an error that somebody has to correct, and reports whether the error is
 // permanent. It turns context errors into ErrTimeout, so that callers do not think that their own context
-// has ended.
+// has ended. It also removes a password that the server has repeated, since the errors of all client libraries pass here.
 func Explain(err error) (explained error, permanent bool) {
 	if err == ErrTimeout { // This frequent case skips the costly checks below.
 		return err, false
 	}
+	err = WithoutPassword(err)
 	if errors.As(err, new(ServerError)) {
 		advice := lookUpServerError(err).advice
 		if advice == "" {

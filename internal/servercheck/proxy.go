@@ -34,7 +34,6 @@ var unknownCommand = regexp.MustCompile("(?i)(?:unknown|unsupported) command ['`
 
 // explainRefusedInfo returns an ErrConfig if INFO has failed because the server does not know a command, and
 // otherwise err. That command may also be one with which the client library sets up the connection, such as SELECT.
-// The server's text is left out, because it may repeat the arguments of AUTH.
 func explainRefusedInfo(err error) error {
 	if !nodeerror.ServerReplied(err) {
 		return err

@@ -53,7 +53,7 @@ func (n *Node) CanGuard(ctx context.Context) error {
 	server, err := servercheck.DescribeForGuard(ctx, conn)
 	conn.Close(err == nil)
 	if err != nil {
-		return err
+		return nodeerror.WithoutPassword(err)
 	}
 	return server.CheckDataIdentity(n.options.Witness)
 }
