@@ -2,7 +2,6 @@ package redlockrueidis
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -55,9 +54,6 @@ var errorCodes = []string{
 	"WRONGPASS", "WRONGTYPE",
 }
 
-// unknownLoginCommand matches how a server refuses AUTH or HELLO if it does not know them, up to the command's name.
-var unknownLoginCommand = regexp.MustCompile("(?i)^.*?unknown command ['`](?:auth|hello)['`]")
-
 // translate marks a reply of the server as a node.ServerError. It puts back the "ERR " that the library strips,
 // because the node recognises an error by the start of its text.
 func translate(err error) error {
@@ -69,9 +65,6 @@ func translate(err error) error {
 		return err
 	}
 	text := reply.Error()
-	if refusal := unknownLoginCommand.FindString(text); refusal != "" {
-		text = refusal // The rest repeats the arguments, and one of them is the password.
-	}
 	firstWord, _, _ := strings.Cut(text, " ")
 	if !slices.Contains(errorCodes, firstWord) {
 		text = "ERR " + text
