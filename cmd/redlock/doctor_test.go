@@ -119,7 +119,7 @@ func TestDoctorReads(t *testing.T) {
 	}
 	before := writes()
 	b.play("redlock doctor --node-timeout 10s | json verdict nodes.0.state nodes.2.state findings.0",
-		"verdict: *waiting*\n*restarted*\n*votes*\n*warning*has restarted or lost its data*\nexit 1")
+		"verdict: *waiting*\n*restarted*\n*votes*\n*warning*has restarted, failed over or lost its data*\nexit 1")
 	if after := writes(); after != before {
 		t.Errorf("doctor has written:\n%s\n%s", before, after)
 	}

@@ -24,27 +24,48 @@ func longLockTTLOf(fleet []*nodeReport) (longest time.Duration) {
 // hasCaughtUp reports whether the node has a valid epoch and a token floor, so that others may rely on its data.
 func (n *nodeReport) hasCaughtUp() bool { return n.Epoch != nil && n.Epoch.Current && n.Epoch.CaughtUp }
 
-// computeWaitsForSilentNodes prolongs the quarantine of the nodes that cannot get a copy of the long locks. As in the
-// library, a copy needs so many voting nodes that every majority includes one, or else an answer from every node.
-func computeWaitsForSilentNodes(fleet []*nodeReport) {
-	voters := 0
-	for _, n := range fleet {
-		if n.hasCaughtUp() {
-			voters++
+// isSilent reports whether a Locker gets no answers from the node. It does not ask a replica, or a master that is
+// unfit to have the node's hash slot.
+func (n *nodeReport) isSilent() bool {
+	return !n.Reachable || n.Role == "slave" || n.Voter != nil && n.Voter.fault != nil
+}
+
+// longLockWaitOf returns how long a node has no vote from the beginning of a quarantine, if it gets no copy of the long
+// locks. The result is 0 if it gets one, or if the quarantine outlasts them. As in the library, a copy needs so many
+// other voting nodes that every majority includes one, or else an answer from every node.
+func (r *fleetReport) longLockWaitOf(n *nodeReport) time.Duration {
+	fleet := r.fleets()[n.layout.Group]
+	ttl := longLockTTLOf(fleet)
+	if n.guardOff || n.isSilent() || ttl <= r.quarantineWithoutLag() || !slices.ContainsFunc(fleet, (*nodeReport).isSilent) {
+		return 0
+	}
+	sources := 0
+	for _, other := range fleet {
+		if other != n && !other.isSilent() && other.hasCaughtUp() && other.vote.Abstention == nil {
+			sources++
 		}
 	}
-	anySilent := slices.ContainsFunc(fleet, func(n *nodeReport) bool { return !n.Reachable })
-	if !anySilent || voters > len(fleet)-quorum.Majority(len(fleet)) {
-		return
+	if sources > len(fleet)-quorum.Majority(len(fleet)) {
+		return 0
 	}
-	for _, n := range fleet {
+	return ttl + n.failoverLag()
+}
+
+// computeWaitsForSilentNodes adds the wait for long locks to the quarantines that have begun, and to that of a restart.
+func (r *fleetReport) computeWaitsForSilentNodes() {
+	for _, n := range r.Nodes {
+		wait := r.longLockWaitOf(n)
+		if wait == 0 {
+			continue
+		}
+		r.restartAwaitsSilentNode = true
+		r.RestartQuarantine = max(r.RestartQuarantine, display.Millis(wait))
 		epoch := n.Epoch
-		if epoch == nil || !epoch.Current || epoch.CaughtUp || epoch.QuarantineLeft > 0 {
+		if epoch == nil || !epoch.Current || epoch.CaughtUp {
 			continue
 		}
 		sinceStart := epoch.quarantineLength + epoch.timeSinceQuarantineEnded
-		left := display.Millis(longLockTTLOf(fleet) + n.failoverLag() - sinceStart)
-		if longLockTTLOf(fleet) > 0 && left > 0 {
+		if left := display.Millis(wait - sinceStart); left > max(epoch.QuarantineLeft, 0) {
 			epoch.awaitsSilentNode = true
 			epoch.QuarantineLeft = left
 		}

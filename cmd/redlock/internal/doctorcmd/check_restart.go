@@ -58,6 +58,12 @@ func longestLagOf(nodes []*nodeReport) (longest time.Duration) {
 func (r *fleetReport) addNoteOnRestartQuarantine() {
 	maxTTL := time.Duration(r.MaxTTL)
 	quarantine := time.Duration(r.RestartQuarantine)
+	if r.restartAwaitsSilentNode {
+		r.addFleetFinding(warning, "MaxTTL is %v, but a restart or failover now stops all new locks for up to %s: "+
+			"while a node does not answer, too few others vote to copy the long locks, so those must expire first. "+
+			"Bring that node back, or see docs/operations.md#a-node-that-does-not-vote", maxTTL, display.Duration(quarantine))
+		return
+	}
 	length := "MaxTTL is %v, and a node that restarts now sits out %v"
 	if r.hasVoters() {
 		length = "MaxTTL is %v, and a voter that fails over, moves or restarts now sits out up to %v"

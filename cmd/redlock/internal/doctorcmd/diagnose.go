@@ -22,9 +22,7 @@ func (r *fleetReport) diagnose() {
 // runAllChecks adds the findings about nodes that are used without best effort, and sets their states.
 func (r *fleetReport) runAllChecks() {
 	r.computeRestartQuarantine()
-	for _, fleet := range r.fleets() {
-		computeWaitsForSilentNodes(fleet)
-	}
+	r.computeWaitsForSilentNodes()
 	for i := range r.Nodes {
 		r.checkNode(i)
 	}

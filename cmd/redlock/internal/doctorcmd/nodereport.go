@@ -194,8 +194,8 @@ type epochReport struct {
 	longLockTTL time.Duration
 	// holdsLongLocks is true if the node lists a long lock that has neither been released nor expired.
 	holdsLongLocks bool
-	// awaitsSilentNode is true if the node's quarantine is over, but it cannot get a copy of the long locks because
-	// another node does not answer. QuarantineLeft is then the time until those must have expired.
+	// awaitsSilentNode is true if the node cannot get a copy of the long locks after its quarantine, because another
+	// node does not answer. QuarantineLeft is then the time until those must have expired.
 	awaitsSilentNode bool
 	// quarantineLength is the length of the node's last quarantine, as far as the node knows it.
 	quarantineLength time.Duration

@@ -20,7 +20,7 @@ type fleetReport struct {
 	Groups []outcome `json:"groups,omitempty"`
 	// MaxTTL is the longest TTL that a restarted node waits out, or 0 if the nodes are new.
 	MaxTTL display.Millis `json:"max_ttl_ms"`
-	// RestartQuarantine is how long a node would be in quarantine if it restarted now.
+	// RestartQuarantine is how long a node would have no vote if it restarted now.
 	RestartQuarantine display.Millis `json:"restart_ms"`
 	// SafeToRestart is true if one more node may be restarted or replaced now without endangering a lock.
 	SafeToRestart bool      `json:"next_may_go"`
@@ -40,6 +40,8 @@ type fleetReport struct {
 	lacksSpareReplica bool
 	// restartLosesLongLocks is true if some long lock is held only by a node that keeps nothing on disk.
 	restartLosesLongLocks bool
+	// restartAwaitsSilentNode is true if a node that restarts now would get no copy of the long locks, and wait them out.
+	restartAwaitsSilentNode bool
 	// longestTTL is the longest TTL that any existing lock may have, apart from long locks. It exceeds MaxTTL for a while
 	// after MaxTTL was lowered.
 	longestTTL time.Duration

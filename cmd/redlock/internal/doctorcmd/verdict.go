@@ -119,6 +119,9 @@ func (r *fleetReport) verdictOf(fleet []*nodeReport, counted outcome) (verdict, 
 		}
 		return verdictWaiting, fmt.Sprintf("no lock can be taken for another %s, until quarantines are over: %s%s", length, votes, advice)
 	}
+	if slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.State != stateVoting && r.longLockWaitOf(n) > 0 }) {
+		return verdictWaiting, "no lock can be taken until all nodes answer, or the long locks must have expired: " + votes
+	}
 	if countNodes(fleet, stateSyncing) > 0 {
 		return verdictWaiting, "no lock can be taken until replicas have their copies, and quarantines are over: " + votes
 	}

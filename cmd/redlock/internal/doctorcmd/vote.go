@@ -101,11 +101,20 @@ func (n *nodeReport) causesOfInvalidEpoch() string {
 	case n.needsReplicas():
 		return "has failed over, restarted or been without its replicas"
 	}
-	return "has restarted or lost its data"
+	return "has restarted, failed over or lost its data"
 }
+
+// noCopyOfLongLocks says why a node waits beyond its quarantine, and what ends that.
+const noCopyOfLongLocks = "cannot get a copy of the long locks, because too few nodes vote and one does not answer. " +
+	"Bring that node back with its data, or see docs/operations.md#a-node-that-does-not-vote"
 
 // addWarningOfNextQuarantine reports a node whose quarantine is due, and has not begun yet.
 func (r *fleetReport) addWarningOfNextQuarantine(n *nodeReport, cause string) {
+	if wait := r.longLockWaitOf(n); wait > 0 {
+		r.addFinding(warning, n, "%s since it was last used: it has no vote for up to %s from the next lock on, "+
+			"since it "+noCopyOfLongLocks, cause, display.Duration(wait))
+		return
+	}
 	length := (r.quarantineWithoutLag() + n.failoverLag()).String()
 	if n.Voter != nil {
 		length = "up to " + length // A roll call may end the lag.
@@ -118,10 +127,10 @@ func (r *fleetReport) checkQuarantine(n *nodeReport) nodeState {
 	epoch := n.Epoch
 	left := display.Duration(time.Duration(epoch.QuarantineLeft))
 	switch {
+	case epoch.awaitsSilentNode && epoch.timeSinceQuarantineEnded < 0:
+		r.addFinding(warning, n, "in quarantine, and has no vote for up to %s, since it "+noCopyOfLongLocks, left)
 	case epoch.awaitsSilentNode:
-		r.addFinding(warning, n, "out of quarantine, but cannot get a copy of the long locks, because too few nodes vote and "+
-			"one does not answer. Bring that node back with its data, or see docs/operations.md#a-node-that-does-not-vote. "+
-			"Or, if nobody holds a lock above the MaxTTL, "+
+		r.addFinding(warning, n, "out of quarantine, but "+noCopyOfLongLocks+". Or, if nobody holds a lock above the MaxTTL, "+
 			"run redlock init%s --force. Otherwise this one votes in %s, when those locks must have expired",
 			r.namespace.Flag(), left)
 	case errors.Is(n.vote.Abstention, nodeerror.QuarantineAfterEviction(n.vote.QuarantineLeft)):
