@@ -26,6 +26,9 @@ type report struct {
 	// MajorityAnswered is true if enough nodes answered for the list to be complete.
 	MajorityAnswered bool         `json:"known"`
 	Locks            []listedLock `json:"locks"`
+
+	// prefix is what was looked for: the flag --prefix, followed by the argument.
+	prefix string
 }
 
 // listedLock is one lock in the output.
@@ -59,7 +62,7 @@ func (c *Command) Run(streams cli.Streams) int {
 		return streams.Fail(err)
 	}
 	inspector := lockview.Inspector{Lockers: lockers, Flags: &c.Flags}
-	result := &report{MajorityAnswered: readErr == nil, Locks: []listedLock{}}
+	result := &report{MajorityAnswered: readErr == nil, Locks: []listedLock{}, prefix: c.Prefix + c.NamePrefix}
 	for _, state := range states {
 		result.Locks = append(result.Locks, newListedLock(inspector.Summarize(state)))
 	}
@@ -94,10 +97,17 @@ func (r *report) Print(page *display.Page) {
 	for _, lock := range r.Locks {
 		rows = append(rows, lock.tableRows(max(20, page.WrapWidth()))...)
 	}
-	if rows != nil {
+	switch {
+	case rows != nil:
 		page.Table([]string{"NAME", "LEFT", "HOLDER"}, rows)
-	} else if r.MajorityAnswered {
+	case !r.MajorityAnswered:
+		// The error that follows says why nothing is known.
+	case r.prefix == "":
 		page.Paragraph(display.Span{}, "nothing is held", 2)
+	default:
+		// A paragraph would change the blanks in the prefix.
+		page.Line(display.Tab(0), display.Normal.Sprintf("no held lock begins with %q", r.prefix))
+		lockview.NoteIfPattern(page, r.prefix)
 	}
 }
 

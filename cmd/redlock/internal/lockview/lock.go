@@ -159,6 +159,9 @@ func (l *Lock) Print(page *display.Page) {
 		note = fmt.Sprintf("in group %d, %s", *l.Group, note)
 	}
 	page.Note(note)
+	if l.DistinctValues == 0 && l.PermitsHeld == 0 {
+		NoteIfPattern(page, l.Name)
+	}
 }
 
 // nodeRow returns the table row of the node with index i.

@@ -109,6 +109,9 @@ func (s *Semaphore) Print(page *display.Page) {
 	if onlyHeld {
 		page.Note(s.describeUnlistedSlots())
 	}
+	if s.Held == 0 {
+		NoteIfPattern(page, s.Name)
+	}
 	if len(s.Errors) > 0 {
 		page.Line()
 	}

@@ -51,6 +51,7 @@ func (c *Command) Run(streams cli.Streams) int {
 	}
 	if text, free := describeIfFree(before); free {
 		fmt.Fprintf(streams.Stdout, "%s: %s, there is nothing to delete\n", display.Printable(c.Name), text)
+		lockview.NoteIfPattern(display.NewPage(streams.Stdout), c.Name)
 		return cli.ExitOK
 	}
 	if !c.Force && !c.confirm(streams, before) {
