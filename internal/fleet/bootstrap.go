@@ -24,7 +24,7 @@ const bootstrapMargin = 10 * time.Millisecond
 
 // bootstrapObstacleByState maps each node state that prevents a Bootstrap to the explanation for the user.
 var bootstrapObstacleByState = map[node.State]string{
-	node.Epoch:   "has an epoch that is not valid: it restarted, is in quarantine, or is used with another number of nodes",
+	node.Epoch:   "has an epoch that is not valid: it restarted or failed over, is in quarantine, or is used with another number of nodes",
 	node.Keys:    "has keys that may be locks",
 	node.Evicted: "has evicted keys under an allkeys-* policy, and so may have forgotten locks",
 	node.Replica: "is a replica",

@@ -171,7 +171,7 @@ func TestOnlyAnUrgentCheckTakesAnEmptiedNodeForALoss(t *testing.T) {
 		f.follow(emptied)
 		f.table.CheckLongLocksNow()
 		f.sleepUntil(2 * ms)
-		f.wantError(k.Reason(), redlock.ErrLost, "the node was emptied")
+		f.wantError(k.Reason(), redlock.ErrLost, "the node has restarted, failed over or lost keys")
 		f.table.CheckLongLocksNow()
 		f.want("timers of the lost lock", f.table.Scheduled(), "1")
 	})

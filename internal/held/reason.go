@@ -106,9 +106,11 @@ func explainFailedBid(group *broadcast.Group, t broadcast.Tally, everGranted []b
 	return causes
 }
 
+// A reply does not tell how a key has vanished. A promoted replica may never have had it, and looks like the old master
+// until its quarantine begins. Without the restart guard it always does.
 var (
-	errKeyDeleted   = errors.New("does not have the lock any more: its key was deleted")
-	errNodeEmptied  = errors.New("does not have the lock any more: the node was emptied")
+	errKeyMissing   = errors.New("does not have the lock any more: its key was deleted or lost")
+	errNodeForgot   = errors.New("does not have the lock any more: the node has restarted, failed over or lost keys")
 	errOtherHolder  = errors.New("somebody else has the lock there")
 	errNeverGranted = errors.New("was not among the nodes that granted the lock")
 )
@@ -124,10 +126,10 @@ func explainMissingGrant(reply node.Reply, everGranted bool) error {
 	case reply.Holder != "":
 		return errOtherHolder
 	case protocol.ExtendFoundDataLost(&reply):
-		return errNodeEmptied
+		return errNodeForgot
 	case !everGranted:
 		return errNeverGranted
 	}
-	// The key was missing. That counts as deleted even if this request has set the key again.
-	return errKeyDeleted
+	// The key counts as missing even if this request has set it again.
+	return errKeyMissing
 }

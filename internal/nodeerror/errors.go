@@ -46,7 +46,7 @@ var (
 		"replies, or an OnConnect function that ignores the error of a command")
 	// ErrLayout is the ErrClientConfig of [LayoutMismatch]. It has the same text, and can be told apart by errors.Is.
 	ErrLayout = fmt.Errorf("%w", ErrClientConfig)
-	// ErrDataLost is the ErrQuarantine of a node that is new, has restarted or was flushed.
+	// ErrDataLost is the ErrQuarantine of a node that is new, has restarted or failed over, or was flushed.
 	ErrDataLost = fmt.Errorf("%w: %s", ErrQuarantine, causeDataLoss)
 	// ErrEvicted is the ErrQuarantine of a node that has evicted keys to free memory, and so may have
 	// forgotten locks. Only evictions since its epoch (its membership record) was written count.
@@ -74,7 +74,7 @@ var (
 
 // These texts name the causes of a quarantine in errors.
 const (
-	causeDataLoss = "it is new, or restarted, or lost its data, and may have forgotten locks"
+	causeDataLoss = "it is new, or has restarted, failed over or lost its data, and may have forgotten locks"
 	causeEviction = "it evicts keys, or has been set to, and may have forgotten locks: " +
 		"give it more memory, or set maxmemory-policy noeviction; " + BestEffortAdvice
 )
