@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/goredis"
 )
 
 // Before returns a fleet of existing masters whose network can be broken. It puts a proxy in front of the
@@ -82,6 +83,7 @@ func (n *Node) configureExternal(master *address.Address) (err error) {
 	adminOptions.Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) { return server.dialMaster(ctx) }
 	adminOptions.ContextTimeoutEnabled = true
 	n.adminClient = redis.NewClient(adminOptions)
+	n.adminClient.AddHook(goredis.PasswordHook{})
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/address/addresstest"
+	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -75,6 +76,51 @@ func TestDamagedAddressesInUseShowNoPassword(t *testing.T) {
 			checkHidesPassword(t, "doctor --node-timeout 50ms --nodes TEXT", text)
 			if said := allThatALockerSays(text); strings.Contains(said, addresstest.Mark) {
 				t.Errorf("%q: the password is in %s", text, said)
+			}
+		})
+	}
+}
+
+// Redis repeats the first 128 bytes of the arguments of a command that it does not know.
+func TestPasswordThatAServerRepeatsIsHidden(t *testing.T) {
+	t.Parallel()
+	redlocktest.RequireServer(t)
+	withoutLogin := redlocktest.Args("--rename-command", "AUTH", "", "--rename-command", "HELLO", "")
+	host := redlocktest.New(t, 1, redlocktest.Processes(), withoutLogin).Node(0).Addr()
+	_, port, _ := strings.Cut(host, ":")
+	login := ":" + strings.Repeat(addresstest.Mark, 100) + "@"
+
+	// The chaos suite puts the errors of this client into its report.
+	proxied, err := redlocktest.Before([]string{"redis://" + login + host})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer proxied.Close()
+	if err := proxied.Node(0).Client().Ping(t.Context()).Err(); strings.Contains(fmt.Sprint(err), addresstest.Mark) {
+		t.Errorf("the password is in %v", err)
+	}
+
+	// Only beside a usable majority does a subcommand get to send its own commands.
+	withMajority := append(redlocktest.New(t, 3).URLs()[:2], "redis://"+login+host)
+	checkHidesPassword(t, "max-ttl --nodes TEXT", strings.Join(withMajority, ","))
+
+	subcommands := []string{"doctor", "doctor --table", "list", "inspect a", "unlock a --force", "max-ttl", "init", "init --recount-replicas"}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for _, url := range []string{
+		"redis://" + login + host,
+		"redis://" + login + host + "?guard=best-effort",
+		"redis+cluster://" + login + host,
+		"redis+cluster://" + login + host + "?guard=best-effort",
+		"redis+sentinel://" + login + sentineltest.Start(t, port) + "/m",
+		"redis+sentinel://" + host + "/m?sentinel_password=" + addresstest.Mark,
+	} {
+		wg.Go(func() {
+			for _, subcommand := range subcommands {
+				checkHidesPassword(t, subcommand+" --nodes TEXT", url)
+			}
+			if said := allThatALockerSays(url); strings.Contains(said, addresstest.Mark) {
+				t.Errorf("%q: the password is in %s", url, said)
 			}
 		})
 	}

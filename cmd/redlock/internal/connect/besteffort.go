@@ -85,9 +85,12 @@ func (n Node) IsBestEffort() bool { return n.Guard == address.GuardBestEffort }
 // NewPlainClient returns a client for commands that the library does not send. It gives up on each after timeout.
 func (n Node) NewPlainClient(timeout time.Duration) redis.UniversalClient {
 	if n.IsWholeCluster() {
-		return n.NewClusterClient(timeout)
+		client := n.NewClusterClient(timeout)
+		client.AddHook(goredis.PasswordHook{})
+		return client
 	}
 	client := n.NewClient(timeout)
+	client.AddHook(goredis.PasswordHook{})
 	if n.IsBestEffort() {
 		goredis.OmitHelloOn(client)
 	}
