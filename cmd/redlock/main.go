@@ -91,6 +91,11 @@ var helpFiles embed.FS
 
 // run parses the arguments, runs the selected subcommand and returns the exit status.
 func run(streams cli.Streams, args []string) int {
+	return cli.CheckOutput(streams, func(checked cli.Streams) int { return parseAndRun(checked, args) })
+}
+
+// parseAndRun is run without the check of standard output.
+func parseAndRun(streams cli.Streams, args []string) int {
 	if len(args) == 0 {
 		args = []string{"--help"}
 	}

@@ -1,0 +1,45 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+func TestOutputToAFullDisk(t *testing.T) {
+	t.Parallel()
+	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+	clitest.Must(t, err)
+	defer full.Close()
+	nodes := " --best-effort --node-timeout 3s --nodes " + redlocktest.New(t, 1).URLs()[0]
+
+	for line, want := range map[string]int{
+		"--help":            cli.ExitNoResult,
+		"--version":         cli.ExitNoResult,
+		"completion bash":   cli.ExitNoResult,
+		"inspect a" + nodes: cli.ExitNoResult,
+
+		"doctor --nodes unix://" + t.TempDir() + "/missing": cli.ExitFailure,
+	} {
+		var stderr strings.Builder
+		status := run(cli.Streams{Stdout: full, Stderr: &stderr}, strings.Fields(line))
+		if status != want || stderr.String() != "redlock: the output is incomplete: write /dev/full: no space left on device\n" {
+			t.Errorf("%s: status %d, want %d; errors %q", line, status, want, &stderr)
+		}
+	}
+
+	// A job meets the error itself, and its status is not taken for bad usage.
+	args := strings.Fields("exec --name a" + nodes + " -- sh -c")
+	job := exec.Command(binary, append(args, "echo text 2>/dev/null || exit 2")...)
+	var stderr strings.Builder
+	job.Stdout = full
+	job.Stderr = &stderr
+	if err := job.Run(); job.ProcessState.ExitCode() != 2 || stderr.Len() > 0 {
+		t.Errorf("exec: %v; errors %q", err, &stderr)
+	}
+}
