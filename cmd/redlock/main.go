@@ -116,7 +116,8 @@ func parseAndRun(streams cli.Streams, args []string) int {
 	}
 	if err != nil {
 		message := display.Printable(display.RedactRejected(err.Error(), head))
-		fmt.Fprintf(streams.Stderr, "redlock: %s\nTry: redlock --help\n", message)
+		fmt.Fprintf(streams.Stderr, "redlock: %s\n", message)
+		streams.PointToHelp(namedCommand(parser.Model.Node, args).FullPath())
 		if args[0] == "exec" {
 			return execcmd.ExitUsage
 		}
@@ -125,7 +126,22 @@ func parseAndRun(streams cli.Streams, args []string) int {
 	line.Exec.Command = append(line.Exec.Command, tail...)
 	line.Completion.Grammar = parser.Model.Node
 	streams = cli.Streams{Stdout: display.Redacting(streams.Stdout, head), Stderr: display.Redacting(streams.Stderr, head)}
-	return parsed.Selected().Target.Addr().Interface().(subcommand).Run(streams)
+	status := parsed.Selected().Target.Addr().Interface().(subcommand).Run(streams)
+	if status == cli.ExitUsage && parsed.Selected().Name != "exec" { // The status of exec may be that of its job.
+		streams.PointToHelp(parsed.Selected().FullPath())
+	}
+	return status
+}
+
+// namedCommand returns the subcommand that the first arguments name, or parent if they name none. Unlike the parser,
+// it also has an answer for a command line that is refused.
+func namedCommand(parent *kong.Node, args []string) *kong.Node {
+	for _, child := range parent.Children {
+		if len(args) > 0 && args[0] == child.Name {
+			return namedCommand(child, args[1:])
+		}
+	}
+	return parent
 }
 
 // newParser returns a parser that fills in line. After printing the help or the version, the parser

@@ -65,6 +65,9 @@ func (s Streams) Fail(err error) int {
 	return s.Failf(ExitNoResult, "%v", err)
 }
 
+// PointToHelp follows a usage error. command is the program with its subcommand, such as "redlock chaos replay".
+func (s Streams) PointToHelp(command string) { fmt.Fprintf(s.Stderr, "Try: %s --help\n", command) }
+
 // IsUsageError reports whether err means that the command line or the nodes cannot be used as given.
 // ErrNoQuorum and ErrHeld are never usage errors, even if they wrap the configuration error of a single node.
 // The other nodes can make up for that node.

@@ -208,6 +208,7 @@ func errorIfLostDuringJob(held heldLocks, outcome supervisor.Outcome, renewalErr
 // reportNotAcquired prints why the locks were not acquired and who holds them, and returns the exit status.
 func (c *Command) reportNotAcquired(streams cli.Streams, lockers *groups.Groups, err error) int {
 	if cli.IsUsageError(err) {
+		defer streams.PointToHelp("redlock exec")
 		return streams.Failf(ExitUsage, "%v", err)
 	}
 	if !errors.Is(err, redlock.ErrHeld) {
