@@ -45,7 +45,7 @@ func (r graceRule) leastGrace() time.Duration { return r.maxTTL * 2 / 5 }
 
 // postponement returns how long a job may go on after a majority has confirmed its lock. A job with the MaxTTL and the
 // default grace may go on for as long.
-func (r graceRule) postponement() time.Duration { return r.maxTTL * 4 / 5 }
+func (r graceRule) postponement() time.Duration { return r.maxTTL / 5 * 4 }
 
 // exceedsShortRenewals reports whether the grace is too long for a lock that lives on short renewals.
 func (r graceRule) exceedsShortRenewals() bool { return r.ttl > r.maxTTL && r.grace > r.leastGrace() }

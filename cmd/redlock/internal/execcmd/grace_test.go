@@ -83,3 +83,11 @@ func TestKillMarginFitsIntoAShortRenewal(t *testing.T) {
 		}
 	}
 }
+
+func TestGraceWithTheLongestMaxTTL(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	rule := graceRule{maxTTL: 100 * year}
+	if rule.leastGrace() != 40*year || rule.postponement() != 80*year {
+		t.Errorf("least grace %v, postponement %v", rule.leastGrace(), rule.postponement())
+	}
+}
