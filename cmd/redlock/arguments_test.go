@@ -30,6 +30,8 @@ func TestLongCommandLines(t *testing.T) {
 		{append(numbered(execcmd.MaxSharedNames, "--name=n%d"), "--shared"), nil, noNodes},
 		{append(numbered(execcmd.MaxSharedNames+1, "--name=n%d"), "--shared"), nil, "--name: 5001 names, and at most 5000 can be shared together"},
 		{[]string{"--name", "a"}, numbered(10_000, "file%d"), noNodes},
+		{append([]string{"--name=a", binary}, numbered(10_000, "-%d")...), nil, noNodes},
+		{append(numbered(500, "--meta=%d"), slices.Repeat([]string{"--name", "same"}, 10_000)...), nil, noNodes},
 	} {
 		args := slices.Concat([]string{"exec"}, c.flags, []string{"--", binary}, c.command)
 		var before, after runtime.MemStats
@@ -39,6 +41,28 @@ func TestLongCommandLines(t *testing.T) {
 		megabytes := (after.TotalAlloc - before.TotalAlloc) >> 20
 		if status != execcmd.ExitUsage || !strings.Contains(said, c.want) || megabytes > 50 {
 			t.Errorf("%d arguments: status %d after %d MB, want %q in %.200q", len(args), status, megabytes, c.want, said)
+		}
+	}
+}
+
+func TestArgumentsBeyondTheirLimits(t *testing.T) {
+	t.Parallel()
+	longest := strings.Repeat("p", 4096)
+	for _, c := range []struct{ line, want string }{
+		{"list" + strings.Repeat(" --json", 2500), "2501 flags and arguments: at most 2500\nTry: redlock list --help"},
+		{"exec -" + strings.Repeat("v", 2500), "2501 flags and arguments"},
+		{"list -- -" + strings.Repeat("v", 2500), "no nodes"},
+		{"list --nodes " + strings.Repeat("unix:///missing,", 1001), "--nodes: at most 1000 URLs"},
+		{"chaos --tier " + strings.Repeat("moon,", 1001), "--tier: at most 1000 values"},
+		{"doctor --node-timeout 87601h", "from 0 to 10 years"},
+		{"doctor --node-timeout 87600h", "no nodes"},
+		{"list --prefix " + longest + " --namespace " + longest, "no nodes"},
+		{"list --prefix p" + longest, "--prefix of 4097 bytes: at most 4096"},
+		{"list --namespace p" + longest, "a namespace of 4097 bytes: at most 4096"},
+		{"list --nodes unix:///missing?namespace=p" + longest, "a namespace of 4097 bytes"},
+	} {
+		if _, _, said := runInProcess(strings.Fields(c.line)...); !strings.Contains(said, c.want) {
+			t.Errorf("%.40s: want %q in %.200q", c.line, c.want, said)
 		}
 	}
 }

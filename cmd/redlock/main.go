@@ -103,8 +103,13 @@ func parseAndRun(streams cli.Streams, args []string) int {
 	printedHelpOrVersion := false
 	parser := newParser(&line, streams, func() { printedHelpOrVersion = true })
 
-	head, tail := execcmd.SplitArgs(args)
-	parsed, err := parser.Parse(head)
+	named := namedCommand(parser.Model.Node, args)
+	toParse := args
+	head := args
+	if named.Name == "exec" {
+		toParse, head = line.Exec.TakeLongLists(named.Flags, args)
+	}
+	parsed, err := cli.Parse(parser, toParse)
 	if printedHelpOrVersion {
 		return cli.ExitOK
 	}
@@ -114,16 +119,18 @@ func parseAndRun(streams cli.Streams, args []string) int {
 	if err == nil {
 		err = connect.CleanNamespace(parsed)
 	}
+	if err == nil {
+		err = connect.CheckLimits(parsed)
+	}
 	if err != nil {
 		message := display.Printable(display.RedactRejected(err.Error(), head))
 		fmt.Fprintf(streams.Stderr, "redlock: %s\n", message)
-		streams.PointToHelp(namedCommand(parser.Model.Node, args).FullPath())
-		if args[0] == "exec" {
+		streams.PointToHelp(named.FullPath())
+		if named.Name == "exec" {
 			return execcmd.ExitUsage
 		}
 		return cli.ExitUsage
 	}
-	line.Exec.Command = append(line.Exec.Command, tail...)
 	line.Completion.Grammar = parser.Model.Node
 	streams = cli.Streams{Stdout: display.Redacting(streams.Stdout, head), Stderr: display.Redacting(streams.Stderr, head)}
 	status := parsed.Selected().Target.Addr().Interface().(subcommand).Run(streams)
@@ -155,6 +162,7 @@ func newParser(line *commandLine, streams cli.Streams, onExit func()) *kong.Kong
 		kong.Vars{"faults": chaoscmd.FaultKinds(), "version": cli.Version()},
 		kong.KindMapper(reflect.String, kong.MapperFunc(cli.DecodeString)),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(cli.DecodeDuration)),
+		kong.NamedMapper("list", kong.MapperFunc(cli.DecodeList)),
 		kong.ConfigureHelp(kong.HelpOptions{WrapUpperBound: 100}),
 	)
 	cli.WalkCommands(parser.Model.Node, attachHelpFile)

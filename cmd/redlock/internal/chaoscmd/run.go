@@ -18,10 +18,10 @@ import (
 
 // runCommand holds the flags of "redlock chaos run", which is also what "redlock chaos" alone does.
 type runCommand struct {
-	Tiers     []string         `name:"tier" placeholder:"TIER" help:"Tiers to play on: core, sim, stack, processes, cluster, sentinel, docker (default: all but the last three that this machine can)."`
+	Tiers     []string         `name:"tier" type:"list" placeholder:"TIER" help:"Tiers to play on: core, sim, stack, processes, cluster, sentinel, docker (default: all but the last three that this machine can)."`
 	Duration  time.Duration    `default:"15s" help:"How long each tier takes (default: ${default}). Hours are fine: memory does not grow, and tiers take turns."`
 	Seed      *uint64          `placeholder:"N" help:"First seed; plans take it and those that follow (default: random)."`
-	Faults    []fault.Kind     `placeholder:"KIND" help:"Only these faults, on tiers that can do them: ${faults} (default: all)."`
+	Faults    []fault.Kind     `type:"list" placeholder:"KIND" help:"Only these faults, on tiers that can do them: ${faults} (default: all)."`
 	Work      string           `enum:",exclusive,shared,permits,sets,once,any,minhold,leader,maintenance" default:"" placeholder:"WHAT" help:"What clients take: exclusive, shared, permits or sets; once, by clients that live for one try; any, in many ways; minhold, locks with a MinHold; leader, elections; or maintenance, locks that routine events must not end (default: the seed decides, but never for minhold or maintenance)."`
 	Nodes     connect.NodeList `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" help:"Play on these masters instead of tiers. Only the network before them is broken."`
 	Namespace string           `help:"The namespace of the locks on --nodes (default: the ?namespace= of the URLs)."`

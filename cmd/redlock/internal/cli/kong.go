@@ -10,6 +10,35 @@ import (
 	"github.com/alecthomas/kong"
 )
 
+const (
+	// maxWords limits a command line, because kong keeps a copy of all remaining words for each flag.
+	maxWords = 2500
+	// maxListLength limits the values of a flag that is a list.
+	maxListLength = 1000
+)
+
+// Parse has kong parse the arguments, unless they are too many for it.
+func Parse(parser *kong.Kong, args []string) (*kong.Context, error) {
+	if words := countWords(args); words > maxWords {
+		return nil, fmt.Errorf("%d flags and arguments: at most %d", words, maxWords)
+	}
+	return parser.Parse(args)
+}
+
+// countWords counts the arguments as kong sees them, for which "-qv" is two.
+func countWords(args []string) int {
+	words := len(args)
+	for _, arg := range args {
+		if arg == "--" {
+			break
+		}
+		if strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "--") {
+			words += max(0, len(arg)-len("-q"))
+		}
+	}
+	return words
+}
+
 // PopText takes the next value from the command line or an environment variable, byte for byte.
 // It replaces kong's PopValueInto, which goes through JSON and so turns bytes that are not UTF-8
 // into U+FFFD. The parameter expected names the kind of value in an error message.
@@ -29,6 +58,22 @@ func DecodeString(ctx *kong.DecodeContext, target reflect.Value) error {
 		return err
 	}
 	target.SetString(text)
+	return nil
+}
+
+// DecodeList is the kong mapper for flags that are lists with commas. Kong's own takes quadratic time for a long value.
+func DecodeList(ctx *kong.DecodeContext, target reflect.Value) error {
+	text, err := PopText(ctx, "string")
+	if err != nil {
+		return err
+	}
+	for value := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' }) {
+		if target.Len() == maxListLength {
+			return fmt.Errorf("at most %d values", maxListLength)
+		}
+		element := reflect.ValueOf(value).Convert(target.Type().Elem())
+		target.Set(reflect.Append(target, element))
+	}
 	return nil
 }
 

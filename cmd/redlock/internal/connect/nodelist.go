@@ -21,18 +21,16 @@ func (l *NodeList) Decode(ctx *kong.DecodeContext) error {
 		return err
 	}
 	*l = append(*l, redlock.SplitNodes(text)...)
+	if len(*l) > maxURLs {
+		return fmt.Errorf("at most %d URLs", maxURLs)
+	}
 	return nil
 }
 
 // ValidateNodeList checks the characters in the --nodes flag of the selected subcommand, if the
 // subcommand has that flag.
 func ValidateNodeList(selected *kong.Context) error {
-	for _, flag := range selected.Flags() {
-		if list, ok := flag.Target.Interface().(NodeList); ok {
-			return list.checkCharacters()
-		}
-	}
-	return nil
+	return flagValue[NodeList](selected, "nodes").checkCharacters()
 }
 
 // checkCharacters looks for a character that would make a URL parse differently than the user intended, and

@@ -1,10 +1,12 @@
 package execcmd
 
 import (
+	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
@@ -13,19 +15,30 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-func TestSplitArgs(t *testing.T) {
-	for _, line := range []string{
-		"exec --name a -- ls | -l --name b -- c",
-		"exec --name a ls | -l --name b",
-		"exec --name=a --try ls -l x y | z",
-		"exec -E 3 --name a -- -- | x",
-		"exec --name a -- |",
-		"chaos replay a b |",
-	} {
-		wantHead, wantTail, _ := strings.Cut(line, "|")
-		head, tail := SplitArgs(strings.Fields(wantHead + wantTail))
-		if !slices.Equal(head, strings.Fields(wantHead)) || !slices.Equal(tail, strings.Fields(wantTail)) {
-			t.Errorf("%s: cut into %q and %q", line, head, tail)
+// The parser alone is the judge of what a command line means.
+func TestLongListsKeepTheirMeaning(t *testing.T) {
+	parse := func(args []string, takesLists bool) string {
+		var line struct {
+			Exec Command `cmd:""`
+		}
+		parser := kong.Must(&line)
+		if takesLists {
+			args, _ = line.Exec.TakeLongLists(parser.Model.Children[0].Flags, args)
+		}
+		if _, err := parser.Parse(args); err != nil {
+			return err.Error()
+		}
+		return fmt.Sprintf("names %q, command %q", line.Exec.Names, line.Exec.Command)
+	}
+	pieces := []string{"", "--name b", "--name=-c", "--name", "--try", "--best-effort", "--meta", "-qE 3", "-E3", "--", "-", "ls"}
+	for _, first := range pieces {
+		for _, second := range pieces {
+			for _, last := range []string{"", "--name z job --name y -- x"} {
+				args := strings.Fields(fmt.Sprintln("exec --name a", first, second, last))
+				if got, want := parse(args, true), parse(args, false); got != want {
+					t.Errorf("%q: %s, want %s", args, got, want)
+				}
+			}
 		}
 	}
 }

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/alecthomas/kong"
-
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/internal/settings"
@@ -18,7 +16,7 @@ import (
 
 // Command holds the flags and arguments of "redlock exec".
 type Command struct {
-	Names            nameList       `name:"name" required:"" sep:"none" placeholder:"NAME" help:"What to lock. Several times for several names: all are held, or none. At most 100, or 5000 with --shared."`
+	Names            []string       `name:"name" required:"" sep:"none" placeholder:"NAME" help:"What to lock. Several times for several names: all are held, or none. At most 100, or 5000 with --shared."`
 	Wait             *time.Duration `placeholder:"DUR" xor:"wait" help:"How long to wait for the lock (default: for ever). A number alone is seconds, for every flag that is a time."`
 	Try              bool           `xor:"wait" help:"Do not wait for somebody who holds it."`
 	WaitForNodes     *time.Duration `placeholder:"DUR" help:"How long --try waits while too few nodes vote, for whatever reason; 0 for not at all (default: only for the end of a quarantine)."`
@@ -33,6 +31,9 @@ type Command struct {
 	connect.Flags
 	connect.TTLFlags
 	Command []string `arg:"" passthrough:"partial" help:"The command and its arguments, best after a --."`
+
+	// moreNames and jobArgs are what TakeLongLists has kept from the parser.
+	moreNames, jobArgs []string
 }
 
 const (
@@ -59,6 +60,8 @@ func (c *Command) Validate() error {
 	if len(c.Command) > 0 && c.Command[0] == "--" {
 		c.Command = c.Command[1:]
 	}
+	c.Command = append(c.Command, c.jobArgs...)
+	c.Names = append(c.Names, c.moreNames...)
 	c.Names = slices.Compact(slices.Sorted(slices.Values(c.Names)))
 	if err := c.checkNameLimits(); err != nil {
 		return err
@@ -95,58 +98,4 @@ func (c *Command) checkNameLimits() error {
 			"use fewer or shorter ones", size, MaxNameBytes())
 	}
 	return nil
-}
-
-// The command line is parsed by the library kong, which needs quadratic time and memory: it copies all
-// remaining arguments for each flag and for each word of the job's command. So the two lists that may be long
-// bypass kong. The type nameList reads the names, and SplitArgs splits off the job's command.
-
-// nameList holds the values of all --name flags.
-type nameList []string
-
-// Decode is called by kong for one --name flag. It also consumes all --name flags that follow directly.
-func (l *nameList) Decode(ctx *kong.DecodeContext) error {
-	for {
-		name, err := cli.PopText(ctx, "string")
-		if err != nil {
-			return err
-		}
-		*l = append(*l, name)
-		l.consumeFollowingNameFlags(ctx.Scan)
-		if ctx.Scan.Peek().String() != "--name" {
-			return nil
-		}
-		ctx.Scan.Pop()
-	}
-}
-
-// consumeFollowingNameFlags consumes the arguments that follow directly in the form --name=NAME.
-func (l *nameList) consumeFollowingNameFlags(scan *kong.Scanner) {
-	for {
-		name, found := strings.CutPrefix(scan.Peek().String(), "--name=")
-		if !found {
-			return
-		}
-		*l = append(*l, name)
-		scan.Pop()
-	}
-}
-
-// SplitArgs splits the arguments of the program into a head for kong to parse, and a tail that the
-// caller appends to Command.Command. For any subcommand other than exec, the tail is empty.
-//
-// The head ends with the first word that certainly belongs to the job's command. That is either the word
-// after "--", or the second of two words in a row that do not begin with a hyphen. The second word cannot
-// belong to a flag, since no flag takes two values.
-func SplitArgs(args []string) (head, tail []string) {
-	if args[0] != "exec" {
-		return args, nil
-	}
-	for i := 1; i < len(args); i++ {
-		previous := args[i-1]
-		if previous == "--" || !strings.HasPrefix(previous, "-") && !strings.HasPrefix(args[i], "-") {
-			return args[:i+1], args[i+1:]
-		}
-	}
-	return args, nil
 }

@@ -1,0 +1,60 @@
+package execcmd
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+)
+
+// TakeLongLists keeps the two lists that may be too long for the parser: the names after the first, and the arguments
+// of the job. args begin with "exec", whose flags are given. It returns the arguments that are left to be parsed, and
+// all that precede those of the job.
+func (c *Command) TakeLongLists(flags []*kong.Flag, args []string) (toParse, own []string) {
+	toParse = []string{args[0]}
+	rest := args[1:]
+	hasName := false
+	for len(rest) > 0 && isFlag(rest[0]) && rest[0] != "--" {
+		words := rest[:1]
+		if len(rest) > 1 && needsValue(flags, rest[0]) {
+			words = rest[:2]
+		}
+		rest = rest[len(words):]
+		name, isName := nameIn(words)
+		if isName && hasName {
+			c.moreNames = append(c.moreNames, name)
+			continue
+		}
+		hasName = hasName || isName
+		toParse = append(toParse, words...)
+	}
+	program := rest[:min(1, len(rest))]
+	if len(rest) > 1 && rest[0] == "--" {
+		program = rest[:2]
+	}
+	c.jobArgs = rest[len(program):]
+	return append(toParse, program...), args[:len(args)-len(c.jobArgs)]
+}
+
+func isFlag(word string) bool { return strings.HasPrefix(word, "-") && word != "-" }
+
+// needsValue reports whether the next word is the value of this flag. Short flags may be joined, as in "-qE 3".
+func needsValue(flags []*kong.Flag, word string) bool {
+	return slices.ContainsFunc(flags, func(flag *kong.Flag) bool {
+		if flag.IsBool() {
+			return false
+		}
+		if name, isLong := strings.CutPrefix(word, "--"); isLong {
+			return name == flag.Name
+		}
+		return strings.IndexRune(word, flag.Short) == len(word)-1
+	})
+}
+
+// nameIn returns the value of a flag, and whether the words are a valid --name.
+func nameIn(words []string) (name string, found bool) {
+	if len(words) == 1 {
+		return strings.CutPrefix(words[0], "--name=")
+	}
+	return words[1], words[0] == "--name" && !isFlag(words[1])
+}
