@@ -162,8 +162,9 @@ func hasHashTag(key string) bool {
 // hasAnyBracedText reports whether any pair of braces in a key encloses some text. The result
 // differs from that of hasHashTag for a key such as "{}{x}".
 func hasAnyBracedText(key string) bool {
-	for i := range len(key) {
-		if key[i] == '{' && hasHashTag(key[i:]) {
+	lastClosing := strings.LastIndexByte(key, '}')
+	for i := range lastClosing {
+		if key[i] == '{' && key[i+1] != '}' {
 			return true
 		}
 	}

@@ -4,6 +4,7 @@ package wire_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -80,12 +81,22 @@ func TestQueueKey(t *testing.T) {
 	keys := []string{
 		"s", "{s}", "s:permit:1", "{s}:permit", "{s}:permit:", "{s}:permit:1", "{s}:permit:12345678901234567890", "{s}:permit:1x",
 		"{}:permit:1", "{}{s}:permit:1", "a{s}b:permit:permit:0", "}{s}:permit:1", "{s:permit:1", "{s}\n:permit:1", "{s}permit:1",
-		"{s}:permit:1}",
+		"{s}:permit:1}", "{{}", "{}}", "}{", "{}{", "{}{}",
 	}
 	onBothServers(t, func(t *testing.T, eval evalFunc) {
 		for _, key := range keys {
 			want(t, key, eval(wire.KeyNamesLua+"return queue_key(KEYS[1])", 1, key), any(keyspace.Queue(key)))
 			want(t, key, eval(wire.ReadersLua+"return readers_key(KEYS[1])", 1, key), any(keyspace.Readers(key)))
 		}
+	})
+}
+
+// A search that began anew at each brace would block the server for minutes, and so time out.
+func TestKeyOfManyBraces(t *testing.T) {
+	t.Parallel()
+	key := strings.Repeat("{", 256<<10)
+	onBothServers(t, func(t *testing.T, eval evalFunc) {
+		want(t, "queue", eval(wire.KeyNamesLua+"return queue_key(KEYS[1])", 1, key) == keyspace.Queue(key), true)
+		want(t, "readers", eval(wire.ReadersLua+"return readers_key(KEYS[1])", 1, key) == keyspace.Readers(key), true)
 	})
 }

@@ -4,9 +4,13 @@
 -- key is that of a slot, it also returns the queue of the semaphore and the number of the slot.
 local function queue_key(key)
   -- On a node that is a hash slot, every key has a tag.
-  local tag = in_cluster or string.find(key, '{', 1, true) and string.match(key, '{(.-)}')
-  if not tag or tag == '' then
-    return namespace .. '${queue_prefix}{' .. key .. '}'
+  if not in_cluster then
+    -- A pattern would take quadratic time on a key with many braces that only open.
+    local opening = string.find(key, '{', 1, true)
+    local closing = opening and string.find(key, '}', opening, true)
+    if not closing or closing == opening + 1 then
+      return namespace .. '${queue_prefix}{' .. key .. '}'
+    end
   end
   -- Without the second colon, the locks "{x}" and "x" would share one queue.
   local lock_queue = namespace .. '${queue_prefix}:' .. key

@@ -22,7 +22,9 @@ end
 
 -- readers_key returns the key of the set of a lock's readers, as Readers in package keyspace does.
 local function readers_key(key)
-  if string.find(key, '{[^}]+}') then
+  -- One pattern for both braces would take quadratic time on a key with many that only open.
+  local opening = string.find(key, '{[^}]')
+  if opening and string.find(key, '}', opening, true) then
     -- The key's own tag chooses the hash slot. The second colon keeps "{x}" apart from "x".
     return namespace .. '${readers_prefix}:' .. key
   end
