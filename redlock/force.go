@@ -14,7 +14,7 @@ import (
 const maxForceRounds = 3
 
 func forceUnlock(ctx context.Context, group *broadcast.Group, name string) error {
-	if err := group.Settings.CheckName(name); err != nil {
+	if err := group.Settings.CheckNameOrSlot(name); err != nil {
 		return errs.Detail(ErrConfig, err)
 	}
 	for range maxForceRounds {

@@ -106,7 +106,7 @@ func (s *Semaphore) ForceUnlock(ctx context.Context) error {
 
 func inspect(ctx context.Context, group *broadcast.Group, name string) (State, error) {
 	state := State{Name: name}
-	if err := group.Settings.CheckName(name); err != nil {
+	if err := group.Settings.CheckNameOrSlot(name); err != nil {
 		return state, errs.Detail(ErrConfig, err)
 	}
 	t, err := group.Gather(ctx, protocol.Inspect{Key: group.Settings.Keys.Key(name)}.Request())

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
 const (
@@ -132,14 +133,24 @@ func (s *Locker) ResolveNamedLock(name string, o *Lock) error {
 }
 
 // CheckName returns an error if name is reserved, empty, too long to be locked, or of another group.
-func (s *Locker) CheckName(name string) error {
+func (s *Locker) CheckName(name string) error { return s.checkName(name, maxNameBytes) }
+
+// CheckNameOrSlot is like CheckName, but also accepts the name of any slot, which has that of its semaphore twice.
+func (s *Locker) CheckNameOrSlot(name string) error {
+	if _, _, isSlot := keyspace.ParseSlot(name); isSlot {
+		return s.checkName(name, 2*maxNameBytes+keyspace.SlotOverhead)
+	}
+	return s.CheckName(name)
+}
+
+func (s *Locker) checkName(name string, maxBytes int) error {
 	switch {
 	case s.Keys.IsReserved(name):
 		return fmt.Errorf("the name %q is a key that this library keeps for itself", name)
 	case name == "":
 		return errors.New("the name is empty")
-	case len(name) > maxNameBytes:
-		return fmt.Errorf("a name of %d bytes: at most %d", len(name), maxNameBytes)
+	case len(name) > maxBytes:
+		return fmt.Errorf("a name of %d bytes: at most %d", len(name), maxBytes)
 	}
 	return s.checkGroupOf(name)
 }
