@@ -5,27 +5,59 @@ package load
 import (
 	"cmp"
 	"context"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 )
 
+const (
+	// maxKept is how many times a Sample keeps, so that a measurement of any length needs 32 MiB.
+	maxKept = 1 << 22
+	// batchSize is how many times a worker collects by itself, since a mutex for each would slow the workers down.
+	batchSize = 4096
+)
+
 // Sample is how long many runs took.
 type Sample struct {
-	Took []time.Duration // sorted
+	Took []time.Duration // sorted; a random choice if there were millions of runs
 	Span time.Duration   // from the first run to the end of the last
+
+	omitted int64         // the runs that Took lacks
+	longest time.Duration // of all runs, also of those omitted
 }
+
+// add records runs by reservoir sampling, so each has the same chance to be among the limit that are kept.
+func (s *Sample) add(limit int, times ...time.Duration) {
+	for _, took := range times {
+		s.longest = max(s.longest, took)
+		if len(s.Took) < limit {
+			s.Took = append(s.Took, took)
+			continue
+		}
+		s.omitted++
+		if i := rand.Int64N(s.Runs()); i < int64(limit) {
+			s.Took[i] = took
+		}
+	}
+}
+
+// Runs is the number of runs.
+func (s Sample) Runs() int64 { return int64(len(s.Took)) + s.omitted }
 
 // Quantile returns the time that the part q of all runs kept to. It is 0 without any run.
 func (s Sample) Quantile(q float64) time.Duration {
 	if len(s.Took) == 0 {
 		return 0
 	}
+	if q == 1 && s.omitted > 0 {
+		return s.longest
+	}
 	return s.Took[min(int(q*float64(len(s.Took))), len(s.Took)-1)]
 }
 
 // PerSecond is the number of runs per second.
-func (s Sample) PerSecond() float64 { return float64(len(s.Took)) / s.Span.Seconds() }
+func (s Sample) PerSecond() float64 { return float64(s.Runs()) / s.Span.Seconds() }
 
 // Run has workers do the same for a time d, and at least once each. do returns the time
 // that counts. A worker ends at its first error, and Run returns the first of all.
@@ -42,10 +74,16 @@ func Run(workers int, d time.Duration, do func(worker int) (time.Duration, error
 				if took, err = do(i); err == nil {
 					own = append(own, took)
 				}
+				if len(own) == batchSize {
+					mu.Lock()
+					s.add(maxKept, own...)
+					mu.Unlock()
+					own = own[:0]
+				}
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			s.Took = append(s.Took, own...)
+			s.add(maxKept, own...)
 			first = cmp.Or(first, err)
 		})
 	}
@@ -74,7 +112,7 @@ func HandOver(ctx context.Context, two [2]Lock, d time.Duration, hold func() tim
 		from := time.Now()
 		err = release(ctx)
 		if at := <-got; lockErr == nil {
-			s.Took = append(s.Took, at.Sub(from))
+			s.add(maxKept, at.Sub(from))
 		}
 	}
 	if lockErr == nil {
