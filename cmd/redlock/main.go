@@ -8,6 +8,7 @@
 package main
 
 import (
+	"cmp"
 	"embed"
 	"fmt"
 	"os"
@@ -140,15 +141,15 @@ func parseAndRun(streams cli.Streams, args []string) int {
 	return status
 }
 
-// namedCommand returns the subcommand that the first arguments name, or parent if they name none. Unlike the parser,
-// it also has an answer for a command line that is refused.
+// namedCommand returns the subcommand that the first arguments name, or else parent or its default subcommand.
+// Unlike the parser, it also has an answer for a command line that is refused.
 func namedCommand(parent *kong.Node, args []string) *kong.Node {
 	for _, child := range parent.Children {
 		if len(args) > 0 && args[0] == child.Name {
 			return namedCommand(child, args[1:])
 		}
 	}
-	return parent
+	return cmp.Or(parent.DefaultCmd, parent)
 }
 
 // newParser returns a parser that fills in line. After printing the help or the version, the parser
