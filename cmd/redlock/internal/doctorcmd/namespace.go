@@ -27,16 +27,20 @@ func findOverlappingNamespaces(ctx context.Context, client *redis.Client, keys k
 
 // findShorterNamespaces returns the namespaces in use with which keyPrefix begins. They include the default one.
 func findShorterNamespaces(ctx context.Context, client *redis.Client, keyPrefix string) (found []string) {
-	pipe := client.Pipeline()
-	var epochCounts []*redis.IntCmd
-	for length := range len(keyPrefix) + 1 {
-		namespace := keyspace.Namespace(keyPrefix[:length])
-		epochCounts = append(epochCounts, pipe.Exists(ctx, namespace.Qualify(keyspace.Epoch)))
-	}
-	_, _ = goredis.ExecPipeline(ctx, pipe)
-	for length, count := range epochCounts {
-		if count.Val() > 0 {
-			found = append(found, keyPrefix[:length])
+	// All keys at once would take memory with the square of the prefix's length, for each node.
+	const keysAtOnce = 128
+	for first := 0; first <= len(keyPrefix); first += keysAtOnce {
+		pipe := client.Pipeline()
+		var epochCounts []*redis.IntCmd
+		for length := first; length < first+keysAtOnce && length <= len(keyPrefix); length++ {
+			namespace := keyspace.Namespace(keyPrefix[:length])
+			epochCounts = append(epochCounts, pipe.Exists(ctx, namespace.Qualify(keyspace.Epoch)))
+		}
+		_, _ = goredis.ExecPipeline(ctx, pipe)
+		for i, count := range epochCounts {
+			if count.Val() > 0 {
+				found = append(found, keyPrefix[:first+i])
+			}
 		}
 	}
 	return found

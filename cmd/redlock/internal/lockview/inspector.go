@@ -39,9 +39,9 @@ func (in Inspector) Inspect(name string, permits *int) (cli.Report, error) {
 		return in.inspectSemaphore(name, *permits)
 	}
 	lock, err := in.InspectLock(name)
-	if lock.DistinctValues == 0 {
+	if err == nil && lock.DistinctValues == 0 {
 		// No node has a lock of this name, so the name may be that of a semaphore of unknown size.
-		slots, _ := in.inspectSlots(name, redlock.MaxPermits)
+		slots, _ := in.inspectSlots(name, min(redlock.MaxPermits, in.maxSlots(name)))
 		for _, slot := range slots {
 			if slot.Held {
 				lock.PermitsHeld++

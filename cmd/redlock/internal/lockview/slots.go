@@ -3,7 +3,9 @@ package lockview
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/redis/go-redis/v9"
@@ -22,6 +24,10 @@ const slotsInspectedAtOnce = protocol.MaxSlotsReadDirectly
 // Most slots of a large semaphore are usually free. So after the first chunk of slots, inspectSlots
 // checks with one command per chunk whether any of its keys exists, and skips the empty chunks.
 func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, error) {
+	if most := in.maxSlots(name); permits > most && permits <= redlock.MaxPermits {
+		return nil, fmt.Errorf("%w: the keys of %d permits are too large together: --permits %d covers the first of them",
+			redlock.ErrConfig, permits, most)
+	}
 	locker := in.Lockers.For(name)
 	// An invalid number above MaxPermits goes to the library too, so that the user gets the library's error.
 	if permits <= slotsInspectedAtOnce || permits > redlock.MaxPermits {
@@ -50,6 +56,21 @@ func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, err
 		states = append(states, chunkStates...)
 	}
 	return states, err
+}
+
+// maxSlots returns how many slots of a semaphore may be read. Each has the name twice, in its key on every node and
+// in the report, so a name and a number of permits that are harmless alone could fill the memory together.
+func (in Inspector) maxSlots(name string) int {
+	const (
+		maxBytesOnNode  = 32 << 20
+		maxBytesOnFleet = 256 << 20
+		// minSlotBytes stands for the request and the reply, which even the shortest key needs.
+		minSlotBytes = 256
+	)
+	family, _ := in.Flags.Keys().SemaphoreFamily(name)
+	slotBytes := max(minSlotBytes, len(strconv.Quote(family))) // The report escapes control characters.
+	bytesOnNode := min(maxBytesOnNode, maxBytesOnFleet/len(in.Flags.FleetOf(name)))
+	return max(1, bytesOnNode/slotBytes)
 }
 
 // repliesAsIfSlotFree returns a copy of the replies that keeps only each node's address and error. The copy is what

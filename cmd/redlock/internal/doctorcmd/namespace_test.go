@@ -1,0 +1,25 @@
+package doctorcmd
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+func TestShorterNamespacesAreFoundInEachPipeline(t *testing.T) {
+	client := redis.NewClient(&redis.Options{Addr: redlocktest.New(t, 1).Node(0).Addr()})
+	defer client.Close()
+	prefix := strings.Repeat("n", 256)
+	want := []string{"", prefix[:127], prefix[:128], prefix}
+	for _, namespace := range want {
+		client.Set(t.Context(), namespace+keyspace.Epoch, "1", 0)
+	}
+	if found := findShorterNamespaces(t.Context(), client, prefix); !slices.Equal(found, want) {
+		t.Errorf("found %q, want %q", found, want)
+	}
+}

@@ -1,0 +1,17 @@
+package address
+
+import (
+	"strings"
+	"testing"
+)
+
+// A search that read the text again at each comma would take minutes.
+func TestSplitGivesUpAfterManyFalseStarts(t *testing.T) {
+	list := "a:6380,password=a" + strings.Repeat(",b,ssl=True", 200) + "\nb:6380,password=b"
+	if got := len(Split(list)); got != 1 {
+		t.Errorf("%d addresses, want one that Parse refuses", got)
+	}
+	if got := len(Split(strings.Repeat("a:6380,password=a,b,ssl=True\n", 200))); got != 200 {
+		t.Errorf("%d addresses, want 200", got)
+	}
+}
