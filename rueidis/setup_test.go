@@ -230,12 +230,10 @@ func TestRefusalOfAuthShowsNoPassword(t *testing.T) {
 	t.Parallel()
 	o := option(nil, startServer(t, "--rename-command", "AUTH", "").Addr())
 	o.Password = "secret"
-	n := node.NewClient(Client(o), node.Options{Timeout: ample})
-	defer n.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), ample)
-	defer cancel()
-	for _, err := range []error{n.Check(ctx), n.CanGuard(ctx)} {
-		if text := fmt.Sprint(err); strings.Contains(text, "secret") || !strings.Contains(text, "AUTH") {
+	client := Client(o)
+	defer client.Close()
+	for _, err := range []error{ping(client, ample), client.Subscribe(t.Context(), "news", ample, nil, nil)} {
+		if text := fmt.Sprint(err); text != "ERR unknown command 'AUTH'" {
 			t.Error(text)
 		}
 	}
