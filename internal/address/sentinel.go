@@ -77,14 +77,15 @@ func (a *Address) explainSentinelErrors(err error, everConnected bool) error {
 
 // explainSentinelError words the error of one Sentinel, and reports whether somebody has to correct a setting.
 func (a *Address) explainSentinelError(err error) (text string, permanent bool) {
+	err = nodeerror.WithoutPassword(err)
 	explained, permanent := nodeerror.Explain(err)
 	switch {
 	case errors.Is(err, redis.Nil):
 		return fmt.Sprintf("the name %q is unknown there", a.masterName), true
-	case !permanent && !nodeerror.ServerReplied(err):
+	case !permanent:
 		return err.Error(), false
-	case !permanent, !nodeerror.ServerReplied(err):
-		return explained.Error(), permanent
+	case !nodeerror.ServerReplied(err):
+		return explained.Error(), true
 	case strings.Contains(strings.ToLower(err.Error()), "unknown command"):
 		return "the server is no Sentinel (give the port of a Sentinel, usually " + defaultSentinelPort + ")", true
 	}
