@@ -1,10 +1,12 @@
 package doctorcmd
 
 import (
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -24,10 +26,19 @@ func longLockTTLOf(fleet []*nodeReport) (longest time.Duration) {
 // hasCaughtUp reports whether the node has a valid epoch and a token floor, so that others may rely on its data.
 func (n *nodeReport) hasCaughtUp() bool { return n.Epoch != nil && n.Epoch.Current && n.Epoch.CaughtUp }
 
-// isSilent reports whether a Locker gets no answers from the node. It does not ask a replica, or a master that is
-// unfit to have the node's hash slot.
+// isSilent reports whether a Locker gets no answer from the node when it lets another one catch up. An error counts as
+// no answer. The cases of a node that has caught up are those of check_voter in the scripts.
 func (n *nodeReport) isSilent() bool {
-	return !n.Reachable || n.Role == "slave" || n.Voter != nil && n.Voter.fault != nil
+	isUnfitForHashSlot := n.Voter != nil && n.Voter.fault != nil
+	if !n.Reachable || n.Role == "slave" || isUnfitForHashSlot || n.voteErr != nil {
+		return true
+	}
+	abstention := n.vote.Abstention
+	if abstention == nil {
+		return n.refusesWrites
+	}
+	lacksReplicas := errors.Is(abstention, nodeerror.ErrReplicaMissing) || errors.Is(abstention, nodeerror.ErrReplicaSyncing)
+	return lacksReplicas && n.hasCaughtUp()
 }
 
 // longLockWaitOf returns how long a node has no vote from the beginning of a quarantine, if it gets no copy of the long

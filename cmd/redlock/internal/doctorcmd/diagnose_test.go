@@ -100,6 +100,8 @@ func setVote(t *testing.T, n *nodeReport, reason string) {
 	case "quarantine":
 		n.vote.Abstention = nodeerror.QuarantineAfterDataLoss(time.Second)
 		n.Epoch.CaughtUp = false
+	case "alone":
+		n.vote.Abstention = nodeerror.ErrNoReplica
 	case "behind":
 		n.vote.Abstention = nodeerror.ErrCatchingUp
 		n.Epoch.CaughtUp = false

@@ -90,6 +90,8 @@ type nodeReport struct {
 	keyAccessDenied bool
 	// commandErrs are the errors of commands that locks need, other than missing permissions.
 	commandErrs []error
+	// refusesWrites is true if the node refuses even a write that needs no memory, as after a failed snapshot.
+	refusesWrites bool
 	// restartDetectionErr says why the library would be unable to detect a restart of this node. It is nil if no such
 	// obstacle was found.
 	restartDetectionErr error

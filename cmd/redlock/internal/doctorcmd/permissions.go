@@ -64,6 +64,9 @@ func (n *nodeReport) probePermissions(ctx context.Context, client *redis.Client,
 	results, _ := goredis.ExecPipeline(ctx, pipe)
 	for _, result := range results {
 		n.recordCommandError(result.Name(), result.Err())
+		if result.Name() == "zrem" {
+			n.refusesWrites = result.Err() != nil
+		}
 	}
 	subscription := client.Subscribe(ctx)
 	_ = subscribe(subscription, ctx, libraryKey)
