@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/quorum"
@@ -38,9 +39,10 @@ const LongQuarantine = time.Minute
 // DescribeQuarantine explains to the user a wait of this length for nodes in quarantine, and how to end it.
 func (f *Flags) DescribeQuarantine(left time.Duration) string {
 	text := fmt.Sprintf("waiting about %v for nodes in quarantine. They are new, or have lost keys, "+
-		"so they may have forgotten locks that are still held. They vote by themselves afterwards. "+
+		"so they may have forgotten locks that are still held. They vote by themselves afterwards, "+
+		"but while another node is down they may also have to outwait the locks above the MaxTTL: %s says how long. "+
 		"If none of them votes or has just failed over, and nobody holds a lock, %s --force ends the wait.",
-		max(time.Second, left.Round(time.Second)), f.Advise("init"))
+		max(time.Second, left.Round(time.Second)), f.Advise("doctor"), f.Advise("init"))
 	if left > LongQuarantine {
 		text += fmt.Sprintf(" The length of a quarantine is the MaxTTL, which the nodes have from init or from their first client. "+
 			"Each restart takes as long, until that much time after %s %v.", f.Advise("max-ttl"), DefaultMaxTTL)
@@ -70,6 +72,12 @@ func (f *Flags) AwaitQuarantine(ctx context.Context, lockers *groups.Groups, nam
 		wg.Go(func() { errs[group] = awaitQuarantineOfFleet(ctx, locker, len(fleets[group]), name, announce) })
 	}
 	wg.Wait()
+	for _, locker := range lockers.Lockers() {
+		// The caller's next lock would seem to hang, perhaps for hours.
+		if failure := FindLongLockWait(locker.Ready(ctx)); failure != nil {
+			fmt.Fprintln(out, display.Printable(failure.Error()))
+		}
+	}
 	return cmp.Or(errs...)
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,6 +56,28 @@ func TestAwaitQuarantineWaitsOnlyWhereThatHelps(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAwaitQuarantineExplainsTheWaitForLongLocks(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		fleet := redlocktest.New(t, 3, redlocktest.Piped())
+		l, err := groups.New(1, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
+			return redlock.New(fleet.Clients(), inGroup)
+		})
+		clitest.Must(t, err)
+		defer l.Close()
+		_, err = l.For("a").Lock(t.Context(), "a", redlock.Lease(time.Hour))
+		clitest.Must(t, err)
+		time.Sleep(time.Second)
+		fleet.Node(2).Pause()
+		clitest.Must(t, fleet.Node(1).Client().FlushAll(t.Context()).Err())
+
+		var said strings.Builder
+		flags := Flags{Nodes: slices.Repeat(NodeList{"redis://never-dialled"}, 3)}
+		clitest.Must(t, flags.AwaitQuarantine(t.Context(), l, "", &said))
+		clitest.WantAll(t, said.String(), `waiting about \d+s .* may also have to outwait`, `^redlock: node .* waits up to 1h`)
+	})
 }
 
 // inQuarantineFor is the error of a node that knows the end of its quarantine.
