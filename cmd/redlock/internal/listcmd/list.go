@@ -5,6 +5,7 @@ package listcmd
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -69,6 +70,9 @@ func (c *Command) Run(streams cli.Streams) int {
 	c.WriteReport(streams.Stdout, result)
 	if readErr != nil {
 		return streams.Fail(readErr)
+	}
+	if len(states) == 0 && c.WantsJSON(streams.Stdout) && lockview.LooksLikePattern(result.prefix) {
+		fmt.Fprintln(streams.Stderr, "redlock: "+lockview.PatternNote) // The JSON has no place for a note.
 	}
 	return cli.ExitOK
 }

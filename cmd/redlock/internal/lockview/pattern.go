@@ -6,10 +6,16 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 )
 
-// NoteIfPattern prints a note if a name under which nothing was found looks like a pattern of Redis. Such a name is
-// legal, so it can neither be refused nor expanded.
+// PatternNote is for a user who has found nothing under a name that looks like a pattern. Such a name is legal, so it
+// can neither be refused nor expanded.
+const PatternNote = "*, ? and [ are no wildcards here: to find names, give redlock list only what they begin with"
+
+// LooksLikePattern reports whether the name has a wildcard of Redis.
+func LooksLikePattern(name string) bool { return strings.ContainsAny(name, "*?[") }
+
+// NoteIfPattern prints [PatternNote] if it applies to the name.
 func NoteIfPattern(page *display.Page, name string) {
-	if strings.ContainsAny(name, "*?[") {
-		page.Note("*, ? and [ are no wildcards here: to find names, give redlock list only what they begin with")
+	if LooksLikePattern(name) {
+		page.Note(PatternNote)
 	}
 }
