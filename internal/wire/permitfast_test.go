@@ -142,3 +142,12 @@ func TestFastPathOfPermitsCapsTheToken(t *testing.T) {
 	counter := b.client.ZScore(t.Context(), keyspace.Counters, keyspace.CounterMember(lastPermit)).Val()
 	want(t, "counter", b.describeNumber(int64(counter)), "at the cap")
 }
+
+// A search for the slot's number that began anew at each digit would block the server for minutes, and so time out.
+func TestPermitWithANameOfManyDigits(t *testing.T) {
+	t.Parallel()
+	b := newQueueBed(t)
+	req := b.passPermit(strings.Repeat("1", 128<<10)+lastPermit, 10, holder, permitWaiter)
+	command := b.command(req, usualRules, wire.NoEviction, unchanged)
+	want(t, "error", b.client.Do(t.Context(), command...).Err(), nil)
+}

@@ -64,7 +64,7 @@ end
 -- pass_permit_fast has the results of pass_fast.
 local function pass_permit_fast(keys, argv)
   local key, queue, named, suffix, slots = keys[1], keys[2], argv[2], argv[8], argv[9]
-  if suffix == '' or string.match(key, '%d+$') + 0 >= slots + 0 then
+  if suffix == '' or string.match(key, ':(%d+)$') + 0 >= slots + 0 then
     return nil
   end
   if redis.pcall('EXISTS', namespace .. '${long_locks_key}') ~= 0 or redis.call('GET', key) ~= argv[1] then
