@@ -80,7 +80,7 @@ func scanNames(ctx context.Context, group *broadcast.Group, prefix string) ([]st
 	for _, reply := range t.Replies {
 		for _, key := range reply.Keys {
 			name := keys.Name(key)
-			if group.Settings.CheckName(name) == nil && !keyspace.IsProbeName(name) {
+			if group.Settings.CheckNameOrSlot(name) == nil && !keyspace.IsProbeName(name) {
 				names = append(names, name)
 			}
 		}

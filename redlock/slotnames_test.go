@@ -3,14 +3,23 @@ package redlock_test
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // The name of a slot is twice as long as that of its semaphore.
-func TestSlotsOfTheLongestNameCanBeInspectedAndDeleted(t *testing.T) {
+func TestSlotsOfTheLongestNameCanBeListedInspectedAndDeleted(t *testing.T) {
 	t.Parallel()
-	semaphore := redlocktest.NewLocker(t).Semaphore(strings.Repeat("n", 64<<10), 1)
+	locker := redlocktest.NewLocker(t)
+	semaphore := locker.Semaphore(strings.Repeat("n", 64<<10), 1)
+	if _, err := semaphore.Acquire(t.Context(), redlock.Lease(10*time.Second)); err != nil {
+		t.Fatalf("Acquire: %.200v", err)
+	}
+	if held, err := locker.List(t.Context(), ""); len(held) != 1 {
+		t.Errorf("List: %d permits, error %.200v", len(held), err)
+	}
 	if _, err := semaphore.Inspect(t.Context()); err != nil {
 		t.Errorf("Inspect: %.200v", err)
 	}
