@@ -2,6 +2,7 @@ package address
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 )
@@ -11,6 +12,9 @@ import (
 //	host:6380,password=…,ssl=True,abortConnect=False
 //
 // Nothing in it is encoded, so a password can have any character except a comma.
+
+// maxOptions limits the options of a connection string. No real one has that many.
+const maxOptions = 100
 
 const (
 	endpointPattern   = `(?:\[[0-9a-fA-F:.]+\]|[\w.-]+)(?::\d+)?`
@@ -52,6 +56,9 @@ func parseConnectionString(text string) (*draft, error) {
 			return nil, errors.New("after host:port a connection string has only name=value, with commas between: " +
 				"put each node on a line of its own; for a password with a comma, write a URL")
 		}
+	}
+	if len(d.options) > maxOptions {
+		return nil, fmt.Errorf("a connection string with %d options: at most %d", len(d.options), maxOptions)
 	}
 	var err error
 	d.endpoints, err = parseEndpoints(hosts)

@@ -15,3 +15,10 @@ func TestSplitGivesUpAfterManyFalseStarts(t *testing.T) {
 		t.Errorf("%d addresses, want 200", got)
 	}
 }
+
+func TestNoNodeIsLostWhereSplitGivesUp(t *testing.T) {
+	list := "a:6380" + strings.Repeat(",name=x y,ssl=True", 110) + ",name=z b.example,ssl=True"
+	if addresses, _ := ParseList(Split(list)); len(addresses) == 1 {
+		t.Error("the second node has become part of an option")
+	}
+}

@@ -87,20 +87,21 @@ func urlStarts(list string) (offsets []int) {
 
 // connectionStringStarts returns the offsets at which a connection string follows another address.
 func connectionStringStarts(chunk string) (offsets []int) {
-	// Each false start reads the text again, which takes minutes for thousands. No real address has that many.
-	const maxFalseStarts = 100
 	previous := 0
 	falseStarts := 0
 	for _, match := range connectionStringStart.FindAllStringSubmatchIndex(chunk, -1) {
-		falseStarts++
-		if falseStarts > maxFalseStarts {
-			break
-		}
 		start := match[2]
 		if beginsConnectionString(chunk[previous:start], chunk[start:]) {
 			offsets = append(offsets, start)
 			previous = start
 			falseStarts = 0
+			continue
+		}
+		// Each false start reads the text again, which takes minutes for thousands. Each also has an option, so
+		// Parse refuses a connection string that is left uncut.
+		falseStarts++
+		if falseStarts > maxOptions {
+			break
 		}
 	}
 	return offsets
