@@ -3,6 +3,7 @@ package execcmd
 import (
 	"fmt"
 	"io"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -72,5 +73,20 @@ func TestLossBeforeTheCommandCountsAsNoQuorum(t *testing.T) {
 	command := Command{Names: []string{"a"}}
 	if status := command.reportNotAcquired(cli.Streams{Stderr: io.Discard}, nil, redlock.ErrLost); status != exitNoQuorum {
 		t.Errorf("exit status %d, want %d", status, exitNoQuorum)
+	}
+}
+
+func TestListingTheHoldersOfAHugeSemaphoreNeedsLittleMemory(t *testing.T) {
+	c := Command{Names: []string{strings.Repeat("\x01", 16<<10)}, Permits: new(redlock.MaxPermits)}
+	c.Nodes = []string{"unix:///missing"}
+	lockers, err := c.OpenUnguarded()
+	clitest.Must(t, err)
+	defer lockers.Close()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	c.listHolders(lockers)
+	runtime.ReadMemStats(&after)
+	if mebibytes := (after.TotalAlloc - before.TotalAlloc) >> 20; mebibytes > 100 {
+		t.Errorf("%d MiB were allocated", mebibytes)
 	}
 }

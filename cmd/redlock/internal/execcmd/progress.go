@@ -223,7 +223,9 @@ func (c *Command) describeBlocker(lockers *groups.Groups) string {
 func (c *Command) listHolders(lockers *groups.Groups) string {
 	var states []redlock.State
 	if c.Permits != nil {
-		states, _ = lockers.For(c.Names[0]).Semaphore(c.Names[0], *c.Permits).Inspect(context.Background())
+		name := c.Names[0]
+		slots := min(*c.Permits, lockview.Inspector{Flags: &c.Flags}.MaxSlots(name))
+		states, _ = lockers.For(name).Semaphore(name, slots).Inspect(context.Background())
 	} else {
 		for _, name := range c.Names {
 			state, _ := lockers.For(name).Inspect(context.Background(), name)

@@ -20,7 +20,6 @@ import (
 	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/redlock"
 )
 
 // Inspector reads the state of locks and semaphores.
@@ -41,8 +40,7 @@ func (in Inspector) Inspect(name string, permits *int) (cli.Report, error) {
 	lock, err := in.InspectLock(name)
 	if err == nil && lock.DistinctValues == 0 {
 		// No node has a lock of this name, so the name may be that of a semaphore of unknown size.
-		slots, _ := in.inspectSlots(name, min(redlock.MaxPermits, in.maxSlots(name)))
-		for _, slot := range slots {
+		for _, slot := range in.findSlots(name) {
 			if slot.Held {
 				lock.PermitsHeld++
 			}

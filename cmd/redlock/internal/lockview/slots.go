@@ -24,9 +24,9 @@ const slotsInspectedAtOnce = protocol.MaxSlotsReadDirectly
 // Most slots of a large semaphore are usually free. So after the first chunk of slots, inspectSlots
 // checks with one command per chunk whether any of its keys exists, and skips the empty chunks.
 func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, error) {
-	if most := in.maxSlots(name); permits > most && permits <= redlock.MaxPermits {
-		return nil, fmt.Errorf("%w: the keys of %d permits are too large together: --permits %d covers the first of them",
-			redlock.ErrConfig, permits, most)
+	if most := in.MaxSlots(name); permits > most && permits <= redlock.MaxPermits {
+		return nil, fmt.Errorf("%w: --permits %d: at most %d with this name and these nodes: "+
+			"redlock list shows each held permit under a name that inspect and unlock accept", redlock.ErrConfig, permits, most)
 	}
 	locker := in.Lockers.For(name)
 	// An invalid number above MaxPermits goes to the library too, so that the user gets the library's error.
@@ -58,9 +58,24 @@ func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, err
 	return states, err
 }
 
-// maxSlots returns how many slots of a semaphore may be read. Each has the name twice, in its key on every node and
+// findSlots returns the slots of a semaphore of unknown size, or at least those that are held. It ignores errors.
+func (in Inspector) findSlots(name string) []redlock.State {
+	readable := min(redlock.MaxPermits, in.MaxSlots(name))
+	if readable < redlock.MaxPermits {
+		// A scan also finds the later slots, but not every server allows one.
+		space := in.Flags.Keys()
+		family, _ := space.SemaphoreFamily(name)
+		if held, err := in.Lockers.For(name).List(context.Background(), space.Name(family)); err == nil {
+			return held
+		}
+	}
+	slots, _ := in.inspectSlots(name, readable)
+	return slots
+}
+
+// MaxSlots returns how many slots of a semaphore may be read. Each has the name twice, in its key on every node and
 // in the report, so a name and a number of permits that are harmless alone could fill the memory together.
-func (in Inspector) maxSlots(name string) int {
+func (in Inspector) MaxSlots(name string) int {
 	const (
 		maxBytesOnNode  = 32 << 20
 		maxBytesOnFleet = 256 << 20

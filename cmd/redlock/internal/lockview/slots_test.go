@@ -4,18 +4,38 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 func TestSlotsThatWouldFillTheMemoryAreRefused(t *testing.T) {
 	in := Inspector{Flags: &connect.Flags{Nodes: []string{"unix:///missing"}}}
-	if most := in.maxSlots(strings.Repeat("n", 1600)); most < redlock.MaxPermits {
+	if most := in.MaxSlots(strings.Repeat("n", 1600)); most < redlock.MaxPermits {
 		t.Errorf("a name of 1,600 bytes may have only %d slots", most)
 	}
 	_, err := in.Inspect(strings.Repeat("n", 64<<10), new(256))
-	if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(err.Error(), "--permits 255 covers") {
+	if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(err.Error(), "at most 255") {
 		t.Errorf("the longest name: %v", err)
+	}
+}
+
+func TestPermitBeyondTheReadableSlotsIsCounted(t *testing.T) {
+	fleet := redlocktest.New(t, 1)
+	flags := &connect.Flags{Nodes: fleet.URLs(), NodeTimeout: time.Minute}
+	lockers, err := flags.OpenUnguarded()
+	clitest.Must(t, err)
+	defer lockers.Close()
+	name := "{s}" + strings.Repeat("\x01", 1000)
+	_, err = lockers.For(name).TryLock(t.Context(), name+":permit:9999", redlock.Lease(time.Hour))
+	clitest.Must(t, err)
+
+	report, err := Inspector{Lockers: lockers, Flags: flags}.Inspect(name, nil)
+	clitest.Must(t, err)
+	if held := report.(*Lock).PermitsHeld; held != 1 {
+		t.Errorf("%d permits are held, want 1", held)
 	}
 }
