@@ -135,7 +135,7 @@ func WithDrift(factor float64) Option {
 }
 
 // WithNodeTimeout sets how long a node may be silent while a request waits, whatever time-outs its
-// client has. d must be longer than a round trip.
+// client has. d must be longer than a round trip. More than 10 years count as 10 years.
 //
 // Without this option the node timeout is a twentieth of the TTL, but at least 10 ms and at most 250 ms.
 // And as long as no majority has voted, a silent node then gets up to a third of the TTL and at most 3 s,

@@ -19,6 +19,7 @@ func TestLongCommandLines(t *testing.T) {
 		return words
 	}
 	const noNodes = "no nodes" // The command line was accepted.
+	longestPrefix := "--prefix=" + strings.Repeat("p", 4096)
 	for _, c := range []struct {
 		flags, command []string
 		want           string
@@ -29,6 +30,8 @@ func TestLongCommandLines(t *testing.T) {
 		{slices.Repeat([]string{"--name", "same"}, execcmd.MaxSharedNames), nil, noNodes},
 		{append(numbered(execcmd.MaxSharedNames, "--name=n%d"), "--shared"), nil, noNodes},
 		{append(numbered(execcmd.MaxSharedNames+1, "--name=n%d"), "--shared"), nil, "--name: 5001 names, and at most 5000 can be shared together"},
+		{append(numbered(2048, "--name=n%d"), "--shared", longestPrefix), nil, noNodes},
+		{append(numbered(2049, "--name=n%d"), "--shared", longestPrefix), nil, "--name: 2049 names, and at most 2048 with"},
 		{[]string{"--name", "a"}, numbered(10_000, "file%d"), noNodes},
 		{append([]string{"--name=a", binary}, numbered(10_000, "-%d")...), nil, noNodes},
 		{append(numbered(500, "--meta=%d"), slices.Repeat([]string{"--name", "same"}, 10_000)...), nil, noNodes},
@@ -54,8 +57,8 @@ func TestArgumentsBeyondTheirLimits(t *testing.T) {
 		{"list -- -" + strings.Repeat("v", 2500), "no nodes"},
 		{"list --nodes " + strings.Repeat("unix:///missing,", 1001), "--nodes: at most 1000 URLs"},
 		{"chaos --tier " + strings.Repeat("moon,", 1001), "--tier: at most 1000 values"},
-		{"doctor --node-timeout 87601h", "from 0 to 10 years"},
-		{"doctor --node-timeout 87600h", "no nodes"},
+		{"list --nodes unix:///missing --node-timeout 2562047h", "no quorum"},
+		{"list --nodes unix:///missing --node-timeout=-1s", "must be above 0"},
 		{"list --prefix " + longest + " --namespace " + longest, "no nodes"},
 		{"list --prefix p" + longest, "--prefix of 4097 bytes: at most 4096"},
 		{"list --namespace p" + longest, "a namespace of 4097 bytes: at most 4096"},

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// MaxTimeout is the longest timeout that is used. It stands for any longer one, whose multiples could overflow.
+const MaxTimeout = 10 * 365 * 24 * time.Hour
+
 // Patience lets the requests of one broadcast wait for a silent node beyond the node timeout, for as long as the
 // broadcast cannot do without that node (R7). The broadcast ends it when a majority has voted or the outcome is
 // known. A request without a Patience gets only the node timeout.

@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // MinClusterMasters is the least number of masters with which a cluster outlasts the failure of one.
@@ -126,5 +127,5 @@ func ClusterNodeTimeout(ctx context.Context, conn driver.Conn, slot driver.HashS
 // ClusterLag returns how long a master that is cut off from its cluster may go on granting locks (R18). It pings
 // the others after half the cluster-node-timeout, and stops when most have not answered for a whole one.
 func ClusterLag(clusterNodeTimeout time.Duration) time.Duration {
-	return clusterNodeTimeout*3/2 + failoverLagMargin
+	return min(clusterNodeTimeout, protocol.MaxTimeout)*3/2 + failoverLagMargin
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/event"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -124,6 +125,7 @@ func (s *Locker) Resolve() []error {
 			s.StallTimeout = min(s.StallTimeout, s.LongestStall(s.MinQuarantine))
 		}
 	}
+	s.NodeTimeout = min(s.NodeTimeout, protocol.MaxTimeout)
 	s.TTLLimit = cmp.Or(s.MaxTTL, Forever)
 	s.MaxTTL = cmp.Or(s.MaxTTL, s.TTL)
 

@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -97,11 +98,12 @@ func (f *Flags) Open(opts ...redlock.Option) (*groups.Groups, error) {
 // alone, so their TTL does not matter. They also do not notice an incomplete list of nodes, so the caller must
 // call [Flags.VerifyRead].
 func (f *Flags) OpenUnguarded() (*groups.Groups, error) {
-	ttl := max(10*time.Second, 4*f.NodeTimeout)
+	ttl := max(10*time.Second, 4*f.TimeoutOr(LockTimeout))
 	return f.Open(redlock.WithTTL(ttl), redlock.WithoutRestartGuard(), redlock.WithoutFencing())
 }
 
-// TimeoutOr returns the value of --node-timeout, or defaultTimeout if that flag was not given.
+// TimeoutOr returns the value of --node-timeout, or defaultTimeout if that flag was not given. It has the
+// library's cap, so callers may multiply it.
 func (f *Flags) TimeoutOr(defaultTimeout time.Duration) time.Duration {
-	return cmp.Or(f.NodeTimeout, defaultTimeout)
+	return min(cmp.Or(f.NodeTimeout, defaultTimeout), protocol.MaxTimeout)
 }

@@ -58,10 +58,7 @@ func (f *Flags) VerifyRead(readErr error, fleets ...Fleet) error {
 // clients have another layout. The failure of a single node is in its reply.
 func (f *Flags) ReadEpochs(nodes []Node) ([]EpochReply, error) {
 	// The library gives a node two node timeouts to connect, since TLS takes several round trips.
-	timeout := DiagnosticTimeout
-	if f.NodeTimeout != 0 {
-		timeout = 2 * f.NodeTimeout
-	}
+	timeout := 2 * f.TimeoutOr(DiagnosticTimeout/2)
 	replies := Ask(nodes, timeout, readEpoch)
 	for _, reply := range replies {
 		if reply.needsClusterURL {

@@ -43,6 +43,8 @@ const (
 	// MaxSharedNames is how many names can be locked with --shared. They are acquired one by one, but
 	// all their tokens go into one environment variable, for which Linux allows 128 KiB.
 	MaxSharedNames = 5000
+	// maxRepeatedBytes limits the copies of the namespace and the prefix in all keys. Each renewal sends them again.
+	maxRepeatedBytes = 8 << 20
 )
 
 // MaxNameBytes returns the maximum total size of all names, joined by line breaks as in $REDLOCK_NAME. Linux
@@ -96,6 +98,10 @@ func (c *Command) checkNameLimits() error {
 	if size := len(strings.Join(c.Names, "\n")); size > MaxNameBytes() {
 		return fmt.Errorf("--name: the names have %d bytes together, and at most %d fit into $REDLOCK_NAME: "+
 			"use fewer or shorter ones", size, MaxNameBytes())
+	}
+	if size := len(c.Keys().Key("")); size*len(c.Names) > maxRepeatedBytes {
+		return fmt.Errorf("--name: %d names, and at most %d with %d bytes of namespace and prefix: "+
+			"use one name that stands for several of them", len(c.Names), maxRepeatedBytes/size, size)
 	}
 	return nil
 }
