@@ -57,6 +57,12 @@ func (c *Command) Run(streams cli.Streams) int {
 	if !c.Force && !c.confirm(streams, before) {
 		return streams.Failf(cli.ExitFailure, "redlock: nothing was deleted")
 	}
+	if c.Permits != nil && readErr != nil {
+		// If the nodes are still away, one slot shows that as well as thousands that fail in turn.
+		if _, err := lockers.For(c.Name).Semaphore(c.Name, 1).Inspect(context.Background()); err != nil {
+			return streams.Fail(err)
+		}
+	}
 	err = c.forceUnlock(lockers.For(c.Name))
 	if err == nil && readErr != nil {
 		// Nodes that did not answer before have answered now. They may show that --nodes is incomplete, so
