@@ -106,9 +106,9 @@ func parseAndRun(streams cli.Streams, args []string) int {
 
 	named := namedCommand(parser.Model.Node, args)
 	toParse := args
-	head := args
+	ownArgs := args
 	if named.Name == "exec" {
-		toParse, head = line.Exec.TakeLongLists(named.Flags, args)
+		toParse, ownArgs = line.Exec.TakeLongLists(named.Flags, args)
 	}
 	parsed, err := cli.Parse(parser, toParse)
 	if printedHelpOrVersion {
@@ -124,7 +124,7 @@ func parseAndRun(streams cli.Streams, args []string) int {
 		err = connect.CheckLimits(parsed)
 	}
 	if err != nil {
-		message := display.Printable(display.RedactRejected(err.Error(), head))
+		message := display.Printable(display.RedactRejected(err.Error(), ownArgs))
 		fmt.Fprintf(streams.Stderr, "redlock: %s\n", message)
 		streams.PointToHelp(named.FullPath())
 		if named.Name == "exec" {
@@ -133,7 +133,7 @@ func parseAndRun(streams cli.Streams, args []string) int {
 		return cli.ExitUsage
 	}
 	line.Completion.Grammar = parser.Model.Node
-	streams = cli.Streams{Stdout: display.Redacting(streams.Stdout, head), Stderr: display.Redacting(streams.Stderr, head)}
+	streams = cli.Streams{Stdout: display.Redacting(streams.Stdout, ownArgs), Stderr: display.Redacting(streams.Stderr, ownArgs)}
 	status := parsed.Selected().Target.Addr().Interface().(subcommand).Run(streams)
 	if status == cli.ExitUsage && parsed.Selected().Name != "exec" { // The status of exec may be that of its job.
 		streams.PointToHelp(parsed.Selected().FullPath())

@@ -8,8 +8,8 @@ import (
 )
 
 // TakeLongLists keeps the two lists that may be too long for the parser: the names after the first, and the arguments
-// of the job. args begin with "exec", whose flags are given. It returns the arguments that are left to be parsed, and
-// all that precede those of the job.
+// of the job. args begin with "exec", whose flags are given. toParse is what is left for the parser. own is args up to
+// and including the job's program: all that a message may repeat.
 func (c *Command) TakeLongLists(flags []*kong.Flag, args []string) (toParse, own []string) {
 	toParse = []string{args[0]}
 	rest := args[1:]
@@ -47,6 +47,7 @@ func needsValue(flags []*kong.Flag, word string) bool {
 		if name, isLong := strings.CutPrefix(word, "--"); isLong {
 			return name == flag.Name
 		}
+		// Anything after the letter is its value. A flag without a letter has 0, which no argument contains.
 		return strings.IndexRune(word, flag.Short) == len(word)-1
 	})
 }
