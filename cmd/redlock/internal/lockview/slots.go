@@ -99,13 +99,19 @@ func repliesAsIfSlotFree(replies []redlock.NodeState) []redlock.NodeState {
 }
 
 // findSlotChunksInUse reports for each chunk of keys whether any node may have one of the keys. Nodes that
-// have an error in earlierReplies are ignored.
+// have an error in earlierReplies are not asked.
 func (in Inspector) findSlotChunksInUse(
 	fleet connect.Fleet, chunks [][]string, earlierReplies []redlock.NodeState,
 ) []bool {
 	ctx := context.Background()
 	timeout := in.Flags.TimeoutOr(connect.LockTimeout)
-	countsByNode := connect.Ask(fleet, timeout, func(n connect.Node, client redis.UniversalClient) []*redis.IntCmd {
+	var answering []connect.Node
+	for i, n := range fleet {
+		if earlierReplies[i].Err == nil {
+			answering = append(answering, n)
+		}
+	}
+	countsByNode := connect.Ask(answering, timeout, func(n connect.Node, client redis.UniversalClient) []*redis.IntCmd {
 		var counts []*redis.IntCmd
 		pipe := client.Pipeline()
 		for _, keys := range chunks {
@@ -119,10 +125,7 @@ func (in Inspector) findSlotChunksInUse(
 		return counts
 	})
 	inUse := make([]bool, len(chunks))
-	for i, counts := range countsByNode {
-		if earlierReplies[i].Err != nil {
-			continue
-		}
+	for _, counts := range countsByNode {
 		for chunk, count := range counts {
 			inUse[chunk] = inUse[chunk] || count.Val() > 0 || count.Err() != nil
 		}

@@ -2,6 +2,7 @@ package lockview
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -37,5 +38,15 @@ func TestPermitBeyondTheReadableSlotsIsCounted(t *testing.T) {
 	clitest.Must(t, err)
 	if held := report.(*Lock).PermitsHeld; held != 1 {
 		t.Errorf("%d permits are held, want 1", held)
+	}
+}
+
+func TestFailedNodesAreNotAskedForMoreSlots(t *testing.T) {
+	in := Inspector{Flags: &connect.Flags{Nodes: []string{"unix:///missing"}}}
+	fleet := in.Flags.FleetOf("a")
+	chunks := slices.Repeat([][]string{{"key"}}, 1000)
+	failed := []redlock.NodeState{{Err: errors.New("down")}}
+	if count := testing.AllocsPerRun(1, func() { in.findSlotChunksInUse(fleet, chunks, failed) }); count >= 1000 {
+		t.Errorf("%v allocations: the commands were built", count)
 	}
 }
