@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // awaitFsync returns when everything that was written before the call has been
@@ -33,6 +35,9 @@ func TestPowerLoss(t *testing.T) {
 		"rewritten": {"bare Everysec", "sleep 100ms", `admin BGREWRITEAOF
 			soon admin INFO persistence => …aof_rewrite_in_progress:0…aof_rewrite_scheduled:0…`, 0},
 	} {
+		if name == "running" && !slowtest.Enabled() {
+			continue // It takes longest, and "paused" loses writes too.
+		}
 		test := func(s *stage) {
 			for tries, lossy := 0, 0; tries == 0 || lossy < c.lossy; tries++ {
 				safe, acked, kept := losePower(s, c.early, c.late)

@@ -155,6 +155,7 @@ func exists(name string) bool { return runDocker(context.Background(), "inspect"
 
 // Starting a fleet removes what ended processes have left, and nothing that belongs to a running process.
 func TestAbandoned(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	RequireDocker(t)
 	ended := exec.Command("docker", "--version")
 	image, err := EnsureImage(t.Context())
@@ -190,6 +191,7 @@ func emptyImage(t *testing.T) string {
 
 // An image that was made of other files is made anew, and one that is up to date is left alone.
 func TestImage(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	RequireDocker(t)
 	redlocktest.RequireServer(t)
 	tag := emptyImage(t)

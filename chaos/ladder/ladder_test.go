@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -14,6 +15,7 @@ func init() { logging.Disable() }
 
 // Every flaw is found, and none in this library.
 func TestEveryRungIsCaught(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	redlocktest.RequireServer(t)
 	t.Parallel() // The test mostly waits.
 	rungs, err := Run(t.Context())

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // The page escapes all names, errors and plans, and contains nothing that runs or is fetched.
@@ -108,6 +109,7 @@ const probe = `<img src="data:image/gif;base64,R0lGODlhAQABAAAAACwAAAAAAQABAAACA
 // In a browser, each hold appears at its time and in the lane of its client, and nothing is loaded. At the width of a
 // phone nothing overflows. The test uses a frame, because a browser window cannot be that narrow.
 func TestInABrowser(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	var page strings.Builder
 	var want []string
 	for _, f := range []struct {

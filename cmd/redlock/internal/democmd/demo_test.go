@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
@@ -54,6 +55,7 @@ func simulate(t *testing.T, d Command, meanwhile func(*redlocktest.Fleet)) (text
 // A demo shows a node that restarts empty, the end of a quarantine, an outage, a renewed lock, and a lock
 // that an operator deletes.
 func TestDemoShowsAll(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	d := Command{Duration: 15 * time.Second, Seed: new(uint64(1)), Workers: 2, TTL: 2 * time.Second}
 	clitest.WantAll(t, simulate(t, d, func(*redlocktest.Fleet) { time.Sleep(13 * time.Second) }),
 		`node \d: restart empty$`, `node \d: votes again, \S+s after the restart`,

@@ -3,6 +3,8 @@ package longlocks
 import (
 	"cmp"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 var (
@@ -143,6 +145,7 @@ func TestDraftReportsAFalseLoss(t *testing.T) {
 }
 
 func TestDraftsGiveTwoHolders(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	checkFleets(t, twoHolders, []fleetCase{
 		{"nothing is copied", quick, world{clients: of(lease), losses: emptied, draft: noCopy}},
 		{"one source is enough", quick, world{clients: of(lease), losses: emptied, draft: oneSource}},
