@@ -137,8 +137,12 @@ func (s subject) pairs(workers int, d time.Duration) numbers {
 		return time.Since(began), nil
 	})
 	cpu = cpuTime() - cpu
-	after, n, count := memory(), times(took), float64(took.Runs())
-	n["pairs"], n["failed"], n["rate"] = count, float64(failed.Load()), took.PerSecond()
+	after := memory()
+	n := times(took)
+	count := float64(took.Runs())
+	n["pairs"] = count
+	n["failed"] = float64(failed.Load())
+	n["rate"] = took.PerSecond()
 	n["cpu_us"] = float64(cpu.Microseconds()) / count
 	n["allocs"], n["bytes"] = float64(after.Mallocs-before.Mallocs)/count, float64(after.TotalAlloc-before.TotalAlloc)/count
 	return n
