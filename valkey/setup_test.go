@@ -18,6 +18,7 @@ import (
 
 	"github.com/valkey-io/valkey-go"
 
+	"github.com/quorumlock/redlock/internal/test/ports"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -42,9 +43,11 @@ func listen(t *testing.T) net.Listener {
 
 // startSentinel returns the option for a master behind a new Sentinel.
 func startSentinel(t *testing.T, master *redlocktest.Node) valkey.ClientOption {
-	free := listen(t)
-	addr := free.Addr().String()
-	_ = free.Close()
+	addr, reservation, err := ports.Reserve()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = reservation.Close() })
 	_, port, _ := net.SplitHostPort(addr)
 	conf := filepath.Join(t.TempDir(), "sentinel.conf")
 	text := fmt.Sprintf("bind 127.0.0.1\nport %s\nsentinel monitor main %s 1\n", port, strings.Replace(master.Addr(), ":", " ", 1))

@@ -6,9 +6,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/ports"
 )
 
 // startTwemproxy starts a twemproxy in front of the session's nodes, and makes it the only node of later commands.
@@ -20,14 +20,14 @@ func (s *script) startTwemproxy() {
 	if err != nil {
 		skipUnlessRequired(s.t, "twemproxy", "nutcracker is not installed")
 	}
-	addr := fmt.Sprint("127.0.0.1:", s.freePort())
+	addr := "127.0.0.1:" + s.freePort()
 	config := fmt.Sprintf("pool:\n  listen: %s\n  redis: true\n  redis_auth: hunter2\n  hash: md5\n  servers:\n", addr)
 	for _, n := range s.Nodes() {
 		config += fmt.Sprintf("    - %s:1\n", n.Addr())
 	}
 	file := filepath.Join(s.t.TempDir(), "twemproxy.yml")
 	clitest.Must(s.t, os.WriteFile(file, []byte(config), 0o600))
-	start(s.t, exec.Command(program, "-c", file, "--stats-addr", "127.0.0.1", "--stats-port", strconv.Itoa(s.freePort())))
+	start(s.t, exec.Command(program, "-c", file, "--stats-addr", "127.0.0.1", "--stats-port", s.freePort()))
 	clitest.Eventually(s.t, "twemproxy listens", func() bool {
 		conn, err := net.Dial("tcp", addr)
 		if err == nil {
@@ -38,9 +38,12 @@ func (s *script) startTwemproxy() {
 	s.vars["nodes"] = "redis://:hunter2@" + addr
 }
 
-func (s *script) freePort() int {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+// freePort returns a port that no other test takes until this one ends.
+func (s *script) freePort() string {
+	addr, reservation, err := ports.Reserve()
 	clitest.Must(s.t, err)
-	defer listener.Close()
-	return listener.Addr().(*net.TCPAddr).Port
+	s.t.Cleanup(func() { _ = reservation.Close() })
+	_, port, err := net.SplitHostPort(addr)
+	clitest.Must(s.t, err)
+	return port
 }

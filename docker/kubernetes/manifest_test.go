@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,6 +23,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/quorumlock/redlock/internal/test/ports"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -143,10 +143,9 @@ func TestServer(t *testing.T) {
 	}
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "users.acl"), []byte("\n"+users(t, "correct-horse")), 0o600))
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, reservation, err := ports.Reserve()
 	must(t, err)
-	addr := free.Addr().String()
-	must(t, free.Close())
+	t.Cleanup(func() { _ = reservation.Close() })
 	cmd := exec.Command(binary)
 	for _, arg := range read(t).masters.Spec.Template.Spec.Containers[0].Args {
 		cmd.Args = append(cmd.Args, strings.NewReplacer("/data", dir, "/etc/redis", dir).Replace(arg))
