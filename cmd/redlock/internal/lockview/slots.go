@@ -66,7 +66,11 @@ func (in Inspector) findSlots(name string) []redlock.State {
 		space := in.Flags.Keys()
 		family, _ := space.SemaphoreFamily(name)
 		if held, err := in.Lockers.For(name).List(context.Background(), space.Name(family)); err == nil {
-			return held
+			// The names of other locks may begin in the same way.
+			return slices.DeleteFunc(held, func(state redlock.State) bool {
+				itsFamily, _, isSlot := keyspace.ParseSlot(space.Key(state.Name))
+				return !isSlot || itsFamily != family
+			})
 		}
 	}
 	slots, _ := in.inspectSlots(name, readable)

@@ -31,8 +31,10 @@ func TestPermitBeyondTheReadableSlotsIsCounted(t *testing.T) {
 	clitest.Must(t, err)
 	defer lockers.Close()
 	name := "{s}" + strings.Repeat("\x01", 1000)
-	_, err = lockers.For(name).TryLock(t.Context(), name+":permit:9999", redlock.Lease(time.Hour))
-	clitest.Must(t, err)
+	for _, suffix := range []string{":permit:9999", ":permits", ":permit:other:permit:0"} {
+		_, err = lockers.For(name).TryLock(t.Context(), name+suffix, redlock.Lease(time.Hour))
+		clitest.Must(t, err)
+	}
 
 	report, err := Inspector{Lockers: lockers, Flags: flags}.Inspect(name, nil)
 	clitest.Must(t, err)
