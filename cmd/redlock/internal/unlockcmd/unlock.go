@@ -44,6 +44,16 @@ func (c *Command) Run(streams cli.Streams) int {
 	if err := c.VerifyRead(readErr, c.FleetOf(c.Name)); err != nil {
 		return streams.Fail(err)
 	}
+	if readErr != nil {
+		// The nodes may be back by now. Only their answers show what would be deleted, and whether --nodes is complete.
+		before, err = inspector.Inspect(c.Name, c.Permits)
+		if err == nil {
+			err = c.VerifyRead(nil, c.FleetOf(c.Name))
+		}
+		if err != nil {
+			return streams.Fail(err)
+		}
+	}
 	if lock, isLock := before.(*lockview.Lock); isLock && lock.PermitsHeld > 0 {
 		return streams.Failf(cli.ExitFailure,
 			"redlock: %s is a semaphore, with %s held: to delete them all, give --permits N",
@@ -57,19 +67,7 @@ func (c *Command) Run(streams cli.Streams) int {
 	if !c.Force && !c.confirm(streams, before) {
 		return streams.Failf(cli.ExitFailure, "redlock: nothing was deleted")
 	}
-	if c.Permits != nil && readErr != nil {
-		// If the nodes are still away, one slot shows that as well as thousands that fail in turn.
-		if _, err := lockers.For(c.Name).Semaphore(c.Name, 1).Inspect(context.Background()); err != nil {
-			return streams.Fail(err)
-		}
-	}
-	err = c.forceUnlock(lockers.For(c.Name))
-	if err == nil && readErr != nil {
-		// Nodes that did not answer before have answered now. They may show that --nodes is incomplete, so
-		// the list is checked again.
-		err = c.VerifyRead(nil, c.FleetOf(c.Name))
-	}
-	if err != nil {
+	if err := c.forceUnlock(lockers.For(c.Name)); err != nil {
 		return streams.Fail(err)
 	}
 	after, _ := inspector.Inspect(c.Name, c.Permits)

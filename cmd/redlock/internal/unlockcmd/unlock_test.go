@@ -2,7 +2,9 @@ package unlockcmd
 
 import (
 	"io"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -29,5 +32,29 @@ func TestWithoutAQuorumNotEverySlotIsTried(t *testing.T) {
 	clitest.Must(t, err)
 	if status != cli.ExitNoResult || commands >= redlock.MaxPermits {
 		t.Errorf("status %d after %d commands", status, commands)
+	}
+}
+
+func TestSemaphoreIsRecognisedOnNodesThatComeBack(t *testing.T) {
+	redlocktest.RequireServer(t)
+	fleet := redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Tapped())
+	node := fleet.Node(0)
+	clitest.Must(t, node.Client().Set(t.Context(), "{a}:permit:0", "holder", 0).Err())
+	// The node is away until the list of nodes is checked, which follows the first inspection.
+	node.Tap(func(command redlocktest.Command) redlocktest.Action {
+		if slices.Equal(command.Args(), []string{"get", keyspace.Epoch}) {
+			node.Tap(nil)
+		}
+		if slices.Contains(command.Args(), "{a}") {
+			return redlocktest.Action{Fate: redlocktest.Reset}
+		}
+		return redlocktest.Action{}
+	})
+	c := Command{Name: "{a}", Force: true}
+	c.Nodes = fleet.URLs()
+	c.NodeTimeout = 3 * time.Second
+	var output strings.Builder
+	if status := c.Run(cli.Streams{Stdout: &output, Stderr: &output}); status != cli.ExitFailure {
+		t.Errorf("status %d: %s", status, &output)
 	}
 }
