@@ -93,6 +93,12 @@ type Result = wire.Result
 // method RedisError(), as the errors of go-redis do.
 type ServerError = nodeerror.ServerError
 
+// WithoutPassword removes the password from the error of a server that does not know AUTH or HELLO, and so repeats
+// their arguments. A [ServerError] stays one. Any other error, and nil, is returned unchanged.
+//
+// A node does this for all errors of its [Client]. A Client needs it only for errors that it shows to others too.
+func WithoutPassword(err error) error { return nodeerror.WithoutPassword(err) }
+
 // Target is what is known about a server before it has answered.
 //
 //	Name     string the server's name in errors: its address, without a password

@@ -2,7 +2,6 @@ package redlockrueidis
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -55,10 +54,6 @@ var errorCodes = []string{
 	"WRONGPASS", "WRONGTYPE",
 }
 
-// unknownLoginCommand matches how a server refuses AUTH or HELLO if it does not know them, up to the command's name.
-// The node removes a password too, but a program that calls or wraps a [Client] gets its errors first.
-var unknownLoginCommand = regexp.MustCompile("(?i)^.*?unknown command ['`](?:auth|hello)['`]")
-
 // translate marks a reply of the server as a node.ServerError. It puts back the "ERR " that the library strips,
 // because the node recognises an error by the start of its text.
 func translate(err error) error {
@@ -70,14 +65,12 @@ func translate(err error) error {
 		return err
 	}
 	text := reply.Error()
-	if refusal := unknownLoginCommand.FindString(text); refusal != "" {
-		text = refusal // The rest repeats the arguments, and one of them is the password.
-	}
 	firstWord, _, _ := strings.Cut(text, " ")
 	if !slices.Contains(errorCodes, firstWord) {
 		text = "ERR " + text
 	}
-	return serverError(text)
+	// A program that calls or wraps a Client gets its errors before a node has removed the password.
+	return node.WithoutPassword(serverError(text))
 }
 
 type serverError string

@@ -242,6 +242,17 @@ func TestRefusalOfAuthShowsNoPassword(t *testing.T) {
 	}
 }
 
+func TestRefusalOfAuthByAProxyShowsNoPassword(t *testing.T) {
+	t.Parallel()
+	client := Client(option(nil, startServer(t).Addr()))
+	defer client.Close()
+	const refuseLikeAProxy = "return redis.error_reply('ERR unsupported command: AUTH secret')"
+	result, err := sendOnce(client, ample, "EVAL", refuseLikeAProxy, 0)
+	if err != nil || fmt.Sprint(result.Err) != "ERR unsupported command: AUTH" {
+		t.Errorf("got %v and %v", result.Err, err)
+	}
+}
+
 // slowStepTime is how long a slow dial or provider takes. Requests wait for half of it.
 const slowStepTime = 600 * time.Millisecond
 
