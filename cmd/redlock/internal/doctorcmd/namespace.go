@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
 // maxScanPages limits the search for other namespaces, so that the doctor stays quick on a large database.
@@ -36,7 +37,9 @@ func findShorterNamespaces(ctx context.Context, client *redis.Client, keyPrefix 
 			namespace := keyspace.Namespace(keyPrefix[:length])
 			epochCounts = append(epochCounts, pipe.Exists(ctx, namespace.Qualify(keyspace.Epoch)))
 		}
-		_, _ = goredis.ExecPipeline(ctx, pipe)
+		if _, err := goredis.ExecPipeline(ctx, pipe); !nodeerror.ServerReplied(err) {
+			break // Each further pipeline could take another timeout.
+		}
 		for i, count := range epochCounts {
 			if count.Val() > 0 {
 				found = append(found, keyPrefix[:first+i])

@@ -1,8 +1,11 @@
 package doctorcmd
 
 import (
+	"context"
+	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -21,5 +24,20 @@ func TestShorterNamespacesAreFoundInEachPipeline(t *testing.T) {
 	}
 	if found := findShorterNamespaces(t.Context(), client, prefix); !slices.Equal(found, want) {
 		t.Errorf("found %q, want %q", found, want)
+	}
+}
+
+func TestSearchForShorterNamespacesEndsWhenTheNodeIsGone(t *testing.T) {
+	var dials atomic.Int32
+	dialClosed := func(context.Context, string, string) (net.Conn, error) {
+		dials.Add(1)
+		conn, server := net.Pipe()
+		return conn, server.Close()
+	}
+	client := redis.NewClient(&redis.Options{Dialer: dialClosed, MaxRetries: -1})
+	defer client.Close()
+	findShorterNamespaces(t.Context(), client, strings.Repeat("n", 1000))
+	if dials.Load() != 1 {
+		t.Errorf("%d connections, want 1", dials.Load())
 	}
 }
