@@ -133,7 +133,8 @@ func parseAndRun(streams cli.Streams, args []string) int {
 		return cli.ExitUsage
 	}
 	line.Completion.Grammar = parser.Model.Node
-	streams = cli.Streams{Stdout: display.Redacting(streams.Stdout, ownArgs), Stderr: display.Redacting(streams.Stderr, ownArgs)}
+	streams.Stdout = display.Redacting(streams.Stdout, ownArgs)
+	streams.Stderr = display.Redacting(streams.Stderr, ownArgs)
 	status := parsed.Selected().Target.Addr().Interface().(subcommand).Run(streams)
 	if status == cli.ExitUsage && parsed.Selected().Name != "exec" { // The status of exec may be that of its job.
 		streams.PointToHelp(parsed.Selected().FullPath())

@@ -224,7 +224,8 @@ func (c *Command) listHolders(lockers *groups.Groups) string {
 	var states []redlock.State
 	if c.Permits != nil {
 		name := c.Names[0]
-		slots := min(*c.Permits, lockview.Inspector{Flags: &c.Flags}.MaxSlots(name))
+		inspector := lockview.Inspector{Lockers: lockers, Flags: &c.Flags}
+		slots := min(*c.Permits, inspector.MaxSlots(name))
 		states, _ = lockers.For(name).Semaphore(name, slots).Inspect(context.Background())
 	} else {
 		for _, name := range c.Names {

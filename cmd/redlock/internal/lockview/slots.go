@@ -24,13 +24,16 @@ const slotsInspectedAtOnce = protocol.MaxSlotsReadDirectly
 // Most slots of a large semaphore are usually free. So after the first chunk of slots, inspectSlots
 // checks with one command per chunk whether any of its keys exists, and skips the empty chunks.
 func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, error) {
-	if most := in.MaxSlots(name); permits > most && permits <= redlock.MaxPermits {
+	if permits > redlock.MaxPermits {
+		// The library refuses this number, and the user should get the library's error.
+		return in.Lockers.For(name).Semaphore(name, permits).Inspect(context.Background())
+	}
+	if most := in.MaxSlots(name); permits > most {
 		return nil, fmt.Errorf("%w: --permits %d: at most %d with this name and these nodes: "+
 			"redlock list shows each held permit under a name that inspect and unlock accept", redlock.ErrConfig, permits, most)
 	}
 	locker := in.Lockers.For(name)
-	// An invalid number above MaxPermits goes to the library too, so that the user gets the library's error.
-	if permits <= slotsInspectedAtOnce || permits > redlock.MaxPermits {
+	if permits <= slotsInspectedAtOnce {
 		return locker.Semaphore(name, permits).Inspect(context.Background())
 	}
 	states, err := locker.Semaphore(name, slotsInspectedAtOnce).Inspect(context.Background())
