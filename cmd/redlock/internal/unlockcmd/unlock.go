@@ -46,7 +46,12 @@ func (c *Command) Run(streams cli.Streams) int {
 	}
 	if readErr != nil {
 		// The nodes may be back by now. Only their answers show what would be deleted, and whether --nodes is complete.
-		before, err = inspector.Inspect(c.Name, c.Permits)
+		if c.Permits == nil {
+			before, err = inspector.Inspect(c.Name, nil)
+		} else {
+			// One slot shows whether they are back. A later slot that cannot be read must not keep the other permits.
+			_, err = inspector.Inspect(c.Name, new(1))
+		}
 		if err == nil {
 			err = c.VerifyRead(nil, c.FleetOf(c.Name))
 		}

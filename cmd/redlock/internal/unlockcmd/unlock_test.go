@@ -58,3 +58,18 @@ func TestSemaphoreIsRecognisedOnNodesThatComeBack(t *testing.T) {
 		t.Errorf("status %d: %s", status, &output)
 	}
 }
+
+func TestPermitIsDeletedAlthoughAnotherSlotCannotBeRead(t *testing.T) {
+	redlocktest.RequireServer(t)
+	fleet := redlocktest.New(t, 1, redlocktest.Processes())
+	server := fleet.Node(0).Client()
+	clitest.Must(t, server.Set(t.Context(), "{a}:permit:0", "holder", 0).Err())
+	clitest.Must(t, server.HSet(t.Context(), "{a}:permit:2", "not", "a permit").Err())
+	c := Command{Name: "{a}", Permits: new(3), Force: true}
+	c.Nodes = fleet.URLs()
+	c.NodeTimeout = 3 * time.Second
+	status := c.Run(cli.Streams{Stdout: io.Discard, Stderr: io.Discard})
+	if left := server.Exists(t.Context(), "{a}:permit:0").Val(); left != 0 || status == cli.ExitOK {
+		t.Errorf("status %d, and %d permits are left", status, left)
+	}
+}
