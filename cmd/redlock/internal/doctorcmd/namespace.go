@@ -37,13 +37,14 @@ func findShorterNamespaces(ctx context.Context, client *redis.Client, keyPrefix 
 			namespace := keyspace.Namespace(keyPrefix[:length])
 			epochCounts = append(epochCounts, pipe.Exists(ctx, namespace.Qualify(keyspace.Epoch)))
 		}
-		if _, err := goredis.ExecPipeline(ctx, pipe); !nodeerror.ServerReplied(err) {
-			break // Each further pipeline could take another timeout.
-		}
+		_, err := goredis.ExecPipeline(ctx, pipe)
 		for i, count := range epochCounts {
 			if count.Val() > 0 {
 				found = append(found, keyPrefix[:first+i])
 			}
+		}
+		if !nodeerror.ServerReplied(err) {
+			break // Each further pipeline could take another timeout.
 		}
 	}
 	return found
