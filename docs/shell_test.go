@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // foreign are commands of others that a reader is told to run.
@@ -17,6 +19,7 @@ var foreign = []string{"export", "go", "redis-server", "redis-cli", "docker", "k
 // Every shell block parses, its commands exist, and our own know the flags that
 // they are given. Nothing is run but --help.
 func TestDocsShell(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	if _, err := exec.LookPath("bash"); err != nil {
 		t.Skip(err)

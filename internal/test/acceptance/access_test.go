@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -95,6 +96,7 @@ func TestLeastPrivilege(t *testing.T) {
 
 // He misses every single word of it, and is told what he needs.
 func TestEveryRightIsNeeded(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	for _, word := range strings.Fields(leastPrivilege) {
 		t.Run(word, func(t *testing.T) {
