@@ -93,10 +93,11 @@ type Result = wire.Result
 // method RedisError(), as the errors of go-redis do.
 type ServerError = nodeerror.ServerError
 
-// WithoutPassword removes the password from the error of a server that does not know AUTH or HELLO, and so repeats
-// their arguments. A [ServerError] stays one. Any other error, and nil, is returned unchanged.
+// WithoutPassword cuts the arguments, which include the password, off a server's refusal of an unknown AUTH or HELLO.
+// If the refusal is a [ServerError], the result is one too, without the errors that wrapped it. An error that has no
+// such refusal, and nil, is returned unchanged.
 //
-// A node does this for all errors of its [Client]. A Client needs it only for errors that it shows to others too.
+// A node does this for all errors of its [Client]. A Client needs it only if programs also call it directly.
 func WithoutPassword(err error) error { return nodeerror.WithoutPassword(err) }
 
 // Target is what is known about a server before it has answered.

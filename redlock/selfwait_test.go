@@ -23,9 +23,9 @@ type selfWait struct {
 }
 
 var selfWaits = map[string]selfWait{
-	"a lock":                   {locking, locking, "leave it out, or use Reentrant", withReentrant},
-	"a reader in a lock":       {locking, reading, "leave it out, or use Reentrant", withReentrant},
-	"a reader behind a writer": {readingBeforeAWriter, reading, "leave it out, or use Reentrant", withReentrant},
+	"a lock":                   {locking, locking, "remove the call, or use Reentrant", withReentrant},
+	"a reader in a lock":       {locking, reading, "remove the call, or use Reentrant", withReentrant},
+	"a reader behind a writer": {readingBeforeAWriter, reading, "remove the call, or use Reentrant", withReentrant},
 	"a writer in a reader":     {reading, locking, "unlock first", afterUnlock},
 	"a set in a lock":          {locking, lockingXAndY, "leave that name out", withOnlyY},
 	"a set in a reader":        {reading, lockingXAndY, "unlock first", afterUnlock},

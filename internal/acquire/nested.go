@@ -16,7 +16,7 @@ import (
 type nestedAdvice string
 
 const (
-	useReentrant      nestedAdvice = "leave it out, or use Reentrant, which lets both run at once"
+	useReentrant      nestedAdvice = "remove the call, or use Reentrant, which lets both run at once"
 	leaveNameOut      nestedAdvice = "leave that name out of the set"
 	unlockFirst       nestedAdvice = "unlock first and then use such a ctx"
 	unlockOrDowngrade nestedAdvice = unlockFirst + ", or begin with Lock and Downgrade later"

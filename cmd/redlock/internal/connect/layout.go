@@ -58,7 +58,7 @@ func (f *Flags) VerifyRead(readErr error, fleets ...Fleet) error {
 // clients have another layout. The failure of a single node is in its reply.
 func (f *Flags) ReadEpochs(nodes []Node) ([]EpochReply, error) {
 	// The library gives a node two node timeouts to connect, since TLS takes several round trips.
-	// Without --node-timeout, the two add up to DiagnosticTimeout.
+	// Without --node-timeout, the two timeouts add up to DiagnosticTimeout.
 	nodeTimeout := f.TimeoutOr(DiagnosticTimeout / 2)
 	timeout := 2 * nodeTimeout
 	replies := Ask(nodes, timeout, readEpoch)

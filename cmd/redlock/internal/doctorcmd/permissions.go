@@ -64,7 +64,7 @@ func (n *nodeReport) probePermissions(ctx context.Context, client *redis.Client,
 	results, _ := goredis.ExecPipeline(ctx, pipe)
 	for _, result := range results {
 		n.recordCommandError(result.Name(), result.Err())
-		// The scripts of a catch-up also use ZREM to learn whether a node takes writes.
+		// ZREM shows whether the node takes writes, as in voter.lua.
 		if result.Name() == "zrem" {
 			n.refusesWrites = result.Err() != nil
 		}
