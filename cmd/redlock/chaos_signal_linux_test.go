@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -77,6 +78,7 @@ func longProcessesPlan(t *testing.T) string {
 
 // A signal to all processes of a run is not reported as a failure, and leaves no process behind.
 func TestChaosEndsOnSignals(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	plan := longProcessesPlan(t)
 	simulation := []string{"--tier", "sim", "--duration", "10m"}
 	for _, c := range []struct {

@@ -15,9 +15,13 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/proctree"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
-func TestLinux(t *testing.T) { playAll(t, "testdata/linux", (*script).linux) }
+func TestLinux(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	playAll(t, "testdata/linux", (*script).linux)
+}
 
 // supervisorName is the name under which the supervisor appears in the list of processes.
 const supervisorName = "job-supervisor"
