@@ -21,7 +21,9 @@ import (
 type Release string
 
 // Releases returns all releases, the oldest first.
-func Releases() []Release { return []Release{"4403c7a", "965958b", "cf9e098", "85c2d61", "3376dd3c"} }
+func Releases() []Release {
+	return []Release{"4403c7a", "965958b", "cf9e098", "85c2d61", "3376dd3c", "348839bf"}
+}
 
 // Previous returns the latest release.
 func Previous() Release {
