@@ -74,7 +74,7 @@
 //
 // # What a lock means
 //
-// A lock is valid until [Lock.Until]. It renews itself every third of its TTL, unless it
+// A lock is valid until [Lock.Until]. It renews itself about every third of its TTL, unless it
 // is a [Lease]. Each renewal that a majority confirms moves Until. The [Lock.Context]
 // ends with [ErrLost] at Until at the latest, whatever the network does.
 //

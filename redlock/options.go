@@ -29,7 +29,7 @@ func resolveOptions(opts []Option) (settings.Locker, []error) {
 }
 
 // WithTTL sets how long a lock lives on the nodes; the default is 10 s. A lock is renewed
-// every third of its TTL. If a holder crashes, the next one waits up to a TTL.
+// about every third of its TTL. If a holder crashes, the next one waits up to a TTL.
 //
 // The TTL can also set the quarantine: the time for which a new or restarted node grants no lock to
 // any client. If this Locker is the first to ask new nodes for a lock, a TTL from 10 s to a minute

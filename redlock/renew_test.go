@@ -47,6 +47,26 @@ func TestRenewal(t *testing.T) {
 	}
 }
 
+// A restarted node cannot be repaired during its quarantine. So a node that misses two renewals must still have its
+// key when the third arrives, even if that renewal is delayed.
+func TestKeyOutlivesTwoMissedRenewals(t *testing.T) {
+	ttls := []time.Duration{sec, 1500 * ms, 3 * sec, 6 * sec, 9 * sec, 10 * sec, 15 * sec, 30 * sec, 31 * sec, time.Minute, time.Hour}
+	for _, ttl := range ttls {
+		modelled(3, WithTTL(ttl)).run(t, ttl.String(), func(c *client) {
+			lock := c.hold()
+			c.at(ttl / 2)
+			c.set(dead, 0)
+			c.at(ttl/2 + 2*ttl/3)
+			c.set(well, 0)
+			jitter := max(90*ms, ttl/110)
+			expiresAt := c.elapsed() + c.expiry(0)
+			c.at(expiresAt - jitter)
+			c.that(c.expiry(0) > ttl/2, "the key is not renewed %v before it expires", jitter)
+			c.done(lock)
+		})
+	}
+}
+
 // Locks end exactly at their Until, however long it takes to renew all others, and to release those that
 // have ended.
 func TestEndsDoNotWaitForRenewals(t *testing.T) {

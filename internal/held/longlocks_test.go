@@ -146,7 +146,7 @@ func TestCheckAsksForTheValidityThatIsLeft(t *testing.T) {
 		f.sleepUntil(sec)
 		f.table.CheckLongLocksNow()
 		f.sleepUntil(11 * sec)
-		f.want("renewals", f.times(isRenewal), "[10s]")
+		f.want("renewals", f.times(isRenewal), "[9.9s]")
 	})
 }
 

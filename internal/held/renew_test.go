@@ -13,11 +13,11 @@ import (
 
 func TestRenewalsAreRoundedDownSoThatLocksShareThem(t *testing.T) {
 	for ttl, want := range map[time.Duration]string{
-		30 * ms:   "[11ms]",
-		60 * ms:   "[20ms]",
-		sec:       "[330ms]",
+		40 * ms:   "[13ms]",
+		70 * ms:   "[20ms]",
+		sec:       "[300ms]",
 		shortTTL:  "[3.3s]",
-		time.Hour: "[20m0s]",
+		time.Hour: "[19m48s]",
 	} {
 		play(t, ttl.String(), func(f *fixture) {
 			f.sleepUntil(ms)
