@@ -149,3 +149,25 @@ func TestCostModel(t *testing.T) {
 		})
 	}
 }
+
+// A Fair call queues without a first attempt. If it is handed the lock just before its Wait ends, the round that
+// replaces the value must not count as that attempt, which may wait for an unresponsive node beyond the Wait.
+func TestWaitLimitsTheRoundAfterAHandoff(t *testing.T) {
+	scripted(3, WithMaxTTL(time.Hour)).play(t, func(c *client) {
+		// The holder has waited for the lock itself, so it listens for waiters and hands the lock off.
+		first := c.get(locking)
+		held := c.client().queue(locking).after(first)
+		c.set(takes(10*ms, 10*ms))
+		c.start()
+		waiter := c.ask(locking, Fair(), Lease(time.Hour), Wait(sec))
+		c.at(950 * ms)
+
+		// The votes on the replacement are split: one node grants, one refuses, and one does not answer.
+		c.set(hung, 2)
+		c.unlock(held)
+		c.del("x", 1)
+		c.is(waiter.err(), ErrHeld)
+		c.same("replacements", c.asked(node.Resume), 1)
+		c.within(sec, sec+20*ms)
+	})
+}
