@@ -1,6 +1,8 @@
 package redlock_test
 
 import (
+	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -47,4 +49,101 @@ func TestForceUnlockEndsMoreReadersThanInspectLists(t *testing.T) {
 		c.ok(c.ForceUnlock(background, "x"))
 		c.empty()
 	})
+}
+
+func TestForceUnlockSparesAHolderThatArrivesBeforeTheDeletion(t *testing.T) {
+	type holders struct{ first, next way }
+	rows(t, scripted(3), map[string]holders{
+		"writer, then writer":                    {trying, trying},
+		"writer, then reader of the same Locker": {trying, tryReading},
+		"reader, then reader":                    {tryReading, tryReading},
+		"reader, then writer":                    {tryReading, trying},
+	}, func(c *client, row holders) {
+		first := c.get(row.first)
+		operator := c.client()
+		operator.set(takes(ms, 150*ms))
+		awaitForceUnlock := beginForceUnlock(operator)
+		time.Sleep(80 * ms)
+		c.unlock(first)
+		next := c.get(row.next)
+
+		c.ok(awaitForceUnlock())
+		c.ok(next.Extend(background))
+		c.done(next)
+	})
+}
+
+func TestOverlappingForceUnlocksSpareTheNextHolder(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		c.hold()
+		operator := c.client()
+		operator.set(takes(ms, 100*ms))
+		awaitForceUnlock := beginForceUnlock(operator)
+		time.Sleep(10 * ms)
+		c.ok(c.ForceUnlock(background, "x"))
+		next := c.get(trying)
+
+		c.ok(awaitForceUnlock())
+		c.ok(next.Extend(background))
+	})
+}
+
+func TestForceUnlockSparesTheNextHolderThatASlowNodeReports(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		first := c.hold()
+		operator := c.client()
+		operator.set(takes(100*ms, ms), 2)
+		awaitForceUnlock := beginForceUnlock(operator)
+		time.Sleep(10 * ms)
+		c.unlock(first)
+		next := c.get(trying)
+
+		c.ok(awaitForceUnlock())
+		c.same("nodes with the next holder", c.have(next.Value()), "[0 1 2]")
+	})
+}
+
+func TestForceUnlockDeletesALeftoverKeyOnAMinority(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		c.seize(time.Hour, 2)
+		c.hold()
+		c.ok(c.ForceUnlock(background, "x"))
+		c.empty()
+	})
+}
+
+func TestForceUnlockDeletesAHolderThatDowngradesMeanwhile(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		holder := c.hold(Meta("web-1"))
+		operator := c.client()
+		operator.set(takes(ms, 100*ms))
+		awaitForceUnlock := beginForceUnlock(operator)
+		time.Sleep(10 * ms)
+		c.ok(holder.Downgrade(background))
+		laterReader := c.get(tryReading)
+
+		c.ok(awaitForceUnlock())
+		c.is(holder.Extend(background), ErrLost)
+		c.ok(laterReader.Extend(background))
+	})
+}
+
+// A deletion wakes waiters, which may then acquire any slot. So no slot may be read after the first deletion.
+func TestSemaphoreForceUnlockReadsAllSlotsBeforeItDeletesAny(t *testing.T) {
+	const permits = 250
+	modelled(1).play(t, func(c *client) {
+		for range permits {
+			c.get(tryAcquiring(permits))
+		}
+		c.ok(c.Semaphore("x", permits).ForceUnlock(background))
+		lastRead := slices.Max(c.times(c.sent(node.Inspect)))
+		firstDeletion := slices.Min(c.times(c.sent(node.Force)))
+		c.that(lastRead < firstDeletion, "a slot was read at %v, after a deletion at %v", lastRead, firstDeletion)
+		c.same("deletions", c.count(node.Force), permits)
+	})
+}
+
+// beginForceUnlock starts a ForceUnlock of "x", and returns a function that waits for its result.
+func beginForceUnlock(operator *client) func() error {
+	return begin(func(ctx context.Context) error { return operator.ForceUnlock(ctx, "x") })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/forceunlock"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -69,12 +70,14 @@ func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 // releases it. Check with [Locker.Inspect], and repeat the call if necessary. A key of another
 // Redis type is not a lock, and is left alone.
 //
-// ForceUnlock first reads who holds the name, and deletes only those holders. It returns [ErrNoQuorum] if no majority
-// confirmed that. The deletion may then still happen, but it spares whoever takes the name after the call.
-// It is not an error if nobody holds the name.
+// ForceUnlock first reads who holds the lock, and deletes only those holders. If the lock changes hands in between,
+// as through Unlock or [Locker.Resume], the new holder keeps it. That is not an error, and neither is a free lock.
+//
+// ForceUnlock returns [ErrNoQuorum] if no majority has confirmed the deletion. The deletion may then still happen, but
+// it does not affect later holders.
 func (l *Locker) ForceUnlock(ctx context.Context, name string) error {
 	defer runtime.KeepAlive(l)
-	return forceUnlock(ctx, l.group(), strings.Clone(name))
+	return forceunlock.New(l.group(), strings.Clone(name)).Run(ctx)
 }
 
 // Inspect asks all nodes who holds the permits, and changes nothing. It returns a [State]
@@ -100,8 +103,7 @@ func (s *Semaphore) ForceUnlock(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	group := s.semaphore().Group()
-	return forEachName(names, func(_ int, name string) error { return forceUnlock(ctx, group, name) })
+	return forceunlock.New(s.semaphore().Group(), names...).Run(ctx)
 }
 
 func inspect(ctx context.Context, group *broadcast.Group, name string) (State, error) {
@@ -197,33 +199,24 @@ func majorityLifetime(lifetimes []time.Duration, majority int) time.Duration {
 	return finite[len(lifetimes)-majority]
 }
 
-// inspectAll inspects many names. After an error, the states still have the replies that have arrived.
-func inspectAll(ctx context.Context, group *broadcast.Group, names []string) ([]State, error) {
-	states := make([]State, len(names))
-	err := forEachName(names, func(i int, name string) (err error) {
-		states[i], err = inspect(ctx, group, name)
-		return err
-	})
-	return states, err
-}
-
-// maxConcurrentNames is how many names forEachName works on at once. It is high enough for requests to be sent
-// in batches, and low enough not to delay the requests that take and renew locks.
+// maxConcurrentNames is how many names inspectAll works on concurrently. It is high enough for requests to be sent
+// in batches, and low enough not to delay the requests that acquire and renew locks.
 const maxConcurrentNames = 100
 
-// forEachName calls f for each name concurrently. It returns only the first error, since the others would
-// report the same failed nodes.
-func forEachName(names []string, f func(i int, name string) error) error {
+// inspectAll inspects many names. After an error, the states still have the replies that have arrived. It returns only
+// the first error, since the others would report the same failed nodes.
+func inspectAll(ctx context.Context, group *broadcast.Group, names []string) ([]State, error) {
+	states := make([]State, len(names))
 	results := make([]error, len(names))
 	running := make(chan struct{}, maxConcurrentNames)
 	var calls sync.WaitGroup
 	for i, name := range names {
 		running <- struct{}{}
 		calls.Go(func() {
-			results[i] = f(i, name)
+			states[i], results[i] = inspect(ctx, group, name)
 			<-running
 		})
 	}
 	calls.Wait()
-	return cmp.Or(results...)
+	return states, cmp.Or(results...)
 }

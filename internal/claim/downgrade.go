@@ -15,7 +15,7 @@ func (c *Claim) NewDowngradeLocked(ttl time.Duration, start time.Time) *Bid {
 	r := c.registry
 	resume := protocol.Resume{
 		Key:           c.Key(),
-		Value:         r.NewValue(true, MetaOf(c.Value())),
+		Value:         DowngradedValue(c.Value()),
 		OldValue:      c.Value(),
 		TTL:           ttl,
 		ProposedToken: r.tokens.Propose(),

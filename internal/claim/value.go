@@ -2,6 +2,7 @@ package claim
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/base64"
 	"strings"
 
@@ -19,11 +20,23 @@ const randomBytesPerValue = 20
 func (r *Registry) NewValue(shared bool, meta string) string {
 	var random [randomBytesPerValue]byte
 	_, _ = rand.Read(random[:]) // crypto/rand.Read never fails.
-	value := append(make([]byte, 0, 64), r.subscriptions.LockerID()...)
+	return formatValue(r.subscriptions.LockerID(), shared, random[:], meta)
+}
+
+// DowngradedValue returns the reader's value that replaces a writer's value in a Downgrade. It is derived from the
+// writer's value, so that a ForceUnlock which has read the writer can name the reader too. It is as unique as a random
+// value, because a writer is downgraded at most once.
+func DowngradedValue(writer string) string {
+	hash := sha256.Sum256([]byte(writer))
+	return formatValue(protocol.LockerIDOf(writer), true, hash[:randomBytesPerValue], MetaOf(writer))
+}
+
+func formatValue(lockerID string, shared bool, random []byte, meta string) string {
+	value := append(make([]byte, 0, 64), lockerID...)
 	if shared {
 		value = append(value, protocol.ReaderMark...)
 	}
-	value = base64.RawURLEncoding.AppendEncode(value, random[:])
+	value = base64.RawURLEncoding.AppendEncode(value, random)
 	if meta == "" {
 		return string(value)
 	}

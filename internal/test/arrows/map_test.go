@@ -37,7 +37,7 @@ var layers = [][]string{
 	{"redlock"},
 	{"internal/engine"},
 	{"internal/acquire"},
-	{"internal/held"},
+	{"internal/held", "internal/forceunlock"},
 	{"internal/waitqueue"},
 	{"internal/claim"},
 	{"internal/fleet", "internal/subscriptions", "internal/waiting"},

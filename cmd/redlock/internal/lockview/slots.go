@@ -28,9 +28,8 @@ func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, err
 		// The library refuses this number, and the user should get the library's error.
 		return in.Lockers.For(name).Semaphore(name, permits).Inspect(context.Background())
 	}
-	if most := in.MaxSlots(name); permits > most {
-		return nil, fmt.Errorf("%w: --permits %d: at most %d with this name and these nodes: "+
-			"redlock list shows each held permit under a name that inspect and unlock accept", redlock.ErrConfig, permits, most)
+	if err := in.CheckSlotsFitInMemory(name, permits); err != nil {
+		return nil, err
 	}
 	locker := in.Lockers.For(name)
 	if permits <= slotsInspectedAtOnce {
@@ -59,6 +58,17 @@ func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, err
 		states = append(states, chunkStates...)
 	}
 	return states, err
+}
+
+// CheckSlotsFitInMemory returns ErrConfig if a valid number of permits exceeds MaxSlots. It leaves invalid numbers to
+// the library, whose error names the real limit.
+func (in Inspector) CheckSlotsFitInMemory(name string, permits int) error {
+	most := in.MaxSlots(name)
+	if permits <= most || permits > redlock.MaxPermits {
+		return nil
+	}
+	return fmt.Errorf("%w: --permits %d: at most %d with this name and these nodes: "+
+		"redlock list shows each held permit under a name that inspect and unlock accept", redlock.ErrConfig, permits, most)
 }
 
 // findSlots returns the slots of a semaphore of unknown size, or at least those that are held. It ignores errors.

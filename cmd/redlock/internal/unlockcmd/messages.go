@@ -7,9 +7,10 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
+	"github.com/quorumlock/redlock/internal/forceunlock"
 )
 
-// inspectAgainAdvice ends a message about nodes that did not answer.
+// inspectAgainAdvice ends a message about an uncertain result.
 const inspectAgainAdvice = ". Look again with redlock inspect"
 
 // describeIfFree reports whether the lock or semaphore is free, so that there is nothing to delete. It also
@@ -25,11 +26,15 @@ func describeIfFree(state cli.Report) (text string, free bool) {
 
 // describeDeletion compares the inspections before and after ForceUnlock. It says whether the deletion
 // has lasted, and for how long mutual exclusion is not guaranteed.
-func describeDeletion(before, after cli.Report) string {
-	if lock, isLock := before.(*lockview.Lock); isLock {
-		return describeLockDeletion(lock, after.(*lockview.Lock))
+func describeDeletion(operation *forceunlock.Operation, before, after cli.Report) string {
+	lock, isLock := before.(*lockview.Lock)
+	if !isLock {
+		return describePermitDeletion(operation, before.(*lockview.Semaphore), after.(*lockview.Semaphore))
 	}
-	return describePermitDeletion(before.(*lockview.Semaphore), after.(*lockview.Semaphore))
+	if lock.DistinctValues > 0 && !operation.Deleted(0) {
+		return "nothing was deleted: the lock was released, expired or changed hands in the meantime" + inspectAgainAdvice
+	}
+	return describeLockDeletion(lock, after.(*lockview.Lock))
 }
 
 func describeLockDeletion(before, after *lockview.Lock) string {
@@ -56,16 +61,21 @@ func describeLockDeletion(before, after *lockview.Lock) string {
 	return text
 }
 
-func describePermitDeletion(before, after *lockview.Semaphore) string {
+func describePermitDeletion(operation *forceunlock.Operation, before, after *lockview.Semaphore) string {
 	var longestLeft display.Millis
+	deleted := 0
 	renewed := 0
 	for i, slot := range before.Slots {
+		if !slot.Held || !operation.Deleted(i) {
+			continue
+		}
+		deleted++
 		longestLeft = max(longestLeft, slot.Left)
-		if slot.Held && i < len(after.Slots) && after.Slots[i].WholeValue == slot.WholeValue {
+		if i < len(after.Slots) && after.Slots[i].WholeValue == slot.WholeValue {
 			renewed++
 		}
 	}
-	text := display.Plural(before.Held, "permit") + " deleted"
+	text := display.Plural(deleted, "permit") + " deleted"
 	if renewed > 0 {
 		text += fmt.Sprintf(", of which %d came back, renewed: look again with redlock inspect, and repeat", renewed)
 	}

@@ -1,13 +1,14 @@
 // Package unlockcmd implements "redlock unlock", which deletes a lock or all permits of a semaphore,
 // whoever holds them.
 //
-// The subcommand inspects the lock, asks for confirmation, calls ForceUnlock, and inspects the lock
-// again. From the two inspections it tells the user whether the deletion has lasted, and for how long
+// The subcommand records the holders, inspects the lock, asks for confirmation, deletes the recorded holders, and
+// inspects the lock again. From the two inspections it tells the user whether the deletion has lasted, and for how long
 // the old holder may still believe that it holds the lock.
 package unlockcmd
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -17,7 +18,8 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
-	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/internal/forceunlock"
+	"github.com/quorumlock/redlock/internal/opaque"
 )
 
 // Command holds the argument and the flags of "redlock unlock".
@@ -40,12 +42,20 @@ func (c *Command) Run(streams cli.Streams) int {
 	}
 	defer lockers.Close()
 	inspector := lockview.Inspector{Lockers: lockers, Flags: &c.Flags}
+	operation, err := c.newOperation(inspector)
+	if err != nil {
+		return streams.Fail(err)
+	}
+	// The holders are recorded first, so that a client which acquires the lock while this command runs keeps it.
+	ctx := context.Background()
+	holdersErr := operation.ReadHolders(ctx)
 	before, readErr := inspector.Inspect(c.Name, c.Permits)
 	if err := c.VerifyRead(readErr, c.FleetOf(c.Name)); err != nil {
 		return streams.Fail(err)
 	}
-	if readErr != nil {
+	if holdersErr != nil || readErr != nil {
 		// The nodes may be back by now. Only their answers show what would be deleted, and whether --nodes is complete.
+		holdersErr = operation.ReadHolders(ctx)
 		if c.Permits == nil {
 			before, err = inspector.Inspect(c.Name, nil)
 		} else {
@@ -72,11 +82,12 @@ func (c *Command) Run(streams cli.Streams) int {
 	if !c.Force && !c.confirm(streams, before) {
 		return streams.Failf(cli.ExitFailure, "redlock: nothing was deleted")
 	}
-	if err := c.forceUnlock(lockers.For(c.Name)); err != nil {
+	deleteErr := operation.DeleteHolders(ctx)
+	if err := cmp.Or(holdersErr, deleteErr); err != nil {
 		return streams.Fail(err)
 	}
 	after, _ := inspector.Inspect(c.Name, c.Permits)
-	fmt.Fprintf(streams.Stdout, "%s: %s\n", display.Printable(c.Name), describeDeletion(before, after))
+	fmt.Fprintf(streams.Stdout, "%s: %s\n", display.Printable(c.Name), describeDeletion(operation, before, after))
 	return cli.ExitOK
 }
 
@@ -89,10 +100,20 @@ func (c *Command) confirm(streams cli.Streams, state cli.Report) bool {
 	return strings.TrimSpace(answer) == strings.TrimSpace(c.Name)
 }
 
-// forceUnlock deletes the lock, or all permits of the semaphore, from the nodes.
-func (c *Command) forceUnlock(locker *redlock.Locker) error {
-	if c.Permits != nil {
-		return locker.Semaphore(c.Name, *c.Permits).ForceUnlock(context.Background())
+// newOperation prepares the deletion of the lock, or of all permits of the semaphore.
+func (c *Command) newOperation(inspector lockview.Inspector) (*forceunlock.Operation, error) {
+	locker := inspector.Lockers.For(c.Name)
+	group := opaque.Pointer(locker).Acquirer().Group
+	if c.Permits == nil {
+		return forceunlock.New(group, c.Name), nil
 	}
-	return locker.ForceUnlock(context.Background(), c.Name)
+	if err := inspector.CheckSlotsFitInMemory(c.Name, *c.Permits); err != nil {
+		return nil, err
+	}
+	semaphore := locker.Semaphore(c.Name, *c.Permits)
+	slotNames, err := opaque.Pointer(semaphore).SlotNames()
+	if err != nil {
+		return nil, err
+	}
+	return forceunlock.New(group, slotNames...), nil
 }
