@@ -26,7 +26,7 @@ func Lease(d time.Duration) LockOption {
 }
 
 // TTL sets the TTL of this lock, in place of the one from WithTTL. The lock is renewed
-// every third of d. What [Lease] says of locks above 10 s applies here too.
+// about every third of d. What [Lease] says of locks above 10 s applies here too.
 func TTL(d time.Duration) LockOption {
 	return func(c *lockConfig) {
 		c.TTL = d
@@ -52,9 +52,10 @@ func MaxHold(d time.Duration) LockOption {
 // keep the name taken for the rest of the time, even after the program has exited. Unlock returns
 // nil only if a majority has confirmed that. [Locker.ForceUnlock] frees the name at once.
 //
-// Nobody renews the name during that time, so it becomes free early if a majority of the nodes no
-// longer has it. For example, if two of three nodes had the lock and one of the two restarts empty,
-// the name may be free when that node's quarantine ends.
+// If the remaining time exceeds the MaxTTL, 10 s by default, the nodes store it like a long [Lease]. A
+// restarted node gets a copy from the others, so the hold survives a rolling restart without
+// persistence. It ends early if all nodes that have it lose their data. Without the restart guard
+// nothing is copied, and the hold ends once a majority is without it.
 //
 // The nodes learn of the MinHold only when a held lock is released. So it has no effect if
 //

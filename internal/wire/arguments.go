@@ -67,6 +67,8 @@ func expireArguments(c *argumentCodec, req *protocol.Request) {
 	c.preparedValue(&expire.Value)
 	c.stringArgument(&expire.Placeholder)
 	c.millisArgument(&expire.PlaceholderTTL)
+	c.restartGuardArguments()
+	c.evictionStateArgument()
 	if c.decoding {
 		*req = expire.Request()
 	}

@@ -96,6 +96,29 @@ func TestLongLocksSurviveRestarts(t *testing.T) {
 		t.eventually("the lists are empty", func() bool { return len(t.on(keyspace.LongLocks)) == 0 })
 		t.unlock(t.try(l, "lock:a"))
 	})
+	onThree(t, "a MinHold lasts until its end although all nodes restart without data", least, func(t *bed) {
+		minHold := 10 * least
+		end := time.Now().Add(minHold)
+		job := t.client(time.Second)
+		t.unlock(t.try(job, "lock:brief", redlock.MinHold(minHold)))
+		t.unlock(t.try(job, "lock:a", redlock.MinHold(week)))
+		t.unlock(t.got(job.TryRLock(t.ctx(), "lock:shared", redlock.MinHold(week))))
+		t.unlock(t.got(job.Semaphore("lock:permits", 1).TryAcquire(t.ctx(), redlock.MinHold(week))))
+		t.ok(job.Close())
+
+		l := t.client(time.Second)
+		t.emptyOneByOne(0, 1, 2)
+		t.isHeld(l, "lock:brief")
+		t.isHeld(l, "lock:a")
+		t.isHeld(l, "lock:shared")
+		t.fails(errOf(l.Semaphore("lock:permits", 1).TryAcquire(t.ctx())), redlock.ErrHeld)
+
+		t.ok(l.ForceUnlock(t.ctx(), "lock:a"))
+		t.emptyOneByOne(0)
+		t.unlock(t.try(l, "lock:a"))
+		time.Sleep(time.Until(end) + time.Second)
+		t.unlock(t.try(l, "lock:brief"))
+	})
 	onThree(t, "every kind of lock lasts a week", least, func(t *bed) {
 		l := t.client(week)
 		grown := t.try(l, "lock:grown", redlock.TTL(time.Second))

@@ -25,6 +25,8 @@ var checks = []check{
 	{"uses nodes that this tree has prepared", "", allLayouts, testRollBack},
 	{"this tree opens what it has stored", "", allLayouts, testStoredData},
 	{"this tree copies its long locks", "85c2d61", []layout{threeMasters, namespace, groupsOfMasters}, testStoredLongLock},
+	{"a node restarts during a MinHold of this tree", "", []layout{threeMasters}, testRestartDuringMinHold},
+	{"copies a MinHold of this tree", "85c2d61", []layout{threeMasters, namespace}, testReleaseCopiesMinHold},
 	{"this tree heeds its tombstones", "3376dd3c", []layout{threeMasters, namespace}, testStoredTombstones},
 	{"this tree expects the replicas that it has counted", "3376dd3c", []layout{sentinel}, testStoredReplicaCount},
 	{"this tree finds a break in its follow record", "3376dd3c", []layout{sentinel}, testStoredFollowRecord},
