@@ -59,9 +59,9 @@ func TestKeyOutlivesTwoMissedRenewals(t *testing.T) {
 			c.at(ttl/2 + 2*ttl/3)
 			c.set(well, 0)
 			jitter := max(90*ms, ttl/110)
-			expiresAt := c.elapsed() + c.expiry(0)
+			expiresAt := c.expiry(0)
 			c.at(expiresAt - jitter)
-			c.that(c.expiry(0) > ttl/2, "the key is not renewed %v before it expires", jitter)
+			c.that(c.expiry(0) > expiresAt+ttl/2, "the key is not renewed %v before it expires", jitter)
 			c.done(lock)
 		})
 	}
