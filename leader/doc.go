@@ -2,7 +2,7 @@
 // a lock.
 //
 //	election := leader.New(locker, "leader/indexer", hostname)
-//	err := election.Run(ctx, leader.Callbacks{
+//	err := election.RunGracefully(ctx, leader.Callbacks{
 //		OnStartedLeading: func(ctx context.Context, term *leader.Term) {
 //			index(ctx, term.Token()) // ctx ends when it leads no more
 //		},
@@ -10,13 +10,14 @@
 //		OnNewLeader:      func(who string) { log.Print(who, " leads") },
 //	})
 //
-// Every process calls [Election.Run] with the same office, and with an identity of its
+// Every process calls [Election.RunGracefully] with the same office, and with an identity of its
 // own. One process leads, and the others wait. A leader that resigns hands the office
 // over to the next one in a single round trip. If a leader dies, the next one follows
 // when the TTL has passed ([redlock.WithTTL]).
 //
-// The leader resigns when the ctx of Run ends. So end this ctx on SIGTERM, and close the
-// Locker after Run has returned.
+// To shut down, cancel ctx on SIGTERM, and close the Locker after RunGracefully has returned.
+// The leader keeps its lock until OnStartedLeading returns. [Election.Run] instead resigns
+// within one TTL, even if the callback is still running.
 //
 // If you do not want callbacks, call [Election.Campaign]. It returns a [Term], which you
 // end with [Term.Resign]. [Election.Leader] returns the present leader, and

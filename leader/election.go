@@ -24,7 +24,7 @@ func New(locker *redlock.Locker, office, identity string) *Election {
 // they came. The errors are those of [redlock.Locker.Lock]: when ctx ends, the error
 // matches ctx.Err(); there are others if waiting cannot help.
 //
-// A [Term] that is no longer referenced ends. Keep it with defer term.Resign(ctx), or use [Election.Run].
+// A [Term] that is no longer referenced ends. Keep it with defer term.Resign(ctx), or use [Election.RunGracefully].
 func (e *Election) Campaign(ctx context.Context) (*Term, error) {
 	// Without Fair, a leader that has just resigned could take the office again before
 	// the next candidate learns that the office is free.
@@ -39,7 +39,7 @@ func (e *Election) Campaign(ctx context.Context) (*Term, error) {
 // itself until the leader resigns, or the lock is lost.
 //
 // A Term that is no longer referenced ends, as a [redlock.Lock] does. Keep it with defer term.Resign(ctx), or
-// use [Election.Run]. A Context that is still in use keeps it too.
+// use [Election.RunGracefully]. A Context that is still in use keeps it too.
 type Term struct{ lock *redlock.Lock }
 
 // Token is the fencing token of the term's lock. It is greater than that of every earlier

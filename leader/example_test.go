@@ -11,14 +11,14 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Run stands for election again and again until its context ends, usually on SIGTERM.
-// Here the leader ends it itself.
-func ExampleElection_Run() {
+// RunGracefully campaigns until its context is cancelled, usually on SIGTERM.
+// Here the leader cancels the context itself.
+func ExampleElection_RunGracefully() {
 	locker, done := fiveNodes() // in your program: redlock.Open(urls)
 	defer done()
 
 	ctx, stop := context.WithCancel(context.Background())
-	err := leader.New(locker, "leader/indexer", "host-7").Run(ctx, leader.Callbacks{
+	err := leader.New(locker, "leader/indexer", "host-7").RunGracefully(ctx, leader.Callbacks{
 		OnStartedLeading: func(ctx context.Context, term *leader.Term) {
 			fmt.Println("leads") // send term.Token() with each write
 			stop()

@@ -53,10 +53,18 @@ type candidate struct {
 
 // stand starts a candidate. work runs after its start was recorded.
 func stand(t *testing.T, fleet *redlocktest.Fleet, who string, work func(ctx context.Context)) *candidate {
+	return startCandidate(t, fleet, (*leader.Election).Run, who, work)
+}
+
+// runMethod is Election.Run or Election.RunGracefully.
+type runMethod func(*leader.Election, context.Context, leader.Callbacks) error
+
+// startCandidate is like stand, but campaigns with the given method.
+func startCandidate(t *testing.T, fleet *redlocktest.Fleet, run runMethod, who string, work func(ctx context.Context)) *candidate {
 	ctx, end := context.WithCancel(t.Context())
 	c := &candidate{newLocker(t, fleet), end, make(chan *leader.Term, 9), make(chan time.Time, 9), make(chan string, 9), make(chan error, 1)}
 	go func() {
-		c.result <- leader.New(c.locker, office, who).Run(ctx, leader.Callbacks{
+		c.result <- run(leader.New(c.locker, office, who), ctx, leader.Callbacks{
 			OnStartedLeading: func(ctx context.Context, term *leader.Term) {
 				c.terms <- term
 				work(ctx)

@@ -10,11 +10,11 @@ import (
 	"github.com/quorumlock/redlock/internal/opaque"
 )
 
-// Callbacks are the functions that Run calls. Each may be nil.
+// Callbacks are the functions that [Election.RunGracefully] and [Election.Run] call. Each may be nil.
 type Callbacks struct {
 	// OnStartedLeading is called in its own goroutine when the candidate leads. ctx is a
-	// child of the ctx of Run, and also ends when the lock is lost or resigned. Return soon then,
-	// since the next leader waits for that. Returning earlier does not end the term;
+	// child of the caller's ctx, and is also cancelled when the lock is lost or resigned. The callback
+	// should then finish its work and return. Returning earlier does not end the term;
 	// [Term.Resign] does.
 	OnStartedLeading func(ctx context.Context, term *Term)
 	// OnStoppedLeading is called once for each term, when it is over. If the lock is
@@ -27,7 +27,7 @@ type Callbacks struct {
 	OnNewLeader func(identity string)
 }
 
-// ErrStillWorking is returned by Run if ctx has ended and the term is over, but
+// ErrStillWorking is returned by Run and RunGracefully if ctx is cancelled and the term is over, but
 // OnStartedLeading has not returned.
 var ErrStillWorking = errors.New("leader: its term is over, and OnStartedLeading has not returned")
 
@@ -44,7 +44,38 @@ var ErrStillWorking = errors.New("leader: its term is over, and OnStartedLeading
 //
 // After a lost term, Run stands for election again as soon as OnStartedLeading has
 // returned.
+//
+// Run resigns within one TTL of the cancellation, so a slow OnStartedLeading can overlap
+// with the next leader. Use [Election.RunGracefully] to prevent that.
 func (e *Election) Run(ctx context.Context, c Callbacks) error {
+	return e.run(ctx, c, drainWithinValidity)
+}
+
+// RunGracefully campaigns and calls the Callbacks like [Election.Run], but after ctx is
+// cancelled it keeps renewing the lock until OnStartedLeading returns. It then resigns and
+// returns nil. There is no time limit: a callback that never returns blocks the other
+// candidates until the process exits or the Locker is closed.
+//
+// The lock can still be lost during shutdown. The callback's ctx is already cancelled by
+// then, so use [Term.Context] for the remaining work. If the callback is still running a
+// second after its term has ended, RunGracefully returns [ErrStillWorking], and the
+// application should exit. Other errors are the same as for Run.
+func (e *Election) RunGracefully(ctx context.Context, c Callbacks) error {
+	return e.run(ctx, c, drainUntilDone)
+}
+
+// drainPolicy determines how long a leader keeps its lock for OnStartedLeading after ctx is cancelled.
+type drainPolicy int
+
+const (
+	// drainWithinValidity resigns no later than the Until that the lock had at the cancellation.
+	drainWithinValidity drainPolicy = iota
+	// drainUntilDone resigns only after the callback has returned.
+	drainUntilDone
+)
+
+// run implements Run and RunGracefully.
+func (e *Election) run(ctx context.Context, c Callbacks, policy drainPolicy) error {
 	var observer sync.WaitGroup
 	defer observer.Wait()
 	observed, stop := context.WithCancel(ctx)
@@ -68,7 +99,7 @@ func (e *Election) Run(ctx context.Context, c Callbacks) error {
 			return err
 		}
 		requestLeaderCheck(refresh)
-		err = term.runLeaderCallbacks(ctx, c)
+		err = term.runLeaderCallbacks(ctx, c, policy)
 		requestLeaderCheck(refresh)
 		if err != nil {
 			return err
@@ -88,7 +119,7 @@ func requestLeaderCheck(refresh chan<- struct{}) {
 
 // runLeaderCallbacks runs the callbacks of one term, and returns when the term is over and OnStartedLeading has
 // returned. Once ctx has ended too, it waits only for callbackReturnGracePeriod, and then returns ErrStillWorking.
-func (t *Term) runLeaderCallbacks(ctx context.Context, c Callbacks) error {
+func (t *Term) runLeaderCallbacks(ctx context.Context, c Callbacks, policy drainPolicy) error {
 	// The callback's context is a child of ctx that also ends with the lock, as in Locker.Do.
 	work, stop := held.NewWorkContext(ctx, t.lock.Context(), opaque.Value(t.lock))
 	defer stop()
@@ -103,7 +134,7 @@ func (t *Term) runLeaderCallbacks(ctx context.Context, c Callbacks) error {
 	<-work.Done()
 	if t.lock.Err() == nil {
 		// The lock is still held, so the work was stopped by the end of ctx.
-		t.resignAfterWork(ctx, done)
+		t.resignAfterWork(ctx, done, policy)
 	}
 	if c.OnStoppedLeading != nil {
 		c.OnStoppedLeading()
@@ -127,14 +158,15 @@ func (t *Term) runLeaderCallbacks(ctx context.Context, c Callbacks) error {
 // over, since the callback may be just about to return.
 const callbackReturnGracePeriod = time.Second
 
-// resignAfterWork resigns when done is closed, or at the latest when the lock's present validity (Until) ends. The
-// lock goes on renewing itself meanwhile.
-func (t *Term) resignAfterWork(ctx context.Context, done <-chan struct{}) {
-	workTimer := time.NewTimer(time.Until(t.lock.Until()))
-	defer workTimer.Stop()
+// resignAfterWork resigns when done is closed, or earlier if the policy sets a limit. The lock is renewed meanwhile.
+func (t *Term) resignAfterWork(ctx context.Context, done <-chan struct{}, policy drainPolicy) {
+	var timeout <-chan time.Time
+	if policy == drainWithinValidity {
+		timeout = time.After(time.Until(t.lock.Until()))
+	}
 	select {
 	case <-done:
-	case <-workTimer.C:
+	case <-timeout:
 	case <-t.Context().Done():
 		// The lock has ended in the meantime, so there is nothing to resign from.
 		return

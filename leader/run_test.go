@@ -216,3 +216,42 @@ func TestNoCallOfOnNewLeaderOutlivesRun(t *testing.T) {
 		same(t, "Run has waited", time.Since(began) >= ttl, true)
 	})
 }
+
+func TestRunGracefullyKeepsLockWhileDraining(t *testing.T) {
+	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		const drainTime = 5 * ttl
+		active := startCandidate(t, fleet, (*leader.Election).RunGracefully, "active", func(ctx context.Context) {
+			<-ctx.Done()
+			time.Sleep(drainTime)
+		})
+		<-active.terms
+		standby := stand(t, fleet, "standby", obeys)
+		standby.idles(t)
+
+		cancelledAt := time.Now()
+		active.end()
+		<-standby.terms
+		same(t, "time until the handoff", time.Since(cancelledAt), drainTime)
+		same(t, "time until OnStoppedLeading", (<-active.stopped).Sub(cancelledAt), drainTime)
+		is(t, <-active.result, nil)
+		is(t, standby.quit(), nil)
+	})
+}
+
+func TestRunGracefullyReportsLossWhileDraining(t *testing.T) {
+	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		stuck := func(context.Context) { <-t.Context().Done() }
+		active := startCandidate(t, fleet, (*leader.Election).RunGracefully, "active", stuck)
+		term := <-active.terms
+		active.end()
+		time.Sleep(2 * ttl)
+		is(t, term.Context().Err(), nil)
+
+		fleet.Node(0).Cut()
+		fleet.Node(1).Cut()
+		same(t, "time from Until to OnStoppedLeading", (<-active.stopped).Sub(term.Until()), 0)
+		is(t, context.Cause(term.Context()), redlock.ErrLost)
+		is(t, <-active.result, leader.ErrStillWorking)
+		same(t, "time from Until to the return", time.Since(term.Until()), time.Second)
+	})
+}

@@ -22,12 +22,12 @@ const rest = time.Second
 // stand stands for election until ctx ends, and works while it leads. When work
 // returns, it resigns, so that another one can try at once.
 func stand(ctx context.Context, e *leader.Election, work func(ctx context.Context, term uint64) error) error {
-	return e.Run(ctx, leader.Callbacks{OnStartedLeading: func(leading context.Context, term *leader.Term) {
+	return e.RunGracefully(ctx, leader.Callbacks{OnStartedLeading: func(leading context.Context, term *leader.Term) {
 		if err := work(leading, term.Token()); err != nil && leading.Err() == nil {
 			log.Print("resigns: ", err)
 		}
 		_ = term.Resign(ctx) // if that fails, the term is over or ends with its TTL
-		select {             // Run stands again when this has returned
+		select {             // The next campaign starts when this callback returns.
 		case <-time.After(rest):
 		case <-ctx.Done():
 		}
