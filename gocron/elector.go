@@ -16,6 +16,9 @@ import (
 //
 // A host that resigns just when a job is due has run it, and one whose clock is
 // behind may run it again. A Locker does not.
+//
+// gocron consults the Elector only before each run. A running job is not cancelled when
+// its host resigns or loses the lock, and can then overlap with the next leader's jobs.
 type Elector struct {
 	locks *redlock.Locker
 	name  string
@@ -108,8 +111,9 @@ func (e *Elector) campaign(ctx context.Context) outcome {
 	return result
 }
 
-// Resign lets another host lead. Call it when the scheduler was shut down; closing
-// the redlock.Locker does the same. The errors are those of redlock.Lock.Unlock:
+// Resign releases the lock immediately, so that another host can lead. Closing the
+// redlock.Locker does the same. Neither waits for running jobs, so call Resign only after
+// the scheduler's Shutdown has returned nil. The errors are those of redlock.Lock.Unlock:
 // redlock.ErrNotHeld if this host has never led.
 func (e *Elector) Resign(ctx context.Context) error {
 	e.turn <- struct{}{} // An attempt that is under way may still win.

@@ -11,6 +11,13 @@
 // Give each job a name with gocron.WithName: it is the name of the lock. The default
 // is that of a Go function, which two jobs may share, and which changes with the
 // code.
+//
+// # Shutdown
+//
+// Shut the scheduler down before you call [Elector.Resign] or close the redlock.Locker,
+// because both release locks even if jobs are running. By default, the scheduler's Shutdown
+// waits only 10 s for its jobs, so set gocron.WithStopTimeout above the duration of your
+// longest job. If Shutdown still times out, exit the process and let the locks expire.
 package redlockgocron
 
 import (

@@ -40,7 +40,11 @@ func Gocron(ctx context.Context, locker *redlock.Locker, report func(context.Con
 			log.Printf("%s skipped: %v", job, err)
 		}
 	})
-	s, err := gocron.NewScheduler(gocron.WithDistributedLocker(once), gocron.WithGlobalJobOptions(gocron.WithEventListeners(alert)))
+	s, err := gocron.NewScheduler(
+		gocron.WithDistributedLocker(once),
+		gocron.WithGlobalJobOptions(gocron.WithEventListeners(alert)),
+		gocron.WithStopTimeout(time.Hour), // Shutdown must wait for the longest job.
+	)
 	if err != nil {
 		return err
 	}
@@ -53,7 +57,10 @@ func Elected(ctx context.Context, locker *redlock.Locker, report func(context.Co
 	if err != nil {
 		return err
 	}
-	s, err := gocron.NewScheduler(gocron.WithDistributedElector(logged{elector}))
+	s, err := gocron.NewScheduler(
+		gocron.WithDistributedElector(logged{elector}),
+		gocron.WithStopTimeout(time.Hour), // Shutdown must wait for the longest job.
+	)
 	if err != nil {
 		return err
 	}
@@ -85,7 +92,7 @@ func Cron(ctx context.Context, locker *redlock.Locker, host string, report func(
 	if err != nil {
 		return err
 	}
-	return leader.New(locker, "leader/cron", host).Run(ctx, leader.Callbacks{
+	return leader.New(locker, "leader/cron", host).RunGracefully(ctx, leader.Callbacks{
 		OnStartedLeading: func(ctx context.Context, _ *leader.Term) {
 			c := cron.New()
 			c.Schedule(everyMinute, cron.FuncJob(func() { report(ctx) }))
@@ -98,7 +105,7 @@ func Cron(ctx context.Context, locker *redlock.Locker, host string, report func(
 
 // Asynq has the host that leads enqueue what is due.
 func Asynq(ctx context.Context, locker *redlock.Locker, host string, queue asynq.RedisConnOpt) error {
-	return leader.New(locker, "leader/asynq", host).Run(ctx, leader.Callbacks{
+	return leader.New(locker, "leader/asynq", host).RunGracefully(ctx, leader.Callbacks{
 		OnStartedLeading: func(ctx context.Context, _ *leader.Term) {
 			s := asynq.NewScheduler(queue, nil) // a new one for each term, since none starts twice
 			// Unique: hosts whose clocks differ may both find it due as one follows the other.

@@ -98,3 +98,41 @@ func TestOnceAMinute(t *testing.T) {
 		})
 	}
 }
+
+// A host that shuts down during a job must keep its lock until the job returns.
+func TestShutdownKeepsLockUntilJobReturns(t *testing.T) {
+	cron := func(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
+		return Cron(ctx, locker, "host", report)
+	}
+	for _, test := range []struct {
+		name, lockName string
+		recipe         func(context.Context, *redlock.Locker, func(context.Context)) error
+	}{
+		{"Once", "report", Once},
+		{"Gocron", "report", Gocron},
+		{"Elected", "scheduler", Elected},
+		{"Cron", "leader/cron", cron},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				locker := redlocktest.NewLocker(t)
+				ctx, shutDown := context.WithCancel(t.Context())
+				defer shutDown()
+				heldAtEnd := make(chan bool, 1)
+				err := test.recipe(ctx, locker, func(context.Context) {
+					shutDown()
+					time.Sleep(45 * time.Second)
+					state, err := locker.Inspect(t.Context(), test.lockName)
+					heldAtEnd <- err == nil && state.Held
+				})
+				if err != nil {
+					t.Errorf("the recipe failed: %v", err)
+				}
+				locker.Close()
+				if !<-heldAtEnd {
+					t.Error("the lock was released while the job was running")
+				}
+			})
+		})
+	}
+}
