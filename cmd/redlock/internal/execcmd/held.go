@@ -28,6 +28,13 @@ func (h heldLocks) names() []string {
 	return names
 }
 
+// setMinHold sets the MinHold of all locks.
+func (h heldLocks) setMinHold(d time.Duration) {
+	for _, lock := range h.locks {
+		lock.SetMinHold(d)
+	}
+}
+
 // release unlocks all locks, and returns the errors with the names that they concern.
 func (h heldLocks) release() error {
 	if h.set != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"syscall"
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
@@ -20,11 +21,14 @@ const retryInterval = 250 * time.Millisecond
 
 // completeMinHold implements --min-hold: after the command has ended, it keeps the names taken until
 // minHoldEnd. Otherwise a host whose clock is behind could run the same job again. It returns an error if the
-// locks are lost meanwhile, and returns nil early on a terminating signal.
+// locks are lost meanwhile, or if the rest of the hold may not reach a quorum.
 //
 // Waiting for the whole time would delay a calling script, or the mail that cron sends. So completeMinHold
 // waits only until the remaining time is at most the MaxTTL. Then it sets a MinHold on the locks. Their
 // release then leaves placeholder keys on the nodes, which keep the names taken for the rest of the time.
+//
+// A terminating signal ends the wait early. SIGINT is the user's way to cancel the hold. The other signals, as
+// from a reboot or a closed terminal, leave the rest of the hold on the nodes.
 func (c *Command) completeMinHold(
 	lockers *groups.Groups, held heldLocks, minHoldEnd time.Time, received <-chan os.Signal, progress *progressMonitor,
 ) error {
@@ -40,12 +44,10 @@ func (c *Command) completeMinHold(
 		case firstAttempt && errors.Is(err, redlock.ErrLost):
 			return nil // The lock was lost while the command ran, which the release will report.
 		case err == nil && pause <= 0:
-			for _, lock := range held.locks {
-				lock.SetMinHold(c.MinHold)
-			}
+			held.setMinHold(c.MinHold)
 			return nil
 		case pause > firstNoticeDelay:
-			progress.notify("keeping %s for another %s, as --min-hold asks: Ctrl-C lets go",
+			progress.notify("keeping %s for another %s, as --min-hold asks: Ctrl-C cancels the hold",
 				quoteNames(c.Names), roughDuration(time.Until(minHoldEnd)))
 		}
 		select {
@@ -53,29 +55,47 @@ func (c *Command) completeMinHold(
 		case <-lost:
 			return held.LossError()
 		case sig := <-received:
-			if signals.IsTerminating(sig) {
+			if sig == syscall.SIGINT {
 				return nil
+			}
+			if signals.IsTerminating(sig) {
+				return c.leaveMinHoldOnNodes(held)
 			}
 		}
 	}
 	return nil
 }
 
-// longestPlaceholder returns the longest time for which the nodes keep all names taken after their release.
+// leaveMinHoldOnNodes makes the release leave placeholders for the rest of --min-hold, however long that is. The
+// process is about to exit, so a failed extension is reported instead of retried.
+func (c *Command) leaveMinHoldOnNodes(held heldLocks) error {
+	err := c.extendAll(held)
+	if lossErr := held.LossError(); lossErr != nil {
+		return lossErr
+	}
+	// The release may reach a quorum even if the extension timed out.
+	held.setMinHold(c.MinHold)
+	return err
+}
+
+// longestPlaceholder returns how much of the hold is left to the nodes if no signal arrives. The quarantine
+// protects a placeholder of this length even if all nodes lose their data.
 func (c *Command) longestPlaceholder(lockers *groups.Groups) time.Duration {
 	return min(cmp.Or(c.MaxTTL, math.MaxInt64), c.shortestMaxTTL(lockers))
 }
 
-// extendAll extends the locks one by one, and joins the errors. Each extension may take as long as
-// --node-timeout, or 250 ms without that flag.
+// extendAll extends the locks one by one, and stops at the first error so that an outage costs only one
+// timeout. That timeout is --node-timeout, or 250 ms without the flag.
 func (c *Command) extendAll(held heldLocks) error {
-	var err error
 	for _, lock := range held.locks {
 		ctx, cancel := context.WithTimeout(context.Background(), c.TimeoutOr(connect.LockTimeout))
-		err = errors.Join(err, lock.Extend(ctx))
+		err := lock.Extend(ctx)
 		cancel()
+		if err != nil {
+			return wrapWithLockNames(err, lock.Name())
+		}
 	}
-	return err
+	return nil
 }
 
 // roughDuration formats a duration in whole seconds, minutes or hours.
