@@ -171,6 +171,8 @@ func (c *Command) jobSpec(path string, held heldLocks, rule graceRule) superviso
 		Grace:      rule.grace,
 		LeastGrace: rule.leastGrace(),
 		KillMargin: rule.killMargin(),
+
+		ForwardToCommandOnly: c.SignalScope == "command",
 	}
 }
 

@@ -24,6 +24,7 @@ type Command struct {
 	Permits          *int           `xor:"kind" placeholder:"N" help:"Let N in at a time: the name is that of a semaphore with so many permits, and one of them is held."`
 	ConflictExitCode uint8          `short:"E" default:"75" placeholder:"N" help:"Exit status if somebody else holds the lock (default: ${default})."`
 	Grace            *time.Duration `placeholder:"DUR" help:"How long the command has between SIGTERM and SIGKILL when the lock is lost, and what it had started when a signal has ended it (default: a fifth of the TTL)."`
+	SignalScope      string         `enum:"job,command" default:"job" placeholder:"SCOPE" help:"Where to forward signals: job (the command and its descendants), or command, for a daemon that stops its own workers (default: ${default})."`
 	MinHold          time.Duration  `placeholder:"DUR" help:"Keep the name taken for at least this long, even if the command ends earlier. Choose more than the clocks of your hosts differ."`
 	Verbose          bool           `short:"v" xor:"voice" help:"Say what it waits for also where standard error is no terminal, as in a log."`
 	Quiet            bool           `short:"q" xor:"voice" help:"Do not say who holds the lock, neither while it waits in a terminal nor when it gives up."`

@@ -20,15 +20,19 @@ import (
 type Part uint8
 
 const (
-	// OriginalGroup selects the processes in the process group in which the command was started.
-	OriginalGroup Part = 1 << iota
+	// CommandInGroup selects the command if it is still in the process group in which it was started.
+	CommandInGroup Part = 1 << iota
+	// OthersInGroup selects all other processes in that group.
+	OthersInGroup
 	// DetachedCommand selects the command if it has left its original process group.
 	DetachedCommand
 	// DetachedOthers selects all other processes that have left the original process group.
 	DetachedOthers
-	// CommandOnly selects the command in whichever group it is. It is never combined with another part.
-	CommandOnly
 
+	// CommandOnly selects the command in whichever group it is.
+	CommandOnly = CommandInGroup | DetachedCommand
+	// OriginalGroup selects the process group in which the command was started.
+	OriginalGroup = CommandInGroup | OthersInGroup
 	// GroupAndCommand selects the original process group, and the command even if it has left that group.
 	GroupAndCommand = OriginalGroup | DetachedCommand
 	// WholeJob selects every process of the job.

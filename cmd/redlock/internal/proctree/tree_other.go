@@ -50,4 +50,4 @@ func (p *singleProcess) Signal(syscall.Signal, Part) {}
 func (p *singleProcess) Kill() { _ = p.cmd.Process.Kill() }
 
 // Recipients selects no process, because these systems have no signals to forward.
-func Recipients(syscall.Signal, bool) Part { return 0 }
+func Recipients(syscall.Signal, bool, Part) Part { return 0 }

@@ -51,8 +51,9 @@ func Start(config Config) (Tree, error) {
 }
 
 // Recipients returns the part of a job to which a non-terminating signal is forwarded.
-// The parameter ownGroup says whether the job has a process group of its own.
-func Recipients(sig syscall.Signal, ownGroup bool) Part {
+// The parameter ownGroup says whether the job has a process group of its own. The parameter scope limits
+// the recipients, except for SIGTSTP and SIGCONT: the whole job must pause while redlock cannot renew its locks.
+func Recipients(sig syscall.Signal, ownGroup bool, scope Part) Part {
 	switch {
 	case sig == syscall.SIGUSR1 || sig == syscall.SIGUSR2:
 		// These two signals would end any descendant that does not expect them.
@@ -61,7 +62,7 @@ func Recipients(sig syscall.Signal, ownGroup bool) Part {
 		// The job shares the foreground group, so the terminal has sent it the signal already.
 		return 0
 	case sig == syscall.SIGWINCH:
-		return GroupAndCommand
+		return GroupAndCommand & scope
 	}
 	return WholeJob
 }
@@ -123,16 +124,11 @@ func (t *unixTree) handleCommandStatus(status syscall.WaitStatus) {
 }
 
 func (t *unixTree) Signal(sig syscall.Signal, parts Part) {
-	if parts == CommandOnly {
-		if !t.state.CommandEnded {
-			_ = syscall.Kill(t.commandPID, sig)
-		}
-		return
-	}
 	// The processes are listed before any is signalled. A process may react to the signal by
 	// starting a child that cleans up, and that child must not get the signal.
 	processes := t.listProcesses()
-	if t.hasLiveOwnGroup() && parts&OriginalGroup != 0 {
+	signalGroup := t.shouldSignalGroup(parts)
+	if signalGroup {
 		_ = syscall.Kill(-t.groupID, sig) // A signal to the group also reaches processes that are just being started.
 	}
 	for _, process := range processes {
@@ -140,7 +136,7 @@ func (t *unixTree) Signal(sig syscall.Signal, parts Part) {
 		if parts&part == 0 {
 			continue
 		}
-		signalledWithGroup := part == OriginalGroup && t.hasLiveOwnGroup()
+		signalledWithGroup := signalGroup && part&OriginalGroup != 0
 		if !signalledWithGroup {
 			_ = syscall.Kill(process.PID, sig)
 		}
@@ -148,6 +144,17 @@ func (t *unixTree) Signal(sig syscall.Signal, parts Part) {
 			t.warnIfOwnedByOtherUser(process)
 		}
 	}
+}
+
+// shouldSignalGroup reports whether Signal addresses the job's process group as a whole.
+func (t *unixTree) shouldSignalGroup(parts Part) bool {
+	if !t.hasLiveOwnGroup() || parts&OthersInGroup == 0 {
+		return false
+	}
+	excludesCommand := parts&CommandInGroup == 0 && !t.state.CommandEnded
+	// Without a Finder, the other processes can be reached only through the group. Reaching them matters more
+	// than sparing the command a repeated signal.
+	return !excludesCommand || t.config.Finder == nil
 }
 
 func (t *unixTree) Kill() {
@@ -190,8 +197,10 @@ func (t *unixTree) isCommand(pid int) bool { return pid == t.commandPID && !t.st
 // partOf returns the part of the job to which a process belongs.
 func (t *unixTree) partOf(process Process) Part {
 	switch {
+	case process.GroupID == t.groupID && t.isCommand(process.PID):
+		return CommandInGroup
 	case process.GroupID == t.groupID:
-		return OriginalGroup
+		return OthersInGroup
 	case t.isCommand(process.PID):
 		return DetachedCommand
 	}

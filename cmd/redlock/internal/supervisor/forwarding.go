@@ -83,7 +83,7 @@ func (s *supervisor) sendSIGTERMUnlessReceived(parts proctree.Part) {
 // job too.
 func (s *supervisor) handleRedlockSignal(sig syscall.Signal) {
 	if !signals.IsTerminating(sig) {
-		s.processes.Signal(sig, proctree.Recipients(sig, s.spec.OwnGroup))
+		s.processes.Signal(sig, proctree.Recipients(sig, s.spec.OwnGroup, s.forwardingScope()))
 		return
 	}
 	s.redlockReceivedAt[sig] = s.now()
@@ -128,7 +128,7 @@ func (s *supervisor) handleTick() {
 	}
 }
 
-// forward sends a terminating signal to those processes of the job that have not received it directly.
+// forward sends a terminating signal to the processes in the forwardingScope that have not received it directly.
 //
 // SIGHUP, and a signal that was sent to the process group such as Ctrl-C, go only to the job's process group
 // and to the command itself. Other processes that have left the group do not get them. A program may keep
@@ -139,13 +139,23 @@ func (s *supervisor) forward(sig syscall.Signal) {
 	if !signals.RequestsStop(sig) || alreadyReached == proctree.OriginalGroup {
 		targets = proctree.GroupAndCommand
 	}
-	s.processes.Signal(sig, targets&^alreadyReached)
+	recipients := targets & s.forwardingScope()
+	s.processes.Signal(sig, recipients&^alreadyReached)
+	// Processes outside the scope are resumed too, because the command may wait for them to finish.
 	s.processes.Signal(signals.Continue, targets|alreadyReached)
 	s.lastForwarded = sig
-	s.lastForwardRecipients = targets | alreadyReached
+	s.lastForwardRecipients = recipients | alreadyReached
 	if sig == syscall.SIGTERM {
 		s.sigtermRecipients |= s.lastForwardRecipients
 	}
+}
+
+// forwardingScope returns the part of the job to which signals may be forwarded.
+func (s *supervisor) forwardingScope() proctree.Part {
+	if s.spec.ForwardToCommandOnly {
+		return proctree.CommandOnly
+	}
+	return proctree.WholeJob
 }
 
 // recordDeliveryByOthers records that a sender other than the supervisor has signalled a part of the job.

@@ -32,6 +32,9 @@ type Spec struct {
 	HolderPID int
 	// OwnGroup gives the command a process group of its own. Otherwise the command stays in redlock's group.
 	OwnGroup bool
+	// ForwardToCommandOnly keeps forwarded signals from the command's descendants. It does not affect the signals
+	// with which the supervisor itself ends a job.
+	ForwardToCommandOnly bool
 	// ValidUntil is when the first of the locks expires unless it is renewed.
 	ValidUntil time.Duration
 	// Grace is the time that the job gets between SIGTERM and SIGKILL.

@@ -78,6 +78,9 @@ func (f *fixture) Signal(n syscall.Signal, parts proctree.Part) {
 		proctree.GroupAndCommand: "group",
 		proctree.DetachedCommand: "command",
 		proctree.DetachedOthers:  "others",
+
+		proctree.CommandOnly:                      "command only",
+		proctree.WholeJob &^ proctree.CommandOnly: "descendants",
 	}
 	f.log = append(f.log, fmt.Sprint(f.now(), " ", n, " ", names[parts]))
 }
@@ -105,9 +108,10 @@ func (f *fixture) endCommand(by syscall.Signal) {
 func TestSupervisor(t *testing.T) {
 	const second = time.Second
 	for name, c := range map[string]struct {
-		play    func(*fixture)
-		want    []string
-		expired bool
+		commandOnly bool
+		play        func(*fixture)
+		want        []string
+		expired     bool
 	}{
 		"without news the job ends before its locks": {
 			play:    func(*fixture) {},
@@ -216,10 +220,45 @@ func TestSupervisor(t *testing.T) {
 			},
 			want: []string{"1.1s terminated all"},
 		},
+		"command scope: a lost lock ends the whole job": {
+			commandOnly: true,
+			play:        func(f *fixture) { f.updates <- Update{LockLost: true} },
+			want:        []string{"0s terminated all", "2s killed"},
+		},
+		"command scope: expiry during shutdown does not repeat the command's SIGTERM": {
+			commandOnly: true,
+			play:        func(f *fixture) { f.updates <- Update{Signal: syscall.SIGTERM} },
+			want:        []string{"100ms terminated command only", "8s terminated descendants", "9.8s killed"},
+			expired:     true,
+		},
+		"command scope: descendants that outlive the command get the full grace": {
+			commandOnly: true,
+			play: func(f *fixture) {
+				f.updates <- Update{Signal: syscall.SIGTERM}
+				time.Sleep(5 * second)
+				f.endCommand(0)
+			},
+			want: []string{"100ms terminated command only", "5.1s terminated descendants", "7.1s killed"},
+		},
+		"command scope: only job control reaches the descendants": {
+			commandOnly: true,
+			play: func(f *fixture) {
+				for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGWINCH, syscall.SIGTSTP} {
+					f.updates <- Update{Signal: sig}
+					time.Sleep(second)
+				}
+				f.setState(proctree.State{CommandEnded: true})
+			},
+			want: []string{
+				"100ms hangup command only", "1.1s interrupt command only", "2.1s quit command only",
+				"3s " + syscall.SIGWINCH.String() + " command only", "4s " + syscall.SIGTSTP.String() + " all",
+			},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFixture()
+				f.spec.ForwardToCommandOnly = c.commandOnly
 				go func() {
 					defer close(f.done)
 					f.run(f.updates, f.ownSignals, f.alarm)
