@@ -134,7 +134,7 @@ func (s *script) startNodes(count int, kinds []string) {
 	var opts []redlocktest.Option
 	for _, kind := range kinds {
 		switch kind {
-		case "processes":
+		case "processes", "dragonfly":
 			redlocktest.RequireServer(s.t)
 			opts = append(opts, redlocktest.Processes())
 		case "password":
@@ -163,6 +163,9 @@ func (s *script) startNodes(count int, kinds []string) {
 		_, s.vars[fmt.Sprint("port", i+1)], _ = strings.Cut(n.Addr(), ":")
 		if slices.Contains(kinds, "service") {
 			s.vars[fmt.Sprint("endpoint", i+1)] = serviceproxy.Start(s.t, n.Addr()).Addr()
+		}
+		if slices.Contains(kinds, "dragonfly") {
+			s.vars[fmt.Sprint("endpoint", i+1)] = serviceproxy.StartDragonfly(s.t, n.Addr(), &serviceproxy.Dragonfly{}).Addr()
 		}
 	}
 	if !slices.Contains(kinds, "new") {

@@ -26,6 +26,7 @@ const (
 	scriptCommandAdvice  = unknownCommandAdvice + "; if scripts may not call INFO there, add ?guard=witness to the URL"
 	credentialsAdvice    = "check the user name and password of this node"
 	databaseAdvice       = "this node has no such database: check the number in the URL"
+	undeclaredKeysAdvice = "start Dragonfly with --default_lua_flags=allow-undeclared-keys"
 )
 
 // knownServerError describes the Redis errors whose text begins with prefix, after any "ERR ".
@@ -113,6 +114,9 @@ func Explain(err error) (explained error, permanent bool) {
 		if advice == "" {
 			return err, false
 		}
+		if advice == undeclaredKeysAdvice {
+			err = fmt.Errorf("%w: %w", ErrConfig, err)
+		}
 		if errors.As(err, new(deniedInHandshake)) {
 			advice += "; " + BestEffortAdvice
 		}
@@ -178,6 +182,10 @@ func lookUpServerError(err error) knownServerError {
 		if strings.HasPrefix(text, known.prefix) {
 			return known
 		}
+	}
+	// Dragonfly writes "script tried accessing undeclared key", after a prefix that depends on how the script passes it on.
+	if strings.Contains(text, "undeclared key") {
+		return knownServerError{scope: scopeKey, advice: undeclaredKeysAdvice}
 	}
 	return knownServerError{}
 }

@@ -4,7 +4,7 @@
 // INFO for clients, but without anything that identifies a server. It also keeps its clients' connections open
 // when the server behind it restarts or is replaced. So only the witness guard can notice such a change.
 //
-// [StartServerless] imitates another kind of service, which wants a key in each script.
+// [StartServerless] imitates another kind of service, which wants a key in each script. [StartDragonfly] imitates Dragonfly.
 package serviceproxy
 
 import (
@@ -33,6 +33,8 @@ type Proxy struct {
 	serverAddr atomic.Pointer[string]
 	// isServerless is true for the Proxy of StartServerless.
 	isServerless bool
+	// dragonfly is set for the Proxy of StartDragonfly.
+	dragonfly *Dragonfly
 }
 
 // Start starts a Proxy before the server at serverAddr. The Proxy and its connections end with the test.
@@ -104,7 +106,7 @@ func (p *Proxy) serve(client net.Conn) {
 			_, _ = io.WriteString(client, "-ERR unknown command 'hello'\r\n")
 			continue
 		case "info":
-			if !p.isServerless {
+			if !p.isServerless && p.dragonfly == nil {
 				words[0] = InfoCommand
 			}
 		case "eval", "evalsha":
@@ -115,11 +117,16 @@ func (p *Proxy) serve(client net.Conn) {
 		case "auth":
 			s.login = words
 		}
+		if p.dragonfly != nil {
+			p.dragonfly.rewriteCommand(words)
+		}
 		reply, texts, err := s.forward(*p.serverAddr.Load(), words)
 		switch {
 		case err != nil:
 			s.disconnect()
 			reply = "-TRYAGAIN the server is not available\r\n"
+		case name == "info" && len(texts) == 1 && p.dragonfly != nil:
+			reply = bulkString(dragonflyInfo(texts[0]))
 		case name == "info" && len(texts) == 1:
 			reply = bulkString(identityLine.ReplaceAllString(texts[0], ""))
 		}

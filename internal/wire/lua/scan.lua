@@ -30,6 +30,10 @@ local reply = {page[1]}
 for _, key in ipairs(page[2]) do
   -- The user may have no right to this key.
   local left = redis.pcall('PTTL', key)
+  if type(left) == 'table' and string.find(left.err, 'undeclared key', 1, true) then
+    -- Dragonfly rejects every key by default, so skipping them would report that no lock is held.
+    return left
+  end
   local value = type(left) == 'number' and left >= 0 and is_short(key) and redis.pcall('GET', key)
   if type(value) == 'string' and (is_readers_marker(value) or value:find(lock_value_pattern .. '$') or value:find(lock_value_pattern .. ':')) then
     reply[#reply + 1] = key

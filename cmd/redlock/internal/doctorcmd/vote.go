@@ -20,6 +20,9 @@ func (n *nodeReport) askVote(ctx context.Context, client *redis.Client) {
 	rules := n.rules
 	rules.Witness = n.needsWitness()
 	n.vote, n.voteErr = connect.AskVote(ctx, client, rules, n.evictionState())
+	if explained, _ := nodeerror.Explain(n.voteErr); errors.Is(explained, nodeerror.ErrConfig) {
+		n.voteErr = explained // The explanation names the server setting to change.
+	}
 	n.ExpectedReplicas = n.vote.Replicas.Expected
 	if n.Epoch == nil {
 		return

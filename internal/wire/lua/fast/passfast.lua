@@ -74,7 +74,7 @@ local function pass_fast(keys, argv, ask_replicas, read_info, read_epoch_fields,
   end
   local ttl, named_value = string.match(named, '^(%d+)|(.*)$')
   local locker = string.sub(named_value, 1, 11)
-  if string.match(first, '|(...........)') ~= locker or type(redis.pcall('ZSCORE', queue, '@' .. locker .. '#0')) ~= 'string' then
+  if string.match(first, '|(...........)') ~= locker or not tonumber(redis.pcall('ZSCORE', queue, '@' .. locker .. '#0')) then
     return nil
   end
   local floor, max_ttl = guard_fast(keys[3], argv[3], argv[4], argv[7], ask_replicas, read_info, read_epoch_fields, find_doubt)

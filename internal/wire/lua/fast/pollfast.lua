@@ -68,6 +68,10 @@ local function poll_fast(keys, argv, ask_replicas, read_info, read_epoch_fields,
     local message = #now .. ':' .. now .. '5:waits' .. #key .. ':' .. key .. #holder .. ':' .. holder .. '1:0' .. #successor .. ':' .. successor
     publish_on(namespace .. '${channel_prefix}' .. string.sub(holder, 1, 11), message)
   end
+  if type(other_ticket) == 'number' then
+    -- Dragonfly passes scores to scripts as numbers, but the client expects text.
+    other_ticket = string.format('%.0f', other_ticket)
+  end
   return {now, call('PTTL', key), holder, other, other_ticket}
 end
 

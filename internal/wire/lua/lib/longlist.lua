@@ -36,7 +36,7 @@ end
 local function remove_entry_of(key, value, mark)
   local entry = list_entry(key, value)
   local expires_at = redis.pcall('ZSCORE', long_locks_key, entry)
-  if type(expires_at) ~= 'string' then
+  if not tonumber(expires_at) then
     return false
   end
   redis.pcall('ZREM', long_locks_key, entry)

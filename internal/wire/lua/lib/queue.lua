@@ -87,7 +87,7 @@ end
 
 -- in_queue returns true if an entry or an agent is in a queue.
 local function in_queue(queue, member)
-  return type(redis.pcall('ZSCORE', queue, member)) == 'string'
+  return tonumber(redis.pcall('ZSCORE', queue, member)) ~= nil
 end
 
 local function remove_entry(queue, entry)

@@ -17,8 +17,7 @@ local longest_agent_lifetime = 3000
 
 -- agent_score returns the score of an agent, or nil if it is not in the queue.
 local function agent_score(queue, agent)
-  local score = redis.pcall('ZSCORE', queue, agent)
-  return type(score) == 'string' and tonumber(score) or nil
+  return tonumber(redis.pcall('ZSCORE', queue, agent))
 end
 
 local function unconfirmed_count(score)
