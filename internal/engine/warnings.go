@@ -68,8 +68,8 @@ func (e *Engine) warnOfMiniredis(addr string) {
 // firstWaitMessage explains the quarantine to somebody who has never heard of it.
 const firstWaitMessage = "redlock: no lock is granted for about %v: " +
 	"a new Redis cannot be told from one that has restarted and lost its locks, so it waits until those would have expired. " +
-	"To skip the wait, run `redlock init%s --force` if nobody holds a lock and no master has just failed over, " +
-	"or add ?guard=off to the URLs in tests and development"
+	"To skip the wait, run `redlock init%s --force` if nobody holds a lock and no master has just failed over. " +
+	"In tests and development, you can instead pass redlock.WithoutRestartGuard(), or add ?guard=off to the URLs if you use redlock.Open"
 
 // explainWaitIfAllNodesAreNew takes each change of the state of node i, which is the reason why it does not vote, or
 // nil. When all nodes have begun a quarantine, it logs why no lock is granted and what the user can do.

@@ -141,7 +141,8 @@ func LayoutMismatch(recorded, listed protocol.Layout, space keyspace.NodeSpace) 
 		fault = fmt.Sprintf("have it in group %d, this one has it in group %d: give all the same order", recorded.Group, listed.Group)
 		changed = "the order"
 	case space.HashTag != "":
-		fault = fmt.Sprintf("list %d nodes, this one lists %d: give all the same list and the same ?voters=", recorded.N, listed.N)
+		fault = fmt.Sprintf("list %d nodes, this one lists %d: give all the same list and the same ?voters= (ClusterOptions.Voters)",
+			recorded.N, listed.N)
 	default:
 		fault = fmt.Sprintf("list %d nodes, this one lists %d: give all the same list", recorded.N, listed.N)
 	}

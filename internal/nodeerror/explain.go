@@ -23,9 +23,9 @@ const (
 		"; with a namespace, the keys and channels that begin with it; with the witness guard, +object|encoding +append; " +
 		"on a cluster, the keys and channels that begin with " + keyspace.HashTagPrefix + ", and +spublish +ssubscribe"
 	unknownCommandAdvice = "the node does not know this command (renamed, or a Sentinel, or not a Redis)"
-	scriptCommandAdvice  = unknownCommandAdvice + "; if scripts may not call INFO there, add ?guard=witness to the URL"
+	scriptCommandAdvice  = unknownCommandAdvice + "; if scripts may not call INFO there, add ?guard=witness to the URL (WithWitnessGuard)"
 	credentialsAdvice    = "check the user name and password of this node"
-	databaseAdvice       = "this node has no such database: check the number in the URL"
+	databaseAdvice       = "this node has no such database: check the number in the URL or in the client's options"
 	undeclaredKeysAdvice = "start Dragonfly with --default_lua_flags=allow-undeclared-keys"
 )
 
@@ -127,11 +127,12 @@ func Explain(err error) (explained error, permanent bool) {
 	case errors.Is(err, ErrDuplicate), errors.Is(err, ErrReplica), errors.Is(err, ErrConfig):
 		return err, true
 	case errors.As(err, new(tls.RecordHeaderError)):
-		return WithAdvice(err, "this port does not speak TLS: use redis:// or the TLS port"), true
+		return WithAdvice(err, "this port does not speak TLS: use redis://, a client without a TLSConfig, or the TLS port"), true
 	case isUntrustedServerCertificate(err):
 		return WithAdvice(err, "the certificate is not trusted or names another host: "+
 			"if its authority is your own, add ?cacert=ca.pem to the URL, or RootCAs to the TLSConfig; "+
-			"?skip_verify=true accepts any certificate, but then anybody on the way can read the password and forge votes"), true
+			"?skip_verify=true (InsecureSkipVerify) accepts any certificate, "+
+			"but then anybody on the way can read the password and forge votes"), true
 	case isRejectedClientCertificate(err):
 		return WithAdvice(err, "the node does not accept the client's certificate: "+
 			"give one that its authority has signed"), true
@@ -152,9 +153,9 @@ func ExplainFirstContact(err error, usesTLS bool) (explained error, permanent bo
 	explained, permanent = Explain(err)
 	switch {
 	case !usesTLS && IsClosedByServer(err):
-		explained = WithAdvice(explained, "it has not answered yet: does this port want TLS? if so use rediss://")
+		explained = WithAdvice(explained, "it has not answered yet: does this port want TLS? if so use rediss://, or set the client's TLSConfig")
 	case usesTLS && errors.Is(explained, ErrTimeout):
-		explained = WithAdvice(explained, "it has not answered yet: does this port speak TLS? if not use redis://")
+		explained = WithAdvice(explained, "it has not answered yet: does this port speak TLS? if not use redis://, or remove the client's TLSConfig")
 	case usesTLS && IsClosedByServer(err):
 		explained = WithAdvice(explained, "it has not answered yet: does it want a client's certificate?")
 	}

@@ -132,7 +132,7 @@ func TestALayoutMismatchNamesWhatDiffersAndHowToChangeIt(t *testing.T) {
 		{protocol.Layout{N: 3, Groups: 4}, "", "groups=2, this one has groups=4: give all the same; to change the number"},
 		{protocol.Layout{N: 3, Groups: 2, Group: 1}, "", "in group 0, this one has it in group 1: give all the same order; to change the order"},
 		{protocol.Layout{N: 5, Groups: 2}, "", "lists 5: give all the same list; to change the number, follow docs/operations.md#changing-nodes"},
-		{protocol.Layout{N: 5, Groups: 2}, "{tag}", "?voters=; to change the number, follow docs/operations.md#changing-nodes"},
+		{protocol.Layout{N: 5, Groups: 2}, "{tag}", "?voters= (ClusterOptions.Voters); to change the number, follow docs/operations.md#changing-nodes"},
 	} {
 		err := LayoutMismatch(recorded, c.listed, keyspace.NodeSpace{Namespace: "shop:", HashTag: c.hashTag})
 		want(t, err.Error(), errors.Is(err, ErrLayout) && strings.Contains(err.Error(), c.says), true)

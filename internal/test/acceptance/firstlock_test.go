@@ -78,6 +78,7 @@ func TestFirstWaitIsExplainedOnce(t *testing.T) {
 		t.lock(l, "lock:a")
 		t.ok(l.Close())
 		t.check(strings.Count(log.String(), explanation) == 1, "the log is:\n%s", &log)
+		t.check(strings.Contains(log.String(), "WithoutRestartGuard"), "the advice names no Go option:\n%s", &log)
 	})
 	// While other nodes vote, the ways around the wait are neither needed nor safe.
 	inBubble(t, func(t *bed) {

@@ -1,0 +1,31 @@
+package nodeerror
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"strings"
+	"testing"
+)
+
+// An application that passes its own client has no URL to edit.
+func TestAdviceAboutURLsAlsoNamesTheGoSetting(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		err     error
+		usesTLS bool
+		setting string
+	}{
+		{said("ERR Unknown Redis command called from script"), false, "WithWitnessGuard"},
+		{said("ERR DB index is out of range"), false, "client's options"},
+		{io.EOF, false, "TLSConfig"},
+		{ErrTimeout, true, "TLSConfig"},
+		{tls.RecordHeaderError{}, true, "TLSConfig"},
+		{x509.UnknownAuthorityError{}, true, "InsecureSkipVerify"},
+	} {
+		explained, _ := ExplainFirstContact(c.err, c.usesTLS)
+		if !strings.Contains(explained.Error(), c.setting) {
+			t.Errorf("%q does not name %s", explained, c.setting)
+		}
+	}
+}
