@@ -103,6 +103,53 @@ func TestForceUnlockSparesTheNextHolderThatASlowNodeReports(t *testing.T) {
 	})
 }
 
+func TestForceUnlockSparesTheNextHolderAfterItsDowngrade(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		first := c.hold()
+		operator := c.client()
+		operator.set(takes(100*ms, 50*ms), 2)
+		awaitForceUnlock := beginForceUnlock(operator)
+		time.Sleep(10 * ms)
+		c.unlock(first)
+		next := c.get(trying)
+		time.Sleep(100 * ms)
+		c.ok(next.Downgrade(background))
+
+		c.ok(awaitForceUnlock())
+		c.ok(next.Extend(background))
+	})
+}
+
+func TestForceUnlockSparesAnAcquireThatIsInFlight(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		operator := c.client()
+		operator.set(takes(5*ms, 5*ms))
+		c.set(takes(20*ms, 20*ms), 1, 2)
+		awaitForceUnlock := beginForceUnlock(operator)
+		next := c.get(trying)
+
+		c.ok(awaitForceUnlock())
+		c.same("nodes with the next holder", c.have(next.Value()), "[0 1 2]")
+	})
+}
+
+func TestForceUnlockDeletesAMinHoldThatBeginsMeanwhile(t *testing.T) {
+	each(t, modelled(3), []bool{false, true}, func(c *client, downgradesFirst bool) {
+		holder := c.hold(MinHold(time.Hour))
+		operator := c.client()
+		operator.set(takes(ms, 100*ms))
+		awaitForceUnlock := beginForceUnlock(operator)
+		time.Sleep(10 * ms)
+		if downgradesFirst {
+			c.ok(holder.Downgrade(background))
+		}
+		c.unlock(holder)
+
+		c.ok(awaitForceUnlock())
+		c.done(c.get(trying))
+	})
+}
+
 func TestForceUnlockDeletesALeftoverKeyOnAMinority(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
 		c.seize(time.Hour, 2)

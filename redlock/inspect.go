@@ -72,6 +72,7 @@ func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 //
 // ForceUnlock first reads who holds the lock, and deletes only those holders. If the lock changes hands in between,
 // as through Unlock or [Locker.Resume], the new holder keeps it. That is not an error, and neither is a free lock.
+// If the nodes disagree about the holder, the call takes up to 250 ms longer, to let an acquisition in progress finish.
 //
 // ForceUnlock returns [ErrNoQuorum] if no majority has confirmed the deletion. The deletion may then still happen, but
 // it does not affect later holders.

@@ -50,12 +50,13 @@ func MaxHold(d time.Duration) LockOption {
 //
 // Unlock does not wait for d to pass. It ends the lock as usual, and the nodes that have the lock
 // keep the name taken for the rest of the time, even after the program has exited. Unlock returns
-// nil only if a majority has confirmed that. [Locker.ForceUnlock] frees the name at once.
+// nil only if a majority has confirmed that. [Locker.ForceUnlock] ends the hold.
 //
-// If the remaining time exceeds the MaxTTL, 10 s by default, the nodes store it like a long [Lease]. A
-// restarted node gets a copy from the others, so the hold survives a rolling restart without
-// persistence. It ends early if all nodes that have it lose their data. Without the restart guard
-// nothing is copied, and the hold ends once a majority is without it.
+// If the remaining time exceeds the MaxTTL, 10 s by default, Unlock takes a second round trip to
+// register the hold like a long [Lease], and the limits of a long Lease apply. A restarted node gets a
+// copy from the others, so the hold survives a rolling restart without persistence. Nothing is copied
+// without the restart guard, or if no voting node receives the second request. The hold then ends early
+// once a majority of the nodes has lost it.
 //
 // The nodes learn of the MinHold only when a held lock is released. So it has no effect if
 //

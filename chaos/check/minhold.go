@@ -12,7 +12,7 @@ import (
 // minHold checks a part of C1: if Unlock of a lock with a MinHold has returned nil, no conflicting call gets the name
 // before the MinHold is over (R11).
 //
-// Nobody renews a MinHold, so one node that loses its data can end it. That excuses an early
+// Nobody renews a MinHold, so nodes that lose their data can end it. That excuses an early
 // grant. So does a suspension of the clients' machine, whose time passes on the nodes but not
 // in the history.
 func (r run) minHold() Result {

@@ -109,7 +109,7 @@ var heldLockControls = []Control{
 		Search: stack,
 		Edits: []Edit{
 			replace("internal/wire/lua/expire.lua",
-				"redis.call('SET', key, placeholder, 'PX', ttl)",
+				"redis.call('SET', key, ARGV[2], 'PX', ARGV[3])",
 				"redis.call('DEL', key)"),
 		},
 	},
@@ -120,8 +120,8 @@ var heldLockControls = []Control{
 		Search: stack,
 		Edits: []Edit{
 			replace("internal/wire/lua/expire.lua",
-				"redis.call('SET', key, placeholder, 'PX', ttl)",
-				"redis.call('SET', key, placeholder)"),
+				"redis.call('SET', key, ARGV[2], 'PX', ARGV[3])",
+				"redis.call('SET', key, ARGV[2])"),
 		},
 	},
 	{
@@ -129,7 +129,7 @@ var heldLockControls = []Control{
 		Breaks: "Unlock confirms a MinHold only if a majority of the nodes has the placeholder",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/claim/minhold.go", "if placed < group.Majority() {", "if placed < 0 {"),
+			replace("internal/claim/minhold.go", "if m.placed < group.Majority() {", "if m.placed < 0 {"),
 		},
 	},
 	{

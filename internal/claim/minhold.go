@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
@@ -34,11 +33,15 @@ type MinHold struct {
 	// guards it.
 	placeholderDeletionBegun bool
 
-	// settled is closed once outcome is set and, if the lock was lost, its placeholders have been deleted.
+	// settled is closed once outcome is set and, if the lock was lost, its placeholders have been deleted. Long
+	// placeholders have been listed by then.
 	settled chan struct{}
 
 	// outcome is the outcome of the release.
 	outcome quorum.Outcome
+
+	// placed is the number of nodes that had stored a placeholder when the outcome was known.
+	placed int
 }
 
 // NewMinHoldLocked makes the release of the claims leave placeholder keys, which keep the name taken for the time
@@ -53,13 +56,6 @@ func NewMinHoldLocked(remaining time.Duration, claims ...*Claim) *MinHold {
 
 // MinHold returns the MinHold of a claim that is being released, or nil if it leaves no placeholder.
 func (c *Claim) MinHold() *MinHold { return c.minHold }
-
-// newPlaceholder makes the value that keeps the name taken after the release. It includes the lock's Meta text, so
-// that an operator can see who has left it.
-func (c *Claim) newPlaceholder() string {
-	text := strings.TrimPrefix(MetaOf(c.Value())+", ended", ", ")
-	return c.registry.NewValue(c.Shared(), text)
-}
 
 // repeatedExpireLocked returns the request that repeats the release of a claim with a MinHold. It keeps the name taken
 // only for the time that remains. It is a plain release if none does, or if the MinHold was withdrawn.
@@ -76,7 +72,7 @@ func (c *Claim) repeatedExpireLocked() node.Request {
 func (m *MinHold) newestClaim() *Claim { return m.claims[len(m.claims)-1] }
 
 // Settle waits for the replies to the release. If they show that the lock was lost, it deletes the placeholders
-// that were to keep the name taken. It returns when all nodes have answered.
+// that were to keep the name taken. If a majority has them, it lists long ones. It returns when all nodes have answered.
 func (m *MinHold) Settle() {
 	for _, c := range m.claims {
 		c.releaseSentToAll.Wait()
@@ -84,15 +80,48 @@ func (m *MinHold) Settle() {
 	newest := m.newestClaim()
 	<-newest.releaseBroadcast.Decided()
 	m.outcome = newest.releaseOutcome()
+	m.placed = m.countPlaceholders(newest.registry.group.Size())
 	if m.outcome == quorum.Held {
 		m.Withdraw()
 	}
+	listings := m.listLongPlaceholders()
+	for _, listing := range listings {
+		<-listing.Decided()
+	}
 	close(m.settled)
+	for _, listing := range listings {
+		<-listing.Complete()
+	}
 	for _, c := range m.claims {
 		<-c.releaseBroadcast.Complete()
 		c.registry.untrack(c)
 		close(c.releaseFinished)
 	}
+}
+
+// listLongPlaceholders puts placeholders that outlast a quarantine on the nodes' lists of long locks, so that a restarted
+// node gets a copy (R19). It extends each placeholder to the end that it has already, and returns those requests.
+//
+// The release itself must not list them. Unless a majority has a placeholder, another client can acquire the lock, and
+// copies of the placeholder would then displace that holder.
+func (m *MinHold) listLongPlaceholders() []*broadcast.Broadcast {
+	registry := m.newestClaim().registry
+	group := registry.group
+	if m.outcome != quorum.Won || m.placed < group.Majority() {
+		return nil
+	}
+	var listings []*broadcast.Broadcast
+	for _, c := range m.claims {
+		remaining := m.placeholderTTL - group.Clock.Now().Sub(c.releaseBroadcast.Start)
+		if !registry.mayBeLong(remaining) {
+			continue
+		}
+		extend := protocol.Extend{Key: c.Key(), Value: PlaceholderValue(c.Value()), TTL: remaining}
+		listing := group.NewGather(extend.Request())
+		listing.Send()
+		listings = append(listings, listing)
+	}
+	return listings
 }
 
 // Withdraw deletes the placeholders that keep the name taken, and waits until all nodes have answered or failed.
@@ -127,9 +156,8 @@ func (m *MinHold) awaitPlaceholders(ctx context.Context) error {
 		return c.releaseError(ctx, m.outcome)
 	}
 	group := c.registry.group
-	placed := m.countPlaceholders(group.Size())
-	if placed < group.Majority() {
-		reason := fmt.Errorf("the lock is released, but its MinHold has reached only %d of %d nodes", placed, group.Size())
+	if m.placed < group.Majority() {
+		reason := fmt.Errorf("the lock is released, but its MinHold has reached only %d of %d nodes", m.placed, group.Size())
 		return c.unconfirmedError(ctx, reason)
 	}
 	return nil

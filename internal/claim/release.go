@@ -70,7 +70,7 @@ func (c *Claim) releaseRequestLocked(successor *Successor) node.Request {
 			Key:            release.Key,
 			Value:          release.Value,
 			RepeatFor:      release.RepeatFor,
-			Placeholder:    c.newPlaceholder(),
+			Placeholder:    PlaceholderValue(c.Value()),
 			PlaceholderTTL: c.minHold.placeholderTTL,
 		}
 		return expire.Request()

@@ -23,12 +23,24 @@ func (r *Registry) NewValue(shared bool, meta string) string {
 	return formatValue(r.subscriptions.LockerID(), shared, random[:], meta)
 }
 
-// DowngradedValue returns the reader's value that replaces a writer's value in a Downgrade. It is derived from the
-// writer's value, so that a ForceUnlock which has read the writer can name the reader too. It is as unique as a random
-// value, because a writer is downgraded at most once.
+// DowngradedValue returns the reader's value that replaces a writer's value in a Downgrade.
 func DowngradedValue(writer string) string {
-	hash := sha256.Sum256([]byte(writer))
-	return formatValue(protocol.LockerIDOf(writer), true, hash[:randomBytesPerValue], MetaOf(writer))
+	return deriveValue(writer, "downgrade", true, MetaOf(writer))
+}
+
+// PlaceholderValue returns the value that replaces a holder's value for the rest of a MinHold. It includes the holder's
+// Meta text, so that an operator can see who has left it.
+func PlaceholderValue(holder string) string {
+	meta := strings.TrimPrefix(MetaOf(holder)+", ended", ", ")
+	return deriveValue(holder, "placeholder", protocol.IsReader(holder), meta)
+}
+
+// deriveValue computes a value from the value that it replaces, so that a ForceUnlock which has read the original can
+// name the replacement too. The result is as unique as a random value, because a value is replaced at most once for each
+// purpose.
+func deriveValue(original, purpose string, shared bool, meta string) string {
+	hash := sha256.Sum256([]byte(purpose + original))
+	return formatValue(protocol.LockerIDOf(original), shared, hash[:randomBytesPerValue], meta)
 }
 
 func formatValue(lockerID string, shared bool, random []byte, meta string) string {

@@ -32,7 +32,7 @@ func New(group *broadcast.Group, names ...string) *Operation {
 	return o
 }
 
-// Run reads the holders and deletes them. A lock that cannot be read does not prevent the deletion of the others.
+// Run reads the holders and deletes them. If some locks cannot be read, it still deletes those that it has read.
 func (o *Operation) Run(ctx context.Context) error {
 	readErr := o.ReadHolders(ctx)
 	deleteErr := o.DeleteHolders(ctx)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/claim"
@@ -11,6 +12,9 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
+
+// maxPauseBetweenReadings is the default node timeout. A longer node timeout must not use up the caller's deadline.
+const maxPauseBetweenReadings = 250 * time.Millisecond
 
 // target is one lock of an Operation.
 type target struct {
@@ -27,12 +31,13 @@ type target struct {
 
 // reading records which nodes had which values in the key of a lock.
 type reading struct {
+	finishedAt   time.Time
 	votes        []quorum.Vote
 	nodesByValue map[string][]int
 }
 
 func newReading(tally broadcast.Tally) *reading {
-	r := &reading{votes: tally.Votes, nodesByValue: make(map[string][]int)}
+	r := &reading{finishedAt: time.Now(), votes: tally.Votes, nodesByValue: make(map[string][]int)}
 	for i, reply := range tally.Replies {
 		if reply.Vote != quorum.Granted {
 			continue
@@ -45,11 +50,17 @@ func newReading(tally broadcast.Tally) *reading {
 	return r
 }
 
-// hasSpread reports whether a later reading finds a value on a node that answered this reading without it.
-func (r *reading) hasSpread(value string, later *reading) bool {
-	return slices.ContainsFunc(later.nodesByValue[value], func(i int) bool {
-		return r.votes[i] != quorum.Unknown && !slices.Contains(r.nodesByValue[value], i)
-	})
+// hasChanged reports whether a value has appeared or disappeared on a node that answered both readings.
+func hasChanged(value string, first, second *reading) bool {
+	for i := range first.votes {
+		answeredBoth := first.votes[i] != quorum.Unknown && second.votes[i] != quorum.Unknown
+		wasThere := slices.Contains(first.nodesByValue[value], i)
+		isThere := slices.Contains(second.nodesByValue[value], i)
+		if answeredBoth && wasThere != isThere {
+			return true
+		}
+	}
+	return false
 }
 
 func (t *target) key() string { return t.group.Settings.Keys.Key(t.name) }
@@ -92,7 +103,7 @@ func (t *target) deleteHolders(ctx context.Context) error {
 	if len(holders) == 0 && !t.deletesAnyHolder {
 		return nil
 	}
-	force := protocol.Force{Key: t.key(), Values: withDowngradedValues(holders)}
+	force := protocol.Force{Key: t.key(), Values: withReplacements(holders)}
 	tally, err := t.group.Gather(ctx, force.Request())
 	if err != nil {
 		return err
@@ -107,7 +118,7 @@ func (t *target) deleteHolders(ctx context.Context) error {
 // holdersToDelete returns the values of the first reading, except those of clients that were just acquiring the lock.
 //
 // The nodes are not read at the same instant. A value on a minority is therefore either a leftover key, or the next
-// holder as seen by the nodes that were read last. A second reading tells them apart, since a leftover does not spread.
+// holder as seen by the nodes that were read last. A second reading tells them apart, since a leftover does not change.
 func (t *target) holdersToDelete(ctx context.Context) ([]string, error) {
 	first := t.firstReading
 	if first == nil {
@@ -118,21 +129,29 @@ func (t *target) holdersToDelete(ctx context.Context) ([]string, error) {
 	if !slices.ContainsFunc(values, wasOnMinority) {
 		return values, nil
 	}
+	// The pause gives an acquire that is in flight time to reach the other nodes.
+	pause := min(t.group.Settings.NodeTimeout, maxPauseBetweenReadings)
+	if err := t.group.Sleep(ctx, pause-time.Since(first.finishedAt)); err != nil {
+		return nil, errs.OrGaveUp(ctx, err, nil)
+	}
 	tally, err := t.inspect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	second := newReading(tally)
-	isNextHolder := func(value string) bool { return wasOnMinority(value) && first.hasSpread(value, second) }
+	isNextHolder := func(value string) bool { return wasOnMinority(value) && hasChanged(value, first, second) }
 	return slices.DeleteFunc(values, isNextHolder), nil
 }
 
-// withDowngradedValues adds the value that each writer has after a Downgrade, so that it cannot escape the deletion.
-func withDowngradedValues(holders []string) []string {
-	values := slices.Clone(holders)
+// withReplacements adds the values that the holders would leave by a Downgrade or a MinHold, so that neither escapes
+// the deletion.
+func withReplacements(holders []string) []string {
+	var values []string
 	for _, holder := range holders {
-		if protocol.LooksLikeValue(holder) {
-			values = append(values, claim.DowngradedValue(holder))
+		values = append(values, holder, claim.PlaceholderValue(holder))
+		if !protocol.IsReader(holder) {
+			reader := claim.DowngradedValue(holder)
+			values = append(values, reader, claim.PlaceholderValue(reader))
 		}
 	}
 	return values

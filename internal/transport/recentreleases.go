@@ -31,7 +31,7 @@ type recentRelease struct {
 	confirmedAt time.Time
 }
 
-// failoverMayUndoLocked reports whether the key of a release could block its name after a failover.
+// failoverMayUndoLocked reports whether a failover could bring back a long lock, or lose the placeholder of a long MinHold.
 func (n *Node) failoverMayUndoLocked(release *protocol.Request) bool {
 	// A service may hide its replicas. That matters only without other nodes, which would outvote the successor.
 	mayFailOver := n.mayHaveDouble() || n.address.endpoint.isReplicated || n.options.N == 1
@@ -42,6 +42,9 @@ func (n *Node) failoverMayUndoLocked(release *protocol.Request) bool {
 	longestShortTTL := n.MaxTTL()
 	if !n.options.Guard {
 		longestShortTTL = shortTTLWithoutGuard
+	}
+	if release.Op == protocol.OpExpire && protocol.ExpireOf(release).PlaceholderTTL > longestShortTTL {
+		return true
 	}
 	return release.TTL > longestShortTTL || protocol.HasUnknownTTL(release)
 }

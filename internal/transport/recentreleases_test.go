@@ -14,6 +14,7 @@ func TestReleaseIsRepeatedOnTheSuccessor(t *testing.T) {
 		"a long lock":          {mayFailOver, "release k mine ttl=1h", "32s", "0s", "nil"},
 		"a hand-over":          {mayFailOver, "pass k mine ttl=1h", "1s", "0s", "nil"},
 		"a MinHold":            {mayFailOver, "expire k mine ttl=1h next=placeholder live=1m", "1s", "0s", "placeholder"},
+		"only a long MinHold":  {mayFailOver, "expire k mine ttl=10s next=placeholder live=24h", "1s", "0s", "placeholder"},
 		"a slow failover":      {mayFailOver, "release k mine ttl=1h", "1s", "2m", "nil"},
 		"no guard":             {"watching maxttl=1h lag=3s", "release k mine ttl=1h", "1s", "0s", "nil"},
 		"not a short lock":     {mayFailOver, "release k mine ttl=10s", "1s", "0s", "mine"},

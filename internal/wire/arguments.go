@@ -67,8 +67,6 @@ func expireArguments(c *argumentCodec, req *protocol.Request) {
 	c.preparedValue(&expire.Value)
 	c.stringArgument(&expire.Placeholder)
 	c.millisArgument(&expire.PlaceholderTTL)
-	c.restartGuardArguments()
-	c.evictionStateArgument()
 	if c.decoding {
 		*req = expire.Request()
 	}

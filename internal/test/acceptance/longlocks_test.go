@@ -101,7 +101,7 @@ func TestLongLocksSurviveRestarts(t *testing.T) {
 		end := time.Now().Add(minHold)
 		job := t.client(time.Second)
 		t.unlock(t.try(job, "lock:brief", redlock.MinHold(minHold)))
-		t.unlock(t.try(job, "lock:a", redlock.MinHold(week)))
+		t.try(job, "lock:a", redlock.MinHold(week)) // Close releases this lock.
 		t.unlock(t.got(job.TryRLock(t.ctx(), "lock:shared", redlock.MinHold(week))))
 		t.unlock(t.got(job.Semaphore("lock:permits", 1).TryAcquire(t.ctx(), redlock.MinHold(week))))
 		t.ok(job.Close())
@@ -118,6 +118,19 @@ func TestLongLocksSurviveRestarts(t *testing.T) {
 		t.unlock(t.try(l, "lock:a"))
 		time.Sleep(time.Until(end) + time.Second)
 		t.unlock(t.try(l, "lock:brief"))
+	})
+	onThree(t, "a MinHold that has reached only a minority is not copied", least, func(t *bed) {
+		job := t.client(time.Second)
+		lock := t.try(job, "lock:a", redlock.MinHold(week))
+		t.eventually("all nodes have the lock", func() bool { return len(t.on("lock:a")) == 3 })
+		t.Node(1).Kill()
+		t.Node(2).Kill()
+		t.fails(lock.Unlock(t.ctx()), redlock.ErrNoQuorum)
+		_ = job.Close()
+
+		t.restartEmpty(t.Node(1))
+		t.restartEmpty(t.Node(2))
+		t.unlock(t.got(t.client(time.Second).Lock(t.ctx(), "lock:a", redlock.Wait(10*least))))
 	})
 	onThree(t, "every kind of lock lasts a week", least, func(t *bed) {
 		l := t.client(week)

@@ -180,7 +180,7 @@ func (s *Server) release(req protocol.Release) any {
 	return resultYes
 }
 
-func (s *Server) expire(rules *node.Rules, req protocol.Expire) any {
+func (s *Server) expire(req protocol.Expire) any {
 	s.liftBarrier(req.Key)
 	s.endLongLock(req.Key, req.Value, protocol.TombstoneOfRelease)
 	switch {
@@ -191,10 +191,6 @@ func (s *Server) expire(rules *node.Rules, req protocol.Expire) any {
 		s.releaseReader(req.Key, req.Value, req.Placeholder, s.nowMillis()+toMillis(req.PlaceholderTTL))
 	default:
 		s.set(req.Key, req.Placeholder, req.PlaceholderTTL)
-	}
-	maxTTL := cmp.Or(s.Data.epoch.maxTTL, toMillis(rules.MaxTTL))
-	if ttl := toMillis(req.PlaceholderTTL); rules.Guard && ttl > maxTTL {
-		s.listLongLock(req.Key, req.Placeholder, ttl)
 	}
 	s.wakeWaiters(req.Key)
 	return resultYes

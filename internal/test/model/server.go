@@ -148,7 +148,7 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 	case node.Release:
 		return s.release(protocol.ReleaseOf(req))
 	case node.Expire:
-		return s.expire(rules, protocol.ExpireOf(req))
+		return s.expire(protocol.ExpireOf(req))
 	case node.Resume:
 		return s.resume(rules, protocol.ResumeOf(req))
 	case node.Fence:

@@ -40,7 +40,7 @@ type Flags struct {
 
 // TTLFlags are the flags that set the lifetime of locks, for subcommands that take locks.
 type TTLFlags struct {
-	TTL    time.Duration `name:"ttl" default:"10s" help:"How long a lock lives on the nodes unless it is renewed, which is done every third of it (default: ${default})."`
+	TTL    time.Duration `name:"ttl" default:"10s" help:"How long a lock lives on the nodes unless it is renewed, which is done about every third of it (default: ${default})."`
 	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"The longest TTL to ask for (default: no limit). Nodes that are all new keep it as their MaxTTL, or else a --ttl of up to 1m, but at least 10s. They grant no lock for that long, now and after each restart."`
 }
 

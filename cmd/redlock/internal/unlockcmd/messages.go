@@ -8,6 +8,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
 	"github.com/quorumlock/redlock/internal/forceunlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // inspectAgainAdvice ends a message about an uncertain result.
@@ -41,7 +42,7 @@ func describeLockDeletion(before, after *lockview.Lock) string {
 	silentNodes := display.Plural(after.SilentNodes, "node")
 	text := "deleted"
 	switch {
-	case after.Held && after.State.Value == before.State.Value:
+	case after.Held && haveHolderInCommon(before.State, after.State):
 		text = "deleted, but the holder has renewed it: look again with redlock inspect, and repeat"
 	case after.Held:
 		text = "deleted, and taken by another already"
@@ -59,6 +60,13 @@ func describeLockDeletion(before, after *lockview.Lock) string {
 		text += "; its time had no end, so its holder may believe in it for ever"
 	}
 	return text
+}
+
+func haveHolderInCommon(before, after redlock.State) bool {
+	if len(after.Readers) == 0 {
+		return after.Value == before.Value
+	}
+	return slices.ContainsFunc(after.Readers, func(reader string) bool { return slices.Contains(before.Readers, reader) })
 }
 
 func describePermitDeletion(operation *forceunlock.Operation, before, after *lockview.Semaphore) string {

@@ -49,11 +49,11 @@ func (c *Command) Run(streams cli.Streams) int {
 	// The holders are recorded first, so that a client which acquires the lock while this command runs keeps it.
 	ctx := context.Background()
 	holdersErr := operation.ReadHolders(ctx)
-	before, readErr := inspector.Inspect(c.Name, c.Permits)
-	if err := c.VerifyRead(readErr, c.FleetOf(c.Name)); err != nil {
+	before, inspectErr := inspector.Inspect(c.Name, c.Permits)
+	if err := c.VerifyRead(inspectErr, c.FleetOf(c.Name)); err != nil {
 		return streams.Fail(err)
 	}
-	if holdersErr != nil || readErr != nil {
+	if holdersErr != nil || inspectErr != nil {
 		// The nodes may be back by now. Only their answers show what would be deleted, and whether --nodes is complete.
 		holdersErr = operation.ReadHolders(ctx)
 		if c.Permits == nil {

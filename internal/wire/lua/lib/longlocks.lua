@@ -39,11 +39,12 @@ local function list_long_lock(key, value, ttl, eviction)
     -- More entries go than come, so that locks which are never released do not fill the node.
     purge_expired(long_locks_key, math.min(2 * #KEYS, 1000))
   end
+  -- The entry comes first, so that a user without permission for the list leaves no note to be waited out.
+  redis.call('ZADD', long_locks_key, 'GT', string.format('%.0f', read_clock_ms() + ttl), list_entry(key, value))
   if ttl > longest_noted_now then
     longest_noted_now = round_up_ttl(ttl)
     record_ttl_in_use(string.format('%.0f', longest_noted_now) .. note_suffix, eviction)
   end
-  redis.call('ZADD', long_locks_key, 'GT', string.format('%.0f', read_clock_ms() + ttl), list_entry(key, value))
 end
 
 -- grant_long_lock lists a value that an acquire has set, or has found in the key. A value that was there
