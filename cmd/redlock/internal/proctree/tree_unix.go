@@ -140,7 +140,8 @@ func (t *unixTree) Signal(sig syscall.Signal, parts Part) {
 		if !signalledWithGroup {
 			_ = syscall.Kill(process.PID, sig)
 		}
-		if sig != syscall.SIGCONT {
+		// The warning is about ending a process, which these signals are not meant to do.
+		if sig != syscall.SIGCONT && sig != syscall.SIGUSR1 && sig != syscall.SIGUSR2 {
 			t.warnIfOwnedByOtherUser(process)
 		}
 	}
