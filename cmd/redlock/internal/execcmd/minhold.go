@@ -19,6 +19,10 @@ import (
 // retryInterval is the pause before completeMinHold repeats a failed extension.
 const retryInterval = 250 * time.Millisecond
 
+// exitRetryLimit is how long completeMinHold still retries after a terminating signal. It outlasts a brief stall of
+// the nodes, and is well below the 10 s after which "docker stop" sends SIGKILL.
+const exitRetryLimit = 3 * time.Second
+
 // completeMinHold implements --min-hold: after the command has ended, it keeps the names taken until
 // minHoldEnd. Otherwise a host whose clock is behind could run the same job again. It returns an error if the
 // locks are lost meanwhile, or if the rest of the hold may not reach a quorum.
@@ -34,12 +38,16 @@ func (c *Command) completeMinHold(
 ) error {
 	lost, stopWatching := held.WatchLoss()
 	defer stopWatching()
+	var exitDeadline <-chan time.Time // It is nil until a signal asks the process to exit.
 	for firstAttempt := true; time.Now().Before(minHoldEnd); firstAttempt = false {
 		// The locks are extended first, for two reasons. The extension shows that a majority is reachable
 		// now, which matters because nobody retries the release after the process exits. It also restores the
 		// lock on nodes that lack it, and only a node that has the lock can keep the name taken.
 		err := c.extendAll(held)
 		pause := time.Until(minHoldEnd) - c.longestPlaceholder(lockers)
+		if exitDeadline != nil {
+			pause = 0
+		}
 		switch {
 		case firstAttempt && errors.Is(err, redlock.ErrLost):
 			return nil // The lock was lost while the command ran, which the release will report.
@@ -54,28 +62,20 @@ func (c *Command) completeMinHold(
 		case <-time.After(max(pause, retryInterval)):
 		case <-lost:
 			return held.LossError()
+		case <-exitDeadline:
+			// The release may still reach a quorum, although the extensions have not.
+			held.setMinHold(c.MinHold)
+			return err
 		case sig := <-received:
 			if sig == syscall.SIGINT {
 				return nil
 			}
-			if signals.IsTerminating(sig) {
-				return c.leaveMinHoldOnNodes(held)
+			if signals.IsTerminating(sig) && exitDeadline == nil {
+				exitDeadline = time.After(exitRetryLimit)
 			}
 		}
 	}
 	return nil
-}
-
-// leaveMinHoldOnNodes makes the release leave placeholders for the rest of --min-hold, however long that is. The
-// process is about to exit, so a failed extension is reported instead of retried.
-func (c *Command) leaveMinHoldOnNodes(held heldLocks) error {
-	err := c.extendAll(held)
-	if lossErr := held.LossError(); lossErr != nil {
-		return lossErr
-	}
-	// The release may reach a quorum even if the extension timed out.
-	held.setMinHold(c.MinHold)
-	return err
 }
 
 // longestPlaceholder returns how much of the hold is left to the nodes if no signal arrives. The quarantine
