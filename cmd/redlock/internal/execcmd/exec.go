@@ -97,8 +97,8 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 	}
 
 	outcome, lossErr := c.runJob(path, lockers, held, received, progress, printer.lines)
-	if outcome.Started && lossErr == nil && !outcome.StopRequested && time.Now().Before(minHoldEnd) {
-		if err := c.completeMinHold(lockers, held, minHoldEnd, received, progress); err != nil {
+	if outcome.Started && lossErr == nil && !wasInterrupted(outcome) && time.Now().Before(minHoldEnd) {
+		if err := c.completeMinHold(lockers, held, minHoldEnd, outcome.StopRequested, received, progress); err != nil {
 			c.warnOfUnreleased(lockers, c.shutDown(lockers, releaseWait, received), printer.lines)
 			printer.flushAndClose()
 			return streams.Failf(outcome.ExitStatus, "%v; the command had ended with status %d, "+

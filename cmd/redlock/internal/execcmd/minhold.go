@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/supervisor"
 	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -23,6 +24,13 @@ const retryInterval = 250 * time.Millisecond
 // the nodes, and is well below the 10 s after which "docker stop" sends SIGKILL.
 const exitRetryLimit = 3 * time.Second
 
+// wasInterrupted reports whether a signal has stopped the job, which then leaves no hold so that another host can
+// run it. A command that succeeded before SIGTERM reached it was not interrupted, and must not run again.
+func wasInterrupted(outcome supervisor.Outcome) bool {
+	succeededFirst := outcome.StopSignal == syscall.SIGTERM && !outcome.StopDelivered && outcome.ExitStatus == 0
+	return outcome.StopRequested && !succeededFirst
+}
+
 // completeMinHold implements --min-hold: after the command has ended, it keeps the names taken until
 // minHoldEnd. Otherwise a host whose clock is behind could run the same job again. It returns an error if the
 // locks are lost meanwhile, or if the rest of the hold may not reach a quorum.
@@ -32,13 +40,18 @@ const exitRetryLimit = 3 * time.Second
 // release then leaves placeholder keys on the nodes, which keep the names taken for the rest of the time.
 //
 // A terminating signal ends the wait early. SIGINT is the user's way to cancel the hold. The other signals, as
-// from a reboot or a closed terminal, leave the rest of the hold on the nodes.
+// from a reboot or a closed terminal, leave the rest of the hold on the nodes. The parameter stopRequested says
+// that such a signal has already arrived.
 func (c *Command) completeMinHold(
-	lockers *groups.Groups, held heldLocks, minHoldEnd time.Time, received <-chan os.Signal, progress *progressMonitor,
+	lockers *groups.Groups, held heldLocks, minHoldEnd time.Time, stopRequested bool,
+	received <-chan os.Signal, progress *progressMonitor,
 ) error {
 	lost, stopWatching := held.WatchLoss()
 	defer stopWatching()
 	var exitDeadline <-chan time.Time // It is nil until a signal asks the process to exit.
+	if stopRequested {
+		exitDeadline = time.After(exitRetryLimit)
+	}
 	for firstAttempt := true; time.Now().Before(minHoldEnd); firstAttempt = false {
 		// The locks are extended first, for two reasons. The extension shows that a majority is reachable
 		// now, which matters because nobody retries the release after the process exits. It also restores the

@@ -69,11 +69,12 @@ func (j *Job) Run() supervisor.Outcome {
 	}
 	lost, stopWatching := j.Locks.WatchLoss()
 	defer stopWatching()
-	stopRequested := false
+	var stopSignal syscall.Signal
 	for {
 		select {
 		case outcome := <-link.outcome:
-			outcome.StopRequested = outcome.StopRequested || stopRequested
+			outcome.StopRequested = outcome.StopRequested || stopSignal != 0
+			outcome.StopSignal = stopSignal
 			return outcome
 		case <-j.Renewed:
 			link.send(supervisor.Update{ValidUntil: j.validUntil()})
@@ -85,7 +86,9 @@ func (j *Job) Run() supervisor.Outcome {
 		case sig := <-link.groupSignals:
 			link.send(supervisor.Update{GroupSignal: sig})
 		case sig := <-j.Signals:
-			stopRequested = stopRequested || signals.RequestsStop(sig)
+			if signals.RequestsStop(sig) {
+				stopSignal = sig.(syscall.Signal)
+			}
 			j.forwardSignal(sig.(syscall.Signal), link)
 		}
 	}

@@ -143,6 +143,9 @@ func (s *supervisor) forward(sig syscall.Signal) {
 	s.processes.Signal(sig, recipients&^alreadyReached)
 	// Processes outside the scope are resumed too, because the command may wait for them to finish.
 	s.processes.Signal(signals.Continue, targets|alreadyReached)
+	if signals.RequestsStop(sig) && s.phase == phaseRunning {
+		s.outcome.StopDelivered = true
+	}
 	s.lastForwarded = sig
 	s.lastForwardRecipients = recipients | alreadyReached
 	if sig == syscall.SIGTERM {
@@ -160,6 +163,9 @@ func (s *supervisor) forwardingScope() proctree.Part {
 
 // recordDeliveryByOthers records that a sender other than the supervisor has signalled a part of the job.
 func (s *supervisor) recordDeliveryByOthers(sig syscall.Signal, parts proctree.Part) {
+	if signals.RequestsStop(sig) {
+		s.outcome.StopDelivered = true
+	}
 	s.lastDeliveryByOthers[sig] = signalDelivery{at: s.now(), parts: parts | s.partsSignalledByOthers(sig)}
 }
 

@@ -84,6 +84,11 @@ type Outcome struct {
 	Expired bool
 	// StopRequested is true if a signal asked the job to end.
 	StopRequested bool
+	// StopDelivered is true if such a signal is known to have reached the command. Forwarding is delayed, so a
+	// command may finish without receiving the signal.
+	StopDelivered bool
+	// StopSignal is the last such signal that redlock received during the job, or 0. Package job sets it.
+	StopSignal syscall.Signal
 }
 
 // StartFailure returns the outcome of a command that could not be started because of err.

@@ -291,3 +291,13 @@ func TestATenthOfTheGraceIsKeptForTheKilling(t *testing.T) {
 		}
 	}
 }
+
+func TestDirectSignalCountsAsDelivered(t *testing.T) {
+	for sig, want := range map[syscall.Signal]bool{syscall.SIGTERM: true, syscall.SIGHUP: false} {
+		s := newSupervisor(Spec{}, nil)
+		s.handleOwnSignal(sig)
+		if s.outcome.StopDelivered != want {
+			t.Errorf("%v: StopDelivered is %v, want %v", sig, s.outcome.StopDelivered, want)
+		}
+	}
+}
