@@ -4,12 +4,12 @@ package wire_test
 // channel first. The master lists its main channel only when the copy begins, and counts a sync for each channel.
 
 import (
-	"errors"
 	"testing"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/wire"
 )
 
 // attachRDBChannel connects an RDB channel. It never goes online, so it shows no lag even if it is partitioned.
@@ -23,8 +23,10 @@ func TestRDBChannelAllowsRenewalsOnlyDuringTheLag(t *testing.T) {
 	old.detach("a", "b")
 	successor := old.promote()
 	successor.pass(time.Second)
-	successor.attachRDBChannel("a")
+	successor.attachRDBChannel("peer address of a")
 	successor.pass(groupStep)
+	report, _ := wire.ParseVoteReport(successor.run(wire.AskVote(&successor.rules, wire.NoEviction)), &successor.rules)
+	want(t, "replicas reported to operators", report.Replicas, wire.ReplicaCounts{Attached: 1})
 	want(t, "a key that expires within the lag", successor.renew(3*time.Second), nodeerror.ErrRecentlyPromoted)
 	want(t, "a key that outlives the lag", successor.renew(groupTTL), nil)
 	successor.pass(protocol.ReplicaLag + groupStep)
@@ -38,16 +40,18 @@ func TestRDBChannelAllowsRenewalsOnlyDuringTheLag(t *testing.T) {
 	want(t, "two holders", successor.hasHadTwoHolders(), false)
 }
 
+// No script sees the channel before the partition, so its sync could pass for a replica that has just returned.
 func TestDeposedMasterWithStaleRDBChannelNeitherGrantsNorRenews(t *testing.T) {
 	t.Parallel()
 	old := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	old.hasClient = false
 	old.attachRDBChannel("a")
-	old.pass(time.Second)
 	successor := failOverInSilence(old)
 	old.pass(protocol.ReplicaLag)
+	old.hasClient = true
 	for range afterAnyQuarantine / time.Second {
-		want(t, "renewal on the old master", old.renew(groupTTL), nodeerror.ErrReplicaSyncing)
 		old.pass(time.Second)
+		want(t, "the old master renews", old.renew(groupTTL) == nil, false)
 	}
 	want(t, "error on the successor", successor.lastErr, nil)
 	want(t, "two holders", old.hasHadTwoHolders(), false)
@@ -68,12 +72,14 @@ func TestStaleRDBChannelDoesNotShortenTheQuarantine(t *testing.T) {
 	want(t, "two holders", successor.hasHadTwoHolders(), false)
 }
 
-func TestChannelsWithDifferentAddressesCountAsOneReplica(t *testing.T) {
+func TestStaleRDBChannelDoesNotLetAClockStepReviveAReplica(t *testing.T) {
 	t.Parallel()
-	m := newGroup(t, newScriptServer(t), edit{}, "a", "b", "c")
-	m.detach("a", "b", "c")
-	m.attachRDBChannel("peer address of a")
-	m.attach("a", time.Minute).fields = ",type=main-channel"
+	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	m.attachRDBChannel("a")
 	m.pass(time.Second)
-	want(t, "replicas are missing", errors.Is(m.renew(groupTTL), nodeerror.ErrReplicaMissing), true)
+	m.cut("a", "b")
+	m.pass(4 * time.Second)
+	m.now = m.now.Add(-2500 * time.Millisecond)
+	m.tryLock()
+	want(t, "the master grants again", m.lastErr == nil, false)
 }

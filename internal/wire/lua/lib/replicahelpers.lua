@@ -12,7 +12,9 @@ end
 -- check_replicas, a replica at offset 0 still loads its copy once the group has had a write.
 local function count_replicas_for_operator(identity)
   local follow = read_follow_record(identity)
-  return count_replicas(follow and math.min(follow.min_offset, 1) or 0)
+  local sentinel = read_sentinel_record(identity)
+  local is_new_master = not sentinel or sentinel.replicas == 0
+  return count_replicas(follow and math.min(follow.min_offset, 1) or 0, is_new_master)
 end
 
 -- restart_follow_record begins a new follow record with a quarantine that begins now. It returns the lag which
