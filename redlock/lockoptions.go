@@ -53,10 +53,11 @@ func MaxHold(d time.Duration) LockOption {
 // nil only if a majority has confirmed that. [Locker.ForceUnlock] ends the hold.
 //
 // If the remaining time exceeds the MaxTTL, 10 s by default, Unlock takes a second round trip to
-// register the hold like a long [Lease], and the limits of a long Lease apply. A restarted node gets a
-// copy from the others, so the hold survives a rolling restart without persistence. Nothing is copied
-// without the restart guard, or if no voting node receives the second request. The hold then ends early
-// once a majority of the nodes has lost it.
+// register the hold like a long [Lease]. A restarted node then gets a copy from the others, so the
+// hold survives a rolling restart without persistence. It is lost if all nodes lose their data.
+//
+// That protection needs the restart guard, and a quorum at the time of the release. A release that is
+// retried after an outage or a failover still leaves the hold, but restarts can end it early.
 //
 // The nodes learn of the MinHold only when a held lock is released. So it has no effect if
 //

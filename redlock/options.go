@@ -40,7 +40,8 @@ func WithTTL(d time.Duration) Option {
 }
 
 // WithMaxTTL sets the longest TTL or Lease that this Locker asks for. By default there is no limit,
-// except with [NewNodes] and the restart guard, where the limit is the Locker's TTL.
+// except with [NewNodes] and the restart guard, where the limit is the Locker's TTL. The limit does not
+// apply to [MinHold].
 //
 // If no node has a MaxTTL yet (see [Locker.MaxTTL]), the first Locker that asks for a lock sets it: to d, or
 // without this option to its TTL, or to 10 s if that TTL is above a minute. The nodes get at least 10 s, or

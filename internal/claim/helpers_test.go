@@ -41,6 +41,7 @@ var replyByLetter = map[rune]node.Reply{
 	'A': {Vote: quorum.Refused, Sent: true, Repeated: true},
 	'E': {Vote: quorum.Refused, Sent: true, State: protocol.StateBlank},
 	'S': {Vote: quorum.Unknown, Sent: true, Err: errors.New("silent")},
+	'Q': {Vote: quorum.Unknown, Sent: true, Err: node.ErrQuarantine},
 	'D': {Vote: quorum.Unknown, Err: errors.New("down")},
 	'P': {Vote: quorum.Unknown, Sent: true, Permanent: true, Err: errors.New("denied")},
 	'W': {Vote: quorum.Unknown, Permanent: true, Err: errors.New("wrong password")},

@@ -33,8 +33,8 @@ type MinHold struct {
 	// guards it.
 	placeholderDeletionBegun bool
 
-	// settled is closed once outcome is set and, if the lock was lost, its placeholders have been deleted. Long
-	// placeholders have been listed by then.
+	// settled is closed once outcome is set and, if the lock was lost, its placeholders have been deleted. The
+	// listing of a long placeholder has been decided by then.
 	settled chan struct{}
 
 	// outcome is the outcome of the release.
@@ -42,12 +42,20 @@ type MinHold struct {
 
 	// placed is the number of nodes that had stored a placeholder when the outcome was known.
 	placed int
+
+	// listingErr is set if unreachable nodes have kept a long placeholder from being listed.
+	listingErr error
+
+	// patience is cancelled by endPatience when Unlock's context is. A listing then stops waiting for stalled nodes.
+	patience    context.Context
+	endPatience context.CancelFunc
 }
 
 // NewMinHoldLocked makes the release of the claims leave placeholder keys, which keep the name taken for the time
 // remaining. The caller must call Release on the claims, and then Settle on the result.
 func NewMinHoldLocked(remaining time.Duration, claims ...*Claim) *MinHold {
 	m := &MinHold{placeholderTTL: remaining, claims: claims, settled: make(chan struct{})}
+	m.patience, m.endPatience = context.WithCancel(context.Background())
 	for _, c := range claims {
 		c.minHold = m
 	}
@@ -72,7 +80,8 @@ func (c *Claim) repeatedExpireLocked() node.Request {
 func (m *MinHold) newestClaim() *Claim { return m.claims[len(m.claims)-1] }
 
 // Settle waits for the replies to the release. If they show that the lock was lost, it deletes the placeholders
-// that were to keep the name taken. If a majority has them, it lists long ones. It returns when all nodes have answered.
+// that were to keep the name taken. If a majority has them, it lists long ones. It returns when
+// all nodes have answered.
 func (m *MinHold) Settle() {
 	for _, c := range m.claims {
 		c.releaseSentToAll.Wait()
@@ -85,9 +94,7 @@ func (m *MinHold) Settle() {
 		m.Withdraw()
 	}
 	listings := m.listLongPlaceholders()
-	for _, listing := range listings {
-		<-listing.Decided()
-	}
+	m.listingErr = m.awaitListings(listings)
 	close(m.settled)
 	for _, listing := range listings {
 		<-listing.Complete()
@@ -97,31 +104,6 @@ func (m *MinHold) Settle() {
 		c.registry.untrack(c)
 		close(c.releaseFinished)
 	}
-}
-
-// listLongPlaceholders puts placeholders that outlast a quarantine on the nodes' lists of long locks, so that a restarted
-// node gets a copy (R19). It extends each placeholder to the end that it has already, and returns those requests.
-//
-// The release itself must not list them. Unless a majority has a placeholder, another client can acquire the lock, and
-// copies of the placeholder would then displace that holder.
-func (m *MinHold) listLongPlaceholders() []*broadcast.Broadcast {
-	registry := m.newestClaim().registry
-	group := registry.group
-	if m.outcome != quorum.Won || m.placed < group.Majority() {
-		return nil
-	}
-	var listings []*broadcast.Broadcast
-	for _, c := range m.claims {
-		remaining := m.placeholderTTL - group.Clock.Now().Sub(c.releaseBroadcast.Start)
-		if !registry.mayBeLong(remaining) {
-			continue
-		}
-		extend := protocol.Extend{Key: c.Key(), Value: PlaceholderValue(c.Value()), TTL: remaining}
-		listing := group.NewGather(extend.Request())
-		listing.Send()
-		listings = append(listings, listing)
-	}
-	return listings
 }
 
 // Withdraw deletes the placeholders that keep the name taken, and waits until all nodes have answered or failed.
@@ -150,6 +132,8 @@ func (m *MinHold) Withdraw() {
 // That is stricter than for an ordinary release, where nodes that never had the lock may count. Such nodes keep nobody
 // out.
 func (m *MinHold) awaitPlaceholders(ctx context.Context) error {
+	stopWatching := context.AfterFunc(ctx, m.endPatience)
+	defer stopWatching()
 	<-m.settled
 	c := m.newestClaim()
 	if m.outcome != quorum.Won {
@@ -160,6 +144,9 @@ func (m *MinHold) awaitPlaceholders(ctx context.Context) error {
 		reason := fmt.Errorf("the lock is released, but its MinHold has reached only %d of %d nodes", m.placed, group.Size())
 		return c.unconfirmedError(ctx, reason)
 	}
+	if m.listingErr != nil {
+		return c.unconfirmedError(ctx, m.listingErr)
+	}
 	return nil
 }
 
@@ -167,10 +154,14 @@ func (m *MinHold) awaitPlaceholders(ctx context.Context) error {
 func (m *MinHold) countPlaceholders(nodeCount int) int {
 	count := 0
 	for i := range nodeCount {
-		tookPlaceholder := func(c *Claim) bool { return c.releaseVote(i) == quorum.Granted }
-		if slices.ContainsFunc(m.claims, tookPlaceholder) {
+		if m.hasPlaceholder(i) {
 			count++
 		}
 	}
 	return count
+}
+
+// hasPlaceholder reports whether node i has confirmed a placeholder.
+func (m *MinHold) hasPlaceholder(i int) bool {
+	return slices.ContainsFunc(m.claims, func(c *Claim) bool { return c.releaseVote(i) == quorum.Granted })
 }

@@ -49,6 +49,9 @@ func (c *Claim) endPatienceOfReleases() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.releaseBroadcast.Patience().End()
+	if c.minHold != nil {
+		c.minHold.endPatience()
+	}
 	if writer := c.replacedWriterClaim; writer != nil && writer.releaseBroadcast != nil {
 		writer.releaseBroadcast.Patience().End()
 	}

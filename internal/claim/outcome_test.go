@@ -85,19 +85,6 @@ func TestClaimWithAMinHoldIsGoneOnlyAfterItsPlaceholdersAreSettled(t *testing.T)
 		f.answer("GRR")
 		f.want("returned, tracked and gone afterwards", state(), "1 0 true")
 	})
-	play(t, "kept and listed as a long lock", 3, func(f *fixture) {
-		c := f.hold(short, "GGG")
-		minHold := claim.NewMinHoldLocked(24*time.Hour, c)
-		c.Release(nil)
-		go minHold.Settle()
-		result := begin(func() error { return c.AwaitRelease(f.Context()) })
-		f.answer("GGG")
-		f.want("results before the listing is decided", len(result), "0")
-		// The hold is in place, so a listing that fails is not an error.
-		f.answer("SSS")
-		f.wantError(<-result, nil)
-		f.want("gone", isClosed(c.Gone()), "true")
-	})
 	play(t, "kept", 3, func(f *fixture) {
 		c := f.hold(short, "GGG")
 		minHold := claim.NewMinHoldLocked(time.Second, c)
@@ -109,4 +96,31 @@ func TestClaimWithAMinHoldIsGoneOnlyAfterItsPlaceholdersAreSettled(t *testing.T)
 		f.answer("..G")
 		f.want("gone after it", isClosed(c.Gone()), "true")
 	})
+}
+
+func TestReleaseWaitsForTheListingOfALongMinHold(t *testing.T) {
+	for title, row := range map[string]struct {
+		release, listing string
+		want             error
+	}{
+		"a majority lists it":              {"GGG", "GGS", nil},
+		"a majority does not answer":       {"GGG", "GSS", errs.ErrNoQuorum},
+		"one of a bare majority is silent": {"GGR", "GSR", errs.ErrNoQuorum},
+		"one node is in quarantine":        {"GGR", "GQR", nil},
+		"the user lacks the permission":    {"GGG", "PPP", nil},
+		"the only node does not answer":    {"G", "S", nil},
+	} {
+		play(t, title, len(row.release), func(f *fixture) {
+			c := f.hold(short, strings.Repeat("G", len(row.release)))
+			minHold := claim.NewMinHoldLocked(long, c)
+			c.Release(nil)
+			go minHold.Settle()
+			result := begin(func() error { return c.AwaitRelease(f.Context()) })
+			f.answer(row.release)
+			f.want("results before the listing is decided", len(result), "0")
+			f.answer(row.listing)
+			f.wantError(<-result, row.want)
+			f.want("gone", isClosed(c.Gone()), "true")
+		})
+	}
 }

@@ -312,3 +312,25 @@ func TestLongLocksOnACluster(tt *testing.T) {
 		t.await("the list is empty", func() bool { return len(t.keysOn(master, keyspace.LongLocks)) == 0 })
 	}
 }
+
+// One node is in quarantine and one is partitioned, so the listing of the placeholder waits for the partitioned node.
+func TestUnlockWithALongMinHoldHeedsItsContext(t *testing.T) {
+	onEach(t, func(t *bed) {
+		locker, err := redlock.New(t.Clients()[:3])
+		t.ok(err)
+		defer locker.Close()
+		t.bootstrap(locker)
+		locksByTimeout := map[time.Duration]*redlock.Lock{
+			0:                      t.try(locker, "lock:a", redlock.MinHold(week)),
+			100 * time.Millisecond: t.try(locker, "lock:b", redlock.MinHold(week)),
+		}
+		t.eventually("all nodes have the locks", func() bool { return len(t.on("lock:b")) == 3 })
+		t.restart(t.Node(1))
+		time.Sleep(2 * time.Second)
+		t.Node(2).Cut()
+		defer t.Node(2).Mend()
+		for timeout, lock := range locksByTimeout {
+			t.prompt(time.Second, func() { t.ok(lock.Unlock(t.within(timeout))) })
+		}
+	}, redlocktest.Proxied(), redlocktest.Persist(redlocktest.Always))
+}
