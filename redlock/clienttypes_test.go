@@ -20,11 +20,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// With the newest go-redis, newest_test.go sets these to what the oldest lacks.
-var (
-	newerClientTypes []string
-	inNewerWrappers  = func(redis.UniversalClient) []redis.UniversalClient { return nil }
-)
+// inNewerWrappers returns the client inside the wrappers that the oldest go-redis lacks. newest_test.go sets it.
+var inNewerWrappers = func(redis.UniversalClient) []redis.UniversalClient { return nil }
 
 // embeddingClient is a program's wrapper.
 type embeddingClient struct{ redis.UniversalClient }
@@ -80,10 +77,9 @@ func TestClientTypes(t *testing.T) {
 }
 
 // When go-redis gets another client type, decide in checkClient whether it is one master, and
-// add it to newerClientTypes, with a test.
+// add it to classified, with a test.
 func TestEveryClientTypeIsClassified(t *testing.T) {
-	classified := append([]string{"Client", "ClusterClient", "Ring"}, newerClientTypes...)
-	slices.Sort(classified)
+	classified := []string{"AutoPipeliner", "Client", "ClusterClient", "MultiDBClient", "Ring"}
 
 	compiled := func(path string) (io.ReadCloser, error) {
 		file, err := exec.Command("go", "list", "-export", "-f", "{{.Export}}", path).Output()
@@ -105,7 +101,8 @@ func TestEveryClientTypeIsClassified(t *testing.T) {
 			found = append(found, name)
 		}
 	}
-	if !slices.Equal(found, classified) {
+	isUnclassified := func(name string) bool { return !slices.Contains(classified, name) }
+	if len(found) == 0 || slices.ContainsFunc(found, isUnclassified) {
 		t.Errorf("go-redis has the client types %v, but %v are classified", found, classified)
 	}
 }

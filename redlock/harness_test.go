@@ -16,6 +16,7 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 
+	_ "github.com/quorumlock/redlock/internal/test/nodns"
 	"github.com/quorumlock/redlock/quorum"
 	. "github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"

@@ -13,7 +13,6 @@ import (
 )
 
 func init() {
-	newerClientTypes = []string{"AutoPipeliner", "MultiDBClient"}
 	inNewerWrappers = inAutoPipeliners
 }
 

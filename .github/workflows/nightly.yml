@@ -6,12 +6,13 @@ on:
 permissions:
   contents: read
 jobs:
-  # .ci/long.sh has the long tests, and .ci/servers.sh those on the newest Redis and Valkey.
+  # .ci/long.sh has the long tests, .ci/servers.sh the tests on the newest Redis and Valkey, and .ci/goredis.sh the tests
+  # with every supported version of go-redis.
   run:
     strategy:
       fail-fast: false
       matrix:
-        step: [long, newest]
+        step: [long, newest, goredis]
     runs-on: ubuntu-latest
     timeout-minutes: 120
     steps:
@@ -21,6 +22,8 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
+      - if: matrix.step == 'goredis'
+        run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server
       - run: bash .ci/run ${{ matrix.step }}
         env:
           REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # plans and histories of what failed

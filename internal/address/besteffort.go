@@ -46,8 +46,12 @@ func (a *Address) NewClusterClient(timeout time.Duration) *redis.ClusterClient {
 	dialTimeout := a.lockerDialTimeout(timeout)
 	servers := a.cluster(dialTimeout, dialTimeout)
 	return redis.NewClusterClient(&redis.ClusterOptions{
-		Addrs:     a.endpoints,
-		NewClient: func(options *redis.Options) *redis.Client { return servers.NewClient(options.Addr) },
+		Addrs: a.endpoints,
+		NewClient: func(options *redis.Options) *redis.Client {
+			client := servers.NewClient(options.Addr)
+			client.Options().Dialer = withCloseOnFailure(client.Options().Dialer)
+			return client
+		},
 		// A request sets its own deadline, which is later than the node timeout while it waits out a stall.
 		ContextTimeoutEnabled: true,
 		ReadTimeout:           dialTimeout,

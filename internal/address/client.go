@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/goredis/neweroptions"
@@ -131,7 +130,7 @@ func (a *Address) tunedOptions(timeout, dialTimeout time.Duration) *redis.Option
 	// which replaces the Dialer of a new client.
 	options.MinIdleConns = 0
 	neweroptions.ClearPipelineMinIdleConns(options)
-	options.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
+	options.MaintNotificationsConfig = neweroptions.NoMaintNotifications()
 	// CLIENT SETINFO needs a permission that few users have, and the server logs each refusal.
 	options.DisableIdentity = true
 	return options

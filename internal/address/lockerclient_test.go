@@ -5,6 +5,9 @@ import (
 	"reflect"
 	"runtime"
 	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/test/nodns"
 )
 
 func TestLockerClientKeepsItsSentinelsUntilClose(t *testing.T) {
@@ -37,5 +40,16 @@ func TestPoolOptionsDoNotReachTheClients(t *testing.T) {
 		forPipelines := reflect.ValueOf(*options).FieldByName("PipelineMinIdleConns") // Older versions lack it.
 		want(t, form+": idle connections for pipelines", forPipelines.IsValid() && !forPipelines.IsZero(), false)
 		want(t, "error", client.Close(), nil)
+	}
+}
+
+func TestCreatingAClientSendsNoDNSQuery(t *testing.T) {
+	for _, url := range []string{"redis://redis.invalid", "redis+sentinel://127.0.0.1:1/name"} {
+		address, err := Parse(url)
+		if err != nil {
+			t.Fatal(err)
+		}
+		queries := nodns.CountQueries(func() { _ = address.NewLockerClient(time.Second).Close() })
+		want(t, "DNS queries for "+url, queries, 0)
 	}
 }

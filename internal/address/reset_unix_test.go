@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 )
 
 func TestClientOfAWholeClusterResetsASilentConnection(t *testing.T) {
@@ -18,8 +20,10 @@ func TestClientOfAWholeClusterResetsASilentConnection(t *testing.T) {
 	}
 	defer listener.Close()
 	addr := listener.Addr().String()
-	addresses, _ := ParseList([]string{"redis+cluster://" + addr + "?guard=best-effort"})
-	client := addresses[0].cluster(200*time.Millisecond, time.Minute).NewClient(addr)
+	addresses, _ := ParseList([]string{"redis+cluster://" + addr + "?guard=best-effort&dial_timeout=200ms"})
+	cluster := addresses[0].NewClusterClient(time.Millisecond)
+	defer cluster.Close()
+	client := cluster.Options().NewClient(&redis.Options{Addr: addr})
 	if client.Ping(t.Context()).Err() == nil {
 		t.Error("a silent server has answered")
 	}
@@ -29,6 +33,7 @@ func TestClientOfAWholeClusterResetsASilentConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
+	_ = server.SetDeadline(time.Now().Add(time.Minute)) // A leaked socket is reset by the garbage collector after two minutes.
 	if _, err := io.ReadAll(server); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the server reads %v, want a reset", err)
 	}

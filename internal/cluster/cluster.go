@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/goredis/neweroptions"
@@ -105,7 +104,7 @@ func serverOptions(cluster *redis.ClusterOptions, addr string) *redis.Options {
 		// These features need rights that the user may lack.
 		Protocol:                 2,
 		DisableIdentity:          true,
-		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+		MaintNotificationsConfig: neweroptions.NoMaintNotifications(),
 	}
 	const noDeadlines = -2
 	if cluster.ReadTimeout == noDeadlines || cluster.WriteTimeout == noDeadlines {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/goredis/userclient"
+	"github.com/quorumlock/redlock/internal/test/nodns"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
@@ -129,6 +130,8 @@ func TestNewConnectionRunsOnConnectAndChecksItsCluster(t *testing.T) {
 			options := &redis.ClusterOptions{Addrs: []string{"seed:1"}, Dialer: n.dial, NewClient: n.newClient, OnConnect: onConnect}
 			client := FromOptions(options, timeout, false).NewSlotClient(0)
 			defer client.Close()
+			// A Locker connects through package goredis, which closes the sockets that go-redis 9.19 to 9.22 leak.
+			closeConnsWhenDone(t.Context(), client)
 			want(t, name, fmt.Sprint(client.Ping(t.Context()).Err()), c.says)
 		})
 	}
@@ -253,4 +256,11 @@ func TestQuestionToAMemberThatHangsEndsWithItsContext(t *testing.T) {
 func TestOptionsOfAnOrdinaryClusterFollowNoSentinel(t *testing.T) {
 	want(t, "without ClusterSlots", FollowsSentinel(new(redis.ClusterOptions)), false)
 	want(t, "with the program's own", FollowsSentinel(&redis.ClusterOptions{ClusterSlots: listing(nil, nil).ReadSlots}), false)
+}
+
+func TestCreatingAClientSendsNoDNSQuery(t *testing.T) {
+	servers := FromOptions(&redis.ClusterOptions{NewClient: redis.NewClient}, time.Second, false)
+	if queries := nodns.CountQueries(func() { _ = servers.NewClient("redis.invalid:1").Close() }); queries > 0 {
+		t.Errorf("go-redis %s: %d DNS queries", redis.Version(), queries)
+	}
 }

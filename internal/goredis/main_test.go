@@ -3,6 +3,8 @@ package goredis
 import (
 	"flag"
 	"testing"
+
+	_ "github.com/quorumlock/redlock/internal/test/nodns"
 )
 
 func TestMain(m *testing.M) {

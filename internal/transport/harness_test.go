@@ -26,6 +26,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/testnode"
 	"github.com/quorumlock/redlock/internal/transport/peers"
 
+	_ "github.com/quorumlock/redlock/internal/test/nodns"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
 )
 

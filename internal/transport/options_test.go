@@ -103,6 +103,9 @@ func TestEveryOptionOfTheClient(t *testing.T) {
 	for _, line := range logged.drain() {
 		t.Error("logged: ", line)
 	}
+	if optionsWithNewerTypes == nil {
+		return // An intermediate go-redis has options that only newest_test.go can set.
+	}
 	for field := range reflect.TypeFor[redis.Options]().Fields() {
 		if field.IsExported() && !tried[field.Name] {
 			t.Errorf("go-redis has a new option %s: may the node's own connections have it?", field.Name)

@@ -9,10 +9,15 @@ import (
 	"reflect"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
 // DisablePipelinePool makes pipelines use the client's ordinary pool.
-func DisablePipelinePool(options *redis.Options) { *field[int](options, "PipelinePoolSize") = -1 }
+func DisablePipelinePool(options *redis.Options) {
+	*field[int](options, "PipelinePoolSize") = -1
+	// go-redis 9.22 ignores the negative size, and creates the pool if it has a buffer size.
+	clearFields(options, "PipelineReadBufferSize", "PipelineWriteBufferSize")
+}
 
 // PipelineMinIdleConns returns how many connections the pool for pipelines dials in advance.
 func PipelineMinIdleConns(options *redis.Options) int {
@@ -28,6 +33,12 @@ func ClearMaxConcurrentDials(options *redis.Options) { clearFields(options, "Max
 // DisableClientSideCache turns the client-side cache off.
 func DisableClientSideCache(options *redis.Options) {
 	clearFields(options, "ClientSideCache", "ClientSideCacheConfig", "ClientSideCacheInvalidationBatchWindow")
+}
+
+// NoMaintNotifications returns the configuration that disables maintenance notifications. Without an EndpointType,
+// NewClient in go-redis 9.19 to 9.22 would still wait up to 2 s for a DNS lookup to choose one.
+func NoMaintNotifications() *maintnotifications.Config {
+	return &maintnotifications.Config{Mode: maintnotifications.ModeDisabled, EndpointType: maintnotifications.EndpointTypeNone}
 }
 
 // AuthEmptyPassword reports whether the client logs in even if its password is empty.

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	_ "github.com/quorumlock/redlock/internal/test/nodns"
 )
 
 // The fields of this test are in every version of go-redis, so it also runs with the one in go.mod.

@@ -14,6 +14,8 @@ func TestEachOptionIsReached(t *testing.T) {
 	options := &redis.Options{
 		Addr:                                   "server:1",
 		PipelineMinIdleConns:                   1,
+		PipelineReadBufferSize:                 1,
+		PipelineWriteBufferSize:                1,
 		MaxConcurrentDials:                     1,
 		ClientSideCache:                        redis.NewLocalCache(redis.CacheConfig{}),
 		ClientSideCacheConfig:                  &redis.ClientSideCacheConfig{},

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/driver"
+	_ "github.com/quorumlock/redlock/internal/test/nodns"
 )
 
 // Another address would switch the rules for Sentinel off, and nothing else would show it.
