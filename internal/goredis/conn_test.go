@@ -59,7 +59,7 @@ func (h *recordingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redi
 	}
 }
 
-func TestHooksSeeOnlyRealFailures(t *testing.T) {
+func TestHooksSeeServerErrorsButNoClosedCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		program := redis.NewClient(testnode.New(t, testnode.Piped()).Options())
 		hook := new(recordingHook)
@@ -77,7 +77,7 @@ func TestHooksSeeOnlyRealFailures(t *testing.T) {
 		_ = program.Close()
 		want(t, "closed", client.Closed(), true)
 		want(t, "the hook has seen", strings.Join(hook.seen, ", "),
-			"evalsha failed=false, pipeline failed=false, evalsha failed=false, get failed=true, pipeline failed=true")
+			"evalsha failed=true, pipeline failed=true, evalsha failed=true, get failed=true, pipeline failed=true")
 	})
 }
 

@@ -65,6 +65,20 @@ func TestHookCannotHideAServerErrorOnAnOwnConnection(t *testing.T) {
 	})
 }
 
+func TestNoScriptSurvivesAHookThatClearsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		clearError := func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+			_ = next(ctx, cmds)
+			cmds[0].SetErr(nil)
+			return nil
+		}
+		exchange := startExchange(t, connectWithHook(t, server.options(), clearError), "a")
+		server.reply("-" + errNoScript.Error())
+		want(t, "the result", exchange.outcome(), errNoScript.Error())
+	})
+}
+
 func TestReplyThatOnConnectHasLeftUnreadGoesToNoRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()

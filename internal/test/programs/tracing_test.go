@@ -3,11 +3,13 @@ package programs_test
 import (
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/extra/redisotel/v9"
+	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
@@ -84,6 +86,39 @@ func TestRedisotelSeesTheCommandsOfALock(t *testing.T) {
 		}
 		if commands < 6 {
 			t.Errorf("%d of the spans %q name the lock, want an acquire and a release for each node", commands, tr.spanNames())
+		}
+	})
+}
+
+// Hooks see NOSCRIPT, but only until the servers have cached the scripts.
+func TestRedisotelRecordsNoErrorInSteadyUse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr := newTracing()
+		locker := tr.newLocker(t)
+		contendAndRenew := func() {
+			var callers sync.WaitGroup
+			for range 3 {
+				callers.Go(func() {
+					if err := locker.Do(t.Context(), "order-1", workFor(5*time.Second)); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			callers.Wait()
+			time.Sleep(time.Minute)
+		}
+		contendAndRenew()
+		tr.Reset()
+		for range 3 {
+			contendAndRenew()
+		}
+		if len(tr.Ended()) == 0 {
+			t.Error("no span was recorded")
+		}
+		for _, span := range tr.Ended() {
+			if status := span.Status(); status.Code == codes.Error {
+				t.Errorf("%s: %s", span.Name(), status.Description)
+			}
 		}
 	})
 }

@@ -1,0 +1,39 @@
+package hooks
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// copyingHook sends copies of the commands, as a hook does that must not modify its caller's arguments.
+type copyingHook struct{ hook }
+
+func (copyingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		var copies []redis.Cmder
+		for _, cmd := range cmds {
+			copies = append(copies, redis.NewCmd(ctx, slices.Clone(cmd.Args())...))
+		}
+		err := next(ctx, copies)
+		for i, cmd := range cmds {
+			cmd.(*redis.Cmd).SetVal(copies[i].(*redis.Cmd).Val())
+			cmd.SetErr(copies[i].Err())
+		}
+		return err
+	}
+}
+
+func TestScriptsAreLoadedThroughAHookThatCopiesCommands(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clients := clientsOf(t, newFleet(t))
+		for _, client := range clients {
+			client.AddHook(copyingHook{})
+		}
+		wantTurnWithin(t, time.Millisecond, newLocker(t, clients), newLocker(t, clients))
+	})
+}
