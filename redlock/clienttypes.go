@@ -7,7 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/cluster"
-	"github.com/quorumlock/redlock/internal/goredis"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/settings"
 )
@@ -16,7 +16,7 @@ import (
 // master for all programs. If a client chooses among independent servers by itself, two programs may choose
 // differently, and both be granted the same lock.
 func checkClientType(s *settings.Locker, client redis.UniversalClient) error {
-	inner := goredis.Unwrap(client)
+	inner := userclient.Unwrap(client)
 	if isNil(inner) {
 		return errors.New("the client is nil")
 	}
@@ -39,7 +39,7 @@ func checkClientType(s *settings.Locker, client redis.UniversalClient) error {
 		return unsafeClientError("a Ring spreads names over servers and moves them when one fails", "give one client per master")
 	}
 	// A program may be built with a later go-redis, which has more types.
-	switch goredis.TypeName(inner) {
+	switch userclient.TypeName(inner) {
 	case "":
 		return nil
 	case "MultiDBClient":

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/cluster"
 	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/goredis"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/node"
 )
@@ -39,7 +40,8 @@ type ClusterOptions struct {
 //
 // The Locker makes its own connections, with the addresses, TLS, credentials, Dialer, OnConnect, NewClient and
 // ClusterSlots of the client's options. It neither uses nor closes the client, whose hooks do not run, and
-// neither do those of OnNewNode. Hooks that the option NewClient adds do, so add a DialHook there.
+// neither do those of OnNewNode. Hooks that the option NewClient adds do, so add a DialHook there. NewCluster logs
+// a warning if the client's hooks add a key prefix that [WithNamespace] lacks.
 //
 // The voters have keys of their own, so they do not exclude redsync, redislock, or a Locker that [New] makes of the
 // same client. To move a running program to them, follow docs/migration.md.
@@ -59,10 +61,7 @@ func NewCluster(client *redis.ClusterClient, clusterOptions ClusterOptions, opts
 
 // newOnWholeCluster makes a best-effort Locker whose only node is a cluster. faults are those of the options.
 func newOnWholeCluster(client redis.UniversalClient, clusterOptions ClusterOptions, s settings.Locker, faults []error) (*Locker, error) {
-	faults = append(faults, checkClusterClient(goredis.Unwrap(client).(*redis.ClusterClient))...)
-	if s.SkipsHooks {
-		faults = append(faults, errHooksUnavoidable)
-	}
+	faults = append(faults, checkClusterClient(userclient.Unwrap(client).(*redis.ClusterClient))...)
 	if clusterOptions.Voters != 0 || s.Group.Count > 1 {
 		faults = append(faults, errors.New("with best effort a cluster is one node, and its keys are the plain names: "+
 			"leave out Voters and groups"))
@@ -70,10 +69,15 @@ func newOnWholeCluster(client redis.UniversalClient, clusterOptions ClusterOptio
 	if err := errs.Config(append(faults, s.CheckNodeNames(1)...)); err != nil {
 		return nil, err
 	}
-	return newLocker(s, 1, func(_ int, options node.Options) (*node.Redis, node.Node) {
+	review := clientReview{settings: &s}
+	if err := review.checkNode(client); err != nil {
+		return nil, errs.Config([]error{err})
+	}
+	l, err := newLocker(s, 1, func(_ int, options node.Options) (*node.Redis, node.Node) {
 		n := node.New(client, options)
 		return n, n
 	})
+	return review.logWarnings(l, err)
 }
 
 // newWithVoters makes a Locker whose nodes are hash slots. faults are those of the options.
@@ -89,14 +93,16 @@ func newWithVoters(client *redis.ClusterClient, clusterOptions ClusterOptions, s
 	if err := errs.Config(faults); err != nil {
 		return nil, err
 	}
-	if err := reviewClientsOfServers(&s, client); err != nil {
-		return nil, err
+	review := clientReview{settings: &s}
+	if err := review.checkVoters(client); err != nil {
+		return nil, errs.Config([]error{err})
 	}
 	servers := cluster.FromOptions(client.Options(), s.NodeTimeout, s.SkipsHooks)
-	return newLockerWithOwnClients(s, len(voters), func(i int, options node.Options) (*node.Redis, io.Closer) {
+	l, err := newLockerWithOwnClients(s, len(voters), func(i int, options node.Options) (*node.Redis, io.Closer) {
 		slotClient, slot := servers.NewVoter(voters[i])
 		return node.NewClient(goredis.NewInSlot(slotClient, slot, s.NodeTimeout), options), slotClient
 	})
+	return review.logWarnings(l, err)
 }
 
 // checkClusterClient refuses a client that cannot reach any server.

@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,6 +77,7 @@ var errNoClients = errors.New("no nodes: give at least one client (five are usua
 //   - [ErrDuplicateNode] if a node is listed twice.
 //   - [ErrConfig] for a Ring or a MultiDBClient, which move names to another server by themselves,
 //     unless the Locker has WithBestEffort.
+//   - [ErrConfig] if a hook that the Locker would run panics on a sample command, which no server receives.
 //   - [ErrConfig] if other clients of a node list another number of nodes.
 //   - [ErrConfig] if so many nodes cannot vote that the others are no majority. A replica cannot
 //     vote, for example.
@@ -96,17 +96,15 @@ func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 		faults = append(faults, errNoClients)
 	}
 	faults = append(faults, s.CheckNodeNames(len(clients))...)
-	var firstWarning string
+	review := clientReview{settings: &s}
 	for i, client := range clients {
-		var warning string
 		err := checkClientType(&s, client)
 		if err == nil {
-			warning, err = reviewClient(&s, client)
+			err = review.checkNode(client)
 		}
 		if err != nil {
 			faults = append(faults, fmt.Errorf("node %d: %w", i+1, err))
 		}
-		firstWarning = cmp.Or(firstWarning, warning)
 	}
 	if err := errs.Config(faults); err != nil {
 		return nil, err
@@ -115,12 +113,7 @@ func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 		n := nodeOfClient(&s, clients[i], options)
 		return n, n
 	})
-	if err == nil && firstWarning != "" {
-		events := &l.group().Settings.Events
-		events.Logger.Warn(firstWarning)
-		events.FlushLog()
-	}
-	return l, err
+	return review.logWarnings(l, err)
 }
 
 // NewClients is like [New], for a client library other than go-redis: see [node.Client]. Unlike the

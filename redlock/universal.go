@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/cluster"
 	"github.com/quorumlock/redlock/internal/errs"
-	"github.com/quorumlock/redlock/internal/goredis"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/node"
 )
@@ -19,7 +19,9 @@ import (
 //     [WithBestEffort] it is one node, and the key of a lock is its name.
 //   - The ClusterClient of redis.NewFailoverClusterClient is one master behind Sentinel. redis.NewUniversalClient
 //     returns one for a MasterName with RouteByLatency, RouteRandomly or IsClusterMode. The Locker makes its own
-//     connections, on which the client's hooks do not run. With WithBestEffort it sends through the client, and has
+//     connections, on which the client's hooks do not run. If they add a key prefix, pass it to [WithNamespace]:
+//     otherwise NewUniversal logs a warning, or returns [ErrConfig] with [WithoutHooks].
+//     With WithBestEffort it sends through the client, and has
 //     the limits of best effort on a cluster: no List, and sets only of names with a common {tag}.
 //   - A Ring or a MultiDBClient needs WithBestEffort.
 //
@@ -31,7 +33,7 @@ import (
 // The caller keeps ownership of the client, and closes it after the Locker. NewUniversal returns the errors of New
 // and NewCluster.
 func NewUniversal(client redis.UniversalClient, opts ...Option) (*Locker, error) {
-	inner, isCluster := goredis.Unwrap(client).(*redis.ClusterClient)
+	inner, isCluster := userclient.Unwrap(client).(*redis.ClusterClient)
 	if !isCluster || inner == nil {
 		return New([]redis.UniversalClient{client}, opts...)
 	}
@@ -55,8 +57,13 @@ func newBehindSentinel(client *redis.ClusterClient, s settings.Locker, faults []
 	if err := errs.Config(append(faults, s.CheckNodeNames(1)...)); err != nil {
 		return nil, err
 	}
-	return newLockerWithOwnClients(s, 1, func(_ int, options node.Options) (*node.Redis, io.Closer) {
+	review := clientReview{settings: &s}
+	if err := review.checkBehindSentinel(client); err != nil {
+		return nil, errs.Config([]error{err})
+	}
+	l, err := newLockerWithOwnClients(s, 1, func(_ int, options node.Options) (*node.Redis, io.Closer) {
 		master := cluster.FromOptions(client.Options(), s.NodeTimeout, s.SkipsHooks).NewFailoverClient()
 		return node.New(master, options), master
 	})
+	return review.logWarnings(l, err)
 }

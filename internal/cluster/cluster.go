@@ -63,7 +63,7 @@ func stopIdleDials(client *redis.Client) {
 	if options.MinIdleConns == 0 && neweroptions.PipelineMinIdleConns(&options) <= 0 {
 		return
 	}
-	hooks, _ := userclient.Hooks(client)
+	hooks := userclient.Hooks(client)
 	_ = client.Close()
 	options.MinIdleConns = 0
 	options.PushNotificationProcessor = nil

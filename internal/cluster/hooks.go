@@ -11,7 +11,7 @@ import (
 // This package wraps and replaces that Dialer. Hooks outside it would get addresses that name no server and connections
 // that stand for errors, and a connection that a hook makes by itself would lack the wrappers.
 func moveDialHooksIntoDialer(client *redis.Client) {
-	hooks, _ := userclient.Hooks(client)
+	hooks := userclient.Hooks(client)
 	userclient.RemoveDialHooks(client)
 	options := client.Options()
 	options.Dialer = driver.WithoutDialErrors(userclient.Dialer(options, hooks))

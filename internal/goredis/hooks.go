@@ -15,8 +15,7 @@ type programHooks struct {
 }
 
 func programHooksOf(client *redis.Client) programHooks {
-	list, ok := userclient.Hooks(client)
-	return programHooks{list: list, areUnreadable: !ok}
+	return programHooks{list: userclient.Hooks(client), areUnreadable: !userclient.CanReadHooks(client)}
 }
 
 // newHookedConn returns a redis.Conn that has the program's hooks. Nothing may be sent on its own connection.

@@ -19,12 +19,12 @@ func (c *ownConnectionsClient) DialRaw(ctx context.Context) (net.Conn, error) {
 
 // DialRaw implements servercheck.RawDialer, if the borrowed client is a wrapper around a *redis.Client.
 func (b *borrowedClient) DialRaw(ctx context.Context) (net.Conn, error) {
-	inner, ok := Unwrap(b.client).(*redis.Client)
+	inner, ok := userclient.Unwrap(b.client).(*redis.Client)
 	if !ok {
 		return nil, errors.ErrUnsupported
 	}
 	options := inner.Options()
-	hooks, _ := userclient.Hooks(inner)
+	hooks := userclient.Hooks(inner)
 	return userclient.Dialer(options, hooks)(ctx, options.Network, options.Addr)
 }
 

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 )
 
 type unexportedWrapper struct{ redis.UniversalClient }
@@ -11,8 +13,8 @@ type unexportedWrapper struct{ redis.UniversalClient }
 func wantSentinelInside(t *testing.T, name string, wrapper, sentinel redis.UniversalClient) {
 	t.Helper()
 	target := New(wrapper, 0, 1).Target()
-	if Unwrap(wrapper) != sentinel || !target.Failover {
-		t.Errorf("%s: got a %T, and the target %+v", name, Unwrap(wrapper), target)
+	if userclient.Unwrap(wrapper) != sentinel || !target.Failover {
+		t.Errorf("%s: got a %T, and the target %+v", name, userclient.Unwrap(wrapper), target)
 	}
 }
 
@@ -46,8 +48,8 @@ func TestUnwrap(t *testing.T) {
 	circular := new(decorator)
 	circular.next = circular
 	for _, opaque := range []redis.UniversalClient{circular, &decorator{next: sentinel, spare: other}, sentinel.WithTimeout(1), nil} {
-		if Unwrap(opaque) != opaque {
-			t.Errorf("a %T was taken for a wrapper of a %T", opaque, Unwrap(opaque))
+		if userclient.Unwrap(opaque) != opaque {
+			t.Errorf("a %T was taken for a wrapper of a %T", opaque, userclient.Unwrap(opaque))
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9/auth"
 
 	"github.com/quorumlock/redlock/internal/goredis"
+	"github.com/quorumlock/redlock/internal/goredis/userclient"
 )
 
 // What a node may do with the program's client, and what not.
@@ -138,7 +139,7 @@ func TestName(t *testing.T) {
 		defer c.client.Close()
 		r := New(goredis.New(c.client, 0, c.number), Options{Name: c.option})
 		want(t, "name", r.Addr(), c.name)
-		want(t, "is checked as one behind Sentinel", r.Target().Failover, goredis.Unwrap(c.client) == redis.UniversalClient(sentinel))
+		want(t, "is checked as one behind Sentinel", r.Target().Failover, userclient.Unwrap(c.client) == redis.UniversalClient(sentinel))
 		r.Close()
 	}
 }

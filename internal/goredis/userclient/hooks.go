@@ -7,11 +7,16 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Hooks returns the hooks that a client has now, the outermost first. They are in an unexported field. ok is false if a
-// later version of go-redis keeps them elsewhere.
-func Hooks(client redis.UniversalClient) (hooks []redis.Hook, ok bool) {
-	hooks, ok = hookListOf(client)
-	return slices.Clone(hooks), ok
+// Hooks returns the hooks that a client has now, the outermost first. It returns none unless [CanReadHooks] is true.
+func Hooks(client redis.UniversalClient) []redis.Hook {
+	hooks, _ := hookListOf(client)
+	return slices.Clone(hooks)
+}
+
+// CanReadHooks reports whether the hooks are in the unexported field where this package expects them.
+func CanReadHooks(client redis.UniversalClient) bool {
+	_, ok := hookListOf(client)
+	return ok
 }
 
 // RemoveDialHooks leaves a client only its hooks for commands and pipelines. The library must be the client's only user.
@@ -48,18 +53,18 @@ func (noHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessP
 
 // hookListOf is [Hooks] without the copy.
 func hookListOf(client redis.UniversalClient) (hooks []redis.Hook, ok bool) {
-	owner := Field(reflect.ValueOf(client), "hooksMixin")
+	owner := fieldOf(reflect.ValueOf(client), "hooksMixin")
 	// Newer versions have the list behind an atomic.Pointer.
-	if state := Field(owner, "state"); state.Kind() == reflect.Pointer && !state.IsNil() {
+	if state := fieldOf(owner, "state"); state.Kind() == reflect.Pointer && !state.IsNil() {
 		load := reflect.NewAt(state.Type().Elem(), state.UnsafePointer()).MethodByName("Load")
-		if !load.IsValid() {
+		if !load.IsValid() || load.Type().NumIn() != 0 || load.Type().NumOut() != 1 {
 			return nil, false
 		}
 		owner = load.Call(nil)[0]
 	}
-	list := Field(owner, "slice")
-	if !list.CanAddr() || list.Type() != reflect.TypeFor[[]redis.Hook]() {
+	list := addressOfField[[]redis.Hook](owner, "slice")
+	if list == nil {
 		return nil, false
 	}
-	return *(*[]redis.Hook)(list.Addr().UnsafePointer()), true
+	return *list, true
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -11,24 +12,32 @@ import (
 // SampleKey is the key by which hooks are asked how they change keys.
 const SampleKey = "sample-key"
 
-// KeyOfCommand returns what the hooks make of the SampleKey in a single command. No server gets that command.
-func KeyOfCommand(ctx context.Context, hooks []redis.Hook) string {
+// Probe is the result of passing a sample command through a client's hooks. No server receives the command.
+type Probe struct {
+	// Key is what the hooks have made of SampleKey.
+	Key string
+	// Panic is non-nil if a hook has panicked.
+	Panic error
+}
+
+// ProbeCommand probes the hooks for single commands.
+func ProbeCommand(client redis.UniversalClient, timeout time.Duration) Probe {
 	key := SampleKey
 	run := func(_ context.Context, cmd redis.Cmder) error {
 		key = keyOfScript(cmd, key)
 		return nil
 	}
-	for _, hook := range slices.Backward(hooks) {
+	for _, hook := range slices.Backward(Hooks(client)) {
 		if wrapped := hook.ProcessHook(run); wrapped != nil {
 			run = wrapped
 		}
 	}
-	ignoreFailure(func() error { return run(ctx, newScript(ctx, key)) })
-	return key
+	panicked := catchPanic(timeout, func(ctx context.Context) error { return run(ctx, newScript(ctx, key)) })
+	return Probe{Key: key, Panic: panicked}
 }
 
-// KeyInPipeline is [KeyOfCommand] for a command in a pipeline.
-func KeyInPipeline(ctx context.Context, hooks []redis.Hook) string {
+// ProbePipeline probes the hooks for pipelines.
+func ProbePipeline(client redis.UniversalClient, timeout time.Duration) Probe {
 	key := SampleKey
 	run := func(_ context.Context, cmds []redis.Cmder) error {
 		for _, cmd := range cmds {
@@ -36,13 +45,13 @@ func KeyInPipeline(ctx context.Context, hooks []redis.Hook) string {
 		}
 		return nil
 	}
-	for _, hook := range slices.Backward(hooks) {
+	for _, hook := range slices.Backward(Hooks(client)) {
 		if wrapped := hook.ProcessPipelineHook(run); wrapped != nil {
 			run = wrapped
 		}
 	}
-	ignoreFailure(func() error { return run(ctx, []redis.Cmder{newScript(ctx, key)}) })
-	return key
+	panicked := catchPanic(timeout, func(ctx context.Context) error { return run(ctx, []redis.Cmder{newScript(ctx, key)}) })
+	return Probe{Key: key, Panic: panicked}
 }
 
 func newScript(ctx context.Context, key string) redis.Cmder {
@@ -57,8 +66,15 @@ func keyOfScript(cmd redis.Cmder, fallback string) string {
 	return fallback
 }
 
-// ignoreFailure runs hooks that may rely on the values in a request's context, and so may fail or panic without them.
-func ignoreFailure(runHooks func() error) {
-	defer func() { _ = recover() }()
-	_ = runHooks()
+// catchPanic runs hooks, and returns their panic. It ignores their error, which may be temporary, as from a circuit breaker.
+func catchPanic(timeout time.Duration, runHooks func(context.Context) error) (panicked error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	defer func() {
+		if value := recover(); value != nil {
+			panicked = fmt.Errorf("a hook panics when it is called without a request's context (%v)", value)
+		}
+	}()
+	_ = runHooks(ctx)
+	return nil
 }

@@ -48,7 +48,7 @@ func TestHooksAreFoundInTheirOrder(t *testing.T) {
 	defer client.Close()
 	var added []redis.Hook
 	for _, next := range []suffixHook{"a", "b", "c"} {
-		if hooks, ok := Hooks(client); !ok || !slices.Equal(hooks, added) {
+		if hooks, ok := Hooks(client), CanReadHooks(client); !ok || !slices.Equal(hooks, added) {
 			t.Fatalf("go-redis %s: got %v, %v, want %v", redis.Version(), hooks, ok, added)
 		}
 		client.AddHook(next)

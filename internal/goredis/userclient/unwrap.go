@@ -1,4 +1,4 @@
-package goredis
+package userclient
 
 import (
 	"reflect"
@@ -8,6 +8,9 @@ import (
 
 // maxUnwrapDepth limits the depth to which Unwrap looks, because wrappers may refer to each other.
 const maxUnwrapDepth = 32
+
+// autoPipeliner is the [TypeName] of the wrapper that go-redis has had since 9.22.
+const autoPipeliner = "AutoPipeliner"
 
 // Unwrap returns the innermost go-redis client inside client. It looks through a redis.AutoPipeliner and through
 // the program's own wrapper structs, at any depth. In a struct it follows the embedded client, or else the only
@@ -41,7 +44,7 @@ func innerClientOf(wrapper redis.UniversalClient) redis.UniversalClient {
 	}
 	// Apart from AutoPipeliner, a type of go-redis is not a wrapper: it chooses its servers itself, even if it
 	// holds other clients.
-	if name := TypeName(wrapper); name != "" && name != "AutoPipeliner" {
+	if name := TypeName(wrapper); name != "" && name != autoPipeliner {
 		return nil
 	}
 	if !value.CanAddr() {

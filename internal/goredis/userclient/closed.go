@@ -1,0 +1,61 @@
+package userclient
+
+import (
+	"reflect"
+	"sync"
+	"sync/atomic"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// ClosedCheck returns a function that reports whether the application has closed a Client, ClusterClient or Ring. Any
+// other client counts as open, as does a client whose fields are unreadable.
+//
+// The only exported way is to run a command and look for redis.ErrClosed, but hooks would see each such command.
+func ClosedCheck(client redis.UniversalClient) func() bool {
+	if isClosed := findClosedCheck(client); isClosed != nil {
+		return isClosed
+	}
+	return neverClosed
+}
+
+func neverClosed() bool { return false }
+
+// findClosedCheck returns nil if the fields are unreadable.
+func findClosedCheck(client redis.UniversalClient) func() bool {
+	value := reflect.ValueOf(client)
+	switch client.(type) {
+	case *redis.Client:
+		return poolClosedCheck(fieldOf(value, "connPool"))
+	case *redis.ClusterClient:
+		return guardedClosedCheck(fieldOf(value, "nodes"))
+	case *redis.Ring:
+		return guardedClosedCheck(fieldOf(value, "sharding"))
+	}
+	return neverClosed
+}
+
+// poolClosedCheck is findClosedCheck for a connection pool, whose flag has a different type in older versions.
+func poolClosedCheck(pool reflect.Value) func() bool {
+	if flag := addressOfField[atomic.Uint32](pool, "_closed"); flag != nil {
+		return func() bool { return flag.Load() != 0 }
+	}
+	if flag := addressOfField[uint32](pool, "_closed"); flag != nil {
+		return func() bool { return atomic.LoadUint32(flag) != 0 }
+	}
+	return nil
+}
+
+// guardedClosedCheck is findClosedCheck for a struct whose field mu guards its field closed.
+func guardedClosedCheck(owner reflect.Value) func() bool {
+	mu := addressOfField[sync.RWMutex](owner, "mu")
+	closed := addressOfField[bool](owner, "closed")
+	if mu == nil || closed == nil {
+		return nil
+	}
+	return func() bool {
+		mu.RLock()
+		defer mu.RUnlock()
+		return *closed
+	}
+}
