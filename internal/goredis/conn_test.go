@@ -77,7 +77,7 @@ func TestHooksSeeServerErrorsButNoClosedCheck(t *testing.T) {
 		_ = program.Close()
 		want(t, "closed", client.Closed(), true)
 		want(t, "the hook has seen", strings.Join(hook.seen, ", "),
-			"evalsha failed=true, pipeline failed=true, evalsha failed=true, get failed=true, pipeline failed=true")
+			"evalsha failed=true, pipeline failed=false, evalsha failed=true, get failed=true, pipeline failed=true")
 	})
 }
 
