@@ -24,7 +24,9 @@ var errWrappedClient = errors.New("requests go through the pool and the hooks of
 // Locker must not use a client. They collect lesser problems as warnings, and record a hook's key prefix in the settings.
 type clientReview struct {
 	settings *settings.Locker
-	warnings []string
+	// hasVoters is true for cluster voters, which exclude no other library regardless of their prefix.
+	hasVoters bool
+	warnings  []string
 }
 
 // checkNode reviews a client that serves as one node.
@@ -38,7 +40,10 @@ func (r *clientReview) checkNode(client redis.UniversalClient) error {
 	crash := pipelined.Panic
 	if _, isPlain := inner.(*redis.Client); isPlain && !hasOwnConnections {
 		r.warn(errWrappedClient)
-		crash = cmp.Or(crash, single.Panic) // The client's pool sets up connections with single commands.
+		if single.Panic != nil {
+			// The client's pool sends single commands only to set up connections, and the hook may ignore those.
+			crash = cmp.Or(crash, userclient.PanicOnSetup(inner, r.settings.NodeTimeout))
+		}
 	}
 	switch {
 	case crash != nil && hasOwnConnections:
@@ -75,8 +80,13 @@ func (r *clientReview) checkServerClients(client *redis.ClusterClient) (lockerKe
 	server := cluster.FromOptions(client.Options(), r.settings.NodeTimeout, skipsHooks).NewSlotClient(0)
 	defer server.Close()
 	single, pipelined := r.probe(server)
-	// The Locker discovers the cluster's topology with single commands.
-	if crash := cmp.Or(pipelined.Panic, single.Panic); crash != nil && !r.settings.SkipsHooks {
+	crash := pipelined.Panic
+	if single.Panic != nil && !r.settings.SkipsHooks {
+		// The Locker sends single commands only to discover the topology, and the hook may ignore those.
+		timeout := r.settings.NodeTimeout
+		crash = cmp.Or(crash, userclient.PanicOnSetup(server, timeout), userclient.PanicOnDiscovery(server, timeout))
+	}
+	if crash != nil {
 		return "", fmt.Errorf("%w: use WithoutHooks", crash)
 	}
 	return pipelined.Key, r.reportMismatch(r.compareKeys(single, pipelined.Key, pipelineAdvice))
@@ -96,7 +106,7 @@ func (r *clientReview) probeCommand(client redis.UniversalClient) userclient.Pro
 	r.warn(userclient.CheckFields(client))
 	single := userclient.ProbeCommand(client, r.settings.NodeTimeout)
 	if single.Panic != nil && !r.settings.SkipsHooks {
-		r.warn(fmt.Errorf("%w: the Locker skips that hook, so add any key prefix of the hook to your lock names", single.Panic))
+		r.warn(fmt.Errorf("%w: the Locker's keys bypass that hook, so add its key prefix, if any, to your lock names", single.Panic))
 	}
 	return single
 }
@@ -122,9 +132,16 @@ func (r *clientReview) compareKeys(single userclient.Probe, lockerKey, advice st
 			return nil
 		}
 		advice = fmt.Sprintf("use WithNamespace(%q), after stopping any Lockers that run without the prefix", prefix+string(keys.Namespace))
+		if strings.HasPrefix(keys.Prefix, prefix) {
+			advice += fmt.Sprintf(", and remove %q from WithKeyPrefix", prefix)
+		}
 	}
-	return fmt.Errorf("a hook turns the key %q into %q, but not for this Locker, "+
-		"which therefore does not exclude programs that lock through the hook: %s", userclient.SampleKey, single.Key, advice)
+	consequence := "which therefore does not exclude programs that lock through the hook"
+	if r.hasVoters {
+		consequence = "so the hook does not separate its locks from other applications' locks"
+	}
+	return fmt.Errorf("a hook turns the key %q into %q, but not for this Locker, %s: %s",
+		userclient.SampleKey, single.Key, consequence, advice)
 }
 
 // reportMismatch returns the result of compareKeys with WithoutHooks, and otherwise turns it into a warning. Identically

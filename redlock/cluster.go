@@ -93,7 +93,7 @@ func newWithVoters(client *redis.ClusterClient, clusterOptions ClusterOptions, s
 	if err := errs.Config(faults); err != nil {
 		return nil, err
 	}
-	review := clientReview{settings: &s}
+	review := clientReview{settings: &s, hasVoters: true}
 	if err := review.checkVoters(client); err != nil {
 		return nil, errs.Config([]error{err})
 	}

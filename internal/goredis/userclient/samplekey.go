@@ -22,6 +22,20 @@ type Probe struct {
 
 // ProbeCommand probes the hooks for single commands.
 func ProbeCommand(client redis.UniversalClient, timeout time.Duration) Probe {
+	return probeSingle(client, timeout, newScript())
+}
+
+// PanicOnSetup returns the panic of a hook for HELLO, with which go-redis sets up each connection.
+func PanicOnSetup(client redis.UniversalClient, timeout time.Duration) error {
+	return probeSingle(client, timeout, redis.NewMapStringInterfaceCmd(context.Background(), "hello", 2)).Panic
+}
+
+// PanicOnDiscovery returns the panic of a hook for CLUSTER SLOTS.
+func PanicOnDiscovery(client redis.UniversalClient, timeout time.Duration) error {
+	return probeSingle(client, timeout, redis.NewClusterSlotsCmd(context.Background(), "cluster", "slots")).Panic
+}
+
+func probeSingle(client redis.UniversalClient, timeout time.Duration, sample redis.Cmder) Probe {
 	key := SampleKey
 	run := func(_ context.Context, cmd redis.Cmder) error {
 		key = keyOfScript(cmd, key)
@@ -32,7 +46,7 @@ func ProbeCommand(client redis.UniversalClient, timeout time.Duration) Probe {
 			run = wrapped
 		}
 	}
-	panicked := catchPanic(timeout, func(ctx context.Context) error { return run(ctx, newScript(ctx, key)) })
+	panicked := catchPanic(timeout, func(ctx context.Context) error { return run(ctx, sample) })
 	return Probe{Key: key, Panic: panicked}
 }
 
@@ -50,12 +64,15 @@ func ProbePipeline(client redis.UniversalClient, timeout time.Duration) Probe {
 			run = wrapped
 		}
 	}
-	panicked := catchPanic(timeout, func(ctx context.Context) error { return run(ctx, []redis.Cmder{newScript(ctx, key)}) })
+	panicked := catchPanic(timeout, func(ctx context.Context) error { return run(ctx, []redis.Cmder{newScript()}) })
 	return Probe{Key: key, Panic: panicked}
 }
 
-func newScript(ctx context.Context, key string) redis.Cmder {
-	return redis.NewCmd(ctx, "eval", "return 1", 1, key)
+// newScript returns the sample command. It has a result, because a hook may rely on that after a success.
+func newScript() redis.Cmder {
+	cmd := redis.NewCmd(context.Background(), "eval", "return 1", 1, SampleKey)
+	cmd.SetVal(int64(1))
+	return cmd
 }
 
 // keyOfScript returns the key of a command from newScript, and fallback for a command that a hook has added.

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"io"
 	"net"
+	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -64,7 +66,8 @@ func TestConstructorsCheckHooks(t *testing.T) {
 		namespaceAdvice = "use WithNamespace("
 		skipAdvice      = "(no tenant): use WithoutHooks"
 		clientAdvice    = "pass a client without that hook"
-		skippedHook     = "the Locker skips that hook"
+		skippedHook     = "the Locker's keys bypass that hook"
+		sharedLocks     = "from other applications' locks: use WithNamespace("
 	)
 	needTenant := func(redis.Cmder) { panic("no tenant") }
 	var (
@@ -72,6 +75,8 @@ func TestConstructorsCheckHooks(t *testing.T) {
 		prefixesSingle = hook{single: prefixes.single}
 		panics         = hook{single: needTenant, pipelined: needTenant}
 		panicsSingle   = hook{single: needTenant}
+		panicsOnKeys   = hook{single: rewriting(func(string) string { panic("no tenant") }).single}
+		keyPrefix      = redlock.WithKeyPrefix("prod:lock:")
 		withoutHooks   = redlock.WithoutHooks()
 		bestEffort     = redlock.WithBestEffort()
 		namespace      = redlock.WithNamespace("prod:")
@@ -89,17 +94,19 @@ func TestConstructorsCheckHooks(t *testing.T) {
 		"routed, prefix, WithoutHooks": {client: routedClient, hook: prefixes, option: withoutHooks, refusal: namespaceAdvice},
 		"routed, prefix, namespace":    {client: routedClient, hook: prefixes, option: namespace},
 		"routed, prefix, best effort":  {client: routedClient, hook: prefixes, option: bestEffort},
+		"routed, prefix, key prefix":   {client: routedClient, hook: prefixes, option: keyPrefix, warning: "from WithKeyPrefix"},
 		"routed, suffix":               {client: routedClient, hook: affix("", ":prod"), warning: "NewFailoverClient"},
 		"routed, panic":                {client: routedClient, hook: panics, warning: skippedHook},
 		"routed, panic, best effort":   {client: routedClient, hook: panics, option: bestEffort, refusal: clientAdvice},
 
-		"voters, prefix":               {client: clusterClient, hook: prefixes, warning: namespaceAdvice},
+		"voters, prefix":               {client: clusterClient, hook: prefixes, warning: sharedLocks},
 		"voters, prefix, WithoutHooks": {client: clusterClient, hook: prefixes, option: withoutHooks, warning: namespaceAdvice},
 		"voters, prefix, namespace":    {client: clusterClient, hook: prefixes, option: namespace},
 		"voters, panic":                {client: clusterClient, hook: panics, warning: skippedHook},
 
 		"servers, prefix":               {client: clusterWithServerHook, hook: prefixes},
 		"servers, prefix, WithoutHooks": {client: clusterWithServerHook, hook: prefixes, option: withoutHooks, refusal: namespaceAdvice},
+		"servers, panic on keys":        {client: clusterWithServerHook, hook: panicsOnKeys, warning: skippedHook},
 		"servers, single panic":         {client: clusterWithServerHook, hook: panicsSingle, refusal: skipAdvice},
 		"servers, panic, WithoutHooks":  {client: clusterWithServerHook, hook: panics, option: withoutHooks},
 
@@ -137,4 +144,27 @@ func TestConstructorsCheckHooks(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The only single commands that a Locker causes are those that set up a connection, and they have no keys.
+func TestWrappedClientWorksIfOnlySingleCommandsWithKeysPanic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		needsTenant := hook{single: rewriting(func(string) string { panic("no tenant") }).single}
+		locker := newLocker(t, wrapped(clientsOf(t, newFleet(t), needsTenant)))
+		must(t, locker.Do(t.Context(), "job", nothing))
+	})
+}
+
+// A successful script always has a non-nil result, so the sample command needs one too.
+func TestHookMayInspectTheResultOfTheSampleCommand(t *testing.T) {
+	inspect := func(cmds []redis.Cmder) {
+		if cmd := cmds[0].(*redis.Cmd); cmd.Name() == "eval" && cmd.Err() == nil {
+			_ = reflect.TypeOf(cmd.Val()).Kind()
+		}
+	}
+	synctest.Test(t, func(t *testing.T) {
+		clients := clientsOf(t, newFleet(t))
+		clients[0].AddHook(resultHook{change: inspect})
+		must(t, newLocker(t, clients).Do(t.Context(), "job", nothing))
+	})
 }
