@@ -1,9 +1,12 @@
 package address
 
 import (
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
@@ -31,10 +34,14 @@ func rejectUntilClosed(listener net.Listener, reply string) error {
 
 // This test is not parallel, because a garbage collection caused by other tests would close a leaked socket.
 func TestWholeClusterClosesSocketAfterFailedSetup(t *testing.T) {
-	for name, c := range map[string]struct{ credentials, query, reply, wantErr string }{
-		"wrong password":        {credentials: ":secret@", reply: "-WRONGPASS invalid\r\n", wantErr: "WRONGPASS"},
-		"forbidden client name": {query: "&client_name=app", reply: "-NOPERM denied\r\n", wantErr: "NOPERM"},
-		"unresponsive server":   {query: "&dial_timeout=200ms", wantErr: "timeout"},
+	for name, c := range map[string]struct {
+		credentials, query, reply, wantErr string
+		usesTLS                            bool
+	}{
+		"wrong password over TLS": {usesTLS: true, credentials: ":secret@", reply: "-WRONGPASS invalid\r\n", wantErr: "WRONGPASS"},
+		"wrong password":          {credentials: ":secret@", reply: "-WRONGPASS invalid\r\n", wantErr: "WRONGPASS"},
+		"forbidden client name":   {query: "&client_name=app", reply: "-NOPERM denied\r\n", wantErr: "NOPERM"},
+		"unresponsive server":     {query: "&dial_timeout=200ms", wantErr: "timeout"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -42,11 +49,19 @@ func TestWholeClusterClosesSocketAfterFailedSetup(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer listener.Close()
+			scheme := "redis+cluster://"
+			if c.usesTLS {
+				certified := httptest.NewTLSServer(http.NotFoundHandler()) // Only its certificate is used.
+				certified.Close()
+				listener = tls.NewListener(listener, certified.TLS)
+				scheme = "rediss+cluster://"
+				c.query += "&skip_verify=true"
+			}
 			ended := make(chan error, 1)
 			go func() { ended <- rejectUntilClosed(listener, c.reply) }()
 
 			addr := listener.Addr().String()
-			address, err := Parse("redis+cluster://" + c.credentials + addr + "?guard=best-effort" + c.query)
+			address, err := Parse(scheme + c.credentials + addr + "?guard=best-effort" + c.query)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -129,6 +129,15 @@ func TestPoolCanInspectTheSocketOfTLS(t *testing.T) {
 	want(t, "inspected after its use", isInspected(), true)
 }
 
+// clientPool.put may close a socket after its dial has returned and before go-redis has added it to the pool.
+func TestClosedSocketFailsThePoolCheck(t *testing.T) {
+	conn, _ := net.Pipe()
+	socket := &pooledSocket{Conn: conn, poolFailures: new(atomic.Uint64)}
+	_ = socket.Close()
+	_, err := socket.SyscallConn()
+	want(t, "error", err, net.ErrClosed)
+}
+
 func TestErrorOfALateDialIsNotReplayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		options := testnode.New(t, testnode.Piped()).Options()
