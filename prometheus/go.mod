@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270101205551-71cbb967771b
+	github.com/quorumlock/redlock v0.0.0-20270102021244-40ff5b08ba83
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270101205551-71cbb967771b
+	github.com/quorumlock/redlock v0.0.0-20270102021244-40ff5b08ba83
 	github.com/valkey-io/valkey-go v1.0.80
 )
 
