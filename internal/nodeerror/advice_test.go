@@ -3,6 +3,7 @@ package nodeerror
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -26,6 +27,20 @@ func TestAdviceAboutURLsAlsoNamesTheGoSetting(t *testing.T) {
 		explained, _ := ExplainFirstContact(c.err, c.usesTLS)
 		if !strings.Contains(explained.Error(), c.setting) {
 			t.Errorf("%q does not name %s", explained, c.setting)
+		}
+	}
+}
+
+func TestUndeclaredKeysAreAConfigurationErrorOnlyOnDragonfly(t *testing.T) {
+	t.Parallel()
+	for text, isDragonfly := range map[string]bool{
+		"ERR script tried accessing undeclared key":                                                                           true,
+		"ERR script tried accessing undeclared key, key: a":                                                                   true,
+		"ERR Unable to execute command 'exists' in script because undeclared keys were accessed during rehashing of the slot": false,
+	} {
+		explained, _ := Explain(said(text))
+		if errors.Is(explained, ErrConfig) != isDragonfly {
+			t.Errorf("%q: want ErrConfig to match: %t", explained, isDragonfly)
 		}
 	}
 }

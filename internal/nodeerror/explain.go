@@ -185,7 +185,8 @@ func lookUpServerError(err error) knownServerError {
 		}
 	}
 	// Dragonfly writes "script tried accessing undeclared key", after a prefix that depends on how the script passes it on.
-	if strings.Contains(text, "undeclared key") {
+	// Redis 8 and Valkey use the same words in a transient error while a hash slot is migrated.
+	if strings.Contains(text, "undeclared key") && !strings.Contains(text, "during rehashing") {
 		return knownServerError{scope: scopeKey, advice: undeclaredKeysAdvice}
 	}
 	return knownServerError{}

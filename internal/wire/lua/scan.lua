@@ -30,7 +30,9 @@ local reply = {page[1]}
 for _, key in ipairs(page[2]) do
   -- The user may have no right to this key.
   local left = redis.pcall('PTTL', key)
-  if type(left) == 'table' and string.find(left.err, 'undeclared key', 1, true) then
+  local is_undeclared = type(left) == 'table' and string.find(left.err, 'undeclared key', 1, true)
+  -- Redis 8 and Valkey use the same words while a hash slot is migrated.
+  if is_undeclared and not string.find(left.err, 'during rehashing', 1, true) then
     -- Dragonfly rejects every key by default, so skipping them would report that no lock is held.
     return left
   end
