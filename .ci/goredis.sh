@@ -3,7 +3,7 @@
 go_redis=github.com/redis/go-redis/v9
 
 # These packages depend on how go-redis behaves, or have tests with the build tag newestgoredis.
-near_go_redis=(./internal/{goredis,goredis/neweroptions,goredis/userclient,address,cluster,transport,test/hooks} ./node)
+near_go_redis=(./internal/redis/{goredis,goredis/neweroptions,goredis/userclient,address,cluster,transport} ./internal/test/hooks ./node)
 
 # with_newest_go_redis runs a command in the workspace of the module bench. That gives the library the go-redis of bench,
 # which Dependabot keeps new. A copy of go.mod would not do, because staticcheck fails with -modfile.

@@ -4,7 +4,7 @@
 # in virtual time use what is left of the cores, at a lower priority.
 
 # All long tests of these packages run in virtual time, or without a clock.
-computing_packages=(./internal/waiting ./internal/test/fleetmodel ./internal/test/fleetmodel/longlocks ./chaos/sim)
+computing_packages=(./internal/locker/waiting ./internal/test/fleetmodel ./internal/test/fleetmodel/longlocks ./chaos/sim)
 # These are the searches of ./chaos in virtual time. A test that is missing here runs with those on real servers.
 computing_chaos_tests='^Test(Sim|Stack|LeaderOnHostedEndpoints|MaintenanceInSimulatedTime)$'
 

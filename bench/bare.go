@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )

@@ -18,8 +18,8 @@ import (
 	"github.com/redis/rueidis/rueidislock"
 
 	"github.com/quorumlock/redlock/chaos"
-	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/load"
+	"github.com/quorumlock/redlock/internal/test/load"
 	"github.com/quorumlock/redlock/redlocktest"
 
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race

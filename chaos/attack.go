@@ -19,9 +19,9 @@ import (
 	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
-	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/opaque"
+	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/nemesis"
 	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/chaos/stage"
-	"github.com/quorumlock/redlock/internal/address"
+	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/redlock"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/redlock/internal/address"
+	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/redlock"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/internal/opaque"
 )
 

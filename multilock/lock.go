@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/errs"
-	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/redlock"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/redlock"
 )

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorumlock/redlock/internal/acquire"
-	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/locker/acquire"
+	"github.com/quorumlock/redlock/internal/locker/held"
+	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/opaque"
-	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/redlock"
 )
 

@@ -1,8 +1,8 @@
 package node
 
 import (
-	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/redis/address"
 )
 
 // A node returns these errors in addition to those of Redis and of the network.

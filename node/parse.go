@@ -2,7 +2,7 @@ package node
 
 import (
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
 // Command is one call of a script, as a server gets it. [ParseCommand] reads it.

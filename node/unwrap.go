@@ -3,7 +3,7 @@ package node
 import (
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/goredis/userclient"
+	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 )
 
 // Unwrap returns the go-redis client inside a wrapper. A wrapper is a redis.AutoPipeliner or one of the

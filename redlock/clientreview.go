@@ -9,9 +9,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/cluster"
-	"github.com/quorumlock/redlock/internal/goredis/userclient"
-	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/redis/cluster"
+	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 )
 
 var errHooksUnavoidable = errors.New("WithoutHooks needs connections of the Locker's own, and requests go through this client: " +

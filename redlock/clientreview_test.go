@@ -6,7 +6,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/locker/settings"
 )
 
 // A zero Client stands in for a go-redis that has renamed its unexported fields.

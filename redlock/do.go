@@ -3,7 +3,7 @@ package redlock
 import (
 	"context"
 
-	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/locker/held"
 )
 
 // Do holds the lock on name while fn runs. It waits for the lock as [Locker.Lock] does. If the lock

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/groups"
-	"github.com/quorumlock/redlock/internal/goredis/userclient"
+	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 	"github.com/quorumlock/redlock/multilock"
 	. "github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"

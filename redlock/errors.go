@@ -3,7 +3,7 @@ package redlock
 import (
 	"fmt"
 
-	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/locker/errs"
 )
 
 // These are the errors of this package. Match them with errors.Is.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/event"
+	"github.com/quorumlock/redlock/internal/locker/event"
 )
 
 // EventKind says what an [Event] reports. Its value is a short text, such as "acquire started".

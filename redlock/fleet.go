@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/fleet"
+	"github.com/quorumlock/redlock/internal/locker/fleet"
 )
 
 // Bootstrap lets a new fleet vote at once, without the quarantine of new nodes. An

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	wireformat "github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/model"
-	wireformat "github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )

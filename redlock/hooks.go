@@ -3,8 +3,8 @@ package redlock
 import (
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/goredis"
-	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/redis/goredis"
 	"github.com/quorumlock/redlock/node"
 )
 

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/broadcast"
-	"github.com/quorumlock/redlock/internal/claim"
-	"github.com/quorumlock/redlock/internal/errs"
-	"github.com/quorumlock/redlock/internal/forceunlock"
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/claim"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/locker/forceunlock"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )

@@ -7,9 +7,9 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/quorumlock/redlock/internal/broadcast"
-	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/internal/opaque"
 )
 

@@ -10,12 +10,12 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/acquire"
-	"github.com/quorumlock/redlock/internal/broadcast"
-	"github.com/quorumlock/redlock/internal/engine"
-	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/locker/acquire"
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/engine"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/opaque"
-	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/node"
 )
 

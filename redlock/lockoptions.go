@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/locker/settings"
 )
 
 // LockOption is an option of one lock.

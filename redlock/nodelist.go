@@ -3,7 +3,7 @@ package redlock
 import (
 	"strings"
 
-	"github.com/quorumlock/redlock/internal/address"
+	"github.com/quorumlock/redlock/internal/redis/address"
 )
 
 // SplitNodes returns the addresses in a text, for [Open]. The redlock command reads REDLOCK_NODES with it:

@@ -7,10 +7,10 @@ import (
 	"io"
 	"slices"
 
-	"github.com/quorumlock/redlock/internal/address"
-	"github.com/quorumlock/redlock/internal/errs"
-	"github.com/quorumlock/redlock/internal/goredis"
-	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/redis/address"
+	"github.com/quorumlock/redlock/internal/redis/goredis"
 	"github.com/quorumlock/redlock/node"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/locker/settings"
 )
 
 // Option is an option of a Locker.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
-	"github.com/quorumlock/redlock/internal/acquire"
+	"github.com/quorumlock/redlock/internal/locker/acquire"
+	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/opaque"
-	"github.com/quorumlock/redlock/internal/settings"
 )
 
 // Semaphore lets a limited number of holders in at a time. It is safe

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/locker/settings"
 )
 
 // These tests are about packages settings and errs. They are here because test binaries of their own would cost more than they do.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/address"
-	"github.com/quorumlock/redlock/internal/driver"
-	"github.com/quorumlock/redlock/internal/goredis"
+	"github.com/quorumlock/redlock/internal/redis/address"
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis"
 )
 
 // Before returns a fleet of existing masters whose network can be broken. It puts a proxy in front of the

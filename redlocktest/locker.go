@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/quorumlock/redlock/internal/acquire"
+	"github.com/quorumlock/redlock/internal/locker/acquire"
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/redlock"
 )

@@ -10,7 +10,7 @@ var heldLockControls = []Control{
 		By:     check.DoubleGrant,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/wire/lua/release.lua", "elseif holder ~= value then", "elseif not holder then"),
+			replace("internal/redis/wire/lua/release.lua", "elseif holder ~= value then", "elseif not holder then"),
 		},
 	},
 	{
@@ -19,10 +19,10 @@ var heldLockControls = []Control{
 		By:     check.Left,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/claim/release.go",
+			replace("internal/locker/claim/release.go",
 				"if !isLong && !c.presence.May(i) {",
 				"if !isLong && !c.presence.May(i) || !c.becameLock {"),
-			replace("internal/claim/bid.go", "if mustReleaseAgain {", "if mustReleaseAgain && c.becameLock {"),
+			replace("internal/locker/claim/bid.go", "if mustReleaseAgain {", "if mustReleaseAgain && c.becameLock {"),
 		},
 	},
 	{
@@ -31,7 +31,7 @@ var heldLockControls = []Control{
 		By:     check.Left,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/claim/release.go",
+			replace("internal/locker/claim/release.go",
 				"if !isLong && !c.presence.May(i) {",
 				"if c.becameLock && i >= quorum.Majority(len(known)) {\n"+
 					"known[i] = quorum.Granted\n"+
@@ -43,7 +43,7 @@ var heldLockControls = []Control{
 		Breaks: "the keys of a lost lock stay on the nodes until the Until that its holder has seen",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/held/state.go",
+			replace("internal/locker/held/state.go",
 				"if expired {\n\t\tl.releaseKeys()",
 				"if expired || true {\nl.releaseKeys()"),
 		},
@@ -53,7 +53,7 @@ var heldLockControls = []Control{
 		Breaks: "Unlock of a lost lock returns only after the release has been sent",
 		By:     check.Left,
 		Edits: []Edit{
-			replace("internal/held/unlock.go", "h.lock.awaitReleaseOfLostLock(ctx)", ""),
+			replace("internal/locker/held/unlock.go", "h.lock.awaitReleaseOfLostLock(ctx)", ""),
 		},
 	},
 	{
@@ -61,7 +61,7 @@ var heldLockControls = []Control{
 		Breaks: "the context of Do ends when the lock is lost",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/held/state.go", "\tcancel(final.err())", "_ = cancel"),
+			replace("internal/locker/held/state.go", "\tcancel(final.err())", "_ = cancel"),
 		},
 	},
 	{
@@ -69,7 +69,7 @@ var heldLockControls = []Control{
 		Breaks: "a lock is not renewed after its MaxHold",
 		By:     check.Stuck,
 		Edits: []Edit{
-			replace("internal/held/lock.go", "if a.Options.MaxHold > 0 {", "if false {"),
+			replace("internal/locker/held/lock.go", "if a.Options.MaxHold > 0 {", "if false {"),
 		},
 	},
 	{
@@ -78,7 +78,7 @@ var heldLockControls = []Control{
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/claim/claim.go",
+			replace("internal/locker/claim/claim.go",
 				"time.AfterFunc(",
 				"r.subscriptions.Unregister(c.Value())\ntime.AfterFunc("),
 		},
@@ -89,7 +89,7 @@ var heldLockControls = []Control{
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/held/unlock.go", "h.endWhileLockIsHeld()", "l.releaseKeys()\nh.endWhileLockIsHeld()"),
+			replace("internal/locker/held/unlock.go", "h.endWhileLockIsHeld()", "l.releaseKeys()\nh.endWhileLockIsHeld()"),
 		},
 	},
 	{
@@ -97,7 +97,7 @@ var heldLockControls = []Control{
 		Breaks: "unlocking an inner handle leaves the lock held for the outer handle",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/held/unlock.go",
+			replace("internal/locker/held/unlock.go",
 				"l.removeHandle(); !last {",
 				"l.removeHandle(); !last && h.outer == nil {"),
 		},
@@ -108,7 +108,7 @@ var heldLockControls = []Control{
 		By:     check.EarlyGrant,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/wire/lua/expire.lua",
+			replace("internal/redis/wire/lua/expire.lua",
 				"redis.call('SET', key, ARGV[2], 'PX', ARGV[3])",
 				"redis.call('DEL', key)"),
 		},
@@ -119,7 +119,7 @@ var heldLockControls = []Control{
 		By:     check.Stuck,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/wire/lua/expire.lua",
+			replace("internal/redis/wire/lua/expire.lua",
 				"redis.call('SET', key, ARGV[2], 'PX', ARGV[3])",
 				"redis.call('SET', key, ARGV[2])"),
 		},
@@ -129,7 +129,7 @@ var heldLockControls = []Control{
 		Breaks: "Unlock confirms a MinHold only if a majority of the nodes has the placeholder",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/claim/minhold.go", "if m.placed < group.Majority() {", "if m.placed < 0 {"),
+			replace("internal/locker/claim/minhold.go", "if m.placed < group.Majority() {", "if m.placed < 0 {"),
 		},
 	},
 	{
@@ -137,7 +137,7 @@ var heldLockControls = []Control{
 		Breaks: "a release that finds the lock lost leaves no placeholder",
 		By:     check.Left,
 		Edits: []Edit{
-			replace("internal/claim/minhold.go", "if m.outcome == quorum.Held {", "if false {"),
+			replace("internal/locker/claim/minhold.go", "if m.outcome == quorum.Held {", "if false {"),
 		},
 	},
 	{
@@ -146,7 +146,7 @@ var heldLockControls = []Control{
 		By:     check.Stuck,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/wire/lua/lib/readers.lua",
+			replace("internal/redis/wire/lua/lib/readers.lua",
 				"  local readers, last = readers_key(key),",
 				"  ttl = 1e9\n  local readers, last = readers_key(key),"),
 		},
@@ -156,7 +156,7 @@ var heldLockControls = []Control{
 		Breaks: "no other writer can get the lock during a Downgrade",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/claim/downgrade.go",
+			replace("internal/locker/claim/downgrade.go",
 				"b.Send()\n\twriter.endReleaseDelay()",
 				"writer.endReleaseDelay()\nwriter.Release(nil)\nb.Request.Op = protocol.OpAcquire\nb.Send()"),
 		},
@@ -166,8 +166,8 @@ var heldLockControls = []Control{
 		Breaks: "Unlock also releases the keys that an unfinished Downgrade has set",
 		By:     check.Left,
 		Edits: []Edit{
-			replace("internal/held/unlock.go", "downgrade.Release(nil)", ""),
-			replace("internal/held/unlock.go", "cmp.Or(l.downgradeClaim, l.claim)", "cmp.Or(l.claim)"),
+			replace("internal/locker/held/unlock.go", "downgrade.Release(nil)", ""),
+			replace("internal/locker/held/unlock.go", "cmp.Or(l.downgradeClaim, l.claim)", "cmp.Or(l.claim)"),
 		},
 	},
 	{
@@ -176,7 +176,7 @@ var heldLockControls = []Control{
 		By:     check.TooMany,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/wire/lua/acquire.lua",
+			replace("internal/redis/wire/lua/acquire.lua",
 				"local admits_readers = false",
 				"local admits_readers = false\n"+
 					"  for slot = 0, 1 do\n"+
@@ -193,7 +193,7 @@ var heldLockControls = []Control{
 		Breaks: "TryAcquire grants no more permits than the semaphore has",
 		By:     check.TooMany,
 		Edits: []Edit{
-			replace("internal/acquire/semaphore.go",
+			replace("internal/locker/acquire/semaphore.go",
 				"options.DisableWaiting()\n\tc := s.newCall(ctx, options, 1)",
 				"options.DisableWaiting()\nc := s.newCall(ctx, options, 1)\nc.semaphore = new(s.acquirer.Semaphore(s.name, s.slots.Permits+1))"),
 		},
@@ -203,7 +203,7 @@ var heldLockControls = []Control{
 		Breaks: "a permit does not count as a lock on the name of its semaphore, even with Reentrant",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/held/context.go", "permit: l.permits > 0", "permit: false"),
+			replace("internal/locker/held/context.go", "permit: l.permits > 0", "permit: false"),
 		},
 	},
 }

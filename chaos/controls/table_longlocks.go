@@ -10,7 +10,7 @@ var longLockControls = []Control{
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/fleet/longlocks.go", "if req.LongLockTTL == 0 {", "if true {"),
+			replace("internal/locker/fleet/longlocks.go", "if req.LongLockTTL == 0 {", "if true {"),
 		},
 	},
 	{
@@ -19,7 +19,7 @@ var longLockControls = []Control{
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/fleet/longlocks.go", "return voters[:a.requiredVoters()]", "return voters[:1]"),
+			replace("internal/locker/fleet/longlocks.go", "return voters[:a.requiredVoters()]", "return voters[:1]"),
 		},
 	},
 	{
@@ -27,7 +27,7 @@ var longLockControls = []Control{
 		Breaks: "a lock with a longer TTL than the MaxTTL is listed on the nodes that grant it",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/lib/guard.lua", "epoch.floor, epoch.max_ttl", "epoch.floor, math.huge"),
+			replace("internal/redis/wire/lua/lib/guard.lua", "epoch.floor, epoch.max_ttl", "epoch.floor, math.huge"),
 		},
 	},
 	{
@@ -36,7 +36,7 @@ var longLockControls = []Control{
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/wire/lua/copylong.lua", "  list_long_lock(key, value, ttl, ARGV[4])", ""),
+			replace("internal/redis/wire/lua/copylong.lua", "  list_long_lock(key, value, ttl, ARGV[4])", ""),
 			replace("internal/test/model/longlocks.go", "s.listLongLock(lock.Key, lock.Value, ttl)", ""),
 		},
 	},
@@ -46,7 +46,7 @@ var longLockControls = []Control{
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/wire/lua/extend.lua", "    list_long_lock(key, value, ttl, ARGV[6])", ""),
+			replace("internal/redis/wire/lua/extend.lua", "    list_long_lock(key, value, ttl, ARGV[6])", ""),
 			replace("internal/test/model/locks.go", "s.listLongLock(req.Key, req.Value, toMillis(req.TTL))", ""),
 		},
 	},
@@ -55,7 +55,7 @@ var longLockControls = []Control{
 		Breaks: "a node that does not vote confirms no extension for longer than the MaxTTL",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/extend.lua", "(is_long or not left) and vote_once()", "not left and vote_once()"),
+			replace("internal/redis/wire/lua/extend.lua", "(is_long or not left) and vote_once()", "not left and vote_once()"),
 		},
 	},
 	{
@@ -63,7 +63,7 @@ var longLockControls = []Control{
 		Breaks: "a node that gets no copy, because another is silent, waits until the long locks have expired",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/fleet/longlocks.go", "req.LongLockStep = protocol.WaitOutLongLocks", ""),
+			replace("internal/locker/fleet/longlocks.go", "req.LongLockStep = protocol.WaitOutLongLocks", ""),
 		},
 	},
 	{
@@ -72,7 +72,7 @@ var longLockControls = []Control{
 		By:     check.Stuck,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/fleet/longlocks.go", "if plan.sources == nil {", "if true {"),
+			replace("internal/locker/fleet/longlocks.go", "if plan.sources == nil {", "if true {"),
 		},
 	},
 	{
@@ -80,8 +80,8 @@ var longLockControls = []Control{
 		Breaks: "a restarted node keeps no long lock that the other nodes have released",
 		By:     check.Left,
 		Edits: []Edit{
-			replace("internal/fleet/copy.go", "return j.write(released)", "return j.write(released[:0])"),
-			replace("internal/fleet/tombstones.go", "ended = append(ended, entries[k])", "_ = k"),
+			replace("internal/locker/fleet/copy.go", "return j.write(released)", "return j.write(released[:0])"),
+			replace("internal/locker/fleet/tombstones.go", "ended = append(ended, entries[k])", "_ = k"),
 		},
 	},
 	{
@@ -89,7 +89,7 @@ var longLockControls = []Control{
 		Breaks: "the holder of a long lock learns within the quarantine that all its nodes have lost it",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/held/longlocks.go", "l.scheduleCheckIfLong(now, isUrgent)", "_, _ = l, now"),
+			replace("internal/locker/held/longlocks.go", "l.scheduleCheckIfLong(now, isUrgent)", "_, _ = l, now"),
 		},
 	},
 }

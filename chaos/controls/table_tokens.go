@@ -16,7 +16,7 @@ var tokenControls = []Control{
 		By:     check.TokenBack,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/claim/fence.go", "if majorityAgrees {", "if majorityAgrees || true {"),
+			replace("internal/locker/claim/fence.go", "if majorityAgrees {", "if majorityAgrees || true {"),
 		},
 	},
 	{
@@ -25,13 +25,13 @@ var tokenControls = []Control{
 		By:     check.TokenBack,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/wire/lua/settle.lua",
+			replace("internal/redis/wire/lua/settle.lua",
 				"if math.min(now, tonumber(ARGV[2])) / 1000 < epoch.admitted + wait + ARGV[3] then",
 				"if now / 1000 < epoch.admitted + wait + ARGV[3] then"),
-			replace("internal/wire/lua/settle.lua",
+			replace("internal/redis/wire/lua/settle.lua",
 				" or ARGV[2] / 1000 < epoch.admitted then",
 				" then"),
-			replace("internal/wire/lua/settle.lua", "if elapsed < wait - 500 then", "if false then"),
+			replace("internal/redis/wire/lua/settle.lua", "if elapsed < wait - 500 then", "if false then"),
 			replace("internal/test/model/guard.go", ", surveyed < s.microsAfterAdmission(0):", ":"),
 			replace("internal/test/model/guard.go",
 				"case min(s.nowMicros(), surveyed) <",
@@ -44,7 +44,7 @@ var tokenControls = []Control{
 		By:     check.TokenBack,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/fleet/settle.go", "max(others.highestCounter, latestClock)", "survey.Now"),
+			replace("internal/locker/fleet/settle.go", "max(others.highestCounter, latestClock)", "survey.Now"),
 		},
 	},
 	{
@@ -53,7 +53,7 @@ var tokenControls = []Control{
 		By:     check.TokenBack,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/fleet/settle.go",
+			replace("internal/locker/fleet/settle.go",
 				"floorFromClocks(latestClock, max(others.highestCounter, own.HighestCounter))",
 				"latestClock"),
 		},
@@ -63,7 +63,7 @@ var tokenControls = []Control{
 		Breaks: "Bootstrap sets a token floor above the tokens that emptied nodes may have issued",
 		By:     check.TokenBack,
 		Edits: []Edit{
-			replace("internal/fleet/bootstrap.go",
+			replace("internal/locker/fleet/bootstrap.go",
 				"floorFromClocks(latestClock+uint64(bootstrapMargin.Microseconds()), highestCounter)",
 				"latestClock"),
 		},
@@ -73,7 +73,7 @@ var tokenControls = []Control{
 		Breaks: "a client completes the catch-up of a node only if it reaches a majority of the nodes",
 		By:     check.TokenRepeated,
 		Edits: []Edit{
-			replace("internal/fleet/settle.go", "if others.reachable+1 < a.group.Majority() {", "if false {"),
+			replace("internal/locker/fleet/settle.go", "if others.reachable+1 < a.group.Majority() {", "if false {"),
 		},
 	},
 	{
@@ -81,7 +81,7 @@ var tokenControls = []Control{
 		Breaks: "a permit that is handed over has a higher token than all permits from before the call",
 		By:     check.TokenBack,
 		Edits: []Edit{
-			replace("internal/waiting/recipient.go", "n.Token > recipient.tokenFloor", "true"),
+			replace("internal/locker/waiting/recipient.go", "n.Token > recipient.tokenFloor", "true"),
 		},
 	},
 	{
@@ -89,7 +89,7 @@ var tokenControls = []Control{
 		Breaks: "a lock that is handed over has a token, even if the previous holder had none",
 		By:     check.TokenMissing,
 		Edits: []Edit{
-			replace("internal/acquire/grant.go", "fromNode.Token == 0", "false"),
+			replace("internal/locker/acquire/grant.go", "fromNode.Token == 0", "false"),
 		},
 	},
 }

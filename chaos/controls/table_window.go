@@ -10,7 +10,7 @@ var windowControls = []Control{
 		By:     check.Left,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/transport/pace.go", "== stageAwaitingResults",
+			replace("internal/redis/transport/pace.go", "== stageAwaitingResults",
 				"== stageAwaitingResults || win.last().stage == stageWriting"),
 		},
 	},
@@ -22,7 +22,7 @@ var windowControls = []Control{
 		By:     check.Left,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/transport/roundtrip.go", "!w.awaitTurn(connErr)", "false"),
+			replace("internal/redis/transport/roundtrip.go", "!w.awaitTurn(connErr)", "false"),
 		},
 	},
 	{
@@ -33,7 +33,7 @@ var windowControls = []Control{
 		By:     check.Left,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/transport/roundtrip.go", "if w.hasOpenRequests(connErr) {",
+			replace("internal/redis/transport/roundtrip.go", "if w.hasOpenRequests(connErr) {",
 				"if connErr == nil && w.hasOpenRequests(nil) { connErr = w.sendOtherEncodings(w.sent) }; "+
 					"if w.hasOpenRequests(connErr) {"),
 		},
@@ -46,7 +46,7 @@ var windowControls = []Control{
 		By:     check.Left,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/transport/repeat.go", "c.repeated && c.maySetKey()", "false"),
+			replace("internal/redis/transport/repeat.go", "c.repeated && c.maySetKey()", "false"),
 		},
 	},
 }

@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/node"
 )
 

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/address"
-	"github.com/quorumlock/redlock/internal/address/addresstest"
+	"github.com/quorumlock/redlock/internal/redis/address"
+	"github.com/quorumlock/redlock/internal/redis/address/addresstest"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"

@@ -163,33 +163,33 @@ func TestPlantedFaults(t *testing.T) {
 		{"quorum/a.go", imports("osmosis.example/x"), true},
 		{"quorum/a.go", imports("math/rand/v2"), false},
 		{"quorum/a_test.go", imports("net"), true},
-		{"internal/waiting/nodeview/a.go", imports("sync"), false},
+		{"internal/locker/waiting/nodeview/a.go", imports("sync"), false},
 		{"node/a.go", imports(goRedis), true},
 		{"node/sub/a.go", ours("redlock"), false},
 		{"multilock/a.go", imports(goRedis), false},
 		{"redlocktest/a.go", ours("node"), false},
 		{"otel/a.go", ours("node"), false},
 		{"new/a.go", ours("redlock"), false},
-		{"internal/held/a.go", ours("internal/claim"), true},
-		{"internal/claim/a.go", ours("internal/held"), false},
-		{"internal/fleet/a.go", ours("internal/subscriptions"), false},
-		{"internal/held/a.go", ours("internal/test/model"), false},
-		{"internal/held/a.go", ours("internal/wire"), false},
-		{"internal/transport/a.go", imports(goRedis), false},
-		{"internal/claim/a.go", ours("internal/goredis"), false},
+		{"internal/locker/held/a.go", ours("internal/locker/claim"), true},
+		{"internal/locker/claim/a.go", ours("internal/locker/held"), false},
+		{"internal/locker/fleet/a.go", ours("internal/locker/subscriptions"), false},
+		{"internal/locker/held/a.go", ours("internal/test/model"), false},
+		{"internal/locker/held/a.go", ours("internal/redis/wire"), false},
+		{"internal/redis/transport/a.go", imports(goRedis), false},
+		{"internal/locker/claim/a.go", ours("internal/redis/goredis"), false},
 		{"internal/unlisted/a.go", "", false},
 		{"cmd/redlock/internal/execcmd/a.go", ours("cmd/redlock/internal/cli"), true},
 		{"cmd/redlock/internal/execcmd/a.go", ours("cmd/redlock/internal/listcmd"), false},
 		{"redlock/a.go", `const a = "redlock: an error"`, true},
 		{"redlock/a.go", `const a = "redlock:queue:"`, false},
 		{"internal/keyspace/a.go", `const a = "redlock:queue:"`, true},
-		{"redlock/a.go", ours("internal/held") + "; type A held.Handle", false},
-		{"redlock/a.go", `import h "` + module + `/internal/held"; type A h.Generic[int]`, false},
-		{"redlock/a.go", ours("internal/held") + "; type A struct{ h *held.Handle }", true},
-		{"redlock/a.go", ours("internal/held") + "; type a held.Handle", true},
+		{"redlock/a.go", ours("internal/locker/held") + "; type A held.Handle", false},
+		{"redlock/a.go", `import h "` + module + `/internal/locker/held"; type A h.Generic[int]`, false},
+		{"redlock/a.go", ours("internal/locker/held") + "; type A struct{ h *held.Handle }", true},
+		{"redlock/a.go", ours("internal/locker/held") + "; type a held.Handle", true},
 		{"redlock/a.go", imports("time") + "; type A time.Duration", true},
 		{"node/a.go", ours("internal/protocol") + "; type A = protocol.Op", true},
-		{"internal/engine/a.go", ours("internal/held") + "; type A held.Handle", true},
+		{"internal/locker/engine/a.go", ours("internal/locker/held") + "; type A held.Handle", true},
 	} {
 		tree := fstest.MapFS{c.file: {Data: []byte("package a\n" + c.source)}}
 		if faults := structureFaults(t, tree); (len(faults) == 0) != c.fine {
@@ -205,7 +205,7 @@ func TestContributingShowsTheMap(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, pkg := range slices.Concat(layers...) {
-		if !bytes.Contains(text, []byte("`"+pkg+"/`")) && !strings.HasPrefix(pkg, "internal/waiting/") {
+		if !bytes.Contains(text, []byte("`"+pkg+"/`")) && !strings.HasPrefix(pkg, "internal/locker/waiting/") {
 			t.Errorf("CONTRIBUTING.md does not describe `%s/`", pkg)
 		}
 	}

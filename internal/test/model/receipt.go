@@ -1,7 +1,7 @@
 package model
 
 import (
-	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/node"
 )
 

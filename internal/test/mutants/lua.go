@@ -14,13 +14,13 @@ import (
 
 const (
 	// luaDir has the library's Lua files, and luaLoader is the Go file that embeds and reads them.
-	luaDir    = "internal/wire/lua"
-	luaLoader = "internal/wire/scripts.go"
+	luaDir    = "internal/redis/wire/lua"
+	luaLoader = "internal/redis/wire/scripts.go"
 )
 
 // luaTestDirs are the packages that test the scripts themselves. A server does not report which lines a test reaches,
 // so a Lua fault is tried with all tests, and with these first. The tests of the model notice most.
-var luaTestDirs = []string{"internal/test/model", "internal/wire", "internal/transport"}
+var luaTestDirs = []string{"internal/test/model", "internal/redis/wire", "internal/redis/transport"}
 
 // luaChange is one kind of fault in a line of Lua.
 type luaChange struct {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
 // A script that is left to miniredis gives the same results, but makes every test on embedded nodes several times slower.

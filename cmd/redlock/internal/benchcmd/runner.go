@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/groups"
-	"github.com/quorumlock/redlock/internal/load"
+	"github.com/quorumlock/redlock/internal/test/load"
 	"github.com/quorumlock/redlock/redlock"
 )
 

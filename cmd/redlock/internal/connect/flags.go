@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/groups"
-	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/redlock"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/padding"
+	"github.com/quorumlock/redlock/internal/redis/address"
 )
 
 // VerbatimFlag belongs in every subcommand that has --namespace. [CleanNamespace] reads it.

@@ -6,9 +6,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/internal/redis/address"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
 // Rules returns the settings by which the node decides whether it votes for a Locker with these flags. They lack the

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorumlock/redlock/internal/address"
+	"github.com/quorumlock/redlock/internal/redis/address"
 )
 
 // hidden stands in the output for a text that may have a password.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
-	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"

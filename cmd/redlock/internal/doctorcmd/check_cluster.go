@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/redis/servercheck"
 )
 
 // This file checks the voters of a Redis Cluster, and the servers of that cluster. A finding about a cluster is added

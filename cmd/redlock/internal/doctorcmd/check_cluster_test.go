@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/redis/servercheck"
 )
 
 // clusterDown is how a server refuses a key while its cluster is down.

@@ -3,7 +3,7 @@ package doctorcmd
 import (
 	"strings"
 
-	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
 // This file checks memory limits and evictions.

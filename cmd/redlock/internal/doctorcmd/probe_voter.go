@@ -9,12 +9,12 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
-	"github.com/quorumlock/redlock/internal/address"
-	"github.com/quorumlock/redlock/internal/driver"
-	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/redis/address"
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis"
+	"github.com/quorumlock/redlock/internal/redis/servercheck"
 )
 
 // voterReport holds the facts about a node that is a hash slot of a Redis Cluster.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/redis/goredis"
 )
 
 // appendPermissionScript returns 1 if the user may APPEND to a key. APPEND itself has no form that writes nothing.

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
 	"github.com/quorumlock/redlock/groups"
-	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )

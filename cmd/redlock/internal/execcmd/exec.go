@@ -24,7 +24,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/supervisor"
 	"github.com/quorumlock/redlock/groups"
-	"github.com/quorumlock/redlock/internal/address"
+	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/redlock"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/groups"
-	"github.com/quorumlock/redlock/internal/fleet"
+	"github.com/quorumlock/redlock/internal/locker/fleet"
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"

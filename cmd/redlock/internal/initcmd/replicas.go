@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/internal/servercheck"
-	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/internal/redis/servercheck"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/node"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/groups"
-	"github.com/quorumlock/redlock/internal/fleet"
+	"github.com/quorumlock/redlock/internal/locker/fleet"
 	"github.com/quorumlock/redlock/redlock"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
-	"github.com/quorumlock/redlock/internal/forceunlock"
+	"github.com/quorumlock/redlock/internal/locker/forceunlock"
 	"github.com/quorumlock/redlock/redlock"
 )
 

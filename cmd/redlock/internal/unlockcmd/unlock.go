@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
-	"github.com/quorumlock/redlock/internal/forceunlock"
+	"github.com/quorumlock/redlock/internal/locker/forceunlock"
 	"github.com/quorumlock/redlock/internal/opaque"
 )
 

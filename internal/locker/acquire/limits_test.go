@@ -1,0 +1,241 @@
+package acquire
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/admission"
+	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/locker/waiting"
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	"github.com/quorumlock/redlock/node"
+)
+
+// These tests show the limits that its options set for a call. No request is sent.
+
+const (
+	second      = time.Second
+	ttl         = 10 * second
+	maxTTL      = 20 * second
+	nodeTimeout = 100 * time.Millisecond
+	// minQuarantine is the shortest time after which a node that has lost a key votes again.
+	minQuarantine = 8 * second
+)
+
+// callWith returns a call for one name on three nodes, which begins now.
+func callWith(options settings.Lock) *call {
+	if options.TTL == 0 {
+		options.TTL = ttl
+	}
+	group := &broadcast.Group{
+		Nodes:     make([]node.Node, 3),
+		Settings:  &settings.Locker{TTL: ttl, MaxTTL: maxTTL, NodeTimeout: nodeTimeout, MinQuarantine: minQuarantine, Fencing: true},
+		Clock:     bootclock.New(func(time.Time) time.Duration { return 0 }),
+		Admission: admission.New(nodeTimeout),
+	}
+	return new((&Acquirer{Group: group}).newCall(context.Background(), options, "x"))
+}
+
+func waitOf(d time.Duration) settings.Lock { return settings.Lock{Wait: d, WaitGiven: true} }
+
+func asTry(options settings.Lock) settings.Lock {
+	options.DisableWaiting()
+	return options
+}
+
+func TestPatienceWithSilentNodesAndPausesOneSecondIntoACall(t *testing.T) {
+	const forever = settings.Forever
+	tests := []struct {
+		name            string
+		options         settings.Lock
+		patience, pause time.Duration
+	}{
+		{"no limit", settings.Lock{}, forever, forever},
+		{"a Wait", waitOf(5 * second), 4 * second, 4 * second},
+		{"a try with a Wait", asTry(settings.Lock{Wait: 5 * second, WaitForNodes: time.Hour}), 4 * second, second},
+		{"a try near the end of its WaitForNodes", asTry(settings.Lock{WaitForNodes: second + 5}), forever, 5},
+		{"a MinHold alone", asTry(settings.Lock{MinHold: 6 * second}), forever, -second},
+		{"a job that must not run twice", asTry(settings.Lock{MinHold: 6 * second, WaitForNodes: time.Hour}), 2 * second, second},
+		{"such a job with a Wait", asTry(settings.Lock{MinHold: 6 * second, WaitForNodes: time.Hour, Wait: time.Hour}), 2 * second, second},
+		{"such a job on a set", asTry(settings.Lock{DeferredMinHold: 6 * second, WaitForNodes: time.Hour}), 2 * second, second},
+	}
+	synctest.Test(t, func(t *testing.T) {
+		for _, test := range tests {
+			c := callWith(test.options)
+			time.Sleep(second)
+			if patience, pause := c.patienceLeft(), c.longestPause(); patience != test.patience || pause != test.pause {
+				t.Errorf("%s: the patience is %v and the longest pause %v, want %v and %v", test.name, patience, pause, test.patience, test.pause)
+			}
+		}
+	})
+}
+
+func TestQuarantineRestartsTheTimeToTakeALockAndLengthensOnlyAShortMinHold(t *testing.T) {
+	const raised = settings.MinHoldAfterQuarantine
+	synctest.Test(t, func(t *testing.T) {
+		for _, test := range []struct{ given, want [2]time.Duration }{
+			{[2]time.Duration{second, 0}, [2]time.Duration{raised, 0}},
+			{[2]time.Duration{0, second}, [2]time.Duration{0, raised}},
+			{[2]time.Duration{time.Hour, 0}, [2]time.Duration{time.Hour, 0}},
+		} {
+			c := callWith(asTry(settings.Lock{WaitForNodes: time.Hour, MinHold: test.given[0], DeferredMinHold: test.given[1]}))
+			time.Sleep(time.Minute)
+			c.recordQuarantine()
+			got := [2]time.Duration{c.options.MinHold, c.options.DeferredMinHold}
+			if got != test.want || c.timeToTakeLock() != max(got[0], got[1])/2 {
+				t.Errorf("%v becomes %v, with %v to take the lock", test.given, got, c.timeToTakeLock())
+			}
+		}
+	})
+}
+
+func TestWaitCutsOnlyTheLaterAttemptsOfACallThatWaits(t *testing.T) {
+	tests := []struct {
+		name             string
+		options          settings.Lock
+		isLater          bool
+		limited, overdue bool
+	}{
+		{"the first attempt", waitOf(second), false, false, false},
+		{"a later one at the end of the Wait", waitOf(second), true, true, true},
+		{"a later one just before", waitOf(second + 1), true, true, false},
+		{"without a Wait", settings.Lock{}, true, false, false},
+		{"a try that breaks a tie", asTry(settings.Lock{}), true, false, false},
+	}
+	synctest.Test(t, func(t *testing.T) {
+		for _, test := range tests {
+			c := callWith(test.options)
+			c.firstAttemptDone = test.isLater
+			time.Sleep(second)
+			hasTimeout := c.attemptTimeout() != nil
+			if c.attemptHasTimeLimit() != test.limited || hasTimeout != test.limited || c.attemptIsOverdue() != test.overdue {
+				t.Errorf("%s: it has a timeout: %v, and is overdue: %v", test.name, hasTimeout, c.attemptIsOverdue())
+			}
+		}
+	})
+}
+
+func TestQueuesLearnTheEarlierOfTheWaitAndTheDeadlineOfTheContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ending, cancel := context.WithTimeout(t.Context(), 5*second)
+		defer cancel()
+		for i, test := range []struct {
+			ctx     context.Context
+			options settings.Lock
+			want    time.Time
+		}{
+			{t.Context(), settings.Lock{}, time.Time{}},
+			{t.Context(), waitOf(second), time.Now().Add(second)},
+			{ending, settings.Lock{}, time.Now().Add(5 * second)},
+			{ending, waitOf(second), time.Now().Add(second)},
+			{ending, waitOf(time.Hour), time.Now().Add(5 * second)},
+		} {
+			c := callWith(test.options)
+			c.ctx = test.ctx
+			if got := c.deadline(); !got.Equal(test.want) {
+				t.Errorf("case %d: the deadline is %v, want %v", i, got, test.want)
+			}
+		}
+	})
+}
+
+func TestWhichKeysThatWereHandedOverAreKeptWithoutARound(t *testing.T) {
+	withTokens := []waiting.NodeGrant{{MessageReceived: true, Token: 7}, {MessageReceived: true, Token: 7}, {}}
+	withoutTokens := []waiting.NodeGrant{{MessageReceived: true}, {MessageReceived: true}, {}}
+	tests := []struct {
+		name    string
+		options settings.Lock
+		fencing bool
+		nodes   []waiting.NodeGrant
+		// maxAge is the greatest age at which the key is kept, or -1 if it never is.
+		maxAge time.Duration
+	}{
+		{"a lock that is renewed", settings.Lock{}, true, withTokens, ttl / 4},
+		{"a lease", settings.Lock{LeaseGiven: true}, true, withTokens, ttl / 10},
+		{"a lock that outlasts a quarantine", settings.Lock{TTL: time.Minute}, true, withTokens, minQuarantine / 2},
+		{"the call needs a token", settings.Lock{}, true, withoutTokens, -1},
+		{"the call needs none", settings.Lock{}, false, withoutTokens, ttl / 4},
+	}
+	synctest.Test(t, func(t *testing.T) {
+		for _, test := range tests {
+			c := callWith(test.options)
+			c.settings().Fencing = test.fencing
+			for _, age := range []time.Duration{max(test.maxAge, 0), test.maxAge + 1} {
+				grant := waiting.Grant{Nodes: test.nodes, UsableUnchanged: true, ValidFrom: time.Now().Add(-age)}
+				if got := c.canKeepGrant(&grant); got != (age <= test.maxAge) {
+					t.Errorf("%s: at the age of %v, it is kept: %v", test.name, age, got)
+				}
+			}
+		}
+	})
+}
+
+// In each case the Locker admits nothing, and something happens after a second. No admission may be left behind.
+func TestWhatEndsTheWaitForAdmission(t *testing.T) {
+	const crowd = 256
+	overload := func(c *call, _ context.CancelFunc) { c.Group.Admission.SetOverloaded(true) }
+	cancelled := func(_ *call, cancel context.CancelFunc) { cancel() }
+	tests := []struct {
+		name   string
+		lane   admission.Lane
+		happen func(*call, context.CancelFunc)
+		want   error
+		after  time.Duration
+	}{
+		{"an overload ends a try", admission.LanePrompt, overload, errOverloaded, second},
+		{"a waiter outlasts it", admission.LaneWaiters, overload, errs.ErrWaitOver, 3 * second},
+		{"nothing happens", admission.LanePrompt, func(*call, context.CancelFunc) {}, errs.ErrWaitOver, 3 * second},
+		{"a try is cancelled", admission.LanePrompt, cancelled, context.Canceled, second},
+		{"a waiter is cancelled", admission.LaneWaiters, cancelled, context.Canceled, second},
+	}
+	for _, test := range tests {
+		synctest.Test(t, func(t *testing.T) {
+			c := callWith(waitOf(3 * second))
+			limiter := c.Group.Admission
+			limiter.Enqueue(admission.LanePrompt, crowd, 0)
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			c.ctx = ctx
+			c.admissionLane = test.lane
+			time.AfterFunc(second, func() { test.happen(c, cancel) })
+			if err := c.awaitAdmission(crowd); err != test.want || time.Since(c.began) != test.after {
+				t.Errorf("%s: got %v after %v", test.name, err, time.Since(c.began))
+			}
+			if hasEmittedWait := !c.waitBegan.IsZero(); hasEmittedWait != (test.name == "a waiter outlasts it") {
+				t.Errorf("%s: WaitStarted was emitted: %v", test.name, hasEmittedWait)
+			}
+			limiter.SetOverloaded(false)
+			limiter.FinishUnused(crowd)
+			if !limiter.Enqueue(admission.LanePrompt, 1, 0).Immediate() {
+				t.Errorf("%s: the call has kept its admission", test.name)
+			}
+		})
+	}
+}
+
+func TestCallThatRunsOutOfTimeNamesAnOverloadOnceBesideItsLastFailure(t *testing.T) {
+	for _, lastFailure := range []error{nil, errs.ErrHeld, errOverloaded} {
+		for _, overloaded := range []bool{false, true} {
+			c := callWith(waitOf(second))
+			c.lastFailure = lastFailure
+			c.Group.Admission.SetOverloaded(overloaded)
+			err := c.emitEndAndConvertError(errs.ErrWaitOver)
+			wasHeld := lastFailure == errs.ErrHeld
+			hasRightKinds := errors.Is(err, errs.ErrHeld) == wasHeld && errors.Is(err, errs.ErrNoQuorum) != wasHeld
+			if lastFailure == errOverloaded {
+				hasRightKinds = err == errOverloaded
+			} else if errors.Is(err, errs.ErrOverloaded) != overloaded {
+				hasRightKinds = false
+			}
+			if !hasRightKinds {
+				t.Errorf("after %v, overloaded: %v, the error is %v", lastFailure, overloaded, err)
+			}
+		}
+	}
+}

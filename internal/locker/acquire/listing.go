@@ -1,0 +1,124 @@
+package acquire
+
+import (
+	"slices"
+
+	"github.com/quorumlock/redlock/internal/locker/admission"
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/locker/waiting/slotlist"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// slotListing is the nodes' answer to the question which slots of a semaphore are free. It is used by calls
+// that search for a permit themselves instead of waiting in a queue.
+type slotListing struct {
+	tally broadcast.Tally
+
+	// freeSlots lists the slots that are free on a majority of the nodes.
+	freeSlots []int
+
+	// freeSlotsByNode has the slots that each node has listed as free.
+	freeSlotsByNode [][]int
+
+	// waitersNeedAllFreeSlots is true if the waiters in the queues need all free slots.
+	waitersNeedAllFreeSlots bool
+
+	// nextPageFirstSlot is the slot at which the next page of the listing begins, or 0 if this page is the last.
+	nextPageFirstSlot int
+}
+
+// listFreeSlots asks the nodes for free semaphore slots, page by page. It stops when it has found the wanted
+// number, or after the last page.
+func (c *call) listFreeSlots(wanted int) (slotListing, error) {
+	listing, err := c.listFirstPageWithCatchUp(wanted)
+	if err != nil {
+		return slotListing{}, err
+	}
+	for len(listing.freeSlots) < wanted && listing.nextPageFirstSlot > 0 {
+		if c.attemptIsOverdue() {
+			return slotListing{}, errs.ErrWaitOver
+		}
+		firstSlot := listing.nextPageFirstSlot
+		// Slots from firstSlot on are dropped here, because the next page lists them again.
+		earlierPages := slices.DeleteFunc(listing.freeSlots, func(slot int) bool { return slot >= firstSlot })
+		earlierPagesByNode := listing.freeSlotsByNode
+		listing, err = c.listPage(firstSlot, wanted-len(earlierPages))
+		if err != nil {
+			return slotListing{}, err
+		}
+		listing.freeSlots = append(earlierPages, listing.freeSlots...)
+		for i, earlier := range earlierPagesByNode {
+			listing.freeSlotsByNode[i] = slices.Concat(earlier, listing.freeSlotsByNode[i])
+		}
+	}
+	c.lastListing = &listing
+	c.FreeSlots.SetContended(c.semaphore.slots, listing.waitersNeedAllFreeSlots)
+	return listing, nil
+}
+
+// listFirstPageWithCatchUp asks for the first page. If too few nodes vote only because some must first catch up after
+// a quarantine, it waits for them and asks again.
+func (c *call) listFirstPageWithCatchUp(wanted int) (listing slotListing, err error) {
+	for range c.Fleet.MaxCatchUpAttempts() {
+		listing, err = c.listPage(0, wanted)
+		if err != nil || !listing.tally.TooFewVoted() {
+			break
+		}
+		if caughtUp := c.Fleet.AwaitCatchUp(c.ctx, listing.tally, c.waitTimeout()); !caughtUp {
+			break
+		}
+	}
+	return listing, err
+}
+
+// listPage asks the nodes for one page of free slots, starting at firstSlot. It returns as soon as the replies
+// show whether the page has the wanted number of free slots.
+func (c *call) listPage(firstSlot, wanted int) (slotListing, error) {
+	if err := c.awaitAdmission(admission.OrdinaryCost); err != nil {
+		return slotListing{}, err
+	}
+	slots := c.semaphore.slots
+	b := c.Group.NewGather(protocol.Slots{Family: slots.Family, SlotCount: slots.Permits, FirstSlot: firstSlot}.Request())
+	b.HoldAdmission()
+	b.LimitPatience(c.patienceLeft())
+	replied := make(chan struct{}, c.Group.Size())
+	handleReply := func(i int, reply node.Reply) {
+		b.Record(i, reply)
+		replied <- struct{}{}
+	}
+	b.SendWith(broadcast.Delivery{Handler: broadcast.ReplyHandlerFunc(handleReply)})
+
+	timeout := c.attemptTimeout()
+	for {
+		if err := c.Group.AwaitUntil(c.ctx, replied, timeout); err != nil {
+			return slotListing{}, err
+		}
+		if listing, certain := readListing(b.Tally(), wanted); certain {
+			return listing, nil
+		}
+	}
+}
+
+// readListing makes a listing from the replies so far. certain is false if the pending replies could still
+// decide whether the wanted number of slots is free.
+func readListing(t broadcast.Tally, wanted int) (listing slotListing, certain bool) {
+	majority := quorum.Majority(len(t.Replies))
+	freeByNode := make([][]int, len(t.Replies))
+	for i := range t.Replies {
+		freeByNode[i] = t.Replies[i].Free
+	}
+	listing = slotListing{
+		tally:                   t,
+		freeSlots:               slotlist.Free(freeByNode, majority),
+		freeSlotsByNode:         freeByNode,
+		nextPageFirstSlot:       slotlist.NextPage(freeByNode, majority),
+		waitersNeedAllFreeSlots: !broadcast.IsMajority(t.Replies, func(r *node.Reply) bool { return r.First }),
+	}
+	pending := t.Count(quorum.Pending)
+	majorityVoted := t.Count(quorum.Granted)+t.Count(quorum.Refused) >= majority
+	tooFewAtBest := majorityVoted && len(slotlist.Free(freeByNode, majority-pending)) < wanted
+	return listing, pending == 0 || len(listing.freeSlots) >= wanted || tooFewAtBest
+}

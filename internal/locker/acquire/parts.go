@@ -1,0 +1,164 @@
+package acquire
+
+//lint:file-ignore ST1005 Some error texts begin with the name of a public option, which is capitalized.
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/node"
+)
+
+// maxSetSize is how many locks one request may take. A longer script would block the node for other clients. It
+// must not exceed protocol.MaxSlotsReadDirectly, or a set would ask a small semaphore for a second page of slots.
+const maxSetSize = 100
+
+// setPart has those names of a set that belong to one Locker.
+type setPart struct {
+	acquirer *Acquirer
+	options  settings.Lock
+	names    []string
+
+	// indexesInSet has, for each element of names, its index in the caller's list of all names.
+	indexesInSet []int
+}
+
+// splitSet groups the names of a set into one part per Locker, and validates and sorts the parts. acquirers[i]
+// is the Locker of names[i]. Sorting makes all clients begin with the same part, so that they seldom refuse each other.
+func splitSet(acquirers []*Acquirer, names []string, options settings.Lock) ([]*setPart, error) {
+	var faults []error
+	if len(names) == 0 {
+		faults = append(faults, errors.New("no names: give at least one"))
+	}
+	var parts []*setPart
+	for position, a := range acquirers {
+		if a == nil {
+			faults = append(faults, fmt.Errorf("the Locker of the name %q is nil", names[position]))
+			continue
+		}
+		index := slices.IndexFunc(parts, func(p *setPart) bool { return p.acquirer == a })
+		if index < 0 {
+			index = len(parts)
+			parts = append(parts, &setPart{acquirer: a, options: options})
+		}
+		part := parts[index]
+		part.names = append(part.names, names[position])
+		part.indexesInSet = append(part.indexesInSet, position)
+	}
+	for _, part := range parts {
+		faults = append(faults, part.resolveOptionsAndCheckNames()...)
+	}
+	if options.Fair && len(parts) > 1 {
+		faults = append(faults, errors.New(
+			"Fair does not apply to the names of several Lockers: such a set queues at only one of them"))
+	}
+	if len(faults) == 0 {
+		faults = findLocksInTwoParts(parts)
+	}
+	if len(faults) > 0 {
+		return nil, errs.Config(distinctErrors(faults))
+	}
+	slices.SortStableFunc(parts, func(a, b *setPart) int {
+		byFleet := cmp.Compare(fleetSortKey(a.acquirer.Group), fleetSortKey(b.acquirer.Group))
+		return cmp.Or(byFleet, cmp.Compare(slices.Min(a.names), slices.Min(b.names)))
+	})
+	return parts, nil
+}
+
+// distinctErrors removes repeated faults. A wrong option would otherwise be reported once for each part.
+func distinctErrors(faults []error) []error {
+	var distinct []error
+	for _, fault := range faults {
+		if !slices.ContainsFunc(distinct, func(e error) bool { return e.Error() == fault.Error() }) {
+			distinct = append(distinct, fault)
+		}
+	}
+	return distinct
+}
+
+// resolveOptionsAndCheckNames fills in the defaults of the part's options. It returns an error for each invalid
+// option or name.
+func (p *setPart) resolveOptionsAndCheckNames() []error {
+	lockerSettings := p.acquirer.Group.Settings
+	faults := lockerSettings.ResolveLock(&p.options)
+	if p.options.Reentrant {
+		faults = append(faults, errors.New("Reentrant does not apply to several names: lock those that ctx does not hold"))
+	}
+	if len(p.names) > maxSetSize {
+		faults = append(faults, fmt.Errorf("%d names: one Locker takes at most %d at once", len(p.names), maxSetSize))
+	}
+	occurrences := make(map[string]int)
+	for _, name := range p.names {
+		occurrences[name]++
+		err := lockerSettings.CheckName(name)
+		if err != nil && occurrences[name] == 1 {
+			faults = append(faults, err)
+		}
+		if err == nil && occurrences[name] == 2 {
+			faults = append(faults, fmt.Errorf("the name %q is listed twice", name))
+		}
+	}
+	return faults
+}
+
+// findLocksInTwoParts returns an error for each lock that a set lists twice, through two Lockers that use the
+// same nodes. Such a set would wait for itself.
+func findLocksInTwoParts(parts []*setPart) []error {
+	type listedName struct {
+		group *broadcast.Group
+		name  string
+	}
+	var faults []error
+	listedByKey := make(map[string][]listedName)
+	for _, part := range parts {
+		group := part.acquirer.Group
+		for _, name := range part.names {
+			key := group.Settings.Keys.Key(name)
+			for _, other := range listedByKey[key] {
+				if other.group != group && majoritiesOverlap(other.group, group) {
+					faults = append(faults, fmt.Errorf("%q and %q are one lock: their Lockers have the same nodes", other.name, name))
+					break
+				}
+			}
+			listedByKey[key] = append(listedByKey[key], listedName{group: group, name: name})
+		}
+	}
+	return faults
+}
+
+// fleetSortKey returns the text by which Lockers are sorted. It lists their nodes, databases, namespace and key prefix.
+func fleetSortKey(group *broadcast.Group) string {
+	var addrs []string
+	for _, n := range group.Nodes {
+		addr := n.Addr()
+		if redisNode, ok := n.(*node.Redis); ok && redisNode.DB() != 0 {
+			addr += fmt.Sprintf("/%d", redisNode.DB())
+		}
+		addrs = append(addrs, addr)
+	}
+	slices.Sort(addrs)
+	return strings.Join(append(addrs, group.Settings.Keys.Key("")), "\n")
+}
+
+// majoritiesOverlap reports whether two Lockers both need some of their shared nodes to reach a majority. Two
+// such Lockers cannot hold the same key at once. Nodes are compared by the identity that their servers report,
+// because different servers may have the same address.
+func majoritiesOverlap(a, b *broadcast.Group) bool {
+	serversOfB := make(map[string]bool)
+	for _, n := range b.OwnedNodes {
+		serversOfB[n.Server()] = true
+	}
+	shared := 0
+	for _, n := range a.OwnedNodes {
+		if server := n.Server(); server != "" && serversOfB[server] {
+			shared++
+		}
+	}
+	return a.Size()-shared < a.Majority() && b.Size()-shared < b.Majority()
+}

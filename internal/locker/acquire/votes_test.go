@@ -1,0 +1,205 @@
+package acquire
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/claim"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// These tests show what a call concludes from the replies of the nodes.
+
+var (
+	pending     = node.Reply{Vote: quorum.Pending}
+	granted     = node.Reply{Vote: quorum.Granted}
+	down        = failure(errors.New("connection refused"))
+	quarantined = failure(node.ErrQuarantine)
+)
+
+func failure(err error) node.Reply { return node.Reply{Vote: quorum.Unknown, Err: err} }
+
+// rival and holder are refusals that name a key which was set just now, and one that is older.
+func rival(value string) node.Reply {
+	return node.Reply{Vote: quorum.Refused, Holder: value, Left: ttl}
+}
+func holder(value string) node.Reply {
+	return node.Reply{Vote: quorum.Refused, Holder: value, Left: ttl / 2}
+}
+
+func tallyOf(replies ...node.Reply) broadcast.Tally {
+	group := broadcast.Group{Nodes: make([]node.Node, len(replies))}
+	return group.TallyOf(replies)
+}
+
+// heldRefusal returns the refusal of a round that was lost to other clients.
+func heldRefusal(replies ...node.Reply) *claim.Refusal {
+	t := tallyOf(replies...)
+	t.Outcome = quorum.Held
+	return &claim.Refusal{Err: errs.ErrHeld, Tally: t}
+}
+
+func TestQuarantineIsBlamedOnlyIfItsEndWouldMakeAMajority(t *testing.T) {
+	behind := node.Reply{Vote: quorum.Unknown, Behind: true}
+	withoutReplica := failure(errors.Join(node.ErrQuarantine, nodeerror.ErrReplicaMissing))
+	tests := []struct {
+		name    string
+		replies []node.Reply
+		want    bool
+	}{
+		{"a majority is in quarantine", []node.Reply{quarantined, quarantined, down}, true},
+		{"one node is, and another votes", []node.Reply{quarantined, granted, down}, true},
+		{"a node is catching up", []node.Reply{behind, granted, down}, true},
+		{"a withdrawn request is no failure", []node.Reply{quarantined, failure(node.ErrWithdrawn), down}, true},
+		{"a majority is down", []node.Reply{quarantined, down, down}, false},
+		{"no node is in quarantine", []node.Reply{granted, pending, down}, false},
+		{"other clients may have found new masters", []node.Reply{quarantined, withoutReplica, withoutReplica}, false},
+	}
+	for _, test := range tests {
+		if got := isDueToQuarantine(tallyOf(test.replies...)); got != test.want {
+			t.Errorf("%s: got %v", test.name, got)
+		}
+	}
+}
+
+func TestTryWaitsForNodesOnlyIfNothingButVotesIsMissing(t *testing.T) {
+	tests := []struct {
+		name    string
+		refusal *claim.Refusal
+		want    bool
+	}{
+		{"too few nodes vote", &claim.Refusal{Err: errs.ErrNoQuorum}, true},
+		{"the only node that votes has a rival's key", heldRefusal(rival("a"), down, down), true},
+		{"that node has a holder's key", heldRefusal(holder("a"), down, down), false},
+		{"a majority votes for rivals", heldRefusal(rival("a"), rival("b"), down), false},
+		{"the Locker is overloaded", &claim.Refusal{Err: errOverloaded}, false},
+		{"no permit is free", &claim.Refusal{Err: errs.ErrHeld}, false},
+	}
+	for _, test := range tests {
+		if got := callWith(settings.Lock{}).lacksOnlyVotes(test.refusal); got != test.want {
+			t.Errorf("%s: got %v", test.name, got)
+		}
+	}
+}
+
+func TestTryTellsAHolderFromTheRivalsInATie(t *testing.T) {
+	tests := []struct {
+		name    string
+		replies []node.Reply
+		want    bool
+	}{
+		{"three clients have a vote each", []node.Reply{granted, rival("a"), rival("b")}, false},
+		{"one rival has a majority", []node.Reply{granted, rival("a"), rival("a")}, true},
+		{"one old key shows that the client's other keys are a lock's", []node.Reply{holder("a"), down, granted}, true},
+		{"an old key is left over beside a tie", []node.Reply{holder("a"), rival("b"), granted}, false},
+		{"the call's own grant may still come", []node.Reply{holder("a"), rival("b"), pending}, false},
+		{"too few vote, and none names a holder", []node.Reply{rival("a"), down, down}, false},
+	}
+	for _, test := range tests {
+		if got := callWith(settings.Lock{}).lostToHolder(heldRefusal(test.replies...)); got != test.want {
+			t.Errorf("%s: got %v", test.name, got)
+		}
+	}
+}
+
+func TestWhichKeysMayBelongToARivalInATie(t *testing.T) {
+	ofThisLibrary := strings.Repeat("v", protocol.StemLength+protocol.SuffixLength)
+	tests := []struct {
+		holder    string
+		ttl, left time.Duration
+		want      bool
+	}{
+		{"foreign", ttl, ttl - nodeTimeout, true},
+		{"foreign", ttl, ttl - nodeTimeout - 1, false},
+		{"foreign", ttl, maxTTL, true},
+		{"foreign", ttl, maxTTL + 1, false},
+		{"foreign", time.Hour, time.Hour, true},
+		{ofThisLibrary, ttl, time.Hour, true},
+		{protocol.ReadersMarker, ttl, time.Hour, true},
+	}
+	for _, test := range tests {
+		reply := node.Reply{Holder: test.holder, Left: test.left}
+		if got := callWith(settings.Lock{TTL: test.ttl}).isFresh(&reply); got != test.want {
+			t.Errorf("%+v: got %v", test, got)
+		}
+	}
+}
+
+func TestSetsInATieAgreeOnTheSmallestKeyThatIsTaken(t *testing.T) {
+	taken := func(key string) node.Reply { return node.Reply{Vote: quorum.Refused, Key: key} }
+	for want, replies := range map[string][]node.Reply{
+		"b":   {taken("c"), taken("b"), taken(""), taken("d"), {Vote: quorum.Granted, Key: "a"}},
+		"own": {taken(""), granted, down},
+	} {
+		refusal := heldRefusal(replies...)
+		refusal.Bid = new(claim.Bid)
+		refusal.Bid.Request.Key = "own"
+		if got := contestedKey(refusal); got != want {
+			t.Errorf("the tie is about %q, want %q", got, want)
+		}
+	}
+}
+
+// addressed is a node of which only the address is used, and renamed one that a client has given a name of its own.
+type addressed struct {
+	node.Node
+	addr string
+}
+
+type renamed struct{ addressed }
+
+func (n addressed) Addr() string      { return n.addr }
+func (n renamed) Addr() string        { return "my node" }
+func (n renamed) Target() node.Target { return node.Target{Name: n.addr} }
+
+func TestAllClientsLetTheSameNodeBreakATie(t *testing.T) {
+	addrs := []string{"a:6379", "b:6379", "c:6379"}
+	var listed, reversed []node.Node
+	for _, addr := range addrs {
+		listed = append(listed, addressed{addr: addr})
+		reversed = slices.Insert(reversed, 0, node.Node(renamed{addressed{addr: addr}}))
+	}
+	chosen := make(map[int]bool)
+	for key := range strings.SplitSeq("a b c d e f g h i j k l", " ") {
+		i := tieBreakingNode(listed, []int{0, 1, 2}, key)
+		chosen[i] = true
+		if other := tieBreakingNode(reversed, []int{0, 1, 2}, key); other != 2-i {
+			t.Errorf("for %q, one client asks %s and another %s", key, addrs[i], addrs[2-other])
+		}
+	}
+	if len(chosen) == 1 {
+		t.Error("one node breaks the ties of all names")
+	}
+}
+
+func TestListingEndsAsSoonAsItsRepliesDecide(t *testing.T) {
+	free := func(slots ...int) node.Reply { return node.Reply{Vote: quorum.Granted, Free: slots} }
+	full := node.Reply{Vote: quorum.Refused}
+	tests := []struct {
+		name    string
+		replies []node.Reply
+		wanted  int
+		want    bool
+	}{
+		{"enough is free on a majority", []node.Reply{free(1, 2), free(1, 2), pending}, 2, true},
+		{"the last node may complete the number", []node.Reply{free(1, 2), free(1), pending}, 2, false},
+		{"it cannot", []node.Reply{free(1, 2), free(1), pending}, 3, true},
+		{"a majority has nothing", []node.Reply{full, free(), pending}, 1, true},
+		{"no majority has voted yet", []node.Reply{full, down, pending}, 1, false},
+		{"all have answered", []node.Reply{free(1), down, down}, 1, true},
+	}
+	for _, test := range tests {
+		if _, got := readListing(tallyOf(test.replies...), test.wanted); got != test.want {
+			t.Errorf("%s: got %v", test.name, got)
+		}
+	}
+}

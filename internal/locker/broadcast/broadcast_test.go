@@ -1,0 +1,77 @@
+package broadcast_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// grantingNode grants every request, unless dropsWhenDecided is set and the other nodes have already decided.
+type grantingNode struct {
+	dropsWhenDecided bool
+}
+
+func (grantingNode) Addr() string { return "granting" }
+
+func (n grantingNode) Send(req node.Request, done func(node.Reply)) {
+	if n.dropsWhenDecided {
+		select {
+		case <-req.Decided:
+			done(node.Reply{Vote: quorum.Unknown, Err: node.ErrWithdrawn})
+			return
+		default:
+		}
+	}
+	done(node.Reply{Vote: quorum.Granted, Sent: true})
+}
+
+// newGroup makes a group of three nodes, of which the last has fallen behind.
+func newGroup() *broadcast.Group {
+	return &broadcast.Group{
+		Nodes:    []node.Node{grantingNode{}, grantingNode{}, grantingNode{dropsWhenDecided: true}},
+		Settings: &settings.Locker{TTL: time.Minute},
+		Clock:    bootclock.New(bootclock.System),
+	}
+}
+
+func TestSlowNodeMayDropAScanButNotASurvey(t *testing.T) {
+	wantVotes := map[protocol.Op]quorum.Vote{protocol.OpScan: quorum.Unknown, protocol.OpSurvey: quorum.Granted}
+	for op, want := range wantVotes {
+		tally, err := newGroup().GatherPages(t.Context(), func(int) node.Request { return node.Request{Op: op} })
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := tally.Votes[2]; got != want {
+			t.Errorf("%v: the slow node's vote is %v, want %v", op, got, want)
+		}
+	}
+}
+
+func TestDispatchLeavesKnownVotesOnTheStack(t *testing.T) {
+	group := newGroup()
+	without := testing.AllocsPerRun(100, func() {
+		b := group.NewGather(node.Request{})
+		b.Dispatch(b, nil, quorum.Bid{})
+	})
+	with := testing.AllocsPerRun(100, func() {
+		b := group.NewGather(node.Request{})
+		b.Dispatch(b, make([]quorum.Vote, 3), quorum.Bid{})
+	})
+	if with > without {
+		t.Errorf("a broadcast makes %v allocations with known votes, and %v without", with, without)
+	}
+}
+
+// The name was copied when the program passed it. Another copy for each node would cost throughput.
+func TestNodeNeedNotCopyTheRequestOfABroadcast(t *testing.T) {
+	group := groupOf(1, func(_ int, req node.Request, _ func(node.Reply)) {
+		want(t, "allocations", testing.AllocsPerRun(1, func() { protocol.OwnMemory(&req) }), 0)
+	})
+	group.NewGather(node.Request{Key: "name"}).Send()
+}

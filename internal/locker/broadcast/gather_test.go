@@ -1,0 +1,127 @@
+package broadcast_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+func scan(int) node.Request { return protocol.Scan{}.Request() }
+
+// waits has each call that waits for the nodes or for time to pass.
+var waits = map[string]func(context.Context, *broadcast.Group) error{
+	"Gather": func(ctx context.Context, g *broadcast.Group) error {
+		_, err := g.Gather(ctx, node.Request{})
+		return err
+	},
+	"GatherPages": func(ctx context.Context, g *broadcast.Group) error {
+		_, err := g.GatherPages(ctx, scan)
+		return err
+	},
+	"Sleep": func(ctx context.Context, g *broadcast.Group) error { return g.Sleep(ctx, time.Hour) },
+}
+
+func TestWaitsEndWithTheContextOrTheLockerAndThenSendNothing(t *testing.T) {
+	for name, wait := range waits {
+		for _, cause := range []error{context.Canceled, errs.ErrClosed} {
+			synctest.Test(t, func(t *testing.T) {
+				sent := 0
+				group := groupOf(3, func(int, node.Request, func(node.Reply)) { sent++ })
+				closing := make(chan struct{})
+				group.Closing = closing
+				ctx, end := context.WithCancel(t.Context())
+				defer end()
+				if cause == errs.ErrClosed {
+					time.AfterFunc(time.Second, func() { close(closing) })
+				} else {
+					time.AfterFunc(time.Second, end)
+				}
+				began := time.Now()
+				during := wait(ctx, group)
+				sent = 0
+				after := wait(ctx, group)
+				if !errors.Is(during, cause) || !errors.Is(after, cause) || sent != 0 || time.Since(began) != time.Second {
+					t.Errorf("%s: %v, then %v with %d requests, after %v; want %v", name, during, after, sent, time.Since(began), cause)
+				}
+			})
+		}
+	}
+}
+
+// A select would choose at random, so one attempt would prove nothing.
+func TestSignalWinsOverATimeoutThatHasFired(t *testing.T) {
+	signal := make(chan struct{})
+	close(signal)
+	timeout := make(chan time.Time)
+	close(timeout)
+	group := groupOf(1, nil)
+	for range 50 {
+		want(t, "with the signal", group.AwaitUntil(t.Context(), signal, timeout), nil)
+	}
+	want(t, "without the signal", group.AwaitUntil(t.Context(), nil, timeout), errs.ErrWaitOver)
+}
+
+func TestNodeMayDropAGatherOnlyWhenItsContextHasEnded(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var mayDrop <-chan struct{}
+	group := groupOf(3, func(_ int, req node.Request, done func(node.Reply)) {
+		mayDrop = req.Decided
+		done(granted)
+	})
+	_, err := group.Gather(ctx, node.Request{})
+	want(t, "error", err, nil)
+	want(t, "after the decision", isClosed(mayDrop), false)
+	cancel()
+	want(t, "after the end of the context", isClosed(mayDrop), true)
+}
+
+// pageAfter returns the page of a listing that has the keys a, ab and abb.
+func pageAfter(req node.Request) node.Reply {
+	reply := granted
+	reply.Key = "a"
+	if cursor := protocol.ScanOf(&req).Cursor; cursor != "" {
+		reply.Key = cursor + "b"
+	}
+	reply.Keys = []string{reply.Key}
+	if reply.Key != "abb" {
+		reply.State = protocol.StateMore
+	}
+	return reply
+}
+
+func TestGatherPagesJoinsAllPages(t *testing.T) {
+	group := groupOf(1, func(_ int, req node.Request, done func(node.Reply)) {
+		want(t, "a page waits out a stall", protocol.PatienceOf(&req).Lasts(), true)
+		done(pageAfter(req))
+	})
+	synctest.Test(t, func(t *testing.T) {
+		tally, err := group.GatherPages(t.Context(), scan)
+		if err != nil {
+			t.Fatal(err)
+		}
+		want(t, "keys", fmt.Sprint(tally.Replies[0].Keys), "[a ab abb]")
+	})
+}
+
+func TestGatherPagesAsksForNoPageAfterItsContextHasEnded(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var requests []node.Request
+	group := groupOf(1, func(_ int, req node.Request, done func(node.Reply)) {
+		requests = append(requests, req)
+		cancel()
+		done(pageAfter(req))
+	})
+	_, _ = group.GatherPages(ctx, scan) // The last reply and the end of ctx come together, so either may win.
+	want(t, "requests", len(requests), 1)
+	want(t, "the listing has ended", isClosed(requests[0].Decided), true)
+}

@@ -1,0 +1,80 @@
+// Package broadcast sends one request to all nodes, and counts their votes.
+//
+// A [Group] is the set of nodes of one Locker. A [Broadcast] gives its request to every node and records
+// each reply in a [quorum.Round], which decides as soon as the votes allow. Replies that arrive after
+// the decision are still recorded. A caller waits for the decision, or for all replies, and then reads a
+// [Tally]: a snapshot that also turns the replies into the error that a user sees.
+//
+// A broadcast has no goroutine. Its code runs in the goroutines that deliver the replies, and a node
+// may deliver a reply before its Send returns. So no mutex may be held while a broadcast is sent.
+package broadcast
+
+import (
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/admission"
+	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// Group holds the nodes of one Locker, and everything else that a broadcast to them needs. Its exported
+// fields do not change after the Locker has been made.
+type Group struct {
+	Nodes     []node.Node
+	Settings  *settings.Locker
+	Clock     *bootclock.Clock
+	Admission *admission.Limiter
+
+	// OwnedNodes are the nodes that the Locker has made itself, in the order of Nodes. It is empty if the
+	// user has supplied the nodes, as with NewNodes.
+	OwnedNodes []*node.Redis
+
+	// SendsDirectly says that a caller may do the round trip of a request itself, if nothing could end its wait for
+	// the reply. That needs a single node, and a client that the Locker has made: a user's hook could hang (R7).
+	SendsDirectly bool
+
+	// Closing is closed when the Locker's Close begins.
+	Closing <-chan struct{}
+
+	// NewNodeError makes a *redlock.NodeError. Internal packages cannot import that type, which is declared in the
+	// public package so that it is documented there.
+	NewNodeError func(addr string, err error) error
+
+	// explanationByNode maps the index of a node to the latest explanation that ExplainCatchUp was given for it.
+	explanationByNode sync.Map
+}
+
+// Size returns the number of nodes.
+func (g *Group) Size() int { return len(g.Nodes) }
+
+// Majority returns the number of nodes that make a majority.
+func (g *Group) Majority() int { return quorum.Majority(len(g.Nodes)) }
+
+// NodeError returns err with the name of node i.
+func (g *Group) NodeError(i int, err error) error { return g.NewNodeError(g.Nodes[i].Addr(), err) }
+
+// MaxTTL returns the MaxTTL of the fleet as the nodes last reported it. If the user has supplied the nodes, it
+// returns the Locker's own setting.
+func (g *Group) MaxTTL() time.Duration {
+	if len(g.OwnedNodes) == 0 {
+		return g.Settings.MaxTTL
+	}
+	return g.OwnedNodes[0].MaxTTL()
+}
+
+// ReconnectNow has each node without a connection, or with a silent one, begin a new one. A lock is about to expire (R7).
+func (g *Group) ReconnectNow() {
+	for _, n := range g.OwnedNodes {
+		n.ReconnectNow()
+	}
+}
+
+// ProbeUrgently has the nodes that refuse connections probed often for a while. Somebody needs a majority (R7).
+func (g *Group) ProbeUrgently() {
+	for _, n := range g.OwnedNodes {
+		n.ProbeUrgently()
+	}
+}

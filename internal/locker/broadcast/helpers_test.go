@@ -1,0 +1,91 @@
+package broadcast_test
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/admission"
+	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+)
+
+// pending stands for a reply that has not arrived.
+var (
+	pending   = node.Reply{}
+	granted   = node.Reply{Vote: quorum.Granted, Sent: true}
+	refused   = node.Reply{Vote: quorum.Refused, Sent: true}
+	emptied   = node.Reply{Vote: quorum.Refused, Sent: true, State: protocol.StateBlank}
+	silent    = node.Reply{Vote: quorum.Unknown, Sent: true, Err: errors.New("silent")}
+	unsent    = node.Reply{Vote: quorum.Unknown, Err: errors.New("down")}
+	denied    = node.Reply{Vote: quorum.Unknown, Sent: true, Permanent: true, Err: errors.New("denied")}
+	withdrawn = node.Reply{Vote: quorum.Unknown, Err: node.ErrWithdrawn}
+)
+
+type replies = []node.Reply
+
+// funcNode lets a function be a node.
+type funcNode struct {
+	addr string
+	send func(node.Request, func(node.Reply))
+}
+
+func (n funcNode) Addr() string                                 { return n.addr }
+func (n funcNode) Send(req node.Request, done func(node.Reply)) { n.send(req, done) }
+
+// groupOf makes a group with the default settings, whose nodes are named n1, n2 and so on.
+func groupOf(size int, send func(i int, req node.Request, done func(node.Reply))) *broadcast.Group {
+	s := settings.Defaults()
+	s.Resolve()
+	group := &broadcast.Group{
+		Settings:     &s,
+		Clock:        bootclock.New(func(time.Time) time.Duration { return 0 }),
+		Admission:    admission.New(s.NodeTimeout),
+		NewNodeError: func(addr string, err error) error { return fmt.Errorf("%s %w", addr, err) },
+	}
+	for i := range size {
+		sendTo := func(req node.Request, done func(node.Reply)) { send(i, req, done) }
+		group.Nodes = append(group.Nodes, funcNode{addr: fmt.Sprint("n", i+1), send: sendTo})
+	}
+	return group
+}
+
+// newBroadcast makes a broadcast whose replies the test records itself.
+func newBroadcast(op node.Op, size int) *broadcast.Broadcast {
+	return groupOf(size, nil).New(node.Request{Op: op}, time.Now(), new(sync.Mutex))
+}
+
+func record(b *broadcast.Broadcast, all replies) broadcast.Tally {
+	for i, reply := range all {
+		if reply.Vote != quorum.Pending {
+			b.Record(i, reply)
+		}
+	}
+	return b.Tally()
+}
+
+func tallyOf(all replies) broadcast.Tally { return groupOf(len(all), nil).TallyOf(all) }
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+func want[T comparable](t *testing.T, what string, got, wanted T) {
+	t.Helper()
+	if got != wanted {
+		t.Errorf("%s: got %v, want %v", what, got, wanted)
+	}
+}

@@ -1,0 +1,146 @@
+package broadcast_test
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+func TestWhatABroadcastSignals(t *testing.T) {
+	for title, row := range map[string]struct {
+		replies                          replies
+		majorityVoted, decided, complete bool
+	}{
+		"one vote":                   {replies{granted, pending, pending}, false, false, false},
+		"one vote and a failure":     {replies{refused, silent, pending, pending, pending}, false, false, false},
+		"a majority that disagrees":  {replies{granted, refused, pending}, true, false, false},
+		"a majority that agrees":     {replies{granted, granted, pending}, true, true, false},
+		"a majority that has failed": {replies{silent, unsent, pending}, true, true, false},
+		"all nodes":                  {replies{granted, refused, granted}, true, true, true},
+	} {
+		b := newBroadcast(node.Acquire, len(row.replies))
+		b.TrackMajorityVoted()
+		b.TrackCompletion(make(chan struct{}))
+		record(b, row.replies)
+		want(t, title+": MajorityVoted", isClosed(b.MajorityVoted()), row.majorityVoted)
+		want(t, title+": the requests wait out a stall", protocol.PatienceOf(&b.Request).Lasts(), !row.majorityVoted)
+		want(t, title+": Decided", isClosed(b.Decided()), row.decided)
+		want(t, title+": the nodes may drop the request", isClosed(b.Request.Decided), row.decided)
+		want(t, title+": Complete", isClosed(b.Complete()), row.complete)
+	}
+}
+
+func TestOnlyAMajorityOfRefusalsLosesAnExistingLock(t *testing.T) {
+	split := replies{granted, refused, silent}
+	want(t, "acquire", record(newBroadcast(node.Acquire, 3), split).Outcome, quorum.Held)
+	for _, op := range []node.Op{node.Extend, node.Release, node.Pass, node.Expire, node.Resume} {
+		want(t, op.String(), record(newBroadcast(op, 3), split).Outcome, quorum.NoQuorum)
+	}
+}
+
+func TestHowTheRefusalsOfEmptiedNodesCount(t *testing.T) {
+	grantedWhileEmptied := node.Reply{Vote: quorum.Granted, State: protocol.StateBlank}
+	for title, row := range map[string]struct {
+		replies                 replies
+		plain, excused, ignored quorum.Outcome
+	}{
+		"half are emptied":      {replies{granted, granted, emptied, emptied}, quorum.Held, quorum.NoQuorum, quorum.NoQuorum},
+		"a majority is emptied": {replies{granted, emptied, emptied}, quorum.Held, quorum.Held, quorum.NoQuorum},
+		"half have refused":     {replies{granted, granted, refused, refused}, quorum.Held, quorum.Held, quorum.Held},
+		"a grant always counts": {replies{grantedWhileEmptied}, quorum.Won, quorum.Won, quorum.Won},
+	} {
+		outcomeWith := func(configure func(*broadcast.Broadcast)) quorum.Outcome {
+			b := newBroadcast(node.Extend, len(row.replies))
+			configure(b)
+			return record(b, row.replies).Outcome
+		}
+		want(t, title, outcomeWith(func(*broadcast.Broadcast) {}), row.plain)
+		want(t, title+", excused", outcomeWith((*broadcast.Broadcast).ExcuseDataLoss), row.excused)
+		want(t, title+", ignored", outcomeWith((*broadcast.Broadcast).IgnoreDataLoss), row.ignored)
+	}
+}
+
+func TestDropPlainGrantsKeepsEveryReplyThatExplainsSomething(t *testing.T) {
+	for title, row := range map[string]struct {
+		replies   replies
+		keepsLast bool
+	}{
+		"a grant":                       {replies{granted, granted, granted}, false},
+		"a withdrawal after the win":    {replies{granted, granted, withdrawn}, false},
+		"a withdrawal before the win":   {replies{granted, pending, withdrawn}, true},
+		"a failure, even after the win": {replies{granted, granted, silent}, true},
+	} {
+		b := newBroadcast(node.Acquire, 3)
+		b.DropPlainGrants()
+		want(t, title+" is kept", record(b, row.replies).Replies[2].Vote != quorum.Pending, row.keepsLast)
+	}
+}
+
+func TestClockIsReadOnlyWhileTheOutcomeIsOpen(t *testing.T) {
+	b := newBroadcast(node.Acquire, 5)
+	readings := 0
+	for i := range 5 {
+		b.RecordLocked(i, &granted, func() time.Time {
+			readings++
+			return b.Start
+		})
+	}
+	want(t, "readings", readings, 3)
+}
+
+func TestPatienceIsLimitedByTheTTLTheStallTimeoutAndTheSender(t *testing.T) {
+	group := groupOf(3, nil)
+	limitFor := func(ttl, ofSender time.Duration) time.Duration {
+		b := group.New(node.Request{TTL: ttl}, time.Now(), new(sync.Mutex))
+		b.LimitPatience(ofSender)
+		return protocol.PatienceOf(&b.Request).Limit
+	}
+	want(t, "a short TTL", limitFor(3*time.Second, time.Hour), time.Second)
+	want(t, "a long TTL", limitFor(time.Hour, time.Hour), group.Settings.StallTimeout)
+	want(t, "an impatient sender", limitFor(time.Hour, time.Second), time.Second)
+
+	group.Settings.StallTimeout = 0
+	want(t, "without a stall timeout", protocol.PatienceOf(&group.NewGather(node.Request{}).Request), nil)
+}
+
+func TestRoundMustEndWithinTheShortestQuarantine(t *testing.T) {
+	group := groupOf(3, nil)
+	b := group.NewGather(node.Request{TTL: time.Hour})
+	end := b.Start.Add(group.Settings.MinQuarantine - group.Settings.Drift(group.Settings.MinQuarantine))
+	want(t, "just before the end", b.WithinQuarantine(end.Add(-1)), true)
+	want(t, "at the end", b.WithinQuarantine(end), false)
+	group.Settings.RestartGuard = false
+	want(t, "without the guard", b.WithinQuarantine(end), true)
+}
+
+func TestEachNodeGetsItsOwnFormOfTheRequest(t *testing.T) {
+	presence := quorum.NewClaim(3)
+	presence.Handed(0, 1)
+	presence.Handed(1, 1)
+	presence.Won(quorum.Bid{})
+	repairOfTheLast := presence.Extend(true)
+
+	for _, row := range []struct{ groupAllows, senderWaits bool }{{true, true}, {true, false}, {false, true}} {
+		var sent []string
+		group := groupOf(3, func(i int, req node.Request, done func(node.Reply)) {
+			sent = append(sent, fmt.Sprint(i, req.Repair))
+			want(t, fmt.Sprintf("%+v: direct", row), protocol.AllowsDirectSend(&req), row.groupAllows && row.senderWaits)
+			done(granted)
+		})
+		group.SendsDirectly = row.groupAllows
+		b := group.NewGather(node.Request{})
+		if row.senderWaits {
+			b.SenderWillWait()
+		}
+		b.SendWith(broadcast.Delivery{KnownVotes: []quorum.Vote{quorum.Refused, quorum.Pending, quorum.Pending}, Repairs: repairOfTheLast})
+		want(t, "nodes and repairs", fmt.Sprint(sent), "[1 false 2 true]")
+		want(t, "the known vote", b.Tally().Votes[0], quorum.Refused)
+		want(t, "outcome", b.Outcome(), quorum.Won)
+	}
+}

@@ -1,0 +1,127 @@
+package claim
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/waiting"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+// Holder is the held lock that owns a value. It is notified if a ForceUnlock deletes the value.
+type Holder interface {
+	// Lose ends the lock as lost, for the given reason.
+	Lose(reason error)
+}
+
+// inbox keeps the messages that the nodes have published about one lock value. The mutex of its Claim guards it.
+type inbox struct {
+	claim *Claim
+
+	// reportsByNode has what each node has published, indexed by node.
+	reportsByNode []nodeReport
+
+	// holder is the lock to notify of a ForceUnlock. It is nil until the lock is held.
+	holder Holder
+}
+
+// nodeReport is what one node has published about a value.
+type nodeReport struct {
+	// nextWaiter is the waiter to which the key can be handed over, or "" if there is none.
+	nextWaiter string
+
+	// forceUnlocked is true if a ForceUnlock has deleted the key on this node.
+	forceUnlocked bool
+}
+
+func newInbox(c *Claim) *inbox {
+	return &inbox{claim: c, reportsByNode: make([]nodeReport, c.registry.group.Size())}
+}
+
+// FromGrant makes the Claim for a key that its previous holder has handed over to this Locker. The Claim receives
+// the nodes' later messages about the key. It has not been passed to Track yet.
+func (r *Registry) FromGrant(grant *waiting.Grant) *Claim {
+	c := r.New(protocol.Acquire{Key: grant.Key, Value: grant.Value, TTL: grant.TTL}.Request(), new(sync.Mutex))
+	c.handedOver = true
+	c.inbox = newInbox(c)
+	for i, fromNode := range grant.Nodes {
+		c.inbox.reportsByNode[i].nextWaiter = fromNode.Next
+		if fromNode.MessageReceived {
+			c.presence.Handed(i, fromNode.Token)
+		}
+	}
+	r.subscriptions.Register(c.Value(), c.inbox)
+	return c
+}
+
+// ListenLocked lets a held lock receive the nodes' messages, which announce waiters and a ForceUnlock. holder is
+// notified of the latter. A lock that is not receiving messages yet starts only if the Locker is subscribed.
+func (c *Claim) ListenLocked(holder Holder) {
+	if c.inbox == nil && c.registry.subscriptions.Subscribed() {
+		c.inbox = newInbox(c)
+		c.registry.subscriptions.Register(c.Value(), c.inbox)
+	}
+	if c.inbox != nil {
+		c.inbox.holder = holder
+	}
+}
+
+// Listens reports whether the claim receives messages.
+func (c *Claim) Listens() bool { return c.inbox != nil }
+
+// NextWaiter returns the waiter that most nodes have named as the next, or "" if none is known, and the number of those
+// nodes. Listens must be true for the claim.
+func (c *Claim) NextWaiter() (best string, mostNodes int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, report := range c.inbox.reportsByNode {
+		agrees := func(other *nodeReport) bool { return other.nextWaiter == report.nextWaiter }
+		nodes := broadcast.Count(c.inbox.reportsByNode, agrees)
+		if report.nextWaiter != "" && nodes > mostNodes {
+			best = report.nextWaiter
+			mostNodes = nodes
+		}
+	}
+	return best, mostNodes
+}
+
+// HandleMessage records a message from node i. It returns false for a Free message, which is meant for a waiter.
+// It also returns false for the hand-over of another key. Older clients can cause that, because they use one queue
+// for both "{name}" and "name".
+func (in *inbox) HandleMessage(i int, message node.Message) (used bool) {
+	c := in.claim
+	if message.Kind == node.Free || message.Kind == node.Granted && message.Key != c.Key() {
+		return false
+	}
+	c.mu.Lock()
+	switch message.Kind {
+	case node.Granted:
+		// The lock is already held through a majority. This node's hand-over has merely come later.
+		in.reportsByNode[i].nextWaiter = message.Next
+		c.presence.Handed(i, message.Token)
+	case node.Waits:
+		in.reportsByNode[i].nextWaiter = message.Next
+	case node.Forced:
+		in.reportsByNode[i].forceUnlocked = true
+	}
+	stillHasKey := func(r *nodeReport) bool { return !r.forceUnlocked }
+	revoked := message.Kind == node.Forced && !broadcast.IsMajority(in.reportsByNode, stillHasKey)
+	holder := in.holder
+	c.mu.Unlock()
+	if revoked && holder != nil {
+		holder.Lose(errors.New("its key was deleted by force"))
+	}
+	return true
+}
+
+// detachedValue takes the place of the inbox of a lock that was handed over and then detached.
+type detachedValue struct {
+	key string
+}
+
+// HandleMessage consumes the late messages about the hand-over.
+func (d detachedValue) HandleMessage(_ int, message node.Message) (used bool) {
+	return message.Kind == node.Granted && message.Key == d.key
+}

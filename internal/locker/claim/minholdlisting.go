@@ -1,0 +1,73 @@
+package claim
+
+// This file puts placeholders that outlast a quarantine on the nodes' lists of long locks, so that a restarted node gets
+// a copy (R19). The release itself must not list them. Unless a majority has a placeholder, another client can acquire
+// the lock, and copies of the placeholder would then displace that holder.
+
+import (
+	"errors"
+
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+var errListingUnconfirmed = errors.New("the lock is released and its MinHold is in place, " +
+	"but too few nodes answered the request that protects the hold from restarts")
+
+// listLongPlaceholders extends each long placeholder to the end that it has already, which makes the nodes list it. It
+// returns the requests that it has sent.
+func (m *MinHold) listLongPlaceholders() []*broadcast.Broadcast {
+	registry := m.newestClaim().registry
+	group := registry.group
+	if m.outcome != quorum.Won || m.placed < group.Majority() {
+		return nil
+	}
+	var listings []*broadcast.Broadcast
+	for _, c := range m.claims {
+		remaining := m.placeholderTTL - group.Clock.Now().Sub(c.releaseBroadcast.Start)
+		if !registry.mayBeLong(remaining) {
+			continue
+		}
+		extend := protocol.Extend{Key: c.Key(), Value: PlaceholderValue(c.Value()), TTL: remaining}
+		listing := group.NewGather(extend.Request())
+		listing.Patience().Context = m.patience
+		listing.Send()
+		listings = append(listings, listing)
+	}
+	return listings
+}
+
+// awaitListings waits until the listings are decided. It returns an error unless they have reached a majority that has
+// the placeholder: a node that restarts prunes a listed value which the other nodes do not list.
+func (m *MinHold) awaitListings(listings []*broadcast.Broadcast) error {
+	group := m.newestClaim().registry.group
+	for _, listing := range listings {
+		<-listing.Decided()
+		tally := listing.Tally()
+		// A single node gets no copies, so its hold does not depend on the list.
+		if tally.Outcome == quorum.Won || group.Size() == 1 {
+			continue
+		}
+		reached := 0
+		for i, reply := range tally.Replies {
+			if m.hasPlaceholder(i) && !missedListing(reply) {
+				reached++
+			}
+		}
+		if reached < group.Majority() {
+			return errListingUnconfirmed
+		}
+	}
+	return nil
+}
+
+// missedListing reports whether a listing has failed on a node for a reason that Unlock must report. A quarantine is
+// none, because the node then copies the others' lists. Nor is a missing permission, since MinHold works without the list.
+func missedListing(reply node.Reply) bool {
+	if reply.Err == nil || reply.Permanent || reply.Behind {
+		return false
+	}
+	return !errors.Is(reply.Err, node.ErrQuarantine) && !errors.Is(reply.Err, node.ErrWithdrawn)
+}

@@ -1,0 +1,109 @@
+// Package claim follows one random value on the nodes, from the first request that may set it until its
+// release.
+//
+// A [Claim] is that value for one key. It can outlive its lock, because a node may answer late, and it
+// exists even if its round is lost, because a minority may have granted. Which nodes may have the value
+// is tracked by a [quorum.Claim].
+//
+// # The life of a claim
+//
+//  1. [Registry.New] makes the claim, and [Registry.Track] lets Close wait for its release.
+//  2. A [Bid] is a broadcast that sets or extends the value (bid.go). After a win, [Bid.Confirm] makes
+//     sure that a majority has the same fencing token (fence.go) and that validity is left (confirm.go).
+//     The renewals of many claims travel together (bundle.go).
+//  3. While the claim is a lock, its inbox collects the messages of the nodes about it (inbox.go).
+//  4. [Claim.Release] deletes the value wherever it may be, or hands the key over to a waiter (release.go).
+//     During a MinHold it leaves a placeholder instead (minhold.go). outcome.go judges the replies.
+//  5. If so many nodes fail that the name stays taken, the release is owed until they confirm it (owed.go).
+//
+// A value that a program has stored gets a new claim for each call that extends or releases it (stored.go).
+//
+// # Locking
+//
+// One mutex guards a claim, its broadcasts, its inbox and the held lock that it becomes. The claims of a
+// set share one mutex, and so do the two claims of a Downgrade. A method whose name ends in Locked needs
+// that mutex. A node may reply before its Send returns, so nothing is sent while the mutex is held.
+package claim
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/fleet"
+	"github.com/quorumlock/redlock/internal/locker/subscriptions"
+	"github.com/quorumlock/redlock/internal/locker/tokens"
+)
+
+// Registry makes the Claims of one Locker, each of which tracks one lock value. It remembers those whose values
+// may still be on the nodes.
+type Registry struct {
+	group         *broadcast.Group
+	tokens        *tokens.Proposer
+	fleet         *fleet.Admin
+	subscriptions *subscriptions.Manager
+
+	// mu guards the fields below. It may be taken while the mutex of a claim is held.
+	mu      sync.Mutex
+	tracked map[*Claim]struct{}
+
+	// lastProgressAt is when a claim last ceased to be tracked after the Locker was closed.
+	lastProgressAt time.Time
+
+	// owedByValue has the releases that have failed and are still owed.
+	owedByValue map[string]owedRelease
+
+	// isPruneScheduled is true while a timer is set that prunes owedByValue.
+	isPruneScheduled bool
+}
+
+// NewRegistry makes a Registry without claims.
+func NewRegistry(group *broadcast.Group, proposer *tokens.Proposer, admin *fleet.Admin, subs *subscriptions.Manager) *Registry {
+	return &Registry{
+		group:         group,
+		tokens:        proposer,
+		fleet:         admin,
+		subscriptions: subs,
+		tracked:       make(map[*Claim]struct{}),
+		owedByValue:   make(map[string]owedRelease),
+	}
+}
+
+// Track remembers claims until they are released, so that Close can wait for their release. It returns
+// false if the Locker is closed. Nothing may then be sent for these claims.
+func (r *Registry) Track(claims ...*Claim) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.group.Closed() {
+		return false
+	}
+	for _, c := range claims {
+		r.tracked[c] = struct{}{}
+	}
+	return true
+}
+
+func (r *Registry) untrack(c *Claim) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.tracked, c)
+	if r.group.Closed() {
+		r.lastProgressAt = time.Now()
+	}
+}
+
+// LastProgressAt returns when all nodes last finished with a release since the Locker was closed, or the zero time.
+func (r *Registry) LastProgressAt() time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.lastProgressAt
+}
+
+// Tracked returns the claims that are not released yet. Once the Locker is closed, no others are added.
+func (r *Registry) Tracked() []*Claim {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Keys(r.tracked))
+}

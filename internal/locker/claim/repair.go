@@ -1,0 +1,43 @@
+package claim
+
+import (
+	"errors"
+
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+var errRepairBlocked = errors.New("the node lacks the lock, and has another value in its key")
+
+// isBlockedRepair reports whether node i would have set the value again, had the key been free.
+func (b *Bid) isBlockedRepair(i int, reply *node.Reply) bool {
+	return b.quorumBid.Repairs(i) && reply.Vote == quorum.Refused && reply.Holder != "" && !protocol.ExtendFoundDataLost(reply)
+}
+
+// RepairsAny reports whether the request is to set the value again on any node.
+func (b *Bid) RepairsAny() bool {
+	for i := range b.Claims[0].registry.group.Size() {
+		if b.quorumBid.Repairs(i) {
+			return true
+		}
+	}
+	return false
+}
+
+// RepairMetNewHolder reports whether a value that has blocked a repair is on a majority. It is then no passing try, and
+// the lock is lost.
+func (b *Bid) RepairMetNewHolder() bool {
+	if b.OnRepairBlocked == nil {
+		return false
+	}
+	replies := b.Tally().Replies
+	for _, blocked := range replies {
+		hasSameHolder := func(reply *node.Reply) bool { return reply.Holder == blocked.Holder }
+		if blocked.Err == errRepairBlocked && broadcast.IsMajority(replies, hasSameHolder) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,223 @@
+// Package engine puts the parts of a Locker together, and shuts them down in the right order (shutdown.go). It also
+// notices a Locker that the program has dropped, or whose clients it has closed (ref.go, idle.go).
+//
+// The parts form layers. Each part is given those that it uses, and none refers back to the Engine:
+//
+//	acquire        runs the calls that take locks
+//	held           renews, expires and releases the locks that are held
+//	waitqueue      lets calls wait in the queues of the nodes
+//	claim          follows each value on the nodes until its release
+//	subscriptions  receives the messages of the nodes
+//	fleet          brings nodes back after a quarantine, and keeps the MaxTTL
+//	broadcast      sends one request to all nodes and counts the votes
+//
+// A lower layer reaches a higher one only through a callback. This package connects the callbacks that last
+// as long as the Locker: the subscriptions deliver messages to the layers above, and the nodes report
+// changes of their state.
+package engine
+
+import (
+	"io"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/acquire"
+	"github.com/quorumlock/redlock/internal/locker/admission"
+	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/claim"
+	"github.com/quorumlock/redlock/internal/locker/event"
+	"github.com/quorumlock/redlock/internal/locker/fleet"
+	"github.com/quorumlock/redlock/internal/locker/freeslots"
+	"github.com/quorumlock/redlock/internal/locker/held"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/locker/subscriptions"
+	"github.com/quorumlock/redlock/internal/locker/tokens"
+	"github.com/quorumlock/redlock/internal/locker/waitqueue"
+	"github.com/quorumlock/redlock/internal/locker/waitqueue/polladapter"
+	"github.com/quorumlock/redlock/internal/opaque"
+	"github.com/quorumlock/redlock/node"
+)
+
+// Engine is the implementation of one Locker. The program reaches it through a [Ref].
+type Engine struct {
+	settings settings.Locker
+	group    broadcast.Group
+
+	// parts holds all components of the Locker. Its type is Acquirer, because taking locks needs every one of them.
+	parts acquire.Acquirer
+
+	// makeUnreleasedError is Config.NewUnreleasedError.
+	makeUnreleasedError func(names []string, err error) error
+
+	warnings  warningState
+	abandoned abandonedReleases
+	idle      idleChecks
+
+	// backgroundEvents emits the events of emitInBackground, and those of the shutdown.
+	backgroundEvents event.Queue
+
+	// closing is closed when the shutdown begins.
+	closing  chan struct{}
+	shutdown shutdownState
+
+	// ownedClients are the go-redis clients that redlock.Open has made, and that Close must close. Their type
+	// is io.Closer, because the go-redis type would compile much of that library into every package that has a
+	// Locker.
+	ownedClients []io.Closer
+}
+
+// Config is what every Engine needs besides its nodes.
+type Config struct {
+	Settings settings.Locker
+
+	// NewNodeError makes a *redlock.NodeError.
+	NewNodeError func(addr string, err error) error
+
+	// NewUnreleasedError makes a *redlock.UnreleasedError.
+	NewUnreleasedError func(names []string, err error) error
+}
+
+// NodeFactory makes the node with index i, and returns it twice. The Engine checks and closes owned, and sends
+// its requests to used. The two differ only if a simulation wraps the node.
+type NodeFactory func(i int, options node.Options) (owned *node.Redis, used node.Node)
+
+// New makes an Engine that creates its nodes and later closes them. It checks their identities, and lets every
+// node whose quarantine is over vote again.
+func New(config Config, nodeCount int, newNode NodeFactory) (Ref, error) {
+	e := newEngine(config)
+	peers := node.NewPeers()
+	for i := range nodeCount {
+		owned, used := newNode(i, e.nodeOptions(i, nodeCount, peers))
+		e.group.OwnedNodes = append(e.group.OwnedNodes, owned)
+		e.group.Nodes = append(e.group.Nodes, used)
+	}
+	e.createComponents(e.settings.NodeTimeout, suspensionSource(e.group.Nodes[0]))
+	if err := e.parts.Fleet.CheckNodes(); err != nil {
+		_ = e.Close()
+		return Ref{}, err
+	}
+	e.parts.Fleet.Rejoin()
+	for i := range nodeCount {
+		e.warnIfGuardIsBypassed(i)
+	}
+	// A program whose first call fails may exit without Close, and the warnings about its nodes say why.
+	e.settings.Events.FlushLog()
+	return e.newRef(), nil
+}
+
+// NewWithNodes makes an Engine on nodes that the user has supplied. The Engine neither checks nor closes them.
+func NewWithNodes(config Config, nodes []node.Node) Ref {
+	e := newEngine(config)
+	s := &e.settings
+	if s.RestartGuard {
+		// A user's nodes may grant locks that outlast their quarantine, so the Locker has to enforce the limit itself.
+		s.TTLLimit = s.MaxTTL
+		s.NeedsTTLLimit = true
+	}
+	for _, n := range nodes {
+		e.group.Nodes = append(e.group.Nodes, polladapter.Wrap(n))
+	}
+	// The timeout of a user's nodes is unknown. Assume a generous one for judging whether they are overloaded.
+	assumedTimeout := max(s.NodeTimeout, min(s.TTL/4, settings.MaxDefaultNodeTimeout))
+	// The suspensions come from the user's own node, because an adapter would hide that it is simulated.
+	e.createComponents(assumedTimeout, suspensionSource(nodes[0]))
+	return e.newRef()
+}
+
+func newEngine(config Config) *Engine {
+	e := &Engine{settings: config.Settings, makeUnreleasedError: config.NewUnreleasedError, closing: make(chan struct{})}
+	e.settings.Events.LogInBackground()
+	e.shutdown.firstStepDone = make(chan struct{})
+	e.shutdown.done = make(chan struct{})
+	e.warnings.newNodes = make(map[int]bool)
+	e.group = broadcast.Group{Settings: &e.settings, Closing: e.closing, NewNodeError: config.NewNodeError}
+	return e
+}
+
+func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
+	s := &e.settings
+	options := node.Options{
+		Name:         s.NodeName(i),
+		Number:       i + 1,
+		Timeout:      s.NodeTimeout,
+		StallTimeout: s.StallTimeout,
+		Rules: node.Rules{
+			Guard:         s.RestartGuard,
+			MaxTTL:        s.MaxTTLForNewNodes(),
+			MinQuarantine: s.MinQuarantine,
+			N:             nodeCount,
+			Fencing:       s.Fencing,
+			Namespace:     string(s.Keys.Namespace),
+			Witness:       s.WitnessGuard,
+			Groups:        s.Group.Count,
+			Group:         s.Group.Index,
+			BestEffort:    s.BestEffort,
+		},
+		Peers:           peers,
+		Notify:          func(addr string, err error) { e.onNodeStateChange(i, addr, err) },
+		Behind:          func() { e.parts.Fleet.CatchUp(i) },
+		MajorityMissing: func() { e.parts.Held.CheckLongLocks() },
+		NewEpoch:        func() { e.parts.Held.CheckLongLocksNow() },
+		MayEvict:        func(addr string, err error) { e.emitNodeEvent(event.NodeMayEvict, addr, err) },
+		HasReplicas:     func(addr string, err error) { e.emitNodeEvent(event.NodeHasReplicas, addr, err) },
+
+		ReleasedLate:     func(value string) { e.parts.Claims.RecordLateRelease(i, value) },
+		ReleaseAbandoned: func(release node.Request, err error) { e.onReleaseAbandoned(i, release, err) },
+	}
+	onMiniredis := opaque.Pointer(&options)
+	*onMiniredis = e.warnOfMiniredis
+	return options
+}
+
+// createComponents makes all components of the Locker, lowest layer first. e.group must have its nodes already.
+// Admission control compares latencies with admissionTimeout to detect overload.
+func (e *Engine) createComponents(admissionTimeout time.Duration, suspensions bootclock.Source) {
+	group := &e.group
+	group.Clock = bootclock.New(suspensions)
+	group.Admission = admission.New(admissionTimeout)
+
+	proposer := tokens.NewProposer(e.settings.Fencing)
+	admin := fleet.NewAdmin(group, proposer)
+	subs := subscriptions.NewManager(group)
+	claims := claim.NewRegistry(group, proposer, admin, subs)
+	waiters := waitqueue.NewDriver(waitqueue.Dependencies{
+		Group:         group,
+		Tokens:        proposer,
+		Fleet:         admin,
+		Subscriptions: subs,
+		Claims:        claims,
+	})
+	freeSlots := freeslots.NewCache(e.settings.NodeTimeout)
+	heldLocks := held.NewTable(group, subs, waiters, freeSlots, e.setOverloaded)
+	subs.SetListeners(waiters, heldLocks.CheckForMissedRevocations)
+	e.parts = acquire.Acquirer{
+		Group:         group,
+		Tokens:        proposer,
+		Fleet:         admin,
+		Subscriptions: subs,
+		Claims:        claims,
+		Waiters:       waiters,
+		FreeSlots:     freeSlots,
+		Held:          heldLocks,
+	}
+	for _, n := range group.Nodes {
+		e.emitNodeEvent(event.NodeAdded, n.Addr(), nil)
+	}
+}
+
+// suspensionSource returns the function that tells how long this machine has been suspended. The answer comes
+// from n if n is a simulated node, and otherwise from the operating system.
+func suspensionSource(n node.Node) bootclock.Source {
+	simulated, ok := n.(bootclock.Sleeper)
+	if !ok {
+		return bootclock.System
+	}
+	return func(time.Time) time.Duration { return time.Duration(simulated.Suspended()) }
+}
+
+// OwnClient registers a client that the Locker has made, and that Close must close. Such a client has no hooks, so
+// it allows direct sends. OwnClient must be called before the Engine is given to the user.
+func (e *Engine) OwnClient(client io.Closer) {
+	e.ownedClients = append(e.ownedClients, client)
+	e.group.SendsDirectly = e.group.Size() == 1
+}

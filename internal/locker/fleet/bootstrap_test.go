@@ -1,0 +1,243 @@
+package fleet
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+func TestBootstrapNamesItsObstacleAndOffersForceOnlyWhereThatHelps(t *testing.T) {
+	for state, c := range map[node.State]struct {
+		says        string
+		offersForce bool
+	}{
+		node.Epoch:   {"node1: has an epoch that is not valid", true},
+		node.Keys:    {"node1: has keys", true},
+		node.Evicted: {"node1: has evicted keys", true},
+		node.Replica: {"node1: is a replica", false},
+		node.Valid:   {"1 of 3 nodes are in use", false},
+	} {
+		inBubble(t, string(state), func(t *testing.T) {
+			f := newStubFleet(3)
+			f.nodes[1].state = state
+			err := f.Bootstrap(t.Context())
+			wantError(t, err, errs.ErrConfig, c.says)
+			want(t, "offers --force", strings.Contains(err.Error(), "--force"), c.offersForce)
+			want(t, "speaks of nodes in use", strings.Contains(err.Error(), "in use"), state == node.Valid)
+			want(t, "vouches", f.countReceived(protocol.OpVouch), 0)
+		})
+	}
+}
+
+func TestAVouchIsBoundToTheSurveyOfItsNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		force                 bool
+		surveyTime, allowance time.Duration
+	}{
+		"a quick survey":        {false, time.Second, 1500 * time.Millisecond},
+		"a slow survey":         {false, time.Minute, time.Minute + 500*time.Millisecond},
+		"a quick forced survey": {true, time.Second, 1500 * time.Millisecond},
+		"a slow forced survey":  {true, time.Minute, quarantine},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newStubFleet(3)
+			f.nodes[1].clockAhead = time.Hour
+			f.before = func(n *stubNode, req node.Request) {
+				if n == f.nodes[2] && req.Op == protocol.OpSurvey && len(n.received(protocol.OpSurvey)) == 1 {
+					time.Sleep(c.surveyTime)
+				}
+			}
+			wanted := protocol.Vouch{
+				Identity: f.nodes[0].identity,
+				Floor:    microsFromNow(time.Hour + maxTokenLeadOverClock + bootstrapMargin),
+				Deadline: microsFromNow(c.allowance),
+				MaxTTL:   quarantine,
+				Force:    c.force,
+			}
+			if c.force {
+				want(t, "error", ForceBootstrap(t.Context(), f.Admin), nil)
+			} else {
+				want(t, "error", f.Bootstrap(t.Context()), nil)
+			}
+			want(t, "vouch", protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0]), wanted)
+			want(t, "next proposal", f.tokens.Propose(), wanted.Floor+1)
+		})
+	}
+}
+
+func TestAVouchLosesOnlyTheDelayOfTheQuickerClockReading(t *testing.T) {
+	const quick, slow = 1200 * time.Millisecond, 2 * time.Second
+	for name, delays := range map[string][]time.Duration{"first": {quick, slow}, "second": {slow, quick}} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newStubFleet(1)
+			f.nodes[0].replyDelays = delays
+			want(t, "error", f.Bootstrap(t.Context()), nil)
+			vouch := protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0])
+			want(t, "deadline", vouch.Deadline, microsFromNow(1500*time.Millisecond-quick))
+		})
+	}
+}
+
+func TestAClockThatJumpsBackBetweenItsReadingsDoesNotProlongAVouch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newStubFleet(1)
+		f.nodes[0].replyDelays = []time.Duration{2 * time.Second}
+		f.before = func(n *stubNode, _ node.Request) {
+			if len(n.received(protocol.OpSurvey)) > 1 {
+				n.clockAhead = -time.Hour
+			}
+		}
+		want(t, "error", f.Bootstrap(t.Context()), nil)
+		vouch := protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0])
+		want(t, "deadline", vouch.Deadline, microsFromNow(1500*time.Millisecond-time.Hour))
+	})
+}
+
+func TestALargeDatabaseIsScannedOnlyForLocks(t *testing.T) {
+	const pages = 30
+	newLargeFleet := func() *stubFleet {
+		f := newStubFleet(1)
+		f.before = func(n *stubNode, _ node.Request) {
+			time.Sleep(200 * time.Millisecond)
+			n.state = protocol.StateMore
+			if len(n.received(protocol.OpSurvey))%pages == 0 {
+				n.state = node.Blank
+			}
+		}
+		return f
+	}
+	inBubble(t, "Bootstrap scans once, and then reads the clock", func(t *testing.T) {
+		f := newLargeFleet()
+		want(t, "error", f.Bootstrap(t.Context()), nil)
+		want(t, "pages", f.countReceived(protocol.OpSurvey), pages+1)
+	})
+	inBubble(t, "ForceBootstrap reads one page", func(t *testing.T) {
+		f := newLargeFleet()
+		want(t, "error", ForceBootstrap(t.Context(), f.Admin), nil)
+		want(t, "pages", f.countReceived(protocol.OpSurvey), 1)
+	})
+}
+
+func TestAnUnfinishedBootstrapGoesOnOnlyIfNoNodeCanHaveVoted(t *testing.T) {
+	for name, c := range map[string]struct {
+		meanwhile func(ctx context.Context, f *stubFleet)
+		goesOn    bool
+	}{
+		"just in time":         {func(context.Context, *stubFleet) { time.Sleep(quarantine/2 - 1) }, true},
+		"after half a MaxTTL":  {func(context.Context, *stubFleet) { time.Sleep(quarantine / 2) }, false},
+		"a node has restarted": {func(_ context.Context, f *stubFleet) { f.nodes[2].identity = "other" }, false},
+		"a node has keys":      {func(_ context.Context, f *stubFleet) { f.nodes[2].state = node.Keys }, false},
+		"a node is flushed after the second call": {func(ctx context.Context, f *stubFleet) {
+			_ = f.Bootstrap(ctx)
+			f.nodes[2].state = node.Blank
+		}, false},
+		"a node is flushed after all were seen to vote": {func(ctx context.Context, f *stubFleet) {
+			f.nodes[2].vote()
+			_ = f.Bootstrap(ctx)
+			f.nodes[2].state = node.Blank
+		}, false},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newStubFleet(3)
+			f.nodes[2].replyByOp[protocol.OpVouch] = refused
+			wantError(t, f.Bootstrap(t.Context()), errs.ErrVouchRefused, "wait 10s")
+			clear(f.nodes[2].replyByOp)
+			c.meanwhile(t.Context(), f)
+			err := f.Bootstrap(t.Context())
+			if c.goesOn {
+				want(t, "error", err, nil)
+			} else {
+				wantError(t, err, errs.ErrConfig, "2 of 3 nodes are in use")
+			}
+			want(t, "vouches for a node that votes", len(f.nodes[0].received(protocol.OpVouch)), 1)
+		})
+	}
+}
+
+func TestForceBootstrapChangesNothingIfALockMayBeHeld(t *testing.T) {
+	withList := func(reply node.Reply) func(*stubNode) {
+		return func(n *stubNode) {
+			n.mark.LongLockTTL = time.Hour
+			n.replyByOp[protocol.OpReadLongLocks] = reply
+		}
+	}
+	for name, c := range map[string]struct {
+		change   func(*stubNode)
+		sentinel error
+		says     string
+	}{
+		"a replica":           {func(n *stubNode) { n.state = node.Replica }, errs.ErrConfig, "node0: is a replica"},
+		"a voter":             {(*stubNode).vote, errs.ErrConfig, "1 of 3 nodes vote already"},
+		"a long lock":         {func(n *stubNode) { n.listLongLock("k", time.Minute) }, errs.ErrConfig, `node0: has the lock "k" for another 1m0s`},
+		"a forbidden list":    {withList(denied), errs.ErrConfig, "the keys of all locks"},
+		"a list that is lost": {withList(silent), errs.ErrNoQuorum, "node0: no answer"},
+		"a failed handshake":  {withList(unusable), errs.ErrNoQuorum, "node0: NOPERM"},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			first, second := newStubFleet(3), newStubFleet(3)
+			c.change(second.nodes[0])
+			wantError(t, ForceBootstrap(t.Context(), first.Admin, second.Admin), c.sentinel, c.says)
+			want(t, "vouches", first.countReceived(protocol.OpVouch)+second.countReceived(protocol.OpVouch), 0)
+		})
+	}
+}
+
+func TestForceBootstrapKeepsTheHighestCounterAndTheLongestMaxTTL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		voting, waiting := newVotingFleet(3), newStubFleet(3)
+		voting.nodes[1].mark.MaxTTL = time.Minute
+		waiting.nodes[0].endQuarantine()
+		waiting.nodes[1].mark.HighestCounter = microsFromNow(time.Hour)
+		waiting.nodes[2].listLongLock("gone", 0)
+		want(t, "error", ForceBootstrap(t.Context(), voting.Admin, waiting.Admin), nil)
+		want(t, "vouches in the group that votes", voting.countReceived(protocol.OpVouch), 0)
+		want(t, "vouches in the other", waiting.countReceived(protocol.OpVouch), 3)
+		want(t, "lists read", waiting.countReceived(protocol.OpReadLongLocks), 1)
+		vouch := protocol.VouchOf(&waiting.nodes[0].received(protocol.OpVouch)[0])
+		want(t, "floor", vouch.Floor, microsFromNow(time.Hour+maxTokenLeadOverClock))
+		want(t, "MaxTTL", vouch.MaxTTL, time.Minute)
+		wantError(t, ForceBootstrap(t.Context(), voting.Admin, waiting.Admin), errs.ErrConfig, "all nodes vote already")
+	})
+}
+
+// Node 0 waits for its catch-up, node 1 votes and has a long lock, and node 2 is silent.
+func TestForceEndsOnlyWaitsThatASilentNodeCauses(t *testing.T) {
+	for name, c := range map[string]struct {
+		size    int
+		change  func(f *stubFleet)
+		settled string
+	}{
+		"too few sources":         {3, func(*stubFleet) {}, "node0"},
+		"all nodes answer":        {3, func(f *stubFleet) { f.nodes[2].failure = nil }, ""},
+		"enough nodes vote":       {5, func(*stubFleet) {}, ""},
+		"there are no long locks": {3, func(f *stubFleet) { f.nodes[1].mark.LongLockTTL = 0 }, ""},
+		"the node stops":          {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSurvey] = silent }, ""},
+		"the Settle is lost":      {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSettle] = silent }, ""},
+		"the quarantine goes on":  {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSettle] = refused }, ""},
+		"the Locker is closed meanwhile": {3, func(f *stubFleet) {
+			f.nodes[0].replyByOp[protocol.OpSettle] = refused
+			time.AfterFunc(time.Millisecond, func() { close(f.closing) })
+		}, ""},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newVotingFleet(c.size)
+			f.nodes[0].endQuarantine()
+			f.nodes[1].listLongLock("k", time.Hour)
+			f.nodes[2].endQuarantine()
+			f.nodes[2].failure = &silent
+			c.change(f)
+			began := time.Now()
+			want(t, "settled", strings.Join(EndWaitsForSilentNodes(t.Context(), f.Admin), " "), c.settled)
+			if c.settled != "" {
+				want(t, "time taken", time.Since(began), 0)
+				want(t, "copied locks", len(copiedPages(f.nodes[0])), 1)
+			}
+		})
+	}
+}

@@ -1,0 +1,202 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// operatorCall is a call that needs all nodes, with a fleet on which it succeeds.
+type operatorCall struct {
+	newFleet func(size int) *stubFleet
+	run      func(context.Context, *stubFleet) error
+}
+
+var operatorCalls = map[string]operatorCall{
+	"Bootstrap":      {newStubFleet, func(ctx context.Context, f *stubFleet) error { return f.Bootstrap(ctx) }},
+	"ForceBootstrap": {newStubFleet, func(ctx context.Context, f *stubFleet) error { return ForceBootstrap(ctx, f.Admin) }},
+	"SetMaxTTL": {newVotingFleet, func(ctx context.Context, f *stubFleet) error {
+		_, err := f.SetMaxTTL(ctx, time.Minute)
+		return err
+	}},
+}
+
+// atEachRequest runs a test once for each request that each of the operatorCalls makes.
+func atEachRequest(t *testing.T, test func(t *testing.T, call operatorCall, number int)) {
+	for name, call := range operatorCalls {
+		undisturbed := call.newFleet(3)
+		want(t, name, call.run(t.Context(), undisturbed), nil)
+		for i := range undisturbed.requestCount {
+			inBubble(t, fmt.Sprint(name, " at request ", i+1), func(t *testing.T) { test(t, call, i+1) })
+		}
+	}
+}
+
+func TestAnOperatorLearnsOfEveryLostRequest(t *testing.T) {
+	atEachRequest(t, func(t *testing.T, call operatorCall, number int) {
+		f := call.newFleet(3)
+		f.lostRequest = number
+		wantError(t, call.run(t.Context(), f), errs.ErrNoQuorum, node.ErrTimeout.Error())
+	})
+}
+
+func TestNoNodeIsBlamedForARequestThatCloseHasEnded(t *testing.T) {
+	atEachRequest(t, func(t *testing.T, call operatorCall, number int) {
+		// A wait that finds both its replies and the Close may choose either, and the result must be the same.
+		for range 4 {
+			f := call.newFleet(3)
+			f.lostRequest = number
+			f.before = func(*stubNode, node.Request) {
+				if f.requestCount == number {
+					close(f.closing)
+				}
+			}
+			want(t, "error", call.run(t.Context(), f), errs.ErrClosed)
+		}
+	})
+}
+
+func TestBootstrapsSendNothingWithoutTheGuardOrWithAWrongNumberOfGroups(t *testing.T) {
+	errGroups := errors.New("another number of groups")
+	for _, name := range []string{"Bootstrap", "ForceBootstrap"} {
+		f := newStubFleet(3)
+		f.group.Settings.Group.ConfirmLayoutOfGroup0 = func(context.Context, time.Duration) error { return errGroups }
+		want(t, name, operatorCalls[name].run(t.Context(), f), errGroups)
+		f.group.Settings.RestartGuard = false
+		want(t, name+" without the guard", operatorCalls[name].run(t.Context(), f), nil)
+		close(f.closing)
+		want(t, name+" after Close", operatorCalls[name].run(t.Context(), f), errs.ErrClosed)
+		want(t, "requests", f.requestCount, 0)
+	}
+}
+
+func TestSetMaxTTLSaysWhetherItHasChangedANode(t *testing.T) {
+	otherLayout := node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrLayout}
+	unchanged := node.Reply{Vote: quorum.Granted, MaxTTL: time.Minute}
+	for name, c := range map[string]struct {
+		maxTTL time.Duration
+		// replies replace those of the first nodes to the change.
+		replies  []node.Reply
+		changed  bool
+		sentinel error
+	}{
+		"another value":               {time.Minute, nil, true, nil},
+		"the same value":              {quarantine, nil, false, nil},
+		"the same when rounded up":    {quarantine - time.Millisecond + 1, nil, false, nil},
+		"another when rounded up":     {quarantine + 1, nil, true, nil},
+		"too short":                   {time.Millisecond, nil, false, errs.ErrConfig},
+		"one write is lost":           {time.Minute, []node.Reply{silent}, true, errs.ErrNoQuorum},
+		"another operator came first": {time.Minute, []node.Reply{silent, unchanged, unchanged}, false, errs.ErrNoQuorum},
+		"another layout":              {time.Minute, []node.Reply{otherLayout, otherLayout, otherLayout}, false, errs.ErrConfig},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newVotingFleet(3)
+			for i, reply := range c.replies {
+				f.nodes[i].replyByOp[protocol.OpSetMaxTTL] = reply
+			}
+			changed, err := f.SetMaxTTL(t.Context(), c.maxTTL)
+			wantError(t, err, c.sentinel, "")
+			want(t, "a retry may help", errors.Is(err, errs.ErrNoQuorum), c.sentinel == errs.ErrNoQuorum)
+			want(t, "changed", changed, c.changed)
+		})
+	}
+}
+
+// Node 0 always confirms the layout, and node 2 never does.
+func TestALayoutIsConfirmedByAMajorityWithEpochs(t *testing.T) {
+	for name, c := range map[string]struct {
+		second   node.Reply
+		sentinel error
+	}{
+		"it votes":              {granted, nil},
+		"it is in quarantine":   {node.Reply{Vote: quorum.Unknown, Err: node.ErrQuarantine, Left: time.Second}, nil},
+		"it must catch up":      {behind, nil},
+		"it has no epoch":       {node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrNoValidEpoch}, errs.ErrNoQuorum},
+		"it is silent":          {silent, errs.ErrNoQuorum},
+		"it denies the request": {denied, errs.ErrConfig},
+		"it has another layout": {node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrLayout}, errs.ErrConfig},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newStubFleet(3)
+			f.nodes[1].failure = &c.second
+			f.nodes[2].failure = &denied
+			err := f.ConfirmLayout(t.Context(), time.Hour)
+			wantError(t, err, c.sentinel, "")
+			want(t, "a retry may help", errors.Is(err, errs.ErrNoQuorum), c.sentinel == errs.ErrNoQuorum)
+			wantError(t, f.ConfirmLayout(t.Context(), time.Hour), c.sentinel, "")
+			want(t, "one request has served both calls", len(f.nodes[0].requests) == 1, c.sentinel == nil)
+		})
+	}
+}
+
+func TestOneCallConfirmsTheLayoutOfANewFleet(t *testing.T) {
+	f := newStubFleet(1)
+	f.lostRequest = 1
+	want(t, "error", f.ConfirmLayout(t.Context(), time.Hour), nil)
+}
+
+func TestNoLayoutIsAskedForAfterCloseOrWithoutTheGuard(t *testing.T) {
+	f := newStubFleet(3)
+	close(f.closing)
+	want(t, "after Close", f.ConfirmLayout(t.Context(), time.Hour), errs.ErrClosed)
+	f.group.Settings.RestartGuard = false
+	want(t, "without the guard", f.ConfirmLayout(t.Context(), time.Hour), nil)
+	want(t, "requests", f.requestCount, 0)
+}
+
+func TestWhetherANodeVotesIsAskedOnceForAllEarlierLocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newStubFleet(1)
+		before := f.group.Clock.Now()
+		time.Sleep(time.Millisecond)
+		want(t, "a new node", f.KnownNotToVote(0, before), true)
+		f.nodes[0].vote()
+		want(t, "the stored answer", f.KnownNotToVote(0, before), true)
+		want(t, "a new answer", f.KnownNotToVote(0, f.group.Clock.Now()), false)
+		f.nodes[0].failure = &silent
+		want(t, "a silent node", f.KnownNotToVote(0, f.group.Clock.Now()), false)
+		want(t, "requests", f.requestCount, 3)
+	})
+}
+
+func TestSetMaxTTLWaitsForTheReplicaOfAnIdleMaster(t *testing.T) {
+	for name, c := range map[string]struct {
+		acknowledgesAfter time.Duration
+		takes             time.Duration
+		sentinel          error
+	}{
+		"the replica acknowledges": {time.Second, time.Second, nil},
+		"it stays silent":          {time.Hour, 2 * time.Second, errs.ErrNoQuorum},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newVotingFleet(3)
+			f.nodes[1].replyByOp[protocol.OpMark] = node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrReplicaUnconfirmed}
+			began := time.Now()
+			f.before = func(n *stubNode, _ node.Request) {
+				if time.Since(began) >= c.acknowledgesAfter {
+					delete(n.replyByOp, protocol.OpMark)
+				}
+			}
+			changed, err := f.SetMaxTTL(t.Context(), time.Minute)
+			wantError(t, err, c.sentinel, "")
+			want(t, "changed", changed, c.sentinel == nil)
+			want(t, "time", time.Since(began), c.takes)
+		})
+	}
+}
+
+func TestNodeWithoutAnEpochIsAskedAgainWhenNoPatienceIsLeft(t *testing.T) {
+	f := newStubFleet(1)
+	f.nodes[0].failure = &node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrNoValidEpoch}
+	wantError(t, f.ConfirmLayout(t.Context(), 0), errs.ErrNoQuorum, "")
+	want(t, "requests", len(f.nodes[0].requests), 2)
+}

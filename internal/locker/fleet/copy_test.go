@@ -1,0 +1,214 @@
+package fleet
+
+import (
+	"fmt"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/locker/tokens"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/model"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+)
+
+// These tests put an event between two steps of a copy. internal/test/acceptance has the copies on the real scripts.
+
+const quarantine = 10 * time.Second
+
+var rules = node.Rules{Guard: true, Fencing: true, MaxTTL: quarantine, MinQuarantine: quarantine, N: 3}
+
+// modelNode is a node that answers at once, as the scripts would.
+type modelNode struct {
+	model.Server
+	name string
+	// before, if set, is called before each request of the catch-up.
+	before func(req node.Request)
+}
+
+func (n *modelNode) Addr() string { return n.name }
+
+func (n *modelNode) Send(req node.Request, done func(node.Reply)) {
+	if n.before != nil {
+		n.before(req)
+	}
+	done(n.ask(req))
+}
+
+func (n *modelNode) ask(req node.Request) node.Reply {
+	return wire.ParseReply(&req, wire.Result{Value: n.Answer(&rules, &req)}, &rules)
+}
+
+func (n *modelNode) votes() bool { return n.ask(protocol.Mark{}.Request()).Vote == quorum.Granted }
+
+func (n *modelNode) lease(key string) {
+	n.ask(protocol.Acquire{Key: key, Value: "holder", TTL: time.Hour}.Request())
+}
+
+func (n *modelNode) release(key string) { n.ask(protocol.Release{Key: key, Value: "holder"}.Request()) }
+
+// releaseAsOlderClient leaves no tombstone, as the end of a failed Resume does.
+func (n *modelNode) releaseAsOlderClient(key string) {
+	n.ask(protocol.Release{Key: key, Value: "holder", RestoreValue: "gone"}.Request())
+}
+
+// restartEmpty makes the node lose its data, and starts its quarantine.
+func (n *modelNode) restartEmpty() {
+	n.Data = model.NewData()
+	n.restartWithData()
+}
+
+// restartWithData starts the node's quarantine.
+func (n *modelNode) restartWithData() {
+	n.Identity += "0"
+	n.Start(n.Identity)
+	n.Quarantine(rules, quarantine)
+}
+
+// beforePage calls f before the node reads the given page of its list. Pages count from 1, across readings.
+func (n *modelNode) beforePage(number int, f func()) {
+	n.before = func(req node.Request) {
+		if req.Op != protocol.OpReadLongLocks {
+			return
+		}
+		number--
+		if number == 0 {
+			f()
+		}
+	}
+}
+
+// beforeCopy calls f once, with the first request that brings the node a lock, before the node executes it.
+func (n *modelNode) beforeCopy(f func(copyRequest node.Request)) {
+	n.before = func(req node.Request) {
+		if req.Op == protocol.OpCopyLongLocks && len(protocol.CopyLongLocksOf(&req).Locks) > 0 {
+			n.before = nil
+			f(req)
+		}
+	}
+}
+
+// onFleet runs f with three nodes that vote, and an Admin for them.
+func onFleet(t *testing.T, f func(t *testing.T, admin *Admin, nodes []*modelNode)) {
+	synctest.Test(t, func(t *testing.T) {
+		options := settings.Defaults()
+		options.Resolve()
+		group := &broadcast.Group{
+			Settings:     &options,
+			Clock:        bootclock.New(func(time.Time) time.Duration { return 0 }),
+			NewNodeError: func(addr string, err error) error { return fmt.Errorf("%s: %w", addr, err) },
+		}
+		var nodes []*modelNode
+		for i := range rules.N {
+			n := &modelNode{name: strconv.Itoa(i)}
+			n.Server = model.Server{Identity: n.name, Data: model.NewData(), Clock: func() int64 { return time.Now().UnixNano() }}
+			n.Publish = func(_, _ string) bool { return false }
+			n.ask(protocol.Vouch{Identity: n.Identity, Floor: 1, MaxTTL: quarantine}.Request())
+			nodes = append(nodes, n)
+			group.Nodes = append(group.Nodes, n)
+		}
+		f(t, NewAdmin(group, tokens.NewProposer(true)), nodes)
+	})
+}
+
+func TestALockThatIsReleasedDuringTheCopyIsPruned(t *testing.T) {
+	onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		nodes[1].lease("k")
+		nodes[0].restartEmpty()
+		time.Sleep(quarantine)
+		// Node 1 has been read by then, and the copy is still to come.
+		nodes[2].beforePage(1, func() {
+			for _, n := range nodes {
+				n.releaseAsOlderClient("k")
+			}
+		})
+		<-admin.CatchUp(0)
+		if _, left := nodes[0].Get("k"); !nodes[0].votes() || left != quarantine {
+			t.Errorf("the node votes: %t; its copy of the released lock has %v left", nodes[0].votes(), left)
+		}
+	})
+}
+
+func TestACopyIsVoidIfASourceLosesItsDataMeanwhile(t *testing.T) {
+	for page := 1; page <= 3; page++ {
+		onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+			for i := range protocol.LongLocksPerPage + 1 {
+				nodes[1].lease(strconv.Itoa(i))
+				time.Sleep(time.Millisecond)
+			}
+			nodes[0].restartEmpty()
+			time.Sleep(quarantine)
+			nodes[1].beforePage(page, func() {
+				data := nodes[1].Data
+				nodes[1].restartEmpty()
+				// The node is back with its locks before the catch-up looks at it again.
+				nodes[1].before = func(node.Request) { nodes[1].Data = data }
+			})
+			<-admin.CatchUp(0)
+			if held := len(nodes[0].Held("")); !nodes[0].votes() || held != protocol.LongLocksPerPage+1 {
+				t.Errorf("page %d: the node votes: %t, with %d locks", page, nodes[0].votes(), held)
+			}
+			if _, left := nodes[0].Get("0"); left < time.Minute {
+				t.Errorf("page %d: a held lock was pruned, and has %v left", page, left)
+			}
+		})
+	}
+}
+
+// The client is suspended between two pages. Meanwhile the source restarts, and gets its locks back in another order.
+func TestPagesOfTwoListsAreNotJoined(t *testing.T) {
+	onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		source := nodes[1]
+		for i := range protocol.LongLocksPerPage {
+			source.lease(strconv.Itoa(i))
+		}
+		time.Sleep(time.Millisecond)
+		source.lease("last")
+		nodes[0].restartEmpty()
+		time.Sleep(quarantine)
+		source.beforePage(2, func() {
+			source.Identity = "restarted"
+			source.Data = model.NewData()
+			source.ask(protocol.Vouch{Identity: source.Identity, Floor: 1, MaxTTL: quarantine}.Request())
+			source.ask(protocol.Acquire{Key: "last", Value: "holder", TTL: time.Minute}.Request())
+		})
+		<-admin.CatchUp(0)
+		if holder, _ := nodes[0].Get("last"); !nodes[0].votes() || holder == "" {
+			t.Errorf("the node votes: %t, and the key has %q", nodes[0].votes(), holder)
+		}
+	})
+}
+
+func TestNothingIsCopiedDuringTheQuarantine(t *testing.T) {
+	onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		nodes[1].lease("k")
+		nodes[0].restartEmpty()
+		time.Sleep(quarantine - time.Millisecond)
+		<-admin.CatchUp(0)
+		if nodes[0].votes() || nodes[0].Seen.Copied > 0 {
+			t.Errorf("the node votes: %t, and has got %d copies", nodes[0].votes(), nodes[0].Seen.Copied)
+		}
+	})
+}
+
+func TestACopyWaitsForTheTurnOfAClientThatHasDied(t *testing.T) {
+	onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		nodes[1].lease("k")
+		nodes[0].restartEmpty()
+		time.Sleep(quarantine)
+		began := time.Now()
+		nodes[0].ask(protocol.CopyLongLocks{Copier: "dead", Turn: time.Second, SurveyedAt: uint64(began.UnixMicro())}.Request())
+		<-admin.CatchUp(0)
+		if holder, _ := nodes[0].Get("k"); !nodes[0].votes() || holder == "" || time.Since(began) < time.Second {
+			t.Errorf("after %v the node votes: %t, and the key has %q", time.Since(began), nodes[0].votes(), holder)
+		}
+	})
+}

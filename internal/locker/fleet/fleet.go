@@ -1,0 +1,119 @@
+// Package fleet administers the nodes of a Locker as a whole: which of them may vote, and with which
+// MaxTTL, token floor and long locks (R8, R9, R10, R19).
+//
+// The nodes enforce the quarantine themselves, but they do not talk to each other. Whatever one node must
+// learn from the others is carried by a client, through an [Admin]:
+//
+//   - check.go checks the list of nodes when a Locker is made.
+//   - catchup.go and settle.go let a node vote again after its quarantine, with a token floor and the MaxTTL.
+//   - longlocks.go, longlist.go and copy.go give such a node the locks whose TTL is above the MaxTTL, and tombstones.go
+//     keeps released ones from coming back.
+//   - bootstrap.go lets the empty nodes of a new fleet vote without a quarantine, and force.go those that are not empty.
+//   - maxttl.go changes the MaxTTL while the fleet is in use.
+//   - marks.go reads all nodes for an operator's call.
+//   - layout.go lets the Lockers of other groups check the number of groups.
+//
+// While all nodes vote, this package sends no request.
+package fleet
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/locker/tokens"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+// Admin administers the fleet of one Locker. It is safe for concurrent use.
+type Admin struct {
+	group  *broadcast.Group
+	tokens *tokens.Proposer
+
+	// catchUpMu guards catchUpDoneByNode.
+	catchUpMu sync.Mutex
+
+	// catchUpDoneByNode maps the index of each node that is catching up to a channel that is closed when that job ends.
+	catchUpDoneByNode map[int]chan struct{}
+
+	// bootstrapMu lets one Bootstrap run at a time, and guards unfinishedBootstrap.
+	bootstrapMu sync.Mutex
+
+	// unfinishedBootstrap is set from when Bootstrap finds all nodes empty until it has let all of them vote.
+	unfinishedBootstrap *emptyFleetRecord
+
+	// vouchedNodes is the result of VouchedNodes.
+	vouchedNodes atomic.Int64
+
+	// votingCheckByNode maps the index of a node to the latest votingCheck of KnownNotToVote.
+	votingCheckByNode sync.Map
+
+	// waitLoggedByNode maps the index of a node to its identity when its wait for long locks was last logged.
+	waitLoggedByNode sync.Map
+
+	// clearedEarlyByNode maps the index of a node to its identity when finishReleasesEarly last ran for it.
+	clearedEarlyByNode sync.Map
+
+	// layoutConfirmed is set when ConfirmLayout first succeeds.
+	layoutConfirmed atomic.Bool
+}
+
+// NewAdmin makes an Admin. Whenever the Admin raises the lower bound of a node's tokens, it informs proposer.
+func NewAdmin(group *broadcast.Group, proposer *tokens.Proposer) *Admin {
+	return &Admin{group: group, tokens: proposer, catchUpDoneByNode: make(map[int]chan struct{})}
+}
+
+// Wait returns when all catch-up jobs have ended. Call it after the group has been closed.
+func (a *Admin) Wait() {
+	a.catchUpMu.Lock()
+	running := slices.Collect(maps.Values(a.catchUpDoneByNode))
+	a.catchUpMu.Unlock()
+	for _, done := range running {
+		<-done
+	}
+}
+
+// askNode sends a request to node i and waits for the reply.
+func (a *Admin) askNode(i int, req node.Request) node.Reply {
+	replies := make(chan node.Reply, 1)
+	a.group.Nodes[i].Send(req, func(reply node.Reply) { replies <- reply })
+	reply := <-replies
+	protocol.ReplaceIfVoteless(&reply)
+	return reply
+}
+
+// askAll sends the same request to every node. It returns ErrNoQuorum unless every node answers.
+func (a *Admin) askAll(ctx context.Context, req node.Request) (broadcast.Tally, error) {
+	return a.askEach(ctx, func(int) node.Request { return req })
+}
+
+// askEach is like askAll, with a request of its own for each node.
+func (a *Admin) askEach(ctx context.Context, requestFor func(i int) node.Request) (broadcast.Tally, error) {
+	t, err := a.group.GatherPages(ctx, requestFor)
+	if err != nil {
+		return broadcast.Tally{}, errs.OrGaveUp(ctx, err, nil)
+	}
+	return t, a.checkAllAnswered(ctx, t)
+}
+
+// checkAllAnswered returns an error unless the tally has an answer of every node.
+func (a *Admin) checkAllAnswered(ctx context.Context, t broadcast.Tally) error {
+	if t.NodeErrors() == nil {
+		return nil
+	}
+	// If Close or the end of ctx has made the requests fail, no node is to blame.
+	if err := a.group.CheckOpen(ctx); err != nil {
+		return errs.OrGaveUp(ctx, err, nil)
+	}
+	return t.Explain(errs.ErrNoQuorum, "all nodes must answer")
+}
+
+// hasMajorityWithout reports whether a majority remains if the given number of nodes is taken away.
+func (a *Admin) hasMajorityWithout(without int) bool {
+	return a.group.Size()-without >= a.group.Majority()
+}

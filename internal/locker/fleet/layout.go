@@ -1,0 +1,75 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// ConfirmGroupCount returns nil if group 0 has confirmed the number of groups, or if this is group 0. A client with a
+// wrong number would look for a name in the wrong fleet, so it must take no lock before that (R17). For patience,
+// see ConfirmLayout.
+func (a *Admin) ConfirmGroupCount(ctx context.Context, patience time.Duration) error {
+	if confirmLayout := a.group.Settings.Group.ConfirmLayoutOfGroup0; confirmLayout != nil {
+		return confirmLayout(ctx, patience)
+	}
+	return nil
+}
+
+// ConfirmLayout returns nil once a majority of the nodes has had an epoch with this Locker's layout, which includes
+// the number of groups (R17). The nodes need not vote yet. On a new fleet it starts their quarantine, since that
+// is what stores the layout. The error is ErrConfig if a node has another layout, or if waiting cannot help.
+//
+// patience limits the wait for silent nodes, which still get the node timeout.
+func (a *Admin) ConfirmLayout(ctx context.Context, patience time.Duration) error {
+	if a.layoutConfirmed.Load() || !a.group.Settings.RestartGuard { // Without the guard there are no epochs.
+		return nil
+	}
+	began := time.Now()
+	t, err := a.sendEmptyPoll(ctx, patience)
+	patience -= time.Since(began)
+	// A new node gets its epoch only after the first request, so it is asked again however little time is left.
+	mayAskAgain := patience > 0 || broadcast.Count(t.Replies, lacksEpoch) > 0
+	if err == nil && mayAskAgain && !broadcast.IsMajority(t.Replies, showsOwnLayout) {
+		t, err = a.sendEmptyPoll(ctx, patience)
+	}
+	if err != nil {
+		return err
+	}
+	for i, reply := range t.Replies {
+		if errors.Is(reply.Err, node.ErrClientConfig) {
+			return errs.Detail(errs.ErrConfig, a.group.NodeError(i, reply.Err))
+		}
+	}
+	const need = "group 0 must confirm the number of groups before the first lock"
+	switch {
+	case broadcast.IsMajority(t.Replies, showsOwnLayout):
+		a.layoutConfirmed.Store(true)
+		return nil
+	case t.FailedPermanently():
+		return t.Explain(errs.ErrConfig, need)
+	}
+	return t.Explain(errs.ErrNoQuorum, need)
+}
+
+// sendEmptyPoll sends a request that passes the restart guard, and changes no lock or queue.
+func (a *Admin) sendEmptyPoll(ctx context.Context, patience time.Duration) (broadcast.Tally, error) {
+	poll := protocol.Poll{Key: a.group.Settings.Keys.Key(keyspace.ProbeName("layout"))}.Request()
+	return a.group.GatherWithin(ctx, poll, patience)
+}
+
+func lacksEpoch(reply *node.Reply) bool { return errors.Is(reply.Err, nodeerror.ErrNoValidEpoch) }
+
+// showsOwnLayout reports whether the reply to a Poll comes from a node whose epoch has the client's layout.
+func showsOwnLayout(reply *node.Reply) bool {
+	inQuarantine := errors.Is(reply.Err, node.ErrQuarantine) && reply.Left > 0
+	return reply.Vote == quorum.Granted || inQuarantine || reply.Behind
+}

@@ -1,0 +1,249 @@
+package fleet
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/event"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// In these tests node 0 is the one that catches up.
+
+var behind = node.Reply{Vote: quorum.Unknown, Sent: true, Behind: true, Err: nodeerror.ErrCatchingUp}
+
+func newFleetWithNodeBehind(size int) *stubFleet {
+	f := newVotingFleet(size)
+	f.nodes[0].endQuarantine()
+	return f
+}
+
+// settleCase is a state of the fleet, and the Settle that follows from it.
+type settleCase struct {
+	size   int
+	change func(nodes []*stubNode)
+	// delay is the time until the Settle is sent, and floorAhead how far its floor is ahead of that time.
+	delay, floorAhead     time.Duration
+	maxTTL, minQuarantine time.Duration
+	// warning is a part of the error of NodeSettled, or empty if there is none.
+	warning string
+}
+
+var settleCases = map[string]settleCase{
+	"the highest counter of the voters": {
+		size: 3, change: func(n []*stubNode) { n[1].mark.HighestCounter = microsFromNow(time.Second) },
+		floorAhead: time.Second, maxTTL: quarantine, minQuarantine: quarantine,
+	},
+	"the latest clock": {
+		size: 3, change: func(n []*stubNode) { n[1].clockAhead = time.Hour },
+		floorAhead: time.Hour, maxTTL: quarantine, minQuarantine: quarantine,
+	},
+	"the TTLs of voters only": {
+		size: 5, change: func(n []*stubNode) {
+			n[1].mark.MaxTTL = time.Minute
+			n[2].mark.LongestTTL = 2 * time.Minute
+			n[3].mark = protocol.MarkReply{MaxTTL: time.Hour, LongestTTL: time.Hour}
+		},
+		maxTTL: time.Minute, minQuarantine: 2 * time.Minute,
+	},
+	"too few voters": {
+		size: 3, change: func(n []*stubNode) { n[1].mark = protocol.MarkReply{MaxTTL: time.Hour, LongestTTL: 2 * time.Hour} },
+		floorAhead: time.Minute, maxTTL: quarantine, minQuarantine: 2 * time.Hour,
+		warning: "1 of the other nodes are sure to have kept their tokens, 2 are needed",
+	},
+	"no voter": {
+		size: 2, change: func(n []*stubNode) { n[1].mark = protocol.MarkReply{MaxTTL: time.Hour} },
+		floorAhead: time.Minute, maxTTL: time.Hour, minQuarantine: quarantine,
+		warning: "0 of the other nodes are sure",
+	},
+	"a silent node is waited for": {
+		size: 3, change: func(n []*stubNode) { n[1].failure = &silent },
+		delay: time.Second, floorAhead: time.Minute, maxTTL: quarantine, minQuarantine: quarantine,
+		warning: "1 of the other nodes could be asked for their tokens",
+	},
+	"a node that denies the request counts as reached": {
+		size: 2, change: func(n []*stubNode) { n[1].failure = &denied },
+		delay: time.Second, floorAhead: time.Minute, maxTTL: quarantine, minQuarantine: quarantine,
+		warning: "0 of the other nodes could be asked",
+	},
+	"a single node with a counter just beyond the lead": {
+		size: 1, change: func(n []*stubNode) {
+			n[0].mark.HighestCounter = microsFromNow(time.Minute + time.Second)
+			n[0].mark.LongestTTL = time.Hour
+		},
+		floorAhead: time.Minute + 2*time.Second, maxTTL: quarantine, minQuarantine: time.Hour,
+	},
+}
+
+func TestWhatANodeLearnsFromTheOthers(t *testing.T) {
+	for name, c := range settleCases {
+		inBubble(t, name, func(t *testing.T) {
+			f := newFleetWithNodeBehind(c.size)
+			c.change(f.nodes)
+			began := time.Now()
+			<-f.CatchUp(0)
+			want(t, "delay", time.Since(began), c.delay)
+			wanted := protocol.Settle{
+				Floor:            microsFromNow(c.floorAhead),
+				SurveyedAt:       microsFromNow(0),
+				SurveyedMaxTTL:   quarantine,
+				MaxTTL:           c.maxTTL,
+				MinQuarantine:    c.minQuarantine,
+				ClientUnixMillis: uint64(time.Now().UnixMilli()),
+			}
+			if c.warning != "" {
+				wanted.Grace = extraWaitIfTooFewVoters
+			}
+			want(t, "settles", f.countReceived(protocol.OpSettle), 1)
+			want(t, "settle", protocol.SettleOf(&f.nodes[0].received(protocol.OpSettle)[0]), wanted)
+			want(t, "next proposal", f.tokens.Propose(), wanted.Floor+1)
+			want(t, "events", len(f.events), 1)
+			e := f.events[0]
+			want(t, "event", fmt.Sprint(e.Kind, e.Node, e.Token), fmt.Sprint(event.NodeSettled, "node0", wanted.Floor))
+			want(t, "it warns", e.Err != nil, c.warning != "")
+			wantError(t, e.Err, e.Err, c.warning)
+		})
+	}
+}
+
+func TestACatchUpThatCannotSucceedEndsInTime(t *testing.T) {
+	refuseWithTooFewVoters := func(f *stubFleet) {
+		f.nodes[0].replyByOp[protocol.OpSettle] = refused
+		f.nodes[1].endQuarantine()
+	}
+	for name, c := range map[string]struct {
+		change  func(f *stubFleet)
+		settles int
+		lasts   time.Duration
+	}{
+		"the node is silent":     {func(f *stubFleet) { f.nodes[0].failure = &silent }, 0, 0},
+		"the quarantine goes on": {func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSettle] = refused }, 1, 0},
+		"it goes on, with long locks": {func(f *stubFleet) {
+			f.nodes[0].replyByOp[protocol.OpSettle] = refused
+			f.nodes[1].listLongLock("k", time.Hour)
+		}, 1, 0},
+		"the Settle after a copy is refused": {func(f *stubFleet) {
+			f.nodes[1].listLongLock("k", time.Hour)
+			f.before = func(n *stubNode, req node.Request) {
+				if req.Op == protocol.OpCopyLongLocks {
+					n.replyByOp[protocol.OpSettle] = refused
+				}
+			}
+		}, 2, 0},
+		"the Settle is lost": {func(f *stubFleet) {
+			f.nodes[0].replyByOp[protocol.OpSettle] = silent
+			f.nodes[1].endQuarantine()
+		}, 1, 0},
+		"another client came first": {func(f *stubFleet) {
+			f.nodes[0].vote()
+			f.nodes[1].endQuarantine()
+		}, 0, 0},
+		"the client reaches no majority": {func(f *stubFleet) {
+			f.nodes[1].failure = &silent
+			f.nodes[2].failure = &unusable
+		}, 0, 0},
+		"the grace never ends": {refuseWithTooFewVoters, 10, 2250 * time.Millisecond},
+		"the Locker is closed during the grace": {func(f *stubFleet) {
+			refuseWithTooFewVoters(f)
+			time.AfterFunc(time.Millisecond, func() { close(f.closing) })
+		}, 1, time.Millisecond},
+		"the Locker is closed": {func(f *stubFleet) { close(f.closing) }, 0, 0},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newFleetWithNodeBehind(3)
+			c.change(f)
+			began := time.Now()
+			f.CatchUp(0)
+			f.Wait()
+			want(t, "time taken", time.Since(began), c.lasts)
+			want(t, "settles", f.countReceived(protocol.OpSettle), c.settles)
+			want(t, "events", len(f.events), 0)
+		})
+	}
+}
+
+func TestOneJobAtATimeServesANode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleetWithNodeBehind(3)
+		f.before = func(*stubNode, node.Request) { time.Sleep(time.Millisecond) }
+		want(t, "the second job", f.CatchUp(0), f.CatchUp(0))
+		f.Wait()
+		want(t, "requests to the node", len(f.nodes[0].requests), 2)
+		<-f.CatchUp(0)
+		want(t, "settles", f.countReceived(protocol.OpSettle), 2)
+	})
+}
+
+func TestAnAttemptIsRepeatedOnlyIfCatchingUpBringsAMajority(t *testing.T) {
+	abstains := func(err error) node.Reply { return node.Reply{Vote: quorum.Unknown, Err: err} }
+	for name, c := range map[string]struct {
+		replies []node.Reply
+		repeats bool
+		settles int
+	}{
+		"a node is behind":         {[]node.Reply{behind, granted, silent}, true, 1},
+		"a node was not asked":     {[]node.Reply{behind, abstains(node.ErrWithdrawn), refused}, true, 1},
+		"a master is unconfirmed":  {[]node.Reply{abstains(nodeerror.ErrReplicaUnconfirmed), granted, silent}, true, 0},
+		"a node gets its epoch":    {[]node.Reply{abstains(nodeerror.ErrNoValidEpoch), granted, silent}, true, 0},
+		"the others are too few":   {[]node.Reply{behind, refused, silent}, false, 0},
+		"no node has to catch up":  {[]node.Reply{abstains(node.ErrWithdrawn), granted, silent}, false, 0},
+		"a quarantine is not over": {[]node.Reply{abstains(node.ErrQuarantine), granted, silent}, false, 0},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newFleetWithNodeBehind(3)
+			want(t, "repeats", f.AwaitCatchUp(t.Context(), f.group.TallyOf(c.replies), nil), c.repeats)
+			want(t, "settles", f.countReceived(protocol.OpSettle), c.settles)
+		})
+	}
+}
+
+func TestTheWaitForACatchUpEndsWithItsTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleetWithNodeBehind(1)
+		f.before = func(*stubNode, node.Request) { time.Sleep(time.Second) }
+		tally := f.group.TallyOf([]node.Reply{behind})
+		want(t, "repeats", f.AwaitCatchUp(t.Context(), tally, time.After(time.Millisecond)), false)
+		f.Wait()
+	})
+}
+
+func TestAWaitForLongLocksIsExplainedOnceIfItsCauseLasts(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(nodes []*stubNode)
+		// says is a part of the explanation, or empty if there is none.
+		says string
+	}{
+		"a silent node":    {func(n []*stubNode) { n[2].failure = &silent }, "run redlock init --force"},
+		"a forbidden list": {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = denied }, "the keys of all locks"},
+		"a lost page":      {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = silent }, ""},
+		"a silent node during the quarantine": {func(n []*stubNode) {
+			n[0].state = node.Epoch
+			n[2].failure = &silent
+		}, ""},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newFleetWithNodeBehind(3)
+			f.nodes[1].listLongLock("k", time.Hour)
+			f.before = func(n *stubNode, req node.Request) {
+				n.replyByOp[protocol.OpSettle] = granted
+				if protocol.SettleOf(&req).LongLockStep == protocol.WaitOutLongLocks {
+					n.replyByOp[protocol.OpSettle] = refused
+				}
+			}
+			c.change(f.nodes)
+			<-f.CatchUp(0)
+			err := f.group.TallyOf([]node.Reply{behind, granted, granted}).NodeErrors()[0]
+			wantError(t, err, nodeerror.ErrCatchingUp, c.says)
+			want(t, "explained", nodeerror.IsWaitingOutLongLocks(err), c.says != "")
+			want(t, "offers --force", strings.Contains(err.Error(), "--force"), strings.Contains(c.says, "--force"))
+			want(t, "lines in the log", strings.Count(f.log.String(), "\n"), min(len(c.says), 1))
+			want(t, "events", len(f.events), 0)
+		})
+	}
+}

@@ -1,0 +1,205 @@
+package fleet
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/event"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/locker/tokens"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// This file has nodes whose state a test dictates. They show what an Admin sends, and what it makes of each reply.
+
+var (
+	errDenied = errors.New("NOPERM")
+
+	granted = node.Reply{Vote: quorum.Granted, Sent: true}
+	refused = node.Reply{Vote: quorum.Refused, Sent: true}
+	silent  = node.Reply{Vote: quorum.Unknown, Sent: true, Err: node.ErrTimeout}
+	// denied comes from a server that answers, but whose user lacks a right.
+	denied = node.Reply{Vote: quorum.Unknown, Sent: true, Permanent: true, Err: errDenied}
+	// unusable comes from a node whose handshake has failed, so that the request has never left.
+	unusable = node.Reply{Vote: quorum.Unknown, Permanent: true, Err: errDenied}
+)
+
+// stubNode reports its fields, and grants every change.
+type stubNode struct {
+	fleet    *stubFleet
+	name     string
+	identity string
+	state    node.State
+	// mark is the reply to a Mark, without the time.
+	mark       protocol.MarkReply
+	clockAhead time.Duration
+	longLocks  []protocol.LongLock
+
+	// replyDelays are the times that the next replies take to come back.
+	replyDelays []time.Duration
+	// failure, if set, is the reply to every request.
+	failure *node.Reply
+	// replyByOp replaces the reply to all requests of an operation.
+	replyByOp map[node.Op]node.Reply
+	requests  []node.Request
+}
+
+func (n *stubNode) Addr() string { return n.name }
+
+func (n *stubNode) Send(req node.Request, done func(node.Reply)) {
+	n.requests = append(n.requests, req)
+	n.fleet.requestCount++
+	if n.fleet.before != nil {
+		n.fleet.before(n, req)
+	}
+	reply, isReplaced := n.replyByOp[req.Op]
+	switch {
+	case n.fleet.requestCount == n.fleet.lostRequest:
+		done(silent)
+	case n.failure != nil:
+		done(*n.failure)
+	case isReplaced:
+		done(reply)
+	default:
+		reply = n.answer(req)
+		if len(n.replyDelays) > 0 {
+			time.Sleep(n.replyDelays[0])
+			n.replyDelays = n.replyDelays[1:]
+		}
+		done(reply)
+	}
+}
+
+func (n *stubNode) answer(req node.Request) node.Reply {
+	now := microsFromNow(n.clockAhead)
+	switch req.Op {
+	case protocol.OpSurvey:
+		return protocol.SurveyReply{State: n.state, Identity: n.identity, Now: now, MaxTTL: n.mark.MaxTTL, LongLockTTL: n.mark.LongLockTTL}.Reply()
+	case protocol.OpMark:
+		mark := n.mark
+		mark.Now = now
+		return mark.Reply()
+	case protocol.OpReadLongLocks:
+		return protocol.LongLockPage{Votes: n.mark.CaughtUp, Data: n.identity, Locks: n.longLocks}.Reply()
+	case protocol.OpSetMaxTTL:
+		reply := node.Reply{Vote: quorum.Granted, MaxTTL: n.mark.MaxTTL}
+		n.mark.MaxTTL = time.Duration(protocol.CeilMillis(req.TTL)) * time.Millisecond
+		return reply
+	case protocol.OpVouch:
+		n.vote()
+	}
+	return granted
+}
+
+func (n *stubNode) vote() {
+	n.state = node.Valid
+	n.mark.CaughtUp = true
+	n.mark.MaxTTL = cmp.Or(n.mark.MaxTTL, quarantine)
+}
+
+// endQuarantine leaves the node with only its catch-up to do.
+func (n *stubNode) endQuarantine() {
+	n.state = node.Valid
+	n.mark.CaughtUp = false
+}
+
+func (n *stubNode) listLongLock(key string, left time.Duration) {
+	n.mark.LongLockTTL = time.Hour
+	n.longLocks = append(n.longLocks, protocol.LongLock{Entry: protocol.Entry{Key: key, Value: "holder"}, Left: left})
+}
+
+// received returns the requests of one operation that the node has got.
+func (n *stubNode) received(op node.Op) []node.Request {
+	return slices.DeleteFunc(slices.Clone(n.requests), func(req node.Request) bool { return req.Op != op })
+}
+
+// stubFleet is an Admin with its nodes, and all that it has reported.
+type stubFleet struct {
+	*Admin
+	nodes   []*stubNode
+	closing chan struct{}
+	events  []event.Event
+	log     strings.Builder
+
+	requestCount int
+	// lostRequest is the number of a request that gets no answer, counted from 1 across all nodes.
+	lostRequest int
+	// before, if set, is called before a node answers.
+	before func(n *stubNode, req node.Request)
+}
+
+// newStubFleet returns a fleet of new and empty nodes.
+func newStubFleet(size int) *stubFleet {
+	f := &stubFleet{closing: make(chan struct{})}
+	options := settings.Defaults()
+	options.Resolve()
+	options.Events.Observer = func(_ context.Context, e event.Event) { f.events = append(f.events, e) }
+	options.Events.Logger = slog.New(slog.NewTextHandler(&f.log, nil))
+	group := &broadcast.Group{
+		Settings:     &options,
+		Closing:      f.closing,
+		Clock:        bootclock.New(func(time.Time) time.Duration { return 0 }),
+		NewNodeError: func(addr string, err error) error { return fmt.Errorf("%s: %w", addr, err) },
+	}
+	for i := range size {
+		name := "node" + strconv.Itoa(i)
+		n := &stubNode{fleet: f, name: name, identity: "data of " + name, state: node.Blank, replyByOp: map[node.Op]node.Reply{}}
+		f.nodes = append(f.nodes, n)
+		group.Nodes = append(group.Nodes, n)
+	}
+	f.Admin = NewAdmin(group, tokens.NewProposer(true))
+	return f
+}
+
+// newVotingFleet returns a fleet in which all nodes vote.
+func newVotingFleet(size int) *stubFleet {
+	f := newStubFleet(size)
+	for _, n := range f.nodes {
+		n.vote()
+	}
+	return f
+}
+
+// countReceived returns how many requests of one operation all nodes together have got.
+func (f *stubFleet) countReceived(op node.Op) int {
+	count := 0
+	for _, n := range f.nodes {
+		count += len(n.received(op))
+	}
+	return count
+}
+
+// inBubble runs a subtest in virtual time.
+func inBubble(t *testing.T, name string, test func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+}
+
+func microsFromNow(d time.Duration) uint64 { return uint64(time.Now().Add(d).UnixMicro()) }
+
+func want[T comparable](t *testing.T, what string, got, wanted T) {
+	t.Helper()
+	if got != wanted {
+		t.Fatalf("%s: got %+v, want %+v", what, got, wanted)
+	}
+}
+
+// wantError checks that err matches the sentinel, which may be nil, and that its text has the phrase.
+func wantError(t *testing.T, err, sentinel error, phrase string) {
+	t.Helper()
+	if !errors.Is(err, sentinel) || !strings.Contains(fmt.Sprint(err), phrase) {
+		t.Fatalf("got %v, want %v with %q", err, sentinel, phrase)
+	}
+}

@@ -1,0 +1,89 @@
+package fleet
+
+import (
+	"slices"
+
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+// This file finishes the releases of long locks that some nodes have missed (R19). A node that has seen such a release
+// has a tombstone. Without that, nothing would tell the value from a held lock that the other nodes have forgotten.
+
+// finishReleasesEarly releases the locks that node i has brought back, and that have a tombstone. It runs once, at the
+// start of the quarantine, because a quick rolling restart may empty all nodes with those tombstones before its end.
+//
+// Pruning all that the voters lack would be unsafe here: the node may have voted in a round that is still under way.
+func (a *Admin) finishReleasesEarly(i int, plan catchUpPlan) {
+	if plan.survey.LongLockTTL == 0 {
+		return
+	}
+	clearedIdentity, _ := a.clearedEarlyByNode.Swap(i, plan.survey.Identity)
+	if clearedIdentity == plan.survey.Identity {
+		return
+	}
+	job := a.newCopyJob(i, plan)
+	defer job.endTurn()
+	// An error is ignored. Usually another client has the turn, and the copy looks for tombstones again.
+	locks, err := job.readList(i, false)
+	if err != nil {
+		return
+	}
+	var entries []protocol.Entry
+	for _, lock := range locks {
+		entries = append(entries, lock.Entry)
+	}
+	_, _ = job.finishReleases(entries)
+}
+
+// finishReleases releases on all nodes those values that have ended, and returns them.
+func (j *copyJob) finishReleases(entries []protocol.Entry) (ended []protocol.Entry, err error) {
+	for page := range slices.Chunk(entries, protocol.LongLocksPerPage) {
+		if err := j.keepTurn(); err != nil {
+			return nil, err
+		}
+		endedOnPage := j.admin.findEnded(page)
+		j.admin.askAllAboutEach(endedOnPage, func(entry protocol.Entry) node.Request {
+			return protocol.Release{Key: entry.Key, Value: entry.Value}.Request()
+		})
+		ended = append(ended, endedOnPage...)
+	}
+	return ended, nil
+}
+
+// findEnded returns the values whose tombstones prove that nobody holds them. One of a release is enough. Those of a
+// ForceUnlock must leave no majority that could still have the value.
+func (a *Admin) findEnded(entries []protocol.Entry) (ended []protocol.Entry) {
+	tallies := a.askAllAboutEach(entries, func(entry protocol.Entry) node.Request {
+		return protocol.FindTombstone(entry).Request()
+	})
+	for k, tally := range tallies {
+		released := countTombstones(tally, protocol.TombstoneOfRelease)
+		forced := countTombstones(tally, protocol.TombstoneOfForce)
+		if released > 0 || !a.hasMajorityWithout(forced) {
+			ended = append(ended, entries[k])
+		}
+	}
+	return ended
+}
+
+func countTombstones(tally broadcast.Tally, kind protocol.Tombstone) int {
+	return broadcast.Count(tally.Replies, func(reply *node.Reply) bool { return protocol.TombstoneOf(reply) == kind })
+}
+
+// askAllAboutEach sends all nodes one request for each entry, and returns the replies once all have come or failed.
+func (a *Admin) askAllAboutEach(entries []protocol.Entry, requestFor func(protocol.Entry) node.Request) []broadcast.Tally {
+	var gathers []*broadcast.Broadcast
+	for _, entry := range entries {
+		gather := a.group.NewGather(requestFor(entry))
+		gather.Send()
+		gathers = append(gathers, gather)
+	}
+	var tallies []broadcast.Tally
+	for _, gather := range gathers {
+		<-gather.Complete()
+		tallies = append(tallies, gather.Tally())
+	}
+	return tallies
+}

@@ -1,0 +1,261 @@
+package held
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/claim"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/locker/held/timers"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// Lock is the state of one held lock. Its times are on the Locker's clock, unless their comment says
+// otherwise.
+type Lock struct {
+	table *Table
+	name  string
+	ttl   time.Duration
+
+	// eventID is the ID of the lock's events. It is 0 if the Locker has no observer.
+	eventID uint64
+
+	// permits is the size of the lock's semaphore, or 0 if the lock is not a permit.
+	permits int
+
+	// acquiredAfterQueueing is true if the acquiring call had to wait in the nodes' queues. More waiters are then
+	// likely.
+	acquiredAfterQueueing bool
+
+	// isLease is true for a Lease, which is never renewed.
+	isLease bool
+
+	// acquiredAt is when the lock was acquired.
+	acquiredAt time.Time
+
+	// acquiredAtOnGoClock is acquiredAt on Go's clock, which does not count suspensions.
+	acquiredAtOnGoClock time.Time
+
+	// renewUntil is when renewal stops because of MaxHold. It is zero without that option.
+	renewUntil time.Time
+
+	// ctx ends with the lock. The context of each handle derives from it.
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+
+	// gcCleanup calls onHandleGarbageCollected if the first handle is garbage-collected.
+	gcCleanup runtime.Cleanup
+
+	// lossError is the error that Reason returns for a lost lock. lossErrorOnce sets it.
+	lossError     error
+	lossErrorOnce sync.Once
+
+	// renewalEntry and expiryEntry are the lock's entries in its Table's schedules of renewals and expiries.
+	renewalEntry timers.Entry[*Lock]
+	expiryEntry  timers.Entry[*Lock]
+
+	// mu guards the fields below. The lock shares this mutex with its claim, which tracks its value on the nodes.
+	mu    *sync.Mutex
+	state state
+	claim *claim.Claim
+
+	// downgradeClaim tracks the reader's value that a Downgrade is trying to set. It is nil without a Downgrade.
+	// If the Downgrade succeeds, it moves to the field claim. If the lock ends first, it stays here.
+	downgradeClaim *claim.Claim
+
+	// autoRenew is true if the lock is renewed automatically. It is false for a Lease, and after the lock's handle
+	// has been garbage-collected.
+	autoRenew bool
+
+	// needsCheck is true from when the nodes may have lost this long lock, or a node may lack this new lease, until a
+	// majority has confirmed it.
+	needsCheck bool
+
+	// checkIsUrgent is true if, since needsCheck became true, the nodes that vote have been no majority. They could then
+	// all catch up without the lock.
+	checkIsUrgent bool
+
+	// keysReleased is true once the release of the keys has begun.
+	keysReleased bool
+
+	// isManagedByValue is true once the program has passed the value to this Locker's Extend, until the nodes refuse it.
+	isManagedByValue bool
+
+	// leavesKeys is true if the lock has run out, and its keys are left to expire; see mayLeaveKeysLocked.
+	leavesKeys bool
+
+	// lossEmitted is true once emitLossAndReleaseIfExpired has run, so that LockLost is emitted only once.
+	lossEmitted bool
+
+	// acquireEndedEmitted is true once the event AcquireEnded has been emitted. Until then, the lock's other events
+	// wait in deferredEvents.
+	acquireEndedEmitted bool
+	deferredEvents      []func()
+
+	// openHandles counts the handles that have not been unlocked.
+	openHandles int
+
+	// minHold is how long after acquiredAt the name stays taken, even if the lock is unlocked sooner.
+	minHold time.Duration
+
+	// validUntil is when the lock is lost, unless it is renewed.
+	validUntil time.Time
+
+	// requestedUntil is what validUntil would be if every extension had been confirmed. It is zero without any.
+	requestedUntil time.Time
+
+	// checksForGaps is true while a lease awaits its early repair. A lease must not be renewed, so that repair is a
+	// check, which is sent only if a node may lack the value.
+	checksForGaps bool
+
+	// repairIsBlocked is true if a repair has found another value since the latest request was made. repairRepeats counts
+	// the requests in a row that have followed such a repair.
+	repairIsBlocked bool
+	repairRepeats   uint8
+
+	// lastExtensionTTL is the TTL of the extension that has set validUntil, or 0 if there was none.
+	lastExtensionTTL time.Duration
+
+	// totalSuspensionAtGrant is the machine's total suspended time when the request that set validUntil began. If the
+	// total has grown by the time the lock expires, Reason names the suspension as the cause.
+	totalSuspensionAtGrant time.Duration
+
+	// lostAt is when the lock was lost, on Go's clock.
+	lostAt time.Time
+
+	// lossCause is why the lock was lost, if the replies to its renewals do not show that.
+	lossCause error
+
+	// renewalInFlight is the renewal that is in flight, or nil.
+	renewalInFlight *claim.Bid
+
+	// short is the state of the renewals that stand in for a long extension.
+	short shortRenewals
+
+	// failedBid is the latest extension that has failed, or a Downgrade that has not succeeded yet. A success
+	// resets it to nil, but that of a short renewal does not. If the lock is lost, the replies to this request explain why.
+	failedBid *claim.Bid
+
+	// renewalBackoff is the pause before the latest repetition of a failed renewal. It is 0 after a success.
+	renewalBackoff time.Duration
+
+	// onEnd, if not nil, is called when the lock ends. A set of locks uses it to watch its members.
+	onEnd func(l *Lock, cause error)
+
+	// workCancels maps a handle to the function that cancels the work running under it, as in Do. An entry exists
+	// only while that work runs, so the map never keeps a forgotten handle from being garbage-collected.
+	workCancels map[*Handle]context.CancelCauseFunc
+}
+
+// Acquisition describes a lock that a majority has just granted. Hold makes a held lock from it.
+type Acquisition struct {
+	Name    string
+	EventID uint64
+	Options settings.Lock
+	Claim   *claim.Claim
+	Bid     *claim.Bid
+	Anchor  *Anchor
+
+	// Permits is the size of the semaphore, or 0 if the lock is not a permit.
+	Permits int
+
+	// Queued is true if the call had to wait in the queues.
+	Queued bool
+}
+
+// Hold makes a held lock, schedules its renewal and expiry, and returns its handle. The lock's context
+// has the values of ctx. The only error is ErrClosed.
+func (t *Table) Hold(ctx context.Context, a Acquisition) (*Handle, error) {
+	l := t.newLock(ctx, a)
+
+	// The mutex is taken before the lock is added, so that Close cannot find it half set up.
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !t.add(l) {
+		return nil, errs.ErrClosed
+	}
+	l.claim.BecomeLockLocked()
+	// A reader takes no part in hand-overs between holders. It needs the nodes' messages only to learn of a
+	// ForceUnlock.
+	if !a.Options.Shared || t.group.Settings.Revocation {
+		l.claim.ListenLocked(l)
+	}
+	l.scheduleExpiryAndRenewalLocked(a.Bid.Start, l.acquiredAt)
+	if l.needsEarlyRepairLocked() {
+		l.checksForGaps = !l.autoRenew
+		delay := min(maxEarlyRepairDelay, l.ttl/20)
+		t.renewals.Set(&l.renewalEntry, t.group.Clock.Now().Add(delay))
+	}
+	return newHandle(l, a.Anchor), nil
+}
+
+func (t *Table) newLock(ctx context.Context, a Acquisition) *Lock {
+	now := t.group.Clock.Now()
+	l := &Lock{
+		table:                  t,
+		name:                   a.Name,
+		ttl:                    a.Options.TTL,
+		eventID:                a.EventID,
+		permits:                a.Permits,
+		acquiredAfterQueueing:  a.Queued,
+		isLease:                a.Options.LeaseGiven,
+		acquiredAt:             now,
+		acquiredAtOnGoClock:    t.group.Clock.ToGoTime(now),
+		mu:                     a.Claim.Mutex(),
+		claim:                  a.Claim,
+		autoRenew:              !a.Options.LeaseGiven,
+		openHandles:            1,
+		minHold:                a.Options.MinHold,
+		validUntil:             a.Bid.ValidUntil(),
+		totalSuspensionAtGrant: a.Bid.SuspendedAtStart,
+	}
+	l.renewalEntry = timers.NewEntry(l)
+	l.short.entry = timers.NewEntry(l)
+	l.expiryEntry = timers.NewEntry(l)
+	if a.Options.MaxHold > 0 {
+		l.renewUntil = a.Bid.Start.Add(a.Options.MaxHold)
+	}
+	l.ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	return l
+}
+
+// maxEarlyRepairDelay is the longest delay before a new lock is renewed early, to set its value on the nodes that
+// lack it. The delay spares that work for a lock that is released soon.
+const maxEarlyRepairDelay = 100 * time.Millisecond
+
+// needsEarlyRepairLocked reports whether the first renewal should come early, to set the value on the nodes
+// that lack it.
+//
+// A lock that was handed over may be missing on the nodes where the previous holder had no key. A permit of a
+// large semaphore needs the early renewal even without a hand-over. A node lists only a few free slots, and if it
+// lacks the permit, it lists that taken slot in place of a free one.
+//
+// A waiter that was handed a key for only a short time replaces its value. A node that gets the hand-over after that
+// request lacks the new value. A lease is repaired in this case too, because no later renewal would do so.
+func (l *Lock) needsEarlyRepairLocked() bool {
+	mayHaveGaps := l.claim.HandedOver() || l.permits > protocol.MaxSlotsReadDirectly
+	return l.settings().RestartGuard && (mayHaveGaps && l.autoRenew || l.claim.ReplacesGrant())
+}
+
+// Name returns the name that was locked.
+func (l *Lock) Name() string { return l.name }
+
+// Table returns the table of the lock's Locker.
+func (l *Lock) Table() *Table { return l.table }
+
+// Claim returns the claim that tracks the lock's value on the nodes. A Downgrade replaces it.
+func (l *Lock) Claim() *claim.Claim {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.claim
+}
+
+// sharedLocked reports whether readers may share the lock, or soon may because a Downgrade is under way.
+func (l *Lock) sharedLocked() bool { return l.state == stateDowngrading || l.claim.Shared() }
+
+func (l *Lock) settings() *settings.Locker { return l.table.group.Settings }
+
+func (l *Lock) now() time.Time { return l.table.group.Clock.Now() }

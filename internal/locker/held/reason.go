@@ -1,0 +1,135 @@
+package held
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// Reason implements redlock.Lock.Reason.
+func (h *Handle) Reason() error {
+	err := h.Err()
+	if err != errs.ErrLost {
+		return err
+	}
+	return h.lock.LossError()
+}
+
+// recordLossLocked records when the lock was lost, and the cause if that is known.
+func (l *Lock) recordLossLocked(cause error) {
+	clock := l.table.group.Clock
+	l.lossCause = cause
+	l.lostAt = clock.ToGoTime(earlier(clock.Now(), l.validUntil))
+	suspension := clock.Suspended() - l.totalSuspensionAtGrant
+	if suspension > 0 && l.expiredLocked() {
+		l.lossCause = fmt.Errorf("this machine was suspended for %v", suspension.Round(time.Millisecond))
+		// Go's clock stands still during a suspension, so it cannot express when the lock expired. lostAt becomes
+		// the last time at which the lock was known to be held.
+		candidates := []time.Time{l.lostAt, l.acquiredAtOnGoClock, l.table.expiries.LastFired()}
+		l.lostAt = slices.MaxFunc(candidates, time.Time.Compare)
+	}
+}
+
+// LossError returns ErrLost with the causes, for a lock that is lost. The error is computed only once, because
+// later replies would mislead. They may show keys that expired or were released after the loss, or a closed
+// Locker.
+func (l *Lock) LossError() error {
+	l.lossErrorOnce.Do(func() { l.lossError = errs.Detail(errs.ErrLost, l.lossCauses()...) })
+	return l.lossError
+}
+
+// lossCauses returns why the lock was lost.
+func (l *Lock) lossCauses() []error {
+	l.mu.Lock()
+	knownCause := l.lossCause
+	failedBid := l.failedBid
+	latestBid := cmp.Or(l.failedBid, l.renewalInFlight)
+	maxHoldReached := !l.renewUntil.IsZero() && !l.validUntil.Before(l.renewUntil)
+	handleDropped := !l.autoRenew
+	everGranted := l.claim.EverGrantedLocked()
+	l.mu.Unlock()
+
+	if knownCause != nil && failedBid != nil {
+		return append([]error{knownCause}, failedBid.Tally().NodeErrors()...)
+	}
+	if knownCause != nil {
+		return []error{knownCause}
+	}
+	if latestBid != nil {
+		if causes := explainFailedBid(l.table.group, latestBid.Tally(), everGranted); causes != nil {
+			return causes
+		}
+	}
+	switch {
+	case l.isLease:
+		return []error{errors.New("its Lease is over")}
+	case maxHoldReached:
+		return []error{errors.New("its MaxHold is over")}
+	case handleDropped:
+		return []error{errors.New("its handle was dropped without Unlock")}
+	case l.table.group.Admission.IsOverloaded():
+		return []error{errors.New("it was not renewed in time: its Locker holds too many locks")}
+	}
+	return []error{errors.New("it was not renewed in time: this process was stopped, or got no processor")}
+}
+
+// explainFailedBid returns why a renewal or a Downgrade was not confirmed, with a NodeError for each node that
+// has failed or refused. everGranted says for each node whether it has ever granted the lock.
+//
+// A node that has not replied yet gets no NodeError, because its request has not timed out. This process may
+// simply have been too late to ask, or to read the reply.
+func explainFailedBid(group *broadcast.Group, t broadcast.Tally, everGranted []bool) []error {
+	var causes []error
+	var pendingNodes []string
+	for i, vote := range t.Votes {
+		switch vote {
+		case quorum.Pending:
+			pendingNodes = append(pendingNodes, group.Nodes[i].Addr())
+		case quorum.Refused, quorum.Unknown:
+			if err := explainMissingGrant(t.Replies[i], everGranted[i]); err != nil {
+				causes = append(causes, group.NodeError(i, err))
+			}
+		}
+	}
+	if t.Outcome == quorum.Undecided {
+		causes = append(causes, fmt.Errorf("its time ran out while a request was under way to %s", strings.Join(pendingNodes, ", ")))
+	}
+	return causes
+}
+
+// A reply does not tell how a key has vanished. A promoted replica may never have had it, and looks like the old master
+// until its quarantine begins. Without the restart guard it always does.
+var (
+	errKeyMissing   = errors.New("does not have the lock any more: its key was deleted or lost")
+	errNodeForgot   = errors.New("does not have the lock any more: the node has restarted, failed over or lost keys")
+	errOtherHolder  = errors.New("somebody else has the lock there")
+	errNeverGranted = errors.New("was not among the nodes that granted the lock")
+)
+
+// explainMissingGrant returns why one node has not confirmed a lock. It returns nil if the node was not asked,
+// because the other nodes had already decided.
+func explainMissingGrant(reply node.Reply, everGranted bool) error {
+	switch {
+	case reply.Err == node.ErrWithdrawn:
+		return nil
+	case reply.Err != nil:
+		return reply.Err
+	case reply.Holder != "":
+		return errOtherHolder
+	case protocol.ExtendFoundDataLost(&reply):
+		return errNodeForgot
+	case !everGranted:
+		return errNeverGranted
+	}
+	// The key counts as missing even if this request has set it again.
+	return errKeyMissing
+}

@@ -1,0 +1,186 @@
+package held
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/claim"
+)
+
+// scheduleExpiryAndRenewalLocked schedules the lock's expiry and its next renewal, after a round that began at
+// roundStart.
+//
+// The renewal is due after renewalInterval. If a large allowance for clock drift makes half of the validity
+// shorter than that, it is due then. It is due earlier still if the lock has less than its full validity, as after
+// a short ExtendFor.
+func (l *Lock) scheduleExpiryAndRenewalLocked(roundStart, now time.Time) {
+	t := l.table
+	l.renewalBackoff = 0
+	l.stopShortRenewalsLocked()
+
+	fullValidity := l.ttl - l.settings().Drift(l.ttl)
+	interval := min(renewalInterval(l.ttl), fullValidity/2)
+	base := earlier(roundStart, l.validUntil.Add(-fullValidity))
+	next := base.Add(interval)
+	if interval >= 2*renewalRoundingStep(l.ttl) {
+		next = t.roundDownRenewalTime(next, l.ttl)
+	}
+
+	t.expiries.SetNoLaterThan(&l.expiryEntry, l.validUntil)
+	// Renewal must be allowed both at next and now. If next has passed, the renewal starts now, and the MaxHold
+	// may be over by now. With WithRevocation, that renewal would check the lock without extending it. It would
+	// then be due again at once, in an endless loop.
+	switch {
+	case l.needsCheck:
+		t.renewals.Set(&l.renewalEntry, now)
+	case l.mayRenewAtLocked(next) && l.mayRenewAtLocked(now):
+		t.renewals.Set(&l.renewalEntry, next)
+	default:
+		t.renewals.Remove(&l.renewalEntry)
+	}
+	if l.repairIsBlocked {
+		l.scheduleRepairLocked()
+	}
+}
+
+// renewalInterval returns slightly less than a third of the TTL. A node that misses two renewals must receive the third
+// before its key expires, because a restarted node cannot be repaired during its quarantine (R12).
+func renewalInterval(ttl time.Duration) time.Duration {
+	// The margin covers jitter in scheduling and in the network. It is capped for short TTLs to limit the extra load,
+	// and grows for long TTLs, where clock drift exceeds jitter.
+	const jitter = 100 * time.Millisecond
+	margin := min(jitter, ttl/10)
+	margin = max(margin, ttl/100)
+	return (ttl - margin) / 3
+}
+
+// mayRenewAtLocked reports whether an automatic renewal may start at the given time.
+func (l *Lock) mayRenewAtLocked(at time.Time) bool {
+	return l.autoRenew && (l.renewUntil.IsZero() || at.Before(l.renewUntil))
+}
+
+// renewalRoundingStep returns the interval to which the renewal times of locks with this TTL are rounded. It is a
+// 200th of the TTL, but at least 10 ms and at most 100 ms.
+func renewalRoundingStep(ttl time.Duration) time.Duration {
+	const (
+		finest   = 10 * time.Millisecond
+		coarsest = 100 * time.Millisecond
+	)
+	return min(max(finest, (ttl/200).Truncate(finest)), coarsest)
+}
+
+// roundDownRenewalTime rounds a renewal time down to a multiple of renewalRoundingStep, so that many renewals go out
+// in one bundle. All steps are multiples of the finest, so locks with any mix of TTLs are due at most 100 times a second.
+func (t *Table) roundDownRenewalTime(at time.Time, ttl time.Duration) time.Time {
+	sinceOrigin := at.Sub(t.renewalRoundingOrigin)
+	return t.renewalRoundingOrigin.Add(sinceOrigin - sinceOrigin%renewalRoundingStep(ttl))
+}
+
+// beginRenewal returns the request for a renewal that is due, which the caller must send, or nil if there is none.
+func (l *Lock) beginRenewal(prepare prepareRenewal) *claim.Bid {
+	l.mu.Lock()
+	now := l.now()
+	if now.Before(l.validUntil) {
+		defer l.mu.Unlock()
+		return prepare(l, now)
+	}
+	l.mu.Unlock()
+	l.Lose(nil)
+	return nil
+}
+
+// newRenewalLocked prepares the request for a renewal that is due. It returns nil if none is to be sent now.
+//
+// In two cases the request does not prolong the lock: as a check, and with WithRevocation if the lock is no
+// longer renewed. It then asks for the validity that is left, plus the allowance for drift if the lock is long.
+func (l *Lock) newRenewalLocked(now time.Time) *claim.Bid {
+	if l.checksForGaps && !l.claim.IsOnAllNodesLocked() {
+		l.needsCheck = true
+	}
+	l.checksForGaps = false
+	if l.repairIsBlocked && !l.mayRenewAtLocked(now) {
+		l.needsCheck = true
+	}
+	ttl := useAcquisitionTTL
+	if l.needsCheck || !l.mayRenewAtLocked(now) {
+		if !l.settings().Revocation && !l.needsCheck {
+			return nil
+		}
+		// The TTL is at least one nanosecond, because 0 would mean the lock's full TTL.
+		ttl = max(l.validUntil.Sub(now), time.Nanosecond)
+		if l.claim.MayBeListedLocked() {
+			// A node that gets the key from this request may be the source of a copy, so it needs the allowance for drift.
+			ttl += l.settings().Drift(ttl)
+		}
+	}
+	if l.renewalInFlight != nil || l.state != stateHeld {
+		return nil
+	}
+	if l.needsCheck {
+		l.renewalInFlight = l.newCheckLocked(ttl, now)
+	} else {
+		l.renewalInFlight = l.newExtensionLocked(ttl, now)
+	}
+	l.renewalInFlight.OnDecided = l.onRenewalDecided
+	l.backUpLongExtensionLocked(now)
+	return l.renewalInFlight
+}
+
+// onRenewalDecided applies the outcome of a renewal. A renewal without a quorum is repeated soon, until the
+// lock is lost.
+func (l *Lock) onRenewalDecided(bid *claim.Bid) {
+	if conclusive := l.applyExtension(eventContext{l.ctx}, bid); conclusive {
+		return
+	}
+	majorityUnsent := bid.Tally().MajorityUnsent()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.renewalBackoff = l.nextRenewalBackoffLocked(majorityUnsent)
+	next := l.now().Add(l.renewalBackoff)
+	if !l.state.ended() && next.Before(l.validUntil) {
+		l.table.renewals.Set(&l.renewalEntry, next)
+	}
+}
+
+// nextRenewalBackoffLocked returns the pause before a failed renewal is repeated. The pause is short at first. It
+// grows to a tenth of the TTL while the request cannot even be sent to a majority, because thousands of locks may
+// be retrying. It also grows for a long lock, which may be retrying for days. Near the end of the validity it
+// shrinks again, in case the nodes come back just in time.
+func (l *Lock) nextRenewalBackoffLocked(majorityUnsent bool) time.Duration {
+	shortest := shortestRenewalBackoff(l.ttl)
+	grows := majorityUnsent || l.claim.MayBeListedLocked()
+	if !grows || l.renewalBackoff == 0 {
+		return shortest
+	}
+	pause := l.growBackoffLocked(l.renewalBackoff, l.ttl)
+	if l.needsCheck && !majorityUnsent {
+		// A node that has lost the last extension should get it back soon after its quarantine.
+		return max(shortest, min(pause, l.table.checkInterval()))
+	}
+	return pause
+}
+
+// growBackoffLocked doubles the previous pause between renewals with this TTL, up to a tenth of the TTL and half of
+// the validity that is left.
+func (l *Lock) growBackoffLocked(previous, ttl time.Duration) time.Duration {
+	remainingValidity := l.validUntil.Sub(l.now())
+	return max(shortestRenewalBackoff(ttl), min(2*previous, ttl/10, remainingValidity/2))
+}
+
+// shortestRenewalBackoff returns the first pause before a failed renewal with this TTL is repeated.
+func shortestRenewalBackoff(ttl time.Duration) time.Duration {
+	return max(5*time.Millisecond, min(ttl/50, 100*time.Millisecond))
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}

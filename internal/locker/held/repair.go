@@ -1,0 +1,42 @@
+package held
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/claim"
+)
+
+// A repair is blocked if the node has another value in the key. That is usually the value of a rival's try, which is gone
+// a round trip later. So the repair is repeated soon, and the node keeps further tries away meanwhile (R12).
+
+const (
+	// repairPause is the pause before a blocked repair is repeated.
+	repairPause = 100 * time.Millisecond
+
+	// maxRepairRepeats limits the repetitions after one renewal, since the other value may stay. More than one is needed
+	// for rivals that are slow, or that ignore the node's wait for the repair, as older clients do.
+	maxRepairRepeats = 8
+)
+
+// watchRepairsLocked arranges for the blocked repairs of a new request to be repeated. After the last
+// repetition, a blocked repair counts as a refusal.
+func (l *Lock) watchRepairsLocked(bid *claim.Bid) {
+	if l.repairIsBlocked {
+		l.repairRepeats++
+	} else {
+		l.repairRepeats = 0
+	}
+	l.repairIsBlocked = false
+	if l.repairRepeats < maxRepairRepeats && bid.RepairsAny() {
+		bid.OnRepairBlocked = l.scheduleRepairLocked
+	}
+}
+
+// scheduleRepairLocked has the next renewal come early. For a lock that is not renewed, that is a check.
+func (l *Lock) scheduleRepairLocked() {
+	if l.state.ended() {
+		return
+	}
+	l.repairIsBlocked = true
+	l.table.renewals.SetNoLaterThan(&l.renewalEntry, l.now().Add(repairPause))
+}

@@ -1,0 +1,304 @@
+package waiting
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/locker/waiting/nodeclock"
+	"github.com/quorumlock/redlock/internal/locker/waiting/nodeview"
+	"github.com/quorumlock/redlock/internal/locker/waiting/timerheap"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+// Grant is a key that a majority of the nodes has handed over to this Locker.
+//
+// A holder hands its key over when it unlocks: each node replaces the holder's value with a new value
+// and sends a message to the waiter's Locker. If a majority does so, that Locker has the lock. A
+// grant is as good as a won round, because the nodes apply the same restart guard and issue tokens.
+//
+// Two rules keep hand-overs safe (R13):
+//
+//   - Each value is given to at most one call. The stem of the value identifies the queue entry that
+//     the grant is addressed to, and that entry remembers the value. A message for an entry that the
+//     Machine has forgotten creates no grant.
+//   - Validity never counts from the arrival of a message, because messages can be delayed. See
+//     [nodeclock.Estimator.ValidFrom].
+type Grant struct {
+	// Key is the key that was handed over, and Value is the value that the nodes stored in the key.
+	Key, Value string
+	// TTL is the TTL that the nodes gave the key.
+	TTL time.Duration
+	// Nodes holds what each node has reported about the hand-over, indexed by node.
+	Nodes []NodeGrant
+	// ValidFrom is the start of the validity: on a majority of the nodes, the key lives for a TTL from
+	// then. If no such time is known, ValidFrom is zero and UsableUnchanged is false.
+	ValidFrom time.Time
+	// UsableUnchanged is true if the call can use the handed-over key as its lock right away. Otherwise the call
+	// must first ask the nodes to replace the key's value. That gives the lock the call's own TTL and holder text,
+	// and a new token.
+	UsableUnchanged bool
+}
+
+// NodeGrant is what one node has reported about a Grant.
+type NodeGrant struct {
+	// MessageReceived is true if the node's message about the hand-over has arrived.
+	MessageReceived bool
+	// Token is the fencing token that the node issued with the hand-over.
+	Token uint64
+	// Next is the ID of the next waiter in the node's queue, or "" if the node has named none.
+	Next string
+
+	// foundByPoll is true if a poll has found the granted value on the node.
+	foundByPoll bool
+	// validFrom is a local time such that the node keeps the key for at least a TTL after it. It is zero if the
+	// key may be gone.
+	validFrom time.Time
+	// nodeMicros is the node's time at the hand-over, in µs.
+	nodeMicros uint64
+	// otherLockersFirstTicket is the ticket (arrival time) of the node's first waiter from another Locker, or 0 if
+	// there is none.
+	otherLockersFirstTicket uint64
+}
+
+// trackedGrant tracks a key that was handed over to this Locker, from the first report of a node until the key is
+// given to a call or released.
+type trackedGrant struct {
+	Grant
+	// addressee is the queue entry that the releasing holder handed the key to.
+	addressee *queueEntry
+	// settled is true once the key has been given to a call, released or passed on. That happens only once.
+	settled bool
+	// returnedAt is when the key was released or passed on because no call took it. It is zero for any other key.
+	returnedAt time.Time
+	// majorityTimer ends the wait for messages from a majority of the nodes.
+	majorityTimer timerheap.Timer
+}
+
+func (g *trackedGrant) wasReturned() bool { return !g.returnedAt.IsZero() }
+
+// handleGrantMessage handles the message that node i has handed a key to the addressee. The result is false if
+// that key was already used or released, or belongs to another lock or semaphore. The value then either belongs to
+// a held lock or must be released on that node.
+func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Message) bool {
+	grant := a.findOrCreatePendingGrant(addressee, node.Entry{Key: msg.Key, Value: msg.Value})
+	if grant == nil {
+		if known := addressee.grantsByValue[msg.Value]; known == nil || known.wasReturned() {
+			a.machine.pollAfterStrayGrant(msg.Key)
+		}
+		return false
+	}
+	if grant.Nodes[i].MessageReceived {
+		return true
+	}
+	handOver := nodeclock.HandOver{
+		Value:        msg.Value,
+		NodeMicros:   msg.At,
+		TTL:          grant.TTL,
+		IsPermit:     !a.topic.isLock(),
+		EntryCreated: addressee.createdAt,
+	}
+	grant.Nodes[i] = NodeGrant{
+		MessageReceived:         true,
+		Token:                   msg.Token,
+		Next:                    msg.Next,
+		validFrom:               a.machine.nodeClocks.ValidFrom(a.now(), a.viewsByNode[i].Clock, handOver),
+		nodeMicros:              msg.At,
+		otherLockersFirstTicket: msg.Rival,
+	}
+	if grant.messageCount() >= a.machine.majority() || a.machine.closed {
+		a.deliverOrReturnGrant(grant)
+	}
+	return true
+}
+
+// pollAfterStrayGrant schedules polls after a node has handed over a key that no call can use. The hand-over still
+// removed this Locker's first entry from the node's queue, and a poll stores the entry again.
+func (m *Machine) pollAfterStrayGrant(key string) {
+	topics := []Topic{{Key: key}}
+	if family, _, isSlot := keyspace.ParseSlot(key); isSlot {
+		for topic := range m.agents {
+			if topic.Key == family && !topic.isLock() {
+				topics = append(topics, topic)
+			}
+		}
+		// Sorting removes the random order of the map, so that a simulation is reproducible.
+		slices.SortFunc(topics, func(a, b Topic) int { return a.Slots - b.Slots })
+	}
+	for _, topic := range topics {
+		if m.HasWaiters(topic) {
+			m.agents[topic].pollNowOrAfterHandOverBurst()
+		}
+	}
+}
+
+// handleSuccessorMessage records which waiter is next on node i for a key that is being handed to this entry. The
+// result is false if no hand-over with the message's value is in progress.
+func (e *queueEntry) handleSuccessorMessage(i int, msg node.Message) bool {
+	grant := e.grantsByValue[msg.Value]
+	if grant == nil || grant.settled {
+		return false
+	}
+	grant.Nodes[i].Next = msg.Next
+	return true
+}
+
+// findOrCreatePendingGrant returns the record of a handed-over key and value, and creates the record on first use. The
+// result is nil if the key was already used or released, or is not the expected key. A wrong key can come from
+// older clients, which use one queue for the names "x" and "{x}" and may hand over either.
+func (a *agent) findOrCreatePendingGrant(addressee *queueEntry, handed node.Entry) *trackedGrant {
+	if grant := addressee.grantsByValue[handed.Value]; grant != nil {
+		if grant.settled || grant.Key != handed.Key {
+			return nil
+		}
+		return grant
+	}
+	if _, inTopic := a.topic.slotOf(handed.Key); !inTopic {
+		return nil
+	}
+	grant := &trackedGrant{
+		Grant:     Grant{Key: handed.Key, Value: handed.Value, TTL: addressee.handOverTTL, Nodes: make([]NodeGrant, a.machine.cfg.Nodes)},
+		addressee: addressee,
+	}
+	grant.majorityTimer.Fire = func() { a.deliverOrReturnGrant(grant) }
+	a.machine.timers.Set(&grant.majorityTimer, a.now().Add(a.grantMajorityTimeout()))
+	if addressee.grantsByValue == nil {
+		addressee.grantsByValue = make(map[string]*trackedGrant)
+	}
+	addressee.grantsByValue[handed.Value] = grant
+	a.pendingGrants = append(a.pendingGrants, grant)
+	a.confirmHandOverSoon()
+	return grant
+}
+
+// grantMajorityTimeout returns how long to wait for a majority of the nodes to confirm a hand-over. The wait is
+// longer while permits are handed over in quick succession. The releasing holder then names the recipient, so the
+// nodes rarely disagree. A short wait would give back many keys whose messages are merely delayed by the load.
+func (a *agent) grantMajorityTimeout() time.Duration {
+	if a.handOversMayOverlap() {
+		return min(2*a.propagationGracePeriod(), a.machine.cfg.NodeTimeout)
+	}
+	return a.propagationGracePeriod()
+}
+
+// messageCount returns the number of nodes whose message about the grant has arrived.
+func (g *trackedGrant) messageCount() int {
+	return g.countNodes(func(n NodeGrant) bool { return n.MessageReceived })
+}
+
+// countNodes returns the number of nodes whose report about the grant satisfies the predicate.
+func (g *trackedGrant) countNodes(predicate func(NodeGrant) bool) (count int) {
+	for _, n := range g.Nodes {
+		if predicate(n) {
+			count++
+		}
+	}
+	return count
+}
+
+// deliverOrReturnGrant gives a handed-over key to a waiting call. If no call should get the key, or too few nodes
+// have it, the key is released or passed on instead.
+//
+// A node whose message is missing still counts toward the majority if a poll has found the value there. Such a
+// node never counts toward UsableUnchanged. The call then asks the nodes to replace the value, which is safe
+// whatever has happened to the key in the meantime.
+func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
+	majority := a.machine.majority()
+	recipient := a.chooseRecipient(grant)
+	if recipient == nil || grant.countNodes(func(n NodeGrant) bool { return n.MessageReceived || n.foundByPoll }) < majority {
+		a.returnGrant(grant)
+		return
+	}
+	var validFrom []time.Time
+	for _, n := range grant.Nodes {
+		if n.MessageReceived {
+			validFrom = append(validFrom, n.validFrom)
+		}
+	}
+	if len(validFrom) >= majority {
+		slices.SortFunc(validFrom, time.Time.Compare)
+		grant.ValidFrom = validFrom[len(validFrom)-majority]
+		grant.UsableUnchanged = !grant.ValidFrom.IsZero() && a.grantFitsRecipientWithoutRewrite(grant, recipient)
+	}
+
+	// A hand-over removes this Locker's first entry from the nodes, but a concurrent poll may have stored the
+	// entry again. That leftover entry is harmless if more local calls wait for the lock. The next hand-over goes
+	// to the entry, and the key is then given to the next call or passed on.
+	leftoverIsHarmless := a.topic.isLock() && a.callCount > 1
+	recipient.removalCanWait = leftoverIsHarmless || !a.pollMayHaveRestoredEntry(grant)
+	a.markGrantSettledAndStopTracking(grant)
+
+	slot := nodeview.AllSlots
+	if !a.topic.isLock() {
+		slot, _ = a.topic.slotOf(grant.Key)
+	}
+	a.machine.wakeForAttempt(Wakeup{Call: recipient.call, Reason: Handed, Grant: &grant.Grant}, slot)
+	tookPlaceOfAddressee := grant.addressee.inLocalQueue() && !recipient.storedOnNodes
+	tookPlaceOfLaterCall := a.callCount > 1 && a.hasLostItsPlace(recipient)
+	if tookPlaceOfAddressee || tookPlaceOfLaterCall {
+		// The hand-over may have removed the entry of a call that still waits, and a poll restores the entry.
+		a.pollNowOrAfterHandOverBurst()
+	}
+}
+
+// pollMayHaveRestoredEntry reports whether a poll may have put back the queue entry that the hand-over removed.
+func (a *agent) pollMayHaveRestoredEntry(grant *trackedGrant) bool {
+	for i, n := range grant.Nodes {
+		if n.MessageReceived && a.viewsByNode[i].Clock.NodeMicros >= n.nodeMicros {
+			return true
+		}
+	}
+	return a.pollState == pollInFlight
+}
+
+// returnGrant asks the owner of the Machine to release a grant or to hand the key to the next waiter.
+func (a *agent) returnGrant(grant *trackedGrant) {
+	a.markGrantSettledAndStopTracking(grant)
+	grant.returnedAt = a.now()
+
+	// A key is not passed on while a local call tries to acquire the key. The key would come back for the
+	// next local entry, and be passed on again, without end.
+	slot, _ := a.topic.slotOf(grant.Key)
+	passOn := grant.messageCount() >= a.machine.majority() && !a.isAttemptingSlot(slot)
+	returned := Return{Topic: a.topic, Grant: &grant.Grant, PassOn: passOn}
+	if passOn && a.handOversMayOverlap() {
+		returned.Next = a.designateSuccessor(a.otherLockersWaiters(a.viewsByNode.Newest(), slot))
+	}
+	a.emitReturn(returned)
+	if a.callCount > 0 {
+		// The hand-over removed one of the agent's entries, and a poll restores the entry.
+		a.pollNowOrAfterHandOverBurst()
+	} else {
+		a.shutDownBy(a.now().Add(a.propagationGracePeriod()))
+	}
+}
+
+// emitReturn completes the return of a grant, and adds it to the pending effects.
+func (a *agent) emitReturn(unwanted Return) {
+	// A node may have executed one more poll than it has answered.
+	oldestRelevantPoll := a.now().Add(-a.machine.maxEntryLifetime() - a.machine.cfg.Heartbeat)
+	unwanted.hadEntriesByNode = make([]bool, len(a.viewsByNode))
+	for i, polledAt := range a.machine.lastAnsweredPollByNode {
+		unwanted.hadEntriesByNode[i] = polledAt.After(oldestRelevantPoll)
+	}
+	a.machine.pendingEffects.Returns = append(a.machine.pendingEffects.Returns, unwanted)
+}
+
+// markGrantSettledAndStopTracking marks a handed-over key as used, so that no later message can give the key to
+// another call.
+func (a *agent) markGrantSettledAndStopTracking(grant *trackedGrant) {
+	grant.settled = true
+	a.machine.timers.Stop(&grant.majorityTimer)
+	a.pendingGrants = slices.DeleteFunc(a.pendingGrants, func(other *trackedGrant) bool { return other == grant })
+
+	entry := grant.addressee
+	delete(a.chosenAsSuccessorAtByWaiterID, entry.waiterID)
+	if grant.Value == entry.value {
+		// Older clients hand over the entry's own value instead of deriving a new one. A value may be used
+		// only once (R1), so the entry continues with a new suffix.
+		a.scheduleRemovalFromNodes(entry)
+		afterSuffix := entry.value[protocol.StemLength+protocol.SuffixLength:]
+		entry.setValue(protocol.Stem(entry.value) + a.machine.cfg.NewSuffix() + afterSuffix)
+	}
+}

@@ -1,0 +1,113 @@
+package waitqueue
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/claim"
+	"github.com/quorumlock/redlock/internal/locker/waiting"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+// maxRememberedHandOvers is the number of names at which a Driver forgets its hand-overs, to bound its memory.
+const maxRememberedHandOvers = 1024
+
+// SuccessorOfName returns the waiter that should get a lock when its holder releases it. holderQueued says whether
+// the holder itself had to wait in the queues. The result is nil if nobody seems to wait. An ordinary release then
+// costs the nodes less, and still wakes a waiter if there is one.
+func (d *Driver) SuccessorOfName(c *claim.Claim, holderQueued bool) *claim.Successor {
+	if !c.Listens() {
+		return nil
+	}
+	var waiter string
+	var namedBy int
+	// Without working subscriptions, the waiter that the nodes have named may have left long ago.
+	if d.deps.Subscriptions.Ready() {
+		waiter, namedBy = c.NextWaiter()
+	}
+	if waiter != "" && namedBy < d.deps.Group.Majority() && !d.deps.Subscriptions.AllReady() {
+		// In a partition, only the nodes that both sides reach know all waiters. Following the others would starve one side.
+		return nil
+	}
+	if waiter == "" && !holderQueued {
+		return nil
+	}
+	d.recordHandOver(waiting.Topic{Key: c.Key()})
+	return &claim.Successor{Waiter: waiter}
+}
+
+// SuccessorOfPermit is like SuccessorOfName, for a permit of a semaphore with this many permits.
+func (d *Driver) SuccessorOfPermit(c *claim.Claim, permits int, holderQueued bool) *claim.Successor {
+	family, slot, _ := keyspace.ParseSlot(c.Key())
+	topic := waiting.Topic{Key: family, Slots: permits}
+	var waiter string
+	var localCallsWait bool
+	d.runOnMachineAndApplyEffects(func(now time.Time) {
+		waiter = d.machine.ChooseSuccessor(now, topic, slot)
+		localCallsWait = d.machine.HasWaiters(topic)
+	})
+	if !localCallsWait && !holderQueued {
+		return nil
+	}
+	return &claim.Successor{Waiter: waiter, Permits: permits}
+}
+
+func (d *Driver) recordHandOver(topic waiting.Topic) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.lastHandOverAtByTopic) >= maxRememberedHandOvers {
+		clear(d.lastHandOverAtByTopic)
+	}
+	d.lastHandOverAtByTopic[topic] = time.Now()
+}
+
+// Contended reports whether trying to acquire before queueing would be in vain. That is so if other calls of this
+// Locker wait for the lock or semaphore, or if this Locker has just handed the lock to a waiter.
+func (d *Driver) Contended(topic waiting.Topic) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.machine.HasWaiters(topic) {
+		return true
+	}
+	handedOverAt, ok := d.lastHandOverAtByTopic[topic]
+	return ok && time.Since(handedOverAt) < d.deps.Group.Settings.NodeTimeout
+}
+
+// GiveBack releases a key that was handed over to a call, if the call does not keep the key as its lock.
+func (d *Driver) GiveBack(c *claim.Claim) {
+	d.deps.Subscriptions.Unregister(c.Value())
+	d.deps.Subscriptions.Retain()
+	d.broadcastGrantReturn(c.PlainRelease(), c.HadValue)
+}
+
+// requestToReturnGrant makes the request for a handed-over key that no call wants. The request releases the key, or
+// hands it on to the next waiter.
+func (d *Driver) requestToReturnGrant(unwanted waiting.Return) node.Request {
+	grant := unwanted.Grant
+	release := protocol.Release{Key: grant.Key, Value: grant.Value, RepeatFor: grant.TTL}
+	if !unwanted.PassOn {
+		return release.Request()
+	}
+	// The next holder's fencing token must exceed the tokens that the nodes issued with this hand-over.
+	for _, fromNode := range grant.Nodes {
+		d.deps.Tokens.Observe(fromNode.Token)
+	}
+	return d.deps.Claims.HandOverRequest(release, claim.Successor{Waiter: unwanted.Next, Permits: unwanted.Topic.Slots})
+}
+
+// broadcastGrantReturn sends all nodes the request that gives up a handed-over key. The caller must have called
+// Subscriptions.Retain. broadcastGrantReturn calls Release when all nodes have answered. A failure on a node that may have
+// the key is relayed to the other waiters.
+func (d *Driver) broadcastGrantReturn(req node.Request, mayHaveKey func(i int) bool) {
+	b := d.deps.Group.NewGather(req)
+	handleReply := func(i int, reply node.Reply) {
+		progress := b.Record(i, reply)
+		if progress.Complete {
+			d.deps.Subscriptions.RelayIfStranded(b, mayHaveKey)
+			d.deps.Subscriptions.Release()
+		}
+	}
+	b.SendWith(broadcast.Delivery{Handler: broadcast.ReplyHandlerFunc(handleReply)})
+}

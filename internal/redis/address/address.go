@@ -1,0 +1,226 @@
+// Package address reads the addresses of nodes, and makes go-redis clients for them. docs/reference.md and
+// docs/internals/addresses.md list the forms and options.
+//
+// [Split] cuts a list into single addresses, and [Parse] reads one in three steps. First the text is taken
+// apart by its syntax, which is that of a URL (url.go) or of a connection string (connectionstring.go). Then each
+// option is translated from the spelling of its client library into a setting (options.go). Last, the settings
+// are checked against each other, and become an [Address] (resolve.go). [Fleet] turns a list of addresses into the
+// nodes of one group (fleet.go).
+//
+// No error may show a password, and in a malformed address a password can be anywhere. So errors never wrap those
+// of net/url or go-redis, which quote their input. They show a host only after it has been found to be one, and
+// of all values only file names and namespaces. secrets.go keeps passwords out of the parts that are shown.
+package address
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/cluster"
+	"github.com/quorumlock/redlock/internal/redis/driver"
+)
+
+// Topology says how the master of a node is found.
+type Topology int
+
+const (
+	// Standalone means that the address names the master itself.
+	Standalone Topology = iota
+	// Sentinel means that the address names Sentinels, which know the master.
+	Sentinel
+	// Cluster means that the address names servers of a Redis Cluster, some of whose hash slots are the nodes.
+	Cluster
+)
+
+// Guard is the value of the option guard, which chooses the restart guard.
+type Guard string
+
+const (
+	// GuardWitness lets the restart guard use a witness key on one node (R9).
+	GuardWitness Guard = "witness"
+	// GuardOff switches the restart guard off. All addresses of a list have it, or none.
+	GuardOff Guard = "off"
+	// GuardBestEffort also switches tokens and the checks of the server off (R20). All addresses of a list have it, or none.
+	GuardBestEffort Guard = "best-effort"
+)
+
+// Address says how to reach one node, and how to lock there. The address of a cluster stands for several nodes, until
+// [Fleet] has made one for each.
+type Address struct {
+	Topology Topology
+	// Namespace is empty if the address names none.
+	Namespace string
+	// Guard is empty if the address chooses none.
+	Guard Guard
+	// Groups is the number of fleets over which the names are spread. It is 1 without the option groups.
+	Groups int
+	// HashSlot is nil unless the node is one hash slot of a cluster.
+	HashSlot *driver.HashSlot
+
+	// origin is the scheme and the first endpoint, with which errors name the address.
+	origin string
+	// endpoints has the host and port of the master, or the path of its socket, or the host and port of each Sentinel
+	// or seed.
+	endpoints []string
+	// network is "tcp", "tcp4", "tcp6" or "unix".
+	network string
+	// masterName is the name under which the Sentinels know the master.
+	masterName string
+	db         int
+	// voters is the number of a cluster's hash slots in a fleet, or 0 for the default.
+	voters int
+	// clusterNodeTimeout is 0 unless the address gives it.
+	clusterNodeTimeout time.Duration
+	// login is for the master.
+	login credentials
+	// needsStandInPassword says that the address has auth_empty_password=true, which the program's go-redis lacks.
+	needsStandInPassword bool
+	// sentinelLogin is empty unless the Sentinels have credentials of their own.
+	sentinelLogin credentials
+	// loginIfAsked is sent only to a server that answers NOAUTH. It is empty if there is nothing to send.
+	loginIfAsked credentials
+	// tls is nil for a connection without TLS.
+	tls *tlsSettings
+	// tuning holds the options that only go-redis knows, such as client_name.
+	tuning *redis.Options
+	// tuningQuery has the same options as tuning, spelled as in a URL.
+	tuningQuery url.Values
+}
+
+type credentials struct{ user, password string }
+
+// Name returns the name of the node in errors: host and port, or the path of a socket. A master behind
+// Sentinel is named by the first Sentinel and its own name, as in "host:26379/mymaster". A hash slot is named
+// by the first seed and its number.
+func (a *Address) Name() string {
+	switch {
+	case len(a.endpoints) == 0:
+		return ""
+	case a.HashSlot != nil:
+		return cluster.NodeName(a.endpoints[0], a.HashSlot.Number)
+	case a.Topology == Sentinel:
+		return a.endpoints[0] + "/" + a.masterName
+	}
+	return a.endpoints[0]
+}
+
+// HasPassword reports whether the address has a password, or a user name that may be one.
+func (a *Address) HasPassword() bool {
+	return a.login.password != "" || a.loginIfAsked.password != "" || a.sentinelLogin.password != ""
+}
+
+// draft is an address that has been taken apart, but whose parts have not been checked against each other.
+type draft struct {
+	scheme scheme
+	// origin is the same as in Address.
+	origin string
+	// endpoints is empty for a socket.
+	endpoints []endpoint
+	userInfo  credentials
+	path      string
+	fragment  string
+	// writtenPath is the path and the fragment with their percent-encoding, which shows that a character is meant.
+	writtenPath string
+	options     []option
+	// isConnectionString is false for a URL.
+	isConnectionString bool
+}
+
+// redisURLStart matches the beginning of a URL for Redis, Valkey or a socket, wherever it stands.
+var redisURLStart = regexp.MustCompile(`(redis|valkey|unix|tcp)[a-z+-]*://`)
+
+// commentLine matches a line that begins a comment or a block of Markdown.
+var commentLine = regexp.MustCompile("(?m)^\\s*(#|//\\s|```)")
+
+// Parse reads one address. It opens no file and no connection.
+func Parse(text string) (*Address, error) {
+	text = strings.Clone(text) // The Address keeps parts of it, and the program may reuse its memory.
+	takeApart := parseURL
+	switch {
+	case strings.TrimSpace(text) == "":
+		return nil, syntaxError("is empty")
+	case commentLine.MatchString(text):
+		return nil, errors.New("a list of nodes cannot have comments or code fences: remove those lines")
+	case len(redisURLStart.FindAllString(text, 2)) > 1:
+		return nil, syntaxError("several URLs in one element of the list (SplitNodes separates them)")
+	case isConnectionString(text):
+		takeApart = parseConnectionString
+	}
+	d, err := takeApart(text)
+	if err != nil {
+		return nil, err
+	}
+	a, err := d.resolve()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", d.origin, err)
+	}
+	return a, nil
+}
+
+// ParseList reads the addresses of all nodes of a fleet, and tries their TLS files. It returns all faults that
+// it finds, and then no addresses. The addresses that it returns agree on the namespace, on the groups, and
+// on whether the restart guard is off.
+func ParseList(texts []string) (addresses []*Address, faults []error) {
+	for i, text := range texts {
+		a, err := Parse(text)
+		if err == nil {
+			err = a.checkTLSFiles()
+		}
+		if err != nil {
+			faults = append(faults, fmt.Errorf("node %d: %w", i+1, err))
+		}
+		addresses = append(addresses, a)
+	}
+	if faults != nil {
+		return nil, faults
+	}
+	for i, a := range addresses {
+		if first := addresses[0]; a.Namespace != first.Namespace {
+			faults = append(faults, fmt.Errorf("node %d has %s, but node 1 has %s: give every URL the same ?namespace=",
+				i+1, a.describeNamespace(), first.describeNamespace()))
+		}
+	}
+	if err := checkGuards(addresses); err != nil {
+		faults = append(faults, err)
+	}
+	if err := checkGroups(addresses); err != nil {
+		faults = append(faults, err)
+	}
+	if faults != nil {
+		return nil, faults
+	}
+	return addresses, nil
+}
+
+// checkGuards returns an error if some addresses switch the restart guard off, and others do not, or in another way.
+func checkGuards(addresses []*Address) error {
+	for _, guard := range []Guard{GuardBestEffort, GuardOff} {
+		with := slices.IndexFunc(addresses, func(a *Address) bool { return a.Guard == guard })
+		without := slices.IndexFunc(addresses, func(a *Address) bool { return a.Guard != guard })
+		if with >= 0 && without >= 0 {
+			return fmt.Errorf("node %d has guard=%s, but node %d has not: give ?guard=%[2]s to every URL, or to none",
+				with+1, guard, without+1)
+		}
+	}
+	return nil
+}
+
+func (a *Address) describeNamespace() string {
+	if a.Namespace == "" {
+		return "no namespace"
+	}
+	return fmt.Sprintf("the namespace %q", a.Namespace)
+}
+
+// syntaxError adds the usual form of an address to the reason why a text is none.
+func syntaxError(why string) error {
+	return errors.New(why + ": write redis://user:password@host:6379/0, rediss:// for TLS, or unix:///path, " +
+		"with the password percent-encoded")
+}

@@ -1,0 +1,196 @@
+package address
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/auth"
+	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+)
+
+func TestEachKindOfClientLeavesRetriesAndTimeOutsToTheLibrary(t *testing.T) {
+	const timeout = time.Second
+	const tuning = "?max_retries=5&read_timeout=1m&write_timeout=1m&protocol=3&pool_size=50"
+	for text, wantAddr := range map[string]string{
+		"redis://h:1": "h:1", "redis+sentinel://h:1/m": userclient.FailoverAddr, "redis+cluster://h:1": "h:1/slot-5397",
+	} {
+		a := Fleets([]*Address{mustParse(t, text+tuning)})[0][0]
+		forLocker := a.NewLockerClient(timeout)
+		want(t, text+" is a hash slot", forLocker.HashSlot != nil, a.Topology == Cluster)
+		for _, client := range []*redis.Client{a.NewClient(timeout), forLocker.Client} {
+			o := client.Options()
+			want(t, text+": address", o.Addr, wantAddr)
+			want(t, text+": retries and tries to dial", [2]int{o.MaxRetries, o.DialerRetries}, [2]int{0, 1})
+			want(t, text+": time-outs", [2]time.Duration{o.ReadTimeout, o.WriteTimeout}, [2]time.Duration{timeout, timeout})
+			want(t, text+": deadlines count", o.ContextTimeoutEnabled, true)
+			want(t, text+": protocol", o.Protocol, 2)
+			want(t, text+": pool", o.PoolSize, poolSize)
+			want(t, text+": notifications", o.MaintNotificationsConfig.Mode, maintnotifications.ModeDisabled)
+			want(t, text+": CLIENT SETINFO is left out", o.DisableIdentity, true)
+			_ = client.Close()
+		}
+		_ = forLocker.Close()
+	}
+}
+
+func TestNameThatACertificateMustHave(t *testing.T) {
+	for text, name := range map[string]string{
+		"rediss://h": "h", "rediss://h?sslHost=n": "n", "rediss+cluster://h": "", "rediss+sentinel://h/m": "",
+	} {
+		want(t, text, mustParse(t, text).Options().TLSConfig.ServerName, name)
+	}
+}
+
+// unusedStream is a stream of credentials that only has to be present.
+type unusedStream struct {
+	auth.StreamingCredentialsProvider
+}
+
+func TestLoneWordIsAUserNameOnceTheCallerAddsCredentials(t *testing.T) {
+	for name, add := range map[string]func(*redis.Options){
+		"nothing":    func(*redis.Options) {},
+		"a password": func(o *redis.Options) { o.Password = "p" },
+		"a provider": func(o *redis.Options) { o.CredentialsProvider = func() (string, string) { return "", "" } },
+		"a provider with a context": func(o *redis.Options) {
+			o.CredentialsProviderContext = func(context.Context) (string, string, error) { return "", "", nil }
+		},
+		"a stream": func(o *redis.Options) { o.StreamingCredentialsProvider = unusedStream{} },
+	} {
+		a := mustParse(t, "redis://word@h")
+		d := &dialer{address: a, options: a.Options()}
+		add(d.options)
+		want(t, "the word is offered as a password after adding "+name, d.logsInIfAsked(), name == "nothing")
+	}
+}
+
+// playLogin lets a dialer log in at a server that gives these replies, and then hangs up. It needs a synctest bubble.
+func playLogin(ctx context.Context, d *dialer, replies ...string) string {
+	conn, server := net.Pipe()
+	defer conn.Close()
+	var commands []string
+	go func() {
+		defer server.Close()
+		reader := bufio.NewReader(server)
+		for _, reply := range replies {
+			words, _ := readCommand(reader)
+			commands = append(commands, strings.Join(words, " "))
+			_, _ = io.WriteString(server, reply+"\r\n")
+		}
+	}()
+	usable, err := d.logInIfAsked(ctx, conn, "server:1")
+	synctest.Wait()
+	return fmt.Sprintf("%s: usable=%t failed=%t", strings.Join(commands, ", "), usable, err != nil)
+}
+
+func TestPasswordGoesOnlyToAServerThatAsksForIt(t *testing.T) {
+	const asks = "-NOAUTH Authentication required."
+	for _, c := range []struct {
+		replies []string
+		want    string
+	}{
+		{[]string{"+PONG"}, "PING: usable=true failed=false"},
+		{[]string{"-DENIED protected mode"}, "PING: usable=false failed=false"},
+		{nil, ": usable=false failed=true"},
+		{[]string{asks, "+OK"}, "PING, AUTH u p: usable=true failed=false"},
+		{[]string{asks, "-WRONGPASS invalid"}, "PING, AUTH u p: usable=true failed=false"},
+		{[]string{asks, "-ERR max number of clients reached"}, "PING, AUTH u p: usable=false failed=false"},
+		{[]string{asks}, "PING: usable=false failed=true"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			a := mustParse(t, "redis+sentinel://u:p@h/m")
+			want(t, fmt.Sprint(c.replies), playLogin(t.Context(), &dialer{address: a, options: a.Options()}, c.replies...), c.want)
+		})
+	}
+	synctest.Test(t, func(t *testing.T) {
+		a := mustParse(t, "redis://p@h")
+		d := &dialer{address: a, options: a.Options()}
+		playLogin(t.Context(), d, asks, "+OK")
+		want(t, "a server that has asked before", playLogin(t.Context(), d, "+OK"), "AUTH p: usable=true failed=false")
+	})
+}
+
+func TestLoginLeavesNoDeadlineOrCancellationOnTheConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := mustParse(t, "redis://p@h")
+		d := &dialer{address: a, options: a.tunedOptions(time.Second, time.Second)}
+		conn, server := net.Pipe()
+		defer conn.Close()
+		go func() {
+			_, _ = readCommand(bufio.NewReader(server))
+			_, _ = io.WriteString(server, "+PONG\r\n")
+			time.Sleep(time.Hour)
+			_, _ = io.WriteString(server, "+")
+		}()
+		ctx, cancel := context.WithCancel(t.Context())
+		_, _ = d.logInIfAsked(ctx, conn, "server:1")
+		cancel()
+		_, err := conn.Read(make([]byte, 1))
+		want(t, "a read after an hour", err, nil)
+	})
+}
+
+// refusal is a reply of a server.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+func (refusal) RedisError()     {}
+
+func TestErrorsOfSentinelsBlameTheAddressOnlyIfAllRefuseFromTheStart(t *testing.T) {
+	const wrongPassword = refusal("WRONGPASS invalid username-password pair")
+	a := mustParse(t, "redis+sentinel://h/m")
+	for _, c := range []struct {
+		causes        []error
+		everConnected bool
+		says          string
+		isConfig      bool
+	}{
+		{[]error{redis.Nil, redis.Nil}, false, `master: the name "m" is unknown there`, true},
+		{[]error{redis.Nil}, true, `master: the name "m" is unknown there`, false},
+		{[]error{wrongPassword}, false, "give it as sentinel_username and sentinel_password)", true},
+		{[]error{refusal("ERR unknown command 'sentinel'")}, false, "usually 26379)", true},
+		{[]error{nodeerror.ErrReplica}, false, nodeerror.ErrReplica.Error(), true},
+		{[]error{redis.Nil, io.EOF, redis.Nil}, false, `master: EOF; the name "m" is unknown there`, false},
+		{[]error{refusal("LOADING wait")}, false, "master: LOADING wait", false},
+	} {
+		err := a.explainSentinelErrors(errors.Join(c.causes...), c.everConnected)
+		want(t, err.Error()+" ends with "+c.says, strings.HasSuffix(err.Error(), c.says), true)
+		want(t, err.Error()+" is an ErrConfig", errors.Is(err, nodeerror.ErrConfig), c.isConfig)
+		want(t, err.Error()+" passes for a reply of the master", nodeerror.ServerReplied(err), false)
+		want(t, err.Error()+" is an EOF", errors.Is(err, io.EOF), strings.Contains(c.says, "EOF"))
+	}
+	want(t, "the error of a closed client", a.explainSentinelErrors(redis.ErrClosed, false), redis.ErrClosed)
+}
+
+// The connection has been closed to interrupt the login, but the error must still name the reason.
+func TestCancelledLoginGivesNoConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := mustParse(t, "redis://p@h")
+		conn, server := net.Pipe()
+		defer server.Close()
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, cancel)
+		usable, err := (&dialer{address: a, options: a.Options()}).logInIfAsked(ctx, conn, "server:1")
+		want(t, "usable", usable, false)
+		want(t, "error", err, context.Canceled)
+	})
+}
+
+// The lone word before an "@" may be a password, and the user name of a client is shown in traces.
+func TestClientHasAUserNameOnlyTogetherWithAPassword(t *testing.T) {
+	for text, user := range map[string]string{"redis://word@h": "", "redis://u:p@h": "u"} {
+		want(t, text, mustParse(t, text).tunedOptions(time.Second, time.Second).Username, user)
+	}
+}

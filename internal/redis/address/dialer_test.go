@@ -1,0 +1,124 @@
+package address
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/redis/driver"
+)
+
+// listen serves each connection on a free port of this machine, and returns the address.
+func listen(t *testing.T, serve func(net.Conn)) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	want(t, "listen", err, nil)
+	t.Cleanup(func() { _ = listener.Close() })
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			go func() {
+				defer conn.Close()
+				serve(conn)
+			}()
+		}
+	}()
+	return listener.Addr().String()
+}
+
+// A TLS handshake may take two node timeouts.
+func TestDialHasTwoNodeTimeouts(t *testing.T) {
+	t.Parallel()
+	const timeout = 100 * time.Millisecond
+	a, err := Parse("rediss://" + listen(t, func(net.Conn) { <-t.Context().Done() }))
+	want(t, "error", err, nil)
+	client := a.NewClient(timeout)
+	defer client.Close()
+	began := time.Now()
+	conn, _ := client.Options().Dialer(t.Context(), "tcp", a.Name())
+	_, err = conn.Write(nil)
+	want(t, fmt.Sprint(err), errors.Is(err, context.DeadlineExceeded) && time.Since(began) >= 2*timeout, true)
+}
+
+// The client of a Locker has time for a slow DNS lookup or Sentinel.
+func TestDialTimeoutOfALocker(t *testing.T) {
+	for text, dialTimeout := range map[string]time.Duration{
+		"redis://h":                   5 * time.Second,
+		"redis+sentinel://h/m":        5 * time.Second,
+		"redis://h?dial_timeout=20s":  20 * time.Second,
+		"redis://h?dial_timeout=0":    5 * time.Second,
+		"redis://h?dial_timeout=10ms": 200 * time.Millisecond,
+	} {
+		a, err := Parse(text)
+		want(t, text, err, nil)
+		client := a.NewLockerClient(100 * time.Millisecond)
+		want(t, text, client.Options().DialTimeout, dialTimeout)
+		_ = client.Close()
+	}
+}
+
+// A server that accepts the connection and then hangs does not get the whole time of the dial.
+func TestLoginHasTheTimeOfCommands(t *testing.T) {
+	t.Parallel()
+	a, err := Parse("redis://secret@" + listen(t, func(net.Conn) { <-t.Context().Done() }) + "?dial_timeout=1m")
+	want(t, "error", err, nil)
+	client := a.NewLockerClient(20 * time.Millisecond)
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	began := time.Now()
+	_, _ = client.Options().Dialer(ctx, "tcp", a.Name())
+	want(t, "gave up early", time.Since(began) < 5*time.Second, true)
+}
+
+// The question whether a server wants a password does not swallow its refusal of the connection.
+func TestRefusalReachesTheClient(t *testing.T) {
+	t.Parallel()
+	var closed atomic.Int32
+	options, err := ParseOptions("redis://secret@" + listen(t, func(conn net.Conn) {
+		fmt.Fprint(conn, "-ERR max number of clients reached\r\n")
+		_, _ = io.Copy(io.Discard, conn)
+		closed.Add(1)
+	}))
+	want(t, "error", err, nil)
+	conn, err := options.Dialer(t.Context(), "tcp", options.Addr)
+	want(t, "error", err, nil)
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
+	line, _ := bufio.NewReader(conn).ReadString('\n')
+	want(t, line, strings.Contains(line, "max number"), true)
+	eventually(t, "the connection that has asked is closed", func() bool { return closed.Load() == 1 })
+}
+
+// The old address of a cluster's master may belong to anybody by now, so only members get the password.
+func TestOnlyMembersOfAClusterGetThePassword(t *testing.T) {
+	t.Parallel()
+	for _, login := range []string{"user:secret@", "secret@"} {
+		for id, isMember := range map[string]bool{"id": true, "": false} {
+			var gotPassword atomic.Bool
+			addr := listen(t, func(conn net.Conn) {
+				reader := bufio.NewReader(conn)
+				for words, err := readCommand(reader); err == nil; words, err = readCommand(reader) {
+					if slices.Contains(words, "secret") {
+						gotPassword.Store(true)
+					}
+					fmt.Fprint(conn, "-NOAUTH Authentication required.\r\n")
+				}
+			})
+			a, err := Parse("redis+cluster://" + login + addr)
+			want(t, "error", err, nil)
+			client, slot := a.Cluster(hangTimeout).NewVoter(driver.HashSlot{})
+			_, err = slot.Members.Ask(t.Context(), driver.Member{ID: id, Addr: addr})
+			_ = client.Close()
+			want(t, fmt.Sprint("refusal: ", err), err != nil && nodeerror.ServerReplied(err), true)
+			want(t, fmt.Sprintf("%s is sent to the ID %q", login, id), gotPassword.Load(), isMember)
+		}
+	}
+}

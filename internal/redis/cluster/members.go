@@ -1,0 +1,65 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+)
+
+// Ask implements driver.Members.
+func (l *locator) Ask(ctx context.Context, member driver.Member) (driver.MemberReply, error) {
+	newClient := l.cluster.NewClient
+	if member.ID == "" {
+		newClient = l.cluster.newClientWithoutLogin
+	}
+	client := newClient(l.addrOf(member))
+	defer client.Close()
+	closeConnsWhenDone(ctx, client)
+	pipeline := client.Pipeline()
+	nodes := pipeline.ClusterNodes(ctx)
+	now := pipeline.Time(ctx)
+	info := pipeline.Info(ctx, "server")
+	_, err := pipeline.Exec(ctx)
+	if err != nil && nodes.Val() == "" {
+		return driver.MemberReply{}, err
+	}
+	reply := driver.MemberReply{ClusterNodes: nodes.Val(), Now: now.Val(), ServerInfo: info.Val()}
+	return reply, cmp.Or(nodes.Err(), now.Err())
+}
+
+// newClientWithoutLogin returns a client that has the dialer and TLS of the cluster, but none of its credentials.
+func (c Cluster) newClientWithoutLogin(addr string) *redis.Client {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return c.dial(driver.WithoutLogin(ctx), addr)
+	}
+	return redis.NewClient(serverOptions(&redis.ClusterOptions{Dialer: driver.WithoutDialErrors(dial)}, addr))
+}
+
+// addrOf returns the address at which clients reach a member. CLUSTER SLOTS tells that best, since it follows
+// cluster-preferred-endpoint-type. But it leaves out failed and new replicas, and masters without hash slots. Those
+// are reached by name if the master of the hash slot is.
+func (l *locator) addrOf(member driver.Member) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	isMember := func(listed redis.ClusterNode) bool { return member.ID != "" && listed.ID == member.ID }
+	if i := slices.IndexFunc(l.members, isMember); i >= 0 {
+		return l.members[i].Addr
+	}
+	// CLUSTER NODES puts no brackets around an IPv6 address.
+	colon := strings.LastIndexByte(member.Addr, ':')
+	if colon < 0 {
+		return member.Addr
+	}
+	host, port := member.Addr[:colon], member.Addr[colon+1:]
+	masterHost, _, _ := net.SplitHostPort(l.master)
+	if member.Hostname != "" && net.ParseIP(masterHost) == nil {
+		host = member.Hostname
+	}
+	return CompleteAddr(net.JoinHostPort(host, port), l.master)
+}

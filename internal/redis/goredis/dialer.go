@@ -1,0 +1,300 @@
+package goredis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/neweroptions"
+	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
+)
+
+// maxLateConnAge is how long the connection of a late dial waits for a request. It exceeds the pause between two probes.
+const maxLateConnAge = 5 * time.Second
+
+// dialer calls the Dialer of the program's client.
+//
+// A request waits for a dial only briefly, so that a host that is down delays nobody. But a DNS lookup, a proxy or a
+// Sentinel may need longer. So one late dial goes on for as long as the program's options allow, and its connection
+// goes to a later request. That request also starts a dial of its own, because a dial to a host that was down notices
+// the host's return only after seconds.
+//
+// With TLS, that dial yields if it leads to the server that a late dial has reached: it ends before its handshake. A
+// busy server would otherwise spend its time on handshakes that their clients have given up. For the same reason a dial
+// that has reached another server goes on, so there may be one late dial for each server.
+//
+// When a lock is about to expire, one dial does not yield. Behind a proxy, the same IP address and port may lead to a
+// successor by then.
+type dialer struct {
+	programDial driver.DialFunc
+	// untilClosed ends when the client is closed.
+	untilClosed context.Context
+	// maxWait is how long a request waits for a dial.
+	maxWait time.Duration
+	// timeout limits a dial.
+	timeout time.Duration
+	// usesTLS says that a dial includes a TLS handshake.
+	usesTLS bool
+	// sentinelTimeout is how long go-redis may wait for the reply of a Sentinel.
+	sentinelTimeout time.Duration
+	// sentinelChange makes go-redis leave a Sentinel that hangs. It is nil unless the client follows a Sentinel.
+	sentinelChange *backgroundTask
+	// lateDials are the dials that have outlasted their requests.
+	lateDials lateDials
+	// offers hands over a late dial that has finished. The receiver calls accept.
+	offers chan *pendingDial
+	// trace is used only with TLS.
+	trace dialTrace
+	// mayRepeatHandshake is set when a lock is about to expire. The dial of the next request then does not yield.
+	mayRepeatHandshake atomic.Bool
+}
+
+func newDialer(untilClosed context.Context, options *redis.Options, nodeTimeout time.Duration) *dialer {
+	maxWait := 2 * nodeTimeout // A dial with TLS takes three round trips, and a node timeout allows for two.
+	// go-redis stores "no limit" as a DialTimeout of 0.
+	programTimeout := min(cmp.Or(options.DialTimeout, maxSetupTime), maxSetupTime)
+	d := &dialer{
+		programDial:     options.Dialer,
+		untilClosed:     untilClosed,
+		maxWait:         maxWait,
+		timeout:         max(programTimeout, maxWait),
+		usesTLS:         options.TLSConfig != nil,
+		offers:          make(chan *pendingDial),
+		sentinelTimeout: max(options.ReadTimeout, 0),
+	}
+	if options.Addr == userclient.FailoverAddr {
+		d.sentinelChange = &backgroundTask{untilClosed: untilClosed, step: func(ctx context.Context) {
+			dial := d.newPendingDial(ctx, avoidance{lateDials: true})
+			defer dial.giveUp()
+			dial.conn, dial.err = d.dialPastSilentSentinel(dial.whileWanted, options.Network, options.Addr)
+			if dial.err == nil {
+				d.offerToNextRequest(dial)
+			}
+		}}
+	}
+	return d
+}
+
+// dialForRequest returns a connection or an error within maxWait. It takes no context, because the dial may have to
+// outlast the request.
+func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
+	timeout := time.After(d.maxWait)
+	yields := d.usesTLS && !d.mayRepeatHandshake.Swap(false)
+	for {
+		select {
+		case offered := <-d.offers:
+			return d.accept(offered), nil
+		default:
+		}
+		var rival *pendingDial
+		if yields && !d.trace.isReported.Load() {
+			rival = d.lateDials.find(func(*pendingDial) bool { return true }) // It may have reached any server.
+		}
+		if rival == nil {
+			dial := d.startDial(network, addr, avoidance{lateDials: yields})
+			select {
+			case <-dial.finished:
+			case offered := <-d.offers:
+				dial.discard()
+				return d.accept(offered), nil
+			case <-timeout:
+				d.keepAsLateDial(dial)
+				return nil, context.DeadlineExceeded
+			case <-d.untilClosed.Done():
+				dial.discard()
+				return nil, context.DeadlineExceeded
+			}
+			dial.giveUp()
+			rival = dial.yieldedTo.Load()
+			if rival == nil || dial.hasConn() {
+				return dial.conn, dial.err
+			}
+		}
+		// The request has yielded to the rival. It dials again if that ends without a connection for it.
+		select {
+		case offered := <-d.offers:
+			return d.accept(offered), nil
+		case <-timeout:
+			return nil, context.DeadlineExceeded
+		case <-rival.noLongerLate:
+		}
+	}
+}
+
+// dialAnotherServer reports whether a connection waits for the next request. If none does, it makes one, unless the
+// address leads to the server that was reached last. A dial that takes longer than maxWait goes on for a later call.
+func (d *dialer) dialAnotherServer(network, addr string) bool {
+	if d.lateDials.find((*pendingDial).hasConn) != nil {
+		return true
+	}
+	lastServer := d.trace.lastServer.Load()
+	if lastServer == nil {
+		return false
+	}
+	dial := d.startDial(network, addr, avoidance{lateDials: true, server: *lastServer})
+	select {
+	case <-dial.finished:
+		if !dial.hasConn() {
+			dial.discard()
+			return false
+		}
+		return d.keepAsLateDial(dial)
+	case <-time.After(d.maxWait):
+		d.keepAsLateDial(dial)
+		return false
+	}
+}
+
+// newPendingDial prepares a dial. It avoids servers only with TLS.
+func (d *dialer) newPendingDial(ctx context.Context, avoided avoidance) *pendingDial {
+	dial := &pendingDial{began: time.Now(), finished: make(chan struct{}), noLongerLate: make(chan struct{})}
+	dial.whileWanted, dial.giveUp = context.WithCancel(ctx)
+	if d.usesTLS {
+		dial.repeatsHandshake = !avoided.lateDials
+		dial.whileWanted = d.trace.follow(dial, &d.lateDials, avoided)
+	}
+	return dial
+}
+
+func (d *dialer) startDial(network, addr string, avoided avoidance) *pendingDial {
+	dial := d.newPendingDial(d.untilClosed, avoided)
+	go func() {
+		dial.conn, dial.err = d.dial(dial.whileWanted, network, addr)
+		close(dial.finished)
+		if dial.hasConn() {
+			d.lateDials.giveUpReplacedBy(dial)
+		}
+	}()
+	return dial
+}
+
+// keepAsLateDial lets a dial go on for a later request, or else discards it. It reports whether the dial was kept.
+func (d *dialer) keepAsLateDial(dial *pendingDial) bool {
+	if !d.lateDials.add(dial) {
+		dial.discard()
+		return false
+	}
+	go d.finishLateDial(dial)
+	return true
+}
+
+// finishLateDial waits for a dial, and offers its connection to the next request.
+func (d *dialer) finishLateDial(dial *pendingDial) {
+	defer dial.giveUp()
+	select {
+	case <-dial.finished:
+	case <-dial.whileWanted.Done():
+	case <-time.After(d.timeout - time.Since(dial.began)):
+		// A Dialer that ignores its context may never return, and other dials must not wait for it for ever.
+		d.lateDials.remove(dial)
+		<-dial.finished
+	}
+	if dial.whileWanted.Err() != nil {
+		dial.discard()
+	} else if dial.err == nil && d.offerToNextRequest(dial) {
+		return // The request removes this dial. It first ends its own, which would otherwise stop yielding.
+	}
+	d.lateDials.remove(dial)
+}
+
+// offerToNextRequest hands the connection of a dial to a request that comes soon, or else closes it.
+func (d *dialer) offerToNextRequest(dial *pendingDial) (wasTaken bool) {
+	select {
+	case d.offers <- dial:
+		return true
+	case <-time.After(maxLateConnAge):
+	case <-dial.whileWanted.Done():
+	}
+	_ = dial.conn.Close()
+	return false
+}
+
+// accept returns the connection of an offered dial, which is then no longer late.
+func (d *dialer) accept(offered *pendingDial) net.Conn {
+	d.lateDials.remove(offered)
+	return offered.conn
+}
+
+// dial takes as long as the program's options allow. Behind Sentinel, a slow dial may mean that the Sentinel hangs.
+func (d *dialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	if d.sentinelChange != nil {
+		var hasReachedServer atomic.Bool
+		if d.usesTLS {
+			ctx = withConnectHook(ctx, func() { hasReachedServer.Store(true) })
+		}
+		overdue := time.AfterFunc(d.maxWait, func() {
+			// Otherwise the Sentinel has answered, and a further dial would only cost the slow master a handshake.
+			if !hasReachedServer.Load() {
+				d.sentinelChange.start()
+			}
+		})
+		defer overdue.Stop()
+	}
+	conn, err := d.dialWithin(ctx, d.timeout, network, addr)
+	if d.sentinelChange != nil && mayHaveKeptUnreachableSentinel(err) {
+		d.sentinelChange.start() // The dial was not overdue if go-redis has remembered the time-out of an earlier one.
+	}
+	return conn, err
+}
+
+func (d *dialer) dialWithin(ctx context.Context, timeout time.Duration, network, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return d.programDial(ctx, network, addr)
+}
+
+// dialPastSilentSentinel reaches the master even if the Sentinel that go-redis has chosen hangs.
+//
+// go-redis keeps its Sentinel when a dial ends with a context error, and so asks the same one for ever. Without a
+// deadline it does give that Sentinel up, but only after eight read time-outs, which are 40 s by default. So the
+// first try ends with an error of another kind, after which go-redis drops the Sentinel at once. In the second try
+// go-redis asks all Sentinels, and waits for one read time-out of the one that hangs.
+//
+// Only one such dial may run at a time, or one whose time has run out would drop the Sentinel that another has just
+// found. Ordinary dials do not wait for it, because it may hang on an old master while Sentinel names a new one.
+func (d *dialer) dialPastSilentSentinel(ctx context.Context, network, addr string) (net.Conn, error) {
+	firstTry, cancel := context.WithTimeout(ctx, d.timeout)
+	defer cancel()
+	conn, err := d.programDial(sentinelDroppingContext{Context: firstTry}, network, addr)
+	firstTryTimedOut := err != nil && firstTry.Err() != nil && ctx.Err() == nil
+	if mayHaveKeptUnreachableSentinel(err) && ctx.Err() == nil {
+		d.dropSentinel(ctx, network, addr)
+	} else if !firstTryTimedOut {
+		return conn, err
+	}
+	return d.dialWithin(ctx, d.sentinelTimeout+d.timeout, network, addr)
+}
+
+// mayHaveKeptUnreachableSentinel reports whether a dial has ended with an error after which go-redis keeps a Sentinel whose
+// host has vanished. Older versions take the time-out of a dial to it for the end of the caller's context.
+func mayHaveKeptUnreachableSentinel(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) && neweroptions.MayKeepUnreachableSentinel()
+}
+
+// dropSentinel makes go-redis give up its Sentinel, by a dial whose time has run out before anything is sent.
+func (d *dialer) dropSentinel(ctx context.Context, network, addr string) {
+	expired, cancel := context.WithTimeout(ctx, 0)
+	defer cancel()
+	if conn, err := d.programDial(sentinelDroppingContext{Context: expired}, network, addr); err == nil {
+		_ = conn.Close()
+	}
+}
+
+var errSentinelSilent = errors.New("the Sentinel has not answered in time")
+
+// sentinelDroppingContext reports the passing of its deadline with an error that go-redis holds against the Sentinel.
+type sentinelDroppingContext struct{ context.Context }
+
+func (c sentinelDroppingContext) Err() error {
+	err := c.Context.Err()
+	if errors.Is(err, context.DeadlineExceeded) {
+		return errSentinelSilent
+	}
+	return err
+}

@@ -1,0 +1,95 @@
+package goredis
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+)
+
+// frozenServer accepts connections, and counts those on which a client begins a TLS handshake. It never answers.
+type frozenServer struct {
+	listener   net.Listener
+	handshakes atomic.Int32
+	goroutines sync.WaitGroup
+}
+
+func startFrozenServer(t *testing.T) *frozenServer {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	want(t, "listen", err, nil)
+	s := &frozenServer{listener: listener}
+	s.goroutines.Go(func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			s.goroutines.Go(func() { s.readUntilClosed(conn) })
+		}
+	})
+	return s
+}
+
+func (s *frozenServer) readUntilClosed(conn net.Conn) {
+	defer conn.Close()
+	if received, _ := io.Copy(io.Discard, conn); received > 0 {
+		s.handshakes.Add(1)
+	}
+}
+
+// stop waits until the clients have closed all connections.
+func (s *frozenServer) stop() {
+	_ = s.listener.Close()
+	s.goroutines.Wait()
+}
+
+func TestDialWithTLSAvoidsAFrozenServerAndFindsTheNext(t *testing.T) {
+	t.Parallel()
+	wantDialPastFrozenServer(t, func(options *redis.Options) driver.DialFunc {
+		return (&tls.Dialer{Config: options.TLSConfig}).DialContext
+	})
+}
+
+// wantDialPastFrozenServer has real sockets, because it checks that the program's Dialer reports to a dialTrace.
+func wantDialPastFrozenServer(t *testing.T, newProgramDialer func(*redis.Options) driver.DialFunc) {
+	const nodeTimeout = 100 * time.Millisecond
+	frozen := startFrozenServer(t)
+	successor := httptest.NewTLSServer(http.NotFoundHandler())
+	defer successor.Close()
+	options := &redis.Options{TLSConfig: successor.Client().Transport.(*http.Transport).TLSClientConfig, DialTimeout: time.Minute}
+	var master atomic.Value
+	master.Store(frozen.listener.Addr().String())
+	dial := newProgramDialer(options)
+	options.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return dial(ctx, network, master.Load().(string))
+	}
+	d := newDialer(t.Context(), options, nodeTimeout)
+
+	for range 3 {
+		_, err := d.dialForRequest("tcp", "master")
+		want(t, "dial to the frozen server", err, context.DeadlineExceeded)
+	}
+	master.Store(successor.Listener.Addr().String())
+	conn, err := d.dialForRequest("tcp", "master")
+	// A busy machine may need longer than a request waits, but far less than the DialTimeout.
+	for limit := time.Now().Add(options.DialTimeout / 2); err != nil && time.Now().Before(limit); {
+		conn, err = d.dialForRequest("tcp", "master")
+	}
+	if err != nil {
+		t.Fatalf("dial to the successor: %v", err)
+	}
+	defer conn.(*tls.Conn).Close()
+	want(t, "server", conn.RemoteAddr().String(), successor.Listener.Addr().String())
+	frozen.stop()
+	want(t, "handshakes with the frozen server", frozen.handshakes.Load(), 1)
+}

@@ -1,0 +1,151 @@
+package goredis
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/wire"
+)
+
+// scriptedServer accepts any login and answers PING. It records all other commands, and the test writes their replies.
+// It must be used in a synctest bubble.
+type scriptedServer struct {
+	received chan string
+	// newest is the server's end of the connection that was dialled last.
+	newest             atomic.Pointer[net.Conn]
+	dials, openSockets atomic.Int32
+}
+
+func newScriptedServer() *scriptedServer { return &scriptedServer{received: make(chan string, 100)} }
+
+func (s *scriptedServer) options() *redis.Options {
+	return &redis.Options{Addr: "127.0.0.1:1", Dialer: func(context.Context, string, string) (net.Conn, error) {
+		clientEnd, serverEnd := net.Pipe()
+		s.newest.Store(&serverEnd)
+		s.dials.Add(1)
+		s.openSockets.Add(1)
+		go s.serve(serverEnd)
+		return clientEnd, nil
+	}}
+}
+
+func (s *scriptedServer) serve(conn net.Conn) {
+	defer s.openSockets.Add(-1)
+	in := bufio.NewReader(conn)
+	for {
+		words, err := readValue(in, 0)
+		if err != nil {
+			return
+		}
+		switch command := strings.Trim(fmt.Sprint(words), "[]"); {
+		case strings.HasPrefix(command, "hello"):
+			_, _ = io.WriteString(conn, "*0\r\n")
+		case command == "ping":
+			_, _ = io.WriteString(conn, "+PONG\r\n")
+		default:
+			s.received <- command
+		}
+	}
+}
+
+// reply writes lines to the newest connection, once the client has done all that it can.
+func (s *scriptedServer) reply(lines ...string) {
+	synctest.Wait()
+	_, _ = io.WriteString(*s.newest.Load(), strings.Join(lines, "\r\n")+"\r\n")
+	synctest.Wait()
+}
+
+// newCommands returns the commands that have come since its last call.
+func (s *scriptedServer) newCommands() string {
+	synctest.Wait()
+	var commands []string
+	for len(s.received) > 0 {
+		commands = append(commands, <-s.received)
+	}
+	return strings.Join(commands, ", ")
+}
+
+// connectStream returns a connection that has logged in, so that its stream carries the next pipeline.
+func connectStream(t *testing.T, client driver.Client) driver.DuplexConn {
+	t.Helper()
+	conn := client.Connect().(driver.DuplexConn)
+	t.Cleanup(func() { conn.Close(false) })
+	_, err := send(t, conn, "ping")
+	want(t, "ping", err, nil)
+	return conn
+}
+
+// exchangeTimeout is the time that startExchange gives a pipeline.
+const exchangeTimeout = time.Second
+
+// pendingExchange is a call of Exchange in a goroutine of its own.
+type pendingExchange struct {
+	writeReports atomic.Int32
+	// returned is closed when results and err are set.
+	returned chan struct{}
+	results  []wire.Result
+	err      error
+}
+
+// startExchange sends a GET for each key, and returns when the client has done all that it can.
+func startExchange(t *testing.T, conn driver.DuplexConn, keys ...string) *pendingExchange {
+	var commands [][]any
+	for _, key := range keys {
+		commands = append(commands, []any{"get", key})
+	}
+	e := &pendingExchange{returned: make(chan struct{}), results: make([]wire.Result, len(keys))}
+	ctx := driver.WithPassiveDeadline(driver.Patient(t.Context()), time.Now().Add(exchangeTimeout))
+	go func() {
+		defer close(e.returned)
+		e.err = conn.Exchange(ctx, commands, e.results, func() { e.writeReports.Add(1) })
+	}()
+	synctest.Wait()
+	return e
+}
+
+// outcome waits for the exchange, and returns the value or the error of each command.
+func (e *pendingExchange) outcome() string {
+	<-e.returned
+	var texts []string
+	for _, result := range e.results {
+		if result.Err != nil {
+			texts = append(texts, result.Err.Error())
+		} else {
+			texts = append(texts, fmt.Sprint(result.Value))
+		}
+	}
+	return strings.Join(texts, ", ")
+}
+
+// pipelineHook is a hook for pipelines only. It leaves out the PING of connectStream.
+type pipelineHook func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error
+
+func (pipelineHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (pipelineHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (h pipelineHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		if cmds[0].Name() == "ping" {
+			return next(ctx, cmds)
+		}
+		return h(ctx, cmds, next)
+	}
+}
+
+// connectWithHook is connectStream for a new program that has the hook.
+func connectWithHook(t *testing.T, options *redis.Options, hook pipelineHook) driver.DuplexConn {
+	program := redis.NewClient(options)
+	program.AddHook(hook)
+	return connectStream(t, adapt(t, program, time.Second))
+}

@@ -1,0 +1,100 @@
+package goredis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/wire"
+)
+
+func TestTimeLimitHoldsWhateverContextAHookPassesOn(t *testing.T) {
+	for name, limit := range map[string]time.Duration{"none": 0, "longer": time.Hour, "shorter": time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				replaceContext := func(_ context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+					if limit == 0 {
+						return next(context.Background(), cmds)
+					}
+					ctx, cancel := context.WithTimeout(context.Background(), limit)
+					defer cancel()
+					return next(ctx, cmds)
+				}
+				conn := connectWithHook(t, newScriptedServer().options(), replaceContext)
+				began := time.Now()
+				<-startExchange(t, conn, "a").returned
+				want(t, "the wait for a silent server", time.Since(began), exchangeTimeout)
+			})
+		})
+	}
+}
+
+// annotatedReply is the error of a hook that keeps the marker of a server's errors.
+type annotatedReply struct{ cause error }
+
+func (e annotatedReply) Error() string { return "cache: " + e.cause.Error() }
+func (e annotatedReply) Unwrap() error { return e.cause }
+func (annotatedReply) RedisError()     {}
+
+func TestServerErrorIsFoundInTheErrorOfAHook(t *testing.T) {
+	const moved = serverError("MOVED 1 other:1")
+	want(t, "%w", translateError(fmt.Errorf("cache: %w", moved)), error(moved))
+	want(t, "joined", translateError(errors.Join(errors.New("cache"), moved)), error(moved))
+	want(t, "own type", translateError(annotatedReply{cause: moved}), error(moved))
+	want(t, "%v", translateError(fmt.Errorf("cache: %v. Please use EVAL", errNoScript)), error(errNoScript))
+	want(t, "nil", translateError(fmt.Errorf("no Sentinel: %w", redis.Nil)).Error(), "no Sentinel: redis: nil")
+}
+
+func TestHookCannotHideAServerErrorOnAnOwnConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		replaceError := func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+			_ = next(ctx, cmds)
+			cmds[0].SetErr(errors.New("the cache has failed"))
+			return cmds[0].Err()
+		}
+		exchange := startExchange(t, connectWithHook(t, server.options(), replaceError), "a")
+		server.reply("-MOVED 1 other:1")
+		want(t, "the result", exchange.outcome(), "MOVED 1 other:1")
+	})
+}
+
+func TestNoScriptSurvivesAHookThatClearsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		clearError := func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+			_ = next(ctx, cmds)
+			cmds[0].SetErr(nil)
+			return nil
+		}
+		exchange := startExchange(t, connectWithHook(t, server.options(), clearError), "a")
+		server.reply("-" + errNoScript.Error())
+		want(t, "the result", exchange.outcome(), errNoScript.Error())
+	})
+}
+
+func TestReplyThatOnConnectHasLeftUnreadGoesToNoRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		options := server.options()
+		options.OnConnect = func(ctx context.Context, conn *redis.Conn) error {
+			_ = conn.ClientSetName(ctx, "orders").Err()
+			go server.reply("+late")
+			return nil
+		}
+		conn := adapt(t, redis.NewClient(options), time.Second).Connect()
+		defer conn.Close(false)
+		results := make([]wire.Result, 1)
+		err := conn.Do(t.Context(), [][]any{{"get", "a"}}, results)
+		want(t, "the value", results[0].Value, nil)
+		want(t, "the error is the time-out", errors.Is(err, os.ErrDeadlineExceeded), true)
+		time.Sleep(time.Second)
+		want(t, "commands", server.newCommands(), "client setname orders")
+	})
+}

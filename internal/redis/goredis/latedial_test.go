@@ -1,0 +1,226 @@
+package goredis
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http/httptrace"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
+)
+
+const (
+	tlsNodeTimeout = 250 * time.Millisecond
+	tlsDialTimeout = 5 * time.Second
+	// slowHandshake outlasts several requests, but not the DialTimeout.
+	slowHandshake = 3100 * time.Millisecond
+	// frozenHandshake outlasts every test.
+	frozenHandshake = time.Hour
+)
+
+// tlsServers stands for the Dialer of a program, and for the servers to which its address leads.
+type tlsServers struct {
+	// handshakeTimes has the time of a TLS handshake by server. A server without an entry refuses connections.
+	handshakeTimes map[string]time.Duration
+	// ignoresContext makes the Dialer act like tls.Dial.
+	ignoresContext bool
+	untilTestEnds  context.Context
+
+	mu sync.Mutex
+	// route has the servers to which the address leads in turn.
+	route      []string
+	dials      int
+	handshakes map[string]int
+}
+
+// serverConn is a connection that tells to which server it leads.
+type serverConn struct {
+	net.Conn
+	server string
+}
+
+func (s *tlsServers) newDialer(t *testing.T, addr string) *dialer {
+	s.untilTestEnds = t.Context()
+	s.handshakes = make(map[string]int)
+	options := &redis.Options{Addr: addr, Dialer: s.dial, TLSConfig: new(tls.Config), DialTimeout: tlsDialTimeout}
+	return newDialer(t.Context(), options, tlsNodeTimeout)
+}
+
+func (s *tlsServers) leadTo(route ...string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.route = route
+}
+
+func (s *tlsServers) handshakesWith(server string) int {
+	synctest.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.handshakes[server]
+}
+
+func (s *tlsServers) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	if s.ignoresContext {
+		ctx = s.untilTestEnds
+	}
+	server, err := s.connectTCP(ctx)
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case <-time.After(s.handshakeTimes[server]):
+		return serverConn{Conn: driver.NoConn{}, server: server}, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// connectTCP calls the hooks of ctx as a net.Dialer does, and counts the handshake that follows.
+func (s *tlsServers) connectTCP(ctx context.Context) (server string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	server = s.route[s.dials%len(s.route)]
+	s.dials++
+	if trace := httptrace.ContextClientTrace(ctx); trace != nil {
+		if trace.ConnectStart != nil {
+			trace.ConnectStart("tcp", server)
+		}
+		defer func() { trace.ConnectDone("tcp", server, err) }()
+	}
+	if ctx.Err() != nil {
+		return server, ctx.Err()
+	}
+	if _, listens := s.handshakeTimes[server]; !listens {
+		return server, syscall.ECONNREFUSED
+	}
+	s.handshakes[server]++
+	return server, nil
+}
+
+// dialUntilConnected makes one request after the other, and returns the server that it has reached and the time taken.
+func dialUntilConnected(t *testing.T, d *dialer) (server string, took time.Duration) {
+	t.Helper()
+	began := time.Now()
+	for time.Since(began) < time.Minute {
+		if conn, err := d.dialForRequest("tcp", "master"); err == nil {
+			return conn.(serverConn).server, time.Since(began)
+		}
+	}
+	t.Fatal("no connection after a minute")
+	return "", 0
+}
+
+// leaveLateDial makes a request that times out at the server "frozen".
+func leaveLateDial(t *testing.T, servers *tlsServers, d *dialer) {
+	t.Helper()
+	servers.handshakeTimes["frozen"] = frozenHandshake
+	servers.leadTo("frozen")
+	_, err := d.dialForRequest("tcp", "master")
+	want(t, "dial to the frozen server", err, context.DeadlineExceeded)
+}
+
+func TestSlowSuccessorGetsOneHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{"next": slowHandshake}}
+		d := servers.newDialer(t, "master")
+		leaveLateDial(t, &servers, d)
+		servers.leadTo("next")
+		_, took := dialUntilConnected(t, d)
+		want(t, "time", took, slowHandshake)
+		want(t, "handshakes", servers.handshakesWith("next"), 1)
+	})
+}
+
+func TestSlowServerGetsOneHandshakeAtEachOfItsAddresses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{"a": slowHandshake, "b": slowHandshake}}
+		servers.leadTo("a", "b")
+		_, took := dialUntilConnected(t, servers.newDialer(t, "master"))
+		want(t, "time", took, slowHandshake)
+		want(t, "handshakes", servers.handshakesWith("a")+servers.handshakesWith("b"), 2)
+	})
+}
+
+func TestLateDialDoesNotHideTheErrorOfASuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{}}
+		d := servers.newDialer(t, "master")
+		leaveLateDial(t, &servers, d)
+		servers.leadTo("next")
+		_, err := d.dialForRequest("tcp", "master")
+		want[error](t, "error", err, syscall.ECONNREFUSED)
+	})
+}
+
+func TestDialerThatIgnoresItsContextBlocksOnlyForTheDialTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const handshakeTime = time.Millisecond
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{"next": handshakeTime}, ignoresContext: true}
+		d := servers.newDialer(t, "master")
+		leaveLateDial(t, &servers, d)
+		servers.leadTo("next")
+		_, took := dialUntilConnected(t, d)
+		want(t, "time since the first dial", d.maxWait+took, tlsDialTimeout+handshakeTime)
+	})
+}
+
+func TestRepeatedHandshakeReplacesALateDialToTheSameAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{}}
+		d := servers.newDialer(t, "master")
+		leaveLateDial(t, &servers, d)
+		synctest.Wait()
+		servers.handshakeTimes["frozen"] = time.Millisecond // A proxy has changed its backend.
+		d.mayRepeatHandshake.Store(true)
+		for _, dial := range []string{"the repeated dial", "the next dial"} {
+			_, took := dialUntilConnected(t, d)
+			want(t, "time of "+dial, took, time.Millisecond)
+		}
+	})
+}
+
+func TestHedgeUsesTheConnectionToAnotherServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{"paused": 0, "next": time.Millisecond}}
+		d := servers.newDialer(t, "master")
+		servers.leadTo("paused")
+		dialUntilConnected(t, d)
+		want(t, "hedge before the move", d.dialAnotherServer("tcp", "master"), false)
+		servers.leadTo("next")
+		want(t, "first hedge", d.dialAnotherServer("tcp", "master"), true)
+		// The pool may have given that hedge an idle connection to the paused server.
+		want(t, "second hedge", d.dialAnotherServer("tcp", "master"), true)
+		server, _ := dialUntilConnected(t, d)
+		want(t, "server", server, "next")
+		want(t, "hedge after the move", d.dialAnotherServer("tcp", "master"), false)
+		want(t, "handshakes with the paused server", servers.handshakesWith("paused"), 1)
+		want(t, "handshakes with the next server", servers.handshakesWith("next"), 1)
+	})
+}
+
+func TestSlowMasterBehindSentinelGetsOneHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{"slow": slowHandshake}}
+		servers.leadTo("slow")
+		dialUntilConnected(t, servers.newDialer(t, userclient.FailoverAddr))
+		want(t, "handshakes", servers.handshakesWith("slow"), 1)
+	})
+}
+
+func TestSubscriptionBehindSentinelMakesOneHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{"slow": slowHandshake}}
+		servers.leadTo("slow")
+		_, err := servers.newDialer(t, userclient.FailoverAddr).dial(t.Context(), "tcp", "master")
+		want(t, "dial", err, nil)
+		want(t, "handshakes", servers.handshakesWith("slow"), 1)
+	})
+}

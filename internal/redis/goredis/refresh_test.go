@@ -1,0 +1,167 @@
+package goredis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/auth"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/redis/driver"
+)
+
+func (p *provider) subscriptions() int {
+	count := 0
+	for range p.listeners.Range {
+		count++
+	}
+	return count
+}
+
+func TestStreamOfCredentialsHasOneSubscriptionAndNoneAtRest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := new(provider)
+		options := newScriptedServer().options()
+		options.StreamingCredentialsProvider = p
+		client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
+		for range 2 {
+			connectStream(t, client).Close(false)
+			connectStream(t, client).Close(false)
+			want(t, "subscriptions in use", p.subscriptions(), 1)
+			client.DropIdle()
+			want(t, "subscriptions at rest", p.subscriptions(), 0)
+		}
+	})
+}
+
+func TestConnectionLogsInOnceForEachChangeOfCredentials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		options := server.options()
+		options.CredentialsProvider = func() (string, string) { return "app", "one" }
+		client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
+		_, _, _ = client.credentials.fetch(t.Context())
+		conn := connectStream(t, client)
+		for _, change := range []struct{ user, password, wantLogin string }{
+			{"app", "one", ""},
+			{"app", "two", "auth app two"},
+			{"app", "two", ""},
+			{"other", "two", "auth other two"},
+			{"", "two", "auth two"},
+		} {
+			client.credentials.setUserAndPassword(change.user, change.password)
+			exchange := startExchange(t, conn, "a")
+			if change.wantLogin != "" {
+				want(t, "login", server.newCommands(), change.wantLogin)
+				server.reply("+OK")
+			}
+			want(t, "written", server.newCommands(), "get a")
+			server.reply(":1")
+			want(t, "result", exchange.outcome(), "1")
+		}
+	})
+}
+
+func TestProviderIsAskedOnceAMinuteEvenIfItFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int32
+		options := &redis.Options{CredentialsProviderContext: func(context.Context) (string, string, error) {
+			if calls.Add(1) > 1 {
+				return "", "", errors.New("no token")
+			}
+			return "app", "one", nil
+		}}
+		c := newCredentials(t.Context(), options, time.Second)
+		callsAfter := func(pause time.Duration) int32 {
+			time.Sleep(pause)
+			c.latestVersion()
+			synctest.Wait()
+			return calls.Load()
+		}
+		want(t, "calls before a connection needs one", callsAfter(time.Hour), 0)
+		_, _, _ = c.fetch(t.Context())
+		want(t, "calls within a minute", callsAfter(59*time.Second), 1)
+		want(t, "calls after a minute", callsAfter(2*time.Second), 2)
+		want(t, "calls soon after the failure", callsAfter(59*time.Second), 2)
+		_, password := c.current()
+		want(t, "the password of open connections", password, "one")
+		_, _, err := c.fetch(t.Context())
+		want(t, "a new connection", fmt.Sprint(err), "the client's credentials provider has failed: no token")
+	})
+}
+
+func TestOnlyTheFirstConnectionWaitsLongForTheProvider(t *testing.T) {
+	for deadline, wantFirstWait := range map[time.Duration]time.Duration{
+		0: time.Second, time.Millisecond: time.Second, 9 * time.Second: 8 * time.Second,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			options := &redis.Options{CredentialsProviderContext: func(ctx context.Context) (string, string, error) {
+				<-ctx.Done()
+				return "", "", ctx.Err()
+			}}
+			c := newCredentials(t.Context(), options, 2*time.Second)
+			for _, wantWait := range []time.Duration{wantFirstWait, time.Second} {
+				began := time.Now()
+				ctx := t.Context()
+				if deadline > 0 {
+					ctx = driver.WithPassiveDeadline(ctx, began.Add(deadline))
+				}
+				_, _, err := c.fetch(ctx)
+				want(t, "error", err, errProviderPending)
+				want(t, "the wait", time.Since(began), wantWait)
+			}
+		})
+	}
+}
+
+// The transport would take the server's refusal for a wrong password, which no retry can mend.
+func TestExcusedRefusalLeavesNoReplyInTheResults(t *testing.T) {
+	for reply, isExcused := range map[string]bool{"NOAUTH log in": true, "OOM full": false} {
+		synctest.Test(t, func(t *testing.T) {
+			server := newScriptedServer()
+			options := server.options()
+			options.CredentialsProviderContext = func(ctx context.Context) (string, string, error) {
+				<-ctx.Done()
+				return "", "", ctx.Err()
+			}
+			client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
+			client.credentials.setUserAndPassword("", "")
+			exchange := startExchange(t, connectStream(t, client), "a")
+			server.reply("-" + reply)
+			want(t, reply+" is among the results", strings.Contains(exchange.outcome(), reply), !isExcused)
+			want(t, reply+" is the error", nodeerror.ServerReplied(exchange.err), !isExcused)
+		})
+	}
+}
+
+// failingStream refuses its first subscription, and counts all.
+type failingStream struct {
+	provider
+	calls atomic.Int32
+}
+
+func (s *failingStream) Subscribe(l auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
+	if s.calls.Add(1) == 1 {
+		return nil, nil, errors.New("no token")
+	}
+	return s.provider.Subscribe(l)
+}
+
+func TestSubscriptionToCredentialsIsRepeatedOnlyAfterAFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stream := new(failingStream)
+		c := newCredentials(t.Context(), &redis.Options{StreamingCredentialsProvider: stream}, time.Second)
+		for _, wantErr := range []string{"the client's credentials provider has failed: no token", "<nil>", "<nil>"} {
+			_, _, err := c.fetch(t.Context())
+			want(t, "error", fmt.Sprint(err), wantErr)
+		}
+		want(t, "subscriptions", stream.calls.Load(), 2)
+	})
+}

@@ -1,0 +1,99 @@
+package goredis
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/testnode"
+)
+
+func TestLenderClosed(t *testing.T) {
+	refuse := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no network") }
+	const addr = "127.0.0.1:1"
+	for name, lender := range map[string]redis.UniversalClient{
+		"client":   redis.NewClient(&redis.Options{Addr: addr, Dialer: refuse}),
+		"failover": redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{addr}, Dialer: refuse}),
+		"cluster":  redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{addr}, Dialer: refuse}),
+		"ring":     redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": addr}, Dialer: refuse}),
+	} {
+		client := adapt(t, struct{ redis.UniversalClient }{lender}, time.Second).(driver.Borrower)
+		want(t, name+" is closed before Close", client.LenderClosed(), false)
+		_ = lender.Close()
+		want(t, name+" is closed after Close", client.LenderClosed(), true)
+	}
+}
+
+// countOpenSockets changes the dialer of the options, and returns the count of its connections that are not closed.
+func countOpenSockets(options *redis.Options) *atomic.Int32 {
+	count := new(atomic.Int32)
+	dial := options.Dialer
+	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		count.Add(1)
+		return countedSocket{Conn: conn, count: count}, err
+	}
+	return count
+}
+
+type countedSocket struct {
+	net.Conn
+	count *atomic.Int32
+}
+
+func (s countedSocket) Close() error {
+	s.count.Add(-1)
+	return s.Conn.Close()
+}
+
+func TestDropIdleEmptiesThePool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		options := testnode.New(t, testnode.Piped()).Options()
+		sockets := countOpenSockets(options)
+		client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
+		for range 2 {
+			conns := []driver.Conn{client.Connect(), client.Connect()}
+			for _, conn := range conns {
+				_, err := send(t, conn, "ping")
+				want(t, "ping", err, nil)
+			}
+			for _, conn := range conns {
+				conn.Close(true)
+			}
+			want(t, "connections before", sockets.Load(), 2)
+			client.DropIdle()
+			want(t, "connections after", sockets.Load(), 0)
+		}
+	})
+}
+
+// go-redis gives each client a label in its metrics, so their number must not grow while a node is down or unfit.
+func TestFailedConnectionsShareTheirClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := testnode.New(t, testnode.Piped())
+		options := server.Options()
+		sockets := countOpenSockets(options)
+		client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
+		clients := make(map[*socketClient]bool)
+		connectAndDiscard := func() {
+			conn := client.Connect()
+			_, _ = send(t, conn, "ping")
+			clients[conn.(*dedicatedConn).client] = true
+			conn.Close(false)
+		}
+		connectAndDiscard()
+		connectAndDiscard()
+		want(t, "open sockets", sockets.Load(), 0)
+		server.Kill()
+		connectAndDiscard()
+		connectAndDiscard()
+		want(t, "clients", len(clients), 1)
+	})
+}

@@ -1,0 +1,50 @@
+package goredis
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/testnode"
+)
+
+// A command that was never sent must not look like one with an empty result.
+func TestRefusedSetupFailsEachCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		options := testnode.New(t, testnode.Piped()).Options()
+		options.OnConnect = func(ctx context.Context, conn *redis.Conn) error { return conn.Do(ctx, "get").Err() }
+		program := redis.NewClient(options)
+		hook := new(recordingHook)
+		program.AddHook(hook)
+		own := adapt(t, program, time.Second)
+		for name, conn := range map[string]driver.Conn{
+			"dedicated": own.Connect(),
+			"unpooled":  own.(driver.UnpooledConnector).ConnectUnpooled(),
+			"borrowed":  adapt(t, unexportedWrapper{redis.NewClient(options)}, time.Second).Connect(),
+		} {
+			result, err := send(t, conn, "ping")
+			want(t, name+": the batch and the command fail", err != nil && result.Err != nil, true)
+			conn.Close(false)
+		}
+		want(t, "the program's hook has seen", hook.seen[0], "ping failed=true")
+	})
+}
+
+func TestOwnHooksSeeTheSetupOfAConnectionOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		program := redis.NewClient(testnode.New(t, testnode.Piped()).Options())
+		client := adapt(t, program, time.Second).(*ownConnectionsClient)
+		hook := new(recordingHook)
+		client.ownHooks = append(client.ownHooks, hook)
+		conn := client.Connect()
+		defer conn.Close(false)
+		_, err := send(t, conn, "ping")
+		want(t, "ping", err, nil)
+		want(t, "the hook has seen", strings.Join(hook.seen, ", "), "hello, ping failed=false, pipeline failed=false")
+	})
+}

@@ -1,0 +1,117 @@
+package goredis
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+)
+
+// newClusterOfOneMaster returns a client that learns of its master "127.0.0.1:1" from a function, unless that fails.
+func newClusterOfOneMaster(readSlots func() error) *redis.ClusterClient {
+	return redis.NewClusterClient(&redis.ClusterOptions{
+		Dialer: refuseDial,
+		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+			return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: "127.0.0.1:1"}}}}, readSlots()
+		},
+	})
+}
+
+func TestShardOfAKeyIsUnknownUntilTheClusterHasAnswered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newClusterOfOneMaster(func() error {
+			time.Sleep(time.Second)
+			return nil
+		})
+		shards := adapt(t, cluster, time.Second).(driver.Sharded).NewShardMap()
+		want(t, "at first", shards.AddrOf("key"), "")
+		time.Sleep(2 * time.Second)
+		began := time.Now()
+		// An older go-redis leaves out a loopback host that comes from ClusterSlots.
+		want(t, "later", strings.TrimPrefix(shards.AddrOf("key"), "127.0.0.1"), ":1")
+		want(t, "the wait", time.Since(began), 0)
+	})
+}
+
+func TestLoadTriesFurtherKeysOnlyIfThatMayHelp(t *testing.T) {
+	for failure, wantMoreTries := range map[error]bool{
+		serverError("NOAUTH log in"):   false,
+		syscall.ECONNREFUSED:           false,
+		errors.New("a master is down"): true,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var tries atomic.Int32
+			cluster := newClusterOfOneMaster(func() error {
+				tries.Add(1)
+				return failure
+			})
+			shards := adapt(t, cluster, time.Second).(driver.Sharded).NewShardMap()
+			shards.Load(t.Context())
+			want(t, "more tries after "+failure.Error(), tries.Load() > 1, wantMoreTries)
+			want(t, "shard", shards.AddrOf("key"), "")
+		})
+	}
+}
+
+func TestRingWithoutShardsHasNoneForAKey(t *testing.T) {
+	shards := adapt(t, redis.NewRing(&redis.RingOptions{}), time.Second).(driver.Sharded).NewShardMap()
+	want(t, "shard", shards.AddrOf("key"), "")
+}
+
+// A master that is frozen or cut off sends no MOVED.
+func TestOnlyAPipelineWithoutAReplyLooksForAFailover(t *testing.T) {
+	for outcome, wantReads := range map[error]int32{nil: 0, serverError("OOM full"): 0, errHostDown: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			var reads atomic.Int32
+			cluster := newClusterOfOneMaster(func() error {
+				reads.Add(1)
+				return nil
+			})
+			cluster.AddHook(pipelineHook(func(context.Context, []redis.Cmder, redis.ProcessPipelineHook) error { return outcome }))
+			shard := adapt(t, cluster, time.Second).(driver.Sharded).NewShardMap().NewClient()
+			defer shard.Close()
+			_, err := send(t, shard.Connect(), "get", "a")
+			want(t, "error", err, outcome)
+			time.Sleep(time.Second)
+			want(t, "reads of the hash slots", reads.Load(), wantReads)
+		})
+	}
+}
+
+// In the queue of another shard, a request would share that shard's outages.
+func TestShardIsChosenByTheKeyAfterTheHooks(t *testing.T) {
+	affix := pipelineHook(func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+		cmds[0].Args()[3] = "prod:" + cmds[0].Args()[3].(string) + ":v2"
+		return next(ctx, cmds)
+	})
+	readSlots := func(context.Context) ([]redis.ClusterSlot, error) {
+		return []redis.ClusterSlot{
+			{End: 8191, Nodes: []redis.ClusterNode{{Addr: "127.0.0.1:1"}}},
+			{Start: 8192, End: 16383, Nodes: []redis.ClusterNode{{Addr: "127.0.0.1:2"}}},
+		}, nil
+	}
+	for _, program := range []redis.UniversalClient{
+		redis.NewRing(&redis.RingOptions{Dialer: refuseDial, Addrs: map[string]string{"a": "127.0.0.1:1", "b": "127.0.0.1:2"}}),
+		redis.NewClusterClient(&redis.ClusterOptions{Dialer: refuseDial, ClusterSlots: readSlots}),
+	} {
+		client := newBorrowedClient(program, time.Second, 0)
+		plain := client.NewShardMap()
+		plain.Load(t.Context())
+		program.AddHook(affix)
+		hooked := client.NewShardMap()
+		hooked.Load(t.Context())
+		for key := range strings.SplitSeq("abcdefghijklmnop", "") {
+			want(t, key, hooked.AddrOf(key), plain.AddrOf("prod:"+key+":v2"))
+		}
+		client.Close()
+		_ = program.Close()
+	}
+}

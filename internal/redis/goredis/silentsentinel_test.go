@@ -1,0 +1,181 @@
+package goredis
+
+import (
+	"context"
+	"crypto/tls"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/neweroptions"
+	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
+)
+
+func TestOnlyASlowDialBehindSentinelStartsAnother(t *testing.T) {
+	hangs := scriptedDial{takes: forEver, err: errHostDown, ignoresContext: true}
+	playDialCases(t, userclient.FailoverAddr, nil, map[string]dialCase{
+		"a quick connection": {
+			dials: []scriptedDial{{}}, requestsAt: milliseconds(0),
+			wantRequests: "dial 1 at 0s", wantDials: "connects at 0s",
+		},
+		"a quick failure": {
+			dials: []scriptedDial{{err: errHostDown}}, requestsAt: milliseconds(0),
+			wantRequests: "error at 0s", wantDials: "fails at 0s",
+		},
+		"the second dial serves the next request": {
+			dials: []scriptedDial{hangs, {takes: time.Second}}, requestsAt: milliseconds(0, 3000),
+			wantRequests: "error at 1s, dial 2 at 3s", wantDials: "fails at 1h0m0s, connects at 2s",
+		},
+		"no request comes for it": {
+			dials: []scriptedDial{hangs, {takes: time.Second}}, requestsAt: milliseconds(0),
+			wantRequests: "error at 1s", wantDials: "fails at 1h0m0s, connects at 2s",
+		},
+		"the second dial fails": {
+			dials: []scriptedDial{hangs, {takes: time.Second, err: errHostDown}, {}}, requestsAt: milliseconds(0, 3000),
+			wantRequests: "error at 1s, dial 3 at 3s", wantDials: "fails at 1h0m0s, fails at 2s, connects at 3s",
+		},
+	})
+	playDialCases(t, userclient.FailoverAddr, new(tls.Config), map[string]dialCase{
+		"with TLS no server is reached": {
+			dials: []scriptedDial{hangs, {takes: time.Second}}, requestsAt: milliseconds(0, 3000),
+			wantRequests: "error at 1s, dial 2 at 3s", wantDials: "fails at 1h0m0s, connects at 2s",
+		},
+	})
+}
+
+func TestDialPastASilentSentinelTriesTwice(t *testing.T) {
+	hangs := scriptedDial{takes: forEver}
+	timesOut := scriptedDial{takes: time.Second, err: context.DeadlineExceeded, ignoresContext: true}
+	for name, c := range map[string]struct {
+		dials             []scriptedDial
+		limit             time.Duration
+		needsOlderGoRedis bool
+		wantDials         string
+	}{
+		"the Sentinel answers": {dials: []scriptedDial{{}}, limit: forEver, wantDials: "connects at 0s"},
+		"the master is down":   {dials: []scriptedDial{{err: errHostDown}}, limit: forEver, wantDials: "fails at 0s"},
+		"the first try connects after its time": {
+			dials: []scriptedDial{{takes: 11 * time.Second, ignoresContext: true}}, limit: forEver, wantDials: "connects at 11s",
+		},
+		"the second try also has a read time-out": {
+			dials: []scriptedDial{hangs, hangs}, limit: forEver, wantDials: "fails at 10s, fails at 23s",
+		},
+		"the caller's time runs out":        {dials: []scriptedDial{hangs}, limit: time.Second, wantDials: "fails at 1s"},
+		"it runs out with the dial's error": {dials: []scriptedDial{timesOut}, limit: time.Second / 2, wantDials: "fails at 1s"},
+		"the Sentinel's host has vanished": {
+			dials: []scriptedDial{timesOut, hangs, {}}, limit: forEver, needsOlderGoRedis: true,
+			wantDials: "fails at 1s, fails at 1s, connects at 1s",
+		},
+		"the dial that drops the Sentinel connects": {
+			dials: []scriptedDial{timesOut, {ignoresContext: true}, {}}, limit: forEver, needsOlderGoRedis: true,
+			wantDials: "fails at 1s, connects at 1s, connects at 1s",
+		},
+	} {
+		if c.needsOlderGoRedis && !neweroptions.MayKeepUnreachableSentinel() {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				script := newDialScript(c.dials...)
+				d := newDialer(t.Context(), script.options(userclient.FailoverAddr), requestWait/2)
+				ctx, cancel := context.WithTimeout(t.Context(), c.limit)
+				defer cancel()
+				script.describeDial(d.dialPastSilentSentinel(ctx, "tcp", userclient.FailoverAddr))
+				script.wantOutcomes(t, c.wantDials)
+			})
+		})
+	}
+}
+
+func TestWrapperDialsPastASentinelOnlyIfItFollowsOne(t *testing.T) {
+	for name, c := range map[string]struct{ firstAddr, currentAddr, wantDials string }{
+		"behind Sentinel":                 {userclient.FailoverAddr, userclient.FailoverAddr, "connects at 0s"},
+		"without Sentinel":                {"127.0.0.1:1", "127.0.0.1:1", ""},
+		"replaced by one without":         {userclient.FailoverAddr, "127.0.0.1:1", ""},
+		"replaced by one of another type": {userclient.FailoverAddr, "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				script := newDialScript(scriptedDial{})
+				wrapper := &unexportedWrapper{redis.NewClient(script.options(c.firstAddr))}
+				borrowed := adapt(t, wrapper, time.Second).(*borrowedClient)
+				_ = wrapper.Close()
+				if c.currentAddr == "" {
+					wrapper.UniversalClient = redis.NewClusterClient(&redis.ClusterOptions{Dialer: script.dial})
+				} else {
+					wrapper.UniversalClient = redis.NewClient(script.options(c.currentAddr))
+				}
+				wrapper.AddHook(pipelineHook(func(context.Context, []redis.Cmder, redis.ProcessPipelineHook) error { return nil }))
+				<-borrowed.backgroundConnect.start()
+				script.wantOutcomes(t, c.wantDials)
+			})
+		})
+	}
+}
+
+func TestHedgeGivesUpOrKeepsItsDial(t *testing.T) {
+	for name, c := range map[string]struct {
+		hedge scriptedDial
+		// wantLater is whether a connection waits three seconds after the hedge.
+		wantAtOnce, wantLater bool
+		wantDials             string
+	}{
+		"quick":   {scriptedDial{server: "b"}, true, true, "connects at 0s, connects at 0s"},
+		"slow":    {scriptedDial{server: "b", takes: 2 * time.Second}, false, true, "connects at 0s, connects at 2s"},
+		"failing": {scriptedDial{server: "b", err: errHostDown}, false, false, "connects at 0s, fails at 0s, fails at 3s"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				script := newDialScript(scriptedDial{server: "a"}, c.hedge)
+				options := script.options("127.0.0.1:1")
+				options.TLSConfig = new(tls.Config)
+				client := adapt(t, redis.NewClient(options), requestWait/2).(*ownConnectionsClient)
+				want(t, "before any server is known", client.DialAnotherServer(), false)
+				script.describeDial(client.dialer.dialForRequest("tcp", "127.0.0.1:1"))
+				want(t, "at once", client.DialAnotherServer(), c.wantAtOnce)
+				time.Sleep(3*time.Second - time.Since(script.began))
+				want(t, "later", client.DialAnotherServer(), c.wantLater)
+				script.wantOutcomes(t, c.wantDials)
+			})
+		})
+	}
+}
+
+// The lock that is about to expire may depend on a successor at the same address, whose handshake is slow too.
+func TestOneRepeatedHandshakeOutlastsItsRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		frozen := scriptedDial{server: "a", takes: forEver}
+		script := newDialScript(frozen, scriptedDial{server: "a", takes: 3 * time.Second}, frozen)
+		options := script.options("127.0.0.1:1")
+		options.TLSConfig = new(tls.Config)
+		client := adapt(t, redis.NewClient(options), requestWait/2).(*ownConnectionsClient)
+		request := func() string { return script.describeDial(client.dialer.dialForRequest("tcp", "127.0.0.1:1")) }
+		request()
+		client.AllowRepeatedHandshake()
+		request()
+		request()
+		time.Sleep(2 * time.Second)
+		want(t, "the last request", request(), "dial 2 at 5s")
+		script.wantOutcomes(t, "fails at 4s, connects at 4s, fails at 2s")
+	})
+}
+
+// The Dialer of a cluster reports its failure as a connection that cannot be used.
+func TestHedgeNeitherTakesAFailureForAConnectionNorRepeatsAHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow := scriptedDial{server: "b", takes: 4 * time.Second, err: errHostDown}
+		script := newDialScript(scriptedDial{server: "a"}, scriptedDial{err: errHostDown}, slow, scriptedDial{server: "c", err: errHostDown}, slow)
+		options := script.options("127.0.0.1:1")
+		options.TLSConfig = new(tls.Config)
+		options.Dialer = driver.WithoutDialErrors(options.Dialer)
+		d := newDialer(t.Context(), options, requestWait/2)
+		script.describeDial(d.dialForRequest("tcp", "127.0.0.1:1"))
+		for range 4 {
+			want(t, "a connection waits", d.dialAnotherServer("tcp", "127.0.0.1:1"), false)
+		}
+		script.wantOutcomes(t, "connects at 0s, fails at 0s, fails at 4s, fails at 1s, fails at 1s")
+	})
+}

@@ -1,0 +1,226 @@
+package goredis
+
+import (
+	"context"
+	"errors"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/redis/driver"
+)
+
+func TestStreamGivesEachPipelineItsOwnResults(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		conn := connectStream(t, adapt(t, redis.NewClient(server.options()), time.Second))
+		first := startExchange(t, conn, "a", "b")
+		second := startExchange(t, conn, "c")
+		third := startExchange(t, conn, "d")
+		want(t, "written", server.newCommands(), "get a, get b, get c, get d")
+		want(t, "write reports", third.writeReports.Load(), 1)
+		server.reply(":1", "-OOM full", "$-1", "+4")
+		want(t, "first", first.outcome(), "1, OOM full")
+		want(t, "second", second.outcome(), "redis: nil")
+		want(t, "third", third.outcome(), "4")
+	})
+}
+
+func TestFailureOfTheStreamEndsLaterPipelines(t *testing.T) {
+	for name, test := range map[string]struct {
+		fail    func(*scriptedServer, driver.Client)
+		wantErr error
+	}{
+		"time-out":  {func(*scriptedServer, driver.Client) { time.Sleep(exchangeTimeout) }, os.ErrDeadlineExceeded},
+		"interrupt": {func(_ *scriptedServer, c driver.Client) { c.(driver.Interrupter).Interrupt() }, os.ErrDeadlineExceeded},
+		"garbage":   {func(s *scriptedServer, _ driver.Client) { s.reply("HTTP/1.1 400", ":2", ":3") }, errMalformedReply},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := newScriptedServer()
+				client := adapt(t, redis.NewClient(server.options()), time.Second)
+				conn := connectStream(t, client)
+				first := startExchange(t, conn, "a", "b")
+				second := startExchange(t, conn, "c")
+				server.reply(":1")
+				test.fail(server, client)
+				failedAt := time.Now()
+				<-first.returned
+				<-second.returned
+				want(t, "the wait", time.Since(failedAt), 0)
+				want(t, "the result that has come", first.results[0].Value, any(int64(1)))
+				want(t, "the first fails", errors.Is(first.results[1].Err, test.wantErr), true)
+				want(t, "the second fails", errors.Is(second.results[0].Err, test.wantErr), true)
+
+				<-startExchange(t, conn, "d").returned
+				want(t, "written", server.newCommands(), "get a, get b, get c")
+				want(t, "dials", server.dials.Load(), 1)
+			})
+		})
+	}
+}
+
+func TestFailedReadEndsABlockedWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		server.received = make(chan string) // The server reads nothing more until its first command is taken.
+		conn := connectStream(t, adapt(t, redis.NewClient(server.options()), time.Second))
+		startExchange(t, conn, "a")
+		time.Sleep(exchangeTimeout / 2)
+		began := time.Now()
+		blocked := startExchange(t, conn, "b")
+		<-blocked.returned
+		<-server.received
+		want(t, "the wait", time.Since(began), exchangeTimeout/2)
+		want(t, "write reports", blocked.writeReports.Load(), 0)
+	})
+}
+
+func TestWaitForEarlierPipelinesPostponesTheDeadline(t *testing.T) {
+	// Only go-redis can send an argument of type bool.
+	for name, key := range map[string]any{"stream": "b", "go-redis": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := newScriptedServer()
+				conn := connectWithHook(t, server.options(), func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+					if words := cmds[0].Args(); words[1] == "b" {
+						words[1] = key
+					}
+					return next(ctx, cmds)
+				})
+				began := time.Now()
+				startExchange(t, conn, "a")
+				second := startExchange(t, conn, "b")
+				time.Sleep(exchangeTimeout / 2)
+				server.reply(":1")
+				<-second.returned
+				want(t, "the wait", time.Since(began), exchangeTimeout/2+exchangeTimeout)
+			})
+		})
+	}
+}
+
+func TestOnlyACleanSocketIsReused(t *testing.T) {
+	for name, test := range map[string]struct {
+		replies   []string
+		reusable  bool
+		wantDials int32
+	}{
+		"answered":        {[]string{":1"}, true, 1},
+		"refused":         {[]string{"-OOM full"}, true, 1},
+		"not reusable":    {[]string{":1"}, false, 2},
+		"half a reply":    {[]string{"*2", ":1"}, true, 2},
+		"a surplus reply": {[]string{":1", ":2"}, true, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := newScriptedServer()
+				client := adapt(t, redis.NewClient(server.options()), time.Second)
+				conn := connectStream(t, client)
+				exchange := startExchange(t, conn, "a")
+				server.reply(test.replies...)
+				<-exchange.returned
+				conn.Close(test.reusable)
+
+				exchange = startExchange(t, connectStream(t, client), "b")
+				server.reply(":3")
+				want(t, "the result on the next connection", exchange.outcome(), "3")
+				want(t, "dials", server.dials.Load(), test.wantDials)
+				want(t, "open sockets", server.openSockets.Load(), 1)
+			})
+		})
+	}
+}
+
+func TestNewCredentialsWaitForThePipelinesInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		options := server.options()
+		options.CredentialsProvider = func() (string, string) { return "", "" }
+		client := adapt(t, redis.NewClient(options), time.Second)
+		conn := connectStream(t, client)
+		first := startExchange(t, conn, "a")
+		client.(*ownConnectionsClient).credentials.setUserAndPassword("user", "new")
+		second := startExchange(t, conn, "b")
+		want(t, "written at first", server.newCommands(), "get a")
+
+		time.Sleep(exchangeTimeout * 3 / 4)
+		server.reply(":1")
+		want(t, "written after the reply", server.newCommands(), "auth user new")
+		time.Sleep(exchangeTimeout * 3 / 4)
+		server.reply("+OK")
+		want(t, "written after the login", server.newCommands(), "get b")
+		server.reply(":2")
+		want(t, "first", first.outcome(), "1")
+		want(t, "second", second.outcome(), "2")
+	})
+}
+
+func TestPoolLimitsItsConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		client := adapt(t, redis.NewClient(server.options()), time.Second)
+		var conns []driver.Conn
+		for range poolSize {
+			conns = append(conns, connectStream(t, client))
+		}
+		_, err := send(t, client.Connect(), "ping")
+		want(t, "one connection too many", err, context.DeadlineExceeded)
+
+		for _, conn := range conns {
+			conn.Close(true)
+		}
+		synctest.Wait()
+		want(t, "idle sockets", server.openSockets.Load(), maxIdleClients)
+
+		inFlight := startExchange(t, connectStream(t, client), "a")
+		client.Close()
+		synctest.Wait()
+		want(t, "sockets after Close", server.openSockets.Load(), 0)
+		<-inFlight.returned
+		want(t, "the pipeline in flight has a reply", nodeerror.ServerReplied(inFlight.err), false)
+		_, err = send(t, client.Connect(), "ping")
+		want(t, "after Close", err, nodeerror.ErrClientClosed)
+	})
+}
+
+func TestFailedWriteEndsTheStreamAndDiscardsIdleSockets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		server.received = make(chan string) // The server reads nothing more until its first command is taken.
+		client := adapt(t, redis.NewClient(server.options()), time.Second)
+		idle := connectStream(t, client)
+		conn := connectStream(t, client)
+		idle.Close(true)
+		startExchange(t, conn, "a")
+		server.reply(":1")
+		blocked := startExchange(t, conn, "b")
+		<-blocked.returned
+		want(t, "the write times out", errors.Is(blocked.err, os.ErrDeadlineExceeded), true)
+		connectStream(t, client)
+		want(t, "dials", server.dials.Load(), 3)
+
+		<-server.received
+		later := startExchange(t, conn, "c")
+		<-later.returned
+		want(t, "the error of a later pipeline", later.err, blocked.err)
+		want(t, "its write reports", later.writeReports.Load(), 0)
+	})
+}
+
+// The connection that has failed may stay open for long, while its successor is already being chosen.
+func TestFailedReadDiscardsIdleSocketsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		client := adapt(t, redis.NewClient(server.options()), time.Second)
+		conn := connectStream(t, client)
+		connectStream(t, client).Close(true)
+		<-startExchange(t, conn, "a").returned
+		connectStream(t, client)
+		want(t, "dials", server.dials.Load(), 3)
+	})
+}

@@ -1,0 +1,125 @@
+package goredis
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+)
+
+const maxSilence = time.Minute
+
+// listener is a subscription to the channel "news" in a goroutine of its own.
+type listener struct {
+	events   []string
+	cancel   context.CancelFunc
+	returned chan error
+}
+
+func startListener(t *testing.T, client driver.Client) *listener {
+	ctx, cancel := context.WithCancel(t.Context())
+	l := &listener{cancel: cancel, returned: make(chan error, 1)}
+	record := func(event string) { l.events = append(l.events, event) }
+	go func() {
+		l.returned <- client.Subscribe(ctx, "news", maxSilence, func() { record("subscribed") }, record)
+	}()
+	return l
+}
+
+func TestSubscriptionSendsHeartbeatsUntilOneIsUnanswered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		l := startListener(t, adapt(t, redis.NewClient(server.options()), time.Second))
+		for range 3 {
+			want(t, "written", server.newCommands(), "subscribe news")
+			server.reply("*3", "+subscribe", "+news", ":1")
+			server.reply("*3", "+message", "+news", "+hello")
+			time.Sleep(maxSilence)
+		}
+		began := time.Now()
+		want(t, "it times out", errors.Is(<-l.returned, os.ErrDeadlineExceeded), true)
+		want(t, "the wait for the heartbeat", time.Since(began), maxSilence)
+		want(t, "events", strings.Join(l.events, " "), "subscribed hello hello hello")
+		want(t, "written", server.newCommands(), "subscribe news")
+		want(t, "open sockets", server.openSockets.Load(), 0)
+	})
+}
+
+func TestSubscriptionEndsAtOnceAndLeavesNoSocket(t *testing.T) {
+	for name, end := range map[string]func(*scriptedServer, *listener){
+		"the caller cancels it":   func(_ *scriptedServer, l *listener) { l.cancel() },
+		"the server unsubscribes": func(s *scriptedServer, _ *listener) { s.reply("*3", "+unsubscribe", "+news", ":0") },
+		"the server refuses":      func(s *scriptedServer, _ *listener) { s.reply("-NOPERM no channel") },
+		"the server hangs up":     func(s *scriptedServer, _ *listener) { _ = (*s.newest.Load()).Close() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := newScriptedServer()
+				l := startListener(t, adapt(t, redis.NewClient(server.options()), time.Second))
+				server.reply("*3", "+subscribe", "+news", ":1")
+				began := time.Now()
+				end(server, l)
+				want(t, "it fails", <-l.returned != nil, true)
+				want(t, "the wait", time.Since(began), 0)
+				synctest.Wait()
+				want(t, "open sockets", server.openSockets.Load(), 0)
+			})
+		})
+	}
+}
+
+func TestHashSlotSubscribesWithoutShardsOnlyIfTheServerLacksThem(t *testing.T) {
+	for refusal, wantNext := range map[string]string{"-ERR unknown command 'ssubscribe'": "subscribe news", "-NOPERM no channel": ""} {
+		synctest.Test(t, func(t *testing.T) {
+			server := newScriptedServer()
+			program := redis.NewClient(server.options())
+			defer program.Close()
+			client := NewInSlot(program, &driver.HashSlot{Number: 7}, time.Second)
+			defer client.Close()
+			l := startListener(t, client)
+			want(t, "written at first", server.newCommands(), "ssubscribe news")
+			server.reply(refusal)
+			want(t, "written after "+refusal, server.newCommands(), wantNext)
+			l.cancel()
+			<-l.returned
+		})
+	}
+}
+
+// resetConn reports the end of its connection as a reset, which is a net.Error but no time-out.
+type resetConn struct{ net.Conn }
+
+func (c resetConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if err == io.EOF {
+		return n, &net.OpError{Op: "read", Err: syscall.ECONNRESET}
+	}
+	return n, err
+}
+
+// Messages may have been lost, so the caller has to learn of it although go-redis would subscribe again.
+func TestResetEndsTheSubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		options := server.options()
+		dial := options.Dialer
+		options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, network, addr)
+			return resetConn{Conn: conn}, err
+		}
+		l := startListener(t, adapt(t, redis.NewClient(options), time.Second))
+		server.reply("*3", "+subscribe", "+news", ":1")
+		_ = (*server.newest.Load()).Close()
+		want(t, "it fails with the reset", errors.Is(<-l.returned, syscall.ECONNRESET), true)
+	})
+}

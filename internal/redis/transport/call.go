@@ -1,0 +1,106 @@
+package transport
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/transport/ledger"
+	"github.com/quorumlock/redlock/internal/redis/wire"
+)
+
+// call is one request that a Node has queued or sent, with its state and its reply callback.
+type call struct {
+	// req may be shared with other nodes; see ownRequest.
+	req *protocol.Request
+	// handler receives the reply, with nodeIndex. It is nil once the call was answered, or if nobody wants the reply.
+	handler   protocol.ReplyHandler
+	nodeIndex int
+	queuedAt  time.Time
+	// stallDiscount is the part of the wait since queuedAt that discountStall has already accounted for.
+	stallDiscount time.Duration
+	// sent says that a worker has taken the call, so that the request may reach the server.
+	sent bool
+	// repeated says that the call was sent a second time, because its connection broke.
+	repeated bool
+	// waitsOutStall says that the call has outlasted its node timeout, because its request had patience.
+	waitsOutStall bool
+	// cancelledBeforeSend is true if the call was cancelled and answered before it was sent. It stays in its queue
+	// until a worker reaches it, because removing it from a long queue would be slow.
+	cancelledBeforeSend bool
+	// givenUpDuringHandshake says that the call is in flight, but was answered as unsent. The worker must leave it out.
+	givenUpDuringHandshake bool
+	// entry belongs to the ledger.
+	entry ledger.Acquire[call]
+}
+
+// replyFunc lets a function be the handler of a call.
+type replyFunc func(protocol.Reply)
+
+func (f replyFunc) HandleReply(_ int, reply protocol.Reply) { f(reply) }
+
+// maxSpareCalls limits the memory that a Node keeps after a burst of calls.
+const maxSpareCalls = 512
+
+// newCallLocked returns an empty call. Calls are recycled to reduce garbage: one lock on five nodes needs ten of them.
+func (n *Node) newCallLocked() *call {
+	last := len(n.spareCalls) - 1
+	if last < 0 {
+		return new(call)
+	}
+	c := n.spareCalls[last]
+	n.spareCalls = n.spareCalls[:last]
+	return c
+}
+
+// recycleLocked keeps an answered call for a later request. Nothing in the Node may refer to the call any more. So a call
+// that has timed out is not recycled, because a worker may still refer to it.
+func (n *Node) recycleLocked(c *call) {
+	if len(n.spareCalls) < maxSpareCalls {
+		*c = call{}
+		n.spareCalls = append(n.spareCalls, c)
+	}
+}
+
+// ownRequest replaces the call's request by a copy that may be changed, and returns that. Once the call was sent, its
+// sentCall needs that copy too, or the result is ignored.
+func (c *call) ownRequest() *protocol.Request {
+	c.req = new(*c.req)
+	return c.req
+}
+
+// asTry describes a release to the ledger. The discount is added back to the end of a placeholder,
+// because the placeholder has been shortened by it.
+func (c *call) asTry() ledger.Try {
+	placeholderEnd := c.queuedAt.Add(c.stallDiscount + protocol.ExpireOf(c.req).PlaceholderTTL)
+	return ledger.Try{Req: c.req, PlaceholderEnd: placeholderEnd, IsSent: c.sent, IsAwaited: c.handler != nil}
+}
+
+// maySetKey reports whether the request may put its value into a key.
+func (c *call) maySetKey() bool { return protocol.MaySetKey(c.req) }
+
+// takesOrExtends reports whether the request asks for a lock, or for more time for one.
+func (c *call) takesOrExtends() bool { return c.maySetKey() || protocol.IsExtension(c.req.Op) }
+
+// outcomeDecidedByOtherNodes reports whether the other nodes have decided the outcome, so that nobody needs
+// the reply to this call.
+func (c *call) outcomeDecidedByOtherNodes() bool {
+	select {
+	case <-c.req.Decided:
+		return true
+	default:
+		return false
+	}
+}
+
+// isObsoleteForce reports whether the call is a forced unlock that is decided, or whose caller has given up. Sent late,
+// it could delete the next holder's lock.
+func (c *call) isObsoleteForce() bool {
+	return c.req.Op == protocol.OpForce && c.outcomeDecidedByOtherNodes()
+}
+
+// travelsAlone reports whether the call's batch must be the only one in flight. A request that is not safe to repeat would
+// fail behind a batch that finds the connection broken. And if the server lacks the script of a Resume, the release of
+// its old value in a later batch would run before the second try.
+func (c *call) travelsAlone() bool {
+	return !wire.IsSafeToRepeat(c.req.Op) || c.req.Op == protocol.OpResume
+}

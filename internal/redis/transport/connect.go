@@ -1,0 +1,90 @@
+package transport
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/redis/transport/upstream"
+)
+
+// Check connects, and returns what is wrong with the node. nil means that the node is reachable, is
+// a master that is fit for locks, and is listed only once.
+func (n *Node) Check(ctx context.Context) error {
+	ctx, cancel := n.facts.WithConnectTimeout(ctx)
+	defer cancel()
+	// The goroutine lets Check return in time even if the client library ignores ctx.
+	result := make(chan error, 1)
+	go func() { result <- n.connectAndKeepIdle(ctx) }()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		err, _ := n.facts.Explain(nodeerror.ErrTimeout)
+		return err
+	}
+}
+
+// connectAndKeepIdle makes a connection, and keeps it for the next request.
+func (n *Node) connectAndKeepIdle(ctx context.Context) error {
+	if n.client.Closed() {
+		return nodeerror.ErrClientClosed
+	}
+	conn, err := n.server.Connect(ctx, nil)
+	if err != nil {
+		err, _ = n.facts.Explain(err)
+		return err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.adoptConnLocked(conn)
+	return nil
+}
+
+// newPatientConnectContext limits the time for a connection that waits for a silent server. A handshake costs the
+// server far more than a request. If many clients gave theirs up and began new ones, a busy server would finish none.
+func (n *Node) newPatientConnectContext() (context.Context, context.CancelFunc) {
+	if n.facts.MayHaveDouble() {
+		// The checks of a handshake must not be old by its end, and another server may be the master by then (R18).
+		return n.facts.WithConnectTimeout(n.patientCtx)
+	}
+	return context.WithTimeout(n.patientCtx, n.facts.ConnectTimeout()+n.options.StallTimeout)
+}
+
+// connect makes the connection for the worker's batch. With a stall timeout, it tries again after each time-out until
+// the window is abandoned, because the client gives up on a dial much sooner.
+func (w *worker) connect() (*upstream.Conn, error) {
+	n := w.node
+	if !n.waitsOutStalls() {
+		ctx, cancel := n.facts.WithConnectTimeout(w.window.ctx)
+		defer cancel()
+		return n.server.Connect(ctx, w.timeoutRestarter())
+	}
+	for w.window.ctx.Err() == nil {
+		began := time.Now()
+		conn, err := w.connectPatiently()
+		// A pool may return the time-out of an earlier dial at once, and asking it again would spin.
+		if !isSilence(err) || time.Since(began) < n.options.Timeout {
+			return conn, err
+		}
+	}
+	return nil, nodeerror.ErrTimeout
+}
+
+// connectPatiently finishes its handshake even if the window is abandoned meanwhile. The connection then returns to the
+// client's pool, where the next probe finds it: that probe waits for Node.workerHandshakeEnded.
+func (w *worker) connectPatiently() (*upstream.Conn, error) {
+	n := w.node
+	ctx, cancel := n.newPatientConnectContext()
+	defer cancel()
+	n.mu.Lock()
+	n.workerHandshakeEnded = ctx.Done()
+	n.mu.Unlock()
+	return n.server.ConnectWithHedges(ctx, w.timeoutRestarter())
+}
+
+// timeoutRestarter returns the function by which each reply of a handshake restarts the timeout of the worker's batch.
+func (w *worker) timeoutRestarter() func() {
+	win := w.window // A hedge may outlast the batch.
+	return func() { w.node.restartTimeoutIfCurrent(win) }
+}

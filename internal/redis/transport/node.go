@@ -1,0 +1,270 @@
+package transport
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/transport/ledger"
+	"github.com/quorumlock/redlock/internal/redis/transport/peers"
+	"github.com/quorumlock/redlock/internal/redis/transport/upstream"
+)
+
+// Options configure a Node. node.Options documents them for users.
+type Options struct {
+	// Timeout is how long the node may be silent while a request waits.
+	Timeout time.Duration
+	// StallTimeout, if above Timeout, is how long the node may be silent while a request with patience waits.
+	StallTimeout time.Duration
+	// Rules decide when the node votes.
+	protocol.Rules
+	// Peers, if set, is shared by the nodes of one fleet.
+	Peers *peers.Group
+	// OnStatusChange, if set, is called with the reason when the node stops voting, and with nil
+	// when it votes again.
+	OnStatusChange func(addr string, err error)
+	// OnNeedsCatchUp, if set, is called when a node in quarantine must catch up with the other nodes.
+	OnNeedsCatchUp func()
+	// OnMajorityMissing, if set, is called while the node does not vote, and the nodes that do are no majority.
+	OnMajorityMissing func()
+	// OnNewEpoch, if set, is called when the node is found to vote under another epoch than before.
+	OnNewEpoch func()
+	// OnEvictionPolicy, if set, is called when the server is found to have an eviction policy.
+	OnEvictionPolicy func(addr string, err error)
+	// OnReplicas, if set, is called once if a master with replicas is found behind a plain address.
+	OnReplicas func(addr string, err error)
+	// OnMiniredis, if set, is called for each connection on which the restart guard is left out.
+	OnMiniredis func(addr string)
+	// OnReleasedLate, if set, is called when the node confirms a release whose sender has been told that it failed.
+	OnReleasedLate func(value string)
+	// OnReleaseAbandoned, if set, is called when a release is given up although the node may have its value.
+	OnReleaseAbandoned func(release protocol.Request, err error)
+	// Name is the name of the node in errors. The default is the name of the client's Target.
+	Name string
+
+	// keyOfShard is set if the Node belongs to one shard of a Router. It returns a key that leads to that shard.
+	keyOfShard func() string
+	// onSilence, if set, is called under the Node's mutex when a batch has had no answer for the node timeout.
+	onSilence func()
+}
+
+// Node is one Redis master, or one hash slot of a cluster, behind a client library.
+type Node struct {
+	// options never change. Their Name is filled in.
+	options Options
+	client  driver.Client
+	target  driver.Target
+	// server makes the connections and learns from the replies. facts is what it has found out.
+	server *upstream.Server
+	facts  *upstream.Facts
+	// madeAt is when New was called.
+	madeAt time.Time
+	// ctx ends when the Node is closed.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// patientCtx is ctx for batches and handshakes whose deadlines are their only time limits.
+	patientCtx context.Context
+	// goroutines counts the workers, probes and subscriptions, for which Close waits.
+	goroutines sync.WaitGroup
+
+	// mu guards the fields below.
+	mu     sync.Mutex
+	closed bool
+	// callbacksAfterUnlock are the callbacks to run after mu is released.
+	callbacksAfterUnlock []replyCallback
+
+	// queue holds the calls that wait to be sent.
+	queue callQueue
+	// priorityRenewals holds renewals that go before the calls in queue; see enqueueLocked.
+	priorityRenewals callQueue
+	// spareCalls are empty calls for later requests.
+	spareCalls []*call
+	// ledger has the values that may still be set, and the releases to repeat.
+	ledger *ledger.Ledger[call]
+	// releaseAlarm rings when one of those releases is due, or one of those values expires.
+	releaseAlarm alarm
+	// shortestLease limits how long a silent connection is kept.
+	shortestLease shortestLease
+
+	// window has the connection and the batches in flight.
+	window *window
+	// windowChanged wakes the workers that wait for each other.
+	windowChanged sync.Cond
+	// abandonedWindows counts the windows that were given up, and whose workers are still blocked in the client library.
+	abandonedWindows int
+	// workerIsStarting says that a worker is about to take the next batch. There is at most one such worker.
+	workerIsStarting bool
+	// idleWorkers wait for work.
+	idleWorkers []*worker
+	// lastBatchLength is the number of calls in the batch that was answered last.
+	lastBatchLength int
+
+	// paceAlarm starts a worker when the pause after the last batch is over.
+	paceAlarm   alarm
+	socketWrite socketWriteState
+	timeouts    timeoutState
+	breaker     breaker
+	status      statusReporter
+
+	// trimTimer frees the memory that an outage has left, for the last time at finalTrimAt. It is nil afterwards.
+	trimTimer   *time.Timer
+	finalTrimAt time.Time
+	// probeTimer starts the next probe while the circuit is open.
+	probeTimer *time.Timer
+	// workerHandshakeEnded is closed when a worker's latest patient handshake has ended or is out of time. It may be nil.
+	workerHandshakeEnded <-chan struct{}
+	// reconnectedNowAt is when ReconnectNow has last acted.
+	reconnectedNowAt time.Time
+	// monitorTimer runs the periodic check of the server. It is nil if there is nothing to check.
+	monitorTimer *time.Timer
+	// onWake is the argument of Rest. It is nil unless the Node rests.
+	onWake func()
+}
+
+// New returns a Node that sends its requests through client. It does not connect yet.
+func New(client driver.Client, options Options) *Node {
+	target := client.Target()
+	options.Name = cmp.Or(options.Name, target.Name)
+	n := &Node{
+		options: options,
+		client:  client,
+		target:  target,
+		madeAt:  time.Now(),
+		ledger:  ledger.New[call](),
+	}
+	n.status = statusReporter{report: n.emitStatusLocked, manyServers: target.Cluster}
+	if reporter, ok := client.(driver.WriteReporter); ok {
+		reporter.Tell(n.handleWrite)
+	}
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.window = n.newWindow()
+	n.timeouts.ring = n.handleTimeout
+	n.paceAlarm.ring = n.handlePaceTimer
+	n.releaseAlarm.ring = n.handleReleaseTimer
+	n.windowChanged.L = &n.mu
+	n.socketWrite.progress.L = &n.mu
+	n.patientCtx = driver.Patient(n.ctx)
+	n.server, n.facts = upstream.New(n.ctx, client, line{n}, upstream.Options{
+		Mutex:             &n.mu,
+		Goroutines:        &n.goroutines,
+		MaxProbeDelay:     maxProbeDelay,
+		HedgeInterval:     max(n.longSilence(), minHedgeInterval),
+		Name:              options.Name,
+		Timeout:           options.Timeout,
+		StallTimeout:      options.StallTimeout,
+		Rules:             options.Rules,
+		Peers:             options.Peers,
+		OnNeedsCatchUp:    options.OnNeedsCatchUp,
+		OnMajorityMissing: options.OnMajorityMissing,
+		OnNewEpoch:        options.OnNewEpoch,
+		OnEvictionPolicy:  options.OnEvictionPolicy,
+		OnReplicas:        options.OnReplicas,
+		OnMiniredis:       options.OnMiniredis,
+	})
+	if n.server.NeedsChecks() {
+		n.mu.Lock()
+		n.monitorTimer = time.AfterFunc(n.monitorInterval(), n.checkServerPeriodically)
+		n.mu.Unlock()
+	}
+	return n
+}
+
+// Addr returns the name of the node in errors.
+func (n *Node) Addr() string { return n.options.Name }
+
+// Target returns what the client knows about the server.
+func (n *Node) Target() driver.Target { return n.target }
+
+// FailoverLag is [upstream.Facts.FailoverLag].
+func (n *Node) FailoverLag() time.Duration { return n.facts.FailoverLag() }
+
+// MaxTTL is [upstream.Facts.MaxTTL].
+func (n *Node) MaxTTL() time.Duration { return n.facts.MaxTTL() }
+
+// Placement is [upstream.Facts.Placement].
+func (n *Node) Placement() keyspace.Placement { return n.facts.Placement() }
+
+// NewFor is [upstream.Facts.NewFor].
+func (n *Node) NewFor() (age time.Duration, isNew bool) { return n.facts.NewFor() }
+
+// ExpectedLag is [upstream.Server.ExpectedLag].
+func (n *Node) ExpectedLag() time.Duration { return n.server.ExpectedLag() }
+
+// CanGuard is [upstream.Server.CanGuard].
+func (n *Node) CanGuard(ctx context.Context) error { return n.server.CanGuard(ctx) }
+
+// Rejoin is [upstream.Server.Rejoin].
+func (n *Node) Rejoin(ctx context.Context) (needsCatchUp bool) { return n.server.Rejoin(ctx) }
+
+// Listen is [upstream.Server.Listen].
+func (n *Node) Listen(
+	lockerID string, onMessage func(protocol.Message), onStateChange func(bool),
+) (stop func(), ok bool) {
+	return n.server.Listen(lockerID, onMessage, onStateChange)
+}
+
+// Server identifies the server process and database behind the node. It returns "" before the first
+// handshake, and without Peers.
+func (n *Node) Server() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.options.Peers == nil || n.server.RunIDLocked() == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s/%d", n.server.RunIDLocked(), n.target.DB)
+}
+
+// Close stops the goroutines and timers of the node, and closes its client. Unanswered requests get
+// the vote Unknown, and pending releases are abandoned. Close waits for at most one node timeout,
+// even if the client library hangs.
+func (n *Node) Close() {
+	n.mu.Lock()
+	n.closed = true
+	n.updateLingerLocked()
+	n.cancel()
+	n.failAllLocked(nodeerror.ErrClosed, false) // This may start a timer, so the timers are stopped afterwards.
+	reason := nodeerror.ErrClosed
+	if n.breaker.isOpen {
+		reason = n.breaker.err
+	}
+	n.reportAbandonedLocked(reason, n.ledger.AbandonAll(time.Now())...)
+	n.signalWriteProgressLocked()
+	for _, timer := range []*time.Timer{n.timeouts.timer, n.paceAlarm.timer, n.releaseAlarm.timer, n.probeTimer, n.monitorTimer, n.trimTimer} {
+		if timer != nil {
+			timer.Stop()
+		}
+	}
+	hasIdleConn := n.window.conn != nil
+	closeConn := n.window.detachConn()
+	n.stopIdleWorkersLocked()
+	n.unlockAndRunCallbacks()
+	if hasIdleConn {
+		closeConn()
+	} else {
+		n.interruptClient()
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), n.options.Timeout)
+	defer cancel()
+	runAndWaitUnlessCancelled(ctx, n.goroutines.Wait)
+	runAndWaitUnlessCancelled(ctx, n.client.Close)
+}
+
+// runAndWaitUnlessCancelled runs f in a goroutine, and waits until f returns or ctx ends.
+func runAndWaitUnlessCancelled(ctx context.Context, f func()) {
+	returned := make(chan struct{})
+	go func() {
+		f()
+		close(returned)
+	}()
+	select {
+	case <-returned:
+	case <-ctx.Done():
+	}
+}

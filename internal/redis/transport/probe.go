@@ -1,0 +1,99 @@
+package transport
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/redis/transport/upstream"
+)
+
+// recordFailedBatchLocked counts a batch without a reply, and fails all calls if that opens the circuit.
+func (n *Node) recordFailedBatchLocked(err error) {
+	cause, permanent := n.facts.Explain(err)
+	now := time.Now()
+	outlastedStall := n.waitsOutStalls() && !now.Before(n.stallDeadlineLocked())
+	if opened := n.breaker.recordFailedBatch(cause, permanent, outlastedStall, now); !opened {
+		return
+	}
+	n.scheduleProbeLocked()
+	n.failAllLocked(n.breaker.err, permanent)
+	n.status.recordDown(cause)
+}
+
+// ProbeUrgently has the node probed often for a while, if it refuses connections.
+func (n *Node) ProbeUrgently() {
+	if n.target.Pooled || n.target.Failover || n.facts.IsHashSlot() {
+		return // Each probe would burden the program's own pool, the Sentinels, or the rest of the cluster.
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	// If the timer cannot be stopped, a probe is under way, and will schedule the next.
+	if n.breaker.markUrgent(time.Now()) && n.probeTimer != nil && n.probeTimer.Stop() {
+		n.scheduleProbeLocked()
+	}
+}
+
+// emitStatusLocked schedules a call of OnStatusChange.
+func (n *Node) emitStatusLocked(err error) {
+	if n.options.OnStatusChange != nil {
+		n.afterUnlockLocked(func() { n.options.OnStatusChange(n.Addr(), err) })
+	}
+}
+
+func (n *Node) scheduleProbeLocked() {
+	if n.closed {
+		return
+	}
+	n.probeTimer = time.AfterFunc(time.Until(n.breaker.nextProbe()), n.probe)
+}
+
+// probe tries a new connection while the circuit is open, and closes the circuit if that succeeds.
+func (n *Node) probe() {
+	n.mu.Lock()
+	if n.closed {
+		n.mu.Unlock()
+		return
+	}
+	n.goroutines.Add(1)
+	workerHandshakeEnded := n.workerHandshakeEnded
+	n.mu.Unlock()
+	defer n.goroutines.Done()
+	if workerHandshakeEnded != nil {
+		<-workerHandshakeEnded
+	}
+
+	began := time.Now()
+	ctx, cancel := n.newPatientConnectContext()
+	defer cancel()
+	conn, err := n.server.ConnectWithHedges(ctx, nil)
+	if err == nil && n.facts.OmitsHandshake() {
+		err = n.ping(ctx, conn) // No handshake has shown that the server is back.
+	}
+
+	n.mu.Lock()
+	defer n.unlockAndRunCallbacks()
+	if err == nil && !n.closed {
+		n.closeCircuitLocked(conn)
+		return
+	}
+	if conn != nil {
+		conn.Close(false) // The address may belong to another server by now.
+	}
+	// A server that rejects a client certificate may just hang up, and then the known cause says more.
+	keepCause := n.breaker.permanent && n.target.TLS && nodeerror.IsClosedByServer(err)
+	if err != nil && !keepCause {
+		cause, permanent := n.facts.Explain(err)
+		n.breaker.setCause(cause, permanent)
+		n.status.recordDown(cause)
+	}
+	n.breaker.recordFailedProbe(began, time.Now())
+	n.scheduleProbeLocked()
+}
+
+// closeCircuitLocked lets requests through again, over the connection that the probe has made.
+func (n *Node) closeCircuitLocked(conn *upstream.Conn) {
+	n.adoptConnLocked(conn)
+	n.breaker = breaker{}
+	n.makeAllReleasesDueLocked()
+	n.status.recordReconnect(conn.Abstention())
+}

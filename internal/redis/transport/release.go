@@ -1,0 +1,99 @@
+package transport
+
+// This file tells the ledger what has become of releases, and does what it answers (R5).
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/transport/ledger"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// maxRetriesUnderWay limits the retried releases that are queued or in flight at one time, so that
+// other requests do not wait behind thousands of them.
+const maxRetriesUnderWay = 4 * maxBatchSize
+
+// followOutcomeLocked does what the ledger has decided about a release.
+func (n *Node) followOutcomeLocked(c *call, outcome ledger.Outcome, now time.Time) {
+	if value := c.req.Value; outcome.IsLate && n.options.OnReleasedLate != nil {
+		n.afterUnlockLocked(func() { n.options.OnReleasedLate(value) })
+	}
+	if outcome.MayHaveDeleted {
+		n.rememberReleaseLocked(c, now)
+	}
+	if outcome.Abandoned != nil {
+		n.reportAbandonedLocked(outcome.Abandoned, *c.req)
+	}
+	n.releaseAlarm.ringBy(outcome.RetryAt)
+}
+
+// retryReleaseLocked schedules another try of a release that got no result.
+func (n *Node) retryReleaseLocked(c *call) {
+	now := time.Now()
+	n.followOutcomeLocked(c, n.ledger.Failed(c.asTry(), now), now)
+}
+
+// reportAbandonedLocked schedules calls of OnReleaseAbandoned.
+func (n *Node) reportAbandonedLocked(err error, releases ...protocol.Request) {
+	if n.options.OnReleaseAbandoned == nil {
+		return
+	}
+	for _, release := range releases {
+		n.afterUnlockLocked(func() { n.options.OnReleaseAbandoned(release, err) })
+	}
+}
+
+// handleReleaseTimer retries the releases that are due. It does nothing while the circuit is open;
+// makeAllReleasesDueLocked restarts the timer when the circuit closes.
+func (n *Node) handleReleaseTimer() {
+	n.mu.Lock()
+	// Retrying a release may cancel a queued acquire. The caller of that acquire must get its reply.
+	defer n.unlockAndRunCallbacks()
+	n.releaseAlarm.isRunning = false
+	if n.closed || n.breaker.isOpen {
+		return
+	}
+	now := time.Now()
+	nextExpiry := n.ledger.ExpireAcquires(now)
+	due, nextRetry := n.ledger.StartDue(maxRetriesUnderWay, now)
+	for _, release := range due {
+		n.submitInternalLocked(release)
+	}
+	n.releaseAlarm.ringBy(earliest(nextExpiry, nextRetry))
+}
+
+// makeAllReleasesDueLocked makes all pending releases due at once, when the server is back.
+func (n *Node) makeAllReleasesDueLocked() {
+	n.scheduleTrimLocked()
+	if n.ledger.Acquires()+n.ledger.Releases() > 0 {
+		now := time.Now()
+		n.ledger.Restart(now)
+		n.releaseAlarm.ringBy(now)
+	}
+}
+
+// withdrawAcquireLocked cancels every queued call that would set a value, if its acquire is still in the queue. A renewal
+// that restores a key does not count, because the key may hold the value already. A Resume does not count either: the
+// release of its old value may be queued too, and must be waited for.
+func (n *Node) withdrawAcquireLocked(value string) (withdrawn bool) {
+	acquire, isAlone := n.ledger.CallOf(value)
+	if acquire == nil || protocol.IsExtension(acquire.req.Op) || acquire.req.Op == protocol.OpResume || acquire.sent {
+		return false
+	}
+	candidates := n.queue
+	if isAlone {
+		candidates = []*call{acquire}
+	}
+	for _, c := range candidates {
+		for valueOfCall := range ledger.Values(c.req) {
+			if valueOfCall == value && c.maySetKey() && !c.cancelledBeforeSend {
+				c.cancelledBeforeSend = true
+				n.ledger.Untrack(&c.entry, c.req)
+				n.replyLocked(c, protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrWithdrawn})
+			}
+		}
+	}
+	return true
+}

@@ -1,0 +1,124 @@
+package transport
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/transport/ledger"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// maxQueueLengthToRestoreKeys is the queue length above which a renewal no longer restores a missing key. Such a repair
+// would have to wait in the queue, whereas a plain renewal skips it. A later renewal can restore the key.
+const maxQueueLengthToRestoreKeys = 8 * maxBatchSize
+
+// Send queues a request and returns. It calls onReply exactly once, possibly before it returns. It blocks
+// only after protocol.AllowDirectSend.
+func (n *Node) Send(req protocol.Request, onReply func(protocol.Reply)) {
+	protocol.EnsurePrepared(&req)
+	var handler protocol.ReplyHandler
+	if onReply != nil {
+		handler = replyFunc(onReply)
+	}
+	n.SendShared(&req, n.monotonicNow(), handler, 0)
+}
+
+// SendShared is Send for a request that is prepared and never changes, so that several nodes can share it. now is the
+// time of the call, from which its node timeout runs.
+func (n *Node) SendShared(req *protocol.Request, now time.Time, handler protocol.ReplyHandler, nodeIndex int) {
+	n.mu.Lock()
+	c := n.newCallLocked()
+	c.req = req
+	c.queuedAt = now
+	c.handler = handler
+	c.nodeIndex = nodeIndex
+	if protocol.AllowsDirectSend(c.req) && n.isReadyForDirectSendLocked() {
+		n.sendDirectly(c)
+		return
+	}
+	n.submitLocked(c)
+	n.unlockAndRunCallbacks()
+}
+
+// submitLocked queues a call, or answers it at once if it need not or cannot be sent.
+func (n *Node) submitLocked(c *call) {
+	op := c.req.Op
+	if n.closed {
+		n.rejectLocked(c, nodeerror.ErrClosed, false)
+		return
+	}
+	// An Expire withdraws nothing, because its success must mean that the node has stored the placeholder.
+	if protocol.IsRelease(op) && op != protocol.OpExpire {
+		withdrawn := n.withdrawAcquireLocked(c.req.Value)
+		// That makes the release unnecessary, unless it is a retry: an earlier acquire may then have set the value.
+		if withdrawn && !n.ledger.HasPendingRelease(c.req.Value) {
+			n.replyLocked(c, protocol.Reply{Vote: quorum.Granted})
+			n.recycleLocked(c)
+			return
+		}
+	}
+	if n.breaker.isOpen {
+		n.rejectLocked(c, n.breaker.err, n.breaker.permanent)
+		return
+	}
+	if err := n.facts.LayoutConflict(c.req); err != nil {
+		n.rejectLocked(c, err, true)
+		return
+	}
+	if c.req.Repair && len(n.queue) > maxQueueLengthToRestoreKeys {
+		c.ownRequest().Repair = false
+	}
+	n.ledger.Track(&c.entry, c.req, c)
+	if c.maySetKey() || op == protocol.OpPoll {
+		n.server.RecordUseForLocks()
+	}
+	n.enqueueLocked(c)
+	n.recordLeaseLocked(c)
+	n.wakeLocked()
+	n.startWorkerLocked()
+}
+
+// submitInternalLocked queues a request that the Node makes for itself. It has no reply callback;
+// finishBatchLocked acts on the result.
+func (n *Node) submitInternalLocked(req protocol.Request) {
+	protocol.EnsurePrepared(&req)
+	n.submitLocked(&call{req: &req, queuedAt: n.monotonicNow()})
+}
+
+// enqueueLocked appends a call to the ordinary queue or the priority queue. A renewal skips a long queue, or its
+// lock would be lost. A bundle of renewals skips any queue, since a few sets in it may fill several batches.
+func (n *Node) enqueueLocked(c *call) {
+	queue := &n.queue
+	needsPriority := len(n.queue) >= maxBatchSize || len(n.priorityRenewals) > 0 || c.req.Op == protocol.OpExtendMany
+	if needsPriority && n.mayOvertakeLocked(c) {
+		queue = &n.priorityRenewals
+	}
+	// The timer looks at the call before this one first, unless that has outlasted its node timeout.
+	if len(*queue) == 0 || (*queue)[len(*queue)-1].waitsOutStall {
+		n.timeouts.ringBy(n.deadlineLocked(c.queuedAt))
+	}
+	*queue = append(*queue, c)
+}
+
+// mayOvertakeLocked reports whether a call is a renewal that may go before queued calls. It must not overtake the
+// acquire of its own lock. And if it may restore a missing key, it must keep its order with the lock's release.
+func (n *Node) mayOvertakeLocked(c *call) bool {
+	if !protocol.IsExtension(c.req.Op) || c.req.Repair {
+		return false
+	}
+	for value := range ledger.Values(c.req) {
+		if acquire, _ := n.ledger.CallOf(value); acquire != nil && !acquire.sent {
+			return false
+		}
+	}
+	return true
+}
+
+// rejectLocked answers a call with an error, without sending it. A release is still retried later.
+func (n *Node) rejectLocked(c *call, err error, permanent bool) {
+	if protocol.IsRelease(c.req.Op) && !n.closed {
+		n.retryReleaseLocked(c)
+	}
+	n.replyLocked(c, protocol.Reply{Vote: quorum.Unknown, Err: err, Permanent: permanent})
+}

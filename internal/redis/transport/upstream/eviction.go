@@ -1,0 +1,50 @@
+package upstream
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/quorumlock/redlock/internal/redis/wire"
+)
+
+// eviction keeps Facts.evictionState up to date.
+type eviction struct {
+	*common
+	// policy is the server's eviction policy as last read, or empty if it has none.
+	policy string
+}
+
+// scriptsCountEvictions reports whether the restart guard reads the count of evictions with each grant.
+// Otherwise the node has to read it.
+func (e *eviction) scriptsCountEvictions() bool { return e.options.Guard && !e.usesWitness.Load() }
+
+// recordEvictionPolicy records the eviction policy and the count of evictions that a handshake has
+// read. It warns the user of a policy that is new.
+func (e *eviction) recordEvictionPolicy(policy, evictedKeys string) {
+	e.mu.Lock()
+	defer e.line.UnlockAndRunCallbacks()
+	if policy != "" && policy != e.policy && e.options.OnEvictionPolicy != nil {
+		loss := "its vote"
+		if strings.HasPrefix(policy, "allkeys-") {
+			loss = "its vote and perhaps locks above the MaxTTL"
+		}
+		warning := fmt.Errorf("the node evicts keys when its memory is full (maxmemory-policy %s), "+
+			"and loses %s then: set noeviction, or see that it never fills up", policy, loss)
+		e.line.AfterUnlockLocked(func() { e.options.OnEvictionPolicy(e.options.Name, warning) })
+	}
+	e.policy = policy
+	e.updateEvictionStateLocked(evictedKeys)
+}
+
+// updateEvictionStateLocked derives the eviction state from the known policy and the server's count
+// of evictions, which is empty if the server hides it.
+func (e *eviction) updateEvictionStateLocked(evictedKeys string) {
+	switch {
+	case e.policy == "":
+		e.evictionState.Store(wire.NoEviction)
+	case e.scriptsCountEvictions() || evictedKeys == "" || evictedKeys == "0":
+		e.evictionState.Store(wire.MayEvict)
+	default:
+		e.evictionState.Store(wire.HasEvicted)
+	}
+}

@@ -1,0 +1,103 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/servercheck"
+)
+
+var (
+	errScanOfManyServers = errors.New("the keys of a cluster, a Ring or a proxy cannot be listed: they are on several servers; " +
+		"a Locker with cluster voters (redlock.NewCluster) can list its locks")
+	errSetWithoutCommonTag = fmt.Errorf("%w: the keys are on several servers, so the names of a set need a common {tag}: "+
+		"give them one, or lock them one after the other, in a fixed order", nodeerror.ErrConfig)
+	errSeveralKeysBehindProxy = fmt.Errorf("%w: the server is a proxy that may spread keys over servers, "+
+		"and a set or semaphore needs all its keys on one: lock one name at a time, or list a server behind the proxy",
+		nodeerror.ErrConfig)
+	errReadersOnOtherServer = fmt.Errorf("%w: the keys are on several servers, and the braces in this name would put "+
+		"the list of its readers on another: leave them out, or begin the name with a {tag}", nodeerror.ErrConfig)
+)
+
+// Placement returns which keys of the node are on one server. With best effort, each handshake finds that out anew.
+func (f *Facts) Placement() keyspace.Placement { return keyspace.Placement(f.placement.Load()) }
+
+// describeServer asks the server of a new connection about itself, as far as the rules need it.
+func (f *Facts) describeServer(ctx context.Context, conn driver.Conn) (servercheck.Description, error) {
+	rules := f.Rules()
+	if f.lastServerWasMiniredis.Load() {
+		return servercheck.DescribeAfterMiniredis(ctx, conn, rules)
+	}
+	if !rules.BestEffort {
+		return servercheck.Describe(ctx, conn, rules)
+	}
+	server, err := servercheck.DescribeForBestEffort(ctx, conn, f.space().NamespaceOnNode())
+	if err == nil {
+		f.placement.Store(int32(server.Placement))
+		f.refusesMessages.Store(server.RefusesMessages)
+	}
+	return server, err
+}
+
+// followsSentinelWithoutGuard reports whether a best-effort node has to notice by itself that Sentinel has promoted a
+// replica. go-redis then closes the connections of its own pool, but the old master serves others for ten seconds more.
+func (f *Facts) followsSentinelWithoutGuard() bool {
+	return f.options.BestEffort && f.target.Failover && !f.target.Pooled
+}
+
+// adaptToProxy takes the error of a handshake. If best effort allows it, the node goes on without handshakes where a proxy
+// closes each connection that has one. adaptToProxy reports whether it has made that change.
+func (f *Facts) adaptToProxy(err error) bool {
+	if err != servercheck.ErrClosesOnInfo || !f.options.BestEffort {
+		return false
+	}
+	if client, ok := f.client.(driver.HelloOmitter); ok {
+		client.OmitHello()
+	}
+	f.everReplied.Store(true)
+	f.AssumeProxy()
+	return true
+}
+
+// checkPlacement returns an error if the script of a request would use keys that may be on another server. A Ring or a
+// proxy would run it all the same, and so grant a name in the wrong place.
+func checkPlacement(placement keyspace.Placement, req *protocol.Request) error {
+	if placement == keyspace.OneServer {
+		return nil
+	}
+	switch req.Op {
+	case protocol.OpScan:
+		return errScanOfManyServers
+	case protocol.OpAcquire, protocol.OpSlots:
+		// The search for a free permit reads all slots of its semaphore.
+		_, _, isPermit := keyspace.ParseSlot(req.Key)
+		if placement == keyspace.ByProxy && (isPermit || req.Op == protocol.OpSlots) {
+			return errSeveralKeysBehindProxy
+		}
+		isReader := req.Op == protocol.OpAcquire && protocol.IsReader(req.Value)
+		if placement == keyspace.ByHashTag && isReader && !placement.KeepsTogether(req.Key, keyspace.Readers(req.Key)) {
+			return errReadersOnOtherServer
+		}
+	case protocol.OpAcquireAll, protocol.OpExtendMany:
+		return checkKeysAreTogether(placement, req.All)
+	}
+	return nil
+}
+
+func checkKeysAreTogether(placement keyspace.Placement, entries []protocol.Entry) error {
+	for _, entry := range entries {
+		switch {
+		case placement.KeepsTogether(entries[0].Key, entry.Key):
+		case placement == keyspace.ByProxy:
+			return errSeveralKeysBehindProxy
+		default:
+			return errSetWithoutCommonTag
+		}
+	}
+	return nil
+}
