@@ -56,7 +56,7 @@ func (t *Table) maxRenewalDelay(ttl time.Duration) time.Duration {
 func (l *Lock) renewalDeadline(now time.Time) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.checkIsUrgent {
+	if l.renewal.checkIsUrgent {
 		return earlier(l.validUntil, now.Add(l.table.checkInterval()))
 	}
 	return l.validUntil

@@ -17,7 +17,8 @@ func TestOnlyAnUrgentCheckGoesBeforeTheRenewalOfAShortLock(t *testing.T) {
 	table := &Table{group: &broadcast.Group{Settings: &settings.Locker{MinQuarantine: 10 * time.Second}}}
 	short := &Lock{table: table, mu: new(sync.Mutex), validUntil: now.Add(6 * time.Second)}
 	for _, isUrgent := range []bool{false, true} {
-		long := &Lock{table: table, mu: new(sync.Mutex), validUntil: now.Add(time.Hour), needsCheck: true, checkIsUrgent: isUrgent}
+		renewal := renewalState{needsCheck: true, checkIsUrgent: isUrgent}
+		long := &Lock{table: table, mu: new(sync.Mutex), validUntil: now.Add(time.Hour), renewal: renewal}
 		if goesFirst := long.renewalDeadline(now).Before(short.renewalDeadline(now)); goesFirst != isUrgent {
 			t.Errorf("the check is urgent: %t, and goes first: %t", isUrgent, goesFirst)
 		}

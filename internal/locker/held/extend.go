@@ -130,9 +130,9 @@ func (l *Lock) mayRepairLocked(now time.Time) bool {
 func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive bool) {
 	metNewHolder := bid.RepairMetNewHolder()
 	l.mu.Lock()
-	isRenewal := l.renewalInFlight == bid || l.short.inFlight == bid
-	if l.renewalInFlight == bid {
-		l.renewalInFlight = nil
+	isRenewal := l.renewal.inFlight == bid || l.short.inFlight == bid
+	if l.renewal.inFlight == bid {
+		l.renewal.inFlight = nil
 	}
 	if l.downgradeClaim != nil || l.claim != bid.Claims[0] {
 		// A Downgrade has begun since this request was made. The next request must extend the Downgrade's new
@@ -198,8 +198,7 @@ func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 	}
 	if protocol.ExtendOf(&bid.Request).Check {
 		// Another extension may be shorter than the validity, and then says nothing about the rest.
-		l.needsCheck = false
-		l.checkIsUrgent = false
+		l.renewal.confirmCheckLocked()
 	}
 	if l.state.ended() || !now.Before(l.validUntil) {
 		return outcome

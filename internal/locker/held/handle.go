@@ -177,7 +177,7 @@ func (l *Lock) removeHandle() (last bool) {
 // The lock stays valid until it expires, because the program may rely on the time that Until has returned.
 func (l *Lock) onHandleGarbageCollected() {
 	l.mu.Lock()
-	l.autoRenew = false
+	l.renewal.isAutomatic = false
 	ended := l.state.ended()
 	l.mu.Unlock()
 	if !ended {

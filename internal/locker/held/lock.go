@@ -39,9 +39,6 @@ type Lock struct {
 	// acquiredAtOnGoClock is acquiredAt on Go's clock, which does not count suspensions.
 	acquiredAtOnGoClock time.Time
 
-	// renewUntil is when renewal stops because of MaxHold. It is zero without that option.
-	renewUntil time.Time
-
 	// ctx ends with the lock. The context of each handle derives from it.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -53,11 +50,13 @@ type Lock struct {
 	lossError     error
 	lossErrorOnce sync.Once
 
-	// renewalEntry and expiryEntry are the lock's entries in its Table's schedules of renewals and expiries.
-	renewalEntry timers.Entry[*Lock]
-	expiryEntry  timers.Entry[*Lock]
+	// expiryEntry is the lock's entry in the Table's expiry schedule. The schedule's mutex guards it.
+	expiryEntry timers.Entry[*Lock]
 
-	// mu guards the fields below. The lock shares this mutex with its claim, which tracks its value on the nodes.
+	// mu is shared with the lock's claim, which tracks its value on the nodes. It guards the fields below, with
+	// these exceptions:
+	//   - renewal.entry and short.entry are each guarded by the mutex of their schedule.
+	//   - renewal.stopsAt never changes after newLock.
 	mu    *sync.Mutex
 	state state
 	claim *claim.Claim
@@ -65,18 +64,6 @@ type Lock struct {
 	// downgradeClaim tracks the reader's value that a Downgrade is trying to set. It is nil without a Downgrade.
 	// If the Downgrade succeeds, it moves to the field claim. If the lock ends first, it stays here.
 	downgradeClaim *claim.Claim
-
-	// autoRenew is true if the lock is renewed automatically. It is false for a Lease, and after the lock's handle
-	// has been garbage-collected.
-	autoRenew bool
-
-	// needsCheck is true from when the nodes may have lost this long lock, or a node may lack this new lease, until a
-	// majority has confirmed it.
-	needsCheck bool
-
-	// checkIsUrgent is true if, since needsCheck became true, the nodes that vote have been no majority. They could then
-	// all catch up without the lock.
-	checkIsUrgent bool
 
 	// keysReleased is true once the release of the keys has begun.
 	keysReleased bool
@@ -107,15 +94,6 @@ type Lock struct {
 	// requestedUntil is what validUntil would be if every extension had been confirmed. It is zero without any.
 	requestedUntil time.Time
 
-	// checksForGaps is true while a lease awaits its early repair. A lease must not be renewed, so that repair is a
-	// check, which is sent only if a node may lack the value.
-	checksForGaps bool
-
-	// repairIsBlocked is true if a repair has found another value since the latest request was made. repairRepeats counts
-	// the requests in a row that have followed such a repair.
-	repairIsBlocked bool
-	repairRepeats   uint8
-
 	// lastExtensionTTL is the TTL of the extension that has set validUntil, or 0 if there was none.
 	lastExtensionTTL time.Duration
 
@@ -129,8 +107,8 @@ type Lock struct {
 	// lossCause is why the lock was lost, if the replies to its renewals do not show that.
 	lossCause error
 
-	// renewalInFlight is the renewal that is in flight, or nil.
-	renewalInFlight *claim.Bid
+	// renewal is the state of the regular renewals, checks and repairs.
+	renewal renewalState
 
 	// short is the state of the renewals that stand in for a long extension.
 	short shortRenewals
@@ -138,9 +116,6 @@ type Lock struct {
 	// failedBid is the latest extension that has failed, or a Downgrade that has not succeeded yet. A success
 	// resets it to nil, but that of a short renewal does not. If the lock is lost, the replies to this request explain why.
 	failedBid *claim.Bid
-
-	// renewalBackoff is the pause before the latest repetition of a failed renewal. It is 0 after a success.
-	renewalBackoff time.Duration
 
 	// onEnd, if not nil, is called when the lock ends. A set of locks uses it to watch its members.
 	onEnd func(l *Lock, cause error)
@@ -185,9 +160,9 @@ func (t *Table) Hold(ctx context.Context, a Acquisition) (*Handle, error) {
 	}
 	l.scheduleExpiryAndRenewalLocked(a.Bid.Start, l.acquiredAt)
 	if l.needsEarlyRepairLocked() {
-		l.checksForGaps = !l.autoRenew
+		l.renewal.checksForGaps = !l.renewal.isAutomatic
 		delay := min(maxEarlyRepairDelay, l.ttl/20)
-		t.renewals.Set(&l.renewalEntry, t.group.Clock.Now().Add(delay))
+		t.renewals.Set(&l.renewal.entry, t.group.Clock.Now().Add(delay))
 	}
 	return newHandle(l, a.Anchor), nil
 }
@@ -206,17 +181,17 @@ func (t *Table) newLock(ctx context.Context, a Acquisition) *Lock {
 		acquiredAtOnGoClock:    t.group.Clock.ToGoTime(now),
 		mu:                     a.Claim.Mutex(),
 		claim:                  a.Claim,
-		autoRenew:              !a.Options.LeaseGiven,
+		renewal:                renewalState{isAutomatic: !a.Options.LeaseGiven},
 		openHandles:            1,
 		minHold:                a.Options.MinHold,
 		validUntil:             a.Bid.ValidUntil(),
 		totalSuspensionAtGrant: a.Bid.SuspendedAtStart,
 	}
-	l.renewalEntry = timers.NewEntry(l)
+	l.renewal.entry = timers.NewEntry(l)
 	l.short.entry = timers.NewEntry(l)
 	l.expiryEntry = timers.NewEntry(l)
 	if a.Options.MaxHold > 0 {
-		l.renewUntil = a.Bid.Start.Add(a.Options.MaxHold)
+		l.renewal.stopsAt = a.Bid.Start.Add(a.Options.MaxHold)
 	}
 	l.ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	return l
@@ -237,7 +212,7 @@ const maxEarlyRepairDelay = 100 * time.Millisecond
 // request lacks the new value. A lease is repaired in this case too, because no later renewal would do so.
 func (l *Lock) needsEarlyRepairLocked() bool {
 	mayHaveGaps := l.claim.HandedOver() || l.permits > protocol.MaxSlotsReadDirectly
-	return l.settings().RestartGuard && (mayHaveGaps && l.autoRenew || l.claim.ReplacesGrant())
+	return l.settings().RestartGuard && (mayHaveGaps && l.renewal.isAutomatic || l.claim.ReplacesGrant())
 }
 
 // Name returns the name that was locked.

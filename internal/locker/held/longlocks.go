@@ -46,9 +46,8 @@ func (l *Lock) scheduleCheckIfLong(at time.Time, isUrgent bool) {
 	if !l.claim.MayBeListedLocked() || l.state.ended() {
 		return
 	}
-	l.needsCheck = true
-	l.checkIsUrgent = l.checkIsUrgent || isUrgent
-	l.table.renewals.SetNoLaterThan(&l.renewalEntry, at)
+	l.renewal.requireCheckLocked(isUrgent)
+	l.table.renewals.SetNoLaterThan(&l.renewal.entry, at)
 }
 
 // newCheckLocked prepares a check that extends the lock by ttl from now.
@@ -57,7 +56,7 @@ func (l *Lock) scheduleCheckIfLong(at time.Time, isUrgent bool) {
 // restart that node is about to get a copy, and without it the nodes that have a healthy lock may be no majority.
 func (l *Lock) newCheckLocked(ttl time.Duration, now time.Time) *claim.Bid {
 	bid := l.excuseDataLossLocked(l.claim.NewCheckLocked(ttl, l.mayRepairLocked(now), now))
-	if l.claim.MayBeListedLocked() && !l.checkIsUrgent {
+	if l.claim.MayBeListedLocked() && !l.renewal.checkIsUrgent {
 		bid.IgnoreDataLoss()
 	}
 	l.watchRepairsLocked(bid)

@@ -52,9 +52,9 @@ func (l *Lock) lossCauses() []error {
 	l.mu.Lock()
 	knownCause := l.lossCause
 	failedBid := l.failedBid
-	latestBid := cmp.Or(l.failedBid, l.renewalInFlight)
-	maxHoldReached := !l.renewUntil.IsZero() && !l.validUntil.Before(l.renewUntil)
-	handleDropped := !l.autoRenew
+	latestBid := cmp.Or(l.failedBid, l.renewal.inFlight)
+	maxHoldReached := !l.renewal.stopsAt.IsZero() && !l.validUntil.Before(l.renewal.stopsAt)
+	handleDropped := !l.renewal.isAutomatic
 	everGranted := l.claim.EverGrantedLocked()
 	l.mu.Unlock()
 

@@ -4,7 +4,62 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/claim"
+	"github.com/quorumlock/redlock/internal/locker/held/timers"
 )
+
+// renewalState tracks a lock's renewals. It includes checks and repairs, because they are sent as renewals and share
+// the timer entry. Lock.mu guards all fields except entry and stopsAt.
+type renewalState struct {
+	// entry is the lock's entry in the Table's renewal schedule. The schedule's mutex guards it.
+	entry timers.Entry[*Lock]
+
+	// stopsAt is when MaxHold stops renewal, on the Locker's clock. It is zero without that option, and never changes.
+	stopsAt time.Time
+
+	// inFlight is the renewal that is in flight, or nil.
+	inFlight *claim.Bid
+
+	// backoff is the delay before the latest retry of a failed renewal. It is 0 after a success.
+	backoff time.Duration
+
+	// isAutomatic is true if the lock is renewed automatically. It is false for a Lease, and after the lock's handle
+	// has been garbage-collected.
+	isAutomatic bool
+
+	// needsCheck is set when the nodes may have lost a long lock, or when a node may be missing a new lease. It is
+	// cleared when a quorum confirms the lock.
+	needsCheck bool
+
+	// checkIsUrgent is true if fewer than a quorum of nodes could vote at some point since needsCheck was set. All
+	// nodes could then catch up without the lock.
+	checkIsUrgent bool
+
+	// checksForGaps is true while a lease waits for its early repair. A lease must not be renewed, so the repair is a
+	// check, which is sent only if a node may be missing the value.
+	checksForGaps bool
+
+	// repairIsBlocked is true if a repair has found a different value since the latest request was created.
+	// repairRepeats counts the consecutive requests that have followed a blocked repair.
+	repairIsBlocked bool
+	repairRepeats   uint8
+}
+
+// mayStartAtLocked reports whether an automatic renewal may start at the given time.
+func (r *renewalState) mayStartAtLocked(at time.Time) bool {
+	return r.isAutomatic && (r.stopsAt.IsZero() || at.Before(r.stopsAt))
+}
+
+// requireCheckLocked makes the next renewal a check. An urgent check stays urgent until it is confirmed.
+func (r *renewalState) requireCheckLocked(isUrgent bool) {
+	r.needsCheck = true
+	r.checkIsUrgent = r.checkIsUrgent || isUrgent
+}
+
+// confirmCheckLocked records a successful check. It also clears the urgency, so that the next check does not inherit it.
+func (r *renewalState) confirmCheckLocked() {
+	r.needsCheck = false
+	r.checkIsUrgent = false
+}
 
 // scheduleExpiryAndRenewalLocked schedules the lock's expiry and its next renewal, after a round that began at
 // roundStart.
@@ -14,7 +69,7 @@ import (
 // a short ExtendFor.
 func (l *Lock) scheduleExpiryAndRenewalLocked(roundStart, now time.Time) {
 	t := l.table
-	l.renewalBackoff = 0
+	l.renewal.backoff = 0
 	l.stopShortRenewalsLocked()
 
 	fullValidity := l.ttl - l.settings().Drift(l.ttl)
@@ -30,14 +85,14 @@ func (l *Lock) scheduleExpiryAndRenewalLocked(roundStart, now time.Time) {
 	// may be over by now. With WithRevocation, that renewal would check the lock without extending it. It would
 	// then be due again at once, in an endless loop.
 	switch {
-	case l.needsCheck:
-		t.renewals.Set(&l.renewalEntry, now)
-	case l.mayRenewAtLocked(next) && l.mayRenewAtLocked(now):
-		t.renewals.Set(&l.renewalEntry, next)
+	case l.renewal.needsCheck:
+		t.renewals.Set(&l.renewal.entry, now)
+	case l.renewal.mayStartAtLocked(next) && l.renewal.mayStartAtLocked(now):
+		t.renewals.Set(&l.renewal.entry, next)
 	default:
-		t.renewals.Remove(&l.renewalEntry)
+		t.renewals.Remove(&l.renewal.entry)
 	}
-	if l.repairIsBlocked {
+	if l.renewal.repairIsBlocked {
 		l.scheduleRepairLocked()
 	}
 }
@@ -51,11 +106,6 @@ func renewalInterval(ttl time.Duration) time.Duration {
 	margin := min(jitter, ttl/10)
 	margin = max(margin, ttl/100)
 	return (ttl - margin) / 3
-}
-
-// mayRenewAtLocked reports whether an automatic renewal may start at the given time.
-func (l *Lock) mayRenewAtLocked(at time.Time) bool {
-	return l.autoRenew && (l.renewUntil.IsZero() || at.Before(l.renewUntil))
 }
 
 // renewalRoundingStep returns the interval to which the renewal times of locks with this TTL are rounded. It is a
@@ -93,16 +143,16 @@ func (l *Lock) beginRenewal(prepare prepareRenewal) *claim.Bid {
 // In two cases the request does not prolong the lock: as a check, and with WithRevocation if the lock is no
 // longer renewed. It then asks for the validity that is left, plus the allowance for drift if the lock is long.
 func (l *Lock) newRenewalLocked(now time.Time) *claim.Bid {
-	if l.checksForGaps && !l.claim.IsOnAllNodesLocked() {
-		l.needsCheck = true
+	if l.renewal.checksForGaps && !l.claim.IsOnAllNodesLocked() {
+		l.renewal.needsCheck = true
 	}
-	l.checksForGaps = false
-	if l.repairIsBlocked && !l.mayRenewAtLocked(now) {
-		l.needsCheck = true
+	l.renewal.checksForGaps = false
+	if l.renewal.repairIsBlocked && !l.renewal.mayStartAtLocked(now) {
+		l.renewal.needsCheck = true
 	}
 	ttl := useAcquisitionTTL
-	if l.needsCheck || !l.mayRenewAtLocked(now) {
-		if !l.settings().Revocation && !l.needsCheck {
+	if l.renewal.needsCheck || !l.renewal.mayStartAtLocked(now) {
+		if !l.settings().Revocation && !l.renewal.needsCheck {
 			return nil
 		}
 		// The TTL is at least one nanosecond, because 0 would mean the lock's full TTL.
@@ -112,17 +162,17 @@ func (l *Lock) newRenewalLocked(now time.Time) *claim.Bid {
 			ttl += l.settings().Drift(ttl)
 		}
 	}
-	if l.renewalInFlight != nil || l.state != stateHeld {
+	if l.renewal.inFlight != nil || l.state != stateHeld {
 		return nil
 	}
-	if l.needsCheck {
-		l.renewalInFlight = l.newCheckLocked(ttl, now)
+	if l.renewal.needsCheck {
+		l.renewal.inFlight = l.newCheckLocked(ttl, now)
 	} else {
-		l.renewalInFlight = l.newExtensionLocked(ttl, now)
+		l.renewal.inFlight = l.newExtensionLocked(ttl, now)
 	}
-	l.renewalInFlight.OnDecided = l.onRenewalDecided
+	l.renewal.inFlight.OnDecided = l.onRenewalDecided
 	l.backUpLongExtensionLocked(now)
-	return l.renewalInFlight
+	return l.renewal.inFlight
 }
 
 // onRenewalDecided applies the outcome of a renewal. A renewal without a quorum is repeated soon, until the
@@ -134,10 +184,10 @@ func (l *Lock) onRenewalDecided(bid *claim.Bid) {
 	majorityUnsent := bid.Tally().MajorityUnsent()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.renewalBackoff = l.nextRenewalBackoffLocked(majorityUnsent)
-	next := l.now().Add(l.renewalBackoff)
+	l.renewal.backoff = l.nextRenewalBackoffLocked(majorityUnsent)
+	next := l.now().Add(l.renewal.backoff)
 	if !l.state.ended() && next.Before(l.validUntil) {
-		l.table.renewals.Set(&l.renewalEntry, next)
+		l.table.renewals.Set(&l.renewal.entry, next)
 	}
 }
 
@@ -148,11 +198,11 @@ func (l *Lock) onRenewalDecided(bid *claim.Bid) {
 func (l *Lock) nextRenewalBackoffLocked(majorityUnsent bool) time.Duration {
 	shortest := shortestRenewalBackoff(l.ttl)
 	grows := majorityUnsent || l.claim.MayBeListedLocked()
-	if !grows || l.renewalBackoff == 0 {
+	if !grows || l.renewal.backoff == 0 {
 		return shortest
 	}
-	pause := l.growBackoffLocked(l.renewalBackoff, l.ttl)
-	if l.needsCheck && !majorityUnsent {
+	pause := l.growBackoffLocked(l.renewal.backoff, l.ttl)
+	if l.renewal.needsCheck && !majorityUnsent {
 		// A node that has lost the last extension should get it back soon after its quarantine.
 		return max(shortest, min(pause, l.table.checkInterval()))
 	}

@@ -21,15 +21,21 @@ const (
 // watchRepairsLocked arranges for the blocked repairs of a new request to be repeated. After the last
 // repetition, a blocked repair counts as a refusal.
 func (l *Lock) watchRepairsLocked(bid *claim.Bid) {
-	if l.repairIsBlocked {
-		l.repairRepeats++
-	} else {
-		l.repairRepeats = 0
-	}
-	l.repairIsBlocked = false
-	if l.repairRepeats < maxRepairRepeats && bid.RepairsAny() {
+	mayRetry := l.renewal.countRepairAttemptLocked()
+	if mayRetry && bid.RepairsAny() {
 		bid.OnRepairBlocked = l.scheduleRepairLocked
 	}
+}
+
+// countRepairAttemptLocked records a new request, and reports whether its repair may be retried if it is blocked.
+func (r *renewalState) countRepairAttemptLocked() (mayRetry bool) {
+	if r.repairIsBlocked {
+		r.repairRepeats++
+	} else {
+		r.repairRepeats = 0
+	}
+	r.repairIsBlocked = false
+	return r.repairRepeats < maxRepairRepeats
 }
 
 // scheduleRepairLocked has the next renewal come early. For a lock that is not renewed, that is a check.
@@ -37,6 +43,6 @@ func (l *Lock) scheduleRepairLocked() {
 	if l.state.ended() {
 		return
 	}
-	l.repairIsBlocked = true
-	l.table.renewals.SetNoLaterThan(&l.renewalEntry, l.now().Add(repairPause))
+	l.renewal.repairIsBlocked = true
+	l.table.renewals.SetNoLaterThan(&l.renewal.entry, l.now().Add(repairPause))
 }

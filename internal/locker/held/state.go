@@ -106,7 +106,7 @@ func (l *Lock) endWithoutReleasingKeys(final state, lossCause error) bool {
 	l.mu.Unlock()
 
 	l.gcCleanup.Stop()
-	l.table.renewals.Remove(&l.renewalEntry)
+	l.table.renewals.Remove(&l.renewal.entry)
 	if onEnd != nil {
 		onEnd(l, final.err())
 	}

@@ -177,7 +177,7 @@ func (t *Table) CheckForMissedRevocations() {
 	defer t.mu.Unlock()
 	now := t.group.Clock.Now()
 	for _, l := range t.locksByValue {
-		t.renewals.SetNoLaterThan(&l.renewalEntry, now)
+		t.renewals.SetNoLaterThan(&l.renewal.entry, now)
 	}
 }
 
