@@ -71,7 +71,7 @@ func (l *Lock) beginDowngrade() (*claim.Bid, error) {
 		return nil, errs.ErrClosed
 	}
 	l.downgradeClaim = bid.Claims[0]
-	l.failedBid = bid
+	l.loss.failedBid = bid
 	return bid, nil
 }
 
@@ -127,8 +127,8 @@ func (l *Lock) nextDowngradeRound(failed *claim.Bid) *claim.Bid {
 		return nil
 	}
 	now := l.now()
-	l.failedBid = failed.NextDowngradeRoundLocked(l.downgradeTTLLocked(now), now)
-	return l.failedBid
+	l.loss.failedBid = failed.NextDowngradeRoundLocked(l.downgradeTTLLocked(now), now)
+	return l.loss.failedBid
 }
 
 // completeDowngrade makes the lock a shared one, after a majority has agreed. It returns the lock's previous,
@@ -144,7 +144,7 @@ func (l *Lock) completeDowngrade(bid *claim.Bid) (writer *claim.Claim) {
 	l.claim.BecomeLockLocked()
 	l.table.changeValue(l, writer.Value(), l.claim.Value())
 	l.downgradeClaim = nil
-	l.failedBid = nil
+	l.loss.failedBid = nil
 	l.validUntil = bid.ValidUntil()
 	l.totalSuspensionAtGrant = bid.SuspendedAtStart
 	l.scheduleExpiryAndRenewalLocked(bid.Start, l.now())

@@ -141,7 +141,7 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 		return false
 	}
 	ended := l.state.ended()
-	previousFailed := l.failedBid != nil
+	previousFailed := l.loss.failedBid != nil
 	outcome := l.recordExtensionLocked(bid)
 	if metNewHolder {
 		outcome = quorum.Held
@@ -188,13 +188,13 @@ func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 		outcome = quorum.Late
 	}
 	if outcome != quorum.Won {
-		l.failedBid = bid
+		l.loss.failedBid = bid
 		l.scheduleShortRenewalLocked(now)
 		return outcome
 	}
 	isShortRenewal := l.short.inFlight == bid
 	if !isShortRenewal {
-		l.failedBid = nil
+		l.loss.failedBid = nil
 	}
 	if protocol.ExtendOf(&bid.Request).Check {
 		// Another extension may be shorter than the validity, and then says nothing about the rest.

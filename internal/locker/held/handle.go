@@ -138,7 +138,7 @@ func (h *Handle) Until() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.state == stateLost {
-		return l.lostAt
+		return l.loss.at
 	}
 	return l.table.group.Clock.ToGoTime(l.validUntil)
 }

@@ -46,16 +46,13 @@ type Lock struct {
 	// gcCleanup calls onHandleGarbageCollected if the first handle is garbage-collected.
 	gcCleanup runtime.Cleanup
 
-	// lossError is the error that Reason returns for a lost lock. lossErrorOnce sets it.
-	lossError     error
-	lossErrorOnce sync.Once
-
 	// expiryEntry is the lock's entry in the Table's expiry schedule. The schedule's mutex guards it.
 	expiryEntry timers.Entry[*Lock]
 
 	// mu is shared with the lock's claim, which tracks its value on the nodes. It guards the fields below, with
 	// these exceptions:
 	//   - renewal.entry and short.entry are each guarded by the mutex of their schedule.
+	//   - loss.errOnce synchronizes itself and guards loss.err.
 	//   - renewal.stopsAt never changes after newLock.
 	mu    *sync.Mutex
 	state state
@@ -73,9 +70,6 @@ type Lock struct {
 
 	// leavesKeys is true if the lock has run out, and its keys are left to expire; see mayLeaveKeysLocked.
 	leavesKeys bool
-
-	// lossEmitted is true once emitLossAndReleaseIfExpired has run, so that LockLost is emitted only once.
-	lossEmitted bool
 
 	// acquireEndedEmitted is true once the event AcquireEnded has been emitted. Until then, the lock's other events
 	// wait in deferredEvents.
@@ -101,21 +95,14 @@ type Lock struct {
 	// total has grown by the time the lock expires, Reason names the suspension as the cause.
 	totalSuspensionAtGrant time.Duration
 
-	// lostAt is when the lock was lost, on Go's clock.
-	lostAt time.Time
-
-	// lossCause is why the lock was lost, if the replies to its renewals do not show that.
-	lossCause error
-
 	// renewal is the state of the regular renewals, checks and repairs.
 	renewal renewalState
 
 	// short is the state of the renewals that stand in for a long extension.
 	short shortRenewals
 
-	// failedBid is the latest extension that has failed, or a Downgrade that has not succeeded yet. A success
-	// resets it to nil, but that of a short renewal does not. If the lock is lost, the replies to this request explain why.
-	failedBid *claim.Bid
+	// loss records when and why the lock was lost.
+	loss lossRecord
 
 	// onEnd, if not nil, is called when the lock ends. A set of locks uses it to watch its members.
 	onEnd func(l *Lock, cause error)

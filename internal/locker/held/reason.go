@@ -6,14 +6,37 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
+
+// lossRecord records when and why a lock was lost. Lock.mu guards all fields except err and errOnce.
+type lossRecord struct {
+	// at is when the lock was lost, on Go's clock.
+	at time.Time
+
+	// cause is why the lock was lost, if the replies to its renewals do not explain the loss.
+	cause error
+
+	// failedBid is the latest failed extension, or a Downgrade that has not succeeded yet. It is kept because its
+	// replies explain a later loss. Any successful request except a short renewal resets it to nil.
+	failedBid *claim.Bid
+
+	// err is the error that Reason returns for a lost lock. errOnce guards it. Computing the error acquires Lock.mu,
+	// so the caller of errOnce.Do must not hold that mutex.
+	err     error
+	errOnce sync.Once
+
+	// emitted is true once emitLossAndReleaseIfExpired has run, so that LockLost is emitted only once.
+	emitted bool
+}
 
 // Reason implements redlock.Lock.Reason.
 func (h *Handle) Reason() error {
@@ -27,15 +50,15 @@ func (h *Handle) Reason() error {
 // recordLossLocked records when the lock was lost, and the cause if that is known.
 func (l *Lock) recordLossLocked(cause error) {
 	clock := l.table.group.Clock
-	l.lossCause = cause
-	l.lostAt = clock.ToGoTime(earlier(clock.Now(), l.validUntil))
+	l.loss.cause = cause
+	l.loss.at = clock.ToGoTime(earlier(clock.Now(), l.validUntil))
 	suspension := clock.Suspended() - l.totalSuspensionAtGrant
 	if suspension > 0 && l.expiredLocked() {
-		l.lossCause = fmt.Errorf("this machine was suspended for %v", suspension.Round(time.Millisecond))
-		// Go's clock stands still during a suspension, so it cannot express when the lock expired. lostAt becomes
+		l.loss.cause = fmt.Errorf("this machine was suspended for %v", suspension.Round(time.Millisecond))
+		// Go's clock stands still during a suspension, so it cannot express when the lock expired. loss.at becomes
 		// the last time at which the lock was known to be held.
-		candidates := []time.Time{l.lostAt, l.acquiredAtOnGoClock, l.table.expiries.LastFired()}
-		l.lostAt = slices.MaxFunc(candidates, time.Time.Compare)
+		candidates := []time.Time{l.loss.at, l.acquiredAtOnGoClock, l.table.expiries.LastFired()}
+		l.loss.at = slices.MaxFunc(candidates, time.Time.Compare)
 	}
 }
 
@@ -43,16 +66,16 @@ func (l *Lock) recordLossLocked(cause error) {
 // later replies would mislead. They may show keys that expired or were released after the loss, or a closed
 // Locker.
 func (l *Lock) LossError() error {
-	l.lossErrorOnce.Do(func() { l.lossError = errs.Detail(errs.ErrLost, l.lossCauses()...) })
-	return l.lossError
+	l.loss.errOnce.Do(func() { l.loss.err = errs.Detail(errs.ErrLost, l.lossCauses()...) })
+	return l.loss.err
 }
 
 // lossCauses returns why the lock was lost.
 func (l *Lock) lossCauses() []error {
 	l.mu.Lock()
-	knownCause := l.lossCause
-	failedBid := l.failedBid
-	latestBid := cmp.Or(l.failedBid, l.renewal.inFlight)
+	knownCause := l.loss.cause
+	failedBid := l.loss.failedBid
+	latestBid := cmp.Or(l.loss.failedBid, l.renewal.inFlight)
 	maxHoldReached := !l.renewal.stopsAt.IsZero() && !l.validUntil.Before(l.renewal.stopsAt)
 	handleDropped := !l.renewal.isAutomatic
 	everGranted := l.claim.EverGrantedLocked()

@@ -152,8 +152,8 @@ func (l *Lock) emitLossAndReleaseIfExpired() {
 	l.mu.Lock()
 	lost := l.state == stateLost
 	expired := l.expiredLocked()
-	emittedBefore := l.lossEmitted
-	l.lossEmitted = true
+	emittedBefore := l.loss.emitted
+	l.loss.emitted = true
 	if lost && !expired && !l.keysReleased {
 		l.table.expiries.Set(&l.expiryEntry, l.validUntil)
 	}
