@@ -29,7 +29,7 @@ func (h *Handle) Downgrade(ctx context.Context) error {
 	err = bid.Confirm(ctx, nil)
 	if bid.WroteTokenBack {
 		token := bid.Claims[0].Token()
-		l.settings().Events.Emit(ctx, event.Event{Kind: event.TokenWrittenBack, ID: l.eventID, Name: l.name, Token: token})
+		l.settings().Events.Emit(ctx, event.Event{Kind: event.TokenWrittenBack, ID: l.events.id, Name: l.name, Token: token})
 	}
 	if err == errs.ErrClosed {
 		// Close is about to end the lock.

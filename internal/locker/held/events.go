@@ -19,22 +19,47 @@ type eventContext struct{ context.Context }
 // a method of this name instead of importing this package.
 func (eventContext) OutlivesCall() {}
 
+// eventState defers a lock's events so that an observer sees AcquireEnded first. Lock.mu guards all fields except id.
+type eventState struct {
+	// id is the ID of the lock's events. It is 0 if the Locker has no observer, and never changes.
+	id uint64
+
+	// announced is true once AcquireEnded has been emitted. Until then, the lock's other events are queued in deferred.
+	announced bool
+	deferred  []func()
+}
+
+// deferLocked queues an event for Announce to emit. It is a separate function so that only deferred events are copied
+// to the heap.
+func (s *eventState) deferLocked(ctx context.Context, events *event.Emitter, e event.Event) {
+	s.deferred = append(s.deferred, func() { events.Emit(ctx, e) })
+}
+
+// announceLocked stops deferring events and returns the queue. The caller must release Lock.mu before it emits them,
+// because an observer may call the lock's methods.
+func (s *eventState) announceLocked() []func() {
+	deferred := s.deferred
+	s.deferred = nil
+	s.announced = true
+	return deferred
+}
+
 // emit fills in the lock's fields of an event, and emits it. Until Announce is called, emit only stores the event,
 // so that it never comes before AcquireEnded. A lock can end that early, for example while the other locks of
 // its set are still being acquired.
 func (l *Lock) emit(ctx context.Context, e event.Event) {
 	events := &l.settings().Events
-	observed := l.eventID != 0
+	observed := l.events.id != 0
 	l.mu.Lock()
-	e.ID = l.eventID
+	e.ID = l.events.id
 	e.Name = l.name
 	e.Token = l.claim.Token()
 	if observed && e.Kind != event.LockForgotten {
 		e.Held = time.Since(l.acquiredAtOnGoClock)
 	}
-	deferred := observed && !l.acquireEndedEmitted
+	deferred := observed && !l.events.announced
 	if deferred {
-		l.deferEventLocked(ctx, e)
+		l.events.deferLocked(ctx, events, e)
 	}
 	l.mu.Unlock()
 	if !deferred {
@@ -42,19 +67,11 @@ func (l *Lock) emit(ctx context.Context, e event.Event) {
 	}
 }
 
-// deferEventLocked stores an event for Announce to emit later. It is a separate function so that only these events
-// are copied to the heap.
-func (l *Lock) deferEventLocked(ctx context.Context, e event.Event) {
-	l.deferredEvents = append(l.deferredEvents, func() { l.settings().Events.Emit(ctx, e) })
-}
-
 // Announce emits the events that were held back until the lock's AcquireEnded event. The caller has just emitted
 // that event.
 func (l *Lock) Announce() {
 	l.mu.Lock()
-	deferred := l.deferredEvents
-	l.deferredEvents = nil
-	l.acquireEndedEmitted = true
+	deferred := l.events.announceLocked()
 	l.mu.Unlock()
 	for _, emit := range deferred {
 		emit()
@@ -70,7 +87,7 @@ func (l *Lock) emitRenewal(ctx context.Context, bid *claim.Bid, previousFailed b
 	}
 	e := event.Event{
 		Kind:     event.RenewEnded,
-		ID:       l.eventID,
+		ID:       l.events.id,
 		Name:     l.name,
 		Token:    bid.Request.Token,
 		Duration: l.now().Sub(bid.Start),

@@ -20,9 +20,6 @@ type Lock struct {
 	name  string
 	ttl   time.Duration
 
-	// eventID is the ID of the lock's events. It is 0 if the Locker has no observer.
-	eventID uint64
-
 	// permits is the size of the lock's semaphore, or 0 if the lock is not a permit.
 	permits int
 
@@ -53,7 +50,7 @@ type Lock struct {
 	// these exceptions:
 	//   - renewal.entry and short.entry are each guarded by the mutex of their schedule.
 	//   - loss.errOnce synchronizes itself and guards loss.err.
-	//   - renewal.stopsAt never changes after newLock.
+	//   - renewal.stopsAt and events.id never change after newLock.
 	mu    *sync.Mutex
 	state state
 	claim *claim.Claim
@@ -70,11 +67,6 @@ type Lock struct {
 
 	// leavesKeys is true if the lock has run out, and its keys are left to expire; see mayLeaveKeysLocked.
 	leavesKeys bool
-
-	// acquireEndedEmitted is true once the event AcquireEnded has been emitted. Until then, the lock's other events
-	// wait in deferredEvents.
-	acquireEndedEmitted bool
-	deferredEvents      []func()
 
 	// openHandles counts the handles that have not been unlocked.
 	openHandles int
@@ -103,6 +95,9 @@ type Lock struct {
 
 	// loss records when and why the lock was lost.
 	loss lossRecord
+
+	// events identifies the lock's events and keeps them from preceding AcquireEnded.
+	events eventState
 
 	// onEnd, if not nil, is called when the lock ends. A set of locks uses it to watch its members.
 	onEnd func(l *Lock, cause error)
@@ -160,7 +155,7 @@ func (t *Table) newLock(ctx context.Context, a Acquisition) *Lock {
 		table:                  t,
 		name:                   a.Name,
 		ttl:                    a.Options.TTL,
-		eventID:                a.EventID,
+		events:                 eventState{id: a.EventID},
 		permits:                a.Permits,
 		acquiredAfterQueueing:  a.Queued,
 		isLease:                a.Options.LeaseGiven,
