@@ -34,6 +34,14 @@ type ReceiptCarrier interface {
 	CarriesReceipts()
 }
 
+// NewReceipt returns the receipt for the next command that is sent through a client.
+func NewReceipt(client Client) wire.Receipt {
+	if _, ok := client.(ReceiptCarrier); ok {
+		return wire.NewReceipt()
+	}
+	return wire.NoReceipt
+}
+
 // UnpooledConnector is a Client that can open a new connection on demand. Its ordinary Connect may reuse
 // an old one.
 type UnpooledConnector interface {

@@ -63,7 +63,7 @@ func (w *worker) enterWindowLocked() {
 		return
 	}
 	n.timeouts.firstBatchTakenAt = w.takenAt
-	if n.breaker.failedBatches == 0 {
+	if !n.breaker.LastBatchFailed() {
 		// The node had nothing to answer since its last reply, so its timeout starts now.
 		n.timeouts.silentSince = w.takenAt
 	}

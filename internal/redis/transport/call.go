@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/transport/ledger"
+	"github.com/quorumlock/redlock/internal/redis/transport/pipeline"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
@@ -32,6 +33,9 @@ type call struct {
 	// entry belongs to the ledger.
 	entry ledger.Acquire[call]
 }
+
+// sentCall is a call with the request that was sent for it, and the result.
+type sentCall = pipeline.Entry[call]
 
 // replyFunc lets a function be the handler of a call.
 type replyFunc func(protocol.Reply)

@@ -35,8 +35,8 @@ func (w *worker) finishBatchLocked(connErr error) {
 	}
 	for _, sent := range w.sent {
 		// Calls are recycled. This check keeps a fault of queues, batches or windows from giving a vote to a later request.
-		if sent.call.req == sent.req {
-			w.finishCallLocked(sent.call, sent.result, connErr, now)
+		if sent.Call.req == sent.Req {
+			w.finishCallLocked(sent.Call, sent.Result, connErr, now)
 		}
 	}
 	if isSilence(connErr) {
@@ -53,10 +53,10 @@ func (w *worker) finishBatchLocked(connErr error) {
 		w.conn.roundTrips.record(w.longestRoundTrip, now)
 	}
 	n.recoverFromStallLocked(w.longestRoundTrip)
-	n.breaker.failedBatches = 0
+	n.breaker.RecordAnsweredBatch()
 	n.timeouts.restartsAfterProcessStall = 0
 	n.timeouts.silentSince = now
-	n.status.recordAnsweredBatch(now)
+	n.status.RecordAnsweredBatch(now)
 }
 
 // finishCallLocked answers a call that was sent.
@@ -83,7 +83,7 @@ func (w *worker) finishIfPlainGrantLocked(c *call, result wire.Result) bool {
 	n := w.node
 	token, isGrant := wire.ParsePlainGrant(c.req, result, n.facts.Rules())
 	isUsual := c.handler != nil && !c.repeated && !w.serverIdentifiedAt.After(c.queuedAt)
-	if !isGrant || !isUsual || !n.status.isVoting() || !n.facts.HasWorked() || n.ledger.Releases() > 0 {
+	if !isGrant || !isUsual || !n.status.IsVoting() || !n.facts.HasWorked() || n.ledger.Releases() > 0 {
 		return false
 	}
 	switch {
@@ -107,11 +107,11 @@ func (w *worker) handleResultLocked(c *call, result wire.Result, now time.Time) 
 		// this round under another node's address, so the vote is discarded (R8).
 		reply = protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errServerChanged}
 	}
-	n.status.recordReply(c.req, &reply, now)
+	n.status.RecordReply(c.req, &reply, now)
 	entries := protocol.ExtendManyReplyOf(&reply).Entries
 	for i := range entries {
 		if entryReply := &entries[i]; entryReply.Vote != quorum.Granted {
-			n.status.recordReply(c.req, entryReply, now)
+			n.status.RecordReply(c.req, entryReply, now)
 			entryReply.Permanent = n.facts.IsPermanent(entryReply)
 			entryReply.Repeated = c.repeated
 		}

@@ -24,7 +24,7 @@ func TestFastPathTakesOnlyPlainGrants(t *testing.T) {
 		"answered already":   {request: "release k mine", change: func(_ *worker, c *call) { c.handler = nil }},
 		"repeated":           {request: "acquire k mine", change: func(_ *worker, c *call) { c.repeated = true }},
 		"server has changed": {request: "acquire k mine", change: func(w *worker, c *call) { w.serverIdentifiedAt = c.queuedAt.Add(time.Second) }},
-		"node has abstained": {request: "acquire k mine", change: func(w *worker, _ *call) { w.node.status.abstention = nodeerror.ErrQuarantine }},
+		"node has abstained": {request: "acquire k mine", change: func(w *worker, _ *call) { w.node.status.RecordCheck(nodeerror.ErrQuarantine) }},
 		"node never worked":  {request: "acquire k mine", neverWorked: true},
 		"release is pending": {request: "release k mine", change: func(w *worker, c *call) { w.node.ledger.Failed(c.asTry(), time.Now()) }},
 		"acquire is unconfirmed": {request: "release k mine", change: func(w *worker, _ *call) {
@@ -54,7 +54,7 @@ func TestResultDoesNotReachACallThatHasAnotherRequestByNow(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(s *subject) {
 		reused := &call{req: new(s.request(split("acquire taken mine"))), handler: replyFunc(func(protocol.Reply) {})}
-		earlier := sentCall{call: reused, req: new(s.request(split("acquire free mine"))), result: wire.Result{Value: int64(1)}}
+		earlier := sentCall{Call: reused, Req: new(s.request(split("acquire free mine"))), Result: wire.Result{Value: int64(1)}}
 		w := &worker{node: s.Node, batch: []*call{reused}, sent: []sentCall{earlier}}
 		s.locked(func() {
 			w.finishBatchLocked(nil)

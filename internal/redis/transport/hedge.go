@@ -16,7 +16,7 @@ func (n *Node) ReconnectNow() {
 	n.mu.Lock()
 	defer n.unlockAndRunCallbacks()
 	now := time.Now()
-	needsConn := n.breaker.isOpen || n.isBatchSilentLocked(now)
+	needsConn := n.breaker.IsOpen() || n.isBatchSilentLocked(now)
 	if n.closed || !needsConn || now.Sub(n.reconnectedNowAt) < minHedgeInterval {
 		return
 	}
@@ -27,7 +27,7 @@ func (n *Node) ReconnectNow() {
 	if n.server.HedgeNow() {
 		return // A worker or a probe was waiting for its handshake.
 	}
-	if n.breaker.isOpen {
+	if n.breaker.IsOpen() {
 		// If the timer cannot be stopped, a probe is just beginning or ending.
 		if n.probeTimer.Stop() {
 			n.probeTimer.Reset(0)

@@ -136,18 +136,18 @@ func (n *Node) hasOutlastedItsKeys() bool {
 	// An acquire may never get a release, as after a Detach. No timer forgets it while the circuit is open, nor after a
 	// rest has closed the circuit.
 	nextExpiry := n.ledger.ExpireAcquires(time.Now())
-	return n.breaker.isOpen && nextExpiry.IsZero() && !n.hasUsefulReleasesLocked()
+	return n.breaker.IsOpen() && nextExpiry.IsZero() && !n.hasUsefulReleasesLocked()
 }
 
 func (n *Node) isCircuitOpen() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.breaker.isOpen
+	return n.breaker.IsOpen()
 }
 
 // hasFailed reports whether the Node's last batch has failed.
 func (n *Node) hasFailed() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.breaker.isOpen || n.breaker.failedBatches > 0
+	return n.breaker.IsOpen() || n.breaker.LastBatchFailed()
 }

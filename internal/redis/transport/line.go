@@ -13,7 +13,7 @@ type line struct{ n *Node }
 func (l line) Send(req protocol.Request, onReply func(protocol.Reply)) { l.n.Send(req, onReply) }
 
 func (l line) SubmitLocked(req protocol.Request)  { l.n.submitInternalLocked(req) }
-func (l line) RecordCheckLocked(abstention error) { l.n.status.recordCheck(abstention) }
+func (l line) RecordCheckLocked(abstention error) { l.n.status.RecordCheck(abstention) }
 func (l line) AfterUnlockLocked(callback func())  { l.n.afterUnlockLocked(callback) }
 func (l line) UnlockAndRunCallbacks()             { l.n.unlockAndRunCallbacks() }
 
@@ -38,9 +38,4 @@ func (l line) ReconnectLocked(how upstream.Reconnect) {
 	}
 }
 
-func (l line) OutageLocked() time.Duration {
-	if !l.n.breaker.isOpen {
-		return 0
-	}
-	return time.Since(l.n.breaker.openedAt)
-}
+func (l line) OutageLocked() time.Duration { return l.n.breaker.Outage(time.Now()) }

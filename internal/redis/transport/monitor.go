@@ -13,7 +13,7 @@ func (n *Node) checkServerPeriodically() {
 		return
 	}
 	n.monitorTimer.Reset(n.monitorInterval())
-	if n.breaker.isOpen {
+	if n.breaker.IsOpen() {
 		return // The handshake of each probe makes the same checks.
 	}
 	if n.server.WasMiniredis() {

@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/transport/health"
 	"github.com/quorumlock/redlock/internal/redis/transport/ledger"
 	"github.com/quorumlock/redlock/internal/redis/transport/peers"
 	"github.com/quorumlock/redlock/internal/redis/transport/upstream"
@@ -109,8 +110,8 @@ type Node struct {
 	paceAlarm   alarm
 	socketWrite socketWriteState
 	timeouts    timeoutState
-	breaker     breaker
-	status      statusReporter
+	breaker     health.Breaker
+	status      health.StatusReporter
 
 	// trimTimer frees the memory that an outage has left, for the last time at finalTrimAt. It is nil afterwards.
 	trimTimer   *time.Timer
@@ -138,7 +139,7 @@ func New(client driver.Client, options Options) *Node {
 		madeAt:  time.Now(),
 		ledger:  ledger.New[call](),
 	}
-	n.status = statusReporter{report: n.emitStatusLocked, manyServers: target.Cluster}
+	n.status = health.StatusReporter{Report: n.emitStatusLocked, ManyServers: target.Cluster}
 	if reporter, ok := client.(driver.WriteReporter); ok {
 		reporter.Tell(n.handleWrite)
 	}
@@ -153,7 +154,7 @@ func New(client driver.Client, options Options) *Node {
 	n.server, n.facts = upstream.New(n.ctx, client, line{n}, upstream.Options{
 		Mutex:             &n.mu,
 		Goroutines:        &n.goroutines,
-		MaxProbeDelay:     maxProbeDelay,
+		MaxProbeDelay:     health.MaxProbeDelay,
 		HedgeInterval:     max(n.longSilence(), minHedgeInterval),
 		Name:              options.Name,
 		Timeout:           options.Timeout,
@@ -230,8 +231,8 @@ func (n *Node) Close() {
 	n.cancel()
 	n.failAllLocked(nodeerror.ErrClosed, false) // This may start a timer, so the timers are stopped afterwards.
 	reason := nodeerror.ErrClosed
-	if n.breaker.isOpen {
-		reason = n.breaker.err
+	if n.breaker.IsOpen() {
+		reason = n.breaker.Err()
 	}
 	n.reportAbandonedLocked(reason, n.ledger.AbandonAll(time.Now())...)
 	n.signalWriteProgressLocked()

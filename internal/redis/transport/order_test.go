@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
 // Which requests form a batch, and in what order.
@@ -109,45 +108,4 @@ func TestLargeBundlesFillABatchButLeaveRoomForOtherCalls(t *testing.T) {
 		batches := f.batchesBehindASlowOne(func() { f.queueAll(fmt.Sprint("40x fence k v; 2x bundle a ", size)) })
 		want(f.t, "batches", batches, fmt.Sprintf("%d extend 32 fence, %[1]d extend 8 fence", size))
 	})
-}
-
-func TestResultOfTheWrongShapeIsAnErrorForEachRequest(t *testing.T) {
-	t.Parallel()
-	req := protocol.Release{Key: "k", Value: "mine"}.Request()
-	for _, value := range []any{int64(1), []any{int64(1)}, []any{int64(1), int64(1), int64(1)}} {
-		parts := sentCallsOf(&req, &req)
-		sentCommand{calls: parts}.splitResult(wire.Result{Value: value})
-		for _, part := range parts {
-			reply := wire.ParseReply(&req, part.result, &protocol.Rules{})
-			want(t, fmt.Sprint(value, ": ", reply.Err), strings.Contains(fmt.Sprint(reply.Err), fmt.Sprint("unexpected reply ", value)), true)
-		}
-	}
-}
-
-// A second run of an answered request could harm the next holder, so only those that may depend on the open one get it.
-func TestWhichAnsweredRequestsFollowOneThatIsSentAgain(t *testing.T) {
-	t.Parallel()
-	s := &subject{stage: &stage{t: t}}
-	for _, c := range []struct {
-		open, answered string
-		follows        bool
-	}{
-		{"acquire a mine", "release a mine", true},
-		{"acquire a mine", "release b mine", false},
-		{"acquire a mine", "watch", false},
-		{"acquire a mine", "force a", false},
-		{"watch", "release b mine", true},
-		{"readpolicy", "release b mine", false},
-		{"slots {s}:permit mine", "release {s}:permit:1 mine", true},
-		{"acquire {s}:permit:1 mine", "slots {s}:permit mine", true},
-		{"acquireall a,b us", "watch", true},
-		{"release b mine", "acquireall a,b us", true},
-	} {
-		calls := []sentCall{
-			{req: new(s.request(split(c.open))), result: wire.Result{Err: errNoScript}},
-			{req: new(s.request(split(c.answered))), result: wire.Result{Value: int64(1)}},
-		}
-		again := selectForResend(calls, isUnknownScript)
-		want(t, c.open+", "+c.answered, len(again.calls), 1+countIf(c.follows))
-	}
 }

@@ -12,12 +12,12 @@ func (n *Node) recordFailedBatchLocked(err error) {
 	cause, permanent := n.facts.Explain(err)
 	now := time.Now()
 	outlastedStall := n.waitsOutStalls() && !now.Before(n.stallDeadlineLocked())
-	if opened := n.breaker.recordFailedBatch(cause, permanent, outlastedStall, now); !opened {
+	if opened := n.breaker.RecordFailedBatch(cause, permanent, outlastedStall, now); !opened {
 		return
 	}
 	n.scheduleProbeLocked()
-	n.failAllLocked(n.breaker.err, permanent)
-	n.status.recordDown(cause)
+	n.failAllLocked(n.breaker.Err(), permanent)
+	n.status.RecordDown(cause)
 }
 
 // ProbeUrgently has the node probed often for a while, if it refuses connections.
@@ -28,7 +28,7 @@ func (n *Node) ProbeUrgently() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	// If the timer cannot be stopped, a probe is under way, and will schedule the next.
-	if n.breaker.markUrgent(time.Now()) && n.probeTimer != nil && n.probeTimer.Stop() {
+	if n.breaker.MarkUrgent(time.Now()) && n.probeTimer != nil && n.probeTimer.Stop() {
 		n.scheduleProbeLocked()
 	}
 }
@@ -44,7 +44,7 @@ func (n *Node) scheduleProbeLocked() {
 	if n.closed {
 		return
 	}
-	n.probeTimer = time.AfterFunc(time.Until(n.breaker.nextProbe()), n.probe)
+	n.probeTimer = time.AfterFunc(time.Until(n.breaker.NextProbe()), n.probe)
 }
 
 // probe tries a new connection while the circuit is open, and closes the circuit if that succeeds.
@@ -80,20 +80,20 @@ func (n *Node) probe() {
 		conn.Close(false) // The address may belong to another server by now.
 	}
 	// A server that rejects a client certificate may just hang up, and then the known cause says more.
-	keepCause := n.breaker.permanent && n.target.TLS && nodeerror.IsClosedByServer(err)
+	keepCause := n.breaker.IsPermanent() && n.target.TLS && nodeerror.IsClosedByServer(err)
 	if err != nil && !keepCause {
 		cause, permanent := n.facts.Explain(err)
-		n.breaker.setCause(cause, permanent)
-		n.status.recordDown(cause)
+		n.breaker.SetCause(cause, permanent)
+		n.status.RecordDown(cause)
 	}
-	n.breaker.recordFailedProbe(began, time.Now())
+	n.breaker.RecordFailedProbe(began, time.Now())
 	n.scheduleProbeLocked()
 }
 
 // closeCircuitLocked lets requests through again, over the connection that the probe has made.
 func (n *Node) closeCircuitLocked(conn *upstream.Conn) {
 	n.adoptConnLocked(conn)
-	n.breaker = breaker{}
+	n.breaker.Reset()
 	n.makeAllReleasesDueLocked()
-	n.status.recordReconnect(conn.Abstention())
+	n.status.RecordReconnect(conn.Abstention())
 }

@@ -56,7 +56,7 @@ func (n *Node) reviewRecentReleasesLocked() {
 	now := time.Now()
 	searchesSuccessor := now.Before(n.server.SearchEndLocked())
 	var replicatedUpTo time.Time
-	if isStillMaster := n.status.isVoting() && !searchesSuccessor; isStillMaster {
+	if isStillMaster := n.status.IsVoting() && !searchesSuccessor; isStillMaster {
 		replicatedUpTo = now.Add(-n.FailoverLag() - replicationTime)
 	}
 	anyIsDue, abandoned := n.ledger.Review(n.server.RunIDLocked(), replicatedUpTo, now)

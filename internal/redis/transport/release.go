@@ -52,7 +52,7 @@ func (n *Node) handleReleaseTimer() {
 	// Retrying a release may cancel a queued acquire. The caller of that acquire must get its reply.
 	defer n.unlockAndRunCallbacks()
 	n.releaseAlarm.isRunning = false
-	if n.closed || n.breaker.isOpen {
+	if n.closed || n.breaker.IsOpen() {
 		return
 	}
 	now := time.Now()

@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/redis/transport/pipeline"
 	"github.com/quorumlock/redlock/internal/redis/transport/upstream"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
 // One pass over a batch is not always enough: the server may lack a script, one key may fail the command that it shares
-// with others, or the connection may break. This file has the further passes, and resend.go chooses their requests.
+// with others, or the connection may break. This file has the further passes, and package pipeline chooses their requests.
 
 // resendOpenRequests completes the results in w.sent, for a worker that is alone in its window. connErr is the error of the connection
 // so far, and the result is the final one.
@@ -47,22 +48,19 @@ func (w *worker) resendOpenRequests(connErr error) error {
 // sendOtherEncodings sends again, on the same connection, what has failed only because of its encoding. A request may lack
 // a result afterwards although the error is nil; see [wire.HasResult].
 func (w *worker) sendOtherEncodings(calls []sentCall) error {
-	how := w.pipeline.firstEncoding()
+	how := w.pipeline.FirstEncoding()
 	for {
-		next := encoding{
-			withSources: how.withSources || anyResult(calls, isUnknownScript),
-			unshared:    how.unshared || anyResult(calls, isSharedFailure),
-		}
+		next := pipeline.NextEncoding(how, calls)
 		if next == how || !w.node.restartTimeoutIfCurrent(w.window) {
 			return nil
 		}
 		how = next
-		again := selectForResend(calls, needsOtherEncoding)
-		if len(again.calls) == 0 {
+		again := pipeline.AfterEncodingFailure(calls)
+		if len(again.Entries) == 0 {
 			return nil
 		}
-		err := w.sendPass(again.calls, how)
-		again.mergeResults()
+		err := w.sendPass(again.Entries, how)
+		again.MergeResults()
 		if err != nil {
 			return err
 		}
@@ -81,10 +79,10 @@ func (w *worker) markAsRepeated() (active bool) {
 	}
 	for i := range w.sent {
 		sent := &w.sent[i]
-		c := sent.call
-		c.repeated = !wire.HasResult(sent.result)
+		c := sent.Call
+		c.repeated = !wire.HasResult(sent.Result)
 		n.discountStall(c)
-		sent.req = c.req
+		sent.Req = c.req
 		if c.repeated && c.maySetKey() {
 			n.releaseAlarm.ringBy(n.ledger.Unanswered(&c.entry, c.req, true, time.Now()))
 		}
@@ -94,21 +92,14 @@ func (w *worker) markAsRepeated() (active bool) {
 
 // repeatUnansweredRequests completes a batch whose connection has broken, on a new one (R6). It returns the error of that.
 func (w *worker) repeatUnansweredRequests() error {
-	isOpen := func(result wire.Result) bool { return !wire.HasResult(result) || isUnknownScript(result) }
-	again := selectForResend(w.sent, isOpen)
-	for i := range w.sent {
-		sent := &w.sent[i]
-		if mayHaveRunUnseen(sent.req, sent.result) && !wire.IsSafeToRepeat(sent.req.Op) {
-			sent.result = wire.Result{Err: errNotRepeatable}
-		}
-	}
-	if len(again.calls) == 0 {
+	again := pipeline.AfterBrokenConnection(w.sent)
+	if len(again.Entries) == 0 {
 		return nil
 	}
-	err := w.sendPass(again.calls, w.pipeline.firstEncoding())
+	err := w.sendPass(again.Entries, w.pipeline.FirstEncoding())
 	if err == nil {
-		err = w.sendOtherEncodings(again.calls)
+		err = w.sendOtherEncodings(again.Entries)
 	}
-	again.mergeResults()
+	again.MergeResults()
 	return err
 }

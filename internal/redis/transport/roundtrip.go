@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/transport/pipeline"
 	"github.com/quorumlock/redlock/internal/redis/transport/upstream"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
@@ -34,9 +35,9 @@ func (w *worker) sendFirstPass() error {
 		}
 	}
 	for _, c := range w.batch {
-		w.sent = append(w.sent, sentCall{call: c, req: c.req})
+		w.sent = append(w.sent, sentCall{Call: c, Req: c.req})
 	}
-	return w.sendPass(w.sent, w.pipeline.firstEncoding())
+	return w.sendPass(w.sent, w.pipeline.FirstEncoding())
 }
 
 // completeBatch does all that follows the first pass, which has returned connErr. It waits for the earlier batches, sends
@@ -57,7 +58,7 @@ func (w *worker) completeBatch(connErr error) {
 
 // hasOpenRequests reports whether a batch was sent, but its first pass has not given each request its result.
 func (w *worker) hasOpenRequests(connErr error) bool {
-	return len(w.sent) > 0 && (connErr != nil || anyResult(w.sent, needsOtherEncoding))
+	return len(w.sent) > 0 && (connErr != nil || pipeline.HasEncodingFailure(w.sent))
 }
 
 // dropUnsendableCalls removes what must not be sent from the batch, which from then on may reach the server. A forced unlock
@@ -125,34 +126,33 @@ func (w *worker) closeConn() {
 // refreshServerState brings the worker and its pipeline up to date with the server of w.conn.
 func (w *worker) refreshServerState() {
 	w.serverIdentifiedAt = w.conn.ServerIdentifiedAt()
-	w.conn.ConfigureEncoder(&w.pipeline.encoder)
-	w.pipeline.keysOnManyServers = w.node.Placement() != keyspace.OneServer
-	w.pipeline.serverIsUnknown = w.node.target.Pooled && w.conn.RunID() == ""
-	w.pipeline.loadedScripts = &w.conn.loadedScripts
+	w.conn.ConfigureEncoder(&w.pipeline.Encoder)
+	w.pipeline.KeysOnManyServers = w.node.Placement() != keyspace.OneServer
+	w.pipeline.ServerIsUnknown = w.node.target.Pooled && w.conn.RunID() == ""
+	w.pipeline.LoadedScripts = &w.conn.loadedScripts
 	client, knowsItsHooks := w.node.client.(driver.Hooked)
-	w.pipeline.reusesWords = knowsItsHooks && !client.HasHooks()
+	w.pipeline.ReusesWords = knowsItsHooks && !client.HasHooks()
 }
 
 // sendPass sends calls as one pipeline, and stores one result for each. It returns the error of the connection.
 // Errors of the server are in the results.
-func (w *worker) sendPass(calls []sentCall, how encoding) error {
+func (w *worker) sendPass(calls []sentCall, how pipeline.Encoding) error {
 	n := w.node
-	p := &w.pipeline
-	p.encode(calls, how)
+	commands, results := w.pipeline.Encode(calls, how)
 	began := n.monotonicNow()
 	ctx := driver.WithPassiveDeadline(n.batchContext(w.conn.Conn, calls), began.Add(w.replyTimeout))
 	if !w.conn.IsDuplex() {
 		n.socketWrite.nextWriteIsBatch.Store(true)
 	}
-	err := w.conn.Exchange(ctx, p.commands, p.commandResults, w.onWritten)
+	err := w.conn.Exchange(ctx, commands, results, w.onWritten)
 	w.longestRoundTrip = max(w.longestRoundTrip, time.Since(began))
-	p.splitResults()
-	if err == nodeerror.ErrStrayReply || anyResult(calls, isStray) {
+	w.pipeline.SplitResults()
+	if err == nodeerror.ErrStrayReply || slices.ContainsFunc(calls, isStray) {
 		w.discardResults(calls)
 	}
 	for i := range calls {
-		if result := calls[i].result; !wire.HasResult(result) && !isSharedFailure(result) {
-			return cmp.Or(result.Err, err, nodeerror.ErrNoReply)
+		if calls[i].IsUnanswered() {
+			return cmp.Or(calls[i].Result.Err, err, nodeerror.ErrNoReply)
 		}
 	}
 	return nil
@@ -162,7 +162,7 @@ func (w *worker) sendPass(calls []sentCall, how encoding) error {
 // hook for tracing would start a trace for each.
 func (n *Node) batchContext(conn *upstream.Conn, calls []sentCall) context.Context {
 	servesProgram := func(sent sentCall) bool {
-		op := sent.req.Op
+		op := sent.Req.Op
 		return op != protocol.OpWatch && op != protocol.OpAdmit && !wire.IsInfo(op)
 	}
 	if !slices.ContainsFunc(calls, servesProgram) && conn.CanSkipHooks() {

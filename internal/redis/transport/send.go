@@ -58,8 +58,8 @@ func (n *Node) submitLocked(c *call) {
 			return
 		}
 	}
-	if n.breaker.isOpen {
-		n.rejectLocked(c, n.breaker.err, n.breaker.permanent)
+	if n.breaker.IsOpen() {
+		n.rejectLocked(c, n.breaker.Err(), n.breaker.IsPermanent())
 		return
 	}
 	if err := n.facts.LayoutConflict(c.req); err != nil {

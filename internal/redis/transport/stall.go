@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/transport/health"
 )
 
 // A server stalls when it forks, runs a slow command or gets no CPU. With a stall timeout, the Node waits that out (R7):
@@ -70,7 +71,7 @@ func (n *Node) stallDeadlineLocked() time.Time {
 
 // longSilence returns the silence after which the server is no longer taken to be merely slow. Without a stall timeout,
 // that much silence opens the circuit of a busy Node.
-func (n *Node) longSilence() time.Duration { return failedBatchesToOpen * n.options.Timeout }
+func (n *Node) longSilence() time.Duration { return health.FailedBatchesToOpen * n.options.Timeout }
 
 // failsFastFromLocked returns when the batch in flight will have had no answer for longSilence. From then on, a call
 // without patience fails at once, as it would with an open circuit. The result is the zero time if there is no batch,

@@ -12,11 +12,11 @@ func TestAStrayReplyVoidsTheOtherResultsOfItsPipeline(t *testing.T) {
 	t.Parallel()
 	faked(t, "", func(f *fake) {
 		stray := wire.Result{Err: nodeerror.ErrStrayReply}
-		calls := []sentCall{{result: wire.Result{Value: "maxmemory:0"}}, {result: stray}, {result: wire.Result{Err: errNoScript}}}
+		calls := []sentCall{{Result: wire.Result{Value: "maxmemory:0"}}, {Result: stray}, {Result: wire.Result{Err: errNoScript}}}
 		w := &worker{node: f.Node, window: f.window}
 		w.discardResults(calls)
 		for _, sent := range calls {
-			want(f.t, "result", sent.result, stray)
+			want(f.t, "result", sent.Result, stray)
 		}
 	})
 }

@@ -187,7 +187,7 @@ func (n *Node) processStalledLocked(now time.Time) bool {
 	if !ok || now.Before(deadline) {
 		return false
 	}
-	workerIsSlow := n.waitsForWorkerLocked() && n.breaker.failedBatches == 0
+	workerIsSlow := n.waitsForWorkerLocked() && !n.breaker.LastBatchFailed()
 	// A call whose patience has just ended is long past its deadline, although the timer is on time.
 	due := latest(deadline, n.timeouts.at)
 	return workerIsSlow || now.Sub(due) > n.options.Timeout/4

@@ -306,8 +306,8 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 		o.fail(s.CanGuard(s.t.Context()))
 	case "state":
 		s.locked(func() {
-			o.add(!s.breaker.isOpen, "up")
-			o.add(s.breaker.isOpen, "down")
+			o.add(!s.breaker.IsOpen(), "up")
+			o.add(s.breaker.IsOpen(), "down")
 			o.add(s.ledger.Releases()+s.ledger.Acquires() > 0, "owing")
 			o.numbers = numbers{"releases": int64(s.ledger.Releases()), "acquires": int64(s.ledger.Acquires()), "queued": int64(len(s.queue)),
 				"stuck": int64(s.abandonedWindows), "maxttl": s.MaxTTL().Microseconds()}

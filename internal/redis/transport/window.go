@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/redis/transport/pipeline"
 	"github.com/quorumlock/redlock/internal/redis/transport/upstream"
 )
 
@@ -40,7 +41,7 @@ type window struct {
 // batchConn is a connection with what its batches have found out.
 type batchConn struct {
 	*upstream.Conn
-	loadedScripts loadedScripts
+	loadedScripts pipeline.LoadedScripts
 	// roundTrips is guarded by Node.mu.
 	roundTrips roundTripTimes
 }

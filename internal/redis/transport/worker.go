@@ -4,6 +4,8 @@ import (
 	"runtime"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/redis/transport/pipeline"
 )
 
 // maxIdleWorkers limits the workers that wait for work. It covers the usual changes in the size of a window.
@@ -55,7 +57,7 @@ type worker struct {
 	batchAcquires []*call
 	// sent has an element for each call of the batch. It is empty if the batch was not sent.
 	sent     []sentCall
-	pipeline pipeline
+	pipeline pipeline.Pipeline[call]
 	// onWritten is the method value of handleWritten.
 	onWritten func()
 	// spareCallbackBuffer is an empty slice that replaces Node.callbacksAfterUnlock after a batch.
@@ -80,7 +82,7 @@ func (n *Node) takeIdleWorkerLocked() *worker {
 		return w
 	}
 	w := &worker{node: n, wake: make(chan struct{}, 1)}
-	w.pipeline.client = n.client
+	w.pipeline.Client = n.client
 	w.onWritten = w.handleWritten
 	n.goroutines.Go(w.run)
 	return w

@@ -157,14 +157,6 @@ func (c *Conn) ChecksReplies() bool {
 	return ok
 }
 
-// NewReceipt returns the receipt for the next command through this client (R21).
-func NewReceipt(client driver.Client) wire.Receipt {
-	if _, ok := client.(driver.ReceiptCarrier); ok {
-		return wire.NewReceipt()
-	}
-	return wire.NoReceipt
-}
-
 // runScript sends the command of one script outside any batch, and returns its checked result.
 func runScript(ctx context.Context, conn driver.Conn, command []any, receipt wire.Receipt) wire.Result {
 	values, err := servercheck.Query(ctx, conn, command)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/quorum"
@@ -31,7 +32,7 @@ func (g *guard) admit(ctx context.Context, conn *Conn) error {
 	var encoder wire.Encoder
 	conn.ConfigureEncoder(&encoder)
 	req := g.newAdmit().Request()
-	receipt := NewReceipt(g.client)
+	receipt := driver.NewReceipt(g.client)
 	result := runScript(ctx, conn, encoder.Encode([]*protocol.Request{&req}, true, receipt), receipt)
 	if result.Err != nil {
 		return servercheck.ExplainWitnessError(result.Err)

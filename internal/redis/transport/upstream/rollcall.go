@@ -155,7 +155,7 @@ func (s *slot) sendRollCall(ctx context.Context, conn driver.Conn, req wire.Roll
 	rules := *s.Rules()
 	rules.Lag = s.FailoverLag()
 	rules.Witness = s.usesWitness.Load()
-	receipt := NewReceipt(s.client)
+	receipt := driver.NewReceipt(s.client)
 	command := req.Command(&rules, receipt)
 	wire.TrimKeys(command, s.space().HookPrefix) // This connection is no Conn, which would do that.
 	result := runScript(ctx, conn, command, receipt)

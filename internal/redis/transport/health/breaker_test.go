@@ -1,4 +1,4 @@
-package transport
+package health
 
 import (
 	"io"
@@ -12,13 +12,13 @@ import (
 
 // pauseAfterLongOutage returns the pause that follows the tenth failed probe, while calls lack a majority.
 func pauseAfterLongOutage(cause error, now time.Time) time.Duration {
-	var b breaker
-	b.recordFailedBatch(cause, false, true, now)
+	var b Breaker
+	b.RecordFailedBatch(cause, false, true, now)
 	for range 10 {
-		b.recordFailedProbe(now, now)
+		b.RecordFailedProbe(now, now)
 	}
-	b.markUrgent(now)
-	return b.nextProbe().Sub(now)
+	b.MarkUrgent(now)
+	return b.NextProbe().Sub(now)
 }
 
 func TestOnlyProbesThatCostTheServerNothingAreUrgent(t *testing.T) {
@@ -43,7 +43,7 @@ func TestPausesDifferBetweenClientsButNotBetweenReplays(t *testing.T) {
 	for client := range int64(clients) {
 		now := time.Unix(1, client)
 		pause := pauseAfterLongOutage(nodeerror.ErrTimeout, now)
-		if pause < maxProbeDelay/2 || pause > maxProbeDelay || pause != pauseAfterLongOutage(nodeerror.ErrTimeout, now) {
+		if pause < MaxProbeDelay/2 || pause > MaxProbeDelay || pause != pauseAfterLongOutage(nodeerror.ErrTimeout, now) {
 			t.Errorf("client %d pauses for %v", client, pause)
 		}
 		pauses[pause] = true

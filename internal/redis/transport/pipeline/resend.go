@@ -1,4 +1,4 @@
-package transport
+package pipeline
 
 import (
 	"errors"
@@ -33,34 +33,61 @@ func isUnknownScript(result wire.Result) bool {
 	return result.Err != nil && strings.HasPrefix(result.Err.Error(), "NOSCRIPT")
 }
 
-func needsOtherEncoding(result wire.Result) bool {
+func isEncodingFailure(result wire.Result) bool {
 	return isUnknownScript(result) || isSharedFailure(result)
 }
 
-// anyResult reports whether a condition holds for the result of any of the calls.
-func anyResult(calls []sentCall, condition func(wire.Result) bool) bool {
-	return slices.ContainsFunc(calls, func(sent sentCall) bool { return condition(sent.result) })
+// HasEncodingFailure reports whether any request has failed only because of how it was encoded.
+func HasEncodingFailure[C any](entries []Entry[C]) bool { return anyResult(entries, isEncodingFailure) }
+
+// IsUnanswered reports whether the server has replied neither to the request nor to a command that it shared.
+func (e *Entry[C]) IsUnanswered() bool {
+	return !wire.HasResult(e.Result) && !isSharedFailure(e.Result)
 }
 
-// resend is the part of a batch that is sent again.
-type resend struct {
-	// calls receive the new results.
-	calls []sentCall
-	// firstResults points to the result so far of each of the calls.
+// anyResult reports whether a condition holds for the result of any of the entries.
+func anyResult[C any](entries []Entry[C], condition func(wire.Result) bool) bool {
+	return slices.ContainsFunc(entries, func(sent Entry[C]) bool { return condition(sent.Result) })
+}
+
+// Resend is the part of a batch that is sent again.
+type Resend[C any] struct {
+	// Entries receive the new results.
+	Entries []Entry[C]
+	// firstResults points to the result so far of each of the entries.
 	firstResults []*wire.Result
+}
+
+// AfterEncodingFailure selects the requests to send again on the same connection, with the NextEncoding.
+func AfterEncodingFailure[C any](entries []Entry[C]) Resend[C] {
+	return selectForResend(entries, isEncodingFailure)
+}
+
+// AfterBrokenConnection selects the requests to send again on a new connection (R6). A request that may have run and
+// is not safe to repeat gets an error as its result.
+func AfterBrokenConnection[C any](entries []Entry[C]) Resend[C] {
+	isOpen := func(result wire.Result) bool { return !wire.HasResult(result) || isUnknownScript(result) }
+	again := selectForResend(entries, isOpen)
+	for i := range entries {
+		sent := &entries[i]
+		if mayHaveRunUnseen(sent.Req, sent.Result) && !wire.IsSafeToRepeat(sent.Req.Op) {
+			sent.Result = wire.Result{Err: errNotRepeatable}
+		}
+	}
+	return again
 }
 
 // selectForResend returns the requests for whose results isOpen is true, and the later ones about the same keys.
 // The latter keep the order: otherwise a resent acquire could run after its own release. Answered requests about
 // other keys are left alone, because a second run could harm the next holder. A request that is not safe to
 // repeat is never sent again. Not even NOSCRIPT proves that it has not run, since an error has no receipt (R21).
-func selectForResend(calls []sentCall, isOpen func(wire.Result) bool) resend {
-	var again resend
-	for i := range calls {
-		first := &calls[i]
-		req := first.req
-		mustPrecede := func(earlier sentCall) bool { return mustKeepOrder(earlier.req, req) }
-		if !isOpen(first.result) && !slices.ContainsFunc(again.calls, mustPrecede) {
+func selectForResend[C any](entries []Entry[C], isOpen func(wire.Result) bool) Resend[C] {
+	var again Resend[C]
+	for i := range entries {
+		first := &entries[i]
+		req := first.Req
+		mustPrecede := func(earlier Entry[C]) bool { return mustKeepOrder(earlier.Req, req) }
+		if !isOpen(first.Result) && !slices.ContainsFunc(again.Entries, mustPrecede) {
 			continue
 		}
 		if !wire.IsSafeToRepeat(req.Op) {
@@ -73,8 +100,8 @@ func selectForResend(calls []sentCall, isOpen func(wire.Result) bool) resend {
 			release.Op = protocol.OpRelease
 			req = &release
 		}
-		again.calls = append(again.calls, sentCall{call: first.call, req: req})
-		again.firstResults = append(again.firstResults, &first.result)
+		again.Entries = append(again.Entries, Entry[C]{Call: first.Call, Req: req})
+		again.firstResults = append(again.firstResults, &first.Result)
 	}
 	return again
 }
@@ -111,15 +138,15 @@ func keysOf(req *protocol.Request) []string {
 	return keys
 }
 
-// mergeResults stores the new results among those of the batch, unless they would misreport what a request has done.
-func (r resend) mergeResults() {
-	for i, sent := range r.calls {
+// MergeResults stores the new results among those of the batch, unless they would misreport what a request has done.
+func (r Resend[C]) MergeResults() {
+	for i, sent := range r.Entries {
 		first := r.firstResults[i]
-		second := sent.result
+		second := sent.Result
 		switch {
-		case wire.IsUnrepeatable(sent.req.Op, *first) && wire.HasResult(second):
+		case wire.IsUnrepeatable(sent.Req.Op, *first) && wire.HasResult(second):
 			// The first result reports the change, which the second run has found already made.
-		case mayHaveRunUnseen(sent.req, *first) && wire.MayFollowOwnChange(sent.req, second):
+		case mayHaveRunUnseen(sent.Req, *first) && wire.MayFollowOwnChange(sent.Req, second):
 			*first = wire.Result{Err: errInconclusive}
 		default:
 			*first = second

@@ -1,4 +1,4 @@
-package transport
+package pipeline
 
 // This file decides which commands carry the source of their script in place of its hash.
 
@@ -13,20 +13,20 @@ import (
 // a second try if the server lacks the script. For a release, the program may exit before that try. For a Resume,
 // that try would come after the release of the old value, and find nothing. For a Fence or a Poll, it would
 // add a round trip to a call that needs several anyway. The script of an Echo is short.
-func (p *pipeline) mustSendScriptSource(op protocol.Op) bool {
+func (p *Pipeline[C]) mustSendScriptSource(op protocol.Op) bool {
 	switch op {
 	case protocol.OpEcho:
 		return true
 	case protocol.OpResume, protocol.OpFence, protocol.OpPoll:
-		return !p.loadedScripts[op].Load()
+		return !p.LoadedScripts[op].Load()
 	}
-	return protocol.IsRelease(op) && !p.loadedScripts[op].Load()
+	return protocol.IsRelease(op) && !p.LoadedScripts[op].Load()
 }
 
-func requestsNotSafeToRepeat(calls []sentCall) (requests []*protocol.Request) {
-	for _, sent := range calls {
-		if !wire.IsSafeToRepeat(sent.req.Op) {
-			requests = append(requests, sent.req)
+func requestsNotSafeToRepeat[C any](entries []Entry[C]) (requests []*protocol.Request) {
+	for _, sent := range entries {
+		if !wire.IsSafeToRepeat(sent.Req.Op) {
+			requests = append(requests, sent.Req)
 		}
 	}
 	return requests
@@ -34,10 +34,10 @@ func requestsNotSafeToRepeat(calls []sentCall) (requests []*protocol.Request) {
 
 // concernsAny reports whether a call has one of the requests that are never repeated, or must keep its order with one. Its
 // command must find its script at the first try.
-func concernsAny(calls []sentCall, neverRepeated []*protocol.Request) bool {
+func concernsAny[C any](entries []Entry[C], neverRepeated []*protocol.Request) bool {
 	for _, req := range neverRepeated {
-		for _, sent := range calls {
-			if sent.req == req || mustKeepOrder(sent.req, req) {
+		for _, sent := range entries {
+			if sent.Req == req || mustKeepOrder(sent.Req, req) {
 				return true
 			}
 		}
@@ -48,7 +48,7 @@ func concernsAny(calls []sentCall, neverRepeated []*protocol.Request) bool {
 // canLoadScriptFor reports whether later requests need the script of an operation too, and one server runs them all. A load
 // command then sends it once, because a batch full of large scripts could outlast the node timeout. The first request cannot
 // carry the script for the others, since a server that forbids its key would not cache it.
-func (p *pipeline) canLoadScriptFor(op protocol.Op, later []sentCall) bool {
-	hasSameOp := func(sent sentCall) bool { return sent.req.Op == op }
-	return !p.keysOnManyServers && !p.serverIsUnknown && slices.ContainsFunc(later, hasSameOp)
+func (p *Pipeline[C]) canLoadScriptFor(op protocol.Op, later []Entry[C]) bool {
+	hasSameOp := func(sent Entry[C]) bool { return sent.Req.Op == op }
+	return !p.KeysOnManyServers && !p.ServerIsUnknown && slices.ContainsFunc(later, hasSameOp)
 }

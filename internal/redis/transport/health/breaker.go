@@ -1,4 +1,6 @@
-package transport
+// Package health tracks whether one node is usable. A [Breaker] decides when requests fail without being sent, and a
+// [StatusReporter] decides when the application is notified. Neither does I/O, reads a clock or has a mutex.
+package health
 
 import (
 	"errors"
@@ -12,19 +14,19 @@ import (
 )
 
 const (
-	// failedBatchesToOpen is the number of unanswered batches in a row that opens the circuit.
-	failedBatchesToOpen = 3
+	// FailedBatchesToOpen is the number of unanswered batches in a row that opens the circuit.
+	FailedBatchesToOpen = 3
 	// minProbeDelay is the longest pause before the first probe. It doubles after each probe that fails.
 	minProbeDelay = 50 * time.Millisecond
-	// maxProbeDelay is the longest pause between two probes.
-	maxProbeDelay = time.Second
+	// MaxProbeDelay is the longest pause between two probes.
+	MaxProbeDelay = time.Second
 	// urgentProbeInterval is the time from the start of one urgent probe to that of the next.
 	urgentProbeInterval = 40 * time.Millisecond
-	// urgencyDuration is how long probes stay urgent after markUrgent. It spans the pause between two polls of a waiter.
+	// urgencyDuration is how long probes stay urgent after MarkUrgent. It spans the pause between two polls of a waiter.
 	urgencyDuration = 1500 * time.Millisecond
 )
 
-// breaker is the circuit breaker of one node (R7). The zero breaker is closed. It does no I/O and reads no clock.
+// Breaker is the circuit breaker of one node (R7). The zero Breaker is closed.
 //
 // While the circuit is open, requests get the vote Unknown at once, so they cost no time and need no release. A
 // probe in the background closes the circuit when the node is back. Load alone never opens it.
@@ -32,7 +34,7 @@ const (
 // Probes back off, because a node may be down for days and the others do without it. Their pauses vary, so that the
 // clients of one server do not come all at once. Probes are urgent only while calls fail for want of a majority, and
 // only if they cost the server nothing.
-type breaker struct {
+type Breaker struct {
 	// failedBatches counts the batches in a row that got no reply.
 	failedBatches int
 	// strayBatches counts the batches that have failed with a stray reply since strayCountBegan.
@@ -56,21 +58,47 @@ type breaker struct {
 	urgentUntil    time.Time
 }
 
-// recordFailedBatch counts a batch without a usable reply. It opens the circuit after a few of them, and at once if the
+// IsOpen reports whether requests must fail without being sent.
+func (b *Breaker) IsOpen() bool { return b.isOpen }
+
+// Err returns the error for requests while the circuit is open.
+func (b *Breaker) Err() error { return b.err }
+
+// IsPermanent reports whether the cause of Err is not expected to end by itself.
+func (b *Breaker) IsPermanent() bool { return b.permanent }
+
+// LastBatchFailed reports whether the latest batch got no usable reply.
+func (b *Breaker) LastBatchFailed() bool { return b.failedBatches > 0 }
+
+// Outage returns how long the circuit has been open, or 0 if it is closed.
+func (b *Breaker) Outage(now time.Time) time.Duration {
+	if !b.isOpen {
+		return 0
+	}
+	return now.Sub(b.openedAt)
+}
+
+// Reset closes the circuit and forgets all failures.
+func (b *Breaker) Reset() { *b = Breaker{} }
+
+// RecordAnsweredBatch restarts the count of consecutive failures.
+func (b *Breaker) RecordAnsweredBatch() { b.failedBatches = 0 }
+
+// RecordFailedBatch counts a batch without a usable reply. It opens the circuit after a few of them, and at once if the
 // cause is permanent or the batch has waited for the whole stall timeout. It returns true if this batch has opened it.
-func (b *breaker) recordFailedBatch(cause error, permanent, outlastedStall bool, now time.Time) (opened bool) {
+func (b *Breaker) RecordFailedBatch(cause error, permanent, outlastedStall bool, now time.Time) (opened bool) {
 	b.failedBatches++
-	keepsStraying := errors.Is(cause, nodeerror.ErrStrayReply) && b.countStrayBatch(now) >= failedBatchesToOpen
-	mustOpen := b.failedBatches >= failedBatchesToOpen || keepsStraying || permanent || outlastedStall
+	keepsStraying := errors.Is(cause, nodeerror.ErrStrayReply) && b.countStrayBatch(now) >= FailedBatchesToOpen
+	mustOpen := b.failedBatches >= FailedBatchesToOpen || keepsStraying || permanent || outlastedStall
 	if b.isOpen || !mustOpen {
 		return false
 	}
 	b.isOpen = true
 	b.openedAt = now
-	b.setCause(cause, permanent)
+	b.SetCause(cause, permanent)
 	b.probeDelay = minProbeDelay
 	if keepsStraying {
-		b.probeDelay = maxProbeDelay // A probe may pass although the fault lasts.
+		b.probeDelay = MaxProbeDelay // A probe may pass although the fault lasts.
 	}
 	b.lastProbeBegan = now
 	b.lastProbeEnded = now
@@ -79,7 +107,7 @@ func (b *breaker) recordFailedBatch(cause error, permanent, outlastedStall bool,
 
 // countStrayBatch counts a batch that has failed with a stray reply, and returns how many have within a second. They need
 // not come in a row: a hook may mix up only acquires, and each of those costs a connection.
-func (b *breaker) countStrayBatch(now time.Time) int {
+func (b *Breaker) countStrayBatch(now time.Time) int {
 	if now.Sub(b.strayCountBegan) > time.Second {
 		b.strayCountBegan = now
 		b.strayBatches = 0
@@ -88,8 +116,8 @@ func (b *breaker) countStrayBatch(now time.Time) int {
 	return b.strayBatches
 }
 
-// setCause records why the circuit is open.
-func (b *breaker) setCause(cause error, permanent bool) {
+// SetCause records why the circuit is open.
+func (b *Breaker) SetCause(cause error, permanent bool) {
 	b.permanent = permanent
 	b.refused = !permanent && isRefusal(cause)
 	b.err = fmt.Errorf("left out since %s: %w", b.openedAt.Format("15:04:05.000"), cause)
@@ -106,23 +134,23 @@ func isRefusal(cause error) bool {
 	return failedToDial || errors.Is(cause, syscall.ECONNREFUSED)
 }
 
-// recordFailedProbe records a probe that has left the circuit open.
-func (b *breaker) recordFailedProbe(began, ended time.Time) {
-	b.probeDelay = min(2*b.probeDelay, maxProbeDelay)
+// RecordFailedProbe records a probe that has left the circuit open.
+func (b *Breaker) RecordFailedProbe(began, ended time.Time) {
+	b.probeDelay = min(2*b.probeDelay, MaxProbeDelay)
 	b.lastProbeBegan = began
 	b.lastProbeEnded = ended
 }
 
-// markUrgent makes probes urgent for a while. It returns true if that has changed the result of nextProbe.
-func (b *breaker) markUrgent(now time.Time) (changed bool) {
-	before := b.nextProbe()
+// MarkUrgent makes probes urgent for a while. It returns true if that has changed the result of NextProbe.
+func (b *Breaker) MarkUrgent(now time.Time) (changed bool) {
+	before := b.NextProbe()
 	b.urgentUntil = now.Add(urgencyDuration)
-	return b.isOpen && !b.nextProbe().Equal(before)
+	return b.isOpen && !b.NextProbe().Equal(before)
 }
 
-// nextProbe returns when the next probe is due. A server that accepts connections is never probed urgently, since each
+// NextProbe returns when the next probe is due. A server that accepts connections is never probed urgently, since each
 // of those probes would cost it a handshake.
-func (b *breaker) nextProbe() time.Time {
+func (b *Breaker) NextProbe() time.Time {
 	if b.refused && b.lastProbeEnded.Before(b.urgentUntil) {
 		return b.lastProbeBegan.Add(urgentProbeInterval)
 	}

@@ -1,4 +1,4 @@
-package transport
+package health
 
 import (
 	"cmp"
@@ -17,16 +17,16 @@ import (
 // return. An earlier answer proves little, because a read-only server answers everything but writes.
 const quietTimeToRecover = time.Second
 
-// statusReporter decides when the user is told that a node has stopped voting, why, and that it votes again. Thousands
-// of requests may meet one fault, so it passes on only the changes. It does no I/O and reads no clock.
+// StatusReporter decides when the user is told that a node has stopped voting, why, and that it votes again. Thousands
+// of requests may meet one fault, so it passes on only the changes.
 //
 // A node is down while its circuit is open, and while its replies have session faults. A node that is up may
 // still abstain, because it is in quarantine or evicts keys.
-type statusReporter struct {
-	// report is called with the reason when the node stops voting, and with nil when it votes again.
-	report func(error)
-	// manyServers says that the node is a Redis Cluster. The vote of one server says nothing about a fault of another.
-	manyServers bool
+type StatusReporter struct {
+	// Report is called with the reason when the node stops voting, and with nil when it votes again.
+	Report func(error)
+	// ManyServers says that the node is a Redis Cluster. The vote of one server says nothing about a fault of another.
+	ManyServers bool
 
 	// downCauses has the beginning of each cause that was reported since the node went down. It is empty while
 	// the node is up.
@@ -37,40 +37,40 @@ type statusReporter struct {
 	abstention error
 }
 
-// recordDown records why the node is down. The first cause is always reported. A later one is reported once, and
+// RecordDown records why the node is down. The first cause is always reported. A later one is reported once, and
 // only if it says more than that the node is unreachable, as when the node comes back as a replica. Causes are
 // compared up to their first digit, because the error of an expired certificate includes the time.
-func (r *statusReporter) recordDown(cause error) {
+func (r *StatusReporter) RecordDown(cause error) {
 	text := cause.Error()
 	if firstDigit := strings.IndexAny(text, "0123456789"); firstDigit >= 0 {
 		text = text[:firstDigit]
 	}
 	if !r.isDown() || !nodeerror.IsUnreachable(cause) && !slices.Contains(r.downCauses, text) {
 		r.downCauses = append(r.downCauses, text)
-		r.report(cause)
+		r.Report(cause)
 	}
 }
 
 // recordUp records that the node is up. abstention is the reason why it does not vote, or nil.
-func (r *statusReporter) recordUp(abstention error) {
+func (r *StatusReporter) recordUp(abstention error) {
 	r.downCauses = nil
 	r.abstention = abstention
-	r.report(abstention)
+	r.Report(abstention)
 }
 
-// recordSessionFault records a fault of which a new connection may be free.
-func (r *statusReporter) recordSessionFault(cause error, now time.Time) {
+// RecordSessionFault records a fault of which a new connection may be free.
+func (r *StatusReporter) RecordSessionFault(cause error, now time.Time) {
 	r.sessionFaultAt = now
-	r.recordDown(cause)
+	r.RecordDown(cause)
 }
 
-// recordReply records the server's reply to a request.
-func (r *statusReporter) recordReply(req *protocol.Request, reply *protocol.Reply, now time.Time) {
+// RecordReply records the server's reply to a request.
+func (r *StatusReporter) RecordReply(req *protocol.Request, reply *protocol.Reply, now time.Time) {
 	if nodeerror.IsSessionFault(reply.Err) {
-		r.recordSessionFault(reply.Err, now)
+		r.RecordSessionFault(reply.Err, now)
 		return
 	}
-	if r.isDown() && r.manyServers {
+	if r.isDown() && r.ManyServers {
 		return
 	}
 	abstention := abstentionOf(reply.Err)
@@ -82,10 +82,10 @@ func (r *statusReporter) recordReply(req *protocol.Request, reply *protocol.Repl
 	}
 }
 
-// recordCheck records the result of a periodic check. abstention is the reason why the node does not vote, or nil.
+// RecordCheck records the result of a periodic check. abstention is the reason why the node does not vote, or nil.
 //
 // A node that is down stays so: a server that refuses all writes passes the check.
-func (r *statusReporter) recordCheck(abstention error) {
+func (r *StatusReporter) RecordCheck(abstention error) {
 	reason := abstentionOf(abstention)
 	switch {
 	case r.isDown():
@@ -97,22 +97,22 @@ func (r *statusReporter) recordCheck(abstention error) {
 	}
 }
 
-// recordReconnect records that a node which was down has passed a handshake. abstention is the reason why it does not
+// RecordReconnect records that a node which was down has passed a handshake. abstention is the reason why it does not
 // vote, or nil.
-func (r *statusReporter) recordReconnect(abstention error) { r.recordUp(reasonAfterDown(abstention)) }
+func (r *StatusReporter) RecordReconnect(abstention error) { r.recordUp(reasonAfterDown(abstention)) }
 
-// recordAnsweredBatch records that the server has answered a whole batch. That ends a session fault on a node
+// RecordAnsweredBatch records that the server has answered a whole batch. That ends a session fault on a node
 // that nobody asks for a lock.
-func (r *statusReporter) recordAnsweredBatch(now time.Time) {
+func (r *StatusReporter) RecordAnsweredBatch(now time.Time) {
 	if r.isDown() && now.Sub(r.sessionFaultAt) >= quietTimeToRecover {
 		r.recordUp(r.abstention)
 	}
 }
 
-// isVoting reports whether the node was last reported neither as down nor as abstaining.
-func (r *statusReporter) isVoting() bool { return !r.isDown() && r.abstention == nil }
+// IsVoting reports whether the node was last reported neither as down nor as abstaining.
+func (r *StatusReporter) IsVoting() bool { return !r.isDown() && r.abstention == nil }
 
-func (r *statusReporter) isDown() bool { return len(r.downCauses) > 0 }
+func (r *StatusReporter) isDown() bool { return len(r.downCauses) > 0 }
 
 // abstentionOf returns the reason to report if the error of a reply says that the node declines to vote.
 func abstentionOf(err error) error {

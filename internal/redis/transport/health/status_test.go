@@ -1,0 +1,122 @@
+package health
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// A server that answers everything but writes is down once, and up when the fault has stayed away for a while.
+func TestSessionFaultOnAnOpenCircuit(t *testing.T) {
+	var reports []error
+	r := StatusReporter{Report: func(err error) { reports = append(reports, err) }}
+	now := time.Now()
+	for range 10 {
+		r.RecordReply(&protocol.Request{Op: protocol.OpAcquire}, &protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrReplica}, now)
+		now = now.Add(quietTimeToRecover / 2)
+		r.RecordAnsweredBatch(now)
+	}
+	r.RecordDown(io.EOF)
+	r.RecordAnsweredBatch(now.Add(quietTimeToRecover))
+	if want := []error{nodeerror.ErrReplica, nil}; !slices.Equal(reports, want) {
+		t.Errorf("got %v, want %v", reports, want)
+	}
+}
+
+func TestProbeBeforeACopyDoesNotEndTheQuarantine(t *testing.T) {
+	var reports []error
+	r := StatusReporter{Report: func(err error) { reports = append(reports, err) }}
+	granted := protocol.Reply{Vote: quorum.Granted}
+	r.RecordCheck(nodeerror.ErrNoValidEpoch)
+
+	probe := protocol.Settle{LongLockTTL: time.Hour, LongLockStep: protocol.ProbeBeforeCopy}.Request()
+	r.RecordReply(&probe, &granted, time.Now())
+	if want := []error{nodeerror.ErrDataLost}; !slices.Equal(reports, want) {
+		t.Errorf("after the probe: got %v, want %v", reports, want)
+	}
+	settle := protocol.Settle{}.Request()
+	r.RecordReply(&settle, &granted, time.Now())
+	if want := []error{nodeerror.ErrDataLost, nil}; !slices.Equal(reports, want) {
+		t.Errorf("after the catch-up: got %v, want %v", reports, want)
+	}
+}
+
+// statusEvents are what can happen to a StatusReporter, by their names in TestOnlyChangesOfTheStatusAreReported.
+func statusEvents(r *StatusReporter) map[string]func() {
+	now := time.Unix(1000, 0)
+	reply := func(op protocol.Op, vote quorum.Vote, err error) func() {
+		return func() { r.RecordReply(&protocol.Request{Op: op}, &protocol.Reply{Vote: vote, Err: err}, now) }
+	}
+	return map[string]func(){
+		"cluster":              func() { r.ManyServers = true },
+		"1s":                   func() { now = now.Add(quietTimeToRecover) },
+		"batch":                func() { r.RecordAnsweredBatch(now) },
+		"unreachable":          func() { r.RecordDown(io.EOF) },
+		"timeout":              func() { r.RecordDown(nodeerror.ErrTimeout) },
+		"reconnect":            func() { r.RecordReconnect(nil) },
+		"reconnect-behind":     func() { r.RecordReconnect(nodeerror.ErrCatchingUp) },
+		"check":                func() { r.RecordCheck(nil) },
+		"check-behind":         func() { r.RecordCheck(nodeerror.ErrCatchingUp) },
+		"check-quarantine":     func() { r.RecordCheck(nodeerror.ErrDataLost) },
+		"acquire":              reply(protocol.OpAcquire, quorum.Refused, nil),
+		"acquire-replica":      reply(protocol.OpAcquire, quorum.Unknown, nodeerror.ErrReplica),
+		"acquire-quarantine":   reply(protocol.OpAcquire, quorum.Unknown, nodeerror.ErrDataLost),
+		"acquire-evicts":       reply(protocol.OpAcquire, quorum.Unknown, nodeerror.ErrEvictsUnguarded),
+		"acquire-out-of-space": reply(protocol.OpAcquire, quorum.Unknown, errors.New("OOM command not allowed")),
+		"extend":               reply(protocol.OpExtend, quorum.Granted, nil),
+		"mark":                 reply(protocol.OpMark, quorum.Granted, nil),
+		"mark-refused":         reply(protocol.OpMark, quorum.Refused, nil),
+		"settle-refused":       reply(protocol.OpSettle, quorum.Refused, nil),
+	}
+}
+
+func TestOnlyChangesOfTheStatusAreReported(t *testing.T) {
+	for history, wanted := range map[string]string{
+		"acquire check batch check-behind":                         "",
+		"unreachable timeout acquire-replica acquire-replica":      "down replica",
+		"unreachable reconnect unreachable":                        "down votes down",
+		"unreachable reconnect-behind check":                       "down quarantine votes",
+		"acquire-quarantine acquire-quarantine check-quarantine":   "quarantine",
+		"acquire-evicts acquire acquire":                           "down votes",
+		"check-quarantine acquire-replica acquire-quarantine":      "quarantine replica quarantine",
+		"check-quarantine extend mark-refused settle-refused":      "quarantine",
+		"check-quarantine acquire-out-of-space check-behind batch": "quarantine",
+		"check-quarantine mark":                                    "quarantine votes",
+		"acquire-replica acquire":                                  "replica votes",
+		"acquire-replica check check-quarantine batch":             "replica",
+		"acquire-replica check-behind 1s batch":                    "replica quarantine",
+		"check-quarantine acquire-replica check 1s batch":          "quarantine replica votes",
+		"cluster acquire-replica acquire":                          "replica",
+		"cluster acquire-replica acquire 1s batch":                 "replica votes",
+		"cluster acquire-evicts acquire":                           "down votes",
+	} {
+		var reports []string
+		r := StatusReporter{Report: func(err error) { reports = append(reports, kindOfStatus(err)) }}
+		events := statusEvents(&r)
+		for name := range strings.FieldsSeq(history) {
+			events[name]()
+		}
+		if got := strings.Join(reports, " "); got != wanted {
+			t.Errorf("%s: got %q, want %q", history, got, wanted)
+		}
+	}
+}
+
+func kindOfStatus(err error) string {
+	switch {
+	case err == nil:
+		return "votes"
+	case errors.Is(err, nodeerror.ErrQuarantine):
+		return "quarantine"
+	case err == nodeerror.ErrReplica:
+		return "replica"
+	}
+	return "down"
+}

@@ -1,0 +1,94 @@
+package pipeline
+
+import (
+	"fmt"
+	"io"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
+)
+
+func extendMany(repair bool, keys ...string) *protocol.Request {
+	many := protocol.ExtendMany{Repair: repair}
+	for _, key := range keys {
+		many.Extends = append(many.Extends, new(protocol.Extend{Key: key, Value: "v", TTL: time.Second}.Request()))
+	}
+	return new(many.Request())
+}
+
+// The second run of a repair finds the value that the first has set, which must not count as a vote (R12).
+func TestRepeatedExtendMany(t *testing.T) {
+	lost := wire.Result{Err: io.EOF}
+	restored := wire.Result{Value: []any{int64(1), int64(2)}}
+	found := wire.Result{Value: []any{int64(1), int64(1)}}
+	for name, c := range map[string]struct {
+		repair      bool
+		first, want wire.Result
+	}{
+		"a renewal whose reply was lost": {repair: false, first: lost, want: found},
+		"a repair whose reply was lost":  {repair: true, first: lost, want: wire.Result{Err: errInconclusive}},
+		"a repair that was answered":     {repair: true, first: restored, want: restored},
+	} {
+		result := c.first
+		second := Entry[int]{Req: extendMany(c.repair, "a", "b"), Result: found}
+		Resend[int]{Entries: []Entry[int]{second}, firstResults: []*wire.Result{&result}}.MergeResults()
+		if fmt.Sprint(result) != fmt.Sprint(c.want) {
+			t.Errorf("%s: got %v, want %v", name, result, c.want)
+		}
+	}
+}
+
+// A repair that is sent again would otherwise undo the release of its lock.
+func TestReleasesFollowAResentExtendMany(t *testing.T) {
+	release := func(key string) *protocol.Request { return new(protocol.Release{Key: key, Value: "v"}.Request()) }
+	calls := entriesOf(extendMany(true, "a", "b"), release("other"), release("b"))
+	calls[1].Result.Value = int64(1)
+	calls[2].Result.Value = int64(0)
+	again := selectForResend(calls, func(result wire.Result) bool { return !wire.HasResult(result) })
+	assertEqual(t, "what is sent again", fmt.Sprint(again.Entries), fmt.Sprint(entriesOf(calls[0].Req, calls[2].Req)))
+}
+
+// A second run of an answered request could harm the next holder, so only those that may depend on the open one get it.
+func TestWhichAnsweredRequestsFollowOneThatIsSentAgain(t *testing.T) {
+	t.Parallel()
+	requests := map[string]protocol.Request{
+		"acquire a mine":            protocol.Acquire{Key: "a", Value: "mine"}.Request(),
+		"release a mine":            protocol.Release{Key: "a", Value: "mine"}.Request(),
+		"release b mine":            protocol.Release{Key: "b", Value: "mine"}.Request(),
+		"force a":                   protocol.Force{Key: "a"}.Request(),
+		"watch":                     protocol.Watch{}.Request(),
+		"readpolicy":                {Op: protocol.OpReadEvictionPolicy},
+		"slots {s}:permit mine":     {Op: protocol.OpSlots, Key: "{s}:permit"},
+		"acquire {s}:permit:1 mine": protocol.Acquire{Key: "{s}:permit:1", Value: "mine"}.Request(),
+		"release {s}:permit:1 mine": protocol.Release{Key: "{s}:permit:1", Value: "mine"}.Request(),
+		"acquireall a,b us":         {Op: protocol.OpAcquireAll, All: []protocol.Entry{{Key: "a"}, {Key: "b"}}},
+	}
+	for _, c := range []struct {
+		open, answered string
+		follows        bool
+	}{
+		{"acquire a mine", "release a mine", true},
+		{"acquire a mine", "release b mine", false},
+		{"acquire a mine", "watch", false},
+		{"acquire a mine", "force a", false},
+		{"watch", "release b mine", true},
+		{"readpolicy", "release b mine", false},
+		{"slots {s}:permit mine", "release {s}:permit:1 mine", true},
+		{"acquire {s}:permit:1 mine", "slots {s}:permit mine", true},
+		{"acquireall a,b us", "watch", true},
+		{"release b mine", "acquireall a,b us", true},
+	} {
+		calls := []Entry[int]{
+			{Req: new(requests[c.open]), Result: wire.Result{Err: errNoScript}},
+			{Req: new(requests[c.answered]), Result: wire.Result{Value: int64(1)}},
+		}
+		again := selectForResend(calls, isUnknownScript)
+		wantCount := 1
+		if c.follows {
+			wantCount = 2
+		}
+		assertEqual(t, c.open+", "+c.answered, len(again.Entries), wantCount)
+	}
+}
