@@ -18,9 +18,6 @@ const (
 	minOrdinaryCallsPerBatch = maxBatchSize / 4
 )
 
-// hasQueuedCallsLocked reports whether any call waits to be sent.
-func (n *Node) hasQueuedCallsLocked() bool { return len(n.queue)+len(n.priorityRenewals) > 0 }
-
 // takeBatchLocked moves the next batch from the queues to the worker. The batch is empty if none of the calls has to be
 // sent any more.
 func (w *worker) takeBatchLocked() {
@@ -28,9 +25,9 @@ func (w *worker) takeBatchLocked() {
 	w.batch = w.batch[:0]
 	w.batchCost = 0
 	w.newestQueuedAt = time.Time{}
-	w.fillBatchLocked(&n.priorityRenewals, maxBatchSize-min(len(n.queue), minOrdinaryCallsPerBatch))
+	w.fillBatchLocked(&n.queues.priority, maxBatchSize-min(len(n.queues.ordinary), minOrdinaryCallsPerBatch))
 	// The last renewal may have been large enough to fill the places of the ordinary queue too.
-	w.fillBatchLocked(&n.queue, max(maxBatchSize, w.batchCost+minOrdinaryCallsPerBatch))
+	w.fillBatchLocked(&n.queues.ordinary, max(maxBatchSize, w.batchCost+minOrdinaryCallsPerBatch))
 	if len(w.batch) > 1 {
 		w.moveReleasesFirst()
 	}
@@ -39,7 +36,7 @@ func (w *worker) takeBatchLocked() {
 // enterWindowLocked makes the batch of the starting worker the last of the window.
 func (w *worker) enterWindowLocked() {
 	n := w.node
-	n.workerIsStarting = false
+	n.workers.oneIsStarting = false
 	win := n.window
 	w.followsOthers = !win.isEmpty()
 	win.workers = append(win.workers, w)
@@ -57,15 +54,10 @@ func (w *worker) enterWindowLocked() {
 		w.stage = stageConnecting
 	}
 	n.updateLingerLocked()
-	w.replyTimeout = n.oldConnTimeoutLocked(w.takenAt)
+	w.replyTimeout = n.deadlines.oldConnTimeout(w.takenAt)
 	n.socketWrite.nextWriteIsBatch.Store(false) // The previous batch may have failed before its write.
-	if w.followsOthers {
-		return
-	}
-	n.timeouts.firstBatchTakenAt = w.takenAt
-	if !n.breaker.LastBatchFailed() {
-		// The node had nothing to answer since its last reply, so its timeout starts now.
-		n.timeouts.silentSince = w.takenAt
+	if !w.followsOthers {
+		n.deadlines.recordFirstBatch(w.takenAt, n.breaker.LastBatchFailed())
 	}
 }
 
@@ -80,7 +72,7 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 		c := (*queue)[taken]
 		switch {
 		case c.cancelledBeforeSend:
-			n.recycleLocked(c)
+			n.calls.recycle(c)
 		case c.isObsoleteForce():
 			n.failCallLocked(c, nodeerror.ErrWithdrawn, false, time.Now())
 		case clientClosed && c.takesOrExtends():
@@ -88,7 +80,7 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 			n.rejectLocked(c, nodeerror.ErrClientClosed, true)
 		default:
 			c.sent = true
-			n.discountStall(c)
+			c.discountStall(n.options.Timeout)
 			w.batch = append(w.batch, c)
 			w.batchCost += protocol.Cost(len(c.req.All))
 			w.newestQueuedAt = latest(w.newestQueuedAt, c.queuedAt)

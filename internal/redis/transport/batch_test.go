@@ -160,7 +160,7 @@ func TestNodeWithOnlyQueuedCallsIsBusy(t *testing.T) {
 		f.do("stuck 99")
 		f.do("& extend k mine -> unknown timeout unsent")
 		want(f.t, "it is busy for", time.Until(f.BusyUntil()), exact)
-		want(f.t, "it has work", f.hasWork(), true)
+		want(f.t, "it has work", f.snapshot().hasWork, true)
 		f.do("await")
 	})
 }

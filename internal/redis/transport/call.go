@@ -45,23 +45,27 @@ func (f replyFunc) HandleReply(_ int, reply protocol.Reply) { f(reply) }
 // maxSpareCalls limits the memory that a Node keeps after a burst of calls.
 const maxSpareCalls = 512
 
-// newCallLocked returns an empty call. Calls are recycled to reduce garbage: one lock on five nodes needs ten of them.
-func (n *Node) newCallLocked() *call {
-	last := len(n.spareCalls) - 1
+// callPool holds empty calls. Calls are recycled to reduce garbage: one lock on five nodes needs ten of them.
+// Node.mu guards it.
+type callPool struct{ spare []*call }
+
+// get returns an empty call.
+func (p *callPool) get() *call {
+	last := len(p.spare) - 1
 	if last < 0 {
 		return new(call)
 	}
-	c := n.spareCalls[last]
-	n.spareCalls = n.spareCalls[:last]
+	c := p.spare[last]
+	p.spare = p.spare[:last]
 	return c
 }
 
-// recycleLocked keeps an answered call for a later request. Nothing in the Node may refer to the call any more. So a call
+// recycle keeps an answered call for a later request. Nothing in the Node may refer to the call any more. So a call
 // that has timed out is not recycled, because a worker may still refer to it.
-func (n *Node) recycleLocked(c *call) {
-	if len(n.spareCalls) < maxSpareCalls {
+func (p *callPool) recycle(c *call) {
+	if len(p.spare) < maxSpareCalls {
 		*c = call{}
-		n.spareCalls = append(n.spareCalls, c)
+		p.spare = append(p.spare, c)
 	}
 }
 

@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"slices"
+
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -16,6 +18,50 @@ type replyCallback struct {
 	token uint64
 }
 
+// callbackQueue collects callbacks while Node.mu is held. They run in order after it is released, because they may call
+// the Node again.
+type callbackQueue struct{ pending []replyCallback }
+
+// addReply schedules the reply to an unanswered call, and marks the call as answered.
+func (q *callbackQueue) addReply(c *call, reply *protocol.Reply) {
+	q.pending = append(q.pending, replyCallback{handler: c.handler, nodeIndex: c.nodeIndex, reply: reply})
+	c.handler = nil
+}
+
+// addPlainGrant is addReply for a grant that has only a token.
+func (q *callbackQueue) addPlainGrant(c *call, token uint64) {
+	grant := replyCallback{handler: c.handler, nodeIndex: c.nodeIndex, vote: quorum.Granted, token: token}
+	q.pending = append(q.pending, grant)
+	c.handler = nil
+}
+
+// add schedules a callback that takes no reply.
+func (q *callbackQueue) add(callback func()) {
+	handler := replyFunc(func(protocol.Reply) { callback() })
+	q.pending = append(q.pending, replyCallback{handler: handler})
+}
+
+// swap removes and returns all callbacks. The queue reuses the memory of spare for later ones.
+func (q *callbackQueue) swap(spare []replyCallback) []replyCallback {
+	deliveries := q.pending
+	q.pending = spare[:0]
+	return deliveries
+}
+
+// take removes and returns all callbacks. If they fit, they are copied into buffer, so that the queue keeps its memory.
+func (q *callbackQueue) take(buffer []replyCallback) []replyCallback {
+	if len(q.pending) > len(buffer) {
+		return q.swap(nil)
+	}
+	count := copy(buffer, q.pending)
+	clear(q.pending)
+	q.pending = q.pending[:0]
+	return buffer[:count]
+}
+
+// trim frees unused capacity.
+func (q *callbackQueue) trim() { q.pending = slices.Clone(q.pending) }
+
 // replyLocked schedules the reply to a call. A call gets one reply, and further ones are ignored.
 func (n *Node) replyLocked(c *call, reply protocol.Reply) {
 	if c.handler == nil {
@@ -23,36 +69,13 @@ func (n *Node) replyLocked(c *call, reply protocol.Reply) {
 	}
 	reply.Permanent = n.facts.IsPermanent(&reply)
 	reply.Repeated = c.repeated
-	n.callbacksAfterUnlock = append(n.callbacksAfterUnlock, replyCallback{handler: c.handler, nodeIndex: c.nodeIndex, reply: new(reply)})
-	c.handler = nil
-}
-
-// replyWithPlainGrantLocked is replyLocked for a call that is still unanswered, and a grant that has only a token.
-func (n *Node) replyWithPlainGrantLocked(c *call, token uint64) {
-	grant := replyCallback{handler: c.handler, nodeIndex: c.nodeIndex, vote: quorum.Granted, token: token}
-	n.callbacksAfterUnlock = append(n.callbacksAfterUnlock, grant)
-	c.handler = nil
-}
-
-// afterUnlockLocked schedules a callback to run after n.mu is released. It runs in order with the replies.
-func (n *Node) afterUnlockLocked(callback func()) {
-	handler := replyFunc(func(protocol.Reply) { callback() })
-	n.callbacksAfterUnlock = append(n.callbacksAfterUnlock, replyCallback{handler: handler})
+	n.callbacks.addReply(c, new(reply))
 }
 
 // unlockAndRunCallbacks releases n.mu, and then runs the scheduled callbacks.
 func (n *Node) unlockAndRunCallbacks() {
-	// A few callbacks are copied to the stack, so that n.callbacksAfterUnlock keeps its memory.
 	var onStack [2]replyCallback
-	deliveries := onStack[:0]
-	if len(n.callbacksAfterUnlock) > len(onStack) {
-		deliveries = n.callbacksAfterUnlock
-		n.callbacksAfterUnlock = nil
-	} else {
-		deliveries = append(deliveries, n.callbacksAfterUnlock...)
-		clear(n.callbacksAfterUnlock)
-		n.callbacksAfterUnlock = n.callbacksAfterUnlock[:0]
-	}
+	deliveries := n.callbacks.take(onStack[:])
 	n.mu.Unlock()
 	runReplyCallbacks(deliveries)
 }

@@ -1,11 +1,63 @@
 package transport
 
-// This file has the queue of calls that wait to be sent.
-
 import (
 	"slices"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
 )
+
+// sendQueues holds the calls that wait to be sent. Node.mu guards it.
+type sendQueues struct {
+	ordinary callQueue
+	// priority holds the renewals that are sent before the ordinary calls.
+	priority callQueue
+}
+
+func (q *sendQueues) len() int { return len(q.ordinary) + len(q.priority) }
+
+func (q *sendQueues) isEmpty() bool { return q.len() == 0 }
+
+// hasFullBatch reports whether so many calls are queued that waiting would not make the next batch larger.
+func (q *sendQueues) hasFullBatch() bool { return q.len() >= maxBatchSize }
+
+// needsPriority reports whether a call should skip the ordinary queue, provided that it is a renewal. A renewal skips a
+// long queue, or its lock would be lost. A bundle of renewals skips any queue, because a few queued multi-locks may fill
+// several batches.
+func (q *sendQueues) needsPriority(c *call) bool {
+	return len(q.ordinary) >= maxBatchSize || len(q.priority) > 0 || c.req.Op == protocol.OpExtendMany
+}
+
+// push appends a call, and reports whether the timeout alarm must be set for it. That is unnecessary if the alarm will
+// first ring for the node timeout of the preceding call.
+func (q *sendQueues) push(c *call, hasPriority bool) (needsAlarm bool) {
+	queue := &q.ordinary
+	if hasPriority {
+		queue = &q.priority
+	}
+	needsAlarm = len(*queue) == 0 || (*queue)[len(*queue)-1].waitsOutStall
+	*queue = append(*queue, c)
+	return needsAlarm
+}
+
+// removeMatchingQueuedBefore applies the callQueue method of that name to both queues.
+func (q *sendQueues) removeMatchingQueuedBefore(cutoff time.Time, shouldRemove func(*call) bool) {
+	q.priority.removeMatchingQueuedBefore(cutoff, shouldRemove)
+	q.ordinary.removeMatchingQueuedBefore(cutoff, shouldRemove)
+}
+
+// removeAll empties the queues and returns their calls, those with priority first.
+func (q *sendQueues) removeAll() []*call {
+	calls := slices.Concat(q.priority, q.ordinary)
+	*q = sendQueues{}
+	return calls
+}
+
+// trim frees unused capacity.
+func (q *sendQueues) trim() {
+	q.ordinary = slices.Clone(q.ordinary)
+	q.priority = slices.Clone(q.priority)
+}
 
 // callQueue holds calls that wait to be sent, in the order in which they came. Their queuedAt rises only roughly, because
 // senders read the clock before they lock the Node. A queue may be very long, so no method scans all

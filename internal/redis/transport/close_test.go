@@ -37,7 +37,7 @@ func TestClose(t *testing.T) {
 			for _, fired := range []func(){s.handleTimeout, s.probe, s.handleReleaseTimer, s.checkServerPeriodically} { // a moment before
 				fired()
 			}
-			for _, timer := range []*time.Timer{s.timeouts.timer, s.releaseAlarm.timer, s.probeTimer} {
+			for _, timer := range []*time.Timer{s.deadlines.alarm.timer, s.releaseAlarm.timer, s.probeTimer} {
 				want(s.t, name+": a timer is set", timer != nil && timer.Stop(), false)
 			}
 			for _, line := range []string{"delay 0", "continue", "mend", "restart", "sleep 5s"} {

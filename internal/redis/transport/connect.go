@@ -55,7 +55,7 @@ func (n *Node) newPatientConnectContext() (context.Context, context.CancelFunc) 
 // the window is abandoned, because the client gives up on a dial much sooner.
 func (w *worker) connect() (*upstream.Conn, error) {
 	n := w.node
-	if !n.waitsOutStalls() {
+	if !n.deadlines.waitsOutStalls() {
 		ctx, cancel := n.facts.WithConnectTimeout(w.window.ctx)
 		defer cancel()
 		return n.server.Connect(ctx, w.timeoutRestarter())

@@ -15,8 +15,8 @@ func (n *Node) isReadyForDirectSendLocked() bool {
 	if n.Placement() != keyspace.OneServer {
 		return false
 	}
-	isIdle := !n.isSendingLocked() && len(n.idleWorkers) > 0 && !n.hasQueuedCallsLocked()
-	return isIdle && n.lastBatchLength <= 1 && n.window.conn != nil && !n.window.mustReconnect
+	isIdle := !n.isSendingLocked() && len(n.workers.idle) > 0 && n.queues.isEmpty()
+	return isIdle && n.workers.lastBatchLength <= 1 && n.window.conn != nil && !n.window.mustReconnect
 }
 
 // sendDirectly does the round trip of a call. If the server is silent, the socket's deadline ends it, or
@@ -24,7 +24,7 @@ func (n *Node) isReadyForDirectSendLocked() bool {
 func (n *Node) sendDirectly(c *call) {
 	w := n.takeIdleWorkerLocked()
 	w.blocksCaller.Store(true)
-	n.workerIsStarting = true
+	n.workers.oneIsStarting = true
 	n.submitLocked(c)
 	w.takeBatchLocked()
 	w.enterWindowLocked()
@@ -46,7 +46,7 @@ func (n *Node) sendDirectly(c *call) {
 
 // interruptClient ends the client's wait for a reply. Without a stall timeout the socket's deadline does that in time.
 func (n *Node) interruptClient() {
-	if client, ok := n.client.(driver.Interrupter); ok && n.waitsOutStalls() {
+	if client, ok := n.client.(driver.Interrupter); ok && n.deadlines.waitsOutStalls() {
 		client.Interrupt()
 	}
 }
@@ -59,7 +59,7 @@ func (w *worker) endDirectSend() {
 	if goesOn := w.leaveWindowLocked(); !goesOn {
 		return
 	}
-	if n.hasQueuedCallsLocked() {
+	if !n.queues.isEmpty() {
 		w.wake <- struct{}{}
 	} else {
 		w.declineBatchLocked()

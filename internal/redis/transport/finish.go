@@ -21,7 +21,7 @@ func (w *worker) finishBatchLocked(connErr error) {
 	batch := w.batch
 	w.batch = w.batch[:0]
 	w.batchCost = 0
-	n.lastBatchLength = len(batch)
+	n.workers.lastBatchLength = len(batch)
 	if len(batch) == 0 {
 		return // The server was not asked anything.
 	}
@@ -54,8 +54,7 @@ func (w *worker) finishBatchLocked(connErr error) {
 	}
 	n.recoverFromStallLocked(w.longestRoundTrip)
 	n.breaker.RecordAnsweredBatch()
-	n.timeouts.restartsAfterProcessStall = 0
-	n.timeouts.silentSince = now
+	n.deadlines.recordAnsweredBatch(now)
 	n.status.RecordAnsweredBatch(now)
 }
 
@@ -71,7 +70,7 @@ func (w *worker) finishCallLocked(c *call, result wire.Result, connErr error, no
 		n.failCallLocked(c, err, permanent, now)
 	case wire.IsInfo(c.req.Op):
 		n.server.LearnInfoLocked(c.req.Op, result)
-		n.recycleLocked(c)
+		n.calls.recycle(c)
 	default:
 		w.handleResultLocked(c, result, now)
 	}
@@ -93,8 +92,8 @@ func (w *worker) finishIfPlainGrantLocked(c *call, result wire.Result) bool {
 	default:
 		return false
 	}
-	n.replyWithPlainGrantLocked(c, token)
-	n.recycleLocked(c)
+	n.callbacks.addPlainGrant(c, token)
+	n.calls.recycle(c)
 	return true
 }
 
@@ -124,7 +123,7 @@ func (w *worker) handleResultLocked(c *call, result wire.Result, now time.Time) 
 		reply.Vote = outcome.Vote
 	}
 	n.replyLocked(c, reply)
-	n.recycleLocked(c)
+	n.calls.recycle(c)
 }
 
 // failCallLocked answers a call that got no result with an error. A release is scheduled for a retry. An acquire
@@ -145,11 +144,10 @@ func (n *Node) failCallLocked(c *call, err error, permanent bool, now time.Time)
 func (n *Node) failAllLocked(err error, permanent bool) {
 	now := time.Now()
 	inFlight := n.abandonWindowLocked()
-	for _, c := range slices.Concat(inFlight, n.priorityRenewals, n.queue) {
+	queued := n.queues.removeAll()
+	for _, c := range slices.Concat(inFlight, queued) {
 		if !c.cancelledBeforeSend {
 			n.failCallLocked(c, err, permanent, now)
 		}
 	}
-	n.priorityRenewals = nil
-	n.queue = nil
 }

@@ -40,10 +40,10 @@ func (n *Node) beginFlush() (replied <-chan struct{}, count int) {
 		n.submitInternalLocked(release)
 	}
 	now := time.Now()
-	calls := slices.Concat(slices.Collect(n.window.calls), n.queue)
+	calls := slices.Concat(slices.Collect(n.window.calls), n.queues.ordinary)
 	signals := make(chan struct{}, len(calls))
 	for _, c := range calls {
-		hasTimedOut := c.sent && !now.Before(n.callDeadlineLocked(c))
+		hasTimedOut := c.sent && !now.Before(n.deadlines.forCall(n.window, c))
 		if !protocol.IsRelease(c.req.Op) || hasTimedOut {
 			continue
 		}
@@ -51,7 +51,7 @@ func (n *Node) beginFlush() (replied <-chan struct{}, count int) {
 			c.ownRequest().Decided = nil // A slow node would put the release off, and there may be no later time.
 		}
 		c.signalAfterReply(signals)
-		n.timeouts.ringBy(n.callDeadlineLocked(c))
+		n.deadlines.alarm.ringBy(n.deadlines.forCall(n.window, c))
 		count++
 	}
 	return signals, count
@@ -75,7 +75,7 @@ func (n *Node) skipWorkerIfBlockedFor(limit time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	isDelivering := !n.window.isEmpty() && n.window.first().stage == stageDelivering
-	if isDelivering && time.Since(n.timeouts.silentSince) >= limit {
+	if isDelivering && time.Since(n.deadlines.silentSince) >= limit {
 		n.window.first().removeFromWindowLocked()
 		n.startWorkerLocked()
 	}
@@ -93,8 +93,8 @@ func (n *Node) HasPendingReleases() bool {
 func (n *Node) BusyUntil() time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if callsInFlight, _ := n.window.load(); callsInFlight == 0 && !n.hasQueuedCallsLocked() {
+	if callsInFlight, _ := n.window.load(); callsInFlight == 0 && n.queues.isEmpty() {
 		return time.Time{}
 	}
-	return n.timeouts.silentSince.Add(n.options.Timeout)
+	return n.deadlines.silentSince.Add(n.options.Timeout)
 }

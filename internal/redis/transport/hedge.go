@@ -16,7 +16,7 @@ func (n *Node) ReconnectNow() {
 	n.mu.Lock()
 	defer n.unlockAndRunCallbacks()
 	now := time.Now()
-	needsConn := n.breaker.IsOpen() || n.isBatchSilentLocked(now)
+	needsConn := n.breaker.IsOpen() || n.deadlines.isBatchSilent(n.window, now)
 	if n.closed || !needsConn || now.Sub(n.reconnectedNowAt) < minHedgeInterval {
 		return
 	}
@@ -32,7 +32,7 @@ func (n *Node) ReconnectNow() {
 		if n.probeTimer.Stop() {
 			n.probeTimer.Reset(0)
 		}
-	} else if n.waitsOutStalls() {
+	} else if n.deadlines.waitsOutStalls() {
 		n.leaveSilentConnLocked(now)
 	}
 }

@@ -45,7 +45,7 @@ func (r *Router) chooseLaneLocked(req *protocol.Request, key string) *shard {
 	takenForNewLocks := 0
 	for _, lane := range r.shards {
 		// A lane that has failed is not used for another key, which its circuit might reject.
-		if lane.isIdle() && !lane.node.hasFailed() {
+		if lane.isIdle() && !lane.node.snapshot().hasFailed {
 			free = lane
 			continue
 		}
@@ -120,11 +120,11 @@ func (r *Router) recordLaneStatusLocked(lane *shard, err error) (isNews bool) {
 // isLaneObsoleteLocked reports whether a lane is of no further use. One whose server still hangs is given up once its
 // keys would have expired, or such lanes would soon be all that there are.
 func (r *Router) isLaneObsoleteLocked(lane *shard) bool {
-	if lane == r.reportedLane && lane.node.isCircuitOpen() {
+	if lane == r.reportedLane && lane.node.snapshot().isCircuitOpen {
 		return false // Its probes find out when the fault ends.
 	}
 	if lane.isIdle() {
-		return !r.usesLanes() || lane.node.hasFailed()
+		return !r.usesLanes() || lane.node.snapshot().hasFailed
 	}
 	return lane.senders.Load() == 0 && lane.node.hasOutlastedItsKeys()
 }
@@ -137,17 +137,4 @@ func (n *Node) hasOutlastedItsKeys() bool {
 	// rest has closed the circuit.
 	nextExpiry := n.ledger.ExpireAcquires(time.Now())
 	return n.breaker.IsOpen() && nextExpiry.IsZero() && !n.hasUsefulReleasesLocked()
-}
-
-func (n *Node) isCircuitOpen() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.breaker.IsOpen()
-}
-
-// hasFailed reports whether the Node's last batch has failed.
-func (n *Node) hasFailed() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.breaker.IsOpen() || n.breaker.LastBatchFailed()
 }

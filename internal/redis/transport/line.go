@@ -14,7 +14,7 @@ func (l line) Send(req protocol.Request, onReply func(protocol.Reply)) { l.n.Sen
 
 func (l line) SubmitLocked(req protocol.Request)  { l.n.submitInternalLocked(req) }
 func (l line) RecordCheckLocked(abstention error) { l.n.status.RecordCheck(abstention) }
-func (l line) AfterUnlockLocked(callback func())  { l.n.afterUnlockLocked(callback) }
+func (l line) AfterUnlockLocked(callback func())  { l.n.callbacks.add(callback) }
 func (l line) UnlockAndRunCallbacks()             { l.n.unlockAndRunCallbacks() }
 
 func (l line) ConnLocked() *upstream.Conn {
@@ -33,7 +33,7 @@ func (l line) ReconnectLocked(how upstream.Reconnect) {
 	case win.conn != nil:
 		win.discardConn()
 		if win.isEmpty() {
-			l.n.closeConnLocked()
+			win.closeConn()
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestListenStops(t *testing.T) {
 				s.try(line) // do would let it subscribe first
 			}
 			s.unlisten()
-			s.locked(s.stopIdleWorkersLocked) // An idle worker would wait for more work.
+			s.locked(s.workers.stopIdle) // An idle worker would wait for more work.
 			began := time.Now()
 			s.goroutines.Wait()
 			want(s.t, name+": time to end", time.Since(began), 0)

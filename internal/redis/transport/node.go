@@ -77,21 +77,15 @@ type Node struct {
 	// mu guards the fields below.
 	mu     sync.Mutex
 	closed bool
-	// callbacksAfterUnlock are the callbacks to run after mu is released.
-	callbacksAfterUnlock []replyCallback
+	// callbacks run after mu is released.
+	callbacks callbackQueue
 
-	// queue holds the calls that wait to be sent.
-	queue callQueue
-	// priorityRenewals holds renewals that go before the calls in queue; see enqueueLocked.
-	priorityRenewals callQueue
-	// spareCalls are empty calls for later requests.
-	spareCalls []*call
+	calls  callPool
+	queues sendQueues
 	// ledger has the values that may still be set, and the releases to repeat.
 	ledger *ledger.Ledger[call]
 	// releaseAlarm rings when one of those releases is due, or one of those values expires.
 	releaseAlarm alarm
-	// shortestLease limits how long a silent connection is kept.
-	shortestLease shortestLease
 
 	// window has the connection and the batches in flight.
 	window *window
@@ -99,23 +93,16 @@ type Node struct {
 	windowChanged sync.Cond
 	// abandonedWindows counts the windows that were given up, and whose workers are still blocked in the client library.
 	abandonedWindows int
-	// workerIsStarting says that a worker is about to take the next batch. There is at most one such worker.
-	workerIsStarting bool
-	// idleWorkers wait for work.
-	idleWorkers []*worker
-	// lastBatchLength is the number of calls in the batch that was answered last.
-	lastBatchLength int
+	workers          workerPool
 
 	// paceAlarm starts a worker when the pause after the last batch is over.
 	paceAlarm   alarm
 	socketWrite socketWriteState
-	timeouts    timeoutState
+	deadlines   deadlines
+	trims       trimSchedule
 	breaker     health.Breaker
 	status      health.StatusReporter
 
-	// trimTimer frees the memory that an outage has left, for the last time at finalTrimAt. It is nil afterwards.
-	trimTimer   *time.Timer
-	finalTrimAt time.Time
 	// probeTimer starts the next probe while the circuit is open.
 	probeTimer *time.Timer
 	// workerHandshakeEnded is closed when a worker's latest patient handshake has ended or is out of time. It may be nil.
@@ -139,13 +126,14 @@ func New(client driver.Client, options Options) *Node {
 		madeAt:  time.Now(),
 		ledger:  ledger.New[call](),
 	}
+	n.deadlines = deadlines{timeout: options.Timeout, stallTimeout: options.StallTimeout}
 	n.status = health.StatusReporter{Report: n.emitStatusLocked, ManyServers: target.Cluster}
 	if reporter, ok := client.(driver.WriteReporter); ok {
 		reporter.Tell(n.handleWrite)
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.window = n.newWindow()
-	n.timeouts.ring = n.handleTimeout
+	n.window = newWindow(n.ctx)
+	n.deadlines.alarm.ring = n.handleTimeout
 	n.paceAlarm.ring = n.handlePaceTimer
 	n.releaseAlarm.ring = n.handleReleaseTimer
 	n.windowChanged.L = &n.mu
@@ -155,7 +143,7 @@ func New(client driver.Client, options Options) *Node {
 		Mutex:             &n.mu,
 		Goroutines:        &n.goroutines,
 		MaxProbeDelay:     health.MaxProbeDelay,
-		HedgeInterval:     max(n.longSilence(), minHedgeInterval),
+		HedgeInterval:     max(n.deadlines.longSilence(), minHedgeInterval),
 		Name:              options.Name,
 		Timeout:           options.Timeout,
 		StallTimeout:      options.StallTimeout,
@@ -236,14 +224,15 @@ func (n *Node) Close() {
 	}
 	n.reportAbandonedLocked(reason, n.ledger.AbandonAll(time.Now())...)
 	n.signalWriteProgressLocked()
-	for _, timer := range []*time.Timer{n.timeouts.timer, n.paceAlarm.timer, n.releaseAlarm.timer, n.probeTimer, n.monitorTimer, n.trimTimer} {
+	timers := []*time.Timer{n.deadlines.alarm.timer, n.paceAlarm.timer, n.releaseAlarm.timer, n.probeTimer, n.monitorTimer, n.trims.timer}
+	for _, timer := range timers {
 		if timer != nil {
 			timer.Stop()
 		}
 	}
 	hasIdleConn := n.window.conn != nil
 	closeConn := n.window.detachConn()
-	n.stopIdleWorkersLocked()
+	n.workers.stopIdle()
 	n.unlockAndRunCallbacks()
 	if hasIdleConn {
 		closeConn()

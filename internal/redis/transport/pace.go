@@ -73,7 +73,7 @@ func (r *roundTripTimes) isLate(waited time.Duration) bool { return waited > 2*r
 func (n *Node) mayTakeBatchLocked() bool {
 	win := n.window
 	switch {
-	case !n.hasQueuedCallsLocked(), n.abandonedWindows > maxAbandonedWindows:
+	case n.queues.isEmpty(), n.abandonedWindows > maxAbandonedWindows:
 		return false
 	case win.isEmpty():
 		return true
@@ -86,8 +86,8 @@ func (n *Node) mayTakeBatchLocked() bool {
 		return false
 	}
 	dueAt := win.last().takenAt.Add(win.conn.roundTrips.batchInterval())
-	if calls < fewCalls || !now.Before(dueAt) || n.hasFullBatchLocked() {
-		return !slices.ContainsFunc(win.last().batch, (*call).travelsAlone) && !n.queue.nextBatchContains((*call).travelsAlone)
+	if calls < fewCalls || !now.Before(dueAt) || n.queues.hasFullBatch() {
+		return !slices.ContainsFunc(win.last().batch, (*call).travelsAlone) && !n.queues.ordinary.nextBatchContains((*call).travelsAlone)
 	}
 	n.paceAlarm.ringBy(dueAt)
 	return false
@@ -107,9 +107,6 @@ func (win *window) load() (calls, cost int) {
 	}
 	return calls, cost
 }
-
-// hasFullBatchLocked reports whether so many calls are queued that waiting would not make the next batch larger.
-func (n *Node) hasFullBatchLocked() bool { return len(n.queue)+len(n.priorityRenewals) >= maxBatchSize }
 
 func (n *Node) handlePaceTimer() {
 	n.mu.Lock()

@@ -11,7 +11,7 @@ import (
 func (n *Node) recordFailedBatchLocked(err error) {
 	cause, permanent := n.facts.Explain(err)
 	now := time.Now()
-	outlastedStall := n.waitsOutStalls() && !now.Before(n.stallDeadlineLocked())
+	outlastedStall := n.deadlines.waitsOutStalls() && !now.Before(n.deadlines.forStall())
 	if opened := n.breaker.RecordFailedBatch(cause, permanent, outlastedStall, now); !opened {
 		return
 	}
@@ -36,7 +36,7 @@ func (n *Node) ProbeUrgently() {
 // emitStatusLocked schedules a call of OnStatusChange.
 func (n *Node) emitStatusLocked(err error) {
 	if n.options.OnStatusChange != nil {
-		n.afterUnlockLocked(func() { n.options.OnStatusChange(n.Addr(), err) })
+		n.callbacks.add(func() { n.options.OnStatusChange(n.Addr(), err) })
 	}
 }
 

@@ -77,7 +77,7 @@ func TestRequestsFailWithWhatTheLastProbeHasFound(t *testing.T) {
 			f.master.answer("admit", abstains("quarantine", "9000"))
 			f.master.answer("watch", abstains("quarantine", "9000"))
 			f.master.delay("info memory", exact/2)
-			want(f.t, "the circuit closes", eventually(func() bool { return !f.isCircuitOpen() }), true)
+			want(f.t, "the circuit closes", eventually(func() bool { return !f.snapshot().isCircuitOpen }), true)
 			f.do("told -> quarantine")
 		})
 	}
@@ -251,7 +251,7 @@ func TestRestartsAfterAStallOfTheProcessAreCountedFromTheLastReply(t *testing.T)
 		f.master.delay("extend", exact*3/2)
 		for range maxRestartsAfterProcessStall + 1 {
 			f.do("& extend k mine -> granted")
-			f.locked(func() { f.timeouts.timer.Reset(exact * 13 / 10) }) // The timer fires late.
+			f.locked(func() { f.deadlines.alarm.timer.Reset(exact * 13 / 10) }) // The timer fires late.
 			f.do("await")
 			f.do("sleep 1s")
 		}

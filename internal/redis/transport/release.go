@@ -18,7 +18,7 @@ const maxRetriesUnderWay = 4 * maxBatchSize
 // followOutcomeLocked does what the ledger has decided about a release.
 func (n *Node) followOutcomeLocked(c *call, outcome ledger.Outcome, now time.Time) {
 	if value := c.req.Value; outcome.IsLate && n.options.OnReleasedLate != nil {
-		n.afterUnlockLocked(func() { n.options.OnReleasedLate(value) })
+		n.callbacks.add(func() { n.options.OnReleasedLate(value) })
 	}
 	if outcome.MayHaveDeleted {
 		n.rememberReleaseLocked(c, now)
@@ -41,7 +41,7 @@ func (n *Node) reportAbandonedLocked(err error, releases ...protocol.Request) {
 		return
 	}
 	for _, release := range releases {
-		n.afterUnlockLocked(func() { n.options.OnReleaseAbandoned(release, err) })
+		n.callbacks.add(func() { n.options.OnReleaseAbandoned(release, err) })
 	}
 }
 
@@ -82,7 +82,7 @@ func (n *Node) withdrawAcquireLocked(value string) (withdrawn bool) {
 	if acquire == nil || protocol.IsExtension(acquire.req.Op) || acquire.req.Op == protocol.OpResume || acquire.sent {
 		return false
 	}
-	candidates := n.queue
+	candidates := n.queues.ordinary
 	if isAlone {
 		candidates = []*call{acquire}
 	}

@@ -24,7 +24,7 @@ func (w *worker) resendOpenRequests(connErr error) error {
 	if connErr == nil {
 		connErr = w.sendOtherEncodings(w.sent)
 	}
-	mayBeDropped := w.node.waitsOutStalls() && isSilence(connErr)
+	mayBeDropped := w.node.deadlines.waitsOutStalls() && isSilence(connErr)
 	isBroken := connErr != upstream.ErrOtherServerReplied && nodeerror.IsBrokenConnection(connErr)
 	if !w.connIsOld || !isBroken && !mayBeDropped {
 		return connErr
@@ -81,7 +81,7 @@ func (w *worker) markAsRepeated() (active bool) {
 		sent := &w.sent[i]
 		c := sent.Call
 		c.repeated = !wire.HasResult(sent.Result)
-		n.discountStall(c)
+		c.discountStall(n.options.Timeout)
 		sent.Req = c.req
 		if c.repeated && c.maySetKey() {
 			n.releaseAlarm.ringBy(n.ledger.Unanswered(&c.entry, c.req, true, time.Now()))

@@ -33,7 +33,7 @@ func (n *Node) Rest(onWake func()) bool {
 		return false
 	}
 	n.onWake = onWake
-	n.stopIdleWorkersLocked()
+	n.workers.stopIdle()
 	if n.target.Failover && n.client.Closed() {
 		n.mu.Unlock()
 		return true

@@ -73,7 +73,7 @@ func (w *worker) dropUnsendableCalls() (anyLeft bool) {
 	}
 	w.stage = stageWriting
 	for _, c := range w.batch {
-		n.discountStall(c) // The handshake may have taken long.
+		c.discountStall(n.options.Timeout) // The handshake may have taken long.
 	}
 	w.batch = slices.DeleteFunc(w.batch, func(c *call) bool {
 		err := w.conn.CheckCanRun(c.req)
@@ -100,7 +100,7 @@ func (w *worker) reconnect() error {
 		return err
 	}
 	w.conn = &batchConn{Conn: conn}
-	w.replyTimeout = n.batchTimeout()
+	w.replyTimeout = n.deadlines.batchTimeout()
 	w.longestRoundTrip = 0
 
 	n.mu.Lock()
@@ -110,7 +110,7 @@ func (w *worker) reconnect() error {
 		return nodeerror.ErrTimeout
 	}
 	n.updateLingerLocked()
-	n.timeouts.silentSince = time.Now()
+	n.deadlines.restart(time.Now())
 	return nil
 }
 

@@ -28,7 +28,7 @@ func (n *Node) Send(req protocol.Request, onReply func(protocol.Reply)) {
 // time of the call, from which its node timeout runs.
 func (n *Node) SendShared(req *protocol.Request, now time.Time, handler protocol.ReplyHandler, nodeIndex int) {
 	n.mu.Lock()
-	c := n.newCallLocked()
+	c := n.calls.get()
 	c.req = req
 	c.queuedAt = now
 	c.handler = handler
@@ -54,7 +54,7 @@ func (n *Node) submitLocked(c *call) {
 		// That makes the release unnecessary, unless it is a retry: an earlier acquire may then have set the value.
 		if withdrawn && !n.ledger.HasPendingRelease(c.req.Value) {
 			n.replyLocked(c, protocol.Reply{Vote: quorum.Granted})
-			n.recycleLocked(c)
+			n.calls.recycle(c)
 			return
 		}
 	}
@@ -66,7 +66,7 @@ func (n *Node) submitLocked(c *call) {
 		n.rejectLocked(c, err, true)
 		return
 	}
-	if c.req.Repair && len(n.queue) > maxQueueLengthToRestoreKeys {
+	if c.req.Repair && len(n.queues.ordinary) > maxQueueLengthToRestoreKeys {
 		c.ownRequest().Repair = false
 	}
 	n.ledger.Track(&c.entry, c.req, c)
@@ -74,7 +74,7 @@ func (n *Node) submitLocked(c *call) {
 		n.server.RecordUseForLocks()
 	}
 	n.enqueueLocked(c)
-	n.recordLeaseLocked(c)
+	n.deadlines.recordTTL(c)
 	n.wakeLocked()
 	n.startWorkerLocked()
 }
@@ -86,19 +86,12 @@ func (n *Node) submitInternalLocked(req protocol.Request) {
 	n.submitLocked(&call{req: &req, queuedAt: n.monotonicNow()})
 }
 
-// enqueueLocked appends a call to the ordinary queue or the priority queue. A renewal skips a long queue, or its
-// lock would be lost. A bundle of renewals skips any queue, since a few sets in it may fill several batches.
+// enqueueLocked queues a call, and makes sure that it can time out.
 func (n *Node) enqueueLocked(c *call) {
-	queue := &n.queue
-	needsPriority := len(n.queue) >= maxBatchSize || len(n.priorityRenewals) > 0 || c.req.Op == protocol.OpExtendMany
-	if needsPriority && n.mayOvertakeLocked(c) {
-		queue = &n.priorityRenewals
+	hasPriority := n.queues.needsPriority(c) && n.mayOvertakeLocked(c)
+	if needsAlarm := n.queues.push(c, hasPriority); needsAlarm {
+		n.deadlines.alarm.ringBy(n.deadlines.withoutPatience(n.window, c.queuedAt))
 	}
-	// The timer looks at the call before this one first, unless that has outlasted its node timeout.
-	if len(*queue) == 0 || (*queue)[len(*queue)-1].waitsOutStall {
-		n.timeouts.ringBy(n.deadlineLocked(c.queuedAt))
-	}
-	*queue = append(*queue, c)
 }
 
 // mayOvertakeLocked reports whether a call is a renewal that may go before queued calls. It must not overtake the

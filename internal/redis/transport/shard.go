@@ -37,7 +37,7 @@ func (s *shard) reserveLocked(key string) {
 }
 
 // isIdle reports whether the shard has nothing left to do.
-func (s *shard) isIdle() bool { return s.senders.Load() == 0 && !s.node.hasWork() }
+func (s *shard) isIdle() bool { return s.senders.Load() == 0 && !s.node.snapshot().hasWork }
 
 // shardOfMasterLocked returns the shard for the master at an address, which it makes if necessary.
 func (r *Router) shardOfMasterLocked(addr string) *shard {
@@ -144,11 +144,23 @@ func (n *Node) tracks(value string) bool {
 	return n.ledger.Tracks(value)
 }
 
-// hasWork reports whether the Node has a call to answer, or tracks any value.
-func (n *Node) hasWork() bool {
+// nodeSnapshot is the state of a Node on which a Router bases its choice of shards.
+type nodeSnapshot struct {
+	// hasWork is true if the Node has a call to answer, or tracks any value.
+	hasWork bool
+	// hasFailed is true if the Node's last batch has failed.
+	hasFailed     bool
+	isCircuitOpen bool
+}
+
+func (n *Node) snapshot() nodeSnapshot {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.isSendingLocked() || n.hasQueuedCallsLocked() || n.ledger.Acquires()+n.ledger.Releases() > 0
+	return nodeSnapshot{
+		hasWork:       n.isSendingLocked() || !n.queues.isEmpty() || n.ledger.Acquires()+n.ledger.Releases() > 0,
+		hasFailed:     n.breaker.IsOpen() || n.breaker.LastBatchFailed(),
+		isCircuitOpen: n.breaker.IsOpen(),
+	}
 }
 
 // ping returns an error unless the server answers. A PING would go to any shard, so the Node of a shard sends a script

@@ -68,7 +68,7 @@ func TestStallIsDiscountedOnce(t *testing.T) {
 		c := &call{req: &req, queuedAt: time.Now()}
 		for range 2 {
 			time.Sleep(time.Second)
-			s.discountStall(c)
+			c.discountStall(s.options.Timeout)
 		}
 		want(s.t, "placeholder's TTL", protocol.ExpireOf(c.req).PlaceholderTTL, 58*time.Second)
 		want(s.t, "time until its end", time.Until(c.asTry().PlaceholderEnd), 58*time.Second)

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"slices"
 	"time"
 )
 
@@ -12,27 +11,47 @@ import (
 // default TTL are no longer repeated.
 const trimDelay = 30 * time.Second
 
-// scheduleTrimLocked is called when a batch has failed, and when the server is back.
-func (n *Node) scheduleTrimLocked() {
-	n.finalTrimAt = time.Now().Add(trimDelay)
-	if n.trimTimer == nil && !n.closed {
-		n.trimTimer = time.AfterFunc(trimDelay, n.trim)
+// trimSchedule decides when a Node trims its memory. Further failures do not postpone a trim, because they may never pause
+// for long enough. They cause another trim instead. Node.mu guards it.
+type trimSchedule struct {
+	// timer is nil if no trim is scheduled.
+	timer       *time.Timer
+	finalTrimAt time.Time
+}
+
+// extend makes sure that trim is called after trimDelay. Each call of trim must call advance.
+func (s *trimSchedule) extend(trim func()) {
+	s.finalTrimAt = time.Now().Add(trimDelay)
+	if s.timer == nil {
+		s.timer = time.AfterFunc(trimDelay, trim)
 	}
 }
 
-// trim is not put off by further faults, since they may never pause for that long. It runs once more after them.
+// advance schedules the next trim, unless this was the final one.
+func (s *trimSchedule) advance() {
+	if left := time.Until(s.finalTrimAt); left > 0 {
+		s.timer.Reset(left)
+	} else {
+		s.timer = nil
+	}
+}
+
+// scheduleTrimLocked is called when a batch has failed, and when the server is back.
+func (n *Node) scheduleTrimLocked() {
+	if !n.closed {
+		n.trims.extend(n.trim)
+	}
+}
+
 func (n *Node) trim() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if left := time.Until(n.finalTrimAt); left > 0 && !n.closed {
-		n.trimTimer.Reset(left)
-	} else {
-		n.trimTimer = nil
+	if !n.closed {
+		n.trims.advance()
 	}
-	n.stopIdleWorkersLocked()
-	n.spareCalls = nil
-	n.queue = slices.Clone(n.queue)
-	n.priorityRenewals = slices.Clone(n.priorityRenewals)
-	n.callbacksAfterUnlock = slices.Clone(n.callbacksAfterUnlock)
+	n.workers.stopIdle()
+	n.calls = callPool{}
+	n.queues.trim()
+	n.callbacks.trim()
 	n.ledger.Trim()
 }

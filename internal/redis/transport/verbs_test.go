@@ -60,7 +60,7 @@ func (s *subject) awaitWorker() {
 func (s *subject) workerIsFinishing() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.waitsForWorkerLocked() && !s.hasQueuedCallsLocked()
+	return s.waitsForWorkerLocked() && s.queues.isEmpty()
 }
 
 // reportsPerLook returns how many reports of the node one action consumes. A line with "until" takes them one by one,
@@ -309,7 +309,7 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 			o.add(!s.breaker.IsOpen(), "up")
 			o.add(s.breaker.IsOpen(), "down")
 			o.add(s.ledger.Releases()+s.ledger.Acquires() > 0, "owing")
-			o.numbers = numbers{"releases": int64(s.ledger.Releases()), "acquires": int64(s.ledger.Acquires()), "queued": int64(len(s.queue)),
+			o.numbers = numbers{"releases": int64(s.ledger.Releases()), "acquires": int64(s.ledger.Acquires()), "queued": int64(len(s.queues.ordinary)),
 				"stuck": int64(s.abandonedWindows), "maxttl": s.MaxTTL().Microseconds()}
 		})
 	case "speaks":

@@ -68,9 +68,9 @@ const (
 	stageDelivering
 )
 
-func (n *Node) newWindow() *window {
+func newWindow(nodeCtx context.Context) *window {
 	win := new(window)
-	win.ctx, win.cancel = context.WithCancel(n.ctx)
+	win.ctx, win.cancel = context.WithCancel(nodeCtx)
 	return win
 }
 
@@ -126,9 +126,9 @@ func (win *window) detachConn() (closeConn func()) {
 	}
 }
 
-// closeConnLocked closes the connection of the window, on which no pipeline may be under way.
-func (n *Node) closeConnLocked() {
-	closeConn := n.window.detachConn()
+// closeConn closes the connection of the window, on which no pipeline may be under way.
+func (win *window) closeConn() {
+	closeConn := win.detachConn()
 	closeConn()
 }
 
@@ -142,7 +142,7 @@ func (n *Node) adoptConnLocked(conn *upstream.Conn) {
 }
 
 // isSendingLocked reports whether any worker has a batch, or is about to take one.
-func (n *Node) isSendingLocked() bool { return n.workerIsStarting || !n.window.isEmpty() }
+func (n *Node) isSendingLocked() bool { return n.workers.oneIsStarting || !n.window.isEmpty() }
 
 // abandonWindowLocked gives up the batches in flight, and returns their calls. Each worker leaves when the client library
 // returns, and the last one closes the connection.
@@ -158,7 +158,7 @@ func (n *Node) abandonWindowLocked() []*call {
 		}
 	}
 	win.cancel()
-	n.window = n.newWindow()
+	n.window = newWindow(n.ctx)
 	n.abandonedWindows++
 	n.windowChanged.Broadcast()
 	n.signalWriteProgressLocked()
@@ -196,7 +196,7 @@ func (w *worker) absorbLaterBatches(ownErr error) (active bool, connErr error) {
 	}
 	connErr = ownErr
 	if ownErr == nil {
-		n.timeouts.silentSince = time.Now()
+		n.deadlines.restart(time.Now())
 	}
 	w.stage = stageResending
 	n.armTimeoutIfAnyLocked()
@@ -207,7 +207,7 @@ func (w *worker) absorbLaterBatches(ownErr error) (active bool, connErr error) {
 			continue
 		}
 		if next.firstPassErr == nil {
-			n.timeouts.silentSince = time.Now()
+			n.deadlines.restart(time.Now())
 		} else if connErr == nil {
 			connErr = next.firstPassErr
 		}

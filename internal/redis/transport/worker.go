@@ -8,9 +8,6 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/transport/pipeline"
 )
 
-// maxIdleWorkers limits the workers that wait for work. It covers the usual changes in the size of a window.
-const maxIdleWorkers = 4
-
 // worker is a goroutine that carries one batch at a time from the queues to the server, and delivers the replies. Each
 // batch in flight needs one, because the program's hooks run around each pipeline. A worker without a batch waits for
 // more work, because a new goroutine for every burst would have to grow its stack again.
@@ -60,25 +57,22 @@ type worker struct {
 	pipeline pipeline.Pipeline[call]
 	// onWritten is the method value of handleWritten.
 	onWritten func()
-	// spareCallbackBuffer is an empty slice that replaces Node.callbacksAfterUnlock after a batch.
+	// spareCallbackBuffer is the memory that Node.callbacks gets in exchange for the callbacks of a batch.
 	spareCallbackBuffer []replyCallback
 }
 
 // startWorkerLocked wakes a worker if a batch may leave, unless one is about to take it.
 func (n *Node) startWorkerLocked() {
-	if n.workerIsStarting || !n.mayTakeBatchLocked() {
+	if n.workers.oneIsStarting || !n.mayTakeBatchLocked() {
 		return
 	}
-	n.workerIsStarting = true
+	n.workers.oneIsStarting = true
 	n.takeIdleWorkerLocked().wake <- struct{}{} // The channel is empty while a worker is idle, so this never blocks.
 }
 
 // takeIdleWorkerLocked returns the worker that became idle last, or a new one. It does not wake its goroutine.
 func (n *Node) takeIdleWorkerLocked() *worker {
-	if last := len(n.idleWorkers) - 1; last >= 0 {
-		w := n.idleWorkers[last]
-		n.idleWorkers[last] = nil
-		n.idleWorkers = n.idleWorkers[:last]
+	if w := n.workers.takeIdle(); w != nil {
 		return w
 	}
 	w := &worker{node: n, wake: make(chan struct{}, 1)}
@@ -86,14 +80,6 @@ func (n *Node) takeIdleWorkerLocked() *worker {
 	w.onWritten = w.handleWritten
 	n.goroutines.Go(w.run)
 	return w
-}
-
-// stopIdleWorkersLocked ends the goroutines of the idle workers.
-func (n *Node) stopIdleWorkersLocked() {
-	for _, w := range n.idleWorkers {
-		close(w.wake)
-	}
-	n.idleWorkers = nil
 }
 
 func (w *worker) run() {
@@ -110,7 +96,7 @@ func (w *worker) run() {
 	}
 }
 
-// takeBatchOrBecomeIdle is the first step of the worker for which Node.workerIsStarting was set.
+// takeBatchOrBecomeIdle is the first step of the starting worker.
 func (w *worker) takeBatchOrBecomeIdle() (hasBatch bool) {
 	n := w.node
 	w.yieldAndLock()
@@ -129,12 +115,12 @@ func (w *worker) takeBatchOrBecomeIdle() (hasBatch bool) {
 	return true
 }
 
-// declineBatchLocked lets the worker for which Node.workerIsStarting was set become idle, because no batch may leave now.
+// declineBatchLocked lets the starting worker become idle, because no batch may leave now.
 func (w *worker) declineBatchLocked() {
 	n := w.node
-	n.workerIsStarting = false
+	n.workers.oneIsStarting = false
 	if n.window.isEmpty() && n.window.mustReconnect {
-		n.closeConnLocked()
+		n.window.closeConn()
 	}
 	n.signalWriteProgressLocked()
 	w.becomeIdleLocked()
@@ -153,7 +139,7 @@ func (w *worker) yieldAndLock() {
 	for yields := 1; ; yields++ {
 		runtime.Gosched()
 		n.mu.Lock()
-		expectsMoreCalls := n.window.isEmpty() && n.lastBatchLength > 1 && len(n.queue) < n.lastBatchLength
+		expectsMoreCalls := n.window.isEmpty() && n.workers.lastBatchLength > 1 && len(n.queues.ordinary) < n.workers.lastBatchLength
 		callersWaitForWrite := n.socketWrite.waitingCallers > 0
 		if !expectsMoreCalls || callersWaitForWrite || yields == maxYields || time.Since(began) > maxYieldTime {
 			return
@@ -162,8 +148,8 @@ func (w *worker) yieldAndLock() {
 	}
 }
 
-// leaveWindowLocked ends the worker's batch. It returns true if the worker is to look for the next, as the one for which
-// Node.workerIsStarting is set. Otherwise the worker is idle.
+// leaveWindowLocked ends the worker's batch. It returns true if the worker is to look for the next, as the starting
+// worker. Otherwise the worker is idle.
 func (w *worker) leaveWindowLocked() (goesOn bool) {
 	n := w.node
 	w.conn = nil
@@ -175,7 +161,7 @@ func (w *worker) leaveWindowLocked() (goesOn bool) {
 		}
 	}
 	if !n.isSendingLocked() {
-		n.workerIsStarting = true
+		n.workers.oneIsStarting = true
 		return true
 	}
 	w.becomeIdleLocked()
@@ -196,11 +182,11 @@ func (n *Node) closeAbandonedWindowLocked(win *window) {
 // becomeIdleLocked lets the worker wait for more work, or ends it if it is not needed.
 func (w *worker) becomeIdleLocked() {
 	n := w.node
-	if n.closed || n.onWake != nil || len(n.idleWorkers) == maxIdleWorkers {
+	if n.closed || n.onWake != nil {
 		close(w.wake)
 		return
 	}
-	n.idleWorkers = append(n.idleWorkers, w)
+	n.workers.addIdle(w)
 }
 
 // deliverReplies ends a batch with its results and the error of its connection, and runs all callbacks that are ready.
@@ -214,8 +200,7 @@ func (w *worker) deliverReplies(connErr error) {
 	if w.isActiveLocked() {
 		w.finishBatchLocked(connErr)
 	}
-	deliveries := n.callbacksAfterUnlock
-	n.callbacksAfterUnlock = w.spareCallbackBuffer[:0]
+	deliveries := n.callbacks.swap(w.spareCallbackBuffer)
 	n.mu.Unlock()
 	runReplyCallbacks(deliveries)
 	clear(deliveries)

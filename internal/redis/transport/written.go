@@ -34,10 +34,10 @@ func (n *Node) AwaitReleaseWritten(value string) {
 		if deadline.IsZero() {
 			deadline = now.Add(n.options.Timeout) // Making a new connection may take longer.
 		}
-		if !now.Before(deadline) || n.failsFastLocked(now) {
+		if !now.Before(deadline) || n.deadlines.failsFast(n.window, now) {
 			return
 		}
-		n.timeouts.ringBy(deadline)
+		n.deadlines.alarm.ringBy(deadline)
 		n.socketWrite.waitingCallers++
 		n.socketWrite.progress.Wait()
 		n.socketWrite.waitingCallers--
@@ -52,8 +52,8 @@ func (n *Node) isReleaseImminentLocked(value string) bool {
 	if !win.isEmpty() && !win.last().isWritten && slices.ContainsFunc(win.last().batch, isRelease) {
 		return true
 	}
-	nextBatchIsDue := n.workerIsStarting || !win.isEmpty() && win.oldestUnanswered() == nil
-	return nextBatchIsDue && n.queue.nextBatchContains(isRelease)
+	nextBatchIsDue := n.workers.oneIsStarting || !win.isEmpty() && win.oldestUnanswered() == nil
+	return nextBatchIsDue && n.queues.ordinary.nextBatchContains(isRelease)
 }
 
 // signalWriteProgressLocked wakes the callers of AwaitReleaseWritten, because a batch was written or will not be, or their
