@@ -72,7 +72,7 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 		c := (*queue)[taken]
 		switch {
 		case c.cancelledBeforeSend:
-			n.calls.recycle(c)
+			n.spareCalls.recycle(c)
 		case c.isObsoleteForce():
 			n.failCallLocked(c, nodeerror.ErrWithdrawn, false, time.Now())
 		case clientClosed && c.takesOrExtends():

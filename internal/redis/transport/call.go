@@ -30,7 +30,7 @@ type call struct {
 	cancelledBeforeSend bool
 	// givenUpDuringHandshake says that the call is in flight, but was answered as unsent. The worker must leave it out.
 	givenUpDuringHandshake bool
-	// entry belongs to the ledger.
+	// entry is the ledger's record of this call. It is stored here so that tracking needs no allocation.
 	entry ledger.Acquire[call]
 }
 
@@ -76,11 +76,11 @@ func (c *call) ownRequest() *protocol.Request {
 	return c.req
 }
 
-// asTry describes a release to the ledger. The discount is added back to the end of a placeholder,
+// asAttempt describes a release to the ledger. The discount is added back to the end of a placeholder,
 // because the placeholder has been shortened by it.
-func (c *call) asTry() ledger.Try {
+func (c *call) asAttempt() ledger.Attempt {
 	placeholderEnd := c.queuedAt.Add(c.stallDiscount + protocol.ExpireOf(c.req).PlaceholderTTL)
-	return ledger.Try{Req: c.req, PlaceholderEnd: placeholderEnd, IsSent: c.sent, IsAwaited: c.handler != nil}
+	return ledger.Attempt{Req: c.req, PlaceholderEnd: placeholderEnd, IsSent: c.sent, IsAwaited: c.handler != nil}
 }
 
 // maySetKey reports whether the request may put its value into a key.

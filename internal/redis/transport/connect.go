@@ -44,7 +44,7 @@ func (n *Node) connectAndKeepIdle(ctx context.Context) error {
 // newPatientConnectContext limits the time for a connection that waits for a silent server. A handshake costs the
 // server far more than a request. If many clients gave theirs up and began new ones, a busy server would finish none.
 func (n *Node) newPatientConnectContext() (context.Context, context.CancelFunc) {
-	if n.facts.MayHaveDouble() {
+	if n.facts.MayBeReplaced() {
 		// The checks of a handshake must not be old by its end, and another server may be the master by then (R18).
 		return n.facts.WithConnectTimeout(n.patientCtx)
 	}

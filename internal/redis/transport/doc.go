@@ -1,32 +1,43 @@
-// Package transport carries requests to one Redis master, and guarantees each a timely reply.
+// Package transport sends requests to one Redis master, and guarantees each a timely reply.
 //
-// # The way of a request
+// # Structure
 //
-// [Node.Send] wraps a request in a call and queues it (send.go). A worker goroutine takes a batch of calls from the
-// queue (worker.go, batch.go), sends it as one pipeline, and waits for the results (roundtrip.go, pipeline.go). Calls
+// A [Node] schedules requests: it has the queues, the batches in flight, the workers and the timers. Subpackages own
+// the rest of its state, and none of them imports this package:
+//
+//   - upstream makes connections and decides which server may vote. It acts on the Node only through upstreamadapter.go.
+//   - pipeline turns a batch into commands, and selects the requests that may be sent again.
+//   - ledger tracks unanswered acquires, and the releases that must be retried.
+//   - health has the circuit breaker, and decides which status changes the application is told about.
+//   - peers holds the state that all nodes of one Locker share.
+//
+// The queues and timeouts are not packages of their own, because scheduling depends on the kind of request: renewals
+// overtake other requests, releases precede acquires, and some requests must be the only ones in flight.
+//
+// # The path of a request
+//
+// [Node.Send] wraps a request in a call and queues it (send.go, queues.go). A worker goroutine takes a batch of calls
+// from the queues (worker.go, batch.go), sends it as one pipeline, and waits for the results (roundtrip.go). Calls
 // that arrive meanwhile form the next batch. All batches use one connection, so requests stay in order without a lock
 // per key, and a busy node gets larger batches instead of more connections. The results become replies (finish.go).
-// A caller that has nothing else to wait for may do the
-// work of an idle worker itself (direct.go).
+// A caller that has nothing else to wait for may do the work of an idle worker itself (direct.go).
 //
-// The batches in flight form the window, which keeps their order (window.go). It has one batch, unless the server is so
-// far away that calls should not wait for the previous reply (pace.go).
+// The batches in flight form the window, which keeps their order (window.go). It has one batch, unless the latency is
+// so high that calls should not wait for the previous reply (pace.go). An unused Node closes its connection and stops
+// its goroutines until the next request (rest.go).
 //
 // # Failures
 //
-// A timer, not the worker, fails the calls whose node timeout has passed, so a client library that
-// hangs blocks no caller (timeout.go, R7). A call that its sender cannot do without waits longer, for a server
-// that has only stalled (stall.go). After that time, or a few failed batches, the circuit breaker opens:
-// requests fail at once until a probe reaches the server again (breaker.go, probe.go). A release whose effect
-// is uncertain is repeated in the background (release.go, R5), and at once before Close (flush.go). So is one that a
-// failover may have undone (recentreleases.go). A batch that finds its
-// old connection closed is repeated once on a new one (repeat.go, R6). A result without its command's receipt counts as a
-// broken connection (receipts.go, R21). upstream.Facts.IsPermanent decides whether callers
-// give up after an error, and status.go what the user is told. A Node that nobody needs can rest (rest.go).
-//
-// # Which server votes
-//
-// Package upstream makes the connections, and learns from the replies. It acts on the Node only through line.go.
+//   - A timer, not the worker, fails the calls whose node timeout has passed, so a client library that hangs blocks no
+//     caller (deadlines.go, timeout.go, R7).
+//   - A call whose reply the sender needs waits longer, in case the server has only stalled (stall.go).
+//   - After that time, or a few failed batches, the circuit breaker opens. Requests then fail immediately until a probe
+//     reaches the server (probe.go).
+//   - A release whose effect is uncertain is retried in the background (release.go, R5), and immediately before Close
+//     (flush.go). So is a release that a failover may have undone (recentreleases.go).
+//   - A batch that finds its old connection closed is repeated once on a new one (repeat.go, R6).
+//   - A result without its command's receipt counts as a broken connection (receipts.go, R21).
+//   - [upstream.Facts.IsPermanent] decides whether callers give up after an error.
 //
 // # Shards
 //
@@ -35,6 +46,7 @@
 //
 // # Locking
 //
-// One mutex guards the state of a Node, and the names of methods that need it end in Locked.
-// Callbacks never run under that mutex. They are collected, and run after it is released.
+// Node.mu guards the state of a Node, including that of upstream, ledger and health. Methods of Node, worker and upstream
+// that need it have names that end in Locked. The lock order is Router.shardsMu, Node.mu, and then the mutexes of peers.
+// Callbacks run after Node.mu is released (callbacks.go), except for Node.onWake and Options.onSilence.
 package transport

@@ -70,7 +70,7 @@ func (w *worker) finishCallLocked(c *call, result wire.Result, connErr error, no
 		n.failCallLocked(c, err, permanent, now)
 	case wire.IsInfo(c.req.Op):
 		n.server.LearnInfoLocked(c.req.Op, result)
-		n.calls.recycle(c)
+		n.spareCalls.recycle(c)
 	default:
 		w.handleResultLocked(c, result, now)
 	}
@@ -82,7 +82,7 @@ func (w *worker) finishIfPlainGrantLocked(c *call, result wire.Result) bool {
 	n := w.node
 	token, isGrant := wire.ParsePlainGrant(c.req, result, n.facts.Rules())
 	isUsual := c.handler != nil && !c.repeated && !w.serverIdentifiedAt.After(c.queuedAt)
-	if !isGrant || !isUsual || !n.status.IsVoting() || !n.facts.HasWorked() || n.ledger.Releases() > 0 {
+	if !isGrant || !isUsual || !n.status.IsVoting() || !n.facts.HasWorked() || n.ledger.ReleaseCount() > 0 {
 		return false
 	}
 	switch {
@@ -93,7 +93,7 @@ func (w *worker) finishIfPlainGrantLocked(c *call, result wire.Result) bool {
 		return false
 	}
 	n.callbacks.addPlainGrant(c, token)
-	n.calls.recycle(c)
+	n.spareCalls.recycle(c)
 	return true
 }
 
@@ -118,12 +118,12 @@ func (w *worker) handleResultLocked(c *call, result wire.Result, now time.Time) 
 	n.server.LearnLocked(c.req, &reply, result, now)
 	n.ledger.Untrack(&c.entry, c.req)
 	if protocol.IsRelease(c.req.Op) {
-		outcome := n.ledger.Answered(c.asTry(), &reply, n.facts.IsPermanent(&reply), now)
+		outcome := n.ledger.Answered(c.asAttempt(), &reply, n.facts.IsPermanent(&reply), now)
 		n.followOutcomeLocked(c, outcome, now)
 		reply.Vote = outcome.Vote
 	}
 	n.replyLocked(c, reply)
-	n.calls.recycle(c)
+	n.spareCalls.recycle(c)
 }
 
 // failCallLocked answers a call that got no result with an error. A release is scheduled for a retry. An acquire

@@ -26,7 +26,7 @@ func TestFastPathTakesOnlyPlainGrants(t *testing.T) {
 		"server has changed": {request: "acquire k mine", change: func(w *worker, c *call) { w.serverIdentifiedAt = c.queuedAt.Add(time.Second) }},
 		"node has abstained": {request: "acquire k mine", change: func(w *worker, _ *call) { w.node.status.RecordCheck(nodeerror.ErrQuarantine) }},
 		"node never worked":  {request: "acquire k mine", neverWorked: true},
-		"release is pending": {request: "release k mine", change: func(w *worker, c *call) { w.node.ledger.Failed(c.asTry(), time.Now()) }},
+		"release is pending": {request: "release k mine", change: func(w *worker, c *call) { w.node.ledger.Failed(c.asAttempt(), time.Now()) }},
 		"acquire is unconfirmed": {request: "release k mine", change: func(w *worker, _ *call) {
 			acquire := &call{req: &protocol.Request{Op: protocol.OpAcquire, Value: "mine"}}
 			w.node.ledger.Track(&acquire.entry, acquire.req, acquire)

@@ -85,7 +85,7 @@ func (n *Node) skipWorkerIfBlockedFor(limit time.Duration) {
 func (n *Node) HasPendingReleases() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.ledger.Releases() > 0
+	return n.ledger.ReleaseCount() > 0
 }
 
 // BusyUntil returns when a Node that has calls to answer will have been silent for the node timeout. It returns the

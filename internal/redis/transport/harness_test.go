@@ -284,7 +284,7 @@ func (r *record[T]) next() (v T) {
 
 func (r *record[T]) drain() []T { return r.take(1 << 30) }
 
-// goroutines counts the goroutines of this package, and those that go-redis runs for it. Those
+// goroutines counts the goroutines of this package and its subpackages, and those that go-redis runs for it. Those
 // of tests and servers do not count, nor does the runtime's goroutine that cleans up a collected
 // pool of go-redis. A test that uses it cannot run in parallel.
 func goroutines() (count int) {
@@ -292,7 +292,7 @@ func goroutines() (count int) {
 	buf := make([]byte, 4<<20)
 	for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
 		has := func(part string) bool { return strings.Contains(stack, part) }
-		ours := has("internal/redis/transport.(*") || has("transport/upstream.") || has("internal/redis/goredis.") || has("redis/go-redis/")
+		ours := has("internal/redis/transport.(*") || has("internal/redis/transport/") || has("internal/redis/goredis.") || has("redis/go-redis/")
 		if ours && !slices.ContainsFunc(ignored, has) {
 			count++
 		}

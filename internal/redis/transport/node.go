@@ -61,7 +61,7 @@ type Node struct {
 	options Options
 	client  driver.Client
 	target  driver.Target
-	// server makes the connections and learns from the replies. facts is what it has found out.
+	// server makes the connections and learns from the replies. facts is the part of its state that needs no mutex.
 	server *upstream.Server
 	facts  *upstream.Facts
 	// madeAt is when New was called.
@@ -80,8 +80,8 @@ type Node struct {
 	// callbacks run after mu is released.
 	callbacks callbackQueue
 
-	calls  callPool
-	queues sendQueues
+	spareCalls callPool
+	queues     sendQueues
 	// ledger has the values that may still be set, and the releases to repeat.
 	ledger *ledger.Ledger[call]
 	// releaseAlarm rings when one of those releases is due, or one of those values expires.
@@ -139,7 +139,7 @@ func New(client driver.Client, options Options) *Node {
 	n.windowChanged.L = &n.mu
 	n.socketWrite.progress.L = &n.mu
 	n.patientCtx = driver.Patient(n.ctx)
-	n.server, n.facts = upstream.New(n.ctx, client, line{n}, upstream.Options{
+	n.server, n.facts = upstream.New(n.ctx, client, upstreamAdapter{n}, upstream.Options{
 		Mutex:             &n.mu,
 		Goroutines:        &n.goroutines,
 		MaxProbeDelay:     health.MaxProbeDelay,

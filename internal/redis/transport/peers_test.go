@@ -92,7 +92,7 @@ func TestSubscriptionMoves(t *testing.T) {
 		a.do("listen")
 		a.lead(b)
 		a.locked(func() {
-			line{a.Node}.ReconnectLocked(upstream.LeaveOldServer) // That of the subscription stays.
+			upstreamAdapter{a.Node}.ReconnectLocked(upstream.LeaveOldServer) // That of the subscription stays.
 		})
 		a.do("acquire k mine -> granted")
 		a.do("sleep 1s")

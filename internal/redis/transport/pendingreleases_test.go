@@ -15,7 +15,7 @@ import (
 func (f *fake) fillPendingReleases() {
 	f.locked(func() {
 		for i := range ledger.MaxPending {
-			f.ledger.Failed(ledger.Try{Req: &protocol.Request{Value: fmt.Sprint(i)}}, time.Now().Add(forever))
+			f.ledger.Failed(ledger.Attempt{Req: &protocol.Request{Value: fmt.Sprint(i)}}, time.Now().Add(forever))
 		}
 	})
 	f.t.Cleanup(func() { f.locked(func() { f.ledger.AbandonAll(time.Now()) }) })

@@ -47,7 +47,7 @@ func (n *Node) rememberReleaseLocked(c *call, now time.Time) {
 	if conn := n.window.conn; conn != nil {
 		runID = conn.RunID() // A Check may have reached the successor already.
 	}
-	n.ledger.Remember(c.asTry(), runID, now)
+	n.ledger.Remember(c.asAttempt(), runID, now)
 }
 
 // reviewRecentReleasesLocked repeats the releases that another server than the present one has confirmed. It forgets those

@@ -1,6 +1,6 @@
 package transport
 
-// This file tells the ledger what has become of releases, and does what it answers (R5).
+// This file reports the results of releases to the ledger, and carries out its decisions (R5).
 
 import (
 	"time"
@@ -15,7 +15,7 @@ import (
 // other requests do not wait behind thousands of them.
 const maxRetriesUnderWay = 4 * maxBatchSize
 
-// followOutcomeLocked does what the ledger has decided about a release.
+// followOutcomeLocked carries out the ledger's decision about a release.
 func (n *Node) followOutcomeLocked(c *call, outcome ledger.Outcome, now time.Time) {
 	if value := c.req.Value; outcome.IsLate && n.options.OnReleasedLate != nil {
 		n.callbacks.add(func() { n.options.OnReleasedLate(value) })
@@ -32,7 +32,7 @@ func (n *Node) followOutcomeLocked(c *call, outcome ledger.Outcome, now time.Tim
 // retryReleaseLocked schedules another try of a release that got no result.
 func (n *Node) retryReleaseLocked(c *call) {
 	now := time.Now()
-	n.followOutcomeLocked(c, n.ledger.Failed(c.asTry(), now), now)
+	n.followOutcomeLocked(c, n.ledger.Failed(c.asAttempt(), now), now)
 }
 
 // reportAbandonedLocked schedules calls of OnReleaseAbandoned.
@@ -67,7 +67,7 @@ func (n *Node) handleReleaseTimer() {
 // makeAllReleasesDueLocked makes all pending releases due at once, when the server is back.
 func (n *Node) makeAllReleasesDueLocked() {
 	n.scheduleTrimLocked()
-	if n.ledger.Acquires()+n.ledger.Releases() > 0 {
+	if n.ledger.AcquireCount()+n.ledger.ReleaseCount() > 0 {
 		now := time.Now()
 		n.ledger.Restart(now)
 		n.releaseAlarm.ringBy(now)

@@ -15,7 +15,7 @@ func TestReleaseThatTheServerPutsOffIsRepeatedWhileTheKeyMayLive(t *testing.T) {
 		release := &call{req: new(protocol.Release{Key: "k", Value: "mine", RepeatFor: time.Hour}.Request())}
 		loading := protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errors.New("LOADING")}
 		isRepeatedAfter := func(d time.Duration) bool {
-			s.locked(func() { s.ledger.Answered(release.asTry(), &loading, false, time.Now().Add(d)) })
+			s.locked(func() { s.ledger.Answered(release.asAttempt(), &loading, false, time.Now().Add(d)) })
 			return s.HasPendingReleases()
 		}
 		want(t, "repeated at first", isRepeatedAfter(0), true)

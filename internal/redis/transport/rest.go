@@ -73,7 +73,7 @@ func (n *Node) stopBackgroundWorkLocked() (stopped bool) {
 // hasUsefulReleasesLocked reports whether a pending release may still free a key. While the circuit is open, releases
 // stay pending after their keys have expired, and a server that is gone for good must not keep the Node awake.
 func (n *Node) hasUsefulReleasesLocked() bool {
-	return n.ledger.Releases() > 0 && (!n.breaker.IsOpen() || n.ledger.HasLiveKeys(time.Now()))
+	return n.ledger.ReleaseCount() > 0 && (!n.breaker.IsOpen() || n.ledger.HasLiveKeys(time.Now()))
 }
 
 // wakeLocked ends the rest of the Node, if it rests.

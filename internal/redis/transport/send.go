@@ -28,7 +28,7 @@ func (n *Node) Send(req protocol.Request, onReply func(protocol.Reply)) {
 // time of the call, from which its node timeout runs.
 func (n *Node) SendShared(req *protocol.Request, now time.Time, handler protocol.ReplyHandler, nodeIndex int) {
 	n.mu.Lock()
-	c := n.calls.get()
+	c := n.spareCalls.get()
 	c.req = req
 	c.queuedAt = now
 	c.handler = handler
@@ -54,7 +54,7 @@ func (n *Node) submitLocked(c *call) {
 		// That makes the release unnecessary, unless it is a retry: an earlier acquire may then have set the value.
 		if withdrawn && !n.ledger.HasPendingRelease(c.req.Value) {
 			n.replyLocked(c, protocol.Reply{Vote: quorum.Granted})
-			n.calls.recycle(c)
+			n.spareCalls.recycle(c)
 			return
 		}
 	}

@@ -157,7 +157,7 @@ func (n *Node) snapshot() nodeSnapshot {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return nodeSnapshot{
-		hasWork:       n.isSendingLocked() || !n.queues.isEmpty() || n.ledger.Acquires()+n.ledger.Releases() > 0,
+		hasWork:       n.isSendingLocked() || !n.queues.isEmpty() || n.ledger.AcquireCount()+n.ledger.ReleaseCount() > 0,
 		hasFailed:     n.breaker.IsOpen() || n.breaker.LastBatchFailed(),
 		isCircuitOpen: n.breaker.IsOpen(),
 	}

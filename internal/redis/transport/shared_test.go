@@ -71,7 +71,7 @@ func TestStallIsDiscountedOnce(t *testing.T) {
 			c.discountStall(s.options.Timeout)
 		}
 		want(s.t, "placeholder's TTL", protocol.ExpireOf(c.req).PlaceholderTTL, 58*time.Second)
-		want(s.t, "time until its end", time.Until(c.asTry().PlaceholderEnd), 58*time.Second)
+		want(s.t, "time until its end", time.Until(c.asAttempt().PlaceholderEnd), 58*time.Second)
 	})
 }
 

@@ -50,7 +50,7 @@ func (n *Node) trim() {
 		n.trims.advance()
 	}
 	n.workers.stopIdle()
-	n.calls = callPool{}
+	n.spareCalls = callPool{}
 	n.queues.trim()
 	n.callbacks.trim()
 	n.ledger.Trim()

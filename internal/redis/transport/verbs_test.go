@@ -308,8 +308,8 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 		s.locked(func() {
 			o.add(!s.breaker.IsOpen(), "up")
 			o.add(s.breaker.IsOpen(), "down")
-			o.add(s.ledger.Releases()+s.ledger.Acquires() > 0, "owing")
-			o.numbers = numbers{"releases": int64(s.ledger.Releases()), "acquires": int64(s.ledger.Acquires()), "queued": int64(len(s.queues.ordinary)),
+			o.add(s.ledger.ReleaseCount()+s.ledger.AcquireCount() > 0, "owing")
+			o.numbers = numbers{"releases": int64(s.ledger.ReleaseCount()), "acquires": int64(s.ledger.AcquireCount()), "queued": int64(len(s.queues.ordinary)),
 				"stuck": int64(s.abandonedWindows), "maxttl": s.MaxTTL().Microseconds()}
 		})
 	case "speaks":

@@ -25,11 +25,11 @@ func New[C any]() *Ledger[C] {
 	return &Ledger[C]{unconfirmed: make(map[string]*Acquire[C]), pending: make(map[string]*pendingRelease)}
 }
 
-// Acquires returns the number of values that the node may still set.
-func (l *Ledger[C]) Acquires() int { return len(l.unconfirmed) }
+// AcquireCount returns the number of values that the node may still set.
+func (l *Ledger[C]) AcquireCount() int { return len(l.unconfirmed) }
 
-// Releases returns the number of pending releases.
-func (l *Ledger[C]) Releases() int { return len(l.pending) }
+// ReleaseCount returns the number of pending releases.
+func (l *Ledger[C]) ReleaseCount() int { return len(l.pending) }
 
 // Tracks reports whether the node may still set a value, or has to repeat its release.
 func (l *Ledger[C]) Tracks(value string) bool {

@@ -10,9 +10,9 @@ import (
 
 const (
 	// minReleaseRetryDelay is the pause before a release is first tried again. It doubles
-	// with each further try.
+	// with each further attempt.
 	minReleaseRetryDelay = 250 * time.Millisecond
-	// maxReleaseRetryDelay is the longest pause between two tries of a release.
+	// maxReleaseRetryDelay is the longest pause between two attempts of a release.
 	maxReleaseRetryDelay = 2 * time.Second
 	// MaxPending limits the releases that wait to be retried. Further ones are abandoned.
 	MaxPending = 16384
@@ -29,28 +29,28 @@ type pendingRelease struct {
 	// placeholderEnd counts only for an Expire, which keeps the name taken for the rest of a MinHold. It is the time
 	// at which the name becomes free.
 	placeholderEnd time.Time
-	// mayHaveSucceeded is true if an earlier try was sent but not answered. If the next try finds the value gone,
-	// the earlier try is taken to have deleted it.
+	// mayHaveSucceeded is true if an earlier attempt was sent but not answered. If the next attempt finds the value gone,
+	// the earlier attempt is taken to have deleted it.
 	mayHaveSucceeded bool
 	// lastUnansweredAt is when the node last failed to reply to a request about this value.
 	lastUnansweredAt time.Time
-	// retryDelay is the pause that follows if the next try fails too.
+	// retryDelay is the pause that follows if the next attempt fails too.
 	retryDelay time.Duration
-	// dueAt is the time of the next try. It is zero while a try is queued or in flight.
+	// dueAt is the time of the next attempt. It is zero while an attempt is queued or in flight.
 	dueAt time.Time
 	// sequenceNumber numbers the pending releases from the oldest to the newest.
 	sequenceNumber int
 }
 
-// isQueuedOrInFlight reports whether a try is under way.
+// isQueuedOrInFlight reports whether an attempt is under way.
 func (p *pendingRelease) isQueuedOrInFlight() bool { return p.dueAt.IsZero() }
 
 // keyExpiresBy returns when the key is gone without the release, unless the server executes an old acquire late.
 func (p *pendingRelease) keyExpiresBy() time.Time { return p.lastUnansweredAt.Add(p.req.TTL) }
 
-// startTry marks the release as under way, and returns the request to send. An Expire keeps the name taken for a
+// startAttempt marks the release as under way, and returns the request to send. An Expire keeps the name taken for a
 // while, so its duration is cut to the time that remains.
-func (p *pendingRelease) startTry(now time.Time) protocol.Request {
+func (p *pendingRelease) startAttempt(now time.Time) protocol.Request {
 	p.dueAt = time.Time{}
 	if p.req.Op != protocol.OpExpire {
 		return p.req
@@ -70,26 +70,26 @@ func (p *pendingRelease) replaceExpireIfReleased(later protocol.Op) {
 	}
 }
 
-// backOff sets the time of the next try, after one has failed.
+// backOff sets the time of the next attempt, after one has failed.
 func (p *pendingRelease) backOff(now time.Time) {
 	p.dueAt = now.Add(p.retryDelay)
 	p.retryDelay = min(2*p.retryDelay, maxReleaseRetryDelay)
 }
 
 // newPendingRelease returns what it takes to repeat a release.
-func newPendingRelease(try Try) *pendingRelease {
-	req := *try.Req
+func newPendingRelease(attempt Attempt) *pendingRelease {
+	req := *attempt.Req
 	req.Decided = nil
 	protocol.SetPatience(&req, nil)
 	if req.Op == protocol.OpPass {
 		req.Op = protocol.OpRelease // No hand-over now: the next waiter is notified by other nodes, or polls.
 	}
-	return &pendingRelease{req: req, placeholderEnd: try.PlaceholderEnd, retryDelay: minReleaseRetryDelay}
+	return &pendingRelease{req: req, placeholderEnd: attempt.PlaceholderEnd, retryDelay: minReleaseRetryDelay}
 }
 
 // add makes a release pending. It returns nil if too many are pending already.
-func (l *Ledger[C]) add(try Try) *pendingRelease {
-	p := newPendingRelease(try)
+func (l *Ledger[C]) add(attempt Attempt) *pendingRelease {
+	p := newPendingRelease(attempt)
 	if !l.insert(p) {
 		return nil
 	}

@@ -19,16 +19,16 @@ type recentRelease struct {
 }
 
 // Remember keeps a release that the server with this runID has confirmed, because a failover may undo it.
-func (l *Ledger[C]) Remember(try Try, runID string, now time.Time) {
+func (l *Ledger[C]) Remember(attempt Attempt, runID string, now time.Time) {
 	if len(l.recent) == MaxPending {
 		l.recent[0] = recentRelease{}
 		l.recent = l.recent[1:]
 	}
 	recent := recentRelease{runID: runID, confirmedAt: now}
-	if try.Req.Op == protocol.OpExpire {
-		recent.minHold = newPendingRelease(try)
+	if attempt.Req.Op == protocol.OpExpire {
+		recent.minHold = newPendingRelease(attempt)
 	} else {
-		recent.release = protocol.ReleaseOf(try.Req) // A hand-over is repeated as a plain release (R6).
+		recent.release = protocol.ReleaseOf(attempt.Req) // A hand-over is repeated as a plain release (R6).
 	}
 	l.recent = append(l.recent, recent)
 }

@@ -15,8 +15,8 @@ const maxAcquireDelay = 15 * time.Minute
 // ErrFull is why a release is abandoned for which the Ledger has no room.
 var ErrFull = errors.New("too many releases wait to be repeated on it")
 
-// Try is one try of a release.
-type Try struct {
+// Attempt is one attempt of a release.
+type Attempt struct {
 	Req *protocol.Request
 	// PlaceholderEnd is when the name is to become free, if the request is an Expire.
 	PlaceholderEnd time.Time
@@ -24,7 +24,7 @@ type Try struct {
 	IsSent, IsAwaited bool
 }
 
-// Outcome is what follows from a Try.
+// Outcome is what follows from an Attempt.
 type Outcome struct {
 	// Vote is the one for the sender.
 	Vote quorum.Vote
@@ -38,31 +38,31 @@ type Outcome struct {
 	Abandoned error
 }
 
-// Failed schedules another try of a release that got no result.
-func (l *Ledger[C]) Failed(try Try, now time.Time) Outcome {
-	p := l.pending[try.Req.Value]
+// Failed schedules another attempt of a release that got no result.
+func (l *Ledger[C]) Failed(attempt Attempt, now time.Time) Outcome {
+	p := l.pending[attempt.Req.Value]
 	if p == nil {
-		p = l.add(try)
+		p = l.add(attempt)
 	}
 	if p == nil {
-		delete(l.unconfirmed, try.Req.Value) // The release is dropped, so nothing else would remove this entry.
+		delete(l.unconfirmed, attempt.Req.Value) // The release is dropped, so nothing else would remove this entry.
 		return Outcome{Vote: quorum.Unknown, Abandoned: ErrFull}
 	}
-	p.replaceExpireIfReleased(try.Req.Op)
-	p.mayHaveSucceeded = p.mayHaveSucceeded || try.IsSent
+	p.replaceExpireIfReleased(attempt.Req.Op)
+	p.mayHaveSucceeded = p.mayHaveSucceeded || attempt.IsSent
 	p.lastUnansweredAt = now
 	p.backOff(now)
 	return Outcome{Vote: quorum.Unknown, RetryAt: p.dueAt}
 }
 
 // Answered decides whether an answered release has to be sent again. isPermanent says that the reply's error will stay.
-func (l *Ledger[C]) Answered(try Try, reply *protocol.Reply, isPermanent bool, now time.Time) Outcome {
-	req := try.Req
+func (l *Ledger[C]) Answered(attempt Attempt, reply *protocol.Reply, isPermanent bool, now time.Time) Outcome {
+	req := attempt.Req
 	p := l.pending[req.Value]
 	if p != nil {
 		p.replaceExpireIfReleased(req.Op)
 	}
-	hasFailedBefore := p != nil || !try.IsAwaited
+	hasFailedBefore := p != nil || !attempt.IsAwaited
 	out := Outcome{Vote: reply.Vote, IsLate: hasFailedBefore && reply.Vote != quorum.Unknown}
 	acquire := l.unconfirmed[req.Value]
 	// While the acquire is unanswered, the release stays pending anyway.
@@ -77,10 +77,10 @@ func (l *Ledger[C]) Answered(try Try, reply *protocol.Reply, isPermanent bool, n
 	case reply.Vote == quorum.Granted && acquire != nil && acquire.otherRequestMaySetValue && !acquire.gaveUpWaitingAt.IsZero():
 		needsRetry = true // One of two acquires took effect, and the other still may.
 	case reply.Vote == quorum.Refused && p != nil && p.mayHaveSucceeded:
-		out.Vote = quorum.Granted // An earlier, unanswered try has deleted the value.
+		out.Vote = quorum.Granted // An earlier, unanswered attempt has deleted the value.
 	}
 	if needsRetry && p == nil {
-		p = l.add(try)
+		p = l.add(attempt)
 		if p != nil && acquire != nil {
 			p.lastUnansweredAt = acquire.gaveUpWaitingAt
 		} else if p != nil {
@@ -114,14 +114,14 @@ func (l *Ledger[C]) StartDue(limit int, now time.Time) (due []protocol.Request, 
 	for _, p := range l.oldestFirst() {
 		switch {
 		case p.isQueuedOrInFlight():
-			// Its reply decides whether there is another try.
+			// Its reply decides whether there is another attempt.
 		case underWay >= limit:
 			next = earliest(next, now.Add(minReleaseRetryDelay/5))
 		case p.dueAt.After(now):
 			next = earliest(next, p.dueAt)
 		default:
 			underWay++
-			due = append(due, p.startTry(now))
+			due = append(due, p.startAttempt(now))
 		}
 	}
 	return due, next
@@ -131,7 +131,7 @@ func (l *Ledger[C]) StartDue(limit int, now time.Time) (due []protocol.Request, 
 func (l *Ledger[C]) StartAll(now time.Time) (started []protocol.Request) {
 	for _, p := range l.oldestFirst() {
 		if !p.isQueuedOrInFlight() {
-			started = append(started, p.startTry(now))
+			started = append(started, p.startAttempt(now))
 		}
 	}
 	return started
@@ -140,7 +140,7 @@ func (l *Ledger[C]) StartAll(now time.Time) (started []protocol.Request) {
 // AbandonAll forgets the pending releases with their acquires, and returns the former.
 func (l *Ledger[C]) AbandonAll(now time.Time) (abandoned []protocol.Request) {
 	for _, p := range l.oldestFirst() {
-		abandoned = append(abandoned, p.startTry(now))
+		abandoned = append(abandoned, p.startAttempt(now))
 		delete(l.unconfirmed, p.req.Value)
 	}
 	clear(l.pending)

@@ -76,7 +76,7 @@ func (a *address) recheckAddress(boundRunID string) {
 	defer cancel()
 	if runID, _ := a.describeServerAtAddress(ctx); runID != "" && runID+a.options.HashTag != boundRunID {
 		a.mu.Lock()
-		a.line.ReconnectLocked(NewSocket)
+		a.transport.ReconnectLocked(NewSocket)
 		a.mu.Unlock()
 	}
 }
@@ -119,7 +119,7 @@ func (a *address) confirmSingleServer(ctx context.Context, conn *Conn, secondRun
 	}
 	if a.runID != "" && a.runID != conn.runID {
 		a.signalServerChanged()
-		a.line.ReconnectLocked(LeaveOldServer)
+		a.transport.ReconnectLocked(LeaveOldServer)
 		a.untilServerChanges, a.signalServerChanged = context.WithCancel(a.ctx)
 	}
 	a.runID = conn.runID

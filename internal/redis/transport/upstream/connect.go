@@ -50,7 +50,7 @@ func (s *Server) mayDrainPool() bool {
 	const interval = 30 * time.Second
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	outage := s.line.OutageLocked()
+	outage := s.transport.OutageLocked()
 	isRecent := outage < successorSearchTime
 	return s.target.Pooled && (isRecent || outage%interval < 2*s.options.MaxProbeDelay)
 }

@@ -66,7 +66,7 @@ func (e *endpoint) followsEndpoint() bool {
 func (e *endpoint) readReplicationIfNeededLocked() {
 	// Best effort does not read INFO memory, which would show a first replica. A server without a runID refuses INFO.
 	if e.isReplicated || e.options.BestEffort && e.runID != "" {
-		e.line.SubmitLocked(protocol.Request{Op: protocol.OpReadReplication})
+		e.transport.SubmitLocked(protocol.Request{Op: protocol.OpReadReplication})
 		return
 	}
 	finder, canFindPeer := e.client.(driver.PeerFinder)
@@ -84,7 +84,7 @@ func (e *endpoint) lookForNewPeer(finder driver.PeerFinder) {
 	peer, err := finder.FindPeer(ctx)
 
 	e.mu.Lock()
-	defer e.line.UnlockAndRunCallbacks()
+	defer e.transport.UnlockAndRunCallbacks()
 	e.isLooking = false
 	if err == nil && peer != e.peer {
 		e.peer = peer
@@ -94,8 +94,8 @@ func (e *endpoint) lookForNewPeer(finder driver.PeerFinder) {
 
 // leaveOldServerLocked replaces the open connection. It queues a request, because an idle node connects only for one.
 func (e *endpoint) leaveOldServerLocked() {
-	e.line.ReconnectLocked(NewSocket)
-	e.line.SubmitLocked(protocol.Request{Op: protocol.OpReadReplication})
+	e.transport.ReconnectLocked(NewSocket)
+	e.transport.SubmitLocked(protocol.Request{Op: protocol.OpReadReplication})
 }
 
 // noticeFirstReplicaLocked starts to watch the replicas if INFO memory, which each periodic check reads anyway, shows
@@ -112,7 +112,7 @@ func (e *endpoint) recordReplication(runID string, replication servercheck.Repli
 		return
 	}
 	e.mu.Lock()
-	defer e.line.UnlockAndRunCallbacks()
+	defer e.transport.UnlockAndRunCallbacks()
 	// A master with a backlog and no follower may have lost its replicas before this node connected.
 	e.mayHaveHadReplica = replication.HasBacklog
 	e.recordReplicationLocked(runID, replication)
@@ -140,14 +140,14 @@ func (e *endpoint) recordReplicationLocked(runID string, replication servercheck
 
 	if replication.Replicas > 0 && !e.target.Failover && !e.warned && e.options.OnReplicas != nil {
 		e.warned = true
-		e.line.AfterUnlockLocked(func() { e.options.OnReplicas(e.options.Name, errHasReplicas) })
+		e.transport.AfterUnlockLocked(func() { e.options.OnReplicas(e.options.Name, errHasReplicas) })
 	}
 }
 
 // handleReplicationInfoLocked acts on the result of OpReadReplication.
 func (e *endpoint) handleReplicationInfoLocked(info string) {
 	// The last handshake may have been that of a Check, with another server. So the connection says whose INFO this is.
-	if conn := e.line.ConnLocked(); conn != nil {
+	if conn := e.transport.ConnLocked(); conn != nil {
 		e.recordReplicationLocked(conn.runID, servercheck.ParseReplication(info))
 		e.lookForSuccessorIfDueLocked()
 	}
@@ -174,7 +174,7 @@ func (e *endpoint) lookForSuccessor(runID string, current servercheck.Replicatio
 	isSuccessor := otherRunID != "" && otherRunID != runID && !other.IsReplica && !isPredecessor
 
 	e.mu.Lock()
-	defer e.line.UnlockAndRunCallbacks()
+	defer e.transport.UnlockAndRunCallbacks()
 	e.isLooking = false
 	if isSuccessor && e.runID == runID && e.ctx.Err() == nil {
 		e.replacedRunID = runID

@@ -22,7 +22,7 @@ func (e *eviction) scriptsCountEvictions() bool { return e.options.Guard && !e.u
 // read. It warns the user of a policy that is new.
 func (e *eviction) recordEvictionPolicy(policy, evictedKeys string) {
 	e.mu.Lock()
-	defer e.line.UnlockAndRunCallbacks()
+	defer e.transport.UnlockAndRunCallbacks()
 	if policy != "" && policy != e.policy && e.options.OnEvictionPolicy != nil {
 		loss := "its vote"
 		if strings.HasPrefix(policy, "allkeys-") {
@@ -30,7 +30,7 @@ func (e *eviction) recordEvictionPolicy(policy, evictedKeys string) {
 		}
 		warning := fmt.Errorf("the node evicts keys when its memory is full (maxmemory-policy %s), "+
 			"and loses %s then: set noeviction, or see that it never fills up", policy, loss)
-		e.line.AfterUnlockLocked(func() { e.options.OnEvictionPolicy(e.options.Name, warning) })
+		e.transport.AfterUnlockLocked(func() { e.options.OnEvictionPolicy(e.options.Name, warning) })
 	}
 	e.policy = policy
 	e.updateEvictionStateLocked(evictedKeys)

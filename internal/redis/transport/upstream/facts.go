@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// Facts is what is known about the servers of a node. Its methods need no mutex, and cannot reach the Line.
+// Facts is what is known about the servers of a node. Its methods need no mutex, and cannot reach the Transport.
 type Facts struct {
 	options Options
 	client  driver.Client
@@ -105,8 +105,8 @@ func (f *Facts) IsPermanent(reply *protocol.Reply) bool {
 	return reply.Permanent && !(f.everWorked.Load() && nodeerror.IsSessionFault(reply.Err))
 }
 
-// MayHaveDouble reports whether a replica may be promoted while the server is frozen (R9, R18).
-func (f *Facts) MayHaveDouble() bool {
+// MayBeReplaced reports whether a replica may be promoted while the server is frozen (R9, R18).
+func (f *Facts) MayBeReplaced() bool {
 	return f.hashSlot != nil || f.target.Failover || f.FailoverLag() > 0
 }
 

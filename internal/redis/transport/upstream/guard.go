@@ -83,20 +83,20 @@ func (g *guard) watchRequest() protocol.Request {
 func (g *guard) startQuarantineIfNeededLocked(req *protocol.Request, replyErr error) {
 	switch {
 	case replyErr == nodeerror.ErrNoValidEpoch:
-		g.line.ReconnectLocked(NewHandshake) // The handshake starts the quarantine.
+		g.transport.ReconnectLocked(NewHandshake) // The handshake starts the quarantine.
 		if req.Op == protocol.OpSlots {
 			g.everUsedForLocks.Store(true) // A try for a permit sends nothing else until it has found a free slot.
 		}
 		if req.Op == protocol.OpWatch {
-			g.line.SubmitLocked(*req) // An idle node connects only if it has a request to send.
+			g.transport.SubmitLocked(*req) // An idle node connects only if it has a request to send.
 		}
 	case g.hashSlot != nil && errors.Is(replyErr, nodeerror.ErrLayout):
-		g.line.ReconnectLocked(NewHandshake) // The handshake tells the other nodes.
-		g.line.SubmitLocked(g.watchRequest())
+		g.transport.ReconnectLocked(NewHandshake) // The handshake tells the other nodes.
+		g.transport.SubmitLocked(g.watchRequest())
 	case replyErr == nodeerror.ErrEvicted && req.Op == protocol.OpWatch:
 		// After an eviction, only the periodic check starts the quarantine, and it keeps the connection.
 		// Otherwise a server that evicts all the time would get a new connection for every batch.
-		g.line.SubmitLocked(g.newAdmit().Request())
+		g.transport.SubmitLocked(g.newAdmit().Request())
 	}
 }
 
@@ -121,7 +121,7 @@ func (g *guard) recordEpochAndMaxTTLLocked(req *protocol.Request, reply *protoco
 	case protocol.OpAcquire, protocol.OpAcquireAll:
 		if reply.Vote == quorum.Granted && g.options.Guard && req.TTL > g.MaxTTL() && !g.epochs.HasLongLocks() {
 			// MaxTTL may have been raised. If all nodes lose their data, only clients that know it can restore it.
-			g.line.SubmitLocked(g.watchRequest())
+			g.transport.SubmitLocked(g.watchRequest())
 		}
 	}
 }
@@ -131,6 +131,6 @@ func (g *guard) recordEpochAndMaxTTLLocked(req *protocol.Request, reply *protoco
 func (g *guard) noticeNewEpochLocked(floor uint64) {
 	previous := g.knownFloor.Swap(floor)
 	if previous != floor && g.options.OnNewEpoch != nil {
-		g.line.AfterUnlockLocked(g.options.OnNewEpoch)
+		g.transport.AfterUnlockLocked(g.options.OnNewEpoch)
 	}
 }

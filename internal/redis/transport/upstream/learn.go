@@ -42,13 +42,13 @@ func (s *Server) learnFromReplyLocked(req *protocol.Request, reply *protocol.Rep
 // reconnectIfUnusableLocked drops the connection if a reply suggests that its login has expired, or that its server
 // is not the master any more. A new connection gets fresh credentials, and the address may lead to the new master.
 func (s *Server) reconnectIfUnusableLocked(replyErr error) {
-	if replyErr == nil || s.line.ConnLocked() == nil {
+	if replyErr == nil || s.transport.ConnLocked() == nil {
 		return
 	}
 	// Behind Sentinel, NOREPLICAS may mean that the server's replicas follow a new master.
 	deposed := s.target.Failover && strings.Contains(replyErr.Error(), "NOREPLICAS")
 	if deposed || nodeerror.IsSessionFault(replyErr) {
-		s.line.ReconnectLocked(NewSocket)
+		s.transport.ReconnectLocked(NewSocket)
 	}
 }
 
@@ -65,11 +65,11 @@ func (s *Server) learnFromCheckLocked(reply *protocol.Reply, result wire.Result)
 		// quarantine before a lock asks for the server's vote, since Bootstrap may skip it.
 		admit := s.guard.newAdmit()
 		admit.GivesHeadStart = true
-		s.line.SubmitLocked(admit.Request())
+		s.transport.SubmitLocked(admit.Request())
 		return
 	}
 	abstention := wire.WhyNodeAbstains(result.Value, s.Rules())
-	s.line.RecordCheckLocked(abstention)
+	s.transport.RecordCheckLocked(abstention)
 	if reply.Err == nil && s.slot != nil {
 		s.slot.followWatchLocked(abstention == nil)
 	}
@@ -81,9 +81,9 @@ func (s *Server) learnFromCheckLocked(reply *protocol.Reply, result wire.Result)
 	quarantineRuns := reply.Err == nil
 	lengthMayBeWrong := quarantineRuns && (reply.MaxTTL != s.MaxTTL() || s.epochs.HasLongLocks())
 	if s.options.OnNeedsCatchUp != nil && (reply.Behind || lengthMayBeWrong) {
-		s.line.AfterUnlockLocked(s.options.OnNeedsCatchUp)
+		s.transport.AfterUnlockLocked(s.options.OnNeedsCatchUp)
 	}
 	if s.options.OnMajorityMissing != nil && s.epochs.MajorityIsMissing(s.options.N) {
-		s.line.AfterUnlockLocked(s.options.OnMajorityMissing)
+		s.transport.AfterUnlockLocked(s.options.OnMajorityMissing)
 	}
 }

@@ -20,14 +20,14 @@ func (s *Server) WasMiniredis() bool { return s.lastServerWasMiniredis.Load() }
 // CheckLocked queues the requests of one periodic check.
 func (s *Server) CheckLocked() {
 	if !s.options.BestEffort {
-		s.line.SubmitLocked(protocol.Request{Op: protocol.OpReadEvictionPolicy})
+		s.transport.SubmitLocked(protocol.Request{Op: protocol.OpReadEvictionPolicy})
 	}
 	if s.options.Guard {
-		s.line.SubmitLocked(s.guard.watchRequest())
+		s.transport.SubmitLocked(s.guard.watchRequest())
 	}
 	s.endpoint.readReplicationIfNeededLocked()
 	if s.eviction.policy != "" && !s.eviction.scriptsCountEvictions() {
-		s.line.SubmitLocked(protocol.Request{Op: protocol.OpReadEvictionCount})
+		s.transport.SubmitLocked(protocol.Request{Op: protocol.OpReadEvictionCount})
 	}
 }
 
@@ -40,7 +40,7 @@ func (s *Server) Rejoin(ctx context.Context) (needsCatchUp bool) {
 	s.guard.everUsedForLocks.Store(true)
 	isBehind := make(chan bool, 1)
 	finish := func(reply protocol.Reply) { isBehind <- reply.Behind }
-	s.line.Send(s.guard.watchRequest(), func(reply protocol.Reply) {
+	s.transport.Send(s.guard.watchRequest(), func(reply protocol.Reply) {
 		if reply.Err != nodeerror.ErrNoValidEpoch {
 			finish(reply)
 			return
@@ -48,7 +48,7 @@ func (s *Server) Rejoin(ctx context.Context) (needsCatchUp bool) {
 		// The next request makes a new connection, whose handshake starts the quarantine. That request is sent here, on
 		// the worker. The caller's goroutine would race with the worker for a place in the next batch, and simulations
 		// could not be replayed.
-		s.line.Send(s.guard.watchRequest(), finish)
+		s.transport.Send(s.guard.watchRequest(), finish)
 	})
 	select {
 	case needsCatchUp = <-isBehind:
@@ -72,8 +72,8 @@ func (s *Server) LearnInfoLocked(op protocol.Op, result wire.Result) {
 		// The policy has changed. Reconnect, so that the handshake checks it before any further request is sent.
 		// An idle node connects only for a request, so one is queued. That request must not read the policy:
 		// behind a proxy the readings might keep differing, and cause an endless loop.
-		s.line.ReconnectLocked(NewHandshake)
-		s.line.SubmitLocked(protocol.Request{Op: protocol.OpReadEvictionCount})
+		s.transport.ReconnectLocked(NewHandshake)
+		s.transport.SubmitLocked(protocol.Request{Op: protocol.OpReadEvictionCount})
 	default:
 		s.endpoint.noticeFirstReplicaLocked(info)
 	}

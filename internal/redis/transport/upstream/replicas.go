@@ -54,11 +54,11 @@ func (s *sentinel) startSearch(now time.Time) bool {
 // next one leads to the master that Sentinel names now, and its handshake waits for an acknowledgement.
 func (s *sentinel) reconnectIfReplicasLeftLocked(replyErr error, now time.Time) {
 	mayBeReplaced := errors.Is(replyErr, nodeerror.ErrReplicaMissing) || replyErr == nodeerror.ErrReplicaUnconfirmed
-	if !mayBeReplaced || s.line.ConnLocked() == nil || !s.startSearch(now) {
+	if !mayBeReplaced || s.transport.ConnLocked() == nil || !s.startSearch(now) {
 		return
 	}
-	s.line.ReconnectLocked(NewSocket)
-	s.line.SubmitLocked(s.guard.watchRequest()) // An idle node connects only if it has a request to send.
+	s.transport.ReconnectLocked(NewSocket)
+	s.transport.SubmitLocked(s.guard.watchRequest()) // An idle node connects only if it has a request to send.
 }
 
 // awaitAcknowledgement prolongs a handshake until a replica has confirmed a master that no client has used for a time.

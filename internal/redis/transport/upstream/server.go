@@ -28,8 +28,8 @@ type Options struct {
 	OnMiniredis                                   func(addr string)
 }
 
-// Line is all that this package can do with the queues and the connection of its node.
-type Line interface {
+// Transport is all that this package can do with the queues and the connection of its node.
+type Transport interface {
 	// Send queues a request, and calls onReply once.
 	Send(req protocol.Request, onReply func(protocol.Reply))
 	// SubmitLocked queues a request whose result only goes to LearnLocked or LearnInfoLocked.
@@ -63,9 +63,9 @@ const (
 type common struct {
 	*Facts
 	// ctx ends, under mu, when the node is closed.
-	ctx  context.Context
-	mu   *sync.Mutex
-	line Line
+	ctx       context.Context
+	mu        *sync.Mutex
+	transport Transport
 }
 
 // Server stands for whichever server the address of a node leads to. It calls its parts in the right order.
@@ -83,8 +83,8 @@ type Server struct {
 }
 
 // New returns the Server of a node, and what it knows. It does not connect yet.
-func New(ctx context.Context, client driver.Client, line Line, options Options) (*Server, *Facts) {
-	c := &common{Facts: newFacts(client, options), ctx: ctx, mu: options.Mutex, line: line}
+func New(ctx context.Context, client driver.Client, transport Transport, options Options) (*Server, *Facts) {
+	c := &common{Facts: newFacts(client, options), ctx: ctx, mu: options.Mutex, transport: transport}
 	s := &Server{common: c, hedgeNow: make(chan struct{})}
 	s.guard = guard{common: c}
 	s.eviction = eviction{common: c}
@@ -103,7 +103,7 @@ func New(ctx context.Context, client driver.Client, line Line, options Options) 
 func (s *Server) RunIDLocked() string { return s.address.runID }
 
 // MayFailOverLocked reports whether a replica is known that could take the place of the server.
-func (s *Server) MayFailOverLocked() bool { return s.MayHaveDouble() || s.endpoint.isReplicated }
+func (s *Server) MayFailOverLocked() bool { return s.MayBeReplaced() || s.endpoint.isReplicated }
 
 // SearchEndLocked returns when the search for a successor ends, or the zero time while no replica is missing.
 func (s *Server) SearchEndLocked() time.Time { return s.endpoint.searchEnd }

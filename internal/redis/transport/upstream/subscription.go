@@ -103,7 +103,7 @@ func (s *subscription) sendEchoes() {
 	defer ticker.Stop()
 	deadline := time.Now().Add(max(2*s.options.Timeout, 3*echoInterval))
 	for time.Now().Before(deadline) {
-		s.line.Send(protocol.Echo{LockerID: s.lockerID, Text: s.echoText}.Request(), s.handleEchoReply)
+		s.transport.Send(protocol.Echo{LockerID: s.lockerID, Text: s.echoText}.Request(), s.handleEchoReply)
 		select {
 		case <-ticker.C:
 		case <-s.echoArrived:
