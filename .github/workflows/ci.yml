@@ -79,7 +79,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: go test -timeout 20m . ./node/... ./internal/redis/transport ./internal/redis/wire ./internal/redis/goredis ./redlock/... ./multilock/... ./redlocktest/... ./cmd/redlock/... ./internal/test/acceptance
+      - run: go test -timeout 20m . ./node/... ./internal/redis/transport/... ./internal/redis/wire ./internal/redis/goredis ./redlock/... ./multilock/... ./redlocktest/... ./cmd/redlock/... ./internal/test/acceptance
 
   fuzz:
     runs-on: ubuntu-latest
