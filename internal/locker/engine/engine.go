@@ -1,15 +1,8 @@
 // Package engine puts the parts of a Locker together, and shuts them down in the right order (shutdown.go). It also
 // notices a Locker that the program has dropped, or whose clients it has closed (ref.go, idle.go).
 //
-// The parts form layers. Each part is given those that it uses, and none refers back to the Engine:
-//
-//	acquire        runs the calls that take locks
-//	held           renews, expires and releases the locks that are held
-//	waitqueue      lets calls wait in the queues of the nodes
-//	claim          follows each value on the nodes until its release
-//	subscriptions  receives the messages of the nodes
-//	fleet          brings nodes back after a quarantine, and keeps the MaxTTL
-//	broadcast      sends one request to all nodes and counts the votes
+// The parts form the layers that package locker describes. Each part is given the parts that it uses, and none refers
+// back to the Engine.
 //
 // A lower layer reaches a higher one only through a callback. This package connects the callbacks that last
 // as long as the Locker: the subscriptions deliver messages to the layers above, and the nodes report

@@ -56,8 +56,8 @@ func structureFaults(t *testing.T, tree fs.FS) []string {
 		t.Fatal(err)
 	}
 	for pkg := range packages {
-		if isUnder(pkg, "internal") && layerOf(pkg) < 0 && !isTool(pkg) {
-			faults = append(faults, pkg+" is not on the map: add it to layers, or move it to internal/test")
+		if advice := placementFault(pkg); advice != "" {
+			faults = append(faults, pkg+" is not on the map: "+advice)
 		}
 	}
 	return faults
@@ -177,6 +177,18 @@ func TestPlantedFaults(t *testing.T) {
 		{"internal/locker/held/a.go", ours("internal/redis/wire"), false},
 		{"internal/redis/transport/a.go", imports(goRedis), false},
 		{"internal/locker/claim/a.go", ours("internal/redis/goredis"), false},
+		{"internal/locker/held/a.go", ours("node"), true},
+		{"internal/locker/held/a.go", ours("internal/redis/address"), false},
+		{"internal/redis/wire/a.go", ours("internal/protocol"), true},
+		{"internal/redis/wire/a.go", ours("internal/locker/bootclock"), false},
+		{"internal/protocol/a.go", ours("internal/locker/tokens"), false},
+		{"internal/protocol/a.go", ours("internal/redis/goredis/neweroptions"), false},
+		{"node/a.go", ours("internal/redis/transport"), true},
+		{"node/a.go", ours("internal/locker/event"), false},
+		{"redlock/a.go", ours("internal/redis/address"), true},
+		{"redlock/a.go", ours("internal/redis/transport/ledger"), false},
+		{"internal/redis/transport/ledger/a.go", imports("sync"), false},
+		{"internal/locker/unlisted/a.go", "", false},
 		{"internal/unlisted/a.go", "", false},
 		{"cmd/redlock/internal/execcmd/a.go", ours("cmd/redlock/internal/cli"), true},
 		{"cmd/redlock/internal/execcmd/a.go", ours("cmd/redlock/internal/listcmd"), false},
