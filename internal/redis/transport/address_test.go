@@ -6,6 +6,7 @@ import (
 	"testing"
 )
 
+// sameServerChecksToTrustAddress is the expected value of the private constant in package upstream.
 const sameServerChecksToTrustAddress = 20
 
 // R8: two connections that reach different servers reveal a load balancer, unless a failover or restart explains it.

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"io"
 	"os"
 	"runtime"
@@ -9,6 +10,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/transport/peers"
 )
@@ -53,7 +55,9 @@ func TestCallerDoesNotWaitForAHandshakeWhenTheAddressHasMoved(t *testing.T) {
 		second := newFakeServer("second")
 		second.delay("info stats", exact/2)
 		f.leadTo(second)
-		_, _ = f.list.Bind("first", &peers.Member{}) // This makes the node look where its address leads.
+		// When another node claims its server, the node checks whether its own address has moved.
+		_, err := f.list.Bind("first", &peers.Member{})
+		want(f.t, "the claim is rejected as a duplicate", errors.Is(err, nodeerror.ErrDuplicate), true)
 		synctest.Wait()
 		req := f.request(split("extend k mine"))
 		protocol.AllowDirectSend(&req)

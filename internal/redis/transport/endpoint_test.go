@@ -163,8 +163,14 @@ func TestBackupStartsNoSearch(t *testing.T) {
 		n.locked(func() { sees = n.Node.server.MayFailOverLocked() })
 		return sees
 	}), true)
+	n.wire.writes.drain()
 	n.locked(n.Node.server.CheckLocked)
-	n.do("inspect other -> refused") // Its reply follows that of INFO replication.
+	n.do("inspect other -> refused") // Replies arrive in order, so the check has finished after this request.
+	var sent string
+	for _, write := range n.wire.writes.drain() {
+		sent += write.data
+	}
+	want(t, "INFO replication is read", strings.Contains(sent, "\r\nreplication\r\n"), true)
 	n.locked(func() { want(t, "it searches", !n.Node.server.SearchEndLocked().IsZero(), false) })
 }
 

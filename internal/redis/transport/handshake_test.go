@@ -205,7 +205,8 @@ func TestHowOftenAHandshakeIsTried(t *testing.T) {
 		f.do(`check -> error "does this port want TLS?"`)
 		f.wantCount("connect", 1)
 		f.connected()
-		for failure, tries := range map[error]int{io.EOF: 4, errOutOfMemory: 1} {
+		const maxConnectTries = 4
+		for failure, tries := range map[error]int{io.EOF: maxConnectTries, errOutOfMemory: 1} {
 			f.master.answer("info server", failure)
 			want(f.t, "the error", f.Check(f.t.Context()), failure)
 			f.wantCount("connect", tries)

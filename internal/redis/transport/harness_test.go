@@ -284,16 +284,17 @@ func (r *record[T]) next() (v T) {
 
 func (r *record[T]) drain() []T { return r.take(1 << 30) }
 
-// goroutines counts the goroutines of this package and its subpackages, and those that go-redis runs for it. Those
-// of tests and servers do not count, nor does the runtime's goroutine that cleans up a collected
-// pool of go-redis. A test that uses it cannot run in parallel.
+// goroutines counts the goroutines of this package, its subpackages, the goredis adapter and go-redis. It ignores
+// tests, servers, and the runtime's cleanup of a garbage-collected go-redis pool. A test that calls it cannot run
+// in parallel.
 func goroutines() (count int) {
+	// Stack traces include file paths, so the first pattern matches this package as well as its subpackages.
+	counted := []string{"internal/redis/transport/", "internal/redis/goredis.", "redis/go-redis/"}
 	ignored := []string{"transport.Test", "redlocktest.", "maintnotifications.", "runtime.runCleanups"}
 	buf := make([]byte, 4<<20)
 	for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
 		has := func(part string) bool { return strings.Contains(stack, part) }
-		ours := has("internal/redis/transport.(*") || has("internal/redis/transport/") || has("internal/redis/goredis.") || has("redis/go-redis/")
-		if ours && !slices.ContainsFunc(ignored, has) {
+		if slices.ContainsFunc(counted, has) && !slices.ContainsFunc(ignored, has) {
 			count++
 		}
 	}

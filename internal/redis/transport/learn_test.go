@@ -114,12 +114,19 @@ func TestNewEpochAtAHandshakeIsLeftToThePeriodicCheck(t *testing.T) {
 		f.wantTimes("new epoch", "1s")
 	})
 	for result, newEpochs := range map[int64]int{1: 0, 0: 1} {
-		faked(t, "guard watching peer n=1", func(f *fake) {
+		bootstrap := func(f *fake) {
 			f.master.answer("admit", noEpoch)
 			f.master.answer("vouch", result)
 			f.sendShared(protocol.Vouch{Identity: "first", Floor: 7, MaxTTL: time.Hour}.Request())
-			want(f.t, "the MaxTTL is that of the bootstrap", f.MaxTTL() == time.Hour, result == 1)
+		}
+		faked(t, "guard peer", func(f *fake) {
+			bootstrap(f)
 			want(f.t, "the node counts as a voter", !f.list.Epochs.MajorityIsMissing(1), result == 1)
+		})
+		// This node has no peers, so that ExpectEpoch depends only on the result of the bootstrap.
+		faked(t, "guard watching", func(f *fake) {
+			bootstrap(f)
+			want(f.t, "the MaxTTL is that of the bootstrap", f.MaxTTL() == time.Hour, result == 1)
 			f.do("sleep 1500ms")
 			want(f.t, "its epoch is expected", protocol.WatchOf(&f.take("watch")[0].req).ExpectEpoch, result == 1)
 			f.wantCount("new epoch", newEpochs)
