@@ -35,8 +35,8 @@ func (s *eventState) deferLocked(ctx context.Context, events *event.Emitter, e e
 	s.deferred = append(s.deferred, func() { events.Emit(ctx, e) })
 }
 
-// announceLocked stops deferring events and returns the queue. The caller must release Lock.mu before it emits them,
-// because an observer may call the lock's methods.
+// announceLocked stops deferring events and returns the deferred ones. The caller must release Lock.mu before it emits
+// them, because an observer may call the lock's methods.
 func (s *eventState) announceLocked() []func() {
 	deferred := s.deferred
 	s.deferred = nil

@@ -27,7 +27,7 @@ func (l *Lock) watchRepairsLocked(bid *claim.Bid) {
 	}
 }
 
-// countRepairAttemptLocked records a new request, and reports whether its repair may be retried if it is blocked.
+// countRepairAttemptLocked updates repairRepeats for a new request. It reports whether any retries are left.
 func (r *renewalState) countRepairAttemptLocked() (mayRetry bool) {
 	if r.repairIsBlocked {
 		r.repairRepeats++

@@ -2,9 +2,9 @@ package transport
 
 import "time"
 
-// alarm is a timer that can only be brought forward. Node.mu guards it.
+// alarm is a timer that serves many deadlines: it rings once, at the earliest time requested. Node.mu guards it.
 type alarm struct {
-	// ring runs on a goroutine of its own, and must set isRunning to false.
+	// ring runs on its own goroutine. It must lock Node.mu and clear isRunning, or later deadlines would be ignored.
 	ring      func()
 	timer     *time.Timer
 	isRunning bool
@@ -12,7 +12,7 @@ type alarm struct {
 	at time.Time
 }
 
-// ringBy makes sure that the alarm rings no later than the given time. The zero time means never.
+// ringBy makes sure that the alarm rings no later than the given time. It ignores the zero time.
 func (a *alarm) ringBy(at time.Time) {
 	if at.IsZero() || a.isRunning && !at.Before(a.at) {
 		return

@@ -76,9 +76,9 @@ func (c *call) ownRequest() *protocol.Request {
 	return c.req
 }
 
-// asAttempt describes a release to the ledger. The discount is added back to the end of a placeholder,
-// because the placeholder has been shortened by it.
+// asAttempt describes a release to the ledger.
 func (c *call) asAttempt() ledger.Attempt {
+	// discountStall has subtracted stallDiscount from the TTL, so the sum is the TTL that was originally requested.
 	placeholderEnd := c.queuedAt.Add(c.stallDiscount + protocol.ExpireOf(c.req).PlaceholderTTL)
 	return ledger.Attempt{Req: c.req, PlaceholderEnd: placeholderEnd, IsSent: c.sent, IsAwaited: c.handler != nil}
 }

@@ -18,8 +18,8 @@ type replyCallback struct {
 	token uint64
 }
 
-// callbackQueue collects callbacks while Node.mu is held. They run in order after it is released, because they may call
-// the Node again.
+// callbackQueue collects callbacks while Node.mu is held. They run in order after the mutex is released, because they
+// may call the Node again.
 type callbackQueue struct{ pending []replyCallback }
 
 // addReply schedules the reply to an unanswered call, and marks the call as answered.
@@ -41,7 +41,7 @@ func (q *callbackQueue) add(callback func()) {
 	q.pending = append(q.pending, replyCallback{handler: handler})
 }
 
-// swap removes and returns all callbacks. The queue reuses the memory of spare for later ones.
+// swap removes and returns all callbacks. The queue takes ownership of spare, and stores later callbacks in it.
 func (q *callbackQueue) swap(spare []replyCallback) []replyCallback {
 	deliveries := q.pending
 	q.pending = spare[:0]

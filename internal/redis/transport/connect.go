@@ -83,8 +83,8 @@ func (w *worker) connectPatiently() (*upstream.Conn, error) {
 	return n.server.ConnectWithHedges(ctx, w.timeoutRestarter())
 }
 
-// timeoutRestarter returns the function by which each reply of a handshake restarts the timeout of the worker's batch.
+// timeoutRestarter returns a function that restarts the timeout of the worker's batch. A handshake calls it after each reply.
 func (w *worker) timeoutRestarter() func() {
-	win := w.window // A hedge may outlast the batch.
+	win := w.window // A hedged handshake may still be running after the worker has left this window.
 	return func() { w.node.restartTimeoutIfCurrent(win) }
 }

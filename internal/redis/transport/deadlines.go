@@ -19,7 +19,7 @@ type deadlines struct {
 	timeout      time.Duration
 	stallTimeout time.Duration
 
-	// silentSince is the start of the node timeout, which is usually the time of the last reply.
+	// silentSince is when the node timeout last started. It is usually the time of the last reply.
 	silentSince time.Time
 	// firstBatchTakenAt is when a batch last entered an empty window.
 	firstBatchTakenAt time.Time
@@ -60,7 +60,7 @@ func (d *deadlines) recordAnsweredBatch(now time.Time) {
 }
 
 // excuseProcessStall restarts the node timeout if the next deadline was missed because this process was slow. Either the
-// alarm rang much too late, or a worker got no CPU while the server had nothing to answer.
+// alarm rang much too late, or a worker got no CPU while the server had nothing to answer (workerIsSlow).
 func (d *deadlines) excuseProcessStall(next time.Time, workerIsSlow bool, now time.Time) {
 	if next.IsZero() || now.Before(next) || d.restartsAfterProcessStall >= maxRestartsAfterProcessStall {
 		return
@@ -87,8 +87,8 @@ func (d *deadlines) recordTTL(c *call) {
 
 // oldConnTimeout returns how long a batch that is taken now waits on a connection that earlier batches have used.
 //
-// A lock may have a shorter TTL than its Locker, and then waits for only a third of that. Its renewal may be queued
-// behind any batch, so the batch's own requests do not tell how soon a dropped connection must be replaced.
+// A lock with a shorter TTL than the Locker's default waits out a stall for only a third of its own TTL. Its renewal may
+// be queued behind any batch, so the limit depends on all recent requests, and not only on the requests in this batch.
 func (d *deadlines) oldConnTimeout(now time.Time) time.Duration {
 	stallTimeout := d.stallTimeout
 	if now.Before(d.shortestTTLEndsAt) {

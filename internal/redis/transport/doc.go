@@ -5,7 +5,8 @@
 // A [Node] schedules requests: it has the queues, the batches in flight, the workers and the timers. Subpackages own
 // the rest of its state, and none of them imports this package:
 //
-//   - upstream makes connections and decides which server may vote. It acts on the Node only through upstreamadapter.go.
+//   - upstream makes connections and decides which server may vote. It shares the Node's mutex, and calls the Node
+//     through upstreamadapter.go. The Node has it check the server periodically (monitor.go).
 //   - pipeline turns a batch into commands, and selects the requests that may be sent again.
 //   - ledger tracks unanswered acquires, and the releases that must be retried.
 //   - health has the circuit breaker, and decides which status changes the application is told about.
@@ -23,16 +24,16 @@
 // A caller that has nothing else to wait for may do the work of an idle worker itself (direct.go).
 //
 // The batches in flight form the window, which keeps their order (window.go). It has one batch, unless the latency is
-// so high that calls should not wait for the previous reply (pace.go). An unused Node closes its connection and stops
-// its goroutines until the next request (rest.go).
+// so high that calls should not wait for the previous reply (pace.go). [Node.Rest] closes the connection of an unused
+// Node and stops its goroutines until the next request (rest.go).
 //
 // # Failures
 //
 //   - A timer, not the worker, fails the calls whose node timeout has passed, so a client library that hangs blocks no
 //     caller (deadlines.go, timeout.go, R7).
-//   - A call whose reply the sender needs waits longer, in case the server has only stalled (stall.go).
-//   - After that time, or a few failed batches, the circuit breaker opens. Requests then fail immediately until a probe
-//     reaches the server (probe.go).
+//   - If the sender cannot proceed without this node's reply, the call waits for up to the stall timeout (stall.go).
+//   - After the stall timeout, or a few failed batches, the circuit breaker opens. Requests then fail immediately until
+//     a probe reaches the server (probe.go).
 //   - A release whose effect is uncertain is retried in the background (release.go, R5), and immediately before Close
 //     (flush.go). So is a release that a failover may have undone (recentreleases.go).
 //   - A batch that finds its old connection closed is repeated once on a new one (repeat.go, R6).
@@ -46,7 +47,10 @@
 //
 // # Locking
 //
-// Node.mu guards the state of a Node, including that of upstream, ledger and health. Methods of Node, worker and upstream
-// that need it have names that end in Locked. The lock order is Router.shardsMu, Node.mu, and then the mutexes of peers.
+// Node.mu guards the state of a Node, including its state in upstream, ledger and health; [upstream.Facts] needs no mutex.
+// The suffix Locked marks the methods of Node, worker and upstream whose caller must hold Node.mu. Types that have no
+// access to the mutex, such as deadlines and sendQueues, omit the suffix but are guarded too.
+//
+// The lock order is Router.shardsMu, Node.mu, and then the mutexes of peers.
 // Callbacks run after Node.mu is released (callbacks.go), except for Node.onWake and Options.onSilence.
 package transport

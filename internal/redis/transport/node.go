@@ -61,7 +61,7 @@ type Node struct {
 	options Options
 	client  driver.Client
 	target  driver.Target
-	// server makes the connections and learns from the replies. facts is the part of its state that needs no mutex.
+	// server opens connections and tracks the server's state. facts is the part of that state that needs no mutex.
 	server *upstream.Server
 	facts  *upstream.Facts
 	// madeAt is when New was called.
@@ -82,9 +82,9 @@ type Node struct {
 
 	spareCalls callPool
 	queues     sendQueues
-	// ledger has the values that may still be set, and the releases to repeat.
+	// ledger tracks unanswered acquires, and the releases that must be retried.
 	ledger *ledger.Ledger[call]
-	// releaseAlarm rings when one of those releases is due, or one of those values expires.
+	// releaseAlarm rings when the retry of a release is due, or when an unanswered acquire expires.
 	releaseAlarm alarm
 
 	// window has the connection and the batches in flight.

@@ -21,15 +21,15 @@ func (q *sendQueues) isEmpty() bool { return q.len() == 0 }
 // hasFullBatch reports whether so many calls are queued that waiting would not make the next batch larger.
 func (q *sendQueues) hasFullBatch() bool { return q.len() >= maxBatchSize }
 
-// needsPriority reports whether a call should skip the ordinary queue, provided that it is a renewal. A renewal skips a
-// long queue, or its lock would be lost. A bundle of renewals skips any queue, because a few queued multi-locks may fill
-// several batches.
+// needsPriority reports whether the ordinary queue would delay a renewal so long that its lock could be lost. A bundle of
+// renewals always needs priority, because even a few queued multi-locks may fill several batches. The caller must also
+// check that the call is a renewal that may be reordered; see Node.mayOvertakeLocked.
 func (q *sendQueues) needsPriority(c *call) bool {
 	return len(q.ordinary) >= maxBatchSize || len(q.priority) > 0 || c.req.Op == protocol.OpExtendMany
 }
 
-// push appends a call, and reports whether the timeout alarm must be set for it. That is unnecessary if the alarm will
-// first ring for the node timeout of the preceding call.
+// push appends a call, and reports whether the timeout alarm must be set for it. Usually the alarm is already set for
+// the preceding call, which times out first. A call that is waiting out a stall may have a later deadline, however.
 func (q *sendQueues) push(c *call, hasPriority bool) (needsAlarm bool) {
 	queue := &q.ordinary
 	if hasPriority {

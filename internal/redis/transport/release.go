@@ -74,9 +74,11 @@ func (n *Node) makeAllReleasesDueLocked() {
 	}
 }
 
-// withdrawAcquireLocked cancels every queued call that would set a value, if its acquire is still in the queue. A renewal
-// that restores a key does not count, because the key may hold the value already. A Resume does not count either: the
-// release of its old value may be queued too, and must be waited for.
+// withdrawAcquireLocked reports whether the acquire of a value is still queued. If so, it cancels every queued call that
+// would set the value, and answers each with ErrWithdrawn.
+//
+// A renewal that restores a key does not count as an acquire, because the key may hold the value already. A Resume does
+// not count either: the release of its old value may be queued too, and must be waited for.
 func (n *Node) withdrawAcquireLocked(value string) (withdrawn bool) {
 	acquire, isAlone := n.ledger.CallOf(value)
 	if acquire == nil || protocol.IsExtension(acquire.req.Op) || acquire.req.Op == protocol.OpResume || acquire.sent {

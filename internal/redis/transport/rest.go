@@ -63,7 +63,7 @@ func (n *Node) stopBackgroundWorkLocked() (stopped bool) {
 	}
 	// Without probes an open circuit would never close.
 	n.breaker.Reset()
-	n.ledger.AbandonAll(time.Now())
+	n.ledger.AbandonAll(time.Now()) // The keys of these releases have expired, so there is nothing to report.
 	if n.monitorTimer != nil {
 		n.monitorTimer.Stop()
 	}

@@ -51,7 +51,7 @@ func (n *Node) submitLocked(c *call) {
 	// An Expire withdraws nothing, because its success must mean that the node has stored the placeholder.
 	if protocol.IsRelease(op) && op != protocol.OpExpire {
 		withdrawn := n.withdrawAcquireLocked(c.req.Value)
-		// That makes the release unnecessary, unless it is a retry: an earlier acquire may then have set the value.
+		// A withdrawn acquire needs no release. A retry is still sent, because an earlier acquire may have set the value.
 		if withdrawn && !n.ledger.HasPendingRelease(c.req.Value) {
 			n.replyLocked(c, protocol.Reply{Vote: quorum.Granted})
 			n.spareCalls.recycle(c)

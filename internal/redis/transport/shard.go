@@ -65,7 +65,7 @@ func (r *Router) newShardLocked(client driver.Client, name string) *shard {
 	}
 	s.node = New(client, options)
 	s.node.onWake = r.onWake
-	// A fault of a new master is a failover, not a mistake in the setup; see Facts.IsPermanent.
+	// A fault of a new master is a failover, not a mistake in the setup; see upstream.Facts.IsPermanent.
 	hasWorked := r.facts.HasWorked()
 	for _, other := range r.shards {
 		hasWorked = hasWorked || other.node.facts.HasWorked()
@@ -148,7 +148,7 @@ func (n *Node) tracks(value string) bool {
 type nodeSnapshot struct {
 	// hasWork is true if the Node has a call to answer, or tracks any value.
 	hasWork bool
-	// hasFailed is true if the Node's last batch has failed.
+	// hasFailed is true if the Node's last batch has failed, or its circuit is open.
 	hasFailed     bool
 	isCircuitOpen bool
 }

@@ -1,8 +1,6 @@
 package transport
 
-import (
-	"time"
-)
+import "time"
 
 // Requests and releases pile up during an outage, and then leave in large batches. Queues, maps and workers keep the
 // size of their greatest load, and their spare room refers to old requests. So a Node trims them after an outage.
@@ -11,15 +9,16 @@ import (
 // default TTL are no longer repeated.
 const trimDelay = 30 * time.Second
 
-// trimSchedule decides when a Node trims its memory. Further failures do not postpone a trim, because they may never pause
-// for long enough. They cause another trim instead. Node.mu guards it.
+// trimSchedule decides when a Node trims its memory. A new failure adds a later trim instead of postponing the scheduled
+// one, or a node that fails regularly would never be trimmed. Node.mu guards the schedule.
 type trimSchedule struct {
 	// timer is nil if no trim is scheduled.
-	timer       *time.Timer
+	timer *time.Timer
+	// finalTrimAt is trimDelay after the latest failure or recovery.
 	finalTrimAt time.Time
 }
 
-// extend makes sure that trim is called after trimDelay. Each call of trim must call advance.
+// extend makes sure that trim is called after trimDelay. trim must call advance to keep the schedule running.
 func (s *trimSchedule) extend(trim func()) {
 	s.finalTrimAt = time.Now().Add(trimDelay)
 	if s.timer == nil {

@@ -38,7 +38,7 @@ type window struct {
 	workers []*worker
 }
 
-// batchConn is a connection with what its batches have found out.
+// batchConn is a connection with the state that its batches share: the cached scripts and the measured latency.
 type batchConn struct {
 	*upstream.Conn
 	loadedScripts pipeline.LoadedScripts

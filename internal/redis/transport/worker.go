@@ -57,7 +57,7 @@ type worker struct {
 	pipeline pipeline.Pipeline[call]
 	// onWritten is the method value of handleWritten.
 	onWritten func()
-	// spareCallbackBuffer is the memory that Node.callbacks gets in exchange for the callbacks of a batch.
+	// spareCallbackBuffer is swapped with the buffer of Node.callbacks after each batch.
 	spareCallbackBuffer []replyCallback
 }
 
@@ -96,7 +96,7 @@ func (w *worker) run() {
 	}
 }
 
-// takeBatchOrBecomeIdle is the first step of the starting worker.
+// takeBatchOrBecomeIdle is the first step of the starting worker; see workerPool.oneIsStarting.
 func (w *worker) takeBatchOrBecomeIdle() (hasBatch bool) {
 	n := w.node
 	w.yieldAndLock()
@@ -148,8 +148,8 @@ func (w *worker) yieldAndLock() {
 	}
 }
 
-// leaveWindowLocked ends the worker's batch. It returns true if the worker is to look for the next, as the starting
-// worker. Otherwise the worker is idle.
+// leaveWindowLocked ends the worker's batch. It returns true if the worker has become the starting worker, and must
+// look for the next batch. Otherwise the worker is idle.
 func (w *worker) leaveWindowLocked() (goesOn bool) {
 	n := w.node
 	w.conn = nil

@@ -6,7 +6,7 @@ const maxIdleWorkers = 4
 // workerPool tracks the workers that have no batch. Node.mu guards it.
 type workerPool struct {
 	idle []*worker
-	// oneIsStarting is true while a worker is about to take the next batch. There is at most one such worker.
+	// oneIsStarting is true while a worker, the starting worker, is about to take the next batch. There is at most one.
 	oneIsStarting bool
 	// lastBatchLength is the number of calls in the latest finished batch. It predicts how many the next worker will find.
 	lastBatchLength int
