@@ -26,7 +26,8 @@ type address struct {
 	// to the old server.
 	untilServerChanges  context.Context
 	signalServerChanged context.CancelFunc
-	endpoint            *endpoint
+	// endpoint knows which master was replaced last, which tells a failover from a load balancer.
+	endpoint *endpoint
 }
 
 // sameServerChecksToTrustAddress is how many times in a row two connections must reach one server before a suspect
@@ -36,6 +37,9 @@ const sameServerChecksToTrustAddress = 20
 var errSeveralMasters = fmt.Errorf("%w: the address leads to several masters, as that of a load balancer does, "+
 	"so that one lock can have several holders: "+
 	"list each master by an address of its own (in Kubernetes with a Service for each)", nodeerror.ErrClientConfig)
+
+// RunIDLocked returns the [Conn.RunID] of the last successful handshake, or "" if no server is known.
+func (s *Server) RunIDLocked() string { return s.address.runID }
 
 // startSecondConnection opens a second connection in the background, to detect a load balancer. runID is the
 // server of the first connection, and the channel delivers that of the second. The channel is nil if no

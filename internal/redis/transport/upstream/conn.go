@@ -16,9 +16,9 @@ import (
 
 // Conn is a connection whose server is bound to one node: no other node may count that server's votes.
 type Conn struct {
-	// raw is out of the node's reach, so no batch can avoid the checks of Do.
+	// raw is the client library's connection. It is not embedded, so that other packages cannot bypass the checks in Do.
 	raw driver.Conn
-	// duplex is raw if that can have several batches in flight, and otherwise nil.
+	// duplex is the same connection as raw if it supports several batches in flight, and nil otherwise.
 	duplex driver.DuplexConn
 	facts  *Facts
 	// runID identifies the server. It is empty if the server hides it, or if there are many servers. For a hash slot
@@ -34,11 +34,12 @@ type Conn struct {
 	isMiniredis bool
 	// serverRejected is true if the handshake with the server failed with a permanent error.
 	serverRejected bool
-	// onReply is the argument of Connect during the handshake, and otherwise nil.
+	// onReply is the callback that was passed to Connect. It is set only during the handshake.
 	onReply func()
 }
 
-// ErrOtherServerReplied ends a pipeline whose results do not come from the server of the handshake.
+// ErrOtherServerReplied means that the results of a pipeline were discarded, because they did not come from the server
+// that the handshake identified.
 var ErrOtherServerReplied = errors.New(
 	"another server answers than before: the address leads elsewhere now, or to several masters")
 
@@ -104,10 +105,12 @@ func (c *Conn) Close(reusable bool) {
 	c.facts.options.Peers.Unbind(c.runID, c.facts.member, c.serverRejected)
 }
 
-// RunID identifies the server. It may be empty.
+// RunID returns the server's run_id, followed by the hash tag if the node is a hash slot. It is empty if the server
+// hides its run_id, or if any of several servers may reply.
 func (c *Conn) RunID() string { return c.runID }
 
-// ServerIdentifiedAt returns a time after which no other node has owned the server.
+// ServerIdentifiedAt returns a time since which the server has belonged to no other node. On an older request, the
+// server may already have voted for another node (R8). The time may be zero.
 func (c *Conn) ServerIdentifiedAt() time.Time { return c.serverIdentifiedAt }
 
 // Abstention returns the reason why the server did not vote at the handshake, or nil.
@@ -116,7 +119,7 @@ func (c *Conn) Abstention() error { return c.abstention }
 // IsDuplex reports whether the connection can have several batches in flight.
 func (c *Conn) IsDuplex() bool { return c.duplex != nil }
 
-// RunsEverything reports whether CheckCanRun would pass any request.
+// RunsEverything reports whether the server supports every request, so that the caller can skip [Conn.CheckCanRun].
 func (c *Conn) RunsEverything() bool {
 	return c.facts.Placement() == keyspace.OneServer && !c.isMiniredis
 }
@@ -126,13 +129,14 @@ func (c *Conn) CheckCanRun(req *protocol.Request) error {
 	return cmp.Or(checkPlacement(c.facts.Placement(), req), c.checkMiniredisCanRun(req))
 }
 
-// CanSkipHooks reports whether the program has hooks, and a pipeline can avoid them.
+// CanSkipHooks reports whether the application's client has hooks that a pipeline can bypass with [driver.WithoutHooks].
 func (c *Conn) CanSkipHooks() bool {
 	skipper, ok := c.raw.(driver.HookSkipper)
 	return ok && c.facts.hookEffect.Load() != nil && skipper.CanSkipHooks()
 }
 
-// Linger is that of [driver.Lingerer], if the client has it.
+// Linger sets whether closing the connection still delivers unanswered requests, instead of resetting the socket. It
+// does nothing unless the underlying connection is a [driver.Lingerer].
 func (c *Conn) Linger(lingers bool) {
 	if lingerer, ok := c.raw.(driver.Lingerer); ok {
 		lingerer.Linger(lingers)
@@ -151,7 +155,8 @@ func (c *Conn) ConfigureEncoder(encoder *wire.Encoder) {
 	encoder.Configure(rules, c.facts.MaxTTL(), c.facts.evictionState.Load().(wire.EvictionState))
 }
 
-// ChecksReplies tells package servercheck whether to look for stray replies.
+// ChecksReplies reports whether to look for replies that belong to another command (R21). It is exported because
+// [servercheck.IsStray] finds it through a type assertion.
 func (c *Conn) ChecksReplies() bool {
 	_, ok := c.facts.client.(driver.ReceiptCarrier)
 	return ok

@@ -25,7 +25,8 @@ func (s *Server) CanGuard(ctx context.Context) error {
 	return server.CheckDataIdentity(s.options.Witness)
 }
 
-// Connect makes a connection and performs the handshake. onReply, if set, is called after each reply during that.
+// Connect makes a connection and performs the handshake. onReply, if set, is called after each round trip of the
+// handshake, so that the caller can restart its timeout.
 //
 // The client's pool may hand out idle connections that the server has closed; go-redis cannot check them under
 // TLS. The program's pool may also have some to a demoted master. Each failed handshake removes at least one from the pool,

@@ -55,11 +55,25 @@ type endpoint struct {
 	warned bool
 }
 
+// MayFailOverLocked reports whether a replica could replace the server. Unlike [Facts.MayBeReplaced], it also takes
+// into account replication that was discovered behind a plain address.
+func (s *Server) MayFailOverLocked() bool { return s.MayBeReplaced() || s.endpoint.isReplicated }
+
+// SearchEndLocked returns until when the Server looks for a new master because a replica has disappeared and may have
+// been promoted. It returns the zero time if no replica is missing.
+func (s *Server) SearchEndLocked() time.Time { return s.endpoint.searchEnd }
+
 // followsEndpoint reports whether the node has to notice a failover by itself. Without the restart guard nothing is
 // promised after one, except that best effort follows Sentinel as redsync does.
 func (e *endpoint) followsEndpoint() bool {
 	hasPlainAddress := !e.target.Failover && !e.target.Cluster && e.hashSlot == nil
 	return e.options.Guard && hasPlainAddress || e.followsSentinelWithoutGuard()
+}
+
+// followsSentinelWithoutGuard reports whether a best-effort node has to notice by itself that Sentinel has promoted a
+// replica. go-redis then closes the connections of its own pool, but the old master serves others for ten seconds more.
+func (f *Facts) followsSentinelWithoutGuard() bool {
+	return f.options.BestEffort && f.target.Failover && !f.target.Pooled
 }
 
 // readReplicationIfNeededLocked is the part of the periodic check that watches the replicas.

@@ -7,7 +7,8 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// eviction keeps Facts.evictionState up to date.
+// eviction tracks whether the server may evict keys, and with them locks. It warns the application of an eviction
+// policy, and updates Facts.evictionState, which is passed to the Lua scripts.
 type eviction struct {
 	*common
 	// policy is the server's eviction policy as last read, or empty if it has none.

@@ -14,8 +14,10 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// Facts is what is known about the servers of a node. Its methods need no mutex, and cannot reach the Transport.
+// Facts holds the effective configuration of a node, and what has been learned about its server. It is safe for
+// concurrent use. Its methods never lock the node's mutex or call the [Transport], so the caller may hold that mutex.
 type Facts struct {
+	// options never change. Unlike the node's own copy, they have Rules.HashTag and Rules.Sentinel filled in.
 	options Options
 	client  driver.Client
 	target  driver.Target
@@ -79,6 +81,15 @@ func newFacts(client driver.Client, options Options) *Facts {
 	return f
 }
 
+// Rules returns the effective rules: Options.Rules with HashTag and Sentinel filled in, and with the key prefix of the
+// client's hooks once that is known. The caller must not modify the result.
+func (f *Facts) Rules() *protocol.Rules {
+	if effect := f.hookEffect.Load(); effect != nil {
+		return effect.rules
+	}
+	return &f.options.Rules
+}
+
 func (f *Facts) space() keyspace.NodeSpace { return protocol.NodeSpaceOf(f.Rules()) }
 
 // FailoverLag returns how long an old master may still take writes after a failover.
@@ -110,7 +121,7 @@ func (f *Facts) MayBeReplaced() bool {
 	return f.hashSlot != nil || f.target.Failover || f.FailoverLag() > 0
 }
 
-// NewFor implements node.Redis.NewFor.
+// NewFor reports whether the fleet looks newly created, and for how long it has. node.Redis.NewFor has the details.
 func (f *Facts) NewFor() (age time.Duration, isNew bool) { return f.epochs.NewFor(f.options.N) }
 
 // ConnectTimeout returns the time for making a connection to a server that does not stall. That takes several round
@@ -125,19 +136,22 @@ func (f *Facts) WithConnectTimeout(ctx context.Context) (context.Context, contex
 // IsHashSlot reports whether the node is one hash slot of a Redis Cluster.
 func (f *Facts) IsHashSlot() bool { return f.hashSlot != nil }
 
-// OmitsHandshake reports whether new connections are used unchecked.
+// OmitsHandshake reports whether [Server.Connect] skips the handshake, as it does for a whole cluster and some proxies.
 func (f *Facts) OmitsHandshake() bool { return f.omitsHandshake.Load() }
 
-// HasWorked reports whether a handshake has succeeded, or a request on a node that omits it.
+// HasWorked reports whether a handshake has ever succeeded. If the node omits handshakes, a successful request counts.
 func (f *Facts) HasWorked() bool { return f.everWorked.Load() }
 
-// AssumeWorked lets the success of another shard count for IsPermanent.
+// AssumeWorked makes [Facts.HasWorked] true. It is called when another shard with the same configuration has worked,
+// so that [Facts.IsPermanent] does not mistake a failover for a configuration error.
 func (f *Facts) AssumeWorked() { f.everWorked.Store(true) }
 
-// AssumeReplied lets the success of another shard count for Explain.
+// AssumeReplied stops [Facts.Explain] from suggesting that the TLS settings are wrong. It is called when another shard
+// with the same settings has replied.
 func (f *Facts) AssumeReplied() { f.everReplied.Store(true) }
 
-// AssumeProxy says that the server is a proxy that must get no handshake.
+// AssumeProxy records that the server is a proxy that may spread keys over several servers. Later connections skip the
+// handshake, whose commands the proxy may reject or forward to an unresponsive server.
 func (f *Facts) AssumeProxy() {
 	f.placement.Store(int32(keyspace.ByProxy))
 	f.omitsHandshake.Store(true)

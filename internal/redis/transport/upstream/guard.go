@@ -15,7 +15,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// guard is the client's part of the restart guard (R9).
+// guard is the client side of the restart guard, which keeps a server that may have lost locks from voting until they
+// have expired (R9). The Lua scripts enforce that quarantine; guard sends the requests that start it, and tracks its state.
 type guard struct {
 	*common
 	// everUsedForLocks is true once a lock was requested on this node, or its server was seen with an epoch key. Until
@@ -25,6 +26,14 @@ type guard struct {
 	knownFloor atomic.Uint64
 	// watchRecord is the latest protocol.EpochStatus.WatchRecord, or nil.
 	watchRecord atomic.Pointer[string]
+}
+
+// RecordUseForLocks records that a lock was requested on this node. From then on, an empty server is assumed to have
+// lost its data, and is quarantined. RecordUseForLocks does not use the mutex.
+func (s *Server) RecordUseForLocks() {
+	if !s.guard.everUsedForLocks.Load() {
+		s.guard.everUsedForLocks.Store(true)
+	}
 }
 
 // admit starts the server's quarantine if it needs one, and records whether the server votes.

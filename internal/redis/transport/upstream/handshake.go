@@ -61,6 +61,11 @@ func (s *Server) handshake(ctx context.Context, conn *Conn) error {
 			return err
 		}
 	}
+	if conn.hasGuard() && s.slot != nil {
+		if err := s.slot.checkOwner(ctx, conn); err != nil {
+			return err
+		}
+	}
 	return s.address.confirmSingleServer(ctx, conn, secondRunID)
 }
 
@@ -99,8 +104,5 @@ func (s *Server) runRestartGuardCheck(ctx context.Context, conn *Conn) error {
 	if err := s.guard.admit(ctx, conn); err != nil {
 		return err
 	}
-	if err := s.sentinel.awaitAcknowledgement(ctx, conn); err != nil || s.slot == nil {
-		return err
-	}
-	return s.slot.checkOwner(ctx, conn)
+	return s.sentinel.awaitAcknowledgement(ctx, conn)
 }

@@ -62,7 +62,8 @@ func (s *Server) prepareHedge() bool {
 	return ok && client.DialAnotherServer()
 }
 
-// HedgeNow begins a hedge if a call of ConnectWithHedges is waiting, and reports whether one is.
+// HedgeNow makes a waiting [Server.ConnectWithHedges] start another handshake immediately. It returns false if no call
+// is waiting. It does not block or use the mutex.
 func (s *Server) HedgeNow() bool {
 	select {
 	case s.hedgeNow <- struct{}{}:

@@ -28,14 +28,6 @@ type hookEffect struct {
 	hidesKeys bool
 }
 
-// Rules returns Options.Rules, with the prefix of the hooks once that is known. The result must not be changed.
-func (f *Facts) Rules() *protocol.Rules {
-	if effect := f.hookEffect.Load(); effect != nil {
-		return effect.rules
-	}
-	return &f.options.Rules
-}
-
 func (f *Facts) hooksHideKeys() bool {
 	effect := f.hookEffect.Load()
 	return effect != nil && effect.hidesKeys

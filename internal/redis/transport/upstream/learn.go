@@ -10,7 +10,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// LearnLocked acts on a reply, and on the result from which it was parsed.
+// LearnLocked updates the Server from the reply to req, which was parsed from result. If the reply shows data loss, a
+// failover or expired credentials, LearnLocked asks the Transport to reconnect or to send further requests.
 func (s *Server) LearnLocked(req *protocol.Request, reply *protocol.Reply, result wire.Result, now time.Time) {
 	s.learnFromReplyLocked(req, reply, now)
 	entries := protocol.ExtendManyReplyOf(reply).Entries

@@ -13,6 +13,9 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
+// WasMiniredis reports whether the latest handshake reached miniredis. It does not use the mutex.
+func (s *Server) WasMiniredis() bool { return s.lastServerWasMiniredis.Load() }
+
 // hasGuard reports whether the restart guard applies to the server.
 func (c *Conn) hasGuard() bool { return c.facts.options.Guard && !c.isMiniredis }
 

@@ -9,15 +9,13 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// NeedsChecks reports whether anything can change on an open connection that CheckLocked has to notice.
+// NeedsChecks reports whether the node must call [Server.CheckLocked] periodically. The result never changes.
 func (s *Server) NeedsChecks() bool {
 	return s.options.Guard || !s.target.Cluster && !s.options.BestEffort || s.followsSentinelWithoutGuard()
 }
 
-// WasMiniredis reports whether the latest handshake has found that test double.
-func (s *Server) WasMiniredis() bool { return s.lastServerWasMiniredis.Load() }
-
-// CheckLocked queues the requests of one periodic check.
+// CheckLocked queues the requests of one periodic check, which detects data loss and changes to the eviction policy or
+// the replicas. The results arrive through [Server.LearnLocked] and [Server.LearnInfoLocked].
 func (s *Server) CheckLocked() {
 	if !s.options.BestEffort {
 		s.transport.SubmitLocked(protocol.Request{Op: protocol.OpReadEvictionPolicy})

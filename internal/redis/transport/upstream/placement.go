@@ -44,12 +44,6 @@ func (f *Facts) describeServer(ctx context.Context, conn driver.Conn) (serverche
 	return server, err
 }
 
-// followsSentinelWithoutGuard reports whether a best-effort node has to notice by itself that Sentinel has promoted a
-// replica. go-redis then closes the connections of its own pool, but the old master serves others for ten seconds more.
-func (f *Facts) followsSentinelWithoutGuard() bool {
-	return f.options.BestEffort && f.target.Failover && !f.target.Pooled
-}
-
 // adaptToProxy takes the error of a handshake. If best effort allows it, the node goes on without handshakes where a proxy
 // closes each connection that has one. adaptToProxy reports whether it has made that change.
 func (f *Facts) adaptToProxy(err error) bool {

@@ -25,7 +25,8 @@ const (
 	maxAcknowledgementPause = 50 * time.Millisecond
 )
 
-// sentinel paces the search for another master.
+// sentinel handles a master behind Sentinel that cannot vote because its replicas have not confirmed it. A replica may
+// have been promoted, so sentinel searches for the new master by reconnecting, at a limited rate.
 type sentinel struct {
 	*common
 	guard *guard

@@ -13,14 +13,13 @@ import (
 // rollCallInterval is the time between two looks at a quarantine. It is as long as a turn lasts in rollcall.lua.
 const rollCallInterval = 500 * time.Millisecond
 
-// slot is what a hash slot remembers about its roll calls (R18).
+// rollCallState is what a hash slot remembers about its roll calls (R18).
 //
 // While the node is in quarantine, a goroutine follows it on a connection of its own. When the server gives it the
 // turn, it asks all members of the cluster, and reports a success to the server. Any failure ends the goroutine, and
 // only leaves the lag in place. The next periodic check starts another, whose new connection also learns the present
 // addresses of the members. The node's mutex guards the fields.
-type slot struct {
-	*common
+type rollCallState struct {
 	running bool
 	// state is from the server's latest reply.
 	state wire.RollCallState
@@ -30,8 +29,19 @@ type slot struct {
 	knownOwner string
 }
 
+// ExpectedLag returns by how much a quarantine is likely to be longer than that of a master without replicas. That is
+// the FailoverLag, unless a roll call is expected to end it.
+func (s *Server) ExpectedLag() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.slot != nil && s.slot.mayCallRollLocked() && !s.slot.rollCalls.failed {
+		return 0
+	}
+	return s.FailoverLag()
+}
+
 func (s *slot) mayCallRollLocked() bool {
-	return s.hashSlot.Members != nil && s.options.Guard && s.state != wire.RollCallOff
+	return s.hashSlot.Members != nil && s.options.Guard && s.rollCalls.state != wire.RollCallOff
 }
 
 // checkOwner is a step of the handshake of a hash slot with the restart guard. If the node votes, it records the server
@@ -52,21 +62,21 @@ func (s *slot) checkOwner(ctx context.Context, conn *Conn) error {
 // followWatchLocked takes what the periodic check has found on a node with an epoch. A node that votes still needs its
 // owner recorded, if it had no epoch at the handshake or nobody has followed its quarantine to the end.
 func (s *slot) followWatchLocked(votes bool) {
-	if !votes || s.state != wire.RollCallVotes {
+	if !votes || s.rollCalls.state != wire.RollCallVotes {
 		s.startRollCallLocked()
 	}
 }
 
 func (s *slot) startRollCallLocked() {
-	if !s.mayCallRollLocked() || s.ctx.Err() != nil || s.running {
+	if !s.mayCallRollLocked() || s.ctx.Err() != nil || s.rollCalls.running {
 		return
 	}
-	s.running = true
+	s.rollCalls.running = true
 	s.options.Goroutines.Go(func() {
 		s.followQuarantine()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.running = false
+		s.rollCalls.running = false
 	})
 }
 
@@ -102,7 +112,7 @@ func (s *slot) attendRollCall(conn driver.Conn, server string) (again bool) {
 		if err := s.callRoll(ctx, conn, reply); err != nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.failed = true
+			s.rollCalls.failed = true
 			return false
 		}
 		return true
@@ -150,14 +160,14 @@ func (s *slot) callRoll(ctx context.Context, conn driver.Conn, turn wire.RollCal
 // sendRollCall runs rollcall.lua, and records what its reply says.
 func (s *slot) sendRollCall(ctx context.Context, conn driver.Conn, req wire.RollCall) (wire.RollCallReply, error) {
 	s.mu.Lock()
-	req.KnownOwner = s.knownOwner
+	req.KnownOwner = s.rollCalls.knownOwner
 	s.mu.Unlock()
 	rules := *s.Rules()
 	rules.Lag = s.FailoverLag()
 	rules.Witness = s.usesWitness.Load()
 	receipt := driver.NewReceipt(s.client)
 	command := req.Command(&rules, receipt)
-	wire.TrimKeys(command, s.space().HookPrefix) // This connection is no Conn, which would do that.
+	wire.TrimKeys(command, s.space().HookPrefix) // A raw driver.Conn does not trim keys as Conn.Do does.
 	result := runScript(ctx, conn, command, receipt)
 	if result.Err != nil {
 		return wire.RollCallReply{}, result.Err
@@ -166,11 +176,11 @@ func (s *slot) sendRollCall(ctx context.Context, conn driver.Conn, req wire.Roll
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.state = reply.State
+	s.rollCalls.state = reply.State
 	switch reply.State {
 	case wire.RollCallProven, wire.RollCallBehind, wire.RollCallVotes:
-		s.knownOwner = req.Server
-		s.failed = false
+		s.rollCalls.knownOwner = req.Server
+		s.rollCalls.failed = false
 	}
 	return reply, nil
 }

@@ -13,6 +13,12 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
+// slot performs the additional checks for a node that is one hash slot of a Redis Cluster (R18).
+type slot struct {
+	*common
+	rollCalls rollCallState
+}
+
 // checkHashSlot is the part of the handshake that only a hash slot has (R18). It makes sure that the server is the
 // slot's master. With the restart guard it also finds the failover lag, and checks that this lag still holds.
 func (s *slot) checkHashSlot(ctx context.Context, conn *Conn) error {
