@@ -1,0 +1,47 @@
+package upstream
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/wire"
+)
+
+func ping(ctx context.Context, conn *Conn) (any, error) {
+	results := make([]wire.Result, 1)
+	err := conn.Exchange(ctx, [][]any{{"ping"}}, results, func() {})
+	return results[0].Value, err
+}
+
+func TestPooledConnDiscardsResultsOfAnotherServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		redis := newMaster("a")
+		f := newFixture(t, config{target: driver.Target{Pooled: true}}, redis)
+		conn := f.mustConnect()
+
+		value, err := ping(t.Context(), conn)
+		assertErrorIs(t, "ping to the same server", err, nil)
+		assertEqual(t, "result from the same server", value, "PONG")
+
+		redis.answers["info server"] = "run_id:b"
+		value, err = ping(t.Context(), conn)
+		assertErrorIs(t, "ping to another server", err, ErrOtherServerReplied)
+		assertEqual(t, "result from another server", value, nil)
+	})
+}
+
+func TestConnReportsRepliesOnlyDuringHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, config{target: driver.Target{Pooled: true}}, newMaster("a"))
+		replies := 0
+		conn, err := f.server.Connect(t.Context(), func() { replies++ })
+		assertErrorIs(t, "Connect", err, nil)
+		assertEqual(t, "replies after the handshake", replies, 1)
+
+		_, err = ping(t.Context(), conn)
+		assertErrorIs(t, "ping", err, nil)
+		assertEqual(t, "replies after a ping", replies, 1)
+	})
+}

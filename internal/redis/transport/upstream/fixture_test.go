@@ -1,0 +1,161 @@
+package upstream
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/wire"
+)
+
+const (
+	nodeTimeout   = 100 * time.Millisecond
+	hedgeInterval = time.Second
+)
+
+// guarded are the rules of a single node with the restart guard.
+var guarded = protocol.Rules{Guard: true, MaxTTL: 10 * time.Second, N: 1}
+
+// config describes the node under test. The zero value is a plain address without the restart guard.
+type config struct {
+	options Options
+	target  driver.Target
+	slot    *driver.HashSlot
+}
+
+// fixture is a Server with a fake client and a fake transport. It must be used in a synctest bubble. Its methods return
+// once the background work that they cause has finished or is blocked.
+type fixture struct {
+	t         *testing.T
+	server    *Server
+	facts     *Facts
+	client    *fakeClient
+	transport *fakeTransport
+}
+
+// newFixture returns a fixture that has not connected yet. See fakeClient.routeTo for the meaning of servers.
+func newFixture(t *testing.T, cfg config, servers ...*fakeRedis) *fixture {
+	f := &fixture{
+		t:         t,
+		client:    &fakeClient{target: cfg.target, route: servers, published: make(chan string)},
+		transport: &fakeTransport{t: t},
+	}
+	options := cfg.options
+	options.Mutex = &f.transport.mu
+	options.Goroutines = new(sync.WaitGroup)
+	options.Timeout = nodeTimeout
+	options.HedgeInterval = hedgeInterval
+	options.MaxProbeDelay = time.Second
+	var client driver.Client = f.client
+	if cfg.slot != nil {
+		client = fakeSlotClient{fakeClient: f.client, slot: *cfg.slot}
+	}
+	f.server, f.facts = New(t.Context(), client, f.transport, options)
+	t.Cleanup(options.Goroutines.Wait)
+	return f
+}
+
+// connect performs a handshake. If that succeeds, the connection becomes the transport's current one.
+func (f *fixture) connect() error {
+	conn, err := f.server.Connect(f.t.Context(), nil)
+	synctest.Wait()
+	if err == nil {
+		f.withLock(func() { f.transport.conn = conn })
+	}
+	return err
+}
+
+func (f *fixture) mustConnect() *Conn {
+	f.t.Helper()
+	assertErrorIs(f.t, "Connect", f.connect(), nil)
+	return f.transport.conn
+}
+
+func (f *fixture) withLock(action func()) {
+	f.transport.mu.Lock()
+	action()
+	f.transport.UnlockAndRunCallbacks()
+	synctest.Wait()
+}
+
+func (f *fixture) runID() string {
+	f.transport.mu.Lock()
+	defer f.transport.mu.Unlock()
+	return f.server.RunIDLocked()
+}
+
+// learn passes the answer to a request with this operation to the Server.
+func (f *fixture) learn(op protocol.Op, answer any) {
+	f.learnRequest(protocol.Request{Op: op}, answer)
+}
+
+func (f *fixture) learnRequest(req protocol.Request, answer any) {
+	result := resultOf(answer)
+	if wire.IsInfo(req.Op) {
+		f.withLock(func() { f.server.LearnInfoLocked(req.Op, result) })
+		return
+	}
+	reply := wire.ParseReply(&req, result, f.facts.Rules())
+	f.withLock(func() { f.server.LearnLocked(&req, &reply, result, time.Now()) })
+}
+
+// assertReconnects checks all calls of ReconnectLocked so far.
+func (f *fixture) assertReconnects(want ...Reconnect) {
+	f.t.Helper()
+	assertSlice(f.t, "reconnects", f.transport.reconnects, want)
+}
+
+// assertSubmitted checks the operations of all calls of SubmitLocked so far.
+func (f *fixture) assertSubmitted(want ...protocol.Op) {
+	f.t.Helper()
+	var got []protocol.Op
+	for _, req := range f.transport.submitted {
+		got = append(got, req.Op)
+	}
+	assertSlice(f.t, "submitted requests", got, want)
+}
+
+// runInBubble runs a subtest with a fake clock.
+func runInBubble(t *testing.T, name string, test func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+}
+
+// advanceClock moves the fake clock forward, and waits for the work that becomes due.
+func advanceClock(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+func assertEqual[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Fatalf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+func assertSlice[T comparable](t *testing.T, what string, got, want []T) {
+	t.Helper()
+	if !slices.Equal(got, want) {
+		t.Fatalf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+func assertErrorIs(t *testing.T, what string, got, want error) {
+	t.Helper()
+	if !errors.Is(got, want) {
+		t.Fatalf("%s: got error %v, want %v", what, got, want)
+	}
+}
+
+func assertErrorContains(t *testing.T, what string, got error, want string) {
+	t.Helper()
+	if got == nil || !strings.Contains(got.Error(), want) {
+		t.Fatalf("%s: got error %v, want one that contains %q", what, got, want)
+	}
+}

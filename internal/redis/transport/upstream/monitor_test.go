@@ -1,0 +1,92 @@
+package upstream
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/driver"
+)
+
+func TestRequestsOfPeriodicCheck(t *testing.T) {
+	bestEffort := protocol.Rules{BestEffort: true}
+	tests := []struct {
+		name   string
+		rules  protocol.Rules
+		target driver.Target
+		// want is nil if the node needs no checks.
+		want []protocol.Op
+	}{
+		{name: "guard", rules: guarded, want: []protocol.Op{protocol.OpReadEvictionPolicy, protocol.OpWatch}},
+		{name: "no guard", want: []protocol.Op{protocol.OpReadEvictionPolicy}},
+		{name: "whole cluster", target: driver.Target{Cluster: true}},
+		{name: "best effort", rules: bestEffort},
+		{
+			name: "best effort with Sentinel", rules: bestEffort, target: driver.Target{Failover: true},
+			want: []protocol.Op{protocol.OpReadReplication},
+		},
+	}
+	for _, tt := range tests {
+		runInBubble(t, tt.name, func(t *testing.T) {
+			f := newFixture(t, config{options: Options{Rules: tt.rules}, target: tt.target}, newMaster("a"))
+			f.mustConnect()
+			assertEqual(t, "NeedsChecks", f.server.NeedsChecks(), tt.want != nil)
+			if tt.want != nil {
+				f.withLock(f.server.CheckLocked)
+				f.assertSubmitted(tt.want...)
+			}
+		})
+	}
+}
+
+// Bootstrap refuses a quarantined server, so a check must leave an empty server alone until locks are requested.
+func TestCheckExpectsEpochOnlyAfterUseForLocks(t *testing.T) {
+	for _, used := range []bool{false, true} {
+		runInBubble(t, fmt.Sprint("used=", used), func(t *testing.T) {
+			f := newFixture(t, config{options: Options{Rules: guarded}})
+			if used {
+				f.server.RecordUseForLocks()
+			}
+			f.withLock(f.server.CheckLocked)
+			f.assertSubmitted(protocol.OpReadEvictionPolicy, protocol.OpWatch)
+			watch := protocol.WatchOf(&f.transport.submitted[1])
+			assertEqual(t, "ExpectEpoch", watch.ExpectEpoch, used)
+		})
+	}
+}
+
+func TestCheckReportsNewEpochOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		newEpochs := 0
+		options := Options{Rules: guarded, OnNewEpoch: func() { newEpochs++ }}
+		f := newFixture(t, config{options: options}, newMaster("a"))
+		f.mustConnect()
+
+		f.learn(protocol.OpWatch, votingStatus(initialFloor))
+		assertEqual(t, "OnNewEpoch calls for the initial epoch", newEpochs, 0)
+
+		f.learn(protocol.OpWatch, votingStatus("99"))
+		f.learn(protocol.OpWatch, votingStatus("99"))
+		assertEqual(t, "OnNewEpoch calls for a later epoch", newEpochs, 1)
+	})
+}
+
+func TestCheckReportsServerThatMustCatchUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls []string
+		f := newFixture(t, config{options: Options{
+			Rules:             guarded,
+			OnNeedsCatchUp:    func() { calls = append(calls, "OnNeedsCatchUp") },
+			OnMajorityMissing: func() { calls = append(calls, "OnMajorityMissing") },
+		}})
+
+		f.learn(protocol.OpWatch, errBusy) // A failed check says nothing about the vote.
+		f.learn(protocol.OpWatch, []any{"behind"})
+		f.learn(protocol.OpWatch, votingStatus(initialFloor))
+
+		assertSlice(t, "recorded checks", f.transport.checks, []error{nodeerror.ErrCatchingUp, nil})
+		assertSlice(t, "callbacks", calls, []string{"OnNeedsCatchUp", "OnMajorityMissing"})
+	})
+}

@@ -1,0 +1,30 @@
+package upstream
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// Each search opens a connection to the master, and a replica may be down for hours.
+func TestSearchesBehindSentinelSlowDown(t *testing.T) {
+	t.Parallel()
+	var state sentinel
+	now := time.Unix(1000, 0)
+	pausesWithin := func(span time.Duration) (pauses []time.Duration) {
+		last := now
+		for end := now.Add(span); now.Before(end); now = now.Add(25 * time.Millisecond) {
+			if state.startSearch(now) {
+				pauses = append(pauses, now.Sub(last))
+				last = now
+			}
+		}
+		return pauses
+	}
+	const atFirst = "[0s 500ms 500ms 500ms 500ms 500ms 625ms]"
+	assertEqual(t, "the first pauses", fmt.Sprint(pausesWithin(3500*time.Millisecond)), atFirst)
+	pauses := pausesWithin(time.Minute)
+	assertEqual(t, "the pause in the end", pauses[len(pauses)-1], maxSearchPause)
+	now = now.Add(time.Minute)
+	assertEqual(t, "the pauses after the replicas were back", fmt.Sprint(pausesWithin(3500*time.Millisecond)), atFirst)
+}
