@@ -28,12 +28,12 @@ const (
 
 // Breaker is the circuit breaker of one node (R7). The zero Breaker is closed.
 //
-// While the circuit is open, requests get the vote Unknown at once, so they cost no time and need no release. A
-// probe in the background closes the circuit when the node is back. Load alone never opens it.
+// While the circuit is open, requests get the vote Unknown immediately, so they cost no time and need no release. The
+// caller probes the node in the background, and calls Reset when a probe succeeds. Load alone never opens the circuit.
 //
-// Probes back off, because a node may be down for days and the others do without it. Their pauses vary, so that the
-// clients of one server do not come all at once. Probes are urgent only while calls fail for want of a majority, and
-// only if they cost the server nothing.
+// Probes back off, because a node may be down for days while the other nodes form a quorum. The delays have jitter, so
+// that the clients of one server do not all reconnect together. Probes are urgent, which means frequent, only while
+// calls fail for lack of a quorum, and only if they cost the server nothing.
 type Breaker struct {
 	// failedBatches counts the batches in a row that got no reply.
 	failedBatches int
@@ -84,8 +84,9 @@ func (b *Breaker) Reset() { *b = Breaker{} }
 // RecordAnsweredBatch restarts the count of consecutive failures.
 func (b *Breaker) RecordAnsweredBatch() { b.failedBatches = 0 }
 
-// RecordFailedBatch counts a batch without a usable reply. It opens the circuit after a few of them, and at once if the
-// cause is permanent or the batch has waited for the whole stall timeout. It returns true if this batch has opened it.
+// RecordFailedBatch counts a batch without a usable reply, and reports whether this batch has opened the circuit. The
+// circuit opens after [FailedBatchesToOpen] consecutive failures, or as many batches with stray replies within a
+// second. It opens immediately if the cause is permanent or the batch has waited for the whole stall timeout.
 func (b *Breaker) RecordFailedBatch(cause error, permanent, outlastedStall bool, now time.Time) (opened bool) {
 	b.failedBatches++
 	keepsStraying := errors.Is(cause, nodeerror.ErrStrayReply) && b.countStrayBatch(now) >= FailedBatchesToOpen

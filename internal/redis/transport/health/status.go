@@ -58,7 +58,7 @@ func (r *StatusReporter) recordUp(abstention error) {
 	r.Report(abstention)
 }
 
-// RecordSessionFault records a fault of which a new connection may be free.
+// RecordSessionFault records that the node is down with an error that reconnecting may resolve.
 func (r *StatusReporter) RecordSessionFault(cause error, now time.Time) {
 	r.sessionFaultAt = now
 	r.RecordDown(cause)
@@ -101,8 +101,8 @@ func (r *StatusReporter) RecordCheck(abstention error) {
 // vote, or nil.
 func (r *StatusReporter) RecordReconnect(abstention error) { r.recordUp(reasonAfterDown(abstention)) }
 
-// RecordAnsweredBatch records that the server has answered a whole batch. That ends a session fault on a node
-// that nobody asks for a lock.
+// RecordAnsweredBatch records that the server has answered a whole batch. A node that is down counts as up again if it
+// has had no session fault for a second. This lets a node recover even if it receives no lock requests.
 func (r *StatusReporter) RecordAnsweredBatch(now time.Time) {
 	if r.isDown() && now.Sub(r.sessionFaultAt) >= quietTimeToRecover {
 		r.recordUp(r.abstention)

@@ -1,5 +1,16 @@
-// Package ledger knows which values one node may still set, and which releases it has to be sent again (R5). It does no
-// I/O, reads no clock and has no mutex: what has happened and the time go in, what to do comes out.
+// Package ledger decides which releases must be retried on one Redis node, so that a lost or delayed request does not
+// leave a key behind (rule R5 in docs/internals/rules.md). A lock is identified by its value: the random string that
+// its holder stores in the key. A [Ledger] keeps three kinds of records.
+//
+// An unconfirmed acquire is a request that may still store a value, because it is queued, in flight, or was never
+// answered. See [Ledger.Track], [Ledger.Untrack] and [Ledger.Unanswered].
+//
+// A pending release must be retried, because it failed or because an unconfirmed acquire may arrive after it. The
+// caller reports each attempt to [Ledger.Failed] or [Ledger.Answered], and gets the retries from [Ledger.StartDue].
+//
+// A recent release has succeeded, but a failover may undo it. See [Ledger.Remember] and [Ledger.Review].
+//
+// The package does no I/O and reads no clock. The caller passes in the time, sends the requests and runs the timers.
 package ledger
 
 import (
@@ -7,16 +18,17 @@ import (
 	"time"
 )
 
-// Ledger is the record of one node. C is its user's type for a request under way, into which it never looks.
+// Ledger holds the records of one node. It is not safe for concurrent use. C is the caller's type for a call, which is
+// a request that is queued or in flight. The Ledger only stores calls for [Ledger.CallOf].
 type Ledger[C any] struct {
 	// unconfirmed maps a lock value to the request that may still set it on the server. That request is queued,
 	// in flight, or was sent and never answered.
 	unconfirmed map[string]*Acquire[C]
-	// pending holds the releases that have to be sent again, by their value.
+	// pending maps a lock value to the release that must be retried.
 	pending map[string]*pendingRelease
-	// lastSequenceNumber is the serial number of the newest of those.
+	// lastSequenceNumber is the sequence number of the newest pending release.
 	lastSequenceNumber int
-	// recent are the confirmed releases that a failover may undo, the oldest first.
+	// recent holds the confirmed releases that a failover may undo, oldest first.
 	recent []recentRelease
 }
 
@@ -25,13 +37,13 @@ func New[C any]() *Ledger[C] {
 	return &Ledger[C]{unconfirmed: make(map[string]*Acquire[C]), pending: make(map[string]*pendingRelease)}
 }
 
-// AcquireCount returns the number of values that the node may still set.
+// AcquireCount returns the number of lock values that have an unconfirmed acquire.
 func (l *Ledger[C]) AcquireCount() int { return len(l.unconfirmed) }
 
 // ReleaseCount returns the number of pending releases.
 func (l *Ledger[C]) ReleaseCount() int { return len(l.pending) }
 
-// Tracks reports whether the node may still set a value, or has to repeat its release.
+// Tracks reports whether a lock value has an unconfirmed acquire or a pending release.
 func (l *Ledger[C]) Tracks(value string) bool {
 	return l.unconfirmed[value] != nil || l.pending[value] != nil
 }
@@ -39,12 +51,12 @@ func (l *Ledger[C]) Tracks(value string) bool {
 // HasPendingRelease reports whether the release of a value is being retried.
 func (l *Ledger[C]) HasPendingRelease(value string) bool { return l.pending[value] != nil }
 
-// Restart makes all pending releases due, because the server is back. It may execute an old, unanswered acquire only
-// now, so the TTLs of those acquires are counted from now.
+// Restart makes all pending releases due and resets their backoff. Call it when the server responds again after an
+// outage or a stall. The server may only now execute an old, unanswered acquire, so all TTLs are counted from now.
 func (l *Ledger[C]) Restart(now time.Time) {
-	for _, a := range l.unconfirmed {
-		if !a.gaveUpWaitingAt.IsZero() {
-			a.gaveUpWaitingAt = now
+	for _, acquire := range l.unconfirmed {
+		if !acquire.gaveUpWaitingAt.IsZero() {
+			acquire.gaveUpWaitingAt = now
 		}
 	}
 	for _, p := range l.pending {
@@ -54,8 +66,9 @@ func (l *Ledger[C]) Restart(now time.Time) {
 	}
 }
 
-// Trim frees the memory that an outage has left. maps.Clone would keep the size.
+// Trim rebuilds the maps to free the memory that they grew to during an outage. It keeps all records.
 func (l *Ledger[C]) Trim() {
+	// maps.Clone would keep the capacity.
 	l.pending = maps.Collect(maps.All(l.pending))
 	l.unconfirmed = maps.Collect(maps.All(l.unconfirmed))
 }

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -9,14 +10,17 @@ import (
 )
 
 const (
-	// minReleaseRetryDelay is the pause before a release is first tried again. It doubles
-	// with each further attempt.
+	// minReleaseRetryDelay is the delay before the first retry of a release. It doubles with each further attempt.
 	minReleaseRetryDelay = 250 * time.Millisecond
-	// maxReleaseRetryDelay is the longest pause between two attempts of a release.
+	// maxReleaseRetryDelay is the longest delay between two attempts of a release.
 	maxReleaseRetryDelay = 2 * time.Second
-	// MaxPending limits the releases that wait to be retried. Further ones are abandoned.
+	// MaxPending is the number of pending releases at which further releases are abandoned. The limit is twice as high
+	// for a release whose TTL exceeds a minute. MaxPending also limits the releases that [Ledger.Remember] keeps.
 	MaxPending = 16384
 )
+
+// ErrFull is the reason for abandoning a release when too many are already pending; see [MaxPending].
+var ErrFull = errors.New("too many releases wait to be repeated on it")
 
 // pendingRelease is a release that has to be sent again, for one of two reasons.
 //
@@ -26,15 +30,14 @@ const (
 // So the release is retried until a TTL, or at most 15 minutes, has passed since the node last failed to reply.
 type pendingRelease struct {
 	req protocol.Request
-	// placeholderEnd counts only for an Expire, which keeps the name taken for the rest of a MinHold. It is the time
-	// at which the name becomes free.
+	// placeholderEnd is the PlaceholderEnd of the first attempt. It is used only for an Expire.
 	placeholderEnd time.Time
 	// mayHaveSucceeded is true if an earlier attempt was sent but not answered. If the next attempt finds the value gone,
 	// the earlier attempt is taken to have deleted it.
 	mayHaveSucceeded bool
 	// lastUnansweredAt is when the node last failed to reply to a request about this value.
 	lastUnansweredAt time.Time
-	// retryDelay is the pause that follows if the next attempt fails too.
+	// retryDelay is the delay that follows if the next attempt fails too.
 	retryDelay time.Duration
 	// dueAt is the time of the next attempt. It is zero while an attempt is queued or in flight.
 	dueAt time.Time
@@ -42,14 +45,14 @@ type pendingRelease struct {
 	sequenceNumber int
 }
 
-// isQueuedOrInFlight reports whether an attempt is under way.
+// isQueuedOrInFlight reports whether an attempt is in progress.
 func (p *pendingRelease) isQueuedOrInFlight() bool { return p.dueAt.IsZero() }
 
-// keyExpiresBy returns when the key is gone without the release, unless the server executes an old acquire late.
+// keyExpiresBy returns when the key will have expired by itself, unless the server executes an old acquire late.
 func (p *pendingRelease) keyExpiresBy() time.Time { return p.lastUnansweredAt.Add(p.req.TTL) }
 
-// startAttempt marks the release as under way, and returns the request to send. An Expire keeps the name taken for a
-// while, so its duration is cut to the time that remains.
+// startAttempt marks the release as in progress, and returns the request to send. For an Expire, it shortens the TTL of
+// the placeholder to the time that remains, so that a retry does not prolong the MinHold.
 func (p *pendingRelease) startAttempt(now time.Time) protocol.Request {
 	p.dueAt = time.Time{}
 	if p.req.Op != protocol.OpExpire {
@@ -63,7 +66,7 @@ func (p *pendingRelease) startAttempt(now time.Time) protocol.Request {
 }
 
 // replaceExpireIfReleased updates a pending release when the same value is released again. A Release replaces a pending
-// Expire, because the caller no longer wants the name to stay taken.
+// Expire, because the application no longer wants a placeholder to block the lock.
 func (p *pendingRelease) replaceExpireIfReleased(later protocol.Op) {
 	if p.req.Op == protocol.OpExpire && later == protocol.OpRelease {
 		p.req.Op = protocol.OpRelease
@@ -76,18 +79,19 @@ func (p *pendingRelease) backOff(now time.Time) {
 	p.retryDelay = min(2*p.retryDelay, maxReleaseRetryDelay)
 }
 
-// newPendingRelease returns what it takes to repeat a release.
+// newPendingRelease copies the request of an attempt for later retries. The copy is detached from the original quorum
+// round, because a retry is needed even after the other nodes have decided the outcome.
 func newPendingRelease(attempt Attempt) *pendingRelease {
 	req := *attempt.Req
 	req.Decided = nil
 	protocol.SetPatience(&req, nil)
 	if req.Op == protocol.OpPass {
-		req.Op = protocol.OpRelease // No hand-over now: the next waiter is notified by other nodes, or polls.
+		req.Op = protocol.OpRelease // A retry makes no handoff. The next waiter is notified by other nodes, or polls.
 	}
 	return &pendingRelease{req: req, placeholderEnd: attempt.PlaceholderEnd, retryDelay: minReleaseRetryDelay}
 }
 
-// add makes a release pending. It returns nil if too many are pending already.
+// add creates and inserts the pending release for an attempt. It returns nil if too many are pending already.
 func (l *Ledger[C]) add(attempt Attempt) *pendingRelease {
 	p := newPendingRelease(attempt)
 	if !l.insert(p) {
@@ -100,7 +104,7 @@ func (l *Ledger[C]) add(attempt Attempt) *pendingRelease {
 func (l *Ledger[C]) insert(p *pendingRelease) bool {
 	limit := MaxPending
 	if p.req.TTL > time.Minute {
-		limit *= 2 // The releases of short locks must not crowd out one whose key would block its name for long.
+		limit *= 2 // Reserve room for locks with a long TTL, because their leftover keys block other clients the longest.
 	}
 	if len(l.pending) >= limit {
 		return false
@@ -111,19 +115,71 @@ func (l *Ledger[C]) insert(p *pendingRelease) bool {
 	return true
 }
 
-// oldestFirst returns all pending releases.
+// oldestFirst returns all pending releases in the order in which they were inserted.
 func (l *Ledger[C]) oldestFirst() []*pendingRelease {
 	return slices.SortedFunc(maps.Values(l.pending), func(a, b *pendingRelease) int {
 		return a.sequenceNumber - b.sequenceNumber
 	})
 }
 
-// countUnderWay returns how many releases are queued or in flight.
-func (l *Ledger[C]) countUnderWay() (count int) {
+// countInProgress returns how many releases are queued or in flight.
+func (l *Ledger[C]) countInProgress() (count int) {
 	for _, p := range l.pending {
 		if p.isQueuedOrInFlight() {
 			count++
 		}
 	}
 	return count
+}
+
+// StartDue marks the releases that are due as in progress, and returns them oldest first. It stops when limit releases
+// are in progress. The caller must send each request and report the result to [Ledger.Failed] or [Ledger.Answered].
+// next is the time at which to call StartDue again, or the zero time if no release is waiting.
+func (l *Ledger[C]) StartDue(limit int, now time.Time) (due []protocol.Request, next time.Time) {
+	inProgress := l.countInProgress()
+	for _, p := range l.oldestFirst() {
+		switch {
+		case p.isQueuedOrInFlight():
+			// Its reply decides whether there is another attempt.
+		case inProgress >= limit:
+			next = earliest(next, now.Add(minReleaseRetryDelay/5))
+		case p.dueAt.After(now):
+			next = earliest(next, p.dueAt)
+		default:
+			inProgress++
+			due = append(due, p.startAttempt(now))
+		}
+	}
+	return due, next
+}
+
+// StartAll is like [Ledger.StartDue], but has no limit and also starts the releases that are not due yet.
+func (l *Ledger[C]) StartAll(now time.Time) (started []protocol.Request) {
+	for _, p := range l.oldestFirst() {
+		if !p.isQueuedOrInFlight() {
+			started = append(started, p.startAttempt(now))
+		}
+	}
+	return started
+}
+
+// AbandonAll removes all pending releases and returns them oldest first. It also removes the unconfirmed acquires of
+// their values.
+func (l *Ledger[C]) AbandonAll(now time.Time) (abandoned []protocol.Request) {
+	for _, p := range l.oldestFirst() {
+		abandoned = append(abandoned, p.startAttempt(now))
+		delete(l.unconfirmed, p.req.Value)
+	}
+	clear(l.pending)
+	return abandoned
+}
+
+// HasLiveKeys reports whether the key of any pending release may not have expired yet.
+func (l *Ledger[C]) HasLiveKeys(now time.Time) bool {
+	for _, p := range l.pending {
+		if now.Before(p.keyExpiresBy()) {
+			return true
+		}
+	}
+	return false
 }

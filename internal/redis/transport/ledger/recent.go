@@ -7,18 +7,19 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// recentRelease is a confirmed release that the successor of its server may lack. A busy node has thousands, so it keeps
-// no whole request.
+// recentRelease is a confirmed release that may not have reached the replicas yet. A busy node has thousands of them,
+// so it stores a protocol.Release instead of the much larger protocol.Request.
 type recentRelease struct {
 	release protocol.Release
-	// minHold is set instead if the release has left a placeholder.
-	minHold *pendingRelease
+	// expire is set instead of release if the request was an Expire, whose placeholder must be restored too.
+	expire *pendingRelease
 	// runID identifies the server that has confirmed the release.
 	runID       string
 	confirmedAt time.Time
 }
 
-// Remember keeps a release that the server with this runID has confirmed, because a failover may undo it.
+// Remember keeps a confirmed release, so that [Ledger.Review] can retry it after a failover. runID is the Redis run_id
+// of the server that confirmed it. Only the latest [MaxPending] releases are kept.
 func (l *Ledger[C]) Remember(attempt Attempt, runID string, now time.Time) {
 	if len(l.recent) == MaxPending {
 		l.recent[0] = recentRelease{}
@@ -26,15 +27,20 @@ func (l *Ledger[C]) Remember(attempt Attempt, runID string, now time.Time) {
 	}
 	recent := recentRelease{runID: runID, confirmedAt: now}
 	if attempt.Req.Op == protocol.OpExpire {
-		recent.minHold = newPendingRelease(attempt)
+		recent.expire = newPendingRelease(attempt)
 	} else {
-		recent.release = protocol.ReleaseOf(attempt.Req) // A hand-over is repeated as a plain release (R6).
+		recent.release = protocol.ReleaseOf(attempt.Req) // A handoff is retried as a plain release (R6).
 	}
 	l.recent = append(l.recent, recent)
 }
 
-// Review makes the remembered releases due that another server than runID has confirmed, and returns those for which it
-// has no room. It forgets the others if they are older than replicatedUpTo.
+// Review compares the remembered releases with runID, which identifies the current server.
+//
+// A release that a different server confirmed may have been lost in a failover. Unless it is already pending, it
+// becomes due immediately, or is returned in abandoned if the Ledger is full. If anyIsDue is true, the caller should
+// call [Ledger.StartDue].
+//
+// A release that the current server confirmed before replicatedUpTo is forgotten. The zero time keeps all of them.
 func (l *Ledger[C]) Review(runID string, replicatedUpTo, now time.Time) (anyIsDue bool, abandoned []protocol.Request) {
 	kept := l.recent[:0]
 	for _, recent := range l.recent {
@@ -44,7 +50,7 @@ func (l *Ledger[C]) Review(runID string, replicatedUpTo, now time.Time) (anyIsDu
 			}
 			continue
 		}
-		p := recent.dueAgain(now)
+		p := recent.toPending(now)
 		if pending := l.pending[p.req.Value]; pending != nil {
 			pending.replaceExpireIfReleased(p.req.Op)
 		} else if l.insert(p) {
@@ -59,11 +65,12 @@ func (l *Ledger[C]) Review(runID string, replicatedUpTo, now time.Time) (anyIsDu
 	return anyIsDue, abandoned
 }
 
-func (r recentRelease) dueAgain(now time.Time) *pendingRelease {
-	p := r.minHold
+// toPending returns the release as a pending release that is due immediately.
+func (r recentRelease) toPending(now time.Time) *pendingRelease {
+	p := r.expire
 	if p == nil {
 		p = &pendingRelease{req: r.release.Request(), retryDelay: minReleaseRetryDelay}
-		protocol.MarkTTLAsUnknown(&p.req) // The successor may fail over too, so it must be remembered again.
+		protocol.MarkTTLAsUnknown(&p.req) // The new master may fail over too, so the retry must be remembered again.
 	}
 	p.lastUnansweredAt = now
 	p.dueAt = now

@@ -1,51 +1,53 @@
 package ledger
 
 import (
-	"errors"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// maxAcquireDelay is how late an unanswered acquire is expected to arrive at most: TCP gives up after about this
-// time. Without this bound, the release of a long lock would be retried for days.
+// maxAcquireDelay is the longest time that an unanswered acquire is expected to take to reach the server: TCP stops
+// retransmitting after about this time. Without this bound, the release of a long lock would be retried for days.
 const maxAcquireDelay = 15 * time.Minute
 
-// ErrFull is why a release is abandoned for which the Ledger has no room.
-var ErrFull = errors.New("too many releases wait to be repeated on it")
-
-// Attempt is one attempt of a release.
+// Attempt describes one attempt to release a lock, either the first or a retry.
 type Attempt struct {
+	// Req is a Release, a Pass or an Expire. The Ledger does not modify it.
 	Req *protocol.Request
-	// PlaceholderEnd is when the name is to become free, if the request is an Expire.
+	// PlaceholderEnd is used only for an Expire, which replaces the lock value with a placeholder for the rest of a
+	// MinHold. It is the time at which the placeholder should expire.
 	PlaceholderEnd time.Time
-	// IsSent says that it may have reached the server, and IsAwaited that a sender still waits for its reply.
-	IsSent, IsAwaited bool
+	// IsSent is true if the request may have reached the server.
+	IsSent bool
+	// IsAwaited is true if the sender is still waiting for the reply, so it has not been told of a timeout.
+	IsAwaited bool
 }
 
-// Outcome is what follows from an Attempt.
+// Outcome tells the caller what to do after an [Attempt].
 type Outcome struct {
-	// Vote is the one for the sender.
+	// Vote is the vote to report to the sender. A refusal becomes a grant if an earlier, unanswered attempt is assumed
+	// to have deleted the key.
 	Vote quorum.Vote
-	// IsLate says that the server has confirmed a release whose sender has been told that it failed.
+	// IsLate is true if the server has confirmed a release that was already pending, or is no longer awaited.
 	IsLate bool
-	// MayHaveDeleted says that the value is gone, perhaps by this release; see Remember.
+	// MayHaveDeleted is true if this attempt or an earlier one may have deleted the value. If a failover could undo the
+	// deletion, the caller should pass the attempt to [Ledger.Remember].
 	MayHaveDeleted bool
-	// RetryAt is when to call StartDue, or the zero time.
+	// RetryAt is the time at which to call [Ledger.StartDue]. It is zero if no retry was scheduled.
 	RetryAt time.Time
-	// Abandoned is why the release is given up although the node may have its value, or nil.
+	// Abandoned, if not nil, is the reason why the release will not be retried although the key may still exist.
 	Abandoned error
 }
 
-// Failed schedules another attempt of a release that got no result.
+// Failed records that a release could not be sent or got no reply. It schedules a retry unless the Ledger is full.
 func (l *Ledger[C]) Failed(attempt Attempt, now time.Time) Outcome {
 	p := l.pending[attempt.Req.Value]
 	if p == nil {
 		p = l.add(attempt)
 	}
 	if p == nil {
-		delete(l.unconfirmed, attempt.Req.Value) // The release is dropped, so nothing else would remove this entry.
+		delete(l.unconfirmed, attempt.Req.Value) // The release is dropped, so nothing else would remove this record.
 		return Outcome{Vote: quorum.Unknown, Abandoned: ErrFull}
 	}
 	p.replaceExpireIfReleased(attempt.Req.Op)
@@ -55,7 +57,12 @@ func (l *Ledger[C]) Failed(attempt Attempt, now time.Time) Outcome {
 	return Outcome{Vote: quorum.Unknown, RetryAt: p.dueAt}
 }
 
-// Answered decides whether an answered release has to be sent again. isPermanent says that the reply's error will stay.
+// Answered records the server's reply to a release. isPermanent is true if the reply has an error that a retry would
+// not resolve.
+//
+// Answered schedules a retry after a temporary error, and while an unconfirmed acquire may still set the value. Retries
+// end when the TTL of the request has passed; a late acquire is expected for at most 15 minutes. If no retry is
+// scheduled, both the release and the acquire are removed.
 func (l *Ledger[C]) Answered(attempt Attempt, reply *protocol.Reply, isPermanent bool, now time.Time) Outcome {
 	req := attempt.Req
 	p := l.pending[req.Value]
@@ -63,11 +70,11 @@ func (l *Ledger[C]) Answered(attempt Attempt, reply *protocol.Reply, isPermanent
 		p.replaceExpireIfReleased(req.Op)
 	}
 	hasFailedBefore := p != nil || !attempt.IsAwaited
-	out := Outcome{Vote: reply.Vote, IsLate: hasFailedBefore && reply.Vote != quorum.Unknown}
+	outcome := Outcome{Vote: reply.Vote, IsLate: hasFailedBefore && reply.Vote != quorum.Unknown}
 	acquire := l.unconfirmed[req.Value]
 	// While the acquire is unanswered, the release stays pending anyway.
 	mayHaveDeletedEarlier := reply.Vote == quorum.Refused && hasFailedBefore && acquire == nil
-	out.MayHaveDeleted = reply.Vote == quorum.Granted || mayHaveDeletedEarlier
+	outcome.MayHaveDeleted = reply.Vote == quorum.Granted || mayHaveDeletedEarlier
 	needsRetry := false
 	switch {
 	case reply.Vote == quorum.Unknown:
@@ -77,7 +84,7 @@ func (l *Ledger[C]) Answered(attempt Attempt, reply *protocol.Reply, isPermanent
 	case reply.Vote == quorum.Granted && acquire != nil && acquire.otherRequestMaySetValue && !acquire.gaveUpWaitingAt.IsZero():
 		needsRetry = true // One of two acquires took effect, and the other still may.
 	case reply.Vote == quorum.Refused && p != nil && p.mayHaveSucceeded:
-		out.Vote = quorum.Granted // An earlier, unanswered attempt has deleted the value.
+		outcome.Vote = quorum.Granted // An earlier, unanswered attempt has deleted the value.
 	}
 	if needsRetry && p == nil {
 		p = l.add(attempt)
@@ -93,66 +100,17 @@ func (l *Ledger[C]) Answered(attempt Attempt, reply *protocol.Reply, isPermanent
 	}
 	switch {
 	case needsRetry && p == nil:
-		out.Abandoned = ErrFull
+		outcome.Abandoned = ErrFull
 	case needsRetry && now.Before(p.lastUnansweredAt.Add(retryFor)):
 		p.backOff(now)
-		out.RetryAt = p.dueAt
-		return out
+		outcome.RetryAt = p.dueAt
+		return outcome
 	case !needsRetry && reply.Vote == quorum.Unknown:
-		out.Abandoned = reply.Err
+		outcome.Abandoned = reply.Err
 	}
 	delete(l.pending, req.Value)
 	if acquire != nil {
 		delete(l.unconfirmed, req.Value)
 	}
-	return out
-}
-
-// StartDue returns the releases to send now, so that at most limit are under way, and when to ask again, if at all.
-func (l *Ledger[C]) StartDue(limit int, now time.Time) (due []protocol.Request, next time.Time) {
-	underWay := l.countUnderWay()
-	for _, p := range l.oldestFirst() {
-		switch {
-		case p.isQueuedOrInFlight():
-			// Its reply decides whether there is another attempt.
-		case underWay >= limit:
-			next = earliest(next, now.Add(minReleaseRetryDelay/5))
-		case p.dueAt.After(now):
-			next = earliest(next, p.dueAt)
-		default:
-			underWay++
-			due = append(due, p.startAttempt(now))
-		}
-	}
-	return due, next
-}
-
-// StartAll is StartDue for all releases that are not under way, whenever they are due.
-func (l *Ledger[C]) StartAll(now time.Time) (started []protocol.Request) {
-	for _, p := range l.oldestFirst() {
-		if !p.isQueuedOrInFlight() {
-			started = append(started, p.startAttempt(now))
-		}
-	}
-	return started
-}
-
-// AbandonAll forgets the pending releases with their acquires, and returns the former.
-func (l *Ledger[C]) AbandonAll(now time.Time) (abandoned []protocol.Request) {
-	for _, p := range l.oldestFirst() {
-		abandoned = append(abandoned, p.startAttempt(now))
-		delete(l.unconfirmed, p.req.Value)
-	}
-	clear(l.pending)
-	return abandoned
-}
-
-// HasLiveKeys reports whether the key of any pending release may not have expired yet.
-func (l *Ledger[C]) HasLiveKeys(now time.Time) bool {
-	for _, p := range l.pending {
-		if now.Before(p.keyExpiresBy()) {
-			return true
-		}
-	}
-	return false
+	return outcome
 }

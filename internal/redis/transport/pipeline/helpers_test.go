@@ -21,9 +21,9 @@ func assertEqual[T comparable](t *testing.T, what string, got, want T) {
 	}
 }
 
-func entriesOf(requests ...*protocol.Request) (calls []Entry[int]) {
+func entriesOf(requests ...*protocol.Request) (entries []Entry[int]) {
 	for _, req := range requests {
-		calls = append(calls, Entry[int]{Req: req})
+		entries = append(entries, Entry[int]{Req: req})
 	}
-	return calls
+	return entries
 }

@@ -1,8 +1,9 @@
 // Package pipeline turns a batch of requests into Redis commands, gives each request its part of the results, and
-// selects the requests that may be sent again (R6, R21). It does no I/O.
+// selects the requests that may be resent (rules R6 and R21 in docs/internals/rules.md). It does no I/O.
 //
-// One pass over a batch is [Pipeline.Encode], the caller's round trip, and [Pipeline.SplitResults]. The type parameter
-// C is the caller's record of a request, which this package never inspects.
+// A batch is a slice of [Entry]. In one pass over a batch, the caller calls [Pipeline.Encode], sends the commands,
+// stores their results, and calls [Pipeline.SplitResults]. If requests have failed, [AfterEncodingFailure] or
+// [AfterBrokenConnection] selects the entries for another pass, and [Resend.MergeResults] updates the original batch.
 package pipeline
 
 import (
@@ -15,48 +16,67 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// Entry is a call with what was sent for it, and the result of that. The three stay together, so that the order of
-// entries and batches cannot give a result to the wrong call.
+// Entry is one request of a batch. It keeps the request together with its call and its result, so that reordering or
+// merging batches cannot give a result to the wrong call.
 type Entry[C any] struct {
+	// Call is the caller's own record of the request. This package never inspects it.
 	Call   *C
 	Req    *protocol.Request
 	Result wire.Result
 }
 
-// sentCommand says for which entries a command was sent, and with which receipt. A load command has neither.
-type sentCommand[C any] struct {
+// IsUnanswered reports whether the server has replied neither to the request nor to a command that it shared.
+func (e *Entry[C]) IsUnanswered() bool {
+	return !wire.HasResult(e.Result) && !isSharedFailure(e.Result)
+}
+
+// anyResult reports whether a condition holds for the result of any of the entries.
+func anyResult[C any](entries []Entry[C], condition func(wire.Result) bool) bool {
+	return slices.ContainsFunc(entries, func(entry Entry[C]) bool { return condition(entry.Result) })
+}
+
+// entryGroup holds the entries that share one command, and the receipt that the command's result must contain. It is
+// empty for a load command, which only puts a script into the server's cache.
+type entryGroup[C any] struct {
 	entries []Entry[C]
 	receipt wire.Receipt
 }
 
-// Pipeline turns requests into commands, and the results of those into one result for each request. Neighbouring requests
-// share a command where their script allows it. Its memory is reused by every pass over a batch.
+// Pipeline encodes requests as commands, and splits the results of the commands into one result per request. Adjacent
+// requests share a command if their script allows it. A Pipeline reuses its buffers for every pass, and is not safe for
+// concurrent use.
 type Pipeline[C any] struct {
+	// Encoder must be configured before the first call of Encode.
 	Encoder wire.Encoder
-	// Client decides whether commands get receipts.
+	// Client determines whether commands carry a [wire.Receipt]. The Pipeline sends nothing through it.
 	Client driver.Client
-	// KeysOnManyServers says that requests can share neither a command nor a load command, as on a Redis Cluster.
+	// KeysOnManyServers is true if keys are spread over several servers, as in a Redis Cluster. Requests can then share
+	// neither a command nor the loading of a script.
 	KeysOnManyServers bool
-	// ServerIsUnknown says that the commands may run on different servers, as with a wrapper that hides a cluster client.
+	// ServerIsUnknown is true if the commands may run on different servers, as with a wrapper that hides a cluster
+	// client. A command then cannot rely on an earlier command to load its script.
 	ServerIsUnknown bool
-	LoadedScripts   *LoadedScripts
-	// ReusesWords says that no code of the program sees the commands. A hook or a user's Client may keep them.
+	// LoadedScripts belongs to the connection on which the commands are sent. It must not be nil.
+	LoadedScripts *LoadedScripts
+	// ReusesWords lets each pass overwrite the command arguments (words) of the previous pass. It must be false if
+	// application code sees the commands, because a hook or a custom Client may retain them.
 	ReusesWords bool
 
-	// words is the memory of the commands if ReusesWords is set.
+	// words is the backing array of the commands if ReusesWords is set.
 	words    []any
 	commands [][]any
-	// sentCommands and commandResults have an element for each of the commands.
-	sentCommands   []sentCommand[C]
+	// groups and commandResults have one element for each command.
+	groups         []entryGroup[C]
 	commandResults []wire.Result
 	// requests is scratch space for encodeCommand.
 	requests []*protocol.Request
 }
 
-// LoadedScripts says for each operation whether its script has succeeded on a connection, so that the server has it cached.
+// LoadedScripts records for each operation whether its script has succeeded on a connection, which means that the
+// server has cached the script.
 type LoadedScripts [protocol.OpCount]atomic.Bool
 
-// Encoding says how a pass writes its commands.
+// Encoding holds the options with which one pass encodes its commands. Encodings can be compared with ==.
 type Encoding struct {
 	// withSources gives every command the full text of its script.
 	withSources bool
@@ -67,7 +87,9 @@ type Encoding struct {
 // FirstEncoding returns the encoding of the first pass over a batch.
 func (p *Pipeline[C]) FirstEncoding() Encoding { return Encoding{unshared: p.KeysOnManyServers} }
 
-// NextEncoding returns an encoding that avoids the failures among the results. It equals last if no other would help.
+// NextEncoding returns the encoding for resending entries that failed with the encoding last. It adds the script
+// sources after a NOSCRIPT error, and separates the requests after a shared command has failed. It returns last if no
+// other encoding would help.
 func NextEncoding[C any](last Encoding, entries []Entry[C]) Encoding {
 	return Encoding{
 		withSources: last.withSources || anyResult(entries, isUnknownScript),
@@ -77,82 +99,83 @@ func NextEncoding[C any](last Encoding, entries []Entry[C]) Encoding {
 
 // Encode returns the commands for the entries, and the slice in which the caller must store their results. Both are
 // valid until SplitResults.
-func (p *Pipeline[C]) Encode(entries []Entry[C], how Encoding) (commands [][]any, results []wire.Result) {
+func (p *Pipeline[C]) Encode(entries []Entry[C], encoding Encoding) (commands [][]any, results []wire.Result) {
 	p.commands = p.commands[:0]
-	p.sentCommands = p.sentCommands[:0]
+	p.groups = p.groups[:0]
 	var hasLoadCommand [protocol.OpCount]bool
-	neverRepeated := requestsNotSafeToRepeat(entries)
+	neverResent := requestsNotSafeToRepeat(entries)
 	for len(entries) > 0 {
 		first := entries[0].Req
 		count := 1
-		for !how.unshared && count < len(entries) && wire.CanShareCommand(first, entries[count].Req) {
+		for !encoding.unshared && count < len(entries) && wire.CanShareCommand(first, entries[count].Req) {
 			count++
 		}
-		cannotRiskHash := p.mustSendScriptSource(first.Op) || concernsAny(entries[:count], neverRepeated)
-		needsScript := !how.withSources && !hasLoadCommand[first.Op] && cannotRiskHash
+		cannotRiskHash := p.mustSendScriptSource(first.Op) || includesOrAffects(entries[:count], neverResent)
+		needsScript := !encoding.withSources && !hasLoadCommand[first.Op] && cannotRiskHash
 		if needsScript && p.canLoadScriptFor(first.Op, entries[count:]) {
-			p.add(p.Encoder.EncodeLoad(first.Op), sentCommand[C]{})
+			p.add(p.Encoder.EncodeLoad(first.Op), entryGroup[C]{})
 			hasLoadCommand[first.Op] = true
 			needsScript = false
 		}
-		withSource := how.withSources || needsScript
-		sent := sentCommand[C]{entries: entries[:count], receipt: driver.NewReceipt(p.Client)}
-		p.add(p.encodeCommand(sent, withSource), sent)
+		withSource := encoding.withSources || needsScript
+		group := entryGroup[C]{entries: entries[:count], receipt: driver.NewReceipt(p.Client)}
+		p.add(p.encodeCommand(group, withSource), group)
 		entries = entries[count:]
 	}
 	p.commandResults = append(p.commandResults[:0], make([]wire.Result, len(p.commands))...)
 	return p.commands, p.commandResults
 }
 
-func (p *Pipeline[C]) encodeCommand(sent sentCommand[C], withSource bool) []any {
+func (p *Pipeline[C]) encodeCommand(group entryGroup[C], withSource bool) []any {
 	p.requests = p.requests[:0]
-	for i := range sent.entries {
-		p.requests = append(p.requests, sent.entries[i].Req)
+	for i := range group.entries {
+		p.requests = append(p.requests, group.entries[i].Req)
 	}
 	defer clear(p.requests)
 	if !p.ReusesWords {
-		return p.Encoder.Encode(p.requests, withSource, sent.receipt)
+		return p.Encoder.Encode(p.requests, withSource, group.receipt)
 	}
 	start := len(p.words)
-	p.words = p.Encoder.Append(p.words, p.requests, withSource, sent.receipt)
+	p.words = p.Encoder.Append(p.words, p.requests, withSource, group.receipt)
 	return slices.Clip(p.words[start:])
 }
 
-func (p *Pipeline[C]) add(command []any, sent sentCommand[C]) {
+func (p *Pipeline[C]) add(command []any, group entryGroup[C]) {
 	p.commands = append(p.commands, command)
-	p.sentCommands = append(p.sentCommands, sent)
+	p.groups = append(p.groups, group)
 }
 
-// SplitResults gives each of the encoded entries its result, and empties the pipeline.
+// SplitResults sets the Result of each entry that was passed to Encode, updates LoadedScripts, and clears the buffers.
+// A result that lacks the receipt of its command becomes [nodeerror.ErrStrayReply].
 func (p *Pipeline[C]) SplitResults() {
-	for i, sent := range p.sentCommands {
-		if len(sent.entries) == 0 {
+	for i, group := range p.groups {
+		if len(group.entries) == 0 {
 			continue
 		}
 		result := p.commandResults[i]
-		isLoaded := &p.LoadedScripts[sent.entries[0].Req.Op]
+		isLoaded := &p.LoadedScripts[group.entries[0].Req.Op]
 		if result.Err == nil && result.Value != nil {
 			isLoaded.Store(true)
 		} else if isUnknownScript(result) {
 			isLoaded.Store(false)
 		}
-		sent.splitResult(result)
+		group.splitResult(result)
 	}
 	clear(p.words)
 	p.words = p.words[:0]
 	clear(p.commands)
-	clear(p.sentCommands)
+	clear(p.groups)
 	clear(p.commandResults)
 }
 
-// splitResult gives each call its part of the command's result, if that has the receipt. No result of a client library
-// reaches a call in any other way (R21).
-func (s sentCommand[C]) splitResult(whole wire.Result) {
-	if len(s.entries) > 1 && whole.Err != nil && nodeerror.MayConcernOneKey(whole.Err) {
+// splitResult checks the receipt in a command's result, and gives each entry its part. This is the only path from a
+// client library's result to an entry, so no result can skip the check (R21).
+func (g entryGroup[C]) splitResult(whole wire.Result) {
+	if len(g.entries) > 1 && whole.Err != nil && nodeerror.MayConcernOneKey(whole.Err) {
 		whole.Err = sharedFailure{serverErr: whole.Err}
 	}
-	for i := range s.entries {
-		sent := &s.entries[i]
-		sent.Result = s.receipt.CheckPart(whole, sent.Req, i, len(s.entries))
+	for i := range g.entries {
+		entry := &g.entries[i]
+		entry.Result = g.receipt.CheckPart(whole, entry.Req, i, len(g.entries))
 	}
 }

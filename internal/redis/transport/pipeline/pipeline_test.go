@@ -19,8 +19,9 @@ func TestWhichCommandsCarryTheirScript(t *testing.T) {
 	otherKey := new(protocol.Acquire{Key: "other"}.Request())
 	tests := map[string]struct {
 		requests          []*protocol.Request
-		how               Encoding
-		KeysOnManyServers bool
+		encoding          Encoding
+		keysOnManyServers bool
+		serverIsUnknown   bool
 		serverHasPass     bool
 		want              string
 	}{
@@ -28,15 +29,16 @@ func TestWhichCommandsCarryTheirScript(t *testing.T) {
 		"one shared command": {requests: []*protocol.Request{release, release}, want: "eval"},
 		"several":            {requests: []*protocol.Request{pass, poll, pass, pass}, want: "load evalsha eval evalsha evalsha"},
 		"loaded before":      {requests: []*protocol.Request{pass, pass}, serverHasPass: true, want: "evalsha evalsha"},
-		"many servers":       {requests: []*protocol.Request{pass, pass}, KeysOnManyServers: true, want: "eval eval"},
+		"many servers":       {requests: []*protocol.Request{pass, pass}, keysOnManyServers: true, want: "eval eval"},
+		"unknown server":     {requests: []*protocol.Request{pass, pass}, serverIsUnknown: true, want: "eval eval"},
 		"forced unlock":      {requests: []*protocol.Request{otherKey, sameKey, force}, want: "evalsha eval eval"},
-		"second try":         {requests: []*protocol.Request{pass, pass}, how: Encoding{withSources: true}, want: "eval eval"},
+		"second try":         {requests: []*protocol.Request{pass, pass}, encoding: Encoding{withSources: true}, want: "eval eval"},
 	}
 	for name, test := range tests {
-		p := Pipeline[int]{KeysOnManyServers: test.KeysOnManyServers, LoadedScripts: new(LoadedScripts)}
+		p := Pipeline[int]{KeysOnManyServers: test.keysOnManyServers, ServerIsUnknown: test.serverIsUnknown, LoadedScripts: new(LoadedScripts)}
 		p.LoadedScripts[protocol.OpPass].Store(test.serverHasPass)
 		p.Encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
-		p.Encode(entriesOf(test.requests...), test.how)
+		p.Encode(entriesOf(test.requests...), test.encoding)
 		var kinds []string
 		for _, command := range p.commands {
 			kinds = append(kinds, kindOfCommand(command))
@@ -57,16 +59,16 @@ func TestReusedWordsServeTheNextPipeline(t *testing.T) {
 	assertEqual(t, "the place of the next command", &p.commands[0][0], firstWord)
 }
 
-// A hand-over is never sent again, so nothing else would bring its script back after SCRIPT FLUSH.
+// A handoff is never sent again, so nothing else would bring its script back after SCRIPT FLUSH.
 func TestScriptIsCarriedAgainAfterTheServerHasLackedIt(t *testing.T) {
 	p := Pipeline[int]{LoadedScripts: new(LoadedScripts)}
 	p.LoadedScripts[protocol.OpPass].Store(true)
 	p.Encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
-	calls := entriesOf(new(protocol.Pass{Key: "k", Value: "v"}.Request()))
-	p.Encode(calls, Encoding{})
+	entries := entriesOf(new(protocol.Pass{Key: "k", Value: "v"}.Request()))
+	p.Encode(entries, Encoding{})
 	p.commandResults[0].Err = errNoScript
 	p.SplitResults()
-	p.Encode(calls, Encoding{})
+	p.Encode(entries, Encoding{})
 	assertEqual(t, "the next command", kindOfCommand(p.commands[0]), "eval")
 }
 
@@ -82,7 +84,7 @@ func TestResultOfTheWrongShapeIsAnErrorForEachRequest(t *testing.T) {
 	req := protocol.Release{Key: "k", Value: "mine"}.Request()
 	for _, value := range []any{int64(1), []any{int64(1)}, []any{int64(1), int64(1), int64(1)}} {
 		parts := entriesOf(&req, &req)
-		sentCommand[int]{entries: parts}.splitResult(wire.Result{Value: value})
+		entryGroup[int]{entries: parts}.splitResult(wire.Result{Value: value})
 		for _, part := range parts {
 			reply := wire.ParseReply(&req, part.Result, &protocol.Rules{})
 			assertEqual(t, fmt.Sprint(value, ": ", reply.Err), strings.Contains(fmt.Sprint(reply.Err), fmt.Sprint("unexpected reply ", value)), true)

@@ -12,7 +12,7 @@ import (
 
 var (
 	errNotRepeatable = errors.New("the connection broke, and the request may have been executed: it is not safe to repeat")
-	errInconclusive  = errors.New("the request was sent twice, and the second try cannot tell what the first has done")
+	errInconclusive  = errors.New("the request was entry twice, and the second try cannot tell what the first has done")
 )
 
 // sharedFailure is the error of a command that several requests have shared, if any one of their keys may have
@@ -37,28 +37,20 @@ func isEncodingFailure(result wire.Result) bool {
 	return isUnknownScript(result) || isSharedFailure(result)
 }
 
-// HasEncodingFailure reports whether any request has failed only because of how it was encoded.
+// HasEncodingFailure reports whether any request might succeed with a different [Encoding]: either the server lacked
+// its script, or it shared a command that may have failed because of another request's key.
 func HasEncodingFailure[C any](entries []Entry[C]) bool { return anyResult(entries, isEncodingFailure) }
 
-// IsUnanswered reports whether the server has replied neither to the request nor to a command that it shared.
-func (e *Entry[C]) IsUnanswered() bool {
-	return !wire.HasResult(e.Result) && !isSharedFailure(e.Result)
-}
-
-// anyResult reports whether a condition holds for the result of any of the entries.
-func anyResult[C any](entries []Entry[C], condition func(wire.Result) bool) bool {
-	return slices.ContainsFunc(entries, func(sent Entry[C]) bool { return condition(sent.Result) })
-}
-
-// Resend is the part of a batch that is sent again.
+// Resend is the part of a batch that is sent again: the failed requests, and later requests for the same keys. It never
+// includes a request that is not safe to repeat, and it replaces a handoff with a plain release.
 type Resend[C any] struct {
-	// Entries receive the new results.
+	// Entries is the batch for the next pass. It holds new entries, in their original order and without results.
 	Entries []Entry[C]
-	// firstResults points to the result so far of each of the entries.
+	// firstResults[i] points to the Result in the original batch that corresponds to Entries[i].
 	firstResults []*wire.Result
 }
 
-// AfterEncodingFailure selects the requests to send again on the same connection, with the NextEncoding.
+// AfterEncodingFailure selects the requests to resend on the same connection, using the result of [NextEncoding].
 func AfterEncodingFailure[C any](entries []Entry[C]) Resend[C] {
 	return selectForResend(entries, isEncodingFailure)
 }
@@ -66,49 +58,51 @@ func AfterEncodingFailure[C any](entries []Entry[C]) Resend[C] {
 // AfterBrokenConnection selects the requests to send again on a new connection (R6). A request that may have run and
 // is not safe to repeat gets an error as its result.
 func AfterBrokenConnection[C any](entries []Entry[C]) Resend[C] {
-	isOpen := func(result wire.Result) bool { return !wire.HasResult(result) || isUnknownScript(result) }
-	again := selectForResend(entries, isOpen)
+	needsResend := func(result wire.Result) bool { return !wire.HasResult(result) || isUnknownScript(result) }
+	resend := selectForResend(entries, needsResend)
 	for i := range entries {
-		sent := &entries[i]
-		if mayHaveRunUnseen(sent.Req, sent.Result) && !wire.IsSafeToRepeat(sent.Req.Op) {
-			sent.Result = wire.Result{Err: errNotRepeatable}
+		entry := &entries[i]
+		if mayHaveRunUnseen(entry.Req, entry.Result) && !wire.IsSafeToRepeat(entry.Req.Op) {
+			entry.Result = wire.Result{Err: errNotRepeatable}
 		}
 	}
-	return again
+	return resend
 }
 
-// selectForResend returns the requests for whose results isOpen is true, and the later ones about the same keys.
-// The latter keep the order: otherwise a resent acquire could run after its own release. Answered requests about
-// other keys are left alone, because a second run could harm the next holder. A request that is not safe to
-// repeat is never sent again. Not even NOSCRIPT proves that it has not run, since an error has no receipt (R21).
-func selectForResend[C any](entries []Entry[C], isOpen func(wire.Result) bool) Resend[C] {
-	var again Resend[C]
+// selectForResend selects the entries whose results satisfy needsResend. It adds later requests for the same keys,
+// because a resent acquire could otherwise run after its own release. Answered requests for other keys are left out,
+// because a second run could harm the next holder.
+//
+// A request that is not safe to repeat is never selected. Even NOSCRIPT does not prove that it has not run, because an
+// error has no receipt and may belong to another command (R21).
+func selectForResend[C any](entries []Entry[C], needsResend func(wire.Result) bool) Resend[C] {
+	var resend Resend[C]
 	for i := range entries {
-		first := &entries[i]
-		req := first.Req
+		entry := &entries[i]
+		req := entry.Req
 		mustPrecede := func(earlier Entry[C]) bool { return mustKeepOrder(earlier.Req, req) }
-		if !isOpen(first.Result) && !slices.ContainsFunc(again.Entries, mustPrecede) {
+		if !needsResend(entry.Result) && !slices.ContainsFunc(resend.Entries, mustPrecede) {
 			continue
 		}
 		if !wire.IsSafeToRepeat(req.Op) {
 			continue
 		}
 		if req.Op == protocol.OpPass {
-			// The waiter may have had the key and released it already. A second hand-over would give out the same
+			// The waiter may have had the key and released it already. A second handoff would give out the same
 			// value twice (R6).
 			release := *req
 			release.Op = protocol.OpRelease
 			req = &release
 		}
-		again.Entries = append(again.Entries, Entry[C]{Call: first.Call, Req: req})
-		again.firstResults = append(again.firstResults, &first.Result)
+		resend.Entries = append(resend.Entries, Entry[C]{Call: entry.Call, Req: req})
+		resend.firstResults = append(resend.firstResults, &entry.Result)
 	}
-	return again
+	return resend
 }
 
-// mustKeepOrder reports whether the result of a request may depend on an earlier one. Keys are compared by their
-// beginnings, because a request about a semaphore names only what the keys of its slots share. So an earlier
-// request about the whole node, which has no key, comes before all others.
+// mustKeepOrder reports whether the result of a request may depend on an earlier request. Keys are compared by prefix,
+// because a semaphore request has only the common prefix of its slots' keys. An earlier request for the whole node has
+// an empty key, and therefore precedes every request that has a key.
 func mustKeepOrder(earlier, later *protocol.Request) bool {
 	if earlier.Op == protocol.OpAcquireAll || later.Op == protocol.OpAcquireAll {
 		return true
@@ -138,15 +132,17 @@ func keysOf(req *protocol.Request) []string {
 	return keys
 }
 
-// MergeResults stores the new results among those of the batch, unless they would misreport what a request has done.
+// MergeResults copies the results of r.Entries into the original batch, with two exceptions. A first result that
+// reports a change, such as a deleted key, is kept if the second attempt was answered. A second result that may be an
+// effect of the unanswered first attempt, such as a release that finds no key, is replaced with an error.
 func (r Resend[C]) MergeResults() {
-	for i, sent := range r.Entries {
+	for i, entry := range r.Entries {
 		first := r.firstResults[i]
-		second := sent.Result
+		second := entry.Result
 		switch {
-		case wire.IsUnrepeatable(sent.Req.Op, *first) && wire.HasResult(second):
+		case wire.IsUnrepeatable(entry.Req.Op, *first) && wire.HasResult(second):
 			// The first result reports the change, which the second run has found already made.
-		case mayHaveRunUnseen(sent.Req, *first) && wire.MayFollowOwnChange(sent.Req, second):
+		case mayHaveRunUnseen(entry.Req, *first) && wire.MayFollowOwnChange(entry.Req, second):
 			*first = wire.Result{Err: errInconclusive}
 		default:
 			*first = second
@@ -154,9 +150,11 @@ func (r Resend[C]) MergeResults() {
 	}
 }
 
-// mayHaveRunUnseen reports whether a request may have changed something that its result does not show. That is
-// so if its reply was lost, or if its script failed halfway because of another request.
-// A repair must never count in its own round (R12), so it believes no error, which may be that of another command (R21).
+// mayHaveRunUnseen reports whether a request may have changed something that its result does not show. This happens if
+// its reply was lost, or if its script failed halfway because of another request.
+//
+// For a repair, every error counts, because the error may belong to another command (R21) and a restored key must never
+// count as a vote in the round that restored it (R12).
 func mayHaveRunUnseen(req *protocol.Request, result wire.Result) bool {
 	if req.Repair && result.Err != nil {
 		return true

@@ -43,14 +43,14 @@ func TestRepeatedExtendMany(t *testing.T) {
 // A repair that is sent again would otherwise undo the release of its lock.
 func TestReleasesFollowAResentExtendMany(t *testing.T) {
 	release := func(key string) *protocol.Request { return new(protocol.Release{Key: key, Value: "v"}.Request()) }
-	calls := entriesOf(extendMany(true, "a", "b"), release("other"), release("b"))
-	calls[1].Result.Value = int64(1)
-	calls[2].Result.Value = int64(0)
-	again := selectForResend(calls, func(result wire.Result) bool { return !wire.HasResult(result) })
-	assertEqual(t, "what is sent again", fmt.Sprint(again.Entries), fmt.Sprint(entriesOf(calls[0].Req, calls[2].Req)))
+	entries := entriesOf(extendMany(true, "a", "b"), release("other"), release("b"))
+	entries[1].Result.Value = int64(1)
+	entries[2].Result.Value = int64(0)
+	resend := AfterBrokenConnection(entries)
+	assertEqual(t, "what is sent resend", fmt.Sprint(resend.Entries), fmt.Sprint(entriesOf(entries[0].Req, entries[2].Req)))
 }
 
-// A second run of an answered request could harm the next holder, so only those that may depend on the open one get it.
+// A second run of an answered request could harm the next holder, so it is resent only if it may depend on the failed one.
 func TestWhichAnsweredRequestsFollowOneThatIsSentAgain(t *testing.T) {
 	t.Parallel()
 	requests := map[string]protocol.Request{
@@ -66,8 +66,8 @@ func TestWhichAnsweredRequestsFollowOneThatIsSentAgain(t *testing.T) {
 		"acquireall a,b us":         {Op: protocol.OpAcquireAll, All: []protocol.Entry{{Key: "a"}, {Key: "b"}}},
 	}
 	for _, c := range []struct {
-		open, answered string
-		follows        bool
+		failed, answered string
+		follows          bool
 	}{
 		{"acquire a mine", "release a mine", true},
 		{"acquire a mine", "release b mine", false},
@@ -80,15 +80,15 @@ func TestWhichAnsweredRequestsFollowOneThatIsSentAgain(t *testing.T) {
 		{"acquireall a,b us", "watch", true},
 		{"release b mine", "acquireall a,b us", true},
 	} {
-		calls := []Entry[int]{
-			{Req: new(requests[c.open]), Result: wire.Result{Err: errNoScript}},
+		entries := []Entry[int]{
+			{Req: new(requests[c.failed]), Result: wire.Result{Err: errNoScript}},
 			{Req: new(requests[c.answered]), Result: wire.Result{Value: int64(1)}},
 		}
-		again := selectForResend(calls, isUnknownScript)
+		resend := AfterEncodingFailure(entries)
 		wantCount := 1
 		if c.follows {
 			wantCount = 2
 		}
-		assertEqual(t, c.open+", "+c.answered, len(again.Entries), wantCount)
+		assertEqual(t, c.failed+", "+c.answered, len(resend.Entries), wantCount)
 	}
 }
