@@ -71,6 +71,13 @@ func (l *Ledger[C]) Trim() {
 	// maps.Clone would keep the capacity.
 	l.pending = maps.Collect(maps.All(l.pending))
 	l.unconfirmed = maps.Collect(maps.All(l.unconfirmed))
+	// The values of an unanswered multi-lock share a record. Separate them, so that a later request for one value does
+	// not cause retries for the others.
+	for value, acquire := range l.unconfirmed {
+		if !acquire.gaveUpWaitingAt.IsZero() {
+			l.unconfirmed[value] = new(*acquire)
+		}
+	}
 }
 
 // earliest returns the earlier of two times. A zero time means never.
