@@ -155,6 +155,7 @@ func (l *Ledger[C]) StartDue(limit int, now time.Time) (due []protocol.Request, 
 
 // StartAll is like [Ledger.StartDue], but has no limit and also starts the releases that are not due yet.
 func (l *Ledger[C]) StartAll(now time.Time) (started []protocol.Request) {
+	started = make([]protocol.Request, 0, len(l.pending))
 	for _, p := range l.oldestFirst() {
 		if !p.isQueuedOrInFlight() {
 			started = append(started, p.startAttempt(now))
@@ -166,6 +167,7 @@ func (l *Ledger[C]) StartAll(now time.Time) (started []protocol.Request) {
 // AbandonAll removes all pending releases and returns them oldest first. It also removes the unconfirmed acquires of
 // their values.
 func (l *Ledger[C]) AbandonAll(now time.Time) (abandoned []protocol.Request) {
+	abandoned = make([]protocol.Request, 0, len(l.pending))
 	for _, p := range l.oldestFirst() {
 		abandoned = append(abandoned, p.startAttempt(now))
 		delete(l.unconfirmed, p.req.Value)
