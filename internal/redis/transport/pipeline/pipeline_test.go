@@ -2,11 +2,14 @@ package pipeline
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
@@ -89,5 +92,85 @@ func TestResultOfTheWrongShapeIsAnErrorForEachRequest(t *testing.T) {
 			reply := wire.ParseReply(&req, part.Result, &protocol.Rules{})
 			assertEqual(t, fmt.Sprint(value, ": ", reply.Err), strings.Contains(fmt.Sprint(reply.Err), fmt.Sprint("unexpected reply ", value)), true)
 		}
+	}
+}
+
+func TestAdjacentRequestsShareACommandOnlyOnOneServer(t *testing.T) {
+	for keysOnManyServers, replies := range map[bool][]wire.Result{
+		false: {listOf(deleted, notFound)},
+		true:  {listOf(deleted), listOf(notFound)},
+	} {
+		p := newPipeline()
+		p.KeysOnManyServers = keysOnManyServers
+		entries := entriesOf(releaseOf("a"), releaseOf("b"))
+		runPass(t, p, entries, p.FirstEncoding(), replies...)
+		assertEqual(t, "first result", entries[0].Result, deleted)
+		assertEqual(t, "second result", entries[1].Result, notFound)
+	}
+}
+
+func TestResultOfALoadCommandIsSkipped(t *testing.T) {
+	p := newPipeline()
+	handoff := new(protocol.Pass{Key: "k", Value: "v"}.Request())
+	entries := entriesOf(handoff, handoff)
+	runPass(t, p, entries, p.FirstEncoding(), wire.Result{Value: "loaded"}, deleted, notFound)
+	assertEqual(t, "first result", entries[0].Result, deleted)
+	assertEqual(t, "second result", entries[1].Result, notFound)
+	assertEqual(t, "script is loaded", p.LoadedScripts[protocol.OpPass].Load(), true)
+}
+
+func TestCommandsMayBeRetainedUnlessWordsAreReused(t *testing.T) {
+	p := newPipeline()
+	commands, _ := p.Encode(entriesOf(releaseOf("a")), p.FirstEncoding())
+	retained := commands[0]
+	want := fmt.Sprint(retained)
+	p.SplitResults()
+	p.Encode(entriesOf(releaseOf("b")), p.FirstEncoding())
+	assertEqual(t, "retained command", fmt.Sprint(retained), want)
+}
+
+type clientWithReceipts struct{ driver.Client }
+
+func (clientWithReceipts) CarriesReceipts() {}
+
+func TestResultCountsOnlyWithTheReceiptOfItsCommand(t *testing.T) {
+	p := newPipeline()
+	p.Client = clientWithReceipts{}
+	inspect := new(protocol.Inspect{Key: "k"}.Request())
+	entries := entriesOf(inspect, inspect, inspect)
+	commands, results := p.Encode(entries, p.FirstEncoding())
+	firstReceipt := commands[0][len(commands[0])-1]
+	results[0].Value = []any{firstReceipt, "result"}
+	results[1].Value = []any{firstReceipt, "result"}
+	results[2].Value = "result"
+	p.SplitResults()
+
+	stray := wire.Result{Err: nodeerror.ErrStrayReply}
+	assertEqual(t, "own receipt", entries[0].Result, wire.Result{Value: "result"})
+	assertEqual(t, "receipt of another command", entries[1].Result, stray)
+	assertEqual(t, "no receipt", entries[2].Result, stray)
+}
+
+func TestErrorOfASharedCommandDeterminesTheNextEncoding(t *testing.T) {
+	for err, want := range map[error]struct {
+		next                        Encoding
+		encodingFailure, unanswered bool
+	}{
+		errNoScript:  {next: Encoding{withSources: true}, encodingFailure: true},
+		errWrongType: {next: Encoding{unshared: true}, encodingFailure: true},
+		errLoading:   {},
+		io.EOF:       {unanswered: true},
+	} {
+		t.Run(err.Error(), func(t *testing.T) {
+			entries := entriesOf(releaseOf("a"), releaseOf("b"))
+			runPass(t, newPipeline(), entries, Encoding{}, wire.Result{Err: err})
+			assertEqual(t, "HasEncodingFailure", HasEncodingFailure(entries), want.encodingFailure)
+			assertEqual(t, "IsUnanswered", entries[1].IsUnanswered(), want.unanswered)
+			assertEqual(t, "NextEncoding", NextEncoding(Encoding{}, entries), want.next)
+
+			// The caller resends until the encoding stops changing, so no option may be turned off again.
+			final := Encoding{withSources: true, unshared: true}
+			assertEqual(t, "NextEncoding after the final encoding", NextEncoding(final, entries), final)
+		})
 	}
 }

@@ -42,8 +42,7 @@ func TestRepeatedExtendMany(t *testing.T) {
 
 // A repair that is sent again would otherwise undo the release of its lock.
 func TestReleasesFollowAResentExtendMany(t *testing.T) {
-	release := func(key string) *protocol.Request { return new(protocol.Release{Key: key, Value: "v"}.Request()) }
-	entries := entriesOf(extendMany(true, "a", "b"), release("other"), release("b"))
+	entries := entriesOf(extendMany(true, "a", "b"), releaseOf("other"), releaseOf("b"))
 	entries[1].Result.Value = int64(1)
 	entries[2].Result.Value = int64(0)
 	resend := AfterBrokenConnection(entries)
@@ -90,5 +89,71 @@ func TestWhichAnsweredRequestsFollowOneThatIsSentAgain(t *testing.T) {
 			wantCount = 2
 		}
 		assertEqual(t, c.failed+", "+c.answered, len(resend.Entries), wantCount)
+	}
+}
+
+func TestResendConfinesASharedFailureToItsKey(t *testing.T) {
+	for err, wantIfNotFound := range map[error]wire.Result{
+		errNoPermission: notFound,               // The server rejected the shared command before it ran the script.
+		errWrongType:    {Err: errInconclusive}, // The script may have deleted the key before it failed.
+	} {
+		p := newPipeline()
+		failure := wire.Result{Err: err}
+		entries := entriesOf(releaseOf("missing"), releaseOf("bad"), releaseOf("good"))
+		runPass(t, p, entries, p.FirstEncoding(), failure)
+		assertEqual(t, "shared failure counts as a result", wire.HasResult(entries[0].Result), false)
+
+		resend := AfterEncodingFailure(entries)
+		next := NextEncoding(p.FirstEncoding(), entries)
+		runPass(t, p, resend.Entries, next, listOf(notFound), failure, listOf(deleted))
+		resend.MergeResults()
+		assertEqual(t, "missing key", entries[0].Result, wantIfNotFound)
+		assertEqual(t, "bad key", entries[1].Result, failure)
+		assertEqual(t, "good key", entries[2].Result, deleted)
+	}
+}
+
+func TestForcedUnlockAndSetMaxTTLAreNeverResent(t *testing.T) {
+	for _, op := range []protocol.Op{protocol.OpForce, protocol.OpSetMaxTTL} {
+		for first, want := range map[wire.Result]wire.Result{
+			replyLost: {Err: errNotRepeatable},
+			noScript:  noScript,
+			deleted:   deleted,
+		} {
+			t.Run(fmt.Sprint(op, first), func(t *testing.T) {
+				entries := []Entry[int]{{Req: &protocol.Request{Op: op}, Result: first}}
+				assertEqual(t, "resent on the same connection", len(AfterEncodingFailure(entries).Entries), 0)
+				assertEqual(t, "resent on a new connection", len(AfterBrokenConnection(entries).Entries), 0)
+				assertEqual(t, "result", entries[0].Result, want)
+			})
+		}
+	}
+}
+
+func TestHandoffIsResentAsARelease(t *testing.T) {
+	handoff := Entry[int]{Call: new(int), Req: new(protocol.Pass{Key: "k", Value: "v"}.Request()), Result: replyLost}
+	resent := AfterBrokenConnection([]Entry[int]{handoff}).Entries[0]
+	assertEqual(t, "operation", resent.Req.Op, protocol.OpRelease)
+	assertEqual(t, "call", resent.Call, handoff.Call)
+	assertEqual(t, "operation of the original request", handoff.Req.Op, protocol.OpPass)
+}
+
+func TestMergedResultOfAResentRelease(t *testing.T) {
+	for name, test := range map[string]struct{ first, second, want wire.Result }{
+		"second attempt deleted the key":    {first: replyLost, second: deleted, want: deleted},
+		"first attempt deleted the key":     {first: deleted, second: notFound, want: deleted},
+		"first attempt may have deleted it": {first: replyLost, second: notFound, want: wire.Result{Err: errInconclusive}},
+		"first attempt did not run":         {first: noScript, second: notFound, want: notFound},
+		"resent acquire may have set it":    {first: deleted, second: replyLost, want: replyLost},
+	} {
+		// The failed acquire causes the release to be resent, whatever its first result.
+		entries := []Entry[int]{
+			{Req: new(protocol.Acquire{Key: "k", Value: "v"}.Request()), Result: noScript},
+			{Req: releaseOf("k"), Result: test.first},
+		}
+		resend := AfterBrokenConnection(entries)
+		resend.Entries[1].Result = test.second
+		resend.MergeResults()
+		assertEqual(t, name, entries[1].Result, test.want)
 	}
 }

@@ -1,0 +1,135 @@
+package ledger
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+var serverError = &protocol.Reply{Vote: quorum.Unknown, Err: errors.New("server error")}
+
+func TestOutcomeOfAnAnsweredRelease(t *testing.T) {
+	firstRetry := start.Add(minReleaseRetryDelay)
+	unansweredAcquire := func(l *Ledger[call]) { trackUnanswered(l, acquireOf("a")) }
+	unansweredRelease := func(l *Ledger[call]) { l.Failed(releaseOf("a"), start) }
+	unsentRelease := func(l *Ledger[call]) { l.Failed(Attempt{Req: releaseOf("a").Req}, start) }
+	type history []func(*Ledger[call])
+
+	for name, test := range map[string]struct {
+		before      history
+		reply       *protocol.Reply
+		isPermanent bool
+		timedOut    bool
+		want        Outcome
+	}{
+		"deleted": {
+			reply: deleted,
+			want:  Outcome{Vote: quorum.Granted, MayHaveDeleted: true},
+		},
+		"deleted after the sender timed out": {
+			reply:    deleted,
+			timedOut: true,
+			want:     Outcome{Vote: quorum.Granted, MayHaveDeleted: true, IsLate: true},
+		},
+		"deleted after an unanswered acquire": {
+			before: history{unansweredAcquire},
+			reply:  deleted,
+			want:   Outcome{Vote: quorum.Granted, MayHaveDeleted: true},
+		},
+		"deleted after two unanswered acquires": {
+			before: history{unansweredAcquire, unansweredAcquire},
+			reply:  deleted,
+			want:   Outcome{Vote: quorum.Granted, MayHaveDeleted: true, RetryAt: firstRetry},
+		},
+		"not found": {
+			reply: notFound,
+			want:  Outcome{Vote: quorum.Refused},
+		},
+		"not found after an unanswered acquire": {
+			before: history{unansweredAcquire},
+			reply:  notFound,
+			want:   Outcome{Vote: quorum.Refused, RetryAt: firstRetry},
+		},
+		"not found after an unsent release": {
+			before: history{unsentRelease},
+			reply:  notFound,
+			want:   Outcome{Vote: quorum.Refused, MayHaveDeleted: true, IsLate: true},
+		},
+		"not found after an unanswered and an unsent release": {
+			before: history{unansweredRelease, unsentRelease},
+			reply:  notFound,
+			want:   Outcome{Vote: quorum.Granted, MayHaveDeleted: true, IsLate: true},
+		},
+		"temporary error": {
+			reply: serverError,
+			want:  Outcome{Vote: quorum.Unknown, RetryAt: firstRetry},
+		},
+		"permanent error": {
+			before:      history{unansweredAcquire, unansweredRelease},
+			reply:       serverError,
+			isPermanent: true,
+			want:        Outcome{Vote: quorum.Unknown, Abandoned: serverError.Err},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := New[call]()
+			for _, event := range test.before {
+				event(l)
+			}
+			attempt := releaseOf("a")
+			attempt.IsAwaited = !test.timedOut
+			assertEqual(t, "outcome", l.Answered(attempt, test.reply, test.isPermanent, start), test.want)
+			assertEqual(t, "value is still tracked", l.Tracks("a"), !test.want.RetryAt.IsZero())
+		})
+	}
+}
+
+func TestRetriesOfAnAnsweredReleaseEnd(t *testing.T) {
+	for name, test := range map[string]struct {
+		reply        *protocol.Reply
+		ttl, wantEnd time.Duration
+	}{
+		"short lock not found":    {reply: notFound, ttl: time.Minute, wantEnd: time.Minute},
+		"long lock not found":     {reply: notFound, ttl: time.Hour, wantEnd: 15 * time.Minute},
+		"long lock with an error": {reply: serverError, ttl: time.Hour, wantEnd: time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := New[call]()
+			trackUnanswered(l, protocol.Acquire{Value: "a", TTL: test.ttl}.Request())
+			attempt := releaseOf("a")
+			attempt.Req.TTL = test.ttl
+			end := start.Add(test.wantEnd)
+
+			l.Answered(attempt, test.reply, false, end.Add(-time.Nanosecond))
+			assertEqual(t, "pending just before the end", l.HasPendingRelease("a"), true)
+			l.Answered(attempt, test.reply, false, end)
+			assertEqual(t, "tracked at the end", l.Tracks("a"), false)
+		})
+	}
+}
+
+func TestFailedReleaseBacksOffAndOutlastsItsTTL(t *testing.T) {
+	l := New[call]()
+	now := start
+	for _, want := range []int64{250, 500, 1000, 2000, 2000} {
+		outcome := l.Failed(releaseOf("a"), now)
+		assertEqual(t, "delay in milliseconds", outcome.RetryAt.Sub(now).Milliseconds(), want)
+		now = now.Add(ttl)
+	}
+}
+
+func TestFullLedgerAcceptsOnlyReleasesOfLongLocks(t *testing.T) {
+	l := newFullLedger()
+	trackUnanswered(l, multiLockOf("a", "b"))
+	assertEqual(t, "failed release", l.Failed(releaseOf("a"), start).Abandoned, ErrFull)
+	assertEqual(t, "answered release", l.Answered(releaseOf("b"), notFound, false, start).Abandoned, ErrFull)
+	assertEqual(t, "remaining acquires", l.AcquireCount(), 0)
+
+	long := releaseOf("long")
+	long.Req.TTL = time.Minute + time.Second
+	assertEqual(t, "release of a long lock", l.Failed(long, start).Abandoned, nil)
+	assertEqual(t, "pending releases", l.ReleaseCount(), MaxPending+1)
+}
