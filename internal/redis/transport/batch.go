@@ -76,7 +76,7 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 		case c.isObsoleteForce():
 			n.failCallLocked(c, nodeerror.ErrWithdrawn, false, time.Now())
 		case clientClosed && c.takesOrExtends():
-			n.ledger.Untrack(&c.entry, c.req)
+			n.ledger.Untrack(&c.record, c.req)
 			n.rejectLocked(c, nodeerror.ErrClientClosed, true)
 		default:
 			c.sent = true

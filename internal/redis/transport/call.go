@@ -30,8 +30,8 @@ type call struct {
 	cancelledBeforeSend bool
 	// givenUpDuringHandshake says that the call is in flight, but was answered as unsent. The worker must leave it out.
 	givenUpDuringHandshake bool
-	// entry is the ledger's record of this call. It is stored here so that tracking needs no allocation.
-	entry ledger.Acquire[call]
+	// record is the ledger's record of this call. It is stored here so that tracking needs no allocation.
+	record ledger.Acquire[call]
 }
 
 // sentCall is a call with the request that was sent for it, and the result.

@@ -87,7 +87,7 @@ func (w *worker) finishIfPlainGrantLocked(c *call, result wire.Result) bool {
 	}
 	switch {
 	case c.req.Op == protocol.OpAcquire && c.req.TTL <= n.MaxTTL():
-		n.ledger.Untrack(&c.entry, c.req)
+		n.ledger.Untrack(&c.record, c.req)
 	case c.req.Op == protocol.OpRelease && !n.ledger.Tracks(c.req.Value) && !n.failoverMayUndoLocked(c.req):
 	default:
 		return false
@@ -116,7 +116,7 @@ func (w *worker) handleResultLocked(c *call, result wire.Result, now time.Time) 
 		}
 	}
 	n.server.LearnLocked(c.req, &reply, result, now)
-	n.ledger.Untrack(&c.entry, c.req)
+	n.ledger.Untrack(&c.record, c.req)
 	if protocol.IsRelease(c.req.Op) {
 		outcome := n.ledger.Answered(c.asAttempt(), &reply, n.facts.IsPermanent(&reply), now)
 		n.followOutcomeLocked(c, outcome, now)
@@ -133,9 +133,9 @@ func (n *Node) failCallLocked(c *call, err error, permanent bool, now time.Time)
 	case protocol.IsRelease(c.req.Op):
 		n.retryReleaseLocked(c)
 	case c.maySetKey() && c.sent:
-		n.releaseAlarm.ringBy(n.ledger.Unanswered(&c.entry, c.req, false, now))
+		n.releaseAlarm.ringBy(n.ledger.Unanswered(&c.record, c.req, false, now))
 	default:
-		n.ledger.Untrack(&c.entry, c.req)
+		n.ledger.Untrack(&c.record, c.req)
 	}
 	n.replyLocked(c, protocol.Reply{Vote: quorum.Unknown, Sent: c.sent, Err: err, Permanent: permanent})
 }

@@ -29,7 +29,7 @@ func TestFastPathTakesOnlyPlainGrants(t *testing.T) {
 		"release is pending": {request: "release k mine", change: func(w *worker, c *call) { w.node.ledger.Failed(c.asAttempt(), time.Now()) }},
 		"acquire is unconfirmed": {request: "release k mine", change: func(w *worker, _ *call) {
 			acquire := &call{req: &protocol.Request{Op: protocol.OpAcquire, Value: "mine"}}
-			w.node.ledger.Track(&acquire.entry, acquire.req, acquire)
+			w.node.ledger.Track(&acquire.record, acquire.req, acquire)
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -80,19 +80,19 @@ func (n *Node) makeAllReleasesDueLocked() {
 // A renewal that restores a key does not count as an acquire, because the key may hold the value already. A Resume does
 // not count either: the release of its old value may be queued too, and must be waited for.
 func (n *Node) withdrawAcquireLocked(value string) (withdrawn bool) {
-	acquire, isAlone := n.ledger.CallOf(value)
+	acquire, isOnlyRequest := n.ledger.CallOf(value)
 	if acquire == nil || protocol.IsExtension(acquire.req.Op) || acquire.req.Op == protocol.OpResume || acquire.sent {
 		return false
 	}
 	candidates := n.queues.ordinary
-	if isAlone {
+	if isOnlyRequest {
 		candidates = []*call{acquire}
 	}
 	for _, c := range candidates {
 		for valueOfCall := range ledger.Values(c.req) {
 			if valueOfCall == value && c.maySetKey() && !c.cancelledBeforeSend {
 				c.cancelledBeforeSend = true
-				n.ledger.Untrack(&c.entry, c.req)
+				n.ledger.Untrack(&c.record, c.req)
 				n.replyLocked(c, protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrWithdrawn})
 			}
 		}

@@ -84,7 +84,7 @@ func (w *worker) markAsRepeated() (active bool) {
 		c.discountStall(n.options.Timeout)
 		sent.Req = c.req
 		if c.repeated && c.maySetKey() {
-			n.releaseAlarm.ringBy(n.ledger.Unanswered(&c.entry, c.req, true, time.Now()))
+			n.releaseAlarm.ringBy(n.ledger.Unanswered(&c.record, c.req, true, time.Now()))
 		}
 	}
 	return true

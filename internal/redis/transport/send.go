@@ -69,7 +69,7 @@ func (n *Node) submitLocked(c *call) {
 	if c.req.Repair && len(n.queues.ordinary) > maxQueueLengthToRestoreKeys {
 		c.ownRequest().Repair = false
 	}
-	n.ledger.Track(&c.entry, c.req, c)
+	n.ledger.Track(&c.record, c.req, c)
 	if c.maySetKey() || op == protocol.OpPoll {
 		n.server.RecordUseForLocks()
 	}

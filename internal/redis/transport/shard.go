@@ -51,6 +51,7 @@ func (r *Router) shardOfMasterLocked(addr string) *shard {
 func (r *Router) newShardLocked(client driver.Client, name string) *shard {
 	s := &shard{}
 	options := r.options
+	options.HashTag = r.facts.Rules().HashTag
 	options.Peers = nil // The shards are one node of the fleet, for which the embedded Node stands.
 	options.OnStatusChange = func(_ string, err error) {
 		if err != nil {

@@ -48,7 +48,7 @@ func TestHashSlotsMayShareAServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		options := Options{Peers: peers.NewGroup()}
 		redis := newMaster("a").with("cluster nodes", "id 127.0.0.1:1@2 myself,master - 0 0 1 connected 0-16383")
-	redis.answers["time"] = []any{time.Now().Unix(), 0}
+		redis.answers["time"] = []any{time.Now().Unix(), 0}
 		for number := range 2 {
 			f := newFixture(t, config{options: options, slot: &driver.HashSlot{Number: number}}, redis)
 			conn := f.mustConnect()
