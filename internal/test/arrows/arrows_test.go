@@ -181,6 +181,9 @@ func TestPlantedFaults(t *testing.T) {
 		{"internal/locker/held/a.go", ours("internal/redis/address"), false},
 		{"internal/redis/wire/a.go", ours("internal/protocol"), true},
 		{"internal/redis/wire/a.go", ours("internal/locker/bootclock"), false},
+		{"internal/redis/address/addresstest/a.go", ours("internal/locker/bootclock"), false},
+		{"internal/redis/transport/a.go", ours("internal/redis/wire"), true},
+		{"multilock/a.go", ours("internal/redis/goredis"), false},
 		{"internal/protocol/a.go", ours("internal/locker/tokens"), false},
 		{"internal/protocol/a.go", ours("internal/redis/goredis/neweroptions"), false},
 		{"node/a.go", ours("internal/redis/transport"), true},
@@ -207,6 +210,18 @@ func TestPlantedFaults(t *testing.T) {
 		if faults := structureFaults(t, tree); (len(faults) == 0) != c.fine {
 			t.Errorf("%s with %.60q: %q", c.file, c.source, faults)
 		}
+	}
+}
+
+// A row in layers is not enough for a new internal package: it must also be in one of the halves.
+func TestListedPackageOutsideBothHalvesIsRejected(t *testing.T) {
+	original := layers
+	t.Cleanup(func() { layers = original })
+	layers = append(slices.Clone(layers), []string{"internal/stray"})
+
+	tree := fstest.MapFS{"internal/stray/a.go": {Data: []byte("package stray")}}
+	if faults := structureFaults(t, tree); len(faults) != 1 {
+		t.Errorf("got faults %q, want one for the location of internal/stray", faults)
 	}
 }
 
