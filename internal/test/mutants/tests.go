@@ -128,7 +128,12 @@ func tryFault(f fault, tests []*test, limit time.Duration) (verdict, *test) {
 
 // testsFor returns the tests that may reach a fault, in the order in which to try them.
 func testsFor(f fault, tests []*test) []*test {
-	nearDirs := []string{filepath.ToSlash(filepath.Dir(f.position.Filename))}
+	dir := filepath.Dir(f.position.Filename)
+	nearDirs := []string{filepath.ToSlash(dir)}
+	// A subpackage, such as transport/upstream, is also covered by the scenarios of its parent.
+	if parent := filepath.Dir(dir); parent != "." {
+		nearDirs = append(nearDirs, filepath.ToSlash(parent))
+	}
 	if f.isInLua() {
 		nearDirs = luaTestDirs
 	}
