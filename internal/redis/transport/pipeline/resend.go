@@ -12,7 +12,7 @@ import (
 
 var (
 	errNotRepeatable = errors.New("the connection broke, and the request may have been executed: it is not safe to repeat")
-	errInconclusive  = errors.New("the request was entry twice, and the second try cannot tell what the first has done")
+	errInconclusive  = errors.New("the request was sent twice, and the second try cannot tell what the first has done")
 )
 
 // sharedFailure is the error of a command that several requests have shared, if any one of their keys may have
