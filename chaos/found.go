@@ -187,7 +187,10 @@ func (f *Found) addResult(r check.Result, x *Exhibit) {
 	f.Stale += r.Counts[check.StaleAccess] + r.Counts[check.LostUpdate]
 	for _, found := range r.Findings {
 		x.Marks = append(x.Marks, report.Mark{Name: found.Name, From: found.From, To: found.To, Text: found.Text})
-		c.Findings = append(c.Findings, report.Finding{Text: found.Text, Seed: x.Seed, Plan: x.Plan, History: x.File, Replay: x.Replay})
+		c.Findings = append(c.Findings, report.Finding{
+			Kind: string(found.Kind), Claim: c.Claim, Text: found.Text,
+			Seed: x.Seed, Plan: x.Plan, History: x.File, Replay: x.Replay,
+		})
 	}
 	f.addCheck(c)
 }

@@ -91,6 +91,21 @@ type Tier struct {
 	// Errors lists the actions that the target failed to carry out. With any such error, the run tested less than it
 	// planned.
 	Errors []string `json:"errors,omitempty"`
+
+	// WarnedPlans counts the plans whose only findings are minor timing findings. It is zero in a strict run, which
+	// reports all findings in Checks.
+	WarnedPlans int `json:"warned_plans,omitempty"`
+	// Warnings has the first finding of each of those plans, up to a limit. Warnings do not affect the verdict.
+	Warnings []Finding `json:"warnings,omitempty"`
+	// TooManyWarnings says that WarnedPlans is more than one plan and more than 1 % of the plans. The findings are then
+	// reported as violations in Checks, and Warnings is empty.
+	TooManyWarnings bool `json:"too_many_warnings,omitempty"`
+
+	// InvalidPlans counts the plans in which a fault could not be injected or healed. They are included in Runs, but do
+	// not count towards Coverage.
+	InvalidPlans int `json:"invalid_plans,omitempty"`
+	// InjectionErrors has the seed and the error of the first few invalid plans. They do not affect the verdict.
+	InjectionErrors []string `json:"injection_errors,omitempty"`
 }
 
 // Check is what one checker said of all runs of a tier.
@@ -108,6 +123,10 @@ type Check struct {
 
 // Finding is one thing that a checker found, and how to see it again.
 type Finding struct {
+	// Kind is the checker's name for this kind of finding, such as "double grant". It may be empty.
+	Kind string `json:"kind,omitempty"`
+	// Claim is one of C1 to C4, or empty if the checker judges no claim.
+	Claim string `json:"claim,omitempty"`
 	// Text describes the finding in a sentence.
 	Text string `json:"text"`
 	Seed uint64 `json:"seed"`
