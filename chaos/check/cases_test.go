@@ -107,8 +107,27 @@ func TestCasesOfSimulations(t *testing.T) {
 	judgeCases(t, "testdata/simulations.txt", time.Millisecond, "")
 }
 
-// judgeCases judges the cases in a file. Each begins with the common lines.
+func TestCasesOfMinorTimingFindings(t *testing.T) {
+	checkCases(t, "testdata/tolerance.txt", time.Millisecond, "", func(t *testing.T, h history.Header, records []history.Record) Summary {
+		strict := Records(h, records, Tally{})
+		if strict.Result("progress").Verdict != False && strict.Result("cost").Verdict != False {
+			t.Error("the case passes the strict checks")
+		}
+		return Tolerant(h, records)
+	})
+}
+
+// judgeCases is checkCases with the strict checks.
 func judgeCases(t *testing.T, file string, roundTrip time.Duration, common string) {
+	checkCases(t, file, roundTrip, common, func(_ *testing.T, h history.Header, records []history.Record) Summary {
+		return Records(h, records, Tally{})
+	})
+}
+
+// checkCases compares the findings of summarize with those of the cases in a file. Each case begins with the common lines.
+func checkCases(t *testing.T, file string, roundTrip time.Duration, common string,
+	summarize func(*testing.T, history.Header, []history.Record) Summary,
+) {
 	text, err := os.ReadFile(file)
 	must(t, err)
 	var checkers []string
@@ -126,7 +145,7 @@ func judgeCases(t *testing.T, file string, roundTrip time.Duration, common strin
 			h, records := parse(t, common+strings.ReplaceAll(body, "\t", "\n")+lastPhase)
 			h.RoundTrip = roundTrip
 			for range 2 {
-				sum := Records(h, records, Tally{})
+				sum := summarize(t, h, records)
 				var results []Result
 				for _, name := range checkers {
 					results = append(results, sum.Result(name))

@@ -157,7 +157,7 @@ func (r run) cost() Result {
 	for _, l := range loads {
 		took := l.Return - l.Call
 		most := int64(scriptsPerCall*(calls+clients)+scriptsPerRetry*retries) + int64(scriptsPerPoll*clients)*int64(took/pollInterval+1)
-		if l.Value > most && len(l.Nodes) > 0 {
+		if l.Value > most && len(l.Nodes) > 0 && !r.toleratesLoad(l.Value, most) {
 			found.add(TooMuch, about(l),
 				"node %d had to run %d scripts within %v, for %d calls and %d repeated Resumes of %d clients: at most %d are allowed",
 				l.Nodes[0], l.Value, took, calls, retries, clients, most)

@@ -186,7 +186,7 @@ func (v *view) overtaken(c *call, wait interval) bool {
 		// The waiter's own permit may have been split among callers.
 		wait.to -= v.permitSplit
 	}
-	if later.served >= wait.to {
+	if later.served >= wait.to || v.toleratesLostTurn(c, wait, later.served) {
 		return false
 	}
 	v.found.add(Overtaken, about(c.Record, later.Record), "%s: %s reached a majority and waited from %v to %v, and %s, who called %v later, was served at %v: %v are allowed",

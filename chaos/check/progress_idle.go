@@ -50,7 +50,7 @@ func (v *view) leftIdle(d *demand) (found bool) {
 			break
 		}
 		allowed := v.allowance(d, idle)
-		if idle.to-idle.from <= allowed || v.steps < 0 {
+		if idle.to-idle.from <= allowed || v.toleratesIdleTime(d, idle, allowed) || v.steps < 0 {
 			continue
 		}
 		found = true

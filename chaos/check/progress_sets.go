@@ -63,6 +63,9 @@ func (v *view) starved(c *call, wait interval) bool {
 		// If no call has overtaken the set, its names were idle, and leftIdle judges that case.
 		return false
 	}
+	if v.toleratesLateSet(c, due) {
+		return false
+	}
 	v.found.add(Overtaken, about(c.Record), "%s: %s reached a majority and waited for a set from %v to %v; it was the first from %v on and due at %v, after %d later holds",
 		c.Name, who(c.Record), c.Call, c.served, first, due, passed)
 	return true

@@ -22,7 +22,8 @@ type Summary struct {
 // Records judges a history. The floors are the minimum counts that the run must reach. For one run of a series, pass no
 // floors and compare the sum of the tallies instead.
 func Records(h history.Header, records []history.Record, floors Tally) Summary {
-	return judge(h, records, floors, nil)
+	r, planErr := newRun(h, records)
+	return r.summary(floors, planErr, nil)
 }
 
 // Read judges a history from a file. An unreadable line makes the verdict Unknown at best. Read returns an error only
@@ -32,7 +33,8 @@ func Read(r io.Reader, floors Tally) (history.Header, Summary, error) {
 	if h == (history.Header{}) {
 		return h, Summary{}, err
 	}
-	return h, judge(h, records, floors, err), nil
+	recorded, planErr := newRun(h, records)
+	return h, recorded.summary(floors, planErr, err), nil
 }
 
 // run is a history together with its parsed plan. The checkers are its methods.
@@ -45,14 +47,21 @@ type run struct {
 	records []history.Record
 	// keyLife is the longest time that a key lives without renewal.
 	keyLife time.Duration
+	// tolerant makes the checkers accept minor timing findings; see Tolerant.
+	tolerant bool
+}
+
+// newRun parses the plan of a history. The run can be checked even if there is an error.
+func newRun(h history.Header, records []history.Record) (run, error) {
+	plan, err := fault.ParsePlayedPlan(h.Plan)
+	return run{Header: h, plan: plan, hasPlan: err == nil, records: records, keyLife: keyLife(plan)}, err
 }
 
 func keyLife(p fault.Plan) time.Duration { return stage.KeyTTL(p) * 11 / 10 }
 
-// judge runs all checkers that apply to a history. If only a part of the history could be read, readErr says why.
-func judge(h history.Header, records []history.Record, floors Tally, readErr error) Summary {
-	plan, planErr := fault.ParsePlayedPlan(h.Plan)
-	r := run{Header: h, plan: plan, hasPlan: planErr == nil, records: records, keyLife: keyLife(plan)}
+// summary runs all checkers that apply to a history. The errors say why its plan or a part of its records is missing.
+func (r run) summary(floors Tally, planErr, readErr error) Summary {
+	plan := r.plan
 	promised := r.whileSafe()
 	sum := Summary{Verdict: True, Stats: r.stats()}
 	sum.Results = []Result{
