@@ -32,8 +32,11 @@ type Found struct {
 	Checks map[string]*report.Check
 	// Matrix has one Cell for each combination of a kind of fault and a configuration.
 	Matrix map[string]*Cell
-	// Errors holds the first few errors of the suite itself, such as a fault that could not be injected.
+	// Errors holds the first few errors of the suite itself, such as a server that could not be started.
 	Errors []string
+	// InvalidPlans counts the plans in which a fault could not be injected or healed. They do not count towards the
+	// floors, and are checked only for mutual exclusion and fencing.
+	InvalidPlans int `json:",omitempty"`
 	// Worst holds the few plans that are most worth inspecting, ordered by their number of findings.
 	Worst []Exhibit
 	// Grants counts the double grants, which violate C1.
@@ -46,6 +49,9 @@ type Found struct {
 	replayFormat string
 	// plannedFaults is how many faults the plans had. leastFaults is the floor that the run was given for them.
 	plannedFaults, leastFaults int
+	// injectionErrors holds the errors of the first few invalid plans.
+	injectionErrors []string
+	warnings        warnings
 }
 
 // Cell sums up all plans of one configuration in which one kind of fault was injected.
@@ -71,7 +77,16 @@ type Exhibit struct {
 	Replay string
 	// Faults is the number of faults in the plan.
 	Faults int
+
+	// isWarning says that all Marks are minor timing findings.
+	isWarning bool
 }
+
+func newExhibit(p fault.Plan, o Outcome) Exhibit {
+	return Exhibit{Outcome: o, Seed: p.Seed, Faults: len(p.Faults)}
+}
+
+func (x *Exhibit) writeHistory(w io.Writer) error { return history.WriteAll(w, x.Header, x.Records) }
 
 // These limits bound the memory and the disk space of a long run.
 const (
@@ -106,6 +121,10 @@ func (f *Found) notePlannedFaults(count int) {
 func (f *Found) addOutcome(p fault.Plan, o Outcome) {
 	f.Runs++
 	f.notePlannedFaults(len(p.Faults))
+	if isOnlyFailedInjection(o.Err) {
+		f.addInvalidPlan(p, o)
+		return
+	}
 	if c, ok := errors.AsType[crash](o.Err); ok {
 		f.addCrash(p, c)
 	} else if o.Err != nil {
@@ -115,26 +134,36 @@ func (f *Found) addOutcome(p fault.Plan, o Outcome) {
 		return // Nothing was played.
 	}
 	sum := check.Records(o.Header, o.Records, check.Tally{})
-	exhibit := Exhibit{Outcome: o, Seed: p.Seed, Faults: len(p.Faults)}
+	exhibit := newExhibit(p, o)
+	if sum.Verdict == check.False && f.Config.TimingWarnings {
+		if tolerant := check.Tolerant(o.Header, o.Records); tolerant.Verdict == check.True {
+			f.addWarning(p, sum, &exhibit)
+			sum = tolerant
+		}
+	}
 	if sum.Verdict != check.True {
-		writeHistory := func(w io.Writer) error { return history.WriteAll(w, o.Header, o.Records) }
-		exhibit.Plan, exhibit.File, exhibit.Replay = f.keep(p, ".history", writeHistory)
+		exhibit.Plan, exhibit.File, exhibit.Replay = f.keep(p, ".history", exhibit.writeHistory)
 	}
 	for _, r := range sum.Results {
 		if r.Name != "coverage" { // Coverage is judged over all plans together.
 			f.addResult(r, &exhibit)
 		}
 	}
+	f.addCells(p, sum, sum.Stats)
+	f.Stats.Add(sum.Stats)
+	f.addExhibit(exhibit)
+}
+
+// addCells adds the verdicts of one plan, and the given statistics, to the Cell of each kind of fault in that plan.
+func (f *Found) addCells(p fault.Plan, sum check.Summary, stats check.Stats) {
 	config := string(f.Config.Tier)
 	if !f.Config.isSimulated() {
 		config += ", persistence " + p.Persist
 	}
 	claim := func(c check.Claim) report.Verdict { return verdict(sum.Claim(c)) }
 	for kind := range sum.Stats.Faults {
-		f.addCell(Cell{kind, config, sum.Stats, claim(check.C1), claim(check.C2), claim(check.C3), claim(check.C4)})
+		f.addCell(Cell{kind, config, stats, claim(check.C1), claim(check.C2), claim(check.C3), claim(check.C4)})
 	}
-	f.Stats.Add(sum.Stats)
-	f.addExhibit(exhibit)
 }
 
 // crashReason matches the Go runtime's message about why a process ends, and all output after it.
@@ -155,10 +184,12 @@ func (f *Found) addCrash(p fault.Plan, c crash) {
 	f.addCheck(report.Check{Name: "process", Verdict: verdict, Checked: 1, Found: 1, Findings: []report.Finding{found}})
 }
 
-func (f *Found) addError(text string) {
-	if len(f.Errors) < maxErrors {
-		f.Errors = append(f.Errors, text)
-	}
+func (f *Found) addError(text string) { f.Errors = appendUpTo(maxErrors, f.Errors, text) }
+
+// appendUpTo appends items to a list until that has limit elements.
+func appendUpTo[T string | report.Finding](limit int, list []T, items ...T) []T {
+	room := max(0, limit-len(list))
+	return append(list, items[:min(len(items), room)]...)
 }
 
 // verdict converts a checker's verdict on one plan into the verdict of a report.
@@ -201,7 +232,7 @@ func (f *Found) addCheck(o report.Check) {
 	c.Verdict = c.Verdict.And(o.Verdict)
 	c.Checked += o.Checked
 	c.Found += o.Found
-	c.Findings = append(c.Findings, o.Findings[:min(len(o.Findings), maxFindingsPerChecker-len(c.Findings))]...)
+	c.Findings = appendUpTo(maxFindingsPerChecker, c.Findings, o.Findings...)
 }
 
 func (f *Found) addCell(o Cell) {
@@ -219,9 +250,17 @@ func (f *Found) addCell(o Cell) {
 func (f *Found) addExhibit(x Exhibit) {
 	f.Worst = append(f.Worst, x)
 	slices.SortStableFunc(f.Worst, func(a, b Exhibit) int {
-		return cmp.Or(len(b.Marks)-len(a.Marks), rankByC1(b)-rankByC1(a), b.Faults-a.Faults)
+		return cmp.Or(rankByFailure(b)-rankByFailure(a), len(b.Marks)-len(a.Marks), rankByC1(b)-rankByC1(a), b.Faults-a.Faults)
 	})
 	f.Worst = f.Worst[:min(len(f.Worst), maxExhibits)]
+}
+
+// rankByFailure returns 1 if a plan has failed, and 0 if it has at most a warning.
+func rankByFailure(x Exhibit) int {
+	if len(x.Marks) > 0 && !x.isWarning {
+		return 1
+	}
+	return 0
 }
 
 // rankByC1 returns 1 if C1 is claimed for a plan, and otherwise 0. Such a plan makes the better exhibit, because two
@@ -237,6 +276,8 @@ func rankByC1(x Exhibit) int {
 // results.
 func (f *Found) Next(cfg Config) Config {
 	cfg.Seed += uint64(f.Runs)
+	cfg.isContinuation = true
+	cfg.earlierWarnings += f.warnings.plans
 	cfg.Keep = cmp.Or(cfg.Keep, defaultKeep) - f.Kept
 	if cfg.Keep <= 0 {
 		cfg.Dir = ""
@@ -253,6 +294,9 @@ func (f *Found) Add(o *Found) {
 	f.Stats.Add(o.Stats)
 	f.Grants += o.Grants
 	f.Stale += o.Stale
+	f.InvalidPlans += o.InvalidPlans
+	f.injectionErrors = appendUpTo(maxErrors, f.injectionErrors, o.injectionErrors...)
+	f.warnings.add(o.warnings)
 	for _, c := range o.Checks {
 		f.addCheck(*c)
 	}
@@ -276,7 +320,7 @@ func (f *Found) missedFloors() []check.Floor {
 // Otherwise the error lists what went wrong.
 func (f *Found) Err() error {
 	var problems []string
-	for _, c := range f.tierReport().Checks {
+	for _, c := range f.withWarningLimit().tierReport().Checks {
 		if c.Verdict == report.OK || c.Verdict == report.NotClaimed {
 			continue
 		}
@@ -296,5 +340,6 @@ func (f *Found) Err() error {
 	if len(problems) == 0 {
 		return nil
 	}
+	problems = append(problems, f.injectionErrors...) // They may explain a missed floor.
 	return fmt.Errorf("chaos: tier %s: %s", f.Config.Tier, strings.Join(problems, "\n"))
 }

@@ -39,13 +39,21 @@ func Dir(t testing.TB) string {
 	return dir
 }
 
-// keep saves a plan, and a second file with the given extension that write fills. It returns both paths and the command
-// that replays the plan. It saves nothing if Config.Dir is empty or the limit Config.Keep is reached.
+// keep calls save for a failed plan, unless the limit Config.Keep is reached.
 func (f *Found) keep(p fault.Plan, extension string, write func(io.Writer) error) (plan, evidence, replay string) {
 	if f.Config.Dir == "" || f.Kept >= cmp.Or(f.Config.Keep, defaultKeep) {
 		return "", "", ""
 	}
 	f.Kept++
+	return f.save(p, extension, write)
+}
+
+// save saves a plan, and a second file with the given extension that write fills. It returns both paths and the command
+// that replays the plan. It saves nothing if Config.Dir is empty.
+func (f *Found) save(p fault.Plan, extension string, write func(io.Writer) error) (plan, evidence, replay string) {
+	if f.Config.Dir == "" {
+		return "", "", ""
+	}
 	file, err := createPlanFile(f.Config.Dir, p)
 	if err == nil {
 		plan, evidence = file.Name(), strings.TrimSuffix(file.Name(), ".plan")+extension

@@ -25,6 +25,8 @@ func (f *Found) tierReport() report.Tier {
 		FirstSeed: f.Config.Seed, LastSeed: f.Config.Seed + uint64(max(f.Runs-1, 0)), Took: f.Took,
 		Holds: f.Stats.Holds, Tries: f.Stats.Refused + f.Stats.Unanswered, Failpoints: f.Stats.Points,
 		Faults: make(map[string]int), DoubleGrants: f.Grants, StaleWrites: f.Stale, Errors: f.Errors,
+		WarnedPlans: f.warnings.plans, Warnings: f.warnings.findings, TooManyWarnings: f.hasTooManyWarnings(),
+		InvalidPlans: f.InvalidPlans, InjectionErrors: f.injectionErrors,
 	}
 	for kind, n := range f.Stats.Faults {
 		t.Faults[string(kind)] = n
@@ -44,6 +46,7 @@ func (f *Found) tierReport() report.Tier {
 
 // Report adds the results of the run to r.
 func (f *Found) Report(r *report.Report) {
+	f = f.withWarningLimit()
 	r.Tiers = append(r.Tiers, f.tierReport())
 	for _, key := range slices.Sorted(maps.Keys(f.Matrix)) {
 		c := f.Matrix[key]

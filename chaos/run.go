@@ -45,20 +45,28 @@ type Config struct {
 	// Floors are the minimum counts of locks, faults and other events that all plans together must reach. A run below
 	// its floors proves nothing, and fails. The default is a low floor for locks and one for faults.
 	//
-	// The tiers sim and stack play a few further seeds if the default floors are missed, or if Duration was too short
-	// for the floors. They also waive a floor of one fault if the seeds draw no fault.
+	// A run below its floors is extended up to four times. The tiers sim and stack do so only with the default floors
+	// or a Duration. They also waive a floor of one fault if the seeds draw no fault.
 	Floors check.Tally
+	// TimingWarnings reports a short delay, a lost turn or a small excess of server load as a warning, as the command
+	// does without --strict. [Found.Report] lists the warnings. They fail the run only if more than one plan, and more
+	// than 1 % of the plans, have one. By default every finding fails the run.
+	TimingWarnings bool `json:",omitempty"`
 	// Dir is the folder in which failed plans and their histories are saved. If it is empty, nothing is saved.
 	Dir string
-	// Keep is the most plans that are saved in Dir. Zero means 100.
+	// Keep is the most failed plans that are saved in Dir. Zero means 100.
 	Keep int
 	// Progress, if set, is called after each plan with the results so far.
 	Progress func(*Found) `json:"-"`
-	// Notify, if set, is called with a sentence that explains why a run waits before its first plan.
+	// Notify, if set, is called with a sentence that explains why a run takes longer than requested.
 	Notify func(text string) `json:"-"`
 
 	// slowdown is the factor by which the times of each plan are stretched. Zero means 1.
 	slowdown int
+	// isContinuation says that Found.Next has returned this Config.
+	isContinuation bool
+	// earlierWarnings counts the warnings of the run that this Config continues.
+	earlierWarnings int
 }
 
 // Run plays plans on a tier and checks their histories; [Found.Err] gives the verdict. If the run cannot start, Run
@@ -79,10 +87,10 @@ func Run(ctx context.Context, cfg Config) (*Found, error) {
 	if err != nil {
 		return nil, err
 	}
-	if p.Bubble {
-		return playUntilFloors(ctx, nil, cfg, p), ctx.Err()
+	if cfg.Plan != "" { // An extension would stretch the plan, and so replay a different one.
+		return play(ctx, nil, cfg, p), ctx.Err()
 	}
-	return play(ctx, nil, cfg, p), ctx.Err()
+	return playUntilFloors(ctx, nil, cfg, p), ctx.Err()
 }
 
 // RunInTest is like [Run], but plays simulated plans in the process of the test, on all processors. Findings do not
@@ -98,44 +106,21 @@ func RunInTest(t *testing.T, cfg Config) *Found {
 	return playUntilFloors(t.Context(), t, cfg, p)
 }
 
-// playUntilFloors calls play until the floors are reached, at most five times. On a busy machine clients get few locks
-// during a plan, and few faults reach their point. So each repetition in real time stretches its plans, up to
-// eightfold. The plans of Attack and Judge are not stretched, because the caller has chosen their TTL.
-func playUntilFloors(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
-	all := play(ctx, t, cfg, p)
-	for try := 1; try < 5 && cfg.mayPlayMore(p) && ctx.Err() == nil && len(all.missedFloors()) > 0; try++ {
-		next := all.Next(cfg)
-		if next.Duration > 0 { // The time is up, so only a few plans follow.
-			next.Duration = 0
-			next.Runs = try
-		}
-		if cfg.Tier != Nodes && !p.Bubble {
-			next.slowdown = min(1<<try, 8)
-		}
-		all.Add(play(ctx, t, next, p))
-	}
-	return all
-}
-
-// mayPlayMore says whether further plans may follow those that were asked for, to reach the floors.
-//
-// In simulated time they may follow if the floors are the defaults, or if the run has a Duration, which may allow only
-// one plan. A single plan can miss the floors with a correct library: all its clients may wait for one MinHold to end,
-// or its only fault may wait for a request that never comes.
-func (cfg Config) mayPlayMore(p Player) bool {
-	if !p.Bubble {
-		return cfg.Duration == 0
-	}
-	return cfg.isSimulated() && cfg.Plan == "" && (cfg.Floors.None() || cfg.Duration > 0)
-}
-
 // maxUnplayedInARow is the number of consecutive plans that could not be played after which a run gives up.
 const maxUnplayedInARow = 5
 
-// play plays the plans that cfg asks for. Plans in real time run one after the other. Simulated plans run on all
-// processors: as subtests of t, or in child processes if t is nil.
+// play runs exactly the plans that cfg asks for.
 func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
-	all, began := newFound(cfg, p), time.Now()
+	all := newFound(cfg, p)
+	all.playMore(ctx, t, cfg, p)
+	return all
+}
+
+// playMore runs the plans that cfg asks for, and adds their results. Plans in real time run one after the other.
+// Simulated plans run on all processors: as subtests of t, or in child processes if t is nil.
+func (f *Found) playMore(ctx context.Context, t *testing.T, cfg Config, p Player) {
+	began := time.Now()
+	tookBefore := f.Took
 	var mu sync.Mutex
 	var next, unplayedInARow atomic.Int64
 	playRemaining := func(t *testing.T, playOne playFunc) {
@@ -157,17 +142,17 @@ func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 				unplayedInARow.Store(0)
 			}
 			mu.Lock()
-			all.addOutcome(plan, o)
-			all.Took = time.Since(began)
+			f.addOutcome(plan, o)
+			f.Took = tookBefore + time.Since(began)
 			if cfg.Progress != nil {
-				cfg.Progress(all)
+				cfg.Progress(f)
 			}
 			mu.Unlock()
 		}
 	}
 	if !p.Bubble {
 		playRemaining(t, p.Play)
-		return all
+		return
 	}
 	// Plans allocate much short-lived memory. By default the garbage collector would take a quarter of the time.
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
@@ -183,12 +168,11 @@ func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 			if c, ok := errors.AsType[crash](b.end()); ok {
 				mu.Lock()
 				defer mu.Unlock()
-				all.addError(fmt.Sprintf("the process of the bubble: %v\n%.2000s", c, c.stderr))
+				f.addError(fmt.Sprintf("the process of the bubble: %v\n%.2000s", c, c.stderr))
 			}
 		})
 	}
 	wg.Wait()
-	return all
 }
 
 // plan returns the plan to play for a seed: cfg.Plan if that is set, and otherwise a drawn plan.

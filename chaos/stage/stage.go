@@ -88,6 +88,15 @@ type Result struct {
 	Err error
 }
 
+// InjectionError says that a fault could not be injected or healed in real time, as can happen on an overloaded machine.
+type InjectionError struct {
+	// Err also has the later errors of the plan, because a fault that was not healed may have caused them.
+	Err error
+}
+
+func (e InjectionError) Error() string { return e.Err.Error() }
+func (e InjectionError) Unwrap() error { return e.Err }
+
 // Play runs the plan. If ctx ends early, it returns the history up to that moment.
 //
 // An interrupted plan skips the rest of its last phase and reports no errors, because the signal that has ended ctx may
@@ -100,6 +109,8 @@ func (s *Stage) Play(ctx context.Context) Result {
 	} else {
 		errs = s.workUnderFaults(ctx)
 	}
+	// In simulated time a failed injection is a bug, which must fail the run.
+	isInvalid := len(errs) > 0 && isRealTime(s.Plan)
 	h := Header(played)
 	if ctx.Err() == nil && s.Scripts != nil {
 		h.Cost = true
@@ -112,7 +123,11 @@ func (s *Stage) Play(ctx context.Context) Result {
 		s.Log.Add(history.Record{Kind: history.Interrupt, Call: s.Log.Now()})
 		errs = nil
 	}
-	return Result{h, s.Log.Records(), errors.Join(errs...)}
+	err := errors.Join(errs...)
+	if err != nil && isInvalid {
+		err = InjectionError{err}
+	}
+	return Result{h, s.Log.Records(), err}
 }
 
 // workUnderFaults runs the clients and the nemesis for the duration of the plan.

@@ -26,6 +26,7 @@ type runCommand struct {
 	Nodes     connect.NodeList `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" help:"Play on these masters instead of tiers. Only the network before them is broken."`
 	Namespace string           `help:"The namespace of the locks on --nodes (default: the ?namespace= of the URLs)."`
 	TTL       time.Duration    `name:"ttl" default:"600ms" help:"TTL of the locks on --nodes (default: ${default})."`
+	Strict    bool             `help:"Fail on any finding. By default an isolated, minor timing finding is only a warning."`
 	Controls  bool             `help:"Also run the ladder and the negative controls: locks with known flaws, which must be found. Needs the source of this module and the go tool."`
 	Report    string           `placeholder:"DIR" default:"chaos-report" help:"Folder for report.html, summary.json, and plans and histories of runs that failed (default: ${default})."`
 	// BestEffort is only there to be refused with a reason.
@@ -94,6 +95,8 @@ func (c *runCommand) tierConfig(tier string) chaos.Config {
 		Work:     c.Work,
 		Faults:   c.Faults,
 		Floors:   check.Tally{Holds: 20, Injected: 1},
+
+		TimingWarnings: !c.Strict,
 	}
 	if c.Work == chaos.Exclusive {
 		// Contention is required only for exclusive locks. In other workloads, clients may share a lock without
@@ -145,6 +148,7 @@ func (c *runCommand) reproCommandLine() string {
 	parts.AddIf(len(c.Faults) > 0, "--faults %s", joinKinds(c.Faults, ","))
 	parts.AddIf(c.Work != "", "--work %s", c.Work)
 	parts.AddIf(len(c.Nodes) > 0, "--ttl %s --nodes URL,…%s", c.TTL, keyspace.Namespace(c.Namespace).Flag())
+	parts.AddIf(c.Strict, "--strict")
 	parts.AddIf(c.Controls, "--controls")
 	return strings.Join(parts, " ")
 }

@@ -128,9 +128,10 @@ func (w sigpipeIgnoringWriter) Write(text []byte) (int, error) {
 	return w.out.Write(text)
 }
 
-// withProgressPrinting returns config with a callback that prints the totals every progressInterval. The results in
-// earlierTurns, which may be nil, are added to the printed totals.
+// withProgressPrinting returns config with callbacks that print notices, and the totals every progressInterval. The
+// results in earlierTurns, which may be nil, are added to the printed totals.
 func (s *session) withProgressPrinting(config chaos.Config, earlierTurns *chaos.Found) chaos.Config {
+	config.Notify = func(text string) { fmt.Fprintln(s.stdout, text) }
 	lastPrinted := time.Now()
 	config.Progress = func(current *chaos.Found) {
 		if time.Since(lastPrinted) >= progressInterval {

@@ -57,7 +57,6 @@ func (s *session) attackThroughProxies(nodes connect.Flags, config chaos.Config)
 	for _, a := range fleet {
 		names = append(names, a.Name())
 	}
-	config.Notify = func(text string) { fmt.Fprintln(s.stdout, text) }
 	return chaos.Attack(s.ctx, proxies, s.withProgressPrinting(config, nil),
 		redlock.WithNamespace(string(nodes.Keys().Namespace)), redlock.WithNodeNames(names...))
 }
