@@ -50,7 +50,8 @@ func Sorted(nodes []int) []int { return slices.Sorted(slices.Values(nodes)) }
 // uses only the given kinds. If points is set, some faults are triggered by failpoints.
 //
 // Most faults leave a voting majority, because without one no lock is granted and nothing is tested. One in eight
-// faults of nodes ignores that rule. No fault is scheduled in the first or the last tenth of the duration.
+// faults of nodes ignores that rule, or one in three on the tier nodes if there are fewer than three nodes.
+// No fault is scheduled in the first or the last tenth of the duration.
 func Generate(p Plan, kinds []Kind, points bool) Plan {
 	g := &generator{plan: p, Dice: NewDice(p.Seed, 0), points: points, busyUntil: make(map[resource]time.Duration)}
 	p.Faults = nil
@@ -108,7 +109,7 @@ func (g *generator) place(f *Fault) bool {
 		return true
 	}
 	if !t.client {
-		mayBreakQuorum := g.IntN(8) == 0
+		mayBreakQuorum := g.mayBreakQuorum()
 		if g.points && t.silent && !t.hosted && !mayBreakQuorum && g.IntN(3) == 0 {
 			return g.atPoint(f)
 		}
@@ -123,6 +124,16 @@ func (g *generator) place(f *Fault) bool {
 	}
 	g.busyUntil[resource{"client", f.Client}] = f.At + f.For + ttl/4
 	return true
+}
+
+// mayBreakQuorum draws whether a fault may leave fewer than a majority of the nodes voting.
+func (g *generator) mayBreakQuorum() bool {
+	// One or two nodes cannot spare a vote, so these are the only faults that stop or erase such a node. Attack and
+	// Judge need more of them, because they run a single random plan by default.
+	if g.plan.Tier == "nodes" && g.plan.Nodes < 3 {
+		return g.OneIn(3)
+	}
+	return g.OneIn(8)
 }
 
 func (g *generator) onNodes(f *Fault, mayBreakQuorum bool) bool {
