@@ -19,8 +19,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
-	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/internal/opaque"
+	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -34,59 +33,101 @@ import (
 // use [redlocktest.Before], which disturbs only the network. The script cache of such masters is flushed only if
 // cfg.Faults or cfg.Plan asks for that.
 //
-// cfg.TTL is the TTL of the locks, and a plan lasts twenty TTLs. Attack sets WithTTL and WithMaxTTL to cfg.TTL, and
-// WithNodeTimeout to an eighth of it. The names of the locks begin with "chaos/", and their keys are gone at the end.
-// Attack returns an error if the configuration is invalid, if no majority of the nodes votes, or if ctx ends.
+// cfg.TTL is the TTL of the locks, and a random plan lasts twenty TTLs. On nodes that redlocktest has started, the run
+// ends with the data loss plan that [Judge] describes. The names of the locks begin with "chaos/", and their keys are
+// gone at the end. Attack returns an error if the configuration is invalid, if no majority of the nodes votes, or if
+// ctx ends.
 //
 // If cfg.Work is "maintenance", nodes only restart and stall, and no held lock may be lost. The fleet then has to keep
 // its data (see [redlocktest.Persist]), and a busy machine needs a TTL of several seconds.
 //
 // Attack never calls Bootstrap. It waits until the quarantine of new nodes is over, and reports the wait to cfg.Notify.
-// On nodes that redlocktest has started the quarantine lasts cfg.TTL. With [redlocktest.Before] it lasts 10 s, the
-// default of WithMinQuarantine.
+// On nodes that redlocktest has started the quarantine lasts cfg.TTL. With [redlocktest.Before] it lasts as long as it
+// would for the application, by default 10 s. If that is above five minutes, Attack returns an error instead of waiting.
 //
-// A plan that fails is saved in cfg.Dir, for which a test can use [Dir]. [Load] returns a Config that replays it.
+// A plan that fails is saved in cfg.Dir, for which a test can use [Dir]. [Load] returns a Config that replays it. The
+// plan does not contain opts, so pass the same options again.
 //
-// Attack does not detect the options WithoutRestartGuard, WithoutFencing and WithBestEffort. It still checks C1 and C2,
-// although these options give up those promises. URLs with ?guard=best-effort are refused.
+// # Options
+//
+// Pass the options that the application uses. They apply unchanged, with these exceptions:
+//
+//   - WithTTL is replaced by cfg.TTL, or by the TTL of cfg.Plan, so that a long TTL does not prolong the run. To test
+//     the application's real TTL, set cfg.TTL, preferably in a synctest bubble with [redlocktest.Piped].
+//   - WithNodeTimeout applies if it is below half of the validity of such a lock. Otherwise, and by default, the node
+//     timeout is an eighth of the TTL, or less if WithDrift or WithMinQuarantine requires that.
+//   - On nodes that redlocktest has started, WithMaxTTL and WithMinQuarantine are replaced by the TTL too. The
+//     namespace gets a suffix such as "chaos-600ms:", so that this MaxTTL does not apply to other clients.
+//   - With [redlocktest.Before], WithMaxTTL does not limit the suite's locks. The masters keep their stored MaxTTL, and
+//     new masters get the MaxTTL that the application would have given them.
+//
+// Fencing (C2) is not checked with WithoutFencing or WithBestEffort. Mutual exclusion (C1) is always checked, so
+// WithoutRestartGuard and WithBestEffort fail if the nodes lose data. URLs with ?guard=best-effort are refused.
 func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...redlock.Option) (*Found, error) {
 	cfg, p, err := cfg.forFleet(fleet, true)
 	if err != nil {
 		return nil, err
 	}
-	defaults := []redlock.Option{redlock.WithTTL(cfg.TTL), redlock.WithMaxTTL(cfg.TTL), redlock.WithNodeTimeout(cfg.TTL / 8)}
-	// Only nodes that a test has started can be emptied, so only they need a short quarantine. Any other node may have
-	// forgotten locks that are much longer than the suite's locks.
-	if fleet.Abilities().Empty {
-		defaults = append(defaults, redlock.WithMinQuarantine(cfg.TTL))
-	}
-	opts = slices.Concat(defaults, optionsInURLs(fleet), opts)
-	open, err := openerOf(fleet, opts)
+	opts = slices.Concat(optionsInURLs(fleet), opts)
+	appLocker, err := openApplicationLocker(fleet, cfg.TTL, opts)
 	if err != nil {
 		return nil, err
 	}
-	l, err := open()
+	app := settingsOf(appLocker)
+	canErase := fleet.Abilities().Empty
+	if canErase {
+		opts = append(opts, overridesForTestNodes(app, cfg.TTL)...)
+	} else {
+		opts = append(opts, overridesForUserNodes(app, cfg.TTL)...)
+	}
+	open := func() (*redlock.Locker, error) { return openLocker(fleet, opts) }
+	suiteLocker, err := open()
 	if err != nil {
-		return nil, err // Invalid options are reported before any plan is played.
+		err = fmt.Errorf("chaos: the options do not work with a Config.TTL of %v: %w", cfg.TTL, err)
+		return nil, errors.Join(err, appLocker.Close())
 	}
 	// The wait comes before the plans, so that it does not use up cfg.Duration.
-	err = errors.Join(awaitQuorum(ctx, l.Ready, cfg.Notify), l.Close())
+	if canErase {
+		err = awaitQuorum(ctx, suiteLocker.Ready, cfg.Notify)
+	} else {
+		err = awaitUserNodes(ctx, appLocker, cfg.Notify)
+	}
+	err = errors.Join(err, appLocker.Close(), suiteLocker.Close())
 	if err != nil && ctx.Err() == nil {
 		return nil, err
 	}
 	p.What = "nodes of yours, with your options"
 	// The replay command leaves out the URLs, which may hold passwords. It names the namespace, because it would
 	// otherwise attack another fleet.
-	p.replayFormat = "redlock chaos replay %s --nodes URL,…" + strings.ReplaceAll(keysOf(l).Namespace.Flag(), "%", "%%")
-	target := &procs.Nodes{Fleet: fleet}
-	p.Play = func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
-		return PlayOn(ctx, p, target, procs.Admins(fleet), open)
+	p.replayFormat = "redlock chaos replay %s --nodes URL,…" + strings.ReplaceAll(app.Keys.Namespace.Flag(), "%", "%%")
+	if canErase { // The command refuses plans that erase nodes.
+		p.replayFormat = "to replay: cfg, err := chaos.Load(%q, cfg), then chaos.Attack with that cfg and the same options"
 	}
-	return playUntilFloors(ctx, nil, cfg, p), ctx.Err()
+	p.Play = playWithSettings(fleet, open, settingsOf(suiteLocker))
+	found := playUntilFloors(ctx, nil, cfg, p)
+	if canErase && cfg.wantsDataLoss() {
+		playDataLoss(ctx, cfg, p, found)
+	}
+	return found, ctx.Err()
 }
 
-// openerOf returns the function that makes a Locker on a fleet.
-func openerOf(fleet *redlocktest.Fleet, opts []redlock.Option) (procs.Opener, error) {
+// playWithSettings returns Attack's Player.Play. Its histories tell the checkers about the settings of the Lockers that
+// open returns.
+func playWithSettings(fleet *redlocktest.Fleet, open procs.Opener, s *settings.Locker) playFunc {
+	target := &procs.Nodes{Fleet: fleet}
+	return func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
+		p.Drift = s.DriftFactor
+		p.Fencing = p.Fencing && s.Fencing
+		o := PlayOn(ctx, p, target, procs.Admins(fleet), open)
+		// The checkers assume the default node timeout, and allow eight round trips for a grant. That time has to cover
+		// the two longer timeouts for which a grant can wait during a fault.
+		o.Header.RoundTrip += s.NodeTimeout / 4
+		return o
+	}
+}
+
+// openLocker returns a new Locker on a fleet.
+func openLocker(fleet *redlocktest.Fleet, opts []redlock.Option) (*redlock.Locker, error) {
 	addresses, _ := address.ParseList(fleet.URLs()) // The fleet has checked its URLs.
 	if address.GroupCount(addresses) > 1 {
 		return nil, errors.New("chaos: the suite plays on one fleet: leave ?groups= out, and give it a namespace of its own")
@@ -96,14 +137,9 @@ func openerOf(fleet *redlocktest.Fleet, opts []redlock.Option) (procs.Opener, er
 	}
 	// Only a URL can name the hash slot of a node; a go-redis client cannot.
 	if slices.ContainsFunc(addresses, func(a *address.Address) bool { return a.HashSlot != nil }) {
-		return func() (*redlock.Locker, error) { return redlock.Open(fleet.URLs(), opts...) }, nil
+		return redlock.Open(fleet.URLs(), opts...)
 	}
-	return func() (*redlock.Locker, error) { return redlock.New(fleet.Clients(), opts...) }, nil
-}
-
-// keysOf returns the namespace and the key prefix of a Locker.
-func keysOf(l *redlock.Locker) keyspace.Space {
-	return opaque.Pointer(l).Acquirer().Group.Settings.Keys
+	return redlock.New(fleet.Clients(), opts...)
 }
 
 // optionsInURLs returns the Locker options that the URLs of a fleet contain. A Locker that is made from the fleet's
@@ -164,6 +200,7 @@ func (cfg Config) forFleet(fleet *redlocktest.Fleet, tokens bool) (Config, Playe
 	if p.Nodes != cfg.Size {
 		return cfg, player, fmt.Errorf("chaos: the plan is for %d nodes, and the fleet has %d", p.Nodes, cfg.Size)
 	}
+	cfg.TTL = p.TTL // The checkers take their bounds from the plan.
 	return cfg, player, checkPlayable(p, supported)
 }
 
@@ -203,7 +240,7 @@ func PlayOn(ctx context.Context, p fault.Plan, target nemesis.Target, nodes []re
 	})
 	s.Visitor = visitor
 	s.Left = func(ctx context.Context) ([]string, error) {
-		return procs.Clients(nodes).LeftIn(ctx, keysOf(lockers[2]))
+		return procs.Clients(nodes).LeftIn(ctx, settingsOf(lockers[2]).Keys)
 	}
 	// The caller's masters may have other clients, whose scripts would distort the count.
 	if p.Tier != string(Nodes) {

@@ -145,7 +145,7 @@ func TestAttackFindsNothingHere(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		fleet := redlocktest.New(t, 5, redlocktest.Tapped(), redlocktest.Piped())
 		found, err := Attack(t.Context(), fleet, Config{TTL: 400 * time.Millisecond, Dir: Dir(t)},
-			redlock.WithKeyPrefix("shop:"), redlock.WithNodeTimeout(150*time.Millisecond))
+			redlock.WithKeyPrefix("shop:"), redlock.WithTTL(30*time.Second))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -148,7 +148,7 @@ func TestAttackOnACluster(t *testing.T) {
 	if _, err := locker.Lock(t.Context(), "chaos/left", redlock.Wait(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	if left, err := procs.Admins(proxies).LeftIn(t.Context(), keysOf(locker)); len(left) < 2 || err != nil {
+	if left, err := procs.Admins(proxies).LeftIn(t.Context(), settingsOf(locker).Keys); len(left) < 2 || err != nil {
 		t.Errorf("of a lock that is held, the suite finds %q, %v", left, err)
 	}
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos"
-	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -22,7 +21,7 @@ func ExampleAttack() {
 	defer fleet.Close()
 	found, err := chaos.Attack(context.Background(), fleet,
 		chaos.Config{TTL: 400 * time.Millisecond},
-		redlock.WithKeyPrefix("shop:"), redlock.WithNodeTimeout(150*time.Millisecond))
+		redlock.WithKeyPrefix("shop:"), redlock.WithTTL(30*time.Second))
 	if err != nil {
 		panic(err)
 	}
@@ -48,7 +47,7 @@ func ExampleJudge() {
 		return &chaos.Taken{Unlock: func(ctx context.Context) error { return db.Del(ctx, name).Err() }}, nil
 	}
 	found, err := chaos.Judge(context.Background(), fleet,
-		chaos.Config{TTL: 100 * time.Millisecond, Faults: []fault.Kind{fault.Flush}},
+		chaos.Config{TTL: 100 * time.Millisecond},
 		chaos.Subject{Name: "SET NX", Take: take})
 	if err != nil {
 		panic(err)

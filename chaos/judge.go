@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/procs"
+	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -48,6 +50,14 @@ type Taken struct {
 // that lock, and reports which claims were violated. C1 says that no two clients hold a name at the same time, C2 that
 // fencing tokens protect the store, and C3 that a free name can be acquired. If the lock does not promise to survive
 // every kind of fault, list the kinds that it should survive in cfg.Faults.
+//
+// The random plans are followed by a data loss plan, which flushes all nodes while one client holds a lock and others
+// ask for it. A lock that relies only on its keys, such as SET NX, then gets two holders. If the history does not show
+// that situation, or if the fleet comes from [redlocktest.Before] and cannot be flushed, [Found.Err] reports that data
+// loss was not tested. The data loss plan is omitted if cfg.Plan is set, or if cfg.Faults is set and lacks [fault.Flush].
+//
+// After a data loss, the lock must be available again within twice cfg.TTL plus 12 s. Raise cfg.TTL to the length of the
+// lock's quarantine if that is longer, or if Subject.RoundTrip is set.
 func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subject) (*Found, error) {
 	if lock.Take == nil {
 		return nil, errors.New("chaos: the Subject has no Take")
@@ -67,6 +77,8 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 	p.What = "the lock of " + lock.Name + " on nodes of yours"
 	p.replayFormat = "play it again: cfg, err := chaos.Load(%q, cfg), then chaos.Judge with that cfg"
 	p.Play = func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
+		p.Fencing = p.Fencing && lock.Tokens
+		warmUp(ctx, p, locker)
 		o := inProcessStage(p, target, procs.Admins(fleet), locker, func(int) workload.Locker { return locker }).Play(ctx)
 		o.Header.Lock = cmp.Or(lock.Name, "unnamed") // A history without a name would be judged call by call.
 		o.Header.RoundTrip = lock.RoundTrip
@@ -75,7 +87,22 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 		}
 		return Outcome(o)
 	}
-	return playUntilFloors(ctx, nil, cfg, p), ctx.Err()
+	found := playUntilFloors(ctx, nil, cfg, p)
+	if !cfg.wantsDataLoss() {
+		return found, ctx.Err()
+	}
+	if fleet.Abilities().Empty {
+		playDataLoss(ctx, cfg, p, found)
+	} else {
+		found.addCheck(untestedDataLoss(cfg.Seed, dataLossUnsupported))
+	}
+	return found, ctx.Err()
+}
+
+// warmUp acquires and releases a lock, so that a plan does not begin during the quarantine of new nodes. The result is
+// discarded, because the plan itself detects a lock that is never granted.
+func warmUp(ctx context.Context, p fault.Plan, locker workload.Locker) {
+	stage.Recover(ctx, locker, "chaos/warmup", workload.How{}, stage.Bound(p), history.NewLog(nil))
 }
 
 var errNoUnlock = errors.New("chaos: Take has returned a lock without Unlock: set that of Taken, or return an error")

@@ -1,0 +1,69 @@
+package chaos
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/opaque"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// settingsOf returns the resolved options of a Locker.
+func settingsOf(l *redlock.Locker) *settings.Locker {
+	return opaque.Pointer(l).Acquirer().Group.Settings
+}
+
+// openApplicationLocker returns the Locker that the application would have on a fleet.
+//
+// Options that were written for a test may be valid only with a short TTL, such as WithMaxTTL(time.Second) without
+// WithTTL. Such options are completed with the TTL of the plans.
+func openApplicationLocker(fleet *redlocktest.Fleet, ttl time.Duration, opts []redlock.Option) (*redlock.Locker, error) {
+	locker, err := openLocker(fleet, opts)
+	if err == nil {
+		return locker, nil
+	}
+	short := []redlock.Option{redlock.WithTTL(ttl), redlock.WithNodeTimeout(ttl / 8)}
+	locker, errWithShortTTL := openLocker(fleet, slices.Concat(short, opts))
+	if errWithShortTTL != nil {
+		return nil, err // The first error mentions only options that the caller has given.
+	}
+	return locker, nil
+}
+
+// overridesForTestNodes returns the options that fit an application's Locker to plans that can erase the nodes. The
+// plans and the checkers assume that a quarantine lasts one TTL.
+func overridesForTestNodes(app *settings.Locker, ttl time.Duration) []redlock.Option {
+	// The nodes store a MaxTTL for each namespace. In a separate namespace the suite neither waits for the application's
+	// quarantine nor shortens it. The TTL is part of the name because a later run may have another TTL.
+	namespace := fmt.Sprintf("%schaos-%dms:", app.Keys.Namespace, ttl.Milliseconds())
+	return []redlock.Option{
+		redlock.WithNamespace(namespace),
+		redlock.WithTTL(ttl),
+		redlock.WithMaxTTL(ttl),
+		redlock.WithMinQuarantine(ttl),
+		redlock.WithNodeTimeout(nodeTimeoutFor(app, ttl)),
+	}
+}
+
+// overridesForUserNodes returns the options that fit an application's Locker to plans on existing masters. These plans
+// never cause a quarantine, so it keeps the length that the application's locks need.
+func overridesForUserNodes(app *settings.Locker, ttl time.Duration) []redlock.Option {
+	return []redlock.Option{
+		redlock.WithTTL(ttl),
+		redlock.WithMaxTTL(max(ttl, app.MaxTTLForNewNodes())),
+		redlock.WithNodeTimeout(nodeTimeoutFor(app, min(ttl, app.MinQuarantine))),
+	}
+}
+
+// nodeTimeoutFor returns the application's WithNodeTimeout if that is valid for ttl, and otherwise a timeout that is.
+func nodeTimeoutFor(app *settings.Locker, ttl time.Duration) time.Duration {
+	hasNodeTimeoutOption := app.StallTimeout == 0
+	if hasNodeTimeoutOption && !app.IsBrief(ttl) {
+		return app.NodeTimeout
+	}
+	validity := max(0, ttl-app.Drift(ttl))
+	return min(ttl/8, validity/3)
+}

@@ -1,0 +1,125 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/check"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+var applicationOptions = map[string][]redlock.Option{
+	"TTL 30s":       {redlock.WithTTL(30 * time.Second)},
+	"TTL 1h":        {redlock.WithTTL(time.Hour)},
+	"MaxTTL 30s":    {redlock.WithMaxTTL(30 * time.Second)},
+	"MaxTTL 3s":     {redlock.WithMaxTTL(3 * time.Second)},
+	"MinQuarantine": {redlock.WithMinQuarantine(time.Hour)},
+	"node timeout":  {redlock.WithNodeTimeout(4 * time.Second)},
+	"drift":         {redlock.WithDrift(0.8)},
+	"no fencing":    {redlock.WithoutFencing()},
+	"slow retry":    {redlock.WithRetry(func(int) time.Duration { return time.Minute })},
+	"early unlock":  {redlock.WithEarlyUnlock(), redlock.WithRevocation(), redlock.WithNamespace("shop:")},
+}
+
+// planWithQuarantine is short, and has a TTL that differs from the default of Config.TTL.
+const planWithQuarantine = "tier nodes\nnodes 1\nclients 2\nnames 1\nttl 2s\nmaxttl 2s\nduration 200ms\nguard on\nfencing on\n" +
+	"fault 100ms node 1 flush\n"
+
+func TestAttackPassesWithApplicationOptions(t *testing.T) {
+	for name, opts := range applicationOptions {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				began := time.Now()
+				cfg := Config{Plan: planWithQuarantine, Floors: check.Tally{Holds: 1}}
+				found, err := Attack(t.Context(), redlocktest.New(t, 1, redlocktest.Piped()), cfg, opts...)
+				must(t, err)
+				must(t, found.Err())
+				if took := time.Since(began); took > 20*time.Second || found.Config.TTL != 2*time.Second {
+					t.Errorf("the run took %v with a TTL of %v", took, found.Config.TTL)
+				}
+			})
+		})
+	}
+}
+
+func TestAttackDoesNotShareMaxTTLWithOtherClientsOfTestNodes(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		fleet := redlocktest.New(t, 1, redlocktest.Piped())
+		app := fleet.Locker(t, redlock.WithMaxTTL(time.Hour))
+		found, err := Attack(t.Context(), fleet, Config{Plan: planWithQuarantine, Floors: check.Tally{Holds: 1}})
+		must(t, err)
+		must(t, found.Err())
+		if quarantine := longestQuarantine(app.Ready(t.Context())); quarantine < 59*time.Minute {
+			t.Errorf("after the flush, the application's quarantine is %v", quarantine)
+		}
+	})
+}
+
+func TestAttackReportsInvalidOptionsAsGiven(t *testing.T) {
+	_, err := Attack(t.Context(), redlocktest.New(t, 1), Config{}, redlock.WithTTL(time.Minute), redlock.WithMaxTTL(time.Second))
+	if !strings.Contains(fmt.Sprint(err), "TTL 1m0s: is above the MaxTTL of 1s") {
+		t.Errorf("error: %v", err)
+	}
+}
+
+func TestAttackGivesNewUserNodesTheApplicationsMaxTTL(t *testing.T) {
+	for appTTL, want := range map[time.Duration]time.Duration{30 * time.Second: 30 * time.Second, time.Hour: 10 * time.Second} {
+		own, proxied := usersNode(t)
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		cfg := Config{TTL: 45 * time.Second, Notify: func(string) { stop() }}
+		_, _ = Attack(ctx, proxied, cfg, redlock.WithTTL(appTTL)) // The run is cancelled when the quarantine begins.
+		requireStoredMaxTTL(t, own, want)
+	}
+}
+
+func TestAttackKeepsTheMaxTTLOfUserNodes(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	t.Parallel()
+	own, proxied := usersNode(t)
+	own.Locker(t, redlock.WithMaxTTL(time.Hour))
+	for _, opt := range []redlock.Option{redlock.WithTTL(30 * time.Second), redlock.WithMaxTTL(time.Hour)} {
+		cfg := Config{Plan: shortNodesPlan + "fault 400ms +100ms node 1 kill-keep", Floors: check.Tally{Holds: 1}}
+		found, err := Attack(t.Context(), proxied, cfg, opt)
+		must(t, err)
+		must(t, found.Err())
+		requireStoredMaxTTL(t, own, time.Hour)
+	}
+}
+
+func TestAttackNeitherStartsNorAwaitsALongQuarantine(t *testing.T) {
+	ctx, stop := context.WithTimeout(t.Context(), 20*time.Second)
+	defer stop()
+	own, proxied := usersNode(t)
+	_, err := Attack(ctx, proxied, Config{}, redlock.WithMaxTTL(time.Hour))
+	if !strings.Contains(fmt.Sprint(err), "redlock init") {
+		t.Fatalf("on a new node: %v", err)
+	}
+	app := own.Locker(t, redlock.WithMaxTTL(time.Hour)) // Its Bootstrap fails if a quarantine has begun.
+
+	must(t, own.Node(0).Client().FlushAll(ctx).Err())
+	for longestQuarantine(app.Ready(ctx)) == 0 {
+		must(t, ctx.Err())
+	}
+	_, err = Attack(ctx, proxied, Config{})
+	if !strings.Contains(fmt.Sprint(err), "in quarantine for another") {
+		t.Errorf("on a quarantined node: %v", err)
+	}
+}
+
+func requireStoredMaxTTL(t *testing.T, fleet *redlocktest.Fleet, want time.Duration) {
+	t.Helper()
+	// No test expects this MaxTTL, which the Locker reports if the nodes have none.
+	locker, err := redlock.New(fleet.Clients(), redlock.WithMaxTTL(17*time.Second))
+	must(t, err)
+	defer locker.Close()
+	_ = locker.Ready(t.Context()) // Nodes in quarantine report their MaxTTL too.
+	if got := locker.MaxTTL(); got != want {
+		t.Fatalf("the nodes have a MaxTTL of %v, want %v", got, want)
+	}
+}

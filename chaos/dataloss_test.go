@@ -1,0 +1,186 @@
+package chaos
+
+import (
+	"context"
+	"crypto/rand"
+	"flag"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/check"
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/report"
+	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+var (
+	firstSetNXSeed = flag.Uint64("setnx.first", 0, "the first seed of TestJudgeRejectsSetNX")
+	setNXSeeds     = flag.Uint64("setnx.seeds", 1, "the number of seeds of TestJudgeRejectsSetNX")
+)
+
+// setNXLock returns the common lock on the first node of a fleet.
+func setNXLock(fleet *redlocktest.Fleet, retryInterval time.Duration) Subject {
+	const deleteIfOwner = `if redis.call('GET', KEYS[1]) == ARGV[1] then redis.call('DEL', KEYS[1]) end return 0`
+	db := fleet.Clients()[0]
+	take := func(ctx context.Context, name string, ttl time.Duration) (*Taken, error) {
+		value := rand.Text()
+		unlock := func(ctx context.Context) error { return db.Eval(ctx, deleteIfOwner, []string{name}, value).Err() }
+		for ctx.Err() == nil {
+			until := time.Now().Add(ttl)
+			if db.SetNX(ctx, name, value, ttl).Val() {
+				return &Taken{Unlock: unlock, Until: func() time.Time { return until }}, nil
+			}
+			workload.Idle(ctx, retryInterval)
+		}
+		return nil, ctx.Err()
+	}
+	return Subject{Name: "SET NX", Take: take}
+}
+
+// loadDataLossPlan returns the Config that replays the data loss plan of a run. That plan must have failed, whatever
+// the random plans have found.
+func loadDataLossPlan(t *testing.T, found *Found) Config {
+	t.Helper()
+	lastSeed := found.Config.Seed + uint64(found.Runs) - 1
+	cfg, err := Load(fmt.Sprintf("%s/nodes-%d.plan", found.Config.Dir, lastSeed), Config{})
+	must(t, err)
+	if !strings.Contains(cfg.Plan, "work "+fault.DeadlinesWork) {
+		t.Fatalf("the last plan is not the data loss plan:\n%s", cfg.Plan)
+	}
+	return cfg
+}
+
+func requireTwoHolders(t *testing.T, found *Found, err error) {
+	t.Helper()
+	must(t, err)
+	if found.Grants == 0 || found.Err() == nil {
+		t.Fatalf("%d double grants under the faults %v: %v", found.Grants, found.Stats.Faults, found.Err())
+	}
+}
+
+func TestJudgeRejectsSetNX(t *testing.T) {
+	for _, retryInterval := range []time.Duration{10 * time.Millisecond, 5 * time.Second} {
+		rejected := 0
+		for seed := *firstSetNXSeed; seed < *firstSetNXSeed+*setNXSeeds; seed++ {
+			t.Run(fmt.Sprintf("retry %v seed %d", retryInterval, seed), func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					fleet := redlocktest.New(t, 1, redlocktest.Piped())
+					found, err := Judge(t.Context(), fleet, Config{Seed: seed, Dir: t.TempDir()}, setNXLock(fleet, retryInterval))
+					requireTwoHolders(t, found, err)
+
+					fleet = redlocktest.New(t, 1, redlocktest.Piped())
+					found, err = Judge(t.Context(), fleet, loadDataLossPlan(t, found), setNXLock(fleet, retryInterval))
+					requireTwoHolders(t, found, err)
+					rejected++
+				})
+			})
+		}
+		t.Logf("retry interval %v: rejected and replayed on %d of %d seeds", retryInterval, rejected, *setNXSeeds)
+	}
+}
+
+func TestJudgeReportsThatTheFlushMissedTheLock(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		fleet := redlocktest.New(t, 1, redlocktest.Piped())
+		lock := setNXLock(fleet, time.Second)
+		slowTake := func(ctx context.Context, name string, ttl time.Duration) (*Taken, error) {
+			time.Sleep(ttl / 2)
+			return lock.Take(ctx, name, ttl)
+		}
+		found, err := Judge(t.Context(), fleet, Config{}, Subject{Take: slowTake})
+		must(t, err)
+		if !strings.Contains(fmt.Sprint(found.Err()), dataLossMissed) {
+			t.Errorf("result: %v", found.Err())
+		}
+	})
+}
+
+func TestJudgeReportsThatUserNodesCannotLoseData(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	t.Parallel()
+	own, proxied := usersNode(t)
+	db := own.Node(0).Client()
+	must(t, db.Set(t.Context(), "precious", "data", 0).Err())
+	for _, faults := range [][]fault.Kind{nil, {fault.Slow}} {
+		cfg := Config{TTL: 50 * time.Millisecond, Faults: faults, Floors: check.Tally{Holds: 1}}
+		found, err := Judge(t.Context(), proxied, cfg, setNXLock(proxied, 10*time.Millisecond))
+		must(t, err)
+		if reported := strings.Contains(fmt.Sprint(found.Err()), dataLossUnsupported); reported != (faults == nil) {
+			t.Errorf("with the faults %v: %v", faults, found.Err())
+		}
+	}
+	must(t, db.Get(t.Context(), "precious").Err())
+}
+
+func TestJudgePassesThisLibraryWithDefaultOptions(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	for _, nodes := range []int{1, 2, 3} {
+		inBubble(t, func(t *testing.T) {
+			fleet := redlocktest.New(t, nodes, redlocktest.Piped())
+			locker, err := redlock.New(fleet.Clients())
+			must(t, err)
+			defer locker.Close()
+			take := func(ctx context.Context, name string, ttl time.Duration) (*Taken, error) {
+				k, err := locker.Lock(ctx, name, redlock.TTL(ttl))
+				if err != nil {
+					return nil, err
+				}
+				return &Taken{Unlock: k.Unlock, Until: k.Until, Lost: k.Context().Done(), Token: k.Token()}, nil
+			}
+			found, err := Judge(t.Context(), fleet, Config{Dir: Dir(t)}, Subject{Take: take, Tokens: true})
+			must(t, err)
+			judge(t, found)
+			if c := found.Checks[dataLossCheck]; c == nil || c.Verdict != report.OK {
+				t.Errorf("%d nodes: data loss was not tested: %+v", nodes, c)
+			}
+		})
+	}
+}
+
+func TestAttackRejectsLockerWithoutRestartGuard(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	for _, nodes := range []int{1, 2, 3} {
+		inBubble(t, func(t *testing.T) {
+			attack := func(cfg Config) *Found {
+				fleet := redlocktest.New(t, nodes, redlocktest.Piped())
+				found, err := Attack(t.Context(), fleet, cfg, redlock.WithoutRestartGuard(), redlock.WithTTL(30*time.Second))
+				requireTwoHolders(t, found, err)
+				return found
+			}
+			found := attack(Config{Dir: t.TempDir()})
+			attack(loadDataLossPlan(t, found))
+		})
+	}
+}
+
+func TestFlushHitContendedLock(t *testing.T) {
+	const ttl = 100
+	flush := history.Record{Kind: history.Fault, Call: 20, Return: 22}
+	for name, c := range map[string]struct {
+		granted, ended, rivalCalls time.Duration
+		lost, want                 bool
+	}{
+		"new call while held":          {granted: 1, ended: 90, rivalCalls: 25, want: true},
+		"granted during the flush":     {granted: 21, ended: 90, rivalCalls: 25},
+		"rival may never retry":        {granted: 1, ended: 90, rivalCalls: 15},
+		"rival calls too late":         {granted: 1, ended: 90, rivalCalls: 89},
+		"holder notified immediately":  {granted: 1, ended: 21, rivalCalls: 15, lost: true, want: true},
+		"lock lost before the flush":   {granted: 1, ended: 19, rivalCalls: 15, lost: true},
+		"lock expires without a rival": {granted: 1, ended: 100, rivalCalls: 15, lost: true},
+	} {
+		hold := history.Record{Kind: history.Hold, Client: 1, Return: c.granted, End: c.ended, Until: ttl, How: history.Released}
+		if c.lost {
+			hold.How = history.Lost
+		}
+		rival := history.Record{Kind: history.Try, Client: 2, Call: c.rivalCalls, Return: ttl}
+		if got := flushHitContendedLock([]history.Record{flush, hold, rival}, ttl); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
