@@ -84,7 +84,7 @@ func TestAttackWaitsForTheQuarantineAndSaysWhy(t *testing.T) {
 	plan := strings.NewReplacer("400ms", "4s", "800ms", "4s").Replace(shortNodesPlan)
 	cfg := Config{TTL: 4 * time.Second, Plan: plan, Floors: check.Tally{Holds: 1}}
 	cfg.Notify = func(text string) { notices = append(notices, text) }
-	found, err := Attack(t.Context(), proxied, cfg, redlock.WithMinQuarantine(4*time.Second), redlock.WithNamespace("shop:"))
+	found, err := Attack(t.Context(), proxied, cfg, redlock.WithTTL(cfg.TTL), redlock.WithMinQuarantine(cfg.TTL), redlock.WithNamespace("shop:"))
 	must(t, err)
 	judge(t, found)
 	if !strings.HasSuffix(found.replayFormat, " --namespace=shop:") {
