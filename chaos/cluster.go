@@ -13,7 +13,8 @@ import (
 func init() {
 	Register(Cluster, Player{
 		What: "a Redis Cluster of redis-server processes, in which a node is a hash slot",
-		Unit: "plans", Kinds: cluster.Kinds(), Plan: clusterPlan, Play: playOnCluster, Ready: requireServer,
+		Unit: "plans", Kinds: cluster.Kinds(), Can: new(cluster.Target).Can,
+		Plan: clusterPlan, Play: playOnCluster, Ready: requireServer,
 		maintenance: &maintenancePlanner{kinds: cluster.RoutineKinds(), draw: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {
 			return cluster.MaintenancePlan(seed, cmp.Or(cfg.Size, fault.MinClusterNodes), kinds)
 		}},

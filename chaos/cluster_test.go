@@ -98,7 +98,7 @@ func TestClusterPlansThatAreRefused(t *testing.T) {
 		"fault 1s +1s node 1,2 move-slot":  "one hash slot moves at a time",
 		"fault 17.5s +3s node 2 pause":     "listed twice",
 		"fault 1s +1s node 1 reject-login": "cannot do reject-login",
-		"fault 1s +1s node ? forced-failover on acquire after 1": "too long to happen at a point",
+		"fault 1s +1s node ? forced-failover on acquire after 1": "cannot inject forced-failover at a point",
 	} {
 		err := Config{Tier: Cluster, Plan: shortClusterPlan + line}.Possible()
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -14,7 +14,8 @@ func init() {
 	}}
 	Register(Sentinel, Player{
 		What: "a master, two replicas and three Sentinels, which are redis-server processes",
-		Unit: "plans", Kinds: sentinel.Kinds(), Play: playBehindSentinel, Ready: requireServer, maintenance: routine,
+		Unit: "plans", Kinds: sentinel.Kinds(), Can: new(sentinel.Target).Can,
+		Play: playBehindSentinel, Ready: requireServer, maintenance: routine,
 		Plan: func(seed uint64, cfg Config) fault.Plan {
 			p := routine.plan(seed, cfg)
 			if cfg.Work != "" {

@@ -48,6 +48,9 @@ type Player struct {
 	Bubble bool
 	// Kinds are the faults that the tier supports.
 	Kinds []fault.Kind
+	// Can, if set, is the Can method of the tier's target. It lets a run refuse a plan with a fault that the tier
+	// supports only at a fixed time, and that the plan has at a [fault.Point].
+	Can func(kind fault.Kind, atPoint bool) bool
 	// Works are the workloads that the tier supports. Nil means all.
 	Works []string
 	// Plan draws the plan of a seed.
@@ -112,10 +115,25 @@ func (cfg Config) player() (Player, error) {
 	if err != nil {
 		return p, fmt.Errorf("chaos: %w", err)
 	}
-	if p.Kinds == nil { // A tier that another package registers need not list its kinds.
-		return p, nil
+	if p.Kinds != nil { // A tier that another package registers need not list its kinds.
+		if err := checkPlayable(plan, p.Kinds); err != nil {
+			return p, err
+		}
 	}
-	return p, checkPlayable(plan, p.Kinds)
+	return p, p.checkPoints(plan)
+}
+
+// checkPoints returns an error if a plan has a fault at a point, and the tier cannot inject it there.
+func (p Player) checkPoints(plan fault.Plan) error {
+	if p.Can == nil {
+		return nil
+	}
+	for _, f := range plan.Faults {
+		if f.On != nil && !p.Can(f.Kind, true) {
+			return fmt.Errorf("chaos: the plan has the fault %q, and tier %s cannot inject %s at a point", f, plan.Tier, f.Kind)
+		}
+	}
+	return nil
 }
 
 // Exclusive is the Config.Work in which clients take only exclusive locks.

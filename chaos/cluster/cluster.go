@@ -22,14 +22,6 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Kinds are the faults that a cluster can suffer.
-func Kinds() []fault.Kind {
-	return []fault.Kind{
-		fault.AbandonMove, fault.CutBus, fault.ForcedFailover, fault.KillEmpty, fault.KillKeep, fault.MoveSlot,
-		fault.Pause, fault.PlannedFailover, fault.ReplicaAway,
-	}
-}
-
 // Target is a cluster that has been started for one plan. It is a nemesis.Target.
 type Target struct {
 	cluster *redlocktest.Cluster
@@ -63,12 +55,6 @@ func (t *Target) URL() string { return fmt.Sprintf("%s&voters=%d", t.cluster.URL
 
 // Close ends all servers.
 func (t *Target) Close() { t.cluster.Close() }
-
-// Can says whether the cluster can suffer a kind of fault. Only those that take effect at once can happen at a point.
-func (t *Target) Can(kind fault.Kind, atPoint bool) bool {
-	takesLong := kind.OfCluster() && kind != fault.CutBus
-	return slices.Contains(Kinds(), kind) && (!atPoint || !takesLong)
-}
 
 // masterOf returns the present master of a node, counted from 1.
 func (t *Target) masterOf(node int) (*redlocktest.ClusterServer, error) {

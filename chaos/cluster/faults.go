@@ -3,10 +3,10 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/nemesis"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -45,33 +45,12 @@ func (t *Target) begin(kind fault.Kind, node int) error {
 }
 
 // beginOn injects a fault into the master of a node, and stores the function that heals it.
-func (t *Target) beginOn(master *redlocktest.ClusterServer, kind fault.Kind, node int) (err error) {
-	var heal func() error
-	switch kind {
-	case fault.KillEmpty:
-		master.Kill()
-		heal = master.RestartEmpty
-	case fault.KillKeep:
-		master.Kill()
-		heal = master.Restart
-	case fault.Pause:
-		master.Pause()
-		heal = func() error {
-			master.Resume()
-			return nil
-		}
-	case fault.CutBus:
-		err = master.CutBus()
-		heal = master.MendBus
-	case fault.PlannedFailover, fault.ForcedFailover:
-		heal, err = t.prepareFailover(master, kind == fault.ForcedFailover)
-	case fault.ReplicaAway:
-		heal, err = t.killReplica(master)
-	case fault.MoveSlot, fault.AbandonMove:
-		heal, err = t.beginMove(node, kind == fault.AbandonMove)
-	default:
-		err = fmt.Errorf("%s is not for a cluster", kind)
+func (t *Target) beginOn(master *redlocktest.ClusterServer, kind fault.Kind, node int) error {
+	injector, found := injectors[kind]
+	if !found {
+		return nemesis.ErrUnsupported
 	}
+	heal, err := injector.begin(site{target: t, node: node, master: master})
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.heals[node] = heal

@@ -9,25 +9,32 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Arm waits for the fault's turn, and then taps the masters of all nodes until a request reaches the fault's point.
-// The turn lasts until End if the point is reached, and otherwise until disarm.
+// Arm implements nemesis.Victim.
 func (t *Target) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
+	return nemesis.ArmUnchecked(t, f, hit)
+}
+
+// ArmChecked waits for the fault's turn, and then taps the masters of all nodes until a request reaches the fault's
+// point. The turn lasts until End if the point is reached, and otherwise until disarm.
+func (t *Target) ArmChecked(f fault.Fault, hit func(node int, err error)) (disarm func()) {
 	// If the cluster does not recover, the fault before has reported that, or the last phase will.
 	_ = t.turns.await(f, t.cluster.AwaitHealthy)
-	var wasHit atomic.Bool
-	t.mu.Lock()
-	trap := t.traps.Set(f, func(node int) {
-		wasHit.Store(true)
-		hit(node)
-	})
-	t.mu.Unlock()
 	// The taps stay until the next Arm replaces them. Removing them in disarm could remove those of the next fault.
 	for _, server := range t.cluster.Servers() {
 		server.Tap(nil)
 	}
-	for i, master := range t.masters() {
+	masters := t.masters()
+	var wasHit atomic.Bool
+	t.mu.Lock()
+	trap := t.traps.Set(f, func(node int) {
+		wasHit.Store(true)
+		err := t.beginOn(masters[node-1], f.Kind, node)
+		hit(node, err)
+	})
+	t.mu.Unlock()
+	for i, master := range masters {
 		if master != nil {
-			master.Tap(func(c redlocktest.Command) redlocktest.Action { return t.tap(master, i+1, c) })
+			master.Tap(func(c redlocktest.Command) redlocktest.Action { return t.tap(i+1, c) })
 		}
 	}
 	return func() {
@@ -43,14 +50,12 @@ func (t *Target) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
 
 // tap injects a fault if a command has reached the point of a trap. The fault takes effect before the proxy forwards
 // the command or its reply.
-func (t *Target) tap(master *redlocktest.ClusterServer, number int, c redlocktest.Command) (action redlocktest.Action) {
+func (t *Target) tap(number int, c redlocktest.Command) (action redlocktest.Action) {
 	trap := t.triggeredTrap(number, c)
 	if trap == nil {
 		return action
 	}
 	defer trap.Acting.Done()
-	// Only a cut can fail, if a server dies just then. The bus is cut all the same, and has to be mended.
-	_ = t.beginOn(master, trap.Kind, number)
 	trap.Hit(number)
 	if trap.Kind == fault.Pause && trap.On.After {
 		action.Delay = trap.For // The reply has left the server already, so the proxy holds it back for the pause.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
 	"testing"
 	"time"
 
@@ -17,12 +16,11 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-var kinds = []fault.Kind{fault.KillEmpty, fault.KillKeep, fault.Pause, fault.Cut, fault.Flush, fault.ScriptFlush}
-
 func init() {
+	kinds := supportedKinds()
 	chaos.Register(chaos.Docker, chaos.Player{
 		What: "redis-server in containers, partitioned by the network of Docker",
-		Unit: "plans", Kinds: kinds,
+		Unit: "plans", Kinds: kinds, Can: new(fleet).Can,
 		// The TTL is longer than on the tier processes, because a container is slow to start.
 		Plan: func(seed uint64, cfg chaos.Config) fault.Plan {
 			return fault.Generate(chaos.RealTime(chaos.Docker, seed, 2*time.Second, cfg), cfg.Chosen(kinds), false)
@@ -63,50 +61,4 @@ func bootstrap(ctx context.Context, open procs.Opener) error {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
 	return nil
-}
-
-// Can says whether containers support a kind of fault. No proxy inspects the commands, so no fault can happen at a
-// point.
-func (f *fleet) Can(kind fault.Kind, atPoint bool) bool {
-	return !atPoint && slices.Contains(kinds, kind)
-}
-
-// Arm does nothing, since no fault can happen at a point.
-func (f *fleet) Arm(fault.Fault, func(node int)) (disarm func()) { return func() {} }
-
-// Begin injects a fault into a node, counted from 1.
-func (f *fleet) Begin(ctx context.Context, x fault.Fault, node int) error {
-	n := f.nodes[node-1]
-	switch x.Kind {
-	case fault.Flush:
-		return n.command(ctx, "flushall")
-	case fault.ScriptFlush:
-		return n.command(ctx, "script", "flush")
-	}
-	return n.setFault(ctx, x.Kind, true)
-}
-
-// End heals a node, counted from 1.
-func (f *fleet) End(ctx context.Context, x fault.Fault, node int) error {
-	if x.Kind.Instant() {
-		return nil
-	}
-	return f.nodes[node-1].setFault(ctx, x.Kind, false)
-}
-
-// setFault begins or ends a fault that has a duration.
-func (n *node) setFault(ctx context.Context, kind fault.Kind, on bool) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	switch {
-	case kind == fault.Pause:
-		return n.setPaused(ctx, on)
-	case kind == fault.Cut:
-		return n.setDisconnected(ctx, on)
-	case kind != fault.KillEmpty && kind != fault.KillKeep:
-		return fmt.Errorf("docker: cannot do %s", kind)
-	case on:
-		return n.kill(ctx)
-	}
-	return n.restart(ctx, kind == fault.KillEmpty)
 }

@@ -130,14 +130,13 @@ type trait struct {
 	outsideC1 bool
 	// partition means that the fault separates a client from the nodes in Fault.Nodes.
 	partition bool
-	// simulatedOnly means that the fault exists only in simulated time. Whole omits such faults.
-	simulatedOnly bool
-	// hosted marks a fault of hosted endpoints. Whole omits such faults.
+	// hosted marks a fault of hosted endpoints.
 	hosted bool
-	// cluster marks a fault of a Redis Cluster. Whole omits such faults.
+	// cluster marks a fault of a Redis Cluster.
 	cluster bool
 }
 
+// traits describes every kind. A tier supports a kind only if its target also has an injector for the kind.
 var traits = map[Kind]trait{
 	KillEmpty:   {silent: true, forgets: true},
 	KillKeep:    {silent: true, forgets: true},
@@ -159,11 +158,11 @@ var traits = map[Kind]trait{
 	PartOut:     {client: true, partition: true},
 	Backup:      {instant: true},
 	Failover:    {forgets: true},
-	Restore:     {silent: true, forgets: true, simulatedOnly: true},
-	SetMaxTTL:   {client: true, allClients: true, instant: true, takesBy: true, simulatedOnly: true},
-	CloseClient: {client: true, instant: true, simulatedOnly: true},
-	Evict:       {instant: true, forgets: true, simulatedOnly: true},
-	MixUp:       {network: true, silent: true, simulatedOnly: true},
+	Restore:     {silent: true, forgets: true},
+	SetMaxTTL:   {client: true, allClients: true, instant: true, takesBy: true},
+	CloseClient: {client: true, instant: true},
+	Evict:       {instant: true, forgets: true},
+	MixUp:       {network: true, silent: true},
 
 	Close:            {hosted: true, network: true, instant: true},
 	EndpointFailover: {hosted: true, takesBy: true, silent: true, forgets: true},

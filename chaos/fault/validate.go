@@ -265,9 +265,6 @@ func (p *Plan) validateCluster(list *problems) {
 		if (f.Kind == MoveSlot || f.Kind == AbandonMove) && len(f.Nodes) > 1 {
 			list.add("fault %.100s: one hash slot moves at a time", f)
 		}
-		if f.On != nil && f.Kind.OfCluster() && f.Kind != CutBus {
-			list.add("fault %.100s: it takes too long to happen at a point", f)
-		}
 	}
 }
 
@@ -280,11 +277,6 @@ func (p *Plan) validateSentinel(list *problems) {
 	}
 	if len(p.Rates) > 0 {
 		list.add("rates are not for the tier sentinel")
-	}
-	for _, f := range p.Faults {
-		if f.On != nil {
-			list.add("fault %.100s: on the tier sentinel none happens at a point", f)
-		}
 	}
 }
 

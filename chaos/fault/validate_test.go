@@ -48,7 +48,6 @@ func TestLimits(t *testing.T) {
 		{sentinel + maintenance + "longttl 5s", sentinel + "longttl 5s", "with work maintenance for cluster and sentinel"},
 		{sentinel, sentinel + "nodes 3", "nodes 3: must be 1 on the tier sentinel"},
 		{sentinel, sentinel + "rates 1", "rates are not for the tier sentinel"},
-		{sentinel + "fault 1s +1s node 1 replica-away", sentinel + "fault 1s +1s node ? replica-away on acquire after 1", "at a point"},
 		{"features fair,sets", "features fair,stes", `features "stes": each must be one of shared,permits,`},
 		{"tier stack\nfeatures fair", "tier processes\nfeatures fair", "features are for the tiers sim and stack"},
 		{"tier stack\nroutine on", "tier processes\nroutine on", "routine is for the tiers sim and stack"},

@@ -55,14 +55,6 @@ func DrawWork(seed uint64) string {
 	return Pick(d, drawnWorks...)
 }
 
-// Whole returns all kinds of faults except those given. It also omits HostedKinds, the faults of a cluster, Part,
-// PartIn, PartOut, Restore, SetMaxTTL, CloseClient, Evict and MixUp.
-func Whole(but ...Kind) []Kind {
-	return slices.DeleteFunc(Kinds(), func(k Kind) bool {
-		return traits[k].partition || traits[k].simulatedOnly || k.Hosted() || k.OfCluster() || slices.Contains(but, k)
-	})
-}
-
 // With returns a copy of the plan with additional faults. All faults are sorted by At.
 func With(p Plan, more ...Fault) Plan {
 	p.Faults = slices.Concat(p.Faults, more)

@@ -76,8 +76,12 @@ func Run(ctx context.Context, target Victim, faults []fault.Fault, log *history.
 // injectAtPoint arms a fault, waits until a request triggers it, and heals it. A fault that is not triggered before the
 // plan ends is not recorded.
 func (d *driver) injectAtPoint(f fault.Fault) {
+	if target, ok := d.target.(Target); ok && !target.Can(f.Kind, true) {
+		d.addError("inject", f, ErrUnsupported)
+		return
+	}
 	hits := make(chan int, 1)
-	disarm := d.target.Arm(f, func(node int) { hits <- node })
+	disarm := d.arm(f, func(node int) { hits <- node })
 	select {
 	case node := <-hits:
 		d.heal(f, []int{node}, d.log.Now())
@@ -108,20 +112,25 @@ func (d *driver) applyToAll(what string, do func(context.Context, fault.Fault, i
 	for _, n := range nodes {
 		wg.Go(func() {
 			if err := do(context.WithoutCancel(d.ctx), f, n); err != nil {
-				d.mu.Lock()
-				defer d.mu.Unlock()
-				d.errs = append(d.errs, fmt.Errorf("%s %v: %w", what, f, err))
+				d.addError(what, f, err)
 			}
 		})
 	}
 	wg.Wait()
 }
 
+// addError adds an error to the result of Run.
+func (d *driver) addError(what string, f fault.Fault, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.errs = append(d.errs, fmt.Errorf("%s %v: %w", what, f, err))
+}
+
 // Trap is a fault that waits for its point, and helps to implement Victim.Arm. For each lock value it counts the nodes
 // that a matching request has reached. It is triggered when a count reaches On.Vote.
 type Trap struct {
 	fault.Fault
-	// Hit is the callback that Arm was given.
+	// Hit injects the fault into the node that has triggered the trap, and reports the result.
 	Hit func(node int)
 	// Acting lets disarm wait for an injection that takes a while, such as a kill.
 	Acting sync.WaitGroup

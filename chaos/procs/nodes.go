@@ -2,7 +2,6 @@ package procs
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"time"
 
@@ -33,67 +32,41 @@ type Nodes struct {
 
 // Can says whether the fleet supports a kind of fault, at a fixed time or at a point.
 func (n *Nodes) Can(kind fault.Kind, atPoint bool) bool {
-	able := n.Fleet.Abilities()
-	switch {
-	case atPoint && !able.Tap, kind.OfClient(), kind.OfNetwork() && !able.Network:
-		return false
-	case kind == fault.Jump:
-		return able.Clock && !atPoint
-	case kind == fault.PowerLoss:
-		return able.Power
-	case kind == fault.Backup: // The data of a user's masters must not be copied.
-		return able.Empty
-	case kind == fault.EndpointFailover, kind == fault.RejectLogin:
-		return able.Empty && able.Network
-	case kind == fault.Failover, kind == fault.Restore: // These nodes have no Sentinel, and keep no backups.
-		return false
-	case kind.OfCluster(), kind == fault.Evict, kind == fault.MixUp:
-		return false
-	}
-	return true
+	return n.Injectors(n.Fleet.Abilities()).Can(kind, atPoint)
 }
 
 // Begin injects a fault into a node, counted from 1.
 func (n *Nodes) Begin(ctx context.Context, f fault.Fault, number int) error {
-	needsSimulation := f.Kind == fault.Failover || f.Kind == fault.Restore || f.Kind == fault.Evict || f.Kind == fault.MixUp
-	if f.Kind.OfClient() || f.Kind.OfCluster() || needsSimulation {
-		return fmt.Errorf("%s is not for these nodes", f.Kind)
-	}
-	switch node := n.Fleet.Node(number - 1); f.Kind {
-	case fault.KillEmpty, fault.KillKeep:
-		node.Kill()
-	case fault.PowerLoss:
-		return node.PowerLoss()
-	case fault.Pause:
-		node.Pause()
-	case fault.Slow:
-		node.Delay(f.By)
-	case fault.Cut:
-		node.Cut()
-	case fault.CutIn:
-		node.CutIn()
-	case fault.CutOut:
-		node.CutOut()
-	case fault.Reset:
-		node.ResetConnections()
-	case fault.Close:
-		node.CloseConnections()
-	case fault.RejectLogin:
-		return node.RejectLogins()
-	case fault.EndpointFailover:
-		return n.beginFailover(number, f.By)
-	case fault.Flush, fault.ScriptFlush, fault.Backup:
-		return injectByCommand(ctx, f.Kind, node)
-	case fault.Jump:
-		return n.jump(number, f.By)
+	return n.Injectors(n.Fleet.Abilities()).Begin(ctx, f, number)
+}
+
+// End heals a node.
+func (n *Nodes) End(ctx context.Context, f fault.Fault, number int) error {
+	return n.Injectors(n.Fleet.Abilities()).End(ctx, f, number)
+}
+
+func (n *Nodes) beginDelay(_ context.Context, f fault.Fault, number int) error {
+	n.Fleet.Node(number - 1).Delay(f.By)
+	return nil
+}
+
+func (n *Nodes) endDelay(_ context.Context, _ fault.Fault, number int) error {
+	n.Fleet.Node(number - 1).Delay(0)
+	return nil
+}
+
+// reset resets all connections of a node. At a point, tap resets only the connection of the request instead.
+func (n *Nodes) reset(_ context.Context, f fault.Fault, number int) error {
+	if f.On == nil {
+		n.Fleet.Node(number - 1).ResetConnections()
 	}
 	return nil
 }
 
-// beginFailover lets a node take writes for the duration lost, which its replica does not get, and then demotes it. A
+// beginFailover lets a node take writes for the duration f.By, which its replica does not get, and then demotes it. A
 // real replica takes a while to start, so on a busy machine the previous failover may not be over yet. The two then
 // merge into one failover, which lasts until both have ended.
-func (n *Nodes) beginFailover(number int, lost time.Duration) error {
+func (n *Nodes) beginFailover(_ context.Context, f fault.Fault, number int) error {
 	n.failoverMu.Lock()
 	if n.failovers == nil {
 		n.failovers = make(map[int]int)
@@ -108,12 +81,12 @@ func (n *Nodes) beginFailover(number int, lost time.Duration) error {
 	if err := node.Replicate(); err != nil {
 		return err
 	}
-	time.Sleep(lost)
+	time.Sleep(f.By)
 	return node.Demote()
 }
 
 // endFailover promotes the replica of a node, unless another failover of that node is still under way.
-func (n *Nodes) endFailover(number int) error {
+func (n *Nodes) endFailover(_ context.Context, _ fault.Fault, number int) error {
 	n.failoverMu.Lock()
 	defer n.failoverMu.Unlock()
 	n.failovers[number]--
@@ -123,21 +96,34 @@ func (n *Nodes) endFailover(number int) error {
 	return n.Fleet.Node(number - 1).Promote()
 }
 
-// injectByCommand injects a fault that consists of a Redis command. A paused node executes the command when it resumes.
-// A node that is down is skipped, which is not an error.
-func injectByCommand(ctx context.Context, kind fault.Kind, node *redlocktest.Node) error {
-	ctx, stop := context.WithTimeout(ctx, 2*time.Second)
-	defer stop()
-	client, plain := node.Client().(*redis.Client)
-	switch {
-	case !node.Running(), kind == fault.Backup && !plain:
-		return nil
-	case kind == fault.Flush:
-		return node.Client().FlushAll(ctx).Err()
-	case kind == fault.ScriptFlush:
-		return node.Client().ScriptFlush(ctx).Err()
+// command adapts a fault that consists of a Redis command. A paused node executes the command when it resumes. A node
+// that is down is skipped, which is not an error.
+func (n *Nodes) command(send func(context.Context, redis.UniversalClient) error) nemesis.Action {
+	return func(ctx context.Context, _ fault.Fault, number int) error {
+		node := n.Fleet.Node(number - 1)
+		if !node.Running() {
+			return nil
+		}
+		ctx, stop := context.WithTimeout(ctx, 2*time.Second)
+		defer stop()
+		return send(ctx, node.Client())
 	}
-	// A backup asks for a copy of the data, as redis-cli --rdb does, and then disconnects.
+}
+
+func flushAll(ctx context.Context, admin redis.UniversalClient) error {
+	return admin.FlushAll(ctx).Err()
+}
+
+func flushScripts(ctx context.Context, admin redis.UniversalClient) error {
+	return admin.ScriptFlush(ctx).Err()
+}
+
+// backUp asks for a copy of the data, as redis-cli --rdb does, and then disconnects.
+func backUp(ctx context.Context, admin redis.UniversalClient) error {
+	client, isStandalone := admin.(*redis.Client)
+	if !isStandalone {
+		return nemesis.ErrUnsupported
+	}
 	o := client.Options()
 	c, err := o.Dialer(ctx, o.Network, o.Addr)
 	if err != nil {
@@ -152,45 +138,38 @@ func injectByCommand(ctx context.Context, kind fault.Kind, node *redlocktest.Nod
 }
 
 // jump steps a node's clock, on top of earlier steps.
-func (n *Nodes) jump(number int, by time.Duration) error {
+func (n *Nodes) jump(_ context.Context, f fault.Fault, number int) error {
 	n.mu.Lock()
 	if n.clockOffsets == nil {
 		n.clockOffsets = make(map[int]time.Duration)
 	}
-	n.clockOffsets[number] += by
+	n.clockOffsets[number] += f.By
 	offset := n.clockOffsets[number]
 	n.mu.Unlock()
 	return n.Fleet.Node(number - 1).SetClock(offset)
 }
 
-// End heals a node.
-func (n *Nodes) End(_ context.Context, f fault.Fault, number int) error {
-	node := n.Fleet.Node(number - 1)
-	switch f.Kind {
-	case fault.KillEmpty:
-		return node.RestartEmpty()
-	case fault.KillKeep, fault.PowerLoss:
-		return node.Restart()
-	case fault.Pause:
-		node.Resume()
-	case fault.Slow:
-		node.Delay(0)
-	case fault.Cut, fault.CutIn, fault.CutOut:
-		node.Mend()
-	case fault.RejectLogin:
-		return node.AcceptLogins()
-	case fault.EndpointFailover:
-		return n.endFailover(number)
-	}
-	return nil
+// Arm implements nemesis.Victim.
+func (n *Nodes) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
+	return nemesis.ArmUnchecked(n, f, hit)
 }
 
-// Arm sets a trap. All nodes are tapped as long as any trap is set. The taps are changed under mu, because disarming
-// the last trap could otherwise remove the taps of a new one.
-func (n *Nodes) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
+// ArmChecked implements nemesis.CheckedVictim.
+func (n *Nodes) ArmChecked(f fault.Fault, hit func(node int, err error)) (disarm func()) {
+	return n.SetTrap(f, n.Begin, hit)
+}
+
+// SetTrap calls begin when a request reaches the point of a fault, and passes the result to hit.
+//
+// All nodes are tapped as long as any trap is set. The taps are changed under mu, because disarming the last trap could
+// otherwise remove the taps of a new one.
+func (n *Nodes) SetTrap(f fault.Fault, begin nemesis.Action, hit func(node int, err error)) (disarm func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	t := n.traps.Set(f, hit)
+	t := n.traps.Set(f, func(number int) {
+		err := begin(context.Background(), f, number)
+		hit(number, err)
+	})
 	for i, node := range n.Fleet.Nodes() {
 		node.Tap(func(c redlocktest.Command) redlocktest.Action { return n.tap(i+1, c) })
 	}
@@ -218,8 +197,6 @@ func (n *Nodes) tap(number int, c redlocktest.Command) (action redlocktest.Actio
 	defer t.Acting.Done()
 	if t.Kind == fault.Reset { // Only this connection is reset, in the middle of the reply.
 		action.Fate = redlocktest.Tear
-	} else if n.Begin(context.Background(), t.Fault, number) != nil {
-		return action // A fault that could not be injected is not reported as a hit.
 	}
 	t.Hit(number)
 	if t.Kind == fault.Pause && t.On.After {

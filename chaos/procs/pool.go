@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/internal/child"
+	"github.com/quorumlock/redlock/chaos/nemesis"
 )
 
 // pool runs the client processes of a plan, and copies their records into one log. It is the plan's nemesis.Victim: it
@@ -93,23 +94,24 @@ func (p *pool) assignJob(c *process, number int) {
 	})
 }
 
+func (p *pool) Can(kind fault.Kind, atPoint bool) bool {
+	return p.injectors(p.Fleet.Abilities()).Can(kind, atPoint)
+}
+
 func (p *pool) Begin(ctx context.Context, f fault.Fault, node int) error {
-	switch f.Kind {
-	case fault.StopClient:
-		_, err := p.signal(f.Client, sigStop)
-		return err
-	case fault.KillClient:
-		return p.kill(f.Client)
-	}
-	return p.Nodes.Begin(ctx, f, node)
+	return p.injectors(p.Fleet.Abilities()).Begin(ctx, f, node)
 }
 
 func (p *pool) End(ctx context.Context, f fault.Fault, node int) error {
-	if f.Kind.OfClient() {
-		_, err := p.signal(f.Client, sigCont)
+	return p.injectors(p.Fleet.Abilities()).End(ctx, f, node)
+}
+
+// signalAction returns an action that sends a signal to the client of a fault.
+func (p *pool) signalAction(s os.Signal) nemesis.Action {
+	return func(_ context.Context, f fault.Fault, _ int) error {
+		_, err := p.signal(f.Client, s)
 		return err
 	}
-	return p.Nodes.End(ctx, f, node)
 }
 
 // signal sends a signal to a client, and returns that client. It returns nil without sending if the plan is over, or if
@@ -127,7 +129,8 @@ func (p *pool) signal(number int, s os.Signal) (*process, error) {
 
 // kill kills a client and starts a replacement. The client's open holds are recorded as crashed. Clients do not report
 // renewals, so a record has only the last reported Until, although the client may have relied on the lock for longer.
-func (p *pool) kill(number int) error {
+func (p *pool) kill(_ context.Context, f fault.Fault, _ int) error {
+	number := f.Client
 	c, err := p.signal(number, os.Kill)
 	if c == nil || err != nil {
 		return err

@@ -27,11 +27,8 @@ import (
 // Kinds returns the faults that this tier supports on this machine. It cannot partition a single client from the nodes,
 // because all clients share the proxy of each node.
 func Kinds() []fault.Kind {
-	kinds := append(fault.Whole(fault.Failover, fault.Sleep), fault.HostedKinds()...)
-	slices.Sort(kinds)
-	return slices.DeleteFunc(kinds, func(k fault.Kind) bool {
-		return k == fault.Jump && !redlocktest.HasFaketime() || k == fault.StopClient && sigStop == nil
-	})
+	able := redlocktest.Abilities{Empty: true, Network: true, Tap: true, Power: true, Clock: redlocktest.HasFaketime()}
+	return new(pool).injectors(able).Kinds()
 }
 
 // Play starts a fleet and the client processes, plays a plan on them, and stops them.

@@ -8,16 +8,24 @@ package sentinel
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/nemesis"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 )
 
 // Kinds returns the faults that a Sentinel deployment supports.
-func Kinds() []fault.Kind { return []fault.Kind{fault.PlannedFailover, fault.ReplicaAway} }
+func Kinds() []fault.Kind { return new(Target).injectors().Kinds() }
+
+// injectors returns the table of the supported faults. No proxy inspects the commands, so none can happen at a point.
+func (t *Target) injectors() nemesis.Injectors {
+	return nemesis.Injectors{
+		fault.PlannedFailover: {Begin: t.failOver},
+		fault.ReplicaAway:     {Begin: t.stopReplica, End: t.startReplica},
+	}
+}
 
 // Target is a Sentinel deployment that has been started for one plan. It is a nemesis.Target.
 type Target struct {
@@ -46,29 +54,32 @@ func (t *Target) Close() { t.deployment.Close() }
 
 // Can says whether the deployment supports a kind of fault. No fault can happen at a point.
 func (t *Target) Can(kind fault.Kind, atPoint bool) bool {
-	return !atPoint && slices.Contains(Kinds(), kind)
+	return t.injectors().Can(kind, atPoint)
 }
 
 // Arm does nothing, since no fault can happen at a point.
 func (t *Target) Arm(fault.Fault, func(node int)) (disarm func()) { return func() {} }
 
 // Begin waits until the deployment is healthy, and injects a fault.
-func (t *Target) Begin(_ context.Context, f fault.Fault, _ int) error {
+func (t *Target) Begin(ctx context.Context, f fault.Fault, node int) error {
 	if err := t.deployment.AwaitHealthy(); err != nil {
 		return err
 	}
-	switch f.Kind {
-	case fault.PlannedFailover:
-		_, err := t.deployment.FailOver()
-		return err
-	case fault.ReplicaAway:
-		return t.stopReplica()
-	}
-	return fmt.Errorf("%s is not for a master behind Sentinel", f.Kind)
+	return t.injectors().Begin(ctx, f, node)
+}
+
+// End heals a fault.
+func (t *Target) End(ctx context.Context, f fault.Fault, node int) error {
+	return t.injectors().End(ctx, f, node)
+}
+
+func (t *Target) failOver(context.Context, fault.Fault, int) error {
+	_, err := t.deployment.FailOver()
+	return err
 }
 
 // stopReplica shuts down one of the replicas that run.
-func (t *Target) stopReplica() error {
+func (t *Target) stopReplica(context.Context, fault.Fault, int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	replicas := t.deployment.Replicas()
@@ -81,8 +92,8 @@ func (t *Target) stopReplica() error {
 	return nil
 }
 
-// End starts the replica that has been away for longest. No other fault has an end.
-func (t *Target) End(context.Context, fault.Fault, int) error {
+// startReplica starts the replica that has been down for longest.
+func (t *Target) startReplica(context.Context, fault.Fault, int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.away) == 0 {

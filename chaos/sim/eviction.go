@@ -24,7 +24,7 @@ func (s *stack) setEvictionPolicy(ctx context.Context, number int) error {
 }
 
 // evict lets a node run out of memory for a moment, unless it is down.
-func (s *stack) evict(ctx context.Context, number int) error {
+func (s *stack) evict(ctx context.Context, _ fault.Fault, number int) error {
 	if !s.Fleet.Node(number - 1).Running() {
 		return nil
 	}

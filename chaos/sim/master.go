@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/nemesis"
 	"github.com/quorumlock/redlock/internal/test/model"
 	"github.com/quorumlock/redlock/node"
 )
@@ -136,36 +137,22 @@ func (m *master) sync() {
 }
 
 // beginFault applies a fault to the master.
-func (m *master) beginFault(f fault.Fault) {
-	m.sync()
-	switch f.Kind {
-	case fault.KillEmpty, fault.KillKeep, fault.PowerLoss, fault.Restore:
-		m.server.Data = m.survivingData(f.Kind).Clone()
-		m.synced = m.server.Data
-		m.recordState("down")
-		m.terminate()
-	case fault.Pause:
-		m.stopped = m.downFaults == 0
-	case fault.Slow:
-		m.extraLatency += f.By
-	case fault.Cut, fault.CutIn, fault.CutOut:
-		m.cuts.count(f.Kind, 1)
-	case fault.MixUp:
-		m.mixUpFaults++
-	case fault.Reset:
-		m.eachLink((*link).reset)
-	case fault.Flush:
-		m.server.Data = model.NewData()
-	case fault.ScriptFlush:
-		m.server.FlushScripts()
-	case fault.Backup:
-		m.server.Identity = m.uniqueID(3)
-		m.backup = m.server.Data.Clone()
-	case fault.Jump:
-		m.clockOffset += int64(f.By)
-	case fault.Failover:
-		m.promote(f.For)
+func (m *master) beginFault(f fault.Fault) error {
+	injector, found := masterInjectors[f.Kind]
+	if !found {
+		return nemesis.ErrUnsupported
 	}
+	m.sync()
+	injector.begin(m, f)
+	return nil
+}
+
+// crash terminates the server, and keeps only the data that survives the fault.
+func (m *master) crash(f fault.Fault) {
+	m.server.Data = m.survivingData(f.Kind).Clone()
+	m.synced = m.server.Data
+	m.recordState("down")
+	m.terminate()
 }
 
 // survivingData returns the data with which the master restarts after a fault. Writes that were not fsynced survive a
@@ -182,29 +169,31 @@ func (m *master) survivingData(kind fault.Kind) *model.Data {
 	return &m.server.Data
 }
 
-// endFault heals a fault that beginFault has applied.
-func (m *master) endFault(f fault.Fault) {
-	switch f.Kind {
-	case fault.KillEmpty, fault.KillKeep, fault.PowerLoss, fault.Restore:
-		m.downFaults--
-		if m.downFaults == 0 {
-			m.start(m.server.Data, false)
-			m.recordState("up")
-		}
-	case fault.Pause:
-		for _, run := range m.onResume {
-			run()
-		}
-		m.stopped, m.onResume = false, nil
-	case fault.Slow:
-		m.extraLatency -= f.By
-	case fault.Cut, fault.CutIn, fault.CutOut:
-		m.cuts.count(f.Kind, -1)
-	case fault.MixUp:
-		m.mixUpFaults--
-	case fault.Failover:
-		m.formerMaster.terminate()
+// restart starts the server after a crash, unless another fault still keeps it down.
+func (m *master) restart(fault.Fault) {
+	m.downFaults--
+	if m.downFaults == 0 {
+		m.start(m.server.Data, false)
+		m.recordState("up")
 	}
+}
+
+func (m *master) pause(fault.Fault) { m.stopped = m.downFaults == 0 }
+
+func (m *master) resume(fault.Fault) {
+	for _, run := range m.onResume {
+		run()
+	}
+	m.stopped = false
+	m.onResume = nil
+}
+
+func (m *master) beginCut(f fault.Fault) { m.cuts.count(f.Kind, 1) }
+func (m *master) endCut(f fault.Fault)   { m.cuts.count(f.Kind, -1) }
+
+func (m *master) takeBackup(fault.Fault) {
+	m.server.Identity = m.uniqueID(3)
+	m.backup = m.server.Data.Clone()
 }
 
 // terminate ends the server process. Its connections break, and the batches that waited in them are dropped.

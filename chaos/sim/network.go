@@ -114,13 +114,22 @@ func (n *network) withoutMutex(call func()) func() {
 	}
 }
 
-func (n *network) Begin(_ context.Context, f fault.Fault, number int) error {
+func (n *network) beginOnMaster(_ context.Context, f fault.Fault, number int) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if f.Kind != fault.Sleep {
-		n.masters[number-1].beginFault(f)
-		return nil
-	}
+	return n.masters[number-1].beginFault(f)
+}
+
+func (n *network) endOnMaster(_ context.Context, f fault.Fault, number int) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	masterInjectors[f.Kind].end(n.masters[number-1], f)
+	return nil
+}
+
+func (n *network) suspendClients(_ context.Context, f fault.Fault, _ int) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	// The clock of a bubble cannot stop for the clients alone, so the clocks of the masters jump ahead instead.
 	n.suspendedFor += f.By
 	for _, m := range n.masters {
@@ -132,17 +141,13 @@ func (n *network) Begin(_ context.Context, f fault.Fault, number int) error {
 	return nil
 }
 
-func (n *network) End(_ context.Context, f fault.Fault, number int) error {
+func (n *network) ArmChecked(f fault.Fault, hit func(node int, err error)) (disarm func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.masters[number-1].endFault(f)
-	return nil
-}
-
-func (n *network) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	t := n.traps.Set(f, hit)
+	t := n.traps.Set(f, func(number int) {
+		err := n.masters[number-1].beginFault(f)
+		hit(number, err)
+	})
 	return func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -166,7 +171,6 @@ func (n *network) triggerFaults(b *batch, after bool) (triggered bool) {
 				if t == nil {
 					break
 				}
-				m.beginFault(t.Fault)
 				t.Hit(m.number)
 				triggered = true
 			}

@@ -115,38 +115,6 @@ func (w *world) launch(number int) {
 	}
 }
 
-// applyClientFault begins a fault of a client if by is 1, and ends the fault if by is -1.
-func (w *world) applyClientFault(f fault.Fault, by int) {
-	w.mu.Lock()
-	p := w.processes[w.processOf(f.Client)]
-	afterUnlock := func() {}
-	switch {
-	case p == nil || p.dead():
-		// The process has not started yet, or an earlier fault has killed it and its replacement is still starting.
-	case f.Kind == fault.KillClient:
-		for _, l := range p.lockers {
-			l.ledger.noteKill()
-		}
-		p.kill()
-		afterUnlock = p.replace
-	case p.isClosing() && f.Nodes == nil:
-		// A process that is shutting down is neither closed again nor stopped.
-	case f.Kind == fault.CloseClient:
-		p.closedAt = max(1, w.log.Now())
-		afterUnlock = p.closeAndReplace
-	case f.Kind != fault.StopClient:
-		for _, n := range f.Nodes {
-			p.cuts[n].count(f.Kind, by)
-		}
-	case by < 0:
-		afterUnlock = p.resume
-	case p.resumed == nil:
-		p.resumed = make(chan struct{})
-	}
-	w.mu.Unlock()
-	afterUnlock()
-}
-
 // replace records the locks that the clients of a killed process held, and starts a replacement process.
 func (p *process) replace() {
 	for _, c := range p.clients {

@@ -79,7 +79,10 @@ var limitProcessors = func() (end func()) { return func() {} }
 // fleet is the nodes of a world and the connections to them. The type network implements it for the tier sim, and the
 // type stack for the tier stack.
 type fleet interface {
-	nemesis.Victim
+	// fleetInjectors returns a new table of the faults that the fleet injects. It also works on a zero fleet.
+	fleetInjectors() nemesis.Injectors
+	// ArmChecked implements nemesis.CheckedVictim for the world.
+	ArmChecked(f fault.Fault, hit func(node int, err error)) (disarm func())
 	// connect creates the Locker for l. The caller must call closed after closing that Locker, or if connect fails.
 	connect(l *locker, opts []redlock.Option) (_ *redlock.Locker, closed func(), _ error)
 	// leftoverKeys lists the keys that should be gone at the end of a run.
@@ -186,26 +189,28 @@ func (w *world) record(r history.Record) {
 	}
 }
 
+func (w *world) Can(kind fault.Kind, atPoint bool) bool {
+	return w.injectors().Can(kind, atPoint)
+}
+
 func (w *world) Begin(ctx context.Context, f fault.Fault, node int) error {
-	switch {
-	case f.Kind == fault.SetMaxTTL:
-		// The change is not retried. If nodes do not answer, the new MaxTTL may be on only some nodes or on none, and
-		// that state must be safe too.
-		if _, err := w.operator.SetMaxTTL(ctx, f.By); !errors.Is(err, redlock.ErrNoQuorum) {
-			return err
-		}
-	case f.Client > 0:
-		w.applyClientFault(f, 1)
-	default:
-		return w.fleet.Begin(ctx, f, node)
-	}
-	return nil
+	return w.injectors().Begin(ctx, f, node)
 }
 
 func (w *world) End(ctx context.Context, f fault.Fault, node int) error {
-	if f.Client == 0 {
-		return w.fleet.End(ctx, f, node)
+	return w.injectors().End(ctx, f, node)
+}
+
+func (w *world) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
+	return nemesis.ArmUnchecked(w, f, hit)
+}
+
+// setMaxTTL changes the MaxTTL of the fleet, without retrying. If nodes do not answer, the new MaxTTL may be on only
+// some nodes or on none, and that state must be safe too.
+func (w *world) setMaxTTL(ctx context.Context, f fault.Fault, _ int) error {
+	_, err := w.operator.SetMaxTTL(ctx, f.By)
+	if errors.Is(err, redlock.ErrNoQuorum) {
+		return nil
 	}
-	w.applyClientFault(f, -1)
-	return nil
+	return err
 }

@@ -111,46 +111,48 @@ end
 return 1`
 )
 
-func (s *stack) Begin(ctx context.Context, f fault.Fault, number int) (err error) {
-	switch {
-	case f.Kind == fault.Evict:
-		return s.evict(ctx, number)
-	case f.Kind == fault.Slow:
-		f.By += s.latency(number)
-	case f.Kind == fault.Restore:
-		f.Kind = fault.KillEmpty
-	case f.Kind == fault.Backup && fault.Has(s.world.plan, fault.Restore) && s.Fleet.Node(number-1).Running():
-		var data []any
-		data, err = s.Fleet.Node(number-1).Client().Eval(ctx, saveLua, nil).Slice()
-		s.world.mu.Lock()
-		s.backups[number-1] = data
-		s.world.mu.Unlock()
+// saveBackup saves the data of a running node, if the plan may restore it.
+func (s *stack) saveBackup(ctx context.Context, _ fault.Fault, number int) error {
+	n := s.Fleet.Node(number - 1)
+	if !fault.Has(s.world.plan, fault.Restore) || !n.Running() {
+		return nil
 	}
-	return errors.Join(err, s.Nodes.Begin(ctx, f, number))
+	data, err := n.Client().Eval(ctx, saveLua, nil).Slice()
+	s.world.mu.Lock()
+	defer s.world.mu.Unlock()
+	s.backups[number-1] = data
+	return err
 }
 
-func (s *stack) End(ctx context.Context, f fault.Fault, number int) error {
-	if err := s.heal(ctx, f, number); err != nil || !f.Kind.Forgets() {
-		return err
-	}
-	// An embedded node restarts without its settings. No client sees that state, because restoring the settings takes
-	// no simulated time, whereas a client's request does.
+// restoreBackup restarts a node from its last backup. No client sees the empty node, because the restore takes no
+// simulated time, whereas a client's request does.
+func (s *stack) restoreBackup(ctx context.Context, _ fault.Fault, number int) error {
+	s.world.mu.Lock()
+	data := s.backups[number-1]
+	s.world.mu.Unlock()
+	n := s.Fleet.Node(number - 1)
+	return errors.Join(n.RestartEmpty(), n.Client().Eval(ctx, restoreLua, nil, data...).Err())
+}
+
+// restoreSettings configures an embedded node again, because it restarts without its settings. Like restoreBackup, it
+// takes no simulated time.
+func (s *stack) restoreSettings(ctx context.Context, _ fault.Fault, number int) error {
 	return s.setEvictionPolicy(ctx, number)
 }
 
-func (s *stack) heal(ctx context.Context, f fault.Fault, number int) error {
-	switch n := s.Fleet.Node(number - 1); f.Kind {
-	case fault.Slow:
-		n.Delay(s.latency(number))
-		return nil
-	case fault.Restore:
-		// No client sees the empty node, because the restore takes no simulated time, whereas a client's request does.
-		s.world.mu.Lock()
-		data := s.backups[number-1]
-		s.world.mu.Unlock()
-		return errors.Join(n.RestartEmpty(), n.Client().Eval(ctx, restoreLua, nil, data...).Err())
-	}
-	return s.Nodes.End(ctx, f, number)
+func (s *stack) beginDelay(_ context.Context, f fault.Fault, number int) error {
+	s.Fleet.Node(number - 1).Delay(s.latency(number) + f.By)
+	return nil
+}
+
+func (s *stack) endDelay(_ context.Context, _ fault.Fault, number int) error {
+	s.Fleet.Node(number - 1).Delay(s.latency(number))
+	return nil
+}
+
+// ArmChecked injects from the table of the tier, which has more kinds than the table of procs.Nodes.
+func (s *stack) ArmChecked(f fault.Fault, hit func(node int, err error)) (disarm func()) {
+	return s.SetTrap(f, s.fleetInjectors().Begin, hit)
 }
 
 func (s *stack) connect(l *locker, opts []redlock.Option) (*redlock.Locker, func(), error) {
