@@ -164,10 +164,7 @@ func (cfg Config) forFleet(fleet *redlocktest.Fleet, tokens bool) (Config, Playe
 	cfg.Size = fleet.Len()
 	cfg.TTL = cmp.Or(cfg.TTL, 600*time.Millisecond)
 	target, able := &procs.Nodes{Fleet: fleet}, fleet.Abilities()
-	supported := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool {
-		empties := k == fault.KillEmpty || k == fault.Flush
-		return !target.Can(k, false) || empties && !able.Empty
-	})
+	supported := target.Injectors(able).Kinds()
 	drawable := supported
 	if len(cfg.Faults) == 0 {
 		// Jumps have to be asked for, because they void C1.
@@ -178,7 +175,7 @@ func (cfg Config) forFleet(fleet *redlocktest.Fleet, tokens bool) (Config, Playe
 			drawable = Without(drawable, fault.ScriptFlush) // It would delete the scripts of other programs too.
 		}
 	}
-	player := Player{Unit: "plans", Kinds: drawable, Plan: func(seed uint64, cfg Config) fault.Plan {
+	player := Player{Unit: "plans", Kinds: drawable, Can: target.Can, Plan: func(seed uint64, cfg Config) fault.Plan {
 		p := RealTime(Nodes, seed, cfg.TTL, cfg)
 		p.Fencing = tokens
 		return fault.Generate(p, cfg.Chosen(drawable), able.Tap)
@@ -201,7 +198,10 @@ func (cfg Config) forFleet(fleet *redlocktest.Fleet, tokens bool) (Config, Playe
 		return cfg, player, fmt.Errorf("chaos: the plan is for %d nodes, and the fleet has %d", p.Nodes, cfg.Size)
 	}
 	cfg.TTL = p.TTL // The checkers take their bounds from the plan.
-	return cfg, player, checkPlayable(p, supported)
+	if err := checkPlayable(p, supported); err != nil {
+		return cfg, player, err
+	}
+	return cfg, player, player.checkPoints(p)
 }
 
 // checkPlayable returns an error if a plan has a fault whose kind is not among kinds.

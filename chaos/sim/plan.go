@@ -8,19 +8,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// modelOnlyKinds are the faults that cannot be applied to embedded nodes. Those nodes have no clock of their own, no
-// Sentinel, and no disk that could lose writes. Their connections carry bytes, and cannot tell one reply from the next.
-var modelOnlyKinds = []fault.Kind{fault.Jump, fault.PowerLoss, fault.Failover, fault.Sleep, fault.MixUp}
-
-// Kinds returns the kinds of faults that a tier supports. Only the tier stack has evictions, and the faults of hosted
-// endpoints, which need a real client library.
-func Kinds(tier string) []fault.Kind {
-	kinds := slices.DeleteFunc(fault.Kinds(), fault.Kind.OfCluster)
-	if tier == "stack" {
-		return slices.DeleteFunc(kinds, func(k fault.Kind) bool { return slices.Contains(modelOnlyKinds, k) })
-	}
-	return slices.DeleteFunc(kinds, func(k fault.Kind) bool { return k.Hosted() || k == fault.Evict })
-}
+// Kinds returns the kinds of faults that a tier supports, sorted by name.
+func Kinds(tier string) []fault.Kind { return supportedKinds(tier) }
 
 // Plan makes the plan of a seed for the tier sim: now and then that of one incident or of many processes, and otherwise
 // a SwarmPlan.
