@@ -17,6 +17,8 @@ type drawing struct {
 	Timeline
 	// Prefix starts every element id, so that the drawings on one page have distinct ids.
 	Prefix string
+	// IsWarning says that the marked findings do not fail the run.
+	IsWarning bool
 	// Cut says that the window was narrowed because it had too many records.
 	Cut  bool
 	W, H float64

@@ -103,7 +103,7 @@ func (d *drawing) markBoxes(marks []Mark) (boxes []box) {
 				top, bottom = d.rowY[place{p.name, 0}], d.rowY[p]+rowH
 			}
 		}
-		b := d.spanning(m.From, m.To, 2, box{Title: m.Text + ", " + between(m.From, m.To), Y: top, H: bottom - top})
+		b := d.spanning(m.From, m.To, 2, box{Title: m.Text + ", " + between(m.From, m.To), More: roundTimes(m.Text), Y: top, H: bottom - top})
 		b.LabelX = b.X + b.W + 4
 		boxes = append(boxes, b)
 	}

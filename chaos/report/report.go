@@ -1,10 +1,10 @@
-// Package report writes the results of a run of the chaos suite: report.html for people and summary.json for programs.
-// The page is a single file that has no scripts and loads nothing, so it can be mailed, archived and opened years
-// later.
+// Package report writes the results of a run of the chaos suite: report.html for people, summary.json for programs, and
+// junit.xml and summary.md for CI systems. The page is a single file that has no scripts and loads nothing, so it can
+// be mailed, archived and opened years later.
 //
-// The types are plain data and do not depend on the checkers. The code that ran the suite fills them in.
+// The types are plain data. The code that ran the suite fills them in.
 //
-// C1 to C4 are the claims of exclusion, fencing, progress and cost: see [github.com/quorumlock/redlock/chaos/check.Claim].
+// C1 to C4 are the properties mutual exclusion, fencing, liveness and server load: see [github.com/quorumlock/redlock/chaos/check.Claim].
 package report
 
 import "time"

@@ -48,7 +48,9 @@ func drawn(t *testing.T) *Report {
 	r := small(t)
 	line := &r.Timelines[0]
 	line.Window, line.Plan, line.Records = Window{time.Second, 2 * time.Second}, plan, records
-	line.Marks = append(line.Marks, Mark{"b", 1100 * ms, 1200 * ms, "Of one name."}, Mark{"", 1900 * ms, 1900 * ms, "Of none."})
+	line.Marks = append(line.Marks,
+		Mark{Name: "b", From: 1100 * ms, To: 1200 * ms, Text: "Of one name."},
+		Mark{From: 1900 * ms, To: 1900 * ms, Text: "Of none."})
 	r.Matrix = append(r.Matrix, Cell{Fault: "cut", Config: "guard off", C1: NotClaimed, C2: OK, C3: OK, C4: "odd", Availability: 1})
 	return r
 }
@@ -63,7 +65,7 @@ func written(t *testing.T, r *Report, name string) string {
 // Programs read the summary and people read the page, so golden files make any change of either visible. Open
 // testdata/report.html to look at the page.
 func TestWrite(t *testing.T) {
-	for name, r := range map[string]*Report{JSON: small(t), HTML: drawn(t)} {
+	for name, r := range map[string]*Report{JSON: small(t), HTML: drawn(t), JUnit: mixedReport(), Markdown: mixedReport()} {
 		got := written(t, r, name)
 		if *update {
 			must(t, os.WriteFile(filepath.Join("testdata", name), []byte(got), 0o644))
@@ -113,7 +115,10 @@ func TestJudge(t *testing.T) {
 		if all := strings.Join(reasons, "\n"); v != c.want || !strings.Contains(all, c.reason) || (all == "") != (v == OK) {
 			t.Errorf("%s, %q; want %s, %q", v, all, c.want, c.reason)
 		}
-		headline := map[Verdict]string{OK: ">No violation found<", Undecided: ">Undecided<", Violated: ">A claim was violated<"}[v]
+		if got := junitVerdict(t, written(t, r, JUnit)); got != v {
+			t.Errorf("%s: junit.xml says %s, want %s", c.reason, got, v)
+		}
+		headline := map[Verdict]string{OK: ">No violation found<", Undecided: `<h1><span class="mark undecided">Undecided`, Violated: `<h1><span class="mark violated">Failed: `}[v]
 		if !strings.Contains(written(t, r, HTML), headline) {
 			t.Errorf("%s: the page does not say %s", c.reason, headline)
 		}

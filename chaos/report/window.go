@@ -14,7 +14,7 @@ import (
 type Timeline struct {
 	// Title identifies the history by its tier and seed.
 	Title string `json:"title"`
-	// Why is the reason for choosing this window, as Worst returns it.
+	// Why is the reason for choosing this window.
 	Why     string `json:"why"`
 	History string `json:"history,omitempty"`
 	// Replay is the command that replays the run.
@@ -38,6 +38,8 @@ type Mark struct {
 	From time.Duration `json:"from_ns"`
 	To   time.Duration `json:"to_ns"`
 	Text string        `json:"text"`
+	// Kind is the Kind of the finding. It may be empty.
+	Kind string `json:"kind,omitempty"`
 }
 
 // Worst chooses the most interesting window of a history, and returns the reason for the choice. The window surrounds
@@ -78,8 +80,8 @@ func overlaps(records []history.Record) (found []Mark) {
 	for _, crowd := range history.Crowds(records) {
 		if first, then := crowd.Other, crowd.Hold; then.Mode != history.Permit {
 			to := min(history.End(first), history.End(then))
-			found = append(found, Mark{then.Name, then.Return, to, fmt.Sprintf("client %d and client %d both believed in %s for %s",
-				first.Client, then.Client, then.Name, span(to-then.Return))})
+			text := fmt.Sprintf("client %d and client %d both believed in %s for %s", first.Client, then.Client, then.Name, span(to-then.Return))
+			found = append(found, Mark{Name: then.Name, From: then.Return, To: to, Text: text})
 		}
 	}
 	return found
@@ -97,10 +99,21 @@ func (t Timeline) narrow(limit int) Window {
 	w := t.Window
 	focus := (w.From + w.To) / 2
 	if i := slices.IndexFunc(t.Marks, func(m Mark) bool { return m.From >= w.From && m.From <= w.To }); i >= 0 {
-		focus = t.Marks[i].From
+		focus = min(t.focusOf(t.Marks[i]), w.To)
 	}
 	for in := filter(t.Records, w.shows); len(in) > limit && w.To-w.From >= time.Microsecond; in = filter(in, w.shows) {
 		w.From, w.To = focus-(focus-w.From)*4/5, focus+(w.To-focus)*4/5
 	}
 	return w
+}
+
+// focusOf returns the moment of a mark that must stay visible. The mark of a double grant begins with the call of the
+// first holder, which may be long before the overlap.
+func (t Timeline) focusOf(m Mark) time.Duration {
+	for _, overlap := range overlaps(t.Records) {
+		if overlap.Name == m.Name && overlap.From >= m.From && overlap.From <= m.To {
+			return overlap.From
+		}
+	}
+	return m.From
 }

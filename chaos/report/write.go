@@ -21,14 +21,16 @@ var style template.CSS
 
 // These are the names of the files that Write creates.
 const (
-	HTML = "report.html"
-	JSON = "summary.json"
+	HTML     = "report.html"
+	JSON     = "summary.json"
+	JUnit    = "junit.xml"
+	Markdown = "summary.md"
 )
 
 // These limits keep the page small enough for a phone. The page says when it omits something, and summary.json has all
 // findings of the Report.
 const (
-	// findingsShown is the most findings that are shown for one check.
+	// findingsShown is the most findings of one kind that are shown for one check.
 	findingsShown = 10
 	// maxRecordsDrawn limits the number of records in all timelines together.
 	maxRecordsDrawn = 1500
@@ -36,58 +38,102 @@ const (
 
 var page = template.Must(template.New("page.html").Funcs(template.FuncMap{
 	"number": number, "count": count, "noun": noun, "span": span, "percent": percent, "moment": moment, "server": server,
-	"verdict": Verdict.known,
-	"class":   func(v Verdict) string { return strings.ReplaceAll(string(v.known()), " ", "-") },
-	"alone":   func(t Tier) summary { return summarise(&Report{Tiers: []Tier{t}}) },
-	"style":   func() template.CSS { return style },
-	"few":     func(all []Finding) []Finding { return all[:min(len(all), findingsShown)] },
+	"verdict":  Verdict.known,
+	"class":    func(v Verdict) string { return strings.ReplaceAll(string(v.known()), " ", "-") },
+	"alone":    summariseTier,
+	"property": property,
+	"rounded":  roundTimes,
+	"style":    func() template.CSS { return style },
+	"few":      func(all []shownFinding) []shownFinding { return all[:min(len(all), findingsShown)] },
 }).ParseFS(templates, "*.html"))
 
 // summary is a report together with its verdict. Its JSON omits the records of the timelines. The template of the page
 // calls its methods.
 type summary struct {
-	Verdict Verdict  `json:"verdict"`
-	Line    string   `json:"line"`
-	Reasons []string `json:"reasons,omitempty"`
-	Totals  Totals   `json:"totals"`
-	Claims  []Claim  `json:"claims,omitempty"`
+	Verdict  Verdict  `json:"verdict"`
+	Line     string   `json:"line"`
+	Reasons  []string `json:"reasons,omitempty"`
+	Totals   Totals   `json:"totals"`
+	Claims   []Claim  `json:"claims,omitempty"`
+	Headline string   `json:"headline"`
+	// Warnings counts the plans of all tiers that passed with a warning.
+	Warnings int    `json:"warnings,omitempty"`
+	Notes    []note `json:"notes,omitempty"`
 	*Report
 }
 
-// Write makes report.html and summary.json in dir, which is made if it is
-// missing. On an error none, one or both of them may have been written.
+// Write creates report.html, summary.json, summary.md and junit.xml in dir, and creates dir if it is missing. It writes
+// the files in that order and stops at the first error, so that a failed call writes no junit.xml that reports success.
 func Write(dir string, r *Report) error {
 	s := summarise(r)
 	var html bytes.Buffer
-	text, err := json.MarshalIndent(s, "", "  ")
-	if err := errors.Join(err, page.Execute(&html, s)); err != nil {
+	htmlErr := page.Execute(&html, s)
+	jsonText, jsonErr := json.MarshalIndent(s, "", "  ")
+	junit, junitErr := s.junit()
+	if err := errors.Join(htmlErr, jsonErr, junitErr); err != nil {
 		return fmt.Errorf("report: %w", err)
 	}
-	return errors.Join(
-		os.MkdirAll(dir, 0o755),
-		os.WriteFile(filepath.Join(dir, JSON), append(text, '\n'), 0o644),
-		os.WriteFile(filepath.Join(dir, HTML), html.Bytes(), 0o644),
-	)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	files := []struct {
+		name    string
+		content []byte
+	}{
+		{HTML, html.Bytes()},
+		{JSON, append(jsonText, '\n')},
+		{Markdown, s.markdown()},
+		{JUnit, junit},
+	}
+	for _, file := range files {
+		if err := os.WriteFile(filepath.Join(dir, file.name), file.content, 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func summarise(r *Report) summary {
-	verdict, reasons := r.Judge()
-	return summary{verdict, r.Totals().String(), reasons, r.Totals(), r.Claims(), r}
-}
-
-// Found says whether any check has findings.
-func (s summary) Found() bool {
-	return slices.ContainsFunc(s.Tiers, func(t Tier) bool {
-		return slices.ContainsFunc(t.Checks, func(c Check) bool { return c.All() > 0 })
-	})
-}
-
-// Drawings returns the layout of each timeline.
-func (s summary) Drawings() (list []*drawing) {
-	for i, t := range s.Timelines {
-		list = append(list, t.draw(fmt.Sprintf("t%d", i+1), maxRecordsDrawn/len(s.Timelines)))
+	s := summary{Line: r.Totals().String(), Totals: r.Totals(), Claims: r.Claims(), Report: r}
+	s.Verdict, s.Reasons = r.Judge()
+	for _, t := range r.Tiers {
+		s.Warnings += t.warningCount()
+		s.Notes = append(s.Notes, s.notesOn(t)...)
 	}
+	s.Headline = s.headline()
+	return s
+}
+
+func summariseTier(t Tier) summary { return summarise(&Report{Tiers: []Tier{t}}) }
+
+// Class returns the CSS class of the run: its verdict, or "warning" if it passed with warnings.
+func (s summary) Class() string {
+	if s.Verdict == OK && s.Warnings > 0 {
+		return levelWarning.Class()
+	}
+	return string(s.Verdict)
+}
+
+// Drawings returns the layout of each timeline, in the order of the findings that they show.
+func (s summary) Drawings() (list []*drawing) {
+	findings := s.findings()
+	position := map[*drawing]int{}
+	for i, t := range s.Timelines {
+		d := t.draw(fmt.Sprintf("t%d", i+1), maxRecordsDrawn/len(s.Timelines))
+		position[d] = len(findings)
+		d.IsWarning = s.Verdict == OK
+		if first := slices.IndexFunc(findings, t.hasMarkFor); first >= 0 {
+			position[d] = first
+			d.IsWarning = findings[first].Level == levelWarning
+		}
+		list = append(list, d)
+	}
+	slices.SortStableFunc(list, func(a, b *drawing) int { return position[a] - position[b] })
 	return list
+}
+
+func (t Timeline) hasMarkFor(f shownFinding) bool {
+	return t.History == f.History && slices.ContainsFunc(t.Marks, func(m Mark) bool { return m.Text == f.Text })
 }
 
 // grid arranges the matrix as a table. Faults and Configs are in the order of their first occurrence, and Cells is

@@ -1,0 +1,73 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// headline says in one line how the run ended. It contains no text from the run, so it needs no escaping.
+func (s summary) headline() string {
+	findings := s.findings()
+	mostSevereIs := func(l level) bool { return len(findings) > 0 && findings[0].Level == l }
+	switch {
+	case s.Verdict == OK && s.Warnings > 0:
+		return "Passed with " + count(s.Warnings, "warning")
+	case s.Verdict == OK:
+		return "No violation found"
+	case s.Verdict == Violated && mostSevereIs(levelFailed):
+		return findings[0].Headline()
+	case s.Verdict == Violated:
+		return "Failed: a property was violated"
+	case mostSevereIs(levelUndecided):
+		return findings[0].Headline()
+	case slices.ContainsFunc(s.Tiers, Tier.missedCoverage):
+		return "Undecided: too little was tested"
+	}
+	return "Undecided"
+}
+
+func (t Tier) missedCoverage() bool { return slices.ContainsFunc(t.Coverage, Floor.missed) }
+
+// note explains a circumstance of one tier, and says what to do about it.
+type note struct {
+	Tier string `json:"tier"`
+	// Text contains no text from the run, so it needs no escaping.
+	Text   string   `json:"text"`
+	Errors []string `json:"errors,omitempty"`
+}
+
+// notesOn returns the notes on a tier's warnings, invalid plans and missed coverage.
+func (s summary) notesOn(t Tier) (notes []note) {
+	add := func(text string, errors ...string) {
+		notes = append(notes, note{Tier: t.Name, Text: text, Errors: errors})
+	}
+	share := func(plans int) string { return fmt.Sprintf("%s of %s", number(plans), count(t.Runs, "plan")) }
+	if t.TooManyWarnings {
+		add(share(t.WarnedPlans) + " had a minor timing finding. " +
+			"That is more than one plan and more than 1 % of the plans, so these findings fail the run.")
+	}
+	if t.warningCount() > 0 {
+		add(share(t.warningCount()) + " had a minor timing finding, which is only a warning. Use --strict to fail on any finding.")
+	}
+	if t.InvalidPlans > 0 {
+		add(share(t.InvalidPlans)+" did not count towards coverage, because a fault could not be injected or healed.", t.InjectionErrors...)
+	}
+	if s.Verdict == Undecided && t.missedCoverage() {
+		add("The coverage minimums were not met. This machine may be overloaded. " + s.overloadAdvice(t))
+	}
+	return notes
+}
+
+// overloadAdvice names only the flags that the command accepts and that help on the tier.
+func (s summary) overloadAdvice(t Tier) string {
+	switch {
+	case strings.HasPrefix(s.Command, "redlock chaos replay "):
+		return "Run fewer concurrent jobs, or repeat the plan with --times."
+	case t.Name == "sim", t.Name == "stack":
+		return "Use a longer --duration, or run fewer concurrent jobs."
+	case t.Name == "nodes":
+		return "Use a longer --duration, or run fewer concurrent jobs. If the nodes are slow or distant, also use a longer --ttl."
+	}
+	return "Use a longer --duration, run fewer concurrent jobs, or use --tier sim,stack: those tiers run in simulated time."
+}
