@@ -1,7 +1,7 @@
-# Copy to .github/workflows/chaos.yml: three quarters of an hour of chaos every
-# night, a third of it on real redis-server processes and the rest in simulated
-# time. The report, and plans and histories of what failed, are kept as an
-# artifact.
+# Copy to .github/workflows/chaos.yml. Every night it runs the chaos suite for
+# 15 minutes per tier, on the version of the library that your go.mod selects.
+# The summary appears on the page of the run. The artifact has the full report,
+# junit.xml, and the plans and histories of failures and warnings.
 name: chaos
 on:
   schedule:
@@ -14,11 +14,21 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 120
     steps:
+      - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version: '1.26'
+          go-version-file: go.mod
       - run: sudo apt-get update && sudo apt-get install -y redis-server faketime
-      - run: go run github.com/quorumlock/redlock/cmd/redlock@latest chaos --duration 15m --report chaos-report
+      # "go list" fails if your module does not use the library. -mod=mod adds
+      # the command's own dependencies to go.mod and go.sum in this checkout.
+      - run: |
+          go list -mod=mod -m github.com/quorumlock/redlock
+          go install -mod=mod github.com/quorumlock/redlock/cmd/redlock
+        env:
+          GOWORK: 'off' # a workspace does not allow -mod=mod
+      - run: redlock chaos --duration 15m --report chaos-report
+      - if: always() && hashFiles('chaos-report/summary.md') != ''
+        run: cat chaos-report/summary.md >> "$GITHUB_STEP_SUMMARY"
       - if: always()
         uses: actions/upload-artifact@v7
         with:

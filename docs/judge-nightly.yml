@@ -16,7 +16,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: go test -timeout 25m -run Judge ./...
+      - run: go test -count=1 -timeout 25m -run Judge ./... # -count=1 prevents a cached result
         env:
           REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # plans and histories of what failed
       - if: failure()
