@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/padding"
 )
 
@@ -57,7 +58,7 @@ func (f *Found) save(p fault.Plan, extension string, write func(io.Writer) error
 	file, err := createPlanFile(f.Config.Dir, p)
 	if err == nil {
 		plan, evidence = file.Name(), strings.TrimSuffix(file.Name(), ".plan")+extension
-		replay = fmt.Sprintf(cmp.Or(f.replayFormat, "redlock chaos replay %s"), plan)
+		replay = f.replayCommand(plan)
 		var text bytes.Buffer
 		_, err = file.WriteString(p.String())
 		err = errors.Join(err, file.Close(), write(&text), os.WriteFile(evidence, text.Bytes(), 0o666))
@@ -66,6 +67,15 @@ func (f *Found) save(p fault.Plan, extension string, write func(io.Writer) error
 		f.addError(fmt.Sprintf("seed %d: keep the plan and its %s: %v", p.Seed, extension[1:], err))
 	}
 	return plan, evidence, replay
+}
+
+// replayCommand returns the instructions for replaying a saved plan.
+func (f *Found) replayCommand(path string) string {
+	format := cmp.Or(f.replayFormat, "redlock chaos replay %s")
+	if strings.HasPrefix(format, "redlock ") { // The instructions of Judge are Go code, with its own quoting.
+		path = keyspace.ShellPath(path)
+	}
+	return fmt.Sprintf(format, path)
 }
 
 // createPlanFile creates tier-seed.plan, or tier-seed-2.plan and so on if that file exists. Earlier files are evidence

@@ -2,11 +2,9 @@ package chaos
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/report"
@@ -67,15 +65,6 @@ func (f *Found) Report(r *report.Report) {
 		if err != nil {
 			continue // The checker "complete" has reported the unreadable plan.
 		}
-		width := max(6*plan.TTL, time.Second)
-		window, why := report.Worst(x.Records, x.Marks, width)
-		title := fmt.Sprintf("%s, seed %d", f.Config.Tier, x.Seed)
-		if !x.Header.Leases {
-			title += ", outside of the assumptions: C1 is not claimed"
-		}
-		r.Timelines = append(r.Timelines, report.Timeline{
-			Title: title, Why: why, History: x.File, Replay: x.Replay,
-			Window: window, Marks: x.Marks, Plan: plan, Records: x.Records,
-		})
+		r.Timelines = append(r.Timelines, x.timeline(f.Config.Tier, plan))
 	}
 }
