@@ -46,7 +46,7 @@ type replayCommand struct {
 	Namespace string           `help:"The namespace of the locks on --nodes (default: the ?namespace= of the URLs)."`
 	// Report is the output folder. Its default differs from that of "redlock chaos run", so that a replay does not
 	// overwrite the report of the original run.
-	Report string `placeholder:"DIR" default:"chaos-replay" help:"Folder for report.html, summary.json, and plans and histories of runs that failed (default: ${default})."`
+	Report string `placeholder:"DIR" default:"chaos-replay" help:"Directory for report.html, summary.json, summary.md, junit.xml, and the plans and histories with findings (default: ${default})."`
 	// BestEffort is only there to be refused with a reason.
 	BestEffort connect.Switch `hidden:""`
 	connect.VerbatimFlag
@@ -69,7 +69,7 @@ func (c *replayCommand) Validate() error {
 
 // Run plays the saved plan, writes a report, and returns the exit status.
 func (c *replayCommand) Run(streams cli.Streams) int {
-	reproCommandLine := "redlock chaos replay " + c.Plan
+	reproCommandLine := "redlock chaos replay " + keyspace.ShellPath(redact(c.Plan))
 	if len(c.Nodes) > 0 {
 		reproCommandLine += " --nodes URL,…" + keyspace.Namespace(c.Namespace).Flag()
 	}
@@ -110,9 +110,13 @@ func (c *recheckCommand) Run(streams cli.Streams) int {
 		if result.Waived {
 			waived = ", not claimed"
 		}
-		fmt.Fprintf(streams.Stdout, "  %-10s %s%s\n", result.Name, result.Verdict, waived)
+		property := ""
+		if result.Claim != "" {
+			property = " (" + result.Claim.Property() + ")"
+		}
+		fmt.Fprintf(streams.Stdout, "  %-10s %s%s%s\n", result.Name, result.Verdict, waived, property)
 		for _, finding := range result.Findings {
-			fmt.Fprintf(streams.Stdout, "             %s\n", display.Printable(finding.Text))
+			fmt.Fprintf(streams.Stdout, "             %s: %s\n", finding.Kind.Headline(), display.Printable(finding.Text))
 		}
 	}
 	switch summary.Verdict {

@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"io"
 	"os/signal"
-	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -51,8 +49,9 @@ func runSession(streams cli.Streams, reportDir, reproCommandLine string, play fu
 	s := &session{
 		ctx:    ctx,
 		stdout: sigpipeIgnoringWriter{ctx: ctx, out: streams.Stdout},
-		report: &report.Report{Began: time.Now(), Command: reproCommandLine},
+		report: &report.Report{Began: time.Now(), Command: redact(reproCommandLine)},
 	}
+	removeCIResults(reportDir)
 	play(s)
 	s.report.Took = time.Since(s.report.Began)
 	s.report.Versions = report.Versions{
@@ -61,56 +60,10 @@ func runSession(streams cli.Streams, reportDir, reproCommandLine string, play fu
 		Platform: runtime.GOOS + "/" + runtime.GOARCH,
 		Server:   s.describeServers(),
 	}
-	switch {
-	case len(s.report.Tiers) == 0 && s.couldNotRunErr != nil:
-		return streams.Failf(cli.ExitNoResult, "nothing was played: %v", s.couldNotRunErr)
-	case len(s.report.Tiers) == 0:
-		return streams.Failf(cli.ExitNoResult, "nothing was played")
+	if len(s.report.Tiers) == 0 {
+		return s.finishWithoutResults(streams, reportDir)
 	}
-	status := s.printVerdict()
-	if err := report.Write(reportDir, s.report); err != nil {
-		return streams.Failf(cli.ExitNoResult, "%v", err)
-	}
-	fmt.Fprintf(s.stdout, "report: %s\nagain: %s\n",
-		display.Printable(filepath.Join(reportDir, report.HTML)), display.Printable(reproCommandLine))
-	return status
-}
-
-// printVerdict prints the totals, the verdict on each property that the lock promises, and the overall verdict. It
-// returns the exit status.
-func (s *session) printVerdict() int {
-	verdict, reasons := s.report.Judge()
-	fmt.Fprintf(s.stdout, "\n%s\n", s.report.Totals())
-	for _, claim := range s.report.Claims() {
-		fmt.Fprintf(s.stdout, "%s: %s\n", claim.Name, claim.Verdict)
-	}
-	fmt.Fprintf(s.stdout, "verdict: %s\n", verdict)
-	for _, reason := range reasons {
-		fmt.Fprintf(s.stdout, "  %s\n", display.Printable(reason))
-	}
-	s.printFirstFindings()
-	switch verdict {
-	case report.OK:
-		return cli.ExitOK
-	case report.Violated:
-		return cli.ExitFailure
-	}
-	return cli.ExitNoResult
-}
-
-// printFirstFindings prints one finding of each check that has any. The report has more of them.
-func (s *session) printFirstFindings() {
-	for _, tier := range s.report.Tiers {
-		for _, check := range tier.Checks {
-			if len(check.Findings) == 0 {
-				continue
-			}
-			first := check.Findings[0]
-			firstLine, _, _ := strings.Cut(first.Text, "\n") // That of a crash goes on with the stacks of goroutines.
-			fmt.Fprintf(s.stdout, "%s, seed %d, 1 of %s: %s\n",
-				tier.Name, first.Seed, display.Number(check.All()), display.Printable(firstLine))
-		}
-	}
+	return s.finish(streams, reportDir)
 }
 
 // sigpipeIgnoringWriter ignores SIGPIPE once the run has been interrupted. In "redlock chaos | tee log",
@@ -219,7 +172,7 @@ func (s *session) addCouldNotRun(part string, err error) {
 		err = errors.New(interruptedReason)
 	}
 	s.couldNotRunErr = errors.Join(s.couldNotRunErr, err)
-	s.report.Skipped = append(s.report.Skipped, report.Skip{What: part, Why: display.Printable(err.Error()), Failed: true})
+	s.report.Skipped = append(s.report.Skipped, report.Skip{What: part, Why: display.Printable(redact(err.Error())), Failed: true})
 }
 
 // describeServers names the real servers on which the run took locks, or returns "" if all were simulated.

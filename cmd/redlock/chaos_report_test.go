@@ -1,0 +1,54 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+)
+
+func requireNoResult(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
+	if err := cmd.Run(); cmd.ProcessState.ExitCode() != cli.ExitNoResult {
+		t.Fatalf("%v ended with %v, want exit status %d", cmd, err, cli.ExitNoResult)
+	}
+}
+
+func TestChaosReportSaysWhyNothingRan(t *testing.T) {
+	dir := t.TempDir()
+	requireNoResult(t, exec.Command(binary, "chaos", "replay", "redis://:hunter2@not-a-plan", "--report", dir))
+	for _, name := range []string{"junit.xml", "summary.md", "summary.json", "report.html"} {
+		text := clitest.ReadFile(filepath.Join(dir, name))
+		if !strings.Contains(text, "replay could not be run") || strings.Contains(text, "hunter2") {
+			t.Errorf("%s lacks the reason or contains the password: %.1000s", name, text)
+		}
+	}
+}
+
+func TestChaosReportFailureLeavesNoJUnitFile(t *testing.T) {
+	dir := t.TempDir()
+	junit := filepath.Join(dir, "junit.xml")
+	clitest.Must(t, os.WriteFile(junit, []byte("an earlier result"), 0o644))
+	clitest.Must(t, os.Mkdir(filepath.Join(dir, "report.html"), 0o755))
+	requireNoResult(t, exec.Command(binary, "chaos", "replay", "testdata/sim.plan", "--report", dir))
+	if _, err := os.Stat(junit); err == nil {
+		t.Errorf("junit.xml exists: %s", clitest.ReadFile(junit))
+	}
+}
+
+func TestChaosReportIncludesAnOutputError(t *testing.T) {
+	readOnly, err := os.Open("testdata/sim.plan")
+	clitest.Must(t, err)
+	defer readOnly.Close()
+	dir := t.TempDir()
+	cmd := exec.Command(binary, "chaos", "replay", "testdata/sim.plan", "--report", dir)
+	cmd.Stdout = readOnly
+	requireNoResult(t, cmd)
+	if text := clitest.ReadFile(filepath.Join(dir, "junit.xml")); !strings.Contains(text, `<error message="printing the result`) {
+		t.Errorf("junit.xml lacks the error: %s", text)
+	}
+}
