@@ -37,7 +37,7 @@ type Found struct {
 	// InvalidPlans counts the plans in which a fault could not be injected or healed. They do not count towards the
 	// floors, and are checked only for mutual exclusion and fencing.
 	InvalidPlans int `json:",omitempty"`
-	// Worst holds the few plans that are most worth inspecting, ordered by their number of findings.
+	// Worst holds the few plans that are most worth inspecting, ordered by the severity and number of their findings.
 	Worst []Exhibit
 	// Grants counts the double grants, which violate C1.
 	Grants int
@@ -217,7 +217,7 @@ func (f *Found) addResult(r check.Result, x *Exhibit) {
 	f.Grants += r.Counts[check.DoubleGrant]
 	f.Stale += r.Counts[check.StaleAccess] + r.Counts[check.LostUpdate]
 	for _, found := range r.Findings {
-		x.Marks = append(x.Marks, report.Mark{Name: found.Name, From: found.From, To: found.To, Text: found.Text})
+		x.Marks = append(x.Marks, markOf(found))
 		c.Findings = append(c.Findings, report.Finding{
 			Kind: string(found.Kind), Claim: c.Claim, Text: found.Text,
 			Seed: x.Seed, Plan: x.Plan, History: x.File, Replay: x.Replay,
@@ -232,7 +232,7 @@ func (f *Found) addCheck(o report.Check) {
 	c.Verdict = c.Verdict.And(o.Verdict)
 	c.Checked += o.Checked
 	c.Found += o.Found
-	c.Findings = appendUpTo(maxFindingsPerChecker, c.Findings, o.Findings...)
+	c.Findings = mostSevereFindings(c.Findings, o.Findings)
 }
 
 func (f *Found) addCell(o Cell) {
@@ -250,7 +250,13 @@ func (f *Found) addCell(o Cell) {
 func (f *Found) addExhibit(x Exhibit) {
 	f.Worst = append(f.Worst, x)
 	slices.SortStableFunc(f.Worst, func(a, b Exhibit) int {
-		return cmp.Or(rankByFailure(b)-rankByFailure(a), len(b.Marks)-len(a.Marks), rankByC1(b)-rankByC1(a), b.Faults-a.Faults)
+		return cmp.Or(
+			rankByFailure(b)-rankByFailure(a),
+			cmp.Compare(a.severityRank(), b.severityRank()),
+			len(b.Marks)-len(a.Marks),
+			rankByC1(b)-rankByC1(a),
+			b.Faults-a.Faults,
+		)
 	})
 	f.Worst = f.Worst[:min(len(f.Worst), maxExhibits)]
 }

@@ -40,6 +40,8 @@ type Streams struct {
 	Stderr io.Writer
 	// OmitsBestEffortAdvice is set by a subcommand that refuses --best-effort, so that its errors do not advise that.
 	OmitsBestEffortAdvice bool
+	// checked is set by CheckOutput.
+	checked *checkedWriter
 }
 
 // Failf prints a message on standard error and returns status, for the caller to return from Run. If the

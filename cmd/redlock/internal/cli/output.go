@@ -17,11 +17,20 @@ func CheckOutput(streams Streams, run func(Streams) int) int {
 	}
 	output := &checkedWriter{stream: streams.Stdout}
 	streams.Stdout = output
+	streams.checked = output
 	status := run(streams)
 	if err := output.firstError(); err != nil {
 		return streams.Failf(cmp.Or(status, ExitNoResult), "redlock: the output is incomplete: %v", err)
 	}
 	return status
+}
+
+// OutputError returns the error that [CheckOutput] will report, if a write to standard output has already failed.
+func (s Streams) OutputError() error {
+	if s.checked == nil {
+		return nil
+	}
+	return s.checked.firstError()
 }
 
 // checkedWriter keeps the first error of a stream. It returns none, since kong would report that as bad usage.
