@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/locker/waiting/nodeview"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
@@ -57,7 +58,8 @@ func (a *agent) departureNeedsPoll(entry *queueEntry, wasAttempting bool) bool {
 	case entry.call.deadlinePassed(a.now()) && a.callCount > 0 && !wasAttempting:
 		// The entry expires on the nodes by itself. A poll helps only if the next waiter could acquire now.
 		// If a poll is in flight, wakeCallsAndScheduleNextPoll asks again with its replies.
-		return a.nextWaiterMayAcquire()
+		// Nodes do not tell a waiting writer when readers get the lock, so the last replies cannot rule that out.
+		return a.nextWaiterMayAcquire() || !entry.isReader() && a.readerMayBeNext()
 	}
 	return true
 }
@@ -66,6 +68,21 @@ func (a *agent) departureNeedsPoll(entry *queueEntry, wasAttempting bool) bool {
 // were ahead of it.
 func (a *agent) nextWaiterMayAcquire() bool {
 	return a.hasUnassignedSlot || a.viewsByNode.AnyHeldByReaders()
+}
+
+// readerMayBeNext reports whether a reader of any Locker is known to wait ahead of all local writers.
+func (a *agent) readerMayBeNext() bool {
+	writer := a.nonReaderQueue.first()
+	reader := a.readerQueue.first()
+	if reader != nil && (writer == nil || reader.arrivedBefore(writer)) {
+		return true
+	}
+	isReaderAhead := func(other node.QueueEntry) bool {
+		return protocol.IsReader(other.Value()) && (writer == nil || other.Before(writer.asNodeEntry()))
+	}
+	return a.viewsByNode.OnMajority(func(view *nodeview.View) bool {
+		return slices.ContainsFunc(view.OtherEntries, isReaderAhead)
+	})
 }
 
 // scheduleRemovalFromNodes makes the next poll remove an entry from the nodes, if the entry is stored there.
