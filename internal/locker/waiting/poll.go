@@ -224,7 +224,10 @@ func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
 		nodeEntry.Live = a.entryLifetime(entry)
 		entries = append(entries, nodeEntry)
 		entry.storedOnNodes = true
-		entry.storedTicket = nodeEntry.Ticket
+		if entry.storedTicket != nodeEntry.Ticket {
+			entry.storedTicket = nodeEntry.Ticket
+			entry.call.pollWhereTicketIsOutdated()
+		}
 		if entry.hasExpiredEarly(a.now()) {
 			entry.restoredBy = poll
 		}

@@ -86,6 +86,16 @@ func (e *queueEntry) mayBeTaken() bool {
 	return !e.call.Fair && !isAttempted && a.isFirstOnMajority(e, (*nodeview.View).HasFreeSlot)
 }
 
+// pollWhereTicketIsOutdated requests a poll for each queue that stores the call under a previous ticket. If the order
+// of two sets differed between queues, each would reserve one lock and wait for the other.
+func (c *Call) pollWhereTicketIsOutdated() {
+	for _, entry := range c.entries {
+		if entry.storedOnNodes && entry.storedTicket != c.ticket {
+			entry.agent.pollNow()
+		}
+	}
+}
+
 // holdsForAllEntries reports whether the condition holds for each of the call's entries.
 func (c *Call) holdsForAllEntries(condition func(*queueEntry) bool) bool {
 	return !slices.ContainsFunc(c.entries, func(e *queueEntry) bool { return !condition(e) })

@@ -38,11 +38,11 @@ func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
 			others = append(others, p.waiter, decimal(int64(p.ticket)))
 		}
 	}
-	if req.WakeOthers {
-		s.offerSlots(req.Key, q, ownEntries, free)
-	}
 	if req.Announce != "" && len(free) > 0 {
 		s.announceIdle(req, q, ownEntries, len(free))
+	}
+	if req.WakeOthers {
+		s.offerSlots(req.Key, q, ownEntries, free)
 	}
 	return []any{decimal(s.nowMicros()), decimal(int64(counter)), left, "", integerList(free), others, s.findHandedPermits(req)}
 }
@@ -82,13 +82,6 @@ func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]boo
 	for _, p := range q.othersAtLock(ownEntries) {
 		others = append(others, p.waiter, decimal(int64(p.ticket)))
 	}
-	if taken && !shared {
-		if hasRemoved || len(q.inLine()) > 0 && ownEntries[q.entries[0].waiter] {
-			s.publish(node.Waits, req.Key, e.value, 0, q.successor(0))
-		}
-	} else if req.WakeOthers {
-		s.wakeFirst(q, req.Key, 0, shared, ownEntries)
-	}
 	free := []int{0}
 	left := pttlNoExpiry
 	if taken {
@@ -97,6 +90,13 @@ func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]boo
 	}
 	if req.Announce != "" && (!taken || shared) {
 		s.announceIdle(req, q, ownEntries, len(free))
+	}
+	if taken && !shared {
+		if hasRemoved || len(q.inLine()) > 0 && ownEntries[q.entries[0].waiter] {
+			s.publish(node.Waits, req.Key, e.value, 0, q.successor(0))
+		}
+	} else if req.WakeOthers {
+		s.wakeFirst(q, req.Key, 0, shared, ownEntries)
 	}
 	return []any{decimal(s.nowMicros()), "0", left, e.value, integerList(free), others, s.findHandedLock(req)}
 }

@@ -114,6 +114,23 @@ local function others_at_lock(own_entries)
   return others, first
 end
 
+-- announce_idle tells each other agent with a set in the queue that free_count slots have stayed
+-- unused for too long. Otherwise each set would keep them for a reservation of its own, in turn.
+-- Watchers are told too, because they may be rejoining the queue just now. The message must
+-- precede any offer, because a set that has started an attempt does not give way.
+local function announce_idle(own_entries, free_count)
+  if ARGV[7] ~= 'idle' and ARGV[7] ~= 'longidle' then
+    return
+  end
+  local agents_notified = {}
+  for _, entry in ipairs(redis.call('ZRANGEBYSCORE', queue, '0', '+inf')) do
+    if set_size(entry) and not own_entries[entry] and not agents_notified[agent_member(entry)] then
+      agents_notified[agent_member(entry)] = true
+      publish(value_of(entry), ARGV[7], key, value_of(entry), tostring(free_count), entry)
+    end
+  end
+end
+
 -- poll_lock returns the free slots of a lock, the time until its key expires, and the entries of other
 -- waiters.
 local function poll_lock(own_entries, has_removed)
@@ -127,6 +144,7 @@ local function poll_lock(own_entries, has_removed)
       publish(holder, 'waits', key, holder, '0', first and accepts_handover(first) and first or '')
     end
   elseif ARGV[7] ~= '' then
+    announce_idle(own_entries, is_free and 1 or 0)
     wake_first(queue, key, 0, holder == readers_marker, own_entries)
   end
   if is_free then
@@ -189,23 +207,11 @@ local function poll_semaphore(own_entries)
       list_entry(others, entry)
     end
   end
-  if ARGV[7] ~= '' then
+  if ARGV[7] ~= '' and free[1] then
+    announce_idle(own_entries, #free)
     offer_slots(own_entries, free)
   end
   return free, left, others
-end
-
--- announce_idle tells each other agent with a set in the queue that free_count slots have stayed
--- unused for too long. Otherwise each set would keep them for a reservation of its own, in turn.
--- Watchers are told too, because they may be rejoining the queue just now.
-local function announce_idle(own_entries, free_count)
-  local agents_notified = {}
-  for _, entry in ipairs(redis.call('ZRANGEBYSCORE', queue, '0', '+inf')) do
-    if set_size(entry) and not own_entries[entry] and not agents_notified[agent_member(entry)] then
-      agents_notified[agent_member(entry)] = true
-      publish(value_of(entry), ARGV[7], key, value_of(entry), tostring(free_count), entry)
-    end
-  end
 end
 
 -- find_handed_lock returns the key and its value if the lock was handed over to one of these entries.
@@ -254,9 +260,6 @@ for i = 9, #ARGV, 3 do
   own_entries[ARGV[i]] = true
 end
 local free, left, others = (slots == 0 and poll_lock or poll_semaphore)(own_entries, has_removed)
-if (ARGV[7] == 'idle' or ARGV[7] == 'longidle') and (free[1] or holder == readers_marker) then
-  announce_idle(own_entries, #free)
-end
 local counter = 0
 if slots > 0 and ARGV[6] ~= '' then
   counter = math.max(floor, tonumber(redis.call('ZSCORE', KEYS[4], ARGV[6]) or 0))
