@@ -107,7 +107,7 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Messag
 		nodeMicros:              msg.At,
 		otherLockersFirstTicket: msg.Rival,
 	}
-	if grant.messageCount() >= a.machine.majority() || a.machine.closed {
+	if grant.messageCount() >= a.machine.majority() && !a.orderDependsOnMissingMessages(grant) || a.machine.closed {
 		a.deliverOrReturnGrant(grant)
 	}
 	return true

@@ -67,6 +67,31 @@ func (a *agent) mayHaveMissedHandOver(entry *queueEntry, grant *trackedGrant) bo
 // wouldOvertakeOtherLockersWaiter reports whether giving the key to the entry would be unfair. That is so if a
 // majority of the nodes has a waiter of another Locker that arrived too long before the entry.
 func (a *agent) wouldOvertakeOtherLockersWaiter(grant *trackedGrant, entry *queueEntry) bool {
+	return a.countNodesWithEarlierRival(grant, entry) >= a.machine.majority()
+}
+
+// orderDependsOnMissingMessages reports whether the nodes that have not yet announced the hand-over of a lock could
+// still show that its recipient would overtake another waiter. Only nodes that answered the last poll count.
+func (a *agent) orderDependsOnMissingMessages(grant *trackedGrant) bool {
+	if !a.topic.isLock() || a.lastDecidedPoll == nil {
+		return false
+	}
+	recipient := a.chooseRecipient(grant)
+	if recipient == nil {
+		return false
+	}
+	missing := 0
+	for i, reply := range a.lastDecidedPoll.replies {
+		if !grant.Nodes[i].MessageReceived && isSuccess(reply) {
+			missing++
+		}
+	}
+	return a.countNodesWithEarlierRival(grant, recipient)+missing >= a.machine.majority()
+}
+
+// countNodesWithEarlierRival returns how many nodes have reported, with their hand-over, a waiter of another Locker that
+// the entry must not overtake.
+func (a *agent) countNodesWithEarlierRival(grant *trackedGrant, entry *queueEntry) int {
 	// Round trips are added because an entry can stay on the nodes for a few of them after its hand-over.
 	bound := maxOvertakingTime + 8*a.roundTrip
 	// The key was meant for an earlier call if that call has left, or has lost its place under overload.
@@ -76,12 +101,11 @@ func (a *agent) wouldOvertakeOtherLockersWaiter(grant *trackedGrant, entry *queu
 		bound = 0
 	}
 	a.machine.updateTicket(entry.call)
-	nodesWithEarlierRival := grant.countNodes(func(n NodeGrant) bool {
+	return grant.countNodes(func(n NodeGrant) bool {
 		// A call has no ticket until a poll has read the clocks, and then cannot show that it came in time.
 		cameTooLate := entry.call.ticket == 0 || n.otherLockersFirstTicket+uint64(bound.Microseconds()) < entry.call.ticket
 		return n.otherLockersFirstTicket > 0 && cameTooLate
 	})
-	return nodesWithEarlierRival >= a.machine.majority()
 }
 
 // grantFitsRecipientWithoutRewrite reports whether a handed-over key already has the TTL, the holder text and the

@@ -118,7 +118,7 @@ func (q *queue) findServedAndRival(named queueEntry, slot int) (served string, r
 		}
 		if rival > 0 {
 			behindRival++
-			if served != "" || behindRival > 32 {
+			if served != "" || named.agent().slots == 0 || behindRival > 32 {
 				break
 			}
 		}

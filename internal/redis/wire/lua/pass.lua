@@ -72,7 +72,8 @@ end
 -- find_served_and_rival returns two things for the agent that owns named_entry. The first is the entry
 -- that the agent will serve: its first that accepts a hand-over, or nil. The second is the ticket of
 -- the rival, which is the first waiter of any other Locker, or 0. To bound the cost, the search ends
--- 32 entries behind the rival.
+-- 32 entries behind the rival. For a lock it ends at the rival: the agent may pass the key on, and its
+-- later entries must then still be in the queue.
 local function find_served_and_rival(named_entry)
   local locker, agent_slots = '|' .. locker_of(value_of(named_entry)), slot_count_of(named_entry)
   local served = nil
@@ -89,7 +90,7 @@ local function find_served_and_rival(named_entry)
     end
     if rival > 0 then
       behind_rival = behind_rival + 1
-      if served or behind_rival > 32 then
+      if served or not is_permit or behind_rival > 32 then
         break
       end
     end
