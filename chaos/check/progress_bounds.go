@@ -23,6 +23,8 @@ const (
 	// reservationGrowth is the factor by which a reservation grows whenever the set has reserved in vain and then sees
 	// its names free again.
 	reservationGrowth = 4
+	// stallHeartbeats is for how many heartbeats the first waiter may leave a free lock unused before others pass it.
+	stallHeartbeats = 4
 	// maxWastedTurns is how many turns in a row may go to calls that give up before they are served.
 	maxWastedTurns = 2
 	// maxWastedTurnsWithoutDeadlines replaces maxWastedTurns if calls end by cancellation. It is larger because each

@@ -96,13 +96,14 @@ func (v *view) firstUnserved(d *demand, idle interval) *call {
 	return d.calls[0]
 }
 
-// allowance returns how long the names of a demand may be idle without a break. It allows one reservation for each name
-// and a few wasted turns, however many sets wait and however many calls give up.
+// allowance returns how long the names of a demand may be idle without a break. It allows one reservation and one stall
+// for each name, and a few wasted turns, however many sets wait and however many calls give up.
 func (v *view) allowance(d *demand, idle interval) (allowed time.Duration) {
 	wasted := 0
 	for _, name := range d.names {
 		l := v.indexes[name]
 		allowed += v.reservation(l, d, idle)
+		allowed += v.stall(l, idle)
 		wasted = max(wasted, l.giveUpsBetween(idle.from, idle.to+v.grant))
 	}
 	mostWasted := maxWastedTurns
@@ -110,6 +111,28 @@ func (v *view) allowance(d *demand, idle interval) (allowed time.Duration) {
 		mostWasted = maxWastedTurnsWithoutDeadlines
 	}
 	return allowed + time.Duration(min(wasted, mostWasted))*v.grant
+}
+
+// stall returns how long a stalled queue may keep a lock idle (R14). That takes an earlier waiter whose polls may reach
+// a majority, but not a healthy one: a stale key there can keep the waiter from using its turn.
+func (v *view) stall(l *callIndex, idle interval) (longest time.Duration) {
+	if contains(v.health.noClientFault, idle) {
+		return 0 // All clients reach the same nodes.
+	}
+	for _, c := range l.calls {
+		if c.Call >= idle.from || !v.steps.spend(1) {
+			break
+		}
+		if c.served <= idle.from || !c.waits() || c.Set > 0 {
+			continue
+		}
+		stalled := interval{idle.from, min(idle.to, c.served, idle.from+stallHeartbeats*v.heartbeat)}
+		mayBeQueued := len(v.health.whilePresent(c.Client, stalled)) > 0
+		if mayBeQueued && !contains(v.health.majority(c.Client), stalled) {
+			longest = max(longest, stalled.to-stalled.from)
+		}
+	}
+	return longest
 }
 
 // reservation returns the longest time for which a waiting set may withhold a name from the demand d. The index l has
