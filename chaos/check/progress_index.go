@@ -110,7 +110,9 @@ func splits(calls []*call, b bounds) []interval {
 			moves = append(moves, interval{c.Call, min(c.Call+b.enqueue, c.served)})
 		}
 		if c.waits() && c.Kind == history.Try {
-			moves = append(moves, interval{c.served - b.round, c.served + b.round})
+			// Under overload an entry lapses up to six round trips before its deadline (R13), and the key may still be
+			// passed on after the release has returned.
+			moves = append(moves, interval{c.served - b.grant, c.served + b.round})
 		}
 		if c.Mode == history.Permit {
 			forPermits = append(forPermits, release, interval{c.Call, min(c.Call+b.round, c.served)})
