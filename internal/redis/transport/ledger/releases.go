@@ -88,7 +88,8 @@ func (l *Ledger[C]) Answered(attempt Attempt, reply *protocol.Reply, isPermanent
 	}
 	if needsRetry && p == nil {
 		p = l.add(attempt)
-		if p != nil && acquire != nil {
+		// After an error the key may have its full TTL left. After any other reply, only a late acquire can set it.
+		if p != nil && reply.Vote != quorum.Unknown {
 			p.lastUnansweredAt = acquire.gaveUpWaitingAt
 		} else if p != nil {
 			p.lastUnansweredAt = now

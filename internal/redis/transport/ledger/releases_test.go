@@ -67,6 +67,11 @@ func TestOutcomeOfAnAnsweredRelease(t *testing.T) {
 			reply: serverError,
 			want:  Outcome{Vote: quorum.Unknown, RetryAt: firstRetry},
 		},
+		"temporary error while a later acquire is in flight": {
+			before: history{func(l *Ledger[call]) { track(l, acquireOf("a")) }},
+			reply:  serverError,
+			want:   Outcome{Vote: quorum.Unknown, RetryAt: firstRetry},
+		},
 		"permanent error": {
 			before:      history{unansweredAcquire, unansweredRelease},
 			reply:       serverError,
@@ -88,13 +93,15 @@ func TestOutcomeOfAnAnsweredRelease(t *testing.T) {
 }
 
 func TestRetriesOfAnAnsweredReleaseEnd(t *testing.T) {
+	// The lock may have been renewed between its unanswered acquire and its release.
+	const heldFor = 30 * time.Second
 	for name, test := range map[string]struct {
 		reply        *protocol.Reply
 		ttl, wantEnd time.Duration
 	}{
 		"short lock not found":    {reply: notFound, ttl: time.Minute, wantEnd: time.Minute},
 		"long lock not found":     {reply: notFound, ttl: time.Hour, wantEnd: 15 * time.Minute},
-		"long lock with an error": {reply: serverError, ttl: time.Hour, wantEnd: time.Hour},
+		"long lock with an error": {reply: serverError, ttl: time.Hour, wantEnd: heldFor + time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := New[call]()
@@ -103,6 +110,7 @@ func TestRetriesOfAnAnsweredReleaseEnd(t *testing.T) {
 			attempt.Req.TTL = test.ttl
 			end := start.Add(test.wantEnd)
 
+			l.Answered(attempt, test.reply, false, start.Add(heldFor))
 			l.Answered(attempt, test.reply, false, end.Add(-time.Nanosecond))
 			assertEqual(t, "pending just before the end", l.HasPendingRelease("a"), true)
 			l.Answered(attempt, test.reply, false, end)
