@@ -84,6 +84,12 @@ func (c *call) listPage(firstSlot, wanted int) (slotListing, error) {
 	b := c.Group.NewGather(protocol.Slots{Family: slots.Family, SlotCount: slots.Permits, FirstSlot: firstSlot}.Request())
 	b.HoldAdmission()
 	b.LimitPatience(c.patienceLeft())
+	// A node without free slots refuses, so the round can be lost while the listing still needs replies. The requests
+	// must neither time out early nor be withdrawn then, or a full semaphore would be reported as a missing quorum.
+	b.WaitForMajority()
+	finished := make(chan struct{})
+	defer close(finished)
+	b.Request.Decided = finished
 	replied := make(chan struct{}, c.Group.Size())
 	handleReply := func(i int, reply node.Reply) {
 		b.Record(i, reply)

@@ -13,7 +13,7 @@ import (
 // Broadcast is one request to all nodes, together with their replies.
 //
 // The methods TrackCompletion, TrackMajorityVoted, HoldAdmission, DropPlainGrants, ExcuseDataLoss, IgnoreDataLoss,
-// LimitPatience and SenderWillWait configure the broadcast. They must be called before it is sent.
+// LimitPatience, WaitForMajority and SenderWillWait configure the broadcast. They must be called before it is sent.
 type Broadcast struct {
 	// Request is what each node gets. It must not change once it is sent, because the nodes share it.
 	Request node.Request
@@ -42,6 +42,9 @@ type Broadcast struct {
 	// ignoresDataLoss is set by IgnoreDataLoss.
 	ignoresDataLoss bool
 
+	// waitsForMajority is set by WaitForMajority.
+	waitsForMajority bool
+
 	// sendsDirectly is set by SenderWillWait.
 	sendsDirectly bool
 
@@ -52,7 +55,7 @@ type Broadcast struct {
 	mu    *sync.Mutex
 	round quorum.Round
 
-	// lacksVotes is true until a majority has granted or refused, or the outcome is known.
+	// lacksVotes is true until needsMoreVotesLocked first returns false.
 	lacksVotes bool
 
 	// replies has the reply of each node. It is nil until the first reply that has to be kept.
@@ -127,6 +130,10 @@ func (b *Broadcast) IgnoreDataLoss() { b.ignoresDataLoss = true }
 func (b *Broadcast) LimitPatience(limit time.Duration) {
 	b.patience.Limit = min(b.patience.Limit, limit)
 }
+
+// WaitForMajority makes the requests wait out a stall until a majority has voted or no longer can, even if the round is
+// already lost. It is for a sender that needs a majority of replies, whether they are grants or refusals.
+func (b *Broadcast) WaitForMajority() { b.waitsForMajority = true }
 
 // Patience returns what lets the requests outlast the node timeout. A request that is sent in place of b.Request needs
 // it too. A sender that no longer waits for the outcome may end it.
@@ -254,7 +261,7 @@ func (b *Broadcast) RecordLocked(i int, reply *node.Reply, now func() time.Time)
 	if progress.Decided {
 		close(b.decided)
 	}
-	if b.lacksVotes && (progress.Decided || b.hasMajorityVotedLocked()) {
+	if b.lacksVotes && !b.needsMoreVotesLocked() {
 		b.lacksVotes = false
 		b.patience.End()
 		if b.majorityVoted != nil {
@@ -302,14 +309,21 @@ func (b *Broadcast) ReportDecision() {
 	}
 }
 
-func (b *Broadcast) hasMajorityVotedLocked() bool {
+// needsMoreVotesLocked reports whether the outstanding replies are worth waiting out a stall for.
+func (b *Broadcast) needsMoreVotesLocked() bool {
 	voted := 0
 	for i := range b.group.Size() {
 		if vote := b.round.Vote(i); vote == quorum.Granted || vote == quorum.Refused {
 			voted++
 		}
 	}
-	return voted >= b.group.Majority()
+	switch majority := b.group.Majority(); {
+	case voted >= majority:
+		return false
+	case b.waitsForMajority:
+		return voted+b.repliesOutstanding >= majority
+	}
+	return b.round.Outcome() == quorum.Undecided
 }
 
 // Outcome returns the outcome so far.

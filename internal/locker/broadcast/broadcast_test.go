@@ -75,3 +75,20 @@ func TestNodeNeedNotCopyTheRequestOfABroadcast(t *testing.T) {
 	})
 	group.NewGather(node.Request{Key: "name"}).Send()
 }
+
+func TestWaitForMajorityOutlastsALostRound(t *testing.T) {
+	for name, test := range map[string]struct {
+		replies   replies
+		wantWaits bool
+	}{
+		"half of the nodes refuse":      {replies{refused, refused, pending, pending}, true},
+		"one refuses and one is down":   {replies{refused, unsent, pending}, true},
+		"a majority has voted":          {replies{refused, refused, granted, pending}, false},
+		"a majority can no longer vote": {replies{refused, unsent, unsent, pending}, false},
+	} {
+		b := newBroadcast(node.Slots, len(test.replies))
+		b.WaitForMajority()
+		record(b, test.replies)
+		want(t, name, b.Patience().Lasts(), test.wantWaits)
+	}
+}
