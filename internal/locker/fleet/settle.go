@@ -19,6 +19,9 @@ const (
 	// a client may exit sooner.
 	extraWaitIfTooFewVoters = 500 * time.Millisecond
 
+	// catchUpPausePerJob is how much each concurrent catch-up job adds to the pause between two passes of a job.
+	catchUpPausePerJob = 50 * time.Millisecond
+
 	// maxTokenLeadOverClock is how far a fencing token, read as a time in microseconds, may be ahead of its
 	// node's clock. If a client proposes a higher token, the node lowers it to this bound (guard.lua).
 	maxTokenLeadOverClock = time.Minute
@@ -64,9 +67,11 @@ func (a *Admin) restoreVoteAfterQuarantine(i int, ignoreSilentNodes bool) (settl
 		if time.Now().After(answerDeadline.Add(2 * extraWaitIfTooFewVoters)) {
 			return false
 		}
-		// The pause is long, because each pass asks all nodes, and after a restart of the whole fleet
-		// there is one job for each node.
-		pause := min(max(a.group.Settings.NodeTimeout, extraWaitIfTooFewVoters/10), extraWaitIfTooFewVoters/2)
+		// Each pass queries all nodes, and each node that does not vote may have a job of its own. The pause grows with
+		// the number of jobs, so that a restart of the whole fleet does not multiply the load on each node.
+		jobs := len(plan.answering) - plan.voters
+		pause := max(a.group.Settings.NodeTimeout, time.Duration(jobs)*catchUpPausePerJob)
+		pause = min(pause, extraWaitIfTooFewVoters/2)
 		if err := a.group.Sleep(context.Background(), pause); err != nil {
 			return false
 		}

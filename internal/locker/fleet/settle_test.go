@@ -247,3 +247,24 @@ func TestAWaitForLongLocksIsExplainedOnceIfItsCauseLasts(t *testing.T) {
 		})
 	}
 }
+
+func TestCatchUpRetriesLessOftenWhenMoreNodesAreBehind(t *testing.T) {
+	for size, wantPause := range map[int]time.Duration{3: 150 * time.Millisecond, 7: 250 * time.Millisecond} {
+		inBubble(t, fmt.Sprint(size, " nodes"), func(t *testing.T) {
+			f := newVotingFleet(size)
+			f.group.Settings.NodeTimeout = 10 * time.Millisecond
+			for _, n := range f.nodes {
+				n.endQuarantine()
+			}
+			f.nodes[0].replyByOp[protocol.OpSettle] = refused
+			var settledAt []time.Time
+			f.before = func(_ *stubNode, req node.Request) {
+				if req.Op == protocol.OpSettle {
+					settledAt = append(settledAt, time.Now())
+				}
+			}
+			<-f.CatchUp(0)
+			want(t, "pause", settledAt[1].Sub(settledAt[0]), wantPause)
+		})
+	}
+}
