@@ -119,7 +119,7 @@ func (b *batch) execute() {
 		b.network.seen["executed late"]++
 	}
 	answers := m.execute(b.commands)
-	b.excusePrunedCopies()
+	b.noteCopies()
 	if !b.isDuplicate {
 		b.admitNext()
 		b.maybeDeliverAgain()

@@ -23,6 +23,8 @@ type link struct {
 	// mayLeaveKeys exempts the link from the check for leftover keys. It is set, for example, when traffic on the link
 	// is lost, held back or duplicated.
 	mayLeaveKeys bool
+	// hasCopiedLock is true if a catch-up has copied one of the Locker's long locks to the master.
+	hasCopiedLock bool
 	// lockerID is the prefix of all values of the Locker. It is empty until the Locker has sent a value.
 	lockerID string
 

@@ -52,7 +52,7 @@ func (n *network) connect(owner *locker, opts []redlock.Option) (*redlock.Locker
 // arrive, a Locker must have no key on any node that has answered it throughout (C3).
 func (n *network) recordLeftovers(links []*link) {
 	for _, l := range links {
-		if l.mayLeaveKeys || l.boot != l.master.boot || l.master.downFaults > 0 || l.isUnreachable() {
+		if l.excusesLeftovers(links) {
 			continue
 		}
 		for _, key := range l.master.heldKeys(links[0].lockerID) {

@@ -1,0 +1,39 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+func TestCopiedLockIsExcusedOnlyIfPrunedOrItsReleaseWasLost(t *testing.T) {
+	for name, test := range map[string]struct {
+		value         string
+		left          time.Duration
+		isReleaseLost bool
+		want          bool
+	}{
+		"copied after a lost release":  {value: "owner-1", left: time.Hour, isReleaseLost: true, want: true},
+		"copied without any fault":     {value: "owner-1", left: time.Hour},
+		"another Locker's lock copied": {value: "other-1", left: time.Hour, isReleaseLost: true},
+		"pruned":                       {value: "owner-1", want: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(fault.Plan{Nodes: 2, TTL: time.Second})
+			n := newNetwork(w)
+			owner := w.newProcess(1)
+			for _, m := range n.masters {
+				n.links = append(n.links, &link{network: n, process: owner, master: m, boot: m.boot, lockerID: "owner"})
+			}
+			source := n.links[0]
+			target := n.links[1]
+			source.mayLeaveKeys = test.isReleaseLost
+			target.master.noteCopy(protocol.LongLock{Entry: protocol.Entry{Value: test.value}, Left: test.left})
+			if got := target.excusesLeftovers(n.links); got != test.want {
+				t.Errorf("leftovers on the target are excused: got %v, want %v", got, test.want)
+			}
+		})
+	}
+}
