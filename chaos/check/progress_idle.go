@@ -137,7 +137,10 @@ func (v *view) stall(l *callIndex, idle interval) (longest time.Duration) {
 
 // reservation returns the longest time for which a waiting set may withhold a name from the demand d. The index l has
 // the calls for that name.
-func (v *view) reservation(l *callIndex, d *demand, idle interval) (longest time.Duration) {
+//
+// A Fair set does not give way together with an ordinary set (R14), so one reservation of each kind may add up.
+func (v *view) reservation(l *callIndex, d *demand, idle interval) time.Duration {
+	var ordinary, fair, untilLastServed time.Duration
 	for _, set := range l.sets {
 		if set.Call >= idle.to || !v.steps.spend(1) {
 			break
@@ -145,10 +148,16 @@ func (v *view) reservation(l *callIndex, d *demand, idle interval) (longest time
 		if set.served <= idle.from || !v.wantsMoreThan(set, d) {
 			continue
 		}
-		length := v.reservationOf(set, idle)
-		longest = max(longest, min(v.enqueue+length+v.grant, set.served-idle.from))
+		untilServed := set.served - idle.from
+		untilLastServed = max(untilLastServed, untilServed)
+		length := min(v.enqueue+v.reservationOf(set, idle)+v.grant, untilServed)
+		if set.uses(fault.FairFeature) {
+			fair = max(fair, length)
+		} else {
+			ordinary = max(ordinary, length)
+		}
 	}
-	return longest
+	return min(ordinary+fair, untilLastServed)
 }
 
 // wantsMoreThan says whether a set wants a name outside of a demand. Otherwise it could be served whenever the demand

@@ -238,8 +238,11 @@ func (a *agent) backOffDelay(failures int) time.Duration {
 	if failures < 1 {
 		return 0
 	}
-	return min(2*time.Millisecond<<min(failures, 10), a.machine.cfg.Heartbeat/4)
+	return min(exponentialDelay(failures), a.machine.cfg.Heartbeat/4)
 }
+
+// exponentialDelay returns a delay that doubles with each failure, up to about two seconds.
+func exponentialDelay(failures int) time.Duration { return 2 * time.Millisecond << min(failures, 10) }
 
 // propagationGracePeriod returns the length of a few round trips: the time within which a request or message
 // that one node has seen should have reached all nodes. All short delays of an agent derive from it.

@@ -10,6 +10,10 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
+// recoveryPollInterval is the time between two polls that wait for nodes to recover. It is not a fraction of the
+// heartbeat, because nodes recover no faster if the TTL is short.
+const recoveryPollInterval = 100 * time.Millisecond
+
 // HandlePollReply handles the reply of node i to a poll. The owner must call HandlePollReply exactly once
 // for each node and poll, even if the request failed.
 func (m *Machine) HandlePollReply(now time.Time, poll *Poll, i int, reply node.Reply) {
@@ -53,7 +57,7 @@ func (m *Machine) HandlePollReply(now time.Time, poll *Poll, i int, reply node.R
 // again. A majority may need that node, and no message announces its return.
 func (a *agent) pollWhenNodeRecovers(reply node.Reply) {
 	if reply.Behind {
-		a.pollWithin(a.machine.cfg.Heartbeat / 10)
+		a.pollWithin(recoveryPollInterval)
 	} else if isFailure(reply) && reply.Left > 0 {
 		a.pollWithin(reply.Left)
 	}
@@ -193,8 +197,15 @@ func (a *agent) onPollFailed(poll *Poll) {
 	case len(a.waiterIDsToRemove) > 0:
 		a.pollNow()
 	case a.callCount > 0:
-		a.pollWithin(a.backOffDelay(a.consecutiveFailedPolls))
+		a.pollWithin(a.delayAfterFailedPoll())
 	}
+}
+
+// delayAfterFailedPoll returns the backoff of an agent without a quorum, which never exceeds a heartbeat.
+func (a *agent) delayAfterFailedPoll() time.Duration {
+	heartbeat := a.machine.cfg.Heartbeat
+	limit := max(heartbeat/4, recoveryPollInterval)
+	return min(exponentialDelay(a.consecutiveFailedPolls), limit, heartbeat)
 }
 
 // wakeCallsThatLeaveOnFailedPoll tells the calls that do not wait for the nodes to make an attempt outside the queues.

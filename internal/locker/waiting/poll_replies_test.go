@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/scenario"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -139,5 +140,19 @@ func TestOfferOfAnUnknownKeyMakesTheNodesOfferAgain(t *testing.T) {
 	l.HandleMessage(l.now, 0, node.Message{Kind: node.Free, Key: "{x}", Value: l.call.Values[0], At: uint64(l.now.UnixMicro())})
 	if poll := l.nextPoll(); !poll.Request.Wake || !l.now.Equal(offeredAt) {
 		t.Errorf("the next poll comes after %v, and wakes others: %v", l.now.Sub(offeredAt), poll.Request.Wake)
+	}
+}
+
+func TestShortHeartbeatDoesNotFloodRecoveringNodes(t *testing.T) {
+	for _, fault := range []string{"b behind 1", "b behind 12", "b quarantined 5s"} {
+		t.Run(fault, func(t *testing.T) {
+			w := playAndWant(t, "a holds x, b waits x, 10ms, "+fault)
+			w.locker("b").machine.cfg.Heartbeat = 48 * time.Millisecond
+			if err := w.play("3s"); err != nil {
+				t.Fatal(err)
+			}
+			// Each poll takes 2 ms, and is followed by a pause of one heartbeat.
+			w.want(scenario.NewStep(t, t.Name(), "b polls x from=2s by=3s times=20..21"))
+		})
 	}
 }
