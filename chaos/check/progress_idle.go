@@ -115,6 +115,9 @@ func (v *view) allowance(d *demand, idle interval) (allowed time.Duration) {
 
 // stall returns how long a stalled queue may keep a lock idle (R14). That takes an earlier waiter whose polls may reach
 // a majority, but not a healthy one: a stale key there can keep the waiter from using its turn.
+//
+// Any call of such a client, even a TryLock or a set, can also keep keys on a minority of the nodes until its stall
+// timeout (R7). That timeout is shorter than a stall of the queue, so the same allowance covers it.
 func (v *view) stall(l *callIndex, idle interval) (longest time.Duration) {
 	if contains(v.health.noClientFault, idle) {
 		return 0 // All clients reach the same nodes.
@@ -123,7 +126,7 @@ func (v *view) stall(l *callIndex, idle interval) (longest time.Duration) {
 		if c.Call >= idle.from || !v.steps.spend(1) {
 			break
 		}
-		if c.served <= idle.from || !c.waits() || c.Set > 0 {
+		if c.served <= idle.from {
 			continue
 		}
 		stalled := interval{idle.from, min(idle.to, c.served, idle.from+stallHeartbeats*v.heartbeat)}
