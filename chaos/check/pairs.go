@@ -93,6 +93,7 @@ func (r run) featuresInUse() map[string][]interval {
 // featuresOfHolders have no effect before a lock is granted.
 var featuresOfHolders = []fault.Feature{
 	fault.MaxHoldFeature, fault.MinHoldFeature, fault.ExtendFeature, fault.DetachFeature, fault.ReentrantFeature,
+	fault.ForceUnlockFeature,
 }
 
 // timeOfUse returns when a call or hold uses one of its features. A call without a grant never uses featuresOfHolders.

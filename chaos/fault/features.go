@@ -13,6 +13,8 @@ const (
 	PermitsFeature Feature = "permits"
 	// SetsFeature acquires two names at once.
 	SetsFeature Feature = "sets"
+	// JoinedFeature acquires a set through two Lockers that have the same nodes, with multilock.Join.
+	JoinedFeature Feature = "joined"
 )
 
 // These features change how a call waits.
@@ -23,6 +25,8 @@ const (
 	FairFeature Feature = "fair"
 	// DeadlineFeature makes calls that soon give up, through their context or the option Wait.
 	DeadlineFeature Feature = "deadline"
+	// FailOnNoQuorumFeature uses the option FailOnNoQuorum.
+	FailOnNoQuorumFeature Feature = "failonnoquorum"
 )
 
 // These features change how a lock is held.
@@ -41,6 +45,8 @@ const (
 	DoFeature Feature = "do"
 	// ReentrantFeature uses the option Reentrant.
 	ReentrantFeature Feature = "reentrant"
+	// ForceUnlockFeature makes a forced unlock race with the holder's Unlock.
+	ForceUnlockFeature Feature = "forceunlock"
 )
 
 // Features returns all features.
@@ -48,12 +54,16 @@ func Features() []Feature {
 	return []Feature{
 		SharedFeature, PermitsFeature, SetsFeature, TryFeature, FairFeature, DeadlineFeature,
 		LeaseFeature, MaxHoldFeature, MinHoldFeature, ExtendFeature, DetachFeature, DoFeature, ReentrantFeature,
+		JoinedFeature, FailOnNoQuorumFeature, ForceUnlockFeature,
 	}
 }
 
 // featuresOfWork maps a workload to a feature that it implies. It lists only features on which the bounds of a plan
 // depend.
 var featuresOfWork = map[string]Feature{"permits": PermitsFeature, "any": DetachFeature, MinHoldWork: MinHoldFeature}
+
+// NeedsSecondLocker reports whether the features of a plan need a second Locker alongside each Locker of a client.
+func NeedsSecondLocker(p Plan) bool { return p.MayUse(JoinedFeature) || p.MayUse(ForceUnlockFeature) }
 
 // MayUse reports whether a plan lists a feature or has a workload that implies it. Only PermitsFeature, DetachFeature
 // and MinHoldFeature are inferred from the workload.

@@ -18,8 +18,8 @@ type locker struct {
 	workload.Redlock
 	process *process
 	ledger  *ledger
-	// onClosed is the fleet's clean-up for the Locker. Close calls it once and sets it to nil.
-	onClosed func()
+	// onClosed has the fleet's cleanup functions. Close calls them once and sets the list to nil.
+	onClosed []func()
 	// mayLeaveKeys is true once the Locker has requested a lock whose keys may outlive it: a lock that will be
 	// detached, or a lock with a MinHold.
 	mayLeaveKeys bool
@@ -30,15 +30,12 @@ func (p *process) open() (*locker, error) {
 	p.world.lockersOpened++
 	l := &locker{process: p, ledger: newLedger(p.world.lockersOpened, p.world.plan.Longest())}
 	p.world.mu.Unlock()
-	inner, closed, err := p.world.connect(l, append(stage.Options(p.world.plan, p.number), redlock.WithObserver(p.observe)))
-	if err != nil {
-		closed()
+	if err := l.connect(); err != nil {
 		return nil, err
 	}
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()
-	l.Redlock = workload.Redlock{Locker: inner, Heir: l.heir}
-	l.onClosed = closed
+	l.Heir = l.heir
 	if p.world.plan.Leases {
 		l.Options = []redlock.LockOption{redlock.Meta(l.ledger.meta)}
 	}
@@ -47,6 +44,32 @@ func (p *process) open() (*locker, error) {
 	// The Locker of a killed process reaches no node, but its goroutines run until it is closed.
 	context.AfterFunc(p.alive, func() { _ = l.Close() })
 	return l, nil
+}
+
+// connect creates the library's Locker, and a second one if a feature of the plan needs it. Both share the ledger.
+func (l *locker) connect() (err error) {
+	l.Locker, err = l.newLibraryLocker()
+	needsSecond := l.process.number > 0 && fault.NeedsSecondLocker(l.process.world.plan)
+	if err != nil || !needsSecond {
+		return err
+	}
+	l.Second, err = l.newLibraryLocker()
+	if err != nil {
+		_ = l.Close()
+	}
+	return err
+}
+
+func (l *locker) newLibraryLocker() (*redlock.Locker, error) {
+	p := l.process
+	opts := append(stage.Options(p.world.plan, p.number), redlock.WithObserver(p.observe))
+	created, cleanUp, err := p.world.connect(l, opts)
+	if err != nil {
+		cleanUp()
+		return nil, err
+	}
+	l.onClosed = append(l.onClosed, cleanUp)
+	return created, nil
 }
 
 func (p *process) openCloser() (workload.Closer, error) { return p.open() }
@@ -86,6 +109,9 @@ func (l *locker) Lock(ctx context.Context, name string, how workload.How) (workl
 		// Another process may have the lock now, and would renew it for ever if this process were killed.
 		context.AfterFunc(l.process.alive, func() { _ = k.Unlock(context.Background()) })
 	}
+	if how.Way == workload.Forced && err == nil {
+		return forcedLock{Lock: k.(*redlock.Lock), owner: l}, nil
+	}
 	return k, err
 }
 
@@ -94,12 +120,17 @@ func (l *locker) Close() error {
 	time.Sleep(2 * tickPeriod)
 	err := l.Locker.Close()
 	l.ledger.noteClose(err)
+	if l.Second != nil {
+		secondErr := l.Second.Close()
+		l.ledger.noteClose(secondErr)
+		err = errors.Join(err, secondErr)
+	}
 	l.process.world.mu.Lock()
-	closed := l.onClosed
+	cleanups := l.onClosed
 	l.onClosed = nil
 	l.process.world.mu.Unlock()
-	if closed != nil {
-		closed()
+	for _, cleanUp := range cleanups {
+		cleanUp()
 	}
 	return err
 }

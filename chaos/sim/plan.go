@@ -144,16 +144,37 @@ func (d *draft) addLongLocks() {
 	d.LongTTL = time.Duration(fault.Pick(d.Dice, 2, 4, 8, 12)) * d.TTL
 }
 
+// extraFeatures are drawn from a separate random stream, so that adding one does not change the rest of a seed's plan.
+var extraFeatures = []fault.Feature{fault.JoinedFeature, fault.FailOnNoQuorumFeature, fault.ForceUnlockFeature}
+
 // drawFeatures adds a subset of the features. Half of the plans get few of them, and some get most.
 func (d *draft) drawFeatures() {
 	rarity := fault.Pick(d.Dice, 12, 12, 4, 2)
 	for _, f := range fault.Features() {
+		if slices.Contains(extraFeatures, f) {
+			continue
+		}
 		if d.OneIn(rarity) && !slices.Contains(d.Features, f) {
 			d.Features = append(d.Features, f)
 		}
 	}
 	if d.MayUse(fault.SetsFeature) {
 		d.Names = max(d.Names, 2)
+	}
+	// Some checks and controls need plans without any feature, so those plans must not become rarer.
+	if len(d.Features) > 0 {
+		d.drawExtraFeatures()
+	}
+}
+
+// drawExtraFeatures adds a subset of extraFeatures.
+func (d *draft) drawExtraFeatures() {
+	dice := fault.NewDice(d.Seed, 42)
+	for _, f := range extraFeatures {
+		hasEnoughNames := f != fault.JoinedFeature || d.Names > 1
+		if dice.OneIn(4) && hasEnoughNames {
+			d.Features = append(d.Features, f)
+		}
 	}
 }
 

@@ -31,9 +31,10 @@ func (c *Client) mixKind(round *roundPlan) {
 		round.kind = Share
 		round.Mode = fault.Pick(c.Dice, history.Exclusive, history.Shared, history.Shared)
 	case len(c.Names) > 1 && c.uses(fault.SetsFeature):
-		others := slices.DeleteFunc(slices.Clone(c.Names), func(name string) bool { return name == round.name })
-		round.kind = Set
-		round.With = []string{fault.Pick(c.Dice, others...)}
+		c.makeSet(round)
+	case len(c.Names) > 1 && c.uses(fault.JoinedFeature):
+		c.makeSet(round)
+		round.Joined = true
 	default:
 		return
 	}
@@ -41,10 +42,22 @@ func (c *Client) mixKind(round *roundPlan) {
 	round.Way = Plain
 }
 
+// makeSet adds a second name to a round.
+func (c *Client) makeSet(round *roundPlan) {
+	others := slices.DeleteFunc(slices.Clone(c.Names), func(name string) bool { return name == round.name })
+	round.kind = Set
+	round.With = []string{fault.Pick(c.Dice, others...)}
+}
+
 // mixOptions draws the options of a call.
 func (c *Client) mixOptions(round *roundPlan) {
 	round.Try = round.Try || c.uses(fault.TryFeature)
 	round.Fair = round.Fair || c.uses(fault.FairFeature)
+	round.Joined = round.Joined || len(round.With) > 0 && c.uses(fault.JoinedFeature)
+	if round.Joined {
+		round.Fair = false // The library refuses Fair for a joined set.
+	}
+	round.FailOnNoQuorum = !round.Try && c.uses(fault.FailOnNoQuorumFeature)
 	round.extends = c.uses(fault.ExtendFeature)
 	renews := round.Lease == 0 && round.MaxHold == 0
 	switch {
@@ -62,7 +75,11 @@ func (c *Client) mixOptions(round *roundPlan) {
 func (c *Client) mixWay(round *roundPlan) {
 	isLock := round.Mode != history.Permit && len(round.With) == 0
 	mayChange := isLock && round.Way == Plain && len(c.Features) > 0
+	// A forced unlock would end a MinHold early.
+	mayForce := mayChange && round.Mode == history.Exclusive && round.MinHold == 0
 	switch {
+	case mayForce && c.uses(fault.ForceUnlockFeature):
+		round.Way = Forced
 	case mayChange && c.uses(fault.DetachFeature):
 		round.Way = Moved
 	case mayChange && c.uses(fault.DoFeature):
@@ -73,9 +90,9 @@ func (c *Client) mixWay(round *roundPlan) {
 	if mayChange {
 		round.Pause = c.Dice.Between(c.TTL/2000, c.TTL/50)
 	}
-	// Only Plain and Do get a short deadline, because the other ways still use the call's context after the
-	// acquisition.
-	if round.Try || round.Way != Plain && round.Way != Do || !c.uses(fault.DeadlineFeature) {
+	// The other ways get no short deadline, because they still use the call's context after the acquisition.
+	allowsDeadline := round.Way == Plain || round.Way == Do || round.Way == Forced
+	if round.Try || !allowsDeadline || !c.uses(fault.DeadlineFeature) {
 		return
 	}
 	limit := c.Dice.Between(c.TTL/2000, fault.Pick(c.Dice, c.TTL/100, c.TTL/8))
@@ -102,6 +119,10 @@ func (how How) features() (names []string) {
 		fault.DetachFeature:    how.Way == Moved,
 		fault.DoFeature:        how.Way == Do,
 		fault.ReentrantFeature: how.Way == Nested || how.Way == Called,
+
+		fault.JoinedFeature:         how.Joined,
+		fault.FailOnNoQuorumFeature: how.FailOnNoQuorum,
+		fault.ForceUnlockFeature:    how.Way == Forced,
 	}
 	for _, f := range fault.Features() {
 		if used[f] {

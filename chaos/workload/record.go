@@ -42,9 +42,13 @@ type How struct {
 	Permits int
 	// With has further names that are taken together with the first, as an exclusive set.
 	With []string
+	// Joined acquires the set through two Lockers.
+	Joined bool
 	// Try makes a single attempt without waiting.
 	Try  bool
 	Fair bool
+	// FailOnNoQuorum sets the lock option of the same name.
+	FailOnNoQuorum bool
 	// MaxHold, MinHold and Wait set the lock options of the same names, unless they are zero.
 	MaxHold time.Duration
 	MinHold time.Duration
@@ -107,7 +111,7 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 	r.Outcome = history.OK
 	r.Token = k.Token()
 	r.MinHold = how.MinHold
-	hasKnownValidity := how.MaxHold == 0 && how.Way == Plain && c.Kind != Any
+	hasKnownValidity := how.MaxHold == 0 && how.Way == Plain && !how.Joined && c.Kind != Any
 	if how.MinHold > 0 && c.Punctual && hasKnownValidity {
 		// The validity counts from just before the acquisition, so Until reveals that time. This does not work for a
 		// client that may have been stopped, whose lock may have been renewed since.
@@ -185,14 +189,18 @@ func (c *Client) downgrade(k Held, d Downgrader, r *history.Record) (ok bool) {
 
 // reportHold calls report with one record for each name of a hold. It does nothing if report is nil.
 func reportHold(report func(Held, history.Record), k Held, r history.Record) {
-	names := []string{r.Name}
-	if s, ok := unwrap(k).(set); ok {
-		names = s.names
+	if report == nil {
+		return
 	}
-	for _, r.Name = range names {
-		if report != nil {
-			report(k, r)
-		}
+	s, isSet := unwrap(k).(set)
+	if !isSet {
+		report(k, r)
+		return
+	}
+	for i, member := range s.Locks() {
+		r.Name = s.names[i]
+		r.Token = member.Token() // A joined set has one token for each Locker.
+		report(k, r)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
@@ -16,6 +17,8 @@ type Redlock struct {
 	*redlock.Locker
 	// Heir returns the Locker that resumes a detached lock. If Heir is nil, the same Locker resumes it.
 	Heir func() *redlock.Locker
+	// Second is another Locker on the same nodes. Only joined sets need it.
+	Second *redlock.Locker
 	// Options are given to every call, beside those that How asks for.
 	Options []redlock.LockOption
 }
@@ -43,12 +46,18 @@ func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 	if how.Wait > 0 {
 		opts = append(opts, redlock.Wait(how.Wait))
 	}
+	if how.FailOnNoQuorum {
+		opts = append(opts, redlock.FailOnNoQuorum())
+	}
 	var k *redlock.Lock
 	var err error
 	switch {
 	case len(how.With) > 0:
 		names := append([]string{name}, how.With...)
 		m := multilock.New(r.Locker, names...)
+		if how.Joined {
+			m = r.join(names)
+		}
 		all, err := waitOrTry(how, m.Lock, m.TryLock)(ctx, opts...)
 		if err != nil {
 			return nil, err
@@ -76,6 +85,21 @@ func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 	return k, nil
 }
 
+// join returns a set whose smallest name belongs to the first Locker, and whose other names belong to the second. All
+// clients then acquire names in the same order, which TryLock needs to break ties.
+func (r Redlock) join(names []string) *multilock.Set {
+	smallest := slices.Min(names)
+	var members []multilock.Member
+	for _, name := range names {
+		locker := r.Second
+		if name == smallest {
+			locker = r.Locker
+		}
+		members = append(members, multilock.On(locker, name))
+	}
+	return multilock.Join(members...)
+}
+
 func waitOrTry[F any](how How, wait, try F) F {
 	if how.Try {
 		return try
@@ -83,7 +107,7 @@ func waitOrTry[F any](how How, wait, try F) F {
 	return wait
 }
 
-// set is a Held of several names, which have one token.
+// set is a Held of several names. Its Token is the token of the first name.
 type set struct {
 	*multilock.Lock
 	names []string

@@ -25,6 +25,8 @@ const (
 	Called Way = "called"
 	// Moved detaches the lock and resumes it by its value, in another process if there is one.
 	Moved Way = "moved"
+	// Forced is like Plain, but a forced unlock races with Unlock. Only the Lockers of package sim implement the race.
+	Forced Way = "forced"
 )
 
 // do takes a lock with Locker.Do or one of its variants, in a new goroutine. The callback blocks until the returned

@@ -1,0 +1,10 @@
+package check
+
+import (
+	"testing"
+	"time"
+)
+
+func TestCasesOfFeatures(t *testing.T) {
+	judgeCases(t, "testdata/features.txt", time.Millisecond, "plan features joined,failonnoquorum\n")
+}

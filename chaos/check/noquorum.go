@@ -1,0 +1,107 @@
+package check
+
+import (
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/stage"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// These are the kinds of findings about calls with the option FailOnNoQuorum.
+const (
+	// MissedOutage means that a call kept waiting although a majority of the nodes was unreachable (C3).
+	MissedOutage Kind = "missed outage"
+	// FalseOutage means that a call stopped waiting although no fault had any effect (C3).
+	FalseOutage Kind = "false outage"
+)
+
+// judgeFailOnNoQuorum checks that calls with FailOnNoQuorum wait for a holder, but not for the nodes.
+func (j *callJudge) judgeFailOnNoQuorum(calls []*call) {
+	if !j.plan.MayUse(fault.FailOnNoQuorumFeature) {
+		return
+	}
+	outages := j.certainOutages()
+	for _, c := range calls {
+		if !c.uses(fault.FailOnNoQuorumFeature) || len(j.found) >= maxFindings || !j.steps.spend(len(outages)) {
+			continue
+		}
+		if stoppedWaiting(c) && contains(j.health.calm, interval{c.Call, c.Return + 1}) {
+			j.found.add(FalseOutage, about(c.Record), "%s: the FailOnNoQuorum call of %s failed at %v, although no fault had any effect: %s",
+				c.Name, who(c.Record), c.Return, c.Text)
+		}
+		j.findMissedOutages(c, outages)
+	}
+}
+
+// stoppedWaiting reports whether a call returned a refusal before its time was up. The error of a call whose context
+// was cancelled begins differently, but the error after the option Wait does not.
+func stoppedWaiting(c *call) bool {
+	isRefusal := strings.HasPrefix(c.Text, redlock.ErrNoQuorum.Error()) || strings.HasPrefix(c.Text, redlock.ErrHeld.Error())
+	return c.Kind == history.Try && isRefusal && !c.uses(fault.DeadlineFeature)
+}
+
+// findMissedOutages adds a finding for each of the outages during which a call waited for too long.
+func (j *callJudge) findMissedOutages(c *call, outages []history.Record) {
+	process := j.health.process(c.Client)
+	if stage.IsBrief(j.plan, process+1) {
+		return // The call includes closing its Locker, which waits for the nodes.
+	}
+	// A waiter notices an outage when its next poll fails (R13). It then makes an attempt, which may wait out a stall (R7).
+	stallTimeout := min(j.ttl/3, 3*time.Second)
+	allowed := j.heartbeat + stallTimeout + 4*j.nodeTimeout
+	for _, outage := range outages {
+		hitsCaller := outage.Client == 0 || j.health.process(outage.Client) == process
+		waited := min(c.served, outage.Return) - max(c.Call, outage.Call)
+		if hitsCaller && waited > allowed {
+			j.found.add(MissedOutage, about(c.Record, outage), "%s: the FailOnNoQuorum call of %s waited for %v without a quorum: %v are allowed",
+				c.Name, who(c.Record), waited, allowed)
+		}
+	}
+}
+
+// certainOutages returns the faults that certainly made a majority of the nodes unreachable for their whole duration.
+func (j *callJudge) certainOutages() (list []history.Record) {
+	for rec, f := range j.faults {
+		isOutage := len(rec.Nodes) > j.plan.Nodes/2 && j.certainlyDisconnects(f)
+		if isOutage && j.steps.spend(len(j.records)) && !j.meetsOtherFault(rec) {
+			list = append(list, rec)
+		}
+	}
+	return list
+}
+
+// meetsOtherFault reports whether another fault may have healed an outage early, or delayed the callers that it hit.
+func (j *callJudge) meetsOtherFault(outage history.Record) bool {
+	overlapping := 0
+	for rec, f := range j.faults {
+		hitsOtherProcess := f.Client > 0 && j.health.process(f.Client) != j.health.process(outage.Client)
+		onlyDisconnectsNodes := f.Client == 0 && j.certainlyDisconnects(f) && !j.plan.Forgets(f.Kind)
+		if outage.Client > 0 && (hitsOtherProcess || onlyDisconnectsNodes) {
+			continue // Neither changes the partition of a client.
+		}
+		end := rec.Return
+		if j.plan.Forgets(f.Kind) {
+			end += stage.Voting(j.plan) + stage.Settling // An attempt may wait for the node's catch-up.
+		}
+		if rec.Call <= outage.Return && end >= outage.Call {
+			overlapping++
+		}
+	}
+	return overlapping > 1 // The count includes the outage itself.
+}
+
+// certainlyDisconnects reports whether the nodes of a fault cannot answer the clients that it hits.
+func (j *callJudge) certainlyDisconnects(f fault.Fault) bool {
+	switch f.Kind {
+	case fault.KillEmpty, fault.KillKeep, fault.PowerLoss, fault.Pause, fault.Cut, fault.CutIn, fault.CutOut:
+		return true
+	case fault.Part, fault.PartIn, fault.PartOut:
+		// A partition does not apply to a process that starts after it has begun.
+		mayStartLate := len(j.plan.TTLs) > 0 || fault.Has(j.plan, fault.KillClient, fault.CloseClient, fault.SetMaxTTL)
+		return !mayStartLate && f.At >= j.plan.TTL/10
+	}
+	return false
+}
