@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
 	"github.com/quorumlock/redlock/chaos/sim"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // coverage adds up what the plans of a simulated tier go through.
@@ -53,7 +55,7 @@ func (c *coverage) playSeeds(t *testing.T, first uint64, plans int, floors check
 func (c *coverage) seekPair(t *testing.T, pair check.Pair) {
 	const (
 		mostSeedsToDraw = 50_000
-		mostPlansToPlay = 20
+		mostPlansToPlay = 60
 	)
 	played := 0
 	for i := uint64(0); i < mostSeedsToDraw && played < mostPlansToPlay && c.pairs[pair] == 0; i++ {
@@ -88,6 +90,13 @@ func (c *coverage) play(_ context.Context, t *testing.T, plan fault.Plan) Outcom
 		if record.Kind == history.Hold && workload.IsLongLock(record.Name) {
 			c.events["long locks held"]++
 		}
+		if record.Kind == history.Hold && slices.Contains(record.Features, string(fault.JoinedFeature)) {
+			c.events["names held in joined sets"]++
+		}
+		hadNoQuorum := record.Kind == history.Try && strings.HasPrefix(record.Text, redlock.ErrNoQuorum.Error())
+		if hadNoQuorum && slices.Contains(record.Features, string(fault.FailOnNoQuorumFeature)) {
+			c.events["waits ended by FailOnNoQuorum"]++
+		}
 	}
 	for _, pair := range pairs {
 		c.pairs[pair]++
@@ -104,6 +113,13 @@ func (c *coverage) requireEvents(t *testing.T, least int, things ...string) {
 			t.Errorf("too little was tried: %d %s", c.events[what], what)
 		}
 	}
+}
+
+// requireRareFeatures fails the test unless the features that few plans use have had an effect.
+func (c *coverage) requireRareFeatures(t *testing.T, plans int) {
+	t.Helper()
+	c.requireEvents(t, 5*(plans/100), "names held in joined sets", "waits ended by FailOnNoQuorum",
+		"forced unlock before Unlock", "forced unlock after Unlock")
 }
 
 // requireMixUps fails the test unless that many plans have mixed up replies in each way, and at each step of the protocol.
@@ -153,6 +169,7 @@ func TestSim(t *testing.T) {
 	c.requireEvents(t, 10*n, "written behind an unanswered batch")
 	c.requireEvents(t, hundreds, "followed a missing script", "followed on a broken connection", "followed on a silent connection")
 	c.requireMixUps(t, n)
+	c.requireRareFeatures(t, n)
 	c.requirePairs(t)
 }
 
@@ -165,6 +182,7 @@ func TestStack(t *testing.T) {
 	})
 	c.requireEvents(t, 10*n, "written behind an unanswered batch")
 	c.requireEvents(t, 5*thirties, "long locks held")
+	c.requireRareFeatures(t, n)
 	c.requirePairs(t)
 }
 
