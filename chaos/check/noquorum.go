@@ -100,7 +100,8 @@ func (j *callJudge) certainlyDisconnects(f fault.Fault) bool {
 		return true
 	case fault.Part, fault.PartIn, fault.PartOut:
 		// A partition does not apply to a process that starts after it has begun.
-		mayStartLate := len(j.plan.TTLs) > 0 || fault.Has(j.plan, fault.KillClient, fault.CloseClient, fault.SetMaxTTL)
+		hasDifferentTTLs := len(j.plan.TTLs) > 0 && j.plan.LongTTL == 0 // forName also sets TTLs, for a long lock.
+		mayStartLate := hasDifferentTTLs || fault.Has(j.plan, fault.KillClient, fault.CloseClient, fault.SetMaxTTL)
 		return !mayStartLate && f.At >= j.plan.TTL/10
 	}
 	return false
