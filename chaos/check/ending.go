@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/stage"
 )
@@ -152,6 +153,9 @@ func (r run) cost() Result {
 		retries += c.Retries
 	}
 	clients, pollInterval := r.plan.Clients, min(longestPollInterval, max(r.plan.TTL/10, 1))
+	if fault.NeedsSecondLocker(r.plan) {
+		clients *= 2 // Each Locker polls the nodes and runs catch-ups, so the nodes see twice as many clients.
+	}
 	// A history that does not claim C4 has no Load records.
 	loads := r.recordsOf(history.Load)
 	for _, l := range loads {

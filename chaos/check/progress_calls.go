@@ -62,6 +62,8 @@ func (r run) judgeCalls(records []history.Record) findings {
 	}
 	if len(j.found) == 0 && j.isSimulation() {
 		j.findUnbrokenTies(distinct)
+		j.judgeFailOnNoQuorum(distinct)
+		calm.findIdleJoinedSets(distinct)
 		for _, name := range j.names {
 			j.findUnfairOrder(calls[name])
 		}

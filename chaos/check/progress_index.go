@@ -56,6 +56,9 @@ func newCallIndex(calls []*call, b bounds, h health) *callIndex {
 		} else if c.waits() {
 			l.giveUps = append(l.giveUps, c.served)
 		}
+		if c.isJoined() {
+			used = append(used, joinedUse(c, b))
+		}
 		if c.Mode == history.Permit && c.waits() && c.uses(fault.FairFeature) {
 			fairTurns = append(fairTurns, interval{c.served - b.grant, c.served})
 		}

@@ -32,6 +32,9 @@ func (j *callJudge) namesOf(c *call) []string {
 // that the set yields. But the set returns to those names with a long reservation, which grows until it outlasts the
 // later holds or reaches a TTL.
 func (v *view) starved(c *call, wait interval) bool {
+	if v.meetsJoinedSet(c, wait) {
+		return false
+	}
 	earlier, later := v.rivals(c, wait)
 	if slices.ContainsFunc(earlier, isReader) || slices.ContainsFunc(later, isReader) {
 		return false // A set that gives way to readers leaves all its queues for a while.

@@ -204,6 +204,9 @@ func (g *trackedGrant) countNodes(predicate func(NodeGrant) bool) (count int) {
 // node never counts toward UsableUnchanged. The call then asks the nodes to replace the value, which is safe
 // whatever has happened to the key in the meantime.
 func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
+	if a.grantAwaitsAttempt(grant) {
+		return
+	}
 	majority := a.machine.majority()
 	recipient := a.chooseRecipient(grant)
 	if recipient == nil || grant.countNodes(func(n NodeGrant) bool { return n.MessageReceived || n.foundByPoll }) < majority {
@@ -239,6 +242,24 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 	if tookPlaceOfAddressee || tookPlaceOfLaterCall {
 		// The hand-over may have removed the entry of a call that still waits, and a poll restores the entry.
 		a.pollNowOrAfterHandOverBurst()
+	}
+}
+
+// grantAwaitsAttempt reports whether a lock was handed to a call that is running a round for it, as when the old holder
+// unlocks just after a ForceUnlock. That round fails, so the grant is kept until then, or until its timer fires.
+// Releasing it would cost the call its turn, because the hand-over has removed the call's queue entry.
+func (a *agent) grantAwaitsAttempt(grant *trackedGrant) bool {
+	call := grant.addressee.call
+	isAttempting := a.topic.isLock() && call.Kind == Single && call.state == callAttempting
+	return isAttempting && grant.majorityTimer.IsSet() && !a.machine.closed
+}
+
+// settleGrantsAfterAttempt delivers or returns the grants that were kept during the attempt of an entry's call.
+func (a *agent) settleGrantsAfterAttempt(entry *queueEntry) {
+	for _, grant := range slices.Clone(a.pendingGrants) {
+		if grant.addressee == entry && !grant.settled && grant.messageCount() >= a.machine.majority() {
+			a.deliverOrReturnGrant(grant)
+		}
 	}
 }
 

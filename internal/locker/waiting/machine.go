@@ -167,6 +167,7 @@ func (m *Machine) AttemptFailed(now time.Time, c *Call) {
 	}
 	for _, entry := range c.entries {
 		entry.agent.requeueAfterFailedAttempt(entry)
+		entry.agent.settleGrantsAfterAttempt(entry)
 	}
 	if c.Kind == Set {
 		m.pauseIfLosingRounds(c)
@@ -181,6 +182,9 @@ func (m *Machine) Depart(now time.Time, c *Call) {
 	c.setState(callDeparted)
 	for _, entry := range c.entries {
 		entry.agent.removeDeparted(entry, wasAttempting)
+		if wasAttempting {
+			entry.agent.settleGrantsAfterAttempt(entry)
+		}
 	}
 }
 
