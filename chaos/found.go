@@ -107,12 +107,13 @@ func newFound(cfg Config, p Player) *Found {
 
 // notePlannedFaults counts planned faults, and waives a floor of one injected fault while no plan has had any. A
 // quarter of the simulated plans have no fault, so a run of a few seeds could otherwise fail by chance. A higher floor
-// is never waived, and neither is the floor of a run whose faults or plan the caller has chosen.
+// is never waived, and neither is the floor of a run whose faults or plan the caller has chosen. A timed run is
+// extended instead.
 func (f *Found) notePlannedFaults(count int) {
 	f.leastFaults = max(f.leastFaults, f.Config.Floors.Injected)
 	f.plannedFaults += count
 	seedsDecide := f.Config.isSimulated() && f.Config.Plan == "" && len(f.Config.Faults) == 0
-	if seedsDecide && f.leastFaults == 1 {
+	if seedsDecide && f.leastFaults == 1 && f.Config.Duration == 0 {
 		f.Config.Floors.Injected = min(1, f.plannedFaults)
 	}
 }
@@ -331,6 +332,9 @@ func (f *Found) Err() error {
 			continue
 		}
 		text := fmt.Sprintf("%s: %s", c.Name, c.Verdict)
+		if property := check.Claim(c.Claim).Property(); property != "" {
+			text += fmt.Sprintf(" (%s)", property)
+		}
 		for _, found := range c.Findings {
 			text += fmt.Sprintf("\n\tseed %d: %s", found.Seed, found.Text)
 			if found.Replay != "" {

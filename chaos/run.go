@@ -21,7 +21,7 @@ type Config struct {
 	Tier Tier
 	// Seed is the seed of the first plan. Further plans have Seed+1, Seed+2 and so on.
 	Seed uint64
-	// Runs is the number of plans. Zero means one.
+	// Runs is the number of plans. Zero means one. Attack and Judge may add a data loss plan.
 	Runs int
 	// Duration, if set, replaces Runs: new plans begin until this time has passed.
 	Duration time.Duration
@@ -46,7 +46,7 @@ type Config struct {
 	// its floors proves nothing, and fails. The default is a low floor for locks and one for faults.
 	//
 	// A run below its floors is extended up to four times. The tiers sim and stack do so only with the default floors
-	// or a Duration. They also waive a floor of one fault if the seeds draw no fault.
+	// or a Duration. Without a Duration, they waive a floor of one fault if the seeds draw no fault.
 	Floors check.Tally
 	// TimingWarnings reports a short delay, a lost turn or a small excess of server load as a warning, as the command
 	// does without --strict. [Found.Report] lists the warnings. They fail the run only if more than one plan, and more

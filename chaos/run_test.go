@@ -152,6 +152,7 @@ func TestFloorOfFaultsFollowsTheSeeds(t *testing.T) {
 func TestFloorOfChosenFaultsStays(t *testing.T) {
 	for _, cfg := range []Config{
 		{Tier: Sim, Faults: []fault.Kind{fault.Flush}},
+		{Tier: Sim, Duration: time.Second},
 		{Tier: Sim, Plan: "tier sim", Floors: check.Tally{Injected: 1}},
 	} {
 		f := newFound(cfg, Player{})

@@ -99,6 +99,10 @@ const (
 	LostLock Kind = "lost lock"
 	// LongPause means that routine maintenance stopped new locks for longer than the plan allows (C3).
 	LongPause Kind = "long pause"
+	// MissedOutage means that a FailOnNoQuorum call kept waiting although a majority of the nodes was unreachable (C3).
+	MissedOutage Kind = "missed outage"
+	// FalseOutage means that a FailOnNoQuorum call stopped waiting although no fault had any effect (C3).
+	FalseOutage Kind = "false outage"
 	// TooMuch means that a node ran more scripts than the calls and the elapsed time explain (C4).
 	TooMuch Kind = "too much"
 	// TooLittle means that the run tested too little.

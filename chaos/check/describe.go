@@ -47,6 +47,8 @@ var kindDescriptions = []kindDescription{
 	{Leaderless, "no leader was elected in time"},
 	{NoReconnect, "a call failed instead of reconnecting"},
 	{LongPause, "locking was interrupted for longer than allowed"},
+	{FalseOutage, "a FailOnNoQuorum call failed although a quorum was available"},
+	{MissedOutage, "a FailOnNoQuorum call kept waiting without a quorum"},
 	{Idle, "a free lock was not granted in time"},
 	{Overtaken, "a waiter lost its turn"},
 	{TooMuch, "a node ran more scripts than allowed"},

@@ -10,14 +10,6 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// These are the kinds of findings about calls with the option FailOnNoQuorum.
-const (
-	// MissedOutage means that a call kept waiting although a majority of the nodes was unreachable (C3).
-	MissedOutage Kind = "missed outage"
-	// FalseOutage means that a call stopped waiting although no fault had any effect (C3).
-	FalseOutage Kind = "false outage"
-)
-
 // judgeFailOnNoQuorum checks that calls with FailOnNoQuorum wait for a holder, but not for the nodes.
 func (j *callJudge) judgeFailOnNoQuorum(calls []*call) {
 	if !j.plan.MayUse(fault.FailOnNoQuorumFeature) {

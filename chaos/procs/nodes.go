@@ -96,6 +96,9 @@ func (n *Nodes) endFailover(_ context.Context, _ fault.Fault, number int) error 
 	return n.Fleet.Node(number - 1).Promote()
 }
 
+// commandTimeout allows for an overloaded machine, and for a pause of the node in a stretched plan.
+const commandTimeout = 15 * time.Second
+
 // command adapts a fault that consists of a Redis command. A paused node executes the command when it resumes. A node
 // that is down is skipped, which is not an error.
 func (n *Nodes) command(send func(context.Context, redis.UniversalClient) error) nemesis.Action {
@@ -104,7 +107,7 @@ func (n *Nodes) command(send func(context.Context, redis.UniversalClient) error)
 		if !node.Running() {
 			return nil
 		}
-		ctx, stop := context.WithTimeout(ctx, 2*time.Second)
+		ctx, stop := context.WithTimeout(ctx, commandTimeout)
 		defer stop()
 		return send(ctx, node.Client())
 	}

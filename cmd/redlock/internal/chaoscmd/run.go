@@ -28,7 +28,7 @@ type runCommand struct {
 	TTL       time.Duration    `name:"ttl" default:"600ms" help:"TTL of the locks on --nodes (default: ${default})."`
 	Strict    bool             `help:"Fail on any finding. By default an isolated, minor timing finding is only a warning."`
 	Controls  bool             `help:"Also run the ladder and the negative controls: locks with known flaws, which must be found. Needs the source of this module and the go tool."`
-	Report    string           `placeholder:"DIR" default:"chaos-report" help:"Folder for report.html, summary.json, and plans and histories of runs that failed (default: ${default})."`
+	Report    string           `placeholder:"DIR" default:"chaos-report" help:"Directory for report.html, summary.json, summary.md, junit.xml, and the plans and histories with findings (default: ${default})."`
 	// BestEffort is only there to be refused with a reason.
 	BestEffort connect.Switch `hidden:""`
 	connect.VerbatimFlag
