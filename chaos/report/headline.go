@@ -54,20 +54,26 @@ func (s summary) notesOn(t Tier) (notes []note) {
 		add(share(t.InvalidPlans)+" did not count towards coverage, because a fault could not be injected or healed.", t.InjectionErrors...)
 	}
 	if s.Verdict == Undecided && t.missedCoverage() {
-		add("The coverage minimums were not met. This machine may be overloaded. " + s.overloadAdvice(t))
+		add("The coverage minimums were not met. " + s.coverageAdvice(t))
 	}
 	return notes
 }
 
-// overloadAdvice names only the flags that the command accepts and that help on the tier.
-func (s summary) overloadAdvice(t Tier) string {
+// coverageAdvice gives the likely cause of missed coverage. It names only the flags that the command accepts and that
+// help on the tier.
+func (s summary) coverageAdvice(t Tier) string {
+	const overloaded = "This machine may be overloaded. "
+	isReplay := strings.HasPrefix(s.Command, "redlock chaos replay ")
+	isSimulated := t.Name == "sim" || t.Name == "stack"
 	switch {
-	case strings.HasPrefix(s.Command, "redlock chaos replay "):
-		return "Run fewer concurrent jobs, or repeat the plan with --times."
-	case t.Name == "sim", t.Name == "stack":
-		return "Use a longer --duration, or run fewer concurrent jobs."
+	case isReplay && isSimulated:
+		return "Increase the duration in the plan, or add a fault at a fixed time if none was injected."
+	case isReplay:
+		return overloaded + "Run fewer concurrent jobs, or repeat the plan with --times."
+	case isSimulated:
+		return overloaded + "Use a longer --duration, or run fewer concurrent jobs."
 	case t.Name == "nodes":
-		return "Use a longer --duration, or run fewer concurrent jobs. If the nodes are slow or distant, also use a longer --ttl."
+		return overloaded + "Use a longer --duration, or run fewer concurrent jobs. If the nodes are slow or distant, also use a longer --ttl."
 	}
-	return "Use a longer --duration, run fewer concurrent jobs, or use --tier sim,stack: those tiers run in simulated time."
+	return overloaded + "Use a longer --duration, run fewer concurrent jobs, or use --tier sim,stack: those tiers run in simulated time."
 }

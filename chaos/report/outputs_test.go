@@ -122,6 +122,15 @@ func TestEveryOutputExplainsTheResult(t *testing.T) {
 	}
 }
 
+func TestReplayBlamesTheMachineOnlyInRealTime(t *testing.T) {
+	for tier, want := range map[string]bool{"sim": false, "stack": false, "processes": true} {
+		r := &Report{Command: "redlock chaos replay a.plan", Tiers: []Tier{uncoveredTier(tier)}}
+		if text := r.Text(); strings.Contains(text, "overloaded") != want || strings.Contains(text, "--duration") {
+			t.Errorf("wrong advice on the tier %s:\n%s", tier, text)
+		}
+	}
+}
+
 func TestMostSevereFindingComesFirst(t *testing.T) {
 	s := summarise(&Report{
 		Tiers: []Tier{
