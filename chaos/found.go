@@ -137,9 +137,12 @@ func (f *Found) addOutcome(p fault.Plan, o Outcome) {
 	sum := check.Records(o.Header, o.Records, check.Tally{})
 	exhibit := newExhibit(p, o)
 	if sum.Verdict == check.False && f.Config.TimingWarnings {
-		if tolerant := check.Tolerant(o.Header, o.Records); tolerant.Verdict == check.True {
+		tolerant := check.Tolerant(o.Header, o.Records)
+		if tolerant.Verdict == check.True {
 			f.addWarning(p, sum, &exhibit)
 			sum = tolerant
+		} else {
+			sum.Results = preferSeriousFindings(sum, tolerant)
 		}
 	}
 	if sum.Verdict != check.True {
@@ -230,6 +233,9 @@ func (f *Found) addResult(r check.Result, x *Exhibit) {
 func (f *Found) addCheck(o report.Check) {
 	c := cmp.Or(f.Checks[o.Name], &report.Check{Name: o.Name, Claim: o.Claim, Verdict: o.Verdict})
 	f.Checks[o.Name] = c
+	if o.Verdict == report.Violated && c.Verdict != report.Violated {
+		c.Claim = o.Claim // The checker "model" tests mutual exclusion or fencing, depending on the plan.
+	}
 	c.Verdict = c.Verdict.And(o.Verdict)
 	c.Checked += o.Checked
 	c.Found += o.Found

@@ -131,6 +131,29 @@ func TestWarningIsSavedWithoutDisplacingAFailure(t *testing.T) {
 	}
 }
 
+func TestFailedPlanShowsItsSeriousFinding(t *testing.T) {
+	outcome := handoffAfter(100 * time.Millisecond)
+	neverServed := history.Record{
+		Kind: history.Try, Name: "chaos/1", Client: 1, Outcome: history.Fail, Call: 10 * time.Second, Return: 20 * time.Second,
+	}
+	outcome.Records = append(outcome.Records, neverServed)
+	found := play(t.Context(), nil, Config{Runs: 3, TimingWarnings: true}, playerStartingWith(outcome))
+	r := requireVerdict(t, found, report.Violated)
+	if !strings.Contains(r.Text(), "client 1 from 10s") {
+		t.Errorf("the output lacks the finding that failed the run:\n%s", r.Text())
+	}
+}
+
+func TestViolationIsAttributedToItsOwnProperty(t *testing.T) {
+	withoutLeases := promptHandoff
+	withoutLeases.Header.Leases = false
+	found := play(t.Context(), nil, Config{Runs: 3}, playerStartingWith(withoutLeases, twoHolders, withoutLeases))
+	r := requireVerdict(t, found, report.Violated)
+	if strings.Contains(r.Text(), "fencing (C2): violated") {
+		t.Errorf("two holders are reported as a violation of fencing:\n%s", r.Text())
+	}
+}
+
 var errInjection = errors.New("the server did not restart")
 
 func TestFailedInjectionInvalidatesOnlyItsPlan(t *testing.T) {

@@ -1,8 +1,6 @@
 package chaos
 
 import (
-	"slices"
-
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/report"
@@ -42,7 +40,10 @@ func (f *Found) addWarning(p fault.Plan, strict check.Summary, exhibit *Exhibit)
 	}
 	violations := newFound(f.Config, Player{})
 	var findings []report.Finding
-	for _, result := range slices.DeleteFunc(slices.Clone(strict.Results), check.Result.Passes) {
+	for _, result := range strict.Results {
+		if result.Passes() {
+			continue
+		}
 		violations.addResult(result, exhibit)
 		failed := violations.Checks[result.Name]
 		failed.Checked = 0 // The plan is counted with its tolerant results.
@@ -50,6 +51,18 @@ func (f *Found) addWarning(p fault.Plan, strict check.Summary, exhibit *Exhibit)
 	}
 	violations.addCells(p, strict, check.Stats{})
 	f.warnings.add(warnings{plans: 1, findings: findings[:1], violations: violations})
+}
+
+// preferSeriousFindings returns the strict results, without the minor findings of checkers that also have serious
+// findings. The outputs show only the first findings of a checker, which must explain why the plan has failed.
+func preferSeriousFindings(strict, tolerant check.Summary) (results []check.Result) {
+	for _, result := range strict.Results {
+		if serious := tolerant.Result(result.Name); serious.Verdict == check.False {
+			result = serious
+		}
+		results = append(results, result)
+	}
+	return results
 }
 
 // hasTooManyWarnings reports whether more than one plan, and more than 1 % of the valid plans, have a warning.
