@@ -237,3 +237,15 @@ func TestTimedRunIsExtendedUntilItsFloorsAreReached(t *testing.T) {
 		})
 	}
 }
+
+// The checkers and replay parse the plan, so an extension must keep it within the limits of a valid plan.
+func TestStretchedPlansAreValid(t *testing.T) {
+	for _, tier := range []Tier{Cluster, Sentinel} {
+		cfg := Config{Tier: tier, Work: fault.MaintenanceWork, slowdown: maxSlowdown}
+		plan, err := cfg.plan(players[tier], 0)
+		must(t, err)
+		if _, err := fault.ParsePlan(plan.String()); err != nil {
+			t.Errorf("%s: %v", tier, err)
+		}
+	}
+}

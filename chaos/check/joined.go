@@ -40,7 +40,7 @@ func (v *view) findIdleJoinedSets(calls []*call) {
 			continue
 		}
 		for _, idle := range v.uncontendedWaits(c) {
-			if idle.to-idle.from > allowed {
+			if idle.to-idle.from > allowed && !v.toleratesLateSet(c, idle.from+allowed) {
 				v.found.add(Idle, about(c.Record), "%s were free and uncontended from %v to %v, but the joined set of %s kept waiting: %v are allowed",
 					strings.Join(c.Names, " and "), idle.from, idle.to, who(c.Record), allowed)
 			}

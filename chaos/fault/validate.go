@@ -250,7 +250,7 @@ func (p *Plan) validateCluster(list *problems) {
 		return
 	}
 	inRange(list, "nodes", p.Nodes, MinClusterNodes, MaxClusterNodes)
-	inRange(list, "clustertimeout", p.ClusterTimeout, 500*time.Millisecond, time.Minute)
+	inRange(list, "clustertimeout", p.ClusterTimeout, 500*time.Millisecond, 2*time.Minute)
 	if len(p.Rates) > 0 {
 		list.add("rates are not for the tier cluster")
 	}
