@@ -19,6 +19,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/redlock"
@@ -43,7 +44,7 @@ import (
 //
 // Attack never calls Bootstrap. It waits until the quarantine of new nodes is over, and reports the wait to cfg.Notify.
 // On nodes that redlocktest has started the quarantine lasts cfg.TTL. With [redlocktest.Before] it lasts as long as it
-// would for the application, by default 10 s. If that is above five minutes, Attack returns an error instead of waiting.
+// would for the application, by default 10 s.
 //
 // A plan that fails is saved in cfg.Dir, for which a test can use [Dir]. [Load] returns a Config that replays it. The
 // plan does not contain opts, so pass the same options again.
@@ -56,8 +57,8 @@ import (
 //     the application's real TTL, set cfg.TTL, preferably in a synctest bubble with [redlocktest.Piped].
 //   - WithNodeTimeout applies if it is below half of the validity of such a lock. Otherwise, and by default, the node
 //     timeout is an eighth of the TTL, or less if WithDrift or WithMinQuarantine requires that.
-//   - On nodes that redlocktest has started, WithMaxTTL and WithMinQuarantine are replaced by the TTL too. The
-//     namespace gets a suffix such as "chaos-600ms:", so that this MaxTTL does not apply to other clients.
+//   - On nodes that redlocktest has started, WithMaxTTL and WithMinQuarantine are replaced by the TTL too. If the nodes
+//     already store another MaxTTL, the namespace gets a suffix such as "chaos-600ms:", unless their ACL forbids that.
 //   - With [redlocktest.Before], WithMaxTTL does not limit the suite's locks. The masters keep their stored MaxTTL, and
 //     new masters get the MaxTTL that the application would have given them.
 //
@@ -80,17 +81,19 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	} else {
 		opts = append(opts, overridesForUserNodes(app, cfg.TTL)...)
 	}
-	open := func() (*redlock.Locker, error) { return openLocker(fleet, opts) }
-	suiteLocker, err := open()
+	suiteLocker, err := openLocker(fleet, opts)
 	if err != nil {
 		err = fmt.Errorf("chaos: the options do not work with a Config.TTL of %v: %w", cfg.TTL, err)
 		return nil, errors.Join(err, appLocker.Close())
 	}
 	// The wait comes before the plans, so that it does not use up cfg.Duration.
 	if canErase {
-		err = awaitQuorum(ctx, suiteLocker.Ready, cfg.Notify)
+		var namespace keyspace.Namespace
+		namespace, err = awaitTestNodes(ctx, fleet, suiteLocker, opts, cfg.Notify)
+		opts = append(opts, redlock.WithNamespace(string(namespace)))
 	} else {
-		err = awaitUserNodes(ctx, appLocker, cfg.Notify)
+		// New masters permanently store the MaxTTL of the first Locker that asks for a lock.
+		err = awaitQuorum(ctx, appLocker.Ready, cfg.Notify)
 	}
 	err = errors.Join(err, appLocker.Close(), suiteLocker.Close())
 	if err != nil && ctx.Err() == nil {
@@ -103,6 +106,7 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	if canErase { // The command refuses plans that erase nodes.
 		p.replayFormat = "to replay: cfg, err := chaos.Load(%q, cfg), then chaos.Attack with that cfg and the same options"
 	}
+	open := func() (*redlock.Locker, error) { return openLocker(fleet, opts) }
 	p.Play = playWithSettings(fleet, open, settingsOf(suiteLocker))
 	found := playUntilFloors(ctx, nil, cfg, p)
 	if canErase && cfg.wantsDataLoss() {

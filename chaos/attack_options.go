@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -36,11 +35,7 @@ func openApplicationLocker(fleet *redlocktest.Fleet, ttl time.Duration, opts []r
 // overridesForTestNodes returns the options that fit an application's Locker to plans that can erase the nodes. The
 // plans and the checkers assume that a quarantine lasts one TTL.
 func overridesForTestNodes(app *settings.Locker, ttl time.Duration) []redlock.Option {
-	// The nodes store a MaxTTL for each namespace. In a separate namespace the suite neither waits for the application's
-	// quarantine nor shortens it. The TTL is part of the name because a later run may have another TTL.
-	namespace := fmt.Sprintf("%schaos-%dms:", app.Keys.Namespace, ttl.Milliseconds())
 	return []redlock.Option{
-		redlock.WithNamespace(namespace),
 		redlock.WithTTL(ttl),
 		redlock.WithMaxTTL(ttl),
 		redlock.WithMinQuarantine(ttl),

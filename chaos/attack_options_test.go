@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -92,24 +93,38 @@ func TestAttackKeepsTheMaxTTLOfUserNodes(t *testing.T) {
 	}
 }
 
-func TestAttackNeitherStartsNorAwaitsALongQuarantine(t *testing.T) {
-	ctx, stop := context.WithTimeout(t.Context(), 20*time.Second)
+func TestAttackWaitsForALongQuarantine(t *testing.T) {
+	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	own, proxied := usersNode(t)
-	_, err := Attack(ctx, proxied, Config{}, redlock.WithMaxTTL(time.Hour))
-	if !strings.Contains(fmt.Sprint(err), "redlock init") {
-		t.Fatalf("on a new node: %v", err)
+	_, proxied := usersNode(t)
+	cfg := Config{Notify: func(string) { stop() }}
+	if _, err := Attack(ctx, proxied, cfg, redlock.WithMaxTTL(time.Hour)); !errors.Is(err, context.Canceled) {
+		t.Errorf("Attack did not announce a wait: %v", err)
 	}
-	app := own.Locker(t, redlock.WithMaxTTL(time.Hour)) // Its Bootstrap fails if a quarantine has begun.
+}
 
-	must(t, own.Node(0).Client().FlushAll(ctx).Err())
-	for longestQuarantine(app.Ready(ctx)) == 0 {
-		must(t, ctx.Err())
-	}
-	_, err = Attack(ctx, proxied, Config{})
-	if !strings.Contains(fmt.Sprint(err), "in quarantine for another") {
-		t.Errorf("on a quarantined node: %v", err)
-	}
+func TestLockerCanBeBootstrappedAfterAttack(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		fleet := redlocktest.New(t, 1, redlocktest.Piped())
+		for range 2 {
+			found, err := Attack(t.Context(), fleet, Config{Plan: planWithQuarantine, Floors: check.Tally{Holds: 1}})
+			must(t, err)
+			must(t, found.Err())
+		}
+		must(t, fleet.Locker(t).Ready(t.Context()))
+	})
+}
+
+func TestAttackKeepsToTheACLOfTestNodes(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	t.Parallel()
+	fleet := redlocktest.New(t, 1, redlocktest.Processes())
+	fleet.Locker(t) // The node now stores a MaxTTL that differs from the TTL of the plan.
+	must(t, fleet.Node(0).Client().ACLSetUser(t.Context(), "default", "resetkeys", "~redlock:*", "~lock:*").Err())
+	cfg := Config{Plan: shortNodesPlan, Floors: check.Tally{Holds: 1}}
+	found, err := Attack(t.Context(), fleet, cfg, redlock.WithKeyPrefix("lock:"))
+	must(t, err)
+	must(t, found.Err())
 }
 
 func requireStoredMaxTTL(t *testing.T, fleet *redlocktest.Fleet, want time.Duration) {

@@ -4,13 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/workload"
-	"github.com/quorumlock/redlock/internal/opaque"
-	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -19,9 +15,6 @@ const (
 	quorumTimeout = 30 * time.Second
 	// quorumPoll is the pause between two attempts to reach a majority.
 	quorumPoll = 100 * time.Millisecond
-	// maxQuarantineWait is the longest quarantine of existing masters that Attack waits for. It is half of the default
-	// timeout of go test.
-	maxQuarantineWait = 5 * time.Minute
 )
 
 const quarantineNotice = "waiting for the quarantine of the nodes to end: about %v. They are new or have lost data, " +
@@ -54,32 +47,6 @@ func awaitQuorum(ctx context.Context, ready func(context.Context) error, notify 
 		}
 		workload.Idle(ctx, quorumPoll)
 	}
-}
-
-// awaitUserNodes is awaitQuorum for existing masters. It needs a Locker with the application's own options, because new
-// nodes permanently store the MaxTTL of the first Locker that asks for a lock.
-func awaitUserNodes(ctx context.Context, app *redlock.Locker, notify func(string)) error {
-	s := settingsOf(app)
-	quarantine := max(s.MaxTTLForNewNodes(), s.MinQuarantine)
-	// This check comes before Ready, which would start the quarantine and so make Bootstrap refuse the nodes.
-	if s.RestartGuard && quarantine > maxQuarantineWait && !anyNodeVotes(ctx, app) {
-		return fmt.Errorf("chaos: no node votes, and these options would quarantine new nodes for %v: "+
-			"check that the nodes are reachable, and initialize new nodes with redlock init or Bootstrap", quarantine)
-	}
-	ready := func(ctx context.Context) error {
-		err := app.Ready(ctx)
-		if left := longestQuarantine(err); left > maxQuarantineWait {
-			return fmt.Errorf("chaos: no quorum, and a node is in quarantine for another %v: run the suite afterwards", left.Round(time.Second))
-		}
-		return err
-	}
-	return awaitQuorum(ctx, ready, notify)
-}
-
-// anyNodeVotes reports whether a node of the Locker grants locks. Unlike Ready, it starts no quarantine on new nodes.
-func anyNodeVotes(ctx context.Context, l *redlock.Locker) bool {
-	survey, err := opaque.Pointer(l).Acquirer().Group.GatherFirstPages(ctx, protocol.Survey{Pattern: "*"}.Request())
-	return err == nil && slices.ContainsFunc(survey.Replies, func(r node.Reply) bool { return r.State == node.Valid })
 }
 
 // longestQuarantine returns the longest remaining quarantine that err reports, or 0 if it reports none with a known
