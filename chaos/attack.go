@@ -110,7 +110,11 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	p.Play = playWithSettings(fleet, open, settingsOf(suiteLocker))
 	found := playUntilFloors(ctx, nil, cfg, p)
 	if canErase && cfg.wantsDataLoss() {
-		playDataLoss(ctx, cfg, p, found)
+		missed := playDataLoss(ctx, cfg, p, found)
+		// A miss hides a violation only if the options give up the protection against data loss.
+		if missed && !app.RestartGuard {
+			found.addCheck(untestedDataLoss(cfg.Seed, dataLossMissed))
+		}
 	}
 	return found, ctx.Err()
 }

@@ -55,8 +55,12 @@ func dataLossPlan(seed uint64, cfg Config) fault.Plan {
 }
 
 // playDataLoss repeats the data loss plan until its history shows that the flush has hit a held lock. It adds the
-// results to found, which has the results of the random plans.
-func playDataLoss(ctx context.Context, cfg Config, p Player, found *Found) {
+// results to found, which has the results of the random plans, and reports whether every attempt has missed.
+func playDataLoss(ctx context.Context, cfg Config, p Player, found *Found) (missed bool) {
+	// The locks and the flush of this plan could reach the floors, and so pass a run whose random plans tested nothing.
+	if len(found.missedFloors()) > 0 && !found.hasViolation() {
+		return false
+	}
 	tested := false
 	verifying := p
 	verifying.Play = func(ctx context.Context, t *testing.T, plan fault.Plan) Outcome {
@@ -64,27 +68,25 @@ func playDataLoss(ctx context.Context, cfg Config, p Player, found *Found) {
 		tested = outcome.Err == nil && flushHitContendedLock(outcome.Records, plan.TTL)
 		return outcome
 	}
-	var lastSeed uint64
 	for range maxDataLossAttempts {
 		next := found.Next(cfg)
 		next.Runs = 1
 		next.Duration = 0
 		next.Plan = dataLossPlan(next.Seed, cfg).String()
 		next.Progress = nil // The callback expects the totals of the whole run.
-		lastSeed = next.Seed
 		found.Add(play(ctx, nil, next, verifying))
 		if ctx.Err() != nil {
-			return
+			return false
 		}
 		if cfg.Progress != nil {
 			cfg.Progress(found)
 		}
 		if tested {
 			found.addCheck(report.Check{Name: dataLossCheck, Verdict: report.OK, Checked: 1})
-			return
+			return false
 		}
 	}
-	found.addCheck(untestedDataLoss(lastSeed, dataLossMissed))
+	return true
 }
 
 // untestedDataLoss returns the check result that keeps a run without data loss from passing.

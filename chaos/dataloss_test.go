@@ -101,6 +101,34 @@ func TestJudgeReportsThatTheFlushMissedTheLock(t *testing.T) {
 	})
 }
 
+func TestDataLossPlanDoesNotMakeUpForMissedFloors(t *testing.T) {
+	cfg := Config{Tier: Nodes, TTL: time.Second}
+	player := Player{Play: func(context.Context, *testing.T, fault.Plan) Outcome {
+		t.Fatal("the data loss plan ran, although the random plans have tested nothing")
+		return Outcome{}
+	}}
+	playDataLoss(t.Context(), cfg, player, newFound(cfg, player))
+}
+
+func TestMissedFlushFailsAttackOnlyWithoutRestartGuard(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	attackSlowNode := func(opts ...redlock.Option) (verdict error) {
+		inBubble(t, func(t *testing.T) {
+			fleet := redlocktest.New(t, 1, redlocktest.Piped())
+			fleet.Node(0).Delay(70 * time.Millisecond)
+			opts = append(opts, redlock.WithNodeTimeout(290*time.Millisecond))
+			found, err := Attack(t.Context(), fleet, Config{Faults: []fault.Kind{fault.Flush}}, opts...)
+			must(t, err)
+			verdict = found.Err()
+		})
+		return verdict
+	}
+	must(t, attackSlowNode())
+	if err := attackSlowNode(redlock.WithoutRestartGuard()); !strings.Contains(fmt.Sprint(err), dataLossMissed) {
+		t.Errorf("without the restart guard: %v", err)
+	}
+}
+
 func TestJudgeReportsThatUserNodesCannotLoseData(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()

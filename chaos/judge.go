@@ -91,10 +91,10 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 	if !cfg.wantsDataLoss() {
 		return found, ctx.Err()
 	}
-	if fleet.Abilities().Empty {
-		playDataLoss(ctx, cfg, p, found)
-	} else {
+	if !fleet.Abilities().Empty {
 		found.addCheck(untestedDataLoss(cfg.Seed, dataLossUnsupported))
+	} else if missed := playDataLoss(ctx, cfg, p, found); missed {
+		found.addCheck(untestedDataLoss(cfg.Seed, dataLossMissed))
 	}
 	return found, ctx.Err()
 }
