@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// supportedKinds returns the kinds in the table of a tier, without starting a fleet.
-func supportedKinds(tier string) []fault.Kind {
+// Kinds returns the kinds of faults that a tier supports, sorted by name.
+func Kinds(tier string) []fault.Kind {
 	w := &world{fleet: new(network)}
 	if tier == "stack" {
 		w.fleet = new(stack)

@@ -40,7 +40,7 @@ func TestKindWithoutInjectorIsAnError(t *testing.T) {
 // The generator attaches node faults to points without asking the tier.
 func TestEveryNodeFaultWorksAtAPoint(t *testing.T) {
 	for _, tier := range []string{"sim", "stack"} {
-		for _, kind := range supportedKinds(tier) {
+		for _, kind := range Kinds(tier) {
 			if kind.OfClient() {
 				continue
 			}

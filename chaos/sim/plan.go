@@ -8,9 +8,6 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// Kinds returns the kinds of faults that a tier supports, sorted by name.
-func Kinds(tier string) []fault.Kind { return supportedKinds(tier) }
-
 // Plan makes the plan of a seed for the tier sim: now and then that of one incident or of many processes, and otherwise
 // a SwarmPlan.
 func Plan(seed uint64) fault.Plan { return planOfSeed("sim", seed) }
