@@ -19,7 +19,6 @@ import (
 	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
-	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/redlock"
@@ -69,33 +68,28 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	if err != nil {
 		return nil, err
 	}
-	opts = slices.Concat(optionsInURLs(fleet), opts)
-	appLocker, err := openApplicationLocker(fleet, cfg.TTL, opts)
+	appOpts := withShortTTLIfNeeded(fleet, cfg.TTL, slices.Concat(optionsInURLs(fleet), opts))
+	app, err := resolveSettings(fleet, appOpts)
 	if err != nil {
 		return nil, err
 	}
-	app := settingsOf(appLocker)
 	canErase := fleet.Abilities().Empty
+	overrides := overridesForUserNodes
 	if canErase {
-		opts = append(opts, overridesForTestNodes(app, cfg.TTL)...)
-	} else {
-		opts = append(opts, overridesForUserNodes(app, cfg.TTL)...)
+		overrides = overridesForTestNodes
 	}
-	suiteLocker, err := openLocker(fleet, opts)
+	suiteOpts := slices.Concat(appOpts, overrides(app, cfg.TTL))
+	suite, err := resolveSettings(fleet, suiteOpts)
 	if err != nil {
-		err = fmt.Errorf("chaos: the options do not work with a Config.TTL of %v: %w", cfg.TTL, err)
-		return nil, errors.Join(err, appLocker.Close())
+		return nil, fmt.Errorf("chaos: the options do not work with a Config.TTL of %v: %w", cfg.TTL, err)
 	}
 	// The wait comes before the plans, so that it does not use up cfg.Duration.
 	if canErase {
-		var namespace keyspace.Namespace
-		namespace, err = awaitTestNodes(ctx, fleet, suiteLocker, opts, cfg.Notify)
-		opts = append(opts, redlock.WithNamespace(string(namespace)))
+		suiteOpts, err = awaitTestNodes(ctx, fleet, suiteOpts, cfg.Notify)
 	} else {
 		// New masters permanently store the MaxTTL of the first Locker that asks for a lock.
-		err = awaitQuorum(ctx, appLocker.Ready, cfg.Notify)
+		err = awaitFleet(ctx, fleet, appOpts, cfg.Notify)
 	}
-	err = errors.Join(err, appLocker.Close(), suiteLocker.Close())
 	if err != nil && ctx.Err() == nil {
 		return nil, err
 	}
@@ -106,8 +100,8 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	if canErase { // The command refuses plans that erase nodes.
 		p.replayFormat = "to replay: cfg, err := chaos.Load(%q, cfg), then chaos.Attack with that cfg and the same options"
 	}
-	open := func() (*redlock.Locker, error) { return openLocker(fleet, opts) }
-	p.Play = playWithSettings(fleet, open, settingsOf(suiteLocker))
+	open := func() (*redlock.Locker, error) { return openLocker(fleet, suiteOpts) }
+	p.Play = playWithSettings(fleet, open, suite)
 	found := playUntilFloors(ctx, nil, cfg, p)
 	if canErase && cfg.wantsDataLoss() {
 		missed := playDataLoss(ctx, cfg, p, found)

@@ -15,21 +15,29 @@ func settingsOf(l *redlock.Locker) *settings.Locker {
 	return opaque.Pointer(l).Acquirer().Group.Settings
 }
 
-// openApplicationLocker returns the Locker that the application would have on a fleet.
-//
-// Options that were written for a test may be valid only with a short TTL, such as WithMaxTTL(time.Second) without
-// WithTTL. Such options are completed with the TTL of the plans.
-func openApplicationLocker(fleet *redlocktest.Fleet, ttl time.Duration, opts []redlock.Option) (*redlock.Locker, error) {
+// resolveSettings returns the settings that opts give a Locker on a fleet. It closes that Locker immediately, because
+// even an idle Locker can apply its MinQuarantine to new nodes.
+func resolveSettings(fleet *redlocktest.Fleet, opts []redlock.Option) (*settings.Locker, error) {
 	locker, err := openLocker(fleet, opts)
-	if err == nil {
-		return locker, nil
+	if err != nil {
+		return nil, err
+	}
+	return settingsOf(locker), locker.Close()
+}
+
+// withShortTTLIfNeeded adds the TTL of the plans to options that are valid only with a short TTL, such as
+// WithMaxTTL(time.Second) without WithTTL. It returns other options unchanged, so that an error mentions only what the
+// caller has given.
+func withShortTTLIfNeeded(fleet *redlocktest.Fleet, ttl time.Duration, opts []redlock.Option) []redlock.Option {
+	if _, err := resolveSettings(fleet, opts); err == nil {
+		return opts
 	}
 	short := []redlock.Option{redlock.WithTTL(ttl), redlock.WithNodeTimeout(ttl / 8)}
-	locker, errWithShortTTL := openLocker(fleet, slices.Concat(short, opts))
-	if errWithShortTTL != nil {
-		return nil, err // The first error mentions only options that the caller has given.
+	completed := slices.Concat(short, opts)
+	if _, err := resolveSettings(fleet, completed); err != nil {
+		return opts
 	}
-	return locker, nil
+	return completed
 }
 
 // overridesForTestNodes returns the options that fit an application's Locker to plans that can erase the nodes. The

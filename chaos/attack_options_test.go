@@ -115,6 +115,18 @@ func TestLockerCanBeBootstrappedAfterAttack(t *testing.T) {
 	})
 }
 
+func TestAttackShortensTheQuarantineOfNewTestNodes(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		began := time.Now()
+		cfg := Config{Plan: strings.Replace(shortNodesPlan, "nodes 1", "nodes 3", 1), Floors: check.Tally{Holds: 1}}
+		found, err := Attack(t.Context(), redlocktest.New(t, 3, redlocktest.Piped()), cfg)
+		must(t, err)
+		if waited := time.Since(began) - found.Took; waited > 5*time.Second {
+			t.Errorf("Attack waited %v for a quorum", waited)
+		}
+	})
+}
+
 func TestAttackKeepsToTheACLOfTestNodes(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()

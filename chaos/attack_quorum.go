@@ -16,15 +16,26 @@ import (
 
 var errOtherMaxTTL = errors.New("chaos: the nodes store another MaxTTL")
 
-// awaitTestNodes is awaitQuorum for nodes that redlocktest has started. It returns the namespace in which the plans
-// should run. locker must have been opened with opts.
+// awaitFleet is awaitQuorum for a temporary Locker with the given options.
+func awaitFleet(ctx context.Context, fleet *redlocktest.Fleet, opts []redlock.Option, notify func(string)) error {
+	locker, err := openLocker(fleet, opts)
+	if err != nil {
+		return err
+	}
+	err = awaitQuorum(ctx, locker.Ready, notify)
+	return errors.Join(err, locker.Close())
+}
+
+// awaitTestNodes is awaitFleet for nodes that redlocktest has started. It returns the options for the plans.
 //
 // The checkers assume that a quarantine lasts one TTL, but the test may already have given the nodes another MaxTTL.
 // Each namespace has its own MaxTTL, so the plans then move to a separate namespace. They do not move otherwise,
 // because Bootstrap would later mistake the keys of that namespace for locks.
-func awaitTestNodes(ctx context.Context, fleet *redlocktest.Fleet, locker *redlock.Locker, opts []redlock.Option,
-	notify func(string),
-) (keyspace.Namespace, error) {
+func awaitTestNodes(ctx context.Context, fleet *redlocktest.Fleet, opts []redlock.Option, notify func(string)) ([]redlock.Option, error) {
+	locker, err := openLocker(fleet, opts)
+	if err != nil {
+		return opts, err
+	}
 	s := settingsOf(locker)
 	// The TTL is part of the name because a later run may have another TTL.
 	separate := keyspace.Namespace(fmt.Sprintf("%schaos-%dms:", s.Keys.Namespace, s.TTL.Milliseconds()))
@@ -36,16 +47,13 @@ func awaitTestNodes(ctx context.Context, fleet *redlocktest.Fleet, locker *redlo
 		}
 		return err
 	}
-	if err := awaitQuorum(ctx, ready, notify); !errors.Is(err, errOtherMaxTTL) {
-		return s.Keys.Namespace, err
+	err = awaitQuorum(ctx, ready, notify)
+	err = errors.Join(err, locker.Close())
+	if !errors.Is(err, errOtherMaxTTL) {
+		return opts, err
 	}
-
-	moved, err := openLocker(fleet, append(slices.Clone(opts), redlock.WithNamespace(string(separate))))
-	if err != nil {
-		return separate, err
-	}
-	err = awaitQuorum(ctx, moved.Ready, notify)
-	return separate, errors.Join(err, moved.Close())
+	opts = append(slices.Clone(opts), redlock.WithNamespace(string(separate)))
+	return opts, awaitFleet(ctx, fleet, opts, notify)
 }
 
 // isDeniedByACL reports whether any node refuses access to the library's keys in a namespace.
