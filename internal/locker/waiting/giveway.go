@@ -142,6 +142,11 @@ func (m *Machine) pause(c *Call, d time.Duration) {
 // rejoinQueues puts a set back into the queues that it has left, at its original position.
 func (m *Machine) rejoinQueues(c *Call) {
 	m.stopTimerAndQueue(c)
+	c.putBackEntries()
+}
+
+// putBackEntries is rejoinQueues without ending the set's reservation.
+func (c *Call) putBackEntries() {
 	for _, entry := range c.entries {
 		if entry.hasGivenWay {
 			entry.agent.putBack(entry)

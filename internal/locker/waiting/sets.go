@@ -55,7 +55,8 @@ func (m *Machine) advanceSet(c *Call) {
 	isOutOrAvailable := func(e *queueEntry) bool { return e.hasGivenWay || e.availability == fullyAvailable }
 	if c.holdsForAllEntries(isOutOrAvailable) {
 		hasGivenWay := !c.holdsForAllEntries((*queueEntry).inLocalQueue)
-		if hasGivenWay {
+		// An ordinary set now gets a longer reservation. A Fair set keeps its current one, or two long ones would add up.
+		if hasGivenWay && !c.Fair {
 			c.hasSeenAllFree = true
 			m.stopTimerAndQueue(c)
 		}
@@ -63,9 +64,7 @@ func (m *Machine) advanceSet(c *Call) {
 			m.wakeForAttempt(Wakeup{Call: c, Reason: Turn}, nodeview.AllSlots)
 			return
 		}
-		if hasGivenWay {
-			m.rejoinQueues(c)
-		}
+		c.putBackEntries()
 	}
 	if slices.ContainsFunc(c.entries, (*queueEntry).blocksOthers) {
 		m.reserve(c)
