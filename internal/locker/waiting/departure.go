@@ -58,8 +58,11 @@ func (a *agent) departureNeedsPoll(entry *queueEntry, wasAttempting bool) bool {
 	case entry.call.deadlinePassed(a.now()) && a.callCount > 0 && !wasAttempting:
 		// The entry expires on the nodes by itself. A poll helps only if the next waiter could acquire now.
 		// If a poll is in flight, wakeCallsAndScheduleNextPoll asks again with its replies.
-		// Nodes do not tell a waiting writer when readers get the lock, so the last replies cannot rule that out.
-		return a.nextWaiterMayAcquire() || !entry.isReader() && a.readerMayBeNext()
+		if a.nextWaiterMayAcquire() {
+			return true
+		}
+		// Nodes do not tell a waiting writer when readers acquire the lock, so a reader behind it may be able to join them.
+		return !entry.isReader() && a.readerMayBeNext()
 	}
 	return true
 }

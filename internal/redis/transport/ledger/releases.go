@@ -88,11 +88,10 @@ func (l *Ledger[C]) Answered(attempt Attempt, reply *protocol.Reply, isPermanent
 	}
 	if needsRetry && p == nil {
 		p = l.add(attempt)
-		// After an error the key may have its full TTL left. After any other reply, only a late acquire can set it.
-		if p != nil && reply.Vote != quorum.Unknown {
-			p.lastUnansweredAt = acquire.gaveUpWaitingAt
+		if p != nil && reply.Vote == quorum.Unknown {
+			p.lastUnansweredAt = now // The key may have its full TTL left.
 		} else if p != nil {
-			p.lastUnansweredAt = now
+			p.lastUnansweredAt = acquire.gaveUpWaitingAt // Only an unconfirmed acquire causes a retry without an error.
 		}
 	}
 	retryFor := min(req.TTL, maxAcquireDelay)
