@@ -72,7 +72,10 @@ type trackedGrant struct {
 	settled bool
 	// returnedAt is when the key was released or passed on because no call took it. It is zero for any other key.
 	returnedAt time.Time
-	// majorityTimer ends the wait for messages from a majority of the nodes.
+	// mayBeDeleted is true if a ForceUnlock may have deleted the key since the handoff. The recipient must then replace
+	// the value, which fails if the key is gone.
+	mayBeDeleted bool
+	// majorityTimer ends the wait for messages from a majority of the nodes, and any postponement after that.
 	majorityTimer timerheap.Timer
 }
 
@@ -107,8 +110,8 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Messag
 		nodeMicros:              msg.At,
 		otherLockersFirstTicket: msg.Rival,
 	}
-	if grant.messageCount() >= a.machine.majority() && !a.orderDependsOnMissingMessages(grant) || a.machine.closed {
-		a.deliverOrReturnGrant(grant)
+	if grant.messageCount() >= a.machine.majority() || a.machine.closed {
+		a.settleOrPostponeGrant(grant)
 	}
 	return true
 }
@@ -142,6 +145,13 @@ func (e *queueEntry) handleSuccessorMessage(i int, msg node.Message) bool {
 	}
 	grant.Nodes[i].Next = msg.Next
 	return true
+}
+
+// recordForceUnlock records that a node has deleted a value, which matters if its handoff is still in progress.
+func (e *queueEntry) recordForceUnlock(value string) {
+	if grant := e.grantsByValue[value]; grant != nil {
+		grant.mayBeDeleted = true
+	}
 }
 
 // findOrCreatePendingGrant returns the record of a handed-over key and value, and creates the record on first use. The
@@ -204,9 +214,6 @@ func (g *trackedGrant) countNodes(predicate func(NodeGrant) bool) (count int) {
 // node never counts toward UsableUnchanged. The call then asks the nodes to replace the value, which is safe
 // whatever has happened to the key in the meantime.
 func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
-	if a.grantAwaitsAttempt(grant) {
-		return
-	}
 	majority := a.machine.majority()
 	recipient := a.chooseRecipient(grant)
 	if recipient == nil || grant.countNodes(func(n NodeGrant) bool { return n.MessageReceived || n.foundByPoll }) < majority {
@@ -222,7 +229,8 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 	if len(validFrom) >= majority {
 		slices.SortFunc(validFrom, time.Time.Compare)
 		grant.ValidFrom = validFrom[len(validFrom)-majority]
-		grant.UsableUnchanged = !grant.ValidFrom.IsZero() && a.grantFitsRecipientWithoutRewrite(grant, recipient)
+		isValid := !grant.ValidFrom.IsZero() && !grant.mayBeDeleted
+		grant.UsableUnchanged = isValid && a.grantFitsRecipientWithoutRewrite(grant, recipient)
 	}
 
 	// A hand-over removes this Locker's first entry from the nodes, but a concurrent poll may have stored the
@@ -245,20 +253,29 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 	}
 }
 
-// grantAwaitsAttempt reports whether a lock was handed to a call that is running a round for it, as when the old holder
-// unlocks just after a ForceUnlock. That round fails, so the grant is kept until then, or until its timer fires.
-// Releasing it would cost the call its turn, because the hand-over has removed the call's queue entry.
-func (a *agent) grantAwaitsAttempt(grant *trackedGrant) bool {
+// settleOrPostponeGrant delivers or returns a grant that a majority has announced, unless the right recipient is not
+// known yet. A postponed grant is settled by its timer at the latest.
+func (a *agent) settleOrPostponeGrant(grant *trackedGrant) {
 	call := grant.addressee.call
-	isAttempting := a.topic.isLock() && call.Kind == Single && call.state == callAttempting
-	return isAttempting && grant.majorityTimer.IsSet() && !a.machine.closed
+	switch {
+	case a.machine.closed:
+		a.deliverOrReturnGrant(grant)
+	case a.topic.isLock() && call.Kind == Single && call.state == callAttempting:
+		// This happens if the old holder unlocks just after a ForceUnlock. The attempt usually fails, and releasing the
+		// key would cost the call its turn. But if the key is deleted again, this or another attempt can succeed.
+		grant.mayBeDeleted = true
+	case a.orderDependsOnMissingMessages(grant):
+		// The next message repeats this decision.
+	default:
+		a.deliverOrReturnGrant(grant)
+	}
 }
 
-// settleGrantsAfterAttempt delivers or returns the grants that were kept during the attempt of an entry's call.
+// settleGrantsAfterAttempt reconsiders the grants that were postponed during the attempt of an entry's call.
 func (a *agent) settleGrantsAfterAttempt(entry *queueEntry) {
 	for _, grant := range slices.Clone(a.pendingGrants) {
 		if grant.addressee == entry && !grant.settled && grant.messageCount() >= a.machine.majority() {
-			a.deliverOrReturnGrant(grant)
+			a.settleOrPostponeGrant(grant)
 		}
 	}
 }

@@ -68,3 +68,25 @@ func TestOnlyMessagesOfDifferentNodesAboutOneKeyMakeAMajority(t *testing.T) {
 		}
 	}
 }
+
+// No lock exists yet that could be notified, so the call must not rely on the key.
+func TestForceUnlockOfAPendingGrantRequiresARewrite(t *testing.T) {
+	for _, isForced := range []bool{false, true} {
+		w := playAndWant(t, "a holds x, b waits x, 10ms")
+		m := w.locker("b").machine
+		value := protocol.Stem(w.caller("b").Values[0]) + "handover"
+		granted := node.Message{Kind: node.Granted, Key: "x", Value: value, At: w.peek(0, Topic{Key: "x"}).Now}
+		m.HandleMessage(w.now, 0, granted)
+		if isForced {
+			m.HandleMessage(w.now, 0, node.Message{Kind: node.Forced, Key: "x", Value: value})
+		}
+		m.HandleMessage(w.now, 1, granted)
+		wakeups := m.TakeEffects().Wakeups
+		if len(wakeups) != 1 {
+			t.Fatalf("forced: %v, got %d wake-ups, want 1", isForced, len(wakeups))
+		}
+		if got := wakeups[0].Grant.UsableUnchanged; got == isForced {
+			t.Errorf("forced: %v, UsableUnchanged: %v", isForced, got)
+		}
+	}
+}

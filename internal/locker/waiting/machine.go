@@ -210,6 +210,8 @@ func (m *Machine) HandleMessage(now time.Time, i int, msg node.Message) bool {
 		return true
 	case node.Waits:
 		return entry.handleSuccessorMessage(i, msg)
+	case node.Forced:
+		entry.recordForceUnlock(msg.Value) // The message stays unused, because it may be about a held lock.
 	}
 	return false
 }
