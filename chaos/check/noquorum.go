@@ -10,6 +10,10 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
+// outageNoticeDelay is how much later than TryLock a waiting call may notice an outage, as [redlock.FailOnNoQuorum]
+// documents.
+const outageNoticeDelay = time.Second
+
 // judgeFailOnNoQuorum checks that calls with FailOnNoQuorum wait for a holder, but not for the nodes.
 func (j *callJudge) judgeFailOnNoQuorum(calls []*call) {
 	if !j.plan.MayUse(fault.FailOnNoQuorumFeature) {
@@ -28,8 +32,8 @@ func (j *callJudge) judgeFailOnNoQuorum(calls []*call) {
 	}
 }
 
-// stoppedWaiting reports whether a call returned a refusal before its time was up. The error of a call whose context
-// was cancelled begins differently, but the error after the option Wait does not.
+// stoppedWaiting reports whether a call failed with ErrNoQuorum or ErrHeld before its context was cancelled. It ignores
+// calls with a short deadline, because the option Wait ends a call with the same errors.
 func stoppedWaiting(c *call) bool {
 	isRefusal := strings.HasPrefix(c.Text, redlock.ErrNoQuorum.Error()) || strings.HasPrefix(c.Text, redlock.ErrHeld.Error())
 	return c.Kind == history.Try && isRefusal && !c.uses(fault.DeadlineFeature)
@@ -41,9 +45,10 @@ func (j *callJudge) findMissedOutages(c *call, outages []history.Record) {
 	if stage.IsBrief(j.plan, process+1) {
 		return // The call includes closing its Locker, which waits for the nodes.
 	}
-	// A waiter notices an outage when its next poll fails (R13). It then makes an attempt, which may wait out a stall (R7).
+	// A TryLock call may wait out a stall before it fails (R7).
 	stallTimeout := min(j.ttl/3, 3*time.Second)
-	allowed := j.heartbeat + stallTimeout + 4*j.nodeTimeout
+	longestTryLock := stallTimeout + 4*j.nodeTimeout
+	allowed := longestTryLock + outageNoticeDelay
 	for _, outage := range outages {
 		hitsCaller := outage.Client == 0 || j.health.process(outage.Client) == process
 		waited := min(c.served, outage.Return) - max(c.Call, outage.Call)
