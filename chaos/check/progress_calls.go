@@ -123,6 +123,9 @@ func (j *callJudge) gone(c history.Record) time.Duration {
 	case c.How == history.Lost && contains(j.health.calm, interval{c.Return, released}):
 		// No fault had any effect, so the hold simply ran out of time.
 		return released + unnoticed
+	case failedAfterForcedUnlock(c) && contains(j.health.calm, interval{c.Return, released}):
+		// The keys were already deleted. The race may have split the handoff, which the next poll resolves.
+		return released + unnoticed + j.nodeTimeout
 	case c.How != history.Released || c.Text != "":
 		// The release may not have reached all nodes.
 		return released + j.keyLife + unnoticed
@@ -133,6 +136,12 @@ func (j *callJudge) gone(c history.Record) time.Duration {
 		return released + unnoticed
 	}
 	return released
+}
+
+// failedAfterForcedUnlock reports whether the Unlock of a hold raced with a forced unlock and returned an error.
+func failedAfterForcedUnlock(hold history.Record) bool {
+	unlockFailed := hold.How == history.Released && hold.Text != ""
+	return unlockFailed && slices.Contains(hold.Features, string(fault.ForceUnlockFeature))
 }
 
 // view judges the calls of a history by one set of bounds, at the times when those bounds apply.
