@@ -30,7 +30,10 @@ type forcedLock struct {
 
 func (k forcedLock) Unlock(ctx context.Context) error {
 	force := forceunlock.New(opaque.Pointer(k.owner.Second).Acquirer().Group, k.Name())
-	if force.ReadHolders(ctx) != nil || !k.isOnlyValueOnNodes(ctx) {
+	err := force.ReadHolders(ctx)
+	// Any other value may belong to the next holder.
+	isOnlyHolder := err == nil && slices.Equal(force.Holders(0), []string{k.Value()})
+	if !isOnlyHolder {
 		return k.Lock.Unlock(ctx)
 	}
 	// The deletion may arrive before the release, during the handoff, or when the next holder has the lock.
@@ -46,14 +49,6 @@ func (k forcedLock) Unlock(ctx context.Context) error {
 	})
 	time.Sleep(unlockDelay)
 	return k.Lock.Unlock(ctx)
-}
-
-// isOnlyValueOnNodes reports whether a quorum still has the lock, and no node reports another value. Otherwise the
-// forced unlock may have read the value of the next holder.
-func (k forcedLock) isOnlyValueOnNodes(ctx context.Context) bool {
-	state, err := k.owner.Second.Inspect(ctx, k.Name())
-	hasOtherValue := func(n redlock.NodeState) bool { return n.Value != "" && n.Value != k.Value() }
-	return err == nil && state.Held && !slices.ContainsFunc(state.Nodes, hasOtherValue)
 }
 
 // randomDelay returns a duration below limit that is the same in each replay.

@@ -8,6 +8,7 @@ package forceunlock
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 
@@ -43,6 +44,15 @@ func (o *Operation) Run(ctx context.Context) error {
 // have not been read.
 func (o *Operation) ReadHolders(ctx context.Context) error {
 	return o.forEachTarget(ctx, (*target).readHolders)
+}
+
+// Holders returns the sorted values that ReadHolders has recorded for the lock at this position in the arguments of New.
+func (o *Operation) Holders(position int) []string {
+	first := o.targets[position].firstReading
+	if first == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(first.nodesByValue))
 }
 
 // DeleteHolders deletes the holders that ReadHolders has recorded, and returns the first error.
