@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
 	. "github.com/quorumlock/redlock/redlock"
 )
 
@@ -174,7 +175,41 @@ func TestTryForAPermitDoesNotGoThroughSlotsThatOnlyLookFree(t *testing.T) {
 		}
 		for i, late := range clients {
 			c.is(tries[i](), ErrHeld)
-			c.that(late.asked(node.Slots) <= 4, "%d listings", late.asked(node.Slots))
+			// One search has four listings, and may repeat each but the first.
+			c.that(late.asked(node.Slots) <= 7, "%d listings", late.asked(node.Slots))
 		}
+	})
+}
+
+// A rival wins the first round. During the next listing, the keys of lost rounds hide a different slot on each node.
+func TestTryForAPermitRepeatsASplitListingAfterALostRound(t *testing.T) {
+	type row struct {
+		splitListings, listings int64
+		err                     error
+	}
+	rows(t, modelled(2), map[string]row{
+		"the keys are rolled back": {splitListings: 1, listings: 3},
+		"the keys stay":            {splitListings: 1000, listings: 3, err: ErrHeld},
+	}, func(direct *client, r row) {
+		var listings [2]atomic.Int64
+		c := direct.through(func(i int, n *link) node.Node {
+			edit := func(req node.Request, reply *node.Reply) {
+				switch req.Op {
+				case node.Acquire:
+					if listings[i].Load() == 1 {
+						*reply = node.Reply{Vote: quorum.Refused, Holder: stranger, Left: ttl / 2}
+					}
+				case node.Slots:
+					earlier := listings[i].Add(1) - 1
+					if earlier >= 1 && earlier <= r.splitListings {
+						reply.Free = []int{i}
+					}
+				}
+			}
+			return replyEditor{Node: n, edit: edit}
+		})
+		err := c.err(tryAcquiring(2))
+		c.that(errors.Is(err, r.err), "the error is %v, not %v", err, r.err)
+		c.same("listings", listings[0].Load(), r.listings)
 	})
 }

@@ -30,9 +30,34 @@ type slotListing struct {
 	nextPageFirstSlot int
 }
 
-// listFreeSlots asks the nodes for free semaphore slots, page by page. It stops when it has found the wanted
-// number, or after the last page.
+// isSplit reports whether the listing has too few free slots only because the nodes disagree about them.
+func (l slotListing) isSplit(wanted int) bool {
+	if len(l.freeSlots) >= wanted || l.tally.TooFewVoted() {
+		return false
+	}
+	freeOnAnyNode := slotlist.Free(l.freeSlotsByNode, 1)
+	return len(freeOnAnyNode) >= wanted
+}
+
+// listFreeSlots asks the nodes for the wanted number of free semaphore slots.
+//
+// Just after a lost round, some nodes may still have keys that this call or its rival is rolling back. A try would
+// then report a full semaphore, so it repeats a split listing once.
 func (c *call) listFreeSlots(wanted int) (slotListing, error) {
+	listing, err := c.listPages(wanted)
+	if err != nil {
+		return slotListing{}, err
+	}
+	followsLostRound := c.targets[0].roundCount > 0
+	if c.options.IsTry() && followsLostRound && listing.isSplit(wanted) && c.hasTimeForRound() {
+		return c.listPages(wanted)
+	}
+	return listing, nil
+}
+
+// listPages asks the nodes for free semaphore slots, page by page. It stops when it has found the wanted
+// number, or after the last page.
+func (c *call) listPages(wanted int) (slotListing, error) {
 	listing, err := c.listFirstPageWithCatchUp(wanted)
 	if err != nil {
 		return slotListing{}, err

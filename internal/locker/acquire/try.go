@@ -61,8 +61,7 @@ func (c *call) attemptAndRetryTies(attempt func() error) error {
 
 		// A round is lost before all votes are in, and the remaining ones may show that it was no tie.
 		interrupted := c.awaitAllVotes(refusal)
-		hasTimeForRound := c.patienceLeft() >= c.settings().NodeTimeout
-		mayAskAgain := rounds == 1 && interrupted == nil && hasTimeForRound
+		mayAskAgain := rounds == 1 && interrupted == nil && c.hasTimeForRound()
 		switch {
 		case c.lostToHolder(refusal):
 			return err
@@ -89,6 +88,11 @@ func (c *call) attemptAndRetryTies(attempt func() error) error {
 			return refusal
 		}
 	}
+}
+
+// hasTimeForRound reports whether the call can still wait a full node timeout for replies.
+func (c *call) hasTimeForRound() bool {
+	return c.patienceLeft() >= c.settings().NodeTimeout
 }
 
 // tooManyNodesFailed is like Tally.TooFewVoted, but does not count a node whose request was withdrawn.
