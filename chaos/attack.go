@@ -58,6 +58,7 @@ import (
 //     timeout is an eighth of the TTL, or less if WithDrift or WithMinQuarantine requires that.
 //   - On nodes that redlocktest has started, WithMaxTTL and WithMinQuarantine are replaced by the TTL too. If the nodes
 //     already store another MaxTTL, the namespace gets a suffix such as "chaos-600ms:", unless their ACL forbids that.
+//     Such a run can leave the original namespace in quarantine, so use a new fleet for any further test.
 //   - With [redlocktest.Before], WithMaxTTL does not limit the suite's locks. The masters keep their stored MaxTTL, and
 //     new masters get the MaxTTL that the application would have given them.
 //
@@ -83,15 +84,20 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	if err != nil {
 		return nil, fmt.Errorf("chaos: the options do not work with a Config.TTL of %v: %w", cfg.TTL, err)
 	}
+	namespace := app.Keys.Namespace
 	// The wait comes before the plans, so that it does not use up cfg.Duration.
 	if canErase {
-		suiteOpts, err = awaitTestNodes(ctx, fleet, suiteOpts, cfg.Notify)
+		namespace, err = awaitTestNodes(ctx, fleet, suiteOpts, cfg.Notify)
 	} else {
 		// New masters permanently store the MaxTTL of the first Locker that asks for a lock.
 		err = awaitFleet(ctx, fleet, appOpts, cfg.Notify)
 	}
 	if err != nil && ctx.Err() == nil {
 		return nil, err
+	}
+	if namespace != app.Keys.Namespace {
+		suiteOpts = append(suiteOpts, redlock.WithNamespace(string(namespace)))
+		defer deleteLibraryKeys(ctx, fleet, namespace)
 	}
 	p.What = "nodes of yours, with your options"
 	// The replay command leaves out the URLs, which may hold passwords. It names the namespace, because it would

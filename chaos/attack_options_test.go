@@ -104,15 +104,23 @@ func TestAttackWaitsForALongQuarantine(t *testing.T) {
 }
 
 func TestLockerCanBeBootstrappedAfterAttack(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		fleet := redlocktest.New(t, 1, redlocktest.Piped())
-		for range 2 {
-			found, err := Attack(t.Context(), fleet, Config{Plan: planWithQuarantine, Floors: check.Tally{Holds: 1}})
-			must(t, err)
-			must(t, found.Err())
-		}
-		must(t, fleet.Locker(t).Ready(t.Context()))
-	})
+	secondPlans := map[string]string{
+		"same TTL":      planWithQuarantine,
+		"different TTL": strings.ReplaceAll(planWithQuarantine, "ttl 2s", "ttl 1s"),
+	}
+	for name, secondPlan := range secondPlans {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				fleet := redlocktest.New(t, 1, redlocktest.Piped())
+				for _, plan := range []string{planWithQuarantine, secondPlan} {
+					found, err := Attack(t.Context(), fleet, Config{Plan: plan, Floors: check.Tally{Holds: 1}})
+					must(t, err)
+					must(t, found.Err())
+				}
+				must(t, fleet.Locker(t).Ready(t.Context()))
+			})
+		})
+	}
 }
 
 func TestAttackShortensTheQuarantineOfNewTestNodes(t *testing.T) {

@@ -26,15 +26,15 @@ func awaitFleet(ctx context.Context, fleet *redlocktest.Fleet, opts []redlock.Op
 	return errors.Join(err, locker.Close())
 }
 
-// awaitTestNodes is awaitFleet for nodes that redlocktest has started. It returns the options for the plans.
+// awaitTestNodes is awaitFleet for nodes that redlocktest has started. It returns the namespace for the plans.
 //
 // The checkers assume that a quarantine lasts one TTL, but the test may already have given the nodes another MaxTTL.
 // Each namespace has its own MaxTTL, so the plans then move to a separate namespace. They do not move otherwise,
-// because Bootstrap would later mistake the keys of that namespace for locks.
-func awaitTestNodes(ctx context.Context, fleet *redlocktest.Fleet, opts []redlock.Option, notify func(string)) ([]redlock.Option, error) {
+// because a node that loses its data recovers only in the namespaces that are in use.
+func awaitTestNodes(ctx context.Context, fleet *redlocktest.Fleet, opts []redlock.Option, notify func(string)) (keyspace.Namespace, error) {
 	locker, err := openLocker(fleet, opts)
 	if err != nil {
-		return opts, err
+		return "", err
 	}
 	s := settingsOf(locker)
 	// The TTL is part of the name because a later run may have another TTL.
@@ -50,10 +50,21 @@ func awaitTestNodes(ctx context.Context, fleet *redlocktest.Fleet, opts []redloc
 	err = awaitQuorum(ctx, ready, notify)
 	err = errors.Join(err, locker.Close())
 	if !errors.Is(err, errOtherMaxTTL) {
-		return opts, err
+		return s.Keys.Namespace, err
 	}
 	opts = append(slices.Clone(opts), redlock.WithNamespace(string(separate)))
-	return opts, awaitFleet(ctx, fleet, opts, notify)
+	return separate, awaitFleet(ctx, fleet, opts, notify)
+}
+
+// deleteLibraryKeys deletes the library's own keys in a namespace, which Bootstrap would mistake for locks of the
+// enclosing namespace. It ignores errors, because they do not affect the verdict.
+func deleteLibraryKeys(ctx context.Context, fleet *redlocktest.Fleet, namespace keyspace.Namespace) {
+	for _, n := range fleet.Nodes() {
+		keys := n.Client().Scan(ctx, 0, namespace.Pattern(), 1000).Iterator()
+		for keys.Next(ctx) {
+			n.Client().Del(ctx, keys.Val())
+		}
+	}
 }
 
 // isDeniedByACL reports whether any node refuses access to the library's keys in a namespace.
