@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270102045426-460e528ebd45
+	github.com/quorumlock/redlock v0.0.0-20270102082926-4f96e5bb65ef
 )
 
 require (
