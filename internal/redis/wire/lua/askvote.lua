@@ -7,12 +7,18 @@
 --               The abstention of check_vote follows, if there is one
 
 -- A client would write, and then wait for the replicas to acknowledge that. This script cannot, so it takes the
--- acknowledgement as given. Otherwise an idle master would never show that it is in quarantine too.
+-- acknowledgement as given. Otherwise an idle master would never show that it is in quarantine, or needs one.
+local count_replicas_strictly = count_replicas
+function count_replicas(min_offset, is_new_master)
+  return count_replicas_strictly(math.min(min_offset, 1), is_new_master)
+end
+
+-- The state 'attached' would hide the quarantine that has just begun.
 -- exports is the table that vote_details returns; see defineAtOnce in scripts.go.
 function exports.check_replicas(epoch)
   local abstention = check_replicas(epoch)
   local reason = abstention and abstention[1]
-  if reason == 'unconfirmed' or reason == 'attached' then
+  if reason == 'attached' then
     return nil
   end
   return abstention

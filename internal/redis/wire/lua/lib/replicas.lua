@@ -218,7 +218,10 @@ local function check_replicas(epoch)
     return {'new'}
   end
 
-  local must_record = unchecked_for >= record_interval or count.online > sentinel.replicas
+  -- The write that asks for an acknowledgement must not postpone the write that records it. A short-lived client would
+  -- exit in between, and has_had_break would then add up the reconnects of all idle periods.
+  local is_confirmation_due = is_followed and now - follow.followed_at >= record_interval
+  local must_record = is_confirmation_due or unchecked_for >= record_interval or count.online > sentinel.replicas
   if must_record and is_followed then
     follow.followed_at = now
     follow.syncs = count_syncs()
