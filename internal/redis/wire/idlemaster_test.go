@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
@@ -32,29 +33,52 @@ func (m *master) runShortLivedClient() error {
 // One replica stays connected between any two clients, so no other master can have voted.
 func TestReplicaRestartsBetweenShortLivedClientsStartNoQuarantine(t *testing.T) {
 	t.Parallel()
-	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
-	m.hasClient = false
-	for _, replica := range []string{"a", "b"} {
-		m.attach(replica, 0)
-		m.pass(time.Hour)
-		want(t, "error after the restart of "+replica, m.runShortLivedClient(), nil)
+	server := newScriptServer(t)
+	for name, clockStep := range map[string]time.Duration{"steady clock": 0, "clock set back": -24 * time.Hour} {
+		t.Run(name, func(t *testing.T) {
+			m := newGroup(t, server, edit{}, "a", "b")
+			m.hasClient = false
+			m.now = m.now.Add(clockStep)
+			for _, replica := range m.links {
+				replica.onlineAt = m.now
+				replica.acknowledgedAt = m.now
+			}
+			for _, replica := range []string{"a", "b"} {
+				m.attach(replica, 0)
+				m.pass(time.Hour)
+				want(t, "error after the restart of "+replica, m.runShortLivedClient(), nil)
+			}
+		})
 	}
 }
 
-// Every write is replicated, so a busy master must not write the follow record for each lock.
-func TestConfirmationOfAnIdleMasterIsRecordedOnce(t *testing.T) {
+// Every write is replicated, so a master must not write the follow record for each request.
+func TestFollowRecordIsNotWrittenForEachRequest(t *testing.T) {
 	t.Parallel()
 	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
 	m.hasClient = false
 	m.pass(time.Hour)
-	want(t, "error of the first lock", m.runShortLivedClient(), nil)
-	followKey := m.rules.Namespace + keyspace.Follow
-	record := m.server.Get(t.Context(), followKey).Val()
+	nextRequestChangesRecord := func() bool {
+		followKey := m.rules.Namespace + keyspace.Follow
+		before := m.server.Get(t.Context(), followKey).Val()
+		m.now = m.now.Add(time.Millisecond)
+		m.tryLock()
+		return m.server.Get(t.Context(), followKey).Val() != before
+	}
+	want(t, "the first request writes", nextRequestChangesRecord(), true)
+	want(t, "a retry before the acknowledgement writes", nextRequestChangesRecord(), false)
+	want(t, "error after the acknowledgement", m.runShortLivedClient(), nil)
+	want(t, "the next lock writes", nextRequestChangesRecord(), false)
+}
 
-	m.pass(groupStep)
-	m.tryLock()
-	want(t, "error of the second lock", m.lastErr, nil)
-	want(t, "the follow record", m.server.Get(t.Context(), followKey).Val(), record)
+func TestAskVoteReportsANewQuarantineWhileTheReplicaSyncs(t *testing.T) {
+	t.Parallel()
+	successor := newGroup(t, newScriptServer(t), edit{}, "a", "b").promote()
+	successor.attach("a", time.Minute)
+	successor.tryLock()
+	result := successor.run(wire.AskVote(&successor.rules, wire.NoEviction))
+	report, _ := wire.ParseVoteReport(result, &successor.rules)
+	want(t, "remaining quarantine", report.QuarantineLeft, groupTTL+protocol.ReplicaLag)
 }
 
 // A replica that is still syncing may be partitioned, so the outcome depends on whether the other has stayed connected.

@@ -7,9 +7,10 @@
 --               The abstention of check_vote follows, if there is one
 
 -- A client would write, and then wait for the replicas to acknowledge that. This script cannot, so it takes the
--- acknowledgement as given. Otherwise an idle master would never show that it is in quarantine, or needs one.
+-- acknowledgement as given. Otherwise an idle master would never show a current or pending quarantine.
+-- check_replicas calls this replacement, which accepts any offset from 1. A replica at offset 0 is still loading.
 local count_replicas_strictly = count_replicas
-function count_replicas(min_offset, is_new_master)
+count_replicas = function(min_offset, is_new_master)
   return count_replicas_strictly(math.min(min_offset, 1), is_new_master)
 end
 

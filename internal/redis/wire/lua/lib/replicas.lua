@@ -11,7 +11,7 @@ local silence_limit = 3000
 -- time by its precise clock, but takes the present from a coarse one, which reaches each second some ms later. A lag
 -- below this means that the clock was set back, and so does not tell how long the replica has been silent.
 local lowest_lag = -1
--- record_interval is the shortest time in ms between two routine writes of the follow record.
+-- record_interval is how old in ms checked_at or followed_at must be for a routine write of the follow record.
 local record_interval = 500
 -- time_to_forget is how long in ms a single replica must be missing until it is no longer expected.
 local time_to_forget = 300000
@@ -218,9 +218,9 @@ local function check_replicas(epoch)
     return {'new'}
   end
 
-  -- The write that asks for an acknowledgement must not postpone the write that records it. A short-lived client would
-  -- exit in between, and has_had_break would then add up the reconnects of all idle periods.
-  local is_confirmation_due = is_followed and now - follow.followed_at >= record_interval
+  -- On an idle master, the first script updates only checked_at. If that postponed the update of followed_at, a
+  -- short-lived client would exit first, and has_had_break would add up the reconnects of all idle periods.
+  local is_confirmation_due = is_followed and math.abs(now - follow.followed_at) >= record_interval
   local must_record = is_confirmation_due or unchecked_for >= record_interval or count.online > sentinel.replicas
   if must_record and is_followed then
     follow.followed_at = now
