@@ -3,6 +3,7 @@ package held
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
 )
@@ -19,7 +20,7 @@ func (h *Handle) Context() context.Context {
 	if h.isZero() {
 		return notHeldContext
 	}
-	return handleContext{Context: h.contextWithoutHandle(), handle: h}
+	return handleContext{handle: h}
 }
 
 // contextWithoutHandle returns the context of this handle, and creates it at the first call. The result is not
@@ -36,27 +37,30 @@ func (h *Handle) contextWithoutHandle() context.Context {
 
 // handleContext is the context that users get from a handle. Its Err method reads the clock, so it reports an
 // expired lock even if the expiry timer is late. The context also carries the handle, so that HandlesIn can find
-// it.
-type handleContext struct {
-	context.Context
-	handle *Handle
-}
+// it. The underlying context is created on first use, because Do needs a handleContext but seldom calls its methods.
+type handleContext struct{ handle *Handle }
+
+// Deadline reports no deadline, because a lock can be extended.
+func (handleContext) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 func (c handleContext) Err() error {
-	if c.Context.Err() == nil {
+	ctx := c.handle.contextWithoutHandle()
+	if ctx.Err() == nil {
 		_ = c.handle.lock.expireIfDue()
 	}
-	return c.Context.Err()
+	return ctx.Err()
 }
 
 // Done returns the channel of the context. The caller may keep only that channel, so Done makes sure that the lock
 // is still renewed after the handle has been garbage-collected.
 func (c handleContext) Done() <-chan struct{} {
 	c.handle.Pin()
-	return c.Context.Done()
+	return c.handle.contextWithoutHandle().Done()
 }
 
-func (c handleContext) Value(key any) any { return ContextValue(c.Context, key, c.handle) }
+func (c handleContext) Value(key any) any {
+	return ContextValue(c.handle.contextWithoutHandle(), key, c.handle)
+}
 
 // nestedContext is the context of a handle that a Reentrant call has added to a held lock. It ends when the
 // embedded context ends. It also has the context values of the Reentrant call.
