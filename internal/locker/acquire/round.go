@@ -66,9 +66,7 @@ func (c *call) round(targets []target) error {
 	if needsAdmission {
 		bid.HoldAdmission()
 	}
-	if c.ctx.Done() == nil && !c.attemptHasTimeLimit() {
-		bid.SenderWillWait()
-	}
+	bid.SenderWillWait()
 	bid.Send()
 	return c.holdOrRollBack(targets, bid)
 }

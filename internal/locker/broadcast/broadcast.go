@@ -45,9 +45,6 @@ type Broadcast struct {
 	// waitsForMajority is set by WaitForMajority.
 	waitsForMajority bool
 
-	// sendsDirectly is set by SenderWillWait.
-	sendsDirectly bool
-
 	// patience lets the requests wait for silent nodes until a majority has voted, or the outcome is known (R7).
 	patience protocol.Patience
 
@@ -139,9 +136,13 @@ func (b *Broadcast) WaitForMajority() { b.waitsForMajority = true }
 // it too. A sender that no longer waits for the outcome may end it.
 func (b *Broadcast) Patience() *protocol.Patience { return &b.patience }
 
-// SenderWillWait says that the goroutine which sends the broadcast will wait for its decision, whatever happens
-// meanwhile. Sending may then block until the decision; see Group.SendsDirectly.
-func (b *Broadcast) SenderWillWait() { b.sendsDirectly = b.group.SendsDirectly }
+// SenderWillWait says that the goroutine which sends the broadcast will wait for its decision next. Sending may then
+// block for a few milliseconds; see Group.SendsDirectly.
+func (b *Broadcast) SenderWillWait() {
+	if b.group.SendsDirectly {
+		protocol.AllowDirectSend(&b.Request)
+	}
+}
 
 // Decided returns a channel that is closed when the outcome is known.
 func (b *Broadcast) Decided() <-chan struct{} { return b.decided }
@@ -194,7 +195,7 @@ func (b *Broadcast) Dispatch(handler ReplyHandler, knownVotes []quorum.Vote, rep
 		switch {
 		case knownVotes != nil && knownVotes[i] != quorum.Pending:
 			handler.HandleReply(i, node.Reply{Vote: knownVotes[i], Sent: true})
-		case isRedis && !b.sendsDirectly && b.Request.Repair == repairs.Repairs(i):
+		case isRedis && b.Request.Repair == repairs.Repairs(i):
 			redisNode.SendShared(&b.Request, now, handler, i)
 		default:
 			b.SendTo(i, handler, repairs.Repairs(i))
@@ -206,9 +207,6 @@ func (b *Broadcast) Dispatch(handler ReplyHandler, knownVotes []quorum.Vote, rep
 func (b *Broadcast) SendTo(i int, handler ReplyHandler, repair bool) {
 	req := b.Request
 	req.Repair = repair
-	if b.sendsDirectly {
-		protocol.AllowDirectSend(&req)
-	}
 	b.group.Nodes[i].Send(req, func(reply node.Reply) {
 		protocol.ReplaceIfVoteless(&reply)
 		handler.HandleReply(i, reply)

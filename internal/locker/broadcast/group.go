@@ -32,8 +32,9 @@ type Group struct {
 	// user has supplied the nodes, as with NewNodes.
 	OwnedNodes []*node.Redis
 
-	// SendsDirectly says that a caller may do the round trip of a request itself, if nothing could end its wait for
-	// the reply. That needs a single node, and a client that the Locker has made: a user's hook could hang (R7).
+	// SendsDirectly says that a caller may do the round trip of a request itself (R7). That needs a single node, because
+	// the caller would otherwise wait for one node after the other. It is false if the application has supplied the node,
+	// because its code may rely on Send not blocking.
 	SendsDirectly bool
 
 	// Closing is closed when the Locker's Close begins.

@@ -1,7 +1,6 @@
 package claim
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -78,8 +77,8 @@ type Claim struct {
 	// releaseBroadcast is the request to all nodes that gives the value up. It is nil until Release is called.
 	releaseBroadcast *broadcast.Broadcast
 
-	// releaseAwaitedWith is the context that MarkReleaseAsAwaitedLocked was given, or nil.
-	releaseAwaitedWith context.Context
+	// isReleaseAwaited is set by MarkReleaseAsAwaitedLocked.
+	isReleaseAwaited bool
 
 	// releaseSent is true once the release has been given to every node.
 	releaseSent bool

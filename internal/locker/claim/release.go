@@ -1,8 +1,6 @@
 package claim
 
 import (
-	"context"
-
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -37,11 +35,11 @@ func (c *Claim) PlainRelease() node.Request {
 	return c.withPreparedArguments(protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: c.ttl()}.Request())
 }
 
-// MarkReleaseAsAwaitedLocked says that the caller is about to call Release, and then AwaitRelease with ctx.
-func (c *Claim) MarkReleaseAsAwaitedLocked(ctx context.Context) { c.releaseAwaitedWith = ctx }
+// MarkReleaseAsAwaitedLocked says that the caller is about to call Release, and then AwaitRelease.
+func (c *Claim) MarkReleaseAsAwaitedLocked() { c.isReleaseAwaited = true }
 
 // Release gives the value up, and deletes it on every node that may have it. If successor is not nil, the
-// nodes hand the key over instead. Release does not wait for replies, except after MarkReleaseAsAwaitedLocked.
+// nodes hand the key over instead. Release does not wait for replies, except briefly after MarkReleaseAsAwaitedLocked.
 // Only the first call has any effect.
 func (c *Claim) Release(successor *Successor) {
 	c.mu.Lock()
@@ -101,9 +99,8 @@ func (c *Claim) prepareReleaseLocked(successor *Successor) {
 		c.releaseBroadcast.Request.Decided = nil
 	}
 	// A hand-over is never sent directly. With that, the benchmark "contend" shows several times as many overtaken waiters.
-	if c.releaseAwaitedWith != nil && successor == nil && !group.Settings.EarlyUnlock {
-		c.releaseBroadcast.SenderWillWait() // AwaitRelease waits even after its context has ended.
-		c.releaseBroadcast.Patience().Context = c.releaseAwaitedWith
+	if c.isReleaseAwaited && successor == nil && !group.Settings.EarlyUnlock {
+		c.releaseBroadcast.SenderWillWait()
 	}
 	if c.minHold == nil {
 		c.releaseBroadcast.DropPlainGrants()
@@ -208,6 +205,7 @@ func (c *Claim) repeatRelease(i int) {
 		return
 	}
 	req := c.releaseBroadcast.Request
+	protocol.ForbidDirectSend(&req)
 	switch req.Op {
 	case protocol.OpExpire:
 		req = c.repeatedExpireLocked()

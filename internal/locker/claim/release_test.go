@@ -164,12 +164,11 @@ func TestOnlyAnAwaitedPlainReleaseIsSentDirectly(t *testing.T) {
 			f.group.Settings.EarlyUnlock = row.isEarly
 			c := f.hold(short, "G")
 			if row.isAwaited {
-				c.MarkReleaseAsAwaitedLocked(f.Context())
+				c.MarkReleaseAsAwaitedLocked()
 			}
 			c.Release(row.successor)
 			req := f.nodes[0].takeRequests()[0]
 			f.want("direct", protocol.AllowsDirectSend(&req), row.want)
-			f.want("the caller's context ends the patience", protocol.PatienceOf(&req).Context != nil, row.want)
 		})
 	}
 	play(t, "a stored value", 1, func(f *fixture) {

@@ -18,7 +18,7 @@ import (
 // ReleaseStored releases a stored value, and returns the error for the user.
 func (r *Registry) ReleaseStored(ctx context.Context, key, value string) error {
 	// The key may live longer than this. But the caller can repeat a release that fails, since it has the value.
-	c := r.beginStoredRelease(ctx, key, value, max(r.group.Settings.TTL, r.group.MaxTTL()))
+	c := r.beginStoredRelease(key, value, max(r.group.Settings.TTL, r.group.MaxTTL()))
 	if c == nil {
 		return errs.ErrClosed
 	}
@@ -31,19 +31,19 @@ func (c *Claim) ReleaseDetached(ctx context.Context) {
 	c.mu.Lock()
 	repeatFor := max(c.longestTTLLocked(), c.registry.group.MaxTTL())
 	c.mu.Unlock()
-	if stored := c.registry.beginStoredRelease(ctx, c.Key(), c.Value(), repeatFor); stored != nil {
+	if stored := c.registry.beginStoredRelease(c.Key(), c.Value(), repeatFor); stored != nil {
 		stored.AwaitReleaseDecision(ctx)
 	}
 }
 
-// beginStoredRelease sends the release of a stored value, for which the caller must then wait with ctx. It returns nil
+// beginStoredRelease sends the release of a stored value, for which the caller must then wait. It returns nil
 // if the Locker is closed.
-func (r *Registry) beginStoredRelease(ctx context.Context, key, value string, repeatFor time.Duration) *Claim {
+func (r *Registry) beginStoredRelease(key, value string, repeatFor time.Duration) *Claim {
 	c := r.New(protocol.Release{Key: key, Value: value, RepeatFor: repeatFor}.Request(), new(sync.Mutex))
 	c.isStored = true
 	// As for any lock, a node that may never have had the value must not keep the release from succeeding.
 	c.becameLock = true
-	c.releaseAwaitedWith = ctx
+	c.isReleaseAwaited = true
 	if !r.Track(c) {
 		return nil
 	}

@@ -78,6 +78,7 @@ type NodeFactory func(i int, options node.Options) (owned *node.Redis, used node
 // node whose quarantine is over vote again.
 func New(config Config, nodeCount int, newNode NodeFactory) (Ref, error) {
 	e := newEngine(config)
+	e.group.SendsDirectly = nodeCount == 1
 	peers := node.NewPeers()
 	for i := range nodeCount {
 		owned, used := newNode(i, e.nodeOptions(i, nodeCount, peers))
@@ -208,9 +209,8 @@ func suspensionSource(n node.Node) bootclock.Source {
 	return func(time.Time) time.Duration { return time.Duration(simulated.Suspended()) }
 }
 
-// OwnClient registers a client that the Locker has made, and that Close must close. Such a client has no hooks, so
-// it allows direct sends. OwnClient must be called before the Engine is given to the user.
+// OwnClient registers a client that the Locker has made, and that Close must close. It must be called before the
+// Engine is given to the user.
 func (e *Engine) OwnClient(client io.Closer) {
 	e.ownedClients = append(e.ownedClients, client)
-	e.group.SendsDirectly = e.group.Size() == 1
 }

@@ -172,9 +172,6 @@ func TestEveryOwnedClientIsClosedOnceAndItsErrorReturned(t *testing.T) {
 		if !errors.Is(closeErr, io.ErrClosedPipe) || !errors.Is(shutdownErr, io.ErrClosedPipe) || closings != 2 {
 			f.Errorf("Close returns %v and Shutdown %v, after %d closings", closeErr, shutdownErr, closings)
 		}
-		if f.group.SendsDirectly {
-			f.Error("a caller would wait for two nodes in turn")
-		}
 	})
 }
 

@@ -20,7 +20,7 @@ func (h *Handle) Unlock(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	releasing, err := h.beginUnlock(ctx, true)
+	releasing, err := h.beginUnlock(true)
 	if !releasing {
 		return err
 	}
@@ -44,12 +44,11 @@ func (h *Handle) unlockLost(ctx context.Context) {
 // BeginUnlock is the first half of Unlock, which starts the release. If releasing is true, the caller must
 // call AwaitUnlock for the result. Otherwise err is the result.
 func (h *Handle) BeginUnlock() (releasing bool, err error) {
-	return h.beginUnlock(context.Background(), false)
+	return h.beginUnlock(false)
 }
 
-// beginUnlock is BeginUnlock. If callerWillWait is true, it may block until the release is answered. ctx then
-// ends the wait for a node that stalls.
-func (h *Handle) beginUnlock(ctx context.Context, callerWillWait bool) (releasing bool, err error) {
+// beginUnlock is BeginUnlock. If callerWillWait is true, it may block briefly for the reply to the release.
+func (h *Handle) beginUnlock(callerWillWait bool) (releasing bool, err error) {
 	l := h.lock
 	if h.unlocked.Swap(true) {
 		return false, errs.ErrReleased
@@ -61,7 +60,7 @@ func (h *Handle) beginUnlock(ctx context.Context, callerWillWait bool) (releasin
 	}
 	ended := l.endWithoutReleasingKeys(stateReleased, nil)
 	if ended && callerWillWait {
-		l.markReleaseAsAwaited(ctx)
+		l.markReleaseAsAwaited()
 	}
 	l.releaseKeys()
 	if ended {
@@ -74,11 +73,11 @@ func (h *Handle) beginUnlock(ctx context.Context, callerWillWait bool) (releasin
 }
 
 // markReleaseAsAwaited allows a direct send of the release, unless the goroutine of a Downgrade may be the one to send it.
-func (l *Lock) markReleaseAsAwaited(ctx context.Context) {
+func (l *Lock) markReleaseAsAwaited() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.downgradeClaim == nil {
-		l.claim.MarkReleaseAsAwaitedLocked(ctx)
+		l.claim.MarkReleaseAsAwaitedLocked()
 	}
 }
 

@@ -2,6 +2,7 @@ package goredis
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -115,6 +116,26 @@ func readValue(in *bufio.Reader, depth int) (any, error) {
 		return readList(in, 2*int(number), depth+1)
 	}
 	return nil, malformed(line)
+}
+
+// bufferParser reads replies without blocking. Its fields are reused to save allocations.
+type bufferParser struct {
+	bytes  bytes.Reader
+	reader bufio.Reader
+}
+
+// readValue reads one reply if in has buffered all of it. Otherwise it leaves in unchanged.
+func (p *bufferParser) readValue(in *bufio.Reader) (value any, isComplete bool) {
+	buffered, _ := in.Peek(in.Buffered()) // Neither Peek nor Discard can fail on buffered bytes.
+	p.bytes.Reset(buffered)
+	p.reader.Reset(&p.bytes)
+	value, err := readValue(&p.reader, 0)
+	if err != nil {
+		return nil, false
+	}
+	unread := p.bytes.Len() + p.reader.Buffered()
+	_, _ = in.Discard(len(buffered) - unread)
+	return value, true
 }
 
 // readLine returns a line that is not empty, without its end. The line is valid until the next read.

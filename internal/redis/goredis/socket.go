@@ -4,8 +4,10 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"os"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
@@ -36,6 +38,9 @@ type pooledSocket struct {
 	// readErr is the first failure of a read, with which all later reads and writes fail. The reply may still come, and would
 	// be taken for that of a later command. go-redis would go on if an OnConnect function ignores the error.
 	readErr atomic.Pointer[error]
+	// softDeadline, if set, is a read deadline whose expiry is not a failure, because the read will be resumed. Only the
+	// goroutine that reads may use it.
+	softDeadline time.Time
 }
 
 var errProbablyDead = errors.New("another connection to the server has failed since this one was made")
@@ -47,11 +52,31 @@ func (s *pooledSocket) Read(p []byte) (int, error) {
 	s.awaitsReply.Store(true)
 	n, err := s.Conn.Read(p)
 	s.awaitsReply.Store(err != nil)
-	if err != nil {
+	if err != nil && !s.isSoftTimeout(err) {
 		s.readErr.Store(new(err))
 		s.poolFailures.Add(1)
 	}
 	return n, err
+}
+
+// isSoftTimeout reports whether softDeadline has caused an error. An earlier timeout comes from Interrupt.
+func (s *pooledSocket) isSoftTimeout(err error) bool {
+	hasExpired := !s.softDeadline.IsZero() && !time.Now().Before(s.softDeadline)
+	return hasExpired && errors.Is(err, os.ErrDeadlineExceeded)
+}
+
+// survivesReadTimeout reports whether a read can be resumed after its deadline. That is certain only for the connections
+// of the standard library. A custom Dialer may return a tunnel that closes itself or drops a partial frame.
+func (s *pooledSocket) survivesReadTimeout() bool {
+	conn := s.Conn
+	if encrypted, ok := conn.(*tls.Conn); ok {
+		conn = encrypted.NetConn()
+	}
+	switch conn.(type) {
+	case *net.TCPConn, *net.UnixConn:
+		return true
+	}
+	return false
 }
 
 func (s *pooledSocket) Write(p []byte) (int, error) {

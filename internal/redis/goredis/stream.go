@@ -35,6 +35,8 @@ type stream struct {
 	// socket and in are nil until go-redis has dialled and logged in.
 	socket *pooledSocket
 	in     *bufio.Reader
+	// buffered is used only during a turn to read.
+	buffered bufferParser
 }
 
 // ticket is the position of a pipeline in its stream, counted from 1.
@@ -74,7 +76,7 @@ func (s *stream) isOpen() bool {
 	return s.socket != nil
 }
 
-// drawTicket returns the ticket for a pipeline, which the caller must pass to exchange or runAlone. Unless directlyAfter is
+// drawTicket returns the ticket for a pipeline, which the caller must pass to exchange, send or runAlone. Unless directlyAfter is
 // noTicket, the pipeline must follow the one with that ticket, or ok is false.
 func (s *stream) drawTicket(directlyAfter ticket) (drawn ticket, ok bool) {
 	s.mu.Lock()
@@ -89,6 +91,12 @@ func (s *stream) drawTicket(directlyAfter ticket) (drawn ticket, ok bool) {
 // exchange writes the encoding of the commands, calls onWritten, and reads their results. It returns the error of the
 // socket, which it also gives to the commands without a result.
 func (s *stream) exchange(ctx context.Context, own ticket, encoded []byte, cmds []redis.Cmder, onWritten func()) error {
+	writeErr := s.send(ctx, own, encoded, onWritten)
+	return s.receive(ctx, own, writeErr, cmds)
+}
+
+// send is the first half of exchange. Even if it fails, the ticket must still take its turn to read.
+func (s *stream) send(ctx context.Context, own ticket, encoded []byte, onWritten func()) error {
 	_, err := s.awaitTurn(own, &s.writes)
 	if err == nil {
 		err = s.write(ctx, encoded)
@@ -97,9 +105,13 @@ func (s *stream) exchange(ctx context.Context, own ticket, encoded []byte, cmds 
 	if err == nil {
 		onWritten()
 	}
+	return err
+}
 
+// receive is the second half of exchange. writeErr is the result of send.
+func (s *stream) receive(ctx context.Context, own ticket, writeErr error, cmds []redis.Cmder) error {
 	waited, earlierErr := s.awaitTurn(own, &s.reads)
-	err = cmp.Or(earlierErr, err)
+	err := cmp.Or(earlierErr, writeErr)
 	answered := 0
 	if err == nil {
 		answered, err = s.readResults(ctx, waited, cmds)
@@ -107,6 +119,28 @@ func (s *stream) exchange(ctx context.Context, own ticket, encoded []byte, cmds 
 	s.endReadTurn(err)
 	setErrors(cmds[answered:], err)
 	return err
+}
+
+// tryReceive is receive for the oldest pipeline in flight, which must consist of one command. It succeeds only if the
+// reply arrives in one piece before the deadline. Otherwise it consumes nothing, and the caller must call receive, which
+// also reports any failure of the socket.
+func (s *stream) tryReceive(cmd *redis.Cmd, deadline time.Time) (received bool) {
+	if err := s.socket.SetReadDeadline(deadline); err != nil {
+		return false
+	}
+	s.socket.softDeadline = deadline
+	_, err := s.in.Peek(1)
+	s.socket.softDeadline = time.Time{}
+	if err != nil {
+		return false
+	}
+	value, isComplete := s.buffered.readValue(s.in)
+	if !isComplete {
+		return false
+	}
+	setResult(cmd, value)
+	s.endReadTurn(nil)
+	return true
 }
 
 // runAlone lets go-redis use the socket for one pipeline, after all earlier ones and before all later ones. run is told

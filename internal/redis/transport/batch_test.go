@@ -19,7 +19,7 @@ import (
 
 func TestCallerDoesItsOwnRoundTripOnlyOnAnIdleNodeWithAConnection(t *testing.T) {
 	t.Parallel()
-	const roundTrip = 10 * time.Millisecond
+	const roundTrip = time.Millisecond
 	for _, c := range []struct {
 		settings string
 		lines    []string
@@ -33,7 +33,7 @@ func TestCallerDoesItsOwnRoundTripOnlyOnAnIdleNodeWithAConnection(t *testing.T) 
 		{"", []string{"release k mine"}, false}, // The reply costs the node its connection.
 		{"", []string{"extend k mine", "stuck 99", "& extend k mine"}, false},
 	} {
-		faked(t, c.settings, func(f *fake) {
+		faked(t, "client=duplex "+c.settings, func(f *fake) {
 			f.master.delay("fence", roundTrip)
 			f.master.answer("release", errWrongPassword)
 			for _, line := range c.lines {
@@ -50,7 +50,7 @@ func TestCallerDoesItsOwnRoundTripOnlyOnAnIdleNodeWithAConnection(t *testing.T) 
 
 func TestCallerDoesNotWaitForAHandshakeWhenTheAddressHasMoved(t *testing.T) {
 	t.Parallel()
-	faked(t, "peer", func(f *fake) {
+	faked(t, "client=duplex peer", func(f *fake) {
 		f.do("extend k mine -> granted")
 		second := newFakeServer("second")
 		second.delay("info stats", exact/2)

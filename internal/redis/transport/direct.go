@@ -1,54 +1,78 @@
 package transport
 
 import (
-	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 )
 
-// In a direct send, the caller's goroutine stands in for that of the worker for one batch. That saves two wake-ups,
-// which take a quarter of the time of a request to a nearby server. broadcast.Group.SendsDirectly says who asks for it.
+// In a direct send, the caller's goroutine does the job of a worker for one request. That saves two goroutine wakeups,
+// which make up a quarter of the latency to a nearby server. If the reply takes longer than driver.DirectWait, another
+// goroutine continues to wait for it on the same connection, so that the caller can notice a cancellation (R7).
 
-// isReadyForDirectSendLocked reports whether a request could leave at once on an open connection. After a batch of
-// several calls it returns false, because concurrent callers gain more from batches. So it does if the keys are
-// on several servers, because only the worker checks that a request's keys are together.
-func (n *Node) isReadyForDirectSendLocked() bool {
-	if n.Placement() != keyspace.OneServer {
-		return false
-	}
+// connForDirectSendLocked returns the connection on which a caller can send a request immediately, or nil.
+func (n *Node) connForDirectSendLocked() driver.DirectConn {
 	isIdle := !n.isSendingLocked() && len(n.workers.idle) > 0 && n.queues.isEmpty()
-	return isIdle && n.workers.lastBatchLength <= 1 && n.window.conn != nil && !n.window.mustReconnect
+	hasConcurrentCallers := n.workers.lastBatchLength > 1 // Concurrent callers gain more from batches.
+	if !isIdle || hasConcurrentCallers {
+		return nil
+	}
+	conn := n.window.conn
+	if conn == nil || n.window.mustReconnect || !conn.RunsEverything() {
+		return nil
+	}
+	if conn.roundTrips.shortest >= driver.DirectWait {
+		return nil
+	}
+	return conn.Direct()
 }
 
-// sendDirectly does the round trip of a call. If the server is silent, the socket's deadline ends it, or
-// interruptClient. The caller must hold n.mu, which sendDirectly releases.
-func (n *Node) sendDirectly(c *call) {
+// sendDirectly sends a call, and delivers its reply if that arrives promptly. The caller must hold n.mu, which
+// sendDirectly releases.
+func (n *Node) sendDirectly(conn driver.DirectConn, c *call) {
 	w := n.takeIdleWorkerLocked()
-	w.blocksCaller.Store(true)
 	n.workers.oneIsStarting = true
 	n.submitLocked(c)
 	w.takeBatchLocked()
 	w.enterWindowLocked()
 	n.mu.Unlock()
 
-	connErr := w.sendFirstPass()
-	w.blocksCaller.Store(false)
-	if !w.hasOpenRequests(connErr) {
-		defer w.endDirectSend() // An observer may panic, and the caller may recover.
-		w.completeBatch(connErr)
+	finish := w.sendFirstPassDirectly(conn)
+	if finish == nil {
+		w.completeDirectSend(nil)
 		return
 	}
-	// A new connection may take several node timeouts, which the caller must not wait for (R7).
 	go func() {
-		w.completeBatch(connErr)
-		w.endDirectSend()
+		connErr := finish()
+		w.completeDirectSend(connErr)
 	}()
 }
 
-// interruptClient ends the client's wait for a reply. Without a stall timeout the socket's deadline does that in time.
-func (n *Node) interruptClient() {
-	if client, ok := n.client.(driver.Interrupter); ok && n.deadlines.waitsOutStalls() {
-		client.Interrupt()
+// sendFirstPassDirectly is sendFirstPass within driver.DirectWait. It returns nil if the batch needs no further I/O.
+// Otherwise finish waits for the end of the pass, and returns the error of the connection.
+func (w *worker) sendFirstPassDirectly(conn driver.DirectConn) (finish func() error) {
+	_ = w.prepareFirstPass() // Only connecting can fail, and the window has a connection.
+	if len(w.sent) == 0 {
+		return nil
 	}
+	commands, results := w.pipeline.Encode(w.sent, w.pipeline.FirstEncoding())
+	ctx := driver.WithPassiveDeadline(w.node.patientCtx, w.takenAt.Add(w.replyTimeout))
+	finishExchange := conn.ExchangeDirectly(ctx, commands, results, w.onWritten)
+	if finishExchange != nil {
+		return func() error {
+			err := finishExchange()
+			return w.finishPass(w.sent, w.takenAt, err)
+		}
+	}
+	connErr := w.finishPass(w.sent, w.takenAt, nil)
+	if w.hasOpenRequests(connErr) {
+		// The pass is over, but the caller must not wait for another pass or a new connection.
+		return func() error { return connErr }
+	}
+	return nil
+}
+
+func (w *worker) completeDirectSend(connErr error) {
+	defer w.endDirectSend() // An observer may panic, and the caller may recover.
+	w.completeBatch(connErr)
 }
 
 // endDirectSend gives the worker back to its own goroutine, which is woken only if calls are queued, or to end.

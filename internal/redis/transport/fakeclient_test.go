@@ -227,3 +227,19 @@ func (c duplexConn) Exchange(ctx context.Context, commands [][]any, results []wi
 	onWritten()
 	return c.Do(ctx, commands, results)
 }
+
+func (duplexConn) CanExchangeDirectly() bool { return true }
+
+func (c duplexConn) ExchangeDirectly(ctx context.Context, commands [][]any, results []wire.Result, onWritten func()) func() error {
+	finished := make(chan error, 1)
+	go func() { finished <- c.Exchange(ctx, commands, results, onWritten) }()
+	select {
+	case err := <-finished:
+		if err == nil {
+			return nil
+		}
+		finished <- err
+	case <-time.After(driver.DirectWait):
+	}
+	return func() error { return <-finished }
+}

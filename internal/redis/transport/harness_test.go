@@ -171,10 +171,11 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 	if s.simulated {
 		o.Timeout = exact
 	}
-	var peer, watching, serial bool
+	var peer, watching, serial, direct bool
 	unknown := s.set(split(settings), map[string]any{
 		"timeout": &o.Timeout, "guard": &o.Guard, "fencing": &o.Fencing, "maxttl": &o.MaxTTL, "least": &o.MinQuarantine,
 		"stall": &o.StallTimeout, "n": &o.N, "lag": &o.Lag, "peer": &peer, "watching": &watching, "serial": &serial,
+		"direct": &direct,
 	})
 	want(s.t, s.at+"unknown settings", strings.Join(unknown, " "), "")
 	if peer {
@@ -186,6 +187,9 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 	adapter := goredis.New(client, o.Timeout, 0)
 	if serial {
 		adapter = &serialClient{Client: adapter}
+	}
+	if direct {
+		adapter = directClient{Client: adapter}
 	}
 	s.Node = New(adapter, o)
 	s.hasGuard = o.Guard

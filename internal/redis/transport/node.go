@@ -246,6 +246,13 @@ func (n *Node) Close() {
 	runAndWaitUnlessCancelled(ctx, n.client.Close)
 }
 
+// interruptClient ends the client's wait for a reply. Without a stall timeout the socket's deadline does that in time.
+func (n *Node) interruptClient() {
+	if client, ok := n.client.(driver.Interrupter); ok && n.deadlines.waitsOutStalls() {
+		client.Interrupt()
+	}
+}
+
 // runAndWaitUnlessCancelled runs f in a goroutine, and waits until f returns or ctx ends.
 func runAndWaitUnlessCancelled(ctx context.Context, f func()) {
 	returned := make(chan struct{})

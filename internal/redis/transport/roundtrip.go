@@ -18,6 +18,14 @@ import (
 // sendFirstPass connects if necessary, sends the batch as one pipeline, and stores the results in w.sent. It returns the
 // error of the connection.
 func (w *worker) sendFirstPass() error {
+	if err := w.prepareFirstPass(); err != nil || len(w.sent) == 0 {
+		return err
+	}
+	return w.sendPass(w.sent, w.pipeline.FirstEncoding())
+}
+
+// prepareFirstPass connects if necessary, and fills w.sent with the calls that are to be sent.
+func (w *worker) prepareFirstPass() error {
 	w.sent = w.sent[:0]
 	w.connIsOld = w.conn != nil
 	if len(w.batch) == 0 {
@@ -37,7 +45,7 @@ func (w *worker) sendFirstPass() error {
 	for _, c := range w.batch {
 		w.sent = append(w.sent, sentCall{Call: c, Req: c.req})
 	}
-	return w.sendPass(w.sent, w.pipeline.FirstEncoding())
+	return nil
 }
 
 // completeBatch does all that follows the first pass, which has returned connErr. It waits for the earlier batches, sends
@@ -145,6 +153,11 @@ func (w *worker) sendPass(calls []sentCall, how pipeline.Encoding) error {
 		n.socketWrite.nextWriteIsBatch.Store(true)
 	}
 	err := w.conn.Exchange(ctx, commands, results, w.onWritten)
+	return w.finishPass(calls, began, err)
+}
+
+// finishPass gives the calls their results after an exchange that has returned err. It returns the error of the connection.
+func (w *worker) finishPass(calls []sentCall, began time.Time, err error) error {
 	w.longestRoundTrip = max(w.longestRoundTrip, time.Since(began))
 	w.pipeline.SplitResults()
 	if err == nodeerror.ErrStrayReply || slices.ContainsFunc(calls, isStray) {

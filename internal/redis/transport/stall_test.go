@@ -3,7 +3,6 @@ package transport
 import (
 	"crypto/tls"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -58,23 +57,6 @@ func TestWrittenDoesNotWaitForANodeThatHangs(t *testing.T) {
 		s.do("release k first -> unknown timeout after=100ms")
 		s.do("sleep 300ms")
 		s.do("written first -> after=0")
-		s.do("continue")
-	})
-}
-
-// The socket's own deadline comes only after most of the stall timeout.
-func TestDirectSendEndsWithItsCall(t *testing.T) {
-	t.Parallel()
-	simulated(t, func(s *subject) {
-		s = s.another("stall=1s")
-		s.do("acquire k mine -> granted")
-		s.do("sleep 1ms")
-		s.do("pause")
-		req := s.request(split("inspect k"))
-		protocol.AllowDirectSend(&req)
-		began := time.Now()
-		s.Send(req, func(protocol.Reply) {})
-		want(s.t, "the time in Send", time.Since(began), exact)
 		s.do("continue")
 	})
 }

@@ -107,9 +107,6 @@ func (n *Node) failOverdueLocked(now time.Time) {
 // acquire may belong to a lock that is held, and so is worth sending late.
 func (w *worker) timeOutCallLocked(c *call, err error) {
 	n := w.node
-	if w.blocksCaller.Load() {
-		n.interruptClient()
-	}
 	if c.handler == nil {
 		return
 	}

@@ -110,24 +110,6 @@ func TestFlushFromACallbackGetsTheRepliesOfLaterBatches(t *testing.T) {
 	})
 }
 
-func TestBatchFollowsADirectSend(t *testing.T) {
-	t.Parallel()
-	simulated(t, func(s *subject) {
-		s = s.distant("")
-		direct := s.request(split("acquire k mine"))
-		protocol.AllowDirectSend(&direct)
-		returned := make(chan time.Duration)
-		go func() {
-			began := time.Now()
-			s.Send(direct, func(protocol.Reply) {})
-			returned <- time.Since(began)
-		}()
-		s.do("sleep 1ms")
-		s.do("release k mine -> granted after=40ms")
-		want(t, "the time in Send", <-returned, 40*time.Millisecond)
-	})
-}
-
 func TestFewWorkersStayAfterABurst(t *testing.T) {
 	simulated(t, func(s *subject) {
 		s = s.distant("")

@@ -15,11 +15,13 @@ import (
 
 var windowSeeds = flag.Uint64("window-seeds", 8, "the number of seeds for TestWindowUnderFaults")
 
-// windowStress sends random requests to a distant node. Each lock has a key of its own, which is named like its value.
+// windowStress sends random requests to a node. Each lock has a key of its own, which is named like its value.
 type windowStress struct {
 	*subject
 	random *rand.Rand
 	slow   *slowHook
+	// minDelay and maxDelay bound the network delay that a fault sets.
+	minDelay, maxDelay time.Duration
 	// losesReplies says that connections break and the server pauses. Otherwise every acquire must get a vote.
 	losesReplies bool
 	held         []string
@@ -40,18 +42,28 @@ func TestWindowUnderFaults(t *testing.T) {
 	t.Parallel()
 	for seed := range *windowSeeds {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
-			simulated(t, func(s *subject) { newWindowStress(s, seed).run() })
+			settings := []string{"timeout=300ms", "timeout=100ms", "timeout=300ms stall=1s", "timeout=100ms stall=1s"}[seed%4]
+			simulated(t, func(s *subject) {
+				w := newWindowStress(seed, 15*time.Millisecond, 25*time.Millisecond)
+				w.subject = s.distant(settings, w.slow)
+				w.run()
+			})
+			// These delays give round trips on both sides of driver.DirectWait.
+			simulated(t, func(s *subject) {
+				w := newWindowStress(seed, 0, 4*time.Millisecond)
+				w.subject = s.readyForDirectSends(settings, "1ms")
+				w.run()
+			})
 		})
 	}
 }
 
-func newWindowStress(s *subject, seed uint64) *windowStress {
-	settings := []string{"timeout=300ms", "timeout=100ms", "timeout=300ms stall=1s", "timeout=100ms stall=1s"}
-	slow := new(slowHook)
+func newWindowStress(seed uint64, minDelay, maxDelay time.Duration) *windowStress {
 	return &windowStress{
-		subject:      s.distant(settings[seed%4], slow),
 		random:       rand.New(rand.NewPCG(seed, 1)),
-		slow:         slow,
+		slow:         new(slowHook),
+		minDelay:     minDelay,
+		maxDelay:     maxDelay,
 		losesReplies: seed%2 == 1,
 		replyCounts:  make(map[int]int),
 		newestVoted:  make(map[string]int),
@@ -97,7 +109,7 @@ func (w *windowStress) injectFault() {
 	case fault < 6:
 		w.slow.after.Store(int64(w.upTo(30 * time.Millisecond)))
 	case fault < 7:
-		w.server.Delay(15*time.Millisecond + w.upTo(10*time.Millisecond))
+		w.server.Delay(w.minDelay + w.upTo(w.maxDelay-w.minDelay))
 	case fault < 8 && w.losesReplies:
 		w.server.ResetConnections()
 	case fault < 9 && w.losesReplies:

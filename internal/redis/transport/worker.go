@@ -2,7 +2,6 @@ package transport
 
 import (
 	"runtime"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/redis/transport/pipeline"
@@ -30,8 +29,6 @@ type worker struct {
 	conn *batchConn
 	// connIsOld says that earlier batches have used the connection on which this one was first sent.
 	connIsOld bool
-	// blocksCaller is true during the round trip of a direct send.
-	blocksCaller atomic.Bool
 	// takenAt is when the batch was taken from the queues.
 	takenAt time.Time
 	// newestQueuedAt is when the newest call of the batch was queued.

@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
+	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -20,7 +24,6 @@ func (t *bed) openOneNode(opts ...redlock.Option) *redlock.Locker {
 	return l
 }
 
-// These calls have more to wait for than the reply, or nothing, so they must leave the round trip to the worker.
 func TestCallsThatMustNotBlockOnASilentNode(t *testing.T) {
 	t.Parallel()
 	const timeout = 10 * time.Second
@@ -47,6 +50,46 @@ func TestCallsThatMustNotBlockOnASilentNode(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// The node is frozen during each call. A stack dump shows the direct send, which otherwise affects only the speed.
+// The test is not parallel, because the dump would show the goroutines of other tests.
+func TestCancelledDirectSendKeepsTheConnectionAndOtherLocks(test *testing.T) {
+	t := servers(test, 1)
+	n := t.Node(0)
+	client := redis.NewClient(&redis.Options{Addr: n.Addr()})
+	defer client.Close()
+	l := t.bootstrap(t.closing(redlock.NewUniversal(client, redlock.WithNodeTimeout(time.Minute), redlock.WithTTL(time.Hour),
+		redlock.WithMaxTTL(time.Hour), redlock.WithMinQuarantine(time.Hour))))
+	defer l.Close()
+	held := t.try(l, "held")
+	countConnections := func() string {
+		return client.InfoMap(t.ctx(), "stats").Item("Stats", "total_connections_received")
+	}
+	connections := countConnections()
+
+	sawDirectSend := false
+	stacks := make([]byte, 16<<20)
+	for attempt := 0; attempt < 50 && !sawDirectSend; attempt++ {
+		t.unlock(t.try(l, "x"))
+		time.Sleep(10 * time.Millisecond)
+		n.Pause()
+		ctx, cancel := context.WithCancel(t.ctx())
+		time.AfterFunc(20*time.Millisecond, cancel)
+		t.prompt(10*time.Second, func() { t.fails(errOf(l.Lock(ctx, "x", redlock.Wait(time.Minute))), context.Canceled) })
+		length := runtime.Stack(stacks, true)
+		sawDirectSend = strings.Contains(string(stacks[:length]), "ExchangeDirectly")
+		n.Resume()
+	}
+
+	if !sawDirectSend {
+		t.Error("no call was sent directly")
+	}
+	t.unlock(t.try(l, "x"))
+	t.unlock(held)
+	if after := countConnections(); after != connections {
+		t.Errorf("the server had accepted %s connections before the cancellation, and %s afterwards", connections, after)
 	}
 }
 

@@ -250,7 +250,7 @@ func TestHungMinorityGetsOnlyTheNodeTimeout(t *testing.T) {
 	})
 }
 
-// With Open on one node, these calls do their own round trip.
+// On one node, these calls do their own round trip.
 func TestDirectSendsDuringAStall(t *testing.T) {
 	onServers(t, 1, func(t *bed) {
 		l := t.bootstrap(t.closing(redlock.Open(t.URLs())))

@@ -85,6 +85,7 @@ func newPendingRelease(attempt Attempt) *pendingRelease {
 	req := *attempt.Req
 	req.Decided = nil
 	protocol.SetPatience(&req, nil)
+	protocol.ForbidDirectSend(&req)
 	if req.Op == protocol.OpPass {
 		req.Op = protocol.OpRelease // A retry makes no handoff. The next waiter is notified by other nodes, or polls.
 	}

@@ -51,7 +51,7 @@ func releaseOf(key string) *protocol.Request {
 // newPipeline returns a Pipeline for a server that has cached the release script.
 func newPipeline() *Pipeline[int] {
 	p := &Pipeline[int]{LoadedScripts: new(LoadedScripts)}
-	p.LoadedScripts[protocol.OpRelease].Store(true)
+	p.LoadedScripts.isLoaded[protocol.OpRelease].Store(true)
 	p.Encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
 	return p
 }

@@ -8,7 +8,6 @@ package pipeline
 
 import (
 	"slices"
-	"sync/atomic"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -72,10 +71,6 @@ type Pipeline[C any] struct {
 	requests []*protocol.Request
 }
 
-// LoadedScripts records for each operation whether its script has succeeded on a connection, which means that the
-// server has cached the script.
-type LoadedScripts [protocol.OpCount]atomic.Bool
-
 // Encoding holds the options with which one pass encodes its commands. Encodings can be compared with ==.
 type Encoding struct {
 	// withSources gives every command the full text of its script.
@@ -110,7 +105,7 @@ func (p *Pipeline[C]) Encode(entries []Entry[C], encoding Encoding) (commands []
 		for !encoding.unshared && count < len(entries) && wire.CanShareCommand(first, entries[count].Req) {
 			count++
 		}
-		cannotRiskHash := p.mustSendScriptSource(first.Op) || includesOrAffects(entries[:count], neverResent)
+		cannotRiskHash := p.mustSendScriptSource(entries[:count]) || includesOrAffects(entries[:count], neverResent)
 		needsScript := !encoding.withSources && !hasLoadCommand[first.Op] && cannotRiskHash
 		if needsScript && p.canLoadScriptFor(first.Op, entries[count:]) {
 			p.add(p.Encoder.EncodeLoad(first.Op), entryGroup[C]{})
@@ -153,12 +148,7 @@ func (p *Pipeline[C]) SplitResults() {
 			continue
 		}
 		result := p.commandResults[i]
-		isLoaded := &p.LoadedScripts[group.entries[0].Req.Op]
-		if result.Err == nil && result.Value != nil {
-			isLoaded.Store(true)
-		} else if isUnknownScript(result) {
-			isLoaded.Store(false)
-		}
+		p.LoadedScripts.record(group.entries[0].Req.Op, result)
 		group.splitResult(result)
 	}
 	clear(p.words)

@@ -39,7 +39,7 @@ func TestWhichCommandsCarryTheirScript(t *testing.T) {
 	}
 	for name, test := range tests {
 		p := Pipeline[int]{KeysOnManyServers: test.keysOnManyServers, ServerIsUnknown: test.serverIsUnknown, LoadedScripts: new(LoadedScripts)}
-		p.LoadedScripts[protocol.OpPass].Store(test.serverHasPass)
+		p.LoadedScripts.isLoaded[protocol.OpPass].Store(test.serverHasPass)
 		p.Encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
 		p.Encode(entriesOf(test.requests...), test.encoding)
 		var kinds []string
@@ -65,7 +65,7 @@ func TestReusedWordsServeTheNextPipeline(t *testing.T) {
 // A handoff is never sent again, so nothing else would bring its script back after SCRIPT FLUSH.
 func TestScriptIsCarriedAgainAfterTheServerHasLackedIt(t *testing.T) {
 	p := Pipeline[int]{LoadedScripts: new(LoadedScripts)}
-	p.LoadedScripts[protocol.OpPass].Store(true)
+	p.LoadedScripts.isLoaded[protocol.OpPass].Store(true)
 	p.Encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
 	entries := entriesOf(new(protocol.Pass{Key: "k", Value: "v"}.Request()))
 	p.Encode(entries, Encoding{})
@@ -116,7 +116,7 @@ func TestResultOfALoadCommandIsSkipped(t *testing.T) {
 	runPass(t, p, entries, p.FirstEncoding(), wire.Result{Value: "loaded"}, deleted, notFound)
 	assertEqual(t, "first result", entries[0].Result, deleted)
 	assertEqual(t, "second result", entries[1].Result, notFound)
-	assertEqual(t, "script is loaded", p.LoadedScripts[protocol.OpPass].Load(), true)
+	assertEqual(t, "script is loaded", p.LoadedScripts.isLoaded[protocol.OpPass].Load(), true)
 }
 
 func TestCommandsMayBeRetainedUnlessWordsAreReused(t *testing.T) {
@@ -172,5 +172,30 @@ func TestErrorOfASharedCommandDeterminesTheNextEncoding(t *testing.T) {
 			final := Encoding{withSources: true, unshared: true}
 			assertEqual(t, "NextEncoding after the final encoding", NextEncoding(final, entries), final)
 		})
+	}
+}
+
+func TestFirstReleaseIsSentByHashOnlyIfItIsAwaitedAndTheCacheIsWarm(t *testing.T) {
+	awaited := releaseOf("a")
+	protocol.AllowDirectSend(awaited)
+	granted := wire.Result{Value: int64(1)}
+	for name, test := range map[string]struct {
+		acquireResults []wire.Result
+		releases       []*protocol.Request
+		want           string
+	}{
+		"warm cache":     {[]wire.Result{granted}, []*protocol.Request{awaited}, "evalsha"},
+		"cold cache":     {[]wire.Result{noScript, granted}, []*protocol.Request{awaited}, "eval"},
+		"new connection": {nil, []*protocol.Request{awaited}, "eval"},
+		"not awaited":    {[]wire.Result{granted}, []*protocol.Request{releaseOf("b")}, "eval"},
+		"shared command": {[]wire.Result{granted}, []*protocol.Request{awaited, releaseOf("b")}, "eval"},
+	} {
+		p := newPipeline()
+		p.LoadedScripts = new(LoadedScripts)
+		for _, result := range test.acquireResults {
+			p.LoadedScripts.record(protocol.OpAcquire, result)
+		}
+		commands, _ := p.Encode(entriesOf(test.releases...), p.FirstEncoding())
+		assertEqual(t, name, kindOfCommand(commands[0]), test.want)
 	}
 }

@@ -4,23 +4,55 @@ package pipeline
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// mustSendScriptSource reports whether a pipeline must carry an operation's full script rather than its hash. A hash
-// needs a retry if the server lacks the script. For a release, the application may exit before the retry. For a Resume,
-// the retry would follow the release of the old value, and find nothing. For a Fence or a Poll, it would add a round
-// trip to an operation that already needs several. The script of an Echo is short enough to send every time.
-func (p *Pipeline[C]) mustSendScriptSource(op protocol.Op) bool {
-	switch op {
-	case protocol.OpEcho:
-		return true
-	case protocol.OpResume, protocol.OpFence, protocol.OpPoll:
-		return !p.LoadedScripts[op].Load()
+// LoadedScripts records what a connection has shown about the script cache of its server.
+type LoadedScripts struct {
+	// isLoaded is true for each operation whose script has succeeded, which means that the server has cached it.
+	isLoaded [protocol.OpCount]atomic.Bool
+	// anyWasMissing is true once the server has answered NOSCRIPT.
+	anyWasMissing atomic.Bool
+}
+
+func (s *LoadedScripts) record(op protocol.Op, result wire.Result) {
+	if result.Err == nil && result.Value != nil {
+		s.isLoaded[op].Store(true)
+	} else if isUnknownScript(result) {
+		s.isLoaded[op].Store(false)
+		s.anyWasMissing.Store(true)
 	}
-	return protocol.IsRelease(op) && !p.LoadedScripts[op].Load()
+}
+
+// probablyHasRelease reports whether an earlier client has acquired a lock on the server, and presumably released it.
+func (s *LoadedScripts) probablyHasRelease() bool {
+	return s.isLoaded[protocol.OpAcquire].Load() && !s.anyWasMissing.Load()
+}
+
+// mustSendScriptSource reports whether the command that the entries share must carry its full script rather than the
+// hash. A hash needs a retry if the server lacks the script. For a release, the application may exit before the retry.
+// For a Resume, the retry would follow the release of the old value, and find nothing. For a Fence or a Poll, it would add
+// a round trip to an operation that already needs several. The script of an Echo is short enough to send every time.
+func (p *Pipeline[C]) mustSendScriptSource(entries []Entry[C]) bool {
+	op := entries[0].Req.Op
+	if op == protocol.OpEcho {
+		return true
+	}
+	if p.LoadedScripts.isLoaded[op].Load() {
+		return false
+	}
+	switch op {
+	case protocol.OpResume, protocol.OpFence, protocol.OpPoll:
+		return true
+	case protocol.OpRelease:
+		// The script would be most of what a short-lived process sends, and a caller that waits also waits for a retry.
+		callerWaits := len(entries) == 1 && protocol.AllowsDirectSend(entries[0].Req)
+		return !callerWaits || !p.LoadedScripts.probablyHasRelease()
+	}
+	return protocol.IsRelease(op)
 }
 
 func requestsNotSafeToRepeat[C any](entries []Entry[C]) (requests []*protocol.Request) {

@@ -73,6 +73,16 @@ func (c *Conn) Exchange(ctx context.Context, commands [][]any, results []wire.Re
 	return err
 }
 
+// Direct returns the connection for a direct send, or nil if none is possible. A direct send bypasses Exchange, so it is
+// possible only if Exchange has nothing to add: without hooks, and if the node is not a hash slot.
+func (c *Conn) Direct() driver.DirectConn {
+	direct, ok := c.duplex.(driver.DirectConn)
+	if !ok || c.facts.hashSlot != nil || !direct.CanExchangeDirectly() {
+		return nil
+	}
+	return direct
+}
+
 // explainForHashSlot rewords the errors of a pipeline that has returned err, if the node is a hash slot.
 func (c *Conn) explainForHashSlot(results []wire.Result, err error) {
 	if err == nil || c.facts.hashSlot == nil {

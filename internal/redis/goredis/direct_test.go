@@ -1,0 +1,161 @@
+package goredis
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/wire"
+)
+
+// directFixture is a connection to a scriptedServer. A net.Pipe survives a read timeout like a TCP connection.
+type directFixture struct {
+	*testing.T
+	server  *scriptedServer
+	client  driver.Client
+	conn    driver.DirectConn
+	results []wire.Result
+}
+
+func withDirectConn(t *testing.T, test func(f *directFixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &directFixture{T: t, server: newScriptedServer(), results: make([]wire.Result, 1)}
+		f.client = adapt(t, redis.NewClient(f.server.options()), time.Second)
+		f.conn = connectStream(t, f.client).(driver.DirectConn)
+		test(f)
+	})
+}
+
+// get sends a GET directly, and checks how long that blocks.
+func (f *directFixture) get(key string, wantBlocked time.Duration) (finish func() error) {
+	f.Helper()
+	began := time.Now()
+	ctx := driver.WithPassiveDeadline(driver.Patient(f.Context()), began.Add(exchangeTimeout))
+	finish = f.conn.ExchangeDirectly(ctx, [][]any{{"get", key}}, f.results, func() {})
+	want(f.T, "time blocked", time.Since(began), wantBlocked)
+	return finish
+}
+
+func (f *directFixture) replyAfter(delay time.Duration, data string) {
+	time.AfterFunc(delay, func() { _, _ = io.WriteString(*f.server.newest.Load(), data) })
+}
+
+// wantUsableConn checks that the next pipeline gets its own reply.
+func (f *directFixture) wantUsableConn() {
+	f.Helper()
+	next := startExchange(f.T, f.conn, "next")
+	f.server.reply("+next")
+	want(f.T, "the next reply", next.outcome(), "next")
+}
+
+func TestDirectExchangeReadsAPromptReply(t *testing.T) {
+	withDirectConn(t, func(f *directFixture) {
+		f.replyAfter(time.Millisecond, "+value\r\n")
+		finish := f.get("a", time.Millisecond)
+		want(f.T, "is complete", finish == nil, true)
+		want(f.T, "result", f.results[0], wire.Result{Value: "value"})
+		time.Sleep(time.Second)
+		f.wantUsableConn()
+	})
+}
+
+func TestDirectExchangeResumesAReplyThatStallsAtAnyByte(t *testing.T) {
+	const reply = "$5\r\nvalue\r\n"
+	for split := range len(reply) {
+		withDirectConn(t, func(f *directFixture) {
+			wantBlocked := driver.DirectWait
+			if split > 0 {
+				wantBlocked = time.Millisecond
+				f.replyAfter(time.Millisecond, reply[:split])
+			}
+			f.replyAfter(exchangeTimeout/2, reply[split:])
+			finish := f.get("a", wantBlocked)
+			want(f.T, "error", finish(), nil)
+			want(f.T, "result", f.results[0], wire.Result{Value: "value"})
+			f.wantUsableConn()
+			want(f.T, "written", f.server.newCommands(), "get a, get next")
+		})
+	}
+}
+
+func TestDirectExchangeLeavesTheReplyOfALaterPipeline(t *testing.T) {
+	withDirectConn(t, func(f *directFixture) {
+		later := make(chan *pendingExchange, 1)
+		time.AfterFunc(time.Millisecond, func() { later <- startExchange(f.T, f.conn, "b") })
+		f.replyAfter(2*time.Millisecond, "+first\r\n+second\r\n")
+		f.get("a", 2*time.Millisecond)
+		want(f.T, "first", f.results[0], wire.Result{Value: "first"})
+		want(f.T, "second", (<-later).outcome(), "second")
+	})
+}
+
+func TestDirectExchangeReportsFailures(t *testing.T) {
+	const failsAt = time.Millisecond
+	interrupt := func(f *directFixture) { f.client.(driver.Interrupter).Interrupt() }
+	for name, test := range map[string]struct {
+		fail     func(f *directFixture)
+		wantErr  error
+		wantTime time.Duration
+	}{
+		"timeout":     {func(*directFixture) {}, os.ErrDeadlineExceeded, exchangeTimeout},
+		"interrupt":   {interrupt, os.ErrDeadlineExceeded, failsAt},
+		"garbage":     {func(f *directFixture) { f.replyAfter(0, "HTTP/1.1 400\r\n") }, errMalformedReply, failsAt},
+		"error reply": {func(f *directFixture) { f.replyAfter(0, "-OOM full\r\n") }, serverError("OOM full"), failsAt},
+	} {
+		withDirectConn(t, func(f *directFixture) {
+			began := time.Now()
+			time.AfterFunc(failsAt, func() { test.fail(f) })
+			finish := f.get("a", min(test.wantTime, driver.DirectWait))
+			want(f.T, name+": error", errors.Is(finish(), test.wantErr), true)
+			want(f.T, name+": result", errors.Is(f.results[0].Err, test.wantErr), true)
+			want(f.T, name+": time", time.Since(began), test.wantTime)
+		})
+	}
+}
+
+func TestDirectExchangeDefersAWriteThatCouldBlock(t *testing.T) {
+	withDirectConn(t, func(f *directFixture) {
+		finish := f.get(strings.Repeat("a", maxDirectWrite), 0)
+		want(f.T, "bytes written by the caller", len(f.server.newCommands()), 0)
+		f.replyAfter(time.Millisecond, "+value\r\n")
+		want(f.T, "error", finish(), nil)
+		want(f.T, "result", f.results[0], wire.Result{Value: "value"})
+	})
+}
+
+func TestDirectExchangeRunsNoApplicationCode(t *testing.T) {
+	t.Parallel()
+	tcp := new(net.TCPConn)
+	wrapped := struct{ *net.TCPConn }{tcp}
+	for name, test := range map[string]struct {
+		socket  net.Conn
+		hooks   []redis.Hook
+		limiter redis.Limiter
+		want    bool
+	}{
+		"TCP":                {socket: tcp, want: true},
+		"TLS":                {socket: tls.Client(tcp, nil), want: true},
+		"Unix socket":        {socket: new(net.UnixConn), want: true},
+		"not connected":      {},
+		"wrapper":            {socket: wrapped},
+		"TLS over a wrapper": {socket: tls.Client(wrapped, nil)},
+		"hook":               {socket: tcp, hooks: []redis.Hook{pipelineHook(nil)}},
+		"Limiter":            {socket: tcp, limiter: struct{ redis.Limiter }{}},
+	} {
+		owner := &ownConnectionsClient{options: &redis.Options{Limiter: test.limiter}, programHooks: programHooks{list: test.hooks}}
+		conn := &dedicatedConn{owner: owner, stream: newStream()}
+		if test.socket != nil {
+			conn.stream.open(&pooledSocket{Conn: test.socket})
+		}
+		want(t, name, conn.CanExchangeDirectly(), test.want)
+	}
+}
