@@ -40,6 +40,9 @@ type subject struct {
 	close     func()
 	locker    *redlock.Locker // of this library
 	fleet     *redlocktest.Fleet
+
+	// cycle acquires and releases a lock. It is optional: without it, pair calls try and then unlocks.
+	cycle func(ctx context.Context, name string) error
 }
 
 type (

@@ -117,6 +117,9 @@ func freshName() string { return fmt.Sprintf("bench:%d", names.Add(1)) }
 
 // pair locks and unlocks a new name.
 func (s subject) pair(ctx context.Context) error {
+	if s.cycle != nil {
+		return s.cycle(ctx, freshName())
+	}
 	unlock, err := s.try(ctx, freshName())
 	if err != nil {
 		return err

@@ -20,8 +20,8 @@ import (
 // The suites in which nobody waits for anybody.
 
 // race has entrants lock and unlock in turns, with each number of goroutines.
-func (r *run) race(entrants []entrant, crews []int, report func(workers int, all []series)) {
-	enter(entrants, func(subjects []subject) { r.raceOf(subjects, crews, report) })
+func (r *run) race(entrants []entrant, crews []int, report func(workers int, all []series), opts ...redlocktest.Option) {
+	enter(entrants, func(subjects []subject) { r.raceOf(subjects, crews, report) }, opts...)
 }
 
 func (r *run) raceOf(subjects []subject, crews []int, report func(workers int, all []series)) {
@@ -41,41 +41,6 @@ func (r *run) where() string {
 }
 
 const rateAndRatio = "${rate.0} (${ratio.2})|${failed.0} failed"
-
-var runners = slices.Concat([]entrant{
-	{"`redlock`", 5, ours()},
-	{"`redlock`, no guard, no tokens", 5, ours(redlock.WithoutRestartGuard(), redlock.WithoutFencing())},
-	{"redsync", 5, rival(tuned)},
-	{reference, 5, rival(tuned, failFast)},
-}, bare(5), onOneNode, []entrant{{"`redlock`, one node, cancellable context", 1, oursCancellable}})
-
-// oursCancellable is this library with a context that can end, which keeps TryLock from doing its own round trip.
-func oursCancellable(fleet *redlocktest.Fleet) subject {
-	s := ours()(fleet)
-	try := s.try
-	s.try = func(ctx context.Context, name string) (unlocker, error) {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		return try(ctx, name)
-	}
-	return s
-}
-
-func throughput(r *run) {
-	referenceByNodes := map[int]string{5: reference, 1: referenceOnOneNode}
-	r.race(runners, []int{1, 8, 64, 256}, func(workers int, all []series) {
-		for i, s := range all {
-			row := many(workers, "goroutines")
-			base := slices.IndexFunc(runners, func(e entrant) bool { return e.name == referenceByNodes[runners[i].nodes] })
-			r.set(row, runners[i].name, rateAndRatio, numbers{"rate": s.median("rate"), "ratio": s.ratio("rate", all[base]), "failed": s.median("failed")})
-			r.set(row+": CPU[ of client and servers, allocations]", runners[i].name, "${cpu_us.0} + ${servers_us.0} µs[, ${allocs.0}]",
-				s.medians("cpu_us", "servers_us", "allocs", "bytes"))
-		}
-	})
-	r.note("Lock and unlock on a new name each time, pairs per second, in brackets as a multiple of %s (on one node: of redislock) in the same round; "+
-		"below them the CPU time of the client and of all nodes, and the client's allocations, for a pair: "+
-		"these depend less on what else the machine does. %s", reference, r.where())
-}
 
 // cpuPerPair is throughput for one number of goroutines. It also compares CPU times, which a busy machine disturbs less.
 func cpuPerPair(r *run) {
@@ -165,7 +130,7 @@ func cost(r *run) {
 	unguarded, unfenced := redlock.WithoutRestartGuard(), redlock.WithoutFencing()
 	kinds := []entrant{{"neither", 5, ours(unguarded, unfenced)}, {"guard", 5, ours(unfenced)},
 		{"fencing", 5, ours(unguarded)}, {"both (default)", 5, ours()}}
-	evicting := start(5, redlocktest.Args("--maxmemory", "1gb", "--maxmemory-policy", "volatile-lru"))
+	evicting := start(5, volatileLRU)
 	defer evicting.Close()
 	withPolicy := ours()(evicting)
 	defer withPolicy.close()

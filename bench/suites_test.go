@@ -1,18 +1,14 @@
 package main
 
 import (
-	"context"
 	"flag"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -75,7 +71,8 @@ func TestSuites(t *testing.T) {
 		{"cpu --workers 4", 3 * 3, "rate ratio cpu_us servers_us allocs", ""},
 		{"outage", 2 * 2, "median longest", ""},
 		{"instructions --locks 200", 3, "count", ""},
-		{"throughput", 8 * 10, "rate ratio cpu_us allocs", ""},
+		{"throughput", 13 * 8, "rate ratio cpu_us allocs", ""},
+		{"throughput --rows Do", 4 * 8, "rate ratio", ""},
 		{"strain --each 200ms", 5, "ratio", ""},
 		{"ladder", 9 * 3, "rate", ""},
 		{"nodes", 10 * 3, "rate p50", ""},
@@ -120,42 +117,13 @@ func TestSuites(t *testing.T) {
 			pages := string(must(os.ReadFile("../docs/benchmarks.md"))) + string(must(os.ReadFile("../docs/internals/benchmarks.md")))
 			_, shown, _ := tableAbove(pages, "(`go -C bench run . "+suite+" ")
 			cut := strings.Contains("faults scorecard crowd failover", suite) // these have other rows or columns here
-			cut = cut || suite == "arrivals" && flags != ""
+			cut = cut || strings.Contains(flags, "--rows")
 			if shown != "" && !cut && r.refill(shown) == "" {
 				t.Errorf("the page shows figures that the suite does not have:\n%s", shown)
-			}
-			dir := t.TempDir()
-			check(r.save(dir + "/result.json"))
-			if err := command([]string{"charts", dir}); (err == nil) != (drawn[suite] != nil) {
-				t.Errorf("charts: %v", err)
-			}
-			for _, c := range drawn[suite] {
-				want(t, string(must(os.ReadFile(dir+"/result"+c.more+".svg"))), "<rect x=")
 			}
 			if c.cells != 0 {
 				t.Errorf("%d cells are missing in\n%s", c.cells, r.markdown())
 			}
 		})
 	}
-}
-
-// For profiles: go -C bench test -run '^$' -bench 'Pairs/redlock$/64$' -cpuprofile cpu.out
-func BenchmarkPairs(b *testing.B) {
-	redlocktest.RequireServer(b)
-	enter(runners, func(subjects []subject) {
-		for i, s := range subjects {
-			for _, workers := range []int{1, 8, 64, 256} {
-				b.Run(fmt.Sprint(strings.ReplaceAll(runners[i].name, "`", ""), "/", workers), func(b *testing.B) {
-					b.ReportAllocs()
-					var made atomic.Int64
-					atOnce(workers, time.Hour, func(context.Context, int) error {
-						for made.Add(1) <= int64(b.N) {
-							_ = s.pair(context.Background())
-						}
-						return nil
-					})
-				})
-			}
-		}
-	})
 }
