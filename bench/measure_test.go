@@ -26,7 +26,7 @@ func want(t *testing.T, got any, part string) {
 
 func TestFlags(t *testing.T) {
 	for _, args := range []string{"", "nonsense", "faults --rounds 0", "faults --nonsense", "faults more", "faults --rows a", "turns --rows (",
-		"turns --rows nonsense", "page", "charts"} {
+		"turns --rows nonsense", "throughput --rows nonsense", "page"} {
 		if command(strings.Fields(args)) == nil {
 			t.Errorf("%q: no error", args)
 		}

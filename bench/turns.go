@@ -80,7 +80,6 @@ var turnsRows = []turnsRow{
 	{"many hosts: an overloaded name, 50 Lockers against 3, with deadlines", servesManyHosts, manyHostsAgainstFew(limitedByDeadline)},
 	{"behind redsync: longest wait for a name held for 20 ms", keepsPace, behindRedsync()},
 	{"behind redsync: the same, with best effort", keepsPace, behindRedsync(redlock.WithBestEffort())},
-	sameNamesRow,
 }
 
 func turns(r *run) {
