@@ -97,7 +97,7 @@ func (d deployment) loadOnBusiest(workers int, duration time.Duration) numbers {
 	for i := range used {
 		used[i] -= before[i]
 	}
-	n["busiest_us"] = 1e6 * slices.Max(used) / n["pairs"]
+	n["busiest_us"] = 1e6 * slices.Max(used) / n.get("pairs")
 	return n
 }
 

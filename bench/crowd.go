@@ -62,7 +62,7 @@ func (r *run) crowd(row string, processes int, j job) {
 		return n
 	})
 	for i, s := range all {
-		n, text := s.medians("seconds", "ratio", "mb"), "$seconds s; ${mb.0} MB|${failed.0} failed"
+		n, text := s.medians("seconds", "mb"), "$seconds s; ${mb.0} MB|${failed.0} failed"
 		if n["failed"], n["lost"] = s.max("failed"), s.max("lost"); j.Held > 0 {
 			text = "$seconds s; ${mb.0} MB; ${lost.0} lost|${failed.0} failed"
 		} else if i == 0 && r.rivals {
@@ -195,7 +195,7 @@ func (r *run) farAway(s subject) numbers {
 		n.Delay(75 * time.Millisecond)
 	}
 	got := s.pairs(2, 2*r.each)
-	return numbers{"failed": got["failed"], "tries": got["pairs"]}
+	return numbers{"failed": got.get("failed"), "tries": got.get("pairs")}
 }
 
 // readerStorm has the readers of four Lockers wait for a writer, and one goroutine try other names.
@@ -219,6 +219,6 @@ func (r *run) readerStorm(s subject) numbers {
 		return err
 	})
 	meanwhile := <-others
-	failed += meanwhile["failed"]
-	return numbers{"ms": ms(time.Duration(last.Load())), "p99": meanwhile["p99"], "before": before["p99"], "failed": failed}
+	failed += meanwhile.get("failed")
+	return numbers{"ms": ms(time.Duration(last.Load())), "p99": meanwhile.get("p99"), "before": before.get("p99"), "failed": failed}
 }

@@ -113,7 +113,7 @@ func (t *table) setTimes(row, column string, ill, well series) {
 	n := s.medians("p50", "p99", "max")
 	if n["pairs"], n["errors"] = s.sum("pairs"), s.sum("failed"); ill != nil {
 		for _, q := range []string{"p50", "p99"} {
-			n["well "+q], n[q+" ratio"] = well.median(q), n[q]/well.median(q)
+			n["well "+q], n[q+" ratio"] = well.median(q), n.get(q)/well.median(q)
 		}
 	}
 	t.set(row, column, text+"|${errors.0} of ${pairs.0} failed", n)
@@ -143,13 +143,13 @@ func (r *run) noMajority(column string, s subject) {
 			named = named && strings.Contains(err.Error(), "node "+node.Addr()+":") == (i >= 2)
 		}
 		if err == nil {
-			n["locked"]++
+			n.add("locked", 1)
 		} else if named {
-			n["named"]++
+			n.add("named", 1)
 		}
 	}
 	text := "error"
-	if n["max"] = times(took)["max"]; n["named"] > 0 {
+	if n["max"] = times(took).get("max"); n.get("named") > 0 {
 		text = "`ErrNoQuorum`[, ${named.0} of 20 name the three,]"
 	}
 	r.set("three killed[: the answer]", column, text+times(took).format(" in $p50 / $p99[ / $max]")+"|${locked.0} of 20 locked", n)
@@ -234,10 +234,10 @@ func (r *run) stopped(s subject, workers int) {
 		strike.Stop()
 		s.fleet.Node(4).Resume()
 		time.Sleep(1500 * time.Millisecond) // a probe finds it, debts are paid
-		if ill["failed"] > 0 {
-			check(fmt.Errorf("%.0f of the locks failed while one node of five was stopped", ill["failed"]))
+		if ill.get("failed") > 0 {
+			check(fmt.Errorf("%.0f of the locks failed while one node of five was stopped", ill.get("failed")))
 		}
-		ill["ratio"], ill["goroutines"], ill["heap_mb"] = ill["rate"]/well["rate"], float64(most), float64(heap)/(1<<20)
+		ill["ratio"], ill["goroutines"], ill["heap_mb"] = ill.get("rate")/well.get("rate"), float64(most), float64(heap)/(1<<20)
 		return ill
 	})[0]
 	n := all.medians("rate", "ratio")
@@ -259,7 +259,7 @@ func (r *run) distant(s subject, trip time.Duration) {
 			began := time.Now()
 			err := f()
 			return time.Since(began), err
-		})))["p50"]
+		}))).get("p50")
 	}
 	row := fmt.Sprintf("nodes %v away, one %v", trip, 10*trip)
 	all := r.inTurns(row, 1, func(int) numbers {

@@ -44,7 +44,7 @@ func (l library) key(number string) string { return string(l) + " " + number }
 
 // meetsAim judges the library's numbers of one round.
 func (l library) meetsAim(event maintenance.Event, n numbers) bool {
-	return n[l.key("refused")] == 0 && n[l.key("lost")] == 0 && n[l.key("pause")] <= event.MaxPause.Seconds()
+	return n.get(l.key("refused")) == 0 && n.get(l.key("lost")) == 0 && n.get(l.key("pause")) <= event.MaxPause.Seconds()
 }
 
 // routineMaintenance plays each event on servers of its own, which this library and redsync use at the same time.
@@ -108,10 +108,12 @@ func (r *run) liveThrough(event maintenance.Event) numbers {
 			client.close()
 		}
 	}()
-	n := numbers{}
+	n := numbers{ourLibrary.key("refused"): 0, rivalLibrary.key("refused"): 0}
 	if locker, err := redlock.Open([]string{deployment.URL}); err != nil {
 		fmt.Fprintf(progress, "%s: %v\n", event.Name, err)
 		n[ourLibrary.key("refused")] = 1
+		n[ourLibrary.key("lost")] = 0
+		n[ourLibrary.key("pause")] = 0
 	} else {
 		clients = append(clients, redlockClient(locker))
 	}

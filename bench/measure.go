@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"runtime"
@@ -20,14 +21,30 @@ import (
 // numbers are those of one measurement: milliseconds, unless the key says otherwise, or counts.
 type numbers map[string]float64
 
+// get returns a number, and fails the suite if it was not measured. Indexing the map would turn a misspelt key into 0.
+func (n numbers) get(key string) float64 {
+	if !n.has(key) {
+		check(fmt.Errorf("unknown result key %q: the measurement has %q", key, slices.Sorted(maps.Keys(n))))
+	}
+	return n[key]
+}
+
+func (n numbers) has(key string) bool {
+	_, ok := n[key]
+	return ok
+}
+
+// add changes a number that has already been set.
+func (n numbers) add(key string, delta float64) { n[key] = n.get(key) + delta }
+
 // format fills in the text of a cell: see table.set.
 func (n numbers) format(text string) string {
 	fill := func(text string) string {
 		return os.Expand(text, func(key string) string {
 			if key, decimals, fixed := strings.Cut(key, "."); fixed {
-				return fmt.Sprintf("%."+decimals+"f", n[key])
+				return fmt.Sprintf("%."+decimals+"f", n.get(key))
 			}
-			return short(n[key])
+			return short(n.get(key))
 		})
 	}
 	text, failures, _ := strings.Cut(text, "|")
@@ -69,9 +86,14 @@ func (r *run) inTurns(what string, n int, measure func(i int) numbers) []series 
 	return all
 }
 
+// having returns the rounds that reported an optional key.
+func (s series) having(key string) series {
+	return slices.DeleteFunc(slices.Clone(s), func(n numbers) bool { return !n.has(key) })
+}
+
 func (s series) sorted(key string) (values []float64) {
 	for _, n := range s {
-		values = append(values, n[key])
+		values = append(values, n.get(key))
 	}
 	slices.Sort(values)
 	return values
@@ -82,7 +104,7 @@ func (s series) max(key string) float64    { return s.sorted(key)[len(s)-1] }
 
 func (s series) sum(key string) (sum float64) {
 	for _, n := range s {
-		sum += n[key]
+		sum += n.get(key)
 	}
 	return sum
 }
@@ -99,7 +121,7 @@ func (s series) medians(keys ...string) numbers {
 func (s series) ratio(key string, base series) float64 {
 	var ratios series
 	for round, n := range s {
-		ratios = append(ratios, numbers{key: n[key] / base[round][key]})
+		ratios = append(ratios, numbers{key: n.get(key) / base[round].get(key)})
 	}
 	return ratios.median(key)
 }
@@ -156,7 +178,7 @@ func (s subject) effort(workers int, d time.Duration) numbers {
 	since := served(s.fleet)
 	n := s.pairs(workers, d)
 	used := since()
-	n["servers_us"], n["server_us"] = 1e6*used["cpu_s"]*float64(s.fleet.Len())/n["pairs"], used["scripts_us"]/n["pairs"]
+	n["servers_us"], n["server_us"] = 1e6*used.get("cpu_s")*float64(s.fleet.Len())/n.get("pairs"), used.get("scripts_us")/n.get("pairs")
 	return n
 }
 
@@ -175,13 +197,17 @@ var counters = map[string]*regexp.Regexp{
 
 // served begins to count what the nodes do. since returns their mean.
 func served(fleet *redlocktest.Fleet) (since func() numbers) {
-	total := numbers{"commands": -float64(fleet.Len())} // which ask for the count
+	total := numbers{}
+	for key := range counters {
+		total[key] = 0 // INFO omits commands that have never run.
+	}
+	total.add("commands", -float64(fleet.Len())) // The INFO calls themselves do not count.
 	add := func(sign float64) {
 		for _, n := range fleet.Nodes() {
 			info := must(n.Client().Info(context.Background(), "all").Result())
 			for key, counter := range counters {
 				for _, m := range counter.FindAllStringSubmatch(info, -1) {
-					total[key] += sign * must(strconv.ParseFloat(m[1], 64))
+					total.add(key, sign*must(strconv.ParseFloat(m[1], 64)))
 				}
 			}
 		}
@@ -189,8 +215,8 @@ func served(fleet *redlocktest.Fleet) (since func() numbers) {
 	add(-1)
 	return func() numbers {
 		add(1)
-		for key := range total {
-			total[key] /= float64(fleet.Len())
+		for key, sum := range total {
+			total[key] = sum / float64(fleet.Len())
 		}
 		return total
 	}

@@ -50,7 +50,7 @@ func TestPageAndFile(t *testing.T) {
 	suites["fake"] = func(r *run) {
 		var turns float64
 		all := r.inTurns("", 2, func(int) numbers { turns++; return numbers{"n": turns} }) // 1, 4, 5 and 2, 3, 6
-		r.set("one[ more]", "a", "$n[ (${ratio.1})]|${failed.0} failed", numbers{"n": all[0].median("n"), "ratio": all[1].ratio("n", all[0])})
+		r.set("one[ more]", "a", "$n[ (${ratio.1})]|${failed.0} failed", numbers{"n": all[0].median("n"), "ratio": all[1].ratio("n", all[0]), "failed": 0})
 		r.set("two", "b", "$n|${failed.0} failed", numbers{"n": all[0].sum("n"), "failed": all[1].max("n")})
 		if r.file != "" {
 			check(errors.New("no nodes"))
@@ -98,9 +98,14 @@ func TestWaiting(t *testing.T) {
 		// Each of four waits for the three others. The last three began in time, and had it later.
 		want(t, queue(fake(1, 99), 4, 1, 20*holdTime), "acquired:23 calls:23 failed:0 max:3 p50:3 p99:3 percent:0 rate:1000 twice:0")
 		got := &table{}
-		got.setContest("one", "broken", series{queue(fake(1, 0), 1, 1, 5*holdTime)})
+		withoutServers := func(n numbers) series {
+			n["scripts"] = 0
+			n["commands"] = 0
+			return series{n}
+		}
+		got.setContest("one", "broken", withoutServers(queue(fake(1, 0), 1, 1, 5*holdTime)))
 		want(t, got.grid(), "| 0, 5 of 5 failed |")
-		want(t, attempt(func() { got.setContest("four", "open", series{queue(fake(4, 99), 4, 1, 20*holdTime)}) }), "too many")
+		want(t, attempt(func() { got.setContest("four", "open", withoutServers(queue(fake(4, 99), 4, 1, 20*holdTime))) }), "too many")
 		var took load.Sample
 		want(t, fmt.Sprint(pass(fake(1, 3), time.Second, &took), took.Took), "1 [0s]") // one hand-over, then one waits in vain
 	})
@@ -129,7 +134,7 @@ func TestServed(t *testing.T) {
 	for _, n := range fleet.Nodes() {
 		check(n.Client().Eval(t.Context(), `redis.call("SET", "a", 1) return redis.call("GET", "a")`, nil).Err())
 	}
-	if got := since(); got["scripts"] != 1 || got["commands"] != 3 || got["scripts_us"] <= 0 {
+	if got := since(); got.get("scripts") != 1 || got.get("commands") != 3 || got.get("scripts_us") <= 0 {
 		t.Error(got)
 	}
 }

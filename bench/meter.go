@@ -67,10 +67,10 @@ func (m *meter) loop(ctx context.Context, lock func(context.Context) (unlocker, 
 func (m *meter) numbers() numbers {
 	window := m.to.Sub(m.from)
 	return numbers{
-		"percent": 100 * float64(m.heldNanos.Load()) / float64(window) / float64(m.room),
-		"rate":    float64(m.grants.Load()) / window.Seconds(),
-		"surplus": float64(m.surplus.Load()),
-		"failed":  float64(m.failed.Load()),
+		"percent":  100 * float64(m.heldNanos.Load()) / float64(window) / float64(m.room),
+		"rate":     float64(m.grants.Load()) / window.Seconds(),
+		surplusKey: float64(m.surplus.Load()),
+		"failed":   float64(m.failed.Load()),
 	}
 }
 
@@ -91,7 +91,7 @@ func against(got numbers, others ...numbers) numbers {
 	all := append(series{got}, others...)
 	base := series(others).max("rate")
 	return numbers{
-		"rate": got["rate"], "base": base, "ratio": got["rate"] / max(1, base),
-		"failed": all.sum("failed"), "surplus": all.sum("surplus"),
+		"rate": got.get("rate"), "base": base, "ratio": got.get("rate") / max(1, base),
+		"failed": all.sum("failed"), surplusKey: all.sum(surplusKey),
 	}
 }

@@ -37,7 +37,7 @@ func besideRedsync(t *testing.T, fleet *redlocktest.Fleet) {
 	}
 	other := redsyncOn(clients, redsync.WithExpiry(time.Minute), patient, redsync.WithRetryDelay(5*time.Millisecond))
 	defer other.close()
-	if n := queue([]subject{own, other}, 4, 1, 100*time.Millisecond); n["acquired"] < 4 || n["twice"]+n["failed"] > 0 {
+	if n := queue([]subject{own, other}, 4, 1, 100*time.Millisecond); n.get("acquired") < 4 || n.get("twice")+n.get("failed") > 0 {
 		t.Errorf("under contention: %v", n)
 	}
 	for _, dead := range [][]int{nil, {1}, {3}} {

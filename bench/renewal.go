@@ -90,7 +90,7 @@ func (r *run) costOfHolding(s subject) numbers {
 	renewals := float64(r.locks) * r.steady.Seconds() / interval.Seconds()
 	return numbers{
 		"cpu_us":     float64(cpu.Microseconds()) / renewals,
-		"servers_us": 1e6 * since()["cpu_s"] * float64(s.fleet.Len()) / renewals,
+		"servers_us": 1e6 * since().get("cpu_s") * float64(s.fleet.Len()) / renewals,
 		"heap":       heap / float64(r.locks) / 1024,
 		"lost":       lost(held),
 	}

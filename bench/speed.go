@@ -47,7 +47,7 @@ func cpuPerPair(r *run) {
 	entrants := []entrant{{"`redlock`", 5, ours()}, bare(5)[0], {reference, 5, rival(tuned, failFast)}}
 	r.race(entrants, []int{r.workers}, func(_ int, all []series) {
 		for _, n := range slices.Concat(all...) {
-			n["pairs_per_cpu"] = 1 / (n["cpu_us"] + n["servers_us"])
+			n["pairs_per_cpu"] = 1 / (n.get("cpu_us") + n.get("servers_us"))
 		}
 		base := all[len(all)-1]
 		for i, s := range all {
@@ -144,7 +144,7 @@ func cost(r *run) {
 		row := many(workers, "goroutines") + "[: lock + unlock per second (of neither); µs per pair: scripts on a node, CPU of the client]"
 		for i, s := range all {
 			n := s.medians("rate", "server_us")
-			n["ratio"], n["client_us"] = n["rate"]/all[0].median("rate"), s.median("cpu_us")
+			n["ratio"], n["client_us"] = n.get("rate")/all[0].median("rate"), s.median("cpu_us")
 			r.set(row, columns[i], "[${rate.0} (]${ratio.2}[)]; ${server_us.1}[, ${client_us.0}]", n)
 		}
 	}

@@ -103,15 +103,22 @@ func TestSuites(t *testing.T) {
 			if err := r.measure(); err != nil {
 				t.Fatal(err)
 			}
+			seen := numbers{}
 			for _, row := range r.Rows {
 				for column, cell := range row.Cells {
 					c.cells--
 					for key, n := range cell.Numbers {
+						seen[key] = n
 						among := func(keys string) bool { return strings.Contains(" "+keys+" ", " "+key+" ") }
 						if among(c.positive) && !(n > 0) || among(c.zero) && n != 0 && !rivals.MatchString(column) {
 							t.Errorf("%s, %s: %s is %v", row.Name, column, key, n)
 						}
 					}
+				}
+			}
+			for _, key := range strings.Fields(c.positive + " " + c.zero) {
+				if !seen.has(key) && key != refusedKey {
+					t.Errorf("no cell has the key %q", key)
 				}
 			}
 			pages := string(must(os.ReadFile("../docs/benchmarks.md"))) + string(must(os.ReadFile("../docs/internals/benchmarks.md")))

@@ -88,7 +88,7 @@ func (l layout) run(measure func(testbed) numbers, opts ...redlock.Option) numbe
 	}
 	var n numbers
 	trips := pingDuring(b.fleet.Node(0).Addr(), shortest, func() { n = measure(b) })
-	maps.Copy(n, numbers{"trip_p50": trips["p50"], "trip_p99": trips["p99"]})
+	maps.Copy(n, numbers{"trip_p50": trips.get("p50"), "trip_p99": trips.get("p99")})
 	return n
 }
 

@@ -39,8 +39,13 @@ var (
 	keepsPace       = aim{"250 ms at most", "${longest.0} ms ([worst ${worst.0}; ]redsync ${redsync.0} ms)", "longest", atMost(250)}
 )
 
-// turnsRow is one row of the suite. Besides the numbers of its aim, measure may return how many calls
-// have "failed", how often there was a holder too many ("surplus"), or that the library has "refused" the task.
+// Only some rows report these results. They are constants because a misspelt optional key would go unnoticed.
+const (
+	surplusKey = "surplus" // It counts how often there were too many holders.
+	refusedKey = "refused" // The library rejected the task, so nothing else was measured.
+)
+
+// turnsRow is one row of the suite. Its measure returns the numbers of its aim, and how many calls have "failed".
 type turnsRow struct {
 	name    string
 	aim     aim
@@ -94,41 +99,46 @@ func turns(r *run) {
 	r.note("%d of %d aims are met. Three nodes; a proxy adds a round trip of %v, %v or %v, and the last column has what a PING "+
 		"took through it meanwhile, p50 / p99 in ms. A longest wait or overrun is the median of the longest in each round. "+
 		"A failed call in any round misses the aim. %s", met, len(rows), shortTrip, roundTrip, backlogTrip, r.where())
-	if slices.ContainsFunc(all, func(s series) bool { return s.sum("surplus") > 0 }) {
+	if slices.ContainsFunc(all, func(s series) bool { return s.having(surplusKey).sum(surplusKey) > 0 }) {
 		check(errors.New("there was a holder too many"))
 	}
 }
 
 // setAgainstAim fills a row, and reports whether it meets its aim.
 func (t *table) setAgainstAim(row string, a aim, s series) bool {
+	if len(s.having(refusedKey)) > 0 {
+		t.set(row, "measured", "refused", numbers{refusedKey: 1})
+		t.setVerdict(row, a, false)
+		t.set(row, "round trip", "–", nil)
+		return false
+	}
 	n := numbers{}
 	for key := range s[0] {
 		n[key] = s.median(key)
 	}
 	n["worst"] = s.max(a.key)
-	for _, count := range []string{"failed", "surplus", "refused"} {
-		n[count] = s.sum(count)
-	}
+	n["failed"] = s.sum("failed")
+	n[surplusKey] = s.having(surplusKey).sum(surplusKey)
 	figure := a.figure + "|${failed.0} failed"
-	trip := "$trip_p50 / $trip_p99"
-	if n["trip_p50"] == 0 {
-		trip = "loopback"
+	if n.get(surplusKey) > 0 {
+		figure = fmt.Sprintf("**one too many, %.0f×**; %s", n.get(surplusKey), figure)
 	}
-	switch {
-	case n["refused"] > 0:
-		figure = "refused"
-		trip = "–"
-	case n["surplus"] > 0:
-		figure = fmt.Sprintf("**one too many, %.0f×**; %s", n["surplus"], figure)
+	trip := "loopback"
+	if n.has("trip_p50") {
+		trip = n.format("$trip_p50 / $trip_p99")
 	}
-	met := a.met(n[a.key]) && n["failed"]+n["surplus"]+n["refused"] == 0
+	met := a.met(n.get(a.key)) && n.get("failed") == 0 && n.get(surplusKey) == 0
+	t.set(row, "measured", figure, n)
+	t.setVerdict(row, a, met)
+	t.set(row, "round trip", trip, nil)
+	return met
+}
+
+func (t *table) setVerdict(row string, a aim, met bool) {
 	verdict := "**no**"
 	if met {
 		verdict = "yes"
 	}
-	t.set(row, "measured", figure, n)
 	t.set(row, "aim", a.words, nil)
 	t.set(row, "met", verdict, nil)
-	t.set(row, "round trip", n.format(trip), nil)
-	return met
 }

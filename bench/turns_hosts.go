@@ -55,7 +55,7 @@ func manyHostsAgainstFew(limited func(*redlock.Locker) take) func(time.Duration)
 		few := distantLockers(1 + fewHosts).run(serveLockers)
 		n := distantLockers(1 + manyHosts).run(func(b testbed) numbers { return against(serveLockers(b), few) })
 		rival := distantLockers(1).run(func(b testbed) numbers { return b.serveRedsyncHosts(window) })
-		n["redsync"] = rival["rate"]
+		n["redsync"] = rival.get("rate")
 		return n
 	}
 }

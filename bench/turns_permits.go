@@ -35,7 +35,7 @@ func inUse(permits int, hold time.Duration) func(time.Duration) numbers {
 	return func(each time.Duration) numbers {
 		return apart.run(func(b testbed) numbers {
 			if b.refuses(permits) {
-				return numbers{"refused": 1}
+				return numbers{refusedKey: 1}
 			}
 			name := freshName()
 			m, ctx := newMeter(permits, hold+each/4, each)
@@ -81,7 +81,7 @@ func costOfMany(percentHeld int) func(time.Duration) numbers {
 		with := func(permits int) numbers {
 			measure := func(b testbed) numbers {
 				if b.refuses(permits) {
-					return numbers{"refused": 1}
+					return numbers{refusedKey: 1}
 				}
 				return b.rotate(permits, permits*percentHeld/100, each/2)
 			}
@@ -89,13 +89,13 @@ func costOfMany(percentHeld int) func(time.Duration) numbers {
 			return loopback.run(measure, redlock.WithTTL(time.Minute))
 		}
 		large := with(10_000)
-		if large["refused"] > 0 {
+		if large.has(refusedKey) {
 			return large
 		}
 		small := with(1000)
 		return numbers{
-			"us": large["us"], "base": small["us"], "ratio": large["us"] / max(1, small["us"]),
-			"commands": large["commands"], "base_commands": small["commands"], "failed": large["failed"] + small["failed"],
+			"us": large.get("us"), "base": small.get("us"), "ratio": large.get("us") / max(1, small.get("us")),
+			"commands": large.get("commands"), "base_commands": small.get("commands"), "failed": large.get("failed") + small.get("failed"),
 		}
 	}
 }
@@ -123,7 +123,7 @@ func (b testbed) rotate(permits, held int, d time.Duration) numbers {
 		return nil
 	})
 	if failed > 0 {
-		return numbers{"failed": failed}
+		return failedRotation(failed)
 	}
 
 	// Each Locker has one more call under way, whose permit is passed on when an old one has been released.
@@ -148,17 +148,22 @@ func (b testbed) rotate(permits, held int, d time.Duration) numbers {
 	count := 0.0
 	for began := time.Now(); count == 0 || time.Since(began) < d; count++ {
 		if unlock := <-oldestFirst; unlock(ctx) != nil {
-			return numbers{"failed": 1}
+			return failedRotation(1)
 		}
 		select {
 		case unlock := <-fresh:
 			oldestFirst <- unlock
 		case <-ctx.Done():
-			return numbers{"failed": 1}
+			return failedRotation(1)
 		}
 	}
 	used := since()
-	return numbers{"us": used["scripts_us"] / count, "commands": used["commands"] / count}
+	return numbers{"us": used.get("scripts_us") / count, "commands": used.get("commands") / count, "failed": 0}
+}
+
+// failedRotation is the result of a rotation that ended before its cost could be measured.
+func failedRotation(failures float64) numbers {
+	return numbers{"us": 0, "commands": 0, "failed": failures}
 }
 
 // servedCall is when a call began, and when it returned with what it wanted.

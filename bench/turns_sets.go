@@ -113,7 +113,7 @@ func (b testbed) startWaitingSets(count int, interval time.Duration, first, seco
 func (b testbed) waitFor(ctx context.Context, name string) numbers {
 	began := time.Now()
 	k, err := b.lockers[0].Lock(ctx, name, redlock.Wait(giveUpAfter))
-	n := numbers{"longest": ms(time.Since(began))}
+	n := numbers{"longest": ms(time.Since(began)), "failed": 0}
 	if err != nil || k.Unlock(ctx) != nil {
 		n["failed"] = 1
 	}
@@ -141,7 +141,7 @@ func freeNameBehindSets(each time.Duration) numbers {
 		time.Sleep(10 * shortTrip) // The last set is in the queues by then.
 		time.AfterFunc(heldFor, release)
 		n := b.waitFor(ctx, wanted)
-		n["longest"] -= ms(heldFor)
+		n.add("longest", -ms(heldFor))
 		return n
 	}
 	return nearLockers(1 + sets).run(func(b testbed) numbers {
@@ -182,7 +182,7 @@ func nestedBesideSets(each time.Duration) numbers {
 		}
 		all.Wait()
 		n := m.numbers()
-		return numbers{"jobs": n["rate"] * scaledTo.Seconds(), "failed": n["failed"], "surplus": n["surplus"]}
+		return numbers{"jobs": n.get("rate") * scaledTo.Seconds(), "failed": n.get("failed"), surplusKey: n.get(surplusKey)}
 	})
 }
 

@@ -44,6 +44,11 @@ func TestAims(t *testing.T) {
 		{servedSoon, series{{"longest": 501}}, "**no**"},
 		{servedSoon, series{{"longest": 9}, {"longest": 9}, {"longest": 9, "failed": 1}}, ", 1 failed | 500 ms at most | **no** |"},
 	} {
+		for _, round := range c.rounds {
+			if !round.has("failed") {
+				round["failed"] = 0
+			}
+		}
 		var got table
 		got.setAgainstAim("row", c.aim, c.rounds)
 		want(t, got.grid(), c.want)
@@ -78,7 +83,7 @@ func TestRotate(t *testing.T) {
 		if b.refuses(10) || !b.refuses(0) {
 			t.Error("a refusal is not told from a grant")
 		}
-		if got := b.rotate(10, 10, time.Millisecond); got["failed"] > 0 || got["us"] <= 0 {
+		if got := b.rotate(10, 10, time.Millisecond); got.get("failed") > 0 || got.get("us") <= 0 {
 			t.Error(got)
 		}
 		return nil

@@ -83,7 +83,7 @@ func (r *run) contests(entrants []entrant, crowds []int, room int) {
 				n := queue(subjects, waiters, room, r.each)
 				time.Sleep(settling)
 				used := since()
-				n["scripts"], n["commands"] = used["scripts"]/max(1, n["acquired"]), used["commands"]/max(1, n["acquired"])
+				n["scripts"], n["commands"] = used.get("scripts")/max(1, n.get("acquired")), used.get("commands")/max(1, n.get("acquired"))
 				return n
 			})
 		})
@@ -198,7 +198,7 @@ func handover(r *run) {
 		delete(n, "max")
 		n["times"], n["failed"] = float64(len(took[i].Took)), all[i].sum("failed")
 		r.set("Unlock here to Lock there, p50 / p99 in ms", e.name,
-			fmt.Sprintf("$p50 / $p99|${failed.0} of %.0f failed", n["times"]+n["failed"]), n)
+			fmt.Sprintf("$p50 / $p99|${failed.0} of %.0f failed", n.get("times")+n.get("failed")), n)
 		r.set("a free name after such a pause, p50 in ms", e.name, "$p50", times(free[i]))
 	}
 	r.note("Two Lockers with connections of their own take turns on one name: one holds it for a random time of %v to %v while "+
