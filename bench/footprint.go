@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"time"
 
@@ -16,40 +17,107 @@ import (
 
 // footprint measures what a library costs a program that hardly uses it.
 func footprint(r *run) {
-	base := binaryMegabytes("goredis")
-	ours := binaryMegabytes("redlock")
+	dir := must(os.MkdirTemp("", "bench"))
+	defer os.RemoveAll(dir)
+	base := measureProgram(buildProgram(dir, "goredis"))
+	ourProgram := buildProgram(dir, "redlock")
 	for _, e := range []struct {
-		name      string
-		megabytes float64
-		open      func([]redis.UniversalClient) subject
+		name string
+		cost programCost
+		open func([]redis.UniversalClient) subject
 	}{
-		{"`redlock`", ours, func(clients []redis.UniversalClient) subject {
+		{"`redlock`", measureProgram(ourProgram), func(clients []redis.UniversalClient) subject {
 			return using(must(redlock.New(clients)))
 		}},
-		{"`redlock`, best effort", ours, func(clients []redis.UniversalClient) subject {
+		{"`redlock`, best effort", measureProgram(ourProgram, "best-effort"), func(clients []redis.UniversalClient) subject {
 			return using(must(redlock.New(clients, redlock.WithBestEffort())))
 		}},
-		{"redsync", binaryMegabytes("redsync"), func(clients []redis.UniversalClient) subject {
+		{"redsync", measureProgram(buildProgram(dir, "redsync")), func(clients []redis.UniversalClient) subject {
 			return redsyncOn(clients)
 		}},
 	} {
-		r.set(e.name, "added to the binary, MB", "${mb.1} (${ratio.2})", numbers{"mb": e.megabytes - base, "ratio": e.megabytes / base})
+		size := numbers{"mb": e.cost.binaryMB - base.binaryMB, "ratio": e.cost.binaryMB / base.binaryMB}
+		r.set(e.name, "added to the binary, MB", "${mb.1} (${ratio.2})", size)
+		r.set(e.name, "allocated at initialisation, MB", "${mb.2}", numbers{"mb": e.cost.initMB})
+		r.set(e.name, "bytes sent for one lock", "${bytes.0}", numbers{"bytes": e.cost.bytesSent})
 		r.set(e.name, "idle: a server's commands per second", "${rate.1}", numbers{"rate": idleCommandRate(e.open, r.steady)})
 	}
 	r.note("In brackets is the size as a multiple of a program with only go-redis, which has %.1f MB. "+
-		"The commands include those that scripts call.", base)
+		"Allocations and bytes are totals for a process that acquires and releases one lock on a server with cached scripts. "+
+		"With only go-redis and one PING they are %.2f MB and %.0f bytes. "+
+		"The commands include those that scripts call.", base.binaryMB, base.initMB, base.bytesSent)
 }
 
-// binaryMegabytes builds a program of the folder testdata, and returns its size.
-func binaryMegabytes(program string) float64 {
-	dir := must(os.MkdirTemp("", "bench"))
-	defer os.RemoveAll(dir)
+// buildProgram builds a program from testdata into dir, and returns the path of the binary.
+func buildProgram(dir, program string) string {
 	binary := filepath.Join(dir, program)
-	build := exec.Command("go", "build", "-buildvcs=false", "-o", binary, "./testdata/"+program)
-	if output, err := build.CombinedOutput(); err != nil {
-		check(fmt.Errorf("%s: %w: %s", build, err, output))
+	mustRun(exec.Command("go", "build", "-buildvcs=false", "-o", binary, "./testdata/"+program))
+	return binary
+}
+
+// mustRun runs a command and returns its combined output.
+func mustRun(command *exec.Cmd) string {
+	output, err := command.CombinedOutput()
+	if err != nil {
+		check(fmt.Errorf("%s: %w: %s", command, err, output))
 	}
-	return float64(must(os.Stat(binary)).Size()) / 1e6
+	return string(output)
+}
+
+// programCost describes one run of a program from testdata.
+type programCost struct {
+	binaryMB, initMB, bytesSent float64
+}
+
+// measureProgram runs a program twice on a new server. It measures the second run, which finds its scripts cached.
+func measureProgram(binary string, options ...string) programCost {
+	fleet := start(1)
+	defer fleet.Close()
+	bootstrapAMinuteAgo(fleet, nil)
+	args := append([]string{fleet.Node(0).Addr()}, options...)
+	mustRun(exec.Command(binary, args...))
+
+	traced := exec.Command(binary, args...)
+	traced.Env = append(os.Environ(), "GODEBUG=inittrace=1")
+	var trace string
+	sent := bytesReceived(fleet.Node(0).Addr(), func() { trace = mustRun(traced) })
+	return programCost{
+		binaryMB:  float64(must(os.Stat(binary)).Size()) / 1e6,
+		initMB:    initBytes(trace) / 1e6,
+		bytesSent: sent,
+	}
+}
+
+var initTraceLine = regexp.MustCompile(`(?m)^init .* clock, (\d+) bytes, \d+ allocs$`)
+
+// initBytes sums the allocations of all packages in the output of GODEBUG=inittrace=1.
+func initBytes(trace string) float64 {
+	lines := initTraceLine.FindAllStringSubmatch(trace, -1)
+	if len(lines) == 0 {
+		check(fmt.Errorf("found no GODEBUG=inittrace=1 lines in %q", trace))
+	}
+	var total float64
+	for _, line := range lines {
+		total += must(strconv.ParseFloat(line[1], 64))
+	}
+	return total
+}
+
+// bytesReceived returns how many bytes a server receives while f runs.
+func bytesReceived(addr string, f func()) float64 {
+	client := redis.NewClient(&redis.Options{Addr: addr})
+	defer client.Close()
+	ownBytes := len(resp(nil, "info", "stats")) // The second count includes its own request.
+	before := readStat(client, "total_net_input_bytes")
+	f()
+	return readStat(client, "total_net_input_bytes") - before - float64(ownBytes)
+}
+
+// readStat returns a counter of INFO stats.
+func readStat(client *redis.Client, counter string) float64 {
+	info := client.InfoMap(context.Background(), "stats")
+	check(info.Err())
+	return must(strconv.ParseFloat(info.Item("Stats", counter), 64))
 }
 
 // idleCommandRate returns the commands per second that a server runs for a client which has locked and unlocked once.
@@ -63,11 +131,8 @@ func idleCommandRate(open func([]redis.UniversalClient) subject, idle time.Durat
 	defer s.close()
 	check(s.pair(ctx))
 
-	countCommands := func() float64 {
-		return must(strconv.ParseFloat(client.InfoMap(ctx, "stats").Item("Stats", "total_commands_processed"), 64))
-	}
 	const ownCommands = 1 // The second count includes the INFO of the first.
-	before := countCommands()
+	before := readStat(client, "total_commands_processed")
 	time.Sleep(idle)
-	return (countCommands() - before - ownCommands) / idle.Seconds()
+	return (readStat(client, "total_commands_processed") - before - ownCommands) / idle.Seconds()
 }

@@ -64,7 +64,7 @@ func TestSuites(t *testing.T) {
 		{"cost --workers 4", 3*5 + 4, "rate server_us", ""},
 		{"renewal --steady 100ms --locks 20 --ttl 1s", 2 * 3, "cpu_us", "lost"},
 		{"capacity --steady 5s --locks 20 --ttl 1s", 4, "held", "lost"},
-		{"footprint --steady 2s", 3 * 2, "mb", ""},
+		{"footprint --steady 2s", 3 * 4, "mb bytes", ""},
 		{"distance", 3, "rate ratio", ""},
 		{"arrivals", 6 * 5, "lock_p50 lock_p99 ratio servers_us", ""},
 		{"arrivals --rows ^6.ms,.8", 5, "lock_p50", ""},

@@ -1,10 +1,13 @@
-// The suite footprint measures the size of this program, which locks with this library.
+// The footprint suite measures this program, which makes the README's call on the server in its first argument.
+// A second argument "best-effort" adds that option.
 package main
 
 import (
 	"context"
-	"fmt"
 	"log"
+	"os"
+	"slices"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -12,11 +15,20 @@ import (
 )
 
 func main() {
-	client := redis.NewUniversalClient(&redis.UniversalOptions{})
-	locker, err := redlock.NewUniversal(client)
+	client := redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{os.Args[1]}})
+	var options []redlock.Option
+	if slices.Contains(os.Args[2:], "best-effort") {
+		options = append(options, redlock.WithBestEffort())
+	}
+	locker, err := redlock.NewUniversal(client, options...)
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer locker.Close()
-	fmt.Println(locker.Do(context.Background(), "name", func(context.Context, *redlock.Lock) error { return nil }))
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	doNothing := func(context.Context, *redlock.Lock) error { return nil }
+	if err := locker.Do(ctx, "name", doNothing, redlock.Wait(time.Minute)); err != nil {
+		log.Fatal(err)
+	}
 }

@@ -1,9 +1,9 @@
-// The suite footprint measures the size of this program, which locks with redsync.
+// The footprint suite measures this program, which locks with redsync on the server in its first argument.
 package main
 
 import (
-	"fmt"
 	"log"
+	"os"
 
 	"github.com/go-redsync/redsync/v4"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
@@ -11,10 +11,12 @@ import (
 )
 
 func main() {
-	client := redis.NewUniversalClient(&redis.UniversalOptions{})
+	client := redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{os.Args[1]}})
 	mutex := redsync.New(goredis.NewPool(client)).NewMutex("name")
 	if err := mutex.Lock(); err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(mutex.Unlock())
+	if _, err := mutex.Unlock(); err != nil {
+		log.Fatal(err)
+	}
 }
