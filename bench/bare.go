@@ -34,7 +34,7 @@ type encoder func(buf []byte, batch []call) []byte
 
 // textbook is SET NX PX, and a script that compares and deletes.
 func textbook(fleet *redlocktest.Fleet) subject {
-	sha := loadScript(fleet, `if redis.call("GET", KEYS[1]) == ARGV[1] then return redis.call("DEL", KEYS[1]) end return 0`)
+	sha := loadScript(fleet, compareAndDelete)
 	return sockets(fleet, func(buf []byte, batch []call) []byte {
 		for _, c := range batch {
 			if c.release {

@@ -31,6 +31,8 @@ type entrant struct {
 	open  opener
 }
 
+func (e entrant) isOurs() bool { return strings.HasPrefix(e.name, "`redlock`") }
+
 type opener func(*redlocktest.Fleet) subject
 
 // subject is an entrant at work on a fleet.
@@ -73,7 +75,7 @@ func enter(entrants []entrant, f func([]subject), opts ...redlocktest.Option) {
 
 // admitted leaves out the other libraries, if the run is without rivals.
 func (r *run) admitted(entrants []entrant) []entrant {
-	return slices.DeleteFunc(slices.Clone(entrants), func(e entrant) bool { return !r.rivals && !strings.HasPrefix(e.name, "`redlock`") })
+	return slices.DeleteFunc(slices.Clone(entrants), func(e entrant) bool { return !r.rivals && !e.isOurs() })
 }
 
 // alone is enter for one, on five nodes.
@@ -216,7 +218,15 @@ func redsyncOn(clients []redis.UniversalClient, opts ...redsync.Option) subject 
 // bsm is bsm/redislock, on the first node alone. By default it does not wait; its exponential strategy
 // wants to begin with 16 ms or more, the linear one may be as fast as one likes.
 func bsm(fleet *redlocktest.Fleet) subject {
-	client := redis.NewClient(&redis.Options{Addr: fleet.Node(0).Addr(), PoolSize: 64})
+	return redislockOn(redis.NewClient(&redis.Options{Addr: fleet.Node(0).Addr(), PoolSize: 64}))
+}
+
+// defaultRedislock is bsm with the default pool size of go-redis.
+func defaultRedislock(fleet *redlocktest.Fleet) subject {
+	return redislockOn(redis.NewClient(&redis.Options{Addr: fleet.Node(0).Addr()}))
+}
+
+func redislockOn(client *redis.Client) subject {
 	locks := redislock.New(client)
 	by := func(opts *redislock.Options) take {
 		return func(ctx context.Context, name string) (unlocker, error) {

@@ -124,10 +124,10 @@ func behindRedsync(opts ...redlock.Option) func(time.Duration) numbers {
 				longestOfRedsync = max(longestOfRedsync, waitBehind(m, holder.lock, other.lock))
 			}
 			return numbers{
-				"longest": ms(longest),
-				"redsync": ms(longestOfRedsync),
-				"failed":  float64(m.failed.Load()),
-				"surplus": float64(m.surplus.Load()),
+				"longest":  ms(longest),
+				"redsync":  ms(longestOfRedsync),
+				"failed":   float64(m.failed.Load()),
+				surplusKey: float64(m.surplus.Load()),
 			}
 		}, opts...)
 	}

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// quorumEntrants are the rows of the README's comparison. The first is the baseline of the ratios.
+var quorumEntrants = []entrant{
+	{"plain `SET NX`", 1, withCancellableContext(plainLock)},
+	{"redislock", 1, withCancellableContext(defaultRedislock)},
+	{"redsync", 1, typicalRedsync()},
+	{"`redlock`", 1, typicalRedlock},
+	{"redsync", 3, typicalRedsync()},
+	{"redsync, fail-fast", 3, typicalRedsync(failFast)},
+	{"`redlock`", 3, typicalRedlock},
+	{"redsync", 5, typicalRedsync()},
+	{"redsync, fail-fast", 5, typicalRedsync(failFast)},
+	{"`redlock`", 5, typicalRedlock},
+}
+
+var quorumCallers = []int{1, 8, 64}
+
+// quorumCost compares locks on one, three and five nodes with a plain lock on one node.
+func quorumCost(r *run) {
+	rowName := func(e entrant) string { return many(e.nodes, "nodes") + ": " + e.name }
+	for _, e := range quorumEntrants {
+		minority := (e.nodes - 1) / 2
+		r.set(rowName(e), "node failures tolerated", "${tolerated.0}", numbers{"tolerated": float64(minority)})
+	}
+	var panels []chartPanel
+	r.race(quorumEntrants, quorumCallers, func(callers int, all []series) {
+		column := many(callers, "callers")
+		panel := chartPanel{title: column}
+		for i, s := range all {
+			row := rowName(quorumEntrants[i])
+			n := s.medians("rate", "p50", "p99")
+			n["ratio"] = s.ratio("rate", all[0])
+			n["failed"] = s.sum("failed")
+			r.set(row, column, "${rate.0} (${ratio.2})<br>$p50 / $p99 ms|${failed.0} failed", n)
+			panel.rates = append(panel.rates, n.get("rate"))
+		}
+		panels = append(panels, panel)
+	})
+	r.note("Lock/unlock cycles per second, each on a new name; in brackets, the ratio to the plain lock in the same round; "+
+		"then the p50 / p99 latency of a cycle. All use default go-redis clients and a cancellable context. %s", r.where())
+	if r.chartFile != "" {
+		check(os.WriteFile(r.chartFile, []byte(drawChart(quorumEntrants, panels)), 0o644))
+	}
+}
+
+// compareAndDelete releases a plain lock only if the caller still holds it.
+const compareAndDelete = `if redis.call("GET", KEYS[1]) == ARGV[1] then return redis.call("DEL", KEYS[1]) end return 0`
+
+// plainLock is SET NX with a random value and an expiry, on the first node. It does not wait for a holder.
+func plainLock(fleet *redlocktest.Fleet) subject {
+	client := redis.NewClient(&redis.Options{Addr: fleet.Node(0).Addr()})
+	release := redis.NewScript(compareAndDelete)
+	lock := func(ctx context.Context, name string) (unlocker, error) {
+		value := rand.Text()
+		acquired, err := client.SetNX(ctx, name, value, 10*time.Second).Result()
+		if err != nil {
+			return nil, err
+		}
+		if !acquired {
+			return nil, errors.New("the lock is held")
+		}
+		return func(ctx context.Context) error { return release.Run(ctx, client, []string{name}, value).Err() }, nil
+	}
+	return subject{lock: lock, close: func() { _ = client.Close() }}
+}

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// captures returns the first group of every match.
+func captures(pattern, text string) []string {
+	var found []string
+	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+		found = append(found, match[1])
+	}
+	return found
+}
+
+func requireChartMatchesTable(t *testing.T, chartFile, grid string) {
+	t.Helper()
+	inChart := captures(`>(\d+)</text>`, string(must(os.ReadFile(chartFile))))
+	inTable := captures(`\| (\d+) \(`, grid)
+	if len(inTable) != len(quorumEntrants)*len(quorumCallers) || !slices.Equal(inChart, inTable) {
+		t.Fatalf("the chart has the rates %v, and the table %v", inChart, inTable)
+	}
+}
+
+// If this test fails, regenerate both with: go -C bench run . page ../README.md
+func TestREADMEChartAndTableAreFromOneRun(t *testing.T) {
+	_, grid, _ := tableAbove(string(must(os.ReadFile("../README.md"))), "(`go -C bench run . quorum ")
+	requireChartMatchesTable(t, "../docs/quorum.svg", grid)
+}
+
+func TestQuorumSuite(t *testing.T) {
+	redlocktest.RequireServer(t)
+	chartFile := filepath.Join(t.TempDir(), "new", "chart.svg")
+	r := must(parse([]string{"quorum", "--rounds=1", "--each=20ms", "--chart", chartFile}))
+	if err := r.measure(); err != nil {
+		t.Fatal(err)
+	}
+	requireChartMatchesTable(t, chartFile, r.grid())
+	want(t, r.grid(), "| 1 node: `redlock` | 0 |")
+	want(t, r.grid(), "| 3 nodes: `redlock` | 1 |")
+	want(t, r.grid(), "| 5 nodes: `redlock` | 2 |")
+	want(t, r.Rows[0].Name, "SET NX")
+	plainRate := r.Rows[0].Cells["8 callers"].Numbers.get("rate")
+	for _, row := range r.Rows {
+		n := row.Cells["8 callers"].Numbers
+		if n.get("ratio") != n.get("rate")/plainRate {
+			t.Errorf("%s: the ratio in %v is not relative to the plain lock's %v", row.Name, n, plainRate)
+		}
+	}
+}
+
+func TestChartScalesEachPanelToItsFastestEntrant(t *testing.T) {
+	svg := drawChart(quorumEntrants[:2], []chartPanel{{"few", []float64{10, 5}}, {"many", []float64{100, 400}}})
+	want(t, captures(`<rect x=.* width='(\d+)'`, svg), "[140 35 70 140]")
+}
