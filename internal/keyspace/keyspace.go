@@ -19,6 +19,7 @@ package keyspace
 
 import (
 	"hash/fnv"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -75,14 +76,18 @@ const (
 	QuarantineStartMember = "began"
 )
 
+// NodeKeys returns the keys that exist once on each node.
+func NodeKeys() []string {
+	return []string{Epoch, Identity, Follow, TTLs, LongLocks, Tombstones, Copier, Counters, Evictions, Witness, Owner, RollCall, Received}
+}
+
 // isReserved reports whether the default namespace keeps its own data in a key,
 // so that no lock may use it.
 func isReserved(key string) bool {
-	switch key {
-	case Epoch, Identity, Follow, TTLs, LongLocks, Tombstones, Copier, Counters, Evictions, Witness, Owner, RollCall, Received:
-		return true
+	if !strings.HasPrefix(key, libraryPrefix) {
+		return false
 	}
-	return strings.HasPrefix(key, QueuePrefix) || strings.HasPrefix(key, ReadersPrefix)
+	return slices.Contains(NodeKeys(), key) || strings.HasPrefix(key, QueuePrefix) || strings.HasPrefix(key, ReadersPrefix)
 }
 
 // Queue returns the key of a lock's queue of waiters. The Lua function queue_key in keynames.lua computes
