@@ -62,7 +62,7 @@ type commandLine struct {
 	Unlock  unlockcmd.Command  `cmd:"" help:"Delete a lock, whoever holds it."`
 	Init    initcmd.Command    `cmd:"" help:"Let the nodes of a new fleet vote at once. You vouch that nobody holds a lock."`
 	MaxTTL  maxttlcmd.Command  `cmd:"" name:"max-ttl" help:"Show or change the MaxTTL: how long a node that restarts grants no locks."`
-	Bench   benchcmd.Command   `cmd:"" help:"Measure locks on your masters: how many a second, how long those wait who want the same one."`
+	Bench   benchcmd.Command   `cmd:"" help:"Measure what a quorum costs: lock throughput and latency compared with a plain SET NX lock."`
 	Demo    democmd.Command    `cmd:"" help:"Watch locks under attack: five nodes are killed and emptied, paused and cut off while workers contend."`
 	Chaos   chaoscmd.Command   `cmd:"" help:"Prove that locks keep their promises while everything breaks, and that the proof can fail."`
 	Version versionCommand     `cmd:"" help:"Print the version."`

@@ -13,8 +13,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Every row is measured, also where the confirmation of a release is lost, and no lock
-// is left on the nodes. (Queues expire.)
+// Every row is measured, also where the confirmation of a release is lost, and no key is left on the nodes.
 func TestBench(t *testing.T) {
 	t.Parallel()
 	s := newScript(t, nil)
@@ -43,7 +42,7 @@ func TestBench(t *testing.T) {
 			t.Error(m)
 		}
 	}
-	s.play("until keys redlock-bench:*", "") // Unlock waits only for a majority, so other nodes may lag.
+	s.play("keys *bench*", "")
 }
 
 // Saved histories are judged as they are in package check.

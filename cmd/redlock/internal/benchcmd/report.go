@@ -1,83 +1,122 @@
 package benchcmd
 
 import (
-	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
-	"github.com/quorumlock/redlock/node"
 )
 
-// report is the output of "redlock bench".
+// report is the output of "redlock bench". docs/command.md documents its JSON fields.
 type report struct {
-	Nodes []nodeLatency `json:"nodes"`
-	Rows  []measurement `json:"rows"`
+	Source     nodeSource      `json:"source"`
+	Comparison []comparisonRow `json:"comparison"`
+	Nodes      []nodeStatus    `json:"nodes"`
+	Rows       []measurement   `json:"rows"`
 	// UnconfirmedReleases counts the releases that too few nodes confirmed in time.
 	UnconfirmedReleases int `json:"unconfirmed_releases,omitempty"`
+	// Summary is empty if the run is incomplete.
+	Summary string `json:"summary"`
 
-	// nodesRunInProcess is true if the nodes run inside this process.
-	nodesRunInProcess bool
+	isBestEffort bool
 }
 
-// nodeLatency is the network latency to one node.
-type nodeLatency struct {
-	Node string `json:"node"`
-	// RTT is the median duration of a command that does nothing. It is negative if the node never answered.
-	RTT display.Millis `json:"rtt_ms"`
-	// lastErr is the error of the last command that was sent to measure RTT.
-	lastErr error
-}
-
-// measurement is the result of one scenario: the rate of acquisitions, and the quantiles of their latency. The
-// latency counts from the call of Lock. In the scenario that passes a lock between two holders, it counts from the
-// previous holder's call of Unlock.
+// measurement is the result of one scenario. In the handoff scenario, the latency counts from the previous holder's
+// call of Unlock.
 type measurement struct {
-	Scenario  string         `json:"what"`
-	PerSecond float64        `json:"per_second"`
-	P50       display.Millis `json:"p50_ms"`
-	P99       display.Millis `json:"p99_ms"`
-	Max       display.Millis `json:"max_ms"`
+	// Scenario identifies the row for scripts, so its values must not change.
+	Scenario string `json:"what"`
+	stats
+	// title labels the row in the contention table. It is empty if the comparison already shows the row.
+	title string
 }
 
-// Print prints one table of the round trips and one of the measurements.
+func (r *report) addRow(scenario, title string, result stats) {
+	r.Rows = append(r.Rows, measurement{Scenario: scenario, title: title, stats: result.rounded()})
+}
+
+// Print prints the comparison first and the summary last.
 func (r *report) Print(page *display.Page) {
-	var nodeRows [][]any
-	for i, trip := range r.Nodes {
-		nodeRows = append(nodeRows, []any{display.Dim.Sprintf("%d", i+1), trip.Node, trip.describe()})
+	r.printComparison(page)
+	r.printContention(page)
+	r.printNodes(page)
+	for _, note := range r.notes() {
+		page.Note(note)
 	}
-	page.Table([]string{"", "NODE", "ROUND TRIP"}, nodeRows)
+	if r.Summary != "" {
+		page.Note(r.Summary)
+	}
+}
+
+// printComparison prints one block for each number of callers, because they would not fit side by side in 80 columns.
+func (r *report) printComparison(page *display.Page) {
+	for i, row := range r.Comparison {
+		if row.Lock == plainKind {
+			if i > 0 {
+				page.Line()
+			}
+			title := strings.ToUpper(display.Plural(row.Callers, "caller"))
+			printRow(page, display.Dim, title, "LOCKS/S", "P50", "P99", "VS PLAIN", "TOLERATES")
+		}
+		printRow(page, display.Normal, row.title(), display.Number(int(row.PerSecond)), formatMillis(row.P50), formatMillis(row.P99),
+			formatRatio(row.Ratio), display.Plural(row.ToleratedFailures, "failure"))
+	}
 	page.Line()
+}
+
+func (r *report) printContention(page *display.Page) {
+	first := slices.IndexFunc(r.Rows, func(row measurement) bool { return row.title != "" })
+	if first < 0 {
+		return
+	}
+	title := "CONTENDED, " + strings.ToUpper(display.Plural(len(r.Nodes), "node"))
+	printRow(page, display.Dim, title, "LOCKS/S", "P50", "P99", "MAX")
+	for _, row := range r.Rows[first:] {
+		printRow(page, display.Normal, row.title, display.Number(int(row.PerSecond)),
+			formatMillis(row.P50), formatMillis(row.P99), formatMillis(row.Max))
+	}
+	page.Line()
+}
+
+func (r *report) printNodes(page *display.Page) {
 	var rows [][]any
-	for _, m := range r.Rows {
-		rows = append(rows, []any{m.Scenario, int(m.PerSecond), formatMillis(m.P50), formatMillis(m.P99), formatMillis(m.Max)})
+	for i, status := range r.Nodes {
+		roundTrip := "no answer"
+		if status.RTT >= 0 {
+			roundTrip = formatMillis(status.RTT)
+		}
+		rows = append(rows, []any{display.Dim.Sprintf("%d", i+1), status.Name, roundTrip})
 	}
-	page.Table([]string{"", "PER SECOND", "P50", "P99", "MAX"}, rows)
-	if r.UnconfirmedReleases > 0 {
-		page.Note(display.Plural(r.UnconfirmedReleases, "release") + " not confirmed in time by a majority of the nodes: " +
-			"these or this machine have more to do than they can.")
-	}
-	if r.nodesRunInProcess {
-		page.Note("These are embedded nodes in this process: give --nodes to measure masters of yours.")
-	}
+	page.Table([]string{"", "NODE", "ROUND TRIP"}, rows)
 }
 
-// describe returns the round-trip time, or the reason why there is none, such as a wrong password.
-func (t nodeLatency) describe() string {
-	switch {
-	case t.RTT >= 0:
-		return formatMillis(t.RTT)
-	case errors.As(t.lastErr, new(node.ServerError)):
-		return t.lastErr.Error()
+// printRow prints a title and right-aligned cells. The widths are fixed so that all blocks line up.
+func printRow(page *display.Page, style display.Style, title string, cells ...string) {
+	line := display.Line{style.Sprintf("  %-21s", title)}
+	for _, cell := range cells {
+		line = append(line, style.Sprintf(" %10s", cell))
 	}
-	return "no answer"
+	page.Line(line...)
 }
 
-// formatMillis formats a duration in milliseconds, with three significant digits and no exponent.
+// formatMillis formats a duration in milliseconds, with fewer decimal places the longer it is.
 func formatMillis(d display.Millis) string {
 	ms := float64(d) / float64(time.Millisecond)
-	if ms >= 100 {
+	switch {
+	case ms >= 100:
 		return fmt.Sprintf("%.0f ms", ms)
+	case ms >= 1:
+		return fmt.Sprintf("%.2f ms", ms)
 	}
-	return fmt.Sprintf("%.3g ms", ms)
+	return fmt.Sprintf("%.3f ms", ms)
+}
+
+// formatRatio adds a third decimal place to small ratios, which distant nodes cause.
+func formatRatio(ratio float64) string {
+	if ratio < 0.1 {
+		return fmt.Sprintf("%.3fx", ratio)
+	}
+	return fmt.Sprintf("%.2fx", ratio)
 }

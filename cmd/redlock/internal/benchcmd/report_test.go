@@ -6,20 +6,35 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 )
 
-func TestReportTable(t *testing.T) {
+func TestReportFitsATerminal(t *testing.T) {
 	const ms = display.Millis(time.Millisecond)
-	r := report{
-		Nodes:               []nodeLatency{{Node: "a:1", RTT: ms * 123 / 1000}, {Node: "b:2", RTT: -1}},
-		Rows:                []measurement{{Scenario: "one name", PerSecond: 1234, P50: ms, P99: 2 * ms, Max: 1500 * ms}},
-		UnconfirmedReleases: 1,
-		nodesRunInProcess:   true,
+	r := report{Source: givenNodes, UnconfirmedReleases: 1}
+	flags := connect.Flags{Nodes: []string{"redis://a:1", "redis://b:2", "redis://c:3"}}
+	for _, n := range flags.AllNodes() {
+		r.Nodes = append(r.Nodes, nodeStatus{Name: n.Name(), RTT: ms / 8, node: n})
 	}
+	r.Nodes[1].RTT = -1
+	r.Nodes[1].Error = "connection refused"
+	result := stats{PerSecond: 1234567, P50: ms, P99: 1500 * ms}
+	allNodes := newCandidate(redlockKind, flags.AllNodes(), 0, nil).setup
+	for _, callers := range callerCounts {
+		r.Comparison = append(r.Comparison,
+			comparisonRow{setup: setup{Lock: plainKind}, Callers: callers, stats: result, Ratio: 1},
+			comparisonRow{setup: allNodes, Callers: callers, stats: result, Ratio: float64(callers) / 20})
+	}
+	r.Summary = r.summarize()
+
 	var out strings.Builder
-	r.Print(&display.Page{Out: &out})
-	clitest.WantAll(t, out.String(), `^     NODE  ROUND TRIP$`, `^  1  a:1   0\.123 ms$`, `^  2  b:2   no answer$`,
-		`PER SECOND  P50   P99   MAX$`, `^  one name  1234        1 ms  2 ms  1500 ms$`,
-		`^  1 release not confirmed`, `^  These are embedded nodes`)
+	r.Print(&display.Page{Out: &out, Width: 80})
+	clitest.WantAll(t, out.String(),
+		`^  redlock, 3 nodes       1,234,567    1\.00 ms    1500 ms      0\.40x 0 failures$`,
+		`^  1  a:1   0\.125 ms$`,
+		`^  2  b:2   no answer$`,
+		`^  Node b:2 is unavailable: connection refused$`,
+		`^  A quorum did not confirm 1 release`)
+	clitest.WantAll(t, r.Summary, `has 0\.050x the throughput .* with 1 caller, and 3\.20x with 64 callers\.$`)
 }

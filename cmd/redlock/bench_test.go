@@ -1,0 +1,105 @@
+package main
+
+import (
+	"maps"
+	"os"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// checkBench runs a short benchmark, which must succeed on all nodes and without a warning.
+func checkBench(t *testing.T, flags ...string) {
+	t.Helper()
+	args := []string{"bench", "--each=1ms", "--ttl", clitest.SlowTTL.String(), "--node-timeout", clitest.SlowTimeout.String()}
+	status, stdout, stderr := runInProcess(append(args, flags...)...)
+	if status != cli.ExitOK || stderr != "" || strings.Contains(stdout, `"error"`) {
+		t.Errorf("exit status %d:\n%s%s", status, stdout, stderr)
+	}
+}
+
+// dumpKeys returns the serialized value of every key on a server.
+func dumpKeys(t *testing.T, server *redlocktest.Node) map[string]string {
+	t.Helper()
+	keys, err := server.Client().Keys(t.Context(), "*").Result()
+	clitest.Must(t, err)
+	values := map[string]string{}
+	for _, key := range keys {
+		values[key] = server.Client().Dump(t.Context(), key).Val()
+	}
+	return values
+}
+
+func TestConcurrentBenchRunsLeaveTheFleetUnchanged(t *testing.T) {
+	t.Parallel()
+	s := newScript(t, nil)
+	s.play("nodes 3 processes", "")
+	before := dumpKeys(t, s.Node(0))
+
+	var runs sync.WaitGroup
+	runs.Go(func() { checkBench(t, "--nodes", s.nodesFlag()) })
+	runs.Go(func() { checkBench(t, "--nodes", s.Node(0).URL()) })
+	runs.Go(func() { checkBench(t, "--nodes", s.nodesFlag(), "--best-effort") })
+	runs.Wait()
+
+	if after := dumpKeys(t, s.Node(0)); len(before) == 0 || !maps.Equal(before, after) {
+		t.Errorf("keys before: %q\nkeys after: %q", before, after)
+	}
+}
+
+func TestBenchWithDocumentedACL(t *testing.T) {
+	t.Parallel()
+	rules := regexp.MustCompile(`(?m)^ACL SETUSER locks .*\S`).FindAllString(clitest.ReadFile("../../docs/servers.md"), -1)
+	if len(rules) != 2 {
+		t.Fatalf("want one ACL for masters and one for a cluster, got %q", rules)
+	}
+	t.Run("masters", func(t *testing.T) { checkBenchWithACL(t, "nodes 3 processes new", rules[0]) })
+	t.Run("cluster", func(t *testing.T) {
+		slowtest.SkipUnlessEnabled(t)
+		checkBenchWithACL(t, "cluster 3", rules[1])
+	})
+}
+
+// checkBenchWithACL checks that a run is denied no key or channel, and leaves no key behind.
+func checkBenchWithACL(t *testing.T, startServers, rule string) {
+	s := newScript(t, nil)
+	s.play(startServers, "")
+	s.play("node 123 "+rule, "")
+	checkBench(t, "--prefix=lock:", "--nodes", strings.ReplaceAll(s.vars["nodes"], "://", "://locks:secret@"))
+	for i := range 3 {
+		if left := dumpKeys(t, s.server(i)); len(left) > 0 {
+			t.Errorf("server %d still has %q", i+1, left)
+		}
+		denials, err := s.server(i).Client().ACLLog(t.Context(), 100).Result()
+		clitest.Must(t, err)
+		for _, denial := range denials {
+			// The library tries optional commands, such as MGET.
+			if denial.Reason != "command" {
+				t.Errorf("server %d denied the %s %s", i+1, denial.Reason, denial.Object)
+			}
+		}
+	}
+}
+
+func TestBenchLocalOverridesTheEnvironmentAndRemovesItsServers(t *testing.T) {
+	t.Parallel()
+	redlocktest.RequireServer(t)
+	dir := t.TempDir()
+	env := []string{"TMPDIR=" + dir, "REDLOCK_NODES=unix://" + dir + "/missing"}
+	status, stdout, stderr := newScript(t, nil).redlock(env, strings.Fields("bench --local --each 1ms --ttl 30s --node-timeout 3s"))
+	if status != cli.ExitOK {
+		t.Fatalf("exit status %d: %s", status, stderr)
+	}
+	clitest.WantAll(t, stdout, `"source": "local"`, `On 5 local nodes`)
+	left, err := os.ReadDir(dir)
+	clitest.Must(t, err)
+	if len(left) > 0 {
+		t.Errorf("files left behind: %v", left)
+	}
+}

@@ -1,0 +1,133 @@
+package benchcmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/quorum"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// roundTripSamples is the number of commands from which a node's round-trip time is taken.
+const roundTripSamples = 21
+
+// nodeStatus is the state of one node before the measurements.
+type nodeStatus struct {
+	Name string `json:"node"`
+	// RTT is the median duration of a command that does nothing. It is negative if the node never answered.
+	RTT display.Millis `json:"rtt_ms"`
+	// Error says why the node grants no locks. It is empty for a usable node.
+	Error string `json:"error,omitempty"`
+
+	node connect.Node
+}
+
+func (s nodeStatus) isUsable() bool { return s.Error == "" }
+
+// checkNodes tests each node as a fleet of one, because a node can answer and still refuse locks, as a replica does.
+func (r *runner) checkNodes(ctx context.Context, nodes []connect.Node) []nodeStatus {
+	statuses := make([]nodeStatus, len(nodes))
+	fleets := make([]*privateFleet, len(nodes))
+	var checking sync.WaitGroup
+	for i, n := range nodes {
+		statuses[i] = nodeStatus{Name: n.Name(), node: n}
+		fleets[i] = r.newFleet("check", connect.Fleet{n})
+		checking.Go(func() { statuses[i].Error = describeFailure(ctx, fleets[i]) })
+	}
+	checking.Wait()
+	// The round trips are measured one node at a time, so that they do not include the load of the other checks.
+	for i, n := range nodes {
+		statuses[i].RTT = measureRoundTrip(ctx, n, fleets[i].lockKey(n, testLockName), r.flags.TimeoutOr(connect.DiagnosticTimeout))
+	}
+	return statuses
+}
+
+// describeFailure returns why a fleet of one node grants no lock, or "" if it grants one.
+func describeFailure(ctx context.Context, fleet *privateFleet) string {
+	defer fleet.close()
+	err := fleet.open(1)
+	if err == nil {
+		err = fleet.activate(ctx)
+	}
+	if err == nil {
+		return ""
+	}
+	return connect.WithoutAddress(err).Error()
+}
+
+// measureRoundTrip returns the median round-trip time to a node, or a negative value if the node does not answer.
+func measureRoundTrip(ctx context.Context, n connect.Node, key string, timeout time.Duration) display.Millis {
+	client := n.NewPlainClient(timeout)
+	defer client.Close()
+	var roundTrips []display.Millis
+	for range roundTripSamples {
+		began := time.Now()
+		// The user may lack the permission for PING, and a proxy may lack TIME.
+		if client.PTTL(ctx, key).Err() != nil {
+			break
+		}
+		roundTrips = append(roundTrips, display.Millis(time.Since(began)))
+	}
+	if len(roundTrips) == 0 {
+		return -1
+	}
+	return median(roundTrips)
+}
+
+// checkQuorum returns an error that names the unusable nodes if a group has no quorum.
+func checkQuorum(statuses []nodeStatus) error {
+	if toleratedFailures(statuses) >= 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: %d of %s usable; %s", redlock.ErrNoQuorum,
+		len(usableNodes(statuses)), display.Plural(len(statuses), "node"), listFailures(statuses))
+}
+
+// listFailures names the unusable nodes. Each cause appears once, because it may contain long advice.
+func listFailures(statuses []nodeStatus) string {
+	namesByCause := map[string][]string{}
+	for _, status := range statuses {
+		if !status.isUsable() {
+			namesByCause[status.Error] = append(namesByCause[status.Error], status.Name)
+		}
+	}
+	var failures []string
+	for cause, names := range namesByCause {
+		failures = append(failures, strings.Join(names, ", ")+": "+cause)
+	}
+	slices.Sort(failures)
+	return strings.Join(failures, "; ")
+}
+
+// toleratedFailures returns how many more nodes can fail without any group losing its quorum. It is negative if a group
+// has already lost it.
+func toleratedFailures(statuses []nodeStatus) int {
+	tolerated := len(statuses)
+	for _, group := range splitIntoGroups(statuses) {
+		tolerated = min(tolerated, spareNodes(len(usableNodes(group)), len(group)))
+	}
+	return tolerated
+}
+
+// spareNodes returns the number of usable nodes beyond the quorum of a fleet.
+func spareNodes(usable, fleetSize int) int { return usable - quorum.Majority(fleetSize) }
+
+func splitIntoGroups(statuses []nodeStatus) [][]nodeStatus {
+	return slices.Collect(slices.Chunk(statuses, statuses[0].node.Layout.N))
+}
+
+func usableNodes(statuses []nodeStatus) connect.Fleet {
+	var usable connect.Fleet
+	for _, status := range statuses {
+		if status.isUsable() {
+			usable = append(usable, status.node)
+		}
+	}
+	return usable
+}
