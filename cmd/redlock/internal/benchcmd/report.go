@@ -96,7 +96,7 @@ func (r *report) printNodes(page *display.Page) {
 func printRow(page *display.Page, style display.Style, title string, cells ...string) {
 	line := display.Line{style.Sprintf("  %-21s", title)}
 	for _, cell := range cells {
-		line = append(line, style.Sprintf(" %10s", cell))
+		line = append(line, style.Sprintf("  %9s", cell))
 	}
 	page.Line(line...)
 }

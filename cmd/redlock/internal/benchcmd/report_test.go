@@ -31,7 +31,7 @@ func TestReportFitsATerminal(t *testing.T) {
 	var out strings.Builder
 	r.Print(&display.Page{Out: &out, Width: 80})
 	clitest.WantAll(t, out.String(),
-		`^  redlock, 3 nodes       1,234,567    1\.00 ms    1500 ms      0\.40x 0 failures$`,
+		`^  redlock, 3 nodes       1,234,567    1\.00 ms    1500 ms      0\.40x  0 failures$`,
 		`^  1  a:1   0\.125 ms$`,
 		`^  2  b:2   no answer$`,
 		`^  Node b:2 is unavailable: connection refused$`,
