@@ -12,7 +12,7 @@ var (
 	// ScriptEnd is the code that follows the body of each script.
 	ScriptEnd = "end\n" + loadLuaFiles("receipt")
 
-	QueueLua     = defaultVariant.prelude("in_cluster") + queueLua
+	QueueLua     = defaultVariant.prelude("in_cluster") + queueLua()
 	KeyNamesLua  = defaultVariant.prelude("in_cluster") + loadLuaFiles("queuekey")
 	CrossSlotLua = variantFor(&protocol.Rules{}).prelude("'EXISTS'")
 	ReadersLua   = defaultVariant.prelude("in_cluster") + loadLuaFiles("now", "readers")

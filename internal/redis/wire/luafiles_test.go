@@ -40,7 +40,7 @@ func assembledScripts() []string {
 			scripts = append(scripts, operation.script)
 		}
 	}
-	assembled := []string{missingCommandsLua, voidEpochLua}
+	assembled := []string{missingCommandsLua(), voidEpochLua()}
 	for _, variants := range scripts {
 		for _, assemble := range variants {
 			assembled = append(assembled, assemble().source)

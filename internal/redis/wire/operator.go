@@ -10,9 +10,9 @@ import (
 )
 
 var (
-	askVoteScript    = newScript(loadLuaFiles("readonly"), voteLua, loadLuaFiles("askvote"))
-	askWitnessScript = newScript(loadLuaFiles("readonly", "readonlywitness"), voteLua, loadLuaFiles("askvote"))
-	recountScript    = newScript(voteLua, loadLuaFiles("recount"))
+	askVoteScript    = newScript(include("readonly"), voteLua, include("askvote"))
+	askWitnessScript = newScript(include("readonly", "readonlywitness"), voteLua, include("askvote"))
+	recountScript    = newScript(voteLua, include("recount"))
 )
 
 // AskVote returns a command that asks whether a node votes for a client with these rules. It changes nothing.

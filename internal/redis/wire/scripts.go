@@ -5,7 +5,6 @@ import (
 	"embed"
 	"encoding/hex"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -98,10 +97,7 @@ func (v variant) source(body string) string {
 }
 
 // withoutNamespace takes the empty namespace out of the keys in code, because Lua would copy each key to put it there.
-func withoutNamespace(code string) string { return namespacePrefix.ReplaceAllString(code, "") }
-
-// namespacePrefix matches the Lua code that puts the namespace before a key.
-var namespacePrefix = regexp.MustCompile(`\bnamespace \.\. `)
+func withoutNamespace(code string) string { return strings.ReplaceAll(code, "namespace .. ", "") }
 
 // prelude returns the code that comes before the body of a script.
 func (v variant) prelude(body string) string {
@@ -138,12 +134,12 @@ type script struct {
 	hashAsInterface any
 }
 
-// newScript joins pieces of Lua into one script. Redis has no way for a script to import another.
-func newScript(pieces ...string) scriptVariants {
-	body := strings.Join(pieces, "")
+// newScript joins fragments into one script. Redis has no way for a script to import another.
+func newScript(fragments ...fragment) scriptVariants {
+	body := join(fragments...)
 	var variants scriptVariants
 	for v := range variantCount {
-		variants[v] = sync.OnceValue(func() *script { return hashScript(v.source(body)) })
+		variants[v] = sync.OnceValue(func() *script { return hashScript(v.source(body())) })
 	}
 	return variants
 }
@@ -163,8 +159,7 @@ func loadLuaFiles(fileNames ...string) string {
 	return code.String()
 }
 
-// loadedLuaFiles has the results of loadLuaFile by name. Many scripts include the same files, and every program that
-// imports the library loads them all at its start.
+// loadedLuaFiles has the results of loadLuaFile by name, because many scripts include the same files.
 var loadedLuaFiles = struct {
 	sync.Mutex
 	codeByName map[string]string
@@ -201,43 +196,8 @@ func readLuaFile(name string) string {
 			return string(source)
 		}
 	}
-	// The files are embedded, so any test of this package finds a wrong name.
+	// TestLuaFilesAreInTheirFolders assembles every script, so it finds a misspelt name.
 	panic("wire: there is no file " + name + ".lua")
-}
-
-// defineLazily returns a Lua function with this name, which runs code at its first call. That function returns a table
-// of the functions listed in exports, which code must define. Defining Lua functions takes longer than the rest of an
-// acquire or release, so scripts put that off for those that they seldom need.
-func defineLazily(function, code string, exports ...string) string {
-	cache := function + "_result"
-	return "local " + cache + "\n" +
-		"local function " + function + "()\n" +
-		"if " + cache + " then return " + cache + " end\n" +
-		code +
-		defineExports(exports) +
-		cache + " = exports\n" +
-		"return exports\n" +
-		"end\n"
-}
-
-// defineAtOnce is like defineLazily, but runs code at once, so that the script can also call its functions by name.
-func defineAtOnce(function, code string, exports ...string) string {
-	return code +
-		defineExports(exports) +
-		"local function " + function + "()\n" +
-		"return exports\n" +
-		"end\n"
-}
-
-// defineExports returns Lua code that puts the named functions into the local table "exports".
-func defineExports(functions []string) string {
-	var code strings.Builder
-	code.WriteString("local exports = {\n")
-	for _, function := range functions {
-		code.WriteString(function + " = " + function + ",\n")
-	}
-	code.WriteString("}\n")
-	return code.String()
 }
 
 // WitnessUnusable is part of the error with which a script ends if the server does not encode strings as
@@ -279,7 +239,7 @@ func newLuaConstantReplacer() *strings.Replacer {
 
 var (
 	// voteDetailsLua has the parts of check_vote that only unusual nodes need.
-	voteDetailsLua = loadLuaFiles(
+	voteDetailsLua = include(
 		"clock", "identitykey", "identity", "quarantine", "evictions", "replicarecords", "replicas", "replicahelpers", "owner",
 	)
 
@@ -290,63 +250,72 @@ var (
 	}
 
 	// doubtLua defines the first step of check_vote, which the fast path of an acquire takes too.
-	doubtLua = loadLuaFiles("epochfields", "doubt")
+	doubtLua = include("epochfields", "doubt")
 
 	// askReplicasLua defines ask_replicas, which returns true if check_replicas lets a master with this epoch vote. It
 	// spares the fast path the rest of vote_details. Without Sentinel it is false, which costs less than a function.
-	askReplicasLua = "local ask_replicas = behind_sentinel and function(epoch)\n" +
-		loadLuaFiles("clock", "identitykey", "replicarecords", "replicas") +
-		"replicas_have_agreed = not check_replicas(epoch)\n" +
-		"return replicas_have_agreed\n" +
-		"end\n"
+	askReplicasLua = join(
+		literal("local ask_replicas = behind_sentinel and function(epoch)\n"),
+		include("clock", "identitykey", "replicarecords", "replicas"),
+		literal("replicas_have_agreed = not check_replicas(epoch)\n"),
+		literal("return replicas_have_agreed\n"),
+		literal("end\n"),
+	)
 
 	// voteLua defines the Lua function check_vote, and all that it calls.
-	voteLua = doubtLua + loadLuaFiles("epoch") +
-		defineAtOnce("vote_details", voteDetailsLua, voteDetailExports...) +
-		loadLuaFiles("vote")
+	voteLua = join(
+		doubtLua,
+		include("epoch"),
+		defineAtOnce("vote_details", voteDetailsLua, voteDetailExports...),
+		include("vote"),
+	)
 
 	// lazyVoteLua is a variant of voteLua for the scripts that serve locks. It defines the rest only when the script
 	// calls vote_details().
-	lazyVoteLua = doubtLua + lazyVoteAfterDoubtLua
+	lazyVoteLua = join(doubtLua, lazyVoteAfterDoubtLua)
 
 	// lazyVoteAfterDoubtLua is the rest of lazyVoteLua, for a script that has its fast path in between.
-	lazyVoteAfterDoubtLua = loadLuaFiles("epoch") +
-		defineLazily("vote_details", voteDetailsLua, voteDetailExports...) +
-		loadLuaFiles("vote")
+	lazyVoteAfterDoubtLua = join(
+		include("epoch"),
+		defineLazily("vote_details", voteDetailsLua, voteDetailExports...),
+		include("vote"),
+	)
 
 	// guardLua defines the Lua function guard, and the functions that make tokens.
-	guardLua = lazyVoteLua + loadLuaFiles("counter", "guard")
+	guardLua = join(lazyVoteLua, include("counter", "guard"))
 
 	// queueLua defines the Lua functions for queues and for readers.
-	queueLua = loadLuaFiles("now", "readers", "queuekey", "keynames", "publish", "messages", "queue")
+	queueLua = include("now", "readers", "queuekey", "keynames", "publish", "messages", "queue")
 
 	// unlistLua defines the Lua functions that release a long lock. queueLua must come before it.
-	unlistLua = loadLuaFiles("longlist", "barrier", "unlist")
+	unlistLua = include("longlist", "barrier", "unlist")
 
 	// releaseLua defines what queueLua and unlistLua do.
-	releaseLua = queueLua + unlistLua
+	releaseLua = join(queueLua, unlistLua)
 
 	// beforeFastPathLua defines the Lua functions that the fast paths of a poll and of a hand-over call.
-	beforeFastPathLua = doubtLua + askReplicasLua + loadLuaFiles("publish", "fasthelpers")
+	beforeFastPathLua = join(doubtLua, askReplicasLua, include("publish", "fasthelpers"))
 
 	// passFastPathsLua has the fast paths of a hand-over. beforeFastPathLua must come before it.
-	passFastPathsLua = loadLuaFiles("counter", "passfast", "unconfirmed", "handed", "permitfast")
+	passFastPathsLua = include("counter", "passfast", "unconfirmed", "handed", "permitfast")
 
 	// afterFastPathLua defines guard, and what else of queueLua beforeFastPathLua lacks.
-	afterFastPathLua = lazyVoteAfterDoubtLua + loadLuaFiles("guard", "now", "readers", "queuekey", "keynames", "messages", "queue")
+	afterFastPathLua = join(lazyVoteAfterDoubtLua, include("guard", "now", "readers", "queuekey", "keynames", "messages", "queue"))
 
 	// lazyQueueLua is a variant of queueLua that defines the queue functions only when the script calls
 	// queue_functions(). An acquire needs them only if there are readers or waiters. queuekey.lua must come before it.
-	lazyQueueLua = defineLazily("queue_functions", loadLuaFiles("now", "readers", "keynames", "publish", "messages", "queue"),
+	lazyQueueLua = defineLazily("queue_functions", include("now", "readers", "keynames", "publish", "messages", "queue"),
 		"acquire_shared", "add_more_readers", "is_left_to_waiter")
 
 	// lazyReleaseLua is to releaseLua what lazyQueueLua is to queueLua.
-	lazyReleaseLua = loadLuaFiles("keynames", "longlist") +
-		defineLazily("queue_functions", loadLuaFiles("now", "readers", "publish", "messages", "queue", "barrier", "unlist"),
-			"release_readers", "replace_reader", "wake_waiters", "lift_barrier", "leave_barrier", "allow_writes_when_full")
+	lazyReleaseLua = join(
+		include("keynames", "longlist"),
+		defineLazily("queue_functions", include("now", "readers", "publish", "messages", "queue", "barrier", "unlist"),
+			"release_readers", "replace_reader", "wake_waiters", "lift_barrier", "leave_barrier", "allow_writes_when_full"),
+	)
 
 	// longLocksLua defines the Lua functions for the TTL record and the list of long locks.
-	longLocksLua = loadLuaFiles("clock", "ttls", "longlist", "longlocks")
+	longLocksLua = include("clock", "ttls", "longlist", "longlocks")
 
 	// lazyLongLocksLua defines the same only when the script calls long_lock_functions().
 	lazyLongLocksLua = defineLazily("long_lock_functions", longLocksLua, "grant_long_lock", "list_long_lock")
@@ -354,15 +323,15 @@ var (
 	// lazyListChecksLua defines list_checks(), which compares the list of long locks with the keys. longLocksLua must
 	// come before it.
 	lazyListChecksLua = defineLazily("list_checks",
-		loadLuaFiles("now", "readers", "queuekey", "keynames", "barrier", "listentries", "unlistdeleted"),
+		include("now", "readers", "queuekey", "keynames", "barrier", "listentries", "unlistdeleted"),
 		"unlist_deleted_locks")
 
 	// acquiringLua defines the Lua functions that the scripts which acquire locks share. lazyVoteLua must come before it.
-	acquiringLua = loadLuaFiles("counter", "guard") + lazyQueueLua + lazyLongLocksLua + loadLuaFiles("yields")
+	acquiringLua = join(include("counter", "guard"), lazyQueueLua, lazyLongLocksLua, include("yields"))
 
 	// voterLua defines the Lua function check_voter, and the functions that it calls.
-	voterLua = voteLua + loadLuaFiles("voter")
+	voterLua = join(voteLua, include("voter"))
 
-	missingCommandsLua = loadLuaFiles("commands")
-	voidEpochLua       = loadLuaFiles("epochfields", "epoch", "voidepoch")
+	missingCommandsLua = include("commands")
+	voidEpochLua       = include("epochfields", "epoch", "voidepoch")
 )

@@ -30,6 +30,15 @@ func TestScriptsQualifyEveryName(t *testing.T) {
 	}
 }
 
+// withoutNamespace removes plain text, so it would damage an expression such as "old_namespace .. key".
+func TestWithoutNamespaceDamagesNoIdentifier(t *testing.T) {
+	t.Parallel()
+	longerIdentifier := regexp.MustCompile(`[\w.]namespace \.\. `)
+	for _, file := range luaFiles(t) {
+		want(t, "identifier in "+file.path, longerIdentifier.FindString(loadLuaFile(file.name)), "")
+	}
+}
+
 // Every key of every command is in the namespace, and the command reads back with that namespace.
 func TestCommandsStayInTheirNamespace(t *testing.T) {
 	t.Parallel()
