@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
@@ -24,6 +25,11 @@ type Result struct {
 // command may or may not have been executed.
 func HasResult(result Result) bool {
 	return nodeerror.ServerReplied(result.Err) && (result.Err != nil || result.Value != nil)
+}
+
+// IsUnknownScript reports whether the server lacks the script of a command, as after a restart or SCRIPT FLUSH.
+func IsUnknownScript(result Result) bool {
+	return result.Err != nil && strings.HasPrefix(result.Err.Error(), "NOSCRIPT")
 }
 
 // Scripts return these numbers.

@@ -31,6 +31,8 @@ type fakeRedis struct {
 	answers map[string]any
 	// latency is the duration of each round trip.
 	latency time.Duration
+	// lacksScripts makes every EVALSHA fail.
+	lacksScripts bool
 }
 
 // newMaster returns a healthy master without replicas.
@@ -54,6 +56,12 @@ func newReplica(runID string) *fakeRedis {
 // with replaces the answer to a command, and returns r.
 func (r *fakeRedis) with(command string, answer any) *fakeRedis {
 	r.answers[command] = answer
+	return r
+}
+
+// withoutScripts empties the script cache, and returns r.
+func (r *fakeRedis) withoutScripts() *fakeRedis {
+	r.lacksScripts = true
 	return r
 }
 
@@ -107,6 +115,14 @@ type fakeClient struct {
 
 	mu    sync.Mutex
 	route []*fakeRedis
+	// admitCommands has "eval" or "evalsha" for each Admit request so far.
+	admitCommands []string
+}
+
+func (c *fakeClient) recordAdmit(command string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.admitCommands = append(c.admitCommands, command)
 }
 
 // routeTo sends the next connections to these servers in order. The last server gets all further connections.
@@ -173,6 +189,12 @@ func (c *fakeConn) Do(ctx context.Context, commands [][]any, results []wire.Resu
 		answer, ok := c.redis.answers[commandName(command)]
 		if !ok {
 			answer = errorReply("ERR no answer for " + commandName(command))
+		}
+		if commandName(command) == "admit" {
+			c.client.recordAdmit(command[0].(string))
+		}
+		if command[0] == "evalsha" && c.redis.lacksScripts {
+			answer = errNoScript
 		}
 		results[i] = resultOf(answer)
 		firstErr = cmp.Or(firstErr, results[i].Err)

@@ -38,11 +38,8 @@ func (s *Server) RecordUseForLocks() {
 
 // admit starts the server's quarantine if it needs one, and records whether the server votes.
 func (g *guard) admit(ctx context.Context, conn *Conn) error {
-	var encoder wire.Encoder
-	conn.ConfigureEncoder(&encoder)
 	req := g.newAdmit().Request()
-	receipt := driver.NewReceipt(g.client)
-	result := runScript(ctx, conn, encoder.Encode([]*protocol.Request{&req}, true, receipt), receipt)
+	result := g.sendAdmit(ctx, conn, &req)
 	if result.Err != nil {
 		return servercheck.ExplainWitnessError(result.Err)
 	}
@@ -61,6 +58,27 @@ func (g *guard) admit(ctx context.Context, conn *Conn) error {
 		g.everUsedForLocks.Store(true) // The server has an epoch key. If that key ever vanishes, data was lost.
 	}
 	return nil
+}
+
+// sendAdmit runs the script of an Admit request.
+//
+// A new process usually finds the script cached, so the first handshake tries its hash. Later handshakes send the source
+// immediately: they often follow a restart or a failover, when the cache is empty and renewals are waiting.
+func (g *guard) sendAdmit(ctx context.Context, conn *Conn, req *protocol.Request) wire.Result {
+	var encoder wire.Encoder
+	conn.ConfigureEncoder(&encoder)
+	send := func(withSource bool) wire.Result {
+		receipt := driver.NewReceipt(g.client)
+		command := encoder.Encode([]*protocol.Request{req}, withSource, receipt)
+		return runScript(ctx, conn, command, receipt)
+	}
+	if !g.everWorked.Load() {
+		result := send(false)
+		if !wire.IsUnknownScript(result) {
+			return result
+		}
+	}
+	return send(true)
 }
 
 // newAdmit returns the request that starts the server's quarantine if it needs one.

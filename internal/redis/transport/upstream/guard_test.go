@@ -1,0 +1,55 @@
+package upstream
+
+import (
+	"testing"
+	"testing/synctest"
+)
+
+const errNoScript errorReply = "NOSCRIPT No matching script. Please use EVAL."
+
+func TestFirstHandshakeSendsSourceOnlyIfScriptIsMissing(t *testing.T) {
+	tests := []struct {
+		name         string
+		redis        *fakeRedis
+		wantCommands []string
+		wantErr      error
+	}{
+		{"cached", newMaster("a"), []string{"evalsha"}, nil},
+		{"missing", newMaster("a").withoutScripts(), []string{"evalsha", "eval"}, nil},
+		{"other error", newMaster("a").with("admit", errBusy), []string{"evalsha"}, errBusy},
+		{"NOSCRIPT twice", newMaster("a").with("admit", errNoScript), []string{"evalsha", "eval"}, errNoScript},
+	}
+	for _, tt := range tests {
+		runInBubble(t, tt.name, func(t *testing.T) {
+			f := newFixture(t, config{options: Options{Rules: guarded}}, tt.redis)
+			assertErrorIs(t, "Connect", f.connect(), tt.wantErr)
+			assertSlice(t, "commands", f.client.admitCommands, tt.wantCommands)
+		})
+	}
+}
+
+func TestHandshakeAfterRestartSendsSourceImmediately(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, config{options: Options{Rules: guarded}}, newMaster("a"))
+		f.mustConnect().Close(false)
+		f.client.admitCommands = nil
+
+		f.client.routeTo(newMaster("b").withoutScripts())
+		f.mustConnect()
+		assertSlice(t, "commands", f.client.admitCommands, []string{"eval"})
+	})
+}
+
+// The caller restarts its timeout at each reply, so that a distant node has time for the additional round trip.
+func TestHandshakeReportsNoScriptAsReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		countReplies := func(redis *fakeRedis) int {
+			f := newFixture(t, config{options: Options{Rules: guarded}}, redis)
+			replies := 0
+			_, err := f.server.Connect(t.Context(), func() { replies++ })
+			assertErrorIs(t, "Connect", err, nil)
+			return replies
+		}
+		assertEqual(t, "replies", countReplies(newMaster("a").withoutScripts()), countReplies(newMaster("a"))+1)
+	})
+}
