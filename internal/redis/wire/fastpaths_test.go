@@ -2,6 +2,7 @@ package wire_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,15 @@ const (
 	permit = "{s}:permit:0"
 )
 
+// acquireFastCall is the code that runs the fast path of an acquire. The script is still valid without it.
+const acquireFastCall = "= acquire_fast(KEYS, ARGV, ask_replicas, eviction_checks, queue_key, read_info, read_epoch_fields, find_doubt)"
+
+// votingNode has the commands that make an empty server vote, with or without an eviction policy.
+var votingNode = []string{
+	"SET redlock:epoch $id|7200000|1|0|0|1", "SET redlock:identity $id|1|1000",
+	"SET redlock:evictions 0|counters", "ZADD redlock:tokens -1 began",
+}
+
 // serverStates has the commands that lead from a voting node with a MaxTTL of 2 h to each state. $id stands for the
 // identity of its data, $now for the time in ms, and $token for the token that the requests propose.
 var serverStates = map[string]string{
@@ -33,6 +43,8 @@ var serverStates = map[string]string{
 	"lower MaxTTL":      "SET redlock:epoch $id|900000|1|0|0|1",
 	"floor at proposal": "SET redlock:epoch $id|7200000|1|0|0|$token",
 	"counter ahead":     "ZADD redlock:tokens $token " + keyspace.CounterMember("k"),
+	"evicted":           "SET redlock:evictions 7|counters",
+	"counters evicted":  "DEL redlock:tokens",
 	"replica missing":   "CONFIG SET min-replicas-to-write 1",
 	"waiter":            "ZADD redlock:queue:{k} 1 1000|BBBBBBBBBBBwaiter",
 	"waiter for permit": "ZADD redlock:queue:{s}:permit 1 1000|BBBBBBBBBBBwaiter",
@@ -79,11 +91,10 @@ func (b fastPathBed) setUp(key string, setup []string) redis.Pipeliner {
 		"$id", b.identity, "$key", key, "$token", fmt.Sprint(b.token()), "$now", fmt.Sprint(b.began.UnixMilli()))
 	reset := []string{
 		"CONFIG SET min-replicas-to-write 0", "CONFIG RESETSTAT", "FLUSHDB",
-		"SET redlock:epoch $id|7200000|1|0|0|1", "SET redlock:identity $id|1|1000",
 		"SET held1 " + writer + " EX 600", "SET held2 " + writer + " EX 600",
 	}
 	pipe := b.client.Pipeline()
-	for _, line := range append(reset, setup...) {
+	for _, line := range slices.Concat(reset, votingNode, setup) {
 		var words []any
 		for word := range strings.FieldsSeq(variables.Replace(line)) {
 			words = append(words, word)
@@ -190,7 +201,7 @@ func TestFastPaths(t *testing.T) {
 	acquire := func(key, value string, token uint64) *protocol.Request {
 		return new(protocol.Acquire{Key: key, Value: value, TTL: time.Hour, ProposedToken: token, Standing: protocol.Newcomer}.Request())
 	}
-	general := sourceWithout(protocol.OpAcquire, "= acquire_fast(KEYS, ARGV, ask_replicas, queue_key, read_info, read_epoch_fields, find_doubt)")
+	general := sourceWithout(protocol.OpAcquire, acquireFastCall)
 	b.compare("k", general, acquire("k", writer, b.token()))
 	b.compare("k", general, acquire("free", writer, b.token()), acquire("k", writer, b.token()))
 	b.compare("k", general, acquire("free", writer, b.token()), acquire("k", writer, 2*b.token()))

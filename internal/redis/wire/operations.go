@@ -31,7 +31,7 @@ var extendScript = newScript(guardLua, longLocksLua, include("promotion", "now",
 // operations describes the command and the result of each operation. It is indexed by Op.
 var operations = [protocol.OpCount]operation{
 	protocol.OpAcquire: {
-		script:           newScript(doubtLua, askReplicasLua, include("queuekey", "acquirefast"), lazyVoteAfterDoubtLua, acquiringLua, include("acquire")),
+		script:           newScript(doubtLua, askReplicasLua, evictionChecksLua, include("queuekey", "acquirefast"), lazyVoteAfterDoubtLua, acquiringLua, include("acquire")),
 		keys:             []keyKind{lockKeys, guardKeys},
 		arguments:        acquireArguments,
 		argumentsPerLock: acquireArgumentsPerLock,

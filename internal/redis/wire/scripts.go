@@ -240,7 +240,8 @@ func newLuaConstantReplacer() *strings.Replacer {
 var (
 	// voteDetailsLua has the parts of check_vote that only unusual nodes need.
 	voteDetailsLua = include(
-		"clock", "identitykey", "identity", "quarantine", "evictions", "replicarecords", "replicas", "replicahelpers", "owner",
+		"clock", "identitykey", "identity", "quarantine", "evictioncount", "evictions",
+		"replicarecords", "replicas", "replicahelpers", "owner",
 	)
 
 	// voteDetailExports are the functions of voteDetailsLua that scripts reach through vote_details().
@@ -259,6 +260,15 @@ var (
 		include("clock", "identitykey", "replicarecords", "replicas"),
 		literal("replicas_have_agreed = not check_replicas(epoch)\n"),
 		literal("return replicas_have_agreed\n"),
+		literal("end\n"),
+	)
+
+	// evictionChecksLua defines eviction_checks for the fast path of an acquire, whose ARGV[5] is the eviction state.
+	// It returns the functions of evictioncount.lua. Like ask_replicas, it is false unless it is needed.
+	evictionChecksLua = join(
+		literal("local eviction_checks = ARGV[5] == 'may' and function()\n"),
+		include("evictioncount"),
+		literal("return evicted_keys, evicted_since_epoch\n"),
 		literal("end\n"),
 	)
 

@@ -72,7 +72,9 @@ local n = (#ARGV - 6) / 3
 local standing = ARGV[6]
 local has_waiters = may_yield_to_waiters(standing, n)
 local replies = {}
-local abstention, floor, max_ttl = guard(KEYS[n + 1], ARGV[3], ARGV[4], ARGV[5])
+-- Counting evictions is slow, so it is not repeated if the fast path has already found none.
+local eviction_to_check = set_by_fast_path and '' or ARGV[5]
+local abstention, floor, max_ttl = guard(KEYS[n + 1], ARGV[3], ARGV[4], eviction_to_check)
 local max_token = fencing and not abstention and token_cap()
 -- granted lists the locks that writers got. Their tokens are made together at the end.
 local granted = {}

@@ -3,20 +3,23 @@
 -- commands.
 --
 -- It grants writers free keys that have no queues, for no longer than the MaxTTL and with the proposed
--- tokens, on a node that votes and has no eviction policy. It refuses nothing. If any lock of the batch is
+-- tokens, on a node that votes and has evicted nothing. It refuses nothing. If any lock of the batch is
 -- another case, the general path starts afresh, and grants the keys that were set here.
 -- TestFastPaths checks that the script does the same without this function.
 
--- acquire_fast returns the script's result, or nil and the number of keys that it has set. If it gives up only
--- because some counters were ahead, it also returns how many of the others it has raised.
+-- acquire_fast returns the script's result, or nil. If it gives up after the node has passed all checks, it also
+-- returns the number of keys that it has set. If it gives up only because some counters were ahead, its third
+-- result is how many of the others it has raised.
 -- ask_replicas is false unless the client is behind Sentinel; see askReplicasLua in scripts.go.
--- Its parameters are cheaper to make and to read than upvalues and globals.
-local function acquire_fast(keys, argv, ask_replicas, queue_key, read_info, read_epoch_fields, find_doubt)
+-- eviction_checks is false unless the eviction state is 'may'; see evictionChecksLua.
+-- The parameters are cheaper to make and to read than upvalues and globals.
+local function acquire_fast(keys, argv, ask_replicas, eviction_checks, queue_key, read_info, read_epoch_fields, find_doubt)
   local call = redis.call
   local lock_count = (#argv - 6) / 3
   local ttl = argv[1]
-  local may_evict = argv[5] ~= ''
-  if may_evict then
+  local has_guard = argv[3] ~= ''
+  local eviction = argv[5]
+  if eviction == 'has' then
     return nil
   end
   -- The lists here begin with room for one lock, because growing a table is slow. SET shows whether a key is free.
@@ -35,7 +38,7 @@ local function acquire_fast(keys, argv, ask_replicas, queue_key, read_info, read
   end
 
   local floor = 0
-  if argv[3] ~= '' then
+  if has_guard then
     local info = read_info('replication')
     local identity, max_ttl, n, admitted, _, epoch_floor = read_epoch_fields(keys[lock_count + 1])
     local behind_sentinel = ask_replicas ~= false
@@ -47,6 +50,15 @@ local function acquire_fast(keys, argv, ask_replicas, queue_key, read_info, read
       return nil
     end
     floor = epoch_floor + 0
+  end
+
+  if eviction_checks then
+    local evicted_keys, evicted_since_epoch = eviction_checks()
+    if has_guard and evicted_since_epoch(eviction) then
+      return nil
+    elseif not has_guard and evicted_keys() ~= '0' then
+      return nil
+    end
   end
 
   -- This is the usual case of raise_counters in acquire.lua (R10). The cap is rounded down to seconds.
@@ -78,7 +90,7 @@ local function acquire_fast(keys, argv, ask_replicas, queue_key, read_info, read
   return tokens
 end
 
-local fast_result, set_by_fast_path, raised_by_fast_path = acquire_fast(KEYS, ARGV, ask_replicas, queue_key, read_info, read_epoch_fields, find_doubt)
+local fast_result, set_by_fast_path, raised_by_fast_path = acquire_fast(KEYS, ARGV, ask_replicas, eviction_checks, queue_key, read_info, read_epoch_fields, find_doubt)
 if fast_result then
   return fast_result, 'all usual'
 end

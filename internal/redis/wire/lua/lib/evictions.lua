@@ -1,6 +1,7 @@
 -- Scripts that must know whether the server has evicted keys include this file (R9). An eviction may
 -- have deleted a lock, so it counts like a restart. The server counts evictions in evicted_keys. It
--- evicts only between commands, so that count cannot change while a script runs.
+-- evicts only between commands, so that count cannot change while a script runs. evictioncount.lua
+-- reads the count, and must come before this file.
 --
 -- A volatile-* policy spares the library's records, which never expire. An allkeys-* policy may delete any
 -- of them, and leave the others. So after an eviction no script may take a missing record as proof of
@@ -16,30 +17,6 @@
 --   'may'  the server has an eviction policy
 --   'has'  the server has a policy and has evicted keys; only clients without the guard, or with a
 --          witness, say this
-
--- evicted_keys returns the server's count of evictions as text, or '0' if the server hides it.
-local function evicted_keys()
-  -- Without the guard, scripts may lack the right to INFO.
-  local allowed, stats = pcall(read_info, 'stats')
-  return allowed and string.match(stats, '\nevicted_keys:(%d+)') or '0'
-end
-
--- evicted_since_epoch returns true if the server may have evicted a key since its epoch was written.
--- Under an eviction policy a missing record counts as an eviction: it was evicted, or the client that
--- wrote the epoch did not read the count.
-local function evicted_since_epoch(eviction)
-  local record = redis.call('GET', namespace .. '${evictions_key}')
-  if not record then
-    return eviction ~= '' or evicted_keys() ~= '0'
-  end
-  if evicted_keys() ~= string.match(record, '^%d+') then
-    return true
-  end
-  -- CONFIG RESETSTAT can hide an eviction. Tokens must rise even then, so a loss of the counters counts by
-  -- itself. Their key would not tell, because a renewal creates it again.
-  local had_counters = string.find(record, '|counters', 1, true) ~= nil
-  return had_counters and not redis.call('ZSCORE', namespace .. '${counters_key}', '${quarantine_start}')
-end
 
 -- evicts_records returns true if the server's policy also evicts keys that never expire.
 local function evicts_records(eviction)

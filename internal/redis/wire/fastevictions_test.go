@@ -1,0 +1,101 @@
+package wire_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
+)
+
+// evictTwoKeys makes the server evict held1 and held2, and leaves it with an eviction policy.
+const evictTwoKeys = "CONFIG SET maxmemory-policy volatile-lru; CONFIG SET maxmemory 1; CONFIG SET maxmemory 1gb; "
+
+// evictionStates lists server states, and for which clients the fast path must grant a lock in each.
+var evictionStates = []struct {
+	name string
+	// setup has commands that are separated by semicolons.
+	setup                                string
+	withGuard, withWitness, withoutGuard bool
+}{
+	{"nothing evicted", "", true, true, true},
+	// With the witness it is the client that counts evictions.
+	{"evicted since the epoch", evictTwoKeys, false, true, false},
+	{"evicted before the epoch", evictTwoKeys + "SET redlock:evictions 2|counters|evicted", true, false, false},
+	{"policy removed", evictTwoKeys + "CONFIG SET maxmemory 0", false, true, false},
+	{"statistics reset", "SET redlock:evictions 7|counters", false, false, true},
+	{"record lost", "DEL redlock:evictions", false, false, true},
+	{"record malformed", "SET redlock:evictions x", false, false, true},
+	{"counters lost", "DEL redlock:tokens", false, false, true},
+	{"record of an older client", "SET redlock:evictions 0; DEL redlock:tokens", true, true, true},
+}
+
+// Under an eviction policy the fast path must agree with the general path, and must serve a node that is healthy.
+func TestFastPathsWithEvictions(t *testing.T) {
+	t.Parallel()
+	b := newFastPathBed(t)
+	for mode, rules := range map[string]protocol.Rules{
+		"default":   {N: 1, Guard: true, Fencing: true},
+		"no tokens": {N: 1, Guard: true},
+		"namespace": {N: 1, Guard: true, Fencing: true, Namespace: "shop:"},
+		"cluster":   {N: 1, Guard: true, Fencing: true, HashTag: "{tag}"},
+		"Sentinel":  {N: 1, Guard: true, Fencing: true, Sentinel: true},
+		"witness":   {N: 1, Guard: true, Fencing: true, Witness: true},
+		"no guard":  {N: 1},
+	} {
+		source, _ := wire.ScriptWith(protocol.OpAcquire, &rules)
+		// The server has no replicas, so their check is replaced with one that passes.
+		source = strings.ReplaceAll(source, "function check_replicas(epoch)", "function check_replicas(epoch) do return end")
+		generalOnly := strings.Replace(source, acquireFastCall, "", 1)
+		fastOnly := strings.Replace(source, acquireFastCall, acquireFastCall+"\nif not fast_result then return {'gave up'} end", 1)
+		for _, state := range evictionStates {
+			isServed := state.withGuard
+			if rules.Witness {
+				isServed = state.withWitness
+			} else if !rules.Guard {
+				isServed = state.withoutGuard
+			}
+			for _, eviction := range []wire.EvictionState{wire.MayEvict, wire.HasEvicted} {
+				what := fmt.Sprintf("%s, %s, eviction state %q", mode, state.name, eviction)
+				run := func(script string) string { return b.acquireEffects(script, rules, eviction, state.setup) }
+				want(t, what, run(source), run(generalOnly))
+				gaveUp := strings.Contains(run(fastOnly), "gave up")
+				want(t, what+": served by the fast path", !gaveUp, isServed && eviction == wire.MayEvict)
+			}
+		}
+	}
+}
+
+// If the fast path gives up after its eviction check, the general path must not pay for a second one.
+func TestAcquireCountsEvictionsOnce(t *testing.T) {
+	t.Parallel()
+	b := newFastPathBed(t)
+	source, _ := wire.ScriptOf(protocol.OpAcquire)
+	infoCalls := func(setup string) string {
+		b.acquireEffects(source, protocol.Rules{N: 1, Guard: true, Fencing: true}, wire.MayEvict, setup)
+		_, stats, _ := strings.Cut(b.client.Info(t.Context(), "commandstats").Val(), "cmdstat_info:")
+		calls, _, _ := strings.Cut(stats, ",")
+		return calls
+	}
+	want(t, "INFO", infoCalls(serverStates["counter ahead"]), infoCalls(serverStates["usual"]))
+}
+
+// acquireEffects prepares a voting node for a client with these rules, runs the setup, and acquires a free lock
+// with the given script.
+func (b fastPathBed) acquireEffects(script string, rules protocol.Rules, eviction wire.EvictionState, setup string) string {
+	space := protocol.NodeSpaceOf(&rules)
+	// SETRANGE gives the witness the raw encoding that makes it valid.
+	commands := slices.Concat(votingNode, []string{"SETRANGE redlock:witness 0 $id"}, strings.Split(setup, ";"))
+	for i, command := range commands {
+		commands[i] = strings.ReplaceAll(command, "redlock:", space.Qualify("redlock:"))
+	}
+	req := protocol.Acquire{Key: rules.Namespace + "k", Value: writer, TTL: time.Hour, ProposedToken: b.token()}.Request()
+	var encoder wire.Encoder
+	encoder.Configure(rules, 2*time.Hour, eviction)
+	command := encoder.Encode([]*protocol.Request{&req}, true, wire.NoReceipt)
+	command[1] = script
+	return b.effects(space.ToNode(req.Key), commands, command)
+}
