@@ -25,8 +25,9 @@ func (r *run) race(entrants []entrant, crews []int, report func(workers int, all
 }
 
 func (r *run) raceOf(subjects []subject, crews []int, report func(workers int, all []series)) {
+	// The warmup uses the most goroutines, so that no library has to grow its connection pool while it is measured.
 	for _, s := range subjects {
-		s.pairs(r.workers, r.each/4)
+		s.pairs(slices.Max(crews), r.each/4)
 	}
 	for _, workers := range crews {
 		measure := func(i int) numbers { return subjects[i].effort(workers, r.each) }
