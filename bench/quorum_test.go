@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/quorumlock/redlock/redlocktest"
@@ -21,6 +22,9 @@ func captures(pattern, text string) []string {
 
 func requireChartMatchesTable(t *testing.T, chartFile, grid string) {
 	t.Helper()
+	if strings.Contains(grid, "failed") {
+		t.Fatalf("the chart counts failed cycles as throughput:\n%s", grid)
+	}
 	inChart := captures(`>(\d+)</text>`, string(must(os.ReadFile(chartFile))))
 	inTable := captures(`\| (\d+) \(`, grid)
 	if len(inTable) != len(quorumEntrants)*len(quorumCallers) || !slices.Equal(inChart, inTable) {
