@@ -37,12 +37,13 @@ func (n *Node) sendDirectly(conn driver.DirectConn, c *call) {
 
 	finish := w.sendFirstPassDirectly(conn)
 	if finish == nil {
-		w.completeDirectSend(nil)
+		w.deliverPromptReply()
 		return
 	}
 	go func() {
 		connErr := finish()
-		w.completeDirectSend(connErr)
+		w.completeBatch(connErr)
+		w.endDirectSend()
 	}()
 }
 
@@ -70,9 +71,21 @@ func (w *worker) sendFirstPassDirectly(conn driver.DirectConn) (finish func() er
 	return nil
 }
 
-func (w *worker) completeDirectSend(connErr error) {
-	defer w.endDirectSend() // An observer may panic, and the caller may recover.
-	w.completeBatch(connErr)
+// deliverPromptReply ends a direct send that needs no further I/O. The caller runs only the callback for its own reply.
+// Any other callback may reach the application's observer. If the observer called Close on the caller's goroutine, Close
+// would wait for the caller to release its key.
+func (w *worker) deliverPromptReply() {
+	deliveries := w.collectCallbacks(nil)
+	if len(deliveries) > 1 {
+		go w.runCallbacksAndEndDirectSend(deliveries)
+		return
+	}
+	w.runCallbacksAndEndDirectSend(deliveries)
+}
+
+func (w *worker) runCallbacksAndEndDirectSend(deliveries []replyCallback) {
+	defer w.endDirectSend() // The caller may recover from a panic in its callback.
+	w.runCallbacks(deliveries)
 }
 
 // endDirectSend gives the worker back to its own goroutine, which is woken only if calls are queued, or to end.

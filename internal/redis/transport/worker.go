@@ -188,17 +188,26 @@ func (w *worker) becomeIdleLocked() {
 
 // deliverReplies ends a batch with its results and the error of its connection, and runs all callbacks that are ready.
 func (w *worker) deliverReplies(connErr error) {
+	deliveries := w.collectCallbacks(connErr)
+	w.runCallbacks(deliveries)
+}
+
+// collectCallbacks ends a batch, and returns the callbacks that must be passed to runCallbacks.
+func (w *worker) collectCallbacks(connErr error) []replyCallback {
 	n := w.node
 	if connErr != nil {
 		w.closeConn()
 	}
 
 	n.mu.Lock()
+	defer n.mu.Unlock()
 	if w.isActiveLocked() {
 		w.finishBatchLocked(connErr)
 	}
-	deliveries := n.callbacks.swap(w.spareCallbackBuffer)
-	n.mu.Unlock()
+	return n.callbacks.swap(w.spareCallbackBuffer)
+}
+
+func (w *worker) runCallbacks(deliveries []replyCallback) {
 	runReplyCallbacks(deliveries)
 	clear(deliveries)
 	w.spareCallbackBuffer = deliveries

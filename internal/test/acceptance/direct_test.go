@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -91,6 +92,43 @@ func TestCancelledDirectSendKeepsTheConnectionAndOtherLocks(test *testing.T) {
 	if after := countConnections(); after != connections {
 		t.Errorf("the server had accepted %s connections before the cancellation, and %s afterwards", connections, after)
 	}
+}
+
+// The reply that grants the lock also shows that the quarantine is over, which causes the event.
+func TestObserverDoesNotBlockTheCallerDuringADirectSend(t *testing.T) {
+	onServers(t, 1, func(t *bed) {
+		var toClose atomic.Pointer[redlock.Locker]
+		closed := make(chan error, 1)
+		ctx, cancel := context.WithCancel(t.ctx())
+		defer cancel()
+		lockReturned := make(chan struct{})
+		l := t.openOneNode(redlock.WithNodeTimeout(time.Second), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			if e.Kind != redlock.NodeUp {
+				return
+			}
+			if l := toClose.Swap(nil); l != nil {
+				cancel()
+				select {
+				case <-lockReturned:
+					closed <- l.Close()
+				case <-time.After(10 * time.Second):
+					closed <- errors.New("the observer has blocked a cancelled Lock")
+				}
+			}
+		}))
+		t.flush(t.Node(0))
+		t.fails(errOf(l.TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum)
+		toClose.Store(l)
+		t.ok(t.closing(redlock.Open(t.URLs())).ForceBootstrap(t.ctx()))
+		_, _ = l.Inspect(t.ctx(), "lock:a") // A direct send must follow a batch of one request.
+		time.Sleep(10 * time.Millisecond)
+
+		t.fails(errOf(l.Lock(ctx, "lock:a", redlock.Lease(time.Hour))), context.Canceled)
+		close(lockReturned)
+		t.eventually("Close has returned", func() bool { return len(closed) > 0 })
+		t.ok(<-closed)
+		t.nothingLeft()
+	})
 }
 
 func TestDirectSendsOutlastFaults(t *testing.T) {
