@@ -171,6 +171,21 @@ func TestOnlyAnAwaitedPlainReleaseIsSentDirectly(t *testing.T) {
 			f.want("direct", protocol.AllowsDirectSend(&req), row.want)
 		})
 	}
+	play(t, "a repeated release", 1, func(f *fixture) {
+		f.group.SendsDirectly = true
+		c := f.attempt(short, ".")
+		c.MarkReleaseAsAwaitedLocked()
+		c.Release(nil)
+		f.takeSent()
+		f.answer("G")
+		f.want("direct", protocol.AllowsDirectSend(&f.nodes[0].takeRequests()[0]), "false")
+	})
+	play(t, "a group without direct sends", 1, func(f *fixture) {
+		c := f.hold(short, "G")
+		c.MarkReleaseAsAwaitedLocked()
+		c.Release(nil)
+		f.want("direct", protocol.AllowsDirectSend(&f.nodes[0].takeRequests()[0]), "false")
+	})
 	play(t, "a stored value", 1, func(f *fixture) {
 		f.group.SendsDirectly = true
 		begin(func() error { return f.ReleaseStored(f.Context(), "x", "value") })

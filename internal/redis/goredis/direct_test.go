@@ -88,13 +88,14 @@ func TestDirectExchangeResumesAReplyThatStallsAtAnyByte(t *testing.T) {
 }
 
 func TestDirectExchangeLeavesTheReplyOfALaterPipeline(t *testing.T) {
+	second := strings.Repeat("b", 5000) // This exceeds the buffer of bufferParser.
 	withDirectConn(t, func(f *directFixture) {
 		later := make(chan *pendingExchange, 1)
 		time.AfterFunc(time.Millisecond, func() { later <- startExchange(f.T, f.conn, "b") })
-		f.replyAfter(2*time.Millisecond, "+first\r\n+second\r\n")
+		f.replyAfter(2*time.Millisecond, "+first\r\n+"+second+"\r\n")
 		f.get("a", 2*time.Millisecond)
 		want(f.T, "first", f.results[0], wire.Result{Value: "first"})
-		want(f.T, "second", (<-later).outcome(), "second")
+		want(f.T, "second", (<-later).outcome(), second)
 	})
 }
 
@@ -129,6 +130,65 @@ func TestDirectExchangeDefersAWriteThatCouldBlock(t *testing.T) {
 		f.replyAfter(time.Millisecond, "+value\r\n")
 		want(f.T, "error", finish(), nil)
 		want(f.T, "result", f.results[0], wire.Result{Value: "value"})
+	})
+}
+
+func TestDirectExchangeDefersOtherPipelines(t *testing.T) {
+	for written, commands := range map[string][][]any{
+		"get a, get b": {{"get", "a"}, {"get", "b"}},
+		"get 1.5":      {{"get", 1.5}}, // Only go-redis can encode a float.
+	} {
+		withDirectConn(t, func(f *directFixture) {
+			finish := f.conn.ExchangeDirectly(f.Context(), commands, make([]wire.Result, len(commands)), func() {})
+			want(f.T, "written by the caller", f.server.newCommands(), "")
+			f.replyAfter(time.Millisecond, strings.Repeat("+value\r\n", len(commands)))
+			want(f.T, "error", finish(), nil)
+			want(f.T, "written", f.server.newCommands(), written)
+		})
+	}
+}
+
+func TestDirectExchangeDoesNotReadAfterAFailedWrite(t *testing.T) {
+	withDirectConn(t, func(f *directFixture) {
+		f.conn.(*dedicatedConn).stream.writes.err = io.ErrShortWrite
+		finish := f.get("a", 0)
+		want(f.T, "error", errors.Is(finish(), io.ErrShortWrite), true)
+	})
+}
+
+func TestDirectExchangeDefersAuthenticationWithNewCredentials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &directFixture{T: t, server: newScriptedServer(), results: make([]wire.Result, 1)}
+		rotating := &provider{password: "old"}
+		options := f.server.options()
+		options.StreamingCredentialsProvider = rotating
+		f.client = adapt(t, redis.NewClient(options), time.Second)
+		credentials := f.client.(*ownConnectionsClient).credentials
+		<-credentials.call.start()
+		f.conn = connectStream(t, f.client).(driver.DirectConn)
+
+		credentials.refused.Store(true)
+		f.replyAfter(time.Millisecond, "+value\r\n")
+		f.get("a", time.Millisecond)
+		want(t, "credentials count as refused after a success", credentials.refused.Load(), false)
+
+		time.Sleep(time.Second) // The expired read deadline of the direct exchange must not affect AUTH.
+		rotating.change("new")
+		finish := f.get("b", 0)
+		f.replyAfter(time.Millisecond, "+OK\r\n")
+		f.replyAfter(2*time.Millisecond, "+value\r\n")
+		want(t, "error", finish(), nil)
+		want(t, "written", f.server.newCommands(), "get a, auth app new, get b")
+	})
+}
+
+func TestOnlyTheTimeoutOfADirectReadIsSoft(t *testing.T) {
+	withDirectConn(t, func(f *directFixture) {
+		_ = f.get("a", driver.DirectWait)()
+		socket := f.conn.(*dedicatedConn).stream.socket
+		want(f.T, "failures after both timeouts", socket.poolFailures.Load(), 1)
+		socket.softDeadline = time.Now()
+		want(f.T, "EOF at the deadline is soft", socket.isSoftTimeout(io.EOF), false)
 	})
 }
 

@@ -1,11 +1,14 @@
 package transport
 
 import (
+	"context"
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -65,6 +68,43 @@ func TestDirectSendLeavesARetryToAnotherGoroutine(t *testing.T) {
 		s.do("SCRIPT FLUSH")
 		replied := s.sendAwaited("acquire k mine", 2*time.Millisecond)
 		want(s.t, "vote", (<-replied).Vote, quorum.Granted)
+	})
+}
+
+// strayConn completes a direct exchange promptly, but with the reply to another request.
+type strayConn struct{ driver.DirectConn }
+
+func (strayConn) ExchangeDirectly(_ context.Context, _ [][]any, results []wire.Result, onWritten func()) func() error {
+	onWritten()
+	results[0] = wire.Result{Err: nodeerror.ErrStrayReply}
+	return nil
+}
+
+func TestDirectSendIsRetriedAfterAStrayReply(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s = s.readyForDirectSends("", "1ms")
+		req := s.request(split("acquire k mine"))
+		protocol.EnsurePrepared(&req)
+		replied := make(chan protocol.Reply, 1)
+		handler := replyFunc(func(reply protocol.Reply) { replied <- reply })
+		s.Node.mu.Lock()
+		s.sendDirectly(strayConn{}, &call{req: &req, queuedAt: time.Now(), handler: handler})
+		want(s.t, "vote", (<-replied).Vote, quorum.Granted)
+	})
+}
+
+func TestDirectSendOfARejectedRequest(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s = s.readyForDirectSends("", "1ms")
+		s.Node.mu.Lock()
+		for !s.breaker.IsOpen() {
+			s.breaker.RecordFailedBatch(errWrongPassword, true, true, time.Now())
+		}
+		s.Node.mu.Unlock()
+		replied := s.sendAwaited("acquire k mine", 0)
+		want(s.t, "vote", (<-replied).Vote, quorum.Unknown)
 	})
 }
 

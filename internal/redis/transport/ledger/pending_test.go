@@ -50,6 +50,14 @@ func TestHandoffIsRetriedAsAnIndependentRelease(t *testing.T) {
 	assertEqual(t, "operation of the original request", handoff.Op, protocol.OpPass)
 }
 
+func TestRetryIsNotSentDirectly(t *testing.T) {
+	awaited := releaseOf("a")
+	protocol.AllowDirectSend(awaited.Req)
+	l := New[call]()
+	l.Failed(awaited, start)
+	assertEqual(t, "direct", protocol.AllowsDirectSend(startOnlyRetry(t, l, start)), false)
+}
+
 func TestRetryDoesNotProlongAPlaceholder(t *testing.T) {
 	for elapsed, want := range map[time.Duration]time.Duration{
 		2 * time.Second: 3 * time.Second,

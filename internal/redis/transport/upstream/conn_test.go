@@ -45,3 +45,26 @@ func TestConnReportsRepliesOnlyDuringHandshake(t *testing.T) {
 		assertEqual(t, "replies after a ping", replies, 1)
 	})
 }
+
+type directConn struct {
+	driver.DirectConn
+	isAllowed bool
+}
+
+func (c directConn) CanExchangeDirectly() bool { return c.isAllowed }
+
+func TestWhichConnsAllowDirectSends(t *testing.T) {
+	for name, test := range map[string]struct {
+		duplex   driver.DuplexConn
+		hashSlot *driver.HashSlot
+		want     bool
+	}{
+		"allowed by the driver": {duplex: directConn{isAllowed: true}, want: true},
+		"refused by the driver": {duplex: directConn{}},
+		"not duplex":            {},
+		"hash slot":             {duplex: directConn{isAllowed: true}, hashSlot: new(driver.HashSlot)},
+	} {
+		conn := &Conn{duplex: test.duplex, facts: &Facts{hashSlot: test.hashSlot}}
+		assertEqual(t, name, conn.Direct() != nil, test.want)
+	}
+}
