@@ -13,6 +13,12 @@ import (
 func (n *Node) Flush(ctx context.Context) {
 	replied, count := n.beginFlush()
 	checkInterval := max(n.options.Timeout/4, time.Millisecond)
+	if count == 0 {
+		// A call that Close has woken may queue its rollback only now, and a blocked worker must not delay that either.
+		lateCheck := time.AfterFunc(checkInterval, func() { n.skipWorkerIfBlockedFor(checkInterval) })
+		context.AfterFunc(ctx, func() { lateCheck.Stop() })
+		return
+	}
 	checks := time.NewTicker(checkInterval)
 	defer checks.Stop()
 	for count > 0 {

@@ -163,3 +163,30 @@ func TestDirectSendsOutlastFaults(t *testing.T) {
 		callers.Wait()
 	})
 }
+
+// Close races with the rollback of the attempt, while the observer blocks the delivery of replies.
+func TestObserverMayCallCloseBeforeTheRollbackIsQueued(t *testing.T) {
+	onServers(t, 1, func(t *bed) {
+		var toClose atomic.Pointer[redlock.Locker]
+		closed := make(chan error, 1)
+		l := t.openOneNode(redlock.WithNodeTimeout(time.Second), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			if e.Kind != redlock.NodeUp {
+				return
+			}
+			if l := toClose.Swap(nil); l != nil {
+				closed <- l.Close()
+			}
+		}))
+		t.flush(t.Node(0))
+		t.fails(errOf(l.TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum)
+		toClose.Store(l)
+		t.ok(t.closing(redlock.Open(t.URLs())).ForceBootstrap(t.ctx()))
+		_, _ = l.Inspect(t.ctx(), "lock:a") // A direct send must follow a batch of one request.
+		time.Sleep(10 * time.Millisecond)
+
+		t.fails(errOf(l.Lock(t.ctx(), "lock:a", redlock.Lease(time.Hour))), redlock.ErrClosed)
+		t.eventually("Close has returned", func() bool { return len(closed) > 0 })
+		t.ok(<-closed)
+		t.nothingLeft()
+	})
+}
