@@ -87,7 +87,7 @@ func (p *Pipeline[C]) FirstEncoding() Encoding { return Encoding{unshared: p.Key
 // other encoding would help.
 func NextEncoding[C any](last Encoding, entries []Entry[C]) Encoding {
 	return Encoding{
-		withSources: last.withSources || anyResult(entries, isUnknownScript),
+		withSources: last.withSources || anyResult(entries, wire.IsUnknownScript),
 		unshared:    last.unshared || anyResult(entries, isSharedFailure),
 	}
 }

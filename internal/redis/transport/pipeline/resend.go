@@ -28,13 +28,8 @@ func isSharedFailure(result wire.Result) bool {
 	return isShared
 }
 
-// isUnknownScript reports whether the server lacks the script of a command, as after a restart.
-func isUnknownScript(result wire.Result) bool {
-	return result.Err != nil && strings.HasPrefix(result.Err.Error(), "NOSCRIPT")
-}
-
 func isEncodingFailure(result wire.Result) bool {
-	return isUnknownScript(result) || isSharedFailure(result)
+	return wire.IsUnknownScript(result) || isSharedFailure(result)
 }
 
 // HasEncodingFailure reports whether any request might succeed with a different [Encoding]: either the server lacked
@@ -58,7 +53,7 @@ func AfterEncodingFailure[C any](entries []Entry[C]) Resend[C] {
 // AfterBrokenConnection selects the requests to send again on a new connection (R6). A request that may have run and
 // is not safe to repeat gets an error as its result.
 func AfterBrokenConnection[C any](entries []Entry[C]) Resend[C] {
-	needsResend := func(result wire.Result) bool { return !wire.HasResult(result) || isUnknownScript(result) }
+	needsResend := func(result wire.Result) bool { return !wire.HasResult(result) || wire.IsUnknownScript(result) }
 	resend := selectForResend(entries, needsResend)
 	for i := range entries {
 		entry := &entries[i]
@@ -167,5 +162,5 @@ func wasRefusedBeforeRunning(result wire.Result) bool {
 	if failure, isShared := result.Err.(sharedFailure); isShared {
 		return nodeerror.IsRefusalBeforeScript(failure.serverErr)
 	}
-	return isUnknownScript(result)
+	return wire.IsUnknownScript(result)
 }

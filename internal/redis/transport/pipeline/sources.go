@@ -21,7 +21,7 @@ type LoadedScripts struct {
 func (s *LoadedScripts) record(op protocol.Op, result wire.Result) {
 	if result.Err == nil && result.Value != nil {
 		s.isLoaded[op].Store(true)
-	} else if isUnknownScript(result) {
+	} else if wire.IsUnknownScript(result) {
 		s.isLoaded[op].Store(false)
 		s.anyWasMissing.Store(true)
 	}
