@@ -73,6 +73,7 @@ local standing = ARGV[6]
 local has_waiters = may_yield_to_waiters(standing, n)
 local replies = {}
 -- Counting evictions is slow, so it is not repeated if the fast path has already found none.
+-- set_by_fast_path is a number, possibly 0, only if the node has passed that check.
 local eviction_to_check = set_by_fast_path and '' or ARGV[5]
 local abstention, floor, max_ttl = guard(KEYS[n + 1], ARGV[3], ARGV[4], eviction_to_check)
 local max_token = fencing and not abstention and token_cap()

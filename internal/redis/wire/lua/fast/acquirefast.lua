@@ -3,9 +3,9 @@
 -- commands.
 --
 -- It grants writers free keys that have no queues, for no longer than the MaxTTL and with the proposed
--- tokens, on a node that votes and has evicted nothing. It refuses nothing. If any lock of the batch is
+-- tokens, on a node that votes and passes the eviction check. It refuses nothing. If any lock of the batch is
 -- another case, the general path starts afresh, and grants the keys that were set here.
--- TestFastPaths checks that the script does the same without this function.
+-- TestFastPaths and TestFastPathsWithEvictions check that the script does the same without this function.
 
 -- acquire_fast returns the script's result, or nil. If it gives up after the node has passed all checks, it also
 -- returns the number of keys that it has set. If it gives up only because some counters were ahead, its third
