@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/alicebob/miniredis/v2"
+
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
@@ -37,6 +39,7 @@ func dumpKeys(t *testing.T, server *redlocktest.Node) map[string]string {
 }
 
 func TestConcurrentBenchRunsLeaveTheFleetUnchanged(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	s := newScript(t, nil)
 	s.play("nodes 3 processes", "")
@@ -60,6 +63,10 @@ func TestBenchWithDocumentedACL(t *testing.T) {
 		t.Fatalf("want one ACL for masters and one for a cluster, got %q", rules)
 	}
 	t.Run("masters", func(t *testing.T) { checkBenchWithACL(t, "nodes 3 processes new", rules[0]) })
+	t.Run("masters without SCAN", func(t *testing.T) {
+		slowtest.SkipUnlessEnabled(t)
+		checkBenchWithACL(t, "nodes 3 processes new", rules[0]+" -scan")
+	})
 	t.Run("cluster", func(t *testing.T) {
 		slowtest.SkipUnlessEnabled(t)
 		checkBenchWithACL(t, "cluster 3", rules[1])
@@ -88,6 +95,7 @@ func checkBenchWithACL(t *testing.T, startServers, rule string) {
 }
 
 func TestBenchLocalOverridesTheEnvironmentAndRemovesItsServers(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	redlocktest.RequireServer(t)
 	dir := t.TempDir()
@@ -102,4 +110,24 @@ func TestBenchLocalOverridesTheEnvironmentAndRemovesItsServers(t *testing.T) {
 	if len(left) > 0 {
 		t.Errorf("files left behind: %v", left)
 	}
+}
+
+func TestBenchOnMiniredis(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	t.Parallel()
+	checkBench(t, "--nodes", "redis://"+miniredis.RunT(t).Addr())
+}
+
+func TestBenchStaysBelowMaxClients(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	t.Parallel()
+	s := newScript(t, nil)
+	s.play("nodes 1 processes new", "")
+	s.play("node 1 CONFIG SET maxclients 30", "")
+	admin := s.Node(0).Client()
+	if !strings.Contains(admin.Info(t.Context(), "clients").Val(), "maxclients") {
+		t.Skip("this server does not report its limit")
+	}
+	checkBench(t, "--nodes", s.nodesFlag())
+	clitest.WantAll(t, admin.Info(t.Context(), "stats").Val(), `rejected_connections:0`)
 }

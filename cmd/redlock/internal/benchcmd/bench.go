@@ -27,7 +27,7 @@ type Command struct {
 	connect.Flags
 	connect.TTLFlags
 	cli.FormatFlags
-	RowDuration time.Duration `name:"each" default:"1s" help:"How long each row is measured (default: ${default})."`
+	RowDuration time.Duration `name:"each" default:"2s" help:"How long each row is measured (default: ${default})."`
 	Local       bool          `help:"Start five temporary redis-server processes and measure those. Overrides REDLOCK_NODES."`
 }
 
@@ -43,7 +43,7 @@ const (
 	embeddedNodes nodeSource = "embedded"
 )
 
-// Validate is called by kong, which reports its error as bad usage. The tag xor would also refuse REDLOCK_NODES.
+// Validate is called by kong, which reports its error as bad usage. Kong's xor tag would also reject REDLOCK_NODES.
 func (c *Command) Validate(parsed *kong.Context) error {
 	for _, element := range parsed.Path {
 		if c.Local && element.Flag != nil && element.Flag.Name == "nodes" {

@@ -14,7 +14,7 @@ const (
 	// contendingLockers is the number of Lockers over which contending callers are spread, as if they were separate
 	// applications.
 	contendingLockers = 8
-	// contendedWait is uncontendedWait for a caller that queues behind all the others, possibly on distant nodes.
+	// contendedWait limits the wait for a contended lock. A caller may queue behind all the others, on distant nodes.
 	contendedWait = time.Minute
 )
 

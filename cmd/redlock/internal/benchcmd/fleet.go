@@ -34,7 +34,8 @@ func newPrivateFleet(flags *Command, id string, nodesByGroup []connect.Fleet) *p
 	case flags.IsBestEffort():
 		// Best effort keeps no records on the nodes, and accepts a user who may access only the keys of locks.
 		f.keys.Prefix += keyspace.BenchPrefix(id)
-	case slices.ContainsFunc(f.nodes(), connect.Node.IsVoter):
+	case slices.ContainsFunc(flags.AllNodes(), connect.Node.IsVoter):
+		// In a mixed list every fleet uses this form, so that checkNodes detects a master whose ACL denies it.
 		f.keys.Namespace = f.keys.Namespace.ForBenchOnCluster(id)
 	default:
 		f.keys.Namespace = f.keys.Namespace.ForBench(id)
@@ -83,11 +84,9 @@ func (f *privateFleet) close() {
 
 // activate lets the nodes of an open fleet vote, and tests them with one lock.
 func (f *privateFleet) activate(ctx context.Context) error {
-	if !f.flags.IsGuardOff() {
-		for _, locker := range f.lockers[0].Lockers() {
-			if err := skipQuarantine(ctx, locker); err != nil {
-				return err
-			}
+	for _, locker := range f.lockers[0].Lockers() {
+		if err := skipQuarantine(ctx, locker); err != nil {
+			return err
 		}
 	}
 	lock, err := f.lockers[0].For(testLockName).Lock(ctx, testLockName, redlock.Wait(f.flags.uncontendedWait()))

@@ -68,7 +68,8 @@ func (l *lockers) closeClients() {
 	}
 }
 
-// nodeMaker makes redlock.NewClients connect to an address in the same way as redlock.Open.
+// nodeMaker makes redlock.NewClients connect to an address in the same way as redlock.Open. NewNode must match
+// newNodeAt in that package, or the numbers would not apply to applications.
 type nodeMaker struct {
 	// Client is nil, because NewClients calls only NewNode.
 	node.Client

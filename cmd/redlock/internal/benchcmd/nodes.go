@@ -85,24 +85,13 @@ func checkQuorum(statuses []nodeStatus) error {
 	if toleratedFailures(statuses) >= 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %d of %s usable; %s", redlock.ErrNoQuorum,
-		len(usableNodes(statuses)), display.Plural(len(statuses), "node"), listFailures(statuses))
-}
-
-// listFailures names the unusable nodes. Each cause appears once, because it may contain long advice.
-func listFailures(statuses []nodeStatus) string {
-	namesByCause := map[string][]string{}
+	var failures []string
 	for _, status := range statuses {
 		if !status.isUsable() {
-			namesByCause[status.Error] = append(namesByCause[status.Error], status.Name)
+			failures = append(failures, "node "+status.Name+": "+status.Error)
 		}
 	}
-	var failures []string
-	for cause, names := range namesByCause {
-		failures = append(failures, strings.Join(names, ", ")+": "+cause)
-	}
-	slices.Sort(failures)
-	return strings.Join(failures, "; ")
+	return fmt.Errorf("%w: %s", redlock.ErrNoQuorum, strings.Join(failures, "; "))
 }
 
 // toleratedFailures returns how many more nodes can fail without any group losing its quorum. It is negative if a group

@@ -2,10 +2,12 @@ package benchcmd
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
-	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
@@ -20,18 +22,22 @@ import (
 // fencing tokens a minute ahead of the clocks, so that Lockers propose outdated tokens and need extra round trips.
 func skipQuarantine(ctx context.Context, locker *redlock.Locker) error {
 	group := opaque.Pointer(locker).Acquirer().Group
-	// Only the identities are needed. With this pattern the survey stops at the first key.
-	survey, err := group.GatherFirstPages(ctx, protocol.Survey{Pattern: "*"}.Request())
+	if !group.Settings.RestartGuard || isMiniredis(ctx, group) {
+		return nil
+	}
+	// Only the identities are needed. A Survey also returns them, but requires the permission for SCAN.
+	pages, err := group.Gather(ctx, protocol.ReadLongLocks{}.Request())
 	if err != nil {
 		return err
 	}
-	if err := requireMajority(survey); err != nil {
+	if err := requireMajority(pages); err != nil {
 		return err
 	}
-	// A node that missed the survey refuses this request, because the identity does not match.
+	// A node that did not reply refuses this request, because the identity does not match.
 	vouched, err := group.GatherPages(ctx, func(i int) node.Request {
+		identity, _, _ := strings.Cut(protocol.LongLockPageOf(&pages.Replies[i]).Data, "|")
 		return protocol.Vouch{
-			Identity: survey.Replies[i].Identity,
+			Identity: identity,
 			Floor:    uint64(time.Now().UnixMicro()),
 			MaxTTL:   group.Settings.MaxTTLForBootstrap(),
 			Force:    true, // A node that has evicted keys would refuse otherwise.
@@ -43,10 +49,19 @@ func skipQuarantine(ctx context.Context, locker *redlock.Locker) error {
 	return requireMajority(vouched)
 }
 
-// requireMajority returns the errors of the nodes unless a majority has granted a request.
+// isMiniredis reports whether the nodes are miniredis, which has no quarantine.
+func isMiniredis(ctx context.Context, group *broadcast.Group) bool {
+	marks, _ := group.Gather(ctx, protocol.Mark{}.Request()) // The caller's next request returns the same error.
+	count := broadcast.Count(marks.Replies, func(r *node.Reply) bool { return errors.Is(r.Err, nodeerror.ErrMiniredis) })
+	return count >= quorum.Majority(group.Size())
+}
+
+// requireMajority returns the errors of the nodes unless a majority has replied without an error.
 func requireMajority(tally broadcast.Tally) error {
-	if tally.Count(quorum.Granted) >= quorum.Majority(len(tally.Votes)) {
+	total := len(tally.Replies)
+	usable := total - len(tally.NodeErrors())
+	if usable >= quorum.Majority(total) {
 		return nil
 	}
-	return errs.Join(append([]error{redlock.ErrNoQuorum}, tally.NodeErrors()...)...)
+	return tally.Explain(redlock.ErrNoQuorum, "%d of %d nodes usable", usable, total)
 }

@@ -15,6 +15,8 @@ type report struct {
 	Comparison []comparisonRow `json:"comparison"`
 	Nodes      []nodeStatus    `json:"nodes"`
 	Rows       []measurement   `json:"rows"`
+	// PlainConnections is the number of connections that the callers of the plain lock share.
+	PlainConnections int `json:"plain_connections"`
 	// UnconfirmedReleases counts the releases that too few nodes confirmed in time.
 	UnconfirmedReleases int `json:"unconfirmed_releases,omitempty"`
 	// Summary is empty if the run is incomplete.

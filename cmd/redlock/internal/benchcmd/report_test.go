@@ -12,7 +12,7 @@ import (
 
 func TestReportFitsATerminal(t *testing.T) {
 	const ms = display.Millis(time.Millisecond)
-	r := report{Source: givenNodes, UnconfirmedReleases: 1}
+	r := report{Source: givenNodes, PlainConnections: 9, UnconfirmedReleases: 1}
 	flags := connect.Flags{Nodes: []string{"redis://a:1", "redis://b:2", "redis://c:3"}}
 	for _, n := range flags.AllNodes() {
 		r.Nodes = append(r.Nodes, nodeStatus{Name: n.Name(), RTT: ms / 8, node: n})
@@ -35,6 +35,7 @@ func TestReportFitsATerminal(t *testing.T) {
 		`^  1  a:1   0\.125 ms$`,
 		`^  2  b:2   no answer$`,
 		`^  Node b:2 is unavailable: connection refused$`,
+		`limits the plain lock to 9 connections`,
 		`^  A quorum did not confirm 1 release`)
 	clitest.WantAll(t, r.Summary, `has 0\.050x the throughput .* with 1 caller, and 3\.20x with 64 callers\.$`)
 }

@@ -60,9 +60,11 @@ func (r *runner) run(ctx context.Context) error {
 
 // measure prepares the private fleets and runs all workloads on them.
 func (r *runner) measure(ctx context.Context) error {
-	nodesByGroup := r.flags.Fleets()
-	allNodes := r.newFleet("all", nodesByGroup...)
+	allNodes := r.newFleet("all", r.flags.Fleets()...)
 	if err := allNodes.open(contendingLockers); err != nil {
+		return err
+	}
+	if err := allNodes.activate(ctx); err != nil {
 		return err
 	}
 	r.report.isBestEffort = r.flags.IsBestEffort()
@@ -70,16 +72,26 @@ func (r *runner) measure(ctx context.Context) error {
 	if err := checkQuorum(r.report.Nodes); err != nil {
 		return err
 	}
-	if err := allNodes.activate(ctx); err != nil {
+	if err := r.measureComparison(ctx, allNodes); err != nil {
 		return err
 	}
+	if err := r.measureContention(ctx, allNodes); err != nil {
+		return err
+	}
+	r.report.Summary = r.report.summarize()
+	return nil
+}
 
+// measureComparison compares allNodes with the plain lock and with smaller fleets, and then closes their connections.
+func (r *runner) measureComparison(ctx context.Context, allNodes *privateFleet) error {
 	usable := usableNodes(splitIntoGroups(r.report.Nodes)[0])
-	plain := newPlainLock(allNodes, usable[0])
+	plain := newPlainLock(ctx, allNodes, usable[0])
 	defer plain.close()
+	r.report.PlainConnections = len(plain.connections)
 	candidates := []candidate{newCandidate(plainKind, usable[:1], 0, plain.cycle)}
-	for _, size := range subsetSizes(nodesByGroup) {
+	for _, size := range subsetSizes(allNodes.nodesByGroup) {
 		subset := r.newFleet(strconv.Itoa(size), usable[:size])
+		defer subset.close()
 		if err := subset.open(1); err != nil {
 			return err
 		}
@@ -89,15 +101,7 @@ func (r *runner) measure(ctx context.Context) error {
 		candidates = append(candidates, newCandidate(redlockKind, subset.nodes(), spareNodes(size, size), subset.uncontendedCycle))
 	}
 	candidates = append(candidates, newCandidate(redlockKind, allNodes.nodes(), toleratedFailures(r.report.Nodes), allNodes.uncontendedCycle))
-
-	if err := r.compare(ctx, candidates); err != nil {
-		return err
-	}
-	if err := r.measureContention(ctx, allNodes); err != nil {
-		return err
-	}
-	r.report.Summary = r.report.summarize()
-	return nil
+	return r.compare(ctx, candidates)
 }
 
 // subsetSizes returns the smaller node counts that are compared with all nodes. None exceeds a quorum of one group, so

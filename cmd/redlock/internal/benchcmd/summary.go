@@ -41,6 +41,10 @@ func (r *report) notes() []string {
 			notes = append(notes, fmt.Sprintf("Node %s is unavailable: %s", status.Name, status.Error))
 		}
 	}
+	if r.PlainConnections < maxCallers {
+		notes = append(notes, fmt.Sprintf("The server's maxclients limits the plain lock to %s, which can slow it down.",
+			display.Plural(r.PlainConnections, "connection")))
+	}
 	if r.UnconfirmedReleases > 0 {
 		notes = append(notes, fmt.Sprintf("A quorum did not confirm %s in time: the nodes or this machine are overloaded.",
 			display.Plural(r.UnconfirmedReleases, "release")))
