@@ -12,7 +12,7 @@ import (
 
 // errTooFewSources is why long locks cannot be copied while a node is silent.
 var errTooFewSources = errors.New("too few of the other nodes vote, and one does not answer: " +
-	"bring it back with its data, or see docs/operations.md#a-node-that-does-not-vote")
+	"bring it back with its data, or see docs/operations.md#non-voting-nodes")
 
 // chooseSources returns the nodes whose lists together have every long lock that the node which is catching up may have
 // forgotten (R19). Those are enough voters that every majority includes one. If too few vote, they are all nodes, also

@@ -37,7 +37,7 @@ func TestRightsInDocs(t *testing.T) {
 	if len(lines) != 1 || lines[0][1] != leastPrivilege {
 		t.Errorf("docs/servers.md grants %q, want %q: %v", lines, leastPrivilege, err)
 	}
-	const link = "(docs/servers.md#a-user-with-the-least-rights)"
+	const link = "(docs/servers.md#acl-permissions)"
 	if readme, err := os.ReadFile("../../../README.md"); !strings.Contains(string(readme), link) {
 		t.Errorf("the README does not link to %s: %v", link, err)
 	}

@@ -42,7 +42,7 @@ func (r *fleetReport) checkClocks() {
 			level = problem
 		}
 		r.addFinding(level, n, "its clock is %s: if it is set right by a step while locks are held, "+
-			"they expire at a wrong time. Follow docs/operations.md#a-wrong-clock",
+			"they expire at a wrong time. Follow docs/operations.md#correcting-a-clock",
 			aheadOrBehind(offset))
 	}
 }

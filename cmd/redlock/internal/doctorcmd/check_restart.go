@@ -61,7 +61,7 @@ func (r *fleetReport) addNoteOnRestartQuarantine() {
 	if r.restartAwaitsSilentNode {
 		r.addFleetFinding(warning, "MaxTTL is %v, but a restart or failover now stops all new locks for up to %s: "+
 			"while a node is down or unusable, too few others vote to copy the long locks, so those must expire first. "+
-			"Bring that node back, or see docs/operations.md#a-node-that-does-not-vote", maxTTL, display.Duration(quarantine))
+			"Bring that node back, or see docs/operations.md#non-voting-nodes", maxTTL, display.Duration(quarantine))
 		return
 	}
 	length := "MaxTTL is %v, and a node that restarts now sits out %v"

@@ -109,7 +109,7 @@ func (n *nodeReport) causesOfInvalidEpoch() string {
 
 // noCopyOfLongLocks says why a node waits beyond its quarantine, and what ends that.
 const noCopyOfLongLocks = "cannot get a copy of the long locks, because too few nodes vote and one does not answer. " +
-	"Bring that node back with its data, or see docs/operations.md#a-node-that-does-not-vote"
+	"Bring that node back with its data, or see docs/operations.md#non-voting-nodes"
 
 // addWarningOfNextQuarantine reports a node whose quarantine is due, and has not begun yet.
 func (r *fleetReport) addWarningOfNextQuarantine(n *nodeReport, cause string) {
