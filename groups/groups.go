@@ -83,10 +83,10 @@ func Open(urls []string, opts ...redlock.Option) (*Groups, error) {
 // The Groups own the Lockers. After an error, those that were made are closed.
 func New(count int, newLocker func(group int, inGroup redlock.Option) (*redlock.Locker, error)) (*Groups, error) {
 	if count < 1 || count > protocol.MaxGroups {
-		return nil, errs.Config([]error{fmt.Errorf("%d groups: must be from 1 to %d", count, protocol.MaxGroups)})
+		return nil, errs.Config([]error{fmt.Errorf("invalid group count %d: must be between 1 and %d", count, protocol.MaxGroups)})
 	}
 	if newLocker == nil {
-		return nil, errs.Because(errs.ErrConfig, "the function that makes the Lockers is nil")
+		return nil, errs.Because(errs.ErrConfig, "the newLocker function is nil")
 	}
 	g := &Groups{}
 	for index := range count {
@@ -118,11 +118,11 @@ func (g *Groups) add(locker *redlock.Locker, wanted settings.Group) error {
 	}
 	switch got := nodes.Settings; {
 	case got.Group.Index != wanted.Index || got.Group.Count != wanted.Count:
-		return errs.Because(errs.ErrConfig, "the Locker was made without the option inGroup: pass it to the constructor")
+		return errs.Because(errs.ErrConfig, "the Locker was created without the inGroup option: pass it to the constructor")
 	case got.Keys.Prefix != g.keys.Prefix:
-		return errs.Because(errs.ErrConfig, "the Locker has another key prefix than that of group 0: give all the same")
+		return errs.Because(errs.ErrConfig, "the Locker's key prefix differs from that of group 0: use the same prefix for all groups")
 	case wanted.Count > 1 && len(nodes.OwnedNodes) == 0:
-		return errs.Because(errs.ErrConfig, "the nodes of NewNodes cannot store the number of groups: use NewClients")
+		return errs.Because(errs.ErrConfig, "nodes passed to NewNodes cannot store the number of groups: use NewClients")
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (t *lifetime) loseAllLocksIfSetIsLost() {
 		return
 	}
 	for _, l := range t.locks {
-		l.Lose(fmt.Errorf("%q was lost, which was locked together with it", t.endedByLock.Name()))
+		l.Lose(fmt.Errorf("lock %q in the same multi-lock was lost", t.endedByLock.Name()))
 	}
 }
 

@@ -14,11 +14,12 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 )
 
-var errHooksUnavoidable = errors.New("WithoutHooks needs connections of the Locker's own, and requests go through this client: " +
-	"pass the *redis.Client itself if there is one (node.Unwrap), or leave the option out and pass a client without hooks")
+var errHooksUnavoidable = errors.New("WithoutHooks requires dedicated connections, which the Locker cannot create from this type of client: " +
+	"pass the underlying *redis.Client if there is one (node.Unwrap), or omit the option and pass a client without hooks")
 
-var errWrappedClient = errors.New("requests go through the pool and the hooks of a struct around a client, " +
-	"so a full pool can cost locks, waiting calls are not woken, and the checks of idle nodes are traced: pass the *redis.Client itself")
+var errWrappedClient = errors.New("requests use the connection pool and hooks of a wrapped client, " +
+	"so pool exhaustion can cause lost locks, waiters must poll, and health checks of idle nodes are traced: " +
+	"pass the underlying *redis.Client")
 
 // clientReview checks the application's go-redis clients for a constructor. Its check methods return an error if the
 // Locker must not use a client. They collect lesser problems as warnings, and record a hook's key prefix in the settings.
@@ -111,7 +112,7 @@ func (r *clientReview) probeCommand(client redis.UniversalClient) userclient.Pro
 	return single
 }
 
-const pipelineAdvice = "let the hook change pipelines too, and do not use WithoutHooks"
+const pipelineAdvice = "make the hook rewrite keys in pipelines too, and do not use WithoutHooks"
 
 // compareKeys returns an error if the hooks change the keys of single commands, but not the Locker's keys. advice applies
 // to a change that is not a prefix.
@@ -136,11 +137,11 @@ func (r *clientReview) compareKeys(single userclient.Probe, lockerKey, advice st
 			advice += fmt.Sprintf(", and remove %q from WithKeyPrefix", prefix)
 		}
 	}
-	consequence := "which therefore does not exclude programs that lock through the hook"
+	consequence := "so its locks do not exclude applications that lock through the hook"
 	if r.hasVoters {
 		consequence = "so the hook does not separate its locks from other applications' locks"
 	}
-	return fmt.Errorf("a hook turns the key %q into %q, but not for this Locker, %s: %s",
+	return fmt.Errorf("a hook rewrites the key %q to %q, but not for this Locker, %s: %s",
 		userclient.SampleKey, single.Key, consequence, advice)
 }
 

@@ -27,27 +27,27 @@ func checkClientType(s *settings.Locker, client redis.UniversalClient) error {
 	case *redis.Client:
 		return nil // If it leads to a replica, as with ReplicaOnly, the node finds that out.
 	case *redis.ClusterClient:
-		const fault = "a Cluster client as one node has no restart guard and no tokens"
+		const fault = "a ClusterClient used as a single node does not support the restart guard or fencing tokens"
 		switch {
 		case !s.RestartGuard && !s.Fencing:
 			return nil
 		case cluster.FollowsSentinel(inner.Options()):
-			return unsafeClientError(fault, "give it to NewUniversal, or use redis.NewFailoverClient")
+			return unsafeClientError(fault, "pass it to NewUniversal, or use redis.NewFailoverClient")
 		}
-		return unsafeClientError(fault, "give it to NewUniversal or NewCluster; "+nodeerror.VotersWarning)
+		return unsafeClientError(fault, "pass it to NewUniversal or NewCluster; "+nodeerror.VotersWarning)
 	case *redis.Ring:
-		return unsafeClientError("a Ring spreads names over servers and moves them when one fails", "give one client per master")
+		return unsafeClientError("a Ring shards locks across servers and remaps them when a server fails", "pass one client per master")
 	}
 	// A program may be built with a later go-redis, which has more types.
 	switch userclient.TypeName(inner) {
 	case "":
 		return nil
 	case "MultiDBClient":
-		return unsafeClientError("a MultiDBClient moves to another server when one fails, and the locks do not move with it",
-			"give one client per master")
+		return unsafeClientError("a MultiDBClient fails over to another server without transferring the locks",
+			"pass one client per master")
 	}
-	return unsafeClientError(fmt.Sprintf("it is not known whether a %T stays with one master", inner),
-		"give one redis.Client per master")
+	return unsafeClientError(fmt.Sprintf("cannot verify that a %T always uses the same master", inner),
+		"pass one redis.Client per master")
 }
 
 // unsafeClientError refuses a client, and names both ways out.

@@ -63,8 +63,8 @@ func NewCluster(client *redis.ClusterClient, clusterOptions ClusterOptions, opts
 func newOnWholeCluster(client redis.UniversalClient, clusterOptions ClusterOptions, s settings.Locker, faults []error) (*Locker, error) {
 	faults = append(faults, checkClusterClient(userclient.Unwrap(client).(*redis.ClusterClient))...)
 	if clusterOptions.Voters != 0 || s.Group.Count > 1 {
-		faults = append(faults, errors.New("with best effort a cluster is one node, and its keys are the plain names: "+
-			"leave out Voters and groups"))
+		faults = append(faults, errors.New("best-effort mode treats a cluster as a single node and uses lock names as keys: "+
+			"do not set Voters or use groups"))
 	}
 	if err := errs.Config(append(faults, s.CheckNodeNames(1)...)); err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func checkClusterClient(client *redis.ClusterClient) []error {
 	case client == nil:
 		return []error{errors.New("the client is nil")}
 	case len(client.Options().Addrs) == 0 && client.Options().ClusterSlots == nil:
-		return []error{errors.New("the client has no Addrs: give it the host:port of a server of the cluster")}
+		return []error{errors.New("the client has no Addrs: set Addrs to the host:port of at least one cluster server")}
 	}
 	return nil
 }
@@ -121,6 +121,6 @@ func checkNamespaceOfCluster(s *settings.Locker) []error {
 	if !strings.Contains(string(s.Keys.Namespace), "{") {
 		return nil
 	}
-	return []error{fmt.Errorf("the namespace %q has a {, which would put all nodes into one hash slot: leave the braces out",
+	return []error{fmt.Errorf("the namespace %q contains a {, which would map all nodes to the same hash slot: remove the braces",
 		s.Keys.Namespace)}
 }

@@ -49,7 +49,7 @@ func (l *Locker) acquirer() *acquire.Acquirer { return opaque.Pointer(l).Acquire
 func (l *Locker) group() *broadcast.Group { return l.acquirer().Group }
 
 // errNoClients is the error for an empty list of clients.
-var errNoClients = errors.New("no nodes: give at least one client (five are usual, or three)")
+var errNoClients = errors.New("no nodes: pass at least one client (typically five or three)")
 
 // New makes a Locker from go-redis clients, each connected to one independent master. It accepts a
 // redis.Client, which may use Sentinel, TLS or hooks. A ClusterClient belongs in [NewUniversal]: New takes
@@ -168,10 +168,10 @@ func engineConfig(s settings.Locker) engine.Config {
 func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	if len(nodes) == 0 {
-		faults = append(faults, errors.New("no nodes: give at least one"))
+		faults = append(faults, errors.New("no nodes: pass at least one node"))
 	}
 	if s.NodeNames != nil {
-		faults = append(faults, errors.New("WithNodeNames is for New and Open: these nodes have names of their own"))
+		faults = append(faults, errors.New("WithNodeNames cannot be used with NewNodes, whose nodes provide their own names: remove the option"))
 	}
 	for i, n := range nodes {
 		if isNil(n) {

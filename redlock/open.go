@@ -44,7 +44,8 @@ func Open(urls []string, opts ...Option) (*Locker, error) {
 	addresses, addressFaults := address.ParseList(urls)
 	s, faults := resolveOptionsFor(addresses, opts)
 	if len(urls) == 0 {
-		faults = append(faults, errors.New("no nodes: give at least one URL, such as redis://127.0.0.1:6379 (if they come from an environment variable, it is unset or empty)"))
+		faults = append(faults, errors.New("no nodes: pass at least one URL, such as redis://127.0.0.1:6379 "+
+			"(if the URLs come from an environment variable, it is unset or empty)"))
 	}
 	if s.BestEffort {
 		addressFaults = append(addressFaults, address.SetBestEffort(addresses)...)
@@ -83,7 +84,7 @@ func newNodeAt(a *address.Address, options node.Options) (*node.Redis, io.Closer
 func nodesOfGroup(addresses []*address.Address, group settings.Group) ([]*address.Address, error) {
 	inAddresses := address.GroupCount(addresses)
 	if inAddresses > 1 && inAddresses != group.Count {
-		return nil, fmt.Errorf("?groups=%d spreads the names over %d Lockers: give the URLs to groups.Open", inAddresses, inAddresses)
+		return nil, fmt.Errorf("?groups=%d shards locks across %d Lockers: pass the URLs to groups.Open", inAddresses, inAddresses)
 	}
 	return address.Fleet(addresses, group.Index, group.Count)
 }
@@ -127,7 +128,7 @@ func resolveOptionsFor(addresses []*address.Address, opts []Option) (settings.Lo
 	inOptions := string(s.Keys.Namespace)
 	if inOptions != "" && inOptions != inAddresses {
 		return s, append(faults, fmt.Errorf(
-			"the URLs have the namespace %q, but WithNamespace or --namespace gives %q: leave one out", inAddresses, inOptions))
+			"namespace %q in the URLs conflicts with %q from WithNamespace or --namespace: remove one of them", inAddresses, inOptions))
 	}
 	return resolveOptions(append(slices.Clip(opts), WithNamespace(inAddresses)))
 }
