@@ -7,8 +7,9 @@ import (
 
 // BestEffortAdvice is the second way out of an error that a Locker with WithBestEffort would not get. It follows the
 // setting that makes the server safe.
-const BestEffortAdvice = "or, for locks that only save duplicate work, use WithBestEffort or ?guard=best-effort: " +
-	"then a restart, failover or eviction can give a lock to two clients, and there are no tokens"
+const BestEffortAdvice = "alternatively, if locks only prevent duplicate work, " +
+	"use WithBestEffort or ?guard=best-effort: in that mode a restart, " +
+	"failover or eviction can give a lock two holders, and there are no fencing tokens"
 
 // UnsafeServer returns the ErrConfig for a server on which the restart guard or tokens cannot work. It names both
 // ways out: remedy, which makes the server safe, and best effort.

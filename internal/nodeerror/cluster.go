@@ -7,15 +7,16 @@ import (
 )
 
 // ClusterMemberAdvice tells the user what to do about a node that is one server of a Redis Cluster.
-const ClusterMemberAdvice = "the node is part of a Redis Cluster: write redis+cluster://HOST:PORT for the whole cluster " +
-	"(rediss+cluster:// for TLS), or give a redis.ClusterClient to redlock.NewUniversal; " + VotersWarning
+const ClusterMemberAdvice = "the node is part of a Redis Cluster: use redis+cluster://HOST:PORT to connect to the " +
+	"whole cluster (rediss+cluster:// for TLS), or pass a redis.ClusterClient to redlock.NewUniversal; " + VotersWarning
 
 // VotersWarning goes with each advice to use cluster voters, because a program may follow it in the middle of a migration.
-const VotersWarning = "without best effort its locks then have keys of their own, and do not exclude those of redsync or other libraries: " +
-	"follow docs/migration.md"
+const VotersWarning = "except in best-effort mode, locks on a cluster use different keys and are not mutually " +
+	"exclusive with locks from redsync or other libraries: follow docs/migration.md"
 
 // BestEffortAdviceForClusterMember is [BestEffortAdvice] for one server of a cluster, which has only some of the names.
-const BestEffortAdviceForClusterMember = BestEffortAdvice + " (that too needs the whole cluster)"
+const BestEffortAdviceForClusterMember = BestEffortAdvice + " (best-effort mode also requires connecting to " +
+	"the whole cluster)"
 
 // ErrClusterMember refuses one server of a Redis Cluster as a node.
 var ErrClusterMember = fmt.Errorf("%w: %s; %s", ErrConfig, ClusterMemberAdvice, BestEffortAdviceForClusterMember)
@@ -24,18 +25,22 @@ var ErrClusterMember = fmt.Errorf("%w: %s; %s", ErrConfig, ClusterMemberAdvice, 
 // next connection looks for the slot's master again.
 var (
 	// ErrSlotElsewhere means that the server is not the master of the slot.
-	ErrSlotElsewhere error = slotFault("another master has the hash slot now")
+	ErrSlotElsewhere error = slotFault("the hash slot is now served by another master")
 	// ErrSlotMoving means that the slot's keys are on two masters.
-	ErrSlotMoving error = slotFault("the hash slot is being moved to another master")
+	ErrSlotMoving error = slotFault("the hash slot is being migrated to another master")
 	// ErrOutOfTouch means that the master may have been replaced without knowing it.
-	ErrOutOfTouch error = slotFault("has not heard from most masters of its cluster lately, and may have been replaced")
+	ErrOutOfTouch error = slotFault(
+		"the master has had no recent contact with a majority of the cluster's masters and may have been replaced")
 	// ErrUnconfirmed means the same, for a master whose own word is not enough.
-	ErrUnconfirmed error = slotFault("may have been replaced: no other master of its cluster could confirm that it has the hash slot")
+	ErrUnconfirmed error = slotFault(
+		"the master may have been replaced: no other master in the cluster could confirm that it owns the hash slot")
 	// ErrClusterIncomplete means that the master knows too few others, while some hash slots have no master.
-	ErrClusterIncomplete error = slotFault("the cluster may still be being created, since some hash slots have no master")
+	ErrClusterIncomplete error = slotFault(
+		"some hash slots have no master, so cluster creation may still be in progress")
 	// ErrClusterDown means that the master serves no keys, because of what it knows about its cluster.
-	ErrClusterDown error = slotFault("says that the cluster is down: it is cut off from most masters, " +
-		"or a master has failed and cluster-require-full-coverage is yes")
+	ErrClusterDown error = slotFault("the server reports that the cluster is down: " +
+		"it is partitioned from a majority of the masters, or a master has failed and " +
+		"cluster-require-full-coverage is yes")
 )
 
 // slotFault is a ServerError, because the server has answered the request that gets it.
@@ -78,8 +83,8 @@ func ForClusterCommand(err error) error {
 	if !errors.As(err, new(ServerError)) || !noCluster.MatchString(err.Error()) {
 		return err
 	}
-	return fmt.Errorf("%w: the server is not part of a Redis Cluster (%v): write redis:// or rediss:// for it, "+
-		"or give a redis.Client to redlock.New", ErrConfig, err)
+	return fmt.Errorf("%w: the server is not part of a Redis Cluster (%v): use a redis:// or rediss:// URL, "+
+		"or pass a redis.Client to redlock.New", ErrConfig, err)
 }
 
 // noCluster matches how Redis, Sentinel and Redis Enterprise refuse a CLUSTER command without a cluster.

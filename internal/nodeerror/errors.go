@@ -39,11 +39,12 @@ var (
 // These errors say why a node does not vote.
 var (
 	// ErrClientClosed means that the program has closed its Redis client while the node still uses it.
-	ErrClientClosed = fmt.Errorf("%w: the client was closed: close it after the Locker, and make a new one",
+	ErrClientClosed = fmt.Errorf(
+		"%w: the Redis client was closed: create a new client and Locker, and close the client only after the Locker",
 		ErrClientConfig)
 	// ErrStrayReply means that a result lacks the receipt of its command (R21).
-	ErrStrayReply = errors.New("a reply belongs to another request: look for a proxy or a hook that mixes up or rewrites " +
-		"replies, or an OnConnect function that ignores the error of a command")
+	ErrStrayReply = errors.New("received a reply to a different request: check for a proxy or hook that reorders or " +
+		"rewrites replies, or an OnConnect function that ignores a command's error")
 	// ErrLayout is the ErrClientConfig of [LayoutMismatch]. It has the same text, and can be told apart by errors.Is.
 	ErrLayout = fmt.Errorf("%w", ErrClientConfig)
 	// ErrDataLost is the ErrQuarantine of a node that is new, has restarted or failed over, or was flushed.
@@ -53,30 +54,32 @@ var (
 	ErrEvicted = fmt.Errorf("%w: %s", ErrQuarantine, causeEviction)
 	// ErrNoValidEpoch is the ErrQuarantine of a node without a valid epoch (its membership record). A
 	// client has yet to write one, which starts the quarantine.
-	ErrNoValidEpoch = fmt.Errorf("has just been admitted, and is %w", ErrQuarantine)
+	ErrNoValidEpoch = fmt.Errorf("the node has just joined the fleet and is %w", ErrQuarantine)
 	// ErrCatchingUp means that the node's quarantine is over, but the node does not vote yet. It must
 	// first learn from the other nodes how high the fencing tokens are, and which long locks exist.
-	ErrCatchingUp = errors.New("is out of quarantine and catching up with the others; if that lasts, run redlock doctor")
+	ErrCatchingUp = errors.New(
+		"the node has left quarantine and is catching up with the other nodes; if this persists, run redlock doctor")
 	// ErrResumeInProgress means that another Resume is taking over the lock. If that Resume fails, it puts
 	// the old value back.
-	ErrResumeInProgress = errors.New("another Resume has the lock there, and may still fail: try again")
+	ErrResumeInProgress = errors.New("another Resume of this lock is in progress and may still fail: try again")
 	// ErrRecentlyPromoted means that the node has a new master, while the old one may still grant locks.
-	ErrRecentlyPromoted = errors.New("was promoted a moment ago, and the old master may still grant locks; " +
-		"or it has evicted keys, which counts the same behind Sentinel and in a cluster")
+	ErrRecentlyPromoted = errors.New("the server was recently promoted and the previous master may still grant " +
+		"locks, or it has evicted keys, which is treated like a promotion with Sentinel and Redis Cluster")
 	// ErrEvictsUnguarded means that the node has evicted keys while the client's restart guard is off.
 	// Without the guard there is no quarantine after which the node could vote again.
-	ErrEvictsUnguarded = fmt.Errorf("%w: the node evicts keys, and may have forgotten locks: "+
-		"when the locks that were held have ended, set maxmemory-policy noeviction, "+
-		"or give it more memory and run CONFIG RESETSTAT; %s", ErrConfig, BestEffortAdvice)
+	ErrEvictsUnguarded = fmt.Errorf("%w: the node has evicted keys and may have lost locks: "+
+		"wait until all previously held locks have expired or been released, "+
+		"then either set maxmemory-policy noeviction, or add memory and run CONFIG RESETSTAT; %s",
+		ErrConfig, BestEffortAdvice)
 	// ErrNoReply means that the client library returned neither a reply nor an error.
 	ErrNoReply = errors.New("the client returned no reply")
 )
 
 // These texts name the causes of a quarantine in errors.
 const (
-	causeDataLoss = "it is new, or has restarted, failed over or lost its data, and may have forgotten locks"
-	causeEviction = "it evicts keys, or has been set to, and may have forgotten locks: " +
-		"give it more memory, or set maxmemory-policy noeviction; " + BestEffortAdvice
+	causeDataLoss = "the node is new, or may have lost locks in a restart, failover or other data loss"
+	causeEviction = "the node has evicted keys or was configured to evict them, and may have lost locks: add memory, " +
+		"or set maxmemory-policy noeviction; " + BestEffortAdvice
 )
 
 // QuarantineAfterDataLoss returns the ErrQuarantine of a node that lost its data, with the time left.
@@ -121,7 +124,8 @@ type longLockWaitError struct {
 func (longLockWaitError) Unwrap() error { return ErrCatchingUp }
 
 func (e longLockWaitError) Error() string {
-	return fmt.Sprintf("is catching up, but gets no copy of the locks above the MaxTTL, and waits up to %v for them to expire: %v",
+	return fmt.Sprintf("the node is catching up, but locks with a TTL above the MaxTTL cannot be copied to it, "+
+		"so it is waiting up to %v for them to expire: %v",
 		e.ttl.Round(time.Second), e.obstacle)
 }
 
@@ -136,15 +140,19 @@ func LayoutMismatch(recorded, listed protocol.Layout, space keyspace.NodeSpace) 
 	changed := "the number"
 	switch {
 	case recorded.Groups != listed.Groups:
-		fault = fmt.Sprintf("have groups=%d, this one has groups=%d: give all the same", recorded.Groups, listed.Groups)
+		fault = fmt.Sprintf("use groups=%d, but this client uses groups=%d: "+
+			"configure all clients with the same number of groups", recorded.Groups, listed.Groups)
 	case recorded.Group != listed.Group:
-		fault = fmt.Sprintf("have it in group %d, this one has it in group %d: give all the same order", recorded.Group, listed.Group)
+		fault = fmt.Sprintf("assign it to group %d, but this client assigns it to group %d: "+
+			"configure all clients with the same node order", recorded.Group, listed.Group)
 		changed = "the order"
 	case space.HashTag != "":
-		fault = fmt.Sprintf("list %d nodes, this one lists %d: give all the same list and the same ?voters= (ClusterOptions.Voters)",
+		fault = fmt.Sprintf("list %d nodes, but this client lists %d: configure all clients with the same nodes and "+
+			"the same ?voters= (ClusterOptions.Voters)",
 			recorded.N, listed.N)
 	default:
-		fault = fmt.Sprintf("list %d nodes, this one lists %d: give all the same list", recorded.N, listed.N)
+		fault = fmt.Sprintf("list %d nodes, but this client lists %d: configure all clients with the same nodes",
+			recorded.N, listed.N)
 	}
 	return fmt.Errorf("%w: other clients of this node %s; to change %s, %s", ErrLayout, fault, changed, LayoutChangeAdvice)
 }
@@ -162,4 +170,4 @@ func ServerReplied(err error) bool {
 }
 
 // ErrMiniredis is the reply to a request about the restart guard of miniredis.
-var ErrMiniredis = errors.New("the server is miniredis, which has no restart guard, quarantine or MaxTTL")
+var ErrMiniredis = errors.New("the server is miniredis, which does not support the restart guard, quarantine or MaxTTL")

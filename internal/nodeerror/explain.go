@@ -16,16 +16,21 @@ import (
 )
 
 const (
-	permissionsAdvice = "the user needs +info +eval +evalsha, the commands that scripts call " +
-		"(+set +get +del +pttl +pexpire +time +zadd +zscore +zrevrange +zrangebyscore +zrem +exists +scan +publish), " +
-		"to be woken +subscribe and the channels &" + keyspace.LibraryPattern +
-		", and the key patterns of the lock names and of " + keyspace.LibraryPattern +
-		"; with a namespace, the keys and channels that begin with it; with the witness guard, +object|encoding +append; " +
-		"on a cluster, the keys and channels that begin with " + keyspace.HashTagPrefix + ", and +spublish +ssubscribe"
-	unknownCommandAdvice = "the node does not know this command (renamed, or a Sentinel, or not a Redis)"
-	scriptCommandAdvice  = unknownCommandAdvice + "; if scripts may not call INFO there, add ?guard=witness to the URL (WithWitnessGuard)"
-	credentialsAdvice    = "check the user name and password of this node"
-	databaseAdvice       = "this node has no such database: check the number in the URL or in the client's options"
+	permissionsAdvice = "the ACL user needs +info +eval +evalsha, the commands used by the lock scripts (+set +get " +
+		"+del +pttl +pexpire +time +zadd +zscore +zrevrange +zrangebyscore +zrem +exists +scan +publish), " +
+		"+subscribe and the channels &" + keyspace.LibraryPattern +
+		" for release notifications, and access to the lock keys and to " + keyspace.LibraryPattern +
+		"; a namespace requires the keys and channels with that prefix; " +
+		"the witness guard requires +object|encoding +append; " +
+		"a cluster requires the keys and channels that begin with " +
+		keyspace.HashTagPrefix + ", and +spublish +ssubscribe"
+	unknownCommandAdvice = "the node does not support this command: the command was renamed, " +
+		"or the server is a Sentinel or is not Redis"
+	scriptCommandAdvice = unknownCommandAdvice + "; if the server does not allow INFO in scripts, " +
+		"add ?guard=witness to the URL (WithWitnessGuard)"
+	credentialsAdvice = "check the username and password for this node"
+	databaseAdvice    = "the database does not exist on this node: check the database number in the URL or " +
+		"the client options"
 	undeclaredKeysAdvice = "start Dragonfly with --default_lua_flags=allow-undeclared-keys"
 )
 
@@ -50,17 +55,19 @@ const (
 // knownServerErrors lists the Redis errors that need special treatment. All others, such as OOM, BUSY,
 // CLUSTERDOWN and MISCONF, are simply retried.
 var knownServerErrors = []knownServerError{
-	{prefix: "NOAUTH", scope: scopeSession, advice: "give the client a password"},
+	{prefix: "NOAUTH", scope: scopeSession, advice: "configure the client with a password"},
 	// ElastiCache, Memorystore and Azure reject an expired token with this text too.
 	{prefix: "WRONGPASS", scope: scopeSession, advice: credentialsAdvice},
 	{prefix: "AUTH", scope: scopeSession, advice: credentialsAdvice},
-	{prefix: "Client sent AUTH", scope: scopeSession, advice: "this node has no password set: leave it out"},
-	{prefix: "invalid password", scope: scopeSession, advice: "check the password of this node"},
+	{prefix: "Client sent AUTH", scope: scopeSession, advice: "this node has no password set: " +
+		"remove the password from the client configuration"},
+	{prefix: "invalid password", scope: scopeSession, advice: "check the password for this node"},
 	// ElastiCache reports with the next two texts, and Memorystore with the third, that it cannot check a token.
 	{prefix: "IAM Authentication service", scope: scopeSession},
 	{prefix: "Exceeded limit of IAM", scope: scopeSession},
 	{prefix: "(ERR_IAM_", scope: scopeSession},
-	{prefix: "READONLY", scope: scopeSession, advice: "the node is a replica or read-only: list its master instead"},
+	{prefix: "READONLY", scope: scopeSession, advice: "the node is a replica or is read-only: " +
+		"use the address of its master instead"},
 	{prefix: "MASTERDOWN", scope: scopeSession},
 	{prefix: "LOADING", scope: scopeSession},
 
@@ -69,8 +76,8 @@ var knownServerErrors = []knownServerError{
 	{prefix: "The user executing the script can't", scope: scopeKey, advice: permissionsAdvice},
 	// Redis 7.2 and later report a missing permission inside a script with this text.
 	{prefix: "ACL failure in script", scope: scopeKey, advice: permissionsAdvice},
-	{prefix: "WRONGTYPE", scope: scopeKey, advice: "a key of this name exists with another type and was left alone: " +
-		"choose another name or key prefix"},
+	{prefix: "WRONGTYPE", scope: scopeKey, advice: "a key with this name already exists with a different type and " +
+		"was not modified: choose another lock name or key prefix"},
 	{prefix: "MOVED", scope: scopeKey, advice: ClusterMemberAdvice},
 	{prefix: "CROSSSLOT", scope: scopeKey, advice: ClusterMemberAdvice},
 
@@ -83,17 +90,18 @@ var knownServerErrors = []knownServerError{
 	{prefix: "Unknown command", advice: scriptCommandAdvice},
 	{prefix: "This Redis command is not allowed from script", advice: scriptCommandAdvice},
 	// Without fencing, the handshake accepts a Redis that lacks ZADD GT. Locks above the MaxTTL then fail with this text.
-	{prefix: "syntax error", advice: "the restart guard needs ZADD GT of Redis 6.2 for this: use Redis 7 or newer, or Valkey; " +
+	{prefix: "syntax error", advice: "the restart guard requires ZADD GT (added in Redis 6.2) for this operation: " +
+		"use Redis 7 or newer, or Valkey; " +
 		BestEffortAdvice},
-	{prefix: "DENIED", advice: "the node is in protected mode: set a password or bind address there"},
+	{prefix: "DENIED", advice: "the node is in protected mode: configure a password or bind address on the server"},
 }
 
 // adviceByDeniedCommand maps a Redis command to the advice to give if the user may not run it. These
 // commands are needed only with certain client options.
 var adviceByDeniedCommand = map[string]string{
-	"select":  "for a database other than 0, as in …/1, the user needs +select",
-	"cluster": "on a cluster the user needs +cluster|slots +cluster|nodes",
-	"client":  "for a client_name the user needs +client|setname",
+	"select":  "to use a database other than 0, the ACL user needs +select",
+	"cluster": "on a cluster, the ACL user needs +cluster|slots +cluster|nodes",
+	"client":  "to set client_name, the ACL user needs +client|setname",
 }
 
 // scriptErrorPrefix matches what Redis before 7.0 puts before the error of a command in a script:
@@ -127,17 +135,18 @@ func Explain(err error) (explained error, permanent bool) {
 	case errors.Is(err, ErrDuplicate), errors.Is(err, ErrReplica), errors.Is(err, ErrConfig):
 		return err, true
 	case errors.As(err, new(tls.RecordHeaderError)):
-		return WithAdvice(err, "this port does not speak TLS: use redis://, a client without a TLSConfig, or the TLS port"), true
+		return WithAdvice(err, "TLS is not enabled on this port: use redis://, a client without a TLSConfig, "+
+			"or the server's TLS port"), true
 	case isUntrustedServerCertificate(err):
-		return WithAdvice(err, "the certificate is not trusted or names another host: "+
-			"if its authority is your own, add ?cacert=ca.pem to the URL, or RootCAs to the TLSConfig; "+
+		return WithAdvice(err, "the certificate is not trusted or was issued for a different host: for a private CA, "+
+			"add ?cacert=ca.pem to the URL or set RootCAs in the TLSConfig; "+
 			"?skip_verify=true (InsecureSkipVerify) accepts any certificate, "+
-			"but then anybody on the way can read the password and forge votes"), true
+			"but allows an attacker on the network path to read the password and forge votes"), true
 	case isRejectedClientCertificate(err):
-		return WithAdvice(err, "the node does not accept the client's certificate: "+
-			"give one that its authority has signed"), true
+		return WithAdvice(err, "the node rejected the client certificate: provide a certificate signed by a CA that "+
+			"the node trusts"), true
 	case errors.As(err, &dnsErr) && dnsErr.IsNotFound:
-		return WithAdvice(err, "check the host name of this node"), false
+		return WithAdvice(err, "check the hostname of this node"), false
 	case err == context.DeadlineExceeded, err == context.Canceled:
 		return ErrTimeout, false
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), isSocketTimeout(err):
@@ -153,11 +162,13 @@ func ExplainFirstContact(err error, usesTLS bool) (explained error, permanent bo
 	explained, permanent = Explain(err)
 	switch {
 	case !usesTLS && IsClosedByServer(err):
-		explained = WithAdvice(explained, "it has not answered yet: does this port want TLS? if so use rediss://, or set the client's TLSConfig")
+		explained = WithAdvice(explained, "the node has not responded yet and may require TLS: if so, "+
+			"use rediss:// or set the client's TLSConfig")
 	case usesTLS && errors.Is(explained, ErrTimeout):
-		explained = WithAdvice(explained, "it has not answered yet: does this port speak TLS? if not use redis://, or remove the client's TLSConfig")
+		explained = WithAdvice(explained, "the node has not responded yet and may not support TLS on this port: "+
+			"in that case, use redis:// or remove the client's TLSConfig")
 	case usesTLS && IsClosedByServer(err):
-		explained = WithAdvice(explained, "it has not answered yet: does it want a client's certificate?")
+		explained = WithAdvice(explained, "the node has not responded yet and may require a client certificate")
 	}
 	return explained, permanent
 }

@@ -24,20 +24,20 @@ func Trim(value string) string { return strings.TrimFunc(value, Is) }
 // commentStart matches the beginning of a comment at the end of a line.
 var commentStart = regexp.MustCompile(`\s#`)
 
-// Describe says what a value has that was hardly meant as a part of it, as in "has a comment in it". It returns "" for
+// Describe says what a value has that was hardly meant as a part of it, as in "contains a comment". It returns "" for
 // a clean value.
 func Describe(value string) string {
 	first, _ := utf8.DecodeRuneInString(value)
 	last, _ := utf8.DecodeLastRuneInString(value)
 	switch {
 	case commentStart.MatchString(value):
-		return "has a comment in it"
+		return "contains a comment"
 	case Is(first):
 		return fmt.Sprintf("begins with %q", string(first))
 	case Is(last):
 		return fmt.Sprintf("ends with %q", string(last))
 	case strings.ContainsAny(value, "\r\n"):
-		return "has a line end in it"
+		return "contains a line break"
 	}
 	return ""
 }

@@ -59,7 +59,8 @@ func (a *Acquirer) resolveValue(name, value string) (lock *held.Lock, faults []e
 		return lock, faults
 	case lock.IsPermit() && lock.Name() == name:
 		// The nodes would not find the value under this name, and the permit would seem to be lost.
-		return nil, append(faults, fmt.Errorf("the value is that of a permit of %q: use the methods of its Lock", name))
+		return nil, append(faults, fmt.Errorf(
+			"the value belongs to a permit of semaphore %q: use the methods of the permit's Lock instead", name))
 	}
 	return nil, faults
 }
@@ -68,13 +69,13 @@ func (a *Acquirer) resolveValue(name, value string) (lock *held.Lock, faults []e
 func checkStoredValue(value string) error {
 	switch {
 	case value == "":
-		return errors.New("the value is empty")
+		return errors.New("lock value is empty")
 	case protocol.IsMarker(value):
-		return fmt.Errorf("the value %q is a marker that stands for several holders: give the value of one", value)
+		return fmt.Errorf("value %q is a marker for multiple holders: pass the value of a single holder", value)
 	case protocol.IsReader(value) && !claim.LooksLikeReaderValue(value):
 		// An extension would turn another library's exclusive lock into a shared one.
-		return fmt.Errorf("the 12th byte of the value is %q, which marks a reader of this library: "+
-			"release or extend this lock with the library that took it", protocol.ReaderMark)
+		return fmt.Errorf("the 12th byte of the value is %q, which redlock uses to mark shared locks: "+
+			"release or extend this lock with the library that acquired it", protocol.ReaderMark)
 	}
 	return nil
 }

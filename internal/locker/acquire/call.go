@@ -14,7 +14,8 @@ import (
 )
 
 // errNeverAttempted is returned if the time of the option Wait runs out before the nodes have given any result.
-var errNeverAttempted = errs.Because(errs.ErrNoQuorum, "the nodes did not answer while it waited, or had too many other calls to serve")
+var errNeverAttempted = errs.Because(errs.ErrNoQuorum, "the nodes did not respond while the call was waiting, "+
+	"or were busy with other calls")
 
 // call is the state of one call that takes locks. Only the caller's goroutine uses it.
 type call struct {

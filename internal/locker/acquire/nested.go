@@ -16,19 +16,19 @@ import (
 type nestedAdvice string
 
 const (
-	useReentrant      nestedAdvice = "remove the call, or use Reentrant, which lets both run at once"
-	leaveNameOut      nestedAdvice = "leave that name out of the set"
-	unlockFirst       nestedAdvice = "unlock first and then use such a ctx"
-	unlockOrDowngrade nestedAdvice = unlockFirst + ", or begin with Lock and Downgrade later"
+	useReentrant      nestedAdvice = "remove the call, or use Reentrant, which allows both callers to run concurrently"
+	leaveNameOut      nestedAdvice = "remove that lock name from the multi-lock"
+	unlockFirst       nestedAdvice = "unlock first and then use one of those contexts"
+	unlockOrDowngrade nestedAdvice = unlockFirst + ", or acquire the lock with Lock and call Downgrade later"
 )
 
 // selfWaitError returns the ErrHeld for a call whose ctx comes from the locks that origin describes. A context does
 // not show whether the holder waits for the call, so the error advises both cases. Waiting comes first, because
 // Reentrant would silently let another goroutine run beside the holder.
 func selfWaitError(origin string, advice nestedAdvice) error {
-	return errs.Detail(errs.ErrHeld, fmt.Errorf("this call would wait for itself, since ctx comes from %s: "+
-		"to wait in another goroutine, use context.Background, or context.WithoutCancel of a ctx from before the lock; "+
-		"only if the call is nested, %s", origin, advice))
+	return errs.Detail(errs.ErrHeld, fmt.Errorf("this call would deadlock because ctx is derived from %s: "+
+		"to wait in another goroutine, use context.Background, or context.WithoutCancel of a context created before "+
+		"the lock was acquired; only if the call is nested, %s", origin, advice))
 }
 
 // reenterIfAlreadyHeld handles a call whose ctx descends from a held lock on the same name. With the option
@@ -43,7 +43,8 @@ func (a *Acquirer) reenterIfAlreadyHeld(ctx context.Context, name string, option
 	if options.Reentrant {
 		if options.LeaseGiven || options.TTLGiven || options.MaxHold > 0 || options.MinHold > 0 {
 			return nil, errs.Because(errs.ErrConfig,
-				"TTL, Lease, MinHold and MaxHold do not apply to a nested lock: it lives as long as the outer one")
+				"TTL, Lease, MinHold and MaxHold do not apply to a nested lock, "+
+					"which has the same lifetime as the outer lock")
 		}
 		if nested := outer.Nest(ctx, options.Shared); nested != nil {
 			return nested, nil
@@ -68,7 +69,8 @@ func (c *call) attemptNestedRLock() error {
 	err := c.attemptName()
 	if refusal := claim.AsRefusal(err); refusal != nil && refusal.HeldByAnother() {
 		refusal.Permanent = true
-		refusal.Err = selfWaitError(fmt.Sprintf("a shared lock on %q that a writer waits for", c.targets[0].name), useReentrant)
+		refusal.Err = selfWaitError(fmt.Sprintf("a shared lock on %q that a writer is waiting for",
+			c.targets[0].name), useReentrant)
 	}
 	return err
 }

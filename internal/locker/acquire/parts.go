@@ -34,12 +34,12 @@ type setPart struct {
 func splitSet(acquirers []*Acquirer, names []string, options settings.Lock) ([]*setPart, error) {
 	var faults []error
 	if len(names) == 0 {
-		faults = append(faults, errors.New("no names: give at least one"))
+		faults = append(faults, errors.New("at least one lock name is required"))
 	}
 	var parts []*setPart
 	for position, a := range acquirers {
 		if a == nil {
-			faults = append(faults, fmt.Errorf("the Locker of the name %q is nil", names[position]))
+			faults = append(faults, fmt.Errorf("the Locker for lock %q is nil", names[position]))
 			continue
 		}
 		index := slices.IndexFunc(parts, func(p *setPart) bool { return p.acquirer == a })
@@ -56,7 +56,8 @@ func splitSet(acquirers []*Acquirer, names []string, options settings.Lock) ([]*
 	}
 	if options.Fair && len(parts) > 1 {
 		faults = append(faults, errors.New(
-			"Fair does not apply to the names of several Lockers: such a set queues at only one of them"))
+			"Fair is not supported for a multi-lock that spans several Lockers, "+
+				"because the call queues on only one Locker"))
 	}
 	if len(faults) == 0 {
 		faults = findLocksInTwoParts(parts)
@@ -88,10 +89,12 @@ func (p *setPart) resolveOptionsAndCheckNames() []error {
 	lockerSettings := p.acquirer.Group.Settings
 	faults := lockerSettings.ResolveLock(&p.options)
 	if p.options.Reentrant {
-		faults = append(faults, errors.New("Reentrant does not apply to several names: lock those that ctx does not hold"))
+		faults = append(faults, errors.New(
+			"Reentrant is not supported for multi-locks: acquire only the locks that ctx does not already hold"))
 	}
 	if len(p.names) > maxSetSize {
-		faults = append(faults, fmt.Errorf("%d names: one Locker takes at most %d at once", len(p.names), maxSetSize))
+		faults = append(faults, fmt.Errorf("too many lock names (%d): a multi-lock is limited to %d per Locker",
+			len(p.names), maxSetSize))
 	}
 	occurrences := make(map[string]int)
 	for _, name := range p.names {
@@ -101,7 +104,7 @@ func (p *setPart) resolveOptionsAndCheckNames() []error {
 			faults = append(faults, err)
 		}
 		if err == nil && occurrences[name] == 2 {
-			faults = append(faults, fmt.Errorf("the name %q is listed twice", name))
+			faults = append(faults, fmt.Errorf("duplicate lock name %q", name))
 		}
 	}
 	return faults
@@ -122,7 +125,8 @@ func findLocksInTwoParts(parts []*setPart) []error {
 			key := group.Settings.Keys.Key(name)
 			for _, other := range listedByKey[key] {
 				if other.group != group && majoritiesOverlap(other.group, group) {
-					faults = append(faults, fmt.Errorf("%q and %q are one lock: their Lockers have the same nodes", other.name, name))
+					faults = append(faults, fmt.Errorf(
+						"%q and %q refer to the same lock because their Lockers use the same nodes", other.name, name))
 					break
 				}
 			}

@@ -114,7 +114,8 @@ func (c *call) listAndTakeSlot(overtakes bool) (tryAnother bool, err error) {
 	}
 	slot, ok := c.FreeSlots.Pick(c.semaphore.slots, listing.freeSlots)
 	if !ok {
-		return true, claim.Refuse(listing.tally, errs.Because(errs.ErrHeld, "other calls are taking the free permits"))
+		return true, claim.Refuse(listing.tally, errs.Because(errs.ErrHeld, "other calls are acquiring the "+
+			"available permits"))
 	}
 	err = c.roundForFreeSlot(slot, !listing.waitersNeedAllFreeSlots)
 	return lostToAnotherClient(err), err
@@ -173,7 +174,7 @@ func (c *call) attemptPermitSet() error {
 	case listing.tally.TooFewVoted():
 		return claim.Refuse(listing.tally, listing.tally.NoQuorumError())
 	case len(listing.freeSlots) < wanted:
-		tooFew := fmt.Errorf("%d of %d permits are free", len(listing.freeSlots), c.semaphore.slots.Permits)
+		tooFew := fmt.Errorf("%d of %d permits are available", len(listing.freeSlots), c.semaphore.slots.Permits)
 		return claim.Refuse(listing.tally, errs.Detail(errs.ErrHeld, tooFew))
 	case c.attemptIsOverdue():
 		return errs.ErrWaitOver

@@ -17,7 +17,7 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 		return nil, err
 	}
 	if value == "" || protocol.IsMarker(value) {
-		return nil, errs.Because(errs.ErrConfig, "Resume: this is not the value of a lock")
+		return nil, errs.Because(errs.ErrConfig, "Resume: invalid lock value")
 	}
 	options.Shared = protocol.IsReader(value)
 	c := a.newCall(ctx, options, name)
@@ -45,7 +45,7 @@ func (c *call) replaceValue(oldValue string) error {
 	err := c.attemptName()
 	c.resumedValue = ""
 	if refusal := claim.AsRefusal(err); refusal != nil && refusal.HeldByAnother() {
-		return refusal.Tally.Explain(errs.ErrLost, "it does not have this value any more")
+		return refusal.Tally.Explain(errs.ErrLost, "the lock is no longer held with this value")
 	}
 	return err
 }

@@ -81,9 +81,11 @@ func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.
 	switch {
 	case count < 1 || count > s.slots.Permits:
 		return nil, errs.Detail(errs.ErrConfig,
-			fmt.Errorf("%d permits of %d: take at least one, and not more than there are", count, s.slots.Permits))
+			fmt.Errorf("cannot acquire %d of %d permits: the count must be between 1 and the size of the semaphore",
+				count, s.slots.Permits))
 	case count > maxSetSize:
-		return nil, errs.Detail(errs.ErrConfig, fmt.Errorf("%d permits: one call takes at most %d at once", count, maxSetSize))
+		return nil, errs.Detail(errs.ErrConfig, fmt.Errorf("cannot acquire %d permits: the limit is %d per call",
+			count, maxSetSize))
 	}
 	if try {
 		options.DisableWaiting()
@@ -130,16 +132,18 @@ func (s *Semaphore) resolveOptions(options *settings.Lock) error {
 	lockerSettings := s.Group().Settings
 	faults := lockerSettings.ResolveLock(options)
 	if options.Reentrant {
-		faults = append(faults, errors.New("Reentrant does not apply to permits: each one is held by itself"))
+		faults = append(faults, errors.New(
+			"Reentrant is not supported for semaphores: each permit is held independently"))
 	}
 	if s.slots.Permits < 1 || s.slots.Permits > MaxPermits {
-		faults = append(faults, fmt.Errorf("%d permits: must be from 1 to %d", s.slots.Permits, MaxPermits))
+		faults = append(faults, fmt.Errorf("%d permits: must be between 1 and %d", s.slots.Permits, MaxPermits))
 	}
 	if err := lockerSettings.CheckName(s.name); err != nil {
 		faults = append(faults, err)
 	} else if !s.keysShareHashSlot {
 		faults = append(faults, fmt.Errorf(
-			"the name %q of a semaphore: with the namespace and the key prefix it makes keys without a {tag}: none of the three may have {} in it, and the name must not begin with }",
+			"invalid semaphore name %q: its keys would have no hash tag: the name, "+
+				"namespace and key prefix must not contain {}, and the name must not begin with }",
 			s.name))
 	}
 	return errs.Config(faults)
@@ -166,10 +170,10 @@ func (s *Semaphore) exhaustedError(t broadcast.Tally) error {
 	if t.TooFewVoted() {
 		return t.NoQuorumError()
 	}
-	return t.Explain(errs.ErrHeld, "none of %d permits is free", s.slots.Permits)
+	return t.Explain(errs.ErrHeld, "none of the %d permits is available", s.slots.Permits)
 }
 
 // othersWaitError returns the error for a call that finds free slots, but must leave them all to earlier waiters.
 func othersWaitError(t broadcast.Tally) error {
-	return t.Explain(errs.ErrHeld, "others wait for a permit too")
+	return t.Explain(errs.ErrHeld, "other callers are already waiting for a permit")
 }

@@ -132,7 +132,7 @@ func (c *call) awaitAllVotes(refusal *claim.Refusal) error {
 // recordTie makes the tie the error of refusal and of the call, and records the rivals' values for outlastsRound.
 func (c *call) recordTie(refusal *claim.Refusal) {
 	refusal.Err = refusal.Tally.Explain(errs.ErrNoQuorum,
-		"clients that tried at the same moment split the votes, and none is known to have won")
+		"concurrent attempts split the vote, and no client is known to have acquired the lock")
 	c.lastFailure = refusal.Err
 	if c.firstSeenByValue == nil {
 		c.firstSeenByValue = make(map[string]time.Time)

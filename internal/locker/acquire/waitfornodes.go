@@ -22,8 +22,8 @@ import (
 //
 // Stretching the winner's MinHold over the whole wait would be simpler, but would also keep out the next runs.
 
-var errMayHaveRun = errors.New("the nodes were out of reach, or clients split the votes, for more than half of the MinHold: " +
-	"another client may have had the lock meanwhile")
+var errMayHaveRun = errors.New("the nodes were unreachable, or the vote was split between clients, " +
+	"for more than half of MinHold: another client may have held the lock in the meantime")
 
 // waitForNodes is wait for a try. It repeats the attempt only while it lacks votes, and WaitForNodes allows it.
 func (c *call) waitForNodes(attempt func() error) error {

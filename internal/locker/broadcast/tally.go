@@ -106,7 +106,7 @@ func (t Tally) Explain(sentinel error, format string, args ...any) error {
 // NoQuorumError returns the error for a broadcast on which too few nodes have voted.
 func (t Tally) NoQuorumError() error {
 	nodeCount := len(t.Votes)
-	return t.Explain(errs.ErrNoQuorum, "%d of %d nodes did not vote, %d must",
+	return t.Explain(errs.ErrNoQuorum, "%d of %d nodes did not vote (quorum is %d)",
 		len(t.NodeErrors()), nodeCount, quorum.Majority(nodeCount))
 }
 
@@ -117,11 +117,11 @@ func (t Tally) RoundError() error {
 	case quorum.Held:
 		return errs.Detail(errs.ErrHeld, t.NodeErrors()...)
 	case quorum.Late, quorum.Won:
-		tooLate := errors.New("a majority did not come within the lock's validity")
+		tooLate := errors.New("the lock's validity expired before a quorum was reached")
 		return errs.Detail(errs.ErrNoQuorum, append(t.NodeErrors(), tooLate)...)
 	case quorum.NoQuorum:
 		if 2*t.Count(quorum.Refused) == len(t.Votes) && !t.TooFewVoted() {
-			return t.Explain(errs.ErrNoQuorum, "half of the nodes lack the lock")
+			return t.Explain(errs.ErrNoQuorum, "the lock is missing from half of the nodes")
 		}
 	}
 	return t.NoQuorumError()

@@ -52,7 +52,8 @@ func (b *Bid) refusalForFailedWriteBack(written broadcast.Tally) *Refusal {
 			t.Replies[i] = reply
 		}
 	}
-	return Refuse(t, t.Explain(errs.ErrNoQuorum, "the nodes differ about the fencing token, and no majority took the largest in time"))
+	return Refuse(t, t.Explain(errs.ErrNoQuorum, "the nodes returned different fencing tokens, "+
+		"and the highest token could not be written to a quorum in time"))
 }
 
 // writeBackToken raises the token counter to the lock's token on the nodes that have granted a smaller one. The

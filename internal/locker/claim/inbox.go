@@ -111,7 +111,7 @@ func (in *inbox) HandleMessage(i int, message node.Message) (used bool) {
 	holder := in.holder
 	c.mu.Unlock()
 	if revoked && holder != nil {
-		holder.Lose(errors.New("its key was deleted by force"))
+		holder.Lose(errors.New("the lock was forcibly released"))
 	}
 	return true
 }

@@ -141,7 +141,8 @@ func (m *MinHold) awaitPlaceholders(ctx context.Context) error {
 	}
 	group := c.registry.group
 	if m.placed < group.Majority() {
-		reason := fmt.Errorf("the lock is released, but its MinHold has reached only %d of %d nodes", m.placed, group.Size())
+		reason := fmt.Errorf("the lock was released, but its MinHold was applied on only %d of %d nodes",
+			m.placed, group.Size())
 		return c.unconfirmedError(ctx, reason)
 	}
 	if m.listingErr != nil {

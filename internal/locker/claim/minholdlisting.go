@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-var errListingUnconfirmed = errors.New("the lock is released and its MinHold is in place, " +
-	"but too few nodes answered the request that protects the hold from restarts")
+var errListingUnconfirmed = errors.New("the lock was released and its MinHold was applied, " +
+	"but too few nodes confirmed the request that protects the MinHold against restarts")
 
 // listLongPlaceholders extends each long placeholder to the end that it has already, which makes the nodes list it. It
 // returns the requests that it has sent.

@@ -146,7 +146,7 @@ func (c *Claim) releaseError(ctx context.Context, outcome quorum.Outcome) error 
 	case quorum.Won:
 		return nil
 	case quorum.Held:
-		return errs.Because(errs.ErrLost, "a majority of the nodes did not have it any more")
+		return errs.Because(errs.ErrLost, "the lock was no longer held on a majority of the nodes")
 	}
 	return c.unconfirmedError(ctx, errors.New("release not confirmed"))
 }

@@ -74,7 +74,8 @@ func (r *Registry) ExtendStored(ctx context.Context, key, value string, ttl time
 		}
 		if t.Outcome == quorum.Held {
 			c.releaseLeftovers(t)
-			return time.Time{}, t.Explain(errs.ErrLost, "a majority of the nodes does not have this value")
+			return time.Time{}, t.Explain(errs.ErrLost, "the lock is not held with this value on a "+
+				"majority of the nodes")
 		}
 		// Each round may reveal one more node that must catch up.
 		if round == r.group.Size() || !r.fleet.AwaitCatchUp(ctx, t, nil) {

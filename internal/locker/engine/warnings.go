@@ -31,9 +31,10 @@ type warningState struct {
 	waitExplained bool
 }
 
-var errGuardBypassed = errors.New("other clients use this node with the restart guard, and this one has it off: " +
-	"after a restart of the node it can take a lock that they still hold. " +
-	"Leave out ?guard=off, ?guard=best-effort, WithoutRestartGuard and WithBestEffort, or use another server")
+var errGuardBypassed = errors.New("this client has the restart guard disabled, " +
+	"but other clients of the node rely on it: after the node restarts, " +
+	"this client can acquire a lock that they still hold; remove ?guard=off, ?guard=best-effort, " +
+	"WithoutRestartGuard and WithBestEffort, or use a different server")
 
 // warnIfGuardIsBypassed emits NodeGuardBypassed in the background, if this Locker has no restart guard and node i has
 // an epoch. A failure to read the epoch is ignored, because such a Locker needs no right to that key.
@@ -61,15 +62,17 @@ func (e *Engine) warnIfGuardIsBypassed(i int) {
 // warnOfMiniredis logs that the restart guard is left out, once for all nodes and connections.
 func (e *Engine) warnOfMiniredis(addr string) {
 	if reported := e.warnings.miniredisReported.Swap(true); !reported {
-		e.settings.Events.Logger.Warn("redlock: the server is miniredis, a test double, so the restart guard is left out there", "node", addr)
+		e.settings.Events.Logger.Warn(
+			"redlock: restart guard disabled for this node because it is a miniredis test server", "node", addr)
 	}
 }
 
 // firstWaitMessage explains the quarantine to somebody who has never heard of it.
-const firstWaitMessage = "redlock: no lock is granted for about %v: " +
-	"a new Redis cannot be told from one that has restarted and lost its locks, so it waits until those would have expired. " +
-	"To skip the wait, run `redlock init%s --force` if nobody holds a lock and no master has just failed over. " +
-	"In tests and development, you can instead pass redlock.WithoutRestartGuard(), or add ?guard=off to the URLs if you use redlock.Open"
+const firstWaitMessage = "redlock: no lock is granted for about %v: a new Redis server is indistinguishable from a " +
+	"server that restarted and lost its locks, so it is quarantined until any lost locks have expired. " +
+	"To skip the wait, run `redlock init%s --force`, provided that no locks are held and no master has just failed " +
+	"over. In tests and development, you can instead pass redlock.WithoutRestartGuard(), " +
+	"or add ?guard=off to the URLs if you use redlock.Open"
 
 // explainWaitIfAllNodesAreNew takes each change of the state of node i, which is the reason why it does not vote, or
 // nil. When all nodes have begun a quarantine, it logs why no lock is granted and what the user can do.

@@ -31,7 +31,7 @@ var (
 var ErrGaveUp = errors.New("redlock: gave up")
 
 // ErrVouchRefused means that a node which Bootstrap had found new has then refused to vote at once. It comes with ErrConfig.
-var ErrVouchRefused = errors.New("a node changed while Bootstrap looked at it, or got the request too late")
+var ErrVouchRefused = errors.New("a node changed state during Bootstrap, or received the request too late")
 
 // BootstrapMayHaveStalled reports whether a busy machine can explain an error of Bootstrap. Whoever has just started
 // the nodes may then call it again. Bootstrap does not do that itself, because only the caller knows that still nobody
@@ -46,7 +46,7 @@ var ErrWaitOver = errors.New("redlock: waited")
 
 // ErrRenewalsLate says why an overloaded Locker holds calls back (R12).
 var ErrRenewalsLate = Because(ErrOverloaded,
-	"this Locker takes no new locks while its renewals are late: hold fewer locks, or give them a longer TTL")
+	"this Locker has stopped acquiring locks until its overdue renewals catch up: hold fewer locks, or use a longer TTL")
 
 // Detail joins reasons to a sentinel error.
 func Detail(sentinel error, reasons ...error) error {

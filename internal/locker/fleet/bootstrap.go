@@ -24,9 +24,10 @@ const bootstrapMargin = 10 * time.Millisecond
 
 // bootstrapObstacleByState maps each node state that prevents a Bootstrap to the explanation for the user.
 var bootstrapObstacleByState = map[node.State]string{
-	node.Epoch:   "has an epoch that is not valid: it restarted or failed over, is in quarantine, or is used with another number of nodes",
-	node.Keys:    "has keys that may be locks",
-	node.Evicted: "has evicted keys under an allkeys-* policy, and so may have forgotten locks",
+	node.Epoch: "has an invalid epoch record: the node restarted, failed over, is in quarantine, " +
+		"or is used by clients with a different node count",
+	node.Keys:    "contains keys that may be locks",
+	node.Evicted: "has evicted keys under an allkeys-* policy and may have lost locks",
 	node.Replica: "is a replica",
 }
 
@@ -105,16 +106,18 @@ func (a *Admin) checkFleetIsNew(survey broadcast.Tally, voting int) error {
 	}
 	continuesEarlierCall := len(faults) == 0 && a.unfinishedBootstrap.matches(survey, a.group.Settings.MaxTTLForBootstrap()/2)
 	if voting > 0 && !continuesEarlierCall {
-		faults = append(faults, fmt.Errorf("%d of %d nodes are in use already", voting, a.group.Size()))
+		faults = append(faults, fmt.Errorf("%d of %d nodes are already in use", voting, a.group.Size()))
 	}
 	if len(faults) == 0 {
 		return nil
 	}
 	advice := fmt.Errorf(
-		"only new and empty nodes can skip their quarantine: wait %v from the first attempt to lock, and they vote by themselves",
+		"only new, empty nodes can skip quarantine: wait %v after the first lock attempt for the nodes to start "+
+			"voting automatically",
 		a.QuarantineDuration())
 	if voting == 0 && !slices.ContainsFunc(survey.Replies, isReplica) {
-		advice = fmt.Errorf("%w; or, if nobody holds a lock and no master has just failed over, add --force to redlock init (in Go: ForceBootstrap)", advice)
+		advice = fmt.Errorf("%w; or, if no locks are held and no master has just failed over, "+
+			"add --force to redlock init (in Go: ForceBootstrap)", advice)
 	}
 	return errs.Config(append(faults, advice))
 }

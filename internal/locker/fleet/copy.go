@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-var errCopyRefused = errors.New("another client is copying, or the node has changed")
+var errCopyRefused = errors.New("another client is copying the locks, or the node's state has changed")
 
 // copyJob copies the long locks of the sources to one node, the target, whose quarantine is over (R19).
 //

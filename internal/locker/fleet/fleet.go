@@ -110,7 +110,7 @@ func (a *Admin) checkAllAnswered(ctx context.Context, t broadcast.Tally) error {
 	if err := a.group.CheckOpen(ctx); err != nil {
 		return errs.OrGaveUp(ctx, err, nil)
 	}
-	return t.Explain(errs.ErrNoQuorum, "all nodes must answer")
+	return t.Explain(errs.ErrNoQuorum, "all nodes must respond")
 }
 
 // hasMajorityWithout reports whether a majority remains if the given number of nodes is taken away.

@@ -66,8 +66,9 @@ func forceAllNodes(ctx context.Context, admins []*Admin) error {
 		waiting = append(waiting, reading)
 	}
 	if len(waiting) == 0 && anyFleetVotes {
-		return errs.Config([]error{fmt.Errorf("all nodes vote already, so there is no quarantine to end: "+
-			"to change their MaxTTL, use redlock max-ttl%s (in Go: SetMaxTTL)", admins[0].group.Settings.Keys.NamespaceFlag())})
+		return errs.Config([]error{fmt.Errorf("all nodes are already voting, so there is no quarantine to skip: "+
+			"to change their MaxTTL, use redlock max-ttl%s (in Go: SetMaxTTL)",
+			admins[0].group.Settings.Keys.NamespaceFlag())})
 	}
 	maxTTL := cmp.Or(longestMaxTTL, admins[0].group.Settings.MaxTTLForBootstrap())
 	for _, reading := range waiting {
@@ -179,8 +180,8 @@ func (r fleetReading) checkNoNodeVotes() error {
 	if r.voting == 0 {
 		return nil
 	}
-	return errs.Config([]error{fmt.Errorf("%d of %d nodes vote already, so locks may be held: "+
-		"the others vote by themselves after a quarantine of %v, which begins with an attempt to lock",
+	return errs.Config([]error{fmt.Errorf("%d of %d nodes are already voting, so locks may be held: "+
+		"the remaining nodes start voting automatically after a quarantine of %v, which begins with a lock attempt",
 		r.voting, group.Size(), r.admin.QuarantineDuration())})
 }
 
@@ -205,8 +206,8 @@ func (r fleetReading) checkNoLongLock() error {
 			keys := a.group.Settings.Keys
 			keys.Prefix = ""
 			unlock := "redlock unlock" + keys.NamespaceFlag() + keyspace.NameArgument(keys.Name(lock.Key))
-			fault := fmt.Errorf("has the lock %q for another %v: the nodes vote by themselves after a quarantine of %v, and keep it; "+
-				"if nobody holds it, %s frees it",
+			fault := fmt.Errorf("lock %q is held for another %v: the nodes will preserve it and start voting "+
+				"automatically after a quarantine of %v; if the lock has no holder, run %s to release it",
 				lock.Key, lock.Left.Round(time.Second), a.QuarantineDuration(), unlock)
 			return errs.Config([]error{a.group.NodeError(i, fault)})
 		}

@@ -11,8 +11,8 @@ import (
 )
 
 var (
-	errSourceChanged = errors.New("the node has lost data while its list was read")
-	errKeysForbidden = errors.New("run a client that may read and write the keys of all locks")
+	errSourceChanged = errors.New("the node lost data while its list of long locks was being read")
+	errKeysForbidden = errors.New("run a client with permission to read and write all lock keys")
 )
 
 // longLockPages reads the list of long locks of node i, page by page. An error ends the sequence.

@@ -11,8 +11,8 @@ import (
 )
 
 // errTooFewSources is why long locks cannot be copied while a node is silent.
-var errTooFewSources = errors.New("too few of the other nodes vote, and one does not answer: " +
-	"bring it back with its data, or see docs/operations.md#non-voting-nodes")
+var errTooFewSources = errors.New("too few of the other nodes are voting, and a node is not responding: " +
+	"bring that node back online with its data, or see docs/operations.md#non-voting-nodes")
 
 // chooseSources returns the nodes whose lists together have every long lock that the node which is catching up may have
 // forgotten (R19). Those are enough voters that every majority includes one. If too few vote, they are all nodes, also
@@ -81,7 +81,8 @@ func (a *Admin) settleWithoutCopy(i int, plan catchUpPlan, obstacle error) quoru
 // calls, and once in the log.
 func (a *Admin) explainWait(i int, plan catchUpPlan, obstacle error) {
 	if obstacle == errTooFewSources {
-		obstacle = fmt.Errorf("%w; or, if nobody holds a lock above the MaxTTL, run redlock init%s --force (in Go: ForceBootstrap)",
+		obstacle = fmt.Errorf("%w; or, if no lock with a TTL above the MaxTTL is held, "+
+			"run redlock init%s --force (in Go: ForceBootstrap)",
 			obstacle, a.group.Settings.Keys.NamespaceFlag())
 	}
 	a.group.ExplainCatchUp(i, nodeerror.WaitsOutLongLocks(plan.request.LongLockTTL, obstacle))
@@ -90,6 +91,7 @@ func (a *Admin) explainWait(i int, plan catchUpPlan, obstacle error) {
 	if loggedIdentity == plan.survey.Identity {
 		return
 	}
-	a.group.Settings.Events.Logger.Warn("redlock: a node cannot get a copy of the long locks, and waits until they have expired",
+	a.group.Settings.Events.Logger.Warn(
+		"redlock: cannot copy long locks to a node, so it will not vote until they expire",
 		"node", a.group.Nodes[i].Addr(), "ttl", plan.request.LongLockTTL, "error", obstacle)
 }

@@ -13,7 +13,8 @@ import (
 
 // ErrNoMaxTTL is the reason why SetMaxTTL fails if no node has an epoch. It does not advise Bootstrap, because
 // whoever changes the MaxTTL takes the nodes to be in use, so locks may be held.
-var ErrNoMaxTTL = errors.New("the nodes are new or have lost their data, and have no MaxTTL yet: see docs/operations.md#maxttl")
+var ErrNoMaxTTL = errors.New(
+	"no MaxTTL is stored yet because the nodes are new or have lost their data: see docs/operations.md#maxttl")
 
 // SetMaxTTL implements redlock.Locker.SetMaxTTL.
 func (a *Admin) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bool, err error) {

@@ -194,11 +194,12 @@ func (a *Admin) observeFloorAndEmitSettled(i int, plan catchUpPlan) {
 
 // explainFloorFromClocks returns the error of NodeSettled for a plan with too few voters.
 func (a *Admin) explainFloorFromClocks(plan catchUpPlan) error {
-	shortage := "could be asked for their tokens"
+	shortage := "could be queried for their fencing tokens"
 	if plan.allAnswered {
-		shortage = "are sure to have kept their tokens"
+		shortage = "are known to have retained their fencing tokens"
 	}
-	return fmt.Errorf("%d of the other nodes %s, %d are needed: that tokens rise rests on the clocks of the nodes here",
+	return fmt.Errorf(
+		"%d of the other nodes %s (%d required): token ordering across this recovery depends on the nodes' clocks",
 		plan.voters, shortage, a.requiredVoters())
 }
 

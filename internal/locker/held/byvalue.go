@@ -14,7 +14,7 @@ import (
 
 // errAlreadyReleased is the error for the value of a lock whose release has begun. It matches what the nodes would say
 // a moment later.
-var errAlreadyReleased = errs.Because(errs.ErrLost, "it has been released already")
+var errAlreadyReleased = errs.Because(errs.ErrLost, "the lock has already been released")
 
 // Find returns the lock with this value, or nil. The lock may have ended, but its keys have not been released.
 func (t *Table) Find(value string) *Lock {
@@ -105,7 +105,7 @@ func (h *Handle) Detach() (value string, err error) {
 	nested := l.openHandles > 1
 	l.mu.Unlock()
 	if l.permits > 0 {
-		return "", errs.Because(errs.ErrConfig, "Detach: this is a permit, which cannot be resumed")
+		return "", errs.Because(errs.ErrConfig, "Detach: a semaphore permit cannot be detached or resumed")
 	}
 	if nested {
 		return "", errs.Because(errs.ErrConfig, "Detach: the lock is nested: unlock its other handles first")
@@ -114,7 +114,7 @@ func (h *Handle) Detach() (value string, err error) {
 		if err := h.Err(); err != nil {
 			return "", err
 		}
-		return "", errs.Because(errs.ErrConfig, "Detach: a Downgrade is under way")
+		return "", errs.Because(errs.ErrConfig, "Detach: a Downgrade is in progress")
 	}
 	c := l.Claim()
 	l.table.remove(l)

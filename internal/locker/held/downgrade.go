@@ -53,11 +53,11 @@ func (l *Lock) beginDowngrade() (*claim.Bid, error) {
 	defer l.mu.Unlock()
 	switch {
 	case l.permits > 0:
-		return nil, errs.Because(errs.ErrConfig, "Downgrade: this is a permit, which cannot be shared")
+		return nil, errs.Because(errs.ErrConfig, "Downgrade: a semaphore permit cannot be converted to a shared lock")
 	case l.openHandles > 1:
 		return nil, errs.Because(errs.ErrConfig, "Downgrade: the lock is nested: unlock its other handles first")
 	case l.state == stateDowngrading:
-		return nil, errs.Because(errs.ErrConfig, "Downgrade: another one is under way")
+		return nil, errs.Because(errs.ErrConfig, "Downgrade: another Downgrade is in progress")
 	case l.sharedLocked():
 		return nil, l.state.err()
 	}
@@ -181,7 +181,7 @@ func downgradeLossCause(ctx context.Context, bid *claim.Bid) error {
 	case outcome == quorum.Held || outcome == quorum.NoQuorum:
 		return nil
 	case ctx.Err() != nil:
-		return errors.New("its Downgrade was given up before a majority had agreed")
+		return errors.New("Downgrade was abandoned before a quorum confirmed it")
 	}
-	return errors.New("no majority confirmed its Downgrade in time")
+	return errors.New("Downgrade was not confirmed by a quorum in time")
 }

@@ -94,15 +94,15 @@ func (l *Lock) lossCauses() []error {
 	}
 	switch {
 	case l.isLease:
-		return []error{errors.New("its Lease is over")}
+		return []error{errors.New("the Lease expired")}
 	case maxHoldReached:
-		return []error{errors.New("its MaxHold is over")}
+		return []error{errors.New("the MaxHold limit was reached")}
 	case handleDropped:
-		return []error{errors.New("its handle was dropped without Unlock")}
+		return []error{errors.New("the Lock was garbage collected without a call to Unlock")}
 	case l.table.group.Admission.IsOverloaded():
-		return []error{errors.New("it was not renewed in time: its Locker holds too many locks")}
+		return []error{errors.New("not renewed in time: the Locker holds too many locks")}
 	}
-	return []error{errors.New("it was not renewed in time: this process was stopped, or got no processor")}
+	return []error{errors.New("not renewed in time: this process was paused or starved of CPU")}
 }
 
 // explainFailedBid returns why a renewal or a Downgrade was not confirmed, with a NodeError for each node that
@@ -124,7 +124,8 @@ func explainFailedBid(group *broadcast.Group, t broadcast.Tally, everGranted []b
 		}
 	}
 	if t.Outcome == quorum.Undecided {
-		causes = append(causes, fmt.Errorf("its time ran out while a request was under way to %s", strings.Join(pendingNodes, ", ")))
+		causes = append(causes, fmt.Errorf("the lock expired while a request was in flight to %s",
+			strings.Join(pendingNodes, ", ")))
 	}
 	return causes
 }
@@ -132,10 +133,10 @@ func explainFailedBid(group *broadcast.Group, t broadcast.Tally, everGranted []b
 // A reply does not tell how a key has vanished. A promoted replica may never have had it, and looks like the old master
 // until its quarantine begins. Without the restart guard it always does.
 var (
-	errKeyMissing   = errors.New("does not have the lock any more: its key was deleted or lost")
-	errNodeForgot   = errors.New("does not have the lock any more: the node has restarted, failed over or lost keys")
-	errOtherHolder  = errors.New("somebody else has the lock there")
-	errNeverGranted = errors.New("was not among the nodes that granted the lock")
+	errKeyMissing   = errors.New("lock no longer exists: its key was deleted or lost")
+	errNodeForgot   = errors.New("lock no longer exists: the node restarted, failed over or lost keys")
+	errOtherHolder  = errors.New("lock is held by another client")
+	errNeverGranted = errors.New("lock was never granted by this node")
 )
 
 // explainMissingGrant returns why one node has not confirmed a lock. It returns nil if the node was not asked,

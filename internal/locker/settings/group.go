@@ -35,7 +35,8 @@ func (s *Locker) checkGroupOf(name string) error {
 		return nil
 	}
 	if group := s.Keys.GroupOf(name, s.Group.Count); group != s.Group.Index {
-		return fmt.Errorf("the name %q belongs to group %d, and this is the Locker of group %d: get its Locker from Groups.For",
+		return fmt.Errorf(
+			"lock %q belongs to group %d, but this Locker serves group %d: use Groups.For to select the Locker",
 			name, group, s.Group.Index)
 	}
 	return nil

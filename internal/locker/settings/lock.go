@@ -96,28 +96,30 @@ func (s *Locker) ResolveLock(o *Lock) []error {
 		faults = append(faults, s.CheckLockTTL("Lease", o.Lease)...)
 	}
 	if o.TTLGiven && o.LeaseGiven {
-		faults = append(faults, errors.New("TTL and Lease exclude each other: a Lease is the TTL of a lock that is not renewed"))
+		faults = append(faults, errors.New(
+			"TTL and Lease are mutually exclusive: Lease sets the TTL of a lock that is not renewed"))
 	}
 	if o.MaxHoldGiven && o.MaxHold <= 0 {
-		faults = append(faults, fmt.Errorf("MaxHold %v: must be above 0", o.MaxHold))
+		faults = append(faults, fmt.Errorf("MaxHold %v: must be positive", o.MaxHold))
 	}
 	if o.MaxHoldGiven && o.LeaseGiven {
-		faults = append(faults, errors.New("MaxHold and Lease exclude each other: a Lease is not renewed"))
+		faults = append(faults, errors.New(
+			"MaxHold and Lease are mutually exclusive: a lock with a Lease is not renewed"))
 	}
 	if o.MinHold < 0 || o.MinHold > MaxDuration {
-		faults = append(faults, fmt.Errorf("MinHold %v: must be from 0 to 100 years", o.MinHold))
+		faults = append(faults, fmt.Errorf("MinHold %v: must be between 0 and 100 years", o.MinHold))
 	}
 	if o.Wait < 0 {
-		faults = append(faults, fmt.Errorf("Wait %v: must not be below 0", o.Wait))
+		faults = append(faults, fmt.Errorf("Wait %v: must not be negative", o.Wait))
 	}
 	if o.WaitForNodes < 0 {
-		faults = append(faults, fmt.Errorf("WaitForNodes %v: must not be below 0", o.WaitForNodes))
+		faults = append(faults, fmt.Errorf("WaitForNodes %v: must not be negative", o.WaitForNodes))
 	}
 	if o.WaitForNodes > 0 && o.FailOnNoQuorum {
-		faults = append(faults, errors.New("WaitForNodes and FailOnNoQuorum exclude each other: a call either waits for the nodes or does not"))
+		faults = append(faults, errors.New("WaitForNodes and FailOnNoQuorum are mutually exclusive"))
 	}
 	if len(o.Meta) > maxMetaBytes {
-		faults = append(faults, fmt.Errorf("Meta of %d bytes: at most %d", len(o.Meta), maxMetaBytes))
+		faults = append(faults, fmt.Errorf("Meta is too long: %d bytes (maximum %d)", len(o.Meta), maxMetaBytes))
 	}
 	return faults
 }
@@ -146,11 +148,11 @@ func (s *Locker) CheckNameOrSlot(name string) error {
 func (s *Locker) checkName(name string, maxBytes int) error {
 	switch {
 	case s.Keys.IsReserved(name):
-		return fmt.Errorf("the name %q is a key that this library keeps for itself", name)
+		return fmt.Errorf("lock name %q is reserved for internal use", name)
 	case name == "":
-		return errors.New("the name is empty")
+		return errors.New("lock name is empty")
 	case len(name) > maxBytes:
-		return fmt.Errorf("a name of %d bytes: at most %d", len(name), maxBytes)
+		return fmt.Errorf("lock name is too long: %d bytes (maximum %d)", len(name), maxBytes)
 	}
 	return s.checkGroupOf(name)
 }

@@ -146,13 +146,14 @@ func (s *Locker) Resolve() []error {
 func (s *Locker) checkRanges() []error {
 	var faults []error
 	if s.TTL <= 0 {
-		faults = append(faults, fmt.Errorf("TTL %v: must be above 0", s.TTL))
+		faults = append(faults, fmt.Errorf("TTL %v: must be positive", s.TTL))
 	}
 	if s.DriftFactor < 0 || s.DriftFactor >= 1 || math.IsNaN(s.DriftFactor) {
-		faults = append(faults, fmt.Errorf("drift factor %v: must be at least 0 and below 1 (0.01 is 1 %%)", s.DriftFactor))
+		faults = append(faults, fmt.Errorf("drift factor %v: must be at least 0 and less than 1 (0.01 means 1%%)",
+			s.DriftFactor))
 	}
 	if s.NodeTimeout < 0 {
-		faults = append(faults, fmt.Errorf("node timeout %v: must be above 0", s.NodeTimeout))
+		faults = append(faults, fmt.Errorf("node timeout %v: must be positive", s.NodeTimeout))
 	}
 	if s.MaxTTL < s.TTL {
 		faults = append(faults, aboveLimitError("TTL", s.TTL, s.MaxTTL))
@@ -170,11 +171,12 @@ func (s *Locker) checkRanges() []error {
 // locks must outlast a silent node; see IsBrief. option is the name to use in the error text.
 func (s *Locker) CheckUsable(option string, ttl time.Duration) []error {
 	if ttl > MaxDuration {
-		return []error{fmt.Errorf("%s %v: must not be above 100 years", option, ttl)}
+		return []error{fmt.Errorf("%s %v: must not exceed 100 years", option, ttl)}
 	}
 	if s.IsBrief(ttl) {
 		return []error{fmt.Errorf(
-			"%s %v: what is left of it after drift (%v) must exceed two node timeouts of %v: raise the %s or lower the node timeout",
+			"%s %v: the validity after clock drift (%v) must exceed twice the node timeout of %v: "+
+				"increase the %s or reduce the node timeout",
 			option, ttl, ttl-s.Drift(ttl), s.NodeTimeout, option)}
 	}
 	return nil
@@ -188,11 +190,12 @@ func (s *Locker) IsBrief(ttl time.Duration) bool { return ttl-s.Drift(ttl) <= 2*
 // the error text.
 func (s *Locker) CheckLockTTL(option string, ttl time.Duration) []error {
 	if ttl <= 0 {
-		return []error{fmt.Errorf("%s %v: must be above 0", option, ttl)}
+		return []error{fmt.Errorf("%s %v: must be positive", option, ttl)}
 	}
 	if ttl > s.TTLLimit && s.NeedsTTLLimit {
 		return []error{fmt.Errorf(
-			"%s %v: is above the MaxTTL of %v, which binds a Locker from NewNodes: raise it with WithMaxTTL, up to the MaxTTL of the nodes",
+			"%s %v is above the MaxTTL of %v, which is the limit for a Locker created with NewNodes: "+
+				"increase the limit with WithMaxTTL, up to the MaxTTL of the nodes",
 			option, ttl, s.TTLLimit)}
 	}
 	if ttl > s.TTLLimit {
@@ -202,7 +205,7 @@ func (s *Locker) CheckLockTTL(option string, ttl time.Duration) []error {
 		return s.CheckUsable(option, ttl)
 	}
 	if validity := ttl - s.Drift(ttl); validity <= minLockValidity {
-		return []error{fmt.Errorf("%s %v: what is left of it after drift (%v) must exceed %v: raise the %s",
+		return []error{fmt.Errorf("%s %v: the validity after clock drift (%v) must exceed %v: increase the %s",
 			option, ttl, max(validity, 0), minLockValidity, option)}
 	}
 	return nil
@@ -210,7 +213,8 @@ func (s *Locker) CheckLockTTL(option string, ttl time.Duration) []error {
 
 // aboveLimitError returns the error for a TTL above the Locker's own limit. option is the name to use in its text.
 func aboveLimitError(option string, ttl, limit time.Duration) error {
-	return fmt.Errorf("%s %v: is above the MaxTTL of %v that WithMaxTTL (--max-ttl) sets: leave that option out, or raise it", option, ttl, limit)
+	return fmt.Errorf("%s %v is above the MaxTTL of %v set by WithMaxTTL (--max-ttl): "+
+		"remove that option or increase its value", option, ttl, limit)
 }
 
 // CheckNodeNames checks that WithNodeNames, if used, has given each of nodeCount nodes a distinct, non-empty name.
@@ -220,13 +224,13 @@ func (s *Locker) CheckNodeNames(nodeCount int) []error {
 	}
 	var faults []error
 	if len(s.NodeNames) != nodeCount {
-		faults = append(faults, fmt.Errorf("%d node names for %d nodes", len(s.NodeNames), nodeCount))
+		faults = append(faults, fmt.Errorf("got %d node names for %d nodes", len(s.NodeNames), nodeCount))
 	}
 	for i, name := range s.NodeNames {
 		if name == "" {
-			faults = append(faults, fmt.Errorf("node %d: its name is empty", i+1))
+			faults = append(faults, fmt.Errorf("node %d: name is empty", i+1))
 		} else if slices.Contains(s.NodeNames[:i], name) {
-			faults = append(faults, fmt.Errorf("node %d: another is named %q too", i+1, name))
+			faults = append(faults, fmt.Errorf("node %d: duplicate node name %q", i+1, name))
 		}
 	}
 	return faults

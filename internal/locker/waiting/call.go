@@ -111,7 +111,7 @@ var allowedTransitions = [...][]callState{
 // setState moves the call to the next state, and panics if allowedTransitions forbids the move.
 func (c *Call) setState(next callState) {
 	if !slices.Contains(allowedTransitions[c.state], next) {
-		panic(fmt.Sprintf("waiting: a call that is %v cannot become %v", c.state, next))
+		panic(fmt.Sprintf("waiting: invalid call state transition from %v to %v", c.state, next))
 	}
 	c.state = next
 }

@@ -145,11 +145,11 @@ func Parse(text string) (*Address, error) {
 	takeApart := parseURL
 	switch {
 	case strings.TrimSpace(text) == "":
-		return nil, syntaxError("is empty")
+		return nil, syntaxError("address is empty")
 	case commentLine.MatchString(text):
-		return nil, errors.New("a list of nodes cannot have comments or code fences: remove those lines")
+		return nil, errors.New("the node list must not contain comments or code fences: remove those lines")
 	case len(redisURLStart.FindAllString(text, 2)) > 1:
-		return nil, syntaxError("several URLs in one element of the list (SplitNodes separates them)")
+		return nil, syntaxError("multiple URLs in a single list element (separate them with SplitNodes)")
 	case isConnectionString(text):
 		takeApart = parseConnectionString
 	}
@@ -183,7 +183,8 @@ func ParseList(texts []string) (addresses []*Address, faults []error) {
 	}
 	for i, a := range addresses {
 		if first := addresses[0]; a.Namespace != first.Namespace {
-			faults = append(faults, fmt.Errorf("node %d has %s, but node 1 has %s: give every URL the same ?namespace=",
+			faults = append(faults, fmt.Errorf(
+				"node %d has %s, but node 1 has %s: use the same ?namespace= in every URL",
 				i+1, a.describeNamespace(), first.describeNamespace()))
 		}
 	}
@@ -205,7 +206,7 @@ func checkGuards(addresses []*Address) error {
 		with := slices.IndexFunc(addresses, func(a *Address) bool { return a.Guard == guard })
 		without := slices.IndexFunc(addresses, func(a *Address) bool { return a.Guard != guard })
 		if with >= 0 && without >= 0 {
-			return fmt.Errorf("node %d has guard=%s, but node %d has not: give ?guard=%[2]s to every URL, or to none",
+			return fmt.Errorf("node %d has guard=%s, but node %d does not: set ?guard=%[2]s in all URLs or in none",
 				with+1, guard, without+1)
 		}
 	}
@@ -216,11 +217,11 @@ func (a *Address) describeNamespace() string {
 	if a.Namespace == "" {
 		return "no namespace"
 	}
-	return fmt.Sprintf("the namespace %q", a.Namespace)
+	return fmt.Sprintf("namespace %q", a.Namespace)
 }
 
 // syntaxError adds the usual form of an address to the reason why a text is none.
 func syntaxError(why string) error {
-	return errors.New(why + ": write redis://user:password@host:6379/0, rediss:// for TLS, or unix:///path, " +
+	return errors.New(why + ": use redis://user:password@host:6379/0, rediss:// for TLS, or unix:///path, " +
 		"with the password percent-encoded")
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-var errVotersWithBestEffort = errors.New("with best effort a cluster is one node, and its keys are the plain names: " +
-	"leave out the options voters, slot and groups")
+var errVotersWithBestEffort = errors.New("best-effort mode treats a cluster as a single node and uses lock names " +
+	"directly as keys: remove the voters, slot and groups options")
 
 // IsBestEffort reports whether the result of [ParseList] has the option guard=best-effort.
 func IsBestEffort(addresses []*Address) bool {

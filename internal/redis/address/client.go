@@ -28,21 +28,21 @@ func ParseOptions(text string) (*redis.Options, error) {
 	}
 	switch {
 	case a.Topology == Sentinel:
-		return nil, errors.New("redis.Options cannot name a master behind Sentinel: " +
-			"give the URL to redlock.Open, or use redis.NewFailoverClient")
+		return nil, errors.New("redis.Options cannot represent a Sentinel deployment: pass the URL to redlock.Open, " +
+			"or use redis.NewFailoverClient")
 	case a.Topology == Cluster, a.HashSlot != nil:
-		return nil, errors.New("redis.Options cannot name a cluster: " +
-			"give the URL to redlock.Open, or a redis.ClusterClient to redlock.NewCluster")
+		return nil, errors.New("redis.Options cannot represent a cluster: pass the URL to redlock.Open, " +
+			"or a redis.ClusterClient to redlock.NewCluster")
 	case a.Groups > 1:
-		return nil, errors.New("redis.Options cannot hold the option groups: " +
-			"give the URLs to groups.Open, or leave the option out and use groups.New")
+		return nil, errors.New("redis.Options cannot represent the groups option: pass the URLs to groups.Open, " +
+			"or remove the option and use groups.New")
 	case a.Namespace != "":
-		return nil, errors.New("redis.Options cannot hold the option namespace: " +
-			"give the URL to redlock.Open, or leave the option out and use redlock.WithNamespace")
+		return nil, errors.New("redis.Options cannot represent the namespace option: pass the URL to redlock.Open, " +
+			"or remove the option and use redlock.WithNamespace")
 	case a.Guard != "":
-		return nil, errors.New("redis.Options cannot hold the option guard: " +
-			"give the URL to redlock.Open, or leave the option out and use " +
-			"redlock.WithoutRestartGuard, redlock.WithWitnessGuard or redlock.WithBestEffort")
+		return nil, errors.New("redis.Options cannot represent the guard option: pass the URL to redlock.Open, " +
+			"or remove the option and use redlock.WithoutRestartGuard, " +
+			"redlock.WithWitnessGuard or redlock.WithBestEffort")
 	}
 	if err := a.checkTLSFiles(); err != nil {
 		return nil, err

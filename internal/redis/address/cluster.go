@@ -25,14 +25,15 @@ func (d *draft) resolveCluster(a *Address, s *settings) (err error) {
 	clusterOption := s.firstOf(settingVoters, settingClusterNodeTimeout)
 	switch {
 	case hasSlot && (a.Topology != Standalone || s.firstOf(settingVoters) != ""):
-		return errors.New("the option slot is for an address that always leads to the master of that hash slot: " +
-			"for a whole cluster, leave it out and write " + clusterForm)
+		return errors.New("option slot requires an address that always points to the master of that hash slot: " +
+			"to connect to a whole cluster, remove the option and use " + clusterForm)
 	case a.Topology != Cluster && !hasSlot && clusterOption != "":
-		return fmt.Errorf("the option %s is for a Redis Cluster: write %s", clusterOption, clusterForm)
+		return fmt.Errorf("option %s requires a Redis Cluster: use %s", clusterOption, clusterForm)
 	case a.Topology != Cluster && !hasSlot:
 		return nil
 	case a.db != 0:
-		return errors.New("locks on a cluster are in database 0: leave the number out, and use ?namespace= to keep fleets apart")
+		return errors.New("locks on a cluster always use database 0: remove the database number, " +
+			"and use ?namespace= to separate fleets")
 	}
 	a.clusterNodeTimeout, err = s.clusterNodeTimeout()
 	if err != nil {
@@ -60,7 +61,7 @@ func (s *settings) clusterNodeTimeout() (time.Duration, error) {
 	// A number without a unit is refused. Redis means milliseconds by it, and go-redis seconds.
 	timeout, err := time.ParseDuration(s.value(settingClusterNodeTimeout))
 	if err != nil || timeout <= 0 || timeout > 24*time.Hour {
-		return 0, fmt.Errorf("the option %s must be a duration with a unit, such as 15s or 15000ms", name)
+		return 0, fmt.Errorf("option %s must be a duration with a unit, such as 15s or 15000ms", name)
 	}
 	return timeout, nil
 }
@@ -73,7 +74,7 @@ func (s *settings) number(which setting, lowest, highest int) (int, error) {
 	}
 	number, err := strconv.Atoi(s.value(which))
 	if err != nil || number < lowest || number > highest {
-		return 0, fmt.Errorf("the option %s must be a number from %d to %d", name, lowest, highest)
+		return 0, fmt.Errorf("option %s must be a number between %d and %d", name, lowest, highest)
 	}
 	return number, nil
 }

@@ -53,12 +53,12 @@ func parseConnectionString(text string) (*draft, error) {
 		case d.options == nil && !isOption:
 			hosts = append(hosts, field)
 		default:
-			return nil, errors.New("after host:port a connection string has only name=value, with commas between: " +
-				"put each node on a line of its own; for a password with a comma, write a URL")
+			return nil, errors.New("a connection string must be host:port followed by comma-separated name=value " +
+				"pairs: put each node on a separate line; if the password contains a comma, use a URL")
 		}
 	}
 	if len(d.options) > maxOptions {
-		return nil, fmt.Errorf("a connection string with %d options: at most %d", len(d.options), maxOptions)
+		return nil, fmt.Errorf("connection string has too many options: %d (maximum %d)", len(d.options), maxOptions)
 	}
 	var err error
 	d.endpoints, err = parseEndpoints(hosts)

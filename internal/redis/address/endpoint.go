@@ -34,14 +34,14 @@ func parseEndpoints(texts []string) ([]endpoint, error) {
 		}
 		u, err := url.Parse("//" + text)
 		if err != nil {
-			return nil, syntaxError("not a URL")
+			return nil, syntaxError("invalid URL")
 		}
 		if _, err := netip.ParseAddr(u.Hostname()); err != nil && strings.Contains(u.Hostname(), ":") {
 			// net/url takes "user:password:host" for one host, which would be dialled and shown.
-			return nil, syntaxError("its host has a colon too many, or the @ after the password is missing")
+			return nil, syntaxError("too many colons in the host, or missing @ after the password")
 		}
 		if len(texts) > 1 && u.Hostname() == "" {
-			return nil, syntaxError("one of its hosts is empty")
+			return nil, syntaxError("one of the hosts is empty")
 		}
 		endpoints = append(endpoints, endpoint{host: u.Hostname(), port: u.Port()})
 	}
@@ -53,7 +53,7 @@ func parseEndpoints(texts []string) ([]endpoint, error) {
 func checkHost(host string) error {
 	for _, r := range host {
 		if isPadding(r) || strings.ContainsRune("=&@/?#", r) || !unicode.IsPrint(r) {
-			return &CharacterError{Detail: fmt.Sprintf("there is a %q (%U) in its host", r, r)}
+			return &CharacterError{Detail: fmt.Sprintf("invalid character %q (%U) in the host", r, r)}
 		}
 	}
 	return nil

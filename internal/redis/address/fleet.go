@@ -21,12 +21,13 @@ func checkGroups(addresses []*Address) error {
 	groups := addresses[0].Groups
 	for i, a := range addresses {
 		if a.Groups != groups {
-			return fmt.Errorf("node %d has groups=%d, but node 1 has groups=%d: give every URL the same ?groups=", i+1, a.Groups, groups)
+			return fmt.Errorf("node %d has groups=%d, but node 1 has groups=%d: use the same ?groups= in every URL",
+				i+1, a.Groups, groups)
 		}
 	}
 	if !isOneCluster(addresses) && len(addresses)%groups != 0 {
-		return fmt.Errorf("%d URLs cannot be divided into %d groups of equal size: "+
-			"list the nodes of each group in turn, or give one %s", len(addresses), groups, clusterForm)
+		return fmt.Errorf("%d URLs cannot be divided into %d groups of equal size: list the nodes group by group, "+
+			"or use a single %s", len(addresses), groups, clusterForm)
 	}
 	return nil
 }

@@ -23,8 +23,8 @@ const (
 	pauseAfterSentinelFault = 10 * time.Second
 )
 
-var errSentinelCutOff = errors.New("a Sentinel has lost sight of all other Sentinels and of two replicas, " +
-	"which may have another master by now (if they are gone for good, run SENTINEL RESET '*' on it)")
+var errSentinelCutOff = errors.New("a Sentinel has lost contact with all other Sentinels and with two replicas, " +
+	"which may now have a different master (if they were permanently removed, run SENTINEL RESET '*' on that Sentinel)")
 
 // masterFinder finds the master of one group by asking all its Sentinels. Any single Sentinel may have missed a
 // failover, so a client that kept the first to answer, as go-redis does, could stay with a replaced master for ever.
@@ -202,7 +202,7 @@ func (f *masterFinder) checkLocked(s *sentinel) error {
 	case s.err != nil:
 		return s.err
 	case !s.isListed && !f.belongsToGroupLocked(s.report):
-		return fmt.Errorf("%s is not known to be a Sentinel of this deployment any more", s.conn.addr)
+		return fmt.Errorf("%s is no longer a known Sentinel of this deployment", s.conn.addr)
 	case s.report.isCutOff:
 		return errSentinelCutOff
 	}
@@ -240,7 +240,7 @@ func (f *masterFinder) chooseMaster(faults []error) (string, error) {
 	}
 	if len(counted) == 0 {
 		// There is no fault to report if a later question has voided the report for which this look-up waited.
-		return "", cmp.Or(errors.Join(faults...), errors.New("the Sentinels have changed during the look-up"))
+		return "", cmp.Or(errors.Join(faults...), errors.New("the set of Sentinels changed during the lookup"))
 	}
 	best := slices.MaxFunc(counted, func(a, b *sentinel) int {
 		return cmp.Or(

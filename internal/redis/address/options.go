@@ -250,19 +250,19 @@ func (s *settings) add(o option, known meaning) error {
 	if known.values != nil {
 		canonical, ok := known.values.canonical[strings.ToLower(o.value)]
 		if !ok {
-			return fmt.Errorf("the option %s must be %s", o.name, known.values.advice)
+			return fmt.Errorf("option %s must be %s", o.name, known.values.advice)
 		}
 		o.value = canonical
 	}
 	switch known.setting {
 	case settingUnsupported:
-		return fmt.Errorf("the option %s is not supported: leave it out, or make the client yourself", o.name)
+		return fmt.Errorf("option %s is not supported: remove it, or create the Redis client yourself", o.name)
 	case settingIgnored:
 		return nil
 	case settingTuning:
 		s.tuning.Set(known.goRedisName, o.value)
 		if _, err := parseTuning(s.tuning); err != nil {
-			return fmt.Errorf("the option %s has a value that go-redis does not take", o.name)
+			return fmt.Errorf("option %s has a value that go-redis does not accept", o.name)
 		}
 		return nil
 	case settingAddr:
@@ -284,9 +284,9 @@ func (s *settings) choose(which setting, o option) error {
 	case repeated && (which == settingCAFile || which == settingCertFile || which == settingKeyFile):
 		return nil // The first file counts.
 	case repeated:
-		return fmt.Errorf("the values of the option %s contradict each other: leave one out", o.name)
+		return fmt.Errorf("option %s has conflicting values: remove one of them", o.name)
 	default:
-		return fmt.Errorf("the options %s and %s contradict each other: leave one out", earlier.name, o.name)
+		return fmt.Errorf("options %s and %s conflict: remove one of them", earlier.name, o.name)
 	}
 	s.chosen[which] = o
 	return nil

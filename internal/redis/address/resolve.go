@@ -49,11 +49,12 @@ func (d *draft) resolve() (*Address, error) {
 func (d *draft) resolveNamespace(a *Address, s *settings) error {
 	namespace, isGiven := s.chosen[settingNamespace]
 	if isGiven && namespace.value == "" {
-		return errors.New("the option namespace is empty: give it a value, such as shop:, or leave it out")
+		return errors.New("option namespace is empty: set a value, such as shop:, or remove the option")
 	}
 	if slip := padding.Describe(namespace.written); slip != "" {
-		return fmt.Errorf("the namespace %s, so its locks would not exclude those of other clients: remove that, "+
-			"or percent-encode it in a URL if all clients have it (a blank is %%20, a plus %%2B)", slip)
+		return fmt.Errorf("the namespace %s, so its locks would not be mutually exclusive with other clients' locks: "+
+			"remove the extra characters, or percent-encode them in a URL if all clients use them (%%20 for a space, "+
+			"%%2B for a plus sign)", slip)
 	}
 	a.Namespace = namespace.value
 	return nil
@@ -88,17 +89,18 @@ func (d *draft) resolveEndpoints(a *Address, s *settings) error {
 	case a.Topology == Sentinel && !d.scheme.socket:
 		return d.resolveSeveralEndpoints(a, s, "a Sentinel", defaultSentinelPort)
 	case sentinelOption != "":
-		return fmt.Errorf("the option %s is for a master behind Sentinel: write %s", sentinelOption, sentinelForm)
+		return fmt.Errorf("option %s requires a Sentinel deployment: use %s", sentinelOption, sentinelForm)
 	case a.Topology == Cluster:
-		return d.resolveSeveralEndpoints(a, s, "a server of the cluster", defaultPort)
+		return d.resolveSeveralEndpoints(a, s, "a cluster member", defaultPort)
 	case s.firstOf(settingAddr) != "":
-		return fmt.Errorf("the option addr is for a master behind Sentinel or for a cluster: write %s or %s", sentinelForm, clusterForm)
+		return fmt.Errorf("option addr requires a Sentinel deployment or a cluster: use %s or %s",
+			sentinelForm, clusterForm)
 	case d.scheme.socket:
 		a.network = "unix"
 		a.endpoints = []string{d.path}
 	case len(d.endpoints) > 1:
-		return errors.New("a connection string for several hosts: a node is one master, so give each host its own options; " +
-			"for a cluster write " + clusterForm)
+		return errors.New("the connection string lists multiple hosts, but a node is a single master: " +
+			"specify each host with its own options; for a cluster, use " + clusterForm)
 	case d.isConnectionString && a.tls != nil:
 		a.endpoints = []string{d.endpoints[0].withDefaults(azureTLSPort)}
 	default:
@@ -111,7 +113,7 @@ func (d *draft) resolveEndpoints(a *Address, s *settings) error {
 func (d *draft) resolveSeveralEndpoints(a *Address, s *settings, kind, port string) error {
 	further, err := parseEndpoints(s.furtherAddrs)
 	if err != nil || slices.Contains(s.furtherAddrs, "") {
-		return errors.New("the option addr must be the host:port of " + kind)
+		return errors.New("option addr must be the host:port of " + kind)
 	}
 	for _, server := range slices.Concat(d.endpoints, further) {
 		a.endpoints = append(a.endpoints, server.withDefaults(port))
@@ -124,7 +126,7 @@ func (d *draft) resolvePath(a *Address, s *settings) error {
 	segments := strings.FieldsFunc(d.path, func(r rune) bool { return r == '/' })
 	switch {
 	case d.scheme.socket && strings.TrimSpace(d.path) == "":
-		return syntaxError("no path of a socket")
+		return syntaxError("missing socket path")
 	case d.scheme.socket:
 		segments = nil
 	case a.Topology == Sentinel:
@@ -134,19 +136,19 @@ func (d *draft) resolvePath(a *Address, s *settings) error {
 			segments = segments[1:]
 		}
 		if a.masterName == "" {
-			return errors.New("the name of the master is missing: write " + sentinelForm)
+			return errors.New("missing master name: use " + sentinelForm)
 		}
 	}
 	inPath, ok := parseDB(strings.Join(segments, "/"), 0)
 	if !ok && a.Topology == Sentinel {
-		return errors.New("the path is not the name of a master and the number of a database: write " + sentinelForm)
+		return errors.New("the path must be a master name followed by an optional database number: use " + sentinelForm)
 	}
 	if !ok {
-		return syntaxError("the path is not the number of a database")
+		return syntaxError("the path is not a database number")
 	}
 	a.db, ok = parseDB(s.value(settingDB), inPath)
 	if !ok {
-		return syntaxError("the option " + s.firstOf(settingDB) + " is not the number of a database")
+		return syntaxError("option " + s.firstOf(settingDB) + " is not a database number")
 	}
 	return nil
 }

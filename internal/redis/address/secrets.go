@@ -69,7 +69,7 @@ func MayBeFragment(text string) bool { return addressMark.MatchString(text) || H
 // checkShownParts returns an error if a part that may be shown has swallowed a password or another option.
 func (d *draft) checkShownParts() error {
 	if hasSwallowedOption(d.writtenPath) {
-		return errors.New("there is an option in its path: write ? before the first option, and & between options")
+		return errors.New("the URL path contains an option: put ? before the first option and & between options")
 	}
 	for _, o := range d.options {
 		if err := d.checkShownValue(o); err != nil {
@@ -90,9 +90,10 @@ func (d *draft) checkShownValue(o option) error {
 	case !isKnown, o.isPassword():
 		return nil // The value is never shown.
 	case strings.Contains(o.value, "-----BEGIN"):
-		return fmt.Errorf("the option %s has PEM text as its value: give the path of a file", o.name)
+		return fmt.Errorf("option %s contains PEM data: specify a file path instead", o.name)
 	case hasSwallowedOption(o.written):
-		return fmt.Errorf("the value of the option %s runs into another option: write %s between them", o.name, separator)
+		return fmt.Errorf("the value of option %s contains another option: separate the options with %s",
+			o.name, separator)
 	}
 	return nil
 }
@@ -118,17 +119,17 @@ var (
 
 // unknownOptionError names an unknown option, or gives its position if the name may be a piece of a password.
 func unknownOptionError(o option, earlier []option) error {
-	const advice = "docs/reference.md lists the options"
+	const advice = "see docs/reference.md for the supported options"
 	followsPassword := endsWithPassword(earlier)
 	position := len(earlier) + 1
 	switch {
 	case isSafeToName(o, followsPassword):
-		return fmt.Errorf("the option %s is unknown: %s", o.name, advice)
+		return fmt.Errorf("unknown option %s: %s", o.name, advice)
 	case followsPassword:
-		return fmt.Errorf("option %d, directly after the password, is unknown, and not shown since it may be part of "+
-			"the password (in a URL, write & as %%26): %s", position, advice)
+		return fmt.Errorf("unknown option at position %d, directly after the password (redacted because it may be "+
+			"part of the password; in a URL, encode & as %%26): %s", position, advice)
 	}
-	return fmt.Errorf("option %d is unknown, and not shown since it may be a password: %s", position, advice)
+	return fmt.Errorf("unknown option at position %d (redacted because it may be a password): %s", position, advice)
 }
 
 // isSafeToName reports whether an unknown option is unlikely to be a password or a piece of one.

@@ -67,7 +67,8 @@ func (a *Address) explainSentinelErrors(err error, everConnected bool) error {
 		}
 	}
 	slices.Sort(texts)
-	explained := &sentinelError{text: "no Sentinel names the master: " + strings.Join(slices.Compact(texts), "; ")}
+	explained := &sentinelError{text: "no Sentinel returned the master's address: " +
+		strings.Join(slices.Compact(texts), "; ")}
 	explained.causes = transportErrs
 	if allPermanent && !everConnected {
 		explained.causes = []error{nodeerror.ErrConfig}
@@ -81,15 +82,16 @@ func (a *Address) explainSentinelError(err error) (text string, permanent bool) 
 	explained, permanent := nodeerror.Explain(err)
 	switch {
 	case errors.Is(err, redis.Nil):
-		return fmt.Sprintf("the name %q is unknown there", a.masterName), true
+		return fmt.Sprintf("unknown master name %q", a.masterName), true
 	case !permanent:
 		return err.Error(), false
 	case !nodeerror.ServerReplied(err):
 		return explained.Error(), true
 	case strings.Contains(strings.ToLower(err.Error()), "unknown command"):
-		return "the server is no Sentinel (give the port of a Sentinel, usually " + defaultSentinelPort + ")", true
+		return "the server is not a Sentinel (use the Sentinel port, usually " + defaultSentinelPort + ")", true
 	}
-	return err.Error() + " (if the Sentinels have a login of their own, give it as sentinel_username and sentinel_password)", true
+	return err.Error() + " (if the Sentinels use separate credentials, set sentinel_username and sentinel_password)",
+		true
 }
 
 // sentinelError says why no Sentinel has named a master.

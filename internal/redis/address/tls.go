@@ -30,9 +30,10 @@ func (d *draft) resolveTLS(a *Address, s *settings) error {
 	choice := s.value(settingTLS)
 	switch {
 	case choice == off && d.scheme.tls:
-		return fmt.Errorf("the scheme asks for TLS, and the option %s forbids it: leave the option out", s.firstOf(settingTLS))
+		return fmt.Errorf("the URL scheme enables TLS, but option %s disables it: remove the option",
+			s.firstOf(settingTLS))
 	case choice == on && d.scheme.socket:
-		return fmt.Errorf("a socket has no TLS: leave the option %s out", s.firstOf(settingTLS))
+		return fmt.Errorf("TLS is not supported on Unix sockets: remove option %s", s.firstOf(settingTLS))
 	case choice == on, d.scheme.tls:
 	case choice == "" && d.isConnectionString && isAzureTLSEndpoint(d.endpoints[0]):
 	default:
@@ -40,7 +41,7 @@ func (d *draft) resolveTLS(a *Address, s *settings) error {
 	}
 	for _, file := range []setting{settingCAFile, settingCertFile, settingKeyFile} {
 		if name := s.firstOf(file); name != "" && s.value(file) == "" {
-			return fmt.Errorf("%w: %s names no file", ErrCertificate, name)
+			return fmt.Errorf("%w: %s requires a file path", ErrCertificate, name)
 		}
 	}
 	a.tls = &tlsSettings{
@@ -56,7 +57,7 @@ func (d *draft) resolveTLS(a *Address, s *settings) error {
 		a.tls.minVersion = tls.VersionTLS13
 	}
 	if (a.tls.certFile == "") != (a.tls.keyFile == "") {
-		return fmt.Errorf("%w: cert and key go together", ErrCertificate)
+		return fmt.Errorf("%w: cert and key must be specified together", ErrCertificate)
 	}
 	return nil
 }
@@ -68,7 +69,7 @@ func checkNoTLSOptions(s *settings) error {
 	if name == "" {
 		return nil
 	}
-	return fmt.Errorf("the option %s needs TLS: write rediss:// or ssl=true, or leave the option out", name)
+	return fmt.Errorf("option %s requires TLS: use rediss:// or ssl=true, or remove the option", name)
 }
 
 // config returns a TLS configuration without the authorities of caFile; see forConnection. It reads
@@ -159,7 +160,7 @@ func (t *tlsSettings) readAuthorities() (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(text) {
 		// The reason is an error of its own, because go-redis replaces an error that wraps a single cause with that cause.
-		reason := errors.New(t.caFile + " has no certificate in PEM")
+		reason := errors.New(t.caFile + " contains no PEM certificate")
 		return nil, fmt.Errorf("%w: %w", ErrCertificate, reason)
 	}
 	return pool, nil
@@ -169,7 +170,8 @@ func (t *tlsSettings) readAuthorities() (*x509.CertPool, error) {
 // a named pipe blocks until somebody writes to it.
 func readTLSFile(path string) ([]byte, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is not a regular file: name a PEM file, which can be read again for each connection", path)
+		return nil, fmt.Errorf("%s is not a regular file: specify a PEM file that can be reread for each connection",
+			path)
 	}
 	file, err := os.Open(path)
 	if err != nil {
@@ -179,7 +181,8 @@ func readTLSFile(path string) ([]byte, error) {
 	const maxBytes = maxTLSFileMiB << 20
 	text, err := io.ReadAll(io.LimitReader(file, maxBytes+1))
 	if len(text) > maxBytes {
-		return nil, fmt.Errorf("%s is larger than %d MiB: name a PEM file with only certificates or a key", path, maxTLSFileMiB)
+		return nil, fmt.Errorf("%s is larger than %d MiB: specify a PEM file that contains only certificates or a key",
+			path, maxTLSFileMiB)
 	}
 	return text, err
 }

@@ -55,7 +55,7 @@ type CharacterError struct {
 	Detail string
 }
 
-func (*CharacterError) Error() string { return syntaxError("not a URL").Error() }
+func (*CharacterError) Error() string { return syntaxError("invalid URL").Error() }
 
 // urlText is a URL that has been cut around its hosts, which net/url cannot read if there are several.
 type urlText struct {
@@ -98,11 +98,11 @@ func endOfHosts(text string) int {
 func parseURL(text string) (*draft, error) {
 	parts, ok := cutURL(text)
 	if !ok {
-		return nil, syntaxError("not a URL")
+		return nil, syntaxError("invalid URL")
 	}
 	if connectionStringPassword.MatchString(text) {
 		// The password would be read as a part of the host, of the path or of an option, and errors show those.
-		return nil, syntaxError("a URL and a connection string in one (put each node on a line of its own)")
+		return nil, syntaxError("the address mixes a URL and a connection string (put each node on a separate line)")
 	}
 	if err := checkUserInfo(parts.userInfo); err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func parseURL(text string) (*draft, error) {
 	}
 	u, err := url.Parse(parts.scheme + "://" + parts.userInfo + parts.tail)
 	if err != nil {
-		return nil, syntaxError("not a URL")
+		return nil, syntaxError("invalid URL")
 	}
 	d := &draft{scheme: known, origin: parts.scheme + "://" + hosts[0], path: u.Path, fragment: u.Fragment}
 	pathAndQuery, fragment, _ := strings.Cut(parts.tail, "#")
@@ -138,7 +138,7 @@ func parseURL(text string) (*draft, error) {
 		return nil, err
 	}
 	if strings.Contains(parts.tail, "#") && endsWithPassword(d.options) {
-		return nil, errors.New("there is a # after the password: if it is part of the password, write %23")
+		return nil, errors.New("unexpected # after the password: if it is part of the password, encode it as %23")
 	}
 	return d, nil
 }
@@ -154,7 +154,7 @@ func parseQuery(query string) ([]option, error) {
 		name, nameErr := url.QueryUnescape(encodedName)
 		value, valueErr := url.QueryUnescape(encodedValue)
 		if nameErr != nil || valueErr != nil {
-			return nil, syntaxError("an option after the ? is not percent-encoded")
+			return nil, syntaxError("a query parameter is not percent-encoded")
 		}
 		options = append(options, option{name: name, value: value, written: strings.ReplaceAll(encodedValue, "+", " ")})
 	}
@@ -164,7 +164,7 @@ func parseQuery(query string) ([]option, error) {
 // checkUserInfo rejects a character in a user name or password that must be percent-encoded.
 func checkUserInfo(userInfo string) error {
 	if _, query, _ := strings.Cut(userInfo, "?"); looksLikeOptions(query) {
-		return syntaxError("there is an @ after the ?, which must be %40 in the value of an option")
+		return syntaxError("unexpected @ in the query string (encode it as %40 in option values)")
 	}
 	for i, r := range userInfo {
 		valid := allowedInUserInfo(r)
@@ -173,7 +173,8 @@ func checkUserInfo(userInfo string) error {
 			valid = err == nil
 		}
 		if !valid {
-			detail := fmt.Sprintf("there is a %q in its user name or password, write %s", r, url.PathEscape(string(r)))
+			detail := fmt.Sprintf("invalid character %q in the username or password (encode it as %s)",
+				r, url.PathEscape(string(r)))
 			return &CharacterError{Detail: detail}
 		}
 	}

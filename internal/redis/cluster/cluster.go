@@ -121,11 +121,12 @@ func Voters(voters, group, groups int, clusterNodeTimeout time.Duration) ([]driv
 	voters = cmp.Or(voters, DefaultVoters)
 	switch {
 	case voters < 0 || voters > keyspace.MaxVoters:
-		return nil, fmt.Errorf("%d voters: must be from 1 to %d (3 are usual, or 5)", voters, keyspace.MaxVoters)
+		return nil, fmt.Errorf("%d voters: must be between 1 and %d (typically 3 or 5)", voters, keyspace.MaxVoters)
 	case voters*groups > keyspace.MaxVoters:
-		return nil, fmt.Errorf("%d groups of %d voters: a cluster has at most %d voters in all", groups, voters, keyspace.MaxVoters)
+		return nil, fmt.Errorf("%d groups of %d voters: a cluster supports at most %d voters in total",
+			groups, voters, keyspace.MaxVoters)
 	case clusterNodeTimeout < 0:
-		return nil, fmt.Errorf("cluster-node-timeout %v: must be above 0", clusterNodeTimeout)
+		return nil, fmt.Errorf("cluster-node-timeout %v: must be positive", clusterNodeTimeout)
 	}
 	var slots []driver.HashSlot
 	for _, number := range keyspace.VoterSlots(voters, group, groups) {

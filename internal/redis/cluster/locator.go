@@ -30,8 +30,8 @@ const (
 )
 
 var (
-	errNoMaster     = errors.New("no master of the cluster has the hash slot: see redis-cli --cluster check")
-	errOtherCluster = errors.New("an address of the cluster leads to a server of another cluster")
+	errNoMaster     = errors.New("the hash slot is not assigned to any master: run redis-cli --cluster check")
+	errOtherCluster = errors.New("one of the cluster's addresses points to a server in a different cluster")
 )
 
 // locator finds the master of one hash slot. It remembers the cluster's servers, so that it outlasts its seeds.

@@ -35,7 +35,7 @@ func (c Cluster) NewFailoverClient() *redis.Client {
 		}
 		// go-redis lists one range of hash slots, with the master before its replicas.
 		if len(slots) != 1 || len(slots[0].Nodes) == 0 {
-			return nil, fmt.Errorf("the client names no single master: %v", slots)
+			return nil, fmt.Errorf("the client did not report exactly one master: %v", slots)
 		}
 		return c.dial(ctx, slots[0].Nodes[0].Addr)
 	}

@@ -15,7 +15,7 @@ import (
 // credentialsRefreshInterval is how often a credentials provider is polled, if it does not announce changes.
 const credentialsRefreshInterval = time.Minute
 
-var errProviderPending = errors.New("the client's credentials provider has not answered yet")
+var errProviderPending = errors.New("the client's credentials provider has not returned yet")
 
 // credentials tracks the user name and password from the program's credentials provider, which may change them at
 // any time. go-redis logs in again only when a connection returns to its pool, and a dedicatedConn stays out of
@@ -92,7 +92,7 @@ func (c *credentials) fetch(ctx context.Context) (user, password string, err err
 	// The provider's error is quoted and not wrapped. Its time-out or certificate would be taken for the node's.
 	switch {
 	case callEnded && c.callErr != nil:
-		return "", "", fmt.Errorf("the client's credentials provider has failed: %v", c.callErr)
+		return "", "", fmt.Errorf("the client's credentials provider failed: %v", c.callErr)
 	case c.delivered:
 		return c.user, c.password, nil
 	}
@@ -102,7 +102,7 @@ func (c *credentials) fetch(ctx context.Context) (user, password string, err err
 // pendingErrorLocked returns the error for a connection that lacks credentials while the provider is at work.
 func (c *credentials) pendingErrorLocked() error {
 	if c.callErr != nil {
-		return fmt.Errorf("%w, and its last call has failed: %v", errProviderPending, c.callErr)
+		return fmt.Errorf("%w, and the previous call failed: %v", errProviderPending, c.callErr)
 	}
 	return errProviderPending
 }

@@ -286,7 +286,7 @@ func (d *dialer) dropSentinel(ctx context.Context, network, addr string) {
 	}
 }
 
-var errSentinelSilent = errors.New("the Sentinel has not answered in time")
+var errSentinelSilent = errors.New("the Sentinel did not respond in time")
 
 // sentinelDroppingContext reports the passing of its deadline with an error that go-redis holds against the Sentinel.
 type sentinelDroppingContext struct{ context.Context }

@@ -29,9 +29,10 @@ func recycleEncoding(buffer *[]byte) {
 }
 
 var (
-	errOvertaken = errors.New("a hook has sent a pipeline a second time, after later ones were written: " +
-		"this try was left out to keep the order, and later ones will be sent")
-	errHooksReturned = errors.New("a hook has passed on a pipeline after it had returned: it was left out to keep the order")
+	errOvertaken = errors.New("a hook retried a pipeline after later pipelines had been written: " +
+		"this retry was dropped to preserve command order, and subsequent retries will be sent")
+	errHooksReturned = errors.New(
+		"a hook forwarded a pipeline after returning: the pipeline was dropped to preserve command order")
 )
 
 // hookChain runs the program's hooks around one pipeline of a dedicatedConn at a time. The pipeline starts on a redis.Conn

@@ -27,7 +27,7 @@ const (
 	maxPreallocatedElements = 1024
 )
 
-var errMalformedReply = errors.New("the server's reply is not in the protocol of Redis")
+var errMalformedReply = errors.New("the server's reply does not follow the Redis protocol")
 
 // appendCommands appends the encoding of commands to a buffer. ok is false if only go-redis can send them, or read their
 // results. That happens if a hook has added a command or an argument of another type.

@@ -43,7 +43,7 @@ type pooledSocket struct {
 	softDeadline time.Time
 }
 
-var errProbablyDead = errors.New("another connection to the server has failed since this one was made")
+var errProbablyDead = errors.New("another connection to the server failed after this connection was opened")
 
 func (s *pooledSocket) Read(p []byte) (int, error) {
 	if earlier := s.readErr.Load(); earlier != nil {

@@ -16,7 +16,7 @@ import (
 // readBufferSize holds the results of a full batch.
 const readBufferSize = 8 << 10
 
-var errPanicked = errors.New("a function of the program has panicked while go-redis was using the connection")
+var errPanicked = errors.New("an application callback panicked while go-redis was using the connection")
 
 // stream carries pipelines over one socket, and takes the next while earlier ones are unanswered.
 //

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/driver"
 )
 
-var errUnsubscribed = errors.New("the server has ended the subscription")
+var errUnsubscribed = errors.New("the server closed the subscription")
 
 // subscribeCommand is PubSub.Subscribe or PubSub.SSubscribe.
 type subscribeCommand func(*redis.PubSub, context.Context, ...string) error

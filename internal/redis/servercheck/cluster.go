@@ -34,7 +34,8 @@ func ReadClusterView(ctx context.Context, conn driver.Conn) (ClusterView, error)
 	}
 	var seconds, micros int64
 	if _, err := fmt.Sscanf(fmt.Sprint(values[1]), "[%d %d]", &seconds, &micros); err != nil {
-		return ClusterView{}, fmt.Errorf("unexpected reply %v to TIME: is there a proxy that rewrites replies?", values[1])
+		return ClusterView{}, fmt.Errorf("unexpected reply %v to TIME: check for a proxy that rewrites replies",
+			values[1])
 	}
 	return ClusterView{Members: ParseClusterNodes(fmt.Sprint(values[0])), Now: time.UnixMicro(seconds*1e6 + micros)}, nil
 }
@@ -72,15 +73,17 @@ func (v ClusterView) checkMasterCount() error {
 	if len(masters) >= MinClusterMasters {
 		return nil
 	}
-	fault := fmt.Sprintf("a quorum needs a cluster of %d masters, and this one has %d", MinClusterMasters, len(masters))
-	const advice = "add shards, or serve it as one node with ?voters=1 (ClusterOptions.Voters), " +
-		"which promises less: see docs/safety.md"
+	fault := fmt.Sprintf("a quorum requires at least %d masters, but the cluster has %d",
+		MinClusterMasters, len(masters))
+	const advice = "add shards, or use the cluster as a single node with ?voters=1 (ClusterOptions.Voters), " +
+		"which has weaker guarantees: see docs/safety.md"
 	assignedSlots := 0
 	for _, master := range masters {
 		assignedSlots += master.slotCount()
 	}
 	if assignedSlots < keyspace.HashSlotCount {
-		return fmt.Errorf("%w: %s; if it stays so, see redis-cli --cluster check, and %s", nodeerror.ErrClusterIncomplete, fault, advice)
+		return fmt.Errorf("%w: %s; if this persists, run redis-cli --cluster check, and %s",
+			nodeerror.ErrClusterIncomplete, fault, advice)
 	}
 	return nodeerror.UnsafeServer(fault, advice)
 }
@@ -117,9 +120,10 @@ func ClusterNodeTimeout(ctx context.Context, conn driver.Conn, slot driver.HashS
 	}
 	millis := parseConfigGetNumber(values[0])
 	if millis <= 0 {
-		return 0, nodeerror.UnsafeServer("CONFIG GET does not tell the cluster-node-timeout, on which the quarantine depends",
-			"add it to the URL, as in ?cluster_node_timeout=15s (ClusterOptions.ClusterNodeTimeout); "+
-				"15s is the default of Redis, and a value that is too high only prolongs quarantines")
+		return 0, nodeerror.UnsafeServer(
+			"CONFIG GET did not return cluster-node-timeout, which is needed to calculate the quarantine period",
+			"set it in the URL, for example ?cluster_node_timeout=15s (ClusterOptions.ClusterNodeTimeout); "+
+				"the Redis default is 15s, and overestimating it only makes quarantines longer")
 	}
 	return time.Duration(millis) * time.Millisecond, nil
 }

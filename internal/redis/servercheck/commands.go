@@ -48,8 +48,8 @@ func explainRefusedScript(err error) error {
 	if !isScriptingDisabled(err) {
 		return err
 	}
-	return fmt.Errorf("%w: the server runs no Lua scripts, which locks need: "+
-		"switch them on, or use Redis or Valkey (%v)", nodeerror.ErrConfig, err)
+	return fmt.Errorf("%w: locks require Lua scripting, which is unavailable on this server: enable scripting, "+
+		"or use Redis or Valkey (%v)", nodeerror.ErrConfig, err)
 }
 
 // CheckCommands returns an error if scripts cannot call a command that they need.
@@ -58,11 +58,12 @@ func (d Description) CheckCommands() error {
 	if len(missing) == 0 {
 		return nil
 	}
-	fault := fmt.Sprintf("scripts cannot call %s on this server (renamed, or not a Redis)", strings.Trim(fmt.Sprint(missing), "[]"))
+	fault := fmt.Sprintf("scripts cannot call %s on this server (the command was renamed, or the server is not Redis)",
+		strings.Trim(fmt.Sprint(missing), "[]"))
 	if slices.ContainsFunc(missing, isNeededByEveryLock) {
-		return fmt.Errorf("%w: %s: locks need it", nodeerror.ErrConfig, fault)
+		return fmt.Errorf("%w: %s: the command is required for locking", nodeerror.ErrConfig, fault)
 	}
-	return nodeerror.UnsafeServer(fault, "give it its name back, or use Redis or Valkey")
+	return nodeerror.UnsafeServer(fault, "restore the original command name, or use Redis or Valkey")
 }
 
 // isNeededByEveryLock reports whether even a best-effort lock needs this one of the commandsUsedByScripts.

@@ -23,16 +23,18 @@ func FailoverLag(ctx context.Context, conn driver.Conn) (time.Duration, error) {
 		[]any{"config", "get", "min-replicas-to-write"},
 		[]any{"config", "get", "min-replicas-max-lag"})
 	if err != nil {
-		return 0, fmt.Errorf("behind Sentinel its settings are read, for which the user needs +config|get too: %w", err)
+		return 0, fmt.Errorf("cannot read the configuration of the Sentinel-managed master (the ACL user also needs "+
+			"+config|get): %w", err)
 	}
 	const advice = "set min-replicas-to-write to 1 or more and min-replicas-max-lag to a few seconds, " +
 		"on the master and its replicas"
 	if parseConfigGetNumber(values[0]) < 1 {
-		return 0, nodeerror.UnsafeServer("behind Sentinel a master that is cut off goes on to grant locks", advice)
+		return 0, nodeerror.UnsafeServer(
+			"this Sentinel-managed master would continue to grant locks during a network partition", advice)
 	}
 	maxLagSeconds := parseConfigGetNumber(values[1])
 	if maxLagSeconds < 1 {
-		return 0, nodeerror.UnsafeServer("behind Sentinel the lag of replicas is not bounded", advice)
+		return 0, nodeerror.UnsafeServer("this Sentinel-managed master has no limit on replication lag", advice)
 	}
 	return time.Duration(maxLagSeconds)*time.Second + failoverLagMargin, nil
 }

@@ -12,7 +12,8 @@ import (
 )
 
 // ErrPartialHook rules out best effort too: a name would have two keys, and so two holders.
-var ErrPartialHook = fmt.Errorf("%w: a hook of the client changes the keys of only some scripts: let it treat EVAL and EVALSHA alike",
+var ErrPartialHook = fmt.Errorf("%w: a client hook rewrites the keys of some scripts but not others: "+
+	"the hook must handle EVAL and EVALSHA identically",
 	nodeerror.ErrConfig)
 
 // HookPrefix returns what is put before each key on its way to the server. It returns an ErrConfig if keys are changed
@@ -36,8 +37,9 @@ func HookPrefix(ctx context.Context, conn driver.Conn, space keyspace.NodeSpace)
 	movesHashSlot := space.HashTag != "" && strings.Contains(prefix, "{")
 	if !isPrefixed || second != first || movesHashSlot {
 		return "", nodeerror.UnsafeServer(
-			fmt.Sprintf("a hook of the client turns two copies of the key %q into %q and %q, which scripts cannot follow", key, first, second),
-			"use a client without that hook on all hosts, and WithNamespace to keep programs apart")
+			fmt.Sprintf("a client hook rewrites two occurrences of key %q to %q and %q, "+
+				"which the lock scripts cannot reproduce", key, first, second),
+			"use a client without that hook on all hosts, and use WithNamespace to isolate applications")
 	}
 	return prefix, nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/driver"
 )
 
-var errOtherMember = errors.New("another server answers at its address")
+var errOtherMember = errors.New("a different server responded at the cluster member's address")
 
 // askMember returns the view of another member of the cluster, from that member itself.
 func askMember(ctx context.Context, members driver.Members, member ClusterMember) (ClusterView, error) {

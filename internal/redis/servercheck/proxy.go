@@ -15,18 +15,20 @@ import (
 
 // proxyAdvice ends the errors about a proxy that interprets commands, and so hides the servers behind it.
 const proxyAdvice = "if this is a proxy such as twemproxy or Envoy's redis_proxy, " +
-	"list the masters behind it, or give each a plain TCP proxy"
+	"connect directly to the masters behind it, or use a plain TCP proxy for each master"
 
 // ErrClosesOnInfo means that the server is a proxy which closes the connection on each command that it does not know.
 var ErrClosesOnInfo = nodeerror.UnsafeServer(
-	"the server answers PING, but closes the connection on INFO, which the checks of a server need", proxyAdvice)
+	"the server responds to PING but closes the connection on INFO, which is required to validate the server",
+	proxyAdvice)
 
 var (
 	errNoRole = nodeerror.UnsafeServer(
-		"INFO replication has no role, without which a master cannot be told from a replica",
-		"let no hook change the argument of INFO; "+proxyAdvice)
+		"INFO replication does not report a role, which is required to distinguish a master from a replica",
+		"make sure that no hook modifies the INFO argument; "+proxyAdvice)
 	errSeveralShards = nodeerror.UnsafeServer(
-		"INFO replication describes several servers, and the restart guard needs all keys on one", proxyAdvice)
+		"INFO replication describes multiple servers, but the restart guard requires all keys to be on one server",
+		proxyAdvice)
 )
 
 // unknownCommand matches how Redis and Envoy refuse a command that they do not know, and captures its name.
@@ -47,8 +49,8 @@ func explainRefusedInfo(err error) error {
 	default:
 		return err
 	}
-	fault := "the server does not know the command " + command + ", which this client needs"
-	remedy := "if it was renamed, give it its name back; " + proxyAdvice
+	fault := "the server does not support the command " + command + ", which this client requires"
+	remedy := "if the command was renamed, restore its original name; " + proxyAdvice
 	if command == "INFO" {
 		return nodeerror.UnsafeServer(fault, remedy)
 	}

@@ -14,11 +14,13 @@ import (
 
 // These errors say why a roll call has left the lag in place.
 var (
-	errOwnerForgotten = errors.New("the previous master of the hash slot is no member any more, and may still run")
-	errSlotClaimed    = errors.New("takes itself for the master of the hash slot")
-	errKnowsStranger  = errors.New("knows a member that the master of the hash slot does not")
-	errTwin           = errors.New("another process runs with the ID of the master of the hash slot")
-	errMayBeTwin      = errors.New("a server that does not tell its ID has the old address of the master of the hash slot")
+	errOwnerForgotten = errors.New(
+		"the previous master of the hash slot is no longer a cluster member and may still be running")
+	errSlotClaimed   = errors.New("this server also claims to be the master of the hash slot")
+	errKnowsStranger = errors.New("this server reports a cluster member that is unknown to the master of the hash slot")
+	errTwin          = errors.New("another process is running with the same ID as the master of the hash slot")
+	errMayBeTwin     = errors.New(
+		"a server that does not report its ID is using the previous address of the hash slot's master")
 )
 
 // RollCall shows that a hash slot has no double: every other member of the cluster says itself that it is not the

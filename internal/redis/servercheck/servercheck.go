@@ -47,12 +47,14 @@ type Description struct {
 	missingCommands []any
 }
 
-var errServerIsSentinel = fmt.Errorf("%w: this is a Sentinel, which keeps no locks: "+
-	"write redis+sentinel://HOST:26379/NAME for each master, or give redlock.New a redis.NewFailoverClient", nodeerror.ErrConfig)
+var errServerIsSentinel = fmt.Errorf("%w: the server is a Sentinel and cannot store locks: "+
+	"use redis+sentinel://HOST:26379/NAME for each master, or pass a client from redis.NewFailoverClient to redlock.New",
+	nodeerror.ErrConfig)
 
 var errNeedsKeyInEachScript = nodeerror.UnsafeServer(
-	"the server wants a key in each script, as ElastiCache Serverless does, and so hides the servers that have the keys",
-	"use a Redis or Valkey that is not serverless")
+	"the server requires a key in every script, as ElastiCache Serverless does, "+
+		"so the underlying servers cannot be identified",
+	"use a Redis or Valkey deployment that is not serverless")
 
 // Describe asks the server of a connection about itself, for a client with these rules.
 func Describe(ctx context.Context, conn driver.Conn, rules *protocol.Rules) (Description, error) {
@@ -107,9 +109,10 @@ func isSentinel(serverInfo string) bool { return strings.Contains(serverInfo, "_
 func isInCluster(serverInfo string) bool { return strings.Contains(serverInfo, "_mode:cluster") }
 
 // ErrNeedsWitness means that the restart guard works on a server only with a witness, which the user has not chosen.
-var ErrNeedsWitness = nodeerror.UnsafeServer("scripts may not call INFO on this server "+
-	"(so it is on Redis Enterprise and services built on it), without which a restart that forgets locks goes unnoticed",
-	"add ?guard=witness to the URL (WithWitnessGuard) for a weaker guard that needs no INFO, or use masters that allow it")
+var ErrNeedsWitness = nodeerror.UnsafeServer("the server does not allow INFO in scripts (as on Redis Enterprise and "+
+	"services based on it), so a restart that loses locks cannot be detected",
+	"add ?guard=witness to the URL (WithWitnessGuard) for a weaker guard that does not require INFO, "+
+		"or use masters that allow INFO in scripts")
 
 // ExplainWitnessError adds advice to the error of a script that has found the witness unusable. It returns any
 // other error unchanged.
@@ -117,8 +120,9 @@ func ExplainWitnessError(err error) error {
 	if !strings.Contains(err.Error(), wire.WitnessUnusable) {
 		return err
 	}
-	return nodeerror.UnsafeServer("the witness guard cannot work on this server, which does not encode strings as Redis does",
-		"use Redis or Valkey, and on Valkey 9.1 with a long namespace give the user +incrby")
+	return nodeerror.UnsafeServer(
+		"the witness guard cannot work on this server because it encodes strings differently from Redis",
+		"use Redis or Valkey (on Valkey 9.1 with a long namespace, also grant the ACL user +incrby)")
 }
 
 // CheckDataIdentity returns an error if scripts cannot tell that the server has lost its data (R9). They need
@@ -134,7 +138,8 @@ func (d Description) CheckDataIdentity(witnessAllowed bool) error {
 	case strings.Trim(InfoField(d.replicationInfo, "master_replid"), "0") != "":
 		return nil
 	}
-	return nodeerror.UnsafeServer("the server has no master_replid, without which a restart that forgets locks goes unnoticed",
+	return nodeerror.UnsafeServer(
+		"the server does not report master_replid, so a restart that loses locks cannot be detected",
 		"use Redis or Valkey")
 }
 
@@ -144,16 +149,16 @@ func (d Description) CheckEvictionsDetectable() error {
 	sparesRecords := strings.HasPrefix(d.EvictionPolicy, "volatile-")
 	// With a witness no quarantine follows an eviction, so the node would vote again without its counters.
 	catchesUp := strings.HasPrefix(d.EvictionPolicy, "allkeys-") && !d.NeedsWitness
-	const advice = "set noeviction when the locks that were held have ended"
+	const advice = "set maxmemory-policy noeviction after all previously held locks have expired or been released"
 	switch {
 	case d.EvictionPolicy == "":
 		return nil
 	case !sparesRecords && !catchesUp:
-		return nodeerror.UnsafeServer(fmt.Sprintf("the node evicts keys of any kind when its memory is full (maxmemory-policy %s), "+
-			"also those that the restart guard needs", d.EvictionPolicy), advice)
+		return nodeerror.UnsafeServer(fmt.Sprintf("the node can evict any key when its memory is full "+
+			"(maxmemory-policy %s), including keys that the restart guard requires", d.EvictionPolicy), advice)
 	case d.EvictedKeys == "":
-		return nodeerror.UnsafeServer(fmt.Sprintf("the node evicts keys when its memory is full (maxmemory-policy %s), "+
-			"and does not say when it has (no evicted_keys in INFO)", d.EvictionPolicy), advice)
+		return nodeerror.UnsafeServer(fmt.Sprintf("the node evicts keys when its memory is full (maxmemory-policy "+
+			"%s) but does not report evictions (no evicted_keys in INFO)", d.EvictionPolicy), advice)
 	}
 	return nil
 }

@@ -17,9 +17,10 @@ func (d Description) CheckVersion(ctx context.Context, conn driver.Conn, rules *
 	var lack string
 	switch {
 	case isOlderThan(d.version, 5, 0) && (rules.Guard || rules.Fencing):
-		lack = "whose scripts cannot write after TIME, as the restart guard and fencing tokens do"
+		lack = "which does not allow scripts to write after calling TIME, " +
+			"as the restart guard and fencing tokens require"
 	case isOlderThan(d.version, 6, 2) && rules.Fencing:
-		lack = "which lacks ZADD GT of Redis 6.2 for fencing tokens (WithoutFencing does without them)"
+		lack = "but fencing tokens require ZADD GT, added in Redis 6.2 (WithoutFencing disables them)"
 	default:
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-var errServerChanged = errors.New("the server has changed while the request waited")
+var errServerChanged = errors.New("the server changed while the request was pending")
 
 // finishBatchLocked answers the calls of the first batch of the window. connErr is the error of the connection.
 func (w *worker) finishBatchLocked(connErr error) {

@@ -60,7 +60,7 @@ func ParseReply(req *protocol.Request, result Result, rules *protocol.Rules) pro
 		reply, ok = operations[req.Op].parseResult(req, result.Value)
 	}
 	if !ok {
-		err := fmt.Errorf("%s: unexpected reply %v: is there a proxy that rewrites replies?", req.Op, result.Value)
+		err := fmt.Errorf("%s: unexpected reply %v: check for a proxy that rewrites replies", req.Op, result.Value)
 		reply = protocol.Reply{Vote: quorum.Unknown, Err: err}
 	}
 	if space := protocol.NodeSpaceOf(rules); space.RenamesKeys() {

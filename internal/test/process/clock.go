@@ -16,8 +16,9 @@ import (
 )
 
 // ErrNoFaketime says that libfaketime is not installed.
-var ErrNoFaketime = errors.New("redlocktest: no libfaketimeMT.so.1 with a libc.so.6 beside it" +
-	" under /usr/lib/*/faketime: Faketime and ClockRate need it (install it with: apt install faketime)")
+var ErrNoFaketime = errors.New("redlocktest: Faketime and ClockRate require libfaketime, " +
+	"but no libfaketimeMT.so.1 with a matching libc.so.6 was found under /usr/lib/*/faketime (install it with: " +
+	"apt install faketime)")
 
 // FaketimeGlob matches the path at which Debian and Ubuntu install libfaketime. It is a variable so that a test can
 // simulate a machine without the library.
@@ -45,7 +46,8 @@ var checkServerUnderFaketime = sync.OnceValue(func() error {
 		return nil // Starting a server reports that.
 	}
 	if err := startAndKillUnderFaketime(); err != nil {
-		return fmt.Errorf("redlocktest: this redis-server does not run under libfaketime, which Faketime and ClockRate need: %w", err)
+		return fmt.Errorf("redlocktest: this redis-server does not run under libfaketime, "+
+			"which Faketime and ClockRate require: %w", err)
 	}
 	return nil
 })

@@ -59,7 +59,7 @@ func startFsyncWatcher(pid int, dataDir string) (*fsyncWatcher, error) {
 	w := &fsyncWatcher{taskDir: fmt.Sprintf("/proc/%d/task", pid), dataDir: dataDir}
 	// A server may answer before its threads have named themselves.
 	if !waitUntil(threadNameTimeout, time.Millisecond, w.findFsyncThread) {
-		return nil, fmt.Errorf("redlocktest: PowerLoss: no thread bio_aof* in %s", w.taskDir)
+		return nil, fmt.Errorf("redlocktest: PowerLoss: no bio_aof* thread found in %s", w.taskDir)
 	}
 	if err := w.openFiles(); err != nil {
 		return nil, fmt.Errorf("redlocktest: PowerLoss: %w", err)
@@ -74,7 +74,7 @@ func startFsyncWatcher(pid int, dataDir string) (*fsyncWatcher, error) {
 func (w *fsyncWatcher) openFiles() error {
 	paths := findAOFs(w.dataDir)
 	if len(paths) != 1 {
-		return fmt.Errorf("want one AOF that grows, found %q", paths)
+		return fmt.Errorf("expected exactly one active append-only file, found %q", paths)
 	}
 	w.aofPath = paths[0]
 	var err error

@@ -35,9 +35,9 @@ const stopTimeout = 30 * time.Second
 
 var (
 	// ErrUnsupported says that this operating system lacks the signals that a Server needs.
-	ErrUnsupported = errors.New("redlocktest: Processes works on Unix only; use embedded nodes here")
+	ErrUnsupported = errors.New("redlocktest: Processes is only supported on Unix; use embedded nodes on this platform")
 	// ErrPortTaken says that another program listens on the server's port.
-	ErrPortTaken = errors.New("port taken by somebody else")
+	ErrPortTaken = errors.New("port is already in use")
 )
 
 // Available reports whether a Server can run here: the system is a Unix, and redis-server is on PATH.

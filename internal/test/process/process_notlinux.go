@@ -11,7 +11,7 @@ import (
 type fsyncWatcher struct{ aofPath string }
 
 func startFsyncWatcher(int, string) (*fsyncWatcher, error) {
-	return nil, errors.New("redlocktest: PowerLoss with Everysec works on Linux only")
+	return nil, errors.New("redlocktest: PowerLoss with Everysec is only supported on Linux")
 }
 
 func (*fsyncWatcher) close()                              {}

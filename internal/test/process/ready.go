@@ -31,13 +31,13 @@ func (s *Server) awaitReady(child *childProcess) error {
 	})
 	switch {
 	case !inTime:
-		return fmt.Errorf("does not answer within %v: %w", startTimeout, probeErr)
+		return fmt.Errorf("server did not respond within %v: %w", startTimeout, probeErr)
 	case !child.hasExited():
 		return probeErr
 	case strings.Contains(s.logTail(), "Address already in use"):
 		return ErrPortTaken
 	}
-	return errors.New("ended at once")
+	return errors.New("server exited during startup")
 }
 
 // probe returns nil if the process with the given ID answers on the server's port and has loaded its data. An error
@@ -76,9 +76,9 @@ func (s *Server) logTail() string {
 		text = append([]byte("..."), text[len(text)-logTailBytes:]...)
 	}
 	if len(text) == 0 {
-		return "; its log is empty"
+		return "; the server log is empty"
 	}
-	return fmt.Sprintf("; its log ends:\n%s", text)
+	return fmt.Sprintf("; end of the server log:\n%s", text)
 }
 
 // waitUntil checks a condition at each interval, and reports whether the condition became true before the timeout.

@@ -89,7 +89,7 @@ func catchPanic(timeout time.Duration, runHooks func(context.Context) error) (pa
 	defer cancel()
 	defer func() {
 		if value := recover(); value != nil {
-			panicked = fmt.Errorf("a hook panics when it is called without a request's context (%v)", value)
+			panicked = fmt.Errorf("a hook panicked when called without a request context (%v)", value)
 		}
 	}()
 	_ = runHooks(ctx)

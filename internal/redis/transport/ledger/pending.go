@@ -20,7 +20,7 @@ const (
 )
 
 // ErrFull is the reason for abandoning a release when too many are already pending; see [MaxPending].
-var ErrFull = errors.New("too many releases wait to be repeated on it")
+var ErrFull = errors.New("too many releases are waiting to be retried on this node")
 
 // pendingRelease is a release that has to be sent again, for one of two reasons.
 //

@@ -93,10 +93,11 @@ func (g *Group) Bind(runID string, member *Member) (ownedSince time.Time, err er
 	}
 	if b.connections > 0 || b.serverRejected {
 		go b.owner.OnContested(runID)
-		return time.Time{}, fmt.Errorf("%w: %s and %s (run_id %s): list every master once",
+		return time.Time{}, fmt.Errorf("%w: %s and %s (run_id %s): list each master only once",
 			nodeerror.ErrDuplicate, b.owner.Name, member.Name, runID)
 	}
-	return time.Time{}, fmt.Errorf("leads to the server that was %s a moment ago, and may have its vote soon",
+	return time.Time{}, fmt.Errorf(
+		"the address points to a server that was recently in use as node %s, so this node cannot vote yet",
 		b.owner.Name)
 }
 

@@ -11,8 +11,9 @@ import (
 )
 
 var (
-	errNotRepeatable = errors.New("the connection broke, and the request may have been executed: it is not safe to repeat")
-	errInconclusive  = errors.New("the request was sent twice, and the second try cannot tell what the first has done")
+	errNotRepeatable = errors.New(
+		"the connection was lost and the request may have been executed, so it is not safe to retry")
+	errInconclusive = errors.New("the request was retried, and the outcome of the first attempt is unknown")
 )
 
 // sharedFailure is the error of a command that several requests have shared, if any one of their keys may have
@@ -20,7 +21,7 @@ var (
 type sharedFailure struct{ serverErr error }
 
 func (f sharedFailure) Error() string {
-	return "a command that the request shared with others has failed: " + f.serverErr.Error()
+	return "the batched command containing this request failed: " + f.serverErr.Error()
 }
 
 func isSharedFailure(result wire.Result) bool {

@@ -34,9 +34,9 @@ type address struct {
 // address is trusted again. Once is not enough: a load balancer may pick the same master twice.
 const sameServerChecksToTrustAddress = 20
 
-var errSeveralMasters = fmt.Errorf("%w: the address leads to several masters, as that of a load balancer does, "+
-	"so that one lock can have several holders: "+
-	"list each master by an address of its own (in Kubernetes with a Service for each)", nodeerror.ErrClientConfig)
+var errSeveralMasters = fmt.Errorf("%w: the address routes to multiple masters (for example, "+
+	"through a load balancer), so a lock can have multiple holders: "+
+	"use a separate address for each master (in Kubernetes, one Service per master)", nodeerror.ErrClientConfig)
 
 // RunIDLocked returns the [Conn.RunID] of the last successful handshake, or "" if no server is known.
 func (s *Server) RunIDLocked() string { return s.address.runID }

@@ -41,7 +41,7 @@ type Conn struct {
 // ErrOtherServerReplied means that the results of a pipeline were discarded, because they did not come from the server
 // that the handshake identified.
 var ErrOtherServerReplied = errors.New(
-	"another server answers than before: the address leads elsewhere now, or to several masters")
+	"a different server responded: the address now points to another server, or routes to multiple masters")
 
 // Do sends a pipeline, and makes sure that the results come from the server that the handshake identified.
 func (c *Conn) Do(ctx context.Context, commands [][]any, results []wire.Result) error {

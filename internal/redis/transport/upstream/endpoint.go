@@ -17,9 +17,9 @@ const (
 	minPauseBetweenLooks = 500 * time.Millisecond
 )
 
-var errHasReplicas = errors.New("the master has replicas, and its address names no Sentinel: " +
-	"if a replica is promoted, the old master may go on granting locks, so that one can have two holders. " +
-	"List the Sentinels instead (redis+sentinel://HOST:26379/NAME, or a redis.NewFailoverClient), " +
+var errHasReplicas = errors.New("the master has replicas but is not accessed through Sentinel: " +
+	"if a replica is promoted, the previous master may continue to grant locks, so a lock can have two holders; " +
+	"connect through the Sentinels instead (redis+sentinel://HOST:26379/NAME, or redis.NewFailoverClient), " +
 	"or use masters without replicas")
 
 // endpoint lets a node follow a failover behind a plain address, such as a Kubernetes Service or the primary

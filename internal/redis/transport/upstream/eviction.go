@@ -25,12 +25,12 @@ func (e *eviction) recordEvictionPolicy(policy, evictedKeys string) {
 	e.mu.Lock()
 	defer e.transport.UnlockAndRunCallbacks()
 	if policy != "" && policy != e.policy && e.options.OnEvictionPolicy != nil {
-		loss := "its vote"
+		loss := "stops voting"
 		if strings.HasPrefix(policy, "allkeys-") {
-			loss = "its vote and perhaps locks above the MaxTTL"
+			loss = "stops voting and may lose locks with a TTL above the MaxTTL"
 		}
 		warning := fmt.Errorf("the node evicts keys when its memory is full (maxmemory-policy %s), "+
-			"and loses %s then: set noeviction, or see that it never fills up", policy, loss)
+			"after which it %s: set noeviction, or make sure that it never reaches its memory limit", policy, loss)
 		e.transport.AfterUnlockLocked(func() { e.options.OnEvictionPolicy(e.options.Name, warning) })
 	}
 	e.policy = policy

@@ -30,7 +30,8 @@ func (s *Server) handshake(ctx context.Context, conn *Conn) error {
 	}
 	conn.serverIdentifiedAt, err = s.options.Peers.Bind(runID, s.member)
 	if s.slot != nil && errors.Is(err, nodeerror.ErrDuplicate) {
-		return nodeerror.WithAdvice(err, "one URL stands for the whole cluster: give further servers as ?addr=")
+		return nodeerror.WithAdvice(err, "a single URL represents the whole cluster: "+
+			"specify additional servers with ?addr=")
 	}
 	if err != nil {
 		return err

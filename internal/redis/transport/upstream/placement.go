@@ -13,15 +13,18 @@ import (
 )
 
 var (
-	errScanOfManyServers = errors.New("the keys of a cluster, a Ring or a proxy cannot be listed: they are on several servers; " +
-		"a Locker with cluster voters (redlock.NewCluster) can list its locks")
-	errSetWithoutCommonTag = fmt.Errorf("%w: the keys are on several servers, so the names of a set need a common {tag}: "+
-		"give them one, or lock them one after the other, in a fixed order", nodeerror.ErrConfig)
-	errSeveralKeysBehindProxy = fmt.Errorf("%w: the server is a proxy that may spread keys over servers, "+
-		"and a set or semaphore needs all its keys on one: lock one name at a time, or list a server behind the proxy",
+	errScanOfManyServers = errors.New("cannot list the keys of a cluster, Ring or proxy because they are spread " +
+		"across multiple servers; a Locker with cluster voters (redlock.NewCluster) can list its locks")
+	errSetWithoutCommonTag = fmt.Errorf("%w: keys are spread across multiple servers, "+
+		"so the names in a multi-lock must share a hash tag: add a common {tag}, "+
+		"or acquire the locks one at a time in a fixed order", nodeerror.ErrConfig)
+	errSeveralKeysBehindProxy = fmt.Errorf("%w: the server is a proxy that may spread keys across servers, "+
+		"but a multi-lock or semaphore requires all its keys on one server: acquire one lock at a time, "+
+		"or connect directly to a server behind the proxy",
 		nodeerror.ErrConfig)
-	errReadersOnOtherServer = fmt.Errorf("%w: the keys are on several servers, and the braces in this name would put "+
-		"the list of its readers on another: leave them out, or begin the name with a {tag}", nodeerror.ErrConfig)
+	errReadersOnOtherServer = fmt.Errorf("%w: keys are spread across multiple servers, "+
+		"and the braces in this lock name would place the lock and its list of readers on different servers: "+
+		"remove the braces, or begin the name with a {tag}", nodeerror.ErrConfig)
 )
 
 // Placement returns which keys of the node are on one server. With best effort, each handshake finds that out anew.

@@ -55,7 +55,7 @@ func (s *slot) recordLayoutVerdict(err error) {
 	switch {
 	case s.options.Peers == nil:
 	case errors.Is(err, nodeerror.ErrLayout):
-		s.options.Peers.Layout.Record(s.member, fmt.Errorf("%s refuses this client: %w", s.options.Name, err))
+		s.options.Peers.Layout.Record(s.member, fmt.Errorf("%s rejected this client: %w", s.options.Name, err))
 	case err == nil:
 		s.options.Peers.Layout.Resolve(s.member)
 	}
