@@ -13,19 +13,25 @@ apt_in() {
 		-o "Dir::Cache=$folder" -o Dir::Cache::pkgcache=pkgcache.bin -o APT::Update::Error-Mode=any "$@"
 }
 
-# download_servers puts the packages of servers and of their libraries into FOLDER/archives. apt checks the signatures.
-# The servers come from the last of the suites that has them, and the libraries from the first.
-#
-#   download_servers FOLDER 'SUITE…' SERVER…
-download_servers() {
-	local folder=$1 suites=$2 suite server libraries
-	shift 2
+# prepare_apt downloads the package lists of the given Debian suites into a directory, for use by apt_in.
+prepare_apt() {
+	local folder=$1 suites=$2 suite
 	mkdir -p "$folder/lists/partial" "$folder/archives/partial"
 	touch "$folder/status"
 	for suite in $suites; do
 		echo "deb [signed-by=$debian_keyring target=Packages] http://deb.debian.org/debian $suite main"
 	done >"$folder/sources.list"
 	apt_in "$folder" update
+}
+
+# download_servers puts the packages of servers and of their libraries into FOLDER/archives. apt checks the signatures.
+# The servers come from the last of the suites that has them, and the libraries from the first.
+#
+#   download_servers FOLDER 'SUITE…' SERVER…
+download_servers() {
+	local folder=$1 suites=$2 server libraries
+	shift 2
+	prepare_apt "$folder" "$suites"
 	for server in "$@"; do
 		(cd "$folder/archives" && apt_in "$folder" download -t "${suites##* }" "$server-server" "$server-tools")
 		# The package -tools has the program. Its other dependencies only serve to install a service.

@@ -55,3 +55,42 @@ func answered(q, page string) bool {
 	asked := append(find(`(\w+)=~?\\"`, q), find(`(\w+)`, strings.Join(find(`\bby \(([^)]*)\)`, q), ","))...)
 	return len(series) > 0 && !slices.ContainsFunc(asked, func(label string) bool { return !slices.Contains(has, label) })
 }
+
+// An operator must be able to distinguish a healthy deployment from one that Prometheus does not scrape.
+func TestDashboardDoesNotShowMissingMetricsAsHealthy(t *testing.T) {
+	var dashboard struct {
+		Panels []struct {
+			Type, Title string
+			Targets     []struct{ Instant bool }
+			FieldConfig struct {
+				Defaults struct {
+					NoValue    string
+					Thresholds struct{ Steps []struct{ Color string } }
+				}
+			}
+		}
+	}
+	if err := json.Unmarshal([]byte(readFile(t, "dashboard.json")), &dashboard); err != nil {
+		t.Fatal(err)
+	}
+	statPanels := 0
+	for _, panel := range dashboard.Panels {
+		defaults := panel.FieldConfig.Defaults
+		if defaults.NoValue != "" {
+			t.Errorf("%s: missing data is shown as %q", panel.Title, defaults.NoValue)
+		}
+		if panel.Type != "stat" {
+			continue
+		}
+		statPanels++
+		if defaults.Thresholds.Steps[0].Color == "green" {
+			t.Errorf("%s: the base threshold is green, and Grafana applies it to missing data", panel.Title)
+		}
+		if !panel.Targets[0].Instant {
+			t.Errorf("%s: a range query keeps showing the last value after the metric disappears", panel.Title)
+		}
+	}
+	if statPanels == 0 {
+		t.Error("the dashboard has no stat panels")
+	}
+}

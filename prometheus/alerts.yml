@@ -1,0 +1,185 @@
+# Prometheus alerting rules for redlock. To load them, add this file to rule_files in prometheus.yml. The thresholds
+# assume the default TTL and MaxTTL of 10 s and a scrape interval of at most one minute. See
+# docs/operations.md#monitoring.
+groups:
+  - name: redlock-availability
+    rules:
+      - alert: RedlockNoQuorum
+        expr: sum by (job) (rate(redlock_acquire_seconds_count{outcome="no_quorum"}[2m])) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Lock calls are failing with ErrNoQuorum."
+          description: >-
+            A majority of the nodes is unavailable. The error lists each failed node and the reason. Run redlock doctor.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
+
+      # This rule assumes that each process uses a single set of nodes, without groups.
+      - alert: RedlockQuorumAtRisk
+        expr: |
+          sum by (job, instance) (redlock_node_up) - 1 <= count by (job, instance) (redlock_node_up) / 2
+          and min by (job, instance) (redlock_node_up) == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} cannot tolerate another node failure."
+          description: >-
+            The quorum is already lost, or will be lost if one more node fails. Restore the non-voting nodes.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
+
+      - alert: RedlockNodeDown
+        expr: min by (job, node) (redlock_node_up) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.node }} is not voting."
+          description: >-
+            At least one client reports the node as unreachable, misconfigured or quarantined. Run redlock doctor.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
+
+      # If you raise MaxTTL, set "for" to at least twice that value and keep the range longer than "for".
+      - alert: RedlockNodeQuarantined
+        expr: |
+          min by (job, node) (redlock_node_up) == 0
+          and sum by (job, node) (increase(redlock_node_events_total{event="quarantined"}[10m])) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.node }} has not resumed voting after a quarantine."
+          description: >-
+            The node keeps restarting or evicting keys, or too few other nodes are reachable. Run redlock doctor.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
+
+      - alert: RedlockLocksLost
+        expr: sum by (job) (increase(redlock_locks_lost_total[15m])) > 3
+        labels:
+          severity: warning
+        annotations:
+          summary: "Locks are being lost before they are released."
+          description: >-
+            Check for node failures, CPU starvation of the application, and suspended machines.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#monitoring
+
+      - alert: RedlockLockerOverloaded
+        expr: redlock_lockers_overloaded > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A Locker on {{ $labels.instance }} is rejecting new locks."
+          description: >-
+            The Locker holds more locks than it can renew. Hold fewer locks or increase their TTL.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#capacity
+
+  # These alerts fire for 15 minutes after a single event. increase() misses an event that occurs before the first
+  # scrape of a process, so the second half of each expression matches new series that start above zero.
+  - name: redlock-events
+    rules:
+      - alert: RedlockLockForgotten
+        expr: |
+          increase(redlock_locks_forgotten_total[15m]) > 0
+          or (
+            redlock_locks_forgotten_total > 0
+            unless last_over_time(redlock_locks_forgotten_total[1h] offset 15m)
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} dropped a lock without calling Unlock."
+          description: >-
+            This is an application bug. Find the lock name in the logs, and use Do or defer Unlock.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/guide.md#lock-and-unlock
+
+      - alert: RedlockReleaseAbandoned
+        expr: |
+          increase(redlock_node_events_total{event="release_abandoned"}[15m]) > 0
+          or (
+            redlock_node_events_total{event="release_abandoned"} > 0
+            unless last_over_time(redlock_node_events_total{event="release_abandoned"}[1h] offset 15m)
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.node }} may still store long locks that were released."
+          description: >-
+            A restart can copy these locks to other nodes. If they block clients, release them with redlock unlock.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#stuck-locks
+
+      - alert: RedlockTokensDependOnClocks
+        expr: |
+          increase(redlock_node_events_total{event="settled_by_clock"}[15m]) > 0
+          or (
+            redlock_node_events_total{event="settled_by_clock"} > 0
+            unless last_over_time(redlock_node_events_total{event="settled_by_clock"}[1h] offset 15m)
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: "The order of fencing tokens temporarily depends on the nodes' clocks."
+          description: >-
+            A majority of the nodes restarted or lost data. Check that their clocks are correct.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#guarantees
+
+  # A Locker usually reports these problems only once, at startup, so the rules test the value of the counter instead of
+  # its rate. After correcting the configuration, restart the application to resolve the alert.
+  - name: redlock-configuration
+    rules:
+      - alert: RedlockRestartGuardBypassed
+        expr: max by (job, node) (redlock_node_events_total{event="guard_bypassed"}) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "A client uses node {{ $labels.node }} without the restart guard."
+          description: >-
+            A node restart can now give a lock to two clients. Enable the restart guard on every client of this node.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#disabling-the-restart-guard
+
+      - alert: RedlockNodeHasReplicas
+        expr: max by (job, node) (redlock_node_events_total{event="has_replicas"}) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.node }} has replicas but is addressed directly."
+          description: >-
+            A failover behind this address can give a lock to two clients. Connect through Sentinel.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/servers.md#failover-behind-one-endpoint
+
+      - alert: RedlockNodeMayEvict
+        expr: max by (job, node) (redlock_node_events_total{event="may_evict"}) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.node }} has an eviction policy."
+          description: >-
+            The node is quarantined whenever it evicts keys. Set maxmemory-policy to noeviction.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/servers.md#eviction
+
+  # These rules need redis_exporter and node_exporter. Add label selectors to restrict them to your lock servers.
+  - name: redlock-servers
+    rules:
+      - alert: RedlockNodeMemoryHigh
+        expr: redis_memory_used_bytes / (redis_memory_max_bytes > 0) > 0.9
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is using more than 90% of maxmemory."
+          description: >-
+            A full node grants few or no locks. Free memory or increase maxmemory.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/servers.md#eviction
+
+      # The threshold is half of the drift allowance for the default TTL (1% of 10 s).
+      - alert: RedlockClockOffset
+        expr: abs(node_timex_offset_seconds) > 0.05
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is off by more than 50 ms."
+          description: >-
+            Stepping the clock forward makes locks expire early. Configure NTP to slew the clock instead.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#correcting-a-clock

@@ -1,0 +1,205 @@
+# Run these tests with ".ci/run alerts". Each expectation lists all alerts that are firing at that time.
+rule_files:
+  - ../alerts.yml
+
+tests:
+  - name: a healthy single node under contention
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '1x20'}
+      - {series: 'redlock_acquire_seconds_count{outcome="held"}', values: '0+100x20'}
+      - {series: 'redlock_acquire_seconds_count{outcome="no_quorum"}', values: '0x20'}
+      - {series: 'redlock_lockers_overloaded', values: '0x20'}
+      - {series: 'redlock_locks_forgotten_total', values: '0x20'}
+      - {series: 'redlock_node_events_total{node="a",event="guard_bypassed"}', values: '0x20'}
+      - {series: 'redlock_node_events_total{node="a",event="has_replicas"}', values: '0x20'}
+      - {series: 'redlock_node_events_total{node="a",event="may_evict"}', values: '0x20'}
+      - {series: 'redlock_node_events_total{node="a",event="release_abandoned"}', values: '0x20'}
+      - {series: 'redlock_node_events_total{node="a",event="settled_by_clock"}', values: '0x20'}
+    promql_expr_test:
+      - expr: &firing count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+
+  - name: a routine restart
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '1 0 1x20'}
+      - {series: 'redlock_node_up{node="b"}', values: '1x20'}
+      - {series: 'redlock_node_up{node="c"}', values: '1x20'}
+      - {series: 'redlock_node_events_total{node="a",event="quarantined"}', values: '0 1x20'}
+      - {series: 'redlock_acquire_seconds_count{outcome="no_quorum"}', values: '0 5x20'}
+      - {series: 'redlock_locks_lost_total', values: '0 1x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 2m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 7m
+        exp_samples: []
+
+  - name: one of five nodes is down
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '0x20'}
+      - {series: 'redlock_node_up{node="b"}', values: '1x20'}
+      - {series: 'redlock_node_up{node="c"}', values: '1x20'}
+      - {series: 'redlock_node_up{node="d"}', values: '1x20'}
+      - {series: 'redlock_node_up{node="e"}', values: '1x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="RedlockNodeDown"}', value: 1}
+
+  - name: one of four nodes is down
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '0x20'}
+      - {series: 'redlock_node_up{node="b"}', values: '1x20'}
+      - {series: 'redlock_node_up{node="c"}', values: '1x20'}
+      - {series: 'redlock_node_up{node="d"}', values: '1x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="RedlockNodeDown"}', value: 1}
+          - {labels: '{alertname="RedlockQuorumAtRisk"}', value: 1}
+
+  - name: one of three nodes is down
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '0x20'}
+      - {series: 'redlock_node_up{node="b"}', values: '1x20'}
+      - {series: 'redlock_node_up{node="c"}', values: '1x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="RedlockNodeDown"}', value: 1}
+          - {labels: '{alertname="RedlockQuorumAtRisk"}', value: 1}
+
+  - name: the only node is down
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '0x20'}
+      - {series: 'redlock_acquire_seconds_count{outcome="no_quorum"}', values: '0+10x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="RedlockNoQuorum"}', value: 1}
+          - {labels: '{alertname="RedlockNodeDown"}', value: 1}
+          - {labels: '{alertname="RedlockQuorumAtRisk"}', value: 1}
+
+  - name: a quarantine lasts too long
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '1 0x20'}
+      - {series: 'redlock_node_events_total{node="a",event="quarantined"}', values: '0 1x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="RedlockNodeQuarantined"}', value: 1}
+
+  - name: an overloaded Locker loses locks
+    interval: 1m
+    input_series:
+      - {series: 'redlock_lockers_overloaded', values: '1x20'}
+      - {series: 'redlock_locks_lost_total', values: '0+1x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="RedlockLockerOverloaded"}', value: 1}
+          - {labels: '{alertname="RedlockLocksLost"}', value: 1}
+
+  - name: single events in a running process
+    interval: 1m
+    input_series:
+      - {series: 'redlock_locks_forgotten_total', values: '0x20 1x20'}
+      - {series: 'redlock_node_events_total{node="a",event="release_abandoned"}', values: '0x20 1x20'}
+      - {series: 'redlock_node_events_total{node="a",event="settled_by_clock"}', values: '0x20 1x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 22m
+        exp_samples:
+          - {labels: '{alertname="RedlockLockForgotten"}', value: 1}
+          - {labels: '{alertname="RedlockReleaseAbandoned"}', value: 1}
+          - {labels: '{alertname="RedlockTokensDependOnClocks"}', value: 1}
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: []
+
+  - name: single events before the first scrape
+    interval: 1m
+    input_series:
+      - {series: 'redlock_locks_forgotten_total', values: '1x20'}
+      - {series: 'redlock_node_events_total{node="a",event="release_abandoned"}', values: '1x20'}
+      - {series: 'redlock_node_events_total{node="a",event="settled_by_clock"}', values: '1x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="RedlockLockForgotten"}', value: 1}
+          - {labels: '{alertname="RedlockReleaseAbandoned"}', value: 1}
+          - {labels: '{alertname="RedlockTokensDependOnClocks"}', value: 1}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: []
+
+  - name: a gap in the scrapes does not repeat old events
+    interval: 1m
+    input_series:
+      - {series: 'redlock_locks_forgotten_total', values: '1x20 stale _x20 1x20'}
+      - {series: 'redlock_node_events_total{node="a",event="release_abandoned"}', values: '1x20 stale _x20 1x20'}
+      - {series: 'redlock_node_events_total{node="a",event="settled_by_clock"}', values: '1x20 stale _x20 1x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 45m
+        exp_samples: []
+
+  - name: configuration problems reported at startup
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_events_total{node="a",event="guard_bypassed"}', values: '1x60'}
+      - {series: 'redlock_node_events_total{node="a",event="has_replicas"}', values: '1x60'}
+      - {series: 'redlock_node_events_total{node="a",event="may_evict"}', values: '1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 60m
+        exp_samples:
+          - {labels: '{alertname="RedlockNodeHasReplicas"}', value: 1}
+          - {labels: '{alertname="RedlockNodeMayEvict"}', value: 1}
+          - {labels: '{alertname="RedlockRestartGuardBypassed"}', value: 1}
+
+  - name: a full server with a wrong clock
+    interval: 1m
+    input_series:
+      - {series: 'redis_memory_used_bytes', values: '95x20'}
+      - {series: 'redis_memory_max_bytes', values: '100x20'}
+      - {series: 'node_timex_offset_seconds', values: '-0.2x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="RedlockClockOffset"}', value: 1}
+          - {labels: '{alertname="RedlockNodeMemoryHigh"}', value: 1}
+
+  - name: a server without a memory limit
+    interval: 1m
+    input_series:
+      - {series: 'redis_memory_used_bytes', values: '95x20'}
+      - {series: 'redis_memory_max_bytes', values: '0x20'}
+      - {series: 'node_timex_offset_seconds', values: '0.001x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
