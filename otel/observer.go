@@ -1,41 +1,45 @@
-// Package redlockotel makes OpenTelemetry metrics and spans of what a
-// [redlock.Locker] does:
+// Package redlockotel records OpenTelemetry metrics and spans for a [redlock.Locker].
 //
 //	observe, err := redlockotel.Observer()
 //	…
 //	locker, err := redlock.Open(urls, redlock.WithObserver(observe))
 //
-// If the Locker's go-redis client has the hook of redisotel, add [redlock.WithoutHooks]. Each
-// pipeline of the Locker would otherwise start a trace of its own, whatever the sampling of the
-// request:
+// If the Locker uses a go-redis client that is instrumented with redisotel, add [redlock.WithoutHooks]. Otherwise,
+// every pipeline that the Locker sends starts a separate trace, regardless of whether the request is sampled.
 //
 //	locker, err := redlock.NewUniversal(client, redlock.WithoutHooks(), redlock.WithObserver(observe))
 //
-// Metrics (durations in seconds; error.type is there only where it failed):
+// # Metrics
 //
-//	redlock.acquire.duration    histogram   Lock, TryLock and the like    error.type
-//	redlock.acquire.active      up-down     such calls in progress
-//	redlock.wait.duration       histogram   the part that was waiting     error.type
-//	redlock.wait.active         up-down     calls that wait
-//	redlock.renew.duration      histogram   rounds of renewal, Extend     error.type
-//	redlock.release.duration    histogram   Unlock                        error.type
-//	redlock.lock.duration       histogram   from acquired to the end      redlock.lock.end
-//	redlock.lock.active         up-down     locks that are held
-//	redlock.lock.lost           counter     locks that were lost
-//	redlock.lock.forgotten      counter     handles dropped without Unlock
-//	redlock.token.written_back  counter     second round trips for a token
-//	redlock.locker.overloaded   up-down     Lockers that take no new locks
-//	redlock.node.up             gauge       1: answers and votes, 0: not  redlock.node.name
-//	redlock.node.events         counter     down, up, quarantined, …      redlock.node.name, redlock.node.event
+// Durations are in seconds.
 //
-// error.type is held, no_quorum, overloaded, lost, closed, canceled, timeout or _OTHER;
-// redlock.lock.end is released, lost or detached. Names of locks are not among
-// the attributes, since their number has no bound: see [WithNames].
+//	Name                        Type       Description                           Attributes
+//	redlock.acquire.duration    histogram  latency of Lock, TryLock and similar  error.type
+//	redlock.acquire.active      up-down    acquisitions in progress
+//	redlock.wait.duration       histogram  time spent waiting for a lock         error.type
+//	redlock.wait.active         up-down    calls waiting for a lock
+//	redlock.renew.duration      histogram  latency of renewals and Extend        error.type
+//	redlock.release.duration    histogram  latency of Unlock                     error.type
+//	redlock.lock.duration       histogram  how long locks were held              redlock.lock.end
+//	redlock.lock.active         up-down    locks currently held
+//	redlock.lock.lost           counter    locks lost before their release
+//	redlock.lock.forgotten      counter    locks dropped without Unlock
+//	redlock.token.written_back  counter    tokens needing a second round trip
+//	redlock.locker.overloaded   up-down    Lockers rejecting new locks
+//	redlock.node.up             gauge      1 if the node is voting, otherwise 0  redlock.node.name
+//	redlock.node.events         counter    node events (down, up, quarantined…)  redlock.node.name, redlock.node.event
 //
-// Spans are redlock.acquire, with redlock.wait inside, and redlock.renew,
-// redlock.release and redlock.loss, each linked to the redlock.acquire of its
-// lock. Parent is the span in the ctx of the call: for renewal and loss that of
-// Lock. They have the name of the lock and its token; never its value.
+// The error.type attribute is set only on failure. Its value is held, no_quorum, overloaded, lost, closed, canceled,
+// timeout or _OTHER. The redlock.lock.end attribute is released, lost or detached. By default, lock names are not used
+// as metric attributes because their cardinality is unbounded. See [WithNames].
+//
+// # Spans
+//
+// Each acquisition creates a redlock.acquire span, with a redlock.wait child span if the call has to wait. The
+// redlock.renew, redlock.release and redlock.loss spans link to the redlock.acquire span of the same lock.
+//
+// A span's parent comes from the context passed to the call. Renewal and loss spans use the context passed to Lock.
+// Spans include the lock name and fencing token, but never the lock's secret value.
 package redlockotel
 
 import (
@@ -53,17 +57,17 @@ import (
 
 const scope = "github.com/quorumlock/redlock/otel"
 
-// Option is an option of an Observer.
+// Option configures the observer returned by [Observer].
 type Option func(*observer)
 
-// WithTracerProvider sets where spans go: default [otel.GetTracerProvider].
+// WithTracerProvider sets the tracer provider. The default is [otel.GetTracerProvider].
 func WithTracerProvider(p trace.TracerProvider) Option { return func(o *observer) { o.tracers = p } }
 
-// WithMeterProvider sets where metrics go: default [otel.GetMeterProvider].
+// WithMeterProvider sets the meter provider. The default is [otel.GetMeterProvider].
 func WithMeterProvider(p metric.MeterProvider) Option { return func(o *observer) { o.provider = p } }
 
-// WithNames adds the attribute redlock.lock.name to the metrics of locks: what f
-// makes of a lock's name. There should be few of them: "order" for "order/42".
+// WithNames adds the redlock.lock.name attribute to the lock metrics. The function f maps a lock name to an attribute
+// value, for example "order/42" to "order". Keep the number of distinct values small.
 func WithNames(f func(lock string) string) Option { return func(o *observer) { o.names = f } }
 
 // observer tells of locks and nodes. The state between events is small: one
@@ -95,8 +99,8 @@ type record struct {
 	over          bool // told before it was acquired: it was lost in between
 }
 
-// Observer makes what is given to [redlock.WithObserver]. One may serve several
-// Lockers. The error is that of an instrument which could not be made.
+// Observer returns a function to pass to [redlock.WithObserver]. Multiple Lockers can share the same function.
+// Observer returns an error if a metric instrument cannot be created.
 func Observer(opts ...Option) (func(context.Context, redlock.Event), error) {
 	o := &observer{tracers: otel.GetTracerProvider(), provider: otel.GetMeterProvider()}
 	for _, opt := range opts {

@@ -1,32 +1,42 @@
-// Package redlockprometheus makes Prometheus metrics of what a [redlock.Locker]
-// does:
+// Package redlockprometheus exports Prometheus metrics for a [redlock.Locker].
 //
 //	metrics := redlockprometheus.New()
 //	prometheus.MustRegister(metrics)
 //	locker, err := redlock.Open(urls, redlock.WithObserver(metrics.Observe))
 //
-//	redlock_acquire_seconds         histogram  Lock, TryLock and the like          outcome
-//	redlock_waiters                 gauge      such calls that wait
-//	redlock_locks_held              gauge      locks that are held
-//	redlock_hold_seconds            histogram  for how long they were
-//	redlock_locks_lost_total        counter    that ended before they were released
-//	redlock_locks_forgotten_total   counter    whose handle was dropped without Unlock
-//	redlock_renewals_total          counter    rounds of renewal, and Extend       outcome
-//	redlock_lockers_overloaded      gauge      Lockers that take no new locks
-//	redlock_node_up                 gauge      1: answers and votes, 0: not        node
-//	redlock_node_events_total       counter    changes in a node's health          node, event
+// The package directory also contains a Grafana dashboard (dashboard.json) and alerting rules (alerts.yml).
 //
-// The outcome is ok, held, no_quorum, overloaded, lost or other. A wait that ended with its
-// context has that of its last round. The event is up, down, quarantined, settled,
-// settled_by_clock where too few other nodes are sure to have kept their tokens,
-// may_evict where a node has an eviction policy, has_replicas where a plain address leads to a master with replicas,
-// guard_bypassed where a Locker without the restart guard shares a node with clients that have it, or
-// release_abandoned where keys that may outlive the MaxTTL are left on a node.
+// # Metrics
 //
-// Names of locks are no label, since their number has no bound: see [WithNames].
+//	Name                           Type       Description                           Labels
+//	redlock_acquire_seconds        histogram  latency of Lock, TryLock and similar  outcome
+//	redlock_waiters                gauge      calls waiting for a lock
+//	redlock_locks_held             gauge      locks currently held
+//	redlock_hold_seconds           histogram  how long locks were held
+//	redlock_locks_lost_total       counter    locks lost before their release
+//	redlock_locks_forgotten_total  counter    locks dropped without Unlock
+//	redlock_renewals_total         counter    renewal and Extend attempts           outcome
+//	redlock_lockers_overloaded     gauge      Lockers rejecting new locks
+//	redlock_node_up                gauge      1 if the node is voting, otherwise 0  node
+//	redlock_node_events_total      counter    node health events                    node, event
 //
-// The file dashboard.json beside this package is a Grafana dashboard of these
-// metrics.
+// # Labels
+//
+// The outcome label is ok, held, no_quorum, overloaded, lost or other. A call that is cancelled or times out while
+// waiting reports the outcome of its last attempt.
+//
+// The event label has the following values:
+//
+//   - up, down, quarantined: the node entered that state.
+//   - settled: the node caught up with the other nodes after a quarantine.
+//   - settled_by_clock: the node caught up, but too few other nodes are known to have kept their fencing tokens, so
+//     token order temporarily depends on the nodes' clocks.
+//   - may_evict: the node has an eviction policy.
+//   - has_replicas: the node has replicas but is not addressed through Sentinel or Redis Cluster.
+//   - guard_bypassed: a Locker without the restart guard shares the node with clients that use the guard.
+//   - release_abandoned: the Locker stopped trying to delete lock keys that may outlive MaxTTL.
+//
+// By default, lock names are not used as labels because their cardinality is unbounded. See [WithNames].
 package redlockprometheus
 
 import (
@@ -40,15 +50,14 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Option is an option of New.
+// Option configures the [Metrics] returned by [New].
 type Option func(*Metrics)
 
-// WithNames adds the label lock to the metrics of locks: what f makes of a lock's
-// name. There should be few of them, since each has about 140 series: "order" for "order/42".
+// WithNames adds a "lock" label to the lock metrics. The function f maps a lock name to a label value, for example
+// "order/42" to "order". Keep the number of distinct values small, because each creates about 140 series.
 func WithNames(f func(lock string) string) Option { return func(m *Metrics) { m.names = f } }
 
-// Metrics is a prometheus.Collector, to be registered once. It may observe several
-// Lockers.
+// Metrics is a [prometheus.Collector] for lock and node metrics. Register it once. It can observe multiple Lockers.
 type Metrics struct {
 	names func(string) string
 	known sync.Map // labels that names has made
@@ -68,7 +77,7 @@ type Metrics struct {
 	nodeEvents *prometheus.CounterVec
 }
 
-// New makes the Metrics. Nothing is registered.
+// New creates a collector. The caller must register it with a Prometheus registry.
 func New(opts ...Option) *Metrics {
 	m := &Metrics{lockers: map[string]int{}}
 	for _, opt := range opts {
@@ -86,20 +95,20 @@ func New(opts ...Option) *Metrics {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 	}
 	m.acquired = prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "redlock_acquire_seconds", Help: "Time that calls took which acquire a lock, waiting included.",
+		Name: "redlock_acquire_seconds", Help: "Duration of lock acquisition calls, including time spent waiting.",
 		Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60}}, outcome)
 	m.holds = prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "redlock_hold_seconds", Help: "Time for which locks were held.",
+		Name: "redlock_hold_seconds", Help: "Time from acquisition until a lock is released, lost or detached.",
 		Buckets: []float64{.001, .005, .01, .05, .1, .5, 1, 5, 10, 30, 60, 300, 1800, 7200}}, labels)
-	m.waiting = gauge("redlock_waiters", "Calls that wait for a lock.", labels)
-	m.held = gauge("redlock_locks_held", "Locks that are held.", labels)
-	m.lost = counter("redlock_locks_lost_total", "Locks that were lost: somebody else may have held them.", labels)
-	m.forgotten = counter("redlock_locks_forgotten_total", "Locks whose handle was dropped without Unlock.", labels)
-	m.renewals = counter("redlock_renewals_total", "Rounds in which the nodes were asked for more time.", outcome)
+	m.waiting = gauge("redlock_waiters", "Number of calls waiting for a lock.", labels)
+	m.held = gauge("redlock_locks_held", "Number of locks currently held.", labels)
+	m.lost = counter("redlock_locks_lost_total", "Number of locks lost before they were released.", labels)
+	m.forgotten = counter("redlock_locks_forgotten_total", "Number of locks dropped without a call to Unlock.", labels)
+	m.renewals = counter("redlock_renewals_total", "Number of attempts to renew or extend a lock.", outcome)
 	m.overloaded = prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "redlock_lockers_overloaded", Help: "Lockers that take no new locks, because their renewals are late."})
-	m.nodeUp = gauge("redlock_node_up", "1 if the node answers and votes, 0 if it is left out or in quarantine.", []string{"node"})
-	m.nodeEvents = counter("redlock_node_events_total", "Changes in the health of a node.", []string{"node", "event"})
+		Name: "redlock_lockers_overloaded", Help: "Number of Lockers rejecting new locks because renewals are behind schedule."})
+	m.nodeUp = gauge("redlock_node_up", "1 if the node is voting, 0 if it is down or quarantined.", []string{"node"})
+	m.nodeEvents = counter("redlock_node_events_total", "Number of node health events.", []string{"node", "event"})
 	if m.names == nil {
 		m.begin()
 	}
@@ -127,21 +136,21 @@ func (m *Metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{m.acquired, m.waiting, m.held, m.holds, m.lost, m.forgotten, m.renewals, m.overloaded, m.nodeUp, m.nodeEvents}
 }
 
-// Describe is for the registry.
+// Describe implements [prometheus.Collector].
 func (m *Metrics) Describe(to chan<- *prometheus.Desc) {
 	for _, c := range m.collectors() {
 		c.Describe(to)
 	}
 }
 
-// Collect is for the registry.
+// Collect implements [prometheus.Collector].
 func (m *Metrics) Collect(to chan<- prometheus.Metric) {
 	for _, c := range m.collectors() {
 		c.Collect(to)
 	}
 }
 
-// Observe is for [redlock.WithObserver].
+// Observe updates the metrics for an event. Pass this method to [redlock.WithObserver].
 func (m *Metrics) Observe(_ context.Context, e redlock.Event) {
 	switch {
 	case e.Node != "":
