@@ -23,13 +23,13 @@ import (
 
 // Command holds the flags of "redlock demo".
 type Command struct {
-	Duration  time.Duration    `default:"15s" help:"How long the attack lasts."`
-	Seed      *uint64          `placeholder:"N" help:"Repeat the faults of the run that printed this seed, with the same --duration and --ttl (default: random)."`
-	Nodes     connect.NodeList `placeholder:"URL" env:"REDLOCK_NODES" help:"Use these masters instead of embedded ones, and inject no faults. URLs as redis://user:password@host:6379/0, or redis+cluster://host:6379 for a Redis Cluster; passwords percent-encoded."`
-	Namespace string           `env:"REDLOCK_NAMESPACE" help:"Put before every key and channel, as the option WithNamespace of the library (default: the ?namespace= of the URLs)."`
-	Workers   int              `default:"8" help:"How many workers contend."`
-	TTL       time.Duration    `name:"ttl" default:"2s" help:"How long a lock lives on the nodes. A node has a twentieth of it to answer, and one that restarted empty sits out that long."`
-	MaxTTL    time.Duration    `name:"max-ttl" default:"10s" help:"With --nodes that are all new: the MaxTTL that they keep (default: ${default})."`
+	Duration  time.Duration    `group:"Demo" placeholder:"DUR" default:"15s" help:"How long to run the demo (default: ${default})."`
+	Seed      *uint64          `group:"Demo" placeholder:"N" help:"Seed for the fault plan. To repeat the faults of an earlier run, use the same seed, --duration and --ttl (default: random)."`
+	Nodes     connect.NodeList `group:"Connection" placeholder:"URL" env:"REDLOCK_NODES" help:"Run against these masters instead of embedded nodes, without injecting faults. Use redis://user:password@host:6379/0, or redis+cluster://host:6379 for a Redis Cluster. Passwords must be percent-encoded."`
+	Namespace string           `group:"Connection" env:"REDLOCK_NAMESPACE" help:"Prefix for all keys and channels, like the library's WithNamespace option (default: the ?namespace= parameter of the URLs)."`
+	Workers   int              `group:"Demo" placeholder:"N" default:"8" help:"Number of workers that contend for locks (default: ${default})."`
+	TTL       time.Duration    `name:"ttl" group:"Lock" placeholder:"DUR" default:"2s" help:"Lock TTL, which also determines the node timeout and the length of an embedded node's quarantine (default: ${default})."`
+	MaxTTL    time.Duration    `name:"max-ttl" group:"Lock" placeholder:"DUR" default:"10s" help:"MaxTTL to store on the nodes given with --nodes, if all of them are new (default: ${default})."`
 	// BestEffort is only there to be refused with a reason.
 	BestEffort connect.Switch `hidden:"" env:"REDLOCK_BEST_EFFORT"`
 	connect.VerbatimFlag
@@ -49,9 +49,9 @@ const (
 // library makes further checks of the TTL.
 func (c *Command) Validate() error {
 	var mistakes cli.Clauses
-	mistakes.AddIf(c.Duration < time.Second || c.Duration > 24*time.Hour, "--duration %s: from 1s to 24h", c.Duration)
-	mistakes.AddIf(c.Workers < 1 || c.Workers > 100, "--workers %d: from 1 to 100", c.Workers)
-	mistakes.AddIf(c.TTL < 100*time.Millisecond || c.TTL > time.Minute, "--ttl %s: from 100ms to 1m", c.TTL)
+	mistakes.AddIf(c.Duration < time.Second || c.Duration > 24*time.Hour, "--duration %s: must be from 1s to 24h", c.Duration)
+	mistakes.AddIf(c.Workers < 1 || c.Workers > 100, "--workers %d: must be from 1 to 100", c.Workers)
+	mistakes.AddIf(c.TTL < 100*time.Millisecond || c.TTL > time.Minute, "--ttl %s: must be from 100ms to 1m", c.TTL)
 	err := c.connectFlags().RefuseBestEffort("demo")
 	mistakes.AddIf(len(c.Nodes) > 0 && err != nil, "%v", err)
 	return mistakes.Err()

@@ -58,11 +58,11 @@ func TestDemoShowsAll(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	d := Command{Duration: 15 * time.Second, Seed: new(uint64(1)), Workers: 2, TTL: 2 * time.Second}
 	clitest.WantAll(t, simulate(t, d, func(*redlocktest.Fleet) { time.Sleep(13 * time.Second) }),
-		`node \d: restart empty$`, `node \d: votes again, \S+s after the restart`,
-		`quorum lost: 2 of 5 nodes vote, 3 needed$`, `quorum back: [34] of 5 nodes vote$`, `  renewed [1-9]\d*  lost [1-9]`,
-		`operator: ForceUnlock of "backup", which w\d+ holds$`, `lock lost: w\d+, "backup", token \d+, told \S+ after ForceUnlock$`,
-		`^verdict  no lock had`, `Lockers, 12\S+s of 15s$`, `^  tokens        rising `, `^  renewed holds [1-9]`,
-		`^  losses        [1-9] +[1-9]\d* told`, `^  quarantines   [1-9] .*; [1-9] voted again$`, `keys left     0 +on all 5`, `^exit 0$`)
+		`node \d: restart without data$`, `node \d: voting again \S+s after the restart`,
+		`quorum lost: 2 of 5 nodes voting, 3 required$`, `quorum restored: [34] of 5 nodes voting$`, `  renewed [1-9]\d*  lost [1-9]`,
+		`operator: ForceUnlock of "backup" \(held by w\d+\)$`, `lock lost: w\d+, "backup", token \d+, detected \S+ after ForceUnlock$`,
+		`^verdict  passed:`, `Lockers, 12\S+s of 15s$`, `^  tokens        increasing `, `^  renewed locks [1-9]`,
+		`^  lost locks    [1-9] +[1-9]\d* deleted`, `^  quarantines   [1-9] .*; [1-9] completed$`, `leftover keys 0 +on all 5`, `^exit 0$`)
 }
 
 // userNodes makes a simulated demo treat its nodes as the user's nodes.
@@ -85,7 +85,7 @@ func TestDemoWaitsOutTheQuarantine(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 	})
-	clitest.WantAll(t, text, `\Aredlock: waiting about (29|30)s for nodes in quarantine`, `^verdict  no lock had`, `^exit 0$`)
+	clitest.WantAll(t, text, `\Aredlock: waiting about (29|30)s for nodes in quarantine`, `^verdict  passed:`, `^exit 0$`)
 	if n := strings.Count(text, "in quarantine"); n != 1 {
 		t.Errorf("the quarantine is told %d times:\n%s", n, text)
 	}
@@ -125,7 +125,7 @@ func TestDemoFails(t *testing.T) {
 				n.Client().Del(context.Background(), keyPrefix+longHoldName)
 			}
 		}
-	}), `OVERLAP: w\d+ and w\d+ held "backup" at once`, `^exit 1$`)
+	}), `OVERLAP: w\d+ and w\d+ held "backup" concurrently`, `^exit 1$`)
 }
 
 // TestPlanKeepsItsRules checks the plans of many seeds against these rules:

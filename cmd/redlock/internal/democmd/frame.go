@@ -32,7 +32,7 @@ func (d *demo) frameLocked(width, height int) []display.Line {
 
 // headerLine shows the progress and the settings of the run.
 func (d *demo) headerLine(now time.Duration) display.Line {
-	faults := display.Normal.Sprintf("your nodes, no faults injected")
+	faults := display.Normal.Sprintf("external nodes, no faults")
 	if d.nodesRunInProcess {
 		faults = display.Bold.Sprintf("seed %d", d.seed)
 	}
@@ -61,9 +61,9 @@ func (d *demo) nodeLinesLocked(now time.Duration) []display.Line {
 		}
 		switch {
 		case n.condition == conditionQuarantined && n.quarantineEnd > now:
-			line = append(line, detailTab, display.Dim.Sprintf("another %.1fs", (n.quarantineEnd-now).Seconds()))
+			line = append(line, detailTab, display.Dim.Sprintf("%.1fs remaining", (n.quarantineEnd-now).Seconds()))
 		case n.condition == conditionQuarantined:
-			line = append(line, detailTab, display.Dim.Sprintf("over, catching up"))
+			line = append(line, detailTab, display.Dim.Sprintf("catching up"))
 		case n.condition != conditionUp:
 			line = append(line, detailTab, display.Dim.Sprintf("for %.1fs", (now-n.conditionBeganAt).Seconds()))
 		}
@@ -82,12 +82,12 @@ func (d *demo) quorumLineLocked() display.Line {
 	}
 	scope := ""
 	if groupCount := len(d.nodes) / d.fleetSize; groupCount > 1 {
-		scope = fmt.Sprintf(", in the weakest of %d groups", groupCount)
+		scope = fmt.Sprintf(" (least healthy of %d groups)", groupCount)
 	}
 	return display.Line{
 		display.Dim.Sprintf("  quorum  "),
 		answer,
-		display.Normal.Sprintf("  %d of %d vote, %d needed%s", voting, d.fleetSize, majority, scope),
+		display.Normal.Sprintf("  %d of %d nodes voting, %d required%s", voting, d.fleetSize, majority, scope),
 	}
 }
 
@@ -102,11 +102,11 @@ const (
 // nameLinesLocked shows a table with the holder, the number of acquisitions and the last token of each name.
 func (d *demo) nameLinesLocked(now time.Duration) []display.Line {
 	lines := []display.Line{{
-		display.Dim.Sprintf("  lock"),
-		display.Tab(holderColumn), display.Dim.Sprintf("held by"),
-		display.Tab(validityColumn), display.Dim.Sprintf("believed for"),
-		display.Tab(acquisitionsColumn), display.Dim.Sprintf("acquired"),
-		display.Tab(tokenColumn), display.Dim.Sprintf("last token"),
+		display.Dim.Sprintf("  Lock"),
+		display.Tab(holderColumn), display.Dim.Sprintf("Holder"),
+		display.Tab(validityColumn), display.Dim.Sprintf("Valid for"),
+		display.Tab(acquisitionsColumn), display.Dim.Sprintf("Acquired"),
+		display.Tab(tokenColumn), display.Dim.Sprintf("Last token"),
 	}}
 	for _, name := range displayedNames {
 		status := d.statusByName[name]
@@ -138,7 +138,7 @@ func (s *nameStatus) holderCells(now, ttl time.Duration) display.Line {
 	}
 	switch {
 	case len(holders) > 1:
-		return display.Line{display.Red.Sprintf("%s AT ONCE", strings.Join(holders, " and "))}
+		return display.Line{display.Red.Sprintf("%s OVERLAP", strings.Join(holders, " and "))}
 	case len(holders) == 1:
 		return display.Line{
 			display.Bold.Sprintf("%s", holders[0]),
@@ -146,7 +146,7 @@ func (s *nameStatus) holderCells(now, ttl time.Duration) display.Line {
 			display.Normal.Sprintf("%-6s %s", display.Duration(validityLeft), progressBar(validityLeft, ttl, 12)),
 		}
 	case s.lastWorker > 0:
-		return display.Line{display.Dim.Sprintf("free, was w%d", s.lastWorker)}
+		return display.Line{display.Dim.Sprintf("free (last held by w%d)", s.lastWorker)}
 	}
 	return display.Line{display.Dim.Sprintf("free")}
 }
@@ -161,7 +161,7 @@ func progressBar(part, whole time.Duration, columns int) string {
 // covers 100 ms (availabilityInterval). An interval without any acquisition is shown as a cross.
 func (d *demo) availabilityLineLocked(now time.Duration, width int) display.Line {
 	_, _, percent := d.availability(min(now, d.Duration))
-	label := display.Dim.Sprintf("  available %.1f %%  ", percent)
+	label := display.Dim.Sprintf("  availability %.1f%%  ", percent)
 	freeColumns := max(0, width-len(label.Text)-2)
 	buckets := d.acquisitionsPerEndedInterval(now)
 	buckets = buckets[max(0, len(buckets)-freeColumns):]
@@ -191,7 +191,7 @@ func (d *demo) totalsLinesLocked() []display.Line {
 		d.tokenVerdict(),
 		display.Normal.Sprintf("   renewed %d   lost %d", d.renewedHolds, d.lostLocks),
 	}
-	waits := display.Normal.Sprintf("  waiting %d   gave up %s   waits p50 %s  p99 %s  max %s   shared %s",
+	waits := display.Normal.Sprintf("  waiting %d   failed %s   wait p50 %s  p99 %s  max %s   shared %s",
 		d.waiting, display.Number(d.failedAttempts()), d.waitQuantile(.5), d.waitQuantile(.99),
 		display.Duration(d.waitTimes.Max), display.Number(d.sharedAcquisitions()))
 	return []display.Line{safety, {waits}}

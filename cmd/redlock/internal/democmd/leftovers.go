@@ -46,7 +46,7 @@ func awaitNoLeftovers(lockers *groups.Groups, runTag string, timeout time.Durati
 
 // report formats the count as a row of the summary. The parameter elapsed is the time since the last unlock.
 func (c leftoverCount) report(elapsed time.Duration) leftoverReport {
-	when := display.Duration(elapsed) + " after the last unlock"
+	when := display.Duration(elapsed) + " after last unlock"
 	switch {
 	case c.unansweringNodeCount == 0 && c.keys == 0:
 		return leftoverReport{
@@ -55,7 +55,7 @@ func (c leftoverCount) report(elapsed time.Duration) leftoverReport {
 	case c.unansweringNodeCount == 0:
 		return leftoverReport{
 			styledKeyCount: formatViolationCount(c.keys),
-			explanation:    fmt.Sprintf("on %d nodes, still %s", c.askedNodeCount, when),
+			explanation:    fmt.Sprintf("on %d nodes, %s", c.askedNodeCount, when),
 		}
 	}
 	figure := display.Red.Sprintf("unknown")
@@ -64,7 +64,7 @@ func (c leftoverCount) report(elapsed time.Duration) leftoverReport {
 	}
 	return leftoverReport{
 		styledKeyCount: figure,
-		explanation:    fmt.Sprintf("%d of %d nodes not seen, %s", c.unansweringNodeCount, c.askedNodeCount, when),
+		explanation:    fmt.Sprintf("%d of %d nodes unchecked, %s", c.unansweringNodeCount, c.askedNodeCount, when),
 	}
 }
 

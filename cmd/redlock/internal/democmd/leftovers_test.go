@@ -39,8 +39,8 @@ func TestLeftovers(t *testing.T) {
 	clitest.Eventually(t, "all nodes have both locks", func() bool {
 		return copies(sharedName) == 3 && copies(semaphoreName+":*") == 3
 	})
-	want("demo-reads", `^3 on 3 nodes, still`)
-	want("demo-permit", `^3 on 3 nodes, still`)
+	want("demo-reads", `^3 on 3 nodes, \S+ after last unlock`)
+	want("demo-permit", `^3 on 3 nodes, \S+ after last unlock`)
 	want("demo-x", `^0 on all 3 nodes`)
 
 	clitest.Must(t, reader.Unlock(ctx))
@@ -48,11 +48,11 @@ func TestLeftovers(t *testing.T) {
 	clitest.Must(t, fleet.Node(0).Client().Set(ctx, "accounts", "v:demo-x", 0).Err())
 	clitest.Must(t, fleet.Node(1).Client().Set(ctx, "accounts", "v:demo-x", 0).Err())
 	clitest.Must(t, fleet.Node(1).Client().Set(ctx, "invoices", "v:demo-other", 0).Err())
-	want("demo-x", `^2 on 3 nodes, still`)
+	want("demo-x", `^2 on 3 nodes, \S+ after last unlock`)
 
 	// A node that does not answer must not count as an empty one.
 	fleet.Node(1).Kill()
-	want("demo-x", `^1 or more 1 of 3 nodes not seen`)
+	want("demo-x", `^1 or more 1 of 3 nodes unchecked`)
 	fleet.Node(0).Kill()
-	want("demo-x", `^unknown 2 of 3 nodes not seen`)
+	want("demo-x", `^unknown 2 of 3 nodes unchecked`)
 }

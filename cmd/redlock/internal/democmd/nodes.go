@@ -46,7 +46,7 @@ type faultDescription struct {
 // faultDescriptions has an entry for each kind of fault that the demo injects.
 var faultDescriptions = [...]faultDescription{
 	{
-		kind: fault.KillEmpty, beginVerb: "kill", endVerb: "restart empty",
+		kind: fault.KillEmpty, beginVerb: "kill", endVerb: "restart without data",
 		condition: nodeCondition{label: "killed", style: display.Red},
 	},
 	{
@@ -54,12 +54,12 @@ var faultDescriptions = [...]faultDescription{
 		condition: nodeCondition{label: "paused", style: display.Red},
 	},
 	{
-		kind: fault.Slow, beginVerb: "slow down", endVerb: "speed up",
+		kind: fault.Slow, beginVerb: "delay", endVerb: "remove delay",
 		condition: nodeCondition{label: "slow +50ms", style: display.Yellow, votes: true},
 	},
 	{
-		kind: fault.Cut, beginVerb: "cut off", endVerb: "reconnect",
-		condition: nodeCondition{label: "cut off", style: display.Red},
+		kind: fault.Cut, beginVerb: "partition", endVerb: "reconnect",
+		condition: nodeCondition{label: "partitioned", style: display.Red},
 	},
 }
 
@@ -103,9 +103,9 @@ func (d *demo) setConditionLocked(i int, condition nodeCondition, cause display.
 	majority := quorum.Majority(d.fleetSize)
 	switch {
 	case voting < majority && !d.quorumLost:
-		d.logfLocked(display.Red, "quorum lost: %d of %d nodes vote, %d needed", voting, d.fleetSize, majority)
+		d.logfLocked(display.Red, "quorum lost: %d of %d nodes voting, %d required", voting, d.fleetSize, majority)
 	case voting >= majority && d.quorumLost:
-		d.logfLocked(display.Green, "quorum back: %d of %d nodes vote", voting, d.fleetSize)
+		d.logfLocked(display.Green, "quorum restored: %d of %d nodes voting", voting, d.fleetSize)
 	}
 	d.quorumLost = voting < majority
 }
@@ -194,7 +194,7 @@ func (d *demo) onLockerEvent(_ context.Context, e redlock.Event) {
 		n.quarantineEnd = d.now() + d.TTL
 	case e.Kind == redlock.NodeSettled:
 		d.quarantinesEnded++
-		cause := display.Green.Sprintf("votes again, %s after the restart", display.Duration(d.now()-n.conditionBeganAt))
+		cause := display.Green.Sprintf("voting again %s after the restart", display.Duration(d.now()-n.conditionBeganAt))
 		if e.Err != nil {
 			cause = display.Yellow.Sprintf("%s: %v", cause.Text, e.Err)
 		}
@@ -207,7 +207,7 @@ func (d *demo) logUserNodeQuarantineLocked(e redlock.Event) {
 	if e.Kind != redlock.NodeQuarantined {
 		return
 	}
-	text := e.Node + " is in quarantine: it may have forgotten locks, and votes by itself afterwards"
+	text := e.Node + " is temporarily quarantined: it may have lost locks"
 	if !d.alreadyLoggedMessages[text] {
 		d.alreadyLoggedMessages[text] = true
 		d.logfLocked(display.Yellow, "%s", text)

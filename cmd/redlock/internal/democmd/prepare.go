@@ -69,7 +69,7 @@ func (d *demo) bootstrap(ctx context.Context, lockers *groups.Groups) {
 		err = lockers.Bootstrap(ctx)
 	}
 	if err != nil {
-		d.logf(display.Yellow, "no Bootstrap, so nodes that are new vote after a quarantine: %s", d.errorText(err))
+		d.logf(display.Yellow, "bootstrap failed, so new nodes start in quarantine: %s", d.errorText(err))
 	}
 }
 
@@ -99,7 +99,7 @@ func (d *demo) adaptTimeoutsToMachineSpeed(ctx context.Context, lockers *groups.
 		d.workerPauseMultiplier = min(1+slowest/maxLatencyWhenIdle, 20)
 	}
 	if slowest > libraryDefault/3 {
-		d.logf(display.Yellow, "slow nodes, or a busy machine: a lock took %s, so that a node has %s to answer",
+		d.logf(display.Yellow, "slow nodes or busy machine: lock latency %s, node timeout %s",
 			display.Duration(slowest), display.Duration(d.nodeTimeout))
 	}
 }

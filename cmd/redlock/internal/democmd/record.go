@@ -40,7 +40,7 @@ func (d *demo) recordAcquired(h lockAttempt) (timesAcquired int) {
 	}
 	if h.role == rolePlain {
 		if d.outageLogged {
-			d.logfLocked(display.Green, "recovered: w%d got %q, %s after the last acquisition",
+			d.logfLocked(display.Green, "recovered: w%d acquired %q after a gap of %s",
 				h.Client, h, display.Duration(h.Return-d.lastAcquisitionAt))
 		}
 		d.outageLogged = false
@@ -62,13 +62,13 @@ func (d *demo) recordGaveUp(h lockAttempt, err error) {
 		// Only the first failure of an outage is logged. The outage lasts until a worker gets a lock again.
 		if !d.outageLogged {
 			d.outageLogged = true
-			d.logfLocked(display.Red, "w%d gave up on %q after %s: %s",
+			d.logfLocked(display.Red, "w%d failed to acquire %q after %s: %s",
 				h.Client, h, display.Duration(h.Return-h.Call), d.errorText(err))
 		}
 	case err != nil:
 		d.gaveUpOther++
 		if d.gaveUpOther == 1 {
-			d.logfLocked(display.Red, "w%d, %q: %s", h.Client, h, d.errorText(err))
+			d.logfLocked(display.Red, "w%d failed to acquire %q: %s", h.Client, h, d.errorText(err))
 		}
 	}
 }
@@ -132,7 +132,7 @@ func describeFinding(finding check.Finding) string {
 	first := finding.Records[0]
 	if finding.Kind != check.DoubleGrant && finding.Kind != check.TooMany {
 		last := finding.Records[len(finding.Records)-1]
-		return fmt.Sprintf("TOKEN: w%d got %q with %d, after w%d with %d",
+		return fmt.Sprintf("TOKEN: w%d acquired %q with token %d after w%d had token %d",
 			last.Client, finding.Name, last.Token, first.Client, first.Token)
 	}
 	var holders []string
@@ -147,7 +147,7 @@ func describeFinding(finding check.Finding) string {
 		}
 		holders = append(holders, holder)
 	}
-	return fmt.Sprintf("OVERLAP: %s held %q at once for %s, until %s",
+	return fmt.Sprintf("OVERLAP: %s held %q concurrently for %s, until %s",
 		strings.Join(holders, " and "), finding.Name, display.Duration(overlapEnd-overlapStart), timestamp(overlapEnd))
 }
 
@@ -162,16 +162,16 @@ func (d *demo) recordUnlocked(h lockAttempt, forcedAt time.Duration, err error) 
 		cause := "not renewed in time"
 		if forcedAt > 0 {
 			d.lostToForceUnlock++
-			cause = "told " + display.Duration(d.now()-forcedAt) + " after ForceUnlock"
+			cause = "detected " + display.Duration(d.now()-forcedAt) + " after ForceUnlock"
 		}
 		d.logfLocked(display.Yellow, "lock lost: w%d, %q, token %d, %s", h.Client, h, h.Token, cause)
 	case errors.Is(err, redlock.ErrNoQuorum):
 		d.unconfirmedReleases++
 	case err != nil:
-		d.logfLocked(display.Red, "unlock: w%d, %q: %v", h.Client, h, err)
+		d.logfLocked(display.Red, "w%d failed to release %q: %v", h.Client, h, err)
 	case forcedAt > 0:
 		// The lock was force-unlocked, but its holder did not notice. Either a renewal restored the lock from
 		// nodes that ForceUnlock did not reach, or the run ended before the next renewal.
-		d.logfLocked(display.Yellow, "w%d was not told that %q was deleted before it unlocked", h.Client, h)
+		d.logfLocked(display.Yellow, "w%d released %q without detecting the ForceUnlock", h.Client, h)
 	}
 }

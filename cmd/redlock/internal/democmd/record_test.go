@@ -45,16 +45,16 @@ func TestQuarantine(t *testing.T) {
 		d.recordFaultBegan(1, fault.KillEmpty, nil)
 		emit(redlock.NodeSettled, "n2", "killed +for 0.1s; 4")
 		d.recordFaultEnded(1, fault.KillEmpty, nil)
-		emit(redlock.NodeSettled, "n3", "quarantined  another 1.9s; 4")
-		emit(redlock.NodeUp, "n2", "another 2.0s; 4") // The quarantine begins now.
-		emit(redlock.NodeUp, "n2", "another 1.9s; 4") // The report of the second Locker changes nothing.
+		emit(redlock.NodeSettled, "n3", "quarantined  1.9s remaining; 4")
+		emit(redlock.NodeUp, "n2", "2.0s remaining; 4") // The quarantine begins now.
+		emit(redlock.NodeUp, "n2", "1.9s remaining; 4") // The report of the second Locker changes nothing.
 		d.recordFaultBegan(0, fault.Pause, nil)
 		d.recordFaultBegan(2, fault.Cut, nil)
-		emit(redlock.NodeSettled, "elsewhere", "another 1.8s; 2")
+		emit(redlock.NodeSettled, "elsewhere", "1.8s remaining; 2")
 		emit(redlock.NodeSettled, "n2", "up; 3")
 		emit(redlock.NodeSettled, "n2", "up; 3")
-		clitest.WantAll(t, d.newPlainLogRenderer()()+fmt.Sprint(d.quarantinesEnded), `cut off\n.*quorum lost: 2 of 5 nodes vote, 3 needed\n`+
-			`.*node 2: votes again, 500ms after the restart: rests on clocks\n.*quorum back: 3 of 5 nodes vote\n1\z`)
+		clitest.WantAll(t, d.newPlainLogRenderer()()+fmt.Sprint(d.quarantinesEnded), `partition\n.*quorum lost: 2 of 5 nodes voting, 3 required\n`+
+			`.*node 2: voting again 500ms after the restart: rests on clocks\n.*quorum restored: 3 of 5 nodes voting\n1\z`)
 	})
 }
 
@@ -72,9 +72,9 @@ func TestFailuresAreCounted(t *testing.T) {
 		var out strings.Builder
 		d.printSummary(&display.Page{Out: &out}, leftoverReport{})
 		clitest.WantAll(t, d.newPlainLogRenderer()()+out.String(),
-			`\A.*\n.* w1 gave up on "accounts" after 1.00s: redlock: no quorum\n.* w1, "accounts": EOF\n`+
-				`.* recovered: w1 got "accounts", 1.00s after the last acquisition\n.* lock lost: w1, .*, not renewed in time\n\n`,
-			`^  gave up       5 .*: 2 no quorum, 1 held by another, 2 other errors\n  late releases 1 `, `^  losses        1 .*, 1 not renewed`)
+			`\A.*\n.* w1 failed to acquire "accounts" after 1.00s: redlock: no quorum\n.* w1 failed to acquire "accounts": EOF\n`+
+				`.* recovered: w1 acquired "accounts" after a gap of 1.00s\n.* lock lost: w1, .*, not renewed in time\n\n`,
+			`^  failed calls  5 .*: 2 no quorum, 1 lock held, 2 other errors\n  late releases 1 `, `^  lost locks    1 .*, 1 not renewed`)
 	})
 }
 
@@ -173,11 +173,11 @@ func (p fakeLocker) play(t *testing.T, d *demo) (status int, text string) {
 
 // The demo fails for each kind of lock that admits too many holders or whose tokens do not rise, and only then.
 func TestDemoDetectsBrokenLocks(t *testing.T) {
-	const fine = `^verdict  no lock had a holder too many, tokens rose$`
-	const crowded = `^verdict  A LOCK HAD A HOLDER TOO MANY$`
-	const fallen = `^verdict  TOKENS DID NOT RISE$`
+	const fine = `^verdict  passed: mutual exclusion held and fencing tokens increased$`
+	const crowded = `^verdict  MUTUAL EXCLUSION VIOLATED$`
+	const fallen = `^verdict  FENCING TOKENS DID NOT INCREASE$`
 	const none, several = `^  overlaps      0 `, `^  overlaps      [1-9]`
-	const two = `OVERLAP: w\d+ and w\d+ held "\w+" at once for \S+, until \d\.\d+s$`
+	const two = `OVERLAP: w\d+ and w\d+ held "\w+" concurrently for \S+, until \d\.\d+s$`
 	alone := map[role]int{rolePlain: 1}
 	oneTokenTooLow := func(n uint64) uint64 {
 		if n == 20 {
@@ -192,7 +192,7 @@ func TestDemoDetectsBrokenLocks(t *testing.T) {
 	}{
 		"one at a time": {
 			locker: fakeLocker{capacity: alone},
-			want:   []string{fine, none, `^  tokens        rising     [1-9]`},
+			want:   []string{fine, none, `^  tokens        increasing  [1-9]`},
 		},
 		"everybody": {
 			locker: fakeLocker{capacity: map[role]int{rolePlain: 8}},
@@ -200,50 +200,50 @@ func TestDemoDetectsBrokenLocks(t *testing.T) {
 		},
 		"over before they were returned": {
 			locker: fakeLocker{capacity: map[role]int{rolePlain: 8}, expired: true},
-			want:   []string{fine, none, `rising     0,`},
+			want:   []string{fine, none, `increasing  0 compared`},
 		},
 		"the same token": {
 			locker: fakeLocker{capacity: alone, token: func(uint64) uint64 { return 7 }},
-			want: []string{fallen, none, `TOKEN: w\d+ got "\w+" with 7, after w\d+ with 7$`,
+			want: []string{fallen, none, `TOKEN: w\d+ acquired "\w+" with token 7 after w\d+ had token 7$`,
 				`^  tokens        \d+ violations `},
 		},
 		"one too low": {
 			locker: fakeLocker{capacity: alone, token: oneTokenTooLow},
-			want:   []string{fallen, `TOKEN: w\d+ got "\w+" with 1, after`, `^  tokens        1 violation `},
+			want:   []string{fallen, `TOKEN: w\d+ acquired "\w+" with token 1 after`, `^  tokens        1 violation `},
 		},
 		"readers": {
 			locker: fakeLocker{capacity: map[role]int{roleReader: 3}},
-			want:   []string{fine, none, `^  readers       0 +beside a writer; [1-9]`},
+			want:   []string{fine, none, `^  shared locks  0 +violations in [1-9]\d* reads`},
 		},
 		"a writer beside readers": {
 			locker: fakeLocker{capacity: map[role]int{roleReader: 3, roleWriter: 1}},
-			want: []string{crowded, several, `^  readers       [1-9]`,
-				`OVERLAP: (reader w\d+ and w\d+|w\d+ and reader w\d+) held "catalog" at once for `},
+			want: []string{crowded, several, `^  shared locks  [1-9]`,
+				`OVERLAP: (reader w\d+ and w\d+|w\d+ and reader w\d+) held "catalog" concurrently for `},
 		},
 		"two permits": {
 			locker: fakeLocker{capacity: map[role]int{rolePermit: 2}},
-			want:   []string{fine, none, `^  permits       0 +beyond the 2 of "uploads"; [1-9]`},
+			want:   []string{fine, none, `^  semaphore     0 +violations in [1-9]\d* grants of "uploads" \(2 permits\)`},
 		},
 		"three permits": {
 			locker: fakeLocker{capacity: map[role]int{rolePermit: 3}},
-			want: []string{crowded, several, `^  permits       [1-9]`,
-				`OVERLAP: w\d+ and w\d+ and w\d+ held "uploads" at once for `},
+			want: []string{crowded, several, `^  semaphore     [1-9]`,
+				`OVERLAP: w\d+ and w\d+ and w\d+ held "uploads" concurrently for `},
 		},
 		"a pair beside others": {
 			locker: fakeLocker{capacity: map[role]int{rolePlain: 1, roleTwoNames: 1}},
-			want:   []string{crowded, two, `^  pairs         [1-9]`},
+			want:   []string{crowded, two, `^  multi-locks   [1-9]`},
 		},
 		"long holders": {
 			locker: fakeLocker{capacity: map[role]int{rolePlain: 1, roleLongHolder: 1}},
-			want:   []string{fine, `^  renewed holds [23] `, `^  losses        0 `},
+			want:   []string{fine, `^  renewed locks [23] `, `^  lost locks    0 `},
 		},
 		"two long holders at once": {
 			locker: fakeLocker{capacity: map[role]int{roleLongHolder: 2}},
-			want:   []string{crowded, `held "backup" at once`},
+			want:   []string{crowded, `held "backup" concurrently`},
 		},
 		"what an operator deleted": {
 			locker: fakeLocker{capacity: map[role]int{rolePlain: 1, roleLongHolder: 1}, operator: true},
-			want:   []string{fine, none, `told 330ms after ForceUnlock$`, `^  losses        1 +1 told after ForceUnlock, 0 not`},
+			want:   []string{fine, none, `detected 330ms after ForceUnlock$`, `^  lost locks    1 +1 deleted by ForceUnlock, 0 not`},
 		},
 	} {
 		t.Run(what, func(t *testing.T) {

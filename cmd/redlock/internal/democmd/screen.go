@@ -92,7 +92,7 @@ func (d *demo) newPlainLogRenderer() func() string {
 		defer d.mu.Unlock()
 		if second := d.now() / time.Second; second != lastTotalsSecond {
 			acquired := d.acquisitionsByRole[rolePlain]
-			d.logfLocked(display.Normal, "acquired %d (+%d)  overlaps %d  tokens %s  waiting %d  gave up %d  "+
+			d.logfLocked(display.Normal, "acquired %d (+%d)  overlaps %d  tokens %s  waiting %d  failed %d  "+
 				"renewed %d  lost %d  shared %d  voting %d/%d",
 				acquired, acquired-acquiredBefore, d.overlaps, d.tokenVerdict().Text, d.waiting, d.failedAttempts(),
 				d.renewedHolds, d.lostLocks, d.sharedAcquisitions(), d.votingNodesLocked(), d.fleetSize)
@@ -111,13 +111,13 @@ func (d *demo) newPlainLogRenderer() func() string {
 
 // describeSetup returns the first line of the plain log, which describes the nodes and the workers.
 func (d *demo) describeSetup() display.Span {
-	workers := fmt.Sprintf("%d workers on %d names and %d on %q through %d Lockers, TTL %s, for %s",
+	workers := fmt.Sprintf("%d workers on %d locks and %d on %q, %d Lockers, TTL %s, duration %s",
 		d.Workers, len(exclusiveNames), longHolderCount, longHoldName, lockerCount, d.TTL, d.Duration)
 	if d.nodesRunInProcess {
 		return display.Normal.Sprintf("%d embedded nodes, %s; seed %d", embeddedNodeCount, workers, d.seed)
 	}
-	return display.Normal.Sprintf("nodes of yours: %d, %s; no faults injected, keys %s*",
-		len(d.connectFlags().AllNodes()), workers, d.connectFlags().Keys().Key(""))
+	return display.Normal.Sprintf("%s, %s; no faults injected, keys %s*",
+		display.Plural(len(d.connectFlags().AllNodes()), "external node"), workers, d.connectFlags().Keys().Key(""))
 }
 
 // line returns the event with its timestamp.

@@ -99,10 +99,10 @@ func (s *stats) sharedAcquisitions() int {
 	return s.acquisitionsByRole[roleReader] + s.acquisitionsByRole[rolePermit]
 }
 
-// tokenVerdict returns "rising", or the number of tokens that did not rise.
+// tokenVerdict returns "increasing", or the number of tokens that did not rise.
 func (s *stats) tokenVerdict() display.Span {
 	if s.tokenViolations == 0 {
-		return display.Green.Sprintf("rising")
+		return display.Green.Sprintf("increasing")
 	}
 	return display.Red.Sprintf("%s", display.Plural(s.tokenViolations, "violation"))
 }

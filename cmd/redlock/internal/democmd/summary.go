@@ -13,7 +13,7 @@ type summaryTable struct{ page *display.Page }
 
 // row prints a label, a figure, and an explanation of the figure.
 func (t summaryTable) row(label string, figure display.Span, format string, args ...any) {
-	t.page.Line(display.Normal.Sprintf("  %-14s", label), figure, display.Tab(27), display.Dim.Sprintf(format, args...))
+	t.page.Line(display.Normal.Sprintf("  %-14s", label), figure, display.Tab(28), display.Dim.Sprintf(format, args...))
 }
 
 // formatNeutralCount formats a count that is neither good nor bad.
@@ -38,9 +38,9 @@ func (d *demo) printSummary(page *display.Page, leftovers leftoverReport) int {
 	d.printSafetyRowsLocked(table)
 	d.printLivenessRowsLocked(table)
 	d.printFaultRowsLocked(table)
-	table.row("keys left", leftovers.styledKeyCount, "%s", leftovers.explanation)
+	table.row("leftover keys", leftovers.styledKeyCount, "%s", leftovers.explanation)
 	if d.nodesRunInProcess {
-		page.Line(display.Dim.Sprintf("  the same faults again: redlock demo --duration %s --ttl %s --seed %d",
+		page.Line(display.Dim.Sprintf("  to repeat these faults: redlock demo --duration %s --ttl %s --seed %d",
 			d.Duration, d.TTL, d.seed))
 	}
 	return status
@@ -59,16 +59,16 @@ func (d *demo) verdictLocked() (verdict display.Span, status int) {
 	enough := max(1, int(minAcquisitionsPerSecond*d.elapsed.Seconds()))
 	switch {
 	case d.overlaps > 0:
-		return display.Red.Sprintf("A LOCK HAD A HOLDER TOO MANY"), cli.ExitFailure
+		return display.Red.Sprintf("MUTUAL EXCLUSION VIOLATED"), cli.ExitFailure
 	case d.tokenViolations > 0:
-		return display.Red.Sprintf("TOKENS DID NOT RISE"), cli.ExitFailure
+		return display.Red.Sprintf("FENCING TOKENS DID NOT INCREASE"), cli.ExitFailure
 	case acquired == 0:
-		return display.Yellow.Sprintf("nothing was shown: no lock was acquired"), cli.ExitNoResult
+		return display.Yellow.Sprintf("inconclusive: no lock was acquired"), cli.ExitNoResult
 	case acquired < enough:
-		return display.Yellow.Sprintf("too little was tried: %d acquisitions, %d would do. Try a longer --ttl",
+		return display.Yellow.Sprintf("inconclusive: %d acquisitions, %d required; try a longer --ttl",
 			acquired, enough), cli.ExitNoResult
 	}
-	return display.Green.Sprintf("no lock had a holder too many, tokens rose"), cli.ExitOK
+	return display.Green.Sprintf("passed: mutual exclusion held and fencing tokens increased"), cli.ExitOK
 }
 
 // printSafetyRowsLocked prints how many locks of each kind were taken, and whether any promise was broken.
@@ -79,49 +79,48 @@ func (d *demo) printSafetyRowsLocked(table summaryTable) {
 	}
 	acquired := d.acquisitionsByRole
 	table.row("acquisitions", formatNeutralCount(acquired[rolePlain]),
-		"%d workers, %d names, %d Lockers, %s", d.Workers, len(exclusiveNames), lockerCount, length)
-	table.row("overlaps", formatViolationCount(d.overlaps), "of [Lock returned, Unlock called or Until] per name")
+		"%d workers, %d locks, %d Lockers, %s", d.Workers, len(exclusiveNames), lockerCount, length)
+	table.row("overlaps", formatViolationCount(d.overlaps), "conflicting holders while a lock was valid")
 	table.row("tokens", d.tokenVerdict(),
-		"%s, each compared with the one before on its name", display.Number(d.tokensCompared))
-	table.row("readers", formatViolationCount(d.overlapsByRole[roleReader]+d.overlapsByRole[roleWriter]),
-		"beside a writer; %d reads, %d writes of %q", acquired[roleReader], acquired[roleWriter], sharedName)
-	table.row("permits", formatViolationCount(d.overlapsByRole[rolePermit]),
-		"beyond the %d of %q; %d taken", semaphorePermits, semaphoreName, acquired[rolePermit])
-	table.row(
-		"pairs", formatNeutralCount(acquired[roleTwoNames]), "two of the %d names at once, by multilock", len(exclusiveNames),
-	)
+		"%s compared with the lock's previous token", display.Number(d.tokensCompared))
+	table.row("shared locks", formatViolationCount(d.overlapsByRole[roleReader]+d.overlapsByRole[roleWriter]),
+		"violations in %d reads and %d writes of %q", acquired[roleReader], acquired[roleWriter], sharedName)
+	table.row("semaphore", formatViolationCount(d.overlapsByRole[rolePermit]),
+		"violations in %d grants of %q (%d permits)", acquired[rolePermit], semaphoreName, semaphorePermits)
+	table.row("multi-locks", formatNeutralCount(acquired[roleTwoNames]),
+		"acquisitions of 2 of the %d locks together", len(exclusiveNames))
 }
 
 // printLivenessRowsLocked prints how available the locks were, and how often waits or holds failed.
 func (d *demo) printLivenessRowsLocked(table summaryTable) {
 	available, total, percent := d.availability(d.elapsed)
-	table.row("availability", display.Normal.Sprintf("%.1f %%", percent),
-		"%d of %d intervals of 100ms with an acquisition", available, total)
+	table.row("availability", display.Normal.Sprintf("%.1f%%", percent),
+		"%d of %d intervals (100ms) had an acquisition", available, total)
 	longestGap := max(d.longestAcquisitionGap, d.elapsed-d.lastAcquisitionAt)
 	table.row("longest gap", display.Normal.Sprintf("%s", display.Duration(longestGap)), "without an acquisition")
-	table.row("waits", display.Normal.Sprintf("p50 %s", d.waitQuantile(.5)),
-		"p99 %s, max %s; Lock calls that succeeded", d.waitQuantile(.99), display.Duration(d.waitTimes.Max))
+	table.row("wait time", display.Normal.Sprintf("p50 %s", d.waitQuantile(.5)),
+		"p99 %s, max %s (successful Lock calls)", d.waitQuantile(.99), display.Duration(d.waitTimes.Max))
 	otherErrors := ""
 	if d.gaveUpOther > 0 {
 		otherErrors = fmt.Sprintf(", %d other errors", d.gaveUpOther)
 	}
-	table.row("gave up", formatNeutralCount(d.failedAttempts()), "after %s: %d no quorum, %d held by another%s",
+	table.row("failed calls", formatNeutralCount(d.failedAttempts()), "%s timeout: %d no quorum, %d lock held%s",
 		display.Duration(d.lockWaitTimeout), d.gaveUpNoQuorum, d.gaveUpHeldByOther, otherErrors)
-	table.row("late releases", formatNeutralCount(d.unconfirmedReleases), "confirmed only after Unlock had returned")
-	table.row("renewed holds", formatNeutralCount(d.renewedHolds),
-		"longer than the TTL, by %d more workers on %q", longHolderCount, longHoldName)
+	table.row("late releases", formatNeutralCount(d.unconfirmedReleases), "not confirmed before Unlock returned")
+	table.row("renewed locks", formatNeutralCount(d.renewedHolds),
+		"held beyond the TTL (%d extra workers on %q)", longHolderCount, longHoldName)
 	losses := formatNeutralCount(d.lostLocks)
 	expired := d.lostLocks - d.lostToForceUnlock
 	if expired > 0 {
 		losses.Style = display.Yellow
 	}
-	table.row("losses", losses, "%d told after ForceUnlock, %d not renewed in time", d.lostToForceUnlock, expired)
+	table.row("lost locks", losses, "%d deleted by ForceUnlock, %d not renewed in time", d.lostToForceUnlock, expired)
 }
 
 // printFaultRowsLocked prints the faults that were injected, and the quarantines that followed them.
 func (d *demo) printFaultRowsLocked(table summaryTable) {
 	if !d.nodesRunInProcess {
-		table.row("faults", formatNeutralCount(0), "injected: the nodes are yours")
+		table.row("faults", formatNeutralCount(0), "faults are not injected on external nodes")
 		return
 	}
 	total := 0
@@ -132,5 +131,5 @@ func (d *demo) printFaultRowsLocked(table summaryTable) {
 	}
 	table.row("faults", formatNeutralCount(total), "%s", strings.Join(kinds, ", "))
 	table.row("quarantines", formatNeutralCount(d.restartsWithoutData),
-		"restarted empty, no vote for %s; %d voted again", d.TTL, d.quarantinesEnded)
+		"for %s after a restart without data; %d completed", d.TTL, d.quarantinesEnded)
 }

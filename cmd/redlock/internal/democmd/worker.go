@@ -257,7 +257,7 @@ func (w worker) holdBeyondTTL(
 	releaseAt := h.Return + w.random.Between(w.TTL*12/10, w.TTL*16/10)
 	for w.now() < releaseAt && ctx.Err() == nil {
 		if toBeDeleted && forcedAt == 0 && w.now() > deleteAt {
-			w.logf(display.Yellow, "operator: ForceUnlock of %q, which w%d holds", h, h.Client)
+			w.logf(display.Yellow, "operator: ForceUnlock of %q (held by w%d)", h, h.Client)
 			forcedAt = w.now()
 			w.recordValidity(h, 0)
 			// A failure is not retried. If the replies were only late, a second call would delete the

@@ -115,7 +115,8 @@ func unlockIfGranted(lock interface{ Unlock(context.Context) error }, err error)
 
 // diagnoseWithBestEffort adds the findings about nodes that are used with best effort, and sets their states.
 func (r *fleetReport) diagnoseWithBestEffort() {
-	r.addFleetFinding(note, "with best effort, %s: use it for locks that only save duplicate work", cli.BestEffortPrice)
+	r.addFleetFinding(note, "in best-effort mode, %s. "+
+		"Use this mode for locks whose only purpose is to avoid duplicate work", cli.BestEffortPrice)
 	for i, n := range r.Nodes {
 		if !n.Reachable {
 			r.checkConnectError(n)
@@ -132,21 +133,23 @@ func (r *fleetReport) diagnoseWithBestEffort() {
 func (r *fleetReport) checkTrial(n *nodeReport) {
 	t := n.trial
 	if t.refusal != nil {
-		r.addFinding(problem, n, "grants some names, but not all: %s", errs.TextWithoutPrefix(t.refusal))
+		r.addFinding(problem, n, "only some of the test locks succeeded: %s", errs.TextWithoutPrefix(t.refusal))
 	}
 	// A client that was refused leaves an epoch too, but one that never gets a vote.
 	if n.Epoch != nil && n.Epoch.CaughtUp {
-		r.addFinding(warning, n, "other clients use it with the restart guard, which a client with best effort voids: "+
-			"after a restart it can take a lock that they still hold. Do without best effort, or use another server")
+		r.addFinding(warning, n, "other clients rely on the restart guard on this node. A best-effort client bypasses "+
+			"the guard and can acquire a lock that they still hold after the node restarts. Disable best-effort mode, "+
+			"or use a different server")
 	}
 	if t.hasVoters {
-		r.addFinding(warning, n, "other clients use this cluster without best effort. Their locks have other keys, "+
-			"so they and this client can hold one name at the same time: give all who share a lock the same setting")
+		r.addFinding(warning, n, "other clients use this cluster without best-effort mode. The two modes use "+
+			"different keys, so a client in each mode can hold the same lock at the same time. Use the same mode for "+
+			"all clients that share a lock")
 	}
-	r.addNoteIfFailed(n, "shared locks (--shared) fail", t.sharedErr)
-	r.addNoteIfFailed(n, "semaphores (--permits) fail", t.permitErr)
-	r.addNoteIfFailed(n, "several names at once fail", t.setErr)
-	r.addNoteIfFailed(n, "redlock list fails", t.listErr)
+	r.addNoteIfFailed(n, "shared locks (--shared) are unavailable", t.sharedErr)
+	r.addNoteIfFailed(n, "semaphores (--permits) are unavailable", t.permitErr)
+	r.addNoteIfFailed(n, "multi-locks are unavailable", t.setErr)
+	r.addNoteIfFailed(n, "redlock list is unavailable", t.listErr)
 }
 
 func (r *fleetReport) addNoteIfFailed(n *nodeReport, what string, err error) {

@@ -14,26 +14,26 @@ import (
 // for each of its voters, so that it names them if the fleet has other nodes too.
 
 // announceAdvice says what to do about an address that a cluster announces, but that clients cannot reach.
-const announceAdvice = "Behind NAT or in a container, give the server the address that clients use, " +
-	"with cluster-announce-ip and cluster-announce-port"
+const announceAdvice = "If the server is behind NAT or in a container, set cluster-announce-ip and " +
+	"cluster-announce-port to the address that clients use"
 
 // checkVoter reports what keeps a reachable voter from voting, and sets its state then. It returns false if the
 // voter's keys cannot be read on its master for now.
 func (r *fleetReport) checkVoter(n *nodeReport) (keysAreReadable bool) {
 	v := n.Voter
 	if v.assumedTimeout() == 0 && !errors.Is(v.fault, nodeerror.ErrConfig) {
-		r.markUnusable(n, "CONFIG GET does not tell the cluster-node-timeout, on which the quarantine depends: "+
-			"add it to the URL, as in ?cluster_node_timeout=15s, or grant +config|get. "+
-			"15s is the default of Redis, and a value that is too high only prolongs quarantines")
+		r.markUnusable(n, "cannot read cluster-node-timeout with CONFIG GET, and the length of the quarantine depends "+
+			"on it. Add the value to the URL (for example, ?cluster_node_timeout=15s) or grant +config|get. The Redis "+
+			"default is 15s. A value that is too high only makes quarantines longer")
 	}
 	switch {
 	case v.fault == nil:
 		return true
 	case v.fault == nodeerror.ErrSlotMoving:
 		n.State = cmp.Or(n.State, stateMoving)
-		r.addFinding(warning, n, "its hash slot is being moved to another master: it has no vote until the move is "+
-			"finished and a quarantine is over. If the move is stuck, finish it with redis-cli --cluster fix %s. "+
-			"Do not call it off: that may give a lock to two clients", v.Master)
+		r.addFinding(warning, n, "the hash slot is migrating to another master. The voter cannot vote until the "+
+			"migration and the subsequent quarantine are complete. If the migration is stuck, complete it with "+
+			"redis-cli --cluster fix %s. Do not cancel it, because two clients could then hold the same lock", v.Master)
 	case errors.Is(v.fault, nodeerror.ErrConfig):
 		n.makesNewLockerFail = true
 		r.markUnusable(n, "%s", strings.TrimPrefix(v.fault.Error(), nodeerror.ErrConfig.Error()+": "))
@@ -64,11 +64,11 @@ func countWaitingForCluster(nodes []*nodeReport) int {
 func (r *fleetReport) checkUnreachableMaster(n *nodeReport) {
 	v := n.Voter
 	if v.cluster.masterOf(v.HashSlot).HasFailed() {
-		r.addFinding(problem, n, "its master %s has failed, and no replica has taken over yet: %v", v.Master, n.connectErr)
+		r.addFinding(problem, n, "master %s has failed, and no replica has been promoted yet: %v", v.Master, n.connectErr)
 		return
 	}
-	r.addFinding(problem, n, "the cluster announces its master as %s, which cannot be reached from here: %v. "+
-		"The cluster does not take it to be down, or not yet. %s", v.Master, n.connectErr, announceAdvice)
+	r.addFinding(problem, n, "cannot connect to master %s, the address that the cluster announces: %v. The cluster "+
+		"has not marked this master as failed so far. %s", v.Master, n.connectErr, announceAdvice)
 }
 
 // checkCluster reports the faults of a voter's cluster that do not keep the voter from voting now.
@@ -76,13 +76,15 @@ func (r *fleetReport) checkCluster(n *nodeReport) {
 	c := n.Voter.cluster
 	masterCount := len(c.masters())
 	if masterCount > 0 && masterCount < servercheck.MinClusterMasters && !n.Voter.listed.HasSiblings {
-		r.addFinding(warning, n, "its cluster has fewer than %d masters, so nothing stops one that was replaced: "+
-			"a failover can give a lock to two clients. Let your store check the tokens, or add shards",
+		r.addFinding(warning, n, "the cluster has fewer than %d masters, so a replaced master does not stop accepting "+
+			"writes, and two clients can hold the same lock after a failover. "+
+			"Check fencing tokens in your data store, or add shards",
 			servercheck.MinClusterMasters)
 	}
 	if slices.ContainsFunc(c.servers, func(s clusterServer) bool { return s.requiresFullCoverage }) && masterCount > 1 {
-		r.addFinding(warning, n, "cluster-require-full-coverage is yes: one failed master stops all locks until its "+
-			"failover, or for good if it has no replica. Run CONFIG SET cluster-require-full-coverage no on every server")
+		r.addFinding(warning, n, "cluster-require-full-coverage is enabled, so one failed master makes all locks "+
+			"unavailable until it fails over, or indefinitely if it has no replica. Run CONFIG SET "+
+			"cluster-require-full-coverage no on every server")
 	}
 	r.checkClusterNodeTimeout(n)
 	r.checkServersWithoutVoters(n)
@@ -95,30 +97,33 @@ func (r *fleetReport) checkClusterNodeTimeout(n *nodeReport) {
 	inURL := n.Voter.listed.ClusterNodeTimeout
 	if len(told) == 0 {
 		if inURL != 0 && n.Reachable {
-			r.addFinding(note, n, "CONFIG GET does not tell the cluster-node-timeout, so ?cluster_node_timeout=%v and "+
-				"cluster-require-full-coverage were not checked. A timeout below that of the servers is not safe", inURL)
+			r.addFinding(note, n, "cannot read cluster-node-timeout with CONFIG GET, so ?cluster_node_timeout=%v and "+
+				"cluster-require-full-coverage were not checked. "+
+				"It is unsafe to specify a lower timeout than the servers use", inURL)
 		}
 		return
 	}
 	slices.SortStableFunc(told, func(a, b clusterServer) int { return cmp.Compare(a.nodeTimeout, b.nodeTimeout) })
 	lowest, highest := told[0], told[len(told)-1]
-	const consequence = "a voter may leave its quarantine while its old master still grants locks"
-	const differ = "the servers differ in cluster-node-timeout, from %v on %s to %v on %s"
+	const consequence = "a voter may leave quarantine while its previous master is still granting locks"
+	const differ = "cluster-node-timeout differs between servers, from %v on %s to %v on %s"
 	switch {
 	case inURL != 0 && inURL < highest.nodeTimeout:
-		r.addFinding(problem, n, "?cluster_node_timeout=%v is below the cluster-node-timeout of %v on %s, which is not safe: "+
-			consequence+". Give all clients ?cluster_node_timeout=%[2]v", inURL, highest.nodeTimeout, highest.addr)
+		r.addFinding(problem, n, "?cluster_node_timeout=%v is below the cluster-node-timeout of %v on %s. "+
+			"This is unsafe because "+
+			consequence+". Set ?cluster_node_timeout=%[2]v on all clients", inURL, highest.nodeTimeout, highest.addr)
 	case lowest.nodeTimeout != highest.nodeTimeout && inURL == 0:
-		r.addFinding(problem, n, differ+", which is not safe: "+consequence+". "+
-			"Set the same on all, or give all clients ?cluster_node_timeout=%[3]v",
+		r.addFinding(problem, n, differ+". This is unsafe because "+consequence+". Use the same value on all servers, "+
+			"or set ?cluster_node_timeout=%[3]v on all clients",
 			lowest.nodeTimeout, lowest.addr, highest.nodeTimeout, highest.addr)
 	case lowest.nodeTimeout != highest.nodeTimeout:
-		r.addFinding(warning, n, differ+": that is safe only while all clients have this ?cluster_node_timeout=",
+		r.addFinding(warning, n, differ+". This is safe only if all clients use the same ?cluster_node_timeout= value "+
+			"as this URL",
 			lowest.nodeTimeout, lowest.addr, highest.nodeTimeout, highest.addr)
 	case n.vote.RecordedLag != 0 && n.vote.RecordedLag < servercheck.ClusterLag(highest.nodeTimeout):
-		r.addFinding(warning, n, "the client that connected last assumed a cluster-node-timeout below the %v of the "+
-			"servers, which is not safe: check the ?cluster_node_timeout= of all clients, "+
-			"and restart those that are older than the setting", highest.nodeTimeout)
+		r.addFinding(warning, n, "the most recently connected client assumed a cluster-node-timeout below the "+
+			"servers' value of %v, which is unsafe. Check ?cluster_node_timeout= on all clients, and restart any "+
+			"client that was started before the server setting changed", highest.nodeTimeout)
 	}
 }
 
@@ -133,14 +138,15 @@ func (r *fleetReport) checkServersWithoutVoters(n *nodeReport) {
 		switch {
 		case member.HasFailed() && member.ServesSlots():
 			r.masterIsIndispensable = true
-			r.addFinding(warning, n, "the master %s has failed, and no replica has taken over yet. It has no voter, "+
-				"but the cluster stops when half of its masters are down", member.Addr)
+			r.addFinding(warning, n, "master %s has failed, and no replica has been promoted yet. It does not host a "+
+				"voter, but the cluster becomes unavailable when half of its masters are down", member.Addr)
 		case member.HasFailed():
-			r.addFinding(warning, n, "the server %s has failed, so no roll call can end the lag of a quarantine: "+
-				"bring it back, or if it is off for good, run CLUSTER FORGET %s on every server", member.Addr, member.ID)
+			r.addFinding(warning, n, "server %s has failed. Quarantines last longer while any server in the cluster "+
+				"is unreachable. Restore the server or, if it has been shut down permanently, "+
+				"run CLUSTER FORGET %s on every server", member.Addr, member.ID)
 		case i >= 0 && c.servers[i].unreachable:
-			r.addFinding(warning, n, "the cluster announces a server as %s, which cannot be reached from here: "+
-				"a voter that fails over or moves there has no vote. %s", c.servers[i].addr, announceAdvice)
+			r.addFinding(warning, n, "cannot connect to server %s, the address that the cluster announces. A voter "+
+				"that fails over or migrates to this server will be unable to vote. %s", c.servers[i].addr, announceAdvice)
 		}
 	}
 }

@@ -46,7 +46,7 @@ func TestVerdictOnAClusterThatIsBeingCreated(t *testing.T) {
 		if !strings.Contains(report.Findings[0].Text, c.finding) {
 			t.Errorf("%s: the first finding is %q, want %q in it", c.stage, report.Findings[0].Text, c.finding)
 		}
-		if report.Verdict != verdictFailing || !strings.Contains(report.Summary, "ask again") {
+		if report.Verdict != verdictFailing || !strings.Contains(report.Summary, "run doctor again") {
 			t.Errorf("%s: got %s: %s, want failing, with the advice to ask again", c.stage, report.Verdict, report.Summary)
 		}
 	}

@@ -29,7 +29,7 @@ func (r *fleetReport) checkClocks() {
 	// Fewer than three clocks cannot outvote this machine's clock.
 	if len(offsets) >= 3 && offsets[len(offsets)/2].Abs() >= clockWarningOffset {
 		reference = offsets[len(offsets)/2]
-		r.addFleetFinding(warning, "the clock of this machine differs from that of most nodes: they are %s",
+		r.addFleetFinding(warning, "the local clock differs from the clocks of most of the nodes, which are %s",
 			aheadOrBehind(reference))
 	}
 	for _, n := range r.Nodes {
@@ -41,8 +41,8 @@ func (r *fleetReport) checkClocks() {
 		if offset.Abs() >= clockProblemOffset {
 			level = problem
 		}
-		r.addFinding(level, n, "its clock is %s: if it is set right by a step while locks are held, "+
-			"they expire at a wrong time. Follow docs/operations.md#correcting-a-clock",
+		r.addFinding(level, n, "the clock is %s. Stepping the clock while locks are held makes them expire too early "+
+			"or too late. To correct it safely, see docs/operations.md#correcting-a-clock",
 			aheadOrBehind(offset))
 	}
 }
@@ -65,12 +65,14 @@ func (r *fleetReport) checkFleetSize() {
 	case size == 1 && first.isClusterMemberListedAlone():
 		// More URLs would not help. The node's own finding says what does.
 	case size == 1 && first.Voter != nil:
-		r.addFleetFinding(warning, "with ?voters=1 the one voter may not fail: each restart, failover or move stops "+
-			"its locks for a quarantine, and may lose those that are held. Use three voters, on three masters")
+		r.addFleetFinding(warning, "with ?voters=1, the voter is a single point of failure. Every restart, failover "+
+			"or slot migration blocks its locks for the length of a quarantine, and held locks may be lost. Use three "+
+			"voters on three different masters")
 	case size < 3:
-		r.addFleetFinding(warning, "%d of %d nodes must vote: none may fail. Use three or five", quorum.Majority(size), size)
+		r.addFleetFinding(warning, "a quorum requires %d of %d nodes, so no node failure can be tolerated. "+
+			"Use three or five nodes", quorum.Majority(size), size)
 	case size%2 == 0:
-		r.addFleetFinding(warning, "%d nodes bear the loss of %d, as %d nodes do: use %d or %d",
+		r.addFleetFinding(warning, "%d nodes have the same failure tolerance (%d) as %d nodes. Use %d or %d nodes",
 			size, size-quorum.Majority(size), size-1, size-1, size+1)
 	}
 }
@@ -86,7 +88,8 @@ func (r *fleetReport) checkSharedHosts(fleet []*nodeReport) {
 		}
 		if host != "" && slices.ContainsFunc(fleet, sharesHost) {
 			r.addFinding(warning, n,
-				"several nodes are on the host %s, and fail together with it: use a machine for each", host)
+				"multiple nodes run on host %s, so a host failure affects all of them. "+
+					"Run each node on a separate machine", host)
 		}
 	}
 }

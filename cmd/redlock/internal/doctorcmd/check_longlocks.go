@@ -94,28 +94,29 @@ func (r *fleetReport) checkLongLocks(fleet []*nodeReport) {
 	var risk string
 	switch {
 	case !slices.ContainsFunc(fleet, func(n *nodeReport) bool { return !n.mayEvict() }):
-		risk = "if every node that has one evicts it: set noeviction"
+		risk = "if it is evicted from every node that stores it. Set maxmemory-policy to noeviction"
 	case len(fleet) > 1:
 		level = note
-		risk = "only if every node that has one loses it: restart the nodes one at a time"
+		risk = "only if every node that stores it loses its copy. Restart nodes one at a time"
 	case first.Replicas > 0 || first.behindSentinel:
-		risk = "if the only node fails over before its replica has the lock: use three nodes"
+		risk = "if the single node fails over before the lock is replicated. Use three nodes"
 	case first.Persistence.summary() == "aof always":
 		level = note
-		risk = "only if the only node loses its disk, or is flushed"
+		risk = "only if the single node loses its disk or is flushed"
 	case first.Persistence.summary() == "none":
-		risk = "if the only node restarts, since it keeps nothing on disk: " + persistenceAdvice
+		risk = "if the single node restarts, because persistence is disabled. " + persistenceAdvice
 		r.restartLosesLongLocks = r.restartLosesLongLocks || first.Epoch.holdsLongLocks
 	default:
-		risk = "if the only node crashes before the lock is on its disk: " + persistenceAdvice
+		risk = "if the single node crashes before the lock is written to disk. " + persistenceAdvice
 	}
 	for _, n := range fleet {
-		r.addFinding(level, n, "locks above the MaxTTL are in use, of up to %s. One can get a second holder %s",
+		r.addFinding(level, n, "long locks (TTL above the MaxTTL) are in use, with TTLs of up to %s. A second client "+
+			"can acquire a held long lock %s",
 			display.Duration(ttl), risk)
 	}
 }
 
 // persistenceAdvice says how a single node keeps its long locks. It warns of a restart, because a server that starts
 // with appendonly yes ignores its snapshot, and so is empty the first time.
-const persistenceAdvice = "use three nodes, or set appendonly yes and appendfsync always without a restart, " +
-	"as in docs/operations.md#persistence"
+const persistenceAdvice = "Use three nodes, or set appendonly yes and appendfsync always without restarting the " +
+	"server (see docs/operations.md#persistence)"

@@ -44,45 +44,54 @@ func (n *nodeReport) evictionState() wire.EvictionState {
 
 // checkMemory reports a node that evicts keys, or that may soon do so.
 func (r *fleetReport) checkMemory(n *nodeReport) {
-	const evicts = "evicts keys when its memory is full (maxmemory-policy %s)"
+	const evicts = "key eviction is enabled (maxmemory-policy %s)"
 	// Where no quarantine follows an eviction, the new policy lets the node grant an evicted lock at once.
-	const adviceAfterEviction = "set noeviction when the locks that were held have ended"
+	const adviceAfterEviction = "Wait until all existing locks have been released or have expired, then set " +
+		"maxmemory-policy to noeviction"
 	switch {
 	case !n.hasEvictionPolicy():
 	case !n.mayEvict():
-		r.addFinding(warning, n, "would evict keys (maxmemory-policy %s) as soon as maxmemory is set: set noeviction",
+		r.addFinding(warning, n, "key eviction (maxmemory-policy %s) will take effect if maxmemory is set. Set "+
+			"maxmemory-policy to noeviction",
 			n.EvictionPolicy)
 	case n.guardOff && n.evictionState() == wire.HasEvicted:
-		r.markUnusable(n, evicts+", and has done so, which ends its vote with ?guard=off: "+
+		r.markUnusable(n, evicts+", and keys have been evicted. With ?guard=off, "+
+			"the node cannot vote after an eviction. "+
 			adviceAfterEviction, n.EvictionPolicy)
 		return
 	case n.guardOff:
-		r.addFinding(warning, n, evicts+", and then has no vote until you set noeviction: set it now", n.EvictionPolicy)
+		r.addFinding(warning, n, evicts+". After an eviction, the node cannot vote until the policy is changed. Set "+
+			"maxmemory-policy to noeviction now", n.EvictionPolicy)
 	case n.mayEvictRecords() && (n.usesWitness() || !strings.HasPrefix(n.EvictionPolicy, "allkeys-")):
-		r.markUnusable(n, evicts+", also those that the restart guard needs: "+adviceAfterEviction,
+		r.markUnusable(n, evicts+" and can remove keys that the restart guard depends on. "+adviceAfterEviction,
 			n.EvictionPolicy)
 		return
 	case n.EvictedKeys == nil:
-		r.markUnusable(n, evicts+", and does not say when it has: "+adviceAfterEviction,
+		r.markUnusable(n, evicts+", but the server does not report evictions. "+adviceAfterEviction,
 			n.EvictionPolicy)
 		return
 	case n.evictionState() == wire.HasEvicted:
-		r.markUnusable(n, evicts+", and has done so, which ends its vote under the witness guard: "+
+		r.markUnusable(n, evicts+", and keys have been evicted. With the witness guard, "+
+			"the node cannot vote after an eviction. "+
 			adviceAfterEviction, n.EvictionPolicy)
 		return
 	case n.usesWitness():
-		r.addFinding(warning, n, evicts+", and then has no vote until you set noeviction: set it now", n.EvictionPolicy)
+		r.addFinding(warning, n, evicts+". After an eviction, the node cannot vote until the policy is changed. Set "+
+			"maxmemory-policy to noeviction now", n.EvictionPolicy)
 	case n.mayEvictRecords():
-		r.addFinding(warning, n, evicts+", and each eviction counts as a loss of all data: it sits out a quarantine, "+
-			"and may have lost its locks above the MaxTTL. Set noeviction, or see that it never fills up", n.EvictionPolicy)
+		r.addFinding(warning, n, evicts+". Every eviction is treated as a complete data loss: the node is quarantined "+
+			"and may have lost locks with a TTL above the MaxTTL. Set maxmemory-policy to noeviction, "+
+			"or keep memory usage below the limit", n.EvictionPolicy)
 	case n.evictionCount() > 0:
-		r.addFinding(warning, n, evicts+", and has done so: each time it sits out a quarantine. "+
-			"Give it more memory, or set noeviction", n.EvictionPolicy)
+		r.addFinding(warning, n, evicts+", and keys have been evicted. The node is quarantined after every eviction. "+
+			"Add memory, or set maxmemory-policy to noeviction", n.EvictionPolicy)
 	default:
-		r.addFinding(warning, n, evicts+", and then sits out a quarantine: set noeviction, or see that it never fills up",
+		r.addFinding(warning, n, evicts+". The node will be quarantined if it evicts a key. Set maxmemory-policy to "+
+			"noeviction, or keep memory usage below the limit",
 			n.EvictionPolicy)
 	}
 	if n.MaxMemory > 0 && n.UsedMemory > n.MaxMemory/10*9 {
-		r.addFinding(warning, n, "uses more than nine tenths of its maxmemory: when it is full it refuses locks")
+		r.addFinding(warning, n, "memory usage is above 90%% of maxmemory. "+
+			"The node rejects lock requests when it runs out of memory")
 	}
 }

@@ -16,7 +16,7 @@ func (r *fleetReport) checkNode(i int) {
 	n := r.Nodes[i]
 	if n.isMiniredis {
 		n.State = stateVoting
-		r.addFinding(warning, n, "is miniredis, which gets no restart guard: use it only for tests")
+		r.addFinding(warning, n, "the server is miniredis, so the restart guard is disabled. Use it only for tests")
 		return
 	}
 	if n.Voter != nil {
@@ -68,7 +68,7 @@ func (r *fleetReport) checkConnectError(n *nodeReport) {
 	}
 	if n.behindSentinel && errors.Is(n.connectErr, node.ErrTimeout) {
 		// The time may run out before the dial has said which server it was waiting for.
-		r.addFinding(problem, n, "%v (check the Sentinels, and the master that they name)", n.connectErr)
+		r.addFinding(problem, n, "%v (check the Sentinels and the master that they report)", n.connectErr)
 		return
 	}
 	r.addFinding(problem, n, "%v", n.connectErr)
@@ -80,18 +80,19 @@ func (r *fleetReport) checkReplication(n *nodeReport) {
 	case n.Voter != nil:
 		// The masters of a cluster should have replicas. The quarantine of a voter allows for their promotion.
 	case n.Role != "" && n.Role != "master":
-		r.markUnusable(n, "is a replica: list its master instead")
+		r.markUnusable(n, "the server is a replica. Use the address of its master instead")
 	case n.isClusterMemberListedAlone():
 		scheme := "redis+cluster"
 		if n.TLS {
 			scheme = "rediss+cluster"
 		}
-		r.markUnusable(n, "is part of a Redis Cluster: give one URL for the whole cluster, as in %s://%s; %s",
+		r.markUnusable(n, "the server is part of a Redis Cluster. Use a single URL for the whole cluster, "+
+			"such as %s://%s; %s",
 			scheme, n.Addr, nodeerror.VotersWarning)
 	case n.Replicas > 0 && !n.behindSentinel:
-		r.addFinding(warning, n, "has a replica: if that is promoted under this address, "+
-			"the old master may go on granting locks, so that one can have two holders. List the Sentinels instead "+
-			"(redis+sentinel://HOST:26379/NAME, or a redis.NewFailoverClient), or use masters without replicas")
+		r.addFinding(warning, n, "the server has a replica. If the replica is promoted behind this address, the old "+
+			"master may continue to grant locks, and two clients can hold the same lock. Connect through Sentinel "+
+			"(redis+sentinel://HOST:26379/NAME or redis.NewFailoverClient), or use masters without replicas")
 	}
 }
 
@@ -102,7 +103,8 @@ func (r *fleetReport) checkDuplicate(n *nodeReport, earlier []*nodeReport) {
 		keysAreSeparate := n.space != other.space || n.layout.Group != other.layout.Group && n.db != other.db
 		if n.RunID != "" && other.RunID == n.RunID && !keysAreSeparate {
 			n.makesNewLockerFail = true
-			r.markUnusable(n, "is the same server as %s (run_id %s): list every master once, or its vote counts twice",
+			r.markUnusable(n, "this is the same server as %s (run_id %s), so its vote would be counted twice. "+
+				"List each master only once",
 				other.Addr, n.RunID)
 			return
 		}
@@ -118,10 +120,11 @@ func (r *fleetReport) checkVersion(n *nodeReport) {
 	}
 	switch {
 	case major < 6 || major == 6 && minor < 2:
-		r.markUnusable(n, "Redis %s is too old for the scripts of this library: use 7 or newer, or Valkey", n.Version)
+		r.markUnusable(n, "Redis %s is too old to run the library's scripts. Use Redis 7 or later, or Valkey", n.Version)
 	case major < 7:
 		r.addFinding(warning, n,
-			"Redis %s is older than what this library is tested with: use 7 or newer, or Valkey", n.Version)
+			"Redis %s is older than the versions that the library is tested with. Use Redis 7 or later, or Valkey",
+			n.Version)
 	}
 }
 
@@ -129,12 +132,13 @@ func (r *fleetReport) checkVersion(n *nodeReport) {
 func (r *fleetReport) checkPermissions(n *nodeReport) {
 	switch {
 	case n.keyAccessDenied && n.Voter != nil:
-		r.markUnusable(n, "the user %s may not use the keys of voters: ACL SETUSER … ~%s ~%s on every server "+
-			"(if it may lock some names only, give what these begin with as --prefix)",
+		r.markUnusable(n, "user %s does not have access to the voters' keys. Run ACL SETUSER … ~%s ~%s on every "+
+			"server (if the user is restricted to a key prefix, pass it with --prefix)",
 			n.User, voterPattern(r.namespace, keyspace.LibraryPattern), voterPattern(r.namespace, keyspace.Space{Prefix: r.keyPrefix}.Pattern("")))
 	case n.keyAccessDenied:
-		r.markUnusable(n, "the user %s may not use the keys of locks, or %s: "+
-			"grant ~%[2]s and the names (and give what these begin with as --prefix)", n.User, r.namespace.Pattern())
+		r.markUnusable(n, "user %s does not have access to the lock keys or to %s. Grant ~%[2]s and a pattern that "+
+			"matches your lock names (if the user is restricted to a key prefix, pass it with --prefix)",
+			n.User, r.namespace.Pattern())
 	}
 	where := ""
 	if n.Voter != nil {
@@ -145,21 +149,23 @@ func (r *fleetReport) checkPermissions(n *nodeReport) {
 		required = append(required, n.missingWitnessPermissions...)
 	}
 	if len(required) > 0 {
-		r.markUnusable(n, "the user %s has no permission for commands that locks need: ACL SETUSER … %s%s",
+		r.markUnusable(n, "user %s does not have permission to run required commands. Run ACL SETUSER … %s%s",
 			n.User, strings.Join(required, " "), where)
 	}
 	if len(forWakeUps) > 0 {
-		r.addFinding(warning, n, "waiters poll: the user %s may not be told when a lock is free: ACL SETUSER … %s%s",
+		r.addFinding(warning, n, "waiters fall back to polling because user %s does not have the Pub/Sub permissions "+
+			"for release notifications. Run ACL SETUSER … %s%s",
 			n.User, strings.Join(forWakeUps, " "), where)
 	}
 	if n.mayNotWait {
-		r.addFinding(note, n, "the first lock after 3s without clients takes up to a second longer, "+
-			"since the user %s may not ask the replicas to acknowledge: ACL SETUSER … +wait on every server", n.User)
+		r.addFinding(note, n, "after 3s without clients, the first lock takes up to a second longer to acquire "+
+			"because user %s does not have permission to run WAIT. Run ACL SETUSER … +wait on every server", n.User)
 	}
 	for _, err := range n.commandErrs {
 		if strings.HasPrefix(err.Error(), "NOREPLICAS") {
-			r.markUnusable(n, "takes no writes, because its min-replicas-to-write asks for more replicas than keep up with it: "+
-				"start the missing ones, or if they are gone for good, lower that setting on the master and its replicas")
+			r.markUnusable(n, "the server rejects writes because fewer replicas are in sync than "+
+				"min-replicas-to-write requires. Start the missing replicas or, if they were removed permanently, "+
+				"lower the setting on the master and its replicas")
 			continue
 		}
 		r.markUnusable(n, "%v", err)
@@ -172,41 +178,45 @@ func (r *fleetReport) checkPermissions(n *nodeReport) {
 // checkNetwork reports a slow connection, and a password that is sent without encryption.
 func (r *fleetReport) checkNetwork(n *nodeReport) {
 	if n.clockMeasured && time.Duration(n.RTT) > r.nodeTimeout/2 {
-		r.addFinding(warning, n, "takes more than half of the node timeout of %v to answer: "+
-			"raise the timeout (or the TTL) on all clients", r.nodeTimeout)
+		r.addFinding(warning, n, "the round-trip time is more than half of the node timeout (%v). Increase the node "+
+			"timeout (or the TTL) on all clients", r.nodeTimeout)
 	}
 	if n.hasPassword && !n.TLS && n.network != "unix" && !isLocal(n.serverAddr()) {
 		scheme := "rediss"
 		if n.Voter != nil && n.Voter.isAnnounced {
 			scheme = "rediss+cluster"
 		}
-		r.addFinding(warning, n, "the password crosses the network in the clear: use %s://", scheme)
+		r.addFinding(warning, n, "the password is sent over the network unencrypted. Use %s:// to enable TLS", scheme)
 	}
 }
 
 // checkPersistence adds a note on what the node's persistence settings mean for locks. Whatever they are, a
 // restarted node may not vote for a while (quarantine).
 func (r *fleetReport) checkPersistence(n *nodeReport) {
-	const quarantine = "after a restart the node is in quarantine, whatever it has kept"
+	const quarantine = "A restarted node is quarantined regardless of its persistence settings"
 	persistence := n.Persistence.summary()
 	switch {
 	case persistence == "none":
-		r.addFinding(note, n, "keeps nothing on disk: %s. That is enough for locks up to the MaxTTL", quarantine)
+		r.addFinding(note, n, "persistence is disabled, which is safe for locks with a TTL up to the MaxTTL. %s",
+			quarantine)
 	case persistence == "snapshots":
-		r.addFinding(note, n, "keeps snapshots (save %s): they are older than the last locks, "+
-			"and cost memory while they are written; %s", n.Persistence.Save, quarantine)
+		r.addFinding(note, n, "RDB snapshots are enabled (save %s). Snapshots do not include the most recent locks, "+
+			"and writing them uses extra memory. %s", n.Persistence.Save, quarantine)
 	case persistence == "aof always":
-		r.addFinding(note, n, "keeps every write before it answers (appendfsync always): safe and slow; %s", quarantine)
+		r.addFinding(note, n, "every write is synced to disk before the server responds (appendfsync always), "+
+			"which is durable but slow. %s", quarantine)
 	case strings.HasPrefix(persistence, "aof"):
-		r.addFinding(note, n, "keeps a log (%s): a crash may lose the last locks; %s", persistence, quarantine)
+		r.addFinding(note, n, "the append-only file is enabled (%s), but a crash may lose the most recent locks. %s",
+			persistence, quarantine)
 	}
 }
 
 // checkUnguardedNode sets the state of a node whose URL has ?guard=off, and warns if other clients rely on the guard.
 func (r *fleetReport) checkUnguardedNode(n *nodeReport) {
 	if n.Epoch != nil {
-		r.addFinding(warning, n, "other clients use it with the restart guard, which a client with ?guard=off voids: "+
-			"after a restart it can take a lock that they still hold. Leave out ?guard=off, or use another server")
+		r.addFinding(warning, n, "other clients rely on the restart guard on this node. A client with ?guard=off "+
+			"bypasses the guard and can acquire a lock that they still hold after the node restarts. Remove "+
+			"?guard=off, or use a different server")
 	}
 	if n.Voter != nil && !r.checkVoter(n) {
 		return
@@ -223,7 +233,7 @@ func (r *fleetReport) checkExpectedMaxTTL(n *nodeReport) {
 	}
 	maxTTL := time.Duration(n.Epoch.MaxTTL)
 	if maxTTL != r.expectedMaxTTL {
-		r.addFinding(problem, n, "is used with a MaxTTL of %v, not of %v: to change it run %s %[2]v",
+		r.addFinding(problem, n, "the stored MaxTTL is %v, but %v was expected. To change it, run %s %[2]v",
 			maxTTL, r.expectedMaxTTL, r.maxTTLCommand())
 	}
 }

@@ -28,21 +28,23 @@ func (r *fleetReport) checkSharedMasters(fleet []*nodeReport) {
 		for _, voter := range sharing {
 			f.Nodes = append(f.Nodes, voter.Addr)
 		}
-		f.Text = fmt.Sprintf("share the master %s, whose failure takes %d of %d votes", master.Addr, len(sharing), len(fleet))
+		f.Text = fmt.Sprintf("these voters share master %s. If it fails, %d of %d votes become unavailable",
+			master.Addr, len(sharing), len(fleet))
 		if len(fleet)-len(sharing) < quorum.Majority(len(fleet)) {
 			r.masterIsIndispensable = true
-			f.Text += ", stops their locks for a quarantine, and may lose those that are held"
+			f.Text += ", new locks are blocked for the length of a quarantine, and held locks may be lost"
 		}
 		target, found := r.findMasterWithoutVoter(n.Voter.cluster, fleet)
 		switch {
 		case !found:
-			f.Text += ". No master is free for one of them: add a shard"
+			f.Text += ". No other master is available to host one of the voters, so add a shard"
 		case moveIsAdvised || countNodes(fleet, stateVoting) < len(fleet) && countNodes(fleet, stateNew) < len(fleet):
-			f.Text += ". Ask again for the commands that move one of them, when no other move is due and all voters vote"
+			f.Text += ". For the commands to move a voter, " +
+				"run doctor again when all voters are voting and no other migration is pending"
 		default:
 			moveIsAdvised = true
-			f.Text += fmt.Sprintf(". These commands move hash slot %d to %s, with all keys that it has "+
-				"(add the login and the TLS options of an administrator):", n.Voter.HashSlot, target.Addr)
+			f.Text += fmt.Sprintf(". The following commands migrate hash slot %d and all of its keys to %s (add "+
+				"administrator credentials and TLS options):", n.Voter.HashSlot, target.Addr)
 			f.Commands = commandsToMove(n.Voter.HashSlot, master, target)
 		}
 		f.Text = display.Printable(f.Text)

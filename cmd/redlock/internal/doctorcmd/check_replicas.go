@@ -18,16 +18,17 @@ func (r *fleetReport) checkReplicas(n *nodeReport) nodeState {
 	isAlone := n.needsReplicas() && replicas.Attached == 0
 	switch {
 	case isAlone, errors.Is(abstention, nodeerror.ErrNoReplica):
-		r.addFinding(problem, n, "has no vote, because no replica follows it, and Sentinel may have made one a master: "+
-			"start a replica, or list the server by its own address if it has none")
+		r.addFinding(problem, n, "the master cannot vote because no replica is connected, so Sentinel may have "+
+			"promoted one. Start a replica or, if the server has no replicas, connect to it directly")
 		return stateUnusable
 	case errors.Is(abstention, nodeerror.ErrReplicaMissing):
-		r.addFinding(problem, n, "has no vote, because only %d of its %d replicas follow it, and Sentinel may have made "+
-			"one of the others a master: start them, or if they are gone for good, run %s --recount-replicas",
+		r.addFinding(problem, n, "the master cannot vote because it is connected to only %d of its %d replicas, so "+
+			"Sentinel may have promoted one of the others. Start the missing replicas or, if they were removed "+
+			"permanently, run %s --recount-replicas",
 			replicas.Attached, replicas.Expected, r.initCommand())
 		return stateUnusable
 	case errors.Is(abstention, nodeerror.ErrReplicaSyncing):
-		r.addFinding(warning, n, "has no vote until a replica that is still getting its copy has it")
+		r.addFinding(warning, n, "the master cannot vote until a replica finishes synchronizing")
 		return stateSyncing
 	case n.needsReplicas():
 		r.checkSpareReplica(n)
@@ -38,21 +39,21 @@ func (r *fleetReport) checkReplicas(n *nodeReport) nodeState {
 // checkSpareReplica reports a master that has enough replicas, but should not lose another server of its deployment.
 func (r *fleetReport) checkSpareReplica(n *nodeReport) {
 	replicas := n.vote.Replicas
-	const onlyOne = "has only one replica, and neither grants nor renews locks while either server is away"
+	const onlyOne = "the master has only one replica, so it cannot grant or renew locks while either server is down"
 	switch {
 	case replicas.Attached < replicas.Expected:
 		r.lacksSpareReplica = true
-		r.addFinding(warning, n, "has %d of its %s, and no vote if it loses another: start the missing one, "+
-			"or if it is gone for good, run %s --recount-replicas",
+		r.addFinding(warning, n, "the master is connected to %d of its %s and will stop voting if another "+
+			"disconnects. Start the missing replica or, if it was removed permanently, run %s --recount-replicas",
 			replicas.Attached, display.Plural(int(replicas.Expected), "replica"), r.initCommand())
 	case replicas.Online < replicas.Attached:
 		r.lacksSpareReplica = true
-		r.addFinding(warning, n, "a replica is still getting its copy, and cannot stand in for another server yet")
+		r.addFinding(warning, n, "a replica is still synchronizing and cannot take over from another server yet")
 	case replicas.Online > 1:
 	case quorum.Majority(n.layout.N) == n.layout.N:
 		// A promoted master does not know how many servers its deployment had, so its old master may be the one that is away.
 		r.lacksSpareReplica = true
-		r.addFinding(warning, n, onlyOne+": bring back the third server, or add one")
+		r.addFinding(warning, n, onlyOne+". Restore or add a third server")
 	default:
 		r.addFinding(note, n, onlyOne)
 	}

@@ -59,29 +59,33 @@ func (r *fleetReport) addNoteOnRestartQuarantine() {
 	maxTTL := time.Duration(r.MaxTTL)
 	quarantine := time.Duration(r.RestartQuarantine)
 	if r.restartAwaitsSilentNode {
-		r.addFleetFinding(warning, "MaxTTL is %v, but a restart or failover now stops all new locks for up to %s: "+
-			"while a node is down or unusable, too few others vote to copy the long locks, so those must expire first. "+
-			"Bring that node back, or see docs/operations.md#non-voting-nodes", maxTTL, display.Duration(quarantine))
+		r.addFleetFinding(warning, "MaxTTL is %v, but a restart or failover now would block all new locks for up to "+
+			"%s. A node is down or unusable, which leaves too few voting nodes to copy long locks from, so those "+
+			"locks would have to expire first. Restore that node, or see docs/operations.md#non-voting-nodes",
+			maxTTL, display.Duration(quarantine))
 		return
 	}
-	length := "MaxTTL is %v, and a node that restarts now sits out %v"
+	length := "MaxTTL is %v. A node that restarts now will be quarantined for %v"
 	if r.hasVoters() {
-		length = "MaxTTL is %v, and a voter that fails over, moves or restarts now sits out up to %v"
-		r.addFleetFinding(note, "a voter's quarantine lasts only about %v if a roll call ends its lag. "+
-			"That takes Redis 7, a running client, and an answer from every server of the cluster, replicas included",
+		length = "MaxTTL is %v. A voter that fails over, migrates or restarts now will be quarantined for up to %v"
+		r.addFleetFinding(note, "a voter's quarantine is shortened to about %v if a running client receives a "+
+			"response from every server in the cluster, including replicas (a roll call). "+
+			"This requires Redis 7 or later",
 			r.quarantineWithoutLag())
 	}
 	switch {
 	case r.longestTTL > max(maxTTL, connect.DefaultMaxTTL):
-		r.addFleetFinding(note, length+": locks from before MaxTTL was lowered may be that long. "+
-			"This ends when they must be over. If you are sure that there are none, see docs/operations.md#maxttl",
+		r.addFleetFinding(note, length+", because locks acquired before MaxTTL was lowered may last that long. The "+
+			"quarantine returns to normal once those locks are certain to have expired. If you are sure that none are "+
+			"held, see docs/operations.md#maxttl",
 			maxTTL, quarantine)
 	case maxTTL > connect.DefaultMaxTTL:
-		r.addFleetFinding(note, length+". If that is too long, run, for instance, %s %v. "+
-			"Longer locks are still granted, but at risk if every node that has one loses it", maxTTL, quarantine, r.maxTTLCommand(), connect.DefaultMaxTTL)
+		r.addFleetFinding(note, length+". To shorten the quarantine, lower MaxTTL, for example with %s %v. A lock "+
+			"with a longer TTL can still be acquired, but is at risk if every node that stores it loses its copy",
+			maxTTL, quarantine, r.maxTTLCommand(), connect.DefaultMaxTTL)
 	case maxTTL < connect.DefaultMaxTTL:
-		r.addFleetFinding(note, length+". Locks with the default TTL count as long locks, which cost the nodes more: "+
-			"to change that, run %s %v",
+		r.addFleetFinding(note, length+". Locks with the default TTL are treated as long locks, which put more load "+
+			"on the nodes. To avoid this, run %s %v",
 			maxTTL, quarantine, r.maxTTLCommand(), connect.DefaultMaxTTL)
 	default:
 		r.addFleetFinding(note, length, maxTTL, quarantine)
@@ -106,16 +110,18 @@ func (r *fleetReport) checkSafeToRestart() {
 		})
 		switch {
 		case epoch.MaxTTL != r.MaxTTL:
-			r.addFinding(problem, n, "has a MaxTTL of %v, and others have %v: "+
-				"run %s with the one that all should have", time.Duration(epoch.MaxTTL), maxTTL, r.maxTTLCommand())
+			r.addFinding(problem, n, "MaxTTL is %v on this node but %v on other nodes. Run %s with the intended value",
+				time.Duration(epoch.MaxTTL), maxTTL, r.maxTTLCommand())
 		case epoch.timeSinceQuarantineEnded < restoreTime && returnedAfterOthers:
 			safe = false
-			r.addFinding(warning, n, "votes again, and held locks are still coming back to it: for another %s",
+			r.addFinding(warning, n, "the node is voting again, "+
+				"but held locks are still being restored to it (%s remaining)",
 				display.Duration(restoreTime-epoch.timeSinceQuarantineEnded))
 		case r.longestTTL > maxTTL && epoch.longestTTLFromBeforeLowering <= maxTTL:
 			safe = false
 			r.addFinding(warning, n,
-				"lacks the locks from before MaxTTL was lowered, and does not get them back: let their holders end first")
+				"locks acquired before MaxTTL was lowered are missing from this node and will not be restored. Wait "+
+					"for their holders to finish before restarting another node")
 		}
 	}
 	r.SafeToRestart = safe && !r.hasFinding(problem) && !r.masterIsIndispensable && !r.restartLosesLongLocks &&
@@ -126,10 +132,11 @@ func (r *fleetReport) checkSafeToRestart() {
 	case r.lacksSpareReplica:
 		r.addFleetFinding(note, "do not restart, replace or fail over another server yet")
 	case r.SafeToRestart && slices.ContainsFunc(r.Nodes, (*nodeReport).needsReplicas):
-		r.addFleetFinding(note, "the next server may be restarted, replaced or failed over now, "+
-			"if all clients list these nodes. Ask again before each further one")
+		r.addFleetFinding(note, "it is safe to restart, replace or fail over one server now, provided that all "+
+			"clients use this node list. Run doctor again before moving on to the next server")
 	case r.SafeToRestart:
-		r.addFleetFinding(note, "the next node may be restarted or replaced now, if all clients list these nodes")
+		r.addFleetFinding(note, "it is safe to restart or replace one node now, "+
+			"provided that all clients use this node list")
 	default:
 		r.addFleetFinding(note, "do not restart or replace another node yet")
 	}
@@ -149,10 +156,11 @@ func (r *fleetReport) addNoteOnNextMaster(restoreTime time.Duration) {
 		!r.hasFinding(problem) && !r.masterIsIndispensable && !r.lacksSpareReplica
 	switch {
 	case r.SafeToRestart:
-		r.addFleetFinding(note, "the next master may be restarted or failed over now, which takes the votes of all "+
-			"its voters. Ask again before each further one")
+		r.addFleetFinding(note, "it is safe to restart or fail over one master now. All voters on that master will "+
+			"temporarily stop voting. Run doctor again before moving on to the next master")
 	case onlyQuarantinesRemain && longestLeft > 0:
-		r.addFleetFinding(note, notYet+": ask again in %s, when all voters vote and have the held locks again",
+		r.addFleetFinding(note, notYet+". Run doctor again in %s, when all voters will have left quarantine and held "+
+			"locks will have been restored",
 			display.Duration(time.Duration(longestLeft)+restoreTime))
 	default:
 		r.addFleetFinding(note, notYet)

@@ -36,8 +36,8 @@ func (r *fleetReport) runAllChecks() {
 	r.checkOtherNamespaces()
 	switch {
 	case r.Nodes[0].guardOff:
-		r.addFleetFinding(note, "with ?guard=off a node that restarts or is flushed votes at once, "+
-			"so that a lock can get two holders: that is for tests and development")
+		r.addFleetFinding(note, "with ?guard=off, a node that restarts or is flushed votes immediately, so two "+
+			"clients can hold the same lock. This setting is intended for testing and development")
 	case r.MaxTTL != 0: // A fleet without a MaxTTL is new, and has no locks that a restart could endanger.
 		r.addNoteOnRestartQuarantine()
 		r.checkSafeToRestart()

@@ -22,7 +22,7 @@ import (
 // Command holds the flags of "redlock doctor".
 type Command struct {
 	connect.Flags
-	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"Also check that the nodes are used with this MaxTTL."`
+	MaxTTL time.Duration `name:"max-ttl" group:"Check" placeholder:"DUR" help:"Report a problem if the MaxTTL stored on a node differs from this value."`
 	cli.FormatFlags
 }
 

@@ -74,9 +74,10 @@ func (r *fleetReport) checkOtherNamespaces() {
 	}
 	slices.Sort(others)
 	for _, other := range slices.Compact(others) {
-		r.addFleetFinding(warning, "the nodes also serve clients %s. On a key that both lock they exclude those %s, "+
-			"but the restart guard and the order of tokens do not span the two: give all who share a lock one namespace, "+
-			"as in docs/operations.md#moving-into-a-namespace",
+		r.addFleetFinding(warning, "the nodes also serve clients %s. Those clients and clients %s exclude each other "+
+			"when they lock the same key, but the restart guard and fencing token order do not apply across "+
+			"namespaces. Use the same namespace for all clients that share a lock (see "+
+			"docs/operations.md#moving-into-a-namespace)",
 			describeNamespace(other), describeNamespace(string(r.namespace)))
 	}
 }

@@ -174,7 +174,7 @@ func (n *nodeReport) readSettings(ctx context.Context, client redis.UniversalCli
 		// Clients without the guard never use the key.
 	case guard.epochKey.Err() == nil:
 		n.commandErrs = append(n.commandErrs,
-			fmt.Errorf("the key %s holds something that is no epoch of this library", n.space.Qualify(keyspace.Epoch)))
+			fmt.Errorf("the key %s does not contain a valid restart guard record", n.space.Qualify(keyspace.Epoch)))
 	default:
 		n.recordCommandError("get", guard.epochKey.Err())
 	}

@@ -138,7 +138,7 @@ func (r *fleetReport) printTable(page *display.Page) {
 		}
 		rows = append(rows, append(row, n.tableCells()...))
 	}
-	page.Table(append(header, "STATE", "SERVER", "RTT", "CLOCK", "DISK"), rows)
+	page.Table(append(header, "STATE", "SERVER", "RTT", "CLOCK", "PERSISTENCE"), rows)
 }
 
 // styleOf returns the colour in which a node state, a severity or a verdict is printed.
@@ -190,7 +190,7 @@ func (n *nodeReport) formatClockOffset() string {
 	case !n.clockMeasured:
 		return "?"
 	case offset.Abs() <= time.Duration(n.ClockError):
-		return "same"
+		return "in sync"
 	case offset > 0:
 		return "+" + display.Duration(offset)
 	}

@@ -63,9 +63,10 @@ func (r *fleetReport) decideVerdict() {
 	}
 	r.Groups = outcomes
 	if slices.ContainsFunc(outcomes, func(o outcome) bool { return o != r.outcome }) {
-		r.Summary = fmt.Sprintf("in group %d, the worst of %d: %s", slices.Index(outcomes, r.outcome), len(outcomes), r.Summary)
+		r.Summary = fmt.Sprintf("group %d (least healthy of %d): %s",
+			slices.Index(outcomes, r.outcome), len(outcomes), r.Summary)
 	} else {
-		r.Summary = fmt.Sprintf("in each of %d groups: %s", len(outcomes), r.Summary)
+		r.Summary = fmt.Sprintf("all %d groups: %s", len(outcomes), r.Summary)
 	}
 }
 
@@ -77,55 +78,64 @@ func compareWorstFirst(a, b outcome) int {
 // verdictOf returns the verdict for one fleet whose votes have been counted, and the sentence that explains it.
 func (r *fleetReport) verdictOf(fleet []*nodeReport, counted outcome) (verdict, string) {
 	size := len(fleet)
-	votes := fmt.Sprintf("%d of %d nodes vote, %d must", counted.Voting, size, counted.Majority)
+	votes := fmt.Sprintf("%d of %d nodes voting, %d required", counted.Voting, size, counted.Majority)
 	spare := counted.Voting - counted.Majority
 	votingEventually := counted.Voting + countNodes(fleet, stateQuarantined, stateNew, stateRestarted, stateMoving, stateSyncing)
 	isNew := countNodes(fleet, stateNew) == size
 	switch {
 	case slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.makesNewLockerFail }):
-		return verdictFailing, fmt.Sprintf("PROGRAMS REFUSE TO START with these nodes; %d of %d vote, %d must, for those that run",
+		return verdictFailing, fmt.Sprintf("NEW CLIENTS CANNOT START with this configuration (for clients that are "+
+			"already running: %d of %d nodes voting, %d required)",
 			counted.Voting, size, counted.Majority)
 	case counted.Usable && r.hasFinding(problem):
-		return verdictDegraded, fmt.Sprintf("locks can be taken, but not all is well: %s, %d more may fail", votes, spare)
+		return verdictDegraded, fmt.Sprintf("quorum available, but problems were found (%s, failure tolerance %d)",
+			votes, spare)
 	case counted.Usable:
-		summary := fmt.Sprintf("locks can be taken: %s, %d may fail", votes, spare)
+		summary := fmt.Sprintf("quorum available (%s, failure tolerance %d)", votes, spare)
 		if r.hasFinding(warning) {
 			return verdictWarnings, summary
 		}
 		return verdictOK, summary
 	case votingEventually < counted.Majority && votingEventually+countWaitingForCluster(fleet) >= counted.Majority:
 		// A cluster that was left half made looks the same, so the verdict must not tell a script to wait.
-		return verdictFailing, fmt.Sprintf("NO LOCK CAN BE TAKEN: %s, and the cluster is down or incomplete. "+
-			"If it is being created or failing over, ask again in a few seconds", votes)
+		return verdictFailing, fmt.Sprintf("NO QUORUM (%s). Locks cannot be acquired because the cluster is down or "+
+			"incomplete. If it is being created or is failing over, run doctor again in a few seconds", votes)
 	case votingEventually < counted.Majority:
-		return verdictFailing, fmt.Sprintf("NO LOCK CAN BE TAKEN: %s, and the others do not get well by waiting", votes)
+		return verdictFailing, fmt.Sprintf("NO QUORUM (%s). "+
+			"Locks cannot be acquired until the reported problems are fixed", votes)
 	case isNew && r.hasVoters() && r.hasFinding(problem):
 		// The library cannot notice an unsafe ?cluster_node_timeout=, so it must not pass before the first lock either.
-		return verdictDegraded, fmt.Sprintf("all %d nodes are empty, and not all is well: see to that before the first lock", size)
+		return verdictDegraded, fmt.Sprintf("all %d nodes are uninitialized, and problems were found. Fix the "+
+			"problems before acquiring the first lock", size)
 	case isNew:
-		return verdictNew, fmt.Sprintf("all %d nodes are new, or lost their data. "+
-			"The first lock waits for their quarantine, %v or more; %s spares it that, if nobody holds anything",
+		return verdictNew, fmt.Sprintf("all %d nodes are new or have lost their data. The first lock will be delayed "+
+			"by a quarantine of at least %v. If no client holds a lock, run %s to skip the quarantine",
 			size, shortestFirstQuarantine(fleet), r.initCommandFor(fleet))
 	}
 	advice := ""
 	hasLongLock := slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.Epoch != nil && n.Epoch.holdsLongLocks })
 	if countNodes(fleet, stateQuarantined, stateNew, stateRestarted) == size && !hasLongLock {
-		advice = fmt.Sprintf("; %s --force ends the wait, if nobody holds a lock and no master has just failed over", r.initCommand())
+		advice = fmt.Sprintf(". If no client holds a lock and no master has just failed over, "+
+			"run %s --force to skip the quarantine", r.initCommand())
 	}
 	if wait, known := timeUntilVotesReturn(fleet, counted.Majority-counted.Voting); known {
 		length := display.Duration(wait)
 		if r.hasVoters() {
 			length += " at most" // A roll call may end the lag.
 		}
-		return verdictWaiting, fmt.Sprintf("no lock can be taken for another %s, until quarantines are over: %s%s", length, votes, advice)
+		return verdictWaiting, fmt.Sprintf("locks cannot be acquired for another %s because nodes are quarantined "+
+			"(%s)%s", length, votes, advice)
 	}
 	if slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.State != stateVoting && r.longLockWaitOf(n) > 0 }) {
-		return verdictWaiting, "no lock can be taken until all nodes answer, or the long locks must have expired: " + votes
+		return verdictWaiting, fmt.Sprintf("locks cannot be acquired until all nodes respond or "+
+			"all long locks are certain to have expired (%s)", votes)
 	}
 	if countNodes(fleet, stateSyncing) > 0 {
-		return verdictWaiting, "no lock can be taken until replicas have their copies, and quarantines are over: " + votes
+		return verdictWaiting, fmt.Sprintf("locks cannot be acquired until the replicas have synchronized and "+
+			"any quarantines have ended (%s)", votes)
 	}
-	return verdictWaiting, "no lock can be taken until a quarantine after the next attempt: " + votes + advice
+	return verdictWaiting, fmt.Sprintf("locks cannot be acquired until the nodes complete a quarantine, "+
+		"which starts with the next lock request (%s)%s", votes, advice)
 }
 
 // shortestFirstQuarantine returns how long the first lock waits on new nodes. It leaves out the lag of voters, which a

@@ -59,15 +59,15 @@ func (r *fleetReport) checkVote(n *nodeReport) nodeState {
 	switch {
 	case n.Epoch == nil:
 		if slices.ContainsFunc(r.Nodes, func(other *nodeReport) bool { return other.Epoch != nil }) {
-			r.addFinding(warning, n, "is empty, and the others are in use: it is new, or lost its data. "+
-				"Its quarantine begins with the next lock")
+			r.addFinding(warning, n, "the node is uninitialized while other nodes are in use, so it is either new or "+
+				"has lost its data. Its quarantine starts with the next lock request")
 		}
 		return stateNew
 	case errors.Is(abstention, nodeerror.ErrNoValidEpoch):
 		r.addWarningOfNextQuarantine(n, n.causesOfInvalidEpoch())
 		return stateRestarted
 	case errors.Is(abstention, nodeerror.ErrEvicted):
-		r.addWarningOfNextQuarantine(n, "has evicted keys or got an eviction policy")
+		r.addWarningOfNextQuarantine(n, "has evicted keys or had eviction enabled")
 		return stateRestarted
 	case abstention != nil:
 		return r.checkQuarantine(n)
@@ -92,7 +92,8 @@ func (r *fleetReport) addLayoutProblem(n *nodeReport) {
 		r.addFinding(problem, n, "%s", connect.DescribeMismatch(recorded, n.layout, n.space))
 		return
 	}
-	r.addFinding(problem, n, "other clients use it as one of %d nodes, and %d are given: all must list the same ones",
+	r.addFinding(problem, n, "other clients of this node are configured with %d nodes, but this command was given %d. "+
+		"All clients must use the same node list",
 		n.Epoch.FleetSize, n.layout.N)
 }
 
@@ -100,29 +101,30 @@ func (r *fleetReport) addLayoutProblem(n *nodeReport) {
 func (n *nodeReport) causesOfInvalidEpoch() string {
 	switch {
 	case n.Voter != nil:
-		return "has failed over, moved or restarted"
+		return "has failed over, migrated or restarted"
 	case n.needsReplicas():
-		return "has failed over, restarted or been without its replicas"
+		return "has failed over, restarted or lost contact with its replicas"
 	}
 	return "has restarted, failed over or lost its data"
 }
 
 // noCopyOfLongLocks says why a node waits beyond its quarantine, and what ends that.
-const noCopyOfLongLocks = "cannot get a copy of the long locks, because too few nodes vote and one does not answer. " +
-	"Bring that node back with its data, or see docs/operations.md#non-voting-nodes"
+const noCopyOfLongLocks = "cannot copy the long locks while too few nodes are voting and another node is not " +
+	"responding. Restore the unresponsive node with its data, or see docs/operations.md#non-voting-nodes"
 
 // addWarningOfNextQuarantine reports a node whose quarantine is due, and has not begun yet.
 func (r *fleetReport) addWarningOfNextQuarantine(n *nodeReport, cause string) {
 	if wait := r.longLockWaitOf(n); wait > 0 {
-		r.addFinding(warning, n, "%s since it was last used: it has no vote for up to %s from the next lock on, "+
-			"since it "+noCopyOfLongLocks, cause, display.Duration(wait))
+		r.addFinding(warning, n, "the node %s since it was last used. It will not vote for up to %s after the next "+
+			"lock request, because it "+noCopyOfLongLocks, cause, display.Duration(wait))
 		return
 	}
 	length := (r.quarantineWithoutLag() + n.failoverLag()).String()
 	if n.Voter != nil {
 		length = "up to " + length // A roll call may end the lag.
 	}
-	r.addFinding(warning, n, "%s since it was last used: its quarantine of %s begins with the next lock", cause, length)
+	r.addFinding(warning, n, "the node %s since it was last used. A quarantine of %s starts with the next lock request",
+		cause, length)
 }
 
 // checkQuarantine adds a finding about a node that has a valid epoch but has not caught up, and returns its state.
@@ -131,29 +133,31 @@ func (r *fleetReport) checkQuarantine(n *nodeReport) nodeState {
 	left := display.Duration(time.Duration(epoch.QuarantineLeft))
 	switch {
 	case epoch.awaitsSilentNode && epoch.timeSinceQuarantineEnded < 0:
-		r.addFinding(warning, n, "in quarantine, and has no vote for up to %s, since it "+noCopyOfLongLocks, left)
+		r.addFinding(warning, n, "the node is quarantined and will not vote for up to %s, because it "+noCopyOfLongLocks, left)
 	case epoch.awaitsSilentNode:
-		r.addFinding(warning, n, "out of quarantine, but "+noCopyOfLongLocks+". Or, if nobody holds a lock above the MaxTTL, "+
-			"run redlock init%s --force. Otherwise this one votes in %s, when those locks must have expired",
+		r.addFinding(warning, n, "the quarantine has ended, but the node "+noCopyOfLongLocks+". Alternatively, if no "+
+			"client holds a lock with a TTL above the MaxTTL, run redlock init%s --force. Otherwise, this node "+
+			"resumes voting in %s, when the long locks are certain to have expired",
 			r.namespace.Flag(), left)
 	case errors.Is(n.vote.Abstention, nodeerror.QuarantineAfterEviction(n.vote.QuarantineLeft)):
-		r.addFinding(warning, n, "in quarantine, and votes in %s unless it evicts again: "+
-			"it has evicted keys, or got an eviction policy, and may have forgotten locks", left)
+		r.addFinding(warning, n, "quarantined for another %s, or longer if more keys are evicted. The node may have "+
+			"lost locks because it has evicted keys or had eviction enabled", left)
 	case n.Voter != nil && epoch.quarantineLength >= r.quarantineWithoutLag()+n.failoverLag() && epoch.QuarantineLeft > 0:
-		r.addFinding(warning, n, "in quarantine, and votes in %s, or sooner after a roll call: "+
-			"it is new, or %s, and may have forgotten locks", left, n.causesOfInvalidEpoch())
+		r.addFinding(warning, n, "quarantined for another %s, or less if every server in the cluster responds to a "+
+			"client's roll call. The node may have lost locks because it is new or %s", left, n.causesOfInvalidEpoch())
 	case epoch.QuarantineLeft > 0:
-		r.addFinding(warning, n, "in quarantine, and votes in %s: it is new, or %s, and may have forgotten locks",
+		r.addFinding(warning, n, "quarantined for another %s. The node may have lost locks because it is new or %s",
 			left, n.causesOfInvalidEpoch())
 	case longLockTTLOf(r.fleets()[n.layout.Group]) > 0:
-		r.addFinding(warning, n, "catching up after its quarantine, and not yet given the long locks of the others: "+
-			"do not restart another node before it is. A running client sees to that within seconds, "+
-			"if its user may read and write the keys of all locks; without one, take any lock as such a user")
+		r.addFinding(warning, n, "catching up after quarantine: long locks have not been copied from the other nodes "+
+			"yet. Do not restart another node until this is complete. A running client copies them within seconds if "+
+			"its ACL user can read and write all lock keys. If no such client is running, "+
+			"acquire any lock as a user with those permissions")
 		return stateCatchingUp
 	default:
-		r.addFinding(warning, n, "catching up after its quarantine, and not yet above the tokens of the others: "+
-			"do not restart another node before it is. "+
-			"A running client sees to that within seconds; without one, take any lock")
+		r.addFinding(warning, n, "catching up after quarantine: fencing tokens have not been synchronized with the "+
+			"other nodes yet. Do not restart another node until this is complete. A running client synchronizes them "+
+			"within seconds. If no client is running, acquire any lock")
 		return stateCatchingUp
 	}
 	return stateQuarantined

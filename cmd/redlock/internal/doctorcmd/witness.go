@@ -31,7 +31,7 @@ func (n *nodeReport) probeWitnessPermissions(ctx context.Context, client *redis.
 // checkWitness adds a note on what the witness guard does not promise.
 func (r *fleetReport) checkWitness(n *nodeReport) {
 	if n.usesWitness() {
-		r.addFinding(note, n, "uses the witness guard, which rests on how Redis encodes strings: "+
-			"try a failover once, and see that the node is in quarantine afterwards")
+		r.addFinding(note, n, "the node uses the witness guard, which depends on how Redis encodes strings. Test a "+
+			"failover once, and verify that the node is quarantined afterwards")
 	}
 }
