@@ -1,6 +1,7 @@
-# The command alone, for `redlock doctor` and the like, and to copy from:
+# This image contains the redlock command. Use it to run commands such as `redlock doctor`, or copy the binary into your
+# own image:
 #	COPY --from=ghcr.io/quorumlock/redlock /redlock /usr/local/bin/redlock
-# .ci/dist makes the folder that this is built in.
+# The build context is created by .ci/dist.
 FROM scratch
 ARG TARGETARCH=amd64
 COPY linux-${TARGETARCH}/redlock /redlock

@@ -1,54 +1,54 @@
 # A Redis Cluster for redlock: three masters with a replica each, on 127.0.0.1:7101 to 7106.
 #
-#   go run ./docker/build-image                                              # once; needs redis-server here, and no registry
-#   docker compose -p redlock-cluster -f docker/compose-cluster.yaml up -d   # or docker-compose, from 1.27 on
+#   go run ./docker/build-image                                              # run once; uses local redis-server, no registry
+#   docker compose -p redlock-cluster -f docker/compose-cluster.yaml up -d   # or docker-compose 1.27 or later
 #   export REDLOCK_NODES='redis+cluster://127.0.0.1:7101?addr=127.0.0.1:7102&addr=127.0.0.1:7103'
-#   go run ./cmd/redlock doctor                                              # the cluster forms within some seconds
-#   docker compose -p redlock-cluster -f docker/compose-cluster.yaml down -v # -v: with the data
+#   go run ./cmd/redlock doctor                                              # the cluster forms within a few seconds
+#   docker compose -p redlock-cluster -f docker/compose-cluster.yaml down -v # -v also deletes the data
 #
-# Variables:
-#   REDLOCK_IMAGE   another image instead of the one built here, such as redis:7.4 or valkey/valkey:8
-#   REDLOCK_PORTS   all digits of the ports but the last; 1710 gives 17101 to 17106
+# Environment variables:
+#   REDLOCK_IMAGE   image to use instead of the locally built image, such as redis:7.4 or valkey/valkey:8
+#   REDLOCK_PORTS   port prefix (all but the last digit); for example, 1710 gives 17101 to 17106
 #
-# This is for one machine. In production each server has a machine of its own, and
-# the flags below "x-server" are what to take along.
+# This setup runs on a single machine. In production, run each server on a separate machine with the flags under
+# "x-server".
 
 x-server: &server
   image: &image ${REDLOCK_IMAGE:-redlock-redis:local}
-  # YAML cannot join lists, so the common flags are here, and "command" adds the port.
+  # YAML cannot concatenate lists, so the shared flags are in "entrypoint" and each service sets its port in "command".
   entrypoint:
     - redis-server
     - --cluster-enabled
     - "yes"
-    # With "yes", the default, all masters refuse commands while one of them awaits its
-    # failover. Locks need only most of the masters.
+    # With the default of "yes", all masters reject commands until a failed master has been replaced. Locks require only
+    # a majority of the masters.
     - --cluster-require-full-coverage
     - "no"
-    # After a failover, the new master votes 1.5 times this much later than a restarted
-    # standalone master would, plus 2 s. The default is 15000.
+    # After a failover, the new master's quarantine is extended by up to 1.5 times this timeout plus 2 s. The default is
+    # 15000 ms.
     - --cluster-node-timeout
     - "5000"
-    # A master that evicts a key sits out a quarantine.
+    # Disable eviction, because a master is quarantined whenever it evicts a key.
     - --maxmemory
     - 256mb
     - --maxmemory-policy
     - noeviction
-    # compose.yaml explains this choice.
+    # See compose.yaml for a comparison of the persistence settings.
     - --appendonly
     - "yes"
     - --appendfsync
     - everysec
     - --save
     - ""
-    # The first sync of a replica gives its master a new identity, which starts a
-    # quarantine. By default that happens 5 s after the cluster has formed.
+    # Synchronize replicas immediately instead of 5 s after the cluster forms. The first synchronization changes the
+    # master's replication ID, which can trigger a quarantine.
     - --repl-diskless-sync-delay
     - "0"
-    # The ports are open to this machine only. Before you open them further, set a
-    # password or an ACL user (docs/servers.md).
+    # The ports are published only on the host's loopback interface. Set a password or create an ACL user before
+    # exposing them to a network (see docs/servers.md).
     - --protected-mode
     - "no"
-  # The owner of /data. The official images change to it in the entrypoint that is replaced here.
+  # Run as the owner of /data. The official images switch to this user in their entrypoint, which is overridden above.
   user: "999"
   network_mode: service:network
   restart: unless-stopped
@@ -59,9 +59,9 @@ x-healthcheck: &healthcheck
   retries: 5
 
 services:
-  # A cluster sends its clients to the addresses by which its servers know each other. So all
-  # servers share the network of this idle container, where 127.0.0.1 has the same ports as on
-  # the host. It is not one of them, so that each of them can be killed.
+  # A cluster redirects clients to the addresses that its servers use to reach each other. To make those addresses work
+  # from the host, all servers share this idle container's network namespace, and their ports are published unchanged on
+  # 127.0.0.1. Using a separate container allows any server to be killed without disconnecting the others.
   network:
     image: *image
     command: [--port, "0", --unixsocket, /data/idle.sock, --save, ""]
@@ -105,8 +105,8 @@ services:
     volumes: ["server-6:/data"]
     healthcheck: {<<: *healthcheck, test: [CMD, redis-cli, -p, "${REDLOCK_PORTS:-710}6", -e, ping]}
 
-  # Makes masters of the first three servers and replicas of the others, and ends. If the
-  # volumes hold a cluster already, it changes nothing, and ends with "is not empty".
+  # Creates the cluster with the first three servers as masters and the rest as replicas, then exits. If the volumes
+  # already contain a cluster, it exits with an "is not empty" error and changes nothing.
   create:
     image: *image
     entrypoint: [redis-cli, --cluster, create]
@@ -129,7 +129,7 @@ services:
       server-5: {condition: service_healthy}
       server-6: {condition: service_healthy}
 
-# Each holds the data of one server, and its place in the cluster.
+# Each volume stores one server's data and cluster configuration.
 volumes:
   server-1:
   server-2:

@@ -1,70 +1,63 @@
 # Five independent masters for redlock, on 127.0.0.1:7001 to 7005:
 #
-#   go run ./docker/build-image                                # once; needs redis-server here, and no registry
-#   docker compose -p redlock -f docker/compose.yaml up -d     # or docker-compose, from 1.27 on
+#   go run ./docker/build-image                                # run once; uses local redis-server, no registry
+#   docker compose -p redlock -f docker/compose.yaml up -d     # or docker-compose 1.27 or later
 #   go run ./cmd/redlock demo --nodes redis://127.0.0.1:7001,redis://127.0.0.1:7002,redis://127.0.0.1:7003,redis://127.0.0.1:7004,redis://127.0.0.1:7005
-#   docker compose -p redlock -f docker/compose.yaml down -v   # -v: with the data
+#   docker compose -p redlock -f docker/compose.yaml down -v   # -v also deletes the data
 #
-# Variables:
-#   REDLOCK_IMAGE   another image instead of the one built here, such as redis:7.4 or valkey/valkey:8
-#   REDLOCK_PORTS   all digits of the ports but the last; 1700 gives 17001 to 17005
+# Environment variables:
+#   REDLOCK_IMAGE   image to use instead of the locally built image, such as redis:7.4 or valkey/valkey:8
+#   REDLOCK_PORTS   port prefix (all but the last digit); for example, 1700 gives 17001 to 17005
 #
-# This is for one machine: it shows how locks outlive containers, not how they
-# outlive the machine. In production each master has a machine of its own, and
-# the part below "x-master" is what to take along.
+# This setup runs on a single machine, so locks survive container failures but not a failure of the host. In production,
+# run each master on a separate machine with the settings under "x-master".
 
 x-master: &master
   image: ${REDLOCK_IMAGE:-redlock-redis:local}
-  # Flags only: our image and the official ones put their server before them.
+  # Only flags are needed, because both the local image and the official images prepend the server command.
   command:
-    # A node that evicts a key sits out a quarantine. Without eviction a full
-    # node keeps its locks, and refuses new ones only until it has room again.
+    # A master is quarantined whenever it evicts a key. With noeviction, a master that runs out of memory keeps its
+    # existing locks and rejects new locks only until memory is available again.
     - --maxmemory
     - 256mb
     - --maxmemory-policy
     - noeviction
-    # What a master still knows when it comes back. No choice makes a restart
-    # safe by itself, and none is needed for that: a restarted master does not
-    # vote until the longest TTL in use has passed (the restart guard, on by
-    # default), for it cannot prove that it forgot nothing.
+    # Persistence determines which data survives a restart. Restart safety comes from the restart guard, which is
+    # enabled by default: a restarted master may have lost data with any of these settings, so it does not vote until
+    # the MaxTTL (10 s by default) has elapsed. For locks with a longer TTL, see docs/safety.md#long-locks.
     #
-    #   appendonly no        Nothing is left. Exclusion holds by the guard alone. Held locks
-    #                        go on while a majority still has them; each restarted master counts
-    #                        as one that has not, until its quarantine is over. If a
-    #                        majority restarts at once, all locks are lost before their
-    #                        time, and fencing tokens rest on the nodes' clocks.
-    #   appendfsync everysec A killed server loses next to nothing; after a power loss the last
-    #                        second or two are gone. Held locks are renewed on a
-    #                        restarted master too, and the counters behind the tokens
-    #                        survive. The choice here.
-    #   appendfsync always   An answered grant is on the disk. Worth its price (an fsync for
-    #                        each lock) where all masters can lose power together
-    #                        and clocks are not to be trusted with the order of tokens.
+    #   appendonly no         No data survives, so mutual exclusion relies on the restart guard alone. A lock remains
+    #                         held while a majority of the masters store it, not counting restarted masters that are
+    #                         still quarantined. If a majority restart simultaneously, all locks are lost and the order
+    #                         of fencing tokens depends on the nodes' clocks.
+    #   appendfsync everysec  Used here. A process crash loses almost no data, and a power failure loses the last second
+    #                         or two of writes. A restarted master continues to renew held locks and retains its fencing
+    #                         token counters.
+    #   appendfsync always    Every lock is written to disk before it is granted, at the cost of one fsync per lock. Use
+    #                         this if all masters can lose power together and token order must not depend on clocks.
     #
-    # With WithoutRestartGuard only "always" on disks that do not lie is safe.
+    # If clients use WithoutRestartGuard, restarts are safe only with "always" and disks that honour fsync.
     - --appendonly
     - "yes"
     - --appendfsync
     - everysec
     - --save
     - ""
-    # Clients come over a published port, not from the container's loopback. The
-    # ports below are open to this machine only; before you open them further,
-    # set a password or an ACL user (docs/servers.md).
+    # Protected mode is disabled because clients connect from outside the container. The ports are published only on the
+    # host's loopback interface. Set a password or create an ACL user before exposing them to a network (see
+    # docs/servers.md).
     - --protected-mode
     - "no"
   healthcheck:
-    # Exec form, as the image has no shell; -e makes an error reply, such as LOADING, a failure.
+    # The image has no shell, so use the exec form. With -e, an error reply such as LOADING fails the check.
     test: [CMD, redis-cli, -e, ping]
     interval: 2s
     timeout: 1s
     retries: 5
-  # At once is soon enough: how long a restarted master waits before it votes is
-  # the guard's business, not that of the restart policy.
+  # Restarting immediately is safe, because the restart guard controls when the master resumes voting.
   restart: unless-stopped
 
-# No master knows of another: no replicaof, no cluster, no sentinel. The majority
-# is the clients' affair.
+# The masters are independent: they use no replication, Sentinel or Redis Cluster. Clients determine the quorum.
 services:
   master-1:
     <<: *master
@@ -87,7 +80,7 @@ services:
     ports: ["127.0.0.1:${REDLOCK_PORTS:-700}5:6379"]
     volumes: ["master-5:/data"]
 
-# One each: two servers on one volume would be one master.
+# Each master needs its own volume. Servers that share a volume are not independent.
 volumes:
   master-1:
   master-2:

@@ -1,4 +1,4 @@
-# Three independent masters for redlock, one for each zone. Before it is applied:
+# Three independent masters for redlock, one per zone. Create the secret, then apply the manifest:
 #
 #   PASSWORD=$(openssl rand -hex 32)
 #   kubectl create secret generic redlock --from-literal=password="$PASSWORD" --from-literal=users.acl="
@@ -7,25 +7,22 @@
 #   "
 #   kubectl apply -f docker/kubernetes.yaml
 #
-# So the password is in no file. The server keeps a hash of it; the anonymous
-# user may ping, for the probes, and nothing else. Names of locks begin with
-# "lock:" here: WithKeyPrefix("lock:") puts that before each.
+# These commands avoid writing the password to a file, and the server stores only its hash. The unauthenticated default
+# user can run only PING, which the probes need. The ACL requires lock keys to start with "lock:", so configure clients
+# with WithKeyPrefix("lock:").
 #
-# Clients are given all three, each by its own name, and never the service as a
-# whole, which would be one name for three masters:
+# Configure clients with all three pod hostnames. Never use the Service name, which resolves to all three masters.
 #
 #   redis://locks:$PASSWORD@redlock-0.redlock:6379
 #   redis://locks:$PASSWORD@redlock-1.redlock:6379
 #   redis://locks:$PASSWORD@redlock-2.redlock:6379
 #
-# No master knows of another: no replicas, no Sentinel, no Cluster. The majority
-# is the clients' affair. Their number is part of every client's configuration:
-# to scale the set is to change N, and for that all locks have to be released
-# first.
+# The masters are independent: they use no replication, Sentinel or Redis Cluster. Clients determine the quorum. The
+# number of masters is part of every client's configuration, so release all locks before scaling the StatefulSet (see
+# docs/operations.md#changing-nodes).
 #
-# With five zones take 5 replicas and minAvailable 3. With fewer than three zones
-# take kubernetes.io/hostname for the topologyKey: locks then outlive a machine,
-# and not a zone.
+# With five zones, set replicas to 5 and minAvailable to 3. With fewer than three zones, set topologyKey to
+# kubernetes.io/hostname. Locks then survive the loss of a machine, but not of a zone.
 apiVersion: v1
 kind: Service
 metadata:
@@ -33,8 +30,8 @@ metadata:
   labels: {app.kubernetes.io/name: redlock}
 spec:
   clusterIP: None
-  # A master that is not ready is in quarantine, which only begins when a client
-  # has reached it.
+  # Clients must be able to reach a master before it is ready, because its quarantine starts only when a client
+  # connects.
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: redlock}
   ports:
@@ -48,8 +45,7 @@ metadata:
 spec:
   serviceName: redlock
   replicas: 3
-  # They do not wait for each other when they start; updates go one by one, the
-  # next when the last is ready.
+  # Pods start in parallel. Updates replace one pod at a time and wait for it to become ready.
   podManagementPolicy: Parallel
   updateStrategy: {type: RollingUpdate}
   selector:
@@ -60,8 +56,8 @@ spec:
     spec:
       affinity:
         podAntiAffinity:
-          # Required, not preferred: two masters in one zone would make it a
-          # majority. A pod that finds no zone stays pending, and says so.
+          # Anti-affinity is required because losing a zone with two masters would mean losing the quorum. If no zone is
+          # available, the pod remains Pending and reports the reason.
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: topology.kubernetes.io/zone
               labelSelector:
@@ -71,7 +67,7 @@ spec:
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
-        runAsUser: 999 # redis in the official images, of Valkey too
+        runAsUser: 999 # the server user in the official Redis and Valkey images
         runAsGroup: 999
         fsGroup: 999
         seccompProfile: {type: RuntimeDefault}
@@ -80,19 +76,17 @@ spec:
           image: redis:7.4
           command: [redis-server]
           args:
-            # A master that evicts a key sits out a quarantine. Without eviction a full
-            # master keeps its locks, and refuses new ones only until it has room again.
+            # A master is quarantined whenever it evicts a key. With noeviction, a master that runs out of memory keeps
+            # its existing locks and rejects new locks only until memory is available again.
             - --maxmemory
             - 256mb
             - --maxmemory-policy
             - noeviction
-            # Persistence does not make a restart safe, and need not: a restarted
-            # master does not vote until the longest TTL in use has passed (the
-            # restart guard). What it is for: locks that are held go on when
-            # a majority restarts, and the counters behind fencing tokens
-            # survive. everysec may lose the last second or two with the machine;
-            # "always" is for clocks that cannot be trusted. Without persistence
-            # ("no") the volume below can be an emptyDir.
+            # Persistence preserves held locks and fencing token counters when a majority of the masters restart.
+            # Restart safety comes from the restart guard, which prevents a restarted master from voting until the
+            # MaxTTL has elapsed (for longer TTLs, see docs/safety.md#long-locks). With "everysec", a machine failure
+            # may lose the last second or two of writes; use "always" if token order must not depend on clocks. If you
+            # set appendonly to "no", the data volume can be an emptyDir.
             - --appendonly
             - "yes"
             - --appendfsync
@@ -105,8 +99,8 @@ spec:
             - /etc/redis/users.acl
           ports:
             - {name: redis, containerPort: 6379}
-          # Memory for the data, twice in part while the log is rewritten. No
-          # limit of CPU: a throttled master is a slow one, which costs its vote.
+          # The memory limit leaves room for copy-on-write during AOF rewrites. There is no CPU limit, because a
+          # throttled master may respond too late for its vote to count.
           resources:
             requests: {cpu: 100m, memory: 512Mi}
             limits: {memory: 512Mi}
@@ -114,23 +108,22 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          # -e makes an error reply, such as LOADING, a failure.
+          # With -e, an error reply such as LOADING fails the probe.
           startupProbe:
             exec: {command: [redis-cli, -e, ping]}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 60
-          # Ready when its quarantine is over: 30 s until DNS caches have its new
-          # address, the MaxTTL (10 s by default), and some seconds. Updates and
-          # evictions wait for that, or they would go on to the next master while
-          # this one has no vote yet. Raise it with the MaxTTL of the fleet.
+          # Delay readiness until the quarantine has elapsed, so that rolling updates and pod evictions do not stop the
+          # next master before this master can vote. The delay covers 30 s of DNS caching, the MaxTTL (10 s by default)
+          # and a margin. Increase it if you raise the MaxTTL (see docs/servers.md#kubernetes).
           readinessProbe:
             exec: {command: [redis-cli, -e, ping]}
             initialDelaySeconds: 50
             periodSeconds: 5
             timeoutSeconds: 2
-          # Slow to kill: a restart costs a quarantine, and clients leave out a
-          # silent master by themselves.
+          # The liveness probe is lenient because every restart triggers a quarantine, and clients already skip
+          # unresponsive masters.
           livenessProbe:
             exec: {command: [redis-cli, -e, ping]}
             periodSeconds: 10
@@ -146,8 +139,8 @@ spec:
             defaultMode: 0440
             items:
               - {key: users.acl, path: users.acl}
-  # The volume ties a master to its zone: the storage class should bind when the
-  # pod is placed (WaitForFirstConsumer).
+  # A volume pins its master to a zone, so the storage class should delay binding until the pod is scheduled
+  # (WaitForFirstConsumer).
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -156,7 +149,7 @@ spec:
         resources:
           requests: {storage: 1Gi}
 ---
-# Drains and upgrades of machines leave a majority that votes.
+# Keep a quorum available while Kubernetes nodes are drained or upgraded.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -167,8 +160,7 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: redlock}
 ---
-# Only pods with the label redlock-client: "true" reach the masters, and these
-# reach nobody.
+# Allow ingress only from pods labelled redlock-client: "true", and deny all egress.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,6 +1,6 @@
-// Build-image makes the image that compose.yaml and the tests run where no
-// registry answers, out of the redis-server and redis-cli on PATH, and prints
-// its name. With REDLOCK_IMAGE in the environment it gets that image instead.
+// Build-image builds the server image used by compose.yaml and the tests, and prints its name. The image is built from
+// the redis-server and redis-cli binaries on PATH, so no registry access is required. If REDLOCK_IMAGE is set, that
+// image is used instead, and is pulled if necessary.
 package main
 
 import (

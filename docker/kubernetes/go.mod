@@ -1,5 +1,4 @@
-// The types of Kubernetes, by which the manifest is tested, are no dependency of
-// the library.
+// This is a separate module so that the library does not depend on the Kubernetes types used to test the manifest.
 module github.com/quorumlock/redlock/docker/kubernetes
 
 go 1.26.0

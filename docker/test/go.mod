@@ -1,5 +1,4 @@
-// dockertest, and what it brings of Docker's, is no dependency of the library or the
-// command.
+// This is a separate module so that the library and the command do not depend on dockertest and its Docker packages.
 module github.com/quorumlock/redlock/docker/test
 
 go 1.26.0
