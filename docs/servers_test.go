@@ -12,9 +12,9 @@ import (
 
 // Each string that servers.md offers to paste is one address that the parser accepts. Nothing is dialled.
 func TestStringsToPaste(t *testing.T) {
-	offered := cellsUnder("paste", pages(t)["docs/servers.md"])
+	offered := cellsUnder("Address", pages(t)["docs/servers.md"])
 	if len(offered) == 0 {
-		t.Fatal("no string to paste")
+		t.Fatal("docs/servers.md has no table with an Address column")
 	}
 	for _, cell := range offered {
 		text := strings.ReplaceAll(strings.Trim(cell, "`"), "PORT", "6379")
