@@ -1,19 +1,23 @@
-// Command redlock shows and operates locks on a majority of Redis masters.
+// Command redlock runs jobs under distributed locks and manages locks on a quorum of Redis or Valkey masters. It also
+// provides health checks, a benchmark and a chaos test suite.
 //
-//	go run github.com/quorumlock/redlock/cmd/redlock demo
+// To try it without a Redis server, run the demo:
 //
-// This package only parses the command line and calls the selected subcommand. Each subcommand is a
-// package in the folder internal whose name ends in "cmd". The other packages in that folder hold
-// what subcommands share, and the process handling of "redlock exec".
+//	go run github.com/quorumlock/redlock/cmd/redlock@latest demo
+//
+// To use your own servers, set REDLOCK_NODES to a comma-separated list of their URLs:
+//
+//	redlock doctor
+//	redlock exec --name deploy -- ./job.sh
+//
+// Run "redlock help" for a list of commands, and "redlock help COMMAND" for examples, flags and exit statuses.
 package main
 
 import (
 	"cmp"
-	"embed"
 	"fmt"
 	"os"
 	"reflect"
-	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -54,41 +58,31 @@ type subcommand interface {
 }
 
 // commandLine is the grammar of the command line. The parser, kong, reads it from the struct tags.
+//
+// This package only parses the command line, prints help and calls the selected subcommand. Subcommands are implemented
+// by the packages under internal whose names end in "cmd". The other packages there contain shared code and the process
+// handling of "redlock exec".
 type commandLine struct {
-	Exec    execcmd.Command    `cmd:"" help:"Hold a lock while a command runs."`
-	Doctor  doctorcmd.Command  `cmd:"" help:"Say of each node whether it is fit to vote on locks, and whether a majority is."`
-	List    listcmd.Command    `cmd:"" help:"Show what is held, by whom, and for how long."`
-	Inspect inspectcmd.Command `cmd:"" help:"Show who holds a lock, as each node sees it."`
-	Unlock  unlockcmd.Command  `cmd:"" help:"Delete a lock, whoever holds it."`
-	Init    initcmd.Command    `cmd:"" help:"Let the nodes of a new fleet vote at once. You vouch that nobody holds a lock."`
-	MaxTTL  maxttlcmd.Command  `cmd:"" name:"max-ttl" help:"Show or change the MaxTTL: how long a node that restarts grants no locks."`
-	Bench   benchcmd.Command   `cmd:"" help:"Measure what a quorum costs: lock throughput and latency compared with a plain SET NX lock."`
-	Demo    democmd.Command    `cmd:"" help:"Watch locks under attack: five nodes are killed and emptied, paused and cut off while workers contend."`
-	Chaos   chaoscmd.Command   `cmd:"" help:"Prove that locks keep their promises while everything breaks, and that the proof can fail."`
+	Exec    execcmd.Command    `cmd:"" help:"Run a command while holding a lock."`
+	Doctor  doctorcmd.Command  `cmd:"" help:"Check node health, configuration and quorum availability."`
+	List    listcmd.Command    `cmd:"" help:"List held locks with their holders and remaining TTLs."`
+	Inspect inspectcmd.Command `cmd:"" help:"Show the holder of a lock and its state on each node."`
+	Unlock  unlockcmd.Command  `cmd:"" help:"Forcibly release a lock, regardless of its holder."`
+	Init    initcmd.Command    `cmd:"" help:"Initialize new nodes without a quarantine. No locks may be held."`
+	MaxTTL  maxttlcmd.Command  `cmd:"" name:"max-ttl" help:"Show or change the MaxTTL, which sets the quarantine duration."`
+	Bench   benchcmd.Command   `cmd:"" help:"Compare lock throughput and latency with a plain SET NX lock."`
+	Demo    democmd.Command    `cmd:"" help:"Run a live demo of locking while nodes fail and recover."`
+	Chaos   chaoscmd.Command   `cmd:"" help:"Test the lock guarantees under injected faults."`
 	Version versionCommand     `cmd:"" help:"Print the version."`
 
-	Completion completioncmd.Command `cmd:"" help:"Print a script for the shell that completes commands and flags."`
+	Completion completioncmd.Command `cmd:"" help:"Generate a shell completion script."`
+	Help       helpCommand           `cmd:"" help:"Show help for a command."`
 
 	ShowVersion kong.VersionFlag `name:"version" help:"Print the version."`
 }
 
 // description is the opening text of "redlock --help".
-const description = `Locks on a majority of independent Redis or Valkey masters.
-
-Begin with:
-
-    redlock demo
-
-or, with REDLOCK_NODES set to the URLs of masters of yours:
-
-    redlock doctor
-    redlock exec --name deploy -- ./job.sh
-`
-
-// helpFiles holds the long help text of each subcommand, in a file named after the subcommand.
-//
-//go:embed help
-var helpFiles embed.FS
+const description = "Distributed locks on a quorum of independent Redis or Valkey masters."
 
 // run parses the arguments, runs the selected subcommand and returns the exit status.
 func run(streams cli.Streams, args []string) int {
@@ -124,6 +118,7 @@ func parseAndRun(streams cli.Streams, args []string) int {
 		err = connect.CheckLimits(parsed)
 	}
 	if err != nil {
+		err = cmp.Or(line.Exec.FlockError(), err)
 		message := display.Printable(display.RedactRejected(err.Error(), ownArgs))
 		fmt.Fprintf(streams.Stderr, "redlock: %s\n", message)
 		streams.PointToHelp(named.FullPath())
@@ -165,18 +160,13 @@ func newParser(line *commandLine, streams cli.Streams, onExit func()) *kong.Kong
 		kong.KindMapper(reflect.String, kong.MapperFunc(cli.DecodeString)),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(cli.DecodeDuration)),
 		kong.NamedMapper("list", kong.MapperFunc(cli.DecodeList)),
-		kong.ConfigureHelp(kong.HelpOptions{WrapUpperBound: 100}),
+		kong.Help(func(_ kong.HelpOptions, parsed *kong.Context) error {
+			printHelp(streams.Stdout, cmp.Or(parsed.Selected(), parsed.Model.Node))
+			return nil
+		}),
 	)
-	cli.WalkCommands(parser.Model.Node, attachHelpFile)
+	parser.Model.HelpFlag.Help = "Show this help."
 	return parser
-}
-
-// attachHelpFile makes --help print the command's help file, if there is one, below its summary.
-func attachHelpFile(path []string, command *kong.Node) {
-	text, err := helpFiles.ReadFile("help/" + strings.Join(path, "-") + ".txt")
-	if err == nil {
-		command.Detail = "\n" + string(text)
-	}
 }
 
 // versionCommand is the subcommand "redlock version".

@@ -27,8 +27,8 @@ type Command struct {
 	connect.Flags
 	connect.TTLFlags
 	cli.FormatFlags
-	RowDuration time.Duration `name:"each" default:"2s" help:"How long each row is measured (default: ${default})."`
-	Local       bool          `help:"Start five temporary redis-server processes and measure those. Overrides REDLOCK_NODES."`
+	RowDuration time.Duration `name:"each" default:"2s" placeholder:"DUR" group:"Benchmark" help:"Measurement time for each row (default: ${default})."`
+	Local       bool          `group:"Benchmark" help:"Start and benchmark five temporary redis-server processes. Overrides REDLOCK_NODES."`
 }
 
 // startedNodeCount is the number of embedded nodes or local servers that the command starts.

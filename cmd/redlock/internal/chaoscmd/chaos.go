@@ -22,9 +22,9 @@ import (
 
 // Command holds the subcommands of "redlock chaos".
 type Command struct {
-	Run     runCommand     `cmd:"" default:"withargs" help:"Break nodes, networks, clocks and clients while locks are taken, and judge what happened."`
-	Replay  replayCommand  `cmd:"" help:"Play a plan again that a run has left."`
-	Recheck recheckCommand `cmd:"" help:"Judge a history again that a run has left."`
+	Run     runCommand     `cmd:"" default:"withargs" help:"Inject node, network, clock and client faults (default command)."`
+	Replay  replayCommand  `cmd:"" help:"Replay a saved fault plan."`
+	Recheck recheckCommand `cmd:"" help:"Check a saved history for violations."`
 }
 
 // FaultKinds returns the names of all kinds of fault, separated by commas, for help texts and errors.
@@ -40,13 +40,13 @@ func joinKinds(kinds []fault.Kind, separator string) string {
 
 // replayCommand holds the argument and the flags of "redlock chaos replay".
 type replayCommand struct {
-	Plan      string           `arg:"" help:"File."`
-	Times     int              `default:"1" help:"How often (default: ${default})."`
-	Nodes     connect.NodeList `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" help:"The masters, for a plan of a run with --nodes."`
-	Namespace string           `help:"The namespace of the locks on --nodes (default: the ?namespace= of the URLs)."`
+	Plan      string           `arg:"" help:"Path to the fault plan."`
+	Times     int              `default:"1" placeholder:"N" group:"Replay" help:"Number of replays (default: ${default})."`
+	Nodes     connect.NodeList `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" group:"Connection" help:"URLs of the masters, for a plan saved by a run with --nodes."`
+	Namespace string           `group:"Connection" help:"Namespace for the locks on --nodes (default: the ?namespace= parameter of the URLs)."`
 	// Report is the output folder. Its default differs from that of "redlock chaos run", so that a replay does not
 	// overwrite the report of the original run.
-	Report string `placeholder:"DIR" default:"chaos-replay" help:"Directory for report.html, summary.json, summary.md, junit.xml, and the plans and histories with findings (default: ${default})."`
+	Report string `placeholder:"DIR" default:"chaos-replay" group:"Output" help:"Directory for report.html, summary.json, summary.md, junit.xml, and the plans and histories with findings (default: ${default})."`
 	// BestEffort is only there to be refused with a reason.
 	BestEffort connect.Switch `hidden:""`
 	connect.VerbatimFlag
@@ -95,7 +95,7 @@ func (c *replayCommand) replay(s *session) {
 
 // recheckCommand holds the argument of "redlock chaos recheck".
 type recheckCommand struct {
-	History string `arg:"" help:"File."`
+	History string `arg:"" help:"Path to the history."`
 }
 
 // Run prints the verdict of each checker on the saved history, and returns the exit status.

@@ -18,17 +18,17 @@ import (
 
 // runCommand holds the flags of "redlock chaos run", which is also what "redlock chaos" alone does.
 type runCommand struct {
-	Tiers     []string         `name:"tier" type:"list" placeholder:"TIER" help:"Tiers to play on: core, sim, stack, processes, cluster, sentinel, docker (default: all but the last three that this machine can)."`
-	Duration  time.Duration    `default:"15s" help:"How long each tier takes (default: ${default}). Hours are fine: memory does not grow, and tiers take turns."`
-	Seed      *uint64          `placeholder:"N" help:"First seed; plans take it and those that follow (default: random)."`
-	Faults    []fault.Kind     `type:"list" placeholder:"KIND" help:"Only these faults, on tiers that can do them: ${faults} (default: all)."`
-	Work      string           `enum:",exclusive,shared,permits,sets,once,any,minhold,leader,maintenance" default:"" placeholder:"WHAT" help:"What clients take: exclusive, shared, permits or sets; once, by clients that live for one try; any, in many ways; minhold, locks with a MinHold; leader, elections; or maintenance, locks that routine events must not end (default: the seed decides, but never for minhold or maintenance)."`
-	Nodes     connect.NodeList `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" help:"Play on these masters instead of tiers. Only the network before them is broken."`
-	Namespace string           `help:"The namespace of the locks on --nodes (default: the ?namespace= of the URLs)."`
-	TTL       time.Duration    `name:"ttl" default:"600ms" help:"TTL of the locks on --nodes (default: ${default})."`
-	Strict    bool             `help:"Fail on any finding. By default an isolated, minor timing finding is only a warning."`
-	Controls  bool             `help:"Also run the ladder and the negative controls: locks with known flaws, which must be found. Needs the source of this module and the go tool."`
-	Report    string           `placeholder:"DIR" default:"chaos-report" help:"Directory for report.html, summary.json, summary.md, junit.xml, and the plans and histories with findings (default: ${default})."`
+	Tiers     []string         `name:"tier" type:"list" placeholder:"TIER" group:"Test" help:"Comma-separated tiers to run: core, sim, stack, processes, cluster, sentinel, docker (default: the first four, where this machine supports them)."`
+	Duration  time.Duration    `default:"15s" placeholder:"DUR" group:"Test" help:"Run time for each tier (default: ${default}). Runs can last for hours: tiers alternate and memory use does not grow."`
+	Seed      *uint64          `placeholder:"N" group:"Test" help:"Seed of the first fault plan. Later plans use consecutive seeds (default: random)."`
+	Faults    []fault.Kind     `type:"list" placeholder:"KIND" group:"Test" help:"Inject only these faults, on tiers that support them: ${faults} (default: all)."`
+	Work      string           `enum:",exclusive,shared,permits,sets,once,any,minhold,leader,maintenance" default:"" placeholder:"WORKLOAD" group:"Test" help:"Client workload; see Workloads below (default: chosen by the seed, excluding minhold and maintenance)."`
+	Nodes     connect.NodeList `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" group:"Connection" help:"Run against these masters instead of the tiers, injecting only network faults."`
+	Namespace string           `group:"Connection" help:"Namespace for the locks on --nodes (default: the ?namespace= parameter of the URLs)."`
+	TTL       time.Duration    `name:"ttl" default:"600ms" placeholder:"DUR" group:"Connection" help:"TTL of the locks on --nodes (default: ${default})."`
+	Strict    bool             `group:"Test" help:"Fail on any finding. By default an isolated, minor timing finding is only a warning."`
+	Controls  bool             `group:"Test" help:"Also verify that the suite detects known flaws in simpler lock algorithms (the ladder) and in deliberately broken builds (negative controls). Requires this module's source and the go tool."`
+	Report    string           `placeholder:"DIR" default:"chaos-report" group:"Output" help:"Directory for report.html, summary.json, summary.md, junit.xml, and the plans and histories with findings (default: ${default})."`
 	// BestEffort is only there to be refused with a reason.
 	BestEffort connect.Switch `hidden:""`
 	connect.VerbatimFlag

@@ -12,8 +12,8 @@ import (
 // FormatFlags choose between a table for people and JSON for programs. Without either flag, a
 // terminal gets the table and any other output gets JSON.
 type FormatFlags struct {
-	JSON  bool `name:"json" xor:"format" help:"Print JSON, as in a pipe."`
-	Table bool `xor:"format" help:"Print a table, as in a terminal."`
+	JSON  bool `name:"json" xor:"format" group:"Output" help:"Print JSON (default outside a terminal)."`
+	Table bool `xor:"format" group:"Output" help:"Print a table (default in a terminal)."`
 }
 
 // Report is the result of a subcommand. Its JSON output is what encoding/json makes of it.

@@ -16,7 +16,7 @@ import (
 
 // Command holds the argument of "redlock completion".
 type Command struct {
-	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
+	Shell string `arg:"" enum:"bash,zsh,fish" help:"Target shell: bash, zsh or fish."`
 
 	// Grammar is the root of all subcommands and flags. Package main sets it before calling Run.
 	Grammar *kong.Node `kong:"-"`
@@ -24,6 +24,11 @@ type Command struct {
 
 // Run prints the completion script for the chosen shell.
 func (c *Command) Run(streams cli.Streams) int {
+	for _, command := range c.Grammar.Children {
+		if command.Name == "help" {
+			command.Children = helpTopics(c.Grammar)
+		}
+	}
 	switch c.Shell {
 	case "fish":
 		cli.WalkCommands(c.Grammar, func(path []string, command *kong.Node) {
@@ -37,6 +42,18 @@ func (c *Command) Run(streams cli.Streams) int {
 		writeBashScript(streams.Stdout, c.Grammar)
 	}
 	return cli.ExitOK
+}
+
+// helpTopics copies the commands below parent without their flags and arguments, for completion after "redlock help".
+// It omits help itself, because fish would treat that topic as already typed.
+func helpTopics(parent *kong.Node) []*kong.Node {
+	var topics []*kong.Node
+	for _, command := range parent.Children {
+		if command.Name != "help" {
+			topics = append(topics, &kong.Node{Name: command.Name, Help: command.Help, Children: helpTopics(command)})
+		}
+	}
+	return topics
 }
 
 // bashTemplate is the completion script for bash. The first %s is replaced by case branches that find the current

@@ -30,18 +30,18 @@ const (
 
 // Flags are the flags that select the nodes on which a subcommand works.
 type Flags struct {
-	Nodes       NodeList      `placeholder:"URL" env:"REDLOCK_NODES" help:"The masters, all of them, with commas between or as a JSON array: redis://user:password@host:6379/0, rediss:// for TLS, unix:///path, redis+sentinel://host:26379/NAME; or a Redis Cluster: redis+cluster://host:6379; passwords percent-encoded. Also what consoles print, such as host:6380,password=…,ssl=True. On a command line others can read a password: rather set the variable."`
-	Namespace   string        `env:"REDLOCK_NAMESPACE" help:"Put before every key and channel, as the option WithNamespace of the library (default: the ?namespace= of the URLs)."`
-	Prefix      string        `help:"Put before every name, as the option WithKeyPrefix of the library."`
-	NodeTimeout time.Duration `placeholder:"DUR" help:"How long a node has to answer (default: a twentieth of the TTL, 10ms to 250ms)."`
-	BestEffort  Switch        `env:"REDLOCK_BEST_EFFORT" help:"For locks that only save duplicate work: accept any server, such as a cache or a proxy, and lock at once. A restart, failover or eviction can then give a lock to two clients, and there are no tokens. The same as ?guard=best-effort in every URL."`
+	Nodes       NodeList      `placeholder:"URL" env:"REDLOCK_NODES" group:"Connection" help:"URLs of all masters, comma-separated or as a JSON array. Accepts redis://user:password@host:6379/0, rediss:// (TLS), unix:///path, redis+sentinel://host:26379/NAME, redis+cluster://host:6379, and connection strings such as host:6380,password=…,ssl=True. Percent-encode passwords in URLs. Other users can read passwords on the command line, so prefer the environment variable."`
+	Namespace   string        `env:"REDLOCK_NAMESPACE" group:"Connection" help:"Prefix for all keys and channels, like the library's WithNamespace option (default: the ?namespace= parameter of the URLs)."`
+	Prefix      string        `group:"Connection" help:"Prefix for lock names, like the library's WithKeyPrefix option."`
+	NodeTimeout time.Duration `placeholder:"DUR" group:"Connection" help:"Timeout for a request to one node (default: 5% of the TTL, between 10ms and 250ms)."`
+	BestEffort  Switch        `env:"REDLOCK_BEST_EFFORT" group:"Connection" help:"Use best-effort mode, for locks that only prevent duplicate work. It accepts any server, including caches and proxies, and has no quarantine or fencing tokens. A restart, failover or eviction can let two clients hold the same lock. Equivalent to ?guard=best-effort in every URL."`
 	VerbatimFlag
 }
 
 // TTLFlags are the flags that set the lifetime of locks, for subcommands that take locks.
 type TTLFlags struct {
-	TTL    time.Duration `name:"ttl" default:"10s" help:"How long a lock lives on the nodes unless it is renewed, which is done about every third of it (default: ${default})."`
-	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"The longest TTL to ask for (default: no limit). Nodes that are all new keep it as their MaxTTL, or else a --ttl of up to 1m, but at least 10s. They grant no lock for that long, now and after each restart."`
+	TTL    time.Duration `name:"ttl" default:"10s" placeholder:"DUR" group:"Lock" help:"Time until a lock expires unless it is renewed. Locks are renewed about three times per TTL (default: ${default})."`
+	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" group:"Lock" help:"Maximum TTL to request (default: no limit). If all nodes are new, they store this value as their MaxTTL. Without this flag, they store --ttl if it is at most 1m. The stored MaxTTL is at least 10s, and the nodes grant no locks for that long on first use and after each restart."`
 }
 
 // TTLOptions returns the library options that correspond to the flags.

@@ -12,7 +12,7 @@ import (
 
 // VerbatimFlag belongs in every subcommand that has --namespace. [CleanNamespace] reads it.
 type VerbatimFlag struct {
-	Verbatim bool `help:"Take the namespace byte for byte, even with blanks, quotes or line ends around it."`
+	Verbatim bool `group:"Connection" help:"Use the namespace exactly as given, including surrounding whitespace, quotes or line breaks."`
 }
 
 // CleanNamespace keeps padding out of the namespace, unless the command line has --verbatim.

@@ -16,25 +16,27 @@ import (
 
 // Command holds the flags and arguments of "redlock exec".
 type Command struct {
-	Names            []string       `name:"name" required:"" sep:"none" placeholder:"NAME" help:"What to lock. Several times for several names: all are held, or none. At most 100, or 5000 with --shared."`
-	Wait             *time.Duration `placeholder:"DUR" xor:"wait" help:"How long to wait for the lock (default: for ever). A number alone is seconds, for every flag that is a time."`
-	Try              bool           `xor:"wait" help:"Do not wait for somebody who holds it."`
-	WaitForNodes     *time.Duration `placeholder:"DUR" help:"How long --try waits while too few nodes vote, for whatever reason; 0 for not at all (default: only for the end of a quarantine)."`
-	Shared           bool           `xor:"kind" help:"Share the lock with others who do, while nobody has it alone."`
-	Permits          *int           `xor:"kind" placeholder:"N" help:"Let N in at a time: the name is that of a semaphore with so many permits, and one of them is held."`
-	ConflictExitCode uint8          `short:"E" default:"75" placeholder:"N" help:"Exit status if somebody else holds the lock (default: ${default})."`
-	Grace            *time.Duration `placeholder:"DUR" help:"How long the command has between SIGTERM and SIGKILL when the lock is lost, and what it had started when a signal has ended it (default: a fifth of the TTL)."`
-	SignalScope      string         `enum:"job,command" default:"job" placeholder:"SCOPE" help:"Where to forward signals: job (the command and its descendants), or command, for a daemon that stops its own workers (default: ${default})."`
-	MinHold          time.Duration  `placeholder:"DUR" help:"Keep the name taken for at least this long, even if the command ends earlier. Choose more than the clocks of your hosts differ."`
-	Verbose          bool           `short:"v" xor:"voice" help:"Say what it waits for also where standard error is no terminal, as in a log."`
-	Quiet            bool           `short:"q" xor:"voice" help:"Do not say who holds the lock, neither while it waits in a terminal nor when it gives up."`
-	Meta             string         `placeholder:"TEXT" help:"The text that list and inspect show as the holder (default: host and process number)."`
+	Names            []string       `name:"name" required:"" sep:"none" placeholder:"NAME" group:"Lock" help:"Lock name. Repeat the flag to acquire several locks, all or none (at most 100, or 5000 with --shared)."`
+	Wait             *time.Duration `placeholder:"DUR" xor:"wait" group:"Wait" help:"Maximum time to wait for the lock (default: no limit). In all duration flags, a number without a unit means seconds."`
+	Try              bool           `xor:"wait" group:"Wait" help:"Exit instead of waiting if the lock is held."`
+	WaitForNodes     *time.Duration `placeholder:"DUR" group:"Wait" help:"Maximum time that --try waits when a quorum is unavailable for any reason, or 0 to disable waiting (default: wait only for a quarantine to finish)."`
+	Shared           bool           `xor:"kind" group:"Lock" help:"Acquire a shared lock, which allows other shared holders but no exclusive holder."`
+	Permits          *int           `xor:"kind" placeholder:"N" group:"Lock" help:"Acquire one permit of a semaphore that has N permits."`
+	ConflictExitCode uint8          `short:"E" default:"75" placeholder:"N" group:"Wait" help:"Exit status if another client holds the lock (default: ${default})."`
+	Grace            *time.Duration `placeholder:"DUR" group:"Signal" help:"Time between SIGTERM and SIGKILL when the lock is lost. Also limits how long child processes may run after a signal terminates the command (default: a fifth of the TTL)."`
+	SignalScope      string         `enum:"job,command" default:"job" placeholder:"SCOPE" group:"Signal" help:"Where to forward signals: job (the command and its descendants), or command, for a daemon that stops its own workers (default: ${default})."`
+	MinHold          time.Duration  `placeholder:"DUR" group:"Lock" help:"Hold the lock for at least this long, even if the command exits earlier. Use a value greater than the clock skew between your hosts."`
+	Verbose          bool           `short:"v" xor:"voice" group:"Output" help:"Report the reason for waiting even if standard error is not a terminal."`
+	Quiet            bool           `short:"q" xor:"voice" group:"Output" help:"Do not report the current holder while waiting or after giving up."`
+	Meta             string         `placeholder:"TEXT" group:"Lock" help:"Holder description shown by list and inspect (default: hostname and process ID)."`
 	connect.Flags
 	connect.TTLFlags
-	Command []string `arg:"" passthrough:"partial" help:"The command and its arguments, best after a --."`
+	Command []string `arg:"" passthrough:"partial" help:"Command to run, with its arguments. The preceding -- is optional but recommended."`
 
 	// moreNames and jobArgs are what TakeLongLists has kept from the parser.
 	moreNames, jobArgs []string
+	// flockErr is set by TakeLongLists.
+	flockErr error
 }
 
 const (

@@ -1,6 +1,7 @@
 package execcmd
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -20,6 +21,7 @@ func (c *Command) TakeLongLists(flags []*kong.Flag, args []string) (toParse, own
 			words = rest[:2]
 		}
 		rest = rest[len(words):]
+		c.flockErr = cmp.Or(c.flockErr, rejectFlockFlag(words[0]))
 		name, isName := nameIn(words)
 		if isName && hasName {
 			c.moreNames = append(c.moreNames, name)

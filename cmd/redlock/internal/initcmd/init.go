@@ -28,10 +28,10 @@ import (
 // Command holds the flags of "redlock init".
 type Command struct {
 	connect.Flags
-	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"The MaxTTL of new nodes: how long one that restarts grants no locks, but at least 10s (default: 10s). To change it later, use redlock max-ttl."`
-	Force  bool          `help:"Also serve nodes that have other data, or are in quarantine. You confirm that nobody holds a lock."`
+	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" group:"Initialization" help:"MaxTTL for new nodes (default: 10s). A restarted node grants no locks for this long, and for at least 10s. Use redlock max-ttl to change it later."`
+	Force  bool          `group:"Initialization" help:"Also initialize nodes that contain other data or are quarantined. You must ensure that no locks are held."`
 
-	RecountReplicas bool `help:"Make masters behind Sentinel expect only the replicas that they have now. You confirm that the missing servers are off for good."`
+	RecountReplicas bool `group:"Initialization" help:"Reset the expected replica count of each Sentinel master to its current count. You must ensure that the missing servers are permanently shut down."`
 }
 
 // commandLineError wraps an error that was caused by the command line rather than by a node.

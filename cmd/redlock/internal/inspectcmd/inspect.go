@@ -10,9 +10,9 @@ import (
 
 // Command holds the argument and the flags of "redlock inspect".
 type Command struct {
-	Name    string `arg:"" help:"Name of the lock, or of the semaphore."`
-	Permits *int   `placeholder:"N" help:"Show the slots of the semaphore with so many permits."`
-	Values  bool   `help:"Print values whole. Whoever has the value of a lock can take it over."`
+	Name    string `arg:"" help:"Lock or semaphore name."`
+	Permits *int   `placeholder:"N" group:"Lock" help:"Inspect a semaphore that has N permits."`
+	Values  bool   `group:"Output" help:"Print full lock values. Anyone with the full value can take over the lock."`
 	connect.Flags
 	cli.FormatFlags
 }

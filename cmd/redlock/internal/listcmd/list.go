@@ -17,7 +17,7 @@ import (
 
 // Command holds the argument and the flags of "redlock list".
 type Command struct {
-	NamePrefix string `arg:"" optional:"" name:"prefix" help:"Only names that begin with this."`
+	NamePrefix string `arg:"" optional:"" name:"prefix" help:"List only locks whose names have this prefix."`
 	connect.Flags
 	cli.FormatFlags
 }

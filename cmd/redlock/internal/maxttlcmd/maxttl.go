@@ -21,7 +21,7 @@ import (
 
 // Command holds the argument and the flags of "redlock max-ttl".
 type Command struct {
-	Duration *time.Duration `arg:"" optional:"" help:"The new MaxTTL, such as 30s. Without it nothing is changed."`
+	Duration *time.Duration `arg:"" optional:"" help:"New MaxTTL, such as 30s. Omit it to show the current value."`
 	connect.Flags
 	cli.FormatFlags
 }

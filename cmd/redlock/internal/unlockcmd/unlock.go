@@ -24,9 +24,9 @@ import (
 
 // Command holds the argument and the flags of "redlock unlock".
 type Command struct {
-	Name    string `arg:"" help:"Name of the lock, or of the semaphore."`
-	Permits *int   `placeholder:"N" help:"Delete all permits of the semaphore that has so many."`
-	Force   bool   `help:"Do not ask."`
+	Name    string `arg:"" help:"Lock or semaphore name."`
+	Permits *int   `placeholder:"N" group:"Unlock" help:"Delete all permits of a semaphore that has N permits."`
+	Force   bool   `group:"Unlock" help:"Skip the confirmation prompt."`
 	connect.Flags
 }
 
