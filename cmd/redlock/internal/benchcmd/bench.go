@@ -63,7 +63,7 @@ func (c *Command) Run(streams cli.Streams) int {
 		defer stop()
 	}
 	if c.RowDuration <= 0 {
-		return streams.Failf(cli.ExitUsage, "redlock: --each must be above 0")
+		return streams.Failf(cli.ExitUsage, "redlock: --each must be positive")
 	}
 	if c.Local && !process.Available() {
 		return streams.Failf(cli.ExitUsage,

@@ -85,7 +85,7 @@ func (r *report) printContention(page *display.Page) {
 func (r *report) printNodes(page *display.Page) {
 	var rows [][]any
 	for i, status := range r.Nodes {
-		roundTrip := "no answer"
+		roundTrip := "no response"
 		if status.RTT >= 0 {
 			roundTrip = formatMillis(status.RTT)
 		}

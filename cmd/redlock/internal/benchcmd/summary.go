@@ -74,7 +74,8 @@ func (r *report) deploymentNotes() []string {
 		notes = append(notes, fmt.Sprintf("The nodes form %d groups, and each lock uses one. TOLERATES applies to the weakest group.", groups))
 	}
 	if r.isBestEffort {
-		notes = append(notes, "Best effort has no restart guard and no fencing tokens. A cluster or proxy counts as one node.")
+		notes = append(notes, "Best-effort mode has no restart guard and no fencing tokens. "+
+			"A cluster or proxy counts as one node.")
 	}
 	return notes
 }

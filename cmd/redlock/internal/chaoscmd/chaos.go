@@ -58,9 +58,9 @@ const maxReplays = 1_000_000
 // Validate checks the flags. The parser, kong, calls it and reports its error as bad usage.
 func (c *replayCommand) Validate() error {
 	var mistakes cli.Clauses
-	mistakes.AddIf(c.Times < 1 || c.Times > maxReplays, "--times %d: from 1 to %s", c.Times, display.Number(maxReplays))
-	mistakes.AddIf(len(c.Nodes) == 0 && c.Namespace != "", "--namespace needs --nodes")
-	mistakes.AddIf(len(c.Nodes) > fault.MaxNodes, "--nodes: %d nodes, at most %d", len(c.Nodes), fault.MaxNodes)
+	mistakes.AddIf(c.Times < 1 || c.Times > maxReplays, "--times %d: must be from 1 to %s", c.Times, display.Number(maxReplays))
+	mistakes.AddIf(len(c.Nodes) == 0 && c.Namespace != "", "--namespace requires --nodes")
+	mistakes.AddIf(len(c.Nodes) > fault.MaxNodes, "--nodes: got %d nodes, the limit is %d", len(c.Nodes), fault.MaxNodes)
 	nodes := connect.Flags{Nodes: c.Nodes, BestEffort: c.BestEffort}
 	err := nodes.RefuseBestEffort("chaos")
 	mistakes.AddIf(err != nil, "%v", err)
@@ -104,11 +104,11 @@ func (c *recheckCommand) Run(streams cli.Streams) int {
 	if err != nil {
 		return streams.Failf(cli.ExitNoResult, "%v", err)
 	}
-	fmt.Fprintf(streams.Stdout, "%s of %s\n", display.Printable(filepath.Base(c.History)), display.Printable(header.Lock))
+	fmt.Fprintf(streams.Stdout, "%s (lock: %s)\n", display.Printable(filepath.Base(c.History)), display.Printable(header.Lock))
 	for _, result := range summary.Results {
 		waived := ""
 		if result.Waived {
-			waived = ", not claimed"
+			waived = ", not guaranteed"
 		}
 		property := ""
 		if result.Claim != "" {

@@ -33,7 +33,7 @@ func (s *session) runOnSimplerAlgorithms() {
 	}
 	s.report.Ladder = rungs
 	for _, rung := range rungs {
-		fmt.Fprintf(s.stdout, "rung       %-44s flaw found %v\n", rung.Name, rung.Found)
+		fmt.Fprintf(s.stdout, "algorithm  %-44s flaw detected: %v\n", rung.Name, rung.Found)
 	}
 }
 
@@ -48,7 +48,7 @@ func (s *session) runOnMutatedLibrary() error {
 	}
 	s.report.Controls = results
 	for _, control := range results {
-		fmt.Fprintf(s.stdout, "control    %-28s caught %v, in %v\n",
+		fmt.Fprintf(s.stdout, "control    %-28s detected: %v (%v)\n",
 			control.Name, control.Caught, control.Directed.Took.Round(time.Millisecond))
 	}
 	return nil
@@ -56,7 +56,8 @@ func (s *session) runOnMutatedLibrary() error {
 
 // findModuleRoot returns the folder with this module's source, searching from the working directory upwards.
 func findModuleRoot() (string, error) {
-	errNotFound := errors.New("not in the source of this module: run it there, with: go run ./cmd/redlock chaos --controls")
+	errNotFound := errors.New("cannot find the redlock source: " +
+		"run \"go run ./cmd/redlock chaos --controls\" in a clone of the repository")
 	dir, err := os.Getwd()
 	if err != nil {
 		return "", errNotFound

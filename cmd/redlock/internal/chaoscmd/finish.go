@@ -32,7 +32,7 @@ func (s *session) finish(streams cli.Streams, reportDir string) int {
 	if err := report.Write(reportDir, s.report); err != nil {
 		return streams.Failf(cli.ExitNoResult, "%v", err)
 	}
-	fmt.Fprintf(s.stdout, "report: %s\nagain: %s\n",
+	fmt.Fprintf(s.stdout, "report: %s\nreproduce: %s\n",
 		display.Printable(filepath.Join(reportDir, report.HTML)), display.Printable(s.report.Command))
 	switch verdict, _ := s.report.Judge(); verdict {
 	case report.OK:
@@ -45,7 +45,7 @@ func (s *session) finish(streams cli.Streams, reportDir string) int {
 
 // finishWithoutResults ends a session in which no tier ran. It still writes the report, so that CI shows the reason.
 func (s *session) finishWithoutResults(streams cli.Streams, reportDir string) int {
-	message := "nothing was played"
+	message := "no tests were run"
 	if s.couldNotRunErr != nil {
 		message += ": " + s.couldNotRunErr.Error()
 	}

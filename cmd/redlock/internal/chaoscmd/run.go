@@ -49,10 +49,10 @@ func (c *runCommand) Validate() error {
 	var mistakes cli.Clauses
 	for _, tier := range c.Tiers {
 		mistakes.AddIf(tier != "core" && !chaos.Known(chaos.Tier(tier)),
-			"--tier %s: core, sim, stack, processes, cluster, sentinel or docker", tier)
+			"--tier %s: must be core, sim, stack, processes, cluster, sentinel or docker", tier)
 	}
 	for _, kind := range c.Faults {
-		mistakes.AddIf(!fault.Known(kind), "--faults %s: any of %s", kind, FaultKinds())
+		mistakes.AddIf(!fault.Known(kind), "--faults %s: must be one of %s", kind, FaultKinds())
 	}
 	for _, tier := range c.Tiers {
 		err := c.checkTierSupportsFlags(tier)
@@ -61,13 +61,13 @@ func (c *runCommand) Validate() error {
 	if len(mistakes) == 0 && len(c.Tiers) == 0 && len(c.Nodes) == 0 && c.Work == fault.MaintenanceWork {
 		// Otherwise only the tier core would be played, and would pass.
 		err := c.checkTierSupportsFlags("sim")
-		mistakes.AddIf(err != nil, "%v; --tier cluster and --tier sentinel have other routine faults", err)
+		mistakes.AddIf(err != nil, "%v; --tier cluster and --tier sentinel support other maintenance faults", err)
 	}
-	mistakes.AddIf(c.Duration < time.Second || c.Duration > 30*24*time.Hour, "--duration %s: from 1s to 30 days", c.Duration)
-	mistakes.AddIf(c.TTL < 200*time.Millisecond || c.TTL > time.Minute, "--ttl %s: from 200ms to 1m", c.TTL)
-	mistakes.AddIf(len(c.Nodes) > 0 && len(c.Tiers) > 0, "--nodes and --tier exclude each other")
-	mistakes.AddIf(len(c.Nodes) == 0 && c.Namespace != "", "--namespace needs --nodes")
-	mistakes.AddIf(len(c.Nodes) > fault.MaxNodes, "--nodes: %d nodes, at most %d", len(c.Nodes), fault.MaxNodes)
+	mistakes.AddIf(c.Duration < time.Second || c.Duration > 30*24*time.Hour, "--duration %s: must be from 1s to 30 days", c.Duration)
+	mistakes.AddIf(c.TTL < 200*time.Millisecond || c.TTL > time.Minute, "--ttl %s: must be from 200ms to 1m", c.TTL)
+	mistakes.AddIf(len(c.Nodes) > 0 && len(c.Tiers) > 0, "--nodes and --tier can't be used together")
+	mistakes.AddIf(len(c.Nodes) == 0 && c.Namespace != "", "--namespace requires --nodes")
+	mistakes.AddIf(len(c.Nodes) > fault.MaxNodes, "--nodes: got %d nodes, the limit is %d", len(c.Nodes), fault.MaxNodes)
 	nodes := connect.Flags{Nodes: c.Nodes, BestEffort: c.BestEffort}
 	err := nodes.RefuseBestEffort("chaos")
 	mistakes.AddIf(err != nil, "%v", err)
@@ -128,14 +128,14 @@ func (c *runCommand) Run(streams cli.Streams) int {
 		s.report.Seed = c.firstSeed
 		if len(c.Nodes) > 0 {
 			s.runOnUserNodes(connect.Flags{Nodes: c.Nodes, Namespace: c.Namespace}, c.tierConfig("nodes"))
-			s.addSkipped("all tiers", "only without --nodes")
+			s.addSkipped("all tiers", "tiers do not run with --nodes")
 		} else {
 			c.runTiersInRotation(s)
 		}
 		if c.Controls {
 			s.runOnKnownFlawedLocks()
 		} else {
-			s.addSkipped("ladder and controls", "locks with known flaws, which must be found; only with --controls")
+			s.addSkipped("ladder and controls", "use --controls to verify that the suite detects known flaws")
 		}
 	})
 }
@@ -161,9 +161,9 @@ func (c *runCommand) skipReason(tier string) string {
 	case slices.Contains(c.Tiers, tier):
 		return ""
 	case len(c.Tiers) > 0:
-		return "not asked for"
+		return "not selected"
 	case tier == "cluster", tier == "sentinel", tier == "docker":
-		return "only with --tier " + tier
+		return "requires --tier " + tier
 	case tier == "processes" && !redlocktest.HasServer():
 		return "no redis-server on PATH"
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 // interruptedReason is the reason that the report gives for parts that did not run because of a signal.
-const interruptedReason = "the run was ended early"
+const interruptedReason = "the run was interrupted"
 
 // progressInterval is how often a long run prints its totals so far.
 const progressInterval = 5 * time.Second
@@ -182,7 +182,7 @@ func (s *session) describeServers() string {
 	}
 	switch {
 	case played("nodes"):
-		return "those of --nodes"
+		return "the servers in --nodes"
 	case played("processes"), played("cluster"), played("sentinel"), played("docker"), len(s.report.Ladder) > 0:
 		return redlocktest.ServerVersion()
 	}

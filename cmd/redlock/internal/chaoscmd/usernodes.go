@@ -34,7 +34,8 @@ func (s *session) runOnUserNodes(nodes connect.Flags, config chaos.Config) {
 func (s *session) attackThroughProxies(nodes connect.Flags, config chaos.Config) (*chaos.Found, error) {
 	addresses, _ := address.ParseList(nodes.Nodes) // OpenUnguarded reports what is wrong with them.
 	if address.GroupCount(addresses) > 1 {
-		return nil, errors.New("the suite plays on one fleet: leave ?groups= out, and give the suite a --namespace of its own")
+		return nil, errors.New("the chaos suite does not support multiple groups: " +
+			"remove ?groups= and use a dedicated --namespace")
 	}
 	// This Locker finds what is wrong with the list as a whole, such as a duplicate or two namespaces.
 	locker, err := nodes.OpenUnguarded()

@@ -20,7 +20,7 @@ const (
 // Parse has kong parse the arguments, unless they are too many for it.
 func Parse(parser *kong.Kong, args []string) (*kong.Context, error) {
 	if words := countWords(args); words > maxWords {
-		return nil, fmt.Errorf("%d flags and arguments: at most %d", words, maxWords)
+		return nil, fmt.Errorf("too many flags and arguments: got %d, the limit is %d", words, maxWords)
 	}
 	return parser.Parse(args)
 }
@@ -69,7 +69,7 @@ func DecodeList(ctx *kong.DecodeContext, target reflect.Value) error {
 	}
 	for value := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' }) {
 		if target.Len() == maxListLength {
-			return fmt.Errorf("at most %d values", maxListLength)
+			return fmt.Errorf("too many values: the limit is %d", maxListLength)
 		}
 		element := reflect.ValueOf(value).Convert(target.Type().Elem())
 		target.Set(reflect.Append(target, element))
@@ -89,7 +89,7 @@ func DecodeDuration(ctx *kong.DecodeContext, target reflect.Value) error {
 		d, err = time.ParseDuration(text + "s")
 	}
 	if err != nil {
-		return fmt.Errorf("expected a duration as 5s, 1m30s or 250ms but got %q", text)
+		return fmt.Errorf("expected a duration such as 5s, 1m30s or 250ms but got %q", text)
 	}
 	target.SetInt(int64(d))
 	return nil

@@ -59,13 +59,13 @@ func (f *Flags) RefuseBestEffort(subcommand string) error {
 	if !f.IsBestEffort() {
 		return nil
 	}
-	return fmt.Errorf("it checks promises that best effort does not make, since with it %s. "+
-		"Run %s without best effort, or try these nodes with redlock doctor or redlock bench", cli.BestEffortPrice, subcommand)
+	return fmt.Errorf("best-effort mode does not provide the guarantees that this command checks (%s); "+
+		"run %s without best-effort mode, or test these nodes with redlock doctor or redlock bench", cli.BestEffortPrice, subcommand)
 }
 
 // ErrKeysAreSpread says why the locks on a cluster or behind a proxy cannot be listed with best effort.
-var ErrKeysAreSpread = errors.New("the keys are on several servers, which cannot be searched together: " +
-	"look at one name with redlock inspect")
+var ErrKeysAreSpread = errors.New("cannot scan keys that are sharded across several servers: " +
+	"use redlock inspect to check a single lock")
 
 // FindSpreadNode returns the name of a node that has been found to have its keys on several servers, if there is one.
 func FindSpreadNode(lockers ...*redlock.Locker) (name string, found bool) {

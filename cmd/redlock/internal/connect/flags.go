@@ -81,7 +81,7 @@ func (f *Flags) Advise(subcommand string) string {
 // Open returns a Locker for the nodes of each group, configured by opts and the flags.
 func (f *Flags) Open(opts ...redlock.Option) (*groups.Groups, error) {
 	if len(f.Nodes) == 0 {
-		return nil, fmt.Errorf("%w: no nodes: give --nodes URL,URL,… or set REDLOCK_NODES", redlock.ErrConfig)
+		return nil, fmt.Errorf("%w: no nodes specified: pass --nodes URL,URL,… or set REDLOCK_NODES", redlock.ErrConfig)
 	}
 	opts = append(opts, redlock.WithNamespace(f.Namespace), redlock.WithKeyPrefix(f.Prefix))
 	if f.NodeTimeout != 0 {

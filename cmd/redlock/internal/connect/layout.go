@@ -90,11 +90,11 @@ func checkEnoughAnswered(replies []EpochReply) error {
 	}
 	switch {
 	case answered < quorum.Majority(len(replies)):
-		return fmt.Errorf("%w: too few nodes answered to tell whether the list of nodes is complete; %v",
+		return fmt.Errorf("%w: too few nodes responded to verify that the node list is complete; %v",
 			redlock.ErrNoQuorum, lastFailure)
 	case anySilentVoter && !anyEpoch:
 		// Fleets with different numbers of voters may have only one hash slot in common, which may be the silent one.
-		return fmt.Errorf("%w: the voters that answered are not in use: other clients may have another ?voters=; %v",
+		return fmt.Errorf("%w: the voters that responded are not in use: other clients may use a different ?voters= value; %v",
 			redlock.ErrNoQuorum, lastFailure)
 	}
 	return nil
@@ -121,9 +121,9 @@ func (r EpochReply) mismatchError() error {
 	if n.IsVoter() || n.Layout.Groups > 1 || r.recorded.Groups > 1 {
 		return fmt.Errorf("%w: node %s: %s", redlock.ErrConfig, n.Name(), DescribeMismatch(r.recorded, n.Layout, n.Space))
 	}
-	return fmt.Errorf("%w: node %s: its other clients list %s, this command lists %d: "+
-		"give --nodes or REDLOCK_NODES the same list, with the nodes that are down; "+
-		"to change the number, %s",
+	return fmt.Errorf("%w: node %s: other clients list %s, but this command lists %d: "+
+		"use the same list in --nodes or REDLOCK_NODES, including nodes that are down; "+
+		"to change the number of nodes, %s",
 		redlock.ErrConfig, n.Name(), display.Plural(r.recorded.N, "node"), n.Layout.N, nodeerror.LayoutChangeAdvice)
 }
 

@@ -49,11 +49,12 @@ func isOnCommandLine(selected *kong.Context, flag *kong.Flag) bool {
 // checkNamespace returns an error if a namespace is clearly a slip. source names its flag or variable.
 func checkNamespace(source, value string) error {
 	if address.HasPassword(value) {
-		return fmt.Errorf("%s looks like an address with a password: give that to --nodes, or add --verbatim if it is meant", source)
+		return fmt.Errorf("%s looks like an address with a password: pass it to --nodes instead, "+
+			"or add --verbatim if this is intentional", source)
 	}
 	if slip := padding.Describe(value); slip != "" {
-		return fmt.Errorf("%s %s, so its locks would not exclude those of other clients: "+
-			"remove that, or add --verbatim if all clients have it", source, slip)
+		return fmt.Errorf("%s %s, so locks would not be mutually exclusive with other clients: "+
+			"remove the extra characters, or add --verbatim if all clients use this exact value", source, slip)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func (l *NodeList) Decode(ctx *kong.DecodeContext) error {
 	}
 	*l = append(*l, redlock.SplitNodes(text)...)
 	if len(*l) > maxURLs {
-		return fmt.Errorf("at most %d URLs", maxURLs)
+		return fmt.Errorf("too many URLs: the limit is %d", maxURLs)
 	}
 	return nil
 }

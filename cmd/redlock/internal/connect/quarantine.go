@@ -38,14 +38,17 @@ const LongQuarantine = time.Minute
 
 // DescribeQuarantine explains to the user a wait of this length for nodes in quarantine, and how to end it.
 func (f *Flags) DescribeQuarantine(left time.Duration) string {
-	text := fmt.Sprintf("waiting about %v for nodes in quarantine. They are new, or have lost keys, "+
-		"so they may have forgotten locks that are still held. They vote by themselves afterwards, "+
-		"but while another node is down they may also have to outwait the locks above the MaxTTL: %s says how long. "+
-		"If none of them votes or has just failed over, and nobody holds a lock, %s --force ends the wait.",
+	text := fmt.Sprintf("waiting about %v for quarantined nodes. These nodes are new or have lost keys, "+
+		"so they may be missing locks that are still held. "+
+		"They start voting automatically after the quarantine. While another node is down, "+
+		"they may also have to wait for locks above the MaxTTL to expire; run %s to see the remaining time. "+
+		"If none of the nodes is voting or has just failed over, and no locks are held, "+
+		"you can skip the wait with %s --force.",
 		max(time.Second, left.Round(time.Second)), f.Advise("doctor"), f.Advise("init"))
 	if left > LongQuarantine {
-		text += fmt.Sprintf(" The length of a quarantine is the MaxTTL, which the nodes have from init or from their first client. "+
-			"Each restart takes as long, until that much time after %s %v.", f.Advise("max-ttl"), DefaultMaxTTL)
+		text += fmt.Sprintf(" A quarantine lasts for the MaxTTL, which was set by init or by the first client, "+
+			"and follows every restart. To shorten future quarantines, run %s %v; "+
+			"the change takes effect once the old MaxTTL has elapsed.", f.Advise("max-ttl"), DefaultMaxTTL)
 	}
 	return text
 }
@@ -113,7 +116,7 @@ func awaitQuarantineOfFleet(
 		announce(left)
 		longestAnnounced = max(longestAnnounced, left)
 		if time.Since(began) > longestAnnounced+extraWaitAfterQuarantine {
-			return fmt.Errorf("redlock: gave up waiting, since the quarantine has begun again: %w", err)
+			return fmt.Errorf("redlock: stopped waiting because the quarantine restarted: %w", err)
 		}
 	}
 	return nil

@@ -41,5 +41,5 @@ func AskVote(ctx context.Context, client redis.UniversalClient, rules protocol.R
 
 // UnexpectedReply returns the error for a result that the script which was sent cannot have returned.
 func UnexpectedReply(result any) error {
-	return fmt.Errorf("unexpected reply %v to a script: is there a proxy that rewrites replies?", result)
+	return fmt.Errorf("unexpected reply %v to a script: check whether a proxy is rewriting replies", result)
 }

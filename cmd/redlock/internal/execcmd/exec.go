@@ -101,8 +101,8 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 		if err := c.completeMinHold(lockers, held, minHoldEnd, outcome.StopRequested, received, progress); err != nil {
 			c.warnOfUnreleased(lockers, c.shutDown(lockers, releaseWait, received), printer.lines)
 			printer.flushAndClose()
-			return streams.Failf(outcome.ExitStatus, "%v; the command had ended with status %d, "+
-				"and others may run before the time of --min-hold is over", err, outcome.ExitStatus)
+			return streams.Failf(outcome.ExitStatus, "%v; the command had already exited with status %d, "+
+				"but other clients may acquire the lock before --min-hold has elapsed", err, outcome.ExitStatus)
 		}
 	}
 	// The release comes before any output, because standard error may block.
@@ -187,10 +187,10 @@ func (c *Command) shortestMaxTTL(lockers *groups.Groups) time.Duration {
 
 var (
 	// errRenewalFailed means that the supervisor ended the job after a renewal had failed.
-	errRenewalFailed = errors.New("redlock: lock lost: too few nodes have renewed it, and its time is almost up")
+	errRenewalFailed = errors.New("redlock: lock lost: too few nodes confirmed the renewal, and the lock is about to expire")
 	// errRenewalLate means that the supervisor ended the job although no renewal had failed.
 	errRenewalLate = errors.New(
-		"redlock: lock lost: it was not renewed in time, as when redlock is stopped or the nodes are slow")
+		"redlock: lock lost: it was not renewed in time, possibly because redlock was suspended or the nodes are slow")
 )
 
 // errorIfLostDuringJob returns nil if the locks were held for the whole job. Otherwise it returns why they were lost
@@ -240,12 +240,12 @@ func (c *Command) reportOutcome(streams cli.Streams, outcome supervisor.Outcome,
 	case !outcome.Started:
 		return streams.Failf(exitLockLost, "%v; the command was not started", lossErr)
 	case lossErr != nil:
-		return streams.Failf(exitLockLost, "%v; the command ended with status %d", lossErr, outcome.ExitStatus)
+		return streams.Failf(exitLockLost, "%v; the command exited with status %d", lossErr, outcome.ExitStatus)
 	case errors.Is(releaseErr, redlock.ErrLost):
-		return streams.Failf(exitLockLost, "%v; the command had ended with status %d before this was noticed",
+		return streams.Failf(exitLockLost, "%v; the command exited with status %d before the loss was detected",
 			releaseErr, outcome.ExitStatus)
 	case releaseErr != nil:
-		return streams.Failf(outcome.ExitStatus, "%v; it is released when its time is up", releaseErr)
+		return streams.Failf(outcome.ExitStatus, "%v; the lock will expire automatically", releaseErr)
 	}
 	return outcome.ExitStatus
 }
@@ -253,8 +253,8 @@ func (c *Command) reportOutcome(streams cli.Streams, outcome supervisor.Outcome,
 // reportStartFailure prints why the command could not be started, and returns the exit status.
 func (c *Command) reportStartFailure(streams cli.Streams, outcome supervisor.Outcome) int {
 	if address.LooksLikeAddress(c.Command[0]) {
-		return streams.Failf(outcome.ExitStatus, "redlock: the command looks like the address of a node: "+
-			"put the whole list after --nodes in quotes, and the command after --")
+		return streams.Failf(outcome.ExitStatus, "redlock: the command looks like a node address: "+
+			"quote the entire --nodes list, and put the command after --")
 	}
 	return streams.Failf(outcome.ExitStatus, "redlock: %s: %s", c.Command[0], outcome.StartError)
 }

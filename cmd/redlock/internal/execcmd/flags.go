@@ -72,26 +72,27 @@ func (c *Command) Validate() error {
 		return err
 	}
 	var mistakes cli.Clauses
-	mistakes.AddIf(len(c.Command) == 0, "no command: give one after --")
+	mistakes.AddIf(len(c.Command) == 0, "missing command: specify it after --")
 	for _, name := range c.Names {
 		mistakes.AddIf(name == "" || strings.ContainsAny(name, "\x00\n"),
-			"--name %q: a name is not empty, and is one line", name)
+			"--name %q: must be a single, non-empty line", name)
 	}
-	mistakes.AddIf(c.Permits != nil && len(c.Names) > 1, "--permits: takes one --name")
-	mistakes.AddIf(c.MinHold < 0, "--min-hold %s: must not be below 0", c.MinHold)
+	mistakes.AddIf(c.Permits != nil && len(c.Names) > 1, "--permits requires exactly one --name")
+	mistakes.AddIf(c.MinHold < 0, "--min-hold %s: must not be negative", c.MinHold)
 	mistakes.AddIf(c.MinHold > settings.MaxDuration,
-		"--min-hold %s: must not be above 100 years (a number alone is seconds)", c.MinHold)
-	mistakes.AddIf(c.Wait != nil && *c.Wait < 0, "--wait %s: must not be below 0", c.Wait)
-	mistakes.AddIf(c.WaitForNodes != nil && *c.WaitForNodes < 0, "--wait-for-nodes %s: must not be below 0", c.WaitForNodes)
-	mistakes.AddIf(c.WaitForNodes != nil && !c.Try, "--wait-for-nodes: needs --try, since any other wait includes that for the nodes")
+		"--min-hold %s: must not exceed 100 years (a number without a unit means seconds)", c.MinHold)
+	mistakes.AddIf(c.Wait != nil && *c.Wait < 0, "--wait %s: must not be negative", c.Wait)
+	mistakes.AddIf(c.WaitForNodes != nil && *c.WaitForNodes < 0, "--wait-for-nodes %s: must not be negative", c.WaitForNodes)
+	mistakes.AddIf(c.WaitForNodes != nil && !c.Try, "--wait-for-nodes requires --try; without --try, "+
+		"exec already waits for a quorum")
 	mistakes.AddIf(c.Grace != nil && (*c.Grace < 0 || *c.Grace > c.TTL/2),
-		"--grace %s: from 0s to half of the TTL of %s", c.Grace, c.TTL)
+		"--grace %s: must be from 0s to half of the %s TTL", c.Grace, c.TTL)
 	return mistakes.Err()
 }
 
 // checkNameLimits returns an error if there are too many names, or if they are too long together.
 func (c *Command) checkNameLimits() error {
-	const tooMany = "--name: %d names, and at most %d can be %s together: use one name that stands for several of them"
+	const tooMany = "--name: got %d names, but at most %d can be %s together; use fewer, coarser-grained locks"
 	switch {
 	case c.Shared && len(c.Names) > MaxSharedNames:
 		return fmt.Errorf(tooMany, len(c.Names), MaxSharedNames, "shared")
@@ -99,12 +100,11 @@ func (c *Command) checkNameLimits() error {
 		return fmt.Errorf(tooMany, len(c.Names), MaxNames, "locked")
 	}
 	if size := len(strings.Join(c.Names, "\n")); size > MaxNameBytes() {
-		return fmt.Errorf("--name: the names have %d bytes together, and at most %d fit into $REDLOCK_NAME: "+
-			"use fewer or shorter ones", size, MaxNameBytes())
+		return fmt.Errorf("--name: the names total %d bytes, but $REDLOCK_NAME is limited to %d; use fewer or shorter names", size, MaxNameBytes())
 	}
 	if size := len(c.Keys().Key("")); size*len(c.Names) > maxRepeatedBytes {
-		return fmt.Errorf("--name: %d names, and at most %d with %d bytes of namespace and prefix: "+
-			"use one name that stands for several of them", len(c.Names), maxRepeatedBytes/size, size)
+		return fmt.Errorf("--name: got %d names, but at most %d are allowed with %d bytes of namespace and prefix; "+
+			"use fewer, coarser-grained locks", len(c.Names), maxRepeatedBytes/size, size)
 	}
 	return nil
 }

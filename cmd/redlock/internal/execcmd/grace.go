@@ -89,7 +89,7 @@ func (r graceRule) withAdvice(lossErr, renewalErr error, maxTTLCommand string) e
 	if !endedForGrace || !r.chosen || !r.exceedsShortRenewals() {
 		return lossErr
 	}
-	return fmt.Errorf("%w; nodes in quarantine renew a lock for only %v, which is too short for --grace %v: "+
-		"leave that flag out, give at most %v, or run %s %v",
+	return fmt.Errorf("%w; quarantined nodes renew a lock for only %v, which is too short for --grace %v: "+
+		"omit the flag, set it to at most %v, or run %s %v",
 		lossErr, r.maxTTL, r.grace, r.leastGrace(), maxTTLCommand, r.ttl)
 }

@@ -68,7 +68,7 @@ func (c *Command) completeMinHold(
 			held.setMinHold(c.MinHold)
 			return nil
 		case pause > firstNoticeDelay:
-			progress.notify("keeping %s for another %s, as --min-hold asks: Ctrl-C cancels the hold",
+			progress.notify("holding %s for another %s because of --min-hold; press Ctrl-C to cancel the hold",
 				quoteNames(c.Names), roughDuration(time.Until(minHoldEnd)))
 		}
 		select {

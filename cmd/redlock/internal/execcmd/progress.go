@@ -215,7 +215,7 @@ func (c *Command) describeBlocker(lockers *groups.Groups) string {
 	case !lock.Held:
 		return ""
 	}
-	return "held by " + cmp.Or(lock.Holder, "another")
+	return "held by " + cmp.Or(lock.Holder, "another client")
 }
 
 // listHolders asks the nodes who holds the wanted names or permits. It returns the texts with which the

@@ -33,7 +33,7 @@ func (c *Command) hasLongTTL(lockers *groups.Groups) bool {
 // announceReleaseWait tells the user why the exit is delayed after a release has failed.
 func (c *Command) announceReleaseWait(lockers *groups.Groups, notices chan<- string) {
 	if c.hasLongTTL(lockers) && !c.Quiet {
-		chans.TrySend(notices, fmt.Sprintf("too few nodes have confirmed the release of %s: repeating it for up to %v",
+		chans.TrySend(notices, fmt.Sprintf("too few nodes confirmed the release of %s; retrying for up to %v",
 			quoteNames(c.Names), releaseWait))
 	}
 }
@@ -68,16 +68,16 @@ func (c *Command) warnOfUnreleased(lockers *groups.Groups, unreleased []string, 
 	if len(unreleased) == 0 || !c.hasLongTTL(lockers) {
 		return
 	}
-	advice := "free it with "
+	advice := "release it with "
 	if len(unreleased) > 1 {
-		advice = "free each with a command like "
+		advice = "release each lock with a command such as "
 	}
 	advice += c.Advise("unlock") + keyspace.PrefixFlag(c.Prefix) + keyspace.NameArgument(unreleased[0])
-	condition := "unless another client has taken over"
+	condition := "only if no other client has acquired the lock"
 	if c.Shared {
 		// A forced unlock deletes all readers, also those that have held the lock beside this one.
 		condition = "only if no other client holds or shares the lock"
 	}
-	chans.TrySend(notices, fmt.Sprintf("%s may stay taken for up to %v, because too few nodes have confirmed the release; "+
-		"when they are back, and %s, %s", quoteNames(unreleased), c.TTL, condition, advice))
+	chans.TrySend(notices, fmt.Sprintf("%s may remain locked for up to %v because too few nodes confirmed the "+
+		"release; once the nodes recover, and %s, %s", quoteNames(unreleased), c.TTL, condition, advice))
 }

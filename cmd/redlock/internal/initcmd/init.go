@@ -78,12 +78,12 @@ func (c *Command) initialize(streams cli.Streams) error {
 	case err != nil:
 		return err
 	case changed:
-		fmt.Fprintf(streams.Stdout, "the MaxTTL of all %d nodes is %v now; %s says how long a restart lasts\n",
+		fmt.Fprintf(streams.Stdout, "the MaxTTL of all %d nodes is now %v; run %s to see the current quarantine duration\n",
 			len(c.AllNodes()), c.MaxTTL, c.Advise("doctor"))
 		return nil
 	}
 	if err := c.bootstrap(streams); err != nil {
-		return fmt.Errorf("the MaxTTL is %v already, but not all nodes vote: %w", c.MaxTTL, err)
+		return fmt.Errorf("the MaxTTL is already %v, but not all nodes are voting: %w", c.MaxTTL, err)
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func (c *Command) setMaxTTL() (changed bool, err error) {
 
 // errSomeGroupsEmpty keeps a change of the MaxTTL from bootstrapping a group beside others that are in use. That
 // change is allowed while locks are held, and the empty group may have forgotten some.
-var errSomeGroupsEmpty = errors.New("some groups are empty, and others are in use")
+var errSomeGroupsEmpty = errors.New("some groups are empty while others are in use")
 
 // explainEmptyGroups returns the error for a change of the MaxTTL that has found an empty group, and failed with err.
 // If all groups are empty, that is err itself.
@@ -123,8 +123,8 @@ func (c *Command) explainEmptyGroups(lockers *groups.Groups, err error) error {
 	if len(emptyGroups) == 0 || len(emptyGroups) == len(lockers.Lockers()) {
 		return err
 	}
-	return fmt.Errorf("%w: group %d is new, or has lost its data, so only those in use have the new MaxTTL. "+
-		"See docs/operations.md#maxttl", errSomeGroupsEmpty, emptyGroups[0])
+	return fmt.Errorf("%w: group %d is new or has lost its data, "+
+		"so the MaxTTL was changed only for the groups in use; see docs/operations.md#maxttl", errSomeGroupsEmpty, emptyGroups[0])
 }
 
 // open returns Lockers that give new nodes the MaxTTL of the flag, or else the default.
@@ -144,14 +144,14 @@ func (c *Command) checkUnguardedNodes(out io.Writer) error {
 		return err
 	}
 	defer lockers.Close()
-	fmt.Fprintf(out, "with %s the nodes have no quarantine and no MaxTTL: nothing was changed\n", c.whatTurnsGuardOff())
+	fmt.Fprintf(out, "%s does not use a quarantine or a MaxTTL; nothing was changed\n", c.whatTurnsGuardOff())
 	return nil
 }
 
 // whatTurnsGuardOff names the setting by which the nodes are used without the restart guard.
 func (c *Command) whatTurnsGuardOff() string {
 	if c.IsBestEffort() {
-		return "best effort"
+		return "best-effort mode"
 	}
 	return "?guard=off"
 }
@@ -197,7 +197,7 @@ func (c *Command) forceBootstrap(streams cli.Streams) error {
 	keptMaxTTL := slices.Max(maxTTLsOf(lockers))
 	if c.MaxTTL > keptMaxTTL {
 		if _, err := lockers.SetMaxTTL(context.Background(), c.MaxTTL); err != nil {
-			return fmt.Errorf("all nodes vote, but their MaxTTL is not %v yet: run %s %v: %w", c.MaxTTL, c.Advise("max-ttl"), c.MaxTTL, err)
+			return fmt.Errorf("all nodes are voting, but setting the MaxTTL to %v failed (retry with %s %v): %w", c.MaxTTL, c.Advise("max-ttl"), c.MaxTTL, err)
 		}
 	}
 	fmt.Fprintln(streams.Stdout, describeVotingNodes(c.AllNodes(), max(c.MaxTTL, keptMaxTTL)))
@@ -212,10 +212,10 @@ func (c *Command) forceBootstrap(streams cli.Streams) error {
 func (c *Command) endWaitsForSilentNodes(lockers *groups.Groups, out io.Writer) (ended bool) {
 	caughtUp := fleet.EndWaitsForSilentNodes(context.Background(), adminsOf(lockers)...)
 	for _, name := range caughtUp {
-		fmt.Fprintf(out, "%s votes again, with the long locks of the nodes that answer\n", name)
+		fmt.Fprintf(out, "%s is voting again after copying the long locks from the reachable nodes\n", name)
 	}
 	if len(caughtUp) > 0 && c.MaxTTL != 0 {
-		fmt.Fprintf(out, "the MaxTTL is unchanged: when all nodes answer, run %s %v\n", c.Advise("max-ttl"), c.MaxTTL)
+		fmt.Fprintf(out, "the MaxTTL is unchanged: once all nodes are reachable, run %s %v\n", c.Advise("max-ttl"), c.MaxTTL)
 	}
 	return len(caughtUp) > 0
 }
@@ -228,8 +228,8 @@ func warnIfVouched(out io.Writer, lockers *groups.Groups) {
 		vouched += admin.VouchedNodes()
 	}
 	if vouched > 0 {
-		fmt.Fprintf(out, "redlock: vouched for %s and skipped the quarantine: "+
-			"if a lock from before is still held, it can get a second holder\n", display.Plural(vouched, "node"))
+		fmt.Fprintf(out, "redlock: skipped the quarantine on %s: if an earlier lock is still held, "+
+			"a second client can acquire it\n", display.Plural(vouched, "node"))
 	}
 }
 
@@ -254,21 +254,21 @@ func maxTTLsOf(lockers *groups.Groups) []time.Duration {
 // describeVotingNodes says that all nodes vote, and on what their clients must agree from now on.
 func describeVotingNodes(nodes []connect.Node, maxTTL time.Duration) string {
 	layout := nodes[0].Layout
-	subject := fmt.Sprintf("all %d nodes vote", len(nodes))
+	subject := fmt.Sprintf("all %d nodes are voting", len(nodes))
 	switch {
 	case len(nodes) == 1:
-		subject = "the node votes"
+		subject = "the node is voting"
 	case layout.Groups > 1:
-		subject = fmt.Sprintf("all %d nodes of %d groups vote", len(nodes), layout.Groups)
+		subject = fmt.Sprintf("all %d nodes in %d groups are voting", len(nodes), layout.Groups)
 	}
-	demand := fmt.Sprintf("list these %d", len(nodes))
+	demand := fmt.Sprintf("list these %d nodes", len(nodes))
 	switch {
 	case slices.ContainsFunc(nodes, connect.Node.IsVoter):
-		demand = "have the same ?voters= and ?groups="
+		demand = "use the same ?voters= and ?groups= values"
 	case layout.Groups > 1:
 		demand += fmt.Sprintf(" in this order, with ?groups=%d", layout.Groups)
 	case len(nodes) == 1:
-		demand = "list only this one"
+		demand = "list only this node"
 	}
 	return fmt.Sprintf("%s, with a MaxTTL of %v; all clients must %s", subject, maxTTL, demand)
 }

@@ -20,11 +20,11 @@ import (
 
 // This file has what concerns the replicas of masters behind Sentinel, without which those have no vote (R9).
 
-var errNoReplicaOnline = errors.New("no replica is online, and behind Sentinel a master has no vote without one: " +
-	"start a replica, wait until it has its copy, and run this again")
+var errNoReplicaOnline = errors.New("no replica is online, and a Sentinel master cannot vote without one: " +
+	"start a replica, wait for it to synchronize, and retry")
 
-var errTooFewReplicasToWrite = errors.New("its min-replicas-to-write asks for more replicas than it has, " +
-	"so it takes no writes: lower that setting on the master and all its replicas, and run this again")
+var errTooFewReplicasToWrite = errors.New("the master rejects writes because it has fewer replicas than " +
+	"min-replicas-to-write requires: lower that setting on the master and all its replicas, and retry")
 
 // checkReplicas returns an error if a master behind Sentinel would lack the replicas to vote after a bootstrap. It
 // leaves all other faults to that bootstrap.
@@ -82,15 +82,15 @@ func (c *Command) checkRecountFlags() error {
 	}
 	switch {
 	case c.Force || c.MaxTTL != 0:
-		return errors.New("redlock: --recount-replicas goes with neither --force nor --max-ttl: run it by itself")
+		return errors.New("redlock: --recount-replicas cannot be combined with --force or --max-ttl: run it separately")
 	case cli.IsCommandLineError(err):
 		return err
 	case c.IsGuardOff():
-		return fmt.Errorf("redlock: with %s no master needs its replicas: "+
-			"give --recount-replicas the URLs of the clients that have the guard", c.whatTurnsGuardOff())
+		return fmt.Errorf("redlock: %s does not require replicas: "+
+			"run --recount-replicas with the URLs of the clients that use the restart guard", c.whatTurnsGuardOff())
 	case !slices.ContainsFunc(c.AllNodes(), func(n connect.Node) bool { return n.Rules().Sentinel }):
-		return errors.New("redlock: no node is behind Sentinel, and only such a master counts its replicas: " +
-			"give --recount-replicas its Sentinels, as in redis+sentinel://HOST:26379/NAME")
+		return errors.New("redlock: --recount-replicas applies only to Sentinel masters, but none was specified: " +
+			"use a URL such as redis+sentinel://HOST:26379/NAME")
 	}
 	return nil
 }
@@ -100,18 +100,19 @@ func (c *Command) recountNode(n connect.Node, client redis.UniversalClient) reco
 	ctx := context.Background()
 	rules := n.Rules()
 	if !rules.Sentinel {
-		return recountResult{text: "is not behind Sentinel: nothing was changed"}
+		return recountResult{text: "not a Sentinel master; nothing was changed"}
 	}
 	replicas, err := c.countReplicas(ctx, n, client)
 	switch {
 	case errors.Is(err, servercheck.ErrNeedsWitness):
-		return recountResult{text: "its scripts cannot see replicas, so it expects none: nothing was changed"}
+		return recountResult{text: "expects no replicas because scripts on this server cannot query them; nothing was changed"}
 	case err != nil:
 		return recountResult{err: err}
 	case replicas.Online == 0:
 		return recountResult{err: errNoReplicaOnline}
 	case replicas.Expected == 0:
-		return recountResult{text: "has not counted its replicas yet: nothing was changed. If it is in use, check --namespace"}
+		return recountResult{text: "no replica count is recorded yet (if the node is in use, check --namespace); " +
+			"nothing was changed"}
 	}
 	result, err := client.Do(ctx, wire.RecountReplicas(&rules)...).Result()
 	switch {
@@ -125,9 +126,9 @@ func (c *Command) recountNode(n connect.Node, client redis.UniversalClient) reco
 	case !ok:
 		return recountResult{err: connect.UnexpectedReply(result)}
 	case before == after:
-		return recountResult{text: fmt.Sprintf("expects %s, and misses none: nothing was changed", display.Plural(int(after), "replica"))}
+		return recountResult{text: fmt.Sprintf("expects %s and none is missing; nothing was changed", display.Plural(int(after), "replica"))}
 	}
-	return recountResult{text: fmt.Sprintf("expects %s now, instead of %d", display.Plural(int(after), "replica"), before)}
+	return recountResult{text: fmt.Sprintf("now expects %s instead of %d", display.Plural(int(after), "replica"), before)}
 }
 
 // countReplicas returns the replicas of a master behind Sentinel as its scripts count them, and changes nothing.

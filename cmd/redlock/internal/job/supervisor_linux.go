@@ -67,7 +67,7 @@ func (j *Job) startSupervisor() (link supervisorLink, interruptedBy syscall.Sign
 	if err != nil {
 		p.listener.stop()
 		chans.TrySend(j.Notices, fmt.Sprintf("cannot start the %s process (%v): "+
-			"the job can outlive its lock if redlock is stopped or killed", supervisorName, err))
+			"the job can outlive its lock if redlock is suspended or killed", supervisorName, err))
 		return j.startSupervisorGoroutine(), 0
 	}
 	return p.startJob(), 0
@@ -101,7 +101,7 @@ func (p *supervisorProcess) startAndAwaitReady() (endedBy syscall.Signal, err er
 	_ = p.socket.Close()
 	status := <-p.exited
 	if !status.Signaled() {
-		return 0, fmt.Errorf("it has ended with status %d", status.ExitStatus())
+		return 0, fmt.Errorf("process exited with status %d", status.ExitStatus())
 	}
 	if signals.IsTerminating(status.Signal()) {
 		endedBy = status.Signal()
@@ -207,7 +207,7 @@ func (p *supervisorProcess) awaitOutcome() supervisor.Outcome {
 // parent of those processes of the job that lost their parent.
 func (p *supervisorProcess) killOrphanedJob() supervisor.Outcome {
 	<-p.exited
-	chans.TrySend(p.job.Notices, "the "+supervisorName+" process has died, and the job is killed")
+	chans.TrySend(p.job.Notices, "the "+supervisorName+" process died; killing the job")
 	began := time.Now()
 	for p.killVisibleOrphans() {
 		time.Sleep(proctree.KillInterval(time.Since(began)))

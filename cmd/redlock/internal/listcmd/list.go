@@ -78,12 +78,12 @@ func (c *Command) Run(streams cli.Streams) int {
 }
 
 func newListedLock(lock *lockview.Lock) listedLock {
-	holderText := cmp.Or(lock.Holder, "somebody who gave no name")
+	holderText := cmp.Or(lock.Holder, "unnamed client")
 	if lock.Readers != nil {
 		holderText = "shared by " + lockview.DescribeReaders(lock.State.Readers)
 	}
 	if lock.HasForeignReaders() {
-		holderText = "readers of another namespace"
+		holderText = "readers in another namespace"
 	}
 	return listedLock{
 		Name:       lock.Name,
@@ -107,10 +107,10 @@ func (r *report) Print(page *display.Page) {
 	case !r.MajorityAnswered:
 		// The error that follows says why nothing is known.
 	case r.prefix == "":
-		page.Paragraph(display.Span{}, "nothing is held", 2)
+		page.Paragraph(display.Span{}, "no locks are held", 2)
 	default:
 		// A paragraph would change the blanks in the prefix.
-		page.Line(display.Tab(0), display.Normal.Sprintf("no held lock begins with %q", r.prefix))
+		page.Line(display.Tab(0), display.Normal.Sprintf("no held locks match the prefix %q", r.prefix))
 		lockview.NoteIfPattern(page, r.prefix)
 	}
 }
@@ -127,7 +127,7 @@ func (l listedLock) tableRows(width int) [][]any {
 		name = ""
 	}
 	if !l.Held {
-		doubt := display.Yellow.Sprintf("may be held: nodes that did not answer make the difference")
+		doubt := display.Yellow.Sprintf("may be held, depending on the nodes that did not respond")
 		return append(rows, []any{name, "", doubt})
 	}
 	return append(rows, []any{name, lockview.TimeLeft(l.Left), l.holderText})

@@ -142,7 +142,7 @@ func DescribeReaders(values []string) string {
 	}
 	text := fmt.Sprintf("%d readers", len(values))
 	if len(values) == 1 {
-		text = "a reader"
+		text = "1 reader"
 	}
 	if len(values) >= protocol.MaxListedReaders {
 		text = fmt.Sprintf("%d or more readers", protocol.MaxListedReaders)
@@ -168,7 +168,7 @@ func lifetimeInMillis(left time.Duration) display.Millis {
 // TimeLeft formats the remaining lifetime of a key. A negative lifetime means that the key never expires.
 func TimeLeft(left display.Millis) string {
 	if left < 0 {
-		return "for ever"
+		return "no expiry"
 	}
 	return display.Duration(time.Duration(left))
 }

@@ -153,7 +153,7 @@ func (l *Lock) Print(page *display.Page) {
 	for i := range l.Nodes {
 		rows = append(rows, l.nodeRow(i))
 	}
-	page.Table([]string{"", "NODE", "HOLDS", "LEFT", "COUNTER"}, rows)
+	page.Table([]string{"", "NODE", "VALUE", "LEFT", "COUNTER"}, rows)
 	note := l.describeAgreement()
 	if l.Group != nil {
 		note = fmt.Sprintf("in group %d, %s", *l.Group, note)
@@ -180,52 +180,52 @@ func (l *Lock) nodeRow(i int) []any {
 	case onNode.Error != "":
 		return append(row, display.Red.Sprintf("%s", onNode.Error))
 	case onNode.Value == "":
-		return append(row, style.Sprintf("nothing"), "", display.Dim.Sprintf("%s", token))
+		return append(row, style.Sprintf("none"), "", display.Dim.Sprintf("%s", token))
 	case protocol.IsReadersMarker(onNode.Value):
-		return append(row, style.Sprintf("for readers"), TimeLeft(onNode.Left), token)
+		return append(row, style.Sprintf("shared lock"), TimeLeft(onNode.Left), token)
 	}
 	return append(row, style.Sprintf("%s", onNode.Value), TimeLeft(onNode.Left), token)
 }
 
 // headline returns the sentence that follows the lock's name, and says who holds the lock.
 func (l *Lock) headline() string {
-	howLong := ", for another " + TimeLeft(l.Left) + " unless it is renewed"
+	howLong := "; expires in " + TimeLeft(l.Left) + " unless renewed"
 	if l.Left < 0 {
-		howLong = ", for ever: such a key is not this library's"
+		howLong = "; the key has no expiry, so it was not created by this library"
 	}
 	switch {
 	case len(l.Readers) > 0:
 		return "is shared by " + DescribeReaders(l.State.Readers) + howLong
 	case l.HasForeignReaders():
-		return "is held by readers of another namespace" + howLong
+		return "is held by readers in another namespace" + howLong
 	case l.Held && l.Holder != "":
 		return "is held by " + l.Holder + howLong
 	case l.Held:
-		return "is held, by somebody who gave no name" + howLong
+		return "is held by an unnamed client" + howLong
 	case !l.MajorityAnswered:
-		return "too few nodes answered to say who holds it"
+		return "has an unknown state: too few nodes responded"
 	case l.MayBeHeld:
-		return "may be held: the nodes that did not answer make the difference"
+		return "may be held, depending on the nodes that did not respond"
 	case l.PermitsHeld > 0:
-		return "is a semaphore, with " + display.Plural(l.PermitsHeld, "permit") +
-			" held: look again with --permits N; as a lock it is free"
+		return "is a semaphore with " + display.Plural(l.PermitsHeld, "permit") +
+			" held (use --permits N for details); the lock of the same name is free"
 	}
-	return "is free: no value is on a majority of the nodes"
+	return "is free: no value is stored on a majority of the nodes"
 }
 
 // describeAgreement returns a sentence on how far the nodes agree about the holder.
 func (l *Lock) describeAgreement() string {
-	agreement := "hold this value"
+	agreement := "store this value"
 	if len(l.Readers) > 0 {
 		agreement = "have readers"
 	}
 	var clauses cli.Clauses
-	clauses.AddIf(l.Held, "%d of %d nodes %s, %d are needed", l.AgreeingNodes, len(l.Nodes), agreement, l.Majority)
+	clauses.AddIf(l.Held, "%d of %d nodes %s (quorum: %d)", l.AgreeingNodes, len(l.Nodes), agreement, l.Majority)
 	clauses.AddIf(l.DistinctValues > 1,
-		"the nodes hold %d different values: some are left over, or on their way", l.DistinctValues)
+		"the nodes store %d different values: some are stale or belong to acquisitions in progress", l.DistinctValues)
 	clauses.AddIf(l.DistinctValues == 1 && !l.Held && !l.MayBeHeld,
-		"what is on a minority is left over from a holder or an attempt, and expires by itself")
-	clauses.AddIf(l.Waiting > 0, "waiting for it: %d", l.Waiting)
-	clauses.AddIf(l.SilentNodes > 0, "%d did not answer", l.SilentNodes)
-	return cmp.Or(clauses.String(), "no node holds anything")
+		"a minority of the nodes store a stale value from an earlier holder or attempt, which will expire automatically")
+	clauses.AddIf(l.Waiting > 0, "waiters: %d", l.Waiting)
+	clauses.AddIf(l.SilentNodes > 0, "unresponsive nodes: %d", l.SilentNodes)
+	return cmp.Or(clauses.String(), "no node stores a value for this lock")
 }

@@ -8,7 +8,7 @@ import (
 
 // PatternNote is for a user who has found nothing under a name that looks like a pattern. Such a name is legal, so it
 // can neither be refused nor expanded.
-const PatternNote = "*, ? and [ are no wildcards here: to find names, give redlock list only what they begin with"
+const PatternNote = "*, ? and [ are not treated as wildcards: to search for locks, pass a name prefix to redlock list"
 
 // LooksLikePattern reports whether the name has a wildcard of Redis.
 func LooksLikePattern(name string) bool { return strings.ContainsAny(name, "*?[") }

@@ -99,13 +99,13 @@ func (s *Semaphore) Print(page *display.Page) {
 		case onlyHeld:
 			continue
 		case slot.MayBeHeld:
-			row = append(row, display.Yellow.Sprintf("not known"))
+			row = append(row, display.Yellow.Sprintf("unknown"))
 		default:
 			row = append(row, display.Dim.Sprintf("free"))
 		}
 		rows = append(rows, row)
 	}
-	page.Table([]string{"", "SLOT", "HOLDS", "LEFT", "NODES"}, rows)
+	page.Table([]string{"", "SLOT", "VALUE", "LEFT", "NODES"}, rows)
 	if onlyHeld {
 		page.Note(s.describeUnlistedSlots())
 	}
@@ -122,12 +122,12 @@ func (s *Semaphore) Print(page *display.Page) {
 
 // headline returns the sentence that follows the semaphore's name, and says how many permits are held.
 func (s *Semaphore) headline() string {
-	text := "too few nodes answered to say who holds the permits"
+	text := "has an unknown state: too few nodes responded"
 	if s.MajorityAnswered {
 		text = fmt.Sprintf("%d of %d permits are held", s.Held, s.Permits)
 	}
 	if s.Waiting > 0 {
-		text += fmt.Sprint("; waiting for one: ", s.Waiting)
+		text += fmt.Sprint("; waiters: ", s.Waiting)
 	}
 	return text
 }
@@ -140,9 +140,9 @@ func (s *Semaphore) describeUnlistedSlots() string {
 			unknown++
 		}
 	}
-	text := "only slots that are held are listed"
+	text := "only held slots are listed"
 	if unknown > 0 {
-		text += fmt.Sprintf("; of %d others it is not known", unknown)
+		text += fmt.Sprintf("; slots in an unknown state: %d", unknown)
 	}
 	return text
 }

@@ -67,8 +67,8 @@ func (in Inspector) CheckSlotsFitInMemory(name string, permits int) error {
 	if permits <= most || permits > redlock.MaxPermits {
 		return nil
 	}
-	return fmt.Errorf("%w: --permits %d: at most %d with this name and these nodes: "+
-		"redlock list shows each held permit under a name that inspect and unlock accept", redlock.ErrConfig, permits, most)
+	return fmt.Errorf("%w: --permits %d: the limit is %d for this name and these nodes; "+
+		"use redlock list to find the names of held permits, and pass each name to inspect or unlock", redlock.ErrConfig, permits, most)
 }
 
 // findSlots returns the slots of a semaphore of unknown size, or at least those that are held. It ignores errors.

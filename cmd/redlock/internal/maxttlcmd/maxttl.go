@@ -30,11 +30,11 @@ type Command struct {
 func (c *Command) Run(streams cli.Streams) int {
 	streams.OmitsBestEffortAdvice = true
 	if c.IsGuardOff() {
-		return streams.Failf(cli.ExitUsage, "redlock: with ?guard=off or best effort there is no quarantine and no MaxTTL: "+
-			"give max-ttl the settings of the clients that have the restart guard")
+		return streams.Failf(cli.ExitUsage, "redlock: ?guard=off and best-effort mode do not use a quarantine or a "+
+			"MaxTTL: run max-ttl with the settings of the clients that use the restart guard")
 	}
 	if c.Duration != nil && *c.Duration <= 0 {
-		return streams.Failf(cli.ExitUsage, "redlock: MaxTTL %v: must be above 0; the default is %v", *c.Duration, connect.DefaultMaxTTL)
+		return streams.Failf(cli.ExitUsage, "redlock: MaxTTL %v: must be positive; the default is %v", *c.Duration, connect.DefaultMaxTTL)
 	}
 	lockers, err := c.OpenUnguarded()
 	if err != nil {
@@ -77,7 +77,8 @@ func (c *Command) change(streams cli.Streams, lockers *groups.Groups) int {
 	case cli.IsUsageError(err) && !changed:
 		return streams.Failf(statusOf(err), "%v", err)
 	}
-	return streams.Failf(statusOf(err), "%v; some nodes may have the new MaxTTL, which is safe: run this again when all answer", err)
+	return streams.Failf(statusOf(err), "%v; some nodes may already have the new MaxTTL, which is safe: "+
+		"retry once all nodes are reachable", err)
 }
 
 // statusOf returns the exit status for an error.
@@ -106,9 +107,9 @@ func checkAllInUse(epochs []connect.EpochReply) error {
 	emptyGroup := slices.Index(isInUse, false)
 	switch {
 	case len(failures) > 0:
-		return fmt.Errorf("%w: all nodes must answer; %s", redlock.ErrNoQuorum, strings.Join(failures, "; "))
+		return fmt.Errorf("%w: all nodes must respond; %s", redlock.ErrNoQuorum, strings.Join(failures, "; "))
 	case !slices.Contains(isInUse, true):
-		return fmt.Errorf("redlock: %w; if they are in use, check --namespace and the user's rights", fleet.ErrNoMaxTTL)
+		return fmt.Errorf("redlock: %w; if the nodes are in use, check --namespace and the user's ACL permissions", fleet.ErrNoMaxTTL)
 	case emptyGroup >= 0:
 		return fmt.Errorf("redlock: group %d: %w", emptyGroup, fleet.ErrNoMaxTTL)
 	}

@@ -44,7 +44,7 @@ func (r *report) Print(page *display.Page) {
 	}
 	summary := fmt.Sprintf("the MaxTTL is %v", time.Duration(r.MaxTTL))
 	if r.Changed {
-		summary += " now; a quarantine that has begun gets no shorter"
+		summary += " from now on; quarantines already in progress are not shortened"
 	}
 	page.Paragraph(display.Span{}, summary, 2)
 	for _, n := range r.Nodes {
@@ -60,7 +60,7 @@ func (n nodeReport) describeDifference() string {
 	case n.Error != "":
 		return n.Node + " could not be read"
 	case n.MaxTTL == 0:
-		return n.Node + " has none yet: it is new, or has lost its data"
+		return n.Node + " has no MaxTTL yet: it is new or has lost its data"
 	}
-	return fmt.Sprintf("%s has only %v", n.Node, time.Duration(n.MaxTTL))
+	return fmt.Sprintf("%s has a shorter MaxTTL of %v", n.Node, time.Duration(n.MaxTTL))
 }

@@ -81,13 +81,13 @@ func checkStartable(path string) error {
 	info, err := os.Stat(interpreter)
 	switch {
 	case err == nil && (info.IsDir() || info.Mode()&anyExecuteBit == 0):
-		return fmt.Errorf("its interpreter %q: %w", interpreter, syscall.EACCES)
+		return fmt.Errorf("bad interpreter %q: %w", interpreter, syscall.EACCES)
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil
 	case strings.HasSuffix(interpreter, "\r"):
-		return fmt.Errorf("its interpreter %q: %w: save the script with Unix line ends", interpreter, syscall.ENOENT)
+		return fmt.Errorf("bad interpreter %q: %w: save the script with Unix line endings", interpreter, syscall.ENOENT)
 	}
-	return fmt.Errorf("its interpreter %q: %w", interpreter, syscall.ENOENT)
+	return fmt.Errorf("bad interpreter %q: %w", interpreter, syscall.ENOENT)
 }
 
 // rootCause returns an error without the layers that repeat the name of the file.

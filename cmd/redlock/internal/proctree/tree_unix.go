@@ -117,8 +117,8 @@ func (t *unixTree) handleCommandStatus(status syscall.WaitStatus) {
 		// shell reports the stop, and the stopped redlock no longer renews the lock.
 		groupID, _ := syscall.Getpgid(t.commandPID)
 		if t.config.OwnGroup || groupID != t.groupID {
-			t.config.Notify("the command is stopped, since it asks for the terminal in the background; "+
-				"it keeps the lock until kill %d ends it", t.config.HolderPID)
+			t.config.Notify("the command was suspended because it tried to use the terminal from the background; "+
+				"it still holds the lock: run kill %d to terminate it", t.config.HolderPID)
 		}
 	}
 }
@@ -215,8 +215,8 @@ func (t *unixTree) warnIfOwnedByOtherUser(process Process) {
 		return
 	}
 	t.warnedUnsignallablePIDs[process.PID] = true
-	t.config.Notify("process %d is another user's and cannot be ended from here: "+
-		"it goes on until \"sudo kill %d\". Start redlock with sudo, not the job", process.PID, process.PID)
+	t.config.Notify("cannot terminate process %d because it belongs to another user: stop it with \"sudo kill %d\"; "+
+		"to avoid this, run redlock itself with sudo instead of using sudo in the job", process.PID, process.PID)
 }
 
 // belongsToOtherUser reports whether this process lacks the permission to signal the given process.

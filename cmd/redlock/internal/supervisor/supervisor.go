@@ -190,7 +190,7 @@ func (s *supervisor) enterDuePhaseAndSignal(state proctree.State) (done bool) {
 	if s.phase == phaseStopping && s.now() >= s.killAt() {
 		s.enterPhase(phaseKilling)
 		if state.CommandEnded {
-			s.notify("what the command had started goes on after the grace of %s, and is killed", s.spec.Grace)
+			s.notify("child processes are still running after the %s grace period; killing them", s.spec.Grace)
 		}
 	}
 	if s.phase == phaseKilling {

@@ -12,17 +12,17 @@ import (
 )
 
 // inspectAgainAdvice ends a message about an uncertain result.
-const inspectAgainAdvice = ". Look again with redlock inspect"
+const inspectAgainAdvice = "; verify with redlock inspect"
 
 // describeIfFree reports whether the lock or semaphore is free, so that there is nothing to delete. It also
 // returns the message to print in that case.
 func describeIfFree(state cli.Report) (text string, free bool) {
 	if lock, isLock := state.(*lockview.Lock); isLock {
-		return "nobody holds it", lock.DistinctValues == 0 && lock.SilentNodes == 0
+		return "the lock is not held", lock.DistinctValues == 0 && lock.SilentNodes == 0
 	}
 	semaphore := state.(*lockview.Semaphore)
 	inUse := slices.ContainsFunc(semaphore.Slots, func(slot lockview.Slot) bool { return slot.Held || slot.MayBeHeld })
-	return fmt.Sprintf("none of %d permits is held", semaphore.Permits), semaphore.MajorityAnswered && !inUse
+	return fmt.Sprintf("none of the %d permits is held", semaphore.Permits), semaphore.MajorityAnswered && !inUse
 }
 
 // describeDeletion compares the inspections before and after ForceUnlock. It says whether the deletion
@@ -33,7 +33,7 @@ func describeDeletion(operation *forceunlock.Operation, before, after cli.Report
 		return describePermitDeletion(operation, before.(*lockview.Semaphore), after.(*lockview.Semaphore))
 	}
 	if lock.DistinctValues > 0 && !operation.Deleted(0) {
-		return "nothing was deleted: the lock was released, expired or changed hands in the meantime" + inspectAgainAdvice
+		return "nothing was deleted: the lock expired, was released or was acquired by another client in the meantime" + inspectAgainAdvice
 	}
 	return describeLockDeletion(lock, after.(*lockview.Lock))
 }
@@ -43,21 +43,21 @@ func describeLockDeletion(before, after *lockview.Lock) string {
 	text := "deleted"
 	switch {
 	case after.Held && haveHolderInCommon(before.State, after.State):
-		text = "deleted, but the holder has renewed it: look again with redlock inspect, and repeat"
+		text = "deleted, but the holder's renewal restored it: check with redlock inspect and retry"
 	case after.Held:
-		text = "deleted, and taken by another already"
+		text = "deleted, and already acquired by another client"
 	case after.SilentNodes > 0 && before.DistinctValues == 0:
-		text = "nobody holds it on the nodes that answered, but " + silentNodes + " did not" + inspectAgainAdvice
+		text = "not held on the nodes that responded, but " + silentNodes + " did not respond" + inspectAgainAdvice
 	case after.SilentNodes > 0:
-		text = "deleted, but " + silentNodes + " did not answer: from there the holder may set it again" +
+		text = "deleted, but " + silentNodes + " did not respond, so the holder may restore the lock" +
 			inspectAgainAdvice
 	}
 	switch {
 	case before.Held && before.Left > 0:
-		text += "; its holder, if it lives, may believe in it for another " + lockview.TimeLeft(before.Left) +
-			": until then two may hold it"
+		text += "; if the previous holder is still running, it may keep using the lock for another " + lockview.TimeLeft(before.Left) +
+			", so two clients may hold it until then"
 	case before.Held:
-		text += "; its time had no end, so its holder may believe in it for ever"
+		text += "; the lock had no expiry, so the previous holder may keep using it indefinitely"
 	}
 	return text
 }
@@ -85,14 +85,15 @@ func describePermitDeletion(operation *forceunlock.Operation, before, after *loc
 	}
 	text := display.Plural(deleted, "permit") + " deleted"
 	if renewed > 0 {
-		text += fmt.Sprintf(", of which %d came back, renewed: look again with redlock inspect, and repeat", renewed)
+		text += fmt.Sprintf(", but renewals restored %d: check with redlock inspect and retry", renewed)
 	}
 	if len(after.Errors) > 0 {
 		text += ", but " + display.Plural(len(after.Errors), "node") +
-			" did not answer: from there holders may set them again" + inspectAgainAdvice
+			" did not respond, so the holders may restore their permits" + inspectAgainAdvice
 	}
 	if longestLeft > 0 {
-		text += fmt.Sprintf("; holders that live may believe in them for another %s: until then there may be more than %d",
+		text += fmt.Sprintf("; previous holders that are still running may keep using their permits for another %s, "+
+			"so the number of holders may exceed %d until then",
 			lockview.TimeLeft(longestLeft), before.Permits)
 	}
 	return text

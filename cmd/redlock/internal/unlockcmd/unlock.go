@@ -34,7 +34,7 @@ type Command struct {
 func (c *Command) Run(streams cli.Streams) int {
 	if !c.Force && !display.IsTerminal(os.Stdin) {
 		return streams.Failf(cli.ExitUsage,
-			"redlock: unlock asks before it deletes a lock: there is no terminal to ask in, give --force")
+			"redlock: cannot prompt for confirmation because standard input is not a terminal: use --force to delete the lock")
 	}
 	lockers, err := c.OpenUnguarded()
 	if err != nil {
@@ -71,11 +71,11 @@ func (c *Command) Run(streams cli.Streams) int {
 	}
 	if lock, isLock := before.(*lockview.Lock); isLock && lock.PermitsHeld > 0 {
 		return streams.Failf(cli.ExitFailure,
-			"redlock: %s is a semaphore, with %s held: to delete them all, give --permits N",
+			"redlock: %s is a semaphore with %s held: use --permits N to delete all of its permits",
 			c.Name, display.Plural(lock.PermitsHeld, "permit"))
 	}
 	if text, free := describeIfFree(before); free {
-		fmt.Fprintf(streams.Stdout, "%s: %s, there is nothing to delete\n", display.Printable(c.Name), text)
+		fmt.Fprintf(streams.Stdout, "%s: %s; nothing to delete\n", display.Printable(c.Name), text)
 		lockview.NoteIfPattern(display.NewPage(streams.Stdout), c.Name)
 		return cli.ExitOK
 	}
@@ -95,7 +95,8 @@ func (c *Command) Run(streams cli.Streams) int {
 func (c *Command) confirm(streams cli.Streams, state cli.Report) bool {
 	state.Print(display.NewPage(streams.Stdout))
 	fmt.Fprint(streams.Stderr,
-		"\nIf its holder lives, two may hold it until the old one notices. To delete it, type its name: ")
+		"\nIf the holder is still running, "+
+			"two clients may hold the lock until it detects the loss.\nType the lock name to confirm deletion: ")
 	answer, _ := bufio.NewReader(os.Stdin).ReadString('\n')
 	return strings.TrimSpace(answer) == strings.TrimSpace(c.Name)
 }
