@@ -1,5 +1,5 @@
-// Package redlock_test keeps what the README promises, top to bottom: on five real
-// servers, or on embedded nodes where there is no redis-server.
+// Package redlock_test verifies the main guarantees described in the README. The tests run on five real servers, or
+// on embedded nodes if redis-server is not installed.
 package redlock_test
 
 import (
@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// Five masters that share nothing, and a Locker for each service that uses them.
+// start starts five independent masters, and returns them with a function that creates a Locker for each client.
 func start(t *testing.T, ttl time.Duration) (*redlocktest.Fleet, func(...redlock.Option) *redlock.Locker) {
 	t.Parallel()
 	var opts []redlocktest.Option
@@ -33,7 +33,7 @@ func start(t *testing.T, ttl time.Duration) (*redlocktest.Fleet, func(...redlock
 	}
 	fleet := redlocktest.New(t, 5, opts...)
 	open := func(more ...redlock.Option) *redlock.Locker {
-		// A node timeout that a busy machine keeps.
+		// Use a generous node timeout so that the tests pass on a loaded machine.
 		l, err := redlock.Open(fleet.URLs(), append([]redlock.Option{redlock.WithTTL(ttl), redlock.WithNodeTimeout(ttl / 4)}, more...)...)
 		if err != nil {
 			t.Fatal(err)
@@ -43,7 +43,7 @@ func start(t *testing.T, ttl time.Duration) (*redlocktest.Fleet, func(...redlock
 	}
 	operator := open()
 	for tries := 1; ; tries++ {
-		err := operator.Bootstrap(ctx) // redlock init: nobody holds anything yet
+		err := operator.Bootstrap(ctx) // equivalent to redlock init; no locks are held yet
 		if err == nil {
 			return fleet, open
 		}
@@ -60,8 +60,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// At any time at most one holder believes that it has a name, while a minority of the
-// nodes is killed.
+// At most one client holds a lock at any time, even while a minority of the nodes is killed.
 func TestOneHolderAtATime(t *testing.T) {
 	fleet, open := start(t, 4*time.Second)
 	var inside, most, done atomic.Int32
@@ -93,22 +92,22 @@ func TestOneHolderAtATime(t *testing.T) {
 	}
 }
 
-// A held lock survives the loss of any minority, renews itself, and is ErrHeld to others.
+// A held lock is still renewed after a minority of the nodes fails, and other clients receive ErrHeld.
 func TestSurvivesAMinority(t *testing.T) {
 	fleet, open := start(t, 2*time.Second)
-	k, err := open().Lock(ctx, "deploy")
+	lock, err := open().Lock(ctx, "deploy")
 	must(t, err)
 	fleet.Node(3).Kill()
 	fleet.Node(4).Pause()
 	time.Sleep(3 * time.Second) // longer than its TTL
-	must(t, k.Err())
+	must(t, lock.Err())
 	if _, err := open().TryLock(ctx, "deploy"); !errors.Is(err, redlock.ErrHeld) {
 		t.Errorf("to another it is %v", err)
 	}
-	must(t, k.Unlock(ctx))
+	must(t, lock.Unlock(ctx))
 }
 
-// Without a majority nobody gets a lock, and the error names each node that failed.
+// Locks cannot be acquired without a quorum, and the error identifies the nodes that failed.
 func TestNoQuorum(t *testing.T) {
 	fleet, open := start(t, 2*time.Second)
 	l := open()
@@ -122,29 +121,28 @@ func TestNoQuorum(t *testing.T) {
 	}
 }
 
-// A node that restarted empty has forgotten the lock. It has no vote until that must
-// have expired, so nobody else gets it.
+// A node that restarts without its data is quarantined until the locks it lost have expired, so it cannot grant them
+// to a second client.
 func TestRestartedNodeDoesNotVote(t *testing.T) {
-	fleet, open := start(t, time.Minute) // the first renewal would find the lock on two nodes, and end it
+	fleet, open := start(t, time.Minute) // avoids a renewal, which would find only two keys and lose the lock
 	brief := redlock.WithNodeTimeout(time.Second)
 	mine, other := open(brief), open(brief)
 	fleet.Node(3).Cut()
 	fleet.Node(4).Cut()
-	k, err := mine.Lock(ctx, "deploy") // on nodes 1 to 3
+	lock, err := mine.Lock(ctx, "deploy") // on nodes 1 to 3
 	must(t, err)
 	fleet.Node(3).Mend()
 	fleet.Node(4).Mend()
 	must(t, fleet.Node(2).RestartEmpty())
 	for range 5 {
 		if second, err := other.TryLock(ctx, "deploy"); err == nil {
-			t.Fatalf("two holders: %d and %d", k.Token(), second.Token())
+			t.Fatalf("two holders: %d and %d", lock.Token(), second.Token())
 		}
 	}
-	must(t, k.Unlock(ctx))
+	must(t, lock.Unlock(ctx))
 }
 
-// Each token is greater than that of every lock on the name before, so a store can refuse
-// a late write.
+// Fencing tokens increase with every acquisition of a lock, so a data store can reject stale writes.
 func TestTokensRise(t *testing.T) {
 	fleet, open := start(t, 2*time.Second)
 	lockers := []*redlock.Locker{open(), open()}
@@ -153,54 +151,54 @@ func TestTokensRise(t *testing.T) {
 		if i == 10 {
 			fleet.Node(0).Kill()
 		}
-		k, err := lockers[i%2].Lock(ctx, "invoice")
+		lock, err := lockers[i%2].Lock(ctx, "invoice")
 		must(t, err)
-		if k.Token() <= last {
-			t.Errorf("token %d after %d", k.Token(), last)
+		if lock.Token() <= last {
+			t.Errorf("token %d after %d", lock.Token(), last)
 		}
-		last = k.Token()
-		must(t, k.Unlock(ctx))
+		last = lock.Token()
+		must(t, lock.Unlock(ctx))
 	}
 }
 
-// Cut off from the nodes, a holder knows by Until that the lock is lost, before anybody
-// else can have it; and why.
+// A holder that is partitioned from the nodes detects the loss by its Until deadline, before another client can acquire
+// the lock. Reason reports the cause.
 func TestLossIsSignalledInTime(t *testing.T) {
 	fleet, open := start(t, 2*time.Second)
-	k, err := open().Lock(ctx, "deploy")
+	lock, err := open().Lock(ctx, "deploy")
 	must(t, err)
 	for _, n := range fleet.Nodes() {
 		n.Cut()
 	}
-	<-k.Context().Done()
-	if over := time.Now(); context.Cause(k.Context()) != redlock.ErrLost || k.Until().After(over) {
-		t.Errorf("%v, and Until is %v ahead", context.Cause(k.Context()), k.Until().Sub(over))
+	<-lock.Context().Done()
+	if over := time.Now(); context.Cause(lock.Context()) != redlock.ErrLost || lock.Until().After(over) {
+		t.Errorf("%v, and Until is %v ahead", context.Cause(lock.Context()), lock.Until().Sub(over))
 	}
 	var node *redlock.NodeError
-	if !errors.As(k.Reason(), &node) {
-		t.Errorf("the reason is %v", k.Reason())
+	if !errors.As(lock.Reason(), &node) {
+		t.Errorf("the reason is %v", lock.Reason())
 	}
 }
 
-// A waiter is woken by the release, and Fair keeps the order of arrival.
+// Waiters are notified when the lock is released, and Fair serves them in arrival order.
 func TestWaitersAreServedInOrder(t *testing.T) {
 	fleet, open := start(t, 10*time.Second)
-	k, err := open().Lock(ctx, "report")
+	lock, err := open().Lock(ctx, "report")
 	must(t, err)
 	got := make(chan int, 3)
 	for i := range 3 {
 		l := open()
 		go func() {
-			k, err := l.Lock(ctx, "report", redlock.Fair())
+			lock, err := l.Lock(ctx, "report", redlock.Fair())
 			if err != nil {
 				t.Error(err)
 			}
 			got <- i
-			_ = k.Unlock(ctx)
+			_ = lock.Unlock(ctx)
 		}()
 		awaitWaiters(t, fleet, "report", i+1)
 	}
-	must(t, k.Unlock(ctx))
+	must(t, lock.Unlock(ctx))
 	for i := range 3 {
 		if next := <-got; next != i {
 			t.Errorf("number %d came as number %d", next, i)
@@ -208,7 +206,7 @@ func TestWaitersAreServedInOrder(t *testing.T) {
 	}
 }
 
-// awaitWaiters returns when each node has so many waiters in its queue for a name.
+// awaitWaiters blocks until every node has at least count waiters queued for the named lock.
 func awaitWaiters(t *testing.T, fleet *redlocktest.Fleet, name string, count int) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
@@ -222,7 +220,7 @@ func awaitWaiters(t *testing.T, fleet *redlocktest.Fleet, name string, count int
 	}
 }
 
-// Readers share a name, and keep writers out. A writer becomes a reader without a gap.
+// A shared lock admits multiple readers and excludes writers. A writer can downgrade without releasing the lock.
 func TestReadersShare(t *testing.T) {
 	_, open := start(t, 4*time.Second)
 	a, b := open(), open()
@@ -238,7 +236,7 @@ func TestReadersShare(t *testing.T) {
 	must(t, reader.Unlock(ctx))
 }
 
-// A semaphore lets so many in at a time, and no more.
+// A semaphore never has more holders than permits.
 func TestPermits(t *testing.T) {
 	_, open := start(t, 4*time.Second)
 	gpu := open().Semaphore("gpu", 2)
@@ -256,7 +254,7 @@ func TestPermits(t *testing.T) {
 	must(t, third.Unlock(ctx))
 }
 
-// Several names are taken all or none, in whichever order they are listed.
+// A multi-lock acquires either all of its locks or none, regardless of the order in which they are listed.
 func TestSetsAreAllOrNone(t *testing.T) {
 	_, open := start(t, 4*time.Second)
 	l := open()
@@ -265,7 +263,7 @@ func TestSetsAreAllOrNone(t *testing.T) {
 	if _, err := multilock.New(open(), "carol", "bob").TryLock(ctx); !errors.Is(err, redlock.ErrHeld) {
 		t.Errorf("one of them is held: %v", err)
 	}
-	carol, err := l.TryLock(ctx, "carol") // nothing was taken in passing
+	carol, err := l.TryLock(ctx, "carol") // the failed attempt left nothing locked
 	must(t, err)
 	must(t, both.Unlock(ctx))
 	must(t, carol.Unlock(ctx))

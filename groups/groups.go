@@ -1,26 +1,34 @@
-// Package groups spreads names over several fleets, so that more masters give more locks per second.
+// Package groups shards locks across several independent sets of nodes, so that throughput scales with the number of
+// masters.
 //
-// Every node of a fleet takes part in every lock, so a larger fleet is safer but no faster. Groups are separate
-// fleets, and a fixed hash of its name assigns each lock to one of them:
+// Every node of a Locker participates in every lock, so adding nodes improves fault tolerance but not throughput. This
+// package divides the nodes into groups, each with its own Locker and quorum, and assigns every lock to a group using a
+// fixed hash of its name:
 //
 //	g, err := groups.Open([]string{"redis+cluster://host:6379?groups=3"})
 //	if err != nil {
 //		return err
 //	}
 //	defer g.Close()
-//	k, err := g.For("orders/42").Lock(ctx, "orders/42")
 //
-// On a Redis Cluster each group has hash slots of its own. They are on different masters if the cluster is split
-// evenly, and has a master for each voter of each group: nine for three groups. With standalone masters, each
-// group is a fleet that you list.
+//	lock, err := g.For("orders/42").Lock(ctx, "orders/42")
 //
-// # All clients must agree
+// With standalone masters, you list the nodes of each group. On a Redis Cluster, each group uses its own hash slots
+// (voters) as nodes. These are on different masters if the slots are evenly distributed and the cluster has one master
+// for every voter in every group, such as nine masters for three groups.
 //
-// A client with another number of groups would look for a name in another fleet. So the nodes store that number,
-// and refuse such a client with [redlock.ErrConfig]. That includes a plain Locker, which has one group. Keep the
-// same nodes in group 0 for any number of groups, as a cluster does by itself. Each client checks the number there
-// before its first lock. Until then, all locks need a majority of group 0 to answer. Nothing is checked
-// with [redlock.WithoutRestartGuard]. docs/operations.md says how to change the number.
+// # Number of groups
+//
+// All clients must use the same number of groups, or they would map the same lock to different nodes. The nodes store
+// the group count and reject clients that use a different count with [redlock.ErrConfig]. This includes an ordinary
+// Locker, which has a count of one.
+//
+// Each client verifies the count against group 0 before acquiring its first lock. Until this check succeeds, acquiring
+// a lock in any group requires a response from a majority of the nodes in group 0. Keep the same nodes in group 0
+// regardless of the group count; on a Redis Cluster, this is automatic. The check is disabled by
+// [redlock.WithoutRestartGuard].
+//
+// See docs/operations.md for how to change the number of groups.
 package groups
 
 import (
@@ -45,20 +53,21 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Groups has one Locker for each group. It is safe for concurrent use.
+// Groups manages one Locker per group. It is safe for concurrent use.
 type Groups struct {
 	lockers []*redlock.Locker
 	// keys is the same for all Lockers.
 	keys keyspace.Space
 }
 
-// Open makes Groups from the addresses that [redlock.Open] takes. The option ?groups= gives their number, and
-// must be the same in all addresses. Without it there is one group, so a program can leave the choice to its
-// configuration.
+// Open creates Groups from addresses in the format accepted by [redlock.Open]. The ?groups= parameter sets the number
+// of groups and must be the same in all addresses. It defaults to 1, so an application can enable sharding through
+// configuration alone.
 //
-// One cluster URL has all groups. Any other list is cut into equal parts, of which the first is group 0. So six
-// URLs with ?groups=2 are two fleets of three. The options apply to each Locker, and the errors are those of
-// redlock.Open.
+// A single cluster URL provides the nodes for all groups. Any other list is divided into equal parts, starting with
+// group 0. For example, six URLs with ?groups=2 form two groups of three nodes.
+//
+// The options apply to every Locker. Open returns the same errors as redlock.Open.
 func Open(urls []string, opts ...redlock.Option) (*Groups, error) {
 	addresses, _ := address.ParseList(urls) // redlock.Open reports the faults, together with those of the options.
 	return New(address.GroupCount(addresses), func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
@@ -66,21 +75,21 @@ func Open(urls []string, opts ...redlock.Option) (*Groups, error) {
 	})
 }
 
-// New makes count groups, at most 100. It calls newLocker for each, in order from 0. newLocker must pass the option
-// inGroup to the constructor of the Locker, and give all Lockers the same key prefix. With
-// [redlock.NewCluster], that option also chooses the hash slots:
+// New creates count groups, up to a maximum of 100, by calling newLocker for each group in order, starting at 0.
+// newLocker must pass the inGroup option to the Locker's constructor and use the same key prefix for all groups. With
+// [redlock.NewCluster], inGroup also selects the hash slots:
 //
 //	g, err := groups.New(3, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
 //		return redlock.NewCluster(client, redlock.ClusterOptions{}, inGroup)
 //	})
 //
-// With standalone masters, give each group its own clients:
+// With standalone masters, use separate clients for each group:
 //
 //	g, err := groups.New(len(fleets), func(group int, inGroup redlock.Option) (*redlock.Locker, error) {
 //		return redlock.New(fleets[group], inGroup)
 //	})
 //
-// The Groups own the Lockers. After an error, those that were made are closed.
+// The returned Groups takes ownership of the Lockers. If New fails, it closes any Lockers that were already created.
 func New(count int, newLocker func(group int, inGroup redlock.Option) (*redlock.Locker, error)) (*Groups, error) {
 	if count < 1 || count > protocol.MaxGroups {
 		return nil, errs.Config([]error{fmt.Errorf("invalid group count %d: must be between 1 and %d", count, protocol.MaxGroups)})
@@ -127,18 +136,18 @@ func (g *Groups) add(locker *redlock.Locker, wanted settings.Group) error {
 	return nil
 }
 
-// For returns the Locker of a name. That is also the Locker for a semaphore or an election of that name. A Locker
-// refuses the names of other groups with [redlock.ErrConfig].
+// For returns the Locker responsible for the lock, semaphore or election with the given name. Each Locker rejects names
+// that belong to other groups with [redlock.ErrConfig].
 func (g *Groups) For(name string) *redlock.Locker {
 	return g.lockers[g.keys.GroupOf(name, len(g.lockers))]
 }
 
-// Lockers returns the Locker of each group, in order. Use [Groups.Bootstrap] rather than theirs: any other group
-// would start the quarantine of a new group 0.
+// Lockers returns the Locker for each group, in order. Use [Groups.Bootstrap] instead of bootstrapping them
+// individually: bootstrapping another group first would start the quarantine of new nodes in group 0.
 func (g *Groups) Lockers() []*redlock.Locker { return slices.Clone(g.lockers) }
 
-// Set returns the set of these names, whatever their groups. The names of each group are taken in one step, and
-// the groups one after the other: see [multilock.Join].
+// Set returns a [multilock.Set] for the given lock names, which may belong to different groups. Groups are locked
+// sequentially, and the locks within each group are acquired in a single step. See [multilock.Join].
 func (g *Groups) Set(names ...string) *multilock.Set {
 	members := make([]multilock.Member, len(names))
 	for i, name := range names {
@@ -147,8 +156,8 @@ func (g *Groups) Set(names ...string) *multilock.Set {
 	return multilock.Join(members...)
 }
 
-// List is [redlock.Locker.List] for all groups, sorted by name. If a group fails, List returns its error together
-// with the locks that were found.
+// List calls [redlock.Locker.List] on every group and returns the combined results, sorted by name. If a group fails,
+// List returns the error along with the locks that were found.
 func (g *Groups) List(ctx context.Context, prefix string) ([]redlock.State, error) {
 	var all []redlock.State
 	err := g.forEach(func(locker *redlock.Locker) error {
@@ -160,12 +169,12 @@ func (g *Groups) List(ctx context.Context, prefix string) ([]redlock.State, erro
 	return all, err
 }
 
-// Ready is [redlock.Locker.Ready] for all groups.
+// Ready calls [redlock.Locker.Ready] on every group and returns nil if all of them are ready.
 func (g *Groups) Ready(ctx context.Context) error {
 	return g.forEach(func(locker *redlock.Locker) error { return locker.Ready(ctx) })
 }
 
-// Bootstrap is [redlock.Locker.Bootstrap] for all groups. It stops at the first group that fails.
+// Bootstrap calls [redlock.Locker.Bootstrap] on each group in order, stopping at the first error.
 func (g *Groups) Bootstrap(ctx context.Context) error {
 	for index, locker := range g.lockers {
 		if err := locker.Bootstrap(ctx); err != nil {
@@ -175,8 +184,9 @@ func (g *Groups) Bootstrap(ctx context.Context) error {
 	return nil
 }
 
-// ForceBootstrap is [redlock.Locker.ForceBootstrap] for all groups, which get the longest MaxTTL that any has. It reads
-// them all before it changes any. A group whose nodes all vote is left as it is, and is an error only if all groups are so.
+// ForceBootstrap is like [redlock.Locker.ForceBootstrap], but applies to all groups. It inspects every group before
+// modifying any, and uses the longest MaxTTL found among them. Groups whose nodes are all voting already are skipped,
+// which is an error only if every group is skipped.
 func (g *Groups) ForceBootstrap(ctx context.Context) error {
 	defer runtime.KeepAlive(g)
 	var admins []*fleet.Admin
@@ -186,7 +196,7 @@ func (g *Groups) ForceBootstrap(ctx context.Context) error {
 	return fleet.ForceBootstrap(ctx, admins...)
 }
 
-// SetMaxTTL is [redlock.Locker.SetMaxTTL] for all groups. changed is true if it was for any.
+// SetMaxTTL calls [redlock.Locker.SetMaxTTL] on every group and reports whether the MaxTTL of any group changed.
 func (g *Groups) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bool, err error) {
 	err = g.forEach(func(locker *redlock.Locker) error {
 		changedHere, err := locker.SetMaxTTL(ctx, maxTTL)
@@ -196,10 +206,12 @@ func (g *Groups) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed b
 	return changed, err
 }
 
-// Close is [redlock.Locker.Close] for all groups at once. One [*redlock.UnreleasedError] has the names of them all.
+// Close calls [redlock.Locker.Close] on all groups concurrently. Locks that could not be released are reported in a
+// single [*redlock.UnreleasedError].
 func (g *Groups) Close() error { return g.shutDownAll((*redlock.Locker).Close) }
 
-// Shutdown is [redlock.Locker.Shutdown] for all groups at once. One [*redlock.UnreleasedError] has the names of them all.
+// Shutdown calls [redlock.Locker.Shutdown] on all groups concurrently. Locks that could not be released are reported in
+// a single [*redlock.UnreleasedError].
 func (g *Groups) Shutdown(ctx context.Context) error {
 	return g.shutDownAll(func(locker *redlock.Locker) error { return locker.Shutdown(ctx) })
 }

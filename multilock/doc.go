@@ -1,61 +1,63 @@
-// Package multilock locks several names, all or none. The names may belong to several
-// Lockers.
+// Package multilock acquires several locks as a unit: either all of them are acquired, or none are.
+//
+// A [Set] lists the locks to acquire, which may belong to one or several Lockers. Locking the Set returns a multi-lock,
+// represented by [Lock]:
 //
 //	set := multilock.New(locker, "account/1", "account/2")
-//	k, err := set.Lock(ctx)
+//	lock, err := set.Lock(ctx)
 //	if err != nil {
-//		return err // nothing is held
+//		return err // no locks are held
 //	}
-//	defer k.Unlock(ctx)
-//	return transfer(k.Context()) // ends when any of the names is lost
+//	defer lock.Unlock(ctx)
 //
-// # Names of one Locker
+//	return transfer(lock.Context()) // cancelled if any of the locks is lost
 //
-// All names are taken in one step. Each node gets one request for all of them, and takes
-// all or none. The set is held when a majority of the nodes took it. It may have up to
-// 100 names. Each name becomes a [redlock.Lock] with its own value, see [Lock.Locks]. All
-// share one fencing token, which is greater than that of every earlier lock on any of the
-// names.
+// # Using a single Locker
 //
-// # Names of several Lockers
+// [New] creates a Set of up to 100 locks that are acquired in a single step. Each node receives one request and grants
+// either all of the locks or none. The multi-lock is acquired once a majority of the nodes have granted the request.
 //
-// [Join] takes the names of one Locker after those of another. It queues for the names of
-// one Locker at a time, beginning with the first. If a name of another is not free, it releases
-// everything and begins again after a pause. After at most four such attempts it waits at the
-// Locker that refused it, and leaves its other names alone. It may never be served while others
-// always wait for its names at two of the Lockers.
+// Each member is a [redlock.Lock] with its own value, available through [Lock.Locks]. All members share one fencing
+// token, which is greater than the token of every earlier lock with any of their names.
 //
-// While a set with [redlock.FailOnNoQuorum] waits for a holder, it notices an outage only at
-// the Locker of that name.
+// # Lost locks
 //
-// The order of the Lockers comes from the names of their nodes, not from the order of the
-// arguments. It is the same in all processes if they use the same names for the nodes,
-// see [redlock.WithNodeNames].
+// If any member is lost, the entire multi-lock is lost. This happens when the earliest deadline among the members
+// passes (see [Lock.Until]), or when too few nodes still store a member's value. [Lock.Context] is then cancelled with
+// cause [redlock.ErrLost], and the other members are also marked as lost. Their keys remain on the nodes until Unlock
+// is called or their own deadlines pass, because the application may be relying on those deadlines.
 //
-// # Deadlock
+// # Deadlocks
 //
-// A set holds nothing while it waits. So sets that overlap cannot deadlock, in whatever
-// order their names are listed. This does not hold if you take another lock while you
-// hold a set, or a set while you hold another lock.
+// A multi-lock does not hold any locks while it waits, so overlapping multi-locks cannot deadlock, regardless of the
+// order in which their names are listed. A deadlock is still possible if you acquire another lock while holding a
+// multi-lock, or a multi-lock while holding another lock.
 //
 // # Waiting
 //
-// A set stands in the queues of all its names. While it waits for one of them, it keeps the
-// free ones from later callers only briefly: for at most 0.4 s and a few round trips, however
-// many sets wait. Then it gives way until its other names are released. So a name that stays
-// held delays only those who need it.
+// A waiting multi-lock joins the queue for each of its locks. While some of them are held by other clients, it briefly
+// reserves the available locks so that later callers cannot acquire them. The reservation lasts at most 0.4 s plus a
+// few round trips, regardless of how many multi-locks are waiting. The multi-lock then yields the available locks until
+// the others are released. As a result, a lock that is held for a long time delays only the callers that need it.
 //
-// If clients with long holds keep taking its names in turns, a set keeps the free ones for
-// longer each time, up to the Locker's TTL. So it may wait for ever behind longer holds.
+// If other clients take turns holding its locks for long periods, the multi-lock lengthens its reservation each time,
+// up to the Locker's TTL. It can be starved by clients that hold their locks for longer than that.
 //
-// A set with [redlock.Fair] outlasts any holder. It keeps its free names for the Locker's TTL or
-// 10 s, whichever is less, and four times as long each further time. A program that holds one
-// of the names and asks for another waits for that long too.
+// Use [redlock.Fair] to prevent this starvation. A fair multi-lock initially reserves the available locks for the
+// Locker's TTL or 10 s, whichever is shorter, and quadruples the duration with each subsequent reservation. An
+// application that holds one of the locks and requests another must also wait for the reservation to expire.
 //
-// # Loss
+// # Using multiple Lockers
 //
-// If one name is lost, the whole set is lost. That happens at the earliest [Lock.Until]
-// of its members, or when too few nodes have the value of one name. The [Lock.Context] of
-// the set then ends with [redlock.ErrLost], and the other names are lost too. They stay
-// locked until Unlock, or else until their Until, since the program may have read that time.
+// [Join] creates a Set that spans several Lockers. The locks are acquired one Locker at a time, and the multi-lock
+// queues on only one Locker at a time, starting with the first. If a lock on another Locker is unavailable, the
+// multi-lock releases everything it has acquired and retries after a delay. After at most four attempts, it queues on
+// the Locker whose lock was unavailable, without reserving its other locks. It can be starved if its locks on two
+// different Lockers always have other waiters.
+//
+// Lockers are ordered by the names of their nodes, not by the order of the arguments. All processes use the same order
+// as long as they use the same node names; see [redlock.WithNodeNames].
+//
+// With [redlock.FailOnNoQuorum], a multi-lock that is waiting for a held lock detects an outage only on the Locker for
+// that lock.
 package multilock

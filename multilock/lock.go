@@ -16,161 +16,166 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Lock is a Set that is held. It is safe for concurrent use.
+// Lock represents an acquired multi-lock. It is safe for concurrent use.
 //
-// A Lock that is no longer referenced ends, as a [redlock.Lock] does. Keep it with defer k.Unlock(ctx), or
-// use [Set.Do]. A Context that is still in use keeps it too.
+// Like a [redlock.Lock], a Lock that is garbage collected is no longer renewed and expires. To keep it reachable, use
+// defer lock.Unlock(ctx) or [Set.Do]. It is also kept alive while its Context is in use.
 type Lock struct{ *heldSet }
 
-func (k *Lock) isZero() bool { return k == nil || k.heldSet == nil }
+func (lock *Lock) isZero() bool { return lock == nil || lock.heldSet == nil }
 
-// Err returns nil while all names are held. After that it returns ErrLost or ErrReleased;
-// if the Close of a Locker released the set, ErrClosed is joined to ErrReleased. Err
-// reads the clock and does no I/O.
+// Err returns nil while all members are held, and ErrLost or ErrReleased afterwards. If the multi-lock was released by
+// closing a Locker, the error matches both ErrReleased and ErrClosed. Err checks the local clock and performs no I/O.
 //
-// If one name is unlocked through its own Lock, the set ends with ErrReleased. The other
-// names stay locked until Unlock, which then returns ErrReleased for that one.
-func (k *Lock) Err() error {
-	if k.isZero() {
+// If a member is unlocked individually, Err returns ErrReleased. The other members remain locked until [Lock.Unlock] is
+// called, which then returns ErrReleased for the member that was already released.
+func (lock *Lock) Err() error {
+	if lock.isZero() {
 		return redlock.ErrNotHeld
 	}
-	err := k.expireIfDue()
+	err := lock.expireIfDue()
 	if err == redlock.ErrClosed {
 		return errs.Detail(redlock.ErrReleased, err)
 	}
 	return err
 }
 
-// Reason returns Err with the cause, for the name that was lost first. See
-// [redlock.Lock.Reason].
-func (k *Lock) Reason() error {
-	if err := k.Err(); err != redlock.ErrLost {
+// Reason is like [Lock.Err], but also reports which member was lost first and why. See [redlock.Lock.Reason].
+func (lock *Lock) Reason() error {
+	if err := lock.Err(); err != redlock.ErrLost {
 		return err
 	}
-	lost := k.lifetime.endedByLock
+	lost := lock.lifetime.endedByLock
 	return errs.Detail(redlock.ErrLost, fmt.Errorf("%q", lost.Name()), lost.LossError())
 }
 
-// Context has the values of the ctx that was given to Lock, but not its cancellation or
-// deadline. It ends when the set is over, and at Until at the latest. context.Cause then
-// returns ErrReleased, ErrLost or ErrClosed.
+// Context returns a context that is cancelled when the multi-lock is released or lost, and no later than [Lock.Until].
+// After cancellation, context.Cause returns ErrReleased, ErrLost or ErrClosed. The context inherits the values of the
+// context passed to Lock, but not its cancellation or deadline.
 //
-// A goroutine that should wait for a name of the set needs a ctx that does not descend from this one.
-// A nested call of [redlock.Locker.Lock] needs one that does, and [redlock.Reentrant].
-func (k *Lock) Context() context.Context {
-	if k.isZero() {
+// To acquire a member again in a nested call to [redlock.Locker.Lock], pass a context derived from this one together
+// with [redlock.Reentrant]. A separate goroutine that should wait for a member must use a context that is not derived
+// from this one.
+func (lock *Lock) Context() context.Context {
+	if lock.isZero() {
 		return (*redlock.Lock)(nil).Context()
 	}
-	return setContext{Context: k.lifetime.ctx, set: k.heldSet}
+	return setContext{Context: lock.lifetime.ctx, set: lock.heldSet}
 }
 
-// Until is the time at which the set is lost unless it is renewed: the earliest Until of
-// its names.
-func (k *Lock) Until() time.Time {
-	if k.isZero() {
+// Until returns the time at which the multi-lock will be lost unless it is renewed. This is the earliest deadline among
+// its members.
+func (lock *Lock) Until() time.Time {
+	if lock.isZero() {
 		return time.Time{}
 	}
-	until := k.handles[0].Until()
-	for _, lock := range k.handles[1:] {
-		if other := lock.Until(); other.Before(until) {
+	until := lock.handles[0].Until()
+	for _, member := range lock.handles[1:] {
+		if other := member.Until(); other.Before(until) {
 			until = other
 		}
 	}
 	return until
 }
 
-// Locks returns the lock on each name, in the order of New or Join, or the permits. Use
-// it to read their tokens. To unlock one of them ends the set, see Err.
-func (k *Lock) Locks() []*redlock.Lock {
-	if k.isZero() {
+// Locks returns the individual locks, in the order passed to New or Join, or the individual permits. Use it to read
+// their fencing tokens. Unlocking any of them invalidates the multi-lock; see [Lock.Err].
+func (lock *Lock) Locks() []*redlock.Lock {
+	if lock.isZero() {
 		return nil
 	}
-	k.publicLocksOnce.Do(k.makePublicLocks)
-	return slices.Clone(k.publicLocks)
+	lock.publicLocksOnce.Do(lock.makePublicLocks)
+	return slices.Clone(lock.publicLocks)
 }
 
-// Name returns the names, in the order of Locks, separated by commas.
-func (k *Lock) Name() string {
+// Name returns a comma-separated list of the lock names, in the same order as [Lock.Locks].
+func (lock *Lock) Name() string {
 	var names []string
-	for _, lock := range k.Locks() {
-		names = append(names, lock.Name())
+	for _, member := range lock.Locks() {
+		names = append(names, member.Name())
 	}
 	return strings.Join(names, ",")
 }
 
-// Token is the fencing token that all names of a Locker share. It is greater than that of
-// every earlier lock on any of them. With several Lockers it is the largest of their
-// tokens, which is of no use for fencing: take the tokens of Locks.
-func (k *Lock) Token() uint64 {
+// Token returns the fencing token shared by all members on the same Locker. It is greater than the token of every
+// earlier lock with any of their names.
+//
+// If the multi-lock spans several Lockers, Token returns the highest of their tokens, which is not suitable for
+// fencing. Use the individual tokens from [Lock.Locks] instead.
+func (lock *Lock) Token() uint64 {
 	var token uint64
-	for _, lock := range k.Locks() {
-		token = max(token, lock.Token())
+	for _, member := range lock.Locks() {
+		token = max(token, member.Token())
 	}
 	return token
 }
 
-// SetMinHold calls [redlock.Lock.SetMinHold] for each name.
-func (k *Lock) SetMinHold(d time.Duration) {
-	for _, lock := range k.Locks() {
-		lock.SetMinHold(d)
+// SetMinHold calls [redlock.Lock.SetMinHold] on each member.
+func (lock *Lock) SetMinHold(d time.Duration) {
+	for _, member := range lock.Locks() {
+		member.SetMinHold(d)
 	}
 }
 
-// Extend calls [redlock.Lock.Extend] for each name.
-func (k *Lock) Extend(ctx context.Context) error {
-	return k.forEachLock(func(lock *held.Handle) error { return lock.Extend(ctx) })
+// Extend calls [redlock.Lock.Extend] on each member.
+func (lock *Lock) Extend(ctx context.Context) error {
+	return lock.forEachLock(func(member *held.Handle) error { return member.Extend(ctx) })
 }
 
-// ExtendFor calls [redlock.Lock.ExtendFor] for each name.
-func (k *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
-	return k.forEachLock(func(lock *held.Handle) error { return lock.ExtendFor(ctx, d) })
+// ExtendFor calls [redlock.Lock.ExtendFor] on each member.
+func (lock *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
+	return lock.forEachLock(func(member *held.Handle) error { return member.ExtendFor(ctx, d) })
 }
 
 // forEachLock calls f for all locks concurrently. If the set has ended afterwards, the error is its Err.
-func (k *Lock) forEachLock(f func(*held.Handle) error) error {
-	if k.isZero() {
+func (lock *Lock) forEachLock(f func(*held.Handle) error) error {
+	if lock.isZero() {
 		return redlock.ErrNotHeld
 	}
-	results := make([]error, len(k.handles))
+	results := make([]error, len(lock.handles))
 	var all sync.WaitGroup
-	for i, lock := range k.handles {
-		all.Go(func() { results[i] = f(lock) })
+	for i, member := range lock.handles {
+		all.Go(func() { results[i] = f(member) })
 	}
 	all.Wait()
-	return cmp.Or(k.Err(), k.joinErrors(results))
+	return cmp.Or(lock.Err(), lock.joinErrors(results))
 }
 
 // joinErrors makes one error from the result of each lock, and names the lock in each.
-func (k *Lock) joinErrors(results []error) error {
+func (lock *Lock) joinErrors(results []error) error {
 	for i, err := range results {
 		if err != nil {
-			results[i] = fmt.Errorf("%q: %w", k.handles[i].Name(), err)
+			results[i] = fmt.Errorf("%q: %w", lock.handles[i].Name(), err)
 		}
 	}
 	return errors.Join(results...)
 }
 
-// Unlock releases all names. It starts every release, even if ctx has ended or another
-// release fails. It waits for the confirmations as redlock.Lock.Unlock does.
+// Unlock releases all members and waits for confirmation in the same way as [redlock.Lock.Unlock]. It attempts every
+// release, even if ctx is already cancelled or another release fails.
 //
-// ErrLost: the set was lost before, and another client may have held one of the names.
-// ErrReleased: the set was released before. ErrNotHeld: k is nil or zero. Any other error joins
-// the errors of the names that could not be released, see [redlock.Lock.Unlock].
-func (k *Lock) Unlock(ctx context.Context) error {
-	defer runtime.KeepAlive(k)
-	if k.isZero() {
+// Unlock can return the following errors:
+//
+//   - [redlock.ErrLost] if the multi-lock was lost before the call, meaning that another client may have held one of
+//     its locks.
+//   - [redlock.ErrReleased] if the multi-lock has already been released.
+//   - [redlock.ErrNotHeld] if lock is nil or a zero value.
+//   - Otherwise, the joined errors of the members that could not be released.
+func (lock *Lock) Unlock(ctx context.Context) error {
+	defer runtime.KeepAlive(lock)
+	if lock.isZero() {
 		return redlock.ErrNotHeld
 	}
-	cause := k.expireIfDue()
-	if cause != redlock.ErrLost && k.unlocked.Swap(true) {
+	cause := lock.expireIfDue()
+	if cause != redlock.ErrLost && lock.unlocked.Swap(true) {
 		return redlock.ErrReleased
 	}
-	k.lifetime.end(nil, redlock.ErrReleased)
+	lock.lifetime.end(nil, redlock.ErrReleased)
 	// If one lock was lost, another goroutine may still be marking the others as lost. Finish that first.
-	k.lifetime.loseAllLocksIfSetIsLost()
-	results := held.UnlockAll(ctx, k.handles)
+	lock.lifetime.loseAllLocksIfSetIsLost()
+	results := held.UnlockAll(ctx, lock.handles)
 	if cause == redlock.ErrLost {
 		return cause
 	}
-	return k.joinErrors(results)
+	return lock.joinErrors(results)
 }

@@ -12,19 +12,19 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Member is a name of one Locker.
+// Member identifies a lock by its Locker and name.
 type Member struct {
 	locker *redlock.Locker
 	name   string
 }
 
-// On makes a Member for Join.
+// On returns a Member for use with [Join].
 func On(locker *redlock.Locker, name string) Member {
 	return Member{locker: locker, name: strings.Clone(name)}
 }
 
-// Set is a list of names, or of permits, that are locked together. It can be locked
-// again and again. Goroutines that lock the same names exclude each other.
+// Set describes a group of locks or semaphore permits that are acquired together. A Set can be reused. Mutual exclusion
+// also applies between goroutines that lock the same names.
 type Set struct {
 	names []string
 
@@ -36,8 +36,8 @@ type Set struct {
 	permitCount int
 }
 
-// New makes a Set from names of one Locker. Lock and TryLock return ErrConfig if the
-// names are wrong: none at all, an empty one, one that is listed twice, or more than 100.
+// New creates a Set of locks on a single Locker. It requires between 1 and 100 distinct, non-empty names; otherwise
+// Lock and TryLock return ErrConfig.
 func New(locker *redlock.Locker, names ...string) *Set {
 	acquirerOfName := slices.Repeat([]*acquire.Acquirer{acquirerOf(locker)}, len(names))
 	copies := make([]string, len(names))
@@ -47,11 +47,12 @@ func New(locker *redlock.Locker, names ...string) *Set {
 	return &Set{names: copies, acquirerOfName: acquirerOfName}
 }
 
-// Join makes a Set from names of several Lockers. The same name may be listed with
-// several Lockers, if these have different nodes. If they have the same nodes, it is one
-// lock, which cannot be taken twice: Lock and TryLock then return ErrConfig. They do not
-// notice it for Lockers from [redlock.NewNodes], and before the Lockers have reached
-// their nodes.
+// Join creates a Set of locks that spans several Lockers.
+//
+// The same name can be used with more than one Locker, provided that the Lockers have different nodes. If they have the
+// same nodes, the members refer to the same lock, which cannot be acquired twice, so Lock and TryLock return ErrConfig.
+// This conflict is not detected for Lockers that were created by [redlock.NewNodes] or have not yet connected to their
+// nodes.
 func Join(members ...Member) *Set {
 	s := &Set{}
 	for _, m := range members {
@@ -61,62 +62,65 @@ func Join(members ...Member) *Set {
 	return s
 }
 
-// Permits makes a Set of n permits of a semaphore. It takes all of them or none, and
-// holds none while it waits. It has its turn among those who want single permits. n is at most 100.
+// Permits creates a Set of n permits from a semaphore, where n is at most 100. The permits are acquired together or not
+// at all, and none are held while waiting. The request waits in the same queue as requests for single permits.
 func Permits(semaphore *redlock.Semaphore, n int) *Set {
 	return &Set{semaphore: semaphore, permitCount: n}
 }
 
-// Lock takes all names of the set, and waits for them if necessary. The options apply to
-// each name, but Wait and ctx limit the whole call. Reentrant is refused with ErrConfig,
-// and so is Fair if the names belong to several Lockers.
+// Lock acquires all locks in the set, blocking until they are available. Options apply to each lock individually,
+// except that Wait, like ctx, limits the call as a whole.
 //
-// After an error nothing is held. The errors are those of [redlock.Locker.Lock], for the
-// name that could not be taken. ErrConfig lists everything that is wrong with the names and options.
+// Keep a reference to the returned [Lock], for example with defer lock.Unlock(ctx), or use [Set.Do]. A Lock that is
+// garbage collected is no longer renewed and expires.
 //
-// ErrHeld comes at once if ctx descends from a lock on one of the names, or from so many permits
-// that too few are left. A goroutine that should wait for its turn needs a ctx that does not come
-// from them: see [redlock.Locker.Lock].
+// If Lock returns an error, none of the locks are held. It returns the same errors as [redlock.Locker.Lock], for the
+// lock that could not be acquired. An ErrConfig error lists all invalid names and options. Reentrant is always rejected
+// with ErrConfig, as is Fair if the set spans several Lockers.
 //
-// A [Lock] that is no longer referenced ends. Keep it with defer k.Unlock(ctx), or use [Set.Do].
+// To avoid a deadlock, Lock returns ErrHeld immediately if ctx is derived from a lock whose name is in the set, or from
+// so many of the semaphore's permits that too few remain. A separate goroutine that should wait must use a context that
+// is not derived from those locks or permits; see [redlock.Locker.Lock].
 func (s *Set) Lock(ctx context.Context, opts ...redlock.LockOption) (*Lock, error) {
 	return s.acquire(ctx, opts, false)
 }
 
-// TryLock takes all names of the set if they are free. It makes one round for each
-// Locker, one after the other. ErrHeld: another client has one of the names, or is
-// acquiring it at this moment. ErrNoQuorum: too few nodes of a Locker answered. The
-// option Wait only limits how long each round waits for silent nodes.
+// TryLock acquires all locks in the set if they are all available. It sends one round of requests per Locker,
+// sequentially. The Wait option only limits how long each round waits for unresponsive nodes.
 //
-// Clients that try at the same moment break a tie with further rounds, as in
-// [redlock.Locker.TryLock], also if their sets only overlap. For a [Join], they must have the
-// same order of Lockers; see the package comment. A try for [Permits] that loses its slots to
-// another client tries other free slots, unless waiters need them.
+// Keep a reference to the returned [Lock], for example with defer lock.Unlock(ctx), or use [Set.TryDo]. A Lock that is
+// garbage collected is no longer renewed and expires.
 //
-// A [Lock] that is no longer referenced ends. Keep it with defer k.Unlock(ctx), or use [Set.TryDo].
+// TryLock returns ErrHeld if another client holds or is currently acquiring any of the locks, and ErrNoQuorum if too
+// few of a Locker's nodes responded.
+//
+// Ties between concurrent clients are resolved with additional rounds, as in [redlock.Locker.TryLock], even if their
+// sets only partially overlap. For sets created by [Join], this requires all clients to use the same Locker order; see
+// the package documentation. For sets created by [Permits], if another client acquires the selected slots first,
+// TryLock tries other free slots, unless they are needed for queued waiters.
 func (s *Set) TryLock(ctx context.Context, opts ...redlock.LockOption) (*Lock, error) {
 	return s.acquire(ctx, opts, true)
 }
 
-// Do is [redlock.Locker.Do] for a set: it holds all names while fn runs. The ctx of fn ends when
-// one of them is lost.
-func (s *Set) Do(ctx context.Context, fn func(ctx context.Context, k *Lock) error, opts ...redlock.LockOption) error {
+// Do is like [redlock.Locker.Do], but holds all locks in the set while fn runs. The context passed to fn is cancelled
+// if any of them is lost.
+func (s *Set) Do(ctx context.Context, fn func(ctx context.Context, lock *Lock) error, opts ...redlock.LockOption) error {
 	return s.acquireAndRun(ctx, fn, opts, false)
 }
 
-// TryDo is Do with TryLock: fn does not run unless all names are free.
-func (s *Set) TryDo(ctx context.Context, fn func(ctx context.Context, k *Lock) error, opts ...redlock.LockOption) error {
+// TryDo is like [Set.Do], but acquires the locks with [Set.TryLock], so fn is called only if all of them are available.
+func (s *Set) TryDo(ctx context.Context, fn func(ctx context.Context, lock *Lock) error, opts ...redlock.LockOption) error {
 	return s.acquireAndRun(ctx, fn, opts, true)
 }
 
 func (s *Set) acquireAndRun(
 	ctx context.Context, fn func(context.Context, *Lock) error, opts []redlock.LockOption, try bool,
 ) error {
-	k, err := s.acquire(ctx, opts, try)
+	lock, err := s.acquire(ctx, opts, try)
 	if err != nil {
 		return err
 	}
-	return held.Run(ctx, k, k.handles, func(ctx context.Context) error { return fn(ctx, k) })
+	return held.Run(ctx, lock, lock.handles, func(ctx context.Context) error { return fn(ctx, lock) })
 }
 
 // acquire takes all names or permits of the set. With try it does not wait.

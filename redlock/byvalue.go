@@ -7,53 +7,60 @@ import (
 	"time"
 )
 
-// Release releases the lock that has this name and value, for a program that has stored the two in place of
-// the [Lock]. It deletes nothing of another holder, so it can be repeated. See [Locker.Extend] for the values
-// that it takes. The Locker may repeat the release later, as after a failover, so no other lock may reuse the value.
+// Release releases the lock with the given name and value. It is intended for applications that store the name and
+// value instead of keeping the [Lock]. See [Locker.Extend] for the accepted values.
 //
-// Release waits for the nodes as [Lock.Unlock] does, works even if ctx has ended, and wakes the waiters. If
-// a Lock of this Locker still has the value, that Lock ends with all its handles, as after their Unlock. A Lock of
-// another Locker notices only at its next renewal, so do not release the lock of a holder that is still working.
+// Release never deletes another holder's lock, so it is safe to retry. The Locker may also repeat the release later,
+// for example after a failover, so the value must never be reused for another lock.
 //
-// Release returns
+// Like [Lock.Unlock], Release waits for the nodes to confirm, works even if ctx is already cancelled, and notifies
+// waiters. If this Locker holds a Lock with the given value, that Lock and all its handles behave as if they had been
+// unlocked. A Lock held through another Locker does not detect the release until its next renewal, so do not release a
+// lock whose holder is still working.
 //
-//   - [ErrLost] if a majority of the nodes does not have the value: the lock has expired, was released before,
-//     or never existed. So a second Release returns ErrLost. Any keys that were left are released.
-//   - [ErrNoQuorum] if too few nodes answered. The Locker repeats the release in the background for its TTL or the
-//     [Locker.MaxTTL], whichever is longer. If the lock lasts longer, call Release until it returns nil or ErrLost.
-//   - [ErrConfig] if the name or the value is not valid.
-//   - [ErrClosed] after Close.
+// Release can return the following errors:
+//
+//   - [ErrLost] if the value is missing from a majority of the nodes because the lock has expired, was already
+//     released, or never existed. A second Release therefore returns ErrLost. Any remaining keys are still released.
+//   - [ErrNoQuorum] if too few nodes responded. The Locker retries in the background for its TTL or [Locker.MaxTTL],
+//     whichever is longer. If the lock would outlast this period, call Release until it returns nil or ErrLost.
+//   - [ErrConfig] if the name or value is invalid.
+//   - [ErrClosed] if the Locker has been closed.
 func (l *Locker) Release(ctx context.Context, name, value string) error {
 	defer runtime.KeepAlive(l)
 	return l.acquirer().Release(ctx, strings.Clone(name), strings.Clone(value))
 }
 
-// Extend keeps the lock that has this name and value for at least ttl from now, and returns until when it is valid,
-// on the clock of this machine. It is for a program that has stored name and value in place of the [Lock]. Unlike
-// [Locker.Resume], it leaves the value and the token as they are, so any process can call it any number of times.
-// Extend starts no renewal, and leaves nothing for Close to release.
+// Extend extends the lock with the given name and value so that it lasts at least ttl from now, and returns its
+// validity deadline according to the local clock. It is intended for applications that store the name and value instead
+// of keeping the [Lock]. Use the value returned by [Lock.Detach], or the [Lock.Value] of a [Lease].
 //
-// Store the value that [Lock.Detach] returns, or the [Lock.Value] of a [Lease]. A Lease that is not detached learns of an
-// Extend only if its own Locker makes the call. When it runs out, it leaves its keys on the nodes. It releases them only
+// Unlike [Locker.Resume], Extend preserves the value and the fencing token, so any process can call it any number of
+// times. It does not start automatic renewal or register the lock for release by Close.
 //
-//   - in its Unlock, at any time.
-//   - if its Locker is closed before its Until.
-//   - at its Until, if its own Extend or ExtendFor has failed.
+// Extend never shortens a lock, and never revives a lock that has expired or been released. For this reason, it
+// restores the value on a node that has lost it only if this Locker holds the Lock. See [Lease] for the risks of
+// durations above 10 s.
 //
-// The value may be that of an exclusive or a shared lock, but not of a permit. It may also be one that redsync or
-// redislock has written, provided that no other lock ever has the same value, and that its 12th byte is not "~".
+// Extend makes a single attempt and can return the following errors:
 //
-// Extend never shortens a lock, and never brings back one that has ended. So unless this Locker has the Lock, Extend
-// does not set the value again on a node that has lost it. What [Lease] says of locks above 10 s applies here too.
-// Extend makes one attempt, and returns
+//   - [ErrLost] if the value is missing from a majority of the nodes because the lock has expired, was released, or
+//     never existed.
+//   - [ErrNoQuorum] if too few nodes responded in time. The lock lasts at least as long as it did before, and the call
+//     can be retried. Quarantined nodes confirm an extension only if ttl does not exceed [Locker.MaxTTL].
+//   - An error matching ctx.Err() if ctx is cancelled.
+//   - [ErrConfig] if the name, value or ttl is invalid.
+//   - [ErrClosed] if the Locker has been closed.
 //
-//   - [ErrLost] if a majority of the nodes does not have the value: the lock has expired, was released, or never
-//     existed.
-//   - [ErrNoQuorum] if too few nodes answered in time. The lock lasts at least as long as before, and Extend can be
-//     tried again. A node in quarantine confirms no ttl above the [Locker.MaxTTL], but does confirm a shorter one.
-//   - an error that matches ctx.Err() when ctx ends.
-//   - [ErrConfig] if the name, the value or ttl is not valid.
-//   - [ErrClosed] after Close.
+// The value can belong to an exclusive or shared lock, but not to a semaphore permit. Values written by redsync or
+// redislock are also accepted, provided that the value is never used for another lock and its 12th byte is not "~".
+//
+// If a lease has not been detached, its Lock reflects only extensions made through the Locker that acquired it. When
+// that Lock expires locally, it leaves its keys on the nodes. It releases them only in these cases:
+//
+//   - [Lock.Unlock] is called, at any time.
+//   - Its Locker is closed before [Lock.Until].
+//   - It reaches Until after a failed call to [Lock.Extend] or [Lock.ExtendFor].
 func (l *Locker) Extend(ctx context.Context, name, value string, ttl time.Duration) (until time.Time, err error) {
 	defer runtime.KeepAlive(l)
 	return l.acquirer().Extend(ctx, strings.Clone(name), strings.Clone(value), ttl)

@@ -17,40 +17,41 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// ClusterOptions say how [NewCluster] uses a Redis Cluster. The zero value is right for most.
+// ClusterOptions configures how [NewCluster] uses a Redis Cluster. The zero value is suitable for most clusters.
 type ClusterOptions struct {
-	// Voters is the number of hash slots that are the nodes; the default is 3. With 5, on a cluster of five
-	// masters or more, two masters may fail. A cluster with fewer than three masters needs 1, with which a
-	// failover can give one lock to two clients. All clients must use the same number.
+	// Voters is the number of hash slots used as nodes. It defaults to 3 and must be the same for all clients. With 5
+	// voters, a cluster of five or more masters tolerates two master failures. A cluster with fewer than three masters
+	// requires a value of 1, in which case a failover can allow two clients to hold the same lock.
 	Voters int
-	// ClusterNodeTimeout is the cluster-node-timeout of the servers, on which the length of a quarantine
-	// depends. If it is 0, the servers are asked with CONFIG GET, which most services forbid. A value that
-	// is too low is not safe. One that is too high only prolongs quarantines, unless the client has ClusterSlots.
+	// ClusterNodeTimeout is the servers' cluster-node-timeout setting, which affects the length of a quarantine. If it
+	// is 0, the setting is read with CONFIG GET, which most managed services disable. A value that is too low is
+	// unsafe. A value that is too high only prolongs quarantines, unless the client sets ClusterSlots.
 	ClusterNodeTimeout time.Duration
 }
 
-// NewCluster makes a Locker whose nodes are hash slots of one Redis Cluster. The hash slots are fixed, and lie on
-// different masters if the cluster is split evenly. Every kind of lock works, with the restart guard and with
-// fencing tokens. After a restart, a failover or a move, a hash slot grants no locks for the MaxTTL, 10 s by
-// default. The others go on meanwhile. docs/safety.md says what is promised on a cluster.
+// NewCluster creates a Locker that uses a fixed set of Redis Cluster hash slots, called voters, as its nodes. The
+// voters are on different masters if the cluster's slots are evenly distributed. All lock types, the restart guard and
+// fencing tokens are supported. See docs/safety.md for the guarantees that apply on a cluster.
 //
-// For that the Locker asks every server of the cluster whether it still has the hash slot. If one does not answer,
-// or the client has ClusterSlots, the hash slot first waits for a replaced master to stop, and may refuse renewals.
-// That takes one and a half times the cluster-node-timeout, plus 2 s: 24.5 s by default.
+// After a restart, failover or slot migration, the affected voter is quarantined for the MaxTTL (10 s by default) while
+// the other voters continue to grant locks. As part of this process, the Locker checks whether any other server in the
+// cluster still claims the slot. If a server does not respond, or the client sets ClusterSlots, the voter first waits
+// for the previous master to stop accepting writes, and may refuse renewals. This additional delay is 1.5 times
+// cluster-node-timeout plus 2 s, or 24.5 s by default.
 //
-// The Locker makes its own connections, with the addresses, TLS, credentials, Dialer, OnConnect, NewClient and
-// ClusterSlots of the client's options. It neither uses nor closes the client, whose hooks do not run, and
-// neither do those of OnNewNode. Hooks that the option NewClient adds do, so add a DialHook there. NewCluster logs
-// a warning if the client's hooks add a key prefix that [WithNamespace] lacks.
+// The Locker opens its own connections using the addresses, TLS configuration, credentials, Dialer, OnConnect,
+// NewClient and ClusterSlots from the client's options. It neither uses nor closes the client itself, so hooks added to
+// the client or through OnNewNode do not run. Hooks added in the NewClient option do run, so add any DialHook there.
+// NewCluster logs a warning if the client's hooks add a key prefix that is missing from [WithNamespace].
 //
-// The voters have keys of their own, so they do not exclude redsync, redislock, or a Locker that [New] makes of the
-// same client. To move a running program to them, follow docs/migration.md.
+// Voters store locks under their own keys, so there is no mutual exclusion with redsync, redislock, or a Locker created
+// by passing the same client to [New]. See docs/migration.md before migrating a running application.
 //
-// With [WithBestEffort] there are no voters. The cluster is one node as in New, the key of a lock is its name, and
-// requests go through the client.
+// With [WithBestEffort], voters are not used. The cluster is treated as a single node as in New, the lock name is used
+// as the key, and requests are sent through the client.
 //
-// NewCluster returns the errors of New. It also returns [ErrConfig] if too few masters have all hash slots, or if
-// the cluster does not tell its cluster-node-timeout.
+// NewCluster returns the same errors as New. It also returns [ErrConfig] if the hash slots are spread over too few
+// masters, or if cluster-node-timeout cannot be read from the cluster.
 func NewCluster(client *redis.ClusterClient, clusterOptions ClusterOptions, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	if s.BestEffort {

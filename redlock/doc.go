@@ -1,127 +1,167 @@
-// Package redlock provides distributed locks on one Redis or Valkey server, or on a majority of
-// several (the Redlock algorithm). Give it the go-redis client that your program has:
+// Package redlock provides distributed locks backed by Redis or Valkey. It works with a single server, or with a
+// majority of several independent servers using the Redlock algorithm. Locks are renewed automatically, cancel a
+// context when they are lost, and carry a fencing token.
+//
+// # Getting started
+//
+// Create a [Locker] from your application's go-redis client, then use [Locker.Do] to run a function while holding a
+// lock:
 //
 //	locker, err := redlock.NewUniversal(client)
 //	if err != nil {
 //		return err
 //	}
 //	defer locker.Close()
-//	return locker.Do(ctx, "orders/42", func(ctx context.Context, k *redlock.Lock) error {
-//		return ship(ctx, k.Token()) // ctx ends when the lock is lost
+//
+//	return locker.Do(ctx, "orders/42", func(ctx context.Context, lock *redlock.Lock) error {
+//		return ship(ctx, lock.Token()) // ctx is cancelled if the lock is lost
 //	})
 //
-// The first lock on a server takes 10 s or more, because a new server looks like one that has just lost its
-// locks: see "Restarts". If locks only save duplicate work, [WithBestEffort] skips that wait, and takes
-// any server that redsync can use.
+// Acquiring the first lock on a server takes 10 s or more, because a new server is indistinguishable from a server that
+// has just lost its data (see "Restarts" below). If you only use locks to avoid duplicate work, [WithBestEffort]
+// removes this delay and supports any server that works with redsync.
 //
-// Each master that votes on locks is a node. In a round, a call asks all nodes at once.
+// # Nodes and quorums
 //
-// # Which constructor to use
+// Each Redis master that stores locks is called a node. To acquire a lock, the Locker sends a request to all nodes in
+// parallel, an exchange known as a round. Each node votes by granting or refusing the request, and the lock is acquired
+// once a quorum (a majority of the nodes) has granted it. The nodes and clients that share the same locks form a fleet.
 //
-// A program needs one [Locker] for each set of nodes, and closes it when it is done.
+// # Creating a Locker
 //
-//   - [NewUniversal] takes the one go-redis client that a program has, of whatever kind.
-//   - [New] takes a go-redis client for each of several independent masters.
-//   - [Open] takes URLs and makes the clients itself, also for Sentinel or a cluster.
-//   - [NewCluster] takes one go-redis ClusterClient, some of whose hash slots become the nodes (voters).
-//   - [NewClients] takes clients of another library. The modules rueidis and valkey of this
-//     repository make them.
-//   - [NewNodes] takes your own implementations of [node.Node], such as simulated ones.
-//   - Package [github.com/quorumlock/redlock/groups] spreads names over several sets of nodes.
+// Create one [Locker] per set of nodes, share it across the application, and close it on shutdown. Choose the
+// constructor that matches how you connect to Redis:
 //
-// # Kinds of locks
+//   - [NewUniversal] accepts a single go-redis client of any type.
+//   - [New] accepts one go-redis client for each of several independent masters.
+//   - [Open] accepts URLs, including Sentinel and Redis Cluster URLs, and creates its own clients.
+//   - [NewCluster] accepts a go-redis ClusterClient and uses a few of the cluster's hash slots, called voters, as
+//     nodes.
+//   - [NewClients] accepts adapters for other client libraries, such as those in this repository's rueidis and valkey
+//     modules.
+//   - [NewNodes] accepts custom implementations of [node.Node], such as simulated nodes.
 //
-// An exclusive lock, a shared lock and a permit are each held as a [Lock]. [Locker.Do], [Locker.RDo]
-// and [Semaphore.Do] hold one while a function runs.
+// To shard locks across several sets of nodes, use package [github.com/quorumlock/redlock/groups].
 //
-//   - An exclusive lock has one holder. [Locker.Lock] waits for it, and [Locker.TryLock] does not.
-//   - A shared lock has any number of readers and no writer: [Locker.RLock]. [Lock.Downgrade] turns
-//     an exclusive lock into a shared one.
-//   - A [Semaphore] has a limited number of permits.
-//   - Package [github.com/quorumlock/redlock/multilock] takes several names or permits at once.
-//   - Package [github.com/quorumlock/redlock/leader] elects a leader.
+// # Acquiring and releasing locks
 //
-// A [LockOption] applies to one lock. A [Lease] has a fixed length and is not renewed. [Reentrant] lets
-// a holder lock the same name again. [MinHold] keeps a name taken after a short job, and [MaxHold] ends
-// the renewal during a long job. [Lock.Detach] and [Locker.Resume] pass a lock on to another process.
-// [Locker.Extend] and [Locker.Release] need only its name and value.
+// [Locker.Do] releases the lock when its function returns. To manage the lifetime of a lock yourself, use
+// [Locker.Lock], which blocks until the lock is available, or [Locker.TryLock], which returns [ErrHeld] if the lock is
+// already held:
+//
+//	lock, err := locker.Lock(ctx, "orders/42", redlock.Wait(time.Minute))
+//	if err != nil {
+//		return err
+//	}
+//	defer lock.Unlock(ctx)
+//
+//	return ship(lock.Context(), lock.Token())
+//
+// Every lock has a time to live (TTL) and is valid until the deadline reported by [Lock.Until]. By default, the Locker
+// renews the lock at intervals of about one third of the TTL, and each renewal confirmed by a quorum advances the
+// deadline. If renewal fails, the lock is lost: [Lock.Context] is cancelled with cause [ErrLost] no later than the
+// deadline, regardless of network conditions.
+//
+// A [Lock] that is garbage collected is no longer renewed and expires. Deferring Unlock or using Do keeps it reachable.
+//
+// # Lock types and options
+//
+// An exclusive lock, as shown above, has one holder at a time. The library also provides:
+//
+//   - Shared locks, which admit any number of readers and exclude writers. See [Locker.RLock] and [Locker.RDo].
+//     [Lock.Downgrade] converts an exclusive lock to a shared lock.
+//   - Semaphores, which limit concurrency to a fixed number of permits. See [Semaphore] and [Semaphore.Do].
+//   - Multi-locks, which acquire several locks or permits together. See package
+//     [github.com/quorumlock/redlock/multilock].
+//   - Leader election. See package [github.com/quorumlock/redlock/leader].
+//
+// Exclusive locks, shared locks and semaphore permits are all represented by the [Lock] type. Pass a [LockOption] to
+// configure an individual lock:
+//
+//   - [Lease] acquires the lock for a fixed duration, without automatic renewal.
+//   - [Reentrant] allows the holder to acquire the same lock again in a nested call.
+//   - [MinHold] keeps the lock unavailable for a minimum duration, even if the job finishes sooner.
+//   - [MaxHold] stops renewing the lock if the job runs too long.
+//
+// To transfer a lock to another process, use [Lock.Detach] and [Locker.Resume]. To manage a lock using only its name
+// and value, use [Locker.Extend] and [Locker.Release].
 //
 // # Waiting
 //
-// A call that has to wait joins a queue on the nodes, and is woken or handed the lock when its turn
-// comes. Its ctx and the option [Wait] limit the time. A newcomer may overtake the queue until the
-// first waiter has waited for 50 ms. Calls with [Fair] are served in the order of their arrival.
+// When a lock is contended, callers wait in a queue stored on the nodes. When its turn comes, a waiter is either
+// notified or handed the lock directly. Use the context or the [Wait] option to limit the waiting time.
 //
-// The queue needs pub/sub. Without it, as for a Redis user who may not subscribe, calls retry after a
-// back-off ([WithRetry]) and are served in no order.
+// By default, a new caller may acquire the lock ahead of the queue until the first waiter has been waiting for 50 ms.
+// Callers that use [Fair] are served in arrival order.
+//
+// Queueing requires pub/sub. If pub/sub is unavailable, for example because the Redis user is not permitted to
+// subscribe, waiters poll with backoff (see [WithRetry]) and are served in no particular order.
+//
+// # Fencing tokens
+//
+// A process can be paused just after checking its lock, lose the lock during the pause, and then perform a write when
+// it resumes. No distributed lock can prevent this, but the data store can reject the stale write.
+//
+// For this purpose, [Lock.Token] returns a fencing token: a number greater than the token of every earlier lock with
+// the same name. Include the token in each write, and have the data store reject any token lower than the highest it
+// has seen.
 //
 // # Errors
 //
-// Match errors with errors.Is, since most are joined with their reasons.
+// Most errors wrap their underlying causes, so check them with [errors.Is]:
 //
-//   - [ErrHeld]: another client has the lock. Try again later.
-//   - [ErrNoQuorum]: too few nodes answered. A [NodeError] for each failed node says why.
-//   - [ErrOverloaded]: the Locker takes no new locks while its renewals are late. Try again later,
-//     or hold fewer locks. The error also matches ErrNoQuorum or ErrHeld.
-//   - [ErrLost]: a held lock is not valid any more, and another client may have it. Stop the work.
-//   - [ErrReleased]: the lock has been released already.
-//   - [ErrNotHeld]: the *Lock is nil or zero.
-//   - [ErrConfig] and [ErrDuplicateNode]: an option, a name or the list of nodes must be corrected.
-//   - [ErrClosed]: the Locker was closed.
-//   - [ErrUnreleased]: [Locker.Close] or [Locker.Shutdown] has left names taken.
+//   - [ErrHeld]: another client holds the lock. Retry later.
+//   - [ErrNoQuorum]: too few nodes responded. The error includes a [NodeError] for each node that failed.
+//   - [ErrOverloaded]: the Locker has stopped acquiring locks because its renewals are falling behind. Retry later, or
+//     hold fewer locks. The error also matches ErrNoQuorum or ErrHeld.
+//   - [ErrLost]: the lock is no longer valid, and another client may hold it. Stop the work that it protects.
+//   - [ErrReleased]: the lock has already been released.
+//   - [ErrNotHeld]: the *Lock is nil or a zero value.
+//   - [ErrConfig] and [ErrDuplicateNode]: an option, a lock name or the node list must be corrected.
+//   - [ErrClosed]: the Locker has been closed.
+//   - [ErrUnreleased]: [Locker.Close] or [Locker.Shutdown] could not release some locks.
 //
-// A call that gives up because its ctx has ended returns an error that matches ctx.Err().
+// If a call fails because its context is cancelled or times out, the error matches ctx.Err().
 //
-// # What a lock means
+// # Guarantees
 //
-// A lock is valid until [Lock.Until]. It renews itself about every third of its TTL, unless it
-// is a [Lease]. Each renewal that a majority confirms moves Until. The [Lock.Context]
-// ends with [ErrLost] at Until at the latest, whatever the network does.
+// Mutual exclusion is guaranteed under the following assumptions, which the [safety documentation] covers in detail:
 //
-// A [Lock] that is no longer referenced ends. Keep it with defer k.Unlock(ctx), or use [Locker.Do].
-//
-// No two holders overlap, as long as
-//
-//   - the clocks of nodes and holders run at about the same rate ([WithDrift]), and
-//     the wall clock of a node does not jump while a lock is held;
-//   - every client lists the same nodes, with the same databases;
-//   - a node that evicts keys says so in INFO, and has had its eviction policy for
-//     two seconds;
-//   - a holder stops at Until;
-//   - nobody calls [Locker.ForceUnlock] while a lock is held.
+//   - The clocks of nodes and holders run at approximately the same rate (see [WithDrift]), and no node's wall clock
+//     jumps while a lock is held.
+//   - All clients are configured with the same nodes and databases.
+//   - Any node that evicts keys reports this in INFO, and its eviction policy has been in effect for at least two
+//     seconds.
+//   - Holders stop their work by [Lock.Until].
+//   - [Locker.ForceUnlock] is not called while a lock is held.
 //
 // # Restarts
 //
-// A node may forget locks when it restarts, is flushed, or is replaced by its replica.
-// Such a node has no vote for 10 s, so that the locks that it forgot have expired. The
-// nodes enforce this quarantine for every client. A new set of nodes, or fleet, begins in
-// quarantine too, unless an operator calls [Locker.Bootstrap].
+// A node can lose locks when it restarts, is flushed, or fails over to a replica. The restart guard prevents those
+// locks from being granted twice by placing the node in quarantine: the node cannot vote until the locks have had time
+// to expire. The length of the quarantine is set by the fleet's MaxTTL, which defaults to 10 s, and the nodes enforce
+// it for every client. New nodes also start in quarantine, unless an operator calls [Locker.Bootstrap].
 //
-// Longer locks are copied to the node from the others before it votes again. So they survive
-// any number of restarts, as long as one node that has them keeps them. If none does, another
-// client can get the name after the quarantine, and a holder that is connected loses its lock
-// before that. To make the quarantine cover longer locks instead, see [Locker.SetMaxTTL].
-//
-// # Tokens
-//
-// A process may be suspended just after it has checked its lock. When it wakes, the lock
-// may be lost, and the process still writes. No lock can prevent that, but the store can
-// refuse the write. Each lock has a fencing token, [Lock.Token], which is greater than
-// the token of every earlier lock on its name. Send the token with each write, and let
-// the store refuse a token below the largest that it has seen.
+// A lock that lasts longer than the MaxTTL is called a long lock. Long locks are copied to a quarantined node from the
+// other nodes before it resumes voting, so they survive any number of restarts as long as at least one node retains
+// them. If every copy is lost, another client can acquire the lock after the quarantine; a holder that is still
+// connected loses the lock before then. To make the quarantine cover longer TTLs instead, use [Locker.SetMaxTTL].
 //
 // # Web frameworks
 //
-// The library copies the strings and slices that it keeps, so a name may come from a buffer that Fiber or fasthttp
-// reuses.
+// The library copies any strings and slices that it retains, so it is safe to pass a lock name backed by a buffer that
+// Fiber or fasthttp will reuse.
 //
-// Frameworks also reuse their contexts. If a lock outlives its request, take it with c.Request.Context() in Gin, and
-// with c.UserContext() in Fiber 2. The library itself reads no ctx after its call. But [Lock.Context], the ctx that Do
-// gives to its function, and the ctx of an [Event] look their values up in the ctx that took the lock. So any later use
-// of them may read that ctx, even lock.Unlock(lock.Context()).
+// Web frameworks also reuse their context objects. If a lock outlives its request, acquire it with c.Request.Context()
+// in Gin or c.UserContext() in Fiber 2. The library itself does not access a context after the call returns. However,
+// [Lock.Context], the context that Do passes to its function, and the context of an [Event] all look up values in the
+// context used to acquire the lock. Any later use of these contexts, even lock.Unlock(lock.Context()), may therefore
+// access the original context.
 //
-// # More
+// # Further reading
 //
-// The pages at https://github.com/quorumlock/redlock/tree/main/docs say what each error
-// means, which servers can be nodes, and how to run them.
+// See the [manual] for an error reference, server requirements and operational procedures.
+//
+// [safety documentation]: https://github.com/quorumlock/redlock/blob/main/docs/safety.md
+// [manual]: https://github.com/quorumlock/redlock/tree/main/docs
 package redlock

@@ -6,72 +6,72 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 )
 
-// These are the errors of this package. Match them with errors.Is.
+// Errors returned by this package. Use [errors.Is] to check for them.
 var (
-	// ErrHeld means that another client has the lock, or is acquiring it at this moment. Enough
-	// nodes answered to know that.
+	// ErrHeld indicates that another client holds the lock or is currently acquiring it. It is returned only when
+	// enough nodes responded to establish this.
 	ErrHeld = errs.ErrHeld
-	// ErrNoQuorum means that too few nodes answered, or that they answered too late, or that a try
-	// could not settle a tie (see [Locker.TryLock]). Who holds the lock is not known. A [NodeError]
-	// for each node that failed is joined to the error. There may be none after a tie, or if the
-	// [Wait] ended while the call was still behind a crowd of other calls.
+	// ErrNoQuorum indicates that too few nodes responded in time, or that a tie between clients could not be resolved
+	// (see [Locker.TryLock]). The state of the lock is unknown. The error includes a [NodeError] for each node that
+	// failed. It may include none after a tie, or if the [Wait] limit was reached while the call was still queued
+	// behind other calls.
 	ErrNoQuorum = errs.ErrNoQuorum
-	// ErrOverloaded means that the Locker takes no new locks, because the renewals of those that it holds are
-	// late. That passes by itself after a burst, and otherwise when enough locks are released. Calls that may wait
-	// do so, and report this only when their time is over. The error also matches ErrNoQuorum, or ErrHeld if the
-	// call had found the lock held before.
+	// ErrOverloaded indicates that the Locker has stopped acquiring locks because renewals of its existing locks are
+	// falling behind. The condition clears automatically after a temporary burst, or otherwise once enough locks are
+	// released. Blocking calls wait for it to clear and return this error only if they time out. The error also matches
+	// ErrNoQuorum, or ErrHeld if the call had previously found the lock held.
 	ErrOverloaded = errs.ErrOverloaded
-	// ErrLost means that the lock was held and is not valid any more, because its time ran out or
-	// too few nodes still have its value. Another client may hold it.
+	// ErrLost indicates that a previously held lock is no longer valid, because it expired or too few nodes still store
+	// its value. Another client may now hold the lock.
 	ErrLost = errs.ErrLost
-	// ErrReleased means that the lock was released by Unlock or Close.
+	// ErrReleased indicates that the lock was released by Unlock or Close.
 	ErrReleased = errs.ErrReleased
-	// ErrNotHeld means that there is no lock, because the *Lock is nil or zero.
+	// ErrNotHeld indicates that a method was called on a nil or zero-value Lock.
 	ErrNotHeld = errs.ErrNotHeld
-	// ErrClosed means that the Locker was closed.
+	// ErrClosed indicates that the Locker has been closed.
 	ErrClosed = errs.ErrClosed
-	// ErrUnreleased means that keys which nobody holds may stay on the nodes until they expire. The
-	// error is an [*UnreleasedError], which has their names.
+	// ErrUnreleased indicates that locks that are no longer in use may remain on the nodes until they expire. The error
+	// is an [*UnreleasedError], which lists the lock names.
 	ErrUnreleased = errs.ErrUnreleased
-	// ErrDuplicateNode means that one server is listed twice. Its vote would count twice.
+	// ErrDuplicateNode indicates that the same server is listed twice, which would give it two votes.
 	ErrDuplicateNode = errs.ErrDuplicateNode
-	// ErrConfig means that an option, a name or a node is not usable. Every fault that was found is
-	// joined to the error.
+	// ErrConfig indicates an invalid option, an invalid lock name or a misconfigured node. The error includes every
+	// problem that was found.
 	ErrConfig = errs.ErrConfig
 )
 
-// NodeError says which node failed, and why. The error of an operation has one for each
+// NodeError describes the failure of a single node. The error returned by an operation includes a NodeError for each
 // node that failed.
 type NodeError struct {
-	// Node is the address of the node, or its name from WithNodeNames.
+	// Node is the node's address, or the name assigned with WithNodeNames.
 	Node string
-	// Err is the error of the node, or of the connection to it.
+	// Err is the underlying server or connection error.
 	Err error
 }
 
-// Error returns the name of the node, followed by the text of Err.
+// Error returns the node name followed by the underlying error message.
 func (e *NodeError) Error() string {
 	return "redlock: node " + e.Node + ": " + errs.TextWithoutPrefix(e.Err)
 }
 
-// Unwrap returns the error of the node, or of the connection to it.
+// Unwrap returns the underlying server or connection error.
 func (e *NodeError) Unwrap() error { return e.Err }
 
 func newNodeError(addr string, err error) error { return &NodeError{Node: addr, Err: err} }
 
-// UnreleasedError says which locks a Locker could not release. It matches [ErrUnreleased].
+// UnreleasedError lists the locks that a Locker failed to release. It matches [ErrUnreleased].
 type UnreleasedError struct {
-	// Names has the names of the locks, sorted and without the key prefix. A permit has the name of
-	// its slot, such as "pool:{pool}:permit:3". [Locker.Inspect] and [Locker.ForceUnlock] accept them all.
+	// Names contains the sorted lock names, without the key prefix. Semaphore permits are listed by slot name, such as
+	// "pool:{pool}:permit:3". Any of these names can be passed to [Locker.Inspect] or [Locker.ForceUnlock].
 	Names []string
-	// Err has a [NodeError] for each node that has not confirmed a release.
+	// Err contains a [NodeError] for each node that did not confirm a release.
 	Err error
 }
 
 // maxNamesInText limits the names in the text of an UnreleasedError, which may have thousands.
 const maxNamesInText = 10
 
-// Error returns the first few names, followed by the text of Err.
+// Error returns the first few lock names followed by the underlying error message.
 func (e *UnreleasedError) Error() string {
 	shown := min(len(e.Names), maxNamesInText)
 	text := fmt.Sprintf("%v: %q", ErrUnreleased, e.Names[:shown])
@@ -87,7 +87,7 @@ func (e *UnreleasedError) Error() string {
 // Is reports whether target is [ErrUnreleased].
 func (e *UnreleasedError) Is(target error) bool { return target == ErrUnreleased }
 
-// Unwrap returns the reasons why the locks were not released.
+// Unwrap returns the errors that prevented the locks from being released.
 func (e *UnreleasedError) Unwrap() error { return e.Err }
 
 func newUnreleasedError(names []string, err error) error {

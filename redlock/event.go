@@ -7,132 +7,129 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/event"
 )
 
-// EventKind says what an [Event] reports. Its value is a short text, such as "acquire started".
+// EventKind identifies the type of an [Event]. Its value is a short string, such as "acquire started".
 type EventKind string
 
-// These events are about a call that takes a lock. They have the ctx of the call. Every AcquireStarted
-// is followed by an AcquireEnded, and every WaitStarted by a WaitEnded.
+// Acquisition events are delivered with the context of the acquiring call. Every AcquireStarted is followed by an
+// AcquireEnded, and every WaitStarted by a WaitEnded.
 const (
-	// AcquireStarted reports that a call that takes a lock has begun, such as Lock, TryLock, Do or
-	// Resume. ID and Name are set. There is no event for a call that returns a nested handle, or
-	// that is refused before it asks the nodes: because of its name or options, or because ctx
-	// descends from a lock on the same name.
+	// AcquireStarted is emitted at the start of a call such as Lock, TryLock, Do or Resume. ID and Name are set. It is
+	// not emitted for a reentrant call that returns another handle to a held lock. Nor is it emitted for a call that is
+	// rejected before contacting the nodes, either because its name or options are invalid or because its context is
+	// derived from a lock with the same name.
 	AcquireStarted EventKind = event.AcquireStarted
-	// AcquireEnded reports that a call that takes a lock is returning. If it has the lock, Err is
-	// nil and Token is set. Rounds and Duration cover the whole call. Handed says whether the
-	// previous holder handed the lock over.
+	// AcquireEnded is emitted when an acquiring call returns. On success, Err is nil and Token is set. Rounds and
+	// Duration cover the entire call. Handed reports whether the lock was handed off by the previous holder.
 	AcquireEnded EventKind = event.AcquireEnded
-	// WaitStarted reports that a call cannot have its lock now, and waits. Err says why.
+	// WaitStarted is emitted when a call cannot acquire the lock immediately and starts waiting. Err contains the
+	// reason.
 	WaitStarted EventKind = event.WaitStarted
-	// WaitEnded reports that a call has stopped waiting. This event comes just before AcquireEnded,
-	// with the same Err and Rounds. Duration is the time spent waiting.
+	// WaitEnded is emitted when a call stops waiting. It immediately precedes AcquireEnded and has the same Err and
+	// Rounds. Duration is the time spent waiting.
 	WaitEnded EventKind = event.WaitEnded
-	// TokenWrittenBack reports that the nodes had different tokens for a lock, so that a second
-	// round trip was needed.
+	// TokenWrittenBack is emitted when the nodes returned different fencing tokens for a lock, so a second round trip
+	// was needed to reconcile them.
 	TokenWrittenBack EventKind = event.TokenWrittenBack
 )
 
-// These events are about a lock that is held. They have the ID of its acquisition, its Name and its
-// Token. Each lock ends with exactly one LockLost, LockDetached or ReleaseEnded, whose field Held says
-// how long the lock was held. The events of Extend and Unlock have the ctx of that call. The other
-// events have a ctx with the values of the ctx that was given to Lock.
+// Lock events describe a held lock and include its acquisition ID, Name and Token. The lifetime of every lock ends with
+// exactly one LockLost, LockDetached or ReleaseEnded event, whose Held field reports how long the lock was held. Events
+// caused by Extend or Unlock are delivered with the context of that call. For all other lock events, the context
+// carries the values of the context passed to Lock.
 const (
-	// RenewEnded reports that the nodes have answered a renewal or an Extend, which took Duration.
-	// If Err is set, the lock was not extended. After ErrNoQuorum the nodes are asked again,
-	// whereas ErrLost is final.
+	// RenewEnded is emitted when a renewal or extension attempt completes. Duration is its latency. If Err is set, the
+	// lock was not extended. The attempt is retried after ErrNoQuorum, whereas ErrLost is permanent.
 	RenewEnded EventKind = event.RenewEnded
-	// LockLost reports that a lock's time has run out, or that its value is gone from the nodes.
-	// Err is the result of [Lock.Reason].
+	// LockLost is emitted when a lock expires or its value is missing from the nodes. Err is the result of
+	// [Lock.Reason].
 	LockLost EventKind = event.LockLost
-	// LockForgotten reports that the program has dropped a Lock without calling Unlock. The lock is
-	// not renewed any more, and is lost at its Until.
+	// LockForgotten is emitted when a Lock is garbage collected without having been unlocked. The lock is no longer
+	// renewed and is lost at [Lock.Until].
 	LockForgotten EventKind = event.LockForgotten
-	// LockDetached reports that [Lock.Detach] has given a lock up and left its keys on the nodes.
+	// LockDetached is emitted when [Lock.Detach] gives up ownership of a lock, leaving its keys on the nodes.
 	LockDetached EventKind = event.LockDetached
-	// ReleaseEnded reports that Unlock is returning Err, and has taken Duration. If Close released
-	// the lock, Err is ErrClosed and Duration is 0, and the nodes may not have confirmed the
-	// release yet. The event also comes when a set of several Lockers (multilock.Join) releases the
-	// locks of a failed attempt.
+	// ReleaseEnded is emitted when Unlock returns. Err is its result and Duration is its latency. If the lock was
+	// released by Close, Err is ErrClosed, Duration is 0, and the nodes may not have confirmed the release yet. The
+	// event is also emitted when a multi-lock that spans several Lockers (multilock.Join) rolls back a failed attempt.
 	ReleaseEnded EventKind = event.ReleaseEnded
 )
 
-// These events are about the whole Locker. Their ctx is context.Background.
+// Overload events apply to the Locker as a whole. They are delivered with context.Background.
 const (
-	// OverloadStarted reports that the Locker takes no new locks, because its renewals are late. Err
-	// matches [ErrOverloaded], and says what to do.
+	// OverloadStarted is emitted when the Locker stops acquiring locks because its renewals are falling behind. Err
+	// matches [ErrOverloaded] and suggests a remedy.
 	OverloadStarted EventKind = event.OverloadStarted
-	// OverloadEnded reports that no renewal waits any more, so that the Locker takes locks again.
+	// OverloadEnded is emitted when the renewal backlog has cleared and the Locker resumes acquiring locks.
 	OverloadEnded EventKind = event.OverloadEnded
 )
 
-// These events are about the node that the field Node names. Their ctx is context.Background. For nodes
-// given to [NewNodes] there are only NodeAdded, NodeSettled and NodeRemoved.
+// Node events describe the node identified by the Node field. They are delivered with context.Background. Nodes passed
+// to [NewNodes] produce only NodeAdded, NodeSettled and NodeRemoved events.
 const (
-	// NodeAdded reports that a Locker was made with this node. The node counts as up until another
-	// event says otherwise.
+	// NodeAdded is emitted for each node when a Locker is created. The node is considered up until another event
+	// reports otherwise.
 	NodeAdded EventKind = event.NodeAdded
-	// NodeRemoved reports that the Locker of this node was closed.
+	// NodeRemoved is emitted for each node when its Locker is closed.
 	NodeRemoved EventKind = event.NodeRemoved
-	// NodeDown reports that the node does not answer or cannot vote, so that the Locker goes on
-	// without it. Err says why. The event comes again if the node turns out to have another fault
-	// that an operator must correct.
+	// NodeDown is emitted when a node is unreachable or cannot vote, and the Locker continues without it. Err contains
+	// the cause. The event is repeated if the Locker finds a different problem on the node that requires operator
+	// action.
 	NodeDown EventKind = event.NodeDown
-	// NodeQuarantined reports that the node answers but does not vote. Either it may have forgotten
-	// locks, or Sentinel may have promoted a replica that the node has lost sight of. Err says why
-	// and, if known, for how long. The event comes with the first request that the node refuses for
-	// this reason, or when a node that was down is back.
+	// NodeQuarantined is emitted when a node is reachable but is not voting, either because it may have lost locks or
+	// because Sentinel may have promoted a replica that has disconnected from it. Err contains the reason and, if
+	// known, the duration. The quarantine is reported when the node first refuses a request because of it, or when the
+	// node reconnects after being down.
 	NodeQuarantined EventKind = event.NodeQuarantined
-	// NodeMayEvict reports that the node has an eviction policy, and so loses its vote when its
-	// memory is full. Err names the policy and says what to do. The event comes when the Locker
-	// first connects, and when the policy changes to one that evicts.
+	// NodeMayEvict is emitted when a node has an eviction policy, which means that it will stop voting when its memory
+	// is full. Err identifies the policy and suggests a remedy. The event is emitted when the Locker first connects and
+	// whenever the node switches to a policy that evicts keys.
 	NodeMayEvict EventKind = event.NodeMayEvict
-	// NodeGuardBypassed reports that other clients use the node with the restart guard, while this
-	// Locker has [WithoutRestartGuard] and so voids the guard for them too. Err says what to do. The
-	// Locker looks when it is made and when the node is back, and reports each node once.
+	// NodeGuardBypassed is emitted when this Locker uses [WithoutRestartGuard] on a node whose other clients rely on
+	// the restart guard, which defeats their protection as well. Err suggests a remedy. The check runs when the Locker
+	// is created and when the node reconnects. Each node is reported once.
 	NodeGuardBypassed EventKind = event.NodeGuardBypassed
-	// NodeHasReplicas reports that the node is a master with replicas, but is reached neither through
-	// Sentinel nor as part of a cluster. A failover behind its address can give one lock to two clients.
-	// Err says what to do. A Locker with the restart guard reports each node once.
+	// NodeHasReplicas is emitted when a node is a master with replicas but is not accessed through Sentinel or as part
+	// of a cluster. A failover behind its address can allow two clients to hold the same lock. Err suggests a remedy.
+	// Each node is reported once, if the restart guard is enabled.
 	NodeHasReplicas EventKind = event.NodeHasReplicas
-	// ReleaseAbandoned reports that the Locker has stopped trying to delete keys on the node that may
-	// outlive the [Locker.MaxTTL]: it is being closed, the node rejects the releases for good, or too
-	// many wait for the node. While such a key lasts, the node does not vote for its name. Err is an
-	// [*UnreleasedError] with the names, which are collected for up to a second.
+	// ReleaseAbandoned is emitted when the Locker stops trying to delete keys that may remain on a node for longer than
+	// [Locker.MaxTTL]. This happens when the Locker is closing, the node rejects the releases with a permanent error,
+	// or too many releases are pending for the node. The node cannot grant the affected locks while their keys exist.
+	// Err is an [*UnreleasedError] listing the lock names, which are batched for up to one second.
 	ReleaseAbandoned EventKind = event.ReleaseAbandoned
-	// NodeUp reports that the node answers again and is not in quarantine, or that its quarantine
-	// is over.
+	// NodeUp is emitted when a node becomes reachable again and is not quarantined, or when its quarantine ends.
 	NodeUp EventKind = event.NodeUp
-	// NodeSettled reports the catch-up of a node: its quarantine is over, and this Locker has given
-	// it a token floor: a number that its tokens must stay above. Token is that floor. Err is set
-	// if too few other nodes answer and are sure to have kept their tokens. Whether tokens still rise
-	// then depends on the clocks of the nodes. Err is nil if all nodes answer and look new.
+	// NodeSettled is emitted when a node has caught up after its quarantine, meaning that this Locker has set its token
+	// floor: a number that the node's future fencing tokens must exceed. Token is the floor. Err is set if too few
+	// other nodes are both reachable and known to have retained their token counters. In that case, token ordering
+	// depends on the nodes' clocks. Err is nil if all nodes respond and appear to be new.
 	NodeSettled EventKind = event.NodeSettled
 )
 
-// Event is what a Locker reports to the function of [WithObserver]. Fields that the documentation
-// of its Kind does not mention are zero. An Event contains no secret: no password, and no lock
-// value.
+// Event describes Locker activity and is passed to the function registered with [WithObserver]. Fields that are not
+// mentioned in the documentation for its Kind have their zero value. Events never contain secrets such as passwords or
+// lock values.
 type Event struct {
-	// Kind says what has happened.
+	// Kind is the type of the event.
 	Kind EventKind
-	// ID is the number of the acquisition, unique in this process. All events of one lock
-	// have the same ID.
+	// ID identifies the acquisition and is unique within the process. All events for a lock share the same ID.
 	ID uint64
 	// Name is the name of the lock.
 	Name string
-	// Node is the name of the node, as in a NodeError.
+	// Node identifies the node, in the same format as NodeError.Node.
 	Node string
-	// Token is the fencing token of the lock, or the token floor of a node after its catch-up.
+	// Token is the lock's fencing token or, for NodeSettled, the node's token floor.
 	Token uint64
-	// Rounds is how often all nodes were asked for the lock.
+	// Rounds is the number of times the lock was requested from all nodes.
 	Rounds int
-	// Handed is true if the previous holder handed the lock over, without a round of this Locker.
+	// Handed reports whether the previous holder handed off the lock directly, without a round of requests from this
+	// Locker.
 	Handed bool
 	// Duration is how long the operation took.
 	Duration time.Duration
-	// Held is how long the lock was held, counted from the return of Lock.
+	// Held is how long the lock was held, measured from when Lock returned.
 	Held time.Duration
-	// Err is the error of the operation, or the reason for the event.
+	// Err is the error returned by the operation, or the reason for the event.
 	Err error
 }
 

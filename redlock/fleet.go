@@ -8,96 +8,102 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/fleet"
 )
 
-// Bootstrap lets a new fleet vote at once, without the quarantine of new nodes. An
-// operator calls it once, before the first lock is taken, and thereby confirms that
-// nobody holds a lock. Do not call it whenever a service starts: it would end the
-// quarantine of nodes that have lost their data.
+// Bootstrap initializes a new fleet so that its nodes can grant locks immediately, skipping their initial quarantine.
+// It is an administrative operation, to be run once before the first lock is acquired. By calling it, you assert that
+// no locks are held. Do not call it on every application startup, because it would also lift the quarantine of nodes
+// that have lost their data.
 //
-// Lockers that are open but have not asked for a lock are no obstacle. The time for which they have
-// watched the new nodes counts towards the quarantine, if nobody calls Bootstrap.
+// Bootstrap sets the nodes' MaxTTL to the value of [WithMaxTTL]. Without that option, it uses the Locker's TTL if the
+// TTL is between 10 s and one minute, and 10 s otherwise. Fencing tokens, which are based on time, start one minute
+// ahead of the nodes' clocks so that they exceed any tokens issued before the nodes were cleared. If all nodes are
+// already voting, Bootstrap does nothing.
 //
-// The nodes get the value of [WithMaxTTL] as their MaxTTL. Without that option they get the Locker's
-// TTL if that is from 10 s to a minute, and otherwise 10 s. Their tokens begin a minute ahead of their clocks, above
-// any that they gave before they were emptied. If all nodes vote already, Bootstrap does nothing.
+// Other Lockers may already be open, as long as they have not requested a lock. If Bootstrap is never called, the time
+// they have spent monitoring the new nodes counts towards the quarantine.
 //
-// Bootstrap needs an answer from every node. It returns
+// Bootstrap requires a response from every node. It can return the following errors:
 //
-//   - [ErrNoQuorum] if a node did not answer, or cannot vote, for example because it is a replica. Some
-//     nodes may vote already. To finish, call Bootstrap again on the same Locker within half a MaxTTL.
-//     Each call confirms anew that nobody holds a lock.
-//   - [ErrConfig] if a node has been in use, or has a key that may be a lock. Wait for the quarantine
-//     instead, which the first attempt to lock begins at the latest. The nodes then vote by themselves. Or call
-//     [Locker.ForceBootstrap]. If the error says "got the request too late", you may also call Bootstrap again
-//     as after ErrNoQuorum.
-//   - [ErrClosed] after Close.
+//   - [ErrNoQuorum] if a node did not respond or cannot vote, for example because it is a replica. Some nodes may
+//     already be voting. To complete the operation, call Bootstrap again on the same Locker within half the MaxTTL.
+//     Each call asserts again that no locks are held.
+//   - [ErrConfig] if a node has been used before or contains a key that may be a lock. Either call
+//     [Locker.ForceBootstrap], or wait for the nodes to start voting automatically after their quarantine, which begins
+//     no later than the first lock request. If the error reports that a node received the request too late, you can
+//     also retry as described for ErrNoQuorum.
+//   - [ErrClosed] if the Locker has been closed.
 func (l *Locker) Bootstrap(ctx context.Context) error {
 	defer runtime.KeepAlive(l)
 	return l.acquirer().Fleet.Bootstrap(ctx)
 }
 
-// ForceBootstrap is [Locker.Bootstrap] for nodes that have other data, or whose quarantine has begun, as
-// `redlock init --force` is. It cannot check that such nodes are new. By calling it an operator confirms that
-// nobody holds a lock, and that no replaced master still takes writes after a failover. If that is wrong, a
-// lock can get two holders.
+// ForceBootstrap is like [Locker.Bootstrap], but also accepts nodes that contain other data or whose quarantine has
+// already started. It is equivalent to `redlock init --force`.
 //
-// All nodes get the longest MaxTTL that any of them has. Only if none has one do they get that of Bootstrap.
-// Their tokens begin above all their counters, and at least a minute ahead of their clocks. No key of a lock is
-// deleted.
+// ForceBootstrap cannot verify that these nodes are new. By calling it, you assert that no locks are held and that no
+// former master is still accepting writes after a failover. If either assertion is false, two clients can hold the same
+// lock.
 //
-// ForceBootstrap also ends an outage in which one node is silent, and another gets no copy of the locks above the
-// MaxTTL and so waits until those must have expired. It then changes only the waiting nodes whose quarantine is over.
-// They get the locks of the nodes that answer. The operator confirms that nobody holds any other lock above the MaxTTL.
+// All nodes are assigned the longest MaxTTL found on any of them. If no node has a MaxTTL, it is chosen as in
+// Bootstrap. Fencing tokens start above all existing token counters, and at least one minute ahead of the nodes'
+// clocks. No lock keys are deleted.
 //
-// Otherwise ForceBootstrap needs an answer from every node. It returns
+// ForceBootstrap can also resolve an outage in which one node is unreachable and another node, unable to obtain a copy
+// of the long locks (locks that outlast the MaxTTL), is waiting for them to expire. In this case, it modifies only the
+// waiting nodes that have completed their quarantine, and copies the locks from the reachable nodes to them. By calling
+// it, you assert that no other long locks are held.
 //
-//   - [ErrNoQuorum] if a node did not answer, or cannot vote. Call it again. If the first call has let some
-//     nodes vote, the second refuses, and the others vote after their quarantine.
-//   - [ErrConfig] if any node votes already, has a lock above the MaxTTL, or has restarted during the call.
-//   - [ErrClosed] after Close.
+// In all other cases, ForceBootstrap requires a response from every node. It can return the following errors:
+//
+//   - [ErrNoQuorum] if a node did not respond or cannot vote. Retry the call. If the first call already enabled voting
+//     on some nodes, the retry is rejected, and the remaining nodes start voting after their quarantine.
+//   - [ErrConfig] if any node is already voting, stores a long lock, or restarted during the call.
+//   - [ErrClosed] if the Locker has been closed.
 func (l *Locker) ForceBootstrap(ctx context.Context) error {
 	defer runtime.KeepAlive(l)
 	return fleet.ForceBootstrap(ctx, l.acquirer().Fleet)
 }
 
-// MaxTTL returns the longest TTL that a restarted node waits out, as the nodes last reported it. It limits
-// no lock: longer ones are copied to such a node from the others. The Locker learns of a change within two
-// seconds. If no node has a MaxTTL yet, the result is the one that this Locker would give them: see
-// [WithMaxTTL].
+// MaxTTL returns the fleet's MaxTTL, which is the longest TTL covered by the quarantine of a restarted node. It is not
+// a limit on lock duration: longer locks are copied to the restarted node from the other nodes.
+//
+// The result is the value last reported by the nodes, and reflects changes within two seconds. If no node has a MaxTTL
+// yet, it is the value that this Locker would assign. See [WithMaxTTL].
 func (l *Locker) MaxTTL() time.Duration {
 	return l.group().MaxTTL()
 }
 
-// SetMaxTTL changes the MaxTTL of the fleet while it works, as `redlock max-ttl` does.
-// It reports whether any node had a different MaxTTL.
+// SetMaxTTL changes the MaxTTL of a running fleet and reports whether any node had a different value. It is equivalent
+// to `redlock max-ttl`. Nodes that restart after the change are quarantined for d, with a minimum of 10 s. Held locks
+// are unaffected.
 //
-// From then on a restarted node waits for d, and at least 10 s. Locks that are held stay held. After
-// the MaxTTL has been lowered, a restarted node still waits out the old, longer quarantine, until the
-// old MaxTTL has passed and no lock with a longer TTL is renewed any more. A quarantine that has
-// begun gets no shorter.
+// Lowering the MaxTTL does not take effect immediately. Restarted nodes continue to use the previous, longer quarantine
+// until the previous MaxTTL has elapsed and locks with longer TTLs are no longer being renewed. A quarantine that is
+// already in progress is never shortened.
 //
-// SetMaxTTL needs an answer from every node. It returns
+// SetMaxTTL requires a response from every node. It can return the following errors:
 //
-//   - [ErrNoQuorum] if a node did not answer. The nodes may now have different values, which is safe.
-//     Call it again.
-//   - [ErrConfig] if d is too short, if the nodes are all new or emptied, or if their clients
-//     list another number of nodes.
-//   - [ErrClosed] after Close.
+//   - [ErrNoQuorum] if a node did not respond. The nodes may be left with different values, which is safe. Retry the
+//     call.
+//   - [ErrConfig] if d is too short, if all nodes are new or have lost their data, or if their other clients are
+//     configured with a different number of nodes.
+//   - [ErrClosed] if the Locker has been closed.
 //
-// On miniredis it changes nothing, and returns no error.
+// On miniredis, SetMaxTTL has no effect and does not return an error.
 func (l *Locker) SetMaxTTL(ctx context.Context, d time.Duration) (changed bool, err error) {
 	defer runtime.KeepAlive(l)
 	return l.acquirer().Fleet.SetMaxTTL(ctx, d)
 }
 
-// Ready returns nil if a majority of the nodes grants locks now. It is meant for a readiness check
-// such as /readyz. Its errors are those of [Locker.TryLock]: [ErrNoQuorum] with a [NodeError] for
-// each node that failed, [ErrConfig], [ErrClosed], or an error that matches ctx.Err().
+// Ready returns nil if a majority of the nodes can currently grant locks. It is intended for readiness checks such as
+// /readyz. Like [Locker.TryLock], it can return [ErrNoQuorum] with a [NodeError] for each failed node, [ErrConfig],
+// [ErrClosed], or an error matching ctx.Err().
 //
-// Ready takes and releases a lock on a random name that begins with "redlock:ready:", after the key
-// prefix. The Redis user needs access to those keys. In this way Ready finds whatever keeps a lock
-// from being granted, such as a missing permission, a full node or a quarantine. Like any first
-// lock, it starts the quarantine of new nodes, so call [Locker.Bootstrap] first. Ready does not
-// wait behind other calls, and emits none of the events of a lock.
+// Ready acquires and releases a test lock, so it detects any condition that prevents locking, such as a missing ACL
+// permission, a node that is out of memory, or a quarantine. The test lock has a random name that starts with
+// "redlock:ready:" (after the key prefix), and the Redis user must have access to these keys. Ready does not queue
+// behind other calls or emit lock events.
+//
+// Like any other lock request, Ready starts the quarantine of new nodes, so call [Locker.Bootstrap] first.
 func (l *Locker) Ready(ctx context.Context) error {
 	defer runtime.KeepAlive(l)
 	return l.acquirer().Ready(ctx)

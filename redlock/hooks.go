@@ -8,18 +8,21 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// WithoutHooks keeps the hooks of the go-redis clients off the Locker's connections. Use it with a hook for tracing, such
-// as that of redisotel. One pipeline serves several calls and may outlast them, so hooks get no caller's context, and each
-// pipeline would start a trace of its own. The module github.com/quorumlock/redlock/otel makes spans for locks instead.
+// WithoutHooks prevents the go-redis clients' hooks from running on the Locker's connections.
 //
-// Also use it with a hook that panics without a request's context, for which the constructor otherwise returns [ErrConfig].
+// Use it if your clients have a tracing hook, such as redisotel. The Locker batches several calls into one pipeline,
+// which may outlive those calls, so hooks do not receive a caller's context and every pipeline would start a separate
+// trace. To trace locks, use the github.com/quorumlock/redlock/otel module instead. WithoutHooks is also needed if a
+// hook panics without a request context, which otherwise causes the constructor to return [ErrConfig].
 //
-// A DialHook is left out too: if it chooses the way to the server, make it the client's Dialer.
+// Dial hooks are skipped as well. If a DialHook controls how the server is reached, move that logic to the client's
+// Dialer.
 //
-// The constructor passes one command through the hooks of each client, which a tracer records but no server gets. If they
-// put a prefix before its key, put that prefix before the text of [WithNamespace], so that the locks keep their keys. The
-// constructor returns [ErrConfig] for a namespace without it. It also does if requests have to go through the client: with a
-// struct around one, or with a ClusterClient or Ring as one node.
+// To detect key prefixes, the constructor passes one sample command through each client's hooks. The command appears in
+// traces but is not sent to a server. If the hooks add a prefix, include it at the start of [WithNamespace] so that
+// lock keys remain the same; otherwise the constructor returns [ErrConfig]. The constructor also returns ErrConfig if
+// it cannot bypass the client, which is the case for a wrapped client and for a ClusterClient or Ring used as a single
+// node.
 func WithoutHooks() Option {
 	return func(c *config) { c.SkipsHooks = true }
 }

@@ -17,75 +17,74 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// State is what the nodes say about a name at one moment. It may be out of date when it
-// arrives. Use it for display, never to decide who may act.
+// State is a snapshot of a lock as reported by the nodes. It may already be stale when it is returned, so use it only
+// for display, never to decide whether a client may proceed.
 type State struct {
-	// Name is the name that was inspected.
+	// Name is the name of the inspected lock.
 	Name string
-	// Held says that a majority of the nodes has the same value.
+	// Held reports whether a majority of the nodes store the same value.
 	Held bool
-	// Value is the value that a majority of the nodes has, and Meta is the text that its holder
-	// gave to the option [Meta]. Both are empty if nobody holds the lock, or if readers do. If the
-	// readers have another namespace, Value is their marker; see [NodeState].
+	// Value is the value stored on a majority of the nodes, and Meta is the metadata that the holder attached with the
+	// [Meta] option. Both are empty if the lock is free or shared. If it is shared by readers in a different namespace,
+	// Value is the shared lock marker described in [NodeState].
 	Value, Meta string
-	// Readers are the values of the readers that share the name, each on a majority of
-	// the nodes. With readers, Held is true. A node reports at most a hundred, and then counts
-	// as having those of the other nodes too. So a list of a hundred or more may be incomplete.
+	// Readers contains the value of each reader that holds the lock on a majority of the nodes. If there are any
+	// readers, Held is true. Each node reports at most 100 readers, so a list of 100 or more may be incomplete. A node
+	// that reaches this limit is assumed to also store the readers reported by other nodes.
 	Readers []string
-	// Left is how long a majority will keep the value, unless it is extended. It is
-	// negative if the value never expires; such a key is not a lock of this library.
+	// Left is how long the value will remain on a majority of the nodes unless it is extended. It is negative if the
+	// key never expires, which means that it is not a lock created by this library.
 	Left time.Duration
-	// Nodes has the answer of each node.
+	// Nodes contains the response from each node.
 	Nodes []NodeState
 }
 
-// NodeState is what one node says about a name.
+// NodeState is the state of a lock on a single node.
 type NodeState struct {
-	// Node is the address of the node, or its name from WithNodeNames.
+	// Node is the node's address, or the name assigned with WithNodeNames.
 	Node string
-	// Value is what the key holds there. It is empty if the name is free, and "redlock:shared" if readers
-	// share it. For readers with a namespace, a colon and the namespace follow.
+	// Value is the value of the lock's key on this node. It is empty if the lock is free. For a shared lock, it is the
+	// marker "redlock:shared", followed by a colon and the readers' namespace if they use one.
 	Value string
-	// Left is how long the value will live. It is negative if the value never expires.
+	// Left is the key's remaining TTL. It is negative if the key never expires.
 	Left time.Duration
-	// Err is a *NodeError if the node did not answer.
+	// Err is a *NodeError if the node did not respond.
 	Err error
 }
 
-// Inspect asks all nodes who holds name, and changes nothing. It waits until every node has
-// answered or has timed out. If too few nodes answered, it returns [ErrNoQuorum], together with a
-// State that has the answers that did arrive.
+// Inspect returns the current state of the named lock without modifying it. It waits for every node to respond or time
+// out. If too few nodes respond, it returns [ErrNoQuorum] along with a State containing the responses received.
 func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 	defer runtime.KeepAlive(l)
 	return inspect(ctx, l.group(), strings.Clone(name))
 }
 
-// ForceUnlock deletes the lock on name on all nodes, whoever holds it. It is meant for operators.
-// The old holder does not know yet that it has lost the lock, so for a while two clients may hold
-// it. The old holder learns of the loss from its next renewal, and at its Until at the latest. With
-// [WithRevocation] it learns at once.
+// ForceUnlock deletes the named lock from all nodes, regardless of which client holds it. It is intended for
+// administrative use. Two clients may hold the lock until the previous holder detects the loss, which happens at its
+// next renewal and no later than [Lock.Until]. Holders that use [WithRevocation] are notified immediately.
 //
-// If some nodes that have the lock cannot be reached, and nobody else has it at its next renewal, the old
-// holder may keep it. Such a node also keeps its key until the key expires, unless the old holder
-// releases it. Check with [Locker.Inspect], and repeat the call if necessary. A key of another
-// Redis type is not a lock, and is left alone.
+// ForceUnlock first reads the current holders and then removes only those holders. If ownership changes between the two
+// steps, for example through Unlock or [Locker.Resume], the new holder keeps the lock. It is not an error if this
+// happens or if the lock is already free. If the nodes disagree about the holder, ForceUnlock waits up to 250 ms for
+// any acquisition in progress to finish. Keys of other Redis types are not locks and are never deleted.
 //
-// ForceUnlock first reads who holds the lock, and deletes only those holders. If the lock changes hands in between,
-// as through Unlock or [Locker.Resume], the new holder keeps it. That is not an error, and neither is a free lock.
-// If the nodes disagree about the holder, the call takes up to 250 ms longer, to let an acquisition in progress finish.
+// If some nodes that store the lock are unreachable, the previous holder may retain the lock, unless another client has
+// acquired it by the next renewal. Unreachable nodes also keep the key until it expires or the previous holder releases
+// it. Verify the result with [Locker.Inspect] and repeat the call if necessary.
 //
-// ForceUnlock returns [ErrNoQuorum] if no majority has confirmed the deletion. The deletion may then still happen, but
-// it does not affect later holders.
+// ForceUnlock returns [ErrNoQuorum] if a quorum did not confirm the deletion. The deletion may still take effect later,
+// but it does not affect subsequent holders.
 func (l *Locker) ForceUnlock(ctx context.Context, name string) error {
 	defer runtime.KeepAlive(l)
 	return forceunlock.New(l.group(), strings.Clone(name)).Run(ctx)
 }
 
-// Inspect asks all nodes who holds the permits, and changes nothing. It returns a [State]
-// for each permit. State.Name is the name of the slot; [Locker.Inspect] and
-// [Locker.ForceUnlock] accept it as a name. If others use this semaphore with more
-// permits, the additional ones are not shown. The errors are those of [Locker.Inspect];
-// with ErrNoQuorum, the States have the answers that came.
+// Inspect returns the [State] of each permit without modifying it. State.Name is the name of the permit's slot, which
+// can be passed to [Locker.Inspect] and [Locker.ForceUnlock]. If other clients use the semaphore with a higher permit
+// count, the additional permits are not included.
+//
+// Inspect returns the same errors as [Locker.Inspect]. If the error is ErrNoQuorum, the States contain the responses
+// received.
 func (s *Semaphore) Inspect(ctx context.Context) ([]State, error) {
 	defer runtime.KeepAlive(s)
 	names, err := s.semaphore().SlotNames()
@@ -95,9 +94,9 @@ func (s *Semaphore) Inspect(ctx context.Context) ([]State, error) {
 	return inspectAll(ctx, s.semaphore().Group(), names)
 }
 
-// ForceUnlock deletes all permits on all nodes, whoever holds them. See
-// [Locker.ForceUnlock] for what that means for a holder. If others use this semaphore
-// with more permits, the additional ones stay.
+// ForceUnlock deletes all permits from all nodes, regardless of which clients hold them. See [Locker.ForceUnlock] for
+// the effect on holders. If other clients use the semaphore with a higher permit count, the additional permits are not
+// deleted.
 func (s *Semaphore) ForceUnlock(ctx context.Context) error {
 	defer runtime.KeepAlive(s)
 	names, err := s.semaphore().SlotNames()

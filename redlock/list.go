@@ -19,15 +19,16 @@ import (
 // requests that take and renew locks.
 const listPageSize = 256
 
-// List returns the locks whose names begin with prefix, sorted by name, as [Locker.Inspect] shows
-// them. A permit is listed under the name of its slot. A lock is listed with Held set to false if
-// it is held or not depending on nodes that did not answer. If too few nodes answered, List returns
-// [ErrNoQuorum], together with a list that may be incomplete.
+// List returns the state of every lock whose name starts with prefix, sorted by name, as reported by [Locker.Inspect].
+// Semaphore permits are listed by slot name. If unresponsive nodes make it impossible to determine whether a lock is
+// held, the lock is included with Held set to false. If too few nodes respond, List returns [ErrNoQuorum] along with a
+// possibly incomplete list.
 //
-// List scans the keys of each node, so it takes longer on a larger database. It leaves out all
-// other data, including the locks of other libraries. It does not work with a ClusterClient in [New].
-// If the other data has large values, allow the Redis user to call STRLEN. Otherwise List reads those
-// values, which stalls the server.
+// List scans the keyspace of each node, so its running time grows with the size of the database. Unrelated keys,
+// including locks created by other libraries, are omitted. If the database contains large values, grant the Redis user
+// permission to call STRLEN. Without it, List has to read those values, which stalls the server.
+//
+// List is not supported if a ClusterClient was passed to [New].
 func (l *Locker) List(ctx context.Context, prefix string) ([]State, error) {
 	defer runtime.KeepAlive(l)
 	group := l.group()

@@ -9,16 +9,16 @@ import (
 	"github.com/quorumlock/redlock/internal/opaque"
 )
 
-// Lock is an exclusive lock, a shared lock or a permit that has been acquired. It is safe for
-// concurrent use, but goroutines that share a Lock or its Context do not exclude each other.
+// Lock represents an acquired exclusive lock, shared lock or semaphore permit. It is safe for concurrent use, but does
+// not provide mutual exclusion between goroutines that share the same Lock or its Context.
 //
-// A Lock that is no longer referenced ends: after a garbage collection it is not renewed, and another
-// client can take the name at [Lock.Until]. The event [LockForgotten] reports that. To keep a Lock k, even
-// for the life of the program, write defer k.Unlock(ctx), or use [Locker.Do]. A [Lock.Context] that is
-// still referenced, or whose Done method was called, keeps it too.
+// A Lock must remain reachable for as long as it is needed, even if that is the lifetime of the process. If it is
+// garbage collected, renewal stops, a [LockForgotten] event is emitted, and another client can acquire the lock after
+// [Lock.Until]. To keep it reachable, use defer lock.Unlock(ctx) or [Locker.Do]. A lock is also kept alive if its
+// [Lock.Context] is still referenced or that context's Done method has been called.
 //
-// A nil or zero Lock, as a mock may return, holds nothing: its methods return [ErrNotHeld] or zero
-// values, and its Context has ended. For real locks in tests, see package
+// A nil or zero-value Lock, such as a mock might return, is not held: its methods return [ErrNotHeld] or zero values,
+// and its Context is already cancelled. To use real locks in tests, see package
 // [github.com/quorumlock/redlock/redlocktest].
 type Lock struct {
 	_ noCopyOrCompare
@@ -30,8 +30,8 @@ type Lock struct {
 // when that Handle is garbage, which may be later than the Lock.
 type handleBox = opaque.Box[*held.Handle]
 
-// handle returns the implementation of k, or nil if k is nil or zero.
-func (k *Lock) handle() *held.Handle { return opaque.Value(k) }
+// handle returns the implementation of lock, or nil if lock is nil or zero.
+func (lock *Lock) handle() *held.Handle { return opaque.Value(lock) }
 
 // asLock makes the Lock for a new handle, and passes err through. A nil handle gives a nil Lock.
 func asLock(h *held.Handle, err error) (*Lock, error) {
@@ -41,169 +41,166 @@ func asLock(h *held.Handle, err error) (*Lock, error) {
 	return opaque.Wrap[Lock](h), err
 }
 
-// Context returns a context that ends when the lock is released or lost, when the Locker is closed,
-// and at [Lock.Until] at the latest. context.Cause then returns [ErrReleased], [ErrLost] or
-// [ErrClosed]. The context has the values of the ctx that was given to Lock, but not its
-// cancellation or deadline.
+// Context returns a context that is cancelled when the lock is released or lost or the Locker is closed, and no later
+// than [Lock.Until]. After cancellation, context.Cause returns [ErrReleased], [ErrLost] or [ErrClosed]. The context
+// inherits the values of the context passed to Lock, but not its cancellation or deadline.
 //
-// A suspended machine delays timers. After the machine wakes, the Err methods of this context and
-// of the Lock are right at the first call. A context derived from this one may end a little later.
-func (k *Lock) Context() context.Context {
-	return k.handle().Context()
+// Suspending the machine delays timers. [Lock.Err] and this context's Err method are accurate as soon as the machine
+// resumes, but derived contexts may be cancelled slightly later.
+func (lock *Lock) Context() context.Context {
+	return lock.handle().Context()
 }
 
-// Err returns nil while the lock is held. After that it returns [ErrLost] or [ErrReleased]. If
-// Close released the lock, [ErrClosed] is joined to ErrReleased. Err reads the clock and does no
-// I/O. Call it before each step that must not happen without the lock.
-func (k *Lock) Err() error {
-	return k.handle().Err()
+// Err returns nil while the lock is held, and [ErrLost] or [ErrReleased] afterwards. If the lock was released by Close,
+// the error matches both ErrReleased and [ErrClosed]. Err checks the local clock and performs no I/O. Call it before
+// each operation that requires the lock.
+func (lock *Lock) Err() error {
+	return lock.handle().Err()
 }
 
-// Reason is like [Lock.Err], but adds the cause if that is known. For a lost lock the error matches
-// [ErrLost], and has a [NodeError] for each node that failed in the last renewal, or did not have
-// the lock then.
-func (k *Lock) Reason() error {
-	return k.handle().Reason()
+// Reason is like [Lock.Err], but includes the underlying cause if it is known. For a lost lock, the error matches
+// [ErrLost] and includes a [NodeError] for each node that failed or was missing the lock during the last renewal.
+func (lock *Lock) Reason() error {
+	return lock.handle().Reason()
 }
 
-// Name returns the name that was locked.
-func (k *Lock) Name() string {
-	return k.handle().Name()
+// Name returns the name of the lock.
+func (lock *Lock) Name() string {
+	return lock.handle().Name()
 }
 
-// Value returns the random value that identifies this holder on the nodes. If the lock has a [Meta]
-// text, the value ends with that text.
-//
-// Any Locker can pass the value to [Locker.Extend] or [Locker.Release].
-func (k *Lock) Value() string {
-	return k.handle().Value()
+// Value returns the random value that identifies this holder on the nodes. Any metadata set with [Meta] appears at the
+// end of the value. The value can be passed to [Locker.Extend] or [Locker.Release] on any Locker.
+func (lock *Lock) Value() string {
+	return lock.handle().Value()
 }
 
-// Token returns the lock's fencing token, which is greater than the token of every earlier lock on
-// this name. Send the token to the store with each write, and let the store refuse a token below
-// the largest that it has seen. That stops a holder that was suspended and does not know yet that
-// its lock is lost.
+// Token returns the lock's fencing token, which is greater than the token of every earlier lock with the same name.
+// Include the token in each write, and have the data store reject any token lower than the highest it has seen. This
+// blocks writes from a holder that was paused and has not yet detected that its lock was lost.
 //
-// With [WithoutFencing] the token is 0. With [WithoutRestartGuard], a later token may be smaller
-// after a node has forgotten its counters.
-func (k *Lock) Token() uint64 {
-	return k.handle().Token()
+// With [WithoutFencing], Token returns 0. With [WithoutRestartGuard], tokens may decrease after a node loses its token
+// counters.
+func (lock *Lock) Token() uint64 {
+	return lock.handle().Token()
 }
 
-// Until returns the time at which the lock will be lost unless it is renewed or extended. For a
-// lost lock, it returns when the lock was lost. The time is on the monotonic clock of this machine:
-// compare it with time.Now, and never with a time from another machine.
-func (k *Lock) Until() time.Time {
-	return k.handle().Until()
+// Until returns the lock's validity deadline: the time at which it will be lost unless it is renewed or extended. If
+// the lock has already been lost, Until returns the time of the loss. The result uses the local monotonic clock, so
+// compare it with time.Now and never with a timestamp from another machine.
+func (lock *Lock) Until() time.Time {
+	return lock.handle().Until()
 }
 
-// Extend asks the nodes to keep the lock for its full TTL from now on. If a majority still has the
-// lock, [Lock.Until] moves. Only a [Lease] needs Extend, since other locks renew themselves. If too
-// few nodes answer, Extend asks again until ctx ends or the lock is lost. It returns
+// Extend extends the lock to a full TTL from now, and advances [Lock.Until] if a majority of the nodes still store the
+// lock. It is only needed for a [Lease], because other locks are renewed automatically. If too few nodes respond,
+// Extend retries until ctx is cancelled or the lock is lost.
 //
-//   - [ErrLost] if the lock's time has run out, or if too few nodes still have the lock. The loss
-//     is final.
-//   - [ErrReleased] if the lock has been released already.
+// Two errors indicate that the lock is no longer held:
 //
-// After any other error the lock is still held, at least until the old Until.
+//   - [ErrLost] if the lock has expired or too few nodes still store it. A lost lock cannot be recovered.
+//   - [ErrReleased] if the lock has already been released.
 //
-// A node in quarantine confirms no extension above the [Locker.MaxTTL]. While Extend waits for such
-// an extension, it keeps the lock alive with short ones, which move Until too. So give it a ctx that
-// outlasts a quarantine.
-func (k *Lock) Extend(ctx context.Context) error {
-	return k.handle().Extend(ctx)
+// After any other error, the lock remains held at least until its previous deadline.
+//
+// Quarantined nodes do not confirm extensions longer than [Locker.MaxTTL], so use a context whose deadline allows for a
+// full quarantine. While Extend waits for these nodes, it keeps the lock alive with shorter extensions, which also
+// advance Until.
+func (lock *Lock) Extend(ctx context.Context) error {
+	return lock.handle().Extend(ctx)
 }
 
-// ExtendFor is like [Lock.Extend], but asks for the time d in place of the lock's TTL. d applies to
-// this one extension. ExtendFor never shortens the time that the lock has left. What [Lease] says of
-// locks above 10 s applies here too.
-func (k *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
-	return k.handle().ExtendFor(ctx, d)
+// ExtendFor is like [Lock.Extend], but uses d instead of the lock's TTL for this extension only. It never shortens the
+// lock's remaining validity. See [Lease] for the risks of durations above 10 s.
+func (lock *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
+	return lock.handle().ExtendFor(ctx, d)
 }
 
-// SetMinHold changes the [MinHold] of a lock that is held. d still counts from the acquisition.
-// With 0, Unlock frees the name at once, which suits work that has failed and that another host
-// should try. All handles of a [Reentrant] lock share one MinHold.
-func (k *Lock) SetMinHold(d time.Duration) {
-	k.handle().SetMinHold(d)
+// SetMinHold changes the [MinHold] duration of a held lock. The duration is still measured from when the lock was
+// acquired. Setting it to 0 makes Unlock free the lock immediately, which is useful when a job has failed and another
+// host should retry it. The setting is shared by all handles of a [Reentrant] lock.
+func (lock *Lock) SetMinHold(d time.Duration) {
+	lock.handle().SetMinHold(d)
 }
 
-// Downgrade turns an exclusive lock into a shared one. No other writer can get the lock in between,
-// and readers that are waiting get it too. The lock gets a new Value, a new Token and a full TTL,
-// or keeps the time that it has left if that is longer. The caller must stop writing before the
-// call. On a lock that is shared already, Downgrade does nothing. It returns
+// Downgrade converts an exclusive lock to a shared lock and admits any waiting readers. No other writer can acquire the
+// lock during the conversion. The caller must stop writing before calling Downgrade. If the lock is already shared,
+// Downgrade does nothing.
 //
-//   - [ErrLost] if no majority agreed in time, or before ctx ended. Others may be reading already,
-//     so the lock is not held any more.
-//   - [ErrConfig] if the lock has nested handles, is a permit, or is being downgraded. The lock
-//     stays as it was.
-//   - an error that matches ctx.Err() if ctx had ended before the call. The lock stays as it was.
+// The downgraded lock has a new Value and Token. It lasts for a full TTL or its previous remaining time, whichever is
+// longer.
 //
-// With best effort on a cluster, Downgrade waits while the hash slot of the lock moves. The lock is
-// not renewed meanwhile, and is lost if its validity or ctx ends first.
+// Downgrade can return the following errors:
 //
-// If Unlock or Close is called during a Downgrade, it releases the lock, and Downgrade returns the
-// result of [Lock.Err]. Extend waits for the Downgrade to end, and Detach returns ErrConfig.
-func (k *Lock) Downgrade(ctx context.Context) error {
-	return k.handle().Downgrade(ctx)
+//   - [ErrLost] if a quorum did not confirm the conversion in time, or before ctx was cancelled. Other readers may
+//     already have been admitted, so the lock is no longer held.
+//   - [ErrConfig] if the lock has nested [Reentrant] handles, is a semaphore permit, or is already being downgraded.
+//     The lock is unchanged.
+//   - An error matching ctx.Err() if ctx was cancelled before the call. The lock is unchanged.
+//
+// While a downgrade is in progress, Extend waits for it to finish and Detach returns ErrConfig. Unlock and Close
+// release the lock, in which case Downgrade returns the result of [Lock.Err].
+//
+// In best-effort mode on a Redis Cluster, Downgrade blocks while the lock's hash slot is being migrated. The lock is
+// not renewed during this time, and is lost if it expires or ctx is cancelled before the migration completes.
+func (lock *Lock) Downgrade(ctx context.Context) error {
+	return lock.handle().Downgrade(ctx)
 }
 
-// Detach gives the lock up without releasing it: the keys stay on the nodes, and are not renewed.
-// Until the time of [Lock.Until], another process can take the lock over by calling [Locker.Resume]
-// with the returned value, or pass that to [Locker.Extend] and [Locker.Release]. In this process the lock
-// counts as released. Detach returns
+// Detach gives up ownership of the lock without releasing it, and returns its value. The keys remain on the nodes but
+// are no longer renewed, and this process treats the lock as released. Before the [Lock.Until] deadline, another
+// process can take over the lock by passing the value to [Locker.Resume], or manage it with [Locker.Extend] and
+// [Locker.Release].
 //
-//   - [ErrLost] or [ErrReleased] if the lock has ended already. There is no value to resume.
-//   - [ErrConfig] if the lock has nested handles, is a permit, or is being downgraded. The lock
-//     stays as it was.
-func (k *Lock) Detach() (value string, err error) {
-	return k.handle().Detach()
+// Detach can return the following errors:
+//
+//   - [ErrLost] or [ErrReleased] if the lock is no longer held. No value is returned.
+//   - [ErrConfig] if the lock has nested [Reentrant] handles, is a semaphore permit, or is being downgraded. The lock
+//     is unchanged.
+func (lock *Lock) Detach() (value string, err error) {
+	return lock.handle().Detach()
 }
 
-// Unlock releases the lock, and waits until a majority of the nodes has confirmed the release. If
-// the lock has several handles (see [Reentrant]), only the last Unlock releases it. While too few
-// nodes answer, it waits for them as [WithNodeTimeout] describes, or until ctx ends.
+// Unlock releases the lock and waits for a majority of the nodes to confirm. If too few nodes respond, it waits as
+// described in [WithNodeTimeout], or until ctx is cancelled. A [Reentrant] lock is released only when its last handle
+// is unlocked.
 //
-// Unlock releases the lock even if ctx has ended. It then waits until every node has answered, or
-// has been silent for a node timeout. So you can call Unlock with a ctx that a signal has ended,
-// and then exit.
+// Unlock releases the lock even if ctx is already cancelled. In that case, it waits for every node to respond or reach
+// the node timeout. It is therefore safe to call Unlock with a context that was cancelled by a signal and then exit.
 //
-// When Unlock returns, the release has been sent to the remaining nodes too. Only a node that has
-// yet to answer an earlier request of this Locker gets the release later. [Locker.Close] waits for
-// such releases.
+// By the time Unlock returns, the release has been sent to all nodes, except any that have not yet responded to an
+// earlier request from this Locker. Those nodes receive it later, and [Locker.Close] waits for the pending releases.
 //
-// Unlock returns
+// Unlock can return the following errors:
 //
-//   - [ErrLost] if the lock was lost before the call, so that another client may have held it.
-//     Unlock still releases the remaining keys, and waits for the nodes in the same way.
-//   - [ErrReleased] if the lock has been released already.
-//   - [ErrNotHeld] if k is nil or zero.
-//   - [ErrNoQuorum] if no majority confirmed the release, so that the lock may have been lost
-//     before the call. The Locker repeats the release in the background until it is closed.
-//     [Locker.Shutdown] waits for that, and [Lock.Released] tells whether it has succeeded.
+//   - [ErrLost] if the lock was lost before the call, meaning that another client may have held it. Unlock still
+//     releases any remaining keys and waits for the nodes as usual.
+//   - [ErrReleased] if the lock has already been released.
+//   - [ErrNotHeld] if lock is nil or a zero value.
+//   - [ErrNoQuorum] if a quorum did not confirm the release, so the lock may have been lost before the call. The Locker
+//     retries in the background until it is closed. Use [Locker.Shutdown] to wait for the retries, or [Lock.Released]
+//     to check whether they succeeded.
 //
-// While a [MinHold] lasts, nil means that a majority keeps the name taken for the rest of that
-// time. If fewer nodes have confirmed that, the error is ErrNoQuorum. If the lock was lost, no node
-// keeps the name taken.
+// During a [MinHold] period, a nil error means that a majority of the nodes will keep the lock reserved for the rest of
+// the period. If fewer nodes confirm the reservation, Unlock returns ErrNoQuorum. If the lock was lost, no node
+// reserves it.
 //
-// Unlock can take longer if no majority confirms the release. A missing key does not always prove
-// that the lock was lost: for example, the node may never have had it, or a Downgrade may be
-// replacing it. In such cases Unlock waits for all nodes. It may also ask each node whose key has
-// vanished whether it is in quarantine, because it then cannot grant the lock to another client.
-// That takes up to one more node timeout for each.
+// Unlock cannot report a lost lock if the only nodes with evidence of the loss are unreachable or have lost their data.
+// Use [Lock.Token] to protect writes in this situation.
 //
-// Unlock does not report a loss if the only nodes that could show it do not answer, or have lost
-// their data. Use [Lock.Token] to protect writes against that.
-func (k *Lock) Unlock(ctx context.Context) error {
-	defer runtime.KeepAlive(k)
-	return k.handle().Unlock(ctx)
+// Unlock can take longer when a quorum does not confirm the release, because a missing key does not always mean that
+// the lock was lost. For example, the node may never have stored the key, or Downgrade may be replacing it. In these
+// cases, Unlock waits for all nodes. It may also check whether each node that is missing the key is quarantined, and
+// therefore unable to grant the lock to another client. Each check adds up to one node timeout.
+func (lock *Lock) Unlock(ctx context.Context) error {
+	defer runtime.KeepAlive(lock)
+	return lock.handle().Unlock(ctx)
 }
 
-// Released asks the nodes whether the lock is gone, so that other clients can take the name unless
-// a [MinHold] keeps it taken. Use it, for instance, after an Unlock that was not confirmed.
-// Released returns false while the lock is held. It returns [ErrNoQuorum] if too few nodes answered
-// to know.
-func (k *Lock) Released(ctx context.Context) (bool, error) {
-	defer runtime.KeepAlive(k)
-	return k.handle().Released(ctx)
+// Released queries the nodes and reports whether the lock has been removed, meaning that other clients can acquire it
+// once any [MinHold] period has elapsed. It is useful after an Unlock that was not confirmed. Released returns false
+// while the lock is held, and [ErrNoQuorum] if too few nodes responded to determine the result.
+func (lock *Lock) Released(ctx context.Context) (bool, error) {
+	defer runtime.KeepAlive(lock)
+	return lock.handle().Released(ctx)
 }

@@ -19,13 +19,13 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// Locker takes locks on a majority of its nodes. It is safe for concurrent use. A program
-// needs one Locker per set of nodes.
+// Locker acquires and manages locks on a quorum of nodes. It is safe for concurrent use. Create one Locker per set of
+// nodes, and call [Locker.Close] when it is no longer needed.
 //
-// A Locker that the program drops without [Locker.Close] closes itself, a few seconds after the garbage
-// collector has found it. It first waits until its calls have returned, its locks have ended, and their
-// keys are released or have expired. A [Lock] or [Semaphore] keeps its Locker open. So does an observer,
-// logger or hook that refers to the Locker: close such a Locker yourself.
+// If a Locker becomes unreachable without being closed, it is closed automatically a few seconds after the garbage
+// collector detects it. This cleanup waits until all calls have returned, no locks are held, and their keys have been
+// released or have expired. A reachable [Lock] or [Semaphore] keeps its Locker open. A Locker that is referenced by its
+// observer, logger or hooks also remains open, and must be closed explicitly.
 type Locker struct {
 	_ noCopyOrCompare
 	//lint:ignore U1000 Package opaque reaches this field through its promoted method.
@@ -51,45 +51,53 @@ func (l *Locker) group() *broadcast.Group { return l.acquirer().Group }
 // errNoClients is the error for an empty list of clients.
 var errNoClients = errors.New("no nodes: pass at least one client (typically five or three)")
 
-// New makes a Locker from go-redis clients, each connected to one independent master. It accepts a
-// redis.Client, which may use Sentinel, TLS or hooks. A ClusterClient belongs in [NewUniversal]: New takes
-// it as one node, and only with [WithBestEffort], or [WithoutRestartGuard] and [WithoutFencing].
+// New creates a Locker from go-redis clients, each connected to an independent master. It accepts a redis.Client for
+// each node, which may use Sentinel, TLS or hooks. For a ClusterClient, use [NewUniversal] instead. New treats a
+// ClusterClient as a single node, and accepts it only with [WithBestEffort] or with both [WithoutRestartGuard] and
+// [WithoutFencing].
 //
-// The caller keeps ownership of the clients: the Locker does not change them, and [Locker.Close]
-// leaves them open. The Locker does not use the pool of a redis.Client. It makes its own connection to each
-// node with the client's options, and a second connection for messages while a call waits.
-//
-// Add hooks before New, since later ones may not run. They see the Locker's requests, as pipelines without a caller's
-// context, and each of its tries to connect. They do not see the periodic check on an open connection. A prefix that
-// they put before every key acts as a namespace. With a hook for tracing, use [WithoutHooks].
-//
-// A struct of yours around a client, or an AutoPipeliner, is accepted if the client in it is: see [node.Unwrap].
-// Everything then goes through its pool and its hooks. As with redsync, a full pool can cost a lock, and waiting
-// calls retry instead of being woken. New logs a warning about that. Never add a hook that changes keys after New:
-// it would run unnoticed, and a lock could get two holders.
-//
-// Close the Locker before its clients. A node whose client is closed grants and renews no lock. As
-// soon as the Locker holds nothing, it stops checking that node and drops its connections. Behind
-// Sentinel one stays open, since a closed client cannot find its master again.
-//
-// New asks every node for its identity. It returns
+// New checks the identity of every node and can return the following errors:
 //
 //   - [ErrDuplicateNode] if a node is listed twice.
-//   - [ErrConfig] for a Ring or a MultiDBClient, which move names to another server by themselves,
-//     unless the Locker has WithBestEffort.
-//   - [ErrConfig] if a hook that the Locker would run panics on a sample command, which no server receives.
-//   - [ErrConfig] if other clients of a node list another number of nodes.
-//   - [ErrConfig] if so many nodes cannot vote that the others are no majority. A replica cannot
-//     vote, for example.
+//   - [ErrConfig] if a client is a Ring or MultiDBClient and WithBestEffort is not set. These clients automatically
+//     reroute keys to other servers.
+//   - [ErrConfig] if a hook that the Locker would run panics on a sample command. The command is not sent to a server.
+//   - [ErrConfig] if other clients of a node are configured with a different number of nodes.
+//   - [ErrConfig] if too few nodes are eligible to vote to form a quorum. Replicas, for example, cannot vote.
 //
-// A node that does not answer is not an error. It counts towards the number of nodes, and takes
-// part when it is back. A minority of nodes that cannot vote is treated in the same way, and the
-// event [NodeDown] says what is wrong with each. A silent node delays New by at most two node
-// timeouts. A slow node that answers each step in time delays New by at most eight.
+// An unreachable node does not cause an error. It is included in the node count and is used once it recovers. The same
+// applies to a minority of nodes that cannot vote. A [NodeDown] event reports the problem with each node.
 //
-// If a node is due to vote again after a quarantine, New lets it catch up before it returns, which
-// takes a few round trips and at most eight more node timeouts. So even a program that exits after
-// one lock brings a restarted node back.
+// # Connections
+//
+// The caller retains ownership of the clients: the Locker does not modify them, and [Locker.Close] leaves them open.
+// Instead of using a redis.Client's connection pool, the Locker opens a dedicated connection to each node with the
+// client's options. It opens a second connection for pub/sub while a call is waiting for a lock.
+//
+// Close the Locker before closing its clients. Once a client is closed, its node can no longer grant or renew locks. As
+// soon as the Locker holds no locks, it stops monitoring that node and closes its connections to it. With Sentinel, one
+// connection remains open, because a closed client cannot rediscover its master.
+//
+// # Hooks and wrapped clients
+//
+// Add hooks before calling New, because hooks added later may not run. Hooks are called for every connection attempt
+// and for the Locker's requests, which are sent as pipelines without a caller's context. They are not called for
+// periodic health checks on an open connection. A prefix that hooks add to every key acts as a namespace. If a client
+// has a tracing hook, use [WithoutHooks].
+//
+// New also accepts a custom struct or AutoPipeliner that wraps a supported client (see [node.Unwrap]), but logs a
+// warning, because all requests then use that client's connection pool and hooks. As with redsync, pool exhaustion can
+// cause a lock to be lost, and waiters poll instead of being notified. Never add a hook that rewrites keys after
+// calling New: the Locker would not detect it, and two clients could hold the same lock.
+//
+// # Startup time
+//
+// An unresponsive node delays New by at most two node timeouts (see [WithNodeTimeout]). A slow node that responds to
+// each request within the timeout delays it by at most eight.
+//
+// If a node has completed its quarantine, New brings it up to date before returning, so even a short-lived process that
+// acquires a single lock returns a restarted node to service. This takes a few round trips, and at most eight
+// additional node timeouts.
 func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	if len(clients) == 0 {
@@ -116,8 +124,8 @@ func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 	return review.logWarnings(l, err)
 }
 
-// NewClients is like [New], for a client library other than go-redis: see [node.Client]. Unlike the
-// clients of New, these clients are closed by [Locker.Close].
+// NewClients is like [New], but accepts clients from libraries other than go-redis; see [node.Client]. Unlike New, it
+// takes ownership of the clients, and [Locker.Close] closes them.
 func NewClients(clients []node.Client, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	if len(clients) == 0 {
@@ -160,11 +168,12 @@ func engineConfig(s settings.Locker) engine.Config {
 	return engine.Config{Settings: s, NewNodeError: newNodeError, NewUnreleasedError: newUnreleasedError}
 }
 
-// NewNodes makes a Locker from your own implementations of [node.Node], such as simulated nodes.
-// The caller keeps ownership of the nodes. Each node must put a time limit on its requests itself.
+// NewNodes creates a Locker from custom implementations of [node.Node], such as simulated nodes. The caller retains
+// ownership of the nodes. Each node must enforce its own request timeout.
 //
-// With the restart guard, no lock may last longer than [WithMaxTTL], or else the Locker's TTL. Keep that at or below
-// the MaxTTL of the nodes: this Locker does not watch them, and so cannot tell a holder that they have lost a longer lock.
+// When the restart guard is enabled, lock TTLs are limited to the value of [WithMaxTTL], or to the Locker's TTL if that
+// option is not set. Keep this limit at or below the nodes' MaxTTL. The Locker does not monitor custom nodes, so it
+// cannot notify a holder if they lose a longer lock.
 func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	if len(nodes) == 0 {
@@ -196,33 +205,33 @@ func isNil(v any) bool {
 	return !value.IsValid() || (value.Kind() == reflect.Pointer && value.IsNil())
 }
 
-// Close makes every call that still waits return [ErrClosed], releases all held locks, and stops
-// the Locker's goroutines. It also closes the clients of [Open] and [NewClients], but not those of
-// [New]. Detached locks and the rest of a [MinHold] stay on the nodes.
+// Close releases all held locks and stops the Locker's goroutines. Calls that are still waiting return [ErrClosed].
+// Close also closes clients created by [Open] or passed to [NewClients], but not clients passed to [New]. Detached
+// locks and unexpired [MinHold] reservations remain on the nodes.
 //
-// Close goes on releasing while any node answers, so thousands of locks on one slow node can take
-// seconds. It also repeats the releases that have failed earlier. Nodes that are silent delay it by
-// at most two node timeouts; [Locker.Shutdown] waits for them.
+// Close retries any releases that failed earlier, and continues releasing locks as long as any node is responding.
+// Releasing thousands of locks on a slow node can therefore take several seconds. Unresponsive nodes delay Close by at
+// most two node timeouts; use [Locker.Shutdown] to wait for them to recover.
 //
-// If a name may stay taken for longer than the [Locker.MaxTTL], Close returns an [*UnreleasedError].
-// Keys that are left are no error if a majority of the nodes is without them: see [ReleaseAbandoned].
+// Close returns an [*UnreleasedError] if a lock may remain unavailable for longer than [Locker.MaxTTL]. Leftover keys
+// do not cause an error if they are absent from a majority of the nodes; see [ReleaseAbandoned].
 //
-// Every call of Close waits until the Locker is shut down, also if a Shutdown has begun that, and
-// returns the same result. An observer, a logger or the function of a Do may call it. Close waits up
-// to two seconds each for the observer and the logger to catch up, but not for a call of either that
-// has blocked for a quarter of a second.
+// Close can be called more than once, and from an observer, a logger or a function passed to Do. Every call blocks
+// until the Locker has shut down, even if Shutdown started the process, and returns the same result. Close waits up to
+// two seconds each for the observer and the logger to process pending output, but does not wait for a callback that has
+// been blocked for 250 ms.
 func (l *Locker) Close() error {
 	return l.engine().Close()
 }
 
-// Shutdown is like [Locker.Close], but waits through an outage. It repeats the releases that a
-// majority has yet to confirm, also those of an earlier Unlock, Do or failed attempt. It stops when
-// their names are free, when the nodes reject them for good, or when ctx ends. A minority of nodes
-// that is down is not waited for.
+// Shutdown is like [Locker.Close], but keeps retrying during an outage. It retries every release that a quorum has not
+// yet confirmed, including releases from earlier Unlock or Do calls and rollbacks of failed acquisitions. It returns
+// when the locks are free, the nodes reject the releases with a permanent error, or ctx is cancelled. It does not wait
+// for a minority of nodes that are down.
 //
-// Shutdown returns an [*UnreleasedError] with the names that may still be taken, whatever their TTL.
-// If ctx has ended, the error matches ctx.Err() too. Even then Shutdown does all that Close does,
-// and takes as long. After a Close has returned, nothing can be repeated any more.
+// If any locks may remain unreleased, regardless of their TTL, Shutdown returns an [*UnreleasedError] that lists them.
+// If ctx was cancelled, the error also matches ctx.Err(). Even with a cancelled context, Shutdown performs all the work
+// of Close and takes just as long. Releases cannot be retried after Close has returned.
 func (l *Locker) Shutdown(ctx context.Context) error {
 	return l.engine().Shutdown(ctx)
 }

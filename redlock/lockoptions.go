@@ -7,17 +7,18 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/settings"
 )
 
-// LockOption is an option of one lock.
+// LockOption configures an individual lock.
 type LockOption func(*lockConfig)
 
 // lockConfig is the struct that a LockOption modifies. settings.ApplyLockOptions requires it to have only this field.
 type lockConfig struct{ settings.Lock }
 
-// Lease gives the lock a fixed length d, in place of the TTL. The lock does not renew
-// itself. d may be as short as 10 ms, but must outlast a round trip to the nodes.
+// Lease acquires the lock for a fixed duration d instead of the TTL, and disables automatic renewal. The duration can
+// be as short as 10 ms, but must be longer than a round trip to the nodes.
 //
-// A lock above 10 s is at risk if every node that has it loses it, as one Redis without persistence
-// does in a restart; see "Restarts" in the package documentation.
+// A lock that lasts more than 10 s is at risk of being granted to a second client if every node that stores it loses
+// its data, for example when a single Redis server restarts without persistence. See "Restarts" in the package
+// documentation.
 func Lease(d time.Duration) LockOption {
 	return func(c *lockConfig) {
 		c.Lease = d
@@ -25,8 +26,8 @@ func Lease(d time.Duration) LockOption {
 	}
 }
 
-// TTL sets the TTL of this lock, in place of the one from WithTTL. The lock is renewed
-// about every third of d. What [Lease] says of locks above 10 s applies here too.
+// TTL sets the time to live of this lock, overriding [WithTTL]. The lock is renewed at intervals of about d/3. See
+// [Lease] for the risks of durations above 10 s.
 func TTL(d time.Duration) LockOption {
 	return func(c *lockConfig) {
 		c.TTL = d
@@ -34,9 +35,8 @@ func TTL(d time.Duration) LockOption {
 	}
 }
 
-// MaxHold stops the renewal of a lock when d has passed since it was acquired. The lock is then
-// lost at its [Lock.Until], at most a TTL later. On Linux, d includes the time for which the
-// machine was suspended.
+// MaxHold stops renewing the lock once it has been held for d. The lock is then lost at [Lock.Until], at most one TTL
+// later. On Linux, d includes any time that the machine spends suspended.
 func MaxHold(d time.Duration) LockOption {
 	return func(c *lockConfig) {
 		c.MaxHold = d
@@ -44,68 +44,70 @@ func MaxHold(d time.Duration) LockOption {
 	}
 }
 
-// MinHold keeps the name taken until d after the lock was acquired, even if Unlock or Close comes
-// earlier. So a short job that several hosts try at about the same time runs on only one of them. d
-// may exceed the TTL. On Linux, d includes the time for which the machine was suspended.
+// MinHold keeps the lock reserved until d has elapsed since it was acquired, even if Unlock or Close is called earlier.
+// Use it to ensure that a short job runs on only one host when several hosts start it at about the same time. The
+// duration may exceed the TTL. On Linux, it includes any time that the machine spends suspended.
 //
-// Unlock does not wait for d to pass. It ends the lock as usual, and the nodes that have the lock
-// keep the name taken for the rest of the time, even after the program has exited. Unlock returns
-// nil only if a majority has confirmed that. [Locker.ForceUnlock] ends the hold.
+// Unlock does not block until d has elapsed. The caller gives up the lock as usual, and the nodes that store it refuse
+// new acquisitions for the remaining time, even after the process exits. Unlock returns nil only if a quorum has
+// confirmed this reservation. [Locker.ForceUnlock] removes the reservation.
 //
-// If the remaining time exceeds the MaxTTL, 10 s by default, Unlock takes a second round trip to
-// register the hold like a long [Lease]. A restarted node then gets a copy from the others, so the
-// hold survives a rolling restart without persistence. It is lost if all nodes lose their data.
+// The reservation is sent to the nodes only when a held lock is released, so MinHold has no effect in these cases:
 //
-// That protection needs the restart guard, and a quorum at the time of the release. A release that is
-// retried after an outage or a failover still leaves the hold, but restarts can end it early.
+//   - The holder crashes.
+//   - The lock is lost, for example because its [Lease] or [MaxHold] expires.
+//   - The lock is detached with [Lock.Detach]. [Locker.Resume] does not inherit the MinHold.
+//   - A multi-lock fails to acquire all of its locks.
 //
-// The nodes learn of the MinHold only when a held lock is released. So it has no effect if
+// If the remaining time exceeds the MaxTTL (10 s by default), Unlock uses a second round trip to register the
+// reservation in the same way as a long [Lease]. Restarted nodes then receive a copy from the other nodes, so the
+// reservation survives a rolling restart without persistence. It is lost if all nodes lose their data. This protection
+// requires the restart guard and a quorum at the time of the release. A release that is retried after an outage or
+// failover still creates the reservation, but restarts can remove it early.
 //
-//   - the holder dies.
-//   - the lock is lost, as at the end of a [Lease] or [MaxHold].
-//   - the lock is given up with [Lock.Detach]. [Locker.Resume] does not inherit the MinHold.
-//   - a call of package multilock fails to get its whole set.
-//
-// The release of a set may reveal that one of its names was lost. The set's Unlock then frees all
-// names at once, but [Locker.Close] leaves the other names taken until d has passed.
+// Releasing a multi-lock may reveal that one of its locks was lost. In that case, the multi-lock's Unlock method frees
+// all of its locks immediately, whereas [Locker.Close] leaves the other locks reserved until d has elapsed.
 func MinHold(d time.Duration) LockOption {
 	return func(c *lockConfig) { c.MinHold = d }
 }
 
-// Reentrant is only for a nested call, in which a holder locks the same name again. A goroutine that
-// should wait for its turn needs a ctx that does not come from the lock: context.Background, or
-// context.WithoutCancel of a ctx from before the lock. With Reentrant it would run beside the holder.
+// Reentrant allows a holder to acquire the same lock again in a nested call. If the call's context is derived from the
+// Context of a lock with the same name held by this Locker, even through context.WithoutCancel, Lock immediately
+// returns another handle to that lock. Unlock each handle once. The lock is released when the last handle is unlocked.
 //
-// If ctx descends from the Context of a lock that this Locker holds on the name, even through
-// context.WithoutCancel, Lock returns another handle of that lock at once. Unlock each handle once; the
-// last one releases the lock.
+// Use Reentrant only for nested calls. In a separate goroutine, it would allow that goroutine to run concurrently with
+// the holder. To make the goroutine wait for the lock, pass it a context that is not derived from the lock: either
+// context.Background, or context.WithoutCancel of a context created before the lock was acquired.
 //
-// RLock inside an exclusive lock gives a handle of that lock, so nobody else can read
-// until all handles are unlocked. Lock inside a shared lock returns ErrHeld.
+// A reentrant RLock under an exclusive lock returns a handle to the exclusive lock, so other readers remain blocked
+// until all handles are unlocked. A reentrant Lock under a shared lock returns ErrHeld.
 func Reentrant() LockOption {
 	return func(c *lockConfig) { c.Reentrant = true }
 }
 
-// Fair serves all waiters that use Fair in the order of their arrival, by the clocks of the nodes.
-// Without Fair, a newcomer may take the lock in the moment between two holders, until the first
-// waiter has waited for 50 ms. Fair costs one more round trip when nobody waits. It limits a
-// semaphore that several Lockers share to about three grants in four round trips. A set with Fair
-// keeps its free names from later callers for much longer: see package multilock.
+// Fair enables first-in, first-out ordering: all waiters that use Fair acquire the lock in arrival order, as measured
+// by the nodes' clocks. Without it, a new caller may acquire a just-released lock ahead of the queue, until the first
+// waiter has been waiting for 50 ms. Ordering requires pub/sub.
 //
-// A waiter whose process has died or is cut off loses its place after three tenths of the
-// TTL, and after 3 s at the latest. There is no order if the Locker cannot use pub/sub.
+// Fair adds one round trip when there are no waiters. It limits the throughput of a semaphore shared by several Lockers
+// to about three acquisitions per four round trips. A multi-lock that uses Fair reserves its available locks for much
+// longer while it waits; see package multilock.
+//
+// A waiter that crashes or is partitioned from the nodes loses its place in the queue after 30% of the TTL or 3 s,
+// whichever is shorter.
 func Fair() LockOption {
 	return func(c *lockConfig) { c.Fair = true }
 }
 
-// Wait limits how long a call waits for its lock, in addition to its ctx. With 0, [Locker.Lock]
-// makes one round, and more only to break a tie, as [Locker.TryLock] does. Otherwise, while a
-// majority of the nodes answers, the call ends at most one round trip after d. The exception is the
-// call's first attempt, which always runs to its decision, however long that takes. A silent node
-// gets d, or the node timeout if that is longer.
+// Wait limits how long a call waits for a lock, in addition to any deadline on its context. As long as a majority of
+// the nodes respond, the call returns at most one round trip after d has elapsed. However, the first attempt always
+// runs to completion, regardless of how long it takes. The call waits for an unresponsive node for up to d or the node
+// timeout, whichever is longer.
 //
-// TryLock and the other Try calls never wait for a holder. There, d limits only the wait for silent
-// nodes, and 0 sets no limit of its own.
+// If d is 0, [Locker.Lock] behaves like [Locker.TryLock]: it makes a single attempt and retries only to resolve a tie.
+//
+// TryLock and the other Try methods never wait for the current holder. For these methods, d only limits the time spent
+// waiting for unresponsive nodes, and 0 imposes no additional limit.
 func Wait(d time.Duration) LockOption {
 	return func(c *lockConfig) {
 		c.Wait = d
@@ -113,46 +115,49 @@ func Wait(d time.Duration) LockOption {
 	}
 }
 
-// WaitForNodes lets a try go on for up to d while too few nodes vote, as during a quarantine, a
-// restart or a failover. A try is [Locker.TryLock] or another Try call, or any call with a [Wait] of
-// 0. It still returns [ErrHeld] at once if somebody has the lock, and it does not wait for a fault
-// that an operator must correct. After d the error is [ErrNoQuorum]. Other calls wait for the nodes
-// anyway, and ignore this option. For the opposite, see [FailOnNoQuorum].
+// WaitForNodes makes a non-blocking call retry for up to d while no quorum is available, for example during a
+// quarantine, restart or failover. The call also retries after an unresolved tie, and returns [ErrNoQuorum] once d has
+// elapsed. It still returns [ErrHeld] immediately if the lock is held, and does not retry errors that require operator
+// action.
 //
-// The try also goes on after a tie that it could not settle.
+// The option applies to [Locker.TryLock], the other Try methods, and any call with a [Wait] of 0. Blocking calls
+// already wait for a quorum and ignore it. See [FailOnNoQuorum] for the opposite behaviour.
 //
-// With [MinHold], a job that several hosts wait for runs on only one of them:
+// When WaitForNodes is combined with [MinHold], two additional rules ensure that only one of several waiting hosts runs
+// a job:
 //
-//   - A call that has waited out a quarantine gets a MinHold of at least 4 s, since the other hosts
-//     notice the end a little later.
-//   - A call takes the lock only within half of that MinHold after it began, or after it last found
-//     nodes in quarantine. If the nodes are out of its reach for longer and come back without a
-//     quarantine, it returns ErrNoQuorum: another host may have run the job meanwhile.
+//   - If the call waited for a quarantine to end, its MinHold is raised to at least 4 s, because other hosts detect the
+//     end of the quarantine slightly later.
+//   - The call must acquire the lock within half of that MinHold, measured from when it started or last observed
+//     quarantined nodes. If the nodes are unreachable for longer and recover without a quarantine, the call returns
+//     ErrNoQuorum, because another host may have run the job in the meantime.
 //
-// The job can still run twice if most nodes restart after one host has taken the lock, and before
-// another has asked for it.
+// The job can still run twice if a majority of the nodes restart after one host acquires the lock and before another
+// host requests it.
 func WaitForNodes(d time.Duration) LockOption {
 	return func(c *lockConfig) { c.WaitForNodes = d }
 }
 
-// FailOnNoQuorum lets a call wait for a holder, but not for the nodes. The call returns
-// [ErrNoQuorum] as soon as [Locker.TryLock] would, as during an outage, a failover or a quarantine.
-// Another client may hold the lock then, so go on without it only if the work may run twice.
+// FailOnNoQuorum makes a blocking call fail fast when no quorum is available, for example during an outage, failover or
+// quarantine. The call returns [ErrNoQuorum] as soon as [Locker.TryLock] would, but continues to wait in situations
+// where TryLock would return [ErrHeld] or [ErrOverloaded]. After ErrNoQuorum, another client may hold the lock, so
+// proceed without it only if the work can safely run twice.
 //
-// Silent nodes get as long as in a try; see [WithNodeTimeout]. A call that waits for a holder, or
-// behind other calls, may notice an outage a second later than a try. To keep that limit, the pauses
-// of [WithRetry] last at most a second. The call goes on waiting while a try would return [ErrHeld]
-// or [ErrOverloaded]. A [Fair] call may overtake others if the nodes come back just as it is about
-// to give up. A set of several Lockers notices an outage only at the one where it waits.
+// The option has no effect on non-blocking calls such as TryLock, or on the lock once it is acquired. Combining it with
+// [WaitForNodes] results in [ErrConfig].
 //
-// The option has no effect on a try, or on the lock once it is held. Together with [WaitForNodes]
-// it gives [ErrConfig].
+// Unresponsive nodes are subject to the same timeouts as in TryLock; see [WithNodeTimeout]. A call that is waiting for
+// a holder or is queued behind other calls may detect an outage up to one second later than TryLock. To maintain this
+// bound, the [WithRetry] backoff is capped at one second.
+//
+// A [Fair] call may be served out of order if the nodes recover just as it is about to fail. A multi-lock that spans
+// several Lockers detects an outage only on the Locker that it is currently waiting for.
 func FailOnNoQuorum() LockOption {
 	return func(c *lockConfig) { c.FailOnNoQuorum = true }
 }
 
-// Meta attaches a text that [Locker.Inspect] shows, such as a host name or a job number. The text
-// is part of the lock's value on the nodes, so keep it short. The limit is 1024 bytes.
+// Meta attaches metadata, such as a hostname or job ID, that is reported by [Locker.Inspect]. The metadata is stored on
+// the nodes as part of the lock's value, so keep it short. The limit is 1024 bytes.
 func Meta(s string) LockOption {
 	text := strings.Clone(s) // Some web frameworks reuse the memory behind their strings.
 	return func(c *lockConfig) { c.Meta = text }

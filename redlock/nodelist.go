@@ -6,12 +6,14 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/address"
 )
 
-// SplitNodes returns the addresses in a text, for [Open]. The redlock command reads REDLOCK_NODES with it:
+// SplitNodes splits a string into a list of addresses for [Open]. The redlock command uses it to parse REDLOCK_NODES:
 //
 //	locker, err := redlock.Open(redlock.SplitNodes(os.Getenv("REDLOCK_NODES")))
 //
-// Commas, semicolons, blanks or line ends separate the addresses. Quotes around them, square brackets around
-// the list and a byte-order mark are dropped. A comma stays if it is in a password, between the hosts of a
-// Sentinel or cluster URL, or between the options of a connection string. The text may also be a JSON array of
-// strings, with one address in each. SplitNodes checks nothing: Open reports a wrong address, and also an empty list.
+// Addresses can be separated by commas, semicolons, whitespace or newlines, or given as a JSON array with one address
+// per string. Quotes around addresses, square brackets around the list and a byte order mark are removed. A comma is
+// not treated as a separator inside a password, between the hosts of a Sentinel or cluster URL, or between the options
+// of a connection string.
+//
+// SplitNodes does not validate its input. Open returns an error for an invalid address or an empty list.
 func SplitNodes(text string) []string { return address.Split(strings.Clone(text)) }

@@ -14,32 +14,42 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// Open makes a Locker from addresses, each for one independent master or for a Redis Cluster:
+// Open creates a Locker from a list of addresses, each of which identifies an independent master or a Redis Cluster. It
+// creates its own clients, which are closed by [Locker.Close]. Addresses can have the following forms, where the rediss
+// scheme enables TLS:
 //
-//	redis://user:password@host:6379/0   rediss://… for TLS   unix:///path?db=0
+//	redis://user:password@host:6379/0
+//	rediss://user:password@host:6379/0
+//	unix:///path?db=0
 //	redis+sentinel://user:password@host:26379/NAME/0?addr=other:26379
 //	redis+cluster://user:password@host:6379?addr=other:6379
 //	host:6380,password=…,ssl=True,abortConnect=False
 //
-// It also takes the schemes and options of other client libraries, such as valkey:// and ?ssl=true:
-// see docs/reference.md. [SplitNodes] makes the list from one string, such as an environment variable.
-// Open makes the clients, and Close closes them.
+// A single cluster address provides all of the Locker's nodes, as in [NewCluster]. Open also accepts schemes and
+// options used by other client libraries, such as valkey:// and ?ssl=true; see docs/reference.md. Use [SplitNodes] to
+// parse the list from a single string, such as an environment variable.
 //
-// One cluster is a whole fleet, as with [NewCluster]. The options ?voters=5 and ?cluster_node_timeout=15s are the
-// fields of [ClusterOptions]. Addresses with the option ?groups= are for package groups.
+// The following query parameters configure the Locker:
 //
-// The option ?namespace=shop: is [WithNamespace]. A blank or quote at either end of it must be
-// percent-encoded. It must be the same in all addresses. So must
-// ?guard=off, which is [WithoutRestartGuard], for tests and development, and ?guard=best-effort, which is
-// [WithBestEffort]. The option ?guard=witness is [WithWitnessGuard] for one node. Three options name files for
-// TLS, which are read for each connection. You need them if the system does not know the server's certificate
-// authority, or if the server asks for a client certificate:
+//   - ?namespace=shop: is equivalent to [WithNamespace]. Leading or trailing whitespace and quotes must be
+//     percent-encoded.
+//   - ?guard=off is equivalent to [WithoutRestartGuard], and is intended for testing and development.
+//   - ?guard=best-effort is equivalent to [WithBestEffort].
+//   - ?guard=witness enables [WithWitnessGuard] for that node only.
+//   - ?voters=5 and ?cluster_node_timeout=15s set the corresponding fields of [ClusterOptions].
+//
+// The namespace, guard=off and guard=best-effort settings must be the same in all addresses. Use package groups for
+// addresses with a ?groups= parameter.
+//
+// If the server's certificate authority is not in the system trust store, or the server requires a client certificate,
+// specify the TLS files with the cacert, cert and key parameters. The files are read for each new connection:
 //
 //	rediss://host:6379?cacert=/etc/redis/ca.pem&cert=/etc/redis/client.pem&key=/etc/redis/client.key
 //
-// If you have a [crypto/tls.Config], make go-redis clients with it, and give them to [New].
-// Open returns the same errors as New, and [ErrConfig] for an address that is not valid. No error shows a
-// password.
+// To use a custom [crypto/tls.Config], create the go-redis clients yourself and pass them to [New].
+//
+// Open returns [ErrConfig] if an address is invalid, and otherwise the same errors as New. Error messages never include
+// passwords.
 func Open(urls []string, opts ...Option) (*Locker, error) {
 	addresses, addressFaults := address.ParseList(urls)
 	s, faults := resolveOptionsFor(addresses, opts)

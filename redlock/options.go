@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/settings"
 )
 
-// Option is an option of a Locker.
+// Option configures a [Locker].
 type Option func(*config)
 
 // config is the struct that an Option modifies.
@@ -28,179 +28,186 @@ func resolveOptions(opts []Option) (settings.Locker, []error) {
 	return c.Locker, faults
 }
 
-// WithTTL sets how long a lock lives on the nodes; the default is 10 s. A lock is renewed
-// about every third of its TTL. If a holder crashes, the next one waits up to a TTL.
+// WithTTL sets the time to live (TTL) of locks, which is how long the nodes keep a lock that is not renewed. The
+// default is 10 s. Locks are renewed at intervals of about one third of the TTL. If a holder crashes, other clients
+// wait up to one TTL for the lock to expire.
 //
-// The TTL can also set the quarantine: the time for which a new or restarted node grants no lock to
-// any client. If this Locker is the first to ask new nodes for a lock, a TTL from 10 s to a minute
-// becomes their quarantine, also for later restarts as long as some node keeps its data. Any other TTL
-// gives 10 s. [WithMaxTTL] and [WithMinQuarantine] change that.
+// The TTL can also determine the length of the quarantine, during which a new or restarted node does not grant locks to
+// any client. If this Locker is the first to request a lock from new nodes, a TTL between 10 s and one minute becomes
+// their quarantine period. This period also applies to later restarts, as long as at least one node retains its data.
+// Any other TTL results in a quarantine of 10 s. Use [WithMaxTTL] and [WithMinQuarantine] to override this behaviour.
 func WithTTL(d time.Duration) Option {
 	return func(c *config) { c.TTL = d }
 }
 
-// WithMaxTTL sets the longest TTL or Lease that this Locker asks for. By default there is no limit,
-// except with [NewNodes] and the restart guard, where the limit is the Locker's TTL. The limit does not
-// apply to [MinHold].
+// WithMaxTTL sets the longest TTL or [Lease] that this Locker may request. It does not limit [MinHold]. By default
+// there is no limit, except that a Locker created by [NewNodes] with the restart guard enabled is limited to its TTL.
 //
-// If no node has a MaxTTL yet (see [Locker.MaxTTL]), the first Locker that asks for a lock sets it: to d, or
-// without this option to its TTL, or to 10 s if that TTL is above a minute. The nodes get at least 10 s, or
-// the value of [WithMinQuarantine] if that is less. [Locker.Bootstrap] takes d as it is. New and restarted
-// nodes grant no lock for a MaxTTL.
+// The option also provides the initial value of the fleet's MaxTTL, which determines how long new and restarted nodes
+// are quarantined (see [Locker.MaxTTL]). If no node has a MaxTTL yet, the first Locker to request a lock sets it to d.
+// Without this option, that Locker uses its TTL, or 10 s if the TTL exceeds one minute. In either case, the minimum is
+// 10 s or the value of [WithMinQuarantine], whichever is lower. [Locker.Bootstrap] uses d without applying this
+// minimum.
 func WithMaxTTL(d time.Duration) Option {
 	return func(c *config) { c.MaxTTL = d }
 }
 
-// WithMinQuarantine sets the shortest quarantine, which is the time for which a node that may have
-// forgotten locks has no vote. It matters if the MaxTTL of the fleet is shorter than d. The default
-// is 10 s. Locks of up to that length are safe even if all nodes lose all their data.
-// A round that takes longer than d does not count as won.
+// WithMinQuarantine sets the minimum length of a quarantine, during which a node that may have lost locks cannot vote.
+// It applies when the fleet's MaxTTL is shorter than d. The default is 10 s. Locks with a TTL up to this duration are
+// safe even if every node loses all of its data. A round of requests that takes longer than d is treated as failed.
 //
-// A lower value is meant for tests that restart nodes in real time. All clients of the nodes must
-// then use the same value.
+// Lower values are intended for tests that restart nodes in real time. If you lower the value, all clients of the nodes
+// must use the same setting.
 func WithMinQuarantine(d time.Duration) Option {
 	return func(c *config) { c.MinQuarantine = d }
 }
 
-// WithoutRestartGuard lets a node vote even if it may have forgotten locks. Then two
-// clients can hold the same lock after a node restarts empty or is flushed. A node that
-// lost a lock does not get it back while the lock is held. A token may also be smaller
-// than an earlier one, since a node that forgot its counters does not ask the others:
-// tokens then rise only as far as the clocks of the clients agree.
+// WithoutRestartGuard disables the restart guard, allowing nodes to vote even if they may have lost locks. It is
+// intended for testing and development, where it lets a disposable Redis server grant locks immediately. In production,
+// use it only with nodes that are known never to lose data. With [Open], it can also be set with the ?guard=off URL
+// parameter.
 //
-// Use it for tests and development: a throw-away Redis then grants locks at once.
-// [Open] also takes it from the URLs, as ?guard=off. In production it is only for nodes that are
-// known never to forget. For a server that is refused even so, see [WithBestEffort].
+// Without the guard, two clients can hold the same lock after a node is flushed or restarts without its data. Held
+// locks are not restored on a node that has lost them. Token counters are not recovered from the other nodes either, so
+// fencing tokens may decrease; their ordering then depends on how closely the clients' clocks are synchronized.
 //
-// One such Locker voids the guard for all other clients of its nodes: see [NodeGuardBypassed].
+// A single Locker with this option defeats the restart guard for all other clients of the same nodes; see
+// [NodeGuardBypassed]. If a server is rejected even with the guard disabled, see [WithBestEffort].
 func WithoutRestartGuard() Option {
 	return func(c *config) { c.RestartGuard = false }
 }
 
-// WithWitnessGuard lets the restart guard work on servers whose scripts may not call INFO, such as Redis
-// Cloud, Redis Enterprise and Azure Managed Redis. [Open] also takes it from a URL, as ?guard=witness.
-// Other servers keep the usual guard, and [WithoutRestartGuard] still switches the guard off.
+// WithWitnessGuard enables the restart guard on servers that do not allow scripts to call INFO, such as Redis Cloud,
+// Redis Enterprise and Azure Managed Redis. Other servers continue to use the standard guard, and [WithoutRestartGuard]
+// still disables the guard entirely. With [Open], it can also be set with the ?guard=witness URL parameter.
 //
-// On such a server the guard notices a restart or failover by the encoding of a key, the witness. That
-// rests on a detail of Redis which no service promises, and it has not been run on those services. Try a
-// failover before you rely on it: docs/servers.md says how, and what is promised.
+// The witness guard detects a restart or failover from the internal encoding of a special key, called the witness. It
+// relies on a Redis implementation detail that no managed service guarantees, and it has not been tested on these
+// services. Test a failover before relying on it. See docs/servers.md for the procedure and the guarantees.
 func WithWitnessGuard() Option {
 	return func(c *config) { c.WitnessGuard = true }
 }
 
-// WithoutFencing switches fencing tokens off, so that [Lock.Token] returns 0.
+// WithoutFencing disables fencing tokens, so [Lock.Token] returns 0.
 func WithoutFencing() Option {
 	return func(c *config) { c.Fencing = false }
 }
 
-// WithBestEffort is for locks that only save duplicate work. It promises what redsync promises, and takes any server
-// that redsync can use: a cache that evicts keys, an old Redis or miniredis, a user without INFO, any Sentinel set-up,
-// a cluster, a Ring, or a proxy such as twemproxy. The first lock is granted at once. [Open] also takes it from the URLs,
-// as ?guard=best-effort.
+// WithBestEffort enables best-effort mode, which is intended for locks that are only used to avoid duplicate work. It
+// implies [WithoutRestartGuard] and [WithoutFencing], and the first lock is granted immediately. With [Open], it can
+// also be set with the ?guard=best-effort URL parameter.
 //
-// The price: a restart, a failover or an eviction can give one lock to two clients, until the first one's next renewal
-// fails. And there are no tokens, so the fences of package leader refuse such a lock. The option includes
-// [WithoutRestartGuard] and [WithoutFencing].
+// Best-effort mode provides the same guarantees as redsync and supports the same deployments. These include caches that
+// evict keys, older versions of Redis and miniredis, users without permission to call INFO, any Sentinel configuration,
+// Redis Cluster, a Ring, and proxies such as twemproxy.
 //
-// The key of a lock is its name, also on a cluster. So it excludes redsync and redislock there, but not a Locker with
-// cluster voters: see [NewCluster].
+// In this mode, a restart, failover or eviction can allow two clients to hold the same lock until the first holder's
+// next renewal fails. Locks have no fencing tokens, so the fencing helpers in package leader reject them.
 //
-// Where the keys are on several servers, waiters retry instead of being woken, [Locker.List] fails, and the names of a set
-// need a common {tag}. Behind a proxy that spreads keys, sets and semaphores fail at once.
+// The lock name is used as the key, even on a Redis Cluster. On a cluster, best-effort locks are therefore mutually
+// exclusive with redsync and redislock locks, but not with locks that use cluster voters (see [NewCluster]).
+//
+// When keys are sharded across several servers, waiters poll instead of being notified, [Locker.List] returns an error,
+// and all names in a multi-lock must share a hash tag ({tag}). Behind a sharding proxy, multi-locks and semaphores fail
+// immediately.
 func WithBestEffort() Option {
 	return func(c *config) { c.BestEffort = true }
 }
 
-// WithObserver calls f for each Event. f is called from many goroutines and must not
-// block. By default there is no observer. Two modules make metrics from the events:
-// github.com/quorumlock/redlock/otel for OpenTelemetry, which also makes spans, and
-// github.com/quorumlock/redlock/prometheus.
+// WithObserver registers f to be called for each [Event]. It is called from multiple goroutines and must not block. By
+// default there is no observer.
+//
+// The github.com/quorumlock/redlock/otel module converts events to OpenTelemetry metrics and spans, and
+// github.com/quorumlock/redlock/prometheus converts them to Prometheus metrics.
 func WithObserver(f func(context.Context, Event)) Option {
 	return func(c *config) { c.Events.Observer = adaptObserver(f) }
 }
 
-// WithRevocation makes a holder learn at once that [Locker.ForceUnlock], or the command `redlock
-// unlock`, has taken its lock away. The lock then counts as lost. Without this option the holder
-// learns of the loss from its next renewal, up to a third of the TTL later. The option costs a
-// subscription on every node for as long as a lock is held.
+// WithRevocation notifies holders immediately when their lock is removed by [Locker.ForceUnlock] or the
+// `redlock unlock` command. The lock is then reported as lost. Without this option, a holder detects the loss at its
+// next renewal, up to one third of the TTL later. The option requires a pub/sub subscription on every node for as long
+// as a lock is held.
 func WithRevocation() Option {
 	return func(c *config) { c.Revocation = true }
 }
 
-// WithDrift sets by how much the clocks of nodes and holder may differ in rate. The default is
-// 0.01, which is 1 %. A lock is valid for its TTL, minus this fraction of the TTL, minus 2 ms. With
-// a factor above a third, a lock is renewed after half of that validity, which is sooner than after
-// a third of its TTL.
+// WithDrift sets the tolerated clock drift: the relative difference between the clock rates of the nodes and the
+// holder. The default is 0.01 (1%). The validity period of a lock is TTL - factor*TTL - 2 ms.
+//
+// If factor is greater than one third, locks are renewed halfway through their validity period, which is earlier than
+// the usual third of the TTL.
 func WithDrift(factor float64) Option {
 	return func(c *config) { c.DriftFactor = factor }
 }
 
-// WithNodeTimeout sets how long a node may be silent while a request waits, whatever time-outs its
-// client has. d must be longer than a round trip. More than 10 years count as 10 years.
+// WithNodeTimeout sets the node timeout: how long a node may be unresponsive while a request is pending, regardless of
+// the client's own timeouts. It must be longer than a round trip, and is capped at 10 years.
 //
-// Without this option the node timeout is a twentieth of the TTL, but at least 10 ms and at most 250 ms.
-// And as long as no majority has voted, a silent node then gets up to a third of the TTL and at most 3 s,
-// within the call's context and [Wait]. So calls outlast a short stall of the only server, or of a
-// majority. With this option, d is the limit in every case.
+// The default is 5% of the TTL, with a minimum of 10 ms and a maximum of 250 ms. Until a majority of the nodes have
+// voted, the default is extended to one third of the TTL (at most 3 s), subject to the call's context and [Wait] limit.
+// This allows calls to survive a brief stall of the only server or of a majority of the nodes. A timeout set with this
+// option is never extended.
 //
-// Nodes given to [NewNodes] put a time limit on their requests themselves. If their limit is longer
-// than the default, pass it as d. Otherwise the Locker takes their slow answers for a sign of
-// overload.
+// Nodes passed to [NewNodes] enforce their own request timeout. If it is longer than the default, pass it as d so that
+// the Locker does not interpret slow responses as overload.
 func WithNodeTimeout(d time.Duration) Option {
 	return func(c *config) { c.NodeTimeout = d }
 }
 
-// WithKeyPrefix puts s before every name to make its key. The default is no prefix.
+// WithKeyPrefix sets a prefix that is prepended to each lock name to form its Redis key. By default there is no prefix.
 func WithKeyPrefix(s string) Option {
 	s = strings.Clone(s)
 	return func(c *config) { c.Keys.Prefix = s }
 }
 
-// WithNamespace puts namespace, such as "shop:", before every key and channel that the Locker uses: those
-// of its locks, and the library's own. A Redis user with the ACL patterns ~shop:* &shop:* then needs no
-// others. Teams with different namespaces share nothing on their servers, not even the number of nodes or
-// the MaxTTL. The default is no namespace. [Open] also takes it from the URLs, as ?namespace=shop:.
+// WithNamespace sets a prefix, such as "shop:", for every key and channel that the Locker uses, including the library's
+// internal keys and channels. The Redis user then needs only the ACL patterns ~shop:* &shop:*. Applications in
+// different namespaces share no state on the servers, not even the node count or the MaxTTL. By default there is no
+// namespace. With [Open], it can also be set with a URL parameter such as "?namespace=shop:".
 //
-// The key of a lock is the namespace, the prefix of [WithKeyPrefix], and the name. Clients that reach the same
-// key without the namespace are excluded from it, but the restart guard and the order of tokens hold only
-// within one namespace. docs/operations.md says how to move into a namespace.
+// A lock's key consists of the namespace, the [WithKeyPrefix] prefix and the lock name, in that order. A held lock also
+// excludes clients that use the same key without setting the namespace, but the restart guard and fencing token
+// ordering apply only within a namespace. See docs/operations.md for how to migrate to a namespace.
 //
-// Nodes for [NewNodes] need the same namespace in their [node.Rules].
+// Nodes passed to [NewNodes] must have the same namespace in their [node.Rules].
 func WithNamespace(namespace string) Option {
 	namespace = strings.Clone(namespace)
 	return func(c *config) { c.Keys.Namespace = keyspace.Namespace(namespace) }
 }
 
-// WithRetry sets the back-off after a failed attempt. attempt counts from 1 and has no upper limit.
-// The default grows from 2 ms to 100 ms, and varies at random by half up or down. Let yours vary
-// too, so that clients that have collided do not collide again.
+// WithRetry sets the function that computes the backoff after a failed attempt. The attempt number starts at 1 and is
+// unbounded. The function may be called from any goroutine, must return immediately, and must not use the Locker.
 //
-// A waiting Lock is normally woken by the nodes. A holder of another library, such as redsync, wakes
-// nobody. Behind it the calls of one Locker ask together after each back-off, and at least once a
-// second. So backoff may run on any goroutine: it must return at once, and not use the Locker.
+// The default backoff grows from 2 ms to 100 ms, with ±50% jitter. A custom function should also add jitter so that
+// competing clients do not collide repeatedly.
 //
-// A waiting Lock also backs off while too few nodes vote, or if it cannot use pub/sub. The
-// back-off ends early if the replies have shown that the holder's TTL runs out before. During an
-// outage the calls of one Locker retry one at a time, with the back-off (at most a second) between
-// them. Extend backs off too, for at most a quarter of the validity that is left. So does TryLock,
-// for at most a node timeout, when several clients try at the same moment.
+// Waiters are normally notified by the nodes and do not need to retry. The backoff is used in the following situations:
+//
+//   - The lock is held through another library, such as redsync, that does not notify waiters. A Locker's waiters poll
+//     together after each backoff, and at least once per second.
+//   - Lock is waiting and either no quorum is available or pub/sub cannot be used. The backoff is cut short if the
+//     nodes' responses show that the holder's TTL expires sooner. During an outage, a Locker's waiters retry one at a
+//     time, separated by the backoff, which is capped at one second.
+//   - Extend is retrying. The backoff is capped at one quarter of the lock's remaining validity.
+//   - TryLock is resolving a tie with other clients. The backoff is capped at the node timeout.
 func WithRetry(backoff func(attempt int) time.Duration) Option {
 	return func(c *config) { c.Backoff = backoff }
 }
 
-// WithEarlyUnlock lets [Lock.Unlock] return as soon as the release has been sent, without the
-// answers of the nodes. That saves a round trip, which matters if the nodes are far away. Unlock
-// then does not report whether the release was confirmed, or whether the lock was lost at the last
-// moment. With a ctx that has ended, and while a [MinHold] lasts, Unlock waits for the nodes as
-// usual. A program that exits right after Unlock should close its Locker first.
+// WithEarlyUnlock makes [Lock.Unlock] return as soon as the release has been sent, without waiting for responses. This
+// saves a round trip, which is useful when network latency is high. However, Unlock no longer reports whether the
+// release was confirmed or whether the lock was lost just before it.
+//
+// Unlock still waits for the nodes if its context is already cancelled or a [MinHold] period is in effect. An
+// application that exits immediately after Unlock should close its Locker first.
 func WithEarlyUnlock() Option {
 	return func(c *config) { c.EarlyUnlock = true }
 }
 
-// WithNodeNames sets the names that errors, events and logs use for the nodes of [New],
-// [NewClients] or [Open], in the order of the nodes. The default is the address of the client.
-// go-redis does not reveal the address of a Sentinel client, so such a node is called "sentinel#3"
-// if it is the third in the list.
+// WithNodeNames sets the names used to identify nodes in errors, events and logs. List them in the same order as the
+// nodes passed to [New], [NewClients] or [Open]. By default, a node is identified by its client's address. Because
+// go-redis does not expose the address of a Sentinel client, Sentinel nodes are identified by position, such as
+// "sentinel#3" for the third node.
 func WithNodeNames(names ...string) Option {
 	copies := make([]string, len(names))
 	for i, name := range names {
@@ -209,19 +216,24 @@ func WithNodeNames(names ...string) Option {
 	return func(c *config) { c.NodeNames = copies }
 }
 
-// WithLogger sets a logger for what the caller cannot learn from a return value. By default nothing
-// is logged. The levels are:
+// WithLogger sets a logger for conditions that are not reported through return values. By default, nothing is logged.
 //
-//   - Warn: a lock was lost or forgotten; a node is down, is in quarantine, may evict keys, or has
-//     caught up without enough of the other nodes; the release at the end of a Do was not
-//     confirmed; all nodes are new, so that the first lock has to wait; this Locker bypasses the
-//     restart guard of other clients; the Locker has given up a release ([ReleaseAbandoned]), or is overloaded.
-//   - Info: a node is back, or has caught up after its quarantine; an overload has ended.
-//   - Debug: a token was written back; a renewal has failed and is tried again.
+// The following conditions are logged at Warn level:
 //
-// Lines are written in the background, so a logger that blocks costs no lock. Up to 65,536 lines wait
-// for it. Further ones are dropped, and a warning says how many. [Locker.Close] waits for the last lines.
-// The handler gets context.Background, since the call that a line is about may have returned.
+//   - A lock is lost, or is garbage collected without being released.
+//   - A node is down, is quarantined, or may evict keys.
+//   - A node caught up after its quarantine using data from too few other nodes (see [NodeSettled]).
+//   - The release at the end of Do is not confirmed, or a release is abandoned (see [ReleaseAbandoned]).
+//   - The first lock is delayed because all nodes are new.
+//   - The Locker bypasses the restart guard that other clients rely on.
+//   - The Locker is overloaded.
+//
+// Info messages report that a node has recovered or caught up after its quarantine, or that an overload has cleared.
+// Debug messages report fencing token write-backs (see [TokenWrittenBack]) and failed renewals that will be retried.
+//
+// Logging is asynchronous, so a blocked logger cannot cause a lock to be lost. Up to 65,536 records are buffered.
+// Additional records are dropped, and a warning reports how many. [Locker.Close] waits for the buffer to be flushed.
+// The handler receives context.Background, because the call that produced a record may already have returned.
 func WithLogger(l *slog.Logger) Option {
 	return func(c *config) { c.Events.Logger = l }
 }

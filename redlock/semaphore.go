@@ -9,24 +9,23 @@ import (
 	"github.com/quorumlock/redlock/internal/opaque"
 )
 
-// Semaphore lets a limited number of holders in at a time. It is safe
-// for concurrent use. It has no state of its own and needs no Close: make one with
-// [Locker.Semaphore] where you use it.
+// Semaphore is a distributed counting semaphore that limits the number of concurrent holders. It is safe for concurrent
+// use. A Semaphore is stateless and does not need to be closed, so you can create one with [Locker.Semaphore] wherever
+// it is needed.
 //
-// Each permit is a lock of its own, on one of k slots, and needs a majority of the nodes.
-// So k permits never have more than k holders, whatever the nodes do. (If each node
-// counted holders by itself, too many would get in: three nodes with room for one more
-// may give it to three different clients.) A permit behaves like any [Lock]: it renews
-// itself, ends at Until, and is released by Unlock. If its holder dies, the permit is
-// free again after its TTL.
+// A permit behaves like any other [Lock]: it is renewed automatically, is valid until [Lock.Until], and is released
+// with Unlock. If its holder crashes, the permit becomes available again after its TTL.
 //
-// The token of a permit is greater than that of every permit that was held before its
-// acquisition began, in any slot. Do not compare the tokens of permits that are held at
-// the same time.
+// A semaphore with n permits consists of n slots, each of which is a separate lock that requires a quorum. This ensures
+// that there are never more than n holders, regardless of node failures. Counting holders separately on each node would
+// admit too many, because three nodes could each grant their last permit to a different client.
 //
-// The number of permits may be changed at any time, even while others use the old number.
-// There are never more holders than the largest number in use. After a reduction, permits
-// above the new number stay held until they are released.
+// A permit's fencing token is greater than the token of every permit, in any slot, that was held before its acquisition
+// started. Do not compare the tokens of permits that are held concurrently.
+//
+// The permit count can be changed at any time, even while other clients still use the previous count. The number of
+// holders never exceeds the highest count in use. After the count is reduced, excess permits remain held until they are
+// released.
 type Semaphore struct {
 	//lint:ignore U1000 Package opaque reaches this field through its promoted method.
 	semaphoreBox
@@ -37,42 +36,47 @@ type semaphoreBox = opaque.Box[acquire.Semaphore]
 // semaphore returns the implementation of s, or nil if s is nil.
 func (s *Semaphore) semaphore() *acquire.Semaphore { return opaque.Pointer(s) }
 
-// MaxPermits is the largest number of permits of a Semaphore: 10,000.
+// MaxPermits is the maximum number of permits in a Semaphore (10,000).
 const MaxPermits = acquire.MaxPermits
 
-// Semaphore makes a Semaphore on name, with 1 to [MaxPermits] permits. It is independent of a lock
-// on the same name: they do not exclude each other. A wrong name or number is reported by
-// Acquire and TryAcquire, with ErrConfig.
+// Semaphore returns a semaphore with the given name and number of permits, which must be between 1 and [MaxPermits]. If
+// either argument is invalid, Acquire and TryAcquire return ErrConfig. A semaphore and a lock with the same name are
+// independent and do not block each other.
 func (l *Locker) Semaphore(name string, permits int) *Semaphore {
 	return opaque.Wrap[Semaphore](l.acquirer().Semaphore(strings.Clone(name), permits))
 }
 
-// Acquire takes a permit, and waits for one if necessary. It accepts the options of [Locker.Lock]
-// except [Reentrant], and returns the same errors. It returns [ErrHeld] at once if ctx descends
-// from the Contexts of all permits, because the call would wait for itself. A goroutine that should
-// wait for its turn needs a ctx that does not come from a permit: see [Locker.Lock].
+// Acquire acquires a permit, blocking until one is available. It accepts the same options as [Locker.Lock], except for
+// [Reentrant], and returns the same errors.
 //
-// Waiters are served in the order of their arrival. Without [Fair], a call may overtake one that
-// arrived up to 50 ms and a few round trips earlier.
+// Keep a reference to the returned [Lock], for example with defer lock.Unlock(ctx), or use [Semaphore.Do]. A Lock that
+// is garbage collected is no longer renewed and expires.
 //
-// A [Lock] that is no longer referenced ends. Keep it with defer k.Unlock(ctx), or use [Semaphore.Do].
+// Waiters are served in arrival order. Without [Fair], a caller may be served ahead of a waiter that arrived up to
+// 50 ms (plus a few round trips) earlier.
+//
+// If ctx is derived from the Contexts of all of the semaphore's permits, Acquire returns [ErrHeld] immediately, because
+// the call would deadlock. A separate goroutine that should wait for a permit must use a context that is not derived
+// from a permit; see [Locker.Lock].
 func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
 	return asLock(s.semaphore().Acquire(ctx, settings.ApplyLockOptions(opts)))
 }
 
-// TryAcquire takes a permit if one is free. The option [Wait] only limits how long it waits for
-// silent nodes. If TryAcquire gets no permit, it returns
+// TryAcquire acquires a permit if one is available. The [Wait] option only limits how long it waits for unresponsive
+// nodes.
 //
-//   - [ErrHeld] if no permit is free, or if other calls were quicker.
-//   - [ErrNoQuorum] if too few nodes answered.
+// Keep a reference to the returned [Lock], for example with defer lock.Unlock(ctx), or use [Semaphore.TryDo]. A Lock
+// that is garbage collected is no longer renewed and expires.
 //
-// TryAcquire needs one round trip to find a free slot, and another to take it. It skips the first
-// if this Locker has just released a permit. In a semaphore with more than 100 permits, an expired
-// permit may go unnoticed for up to a second. Clients that try for the last permit at the same
-// moment break their tie as in [Locker.TryLock]. A call that loses its slot to another one tries the
-// other free slots, unless waiters need them.
+// If a permit cannot be acquired, TryAcquire returns:
 //
-// A [Lock] that is no longer referenced ends. Keep it with defer k.Unlock(ctx), or use [Semaphore.TryDo].
+//   - [ErrHeld] if all permits are held, or other callers acquired the available permits first.
+//   - [ErrNoQuorum] if too few nodes responded.
+//
+// TryAcquire uses one round trip to find a free slot and a second to acquire it. The search is skipped if this Locker
+// has just released a permit. If another caller acquires the slot first, TryAcquire tries the remaining free slots,
+// unless they are needed for queued waiters. Ties for the last permit are resolved as in [Locker.TryLock]. In a
+// semaphore with more than 100 permits, it may take up to one second to detect that a permit has expired.
 func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
 	return asLock(s.semaphore().TryAcquire(ctx, settings.ApplyLockOptions(opts)))
 }

@@ -12,26 +12,30 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// NewUniversal makes a Locker from the one go-redis client that a program has, whatever its kind:
+// NewUniversal creates a Locker from a single go-redis client of any type. The caller retains ownership of the client
+// and should close it after closing the Locker.
 //
-//   - A redis.Client is one node, as in [New], also if it follows Sentinel.
-//   - A ClusterClient gives cluster voters, as in [NewCluster] with the zero [ClusterOptions]. With
-//     [WithBestEffort] it is one node, and the key of a lock is its name.
-//   - The ClusterClient of redis.NewFailoverClusterClient is one master behind Sentinel. redis.NewUniversalClient
-//     returns one for a MasterName with RouteByLatency, RouteRandomly or IsClusterMode. The Locker makes its own
-//     connections, on which the client's hooks do not run. If they add a key prefix, pass it to [WithNamespace]:
-//     otherwise NewUniversal logs a warning, or returns [ErrConfig] with [WithoutHooks].
-//     With WithBestEffort it sends through the client, and has
-//     the limits of best effort on a cluster: no List, and sets only of names with a common {tag}.
-//   - A Ring or a MultiDBClient needs WithBestEffort.
+// The client's type determines how it is used:
 //
-// A struct of yours around a client counts as the client in it: see [node.Unwrap].
+//   - A redis.Client, including a Sentinel failover client, is used as a single node, as in [New].
+//   - A ClusterClient provides several hash slots (voters) as nodes, as in [NewCluster] with default [ClusterOptions].
+//     With [WithBestEffort], the cluster is treated as a single node and the lock name is used as the key.
+//   - A ClusterClient created by redis.NewFailoverClusterClient is treated as a single Sentinel-managed master, as
+//     described below.
+//   - A Ring or MultiDBClient requires WithBestEffort.
+//   - A custom struct that wraps a client is treated as the underlying client; see [node.Unwrap].
 //
-// Cluster voters have keys of their own, so they do not exclude redsync, redislock or a Locker with
-// WithBestEffort. To move a running program to them, follow docs/migration.md.
+// Cluster voters store locks under their own keys, so there is no mutual exclusion with redsync, redislock or a Locker
+// in best-effort mode. See docs/migration.md before migrating a running application.
 //
-// The caller keeps ownership of the client, and closes it after the Locker. NewUniversal returns the errors of New
-// and NewCluster.
+// redis.NewUniversalClient returns a failover cluster client when MasterName is combined with RouteByLatency,
+// RouteRandomly or IsClusterMode. For this type of client, the Locker opens its own connections and does not run the
+// client's hooks. If the hooks add a key prefix, pass the prefix to [WithNamespace]. Otherwise NewUniversal logs a
+// warning or, if [WithoutHooks] is set, returns [ErrConfig]. With WithBestEffort, requests are sent through the client,
+// and the restrictions of best-effort mode on a cluster apply: List is not supported, and all names in a multi-lock
+// must share a hash tag ({tag}).
+//
+// NewUniversal returns the same errors as New and NewCluster.
 func NewUniversal(client redis.UniversalClient, opts ...Option) (*Locker, error) {
 	inner, isCluster := userclient.Unwrap(client).(*redis.ClusterClient)
 	if !isCluster || inner == nil {
