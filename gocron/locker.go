@@ -59,7 +59,7 @@ type Locker struct {
 // locks cannot work.
 func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 	if hold <= time.Millisecond { // a number without its unit, say
-		return nil, fmt.Errorf("%w: hold %v: must be above 1ms", redlock.ErrConfig, hold)
+		return nil, fmt.Errorf("%w: hold %v: must be greater than 1ms", redlock.ErrConfig, hold)
 	}
 	if err := prepare(locks, "gocron"); err != nil {
 		return nil, err

@@ -13,7 +13,8 @@ import (
 var ErrDeposed = errors.New("leader: there has been a later leader")
 
 // errZeroToken rejects a token of 0, because a fence with that token would keep no earlier leader out.
-var errZeroToken = errors.New("leader: the token is 0: that of no lock, or of a Locker made WithoutFencing or WithBestEffort")
+var errZeroToken = errors.New("leader: the token is 0, which is not a valid fencing token:" +
+	" pass the token of a lock whose Locker uses neither WithoutFencing nor WithBestEffort")
 
 // FenceSQL lets a transaction continue only if no later leader has written. Call it first
 // in each transaction, with the token of the term. After any error, roll back; after
@@ -75,7 +76,8 @@ func fenceTable(table string, token uint64, exec func(string) (int64, error), qu
 		return errZeroToken
 	}
 	if !tableNamePattern.MatchString(table) {
-		return fmt.Errorf("leader: %q is not the name of a table", table)
+		return fmt.Errorf("leader: invalid table name %q: use only ASCII letters, digits, underscores and dots,"+
+			" starting with a letter or underscore", table)
 	}
 	wrapError := func(err error) error { return fmt.Errorf("leader: fence %s: %w", table, err) }
 
@@ -98,7 +100,7 @@ func fenceTable(table string, token uint64, exec func(string) (int64, error), qu
 		}
 		if totalRows == 0 {
 			return wrapError(fmt.Errorf(
-				"the table has no row: add one with INSERT INTO %s (token, writes) VALUES (0, 0)", table))
+				"the table has no rows: add one with INSERT INTO %s (token, writes) VALUES (0, 0)", table))
 		}
 		return ErrDeposed
 	}

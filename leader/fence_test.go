@@ -117,7 +117,7 @@ func TestAFenceLetsATransactionGoOnOnlyIfNoRowHasALaterToken(t *testing.T) {
 		"the count fails":               {"term", 7, []int64{0, failure}, "fence term", errDatabase},
 		"the search fails":              {"term", 7, []int64{1, failure}, "fence term", errDatabase},
 		"there is no token":             {"term", 0, nil, "the token is 0", nil},
-		"the name is no identifier":     {"term; --", 7, nil, "not the name of a table", nil},
+		"the name is no identifier":     {"term; --", 7, nil, "invalid table name", nil},
 	} {
 		for _, fence := range []func(*testing.T, *cannedDatabase, string, uint64) error{fenceWithSQL, fenceWithPgx} {
 			err := fence(t, &cannedDatabase{answers: c.answers}, c.table, c.token)

@@ -58,8 +58,8 @@ func FenceRedis(ctx context.Context, client redis.Scripter, key string, token ui
 	case redis.HasErrorPrefix(err, "INEXACT"):
 		result.SetErr(ErrInexactReply)
 	case strings.Contains(err.Error(), "too many results to unpack"):
-		result.SetErr(fmt.Errorf("leader: the command has %d words, and was not executed:"+
-			" a script can pass on fewer than 8,000", len(command)))
+		result.SetErr(fmt.Errorf("leader: the command was not executed because it has too many arguments (%d, including its name):"+
+			" a script requires fewer than 8,000", len(command)))
 	}
 	return result
 }

@@ -133,6 +133,6 @@ func VouchFor(identity string, floor, latest uint64) Request {
 //
 // Deprecated: Nodes grant any TTL, and no longer return this error.
 func TooLong(ttl, maxTTL time.Duration) error {
-	return fmt.Errorf("%w: a TTL or Lease of %v is above the MaxTTL of %v that the nodes have: "+
-		"take a shorter one, or run redlock max-ttl %v", ErrClientConfig, ttl, maxTTL, ttl)
+	return fmt.Errorf("%w: a TTL or Lease of %v is above the MaxTTL of %v configured on the nodes: "+
+		"use a shorter duration, or run redlock max-ttl %v", ErrClientConfig, ttl, maxTTL, ttl)
 }

@@ -50,7 +50,7 @@ func Before(urls []string) (*Fleet, error) {
 		f.nodes = append(f.nodes, n)
 	}
 	if len(urls) == 0 {
-		errs = append(errs, errors.New("redlocktest: no nodes: give at least one URL"))
+		errs = append(errs, errors.New("redlocktest: no nodes: at least one URL is required"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		f.Close()
@@ -65,8 +65,8 @@ const externalTimeout = 5 * time.Second
 // configureExternal makes the node a proxy for an existing master.
 func (n *Node) configureExternal(master *address.Address) (err error) {
 	if master.IsWholeCluster() {
-		return errors.New("with ?guard=best-effort clients go to every master of a cluster, and would pass the proxy by: " +
-			"leave that option out")
+		return errors.New("cannot proxy a cluster with ?guard=best-effort, because clients connect directly to each master: " +
+			"remove the option")
 	}
 	n.addr, err = n.reserveFreePort()
 	if err != nil {
@@ -103,7 +103,7 @@ type externalServer struct {
 
 func (s *externalServer) Start(discardData bool) error {
 	if discardData {
-		return errors.New("redlocktest: a node that is not ours cannot be emptied")
+		return errors.New("redlocktest: cannot erase the data of an external server")
 	}
 	s.untilKill, s.endDials = context.WithCancel(context.Background())
 	s.running.Store(true)

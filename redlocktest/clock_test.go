@@ -74,7 +74,7 @@ func TestFaketimeInABubbleIsRefusedAtOnce(t *testing.T) {
 	if os.Getenv(childProcessEnv) != "" {
 		synctest.Test(t, func(t *testing.T) {
 			RequireFaketime(t)
-			if _, err := Start(1, Processes(), Faketime()); err == nil || !strings.Contains(err.Error(), "only Piped works") {
+			if _, err := Start(1, Processes(), Faketime()); err == nil || !strings.Contains(err.Error(), "Piped option is required") {
 				t.Errorf("Start: %v", err)
 			}
 		})

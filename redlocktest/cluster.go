@@ -67,7 +67,7 @@ func StartCluster(masters int, opts ...Option) (*Cluster, error) {
 		return nil, err
 	}
 	if cfg.faketime {
-		return nil, errors.New("redlocktest: Faketime and ClockRate are not for a cluster")
+		return nil, errors.New("redlocktest: Faketime and ClockRate are not supported for a cluster")
 	}
 	c := &Cluster{admin: cluster.NewAdmin(layout), password: cfg.password()}
 	if err := c.start(cfg, layout.Size()); err != nil {

@@ -264,12 +264,12 @@ func TestClusterTapKillsAMasterBeforeItsReply(t *testing.T) {
 
 func TestClusterRejectsBadArguments(t *testing.T) {
 	for want, option := range map[string]redlocktest.Option{
-		"ClusterReplicas of -1":       redlocktest.ClusterReplicas(-1),
-		"at most 100 servers":         redlocktest.ClusterReplicas(40),
-		"ClusterNodeTimeout of 0s":    redlocktest.ClusterNodeTimeout(0),
-		"must not set --cluster-port": redlocktest.Args("--cluster-port", "1"),
-		"Piped":                       redlocktest.Piped(),
-		"Faketime":                    redlocktest.Faketime(),
+		"invalid ClusterReplicas -1":    redlocktest.ClusterReplicas(-1),
+		"at most 100 servers":           redlocktest.ClusterReplicas(40),
+		"invalid ClusterNodeTimeout 0s": redlocktest.ClusterNodeTimeout(0),
+		"must not set --cluster-port":   redlocktest.Args("--cluster-port", "1"),
+		"Piped":                         redlocktest.Piped(),
+		"Faketime":                      redlocktest.Faketime(),
 	} {
 		if _, err := redlocktest.StartCluster(3, option); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

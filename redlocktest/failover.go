@@ -80,7 +80,7 @@ func (n *Node) changeServer(method string, change func(ownServer) error) error {
 	n.requireProxy(method)
 	server, isOwn := n.server.(ownServer)
 	if !isOwn {
-		return errors.New("redlocktest: Node." + method + " is not for a node that is not ours")
+		return errors.New("redlocktest: Node." + method + " is not supported on an external server")
 	}
 	n.lockLifecycle()
 	defer n.unlockLifecycle()

@@ -62,7 +62,7 @@ func Start(n int, opts ...Option) (*Fleet, error) {
 		return nil, err
 	}
 	if cfg.replicas != 0 || cfg.nodeTimeout != 0 {
-		return nil, errors.New("redlocktest: ClusterReplicas and ClusterNodeTimeout are options of NewCluster")
+		return nil, errors.New("redlocktest: ClusterReplicas and ClusterNodeTimeout apply only to NewCluster and StartCluster")
 	}
 	f := newFleet(cfg.abilities())
 	configure := (*Node).configureEmbedded

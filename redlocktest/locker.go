@@ -34,7 +34,7 @@ func (f *Fleet) Locker(t testing.TB, opts ...redlock.Option) *redlock.Locker {
 	// The error would name the locks on nodes that the test has broken.
 	t.Cleanup(func() { _ = locker.Close() })
 	if err := f.bootstrapOnce(locker); err != nil {
-		t.Fatalf("redlocktest: the first Locker of a fleet needs new nodes that all answer: %v", err)
+		t.Fatalf("redlocktest: bootstrap failed (the first Locker of a fleet requires all nodes to be new and reachable): %v", err)
 	}
 	return locker
 }
@@ -59,7 +59,7 @@ func (f *Fleet) bootstrapOnce(locker *redlock.Locker) error {
 }
 
 // errLostInTest is the cause in the Reason of a lock that Lose has ended.
-var errLostInTest = errors.New("redlocktest.Lose has taken it away")
+var errLostInTest = errors.New("revoked by redlocktest.Lose")
 
 // Lose makes locker lose its lock on name, to test what a program does then. The test needs no [redlock.Lock], so the
 // lock may be one that the program takes by itself, as in Do, for a set or for an election.
@@ -77,7 +77,8 @@ func Lose(t testing.TB, locker *redlock.Locker, name string) {
 		return
 	}
 	if lost := partsOf(locker).Held.Revoke(name, errLostInTest); !lost {
-		t.Errorf("redlocktest: Lose: the Locker holds no lock on %q: call Lose after the lock is taken, and before it ends or is detached", name)
+		t.Errorf("redlocktest: Lose: the Locker holds no lock on %q:"+
+			" call Lose after the lock is acquired and before it expires or is released, lost or detached", name)
 	}
 }
 

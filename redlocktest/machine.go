@@ -27,7 +27,7 @@ import (
 func (n *Node) PowerLoss() error {
 	processes, isProcess := n.server.(*processServer)
 	if !isProcess {
-		panic("redlocktest: Node.PowerLoss needs the option Processes")
+		panic("redlocktest: Node.PowerLoss requires the Processes option")
 	}
 	n.lockLifecycle()
 	defer n.unlockLifecycle()
@@ -49,7 +49,7 @@ func (n *Node) PowerLoss() error {
 func (n *Node) SetClock(offset time.Duration) error {
 	server, isProcess := n.server.(*processServer)
 	if !isProcess || server.current.Load().Clock == nil {
-		panic("redlocktest: Node.SetClock needs the options Processes and Faketime")
+		panic("redlocktest: Node.SetClock requires the Processes and Faketime options")
 	}
 	n.lockLifecycle()
 	defer n.unlockLifecycle()

@@ -154,7 +154,7 @@ func (n *Node) CloseConnections() {
 // the calling method.
 func (n *Node) requireProxy(method string) *proxy {
 	if n.clientProxy == nil {
-		panic("redlocktest: Node." + method + " on a process needs the option Proxied")
+		panic("redlocktest: Node." + method + " on a redis-server process requires the Proxied option")
 	}
 	return n.clientProxy
 }

@@ -156,28 +156,28 @@ func (c *config) validate() error {
 		errs = append(errs, fmt.Errorf("redlocktest: "+format, args...))
 	}
 	if c.nodeCount < 1 {
-		reject("a fleet needs at least one node, not %d", c.nodeCount)
+		reject("a fleet requires at least one node, got %d", c.nodeCount)
 	}
 	if c.nodeCount > maxNodes {
-		reject("a fleet has at most %d nodes, not %d", maxNodes, c.nodeCount)
+		reject("a fleet supports at most %d nodes, got %d", maxNodes, c.nodeCount)
 	}
 	if c.persistence < None || c.persistence > Always {
 		reject("unknown %v", c.persistence)
 	}
 	if c.piped && c.processes {
-		reject("Piped and Processes exclude each other: a process is reached over sockets only")
+		reject("Piped and Processes are mutually exclusive: a redis-server process is reachable only through sockets")
 	}
 	if !c.piped && inBubble() {
-		reject("inside a synctest bubble only Piped works: a real socket would hang it")
+		reject("the Piped option is required inside a synctest bubble: a real socket would hang the test")
 	}
 	if c.processes && !process.Supported {
 		errs = append(errs, process.ErrUnsupported)
 	}
 	if len(c.serverArgs) > 0 && !c.processes {
-		reject("Args needs Processes: an embedded node has no command line")
+		reject("Args requires Processes: an embedded node has no command line")
 	}
 	if c.faketime && !c.processes {
-		reject("Faketime and ClockRate need Processes: an embedded node has this program's clock")
+		reject("Faketime and ClockRate require Processes: an embedded node uses the clock of the current process")
 	}
 	if c.faketime {
 		if err := checkFaketime(); err != nil {
@@ -186,16 +186,16 @@ func (c *config) validate() error {
 	}
 	for i, rate := range c.clockRates {
 		if i < 0 || i >= c.nodeCount {
-			reject("ClockRate for node %d of %d", i, c.nodeCount)
+			reject("ClockRate: node index %d is out of range for a fleet of size %d", i, c.nodeCount)
 		}
 		if !(rate > 0 && rate <= maxClockRate) {
-			reject("ClockRate of %v: want more than 0 and at most %v", rate, maxClockRate)
+			reject("invalid ClockRate %v: must be greater than 0 and at most %v", rate, maxClockRate)
 		}
 	}
 	for _, arg := range c.serverArgs {
 		flag := strings.ToLower(arg)
 		if slices.Contains(reservedFlags, flag) {
-			reject("Args must not set %s: the fleet sets it itself", flag)
+			reject("Args must not set %s: the flag is managed by the fleet", flag)
 		}
 	}
 	return errors.Join(errs...)

@@ -101,7 +101,7 @@ func (s *processServer) awaitData(replica *process.Server) error {
 	for {
 		info, err := client.Info(ctx, "replication").Result()
 		if err != nil {
-			return fmt.Errorf("redlocktest: the replica on %s did not get its data: %w", replica.Addr, err)
+			return fmt.Errorf("redlocktest: the replica on %s failed to sync with its master: %w", replica.Addr, err)
 		}
 		if strings.Contains(info, "master_link_status:up") {
 			return nil

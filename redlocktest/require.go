@@ -33,7 +33,7 @@ func checkFaketime() error {
 func RequireServer(t testing.TB) {
 	t.Helper()
 	if !HasServer() {
-		skipOrFail(t, "redis", "no redis-server on PATH: the part on real processes is left out"+
+		skipOrFail(t, "redis", "no redis-server on PATH: cannot run tests that use real servers"+
 			" (install it with: apt install redis-server, brew install redis, ...)")
 	}
 }
@@ -44,7 +44,7 @@ func RequireFaketime(t testing.TB) {
 	t.Helper()
 	RequireServer(t)
 	if err := checkFaketime(); err != nil {
-		skipOrFail(t, "faketime", err.Error()+"; the part on wrong clocks is left out")
+		skipOrFail(t, "faketime", err.Error()+"; cannot run tests that use clock faults")
 	}
 }
 
@@ -53,7 +53,7 @@ func RequireFaketime(t testing.TB) {
 func skipIfOnlyServersAreTested(t testing.TB, opts []Option) {
 	t.Helper()
 	if os.Getenv("REDLOCK_TEST_ONLY") == "servers" && !newConfig(0, opts).processes {
-		t.Skip("its nodes are embedded, and REDLOCK_TEST_ONLY asks for real servers")
+		t.Skip("this test uses embedded nodes, and REDLOCK_TEST_ONLY=servers selects only tests that use real servers")
 	}
 }
 
@@ -61,7 +61,7 @@ func skipIfOnlyServersAreTested(t testing.TB, opts []Option) {
 func skipOrFail(t testing.TB, dependency, message string) {
 	t.Helper()
 	if strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), dependency) {
-		t.Fatal(message + "; REDLOCK_TEST_REQUIRE asks for it")
+		t.Fatal(message + "; REDLOCK_TEST_REQUIRE lists this dependency as required")
 	}
 	t.Skip(message)
 }

@@ -115,7 +115,7 @@ func (c Command) String() string {
 // Tap panics without the option Tapped. Without that option, connections are not parsed at all.
 func (n *Node) Tap(f func(Command) Action) {
 	if n.clientProxy == nil || !n.clientProxy.tapEnabled {
-		panic("redlocktest: Node.Tap needs the option Tapped")
+		panic("redlocktest: Node.Tap requires the Tapped option")
 	}
 	n.clientProxy.mu.Lock()
 	defer n.clientProxy.mu.Unlock()

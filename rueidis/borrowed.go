@@ -37,7 +37,8 @@ func FromClients(masters []rueidis.Client, opts ...redlock.Option) (*redlock.Loc
 			continue // NewClients reports it
 		}
 		if c.Mode() == rueidis.ClientModeCluster {
-			return nil, fmt.Errorf("%w: node %d: a Cluster client spreads names over servers: give one client per master, made with ForceSingleClient", redlock.ErrConfig, i+1)
+			return nil, fmt.Errorf("%w: node %d: a Cluster client is not supported because it distributes keys across servers:"+
+				" pass one client per master, created with ForceSingleClient", redlock.ErrConfig, i+1)
 		}
 		clients[i] = borrow(c, i+1)
 	}

@@ -46,7 +46,7 @@ func TestLocker(t *testing.T) {
 	_, err = New([]rueidis.ClientOption{two})
 	_, later := redlock.NewClients([]node.Client{Client(two)})
 	for _, err := range []error{err, later} {
-		if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(err.Error(), "each master a ClientOption of its own") {
+		if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(err.Error(), "a separate ClientOption with one InitAddress for each master") {
 			t.Errorf("two masters in one option: %v", err)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // errUnsolicitedReply matches io.EOF, because a server that sends such a reply is about to close the connection.
-var errUnsolicitedReply = fmt.Errorf("the server has sent a reply that no command asked for: %w", io.EOF)
+var errUnsolicitedReply = fmt.Errorf("the server sent an unsolicited reply: %w", io.EOF)
 
 // replyLimitConn ends its stream before a reply for which no command has been written.
 //

@@ -53,7 +53,8 @@ func newClient(o valkey.ClientOption) *client {
 	c := &client{option: dedicatedOption(o), target: target, providerTurn: make(chan struct{}, 1)}
 	c.untilClosed, c.signalClosed = context.WithCancel(context.Background())
 	if n := len(o.InitAddress); n != 1 && !target.Failover { // valkey would use the first
-		c.wrong = fmt.Errorf("%w: an option with %d addresses (%s): give each master a ClientOption of its own with one InitAddress, or set Sentinel.MasterSet if these are Sentinels", redlock.ErrConfig, n, target.Name)
+		c.wrong = fmt.Errorf("%w: a ClientOption has %d addresses (%s):"+
+			" use a separate ClientOption with one InitAddress for each master, or set Sentinel.MasterSet if these are Sentinels", redlock.ErrConfig, n, target.Name)
 	}
 	return c
 }

@@ -49,17 +49,17 @@ func (l Layout) Size() int { return l.Masters * (1 + l.Replicas) }
 func (l Layout) Validate(serverArgs []string) error {
 	var errs []error
 	if l.Replicas < 0 || l.Replicas >= maxMembers {
-		errs = append(errs, fmt.Errorf("redlocktest: ClusterReplicas of %d: want 0 to %d", l.Replicas, maxMembers-1))
+		errs = append(errs, fmt.Errorf("redlocktest: invalid ClusterReplicas %d: must be between 0 and %d", l.Replicas, maxMembers-1))
 	} else if l.Size() > maxMembers {
-		errs = append(errs, fmt.Errorf("redlocktest: a cluster has at most %d servers, not %d", maxMembers, l.Size()))
+		errs = append(errs, fmt.Errorf("redlocktest: a cluster supports at most %d servers, got %d", maxMembers, l.Size()))
 	}
 	if l.NodeTimeout < 100*time.Millisecond {
-		errs = append(errs, fmt.Errorf("redlocktest: ClusterNodeTimeout of %v: want at least 100ms", l.NodeTimeout))
+		errs = append(errs, fmt.Errorf("redlocktest: invalid ClusterNodeTimeout %v: must be at least 100ms", l.NodeTimeout))
 	}
 	for _, arg := range serverArgs {
 		flag := strings.ToLower(arg)
 		if slices.Contains(reservedFlags, flag) {
-			errs = append(errs, fmt.Errorf("redlocktest: Args must not set %s: the cluster sets it itself", flag))
+			errs = append(errs, fmt.Errorf("redlocktest: Args must not set %s: the flag is managed by the test cluster", flag))
 		}
 	}
 	return errors.Join(errs...)
@@ -146,7 +146,7 @@ func (a *Admin) await(check func() error) error {
 		case a.members[0].closed.Load():
 			return errors.New("redlocktest: the cluster is closed")
 		case time.Now().After(deadline):
-			return fmt.Errorf("%w, after %v", err, limit)
+			return fmt.Errorf("%w (timed out after %v)", err, limit)
 		}
 		time.Sleep(pollInterval)
 	}

@@ -18,7 +18,7 @@ func (m *Member) Failover(force bool) error {
 		command = append(command, "FORCE")
 	}
 	if m.isCut() {
-		return fmt.Errorf("redlocktest: %s is cut off from the bus, and so gets no votes", m.announcedAddr)
+		return fmt.Errorf("redlocktest: cannot promote %s while it is partitioned from the cluster bus: call MendBus first", m.announcedAddr)
 	}
 	if err := m.do(command...); err != nil {
 		return err
@@ -37,7 +37,7 @@ func (m *Member) Failover(force bool) error {
 // checkHasSlots returns an error unless the member is the master of some slot in the view.
 func (m *Member) checkHasSlots(v view) error {
 	if len(v[m.ID()].slots) == 0 {
-		return fmt.Errorf("%s has not taken over", m.announcedAddr)
+		return fmt.Errorf("%s has not been promoted to master", m.announcedAddr)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func (a *Admin) checkCaughtUp(goals offsetGoals) error {
 			return err
 		}
 		if offset < goals[master] {
-			return fmt.Errorf("redlocktest: %s lacks writes of its master", m.announcedAddr)
+			return fmt.Errorf("redlocktest: %s has not caught up with its master", m.announcedAddr)
 		}
 	}
 	return nil
@@ -69,7 +69,7 @@ func (m *Member) replicationOffset() (int64, error) {
 func (a *Admin) checkHealthy() error {
 	members := a.withinReach()
 	if len(members) == 0 {
-		return errors.New("redlocktest: all servers are down, paused or cut off")
+		return errors.New("redlocktest: all servers are down, paused or partitioned")
 	}
 	for _, m := range members {
 		if err := m.checkReplyHas("cluster_state:ok", "CLUSTER", "INFO"); err != nil {
@@ -103,7 +103,7 @@ func (a *Admin) checkAcquainted() error {
 			}
 		}
 		if len(v) > len(a.members) {
-			return errors.New("a handshake is not finished")
+			return errors.New("a handshake is still in progress")
 		}
 		return nil
 	})
@@ -119,7 +119,7 @@ func checkAgreement(v, reference view, members []*Member) error {
 			return fmt.Errorf("%s has failed", m.announcedAddr)
 		}
 		if entry.masterID != expected.masterID || !slices.Equal(entry.slots, expected.slots) {
-			return fmt.Errorf("%s has another role or other hash slots than elsewhere", m.announcedAddr)
+			return fmt.Errorf("the role or hash slots of %s differ from what other servers report", m.announcedAddr)
 		}
 	}
 	return nil
@@ -129,7 +129,7 @@ func checkAgreement(v, reference view, members []*Member) error {
 func (a *Admin) checkRole(m *Member, entry viewEntry, withinReach []*Member) error {
 	if !slices.Contains(withinReach, m) {
 		if len(entry.slots) > 0 {
-			return fmt.Errorf("redlocktest: %s is down, paused or cut off, and no replica has its hash slots", m.announcedAddr)
+			return fmt.Errorf("redlocktest: %s is down, paused or partitioned, and no replica has taken over its hash slots", m.announcedAddr)
 		}
 		return nil
 	}

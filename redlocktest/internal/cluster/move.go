@@ -20,7 +20,7 @@ func (a *Admin) BeginMove(slot int, target *Member) (*Move, error) {
 		return nil, fmt.Errorf("redlocktest: hash slot %d has no master", slot)
 	}
 	if source == target {
-		return nil, fmt.Errorf("redlocktest: hash slot %d is on %s already", slot, target.announcedAddr)
+		return nil, fmt.Errorf("redlocktest: hash slot %d is already assigned to %s", slot, target.announcedAddr)
 	}
 	if err := target.do("CLUSTER", "SETSLOT", slot, "IMPORTING", source.ID()); err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (m *Move) Finish() error {
 func (m *Move) checkFinished() error {
 	return m.source.admin.checkViews(func(v view) error {
 		if v.masterOf(m.slot) != m.target.ID() {
-			return fmt.Errorf("hash slot %d is not on %s", m.slot, m.target.announcedAddr)
+			return fmt.Errorf("hash slot %d is not assigned to %s", m.slot, m.target.announcedAddr)
 		}
 		return nil
 	})

@@ -29,7 +29,7 @@ func (m *Member) view() (view, error) {
 	for line := range strings.Lines(text) {
 		fields := strings.Fields(line)
 		if len(fields) < 8 {
-			return nil, fmt.Errorf("redlocktest: CLUSTER NODES on %s has the line %q", m.announcedAddr, line)
+			return nil, fmt.Errorf("redlocktest: CLUSTER NODES on %s returned a malformed line: %q", m.announcedAddr, line)
 		}
 		slots := slices.DeleteFunc(fields[8:], func(field string) bool { return strings.HasPrefix(field, "[") })
 		v[fields[0]] = viewEntry{flags: strings.Split(fields[2], ","), masterID: fields[3], slots: slots}
@@ -121,7 +121,7 @@ func (a *Admin) checkViews(check func(view) error) error {
 			return err
 		}
 		if err := check(v); err != nil {
-			return fmt.Errorf("redlocktest: in the view of %s, %w", m.announcedAddr, err)
+			return fmt.Errorf("redlocktest: according to %s, %w", m.announcedAddr, err)
 		}
 	}
 	return nil

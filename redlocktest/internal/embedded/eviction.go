@@ -62,7 +62,7 @@ func (e *evictor) handleCommand(client *server.Peer, cmd string, args []string) 
 		maxMemory, err := strconv.ParseInt(args[2], 10, 64)
 		if err != nil {
 			e.mu.Unlock()
-			client.WriteError("ERR an embedded node takes maxmemory as a number of bytes")
+			client.WriteError("ERR maxmemory must be a number of bytes on an embedded node")
 			return true
 		}
 		e.maxMemory = maxMemory
