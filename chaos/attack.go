@@ -82,7 +82,7 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	suiteOpts := slices.Concat(appOpts, overrides(app, cfg.TTL))
 	suite, err := resolveSettings(fleet, suiteOpts)
 	if err != nil {
-		return nil, fmt.Errorf("chaos: the options do not work with a Config.TTL of %v: %w", cfg.TTL, err)
+		return nil, fmt.Errorf("chaos: the options are incompatible with a Config.TTL of %v: %w", cfg.TTL, err)
 	}
 	namespace := app.Keys.Namespace
 	// The wait comes before the plans, so that it does not use up cfg.Duration.
@@ -99,12 +99,12 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 		suiteOpts = append(suiteOpts, redlock.WithNamespace(string(namespace)))
 		defer deleteLibraryKeys(ctx, fleet, namespace)
 	}
-	p.What = "nodes of yours, with your options"
+	p.What = "your own nodes, with your Locker options"
 	// The replay command leaves out the URLs, which may hold passwords. It names the namespace, because it would
 	// otherwise attack another fleet.
 	p.replayFormat = "redlock chaos replay %s --nodes URL,…" + strings.ReplaceAll(app.Keys.Namespace.Flag(), "%", "%%")
 	if canErase { // The command refuses plans that erase nodes.
-		p.replayFormat = "to replay: cfg, err := chaos.Load(%q, cfg), then chaos.Attack with that cfg and the same options"
+		p.replayFormat = "to replay: call cfg, err := chaos.Load(%q, cfg), then pass cfg and the same options to chaos.Attack"
 	}
 	open := func() (*redlock.Locker, error) { return openLocker(fleet, suiteOpts) }
 	p.Play = playWithSettings(fleet, open, suite)
@@ -138,10 +138,12 @@ func playWithSettings(fleet *redlocktest.Fleet, open procs.Opener, s *settings.L
 func openLocker(fleet *redlocktest.Fleet, opts []redlock.Option) (*redlock.Locker, error) {
 	addresses, _ := address.ParseList(fleet.URLs()) // The fleet has checked its URLs.
 	if address.GroupCount(addresses) > 1 {
-		return nil, errors.New("chaos: the suite plays on one fleet: leave ?groups= out, and give it a namespace of its own")
+		return nil, errors.New("chaos: groups are not supported, because the suite tests a single fleet: remove " +
+			"?groups= from the URL and use a separate namespace for the test")
 	}
 	if address.IsBestEffort(addresses) {
-		return nil, errors.New("chaos: the suite checks promises that best effort does not make: leave ?guard=best-effort out")
+		return nil, errors.New("chaos: the suite checks guarantees that best-effort mode does not " +
+			"provide: remove ?guard=best-effort from the URL")
 	}
 	// Only a URL can name the hash slot of a node; a go-redis client cannot.
 	if slices.ContainsFunc(addresses, func(a *address.Address) bool { return a.HashSlot != nil }) {
@@ -190,7 +192,7 @@ func (cfg Config) forFleet(fleet *redlocktest.Fleet, tokens bool) (Config, Playe
 	}}
 	player.maintenance = realTimeMaintenance(cfg.TTL)
 	if cfg.TTL < fault.ShortestTTL || cfg.TTL > fault.LongestTTL {
-		return cfg, player, fmt.Errorf("chaos: ttl %v: must be from %v to %v", cfg.TTL, fault.ShortestTTL, fault.LongestTTL)
+		return cfg, player, fmt.Errorf("chaos: ttl %v: must be between %v and %v", cfg.TTL, fault.ShortestTTL, fault.LongestTTL)
 	}
 	if err := cfg.checkMaintenance(player); err != nil {
 		return cfg, player, err
@@ -203,7 +205,7 @@ func (cfg Config) forFleet(fleet *redlocktest.Fleet, tokens bool) (Config, Playe
 		return cfg, player, fmt.Errorf("chaos: %w", err)
 	}
 	if p.Nodes != cfg.Size {
-		return cfg, player, fmt.Errorf("chaos: the plan is for %d nodes, and the fleet has %d", p.Nodes, cfg.Size)
+		return cfg, player, fmt.Errorf("chaos: the plan requires %d nodes, but the fleet has %d", p.Nodes, cfg.Size)
 	}
 	cfg.TTL = p.TTL // The checkers take their bounds from the plan.
 	if err := checkPlayable(p, supported); err != nil {
@@ -216,7 +218,8 @@ func (cfg Config) forFleet(fleet *redlocktest.Fleet, tokens bool) (Config, Playe
 func checkPlayable(p fault.Plan, kinds []fault.Kind) error {
 	for _, f := range p.Faults {
 		if !slices.Contains(kinds, f.Kind) {
-			return fmt.Errorf("chaos: the plan has the fault %q, and tier %s cannot do %s here: it can %v", f, p.Tier, f.Kind, kinds)
+			return fmt.Errorf("chaos: cannot inject the plan's fault %q: tier %s does not support %s in this environment; supported faults: %v",
+				f, p.Tier, f.Kind, kinds)
 		}
 	}
 	return nil

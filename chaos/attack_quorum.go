@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-var errOtherMaxTTL = errors.New("chaos: the nodes store another MaxTTL")
+var errOtherMaxTTL = errors.New("chaos: the nodes store a different MaxTTL")
 
 // awaitFleet is awaitQuorum for a temporary Locker with the given options.
 func awaitFleet(ctx context.Context, fleet *redlocktest.Fleet, opts []redlock.Option, notify func(string)) error {

@@ -134,7 +134,7 @@ func TestPlanCannotEmptyUsersNodes(t *testing.T) {
 		db := own.Node(0).Client()
 		must(t, db.Set(t.Context(), "precious", "data", 0).Err())
 		_, err := Attack(t.Context(), proxied, Config{Plan: shortNodesPlan + line}, redlock.WithMinQuarantine(time.Second))
-		if err == nil || !strings.Contains(err.Error(), "cannot do") || db.Get(t.Context(), "precious").Val() != "data" {
+		if err == nil || !strings.Contains(err.Error(), "does not support") || db.Get(t.Context(), "precious").Val() != "data" {
 			t.Errorf("%s: error %v, keys %v", line, err, own.Keys("*"))
 		}
 	}

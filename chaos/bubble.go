@@ -159,10 +159,10 @@ func (b *bubbleProcess) play(ctx context.Context, _ *testing.T, p fault.Plan) Ou
 	case inTime:
 		failure.error = fmt.Errorf("%v", exit)
 	case time.Since(began) < hangTimeout:
-		failure.error = fmt.Errorf("it went on for %v after the run was ended early, and was killed", interruptGrace)
+		failure.error = fmt.Errorf("killed because it was still running %v after the run was interrupted", interruptGrace)
 		failure.interrupted = true
 	default:
-		failure.error = fmt.Errorf("it hung, and was ended: %v", exit)
+		failure.error = fmt.Errorf("killed because it hung: %v", exit)
 	}
 	return Outcome{Err: failure}
 }

@@ -12,7 +12,7 @@ import (
 
 func init() {
 	Register(Cluster, Player{
-		What: "a Redis Cluster of redis-server processes, in which a node is a hash slot",
+		What: "a Redis Cluster of redis-server processes, with hash slots acting as nodes",
 		Unit: "plans", Kinds: cluster.Kinds(), Can: new(cluster.Target).Can,
 		Plan: clusterPlan, Play: playOnCluster, Ready: requireServer,
 		maintenance: &maintenancePlanner{kinds: cluster.RoutineKinds(), draw: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {

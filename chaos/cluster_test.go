@@ -93,9 +93,9 @@ func TestClusterPlansThatAreRefused(t *testing.T) {
 	for line, want := range map[string]string{
 		"nodes 2":                          "nodes 2: must be from 3 to 9",
 		"clustertimeout 0s":                "clustertimeout 0s: must be from",
-		"tier sim":                         "clustertimeout is for the tier cluster",
+		"tier sim":                         "clustertimeout is supported only on the cluster tier",
 		"rates 1,1,1":                      "rates are not for",
-		"fault 1s +1s node 1,2 move-slot":  "one hash slot moves at a time",
+		"fault 1s +1s node 1,2 move-slot":  "one hash slot can be moved at a time",
 		"fault 17.5s +3s node 2 pause":     "listed twice",
 		"fault 1s +1s node 1 reject-login": "cannot do reject-login",
 		"fault 1s +1s node ? forced-failover on acquire after 1": "cannot inject forced-failover at a point",

@@ -20,8 +20,8 @@ const (
 	// maxDataLossAttempts allows for an overloaded machine, on which the flush can miss the held lock.
 	maxDataLossAttempts = 5
 
-	dataLossMissed = "data loss was not tested, because no lock was held and contended when the nodes were flushed. " +
-		"A free lock must be granted within a sixth of Config.TTL: raise Config.TTL if the lock is slow or this machine is overloaded"
+	dataLossMissed = "data loss was not tested, because no lock was held and contended when the nodes were flushed. A free lock must be granted " +
+		"within a sixth of Config.TTL: increase Config.TTL if acquisition is slow or this machine is overloaded"
 	dataLossUnsupported = "data loss was not tested, because the suite never deletes data from servers that it has not started. " +
 		"Use a fleet from redlocktest.New or redlocktest.Start, or list the faults to test in Config.Faults"
 )

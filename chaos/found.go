@@ -179,7 +179,7 @@ func (f *Found) addCrash(p fault.Plan, c crash) {
 	if c.interrupted {
 		verdict, fate = report.Undecided, "did not finish"
 	}
-	text := fmt.Sprintf("the process that played it %s (%v): %.2000s", fate, c, cmp.Or(crashReason.FindString(c.stderr), c.stderr))
+	text := fmt.Sprintf("the process running the plan %s (%v): %.2000s", fate, c, cmp.Or(crashReason.FindString(c.stderr), c.stderr))
 	found := report.Finding{Seed: p.Seed, Text: text}
 	found.Plan, _, found.Replay = f.keep(p, ".log", func(w io.Writer) error {
 		_, err := io.WriteString(w, c.stderr)
@@ -350,7 +350,7 @@ func (f *Found) Err() error {
 		problems = append(problems, text)
 	}
 	for _, floor := range f.missedFloors() {
-		problems = append(problems, fmt.Sprintf("too little was tried: %d %s, at least %d are needed", floor.Got, floor.Name, floor.Want))
+		problems = append(problems, fmt.Sprintf("insufficient coverage: %d %s, at least %d required", floor.Got, floor.Name, floor.Want))
 	}
 	problems = append(problems, f.Errors...)
 	if len(problems) == 0 {

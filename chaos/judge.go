@@ -60,10 +60,10 @@ type Taken struct {
 // lock's quarantine if that is longer, or if Subject.RoundTrip is set.
 func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subject) (*Found, error) {
 	if lock.Take == nil {
-		return nil, errors.New("chaos: the Subject has no Take")
+		return nil, errors.New("chaos: Subject.Take must not be nil")
 	}
 	if lock.RoundTrip < 0 {
-		return nil, errors.New("chaos: the RoundTrip of the Subject is below 0")
+		return nil, errors.New("chaos: Subject.RoundTrip must not be negative")
 	}
 	cfg.Work = Exclusive
 	cfg, p, err := cfg.forFleet(fleet, lock.Tokens)
@@ -71,11 +71,12 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 		return nil, err
 	}
 	if plan, err := fault.ParsePlan(cfg.Plan); err == nil && (plan.Work == fault.LeaderWork || plan.Work == fault.MaintenanceWork) {
-		return nil, fmt.Errorf("chaos: the plan has the line \"work %s\", which is only for this library: play it with Attack", plan.Work)
+		return nil, fmt.Errorf("chaos: the plan specifies \"work %s\", which Judge does not support: run it against this library with Attack",
+			plan.Work)
 	}
 	locker, target := &subjectLocker{Subject: lock, ttl: cfg.TTL}, &procs.Nodes{Fleet: fleet}
-	p.What = "the lock of " + lock.Name + " on nodes of yours"
-	p.replayFormat = "play it again: cfg, err := chaos.Load(%q, cfg), then chaos.Judge with that cfg"
+	p.What = "the lock implementation " + lock.Name + " on your own nodes"
+	p.replayFormat = "to replay: call cfg, err := chaos.Load(%q, cfg), then pass cfg to chaos.Judge"
 	p.Play = func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 		p.Fencing = p.Fencing && lock.Tokens
 		warmUp(ctx, p, locker)
@@ -105,7 +106,7 @@ func warmUp(ctx context.Context, p fault.Plan, locker workload.Locker) {
 	stage.Recover(ctx, locker, "chaos/warmup", workload.How{}, stage.Bound(p), history.NewLog(nil))
 }
 
-var errNoUnlock = errors.New("chaos: Take has returned a lock without Unlock: set that of Taken, or return an error")
+var errNoUnlock = errors.New("chaos: Subject.Take returned a lock without an Unlock function: set Taken.Unlock or return an error")
 
 // subjectLocker adapts a Subject to workload.Locker.
 type subjectLocker struct {
@@ -152,7 +153,7 @@ type subjectLock struct {
 
 const forever = 365 * 24 * time.Hour
 
-var errOver = errors.New("chaos: the lock is over")
+var errOver = errors.New("chaos: the lock is no longer held")
 
 // watch cancels the lock's context when the lock expires or is lost.
 func (h *subjectLock) watch() {

@@ -64,7 +64,7 @@ func (f *Found) save(p fault.Plan, extension string, write func(io.Writer) error
 		err = errors.Join(err, file.Close(), write(&text), os.WriteFile(evidence, text.Bytes(), 0o666))
 	}
 	if err != nil {
-		f.addError(fmt.Sprintf("seed %d: keep the plan and its %s: %v", p.Seed, extension[1:], err))
+		f.addError(fmt.Sprintf("seed %d: cannot save the plan and its %s: %v", p.Seed, extension[1:], err))
 	}
 	return plan, evidence, replay
 }
@@ -106,7 +106,9 @@ func Replay(ctx context.Context, path string, cfg Config) (*Found, error) {
 		return nil, err
 	}
 	if cfg.Tier == Nodes {
-		return nil, fmt.Errorf("%s is a plan for nodes of yours: say which, with redlock chaos replay --nodes, or in a test with Load and Attack", path)
+		return nil, fmt.Errorf("%s is a plan for user-supplied nodes: specify them with redlock chaos "+
+			"replay --nodes, or use Load and Attack in a test",
+			path)
 	}
 	return Run(ctx, cfg)
 }

@@ -51,11 +51,12 @@ func (cfg Config) checkMaintenance(p Player) error {
 		return nil
 	}
 	if p.maintenance == nil {
-		return fmt.Errorf("chaos: tier %s cannot work on %s", cfg.Tier, fault.MaintenanceWork)
+		return fmt.Errorf("chaos: tier %s does not support the %s workload", cfg.Tier, fault.MaintenanceWork)
 	}
 	for _, kind := range cfg.Faults {
 		if !slices.Contains(p.maintenance.kinds, kind) {
-			return fmt.Errorf("chaos: %s is no routine maintenance on tier %s: choose from %v, or another work", kind, cfg.Tier, p.maintenance.kinds)
+			return fmt.Errorf("chaos: %s is not a routine maintenance fault on tier %s: choose from %v, or use a different workload",
+				kind, cfg.Tier, p.maintenance.kinds)
 		}
 	}
 	return nil

@@ -69,11 +69,11 @@ func TestPlansBehindSentinel(t *testing.T) {
 func TestMaintenanceThatIsRefused(t *testing.T) {
 	const work = fault.MaintenanceWork
 	for want, cfg := range map[string]Config{
-		"kill-empty is no routine maintenance on tier sim": {Tier: Sim, Work: work, Faults: []fault.Kind{fault.KillEmpty}},
-		"pause is no routine maintenance on tier cluster":  {Tier: Cluster, Work: work, Faults: []fault.Kind{fault.Pause}},
-		"tier sentinel cannot do pause":                    {Tier: Sentinel, Faults: []fault.Kind{fault.Pause}},
-		"tier stack cannot do replica-away":                {Tier: Stack, Faults: []fault.Kind{fault.ReplicaAway}},
-		"3 nodes: tier sentinel has 1":                     {Tier: Sentinel, Size: 3},
+		"kill-empty is not a routine maintenance fault on tier sim": {Tier: Sim, Work: work, Faults: []fault.Kind{fault.KillEmpty}},
+		"pause is not a routine maintenance fault on tier cluster":  {Tier: Cluster, Work: work, Faults: []fault.Kind{fault.Pause}},
+		"tier sentinel cannot do pause":                             {Tier: Sentinel, Faults: []fault.Kind{fault.Pause}},
+		"tier stack cannot do replica-away":                         {Tier: Stack, Faults: []fault.Kind{fault.ReplicaAway}},
+		"3 nodes requested, but tier sentinel supports only 1":      {Tier: Sentinel, Size: 3},
 	} {
 		if err := cfg.Possible(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
@@ -96,7 +96,7 @@ func TestAttackWithMaintenance(t *testing.T) {
 			}
 			if !wantsLoss {
 				judge(t, found)
-			} else if err := found.Err(); err == nil || !strings.Contains(err.Error(), "maintenance must cost no held lock") {
+			} else if err := found.Err(); err == nil || !strings.Contains(err.Error(), "held locks must survive maintenance") {
 				t.Errorf("without persistence: %v", err)
 			}
 		})

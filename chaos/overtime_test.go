@@ -88,7 +88,7 @@ func TestOvertime(t *testing.T) {
 		},
 		"a lock that is lost in overtime is found": {
 			plan:  twentySecondMaintenance + "fault 5s +1s node 1 kill-empty\n",
-			delay: 40 * time.Second, wantDuration: time.Minute, wantFinding: "maintenance must cost no held lock",
+			delay: 40 * time.Second, wantDuration: time.Minute, wantFinding: "held locks must survive maintenance",
 		},
 		"a fault that is planned after the end is not waited for": {
 			plan:         twentySecondMaintenance + "fault 25s +500ms node 1 pause\n",

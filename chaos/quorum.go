@@ -17,8 +17,8 @@ const (
 	quorumPoll = 100 * time.Millisecond
 )
 
-const quarantineNotice = "waiting for the quarantine of the nodes to end: about %v. They are new or have lost data, " +
-	"so they may have forgotten locks that are still held"
+const quarantineNotice = "waiting about %v for the nodes to leave quarantine: they are new or have lost " +
+	"data, so they may be missing locks that are still held"
 
 // awaitQuorum polls ready, which is Locker.Ready, until a majority of the nodes grants locks. If it has to wait for a
 // quarantine, it calls notify once, unless notify is nil. It allows for only one quarantine, because a node that keeps
@@ -43,7 +43,7 @@ func awaitQuorum(ctx context.Context, ready func(context.Context) error, notify 
 			notify = nil
 		}
 		if waited := time.Since(began); waited >= quarantine+quorumTimeout {
-			return fmt.Errorf("chaos: no majority of the nodes voted within %v: %w", waited.Round(time.Second), err)
+			return fmt.Errorf("chaos: no quorum became available within %v: %w", waited.Round(time.Second), err)
 		}
 		workload.Idle(ctx, quorumPoll)
 	}

@@ -168,7 +168,7 @@ func (f *Found) playMore(ctx context.Context, t *testing.T, cfg Config, p Player
 			if c, ok := errors.AsType[crash](b.end()); ok {
 				mu.Lock()
 				defer mu.Unlock()
-				f.addError(fmt.Sprintf("the process of the bubble: %v\n%.2000s", c, c.stderr))
+				f.addError(fmt.Sprintf("the simulation process failed: %v\n%.2000s", c, c.stderr))
 			}
 		})
 	}
@@ -188,7 +188,7 @@ func (cfg Config) plan(p Player, seed uint64) (plan fault.Plan, err error) {
 	default:
 		plan, err = fault.ParsePlan(cfg.Plan)
 		if err == nil && plan.Tier != string(cfg.Tier) {
-			err = errors.New("the plan is for the tier " + plan.Tier)
+			err = errors.New("the plan requires tier " + plan.Tier)
 		}
 	}
 	return plan.Slower(max(cfg.slowdown, 1)), err

@@ -263,7 +263,7 @@ func judgeBrokenLocks(t *testing.T) {
 	dir := t.TempDir()
 	for taken, wants := range map[*Taken][]string{
 		{Unlock: func(context.Context) error { return nil }}: {
-			"was granted the lock", "chaos.Load(" + strconv.Quote(filepath.Join(dir, "nodes-0.plan")),
+			"acquired the lock", "chaos.Load(" + strconv.Quote(filepath.Join(dir, "nodes-0.plan")),
 		},
 		{}:  {"without Unlock"},
 		nil: {"without Unlock"},

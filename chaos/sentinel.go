@@ -13,7 +13,7 @@ func init() {
 		return sentinel.MaintenancePlan(seed, kinds)
 	}}
 	Register(Sentinel, Player{
-		What: "a master, two replicas and three Sentinels, which are redis-server processes",
+		What: "a master, two replicas and three Sentinels, running as redis-server processes",
 		Unit: "plans", Kinds: sentinel.Kinds(), Can: new(sentinel.Target).Can,
 		Play: playBehindSentinel, Ready: requireServer, maintenance: routine,
 		Plan: func(seed uint64, cfg Config) fault.Plan {

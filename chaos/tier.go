@@ -99,11 +99,11 @@ func Kinds(t Tier) []fault.Kind {
 func (cfg Config) player() (Player, error) {
 	p, known := players[cfg.Tier]
 	if !known {
-		return p, fmt.Errorf("chaos: no tier %q is registered here", cfg.Tier)
+		return p, fmt.Errorf("chaos: tier %q is not registered", cfg.Tier)
 	}
 	p.Kinds = Kinds(cfg.Tier)
 	if work := cfg.work(); p.Works != nil && !slices.Contains(p.Works, work) || !slices.Contains(fault.Works(), work) {
-		return p, fmt.Errorf("chaos: tier %s cannot work on %s", cfg.Tier, work)
+		return p, fmt.Errorf("chaos: tier %s does not support the %s workload", cfg.Tier, work)
 	}
 	if err := cfg.checkMaintenance(p); err != nil {
 		return p, err
@@ -130,7 +130,9 @@ func (p Player) checkPoints(plan fault.Plan) error {
 	}
 	for _, f := range plan.Faults {
 		if f.On != nil && !p.Can(f.Kind, true) {
-			return fmt.Errorf("chaos: the plan has the fault %q, and tier %s cannot inject %s at a point", f, plan.Tier, f.Kind)
+			return fmt.Errorf("chaos: cannot inject the plan's fault %q: tier %s does not support %s at a"+
+				" failpoint; schedule it at a fixed time instead",
+				f, plan.Tier, f.Kind)
 		}
 	}
 	return nil
@@ -158,17 +160,18 @@ func (cfg Config) Possible() error {
 
 func (cfg Config) checkSizeAndFaults(supported []fault.Kind) error {
 	if cfg.Size > fault.MaxNodes {
-		return fmt.Errorf("chaos: %d nodes: at most %d", cfg.Size, fault.MaxNodes)
+		return fmt.Errorf("chaos: %d nodes requested, but the maximum is %d", cfg.Size, fault.MaxNodes)
 	}
 	if cfg.Tier == Cluster && cfg.Size != 0 && (cfg.Size < fault.MinClusterNodes || cfg.Size > fault.MaxClusterNodes) {
-		return fmt.Errorf("chaos: %d nodes: tier cluster has %d to %d", cfg.Size, fault.MinClusterNodes, fault.MaxClusterNodes)
+		return fmt.Errorf("chaos: %d nodes requested, but tier cluster requires %d to %d",
+			cfg.Size, fault.MinClusterNodes, fault.MaxClusterNodes)
 	}
 	if cfg.Tier == Sentinel && cfg.Size > 1 {
-		return fmt.Errorf("chaos: %d nodes: tier sentinel has 1", cfg.Size)
+		return fmt.Errorf("chaos: %d nodes requested, but tier sentinel supports only 1", cfg.Size)
 	}
 	for _, k := range cfg.Faults {
 		if !slices.Contains(supported, k) {
-			return fmt.Errorf("chaos: tier %s cannot do %s here: it can %v", cfg.Tier, k, supported)
+			return fmt.Errorf("chaos: tier %s does not support %s in this environment; supported faults: %v", cfg.Tier, k, supported)
 		}
 	}
 	return nil

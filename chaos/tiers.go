@@ -21,7 +21,7 @@ func init() {
 	registerSimulated(Sim, simPlan, "the library on simulated masters, networks, clocks and processes, in simulated time")
 	registerSimulated(Stack, stackPlan, "go-redis and the Lua scripts on embedded nodes, in simulated time")
 	Register(Processes, Player{
-		What: "redis-server processes behind proxies, with clients that are processes",
+		What: "redis-server processes behind proxies, with each client in its own process",
 		Unit: "plans", findKinds: procs.Kinds, Plan: processPlan,
 		Play:  func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome { return Outcome(procs.Play(ctx, p)) },
 		Ready: requireServer, maintenance: realTimeMaintenance(3 * time.Second),
@@ -31,7 +31,7 @@ func init() {
 // requireServer is Player.Ready for the tiers that start redis-server.
 func requireServer(context.Context) error {
 	if !redlocktest.HasServer() {
-		return errors.New("install redis-server (apt install redis-server, brew install redis, …): there is none on the PATH")
+		return errors.New("redis-server not found in PATH: install it, for example with apt install redis-server or brew install redis")
 	}
 	return nil
 }
@@ -127,7 +127,8 @@ func processPlan(seed uint64, cfg Config) fault.Plan {
 // section of a report and no Found.
 func RunCore(ctx context.Context, cfg Config) report.Tier {
 	began := time.Now()
-	t := report.Tier{Name: string(Core), What: "the decision core against an oracle", Unit: "rounds", FirstSeed: cfg.Seed, LastSeed: cfg.Seed}
+	t := report.Tier{Name: string(Core), What: "the vote-counting logic, compared with a reference implementation",
+		Unit: "rounds", FirstSeed: cfg.Seed, LastSeed: cfg.Seed}
 	c := report.Check{Name: "oracle", Claim: "C1", Verdict: report.OK, Checked: 1}
 	addResult := func(what string, r core.Result) {
 		t.Runs += r.Rounds
@@ -136,7 +137,7 @@ func RunCore(ctx context.Context, cfg Config) report.Tier {
 			c.Findings = []report.Finding{{Text: fmt.Sprintf("%s: %v", what, r.Wrong), Seed: t.LastSeed}}
 		}
 	}
-	addResult("every vector and order of votes", core.Exhaust(5))
+	addResult("all combinations and orderings of votes", core.Exhaust(5))
 	for ; c.Found == 0 && ctx.Err() == nil && time.Since(began) < cfg.Duration; t.LastSeed++ {
 		addResult("random votes", core.Random(t.LastSeed, 10_000))
 	}

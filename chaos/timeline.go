@@ -16,7 +16,7 @@ func (x Exhibit) timeline(tier Tier, plan fault.Plan) report.Timeline {
 		Marks: x.marksBySeverity(), Plan: plan, Records: x.Records,
 	}
 	if !x.Header.Leases {
-		t.Title += ", outside of the assumptions: mutual exclusion (C1) is not claimed"
+		t.Title += ", outside the safety assumptions: mutual exclusion (C1) is not guaranteed"
 	}
 	// A finding about the history as a whole has no time to zoom to.
 	if len(t.Marks) == 0 || t.Marks[0].To == 0 {

@@ -17,7 +17,7 @@ type playFunc = func(context.Context, *testing.T, fault.Plan) Outcome
 // bubble, so that it measures real time.
 func withWatchdog(play playFunc, onHang func(message string)) playFunc {
 	return func(ctx context.Context, t *testing.T, plan fault.Plan) Outcome {
-		message := fmt.Sprintf("chaos: this plan has not ended within %v:\n%v", hangTimeout, plan)
+		message := fmt.Sprintf("chaos: the following plan did not finish within %v:\n%v", hangTimeout, plan)
 		watchdog := time.AfterFunc(hangTimeout, func() { onHang(message) })
 		defer watchdog.Stop()
 		return play(ctx, t, plan)

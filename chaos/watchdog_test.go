@@ -25,7 +25,7 @@ func TestWatchdogNamesOnlyThePlanThatHangs(t *testing.T) {
 		watched(t.Context(), t, hanging)
 		synctest.Wait()
 
-		want := []string{"chaos: this plan has not ended within 5m0s:\n" + hanging.String()}
+		want := []string{"chaos: the following plan did not finish within 5m0s:\n" + hanging.String()}
 		if !slices.Equal(messages, want) {
 			t.Errorf("got %q, want %q", messages, want)
 		}

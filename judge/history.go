@@ -63,9 +63,9 @@ func readHistory(file io.Reader) (*history, error) {
 	case lines.Err() != nil:
 		return nil, lines.Err()
 	case !h.hasHolder:
-		return nil, errors.New("nobody held a lock")
+		return nil, errors.New("no client held a lock in this history")
 	case !h.isComplete:
-		return nil, errors.New(`the history is cut off: it has no record of the kind "final" or "interrupt"`)
+		return nil, errors.New(`the history is truncated: it has no "final" or "interrupt" record`)
 	}
 	return h, nil
 }
@@ -77,7 +77,7 @@ func (h *history) readHeader(text []byte) error {
 		return err
 	}
 	if head.Version != formatVersion || head.Tokens == nil {
-		return fmt.Errorf("this is not the header of a history of version %d", formatVersion)
+		return fmt.Errorf("expected a version %d history header", formatVersion)
 	}
 	h.hasTokens = *head.Tokens
 	return nil
@@ -106,7 +106,7 @@ func (h *history) readRecord(text []byte, line int) error {
 	case "read", "write": // These are about the store behind the lock.
 	case "candidacy", "visit", "leftover", "load": // These are about progress and cost.
 	default:
-		return fmt.Errorf("the model does not cover the kind %q", r.Kind)
+		return fmt.Errorf("unsupported record kind %q", r.Kind)
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func (r record) endOfHold() (time.Duration, error) {
 	case r.How == "released": // The lock still claimed to be held at End, so the hold counts even beyond Until.
 		return r.End, nil
 	case r.How != "lost" && r.How != "crashed":
-		return 0, fmt.Errorf("the model does not cover a hold that ends as %q", r.How)
+		return 0, fmt.Errorf("unsupported value %q in the \"how\" field", r.How)
 	case r.Until == 0:
 		return 0, errors.New("the hold has no expiry")
 	}
@@ -129,7 +129,7 @@ func (r record) endOfHold() (time.Duration, error) {
 func (h *history) addHold(r record, line int, ended time.Duration) error {
 	switch {
 	case r.Mode != "" && r.Mode != "shared":
-		return fmt.Errorf("the model does not cover the mode %q", r.Mode)
+		return fmt.Errorf("unsupported lock mode %q", r.Mode)
 	case r.Name == "":
 		return errors.New("the lock has no name")
 	case r.Return < r.Call:

@@ -31,12 +31,12 @@ func judge(file io.Reader, timeout time.Duration) (verdict, string) {
 		return v, reason
 	}
 	if !h.hasTokens {
-		return accepted, fmt.Sprintf("%d grants keep exclusion; the history claims no tokens", h.grants())
+		return accepted, fmt.Sprintf("%d acquisitions satisfy mutual exclusion; fencing is disabled in this history", h.grants())
 	}
 	if v, reason := h.check(fencedExclusion, badTokens, timeout); v != accepted {
 		return v, reason
 	}
-	return accepted, fmt.Sprintf("%d grants keep exclusion, and their tokens rise", h.grants())
+	return accepted, fmt.Sprintf("%d acquisitions satisfy mutual exclusion, and their fencing tokens increase", h.grants())
 }
 
 // check asks Porcupine whether the holds of each name are linearizable under a rule.
@@ -50,7 +50,7 @@ func (h *history) check(mayGrant rule, ifBroken verdict, timeout time.Duration) 
 			return ifBroken, fmt.Sprintf("%q: %s", name, explain(h.holdsByName[name], info))
 		default: // A later name may still show a violation.
 			v = undecided
-			reason = fmt.Sprintf("%q: Porcupine has not finished in %v", name, timeout)
+			reason = fmt.Sprintf("%q: Porcupine did not finish within %v; increase -timeout", name, timeout)
 		}
 	}
 	return v, reason
@@ -84,8 +84,8 @@ func explain(holds []hold, info porcupine.LinearizationInfo) string {
 		}
 	}
 	if first == nil {
-		return "there is no legal order"
+		return "the history is not linearizable"
 	}
-	return fmt.Sprintf("the longest legal order has no place for line %d, granted at %v with token %d",
+	return fmt.Sprintf("the longest partial linearization excludes line %d, granted at %v with token %d",
 		first.line, first.returned, first.token)
 }

@@ -30,7 +30,7 @@ func main() {
 func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	flags := flag.NewFlagSet("judge", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	timeout := flags.Duration("timeout", 10*time.Second, "time limit of each search; must be above 0")
+	timeout := flags.Duration("timeout", 10*time.Second, "time limit for each linearizability search; must be positive")
 	flags.Usage = func() {
 		fmt.Fprintln(stderr, "usage: judge [-timeout duration] < HISTORY")
 		flags.PrintDefaults()

@@ -195,7 +195,7 @@ func (f findings) into(r Result) Result {
 // who names the client of a record, for the text of a finding.
 func who(r history.Record) string {
 	if r.Kind == history.Recover {
-		return "the last phase"
+		return "the recovery client"
 	}
 	return fmt.Sprintf("client %d", r.Client)
 }

@@ -50,11 +50,11 @@ var kindDescriptions = []kindDescription{
 	{FalseOutage, "a FailOnNoQuorum call failed although a quorum was available"},
 	{MissedOutage, "a FailOnNoQuorum call kept waiting without a quorum"},
 	{Idle, "a free lock was not granted in time"},
-	{Overtaken, "a waiter lost its turn"},
+	{Overtaken, "a waiter was overtaken by a later call"},
 	{TooMuch, "a node ran more scripts than allowed"},
 	{Missing, "the history is incomplete"},
 	{Undecided, "a checker could not reach a verdict"},
-	{TooLittle, "too little was tested"},
+	{TooLittle, "insufficient test coverage"},
 }
 
 // Rank orders the kinds by severity. The most severe kind, DoubleGrant, has the lowest rank. Ranks are only meant to be

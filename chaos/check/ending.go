@@ -16,14 +16,14 @@ import (
 func (r run) complete(planErr, readErr error) Result {
 	var found findings
 	if planErr != nil {
-		found.add(Missing, nil, "the plan of the history cannot be read: %v", planErr)
+		found.add(Missing, nil, "cannot parse the plan in the history header: %v", planErr)
 	}
 	if readErr != nil {
-		found.add(Missing, nil, "the history ends early: %v", readErr)
+		found.add(Missing, nil, "cannot read the rest of the history: %v", readErr)
 	}
 	for _, rec := range r.records {
 		if why := whyInvalid(rec); why != "" {
-			found.add(Missing, about(rec), "a record makes no sense, %s: %+v", why, rec)
+			found.add(Missing, about(rec), "invalid record (%s): %+v", why, rec)
 		}
 	}
 	expectOneEach := func(kind history.Kind, names []string, format string) {
@@ -40,8 +40,8 @@ func (r run) complete(planErr, readErr error) Result {
 	}
 	if !r.interrupted() {
 		recovers, finals := stage.Expect(r.plan)
-		expectOneEach(history.Recover, recovers, "%d records say whether %s could be had in the end, and 1 should")
-		expectOneEach(history.Final, finals, "%d records have the final value of %s, and 1 should")
+		expectOneEach(history.Recover, recovers, "found %d recovery records for %s, expected 1")
+		expectOneEach(history.Final, finals, "found %d final-value records for %s, expected 1")
 	}
 	return found.into(Result{Name: "complete", Checked: len(r.records)})
 }
@@ -66,29 +66,29 @@ func whyInvalid(r history.Record) string {
 	answered := r.Outcome == history.OK || r.Outcome == history.Fail
 	switch {
 	case !slices.Contains(namedKinds, r.Kind) && !slices.Contains(unnamedKinds, r.Kind):
-		return "its kind is unknown"
+		return "unknown kind"
 	case slices.Contains(namedKinds, r.Kind) && r.Name == "":
-		return "it has no name"
+		return "missing name"
 	case r.Call < 0, r.Return != 0 && r.Return < r.Call:
-		return "it returned before it was called"
+		return "call time is negative or after the return time"
 	case r.Kind == history.Hold && r.End < r.Return:
-		return "it ended before it began"
+		return "hold ends before it starts"
 	case r.Kind == history.Hold && r.Freed != 0 && r.Freed < r.End:
-		return "it was freed before it ended"
+		return "Unlock returns before the hold ends"
 	case r.Kind == history.Hold && r.How != history.Released && r.How != history.Lost && r.How != history.Crashed:
-		return "how it ended is unknown"
+		return "unknown value in the \"how\" field"
 	case r.MinHold < 0, r.Acquired > r.Return:
-		return "its MinHold is below 0, or begins after its lock was granted"
+		return "MinHold is negative or starts after the lock was granted"
 	case r.Mode != history.Exclusive && r.Mode != history.Shared && r.Mode != history.Permit:
-		return "its mode is unknown"
+		return "unknown mode"
 	case (r.Mode == history.Permit) != (r.Permits > 0):
-		return "it is a permit of none, or none of some"
+		return "mode is inconsistent with the number of permits"
 	case (r.Kind == history.Read || r.Kind == history.Write || r.Kind == history.Try) && !answered && r.Outcome != history.Unknown:
-		return "its outcome is none of the three"
+		return "outcome must be ok, fail or unknown"
 	case (r.Kind == history.Recover || r.Kind == history.Visit || r.Kind == history.Candidacy) && !answered:
-		return "its outcome is none of the two"
+		return "outcome must be ok or fail"
 	case r.Kind == history.Load && len(r.Nodes) != 1:
-		return "it is not about one node"
+		return "a load record must refer to exactly one node"
 	}
 	return ""
 }
@@ -102,9 +102,9 @@ func (r run) recovery() Result {
 		bound := stage.Bound(stage.ForName(r.plan, l.Name))
 		switch took := l.Return - l.Call; {
 		case l.Outcome != history.OK:
-			found.add(Stuck, about(l), "%s could not be had within %v after all was healed: %s", l.Name, took, l.Text)
+			found.add(Stuck, about(l), "%s could not be acquired within %v after all faults were healed: %s", l.Name, took, l.Text)
 		case r.hasPlan && took > bound:
-			found.add(Stuck, about(l), "%s was had %v after all was healed; the bound is %v", l.Name, took, bound)
+			found.add(Stuck, about(l), "%s took %v to acquire after all faults were healed (limit %v)", l.Name, took, bound)
 		}
 	}
 	return found.into(Result{Name: "recovery", Claim: C3, Waived: r.interrupted() && len(found) == 0, Checked: len(last)})
@@ -114,7 +114,7 @@ func (r run) recovery() Result {
 func (r run) leftovers() Result {
 	var found findings
 	for _, key := range r.recordsOf(history.Leftover) {
-		text := fmt.Sprintf("the key %q was left, and nobody holds it", key.Name)
+		text := fmt.Sprintf("key %q was left behind although no client holds the lock", key.Name)
 		if r.plan.Leases && key.Text != "" {
 			text += fmt.Sprintf(": %s (nodes %v)", key.Text, key.Nodes)
 		}
@@ -163,12 +163,12 @@ func (r run) cost() Result {
 		most := int64(scriptsPerCall*(calls+clients)+scriptsPerRetry*retries) + int64(scriptsPerPoll*clients)*int64(took/pollInterval+1)
 		if l.Value > most && len(l.Nodes) > 0 && !r.toleratesLoad(l.Value, most) {
 			found.add(TooMuch, about(l),
-				"node %d had to run %d scripts within %v, for %d calls and %d repeated Resumes of %d clients: at most %d are allowed",
+				"node %d ran %d scripts in %v for %d calls and %d Resume retries from %d clients (limit %d)",
 				l.Nodes[0], l.Value, took, calls, retries, clients, most)
 		}
 	}
 	if r.Cost && len(loads) == 0 {
-		found.add(Missing, nil, "no record says what the nodes had to do")
+		found.add(Missing, nil, "the history contains no server load records")
 	}
 	return found.into(Result{Name: "cost", Claim: C4, Waived: !r.Cost, Checked: len(loads)})
 }

@@ -41,7 +41,8 @@ func (v *view) findIdleJoinedSets(calls []*call) {
 		}
 		for _, idle := range v.uncontendedWaits(c) {
 			if idle.to-idle.from > allowed && !v.toleratesLateSet(c, idle.from+allowed) {
-				v.found.add(Idle, about(c.Record), "%s were free and uncontended from %v to %v, but the joined set of %s kept waiting: %v are allowed",
+				v.found.add(Idle, about(c.Record),
+					"%s were free and uncontended from %v to %v, but the joined multi-lock call by %s kept waiting (limit %v)",
 					strings.Join(c.Names, " and "), idle.from, idle.to, who(c.Record), allowed)
 			}
 		}

@@ -35,7 +35,8 @@ func (r run) findUnexcusedLosses(lost []history.Record, found *findings) {
 		if r.plan.Routine {
 			r.reportLoss(hold, found)
 		} else if contains(calm, interval{hold.Call, hold.End}) {
-			found.add(LostLock, about(hold), "%s lost %s at %v, though no fault had any effect%s", who(hold), hold.Name, hold.End, reason(hold))
+			found.add(LostLock, about(hold), "%s lost %s at %v, although no fault was in effect%s",
+				who(hold), hold.Name, hold.End, reason(hold))
 		}
 	}
 }
@@ -56,7 +57,8 @@ func (r run) hasOnlyShortStalls() bool {
 func (r run) findStalledTries(found *findings) {
 	for _, try := range r.recordsOf(history.Try) {
 		if try.Once && try.Outcome == history.Unknown && try.Granted == 0 && strings.Contains(try.Text, nodeTimeoutText) {
-			found.add(LongPause, about(try), "%s: the try of %s failed at %v, %s; a stall this short must fail no call%s",
+			found.add(LongPause, about(try),
+				"%s: a non-blocking call by %s failed at %v, %s; a stall this short must not cause calls to fail%s",
 				try.Name, who(try), try.Return, r.sinceLastFault(try.Return), reason(try))
 		}
 	}

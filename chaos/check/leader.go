@@ -16,14 +16,15 @@ func (r run) leader() Result {
 	candidacies := r.recordsOf(history.Candidacy)
 	for _, c := range candidacies {
 		if c.Outcome != history.OK {
-			found.add(GaveUp, about(c), "%s: leader.Run of %s returned at %v, before its context had ended: %s", c.Name, who(c), c.Return, c.Text)
+			found.add(GaveUp, about(c), "%s: leader.Run on %s returned at %v, before its context was cancelled: %s",
+				c.Name, who(c), c.Return, c.Text)
 		}
 	}
 	bound := stage.Bound(r.plan)
 	for _, vacancy := range r.vacancies() {
 		if r.Progress && vacancy.to-vacancy.from > bound {
 			office := history.Record{Kind: history.Try, Name: stage.Names(r.plan)[0], Call: vacancy.from, Return: vacancy.to}
-			found.add(Leaderless, about(office), "%s had no leader from %v to %v, though no fault was in force: %v are allowed",
+			found.add(Leaderless, about(office), "%s had no leader from %v to %v, although no fault was active (limit %v)",
 				office.Name, vacancy.from, vacancy.to, bound)
 		}
 	}

@@ -28,7 +28,7 @@ func (r run) maintenance() Result {
 		return found.into(Result{Name: "maintenance", Claim: C3, Waived: true, Checked: len(holds)})
 	}
 	if why := r.untested(holds, ownNames); len(found) == 0 && why != "" {
-		found.add(TooLittle, nil, "%s, so the run says nothing about maintenance", why)
+		found.add(TooLittle, nil, "maintenance was not tested: %s", why)
 	}
 	return found.into(Result{Name: "maintenance", Claim: C3, Checked: len(holds)})
 }
@@ -40,7 +40,7 @@ func (r run) reportLoss(hold history.Record, found *findings) {
 	if workload.IsLongLock(hold.Name) {
 		ttl = r.plan.LongTTL
 	}
-	found.add(LostLock, about(hold), "%s lost %s (TTL %v) at %v, %s; maintenance must cost no held lock%s",
+	found.add(LostLock, about(hold), "%s lost %s (TTL %v) at %v, %s; held locks must survive maintenance%s",
 		who(hold), hold.Name, ttl, lostAt.Round(time.Millisecond), r.sinceLastFault(lostAt), reason(hold))
 	// The report shows the time around From, which would otherwise be the beginning of the hold.
 	(*found)[len(*found)-1].From = lostAt
@@ -60,7 +60,7 @@ func (r run) findPauses(calls []history.Record, found *findings) {
 			// The error of the middle call shows what the client waited for. The first error shows only how the pause
 			// began.
 			typical := calls[(first+i)/2]
-			found.add(LongPause, about(calls[first], last), "%s got no new lock for %v from %v on, %s; the plan allows %v%s",
+			found.add(LongPause, about(calls[first], last), "%s could not acquire a new lock for %v starting at %v, %s; the plan allows %v%s",
 				who(last), pause.Round(time.Millisecond), began.Round(time.Millisecond), r.sinceLastFault(began), r.plan.MaxPause, reason(typical))
 		}
 		first = i + 1
@@ -70,16 +70,16 @@ func (r run) findPauses(calls []history.Record, found *findings) {
 // untested says why a run has not put its claim to the test, or returns "".
 func (r run) untested(holds, ownNames []history.Record) string {
 	if len(ownNames) == 0 {
-		return "nobody asked for a new lock"
+		return "no client requested a new lock"
 	}
 	faults := r.recordsOf(history.Fault)
 	if len(faults) < len(r.plan.Faults) {
-		return fmt.Sprintf("only %d of %d faults happened", len(faults), len(r.plan.Faults))
+		return fmt.Sprintf("only %d of %d faults were injected", len(faults), len(r.plan.Faults))
 	}
 	for _, f := range faults {
 		spansFault := func(hold history.Record) bool { return hold.Return <= f.Call && history.End(hold) > f.Return }
 		if !slices.ContainsFunc(holds, spansFault) {
-			return fmt.Sprintf("no lock was held from the beginning to the end of %q", f.Text)
+			return fmt.Sprintf("no lock was held for the entire duration of %q", f.Text)
 		}
 	}
 	return ""
@@ -105,5 +105,5 @@ func reason(rec history.Record) string {
 	if rec.Text == "" {
 		return ""
 	}
-	return ". It was told: " + rec.Text
+	return "; client error: " + rec.Text
 }

@@ -23,10 +23,10 @@ func TestFindingsOfMaintenance(t *testing.T) {
 		hold 6000 6001 6002 client=7 name=chaos/private/7`)
 	found := Records(h, records, Tally{}).Result("maintenance").Findings
 	want := []Finding{
-		{From: 2100 * time.Millisecond, Text: `client 7 got no new lock for 3.901s from 2.1s on, 100ms after the fault ` +
-			`"2s +500ms node 2 kill-keep" began; the plan allows 2s. It was told: no quorum`},
+		{From: 2100 * time.Millisecond, Text: `client 7 could not acquire a new lock for 3.901s starting at 2.1s, 100ms after the fault ` +
+			`"2s +500ms node 2 kill-keep" began; the plan allows 2s; client error: no quorum`},
 		{From: 4500 * time.Millisecond, Text: `client 1 lost chaos/1/longttl (TTL 3s) at 4.5s, 2.5s after the fault ` +
-			`"2s +500ms node 2 kill-keep" began; maintenance must cost no held lock. It was told: lock lost: node 2 is in quarantine`},
+			`"2s +500ms node 2 kill-keep" began; held locks must survive maintenance; client error: lock lost: node 2 is in quarantine`},
 	}
 	if len(found) != len(want) {
 		t.Fatalf("found %+v", found)

@@ -43,7 +43,8 @@ func (r run) minHold() Result {
 			}
 			next, end := excluded[i], r.earliestEnd(h)
 			if next.Return < end && !touches(excuses, interval{h.Call, next.Return}) {
-				found.add(EarlyGrant, about(h, next), "%s: %s was granted the lock at %v, though %s had left it at %v with a MinHold of %v, until %v",
+				found.add(EarlyGrant, about(h, next),
+					"%s: %s acquired the lock at %v, although %s had released it at %v with a MinHold of %v that lasted until %v",
 					h.Name, who(next), next.Return, who(h), h.End, h.MinHold, end)
 			}
 		}
@@ -62,7 +63,8 @@ func (r run) findEarlyPermits(holds []history.Record, excuses []interval, found 
 		}
 	}
 	for _, crowd := range history.Crowds(holds) {
-		found.add(EarlyGrant, about(crowd.Other, crowd.Hold), "%s: %s was granted a permit at %v, though all %d were held or had a MinHold left",
+		found.add(EarlyGrant, about(crowd.Other, crowd.Hold),
+			"%s: %s acquired a permit at %v, although all %d permits were held or reserved by a MinHold",
 			crowd.Hold.Name, who(crowd.Hold), crowd.Hold.Return, crowd.Room)
 	}
 	return checked

@@ -25,7 +25,7 @@ func (j *callJudge) judgeFailOnNoQuorum(calls []*call) {
 			continue
 		}
 		if stoppedWaiting(c) && contains(j.health.calm, interval{c.Call, c.Return + 1}) {
-			j.found.add(FalseOutage, about(c.Record), "%s: the FailOnNoQuorum call of %s failed at %v, although no fault had any effect: %s",
+			j.found.add(FalseOutage, about(c.Record), "%s: a FailOnNoQuorum call by %s failed at %v, although no fault was in effect: %s",
 				c.Name, who(c.Record), c.Return, c.Text)
 		}
 		j.findMissedOutages(c, outages)
@@ -53,7 +53,7 @@ func (j *callJudge) findMissedOutages(c *call, outages []history.Record) {
 		hitsCaller := outage.Client == 0 || j.health.process(outage.Client) == process
 		waited := min(c.served, outage.Return) - max(c.Call, outage.Call)
 		if hitsCaller && waited > allowed {
-			j.found.add(MissedOutage, about(c.Record, outage), "%s: the FailOnNoQuorum call of %s waited for %v without a quorum: %v are allowed",
+			j.found.add(MissedOutage, about(c.Record, outage), "%s: a FailOnNoQuorum call by %s waited for %v without a quorum (limit %v)",
 				c.Name, who(c.Record), waited, allowed)
 		}
 	}

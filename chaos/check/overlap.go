@@ -15,14 +15,14 @@ func (r run) overlap() Result {
 	var found findings
 	for _, crowd := range history.Crowds(r.records) {
 		other, h := crowd.Other, crowd.Hold
-		believed := fmt.Sprintf("%s believed in it from %v to %v", who(other), other.Return, history.End(other))
+		otherHold := fmt.Sprintf("%s held it from %v to %v", who(other), other.Return, history.End(other))
 		if h.Mode == history.Permit {
 			found.add(TooMany, about(other, h),
-				"%s: %s was granted a permit at %v (token %d), which made %d holders of %d permits; one of the others is that of: %s",
-				h.Name, who(h), h.Return, h.Token, crowd.Holders, crowd.Room, believed)
+				"%s: %s acquired a permit at %v (token %d), so the semaphore had %d holders for %d permits; among the other holders, %s",
+				h.Name, who(h), h.Return, h.Token, crowd.Holders, crowd.Room, otherHold)
 		} else {
-			found.add(DoubleGrant, about(other, h), "%s: %s was granted the lock at %v while %s (tokens %d and %d)",
-				h.Name, who(h), h.Return, believed, h.Token, other.Token)
+			found.add(DoubleGrant, about(other, h), "%s: %s acquired the lock at %v while %s (tokens %d and %d)",
+				h.Name, who(h), h.Return, otherHold, h.Token, other.Token)
 		}
 	}
 	return r.withAllHolders(found.into(Result{Name: "overlap", Claim: C1, Waived: !r.Leases, Checked: len(r.recordsOf(history.Hold))}))
@@ -65,16 +65,17 @@ func (r run) holdersUpTo(last history.Record) (open []history.Record) {
 //
 // The result counts towards C2 if C1 is not claimed or only the tokens are out of order, and otherwise towards C1.
 func (r run) model() Result {
-	const text = "%s: no order of the holds explains the history: that of %s, granted between %v and %v with token %d, has no place, since %s"
+	const text = "%s: the history is not linearizable: the acquisition by %s between %v and " +
+		"%v with token %d cannot be ordered, because %s"
 	var found findings
 	holds, claim := history.Held(r.records), C1
 	for _, ofName := range byName(holds) {
 		if crowds := history.Crowds(ofName); r.Leases && len(crowds) > 0 {
 			h := crowds[0].Hold
 			found.add(NoOrder, about(crowds[0].Other, h), text, h.Name, who(h), h.Call, h.Return, h.Token,
-				"the lease of the holder before had not ended")
+				"the previous holder's lease had not expired")
 		} else if h, isMisplaced := r.misplaced(ofName); r.Tokens && isMisplaced {
-			found.add(NoTokenOrder, about(h), text, h.Name, who(h), h.Call, h.Return, h.Token, "their tokens do not grow")
+			found.add(NoTokenOrder, about(h), text, h.Name, who(h), h.Call, h.Return, h.Token, "the tokens would not increase")
 		}
 	}
 	if !r.Leases || slices.Equal(Kinds(found), []Kind{NoTokenOrder}) {

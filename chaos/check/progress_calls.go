@@ -69,7 +69,7 @@ func (r run) judgeCalls(records []history.Record) findings {
 		}
 	}
 	if j.steps < 0 {
-		j.found.add(Undecided, nil, "too many calls and faults overlap to judge each call")
+		j.found.add(Undecided, nil, "cannot check each call individually, because too many calls and faults overlap")
 	}
 	return j.found
 }
@@ -200,7 +200,9 @@ func (v *view) overtaken(c *call, wait interval) bool {
 	if later.served >= wait.to || v.toleratesLostTurn(c, wait, later.served) {
 		return false
 	}
-	v.found.add(Overtaken, about(c.Record, later.Record), "%s: %s reached a majority and waited from %v to %v, and %s, who called %v later, was served at %v: %v are allowed",
+	v.found.add(Overtaken, about(c.Record, later.Record),
+		"%s: %s could reach a quorum and waited from %v to %v, but was overtaken by %s, which called %v "+
+			"later and acquired the lock at %v (only calls up to %v later may overtake)",
 		c.Name, who(c.Record), c.Call, c.served, who(later.Record), later.Call-c.Call, later.served, v.order)
 	return true
 }
@@ -225,6 +227,8 @@ func (v *view) refusedWithoutCause(c *call) bool {
 			return false
 		}
 	}
-	v.found.add(Idle, about(c.Record), "%s had room, and the try of %s, who reached a majority, failed at %v: %s", c.Name, who(c.Record), c.Return, c.Text)
+	v.found.add(Idle, about(c.Record),
+		"%s was available and %s could reach a quorum, but its non-blocking call failed at %v: %s",
+		c.Name, who(c.Record), c.Return, c.Text)
 	return true
 }

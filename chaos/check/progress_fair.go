@@ -39,7 +39,8 @@ func (j *callJudge) findUnfairOrder(calls []*call) {
 		}
 	}
 	if 100*len(overtaken) > mostOvertakenPercent*len(fair) {
-		j.found.add(Overtaken, overtaken[:1], "%s: %d of %d Fair calls were overtaken by later ones, first that of %s from %v: %d %% are allowed",
+		j.found.add(Overtaken, overtaken[:1],
+			"%s: %d of %d Fair calls were overtaken by later calls, starting with the call by %s at %v (limit %d%%)",
 			overtaken[0].Name, len(overtaken), len(fair), who(overtaken[0]), overtaken[0].Call, mostOvertakenPercent)
 	}
 }

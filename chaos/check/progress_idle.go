@@ -55,7 +55,9 @@ func (v *view) leftIdle(d *demand) (found bool) {
 		}
 		found = true
 		c := v.firstUnserved(d, idle)
-		v.found.add(Idle, about(c.Record), "%s had room from %v to %v while calls waited that reached a majority, first that of %s from %v: %v are allowed",
+		v.found.add(Idle, about(c.Record),
+			"%s remained available from %v to %v while clients that could reach a quorum were "+
+				"waiting; the first was %s, waiting since %v (limit %v)",
 			strings.Join(d.names, " and "), idle.from, idle.to+v.grant, who(c.Record), c.Call, allowed+v.grant)
 	}
 	return found

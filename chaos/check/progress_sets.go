@@ -69,7 +69,9 @@ func (v *view) starved(c *call, wait interval) bool {
 	if v.toleratesLateSet(c, due) {
 		return false
 	}
-	v.found.add(Overtaken, about(c.Record), "%s: %s reached a majority and waited for a set from %v to %v; it was the first from %v on and due at %v, after %d later holds",
+	v.found.add(Overtaken, about(c.Record),
+		"%s: %s could reach a quorum and waited for a multi-lock from %v to %v; it reached the front of the queue at"+
+			" %v and should have acquired the lock by %v, allowing for %d later acquisitions",
 		c.Name, who(c.Record), c.Call, c.served, first, due, passed)
 	return true
 }

@@ -27,7 +27,7 @@ func (j *callJudge) findUnbrokenTies(calls []*call) {
 		}
 		first, _ := slices.BinarySearchFunc(calls, meeting, func(c *call, s interval) int { return cmp.Compare(c.Call, s.from) })
 		c := calls[first]
-		j.found.add(Idle, about(c.Record), "%s was free, and all tries from %v to %v failed, first that of %s: %s",
+		j.found.add(Idle, about(c.Record), "%s was free, but all non-blocking calls from %v to %v failed, starting with the call by %s: %s",
 			c.Name, meeting.from, meeting.to-grant, who(c.Record), c.Text)
 	}
 }

@@ -21,7 +21,9 @@ func (r run) reconnect() Result {
 	answersInTime := r.RoundTrip < stage.NodeTimeout(r.plan.TTL)
 	for _, try := range tries {
 		if try.Outcome == history.Unknown && (answersInTime || closedConnection.MatchString(try.Text)) {
-			found.add(NoReconnect, about(try), "%s was free and the nodes were healthy, but had closed idle connections. The try of %s failed at %v: %s",
+			found.add(NoReconnect, about(try),
+				"%s was free and the nodes were healthy, but after they closed idle "+
+					"connections, a non-blocking call by %s failed at %v: %s",
 				try.Name, who(try), try.Return, try.Text)
 		}
 	}

@@ -74,7 +74,7 @@ func TestHugeGapInTheStore(t *testing.T) {
 func TestUnexplainedWritesAreCountedExactly(t *testing.T) {
 	h, records := parse(t, "write saw=1 value=2 outcome=unknown\nread order=4 value=3")
 	found := Records(h, records, Tally{}).Result("store").Findings
-	if len(found) != 1 || !strings.Contains(found[0].Text, "2 accesses, 2 of them writes") {
+	if len(found) != 1 || !strings.Contains(found[0].Text, "2 accesses that the store accepted (including at least 2 writes)") {
 		t.Errorf("found %+v", found)
 	}
 }

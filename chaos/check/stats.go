@@ -221,7 +221,7 @@ func coverage(t, floors Tally) Result {
 	list := t.Against(floors)
 	for _, f := range list {
 		if f.Got < f.Want {
-			found.add(TooLittle, nil, "%s: %d, and at least %d are wanted", f.Name, f.Got, f.Want)
+			found.add(TooLittle, nil, "%s: %d, at least %d required", f.Name, f.Got, f.Want)
 		}
 	}
 	return found.into(Result{Name: "coverage", Checked: len(list)})

@@ -40,7 +40,8 @@ func (r run) store() Result {
 	// A killed client loses at most two records, one for its read and one for its write.
 	if missing > 2*kills || unexplainedWrites > kills {
 		found.add(Missing, nil,
-			"the store accepted %d accesses, %d of them writes for sure, that are in no record, and %d killed clients do not explain them",
+			"the history is missing %d accesses that the store accepted (including at least %d"+
+				" writes), which %d killed clients cannot account for",
 			missing, unexplainedWrites, kills)
 	}
 	return found.into(Result{Name: "store", Claim: C2, Waived: !r.Tokens, Checked: len(accesses)})
@@ -82,7 +83,7 @@ func (c *cell) replay(accesses []history.Record, kills int) {
 				c.unanswered = append(c.unanswered, r.Saw)
 			}
 		case r.Outcome == history.OK && r.Order < 1:
-			c.found.add(Undecided, about(r), "%s: %s was accepted, but it has no place in the store's count", r.Name, describeAccess(r))
+			c.found.add(Undecided, about(r), "%s: %s was accepted by the store but has no sequence number", r.Name, describeAccess(r))
 		case r.Outcome == history.OK:
 			accepted = append(accepted, r)
 		}
@@ -104,7 +105,7 @@ func (c *cell) accept(r history.Record) {
 	value := c.last.Value
 	pair := about(c.last, r)
 	if gap < 0 {
-		c.found.add(WrongValue, pair, "%s: the store accepted two accesses as its %d. (of %s at %v, and of %s at %v)",
+		c.found.add(WrongValue, pair, "%s: the store accepted two accesses with sequence number %d (by %s at %v and by %s at %v)",
 			r.Name, r.Order, who(c.last), c.last.Call, who(r), r.Call)
 		return
 	}
@@ -118,12 +119,12 @@ func (c *cell) accept(r history.Record) {
 	}
 	switch {
 	case r.Kind == history.Write && r.Value != r.Saw+1:
-		c.found.add(WrongValue, pair, "%s: %s, which is not one more", r.Name, describeAccess(r))
+		c.found.add(WrongValue, pair, "%s: %s did not increment the value by one", r.Name, describeAccess(r))
 	case observed < value:
-		c.found.add(LostUpdate, about(c.lastWrite, r), "%s: %s, after %d had been written by %s: an update is lost",
+		c.found.add(LostUpdate, about(c.lastWrite, r), "%s: lost update: %s occurred after %d had been written by %s",
 			r.Name, describeAccess(r), value, who(c.lastWrite))
 	case observed > value+gap:
-		c.found.add(WrongValue, pair, "%s: %s, but %d was the last value, and %d accesses in between are not recorded",
+		c.found.add(WrongValue, pair, "%s: %s is inconsistent with the previous value %d and the %d unrecorded accesses in between",
 			r.Name, describeAccess(r), value, gap)
 	default:
 		c.missing += int(min(gap, hugeGap))
@@ -155,14 +156,15 @@ func (c *cell) unexplained(from, to int64) int64 {
 func (c *cell) checkFinal(final history.Record, kills int) {
 	unexplained := c.unexplained(c.last.Value, final.Value)
 	if unexplained < 0 || unexplained > int64(max(kills, 0)) {
-		c.found.add(LostUpdate, about(c.lastWrite, final), "%s: %d is in the store in the end, but the last write that it accepted was of %d, by %s",
+		c.found.add(LostUpdate, about(c.lastWrite, final),
+			"%s: the final value in the store is %d, but the last accepted write was %d, by %s",
 			final.Name, final.Value, c.last.Value, who(c.lastWrite))
 	}
 }
 
 func describeAccess(r history.Record) string {
 	if r.Kind == history.Write {
-		return fmt.Sprintf("a write of %d by %s, which had read %d", r.Value, who(r), r.Saw)
+		return fmt.Sprintf("a write of %d by %s (which had read %d)", r.Value, who(r), r.Saw)
 	}
 	return fmt.Sprintf("a read of %d by %s", r.Value, who(r))
 }

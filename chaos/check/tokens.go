@@ -56,7 +56,7 @@ func (s largerTokens) with(l *history.Record, held bool) largerTokens {
 // checkToken adds at most one finding about the token of a lock.
 func checkToken(l *history.Record, held bool, above map[history.Mode]largerTokens, found *findings) {
 	if l.Token == 0 {
-		found.add(TokenMissing, about(*l), "%s: %s got the lock at %v without a token", l.Name, who(*l), l.Return)
+		found.add(TokenMissing, about(*l), "%s: %s acquired the lock at %v without a fencing token", l.Name, who(*l), l.Return)
 		return
 	}
 	// before is an earlier lock whose token is no smaller than that of l.
@@ -65,7 +65,7 @@ func checkToken(l *history.Record, held bool, above map[history.Mode]largerToken
 		switch s := above[mode]; {
 		case s.smallest == nil:
 		case s.smallest.Token == l.Token && mode != history.Permit:
-			found.add(TokenRepeated, about(*s.smallest, *l), "%s: %s got token %d at %v, and %s the same at %v",
+			found.add(TokenRepeated, about(*s.smallest, *l), "%s: %s received token %d at %v, and %s received the same token at %v",
 				l.Name, who(*s.smallest), l.Token, s.smallest.Return, who(*l), l.Return)
 			return
 		case s.gotFirst.Return < l.Call:
@@ -76,7 +76,7 @@ func checkToken(l *history.Record, held bool, above map[history.Mode]largerToken
 	}
 	if before != nil {
 		found.add(TokenBack, about(*before, *l),
-			"%s: %s got token %d at %v, and %s after that (called at %v, got it at %v) %d, which is no larger",
+			"%s: the fencing token did not increase: %s received token %d at %v, then %s (called at %v, acquired at %v) received token %d",
 			l.Name, who(*before), before.Token, before.Return, who(*l), l.Call, l.Return, l.Token)
 	}
 }

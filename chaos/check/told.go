@@ -24,7 +24,9 @@ func (r run) told() Result {
 		first, second := crowd.Other, crowd.Hold
 		both := interval{second.Return, min(history.End(first), history.End(second))}
 		if workload.IsLongLock(second.Name) && second.Mode != history.Permit && touches(calm, both) {
-			found.add(DoubleGrant, about(first, second), "%s: %s believed in its lock until %v, though %s had it from %v on; a holder must be told within %v of the last fault",
+			found.add(DoubleGrant, about(first, second),
+				"%s: %s relied on its lock until %v, although %s acquired it at %v; a holder must"+
+					" be notified of the loss within %v of the last fault",
 				first.Name, who(first), history.End(first), who(second), second.Return, allowed)
 		}
 	}

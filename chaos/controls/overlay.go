@@ -27,10 +27,10 @@ func (c Control) editedFiles(module string) (map[string]string, error) {
 			text = string(source)
 		}
 		if n := strings.Count(text, e.Old); n != 1 {
-			return nil, fmt.Errorf(`control %q: %s has the following %d times instead of once:
+			return nil, fmt.Errorf(`control %q: %s contains the following text %d times instead of once:
 %s
 The control breaks this rule: %s.
-Find the line that keeps it now, quote that in chaos/controls/table_*.go, and see that it is caught:
+Find the line that now enforces the rule, quote it in chaos/controls/table_*.go, and verify that the control is caught:
 go test ./chaos/controls -run 'TestEveryControlIsCaught/%[1]s'`, c.Name, e.File, n, e.Old, c.Breaks)
 		}
 		texts[e.File] = strings.Replace(text, e.Old, e.New, 1)
@@ -87,7 +87,7 @@ func interceptScripts(module, substitutions string, texts map[string]string) err
 	}
 	const readCall = "sources.ReadFile("
 	if strings.Count(string(loader), readCall) != 1 {
-		return fmt.Errorf("%s does not read its scripts with one %q", scriptLoader, readCall)
+		return fmt.Errorf("cannot patch the Lua scripts: %s must contain exactly one %q", scriptLoader, readCall)
 	}
 	texts[scriptLoader] = strings.Replace(string(loader), readCall, "controlled(", 1)
 	dir := path.Dir(scriptLoader)
@@ -147,7 +147,7 @@ func mergeVersions(file string, versions []version) (string, error) {
 				// The first part has the imports, which only one control may change.
 				parts[0] = part
 			case len(edited) != len(original) || i%2 == 0:
-				return "", fmt.Errorf("control %q changes more of %s than the bodies of functions", v.control, file)
+				return "", fmt.Errorf("control %q modifies %s outside a function body", v.control, file)
 			default:
 				editedBodies[i] += fmt.Sprintf("if broken(%q) /*line control %[1]q:1:1*/%s else ", v.control, part)
 			}

@@ -78,7 +78,7 @@ func (p probe) command(ctx context.Context, program string, args ...string) *exe
 func (p probe) build(ctx context.Context) error {
 	module, err := filepath.Abs(p.module) // The paths in an overlay must be absolute.
 	if _, statErr := os.Stat(filepath.Join(module, "chaos", "controls", "probe")); err != nil || statErr != nil {
-		return fmt.Errorf("%w: the source is not in %s", ErrNotHere, p.module)
+		return fmt.Errorf("%w: the redlock source code was not found in %s", ErrNotHere, p.module)
 	}
 	if _, err := exec.LookPath("go"); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotHere, err)
@@ -101,7 +101,7 @@ func (p probe) build(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if err != nil {
-		return fmt.Errorf("build of the controls: %w\n%s", err, out)
+		return fmt.Errorf("cannot build the negative controls: %w\n%s", err, out)
 	}
 	return nil
 }

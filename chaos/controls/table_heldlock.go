@@ -6,7 +6,7 @@ import "github.com/quorumlock/redlock/chaos/check"
 var heldLockControls = []Control{
 	{
 		Name:   "DEL without compare",
-		Breaks: "a release deletes a key only if the key has the value of the claim",
+		Breaks: "a release deletes a key only if it contains the caller's lock value",
 		By:     check.DoubleGrant,
 		Search: stack,
 		Edits: []Edit{
@@ -15,7 +15,7 @@ var heldLockControls = []Control{
 	},
 	{
 		Name:   "no roll-back",
-		Breaks: "a round that fails is released on every node that may have granted it",
+		Breaks: "a failed acquisition is rolled back on every node that may have granted it",
 		By:     check.Left,
 		Search: sim,
 		Edits: []Edit{
@@ -40,7 +40,7 @@ var heldLockControls = []Control{
 	},
 	{
 		Name:   "keys go with the loss",
-		Breaks: "the keys of a lost lock stay on the nodes until the Until that its holder has seen",
+		Breaks: "the keys of a lost lock remain on the nodes until the last expiry time that Until reported to the holder",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/locker/held/state.go",
@@ -58,7 +58,7 @@ var heldLockControls = []Control{
 	},
 	{
 		Name:   "Do goes on",
-		Breaks: "the context of Do ends when the lock is lost",
+		Breaks: "the context that Do passes to its callback is cancelled when the lock is lost",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/locker/held/state.go", "\tcancel(final.err())", "_ = cancel"),
@@ -104,7 +104,7 @@ var heldLockControls = []Control{
 	},
 	{
 		Name:   "MinHold unheeded",
-		Breaks: "a release keeps the name taken until the MinHold is over",
+		Breaks: "a released lock remains unavailable until its MinHold has elapsed",
 		By:     check.EarlyGrant,
 		Search: stack,
 		Edits: []Edit{
@@ -115,7 +115,7 @@ var heldLockControls = []Control{
 	},
 	{
 		Name:   "MinHold without end",
-		Breaks: "a name is free when its MinHold is over",
+		Breaks: "a lock becomes available when its MinHold has elapsed",
 		By:     check.Stuck,
 		Search: stack,
 		Edits: []Edit{
@@ -126,7 +126,7 @@ var heldLockControls = []Control{
 	},
 	{
 		Name:   "MinHold on a minority",
-		Breaks: "Unlock confirms a MinHold only if a majority of the nodes has the placeholder",
+		Breaks: "Unlock confirms a MinHold only if a majority of the nodes store the placeholder key",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/locker/claim/minhold.go", "if m.placed < group.Majority() {", "if m.placed < 0 {"),
@@ -134,7 +134,7 @@ var heldLockControls = []Control{
 	},
 	{
 		Name:   "MinHold of a lost lock",
-		Breaks: "a release that finds the lock lost leaves no placeholder",
+		Breaks: "releasing a lost lock does not leave a placeholder key",
 		By:     check.Left,
 		Edits: []Edit{
 			replace("internal/locker/claim/minhold.go", "if m.outcome == quorum.Held {", "if false {"),
@@ -142,7 +142,7 @@ var heldLockControls = []Control{
 	},
 	{
 		Name:   "readers without expiry",
-		Breaks: "a reader that has died blocks writers for no longer than its TTL",
+		Breaks: "a crashed reader blocks writers for no longer than its TTL",
 		By:     check.Stuck,
 		Search: stack,
 		Edits: []Edit{
@@ -153,7 +153,7 @@ var heldLockControls = []Control{
 	},
 	{
 		Name:   "Downgrade in two steps",
-		Breaks: "no other writer can get the lock during a Downgrade",
+		Breaks: "no other writer can acquire the lock during a Downgrade",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/locker/claim/downgrade.go",
@@ -172,7 +172,7 @@ var heldLockControls = []Control{
 	},
 	{
 		Name:   "counter semaphore",
-		Breaks: "a permit is the same slot on all nodes, not whichever slot each node has free",
+		Breaks: "a permit occupies the same slot on all nodes, rather than any free slot on each node",
 		By:     check.TooMany,
 		Search: stack,
 		Edits: []Edit{
@@ -200,7 +200,7 @@ var heldLockControls = []Control{
 	},
 	{
 		Name:   "permits for a lock",
-		Breaks: "a permit does not count as a lock on the name of its semaphore, even with Reentrant",
+		Breaks: "holding a permit is not treated as holding a lock with the semaphore's name, even with Reentrant",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/locker/held/context.go", "permit: l.permits > 0", "permit: false"),

@@ -6,7 +6,7 @@ import "github.com/quorumlock/redlock/chaos/check"
 var longLockControls = []Control{
 	{
 		Name:   "no copy",
-		Breaks: "a restarted node gets a copy of the long locks before it votes",
+		Breaks: "a restarted node receives a copy of the long locks before it votes",
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
@@ -15,7 +15,7 @@ var longLockControls = []Control{
 	},
 	{
 		Name:   "copy from one source",
-		Breaks: "long locks are copied from so many voters that every majority includes one",
+		Breaks: "long locks are copied from enough voting nodes to intersect every majority",
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
@@ -24,7 +24,7 @@ var longLockControls = []Control{
 	},
 	{
 		Name:   "grants not listed",
-		Breaks: "a lock with a longer TTL than the MaxTTL is listed on the nodes that grant it",
+		Breaks: "a node that grants a lock whose TTL exceeds the MaxTTL records it in its list of long locks",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/redis/wire/lua/lib/guard.lua", "epoch.floor, epoch.max_ttl", "epoch.floor, math.huge"),
@@ -32,7 +32,7 @@ var longLockControls = []Control{
 	},
 	{
 		Name:   "copies not listed",
-		Breaks: "a node lists the long locks that it gets by a copy, so that it can pass them on",
+		Breaks: "a node adds copied long locks to its own list, so that other nodes can copy them in turn",
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
@@ -42,7 +42,7 @@ var longLockControls = []Control{
 	},
 	{
 		Name:   "renewals not listed",
-		Breaks: "an extension for longer than the MaxTTL lists its lock",
+		Breaks: "extending a lock beyond the MaxTTL adds it to the list of long locks",
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
@@ -52,7 +52,7 @@ var longLockControls = []Control{
 	},
 	{
 		Name:   "long renewal in quarantine",
-		Breaks: "a node that does not vote confirms no extension for longer than the MaxTTL",
+		Breaks: "a non-voting node does not confirm extensions longer than the MaxTTL",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/redis/wire/lua/extend.lua", "(is_long or not left) and vote_once()", "not left and vote_once()"),
@@ -60,7 +60,7 @@ var longLockControls = []Control{
 	},
 	{
 		Name:   "no wait for a silent node",
-		Breaks: "a node that gets no copy, because another is silent, waits until the long locks have expired",
+		Breaks: "a node that cannot copy the long locks because another node is unresponsive waits for them to expire",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/locker/fleet/longlocks.go", "req.LongLockStep = protocol.WaitOutLongLocks", ""),
@@ -68,7 +68,7 @@ var longLockControls = []Control{
 	},
 	{
 		Name:   "long locks waited out",
-		Breaks: "a restarted node waits for long locks only if it cannot get a copy",
+		Breaks: "a restarted node waits for long locks to expire only if it cannot copy them",
 		By:     check.Stuck,
 		Search: sim,
 		Edits: []Edit{
@@ -77,7 +77,7 @@ var longLockControls = []Control{
 	},
 	{
 		Name:   "released long lock kept",
-		Breaks: "a restarted node keeps no long lock that the other nodes have released",
+		Breaks: "a restarted node discards long locks that were released on the other nodes",
 		By:     check.Left,
 		Edits: []Edit{
 			replace("internal/locker/fleet/copy.go", "return j.write(released)", "return j.write(released[:0])"),
@@ -86,7 +86,7 @@ var longLockControls = []Control{
 	},
 	{
 		Name:   "loss of a long lock unseen",
-		Breaks: "the holder of a long lock learns within the quarantine that all its nodes have lost it",
+		Breaks: "if all nodes lose a long lock, its holder is notified within the quarantine period",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/locker/held/longlocks.go", "l.scheduleCheckIfLong(now, isUrgent)", "_, _ = l, now"),

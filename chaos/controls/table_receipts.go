@@ -6,7 +6,7 @@ import "github.com/quorumlock/redlock/chaos/check"
 var receiptControls = []Control{
 	{
 		Name:   "any receipt will do",
-		Breaks: "a reply counts only if it has the receipt of its own command",
+		Breaks: "a reply is accepted only if it carries the identifier of its own request",
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{

@@ -6,7 +6,7 @@ import "github.com/quorumlock/redlock/chaos/check"
 var tokenControls = []Control{
 	{
 		Name:   "unfenced store",
-		Breaks: "the store checks tokens (a store that does not)",
+		Breaks: "the store checks fencing tokens (disabled in this control)",
 		By:     check.LostUpdate,
 		Search: sim,
 	},
@@ -21,7 +21,7 @@ var tokenControls = []Control{
 	},
 	{
 		Name:   "early floor",
-		Breaks: "a token floor is read after the quarantine is over",
+		Breaks: "the lower bound for a node's tokens is read after its quarantine ends",
 		By:     check.TokenBack,
 		Search: sim,
 		Edits: []Edit{
@@ -40,7 +40,7 @@ var tokenControls = []Control{
 	},
 	{
 		Name:   "floor of its own",
-		Breaks: "a node that catches up gets a token floor above the tokens of the other nodes",
+		Breaks: "a recovering node resumes issuing tokens above those of the other nodes",
 		By:     check.TokenBack,
 		Search: sim,
 		Edits: []Edit{
@@ -49,7 +49,7 @@ var tokenControls = []Control{
 	},
 	{
 		Name:   "floor without a lead",
-		Breaks: "if too few nodes can report their tokens, the token floor is above every possible token",
+		Breaks: "if too few nodes can report their tokens, a recovering node resumes above every token that could have been issued",
 		By:     check.TokenBack,
 		Search: sim,
 		Edits: []Edit{
@@ -60,7 +60,7 @@ var tokenControls = []Control{
 	},
 	{
 		Name:   "Bootstrap without a lead",
-		Breaks: "Bootstrap sets a token floor above the tokens that emptied nodes may have issued",
+		Breaks: "Bootstrap starts tokens above any that the nodes may have issued before they lost their data",
 		By:     check.TokenBack,
 		Edits: []Edit{
 			replace("internal/locker/fleet/bootstrap.go",
@@ -70,7 +70,7 @@ var tokenControls = []Control{
 	},
 	{
 		Name:   "settled alone",
-		Breaks: "a client completes the catch-up of a node only if it reaches a majority of the nodes",
+		Breaks: "a client completes a node's recovery only if it can reach a majority of the nodes",
 		By:     check.TokenRepeated,
 		Edits: []Edit{
 			replace("internal/locker/fleet/settle.go", "if others.reachable+1 < a.group.Majority() {", "if false {"),
@@ -78,7 +78,7 @@ var tokenControls = []Control{
 	},
 	{
 		Name:   "permit below its floor",
-		Breaks: "a permit that is handed over has a higher token than all permits from before the call",
+		Breaks: "a permit acquired by handoff has a higher token than all permits granted before the call",
 		By:     check.TokenBack,
 		Edits: []Edit{
 			replace("internal/locker/waiting/recipient.go", "n.Token > recipient.tokenFloor", "true"),
@@ -86,7 +86,7 @@ var tokenControls = []Control{
 	},
 	{
 		Name:   "hand-over without a token",
-		Breaks: "a lock that is handed over has a token, even if the previous holder had none",
+		Breaks: "a lock acquired by handoff has a token, even if the previous holder had none",
 		By:     check.TokenMissing,
 		Edits: []Edit{
 			replace("internal/locker/acquire/grant.go", "fromNode.Token == 0", "false"),

@@ -6,7 +6,7 @@ import "github.com/quorumlock/redlock/chaos/check"
 var windowControls = []Control{
 	{
 		Name:   "written in any order",
-		Breaks: "a batch leaves only when the one before it has been written",
+		Breaks: "a batch is sent only after the previous batch has been written",
 		By:     check.Left,
 		Search: sim,
 		Edits: []Edit{
@@ -18,7 +18,7 @@ var windowControls = []Control{
 		// The schedule catches this control when a batch is repeated ahead of an earlier one. It does not detect a
 		// reply that is only delivered early, because that leaves no key behind in this schedule.
 		Name:   "delivered in any order",
-		Breaks: "a batch is neither repeated nor delivered ahead of an earlier one",
+		Breaks: "a batch is neither retried nor delivered ahead of an earlier batch",
 		By:     check.Left,
 		Search: sim,
 		Edits: []Edit{
@@ -29,7 +29,7 @@ var windowControls = []Control{
 		// The edit resends requests early only if the connection still works. If a batch replaced a connection that
 		// later batches still use, the library would crash before any check could report a finding.
 		Name:   "resent alone",
-		Breaks: "a batch absorbs the later ones before any of its requests is sent again",
+		Breaks: "a batch is merged with all later batches before any of its requests is resent",
 		By:     check.Left,
 		Search: sim,
 		Edits: []Edit{
@@ -41,8 +41,9 @@ var windowControls = []Control{
 	{
 		// After a broken connection, the batches are repeated in order on a new one. But the acquire that was
 		// sent on the old connection may still reach the server after the release, and set the key again.
-		Name:   "first copy forgotten",
-		Breaks: "an acquire that is repeated on a new connection may still arrive on the old one, so its release is repeated",
+		Name: "first copy forgotten",
+		Breaks: "if an acquire request is retried on a new connection, its release is " +
+			"repeated, because the original request may still arrive",
 		By:     check.Left,
 		Search: sim,
 		Edits: []Edit{

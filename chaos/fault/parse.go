@@ -13,7 +13,7 @@ import (
 func Parse(text string) (Fault, error) {
 	p := faultParser{words: strings.Fields(text)}
 	if err := p.parse(); err != nil {
-		return Fault{}, fmt.Errorf("fault %q: %v; write for example: 1.2s +800ms node 2,3 kill-empty", text, err)
+		return Fault{}, fmt.Errorf("fault %q: %v; example of a valid fault: 1.2s +800ms node 2,3 kill-empty", text, err)
 	}
 	return p.fault, nil
 }
@@ -45,7 +45,7 @@ func (p *faultParser) parse() (err error) {
 	f.Kind = Kind(p.next())
 	t, known := traits[f.Kind]
 	if !known {
-		return fmt.Errorf("kind %q is none of %v", f.Kind, Kinds())
+		return fmt.Errorf("unknown kind %q, expected one of %v", f.Kind, Kinds())
 	}
 	if err := p.parseTarget(targetType, target); err != nil {
 		return err
@@ -53,7 +53,7 @@ func (p *faultParser) parse() (err error) {
 	if t.takesBy {
 		f.By, err = time.ParseDuration(p.next())
 		if err != nil {
-			return fmt.Errorf("%s needs a duration", f.Kind)
+			return fmt.Errorf("%s requires a duration argument", f.Kind)
 		}
 	}
 	if err := p.parsePoint(); err != nil {
@@ -61,11 +61,11 @@ func (p *faultParser) parse() (err error) {
 	}
 	switch {
 	case len(p.words) > 0:
-		return fmt.Errorf("too much at its end: %s", strings.Join(p.words, " "))
+		return fmt.Errorf("unexpected trailing text: %s", strings.Join(p.words, " "))
 	case (f.On == nil) == (target == "?"):
-		return errors.New("a point goes with node ?, and node ? with a point")
+		return errors.New("a failpoint and \"node ?\" must be used together")
 	case t.instant != (f.For == 0):
-		return errors.New("how long it lasts is missing, or does not apply")
+		return errors.New("+DURATION must be omitted for instantaneous faults and is required for all others")
 	}
 	return nil
 }
@@ -75,12 +75,12 @@ func (p *faultParser) parseTimes() (err error) {
 	f := &p.fault
 	f.At, err = time.ParseDuration(p.next())
 	if err != nil || f.At < 0 {
-		return errors.New("it begins with the time, from 0 on")
+		return errors.New("the first field must be a non-negative start time")
 	}
 	if len(p.words) > 0 && strings.HasPrefix(p.words[0], "+") {
 		f.For, err = time.ParseDuration(p.next()[1:])
 		if err != nil || f.For <= 0 {
-			return errors.New("after + comes how long it lasts")
+			return errors.New("\"+\" must be followed by a positive duration")
 		}
 	}
 	return nil
@@ -94,7 +94,7 @@ func (p *faultParser) parseTarget(targetType, target string) (err error) {
 	switch {
 	case targetType == "client" && t.allClients:
 		if target != "all" {
-			return fmt.Errorf("%s is done to all clients: client all", f.Kind)
+			return fmt.Errorf("%s affects all clients, so its target must be \"client all\"", f.Kind)
 		}
 	case targetType == "client" && t.client:
 		f.Client, err = strconv.Atoi(target)
@@ -104,16 +104,16 @@ func (p *faultParser) parseTarget(targetType, target string) (err error) {
 		if t.partition {
 			f.Nodes = parseNodes(p.next())
 			if f.Nodes == nil {
-				return fmt.Errorf("%s needs the nodes that are out of reach", f.Kind)
+				return fmt.Errorf("%s requires a list of unreachable nodes", f.Kind)
 			}
 		}
 	case targetType == "node" && !t.client:
 		f.Nodes = parseNodes(target)
 		if f.Nodes == nil && target != "?" {
-			return errors.New("nodes are numbered from 1, or ? with a point")
+			return errors.New("expected node numbers starting from 1, or \"?\" with a failpoint")
 		}
 	default:
-		return errors.New("it is done to a node or to a client, as its kind is")
+		return errors.New("the target must be \"node\" for a node fault or \"client\" for a client fault")
 	}
 	return nil
 }
@@ -127,7 +127,7 @@ func (p *faultParser) parsePoint() error {
 	when := p.words[2]
 	vote, err := strconv.Atoi(p.words[3])
 	if err != nil || vote < 1 || (when != "before" && when != "after") || !slices.Contains([]Op{Acquire, Extend, Release}, op) {
-		return errors.New("a point is: on acquire|extend|release before|after VOTE")
+		return errors.New("a failpoint must have the form: on acquire|extend|release before|after VOTE")
 	}
 	p.fault.On = &Point{Op: op, After: when == "after", Vote: vote}
 	p.words = nil

@@ -241,7 +241,7 @@ func parse(text string, target any) (err error) {
 	case *bool:
 		*v = text == "on"
 		if !*v && text != "off" {
-			err = errors.New("is on or off")
+			err = errors.New("must be on or off")
 		}
 	case *[]float64:
 		err = parseList(text, v)
@@ -271,14 +271,14 @@ func ParsePlayedPlan(text string) (Plan, error) { return parsePlan(text, (*Plan)
 
 func parsePlan(text string, validate func(*Plan) error) (Plan, error) {
 	if len(text) > MaxPlanSize {
-		return Plan{}, fmt.Errorf("plan: it has more than %d MiB", MaxPlanSize>>20)
+		return Plan{}, fmt.Errorf("plan: size exceeds %d MiB", MaxPlanSize>>20)
 	}
 	var p Plan
 	isEmpty := true
 	for i, line := range linesOf(text) {
 		number := i + 1
 		if len(line) > MaxLineSize {
-			return Plan{}, fmt.Errorf("plan, line %d: more than %d bytes", number, MaxLineSize)
+			return Plan{}, fmt.Errorf("plan, line %d: length exceeds %d bytes", number, MaxLineSize)
 		}
 		name, value := cutField(line)
 		if name == "" || name[0] == '#' {
@@ -290,7 +290,7 @@ func parsePlan(text string, validate func(*Plan) error) (Plan, error) {
 		isEmpty = false
 	}
 	if isEmpty {
-		return Plan{}, errors.New("plan: it is empty")
+		return Plan{}, errors.New("plan: the file is empty")
 	}
 	p = With(p)
 	if err := validate(&p); err != nil {

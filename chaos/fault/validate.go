@@ -60,7 +60,7 @@ func (list *problems) add(format string, args ...any) {
 // inRange adds a problem unless a value is from least to most. NaN is in no range.
 func inRange[T int | float64 | time.Duration](list *problems, what string, value, least, most T) {
 	if !(value >= least && value <= most) {
-		list.add("%s %v: must be from %v to %v", what, value, least, most)
+		list.add("%s %v: must be between %v and %v", what, value, least, most)
 	}
 }
 
@@ -89,7 +89,7 @@ func (p *Plan) validatePlayed() error {
 	var list problems
 	p.validateBasics(&list)
 	if p.Clients < 1 || p.TTL <= 0 || p.Duration <= 0 {
-		list.add("clients %d, ttl %v and duration %v must be above 0", p.Clients, p.TTL, p.Duration)
+		list.add("clients %d, ttl %v and duration %v must all be positive", p.Clients, p.TTL, p.Duration)
 	}
 	return errors.Join(list...)
 }
@@ -97,18 +97,18 @@ func (p *Plan) validatePlayed() error {
 // validateBasics checks what both playing and judging rely on.
 func (p *Plan) validateBasics(list *problems) {
 	if !slices.Contains(Works(), p.Work) {
-		list.add("work %.64q: must be one of %s, or be left out for exclusive locks", p.Work, strings.Join(Works()[1:], ", "))
+		list.add("work %.64q: must be one of %s, or omitted for exclusive locks", p.Work, strings.Join(Works()[1:], ", "))
 	}
 	inRange(list, "nodes", p.Nodes, 1, MaxNodes)
 	inRange(list, "names", p.Names, 1, MaxNames)
 	if !(p.Drift >= 0 && p.Drift < 1) {
-		list.add("drift %v: must be at least 0 and below 1", p.Drift)
+		list.add("drift %v: must be at least 0 and less than 1", p.Drift)
 	}
 	if len(p.Faults) > MaxFaults {
-		list.add("%d faults: at most %d", len(p.Faults), MaxFaults)
+		list.add("%d faults: the maximum is %d", len(p.Faults), MaxFaults)
 	}
 	if len(p.TTLs) > MaxClients {
-		list.add("%d ttls: at most %d", len(p.TTLs), MaxClients)
+		list.add("%d ttls: the maximum is %d", len(p.TTLs), MaxClients)
 	}
 }
 
@@ -131,7 +131,7 @@ func (p *Plan) validateCounts(list *problems) {
 	inRange(list, "share", p.Share, 0, MaxClients)
 	inRange(list, "permits", p.Permits, 0, MaxPermits)
 	if len(p.Rates) > 0 && len(p.Rates) != p.Nodes {
-		list.add("%d rates for %d nodes", len(p.Rates), p.Nodes)
+		list.add("%d rates for %d nodes: specify one rate per node", len(p.Rates), p.Nodes)
 	}
 }
 
@@ -153,7 +153,7 @@ func (p *Plan) validateTimes(list *problems) {
 		inRange(list, "ttls", ttl, p.TTL, MaxTTLRatio*p.TTL)
 	}
 	if len(p.TTLs) > 0 && p.Tier != "sim" && p.Tier != "stack" {
-		list.add("ttls are for the tiers sim and stack")
+		list.add("ttls is supported only on the sim and stack tiers")
 	}
 	p.validateLongTTL(list)
 	p.validateLoad(list)
@@ -164,17 +164,18 @@ func (p *Plan) validateLongTTL(list *problems) {
 		return
 	}
 	if p.LongTTL <= p.Longest() || p.LongTTL > MaxTTLRatio*p.TTL {
-		list.add("longttl %v: must be above the MaxTTL of %v, and at most %v", p.LongTTL, p.Longest(), MaxTTLRatio*p.TTL)
+		list.add("longttl %v: must be above the MaxTTL of %v and at most %v", p.LongTTL, p.Longest(), MaxTTLRatio*p.TTL)
 	}
 	maintainsReplicas := p.Work == MaintenanceWork && (p.Tier == "cluster" || p.Tier == "sentinel")
 	if p.Tier != "sim" && p.Tier != "stack" && !maintainsReplicas {
-		list.add("longttl is for the tiers sim and stack, and with work %s for cluster and sentinel", MaintenanceWork)
+		list.add("longttl is supported only on the sim and stack tiers, or with \"work %s\" on the cluster and sentinel tiers",
+			MaintenanceWork)
 	}
 	if p.Clients <= ShortClients {
-		list.add("longttl needs more than %d clients, since those keep the ttl", ShortClients)
+		list.add("longttl requires more than %d clients, because the first %[1]d use the regular ttl", ShortClients)
 	}
 	if len(p.TTLs) > 0 || p.Work == LeaderWork {
-		list.add("longttl goes neither with ttls nor with work %s", LeaderWork)
+		list.add("longttl cannot be combined with ttls or \"work %s\"", LeaderWork)
 	}
 }
 
@@ -183,17 +184,17 @@ func (p *Plan) validateLeases(list *problems) {
 		return
 	}
 	if p.LongTTL == 0 {
-		list.add("leases needs longttl, which is their length")
+		list.add("leases requires longttl, which sets the lease duration")
 	}
 	if !slices.Contains(leaseWorks, p.Work) {
-		list.add("leases goes only with exclusive locks, or with work %s", strings.Join(leaseWorks[1:], ", "))
+		list.add("leases requires exclusive locks or one of these workloads: %s", strings.Join(leaseWorks[1:], ", "))
 	}
 }
 
 // validateRoutine refuses a claim that nothing would check: only simulations can tell a lost lock from a busy machine.
 func (p *Plan) validateRoutine(list *problems) {
 	if p.Routine && p.Tier != "sim" && p.Tier != "stack" {
-		list.add("routine is for the tiers sim and stack; the others have work %s", MaintenanceWork)
+		list.add("routine is supported only on the sim and stack tiers; use \"work %s\" on other tiers", MaintenanceWork)
 	}
 }
 
@@ -207,17 +208,17 @@ func (p *Plan) validateFeatures(list *problems) {
 		}
 	}
 	if p.Tier != "sim" && p.Tier != "stack" {
-		list.add("features are for the tiers sim and stack")
+		list.add("features are supported only on the sim and stack tiers")
 	}
 	if p.Work == LeaderWork || p.Work == MaintenanceWork {
-		list.add("features do not go with work %s", p.Work)
+		list.add("features cannot be combined with \"work %s\"", p.Work)
 	}
 }
 
 // validateStack checks the fields that need the real Lua scripts of the tier stack.
 func (p *Plan) validateStack(list *problems) {
 	if p.Tier != "stack" && (p.Namespace != "" || p.Eviction != "") {
-		list.add("namespace and eviction are for the tier stack")
+		list.add("namespace and eviction are supported only on the stack tier")
 	}
 	if p.Eviction != "" && p.Eviction != VolatileEviction && p.Eviction != AllKeysEviction {
 		list.add("eviction %.64q: must be %s or %s", p.Eviction, VolatileEviction, AllKeysEviction)
@@ -227,43 +228,46 @@ func (p *Plan) validateStack(list *problems) {
 func (p *Plan) validateMaintenance(list *problems) {
 	if p.Work != MaintenanceWork {
 		if p.MaxPause != 0 {
-			list.add("maxpause is for work %s", MaintenanceWork)
+			list.add("maxpause requires \"work %s\"", MaintenanceWork)
 		}
 		return
 	}
 	if p.MaxPause <= 0 || p.MaxPause >= p.Duration {
-		list.add("maxpause %v: work %s needs the longest pause of new locks, above 0 and below the duration", p.MaxPause, MaintenanceWork)
+		list.add("maxpause %v: \"work %s\" requires a limit on how long acquisitions may pause,"+
+			" which must be positive and less than the duration",
+			p.MaxPause, MaintenanceWork)
 	}
 	if p.Clients <= ShortClients {
-		list.add("work %s needs more than %d clients, since those are the rivals", MaintenanceWork, ShortClients)
+		list.add("\"work %s\" requires more than %d clients, because %[2]d of them contend for the locks that the others hold",
+			MaintenanceWork, ShortClients)
 	}
 	if len(p.TTLs) > 0 || p.Rest > 0 {
-		list.add("work %s goes neither with ttls nor with rest", MaintenanceWork)
+		list.add("\"work %s\" cannot be combined with ttls or rest", MaintenanceWork)
 	}
 }
 
 func (p *Plan) validateCluster(list *problems) {
 	if p.Tier != "cluster" {
 		if p.ClusterTimeout != 0 {
-			list.add("clustertimeout is for the tier cluster")
+			list.add("clustertimeout is supported only on the cluster tier")
 		}
 		return
 	}
 	inRange(list, "nodes", p.Nodes, MinClusterNodes, MaxClusterNodes)
 	inRange(list, "clustertimeout", p.ClusterTimeout, 500*time.Millisecond, 2*time.Minute)
 	if len(p.Rates) > 0 {
-		list.add("rates are not for the tier cluster")
+		list.add("rates are not supported on the cluster tier")
 	}
 	listed := make(map[string]bool)
 	for _, f := range p.Faults {
 		// The tier cluster injects faults in turn, and identifies each fault by its text.
 		if listed[f.String()] {
-			list.add("fault %.100s: it is listed twice", f)
+			list.add("fault %.100s: listed twice", f)
 		}
 		listed[f.String()] = true
 		// A hash slot can move only to the one master of the cluster that serves no node.
 		if (f.Kind == MoveSlot || f.Kind == AbandonMove) && len(f.Nodes) > 1 {
-			list.add("fault %.100s: one hash slot moves at a time", f)
+			list.add("fault %.100s: only one hash slot can be moved at a time", f)
 		}
 	}
 }
@@ -273,10 +277,10 @@ func (p *Plan) validateSentinel(list *problems) {
 		return
 	}
 	if p.Nodes != 1 {
-		list.add("nodes %d: must be 1 on the tier sentinel, where the master and its replicas are one node", p.Nodes)
+		list.add("nodes %d: must be 1 on the sentinel tier, where the master and its replicas form a single node", p.Nodes)
 	}
 	if len(p.Rates) > 0 {
-		list.add("rates are not for the tier sentinel")
+		list.add("rates are not supported on the sentinel tier")
 	}
 }
 
@@ -290,29 +294,29 @@ func (p *Plan) validateLoad(list *problems) {
 	}
 	load := float64(p.Nodes) * float64(p.Clients) * float64(p.Duration) / float64(p.TTL)
 	if load > float64(most) {
-		list.add("nodes * clients * duration / ttl is %.0f: at most %d; play several shorter plans", load, most)
+		list.add("nodes * clients * duration / ttl is %.0f, but the maximum is %d; run several shorter plans instead", load, most)
 	}
 }
 
 func (p *Plan) validateFault(list *problems, f Fault) {
 	what := fmt.Sprintf("fault %.100s:", f)
-	inRange(list, what+" its time", f.At, 0, MaxDuration)
-	inRange(list, what+" its length", f.For, 0, MaxDuration)
+	inRange(list, what+" start time", f.At, 0, MaxDuration)
+	inRange(list, what+" duration", f.For, 0, MaxDuration)
 	switch f.Kind {
 	case SetMaxTTL:
-		inRange(list, what+" the MaxTTL", f.By, p.TTL, MaxTTLRatio*min(p.TTL, LongestTTL))
+		inRange(list, what+" MaxTTL", f.By, p.TTL, MaxTTLRatio*min(p.TTL, LongestTTL))
 	case Jump:
-		inRange(list, what+" the step", f.By, -MaxDuration, MaxDuration)
+		inRange(list, what+" clock step", f.By, -MaxDuration, MaxDuration)
 	default:
-		inRange(list, what+" the delay", f.By, 0, MaxDuration)
+		inRange(list, what+" delay", f.By, 0, MaxDuration)
 	}
 	if len(f.Nodes) > 0 && slices.Max(f.Nodes) > p.Nodes || f.On != nil && f.On.Vote > p.Nodes {
-		list.add("%s there are %d nodes", what, p.Nodes)
+		list.add("%s the plan has only %d nodes", what, p.Nodes)
 	}
 	if len(slices.Compact(Sorted(f.Nodes))) < len(f.Nodes) {
 		list.add("%s a node is listed twice", what)
 	}
 	if f.Client > p.Clients {
-		list.add("%s there are %d clients", what, p.Clients)
+		list.add("%s the plan has only %d clients", what, p.Clients)
 	}
 }

@@ -103,11 +103,11 @@ func readLines(r io.Reader) (h Header, records []Record, err error) {
 	}
 	switch {
 	case errors.Is(in.Err(), bufio.ErrTooLong):
-		err = fmt.Errorf("history, line %d: more than %d MiB: %w", line+1, MaxLineSize>>20, in.Err())
+		err = fmt.Errorf("history, line %d: length exceeds %d MiB: %w", line+1, MaxLineSize>>20, in.Err())
 	case in.Err() != nil:
 		err = fmt.Errorf("history, line %d: %w", line+1, in.Err())
 	case truncated:
-		err = fmt.Errorf("history, line %d has no end, so the file was cut off: %w", line, io.ErrUnexpectedEOF)
+		err = fmt.Errorf("history, line %d: the file is truncated (no final newline): %w", line, io.ErrUnexpectedEOF)
 	case line == 0:
 		err = errors.New("history: the file is empty")
 	}
@@ -117,7 +117,7 @@ func readLines(r io.Reader) (h Header, records []Record, err error) {
 func parseHeader(line []byte) (h Header, err error) {
 	line = bytes.TrimPrefix(line, []byte("\ufeff")) // Some editors add a byte-order mark.
 	if err = json.Unmarshal(line, &h); err == nil && h.Version != Version {
-		err = fmt.Errorf("version %d; this program reads version %d", h.Version, Version)
+		err = fmt.Errorf("unsupported format version %d, expected version %d", h.Version, Version)
 	}
 	return h, err
 }

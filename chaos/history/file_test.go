@@ -47,11 +47,11 @@ func TestBadFiles(t *testing.T) {
 		records   int
 	}{
 		{"", "is empty", 0},
-		{strings.Replace(file, `"version":1`, `"version":2`, 1), "line 1: version 2; this program reads version 1", 0},
+		{strings.Replace(file, `"version":1`, `"version":2`, 1), "line 1: unsupported format version 2, expected version 1", 0},
 		{strings.Replace(file, `"version":1,`, "", 1), "line 1: version 0", 0},
 		{file[:40], "line 1", 0},
 		{file[:len(file)-9], "line 3", 1},
-		{file[:len(file)-1], "line 3 has no end", 2},
+		{file[:len(file)-1], "line 3: the file is truncated", 2},
 		{file + "noise\n" + file, "line 4", 2},
 		{file + "\n" + file, "line 4", 2},
 		{file + `{"kind":"try","call":1} {}` + "\n", "line 4", 2},

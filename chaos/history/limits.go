@@ -22,9 +22,9 @@ const (
 var ErrTooLarge = errors.New("history: too large")
 
 var (
-	errFileSize = fmt.Errorf("%w: it has more than %d MiB", ErrTooLarge, MaxFileSize>>20)
-	errRecords  = fmt.Errorf("%w: it has more than %d records", ErrTooLarge, MaxRecords)
-	errFaults   = fmt.Errorf("%w: it has more than %d faults, which no plan can have", ErrTooLarge, fault.MaxFaults)
+	errFileSize = fmt.Errorf("%w: more than %d MiB", ErrTooLarge, MaxFileSize>>20)
+	errRecords  = fmt.Errorf("%w: more than %d records", ErrTooLarge, MaxRecords)
+	errFaults   = fmt.Errorf("%w: more than %d faults, the maximum for a plan", ErrTooLarge, fault.MaxFaults)
 )
 
 // CheckSize reads a history without keeping it, and refuses one with too many bytes or records.

@@ -20,7 +20,7 @@ type clientHook struct {
 	dead atomic.Bool
 }
 
-var errDead = errors.New("ladder: this client is dead")
+var errDead = errors.New("ladder: the client was killed")
 
 // intercept sends commands, subject to the pause or the death that the schedule has arranged.
 func (h *clientHook) intercept(cmds []redis.Cmder, send func() error) (err error) {

@@ -23,24 +23,25 @@ type Rung struct {
 
 // Rungs returns all rungs, the lowest first.
 func Rungs() []Rung {
-	const freesNext = "a hold outlives its key, and its DEL frees the next holder's lock"
+	const freesNext = "the key expires while the holder is still working, and that holder's DEL releases the next holder's lock"
 	return []Rung{
-		{"SETNX, DEL", "the holder dies: locked for ever",
-			"dies holding", single{acquire: key.setnx, release: key.del}},
-		{"SETNX, then EXPIRE", "the client dies between the two: locked for ever",
-			"dies acquiring", single{acquire: key.setnxThenExpire, release: key.del}},
+		{"SETNX, DEL", "if the holder crashes, the lock is never released",
+			"the holder crashes", single{acquire: key.setnx, release: key.del}},
+		{"SETNX, then EXPIRE", "if the client crashes between the two commands, the lock never expires",
+			"a client crashes during acquisition", single{acquire: key.setnxThenExpire, release: key.del}},
 		{"SETNX and EXPIRE in Lua, plain DEL", freesNext,
-			"outlives its key, frees another's", single{acquire: key.setnxAndExpire, release: key.del}},
+			"a holder unlocks after its key has expired", single{acquire: key.setnxAndExpire, release: key.del}},
 		{"SET NX PX, plain DEL", freesNext,
-			"outlives its key, frees another's", single{acquire: key.setNxPx, release: key.del}},
-		{"+ random value, GET then DEL", "the key expires between the compare and the delete, which frees the next holder's lock",
-			"expires between compare and delete", single{acquire: key.setNxPx, release: key.getThenDel}},
-		{"+ compare and delete in Lua", "a hold outlives its key: two holders",
-			"outlives its key", single{acquire: key.setNxPx, release: key.compareAndDelete}},
-		{"+ watchdog renewal", "the one master restarts empty or fails over: two holders",
-			"restarts empty", single{acquire: key.setNxPx, release: key.compareAndDelete, renew: key.compareAndExpire}},
-		{"a majority of five, without restart guard", "a node that voted restarts empty and votes again: two holders",
-			"a voter restarts empty", single{}},
+			"a holder unlocks after its key has expired", single{acquire: key.setNxPx, release: key.del}},
+		{"+ random value, GET then DEL", "the key expires between GET and DEL, so DEL releases the next holder's lock",
+			"the key expires between compare and delete", single{acquire: key.setNxPx, release: key.getThenDel}},
+		{"+ compare and delete in Lua", "the key expires while the holder is still working, so a second client acquires the lock",
+			"the key expires while the lock is in use", single{acquire: key.setNxPx, release: key.compareAndDelete}},
+		{"+ watchdog renewal", "the only master restarts without data or fails over, so a second client acquires the lock",
+			"a server restarts without data", single{acquire: key.setNxPx, release: key.compareAndDelete, renew: key.compareAndExpire}},
+		{"a majority of five, without restart guard",
+			"a node that granted the lock restarts without data and votes again, so a second client acquires the lock",
+			"a member of the quorum restarts without data", single{}},
 		{Title: "this library"},
 	}
 }

@@ -28,41 +28,41 @@ type schedule struct {
 }
 
 var schedules = []schedule{
-	{"dies holding", nil, func(p *play, a actor) {
+	{"the holder crashes", nil, func(p *play, a actor) {
 		first := a.Gets(plain)
 		a.dead.Store(true)
 		first.Crash()
 		p.actor().Needs(plain, p.Bound())
 	}},
-	{"dies acquiring", nil, func(p *play, a actor) {
+	{"a client crashes during acquisition", nil, func(p *play, a actor) {
 		a.diesAfterCommand.Store(true)
 		a.Within(p.TTL / 3).Fails(plain)
 		p.actor().Needs(plain, p.Bound())
 	}},
-	{"outlives its key", []int{1, 2}, func(p *play, a actor) {
+	{"the key expires while the lock is in use", []int{1, 2}, func(p *play, a actor) {
 		a.Gets(plain)
 		p.actor().Try(plain)
 	}},
-	{"outlives its key, frees another's", []int{2, 3}, func(p *play, a actor) {
+	{"a holder unlocks after its key has expired", []int{2, 3}, func(p *play, a actor) {
 		first := a.Gets(lease(p.TTL / 3))
 		p.actor().Gets(lease(p.TTL))
 		first.Unlock()
 		p.actor().Within(p.TTL / 8).Try(plain)
 	}},
 	// Client 1 unlocks in time, but is paused before the command that deletes the key, until client 2 has the lock.
-	{"expires between compare and delete", []int{2, 3}, func(p *play, a actor) {
+	{"the key expires between compare and delete", []int{2, 3}, func(p *play, a actor) {
 		first := a.Gets(lease(p.TTL / 3))
 		a.deleteGate.Lock()
 		p.Go(first.Unlock)
 		second := p.actor().Try(lease(p.TTL))
 		a.deleteGate.Unlock()
-		p.Given(second != nil, "client 2 gets the lock")
+		p.Given(second != nil, "client 2 acquires the lock")
 		first.Unlock() // This call waits until the concurrent Unlock has returned.
 		p.actor().Within(p.TTL / 8).Try(plain)
 	}},
 	// Client 1 holds the lock on all servers. One server then loses its data, like a replica that is promoted before it
 	// has received the lock.
-	{"restarts empty", []int{1, 2}, func(p *play, a actor) {
+	{"a server restarts without data", []int{1, 2}, func(p *play, a actor) {
 		first := a.Gets(plain)
 		for len(p.fleet.Keys(lockName)[lockName]) < p.fleet.Len() {
 			p.requireTimeLeft(first)
@@ -73,7 +73,7 @@ var schedules = []schedule{
 	}},
 	// Client 1 holds the lock on nodes 1 to 3, since nodes 4 and 5 are down. Node 3 restarts empty, and nodes 4 and 5
 	// return. Then client 2, which has never seen the fleet, tries the lock.
-	{"a voter restarts empty", []int{1, 2}, func(p *play, a actor) {
+	{"a member of the quorum restarts without data", []int{1, 2}, func(p *play, a actor) {
 		p.fleet.Node(3).Kill()
 		p.fleet.Node(4).Kill()
 		p.restartEmpty(a, a.Gets(plain), p.fleet.Nodes()[2:]...)
@@ -97,6 +97,6 @@ func (p *play) restartEmpty(a actor, h *scene.Hold, nodes ...*redlocktest.Node) 
 // before the next step, which would hide the flaw.
 func (p *play) requireTimeLeft(h *scene.Hold) {
 	if p.Log.Now()-h.Record.Call > p.TTL/2 {
-		p.Check(errors.New("the servers took too long"))
+		p.Check(errors.New("the servers were too slow: more than half of the lock's TTL has elapsed"))
 	}
 }

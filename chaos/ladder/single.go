@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	errHeld = errors.New("ladder: held by another")
-	errOver = errors.New("ladder: lost or released")
+	errHeld = errors.New("ladder: the lock is held by another client")
+	errOver = errors.New("ladder: the lock was lost or released")
 )
 
 // forever is the validity of a lock whose holder does not track its expiry.

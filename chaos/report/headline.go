@@ -22,7 +22,7 @@ func (s summary) headline() string {
 	case mostSevereIs(levelUndecided):
 		return findings[0].Headline()
 	case slices.ContainsFunc(s.Tiers, Tier.missedCoverage):
-		return "Undecided: too little was tested"
+		return "Undecided: insufficient test coverage"
 	}
 	return "Undecided"
 }
@@ -44,8 +44,8 @@ func (s summary) notesOn(t Tier) (notes []note) {
 	}
 	share := func(plans int) string { return fmt.Sprintf("%s of %s", number(plans), count(t.Runs, "plan")) }
 	if t.TooManyWarnings {
-		add(share(t.WarnedPlans) + " had a minor timing finding. " +
-			"That is more than one plan and more than 1 % of the plans, so these findings fail the run.")
+		add(share(t.WarnedPlans) + " had a minor timing finding. These findings fail the run because they affect " +
+			"more than one plan and more than 1% of all plans.")
 	}
 	if t.warningCount() > 0 {
 		add(share(t.warningCount()) + " had a minor timing finding, which is only a warning. Use --strict to fail on any finding.")

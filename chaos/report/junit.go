@@ -63,7 +63,7 @@ func (s summary) junit() ([]byte, error) {
 			root.add(t.Name, junitCase{Name: "invalid plans", Skipped: message})
 		}
 	}
-	root.suite(runSuite).Output = s.Text() + joinLines([]string{"again: " + s.Command})
+	root.suite(runSuite).Output = s.Text() + joinLines([]string{"to repeat the run: " + s.Command})
 	text, err := xml.MarshalIndent(root, "", "  ")
 	return []byte(xml.Header + string(text) + "\n"), err
 }

@@ -149,7 +149,8 @@ func (d *drawing) drawClock(n int, nodeFaults []injected, y float64) float64 {
 	end := y
 	add := func(to time.Duration) {
 		if offset != 0 && to > d.From {
-			d.drawState(box{Class: "clock", Label: "clock " + signed(offset), Title: fmt.Sprintf("node %d: clock off by %v", n, offset), Y: y}, from, to)
+			d.drawState(box{Class: "clock", Label: "clock " + signed(offset), Title: fmt.Sprintf("node %d: clock offset %v",
+				n, offset), Y: y}, from, to)
 			end = y + barH + 1
 		}
 	}

@@ -58,7 +58,7 @@ func TestHugePage(t *testing.T) {
 	if n := strings.Count(page, "data-record"); len(page) > 2<<20 || n > maxRecordsDrawn || n < maxRecordsDrawn*3/4 {
 		t.Errorf("the page has %d bytes and %d holds", len(page), n)
 	}
-	for _, want := range []string{"Showing 10 of its 20,000 findings here. summary.json has 5,000.", "Too much happened", "In sight."} {
+	for _, want := range []string{"Showing 10 of 20,000 findings. summary.json lists 5,000.", "The window was narrowed", "In sight."} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page does not say %q", want)
 		}

@@ -88,15 +88,15 @@ func TestJudge(t *testing.T) {
 		reason string
 	}{
 		{func(*Report, *Tier) {}, OK, ""},
-		{func(r *Report, _ *Tier) { *r = Report{} }, Undecided, "Nothing was run."},
+		{func(r *Report, _ *Tier) { *r = Report{} }, Undecided, "No tests were run."},
 		{func(_ *Report, s *Tier) { s.Checks[0].Verdict = Violated }, Violated, "sim: overlap (C1): violated."},
 		{func(_ *Report, s *Tier) { s.Checks[0].Verdict = Undecided }, Undecided, "sim: overlap (C1): could not be decided."},
 		{func(_ *Report, s *Tier) { s.Checks[0].Verdict = "" }, Undecided, "could not be decided"},
 		{func(_ *Report, s *Tier) { s.Checks[0].Verdict = NotClaimed }, OK, ""},
 		{func(_ *Report, s *Tier) { s.Errors = []string{"seed 7: heal: no port"} }, Undecided, "seed 7: heal: no port"},
-		{func(_ *Report, s *Tier) { s.Checks = nil }, Undecided, "sim: no checker looked at it."},
+		{func(_ *Report, s *Tier) { s.Checks = nil }, Undecided, "sim: no checks were run."},
 		{func(_ *Report, s *Tier) { s.Coverage[0].Got = 1000 }, OK, ""},
-		{func(_ *Report, s *Tier) { s.Coverage[0].Got = 999 }, Undecided, "999 acquisitions, at least 1,000 wanted"},
+		{func(_ *Report, s *Tier) { s.Coverage[0].Got = 999 }, Undecided, "999 acquisitions, at least 1,000 required"},
 		{func(_ *Report, s *Tier) { s.DoubleGrants = 2 }, Violated, "2 double grants"},
 		{func(_ *Report, s *Tier) { s.StaleWrites = 1 }, Violated, "1 stale write"},
 		{func(r *Report, _ *Tier) { r.Skipped[0].Failed = true }, Undecided, "docker could not be run"},
@@ -104,8 +104,8 @@ func TestJudge(t *testing.T) {
 		{func(r *Report, _ *Tier) { r.Matrix[0].C4 = Violated }, Violated, "C4 under pause"},
 		{func(r *Report, _ *Tier) { r.Controls[0].Caught = false }, Undecided, `"minority" was not caught`},
 		{func(r *Report, _ *Tier) { r.Ladder[0].Found = false }, Undecided, `"SETNX" was not found`},
-		{func(r *Report, _ *Tier) { r.Ladder[1].Found = true }, Violated, `"this library" must have no flaw`},
-		{func(r *Report, s *Tier) { s.Checks, r.Matrix[0].C3 = nil, Violated }, Violated, "violated.\nsim: no checker"},
+		{func(r *Report, _ *Tier) { r.Ladder[1].Found = true }, Violated, `"this library" is expected to pass`},
+		{func(r *Report, s *Tier) { s.Checks, r.Matrix[0].C3 = nil, Violated }, Violated, "violated.\nsim: no checks"},
 	} {
 		r := small(t)
 		tier := &r.Tiers[0]
@@ -161,8 +161,8 @@ func TestWorst(t *testing.T) {
 		why      string
 	}{
 		"calm":             {calm, nil, 0, 1000 * ms, "no fault"},
-		"faults":           {faults, nil, 4950 * ms, 5950 * ms, "most faults meet: 3"},
-		"two holders":      {twice, nil, 8000 * ms, 9000 * ms, "client 2 and client 3 both believed in a for 50 ms"},
+		"faults":           {faults, nil, 4950 * ms, 5950 * ms, "most faults (3)"},
+		"two holders":      {twice, nil, 8000 * ms, 9000 * ms, "client 2 and client 3 both held a for 50 ms"},
 		"a mark before it": {twice, []Mark{{From: 7000 * ms, To: 7000 * ms, Text: "a stale write"}}, 6500 * ms, 7500 * ms, "a stale write"},
 		"at the beginning": {calm, []Mark{{From: ms}}, 0, 1000 * ms, ""},
 		"nothing":          {nil, nil, 0, 1000 * ms, "no fault"},

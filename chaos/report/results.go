@@ -36,7 +36,7 @@ func (r *Report) results(nameClaim func(string) string) []result {
 		l.addTier(t)
 	}
 	ran := slices.ContainsFunc(r.Tiers, func(t Tier) bool { return t.Runs > 0 })
-	l.add(runSuite, "at least one tier ran", ifElse(ran, OK, Undecided), "Nothing was run.")
+	l.add(runSuite, "at least one tier ran", ifElse(ran, OK, Undecided), "No tests were run.")
 	for _, s := range r.Skipped {
 		if s.Failed {
 			l.add(runSuite, s.What, Undecided, fmt.Sprintf("%s could not be run: %s", s.What, s.Why))
@@ -46,7 +46,7 @@ func (r *Report) results(nameClaim func(string) string) []result {
 	}
 	l.addMatrix(r.Matrix, r.Claims())
 	for _, c := range r.Controls {
-		reason := fmt.Sprintf("The control %q was not caught, so the suite may be blind to such a flaw.", c.Name)
+		reason := fmt.Sprintf("The negative control %q was not caught, so the suite may be unable to detect this kind of bug.", c.Name)
 		l.add("controls", c.Name, ifElse(c.Caught, OK, Undecided), reason)
 	}
 	for _, g := range r.Ladder {
@@ -74,18 +74,19 @@ func (l *resultList) addTier(t Tier) {
 	reported := slices.ContainsFunc(t.Checks, func(c Check) bool { return c.Verdict == Violated })
 	if t.DoubleGrants+t.StaleWrites > 0 && !reported {
 		counts := count(t.DoubleGrants, "double grant") + " and " + count(t.StaleWrites, "stale write")
-		l.add(t.Name, "counted violations", Violated, fmt.Sprintf("%s: %s, though no check says so.", t.Name, counts))
+		l.add(t.Name, "counted violations", Violated, fmt.Sprintf("%s: %s were counted, although no check reported a violation.",
+			t.Name, counts))
 	}
 	for _, f := range t.Coverage {
-		reason := fmt.Sprintf("%s: too little was covered: %s %s, at least %s wanted.", t.Name, number(f.Got), f.Name, number(f.Want))
+		reason := fmt.Sprintf("%s: insufficient coverage: %s %s, at least %s required.", t.Name, number(f.Got), f.Name, number(f.Want))
 		l.add(t.Name, "coverage: "+f.Name, ifElse(f.missed(), Undecided, OK), reason)
 	}
 	// An error means that something went untested, and a failed process may not have delivered all its records.
 	for i, text := range t.Errors {
-		l.add(t.Name, fmt.Sprintf("error %d", i+1), Undecided, fmt.Sprintf("%s: something could not be done: %s", t.Name, text))
+		l.add(t.Name, fmt.Sprintf("error %d", i+1), Undecided, fmt.Sprintf("%s: the suite encountered an error: %s", t.Name, text))
 	}
 	if t.Runs > 0 && len(t.Checks) == 0 {
-		l.add(t.Name, "checks", Undecided, t.Name+": no checker looked at it.")
+		l.add(t.Name, "checks", Undecided, t.Name+": no checks were run.")
 	}
 }
 
@@ -116,11 +117,11 @@ func cellClaims(c Cell) []Claim {
 
 func (l *resultList) addRung(g Rung) {
 	if g.Flaw == "" {
-		reason := fmt.Sprintf("The rung %q must have no flaw: %s", g.Name, g.Evidence)
+		reason := fmt.Sprintf("The ladder step %q is expected to pass, but a violation was found: %s", g.Name, g.Evidence)
 		l.add("ladder", g.Name, ifElse(g.Found, Violated, OK), reason)
 		return
 	}
-	reason := fmt.Sprintf("The flaw of the rung %q was not found, so the suite may be blind to it.", g.Name)
+	reason := fmt.Sprintf("The known flaw in the ladder step %q was not found, so the suite may be unable to detect it.", g.Name)
 	l.add("ladder", g.Name, ifElse(g.Found, OK, Undecided), reason)
 }
 

@@ -62,7 +62,7 @@ func Worst(records []history.Record, marks []Mark, width time.Duration) (Window,
 		return fit(first.From - width/2), "around the first violation: " + first.Text
 	}
 	if len(starts) == 0 {
-		return fit(0), "from the beginning: there was no fault"
+		return fit(0), "at the start of the run (no faults were injected)"
 	}
 	slices.Sort(starts)
 	best, most := 0, 0
@@ -71,7 +71,7 @@ func Worst(records []history.Record, marks []Mark, width time.Duration) (Window,
 			best, most = i, n
 		}
 	}
-	return fit(starts[best] - width/20), fmt.Sprintf("where the most faults meet: %d", most)
+	return fit(starts[best] - width/20), fmt.Sprintf("the interval with the most faults (%d)", most)
 }
 
 // overlaps returns the times at which two clients had conflicting holds of one lock. It leaves semaphores with too many
@@ -80,7 +80,7 @@ func overlaps(records []history.Record) (found []Mark) {
 	for _, crowd := range history.Crowds(records) {
 		if first, then := crowd.Other, crowd.Hold; then.Mode != history.Permit {
 			to := min(history.End(first), history.End(then))
-			text := fmt.Sprintf("client %d and client %d both believed in %s for %s", first.Client, then.Client, then.Name, span(to-then.Return))
+			text := fmt.Sprintf("client %d and client %d both held %s for %s", first.Client, then.Client, then.Name, span(to-then.Return))
 			found = append(found, Mark{Name: then.Name, From: then.Return, To: to, Text: text})
 		}
 	}
