@@ -10,15 +10,15 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Elector is for gocron.WithDistributedElector. The host that is the first to have a
-// job due leads from then on, and its lock renews itself. When it dies, another one
-// leads from the first job that is due after a TTL (redlock.WithTTL).
+// Elector implements leader election for gocron.WithDistributedElector. The first host on which a job is due becomes
+// the leader, and its lock is renewed automatically. If the leader crashes, another host takes over when the next job
+// is due after the TTL has expired (see [redlock.WithTTL]).
 //
-// A host that resigns just when a job is due has run it, and one whose clock is
-// behind may run it again. A Locker does not.
+// gocron consults the Elector only before each run. A running job is not cancelled when its host resigns or loses the
+// lock, so it can overlap with the next leader's jobs.
 //
-// gocron consults the Elector only before each run. A running job is not cancelled when
-// its host resigns or loses the lock, and can then overlap with the next leader's jobs.
+// If the leader resigns immediately after running a job, a host whose clock is behind may run the job again. A [Locker]
+// prevents this kind of duplicate run.
 type Elector struct {
 	locks *redlock.Locker
 	name  string
@@ -36,8 +36,8 @@ type Elector struct {
 	followsAnother bool    // whether another host led when the nodes last told
 }
 
-// NewElector makes an Elector. The name is that of a lock, and the same on all hosts;
-// redlock.ErrConfig says that it cannot be one.
+// NewElector creates an Elector. name is the lock name and must be the same on all hosts. NewElector returns
+// [redlock.ErrConfig] if it is not a valid lock name.
 func NewElector(locks *redlock.Locker, name string) (*Elector, error) {
 	if err := prepare(locks, name); err != nil {
 		return nil, err
@@ -53,14 +53,17 @@ func NewElector(locks *redlock.Locker, name string) (*Elector, error) {
 	}, nil
 }
 
-// IsLeader is called by gocron when a job is due: nil says that it runs here.
-// redlock.ErrHeld says that another host leads, and redlock.ErrNoQuorum, after a second
-// of attempts, that perhaps none does. gocron skips the run and drops the error without
-// calling gocron.AfterLockError: to hear of it, wrap this method. Jobs that are due together
-// share their attempts, so the last is answered as soon as the first.
+// IsLeader is called by gocron when a job is due. It returns nil if this host should run the job, and [redlock.ErrHeld]
+// if another host is the leader. If no quorum is available after one second of retries, it returns
+// [redlock.ErrNoQuorum], in which case there may be no leader. Jobs that are due at the same time share their lock
+// attempts, so the last job receives its result as quickly as the first.
 //
-// If nodes are in quarantine, as after a restart, IsLeader waits until they vote, unless
-// another host led at the last call, or at NewElector. See [Elector.SetLongestQuarantine].
+// On any error, gocron skips the run and discards the error without calling gocron.AfterLockError. Wrap this method to
+// observe errors.
+//
+// If nodes are quarantined, for example after a restart, IsLeader waits until they can vote again. It does not wait if
+// another host was the leader as of the previous call or, for the first call, as of NewElector. See
+// [Elector.SetLongestQuarantine].
 func (e *Elector) IsLeader(ctx context.Context) error {
 	if e.leads() {
 		return nil
@@ -111,10 +114,10 @@ func (e *Elector) campaign(ctx context.Context) outcome {
 	return result
 }
 
-// Resign releases the lock immediately, so that another host can lead. Closing the
-// redlock.Locker does the same. Neither waits for running jobs, so call Resign only after
-// the scheduler's Shutdown has returned nil. The errors are those of redlock.Lock.Unlock:
-// redlock.ErrNotHeld if this host has never led.
+// Resign releases the lock immediately so that another host can become the leader. Closing the [redlock.Locker] has the
+// same effect. Neither waits for running jobs, so call Resign only after the scheduler's Shutdown has returned nil.
+// Resign returns the same errors as [redlock.Lock.Unlock], including [redlock.ErrNotHeld] if this host has never been
+// the leader.
 func (e *Elector) Resign(ctx context.Context) error {
 	e.turn <- struct{}{} // An attempt that is under way may still win.
 	defer func() { <-e.turn }()

@@ -1,23 +1,22 @@
-// Package redlockgocron has gocron run each job on one of several hosts. There are
-// two ways, and a scheduler takes one of them:
+// Package redlockgocron integrates redlock with gocron, so that a job scheduled on multiple hosts runs on only one of
+// them.
 //
 //	locker, err := redlockgocron.NewLocker(locks, 5*time.Second) // locks is a redlock.Locker
 //	…
 //	scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(locker))
 //
-// With a [Locker] each run of a job is on the host that is quickest. With an
-// [Elector] one host runs all jobs, until it ends.
+// Configure the scheduler with either a [Locker] or an [Elector]. With a Locker, each run executes on whichever host
+// acquires the lock first. With an Elector, a single host runs all jobs until it stops.
 //
-// Give each job a name with gocron.WithName: it is the name of the lock. The default
-// is that of a Go function, which two jobs may share, and which changes with the
-// code.
+// Name each job with gocron.WithName, because the job name is used as the lock name. The default is the name of the
+// job's Go function, which may be shared by multiple jobs and can change when the code is refactored.
 //
 // # Shutdown
 //
-// Shut the scheduler down before you call [Elector.Resign] or close the redlock.Locker,
-// because both release locks even if jobs are running. By default, the scheduler's Shutdown
-// waits only 10 s for its jobs, so set gocron.WithStopTimeout above the duration of your
-// longest job. If Shutdown still times out, exit the process and let the locks expire.
+// Shut down the scheduler before calling [Elector.Resign] or closing the [redlock.Locker], because both release locks
+// even if jobs are still running. By default, the scheduler's Shutdown waits only 10 s for running jobs, so set
+// gocron.WithStopTimeout to more than the duration of your longest job. If Shutdown still times out, exit the process
+// and let the locks expire.
 package redlockgocron
 
 import (
@@ -30,13 +29,11 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Locker is for gocron.WithDistributedLocker and gocron.WithDistributedJobLocker.
-// While a job runs its lock renews itself, however long that takes, and other hosts
-// skip the job.
+// Locker implements per-job locking for gocron.WithDistributedLocker and gocron.WithDistributedJobLocker. A job's lock
+// is renewed automatically for as long as the job runs, and other hosts skip the job during that time.
 //
-// gocron does not tell a job that its lock was lost. Where two runs at a time do
-// harm, have the job take a lock of its own with redlock.Locker.Do, whose context
-// ends then.
+// gocron does not notify a job when its lock is lost. If concurrent runs would be harmful, acquire a separate lock
+// inside the job with [redlock.Locker.Do], which cancels its context when the lock is lost.
 type Locker struct {
 	locks *redlock.Locker
 	hold  time.Duration
@@ -44,19 +41,20 @@ type Locker struct {
 	longestQuarantine time.Duration
 }
 
-// NewLocker makes a Locker that counts runs of a job which begin within hold of each
-// other as one: hosts whose clocks differ begin the same run at different times, and
-// a short job is over when the last one begins. So hold must be longer than twice
-// what the clocks of the hosts may differ, and shorter than the time between two
-// runs: some seconds for a job that is due every minute. The nodes keep it as a
-// redlock.MinHold, also if this host goes away, and it may exceed the TTL.
+// NewLocker creates a Locker. hold is the deduplication window: runs of a job that start within hold of each other are
+// treated as the same run. The window is needed because clock skew causes hosts to start a run at different times, and
+// a short job may finish before the last host starts it.
 //
-// A gocron.DurationJob counts from the start of its own host, so each host runs it
-// unless hold is nearly its period: 55 s for a minute. For jobs with different
-// periods, give each its own Locker with gocron.WithDistributedJobLocker.
+// hold must be more than twice the maximum clock skew between hosts, and less than the interval between runs. A few
+// seconds is suitable for a job that runs every minute. The nodes enforce the window as a [redlock.MinHold], so it
+// applies even if this host goes down, and it may exceed the TTL.
 //
-// redlock.ErrConfig says that hold is a millisecond or less, or that the settings of
-// locks cannot work.
+// A gocron.DurationJob is scheduled relative to each host's start time, so every host runs it unless hold is close to
+// the job's interval, for example 55 s for a one-minute interval. If jobs have different intervals, configure a
+// separate Locker for each with gocron.WithDistributedJobLocker.
+//
+// NewLocker returns [redlock.ErrConfig] if hold is one millisecond or less, or if the underlying redlock.Locker is
+// misconfigured.
 func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 	if hold <= time.Millisecond { // a number without its unit, say
 		return nil, fmt.Errorf("%w: hold %v: must be greater than 1ms", redlock.ErrConfig, hold)
@@ -67,16 +65,16 @@ func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 	return &Locker{locks: locks, hold: hold, longestQuarantine: defaultLongestQuarantine}, nil
 }
 
-// Lock is called by gocron, with the name of a job. The lock has the name of the
-// job; beside it there is name/started, for as long as NewLocker was told.
+// Lock is called by gocron with the name of a job. It acquires two locks: one named after the job, and one named
+// name/started, which is held for the hold duration passed to NewLocker.
 //
-// After an error gocron skips the run and calls the job's gocron.AfterLockError.
-// redlock.ErrHeld is normal: another host has the run. With redlock.ErrNoQuorum
-// perhaps none has; Lock has tried for half of hold, or of the MaxTTL if that is less,
-// for each of the two names.
+// On any error, gocron skips the run and calls the job's gocron.AfterLockError listener. [redlock.ErrHeld] is expected
+// and indicates that another host has claimed the run. [redlock.ErrNoQuorum] indicates that the job may not have run on
+// any host. Before returning ErrNoQuorum, Lock retries each of the two locks for half of hold or half of the MaxTTL,
+// whichever is shorter.
 //
-// If nodes are in quarantine, as after a restart, Lock waits until they vote, and the
-// run begins late. Its hold is then at least 4 s. See [Locker.SetLongestQuarantine].
+// If nodes are quarantined, for example after a restart, Lock waits until they can vote again, which delays the run.
+// The hold duration for a delayed run is at least 4 s. See [Locker.SetLongestQuarantine].
 func (l *Locker) Lock(ctx context.Context, name string) (gocron.Lock, error) {
 	// Older versions take these two names in this order. With another order, an old
 	// and a new host could get one name each, and both skip the run.

@@ -17,11 +17,12 @@ const (
 	waitBeyondQuarantine = 20 * time.Second
 )
 
-// SetLongestQuarantine sets how much may be left of a quarantine for Lock to wait it out. The default is a minute.
-// With more left, or with a d of 0 or less, the run is skipped. Call it before the scheduler starts.
+// SetLongestQuarantine sets the maximum remaining quarantine time that Lock will wait for. The default is one minute.
+// If more time remains, or if d is zero or negative, Lock does not wait and the run is skipped. Call it before starting
+// the scheduler.
 func (l *Locker) SetLongestQuarantine(d time.Duration) { l.longestQuarantine = d }
 
-// SetLongestQuarantine is [Locker.SetLongestQuarantine] for IsLeader.
+// SetLongestQuarantine is like [Locker.SetLongestQuarantine], but applies to IsLeader.
 func (e *Elector) SetLongestQuarantine(d time.Duration) { e.longestQuarantine = d }
 
 // timeToWaitOut returns how long to wait for the nodes after a try has ended with err. The result is 0 unless nodes are

@@ -1,34 +1,31 @@
-// Package leader elects one of several processes. A process leads for as long as it holds
-// a lock.
+// Package leader implements leader election on top of a distributed lock. A process is the leader for as long as it
+// holds the lock.
 //
 //	election := leader.New(locker, "leader/indexer", hostname)
 //	err := election.RunGracefully(ctx, leader.Callbacks{
 //		OnStartedLeading: func(ctx context.Context, term *leader.Term) {
-//			index(ctx, term.Token()) // ctx ends when it leads no more
+//			index(ctx, term.Token()) // ctx is cancelled when leadership ends
 //		},
-//		OnStoppedLeading: func() { log.Print("leads no more") },
-//		OnNewLeader:      func(who string) { log.Print(who, " leads") },
+//		OnStoppedLeading: func() { log.Print("no longer the leader") },
+//		OnNewLeader:      func(identity string) { log.Print("new leader: ", identity) },
 //	})
 //
-// Every process calls [Election.RunGracefully] with the same office, and with an identity of its
-// own. One process leads, and the others wait. A leader that resigns hands the office
-// over to the next one in a single round trip. If a leader dies, the next one follows
-// when the TTL has passed ([redlock.WithTTL]).
+// Each process creates an Election with the same lock name and a unique identity, and calls [Election.RunGracefully].
+// One process becomes the leader while the others wait. When the leader resigns, leadership is handed off to the next
+// candidate in a single round trip. If the leader crashes, the next candidate takes over once the TTL expires (see
+// [redlock.WithTTL]).
 //
-// To shut down, cancel ctx on SIGTERM, and close the Locker after RunGracefully has returned.
-// The leader keeps its lock until OnStartedLeading returns. [Election.Run] instead resigns
-// within one TTL, even if the callback is still running.
+// To shut down, cancel ctx on SIGTERM and close the Locker after RunGracefully returns. The leader keeps its lock until
+// OnStartedLeading returns. In contrast, [Election.Run] resigns within one TTL, even if the callback is still running.
 //
-// If you do not want callbacks, call [Election.Campaign]. It returns a [Term], which you
-// end with [Term.Resign]. [Election.Leader] returns the present leader, and
-// [Election.Observe] reports each change.
+// To run an election without callbacks, use [Election.Campaign], which returns a [Term], and call [Term.Resign] to step
+// down. [Election.Leader] returns the current leader, and [Election.Observe] reports leadership changes.
 //
-// # Two leaders
+// # Fencing stale leaders
 //
-// No two terms overlap, under the conditions that package redlock lists. But a leader may
-// be suspended, by its machine or its operating system. When it wakes, it may write
-// before it notices that another process leads. So send [Term.Token] with each write. It
-// is greater than that of every earlier term, so the store can refuse a write with a
-// smaller token than it has seen. [FenceSQL], [FencePgx] and [FenceRedis] do that, in the same step
-// as the write.
+// Leadership terms never overlap under the assumptions documented in package redlock. However, a leader may be
+// suspended by its machine or operating system, and then perform a write after resuming, before it detects that it has
+// been replaced. To protect against this, include the fencing token from [Term.Token] in every write. Tokens increase
+// with each term, so the data store can reject a write whose token is lower than the highest it has seen. [FenceSQL],
+// [FencePgx] and [FenceRedis] perform this check atomically with the write.
 package leader

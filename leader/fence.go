@@ -9,28 +9,30 @@ import (
 	"strconv"
 )
 
-// ErrDeposed is returned by the fences if the store has seen the token of a later term. Nothing was written.
+// ErrDeposed is returned by [FenceSQL], [FencePgx] and [FenceRedis] if the data store has already seen a fencing token
+// from a later term. No data was written.
 var ErrDeposed = errors.New("leader: there has been a later leader")
 
 // errZeroToken rejects a token of 0, because a fence with that token would keep no earlier leader out.
 var errZeroToken = errors.New("leader: the token is 0, which is not a valid fencing token:" +
 	" pass the token of a lock whose Locker uses neither WithoutFencing nor WithBestEffort")
 
-// FenceSQL lets a transaction continue only if no later leader has written. Call it first
-// in each transaction, with the token of the term. After any error, roll back; after
-// ErrDeposed, also stop leading. Each office needs a table of its own, with a row. These
-// statements make it, and may be run again at each start:
+// FenceSQL protects a SQL transaction against a stale leader by returning [ErrDeposed] if a newer leader has already
+// written. Call it at the start of each transaction with the term's fencing token. Roll back the transaction on any
+// error. On ErrDeposed, also stop acting as the leader. For pgx, use [FencePgx].
+//
+// Each election requires its own table containing a row. The following statements create the table and are safe to run
+// on every startup:
 //
 //	CREATE TABLE IF NOT EXISTS indexer_term (token BIGINT NOT NULL, writes BIGINT NOT NULL);
 //	INSERT INTO indexer_term SELECT 0, 0 WHERE NOT EXISTS (SELECT * FROM indexer_term);
 //
-// In a table with several rows the largest token counts, and NULL counts as 0. A table
-// without a row is an error other than ErrDeposed.
+// The table's rows remain locked until the transaction ends. This serializes all transactions that use the table,
+// whether they belong to the same leader or to different leaders. At isolation levels above READ COMMITTED, PostgreSQL
+// aborts the waiting transaction with a serialization error; retry the transaction in that case.
 //
-// The rows stay locked until the transaction ends. So the transactions that use this
-// table run one after the other: those of one leader, and also those of an old and a new
-// leader. Above READ COMMITTED, PostgreSQL fails the one that had to wait with a
-// serialization error: run it again. With pgx, use [FencePgx].
+// If the table has multiple rows, the highest token is used, and NULL is treated as 0. An empty table results in an
+// error other than ErrDeposed.
 func FenceSQL(ctx context.Context, tx *sql.Tx, table string, token uint64) error {
 	exec := func(statement string) (int64, error) {
 		result, err := tx.ExecContext(ctx, statement)
@@ -43,16 +45,16 @@ func FenceSQL(ctx context.Context, tx *sql.Tx, table string, token uint64) error
 	return fenceTable(table, token, exec, queryInt)
 }
 
-// PgxTx is what FencePgx needs of a pgx.Tx, written so that this package does not import pgx.
+// PgxTx is the subset of pgx.Tx required by FencePgx. It is generic so that this package does not depend on pgx.
 type PgxTx[Tag, Row any] interface {
 	Exec(ctx context.Context, sql string, args ...any) (Tag, error)
 	QueryRow(ctx context.Context, sql string, args ...any) Row
-	// Commit is never called. It is required so that a pool or a connection cannot be passed by mistake: outside a
-	// transaction, the fence would protect nothing.
+	// Commit is never called. It prevents a pool or connection from being passed by mistake, because fencing provides
+	// no protection outside a transaction.
 	Commit(ctx context.Context) error
 }
 
-// FencePgx is [FenceSQL] for a pgx.Tx. Go infers the type parameters:
+// FencePgx is like [FenceSQL], but accepts a pgx.Tx. The type parameters are inferred:
 //
 //	err := leader.FencePgx(ctx, tx, "indexer_term", term.Token())
 func FencePgx[Tag interface{ RowsAffected() int64 }, Row interface{ Scan(...any) error }](

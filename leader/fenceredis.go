@@ -12,8 +12,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// ErrInexactReply is returned by [FenceRedis] if the command was executed, but its reply
-// has an integer that a script cannot pass on exactly.
+// ErrInexactReply is returned by [FenceRedis] if the command was executed but its reply contains an integer that a Lua
+// script cannot return without losing precision.
 var ErrInexactReply = errors.New("leader: the command was executed, but its reply has an integer of 2^53 or more," +
 	" which a script would round: read the value without FenceRedis")
 
@@ -23,20 +23,18 @@ var fenceScriptSource string
 // fenceScript compares the token and executes the command of FenceRedis in one atomic step.
 var fenceScript = redis.NewScript(fenceScriptSource)
 
-// FenceRedis executes a command, unless a later leader has executed one with the same
-// key. The key stores the largest token. Comparison and command are one step. In a
-// Cluster, key and the keys of the command need a common hash tag.
+// FenceRedis atomically checks a fencing token and executes a Redis command. The highest token seen so far is stored in
+// key. If a newer leader has already used the same key, the command is not executed and the error is [ErrDeposed].
 //
 //	err := leader.FenceRedis(ctx, client, "indexer:term", term.Token(), "SET", "indexer:at", 42).Err()
 //
-// If a later leader has used the key, the command is not executed, and the error is
-// [ErrDeposed]. The command must have fewer than 8,000 words, the limit of a script.
+// In Redis Cluster, key must share a hash tag with the command's keys. Because of a Lua script limit, the command must
+// have fewer than 8,000 arguments, including its name.
 //
-// The result is the reply of the command, and no integer in it is rounded. INCR, INCRBY,
-// DECR, DECRBY, HINCRBY, BITFIELD and BITFIELD_RO return any int64. If another command
-// replies with an integer of 2^53 or more in magnitude, as PEXPIRETIME or the command of a
-// module may, the error is [ErrInexactReply]. A BITFIELD command with such a reply also
-// fails with that error if it has more than about 700 operations.
+// The result is the command's reply, in which integers are never rounded. INCR, INCRBY, DECR, DECRBY, HINCRBY, BITFIELD
+// and BITFIELD_RO support the full int64 range. If any other command, such as PEXPIRETIME or a module command, returns
+// an integer with a magnitude of 2^53 or more, the error is [ErrInexactReply]. The same limit applies to a BITFIELD
+// command with more than about 700 operations.
 func FenceRedis(ctx context.Context, client redis.Scripter, key string, token uint64, command ...any) *redis.Cmd {
 	if token == 0 {
 		refused := redis.NewCmd(ctx)

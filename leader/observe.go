@@ -13,21 +13,22 @@ import (
 // messages only to clients that wait for a lock. A follower does not need to learn of a change sooner.
 const observeInterval = time.Second
 
-// Leader asks the nodes who leads. It returns the identity of the leader, or "" if nobody
-// leads. The answer may be out of date when it arrives.
+// Leader queries the nodes and returns the identity of the current leader, or "" if there is none. The result may
+// already be stale when it is returned.
 func (e *Election) Leader(ctx context.Context) (string, error) {
 	state, err := e.locker.Inspect(ctx, e.lockName)
 	return state.Meta, err
 }
 
-// Observe yields the present leader, and then each change, until ctx ends or the Locker
-// is closed:
+// Observe yields the identity of the current leader, followed by each leadership change, until ctx is cancelled or the
+// Locker is closed:
 //
-//	for who := range election.Observe(ctx) {
+//	for identity := range election.Observe(ctx) {
+//		log.Printf("leader: %q", identity)
+//	}
 //
-// The value is "" while nobody leads. Observe asks each node once a second. It reports a
-// change within that time, and may miss a term that is shorter. It yields nothing while
-// too few nodes answer.
+// The identity is "" when there is no leader. Observe polls each node once per second, so it reports a change within
+// that interval and may miss shorter terms. It yields no values while too few nodes are responding.
 func (e *Election) Observe(ctx context.Context) iter.Seq[string] { return e.observe(ctx, nil) }
 
 // observe implements Observe. A value on checkNow makes it ask the nodes at once, without waiting for

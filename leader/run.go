@@ -10,43 +10,39 @@ import (
 	"github.com/quorumlock/redlock/internal/opaque"
 )
 
-// Callbacks are the functions that [Election.RunGracefully] and [Election.Run] call. Each may be nil.
+// Callbacks contains the functions called by [Election.RunGracefully] and [Election.Run]. Any of them may be nil.
 type Callbacks struct {
-	// OnStartedLeading is called in its own goroutine when the candidate leads. ctx is a
-	// child of the caller's ctx, and is also cancelled when the lock is lost or resigned. The callback
-	// should then finish its work and return. Returning earlier does not end the term;
-	// [Term.Resign] does.
+	// OnStartedLeading is called in its own goroutine when the candidate becomes the leader. ctx is derived from the
+	// caller's context, and is also cancelled when the lock is lost or the leader resigns. The callback should then
+	// finish its work and return. Returning early does not end the term; call [Term.Resign] to step down.
 	OnStartedLeading func(ctx context.Context, term *Term)
-	// OnStoppedLeading is called once for each term, when it is over. If the lock is
-	// lost, that is at its Until at the latest, even if OnStartedLeading is still
-	// running. So it is called before anybody else can lead. After a resignation, the
-	// next leader may lead already.
+	// OnStoppedLeading is called once at the end of each term. If the lock is lost, it is called no later than the end
+	// of the lock's validity (Until), and therefore before another candidate can be elected, even if OnStartedLeading
+	// is still running. After a resignation, the next leader may already have taken over.
 	OnStoppedLeading func()
-	// OnNewLeader is called with the identity of each new leader, including this
-	// candidate. There is one call at a time. It may miss a short term, see Observe.
+	// OnNewLeader is called with the identity of each new leader, including this candidate. Calls are never concurrent.
+	// Short terms may be missed; see [Election.Observe].
 	OnNewLeader func(identity string)
 }
 
-// ErrStillWorking is returned by Run and RunGracefully if ctx is cancelled and the term is over, but
-// OnStartedLeading has not returned.
+// ErrStillWorking is returned by Run and RunGracefully if OnStartedLeading is still running after ctx has been
+// cancelled and the term has ended.
 var ErrStillWorking = errors.New("leader: its term is over, and OnStartedLeading has not returned")
 
-// Run stands for election again and again until ctx ends, and calls the Callbacks. It
-// returns
+// Run campaigns for leadership and invokes the callbacks until ctx is cancelled. If leadership is lost, it campaigns
+// again as soon as OnStartedLeading has returned.
 //
-//   - nil when ctx has ended. If this candidate led, OnStartedLeading has returned and
-//     the candidate has resigned, so that the next one leads at once;
-//   - ErrStillWorking if OnStartedLeading did not return before the Until that the
-//     lock had when ctx ended, nor within a second of the end of the term. The candidate
-//     has resigned all the same;
-//   - an error of Campaign if waiting cannot help: a wrong name or password, or a
-//     Locker that was closed.
+// Run resigns within one TTL of cancellation, so a slow OnStartedLeading can still be running when the next leader
+// takes over. Use [Election.RunGracefully] to prevent this.
 //
-// After a lost term, Run stands for election again as soon as OnStartedLeading has
-// returned.
+// Run returns one of the following:
 //
-// Run resigns within one TTL of the cancellation, so a slow OnStartedLeading can overlap
-// with the next leader. Use [Election.RunGracefully] to prevent that.
+//   - nil once ctx is cancelled. If this candidate was the leader, OnStartedLeading has returned and the candidate has
+//     resigned, so the next candidate can take over immediately.
+//   - [ErrStillWorking] if OnStartedLeading does not return in time. Run waits until the end of the lock's validity
+//     (Until) as of the cancellation, resigns regardless, and allows the callback one more second after the term ends.
+//   - An error from Campaign that cannot be resolved by waiting, such as an invalid lock name, a wrong password or a
+//     closed Locker.
 func (e *Election) Run(ctx context.Context, c Callbacks) error {
 	return e.run(ctx, c, drainWithinValidity)
 }

@@ -13,128 +13,128 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// Client is what a [Redis] needs of a client library: it sends batches, reads their replies, and
-// subscribes. [New] makes a Client from a go-redis client, and [NewClient] accepts any other. All
-// methods may be called at the same time.
+// Client adapts a Redis client library for use by a [Redis] node. It sends batches of commands, reads their replies,
+// and subscribes to channels. [New] creates a Client from a go-redis client, and [NewClient] accepts any other
+// implementation. All methods must be safe for concurrent use.
 //
-// A Client must give each command its own result, or a lock can get two holders. The node checks that for go-redis and
-// for the modules rueidis and valkey, but not for a Client of yours, even one that wraps theirs.
+// A Client must match every result to the correct command; otherwise a lock can be granted to two holders. The node
+// verifies this for go-redis and for the rueidis and valkey modules. It does not verify custom implementations,
+// including wrappers around the provided Clients.
 type Client interface {
-	// Target returns what the client knows about its server.
+	// Target describes the server that the client connects to.
 	Target() Target
-	// Connect returns a connection that nobody else uses. The connection may be opened at its first use.
+	// Connect returns a dedicated connection, which may be opened lazily on first use.
 	Connect() Conn
-	// Subscribe listens to a channel until ctx ends or the connection breaks. It calls onSubscribed when
-	// the server has confirmed the subscription, and onMessage for each message. If the server sends
-	// nothing for maxSilence, Subscribe must check that the server still answers.
+	// Subscribe listens on a channel until ctx is cancelled or the connection fails. It calls onSubscribed once the
+	// server confirms the subscription, and onMessage for each message. If nothing is received for maxSilence,
+	// Subscribe must check that the server is still responsive.
 	Subscribe(
 		ctx context.Context, channel string, maxSilence time.Duration, onSubscribed func(), onMessage func(string),
 	) error
-	// Closed reports whether the program has closed the client, so that it cannot be used any more.
+	// Closed reports whether the application has closed the underlying client, making it unusable.
 	Closed() bool
-	// Close frees what the Client has made itself. It leaves the program's client open.
+	// Close releases the resources that the Client created. It leaves the application's client open.
 	Close()
 }
 
-// Teller is a Client that reports each write to its connections. Unlock uses this to wait until its
-// release has been written, because the program may exit right afterwards. With any other Client, Unlock
-// must wait for the reply.
+// Teller is a Client that reports each write to its connections. Because an application may exit immediately after
+// Unlock, Unlock uses these reports to wait until the release request has been written. If the Client does not
+// implement Teller, Unlock must wait for the reply instead.
 type Teller interface {
 	Client
-	// Tell registers onWrite, and is called once, before Connect. Each connection from Connect must call
-	// onWrite after every write (see [Telling]), except for writes after its Close.
+	// Tell registers the onWrite callback. It is called once, before Connect. Every connection returned by Connect must
+	// call onWrite after each write (see [Telling]), unless the connection has already been closed.
 	Tell(onWrite func())
 }
 
-// Telling wraps conn so that it calls onWrite after each write, as a [Teller] needs. The wrapper still
-// exposes the socket, which go-redis inspects before it reuses an idle connection.
+// Telling wraps conn to call onWrite after each write, as required by [Teller]. The wrapper still exposes the
+// underlying socket, which go-redis inspects before reusing an idle connection.
 func Telling(conn net.Conn, onWrite func()) net.Conn { return driver.ReportWrites(conn, onWrite) }
 
-// Conn is the interface of an ordered connection to a server: commands are executed in the order in
-// which they were sent, and none is sent twice. It has two methods:
+// Conn is an ordered connection to a server: commands are executed in the order in which they were sent, and no command
+// is sent twice. The interface has two methods:
 //
 //	Do(ctx context.Context, commands [][]any, results []Result) error
 //	Close(reusable bool)
 //
-// Do sends the commands as one pipeline, and stores the answer to each at the same index of results.
-// Errors of the server match [ServerError]. A command without an answer gets an empty Result or
-// another error, and may or may not have been executed. Do must return by the deadline of ctx. It has
-// to read that from ctx.Deadline, since ctx.Done may not be closed then.
+// Do sends the commands as one pipeline and stores each reply at the corresponding index of results. Errors returned by
+// the server match [ServerError]. If a command receives no reply, its Result is empty or contains a different kind of
+// error, and the command may or may not have been executed. Do must return by the deadline of ctx. It must read the
+// deadline from ctx.Deadline, because ctx.Done is not necessarily closed when the deadline passes.
 //
-// Close ends the connection. If reusable is true, the Client may keep it for the next Connect.
+// Close closes the connection. If reusable is true, the Client may retain the connection for the next Connect.
 //
-// A Conn leads to one server for its whole life, since the node checks the server only once. After the
-// connection has broken, Do returns an error and does not connect again, because the address may lead
-// elsewhere now. Only the Conn of a client whose [Target] is Pooled may connect again.
+// The node validates the server only once, so a Conn must remain connected to the same server for its entire lifetime.
+// After a connection failure, Do must return an error instead of reconnecting, because the address may now point to a
+// different server. A Conn may reconnect only if its client's [Target] has Pooled set.
 type Conn = driver.Conn
 
-// DuplexConn is a [Conn] that takes further pipelines while earlier ones are unanswered. With it, a request to a distant
-// server does not wait for the reply to the batch before it. It has one more method:
+// DuplexConn is a [Conn] that supports multiple pipelines in flight, so that a request on a high-latency link does not
+// have to wait for the reply to the previous batch. It adds one method:
 //
 //	Exchange(ctx context.Context, commands [][]any, results []Result, onWritten func()) error
 //
-// Exchange is like Do, and calls onWritten once all its commands have been written to the socket. The next Exchange may
-// begin from then on, or when this one has returned. The server must execute the pipelines in that order. onWritten
-// may be called from any goroutine, at most once, and not after Exchange has returned. If it is never called, the
-// connection carries one pipeline at a time.
+// Exchange is like Do, but calls onWritten once all of its commands have been written to the socket. The next Exchange
+// may start as soon as onWritten is called or the current call returns, and the server must execute the pipelines in
+// the order in which they started. onWritten may be called from any goroutine, but at most once and never after
+// Exchange has returned. If it is never called, the connection carries one pipeline at a time.
 //
-// The deadline for the results is postponed by the time for which a pipeline waits for those of earlier ones. If the
-// connection breaks or one pipeline times out, all later ones must fail, also those that are still to begin. Do and Close are called only while no
-// Exchange is under way. The node does not use the reports of a [Teller] for such a connection.
+// A pipeline's deadline is extended by the time it spends waiting for the results of earlier pipelines. If the
+// connection fails or a pipeline times out, all later pipelines must fail, including any that have not started yet. Do
+// and Close are called only while no Exchange is in progress. The node does not use [Teller] reports for a DuplexConn.
 type DuplexConn = driver.DuplexConn
 
-// Result is the answer to one command.
+// Result is the reply to a single command. It has the following fields:
 //
-//	Value any   an int64, a string, or a []any of such values and of errors
-//	Err   error the error of the server, or the reason why the command got no answer
+//	Value any   an int64, a string, or a []any containing these types and errors
+//	Err   error the error returned by the server, or the reason no reply was received
 type Result = wire.Result
 
-// ServerError is the interface of an error that the server returned. Besides Error it has the marker
-// method RedisError(), as the errors of go-redis do.
+// ServerError is the interface implemented by errors that the server returned. Like go-redis errors, it has the marker
+// method RedisError() in addition to Error.
 type ServerError = nodeerror.ServerError
 
-// WithoutPassword cuts the arguments, which include the password, off a server's refusal of an unknown AUTH or HELLO.
-// If the refusal is a [ServerError], the result is one too, without the errors that wrapped it. An error that has no
-// such refusal, and nil, is returned unchanged.
+// WithoutPassword redacts the error that a server returns when it does not recognize the AUTH or HELLO command. It
+// removes the echoed arguments, which include the password. If the server's error is a [ServerError], the result is
+// also a ServerError, and any wrapping errors are dropped. All other errors, and nil, are returned unchanged.
 //
-// A node does this for all errors of its [Client]. A Client needs it only if programs also call it directly.
+// A node applies this redaction to every error from its [Client]. A Client needs to call WithoutPassword only if
+// applications also use that Client directly.
 func WithoutPassword(err error) error { return nodeerror.WithoutPassword(err) }
 
-// Target is what is known about a server before it has answered.
+// Target describes a server using the information available before its first response. It has the following fields:
 //
-//	Name     string the server's name in errors: its address, without a password
-//	DB       int    the number of the database; the same key in two databases is two locks
-//	TLS      bool   the connections are encrypted
-//	Failover bool   the client follows the master that Sentinel names
-//	Deaf     bool   the client cannot subscribe
-//	Cluster  bool   the client talks to many servers, any of which may answer
-//	Pooled   bool   a Conn may send each batch over another connection, so the node asks in every
-//	                batch which server answers
+//	Name     string the name used in errors: the server's address, without a password
+//	DB       int    the database number; the same key in two databases represents two separate locks
+//	TLS      bool   connections are encrypted
+//	Failover bool   the client discovers the current master through Sentinel
+//	Deaf     bool   the client does not support subscriptions
+//	Cluster  bool   the client connects to multiple servers, any of which may respond
+//	Pooled   bool   a Conn may use a different connection for each batch, so the node checks the server's
+//	                identity in every batch
 type Target = driver.Target
 
-// NoConn is a net.Conn that stands for a failed dial. Its one field, Err, is the error that every Read
-// and Write returns.
+// NoConn is a net.Conn that represents a failed dial. Its only field, Err, is returned by every Read and Write.
 //
-// A dialer should return a NoConn instead of an error. After an error, go-redis writes to its log,
-// which the whole process shares, and does not use the node for another second after it is back.
+// A dialer should return a NoConn instead of an error. When a dialer returns an error, go-redis writes to its
+// process-wide logger and keeps avoiding the node for another second after the node has recovered.
 type NoConn = driver.NoConn
 
-// ParseURL is [redis.ParseURL] for all the addresses that redlock.Open takes, which docs/reference.md describes.
-// Among the further options are three for TLS. Each is the path of a PEM file, percent-encoded. They
-// correspond to the options of redis-cli:
+// ParseURL is like [redis.ParseURL], but supports the address formats of redlock.Open, described in docs/reference.md.
+// The additional URL options include three TLS options that correspond to redis-cli flags. Each is the percent-encoded
+// path of a PEM file:
 //
-//	cacert  the authorities that may have signed the server's certificate,
-//	        instead of those of the system
-//	cert    the client certificate, and the certificates of its authorities
-//	key     the private key of the client certificate
+//	cacert  the CA certificates used to verify the server, instead of the system roots
+//	cert    the client certificate and its certificate chain
+//	key     the private key for the client certificate
 //
-// ParseURL reads the files at once, so a mistake is found at once. They are read again for each connection,
-// since they may be renewed. If a file cannot be used, the error matches [ErrCertificate]. No error shows a
-// password.
+// ParseURL reads the files immediately to detect configuration errors early. They are read again for each connection to
+// support certificate rotation. If a file is unusable, the error matches [ErrCertificate]. Errors never include
+// passwords.
 //
-// The result has a Dialer if the address has cacert, ssl_check_hostname=false, or a user name without a
-// password. That Dialer follows later changes to the result, but not to a copy of it.
+// The returned options include a Dialer if the address specifies cacert, ssl_check_hostname=false, or a user name
+// without a password. The Dialer picks up later changes to the returned options, but not changes to a copy.
 //
-// A redis.Options cannot hold the options namespace, guard and groups, nor a cluster or a master behind
-// Sentinel. ParseURL returns an error for those.
+// ParseURL returns an error for addresses that redis.Options cannot represent: cluster addresses, Sentinel addresses,
+// and addresses with the namespace, guard or groups option.
 func ParseURL(raw string) (*redis.Options, error) { return address.ParseOptions(raw) }

@@ -12,11 +12,11 @@ import (
 // The names in this file expose details of how the library stores locks. They keep working. No Client
 // needs them, and a Node can rely on the comments of Request and of the operations instead.
 
-// These constants are details of how the library stores locks.
+// These constants expose implementation details of how locks are stored.
 //
-// Deprecated: [Request] describes what a Node needs to know of keys and values.
+// Deprecated: See [Request] for the key and value formats that a Node implementation needs.
 const (
-	// These are the keys, and the prefixes of keys, that the library keeps on every node.
+	// Keys and key prefixes that the library maintains on every node.
 	EpochKey      = keyspace.Epoch
 	IdentityKey   = keyspace.Identity
 	TTLsKey       = keyspace.TTLs
@@ -24,114 +24,114 @@ const (
 	QueuePrefix   = keyspace.QueuePrefix
 	ReadersPrefix = keyspace.ReadersPrefix
 
-	// MaxSlots is the semaphore size up to which the Lua scripts read each slot individually.
+	// MaxSlots is the largest semaphore size for which the Lua scripts read each slot individually.
 	//
 	// Deprecated: Despite its name, MaxSlots does not limit the size of a semaphore.
 	MaxSlots = protocol.MaxSlotsReadDirectly
 
-	// LockerID is the length of the Locker's ID, with which every value begins.
+	// LockerID is the length of the Locker ID that prefixes every lock value.
 	//
-	// Deprecated: [Listener.Listen] gets the ID itself.
+	// Deprecated: The ID is passed directly to [Listener.Listen].
 	LockerID = protocol.LockerIDLength
 
-	// ReadersHold is what a key holds while readers share it.
+	// ReadersHold is the value stored in a key while it is held as a shared lock.
 	//
-	// Deprecated: The Readers of a [Reply] show that readers share a key.
+	// Deprecated: Use the Readers field of [Reply] to detect a shared lock.
 	ReadersHold = protocol.ReadersMarker
 
-	// ReaderMark follows the Locker's ID in the value of a reader.
+	// ReaderMark follows the Locker ID in the value of a shared lock holder.
 	//
-	// Deprecated: The form of a value is a detail of the library.
+	// Deprecated: The value format is an implementation detail.
 	ReaderMark = protocol.ReaderMark
 )
 
-// QueueKey returns the key of the queue for a lock's key.
+// QueueKey returns the key of the wait queue for the given lock key.
 //
-// Deprecated: The form of a key is a detail of the library.
+// Deprecated: The key format is an implementation detail.
 func QueueKey(key string) string { return keyspace.Queue(key) }
 
-// Counter returns the member of the sorted set at CountersKey from which a lock takes its tokens.
+// Counter returns the member of the sorted set at CountersKey that serves as a lock's fencing token counter.
 //
-// Deprecated: The Token of a [Reply] has the value of the counter.
+// Deprecated: Read the counter from the Token field of [Reply].
 func Counter(key string) string { return keyspace.CounterMember(key) }
 
-// SlotsOf returns the part that the keys of a semaphore's slots share. ok is false for a name that
-// allows no common hash slot, because it contains "{}" or begins with "}".
+// SlotsOf returns the common key prefix of a semaphore's slots. ok is false if the keys cannot be mapped to a single
+// hash slot because name contains "{}" or begins with "}".
 //
-// Deprecated: The form of a key is a detail of the library.
+// Deprecated: The key format is an implementation detail.
 func SlotsOf(prefix, name string) (family string, ok bool) {
 	return keyspace.Space{Prefix: prefix}.SemaphoreFamily(name)
 }
 
-// SlotKey returns the key of one slot of a semaphore.
+// SlotKey returns the key of a semaphore slot.
 //
-// Deprecated: The form of a key is a detail of the library.
+// Deprecated: The key format is an implementation detail.
 func SlotKey(family string, slot int) string { return keyspace.Slot(family, slot) }
 
-// ParseSlot is the reverse of SlotKey. ok is false if the key is not that of a slot.
+// ParseSlot is the inverse of SlotKey. ok is false if key is not a slot key.
 //
-// Deprecated: The form of a key is a detail of the library.
+// Deprecated: The key format is an implementation detail.
 func ParseSlot(key string) (family string, slot int, ok bool) { return keyspace.ParseSlot(key) }
 
-// Family returns the part that the key of a slot shares with the other slots of its semaphore. Any
-// other key is returned unchanged.
+// Family returns the prefix that a slot key shares with the other slots of its semaphore. Any other key is returned
+// unchanged.
 //
-// Deprecated: The form of a key is a detail of the library.
+// Deprecated: The key format is an implementation detail.
 func Family(key string) string { return keyspace.Family(key) }
 
-// Reader reports whether a value is that of a reader.
+// Reader reports whether value belongs to a shared lock holder.
 //
-// Deprecated: The form of a value is a detail of the library.
+// Deprecated: The value format is an implementation detail.
 func Reader(value string) bool { return protocol.IsReader(value) }
 
-// SlotWaiter marks the value of a waiter for a permit with the number of slots of its semaphore.
+// SlotWaiter encodes a semaphore's slot count into the value of a waiter.
 //
-// Deprecated: The form of a value is a detail of the library.
+// Deprecated: The value format is an implementation detail.
 func SlotWaiter(value string, slots int) string { return protocol.WithSlotCount(value, slots) }
 
-// Room returns the number that SlotWaiter has put into a value, or 0 if there is none.
+// Room returns the slot count that SlotWaiter encoded into value, or 0 if there is none.
 //
-// Deprecated: The form of a value is a detail of the library.
+// Deprecated: The value format is an implementation detail.
 func Room(value string) int { return protocol.SlotCount(value) }
 
-// Waiter returns the name under which a waiter stands in a queue.
+// Waiter returns the name that identifies a waiter in a queue.
 //
-// Deprecated: [QueueEntry] describes the form of the name.
+// Deprecated: See [QueueEntry] for the name format.
 func Waiter(value string, ttl time.Duration) string { return protocol.WaiterName(value, ttl) }
 
-// ParseWaiter is the reverse of Waiter.
+// ParseWaiter is the inverse of Waiter.
 //
-// Deprecated: [QueueEntry] describes the form of the name.
+// Deprecated: See [QueueEntry] for the name format.
 func ParseWaiter(s string) (value string, ttl time.Duration, ok bool) {
 	return protocol.ParseWaiterName(s)
 }
 
-// SurveyFor returns a Survey for lock keys that match a pattern.
+// SurveyFor returns a Survey request for lock keys that match pattern.
 //
-// Deprecated: Use Locker.Bootstrap of package redlock, or fill a [Request] as [Survey] describes.
+// Deprecated: Use redlock.Locker.Bootstrap, or build a [Request] as described for [Survey].
 func SurveyFor(pattern string) Request { return protocol.Survey{Pattern: pattern}.Request() }
 
-// SettleAbove returns a [Settle] request that keeps the node's tokens above floor. surveyed is the node's
-// time (Now) in a Survey that was made before the other nodes were read.
+// SettleAbove returns a [Settle] request that keeps the node's fencing tokens above floor. surveyed is the node's time
+// (Now), as reported by a Survey sent before the other nodes were read.
 //
-// Deprecated: A Locker lets nodes catch up by itself. [Settle] describes the request.
+// Deprecated: A Locker brings nodes up to date automatically. See [Settle] for the request format.
 func SettleAbove(floor, surveyed uint64) Request {
 	now := uint64(time.Now().UnixMilli())
 	return protocol.Settle{Floor: floor, SurveyedAt: surveyed, ClientUnixMillis: now}.Request()
 }
 
-// VouchFor returns a Vouch for a node with this identity, to be executed by the time latest.
+// VouchFor returns a Vouch request for the node with the given identity. latest is the deadline for executing it.
 //
-// Deprecated: Use Locker.Bootstrap of package redlock, or fill a [Request] as [Vouch] describes.
+// Deprecated: Use redlock.Locker.Bootstrap, or build a [Request] as described for [Vouch].
 func VouchFor(identity string, floor, latest uint64) Request {
 	req := protocol.Vouch{Identity: identity, Floor: floor}.Request()
 	req.Value = strconv.FormatUint(latest, 10) // Even a latest of 0 is a deadline.
 	return req
 }
 
-// TooLong returns the error for a TTL above the MaxTTL of the fleet.
+// TooLong returns the error for a TTL that exceeds the fleet's MaxTTL.
 //
-// Deprecated: Nodes grant any TTL, and no longer return this error.
+// Deprecated: Nodes accept any TTL and no longer return this error.
 func TooLong(ttl, maxTTL time.Duration) error {
 	return fmt.Errorf("%w: a TTL or Lease of %v is above the MaxTTL of %v configured on the nodes: "+
 		"use a shorter duration, or run redlock max-ttl %v", ErrClientConfig, ttl, maxTTL, ttl)

@@ -5,31 +5,31 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/address"
 )
 
-// A node returns these errors in addition to those of Redis and of the network.
+// A node returns these errors in addition to Redis and network errors.
 var (
-	// ErrTimeout means that the node was silent for the node timeout. It is also returned if a slow node's
-	// request was dropped, because the other nodes had already decided the outcome.
+	// ErrTimeout indicates that the node did not respond within the node timeout. It is also returned when a request to
+	// a slow node is dropped because the other nodes have already decided the outcome.
 	ErrTimeout = nodeerror.ErrTimeout
-	// ErrDuplicate means that two of the configured nodes are one server, whose vote would count twice.
+	// ErrDuplicate indicates that two configured nodes refer to the same server, whose vote would be counted twice.
 	ErrDuplicate = nodeerror.ErrDuplicate
-	// ErrReplica means that the node is a replica, whose vote would only repeat that of its master.
+	// ErrReplica indicates that the node is a replica, which cannot vote independently of its master.
 	ErrReplica = nodeerror.ErrReplica
-	// ErrConfig means that the clients of the node use different settings, or that the server is set up
-	// in a way that is not safe for locks.
+	// ErrConfig indicates that the node's clients use conflicting settings, or that the server's configuration is
+	// unsafe for locking.
 	ErrConfig = nodeerror.ErrConfig
-	// ErrClientConfig is the ErrConfig for a mistake in the client's own list of nodes or settings. It
-	// counts even if enough other nodes are healthy.
+	// ErrClientConfig is an ErrConfig caused by this client's own node list or settings. It is treated as a failure
+	// even if enough other nodes are healthy.
 	ErrClientConfig = nodeerror.ErrClientConfig
-	// ErrQuarantine means that the node has no vote, because it may have forgotten locks that have not
-	// expired yet, or because one of its replicas is missing or lags. Where the end is known, the error
-	// has a method Left() time.Duration.
+	// ErrQuarantine indicates that the node cannot vote, either because it may have lost locks that have not yet
+	// expired or because one of its replicas is missing or lagging. If the remaining quarantine time is known, the
+	// error provides it through a Left() time.Duration method.
 	ErrQuarantine = nodeerror.ErrQuarantine
-	// ErrWithdrawn means that the request was never sent, because its lock was released while the request
-	// still waited to be sent. This is no fault of the node.
+	// ErrWithdrawn indicates that a request was never sent because its lock was released while the request was still
+	// queued. It does not indicate a node failure.
 	ErrWithdrawn = nodeerror.ErrWithdrawn
-	// ErrClosed means that the node was closed.
+	// ErrClosed indicates that the node has been closed.
 	ErrClosed = nodeerror.ErrClosed
 )
 
-// ErrCertificate means that a TLS file named in a URL is missing or cannot be used; see [ParseURL].
+// ErrCertificate indicates that a TLS file specified in a URL is missing or unusable. See [ParseURL].
 var ErrCertificate = address.ErrCertificate

@@ -1,94 +1,100 @@
-// Package node talks to one Redis or Valkey master that votes on locks.
+// Package node provides low-level access to a single Redis or Valkey master that votes on locks.
 //
-// A [Node] takes requests and answers each with a vote. It limits their time, notices when its
-// server is down, and repeats releases that were not confirmed. It knows nothing of majorities.
+// A [Node] accepts requests and replies to each with a vote. It enforces timeouts, detects when its server is down, and
+// retries unconfirmed releases. Quorum decisions are left to the caller.
 //
-// Most programs need only package redlock. This package is for three other uses:
+// Most applications need only package redlock. This package supports three advanced use cases:
 //
-//   - To use another client library than go-redis, implement [Client] and [Conn].
-//   - To replace the server, as a simulation does, or to wrap a node, implement [Node], and
-//     [Listener] if waiters are to be woken. The constants of type [Op] describe each request.
-//   - To examine a single server, make a [Redis] with [New] or [NewClient].
+//   - To use a client library other than go-redis, implement [Client] and [Conn].
+//   - To wrap a node or replace the server, for example in a simulation, implement [Node]. Also implement [Listener] to
+//     notify waiters. The [Op] constants document each request.
+//   - To inspect a single server, create a [Redis] with [New] or [NewClient].
 //
-// The plain data types are aliases of types that the library's internal packages share. The comment
-// of each alias lists its fields and methods, all of which are covered by the version policy.
+// The plain data types are aliases of internal types. The documentation of each alias lists its fields and methods, all
+// of which are covered by the versioning policy. The untyped constants and most of the functions that build or parse
+// keys and values are deprecated.
 //
-// Start with the types named above. The untyped constants, and most of the functions that build or
-// parse keys and values, are deprecated.
+// # Terminology
+//
+// A lock is stored as a key whose value identifies the holder. A writer holds or requests an exclusive lock, and a
+// reader holds or requests a shared lock. A semaphore uses one key, called a slot, for each permit.
+//
+// A fleet consists of all nodes and clients that share the same locks. The restart guard quarantines a node that may
+// have lost locks, which prevents it from voting. Before it votes again, the node must catch up: a client reads the
+// other nodes and sends it a token floor, the lower bound for its future fencing tokens.
 package node
 
 import "github.com/quorumlock/redlock/internal/protocol"
 
-// Node is one master.
+// Node represents a single master.
 //
-// Send sends a request, and returns without waiting for the reply. The node calls done exactly once,
-// from any goroutine, possibly before Send returns. If its server is silent for the node's own
-// time-out, the vote is Unknown. done must not block.
+// Send sends a request and returns without waiting for the reply. The node calls done exactly once, from any goroutine,
+// possibly before Send returns. done must not block. If the server does not respond within the node's timeout, the vote
+// is Unknown.
 //
-// A Release takes effect after any Acquire, Resume or repairing Extend of the same value that was
-// sent before it. If one of these was not answered, the node repeats the Release by itself until the
-// value cannot come back.
+// A Release takes effect after any earlier Acquire, Resume, or Extend with Repair for the same value. If any of these
+// requests received no reply, the node automatically retries the Release until the value can no longer reappear.
 type Node interface {
-	// Addr names the node in errors and logs. It must not contain a password.
+	// Addr identifies the node in errors and logs. It must not contain a password.
 	Addr() string
 	Send(req Request, done func(Reply))
 }
 
-// Request is one request to one node. The comment of each [Op] says which fields it uses.
+// Request is a request to a single node. Each [Op] documents which of the following fields it uses:
 //
 //	Op           Op              the operation
-//	Key          string          the whole key, with its prefix; empty in requests about the node itself
-//	Value        string          the holder's random value
-//	TTL          time.Duration   the time to live to set, rounded up to milliseconds; in a release, the
-//	                             longest time that the key may still live, for which it is repeated
-//	Token        uint64          the proposed token, or the token of a held lock
+//	Key          string          the full key, including its prefix; empty for node-level requests
+//	Value        string          the random value that identifies the holder
+//	TTL          time.Duration   the time to live to set, rounded up to milliseconds; for a release, the key's
+//	                             maximum remaining lifetime, during which the release is retried
+//	Token        uint64          the proposed fencing token, or the token of a held lock
 //	Repair       bool            see Extend
 //	Held         bool            see Leave
-//	Other        string          the old value of a Resume, or a text that the Op describes
-//	Next         string          who gets the key next, or a text that the Op describes
-//	Live         time.Duration   how long a queue entry or a placeholder lasts
+//	Other        string          the value that a Resume replaces, or an operation-specific argument
+//	Next         string          the next holder of the key, or an operation-specific argument
+//	Live         time.Duration   the lifetime of a queue entry or placeholder
 //	Quarantine   time.Duration   see Settle
 //	All          []Entry         see AcquireAll
-//	Slots        int             the number of slots of a semaphore; 0 for a lock
-//	FirstSlot    int             the slot from which the free ones of more than 100 slots are listed
+//	Slots        int             the number of semaphore slots; 0 for a lock
+//	FirstSlot    int             where to start listing free slots if there are more than 100 slots
 //	Standing     Standing        see Acquire
 //	Suffix       string          see Pass
 //	QueueEntries []QueueEntry    see Poll
 //	Wake         bool            see Poll
 //	Announce     MessageKind     see Poll
-//	Decided      <-chan struct{} if set, is closed when the other nodes have decided the outcome; a node
-//	                             that is slow may then reply Unknown without sending the request
+//	Decided      <-chan struct{} optional; closed once the other nodes have decided the outcome, after which a
+//	                             slow node may reply Unknown without sending the request
 //
-// A holder's Value begins with the 11 bytes of its Locker's ID. If "~" follows the ID, the value is that
-// of a reader, and the request is about that reader's share of the key: an Acquire joins the other
-// readers, a Release leaves them, and a Resume can turn an exclusive lock into a shared one. The key of a
-// semaphore's slot is the part that its slots share, ":", and the number of the slot.
+// A holder's Value begins with the 11-byte ID of its Locker. If the ID is followed by "~", the value belongs to a
+// reader and the request applies to that reader's share of the lock: Acquire adds the reader, Release removes it, and
+// Resume can downgrade an exclusive lock to a shared lock. The key of a semaphore slot consists of the semaphore's key
+// prefix, ":", and the slot number.
 //
-// The method Prepare() of a *Request converts its arguments once, so that copies of the request for
-// several nodes need not allocate. Calling it is optional.
+// The Prepare() method of *Request encodes the arguments once, which avoids allocations when the request is copied for
+// multiple nodes. Calling it is optional.
 type Request = protocol.Request
 
-// Reply is the answer to a [Request]. Any reply may set these fields:
+// Reply is a node's response to a [Request]. The following fields may be set in any reply:
 //
-//	Vote      quorum.Vote   Granted, Refused or Unknown; any other value counts as Unknown
-//	Err       error         why the vote is Unknown
-//	Sent      bool          false if the request certainly did not leave, so that it needs no release
-//	Permanent bool          a retry will fail too: a wrong password, a missing permission, a replica,
-//	                        or a key of another type; once a node has worked, errors about a replica, the
-//	                        login or TLS are not permanent
-//	Repeated  bool          the request was sent twice, because a connection broke; the first copy may
-//	                        still take effect, so the request needs a release even if it was refused
-//	Behind    bool          the quarantine is over, but the node grants nothing until its catch-up, in
-//	                        which a Settle gives it a token floor; the vote is Unknown
-//	MaxTTL    time.Duration the node's MaxTTL, in reply to Mark, Survey and SetMaxTTL
+//	Vote      quorum.Vote   Granted, Refused or Unknown; any other value is treated as Unknown
+//	Err       error         the reason for an Unknown vote
+//	Sent      bool          false if the request was definitely not sent, so no release is required
+//	Permanent bool          a retry will also fail, because of a wrong password, a missing permission, a
+//	                        replica, or a key of the wrong type; replica, authentication and TLS errors are
+//	                        not permanent if the node has worked before
+//	Repeated  bool          the request was sent twice because a connection failed; the first copy may still
+//	                        take effect, so a release is required even if the request was refused
+//	Behind    bool          the quarantine has elapsed, but the node grants no requests until it catches up by
+//	                        receiving a token floor in a Settle; the vote is Unknown
+//	MaxTTL    time.Duration the node's MaxTTL, in replies to Mark, Survey and SetMaxTTL
 //
-// The comment of each [Op] says which of the other fields it sets:
+// Each [Op] documents which of the remaining fields it sets:
 //
-//	Token        uint64        the node's counter; in a grant, the token that this node gives the lock
-//	Holder       string        the value that the key holds
-//	Left         time.Duration the remaining life of the key; negative if it never expires
+//	Token        uint64        the node's token counter; if granted, the token this node issued for the lock
+//	Holder       string        the value stored in the key
+//	Left         time.Duration the key's remaining TTL; negative if it never expires
 //	Now          uint64        the node's time in µs
-//	Free         []int         at most 128 free slots, in rising order
+//	Free         []int         up to 128 free slots, in ascending order
 //	Repaired     bool          see Extend
 //	Readers      []string      see Inspect
 //	Key          string        see AcquireAll, Survey and Scan
@@ -100,105 +106,105 @@ type Request = protocol.Request
 //	Handed       []Entry       see Poll
 type Reply = protocol.Reply
 
-// Entry is a key together with the value for it. It has the string fields Key and Value.
+// Entry is a key-value pair with the string fields Key and Value.
 type Entry = protocol.Entry
 
-// QueueEntry is the entry of one waiter in a queue on a node.
+// QueueEntry represents a waiter in a node's wait queue. It has the following fields:
 //
-//	Waiter string        the TTL that the waiter wants in milliseconds, "|", and the waiter's value
+//	Waiter string        the requested TTL in milliseconds, followed by "|" and the waiter's value
 //	Ticket uint64        the sort key; lower tickets come first
-//	Live   time.Duration the time until the entry lapses; a Poll removes an entry whose Live is 0
+//	Live   time.Duration the time until the entry expires; Poll removes an entry whose Live is 0
 //
-// Its method Value() returns the waiter's value, and
-// Before(other) reports whether it stands before another entry.
+// The Value() method returns the waiter's value, and Before(other) reports whether the entry is ahead of another entry.
 //
-// A Ticket of 4e15 or more marks a watcher: a set that has given way to later waiters. A watcher keeps
-// nobody waiting, and gets a [Free] message for each release. A node may instead treat it as the last
-// waiter in the queue; the set then notices a release later.
+// A Ticket of 4e15 or more marks a watcher, which is a multi-lock request that has yielded to later waiters. A watcher
+// does not block other waiters, and receives a [Free] message on each release. A node may instead treat a watcher as
+// the last waiter in the queue, in which case the multi-lock takes longer to detect a release.
 type QueueEntry = protocol.QueueEntry
 
-// Standing is a string that says whether an acquire must give way to queued waiters, even if the key is
-// free. With the zero Standing, a writer never gives way, and a reader only to a writer that is first in
-// the queue.
+// Standing is a string that determines whether an acquire request must yield to queued waiters even if the key is free.
+// With the zero value, a writer never yields, and a reader yields only to a writer at the head of the queue.
 type Standing = protocol.Standing
 
 const (
-	// Newcomer is the Standing of a caller whose turn has not come. It is refused once the first waiter
-	// has waited for 50 ms.
+	// Newcomer marks a caller whose turn has not yet come. The request is refused once the first waiter has been
+	// waiting for 50 ms.
 	Newcomer Standing = protocol.Newcomer
-	// Trying is like Newcomer, with one exception: it may overtake a waiter that needs several locks at
-	// once, until that waiter has waited for 2 s.
+	// Trying is like Newcomer, except that the caller may overtake a multi-lock waiter until that waiter has been
+	// waiting for 2 s.
 	Trying Standing = protocol.Trying
-	// InTurn is the Standing of a waiter whose turn has come. It never gives way to other waiters.
+	// InTurn marks a waiter whose turn has come. The request never yields to other waiters.
 	InTurn Standing = protocol.InTurn
 )
 
-// State is a string that says what a [Survey] has found on a node. [EpochRecord] says what an epoch is.
+// State is a string that describes a node, as reported by [Survey]. See [EpochRecord] for the definition of an epoch.
 type State = protocol.State
 
 const (
-	// Blank means that the node has no epoch and no keys that may be locks.
+	// Blank indicates that the node has no epoch and no keys that could be locks.
 	Blank State = protocol.StateBlank
-	// Valid means that the node may vote.
+	// Valid indicates that the node is allowed to vote.
 	Valid State = protocol.StateValid
-	// Epoch means that the node has an epoch that is not valid for this client.
+	// Epoch indicates that the node has an epoch that is not valid for this client.
 	Epoch State = protocol.StateEpoch
-	// Keys means that the node has no epoch, but keys that may be locks.
+	// Keys indicates that the node has no epoch but contains keys that could be locks.
 	Keys State = protocol.StateKeys
-	// Evicted means that the node has no epoch, but may have evicted it together with locks.
+	// Evicted indicates that the node has no epoch, and may have evicted the epoch along with locks.
 	Evicted State = protocol.StateEvicted
-	// Replica means that the node is not a master.
+	// Replica indicates that the node is not a master.
 	Replica State = protocol.StateReplica
-	// More means that keys remain to be read. Repeat the request with the reply's Key as its Value.
+	// More indicates that there are more keys to read. Repeat the request with Value set to the reply's Key.
 	More State = protocol.StateMore
 )
 
-// Listener is a Node that sends messages to the clients that wait for a key. Its [Pass] must work, and
-// so must either [Poll], or [Enter] and [Leave]. Other Nodes need not support these operations.
+// Listener is a Node that can notify clients waiting for a key. It must support [Pass], as well as either [Poll] or
+// both [Enter] and [Leave]. These operations are optional for other Nodes.
 //
-// If a Listener lacks Poll, a Locker sends it an Enter or a Leave for each waiter instead, and for a
-// semaphore [Slots] or [LeaveSlots]. The Locker finds that out with its first Poll. From then on, it sends
-// the Listener a Pass only for a lock, and always names the waiter in Next. Such a Listener may ignore the
-// fields Standing, Suffix and Held. Waiters keep their order, but are served more slowly: a key that was
-// handed over costs a [Resume], and permits are taken one at a time.
+// If the first Poll shows that a Listener does not support the operation, the Locker falls back to sending Enter or
+// Leave for each waiter, or [Slots] or [LeaveSlots] for a semaphore. In this fallback mode, the Locker sends Pass only
+// for locks and always specifies the waiter in Next, and the Listener may ignore the Standing, Suffix and Held fields.
+// Waiters are still served in order, but more slowly: each handoff requires an additional [Resume], and semaphore
+// permits are acquired one at a time.
 type Listener interface {
 	Node
-	// Listen subscribes to the messages for the Locker with this ID. All values of that Locker begin with
-	// the ID. Listen calls onMessage for each message, and onStateChange whenever the subscription starts
-	// or stops working. Neither function may block. stop ends the subscription, and does not wait. ok is
-	// false if this node cannot send messages.
+	// Listen subscribes to messages for the Locker with the given ID, which prefixes all of that Locker's values. It
+	// calls onMessage for each message, and onStateChange whenever the subscription starts or stops working. The
+	// callbacks must not block. Calling stop cancels the subscription without waiting for it to close. ok is false if
+	// the node cannot send messages.
 	Listen(id string, onMessage func(Message), onStateChange func(working bool)) (stop func(), ok bool)
 }
 
-// Message is what a node sends to a Locker about a key and one of the Locker's values.
+// Message is a notification from a node to a Locker about a key and one of the Locker's values. It has the following
+// fields:
 //
-//	At        uint64      the node's time in µs when it sent the message, which may arrive much later
-//	Kind      MessageKind what has happened
+//	At        uint64      the node's time in µs when the message was sent; delivery may be much later
+//	Kind      MessageKind the event type
 //	Key       string      the key of the lock or slot
-//	Value     string      the value that the message is about
-//	Token     uint64      the token that the node gives a grant
-//	Next      string      the Waiter of the first queue entry; empty if there is none, and for a permit
-//	Rival     uint64      after a Pass with a Suffix, the ticket of the first waiter of another Locker, or 0
-//	FreeSlots int         in Idle and LongIdle, the number of free slots; a lock has one slot
+//	Value     string      the value that the message refers to
+//	Token     uint64      the fencing token that the node issued for a grant
+//	Next      string      the Waiter field of the first queue entry; empty if the queue is empty or the key is
+//	                      a semaphore slot
+//	Rival     uint64      after a Pass with a Suffix, the ticket of the first waiter from another Locker, or 0
+//	FreeSlots int         for Idle and LongIdle, the number of free slots; a lock has one slot
 type Message = protocol.Message
 
-// MessageKind is a string that says which event a [Message] reports.
+// MessageKind is a string that identifies the event reported by a [Message].
 type MessageKind = protocol.MessageKind
 
 const (
-	// Granted reports that the key was handed over and now holds Value.
+	// Granted reports that the key was handed off and now contains Value.
 	Granted MessageKind = protocol.MessageGranted
-	// Free reports to the first waiter that the key was released. Value is that waiter's value, and Next
-	// is its name in the queue ([QueueEntry].Waiter).
+	// Free notifies the first waiter that the key was released. Value is the waiter's value, and Next is its name in
+	// the queue ([QueueEntry].Waiter).
 	Free MessageKind = protocol.MessageFree
-	// Waits reports to a lock's holder that somebody waits for the key. Value is the holder's value, and
-	// Next names the waiter.
+	// Waits notifies a lock's holder that the key has a waiter. Value is the holder's value, and Next identifies the
+	// waiter.
 	Waits MessageKind = protocol.MessageWaits
-	// Idle reports to a waiting set that an earlier set has kept the lock or permits unused for as long as
-	// it may. Value is the waiter's value.
+	// Idle notifies a multi-lock waiter that an earlier multi-lock waiter has left the lock or permits unused for the
+	// maximum time allowed. Value is the notified waiter's value.
 	Idle MessageKind = protocol.MessageIdle
-	// LongIdle is Idle after so long a time that even a Fair set gives way.
+	// LongIdle is like Idle, but is sent after a longer period, at which point even a Fair multi-lock yields.
 	LongIdle MessageKind = protocol.MessageLongIdle
-	// Forced reports that a Force has deleted the key, which held Value.
+	// Forced reports that a Force request deleted the key, which contained Value.
 	Forced MessageKind = protocol.MessageForced
 )

@@ -2,132 +2,145 @@ package node
 
 import "github.com/quorumlock/redlock/internal/protocol"
 
-// Op is a small integer that identifies the operation of a [Request]. Its method String() returns
-// the name of the operation in errors.
+// Op is a small integer that identifies the operation of a [Request]. Its String() method returns the operation name
+// used in errors.
 //
-// A Node that lacks an operation replies Unknown, with Permanent set.
+// A Node replies to an unsupported operation with an Unknown vote and Permanent set.
 type Op = protocol.Op
 
-// These operations take, extend, release and read locks.
+// These operations acquire, extend, release and inspect locks.
 const (
-	// Acquire sets Key to Value with the TTL, if the key is free and Standing does not leave it to a
-	// waiter. It is also granted if the key holds Value already, so a client can repeat it after a
-	// lost reply. Token is the proposed token. A grant has the Token, and a refusal Holder and Left.
+	// Acquire sets Key to Value with the given TTL, provided that the key is free and Standing does not require the
+	// caller to yield to a waiter. It is also granted if the key already contains Value, so a client can retry after a
+	// lost reply. Token is the proposed fencing token. The reply includes Token if the request is granted, or Holder
+	// and Left if it is refused.
 	Acquire Op = protocol.OpAcquire
-	// AcquireAll acquires every key in All, or none. No key may appear twice. If it is granted, all
-	// keys share one Token. If it is refused, nothing was changed, and the reply's Key is one that
-	// another client holds. Afterwards each key is extended and released by itself.
+	// AcquireAll atomically acquires all keys in All, which must not contain duplicates. If the request is granted, the
+	// keys share one Token and are subsequently extended and released individually. If it is refused, nothing is
+	// changed, and the reply's Key identifies a key held by another client.
 	AcquireAll Op = protocol.OpAcquireAll
-	// Extend makes Key live for at least the TTL from now on, if it holds Value. It never shortens that
-	// time. Token is the lock's token. With Repair, a missing key is set again. The reply then has
-	// Repaired set and the vote Unknown: the node counts only from the next renewal on. A refusal has
-	// Holder and Left, and the State Blank if the node has lost its data.
+	// Extend raises the remaining lifetime of Key to at least TTL, provided that the key contains Value. It never
+	// shortens the lifetime. Token is the lock's fencing token. If the request is refused, the reply includes Holder
+	// and Left, and its State is Blank if the node has lost its data.
+	//
+	// If Repair is set, a missing key is recreated. In that case the reply has Repaired set and an Unknown vote, and
+	// the node does not count toward the quorum until the next renewal.
 	Extend Op = protocol.OpExtend
-	// Release deletes Key if it holds Value, and is refused otherwise. Other is set only to undo a failed
-	// Resume, and is the value that the Resume replaced. The key then gets that value back, unless the
-	// value was released meanwhile.
+	// Release deletes Key if it contains Value, and is refused otherwise. Other is used only to roll back a failed
+	// Resume, and specifies the value that the Resume replaced. That value is restored unless it has been released in
+	// the meantime.
 	Release Op = protocol.OpRelease
-	// Expire is a Release that keeps others from taking Key for the time Live. Meanwhile the key holds the
-	// placeholder value Next, which belongs to nobody. Only MinHold needs this operation.
+	// Expire is like Release, but prevents other clients from acquiring Key for the duration Live. During this time the
+	// key contains Next, a placeholder value with no owner. The operation is required only for MinHold.
 	Expire Op = protocol.OpExpire
-	// Resume replaces the value Other in Key by Value, with the TTL. It replies as Acquire does.
+	// Resume changes the value of Key from Other to Value and sets the TTL. The reply is the same as for Acquire.
 	Resume Op = protocol.OpResume
-	// Fence raises the fencing token counter of Key to Token, if the key holds Value.
+	// Fence raises the fencing token counter of Key to Token, provided that the key contains Value.
 	Fence Op = protocol.OpFence
-	// Inspect reads Key, and is granted if the key exists. The reply has Holder and Left. If readers
-	// share the key, Readers has the values of at most 100 of them, or with Held of all.
+	// Inspect reads Key and is granted if the key exists. The reply includes Holder and Left. For a shared lock,
+	// Readers lists the values of up to 100 readers, or of all readers if Held is set.
 	Inspect Op = protocol.OpInspect
-	// Force deletes Key, whatever value it holds, and is granted if there was a key. A key whose Redis
-	// type is not that of a lock is left alone. If All has values for Key, a node should delete only those,
-	// so that a late request spares later holders.
+	// Force deletes Key regardless of its value, and is granted if the key existed. It does not delete keys of a Redis
+	// type that locks do not use. If All lists values for Key, a node should delete only the listed values, so that a
+	// delayed request does not affect later holders.
 	Force Op = protocol.OpForce
-	// Scan finds the Keys of locks that match the pattern Other. If the reply's State is More, repeat
-	// the request with the reply's Key as Value.
+	// Scan lists the lock keys that match the pattern in Other, and returns them in Keys. If the reply's State is More,
+	// repeat the request with Value set to the reply's Key.
 	Scan Op = protocol.OpScan
 )
 
-// These operations serve waiters.
+// These operations manage wait queues and handoffs.
 const (
-	// Poll refreshes or removes the QueueEntries of the Locker whose ID is Value. Key is the key of a
-	// lock. If Slots is set, Key is the prefix that the keys of a semaphore's slots share. With Wake, the
-	// node also notifies other waiters of the keys that they can now take. If Announce is [Idle] or [LongIdle],
-	// it also sends that message to the waiting sets of other Lockers. A node may ignore Announce; those
-	// sets then give way one after the other.
+	// Poll refreshes or removes the QueueEntries of the Locker whose ID is Value. Key is a lock key or, if Slots is
+	// set, the common key prefix of a semaphore's slots. If Wake is set, the node also notifies other waiters of the
+	// keys that they can now acquire. If Announce is [Idle] or [LongIdle], the node also sends that message to the
+	// multi-lock waiters of other Lockers. A node may ignore Announce, in which case these waiters yield one at a time.
 	//
-	// A [Listener] may have Enter and Leave instead of Poll. If it lacks those too, waiters retry after
-	// pauses.
-	//
-	// Poll is granted if the node may vote. The reply has:
+	// Poll is granted if the node is allowed to vote. The reply includes:
 	//
 	//	Now          the node's time
-	//	Holder       the value in the key of a lock
-	//	Free         the free slots; a free lock is slot 0
-	//	Left         the time until the next taken key may expire
+	//	Holder       for a lock, the value stored in the key
+	//	Free         the free slots; a free lock is reported as slot 0
+	//	Left         the time until the next held key may expire
 	//	QueueEntries the first queue entries of other Lockers
-	//	Handed       the keys that were handed over to one of the request's entries, and perhaps other keys of the Locker
-	//	Token        for a semaphore, an upper bound for the tokens of its permits on this node
-	Poll Op = protocol.OpPoll
-	// Pass is a Release that hands Key over to the waiter Next. If Next is empty, the first waiter in the
-	// queue gets the key. Token is the proposed token. If Slots is set, Key is a slot of a semaphore. Nothing
-	// is handed over for longer than the node's MaxTTL.
+	//	Handed       the keys handed off to any of the request's entries, and possibly other keys that belong
+	//	             to the Locker
+	//	Token        for a semaphore, an upper bound on the tokens of its permits on this node
 	//
-	// If Suffix is set, the Locker of Next gets the key even if that waiter has just left the queue. The
-	// new value is then the first 30 bytes of the waiter's value, Suffix, and the waiter's metadata.
-	// If that Locker has no waiter left, a lock may go to the first waiter instead.
+	// A [Listener] may support Enter and Leave instead of Poll. If it supports none of them, waiters fall back to
+	// retrying after a delay.
+	Poll Op = protocol.OpPoll
+	// Pass releases Key and hands it off to the waiter identified by Next, or to the first waiter in the queue if Next
+	// is empty. Token is the proposed fencing token. If Slots is set, Key is a semaphore slot. A key is never handed
+	// off for longer than the node's MaxTTL.
+	//
+	// If Suffix is set, the key is handed off to the Locker that owns Next, even if that waiter has just left the
+	// queue. The new value then consists of the first 30 bytes of the waiter's value, Suffix, and the waiter's
+	// metadata. If that Locker has no remaining waiters, a lock may be handed off to the first waiter instead.
 	Pass Op = protocol.OpPass
-	// Enter puts Value into the queue of Key for the time Live. Token is the ticket, by which the queue is
-	// sorted. With a Token of 0, Enter only reads. It is granted if the key holds Value. The reply has
-	// Holder, Left and Now, and First says that the waiter is first in the queue. A reader is first if no
-	// writer holds the key or waits before it. TTL is the TTL that the waiter wants; see [QueueEntry].
+	// Enter adds Value to the wait queue of Key for the duration Live. Token is the ticket that determines the position
+	// in the queue; if it is 0, the request is read-only. TTL is the lock TTL requested by the waiter (see
+	// [QueueEntry]).
+	//
+	// Enter is granted if the key contains Value. The reply includes Holder, Left and Now, and First reports whether
+	// the waiter is at the head of the queue. A reader is considered first if no writer holds the key or is queued
+	// ahead of it.
 	Enter Op = protocol.OpEnter
-	// Leave takes Value out of the queue of Key. Unless Held is set, it also releases the key if that
-	// holds Value. TTL is that of the Enter. If the next waiter can take the key, it gets a [Free] message.
+	// Leave removes Value from the wait queue of Key. Unless Held is set, it also releases the key if the key contains
+	// Value. TTL is the same as in the corresponding Enter. The next waiter receives a [Free] message if it can now
+	// acquire the key.
 	Leave Op = protocol.OpLeave
-	// Slots lists the Free slots of a semaphore, and is granted if there is one. Key is the part that
-	// the keys of the slots share. With a ticket in Token, it also puts Value into the queue as Enter
-	// does. Without one, First says that nobody waits, or that more slots are free than the waiters need.
+	// Slots returns the free slots of a semaphore in Free, and is granted if at least one is available. Key is the
+	// common key prefix of the slots. If Token contains a ticket, Slots also adds Value to the queue, as Enter does.
+	// Otherwise, First is set if there are no waiters or more slots are free than the waiters need.
 	Slots Op = protocol.OpSlots
-	// LeaveSlots takes Value out of the queue of a semaphore. If a slot is free, the next waiter gets a
-	// [Free] message.
+	// LeaveSlots removes Value from the wait queue of a semaphore. If a slot is free, the next waiter receives a [Free]
+	// message.
 	LeaveSlots Op = protocol.OpLeaveSlots
-	// Echo publishes the text Next on the channel Other. [Redis] uses it to find out to which server a
-	// subscription leads. A Locker that closes sets Value to its ID instead of Other. A [Listener] then sends
-	// it a Message of the kind "last", after all earlier ones. If a Listener does not grant that, a key that was
-	// handed over just before Close stays until it expires. Other Nodes do not need Echo.
+	// Echo publishes the string Next on the channel Other. [Redis] uses it to determine which server a subscription is
+	// connected to.
+	//
+	// When a Locker closes, it sends an Echo with its ID in Value and leaves Other empty. A [Listener] responds by
+	// sending a Message of kind "last" after all earlier messages. If the Listener does not grant this request, a key
+	// that was handed off just before Close remains until it expires. Other Nodes do not need to support Echo.
 	Echo Op = protocol.OpEcho
 )
 
-// These operations decide whether a node may vote.
+// These operations control whether a node is allowed to vote.
 const (
-	// Mark reads what is needed from this node to let another node vote again after its quarantine. It is
-	// granted if this node has caught up, that is, has a lower bound for its own tokens. The reply has Now
-	// and MaxTTL. Its Token is the node's highest counter, and its Left is the longest TTL that a lock on
-	// the node may have.
+	// Mark reads the state that another node needs in order to resume voting after a quarantine. It is granted if this
+	// node has caught up, meaning that it has a lower bound for its own fencing tokens. The reply includes Now and
+	// MaxTTL, the node's highest token counter in Token, and the longest possible TTL of any lock on the node in Left.
 	Mark Op = protocol.OpMark
-	// Settle completes a node's catch-up: it ends the quarantine, and keeps the node's fencing tokens above Token
-	// from then on. Send it when a reply of the node has Behind set. First send a Survey to this node, and then
-	// read the other nodes. Settle uses these fields of Request with special meanings:
+	// Settle completes a node's catch-up: it lifts the quarantine and ensures that the node's future fencing tokens are
+	// greater than Token. Use it when the node replies with Behind set. Before sending it, first send a Survey to this
+	// node and then read the other nodes. The following Request fields have special meanings:
 	//
-	//	Other      the Now of the reply to that Survey; the quarantine must have been over by then
-	//	Next       if set, the MaxTTL in ms that the Survey reported; the node refuses if it has changed
-	//	Value      if set, the client's Unix time in ms
-	//	TTL        if set, the node's new MaxTTL
-	//	Quarantine if TTL is set, the shortest length of the node's quarantine
-	//	Live       the least time since the quarantine ended; 0 unless too few other nodes vote
+	//	Other      the Now value from the Survey reply; the quarantine must have elapsed by that time
+	//	Next       optional; the MaxTTL in ms from the Survey reply; the node refuses the request if its
+	//	           MaxTTL has changed
+	//	Value      optional; the client's Unix time in ms
+	//	TTL        optional; the node's new MaxTTL
+	//	Quarantine if TTL is set, the minimum duration of the node's quarantine
+	//	Live       the minimum time that must have passed since the quarantine elapsed; 0 unless too few other
+	//	           nodes are voting
 	//
-	// A Locker first copies the locks above the MaxTTL to the node, with operations that are not exported. A program
-	// that sends Settle itself must wait those out: Quarantine must be the longest Left that a Mark has reported.
+	// Before sending Settle, a Locker uses unexported operations to copy long locks (locks with a TTL above the MaxTTL)
+	// to the node. An application that sends Settle directly must instead wait for these locks to expire, by setting
+	// Quarantine to the largest Left reported by any Mark.
 	Settle Op = protocol.OpSettle
-	// Survey examines a node before Bootstrap. Other is the pattern of lock keys. The reply has State,
+	// Survey inspects a node before Bootstrap. Other is the pattern that matches lock keys. The reply includes State,
 	// Identity, Now and MaxTTL.
 	Survey Op = protocol.OpSurvey
-	// Vouch lets a new node vote without quarantine, with tokens above Token. Other is the Identity that a
-	// Survey has reported. The node refuses if its Identity has changed, or if it already has an epoch
-	// (see [EpochRecord]). Value, if set, is the deadline of the request in µs on the node's clock.
-	// TTL, if set, is the MaxTTL that the node gets instead of that of the [Rules]. With Repair the node also
-	// replaces an epoch under which it does not vote, and keeps its MaxTTL if that is longer.
+	// Vouch allows a new node to vote without a quarantine, issuing fencing tokens greater than Token. Other is the
+	// Identity reported by a Survey. The request is refused if the node's Identity has changed or the node already has
+	// an epoch (see [EpochRecord]).
+	//
+	// Value, if set, is the request's deadline in µs on the node's clock. TTL, if set, becomes the node's MaxTTL
+	// instead of the value in [Rules]. If Repair is set, the node also replaces an existing epoch that does not allow
+	// it to vote, and retains its existing MaxTTL if that is longer.
 	Vouch Op = protocol.OpVouch
-	// SetMaxTTL makes TTL the MaxTTL of the node, and replies with the old MaxTTL. It is refused if the
-	// node has no epoch.
+	// SetMaxTTL sets the node's MaxTTL to TTL and replies with the previous MaxTTL. It is refused if the node has no
+	// epoch.
 	SetMaxTTL Op = protocol.OpSetMaxTTL
 )

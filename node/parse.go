@@ -5,41 +5,41 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// Command is one call of a script, as a server gets it. [ParseCommand] reads it.
+// Command is a single script call as received by a server and decoded by [ParseCommand]. It has the following fields:
 //
-//	Op       Op        the operation of all Requests
-//	Rules    Rules     the client's rules, as far as the script needs them
-//	Requests []Request more than one only for an operation that takes several locks at once
+//	Op       Op        the operation, which is the same for all Requests
+//	Rules    Rules     the subset of the client's rules that the script needs
+//	Requests []Request a single request, unless the operation handles multiple locks in one call
 type Command = wire.Command
 
-// ParseCommand reads a command on the wire. It is for proxies, tests and simulations. The words may be
-// strings or numbers. ok is false if the command is not a Node's operation.
+// ParseCommand decodes a Redis command, for use in proxies, tests and simulations. The elements of words may be strings
+// or numbers. ok is false if the command is not a Node operation.
 func ParseCommand(words []any) (c Command, ok bool) { return wire.ParseCommand(words) }
 
-// ParseReply reads the answer of a server to one request, as a [Redis] does. It does not check that the answer
+// ParseReply decodes a server's response to a request in the same way as [Redis]. It does not verify that the response
 // belongs to the request.
 func ParseReply(req Request, answer Result, rules Rules) Reply {
 	return wire.ParseReply(&req, wire.WithoutReceipt(answer), &rules)
 }
 
-// Recognise returns the operation of a command on the wire, and the lock values that it contains. ok is
-// false if the command contains none.
+// Recognise returns the operation and the lock values contained in a Redis command. ok is false if the command contains
+// no lock values.
 func Recognise(words []string) (op Op, values []string, ok bool) { return wire.ValuesInCommand(words) }
 
-// EpochRecord is a node's epoch: the record of its membership in a fleet, stored in the key redlock:epoch.
-// This type serves only for reports to operators. The scripts on the node decide whether the node votes.
+// EpochRecord is a node's epoch: the record of its membership in a fleet, stored in the key redlock:epoch. The type is
+// intended only for diagnostics; the server-side scripts decide whether the node votes. It has the following fields:
 //
-//	Identity   string        the master_replid of the data that may vote
+//	Identity   string        the master_replid of the dataset with which the node is allowed to vote
 //	MaxTTL     time.Duration the longest TTL that a quarantine covers
 //	N          int           the number of nodes in the fleet
 //	Admitted   time.Time     the start of the quarantine, on the node's clock
-//	Quarantine time.Duration the length of the quarantine
-//	CaughtUp   bool          the node has a token floor, without which it does not vote
-//	Groups     int           the number of fleets over which the names are spread; 1 without groups
-//	Group      int           the number of this fleet among them, counted from 0
+//	Quarantine time.Duration the duration of the quarantine
+//	CaughtUp   bool          the node has a token floor, which is required for voting
+//	Groups     int           the number of fleets that locks are sharded across; 1 without groups
+//	Group      int           the zero-based index of this fleet
 //
-// Its method Left(now time.Time) returns how much of the quarantine remains at that time.
+// The Left(now time.Time) method returns the quarantine time remaining at the given time.
 type EpochRecord = protocol.EpochRecord
 
-// ParseEpoch reads the value of the key redlock:epoch. ok is false if the text is no such value.
+// ParseEpoch parses the value of the key redlock:epoch. ok is false if text is not a valid epoch record.
 func ParseEpoch(text string) (record EpochRecord, ok bool) { return protocol.ParseEpoch(text) }

@@ -10,91 +10,94 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// SendShared is plumbing of the Locker, and not meant for programs.
+// SendShared is an optimized Send for a request that is sent to multiple nodes. now is the current time. If req is
+// prepared (see Request.Prepare), SendShared avoids a copy, a closure and a clock read for each node. The reply is
+// passed to handler together with index. Neither req nor the memory backing its strings and slices may be modified
+// afterwards.
 //
-// It is Send for a request that several nodes get at the time now. It saves each of them a copy, a function and a
-// reading of the clock, if req is prepared (see Request.Prepare). req must never change afterwards, nor the memory
-// of its strings and slices. The reply goes to handler, together with index.
+// This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) SendShared(req *Request, now time.Time, handler ReplyHandler, index int) {
 	r.transport().SendShared(req, now, handler, index)
 }
 
-// ReplyHandler is plumbing of the Locker, and not meant for programs.
-//
-// It is the interface that receives the replies of [Redis.SendShared]. It has one method:
+// ReplyHandler is the interface that receives replies from [Redis.SendShared]. It has one method:
 //
 //	HandleReply(index int, reply Reply)
+//
+// This type is used internally by the Locker and is not intended for applications.
 type ReplyHandler = protocol.ReplyHandler
 
-// HasOneServer is plumbing of the Locker, and not meant for programs.
+// HasOneServer reports whether all keys are stored on a single server, as far as the node can determine. This is not
+// the case when a cluster or Ring is used as a single node, or behind a sharding proxy.
 //
-// It reports whether all keys are on one server, as far as that is known. They are not with a cluster or a
-// Ring as one node, nor behind a proxy that spreads them.
+// This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) HasOneServer() bool { return r.transport().Placement() == keyspace.OneServer }
 
-// ExpectedLag is plumbing of the Locker, and not meant for programs.
+// ExpectedLag estimates how much longer the node's quarantine will last to account for a replaced master. It returns
+// [Redis.FailoverLag], or 0 for a Redis Cluster hash slot if the other servers are expected to confirm that they do not
+// own the slot. The estimate is used in messages and is not a guarantee.
 //
-// It returns by how much the node's quarantine is likely to be prolonged for an old master. That is the
-// [Redis.FailoverLag], or 0 for a hash slot of a Redis Cluster whose other servers are expected to confirm that
-// none of them is its master. It serves messages, and promises nothing.
+// This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) ExpectedLag() time.Duration { return r.transport().ExpectedLag() }
 
-// NewFor is plumbing of the Locker, and not meant for programs.
+// NewFor reports whether the fleet appears to be new. This is the case if every node that shares the same Peers has
+// responded, none was voting at its first response, and none has stopped voting since. age is the time since the last
+// node first responded. A fleet that lost all of its data before that point also appears new.
 //
-// It reports whether the fleet looks new to the nodes that share the Peers: each of them has answered, none voted
-// when it first did, and none has lost its vote since. age is the time since the last of those first answers. A fleet
-// that had lost all its data before then looks new too.
+// This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) NewFor() (age time.Duration, isNew bool) { return r.transport().NewFor() }
 
-// Rejoin is plumbing of the Locker, and not meant for programs.
+// Rejoin performs the next step needed for a server to resume voting, which normally happens in the background. If the
+// server is empty, Rejoin starts its quarantine. If the quarantine has elapsed, it calls Options.Behind and returns
+// true. Check must already have been called on every node in the fleet. Rejoin sends no request if Check found that the
+// server was voting or unreachable.
 //
-// It takes the next step to let a server vote again, which otherwise happens in the background. For an
-// empty server, it starts the quarantine. If a quarantine is over, it calls Options.Behind and returns
-// true. Check must have run on all nodes of the fleet. It sends nothing if Check found the
-// server voting, or did not reach it.
+// This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) Rejoin(ctx context.Context) (behind bool) { return r.transport().Rejoin(ctx) }
 
-// ProbeUrgently is plumbing of the Locker, and not meant for programs.
+// ProbeUrgently signals that a request has just failed because no quorum was available. If the node manages its own
+// connections to a fixed address and the server is refusing connections, the node temporarily probes the server every
+// 40 ms. ProbeUrgently does not block.
 //
-// It says that a request has just failed for want of a majority. A node that has its own connections to a
-// fixed address then probes a server that refuses connections every 40 ms for a while. ProbeUrgently does not wait.
+// This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) ProbeUrgently() { r.transport().ProbeUrgently() }
 
-// ReconnectNow is plumbing of the Locker, and not meant for programs.
+// ReconnectNow signals that a lock is about to expire because too few nodes are responding. If the node is disconnected
+// or its connection is unresponsive, it immediately opens a new connection, at most twice per second. ReconnectNow does
+// not block.
 //
-// It says that a lock is about to expire because too few nodes answer. A node that has no connection, or
-// a silent one, then begins another at once, at most twice a second. ReconnectNow does not wait.
+// This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) ReconnectNow() { r.transport().ReconnectNow() }
 
-// Written is plumbing of the Locker, and not meant for programs.
+// Written waits up to one node timeout for the release of value to be written to the connection. If the Client is not a
+// [Teller], it waits for the reply instead. It does not wait if the release is queued behind requests that are still
+// awaiting a reply.
 //
-// It waits until the release of a value has been written to the connection, for at most one node
-// timeout. If the Client is not a [Teller], it waits for the reply instead. It does not wait for a release
-// that is queued behind unanswered requests.
+// This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) Written(value string) { r.transport().AwaitReleaseWritten(value) }
 
-// HasPendingReleases is plumbing of the Locker, and not meant for programs.
+// HasPendingReleases reports whether any releases are waiting to be retried.
 //
-// It reports whether any release is still to be repeated.
+// This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) HasPendingReleases() bool { return r.transport().HasPendingReleases() }
 
-// BusyUntil is plumbing of the Locker, and not meant for programs.
+// BusyUntil returns the time at which a node with outstanding requests will reach the node timeout if it does not
+// respond. Each response postpones this time. BusyUntil returns the zero time if no requests are outstanding.
 //
-// It returns when a node that has requests to answer will have been silent for the node timeout. Each
-// answer moves that time. The result is the zero time if the node has no request.
+// This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) BusyUntil() time.Time { return r.transport().BusyUntil() }
 
-// ClientClosed is plumbing of the Locker, and not meant for programs.
+// ClientClosed reports whether the application has closed the Client, or the go-redis client passed to [New].
 //
-// It reports whether the program has closed the Client, or the go-redis client of [New].
+// This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) ClientClosed() bool { return r.transport().ClientClosed() }
 
-// Rest is plumbing of the Locker, and not meant for programs.
+// Rest suspends the node until its next request by closing its request connections and stopping its goroutines and
+// periodic checks. The next request calls onWake, which must not block or use the node. If the node uses a Sentinel
+// client that has been closed, the connection is kept open, because that client cannot reconnect.
 //
-// It ends the connections for requests, the goroutines and the periodic checks of the node, until its next request.
-// That request calls onWake, which must neither block nor use the node. A closed client that follows Sentinel
-// cannot connect again, so its connection stays.
+// Rest returns false if a request or probe is in progress, or if a release is waiting to be retried for a key that may
+// not have expired. In that case the Locker tries again one second later.
 //
-// Rest returns false while a request or a probe is under way, or a release is to be repeated whose key may not have
-// expired. The Locker then asks again a second later.
+// This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) Rest(onWake func()) bool { return r.transport().Rest(onWake) }

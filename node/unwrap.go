@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 )
 
-// Unwrap returns the go-redis client inside a wrapper. A wrapper is a redis.AutoPipeliner or one of the
-// program's own structs, nested to any depth. From a struct, Unwrap takes the embedded client, or else the
-// only field that holds a client. If it cannot look into client, it returns client itself.
+// Unwrap returns the go-redis client inside a wrapper, which may be a redis.AutoPipeliner or an application-defined
+// struct, nested to any depth. For a struct, Unwrap uses the embedded client or, if there is none, the only field that
+// contains a client. If client cannot be unwrapped, it is returned unchanged.
 func Unwrap(client redis.UniversalClient) redis.UniversalClient { return userclient.Unwrap(client) }

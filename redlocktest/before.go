@@ -16,22 +16,23 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/goredis"
 )
 
-// Before returns a fleet of existing masters whose network can be broken. It puts a proxy in front of the
-// master at each URL, and leaves the masters themselves untouched. Clients that use the URLs of the fleet
-// connect through the proxies.
+// Before returns a fleet that injects network faults in front of existing masters. It starts a proxy for each URL and
+// does not modify the masters themselves. Clients that use the fleet's URLs connect through the proxies. Before accepts
+// the same addresses as redlock.Open.
 //
-// Kill closes the proxy of a node, so that the node looks like a server that is down. Restart opens the proxy
-// again, and all data are still there. Pause holds up the data that pass through the proxy. RestartEmpty
-// returns an error. [Node.URL] contains the user and password of the original URL, so do not log it.
+// Server faults are simulated by the proxy. Kill closes the proxy so that the node appears to be down, and Restart
+// reopens it with all data intact. Pause stops forwarding traffic. RestartEmpty returns an error.
 //
-// Before takes all addresses that redlock.Open takes. A proxy listens on 127.0.0.1 without TLS, and itself speaks
-// TLS to the master or asks the Sentinels for it. So any program on this machine can reach the master through it,
-// with the client certificate and the access to a socket. It needs no password if that is written as
-// redis://secret@host, or in a Sentinel URL without sentinel_password, because the proxy then logs in.
+// [Node.URL] contains the user name and password from the original URL, so do not log it. Each proxy listens on
+// 127.0.0.1 without TLS, and handles TLS and Sentinel discovery on behalf of its clients. Any local process can
+// therefore reach the master using the proxy's client certificate and socket access. If the password is specified as
+// redis://secret@host, or in a Sentinel URL without sentinel_password, the proxy also authenticates, so local processes
+// do not need the password.
 //
-// A cluster gives one node for each voter, whose proxy leads to the present master of that hash slot. Open such a
-// fleet by its URLs. The hash slot, and the options namespace, guard and groups, are in [Node.URL], but not in
-// [Node.Options] and [Fleet.Clients]. A cluster with ?guard=best-effort has no voters, and is refused.
+// For a Redis Cluster, the fleet has one node for each voter (a hash slot that acts as a node), and each proxy forwards
+// to the current master of its hash slot. Connect to a cluster fleet using its URLs. The hash slot and the namespace,
+// guard and groups options are included in [Node.URL], but not in [Node.Options] or [Fleet.Clients]. A cluster URL with
+// ?guard=best-effort has no voters and is rejected.
 func Before(urls []string) (*Fleet, error) {
 	f := newFleet(Abilities{Network: true, Tap: true})
 	addresses, errs := address.ParseList(urls)

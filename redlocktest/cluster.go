@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest/internal/cluster"
 )
 
-// Cluster is a Redis Cluster of real redis-server processes. Its methods may be called from several goroutines.
+// Cluster is a Redis Cluster made up of real redis-server processes. It is safe for concurrent use.
 type Cluster struct {
 	servers []*ClusterServer
 	admin   *cluster.Admin
@@ -27,23 +27,23 @@ type Cluster struct {
 	closed  bool
 }
 
-// ClusterReplicas gives each master of a cluster n replicas. The default is 0.
+// ClusterReplicas sets the number of replicas for each master in a cluster. The default is 0.
 func ClusterReplicas(n int) Option { return func(c *config) { c.replicas = n } }
 
-// ClusterNodeTimeout sets cluster-node-timeout: how long a server may be silent before the others take it for
-// failed. The default is 2 s.
+// ClusterNodeTimeout sets cluster-node-timeout, the time a server may be unresponsive before the other servers consider
+// it failed. The default is 2 s.
 func ClusterNodeTimeout(d time.Duration) Option { return func(c *config) { c.nodeTimeout = d } }
 
-// NewCluster starts a cluster with the given number of masters, and closes it when the test ends. It calls
-// [RequireServer] first, and ends the test with t.Fatal if the cluster does not start.
+// NewCluster starts a cluster with the given number of masters and closes it when the test finishes. It calls
+// [RequireServer] first, and calls t.Fatal if the cluster fails to start.
 //
-// The hash slots are split evenly and in order, as redis-cli --cluster create does. NewCluster returns when the cluster
+// Hash slots are assigned evenly and in order, as with redis-cli --cluster create. NewCluster returns once the cluster
 // is healthy (see [Cluster.AwaitHealthy]).
 //
-// It takes the options ClusterReplicas, ClusterNodeTimeout, Persist, Proxied, Tapped and Args. Unless Args says
-// otherwise, cluster-require-full-coverage is no, and a replica may take over however old its data are. Replicas
-// log in as ACL users of their own, so --requirepass needs no --masterauth. Args must leave the commands ACL,
-// CLIENT, CLUSTER and INFO to the default user.
+// The supported options are ClusterReplicas, ClusterNodeTimeout, Persist, Proxied, Tapped and Args. Unless overridden
+// with Args, cluster-require-full-coverage is set to no, and a replica can be promoted regardless of how stale its data
+// is. Replicas authenticate as dedicated ACL users, so --requirepass does not require --masterauth. Args must not
+// remove the default user's access to the ACL, CLIENT, CLUSTER and INFO commands.
 func NewCluster(t testing.TB, masters int, opts ...Option) *Cluster {
 	t.Helper()
 	RequireServer(t)
@@ -55,8 +55,8 @@ func NewCluster(t testing.TB, masters int, opts ...Option) *Cluster {
 	return c
 }
 
-// StartCluster is like NewCluster, for use without a test: the caller must close the cluster. After an error
-// nothing is left running.
+// StartCluster is like NewCluster, but for use outside a test. The caller must close the cluster. If StartCluster
+// returns an error, no servers are left running.
 func StartCluster(masters int, opts ...Option) (*Cluster, error) {
 	cfg := &config{nodeCount: masters, processes: true, nodeTimeout: 2 * time.Second, clockRates: map[int]float64{}}
 	for _, option := range opts {
@@ -94,16 +94,16 @@ func (c *Cluster) start(cfg *config, size int) error {
 	return c.admin.Form()
 }
 
-// URL returns redis+cluster://host:port?addr=…, with all servers as seeds. It always has a query, so that options
-// such as "&voters=5" can be appended. It contains no password.
+// URL returns a URL of the form redis+cluster://host:port?addr=… that lists all servers as seeds. It always includes a
+// query string, so options such as "&voters=5" can be appended. It does not include a password.
 func (c *Cluster) URL() string {
 	addrs := c.Options().Addrs
 	moreSeeds := addrs[min(1, len(addrs)-1):] // A single server is named twice, so that there is a query.
 	return fmt.Sprintf("redis+cluster://%s?addr=%s", addrs[0], strings.Join(moreSeeds, "&addr="))
 }
 
-// Options returns new options from which the caller can build a client: all servers as seeds, the password of
-// --requirepass, and go-redis's defaults for the rest.
+// Options returns a new set of client options that lists all servers as seeds and includes the --requirepass password.
+// All other settings use the go-redis defaults.
 func (c *Cluster) Options() *redis.ClusterOptions {
 	options := &redis.ClusterOptions{Password: c.password}
 	for _, server := range c.servers {
@@ -112,8 +112,8 @@ func (c *Cluster) Options() *redis.ClusterOptions {
 	return options
 }
 
-// Client returns a new client with [Cluster.Options]. It is closed with the cluster, and closing it earlier does
-// no harm.
+// Client returns a new client configured with [Cluster.Options]. It is closed with the cluster, but can safely be
+// closed earlier.
 func (c *Cluster) Client() *redis.ClusterClient {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -125,12 +125,12 @@ func (c *Cluster) Client() *redis.ClusterClient {
 	return client
 }
 
-// Servers returns all servers, in a new slice and always in the same order: first those that began as masters, by
-// their hash slots, then the first replica of each, then the second, and so on.
+// Servers returns a new slice containing all servers. The order is stable: the initial masters in hash slot order, then
+// the first replica of each master, then the second replica of each, and so on.
 func (c *Cluster) Servers() []*ClusterServer { return append([]*ClusterServer(nil), c.servers...) }
 
-// MasterOf returns the master of a hash slot, in the view of most of the servers that are neither down nor paused. A
-// master that is down stays the master until a replica has taken over. MasterOf returns nil if no server answers.
+// MasterOf returns the master of a hash slot, as reported by most of the servers that are neither down nor paused. A
+// master that is down is still returned until a replica has been promoted. MasterOf returns nil if no server responds.
 func (c *Cluster) MasterOf(slot int) *ClusterServer {
 	master := c.admin.MasterOf(slot)
 	if master == nil {
@@ -139,7 +139,8 @@ func (c *Cluster) MasterOf(slot int) *ClusterServer {
 	return c.servers[master.Index]
 }
 
-// ReplicasOf returns the replicas of a master, in the same view as MasterOf, including those that are down.
+// ReplicasOf returns the replicas of a master, including replicas that are down. It determines the cluster topology in
+// the same way as MasterOf.
 func (c *Cluster) ReplicasOf(master *ClusterServer) []*ClusterServer {
 	var replicas []*ClusterServer
 	for _, replica := range c.admin.ReplicasOf(master.member) {
@@ -148,13 +149,18 @@ func (c *Cluster) ReplicasOf(master *ClusterServer) []*ClusterServer {
 	return replicas
 }
 
-// AwaitHealthy waits until the servers that are neither down, paused nor cut off from the bus agree on all hash slots
-// and roles, suspect none among them and report cluster_state:ok, and until each hash slot has a master among them, with
-// its replicas in sync. These then have the master's writes from before the call. After a minute plus four node
-// timeouts it returns an error that says what is missing.
+// AwaitHealthy waits until the cluster is healthy. It considers only servers that are not down, paused or partitioned
+// from the cluster bus. These servers must meet the following conditions:
+//
+//   - They agree on all hash slot assignments and roles.
+//   - They report cluster_state:ok and do not flag each other as failing.
+//   - They include a master for every hash slot, and its replicas are in sync.
+//
+// On success, the replicas have received all writes made to their master before the call. AwaitHealthy times out after
+// one minute plus four times cluster-node-timeout, and returns an error describing the unmet condition.
 func (c *Cluster) AwaitHealthy() error { return c.admin.AwaitHealthy() }
 
-// Close closes the clients, ends every server, and removes temporary files. A second call does nothing.
+// Close closes the clients, stops all servers and removes temporary files. Subsequent calls have no effect.
 func (c *Cluster) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

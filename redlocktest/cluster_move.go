@@ -2,11 +2,11 @@ package redlocktest
 
 import "github.com/quorumlock/redlock/redlocktest/internal/cluster"
 
-// SlotMove is a hash slot on its way from one master to another. Until Finish or CallOff, the source answers ASK or
-// TRYAGAIN for keys that it does not have.
+// SlotMove represents a hash slot migration in progress between two masters. Until Finish or CallOff is called, the
+// source replies with ASK or TRYAGAIN for keys that it does not have.
 type SlotMove struct{ move *cluster.Move }
 
-// MoveSlot moves a hash slot to another master key by key, as redis-cli --cluster reshard does.
+// MoveSlot migrates a hash slot to another master one key at a time, like redis-cli --cluster reshard.
 func (c *Cluster) MoveSlot(slot int, to *ClusterServer) error {
 	move, err := c.BeginMove(slot, to)
 	if err != nil {
@@ -15,7 +15,8 @@ func (c *Cluster) MoveSlot(slot int, to *ClusterServer) error {
 	return move.Finish()
 }
 
-// BeginMove marks a hash slot as importing on the master to, and as migrating on its present master. It moves no key.
+// BeginMove starts a migration by marking a hash slot as importing on the target master and as migrating on its current
+// master. It does not move any keys.
 func (c *Cluster) BeginMove(slot int, to *ClusterServer) (*SlotMove, error) {
 	move, err := c.admin.BeginMove(slot, to.member)
 	if err != nil {
@@ -24,19 +25,19 @@ func (c *Cluster) BeginMove(slot int, to *ClusterServer) (*SlotMove, error) {
 	return &SlotMove{move}, nil
 }
 
-// Keys returns the keys of the hash slot that are still on the source, sorted.
+// Keys returns the keys in the hash slot that remain on the source, in sorted order.
 func (m *SlotMove) Keys() ([]string, error) { return m.move.Keys() }
 
-// MoveKeys moves the named keys, one by one. A key that the source does not have is skipped.
+// MoveKeys migrates the given keys one at a time. Keys that do not exist on the source are skipped.
 func (m *SlotMove) MoveKeys(keys ...string) error { return m.move.MoveKeys(keys) }
 
-// MoveSome moves the first n of Keys, or all if there are fewer, and returns their names.
+// MoveSome migrates up to n keys, in the order returned by Keys, and returns their names.
 func (m *SlotMove) MoveSome(n int) ([]string, error) { return m.move.MoveSome(n) }
 
-// Finish moves the remaining keys and gives the hash slot to the target. It returns when all servers within reach
-// know that.
+// Finish migrates the remaining keys and assigns the hash slot to the target. It returns once all reachable servers
+// report the new assignment.
 func (m *SlotMove) Finish() error { return m.move.Finish() }
 
-// CallOff ends the move with CLUSTER SETSLOT STABLE on both masters. The hash slot stays with the source. Keys that have
-// moved stay on the target, where no client finds them.
+// CallOff aborts the migration by running CLUSTER SETSLOT STABLE on both masters. The hash slot remains assigned to the
+// source. Keys that were already migrated remain on the target, where clients cannot access them.
 func (m *SlotMove) CallOff() error { return m.move.CallOff() }

@@ -2,11 +2,12 @@ package redlocktest
 
 import "github.com/quorumlock/redlock/redlocktest/internal/cluster"
 
-// ClusterServer is one redis-server of a Cluster, a master or a replica.
+// ClusterServer is a single redis-server process in a Cluster, either a master or a replica.
 //
-// Of the methods of [Node], it supports Addr, Client, Running, Kill, Restart, RestartEmpty, Pause and Resume. A server
-// keeps its place in the cluster through either restart. With the option Proxied or Tapped it also supports the
-// network faults and Tap. These apply to its clients, among which are its replicas, but not to the cluster bus.
+// It supports the [Node] methods Addr, Client, Running, Kill, Restart, RestartEmpty, Pause and Resume. Both Restart and
+// RestartEmpty preserve the server's cluster membership. The Proxied and Tapped options add support for network faults,
+// and Tapped also enables Tap. Both affect client connections, including connections from replicas, but not the cluster
+// bus.
 type ClusterServer struct {
 	*Node
 	member *cluster.Member
@@ -36,28 +37,31 @@ func (s *ClusterServer) configure(n *Node, admin *cluster.Admin, cfg *config, in
 	return nil
 }
 
-// ID returns the server's name in the cluster, as CLUSTER MYID does. It never changes.
+// ID returns the server's cluster node ID, as reported by CLUSTER MYID. The ID never changes.
 func (s *ClusterServer) ID() string { return s.member.ID() }
 
-// CutBus cuts the server off from the other servers, while clients still reach it. Its messages on the cluster bus
-// are lost in both directions, and replication from it and to it ends. A master that is cut off goes on taking writes
-// for up to 1.5 node timeouts, and its replica takes over. The cut outlasts a restart, and may begin during a Pause.
+// CutBus partitions the server from the other servers while leaving it reachable by clients. Cluster bus messages are
+// dropped in both directions, and replication to and from the server stops. A partitioned master continues to accept
+// writes for up to 1.5 times cluster-node-timeout, and its replica is promoted. The partition persists across restarts,
+// and can be started while the server is paused.
 func (s *ClusterServer) CutBus() error { return s.member.SetCut(true) }
 
-// MendBus ends CutBus. A master that has been replaced becomes a replica, and loses what it wrote during the cut.
+// MendBus heals the partition created by CutBus. A master that has been replaced becomes a replica and loses the writes
+// it accepted during the partition.
 func (s *ClusterServer) MendBus() error { return s.member.SetCut(false) }
 
-// CutReplication keeps a replica from getting the writes of its master, and leaves the bus alone. A ForceFailover
-// then loses these writes. [Cluster.AwaitHealthy] does not wait for such a replica to be in sync.
+// CutReplication prevents a replica from receiving writes from its master, without affecting the cluster bus. A
+// subsequent ForceFailover loses the unreplicated writes. [Cluster.AwaitHealthy] does not wait for this replica to be
+// in sync.
 func (s *ClusterServer) CutReplication() error { return s.member.SetReplicationCut(true) }
 
-// MendReplication ends CutReplication. A replica connects again within a second.
+// MendReplication undoes CutReplication. The replica reconnects within one second.
 func (s *ClusterServer) MendReplication() error { return s.member.SetReplicationCut(false) }
 
-// Failover makes a replica the master with CLUSTER FAILOVER: its master stops taking writes, the replica catches up,
-// and the two change roles. Failover returns when all servers within reach know the new master.
+// Failover promotes a replica with CLUSTER FAILOVER: the master stops accepting writes, the replica catches up, and the
+// two swap roles. Failover returns once all reachable servers report the new master.
 func (s *ClusterServer) Failover() error { return s.member.Failover(false) }
 
-// ForceFailover is like Failover, but does not involve the master, which may be down, paused or cut off. Writes
-// may be lost. The replica still needs the votes of most masters.
+// ForceFailover is like Failover, but does not coordinate with the master, which may be down, paused or partitioned.
+// Writes may be lost. The replica still needs votes from a majority of the masters.
 func (s *ClusterServer) ForceFailover() error { return s.member.Failover(true) }

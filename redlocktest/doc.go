@@ -1,6 +1,5 @@
-// Package redlocktest gives tests a Locker, and Redis masters that can be broken
-// on demand. They take a few milliseconds, need nothing installed and end with
-// the test.
+// Package redlocktest provides Lockers and Redis servers with fault injection for use in tests. The default embedded
+// servers start in a few milliseconds, require no installation, and shut down when the test finishes.
 //
 //	func TestMyJob(t *testing.T) {
 //		locker := redlocktest.NewLocker(t)
@@ -8,89 +7,89 @@
 //		redlocktest.Lose(t, locker, "orders/42") // the job must stop now
 //	}
 //
-// A program that makes its own Locker needs no change for its tests. It works on a
-// plain miniredis, and on a real server at once after [BootstrapThrowAway].
+// An application that creates its own Locker can be tested without changes. It works with plain miniredis, and can
+// acquire locks on a real test server immediately after a call to [BootstrapThrowAway].
 //
 // # Fleets
 //
-// A [Fleet] is a number of independent masters, on which several Lockers can compete:
+// A [Fleet] is a set of independent masters on which multiple Lockers can compete for locks:
 //
 //	fleet := redlocktest.New(t, 5)
 //	locker := fleet.Locker(t)
-//	rival := fleet.Locker(t)
-//	fleet.Node(0).Kill() // a minority may fail
+//	other := fleet.Locker(t)
+//	fleet.Node(0).Kill() // locks tolerate the failure of a minority of nodes
 //
-// The same fleet comes in four kinds, with one set of methods:
+// There are four kinds of fleet, all with the same API:
 //
-//	New(t, 5)                          embedded nodes behind TCP ports
+//	New(t, 5)                          embedded nodes listening on TCP ports
 //	New(t, 5, Piped())                 embedded nodes without sockets, for testing/synctest
 //	New(t, 5, Processes())             real redis-server processes
-//	New(t, 5, Processes(), Proxied())  the same, with Delay and Cut
+//	New(t, 5, Processes(), Proxied())  real processes with network faults such as Delay and Cut
 //
-// Every kind of node can be killed, restarted with or without its data, and
-// paused. Except for processes without Proxied, each node sits behind a proxy
-// that can delay its traffic (Delay), discard it in both directions or in one
-// (Cut, CutIn, CutOut), and end its connections (ResetConnections,
-// CloseConnections). Such a node can also fail over behind its address (Replicate,
-// Demote, Promote), and reject the credentials of its clients (RejectLogins). A
-// process can lose power (PowerLoss), which discards what Redis had not fsynced.
-// With Faketime or ClockRate, the clock of a process can be wrong (SetClock).
+// # Fault injection
 //
-// With the option Tapped, Node.Tap lets a function of the test see each command
-// between the clients and the node. The function can delay, swallow or tear the
-// command or its reply, or kill the node between the execution and the reply.
+// Any node can be killed, paused, and restarted with or without its data. Embedded nodes and Proxied processes run
+// behind a proxy and also support:
 //
-// # A Redis Cluster
+//   - network latency (Delay)
+//   - two-way and one-way network partitions (Cut, CutIn, CutOut)
+//   - dropped connections (ResetConnections, CloseConnections)
+//   - failover behind a single address (Replicate, Demote, Promote)
+//   - authentication failures (RejectLogins)
 //
-// [NewCluster] starts a real Redis Cluster in about two seconds. It needs
-// redis-server 7.0 or later, or Valkey under that name.
+// Real processes support simulated power loss (PowerLoss), which discards data that Redis has not fsynced. With the
+// Faketime or ClockRate option, they also support clock skew (SetClock).
+//
+// With the Tapped option, [Node.Tap] installs a tap: a callback that intercepts each command that clients send to the
+// node. The tap can delay, drop or truncate a command or its reply, or kill the node after it executes a command but
+// before the reply is delivered.
+//
+// # Redis Cluster
+//
+// [NewCluster] starts a real Redis Cluster in about two seconds. It requires redis-server 7.0 or later, or Valkey
+// installed as redis-server.
 //
 //	cluster := redlocktest.NewCluster(t, 3, redlocktest.ClusterReplicas(1))
 //	locker, err := redlock.Open([]string{cluster.URL()})
 //	...
 //	cluster.MasterOf(2730).Kill() // its replica takes over
 //
-// A [ClusterServer] can be killed, restarted and paused like a node, and with
-// Proxied or Tapped it has the network faults and the tap too. Beyond that:
+// Like a node, a [ClusterServer] can be killed, restarted and paused, and the Proxied and Tapped options enable network
+// faults and taps. The following operations are specific to clusters:
 //
-//	server.CutBus()               clients reach the server, the other servers do not
-//	replica.CutReplication()      the replica falls behind its master
-//	replica.Failover()            a planned failover, which loses no write
-//	replica.ForceFailover()       a failover that does not ask the master
-//	cluster.MoveSlot(slot, to)    a hash slot moves, key by key
-//	cluster.BeginMove(slot, to)   the same in single steps, which can be called off
+//	server.CutBus()               partitions the server from other servers, but not from clients
+//	replica.CutReplication()      stops replication, so the replica falls behind its master
+//	replica.Failover()            performs a planned failover without losing writes
+//	replica.ForceFailover()       performs a failover without contacting the master
+//	cluster.MoveSlot(slot, to)    migrates a hash slot one key at a time
+//	cluster.BeginMove(slot, to)   starts a step-by-step migration that can be aborted
 //	cluster.AwaitHealthy()        waits until the cluster has recovered
 //
-// # How faithful it is
+// # Using testing/synctest
 //
-// An embedded node is a miniredis whose TTLs follow the clock, and which answers
-// INFO as Redis 7.0 does for the fields that identify a node. For what a lock
-// needs, commands and Lua scripts have the same outcome as on Redis. These are
-// the differences:
+// Create the fleet inside the synctest bubble with the Piped option. Connect through Fleet.Locker, Fleet.Clients or
+// Node.Client, because connecting by URL would open sockets. The fleet then uses the bubble's fake clock: a Delay of
+// 5 ms results in a round trip of exactly 10 ms, and keys expire as the fake clock advances.
 //
-//   - An embedded node does not replicate, limit memory or know ACLs. SYNC only
-//     gives it a new master_replid, and only Demote makes it a replica.
-//   - Inside MULTI, INFO is answered at once instead of being queued.
-//   - CONFIG supports only SET, for maxmemory (in bytes) and maxmemory-policy. A
-//     limit of 1 makes the node evict, once, every key that the policy allows.
-//   - Lua formats 1.7e15 as 1700000000000000 where Redis writes 1.7e+15, and
-//     accepts some scripts that Redis refuses.
+// When using the race detector, run the tests on a single CPU (go test -race -cpu 1). As of Go 1.26, the race detector
+// may crash when a bubble's timers run on two CPUs (see golang/go#78156).
 //
-// So confirm on real nodes what passes on embedded ones.
+// # Limitations
 //
-// The network faults apply to connections, not to packets. Opening a connection
-// is never slowed down, lost bytes are not retransmitted, and a killed node
-// resets its connections even during a Cut. The documentation of each method
-// says how it differs from the real fault.
+// An embedded node is a miniredis server that expires keys as time passes, and that reports the INFO fields identifying
+// a node in the same way as Redis 7.0. The commands and Lua scripts needed for locking produce the same results as on
+// Redis. However, because of the following differences, tests that pass on embedded nodes should also be run against
+// real servers:
 //
-// # In a synctest bubble
+//   - Replication, memory limits and ACLs are not implemented. SYNC only assigns a new master_replid, and the node
+//     becomes a replica only through Demote.
+//   - Inside MULTI, INFO is executed immediately instead of being queued.
+//   - CONFIG supports only SET, for maxmemory (in bytes) and maxmemory-policy. Setting maxmemory to 1 triggers a
+//     one-time eviction of every key that is eligible under the policy.
+//   - Lua formats 1.7e15 as 1700000000000000, whereas Redis produces 1.7e+15. Some scripts that Redis rejects are
+//     accepted.
 //
-// Create the fleet inside the bubble with Piped, use Fleet.Locker, Fleet.Clients
-// or Node.Client (URLs would open sockets), and time is the bubble's: a Delay of
-// 5 ms makes a round trip of exactly 10 ms, and a key expires when the bubble
-// has slept long enough.
-//
-// With -race, give the tests one processor (go test -race -cpu 1): Go's race
-// detector may crash when timers of a bubble run on two (as of Go 1.26, compare
-// golang/go#78156).
+// Network faults are applied to connections rather than packets. Connection setup is never delayed, dropped bytes are
+// not retransmitted, and a killed node resets its connections even during a Cut. Each method documents how it differs
+// from the real fault.
 package redlocktest

@@ -18,18 +18,19 @@ type ownServer interface {
 
 var errNoReplica = errors.New("redlocktest: the node has no replica: call Replicate first")
 
-// Replicate is the first of the three steps of a failover behind one address, as hosted services do it:
+// Replicate is the first of three steps that simulate a failover behind a single address, as performed by managed
+// services:
 //
-//	node.Replicate() // the replica has all writes up to here
-//	node.Demote()    // the address leads to a replica
-//	node.Promote()   // the address leads to the new master
+//	node.Replicate() // the replica receives all writes up to this point
+//	node.Demote()    // the address now points to a replica
+//	node.Promote()   // the address now points to the new master
 //
-// Replicate gives the node a replica, waits until that has the node's data, and then ends the replication. So
-// whatever is written between Replicate and Promote is lost. The replica of a process is a second redis-server.
-// That of an embedded node has only database 0.
+// Replicate creates a replica, waits for it to sync, and then stops replication, so any writes made between Replicate
+// and Promote are lost. For a real process, the replica is a second redis-server. For an embedded node, the replica
+// contains only database 0.
 //
-// Replicate does nothing to a node that is down. Each of the three steps ends a Pause. They return an error on
-// a node made by [Before], and panic on a process without the option Proxied.
+// Replicate has no effect on a node that is down. All three methods resume a paused node. They return an error for a
+// node created by [Before], and panic for a real process without the Proxied option.
 func (n *Node) Replicate() error {
 	return n.changeServer("Replicate", func(server ownServer) error {
 		if !n.Running() {
@@ -41,8 +42,9 @@ func (n *Node) Replicate() error {
 	})
 }
 
-// Demote turns the node's server into a replica: INFO says role:slave, and writes fail with READONLY.
-// Connections stay open. Promote ends this state, and so does a restart. Demote does nothing to a node that is down.
+// Demote turns the node's server into a replica: INFO reports role:slave, and writes fail with READONLY. Connections
+// remain open. This state lasts until Promote is called or the node restarts. Demote has no effect on a node that is
+// down.
 func (n *Node) Demote() error {
 	return n.changeServer("Demote", func(server ownServer) error {
 		switch {
@@ -55,9 +57,8 @@ func (n *Node) Demote() error {
 	})
 }
 
-// Promote closes all connections, and lets the node's address lead to the replica that Replicate has made. That
-// is a master with another run_id and master_replid, and an empty script cache. Promote does nothing to a node
-// that is down.
+// Promote closes all connections and points the node's address to the replica created by Replicate. The new master has
+// a different run_id and master_replid, and an empty script cache. Promote has no effect on a node that is down.
 func (n *Node) Promote() error {
 	return n.changeServer("Promote", func(server ownServer) error {
 		switch {

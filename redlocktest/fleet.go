@@ -15,9 +15,8 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
-// Fleet is a number of independent masters, embedded in this program or real
-// redis-server processes. Both kinds are used and broken through the same
-// methods.
+// Fleet is a set of independent masters, which are either embedded in the current process or run as real redis-server
+// processes. Both kinds share the same API for connecting and for injecting faults.
 type Fleet struct {
 	nodes     []*Node
 	abilities Abilities
@@ -38,10 +37,9 @@ func newFleet(abilities Abilities) *Fleet {
 	return &Fleet{abilities: abilities, bootstrapping: make(chan struct{}, 1), bootstrapped: make(map[keyspace.Namespace]bool)}
 }
 
-// New starts n masters, embedded ones unless an option says otherwise, and
-// closes them when the test ends. It ends the test with t.Fatal if they do not
-// start. If the environment variable REDLOCK_TEST_ONLY is "servers", New skips
-// the test unless it has the option Processes.
+// New starts n masters and closes them when the test finishes. The masters are embedded by default. New calls t.Fatal
+// if they fail to start. If the REDLOCK_TEST_ONLY environment variable is set to "servers", New skips the test unless
+// the Processes option is used.
 func New(t testing.TB, n int, opts ...Option) *Fleet {
 	t.Helper()
 	skipIfOnlyServersAreTested(t, opts)
@@ -53,9 +51,9 @@ func New(t testing.TB, n int, opts ...Option) *Fleet {
 	return f
 }
 
-// Start is like New, for use without a test: the caller must close the fleet. The error lists all invalid
-// arguments at once, or quotes the end of the log of the process that did not start. After an error nothing is
-// left running.
+// Start is like New, but for use outside a test. The caller must close the fleet. On failure, no servers are left
+// running, and the error either lists all invalid arguments or includes the last log lines of the process that failed
+// to start.
 func Start(n int, opts ...Option) (*Fleet, error) {
 	cfg := newConfig(n, opts)
 	if err := cfg.validate(); err != nil {
@@ -80,16 +78,16 @@ func Start(n int, opts ...Option) (*Fleet, error) {
 	return f, nil
 }
 
-// Abilities returns what the options of this fleet make possible.
+// Abilities reports which faults the fleet supports, based on its options.
 func (f *Fleet) Abilities() Abilities { return f.abilities }
 
-// Len returns the number of nodes, dead ones included.
+// Len returns the number of nodes, including nodes that are down.
 func (f *Fleet) Len() int { return len(f.nodes) }
 
-// Node returns node i, counted from 0.
+// Node returns the node at the zero-based index i.
 func (f *Fleet) Node(i int) *Node { return f.nodes[i] }
 
-// Nodes returns all nodes in order, in a new slice that the caller may change.
+// Nodes returns all nodes in order, in a new slice that the caller may modify.
 func (f *Fleet) Nodes() []*Node { return append([]*Node(nil), f.nodes...) }
 
 // URLs returns the URL of every node, in order. The URLs of a Piped fleet cannot be dialed.
@@ -101,13 +99,13 @@ func (f *Fleet) URLs() []string {
 	return urls
 }
 
-// Clients returns one new go-redis client per node, in order. Like the clients of a typical program, they have
-// go-redis's default options, apart from the address and the dialer of a piped fleet. They are subject to
-// Delay and Cut. They are closed with the fleet, and closing them earlier does no harm.
+// Clients returns a new go-redis client for each node, in order. As in a typical application, the clients use the
+// go-redis defaults, except for the address and, in a Piped fleet, the dialer. They are affected by Delay and Cut. They
+// are closed with the fleet, but can safely be closed earlier.
 //
-// With the default options, a context's deadline does not end a call that waits for a reply
-// (redis.Options.ContextTimeoutEnabled), and each call is tried four times. So a call to a paused or cut node
-// takes seconds. Use [Node.Options] to build clients with other options.
+// By default, go-redis ignores context deadlines while waiting for a reply (see redis.Options.ContextTimeoutEnabled)
+// and attempts each call four times, so a call to a paused or partitioned node takes several seconds. Use
+// [Node.Options] to create clients with different settings.
 func (f *Fleet) Clients() []redis.UniversalClient {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -124,10 +122,12 @@ func (f *Fleet) Clients() []redis.UniversalClient {
 	return clients
 }
 
-// Keys returns the keys of database 0 that match the glob pattern, each with the indices of the nodes that
-// hold the key. For example, len(f.Keys("lock:*")) == 0 checks that no lock is left. Nodes that are down are
-// skipped. A running node that does not answer within two seconds, such as a paused process, appears as a key
-// that consists of "!" and the error, so that the node is never mistaken for an empty one.
+// Keys returns the keys in database 0 that match the glob pattern, mapped to the indices of the nodes that store them.
+// For example, len(f.Keys("lock:*")) == 0 checks that no locks remain.
+//
+// Nodes that are down are skipped. If a running node, such as a paused process, does not respond within two seconds,
+// the result includes a key consisting of "!" followed by the error. This prevents an unresponsive node from being
+// mistaken for an empty node.
 func (f *Fleet) Keys(pattern string) map[string][]int {
 	nodesByKey := map[string][]int{}
 	for i, n := range f.nodes {
@@ -147,9 +147,8 @@ func (f *Fleet) Keys(pattern string) map[string][]int {
 	return nodesByKey
 }
 
-// Close closes the clients, ends every node, and removes temporary files. No
-// goroutine of the fleet is left when it returns. A second call does nothing.
-// In a synctest bubble it takes two seconds of the bubble's time.
+// Close closes the clients, stops all nodes and removes temporary files. All of the fleet's goroutines have exited when
+// it returns. Subsequent calls have no effect. In a synctest bubble, Close advances the fake clock by two seconds.
 func (f *Fleet) Close() {
 	f.mu.Lock()
 	clients := f.clients

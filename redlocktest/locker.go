@@ -10,21 +10,21 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// NewLocker returns a Locker on an embedded node of its own. The Locker grants locks at once, has tokens, and is
-// closed when the test ends. It uses no socket, so it also works in a synctest bubble, if it is made there.
+// NewLocker returns a Locker backed by its own embedded node. The Locker can acquire locks immediately, provides
+// fencing tokens, and is closed when the test finishes. It does not use sockets, so it also works in a synctest bubble
+// if it is created inside the bubble.
 //
-// For several Lockers on the same nodes, or to break nodes, use [Fleet.Locker].
+// To share nodes between multiple Lockers or to inject faults, use [Fleet.Locker].
 func NewLocker(t testing.TB, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
 	return New(t, 1, Piped()).Locker(t, opts...)
 }
 
-// Locker returns a new Locker on the nodes of the fleet, which is closed when the test ends. The Lockers of one
-// fleet exclude each other, as those of several processes do.
+// Locker returns a new Locker that uses the fleet's nodes and is closed when the test finishes. Lockers from the same
+// fleet compete for locks as if they were in separate processes.
 //
-// The first call lets the nodes vote at once, with [redlock.Locker.Bootstrap], so make it before you break a node. The
-// same holds for the first call with each namespace. Locker ends the test with t.Fatal if that fails, or if an option
-// is not valid.
+// The first call for each namespace runs [redlock.Locker.Bootstrap] so that the nodes can vote immediately. Make this
+// call before injecting any faults. Locker calls t.Fatal if bootstrapping fails or an option is invalid.
 func (f *Fleet) Locker(t testing.TB, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
 	locker, err := redlock.New(f.Clients(), opts...)
@@ -61,15 +61,17 @@ func (f *Fleet) bootstrapOnce(locker *redlock.Locker) error {
 // errLostInTest is the cause in the Reason of a lock that Lose has ended.
 var errLostInTest = errors.New("revoked by redlocktest.Lose")
 
-// Lose makes locker lose its lock on name, to test what a program does then. The test needs no [redlock.Lock], so the
-// lock may be one that the program takes by itself, as in Do, for a set or for an election.
+// Lose forces locker to lose the named lock, so that a test can verify how the application handles lock loss. It does
+// not require a [redlock.Lock], so it also works for locks that the application acquires internally, for example
+// through Do, a multi-lock or a leader election.
 //
-// When Lose returns, all is as after a real loss: the contexts of the lock have ended with the cause
-// [redlock.ErrLost], Unlock and Do return that error, and the event LockLost has been emitted. The name is free for
-// another Locker, on every node that answers. If locker has several readers or permits of that name, it loses them all.
+// When Lose returns, the state is the same as after a real loss: the lock's contexts have been cancelled with the cause
+// [redlock.ErrLost], Unlock and Do return that error, and a LockLost event has been emitted. The lock is available to
+// other Lockers on every responsive node. If locker holds multiple shared locks or semaphore permits with that name, it
+// loses all of them.
 //
-// Lose fails the test with t.Errorf if locker holds no lock on name. It may be called from any goroutine, and works
-// with any Locker.
+// Lose fails the test with t.Errorf if locker does not hold the named lock. It works with any Locker and may be called
+// from any goroutine.
 func Lose(t testing.TB, locker *redlock.Locker, name string) {
 	t.Helper()
 	if locker == nil {

@@ -1,14 +1,14 @@
 package redlocktest
 
-// RejectLogins makes the credentials of all clients stale, as when a token expires or a password is rotated. The
-// connections of clients are closed. On a new one, a client that sends a password gets WRONGPASS, and any other gets
-// NOAUTH. AcceptLogins ends this state, and so do a restart and Promote.
+// RejectLogins invalidates the credentials of all clients, simulating an expired authentication token or a rotated
+// password. Existing client connections are closed. New connections receive WRONGPASS if they send a password, and
+// NOAUTH otherwise. This state lasts until AcceptLogins or Promote is called, or the node restarts.
 //
-// On a process, RejectLogins changes the password of the user "default" with ACL SETUSER. [Node.Client] then
-// keeps its connections, but cannot open new ones.
+// For a real process, RejectLogins changes the password of the "default" user with ACL SETUSER. [Node.Client] keeps its
+// existing connections but cannot open new ones.
 //
-// RejectLogins and AcceptLogins end a Pause, and do nothing to a node that is down. They return an error on a node
-// made by [Before], and panic on a process without the option Proxied.
+// RejectLogins and AcceptLogins resume a paused node, and have no effect on a node that is down. They return an error
+// for a node created by [Before], and panic for a real process without the Proxied option.
 func (n *Node) RejectLogins() error {
 	return n.changeServer("RejectLogins", func(server ownServer) error {
 		if !n.Running() {
@@ -19,7 +19,7 @@ func (n *Node) RejectLogins() error {
 	})
 }
 
-// AcceptLogins ends RejectLogins, and closes the connections that clients have opened meanwhile.
+// AcceptLogins undoes RejectLogins and closes any client connections opened in the meantime.
 func (n *Node) AcceptLogins() error {
 	return n.changeServer("AcceptLogins", func(server ownServer) error {
 		if !n.Running() {

@@ -5,25 +5,26 @@ import (
 	"time"
 )
 
-// PowerLoss stops the node as if its machine had lost power: the server is killed, and what it had written but not
-// fsynced is lost. Restart brings back the rest. PowerLoss does nothing to a node that is down, because the kernel
-// keeps what a killed server has written.
+// PowerLoss simulates a power failure on the node's machine: it kills the server and discards data that was written but
+// not fsynced. Restart recovers the remaining data. PowerLoss has no effect on a node that is down, because the kernel
+// retains the writes of a killed server.
 //
-// With the persistence None, PowerLoss is the same as Kill. With Always it truncates nothing, since Redis answers
-// only after the fsync; only unanswered writes can be lost. With Everysec the append-only file (AOF) is truncated to
-// its length at the last fsync. That length is found by checking the server's fsync thread every ten milliseconds:
+// The effect depends on the [Persistence] mode. With None, PowerLoss is equivalent to Kill. With Always, nothing is
+// truncated, because Redis replies only after an fsync; only unacknowledged writes can be lost. With Everysec, up to
+// about one second of acknowledged writes is lost, or more if fsyncs are slow.
 //
-//   - PowerLoss never removes more than a real power loss could. If it cannot tell whether an fsync was in
-//     progress, it removes nothing.
-//   - PowerLoss may remove less. The length is read up to ten milliseconds after an fsync has ended, so writes
-//     during or just after that fsync survive. After BGREWRITEAOF, nothing is removed until the next start.
-//   - PowerLoss removes everything beyond that length, whereas a real disk may keep any part. The data that existed
-//     when the server started count as fsynced, and so do the other files of the AOF and their directory.
+// For Everysec, PowerLoss truncates the append-only file (AOF) to its length at the last fsync, which is determined by
+// sampling the server's fsync thread every ten milliseconds. This approximates a real power failure as follows:
 //
-// So the acknowledged writes of up to about a second are lost, or more if fsyncs are slow.
+//   - PowerLoss never discards more than a real power failure could. If it cannot determine whether an fsync was in
+//     progress, it discards nothing.
+//   - It may discard less. The length is read up to ten milliseconds after an fsync completes, so writes made during or
+//     just after that fsync survive. After BGREWRITEAOF, nothing is discarded until the server is next started.
+//   - It discards everything beyond the recorded length, whereas a real disk may retain any part of that data. Data
+//     that existed at server startup is treated as fsynced, as are the other AOF files and their directory.
 //
-// PowerLoss panics without the option Processes. With Everysec it works only on Linux, and only on servers that name
-// their threads (Redis since 4.0, and Valkey). Otherwise it returns an error, and the node keeps running.
+// PowerLoss panics without the Processes option. With Everysec, it requires Linux and a server that names its threads
+// (Redis 4.0 or later, or Valkey). Otherwise it returns an error and the node keeps running.
 func (n *Node) PowerLoss() error {
 	processes, isProcess := n.server.(*processServer)
 	if !isProcess {
@@ -40,12 +41,12 @@ func (n *Node) PowerLoss() error {
 	return err
 }
 
-// SetClock makes the wall clock of the node's machine differ from the real one by offset, for example by time.Hour or
-// -time.Minute. An offset of zero corrects the clock. Any drift from ClockRate is added to the offset. The server
-// sees the change the next time it reads its clock: TIME and the expiry of keys jump, but the server's timers do not.
-// The offset outlasts a restart, and may be set while the node is paused or down.
+// SetClock offsets the node's wall clock from real time, for example by time.Hour or -time.Minute. Pass zero to remove
+// the offset. Any drift from ClockRate is added to the offset. The change takes effect the next time the server reads
+// its clock, and affects TIME and key expiry but not the server's timers. The offset persists across restarts, and can
+// be set while the node is paused or down.
 //
-// SetClock panics without the option Faketime or ClockRate. After an error the clock is unchanged.
+// SetClock panics without the Faketime or ClockRate option. If it returns an error, the clock is unchanged.
 func (n *Node) SetClock(offset time.Duration) error {
 	server, isProcess := n.server.(*processServer)
 	if !isProcess || server.current.Load().Clock == nil {

@@ -11,11 +11,10 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/address"
 )
 
-// Node is one independent master of a Fleet. Its methods may be called from several goroutines.
+// Node is an independent master in a Fleet. It is safe for concurrent use.
 //
-// There are two kinds of faults. Kill, PowerLoss and Pause affect the server, and a restart ends them. Delay,
-// Cut, CutIn, CutOut and Tap affect the network in front of the server, and SetClock affects its machine.
-// These faults outlast a restart, and end with Delay(0), Mend, Tap(nil) and SetClock(0).
+// Server faults (Kill, PowerLoss and Pause) are cleared by a restart. Network faults (Delay, Cut, CutIn, CutOut and
+// Tap) and clock faults (SetClock) persist across restarts. Clear them with Delay(0), Mend, Tap(nil) and SetClock(0).
 type Node struct {
 	// addr is the host:port that clients connect to.
 	addr string
@@ -43,48 +42,48 @@ type Node struct {
 	closed bool
 }
 
-// Addr returns the host:port that clients connect to. The address never changes, not even with a restart.
-// Piped node i has the address 127.0.0.1:<i+1>, but can be reached only through its own dialer.
+// Addr returns the host:port that clients connect to. The address never changes, even across restarts. In a Piped
+// fleet, node i has the address 127.0.0.1:<i+1>, but is reachable only through its own dialer.
 func (n *Node) Addr() string { return n.addr }
 
-// URL returns redis://host:port, for clients that are configured by URLs. The URL contains a password only for
-// a node made by [Before]. The URL of a Piped node cannot be dialed.
+// URL returns the node's address in the form redis://host:port. It includes a password only for a node created by
+// [Before]. The URL of a Piped node cannot be dialed.
 func (n *Node) URL() string { return cmp.Or(n.externalURL, "redis://"+n.addr) }
 
-// Client returns an administrative client for inspecting the node. There is one such client per node, and it
-// is closed with the fleet. It bypasses Delay and Cut and, unlike a go-redis client with default options,
-// obeys a context's deadline. A paused embedded node still answers this client, because its pause only holds
-// up the network. A paused process answers no client.
+// Client returns the node's administrative client, for inspecting its state. Every call returns the same client, which
+// is closed with the fleet. The client bypasses Delay and Cut and, unlike a default go-redis client, respects context
+// deadlines. A paused embedded node still responds to it, because the pause is simulated at the network level. A paused
+// real process does not respond to any client.
 func (n *Node) Client() redis.UniversalClient { return n.adminClient }
 
-// Running reports whether the node has been started and not killed. A paused node counts as running, and a
-// process that has exited by itself does not.
+// Running reports whether the node has been started and not killed. It returns true for a paused node, and false for a
+// process that has exited on its own.
 func (n *Node) Running() bool { return n.server.Running() }
 
-// Kill stops the node at once, even if it is paused: connections break, and new ones are refused. A process
-// gets SIGKILL and has exited when Kill returns. An embedded node finishes the commands that it has read, and
-// answers none of them. Kill does nothing to a node that is down.
+// Kill stops the node immediately, even if it is paused. Existing connections are dropped and new connections are
+// refused. A real process is sent SIGKILL and has exited by the time Kill returns. An embedded node finishes executing
+// the commands it has already read, but does not reply to them. Kill has no effect on a node that is down.
 //
-// Clients notice the kill even during a Cut, although a real partition would hide it from them.
+// Clients observe the dropped connections even during a Cut, although a real partition would hide the failure.
 func (n *Node) Kill() {
 	n.lockLifecycle()
 	defer n.unlockLifecycle()
 	n.killLocked()
 }
 
-// Restart starts the node again on the same address, and kills it first if it is running. The option [Persist]
-// decides which data survive; keys that have expired in the meantime are gone. On embedded and on real nodes,
-// run_id and master_replid are new and the script cache is empty.
+// Restart restarts the node on the same address, killing it first if it is running. The [Persist] option determines
+// which data survives, and keys that expired in the meantime are removed. Both embedded and real nodes restart with a
+// new run_id and master_replid and an empty script cache.
 func (n *Node) Restart() error { return n.restart(false) }
 
-// RestartEmpty is like Restart, but the node loses all data whatever [Persist] says, as if its disk had been
-// replaced.
+// RestartEmpty is like Restart, but discards all data regardless of the [Persist] option, as if the node's disk had
+// been replaced.
 func (n *Node) RestartEmpty() error { return n.restart(true) }
 
-// Pause stops the node as SIGSTOP does, and sends that signal to a process. Connections stay open, new ones
-// are accepted and data are received, but nothing is answered. The commands are executed after Resume, and
-// their TTLs count from then. An embedded node finishes the command that it is executing, and holds back the
-// reply. Pause does nothing to a node that is down.
+// Pause suspends the node, by sending SIGSTOP to a real process or simulating the signal for an embedded node. Existing
+// connections remain open, new connections are accepted and data is received, but the node does not respond. Buffered
+// commands are executed after Resume, and their TTLs start at that point. An embedded node finishes its current command
+// but withholds the reply. Pause has no effect on a node that is down.
 func (n *Node) Pause() {
 	n.lockLifecycle()
 	defer n.unlockLifecycle()
@@ -93,57 +92,56 @@ func (n *Node) Pause() {
 	}
 }
 
-// Resume ends a Pause. The node then executes the commands that it was sent during the pause.
+// Resume resumes a paused node, which then executes the commands that were sent during the pause.
 func (n *Node) Resume() {
 	n.lockLifecycle()
 	defer n.unlockLifecycle()
 	n.server.Resume()
 }
 
-// Delay makes all data that are sent from now on take d longer in each direction, so that a round trip grows
-// by twice d. Order is kept, throughput is not limited, and opening a connection takes no longer. Delay(0)
-// ends the delay. In a synctest bubble d is exact; elsewhere d is a lower bound.
+// Delay adds a latency of d in each direction to all subsequent traffic, which increases the round-trip time by twice
+// d. It does not affect ordering, throughput or connection setup. Delay(0) removes the latency. The latency is exactly
+// d in a synctest bubble, and at least d elsewhere.
 //
-// On a process, Delay panics without the option Proxied.
+// For a real process, Delay panics without the Proxied option.
 func (n *Node) Delay(d time.Duration) {
 	if d > 0 || n.clientProxy != nil {
 		n.requireProxy("Delay").setDelay(d)
 	}
 }
 
-// Cut makes the network in front of the node discard all data in both directions, including data in transit.
-// Connections stay open, and new ones are accepted but receive nothing. Real TCP retransmits lost data if a
-// partition heals soon; here the data are lost for good (see [Node.Mend]).
+// Cut simulates a network partition by dropping all traffic to and from the node, including data in transit. Existing
+// connections remain open, and new connections are accepted but receive no data. Unlike real TCP, which retransmits
+// after a short partition, Cut loses the data permanently (see [Node.Mend]).
 //
-// On a process, Cut, CutIn, CutOut, ResetConnections and CloseConnections panic without the option Proxied.
+// For a real process, Cut, CutIn, CutOut, ResetConnections and CloseConnections panic without the Proxied option.
 func (n *Node) Cut() { n.requireProxy("Cut").cut(true, true) }
 
-// CutIn is like Cut, but discards only what clients send: commands are lost, and what the node sends still
-// arrives.
+// CutIn is like Cut, but drops only inbound traffic: commands are lost, while data sent by the node is still delivered.
 func (n *Node) CutIn() { n.requireProxy("CutIn").cut(true, false) }
 
-// CutOut is like Cut, but discards only what the node sends: commands are executed, and no reply arrives.
+// CutOut is like Cut, but drops only outbound traffic: commands are executed, but their replies are lost.
 func (n *Node) CutOut() { n.requireProxy("CutOut").cut(false, true) }
 
-// Mend ends Cut, CutIn and CutOut. Connections that have lost data are closed. Idle connections and new ones
-// work.
+// Mend heals a partition created by Cut, CutIn or CutOut. Connections that lost data are closed. Idle and new
+// connections work normally.
 func (n *Node) Mend() {
 	if n.clientProxy != nil {
 		n.clientProxy.mend()
 	}
 }
 
-// ResetConnections breaks every open connection of a client to the node, as a TCP reset does. New connections
-// work at once. Data in transit are lost, so a command may have been executed without a reply. The connections
-// of [Node.Client] are not affected.
+// ResetConnections aborts all open client connections to the node, as a TCP reset does. Clients can reconnect
+// immediately. Data in transit is lost, so a command may have been executed even though no reply was received.
+// Connections used by [Node.Client] are not affected.
 func (n *Node) ResetConnections() {
 	for _, conn := range n.requireProxy("ResetConnections").openConns() {
 		conn.reset()
 	}
 }
 
-// CloseConnections closes every open connection of a client to the node in an orderly way, as CLIENT KILL, the idle
-// timeout of a server, or a proxy that is being replaced does. In all other respects it is like [Node.ResetConnections].
+// CloseConnections is like [Node.ResetConnections], but closes the connections gracefully. It simulates CLIENT KILL, a
+// server's idle timeout, or the replacement of a proxy.
 func (n *Node) CloseConnections() {
 	for _, conn := range n.requireProxy("CloseConnections").openConns() {
 		conn.close()
@@ -159,9 +157,9 @@ func (n *Node) requireProxy(method string) *proxy {
 	return n.clientProxy
 }
 
-// Options returns new options from which the caller can build a client: the node's address, the dialer of a
-// piped node, and go-redis's defaults for the rest. Use Options instead of copying the options of an existing
-// client, which makes go-redis complain.
+// Options returns a new set of client options containing the node's address and, for a Piped node, its dialer. All
+// other settings use the go-redis defaults. Use Options instead of copying the options of an existing client, which
+// go-redis does not handle cleanly.
 func (n *Node) Options() *redis.Options {
 	if n.externalURL != "" {
 		proxy, _ := address.Parse(n.externalURL) // Before has made the URL.

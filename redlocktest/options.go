@@ -10,19 +10,18 @@ import (
 	"github.com/quorumlock/redlock/internal/test/process"
 )
 
-// Persistence says which data a node still has after Kill and Restart.
+// Persistence determines which data a node retains after Kill and Restart.
 type Persistence int
 
 const (
-	// None means that a restarted node is empty (appendonly no, save ""). It is the default, and the least that a
-	// lock service must survive.
+	// None disables persistence (appendonly no, save ""), so a restarted node is empty. It is the default, because a
+	// lock service must at a minimum tolerate this case.
 	None Persistence = iota
-	// Everysec means appendonly yes and appendfsync everysec. A killed process may lose the writes of its last two
-	// seconds, because Redis postpones writing to the file while an fsync is in progress (see aof_buffer_length in
-	// INFO). The kernel keeps what Redis has written, so only PowerLoss loses more. An embedded node loses
-	// nothing.
+	// Everysec sets appendonly yes and appendfsync everysec. A killed process may lose its last two seconds of writes,
+	// because Redis postpones writing to the file while an fsync is in progress (see aof_buffer_length in INFO). The
+	// kernel retains data that Redis has already written, so only PowerLoss loses more. An embedded node loses no data.
 	Everysec
-	// Always means appendonly yes and appendfsync always. No acknowledged write is lost.
+	// Always sets appendonly yes and appendfsync always. No acknowledged write is lost.
 	Always
 )
 
@@ -40,7 +39,7 @@ func constantName(typeName string, i int, names ...string) string {
 	return names[i]
 }
 
-// Option changes what New, Start, NewCluster and StartCluster build.
+// Option configures the fleet or cluster created by New, Start, NewCluster or StartCluster.
 type Option func(*config)
 
 // config holds the arguments of Start. Each boolean field is set by the option of the same name.
@@ -70,26 +69,25 @@ func newConfig(nodeCount int, opts []Option) *config {
 	return cfg
 }
 
-// Processes starts real redis-server processes on free ports instead of
-// embedded nodes. They need redis-server on PATH (see RequireServer) and a
-// Unix system; elsewhere Start returns an error. On Linux they die with this
-// program however it ends; a program that is killed leaves their directories
-// (redlocktest-*) in the directory for temporary files.
+// Processes runs real redis-server processes on free ports instead of embedded nodes. It requires a Unix system with
+// redis-server on PATH (see [RequireServer]); otherwise Start returns an error. On Linux, the servers are terminated
+// when the parent process exits for any reason. If the parent process is killed, their data directories (redlocktest-*)
+// are left in the system's temporary directory.
 func Processes() Option { return func(c *config) { c.processes = true } }
 
-// Piped makes embedded nodes that use no socket at all. The clients of Fleet.Clients and Node.Client connect
-// through net.Pipe, so the fleet works in a testing/synctest bubble, provided that it is created inside the
-// bubble. The URLs of a piped fleet cannot be dialed.
+// Piped creates embedded nodes that do not use sockets. Clients returned by Fleet.Clients and Node.Client connect
+// through net.Pipe, so the fleet works in a testing/synctest bubble, provided that it is created inside the bubble. The
+// URLs of a Piped fleet cannot be dialed.
 func Piped() Option { return func(c *config) { c.piped = true } }
 
-// Persist sets which data survive a Restart. The default is None.
+// Persist sets the persistence mode, which determines what data survives a Restart. The default is None.
 func Persist(p Persistence) Option { return func(c *config) { c.persistence = p } }
 
 // Args appends arguments to the command line of every redis-server process, for example Args("--requirepass",
-// "secret"). Embedded nodes have no command line, so Start returns an error without Processes.
+// "secret"). Embedded nodes have no command line, so Start returns an error unless Processes is also set.
 //
-// With --requirepass, Node.Client knows the password. Fleet.Clients and Fleet.URLs do not, so that a test can
-// show what happens without the password.
+// If --requirepass is set, Node.Client authenticates automatically. Fleet.Clients and Fleet.URLs omit the password so
+// that tests can exercise authentication failures.
 func Args(args ...string) Option {
 	copies := make([]string, len(args))
 	for i, arg := range args {
@@ -98,24 +96,23 @@ func Args(args ...string) Option {
 	return func(c *config) { c.serverArgs = append(c.serverArgs, copies...) }
 }
 
-// Proxied puts a TCP proxy in front of each process, so that Node.Delay, Node.Cut and the other network faults
-// work on processes too. Embedded nodes always have a proxy, so the option does not affect them.
+// Proxied places a TCP proxy in front of each real process to enable Node.Delay, Node.Cut and the other network faults.
+// It has no effect on embedded nodes, which always use a proxy.
 func Proxied() Option { return func(c *config) { c.proxied = true } }
 
-// Tapped makes Node.Tap work. Every connection is then split into commands and replies from its start, which
-// costs a little time even while no tap is set. For processes, Tapped implies Proxied.
+// Tapped enables [Node.Tap]. Traffic on every connection is parsed into commands and replies from the moment it opens,
+// which adds a small overhead even when no tap is installed. For real processes, Tapped implies Proxied.
 func Tapped() Option { return func(c *config) { c.tapped = true } }
 
-// Faketime starts each process under libfaketime, so that Node.SetClock works. Start returns an error without
-// the option Processes, or if the library is not where the package faketime of Debian and Ubuntu installs it
-// (see RequireFaketime). It also does if the server crashes under the library, as Debian's builds of Redis 8 and
-// Valkey 8 do. A program that is killed leaves files of the library in /dev/shm.
+// Faketime runs each process under libfaketime to enable [Node.SetClock]. It requires the Processes option, and the
+// library must be installed at the location used by the Debian and Ubuntu faketime package (see [RequireFaketime]).
+// Start returns an error if either requirement is not met, or if the server crashes under libfaketime, as Debian's
+// builds of Redis 8 and Valkey 8 do. If the parent process is killed, libfaketime's files are left in /dev/shm.
 func Faketime() Option { return func(c *config) { c.faketime = true } }
 
-// ClockRate makes the wall clock of node i run factor times as fast as the real
-// one, from the start of the fleet: 1.05 gains three seconds a minute, 0.5 runs
-// at half speed. Timers and network delays keep their pace. It includes
-// Faketime.
+// ClockRate sets the speed of node i's wall clock relative to real time, beginning when the fleet starts. For example,
+// with a factor of 1.05 the clock gains three seconds per minute, and with 0.5 it runs at half speed. Timers and
+// network delays are not affected. ClockRate implies Faketime.
 func ClockRate(i int, factor float64) Option {
 	return func(c *config) {
 		c.faketime = true
@@ -123,19 +120,19 @@ func ClockRate(i int, factor float64) Option {
 	}
 }
 
-// Abilities says which faults the nodes of a fleet support, besides Kill, Restart and Pause, which all nodes
-// support. The method for an unsupported fault panics or returns an error.
+// Abilities describes the optional faults that a fleet's nodes support. Kill, Restart and Pause are always supported.
+// Calling the method for an unsupported fault panics or returns an error.
 type Abilities struct {
-	// Empty is true if RestartEmpty works.
+	// Empty is true if RestartEmpty is supported.
 	Empty bool
-	// Network is true if Delay, Cut, CutIn, CutOut, ResetConnections and CloseConnections work. If Empty is true as
-	// well, so do Replicate, Demote, Promote, RejectLogins and AcceptLogins.
+	// Network is true if Delay, Cut, CutIn, CutOut, ResetConnections and CloseConnections are supported. If both
+	// Network and Empty are true, Replicate, Demote, Promote, RejectLogins and AcceptLogins are also supported.
 	Network bool
-	// Tap is true if Node.Tap works.
+	// Tap is true if Node.Tap is supported.
 	Tap bool
-	// Clock is true if SetClock works.
+	// Clock is true if SetClock is supported.
 	Clock bool
-	// Power is true if PowerLoss works.
+	// Power is true if PowerLoss is supported.
 	Power bool
 }
 

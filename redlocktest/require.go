@@ -8,14 +8,14 @@ import (
 	"github.com/quorumlock/redlock/internal/test/process"
 )
 
-// HasServer reports whether the option Processes can work here: redis-server is on PATH, and the system is a Unix.
+// HasServer reports whether the Processes option is available, which requires a Unix system with redis-server on PATH.
 func HasServer() bool { return process.Available() }
 
-// ServerVersion returns the first line that redis-server --version prints, or "" if there is no redis-server.
+// ServerVersion returns the first line of output from redis-server --version, or "" if redis-server is not found.
 func ServerVersion() string { return process.Version() }
 
-// HasFaketime reports whether the options Faketime and ClockRate can work here. To find out, the first call in a
-// program starts a redis-server and kills it.
+// HasFaketime reports whether the Faketime and ClockRate options are available. The first call in a process checks this
+// by starting and then killing a redis-server.
 func HasFaketime() bool { return checkFaketime() == nil && HasServer() }
 
 // checkFaketime returns an error if Faketime cannot work. In a synctest bubble it only looks for the library, because
@@ -27,9 +27,9 @@ func checkFaketime() error {
 	return process.CheckFaketime()
 }
 
-// RequireServer skips the test if there is no redis-server, with a message that says what to install. If the
-// environment variable REDLOCK_TEST_REQUIRE contains "redis", as it does in CI, RequireServer fails the test instead,
-// so that a skipped test is not mistaken for a passed one.
+// RequireServer skips the test, with installation instructions, if redis-server is not available. If the
+// REDLOCK_TEST_REQUIRE environment variable contains "redis", as it does in this project's CI, the test fails instead,
+// so that a skipped test is not mistaken for a passing test.
 func RequireServer(t testing.TB) {
 	t.Helper()
 	if !HasServer() {
@@ -38,8 +38,8 @@ func RequireServer(t testing.TB) {
 	}
 }
 
-// RequireFaketime is like RequireServer, for fleets with the option Faketime or ClockRate. It also requires
-// libfaketime, which is called "faketime" in REDLOCK_TEST_REQUIRE.
+// RequireFaketime is like RequireServer, but also requires libfaketime. Use it for fleets with the Faketime or
+// ClockRate option. The corresponding REDLOCK_TEST_REQUIRE value is "faketime".
 func RequireFaketime(t testing.TB) {
 	t.Helper()
 	RequireServer(t)

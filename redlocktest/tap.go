@@ -8,37 +8,36 @@ import (
 	"github.com/quorumlock/redlock/redlocktest/internal/resp"
 )
 
-// Point says at which stage of its round trip a tap sees a command.
+// Point identifies the stage of a round trip at which a tap intercepts a command. See [Node.Tap].
 type Point int
 
 const (
-	// BeforeSend is the point at which the command has crossed the network, including any Delay and Cut, but the
-	// node has not received any of the command.
+	// BeforeSend occurs after the command has passed through the network, including any Delay and Cut, but before the
+	// node receives any part of it.
 	BeforeSend Point = iota
-	// BeforeReply is the point at which the node has executed the command and the reply has crossed the network,
-	// but the client has not received any of the reply. With the persistence Always, the command's effect is
-	// already on the disk.
+	// BeforeReply occurs after the node has executed the command and the reply has passed through the network, but
+	// before the client receives any part of it. If the persistence mode is Always, the command's changes are already
+	// on disk.
 	BeforeReply
 )
 
 // String returns the name of the constant.
 func (p Point) String() string { return constantName("Point", int(p), "BeforeSend", "BeforeReply") }
 
-// Fate is what becomes of a command or reply that a tap has seen.
+// Fate specifies how an intercepted command or reply is handled.
 type Fate int
 
 const (
 	// Pass forwards the command or reply.
 	Pass Fate = iota
-	// Swallow discards the command or reply. It also discards all later data in the same direction of the
-	// connection, because a stream cannot continue after a gap. The other direction keeps working, so replies to
-	// earlier commands still arrive. The connection stays open and silent until the client closes it, or until
-	// Mend.
+	// Swallow drops the command or reply. Because a stream cannot continue after a gap, it also drops all later data
+	// sent in the same direction on that connection. The other direction is unaffected, so replies to earlier commands
+	// still arrive. The connection remains open but unresponsive until the client closes it or Mend is called.
 	Swallow
-	// Reset discards the command or reply, and breaks the connection: over TCP with a reset (RST), and on a piped
-	// node with the error that a reset causes. Earlier commands may remain unanswered.
+	// Reset drops the command or reply and aborts the connection, with a TCP reset (RST) or, on a Piped node, the
+	// equivalent error. Earlier commands may never receive a reply.
 	Reset
-	// Tear forwards the first half of the command or reply, and then breaks the connection as Reset does. Half a
+	// Tear forwards the first half of the command or reply, and then aborts the connection like Reset. A partial
 	// command is never executed.
 	Tear
 )
@@ -48,21 +47,21 @@ func (f Fate) String() string {
 	return constantName("Fate", int(f), "Pass", "Swallow", "Reset", "Tear")
 }
 
-// Action is a tap's answer. The zero value lets the command or reply pass.
+// Action is returned by a tap to control a command or reply. The zero value forwards it unchanged.
 type Action struct {
-	// Delay is how long the command or reply is held back before Fate applies. Later data in the same direction of
-	// the connection wait too.
+	// Delay is how long to hold the command or reply before applying Fate. Later data sent in the same direction on
+	// that connection is also delayed.
 	Delay time.Duration
-	// Fate is what happens to the command or reply after the delay.
+	// Fate specifies how the command or reply is handled after the delay.
 	Fate Fate
 }
 
-// Command is one command of a client, as a tap sees it at one Point.
+// Command is a client command intercepted by a tap at a given Point.
 type Command struct {
 	Node  *Node
 	Point Point
-	// Conn numbers the connections of the node, and Seq the commands of the
-	// connection, both from 1. Both points of a command carry the same numbers.
+	// Conn is the sequence number of the connection on the node, and Seq is the sequence number of the command on the
+	// connection. Both start at 1, and are the same at BeforeSend and BeforeReply for a given command.
 	Conn, Seq uint64
 
 	// frame holds the bytes of the command as the client sent them.
@@ -73,46 +72,47 @@ type Command struct {
 	connClosed <-chan struct{}
 }
 
-// Name returns the command's first word in upper case.
+// Name returns the command name in upper case.
 func (c Command) Name() string { return strings.ToUpper(resp.FirstWord(c.frame)) }
 
-// Args returns all words of the command, including its name, as the client wrote them.
+// Args returns the command name and arguments exactly as the client sent them.
 func (c Command) Args() []string { return resp.Words(c.frame) }
 
-// Reply returns the reply as the node sent it (RESP2 or RESP3, as the client
-// asked for), and nil at BeforeSend. It must not be changed.
+// Reply returns the node's raw reply, in the protocol requested by the client (RESP2 or RESP3), or nil at BeforeSend.
+// The caller must not modify it.
 func (c Command) Reply() []byte { return c.reply }
 
-// Gone returns a channel that is closed when the command's connection has ended. A tap that is holding a
-// command back should stop waiting then, because its Action no longer has any effect.
+// Gone returns a channel that is closed when the command's connection terminates. A tap that is blocking the command
+// should then return, because its Action no longer has any effect.
 func (c Command) Gone() <-chan struct{} { return c.connClosed }
 
-// String returns the node, the point and the words of the command, for logs.
+// String formats the node, the Point and the command with its arguments for logging.
 func (c Command) String() string {
 	return fmt.Sprintf("%s %v %d/%d %s", c.Node.addr, c.Point, c.Conn, c.Seq, strings.Join(c.Args(), " "))
 }
 
-// Tap arranges for f to be called twice for every command that clients send from now on: before the node
-// receives the command, and before the client receives the reply. The Action that f returns decides what
-// happens to that command or reply. Tap(nil) removes the tap. The tap outlasts a restart, and sees neither the
-// commands of Node.Client nor those of a restart.
+// Tap installs f to intercept all subsequent client commands. f is called twice for each command: before the node
+// receives the command, and before the client receives the reply. The returned Action determines how the command or
+// reply is handled. The tap persists across restarts until it is removed with Tap(nil). Tap panics without the Tapped
+// option, because connections are parsed only when that option is set.
 //
-// f may block, which holds up only one direction of one connection. If the client closes its connection
-// meanwhile, the command is still forwarded, late. f is called concurrently for different connections, and may
-// be called for a command while the reply to an earlier one is held back.
+// f may block, which stalls only one direction of one connection. If the client closes the connection in the meantime,
+// the delayed command is still forwarded. f is called concurrently for different connections, and may be called for a
+// command while the reply to an earlier command is being held. Pipelined commands are intercepted one at a time, and
+// each is forwarded before f is called for the next.
 //
-// f may call every method of Node, and the fault takes effect before anything is forwarded. After Kill or
-// PowerLoss at BeforeSend, the node never executes the command; at BeforeReply, the node has executed it and
-// the client never learns the result. After Cut, the command or reply is lost. After Pause at BeforeSend, the
-// command waits in the buffers of the stopped node. A reply has already left the node, so Pause does not stop
-// it; f can hold the reply until the node resumes. f must not call Fleet.Close, which waits until f has
-// returned.
+// f must not call Fleet.Close, which waits for f to return. It may call any Node method, and the fault takes effect
+// before any data is forwarded:
 //
-// The commands of a pipeline are seen one by one, and each is forwarded before the next is seen. f does not
-// see the messages that a node pushes (pub/sub), nor any confirmation of a SUBSCRIBE but the first. It sees
-// nothing more of a connection after MONITOR, SYNC, PSYNC or CLIENT REPLY, or after data that are not RESP.
+//   - After Kill or PowerLoss at BeforeSend, the node never executes the command. At BeforeReply, the node has executed
+//     the command, but the client never receives the result.
+//   - After Cut, the command or reply is lost.
+//   - After Pause at BeforeSend, the command is buffered by the paused node. Pause does not stop a reply, which has
+//     already left the node, but f can hold the reply until the node resumes.
 //
-// Tap panics without the option Tapped. Without that option, connections are not parsed at all.
+// f is not called for commands from Node.Client, commands issued as part of a restart, pub/sub messages, or
+// confirmations of a SUBSCRIBE other than the first. A connection is no longer intercepted after MONITOR, SYNC, PSYNC
+// or CLIENT REPLY, or after data that is not valid RESP.
 func (n *Node) Tap(f func(Command) Action) {
 	if n.clientProxy == nil || !n.clientProxy.tapEnabled {
 		panic("redlocktest: Node.Tap requires the Tapped option")

@@ -12,19 +12,21 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// BootstrapThrowAway makes a new, flushed or restarted Redis grant locks at once. It is only for throw-away servers, such as
-// the container of a test. It ends the quarantine without any check, so a lock that the server has forgotten can get a
-// second holder.
+// BootstrapThrowAway allows a new, flushed or restarted Redis server to grant locks immediately. Use it only on
+// disposable servers, such as test containers. It lifts the quarantine without any safety checks, so a lock that the
+// server has lost can be granted to a second holder.
 //
-// client is the program's own, of any kind that [redlock.NewUniversal] takes, and stays open. opts must have the program's
-// WithNamespace and WithWitnessGuard, if it uses them. The server gets the MaxTTL that follows from opts, unless it has
-// one. For a program with several clients or with ClusterOptions, use [BootstrapThrowAwayNodes].
+// client is the application's client, of any type accepted by [redlock.NewUniversal], and is left open. If the
+// application uses WithNamespace or WithWitnessGuard, opts must include the same options. If the server has no MaxTTL
+// yet, its MaxTTL is derived from opts. For applications that use multiple clients or ClusterOptions, use
+// [BootstrapThrowAwayNodes].
 //
-// After a flush, Lockers that run already get locks at once too. After a restart they first have to reconnect, and TryLock
-// may fail until then. To wait for that, give the program's Locker to BootstrapThrowAwayNodes.
+// Call BootstrapThrowAway after every flush or restart. After a flush, existing Lockers can also acquire locks
+// immediately. After a restart, they must reconnect first, and TryLock may fail until they do. To wait for the
+// reconnection, pass the application's Locker to BootstrapThrowAwayNodes.
 //
-// Call BootstrapThrowAway after each flush or restart. It deletes no lock, and is harmless on miniredis and on a server that
-// grants locks already. It returns the errors of NewUniversal and BootstrapThrowAwayNodes.
+// BootstrapThrowAway does not delete locks, and is safe to call on miniredis or on a server that is already granting
+// locks. It returns any error from NewUniversal or BootstrapThrowAwayNodes.
 func BootstrapThrowAway(ctx context.Context, client redis.UniversalClient, opts ...redlock.Option) error {
 	locker, err := redlock.NewUniversal(client, opts...)
 	if err != nil {
@@ -34,11 +36,11 @@ func BootstrapThrowAway(ctx context.Context, client redis.UniversalClient, opts 
 	return BootstrapThrowAwayNodes(ctx, locker)
 }
 
-// BootstrapThrowAwayNodes is [BootstrapThrowAway] for all nodes of a Locker, and is likewise only for throw-away servers.
-// locker may be the program's own, or another with the same nodes and options.
+// BootstrapThrowAwayNodes is like [BootstrapThrowAway], but applies to all nodes of a Locker. Use it only on disposable
+// servers. locker may be the application's Locker, or another Locker with the same nodes and options.
 //
-// It returns [redlock.ErrNoQuorum] if after three seconds a node still does not answer or cannot vote. A master behind
-// Sentinel, for example, votes only with a replica.
+// It returns [redlock.ErrNoQuorum] if any node is still unreachable or unable to vote after three seconds. For example,
+// a master managed by Sentinel can vote only if it has a replica.
 func BootstrapThrowAwayNodes(ctx context.Context, locker *redlock.Locker) error {
 	if locker == nil {
 		return errs.Config([]error{errors.New("the Locker is nil")})

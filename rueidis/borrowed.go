@@ -15,21 +15,22 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// FromClients is New for clients that exist already, each for one independent master or for
-// one that Sentinel names. A Cluster client is refused with ErrConfig. The clients stay the
-// caller's: Close leaves them open. Close the Locker first.
+// FromClients is like [New], but uses existing clients. Each client must connect to one independent master, either
+// directly or through Sentinel. Cluster clients are rejected with [redlock.ErrConfig]. The caller retains ownership of
+// the clients, and closing the Locker leaves them open. Close the Locker before closing the clients.
 //
-// The Locker takes dedicated connections, so its requests are never retried, cached or sent
-// to a replica. Leave room for four in BlockingPoolSize. A client does not show its
-// options and sockets, so three things differ from New:
+// The Locker uses dedicated connections, so the client never retries or caches its requests, or routes them to a
+// replica. Allow for four such connections in BlockingPoolSize.
 //
-//   - Unlock waits for the answer of each node, not only for the write. So a node that hangs
-//     delays the next few calls by a node timeout each, until it is left out, and
-//     WithEarlyUnlock saves no time.
-//   - Each node has one batch in flight at a time, so concurrent calls to distant servers
-//     take up to a round trip longer.
-//   - The Locker does not know SelectDB. So package multilock takes one name in two
-//     databases of the same masters for one lock, and refuses a set that has both.
+// An existing client does not expose its options or sockets, which results in three differences from New:
+//
+//   - Unlock waits for each node to reply, rather than only for the request to be written. An unresponsive node
+//     therefore delays each of the next few calls by one node timeout until it is marked as down, and WithEarlyUnlock
+//     does not reduce latency.
+//   - Only one batch is in flight per node, so concurrent calls over a high-latency link take up to one additional
+//     round trip.
+//   - The Locker cannot read SelectDB. Package multilock therefore treats the same lock name in two databases on the
+//     same masters as a single lock, and rejects a multi-lock that contains both.
 func FromClients(masters []rueidis.Client, opts ...redlock.Option) (*redlock.Locker, error) {
 	clients := make([]node.Client, len(masters))
 	for i, c := range masters {

@@ -1,12 +1,13 @@
-// Package redlockrueidis has rueidis speak to the nodes, in place of go-redis.
+// Package redlockrueidis uses rueidis instead of go-redis to connect a Locker to its nodes.
 //
 //	locker, err := redlockrueidis.New([]rueidis.ClientOption{
 //		{InitAddress: []string{"a:6379"}}, {InitAddress: []string{"b:6379"}}, {InitAddress: []string{"c:6379"}},
 //	})
 //
-// Each option is one independent master with one InitAddress, or one that Sentinel names: then
-// InitAddress lists the Sentinels, and the user of the master needs the rights +role and
-// +config|get too. All else is as with [redlock.New]. If you have clients already, see [FromClients].
+// Each ClientOption describes one independent master and has a single InitAddress. For a master managed by Sentinel,
+// InitAddress lists the Sentinels instead, and the Redis user on the master also needs the +role and +config|get ACL
+// permissions. In all other respects, the Locker behaves as described for [redlock.New]. To use existing clients, see
+// [FromClients].
 package redlockrueidis
 
 import (
@@ -22,10 +23,9 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// New makes a Locker of masters that are reached with rueidis. Of each option it uses
-// what leads to the server and logs in there: the connections are the Locker's own, and
-// lead only to the master. So Standalone, SendToReplicas and ReplicaOnly are ignored, and so are
-// ConnLifetime and the options for pipelines and pools.
+// New creates a Locker that connects to the given masters with rueidis. It uses only the connection and authentication
+// settings of each ClientOption. The Locker manages its own connections and sends requests only to masters, so
+// Standalone, SendToReplicas, ReplicaOnly, ConnLifetime, and the pipelining and pool options are ignored.
 func New(masters []rueidis.ClientOption, opts ...redlock.Option) (*redlock.Locker, error) {
 	clients := make([]node.Client, len(masters))
 	for i, o := range masters {
@@ -38,7 +38,7 @@ func New(masters []rueidis.ClientOption, opts ...redlock.Option) (*redlock.Locke
 	return redlock.NewClients(clients, opts...)
 }
 
-// Client is one master, for [redlock.NewClients]. It connects when it is used.
+// Client returns a [node.Client] for a single master, for use with [redlock.NewClients]. It connects on first use.
 func Client(o rueidis.ClientOption) node.Client { return newClient(o) }
 
 func newClient(o rueidis.ClientOption) *client {

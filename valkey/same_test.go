@@ -19,7 +19,7 @@ var names = strings.NewReplacer(
 	"rueidis.IsRedisErr", "valkey.IsValkeyErr",
 	"rueidis.RedisResult", "valkey.ValkeyResult",
 	"rueidis.RedisError", "valkey.ValkeyError",
-	"Package redlockrueidis has rueidis speak", "Package redlockvalkey has valkey-go speak",
+	"Package redlockrueidis uses rueidis", "Package redlockvalkey uses valkey-go",
 	"redlockrueidis", "redlockvalkey",
 	"with rueidis.", "with valkey-go.",
 	"rueidis asks", "valkey-go asks",
