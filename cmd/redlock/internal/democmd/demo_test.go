@@ -60,7 +60,7 @@ func TestDemoShowsAll(t *testing.T) {
 	clitest.WantAll(t, simulate(t, d, func(*redlocktest.Fleet) { time.Sleep(13 * time.Second) }),
 		`node \d: restart without data$`, `node \d: voting again \S+s after the restart`,
 		`quorum lost: 2 of 5 nodes voting, 3 required$`, `quorum restored: [34] of 5 nodes voting$`, `  renewed [1-9]\d*  lost [1-9]`,
-		`operator: ForceUnlock of "backup" \(held by w\d+\)$`, `lock lost: w\d+, "backup", token \d+, detected \S+ after ForceUnlock$`,
+		`operator: ForceUnlock of "backup" \(held by w\d+\)$`, `w\d+ lost "backup": force-unlocked \S+ ago \(token \d+\)$`,
 		`^verdict  passed:`, `Lockers, 12\S+s of 15s$`, `^  tokens        increasing `, `^  renewed locks [1-9]`,
 		`^  lost locks    [1-9] +[1-9]\d* deleted`, `^  quarantines   [1-9] .*; [1-9] completed$`, `leftover keys 0 +on all 5`, `^exit 0$`)
 }

@@ -162,9 +162,9 @@ func (d *demo) recordUnlocked(h lockAttempt, forcedAt time.Duration, err error) 
 		cause := "not renewed in time"
 		if forcedAt > 0 {
 			d.lostToForceUnlock++
-			cause = "detected " + display.Duration(d.now()-forcedAt) + " after ForceUnlock"
+			cause = "force-unlocked " + display.Duration(d.now()-forcedAt) + " ago"
 		}
-		d.logfLocked(display.Yellow, "lock lost: w%d, %q, token %d, %s", h.Client, h, h.Token, cause)
+		d.logfLocked(display.Yellow, "w%d lost %q: %s (token %d)", h.Client, h, cause, h.Token)
 	case errors.Is(err, redlock.ErrNoQuorum):
 		d.unconfirmedReleases++
 	case err != nil:

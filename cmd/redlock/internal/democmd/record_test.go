@@ -73,7 +73,7 @@ func TestFailuresAreCounted(t *testing.T) {
 		d.printSummary(&display.Page{Out: &out}, leftoverReport{})
 		clitest.WantAll(t, d.newPlainLogRenderer()()+out.String(),
 			`\A.*\n.* w1 failed to acquire "accounts" after 1.00s: redlock: no quorum\n.* w1 failed to acquire "accounts": EOF\n`+
-				`.* recovered: w1 acquired "accounts" after a gap of 1.00s\n.* lock lost: w1, .*, not renewed in time\n\n`,
+				`.* recovered: w1 acquired "accounts" after a gap of 1.00s\n.* w1 lost "accounts": not renewed in time \(token 0\)\n\n`,
 			`^  failed calls  5 .*: 2 no quorum, 1 lock held, 2 other errors\n  late releases 1 `, `^  lost locks    1 .*, 1 not renewed`)
 	})
 }
@@ -243,7 +243,7 @@ func TestDemoDetectsBrokenLocks(t *testing.T) {
 		},
 		"what an operator deleted": {
 			locker: fakeLocker{capacity: map[role]int{rolePlain: 1, roleLongHolder: 1}, operator: true},
-			want:   []string{fine, none, `detected 330ms after ForceUnlock$`, `^  lost locks    1 +1 deleted by ForceUnlock, 0 not`},
+			want:   []string{fine, none, `force-unlocked 330ms ago \(token \d+\)$`, `^  lost locks    1 +1 deleted by ForceUnlock, 0 not`},
 		},
 	} {
 		t.Run(what, func(t *testing.T) {

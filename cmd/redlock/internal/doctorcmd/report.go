@@ -138,7 +138,7 @@ func (r *fleetReport) printTable(page *display.Page) {
 		}
 		rows = append(rows, append(row, n.tableCells()...))
 	}
-	page.Table(append(header, "STATE", "SERVER", "RTT", "CLOCK", "PERSISTENCE"), rows)
+	page.Table(append(header, "STATE", "SERVER", "RTT", "CLOCK", "DISK"), rows)
 }
 
 // styleOf returns the colour in which a node state, a severity or a verdict is printed.
