@@ -80,7 +80,7 @@ func TestDoctorBalancer(t *testing.T) {
 		}
 	}()
 	newScript(t, nil).play(fmt.Sprintf("redlock doctor --node-timeout 10s --nodes redis://%s | json verdict nodes.0.state findings.0", front.Addr()),
-		"verdict: *failing*\n*unusable*\n*problem*leads to several masters*Service for each*\nexit 1")
+		"verdict: *failing*\n*unusable*\n*problem*routes to multiple masters*Service per master*\nexit 1")
 }
 
 func TestDoctorAcceptsMiniredis(t *testing.T) {

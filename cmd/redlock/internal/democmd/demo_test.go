@@ -85,8 +85,8 @@ func TestDemoWaitsOutTheQuarantine(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 	})
-	clitest.WantAll(t, text, `\Aredlock: waiting about (29|30)s for nodes in quarantine`, `^verdict  passed:`, `^exit 0$`)
-	if n := strings.Count(text, "in quarantine"); n != 1 {
+	clitest.WantAll(t, text, `\Aredlock: waiting about (29|30)s for quarantined nodes`, `^verdict  passed:`, `^exit 0$`)
+	if n := strings.Count(text, "quarantined") + strings.Count(text, "in quarantine"); n != 1 {
 		t.Errorf("the quarantine is told %d times:\n%s", n, text)
 	}
 }
@@ -94,7 +94,7 @@ func TestDemoWaitsOutTheQuarantine(t *testing.T) {
 // Ctrl-C ends the wait for a quarantine, and there is no verdict on a run that never began.
 func TestDemoIsInterruptedInTheQuarantine(t *testing.T) {
 	d := Command{Duration: time.Second, Nodes: userNodes, Workers: 2, TTL: 2 * time.Second}
-	clitest.WantAll(t, simulate(t, d, func(*redlocktest.Fleet) { time.Sleep(3 * time.Second) }), `ends the wait\.\nredlock: interrupted\nexit 3\z`)
+	clitest.WantAll(t, simulate(t, d, func(*redlocktest.Fleet) { time.Sleep(3 * time.Second) }), `skip the wait with redlock init --force\.\nredlock: interrupted\nexit 3\z`)
 }
 
 // Each eviction restarts the quarantine, so waiting does not help.
@@ -111,7 +111,7 @@ func TestDemoGivesUpOnNodesThatKeepEvicting(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 	})
-	clitest.WantAll(t, text, `^redlock: gave up waiting, since the quarantine has begun again: .*evicts keys.*noeviction`, `^exit 3$`)
+	clitest.WantAll(t, text, `^redlock: stopped waiting because the quarantine restarted: .*has evicted keys.*noeviction`, `^exit 3$`)
 }
 
 // On nodes that forget locks, the demo ends with status 1.

@@ -84,9 +84,10 @@ func (d *demo) printSafetyRowsLocked(table summaryTable) {
 	table.row("tokens", d.tokenVerdict(),
 		"%s compared with the lock's previous token", display.Number(d.tokensCompared))
 	table.row("shared locks", formatViolationCount(d.overlapsByRole[roleReader]+d.overlapsByRole[roleWriter]),
-		"violations in %d reads and %d writes of %q", acquired[roleReader], acquired[roleWriter], sharedName)
+		"violations in %s and %s of %q",
+		display.Plural(acquired[roleReader], "read"), display.Plural(acquired[roleWriter], "write"), sharedName)
 	table.row("semaphore", formatViolationCount(d.overlapsByRole[rolePermit]),
-		"violations in %d grants of %q (%d permits)", acquired[rolePermit], semaphoreName, semaphorePermits)
+		"violations in %s of %q (%d permits)", display.Plural(acquired[rolePermit], "grant"), semaphoreName, semaphorePermits)
 	table.row("multi-locks", formatNeutralCount(acquired[roleTwoNames]),
 		"acquisitions of 2 of the %d locks together", len(exclusiveNames))
 }

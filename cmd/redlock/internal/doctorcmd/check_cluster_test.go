@@ -28,7 +28,7 @@ func TestVerdictOnAClusterThatIsBeingCreated(t *testing.T) {
 			n.connectErr = errors.New("no master of the cluster has the hash slot")
 			n.Voter.cluster.members = servercheck.ParseClusterNodes(withoutSlots)
 		}},
-		{"the masters have not met", "may still be being created", func(n *nodeReport) {
+		{"the masters have not met", "creation may still be in progress", func(n *nodeReport) {
 			n.Voter.fault = nodeerror.ErrClusterIncomplete
 			n.recordCommandError("set", clusterDown{})
 		}},
