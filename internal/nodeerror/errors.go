@@ -157,7 +157,7 @@ func LayoutMismatch(recorded, listed protocol.Layout, space keyspace.NodeSpace) 
 	return fmt.Errorf("%w: other clients of this node %s; to change %s, %s", ErrLayout, fault, changed, LayoutChangeAdvice)
 }
 
-// ServerError is an error that the server returned, as opposed to one of the network or the client.
+// ServerError is an error returned by the server, as opposed to a network or client error.
 type ServerError interface {
 	error
 	RedisError()

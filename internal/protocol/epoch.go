@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// EpochRecord is a node's epoch: the record of its membership in a fleet, stored on the node. This type
-// serves only for reports to operators. Whether the node votes is decided by vote.lua.
+// EpochRecord is a node's epoch, the fleet membership record stored on the node. This type is for diagnostics only. The
+// server-side script vote.lua determines whether the node votes.
 type EpochRecord struct {
-	// Identity is the node's master_replid when the epoch was written. The epoch is invalid if the node
-	// has a different one now.
+	// Identity is the node's master_replid at the time the epoch was written. The epoch is invalid if the master_replid
+	// has since changed.
 	Identity string
-	// MaxTTL is the longest TTL that a quarantine covers. Longer locks are copied from the other nodes.
+	// MaxTTL is the longest TTL that a quarantine covers. Locks with a longer TTL are copied from the other nodes.
 	MaxTTL time.Duration
 	// N is the number of nodes in the fleet.
 	N int
@@ -21,11 +21,11 @@ type EpochRecord struct {
 	Admitted time.Time
 	// Quarantine is the length of the quarantine.
 	Quarantine time.Duration
-	// CaughtUp says that the node has been given a lower bound for its fencing tokens (the token floor).
-	// Without one the node does not vote, even after its quarantine.
+	// CaughtUp indicates that the node has received a lower bound for its fencing tokens (the token floor). Until then,
+	// the node does not vote, even if its quarantine has elapsed.
 	CaughtUp bool
-	// Groups is the number of fleets over which the names are spread, and Group is the number of this one. Without
-	// groups they are 1 and 0.
+	// Groups is the number of fleets that lock names are sharded across, and Group is the index of this fleet. If
+	// groups are not used, Groups is 1 and Group is 0.
 	Groups, Group int
 }
 
@@ -64,7 +64,7 @@ func ParseEpoch(text string) (record EpochRecord, ok bool) {
 	return record, true
 }
 
-// Left returns how much of the quarantine remains at the time now, on the node's clock.
+// Left returns the quarantine time remaining at now, which is a time on the node's clock.
 func (e EpochRecord) Left(now time.Time) time.Duration {
 	return max(0, e.Admitted.Add(e.Quarantine).Sub(now))
 }

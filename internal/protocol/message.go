@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// MessageKind says which event a Message reports.
+// MessageKind identifies the event that a Message reports.
 type MessageKind string
 
 const (
@@ -30,23 +30,23 @@ const (
 	MessageLast MessageKind = "last"
 )
 
-// Message is what a node publishes to a Locker about a key and one of the Locker's values.
+// Message is a notification that a node publishes to a Locker about a key and one of the Locker's lock values.
 type Message struct {
-	// At is the node's time in µs when it published the message, which may arrive much later.
+	// At is the publication time on the node's clock, in microseconds. The message may arrive much later.
 	At uint64
-	// Kind says what has happened.
+	// Kind is the type of event.
 	Kind MessageKind
-	// Key is the key of the lock or slot, and Value is the value that the message is about.
+	// Key is the key of the lock or semaphore slot, and Value is the lock value that the message refers to.
 	Key, Value string
-	// Token is the fencing token that comes with a MessageGranted. It is 0 in other messages.
+	// Token is the fencing token in a MessageGranted. It is 0 in other messages.
 	Token uint64
-	// Next is the name of the first waiter in the queue. It is empty if nobody waits, and in a
-	// MessageGranted for a semaphore's slot.
+	// Next identifies the first waiter in the queue. It is empty if there are no waiters, and in a MessageGranted for a
+	// semaphore slot.
 	Next string
-	// Rival is the ticket (the sort key in the queue) of the first waiter that belongs to another Locker,
-	// or 0 if there is none. It is set only when a Pass with a Suffix hands the key over.
+	// Rival is the ticket (queue sort key) of the first waiter that belongs to another Locker, or 0 if there is none.
+	// It is set only when a Pass with a Suffix hands off the key.
 	Rival uint64
-	// FreeSlots is the number of free slots that comes with a MessageIdle or MessageLongIdle. A lock has one slot.
+	// FreeSlots is the number of free slots in a MessageIdle or MessageLongIdle. A lock has one slot.
 	FreeSlots int
 }
 

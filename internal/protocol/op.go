@@ -1,6 +1,6 @@
 package protocol
 
-// Op identifies the operation that a Request asks for.
+// Op identifies the operation of a Request.
 type Op uint8
 
 // Each operation is documented at its typed request: OpAcquire at [Acquire], and so on. The numbers
@@ -97,7 +97,7 @@ var opNames = [OpCount]string{
 	OpReadReplication:    "read of the replicas",
 }
 
-// String returns the name of the operation in errors.
+// String returns the operation's name as it appears in error messages.
 func (o Op) String() string { return opNames[o] }
 
 // IsRelease reports whether an operation removes the holder's value from the key. Such a request

@@ -10,35 +10,37 @@ import (
 // of replicas.lua, and half a second for the network and for clocks that differ.
 const ReplicaLag = 3500 * time.Millisecond
 
-// Rules are the client's settings that decide when a node votes.
+// Rules holds the client settings that determine when a node may vote.
 type Rules struct {
-	// Guard keeps a node that may have forgotten locks from voting until its quarantine is over.
+	// Guard enables the restart guard, which prevents a node that may have lost locks from voting until its quarantine
+	// has elapsed.
 	Guard bool
-	// MaxTTL is the longest TTL that a quarantine covers. It applies only to a fleet that has no MaxTTL yet.
+	// MaxTTL is the longest TTL that a quarantine covers. It is used only if the fleet has no stored MaxTTL yet.
 	MaxTTL time.Duration
-	// MinQuarantine is the shortest quarantine. A longer MaxTTL lengthens the quarantine.
+	// MinQuarantine is the minimum quarantine period. A longer MaxTTL extends the quarantine.
 	MinQuarantine time.Duration
 	// N is the number of nodes, which must be the same for all clients of the fleet.
 	N int
-	// Fencing gives each lock a token.
+	// Fencing enables a fencing token for each lock.
 	Fencing bool
-	// Lag is how long an old master may still take writes after its replica was promoted. It is
-	// zero for a node without replicas. Behind Sentinel and in a cluster the node sets it.
+	// Lag is how long a previous master may continue to accept writes after its replica is promoted. It is zero for a
+	// node without replicas. With Sentinel and Redis Cluster, it is set by the node.
 	Lag time.Duration
-	// Namespace is the prefix of the keys and channels that the library names itself. The keys in
-	// requests must begin with it too.
+	// Namespace is the prefix of the library's internal keys and channels. Keys in requests must have the same prefix.
 	Namespace string
-	// Witness lets Guard use a witness key on a server whose scripts may not call INFO.
+	// Witness makes the restart guard use a witness key on servers that do not allow INFO in scripts.
 	Witness bool
-	// Groups is the number of fleets over which the names are spread, or 0 without groups. Group is the
-	// number of this node's fleet among them, counted from 0. Both must be the same for all clients of the node.
+	// Groups is the number of fleets that lock names are sharded across, or 0 if groups are not used. Group is the
+	// zero-based index of this node's fleet. Both must be the same for all clients of the node.
 	Groups, Group int
-	// HashTag follows the namespace in every key and channel of a node that is a hash slot. The node sets it.
+	// HashTag follows the namespace in every key and channel when the node is a Redis Cluster hash slot. It is set by
+	// the node.
 	HashTag string
-	// Sentinel says that the master votes only while its replicas follow it. The node sets it.
+	// Sentinel indicates that the master may vote only while its replicas are replicating from it. It is set by the
+	// node.
 	Sentinel bool
-	// BestEffort accepts any server that runs scripts with a key, and ignores evictions. Guard, Witness and Fencing
-	// must be false.
+	// BestEffort enables best-effort mode, which accepts any server that can run a script with a key and ignores
+	// evictions. Guard, Witness and Fencing must be false.
 	BestEffort bool
 
 	// hookPrefix is keyspace.NodeSpace.HookPrefix. The node sets it.

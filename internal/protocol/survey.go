@@ -27,7 +27,7 @@ func SurveyOf(req *Request) Survey {
 	return Survey{Pattern: req.Other, Cursor: req.Value}
 }
 
-// State is what a Survey finds on a node.
+// State is the state of a node as reported by a Survey.
 type State string
 
 const (

@@ -95,9 +95,10 @@ func IsForeign(content string) bool {
 // a key is handed over to a waiter, its new value begins with the stem of the waiter's value.
 func Stem(value string) string { return value[:min(len(value), StemLength)] }
 
-// QueueEntry is the entry of one waiter in a queue on a node.
+// QueueEntry represents a waiter in a node's wait queue.
 type QueueEntry struct {
-	// Waiter names the waiter: the TTL of a hand-over to it in milliseconds, "|", and its value.
+	// Waiter identifies the waiter. It consists of the TTL to apply on handoff in milliseconds, "|", and the waiter's
+	// lock value.
 	Waiter string
 	// Ticket is the sort key of the entry. Lower tickets come first.
 	Ticket uint64
@@ -105,7 +106,7 @@ type QueueEntry struct {
 	Live time.Duration
 }
 
-// Before reports whether e stands before other in a queue.
+// Before reports whether e precedes other in a queue.
 func (e QueueEntry) Before(other QueueEntry) bool {
 	if e.Ticket != other.Ticket {
 		return e.Ticket < other.Ticket
@@ -113,7 +114,7 @@ func (e QueueEntry) Before(other QueueEntry) bool {
 	return e.Waiter < other.Waiter
 }
 
-// Value returns the value of the waiter.
+// Value returns the waiter's lock value.
 func (e QueueEntry) Value() string {
 	_, value, _ := strings.Cut(e.Waiter, "|")
 	return value

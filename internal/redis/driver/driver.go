@@ -129,10 +129,10 @@ type noLoginContextKey struct{}
 
 // Conn is an ordered connection to one server. Package node documents the contract.
 type Conn interface {
-	// Do sends the commands as one pipeline, and stores the result of commands[i] in results[i]. Do must
-	// return by the time that ctx.Deadline reports. It cannot wait on ctx.Done, which may stay open.
+	// Do sends the commands as one pipeline and stores the result of commands[i] in results[i]. It must return by
+	// ctx.Deadline. It cannot rely on ctx.Done, which may never be closed.
 	Do(ctx context.Context, commands [][]any, results []wire.Result) error
-	// Close ends the use of the connection. If reusable is true, a later Connect may return it again.
+	// Close releases the connection. If reusable is true, a later Connect may return it again.
 	Close(reusable bool)
 }
 
@@ -142,22 +142,22 @@ type Lingerer interface {
 	Linger(lingers bool)
 }
 
-// Target is what is known about a server before it has replied.
+// Target describes a server using only information that is available before the server responds.
 type Target struct {
-	// Name is the server's name in errors: its address, without a password.
+	// Name identifies the server in error messages. It is the server's address, without a password.
 	Name string
-	// DB is the number of the database. The same key in two databases is two locks.
+	// DB is the database number. Identical keys in different databases are separate locks.
 	DB int
-	// TLS says that the client's connections are encrypted.
+	// TLS indicates that the client's connections are encrypted.
 	TLS bool
-	// Failover says that the client follows the master that Sentinel names.
+	// Failover indicates that the client discovers the current master through Sentinel.
 	Failover bool
-	// Deaf says that the client cannot subscribe.
+	// Deaf indicates that the client does not support Pub/Sub subscriptions.
 	Deaf bool
-	// Cluster says that the client talks to many servers, any of which may reply.
+	// Cluster indicates that the client connects to multiple servers, any of which may respond.
 	Cluster bool
-	// Pooled says that a Conn may use a different connection for each batch of commands. Each batch then
-	// includes a command that asks which server is replying.
+	// Pooled indicates that a Conn may use a different connection for each batch of commands. Each batch then includes
+	// a command that identifies the responding server.
 	Pooled bool
 }
 

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// NoConn is a net.Conn that stands for a failed dial. A dialer returns it instead of an error, because a
-// dial error makes go-redis log and pause; see node.NoConn.
+// NoConn is a net.Conn that represents a failed dial. A dialer returns it instead of an error because go-redis logs
+// dial errors and backs off after them. See node.NoConn.
 type NoConn struct {
-	// Err is the error of the dial, which every Read and Write returns.
+	// Err is the dial error. It is returned by every Read and Write.
 	Err error
 }
 

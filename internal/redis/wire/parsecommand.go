@@ -7,13 +7,13 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// Command is one call of a script, as [ParseCommand] reads it from the wire.
+// Command is a script invocation decoded by [ParseCommand].
 type Command struct {
-	// Op is the operation of all Requests.
+	// Op is the operation shared by all Requests.
 	Op protocol.Op
-	// Rules are the client's rules, as far as the script needs them.
+	// Rules contains the client settings that the script uses.
 	Rules protocol.Rules
-	// Requests has more than one element only for an operation that takes several locks at once.
+	// Requests has more than one element only for operations that apply to multiple locks.
 	Requests []protocol.Request
 }
 

@@ -13,11 +13,11 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// Result is what a server returned for one command.
+// Result is a server's response to a single command.
 type Result struct {
-	// Value is an int64, a string, or a []any of such values and of errors.
+	// Value is an int64, a string, or a []any whose elements are values of these types or errors.
 	Value any
-	// Err is the error of the server, or the reason why the command got no result.
+	// Err is the error returned by the server, or the reason that no result was received.
 	Err error
 }
 
