@@ -18,7 +18,7 @@ func TestAdviceAboutURLsAlsoNamesTheGoSetting(t *testing.T) {
 		setting string
 	}{
 		{said("ERR Unknown Redis command called from script"), false, "WithWitnessGuard"},
-		{said("ERR DB index is out of range"), false, "client's options"},
+		{said("ERR DB index is out of range"), false, "client options"},
 		{io.EOF, false, "TLSConfig"},
 		{ErrTimeout, true, "TLSConfig"},
 		{tls.RecordHeaderError{}, true, "TLSConfig"},

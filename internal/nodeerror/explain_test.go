@@ -39,17 +39,17 @@ func TestPermanentServerErrors(t *testing.T) {
 			readOnly, inScript6 + "@user_script: 6: -" + readOnly,
 			"ERR Error running script (call to 0123): @user_script:2: -" + readOnly, // Dragonfly
 		},
-		"another type": {
+		"a different type": {
 			wrongType, wrongType + " script: 01, on …", inScript6 + wrongType,
 			"ERR Error compiling script (new function): :9: " + wrongType, // miniredis
 		},
-		"database":       {"ERR DB index is out of range", "ERR invalid DB index"},
-		"key pattern":    {"NOPERM No permissions to access a key"},
-		"Cluster":        {"MOVED 3999 127.0.0.1:6381", "CROSSSLOT Keys in request don't hash to the same slot"},
-		"command":        {"ERR unknown command 'evalsha', with args beginning with: "},
-		"?guard=witness": {"ERR Unknown Redis command called from script", "ERR This Redis command is not allowed from script"},
-		"Redis 6.2":      {inScript6 + "ERR syntax error"},
-		"protected":      {"DENIED Redis is running in protected mode because protected mode is enabled"},
+		"database":                {"ERR DB index is out of range", "ERR invalid DB index"},
+		"access to the lock keys": {"NOPERM No permissions to access a key"},
+		"Cluster":                 {"MOVED 3999 127.0.0.1:6381", "CROSSSLOT Keys in request don't hash to the same slot"},
+		"command":                 {"ERR unknown command 'evalsha', with args beginning with: "},
+		"?guard=witness":          {"ERR Unknown Redis command called from script", "ERR This Redis command is not allowed from script"},
+		"Redis 6.2":               {inScript6 + "ERR syntax error"},
+		"protected":               {"DENIED Redis is running in protected mode because protected mode is enabled"},
 	} {
 		for _, text := range texts {
 			for _, err := range []error{said(text), fmt.Errorf("failed to authenticate: %w", said(text))} {

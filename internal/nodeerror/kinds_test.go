@@ -91,13 +91,13 @@ func TestAdviceAtTheFirstContact(t *testing.T) {
 		// advice is a part of what is added in parentheses, or empty if nothing is.
 		advice string
 	}{
-		{io.EOF, false, "if so use rediss://"},
-		{io.EOF, true, "a client's certificate"},
-		{ErrTimeout, true, "if not use redis://"},
+		{io.EOF, false, "if so, use rediss://"},
+		{io.EOF, true, "a client certificate"},
+		{ErrTimeout, true, "in that case, use redis://"},
 		{ErrTimeout, false, ""},
 		{syscall.ECONNREFUSED, true, ""},
 		{syscall.ECONNREFUSED, false, ""},
-		{&net.DNSError{IsNotFound: true}, false, "check the host name"},
+		{&net.DNSError{IsNotFound: true}, false, "check the hostname"},
 		{&net.DNSError{IsTemporary: true}, false, ""},
 	} {
 		explained, permanent := ExplainFirstContact(c.err, c.usesTLS)
@@ -129,9 +129,9 @@ func TestALayoutMismatchNamesWhatDiffersAndHowToChangeIt(t *testing.T) {
 		hashTag string
 		says    string
 	}{
-		{protocol.Layout{N: 3, Groups: 4}, "", "groups=2, this one has groups=4: give all the same; to change the number"},
-		{protocol.Layout{N: 3, Groups: 2, Group: 1}, "", "in group 0, this one has it in group 1: give all the same order; to change the order"},
-		{protocol.Layout{N: 5, Groups: 2}, "", "lists 5: give all the same list; to change the number, follow docs/operations.md#changing-nodes"},
+		{protocol.Layout{N: 3, Groups: 4}, "", "groups=2, but this client uses groups=4: configure all clients with the same number of groups; to change the number"},
+		{protocol.Layout{N: 3, Groups: 2, Group: 1}, "", "to group 0, but this client assigns it to group 1: configure all clients with the same node order; to change the order"},
+		{protocol.Layout{N: 5, Groups: 2}, "", "lists 5: configure all clients with the same nodes; to change the number, follow docs/operations.md#changing-nodes"},
 		{protocol.Layout{N: 5, Groups: 2}, "{tag}", "?voters= (ClusterOptions.Voters); to change the number, follow docs/operations.md#changing-nodes"},
 	} {
 		err := LayoutMismatch(recorded, c.listed, keyspace.NodeSpace{Namespace: "shop:", HashTag: c.hashTag})

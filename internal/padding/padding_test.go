@@ -6,7 +6,7 @@ func TestDescribe(t *testing.T) {
 	for value, want := range map[string]string{
 		"":              "",
 		"shop:":         "",
-		"my shop's #1":  "has a comment in it",
+		"my shop's #1":  "contains a comment",
 		"my shop's#1;":  "",
 		"bytes\xfd":     "",
 		"shop:\r":       `ends with "\r"`,
@@ -14,7 +14,7 @@ func TestDescribe(t *testing.T) {
 		"shop:\u00a0":   `ends with "\u00a0"`,
 		"\ufeffshop:":   `begins with "\ufeff"`,
 		"'shop:'":       `begins with "'"`,
-		"shop:\nTTL=10": "has a line end in it",
+		"shop:\nTTL=10": "contains a line break",
 	} {
 		if got := Describe(value); got != want {
 			t.Errorf("%q: %q, want %q", value, got, want)

@@ -53,12 +53,12 @@ func TestRoundErrorSaysWhatWentWrongAndWhere(t *testing.T) {
 		ending  string
 	}{
 		{quorum.Held, replies{refused, refused, silent}, errs.ErrHeld, "n3 silent"},
-		{quorum.Late, replies{silent, granted, granted}, errs.ErrNoQuorum, "within the lock's validity"},
-		{quorum.Won, replies{granted, granted, granted}, errs.ErrNoQuorum, "within the lock's validity"},
-		{quorum.NoQuorum, replies{silent, unsent, withdrawn}, errs.ErrNoQuorum, "2 of 3 nodes did not vote, 2 must n1 silent n2 down"},
-		{quorum.NoQuorum, replies{granted, refused, silent}, errs.ErrNoQuorum, "1 of 3 nodes did not vote, 2 must n3 silent"},
-		{quorum.NoQuorum, replies{emptied, emptied, granted, granted}, errs.ErrNoQuorum, "half of the nodes lack the lock"},
-		{quorum.NoQuorum, replies{emptied, emptied, silent, silent}, errs.ErrNoQuorum, "3 must n3 silent n4 silent"},
+		{quorum.Late, replies{silent, granted, granted}, errs.ErrNoQuorum, "validity expired before a quorum was reached"},
+		{quorum.Won, replies{granted, granted, granted}, errs.ErrNoQuorum, "validity expired before a quorum was reached"},
+		{quorum.NoQuorum, replies{silent, unsent, withdrawn}, errs.ErrNoQuorum, "2 of 3 nodes did not vote (quorum is 2) n1 silent n2 down"},
+		{quorum.NoQuorum, replies{granted, refused, silent}, errs.ErrNoQuorum, "1 of 3 nodes did not vote (quorum is 2) n3 silent"},
+		{quorum.NoQuorum, replies{emptied, emptied, granted, granted}, errs.ErrNoQuorum, "the lock is missing from half of the nodes"},
+		{quorum.NoQuorum, replies{emptied, emptied, silent, silent}, errs.ErrNoQuorum, "(quorum is 3) n3 silent n4 silent"},
 	} {
 		tally := tallyOf(row.replies)
 		tally.Outcome = row.outcome

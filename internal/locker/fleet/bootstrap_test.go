@@ -17,11 +17,11 @@ func TestBootstrapNamesItsObstacleAndOffersForceOnlyWhereThatHelps(t *testing.T)
 		says        string
 		offersForce bool
 	}{
-		node.Epoch:   {"node1: has an epoch that is not valid", true},
-		node.Keys:    {"node1: has keys", true},
+		node.Epoch:   {"node1: has an invalid epoch record", true},
+		node.Keys:    {"node1: contains keys", true},
 		node.Evicted: {"node1: has evicted keys", true},
 		node.Replica: {"node1: is a replica", false},
-		node.Valid:   {"1 of 3 nodes are in use", false},
+		node.Valid:   {"1 of 3 nodes are already in use", false},
 	} {
 		inBubble(t, string(state), func(t *testing.T) {
 			f := newStubFleet(3)
@@ -153,7 +153,7 @@ func TestAnUnfinishedBootstrapGoesOnOnlyIfNoNodeCanHaveVoted(t *testing.T) {
 			if c.goesOn {
 				want(t, "error", err, nil)
 			} else {
-				wantError(t, err, errs.ErrConfig, "2 of 3 nodes are in use")
+				wantError(t, err, errs.ErrConfig, "2 of 3 nodes are already in use")
 			}
 			want(t, "vouches for a node that votes", len(f.nodes[0].received(protocol.OpVouch)), 1)
 		})
@@ -173,9 +173,9 @@ func TestForceBootstrapChangesNothingIfALockMayBeHeld(t *testing.T) {
 		says     string
 	}{
 		"a replica":           {func(n *stubNode) { n.state = node.Replica }, errs.ErrConfig, "node0: is a replica"},
-		"a voter":             {(*stubNode).vote, errs.ErrConfig, "1 of 3 nodes vote already"},
-		"a long lock":         {func(n *stubNode) { n.listLongLock("k", time.Minute) }, errs.ErrConfig, `node0: has the lock "k" for another 1m0s`},
-		"a forbidden list":    {withList(denied), errs.ErrConfig, "the keys of all locks"},
+		"a voter":             {(*stubNode).vote, errs.ErrConfig, "1 of 3 nodes are already voting"},
+		"a long lock":         {func(n *stubNode) { n.listLongLock("k", time.Minute) }, errs.ErrConfig, `node0: lock "k" is held for another 1m0s`},
+		"a forbidden list":    {withList(denied), errs.ErrConfig, "all lock keys"},
 		"a list that is lost": {withList(silent), errs.ErrNoQuorum, "node0: no answer"},
 		"a failed handshake":  {withList(unusable), errs.ErrNoQuorum, "node0: NOPERM"},
 	} {
@@ -202,7 +202,7 @@ func TestForceBootstrapKeepsTheHighestCounterAndTheLongestMaxTTL(t *testing.T) {
 		vouch := protocol.VouchOf(&waiting.nodes[0].received(protocol.OpVouch)[0])
 		want(t, "floor", vouch.Floor, microsFromNow(time.Hour+maxTokenLeadOverClock))
 		want(t, "MaxTTL", vouch.MaxTTL, time.Minute)
-		wantError(t, ForceBootstrap(t.Context(), voting.Admin, waiting.Admin), errs.ErrConfig, "all nodes vote already")
+		wantError(t, ForceBootstrap(t.Context(), voting.Admin, waiting.Admin), errs.ErrConfig, "all nodes are already voting")
 	})
 }
 

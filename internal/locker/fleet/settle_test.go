@@ -55,22 +55,22 @@ var settleCases = map[string]settleCase{
 	"too few voters": {
 		size: 3, change: func(n []*stubNode) { n[1].mark = protocol.MarkReply{MaxTTL: time.Hour, LongestTTL: 2 * time.Hour} },
 		floorAhead: time.Minute, maxTTL: quarantine, minQuarantine: 2 * time.Hour,
-		warning: "1 of the other nodes are sure to have kept their tokens, 2 are needed",
+		warning: "1 of the other nodes are known to have retained their fencing tokens (2 required)",
 	},
 	"no voter": {
 		size: 2, change: func(n []*stubNode) { n[1].mark = protocol.MarkReply{MaxTTL: time.Hour} },
 		floorAhead: time.Minute, maxTTL: time.Hour, minQuarantine: quarantine,
-		warning: "0 of the other nodes are sure",
+		warning: "0 of the other nodes are known",
 	},
 	"a silent node is waited for": {
 		size: 3, change: func(n []*stubNode) { n[1].failure = &silent },
 		delay: time.Second, floorAhead: time.Minute, maxTTL: quarantine, minQuarantine: quarantine,
-		warning: "1 of the other nodes could be asked for their tokens",
+		warning: "1 of the other nodes could be queried for their fencing tokens",
 	},
 	"a node that denies the request counts as reached": {
 		size: 2, change: func(n []*stubNode) { n[1].failure = &denied },
 		delay: time.Second, floorAhead: time.Minute, maxTTL: quarantine, minQuarantine: quarantine,
-		warning: "0 of the other nodes could be asked",
+		warning: "0 of the other nodes could be queried",
 	},
 	"a single node with a counter just beyond the lead": {
 		size: 1, change: func(n []*stubNode) {
@@ -220,7 +220,7 @@ func TestAWaitForLongLocksIsExplainedOnceIfItsCauseLasts(t *testing.T) {
 		says string
 	}{
 		"a silent node":    {func(n []*stubNode) { n[2].failure = &silent }, "run redlock init --force"},
-		"a forbidden list": {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = denied }, "the keys of all locks"},
+		"a forbidden list": {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = denied }, "all lock keys"},
 		"a lost page":      {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = silent }, ""},
 		"a silent node during the quarantine": {func(n []*stubNode) {
 			n[0].state = node.Epoch

@@ -46,7 +46,7 @@ func TestDowngradeWaitsForAMovingSlot(t *testing.T) {
 		k := f.lock("x", redlock.Lease(sec))
 		f.table.StopTimers()
 		f.follow(slotMoves)
-		f.wantError(k.Downgrade(f.endingAfter(2*sec)), redlock.ErrLost, "being moved")
+		f.wantError(k.Downgrade(f.endingAfter(2*sec)), redlock.ErrLost, "being migrated")
 		rounds := f.times(isResume)
 		f.want("the last round was in time", rounds[len(rounds)-1] < 998*ms, "true")
 	}, bestEffort)
@@ -54,7 +54,7 @@ func TestDowngradeWaitsForAMovingSlot(t *testing.T) {
 		play(t, title, func(f *fixture) {
 			k := f.lock("x")
 			f.follow(slotMoves)
-			f.wantError(k.Downgrade(f.Context()), redlock.ErrLost, "being moved")
+			f.wantError(k.Downgrade(f.Context()), redlock.ErrLost, "being migrated")
 			f.want("rounds", f.times(isResume), "[0s]")
 		}, option)
 	}
@@ -82,8 +82,8 @@ func TestFailedDowngradeSaysWhyAndEmitsTheLoss(t *testing.T) {
 	}{
 		"refused":  {refuses, "its key was deleted"},
 		"failed":   {fails, "busy"},
-		"given up": {grants.after(time.Minute), "given up before a majority"},
-		"too late": {grants.after(11 * sec), "no majority confirmed its Downgrade in time"},
+		"given up": {grants.after(time.Minute), "abandoned before a quorum"},
+		"too late": {grants.after(11 * sec), "Downgrade was not confirmed by a quorum in time"},
 	} {
 		play(t, title, func(f *fixture) {
 			k := f.lock("x", redlock.Lease(time.Hour))

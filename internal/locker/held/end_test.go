@@ -122,7 +122,7 @@ func TestLockThatRunsOutLeavesItsKeysUnlessItHasAskedForMore(t *testing.T) {
 		"it was lost before": {lease, func(_ *fixture, k *redlock.Lock) {
 			lockOf(k).Lose(nil)
 		}, "[]"},
-		"a Downgrade is under way": {lease, func(f *fixture, k *redlock.Lock) {
+		"a Downgrade is in progress": {lease, func(f *fixture, k *redlock.Lock) {
 			f.follow(grants.exceptFor(isResume, grants.after(time.Minute)))
 			f.begin(k.Downgrade)
 		}, "[4.998s 4.998s]"},

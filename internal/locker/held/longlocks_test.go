@@ -171,7 +171,7 @@ func TestOnlyAnUrgentCheckTakesAnEmptiedNodeForALoss(t *testing.T) {
 		f.follow(emptied)
 		f.table.CheckLongLocksNow()
 		f.sleepUntil(2 * ms)
-		f.wantError(k.Reason(), redlock.ErrLost, "the node has restarted, failed over or lost keys")
+		f.wantError(k.Reason(), redlock.ErrLost, "the node restarted, failed over or lost keys")
 		f.table.CheckLongLocksNow()
 		f.want("timers of the lost lock", f.table.Scheduled(), "1")
 	})
@@ -220,7 +220,7 @@ func TestLongExtensionThatTakesAQuarantineDoesNotCount(t *testing.T) {
 		until := k.Until()
 		f.follow(grants.after(shortTTL))
 		_, err := f.locker.Extend(f.Context(), "x", k.Value(), time.Hour)
-		f.wantError(err, redlock.ErrNoQuorum, "did not come within")
+		f.wantError(err, redlock.ErrNoQuorum, "validity expired before")
 		f.want("Until has moved by", k.Until().Sub(until), "0s")
 	})
 }

@@ -70,7 +70,7 @@ func TestExtendGivesUpOnLateRoundsOnlyIfItIsBrief(t *testing.T) {
 		play(t, extension.String(), func(f *fixture) {
 			k := f.lock("x", redlock.Lease(time.Minute))
 			f.follow(grants.after(sec))
-			f.wantError(k.ExtendFor(f.endingAfter(23500*ms), extension), redlock.ErrNoQuorum, "did not come within")
+			f.wantError(k.ExtendFor(f.endingAfter(23500*ms), extension), redlock.ErrNoQuorum, "validity expired before")
 			f.want("rounds", len(f.times(isRenewal)), want)
 		})
 	}
@@ -92,7 +92,7 @@ func TestExtendThatADowngradeOvertakesExtendsTheNewValue(t *testing.T) {
 }
 
 func TestReasonBlamesTheMaxHoldOnlyIfTheLockHasReachedIt(t *testing.T) {
-	for maxHold, phrase := range map[time.Duration]string{9998 * ms: "MaxHold is over", 9999 * ms: "this process was stopped"} {
+	for maxHold, phrase := range map[time.Duration]string{9998 * ms: "MaxHold limit was reached", 9999 * ms: "this process was paused"} {
 		play(t, maxHold.String(), func(f *fixture) {
 			k := f.lock("x", redlock.MaxHold(maxHold))
 			f.table.StopTimers()
@@ -146,7 +146,7 @@ func TestReasonBlamesOnlyASuspensionSinceTheLastGrant(t *testing.T) {
 			f.suspend(sec)
 			f.wantError(grant(k, f.Context()), nil, "")
 			<-k.Context().Done()
-			f.wantError(k.Reason(), redlock.ErrLost, "its Lease is over")
+			f.wantError(k.Reason(), redlock.ErrLost, "the Lease expired")
 		})
 	}
 }

@@ -19,7 +19,7 @@ func TestBestEffortRefusesOptionsThatChooseHashSlots(t *testing.T) {
 		_, inURL := ParseList([]string{text + "&guard=best-effort"})
 		addresses, _ := ParseList([]string{text})
 		for _, faults := range [][]error{inURL, SetBestEffort(addresses)} {
-			if !strings.Contains(fmt.Sprint(faults), "with best effort a cluster is one node") {
+			if !strings.Contains(fmt.Sprint(faults), "best-effort mode treats a cluster as a single node") {
 				t.Errorf("%s has the faults %v", text, faults)
 			}
 		}
@@ -29,7 +29,7 @@ func TestBestEffortRefusesOptionsThatChooseHashSlots(t *testing.T) {
 func TestAllAddressesHaveBestEffortOrNone(t *testing.T) {
 	for _, other := range []string{"redis://a", "redis://a?guard=off"} {
 		_, faults := ParseList([]string{other, "redis://b?guard=best-effort"})
-		if !strings.Contains(fmt.Sprint(faults), "node 2 has guard=best-effort, but node 1 has not") {
+		if !strings.Contains(fmt.Sprint(faults), "node 2 has guard=best-effort, but node 1 does not") {
 			t.Errorf("beside %s the faults are %v", other, faults)
 		}
 	}

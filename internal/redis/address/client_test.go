@@ -157,13 +157,13 @@ func TestErrorsOfSentinelsBlameTheAddressOnlyIfAllRefuseFromTheStart(t *testing.
 		says          string
 		isConfig      bool
 	}{
-		{[]error{redis.Nil, redis.Nil}, false, `master: the name "m" is unknown there`, true},
-		{[]error{redis.Nil}, true, `master: the name "m" is unknown there`, false},
-		{[]error{wrongPassword}, false, "give it as sentinel_username and sentinel_password)", true},
+		{[]error{redis.Nil, redis.Nil}, false, `master's address: unknown master name "m"`, true},
+		{[]error{redis.Nil}, true, `master's address: unknown master name "m"`, false},
+		{[]error{wrongPassword}, false, "set sentinel_username and sentinel_password)", true},
 		{[]error{refusal("ERR unknown command 'sentinel'")}, false, "usually 26379)", true},
 		{[]error{nodeerror.ErrReplica}, false, nodeerror.ErrReplica.Error(), true},
-		{[]error{redis.Nil, io.EOF, redis.Nil}, false, `master: EOF; the name "m" is unknown there`, false},
-		{[]error{refusal("LOADING wait")}, false, "master: LOADING wait", false},
+		{[]error{redis.Nil, io.EOF, redis.Nil}, false, `master's address: EOF; unknown master name "m"`, false},
+		{[]error{refusal("LOADING wait")}, false, "master's address: LOADING wait", false},
 	} {
 		err := a.explainSentinelErrors(errors.Join(c.causes...), c.everConnected)
 		want(t, err.Error()+" ends with "+c.says, strings.HasSuffix(err.Error(), c.says), true)

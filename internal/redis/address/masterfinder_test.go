@@ -208,7 +208,7 @@ func TestUnlistedSentinel(t *testing.T) {
 
 		b.change(func(v *sentinelView) { v.id, v.master, v.peers = "x", "foreign", []*fakeSentinel{stranger} })
 		result := lookUpKnowingAll(t, f)
-		want(t, name+": "+result, strings.Contains(result, b.addr+" is not known to be a Sentinel of this deployment"), true)
+		want(t, name+": "+result, strings.Contains(result, b.addr+" is no longer a known Sentinel of this deployment"), true)
 	}
 }
 

@@ -45,10 +45,10 @@ func TestTLSFiles(t *testing.T) {
 	want(t, "without files", err == nil && o.TLSConfig.RootCAs == nil && o.TLSConfig.GetClientCertificate == nil, true)
 	for query, says := range map[string]string{
 		"cacert=/nowhere/ca.pem":         "certificates: open /nowhere/ca.pem: no such file or directory",
-		"cacert=KEY":                     "a b.key has no certificate in PEM",
-		"cacert=":                        "cacert names no file",
-		"cert=CRT":                       "cert and key go together",
-		"key=KEY":                        "cert and key go together",
+		"cacert=KEY":                     "a b.key contains no PEM certificate",
+		"cacert=":                        "cacert requires a file path",
+		"cert=CRT":                       "cert and key must be specified together",
+		"key=KEY":                        "cert and key must be specified together",
 		"cert=/nowhere/a&key=/nowhere/b": "certificates: open /nowhere/a",
 		"cert=CRT&key=CRT":               "certificates: tls: ",
 	} {

@@ -36,10 +36,10 @@ func TestNumbersOfVoters(t *testing.T) {
 		{1, 100, time.Second, 1, "<nil>"},
 		{2, 1, 0, 2, "<nil>"},
 		{100, 1, 0, 100, "<nil>"},
-		{-1, 1, 0, 0, "-1 voters: must be from 1 to 100"},
-		{101, 1, 0, 0, "101 voters: must be from 1 to 100"},
+		{-1, 1, 0, 0, "-1 voters: must be between 1 and 100"},
+		{101, 1, 0, 0, "101 voters: must be between 1 and 100"},
 		{1, 101, 0, 0, "101 groups of 1 voters"},
-		{3, 1, -1, 0, "must be above 0"},
+		{3, 1, -1, 0, "must be positive"},
 	} {
 		slots, err := Voters(c.voters, 0, c.groups, c.clusterNodeTimeout)
 		if len(slots) != c.wantCount || !strings.Contains(fmt.Sprint(err), c.says) {
@@ -79,11 +79,11 @@ func TestMasterOfEachHashSlot(t *testing.T) {
 
 func TestFailoverClientDialsOnlyASingleMaster(t *testing.T) {
 	for says, c := range map[string]Cluster{
-		"dial master:1":              listing([]redis.ClusterSlot{servedBy(0, 16383, "master:1", "replica:1")}, nil),
-		"no Sentinel":                listing(nil, errors.New("no Sentinel")),
-		"names no single master: []": listing(nil, nil),
-		"master: [{0 16383 []}]":     listing([]redis.ClusterSlot{servedBy(0, 16383)}, nil),
-		"master: [{0 1 ":             listing([]redis.ClusterSlot{servedBy(0, 1, "a:1"), servedBy(2, 16383, "b:1")}, nil),
+		"dial master:1":                         listing([]redis.ClusterSlot{servedBy(0, 16383, "master:1", "replica:1")}, nil),
+		"no Sentinel":                           listing(nil, errors.New("no Sentinel")),
+		"did not report exactly one master: []": listing(nil, nil),
+		"master: [{0 16383 []}]":                listing([]redis.ClusterSlot{servedBy(0, 16383)}, nil),
+		"master: [{0 1 ":                        listing([]redis.ClusterSlot{servedBy(0, 1, "a:1"), servedBy(2, 16383, "b:1")}, nil),
 	} {
 		client := c.NewFailoverClient()
 		_, err := client.Options().Dialer(t.Context(), "tcp", userclient.FailoverAddr)
@@ -206,7 +206,7 @@ func TestMemberNeedsToTellOnlyItsClusterAndItsTime(t *testing.T) {
 }
 
 func TestVoterReportsWhyNoSeedHasNamedItsMaster(t *testing.T) {
-	for reply, says := range map[string]string{"down": "seed:1 is down", "-NOAUTH log in\r\n": "NOAUTH log in", "*0\r\n": "seed:1: no master"} {
+	for reply, says := range map[string]string{"down": "seed:1 is down", "-NOAUTH log in\r\n": "NOAUTH log in", "*0\r\n": "seed:1: the hash slot is not assigned"} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNetwork(t)
 			if reply != "down" {

@@ -131,7 +131,7 @@ func TestSlowProviderDoesNotHideARefusal(t *testing.T) {
 		}
 	}
 	answer("expired", nil)
-	wantPing("has not answered yet")
+	wantPing("has not returned yet")
 	answer("", errors.New("no token"))
 	wantPing("has failed: no token")
 	answer("wrong", nil)
@@ -141,5 +141,5 @@ func TestSlowProviderDoesNotHideARefusal(t *testing.T) {
 	answer("right", nil)
 	wantPing("<nil>")
 	want(t, "rotation", server.Client().ConfigSet(t.Context(), "requirepass", "newer").Err(), nil)
-	wantPing("has not answered yet")
+	wantPing("has not returned yet")
 }

@@ -89,7 +89,7 @@ func passing(text string) verdict  { return verdict{says: text} }
 func unusable(text string) verdict { return verdict{says: text, isConfig: true} }
 func unsafe(text string) verdict   { return verdict{says: text, isConfig: true, suitsBestEffort: true} }
 
-var stray = passing("another request")
+var stray = passing("a different request")
 
 func (v verdict) check(t *testing.T, name string, err error) {
 	t.Helper()
@@ -126,13 +126,13 @@ func TestWhichServersMayHoldGuardedLocks(t *testing.T) {
 		"another section":         {fakeServer{"info server": says("txt:# Memory\r\n")}, stray},
 		"a list for INFO":         {fakeServer{"info memory": says([]any{})}, stray},
 		"fixed sections":          {changes: fakeServer{"info memory": says("# Server\n# Stats")}},
-		"no role":                 {fakeServer{"info replication": says("")}, unsafe("no role")},
-		"no ID":                   {fakeServer{"info replication": says("role:master\nmaster_replid:000")}, unsafe("no master_replid")},
-		"two shards":              {fakeServer{"info replication": says("role:master\nmaster_replid:a\nmaster_replid:b")}, unsafe("several servers")},
-		"EVAL is renamed":         {fakeServer{probe: refuses("ERR Unknown command 'eval'")}, unusable("no Lua scripts")},
-		"scripts are off":         {fakeServer{probe: refuses("ERR scripting is disabled")}, unusable("no Lua scripts")},
+		"no role":                 {fakeServer{"info replication": says("")}, unsafe("does not report a role")},
+		"no ID":                   {fakeServer{"info replication": says("role:master\nmaster_replid:000")}, unsafe("does not report master_replid")},
+		"two shards":              {fakeServer{"info replication": says("role:master\nmaster_replid:a\nmaster_replid:b")}, unsafe("multiple servers")},
+		"EVAL is renamed":         {fakeServer{probe: refuses("ERR Unknown command 'eval'")}, unusable("require Lua scripting")},
+		"scripts are off":         {fakeServer{probe: refuses("ERR scripting is disabled")}, unusable("require Lua scripting")},
 		"the network is off":      {fakeServer{probe: {Err: errors.New("interface disabled")}, "0 keys": refuses(needsKey)}, passing("interface")},
-		"serverless":              {fakeServer{probe: refuses(needsKey), "0 keys": refuses(needsKey)}, unsafe("a key in each script")},
+		"serverless":              {fakeServer{probe: refuses(needsKey), "0 keys": refuses(needsKey)}, unsafe("a key in every script")},
 		"busy for a moment":       {fakeServer{probe: refuses(busy)}, passing(busy)},
 		"busy for long":           {fakeServer{probe: refuses(busy), "0 keys": refuses(busy)}, passing(busy)},
 		"busy, and then gone":     {fakeServer{probe: refuses(busy), "0 keys": hangsUp}, passing(busy)},
@@ -198,7 +198,7 @@ func TestWhichServersMayHoldBestEffortLocks(t *testing.T) {
 		"EVAL is denied":   {fakeServer{"0 keys": refuses(noPermission), "2 keys": refuses(noPermission)}, passing(noPermission)},
 		"EVAL is renamed": {
 			fakeServer{"0 keys": refuses("ERR unknown command 'eval' '0'"), "2 keys": refuses("ERR unknown command 'eval' '2'")},
-			unusable("no Lua scripts"),
+			unusable("require Lua scripting"),
 		},
 	} {
 		_, err := DescribeForBestEffort(t.Context(), masterWith(c.changes), "")
@@ -268,9 +268,9 @@ func TestFailoverLagNeedsBothSettings(t *testing.T) {
 		want             verdict
 	}{
 		"the lowest values": {setting(replicas, "1"), setting(maxLag, "1"), 3 * time.Second, verdict{}},
-		"no replica":        {setting(replicas, "0"), setting(maxLag, "1"), 0, unsafe("goes on to grant")},
+		"no replica":        {setting(replicas, "0"), setting(maxLag, "1"), 0, unsafe("would continue to grant")},
 		"swapped replies":   {setting(maxLag, "10"), setting(replicas, "1"), 0, stray},
-		"no bound":          {setting(replicas, "1"), setting(maxLag, "0"), 0, unsafe("not bounded")},
+		"no bound":          {setting(replicas, "1"), setting(maxLag, "0"), 0, unsafe("no limit on replication lag")},
 		"denied":            {refuses("NOPERM"), refuses("NOPERM"), 0, passing("+config|get")},
 	} {
 		server := fakeServer{"config get min-replicas-to-write": c.replicas, "config get min-replicas-max-lag": c.maxLag}

@@ -33,13 +33,13 @@ func TestOnlyWhatAnOldServerCannotServeIsRefused(t *testing.T) {
 		// says is a part of the ErrConfig, or empty if the server is fit.
 		says string
 	}{
-		{"6.0.20", both, syntaxError, "Redis 6.0.20, which lacks ZADD GT"},
+		{"6.0.20", both, syntaxError, "Redis 6.0.20, but fencing tokens require ZADD GT"},
 		{"6.0.20", protocol.Rules{Fencing: true}, syntaxError, "WithoutFencing"},
 		{"6.0.20", protocol.Rules{Guard: true}, syntaxError, ""},
-		{"5.0.14", both, syntaxError, "lacks ZADD GT"},
+		{"5.0.14", both, syntaxError, "require ZADD GT"},
 		{"5.0.14", protocol.Rules{Guard: true}, syntaxError, ""},
-		{"4.0.14", protocol.Rules{Guard: true}, syntaxError, "cannot write after TIME"},
-		{"4.0.14", protocol.Rules{Fencing: true}, syntaxError, "cannot write after TIME"},
+		{"4.0.14", protocol.Rules{Guard: true}, syntaxError, "does not allow scripts to write after calling TIME"},
+		{"4.0.14", protocol.Rules{Fencing: true}, syntaxError, "does not allow scripts to write after calling TIME"},
 		{"4.0.14", protocol.Rules{}, syntaxError, ""},
 		// Another implementation reports an old version, but has the command.
 		{"4.0.0", both, nil, ""},

@@ -15,15 +15,15 @@ func TestWhatCountsAsSeveralMasters(t *testing.T) {
 	faked(t, "", func(f *fake) {
 		second := newFakeServer("second")
 		f.leadTo(f.master, second, f.master)
-		f.do(`check -> config "several masters"`)
-		f.do(fmt.Sprint(sameServerChecksToTrustAddress-1, `x check -> config "several masters"`))
+		f.do(`check -> config "multiple masters"`)
+		f.do(fmt.Sprint(sameServerChecksToTrustAddress-1, `x check -> config "multiple masters"`))
 		// A second connection that fails or is slow proves nothing.
 		second.answer("info server", io.EOF)
 		f.leadTo(f.master, second)
-		f.do(`check -> config "several masters"`)
+		f.do(`check -> config "multiple masters"`)
 		second.delay("info server", forever)
 		f.leadTo(f.master, second, f.master)
-		f.do(`check -> config "several masters" after=100ms`)
+		f.do(`check -> config "multiple masters" after=100ms`)
 		f.do("check -> none")
 	})
 	faked(t, "", func(f *fake) {
@@ -32,7 +32,7 @@ func TestWhatCountsAsSeveralMasters(t *testing.T) {
 		f.do(`check -> error "EOF"`)
 		f.do("check -> none")
 	})
-	for hasWorked, result := range map[bool]string{true: "none", false: `config "several masters"`} {
+	for hasWorked, result := range map[bool]string{true: "none", false: `config "multiple masters"`} {
 		faked(t, "", func(f *fake) {
 			if hasWorked {
 				f.connected()
@@ -43,7 +43,7 @@ func TestWhatCountsAsSeveralMasters(t *testing.T) {
 		})
 	}
 	// A pool may still have connections to the previous server.
-	for settings, result := range map[string]string{"pooled": "none", "": `config "several masters"`} {
+	for settings, result := range map[string]string{"pooled": "none", "": `config "multiple masters"`} {
 		faked(t, settings, func(f *fake) {
 			f.connected()
 			f.leadTo(newFakeServer("second"), f.master)
@@ -100,7 +100,7 @@ func TestNodeGivesUpItsServerOnlyIfItsAddressLeadsElsewhere(t *testing.T) {
 func TestWhichPooledClientsVerifyTheServerOfEachBatch(t *testing.T) {
 	t.Parallel()
 	for serverInfo, result := range map[string]string{
-		"run_id:first":                       `unknown error "another server answers"`,
+		"run_id:first":                       `unknown error "a different server responded"`,
 		"run_id:first\r\nredis_mode:cluster": "granted",
 		"no identity":                        "granted",
 	} {
@@ -128,9 +128,9 @@ func TestAddressOfSeveralMastersHasNoServer(t *testing.T) {
 	faked(t, "peer", func(f *fake) {
 		f.connected()
 		f.leadTo(newFakeServer("second"), f.master)
-		f.do(`check -> config "several masters"`)
+		f.do(`check -> config "multiple masters"`)
 		want(f.t, "the server", f.Server(), "")
-		f.do(fmt.Sprint(sameServerChecksToTrustAddress-1, `x check -> config "several masters"`))
+		f.do(fmt.Sprint(sameServerChecksToTrustAddress-1, `x check -> config "multiple masters"`))
 		f.do("check -> none")
 	})
 }

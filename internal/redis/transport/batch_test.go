@@ -115,7 +115,7 @@ func TestForcedUnlockIsNotRepeatedOnANewConnection(t *testing.T) {
 	faked(t, "", func(f *fake) {
 		f.connected()
 		f.master.answer("force", io.EOF)
-		f.do(`force k -> unknown error "not safe to repeat"`)
+		f.do(`force k -> unknown error "not safe to retry"`)
 		f.wantCount("force", 1)
 	})
 }

@@ -98,7 +98,7 @@ func TestNodeMovesOnlyForward(t *testing.T) {
 	n.awaitLooks(6) // A move back would take three connections.
 	want(t, "it stays", n.isAt(successor), true)
 	for _, err := range n.told.drain() {
-		want(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "several masters"), false)
+		want(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "multiple masters"), false)
 	}
 }
 

@@ -57,10 +57,10 @@ func TestClientReadsTheCounterWhereScriptsMayNot(t *testing.T) {
 		s.do("evict")
 		s.do("acquire unseen mine -> granted") // This shows that the script cannot read the counter.
 		time.Sleep(time.Second + time.Millisecond)
-		s.do(`acquire k other -> unknown config permanent "evicts keys"`)
+		s.do(`acquire k other -> unknown config permanent "node has evicted keys"`)
 
 		s.of(s.program, "") // A new client reads the counter when it connects.
-		s.do(`acquire k other -> unknown config permanent "evicts keys"`)
+		s.do(`acquire k other -> unknown config permanent "node has evicted keys"`)
 	})
 }
 
@@ -71,7 +71,7 @@ func TestHiddenCounter(t *testing.T) {
 		s.do("CONFIG SET maxmemory-policy volatile-lru")
 		s.rewrite("stats", "unknown")
 		s.of(s.program, "guard")
-		s.do(`check -> config "no evicted_keys" "set noeviction"`)
+		s.do(`check -> config "no evicted_keys" "set maxmemory-policy noeviction"`)
 		s.of(s.program, "")
 		s.do("acquire k mine -> granted")
 		s.do(`warned -> error "volatile-lru"`)
@@ -89,7 +89,7 @@ func TestEvictionInACluster(t *testing.T) {
 	s.do("until acquire k mine -> granted")
 	s.do("CONFIG SET maxmemory-policy allkeys-lru")
 	s.do("evict")
-	s.do(`acquire k other -> unknown config permanent "evicts keys"`)
+	s.do(`acquire k other -> unknown config permanent "node has evicted keys"`)
 	s.do("CONFIG SET maxmemory-policy noeviction")
 	s.do("acquire k other -> granted")
 }

@@ -33,7 +33,7 @@ func TestFailoverLag(t *testing.T) {
 		lag(s, expected)
 	}
 	s.do("ACL SETUSER locks on >secret ~* +@all -config")
-	lag(s.another("user=locks password=secret"), `0s error permanent "NOPERM" "+config|get too"`)
+	lag(s.another("user=locks password=secret"), `0s error permanent "NOPERM" "also needs +config|get"`)
 }
 
 // A backup is no replica, and one that comes back while its old connection is open is not another one.

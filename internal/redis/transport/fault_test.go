@@ -32,7 +32,7 @@ func TestOtherErrors(t *testing.T) {
 			op("dial", errors.New("connection refused")), io.EOF, nodeerror.ErrNoReply,
 			op("remote error", errors.New("tls: internal error")), op("read", errors.New("certificate")),
 		},
-		`error wraps "no such host (check the host name of this node)"`: {
+		`error wraps "no such host (check the hostname of this node)"`: {
 			wrapped(op("dial", &net.DNSError{Err: "no such host", Name: "h", IsNotFound: true})),
 		},
 		"error permanent wraps": {

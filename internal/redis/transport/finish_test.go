@@ -23,7 +23,7 @@ func TestFastPathTakesOnlyPlainGrants(t *testing.T) {
 		"above MaxTTL":       {request: "acquire k mine ttl=1h"},
 		"answered already":   {request: "release k mine", change: func(_ *worker, c *call) { c.handler = nil }},
 		"repeated":           {request: "acquire k mine", change: func(_ *worker, c *call) { c.repeated = true }},
-		"server has changed": {request: "acquire k mine", change: func(w *worker, c *call) { w.serverIdentifiedAt = c.queuedAt.Add(time.Second) }},
+		"server changed":     {request: "acquire k mine", change: func(w *worker, c *call) { w.serverIdentifiedAt = c.queuedAt.Add(time.Second) }},
 		"node has abstained": {request: "acquire k mine", change: func(w *worker, _ *call) { w.node.status.RecordCheck(nodeerror.ErrQuarantine) }},
 		"node never worked":  {request: "acquire k mine", neverWorked: true},
 		"release is pending": {request: "release k mine", change: func(w *worker, c *call) { w.node.ledger.Failed(c.asAttempt(), time.Now()) }},

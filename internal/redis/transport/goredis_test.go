@@ -82,7 +82,7 @@ func TestClientIsLeftAlone(t *testing.T) {
 func TestClosedClient(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(s *subject) {
-		const refused = ` -> unknown config permanent unsent "the client was closed"`
+		const refused = ` -> unknown config permanent unsent "the Redis client was closed"`
 		s.do("acquire k mine -> granted")
 		_ = s.program.Close()
 		for _, request := range []string{"acquire k2 mine2", "resume k new old=mine", "acquireall a,b us", "extend k mine"} {
@@ -90,7 +90,7 @@ func TestClosedClient(t *testing.T) {
 		}
 		s.do("release k mine -> granted")
 		s.do("state -> up")
-		s.of(s.program, "").do(`check -> config "the client was closed"`)
+		s.of(s.program, "").do(`check -> config "the Redis client was closed"`)
 		s.of(struct{ *redis.Client }{s.program}, "").do("acquire k mine" + refused)
 	})
 }

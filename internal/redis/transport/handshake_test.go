@@ -122,10 +122,10 @@ func TestHashSlotNeedsItsMaster(t *testing.T) {
 		settings, nodes, result string
 		voidsEpoch              bool
 	}{
-		{"client=slot guard", moving, `error "being moved"`, true},
-		{"client=slot", moving, `error "being moved"`, false},
-		{"client=slot guard", strings.Replace(onlyMember, "0-", "6-", 1), `error "another master has"`, false},
-		{"client=loneslot guard", unheardOf, `error "has not heard"`, false},
+		{"client=slot guard", moving, `error "being migrated"`, true},
+		{"client=slot", moving, `error "being migrated"`, false},
+		{"client=slot guard", strings.Replace(onlyMember, "0-", "6-", 1), `error "served by another master"`, false},
+		{"client=loneslot guard", unheardOf, `error "no recent contact"`, false},
 		{"client=slot", unheardOf, "none", false},
 	} {
 		faked(t, c.settings, func(f *fake) {
@@ -136,7 +136,7 @@ func TestHashSlotNeedsItsMaster(t *testing.T) {
 	}
 	faked(t, "client=slot", func(f *fake) {
 		f.master.answer("pttl", errClusterDown)
-		f.do(`check -> error "says that the cluster is down"`)
+		f.do(`check -> error "reports that the cluster is down"`)
 	})
 }
 
@@ -171,7 +171,7 @@ func TestOtherLayoutOfAHashSlotStopsNewLocksOnAllNodes(t *testing.T) {
 				other.do("acquire k mine -> granted")
 				return
 			}
-			const refused = ` -> unknown config permanent unsent "first refuses this client"`
+			const refused = ` -> unknown config permanent unsent "first rejected this client"`
 			other.do("acquire k mine" + refused)
 			other.do("poll k A" + refused)
 			other.do("extend k mine repair -> granted")
@@ -202,7 +202,7 @@ func TestHowOftenAHandshakeIsTried(t *testing.T) {
 	t.Parallel()
 	faked(t, "", func(f *fake) {
 		f.master.answer("info server", io.EOF, "run_id:first")
-		f.do(`check -> error "does this port want TLS?"`)
+		f.do(`check -> error "may require TLS"`)
 		f.wantCount("connect", 1)
 		f.connected()
 		const maxConnectTries = 4
@@ -225,7 +225,7 @@ func TestServerThatLacksWhatLocksNeedIsRefused(t *testing.T) {
 	}{
 		{"missing commands", []any{"PEXPIRE"}, "cannot call PEXPIRE"},
 		{"info server", "run_id:first\r\nredis_version:4.0.0", "is Redis 4.0.0"},
-		{"info memory", "maxmemory:1\r\nmaxmemory_policy:unheard-of", "evicts keys of any kind"},
+		{"info memory", "maxmemory:1\r\nmaxmemory_policy:unheard-of", "can evict any key"},
 	} {
 		faked(t, "guard peer", func(f *fake) {
 			f.master.answer(c.step, c.answer)

@@ -59,9 +59,9 @@ func TestEachNewEvictionPolicyIsToldOnce(t *testing.T) {
 	}
 	faked(t, "watching", func(f *fake) {
 		setPolicy(f, "volatile-lru")
-		f.do(`warned -> error "loses its vote then"`)
+		f.do(`warned -> error "it stops voting:"`)
 		setPolicy(f, "allkeys-lru")
-		f.do(`warned -> error "perhaps locks above the MaxTTL"`)
+		f.do(`warned -> error "may lose locks with a TTL above the MaxTTL"`)
 		f.forget()
 		f.master.answer("info memory", errOutOfMemory)
 		f.do("sleep 1s")

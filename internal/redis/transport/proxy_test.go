@@ -148,7 +148,7 @@ func TestWhatNeedsItsKeysOnOneServer(t *testing.T) {
 	requests := map[string]struct{ onCluster, behindProxy string }{
 		"acquire k mine":            {"granted", "granted"},
 		"acquire k A~1":             {"granted", "granted"},
-		"acquire a}b A~1":           {refused + `"its readers"`, "granted"},
+		"acquire a}b A~1":           {refused + `"its list of readers"`, "granted"},
 		"acquire a}b mine":          {"granted", "granted"},
 		"acquire {s}:permit:1 mine": {"granted", refused + `"is a proxy"`},
 		"slots {s}:permit A~1":      {`unknown error "unexpected reply"`, refused + `"is a proxy"`},

@@ -29,10 +29,10 @@ func (s *subject) faulty(kind, phrases string) {
 func TestPermanentFaults(t *testing.T) {
 	t.Parallel()
 	s := process(t, testnode.Args("--requirepass", "secret"))
-	s.faulty("error", `"NOAUTH" "give the client a password"`)
-	s.another("password=guess").faulty("error", `"WRONGPASS" "check the user name and password"`)
-	s.another("user=nobody password=secret").faulty("error", `"WRONGPASS" "check the user name and password"`)
-	s.another("password=secret db=99").faulty("error", `"DB index is out of range" "no such database"`)
+	s.faulty("error", `"NOAUTH" "configure the client with a password"`)
+	s.another("password=guess").faulty("error", `"WRONGPASS" "check the username and password"`)
+	s.another("user=nobody password=secret").faulty("error", `"WRONGPASS" "check the username and password"`)
+	s.another("password=secret db=99").faulty("error", `"DB index is out of range" "database does not exist"`)
 	s.do("demote")
 	s.another("password=secret").faulty("replica", `"is a replica" "list its master"`)
 	process(t, testnode.Args("--rename-command", "PEXPIRE", "")).faulty("config", `"cannot call PEXPIRE on"`)
@@ -55,8 +55,8 @@ func TestServerThatHangsUp(t *testing.T) {
 		}
 	}()
 	there := func(o *redis.Options) { o.Dialer, o.Addr = nil, listener.Addr().String() }
-	s.another("", there).faulty("error", `"protected mode" "set a password"`)
-	s.another("", there, withTLS).faulty("error", `"does not speak TLS"`)
+	s.another("", there).faulty("error", `"protected mode" "configure a password"`)
+	s.another("", there, withTLS).faulty("error", `"TLS is not enabled"`)
 }
 
 // Redis reads the start of TLS as a line without an end, and waits. It cannot be told
@@ -67,9 +67,9 @@ func TestTLSToAPlainPort(t *testing.T) {
 	for range 5 { // then it is left out
 		got, _ := s.try("acquire k mine")
 		s.expect("acquire", got, "unknown timeout unsent?")
-		want(t, "hints in "+got.err.Error(), strings.Count(got.err.Error(), "does this port speak TLS?"), 1)
+		want(t, "hints in "+got.err.Error(), strings.Count(got.err.Error(), "may not support TLS"), 1)
 	}
-	s.do(`check -> timeout "speak TLS?"`)
+	s.do(`check -> timeout "may not support TLS"`)
 }
 
 // Each version of each server words its refusals in its own way, and in scripts in another.
@@ -78,12 +78,12 @@ func TestWordsOfTheServer(t *testing.T) {
 	s := process(t)
 	for i, c := range []struct{ before, rules, command, hint string }{
 		{"PING", "-set", "SET k v", "+evalsha"},
-		{"PING", "resetkeys ~lock:*", "SET k v", "key patterns"},
+		{"PING", "resetkeys ~lock:*", "SET k v", "access to the lock keys"},
 		{"PING", "resetchannels &redlock:*", "PUBLISH other hi", "channels"},
-		{"RPUSH list x", "", "GET list", "another type"},
-		{"PING", "", "NOSUCH k", "does not know"},
-		{"PING", "", "SELECT 99", "no such database"},
-		{"demote", "", "SET k v", "list its master"},
+		{"RPUSH list x", "", "GET list", "a different type"},
+		{"PING", "", "NOSUCH k", "does not support"},
+		{"PING", "", "SELECT 99", "database does not exist"},
+		{"demote", "", "SET k v", "address of its master"},
 	} {
 		s.do(c.before)
 		s.do(fmt.Sprintf("ACL SETUSER user%d on >secret ~* &* +@all %s", i, c.rules))
@@ -153,7 +153,7 @@ func TestCluster(t *testing.T) {
 	s.do("acquire k1 theirs -> refused holder=mine")
 	s.do("extend k1 mine ttl=2m -> granted")
 	s.do("inspect k1 -> granted holder=mine")
-	s.do(`scan k -> unknown error permanent unsent "cannot be listed"`)
+	s.do(`scan k -> unknown error permanent unsent "cannot list the keys"`)
 	s.do("SCRIPT FLUSH")
 	s.do("383x + release k$i mine -> granted")
 	s.do("inspect k1 -> refused")

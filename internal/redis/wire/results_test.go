@@ -139,9 +139,9 @@ func TestAnAbstentionSaysWhyAndWhetherWaitingHelps(t *testing.T) {
 		left      time.Duration
 		permanent bool
 	}{
-		{list("config", "9", "5"), "list 5 nodes, this one lists 3", 0, true},
+		{list("config", "9", "5"), "list 5 nodes, but this client lists 3", 0, true},
 		{list("replica"), "is a replica", 0, true},
-		{list("evicts"), "evicts keys", 0, true},
+		{list("evicts"), "node has evicted keys", 0, true},
 		{list("quarantine", "9"), "another 9ms: it is new", 9 * ms, false},
 		{list("quarantine", "9", "evicted"), "another 9ms: it evicts", 9 * ms, false},
 		{list("missing"), nodeerror.ReplicasMissing("").Error(), 0, false},

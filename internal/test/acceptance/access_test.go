@@ -114,7 +114,7 @@ func TestEveryRightIsNeeded(t *testing.T) {
 				case word == "+zrevrange": // it is asked for after a restart only
 					t.ok(err)
 					err = t.catchesUp(urls)
-					t.check(strings.Contains(fmt.Sprint(err), "could be asked for their tokens"), "catching up: %v", err)
+					t.check(strings.Contains(fmt.Sprint(err), "could be queried for their fencing tokens"), "catching up: %v", err)
 				default:
 					t.fails(err, append(words(leastPrivilege)[2:], "redlock:*", redlock.ErrNoQuorum)...)
 					t.check(len(blamed(err)) > nodeCount/2, "too few nodes are named in %q", err)

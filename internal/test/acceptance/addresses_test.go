@@ -84,7 +84,7 @@ func TestTLSOptionsOfOtherLibraries(tt *testing.T) {
 	t.locksAt("tcp://"+byName+login+"&ssl=true&ssl_cert_reqs=none&family=4", n, 0)
 	t.locksAt("valkeys://"+byName+login+"&ssl_check_hostname=false&ssl_ca_certs="+own.cert, n, 0)
 	t.refusedAt("valkeys://"+byName+login+"&ssl_check_hostname=false&ssl_ca_certs="+stranger.cert, "not trusted")
-	t.refusedAt("valkeys://"+byName+login+"&ssl_ca_certs="+own.cert, "names another host")
+	t.refusedAt("valkeys://"+byName+login+"&ssl_ca_certs="+own.cert, "issued for a different host")
 	t.fails(errOf(t.lockerAt([]string{"rediss://" + byIP + "?family=6"}, long).TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum, "no suitable address")
 }
 
@@ -117,8 +117,8 @@ func TestSentinelURLs(t *testing.T) {
 		t.locksAt("redis://:secret@"+same+"?master_name=m&username=app&password=secret-app", n, 0)
 
 		t.refusedAt("redis+sentinel://app:secret-app@"+same+"/m", "node "+same+"/m: ", "sentinel_password")
-		t.refusedAt("redis+sentinel://:secret@"+open+"/other", `the name "other" is unknown there`)
-		t.refusedAt("redis+sentinel://:secret@"+n.Addr()+"/m", "is no Sentinel")
+		t.refusedAt("redis+sentinel://:secret@"+open+"/other", `unknown master name "other"`)
+		t.refusedAt("redis+sentinel://:secret@"+n.Addr()+"/m", "is not a Sentinel")
 		t.refusedAt("redis+sentinel://:secret2@"+open+"/m", "WRONGPASS")
 
 		// The guard knows of the Sentinel, and so wants a replica.
@@ -194,7 +194,7 @@ func TestSentinelURLWithTLS(tt *testing.T) {
 	sentineltest.Start(t, masterPort, tlsArgs(sentinelPort, own)...)
 	// The certificate does not name the first Sentinel, whose name therefore must not be asked of the others.
 	t.locksAt("rediss+sentinel://localhost:"+sentinelPort+",127.0.0.1:"+sentinelPort+"/m?cacert="+own.cert, n, 0)
-	t.refusedAt("rediss+sentinel://localhost:"+sentinelPort+"/m?cacert="+own.cert, "names another host")
+	t.refusedAt("rediss+sentinel://localhost:"+sentinelPort+"/m?cacert="+own.cert, "issued for a different host")
 }
 
 func TestNamespaceInURLs(t *testing.T) {

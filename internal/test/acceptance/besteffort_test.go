@@ -62,7 +62,7 @@ func TestBestEffortSendsAProxyOneKeyAtATime(t *testing.T) {
 			time.Sleep(50 * time.Millisecond) // An idle node lets a caller without a deadline do its own round trip.
 			i.fails(errOf(multilock.New(l, "{a}1", "{a}2").TryLock(context.Background())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
 			i.fails(errOf(l.Semaphore("s", 2).Acquire(i.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
-			i.fails(errOf(l.List(i.ctx(), "")), redlock.ErrNoQuorum, "cannot be listed")
+			i.fails(errOf(l.List(i.ctx(), "")), redlock.ErrNoQuorum, "cannot list the keys")
 			waiter := i.asks(l)
 			i.unlock(k)
 			i.ok((<-waiter).err)

@@ -54,7 +54,7 @@ func TestBundledRenewalsAreSeparateRounds(t *testing.T) {
 		t.doAll(t.Nodes()[3:], "rpush", "retyped", "x")
 
 		time.Sleep(4 * time.Second)
-		if reason := locks[1].Reason(); !errors.Is(reason, redlock.ErrLost) || !strings.Contains(reason.Error(), "somebody else") {
+		if reason := locks[1].Reason(); !errors.Is(reason, redlock.ErrLost) || !strings.Contains(reason.Error(), "held by another client") {
 			t.Errorf("the lock that was taken: %v", reason)
 		}
 		if left := t.left(t.Node(0), "taken"); left > time.Second {

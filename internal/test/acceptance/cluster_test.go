@@ -179,7 +179,7 @@ func TestClusterWithTheLeastRights(tt *testing.T) {
 	t.doOnAll("ACL", "SETUSER", "locks", "-cluster|slots")
 	t.fails(errOf(t.lockerAt([]string{url}, long).Lock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, "+cluster|slots")
 	wrong := strings.Replace(url, "secret", "wrong", 1)
-	t.fails(errOf(t.lockerAt([]string{wrong}, long).Lock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, "check the user name and password")
+	t.fails(errOf(t.lockerAt([]string{wrong}, long).Lock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, "check the username and password")
 
 	// The login and the hooks of a ClusterClient's own factory apply.
 	t.doOnAll("ACL", "SETUSER", "locks", "+cluster|slots", "+config|get")
@@ -197,11 +197,11 @@ func TestClusterWithTheLeastRights(tt *testing.T) {
 func TestClusterRefusals(tt *testing.T) {
 	t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1))
 	for _, s := range []*redlocktest.ClusterServer{t.servers[0], t.servers[3]} {
-		t.fails(errOf(redlock.Open([]string{"redis://" + s.Addr()}, patient(long, nil)...)), redlock.ErrConfig, "write redis+cluster://")
+		t.fails(errOf(redlock.Open([]string{"redis://" + s.Addr()}, patient(long, nil)...)), redlock.ErrConfig, "use redis+cluster://")
 	}
 	standalone := servers(tt, 1).Node(0)
-	t.fails(errOf(redlock.Open([]string{"redis+cluster://" + standalone.Addr()}, patient(long, nil)...)), redlock.ErrConfig, "write redis://")
-	t.fails(t.refusal("&namespace={shop}"), redlock.ErrConfig, "leave the braces out")
+	t.fails(errOf(redlock.Open([]string{"redis+cluster://" + standalone.Addr()}, patient(long, nil)...)), redlock.ErrConfig, "use a redis://")
+	t.fails(t.refusal("&namespace={shop}"), redlock.ErrConfig, "remove the braces")
 	t.fails(errOf(redlock.Open([]string{t.cluster.URL(), "redis+cluster://" + t.servers[4].Addr()}, patient(long, nil)...)), redlock.ErrDuplicateNode, "?addr=")
 
 	t.fails(t.open("", 3*time.Second).Ready(t.ctx()), redlock.ErrNoQuorum, "quarantine")
@@ -210,12 +210,12 @@ func TestClusterRefusals(tt *testing.T) {
 	// Without a roll call, the quarantine is the TTL, one and a half times the cluster-node-timeout of 2 s, and 2 s.
 	withoutRollCall := t.partitioned([3]*redlocktest.ClusterServer(t.servers), redlock.ClusterOptions{}, 3*time.Second)
 	t.fails(withoutRollCall.Bootstrap(t.ctx()), redlock.ErrConfig, "wait 8s")
-	t.fails(t.refusal("&voters=5"), redlock.ErrConfig, "list 3 nodes, this one lists 5", "?voters=")
+	t.fails(t.refusal("&voters=5"), redlock.ErrConfig, "list 3 nodes, but this client lists 5", "?voters=")
 }
 
 func TestClusterOfOneShard(tt *testing.T) {
 	t := newClusterBed(tt, 1)
-	t.fails(t.refusal(""), redlock.ErrConfig, "this one has 1", "?voters=1")
+	t.fails(t.refusal(""), redlock.ErrConfig, "the cluster has 1", "?voters=1")
 	t.takeEveryKind(func(opts ...redlock.Option) *redlock.Locker { return t.open("&voters=1", long, opts...) })
 }
 
@@ -253,7 +253,7 @@ func TestClusterWithTLS(tt *testing.T) {
 	t.doOnAll("CONFIG", "SET", "tls-cert-file", forName.cert, "tls-key-file", forName.key)
 	t.lock(t.lockerAt([]string{"rediss+cluster://localhost:" + ports[0] + "?family=4&cacert=" + forName.cert}, long), "by name")
 	byAddress := t.lockerAt([]string{"rediss+cluster://127.0.0.1:" + ports[0] + "?cacert=" + forName.cert}, long)
-	t.fails(errOf(byAddress.Lock(t.ctx(), "by address")), redlock.ErrNoQuorum, "names another host")
+	t.fails(errOf(byAddress.Lock(t.ctx(), "by address")), redlock.ErrNoQuorum, "issued for a different host")
 
 	// The roll call reaches members that announce a host name, for which alone their certificate is.
 	t.doOnAll("CONFIG", "SET", "cluster-announce-hostname", "localhost", "cluster-preferred-endpoint-type", "hostname")
@@ -293,11 +293,11 @@ func TestClusterWithGroups(tt *testing.T) {
 	t.ok(err)
 	t.check(slices.Equal(namesOf(list), names), "List has %q", namesOf(list))
 
-	t.fails(t.refusal(""), redlock.ErrConfig, "have groups=2, this one has groups=1")
+	t.fails(t.refusal(""), redlock.ErrConfig, "use groups=2, but this client uses groups=1")
 	t.fails(t.refusal("&groups=2"), redlock.ErrConfig, "groups.Open")
 	threeGroups := []string{t.cluster.URL() + "&groups=3"}
 	t.fails(errOf(groups.Open(threeGroups, patient(long, nil)...)), redlock.ErrConfig,
-		"have groups=2, this one has groups=3", "follow docs/operations.md#changing-nodes")
+		"use groups=2, but this client uses groups=3", "follow docs/operations.md#changing-nodes")
 
 	// The advice works.
 	t.ok(g.Close())

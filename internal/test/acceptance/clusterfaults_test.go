@@ -173,7 +173,7 @@ func TestClusterConnectionRefusesAWokenMaster(tt *testing.T) {
 	s[0].Resume()
 	staleMasters := [3]*redlocktest.ClusterServer{s[0], s[1], nil}
 	checking := t.partitioned(staleMasters, redlock.ClusterOptions{}, ttl)
-	t.fails(errOf(checking.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "has not heard from most masters")
+	t.fails(errOf(checking.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "no recent contact with a majority")
 
 	asking := t.reaching(s[:2], endlessLagOptions, ttl)
 	t.check(errOf(asking.TryLock(t.ctx(), "name")) != nil, "two holders despite a second opinion")
@@ -219,7 +219,7 @@ func TestClusterMoveCalledOff(tt *testing.T) {
 		return strings.HasPrefix(t.get(s[0].Node, epochKey), strings.Repeat("0", 40)+"|4000|3|")
 	})
 	rival := t.partitioned([3]*redlocktest.ClusterServer{s[0], nil, s[2]}, redlock.ClusterOptions{}, ttl)
-	t.fails(errOf(rival.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "is being moved")
+	t.fails(errOf(rival.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "is being migrated")
 	t.ok(move.CallOff())
 
 	t.open("", ttl) // This Locker reaches enough voters to let the first catch up.
@@ -280,7 +280,7 @@ func TestClusterVoterRefusesAnotherCluster(tt *testing.T) {
 	client := redis.NewClusterClient(options)
 	t.owned(client)
 	misled := t.closing(redlock.NewCluster(client, redlock.ClusterOptions{}, patient(long, nil)...))
-	t.fails(errOf(misled.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "a server of another cluster")
+	t.fails(errOf(misled.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "a server in a different cluster")
 }
 
 // Both clients were made before the first lock, when nothing could be compared. They share one voter.
@@ -289,7 +289,7 @@ func TestClusterStopsAClientWithOtherVoters(tt *testing.T) {
 	t := newClusterBed(tt, 3)
 	five := t.open("&voters=5", ttl)
 	t.lock(t.bootstrap(t.open("", ttl)), "name")
-	t.fails(errOf(five.Lock(t.ctx(), "name")), redlock.ErrNoQuorum, redlock.ErrConfig, "list 3 nodes, this one lists 5")
+	t.fails(errOf(five.Lock(t.ctx(), "name")), redlock.ErrNoQuorum, redlock.ErrConfig, "list 3 nodes, but this client lists 5")
 }
 
 // A backup changes the master_replid of a master without replicas, which has forgotten nothing.

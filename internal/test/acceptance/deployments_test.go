@@ -197,7 +197,7 @@ func TestSentinelWithDefaultSettings(tt *testing.T) {
 	t := newTrio(tt)
 	t.doAll(t.Nodes(), "CONFIG", "SET", "min-replicas-to-write", "0")
 	t.unlock(t.try(t.bootstrap(t.lockerOf([]redis.UniversalClient{t.client()}, long)), "lock:a"))
-	t.fails(errOf(redlock.Open([]string{"redis://" + t.sentinel}, unhurried)), redlock.ErrConfig, "this is a Sentinel")
+	t.fails(errOf(redlock.Open([]string{"redis://" + t.sentinel}, unhurried)), redlock.ErrConfig, "the server is a Sentinel")
 }
 
 // Scripts cannot see the replicas there, so a master that is cut off must stop by itself.

@@ -36,8 +36,8 @@ func TestCacheThatFillsUp(t *testing.T) {
 		for i := 0; !evicted(); i++ {
 			t.do(t.Node(0), "SET", fmt.Sprint("cache:", i), strings.Repeat("x", 100_000), "EX", 3600)
 		}
-		t.fails(errOf(rival.TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum, "in quarantine", "evicts keys", "noeviction")
-		t.fails(errOf(unguarded.Lock(t.ctx(), "lock:a")), redlock.ErrNoQuorum, redlock.ErrConfig, "evicts keys", "noeviction")
+		t.fails(errOf(rival.TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum, "in quarantine", "node has evicted keys", "noeviction")
+		t.fails(errOf(unguarded.Lock(t.ctx(), "lock:a")), redlock.ErrNoQuorum, redlock.ErrConfig, "node has evicted keys", "noeviction")
 
 		t.do(t.Node(0), "CONFIG", "SET", "maxmemory", "100mb")
 		second, err := rival.Lock(t.ctx(), "lock:a")
@@ -65,7 +65,7 @@ func TestCacheThatEvictsTheRecords(t *testing.T) {
 		}
 		t.do(cache, "CONFIG", "SET", "maxmemory", "100mb")
 		rival := t.locker(ttl, redlock.WithKeyPrefix("lock:"))
-		t.fails(rival.Bootstrap(t.ctx()), redlock.ErrConfig, "only new and empty nodes")
+		t.fails(rival.Bootstrap(t.ctx()), redlock.ErrConfig, "only new, empty nodes")
 
 		second := t.lock(rival, "a")
 		t.check(first.Err() != nil, "two holders")

@@ -142,7 +142,7 @@ func TestBootstrapAfterALoss(t *testing.T) {
 				t.hasNoVote(l, i)
 			}
 			t.eventually("quarantine", func() bool { return t.get(t.Node(i), keyspace.Epoch) != "" })
-			t.fails(t.locker(long).Bootstrap(t.ctx()), redlock.ErrConfig, t.Node(i).Addr(), "has an epoch that is not valid")
+			t.fails(t.locker(long).Bootstrap(t.ctx()), redlock.ErrConfig, t.Node(i).Addr(), "has an invalid epoch record")
 		}
 	})
 }
@@ -170,7 +170,7 @@ func TestFleetVotesByItself(t *testing.T) {
 
 // All clients of a fleet must agree on the number of nodes.
 func TestClientsDisagree(t *testing.T) {
-	const told = "list 5 nodes, this one lists 3"
+	const told = "list 5 nodes, but this client lists 3"
 	onEach(t, func(t *bed) {
 		early := t.lockerOf(t.Clients()[:3], time.Second)
 		l := t.locker(long)

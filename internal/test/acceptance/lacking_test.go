@@ -166,8 +166,8 @@ func TestOpenNamesWhatAServerLacks(t *testing.T) {
 			envoyWithoutInfo("ERR unknown command 'NAME', with args beginning with: "), "", "the command INFO"},
 		"Envoy, with a database": {envoyWithoutInfo("unsupported command 'NAME'"), "/1", "the command SELECT"},
 		"Envoy, adding up the INFO of its shards": {
-			withInfo(map[string]string{"server": "# Server\r\nredis_mode:cluster\r\n", "replication": ""}), "", "has no role"},
-		"Redis 6.0": {redis60, "", "Redis 6.0.20, which lacks ZADD GT"},
+			withInfo(map[string]string{"server": "# Server\r\nredis_mode:cluster\r\n", "replication": ""}), "", "does not report a role"},
+		"Redis 6.0": {redis60, "", "Redis 6.0.20, but fencing tokens require ZADD GT"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -193,7 +193,7 @@ func TestTheGuardRefusesAProxyThatListsSeveralShards(t *testing.T) {
 	t.Parallel()
 	const shard = "# Replication\r\nrole:master\r\nmaster_replid:%d\r\n"
 	i := newImitator(t, withInfo(map[string]string{"replication": fmt.Sprintf(shard+shard, 1, 2)}))
-	i.fails(errOf(i.open("")), redlock.ErrConfig, "describes several servers")
+	i.fails(errOf(i.open("")), redlock.ErrConfig, "describes multiple servers")
 }
 
 func TestRedis60ServesLocksWithoutFencing(t *testing.T) {

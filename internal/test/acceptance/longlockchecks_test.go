@@ -71,7 +71,7 @@ func TestLeaseSurvivesWhileHalfOfTheNodesAreEmptied(t *testing.T) {
 					}
 				}
 				t.unlock(k)
-				t.check(log.count("half of the nodes lack the lock") > 0, "no check is explained in the log")
+				t.check(log.count("the lock is missing from half of the nodes") > 0, "no check is explained in the log")
 			})
 		})
 	}

@@ -226,7 +226,7 @@ func TestLongLocksSurviveRestarts(t *testing.T) {
 		t.Node(0).Cut()
 		t.restore("", 1)
 		t.fails(errOf(l.Lock(t.within(3*least), "lock:a")), context.DeadlineExceeded, redlock.ErrNoQuorum, "catching up")
-		t.check(log.count("bring it back with its data") == 1, "the wait is not explained exactly once")
+		t.check(log.count("bring that node back online with its data") == 1, "the wait is not explained exactly once")
 		t.Node(0).Mend()
 		t.awaitVotes()
 		t.isHeld(l, "lock:a")
@@ -280,7 +280,7 @@ func TestRightsToCopyLongLocks(t *testing.T) {
 		var log logBuffer
 		t.lockerAt(t.grant("neighbour", "~lock:*"), ttl, quick, log.option())
 		t.do(t.Node(0), "FLUSHALL")
-		t.eventually("the wait is explained", func() bool { return log.count("run a client that may") > 0 })
+		t.eventually("the wait is explained", func() bool { return log.count("run a client with permission") > 0 })
 		t.check(!t.votes(0), "the node votes without the lock")
 
 		l := t.lockerAt(urls, ttl, quick)

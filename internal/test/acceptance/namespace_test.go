@@ -86,7 +86,7 @@ func TestNamespacesShareNothing(t *testing.T) {
 
 		// Advice must not lead an operator to the other team's fleet.
 		t.fails(errOf(redlock.New(t.Clients(), inShop, unhurried)), redlock.ErrConfig, "follow docs/operations.md#changing-nodes")
-		t.fails(errOf(shop.TryLock(t.ctx(), "redlock:epoch")), redlock.ErrConfig, "keeps for itself")
+		t.fails(errOf(shop.TryLock(t.ctx(), "redlock:epoch")), redlock.ErrConfig, "reserved for internal use")
 
 		t.doAll(t.Nodes(), "DEL", "shop:"+keyspace.Epoch)
 		t.fails(errOf(shop.TryLock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, "quarantine")
@@ -113,7 +113,7 @@ func TestNamespaceAndKeyPrefixExcludeEachOther(t *testing.T) {
 				state, err := other.Inspect(t.ctx(), "a")
 				t.check(err == nil && state.Held, "Inspect: %+v, %v", state, err)
 				if state.Value != held.Value() {
-					t.fails(errOf(other.Resume(t.ctx(), "a", state.Value)), redlock.ErrConfig, "not the value of a lock")
+					t.fails(errOf(other.Resume(t.ctx(), "a", state.Value)), redlock.ErrConfig, "invalid lock value")
 				}
 
 				time.AfterFunc(100*time.Millisecond, func() { _ = held.Unlock(context.Background()) })

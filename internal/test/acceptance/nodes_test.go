@@ -74,7 +74,7 @@ func TestNodeNames(tt *testing.T) {
 		}
 	}
 	for what, names := range map[string][]string{
-		"1 node names for 3 nodes": {"a"}, "node 2: its name is empty": {"a", "", "c"}, `node 3: another is named "a" too`: {"a", "b", "a"},
+		"1 node names for 3 nodes": {"a"}, "node 2: name is empty": {"a", "", "c"}, `node 3: duplicate node name "a"`: {"a", "b", "a"},
 	} {
 		t.fails(errOf(redlock.New(clients, redlock.WithNodeNames(names...))), redlock.ErrConfig, what)
 		t.fails(errOf(redlock.Open(t.URLs(), redlock.WithNodeNames(names...))), redlock.ErrConfig, what)

@@ -96,7 +96,7 @@ func TestTLS(tt *testing.T) {
 	t.doAll(nodes, "CONFIG", "SET", "tls-auth-clients", "yes")
 	takes(t.lockerAt(urls(url.Values{"cacert": {own.cert}, "cert": {client.cert}, "key": {client.key}}), long))
 	takes(t.lockerOf(clients, long))
-	const unknown = "does not accept the client's certificate"
+	const unknown = "rejected the client certificate"
 	refused(url.Values{"cert": {client.cert}, "key": {client.key}}, "?cacert=ca.pem")
 	refused(url.Values{"cacert": {own.cert}}, unknown)
 	refused(url.Values{"cacert": {own.cert}, "cert": {stranger.cert}, "key": {stranger.key}}, unknown)
@@ -120,7 +120,7 @@ func TestClientCertificateIsRejectedBeforeTheFirstRequest(tt *testing.T) {
 		return conn, err
 	}
 	addr := "127.0.0.1:" + port
-	const rejected = "does not accept the client's certificate"
+	const rejected = "rejected the client certificate"
 
 	client := t.owned(redis.NewClient(&redis.Options{Addr: addr, TLSConfig: config, Dialer: dialSlowly}))
 	_, err := t.lockerOf([]redis.UniversalClient{client}, long).Lock(t.ctx(), "lock:a")

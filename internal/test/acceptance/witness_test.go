@@ -169,7 +169,7 @@ func TestWitnessInALongNamespace(t *testing.T) {
 
 func TestWitnessIsAnExplicitChoice(t *testing.T) {
 	onService(t, func(t *service) {
-		t.fails(errOf(redlock.Open(t.urls(), unhurried)), redlock.ErrConfig, "may not call INFO", "?guard=witness", "WithWitnessGuard")
+		t.fails(errOf(redlock.Open(t.urls(), unhurried)), redlock.ErrConfig, "does not allow INFO in scripts", "?guard=witness", "WithWitnessGuard")
 		t.check(len(t.Keys("*")) == 0, "a refused client has written %v", t.Keys("*"))
 	})
 }
@@ -195,7 +195,7 @@ func TestWitnessAndEvictions(t *testing.T) {
 			err = l.Ready(t.ctx())
 			return errors.Is(err, redlock.ErrConfig) // On a busy machine a time-out may come first.
 		})
-		t.fails(err, redlock.ErrNoQuorum, redlock.ErrConfig, "evicts keys", "noeviction")
+		t.fails(err, redlock.ErrNoQuorum, redlock.ErrConfig, "node has evicted keys", "noeviction")
 
 		t.do(t.master, "CONFIG", "SET", "maxmemory", "100mb", "maxmemory-policy", "noeviction")
 		t.eventually("the node votes again", func() bool { return l.Ready(t.ctx()) == nil })

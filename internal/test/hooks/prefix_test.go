@@ -127,8 +127,8 @@ func TestHookThatPrefixesOnlyOneKindOfScriptIsRefused(t *testing.T) {
 					affix(prefix, "").pipelined(cmd)
 				}
 			}}
-			wantRefusal(t, "EVAL and EVALSHA alike", clientsOf(t, newFleet(t), partial))
-			wantRefusal(t, "EVAL and EVALSHA alike", clientsOf(t, newFleet(t), partial), redlock.WithBestEffort())
+			wantRefusal(t, "EVAL and EVALSHA identically", clientsOf(t, newFleet(t), partial))
+			wantRefusal(t, "EVAL and EVALSHA identically", clientsOf(t, newFleet(t), partial), redlock.WithBestEffort())
 		})
 	}
 }

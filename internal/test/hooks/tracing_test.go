@@ -80,7 +80,7 @@ func TestWithoutHooks(t *testing.T) {
 		if count := seen.Load(); count > 0 {
 			t.Errorf("the hook has seen %d commands or dials", count)
 		}
-		wantRefusal(t, "pass the *redis.Client itself", wrapped(clients), redlock.WithoutHooks())
+		wantRefusal(t, "pass the underlying *redis.Client", wrapped(clients), redlock.WithoutHooks())
 	})
 }
 
@@ -91,7 +91,7 @@ func TestStructAroundAClientIsReportedOnce(t *testing.T) {
 		newLocker(t, clients, log.option())
 		log.want(t, 0, "pool")
 		newLocker(t, wrapped(clients), log.option())
-		log.want(t, 1, "a full pool")
+		log.want(t, 1, "pool exhaustion")
 	})
 }
 

@@ -45,13 +45,13 @@ func TestHandshakeRejectsUnsuitableServer(t *testing.T) {
 		wantErr string
 	}{
 		{"wrong password", "info server", errWrongPassword, "WRONGPASS"},
-		{"Sentinel", "info server", "redis_mode:sentinel", "this is a Sentinel"},
+		{"Sentinel", "info server", "redis_mode:sentinel", "the server is a Sentinel"},
 		{"cluster member", "info server", "redis_mode:cluster", nodeerror.ErrClusterMember.Error()},
 		{"replica", "info replication", "role:slave", nodeerror.ErrReplica.Error()},
-		{"no replication ID", "info replication", "role:master", "no master_replid"},
+		{"no replication ID", "info replication", "role:master", "does not report master_replid"},
 		{"renamed command", "missing commands", []any{"SET"}, "cannot call SET"},
-		{"no INFO in scripts", "missing commands", []any{"INFO"}, "may not call INFO"},
-		{"unknown eviction policy", "info memory", "maxmemory_policy:other", "evicts keys of any kind"},
+		{"no INFO in scripts", "missing commands", []any{"INFO"}, "does not allow INFO in scripts"},
+		{"unknown eviction policy", "info memory", "maxmemory_policy:other", "can evict any key"},
 		{"demoted during the handshake", "admit", []any{"replica"}, nodeerror.ErrReplica.Error()},
 	}
 	for _, tt := range tests {
