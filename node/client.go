@@ -132,7 +132,7 @@ type NoConn = driver.NoConn
 // support certificate rotation. If a file is unusable, the error matches [ErrCertificate]. Errors never include
 // passwords.
 //
-// The returned options include a Dialer if the address specifies cacert, ssl_check_hostname=false, or a user name
+// The returned options include a Dialer if the address specifies cacert, ssl_check_hostname=false, or a username
 // without a password. The Dialer picks up later changes to the returned options, but not changes to a copy.
 //
 // ParseURL returns an error for addresses that redis.Options cannot represent: cluster addresses, Sentinel addresses,

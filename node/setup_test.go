@@ -144,7 +144,7 @@ func TestSlowProviderFinishesAndGetsTheBlame(t *testing.T) {
 				n := newNodeOf(t, newSlowClient(t, option, step))
 				checkErr := n.Check(t.Context())
 				for _, err := range append(awaitGrant(t, n, 2*slowStepTime), checkErr) {
-					if !strings.Contains(fmt.Sprint(err), "credentials provider has not answered") {
+					if !strings.Contains(fmt.Sprint(err), "credentials provider has not returned") {
 						t.Fatalf("the error does not blame the provider: %v", err)
 					}
 				}
@@ -179,7 +179,7 @@ func TestErrorOfASlowProviderIsReported(t *testing.T) {
 		_ = n.Check(t.Context())
 		time.Sleep(slowStepTime)
 		err := sendAcquire(n).Err
-		if errors.Is(err, node.ErrTimeout) || !strings.Contains(fmt.Sprint(err), "has failed: token service") {
+		if errors.Is(err, node.ErrTimeout) || !strings.Contains(fmt.Sprint(err), "failed: token service") {
 			t.Errorf("the error does not blame the provider: %v", err)
 		}
 	})

@@ -23,7 +23,7 @@ import (
 // Server faults are simulated by the proxy. Kill closes the proxy so that the node appears to be down, and Restart
 // reopens it with all data intact. Pause stops forwarding traffic. RestartEmpty returns an error.
 //
-// [Node.URL] contains the user name and password from the original URL, so do not log it. Each proxy listens on
+// [Node.URL] contains the username and password from the original URL, so do not log it. Each proxy listens on
 // 127.0.0.1 without TLS, and handles TLS and Sentinel discovery on behalf of its clients. Any local process can
 // therefore reach the master using the proxy's client certificate and socket access. If the password is specified as
 // redis://secret@host, or in a Sentinel URL without sentinel_password, the proxy also authenticates, so local processes

@@ -50,13 +50,13 @@ func TestBadUse(t *testing.T) {
 	refuses("invalid ClockRate 0")(Start(1, Processes(), ClockRate(0, 0)))
 	refuses("invalid ClockRate NaN")(Start(1, Processes(), ClockRate(0, math.NaN())))
 	refuses("no nodes")(Before(nil))
-	refuses("node 1: not a URL…node 2: …colour")(
+	refuses("node 1: invalid URL…node 2: …colour")(
 		Before([]string{"redis://:hunter2@host:port", "rediss://:hunter2@host:6379?colour=red"}))
 	synctest.Test(t, func(*testing.T) { refuses("Piped option is required")(Start(1)) })
 
 	RequireServer(t)
 	requireNoLeaks(t)
-	refuses("its log ends…no-such-setting")(Start(2, Processes(), Args("--no-such-setting", "1")))
+	refuses("end of the server log…no-such-setting")(Start(2, Processes(), Args("--no-such-setting", "1")))
 }
 
 func TestNames(t *testing.T) {

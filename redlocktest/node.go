@@ -159,7 +159,7 @@ func (n *Node) requireProxy(method string) *proxy {
 
 // Options returns a new set of client options containing the node's address and, for a Piped node, its dialer. All
 // other settings use the go-redis defaults. Use Options instead of copying the options of an existing client, which
-// go-redis does not handle cleanly.
+// causes go-redis to report errors.
 func (n *Node) Options() *redis.Options {
 	if n.externalURL != "" {
 		proxy, _ := address.Parse(n.externalURL) // Before has made the URL.

@@ -18,7 +18,7 @@ import (
 
 var (
 	errBroken          = errors.New("the connection is broken")
-	errProviderPending = errors.New("the client's credentials provider has not answered yet")
+	errProviderPending = errors.New("the client's credentials provider has not returned yet")
 )
 
 // maxLateSetupAge is how long the result of a late setup waits for a request. It exceeds the pause between two probes.
@@ -245,7 +245,7 @@ func (s *setup) askProvider(server valkey.AuthCredentialsContext) (valkey.AuthCr
 	credentials, err := s.owner.option.AuthCredentialsFn(server)
 	if err != nil {
 		// The error is quoted and not wrapped. Its time-out or certificate would be taken for the node's.
-		return credentials, fmt.Errorf("the client's credentials provider has failed: %v", err)
+		return credentials, fmt.Errorf("the client's credentials provider failed: %v", err)
 	}
 	return credentials, nil
 }

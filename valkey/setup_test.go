@@ -187,7 +187,7 @@ func TestMistakesEndALock(t *testing.T) {
 		wrongDatabase, needlessPassword := o, o
 		wrongDatabase.SelectDB = 99
 		needlessPassword.Password = "secret"
-		for advice, wrong := range map[string]valkey.ClientOption{"no such database": wrongDatabase, "check the user name": needlessPassword} {
+		for advice, wrong := range map[string]valkey.ClientOption{"the database does not exist": wrongDatabase, "check the username": needlessPassword} {
 			locker, err := New([]valkey.ClientOption{wrong}, redlock.WithNodeTimeout(2*time.Second))
 			if err != nil {
 				t.Fatal(err)
@@ -288,7 +288,7 @@ func TestSlowProviderFinishesAndGetsTheBlame(t *testing.T) {
 	eventually(t, func() error { return ping(client, ample) })
 
 	err := ping(client, ample)
-	if errors.Is(err, context.DeadlineExceeded) || !strings.Contains(fmt.Sprint(err), "credentials provider has failed") {
+	if errors.Is(err, context.DeadlineExceeded) || !strings.Contains(fmt.Sprint(err), "credentials provider failed") {
 		t.Errorf("the error does not blame the provider: %v", err)
 	}
 }
