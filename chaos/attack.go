@@ -25,45 +25,47 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Attack injects faults into the caller's fleet while clients take locks on it with the caller's options. It then
-// checks the history: [Found.Err] is nil if the locks kept their promises.
+// Attack tests this library on the given fleet with the given options. It injects faults while clients acquire and
+// release locks, then checks the recorded history. [Found.Err] returns nil if all guarantees held. Attack itself
+// returns an error if the configuration is invalid, no quorum is available, or ctx is cancelled.
 //
-// It injects the kinds in cfg.Faults. The default is every kind that the fleet supports (see
-// [redlocktest.Fleet.Abilities]) except clock jumps and [fault.HostedKinds]. For masters that the test has not started,
-// use [redlocktest.Before], which disturbs only the network. The script cache of such masters is flushed only if
-// cfg.Faults or cfg.Plan asks for that.
+// cfg.Faults selects the faults to inject. By default, Attack uses every kind that the fleet supports (see
+// [redlocktest.Fleet.Abilities]) except clock jumps and [fault.HostedKinds]. To test existing masters, create the fleet
+// with [redlocktest.Before], which disrupts only the network. The script cache of an existing master is flushed only if
+// cfg.Faults or cfg.Plan explicitly includes that fault.
 //
-// cfg.TTL is the TTL of the locks, and a random plan lasts twenty TTLs. On nodes that redlocktest has started, the run
-// ends with the data loss plan that [Judge] describes. The names of the locks begin with "chaos/", and their keys are
-// gone at the end. Attack returns an error if the configuration is invalid, if no majority of the nodes votes, or if
-// ctx ends.
+// Locks use cfg.TTL, and each random plan runs for twenty times that duration. On nodes started by redlocktest, the run
+// finishes with the data loss plan described in [Judge]. Lock names start with "chaos/", and no lock keys remain after
+// the run.
 //
-// If cfg.Work is "maintenance", nodes only restart and stall, and no held lock may be lost. The fleet then has to keep
-// its data (see [redlocktest.Persist]), and a busy machine needs a TTL of several seconds.
+// Attack never calls Bootstrap. Instead, it waits for new nodes to leave quarantine and reports the wait to cfg.Notify.
+// The quarantine lasts for cfg.TTL on nodes started by redlocktest. With [redlocktest.Before], it lasts as long as it
+// would for the application, which is 10 s by default.
 //
-// Attack never calls Bootstrap. It waits until the quarantine of new nodes is over, and reports the wait to cfg.Notify.
-// On nodes that redlocktest has started the quarantine lasts cfg.TTL. With [redlocktest.Before] it lasts as long as it
-// would for the application, by default 10 s.
+// Failed plans are saved in cfg.Dir, which tests can set to the result of [Dir]. Use [Load] to obtain a Config that
+// replays a saved plan. Plans do not record opts, so pass the same options when replaying.
 //
-// A plan that fails is saved in cfg.Dir, for which a test can use [Dir]. [Load] returns a Config that replays it. The
-// plan does not contain opts, so pass the same options again.
+// If cfg.Work is "maintenance", the only faults are restarts and stalls, and losing a held lock is a violation. This
+// workload requires a fleet with persistence (see [redlocktest.Persist]) and, on a heavily loaded machine, a TTL of
+// several seconds.
 //
 // # Options
 //
-// Pass the options that the application uses. They apply unchanged, with these exceptions:
+// Pass the same options that your application uses. Attack applies them unchanged, with the following exceptions:
 //
-//   - WithTTL is replaced by cfg.TTL, or by the TTL of cfg.Plan, so that a long TTL does not prolong the run. To test
-//     the application's real TTL, set cfg.TTL, preferably in a synctest bubble with [redlocktest.Piped].
-//   - WithNodeTimeout applies if it is below half of the validity of such a lock. Otherwise, and by default, the node
-//     timeout is an eighth of the TTL, or less if WithDrift or WithMinQuarantine requires that.
-//   - On nodes that redlocktest has started, WithMaxTTL and WithMinQuarantine are replaced by the TTL too. If the nodes
-//     already store another MaxTTL, the namespace gets a suffix such as "chaos-600ms:", unless their ACL forbids that.
-//     Such a run can leave the original namespace in quarantine, so use a new fleet for any further test.
-//   - With [redlocktest.Before], WithMaxTTL does not limit the suite's locks. The masters keep their stored MaxTTL, and
-//     new masters get the MaxTTL that the application would have given them.
+//   - WithTTL is overridden by cfg.TTL, or by the TTL in cfg.Plan, so that a long TTL does not prolong the run. To test
+//     the application's actual TTL, set cfg.TTL, preferably in a synctest bubble with [redlocktest.Piped].
+//   - WithNodeTimeout is used if it is less than half the validity of a lock with that TTL. If it is not, or the option
+//     is absent, the node timeout is an eighth of the TTL, reduced further if WithDrift or WithMinQuarantine requires
+//     it.
+//   - On nodes started by redlocktest, the TTL also overrides WithMaxTTL and WithMinQuarantine. If the nodes already
+//     store a different MaxTTL, Attack appends a suffix such as "chaos-600ms:" to the namespace, provided that the ACL
+//     allows it. This can leave the original namespace quarantined, so use a new fleet for subsequent tests.
+//   - With [redlocktest.Before], WithMaxTTL does not limit the suite's locks. Masters keep their stored MaxTTL, and new
+//     masters are initialized with the MaxTTL that the application would have set.
 //
-// Fencing (C2) is not checked with WithoutFencing or WithBestEffort. Mutual exclusion (C1) is always checked, so
-// WithoutRestartGuard and WithBestEffort fail if the nodes lose data. URLs with ?guard=best-effort are refused.
+// Fencing (C2) is not checked with WithoutFencing or WithBestEffort. Mutual exclusion (C1) is always checked, so a run
+// with WithoutRestartGuard or WithBestEffort fails if the nodes lose data. URLs with ?guard=best-effort are rejected.
 func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...redlock.Option) (*Found, error) {
 	cfg, p, err := cfg.forFleet(fleet, true)
 	if err != nil {
@@ -225,9 +227,9 @@ func checkPlayable(p fault.Plan, kinds []fault.Kind) error {
 	return nil
 }
 
-// PlayOn plays a plan on nodes that are already running. The clients run in this process and share two Lockers, and the
-// store is in memory. PlayOn first waits until a majority of the nodes votes. A caller that has just started the nodes
-// can avoid the wait by calling Bootstrap.
+// PlayOn executes a plan against running nodes. The clients run in the current process, share two Lockers and use an
+// in-memory store. PlayOn waits for a quorum before it starts. If you have just started the nodes, you can call
+// Bootstrap to avoid this wait.
 func PlayOn(ctx context.Context, p fault.Plan, target nemesis.Target, nodes []redis.UniversalClient, open func() (*redlock.Locker, error)) Outcome {
 	// The clients share the first two Lockers. The third takes locks only after all faults are healed.
 	lockers := make([]*redlock.Locker, 3)

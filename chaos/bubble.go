@@ -14,11 +14,11 @@ import (
 	"github.com/quorumlock/redlock/chaos/procs"
 )
 
-// Main must be the first call in the main function, or in TestMain, of a program that runs the suite.
+// Main is the entry point for the suite's child processes. Any program that runs the suite must call it first in main
+// or TestMain.
 //
-// The suite starts copies of the program as child processes: clients that it can stop and kill, and processes that play
-// plans in simulated time for [Run]. In such a child, Main does the child's work and exits. In any other process it
-// returns at once.
+// The suite re-executes the current binary to create clients that it can pause and kill, and to execute simulated plans
+// for [Run]. In a child process, Main performs that work and exits. Otherwise it returns immediately.
 func Main() {
 	procs.ClientMain()
 	if parent, ok := child.Is("bubble"); ok {

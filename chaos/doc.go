@@ -1,29 +1,35 @@
-// Package chaos tests locks under faults. Clients take locks while nodes crash, stall, lose data or are cut off. The
-// clients record a history, and checkers then search it for broken promises.
+// Package chaos tests distributed locks by fault injection. Clients acquire and release locks while nodes crash, stall,
+// lose data or become partitioned. Their operations are recorded in a history, which is then checked for violations of
+// the lock's guarantees.
 //
-// # Where to start
+// # Getting started
 //
 //   - [Attack] tests this library on your own fleet, with your own options.
-//   - [Judge] tests the lock of another library.
-//   - [Run] and [RunInTest] test this library on nodes that the suite provides. A program that uses them must call
-//     [Main] first.
-//   - [Replay] plays a saved plan again, and [Recheck] checks a saved history again.
+//   - [Judge] tests another lock implementation.
+//   - [Run] and [RunInTest] test this library on nodes that the suite provides. Programs that use them must call [Main]
+//     first.
+//   - [Replay] reruns a saved fault plan, and [Recheck] checks a saved history.
 //
-// A violation is not returned as the error of these functions. Call [Found.Err] for the verdict of a run.
+// The errors that these functions return do not include violations. Call [Found.Err] to find out whether a run passed.
 //
-// # Terms
+// # Concepts
 //
-// A plan ([fault.Plan]) describes the nodes, the workload and the faults of one experiment, and is usually drawn from
-// a seed. A fault begins at a fixed time, or at a point ([fault.Point]) that a request reaches. A run plays one or more
-// plans on a [Tier]. A floor is the minimum count of some event, such as acquired locks, that a run needs to pass. The
-// store is the resource that clients read and write while they hold a lock.
+// A fault plan ([fault.Plan]) describes the nodes, workload and faults of a single test, and is usually generated from
+// a seed. Each fault starts either at a fixed time or when a request reaches a failpoint ([fault.Point]). A run
+// executes one or more plans in a test environment called a [Tier].
 //
-// The checkers test four claims:
+// While clients hold a lock, they read and write a shared resource called the store. To pass, a run must also meet its
+// coverage minimums (Config.Floors), such as a minimum number of acquisitions.
 //
-//   - C1: conflicting holders never rely on a lock at the same time.
-//   - C2: with fencing tokens, the store accepts no stale access and loses no update.
-//   - C3: a free name is granted in time and in turn.
-//   - C4: the number of scripts that a node runs is bounded by the number of acquisitions and by time.
+// # Properties
 //
-// C1 is not claimed for a plan that breaks its assumptions, for example with a clock jump.
+// The checkers verify four properties:
+//
+//   - C1, mutual exclusion: conflicting holders never rely on a lock at the same time.
+//   - C2, fencing: with fencing tokens, the store never accepts a stale access or loses an update.
+//   - C3, liveness: a free lock is granted promptly and in order.
+//   - C4, server load: the number of scripts that a node runs is bounded by the number of acquisitions and the elapsed
+//     time.
+//
+// C1 is not enforced for plans that violate its assumptions, such as plans with a clock jump.
 package chaos

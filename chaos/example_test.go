@@ -11,8 +11,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// This example tests your own lock options on your own fleet. Add redlocktest.Processes to the options of the fleet to
-// use real servers.
+// This example tests an application's Locker options under fault injection. To use real servers, pass
+// redlocktest.Processes() to redlocktest.Start.
 func ExampleAttack() {
 	fleet, err := redlocktest.Start(5, redlocktest.Tapped())
 	if err != nil {
@@ -25,11 +25,11 @@ func ExampleAttack() {
 	if err != nil {
 		panic(err)
 	}
-	fmt.Println("promises that were broken:", found.Err())
+	fmt.Println("violations:", found.Err())
 }
 
-// This example judges a common lock: SET NX on a single Redis, which here loses its data now and then. Found.Err says
-// which violations were found, and when they happened.
+// This example tests a common lock design, SET NX on a single Redis server, while the server occasionally loses its
+// data. Found.Err describes the violations and when they occurred.
 func ExampleJudge() {
 	fleet, err := redlocktest.Start(1)
 	if err != nil {
@@ -37,7 +37,7 @@ func ExampleJudge() {
 	}
 	defer fleet.Close()
 	db := fleet.Clients()[0]
-	take := func(ctx context.Context, name string, ttl time.Duration) (*chaos.Taken, error) {
+	acquire := func(ctx context.Context, name string, ttl time.Duration) (*chaos.Taken, error) {
 		for !db.SetNX(ctx, name, rand.Text(), ttl).Val() {
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
@@ -48,10 +48,10 @@ func ExampleJudge() {
 	}
 	found, err := chaos.Judge(context.Background(), fleet,
 		chaos.Config{TTL: 100 * time.Millisecond},
-		chaos.Subject{Name: "SET NX", Take: take})
+		chaos.Subject{Name: "SET NX", Take: acquire})
 	if err != nil {
 		panic(err)
 	}
-	fmt.Println("two had the lock at a time:", found.Grants > 0)
-	// Output: two had the lock at a time: true
+	fmt.Println("mutual exclusion violated:", found.Grants > 0)
+	// Output: mutual exclusion violated: true
 }

@@ -16,32 +16,33 @@ import (
 	"github.com/quorumlock/redlock/chaos/report"
 )
 
-// Found sums up the results of all plans of a run. It keeps counts and a few examples, so its size does not grow with
-// the number of plans.
+// Found aggregates the results of all plans in a run. It stores only counts and a few examples, so its size does not
+// grow with the number of plans.
 type Found struct {
 	Config Config
-	// What describes the tier in one line.
+	// What is a one-line description of the tier.
 	What string
-	// Unit is the report's word for the plans of the tier.
+	// Unit is the plural noun that reports use for the tier's plans, such as "schedules".
 	Unit string
-	// Runs is the number of plans, including those that could not be played.
+	// Runs is the number of plans attempted, including plans that could not be executed.
 	Runs  int
 	Took  time.Duration
 	Stats check.Stats
-	// Checks maps the name of each checker to its combined verdict on all plans.
+	// Checks contains each checker's combined result across all plans, keyed by checker name.
 	Checks map[string]*report.Check
-	// Matrix has one Cell for each combination of a kind of fault and a configuration.
+	// Matrix contains a Cell for each combination of fault kind and configuration.
 	Matrix map[string]*Cell
-	// Errors holds the first few errors of the suite itself, such as a server that could not be started.
+	// Errors contains the first few errors in the suite itself, such as a failure to start a server.
 	Errors []string
-	// InvalidPlans counts the plans in which a fault could not be injected or healed. They do not count towards the
-	// floors, and are checked only for mutual exclusion and fencing.
+	// InvalidPlans is the number of plans in which a fault could not be injected or healed. These plans do not
+	// contribute to coverage, and are checked only for mutual exclusion and fencing.
 	InvalidPlans int `json:",omitempty"`
-	// Worst holds the few plans that are most worth inspecting, ordered by the severity and number of their findings.
+	// Worst contains the few plans that are most useful to inspect, ordered by the severity and number of their
+	// findings.
 	Worst []Exhibit
-	// Grants counts the double grants, which violate C1.
+	// Grants is the number of times that a lock was granted to a second holder, in violation of mutual exclusion (C1).
 	Grants int
-	// Stale counts the stale accesses and lost updates, which violate C2.
+	// Stale is the number of stale accesses and lost updates, which violate fencing (C2).
 	Stale int
 	// Kept counts the failed plans that were saved in Config.Dir.
 	Kept int
@@ -54,7 +55,7 @@ type Found struct {
 	warnings        warnings
 }
 
-// Cell sums up all plans of one configuration in which one kind of fault was injected.
+// Cell aggregates the results of all plans that injected a given kind of fault in a given configuration.
 type Cell struct {
 	Kind           fault.Kind
 	Config         string
@@ -62,8 +63,8 @@ type Cell struct {
 	C1, C2, C3, C4 report.Verdict
 }
 
-// Exhibit is a played plan that a report can draw as a timeline. Plan, File and Replay are empty unless the plan was
-// saved.
+// Exhibit is an executed plan that a report can display as a timeline. Plan, File and Replay are set only if the plan
+// was saved.
 type Exhibit struct {
 	Outcome
 	Seed uint64
@@ -73,7 +74,7 @@ type Exhibit struct {
 	Plan string
 	// File is the path of the saved history.
 	File string
-	// Replay is the command that plays the plan again.
+	// Replay is the command that replays the plan.
 	Replay string
 	// Faults is the number of faults in the plan.
 	Faults int
@@ -285,8 +286,7 @@ func rankByC1(x Exhibit) int {
 	return 0
 }
 
-// Next returns the configuration that continues the run of cfg with the following seeds. Use [Found.Add] to merge the
-// results.
+// Next returns a copy of cfg that continues the run from the next unused seed. Use [Found.Add] to merge the results.
 func (f *Found) Next(cfg Config) Config {
 	cfg.Seed += uint64(f.Runs)
 	cfg.isContinuation = true
@@ -329,8 +329,8 @@ func (f *Found) missedFloors() []check.Floor {
 	return slices.DeleteFunc(f.Stats.Against(f.Config.Floors), func(f check.Floor) bool { return f.Got >= f.Want })
 }
 
-// Err returns nil if every claimed check has passed, all floors were reached, and the suite itself had no error.
-// Otherwise the error lists what went wrong.
+// Err returns nil if all applicable checks passed, all coverage minimums were met, and the suite itself encountered no
+// errors. Otherwise it returns an error that lists the problems.
 func (f *Found) Err() error {
 	var problems []string
 	for _, c := range f.withWarningLimit().tierReport().Checks {

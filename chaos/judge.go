@@ -21,43 +21,45 @@ import (
 type Subject struct {
 	// Name identifies the implementation in reports.
 	Name string
-	// Take acquires the lock on name, and waits for it until ctx ends. The lock expires after ttl unless it is renewed.
-	// ctx also ends when Take returns, so the lock must not depend on ctx.
+	// Take acquires the named lock, blocking until it succeeds or ctx is cancelled. The lock expires after ttl unless
+	// it is renewed. ctx is also cancelled when Take returns, so the lifetime of the lock must not depend on it.
 	Take func(ctx context.Context, name string, ttl time.Duration) (*Taken, error)
-	// Tokens says that each lock has a fencing token, so that C2 is claimed.
+	// Tokens indicates that every lock has a fencing token, and enables the fencing checks (C2).
 	Tokens bool
-	// RoundTrip is the longest time that a request and its reply take, including the pauses of a busy machine. If it is
-	// set, C3 is checked for each call with the bounds of this library: no caller may be left waiting for a free name,
-	// or be overtaken. If it is zero, C3 only requires that some caller gets a free name.
+	// RoundTrip is the maximum round-trip time of a request, including scheduling delays on a loaded machine. If it is
+	// set, liveness (C3) is checked for each call against the same limits as this library: callers must not be left
+	// waiting for a free lock or be overtaken. If it is zero, C3 requires only that some caller acquires a free lock.
 	RoundTrip time.Duration
 }
 
-// Taken is a lock that a Subject took.
+// Taken is a lock acquired by Subject.Take.
 type Taken struct {
 	// Unlock releases the lock. It must not be nil.
 	Unlock func(ctx context.Context) error
-	// Lost is closed when the holder learns that it has lost the lock. It is nil if losses are not reported.
+	// Lost is closed when the holder detects that the lock was lost. Leave it nil if the implementation does not report
+	// losses.
 	Lost <-chan struct{}
-	// Until returns the present end of the lock's validity, which applies even if Lost is not closed. If Until is nil,
-	// the lock counts as valid until Lost is closed. If both are nil, it counts as valid for one TTL from the call of
-	// Take.
+	// Until returns the lock's current expiry time, which applies even if Lost has not been closed. If Until is nil,
+	// the lock is considered valid until Lost is closed. If both are nil, it is considered valid for one TTL after Take
+	// was called.
 	Until func() time.Time
 	// Token is the fencing token, if Subject.Tokens is set.
 	Token uint64
 }
 
-// Judge is like [Attack], but tests the lock of another library. It injects faults into the fleet while clients use
-// that lock, and reports which claims were violated. C1 says that no two clients hold a name at the same time, C2 that
-// fencing tokens protect the store, and C3 that a free name can be acquired. If the lock does not promise to survive
-// every kind of fault, list the kinds that it should survive in cfg.Faults.
+// Judge is like [Attack], but tests another lock implementation. It injects faults into the fleet while clients use the
+// lock, and checks that no two clients hold a lock at the same time (C1), that fencing tokens protect the store (C2),
+// and that a free lock can be acquired (C3). If the implementation tolerates only some kinds of faults, list them in
+// cfg.Faults.
 //
-// The random plans are followed by a data loss plan, which flushes all nodes while one client holds a lock and others
-// ask for it. A lock that relies only on its keys, such as SET NX, then gets two holders. If the history does not show
-// that situation, or if the fleet comes from [redlocktest.Before] and cannot be flushed, [Found.Err] reports that data
-// loss was not tested. The data loss plan is omitted if cfg.Plan is set, or if cfg.Faults is set and lacks [fault.Flush].
+// After the random plans, Judge runs a data loss plan, which flushes all nodes while one client holds a lock and others
+// try to acquire it. An implementation that relies only on its keys, such as a plain SET NX lock, then grants the lock
+// to a second client. [Found.Err] reports that data loss was not tested if the flush did not coincide with a held and
+// contended lock, or if the fleet was created by [redlocktest.Before] and cannot be flushed. The data loss plan is
+// skipped if cfg.Plan is set, or if cfg.Faults is set and does not include [fault.Flush].
 //
-// After a data loss, the lock must be available again within twice cfg.TTL plus 12 s. Raise cfg.TTL to the length of the
-// lock's quarantine if that is longer, or if Subject.RoundTrip is set.
+// After data loss, the lock must become available again within twice cfg.TTL plus 12 s. Increase cfg.TTL to the length
+// of the implementation's quarantine if the quarantine exceeds this limit, or if Subject.RoundTrip is set.
 func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subject) (*Found, error) {
 	if lock.Take == nil {
 		return nil, errors.New("chaos: Subject.Take must not be nil")

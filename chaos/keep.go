@@ -19,11 +19,11 @@ import (
 	"github.com/quorumlock/redlock/internal/padding"
 )
 
-// DirEnv is the environment variable that names the folder in which tests save failed plans and their histories.
+// DirEnv is the environment variable that sets the directory in which tests save failed plans and their histories.
 const DirEnv = "REDLOCK_CHAOS_DIR"
 
-// Dir returns a folder for the Config.Dir of a test. That is the folder that [DirEnv] names, or else a temporary
-// folder, which is removed unless the test fails.
+// Dir returns a directory for a test to use as Config.Dir. If [DirEnv] is set, Dir returns its value. Otherwise it
+// creates a temporary directory, which is removed after the test unless the test fails.
 func Dir(t testing.TB) string {
 	if dir := padding.Trim(os.Getenv(DirEnv)); dir != "" {
 		return dir
@@ -96,10 +96,13 @@ func createPlanFile(dir string, p fault.Plan) (*os.File, error) {
 	}
 }
 
-// Replay plays the plan in a file again. The tier sim reproduces the history to the nanosecond, unless the plan
-// has permits or detached locks. The tier stack reproduces the verdict and the order of the faults. On other tiers
-// only the plan is the same. A plan that Attack has saved needs the caller's nodes, so replay it with [Load] and
-// [Attack].
+// Replay reruns the fault plan saved at path.
+//
+// The sim tier reproduces the history to the nanosecond, unless the plan uses semaphore permits or detached locks. The
+// stack tier reproduces the verdict and the order of the faults. Other tiers run the same plan, but the results may
+// differ.
+//
+// Plans saved by Attack require your own nodes. Replay them with [Load] and [Attack] instead.
 func Replay(ctx context.Context, path string, cfg Config) (*Found, error) {
 	cfg, err := Load(path, cfg)
 	if err != nil {
@@ -113,7 +116,7 @@ func Replay(ctx context.Context, path string, cfg Config) (*Found, error) {
 	return Run(ctx, cfg)
 }
 
-// Load reads a saved plan, and returns cfg with the Tier, Seed, Plan and TTL that replay it.
+// Load reads a saved plan and returns a copy of cfg with Tier, Seed, Plan and TTL set to replay it.
 func Load(path string, cfg Config) (Config, error) {
 	file, err := os.Open(path)
 	if err != nil {

@@ -16,49 +16,53 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// Config says which plans a run plays. If only Tier is set, the run plays the plan of seed 0.
+// Config configures a run. If only Tier is set, the run executes the plan generated from seed 0.
 type Config struct {
 	Tier Tier
-	// Seed is the seed of the first plan. Further plans have Seed+1, Seed+2 and so on.
+	// Seed is the seed of the first plan. Subsequent plans use Seed+1, Seed+2 and so on.
 	Seed uint64
-	// Runs is the number of plans. Zero means one. Attack and Judge may add a data loss plan.
+	// Runs is the number of plans to execute. It defaults to 1. Attack and Judge may add a data loss plan.
 	Runs int
-	// Duration, if set, replaces Runs: new plans begin until this time has passed.
+	// Duration, if set, overrides Runs. The run keeps starting new plans until this much time has elapsed.
 	Duration time.Duration
-	// Faults are the kinds of fault to inject. If it is empty, the tier chooses from all that it supports; see [Kinds].
+	// Faults lists the kinds of faults to inject. By default, the tier chooses from all the kinds that it supports. See
+	// [Kinds].
 	Faults []fault.Kind
-	// Work is the workload of the clients: [Exclusive], or one of [fault.Works]. If it is empty, the seed chooses a
-	// workload, but never "minhold".
+	// Work selects the client workload, which is either [Exclusive] or one of [fault.Works]. By default, the seed
+	// determines the workload, and "minhold" is never selected.
 	//
-	// With "leader" and no Faults, the tiers stack and processes play only plans with the faults of rented endpoints.
-	// With "maintenance", the default on the tier sentinel, each plan is a routine event. Losing a held lock is then a
-	// violation, and so is a long time in which no new lock is granted.
+	// If Work is "leader" and Faults is empty, the stack and processes tiers run only plans that simulate the faults of
+	// managed services. If Work is "maintenance", which is the default on the sentinel tier, each plan performs a
+	// routine maintenance operation. In these plans, both the loss of a held lock and a long pause in acquisitions are
+	// violations.
 	Work string
-	// Size is the number of nodes. Zero means five, or three on the tier cluster. The tier sentinel always has one
-	// node, and simulated plans draw their own number.
+	// Size is the number of nodes. It defaults to 5, or 3 on the cluster tier. The sentinel tier always has one node,
+	// and simulated plans derive the number of nodes from their seed.
 	Size int
-	// TTL is the TTL of the locks in Attack and Judge. Zero means 600 ms.
+	// TTL is the lock TTL used by Attack and Judge. It defaults to 600 ms.
 	TTL time.Duration
-	// Plan, if set, is the text of a plan that is played Runs times in place of drawn plans. [Load] reads it from the
-	// file that a failed run has saved.
+	// Plan, if set, is the text of a plan to execute Runs times instead of generating plans. Use [Load] to read it from
+	// a file saved by a failed run.
 	Plan string
-	// Floors are the minimum counts of locks, faults and other events that all plans together must reach. A run below
-	// its floors proves nothing, and fails. The default is a low floor for locks and one for faults.
+	// Floors sets the coverage minimums: the number of acquisitions, faults and other events that must occur across all
+	// plans. A run that does not meet them is inconclusive and fails. The default requires a few acquisitions and one
+	// fault.
 	//
-	// A run below its floors is extended up to four times. The tiers sim and stack do so only with the default floors
-	// or a Duration. Without a Duration, they waive a floor of one fault if the seeds draw no fault.
+	// A run with insufficient coverage is extended up to four times. The sim and stack tiers extend a run only if
+	// Floors is unset or Duration is set. If Duration is not set, these tiers waive a minimum of one fault when none of
+	// the generated plans contains a fault.
 	Floors check.Tally
-	// TimingWarnings reports a short delay, a lost turn or a small excess of server load as a warning, as the command
-	// does without --strict. [Found.Report] lists the warnings. They fail the run only if more than one plan, and more
-	// than 1 % of the plans, have one. By default every finding fails the run.
+	// TimingWarnings downgrades minor timing findings (a short delay, an overtaken waiter or slightly excessive server
+	// load) to warnings, as redlock chaos does without --strict. [Found.Report] lists the warnings. They fail the run
+	// only if they affect more than one plan and more than 1% of all plans. By default, any finding fails the run.
 	TimingWarnings bool `json:",omitempty"`
-	// Dir is the folder in which failed plans and their histories are saved. If it is empty, nothing is saved.
+	// Dir is the directory in which failed plans and their histories are saved. If it is empty, nothing is saved.
 	Dir string
-	// Keep is the most failed plans that are saved in Dir. Zero means 100.
+	// Keep is the maximum number of failed plans to save in Dir. It defaults to 100.
 	Keep int
 	// Progress, if set, is called after each plan with the results so far.
 	Progress func(*Found) `json:"-"`
-	// Notify, if set, is called with a sentence that explains why a run takes longer than requested.
+	// Notify, if set, is called with an explanatory message when a run takes longer than requested.
 	Notify func(text string) `json:"-"`
 
 	// slowdown is the factor by which the times of each plan are stretched. Zero means 1.
@@ -69,11 +73,12 @@ type Config struct {
 	earlierWarnings int
 }
 
-// Run plays plans on a tier and checks their histories; [Found.Err] gives the verdict. If the run cannot start, Run
-// returns nil and an error. If ctx ends, it returns the results so far together with the error of ctx. A plan that is
-// under way is then checked up to the interruption.
+// Run executes plans on a tier and checks their histories. Call [Found.Err] to find out whether the run passed.
 //
-// Tiers in simulated time play in child processes that are copies of this program, so the program must call [Main].
+// If the run cannot start, Run returns nil and an error. If ctx is cancelled, it returns the partial results along with
+// ctx.Err(), and any plan in progress is checked up to the point of interruption.
+//
+// Simulated tiers run in child processes that re-execute the current binary, so the program must call [Main].
 func Run(ctx context.Context, cfg Config) (*Found, error) {
 	p, err := cfg.player()
 	if err == nil && p.Ready != nil {
@@ -93,10 +98,11 @@ func Run(ctx context.Context, cfg Config) (*Found, error) {
 	return playUntilFloors(ctx, nil, cfg, p), ctx.Err()
 }
 
-// RunInTest is like [Run], but plays simulated plans in the process of the test, on all processors. Findings do not
-// fail the test, so the caller has to check [Found.Err]. In real time, a limited number of further plans follow while
-// the floors are not reached. If a plan in simulated time hangs for five minutes, the test panics with the text of that
-// plan.
+// RunInTest is like [Run], but executes simulated plans within the test process, using all CPUs. Findings do not fail
+// the test automatically, so the caller must check [Found.Err].
+//
+// On real-time tiers, RunInTest executes a limited number of additional plans if the coverage minimums have not been
+// met. If a simulated plan hangs for five minutes, the test panics and prints the plan.
 func RunInTest(t *testing.T, cfg Config) *Found {
 	t.Helper()
 	p, err := cfg.player()

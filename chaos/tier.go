@@ -13,21 +13,22 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// Tier is an environment in which plans are played. All tiers share the workloads, the history format and the checkers,
-// and each supports a subset of the faults.
+// Tier is an environment in which plans run. All tiers share the same workloads, history format and checkers, and each
+// supports a subset of the faults.
 type Tier string
 
 // The tiers are listed from the fastest to the most realistic.
 const (
-	// Core compares the decision core with an oracle. It has no plans and no clock; see [RunCore].
+	// Core compares the vote-counting logic with a reference implementation. It uses neither plans nor a clock. See
+	// [RunCore].
 	Core Tier = "core"
 	// Sim runs the library on simulated nodes, in simulated time.
 	Sim Tier = "sim"
 	// Stack runs go-redis and the Lua scripts on embedded nodes, in simulated time.
 	Stack Tier = "stack"
-	// Processes runs redis-server processes behind proxies. Each client is a process too.
+	// Processes runs redis-server processes behind proxies, with each client in its own process.
 	Processes Tier = "processes"
-	// Cluster runs a Redis Cluster of redis-server processes, in which a node is a hash slot.
+	// Cluster runs a Redis Cluster of redis-server processes, with hash slots acting as nodes.
 	Cluster Tier = "cluster"
 	// Sentinel runs one master, two replicas and three Sentinels as redis-server processes.
 	Sentinel Tier = "sentinel"
@@ -40,24 +41,25 @@ const (
 // Player implements a tier. For each seed, a run calls Plan, passes the result to Play, and checks the history that
 // Play returns.
 type Player struct {
-	// What describes the tier in one line.
+	// What is a one-line description of the tier.
 	What string
-	// Unit is the report's word for the plans of the tier, in the plural.
+	// Unit is the plural noun that reports use for the tier's plans, such as "schedules".
 	Unit string
-	// Bubble says that Play uses a synctest bubble, and so needs a *testing.T.
+	// Bubble indicates that Play runs in a synctest bubble and therefore requires a *testing.T.
 	Bubble bool
 	// Kinds are the faults that the tier supports.
 	Kinds []fault.Kind
-	// Can, if set, is the Can method of the tier's target. It lets a run refuse a plan with a fault that the tier
-	// supports only at a fixed time, and that the plan has at a [fault.Point].
+	// Can, if set, is the Can method of the tier's fault injection target. It is used to reject plans that trigger a
+	// fault at a [fault.Point] when the tier can inject that fault only at a fixed time.
 	Can func(kind fault.Kind, atPoint bool) bool
-	// Works are the workloads that the tier supports. Nil means all.
+	// Works lists the workloads that the tier supports. If it is nil, all workloads are supported.
 	Works []string
-	// Plan draws the plan of a seed.
+	// Plan generates the plan for a seed.
 	Plan func(seed uint64, cfg Config) fault.Plan
-	// Play plays one plan. Unless Bubble is set, t may be nil.
+	// Play executes a single plan. t may be nil unless Bubble is set.
 	Play func(ctx context.Context, t *testing.T, p fault.Plan) Outcome
-	// Ready, if set, returns an error that says what this machine lacks for the tier, and how to get it.
+	// Ready, if set, checks the tier's prerequisites. Its error describes what is missing on this machine and how to
+	// install it.
 	Ready func(ctx context.Context) error
 
 	// replayFormat formats the advice on how to replay a saved plan, with one verb for the path. If it is empty, the
@@ -70,11 +72,12 @@ type Player struct {
 	maintenance *maintenancePlanner
 }
 
-// Outcome is the history of one played plan. If Header is empty, nothing was played.
+// Outcome contains the history recorded for a single plan. Header is empty if the plan was not executed.
 type Outcome struct {
 	Header  history.Header
 	Records []history.Record
-	// Err reports what the suite could not do, such as inject a fault. The history then covers less than the plan.
+	// Err reports a failure in the suite itself, such as a fault that could not be injected. If it is set, the history
+	// covers only part of the plan.
 	Err error
 }
 
@@ -83,7 +86,7 @@ var players = map[Tier]Player{}
 // Register adds a tier. Call it from an init function of the package that implements the tier.
 func Register(t Tier, p Player) { players[t] = p }
 
-// Known says whether a tier is registered in this program.
+// Known reports whether a tier is registered.
 func Known(t Tier) bool { _, known := players[t]; return known }
 
 // Kinds returns the faults that a tier supports on this machine, or nil if the tier is not registered.
@@ -138,7 +141,7 @@ func (p Player) checkPoints(plan fault.Plan) error {
 	return nil
 }
 
-// Exclusive is the Config.Work in which clients take only exclusive locks.
+// Exclusive is the Config.Work value for a workload that uses only exclusive locks.
 const Exclusive = "exclusive"
 
 // work returns cfg.Work as plans spell it, where Exclusive is the empty string.
@@ -202,7 +205,7 @@ func (cfg Config) floors() check.Tally {
 	return least
 }
 
-// Header returns the history header for a plan that is played with this library.
+// Header returns the history header for running p against this library.
 func Header(p fault.Plan) history.Header { return stage.Header(p) }
 
 // RealTime returns a plan without faults for a tier that runs in real time. Add the faults with [fault.Generate].
@@ -220,7 +223,7 @@ func RealTime(t Tier, seed uint64, ttl time.Duration, cfg Config) fault.Plan {
 	return p
 }
 
-// Chosen returns the kinds in can that cfg.Faults asks for. If cfg.Faults is empty, it returns all of them.
+// Chosen returns the elements of can that are listed in cfg.Faults, or all of them if cfg.Faults is empty.
 func (cfg Config) Chosen(can []fault.Kind) []fault.Kind {
 	if len(cfg.Faults) == 0 {
 		return can
@@ -228,7 +231,7 @@ func (cfg Config) Chosen(can []fault.Kind) []fault.Kind {
 	return slices.DeleteFunc(slices.Clone(can), func(k fault.Kind) bool { return !slices.Contains(cfg.Faults, k) })
 }
 
-// Without returns a copy of kinds from which one kind is removed.
+// Without returns a copy of kinds with the given kind removed.
 func Without(kinds []fault.Kind, not fault.Kind) []fault.Kind {
 	return slices.DeleteFunc(slices.Clone(kinds), func(k fault.Kind) bool { return k == not })
 }

@@ -122,9 +122,9 @@ func processPlan(seed uint64, cfg Config) fault.Plan {
 	return fault.Generate(p, kinds, true)
 }
 
-// RunCore compares the decision core with an oracle. It tries every combination and order of votes for up to five
-// nodes, and then random votes for up to nine nodes until cfg.Duration is over. It takes no locks, so it returns a
-// section of a report and no Found.
+// RunCore compares the library's vote-counting logic with a reference implementation. It tests every combination and
+// ordering of votes for up to five nodes, then random votes for up to nine nodes until cfg.Duration has elapsed.
+// Because it acquires no locks, it returns a report section instead of a Found.
 func RunCore(ctx context.Context, cfg Config) report.Tier {
 	began := time.Now()
 	t := report.Tier{Name: string(Core), What: "the vote-counting logic, compared with a reference implementation",

@@ -1,12 +1,14 @@
-// Judge checks a history of the chaos suite with Porcupine, against the model of a fenced lock that expires in model.go.
-// It imports nothing of this project, so that it shares no bug with the suite's own checkers.
+// Judge checks a chaos suite history for linearizability using Porcupine. The model, defined in model.go, is an
+// expiring lock with fencing tokens. Judge imports no other packages from this project, so that it cannot share bugs
+// with the suite's own checkers.
 //
 //	go -C judge run . < HISTORY
 //
-// It exits with 0 if it accepts the history, with 1 if it rejects it, and with 2 if it cannot decide.
+// The exit status is 0 if the history is accepted, 1 if it is rejected, and 2 if the result is undecided.
 //
-// The model covers exclusive and shared locks, and a history with permits is undecided. Two holders are rejected even
-// if the plan is outside the library's assumptions. The store, MinHold, progress and cost are not judged.
+// The model covers exclusive and shared locks. Histories that contain semaphore permits are reported as undecided.
+// Conflicting holders are rejected even if the plan violates the library's assumptions. Judge does not check the store,
+// MinHold, liveness or server load.
 package main
 
 import (

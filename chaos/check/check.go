@@ -1,5 +1,8 @@
-// Package check judges histories of the chaos suite. It loads a whole history into memory and judges four claims
-// separately; see Claim. A rule that cannot be decided gets the verdict Unknown, which does not pass.
+// Package check verifies histories recorded by the chaos suite. It loads an entire history into memory and checks four
+// properties independently (see [Claim]). An inconclusive check has the verdict [Unknown], which does not pass.
+//
+// In this package, a hold is the period during which one client holds a lock, and the store is the resource that the
+// lock protects.
 package check
 
 import (
@@ -11,11 +14,11 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Verdict says whether a history keeps a rule (True), breaks it (False) or leaves it undecided (Unknown). Only True
-// passes.
+// Verdict is the outcome of a check: the history satisfies it (True), violates it (False) or is inconclusive (Unknown).
+// Only True passes.
 type Verdict int
 
-// These are the verdicts. The zero value is Unknown, so that a rule that was never checked does not pass.
+// Possible verdicts. The zero value is Unknown, so a check that never ran does not pass.
 const (
 	Unknown Verdict = iota
 	True
@@ -24,7 +27,7 @@ const (
 
 func (v Verdict) String() string { return [...]string{"unknown", "true", "false"}[v] }
 
-// MarshalText encodes the verdict by its name, for JSON.
+// MarshalText implements [encoding.TextMarshaler]. It returns the name of the verdict.
 func (v Verdict) MarshalText() ([]byte, error) { return []byte(v.String()), nil }
 
 // And returns the worse of two verdicts. False is worse than Unknown, and Unknown is worse than True.
@@ -38,34 +41,36 @@ func (v Verdict) And(w Verdict) Verdict {
 	return True
 }
 
-// Claim names the guarantee to which a rule belongs. It is empty for the rules that check whether a history is complete
-// and whether the run tested enough.
+// Claim identifies the property that a check verifies. It is empty for the history completeness and test coverage
+// checks.
 type Claim string
 
-// These are the claims.
+// Properties verified by the checkers.
 const (
 	// C1 is mutual exclusion: conflicting holds never overlap, and every MinHold is respected.
 	C1 Claim = "C1"
-	// C2 is fencing: the store accepts no stale access and loses no update.
+	// C2 is fencing: the store never accepts a stale access or loses an update.
 	C2 Claim = "C2"
-	// C3 is progress: a free name is granted in time and in turn, and a departing client leaves nothing locked.
+	// C3 is liveness: a free lock is granted promptly and in order, and a client that shuts down leaves no locks
+	// behind.
 	C3 Claim = "C3"
-	// C4 is cost: the number of scripts that a node runs is bounded by the number of calls and the elapsed time.
+	// C4 is server load: the number of scripts that a node runs is bounded by the number of calls and the elapsed time.
 	C4 Claim = "C4"
 )
 
-// Kind is a kind of finding.
+// Kind classifies a finding.
 type Kind string
 
-// These are the kinds of findings, each with the claim that it violates. The last three make a verdict Unknown.
+// Kinds of findings, with the violated property in parentheses. TooLittle, Missing and Undecided result in the verdict
+// Unknown.
 const (
 	// DoubleGrant means that a lock was granted while another client believed that it held the lock (C1).
 	DoubleGrant Kind = "double grant"
 	// TooMany means that a permit was granted while all permits of the semaphore were held (C1).
 	TooMany Kind = "too many permits"
-	// EarlyGrant means that a lock was granted before the MinHold of an earlier hold was over (C1).
+	// EarlyGrant means that a lock was granted before a previous holder's MinHold had elapsed (C1).
 	EarlyGrant Kind = "early grant"
-	// NoOrder means that no sequential order of the holds explains the history (C1).
+	// NoOrder means that the history is not linearizable: no sequential order of the holds is consistent with it (C1).
 	NoOrder Kind = "no order"
 	// NoTokenOrder means that no possible order of the holds has increasing tokens (C2).
 	NoTokenOrder Kind = "no token order"
@@ -73,60 +78,60 @@ const (
 	TokenMissing Kind = "token missing"
 	// TokenRepeated means that two locks had the same token (C2).
 	TokenRepeated Kind = "token repeated"
-	// TokenBack means that the token of a later lock was no larger than that of an earlier lock (C2).
+	// TokenBack means that a lock's token was not greater than the token of an earlier acquisition (C2).
 	TokenBack Kind = "token goes back"
 	// StaleAccess means that the store accepted a token after it had seen a larger token (C2).
 	StaleAccess Kind = "stale access"
 	// LostUpdate means that a write replaced a value that its client had not read (C2).
 	LostUpdate Kind = "lost update"
-	// WrongValue means that an access has a value or a position that the earlier accesses do not explain (C2).
+	// WrongValue means that the value or sequence number of a store access is inconsistent with earlier accesses (C2).
 	WrongValue Kind = "wrong value"
-	// Stuck means that a name could not be acquired in time after all faults were healed (C3).
+	// Stuck means that a lock could not be acquired within the time limit after all faults were healed (C3).
 	Stuck Kind = "stuck"
-	// Left means that a key of the library stayed on a node although nobody held it (C3).
+	// Left means that a lock key remained on a node although no client held the lock (C3).
 	Left Kind = "leftover"
-	// Idle means that a name or a permit stayed free although a client wanted it (C3).
+	// Idle means that a lock or semaphore permit remained free while a client was trying to acquire it (C3).
 	Idle Kind = "idle"
-	// Overtaken means that a call kept waiting while much later calls were served (C3).
+	// Overtaken means that a call kept waiting while calls that started much later acquired the lock (C3).
 	Overtaken Kind = "overtaken"
-	// GaveUp means that leader.Run returned before its context had ended (C3).
+	// GaveUp means that leader.Run returned before its context was cancelled (C3).
 	GaveUp Kind = "gave up"
 	// Leaderless means that no leader was elected in time (C3).
 	Leaderless Kind = "leaderless"
-	// NoReconnect means that a try failed only because idle connections had been closed (C3).
+	// NoReconnect means that a non-blocking call failed only because idle connections had been closed (C3).
 	NoReconnect Kind = "no reconnect"
 	// LostLock means that a holder lost its lock during routine maintenance or without any fault (C3).
 	LostLock Kind = "lost lock"
-	// LongPause means that routine maintenance stopped new locks for longer than the plan allows (C3).
+	// LongPause means that routine maintenance blocked acquisitions for longer than the plan allows (C3).
 	LongPause Kind = "long pause"
 	// MissedOutage means that a FailOnNoQuorum call kept waiting although a majority of the nodes was unreachable (C3).
 	MissedOutage Kind = "missed outage"
-	// FalseOutage means that a FailOnNoQuorum call stopped waiting although no fault had any effect (C3).
+	// FalseOutage means that a FailOnNoQuorum call stopped waiting although no fault was in effect (C3).
 	FalseOutage Kind = "false outage"
-	// TooMuch means that a node ran more scripts than the calls and the elapsed time explain (C4).
+	// TooMuch means that a node ran more scripts than allowed for the number of calls and the elapsed time (C4).
 	TooMuch Kind = "too much"
-	// TooLittle means that the run tested too little.
+	// TooLittle means that the run had insufficient test coverage.
 	TooLittle Kind = "too little"
-	// Missing means that the history is incomplete or damaged.
+	// Missing means that the history is incomplete or corrupt.
 	Missing Kind = "missing"
 	// Undecided means that the checker could not reach a verdict.
 	Undecided Kind = "undecided"
 )
 
-// Finding is one thing that a checker found.
+// Finding describes a problem detected by a checker.
 type Finding struct {
 	Kind Kind `json:"kind"`
 	// Name is the name of the lock.
 	Name string `json:"name,omitempty"`
-	// Text describes the finding in a sentence.
+	// Text is a human-readable description of the finding.
 	Text string `json:"text"`
-	// From and To delimit the time that the Records cover.
+	// From and To are the start and end of the interval covered by Records.
 	From    time.Duration    `json:"from"`
 	To      time.Duration    `json:"to"`
 	Records []history.Record `json:"records,omitempty"`
 }
 
-// Verdict is what the finding means for its rule.
+// Verdict returns False if the finding is a violation, or Unknown if it only makes the check inconclusive.
 func (f Finding) Verdict() Verdict {
 	if f.Kind == TooLittle || f.Kind == Missing || f.Kind == Undecided {
 		return Unknown
@@ -134,24 +139,24 @@ func (f Finding) Verdict() Verdict {
 	return False
 }
 
-// Result is what a checker says of a history.
+// Result is the outcome of running one checker on a history.
 type Result struct {
 	Name    string  `json:"name"`
 	Claim   Claim   `json:"claim,omitempty"`
 	Verdict Verdict `json:"verdict"`
-	// Waived says that the rule is not claimed for this history, such as C1 outside its assumptions, or C2 with a store
-	// that ignores tokens. Verdict still says what the checker saw, but does not fail the run. A violation of a waived
-	// rule does count as catching a control.
+	// Waived indicates that the property is not guaranteed for this history, such as C1 when its assumptions do not
+	// hold, or C2 when the store ignores tokens. Verdict still reflects the checker's findings, but does not fail the
+	// run. A waived violation is still sufficient to catch a negative control.
 	Waived bool `json:"waived,omitempty"`
-	// Checked is the number of records that were judged.
+	// Checked is the number of records examined.
 	Checked int `json:"checked"`
-	// Counts has the number of findings of each kind, including those that Findings omits.
+	// Counts is the number of findings of each kind, including any omitted from Findings.
 	Counts map[Kind]int `json:"counts,omitempty"`
-	// Findings has the earliest few findings of each kind.
+	// Findings contains the first few findings of each kind.
 	Findings []Finding `json:"findings,omitempty"`
 }
 
-// Passes says whether the result lets a run pass.
+// Passes reports whether the check passed or was waived.
 func (r Result) Passes() bool { return r.Waived || r.Verdict == True }
 
 // findingsPerKind is how many findings of a kind a Result keeps.

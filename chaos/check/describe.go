@@ -2,8 +2,8 @@ package check
 
 import "slices"
 
-// Property returns the name of the property that c stands for: "mutual exclusion", "fencing", "liveness" or "server
-// load". It returns "" for any other value, such as the empty claim of the rules that check the history itself.
+// Property returns the name of the property: "mutual exclusion", "fencing", "liveness" or "server load". It returns ""
+// for any other value of c, including the empty Claim of checks that validate the history itself.
 func (c Claim) Property() string {
 	switch c {
 	case C1:
@@ -67,5 +67,5 @@ func (k Kind) Rank() int {
 	return rank
 }
 
-// Headline says in a few words what happened, such as "two clients held the same lock".
+// Headline returns a short description of the kind, such as "two clients held the same lock".
 func (k Kind) Headline() string { return kindDescriptions[k.Rank()].headline }

@@ -6,8 +6,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Overlap and Tokens run the checkers "overlap" and "tokens" one hold at a time, for callers that cannot wait for the
-// end of a run. They are not safe for concurrent use.
+// Overlap and Tokens are incremental versions of the "overlap" and "tokens" checkers. They process one hold at a time,
+// so results are available while a run is in progress. They are not safe for concurrent use.
 type (
 	Overlap struct{ live }
 	Tokens  struct{ live }
@@ -38,7 +38,7 @@ func newLive(h history.Header, checker func(run) Result) live {
 	return l
 }
 
-// Add judges a hold that has ended, and records the findings that this hold causes.
+// Add checks a completed hold and records any new findings.
 func (l *live) Add(r history.Record) {
 	holds := l.holds[r.Name]
 	l.holds[r.Name] = append(holds[max(0, len(holds)+1-maxRecentHolds):], r)
@@ -65,5 +65,5 @@ func (l *live) Add(r history.Record) {
 	l.result.Verdict = l.result.Verdict.And(now.Verdict)
 }
 
-// Result returns the result so far. It is valid until the next call of Add.
+// Result returns the current result, which is valid until the next call to Add.
 func (l *live) Result() Result { return l.result }

@@ -10,12 +10,14 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// Pair combines a feature with another feature or with a kind of fault. Most bugs appear where two of these interact.
+// Pair is a combination of a feature with another feature or with a kind of fault. Most bugs arise from such
+// interactions.
 type Pair struct{ Feature, Other string }
 
 func (p Pair) String() string { return p.Feature + " with " + p.Other }
 
-// MayMeetIn reports whether a plan has both parts of the pair. Only its history shows whether they do meet.
+// MayMeetIn reports whether plan includes both elements of the pair. Whether they actually overlap in time can be
+// determined only from the history.
 func (p Pair) MayMeetIn(plan fault.Plan) bool {
 	return planHas(plan, p.Feature) && planHas(plan, p.Other)
 }
@@ -43,8 +45,8 @@ const (
 	maintenanceFeature = "routine"
 )
 
-// Pairs returns the pairs that meet in a history. Two features meet if they are in use at the same time. A feature
-// meets a fault if it is in use while the fault is in force.
+// Pairs returns the pairs that a history exercises. A pair of features is exercised if both are in use at the same
+// time. A feature and a fault are exercised if the feature is in use while the fault is active.
 func Pairs(h history.Header, records []history.Record) (met []Pair) {
 	plan, err := fault.ParsePlayedPlan(h.Plan)
 	if err != nil {
@@ -122,8 +124,8 @@ func (r run) featuresFromPlan(name string) (features []string) {
 	return features
 }
 
-// PossiblePairs returns all pairs that can meet in the plans of a simulated tier. The tier can inject the faults in
-// kinds, of which routineKinds count as routine maintenance.
+// PossiblePairs returns all pairs that plans on a simulated tier can exercise. kinds lists the faults that the tier can
+// inject, and routineKinds is the subset that is considered routine maintenance.
 func PossiblePairs(tier string, kinds, routineKinds []fault.Kind) (all []Pair) {
 	features := []string{longLockFeature, hourLeaseFeature, maintenanceFeature}
 	if tier == "stack" {

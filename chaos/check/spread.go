@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Spread is a histogram of durations. The width of a bucket is at most 1/32 of the durations in it. The buckets are
-// fixed, so a Spread needs constant memory and two Spreads can be added.
+// Spread is a histogram of durations. Each bucket's width is at most 1/32 of the values that it contains. Bucket
+// boundaries are fixed, so a Spread uses constant memory and can be merged with another.
 type Spread struct {
 	N       int
 	Max     time.Duration
@@ -36,14 +36,14 @@ func bucketMax(b int) time.Duration {
 	return time.Duration(uint64(b-shift*subBuckets+1)<<shift - 1)
 }
 
-// Take adds one duration.
+// Take records a duration.
 func (s *Spread) Take(d time.Duration) {
 	s.N++
 	s.Max = max(s.Max, d)
 	s.buckets[bucket(d)]++
 }
 
-// Add adds all durations of o.
+// Add merges o into s.
 func (s *Spread) Add(o *Spread) {
 	s.N += o.N
 	s.Max = max(s.Max, o.Max)
@@ -71,7 +71,7 @@ type spreadJSON struct {
 	Buckets map[int]int32 `json:"buckets"`
 }
 
-// MarshalJSON encodes the histogram without loss, so that one process can add up what other processes have measured.
+// MarshalJSON encodes the histogram losslessly, so that measurements from several processes can be merged.
 func (s Spread) MarshalJSON() ([]byte, error) {
 	j := spreadJSON{Max: s.Max, Buckets: make(map[int]int32)}
 	for b, n := range s.buckets {
@@ -82,7 +82,7 @@ func (s Spread) MarshalJSON() ([]byte, error) {
 	return json.Marshal(j)
 }
 
-// UnmarshalJSON reads what MarshalJSON wrote.
+// UnmarshalJSON decodes a histogram encoded by MarshalJSON.
 func (s *Spread) UnmarshalJSON(text []byte) error {
 	var j spreadJSON
 	if err := json.Unmarshal(text, &j); err != nil {

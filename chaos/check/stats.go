@@ -10,20 +10,21 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Stats has the statistics of a run for the report. The Stats of several runs can be added.
+// Stats contains the statistics reported for a run. Use [Stats.Add] to combine several runs.
 type Stats struct {
 	Tally
-	// Waits has the waiting times of the calls that got their lock.
+	// Waits is the latency distribution of successful acquisitions.
 	Waits Spread
 	Slots Slots
-	// Recovery has, for each kind of fault, the times from the start of a fault until a call made after that start
-	// first got a lock. Never counts the faults after which no call got a lock.
+	// Recovery is the distribution of recovery times for each kind of fault, measured from the start of the fault until
+	// a lock requested after that point is first acquired. Never counts the faults that were not followed by any
+	// acquisition.
 	Recovery map[fault.Kind]*Spread
 	Never    map[fault.Kind]int
 }
 
-// Slots measures the availability of locks. Time is divided into periods of a tenth of a TTL. Wanted counts the periods
-// in which a client wanted or held a name, and Held those in which a client held it. Each name is counted separately.
+// Slots measures lock availability in intervals of a tenth of the TTL. Wanted is the number of intervals in which a
+// lock was requested or held, and Held is the number in which it was held. Each lock name is counted separately.
 type Slots struct{ Wanted, Held int }
 
 // Part returns Held as a fraction of Wanted, or 1 if Wanted is 0.
@@ -107,37 +108,38 @@ func (r run) countPeriods(list []interval) (n int) {
 	return n
 }
 
-// Tally counts what happened in a run. A Tally is also used to give floors, which are the minimum counts that a run
-// must reach to pass.
+// Tally counts the events in a run. It is also used to specify floors, the coverage minimums that a run must meet to
+// pass.
 type Tally struct {
 	// Holds counts the locks that were acquired.
 	Holds int
-	// Contended counts the calls that were refused, or were granted after waiting for another holder.
+	// Contended counts the calls that were rejected, or that succeeded after waiting for another holder.
 	Contended int
-	// Refused counts the calls that got a plain refusal.
+	// Refused counts the calls that were definitively rejected.
 	Refused int
-	// Unanswered counts the calls that got neither a lock nor a plain refusal.
+	// Unanswered counts the calls that failed without a definitive rejection.
 	Unanswered int
 	// Renewed counts the holds that lasted longer than a TTL.
 	Renewed int
-	// Shared counts the shared holds.
+	// Shared counts the shared locks that were acquired.
 	Shared int
-	// Permits counts the holds of permits.
+	// Permits counts the semaphore permits that were acquired.
 	Permits int
-	// Together counts the shared holds and permits that overlapped with another client's hold of the same name.
+	// Together counts the shared locks and permits that were held concurrently with another client under the same lock
+	// name.
 	Together int
-	// InSets counts the holds of names that were acquired as part of a set.
+	// InSets counts the locks that were acquired as part of a multi-lock.
 	InSets int
-	// MinHolds counts the holds that were released with a MinHold.
+	// MinHolds counts the locks that were released with a MinHold.
 	MinHolds int
-	// Lost counts the holds whose holder noticed or was told that the lock was lost.
+	// Lost counts the locks whose loss was detected by or reported to the holder.
 	Lost int
-	// Crashed counts the holds whose client was killed.
+	// Crashed counts the locks whose holder was killed.
 	Crashed int
 	// Reads and Writes count the accesses that the store accepted.
 	Reads  int
 	Writes int
-	// Stale counts the accesses that the store refused.
+	// Stale counts the accesses that the store rejected.
 	Stale int
 	// Points counts the faults that were injected at a failpoint.
 	Points int
@@ -145,18 +147,20 @@ type Tally struct {
 	Injected int
 	Faults   map[fault.Kind]int
 
-	// Outlasted counts the long locks that were held, and promised to be safe, while a majority of the nodes lost data.
+	// Outlasted counts the long locks (TTL above the MaxTTL) that remained held, with mutual exclusion guaranteed,
+	// while a majority of the nodes lost data.
 	Outlasted int
 
-	// Terms counts the holds that were terms of a leader.
+	// Terms counts leadership terms.
 	Terms int
-	// Reelected counts the plans in which a term began after the last fault.
+	// Reelected counts the plans in which a leader was elected after the last fault.
 	Reelected int
-	// Reconnects counts the tries of a free name on healthy nodes that had closed their idle connections.
+	// Reconnects counts the non-blocking attempts to acquire a free lock after healthy nodes had closed their idle
+	// connections.
 	Reconnects int
 }
 
-// Floor compares one count of a Tally with its required minimum.
+// Floor is a coverage requirement: Got is the observed number of events, and Want is the minimum required to pass.
 type Floor struct {
 	Name string `json:"name"`
 	Got  int    `json:"got"`
@@ -199,7 +203,7 @@ func (t *Tally) Add(u Tally) {
 // None reports whether all counts are zero.
 func (t Tally) None() bool { return len(t.Against(t)) == 0 }
 
-// Against compares the tally with floors, and returns an entry for each floor above zero.
+// Against compares t with the coverage minimums in floors, and returns an entry for each positive minimum.
 func (t Tally) Against(floors Tally) (list []Floor) {
 	got := t.counters()
 	for i, want := range floors.counters() {

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// Summary is what all checkers say of one history.
+// Summary contains the results of all checkers for a history.
 type Summary struct {
 	// Verdict combines the verdicts of all results that are not waived.
 	Verdict Verdict  `json:"verdict"`
@@ -19,15 +19,15 @@ type Summary struct {
 	Stats   Stats    `json:"-"`
 }
 
-// Records judges a history. The floors are the minimum counts that the run must reach. For one run of a series, pass no
-// floors and compare the sum of the tallies instead.
+// Records checks a history. floors specifies the coverage minimums. If the history is part of a series, pass a zero
+// Tally and check the combined coverage of the series instead.
 func Records(h history.Header, records []history.Record, floors Tally) Summary {
 	r, planErr := newRun(h, records)
 	return r.summary(floors, planErr, nil)
 }
 
-// Read judges a history from a file. An unreadable line makes the verdict Unknown at best. Read returns an error only
-// if the header is unreadable or the history exceeds the limits.
+// Read reads a history from r and checks it. It returns an error only if the header cannot be read or the history
+// exceeds the size limits. If a later line cannot be read, the verdict is Unknown, or False if a violation is found.
 func Read(r io.Reader, floors Tally) (history.Header, Summary, error) {
 	h, records, err := history.ReadAll(r)
 	if h == (history.Header{}) {
@@ -123,7 +123,7 @@ func (s Summary) Result(name string) Result {
 	return Result{Name: name}
 }
 
-// Claim returns the verdict on one claim, and whether the history makes that claim.
+// Claim returns the verdict for a property, and reports whether the property applies to this history.
 func (s Summary) Claim(c Claim) (v Verdict, claimed bool) {
 	for _, r := range s.Results {
 		if r.Claim == c && !r.Waived {
@@ -136,7 +136,8 @@ func (s Summary) Claim(c Claim) (v Verdict, claimed bool) {
 	return v, claimed
 }
 
-// Violations returns the findings that break a rule, even a waived rule. These findings show that a control was caught.
+// Violations returns all findings that violate a property, including those from waived checks. They are used to
+// determine whether a negative control was caught.
 func (s Summary) Violations() (list []Finding) {
 	for _, r := range s.Results {
 		for _, f := range r.Findings {

@@ -7,11 +7,11 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Tolerant checks a history like [Records], but accepts minor timing findings. Those are delays, lost turns and excess
-// server load that end by themselves and stay within the bounds in this file.
+// Tolerant is like [Records], but ignores minor timing findings: delays, overtaken waiters and excess server load that
+// are transient and stay within fixed tolerances.
 //
-// It runs all checkers again instead of filtering their findings. The progress checker skips some rules after its first
-// finding, so a minor finding could otherwise hide a serious one.
+// It reruns all checkers instead of filtering their findings. The progress checker skips some rules after its first
+// finding, so a minor finding could otherwise mask a serious one.
 func Tolerant(h history.Header, records []history.Record) Summary {
 	r, planErr := newRun(h, records)
 	r.tolerant = true

@@ -1,17 +1,17 @@
-// Package controls proves that the chaos suite can fail. It breaks this library in one place at a time,
-// and checks that the suite finds each flaw.
+// Package controls provides negative controls for the chaos suite. It introduces deliberate bugs into this library, one
+// at a time, and verifies that the suite detects each of them.
 //
-// A control is the real library with a line changed, or with an option that gives up a rule. The files
-// table_*.go list the controls by area, and quote the lines that they change. A quoted line that is no
-// longer in the source is an error, so that no control silently stops working.
+// A control is the real library with either a small source edit or an option that disables a safeguard. The table_*.go
+// files list the controls by area and quote the lines that they modify. It is an error if a quoted line no longer
+// appears in the source, so a control cannot silently become ineffective.
 //
-// The go tool builds the library only once, with an overlay in which each changed function or Lua script
-// exists in all of its versions. The environment variable [Env] selects the version at run time.
+// The library is compiled only once, using a build overlay that contains every variant of each modified function and
+// Lua script. The environment variable [Env] selects a variant at run time.
 //
 // Each control is tested in two ways:
 //
-//   - A directed schedule in package probe plays calls and faults that were chosen for this control. It must
-//     catch the control, and must find nothing in the unchanged library. Otherwise the tests fail.
-//   - A random search tries seeds from 1 upward. The number of seeds and the time that the search took are
-//     reported, but never fail a test.
+//   - A directed test in package probe runs a schedule of calls and faults written for that control. The test fails
+//     unless the schedule detects the bug and also reports no findings for the unmodified library.
+//   - A random search runs generated plans, starting from seed 1. The number of seeds and the search time are reported,
+//     but never cause a test to fail.
 package controls

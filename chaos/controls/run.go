@@ -17,19 +17,19 @@ import (
 )
 
 const (
-	// Env is the environment variable that names the active control to the library and to package probe.
+	// Env is the environment variable that selects the active control in the patched library and in package probe.
 	Env = "REDLOCK_CONTROL"
-	// Mark precedes the result in the output of package probe. The result is a report.Control as JSON.
+	// Mark is the prefix of the result in the output of package probe. It is followed by a JSON-encoded report.Control.
 	Mark = "control: "
 )
 
-// ErrNotHere means that the controls cannot be run, because the source of this module or the go tool is
-// missing.
+// ErrNotHere is returned when the controls cannot run because this module's source code or the go command is
+// unavailable.
 var ErrNotHere = errors.New("controls: not run")
 
-// Run tests every control, with its schedule and a random search, on the library whose source is in the
-// directory module. Run returns no error for a control that was not caught. The Evidence of that control's
-// result gives the reason.
+// Run tests every control with both its directed schedule and a random search. module is the directory that contains
+// the library's source code. An undetected control does not cause an error. Instead, the Evidence field of its result
+// explains the failure.
 func Run(ctx context.Context, module string) ([]report.Control, error) {
 	dir, err := os.MkdirTemp("", "redlock-controls-")
 	if err != nil {

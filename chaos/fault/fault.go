@@ -1,7 +1,8 @@
-// Package fault describes faults of nodes, networks, clocks and clients as data that can be printed, parsed and
-// replayed. Package nemesis injects the faults.
+// Package fault defines fault plans for the chaos suite. A plan describes node, network, clock and client faults as
+// data that can be printed, parsed and replayed. Package nemesis injects the faults.
 //
-// C1 to C4 are the claims of exclusion, fencing, progress and cost: see [github.com/quorumlock/redlock/chaos/check.Claim].
+// C1 to C4 refer to the properties that the suite checks: mutual exclusion, fencing, liveness and server load. See
+// [github.com/quorumlock/redlock/chaos/check.Claim].
 package fault
 
 import (
@@ -13,7 +14,7 @@ import (
 	"time"
 )
 
-// Kind is a type of fault. It determines both what breaks when the fault begins and how it is healed after Fault.For.
+// Kind is a type of fault. It determines how the fault is injected, and how it is healed after Fault.For has elapsed.
 type Kind string
 
 const (
@@ -23,7 +24,8 @@ const (
 	KillKeep Kind = "kill-keep"
 	// PowerLoss stops a node and restarts it with only the data that it had fsynced.
 	PowerLoss Kind = "power-loss"
-	// Pause stops a node with SIGSTOP. Afterwards the node executes the requests that were sent meanwhile.
+	// Pause suspends a node with SIGSTOP. When the node resumes, it executes the requests that were sent in the
+	// meantime.
 	Pause Kind = "pause"
 	// Slow delays the traffic of a node by Fault.By in each direction.
 	Slow Kind = "slow"
@@ -33,7 +35,7 @@ const (
 	CutIn Kind = "cut-in"
 	// CutOut drops the replies of a node, which still executes the requests.
 	CutOut Kind = "cut-out"
-	// Reset resets the connections of a node, in the middle of a reply if one is under way.
+	// Reset resets a node's connections, interrupting any reply in progress.
 	Reset Kind = "reset"
 	// Flush runs FLUSHALL on a node.
 	Flush Kind = "flush"
@@ -41,21 +43,21 @@ const (
 	ScriptFlush Kind = "script-flush"
 	// Jump steps the wall clock of a node by Fault.By.
 	Jump Kind = "jump"
-	// StopClient stops the process of a client with SIGSTOP.
+	// StopClient suspends a client process with SIGSTOP.
 	StopClient Kind = "stop-client"
-	// KillClient kills the process of a client with SIGKILL. A new process takes its place.
+	// KillClient kills a client process with SIGKILL and starts a replacement.
 	KillClient Kind = "kill-client"
-	// Sleep suspends the machine of all clients for Fault.By, while time goes on for the nodes.
+	// Sleep suspends the machine that runs all clients for Fault.By, while the nodes keep running.
 	Sleep Kind = "sleep"
-	// Part drops the packets between one client and some nodes. Other clients still reach those nodes.
+	// Part partitions one client from some of the nodes by dropping packets. Other clients can still reach those nodes.
 	Part Kind = "part"
-	// PartIn drops the requests of one client to some nodes.
+	// PartIn drops one client's requests to some of the nodes.
 	PartIn Kind = "part-in"
-	// PartOut drops the replies of some nodes to one client. The nodes still execute the requests.
+	// PartOut drops replies from some of the nodes to one client. The nodes still execute the requests.
 	PartOut Kind = "part-out"
-	// Backup copies the data of a node as a replica would. The node gets a new master_replid and loses nothing.
+	// Backup copies a node's data as a replica would. This changes the node's master_replid, but no data is lost.
 	Backup Kind = "backup"
-	// Failover promotes the replica of a node. The former master also accepts writes until the fault ends.
+	// Failover promotes a node's replica. The former master continues to accept writes until the fault is healed.
 	Failover Kind = "failover"
 	// Restore kills a node with SIGKILL and restarts it from its last Backup, or without data if there is none.
 	Restore Kind = "restore"
@@ -63,48 +65,48 @@ const (
 	SetMaxTTL Kind = "set-maxttl"
 )
 
-// CloseClient closes the Locker of a client's process in the middle of its calls and holds. When Close has returned,
-// the process ends, and another takes its place. It is done in simulated time only.
+// CloseClient closes a client's Locker while calls are in progress and locks are held. After Close returns, the client
+// process exits and is replaced. It is supported only in simulated time.
 const CloseClient Kind = "close-client"
 
-// Evict lets a node run out of memory for a moment, so that it evicts every key that the Eviction of its plan allows.
-// It is done on the tier stack only.
+// Evict briefly exhausts a node's memory, causing it to evict every key that is eligible under Plan.Eviction. It is
+// supported only on the stack tier.
 const Evict Kind = "evict"
 
-// MixUp gives some commands to a node the replies to other commands, as a faulty proxy, hook or client library would.
-// Replies are repeated, dropped, swapped, or replaced by earlier ones. It is done on the tier sim only.
+// MixUp delivers some of a node's replies to the wrong commands, as a faulty proxy, hook or client library would.
+// Replies are duplicated, dropped, swapped or replaced by earlier replies. It is supported only on the sim tier.
 const MixUp Kind = "mix-up"
 
-// These are the faults of hosted Redis endpoints.
+// Faults that simulate managed Redis services.
 const (
-	// Close closes the connections of all clients in an orderly way, as a server or a proxy does. With a Point, it does
-	// so in the middle of a request.
+	// Close gracefully closes all client connections, as a server or proxy would. When triggered by a Point, it closes
+	// them during a request.
 	Close Kind = "close"
-	// EndpointFailover is a failover in which the address of the node stays the same. For the duration Fault.By, the
-	// master accepts writes that its replica does not get. Then the master is demoted, and for the duration Fault.For
-	// the address leads to a replica. After that the address leads to the new master.
+	// EndpointFailover is a failover in which the node's address does not change. First, the master accepts writes
+	// without replicating them for Fault.By. It is then demoted, and the address points to a replica for Fault.For.
+	// Finally, the address points to the new master.
 	EndpointFailover Kind = "endpoint-failover"
-	// RejectLogin closes the connections of all clients, and answers new ones with WRONGPASS or NOAUTH.
+	// RejectLogin closes all client connections and rejects new connections with WRONGPASS or NOAUTH.
 	RejectLogin Kind = "reject-login"
 )
 
-// These are the faults of a Redis Cluster. A node is a hash slot there, and a fault of a node hits the master that
-// serves the hash slot. PlannedFailover and ReplicaAway also apply to a Sentinel deployment.
+// Redis Cluster faults. In a cluster, each node corresponds to a hash slot, and a node fault affects the master that
+// serves the slot. PlannedFailover and ReplicaAway also apply to Sentinel deployments.
 const (
-	// CutBus cuts the master off from the other servers, while clients still reach it. If the fault lasts long enough,
-	// the cluster replaces the master.
+	// CutBus partitions the master from the other servers, while clients can still reach it. If the fault lasts long
+	// enough, the cluster replaces the master.
 	CutBus Kind = "cut-bus"
-	// PlannedFailover makes the master and its replica change roles. In a cluster no write is lost.
+	// PlannedFailover swaps the roles of the master and its replica. In a cluster, no writes are lost.
 	PlannedFailover Kind = "planned-failover"
-	// ReplicaAway ends one replica of the master, and starts it again after For.
+	// ReplicaAway stops one of the master's replicas and restarts it after Fault.For.
 	ReplicaAway Kind = "replica-away"
-	// ForcedFailover withholds the writes of the master from its replica for the duration Fault.For. Then the replica
-	// takes over.
+	// ForcedFailover blocks replication from the master for Fault.For, then promotes the replica.
 	ForcedFailover Kind = "forced-failover"
-	// MoveSlot moves the hash slot to another master. Half of its keys move when the fault begins, and the rest when it
-	// ends.
+	// MoveSlot migrates the hash slot to another master. Half of its keys are migrated when the fault starts, and the
+	// rest when it ends.
 	MoveSlot Kind = "move-slot"
-	// AbandonMove begins like MoveSlot, but the move is called off at the end. The keys that were moved are lost.
+	// AbandonMove starts like MoveSlot, but cancels the migration instead of completing it. The keys that were already
+	// migrated are lost.
 	AbandonMove Kind = "abandon-move"
 )
 
@@ -179,54 +181,55 @@ var traits = map[Kind]trait{
 // Kinds returns all kinds of faults, sorted by name.
 func Kinds() []Kind { return slices.Sorted(maps.Keys(traits)) }
 
-// HostedKinds returns the faults of hosted endpoints.
+// HostedKinds returns the faults that simulate managed services.
 func HostedKinds() []Kind {
 	return slices.DeleteFunc(Kinds(), func(k Kind) bool { return !k.Hosted() })
 }
 
-// Hosted reports whether k is a fault of hosted endpoints.
+// Hosted reports whether k simulates a fault of a managed service.
 func (k Kind) Hosted() bool { return traits[k].hosted }
 
-// OfCluster reports whether k is a fault of a Redis Cluster, which independent masters cannot suffer.
+// OfCluster reports whether k is a Redis Cluster fault that does not apply to independent masters.
 func (k Kind) OfCluster() bool { return traits[k].cluster }
 
-// Known says whether there is such a kind.
+// Known reports whether k is a valid fault kind.
 func Known(k Kind) bool { _, known := traits[k]; return known }
 
-// Inside reports whether this fault stays inside the assumptions under which two leases never overlap (C1). A plan with
-// any other fault does not claim C1, but still claims C2.
+// Inside reports whether the fault satisfies the assumptions of mutual exclusion (C1). If a plan contains a fault that
+// does not, C1 is waived, but fencing (C2) is still enforced.
 func (k Kind) Inside() bool { return !traits[k].outsideC1 }
 
-// Forgets reports whether a node may have forgotten locks after the fault.
+// Forgets reports whether the fault may cause a node to lose its lock state.
 func (k Kind) Forgets() bool { return traits[k].forgets }
 
-// Silent reports whether a client may get no answer from the node during the fault.
+// Silent reports whether the node may be unresponsive to a client during the fault.
 func (k Kind) Silent() bool { return traits[k].silent || traits[k].partition || k == Slow }
 
-// Late reports whether requests sent during the fault may arrive after it, even if their client has ended by then.
+// Late reports whether requests sent during the fault may arrive after it is healed, even if the client has exited by
+// then.
 func (k Kind) Late() bool { return traits[k].late }
 
-// OfClient reports whether the fault hits a client rather than a node.
+// OfClient reports whether the fault affects a client rather than a node.
 func (k Kind) OfClient() bool { return traits[k].client }
 
-// OfNetwork reports whether the fault hits the network path to a node rather than the node itself.
+// OfNetwork reports whether the fault affects the network path to a node rather than the node itself.
 func (k Kind) OfNetwork() bool { return traits[k].network }
 
-// Instant reports whether the fault happens at one moment and has no duration.
+// Instant reports whether the fault is instantaneous and therefore has no duration.
 func (k Kind) Instant() bool { return traits[k].instant }
 
-// Fault is one entry of a plan.
+// Fault is a single fault in a plan.
 type Fault struct {
 	// At is when the fault begins. If On is set, At is when the failpoint is armed.
 	At time.Duration
 	// For is the time from the beginning of the fault until it is healed.
 	For  time.Duration
 	Kind Kind
-	// Nodes lists the nodes that the fault hits, counted from 1. It is empty if On is set, because the fault then hits
-	// the node that reaches the failpoint. For Part, PartIn and PartOut it lists the nodes that the client is cut off
-	// from.
+	// Nodes lists the affected nodes, numbered from 1. For Part, PartIn and PartOut, these are the nodes from which the
+	// client is partitioned. Nodes is empty if On is set, because the fault then affects whichever node reaches the
+	// failpoint.
 	Nodes []int
-	// Client is the client that the fault hits, counted from 1. It is 0 for a fault of all clients or of nodes.
+	// Client is the affected client, numbered from 1. It is 0 for node faults and for faults that affect all clients.
 	Client int
 	// By is the parameter of Slow, Jump, Sleep, SetMaxTTL and EndpointFailover.
 	By time.Duration
@@ -245,20 +248,20 @@ func (f Fault) length() time.Duration {
 // Op is the type of request that triggers a Point.
 type Op string
 
-// These are the requests that a Point can wait for.
+// Request types that can trigger a Point.
 const (
 	Acquire Op = "acquire"
 	Extend  Op = "extend"
 	Release Op = "release"
 )
 
-// Point is a failpoint, a moment in the protocol at which a fault begins. It triggers at the Vote-th node that receives
-// the request Op for one lock value. The fault begins before that node executes the request or, if After is set,
-// between the execution and the reply.
+// Point is a failpoint: a step in the protocol that triggers a fault. It fires on the nth node to receive a request of
+// type Op for a given lock value, where n is Vote. The fault starts before that node executes the request or, if After
+// is set, after it executes the request but before it replies.
 type Point struct {
 	Op    Op
 	After bool
-	// Vote is counted from 1.
+	// Vote is the node's position in the order of arrival, starting at 1.
 	Vote int
 }
 

@@ -2,40 +2,40 @@ package fault
 
 import "slices"
 
-// Feature is a feature of the library that calls may use, independently of the Work of their plan.
+// Feature is a library feature that calls in a plan may use, independently of the plan's workload.
 type Feature string
 
-// These features change what a call acquires.
+// Features that select the type of lock.
 const (
 	// SharedFeature uses shared locks and Downgrade.
 	SharedFeature Feature = "shared"
-	// PermitsFeature uses permits of semaphores.
+	// PermitsFeature uses semaphore permits.
 	PermitsFeature Feature = "permits"
-	// SetsFeature acquires two names at once.
+	// SetsFeature acquires multi-locks of two names.
 	SetsFeature Feature = "sets"
-	// JoinedFeature acquires a set through two Lockers that have the same nodes, with multilock.Join.
+	// JoinedFeature uses multilock.Join to acquire a multi-lock across two Lockers that share the same nodes.
 	JoinedFeature Feature = "joined"
 )
 
-// These features change how a call waits.
+// Features that affect how a call waits.
 const (
-	// TryFeature makes calls that do not wait.
+	// TryFeature uses non-blocking calls.
 	TryFeature Feature = "try"
-	// FairFeature uses the option Fair.
+	// FairFeature uses the Fair option.
 	FairFeature Feature = "fair"
-	// DeadlineFeature makes calls that soon give up, through their context or the option Wait.
+	// DeadlineFeature uses calls with a short timeout, set through the context or the Wait option.
 	DeadlineFeature Feature = "deadline"
-	// FailOnNoQuorumFeature uses the option FailOnNoQuorum.
+	// FailOnNoQuorumFeature uses the FailOnNoQuorum option.
 	FailOnNoQuorumFeature Feature = "failonnoquorum"
 )
 
-// These features change how a lock is held.
+// Features that affect how a lock is held.
 const (
-	// LeaseFeature uses the option Lease.
+	// LeaseFeature uses the Lease option.
 	LeaseFeature Feature = "lease"
-	// MaxHoldFeature uses the option MaxHold.
+	// MaxHoldFeature uses the MaxHold option.
 	MaxHoldFeature Feature = "maxhold"
-	// MinHoldFeature uses the option MinHold.
+	// MinHoldFeature uses the MinHold option.
 	MinHoldFeature Feature = "minhold"
 	// ExtendFeature calls Extend and ExtendFor.
 	ExtendFeature Feature = "extend"
@@ -43,7 +43,7 @@ const (
 	DetachFeature Feature = "detach"
 	// DoFeature calls Do and TryDo.
 	DoFeature Feature = "do"
-	// ReentrantFeature uses the option Reentrant.
+	// ReentrantFeature uses the Reentrant option.
 	ReentrantFeature Feature = "reentrant"
 	// ForceUnlockFeature makes a forced unlock race with the holder's Unlock.
 	ForceUnlockFeature Feature = "forceunlock"
@@ -62,7 +62,7 @@ func Features() []Feature {
 // depend.
 var featuresOfWork = map[string]Feature{"permits": PermitsFeature, "any": DetachFeature, MinHoldWork: MinHoldFeature}
 
-// NeedsSecondLocker reports whether the features of a plan need a second Locker alongside each Locker of a client.
+// NeedsSecondLocker reports whether the plan's features require a second Locker for each client Locker.
 func NeedsSecondLocker(p Plan) bool { return p.MayUse(JoinedFeature) || p.MayUse(ForceUnlockFeature) }
 
 // MayUse reports whether a plan lists a feature or has a workload that implies it. Only PermitsFeature, DetachFeature

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// Dice is the source of random numbers for one part of a plan. Each part has its own source, so that adding or changing
-// one part does not change what a seed yields for the other parts.
+// Dice is a random number generator for one part of a plan. Each part uses its own generator, so adding or changing a
+// part does not affect the values that a seed produces for the others.
 type Dice struct{ *rand.Rand }
 
-// NewDice returns the source for one part of the plan of a seed.
+// NewDice returns the generator for the given seed and plan part.
 func NewDice(seed, part uint64) Dice { return Dice{rand.New(rand.NewPCG(seed, part))} }
 
 // Upto returns a random duration in [0, most).
@@ -46,12 +46,12 @@ func Pick[T any](d Dice, choices ...T) T { return choices[d.IntN(len(choices))] 
 // Sorted returns a sorted copy of nodes, for use as Fault.Nodes.
 func Sorted(nodes []int) []int { return slices.Sorted(slices.Values(nodes)) }
 
-// Generate replaces the faults of a plan with faults drawn from its seed, so the same arguments give the same plan. It
-// uses only the given kinds. If points is set, some faults are triggered by failpoints.
+// Generate returns p with its faults replaced by random faults of the given kinds. The faults are derived from p.Seed,
+// so the same arguments always produce the same plan. If points is true, some faults are triggered by failpoints. No
+// fault is scheduled in the first or last tenth of the plan's duration.
 //
-// Most faults leave a voting majority, because without one no lock is granted and nothing is tested. One in eight
-// faults of nodes ignores that rule, or one in three on the tier nodes if there are fewer than three nodes.
-// No fault is scheduled in the first or the last tenth of the duration.
+// Most faults preserve a quorum, because no locks can be acquired or tested without one. One in eight node faults is
+// allowed to break the quorum. On the nodes tier with fewer than three nodes, the proportion is one in three.
 func Generate(p Plan, kinds []Kind, points bool) Plan {
 	g := &generator{plan: p, Dice: NewDice(p.Seed, 0), points: points, busyUntil: make(map[resource]time.Duration)}
 	p.Faults = nil

@@ -11,15 +11,16 @@ import (
 	"time"
 )
 
-// Plan describes a run: its nodes, its clients, their workload and the faults. Apart from the plan, a run depends only
-// on the machine.
+// Plan describes the nodes, clients, workload and faults of a test. The outcome depends only on the plan and on the
+// machine that runs it.
 type Plan struct {
 	Tier  string
 	Seed  uint64
 	Nodes int
 	// Clients is the number of workers. On tiers that can stop clients, each worker is a process.
 	Clients int
-	// Share is the number of clients that share a Locker in simulated time. If it is 0, the seed chooses one or two.
+	// Share is the number of clients per Locker in simulated time. If it is 0, the seed determines whether one or two
+	// clients use each Locker.
 	Share int
 	Names int
 	TTL   time.Duration
@@ -27,83 +28,87 @@ type Plan struct {
 	MaxTTL   time.Duration
 	Drift    float64
 	Duration time.Duration
-	// Persist is the persistence of the nodes: "none", "everysec" or "always".
+	// Persist is the nodes' persistence mode: "none", "everysec" or "always".
 	Persist string
 	// Guard enables the restart guard.
 	Guard bool
 	// Fencing enables fencing tokens.
 	Fencing bool
-	// Rates has the speed of each node's clock. If it is empty, all clocks have the speed 1.
+	// Rates contains the relative clock rate of each node. If it is empty, all rates are 1.
 	Rates []float64
-	// Work names the workload, which is one of Works. The empty workload takes only exclusive locks.
+	// Work is the name of the workload, and must be one of Works. If it is empty, clients use only exclusive locks.
 	Work string
-	// Rest is the length of a pause in the middle of the run, during which no client asks for a lock.
+	// Rest is the duration of an idle period in the middle of the run, during which clients do not request locks.
 	Rest time.Duration
 	// Faults is sorted by At.
 	Faults []Fault
 
-	// TTLs are assigned to the client processes in rotation, and those processes are not told the MaxTTL. If the list
-	// is empty, all processes use TTL. It applies only in simulated time.
+	// TTLs lists TTLs that are assigned round-robin to the client processes, which are then not configured with the
+	// MaxTTL. If it is empty, all processes use TTL. It applies only in simulated time.
 	TTLs []time.Duration
 	// MinQuarantine is the minimum length of a quarantine. If it is 0, the MaxTTL is used.
 	MinQuarantine time.Duration
-	// LongTTL, if set, is the TTL of all clients except the first ShortClients. It is above the MaxTTL, and the clients
-	// that use it lock separate names. It applies only in simulated time, except with MaintenanceWork, where it is the
-	// TTL of the locks on those names in real time too.
+	// LongTTL, if set, is the TTL used by all but the first ShortClients clients. It must exceed the MaxTTL, and these
+	// clients use separate lock names. It applies only in simulated time, except with MaintenanceWork, where it also
+	// sets the TTL for those lock names on real-time tiers.
 	LongTTL time.Duration
-	// Leases turns all long locks into leases of the LongTTL that are held only briefly. The run does not wait for the
-	// leases to expire, but judges each key that outlives the MaxTTL. It applies only in simulated time.
+	// Leases makes clients acquire all long locks as leases of duration LongTTL and hold them only briefly. Instead of
+	// waiting for the leases to expire, the run checks every key that outlives the MaxTTL. It applies only in simulated
+	// time.
 	Leases bool
 
-	// Features lists features that some calls of the workload use. The seed decides how many calls do. It applies only
-	// in simulated time.
+	// Features lists the features used by a subset of the workload's calls. The seed determines the proportion of
+	// calls. It applies only in simulated time.
 	Features []Feature
-	// Namespace is the namespace of all Lockers. It applies only on the tier stack.
+	// Namespace is the namespace used by all Lockers. It applies only on the stack tier.
 	Namespace string
-	// Eviction is the maxmemory-policy of all nodes: VolatileEviction or AllKeysEviction. If it is empty, the nodes use
-	// VolatileEviction in a plan with the fault Evict, and otherwise evict nothing. It applies only on the tier stack.
+	// Eviction is the maxmemory-policy of all nodes, either VolatileEviction or AllKeysEviction. It defaults to
+	// VolatileEviction if the plan contains an Evict fault, and to no eviction otherwise. It applies only on the stack
+	// tier.
 	Eviction string
-	// DefaultTimeout makes the tier sim use the library's default node timeout, which waits out stalls. The other tiers
+	// DefaultTimeout makes the sim tier use the library's default node timeout, which tolerates stalls. The other tiers
 	// always use the default.
 	DefaultTimeout bool
-	// Routine claims that no held lock is lost, even during the faults of the plan. Only the tiers sim and stack accept
-	// it. A plan with MaintenanceWork makes the same claim without this field.
+	// Routine makes the loss of a held lock a violation, even during a fault. It is supported only on the sim and stack
+	// tiers. Plans that use MaintenanceWork have the same requirement without setting this field.
 	Routine bool
 
-	// Permits is the size of each semaphore. The value 0 means two permits.
+	// Permits is the number of permits per semaphore. It defaults to 2.
 	Permits int
-	// Patience is the longest time that a call waits. The value 0 means two TTLs.
+	// Patience is the maximum time that a call waits for a lock. It defaults to twice the TTL.
 	Patience time.Duration
-	// Cancel ends a call after the Patience by cancelling its context, so that the library knows of no deadline.
+	// Cancel enforces Patience by cancelling the call's context instead of setting a deadline that the library could
+	// observe.
 	Cancel bool
-	// Eager makes clients call again as soon as they have released a lock. No client is then set aside for long holds.
+	// Eager makes clients request another lock immediately after each release. In this mode, no client is dedicated to
+	// holding locks for long periods.
 	Eager bool
-	// Calm keeps the network of the tier sim from losing, repeating or cutting off messages, except through the listed
-	// faults. If Calm is false, the seed decides how the network behaves.
+	// Calm prevents the sim tier's network from dropping, duplicating or cutting off messages, except as a result of
+	// the listed faults. If it is false, the seed determines the network's behaviour.
 	Calm bool
 
-	// ClusterTimeout is the cluster-node-timeout on the tier cluster, and 0 on all others.
+	// ClusterTimeout sets cluster-node-timeout on the cluster tier. It must be 0 on other tiers.
 	ClusterTimeout time.Duration
 
-	// MaxPause is the longest time that a client of MaintenanceWork may go without a new lock. It is 0 with any other
-	// workload.
+	// MaxPause is the maximum time for which a MaintenanceWork client may be unable to acquire a new lock. It must be 0
+	// for other workloads.
 	MaxPause time.Duration
 }
 
-// These are the values of Plan.Eviction.
+// Values for Plan.Eviction.
 const (
 	// VolatileEviction evicts locks, but not the list of long locks.
 	VolatileEviction = "volatile-lru"
-	// AllKeysEviction evicts everything.
+	// AllKeysEviction evicts all keys.
 	AllKeysEviction = "allkeys-lru"
 )
 
-// ShortClients is how many clients keep the TTL in a plan with a LongTTL.
+// ShortClients is the number of clients that continue to use Plan.TTL when Plan.LongTTL is set.
 const ShortClients = 2
 
-// Forgets reports whether a node may have forgotten locks after a fault of this kind. In a cluster that includes a
-// Pause, during which the master may be replaced. In a plan with failovers it includes a Backup, which looks like a
-// failover to the library.
+// Forgets reports whether a node must be assumed to have lost lock state after a fault of kind k. In a cluster, this
+// includes Pause, because a paused master may be replaced. In a plan with failovers, it includes Backup, which the
+// library cannot distinguish from a failover.
 func (p Plan) Forgets(k Kind) bool {
 	switch k {
 	case Pause:
@@ -114,7 +119,7 @@ func (p Plan) Forgets(k Kind) bool {
 	return k.Forgets()
 }
 
-// LosesData reports whether a fault of this kind may really remove locks from a node, rather than only cause a
+// LosesData reports whether a fault of kind k may actually remove locks from a node, as opposed to only triggering a
 // quarantine.
 func (p Plan) LosesData(k Kind) bool {
 	switch k {
@@ -130,7 +135,7 @@ func (p Plan) LosesData(k Kind) bool {
 	return p.Forgets(k)
 }
 
-// Inside says whether the plan stays inside the assumptions of C1.
+// Inside reports whether the plan satisfies the assumptions of mutual exclusion (C1).
 func (p Plan) Inside() bool {
 	for _, r := range p.Rates {
 		// A holder trusts its lock for the TTL minus the drift allowance. A node's clock must not be so fast that the
@@ -142,12 +147,12 @@ func (p Plan) Inside() bool {
 	return p.Guard && !slices.ContainsFunc(p.Faults, func(f Fault) bool { return !f.Kind.Inside() })
 }
 
-// Has says whether a plan has a fault of one of these kinds.
+// Has reports whether p contains a fault of any of the given kinds.
 func Has(p Plan, kinds ...Kind) bool {
 	return slices.ContainsFunc(p.Faults, func(f Fault) bool { return slices.Contains(kinds, f.Kind) })
 }
 
-// HasOnly says whether a plan has no fault of another kind than these.
+// HasOnly reports whether every fault in p is of one of the given kinds.
 func HasOnly(p Plan, kinds ...Kind) bool {
 	return !slices.ContainsFunc(p.Faults, func(f Fault) bool { return !slices.Contains(kinds, f.Kind) })
 }
@@ -155,7 +160,8 @@ func HasOnly(p Plan, kinds ...Kind) bool {
 // ClaimsRoutine reports whether the loss of a held lock is a violation even during the faults of the plan.
 func (p Plan) ClaimsRoutine() bool { return p.Routine || p.Work == MaintenanceWork }
 
-// TTLOf returns the TTL of a client process. Client processes are counted from 1, and process 0 is the suite itself.
+// TTLOf returns the TTL used by a client process. Client processes are numbered from 1, and process 0 is the suite
+// itself.
 func (p Plan) TTLOf(process int) time.Duration {
 	if process == 0 || len(p.TTLs) == 0 {
 		return p.TTL
@@ -166,7 +172,7 @@ func (p Plan) TTLOf(process int) time.Duration {
 // Least returns the minimum length of a quarantine.
 func (p Plan) Least() time.Duration { return cmp.Or(p.MinQuarantine, p.MaxTTL, p.TTL) }
 
-// Longest is the highest MaxTTL that the fleet ever has.
+// Longest returns the fleet's highest MaxTTL at any point in the plan.
 func (p Plan) Longest() time.Duration {
 	most := max(p.TTL, p.MaxTTL)
 	for _, f := range p.Faults {
@@ -260,13 +266,15 @@ func parseList[T any](text string, list *[]T) (err error) {
 	return err
 }
 
-// ParsePlan reads what String writes. Empty lines and lines that begin with # are skipped. Words may be separated by
-// any white space, and lines by LF, CRLF or CR. The text is UTF-8, or UTF-16 with a byte-order mark. A plan that
-// exceeds a limit, such as MaxPlanSize or MaxNodes, is an error.
+// ParsePlan parses a plan in the format produced by [Plan.String]. It returns an error if the plan exceeds a limit such
+// as MaxPlanSize or MaxNodes.
+//
+// Empty lines and lines starting with # are ignored. Fields may be separated by any whitespace, and lines by LF, CRLF
+// or CR. The text must be UTF-8, or UTF-16 with a byte-order mark.
 func ParsePlan(text string) (Plan, error) { return parsePlan(text, (*Plan).validate) }
 
-// ParsePlayedPlan is like ParsePlan for the plan in a history, but enforces only the limits that the checkers need.
-// Another version, or the tier of another program, may have played a plan that ParsePlan refuses.
+// ParsePlayedPlan parses the plan stored in a history. Unlike ParsePlan, it enforces only the limits that the checkers
+// require, because the history may come from a different version or a custom tier that accepts other plans.
 func ParsePlayedPlan(text string) (Plan, error) { return parsePlan(text, (*Plan).validatePlayed) }
 
 func parsePlan(text string, validate func(*Plan) error) (Plan, error) {

@@ -9,33 +9,34 @@ import (
 	"unicode"
 )
 
-// These limits keep the run of a plan within the time and the memory of an ordinary machine.
+// Plan limits, chosen to keep running time and memory use practical on a typical machine.
 const (
-	// MaxPlanSize is the largest size of a plan's text in bytes.
+	// MaxPlanSize is the maximum size of a plan in bytes.
 	MaxPlanSize = 1 << 20
-	// MaxLineSize is the largest size of one line in bytes.
+	// MaxLineSize is the maximum length of a line in bytes.
 	MaxLineSize = 4 << 10
 	MaxNodes    = 200
 	MaxClients  = 1000
-	// MaxProcesses bounds the clients on the tier processes, where each client is a process.
+	// MaxProcesses is the maximum number of clients on the processes tier, where each client is a separate process.
 	MaxProcesses = 100
 	MaxNames     = 1000
 	MaxPermits   = 1000
 	MaxFaults    = 10_000
-	// MinClusterNodes and MaxClusterNodes bound the nodes on the tier cluster, where each takes two servers.
+	// MinClusterNodes and MaxClusterNodes limit the number of nodes on the cluster tier, where each node requires two
+	// servers.
 	MinClusterNodes, MaxClusterNodes = 3, 9
-	// MaxLoad bounds the load of a run, which is the product of its nodes, its clients and its duration in TTLs.
+	// MaxLoad is the maximum load of a plan, calculated as nodes * clients * duration / TTL.
 	MaxLoad = 1_000_000
-	// MaxSimLoad bounds the load on the tier sim, where a plan that takes minutes counts as a hang.
+	// MaxSimLoad is the maximum load on the sim tier, which treats a plan that runs for several minutes as hung.
 	MaxSimLoad = 100_000
-	// MaxStackLoad bounds the load on the tier stack, whose embedded nodes are slower than those of the tier sim.
+	// MaxStackLoad is the maximum load on the stack tier, whose embedded nodes are slower than simulated nodes.
 	MaxStackLoad = 20_000
-	// MaxTTLRatio bounds every other TTL and the quarantine, as a multiple of Plan.TTL.
+	// MaxTTLRatio limits all other TTLs and the quarantine duration, as a multiple of Plan.TTL.
 	MaxTTLRatio = 1000
 
 	ShortestTTL = time.Millisecond
 	LongestTTL  = 24 * time.Hour
-	// MaxDuration bounds the Duration, Rest and Patience of a plan, and all times of its faults.
+	// MaxDuration limits a plan's Duration, Rest and Patience, as well as all times and durations in its faults.
 	MaxDuration = 30 * 24 * time.Hour
 
 	minRate, maxRate = 0.01, 100

@@ -6,28 +6,30 @@ import (
 	"time"
 )
 
-// MinHoldWork is the Work of clients whose locks have a MinHold.
+// MinHoldWork is a workload in which clients acquire locks with the MinHold option.
 const MinHoldWork = "minhold"
 
-// LeaderWork is the Work of clients that stand for election with leader.Run.
+// LeaderWork is a workload in which clients campaign for leadership with leader.Run.
 const LeaderWork = "leader"
 
-// MaintenanceWork is the Work of clients that hold locks through all faults of a plan, while rivals ask for the same
-// names. Such a plan claims that its faults are routine: no held lock is lost, and new locks pause for at most
-// MaxPause.
+// MaintenanceWork is a workload in which some clients hold locks throughout the plan's faults while others contend for
+// the same locks. The faults are treated as routine maintenance: held locks must not be lost, and acquisitions must not
+// pause for longer than MaxPause.
 const MaintenanceWork = "maintenance"
 
-// These are the Works of plans about waiting, in which a name that is held or wanted must not delay other calls.
+// Workloads that test waiting behaviour. They verify that a held or requested lock does not delay other calls.
 const (
-	// BankWork has transfers between accounts, while one account is held for long.
+	// BankWork simulates transfers between accounts while one account is locked for a long time.
 	BankWork = "bank"
-	// NestedWork has a client that holds one name while it waits for another. Other clients lock both names as a set.
+	// NestedWork makes one client hold a lock while it waits for a second lock. Other clients acquire both as a
+	// multi-lock.
 	NestedWork = "nested"
-	// DeadlinesWork has calls that all want the same names, and give up when the Patience is over.
+	// DeadlinesWork makes all calls contend for the same locks and time out after Plan.Patience.
 	DeadlinesWork = "deadlines"
-	// LoopsWork locks all names as a set, while other clients lock single names again and again.
+	// LoopsWork acquires all locks as one multi-lock while other clients repeatedly acquire them individually.
 	LoopsWork = "loops"
-	// CronWork has clients that all try the same names at the same time, like hosts with the same cron schedule.
+	// CronWork makes all clients attempt the same locks simultaneously without waiting, like hosts that share a cron
+	// schedule.
 	CronWork = "cron"
 )
 
@@ -40,13 +42,13 @@ var drawnWorks = []string{"", "shared", "permits", "sets", "once", "any"}
 // leaseWorks lists the workloads that a plan with Leases may have.
 var leaseWorks = []string{"", "shared", "permits", "sets"}
 
-// Works are all values of Work.
+// Works returns all valid values of Plan.Work.
 func Works() []string {
 	return append(slices.Clone(drawnWorks), MinHoldWork, LeaderWork, MaintenanceWork, BankWork, NestedWork, DeadlinesWork, LoopsWork, CronWork)
 }
 
-// DrawWork returns the workload of a seed for the tiers that run in real time. A third of the seeds get only exclusive
-// locks, a third get the mixed workload "any", and the rest get a random basic workload.
+// DrawWork selects the workload for a seed on the real-time tiers. One third of the seeds use only exclusive locks, one
+// third use the mixed workload "any", and the rest use a randomly chosen basic workload.
 func DrawWork(seed uint64) string {
 	d := NewDice(seed, 6)
 	if third := d.IntN(3); third < 2 {
@@ -62,8 +64,8 @@ func With(p Plan, more ...Fault) Plan {
 	return p
 }
 
-// WithWork returns the plan with another workload and without Features. It raises Names to the number that the workload
-// needs. If the workload does not support Leases, the plan gets ordinary locks instead.
+// WithWork returns a copy of the plan with the given workload and with Features cleared. It increases Names if the
+// workload requires more lock names. If the workload does not support Leases, the plan uses regular locks instead.
 func (p Plan) WithWork(work string) Plan {
 	if p.Leases && !slices.Contains(leaseWorks, work) {
 		p.Leases = false
@@ -75,7 +77,7 @@ func (p Plan) WithWork(work string) Plan {
 	return p
 }
 
-// WithRates gives the clock of each node a random speed within the drift of the plan.
+// WithRates returns a copy of the plan in which each node has a random clock rate within the plan's drift allowance.
 func (p Plan) WithRates() Plan {
 	d := NewDice(p.Seed, 1)
 	p.Rates = make([]float64, p.Nodes)
@@ -85,9 +87,9 @@ func (p Plan) WithRates() Plan {
 	return p
 }
 
-// WithParts adds partitions between clients and nodes to the plans of half of the seeds. Either single clients are cut
-// off from some nodes for a while, or all clients are at once. In the second case the unreachable nodes shift by one
-// from each client to the next, so that neighbouring clients see different majorities.
+// WithParts adds network partitions between clients and nodes for half of all seeds. It temporarily partitions either
+// individual clients or all clients simultaneously from some of the nodes. In the latter case, the set of unreachable
+// nodes is rotated by one for each client, so that consecutive clients reach different majorities.
 func (p Plan) WithParts() Plan {
 	d := NewDice(p.Seed, 7)
 	switch d.IntN(6) {
@@ -111,9 +113,10 @@ func (p Plan) WithParts() Plan {
 	return p
 }
 
-// WithTTLs gives the clients different TTLs in the plans of some seeds. In such a plan an operator switches the MaxTTL
-// between those TTLs, and nodes restart from a backup or without data. Only a minority of the nodes loses data, because
-// otherwise locks with a TTL above the minimum quarantine are not safe. A TTL above the MaxTTL gives long locks.
+// WithTTLs assigns different TTLs to the clients for some seeds. The resulting plan switches the MaxTTL between these
+// TTLs, as an operator might, and restarts nodes from a backup or without data. Clients whose TTL exceeds the MaxTTL
+// acquire long locks. Only a minority of the nodes lose data, because locks with a TTL above the minimum quarantine
+// would otherwise be unsafe.
 func (p Plan) WithTTLs() Plan {
 	d := NewDice(p.Seed, 17)
 	if d.IntN(6) > 0 || p.Rest > 0 {

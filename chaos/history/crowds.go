@@ -7,22 +7,23 @@ import (
 	"time"
 )
 
-// Crowd describes a hold that began although other holds of the same name should have excluded it.
+// Crowd describes a violation of mutual exclusion: a hold that started while conflicting holds of the same lock were
+// active.
 type Crowd struct {
 	Hold Record
 	// Other is the conflicting hold that ends last.
 	Other Record
 	// Holders is the number of holders when Hold began, including Hold itself.
 	Holders int
-	// Room is the number of holders that are allowed. It is 1 unless all the holds are permits.
+	// Room is the maximum number of holders allowed. It is 1 unless all of the holds are semaphore permits.
 	Room int
 }
 
-// Crowds returns the holds that other holds should have excluded, in the order in which they began. Shared holds do not
-// exclude one another. If holders disagree on the number of permits, the largest number in use counts. One hold may
-// begin at the moment at which another ends.
+// Crowds returns the holds that conflict with an active hold, ordered by start time. Shared holds do not conflict with
+// each other, and a hold may start at the instant that another ends. If holders disagree on the size of a semaphore,
+// the largest size in use applies.
 //
-// It takes O(n log n) steps for n holds, however many of them are simultaneous.
+// Crowds runs in O(n log n) time for n holds, regardless of how many overlap.
 func Crowds(records []Record) (crowds []Crowd) {
 	holds := Held(records)
 	names := map[string]*holders{}

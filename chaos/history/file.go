@@ -12,35 +12,36 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// Version is the version of the file format. ReadAll refuses any other version.
+// Version is the history file format version. ReadAll rejects all other versions.
 const Version = 1
 
-// Header is the first line of a file.
+// Header is the first line of a history file.
 type Header struct {
 	Version int `json:"version"`
 	// Plan is the plan of the run, in the text format of package fault.
 	Plan string `json:"plan"`
-	// Lock names the lock under test: "redlock", a rung of the ladder or a control.
+	// Lock identifies the implementation under test: "redlock", a lock design from package ladder, or a negative
+	// control.
 	Lock string `json:"lock"`
-	// Tokens says that the store checks fencing tokens, so C2 is claimed.
+	// Tokens indicates that the store checks fencing tokens, so fencing (C2) is enforced.
 	Tokens bool `json:"tokens"`
-	// Leases says that the plan stays inside the assumptions of C1, so C1 is claimed.
+	// Leases indicates that the plan satisfies the assumptions of mutual exclusion (C1), so that property is enforced.
 	Leases bool `json:"leases"`
 	// Server is the server version of the nodes.
 	Server string `json:"server,omitempty"`
-	// Progress says that C3 is claimed, and Cost that C4 is. Histories that predate these claims lack the records that
-	// are needed to check them.
+	// Progress enables the liveness checks (C3), and Cost enables the server load check (C4). Histories that predate
+	// these checks do not contain the records that they require.
 	Progress bool `json:"progress,omitempty"`
 	Cost     bool `json:"cost,omitempty"`
-	// RoundTrip is how long a request and its reply take without a fault. If it is set, C3 is claimed for each call,
-	// within bounds that are multiples of RoundTrip. If it is 0 and Lock is set, as in the histories of earlier
-	// versions, the only claim is that some client gets a free name.
+	// RoundTrip is the round-trip time of a request in the absence of faults. If it is set, C3 is checked for each
+	// call, with limits that are multiples of RoundTrip. If it is 0 and Lock is set, as in histories from earlier
+	// versions, C3 requires only that some client acquires a free lock.
 	RoundTrip time.Duration `json:"roundtrip,omitempty"`
-	// ClockSkew is the largest difference between the clocks of the nodes without a fault.
+	// ClockSkew is the maximum difference between the nodes' clocks in the absence of faults.
 	ClockSkew time.Duration `json:"clockskew,omitempty"`
 }
 
-// WriteAll writes a whole history.
+// WriteAll writes a complete history to w.
 func WriteAll(w io.Writer, h Header, records []Record) error {
 	out := bufio.NewWriter(w)
 	lines := json.NewEncoder(out)
@@ -53,11 +54,11 @@ func WriteAll(w io.Writer, h Header, records []Record) error {
 	return out.Flush()
 }
 
-// ReadAll reads as much of a history as it can. If a line is unreadable, it returns the records before that line and an
-// error that names the line. The header is empty if it was itself unreadable.
+// ReadAll reads a history from r. If a line cannot be parsed, it returns the preceding records and an error that
+// includes the line number. If the header cannot be parsed, the returned Header is empty.
 //
-// A last line without a newline is an error too, because the writer was killed and records may be missing. For a
-// history beyond the limits, ReadAll returns ErrTooLarge without a header or records.
+// A missing final newline is also an error, because it indicates that the writer was killed and records may be missing.
+// If the history exceeds the size limits, ReadAll returns ErrTooLarge with no header or records.
 func ReadAll(r io.Reader) (Header, []Record, error) {
 	limited := &limitedReader{source: r}
 	h, records, err := readLines(limited)

@@ -11,14 +11,15 @@ import (
 
 // The size of a history is limited because the checkers keep all of it in memory.
 const (
-	// MaxFileSize is the largest size of a history in bytes.
+	// MaxFileSize is the maximum size of a history in bytes.
 	MaxFileSize = 256 << 20
-	// MaxLineSize leaves room for a header with the largest plan.
+	// MaxLineSize is the maximum length of a line in bytes. It accommodates a header that contains the largest allowed
+	// plan.
 	MaxLineSize = 2 * fault.MaxPlanSize
 	MaxRecords  = 1_000_000
 )
 
-// ErrTooLarge is the error for a history beyond the limits.
+// ErrTooLarge is returned when a history exceeds the size limits.
 var ErrTooLarge = errors.New("history: too large")
 
 var (
@@ -27,8 +28,8 @@ var (
 	errFaults   = fmt.Errorf("%w: more than %d faults, the maximum for a plan", ErrTooLarge, fault.MaxFaults)
 )
 
-// CheckSize reads a history without keeping it, and refuses one with too many bytes or records.
-// ReadAll has the same limits, but has used the memory for a whole history when it reaches them.
+// CheckSize returns an error if a history contains too many bytes or records, without loading it into memory. ReadAll
+// enforces the same limits, but only after it has allocated memory for everything up to the limit.
 func CheckSize(r io.Reader) error {
 	_, err := io.Copy(io.Discard, &limitedReader{source: r})
 	return err

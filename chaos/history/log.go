@@ -15,12 +15,12 @@ type Log struct {
 	sink    func(Record)
 }
 
-// NewLog returns a log for a run that begins now. If sink is not nil, the log passes the records to sink one at a time
-// and does not keep them, so that a long run needs no more memory than a short one.
+// NewLog returns a log for a run that starts now. If sink is not nil, the log passes records to it one at a time
+// instead of storing them, so memory use does not grow with the length of the run.
 func NewLog(sink func(Record)) *Log { return NewLogAt(time.Now(), sink) }
 
-// NewLogAt is like NewLog for a run that began at start, on the monotonic clock of this process. A client that runs in
-// a separate process needs it.
+// NewLogAt is like NewLog, but for a run that started at the given time on this process's monotonic clock. It is
+// intended for clients that run in a separate process.
 func NewLogAt(start time.Time, sink func(Record)) *Log { return &Log{start: start, sink: sink} }
 
 // At converts t to the time since the run began, which is how records store times.
@@ -29,7 +29,7 @@ func (l *Log) At(t time.Time) time.Duration { return t.Sub(l.start) }
 // Now returns the time since the run began.
 func (l *Log) Now() time.Duration { return time.Since(l.start) }
 
-// Start is when the run began.
+// Start returns the start time of the run.
 func (l *Log) Start() time.Time { return l.start }
 
 // Add appends a record to the log, or passes it to the sink if there is one.

@@ -1,9 +1,12 @@
-// Package history records what happened in a run of the chaos suite. A history file has a header followed by one record
-// per line, all in JSON. The tiers write histories, and the checkers and the report read them.
+// Package history records the events of a chaos run. A history file consists of a JSON header line followed by one JSON
+// record per line. Histories are written by the suite's tiers and read by the checkers and the report generator.
 //
-// Times are nanoseconds since the run began, on one monotonic clock.
+// All times are nanoseconds since the start of the run, measured on a single monotonic clock. A hold is the period
+// during which one client holds a lock. A run finishes with a recovery phase, which starts after all faults have been
+// healed.
 //
-// C1 to C4 are the claims of exclusion, fencing, progress and cost: see [github.com/quorumlock/redlock/chaos/check.Claim].
+// C1 to C4 refer to the properties that the suite checks: mutual exclusion, fencing, liveness and server load. See
+// [github.com/quorumlock/redlock/chaos/check.Claim].
 package history
 
 import (
@@ -12,73 +15,74 @@ import (
 	"time"
 )
 
-// Kind says what a record is about.
+// Kind identifies the type of a record.
 type Kind string
 
 const (
-	// Hold records a lock that was acquired, and how it ended. Record.Believed returns the interval in which the client
-	// believed that it held the lock.
+	// Hold records a successful acquisition and whether the lock was released, lost or abandoned in a crash.
+	// Record.Believed returns the interval during which the client considered the lock held.
 	Hold Kind = "hold"
-	// Try records a call that did not get its lock. Text has the error. Outcome is Fail for a plain refusal and Unknown
-	// for any other error.
+	// Try records a failed acquisition, with the error in Text. Outcome is Fail if the call was definitively rejected,
+	// and Unknown for any other error.
 	Try Kind = "try"
-	// Read and Write are accesses to the store that the lock protects, made
-	// with Token. Outcome is Fail where the store refused a stale token, and
-	// Unknown where no answer came.
+	// Read and Write record accesses to the store that the lock protects, using the fencing token in Token. Outcome is
+	// Fail if the store rejected a stale token, and Unknown if it did not respond.
 	Read  Kind = "read"
 	Write Kind = "write"
-	// Fault records a fault that the nemesis injected at Call and healed at Return. Text is the fault as written in the
-	// plan, and Nodes lists the affected nodes.
+	// Fault records a fault that was injected at Call and healed at Return. Text is the fault as written in the plan,
+	// and Nodes lists the affected nodes.
 	Fault Kind = "fault"
-	// Node records that a node changed its state. Text has the new state: "up", "down" or "quarantined".
+	// Node records a change in a node's state. Text is the new state: "up", "down" or "quarantined".
 	Node Kind = "node"
-	// Event records an event that a Locker reported to its observer. Text has the kind of the event.
+	// Event records an event that a Locker reported to its observer. Text is the event kind.
 	Event Kind = "event"
-	// Recover records the attempt to acquire Name in the last phase of a run, after all faults were healed.
+	// Recover records an attempt to acquire Name during the recovery phase, after all faults have been healed.
 	Recover Kind = "recover"
 	// Leftover records a key that was still on a node after all locks were released. Name is the key. A correct run has
 	// no such record.
 	Leftover Kind = "leftover"
-	// Final is the value that the store had for Name at the end.
+	// Final records the store's value for Name at the end of the run.
 	Final Kind = "final"
-	// Visit records a short-lived client of the last phase, which behaves like a cron job. The client starts, tries
-	// once to lock Name, releases the lock if it got it, and closes.
+	// Visit records a short-lived client in the recovery phase. Like a cron job, the client starts, makes one attempt
+	// to acquire Name, releases the lock if it succeeded, and shuts down.
 	Visit Kind = "visit"
-	// Load records the work of one node from Call to Return. Value is the number of scripts that it ran for clients.
+	// Load records the load on one node between Call and Return. Value is the number of scripts that the node ran for
+	// clients.
 	Load Kind = "load"
-	// Candidacy records a call of leader.Run for the election Name. Each term as leader is recorded as a Hold. Outcome
-	// is OK if the call returned after its context had ended, and Fail if it returned earlier. Text has the error.
+	// Candidacy records a call to leader.Run for the election identified by Name. Each leadership term is recorded as a
+	// Hold. Outcome is OK if the call returned after its context was cancelled, and Fail if it returned earlier. Text
+	// contains the error.
 	Candidacy Kind = "candidacy"
-	// Interrupt says that the run was ended early, so that its last phase is missing in
-	// whole or in part.
+	// Interrupt records that the run was interrupted, so the recovery phase is missing or incomplete.
 	Interrupt Kind = "interrupt"
 )
 
-// Outcome is the result of an operation. An operation without an answer is Unknown, because it may or may not have
-// taken effect.
+// Outcome is the result of an operation. It is Unknown if there was no response, because the operation may or may not
+// have taken effect.
 type Outcome string
 
-// These are the values of Outcome.
+// Possible outcomes.
 const (
 	OK      Outcome = "ok"
 	Fail    Outcome = "fail"
 	Unknown Outcome = "unknown"
 )
 
-// These are the values of Record.How, which says how a hold ended.
+// Values for Record.How, which describes how a hold ended.
 const (
-	// Released means that the holder called Unlock in time.
+	// Released means that the holder called Unlock while the lock was still valid.
 	Released = "released"
-	// Lost means that the holder was told of the loss, or noticed that Until had passed.
+	// Lost means that the holder was notified of the loss or detected that the lock had expired.
 	Lost = "lost"
 	// Crashed means that the holder's process was killed.
 	Crashed = "crashed"
 )
 
-// Mode says how a hold shares its name with other holds. A name belongs to a lock or to a semaphore, never to both.
+// Mode specifies whether a hold is exclusive, shared or a semaphore permit. The same name is never used for both a lock
+// and a semaphore.
 type Mode string
 
-// These are the values of Mode. Histories that predate Shared and Permit have only Exclusive.
+// Lock modes. Histories that predate Shared and Permit contain only Exclusive.
 const (
 	Exclusive Mode = ""
 	// Shared holds may overlap with other shared holds.
@@ -87,55 +91,56 @@ const (
 	Permit Mode = "permit"
 )
 
-// Record is one line of a history. Kind decides which fields apply, and the other fields are omitted.
+// Record is a single line of a history. Kind determines which fields are used, and the others are omitted.
 type Record struct {
 	Kind Kind `json:"kind"`
-	// Client is the number of the client, counted from 1.
+	// Client identifies the client. Clients are numbered from 1.
 	Client int `json:"client,omitempty"`
-	// Nodes has the numbers of the nodes, counted from 1.
+	// Nodes identifies the nodes involved. Nodes are numbered from 1.
 	Nodes  []int         `json:"nodes,omitempty"`
 	Name   string        `json:"name,omitempty"`
 	Call   time.Duration `json:"call"`
 	Return time.Duration `json:"return,omitempty"`
 
-	// These fields describe a Hold. Until is the last expiry time that the holder knew. End is when the holder called
-	// Unlock or noticed the loss. Freed is when Unlock returned.
+	// These fields apply to Hold records. Until is the last expiry time known to the holder. End is when the holder
+	// called Unlock or detected the loss, and Freed is when Unlock returned.
 	Until time.Duration `json:"until,omitempty"`
 	End   time.Duration `json:"end,omitempty"`
 	Freed time.Duration `json:"freed,omitempty"`
 	How   string        `json:"how,omitempty"`
 	Token uint64        `json:"token,omitempty"`
 
-	// These fields describe a Hold with a MinHold. The MinHold counts from the moment of acquisition, which lies
-	// between Acquired and Return. That moment is not before Call either, unless the lock was downgraded.
+	// These fields apply to Hold records with a MinHold. The MinHold is measured from the acquisition, which occurred
+	// between Acquired and Return. Unless the lock was downgraded, the acquisition also occurred no earlier than Call.
 	MinHold  time.Duration `json:"minhold,omitempty"`
 	Acquired time.Duration `json:"acquired,omitempty"`
 
-	// These fields describe a Hold, a Try or a Recover. Permits is the size of the semaphore. Set is the number of
-	// names that the call asked for together, including Name.
+	// These fields apply to Hold, Try and Recover records. Permits is the size of the semaphore. Set is the number of
+	// locks in a multi-lock, including Name.
 	Mode    Mode `json:"mode,omitempty"`
 	Permits int  `json:"permits,omitempty"`
 	Set     int  `json:"set,omitempty"`
 
-	// Retries is how often the client of a Hold or a Try has called Resume again, because there was no quorum.
+	// Retries is the number of times that the client retried Resume because no quorum was available. It applies to Hold
+	// and Try records.
 	Retries int `json:"retries,omitempty"`
 
-	// These fields describe a Hold or a Try. Names lists all names of a set. Once marks a call that does not wait, such
-	// as TryLock. Granted is when the library granted the lock, if the call then went on to move the lock to another
-	// process.
+	// These fields apply to Hold and Try records. Names lists all locks in a multi-lock. Once indicates a non-blocking
+	// call such as TryLock. Granted is the original acquisition time if the call subsequently transferred the lock to
+	// another process.
 	Names   []string      `json:"names,omitempty"`
 	Once    bool          `json:"once,omitempty"`
 	Granted time.Duration `json:"granted,omitempty"`
 
-	// Features lists the features that a Hold or a Try used, spelled as in plans.
+	// Features lists the features used by a Hold or Try, under the same names as in plans.
 	Features []string `json:"features,omitempty"`
-	// Early says that a Hold was lost before its Lease or MaxHold was over, and not by Close. Histories of
-	// earlier versions never say so.
+	// Early indicates that the lock was lost before its Lease or MaxHold had elapsed, for a reason other than Close. It
+	// applies to Hold records, and is never set in histories from earlier versions.
 	Early bool `json:"early,omitempty"`
 
-	// These fields describe a Read, a Write or a Final. Value is the value that was read or written. Saw is the value
-	// that the client had read before a Write. Order is the position of the access among all accesses to the name that
-	// the store accepted.
+	// These fields apply to Read, Write and Final records. Value is the value read or written, and Saw is the value
+	// that the client had read before a Write. Order is the sequence number of the access among all accesses to Name
+	// that the store accepted.
 	Value int64 `json:"value,omitempty"`
 	Saw   int64 `json:"saw,omitempty"`
 	Order int64 `json:"order,omitempty"`
@@ -156,7 +161,7 @@ func (r Record) Believed() (from, to time.Duration) {
 	return r.Return, min(r.End, r.Until)
 }
 
-// Held returns the holds whose Believed interval is not empty, in the order in which they began.
+// Held returns the holds with a non-empty Believed interval, ordered by start time.
 func Held(records []Record) (holds []Record) {
 	for _, r := range records {
 		if r.Kind == Hold && r.Return < End(r) {
@@ -167,7 +172,7 @@ func Held(records []Record) (holds []Record) {
 	return holds
 }
 
-// End returns when the client of a hold stopped believing that it held the lock.
+// End returns the end of the hold's Believed interval.
 func End(h Record) time.Duration {
 	_, to := h.Believed()
 	return to

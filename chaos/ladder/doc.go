@@ -1,15 +1,18 @@
-// Package ladder shows that the checkers find the flaws of well-known Redis locks. Each lock is a rung of a ladder. The
-// rungs lead from a bare SETNX on one server to a lock with a renewing watchdog, and then to a majority without and
-// with the restart guard. Each rung improves on the one below, but has a flaw that a schedule shows on real servers.
-// The exception is the last rung: it is this library, and must pass every schedule.
+// Package ladder demonstrates that the chaos suite detects the flaws in well-known Redis lock designs. The designs form
+// a ladder of increasingly robust steps, or rungs: from a plain SETNX on one server, through a lock renewed by a
+// watchdog, to a quorum lock without and then with the restart guard. Each rung except the last has a flaw that a
+// scripted sequence of events, called a schedule, reproduces on real servers. The last rung is this library, which must
+// pass every schedule.
 //
-// The lower rungs contain their usual mistakes on purpose. Do not use them as locks.
+// The other rungs are deliberately incorrect. Do not use them in applications.
 //
-// # How long a lock counts as held
+// # Lock validity
 //
-// A lock counts as held for as long as its user would rely on it. Below the watchdog rung, a holder does not track
-// time. It works until it unlocks, even if the key has expired, so Until lies in the far future. With the watchdog, a
-// holder relies on the lock as Redisson's users do: for one TTL from the acquisition or the last confirmed renewal.
-// That TTL runs on the holder's clock from just before the command was sent. The holder is also told when a renewal
-// finds the lock gone.
+// A lock is considered held for as long as an application would rely on it. In the designs before the watchdog, the
+// holder does not track expiry. It keeps working until it unlocks, even if the key has expired, so Until returns a time
+// in the distant future.
+//
+// With the watchdog, as in Redisson, the holder relies on the lock for one TTL after the acquisition or the last
+// confirmed renewal. The TTL is measured on the holder's clock, starting just before the command is sent. The holder is
+// also notified if a renewal detects that the lock was lost.
 package ladder

@@ -18,9 +18,11 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Run plays each flawed rung under the schedule that shows its flaw, and this library under all schedules, on real
-// redis-server processes. The expected result is a finding on every rung but the last. The error reports schedules that
-// could not be played. If ctx ends, Run returns the error of ctx and only the rungs that already have a finding.
+// Run tests each flawed rung with the schedule that exposes its flaw, and tests this library with all schedules, using
+// real redis-server processes. Every rung except the last is expected to produce a finding.
+//
+// Run returns an error if a schedule could not be executed. If ctx is cancelled, it returns ctx.Err() and only the
+// rungs that have already produced a finding.
 func Run(ctx context.Context) ([]report.Rung, error) {
 	found := make([]report.Rung, len(Rungs()))
 	var errs error

@@ -9,10 +9,10 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Rung is one step of the ladder.
+// Rung is one lock design in the ladder.
 type Rung struct {
 	Title string
-	// Flaw says in a few words what goes wrong. It is empty for this library.
+	// Flaw briefly describes how the design fails. It is empty for this library.
 	Flaw string
 
 	// shownBy is the name of the schedule that shows the flaw.
@@ -21,7 +21,7 @@ type Rung struct {
 	single single
 }
 
-// Rungs returns all rungs, the lowest first.
+// Rungs returns all rungs, starting with the simplest.
 func Rungs() []Rung {
 	const freesNext = "the key expires while the holder is still working, and that holder's DEL releases the next holder's lock"
 	return []Rung{
@@ -54,10 +54,10 @@ func (r Rung) nodes() int {
 	return 5
 }
 
-// Open returns the rung's Locker for one client process. A rung for one master uses only clients[0]. Locks have the
-// given TTL unless a call asks for a Lease. The function close leaves the clients open.
+// Open returns a Locker that implements the rung for one client process. Single-server designs use only clients[0].
+// Locks use the given TTL unless a call specifies a Lease. The returned close function does not close the clients.
 //
-// The last rung has the restart guard, so new masters vote only after Bootstrap or after one TTL.
+// The last rung uses the restart guard, so new masters do not vote until Bootstrap is called or one TTL has elapsed.
 func (r Rung) Open(clients []redis.UniversalClient, ttl time.Duration) (lock workload.Locker, close func(), err error) {
 	if r.nodes() == 1 {
 		r.single.db, r.single.ttl = clients[0], ttl

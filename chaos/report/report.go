@@ -1,20 +1,21 @@
-// Package report writes the results of a run of the chaos suite: report.html for people, summary.json for programs, and
-// junit.xml and summary.md for CI systems. The page is a single file that has no scripts and loads nothing, so it can
-// be mailed, archived and opened years later.
+// Package report writes the results of a chaos run as an HTML page (report.html), as machine-readable JSON
+// (summary.json), and in two formats for CI systems (junit.xml and summary.md). The HTML page is self-contained, with
+// no scripts or external resources, so it can be shared and archived as a single file.
 //
-// The types are plain data. The code that ran the suite fills them in.
+// The types in this package are plain data structures that the caller populates.
 //
-// C1 to C4 are the properties mutual exclusion, fencing, liveness and server load: see [github.com/quorumlock/redlock/chaos/check.Claim].
+// C1 to C4 refer to the properties that the suite checks: mutual exclusion, fencing, liveness and server load. See
+// [github.com/quorumlock/redlock/chaos/check.Claim].
 package report
 
 import "time"
 
-// Verdict is the result of a claim, a check or a whole run. Violated is worse than Undecided, and Undecided is worse
-// than OK. An unknown value counts as Undecided.
+// Verdict is the result for a property, a check or an entire run. In increasing order of severity, the verdicts are OK,
+// Undecided and Violated. Unrecognized values are treated as Undecided.
 type Verdict string
 
-// These are the verdicts. NotClaimed is for a claim that was not made, such as C1 in a run outside its assumptions. It
-// never affects a combined verdict.
+// Possible verdicts. NotClaimed means that a property does not apply, such as C1 in a run that violates its
+// assumptions. It never affects a combined verdict.
 const (
 	OK         Verdict = "ok"
 	Violated   Verdict = "violated"
@@ -22,11 +23,11 @@ const (
 	NotClaimed Verdict = "not claimed"
 )
 
-// Report has the results of one run of the suite. In JSON all durations are nanoseconds.
+// Report contains the results of a chaos run. Durations are encoded in JSON as nanoseconds.
 type Report struct {
 	// Command is the command line that reproduces the run.
 	Command string `json:"command"`
-	// Seed is the seed that the command was given or chose at random.
+	// Seed is the run's seed, either specified on the command line or chosen at random.
 	Seed     uint64        `json:"seed"`
 	Began    time.Time     `json:"began"`
 	Took     time.Duration `json:"took_ns"`
@@ -39,13 +40,13 @@ type Report struct {
 
 	Timelines []Timeline `json:"timelines,omitempty"`
 
-	// NotCovered has a sentence for each thing that this run does not test, in addition to the assumptions that the
-	// page always lists. Skipped lists the parts that could have run but did not.
+	// NotCovered describes the limitations of this run, one sentence each. The HTML report shows them in addition to
+	// the standard assumptions. Skipped lists the parts of the suite that were not run.
 	NotCovered []string `json:"not_covered,omitempty"`
 	Skipped    []Skip   `json:"skipped,omitempty"`
 }
 
-// Versions has the versions of the software in the run.
+// Versions identifies the software used in a run.
 type Versions struct {
 	Library string `json:"library"`
 	Go      string `json:"go"`
@@ -54,21 +55,23 @@ type Versions struct {
 	Platform string `json:"platform,omitempty"`
 }
 
-// Skip describes a part of the suite that did not run. An interrupted run has a Skip for the remainder.
+// Skip describes a part of the suite that did not run. If a run is interrupted, the remaining work is reported as a
+// Skip.
 type Skip struct {
 	What string `json:"what"`
 	Why  string `json:"why"`
-	// Failed says that the part should have run but could not.
+	// Failed indicates that this part was supposed to run but could not.
 	Failed bool `json:"failed,omitempty"`
 }
 
-// Tier has the results of all runs on one tier, such as core, sim, stack, processes, docker or a user's own nodes.
+// Tier contains the results for one test environment, such as core, sim, stack, processes, docker or the user's own
+// nodes.
 type Tier struct {
 	Name string `json:"name"`
-	// What describes the tier in one line.
+	// What is a one-line description of the tier.
 	What string `json:"what"`
 	Runs int    `json:"runs"`
-	// Unit names what Runs counts, such as schedules or rounds.
+	// Unit is the unit of Runs, such as "schedules" or "rounds".
 	Unit      string        `json:"unit"`
 	FirstSeed uint64        `json:"first_seed"`
 	LastSeed  uint64        `json:"last_seed"`
@@ -76,58 +79,60 @@ type Tier struct {
 
 	// Holds counts the locks that were acquired.
 	Holds int `json:"holds"`
-	// Tries counts the calls that got no lock.
+	// Tries counts the calls that did not acquire a lock.
 	Tries      int            `json:"tries"`
 	Faults     map[string]int `json:"faults,omitempty"`
 	Failpoints int            `json:"failpoint_hits"`
 
-	// DoubleGrants and StaleWrites count only violations of a claim. Two holders in a run outside the assumptions of C1
-	// are not counted.
+	// DoubleGrants and StaleWrites count only violations of properties that apply to the run. For example, overlapping
+	// holders are not counted if the plan violates the assumptions of C1.
 	DoubleGrants int `json:"double_grants"`
 	StaleWrites  int `json:"stale_writes"`
 
 	Checks   []Check `json:"checks"`
 	Coverage []Floor `json:"coverage,omitempty"`
-	// Errors lists the actions that the target failed to carry out. With any such error, the run tested less than it
-	// planned.
+	// Errors lists the operations that failed in the test environment. If it is not empty, some of the planned testing
+	// did not take place.
 	Errors []string `json:"errors,omitempty"`
 
 	// WarnedPlans counts the plans whose only findings are minor timing findings. It is zero in a strict run, which
 	// reports all findings in Checks.
 	WarnedPlans int `json:"warned_plans,omitempty"`
-	// Warnings has the first finding of each of those plans, up to a limit. Warnings do not affect the verdict.
+	// Warnings contains the first finding of each plan counted in WarnedPlans, up to a limit. Warnings do not affect
+	// the verdict.
 	Warnings []Finding `json:"warnings,omitempty"`
-	// TooManyWarnings says that WarnedPlans is more than one plan and more than 1 % of the plans. The findings are then
-	// reported as violations in Checks, and Warnings is empty.
+	// TooManyWarnings indicates that WarnedPlans exceeds both one plan and 1% of all plans. In that case, the findings
+	// are reported as violations in Checks, and Warnings is empty.
 	TooManyWarnings bool `json:"too_many_warnings,omitempty"`
 
 	// InvalidPlans counts the plans in which a fault could not be injected or healed. They are included in Runs, but do
 	// not count towards Coverage.
 	InvalidPlans int `json:"invalid_plans,omitempty"`
-	// InjectionErrors has the seed and the error of the first few invalid plans. They do not affect the verdict.
+	// InjectionErrors contains the seed and error for the first few invalid plans. These errors do not affect the
+	// verdict.
 	InjectionErrors []string `json:"injection_errors,omitempty"`
 }
 
-// Check is what one checker said of all runs of a tier.
+// Check is the combined result of one checker across all runs on a tier.
 type Check struct {
 	Name string `json:"name"`
-	// Claim is one of C1 to C4, or empty if the checker judges no claim.
+	// Claim is the property checked (C1 to C4), or empty if the checker is not tied to a property.
 	Claim   string  `json:"claim,omitempty"`
 	Verdict Verdict `json:"verdict"`
-	// Checked counts the records or vote vectors that were judged.
+	// Checked is the number of records or vote combinations examined.
 	Checked int `json:"checked"`
-	// Found counts all findings, of which Findings may have only the first few.
+	// Found is the total number of findings. Findings may contain only the first few.
 	Found    int       `json:"found"`
 	Findings []Finding `json:"findings,omitempty"`
 }
 
-// Finding is one thing that a checker found, and how to see it again.
+// Finding describes a problem detected by a checker and how to reproduce it.
 type Finding struct {
 	// Kind is the checker's name for this kind of finding, such as "double grant". It may be empty.
 	Kind string `json:"kind,omitempty"`
-	// Claim is one of C1 to C4, or empty if the checker judges no claim.
+	// Claim is the property checked (C1 to C4), or empty if the checker is not tied to a property.
 	Claim string `json:"claim,omitempty"`
-	// Text describes the finding in a sentence.
+	// Text is a human-readable description of the finding.
 	Text string `json:"text"`
 	Seed uint64 `json:"seed"`
 	// Plan is the path of the plan file.
@@ -138,14 +143,14 @@ type Finding struct {
 	Replay string `json:"replay,omitempty"`
 }
 
-// Floor is a number that must be reached for a run to count.
+// Floor is a coverage requirement: Got is the observed number of events, and Want is the minimum required to pass.
 type Floor struct {
 	Name string `json:"name"`
 	Got  int    `json:"got"`
 	Want int    `json:"want"`
 }
 
-// Cell summarises the runs of one configuration that had one kind of fault.
+// Cell aggregates the results of all plans that injected a given kind of fault in a given configuration.
 type Cell struct {
 	Fault string `json:"fault"`
 	// Config describes the configuration, for example "no persistence, guard on".
@@ -157,43 +162,44 @@ type Cell struct {
 	// C3 and C4 are empty if they were not checked.
 	C3 Verdict `json:"c3,omitempty"`
 	C4 Verdict `json:"c4,omitempty"`
-	// Availability is a fraction from 0 to 1. It divides the periods in which a client held a name by the periods in
-	// which a client wanted or held it.
+	// Availability is the number of intervals in which a lock was held, divided by the number in which it was requested
+	// or held. It ranges from 0 to 1.
 	Availability float64 `json:"availability"`
-	// RecoveryP50 and RecoveryP99 are percentiles of the time from the start of a fault until a call made after that
-	// start first got a lock. Both are 0 if the time was not measured.
+	// RecoveryP50 and RecoveryP99 are percentiles of the recovery time, measured from the start of a fault until a lock
+	// requested after that point is first acquired. Both are 0 if recovery was not measured.
 	RecoveryP50 time.Duration `json:"recovery_p50_ns,omitempty"`
 	RecoveryP99 time.Duration `json:"recovery_p99_ns,omitempty"`
-	// Never counts the faults after which no lock was acquired in their run. Such a fault either came near the end of
-	// the run or made locking impossible.
+	// Never counts the faults that were not followed by any acquisition, either because they occurred near the end of a
+	// run or because they made locking impossible.
 	Never int `json:"never_recovered,omitempty"`
 }
 
-// Control is a lock with a known flaw, which the suite must find.
+// Control is the result of a negative control: a version of the library with a deliberate bug that the suite must
+// detect.
 type Control struct {
 	Name string `json:"name"`
-	// Changed says what was changed in the library to create the flaw.
+	// Changed describes the modification that introduces the bug.
 	Changed string `json:"changed"`
 	Caught  bool   `json:"caught"`
-	// Evidence says in a sentence what the suite found.
+	// Evidence is a one-sentence description of the suite's finding.
 	Evidence string `json:"evidence,omitempty"`
-	// Schedule is the text of the plan that exposes the flaw.
+	// Schedule is the text of the plan that exposes the bug.
 	Schedule string `json:"schedule,omitempty"`
-	// Directed is the result of playing Schedule.
+	// Directed is the result of running Schedule.
 	Directed *Detection `json:"directed,omitempty"`
 	// Random is the result of searching with random schedules.
 	Random *Detection `json:"random,omitempty"`
 }
 
-// Detection is the result and the cost of one search for a flaw. A nil Detection means that the search was not run.
+// Detection records the outcome and cost of a search for a bug. A nil Detection means that the search was not run.
 type Detection struct {
 	Found bool `json:"found"`
-	// Seeds counts the schedules that were run, up to the one that exposed the flaw.
+	// Seeds is the number of schedules that were run until the bug was detected.
 	Seeds int           `json:"seeds"`
 	Took  time.Duration `json:"took_ns"`
 }
 
-// Rung is one lock of the ladder.
+// Rung is the result for one of the lock designs in [github.com/quorumlock/redlock/chaos/ladder].
 type Rung struct {
 	Name string `json:"name"`
 	// Flaw describes the flaw that the suite must find. It is empty for this library.

@@ -7,19 +7,19 @@ import (
 	"slices"
 )
 
-// Totals has the numbers in the headline of the report.
+// Totals contains the summary counts shown at the top of the report.
 type Totals struct {
 	Acquisitions int `json:"acquisitions"`
 	Faults       int `json:"faults"`
 	Kinds        int `json:"kinds"`
 	DoubleGrants int `json:"double_grants"`
 	StaleWrites  int `json:"stale_writes"`
-	// Caught and Controls also count the rungs of the ladder that have a flaw.
+	// Caught and Controls include both the negative controls and the flawed lock designs in the ladder.
 	Caught   int `json:"controls_caught"`
 	Controls int `json:"controls"`
 }
 
-// Totals adds up the results of all tiers, controls and rungs.
+// Totals aggregates the results of all tiers, negative controls and ladder steps.
 func (r *Report) Totals() (t Totals) {
 	kinds := map[string]bool{}
 	for _, tier := range r.Tiers {
@@ -40,7 +40,7 @@ func (r *Report) Totals() (t Totals) {
 	return t
 }
 
-// String returns the headline of the report.
+// String formats the totals as a one-line summary.
 func (t Totals) String() string {
 	controls := ifElse(t.Controls > 0, fmt.Sprintf("%d/%d controls caught", t.Caught, t.Controls), "no controls run")
 	return fmt.Sprintf("%s, %s of %s, %s, %s; %s",
@@ -48,13 +48,13 @@ func (t Totals) String() string {
 		count(t.DoubleGrants, "double grant"), count(t.StaleWrites, "stale write"), controls)
 }
 
-// Claim is the verdict on one of the claims, over all that ran.
+// Claim is the overall verdict for a property.
 type Claim struct {
 	Name    string  `json:"name"`
 	Verdict Verdict `json:"verdict"`
 }
 
-// Claims returns the combined verdict on each claim that has a check, sorted by name.
+// Claims returns the combined verdict for each property that has a check, sorted by name.
 func (r *Report) Claims() (list []Claim) {
 	all := map[string]Verdict{}
 	for _, t := range r.Tiers {
@@ -69,7 +69,7 @@ func (r *Report) Claims() (list []Claim) {
 	return list
 }
 
-// And returns the worse of two verdicts. The result is NotClaimed only if both verdicts are.
+// And returns the more severe of two verdicts. It returns NotClaimed only if both are NotClaimed.
 func (v Verdict) And(w Verdict) Verdict {
 	for _, worst := range []Verdict{Violated, Undecided, OK} {
 		if v.known() == worst || w.known() == worst {
@@ -79,8 +79,8 @@ func (v Verdict) And(w Verdict) Verdict {
 	return NotClaimed
 }
 
-// Judge returns the verdict on the whole run, and a sentence for each reason why it is not OK. A run that tested too
-// little, or whose checkers missed a control, is Undecided at best.
+// Judge returns the overall verdict and, unless it is OK, the reasons for it. A run with insufficient coverage or a
+// missed negative control is Undecided, or Violated if it also found a violation.
 func (r *Report) Judge() (Verdict, []string) {
 	// Programs read these reasons in summary.json, so they refer to the properties as C1 to C4.
 	return combine(r.results(func(claim string) string { return claim }))

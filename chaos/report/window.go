@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Timeline is a part of one history that the page draws.
+// Timeline is an excerpt of a history that the HTML report displays as a chart.
 type Timeline struct {
 	// Title identifies the history by its tier and seed.
 	Title string `json:"title"`
@@ -32,7 +32,7 @@ type Window struct {
 	To   time.Duration `json:"to_ns"`
 }
 
-// Mark locates a finding on a timeline. Name is empty if the finding is not about one lock.
+// Mark locates a finding on a timeline. Name is empty if the finding does not concern a specific lock.
 type Mark struct {
 	Name string        `json:"name,omitempty"`
 	From time.Duration `json:"from_ns"`
@@ -42,8 +42,9 @@ type Mark struct {
 	Kind string `json:"kind,omitempty"`
 }
 
-// Worst chooses the most interesting window of a history, and returns the reason for the choice. The window surrounds
-// the earliest mark or double grant. If there is neither, it is the window in which the most faults begin.
+// Worst selects the most relevant window of a history and returns it with the reason for the selection. The window
+// surrounds the earliest mark or double grant. If there is neither, Worst selects the window in which the most faults
+// start.
 func Worst(records []history.Record, marks []Mark, width time.Duration) (Window, string) {
 	end := time.Duration(0)
 	var starts []time.Duration

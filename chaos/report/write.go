@@ -19,7 +19,7 @@ var templates embed.FS
 //go:embed style.css
 var style template.CSS
 
-// These are the names of the files that Write creates.
+// Names of the files that Write creates.
 const (
 	HTML     = "report.html"
 	JSON     = "summary.json"
@@ -62,8 +62,9 @@ type summary struct {
 	*Report
 }
 
-// Write creates report.html, summary.json, summary.md and junit.xml in dir, and creates dir if it is missing. It writes
-// the files in that order and stops at the first error, so that a failed call writes no junit.xml that reports success.
+// Write writes report.html, summary.json, summary.md and junit.xml to dir, creating the directory if necessary. It
+// writes the files in that order and stops at the first error, so a failed call never produces a junit.xml that reports
+// success.
 func Write(dir string, r *Report) error {
 	s := summarise(r)
 	var html bytes.Buffer
