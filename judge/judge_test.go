@@ -74,17 +74,17 @@ func TestModel(t *testing.T) {
 func TestWhatCannotBeJudgedIsUndecided(t *testing.T) {
 	good := writer(1, 2, 3, 1)
 	for _, c := range []struct{ history, reason string }{
-		{"", "nobody held"},
-		{fenced(), "nobody held"},
-		{fenced(writer(1, 6, 7, 1, lostWithExpiry(6))), "nobody held"},
-		{fencedHeader + good, "cut off"},
+		{"", "no client held"},
+		{fenced(), "no client held"},
+		{fenced(writer(1, 6, 7, 1, lostWithExpiry(6))), "no client held"},
+		{fencedHeader + good, "truncated"},
 		{fenced(good) + `{"kind":`, "line 4: unexpected end"},
 		{fenced(good) + strings.Repeat(" ", maxLineSize), "too long"},
 		{`{"version":2,"tokens":true}`, "expected a version 1 history header"},
 		{`{"version":1}`, "expected a version 1 history header"},
 		{fenced(good, writer(4, 5, 6, 2, `"kind":"force-unlock"`)), `line 3: unsupported record kind "force-unlock"`},
-		{fenced(good, writer(4, 5, 6, 2, `"mode":"permit"`)), `the mode "permit"`},
-		{fenced(good, writer(4, 5, 6, 2, `"how":"forced"`)), `ends as "forced"`},
+		{fenced(good, writer(4, 5, 6, 2, `"mode":"permit"`)), `lock mode "permit"`},
+		{fenced(good, writer(4, 5, 6, 2, `"how":"forced"`)), `unsupported value "forced"`},
 		{fenced(good, writer(4, 5, 6, 2, `"name":""`)), "no name"},
 		{fenced(good, writer(4, 5, 6, 2, lostWithExpiry(0))), "no expiry"},
 		{fenced(good, writer(5, 4, 6, 2)), "returns before"},

@@ -69,13 +69,13 @@ func TestLimits(t *testing.T) {
 		{"fault 1s node 1 jump -720h", "fault 1s node 1 jump -721h", ": clock step"},
 		{"fault 1s +1s node 1 slow 0s", "fault 1s +1s node 1 slow -1s", ": delay"},
 		{"fault 1s client all sleep 720h", "fault 1s client all sleep 721h", ": delay"},
-		{"fault 1s client all set-maxttl 1000s", "fault 1s client all set-maxttl 1001s", "the MaxTTL"},
+		{"fault 1s client all set-maxttl 1000s", "fault 1s client all set-maxttl 1001s", ": MaxTTL"},
 		{"fault 1s node 1,2 flush", "fault 1s node 1,1 flush", "listed twice"},
-		{"fault 1s +1s node ? cut on extend after 5", "fault 1s +1s node ? cut on extend after 6", "there are 5 nodes"},
+		{"fault 1s +1s node ? cut on extend after 5", "fault 1s +1s node ? cut on extend after 6", "the plan has only 5 nodes"},
 		{strings.Repeat(flush, MaxFaults), strings.Repeat(flush, MaxFaults+1), "10001 faults"},
-		{strings.Repeat("#", MaxLineSize), strings.Repeat("#", MaxLineSize+1), "line 13: more than 4096 bytes"},
-		{padding, padding + "\n", "more than 1 MiB"},
-		{"", strings.Repeat("fault 1s node 9 flush\n", 1000), "there are 5 nodes"},
+		{strings.Repeat("#", MaxLineSize), strings.Repeat("#", MaxLineSize+1), "line 13: length exceeds 4096 bytes"},
+		{padding, padding + "\n", "size exceeds 1 MiB"},
+		{"", strings.Repeat("fault 1s node 9 flush\n", 1000), "the plan has only 5 nodes"},
 	} {
 		if _, err := ParsePlan(base(1).String() + c.good); err != nil {
 			t.Errorf("%.50q: %v", c.good, err)

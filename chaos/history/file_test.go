@@ -48,7 +48,7 @@ func TestBadFiles(t *testing.T) {
 	}{
 		{"", "is empty", 0},
 		{strings.Replace(file, `"version":1`, `"version":2`, 1), "line 1: unsupported format version 2, expected version 1", 0},
-		{strings.Replace(file, `"version":1,`, "", 1), "line 1: version 0", 0},
+		{strings.Replace(file, `"version":1,`, "", 1), "line 1: unsupported format version 0", 0},
 		{file[:40], "line 1", 0},
 		{file[:len(file)-9], "line 3", 1},
 		{file[:len(file)-1], "line 3: the file is truncated", 2},
@@ -57,7 +57,7 @@ func TestBadFiles(t *testing.T) {
 		{file + `{"kind":"try","call":1} {}` + "\n", "line 4", 2},
 		{file + `{"kind":"try","call":"soon"}` + "\n", "line 4", 2},
 		// A line may hold a plan of a megabyte, but the reader gives up on an endless line.
-		{strings.Replace(file, "nodes 5", strings.Repeat("x", 1<<20), 1) + strings.Repeat("x", MaxLineSize+1), "line 4: more than 2 MiB", 2},
+		{strings.Replace(file, "nodes 5", strings.Repeat("x", 1<<20), 1) + strings.Repeat("x", MaxLineSize+1), "line 4: length exceeds 2 MiB", 2},
 		{file + `{"kind":"fault","nodes":[1` + strings.Repeat(",1", 200) + "]}\n", "line 4: more than 200 nodes", 2},
 	} {
 		h, got, err := ReadAll(strings.NewReader(c.text))

@@ -1,6 +1,6 @@
-// Package probe has the directed schedules that catch the controls. A schedule is a Go function in which
-// clients, usually named a, b and c, take locks while the function injects faults at chosen moments.
+// Package probe contains the directed tests for the negative controls. Each test runs a schedule: a Go function that
+// injects faults at specific moments while clients, usually named a, b and c, acquire locks.
 //
-// The package consists of tests. TestClean plays every schedule on the unchanged library, and must find
-// nothing. TestControl is run by package controls, which builds this package against the broken library.
+// The package contains only tests. TestClean runs every schedule against the unmodified library and expects no
+// findings. TestControl is run by package controls, which builds this package against the patched library.
 package probe
