@@ -108,7 +108,7 @@ func (c *recheckCommand) Run(streams cli.Streams) int {
 	for _, result := range summary.Results {
 		waived := ""
 		if result.Waived {
-			waived = ", not guaranteed"
+			waived = ", not claimed"
 		}
 		property := ""
 		if result.Claim != "" {

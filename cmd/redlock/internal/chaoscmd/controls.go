@@ -33,7 +33,7 @@ func (s *session) runOnSimplerAlgorithms() {
 	}
 	s.report.Ladder = rungs
 	for _, rung := range rungs {
-		fmt.Fprintf(s.stdout, "algorithm  %-44s flaw detected: %v\n", rung.Name, rung.Found)
+		fmt.Fprintf(s.stdout, "ladder     %-44s flaw detected: %v\n", rung.Name, rung.Found)
 	}
 }
 

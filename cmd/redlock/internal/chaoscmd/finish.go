@@ -32,7 +32,7 @@ func (s *session) finish(streams cli.Streams, reportDir string) int {
 	if err := report.Write(reportDir, s.report); err != nil {
 		return streams.Failf(cli.ExitNoResult, "%v", err)
 	}
-	fmt.Fprintf(s.stdout, "report: %s\nreproduce: %s\n",
+	fmt.Fprintf(s.stdout, "report: %s\nto repeat the run: %s\n",
 		display.Printable(filepath.Join(reportDir, report.HTML)), display.Printable(s.report.Command))
 	switch verdict, _ := s.report.Judge(); verdict {
 	case report.OK:
