@@ -72,7 +72,7 @@ func TestNamesFitIntoTheirVariable(t *testing.T) {
 	last := strings.Repeat("x", execcmd.MaxNameBytes()-(count-1)*length)
 
 	status, _, stderr := runInProcess(slices.Concat(args, []string{"--name", last + "x", "--", "true"})...)
-	if status != execcmd.ExitUsage || !strings.Contains(stderr, "fit into $REDLOCK_NAME") {
+	if status != execcmd.ExitUsage || !strings.Contains(stderr, "$REDLOCK_NAME is limited to") {
 		t.Errorf("status %d, errors %.200q", status, stderr)
 	}
 	if os.Getpagesize() > 4096 {

@@ -25,13 +25,13 @@ func TestLongCommandLines(t *testing.T) {
 		want           string
 	}{
 		{numbered(execcmd.MaxNames, "--name n%d"), nil, noNodes},
-		{numbered(execcmd.MaxNames+1, "--name n%d"), nil, "--name: 101 names, and at most 100 can be locked together"},
-		{numbered(execcmd.MaxSharedNames, "--name n%d"), nil, "--name: 5000 names"},
+		{numbered(execcmd.MaxNames+1, "--name n%d"), nil, "--name: got 101 names, but at most 100 can be locked together"},
+		{numbered(execcmd.MaxSharedNames, "--name n%d"), nil, "--name: got 5000 names"},
 		{slices.Repeat([]string{"--name", "same"}, execcmd.MaxSharedNames), nil, noNodes},
 		{append(numbered(execcmd.MaxSharedNames, "--name=n%d"), "--shared"), nil, noNodes},
-		{append(numbered(execcmd.MaxSharedNames+1, "--name=n%d"), "--shared"), nil, "--name: 5001 names, and at most 5000 can be shared together"},
+		{append(numbered(execcmd.MaxSharedNames+1, "--name=n%d"), "--shared"), nil, "--name: got 5001 names, but at most 5000 can be shared together"},
 		{append(numbered(2048, "--name=n%d"), "--shared", longestPrefix), nil, noNodes},
-		{append(numbered(2049, "--name=n%d"), "--shared", longestPrefix), nil, "--name: 2049 names, and at most 2048 with"},
+		{append(numbered(2049, "--name=n%d"), "--shared", longestPrefix), nil, "--name: got 2049 names, but at most 2048 are allowed with"},
 		{[]string{"--name", "a"}, numbered(10_000, "file%d"), noNodes},
 		{append([]string{"--name=a", binary}, numbered(10_000, "-%d")...), nil, noNodes},
 		{append(numbered(500, "--meta=%d"), slices.Repeat([]string{"--name", "same"}, 10_000)...), nil, noNodes},
@@ -52,17 +52,17 @@ func TestArgumentsBeyondTheirLimits(t *testing.T) {
 	t.Parallel()
 	longest := strings.Repeat("p", 4096)
 	for _, c := range []struct{ line, want string }{
-		{"list" + strings.Repeat(" --json", 2500), "2501 flags and arguments: at most 2500\nTry: redlock list --help"},
-		{"exec -" + strings.Repeat("v", 2500), "2501 flags and arguments"},
+		{"list" + strings.Repeat(" --json", 2500), "too many flags and arguments: got 2501, the limit is 2500\nTry: redlock list --help"},
+		{"exec -" + strings.Repeat("v", 2500), "too many flags and arguments: got 2501"},
 		{"list -- -" + strings.Repeat("v", 2500), "no nodes"},
-		{"list --nodes " + strings.Repeat("unix:///missing,", 1001), "--nodes: at most 1000 URLs"},
-		{"chaos --tier " + strings.Repeat("moon,", 1001), "--tier: at most 1000 values"},
+		{"list --nodes " + strings.Repeat("unix:///missing,", 1001), "--nodes: too many URLs: the limit is 1000"},
+		{"chaos --tier " + strings.Repeat("moon,", 1001), "--tier: too many values: the limit is 1000"},
 		{"list --nodes unix:///missing --node-timeout 2562047h", "no quorum"},
-		{"list --nodes unix:///missing --node-timeout=-1s", "must be above 0"},
+		{"list --nodes unix:///missing --node-timeout=-1s", "must be positive"},
 		{"list --prefix " + longest + " --namespace " + longest, "no nodes"},
-		{"list --prefix p" + longest, "--prefix of 4097 bytes: at most 4096"},
-		{"list --namespace p" + longest, "a namespace of 4097 bytes: at most 4096"},
-		{"list --nodes unix:///missing?namespace=p" + longest, "a namespace of 4097 bytes"},
+		{"list --prefix p" + longest, "--prefix is too long: got 4097 bytes, the limit is 4096"},
+		{"list --namespace p" + longest, "the namespace is too long: got 4097 bytes, the limit is 4096"},
+		{"list --nodes unix:///missing?namespace=p" + longest, "the namespace is too long: got 4097 bytes"},
 	} {
 		if _, _, said := runInProcess(strings.Fields(c.line)...); !strings.Contains(said, c.want) {
 			t.Errorf("%.40s: want %q in %.200q", c.line, c.want, said)

@@ -33,7 +33,7 @@ func TestReportFitsATerminal(t *testing.T) {
 	clitest.WantAll(t, out.String(),
 		`^  redlock, 3 nodes       1,234,567    1\.00 ms    1500 ms      0\.40x  0 failures$`,
 		`^  1  a:1   0\.125 ms$`,
-		`^  2  b:2   no answer$`,
+		`^  2  b:2   no response$`,
 		`^  Node b:2 is unavailable: connection refused$`,
 		`limits the plain lock to 9 connections`,
 		`^  A quorum did not confirm 1 release`)

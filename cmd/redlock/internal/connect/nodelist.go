@@ -40,7 +40,7 @@ func (l NodeList) checkCharacters() error {
 	for i, text := range l {
 		_, err := address.Parse(text)
 		if misplaced, ok := errors.AsType[*address.CharacterError](err); ok {
-			return fmt.Errorf("configuration: node %d: not a URL: %s", i+1, misplaced.Detail)
+			return fmt.Errorf("configuration: node %d: invalid URL: %s", i+1, misplaced.Detail)
 		}
 	}
 	return nil

@@ -19,7 +19,7 @@ func TestSlotsThatWouldFillTheMemoryAreRefused(t *testing.T) {
 		t.Errorf("a name of 1,600 bytes may have only %d slots", most)
 	}
 	_, err := in.Inspect(strings.Repeat("n", 64<<10), new(256))
-	if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(err.Error(), "at most 255") {
+	if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(err.Error(), "the limit is 255") {
 		t.Errorf("the longest name: %v", err)
 	}
 }

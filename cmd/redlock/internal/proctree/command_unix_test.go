@@ -39,9 +39,9 @@ func TestFindCommand(t *testing.T) {
 		{"plain:orphan", "job", "plain/job: permission denied"},
 		{"bin", "plain/job", "permission denied"},
 		{"bin", "none/job", "no such file or directory"},
-		{"bin", "orphan/job", `its interpreter "/no/shell": no such file or directory`},
-		{"bin", "denied/job", `its interpreter "plain/job": permission denied`},
-		{"bin", "windows/job", `its interpreter "/bin/sh\r": no such file or directory: save the script with Unix line ends`},
+		{"bin", "orphan/job", `bad interpreter "/no/shell": no such file or directory`},
+		{"bin", "denied/job", `bad interpreter "plain/job": permission denied`},
+		{"bin", "windows/job", `bad interpreter "/bin/sh\r": no such file or directory: save the script with Unix line endings`},
 	} {
 		t.Setenv("PATH", c.searchPath)
 		got, err := FindCommand(c.name)
