@@ -1,7 +1,7 @@
-# Copy to .github/workflows/chaos.yml. Every night it runs the chaos suite for
-# 15 minutes per tier, on the version of the library that your go.mod selects.
-# The summary appears on the page of the run. The artifact has the full report,
-# junit.xml, and the plans and histories of failures and warnings.
+# Copy this file to .github/workflows/chaos.yml. It runs the chaos suite nightly,
+# for 15 minutes per tier, against the library version in your go.mod.
+# A summary appears on the workflow run page. The artifact contains the full report,
+# junit.xml, and the fault plans and histories for any failures and warnings.
 name: chaos
 on:
   schedule:
@@ -25,7 +25,7 @@ jobs:
           go list -mod=mod -m github.com/quorumlock/redlock
           go install -mod=mod github.com/quorumlock/redlock/cmd/redlock
         env:
-          GOWORK: 'off' # a workspace does not allow -mod=mod
+          GOWORK: 'off' # -mod=mod is not allowed in workspace mode
       - run: redlock chaos --duration 15m --report chaos-report
       - if: always() && hashFiles('chaos-report/summary.md') != ''
         run: cat chaos-report/summary.md >> "$GITHUB_STEP_SUMMARY"

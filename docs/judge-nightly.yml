@@ -1,4 +1,4 @@
-# Copy to .github/workflows/judge.yml. It runs the tests with Judge in their name every night.
+# Copy this file to .github/workflows/judge.yml. Every night, it runs all tests whose names contain Judge.
 name: judge
 on:
   schedule:
@@ -18,10 +18,10 @@ jobs:
           go-version-file: go.mod
       - run: go test -count=1 -timeout 25m -run Judge ./... # -count=1 prevents a cached result
         env:
-          REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # plans and histories of what failed
+          REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # fault plans and histories of failed runs
       - if: failure()
         uses: actions/upload-artifact@v7
         with:
           name: chaos
           path: ${{ runner.temp }}/chaos
-          if-no-files-found: ignore # something else failed
+          if-no-files-found: ignore # unrelated failures produce no files

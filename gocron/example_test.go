@@ -14,9 +14,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Each host runs this program, and the job is done on one of them.
+// When several hosts run this program, only one of them executes the job.
 func ExampleNewLocker() {
-	locks, done := fiveNodes() // in your program: redlock.Open(urls)
+	locks, done := fiveNodes() // In your application, use redlock.Open or redlock.New.
 	defer done()
 
 	locker, err := redlockgocron.NewLocker(locks, 5*time.Second)
@@ -31,10 +31,10 @@ func ExampleNewLocker() {
 	_, err = scheduler.NewJob(
 		gocron.DurationJob(time.Hour),
 		gocron.NewTask(func() {
-			fmt.Println("the report is written")
+			fmt.Println("report written")
 			close(reported)
 		}),
-		gocron.WithName("report"), // that of the lock
+		gocron.WithName("report"), // also used as the lock name
 		gocron.WithStartAt(gocron.WithStartImmediately()),
 	)
 	if err != nil {
@@ -42,13 +42,13 @@ func ExampleNewLocker() {
 	}
 	scheduler.Start()
 	<-reported
-	if err := scheduler.Shutdown(); err != nil { // before the locks are closed
+	if err := scheduler.Shutdown(); err != nil { // Shut down before closing the Locker.
 		log.Fatal(err)
 	}
-	// Output: the report is written
+	// Output: report written
 }
 
-// One host runs all jobs of the scheduler.
+// With an elector, the elected host runs all of the scheduler's jobs.
 func ExampleNewElector() {
 	locks, done := fiveNodes()
 	defer done()
@@ -61,28 +61,28 @@ func ExampleNewElector() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	scheduler.Start() // jobs as ever
+	scheduler.Start() // Add jobs as usual.
 	if err := scheduler.Shutdown(); err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(elector.Resign(context.Background())) // no job was due: it has never led
+	fmt.Println(elector.Resign(context.Background())) // No job was due, so this host never became leader.
 	// Output: redlock: lock not held
 }
 
-// fiveNodes is a Locker on embedded nodes, and how to end it.
+// fiveNodes returns a Locker backed by embedded nodes, and a cleanup function.
 func fiveNodes() (*redlock.Locker, func()) {
 	fleet, err := redlocktest.Start(5)
 	if err != nil {
 		panic(err)
 	}
-	locks, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(2*time.Second)) // the machine may be busy
+	locks, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(2*time.Second)) // allow for slow test machines
 	if err != nil {
 		panic(err)
 	}
 	done := func() { locks.Close(); fleet.Close() }
-	err = locks.Bootstrap(context.Background()) // the nodes are new: nobody holds anything
+	err = locks.Bootstrap(context.Background()) // Safe because new nodes hold no locks.
 	switch {
-	case errors.Is(err, redlock.ErrNoQuorum): // too busy for that: take others
+	case errors.Is(err, redlock.ErrNoQuorum): // Timed out under load. Retry with new nodes.
 		done()
 		return fiveNodes()
 	case err != nil:

@@ -14,28 +14,29 @@ import (
 // RunGracefully campaigns until its context is cancelled, usually on SIGTERM.
 // Here the leader cancels the context itself.
 func ExampleElection_RunGracefully() {
-	locker, done := fiveNodes() // in your program: redlock.Open(urls)
+	locker, done := fiveNodes() // In your application, use redlock.Open or redlock.New.
 	defer done()
 
 	ctx, stop := context.WithCancel(context.Background())
 	err := leader.New(locker, "leader/indexer", "host-7").RunGracefully(ctx, leader.Callbacks{
 		OnStartedLeading: func(ctx context.Context, term *leader.Term) {
-			fmt.Println("leads") // send term.Token() with each write
+			fmt.Println("started leading") // Include term.Token() in every write.
 			stop()
 			<-ctx.Done()
-			fmt.Println("has tidied up")
+			fmt.Println("cleanup finished")
 		},
-		OnStoppedLeading: func() { fmt.Println("leads no more") },
+		OnStoppedLeading: func() { fmt.Println("stopped leading") },
 	})
 	fmt.Println(err)
 	// Output:
-	// leads
-	// has tidied up
-	// leads no more
+	// started leading
+	// cleanup finished
+	// stopped leading
 	// <nil>
 }
 
-// Without callbacks: wait for the office, lead, resign.
+// Campaign is an alternative to callbacks. It blocks until this candidate is elected, and returns a Term that the
+// caller uses to resign.
 func ExampleElection_Campaign() {
 	locker, done := fiveNodes()
 	defer done()
@@ -48,14 +49,14 @@ func ExampleElection_Campaign() {
 		return
 	}
 	defer term.Resign(ctx)
-	who, err := election.Leader(ctx)
-	fmt.Println(who, err, term.Context().Err()) // term.Context ends when the office is lost
+	id, err := election.Leader(ctx)
+	fmt.Println(id, err, term.Context().Err()) // The context is cancelled if leadership is lost.
 	// Output: host-7 <nil> <nil>
 }
 
-// A store in Redis refuses the writes of a leader after the next one has written.
+// FenceRedis rejects writes from a previous leader once a newer leader has written.
 func ExampleFenceRedis() {
-	fleet, err := redlocktest.Start(1) // where your data is
+	fleet, err := redlocktest.Start(1) // the server that stores your data
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -73,20 +74,20 @@ func ExampleFenceRedis() {
 	// page 9
 }
 
-// fiveNodes returns a Locker on embedded nodes, and a function to stop them.
+// fiveNodes returns a Locker backed by embedded nodes, and a cleanup function.
 func fiveNodes() (*redlock.Locker, func()) {
 	fleet, err := redlocktest.Start(5)
 	if err != nil {
 		panic(err)
 	}
-	locker, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(2*time.Second)) // the machine may be busy
+	locker, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(2*time.Second)) // allow for slow test machines
 	if err != nil {
 		panic(err)
 	}
 	done := func() { locker.Close(); fleet.Close() }
-	err = locker.Bootstrap(context.Background()) // the nodes are new: nobody holds anything
+	err = locker.Bootstrap(context.Background()) // Safe because new nodes hold no locks.
 	switch {
-	case errors.Is(err, redlock.ErrNoQuorum): // the machine was too busy: take other nodes
+	case errors.Is(err, redlock.ErrNoQuorum): // Timed out under load. Retry with new nodes.
 		done()
 		return fiveNodes()
 	case err != nil:

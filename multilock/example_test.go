@@ -11,23 +11,23 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// A transfer needs both accounts, and excludes other transfers from both.
+// A transfer locks both accounts, so that no other transfer can modify either of them concurrently.
 func Example() {
-	locker, done := threeNodes() // in your program: redlock.Open(urls)
+	locker, done := threeNodes() // In your application, use redlock.Open or redlock.New.
 	defer done()
 	ctx := context.Background()
 
 	balance := map[string]int{"account/1": 100, "account/2": 0}
 	transfer := func(ctx context.Context, from, to string, amount int) error {
-		k, err := multilock.New(locker, from, to).Lock(ctx, redlock.Wait(5*time.Second))
+		lock, err := multilock.New(locker, from, to).Lock(ctx, redlock.Wait(5*time.Second))
 		if err != nil {
-			return err // neither is held
+			return err // Neither lock is held.
 		}
-		defer k.Unlock(ctx)
+		defer lock.Unlock(ctx)
 		if balance[from] < amount {
-			return errors.New("not enough on " + from)
+			return errors.New("insufficient funds in " + from)
 		}
-		if err := k.Err(); err != nil { // before each step that needs both
+		if err := lock.Err(); err != nil { // Check before each step that requires both locks.
 			return err
 		}
 		balance[from], balance[to] = balance[from]-amount, balance[to]+amount
@@ -36,48 +36,48 @@ func Example() {
 
 	fmt.Println(transfer(ctx, "account/1", "account/2", 70))
 	fmt.Println(transfer(ctx, "account/1", "account/2", 70))
-	fmt.Println(transfer(ctx, "account/2", "account/1", 20)) // in the other order: no deadlock
+	fmt.Println(transfer(ctx, "account/2", "account/1", 20)) // The reverse order cannot deadlock.
 	fmt.Println(balance["account/1"], balance["account/2"])
 	// Output:
 	// <nil>
-	// not enough on account/1
+	// insufficient funds in account/1
 	// <nil>
 	// 50 50
 }
 
-// Names whose locks are on different nodes are also taken all or none.
+// Join combines locks from Lockers that use different nodes. Either all of the locks are acquired, or none.
 func ExampleJoin() {
-	here, done := threeNodes()
+	east, done := threeNodes()
 	defer done()
-	there, doneThere := threeNodes()
-	defer doneThere()
+	west, doneWest := threeNodes()
+	defer doneWest()
 	ctx := context.Background()
 
-	k, err := multilock.Join(multilock.On(here, "stock/7"), multilock.On(there, "stock/7")).TryLock(ctx)
+	lock, err := multilock.Join(multilock.On(east, "stock/7"), multilock.On(west, "stock/7")).TryLock(ctx)
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
-	for _, lock := range k.Locks() {
-		fmt.Println(lock.Name(), lock.Token() > 0) // a token for each store
+	for _, member := range lock.Locks() {
+		fmt.Println(member.Name(), member.Token() > 0) // Each lock has its own fencing token.
 	}
-	_, err = there.TryLock(ctx, "stock/7")
-	fmt.Println("another:", errors.Is(err, redlock.ErrHeld))
-	fmt.Println(k.Unlock(ctx))
+	_, err = west.TryLock(ctx, "stock/7")
+	fmt.Println("already held:", errors.Is(err, redlock.ErrHeld))
+	fmt.Println(lock.Unlock(ctx))
 	// Output:
 	// stock/7 true
 	// stock/7 true
-	// another: true
+	// already held: true
 	// <nil>
 }
 
-// threeNodes returns a Locker on embedded nodes, and a function to stop them.
+// threeNodes returns a Locker backed by embedded nodes, and a cleanup function.
 func threeNodes() (*redlock.Locker, func()) {
 	fleet, err := redlocktest.Start(3)
 	if err != nil {
 		panic(err)
 	}
-	locker, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(2*time.Second)) // the machine may be busy
+	locker, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(2*time.Second)) // allow for slow test machines
 	if err != nil {
 		panic(err)
 	}
@@ -87,10 +87,10 @@ func threeNodes() (*redlock.Locker, func()) {
 		}
 		fleet.Close()
 	}
-	// The nodes are new, so nobody holds anything.
+	// Skipping the quarantine is safe because new nodes hold no locks.
 	err = locker.Bootstrap(context.Background())
 	switch {
-	case errors.Is(err, redlock.ErrNoQuorum): // the machine was too busy: take other nodes
+	case errors.Is(err, redlock.ErrNoQuorum): // Timed out under load. Retry with new nodes.
 		done()
 		return threeNodes()
 	case err != nil:

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Metrics and spans go to the global providers, which main has set up.
+// By default, Observer sends metrics and spans to the global providers configured by your application.
 func ExampleObserver() {
 	observe, err := redlockotel.Observer()
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Metrics are registered as any other collector, and served as ever.
+// Register and serve the metrics like any other Prometheus collector.
 func ExampleNew() {
 	metrics := redlockprometheus.New()
 	prometheus.MustRegister(metrics)

@@ -12,15 +12,15 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// oneAtATime serves the requests for a path one after the other, or without a lock while Redis is down.
+// oneAtATime serializes requests for the same path. If Redis is unavailable, it serves them without a lock.
 func oneAtATime(locker *redlock.Locker, next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		k, err := locker.Lock(r.Context(), "render:"+r.URL.Path, redlock.Wait(time.Second), redlock.FailOnNoQuorum())
+		lock, err := locker.Lock(r.Context(), "render:"+r.URL.Path, redlock.Wait(time.Second), redlock.FailOnNoQuorum())
 		switch {
 		case err == nil:
-			defer k.Unlock(r.Context())
+			defer lock.Unlock(r.Context())
 		case errors.Is(err, redlock.ErrNoQuorum) && r.Context().Err() == nil:
-			log.Print("going on without the lock: ", err)
+			log.Print("continuing without the lock: ", err)
 		default:
 			http.Error(w, "try again", http.StatusServiceUnavailable)
 			return
@@ -29,7 +29,8 @@ func oneAtATime(locker *redlock.Locker, next http.HandlerFunc) http.HandlerFunc 
 	}
 }
 
-// The lock of this HTTP handler only saves duplicate work, so the handler goes on without it while Redis is down.
+// This HTTP handler uses a lock only to avoid duplicate work, so it continues without the lock when Redis is
+// unavailable.
 func ExampleLocker_Lock_httpHandler() {
 	fleet, err := redlocktest.Start(1)
 	if err != nil {
@@ -52,13 +53,13 @@ func ExampleLocker_Lock_httpHandler() {
 	serve(func(http.ResponseWriter, *http.Request) {
 		fmt.Println("during another request:", serve(render))
 	})
-	fmt.Println("after it:", serve(render))
+	fmt.Println("after that request:", serve(render))
 	fleet.Node(0).Kill()
 	fmt.Println("while Redis is down:", serve(render))
 	// Output:
 	// during another request: 503
 	// rendering
-	// after it: 200
+	// after that request: 200
 	// rendering
 	// while Redis is down: 200
 }

@@ -11,15 +11,16 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// runAlone runs the whole work of a program, unless another instance is doing so.
-func runAlone(ctx context.Context, locker *redlock.Locker, work func(context.Context) error) error {
+// runSingleInstance calls work unless another instance of the application is already running.
+func runSingleInstance(ctx context.Context, locker *redlock.Locker, work func(context.Context) error) error {
 	return locker.TryDo(ctx, "importer", func(ctx context.Context, _ *redlock.Lock) error {
-		return work(ctx) // It must return when ctx ends.
+		return work(ctx) // work must return when ctx is cancelled.
 	}, redlock.WaitForNodes(time.Minute))
 }
 
-// Only one instance of a program runs. A TryLock at the top of main whose result is dropped would not do: a Lock that is
-// no longer referenced ends. TryDo keeps the lock, and tells the program when it is lost.
+// This example allows only one instance of an application to run. TryDo holds the lock while the application runs,
+// and cancels the context if the lock is lost. Do not call TryLock in main and discard the result: an unreferenced
+// Lock stops renewing and expires.
 func ExampleLocker_TryDo_singleInstance() {
 	ctx := context.Background()
 	fleet, err := redlocktest.Start(1)
@@ -28,34 +29,34 @@ func ExampleLocker_TryDo_singleInstance() {
 	}
 	defer fleet.Close()
 	client := fleet.Node(0).Client()
-	if err := redlocktest.BootstrapThrowAway(ctx, client); err != nil { // Only tests skip the wait for a new server.
+	if err := redlocktest.BootstrapThrowAway(ctx, client); err != nil { // Skips the quarantine. For tests only.
 		log.Fatal(err)
 	}
-	startInstance := func(name string, meanwhile func()) {
+	startInstance := func(name string, whileRunning func()) {
 		locker, err := redlock.NewUniversal(client)
 		if err != nil {
 			log.Fatal(err)
 		}
 		defer locker.Close()
-		err = runAlone(ctx, locker, func(context.Context) error {
-			fmt.Println(name, "runs")
-			meanwhile()
+		err = runSingleInstance(ctx, locker, func(context.Context) error {
+			fmt.Println(name, "started")
+			whileRunning()
 			return nil
 		})
 		switch {
 		case errors.Is(err, redlock.ErrHeld):
-			fmt.Println(name, "stays out")
+			fmt.Println(name, "skipped: already running")
 		case err != nil:
-			fmt.Println(name, "has failed:", err)
+			fmt.Println(name, "failed:", err)
 		}
 	}
 
-	startInstance("the first", func() {
-		startInstance("the second", func() {})
+	startInstance("first instance", func() {
+		startInstance("second instance", func() {})
 	})
-	startInstance("the third", func() {})
+	startInstance("third instance", func() {})
 	// Output:
-	// the first runs
-	// the second stays out
-	// the third runs
+	// first instance started
+	// second instance skipped: already running
+	// third instance started
 }

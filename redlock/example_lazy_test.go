@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// lazyLocker makes its Locker when that is first needed.
+// lazyLocker creates a Locker on first use.
 type lazyLocker struct {
 	client redis.UniversalClient
 
@@ -19,7 +19,7 @@ type lazyLocker struct {
 	locker *redlock.Locker
 }
 
-// get returns the shared Locker. After an error, the next call tries again.
+// get returns the shared Locker. If creating it fails, the next call retries.
 func (l *lazyLocker) get() (*redlock.Locker, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -30,8 +30,8 @@ func (l *lazyLocker) get() (*redlock.Locker, error) {
 	return l.locker, err
 }
 
-// To connect only at the first lock, keep the Locker but not the error. A server may be a replica for a moment during a
-// failover, and sync.OnceValues would return that error for ever.
+// To connect on first use, cache the Locker but not the error. Avoid sync.OnceValues, which would permanently cache
+// a transient error, such as a server briefly being a replica during a failover.
 func ExampleNewUniversal_lazy() {
 	fleet, err := redlocktest.Start(1)
 	if err != nil {
@@ -44,7 +44,7 @@ func ExampleNewUniversal_lazy() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer locker.Close() // A program does this once, when it ends.
+	defer locker.Close() // Close the Locker once, on shutdown.
 
 	again, err := lazy.get()
 	fmt.Println(again == locker, err)

@@ -14,14 +14,15 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// accessToken returns the cached access token. If that has expired, one caller logs in and the others read its result.
+// accessToken returns the cached access token. If the token has expired, one caller logs in and the others reuse
+// the result.
 func accessToken(ctx context.Context, locker *redlock.Locker, client redis.UniversalClient) (string, error) {
 	access, err := client.Get(ctx, "access").Result()
 	if !errors.Is(err, redis.Nil) {
 		return access, err
 	}
-	err = locker.Do(ctx, "refresh:access", func(_ context.Context, k *redlock.Lock) error {
-		ctx, cancel := context.WithTimeout(k.Context(), 10*time.Second) // A cancelled request must not drop the result.
+	err = locker.Do(ctx, "refresh:access", func(_ context.Context, lock *redlock.Lock) error {
+		ctx, cancel := context.WithTimeout(lock.Context(), 10*time.Second) // Finish even if the request is cancelled.
 		defer cancel()
 		access, err = client.Get(ctx, "access").Result() // The previous holder may have refreshed it.
 		if !errors.Is(err, redis.Nil) {
@@ -36,14 +37,14 @@ func accessToken(ctx context.Context, locker *redlock.Locker, client redis.Unive
 	return access, err
 }
 
-// logIn stands in for a slow request to an identity provider.
+// logIn simulates a slow request to an identity provider.
 func logIn(ctx context.Context) (string, error) {
 	fmt.Println("logging in")
 	time.Sleep(100 * time.Millisecond)
 	return "abc", ctx.Err()
 }
 
-// One caller refreshes an access token, while the others wait and then read it again.
+// One caller refreshes an access token while the others wait, then read the new token from the cache.
 func ExampleLocker_Do_refresh() {
 	ctx := context.Background()
 	fleet, err := redlocktest.Start(1)
@@ -52,7 +53,7 @@ func ExampleLocker_Do_refresh() {
 	}
 	defer fleet.Close()
 	client := fleet.Node(0).Client()
-	if err := redlocktest.BootstrapThrowAway(ctx, client); err != nil { // Only tests skip the wait for a new server.
+	if err := redlocktest.BootstrapThrowAway(ctx, client); err != nil { // Skips the quarantine. For tests only.
 		log.Fatal(err)
 	}
 	locker, err := redlock.NewUniversal(client)

@@ -13,9 +13,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// This example holds a lock on five nodes while it does some work.
+// This example acquires a lock on five nodes and holds it while a function runs.
 func Example() {
-	// These embedded nodes stand in for your Redis or Valkey masters.
+	// Start embedded nodes. In production, use your own Redis or Valkey masters.
 	fleet, err := redlocktest.Start(5)
 	if err != nil {
 		log.Fatal(err)
@@ -28,15 +28,16 @@ func Example() {
 	}
 	defer locker.Close()
 
-	// New nodes have no vote for a while. An operator ends that once, with Bootstrap or `redlock init`.
+	// New nodes are quarantined and cannot grant locks at first. An operator can skip this delay once, during
+	// initial setup, with Bootstrap or `redlock init`.
 	ctx := context.Background()
 	if err := locker.Bootstrap(ctx); err != nil {
 		log.Fatal(err)
 	}
 
-	err = locker.Do(ctx, "orders/42", func(ctx context.Context, k *redlock.Lock) error {
-		// The lock is renewed while this function runs, and ctx ends if the lock is lost.
-		fmt.Println("shipping", k.Name())
+	err = locker.Do(ctx, "orders/42", func(ctx context.Context, lock *redlock.Lock) error {
+		// The lock is renewed while this function runs. If it is lost, ctx is cancelled.
+		fmt.Println("shipping", lock.Name())
 		return ctx.Err()
 	})
 	if err != nil {
@@ -45,8 +46,8 @@ func Example() {
 	// Output: shipping orders/42
 }
 
-// Open takes one URL for each master. SplitNodes makes the list from a single text, such as the value of an
-// environment variable.
+// Open accepts one URL per master. Use SplitNodes to parse the list from a single string, such as an environment
+// variable.
 func ExampleOpen() {
 	fleet, err := redlocktest.Start(3)
 	if err != nil {
@@ -62,11 +63,12 @@ func ExampleOpen() {
 	}
 	defer locker.Close()
 
-	fmt.Println("locks may last", locker.MaxTTL())
-	// Output: locks may last 30s
+	fmt.Println("MaxTTL:", locker.MaxTTL())
+	// Output: MaxTTL: 30s
 }
 
-// New takes go-redis clients, one for each master. They stay yours: close them after the Locker.
+// New accepts one go-redis client per master. The caller owns the clients, and should close them after closing the
+// Locker.
 func ExampleNew() {
 	fleet, err := redlocktest.Start(3)
 	if err != nil {
@@ -94,48 +96,48 @@ func ExampleNew() {
 	// Output: ready: true
 }
 
-// Lock waits until the name is free. The caller must unlock it.
+// Lock blocks until it acquires the lock. The caller must release it with Unlock.
 func ExampleLocker_Lock() {
-	locker, done := fiveNodes() // In your program, use redlock.Open or redlock.New.
+	locker, done := fiveNodes() // In your application, use redlock.Open or redlock.New.
 	defer done()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
-	k, err := locker.Lock(ctx, "orders/42")
+	lock, err := locker.Lock(ctx, "orders/42")
 	if err != nil {
 		log.Fatal(err)
 	}
-	// Err tells whether the lock is still held. Check it before each step that needs the lock.
-	if k.Err() == nil {
-		fmt.Println("shipping", k.Name())
+	// Err returns nil while the lock is held. Check it before each step that requires the lock.
+	if lock.Err() == nil {
+		fmt.Println("shipping", lock.Name())
 	}
-	if err := k.Unlock(ctx); err != nil {
+	if err := lock.Unlock(ctx); err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(k.Err())
+	fmt.Println(lock.Err())
 	// Output:
 	// shipping orders/42
 	// redlock: lock released
 }
 
-// Readers share a name with each other, but not with a writer.
+// Several readers can hold a shared lock concurrently, while writers must wait.
 func ExampleLocker_RLock() {
-	locker, done := fiveNodes() // In your program, use redlock.Open or redlock.New.
+	locker, done := fiveNodes() // In your application, use redlock.Open or redlock.New.
 	defer done()
 	ctx := context.Background()
 
 	for reader := 1; reader <= 2; reader++ {
-		k, err := locker.RLock(ctx, "price-list")
+		lock, err := locker.RLock(ctx, "price-list")
 		if err != nil {
 			log.Fatal(err)
 		}
-		defer k.Unlock(ctx)
-		fmt.Println("reader", reader, "is in")
+		defer lock.Unlock(ctx)
+		fmt.Println("reader", reader, "acquired the lock")
 	}
 	_, err := locker.TryLock(ctx, "price-list")
 	fmt.Println("the writer must wait:", errors.Is(err, redlock.ErrHeld))
 	// Output:
-	// reader 1 is in
-	// reader 2 is in
+	// reader 1 acquired the lock
+	// reader 2 acquired the lock
 	// the writer must wait: true
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Do holds the lock while a function runs, and releases it in any case.
+// Do holds the lock while a function runs, and always releases it afterwards.
 func ExampleLocker_Do() {
-	locker, done := fiveNodes() // in your program: redlock.Open(urls)
+	locker, done := fiveNodes() // In your application, use redlock.Open or redlock.New.
 	defer done()
 
-	err := locker.Do(context.Background(), "orders/42", func(ctx context.Context, k *redlock.Lock) error {
-		fmt.Println("shipping", k.Name()) // ctx ends when the lock is lost
+	err := locker.Do(context.Background(), "orders/42", func(ctx context.Context, lock *redlock.Lock) error {
+		fmt.Println("shipping", lock.Name()) // ctx is cancelled if the lock is lost.
 		return ctx.Err()
 	})
 	fmt.Println(err)
@@ -25,62 +25,62 @@ func ExampleLocker_Do() {
 	// <nil>
 }
 
-// Do returns the error of the function. If the lock was lost before the function
-// returned, ErrLost is joined to it.
+// Do returns the function's error. If the lock was lost before the function returned, the error also matches
+// ErrLost.
 func ExampleLocker_Do_errors() {
 	locker, done := fiveNodes()
 	defer done()
 
-	errNoStock := errors.New("no stock")
+	errNoStock := errors.New("out of stock")
 	err := locker.Do(context.Background(), "orders/42", func(context.Context, *redlock.Lock) error {
 		return errNoStock
 	})
 	switch {
 	case errors.Is(err, redlock.ErrLost):
-		fmt.Println("somebody else may have been at it too: look, and repeat")
+		fmt.Println("lock lost: check for concurrent changes and retry")
 	case errors.Is(err, errNoStock):
-		fmt.Println("the function's own error:", err)
+		fmt.Println("function failed:", err)
 	case err != nil:
 		fmt.Println("not acquired:", err)
 	}
-	// Output: the function's own error: no stock
+	// Output: function failed: out of stock
 }
 
-// TryLock does not wait. A program that does not get the lock can do something else.
+// TryLock returns ErrHeld instead of waiting if the lock is already held.
 func ExampleLocker_TryLock() {
 	locker, done := fiveNodes()
 	defer done()
 	ctx := context.Background()
 
-	k, err := locker.TryLock(ctx, "nightly-report")
+	lock, err := locker.TryLock(ctx, "nightly-report")
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 	_, err = locker.TryLock(ctx, "nightly-report")
-	fmt.Println("the second one:", errors.Is(err, redlock.ErrHeld))
+	fmt.Println("already held:", errors.Is(err, redlock.ErrHeld))
 
-	if err := k.Unlock(ctx); err != nil {
+	if err := lock.Unlock(ctx); err != nil {
 		fmt.Println(err)
 	}
-	fmt.Println("afterwards:", k.Err())
+	fmt.Println("after Unlock:", lock.Err())
 	// Output:
-	// the second one: true
-	// afterwards: redlock: lock released
+	// already held: true
+	// after Unlock: redlock: lock released
 }
 
-// Wait limits how long Lock waits, in addition to its ctx.
+// Wait sets a timeout for acquiring the lock. The context's deadline still applies.
 func ExampleWait() {
 	locker, done := fiveNodes()
 	defer done()
 	ctx := context.Background()
 
-	k, err := locker.Lock(ctx, "nightly-report", redlock.Meta("host-7"))
+	lock, err := locker.Lock(ctx, "nightly-report", redlock.Meta("host-7"))
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
-	defer k.Unlock(ctx)
+	defer lock.Unlock(ctx)
 	_, err = locker.Lock(ctx, "nightly-report", redlock.Wait(20*time.Millisecond))
 	if errors.Is(err, redlock.ErrHeld) {
 		s, err := locker.Inspect(ctx, "nightly-report")
@@ -93,8 +93,8 @@ func ExampleWait() {
 	// Output: held by host-7
 }
 
-// A lock changes hands, also between processes: the first detaches it and sends its value
-// to the second, which resumes it.
+// To transfer a lock between processes, the holder calls Detach and sends the returned value to another process,
+// which passes it to Resume.
 func ExampleLocker_Resume() {
 	locker, done := fiveNodes()
 	defer done()
@@ -105,31 +105,31 @@ func ExampleLocker_Resume() {
 		fmt.Println(err)
 		return
 	}
-	value, err := first.Detach() // not renewed any more: resume it before Until
+	value, err := first.Detach() // Renewal stops, so resume the lock before it expires.
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 
-	// … in another process, which has received the value:
+	// In the process that received the value:
 	second, err := locker.Resume(ctx, "upload/7", value)
 	if err != nil {
-		fmt.Println(err) // ErrLost: it took too long
+		fmt.Println(err) // ErrLost if the lock has already expired
 		return
 	}
 	defer second.Unlock(ctx)
-	fmt.Println("the first:", first.Err())
-	fmt.Println("the second:", second.Err(), second.Token() > first.Token())
+	fmt.Println("first holder:", first.Err())
+	fmt.Println("second holder:", second.Err(), second.Token() > first.Token())
 
 	_, err = locker.Resume(ctx, "upload/7", value)
-	fmt.Println("once more:", errors.Is(err, redlock.ErrLost))
+	fmt.Println("old value rejected:", errors.Is(err, redlock.ErrLost))
 	// Output:
-	// the first: redlock: lock released
-	// the second: <nil> true
-	// once more: true
+	// first holder: redlock: lock released
+	// second holder: <nil> true
+	// old value rejected: true
 }
 
-// A store that compares tokens refuses a writer whose lock was lost.
+// A data store can compare fencing tokens to reject writes from a previous holder.
 func ExampleLock_Token() {
 	locker, done := fiveNodes()
 	defer done()
@@ -137,13 +137,13 @@ func ExampleLock_Token() {
 
 	// In SQL: UPDATE account SET balance = ?, token = ? WHERE id = ? AND token <= ?
 	var largest uint64
-	write := func(who string, token uint64) {
+	write := func(holder string, token uint64) {
 		if token < largest {
-			fmt.Println(who, "is refused: somebody with a later lock has written")
+			fmt.Println(holder, "write rejected: stale token")
 			return
 		}
 		largest = token
-		fmt.Println(who, "writes")
+		fmt.Println(holder, "write accepted")
 	}
 
 	first, err := locker.Lock(ctx, "account/1")
@@ -152,7 +152,7 @@ func ExampleLock_Token() {
 		return
 	}
 	stale := first.Token()
-	if err := first.Unlock(ctx); err != nil { // or the process is suspended until the lock is lost
+	if err := first.Unlock(ctx); err != nil { // Simulates losing the lock while suspended.
 		fmt.Println(err)
 	}
 	second, err := locker.Lock(ctx, "account/1")
@@ -161,43 +161,43 @@ func ExampleLock_Token() {
 		return
 	}
 	defer second.Unlock(ctx)
-	write("the second", second.Token())
-	write("the first", stale)
+	write("second holder's", second.Token())
+	write("first holder's", stale)
 	// Output:
-	// the second writes
-	// the first is refused: somebody with a later lock has written
+	// second holder's write accepted
+	// first holder's write rejected: stale token
 }
 
-// Context ends with the lock, and its cause says why.
+// The lock's context is cancelled when the lock is released or lost. context.Cause reports the reason.
 func ExampleLock_Context() {
 	locker, done := fiveNodes()
 	defer done()
 	ctx := context.Background()
 
-	k, err := locker.Lock(ctx, "leader")
+	lock, err := locker.Lock(ctx, "leader")
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
-	worked := make(chan error)
-	go func(ctx context.Context) { // leads as long as the lock is held
+	stopped := make(chan error)
+	go func(ctx context.Context) { // runs for as long as the lock is held
 		<-ctx.Done()
-		worked <- context.Cause(ctx)
-	}(k.Context())
-	if err := k.Unlock(ctx); err != nil {
+		stopped <- context.Cause(ctx)
+	}(lock.Context())
+	if err := lock.Unlock(ctx); err != nil {
 		fmt.Println(err)
 	}
-	fmt.Println(<-worked)
+	fmt.Println(<-stopped)
 	// Output: redlock: lock released
 }
 
-// Reentrant lets a function lock a name that its caller has locked. Unlock each handle
-// once; the last one releases the lock.
+// Reentrant allows a function to acquire a lock that its caller already holds. Unlock each handle once. The lock is
+// released when the last handle is unlocked.
 func ExampleReentrant() {
 	locker, done := fiveNodes()
 	defer done()
 
-	audit := func(ctx context.Context) error { // called with and without the lock
+	audit := func(ctx context.Context) error { // can be called with or without the lock held
 		return locker.Do(ctx, "books", func(context.Context, *redlock.Lock) error {
 			fmt.Println("audited")
 			return nil
@@ -212,13 +212,13 @@ func ExampleReentrant() {
 	// <nil>
 }
 
-// fiveNodes returns a Locker on embedded nodes, and a function to stop them.
+// fiveNodes returns a Locker backed by embedded nodes, and a cleanup function.
 func fiveNodes() (*redlock.Locker, func()) {
 	fleet, err := redlocktest.Start(5)
 	if err != nil {
 		panic(err)
 	}
-	locker, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(2*time.Second)) // the machine may be busy
+	locker, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(2*time.Second)) // allow for slow test machines
 	if err != nil {
 		panic(err)
 	}
@@ -228,10 +228,10 @@ func fiveNodes() (*redlock.Locker, func()) {
 		}
 		fleet.Close()
 	}
-	// The nodes are new, so nobody holds anything.
+	// Skipping the quarantine is safe because new nodes hold no locks.
 	err = locker.Bootstrap(context.Background())
 	switch {
-	case errors.Is(err, redlock.ErrNoQuorum): // the machine was too busy: take other nodes
+	case errors.Is(err, redlock.ErrNoQuorum): // Timed out under load. Retry with new nodes.
 		done()
 		return fiveNodes()
 	case err != nil:
@@ -240,8 +240,8 @@ func fiveNodes() (*redlock.Locker, func()) {
 	return locker, done
 }
 
-// At most three jobs run at a time, over all machines. TryAcquire tells the fourth that
-// all permits are in use; Acquire would wait.
+// This semaphore allows at most three concurrent jobs across all hosts. When all permits are in use, TryAcquire
+// returns ErrHeld, whereas Acquire waits.
 func ExampleLocker_Semaphore() {
 	locker, done := fiveNodes()
 	defer done()
@@ -250,7 +250,7 @@ func ExampleLocker_Semaphore() {
 	gpus := locker.Semaphore("gpu", 3)
 	var held []*redlock.Lock
 	for {
-		k, err := gpus.TryAcquire(ctx)
+		lock, err := gpus.TryAcquire(ctx)
 		if errors.Is(err, redlock.ErrHeld) {
 			break
 		}
@@ -258,20 +258,20 @@ func ExampleLocker_Semaphore() {
 			fmt.Println(err)
 			return
 		}
-		held = append(held, k)
+		held = append(held, lock)
 	}
 	fmt.Println("in use:", len(held))
 
 	if err := held[1].Unlock(ctx); err != nil {
 		fmt.Println(err)
 	}
-	k, err := gpus.Acquire(ctx, redlock.Wait(time.Second))
+	lock, err := gpus.Acquire(ctx, redlock.Wait(time.Second))
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
-	fmt.Println("again:", k.Name(), k.Token() > held[2].Token())
+	fmt.Println("acquired:", lock.Name(), lock.Token() > held[2].Token())
 	// Output:
 	// in use: 3
-	// again: gpu true
+	// acquired: gpu true
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// exampleTest stands in for the t of a test function, so that an example can run.
+// exampleTest replaces *testing.T so that the examples can run outside a test function.
 type exampleTest struct {
 	testing.TB
 	cleanups []func()
@@ -20,19 +20,19 @@ type exampleTest struct {
 func (t *exampleTest) Helper()          {}
 func (t *exampleTest) Cleanup(f func()) { t.cleanups = append(t.cleanups, f) }
 
-func (t *exampleTest) end() {
+func (t *exampleTest) runCleanups() {
 	for _, cleanup := range slices.Backward(t.cleanups) {
 		cleanup()
 	}
 }
 
 func ExampleNewLocker() {
-	t := new(exampleTest) // In a test, use its t.
-	defer t.end()
+	t := new(exampleTest) // In a real test, use the *testing.T.
+	defer t.runCleanups()
 
 	locker := redlocktest.NewLocker(t)
-	err := locker.TryDo(context.Background(), "invoice", func(_ context.Context, k *redlock.Lock) error {
-		fmt.Println("has a token:", k.Token() > 0)
+	err := locker.TryDo(context.Background(), "invoice", func(_ context.Context, lock *redlock.Lock) error {
+		fmt.Println("has a token:", lock.Token() > 0)
 		return nil
 	})
 	fmt.Println("error:", err)
@@ -41,10 +41,10 @@ func ExampleNewLocker() {
 	// error: <nil>
 }
 
-// Two Lockers stand for two processes.
+// Use two Lockers to simulate two processes.
 func ExampleFleet_Locker() {
-	t := new(exampleTest) // In a test, use its t.
-	defer t.end()
+	t := new(exampleTest) // In a real test, use the *testing.T.
+	defer t.runCleanups()
 
 	fleet := redlocktest.New(t, 3, redlocktest.Piped())
 	first := fleet.Locker(t)
@@ -58,10 +58,10 @@ func ExampleFleet_Locker() {
 	// Output: held: true
 }
 
-// The work stops when its lock is lost.
+// This example verifies that work stops when the lock is lost.
 func ExampleLose() {
-	t := new(exampleTest) // In a test, use its t.
-	defer t.end()
+	t := new(exampleTest) // In a real test, use the *testing.T.
+	defer t.runCleanups()
 
 	locker := redlocktest.NewLocker(t)
 	err := locker.Do(context.Background(), "invoice", func(ctx context.Context, _ *redlock.Lock) error {

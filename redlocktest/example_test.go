@@ -10,17 +10,17 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Stands in for the t of a test function.
+// t is a placeholder for the parameter of a test function.
 var t *testing.T
 
-// A test that needs five masters, one of which fails.
+// This test starts five masters, then kills one and pauses another.
 func ExampleNew() {
 	// func TestSurvivesAMinority(t *testing.T) {
 	fleet := redlocktest.New(t, 5)
 
-	clients := fleet.Clients() // for redlock.New(clients), or any other user of Redis
-	fleet.Node(0).Kill()       // connection refused
-	fleet.Node(1).Pause()      // accepts everything, answers nothing
+	clients := fleet.Clients() // Pass these to redlock.New or any other code that uses Redis.
+	fleet.Node(0).Kill()       // refuses connections
+	fleet.Node(1).Pause()      // accepts requests but never responds
 
 	written := 0
 	for _, c := range clients {
@@ -31,17 +31,17 @@ func ExampleNew() {
 		cancel()
 	}
 	if written != 3 {
-		t.Errorf("%d nodes answered, want the 3 healthy ones", written)
+		t.Errorf("%d nodes responded, want 3", written)
 	}
 
 	fleet.Node(1).Resume()
-	if err := fleet.Node(0).Restart(); err != nil { // empty: nothing was persisted
+	if err := fleet.Node(0).Restart(); err != nil { // The node restarts without data.
 		t.Fatal(err)
 	}
 	// }
 }
 
-// Hours of waiting pass at once in a bubble.
+// In a synctest bubble, piped nodes use simulated time, so an hour-long sleep returns immediately.
 func ExamplePiped() {
 	synctest.Test(t, func(t *testing.T) {
 		fleet := redlocktest.New(t, 3, redlocktest.Piped())

@@ -9,10 +9,11 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// A test prepares its new server, and the program makes its Locker as in production.
+// The test bootstraps a disposable server, and the application then creates its Locker exactly as it does in
+// production.
 func ExampleBootstrapThrowAway() {
 	ctx := context.Background()
-	server, err := redlocktest.Start(1) // This stands in for the container of the test.
+	server, err := redlocktest.Start(1) // In your tests, this might be a Redis container.
 	if err != nil {
 		log.Fatal(err)
 	}

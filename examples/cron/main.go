@@ -1,5 +1,5 @@
-// Cron runs a job at its times on one of three replicas, the same or another each time:
-// see runner.go. One of them dies in the middle of the job, and another one does it.
+// Cron runs a scheduled job on one of three replicas, not necessarily the same replica each time. When a replica
+// crashes during the job, another takes over. See runner.go for the implementation.
 package main
 
 import (
@@ -14,47 +14,47 @@ import (
 	"github.com/quorumlock/redlock/examples/internal/stage"
 )
 
-const every = 500 * time.Millisecond // a minute, in a hurry
+const interval = 500 * time.Millisecond // shortened for the demonstration
 
-func main() { stage.Main(schema, play) }
+func main() { stage.Main(schema, scenario) }
 
-func play(ctx context.Context, s *stage.Stage) error {
+func scenario(ctx context.Context, s *stage.Stage) error {
 	if _, err := s.DB.Exec(`CREATE TABLE report (due BIGINT NOT NULL)`); err != nil {
 		return err
 	}
-	ctx, end := context.WithCancel(ctx)
-	defer end()
-	var begun atomic.Int64
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var started atomic.Int64
 	var replicas sync.WaitGroup
 	for i := range 3 {
 		host := s.Host()
-		life, die := context.WithCancel(ctx)
-		defer die()
-		r := runner{host.Locker, s.DB, "report", every, func(ctx context.Context, tx *sql.Tx, due time.Time) error {
-			run := begun.Add(1)
+		hostCtx, crash := context.WithCancel(ctx)
+		defer crash()
+		r := runner{host.Locker, s.DB, "report", interval, func(ctx context.Context, tx *sql.Tx, due time.Time) error {
+			run := started.Add(1)
 			if run > 5 {
-				end()
-				return errors.New("enough")
+				cancel()
+				return errors.New("example finished")
 			}
-			fmt.Printf("replica %d begins the run of %s\n", i+1, due.Format("15:04:05.0"))
+			fmt.Printf("replica %d starts the run scheduled for %s\n", i+1, due.Format("15:04:05.0"))
 			_, err := tx.ExecContext(ctx, `INSERT INTO report VALUES ($1)`, due.UnixMilli())
 			if run == 2 {
-				fmt.Printf("replica %d dies with the job half done\n", i+1)
-				host.CutOff()
-				die()
-				return errors.New("dead")
+				fmt.Printf("replica %d crashes during the job\n", i+1)
+				host.Disconnect()
+				crash()
+				return errors.New("replica crashed")
 			}
 			return err
 		}}
-		replicas.Go(func() { r.run(life) })
+		replicas.Go(func() { r.run(hostCtx) })
 	}
 	replicas.Wait()
 
-	var reports, times int
-	err := s.DB.QueryRow(`SELECT count(*), (max(due) - min(due)) / $1 + 1 FROM report`, every.Milliseconds()).Scan(&reports, &times)
-	fmt.Printf("=> %d times, %d reports\n", times, reports)
-	if err == nil && (reports != 4 || times != 4) {
-		err = errors.New("the job was not run once each time")
+	var reports, runs int
+	err := s.DB.QueryRow(`SELECT count(*), (max(due) - min(due)) / $1 + 1 FROM report`, interval.Milliseconds()).Scan(&reports, &runs)
+	fmt.Printf("=> %d scheduled runs, %d reports\n", runs, reports)
+	if err == nil && (reports != 4 || runs != 4) {
+		err = errors.New("expected exactly one report per scheduled run")
 	}
 	return err
 }

@@ -6,10 +6,9 @@ import (
 	"github.com/quorumlock/redlock/examples/internal/stage"
 )
 
-// Five runs begin, and four times have a report each: no two replicas began the same
-// run, but for the one whose replica died.
+// Five attempts produce four reports, one per scheduled run. Only the run whose replica crashed is attempted twice.
 func TestCron(t *testing.T) {
-	if err := stage.Run(schema, play); err != nil {
+	if err := stage.Run(schema, scenario); err != nil {
 		t.Error(err)
 	}
 }

@@ -12,40 +12,36 @@ import (
 
 const schema = `CREATE TABLE done (job TEXT NOT NULL, due BIGINT NOT NULL, PRIMARY KEY (job, due))`
 
-// runner runs a job when it is due, on one of as many replicas as there are.
+// runner executes a scheduled job on one of any number of replicas.
 //
-// Every replica wakes when a run is due and waits for the lock. Who gets it looks
-// into the table, and does what is due and not done, if that is anything: most
-// find nothing. When a replica dies with the job half done, another one has the
-// lock a TTL later, and does that run from the start.
+// When a run is due, every replica waits for the lock. The holder queries the done table and executes any
+// outstanding runs, so most replicas find nothing to do. If a replica crashes during the job, another acquires the
+// lock one TTL later and restarts that run.
 //
-// The lock keeps the others from doing the same work at the same time. That no
-// run counts twice, even where a replica was suspended and lost its lock, is
-// kept by the PRIMARY KEY: what the job writes and that it is done are one
-// transaction. What a job does outside of that database it may do twice; give
-// the receiver something to know it by.
+// The lock prevents replicas from doing the same work concurrently. The primary key prevents a run from being
+// committed twice, even if a suspended replica loses its lock, because the job's writes and its completion record
+// share a transaction. Side effects outside the database may still be repeated, so use an idempotency key for them.
 //
-// Runs that were missed are made up for, one after the other. A replica whose
-// clock is fast runs the job early by so much.
+// Missed runs are executed in order. A replica whose clock is ahead runs the job correspondingly early.
 type runner struct {
-	locker *redlock.Locker
-	db     *sql.DB
-	name   string
-	every  time.Duration
-	job    func(ctx context.Context, tx *sql.Tx, due time.Time) error // ctx ends when the lock is lost
+	locker   *redlock.Locker
+	db       *sql.DB
+	name     string
+	interval time.Duration
+	job      func(ctx context.Context, tx *sql.Tx, due time.Time) error // ctx is cancelled if the lock is lost.
 }
 
-// run goes on until ctx ends. A run that fails is tried again at the next time.
+// run schedules the job until ctx is cancelled. A failed run is retried at the next scheduled time.
 func (r *runner) run(ctx context.Context) {
 	for {
-		due := time.Now().Truncate(r.every).Add(r.every)
+		due := time.Now().Truncate(r.interval).Add(r.interval)
 		select {
 		case <-time.After(time.Until(due)):
 		case <-ctx.Done():
 			return
 		}
 		err := redlock.ErrLost
-		for errors.Is(err, redlock.ErrLost) { // somebody else may be at it: wait for that, and look again
+		for errors.Is(err, redlock.ErrLost) { // Another replica may have taken over. Reacquire and check again.
 			err = r.locker.Do(ctx, "cron/"+r.name, func(ctx context.Context, _ *redlock.Lock) error { return r.catchUp(ctx, due) })
 		}
 		if err != nil && ctx.Err() == nil {
@@ -54,23 +50,23 @@ func (r *runner) run(ctx context.Context) {
 	}
 }
 
-// catchUp does the runs up to due that are not done. The first one ever is that of due.
+// catchUp executes all outstanding runs up to and including due. If the job has never run, it starts at due.
 func (r *runner) catchUp(ctx context.Context, due time.Time) error {
 	var last int64
-	err := r.db.QueryRowContext(ctx, `SELECT coalesce(max(due), $1) FROM done WHERE job = $2`, due.Add(-r.every).UnixMilli(), r.name).Scan(&last)
-	for next := time.UnixMilli(last).Add(r.every); err == nil && !next.After(due); next = next.Add(r.every) {
-		err = r.once(ctx, next)
+	err := r.db.QueryRowContext(ctx, `SELECT coalesce(max(due), $1) FROM done WHERE job = $2`, due.Add(-r.interval).UnixMilli(), r.name).Scan(&last)
+	for next := time.UnixMilli(last).Add(r.interval); err == nil && !next.After(due); next = next.Add(r.interval) {
+		err = r.runOnce(ctx, next)
 	}
 	return err
 }
 
-// once does the job, and writes what it did and that it is done, or neither.
-func (r *runner) once(ctx context.Context, due time.Time) error {
+// runOnce executes the job and records its completion in a single transaction.
+func (r *runner) runOnce(ctx context.Context, due time.Time) error {
 	tx, err := r.db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
-	defer tx.Rollback() // nothing after Commit
+	defer tx.Rollback() // no-op after Commit
 	if err := r.job(ctx, tx, due); err != nil {
 		return err
 	}

@@ -4,16 +4,16 @@ func Example() {
 	main()
 	// Output:
 	// With tokens
-	//   first has read the balance, and is suspended
-	//   second writes 100
-	//   first writes 100
-	//   first is refused, and begins again
-	//   first writes 200
-	// => the account has 200 of 200
+	//   first host reads the balance and is suspended
+	//   second host writes 100
+	//   first host writes 100
+	//   the stale write is rejected, so the first host retries
+	//   first host writes 200
+	// => final balance: 200 (expected 200)
 	// Without tokens
-	//   first has read the balance, and is suspended
-	//   second writes 100
-	//   first writes 100
-	//   first learns too late that its lock was lost
-	// => the account has 100 of 200
+	//   first host reads the balance and is suspended
+	//   second host writes 100
+	//   first host writes 100
+	//   first host detects too late that its lock was lost
+	// => final balance: 100 (expected 200)
 }

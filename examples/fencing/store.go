@@ -10,17 +10,17 @@ const schema = `
 	CREATE TABLE account (id INTEGER PRIMARY KEY, balance INTEGER NOT NULL, token BIGINT NOT NULL);
 	INSERT INTO account VALUES (1, 0, 0), (2, 0, 0)`
 
-var errStale = errors.New("stale token: somebody with a later lock has been here")
+var errStale = errors.New("stale token: a newer lock holder has accessed this row")
 
-// account is a row in a SQL database. It knows nothing of locks: it remembers the largest
-// token that it has seen, and refuses a smaller one in the same statement that writes.
+// account is a row in a SQL database, independent of the lock library. It stores the highest token seen so far, and
+// each UPDATE atomically rejects lower tokens.
 type account struct {
 	db *sql.DB
 	id int
 }
 
-// balance leaves the token too. Else an earlier holder could still write after this
-// read, and what is worked out from the read would overwrite that.
+// balance reads the balance and records the token. Otherwise, a previous holder could write after this read, and
+// the caller would overwrite that update.
 func (a account) balance(ctx context.Context, token uint64) (int, error) {
 	return fenced(a.db.QueryRowContext(ctx, `UPDATE account SET token = $1 WHERE id = $2 AND token <= $1 RETURNING balance`, token, a.id))
 }

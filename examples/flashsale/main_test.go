@@ -8,17 +8,17 @@ import (
 	"github.com/quorumlock/redlock/examples/internal/stage"
 )
 
-// Without the lock the same schedule sells twice, every time, and is found out.
+// Without the lock, the same scenario always oversells, and the final check detects it.
 func TestSale(t *testing.T) {
-	for locked, want := range map[bool]error{true: nil, false: errWrong} {
+	for locked, want := range map[bool]error{true: nil, false: errInconsistent} {
 		*lock, *stock = locked, 5
-		if err := stage.Run(schema, play); !errors.Is(err, want) {
+		if err := stage.Run(schema, scenario); !errors.Is(err, want) {
 			t.Errorf("-lock=%v: %v", locked, err)
 		}
 	}
 }
 
-// A seller that does not notice the loss of its lock is refused as soon as a later one has looked.
+// A seller that has unknowingly lost its lock is rejected once a newer holder has read the stock.
 func TestStaleSeller(t *testing.T) {
 	err := stage.Run(schema+"; INSERT INTO voucher VALUES (1, 2, 0)", func(ctx context.Context, s *stage.Stage) error {
 		late := &seller{db: s.DB}
@@ -34,10 +34,10 @@ func TestStaleSeller(t *testing.T) {
 	}
 }
 
-// The row of another voucher, which no later seller has marked, does not let a stale seller through.
+// Another voucher's row with a lower token must not allow a stale seller to write.
 func TestStaleSellerBesideAnotherRow(t *testing.T) {
 	err := stage.Run(schema+"; INSERT INTO voucher VALUES (1, 2, 8), (2, 2, 0)", func(ctx context.Context, s *stage.Stage) error {
-		stale := &seller{db: s.DB, approve: func(context.Context, int) error { return errors.New("the look was not refused") }}
+		stale := &seller{db: s.DB, approve: func(context.Context, int) error { return errors.New("the read was not rejected") }}
 		_, err := stale.order(ctx, 1, 7)
 		if !errors.Is(err, errStale) {
 			return err

@@ -8,42 +8,41 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// That one sale is not two has been left to the lock on purpose, to show what it does: there
-// is neither UNIQUE (customer) nor CHECK (stock >= 0). In a shop of yours, put them in. If a
-// sale is one transaction and no more, they are all that you need. The lock is for what lies
-// between the look and the write and in no database of yours: a partner that is asked.
+// The schema deliberately omits UNIQUE (customer) and CHECK (stock >= 0) to demonstrate the effect of the lock. Add
+// both constraints in a real application. They are sufficient if a sale is a single transaction. The lock is useful
+// when an external step, such as a call to a partner's API, comes between the read and the write.
 //
-// Each statement names the voucher by its key. Otherwise a second row, with a smaller
-// token, would let a stale seller through.
+// Every statement selects the voucher by primary key. Otherwise, another row with a lower token would allow a stale
+// seller to pass the token check.
 const schema = `
 	CREATE TABLE voucher (id INTEGER PRIMARY KEY, stock INTEGER NOT NULL, token BIGINT NOT NULL);
 	CREATE TABLE orders (id INTEGER PRIMARY KEY, customer INTEGER NOT NULL)`
 
 var (
 	errSoldOut = errors.New("sold out")
-	errStale   = errors.New("stale token: somebody with a later lock has been here")
+	errStale   = errors.New("stale token: a newer lock holder has accessed this row")
 )
 
-// seller sells vouchers, one to a customer, beside any number of other sellers.
+// seller sells vouchers, one per customer. Any number of sellers can run concurrently.
 type seller struct {
-	locker  *redlock.Locker // nil: it sells without a lock
+	locker  *redlock.Locker // nil disables locking
 	db      *sql.DB
-	approve func(ctx context.Context, customer int) error // may be asked again for the same sale
-	charge  func(ctx context.Context, order int64) error  // the order is the provider's idempotency key
+	approve func(ctx context.Context, customer int) error // may be called more than once per sale
+	charge  func(ctx context.Context, order int64) error  // uses the order ID as the idempotency key
 }
 
-// buy returns nil when the customer has an order and has paid, or errSoldOut. After any
-// other error, call it again: an order that was written is found, and paid once.
+// buy places an order and charges the customer, or returns errSoldOut. Retry after any other error: buy reuses an
+// existing order and charges for it only once.
 //
-// The card is charged when the order stands, and not under the lock: what is done there is
-// done again after a lost lock, and may end with no voucher left.
+// The card is charged outside the lock, after the order is committed. Work under the lock is retried if the lock is
+// lost, and the retry may find that the vouchers are sold out.
 func (s *seller) buy(ctx context.Context, customer int) error {
 	for {
 		order, err := s.lockAndOrder(ctx, customer)
 		switch {
 		case err == nil:
 			return s.charge(ctx, order)
-		case !errors.Is(err, redlock.ErrLost) && !errors.Is(err, errStale): // after these, look again
+		case !errors.Is(err, redlock.ErrLost) && !errors.Is(err, errStale): // Only these two errors are retried.
 			return err
 		}
 	}
@@ -53,15 +52,15 @@ func (s *seller) lockAndOrder(ctx context.Context, customer int) (order int64, e
 	if s.locker == nil {
 		return s.order(ctx, customer, 0)
 	}
-	err = s.locker.Do(ctx, "voucher", func(ctx context.Context, k *redlock.Lock) (err error) {
-		order, err = s.order(ctx, customer, k.Token()) // ctx ends when the lock is lost
+	err = s.locker.Do(ctx, "voucher", func(ctx context.Context, lock *redlock.Lock) (err error) {
+		order, err = s.order(ctx, customer, lock.Token()) // ctx is cancelled if the lock is lost.
 		return err
 	})
 	return order, err
 }
 
-// order finds the customer's order, or writes it. Look and write both carry the token, so
-// that from the look on a seller who was suspended for longer than its lock lived is refused.
+// order returns the customer's existing order or creates one. Both the read and the write check the fencing token,
+// so a seller whose lock expired is rejected as soon as a newer holder has read the stock.
 func (s *seller) order(ctx context.Context, customer int, token uint64) (order int64, err error) {
 	var stock int
 	err = s.db.QueryRowContext(ctx, `UPDATE voucher SET token = $1 WHERE id = 1 AND token <= $1 RETURNING stock`, token).Scan(&stock)
@@ -81,13 +80,13 @@ func (s *seller) order(ctx context.Context, customer int, token uint64) (order i
 	return s.write(ctx, customer, stock-1, token)
 }
 
-// write writes the order and the stock, both or neither: a seller that dies has not sold half.
+// write inserts the order and updates the stock in one transaction, so a crash cannot leave a partial sale.
 func (s *seller) write(ctx context.Context, customer, stock int, token uint64) (order int64, err error) {
 	tx, err := s.db.BeginTx(ctx, nil)
 	if err != nil {
 		return 0, err
 	}
-	defer tx.Rollback() // nothing after Commit
+	defer tx.Rollback() // no-op after Commit
 	err = tx.QueryRowContext(ctx, `UPDATE voucher SET stock = $1 WHERE id = 1 AND token <= $2 RETURNING stock`, stock, token).Scan(&stock)
 	if err != nil {
 		return 0, fenced(err)

@@ -9,39 +9,39 @@ import (
 	"github.com/quorumlock/redlock/leader"
 )
 
-// schema may be run again at each start.
+// schema is idempotent, so it can be applied on every startup.
 const schema = `
 	CREATE TABLE IF NOT EXISTS journal (n INTEGER PRIMARY KEY, term BIGINT NOT NULL);
 	CREATE TABLE IF NOT EXISTS fence (token BIGINT NOT NULL, writes BIGINT NOT NULL);
 	INSERT INTO fence SELECT 0, 0 WHERE NOT EXISTS (SELECT * FROM fence)`
 
-// rest is how long a candidate stays out after its term. Without it, work that fails
-// everywhere, as when the store is down, makes hundreds of terms a second.
-const rest = time.Second
+// cooldown is how long a candidate waits after its term before campaigning again. Without it, a failure that
+// affects every host, such as a database outage, would cause hundreds of elections per second.
+const cooldown = time.Second
 
-// stand stands for election until ctx ends, and works while it leads. When work
-// returns, it resigns, so that another one can try at once.
-func stand(ctx context.Context, e *leader.Election, work func(ctx context.Context, term uint64) error) error {
+// campaign takes part in the election until ctx is cancelled, and calls work whenever it is elected. It resigns
+// when work returns, so that another candidate can take over immediately.
+func campaign(ctx context.Context, e *leader.Election, work func(ctx context.Context, term uint64) error) error {
 	return e.RunGracefully(ctx, leader.Callbacks{OnStartedLeading: func(leading context.Context, term *leader.Term) {
 		if err := work(leading, term.Token()); err != nil && leading.Err() == nil {
-			log.Print("resigns: ", err)
+			log.Print("resigning: ", err)
 		}
-		_ = term.Resign(ctx) // if that fails, the term is over or ends with its TTL
+		_ = term.Resign(ctx) // On failure, the lock is already lost or expires after its TTL.
 		select {             // The next campaign starts when this callback returns.
-		case <-time.After(rest):
+		case <-time.After(cooldown):
 		case <-ctx.Done():
 		}
 	}})
 }
 
-// write adds to the journal, unless a later leader has. It does so in the transaction
-// in which the term was compared: between two, another could lead.
+// write appends to the journal unless a newer leader has already written. The token check and the insert must share
+// a transaction, because leadership could change between two transactions.
 func write(ctx context.Context, db *sql.DB, term uint64) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
-	defer tx.Rollback() // nothing after Commit
+	defer tx.Rollback() // no-op after Commit
 	if err := leader.FenceSQL(ctx, tx, "fence", term); err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ func execute(t *testing.T, db *sql.DB, statements string) {
 	}
 }
 
-// transact calls fence in a transaction, and commits that if the fence allows it.
+// transact calls fence in a transaction, and commits if the check passes.
 func transact(t *testing.T, db *sql.DB, fence fenceFunc, table string, token uint64) error {
 	tx, err := db.Begin()
 	if err != nil {
@@ -62,7 +62,7 @@ func transact(t *testing.T, db *sql.DB, fence fenceFunc, table string, token uin
 	return tx.Commit()
 }
 
-// Whatever rows the table has, the largest token in it decides.
+// The fence compares against the highest token in the table, regardless of the number of rows.
 func TestFenceComparesWithEveryRow(t *testing.T) {
 	const large = 1<<53 + 1 // A float64 cannot tell it from the number before it.
 	eachFence(t, func(t *testing.T, fence fenceFunc) {
@@ -108,7 +108,7 @@ func TestFenceTakesNullForNoToken(t *testing.T) {
 	})
 }
 
-// A fence that is not set up refuses the transaction, and does not call the leader deposed.
+// A misconfigured fence rejects the transaction with an error other than ErrDeposed.
 func TestFenceThatIsNotSetUp(t *testing.T) {
 	eachFence(t, func(t *testing.T, fence fenceFunc) {
 		db := database(t, schema+"; CREATE TABLE bare (token BIGINT, writes BIGINT)")

@@ -1,6 +1,6 @@
-// Leader elects one of three hosts: see candidate.go. One leader dies, one resigns, and
-// one is suspended and goes on to write when another has taken its place: the journal
-// refuses that by its term.
+// Leader runs an election among three hosts. The first leader crashes and the second resigns. The third is
+// suspended and attempts a write after being replaced, which the fencing token check rejects. See candidate.go for
+// the implementation.
 package main
 
 import (
@@ -13,42 +13,42 @@ import (
 	"github.com/quorumlock/redlock/leader"
 )
 
-func main() { stage.Main(schema, play) }
+func main() { stage.Main(schema, scenario) }
 
-func play(ctx context.Context, s *stage.Stage) error {
-	ctx, end := context.WithCancelCause(ctx)
-	defer end(nil)
+func scenario(ctx context.Context, s *stage.Stage) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	var terms atomic.Int64
-	overtaken, ended := make(chan error), make(chan error)
-	for _, name := range []string{"a", "b", "c"} {
+	successorWrote, done := make(chan error), make(chan error)
+	for _, name := range []string{"host-a", "host-b", "host-c"} {
 		host := s.Host()
 		work := func(leading context.Context, term uint64) error {
-			fmt.Println(name, "leads in term", term)
+			fmt.Println(name, "is elected with token", term)
 			switch terms.Add(1) {
 			case 1:
-				fmt.Println(name, "dies")
-				host.CutOff()
+				fmt.Println(name, "crashes")
+				host.Disconnect()
 			case 2:
-				return errors.New("the disk of " + name + " is full")
+				return errors.New("disk full on " + name)
 			case 3:
-				fmt.Println(name, "is about to write, and is suspended")
-				host.CutOff()
-				end(errors.Join(<-overtaken, write(ctx, s.DB, term)))
+				fmt.Println(name, "is suspended just before writing")
+				host.Disconnect()
+				cancel(errors.Join(<-successorWrote, write(ctx, s.DB, term)))
 			case 4:
 				fmt.Println(name, "writes")
-				overtaken <- write(ctx, s.DB, term)
+				successorWrote <- write(ctx, s.DB, term)
 			}
 			<-leading.Done()
 			return nil
 		}
-		go func() { ended <- stand(ctx, leader.New(host.Locker, "leader/indexer", name), work) }()
+		go func() { done <- campaign(ctx, leader.New(host.Locker, "leader/indexer", name), work) }()
 	}
-	if err := errors.Join(<-ended, <-ended, <-ended); err != nil {
+	if err := errors.Join(<-done, <-done, <-done); err != nil {
 		return err
 	}
 	if late := context.Cause(ctx); !errors.Is(late, leader.ErrDeposed) {
-		return fmt.Errorf("the suspended leader was not refused: %w", late)
+		return fmt.Errorf("the suspended leader's write was not rejected: %w", late)
 	}
-	fmt.Println("=> the suspended leader goes on, and its write is refused:", leader.ErrDeposed)
+	fmt.Println("=> the suspended leader resumes, and its write is rejected:", leader.ErrDeposed)
 	return nil
 }

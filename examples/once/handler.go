@@ -10,13 +10,13 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// bank is what a payment needs of the payment provider.
+// bank is the interface to the payment provider.
 //
-// If yours takes an idempotency key itself, hand it the customer's: then it
-// charges once, whatever you do, and you need no lock. This handler is for one
-// that does not, but can be asked what it has done.
+// If your provider supports idempotency keys, forward the customer's key instead. The provider then deduplicates
+// charges, and no lock is needed. This handler is for providers that only support looking up earlier charges.
 type bank interface {
-	// Find is the charge that was made under a reference, however recently; zero for none.
+	// Find returns the charge with the given reference, or the zero value if there is none. It must reflect even
+	// the most recent charges.
 	Find(ctx context.Context, reference string) (receipt, error)
 	Charge(ctx context.Context, reference string, cents int64) (receipt, error)
 }
@@ -26,33 +26,29 @@ type receipt struct {
 	Cents  int64 `json:"cents"`
 }
 
-// payments is a handler that charges a customer once for each Idempotency-Key,
-// on as many servers as there are, however often the customer retries and
-// whenever a server dies.
+// payments is an HTTP handler that charges once per Idempotency-Key across any number of servers, even if customers
+// retry or servers crash.
 //
-// The lock keeps two servers from asking the bank at the same time whether a
-// charge was made. It is the bank that is asked, and no ledger of ours: a server
-// may die after the charge, before it has written anything down.
+// The lock prevents two servers from checking for an existing charge concurrently. The handler queries the bank
+// rather than a local ledger, because a server may crash after charging but before recording the charge.
 //
-// What a lock cannot do: a server that is suspended between its last look at
-// ctx and the charge, for longer than its lock lives, charges late. Against
-// that only the bank can help, with an idempotency key or a token that it
-// compares.
+// If a server is suspended after its last check of ctx and resumes after its lock has expired, it still submits the
+// charge. Only the bank can prevent this, by checking an idempotency key or a fencing token.
 type payments struct {
 	locker *redlock.Locker
 	bank   bank
 }
 
-// patience is how long a request waits for another one with its key. After that
-// the customer is told to try again.
-const patience = 200 * time.Millisecond
+// lockTimeout is how long a request waits for another request with the same key before asking the customer to
+// retry.
+const lockTimeout = 200 * time.Millisecond
 
 func (p *payments) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	key := r.Header.Get("Idempotency-Key")
-	var wanted struct{ Cents int64 }
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 1<<10)).Decode(&wanted)
-	if r.Method != http.MethodPost || key == "" || len(key) > 100 || err != nil || wanted.Cents <= 0 {
-		http.Error(w, `want a POST of {"cents": 1250} with an Idempotency-Key of at most 100 bytes`, http.StatusBadRequest)
+	var req struct{ Cents int64 }
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 1<<10)).Decode(&req)
+	if r.Method != http.MethodPost || key == "" || len(key) > 100 || err != nil || req.Cents <= 0 {
+		http.Error(w, `expected a POST body such as {"cents": 1250} with an Idempotency-Key of at most 100 bytes`, http.StatusBadRequest)
 		return
 	}
 	var rec receipt
@@ -60,28 +56,28 @@ func (p *payments) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	err = p.locker.Do(r.Context(), "payment/"+key, func(ctx context.Context, _ *redlock.Lock) (err error) {
 		if rec, err = p.bank.Find(ctx, key); err == nil && rec.Charge == 0 {
 			status = http.StatusCreated
-			rec, err = p.bank.Charge(ctx, key, wanted.Cents)
+			rec, err = p.bank.Charge(ctx, key, req.Cents)
 		}
 		return err
-	}, redlock.Wait(patience))
+	}, redlock.Wait(lockTimeout))
 	switch {
 	case errors.Is(err, redlock.ErrHeld):
-		again(w, "this payment is being made", http.StatusConflict)
-	case err != nil: // ErrNoQuorum, ErrLost, the bank: nobody knows how far it came. Whoever asks next finds out.
-		again(w, "not known yet: ask again with the same key", http.StatusServiceUnavailable)
-	case rec.Cents != wanted.Cents:
-		http.Error(w, "this Idempotency-Key belongs to a payment of another amount", http.StatusUnprocessableEntity)
+		retryLater(w, "payment already in progress", http.StatusConflict)
+	case err != nil: // After ErrNoQuorum, ErrLost or a bank error, the outcome is unknown until a retry.
+		retryLater(w, "payment status unknown: retry with the same key", http.StatusServiceUnavailable)
+	case rec.Cents != req.Cents:
+		http.Error(w, "this Idempotency-Key was already used with a different amount", http.StatusUnprocessableEntity)
 	default:
 		w.Header().Set("Content-Type", "application/json")
 		if status == http.StatusOK {
 			w.Header().Set("Idempotency-Replayed", "true")
 		}
 		w.WriteHeader(status)
-		_ = json.NewEncoder(w).Encode(rec) // the customer may be gone, and asks again
+		_ = json.NewEncoder(w).Encode(rec) // If the connection was lost, the customer retries.
 	}
 }
 
-func again(w http.ResponseWriter, why string, status int) {
+func retryLater(w http.ResponseWriter, message string, status int) {
 	w.Header().Set("Retry-After", "1")
-	http.Error(w, why, status)
+	http.Error(w, message, status)
 }

@@ -1,5 +1,5 @@
-// Once is an HTTP handler for payments that charges once for each Idempotency-Key: see
-// handler.go. Servers get the same request twice and more, and die before and after they charge.
+// Once demonstrates an HTTP payment handler that charges once per Idempotency-Key, despite duplicate requests and
+// servers that crash before or after the charge. See handler.go for the implementation.
 package main
 
 import (
@@ -14,63 +14,63 @@ import (
 	"github.com/quorumlock/redlock/examples/internal/stage"
 )
 
-func main() { stage.Main("", play) }
+func main() { stage.Main("", scenario) }
 
-func play(_ context.Context, s *stage.Stage) error {
+func scenario(_ context.Context, s *stage.Stage) error {
 	b := &simpleBank{receipts: map[string]receipt{}}
 	server := func(h *stage.Host) http.Handler { return &payments{h.Locker, b} }
 	one, two, other := s.Host(), s.Host(), server(s.Host())
 
-	fmt.Println("A: the customer cannot wait, and asks another server while the first is at the bank")
+	fmt.Println("A: the customer retries on another server while the first request is in progress")
 	b.before = func() { pay(other, "A", 1250, http.StatusServiceUnavailable) }
-	pay(server(one), "A", 1250, unknown...)
-	pay(other, "A", 1250, unknown...)
+	pay(server(one), "A", 1250, retryable...)
+	pay(other, "A", 1250, retryable...)
 
-	fmt.Println("B: the server dies before the charge")
-	for b.before, b.dies = one.CutOff, true; b.before != nil; {
+	fmt.Println("B: the server crashes before the charge")
+	for b.before, b.crashes = one.Disconnect, true; b.before != nil; {
 		post(server(one), "B", 1250)
 	}
-	pay(other, "B", 1250, unknown...)
+	pay(other, "B", 1250, retryable...)
 
-	fmt.Println("C: the server dies after the charge, and the customer tries another amount first")
-	for b.before = two.CutOff; b.before != nil; {
+	fmt.Println("C: the server crashes after the charge, and the customer first retries with a different amount")
+	for b.before = two.Disconnect; b.before != nil; {
 		post(server(two), "C", 1250)
 	}
-	pay(other, "C", 2000, unknown...)
-	pay(other, "C", 1250, unknown...)
+	pay(other, "C", 2000, retryable...)
+	pay(other, "C", 1250, retryable...)
 
 	fmt.Printf("=> %d payments, %d charges\n", len(b.receipts), b.charges)
 	if b.charges != 3 {
-		return errors.New("a customer was not charged once")
+		return errors.New("expected exactly one charge per payment")
 	}
 	return nil
 }
 
-var unknown = []int{http.StatusConflict, http.StatusServiceUnavailable}
+var retryable = []int{http.StatusConflict, http.StatusServiceUnavailable}
 
-// pay is a customer, who asks again after these answers.
+// pay simulates a customer who retries on the given status codes.
 func pay(server http.Handler, key string, cents int, retry ...int) {
-	answer := post(server, key, cents)
-	for slices.Contains(retry, answer.Code) {
-		answer = post(server, key, cents)
+	response := post(server, key, cents)
+	for slices.Contains(retry, response.Code) {
+		response = post(server, key, cents)
 	}
-	fmt.Printf("  %d cents: %d %s", cents, answer.Code, answer.Body)
+	fmt.Printf("  %d cents: %d %s", cents, response.Code, response.Body)
 }
 
 func post(server http.Handler, key string, cents int) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(fmt.Sprintf(`{"cents": %d}`, cents)))
 	r.Header.Set("Idempotency-Key", key)
-	answer := httptest.NewRecorder()
-	server.ServeHTTP(answer, r)
-	return answer
+	response := httptest.NewRecorder()
+	server.ServeHTTP(response, r)
+	return response
 }
 
-// simpleBank does not notice that it is told the same twice.
+// simpleBank is a fake payment provider that does not deduplicate charges.
 type simpleBank struct {
 	receipts map[string]receipt
 	charges  int64
-	before   func() // happens when the next server is about to charge
-	dies     bool   // and that one never gets to it
+	before   func() // called just before the next charge
+	crashes  bool   // whether the server crashes before making that charge
 }
 
 func (b *simpleBank) Find(_ context.Context, reference string) (receipt, error) {
@@ -78,13 +78,13 @@ func (b *simpleBank) Find(_ context.Context, reference string) (receipt, error) 
 }
 
 func (b *simpleBank) Charge(_ context.Context, reference string, cents int64) (receipt, error) {
-	before, dies := b.before, b.dies
-	b.before, b.dies = nil, false
+	before, crashes := b.before, b.crashes
+	b.before, b.crashes = nil, false
 	if before != nil {
 		before()
 	}
-	if dies {
-		return receipt{}, errors.New("the server is dead")
+	if crashes {
+		return receipt{}, errors.New("server crashed")
 	}
 	b.charges++
 	b.receipts[reference] = receipt{b.charges, cents}

@@ -9,19 +9,19 @@ import (
 func Example() {
 	main()
 	// Output:
-	// A: the customer cannot wait, and asks another server while the first is at the bank
-	//   1250 cents: 409 this payment is being made
+	// A: the customer retries on another server while the first request is in progress
+	//   1250 cents: 409 payment already in progress
 	//   1250 cents: 201 {"charge":1,"cents":1250}
 	//   1250 cents: 200 {"charge":1,"cents":1250}
-	// B: the server dies before the charge
+	// B: the server crashes before the charge
 	//   1250 cents: 201 {"charge":2,"cents":1250}
-	// C: the server dies after the charge, and the customer tries another amount first
-	//   2000 cents: 422 this Idempotency-Key belongs to a payment of another amount
+	// C: the server crashes after the charge, and the customer first retries with a different amount
+	//   2000 cents: 422 this Idempotency-Key was already used with a different amount
 	//   1250 cents: 200 {"charge":3,"cents":1250}
 	// => 3 payments, 3 charges
 }
 
-// What cannot be a payment is refused before anything is locked.
+// Invalid requests are rejected before a lock is acquired.
 func TestBadRequests(t *testing.T) {
 	p := &payments{}
 	get := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

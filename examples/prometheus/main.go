@@ -1,10 +1,10 @@
-// Prometheus shows metrics of locks and nodes: workers contend for three locks
+// Prometheus serves lock and node metrics while workers contend for three locks
 // on five embedded nodes, one of which is killed every few seconds.
 //
 //	go -C examples run ./prometheus        # then: curl http://127.0.0.1:2112/metrics
 //
-// The metrics are those of the module github.com/quorumlock/redlock/prometheus,
-// which has a dashboard for them too.
+// The metrics are provided by github.com/quorumlock/redlock/prometheus,
+// which also includes a dashboard.
 package main
 
 import (
@@ -28,7 +28,7 @@ import (
 )
 
 func main() {
-	listen := flag.String("listen", "127.0.0.1:2112", "where to serve /metrics")
+	listen := flag.String("listen", "127.0.0.1:2112", "address on which to serve /metrics")
 	flag.Parse()
 	stage.Main("", func(ctx context.Context, s *stage.Stage) error {
 		ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
@@ -47,14 +47,14 @@ func main() {
 	})
 }
 
-// observe starts workers and trouble, and returns what serves their metrics.
+// observe starts the workers, periodically kills a node, and returns the metrics handler.
 func observe(ctx context.Context, s *stage.Stage) http.Handler {
 	metrics, registry := redlockprometheus.New(), prometheus.NewRegistry()
 	registry.MustRegister(metrics)
-	locker := s.Host(redlock.WithObserver(metrics.Observe)) // in your program: redlock.Open(urls, redlock.WithObserver(…))
+	locker := s.Host(redlock.WithObserver(metrics.Observe)) // In your application, pass this option to redlock.Open.
 	for range 6 {
 		go func() {
-			for ctx.Err() == nil { // what fails is in the metrics
+			for ctx.Err() == nil { // Failures are recorded in the metrics.
 				_ = locker.Do(ctx, fmt.Sprint("job/", rand.IntN(3)), func(context.Context, *redlock.Lock) error {
 					time.Sleep(rand.N(50 * time.Millisecond))
 					return nil
@@ -69,7 +69,7 @@ func observe(ctx context.Context, s *stage.Stage) http.Handler {
 			if err := s.Nodes.Node(i).Restart(); err != nil && ctx.Err() == nil {
 				log.Print(err)
 			}
-			time.Sleep(15 * time.Second) // its quarantine, and some peace
+			time.Sleep(15 * time.Second) // Allow for the quarantine and a period of normal operation.
 		}
 	}()
 	mux := http.NewServeMux()

@@ -1,4 +1,4 @@
-// Package schedulers has the recipes of docs/guide.md.
+// Package schedulers contains the scheduled job recipes from docs/guide.md.
 package schedulers
 
 import (
@@ -17,21 +17,21 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Once runs report on one of the hosts that call it within 30 seconds.
+// Once runs report on only one of the hosts that call it within a 30-second window.
 func Once(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
 	err := locker.TryDo(ctx, "report", func(ctx context.Context, _ *redlock.Lock) error {
 		report(ctx)
 		return nil
 	}, redlock.MinHold(30*time.Second), redlock.WaitForNodes(time.Minute))
 	if errors.Is(err, redlock.ErrHeld) {
-		return nil // another host has this run
+		return nil // another host acquired the lock for this run
 	}
 	return err
 }
 
-// Gocron runs each job of go-co-op/gocron on the host that is quickest.
+// Gocron runs each go-co-op/gocron job on the first host to acquire the job's lock.
 func Gocron(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
-	once, err := redlockgocron.NewLocker(locker, 5*time.Second)
+	jobLocker, err := redlockgocron.NewLocker(locker, 5*time.Second)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func Gocron(ctx context.Context, locker *redlock.Locker, report func(context.Con
 		}
 	})
 	s, err := gocron.NewScheduler(
-		gocron.WithDistributedLocker(once),
+		gocron.WithDistributedLocker(jobLocker),
 		gocron.WithGlobalJobOptions(gocron.WithEventListeners(alert)),
 		gocron.WithStopTimeout(time.Hour), // Shutdown must wait for the longest job.
 	)
@@ -51,14 +51,14 @@ func Gocron(ctx context.Context, locker *redlock.Locker, report func(context.Con
 	return run(ctx, s, report)
 }
 
-// Elected runs all jobs of go-co-op/gocron on one host.
+// Elected runs all go-co-op/gocron jobs on the elected leader.
 func Elected(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
 	elector, err := redlockgocron.NewElector(locker, "scheduler")
 	if err != nil {
 		return err
 	}
 	s, err := gocron.NewScheduler(
-		gocron.WithDistributedElector(logged{elector}),
+		gocron.WithDistributedElector(loggingElector{elector}),
 		gocron.WithStopTimeout(time.Hour), // Shutdown must wait for the longest job.
 	)
 	if err != nil {
@@ -67,9 +67,9 @@ func Elected(ctx context.Context, locker *redlock.Locker, report func(context.Co
 	return run(ctx, s, report)
 }
 
-type logged struct{ gocron.Elector }
+type loggingElector struct{ gocron.Elector }
 
-func (e logged) IsLeader(ctx context.Context) error {
+func (e loggingElector) IsLeader(ctx context.Context) error {
 	err := e.Elector.IsLeader(ctx)
 	if err != nil && !errors.Is(err, redlock.ErrHeld) {
 		log.Printf("job skipped: %v", err)
@@ -83,10 +83,10 @@ func run(ctx context.Context, s gocron.Scheduler, report func(context.Context)) 
 		s.Start()
 		<-ctx.Done()
 	}
-	return errors.Join(err, s.Shutdown()) // before the locker is closed
+	return errors.Join(err, s.Shutdown()) // Shut down before closing the Locker.
 }
 
-// Cron runs the jobs of robfig/cron on the host that leads.
+// Cron runs robfig/cron jobs on the elected leader.
 func Cron(ctx context.Context, locker *redlock.Locker, host string, report func(context.Context)) error {
 	everyMinute, err := cron.ParseStandard("* * * * *")
 	if err != nil {
@@ -98,20 +98,20 @@ func Cron(ctx context.Context, locker *redlock.Locker, host string, report func(
 			c.Schedule(everyMinute, cron.FuncJob(func() { report(ctx) }))
 			c.Start()
 			<-ctx.Done()
-			<-c.Stop().Done() // the next host leads when no job runs any more
+			<-c.Stop().Done() // Keep leadership until all running jobs finish.
 		},
 	})
 }
 
-// Asynq has the host that leads enqueue what is due.
+// Asynq enqueues periodic asynq tasks from the elected leader.
 func Asynq(ctx context.Context, locker *redlock.Locker, host string, queue asynq.RedisConnOpt) error {
 	return leader.New(locker, "leader/asynq", host).RunGracefully(ctx, leader.Callbacks{
 		OnStartedLeading: func(ctx context.Context, _ *leader.Term) {
-			s := asynq.NewScheduler(queue, nil) // a new one for each term, since none starts twice
-			// Unique: hosts whose clocks differ may both find it due as one follows the other.
+			s := asynq.NewScheduler(queue, nil) // A scheduler cannot be restarted, so create one per term.
+			// Unique prevents a duplicate task when leadership moves between hosts with clock skew.
 			_, err := s.Register("* * * * *", asynq.NewTask("report", nil), asynq.Unique(30*time.Second))
 			if err := errors.Join(err, s.Start()); err != nil {
-				log.Fatal(err) // a schedule that cannot be read, on this host as on all others
+				log.Fatal(err) // An invalid schedule would fail on every host.
 			}
 			<-ctx.Done()
 			s.Shutdown()

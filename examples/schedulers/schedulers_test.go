@@ -15,10 +15,10 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // needed for synctest with -race
 )
 
-// host has what the recipes need. Its reports go to the queue of asynq, on a node.
+// host holds the dependencies of the recipes. It pushes reports to the asynq queue on a node.
 type host struct {
 	*redlocktest.Node
 	name   string
@@ -49,9 +49,8 @@ var recipes = map[string]func(context.Context, host) error{
 	},
 }
 
-// With each recipe what is due every minute is done once, on one of two hosts, also
-// after the first of them has ended. Those for gocron log a run that is skipped for want
-// of a quorum, and none that another host has.
+// Each recipe runs the job once per minute on one of two hosts, even after the first host stops. The gocron recipes
+// log runs that are skipped because there is no quorum, but not runs that another host executes.
 func TestOnceAMinute(t *testing.T) {
 	defer log.SetOutput(log.Writer())
 	for name, recipe := range recipes {

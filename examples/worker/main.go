@@ -1,7 +1,7 @@
-// Command worker runs its work on one pod at a time, on the nodes that REDLOCK_NODES lists.
+// Command worker runs a task on one pod at a time, using a lock on the nodes listed in REDLOCK_NODES.
 //
-// It waits for its lock again after a loss. It exits with 0 on SIGTERM, and with 1 if the work fails or waiting
-// cannot help, as with a password that is wrong from the start.
+// If the lock is lost, the worker waits to reacquire it. It exits with status 0 on SIGTERM, and with status 1 if
+// the task fails or an error is not retryable, such as an incorrect password at startup.
 package main
 
 import (
@@ -19,7 +19,7 @@ import (
 )
 
 func main() {
-	address := flag.String("listen", ":8080", "the `address` that serves /readyz")
+	address := flag.String("listen", ":8080", "`address` on which to serve /readyz")
 	flag.Parse()
 	probes, err := net.Listen("tcp", *address)
 	if err != nil {
@@ -29,13 +29,13 @@ func main() {
 	defer stop()
 	nodes := redlock.SplitNodes(os.Getenv("REDLOCK_NODES"))
 	if err := run(ctx, nodes, probes); err != nil {
-		// log.Fatal skips deferred calls, so it comes after run has closed the Locker.
+		// log.Fatal skips deferred calls, so call it only after run has closed the Locker.
 		log.Fatal(err)
 	}
 }
 
-// run works under the lock until ctx ends. It stops the work before it closes the Locker, so the next pod gets the
-// lock at once and the two never overlap.
+// run calls work under the lock until ctx is cancelled. It stops the work before closing the Locker, so the next
+// pod acquires the lock immediately and the two pods never overlap.
 func run(ctx context.Context, nodes []string, probes net.Listener) error {
 	locker, err := redlock.Open(nodes, redlock.WithKeyPrefix("lock:"))
 	if err != nil {
@@ -57,7 +57,7 @@ func run(ctx context.Context, nodes []string, probes net.Listener) error {
 	}
 }
 
-// serveReadiness answers /readyz with 200 while a majority of the nodes can vote.
+// serveReadiness serves /readyz, which returns 200 while a quorum is available.
 func serveReadiness(probes net.Listener, locker *redlock.Locker) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, r *http.Request) {
@@ -68,10 +68,10 @@ func serveReadiness(probes net.Listener, locker *redlock.Locker) {
 	log.Print(http.Serve(probes, mux))
 }
 
-// work stands for your work. Its context ends on SIGTERM and when the lock is lost. After SIGTERM it must return
-// within the pod's terminationGracePeriodSeconds.
-func work(ctx context.Context, k *redlock.Lock) error {
-	log.Print("working with token ", k.Token())
+// work is a placeholder for your task. Its context is cancelled on SIGTERM or if the lock is lost. After SIGTERM,
+// it must return within the pod's terminationGracePeriodSeconds.
+func work(ctx context.Context, lock *redlock.Lock) error {
+	log.Print("working with token ", lock.Token())
 	<-ctx.Done()
 	return ctx.Err()
 }

@@ -1,5 +1,5 @@
-// Package stage gives an example five embedded nodes, a SQL database, and hosts that can
-// be cut off. It is stagecraft, not something to copy: what it cannot set up is a panic.
+// Package stage provides the examples with five embedded nodes, a SQL database, and hosts that can be disconnected.
+// It panics on setup errors and is not intended for use in applications.
 package stage
 
 import (
@@ -18,28 +18,28 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// TTL is what a host that dies with a lock costs the others.
+// TTL is the lock TTL, which determines how long other hosts wait after a holder crashes.
 const TTL = 2 * time.Second
 
-func init() { logging.Disable() } // go-redis would tell of each node that is down
+func init() { logging.Disable() } // Suppress go-redis logs about unreachable nodes.
 
-// Stage is what an example plays on.
+// Stage is the environment in which an example runs.
 type Stage struct {
 	Nodes *redlocktest.Fleet
 	DB    *sql.DB
 	hosts []*Host
 }
 
-// Main calls Run. The exit status is 1 after an error.
-func Main(schema string, play func(context.Context, *Stage) error) {
+// Main calls Run and exits with status 1 if it fails.
+func Main(schema string, scenario func(context.Context, *Stage) error) {
 	log.SetFlags(0)
-	if err := Run(schema, play); err != nil {
+	if err := Run(schema, scenario); err != nil {
 		log.Fatal(err)
 	}
 }
 
-// Run calls play with a new database of that schema, and with new nodes that vote at once.
-func Run(schema string, play func(context.Context, *Stage) error) error {
+// Run creates a database with the given schema, starts and bootstraps the nodes, and calls scenario.
+func Run(schema string, scenario func(context.Context, *Stage) error) error {
 	ctx, dir := context.Background(), must(os.MkdirTemp("", "example"))
 	defer os.RemoveAll(dir)
 	db := must(sql.Open("sqlite", "file:"+filepath.Join(dir, "db")+"?_pragma=busy_timeout(20000)"))
@@ -48,13 +48,13 @@ func Run(schema string, play func(context.Context, *Stage) error) error {
 	s := &Stage{Nodes: must(redlocktest.Start(5)), DB: db}
 	defer s.close()
 
-	// The nodes are new, so nobody holds anything, and Bootstrap says so: once, as an
-	// operator does. A service does not call it when it starts.
-	operator := must(redlock.Open(s.Nodes.URLs(), redlock.WithNodeTimeout(TTL))) // the machine may be busy
+	// Skipping the quarantine is safe because new nodes hold no locks. Bootstrap is a one-time operator action. Do
+	// not call it on application startup.
+	operator := must(redlock.Open(s.Nodes.URLs(), redlock.WithNodeTimeout(TTL))) // allow for slow test machines
 	if err := errors.Join(operator.Bootstrap(ctx), operator.Close()); err != nil {
 		return err
 	}
-	return play(ctx, s)
+	return scenario(ctx, s)
 }
 
 func (s *Stage) close() {
@@ -65,7 +65,7 @@ func (s *Stage) close() {
 	s.Nodes.Close()
 }
 
-// Host is a machine with a Locker, and a network of its own to the nodes.
+// Host simulates a machine with its own Locker and network path to the nodes.
 type Host struct {
 	*redlock.Locker
 	network *redlocktest.Fleet
@@ -74,21 +74,20 @@ type Host struct {
 // Host adds a host.
 func (s *Stage) Host(opts ...redlock.Option) *Host {
 	network := must(redlocktest.Before(s.Nodes.URLs()))
-	opts = append(opts, redlock.WithTTL(TTL), redlock.WithNodeTimeout(TTL/5)) // the default of 100 ms is short for a busy machine
+	opts = append(opts, redlock.WithTTL(TTL), redlock.WithNodeTimeout(TTL/5)) // The 100 ms default is too short under load.
 	h := &Host{must(redlock.Open(network.URLs(), opts...)), network}
 	s.hosts = append(s.hosts, h)
 	return h
 }
 
-// CutOff does what the nodes see of a host that dies or is suspended: it renews nothing
-// and releases nothing.
-func (h *Host) CutOff() {
+// Disconnect simulates a crash or suspension. The host can no longer renew or release its locks.
+func (h *Host) Disconnect() {
 	for _, n := range h.network.Nodes() {
 		n.Kill()
 	}
 }
 
-// Reconnect ends CutOff.
+// Reconnect restores connectivity after Disconnect.
 func (h *Host) Reconnect() {
 	for _, n := range h.network.Nodes() {
 		must(n, n.Restart())
