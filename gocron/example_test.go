@@ -80,7 +80,7 @@ func fiveNodes() (*redlock.Locker, func()) {
 		panic(err)
 	}
 	done := func() { locks.Close(); fleet.Close() }
-	err = locks.Bootstrap(context.Background()) // Safe because new nodes hold no locks.
+	err = locks.Bootstrap(context.Background()) // Safe because the nodes were never used.
 	switch {
 	case errors.Is(err, redlock.ErrNoQuorum): // Timed out under load. Retry with new nodes.
 		done()

@@ -85,7 +85,7 @@ func fiveNodes() (*redlock.Locker, func()) {
 		panic(err)
 	}
 	done := func() { locker.Close(); fleet.Close() }
-	err = locker.Bootstrap(context.Background()) // Safe because new nodes hold no locks.
+	err = locker.Bootstrap(context.Background()) // Safe because the nodes were never used.
 	switch {
 	case errors.Is(err, redlock.ErrNoQuorum): // Timed out under load. Retry with new nodes.
 		done()

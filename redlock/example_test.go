@@ -228,7 +228,7 @@ func fiveNodes() (*redlock.Locker, func()) {
 		}
 		fleet.Close()
 	}
-	// Skipping the quarantine is safe because new nodes hold no locks.
+	// Skipping the quarantine is safe because the nodes were never used.
 	err = locker.Bootstrap(context.Background())
 	switch {
 	case errors.Is(err, redlock.ErrNoQuorum): // Timed out under load. Retry with new nodes.

@@ -48,7 +48,7 @@ func Run(schema string, scenario func(context.Context, *Stage) error) error {
 	s := &Stage{Nodes: must(redlocktest.Start(5)), DB: db}
 	defer s.close()
 
-	// Skipping the quarantine is safe because new nodes hold no locks. Bootstrap is a one-time operator action. Do
+	// Skipping the quarantine is safe because the nodes were never used. Bootstrap is a one-time operator action. Do
 	// not call it on application startup.
 	operator := must(redlock.Open(s.Nodes.URLs(), redlock.WithNodeTimeout(TTL))) // allow for slow test machines
 	if err := errors.Join(operator.Bootstrap(ctx), operator.Close()); err != nil {
