@@ -147,10 +147,10 @@ func TestSetMaxTTLReachesAllGroups(t *testing.T) {
 func TestAnotherLayoutIsRefusedAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
 		want(t, open(t, fleets).Bootstrap(t.Context()), nil)
-		want(t, errOf(tryOpen(t, fleets[:2])), redlock.ErrConfig, "have groups=3, this one has groups=2")
-		want(t, errOf(redlock.New(fleets[0].Clients())), redlock.ErrConfig, "have groups=3, this one has groups=1")
+		want(t, errOf(tryOpen(t, fleets[:2])), redlock.ErrConfig, "use groups=3, but this client uses groups=2")
+		want(t, errOf(redlock.New(fleets[0].Clients())), redlock.ErrConfig, "use groups=3, but this client uses groups=1")
 		swapped := []*redlocktest.Fleet{fleets[0], fleets[2], fleets[1]}
-		want(t, errOf(tryOpen(t, swapped)), redlock.ErrConfig, "have it in group 2, this one has it in group 1")
+		want(t, errOf(tryOpen(t, swapped)), redlock.ErrConfig, "assign it to group 2, but this client assigns it to group 1")
 	})
 }
 
@@ -184,7 +184,7 @@ func TestNoLockBeforeGroup0HasConfirmedTheNumber(t *testing.T) {
 		for _, n := range fleets[0].Nodes() {
 			n.Mend()
 		}
-		want(t, <-result, redlock.ErrConfig, "have groups=1, this one has groups=2")
+		want(t, <-result, redlock.ErrConfig, "use groups=1, but this client uses groups=2")
 	})
 }
 
@@ -199,7 +199,7 @@ func TestFirstLockOnNewGroups(t *testing.T) {
 		if took := time.Since(began); took < 10*time.Second || took > 13*time.Second {
 			t.Errorf("the first lock took %v, want one quarantine", took)
 		}
-		want(t, errOf(tryOpen(t, fleets[:2])), redlock.ErrConfig, "have groups=3")
+		want(t, errOf(tryOpen(t, fleets[:2])), redlock.ErrConfig, "use groups=3")
 
 		want(t, k.Unlock(t.Context()), nil)
 		for _, n := range fleets[0].Nodes() {
@@ -219,14 +219,14 @@ func TestNewRefusesWrongLockers(t *testing.T) {
 				return locker, err
 			}))
 		}
-		want(t, newWith(func(int, redlock.Option) []redlock.Option { return nil }), redlock.ErrConfig, "without the option inGroup")
+		want(t, newWith(func(int, redlock.Option) []redlock.Option { return nil }), redlock.ErrConfig, "without the inGroup option")
 		want(t, newWith(func(group int, inGroup redlock.Option) []redlock.Option {
 			return []redlock.Option{inGroup, redlock.WithKeyPrefix(fmt.Sprint(group))}
-		}), redlock.ErrConfig, "group 1", "another key prefix")
+		}), redlock.ErrConfig, "group 1", "key prefix differs")
 		for _, locker := range made {
 			want(t, locker.Ready(t.Context()), redlock.ErrClosed)
 		}
-		want(t, errOf(tryOpen(t, nil)), redlock.ErrConfig, "0 groups")
+		want(t, errOf(tryOpen(t, nil)), redlock.ErrConfig, "group count 0")
 		want(t, errOf(groups.New(2, nil)), redlock.ErrConfig)
 	})
 }
@@ -280,7 +280,7 @@ func TestForceBootstrapReadsAllGroupsFirst(t *testing.T) {
 		g = open(t, fleets)
 		want(t, g.ForceBootstrap(t.Context()), nil)
 		want(t, g.Ready(t.Context()), nil)
-		want(t, g.ForceBootstrap(t.Context()), redlock.ErrConfig, "all nodes vote already")
+		want(t, g.ForceBootstrap(t.Context()), redlock.ErrConfig, "all nodes are already voting")
 	})
 }
 

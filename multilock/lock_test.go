@@ -27,7 +27,7 @@ func TestLossOfOne(t *testing.T) {
 			for _, lock := range k.Locks() {
 				t.is(lock.Err(), redlock.ErrLost)
 				why := lock.Reason().Error()
-				t.check(strings.Contains(why, `"lock:y" was lost`) == (lock.Name() != "lock:y"), "%s: %s", lock.Name(), why)
+				t.check(strings.Contains(why, `"lock:y" in the same multi-lock was lost`) == (lock.Name() != "lock:y"), "%s: %s", lock.Name(), why)
 			}
 			t.is(k.Unlock(t.Context()), redlock.ErrLost)
 			t.quiet()

@@ -125,19 +125,19 @@ func TestFaults(t *testing.T) {
 		}
 		l, on := a.l, multilock.On
 		twin, prefixed := t.locker(a), t.locker(a, redlock.WithKeyPrefix("b/"))
-		refused(multilock.New(l), nil, "no names")
-		refused(multilock.Join(), nil, "no names")
+		refused(multilock.New(l), nil, "at least one lock name")
+		refused(multilock.Join(), nil, "at least one lock name")
 		refused(multilock.New(l, "a", "", "b", "a", "a", "b", "", "redlock:epoch"), []redlock.LockOption{redlock.Lease(-1), redlock.Wait(-1)},
-			"the name is empty", `"a" is listed twice`, `"b" is listed twice`, `"redlock:epoch"`, "Lease -1ns", "Wait -1ns")
-		refused(multilock.New(l, append(names(100), "")...), nil, "101 names", "100", "the name is empty")
+			"lock name is empty", `duplicate lock name "a"`, `duplicate lock name "b"`, `"redlock:epoch"`, "Lease -1ns", "Wait -1ns")
+		refused(multilock.New(l, append(names(100), "")...), nil, "too many lock names (101)", "100", "lock name is empty")
 		refused(multilock.New(l, "a"), []redlock.LockOption{redlock.Reentrant()}, "Reentrant")
-		refused(multilock.New(nil, "a", ""), nil, `the Locker of the name "a" is nil`, `the Locker of the name "" is nil`)
+		refused(multilock.New(nil, "a", ""), nil, `the Locker for lock "a" is nil`, `the Locker for lock "" is nil`)
 		refused(multilock.Join(on(l, "a"), on(b.l, ""), on(l, "a"), on(nil, "b")), []redlock.LockOption{redlock.MaxHold(-1)},
-			`"a" is listed twice`, "the name is empty", `the Locker of the name "b" is nil`, "MaxHold -1ns")
+			`duplicate lock name "a"`, "lock name is empty", `the Locker for lock "b" is nil`, "MaxHold -1ns")
 		refused(multilock.Join(on(l, "a"), on(b.l, "a"), on(twin, "b"), on(twin, "a"), on(prefixed, "c"), on(l, "b/c")), nil,
-			`"a" and "a" are one lock`, `"b/c" and "c" are one lock`)
+			`"a" and "a" refer to the same lock`, `"b/c" and "c" refer to the same lock`)
 		for _, n := range []int{0, -1, 6} {
-			refused(multilock.Permits(l.Semaphore("pool", 5), n), nil, "permits of 5")
+			refused(multilock.Permits(l.Semaphore("pool", 5), n), nil, "of 5 permits")
 		}
 		t.check(len(a.Keys("*")) == 2, "more keys than the epoch and the identity: %v", a.Keys("*"))
 		t.unlock(t.lock(multilock.Join(on(l, "a"), on(b.l, "a"), on(twin, "b"))))

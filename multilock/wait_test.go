@@ -138,7 +138,7 @@ func TestSlowNodes(t *testing.T) {
 		_, err := set.TryLock(t.Context(), redlock.Lease(520*time.Millisecond))
 		t.is(err, redlock.ErrNoQuorum)
 		took := time.Since(began)
-		t.check(took == 4*240*time.Millisecond && strings.Contains(err.Error(), "ran out before the last ones"), "after %v: %v", took, err)
+		t.check(took == 4*240*time.Millisecond && strings.Contains(err.Error(), "expired before the remaining locks"), "after %v: %v", took, err)
 	})
 }
 

@@ -78,7 +78,7 @@ func TestLockWithItsOwnContext(t *testing.T) {
 			errOf(c.RLock(r.Context(), "r", wait, Fair())), // behind the writer that waits for r
 		} {
 			c.is(err, ErrHeld)
-			c.says(err, "wait for itself")
+			c.says(err, "would deadlock")
 		}
 		c.within(0, sec)
 		c.unlock(first)
@@ -219,8 +219,8 @@ func TestDoLostIsNotCancelled(t *testing.T) {
 			time.Sleep(sec)
 			return err
 		}
-		c.same("for Err", lost(context.Context.Err), "redlock: lock lost: its Lease is over")
-		c.same("for Cause", lost(context.Cause), "redlock: lock lost: its Lease is over")
+		c.same("for Err", lost(context.Context.Err), "redlock: lock lost: the Lease expired")
+		c.same("for Cause", lost(context.Cause), "redlock: lock lost: the Lease expired")
 		err := lost(func(ctx context.Context) error { return &fs.PathError{Op: "read", Err: errors.Join(ctx.Err(), errOwn)} })
 		c.is(err, ErrLost, errOwn)
 		c.that(errors.As(err, new(*fs.PathError)), "%v has lost the type of the error of fn", err)

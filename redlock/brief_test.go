@@ -83,7 +83,7 @@ func TestCallGivesUpIfNodesAreTooSlowForItsLease(t *testing.T) {
 		c.is(other.err(trying, Lease(50*ms)), ErrNoQuorum)
 		err := errOf(take(other, c.ending(10*sec), Lease(50*ms)))
 		c.is(err, ErrNoQuorum)
-		c.says(err, "too late", "valid for only 47.5ms", "raise its Lease")
+		c.says(err, "too late", "valid for only 47.5ms", "increase its Lease")
 		c.clean()
 	})
 }
@@ -97,7 +97,7 @@ func TestJoinedSetGivesUpIfNodesAreTooSlowForItsLease(t *testing.T) {
 		set := multilock.Join(multilock.On(c.Locker, "x"), multilock.On(other.Locker, "y"))
 		err := errOf(set.Lock(c.ending(time.Minute), Lease(50*ms)))
 		c.is(err, ErrNoQuorum)
-		c.says(err, "too late", "raise its Lease")
+		c.says(err, "too late", "increase its Lease")
 		c.clean()
 	})
 }
@@ -120,7 +120,7 @@ func TestExtensionGivesUpIfNodesAreTooSlowForIt(t *testing.T) {
 		c.set(takes(30*ms, 30*ms))
 		err := k.ExtendFor(c.ending(time.Minute), 50*ms)
 		c.is(err, ErrNoQuorum)
-		c.says(err, "within the lock's validity")
+		c.says(err, "validity expired before a quorum")
 		c.done(k)
 	})
 }

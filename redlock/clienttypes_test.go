@@ -66,10 +66,10 @@ func TestClientTypes(t *testing.T) {
 		}{
 			{redis.NewClient(first), nil, ""},
 			{cluster(), weak, ""},
-			{cluster(), weak[:1], "a Cluster client as one node"},
-			{cluster(), weak[1:], "a Cluster client as one node"},
+			{cluster(), weak[:1], "a ClusterClient used as a single node"},
+			{cluster(), weak[1:], "a ClusterClient used as a single node"},
 			{routed, nil, "use redis.NewFailoverClient"},
-			{ring, weak, "a Ring spreads"},
+			{ring, weak, "a Ring shards"},
 		} {
 			wantVerdict(t, c.client, c.options, c.refusal)
 		}

@@ -24,7 +24,7 @@ func TestIdleLockerRestsAfterItsClientsAreClosed(t *testing.T) {
 		u.same("alarms", u.events(NodeDown, NodeRemoved), "[]")
 
 		_, err := l.Lock(background, "x")
-		c.says(err, "the client was closed")
+		c.says(err, "the Redis client was closed")
 		c.ok(errOf(l.Inspect(background, "x")))
 		time.Sleep(2 * sec)
 		u.wantQuiet()
@@ -88,7 +88,7 @@ func TestLockerRestsAfterAWrappedClientIsClosed(t *testing.T) {
 		u.closeClients()
 		for range 2 {
 			time.Sleep(3 * sec)
-			c.says(errOf(l.Lock(background, "x")), "the client was closed")
+			c.says(errOf(l.Lock(background, "x")), "the Redis client was closed")
 		}
 		time.Sleep(3 * sec)
 		u.wantNoTimer(l)

@@ -112,7 +112,7 @@ func checkClusterClient(client *redis.ClusterClient) []error {
 	case client == nil:
 		return []error{errors.New("the client is nil")}
 	case len(client.Options().Addrs) == 0 && client.Options().ClusterSlots == nil:
-		return []error{errors.New("the client has no Addrs: set Addrs to the host:port of at least one cluster server")}
+		return []error{errors.New("the client has no Addrs: specify the host:port of at least one cluster server")}
 	}
 	return nil
 }

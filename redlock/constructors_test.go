@@ -46,9 +46,9 @@ func TestEveryConstructorListsAllItsFaults(t *testing.T) {
 	want("node 2: the client is nil", "node 3: the client is nil", "not: node 1", "2 node names for 3")(
 		NewClients([]node.Client{newMaster(0), nil, (*master)(nil)}, badTTL, twoNames))
 	want("node 1: the client is nil", "2 node names for 1")(New([]redis.UniversalClient{nil}, badTTL, twoNames))
-	want("node 2 is nil", "not: node 1", "WithNodeNames is for")(NewNodes([]node.Node{newMaster(0), nil}, badTTL, twoNames))
+	want("node 2 is nil", "not: node 1", "WithNodeNames cannot be used")(NewNodes([]node.Node{newMaster(0), nil}, badTTL, twoNames))
 	want("-1 voters", "not: node names")(NewCluster(cluster, ClusterOptions{Voters: -1}, badTTL, twoNames))
-	want("2 node names for 3", "leave the braces out")(NewCluster(cluster, ClusterOptions{}, badTTL, twoNames, WithNamespace("{a}")))
+	want("2 node names for 3", "remove the braces")(NewCluster(cluster, ClusterOptions{}, badTTL, twoNames, WithNamespace("{a}")))
 	want("no Addrs")(NewCluster(empty, ClusterOptions{}, badTTL))
 	want("not: no Addrs")(NewCluster(fixed, ClusterOptions{}, badTTL))
 	want("no Addrs", "2 node names for 1")(NewCluster(empty, ClusterOptions{}, badTTL, twoNames, WithBestEffort()))

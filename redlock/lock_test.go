@@ -125,7 +125,7 @@ func TestDroppedHandle(t *testing.T) {
 		if len(told) != 2 || told[0].Kind != LockForgotten || told[0].Name != "x" {
 			c.Fatalf("events %v", told)
 		}
-		c.says(told[1].Err, "dropped")
+		c.says(told[1].Err, "garbage collected")
 	})
 }
 

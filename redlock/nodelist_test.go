@@ -62,7 +62,7 @@ func TestOpenOfAList(t *testing.T) {
 	c.refused(errOf(Open(SplitNodes(""))), "no nodes", "environment variable")
 	for _, list := range []string{"redis://:secret@127.0.0.1:1,rediss://127.0.0.1:2", "unix:///none/a,unix:///none/b"} {
 		err := errOf(Open([]string{list}))
-		c.refused(err, "several URLs", "SplitNodes")
+		c.refused(err, "multiple URLs", "SplitNodes")
 		c.that(!strings.Contains(err.Error(), "secret"), "a password in %v", err)
 	}
 	err := errOf(Open(SplitNodes("redis://:my,secret://@127.0.0.1:1")))

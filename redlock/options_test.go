@@ -44,7 +44,7 @@ func TestOptions(t *testing.T) {
 		"retry function":    {WithRetry(nil)},
 		"logger":            {WithLogger(nil)},
 		// Of 10 s, 9.898 s are valid. Of 22 ms it is 19.78 ms, and the node timeout is at least 10 ms.
-		"two node timeouts": {WithNodeTimeout(4949 * ms), WithTTL(22 * ms), WithDrift(0.96)},
+		"twice the node timeout": {WithNodeTimeout(4949 * ms), WithTTL(22 * ms), WithDrift(0.96)},
 	} {
 		for _, opt := range opts {
 			c.refused(errOf(NewNodes(c.nodes(), opt)), says)
@@ -103,7 +103,7 @@ func TestLockOptions(t *testing.T) {
 			"TTL 1m1s|MaxTTL":             {TTL(61 * sec)},
 			"MinHold -1ns":                {MinHold(-1)},
 			"TTL and Lease":               {TTL(sec), Lease(sec)},
-			"Meta of 1025 bytes":          {Meta(strings.Repeat("m", 1025))},
+			"Meta is too long: 1025 bytes":          {Meta(strings.Repeat("m", 1025))},
 			"Wait -1ns|Lease 1h0m0s":      {Wait(-1), Lease(time.Hour)},
 		} {
 			for _, take := range []way{locking, trying, acquiring(1), tryAcquiring(1)} {
@@ -113,8 +113,8 @@ func TestLockOptions(t *testing.T) {
 			c.refused(c.TryDo(background, "x", nil, opts...), strings.Split(says, "|")...)
 		}
 		for name, says := range map[string]string{
-			"": "name is empty", keyspace.Epoch: "for itself", keyspace.Counters: "for itself", keyspace.Queue("x"): "for itself",
-			keyspace.ReadersPrefix + "{x}": "for itself",
+			"": "name is empty", keyspace.Epoch: "is reserved", keyspace.Counters: "is reserved", keyspace.Queue("x"): "is reserved",
+			keyspace.ReadersPrefix + "{x}": "is reserved",
 		} {
 			c.refused(errOf(c.TryLock(background, name)), says)
 			c.refused(errOf(c.Inspect(background, name)), says)
@@ -123,13 +123,13 @@ func TestLockOptions(t *testing.T) {
 			c.refused(c.ForceUnlock(background, name), says)
 		}
 		for _, n := range []int{-1, 0, MaxPermits + 1} {
-			says := fmt.Sprint(n, " permits: must be from 1 to 10000")
+			says := fmt.Sprint(n, " permits: must be between 1 and 10000")
 			c.refused(c.err(acquiring(n), Reentrant(), Lease(-1)), says, "Reentrant", "Lease -1ns")
 			c.refused(c.err(tryAcquiring(n)), says)
 			c.refused(errOf(c.Semaphore("x", n).Inspect(background)), says)
 			c.refused(c.Semaphore("x", n).ForceUnlock(background), says)
 		}
-		c.refused(errOf(c.Semaphore("}x", 1).Acquire(background)), "{tag}")
+		c.refused(errOf(c.Semaphore("}x", 1).Acquire(background)), "hash tag")
 		c.refused(errOf(c.Resume(background, "x", "")))
 		c.refused(errOf(c.Resume(background, "x", protocol.ReadersMarker))) // the marker on a shared key is nobody's value
 		c.same("requests", c.total(), 0)
@@ -173,7 +173,7 @@ func TestOpenBadURLs(t *testing.T) {
 		f.refused(err, "node 2: ", "redis://user:password@host:6379/0")
 		f.that(!strings.Contains(fmt.Sprint(err), "node 1"), "%q: node 1 is fine: %v", bad, err)
 	}
-	f.refused(errOf(Open([]string{"redis://127.0.0.1:1", "redis://127.0.0.1?colour=red"})), "node 2: ", "the option colour is unknown")
+	f.refused(errOf(Open([]string{"redis://127.0.0.1:1", "redis://127.0.0.1?colour=red"})), "node 2: ", "unknown option colour")
 }
 
 // Nodes that cannot be reached at the start are no error (R8). The error of a lock has their addresses.

@@ -71,7 +71,7 @@ func TestOverload(t *testing.T) {
 		for _, take := range []way{trying, tryReading, tryAcquiring(3), locking.with(Wait(0))} {
 			err := c.err(take)
 			c.is(err, ErrNoQuorum, ErrOverloaded)
-			c.says(err, "renewals are late", "longer TTL")
+			c.says(err, "overdue renewals", "longer TTL")
 		}
 		c.took(0)
 		c.is(c.err(locking, Wait(sec)), ErrNoQuorum, ErrOverloaded)

@@ -39,6 +39,6 @@ func TestRepairThatMeetsTheNextHolderEndsTheLock(t *testing.T) {
 		c.seize(ttl, 0)
 		c.at(ttl/3 + 20*ms)
 		c.ended(k, ErrLost)
-		c.says(k.Reason(), "somebody else")
+		c.says(k.Reason(), "held by another client")
 	})
 }

@@ -165,7 +165,7 @@ func TestNodeErrors(t *testing.T) {
 		c.set(faulty(expired), 2) // no node should say that
 		err := c.err(trying)
 		c.is(err, ErrNoQuorum, errDown, expired)
-		c.same("text", err, "redlock: no quorum: 2 of 3 nodes did not vote, 2 must; node node2:6379: connection refused; "+
+		c.same("text", err, "redlock: no quorum: 2 of 3 nodes did not vote (quorum is 2); node node2:6379: connection refused; "+
 			"node node3:6379: context deadline exceeded")
 		first, _ := errors.AsType[*NodeError](err)
 		c.same("errors.As", first, "redlock: node node2:6379: connection refused")

@@ -27,7 +27,7 @@ var selfWaits = map[string]selfWait{
 	"a reader in a lock":       {locking, reading, "remove the call, or use Reentrant", withReentrant},
 	"a reader behind a writer": {readingBeforeAWriter, reading, "remove the call, or use Reentrant", withReentrant},
 	"a writer in a reader":     {reading, locking, "unlock first", afterUnlock},
-	"a set in a lock":          {locking, lockingXAndY, "leave that name out", withOnlyY},
+	"a set in a lock":          {locking, lockingXAndY, "remove that lock name", withOnlyY},
 	"a set in a reader":        {reading, lockingXAndY, "unlock first", afterUnlock},
 	"a permit":                 {acquiring(1), acquiring(1), "unlock first", afterUnlock},
 	"a set of permits":         {acquiring(2), acquiringBothPermits, "unlock first", afterUnlock},
@@ -82,7 +82,7 @@ func TestGoroutineThatFollowsTheFirstAdviceWaitsForItsTurn(t *testing.T) {
 		err := errOf(row.inner(c, context.WithoutCancel(outer.Context()), Wait(sec)))
 		c.is(err, ErrHeld)
 		firstAdvice, _, _ := strings.Cut(fmt.Sprint(err), row.nestedAdvice)
-		c.that(strings.Contains(firstAdvice, "context.WithoutCancel of a ctx from before the lock"), "error: %v", err)
+		c.that(strings.Contains(firstAdvice, "context.WithoutCancel of a context created before the lock"), "error: %v", err)
 
 		followUp := c.queue(func(c *client, _ context.Context, opts ...LockOption) (*Lock, error) {
 			return row.inner(c, context.WithoutCancel(request), opts...)

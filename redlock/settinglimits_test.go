@@ -32,15 +32,15 @@ func TestLimitsOfTheOptionsOfALocker(t *testing.T) {
 		change func(*settings.Locker)
 		fault  string
 	}{
-		"no TTL":                    {func(s *settings.Locker) { s.TTL = 0 }, "TTL 0s: must be above 0"},
-		"a TTL of 1 ns":             {func(s *settings.Locker) { s.TTL = 1 }, "two node timeouts"},
-		"a TTL of two timeouts":     {func(s *settings.Locker) { s.TTL = twoTimeouts }, "raise the TTL"},
+		"no TTL":                    {func(s *settings.Locker) { s.TTL = 0 }, "TTL 0s: must be positive"},
+		"a TTL of 1 ns":             {func(s *settings.Locker) { s.TTL = 1 }, "twice the node timeout"},
+		"a TTL of two timeouts":     {func(s *settings.Locker) { s.TTL = twoTimeouts }, "increase the TTL"},
 		"the shortest TTL":          {func(s *settings.Locker) { s.TTL = twoTimeouts + 1 }, ""},
 		"the longest TTL":           {func(s *settings.Locker) { s.TTL = settings.MaxDuration }, ""},
 		"too long a TTL":            {func(s *settings.Locker) { s.TTL = settings.MaxDuration + 1 }, "100 years"},
 		"too long a MaxTTL":         {func(s *settings.Locker) { s.MaxTTL = settings.MaxDuration + 1 }, "MaxTTL 876000h"},
 		"a MaxTTL below the TTL":    {func(s *settings.Locker) { s.MaxTTL = s.TTL - 1 }, "WithMaxTTL"},
-		"too short a quarantine":    {func(s *settings.Locker) { s.MinQuarantine = twoTimeouts }, "raise the MinQuarantine"},
+		"too short a quarantine":    {func(s *settings.Locker) { s.MinQuarantine = twoTimeouts }, "increase the MinQuarantine"},
 		"a negative drift":          {func(s *settings.Locker) { s.DriftFactor = -0.01 }, "drift factor"},
 		"a drift of all":            {func(s *settings.Locker) { s.DriftFactor = 1 }, "drift factor"},
 		"a drift that is no number": {func(s *settings.Locker) { s.DriftFactor = math.NaN() }, "drift factor"},
@@ -71,13 +71,13 @@ func TestLimitsOfTheOptionsOfALock(t *testing.T) {
 		options settings.Lock
 		fault   string
 	}{
-		{settings.Lock{TTLGiven: true}, "TTL 0s: must be above 0"},
+		{settings.Lock{TTLGiven: true}, "TTL 0s: must be positive"},
 		{settings.Lock{TTLGiven: true, TTL: 1}, "(0s) must exceed 5ms"},
 		{settings.Lock{TTLGiven: true, TTL: tooBrief}, "must exceed 5ms"},
 		{settings.Lock{TTLGiven: true, TTL: tooBrief + 1}, ""},
 		{settings.Lock{TTLGiven: true, TTL: time.Hour}, ""},
-		{settings.Lock{TTLGiven: true, TTL: time.Hour + 1}, "leave that option out"},
-		{settings.Lock{LeaseGiven: true}, "Lease 0s: must be above 0"},
+		{settings.Lock{TTLGiven: true, TTL: time.Hour + 1}, "remove that option"},
+		{settings.Lock{LeaseGiven: true}, "Lease 0s: must be positive"},
 		{settings.Lock{LeaseGiven: true, Lease: time.Second, TTLGiven: true, TTL: time.Second}, "TTL and Lease"},
 		{settings.Lock{LeaseGiven: true, Lease: time.Second, MaxHoldGiven: true, MaxHold: 1}, "MaxHold and Lease"},
 		{settings.Lock{MaxHoldGiven: true}, "MaxHold 0s"},
@@ -88,7 +88,7 @@ func TestLimitsOfTheOptionsOfALock(t *testing.T) {
 		{settings.Lock{Wait: -1}, "Wait -1ns"},
 		{settings.Lock{WaitForNodes: -1}, "WaitForNodes"},
 		{settings.Lock{Meta: strings.Repeat("m", 1024)}, ""},
-		{settings.Lock{Meta: strings.Repeat("m", 1025)}, "at most 1024"},
+		{settings.Lock{Meta: strings.Repeat("m", 1025)}, "maximum 1024"},
 	} {
 		wantOnlyFault(t, fmt.Sprintf("%+v", c.options), s.ResolveLock(&c.options), c.fault)
 	}
@@ -165,7 +165,7 @@ func TestTheDefaultBackoffDoublesUpToItsLimit(t *testing.T) {
 
 func TestEachNodeNeedsANameOfItsOwn(t *testing.T) {
 	t.Parallel()
-	for names, fault := range map[string]string{"a,b": "", "a": "1 node names for 2", "a,": "node 2: its name is empty", "a,a": "node 2: another"} {
+	for names, fault := range map[string]string{"a,b": "", "a": "1 node names for 2", "a,": "node 2: name is empty", "a,a": "node 2: duplicate"} {
 		s := settings.Locker{NodeNames: strings.Split(names, ",")}
 		wantOnlyFault(t, names, s.CheckNodeNames(2), fault)
 	}

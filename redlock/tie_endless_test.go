@@ -17,7 +17,7 @@ func TestTieThatNeverEndsIsGivenUp(t *testing.T) {
 		c := inEndlessTie(direct)
 		err := errOf(try(c, "job"))
 		c.is(err, ErrNoQuorum)
-		c.says(err, "split the votes")
+		c.says(err, "split the vote")
 		c.within(2*nodeTimeout, 3*nodeTimeout)
 		c.clean()
 	})
@@ -39,7 +39,7 @@ func TestJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 		direct.set(faulty(node.ErrQuarantine), 2)
 		err := c.err(trying, WaitForNodes(time.Minute), MinHold(2*sec))
 		c.is(err, ErrNoQuorum)
-		c.says(err, "split the votes")
+		c.says(err, "vote was split")
 		c.within(sec, sec+250*ms)
 	})
 }

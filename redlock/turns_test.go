@@ -163,7 +163,7 @@ func TestTryBehindAReservation(t *testing.T) {
 		time.Sleep(2200 * ms)
 		err := c.err(tryAcquiring(permits))
 		c.is(err, ErrHeld)
-		c.says(err, "others wait")
+		c.says(err, "other callers are already waiting")
 		c.same("rounds", c.count(node.Acquire), 4)
 		c.is(ended(), ErrHeld)
 	})

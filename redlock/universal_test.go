@@ -29,9 +29,9 @@ func TestNewUniversalRefusals(t *testing.T) {
 	want("is nil")(redlock.NewUniversal((*redis.ClusterClient)(nil)))
 	want("is nil")(redlock.NewCluster(nil, redlock.ClusterOptions{}, bestEffort))
 	want("WithBestEffort")(redlock.NewUniversal(ring))
-	want("leave out Voters")(redlock.NewCluster(cluster, redlock.ClusterOptions{Voters: 3}, bestEffort))
+	want("do not set Voters")(redlock.NewCluster(cluster, redlock.ClusterOptions{Voters: 3}, bestEffort))
 	_, err := groups.New(2, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
 		return redlock.NewUniversal(cluster, inGroup, bestEffort)
 	})
-	want("and groups")(nil, err)
+	want("or use groups")(nil, err)
 }

@@ -99,13 +99,13 @@ func TestAHostThatWasCutOffRepeatsNoRun(t *testing.T) {
 		c.unlock(c.get(trying, MinHold(sec)))
 		err := late.err(trying, WaitForNodes(time.Minute), MinHold(sec))
 		c.is(err, ErrNoQuorum)
-		c.says(err, "half of the MinHold")
+		c.says(err, "half of MinHold")
 	})
 	scripted(1).run(t, "a grant after a stall would come too late", func(c *client) {
 		late := c.plain()
 		c.embedded.Node(0).Pause()
 		time.AfterFunc(2*sec, c.embedded.Node(0).Resume)
-		c.says(late.err(trying, WaitForNodes(time.Minute), MinHold(sec)), "half of the MinHold")
+		c.says(late.err(trying, WaitForNodes(time.Minute), MinHold(sec)), "half of MinHold")
 	})
 }
 
