@@ -59,8 +59,8 @@
 //
 // Every lock has a time to live (TTL) and is valid until the deadline reported by [Lock.Until]. By default, the Locker
 // renews the lock at intervals of about one third of the TTL, and each renewal confirmed by a quorum advances the
-// deadline. If renewal fails, the lock is lost: [Lock.Context] is cancelled with cause [ErrLost] no later than the
-// deadline, regardless of network conditions.
+// deadline. If it cannot be renewed in time, the lock is lost: [Lock.Context] is cancelled with cause [ErrLost] no
+// later than the deadline, regardless of network conditions.
 //
 // A [Lock] that is garbage collected is no longer renewed and expires. Deferring Unlock or using Do keeps it reachable.
 //

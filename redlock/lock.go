@@ -103,8 +103,8 @@ func (lock *Lock) Until() time.Time {
 //
 // After any other error, the lock remains held at least until its previous deadline.
 //
-// Quarantined nodes do not confirm extensions longer than [Locker.MaxTTL], so use a context whose deadline allows for a
-// full quarantine. While Extend waits for these nodes, it keeps the lock alive with shorter extensions, which also
+// Quarantined nodes do not confirm extensions longer than [Locker.MaxTTL], so use a context whose timeout is longer
+// than a quarantine. While Extend waits for these nodes, it keeps the lock alive with shorter extensions, which also
 // advance Until.
 func (lock *Lock) Extend(ctx context.Context) error {
 	return lock.handle().Extend(ctx)

@@ -225,9 +225,9 @@ func (l *Locker) Close() error {
 }
 
 // Shutdown is like [Locker.Close], but keeps retrying during an outage. It retries every release that a quorum has not
-// yet confirmed, including releases from earlier Unlock or Do calls and rollbacks of failed acquisitions. It returns
-// when the locks are free, the nodes reject the releases with a permanent error, or ctx is cancelled. It does not wait
-// for a minority of nodes that are down.
+// yet confirmed, including releases from earlier Unlock or Do calls and rollbacks of failed acquisitions. It stops
+// retrying when the locks are free, the nodes reject the releases with a permanent error, or ctx is cancelled. It does
+// not wait for a minority of nodes that are down.
 //
 // If any locks may remain unreleased, regardless of their TTL, Shutdown returns an [*UnreleasedError] that lists them.
 // If ctx was cancelled, the error also matches ctx.Err(). Even with a cancelled context, Shutdown performs all the work
