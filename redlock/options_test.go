@@ -95,16 +95,16 @@ func TestAllFaultsAtOnce(t *testing.T) {
 func TestLockOptions(t *testing.T) {
 	modelled(3, WithMaxTTL(time.Minute)).play(t, func(c *client) {
 		for says, opts := range map[string][]LockOption{
-			"Lease 0s":                    {Lease(0)},
-			"Lease -1ns":                  {Lease(-1)},
-			"Lease 1m0.000000001s|MaxTTL": {Lease(time.Minute + 1)},
-			"Lease 7ms|must exceed 5ms":   {Lease(7 * ms)},
-			"TTL 0s":                      {TTL(0)},
-			"TTL 1m1s|MaxTTL":             {TTL(61 * sec)},
-			"MinHold -1ns":                {MinHold(-1)},
-			"TTL and Lease":               {TTL(sec), Lease(sec)},
-			"Meta is too long: 1025 bytes":          {Meta(strings.Repeat("m", 1025))},
-			"Wait -1ns|Lease 1h0m0s":      {Wait(-1), Lease(time.Hour)},
+			"Lease 0s":                     {Lease(0)},
+			"Lease -1ns":                   {Lease(-1)},
+			"Lease 1m0.000000001s|MaxTTL":  {Lease(time.Minute + 1)},
+			"Lease 7ms|must exceed 5ms":    {Lease(7 * ms)},
+			"TTL 0s":                       {TTL(0)},
+			"TTL 1m1s|MaxTTL":              {TTL(61 * sec)},
+			"MinHold -1ns":                 {MinHold(-1)},
+			"TTL and Lease":                {TTL(sec), Lease(sec)},
+			"Meta is too long: 1025 bytes": {Meta(strings.Repeat("m", 1025))},
+			"Wait -1ns|Lease 1h0m0s":       {Wait(-1), Lease(time.Hour)},
 		} {
 			for _, take := range []way{locking, trying, acquiring(1), tryAcquiring(1)} {
 				c.refused(c.err(take, opts...), strings.Split(says, "|")...)
