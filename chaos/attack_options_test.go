@@ -63,7 +63,7 @@ func TestAttackDoesNotShareMaxTTLWithOtherClientsOfTestNodes(t *testing.T) {
 
 func TestAttackReportsInvalidOptionsAsGiven(t *testing.T) {
 	_, err := Attack(t.Context(), redlocktest.New(t, 1), Config{}, redlock.WithTTL(time.Minute), redlock.WithMaxTTL(time.Second))
-	if !strings.Contains(fmt.Sprint(err), "TTL 1m0s: is above the MaxTTL of 1s") {
+	if !strings.Contains(fmt.Sprint(err), "TTL 1m0s is above the MaxTTL of 1s") {
 		t.Errorf("error: %v", err)
 	}
 }

@@ -122,7 +122,7 @@ func TestUsersNodesKeepTheirScripts(t *testing.T) {
 // No choice of faults can make a user's master evict its keys.
 func TestUsersNodesDoNotEvict(t *testing.T) {
 	_, proxied := usersNode(t)
-	if _, err := Attack(t.Context(), proxied, Config{Faults: []fault.Kind{fault.Evict}}); err == nil || !strings.Contains(err.Error(), "cannot do evict") {
+	if _, err := Attack(t.Context(), proxied, Config{Faults: []fault.Kind{fault.Evict}}); err == nil || !strings.Contains(err.Error(), "does not support evict") {
 		t.Errorf("error %v", err)
 	}
 }

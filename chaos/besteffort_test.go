@@ -10,7 +10,7 @@ import (
 func TestBestEffortIsRefused(t *testing.T) {
 	master := redlocktest.New(t, 1).Node(0).Addr()
 	_, err := redlocktest.Before([]string{"redis+cluster://" + master + "?guard=best-effort"})
-	if err == nil || !strings.Contains(err.Error(), "every master of a cluster") {
+	if err == nil || !strings.Contains(err.Error(), "cannot proxy a cluster") {
 		t.Errorf("Before returns %v for a whole cluster", err)
 	}
 
@@ -19,7 +19,7 @@ func TestBestEffortIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer proxies.Close()
-	if _, err := Attack(t.Context(), proxies, Config{}); err == nil || !strings.Contains(err.Error(), "best effort") {
+	if _, err := Attack(t.Context(), proxies, Config{}); err == nil || !strings.Contains(err.Error(), "best-effort mode") {
 		t.Errorf("Attack returns %v", err)
 	}
 }

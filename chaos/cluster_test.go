@@ -91,14 +91,14 @@ func TestClusterPlans(t *testing.T) {
 
 func TestClusterPlansThatAreRefused(t *testing.T) {
 	for line, want := range map[string]string{
-		"nodes 2":                          "nodes 2: must be from 3 to 9",
-		"clustertimeout 0s":                "clustertimeout 0s: must be from",
+		"nodes 2":                          "nodes 2: must be between 3 and 9",
+		"clustertimeout 0s":                "clustertimeout 0s: must be between",
 		"tier sim":                         "clustertimeout is supported only on the cluster tier",
-		"rates 1,1,1":                      "rates are not for",
+		"rates 1,1,1":                      "rates are not supported",
 		"fault 1s +1s node 1,2 move-slot":  "one hash slot can be moved at a time",
 		"fault 17.5s +3s node 2 pause":     "listed twice",
-		"fault 1s +1s node 1 reject-login": "cannot do reject-login",
-		"fault 1s +1s node ? forced-failover on acquire after 1": "cannot inject forced-failover at a point",
+		"fault 1s +1s node 1 reject-login": "does not support reject-login",
+		"fault 1s +1s node ? forced-failover on acquire after 1": "does not support forced-failover at a failpoint",
 	} {
 		err := Config{Tier: Cluster, Plan: shortClusterPlan + line}.Possible()
 		if err == nil || !strings.Contains(err.Error(), want) {

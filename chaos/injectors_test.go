@@ -28,9 +28,9 @@ func TestEveryKindHasAnInjector(t *testing.T) {
 func TestFaultsWithoutAnInjectorAreRefused(t *testing.T) {
 	const plan = "tier sentinel\nnodes 1\nclients 1\nnames 1\nttl 1s\nduration 5s\nfault 1s +1s "
 	for want, cfg := range map[string]Config{
-		"cannot do evict":                       {Tier: Sim, Faults: []fault.Kind{fault.Evict}},
-		"cannot do pause":                       {Tier: Sentinel, Plan: plan + "node 1 pause"},
-		"cannot inject replica-away at a point": {Tier: Sentinel, Plan: plan + "node ? replica-away on acquire after 1"},
+		"does not support evict":                       {Tier: Sim, Faults: []fault.Kind{fault.Evict}},
+		"does not support pause":                       {Tier: Sentinel, Plan: plan + "node 1 pause"},
+		"does not support replica-away at a failpoint": {Tier: Sentinel, Plan: plan + "node ? replica-away on acquire after 1"},
 	} {
 		if err := cfg.Possible(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got error %v, want one with %q", err, want)

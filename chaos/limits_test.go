@@ -50,9 +50,9 @@ func TestConfigBeyondTheLimits(t *testing.T) {
 		t.Errorf("a long TTL: %v", err)
 	}
 	for why, cfg := range map[string]Config{
-		"2000000000 nodes": {Tier: Processes, Size: 2_000_000_000},
-		"persist":          {Tier: Sim, Plan: "persist evrysec"},
-		"cannot do jump":   {Tier: Stack, Plan: "tier stack\nnodes 1\nclients 1\nnames 1\nttl 1s\nduration 1s\nfault 0s node 1 jump 1s"},
+		"2000000000 nodes":      {Tier: Processes, Size: 2_000_000_000},
+		"persist":               {Tier: Sim, Plan: "persist evrysec"},
+		"does not support jump": {Tier: Stack, Plan: "tier stack\nnodes 1\nclients 1\nnames 1\nttl 1s\nduration 1s\nfault 0s node 1 jump 1s"},
 	} {
 		if err := cfg.Possible(); err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("error %v, want one with %q", err, why)
@@ -79,11 +79,11 @@ func TestLargeFilesAreRefusedInLittleMemory(t *testing.T) {
 		read      func(string) error
 		path, why string
 	}{
-		{load, write("", 100<<20), "more than 1 MiB"},
+		{load, write("", 100<<20), "size exceeds 1 MiB"},
 		{recheck, write(emptyHeader, history.MaxFileSize+1), "more than 256 MiB"},
 		{recheck, write(emptyHeader+strings.Repeat("{}\n", history.MaxRecords+1), 0), "more than 1000000 records"},
 		{recheck, write(emptyHeader+strings.Repeat(`{"kind":"fault"}`+"\n", fault.MaxFaults+1), 0), "more than 10000 faults"},
-		{recheck, write("", 100<<20), "line 1: more than 2 MiB"},
+		{recheck, write("", 100<<20), "line 1: length exceeds 2 MiB"},
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)

@@ -71,8 +71,8 @@ func TestMaintenanceThatIsRefused(t *testing.T) {
 	for want, cfg := range map[string]Config{
 		"kill-empty is not a routine maintenance fault on tier sim": {Tier: Sim, Work: work, Faults: []fault.Kind{fault.KillEmpty}},
 		"pause is not a routine maintenance fault on tier cluster":  {Tier: Cluster, Work: work, Faults: []fault.Kind{fault.Pause}},
-		"tier sentinel cannot do pause":                             {Tier: Sentinel, Faults: []fault.Kind{fault.Pause}},
-		"tier stack cannot do replica-away":                         {Tier: Stack, Faults: []fault.Kind{fault.ReplicaAway}},
+		"tier sentinel does not support pause":                      {Tier: Sentinel, Faults: []fault.Kind{fault.Pause}},
+		"tier stack does not support replica-away":                  {Tier: Stack, Faults: []fault.Kind{fault.ReplicaAway}},
 		"3 nodes requested, but tier sentinel supports only 1":      {Tier: Sentinel, Size: 3},
 	} {
 		if err := cfg.Possible(); err == nil || !strings.Contains(err.Error(), want) {

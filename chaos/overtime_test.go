@@ -92,11 +92,11 @@ func TestOvertime(t *testing.T) {
 		},
 		"a fault that is planned after the end is not waited for": {
 			plan:         twentySecondMaintenance + "fault 25s +500ms node 1 pause\n",
-			wantDuration: 20 * time.Second, wantFinding: "only 0 of 1 faults happened",
+			wantDuration: 20 * time.Second, wantFinding: "only 0 of 1 faults were injected",
 		},
 		"a fault that waits for a request does not prolong the plan": {
 			plan:         twentySecondMaintenance + "fault 19.99s +1ms node ? pause on extend after 1\n",
-			wantDuration: 20 * time.Second, wantFinding: "only 0 of 1 faults happened",
+			wantDuration: 20 * time.Second, wantFinding: "only 0 of 1 faults were injected",
 		},
 		"other work gets none": {
 			plan: twentySecondPlan + shortStall, delay: 3 * time.Second, wantDuration: 20 * time.Second,

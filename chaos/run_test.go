@@ -265,8 +265,8 @@ func judgeBrokenLocks(t *testing.T) {
 		{Unlock: func(context.Context) error { return nil }}: {
 			"acquired the lock", "chaos.Load(" + strconv.Quote(filepath.Join(dir, "nodes-0.plan")),
 		},
-		{}:  {"without Unlock"},
-		nil: {"without Unlock"},
+		{}:  {"without an Unlock function"},
+		nil: {"without an Unlock function"},
 	} {
 		cfg := Config{TTL: 50 * time.Millisecond, Floors: check.Tally{Injected: 1}}
 		if len(wants) > 1 {

@@ -139,7 +139,7 @@ func TestFailedPlanShowsItsSeriousFinding(t *testing.T) {
 	outcome.Records = append(outcome.Records, neverServed)
 	found := play(t.Context(), nil, Config{Runs: 3, TimingWarnings: true}, playerStartingWith(outcome))
 	r := requireVerdict(t, found, report.Violated)
-	if !strings.Contains(r.Text(), "client 1 from 10s") {
+	if !strings.Contains(r.Text(), "client 1, waiting since 10s") {
 		t.Errorf("the output lacks the finding that failed the run:\n%s", r.Text())
 	}
 }
