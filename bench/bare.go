@@ -112,7 +112,7 @@ func sockets(fleet *redlocktest.Fleet, encode encoder) subject {
 		}
 		for yes, heard := 0, 0; yes <= len(wires)/2; heard++ {
 			if heard == len(wires) {
-				return errors.New("no majority")
+				return errors.New("no quorum")
 			} else if <-c.votes {
 				yes++
 			}
@@ -162,7 +162,7 @@ func positive(in *bufio.Reader) bool {
 	case line[0] == '*':
 		return positive(in)
 	case line[0] == '-':
-		panic(fmt.Sprintf("bare sockets: reply %q", line)) // nobody could go on
+		panic(fmt.Sprintf("bare sockets: unexpected reply %q", line)) // nobody could go on
 	case line[0] == '$' && line[1] != '-':
 		_, err = in.ReadSlice('\n')
 		return err == nil

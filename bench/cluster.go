@@ -59,8 +59,9 @@ func clusterSpeed(r *run) {
 			r.set(row+": CPU of the busiest master", column, "$busiest_us µs (${ratio.2})", n)
 		}
 	}
-	r.note("Lock and unlock on a new name each time, pairs per second, in brackets as a multiple of the standalone masters; "+
-		"below them the CPU time of the busiest master for a pair, in brackets as a multiple of the cluster of three. %s", r.where())
+	r.note("Uncontended lock/unlock cycles per second, with the ratio to standalone masters in parentheses. CPU rows "+
+		"show the busiest master's CPU time per cycle, with the ratio to the three-master cluster in "+
+		"parentheses. %s", r.where())
 }
 
 // deployCluster starts a cluster, and opens groups on it.
@@ -135,7 +136,7 @@ var clusterFaults = []clusterFault{
 
 // clusterPauses measures how long grants pause when one master fails, and whether held locks outlast that.
 func clusterPauses(r *run) {
-	faults := slices.DeleteFunc(slices.Clone(clusterFaults), func(f clusterFault) bool { return !r.rows.MatchString(f.name) })
+	faults := slices.DeleteFunc(slices.Clone(clusterFaults), func(f clusterFault) bool { return !r.selects(f.name) })
 	measured := r.inTurns("faults of a cluster", len(faults), func(i int) numbers { return r.outlast(faults[i]) })
 	for i, fault := range faults {
 		s := measured[i]
@@ -143,8 +144,9 @@ func clusterPauses(r *run) {
 		r.set(fault.name, "one name", "$median / $longest", numbers{"median": s.median("one"), "longest": s.max("one")})
 		r.set(fault.name, "held locks lost", "${lost.0} of ${held.0}", numbers{"lost": s.sum("lost"), "held": float64(len(s) * heldMeanwhile)})
 	}
-	r.note("The longest time in ms without a grant in the %v after the fault, median / highest of %d rounds. Three masters have a "+
-		"replica each, and the cluster-node-timeout is 2 s. One goroutine locks new names, and %d in two Lockers wait for one name.",
+	r.note("Longest interval without an acquisition in the %v after the fault, in ms (median / maximum of %d "+
+		"rounds). The cluster has three masters with one replica each, and a cluster-node-timeout of 2 s. One "+
+		"goroutine acquires uncontended locks, while %d goroutines across two Lockers contend for a single lock.",
 		r.steady, r.rounds, r.workers)
 }
 

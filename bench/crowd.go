@@ -41,13 +41,14 @@ func crowd(r *run) {
 	}
 	r.crowd(fmt.Sprintf("ten processes, each the same %d names", r.locks*3/10), 10, job{Names: r.locks * 3 / 10, Same: true})
 	r.crowd(fmt.Sprintf("%d names beside %d held locks", 10*r.locks, r.locks/2), 1, job{Names: 10 * r.locks, Held: r.locks / 2})
-	r.note("Each name is locked and unlocked by a goroutine of its own, which may wait for %v (redsync: %v, with time-outs to match). "+
-		"Seconds until the last is done, in brackets of redsync in the same round, and the memory of the clients: medians of %d rounds. "+
-		"Failed calls and lost locks are of the worst round.", crowdWait, rivalWait, r.rounds)
+	r.note("Each lock is acquired and released by its own goroutine, which waits for up to %v (%v for redsync, with "+
+		"matching timeouts). Cells show the total time, the ratio to redsync in the same round in parentheses, "+
+		"and client memory usage, as medians of %d rounds. Failed calls and lost locks are reported for the worst "+
+		"round.", crowdWait, rivalWait, r.rounds)
 }
 
 func (r *run) crowd(row string, processes int, j job) {
-	if !r.rows.MatchString(row) {
+	if !r.selects(row) {
 		return
 	}
 	columns := []string{"`redlock`", reference}
@@ -86,14 +87,14 @@ func gather(j job, processes int) numbers {
 		check(cmd.Start())
 		defer func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }()
 		if err := reports[i].Decode(new(numbers)); err != nil {
-			check(fmt.Errorf("a process did not get ready: %w", err))
+			check(fmt.Errorf("worker process failed to become ready: %w", err))
 		}
 	}
 	_ = signal.Close()
 	all := make(series, processes)
 	for i, report := range reports {
 		if err := report.Decode(&all[i]); err != nil {
-			check(fmt.Errorf("a process did not report: %w", err))
+			check(fmt.Errorf("failed to read results from worker process: %w", err))
 		}
 	}
 	return numbers{"seconds": all.max("seconds"), "failed": all.sum("failed"), "lost": all.sum("lost"), "mb": all.sum("mb")}
@@ -142,7 +143,7 @@ func work(text string) {
 func bystanders(r *run) {
 	both := r.admitted([]entrant{{"`redlock`", 5, ours()}, {reference, 5, rival(defaults, failFast, patient)}})
 	row := func(name, text string, entrants []entrant, measure func(subject) numbers, opts ...redlocktest.Option) {
-		if !r.rows.MatchString(name) {
+		if !r.selects(name) {
 			return
 		}
 		all := r.inTurns(name, len(entrants), func(i int) (n numbers) {
@@ -164,7 +165,7 @@ func bystanders(r *run) {
 	row("two goroutines, nodes 150 ms away: tries that failed", "${failed.0} of ${tries.0}", both, r.farAway, redlocktest.Proxied())
 	row(fmt.Sprintf("%d readers behind a writer: the last after its `Unlock`; p99 of other names meanwhile, and before", r.locks*2/5),
 		"${ms.0} ms; ${p99.1} ms, ${before.1} ms; ${failed.0} failed", both[:1], r.readerStorm) // redsync has no readers
-	r.note("Default options. Medians of %d rounds; failures are of the worst.", r.rounds)
+	r.note("Results are medians of %d rounds with default options. Failures are reported for the worst round.", r.rounds)
 }
 
 // afterOutage stops all nodes. Calls come and give up after a second; the last one waits on.

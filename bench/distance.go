@@ -40,6 +40,7 @@ func distance(r *run) {
 			r.set("1 goroutine, five nodes 1 ms away", columns[i], rateAndRatio, n)
 		}
 	})
-	r.note("Pairs per second, in brackets as a multiple of %s in the same round. A proxy adds %v to each round trip. %s",
+	r.note("Lock/unlock cycles per second. Values in parentheses are ratios to %s in the same round. A proxy adds %v "+
+		"to each round trip. %s",
 		reference, trip, r.where())
 }

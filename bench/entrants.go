@@ -187,7 +187,7 @@ func redsyncOn(clients []redis.UniversalClient, opts ...redsync.Option) subject 
 	unlock := func(m *redsync.Mutex) unlocker {
 		return func(ctx context.Context) error {
 			if ok, err := m.UnlockContext(ctx); !ok { // by a majority
-				return errors.Join(errors.New("not unlocked"), err)
+				return errors.Join(errors.New("failed to release the lock"), err)
 			}
 			return nil
 		}

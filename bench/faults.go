@@ -61,12 +61,14 @@ func faults(r *run) {
 		alone(v.open, func(s subject) { r.keysOfSlow(v.name, s) }, redlocktest.Proxied())
 		alone(v.open, func(s subject) { r.keysOfCancelled(v.name, s) }, redlocktest.Proxied())
 	}
-	r.note("Times of lock and unlock together, p50 / p99 / max in ms, and how many times the p50 and p99 of the same nodes when well; "+
-		"five nodes, %d goroutines, a new name for every lock, no hold time, default options. %s "+
-		"The delay is made by a proxy, there for all variants, well or not.", r.workers, r.where())
-	r.note("Clients have go-redis's default options, for `redlock.New` too; " +
-		"tuned clients are as `redlock.Open` makes them (no retries, time-outs of 250 ms).")
-	r.note("redsync waits for the stopped node: with default clients this was measured once, with %d calls.", r.workers)
+	r.note("Lock/unlock cycle latency (p50 / p99 / maximum, in ms), with p50 and p99 relative to the same nodes when "+
+		"healthy in parentheses. The benchmark uses five nodes, %d goroutines, unique lock names, no hold time "+
+		"and default options. %s Delays are added by a proxy, which is also present in each variant's healthy "+
+		"baseline.", r.workers, r.where())
+	r.note("Clients use the default go-redis options, including for `redlock.New`. Tuned clients are configured like " +
+		"those of `redlock.Open`, with 250 ms timeouts and no retries.")
+	r.note("redsync with default clients blocks on the suspended node, so this case was measured only once, with %d "+
+		"calls.", r.workers)
 }
 
 // episode measures every variant, well and under the fault.
@@ -150,9 +152,9 @@ func (r *run) noMajority(column string, s subject) {
 	}
 	text := "error"
 	if n["max"] = times(took).get("max"); n.get("named") > 0 {
-		text = "`ErrNoQuorum`[, ${named.0} of 20 name the three,]"
+		text = "`ErrNoQuorum`[, ${named.0} of 20 identify all three nodes,]"
 	}
-	r.set("three killed[: the answer]", column, text+times(took).format(" in $p50 / $p99[ / $max]")+"|${locked.0} of 20 locked", n)
+	r.set("three killed[: the answer]", column, text+times(took).format(" in $p50 / $p99[ / $max]")+"|${locked.0} of 20 acquired", n)
 }
 
 // pileUp counts the goroutines behind a stopped node, beside those of a steady load.
@@ -218,8 +220,9 @@ func strain(r *run) {
 	for _, trip := range []time.Duration{5 * time.Millisecond, 50 * time.Millisecond} {
 		alone(ours(), func(s subject) { r.distant(s, trip) }, redlocktest.Proxied())
 	}
-	r.note("Five nodes, default options. %s Stopped is SIGSTOP in the midst of the load; what the first time-outs cost is part of it. "+
-		"The distance is made by a proxy; p50 of Lock alone against the p50 of a PING to the nodes that are not ten times as far.", r.where())
+	r.note("The benchmark uses five nodes and default options. %s A node is suspended with SIGSTOP under load, so "+
+		"results include the initial timeouts. Network latency is added by a proxy. The ratio compares p50 Lock "+
+		"latency with p50 PING latency to the faster nodes.", r.where())
 }
 
 // stopped compares the throughput with a node that stops under load with that of the moment before.
@@ -235,7 +238,7 @@ func (r *run) stopped(s subject, workers int) {
 		s.fleet.Node(4).Resume()
 		time.Sleep(1500 * time.Millisecond) // a probe finds it, debts are paid
 		if ill.get("failed") > 0 {
-			check(fmt.Errorf("%.0f of the locks failed while one node of five was stopped", ill.get("failed")))
+			check(fmt.Errorf("%.0f lock/unlock cycles failed while one of five nodes was suspended", ill.get("failed")))
 		}
 		ill["ratio"], ill["goroutines"], ill["heap_mb"] = ill.get("rate")/well.get("rate"), float64(most), float64(heap)/(1<<20)
 		return ill

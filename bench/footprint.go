@@ -42,10 +42,10 @@ func footprint(r *run) {
 		r.set(e.name, "bytes sent for one lock", "${bytes.0}", numbers{"bytes": e.cost.bytesSent})
 		r.set(e.name, "idle: a server's commands per second", "${rate.1}", numbers{"rate": idleCommandRate(e.open, r.steady)})
 	}
-	r.note("In brackets is the size as a multiple of a program with only go-redis, which has %.1f MB. "+
-		"Allocations and bytes are totals for a process that acquires and releases one lock on a server with cached scripts. "+
-		"With only go-redis and one PING they are %.2f MB and %.0f bytes. "+
-		"The commands include those that scripts call.", base.binaryMB, base.initMB, base.bytesSent)
+	r.note("Values in parentheses are binary sizes relative to a program that uses only go-redis (%.1f MB). "+
+		"Allocations and bytes sent are totals for a process that acquires and releases one lock on a server with "+
+		"cached scripts. A program that only sends one PING with go-redis allocates %.2f MB and sends %.0f "+
+		"bytes. Idle commands include commands called by scripts.", base.binaryMB, base.initMB, base.bytesSent)
 }
 
 // buildProgram builds a program from testdata into dir, and returns the path of the binary.

@@ -22,7 +22,7 @@ import (
 // the machine does.
 func instructions(r *run) {
 	if _, err := exec.LookPath("valgrind"); err != nil {
-		check(errors.New("no valgrind on PATH: install it to count instructions"))
+		check(errors.New("valgrind not found in PATH: install it to count instructions"))
 	}
 	for _, e := range []struct {
 		name string
@@ -37,7 +37,8 @@ func instructions(r *run) {
 		extra := countInstructions(e.open, warmUpPairs+r.locks) - countInstructions(e.open, warmUpPairs)
 		r.set("instructions of a node for a pair", e.name, "${count.0}", numbers{"count": extra / float64(r.locks)})
 	}
-	r.note("One goroutine takes %d locks on one server under valgrind, which does not count the kernel.", r.locks)
+	r.note("One goroutine acquires %d locks on a single server running under valgrind. Kernel instructions are not "+
+		"counted.", r.locks)
 }
 
 var instructionTotal = regexp.MustCompile(`summary: (\d+)`)
@@ -67,7 +68,7 @@ func countInstructions(open func(*redis.Client) subject, pairs int) float64 {
 	check(server.Wait())
 	total := instructionTotal.FindSubmatch(must(os.ReadFile(counts)))
 	if total == nil {
-		check(errors.New("valgrind has reported no total"))
+		check(errors.New("valgrind output contains no instruction total"))
 	}
 	return must(strconv.ParseFloat(string(total[1]), 64))
 }

@@ -26,8 +26,9 @@ func longLocks(r *run) {
 		r.set(row, "second holders", "${grants.0}", numbers{"grants": s.sum("grants")})
 		r.set(row, "not resumed", "${lost.0}", numbers{"lost": s.sum("lost")})
 	}
-	r.note("Three nodes are emptied one after the other, under detached leases of %v. The times are the longest of a round, "+
-		"as median / highest of %d rounds. Afterwards each name is tried, and each lease is resumed.", longLease, r.rounds)
+	r.note("Three nodes lose their data one at a time while detached leases of %v are held. Each round records its "+
+		"longest time, and cells show the median / maximum of %d rounds. The benchmark then tries to acquire each "+
+		"lock and resumes each lease.", longLease, r.rounds)
 }
 
 // emptyNodesUnderLeases plays one round on a new fleet.
@@ -47,7 +48,7 @@ func (r *run) emptyNodesUnderLeases(count int) numbers {
 		return err
 	})
 	if failures > 0 {
-		panic(fmt.Errorf("%v leases were not granted", failures))
+		panic(fmt.Errorf("failed to acquire %v leases", failures))
 	}
 
 	result := emptyEachNode(fleet, client)
@@ -83,7 +84,7 @@ func emptyEachNode(fleet *redlocktest.Fleet, client subject) numbers {
 		}
 		for !hasCaughtUp(ctx, n) {
 			if time.Since(began) > time.Minute {
-				panic(fmt.Errorf("%s does not vote again", n.Addr()))
+				panic(fmt.Errorf("timed out waiting for %s to resume voting", n.Addr()))
 			}
 			time.Sleep(20 * time.Millisecond)
 		}

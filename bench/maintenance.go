@@ -49,7 +49,7 @@ func (l library) meetsAim(event maintenance.Event, n numbers) bool {
 
 // routineMaintenance plays each event on servers of its own, which this library and redsync use at the same time.
 func routineMaintenance(r *run) {
-	events := slices.DeleteFunc(slices.Clone(maintenanceEvents), func(e maintenance.Event) bool { return !r.rows.MatchString(e.Name) })
+	events := slices.DeleteFunc(slices.Clone(maintenanceEvents), func(e maintenance.Event) bool { return !r.selects(e.Name) })
 	measured := make([]series, len(events))
 	for round := range r.rounds {
 		fmt.Fprintf(progress, "maintenance, round %d of %d\n", round+1, r.rounds)
@@ -59,7 +59,7 @@ func routineMaintenance(r *run) {
 		for i, event := range events {
 			playing.Go(func() {
 				if err := attempt(func() { measured[i] = append(measured[i], r.liveThrough(event)) }); err != nil {
-					errs[i] = fmt.Errorf("%s: %w", event.Name, err)
+					errs[i] = fmt.Errorf("%s: %w", r.label(event.Name), err)
 				}
 			})
 		}
@@ -72,8 +72,9 @@ func routineMaintenance(r *run) {
 			met++
 		}
 	}
-	r.note("%d of %d aims are met. Each library holds %d locks with TTLs of %v and %v, and tries a new name every %v, until %v after "+
-		"the event. Losses are those of the worst round; pauses are the median / highest of %s. An aim must hold in every round.",
+	r.note("%d of %d targets met. Each library holds %d locks with TTLs of %v and %v, and attempts to acquire a new "+
+		"lock every %v until %v after the event. Lost locks are reported for the worst round. Downtime is the "+
+		"longest interval without an acquisition (median / maximum of %s). A target must be met in every round.",
 		met, len(events), heldInMaintenance, heldTTLs[0], heldTTLs[1], attemptInterval, r.aftermath(), many(r.rounds, "rounds"))
 }
 
@@ -82,7 +83,7 @@ func (t *table) setMaintenanceRow(event maintenance.Event, s series) bool {
 	for _, l := range []library{ourLibrary, rivalLibrary} {
 		lost, pause := "${lost.0}", "${median.1} / ${longest.1}"
 		if s.max(l.key("refused")) > 0 {
-			lost, pause = "refused at `Open`", "–"
+			lost, pause = "rejected by `Open`", "–"
 		}
 		pauses := numbers{"median": s.median(l.key("pause")), "longest": s.max(l.key("pause"))}
 		t.set(event.Name, string(l)+": held locks lost", lost, numbers{"lost": s.max(l.key("lost"))})
@@ -110,7 +111,7 @@ func (r *run) liveThrough(event maintenance.Event) numbers {
 	}()
 	n := numbers{ourLibrary.key("refused"): 0, rivalLibrary.key("refused"): 0}
 	if locker, err := redlock.Open([]string{deployment.URL}); err != nil {
-		fmt.Fprintf(progress, "%s: %v\n", event.Name, err)
+		fmt.Fprintf(progress, "%s: %v\n", r.label(event.Name), err)
 		n[ourLibrary.key("refused")] = 1
 		n[ourLibrary.key("lost")] = 0
 		n[ourLibrary.key("pause")] = 0
@@ -123,7 +124,7 @@ func (r *run) liveThrough(event maintenance.Event) numbers {
 		n[client.library.key("lost")] = client.countLost()
 		n[client.library.key("pause")] = client.longestPause().Seconds()
 		if !client.library.meetsAim(event, n) {
-			fmt.Fprintf(progress, "%s, %s, with the time since the event began:\n%s", event.Name, client.library, client.journal.format(began))
+			fmt.Fprintf(progress, "%s, %s (times are relative to the start of the event):\n%s", r.label(event.Name), client.library, client.journal.format(began))
 		}
 	}
 	return n

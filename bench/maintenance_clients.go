@@ -80,7 +80,7 @@ func renewUntilLost(ctx context.Context, mutex *redsync.Mutex, ttl time.Duration
 		extended, err := mutex.ExtendContext(ctx)
 		switch {
 		case time.Now().After(validUntil):
-			return fmt.Errorf("not extended in time: %v", err)
+			return fmt.Errorf("failed to extend the lock before it expired: %v", err)
 		case extended:
 			delay = ttl / 3
 		default:

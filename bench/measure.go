@@ -75,7 +75,7 @@ type series []numbers
 func (r *run) inTurns(what string, n int, measure func(i int) numbers) []series {
 	all := make([]series, n)
 	for round := range r.rounds {
-		fmt.Fprintf(progress, "%s, round %d of %d\n", what, round+1, r.rounds)
+		fmt.Fprintf(progress, "%s, round %d of %d\n", r.label(what), round+1, r.rounds)
 		for turn := range n {
 			i := (round + turn) % n
 			if got := measure(i); got != nil {

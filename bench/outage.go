@@ -48,7 +48,7 @@ func outage(r *run) {
 			r.set(kind.row, columns[i], "$median / $longest", numbers{"median": s.median("ms"), "longest": s.max("ms")})
 		}
 	}
-	r.note("From the end of an outage of %v to %v, to the return of Lock, median / highest of %d rounds in ms.", r.each, r.each*3/2, r.rounds)
+	r.note("Time for Lock to return after an outage lasting %v to %v, in ms (median / maximum of %d rounds).", r.each, r.each*3/2, r.rounds)
 }
 
 // switchedFleet is a fleet whose connections can be refused while its servers run on. A restart would add a quarantine.

@@ -16,7 +16,7 @@ var measuredBy = regexp.MustCompile("\\(`go -C bench run \\. ([^`]+)`\\)")
 // page measures the tables of a page again, each by the command below it.
 func page(args []string) {
 	if len(args) == 0 {
-		check(errors.New("usage: go -C bench run . page FILE.md [SUITE ...]; without suites all tables are measured again"))
+		check(errors.New("usage: go -C bench run . page FILE.md [SUITE ...] (regenerates all tables by default)"))
 	}
 	file, wanted := args[0], args[1:]
 	read := func() string { return string(must(os.ReadFile(file))) }
@@ -26,18 +26,18 @@ func page(args []string) {
 	})
 	for _, suite := range wanted { // rather now than after minutes
 		if !slices.ContainsFunc(commands, func(m []string) bool { return strings.Fields(m[1])[0] == suite }) {
-			check(fmt.Errorf("%s: no table of a suite %q is there", file, suite))
+			check(fmt.Errorf("%s: no table found for suite %q", file, suite))
 		}
 	}
 	if len(commands) == 0 {
-		check(fmt.Errorf("%s: no table is there", file))
+		check(fmt.Errorf("%s: no benchmark tables found", file))
 	}
 	for _, m := range commands {
 		r := must(parse(strings.Fields(m[1])))
 		check(r.measure())
 		before, old, after := tableAbove(read(), m[0]) // the page may have been edited meanwhile
 		if old == "" {
-			check(fmt.Errorf("the table of %s is no longer on the page", m[0]))
+			check(fmt.Errorf("the table for %s was removed from the page during the run", m[0]))
 		}
 		check(os.WriteFile(file, []byte(before+cmp.Or(r.refill(old), r.grid())+after), 0o644))
 		fmt.Printf("%s: %s\n", file, r.Command)

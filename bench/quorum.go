@@ -49,8 +49,9 @@ func quorumCost(r *run) {
 		}
 		panels = append(panels, panel)
 	})
-	r.note("Lock/unlock cycles per second, each on a new name; in brackets, the ratio to the plain lock in the same round; "+
-		"then the p50 / p99 latency of a cycle. All use default go-redis clients and a cancellable context. %s", r.where())
+	r.note("Each cell shows uncontended lock/unlock cycles per second, the ratio to the plain lock in the same round "+
+		"in parentheses, and p50 / p99 cycle latency. All rows use default go-redis clients and a cancellable "+
+		"context. %s", r.where())
 	if r.chartFile != "" {
 		check(os.WriteFile(r.chartFile, []byte(drawChart(quorumEntrants, panels)), 0o644))
 	}

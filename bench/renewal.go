@@ -33,7 +33,7 @@ func (s subject) holdUpTo(count int, within time.Duration) []*redlock.Lock {
 		return nil
 	})
 	if failed > 0 {
-		check(fmt.Errorf("%.0f calls of Lock have failed before their time was over", failed))
+		check(fmt.Errorf("%.0f Lock calls failed before their deadline", failed))
 	}
 	return slices.Concat(heldByWorker...)
 }
@@ -42,7 +42,7 @@ func (s subject) holdUpTo(count int, within time.Duration) []*redlock.Lock {
 func (s subject) hold(count int) []*redlock.Lock {
 	held := s.holdUpTo(count, rivalWait)
 	if len(held) < count {
-		check(fmt.Errorf("the Locker took only %d of %d locks: lower --locks", len(held), count))
+		check(fmt.Errorf("acquired only %d of %d locks: reduce --locks", len(held), count))
 	}
 	return held
 }
@@ -73,7 +73,7 @@ func renewal(r *run) {
 		r.set(e.name, "heap for a lock", "${heap.1} KB", all[i].medians("heap"))
 		r.set(e.name, "locks lost", "${lost.0}", numbers{"lost": all[i].sum("lost")})
 	}
-	r.note("%d locks with a TTL of %v are held for %v. Medians of %d rounds in turns.", r.locks, r.ttl, r.steady, r.rounds)
+	r.note("%d locks with a TTL of %v are held for %v. Results are medians of %d interleaved rounds.", r.locks, r.ttl, r.steady, r.rounds)
 }
 
 func (r *run) costOfHolding(s subject) numbers {
@@ -131,6 +131,6 @@ func capacity(r *run) {
 	for _, phase := range phases {
 		r.set(row, phase.column, "${lost.0}", numbers{"lost": all.max(phase.column)})
 	}
-	r.note("64 goroutines ask for up to %d locks with a TTL of %v, for %v. Grants are the median of %d rounds. "+
-		"Losses are those of the worst round, and include the earlier columns.", r.locks, r.ttl, r.steady, r.rounds)
+	r.note("64 goroutines acquire up to %d locks with a TTL of %v over a period of %v. The number acquired is the "+
+		"median of %d rounds. Lost locks are cumulative across columns and are reported for the worst round.", r.locks, r.ttl, r.steady, r.rounds)
 }

@@ -95,7 +95,7 @@ func forgetful() fault.Plan {
 // scorecard plays the same plans of the chaos suite on each lock, on a fleet of its own.
 func scorecard(r *run) {
 	for _, trial := range trials {
-		fmt.Fprintln(progress, trial.name)
+		fmt.Fprintln(progress, r.label(trial.name))
 		trial.TTL = judgedTTL
 		trial.Runs = r.rounds
 		trial.Floors.Holds = 1
@@ -114,19 +114,20 @@ func scorecard(r *run) {
 		all.Wait()
 		check(errors.Join(errs...))
 		for i, f := range found {
-			text := "${had.0} %[ had]"
+			text := "${had.0} %[ utilization]"
 			if f.Grants > 0 {
 				text = "**two holders, ${grants.0}×**; " + text
 			}
 			if left := f.Checks["leftovers"]; left != nil && left.Found > 0 {
-				text += fmt.Sprintf("; %d keys left", left.Found)
+				text += fmt.Sprintf("; %d keys remaining", left.Found)
 			}
 			r.set(trial.name, judged[i].name, text,
 				numbers{"grants": float64(f.Grants), "had": 100 * f.Stats.Slots.Part(), "holds": float64(f.Stats.Holds)})
 		}
 	}
-	r.note("Five `redis-server` processes, six clients, %d plans of %v for each fault, with the same seeds for all; a majority of "+
-		"the nodes is well most of the time. Each lock is used as its documentation says, and extended every third of its TTL. "+
-		"\"Two holders\" is how often a client was granted a name that another one still believed in; \"had\" is the part of the "+
-		"time in which a wanted name was held. Locks for one node use the first of the five.", r.rounds, 20*judgedTTL)
+	r.note("Each fault is tested with five `redis-server` processes, six clients and %d fault plans of %v, using the "+
+		"same seeds for every library. A majority of the nodes are healthy most of the time. Each lock is used "+
+		"as documented and extended every third of its TTL. \"Two holders\" counts acquisitions made while another "+
+		"client still considered itself the holder. Utilization is the percentage of time that a lock was held "+
+		"while in demand. Single-node locks use the first node.", r.rounds, 20*judgedTTL)
 }

@@ -37,8 +37,8 @@ func (r *run) raceOf(subjects []subject, crews []int, report func(workers int, a
 
 // where says on what and for how long was measured.
 func (r *run) where() string {
-	return fmt.Sprintf("Real `redis-server` processes without persistence on loopback, on the same cores as the client; "+
-		"medians of %d rounds in turns of %v.", r.rounds, r.each)
+	return fmt.Sprintf("The `redis-server` processes run on loopback without persistence and share CPU cores with the client. "+
+		"Results are medians of %d interleaved rounds, at %v per measurement.", r.rounds, r.each)
 }
 
 const rateAndRatio = "${rate.0} (${ratio.2})|${failed.0} failed"
@@ -61,8 +61,8 @@ func cpuPerPair(r *run) {
 			r.set(row, "allocations", "${allocs.0}[; ${bytes.0} bytes]", s.medians("allocs", "bytes"))
 		}
 	})
-	r.note("Lock and unlock on a new name each time, on five nodes, with %s; CPU time and allocations are those of a pair. "+
-		"In brackets, pairs per second and per CPU second as a multiple of %s in the same round. %s",
+	r.note("Uncontended lock/unlock cycles on five nodes with %s. CPU time and allocations are per cycle. Values in "+
+		"parentheses are cycles per second and per CPU second, relative to %s in the same round. %s",
 		many(r.workers, "goroutines"), reference, r.where())
 }
 
@@ -80,8 +80,8 @@ func nodes(r *run) {
 			r.set(fmt.Sprint(many(workers, "goroutines"), ", N = ", e.nodes), e.name, "${rate.0}; $p50|${failed.0} failed", n)
 		}
 	})
-	r.note("Lock and unlock on a new name each time: pairs per second, and p50 of a pair in ms. "+
-		"Nine nodes have less of the cores than one. %s", r.where())
+	r.note("Uncontended lock/unlock cycles per second, followed by p50 cycle latency in ms. Adding nodes reduces the "+
+		"CPU time available to each node. %s", r.where())
 }
 
 // rungs measures what each step of the ladder costs. What it buys is its flaw, found by the chaos suite.
@@ -106,9 +106,9 @@ func rungs(r *run) {
 		}
 	})
 	for _, rung := range ladder.Rungs() {
-		r.set(rung.Title, "what goes wrong", cmp.Or(rung.Flaw, "nothing found"), nil)
+		r.set(rung.Title, "what goes wrong", cmp.Or(rung.Flaw, "none found"), nil)
 	}
-	r.note("Lock and unlock on a new name each time, pairs per second; the rungs on one server on the first of five. %s", r.where())
+	r.note("Uncontended lock/unlock cycles per second. Single-server implementations use the first of five nodes. %s", r.where())
 }
 
 func readers(r *run) {
@@ -122,7 +122,8 @@ func readers(r *run) {
 			}
 		})
 	})
-	r.note("64 goroutines lock and unlock; in brackets, of those with names of their own in the same round. %s", r.where())
+	r.note("64 goroutines acquire and release locks. Values in parentheses are ratios to separate locks in the same "+
+		"round. %s", r.where())
 }
 
 // cost has guard and tokens on against off, and on nodes with an eviction policy. It counts how often
@@ -194,7 +195,7 @@ func sets(r *run) {
 			}
 		}
 	})
-	r.note("ms until all are held, one caller; in brackets, of a single lock. %s", r.where())
+	r.note("Time for one caller to acquire all locks, in ms, with the ratio to a single lock in parentheses. %s", r.where())
 }
 
 // several takes n names in one of the ways of sets, and says how long that took.
@@ -222,7 +223,7 @@ func (s subject) several(n, way int) (time.Duration, error) {
 	}
 	took, err := time.Since(began), errors.Join(errs...)
 	if err == nil && atOnce(len(unlocks), patience, func(ctx context.Context, i int) error { return unlocks[i](ctx) }) > 0 {
-		err = errors.New("an Unlock has failed")
+		err = errors.New("failed to release a lock")
 	}
 	return took, err
 }

@@ -45,7 +45,7 @@ func (t *table) set(name, column, text string, n numbers) {
 	if t.quotes == nil {
 		t.quotes = map[[2]string]string{}
 	}
-	t.quotes[[2]string{detail.ReplaceAllString(name, ""), column}] = n.format(detail.ReplaceAllString(text, ""))
+	t.quotes[[2]string{t.label(detail.ReplaceAllString(name, "")), t.label(column)}] = n.format(detail.ReplaceAllString(text, ""))
 	name, text = detail.ReplaceAllString(name, "$1"), detail.ReplaceAllString(text, "$1")
 	if !slices.Contains(t.Columns, column) {
 		t.Columns = append(t.Columns, column)
@@ -63,9 +63,13 @@ func (t *table) note(format string, args ...any) {
 
 // grid is the table itself in Markdown.
 func (t *table) grid() string {
-	text := "|  | " + strings.Join(t.Columns, " | ") + " |\n|" + strings.Repeat(" --- |", len(t.Columns)+1) + "\n"
+	var headers []string
+	for _, c := range t.Columns {
+		headers = append(headers, t.label(c))
+	}
+	text := "|  | " + strings.Join(headers, " | ") + " |\n|" + strings.Repeat(" --- |", len(t.Columns)+1) + "\n"
 	for _, r := range t.Rows {
-		text += "| " + r.Name
+		text += "| " + t.label(r.Name)
 		for _, c := range t.Columns {
 			text += " | " + cmp.Or(r.Cells[c].Text, "–")
 		}

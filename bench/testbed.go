@@ -53,7 +53,7 @@ func (b testbed) queueOnce() {
 		return k.Unlock(ctx)
 	})
 	if failed > 0 {
-		check(errors.New("a Locker got no free name"))
+		check(errors.New("failed to acquire and release a free lock during warmup"))
 	}
 }
 

@@ -53,16 +53,15 @@ func throughput(r *run) {
 	for _, group := range throughputGroups {
 		group.measure(r)
 	}
-	r.note("Lock/unlock cycles per second, each on a new name, on five nodes unless a row says otherwise. "+
-		"In brackets is the ratio to a baseline in the same round: redsync with default options for `Do`, "+
-		"redislock for the other single-node rows, and redsync with fail-fast on five nodes. "+
-		"`Do` and its baseline use default go-redis clients, a cancellable context and a call that would wait. "+
-		"CPU time and allocations are per cycle. %s", r.where())
+	r.note("Uncontended lock/unlock cycles per second, on five nodes unless stated otherwise. Values in parentheses "+
+		"are ratios to a baseline in the same round: redsync with default options for `Do`, redislock for the "+
+		"other single-node rows, and redsync with fail-fast for five nodes. `Do` and its baseline use default "+
+		"go-redis clients, a cancellable context and a blocking call. CPU time and allocations are per cycle. %s", r.where())
 }
 
 // measure fills the rows that --rows selects. It adds their baseline, which the ratios need.
 func (g throughputGroup) measure(r *run) {
-	isSelected := func(e entrant) bool { return r.rows.MatchString(e.name) }
+	isSelected := func(e entrant) bool { return r.selects(e.name) }
 	isBaseline := func(e entrant) bool { return e.name == g.baseline }
 	if !slices.ContainsFunc(g.entrants, isSelected) {
 		return

@@ -27,11 +27,11 @@ var (
 	keepsRate  = aim{"0.9 or more", "${ratio.2} (${rate.0} of ${base.0} per second)", "ratio", atLeast(0.9)}
 	servedSoon = aim{"500 ms at most", "${longest.0} ms[ (worst ${worst.0})]", "longest", atMost(500)}
 	endsOnTime = aim{"1 round trip at most", "${overrun.2} round trips[ (worst ${worst.2})]", "overrun", atMost(1)}
-	keepsCost  = aim{"1.5 at most", "${ratio.2} (${us.0} against ${base.0} µs)", "ratio", atMost(1.5)}
+	keepsCost  = aim{"1.5 at most", "${ratio.2} (${us.0} vs. ${base.0} µs)", "ratio", atMost(1.5)}
 
 	barelyWaits   = aim{"50 ms at most", "${median.0} ms[ (worst ${worst.0})]", "median", atMost(50)}
 	keepsWorking  = aim{"200 or more", "${jobs.0} jobs", "jobs", atLeast(200)}
-	isServed      = aim{"served", "${longest.0} ms[ (worst ${worst.0})]", "longest", atMost(ms(giveUpAfter))}
+	isServed      = aim{"lock acquired", "${longest.0} ms[ (worst ${worst.0})]", "longest", atMost(ms(giveUpAfter))}
 	keepsMostRate = aim{"0.8 or more", keepsRate.figure, "ratio", atLeast(0.8)}
 	keepsOrder    = aim{"2 % at most", "${percent.1} % (${rate.0} grants per second)", "percent", atMost(2)}
 
@@ -88,7 +88,7 @@ var turnsRows = []turnsRow{
 }
 
 func turns(r *run) {
-	rows := slices.DeleteFunc(slices.Clone(turnsRows), func(row turnsRow) bool { return !r.rows.MatchString(row.name) })
+	rows := slices.DeleteFunc(slices.Clone(turnsRows), func(row turnsRow) bool { return !r.selects(row.name) })
 	all := r.inTurns("turns", len(rows), func(i int) numbers { return rows[i].measure(r.each) })
 	met := 0
 	for i, row := range rows {
@@ -96,18 +96,18 @@ func turns(r *run) {
 			met++
 		}
 	}
-	r.note("%d of %d aims are met. Three nodes; a proxy adds a round trip of %v, %v or %v, and the last column has what a PING "+
-		"took through it meanwhile, p50 / p99 in ms. A longest wait or overrun is the median of the longest in each round. "+
-		"A failed call in any round misses the aim. %s", met, len(rows), shortTrip, roundTrip, backlogTrip, r.where())
+	r.note("%d of %d targets met. A proxy adds a round-trip time of %v, %v or %v to each of three nodes. The last "+
+		"column shows PING latency through the proxy during the measurement (p50 / p99 in ms). Longest waits and "+
+		"overruns are medians of the per-round maximums. A row misses its target if a call fails in any round. %s", met, len(rows), shortTrip, roundTrip, backlogTrip, r.where())
 	if slices.ContainsFunc(all, func(s series) bool { return s.having(surplusKey).sum(surplusKey) > 0 }) {
-		check(errors.New("there was a holder too many"))
+		check(errors.New("mutual exclusion violated: too many concurrent holders"))
 	}
 }
 
 // setAgainstAim fills a row, and reports whether it meets its aim.
 func (t *table) setAgainstAim(row string, a aim, s series) bool {
 	if len(s.having(refusedKey)) > 0 {
-		t.set(row, "measured", "refused", numbers{refusedKey: 1})
+		t.set(row, "measured", "rejected", numbers{refusedKey: 1})
 		t.setVerdict(row, a, false)
 		t.set(row, "round trip", "–", nil)
 		return false
@@ -121,7 +121,7 @@ func (t *table) setAgainstAim(row string, a aim, s series) bool {
 	n[surplusKey] = s.having(surplusKey).sum(surplusKey)
 	figure := a.figure + "|${failed.0} failed"
 	if n.get(surplusKey) > 0 {
-		figure = fmt.Sprintf("**one too many, %.0f×**; %s", n.get(surplusKey), figure)
+		figure = fmt.Sprintf("**too many holders, %.0f×**; %s", n.get(surplusKey), figure)
 	}
 	trip := "loopback"
 	if n.has("trip_p50") {

@@ -38,8 +38,8 @@ func TestAims(t *testing.T) {
 	}{
 		{wellUsed, series{{"percent": 85, "trip_p50": 6, "trip_p99": 7}}, "| 85.0 % | 85 % or more | yes | 6.00 / 7.00 |"},
 		{wellUsed, series{{"percent": 99}, {"percent": 84}, {"percent": 80}}, "| 84.0 % | 85 % or more | **no** | loopback |"},
-		{wellUsed, series{{"percent": 90}, {"percent": 90}, {"percent": 90, "surplus": 2}}, "| **one too many, 2×**; 90.0 % | 85 % or more | **no** |"},
-		{keepsCost, series{{"refused": 1}}, "| refused | 1.5 at most | **no** | – |"},
+		{wellUsed, series{{"percent": 90}, {"percent": 90}, {"percent": 90, "surplus": 2}}, "| **too many holders, 2×**; 90.0 % | 85 % or more | **no** |"},
+		{keepsCost, series{{"refused": 1}}, "| rejected | 1.5 at most | **no** | – |"},
 		{servedSoon, series{{"longest": 600}, {"longest": 90}, {"longest": 80}}, "| 90 ms (worst 600) | 500 ms at most | yes |"},
 		{servedSoon, series{{"longest": 501}}, "**no**"},
 		{servedSoon, series{{"longest": 9}, {"longest": 9}, {"longest": 9, "failed": 1}}, ", 1 failed | 500 ms at most | **no** |"},
@@ -71,8 +71,9 @@ func TestTurnsOnThePage(t *testing.T) {
 	if len(lines) != 2+len(turnsRows) {
 		t.Fatalf("the suite has %d rows, and the page shows\n%s", len(turnsRows), shown)
 	}
+	suite := table{Suite: "turns"}
 	for i, row := range turnsRows {
-		want(t, lines[2+i], "| "+row.name+" |")
+		want(t, lines[2+i], "| "+suite.label(row.name)+" |")
 	}
 }
 

@@ -33,8 +33,9 @@ var contenders = append([]entrant{
 	{reference + ", brisk retries", 5, rival(tuned, failFast, patient, brisk)},
 }, onOneNode...)
 
-const pollers = "redsync gives up after 32 tries, 50 to 250 ms apart; with brisk retries it asks every 10 to 50 ms, and redislock " +
-	"every 5 ms; rueidislock is woken. Clients of redsync are as `redlock.Open` makes them: no retries of their own, time-outs of 250 ms."
+const pollers = "redsync makes up to 32 attempts, 50 to 250 ms apart. With fast retries, it polls every 10 to 50 ms. " +
+	"redislock polls every 5 ms, and rueidislock uses notifications. redsync's clients are configured like " +
+	"those of `redlock.Open`, with 250 ms timeouts and no client-level retries."
 
 func contend(r *run) {
 	r.contests(r.admitted(contenders), []int{2, 8, 32}, 1)
@@ -58,7 +59,8 @@ func permits(r *run) {
 	}
 	r.contests([]entrant{{"`Acquire`", 5, open()}, {"`Acquire`, `Fair`", 5, open(redlock.Fair())}, {"`Acquire`, one node", 1, open()}},
 		[]int{room, 100}, room)
-	r.note("The name is that of a semaphore with ten permits; two at once means eleven.")
+	r.note("The lock is a semaphore with ten permits, so a mutual exclusion violation means eleven concurrent " +
+		"holders.")
 }
 
 // anew opens an entrant n times for one measurement, on a fleet on which nothing else is counted.
@@ -91,10 +93,11 @@ func (r *run) contests(entrants []entrant, crowds []int, room int) {
 			r.setContest(many(waiters, "waiters"), e.name, all[i])
 		}
 	}
-	r.note("One name, taken, held for %v and wanted again at once, by waiters that are spread over up to %d Lockers with connections "+
-		"of their own. Waits are those of every call, p50 / p99 / max in ms, with the largest max; failed has who gave up, or did not get "+
-		"the lock in %v after the others had stopped. Overtaken: more than one call that began later was served before. Commands are "+
-		"counted on the nodes, for each acquisition and node: EVAL and EVALSHA; all, those in scripts included. %s",
+	r.note("Waiters acquire a single lock, hold it for %v, and immediately request it again. They are spread across "+
+		"up to %d Lockers with separate connections. Wait times cover all calls (p50 / p99 / overall maximum, in "+
+		"ms). A call fails if it gives up or does not acquire the lock within %v after the other waiters stop. It "+
+		"is overtaken if more than one later call acquires the lock first. Scripts (EVAL and EVALSHA) and total "+
+		"commands, including commands called by scripts, are counted per node and acquisition. %s",
 		holdTime, lockers, patience, r.where())
 }
 
@@ -107,7 +110,7 @@ func (t *table) setContest(row, column string, s series) {
 	t.set(row+": commands", column, "$scripts; $commands", s.medians("scripts", "commands"))
 	t.set(row+": two held it at once", column, "${times.0}", numbers{"times": s.sum("twice")})
 	if s.sum("twice") > 0 {
-		check(fmt.Errorf("%s: %.0f times, one of %s was too many", column, s.sum("twice"), row))
+		check(fmt.Errorf("%s: too many concurrent holders (%.0f violations with %s)", t.label(column), s.sum("twice"), row))
 	}
 }
 
@@ -187,7 +190,7 @@ func handover(r *run) {
 	entrants := r.admitted(contenders)
 	took := make([]load.Sample, len(entrants)) // of all rounds, which have too few for a p99
 	free := make([]load.Sample, len(entrants))
-	all := r.inTurns("hand-over", len(entrants), func(i int) numbers {
+	all := r.inTurns("handoff", len(entrants), func(i int) numbers {
 		return r.anew(entrants[i], 2, func(two []subject) numbers {
 			free[i].Took = append(free[i].Took, two[0].lockAfterPauses(r.each/2).Took...)
 			return numbers{"failed": pass(two, r.each, &took[i])}
@@ -201,8 +204,8 @@ func handover(r *run) {
 			fmt.Sprintf("$p50 / $p99|${failed.0} of %.0f failed", n.get("times")+n.get("failed")), n)
 		r.set("a free name after such a pause, p50 in ms", e.name, "$p50", times(free[i]))
 	}
-	r.note("Two Lockers with connections of their own take turns on one name: one holds it for a random time of %v to %v while "+
-		"the other waits. Of all that %d rounds in turns of %v each came to. %s", shortHold, longHold, r.rounds, r.each, pollers)
+	r.note("Two Lockers with separate connections alternately hold a lock for a random time of %v to %v while the "+
+		"other waits. Results include all handoffs from %d interleaved rounds of %v each. %s", shortHold, longHold, r.rounds, r.each, pollers)
 }
 
 // lockAfterPauses times the locks of free names on a machine that has been idle, as it has before a hand-over. That is
@@ -225,7 +228,7 @@ func (s subject) lockAfterPauses(d time.Duration) load.Sample {
 func pass(two []subject, d time.Duration, took *load.Sample) (failed float64) {
 	ctx, cancel := context.WithTimeout(context.Background(), d+patience)
 	defer cancel()
-	name, errVain := freshName(), errors.New("waited in vain")
+	name, errVain := freshName(), errors.New("failed to acquire the lock while waiting for a handoff")
 	lock := func(s subject) load.Lock {
 		return func(ctx context.Context) (unlocker, error) {
 			if unlock, err := s.lock(ctx, name); err == nil {
