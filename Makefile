@@ -1,29 +1,29 @@
 .DEFAULT_GOAL := help
 .PHONY: help test race lint fuzz demo bench compare ci
 
-help: ## list the targets
+help: ## list the available targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "%-7s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-test: ## the short run of the tests; those on real servers need redis-server
+test: ## run the short test suite (integration tests require redis-server)
 	go test ./...
 
-race: ## the short run with the race detector
+race: ## run the short test suite with the race detector
 	go test -race -timeout 30m ./...
 
-lint: ## gofmt, go vet and staticcheck on all modules
+lint: ## run gofmt, go vet and staticcheck on all modules
 	@.ci/run lint
 
-fuzz: ## every fuzz target for a minute
+fuzz: ## run each fuzz target for one minute
 	@.ci/run fuzz 1m
 
-demo: ## a lock under attack, live
+demo: ## run a live demo of locking during node failures
 	go run ./cmd/redlock demo
 
-bench: ## benchmarks, rivals included (a module of its own)
+bench: ## run the Go benchmarks in the bench module, including other libraries
 	go -C bench test -run '^$$' -bench . -benchmem ./...
 
-compare: ## speed, contention and hand-over beside other libraries, in a minute
+compare: ## compare throughput, contention and handoff with other libraries (about one minute)
 	@for suite in throughput contend handover nodes waiters; do go -C bench run . $$suite --short || exit 1; done
 
-ci: ## what the CI runs; installs what is missing
+ci: ## run the CI checks, installing any missing tools
 	@.ci/run

@@ -46,19 +46,19 @@ func TestLimitsOfTheLibrary(t *testing.T) {
 		most         int
 		try          func(n int) (any, error)
 	}{
-		{"a name", "1 byte to 64 KiB", 64 << 10, func(n int) (any, error) {
+		{"Lock name", "1 byte to 64 KiB", 64 << 10, func(n int) (any, error) {
 			return locker.TryLock(ctx, strings.Repeat("x", n))
 		}},
 		{"`Meta`", "1,024 bytes", 1024, func(n int) (any, error) {
 			return locker.TryLock(ctx, "meta", redlock.Meta(strings.Repeat("x", n)))
 		}},
-		{"permits of a semaphore", "1 to 10,000", 10_000, func(n int) (any, error) {
+		{"Permits per semaphore", "1 to 10,000", 10_000, func(n int) (any, error) {
 			return locker.Semaphore("permits", n).TryAcquire(ctx)
 		}},
-		{"permits of a set", "1 to 100", 100, func(n int) (any, error) {
+		{"Permits per multi-lock", "1 to 100", 100, func(n int) (any, error) {
 			return multilock.Permits(locker.Semaphore("several", 200), n).TryLock(ctx)
 		}},
-		{"names of a set, for each Locker", "1 to 100", 100, func(n int) (any, error) {
+		{"Names in a multi-lock, per Locker", "1 to 100", 100, func(n int) (any, error) {
 			var names []string
 			for i := range n {
 				names = append(names, strconv.Itoa(i))
