@@ -222,7 +222,7 @@ func (b *bestEffortTest) sharesAmongReaders(ctx context.Context, t *testing.T) {
 	const name = namePrefix + "shared"
 	first, err := b.fromClient.TryRLock(ctx, name)
 	if b.deniesLibraryKeys {
-		mustSay(t, err, "the user needs")
+		mustSay(t, err, "the ACL user needs")
 		mustSucceed(t, b.newMutex(name).TryLock()) // The failed reader has left nothing behind.
 		return
 	}
@@ -246,7 +246,7 @@ func (b *bestEffortTest) limitsPermits(ctx context.Context, t *testing.T) {
 	}
 	if b.deniesLibraryKeys {
 		_, err := b.fromURL.Semaphore(name, 3).Acquire(ctx)
-		mustSay(t, err, "the user needs")
+		mustSay(t, err, "the ACL user needs")
 		return
 	}
 	var permits []*redlock.Lock
@@ -297,7 +297,7 @@ func (b *bestEffortTest) refusalNamesBothWaysOut(ctx context.Context, t *testing
 	}
 	mustSay(t, err, b.refusal)
 	mustSay(t, err, "WithBestEffort")
-	mustSay(t, err, "two clients")
+	mustSay(t, err, "two holders")
 }
 
 // failOnPanic turns a panic of the function must into a failure. A panic would leave the servers of other tests running.

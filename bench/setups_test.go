@@ -157,7 +157,7 @@ func startCluster(t *testing.T) setUp {
 		client:    redis.NewClusterClient(cluster.Options()),
 		url:       "redis+cluster://" + cluster.Servers()[0].Addr(),
 		placement: keyspace.ByHashTag,
-		refusal:   "do not exclude",
+		refusal:   "not mutually exclusive",
 	}
 }
 
@@ -188,7 +188,7 @@ func startTwemproxy(t *testing.T) setUp {
 	startProgram(t, addr, program, "--conf-file", configFile, "--stats-addr", "127.0.0.1", "--stats-port", statsPort)
 	client := redis.NewClient(&redis.Options{Addr: addr, Password: "secret", Protocol: 2, DisableIdentity: true})
 	goredis.OmitHelloOn(client) // Without such a hook, go-redis cannot use twemproxy at all.
-	return setUp{client: client, url: "redis://:secret@" + addr, placement: keyspace.ByProxy, refusal: "list the masters behind it"}
+	return setUp{client: client, url: "redis://:secret@" + addr, placement: keyspace.ByProxy, refusal: "connect directly to the masters behind it"}
 }
 
 func startServerless(t *testing.T) setUp {
