@@ -119,8 +119,8 @@ func TestFenceThatIsNotSetUp(t *testing.T) {
 		}{
 			{"bare", 7, "has no row"},
 			{"none", 7, "no such table"},
-			{"fence; DROP TABLE journal", 7, "not the name of a table"},
-			{"", 7, "not the name of a table"},
+			{"fence; DROP TABLE journal", 7, "invalid table name"},
+			{"", 7, "invalid table name"},
 			{"fence", 0, "the token is 0"},
 		} {
 			err := transact(t, db, fence, c.table, c.token)
