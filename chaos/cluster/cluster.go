@@ -1,13 +1,14 @@
-// Package cluster injects the faults of a plan into a real Redis Cluster.
+// Package cluster injects the faults of a fault plan into a real Redis Cluster.
 //
-// Each node of the plan is a hash slot that the library uses as a voter. A fault of a node hits the server that is the
-// master of that hash slot when the fault begins. The cluster has one shard more than there are nodes, and each shard
-// has a master and a replica. A hash slot moves only to the shard without a node. So no two nodes ever share a master,
-// and the checkers know which votes a fault has cost.
+// Each node in the plan is a hash slot that the library uses as a voter. A node fault is applied to the server that is
+// the master of that hash slot when the fault starts. The cluster has one shard per node plus a spare, and each shard
+// has a master and a replica. Hash slots are only migrated to the spare shard, so two nodes never share a master and
+// the checkers can determine which votes a fault affected.
 //
-// How soon a cluster recovers is up to Redis and to the machine, and a replica that is not in sync cannot take over. So
-// faults take turns: each waits until the one before has ended and the cluster is healthy again, and the history counts
-// that wait as part of the fault. A fault does not wait for the quarantine that an earlier fault has caused.
+// Faults are injected one at a time, because recovery time depends on Redis and on the machine, and a replica cannot be
+// promoted until it is in sync. Each fault waits until the previous fault has been healed and the cluster is healthy
+// again. The history records this wait as part of the fault. A fault does not wait for a quarantine caused by an
+// earlier fault.
 package cluster
 
 import (
@@ -22,7 +23,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Target is a cluster that has been started for one plan. It is a nemesis.Target.
+// Target is a running cluster dedicated to one plan. It implements [nemesis.Target].
 type Target struct {
 	cluster *redlocktest.Cluster
 	// hashSlots holds the hash slot of each node.
@@ -39,7 +40,7 @@ type Target struct {
 	traps nemesis.Traps
 }
 
-// Start starts a cluster for a plan, with each node on a master of its own. The caller must close it.
+// Start starts a cluster for p and places each node on a separate master. The caller must close the returned Target.
 func Start(p fault.Plan) (*Target, error) {
 	persistence := map[string]redlocktest.Persistence{"everysec": redlocktest.Everysec, "always": redlocktest.Always}
 	cluster, err := redlocktest.StartCluster(p.Nodes+1, redlocktest.ClusterReplicas(1), redlocktest.Tapped(),
@@ -50,10 +51,10 @@ func Start(p fault.Plan) (*Target, error) {
 	return &Target{cluster: cluster, hashSlots: keyspace.VoterSlots(p.Nodes, 0, 1), heals: map[int]func() error{}}, nil
 }
 
-// URL returns the address for redlock.Open.
+// URL returns the connection URL to pass to redlock.Open.
 func (t *Target) URL() string { return fmt.Sprintf("%s&voters=%d", t.cluster.URL(), len(t.hashSlots)) }
 
-// Close ends all servers.
+// Close stops all servers.
 func (t *Target) Close() { t.cluster.Close() }
 
 // masterOf returns the present master of a node, counted from 1.
@@ -69,7 +70,7 @@ func (t *Target) masterOf(node int) (*redlocktest.ClusterServer, error) {
 func (t *Target) replicaOf(master *redlocktest.ClusterServer) (*redlocktest.ClusterServer, error) {
 	replicas := t.cluster.ReplicasOf(master)
 	if len(replicas) == 0 {
-		return nil, fmt.Errorf("the master %s has no replica", master.Addr())
+		return nil, fmt.Errorf("master %s has no replica", master.Addr())
 	}
 	return replicas[0], nil
 }
@@ -92,5 +93,5 @@ func (t *Target) spareMaster() (*redlocktest.ClusterServer, error) {
 			return server, nil
 		}
 	}
-	return nil, errors.New("no master is without a node")
+	return nil, errors.New("no spare master is available: every master already hosts a node")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Begin waits for the fault's turn, and injects the fault into a node, counted from 1.
+// Begin waits for any earlier fault to finish and then injects f into a node. Nodes are numbered from 1.
 func (t *Target) Begin(ctx context.Context, f fault.Fault, node int) error {
 	// On a busy machine a master may have been taken for failed since the last fault.
 	err := t.turns.await(f, t.cluster.AwaitHealthy)
@@ -23,7 +23,7 @@ func (t *Target) Begin(ctx context.Context, f fault.Fault, node int) error {
 	return err
 }
 
-// End heals a node, waits until the cluster is healthy, and ends the fault's turn.
+// End heals a node, waits until the cluster is healthy, and then allows the next fault to start.
 func (t *Target) End(_ context.Context, _ fault.Fault, node int) error {
 	defer t.turns.done()
 	t.mu.Lock()

@@ -38,10 +38,10 @@ var injectors = map[fault.Kind]injector{
 	fault.AbandonMove:     {begin: func(s site) (func() error, error) { return s.target.beginMove(s.node, true) }},
 }
 
-// Kinds returns the faults that a cluster supports, sorted by name.
+// Kinds returns the fault kinds that a cluster supports, sorted by name.
 func Kinds() []fault.Kind { return slices.Sorted(maps.Keys(injectors)) }
 
-// Can reports whether a cluster supports a kind of fault, at a fixed time or at a point.
+// Can reports whether a cluster supports a fault kind at a fixed time or, if atPoint is true, at a failpoint.
 func (*Target) Can(kind fault.Kind, atPoint bool) bool {
 	injector, found := injectors[kind]
 	return found && (!atPoint || injector.atPoint)

@@ -8,14 +8,14 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// RoutineKinds are the faults of a cluster's maintenance plans.
+// RoutineKinds returns the fault kinds used in cluster maintenance plans.
 func RoutineKinds() []fault.Kind {
 	return []fault.Kind{fault.KillKeep, fault.PlannedFailover, fault.ReplicaAway}
 }
 
-// MaintenancePlan makes the plan of a seed from a subset of the RoutineKinds. Either the masters fail over in turn, or
-// the servers restart in turn; consecutive seeds alternate between the two events. The TTL, the quarantine and the
-// cluster-node-timeout are the defaults.
+// MaintenancePlan generates a maintenance plan from a seed, using a subset of [RoutineKinds]. The plan is either a
+// rolling failover of the masters or a rolling restart of the servers, and consecutive seeds alternate between the two.
+// It uses the default TTL, quarantine and cluster-node-timeout.
 func MaintenancePlan(seed uint64, nodes int, kinds []fault.Kind) fault.Plan {
 	p := fault.Plan{
 		Tier: "cluster", Seed: seed, Nodes: nodes, Names: 6, TTL: 10 * time.Second, LongTTL: 14 * time.Second,

@@ -14,8 +14,9 @@ func (t *Target) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
 	return nemesis.ArmUnchecked(t, f, hit)
 }
 
-// ArmChecked waits for the fault's turn, and then taps the masters of all nodes until a request reaches the fault's
-// point. The turn lasts until End if the point is reached, and otherwise until disarm.
+// ArmChecked waits for any earlier fault to finish and then intercepts requests to the masters of all nodes until a
+// request reaches the failpoint of f. Other faults are blocked until End is called or, if the failpoint is never
+// reached, until disarm is called.
 func (t *Target) ArmChecked(f fault.Fault, hit func(node int, err error)) (disarm func()) {
 	// If the cluster does not recover, the fault before has reported that, or the last phase will.
 	_ = t.turns.await(f, t.cluster.AwaitHealthy)

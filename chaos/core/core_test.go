@@ -33,7 +33,7 @@ func TestFlaws(t *testing.T) {
 			}
 			return a.step(e)
 		},
-		"for ever": after(func(_ *attempt, e event, s *quorum.Step) {
+		"indefinitely": after(func(_ *attempt, e event, s *quorum.Step) {
 			// Late grants are never released.
 			if !s.Decided && e != ownerLeaves {
 				s.Release = nil
@@ -42,8 +42,8 @@ func TestFlaws(t *testing.T) {
 		"may hold": after(func(a *attempt, _ event, s *quorum.Step) {
 			s.Release = slices.DeleteFunc(s.Release, func(i int) bool { return a.Vote(i) == quorum.Unknown })
 		}),
-		"decided false": after(func(_ *attempt, _ event, s *quorum.Step) { s.Decided = false }),
-		"twice at once": after(func(_ *attempt, _ event, s *quorum.Step) { s.Release = slices.Repeat(s.Release, 2) }),
+		"Decided=false":           after(func(_ *attempt, _ event, s *quorum.Step) { s.Decided = false }),
+		`releases node \d+ twice`: after(func(_ *attempt, _ event, s *quorum.Step) { s.Release = slices.Repeat(s.Release, 2) }),
 	} {
 		all, some := newGame(), newGame()
 		all.step, some.step = flaw, flaw

@@ -64,12 +64,12 @@ type nodeState struct {
 func (r *referee) watch(events []event) error {
 	a := r.attempt
 	if !a.Until().Equal(until) {
-		return fmt.Errorf("validity ends at %v, not at %v", a.Until(), until)
+		return fmt.Errorf("validity expires at %v, want %v", a.Until(), until)
 	}
 	for _, e := range events {
 		r.played++
 		if e != ownerLeaves && r.changes(event{e.node, quorum.Pending, e.now}) {
-			return errors.New("it was changed by what is no vote")
+			return errors.New("a pending vote changed the state of the round")
 		}
 		if err := cmp.Or(r.judge(e, r.step(a, e)), a.disagreement); err != nil {
 			return err
@@ -79,16 +79,16 @@ func (r *referee) watch(events []event) error {
 				e.vote = v
 			}
 			if r.changes(e) {
-				return fmt.Errorf("it was changed by a repetition: %v", e)
+				return fmt.Errorf("a duplicate event changed the state of the round: %v", e)
 			}
 		}
 	}
 	for i, n := range r.nodes {
 		if !n.clean && r.outcome != quorum.Won {
-			return fmt.Errorf("node %d may hold the value for ever", i+1)
+			return fmt.Errorf("node %d may hold the lock value indefinitely", i+1)
 		}
 		if a.Vote(i) != n.vote {
-			return fmt.Errorf("the vote of node %d is said to be %v", i+1, a.Vote(i))
+			return fmt.Errorf("the vote of node %d is incorrectly reported as %v", i+1, a.Vote(i))
 		}
 	}
 	return a.disagreement
@@ -148,19 +148,19 @@ func (r *referee) judge(e event, step quorum.Step) error {
 	case r.outcome != want:
 		return fmt.Errorf("outcome %v, want %v", r.outcome, want)
 	case step.Decided != (before == quorum.Undecided && want != quorum.Undecided):
-		return fmt.Errorf("decided %t, from %v to %v", step.Decided, before, want)
+		return fmt.Errorf("step reports Decided=%t for a transition from %v to %v", step.Decided, before, want)
 	case len(step.Release) > 0 && want <= quorum.Won:
-		return fmt.Errorf("releases %v of a round that is %v", step.Release, want)
+		return fmt.Errorf("step releases nodes %v although the outcome of the round is %v", step.Release, want)
 	}
 	for k, i := range step.Release {
 		n := &r.nodes[i]
 		switch {
 		case slices.Contains(step.Release[:k], i):
-			return fmt.Errorf("releases node %d twice at once", i+1)
+			return fmt.Errorf("step releases node %d twice", i+1)
 		case n.vote == quorum.Refused:
-			return fmt.Errorf("releases node %d, which refused", i+1)
+			return fmt.Errorf("step releases node %d, which refused the lock", i+1)
 		case n.released && i != e.node:
-			return fmt.Errorf("releases node %d once more for nothing", i+1)
+			return fmt.Errorf("step releases node %d again unnecessarily", i+1)
 		case n.released:
 			r.Again++
 		}

@@ -1,9 +1,9 @@
-// Package docker registers the tier docker of the chaos suite. Its masters run in containers, which are killed, frozen
-// and disconnected from their network.
+// Package docker registers the "docker" tier of the chaos suite. The tier runs masters in containers and injects faults
+// by killing them, pausing them and disconnecting them from their network.
 //
-// The package runs the docker command, and so uses the daemon that the command is configured for. It builds its image
-// once from this machine's redis-server and redis-cli, so that no registry is needed. The environment variable
-// REDLOCK_IMAGE selects another image, such as redis:7.4 or valkey/valkey:8 (see EnsureImage).
+// The package invokes the docker command and uses whichever daemon that command is configured for. By default, it
+// builds an image once from the local redis-server and redis-cli binaries, so it needs no registry. To use another
+// image, such as redis:7.4 or valkey/valkey:8, set the REDLOCK_IMAGE environment variable (see [EnsureImage]).
 package docker
 
 import (
@@ -59,13 +59,13 @@ func ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	if err := runDocker(ctx, "version", "--format", "{{.Server.Version}}"); err != nil {
-		return fmt.Errorf("start Docker, or say with DOCKER_HOST where it is: no answer from the daemon: %w", err)
+		return fmt.Errorf("cannot reach the Docker daemon (start Docker or set DOCKER_HOST to its address): %w", err)
 	}
 	return nil
 }
 
-// RequireDocker skips the test if no Docker daemon answers. If the environment variable REDLOCK_TEST_REQUIRE contains
-// "docker", it fails the test instead, so that CI cannot pass by skipping.
+// RequireDocker skips the test if the Docker daemon is unreachable. If the REDLOCK_TEST_REQUIRE environment variable
+// contains "docker", it fails the test instead, which prevents CI from silently skipping it.
 func RequireDocker(t testing.TB) {
 	t.Helper()
 	if err := ready(t.Context()); err != nil {
@@ -73,12 +73,13 @@ func RequireDocker(t testing.TB) {
 	}
 }
 
-// Missing skips or fails the test as RequireDocker does. Call it when another prerequisite of containers is missing.
+// Missing skips or fails the test in the same way as [RequireDocker]. Call it when a container test is missing a
+// prerequisite other than the daemon.
 func Missing(t testing.TB, why string) {
 	t.Helper()
-	why += ": the part on containers is left out"
+	why += ": container tests cannot run"
 	if strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), "docker") {
-		t.Fatal(why + "; REDLOCK_TEST_REQUIRE asks for it")
+		t.Fatal(why + "; REDLOCK_TEST_REQUIRE does not allow skipping them")
 	}
 	t.Skip(why)
 }

@@ -210,7 +210,7 @@ func TestImage(t *testing.T) {
 		t.Errorf("an image that is there: %s, %v", image, err)
 	}
 	t.Setenv("REDLOCK_IMAGE", "No Image") // The docker command refuses this name without asking a registry.
-	if image, err := EnsureImage(t.Context()); err == nil || !strings.Contains(err.Error(), "was not pulled") {
+	if image, err := EnsureImage(t.Context()); err == nil || !strings.Contains(err.Error(), "could not be pulled") {
 		t.Errorf("an image that cannot be had: %s, %v", image, err)
 	}
 }
@@ -238,7 +238,7 @@ func TestRequireDocker(t *testing.T) {
 	for require, want := range map[string]string{"": "skip", "redis,docker": "fail"} {
 		t.Setenv("REDLOCK_TEST_REQUIRE", require)
 		e := &endRecorder{TB: t}
-		if RequireDocker(e); !strings.HasPrefix(e.said, want) || !strings.Contains(e.said, "no answer from the daemon") {
+		if RequireDocker(e); !strings.HasPrefix(e.said, want) || !strings.Contains(e.said, "cannot reach the Docker daemon") {
 			t.Errorf("REDLOCK_TEST_REQUIRE=%q: %s", require, e.said)
 		}
 	}

@@ -38,7 +38,7 @@ type fleet struct {
 // programs that were killed before they could clean up.
 func start(ctx context.Context, n int, persist string, direct bool) (*fleet, error) {
 	if n < 1 || n > maxNodes {
-		return nil, fmt.Errorf("docker: a fleet has 1 to %d nodes, not %d", maxNodes, n)
+		return nil, fmt.Errorf("docker: a fleet must have 1 to %d nodes, got %d", maxNodes, n)
 	}
 	image, err := EnsureImage(ctx)
 	if err != nil {
@@ -113,12 +113,12 @@ func largeEnoughSubnet(subnets string) (netip.Prefix, error) {
 			return subnet.Masked(), nil
 		}
 	}
-	return netip.Prefix{}, fmt.Errorf("docker: no room for %d nodes in the subnets %q", maxNodes, subnets)
+	return netip.Prefix{}, fmt.Errorf("docker: not enough addresses for %d nodes in subnets %q", maxNodes, subnets)
 }
 
-// FreePorts returns the first of n consecutive free ports on 127.0.0.1. Its last digit is 1, as in compose.yaml. The
-// ports are below the range for outgoing connections, and outside the range that redlocktest uses. They are not
-// reserved: only the random choice keeps concurrent fleets apart.
+// FreePorts finds n consecutive free ports on 127.0.0.1 and returns the first, which always ends in 1, as in
+// compose.yaml. The ports are below the ephemeral port range and outside the range that redlocktest uses. They are not
+// reserved, so concurrent fleets rely on random selection to avoid collisions.
 func FreePorts(n int) (first int, err error) {
 search:
 	for range 50 {
@@ -132,7 +132,7 @@ search:
 		}
 		return first, nil
 	}
-	return 0, fmt.Errorf("docker: no %d free ports in a row: %w", n, err)
+	return 0, fmt.Errorf("docker: cannot find %d consecutive free ports: %w", n, err)
 }
 
 // Every container and network has these labels. Volumes have none: they are

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// LocalImage is the tag of the image that EnsureImage makes.
+	// LocalImage is the tag of the image that EnsureImage builds.
 	LocalImage = "redlock-redis:local"
 	// contentLabel holds a hash of the image's files and configuration, by which an outdated image is recognised.
 	contentLabel = "io.quorumlock.redlock.content"
@@ -32,12 +32,14 @@ const (
 	redisUser = 999
 )
 
-// EnsureImage returns the name of the image that fleets run, and makes sure that the daemon has it. If the environment
-// variable REDLOCK_IMAGE names an image, that image is used, and pulled if necessary. The default is LocalImage.
+// EnsureImage ensures that the server image is available to the Docker daemon and returns its name. The default is
+// [LocalImage]. If the REDLOCK_IMAGE environment variable is set, EnsureImage uses that image instead and pulls it if
+// necessary.
 //
-// LocalImage is built from the redis-server and redis-cli on PATH and their shared libraries. It is rebuilt if those
-// files have changed since an earlier process built it. Building needs Linux with the daemon's architecture. If this
-// machine's files cannot be used, an existing LocalImage is accepted as it is. A failed build leaves no image.
+// LocalImage is built from the redis-server and redis-cli binaries on PATH and their shared libraries. It is rebuilt if
+// those files have changed since an earlier process built it. Building requires a Linux host with the same architecture
+// as the daemon. If the local files cannot be used, an existing LocalImage is used unchanged. A failed build leaves no
+// image behind.
 func EnsureImage(ctx context.Context) (string, error) {
 	image := padding.Trim(os.Getenv("REDLOCK_IMAGE"))
 	if image == "" {
@@ -46,7 +48,7 @@ func EnsureImage(ctx context.Context) (string, error) {
 	// The command inspect accepts a digest or an ID as well as a tag.
 	if runDocker(ctx, "image", "inspect", "--format", "{{.Id}}", image) != nil {
 		if _, err := dockerWithoutTimeout(ctx, nil, "pull", "--quiet", image); err != nil {
-			return "", fmt.Errorf("REDLOCK_IMAGE=%s is not here and was not pulled: %w", image, err)
+			return "", fmt.Errorf("REDLOCK_IMAGE=%s is not available locally and could not be pulled: %w", image, err)
 		}
 	}
 	return image, nil
@@ -64,8 +66,8 @@ func build(ctx context.Context, tag string) error {
 		return err
 	}
 	if hostErr != nil {
-		return fmt.Errorf("docker: %s cannot be made of this machine's files: %w;"+
-			" REDLOCK_IMAGE can name an image of a registry, such as redis:7.4", tag, hostErr)
+		return fmt.Errorf("docker: cannot build image %s from the local Redis binaries: %w;"+
+			" set REDLOCK_IMAGE to an image from a registry, such as redis:7.4", tag, hostErr)
 	}
 	args := []string{"import", "--change", "LABEL " + contentLabel + "=" + wanted.contentHash}
 	for _, line := range wanted.config {
@@ -93,7 +95,7 @@ var hostImage = sync.OnceValues(readImage)
 // container needs only flags as its command, as with the official images of Redis and Valkey.
 func readImage() (image, error) {
 	if runtime.GOOS != "linux" {
-		return image{}, fmt.Errorf("they are for %s", runtime.GOOS)
+		return image{}, fmt.Errorf("the binaries are built for %s, not Linux", runtime.GOOS)
 	}
 	// files maps each path in the image to a path on this machine.
 	files := map[string]string{}

@@ -73,7 +73,7 @@ func (n *node) start(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, startTimeout)
 			defer cancel()
 			log, _ := exec.CommandContext(ctx, "docker", "logs", "--tail", "20", n.name).CombinedOutput()
-			return fmt.Errorf("docker: %s does not start: %w\nits log ends:\n%s", n.name, errors.Join(err, inspectErr), log)
+			return fmt.Errorf("docker: container %s failed to start: %w\nlast lines of its log:\n%s", n.name, errors.Join(err, inspectErr), log)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}

@@ -19,7 +19,7 @@ import (
 func init() {
 	kinds := supportedKinds()
 	chaos.Register(chaos.Docker, chaos.Player{
-		What: "redis-server in containers, partitioned by the network of Docker",
+		What: "redis-server in containers, with Docker network partitions",
 		Unit: "plans", Kinds: kinds, Can: new(fleet).Can,
 		// The TTL is longer than on the tier processes, because a container is slow to start.
 		Plan: func(seed uint64, cfg chaos.Config) fault.Plan {

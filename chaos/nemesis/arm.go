@@ -6,8 +6,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// CheckedVictim is a Victim that can report a failed injection at a point, which the callback of Arm cannot express.
-// Run prefers ArmChecked to Arm.
+// CheckedVictim is a [Victim] that can report a failed injection at a failpoint, which the callback of Arm cannot do.
+// [Run] uses ArmChecked instead of Arm when it is available.
 type CheckedVictim interface {
 	Victim
 	// ArmChecked is like Arm, but also calls hit if the injection fails. The caller must heal the node in both cases,
@@ -15,8 +15,8 @@ type CheckedVictim interface {
 	ArmChecked(f fault.Fault, hit func(node int, err error)) (disarm func())
 }
 
-// ArmUnchecked implements Victim.Arm for a CheckedVictim. A failed injection is not reported as a hit, so disarm heals
-// the node instead of the caller.
+// ArmUnchecked implements Victim.Arm on top of a [CheckedVictim]. If the injection fails, hit is not called, and the
+// node is healed by disarm rather than by the caller.
 func ArmUnchecked(victim CheckedVictim, f fault.Fault, hit func(node int)) (disarm func()) {
 	failedNodes := make(chan int, 1)
 	disarmChecked := victim.ArmChecked(f, func(node int, err error) {

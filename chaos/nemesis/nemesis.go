@@ -1,5 +1,6 @@
-// Package nemesis carries out the faults of a plan on a target: nodes, their
-// networks and clocks, and client processes.
+// Package nemesis injects the faults of a fault plan into a target. Faults can affect nodes, their networks and clocks,
+// and client processes. A fault starts either at a fixed time or when a request reaches a failpoint (see
+// [fault.Point]).
 package nemesis
 
 import (
@@ -15,22 +16,22 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// Target is a Victim that can say which faults it supports.
+// Target is a [Victim] that reports which faults it supports.
 type Target interface {
 	Victim
-	// Can says whether the target supports a kind of fault, at a fixed time or, with atPoint, at a fault.Point.
+	// Can reports whether the target supports a fault kind at a fixed time or, if atPoint is true, at a fault.Point.
 	Can(kind fault.Kind, atPoint bool) bool
 }
 
-// Victim is the system into which faults are injected. Its methods are called from several goroutines, but never at the
-// same time for one node or client.
+// Victim is the system into which faults are injected. Its methods are called from multiple goroutines, but never
+// concurrently for the same node or client.
 type Victim interface {
-	// Begin injects the fault f into one node, counted from 1, or into f.Client.
+	// Begin injects f into a node or into f.Client. Nodes are numbered from 1.
 	Begin(ctx context.Context, f fault.Fault, node int) error
-	// End heals the fault that Begin has injected.
+	// End heals a fault injected by Begin.
 	End(ctx context.Context, f fault.Fault, node int) error
-	// Arm makes the victim inject f at the moment when a request reaches the point f.On, into the node that has the
-	// request. The victim then calls hit, which must not block. It calls hit at most once, and never after disarm has
+	// Arm enables the failpoint f.On. When a request reaches it, the victim injects f into the node that received the
+	// request and calls hit, which must not block. The victim calls hit at most once, and never after disarm has
 	// returned.
 	Arm(f fault.Fault, hit func(node int)) (disarm func())
 }
@@ -46,10 +47,11 @@ type driver struct {
 	errs []error
 }
 
-// Run injects the faults at their times, and returns when all have ended. It records each fault when it is healed. If
-// ctx ends first, Run heals the faults that are still active. A fault whose point is never reached ends only with ctx.
+// Run injects the faults as scheduled and returns when all of them have finished. Each fault is recorded in log when it
+// is healed. If ctx is cancelled first, Run heals any active faults. A fault whose failpoint is never reached remains
+// pending until ctx is cancelled.
 //
-// Run returns the errors of the target. After such an error the history may list a fault that did not happen as
+// Run returns any errors reported by the target. After an error, the history may include a fault that did not occur as
 // planned.
 func Run(ctx context.Context, target Victim, faults []fault.Fault, log *history.Log) []error {
 	d := &driver{ctx: ctx, target: target, log: log}
@@ -126,19 +128,19 @@ func (d *driver) addError(what string, f fault.Fault, err error) {
 	d.errs = append(d.errs, fmt.Errorf("%s %v: %w", what, f, err))
 }
 
-// Trap is a fault that waits for its point, and helps to implement Victim.Arm. For each lock value it counts the nodes
-// that a matching request has reached. It is triggered when a count reaches On.Vote.
+// Trap is an armed failpoint, used to implement Victim.Arm. For each lock value, it counts the nodes that have received
+// a matching request, and it triggers when a count reaches On.Vote.
 type Trap struct {
 	fault.Fault
-	// Hit injects the fault into the node that has triggered the trap, and reports the result.
+	// Hit injects the fault into the node that triggered the trap and reports the result.
 	Hit func(node int)
-	// Acting lets disarm wait for an injection that takes a while, such as a kill.
+	// Acting allows disarm to wait for a slow injection, such as killing a process.
 	Acting sync.WaitGroup
 	// nodesByValue lists the nodes that the requests with each lock value have reached.
 	nodesByValue map[string][]int
 }
 
-// Traps is the list of armed traps. Its owner must serialize all calls.
+// Traps is a list of armed traps. It is not safe for concurrent use.
 type Traps []*Trap
 
 // Set adds a trap.
@@ -157,8 +159,9 @@ var faultOps = map[node.Op]fault.Op{
 	node.Acquire: fault.Acquire, node.Extend: fault.Extend, node.Release: fault.Release, node.Pass: fault.Release,
 }
 
-// Spring notes that a request with a lock value has reached a node; after says whether the node has executed it. Spring
-// removes and returns the first trap that this request triggers, or returns nil.
+// Spring records that a request with the given lock value has reached a node. The after argument indicates whether the
+// node has already executed the request. Spring removes and returns the first trap that the request triggers, or
+// returns nil if there is none.
 func (ts *Traps) Spring(op node.Op, value string, number int, after bool) *Trap {
 	for _, t := range *ts {
 		if t.On.Op != faultOps[op] || t.On.After != after || slices.Contains(t.nodesByValue[value], number) {

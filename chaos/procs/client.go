@@ -47,7 +47,8 @@ type clientMessage struct {
 	Holds bool
 }
 
-// ClientMain runs the client and exits if this process was started as a client. Otherwise it returns at once.
+// ClientMain runs a chaos client and exits if the current process was started as a client. Otherwise it returns
+// immediately.
 func ClientMain() {
 	if parent, ok := child.Is("client"); ok {
 		if err := runClient(parent); err != nil {

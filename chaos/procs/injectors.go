@@ -8,8 +8,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Injectors returns the table of the node faults that a fleet with the given abilities supports. Only the actions in
-// the table use n.Fleet, so the kinds can be listed before a fleet is started.
+// Injectors returns the injectors for the node faults that a fleet with the given capabilities supports. It does not
+// access n.Fleet until an action is called, so the fault kinds can be listed before a fleet is started.
 func (n *Nodes) Injectors(able redlocktest.Abilities) nemesis.Injectors {
 	type node = redlocktest.Node
 	// Only servers that redlocktest has started can be emptied. Other servers must not be flushed, copied or

@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Nodes injects faults into the nodes of any redlocktest fleet. It is a nemesis.Target. For a fault at a point, it taps
-// the commands to all nodes and injects the fault from within the tap.
+// Nodes injects faults into the nodes of any redlocktest fleet. It implements [nemesis.Target]. To trigger a fault at a
+// failpoint, it intercepts the commands sent to all nodes and injects the fault from the interceptor.
 type Nodes struct {
 	Fleet *redlocktest.Fleet
 
@@ -30,12 +30,12 @@ type Nodes struct {
 	failovers map[int]int
 }
 
-// Can says whether the fleet supports a kind of fault, at a fixed time or at a point.
+// Can reports whether the fleet supports a fault kind at a fixed time or, if atPoint is true, at a failpoint.
 func (n *Nodes) Can(kind fault.Kind, atPoint bool) bool {
 	return n.Injectors(n.Fleet.Abilities()).Can(kind, atPoint)
 }
 
-// Begin injects a fault into a node, counted from 1.
+// Begin injects a fault into a node. Nodes are numbered from 1.
 func (n *Nodes) Begin(ctx context.Context, f fault.Fault, number int) error {
 	return n.Injectors(n.Fleet.Abilities()).Begin(ctx, f, number)
 }
@@ -162,10 +162,10 @@ func (n *Nodes) ArmChecked(f fault.Fault, hit func(node int, err error)) (disarm
 	return n.SetTrap(f, n.Begin, hit)
 }
 
-// SetTrap calls begin when a request reaches the point of a fault, and passes the result to hit.
+// SetTrap calls begin when a request reaches the failpoint of f, and passes the result to hit.
 //
-// All nodes are tapped as long as any trap is set. The taps are changed under mu, because disarming the last trap could
-// otherwise remove the taps of a new one.
+// Commands to all nodes are intercepted while any trap is set. The interceptors are updated under a mutex so that
+// disarming the last trap cannot remove the interceptors of a new trap.
 func (n *Nodes) SetTrap(f fault.Fault, begin nemesis.Action, hit func(node int, err error)) (disarm func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

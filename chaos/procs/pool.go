@@ -89,7 +89,7 @@ func (p *pool) assignJob(c *process, number int) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if err != nil && !c.killed {
-			p.errs = append(p.errs, fmt.Errorf("client %d ended: %w %s", number, err, &c.Said))
+			p.errs = append(p.errs, fmt.Errorf("client %d exited unexpectedly: %w %s", number, err, &c.Said))
 		}
 	})
 }

@@ -1,5 +1,5 @@
-// Package procs plays a plan on real redis-server processes behind proxies. Each client is a separate process, so that
-// clients can be killed and stopped like nodes.
+// Package procs runs fault plans against real redis-server processes behind proxies. Each client runs in a separate
+// process, so clients can be killed and suspended in the same way as nodes.
 package procs
 
 import (
@@ -24,14 +24,14 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Kinds returns the faults that this tier supports on this machine. It cannot partition a single client from the nodes,
-// because all clients share the proxy of each node.
+// Kinds returns the fault kinds that this tier supports on the current machine. The tier cannot partition an individual
+// client from the nodes, because all clients share each node's proxy.
 func Kinds() []fault.Kind {
 	able := redlocktest.Abilities{Empty: true, Network: true, Tap: true, Power: true, Clock: redlocktest.HasFaketime()}
 	return new(pool).injectors(able).Kinds()
 }
 
-// Play starts a fleet and the client processes, plays a plan on them, and stops them.
+// Play starts the nodes and client processes, runs a plan against them, and stops them.
 func Play(ctx context.Context, p fault.Plan) stage.Result {
 	fleet, err := redlocktest.Start(p.Nodes, fleetOptions(p)...)
 	if err != nil {
@@ -87,8 +87,8 @@ func fleetOptions(p fault.Plan) []redlocktest.Option {
 	return opts
 }
 
-// Open opens a Locker with the options of a plan. Its node timeout is a larger share of the TTL than the default,
-// because a busy machine would otherwise go without a quorum for long periods.
+// Open opens a Locker configured for a plan. It sets the node timeout to a larger fraction of the TTL than the default,
+// because the quorum could otherwise be unavailable for long periods on a heavily loaded machine.
 func Open(p fault.Plan, urls []string) (*redlock.Locker, error) {
 	return redlock.Open(urls, append(stage.Options(p, 0), redlock.WithNodeTimeout(p.TTL/5))...)
 }
@@ -102,11 +102,11 @@ func (open Opener) Visitor() (workload.Closer, error) {
 	return workload.Redlock{Locker: l}, err
 }
 
-// Bootstrap lets nodes that the caller has just started vote at once. Never use it on a user's nodes.
+// Bootstrap allows nodes that the caller has just started to vote immediately. Never use it on user-supplied nodes.
 //
-// It retries, because a busy machine may need longer than a node timeout for the first request. A retry may be refused
-// because an earlier attempt has reached some of the nodes. That is not an error: the other nodes vote after their
-// quarantine.
+// Bootstrap retries because the first request may exceed the node timeout on a heavily loaded machine. A retry may be
+// rejected if an earlier attempt reached some of the nodes. This is not treated as an error, since the remaining nodes
+// start voting after their quarantine.
 func Bootstrap(ctx context.Context, l *redlock.Locker) (err error) {
 	for end := time.Now().Add(30 * time.Second); ctx.Err() == nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		isRetry := err != nil
@@ -127,8 +127,8 @@ type Clients []redis.UniversalClient
 
 var scriptCalls = regexp.MustCompile(`cmdstat_eval(?:sha)?:calls=(\d+)`)
 
-// Scripts returns how many scripts each node has run, according to INFO commandstats. A node that was restarted reports
-// only the scripts since its restart.
+// Scripts returns the number of scripts that each node has executed, according to INFO commandstats. The count is reset
+// when a node restarts.
 func (nodes Clients) Scripts(ctx context.Context) (list []int64, err error) {
 	for _, n := range nodes {
 		var text string
@@ -151,14 +151,14 @@ func (nodes Clients) Scripts(ctx context.Context) (list []int64, err error) {
 	return list, err
 }
 
-// Left lists the locks of a run that nodes still have, whatever their prefix.
+// Left lists the run's lock keys that remain on the nodes, regardless of their prefix.
 func (nodes Clients) Left(ctx context.Context) ([]string, error) {
 	keys, err := nodes.scan(ctx, "*chaos/*")
 	// The library's own keys, such as queues, expire by themselves. A namespace may stand before them.
 	return slices.DeleteFunc(keys, func(key string) bool { return strings.Contains(key, "redlock:") }), err
 }
 
-// LeftIn is Left for Lockers whose namespace and prefix are known. It leaves out the keys of all others.
+// LeftIn is like Left, but only lists the keys of Lockers with the given namespace and prefix.
 func (nodes Clients) LeftIn(ctx context.Context, space keyspace.Space) ([]string, error) {
 	anyHashSlot := keyspace.NodeSpace{Namespace: space.Namespace, HashTag: keyspace.HashTagPrefix + "*}"}
 	plain := space.Pattern("chaos/")
@@ -174,7 +174,7 @@ func (nodes Clients) LeftIn(ctx context.Context, space keyspace.Space) ([]string
 	return left, nil
 }
 
-// Outside lists the keys that are not in a namespace.
+// Outside lists the keys outside the given namespace.
 func (nodes Clients) Outside(ctx context.Context, namespace string) ([]string, error) {
 	keys, err := nodes.scan(ctx, "*")
 	return slices.DeleteFunc(keys, func(key string) bool { return strings.HasPrefix(key, namespace) }), err

@@ -7,8 +7,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// MaintenancePlan makes the plan of a seed, with a single fault. Consecutive seeds cycle through the given kinds. The
-// TTL and the quarantine are the library's defaults, since the delays of Sentinel do not shrink with them.
+// MaintenancePlan generates a plan with a single fault from a seed. Consecutive seeds cycle through the given kinds.
+// The plan uses the library's default TTL and quarantine, because shorter values would not shorten Sentinel's delays.
 func MaintenancePlan(seed uint64, kinds []fault.Kind) fault.Plan {
 	p := fault.Plan{Tier: "sentinel", Seed: seed, Nodes: 1, Names: 6, TTL: 10 * time.Second, LongTTL: 14 * time.Second}
 	f := fault.Fault{Kind: kinds[seed%uint64(len(kinds))], Nodes: []int{1}}

@@ -1,8 +1,9 @@
-// Package sentinel injects the faults of a plan into a real Sentinel deployment: a master, two replicas and three
-// Sentinels, with the default settings of Redis and an append-only file. The whole deployment is the plan's only node.
+// Package sentinel injects the faults of a fault plan into a real Sentinel deployment. The deployment consists of a
+// master, two replicas and three Sentinels, and uses the default Redis settings with an append-only file. The plan
+// treats the whole deployment as its only node.
 //
-// A failover needs a replica that is in sync. So each fault waits until the servers that run are healthy, and the
-// history counts that wait as part of the fault.
+// Because a failover requires a replica that is in sync, each fault waits until all running servers are healthy. The
+// history records this wait as part of the fault.
 package sentinel
 
 import (
@@ -16,7 +17,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 )
 
-// Kinds returns the faults that a Sentinel deployment supports.
+// Kinds returns the fault kinds that a Sentinel deployment supports.
 func Kinds() []fault.Kind { return new(Target).injectors().Kinds() }
 
 // injectors returns the table of the supported faults. No proxy inspects the commands, so none can happen at a point.
@@ -27,7 +28,7 @@ func (t *Target) injectors() nemesis.Injectors {
 	}
 }
 
-// Target is a Sentinel deployment that has been started for one plan. It is a nemesis.Target.
+// Target is a running Sentinel deployment dedicated to one plan. It implements [nemesis.Target].
 type Target struct {
 	deployment *sentineltest.Group
 
@@ -46,21 +47,21 @@ func Start() (*Target, error) {
 	return &Target{deployment: deployment}, nil
 }
 
-// URL returns the address for redlock.Open.
+// URL returns the connection URL to pass to redlock.Open.
 func (t *Target) URL() string { return t.deployment.URL() }
 
-// Close ends all servers and Sentinels.
+// Close stops all servers and Sentinels.
 func (t *Target) Close() { t.deployment.Close() }
 
-// Can says whether the deployment supports a kind of fault. No fault can happen at a point.
+// Can reports whether the deployment supports a fault kind. Failpoints are not supported.
 func (t *Target) Can(kind fault.Kind, atPoint bool) bool {
 	return t.injectors().Can(kind, atPoint)
 }
 
-// Arm does nothing, since no fault can happen at a point.
+// Arm is a no-op because failpoints are not supported.
 func (t *Target) Arm(fault.Fault, func(node int)) (disarm func()) { return func() {} }
 
-// Begin waits until the deployment is healthy, and injects a fault.
+// Begin waits until the deployment is healthy and then injects a fault.
 func (t *Target) Begin(ctx context.Context, f fault.Fault, node int) error {
 	if err := t.deployment.AwaitHealthy(); err != nil {
 		return err
@@ -85,7 +86,7 @@ func (t *Target) stopReplica(context.Context, fault.Fault, int) error {
 	replicas := t.deployment.Replicas()
 	index := slices.IndexFunc(replicas, (*sentineltest.Server).Running)
 	if index < 0 {
-		return errors.New("all replicas are away already")
+		return errors.New("cannot stop a replica: all replicas are already down")
 	}
 	replicas[index].Stop()
 	t.away = append(t.away, replicas[index])

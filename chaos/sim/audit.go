@@ -135,5 +135,5 @@ func (w *world) objection(name, value string, onMajority bool) string {
 	if hasExcuse || !onMajority {
 		return ""
 	}
-	return fmt.Sprintf("it has the value %q, and all leases were released", value)
+	return fmt.Sprintf("the key still has the value %q although all leases were released", value)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Kinds returns the kinds of faults that a tier supports, sorted by name.
+// Kinds returns the fault kinds that a tier supports, sorted by name.
 func Kinds(tier string) []fault.Kind {
 	w := &world{fleet: new(network)}
 	if tier == "stack" {

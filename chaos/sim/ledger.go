@@ -140,16 +140,16 @@ func (l *ledger) objection(name, value string, onMajority bool) string {
 	defer l.mu.Unlock()
 	switch state := l.given[value]; {
 	case state == neverGiven && !l.requested[value]:
-		return "it was handed over, and no caller got it"
+		return "the lock was handed off but never returned to a caller"
 	case !onMajority:
 		return "" // A minority may have missed a release. It blocks nobody, so no program is told of it.
 	case state == released:
-		return "it was released, and is on a majority of the nodes"
+		return "the lock was released but remains on a majority of the nodes"
 	case l.killed, state == unlockFailed:
 		return ""
 	case state == neverGiven:
-		return "no caller got it, and its program was not told"
+		return "the lock was never returned to a caller, and the application was not notified"
 	default:
-		return "its holder has lost it, and its program was not told that it stays"
+		return "the holder lost the lock, and the application was not notified that the key remains"
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// MaintenancePlan makes a maintenance plan for the tier sim or stack, out of some of the stage.RoutineKinds. Its
-// TTL and its quarantine are the library's defaults.
+// MaintenancePlan generates a maintenance plan for the "sim" or "stack" tier, using a subset of [stage.RoutineKinds].
+// The plan uses the library's default TTL and quarantine.
 func MaintenancePlan(tier string, seed uint64, kinds []fault.Kind) fault.Plan {
 	d := fault.NewDice(seed, 26)
 	p := fault.Plan{Tier: tier, Seed: seed, Nodes: fault.Pick(d, 1, 1, 3, 3, 5), Names: 6, TTL: 10 * time.Second}
@@ -24,7 +24,7 @@ func MaintenancePlan(tier string, seed uint64, kinds []fault.Kind) fault.Plan {
 // that break, and clients that are replaced.
 var harmlessKinds = []fault.Kind{fault.Backup, fault.ScriptFlush, fault.Reset, fault.CloseClient, fault.KillClient}
 
-// RoutineKinds returns all kinds of faults that a SwarmPlan may have if its field Routine is set.
+// RoutineKinds returns every fault kind that [SwarmPlan] may include in a plan whose Routine field is set.
 func RoutineKinds() []fault.Kind { return slices.Concat(stage.RoutineKinds(), harmlessKinds) }
 
 // drawMaintenance gives the plan one routine event, and the library's default TTL and quarantine. The plan then claims

@@ -57,7 +57,7 @@ func (n *network) recordLeftovers(links []*link) {
 		}
 		for _, key := range l.master.heldKeys(links[0].lockerID) {
 			n.record(history.Record{
-				Kind: history.Leftover, Client: l.process.number, Nodes: []int{l.master.number}, Name: key, Text: "when its client had left",
+				Kind: history.Leftover, Client: l.process.number, Nodes: []int{l.master.number}, Name: key, Text: "after its client had exited",
 			})
 		}
 	}

@@ -8,11 +8,12 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// Plan makes the plan of a seed for the tier sim: now and then that of one incident or of many processes, and otherwise
-// a SwarmPlan.
+// Plan generates a plan for the "sim" tier from a seed. Most seeds produce a [SwarmPlan]. The rest produce a plan with
+// a single incident or with a large number of processes.
 func Plan(seed uint64) fault.Plan { return planOfSeed("sim", seed) }
 
-// StackPlan makes the plan of a seed for the tier stack: now and then a HostedPlan, and otherwise as Plan does.
+// StackPlan generates a plan for the "stack" tier from a seed. It works like [Plan], except that it occasionally
+// produces a [HostedPlan].
 func StackPlan(seed uint64) fault.Plan {
 	if stage.DrawsHostedPlan(seed) {
 		return HostedPlan(seed)
@@ -30,8 +31,9 @@ func planOfSeed(tier string, seed uint64) fault.Plan {
 	return SwarmPlan(tier, seed)
 }
 
-// HostedPlan makes the plan of a seed for the tier stack in which leaders are elected on hosted endpoints. The TTL is
-// long enough that most faults span several polls of a waiter, and a probe of a node that the client considers down.
+// HostedPlan generates a plan for the "stack" tier that runs leader elections on simulated managed services. The TTL is
+// long enough that most faults span several polls by a waiter, as well as a probe of a node that the client considers
+// down.
 func HostedPlan(seed uint64) fault.Plan {
 	ttl := time.Second + fault.NewDice(seed, 20).Upto(3*time.Second).Truncate(time.Millisecond)
 	return stage.HostedPlan("stack", seed, ttl)
@@ -47,11 +49,11 @@ func newDraft(tier string, seed uint64) *draft {
 	return &draft{Dice: fault.NewDice(seed, 2), Plan: fault.Plan{Tier: tier, Seed: seed, Drift: 0.01, Guard: true, Fencing: true}}
 }
 
-// SwarmPlan makes a plan for the tier sim or stack from a random subset of what the suite offers: a workload, some
-// features, a length of locks, settings of the nodes, and some episodes of faults.
+// SwarmPlan generates a plan for the "sim" or "stack" tier from a random subset of the suite's options: a workload,
+// library features, a lock duration, node settings and fault sequences.
 //
-// Leaving things out matters as much as combining them. A holder that dies blocks its name, and a lossy network
-// excuses any delay, so a plan with everything would show little.
+// Each plan uses only a subset because faults can mask bugs. For example, a crashed holder blocks its lock, and the
+// checkers must accept any delay on a lossy network, so a plan that enabled everything would detect few violations.
 func SwarmPlan(tier string, seed uint64) fault.Plan {
 	d := newDraft(tier, seed)
 	d.drawFleet()
@@ -74,7 +76,7 @@ func SwarmPlan(tier string, seed uint64) fault.Plan {
 	return d.Plan
 }
 
-// FindPlan tries the seeds from seed upwards, and returns the first SwarmPlan that isWanted accepts.
+// FindPlan tries consecutive seeds, starting at seed, and returns the first [SwarmPlan] that isWanted accepts.
 func FindPlan(tier string, seed uint64, isWanted func(fault.Plan) bool) fault.Plan {
 	for ; ; seed++ {
 		if p := SwarmPlan(tier, seed); isWanted(p) {

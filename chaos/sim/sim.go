@@ -1,24 +1,25 @@
-// Package sim plays plans in simulated time, in a synctest bubble. Clients run in simulated processes, which faults can
-// stop, partition and kill. The tier of the plan selects one of two kinds of fleet.
+// Package sim runs fault plans in simulated time inside a [testing/synctest] bubble. Clients run in simulated processes
+// that faults can suspend, partition and kill. The plan's tier selects one of two node implementations.
 //
-// The tier "stack" runs go-redis and the Lua scripts on embedded nodes, over in-memory connections. Replaying a plan
-// gives the same faults in the same order and the same verdict. The history may differ, because it depends on the
-// goroutine scheduler.
+// The "stack" tier runs go-redis and the Lua scripts against embedded nodes over in-memory connections. Replaying a
+// plan produces the same faults in the same order and the same verdict. The history may differ because it depends on
+// the goroutine scheduler.
 //
-// The tier "sim" runs the masters of package model, with clocks, disks and replicas, on a network that delays, loses
-// and duplicates packets. It aims to give the same history in each replay of a plan. Goroutines that wake at the
-// same time run in random order, so the tier follows four rules:
+// The "sim" tier runs the simulated masters of package model, including their clocks, disks and replicas, on a network
+// that delays, drops and duplicates packets. It aims to produce the same history on every replay. Because goroutines
+// that wake at the same time run in random order, the tier follows four rules:
 //
-//   - The network uses no sequence of random numbers. A hash of the seed, the link and the time decides what
-//     happens to a batch.
-//   - Network events run one at a time, each at a nanosecond that is reserved for its link.
-//   - Requests that a client sends at the same moment are sorted (see orderedNode).
-//   - No decision depends on the random values of locks or of commands, which differ from run to run.
+//   - The network does not use a random number sequence. The handling of each batch of requests is determined by a hash
+//     of the seed, the link and the time.
+//   - Network events run one at a time, each at a nanosecond reserved for its link.
+//   - Requests that a client sends at the same instant are sorted.
+//   - No decision depends on the random values in locks or commands, which differ between runs.
 //
-// Some differences between replays remain, for example in tokens, in the choice among free permits, and in the timing
+// Replays can still differ in details such as fencing tokens, the choice among free semaphore permits, and the timing
 // of detached locks.
 //
-// C1 to C4 are the claims of exclusion, fencing, progress and cost: see [github.com/quorumlock/redlock/chaos/check.Claim].
+// C1 to C4 refer to the mutual exclusion, fencing, progress and cost properties. See
+// [github.com/quorumlock/redlock/chaos/check.Claim].
 package sim
 
 import (
@@ -40,14 +41,14 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Result is the outcome of playing a plan. Its records are sorted by the time at which they end.
+// Result is the outcome of running a plan. Its records are sorted by end time.
 type Result struct {
 	stage.Result
-	// Seen counts events of the run that the history does not show, such as lost batches.
+	// Seen counts events that are not recorded in the history, such as dropped batches.
 	Seen map[string]int
 }
 
-// Run plays a plan in a bubble of its own, on the fleet of its tier.
+// Run runs a plan in a new synctest bubble, using the node implementation for the plan's tier.
 func Run(t *testing.T, p fault.Plan) (r Result) {
 	defer limitProcessors()()
 	synctest.Test(t, func(*testing.T) {

@@ -8,18 +8,20 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// DrawsHostedPlan says whether a seed gives a HostedPlan on the tiers that can play one.
+// DrawsHostedPlan reports whether a seed produces a [HostedPlan] on the tiers that support it.
 func DrawsHostedPlan(seed uint64) bool { return fault.NewDice(seed, 28).OneIn(12) }
 
-// HostedPlan makes a plan with the faults of rented endpoints, in which three candidates stand for election.
+// HostedPlan generates a plan that injects faults typical of managed services while three candidates run a leader
+// election.
 //
-// The plan first closes idle connections, because the next attempt is required to succeed only if no other fault has
-// happened. Failovers, rejected logins and connections that are closed in mid-request follow in any order, and may
-// overlap the quarantine after a failover. The plan lasts until a leader must have been elected, without the allowance
-// for a busy machine. So in real time only a floor on check.Tally.Reelected detects a missing leader.
+// The plan closes idle connections first, because the next attempt is only required to succeed if no other fault has
+// occurred. Failovers, authentication failures and connections closed in mid-request follow in any order, and may
+// overlap the quarantine after a failover. The plan runs until the deadline for electing a leader, excluding the
+// allowance for machine load. In real-time runs, a missing leader can therefore only be detected by requiring a minimum
+// value of check.Tally.Reelected.
 //
-// Any number of nodes may lose their last writes. That is within the assumptions of C1, because no lock is longer
-// than the quarantine, and a demoted master takes no writes.
+// Any number of nodes may lose their most recent writes. This is within the assumptions of C1, because no lock lasts
+// longer than the quarantine and a demoted master accepts no writes.
 func HostedPlan(tier string, seed uint64, ttl time.Duration) fault.Plan {
 	d := fault.NewDice(seed, 19)
 	p := fault.Plan{
@@ -63,9 +65,9 @@ func hostedVictims(d fault.Dice, nodes int) []int {
 	return fault.Sorted(d.Order(nodes)[:count])
 }
 
-// Credentials returns the user and the password with which a process of clients logs in, or two empty strings. In a
-// plan with rejected logins every other process has a password, so that both WRONGPASS and NOAUTH occur. A node that
-// demands no password accepts any.
+// Credentials returns the username and password that a client process authenticates with, or two empty strings if it
+// has none. In a plan with authentication failures, every second process has a password so that both WRONGPASS and
+// NOAUTH errors occur. A node that does not require a password accepts any password.
 func Credentials(p fault.Plan, process int) (user, password string) {
 	if process%2 == 0 || !fault.Has(p, fault.RejectLogin) {
 		return "", ""
@@ -73,8 +75,8 @@ func Credentials(p fault.Plan, process int) (user, password string) {
 	return "default", "token"
 }
 
-// RefusedForNow says whether a fault of the plan may explain why a new Locker was refused. Its process is then started
-// again after a TTL.
+// RefusedForNow reports whether a fault in the plan may explain why a new Locker was rejected with err. If so, the
+// client process is restarted after one TTL.
 func RefusedForNow(p fault.Plan, err error) bool {
 	return errors.Is(err, redlock.ErrConfig) && fault.Has(p, fault.RejectLogin, fault.EndpointFailover)
 }

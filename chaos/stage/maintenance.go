@@ -29,15 +29,16 @@ func assignMaintenance(p fault.Plan, client *workload.Client) {
 	}
 }
 
-// Event is one act of routine maintenance.
+// Event is a single routine maintenance operation.
 type Event struct {
-	// Faults are in order. Their times count from the beginning of the event.
+	// Faults lists the faults in order. Their times are relative to the start of the event.
 	Faults []fault.Fault
-	// Pause is how long the event may prevent new locks on a machine that is not busy.
+	// Pause is how long the event may block lock acquisition on a lightly loaded machine.
 	Pause time.Duration
 }
 
-// InTurn returns a copy of a fault for each of these nodes. Each begins a gap after the end of the one before.
+// InTurn returns a copy of f for each of the given nodes. The copies run in sequence, with a delay of gap between the
+// end of one fault and the start of the next.
 func InTurn(f fault.Fault, nodes []int, gap time.Duration) (faults []fault.Fault) {
 	for _, n := range nodes {
 		f.Nodes = []int{n}
@@ -47,8 +48,9 @@ func InTurn(f fault.Fault, nodes []int, gap time.Duration) (faults []fault.Fault
 	return faults
 }
 
-// MaintenancePlan completes a plan that has its tier, seed, nodes, names and TTLs. The event begins when all locks are
-// held. The plan lasts until new locks must be granted again, and until any lock that was lost in the event has ended.
+// MaintenancePlan builds a maintenance plan from p, whose tier, seed, nodes, names and TTLs must already be set. The
+// event starts once all locks are held. The plan runs until the deadline for granting new locks has passed and any lock
+// lost during the event has expired.
 func MaintenancePlan(p fault.Plan, e Event) fault.Plan {
 	d := fault.NewDice(p.Seed, 24)
 	p.Work = fault.MaintenanceWork
@@ -72,11 +74,11 @@ func MaintenancePlan(p fault.Plan, e Event) fault.Plan {
 	return p
 }
 
-// RoutineKinds are the faults of which DrawEvent makes its events.
+// RoutineKinds returns the fault kinds that [DrawEvent] uses.
 func RoutineKinds() []fault.Kind { return []fault.Kind{fault.KillKeep, fault.Pause} }
 
-// DrawEvent draws an event for independent masters, out of some of the RoutineKinds. Restarts are three times as
-// frequent as stalls, since there are more ways to do them.
+// DrawEvent generates a random event for independent masters, using a subset of [RoutineKinds]. Restarts are three
+// times as likely as stalls because they have more variants.
 func DrawEvent(p fault.Plan, kinds []fault.Kind) Event {
 	d := fault.NewDice(p.Seed, 25)
 	var events []func(fault.Plan, fault.Dice) Event

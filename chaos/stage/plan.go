@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Header returns the history header for a plan that is played with this library.
+// Header returns the history header for running a plan against this library.
 func Header(p fault.Plan) history.Header {
 	return history.Header{
 		Version: history.Version, Plan: p.String(), Lock: "redlock", Tokens: p.Fencing, Leases: p.Inside(),
@@ -20,14 +20,14 @@ func Header(p fault.Plan) history.Header {
 	}
 }
 
-// RoundTrip returns the default bound on the time of a request and its reply. In real time it includes a share of the
-// allowance for a busy machine.
+// RoundTrip returns the default upper bound on the round-trip time of a request. For real-time runs, it includes part
+// of the allowance for machine load.
 func RoundTrip(p fault.Plan) time.Duration {
 	return min(p.TTL, 500*time.Millisecond)/100 + busyAllowance(p)/4
 }
 
-// Options returns the options for the Locker of a client process. Process 0 bootstraps the fleet, so it always gets the
-// MaxTTL.
+// Options returns the Locker options for a client process. The options for process 0 always include the MaxTTL, because
+// that process bootstraps the fleet.
 func Options(p fault.Plan, process int) []redlock.Option {
 	opts := []redlock.Option{redlock.WithTTL(p.TTLOf(process)), redlock.WithMinQuarantine(p.Least()), redlock.WithDrift(p.Drift)}
 	if process == 0 || len(p.TTLs) == 0 && p.LongTTL == 0 { // WithMaxTTL would refuse long locks.
@@ -45,8 +45,8 @@ func Options(p fault.Plan, process int) []redlock.Option {
 	return opts
 }
 
-// ForName returns the plan from which to compute the time bounds for a name. For the name of a long lock, it is a copy
-// of p whose clients have the LongTTL.
+// ForName returns the plan to use when computing the time bounds for a lock name. For a long lock, the result is a copy
+// of p whose clients use LongTTL.
 func ForName(p fault.Plan, name string) fault.Plan {
 	if workload.IsLongLock(name) {
 		p.TTLs = []time.Duration{p.LongTTL}
@@ -54,15 +54,15 @@ func ForName(p fault.Plan, name string) fault.Plan {
 	return p
 }
 
-// IsBrief says whether the clients of a process, counted from 1, open a new Locker for each lock.
+// IsBrief reports whether the clients in a process open a new Locker for each lock. Processes are numbered from 1.
 func IsBrief(p fault.Plan, process int) bool {
 	return p.Work == "once" || p.Work == "any" && (p.Seed+uint64(process))%4 == 0
 }
 
-// Rest returns the interval in which no client asks for a lock.
+// Rest returns the interval during which no client requests a lock.
 func Rest(p fault.Plan) (from, to time.Duration) { return p.Duration / 3, p.Duration/3 + p.Rest }
 
-// Names returns the lock names that the clients of a plan contend for. Locks that are held for long have separate
+// Names returns the lock names that the plan's clients contend for. Locks that are held for a long time use separate
 // names.
 func Names(p fault.Plan) (names []string) {
 	for i := range p.Names {
@@ -76,7 +76,7 @@ func Names(p fault.Plan) (names []string) {
 	return names
 }
 
-// LongLockNames are the names of the clients that have the LongTTL, if the plan has one.
+// LongLockNames returns the lock names for the clients that use LongTTL, if the plan sets it.
 func LongLockNames(p fault.Plan) (names []string) {
 	if p.LongTTL == 0 {
 		return nil
@@ -87,11 +87,11 @@ func LongLockNames(p fault.Plan) (names []string) {
 	return names
 }
 
-// Permits is how many permits each semaphore of a plan has.
+// Permits returns the number of permits in each of the plan's semaphores.
 func Permits(p fault.Plan) int { return cmp.Or(p.Permits, workload.Permits) }
 
-// Expect returns the names for which a complete last phase writes records. It writes a Recover record for each of Names
-// and for the names that workloads derive from them, and a Final record for each of Names.
+// Expect returns the lock names that a complete final phase writes records for. The phase writes a Recover record and a
+// Final record for each name in [Names], and a Recover record for each name that the workloads derive from them.
 func Expect(p fault.Plan) (recovers, finals []string) {
 	for _, n := range Names(p) {
 		recovers = append(recovers, n, n+"/long")
@@ -110,13 +110,13 @@ func Expect(p fault.Plan) (recovers, finals []string) {
 	return recovers, Names(p)
 }
 
-// Settling is how long clients may need to use a node again after the last fault has ended. It covers the longest pause
-// of a circuit breaker and the node's catch-up.
+// Settling is the time that clients may need to resume using a node after the last fault is healed. It covers the
+// longest circuit breaker delay and the time for the node to catch up.
 const Settling = 2 * time.Second
 
-// Bound returns how long a name may stay unavailable after all faults are healed. It allows a TTL for the keys of
-// crashed holders to expire, and time for a MinHold to end. It adds a quarantine if nodes may have forgotten locks, or
-// if a clock may jump back.
+// Bound returns how long a lock may remain unavailable after all faults are healed. It includes one TTL for the keys of
+// crashed holders to expire, plus time for a MinHold to elapse. It also includes a quarantine period if nodes may have
+// lost lock data or a clock may jump backward.
 func Bound(p fault.Plan) time.Duration {
 	bound := ClientTTL(p)
 	if slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return p.Forgets(f.Kind) || f.Kind == fault.Jump }) {
@@ -125,9 +125,9 @@ func Bound(p fault.Plan) time.Duration {
 	return bound + LongestMinHold(p) + Settling + busyAllowance(p)
 }
 
-// ShortKeysGone returns the time, counted from the healing of all faults, after which only the keys of long locks can
-// be left. By then all delayed requests have arrived, each node has caught up, and the keys that it found outdated or
-// handed over have expired.
+// ShortKeysGone returns the delay, measured from when all faults are healed, after which only the keys of long locks
+// can remain. By then, all delayed requests have arrived, every node has caught up, and the keys that the nodes found
+// to be stale or handed off have expired.
 func ShortKeysGone(p fault.Plan) time.Duration {
 	var longestOutage time.Duration
 	for _, f := range p.Faults {
@@ -136,7 +136,7 @@ func ShortKeysGone(p fault.Plan) time.Duration {
 	return Strays(p, longestOutage) + Bound(p) + KeyTTL(p)
 }
 
-// ClientTTL is the limit of the TTLs that the clients of a plan may have.
+// ClientTTL returns the upper bound on the TTLs that the plan's clients may use.
 func ClientTTL(p fault.Plan) time.Duration {
 	if p.Work == "any" || len(p.TTLs) > 0 { // Clients have TTLs of their own.
 		return KeyTTL(p)
@@ -144,15 +144,15 @@ func ClientTTL(p fault.Plan) time.Duration {
 	return p.TTL
 }
 
-// KeyTTL is the longest TTL that a key on a node may have.
+// KeyTTL returns the maximum TTL of a key on a node.
 func KeyTTL(p fault.Plan) time.Duration { return max(p.Longest(), longestTTL(p)) }
 
-// NodeTimeout is the default of redlock.WithNodeTimeout for a TTL.
+// NodeTimeout returns the default value of redlock.WithNodeTimeout for the given TTL.
 func NodeTimeout(ttl time.Duration) time.Duration {
 	return max(10*time.Millisecond, min(ttl/20, 250*time.Millisecond))
 }
 
-// LongestMinHold is for how long at most a name stays taken after its release.
+// LongestMinHold returns the maximum time that a lock remains unavailable after it is released.
 func LongestMinHold(p fault.Plan) time.Duration {
 	if !p.MayUse(fault.MinHoldFeature) {
 		return 0
@@ -165,7 +165,7 @@ func longestTTL(p fault.Plan) time.Duration {
 	return slices.Max(append([]time.Duration{p.TTL}, p.TTLs...))
 }
 
-// Beside returns the longest time for which a former master still takes writes after its replica was promoted, plus a
+// Beside returns the maximum time that a former master continues to accept writes after its replica is promoted, plus a
 // margin.
 func Beside(p fault.Plan) (most time.Duration) {
 	for _, f := range p.Faults {
@@ -198,18 +198,18 @@ func clusterLag(p fault.Plan) time.Duration {
 	return p.ClusterTimeout*3/2 + 2*time.Second
 }
 
-// Voting returns the longest time until a node that may have forgotten locks votes again.
+// Voting returns the maximum time before a node that may have lost lock data votes again.
 func Voting(p fault.Plan) time.Duration { return quarantine(p) + time.Second }
 
-// Soon returns how long a name may stay free while a client waits for it and a majority of the nodes is healthy (C3).
-// It allows for several polls by the waiter, which are a tenth of a TTL apart.
+// Soon returns how long a lock may remain free while a client is waiting for it and a majority of the nodes is healthy
+// (C3). The bound allows the waiter to poll several times, at intervals of a tenth of the TTL.
 func Soon(p fault.Plan) time.Duration {
 	return longestTTL(p)/2 + busyAllowance(p)
 }
 
-// Strays returns how long after an outage a request from an ended client may still arrive. Nobody releases the key that
-// such a request sets. TCP doubles the pause before each retransmission, so the last pause can be slightly longer than
-// the outage.
+// Strays returns how long after an outage a request from a terminated client may still arrive. A key set by one of
+// these requests is never released. TCP doubles the delay before each retransmission, so the last delay can be slightly
+// longer than the outage.
 func Strays(p fault.Plan, outage time.Duration) time.Duration {
 	if p.Work != "once" && p.Work != "any" && !fault.Has(p, fault.KillClient, fault.CloseClient) {
 		return 0

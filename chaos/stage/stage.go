@@ -1,7 +1,8 @@
-// Package stage plays one plan, in the same way on every tier. It also derives from a plan the time bounds that the
-// checkers apply.
+// Package stage contains the logic for running a fault plan that all tiers share. It also computes the time bounds that
+// the checkers apply to a plan.
 //
-// C1 to C4 are the claims of exclusion, fencing, progress and cost: see [github.com/quorumlock/redlock/chaos/check.Claim].
+// C1 to C4 refer to the mutual exclusion, fencing, progress and cost properties. See
+// [github.com/quorumlock/redlock/chaos/check.Claim].
 package stage
 
 import (
@@ -20,30 +21,30 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// Stage holds what a tier provides to play a plan. First the clients work while the nemesis injects faults into Target.
-// When all faults are healed, the last phase records whether every name can be acquired again, what the store holds,
-// and which keys are left on the nodes.
+// Stage holds the components that a tier provides to run a plan. The clients first run their workloads while package
+// nemesis injects faults into Target. Once all faults are healed, a final phase records whether every lock can be
+// acquired again, the contents of the store, and any keys that remain on the nodes.
 type Stage struct {
 	Plan   fault.Plan
 	Target nemesis.Victim
 	Store  workload.Store
 	Log    *history.Log
-	// Work runs the clients until ctx ends, and returns when they hold nothing
-	// any more.
+	// Work runs the clients until ctx is cancelled and returns once they no longer hold any locks.
 	Work func(ctx context.Context)
-	// Fresh is a Locker for the last phase, which no fault has touched.
+	// Fresh is the Locker used in the final phase. It has not been exposed to any faults.
 	Fresh workload.Locker
-	// Left lists the keys of the suite's locks that are still on the nodes.
+	// Left lists the suite's lock keys that remain on the nodes.
 	Left func(ctx context.Context) ([]string, error)
-	// Visitor, if set, opens a Locker that the last phase closes again after a single attempt.
+	// Visitor, if set, opens a Locker that the final phase uses for a single attempt and then closes.
 	Visitor func() (workload.Closer, error)
-	// Scripts returns how many scripts each node has run so far. If it is nil, C4 is not claimed.
+	// Scripts returns the number of scripts that each node has executed so far. If it is nil, C4 is not checked.
 	Scripts func(ctx context.Context) ([]int64, error)
-	// Audit is needed for a plan with Leases. It records the leftovers on the names of long locks, and frees those names.
+	// Audit records any keys left behind by long locks and releases those locks. It is required if the plan sets
+	// Leases.
 	Audit func(ctx context.Context) error
 }
 
-// Worker returns the client of a plan with the given number, counted from 1.
+// Worker returns the plan's client with the given number. Clients are numbered from 1.
 func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Store, log workload.Sink) *workload.Client {
 	kinds := workload.Mix[p.Work]
 	if p.Eager && p.Work == "" {
@@ -80,27 +81,29 @@ func rarities(p fault.Plan) workload.Rarities {
 	return drawn
 }
 
-// Result is the history of one played plan. If Header is empty, nothing was played.
+// Result is the history of a single run. If Header is empty, the plan was not run.
 type Result struct {
 	Header  history.Header
 	Records []history.Record
-	// Err reports what the suite could not do, such as inject a fault. The history then covers less than the plan.
+	// Err reports a failure of the suite itself, such as a fault that could not be injected. If it is set, the history
+	// covers only part of the plan.
 	Err error
 }
 
-// InjectionError says that a fault could not be injected or healed in real time, as can happen on an overloaded machine.
+// InjectionError indicates that a fault could not be injected or healed during a real-time run. This can happen on an
+// overloaded machine.
 type InjectionError struct {
-	// Err also has the later errors of the plan, because a fault that was not healed may have caused them.
+	// Err also includes any later errors from the run, because an unhealed fault may have caused them.
 	Err error
 }
 
 func (e InjectionError) Error() string { return e.Err.Error() }
 func (e InjectionError) Unwrap() error { return e.Err }
 
-// Play runs the plan. If ctx ends early, it returns the history up to that moment.
+// Play runs the plan. If ctx is cancelled, it returns the history recorded so far.
 //
-// An interrupted plan skips the rest of its last phase and reports no errors, because the signal that has ended ctx may
-// have ended the servers too.
+// An interrupted run skips the rest of the final phase and reports no errors, because the signal that cancelled ctx may
+// also have terminated the servers.
 func (s *Stage) Play(ctx context.Context) Result {
 	played := s.Plan
 	var errs []error
@@ -169,7 +172,7 @@ func (s *Stage) lastPhase(ctx context.Context) error {
 	for _, name := range stored {
 		r := history.Record{Kind: history.Read, Name: name, Token: math.MaxUint64}
 		if err := s.Store.Access(ctx, &r); err != nil {
-			errs = append(errs, fmt.Errorf("the store's value for %q: %w", name, err))
+			errs = append(errs, fmt.Errorf("read the store's value for %q: %w", name, err))
 			continue
 		}
 		s.Log.Add(history.Record{Kind: history.Final, Name: name, Call: s.Log.Now(), Value: r.Value})
@@ -193,8 +196,8 @@ func (s *Stage) lockModeOf(name string) workload.How {
 	return workload.How{}
 }
 
-// Recover acquires a name within the bound, releases it, and records the result. For a semaphore it acquires all
-// permits before it releases any. A failure is not recorded if ctx has ended.
+// Recover acquires the named lock within bound, releases it, and records the result. For a semaphore, it acquires all
+// permits before releasing any. Failures are not recorded if ctx has been cancelled.
 func Recover(ctx context.Context, locker workload.Locker, name string, how workload.How, bound time.Duration, log workload.Sink) {
 	patience, stop := context.WithTimeout(ctx, bound)
 	defer stop()

@@ -103,7 +103,7 @@ func (c *Client) makePermit(round *roundPlan) {
 	round.Permits = cmp.Or(c.Permits, Permits)
 }
 
-// LongestMinHold returns the longest MinHold that a client with this TTL draws.
+// LongestMinHold returns the maximum MinHold that a client with the given TTL chooses.
 func LongestMinHold(ttl time.Duration) time.Duration { return 2 * ttl }
 
 // drawMinHoldLength draws a MinHold. Most are short, so that a plan has many of them.

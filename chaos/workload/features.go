@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Rarities maps each feature of a plan to a number n. A client uses the feature in one of n calls, on average.
+// Rarities controls how often clients use each feature of a plan. A value of n means once every n calls on average.
 type Rarities map[fault.Feature]int
 
 // uses draws whether the next call has a feature. It consumes no random number for a feature that the plan lacks, so

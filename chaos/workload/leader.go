@@ -16,7 +16,7 @@ type elector interface {
 	Election(office, identity string) *leader.Election
 }
 
-// Election makes a candidate for an office.
+// Election creates a candidate with the given identity for the election named office.
 func (r Redlock) Election(office, identity string) *leader.Election {
 	return leader.New(r.Locker, office, identity)
 }
@@ -136,7 +136,7 @@ func (t *term) Err() error {
 // privatePrefix is the prefix of the names that only one client uses.
 const privatePrefix = "chaos/private/"
 
-// IsPrivate says whether only one client uses a name, so that the name is free whenever that client asks for it.
+// IsPrivate reports whether a lock name is used by only one client, which means that the lock is never contended.
 func IsPrivate(name string) bool { return strings.HasPrefix(name, privatePrefix) }
 
 // takePrivateName takes a free name and releases it at once. Until a client has had its first lock it waits, because it

@@ -9,11 +9,11 @@ import (
 
 const longLockSuffix = "/longttl"
 
-// LongLock derives the name for long locks from an ordinary name. Long locks have separate names, so that the ordinary
-// names can be judged by the bounds of their short TTL.
+// LongLock derives the name of a long lock (a lock whose TTL is above MaxTTL) from an ordinary lock name. Long locks
+// use separate names so that ordinary locks can be checked against the time bounds for their shorter TTL.
 func LongLock(name string) string { return name + longLockSuffix }
 
-// IsLongLock says whether a name is from LongLock, or is the semaphore of such a name.
+// IsLongLock reports whether name was returned by [LongLock] or is a semaphore name derived from its result.
 func IsLongLock(name string) bool { return strings.Contains(name, longLockSuffix) }
 
 // lengthen changes a round to take a long lock: a lease, a renewed lock, or a short lease that is then extended. Most

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// RenewalInterval is the longest time between two renewals of a lock with this TTL.
+// RenewalInterval returns the maximum time between renewals of a lock with the given TTL.
 func RenewalInterval(ttl time.Duration) time.Duration { return ttl / 3 }
 
 // keep takes the client's name and holds it until ctx ends or the lock is lost.

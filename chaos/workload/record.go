@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Held is a lock that was acquired. *redlock.Lock implements it.
+// Held is an acquired lock. It is implemented by *redlock.Lock.
 type Held interface {
 	Context() context.Context
 	Until() time.Time
@@ -19,7 +19,7 @@ type Held interface {
 	Unlock(context.Context) error
 }
 
-// Downgrader is an exclusive Held that can become a shared lock.
+// Downgrader is implemented by an exclusive [Held] lock that can be converted to a shared lock.
 type Downgrader interface{ Downgrade(context.Context) error }
 
 // extender is a Held whose validity can be extended.
@@ -31,18 +31,18 @@ type extender interface {
 // explainer is a Held that can say why it has ended.
 type explainer interface{ Reason() error }
 
-// How has the options of one call for a lock.
+// How holds the options for a single lock acquisition.
 type How struct {
-	// Lease is the length of a lock that is not renewed. Zero means that the lock renews itself.
+	// Lease is the duration of a lock that is not renewed. If it is zero, the lock is renewed automatically.
 	Lease time.Duration
-	// TTL is the TTL of a lock that renews itself. Zero means the TTL of the Locker.
+	// TTL is the TTL of an automatically renewed lock. If it is zero, the Locker's TTL is used.
 	TTL  time.Duration
 	Mode history.Mode
 	// Permits is the size of the semaphore if Mode is history.Permit.
 	Permits int
-	// With has further names that are taken together with the first, as an exclusive set.
+	// With lists additional lock names to acquire together with the first, as an exclusive multi-lock.
 	With []string
-	// Joined acquires the set through two Lockers.
+	// Joined acquires the multi-lock through two Lockers.
 	Joined bool
 	// Try makes a single attempt without waiting.
 	Try  bool
@@ -56,7 +56,7 @@ type How struct {
 	// Patience, if set, overrides Client.Patience.
 	Patience time.Duration
 	Way      Way
-	// Pause simulates the time that a program spends between the steps of its Way, such as Detach and Resume.
+	// Pause simulates the time that an application spends between the steps of Way, such as Detach and Resume.
 	Pause time.Duration
 
 	// extends is true if the holder will extend the lock.
@@ -67,18 +67,18 @@ type How struct {
 	retries *int
 }
 
-// Locker takes locks for a client. Refused reports whether an error from Lock means that another client holds the lock,
-// and not that the nodes failed to answer.
+// Locker acquires locks for a client. Its Refused method reports whether an error from Lock means that another client
+// holds the lock, as opposed to the nodes failing to respond.
 type Locker interface {
 	Lock(ctx context.Context, name string, how How) (Held, error)
 	Refused(err error) bool
 }
 
-// Acquire takes a lock, and returns it with an unfinished record that the caller must pass to Free. If the call fails,
-// Acquire records the attempt and returns a nil lock.
+// Acquire acquires a lock and returns it with an incomplete record that the caller must pass to Free. On failure, it
+// records the attempt and returns a nil lock.
 //
-// For a lock with a Lease or a MaxHold, the record's Until is the earliest time at which the lock may end by itself.
-// Free uses that time to recognize an early loss, and then overwrites it.
+// If the lock has a Lease or a MaxHold, the record's Until field is the earliest time at which the lock may expire.
+// Free uses this time to detect a lock that was lost early, and then overwrites it.
 func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, history.Record) {
 	r := history.Record{Client: c.Number, Name: name, Mode: how.Mode, Permits: how.Permits, Once: how.Try}
 	if len(how.With) > 0 {
@@ -124,27 +124,27 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 	return k, r
 }
 
-// Free releases the lock and records the hold.
-func (c *Client) Free(k Held, r history.Record) {
+// Free releases the lock and records the period for which it was held.
+func (c *Client) Free(lock Held, r history.Record) {
 	// The time is read before Err is called. If Err then returns nil, the lock was still held at that time.
 	r.End = c.Log.Now()
 	r.How = history.Released
-	if k.Err() != nil {
+	if lock.Err() != nil {
 		r.How = history.Lost
 		r.Early = r.Until == 0 || r.End < r.Until
-		if explained, ok := unwrap(k).(explainer); ok && r.Early {
+		if explained, ok := unwrap(lock).(explainer); ok && r.Early {
 			r.Text = cmp.Or(r.Text, explained.Reason().Error())
 		}
 	}
-	r.Until = c.reliedUntil(k)
-	reportHold(c.Frees, k, r)
+	r.Until = c.reliedUntil(lock)
+	reportHold(c.Frees, lock, r)
 	bound, stop := c.boundedContext()
 	defer stop()
-	if err := k.Unlock(bound); err != nil {
+	if err := lock.Unlock(bound); err != nil {
 		r.Text = cmp.Or(r.Text, fmt.Sprintf("unlock: %v", err))
 	}
 	r.Freed = c.Log.Now()
-	reportHold(func(_ Held, r history.Record) { c.Log.Add(r) }, k, r)
+	reportHold(func(_ Held, r history.Record) { c.Log.Add(r) }, lock, r)
 }
 
 // downgrade turns an exclusive lock into a shared lock. It records the exclusive hold, and changes r into the record of
@@ -212,12 +212,12 @@ func (c *Client) reliedUntil(k Held) time.Duration {
 	return c.Log.At(k.Until())
 }
 
-// Read reads the store's number and records it.
+// Read reads the counter for name from the store and records the access.
 func (c *Client) Read(ctx context.Context, name string, token uint64) history.Record {
 	return c.access(ctx, history.Record{Kind: history.Read, Name: name, Token: token})
 }
 
-// Write adds one to what was read, under the same token, and records it.
+// Write stores the value from read plus one, using the same fencing token, and records the access.
 func (c *Client) Write(ctx context.Context, read history.Record) {
 	c.access(ctx, history.Record{Kind: history.Write, Name: read.Name, Token: read.Token, Saw: read.Value, Value: read.Value + 1})
 }

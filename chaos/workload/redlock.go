@@ -12,18 +12,18 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Redlock is the lock under test.
+// Redlock adapts the library under test to the [Locker] interface.
 type Redlock struct {
 	*redlock.Locker
 	// Heir returns the Locker that resumes a detached lock. If Heir is nil, the same Locker resumes it.
 	Heir func() *redlock.Locker
-	// Second is another Locker on the same nodes. Only joined sets need it.
+	// Second is another Locker on the same nodes. It is only required for joined multi-locks.
 	Second *redlock.Locker
-	// Options are given to every call, beside those that How asks for.
+	// Options are passed to every call in addition to the options specified by How.
 	Options []redlock.LockOption
 }
 
-// Lock takes an exclusive lock, a shared lock, a permit or a set.
+// Lock acquires an exclusive lock, a shared lock, a semaphore permit or a multi-lock.
 func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 	opts := append([]redlock.LockOption(nil), r.Options...)
 	if how.Lease > 0 {
@@ -115,20 +115,20 @@ type set struct {
 
 func (s set) Token() uint64 { return s.Locks()[0].Token() }
 
-// Values returns the values that a lock or a set of this library has on the nodes.
-func Values(k Held) (values []string) {
-	switch k := unwrap(k).(type) {
+// Values returns the values stored on the nodes for a lock or multi-lock acquired with this library.
+func Values(lock Held) (values []string) {
+	switch lock := unwrap(lock).(type) {
 	case set:
-		for _, member := range k.Locks() {
+		for _, member := range lock.Locks() {
 			values = append(values, member.Value())
 		}
 	case interface{ Value() string }:
-		values = append(values, k.Value())
+		values = append(values, lock.Value())
 	}
 	return values
 }
 
-// Refused reports whether err means that another client held the name.
+// Refused reports whether err means that another client held the lock.
 func (Redlock) Refused(err error) bool {
 	return errors.Is(err, redlock.ErrHeld) && !errors.Is(err, redlock.ErrNoQuorum)
 }
@@ -149,11 +149,11 @@ type Closer interface {
 	Close() error
 }
 
-// Brief is a Locker that simulates short-lived programs, such as cron jobs. It opens a new Locker for each call, and
-// closes that Locker when the call fails or the lock is released.
+// Brief is a Locker that simulates short-lived applications such as cron jobs. It opens a new Locker for each call and
+// closes it when the call fails or the lock is released.
 type Brief struct{ Open func() (Closer, error) }
 
-// Lock opens a new Locker and takes a lock with it.
+// Lock opens a new Locker and uses it to acquire a lock.
 func (b Brief) Lock(ctx context.Context, name string, how How) (Held, error) {
 	l, err := b.Open()
 	if err != nil {
@@ -169,7 +169,7 @@ func (b Brief) Lock(ctx context.Context, name string, how How) (Held, error) {
 // Close does nothing, because each Locker is closed when its lock is released.
 func (Brief) Close() error { return nil }
 
-// Refused reports whether err means that another client held the name.
+// Refused reports whether err means that another client held the lock.
 func (Brief) Refused(err error) bool { return Redlock{}.Refused(err) }
 
 // briefLock is a lock that Brief has taken. Unlock also closes its Locker.

@@ -11,21 +11,22 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Store is the resource that the locks protect. It has one number for each name, initially 0. Each access carries the
-// fencing token of its lock, and a store that checks tokens refuses any token below the largest that it has seen.
+// Store is the resource that the locks protect. It holds one counter per lock name, initially 0. Each access carries
+// the lock's fencing token, and a store that checks tokens rejects any token lower than the highest it has seen.
 //
-// Reads count too. Otherwise an old holder could write after a newer holder has read, and that update would be lost.
+// Tokens apply to reads as well as writes. Otherwise, a previous holder could write after a newer holder has read,
+// which would cause a lost update.
 type Store interface {
 	// Access performs the Read or Write that r describes, and fills in r.Value and r.Order.
 	Access(ctx context.Context, r *history.Record) error
 }
 
-// ErrStale means that a store has refused an outdated token. Nothing was read or written.
+// ErrStale is returned when a store rejects an outdated fencing token. No data was read or written.
 var ErrStale = errors.New("stale token")
 
-// Memory is a Store in this process.
+// Memory is an in-process [Store].
 type Memory struct {
-	// Checks makes the store check tokens. A store without the check is a negative control.
+	// Checks enables fencing token checks. A store with checks disabled serves as a negative control.
 	Checks bool
 
 	mu sync.Mutex
@@ -51,11 +52,11 @@ func (m *Memory) Access(_ context.Context, r *history.Record) error {
 	return nil
 }
 
-// Redis is a Store for clients that run in separate processes. It uses a server of its own, which no fault hits. It
-// checks tokens inside a script, as an SQL store would inside a transaction.
+// Redis is a [Store] for clients that run in separate processes. It uses a dedicated server that is not subject to
+// faults. It checks tokens inside a script, as an SQL store would inside a transaction.
 type Redis struct {
 	Client redis.UniversalClient
-	// Checks makes the store check tokens.
+	// Checks enables fencing token checks.
 	Checks bool
 }
 

@@ -10,18 +10,18 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Way is the sequence of library calls by which a lock is taken, held and released.
+// Way identifies the sequence of library calls used to acquire, hold and release a lock.
 type Way string
 
-// These are the ways to hold a lock.
+// Supported call sequences.
 const (
 	// Plain calls Lock and Unlock.
 	Plain Way = ""
 	// Do calls Locker.Do, which unlocks when its function returns.
 	Do Way = "do"
-	// Nested takes a second, reentrant handle, and unlocks the outer handle at once.
+	// Nested acquires a second, reentrant handle and immediately unlocks the outer handle.
 	Nested Way = "nested"
-	// Called takes a second, reentrant handle and unlocks it at once, as a function called by the holder would.
+	// Called acquires a second, reentrant handle and immediately unlocks it, as a function called by the holder would.
 	Called Way = "called"
 	// Moved detaches the lock and resumes it by its value, in another process if there is one.
 	Moved Way = "moved"
@@ -102,7 +102,7 @@ func (r Redlock) nest(ctx context.Context, name string, how How, k *redlock.Lock
 	return inner, nil
 }
 
-// ErrDetached means that a lock was detached and could not be resumed. Its keys stay until they expire.
+// ErrDetached is returned when a detached lock could not be resumed. Its keys remain until they expire.
 var ErrDetached = errors.New("detached for nothing")
 
 // move detaches the lock, and resumes it by its value on the Locker that Heir selects.

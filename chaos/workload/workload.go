@@ -1,8 +1,8 @@
-// Package workload has the clients of a chaos run. They take locks, rely on each lock for as long as its contract
-// allows, access the store that the locks protect, and record what they did.
+// Package workload implements the clients of a chaos run. Each client acquires locks, relies on them for as long as
+// their contract allows, accesses the store that they protect, and records its operations.
 //
-// The same workloads run on every lock implementation, including those of package ladder and the negative controls. So
-// the workloads know nothing about nodes.
+// Workloads are independent of the nodes, so the same workloads run against every lock implementation, including the
+// implementations in package ladder and the negative controls.
 package workload
 
 import (
@@ -13,53 +13,53 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Kind is what a client does.
+// Kind selects the behaviour of a client.
 type Kind string
 
-// These are the kinds of clients.
+// Supported client kinds.
 const (
-	// Contend holds one of a few names briefly, and often updates the store meanwhile.
+	// Contend briefly holds one of a small number of locks and often updates the store while holding it.
 	Contend Kind = "contend"
-	// Modify takes a lease, reads the store, works for up to about a TTL, and writes.
+	// Modify acquires a lease, reads from the store, works for up to about one TTL, and then writes to the store.
 	Modify Kind = "modify"
 	// Renew holds a lock for several TTLs.
 	Renew Kind = "renew"
-	// Share takes shared locks, and exclusive locks that it usually downgrades.
+	// Share acquires shared and exclusive locks, and usually downgrades the exclusive locks.
 	Share Kind = "share"
-	// Permit takes permits of semaphores.
+	// Permit acquires semaphore permits.
 	Permit Kind = "permit"
-	// Set takes two names at once, in random order.
+	// Set acquires a multi-lock on two names, given in random order.
 	Set Kind = "set"
 	// Once usually makes a single attempt without waiting, as a short-lived client does.
 	Once Kind = "once"
-	// Any takes exclusive and shared locks in all the ways that the library offers.
+	// Any acquires exclusive and shared locks using every method that the library offers.
 	Any Kind = "any"
-	// MinHold briefly holds exclusive or shared locks whose names stay taken after Unlock.
+	// MinHold briefly holds exclusive or shared locks that remain unavailable after Unlock.
 	MinHold Kind = "minhold"
-	// Lead stands for election with leader.Run, and resigns after each term of a TTL or two.
+	// Lead campaigns for leadership with leader.Run and resigns after each term of one or two TTLs.
 	Lead Kind = "lead"
-	// Seldom tries a private name now and then, over connections that have been idle.
+	// Seldom occasionally tries to acquire an uncontended lock over connections that have been idle.
 	Seldom Kind = "seldom"
-	// Keep holds one name until the run ends, and writes to the store meanwhile.
+	// Keep holds one lock for the rest of the run and writes to the store while holding it.
 	Keep Kind = "keep"
-	// Rival tries a private name, and then a name that a Keep client holds.
+	// Rival tries to acquire an uncontended lock, followed by a lock that a Keep client holds.
 	Rival Kind = "rival"
 
-	// Audit holds the first name for longer than other calls wait.
+	// Audit holds the first lock for longer than the wait timeout of other calls.
 	Audit Kind = "audit"
-	// Transfer briefly holds one, two or three names out of many.
+	// Transfer briefly holds one, two or three locks chosen from a large pool.
 	Transfer Kind = "transfer"
-	// Nest holds the first name while it waits for the last.
+	// Nest holds the first lock while waiting for the last lock.
 	Nest Kind = "nest"
-	// Whole briefly holds all names at once.
+	// Whole briefly holds all locks simultaneously.
 	Whole Kind = "whole"
-	// Job tries all names at once, and holds them until its rivals have made their attempts.
+	// Job tries to acquire all locks together and holds them until the competing clients have made their attempts.
 	Job Kind = "job"
 )
 
-// Mix maps the Work of a plan to the kinds that its clients get in turn. The default has two Renew clients among four,
-// so that they compete for their names. The mixes with shared locks and with sets include a client that takes plain
-// locks.
+// Mix maps a plan's Work field to the kinds assigned to its clients in round-robin order. In the default mix, two of
+// every four clients are Renew clients, so that their locks are contended. The mixes for shared locks and multi-locks
+// include a client that acquires ordinary locks.
 var Mix = map[string][]Kind{
 	"": {Contend, Renew, Modify, Renew}, "shared": {Share, Contend, Share}, "sets": {Set, Contend, Set},
 	"permits": {Permit}, "once": {Once}, "any": {Any}, fault.MinHoldWork: {MinHold, Contend, MinHold, Share},
@@ -71,66 +71,66 @@ var Mix = map[string][]Kind{
 // renewedSuffix is the suffix of the names that clients hold for several TTLs.
 const renewedSuffix = "/long"
 
-// Permits is the number of permits of a semaphore, unless the plan says otherwise.
+// Permits is the default number of permits in a semaphore. A plan can override it.
 const Permits = 2
 
-// Semaphore returns the name of the semaphore that belongs to a lock name.
+// Semaphore returns the semaphore name derived from a lock name.
 func Semaphore(name string) string { return name + "/permits" }
 
-// Client is one worker, which plays rounds until the run ends. In each round it draws a call according to its Kind and
-// Features, takes the lock, uses it and releases it. It records each step in its Log.
+// Client is a worker that loops for the duration of a run. In each iteration, it generates a random call based on its
+// Kind and Features, and then acquires, uses and releases the lock. It records each step in Log.
 type Client struct {
-	// Number identifies the client, and counts from 1.
+	// Number identifies the client. Clients are numbered from 1.
 	Number int
 	Kind   Kind
 	Names  []string
 	TTL    time.Duration
-	// LongTTL, if set, makes the client take long locks.
+	// LongTTL, if set, makes the client acquire long locks.
 	LongTTL time.Duration
-	// Leases makes every long lock a lease of the LongTTL that is held only briefly.
+	// Leases makes the client acquire each long lock as a lease of duration LongTTL and hold it only briefly.
 	Leases bool
-	// Routine is true if the plan claims that no held lock is lost.
+	// Routine is true if the plan treats the loss of a held lock as a violation.
 	Routine bool
-	// Patience is how long a call waits for a lock.
+	// Patience is the maximum time that a call waits for a lock.
 	Patience time.Duration
-	// Cancels gives each call a context without a deadline, which is cancelled after the Patience.
+	// Cancels makes each call use a context that has no deadline and is cancelled once Patience has elapsed.
 	Cancels bool
-	// Permits is the size of each semaphore. Zero means the constant Permits.
+	// Permits is the size of each semaphore. If it is zero, the Permits constant is used.
 	Permits int
-	// Eager omits the pause after a release, and makes a Rival try several times in a row.
+	// Eager skips the pause after a release and makes a Rival client perform several consecutive attempts.
 	Eager    bool
 	Features Rarities
 	Locker   Locker
 	Store    Store
 	Log      Sink
-	// Dice must not be shared with another client. Durations are drawn to the nanosecond, so that no two clients of a
-	// simulation wake at the same time.
+	// Dice is the client's source of randomness and must not be shared with another client. Durations are generated
+	// with nanosecond resolution so that no two clients in a simulation wake at the same time.
 	Dice fault.Dice
-	// Punctual is true if no process or machine is ever stopped, so that the context of a lock must end on time. The
-	// client then relies on a lock for as long as it has waited on the lock's context.
+	// Punctual is true if no process or machine is ever suspended, in which case a lock's context must be cancelled on
+	// time. The client then treats a lock as held for as long as it has waited on the lock's context.
 	Punctual bool
 	// contextWatchedUntil is when the client last stopped waiting on the context of a lock.
 	contextWatchedUntil time.Duration
 	// connected is true once the client has locked its private name, which shows that it has reached a majority.
 	connected bool
-	// RestFrom and RestTo are the times in the history between which the client begins no round.
+	// RestFrom and RestTo define an interval, in history time, during which the client starts no new iterations.
 	RestFrom, RestTo time.Duration
-	// If Period is set, the client calls only at Phase, and at multiples of Period after that.
+	// Period, if set, restricts the client to making calls at time Phase and at multiples of Period after it.
 	Period, Phase time.Duration
-	// Began, if set, is called when a hold begins. Frees, if set, is called just before the release. They let the
-	// caller record the holds of a client that is killed.
-	Began, Frees func(k Held, r history.Record)
+	// Began, if set, is called when the client starts holding a lock. Frees, if set, is called just before the lock is
+	// released. These hooks allow the caller to record the locks held by a client that is killed.
+	Began, Frees func(lock Held, r history.Record)
 }
 
-// Sink receives the records of a client. *history.Log implements it. A client calls Now before each action that others
-// could observe, so a simulation can stop the client by blocking in Now.
+// Sink receives a client's records. It is implemented by *history.Log. A client calls Now before each externally
+// visible action, so a simulation can suspend the client by blocking in Now.
 type Sink interface {
 	At(time.Time) time.Duration
 	Now() time.Duration
 	Add(history.Record)
 }
 
-// Run works until ctx ends, and returns when nothing is held any more.
+// Run runs the workload until ctx is cancelled and returns once the client no longer holds any locks.
 func (c *Client) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if now := c.Log.Now(); now >= c.RestFrom && now < c.RestTo {
@@ -289,7 +289,7 @@ func (c *Client) boundedContext() (context.Context, context.CancelFunc) {
 
 func (c *Client) oneIn(n int) bool { return c.Dice.OneIn(n) }
 
-// Idle sleeps for d, or until ctx ends.
+// Idle sleeps for d or until ctx is cancelled.
 func Idle(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):

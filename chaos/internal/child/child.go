@@ -37,7 +37,7 @@ type Process struct {
 func Start(part string, env ...string) (*Process, error) {
 	// A child that missed its call of Is runs the parent's code, and would start further children without end.
 	if os.Getenv(partEnv) != "" {
-		return nil, errors.New("chaos: main, or TestMain, has to call chaos.Main first")
+		return nil, errors.New("chaos: chaos.Main must be called at the start of main or TestMain")
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -57,7 +57,7 @@ func Start(part string, env ...string) (*Process, error) {
 	if err := p.Decode(&part); err != nil {
 		_ = p.Process.Kill()
 		err = errors.Join(err, p.Wait())
-		return nil, fmt.Errorf("chaos: this program was started again, and did not come to chaos.Main: %w\n%.2000s", err, &p.Said)
+		return nil, fmt.Errorf("chaos: the child process did not reach chaos.Main (call it at the start of main or TestMain): %w\n%.2000s", err, &p.Said)
 	}
 	return p, nil
 }

@@ -74,7 +74,7 @@ func (s *Scene) Check(err error) {
 // Given ends the schedule with an error if one of its premises is false.
 func (s *Scene) Given(is bool, premise string) {
 	if !is {
-		s.Check(fmt.Errorf("the schedule takes for granted that %s", premise))
+		s.Check(fmt.Errorf("schedule precondition not met: %s", premise))
 	}
 }
 
@@ -154,13 +154,13 @@ func (a Actor) Try(how workload.How) *Hold {
 // Gets is like Try, but ends the schedule with an error if the actor does not get the lock.
 func (a Actor) Gets(how workload.How) *Hold {
 	h := a.Try(how)
-	a.scene.Given(h != nil, fmt.Sprintf("client %d gets %q", a.Number, a.name))
+	a.scene.Given(h != nil, fmt.Sprintf("client %d acquires %q", a.Number, a.name))
 	return h
 }
 
 // Fails is like Try, but ends the schedule with an error if the actor gets the lock.
 func (a Actor) Fails(how workload.How) {
-	a.scene.Given(a.Try(how) == nil, fmt.Sprintf("client %d does not get %q", a.Number, a.name))
+	a.scene.Given(a.Try(how) == nil, fmt.Sprintf("client %d fails to acquire %q", a.Number, a.name))
 }
 
 // Waits runs Try concurrently with the schedule. The returned function waits for the result.
