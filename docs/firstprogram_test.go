@@ -28,13 +28,13 @@ func TestFirstProgram(t *testing.T) {
 		// The operator ends the wait. That it also ends by itself is shown in virtual time, in internal/test/acceptance.
 		operator := openOperator(t, single.URLs())
 		must(t, errors.Join(operator.ForceBootstrap(t.Context()), operator.Close()))
-		run.wantAtItsEnd(t, "mine, with token")
+		run.wantAtItsEnd(t, "acquired the lock with fencing token")
 	})
 	t.Run("node that votes", func(t *testing.T) {
 		single := redlocktest.New(t, 1)
 		operator := openOperator(t, single.URLs())
 		must(t, errors.Join(operator.Bootstrap(t.Context()), operator.Close()))
-		startProgram(t, program, single.Node(0).Addr()).wantAtItsEnd(t, "mine, with token")
+		startProgram(t, program, single.Node(0).Addr()).wantAtItsEnd(t, "acquired the lock with fencing token")
 	})
 }
 
