@@ -133,7 +133,7 @@ func TestSlowProviderDoesNotHideARefusal(t *testing.T) {
 	answer("expired", nil)
 	wantPing("has not returned yet")
 	answer("", errors.New("no token"))
-	wantPing("has failed: no token")
+	wantPing("failed: no token")
 	answer("wrong", nil)
 	wantPing("WRONGPASS")
 

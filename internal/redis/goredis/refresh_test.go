@@ -93,7 +93,7 @@ func TestProviderIsAskedOnceAMinuteEvenIfItFails(t *testing.T) {
 		_, password := c.current()
 		want(t, "the password of open connections", password, "one")
 		_, _, err := c.fetch(t.Context())
-		want(t, "a new connection", fmt.Sprint(err), "the client's credentials provider has failed: no token")
+		want(t, "a new connection", fmt.Sprint(err), "the client's credentials provider failed: no token")
 	})
 }
 
@@ -158,7 +158,7 @@ func TestSubscriptionToCredentialsIsRepeatedOnlyAfterAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stream := new(failingStream)
 		c := newCredentials(t.Context(), &redis.Options{StreamingCredentialsProvider: stream}, time.Second)
-		for _, wantErr := range []string{"the client's credentials provider has failed: no token", "<nil>", "<nil>"} {
+		for _, wantErr := range []string{"the client's credentials provider failed: no token", "<nil>", "<nil>"} {
 			_, _, err := c.fetch(t.Context())
 			want(t, "error", fmt.Sprint(err), wantErr)
 		}

@@ -163,7 +163,7 @@ func TestWaitsOutlastRefusingSentinels(t *testing.T) {
 		allow()
 
 		t.waitsThrough(address, n, "WRONGPASS", func() { tell("ACL", "DELUSER", "app") }, allow)
-		t.waitsThrough(address, n, `the name "m" is unknown`,
+		t.waitsThrough(address, n, `unknown master name "m"`,
 			func() { tell("SENTINEL", "REMOVE", "m") },
 			func() { tell("SENTINEL", "MONITOR", "m", "127.0.0.1", port, 2) })
 	})

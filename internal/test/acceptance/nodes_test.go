@@ -79,7 +79,7 @@ func TestNodeNames(tt *testing.T) {
 		t.fails(errOf(redlock.New(clients, redlock.WithNodeNames(names...))), redlock.ErrConfig, what)
 		t.fails(errOf(redlock.Open(t.URLs(), redlock.WithNodeNames(names...))), redlock.ErrConfig, what)
 	}
-	t.fails(errOf(redlock.NewNodes(nil, redlock.WithNodeNames())), redlock.ErrConfig, "names of their own")
+	t.fails(errOf(redlock.NewNodes(nil, redlock.WithNodeNames())), redlock.ErrConfig, "provide their own names")
 }
 
 // Whoever makes a client keeps it, even its only connection: it works while the Locker does, and after its Close.
