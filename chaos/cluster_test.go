@@ -157,7 +157,7 @@ func TestAttackOnACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer inGroups.Close()
-	if _, err := Attack(t.Context(), inGroups, Config{}); inGroups.Len() != 6 || err == nil || !strings.Contains(err.Error(), "one fleet") {
+	if _, err := Attack(t.Context(), inGroups, Config{}); inGroups.Len() != 6 || err == nil || !strings.Contains(err.Error(), "a single fleet") {
 		t.Errorf("two groups have %d nodes, and Attack returns %v", inGroups.Len(), err)
 	}
 }
