@@ -101,7 +101,8 @@ func TestChaosEndsOnSignals(t *testing.T) {
 			clitest.Must(t, syscall.Kill(-cmd.Process.Pid, c.signal))
 			_ = cmd.Wait() // The status is looked at below.
 			status := cmd.ProcessState.ExitCode()
-			if status != cli.ExitOK && status != cli.ExitNoResult || strings.Contains(process.text(), "could not be") {
+			reportsError := strings.Contains(process.text(), "could not be") || strings.Contains(process.text(), "encountered an error")
+			if status != cli.ExitOK && status != cli.ExitNoResult || reportsError {
 				t.Errorf("it ended with %v", cmd.ProcessState)
 			}
 			if left := sessionMembers(cmd.Process.Pid); len(left) > 0 {
@@ -121,7 +122,7 @@ func TestChaosReportsACrashBeforeTheSignal(t *testing.T) {
 	clitest.Must(t, syscall.Kill(client, syscall.SIGKILL))
 	clitest.Must(t, cmd.Process.Signal(syscall.SIGTERM))
 	_ = cmd.Wait() // The status is looked at below.
-	if cmd.ProcessState.ExitCode() != cli.ExitNoResult || !strings.Contains(process.text(), "ended: signal: killed") {
+	if cmd.ProcessState.ExitCode() != cli.ExitNoResult || !strings.Contains(process.text(), "exited unexpectedly: signal: killed") {
 		t.Errorf("it ended with %v", cmd.ProcessState)
 	}
 }
