@@ -4,8 +4,9 @@
 groups:
   - name: redlock-availability
     rules:
+      # Calls are counted when they return. If callers wait indefinitely, RedlockQuorumAtRisk reports the outage.
       - alert: RedlockNoQuorum
-        expr: sum by (job) (rate(redlock_acquire_seconds_count{outcome="no_quorum"}[2m])) > 0
+        expr: sum by (job) (rate(redlock_acquire_seconds_count{outcome="no_quorum"}[3m])) > 0
         for: 5m
         labels:
           severity: critical
@@ -40,20 +41,29 @@ groups:
             At least one client reports the node as unreachable, misconfigured or quarantined. Run redlock doctor.
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
 
-      # If you raise MaxTTL, set "for" to at least twice that value and keep the range longer than "for".
+      # This rule matches a non-voting node that was quarantined in the last 10 minutes, even before the first scrape
+      # of a process. RedlockNodeDown continues to fire after that. If you raise MaxTTL, set "for" to at least twice
+      # the quarantine duration (MaxTTL plus up to 24.5 s on Redis Cluster), and keep both 10m values longer than "for".
       - alert: RedlockNodeQuarantined
         expr: |
           min by (job, node) (redlock_node_up) == 0
-          and sum by (job, node) (increase(redlock_node_events_total{event="quarantined"}[10m])) > 0
-        for: 1m
+          and sum by (job, node) (
+            increase(redlock_node_events_total{event="quarantined"}[10m]) > 0
+            or (
+              redlock_node_events_total{event="quarantined"} > 0
+              unless last_over_time(redlock_node_events_total{event="quarantined"}[1h] offset 10m)
+            )
+          )
+        for: 2m
         labels:
           severity: warning
         annotations:
-          summary: "Node {{ $labels.node }} has not resumed voting after a quarantine."
+          summary: "Node {{ $labels.node }} was recently quarantined and is not voting."
           description: >-
             The node keeps restarting or evicting keys, or too few other nodes are reachable. Run redlock doctor.
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
 
+      # A lease that expires before Unlock is called also counts as a lost lock.
       - alert: RedlockLocksLost
         expr: sum by (job) (increase(redlock_locks_lost_total[15m])) > 3
         labels:
@@ -89,11 +99,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} dropped a lock without calling Unlock."
+          summary: "A lock on {{ $labels.instance }} was garbage collected without a call to Unlock."
           description: >-
             This is an application bug. Find the lock name in the logs, and use Do or defer Unlock.
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/guide.md#lock-and-unlock
 
+      # Close can emit this event after the last scrape of a process, so also check the logs.
       - alert: RedlockReleaseAbandoned
         expr: |
           increase(redlock_node_events_total{event="release_abandoned"}[15m]) > 0
@@ -128,6 +139,7 @@ groups:
   # its rate. After correcting the configuration, restart the application to resolve the alert.
   - name: redlock-configuration
     rules:
+      # Only the client without the restart guard reports this event, so that client must export metrics.
       - alert: RedlockRestartGuardBypassed
         expr: max by (job, node) (redlock_node_events_total{event="guard_bypassed"}) > 0
         labels:
@@ -169,7 +181,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is using more than 90% of maxmemory."
           description: >-
-            A full node grants few or no locks. Free memory or increase maxmemory.
+            A node that has reached its memory limit grants few or no locks. Free memory or increase maxmemory.
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/servers.md#eviction
 
       # The threshold is half of the drift allowance for the default TTL (1% of 10 s).

@@ -106,8 +106,32 @@ tests:
     promql_expr_test:
       - expr: *firing
         eval_time: 2m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 3m
         exp_samples:
           - {labels: '{alertname="RedlockNodeQuarantined"}', value: 1}
+
+  - name: a quarantine starts before the first scrape
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '0x20'}
+      - {series: 'redlock_node_events_total{node="a",event="quarantined"}', values: '1x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="RedlockNodeQuarantined"}', value: 1}
+
+  - name: a node fails long after a quarantine
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '1x19 0x10'}
+      - {series: 'redlock_node_events_total{node="a",event="quarantined"}', values: '1x30'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 23m
+        exp_samples: []
 
   - name: an overloaded Locker loses locks
     interval: 1m
