@@ -1,6 +1,6 @@
 # A Redis Cluster for redlock: three masters with a replica each, on 127.0.0.1:7101 to 7106.
 #
-#   go run ./docker/build-image                                              # run once; uses local redis-server, no registry
+#   go run ./docker/build-image                                              # run once to package your local redis-server
 #   docker compose -p redlock-cluster -f docker/compose-cluster.yaml up -d   # or docker-compose 1.27 or later
 #   export REDLOCK_NODES='redis+cluster://127.0.0.1:7101?addr=127.0.0.1:7102&addr=127.0.0.1:7103'
 #   go run ./cmd/redlock doctor                                              # the cluster forms within a few seconds

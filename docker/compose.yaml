@@ -1,6 +1,6 @@
 # Five independent masters for redlock, on 127.0.0.1:7001 to 7005:
 #
-#   go run ./docker/build-image                                # run once; uses local redis-server, no registry
+#   go run ./docker/build-image                                # run once to package your local redis-server
 #   docker compose -p redlock -f docker/compose.yaml up -d     # or docker-compose 1.27 or later
 #   go run ./cmd/redlock demo --nodes redis://127.0.0.1:7001,redis://127.0.0.1:7002,redis://127.0.0.1:7003,redis://127.0.0.1:7004,redis://127.0.0.1:7005
 #   docker compose -p redlock -f docker/compose.yaml down -v   # -v also deletes the data

@@ -61,7 +61,7 @@ func (m *meters) make(meter metric.Meter, nodes metric.Int64Callback) error {
 	updown(&m.holding, "redlock.lock.active", "{lock}", "Number of locks currently held.")
 	updown(&m.overloaded, "redlock.locker.overloaded", "{locker}", "Number of Lockers rejecting new locks because renewals are behind schedule.")
 	counter(&m.lost, "redlock.lock.lost", "{lock}", "Number of locks lost before they were released.")
-	counter(&m.forgotten, "redlock.lock.forgotten", "{lock}", "Number of locks dropped without a call to Unlock.")
+	counter(&m.forgotten, "redlock.lock.forgotten", "{lock}", "Number of locks garbage collected without a call to Unlock.")
 	counter(&m.writtenBack, "redlock.token.written_back", "{token}", "Number of fencing tokens that required a second round trip.")
 	counter(&m.nodeEvents, "redlock.node.events", "{event}", "Number of node health events.")
 	_, err := meter.Int64ObservableGauge("redlock.node.up", metric.WithInt64Callback(nodes),

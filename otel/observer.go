@@ -23,7 +23,7 @@
 //	redlock.lock.duration       histogram  how long locks were held              redlock.lock.end
 //	redlock.lock.active         up-down    locks currently held
 //	redlock.lock.lost           counter    locks lost before their release
-//	redlock.lock.forgotten      counter    locks dropped without Unlock
+//	redlock.lock.forgotten      counter    locks garbage collected while held
 //	redlock.token.written_back  counter    tokens needing a second round trip
 //	redlock.locker.overloaded   up-down    Lockers rejecting new locks
 //	redlock.node.up             gauge      1 if the node is voting, otherwise 0  redlock.node.name

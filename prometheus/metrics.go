@@ -14,7 +14,7 @@
 //	redlock_locks_held             gauge      locks currently held
 //	redlock_hold_seconds           histogram  how long locks were held
 //	redlock_locks_lost_total       counter    locks lost before their release
-//	redlock_locks_forgotten_total  counter    locks dropped without Unlock
+//	redlock_locks_forgotten_total  counter    locks garbage collected while held
 //	redlock_renewals_total         counter    renewal and Extend attempts           outcome
 //	redlock_lockers_overloaded     gauge      Lockers rejecting new locks
 //	redlock_node_up                gauge      1 if the node is voting, otherwise 0  node
@@ -103,7 +103,7 @@ func New(opts ...Option) *Metrics {
 	m.waiting = gauge("redlock_waiters", "Number of calls waiting for a lock.", labels)
 	m.held = gauge("redlock_locks_held", "Number of locks currently held.", labels)
 	m.lost = counter("redlock_locks_lost_total", "Number of locks lost before they were released.", labels)
-	m.forgotten = counter("redlock_locks_forgotten_total", "Number of locks dropped without a call to Unlock.", labels)
+	m.forgotten = counter("redlock_locks_forgotten_total", "Number of locks garbage collected without a call to Unlock.", labels)
 	m.renewals = counter("redlock_renewals_total", "Number of attempts to renew or extend a lock.", outcome)
 	m.overloaded = prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "redlock_lockers_overloaded", Help: "Number of Lockers rejecting new locks because renewals are behind schedule."})
