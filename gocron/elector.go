@@ -62,7 +62,7 @@ func NewElector(locks *redlock.Locker, name string) (*Elector, error) {
 // observe errors.
 //
 // If nodes are quarantined, for example after a restart, IsLeader waits until they can vote again. It does not wait if
-// another host was the leader as of the previous call or, for the first call, as of NewElector. See
+// the last successful check, made by IsLeader or NewElector, found that another host was the leader. See
 // [Elector.SetLongestQuarantine].
 func (e *Elector) IsLeader(ctx context.Context) error {
 	if e.leads() {

@@ -14,7 +14,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// When several hosts run this program, only one of them executes the job.
+// When several hosts run this program, each scheduled run executes on only one of them. The example uses a CronJob,
+// which is due at the same time on every host. A DurationJob is scheduled relative to each host's start time, so every
+// host would run it.
 func ExampleNewLocker() {
 	locks, done := fiveNodes() // In your application, use redlock.Open or redlock.New.
 	defer done()
@@ -29,12 +31,14 @@ func ExampleNewLocker() {
 	}
 	reported := make(chan struct{})
 	_, err = scheduler.NewJob(
-		gocron.DurationJob(time.Hour),
+		gocron.CronJob("CRON_TZ=UTC 0 3 * * *", false), // daily at 03:00 UTC
 		gocron.NewTask(func() {
 			fmt.Println("report written")
 			close(reported)
 		}),
 		gocron.WithName("report"), // also used as the lock name
+		// Run immediately so that the example finishes. Omit this option in your application,
+		// or each host may also run the job on startup.
 		gocron.WithStartAt(gocron.WithStartImmediately()),
 	)
 	if err != nil {

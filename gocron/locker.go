@@ -65,16 +65,16 @@ func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 	return &Locker{locks: locks, hold: hold, longestQuarantine: defaultLongestQuarantine}, nil
 }
 
-// Lock is called by gocron with the name of a job. It acquires two locks: one named after the job, and one named
-// name/started, which is held for the hold duration passed to NewLocker.
+// Lock is called by gocron with the name of a job. It acquires two locks: "<name>", which is held while the job runs,
+// and "<name>/started", which remains reserved for the deduplication window (see [NewLocker]).
 //
 // On any error, gocron skips the run and calls the job's gocron.AfterLockError listener. [redlock.ErrHeld] is expected
 // and indicates that another host has claimed the run. [redlock.ErrNoQuorum] indicates that the job may not have run on
-// any host. Before returning ErrNoQuorum, Lock retries each of the two locks for half of hold or half of the MaxTTL,
-// whichever is shorter.
+// any host. Before returning ErrNoQuorum, Lock retries each of the two locks for half of the deduplication window or
+// half of the MaxTTL, whichever is shorter.
 //
 // If nodes are quarantined, for example after a restart, Lock waits until they can vote again, which delays the run.
-// The hold duration for a delayed run is at least 4 s. See [Locker.SetLongestQuarantine].
+// The deduplication window for a delayed run is at least 4 s. See [Locker.SetLongestQuarantine].
 func (l *Locker) Lock(ctx context.Context, name string) (gocron.Lock, error) {
 	// Older versions take these two names in this order. With another order, an old
 	// and a new host could get one name each, and both skip the run.

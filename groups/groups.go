@@ -185,8 +185,8 @@ func (g *Groups) Bootstrap(ctx context.Context) error {
 }
 
 // ForceBootstrap is like [redlock.Locker.ForceBootstrap], but applies to all groups. It inspects every group before
-// modifying any, and uses the longest MaxTTL found among them. Groups whose nodes are all voting already are skipped,
-// which is an error only if every group is skipped.
+// modifying any, and uses the longest MaxTTL found among them. A group is skipped if all of its nodes are already
+// voting. ForceBootstrap returns an error if every group is skipped.
 func (g *Groups) ForceBootstrap(ctx context.Context) error {
 	defer runtime.KeepAlive(g)
 	var admins []*fleet.Admin

@@ -251,6 +251,7 @@ func TestOpenCutsAListIntoGroups(t *testing.T) {
 	want(t, errOf(groups.Open(nil)), redlock.ErrConfig, "no nodes")
 }
 
+// This example shards locks across three groups on one Redis Cluster.
 func ExampleNew() {
 	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"localhost:7001"}})
 	g, err := groups.New(3, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
@@ -261,8 +262,8 @@ func ExampleNew() {
 		return
 	}
 	defer g.Close()
-	err = g.For("orders/42").Do(context.Background(), "orders/42", func(_ context.Context, k *redlock.Lock) error {
-		fmt.Println("mine, with token", k.Token())
+	err = g.For("orders/42").Do(context.Background(), "orders/42", func(_ context.Context, lock *redlock.Lock) error {
+		fmt.Println("lock acquired with fencing token", lock.Token())
 		return nil
 	})
 	fmt.Println(err)

@@ -39,8 +39,9 @@ var ErrStillWorking = errors.New("leader: its term is over, and OnStartedLeading
 //
 //   - nil once ctx is cancelled. If this candidate was the leader, OnStartedLeading has returned and the candidate has
 //     resigned, so the next candidate can take over immediately.
-//   - [ErrStillWorking] if OnStartedLeading does not return in time. Run waits until the end of the lock's validity
-//     (Until) as of the cancellation, resigns regardless, and allows the callback one more second after the term ends.
+//   - [ErrStillWorking] if OnStartedLeading does not return in time. When ctx is cancelled, Run waits for the callback
+//     until the lock's current deadline ([redlock.Lock.Until]), and then resigns. It returns this error if the callback
+//     is still running one second after the term has ended.
 //   - An error from Campaign that cannot be resolved by waiting, such as an invalid lock name, a wrong password or a
 //     closed Locker.
 func (e *Election) Run(ctx context.Context, c Callbacks) error {

@@ -37,11 +37,13 @@
 //
 // A waiting multi-lock joins the queue for each of its locks. While some of them are held by other clients, it briefly
 // reserves the available locks so that later callers cannot acquire them. The reservation lasts at most 0.4 s plus a
-// few round trips, regardless of how many multi-locks are waiting. The multi-lock then yields the available locks until
-// the others are released. As a result, a lock that is held for a long time delays only the callers that need it.
+// few round trips, regardless of how many multi-locks are waiting. The multi-lock then drops the reservation and waits
+// for the held locks to be released. As a result, a lock that is held for a long time delays only the callers that need
+// it.
 //
-// If other clients take turns holding its locks for long periods, the multi-lock lengthens its reservation each time,
-// up to the Locker's TTL. It can be starved by clients that hold their locks for longer than that.
+// If other clients keep acquiring the required locks in turn and holding them for long periods, the multi-lock makes
+// progressively longer reservations, up to the Locker's TTL. It can be starved by clients that hold their locks for
+// longer than that.
 //
 // Use [redlock.Fair] to prevent this starvation. A fair multi-lock initially reserves the available locks for the
 // Locker's TTL or 10 s, whichever is shorter, and quadruples the duration with each subsequent reservation. An
@@ -52,8 +54,8 @@
 // [Join] creates a Set that spans several Lockers. The locks are acquired one Locker at a time, and the multi-lock
 // queues on only one Locker at a time, starting with the first. If a lock on another Locker is unavailable, the
 // multi-lock releases everything it has acquired and retries after a delay. After at most four attempts, it queues on
-// the Locker whose lock was unavailable, without reserving its other locks. It can be starved if its locks on two
-// different Lockers always have other waiters.
+// the Locker whose lock was unavailable, without reserving the other locks in the set. The multi-lock can be starved if
+// its locks on two different Lockers always have other waiters.
 //
 // Lockers are ordered by the names of their nodes, not by the order of the arguments. All processes use the same order
 // as long as they use the same node names; see [redlock.WithNodeNames].

@@ -78,8 +78,8 @@ func (lock *Lock) Until() time.Time {
 	return until
 }
 
-// Locks returns the individual locks, in the order passed to New or Join, or the individual permits. Use it to read
-// their fencing tokens. Unlocking any of them invalidates the multi-lock; see [Lock.Err].
+// Locks returns the individual locks, in the order passed to New or Join. For a Set created by Permits, it returns the
+// permits. Use Locks to read their fencing tokens. Unlocking any of them invalidates the multi-lock; see [Lock.Err].
 func (lock *Lock) Locks() []*redlock.Lock {
 	if lock.isZero() {
 		return nil

@@ -78,9 +78,10 @@ func Permits(semaphore *redlock.Semaphore, n int) *Set {
 // lock that could not be acquired. An ErrConfig error lists all invalid names and options. Reentrant is always rejected
 // with ErrConfig, as is Fair if the set spans several Lockers.
 //
-// To avoid a deadlock, Lock returns ErrHeld immediately if ctx is derived from a lock whose name is in the set, or from
-// so many of the semaphore's permits that too few remain. A separate goroutine that should wait must use a context that
-// is not derived from those locks or permits; see [redlock.Locker.Lock].
+// To avoid a deadlock, Lock returns ErrHeld immediately if ctx is derived from a lock whose name is in the set. It also
+// returns ErrHeld if ctx is derived from permits of the same semaphore and too few other permits remain to satisfy the
+// request. A separate goroutine that should wait must use a context that is not derived from those locks or permits;
+// see [redlock.Locker.Lock].
 func (s *Set) Lock(ctx context.Context, opts ...redlock.LockOption) (*Lock, error) {
 	return s.acquire(ctx, opts, false)
 }

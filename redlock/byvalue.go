@@ -22,8 +22,9 @@ import (
 //
 //   - [ErrLost] if the value is missing from a majority of the nodes because the lock has expired, was already
 //     released, or never existed. A second Release therefore returns ErrLost. Any remaining keys are still released.
-//   - [ErrNoQuorum] if too few nodes responded. The Locker retries in the background for its TTL or [Locker.MaxTTL],
-//     whichever is longer. If the lock would outlast this period, call Release until it returns nil or ErrLost.
+//   - [ErrNoQuorum] if too few nodes responded. The release is retried in the background for the Locker's TTL or
+//     [Locker.MaxTTL], whichever is longer. If the lock would outlast this period, call Release until it returns nil or
+//     ErrLost.
 //   - [ErrConfig] if the name or value is invalid.
 //   - [ErrClosed] if the Locker has been closed.
 func (l *Locker) Release(ctx context.Context, name, value string) error {
@@ -38,9 +39,9 @@ func (l *Locker) Release(ctx context.Context, name, value string) error {
 // Unlike [Locker.Resume], Extend preserves the value and the fencing token, so any process can call it any number of
 // times. It does not start automatic renewal or register the lock for release by Close.
 //
-// Extend never shortens a lock, and never revives a lock that has expired or been released. For this reason, it
-// restores the value on a node that has lost it only if this Locker holds the Lock. See [Lease] for the risks of
-// durations above 10 s.
+// Extend never shortens a lock, and never revives a lock that has expired or been released. For this reason, Extend
+// restores a missing key on a node only if this Locker holds the Lock. See [Lease] for the risks of durations above
+// 10 s.
 //
 // Extend makes a single attempt and can return the following errors:
 //
@@ -55,12 +56,13 @@ func (l *Locker) Release(ctx context.Context, name, value string) error {
 // The value can belong to an exclusive or shared lock, but not to a semaphore permit. Values written by redsync or
 // redislock are also accepted, provided that the value is never used for another lock and its 12th byte is not "~".
 //
-// If a lease has not been detached, its Lock reflects only extensions made through the Locker that acquired it. When
-// that Lock expires locally, it leaves its keys on the nodes. It releases them only in these cases:
+// If the lock was acquired with [Lease] and has not been detached, the original Lock is unaware of extensions made
+// through other Lockers. The keys are therefore left on the nodes when the original Lock expires. The original Lock
+// releases them only in these cases:
 //
 //   - [Lock.Unlock] is called, at any time.
-//   - Its Locker is closed before [Lock.Until].
-//   - It reaches Until after a failed call to [Lock.Extend] or [Lock.ExtendFor].
+//   - The Locker that acquired the lock is closed before [Lock.Until].
+//   - The original Lock expires after a failed call to [Lock.Extend] or [Lock.ExtendFor].
 func (l *Locker) Extend(ctx context.Context, name, value string, ttl time.Duration) (until time.Time, err error) {
 	defer runtime.KeepAlive(l)
 	return l.acquirer().Extend(ctx, strings.Clone(name), strings.Clone(value), ttl)

@@ -50,7 +50,7 @@ func (r *clientReview) checkNode(client redis.UniversalClient) error {
 	case crash != nil && hasOwnConnections:
 		return fmt.Errorf("%w: use WithoutHooks", crash)
 	case crash != nil:
-		return fmt.Errorf("%w: pass a client without that hook, or a plain *redis.Client and WithoutHooks", crash)
+		return fmt.Errorf("%w: pass a client without that hook, or pass an unwrapped *redis.Client and use WithoutHooks", crash)
 	}
 	return r.reportMismatch(r.compareKeys(single, pipelined.Key, pipelineAdvice))
 }
@@ -137,9 +137,9 @@ func (r *clientReview) compareKeys(single userclient.Probe, lockerKey, advice st
 			advice += fmt.Sprintf(", and remove %q from WithKeyPrefix", prefix)
 		}
 	}
-	consequence := "so its locks do not exclude applications that lock through the hook"
+	consequence := "so the Locker's locks are not mutually exclusive with locks acquired by clients that use the hook"
 	if r.hasVoters {
-		consequence = "so the hook does not separate its locks from other applications' locks"
+		consequence = "so the Locker's locks are not isolated from other applications' locks"
 	}
 	return fmt.Errorf("a hook rewrites the key %q to %q, but not for this Locker, %s: %s",
 		userclient.SampleKey, single.Key, consequence, advice)

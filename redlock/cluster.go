@@ -25,7 +25,9 @@ type ClusterOptions struct {
 	Voters int
 	// ClusterNodeTimeout is the servers' cluster-node-timeout setting, which affects the length of a quarantine. If it
 	// is 0, the setting is read with CONFIG GET, which most managed services disable. A value that is too low is
-	// unsafe. A value that is too high only prolongs quarantines, unless the client sets ClusterSlots.
+	// unsafe. A value that is too high normally only prolongs quarantines. If the client sets ClusterSlots, the value
+	// must be exact, because a higher value can cause the Locker to accept a former master that has resumed after a
+	// pause.
 	ClusterNodeTimeout time.Duration
 }
 
@@ -35,9 +37,12 @@ type ClusterOptions struct {
 //
 // After a restart, failover or slot migration, the affected voter is quarantined for the MaxTTL (10 s by default) while
 // the other voters continue to grant locks. As part of this process, the Locker checks whether any other server in the
-// cluster still claims the slot. If a server does not respond, or the client sets ClusterSlots, the voter first waits
-// for the previous master to stop accepting writes, and may refuse renewals. This additional delay is 1.5 times
-// cluster-node-timeout plus 2 s, or 24.5 s by default.
+// cluster still claims the slot.
+//
+// If this check cannot rule out a second master, the voter first waits for the previous master to stop accepting
+// writes, and may refuse renewals. This additional delay is 1.5 times cluster-node-timeout plus 2 s, or 24.5 s by
+// default. It applies, for example, when a server is unreachable, when all clients set ClusterSlots, and on versions
+// before Redis 7.
 //
 // The Locker opens its own connections using the addresses, TLS configuration, credentials, Dialer, OnConnect,
 // NewClient and ClusterSlots from the client's options. It neither uses nor closes the client itself, so hooks added to

@@ -59,10 +59,11 @@
 //
 // Every lock has a time to live (TTL) and is valid until the deadline reported by [Lock.Until]. By default, the Locker
 // renews the lock at intervals of about one third of the TTL, and each renewal confirmed by a quorum advances the
-// deadline. If it cannot be renewed in time, the lock is lost: [Lock.Context] is cancelled with cause [ErrLost] no
+// deadline. If the lock cannot be renewed in time, it is lost: [Lock.Context] is cancelled with cause [ErrLost] no
 // later than the deadline, regardless of network conditions.
 //
-// A [Lock] that is garbage collected is no longer renewed and expires. Deferring Unlock or using Do keeps it reachable.
+// A [Lock] that is garbage collected is no longer renewed and expires. To keep a Lock reachable, defer Unlock or use
+// Do.
 //
 // # Lock types and options
 //
@@ -130,8 +131,8 @@
 //   - The clocks of nodes and holders run at approximately the same rate (see [WithDrift]), and no node's wall clock
 //     jumps while a lock is held.
 //   - All clients are configured with the same nodes and databases.
-//   - Any node that evicts keys reports this in INFO, and its eviction policy has been in effect for at least two
-//     seconds.
+//   - Nodes report their eviction policy and evictions in INFO, and do not evict keys in the first two seconds after an
+//     eviction policy or memory limit is set.
 //   - Holders stop their work by [Lock.Until].
 //   - [Locker.ForceUnlock] is not called while a lock is held.
 //
@@ -142,10 +143,11 @@
 // to expire. The length of the quarantine is set by the fleet's MaxTTL, which defaults to 10 s, and the nodes enforce
 // it for every client. New nodes also start in quarantine, unless an operator calls [Locker.Bootstrap].
 //
-// A lock that lasts longer than the MaxTTL is called a long lock. Long locks are copied to a quarantined node from the
-// other nodes before it resumes voting, so they survive any number of restarts as long as at least one node retains
-// them. If every copy is lost, another client can acquire the lock after the quarantine; a holder that is still
-// connected loses the lock before then. To make the quarantine cover longer TTLs instead, use [Locker.SetMaxTTL].
+// A lock that lasts longer than the MaxTTL is called a long lock. Before a quarantined node resumes voting, it catches
+// up: a Locker restores the node's fencing token counters and long locks from the other nodes. Long locks therefore
+// survive any number of restarts as long as at least one node retains them. If every copy is lost, another client can
+// acquire the lock after the quarantine. A holder that is still connected detects the loss before the quarantine ends.
+// To make the quarantine cover longer TTLs instead, use [Locker.SetMaxTTL].
 //
 // # Web frameworks
 //

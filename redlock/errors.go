@@ -13,8 +13,8 @@ var (
 	ErrHeld = errs.ErrHeld
 	// ErrNoQuorum indicates that too few nodes responded in time, or that a tie between clients could not be resolved
 	// (see [Locker.TryLock]). The state of the lock is unknown. The error includes a [NodeError] for each node that
-	// failed. It may include none after a tie, or if the [Wait] limit was reached while the call was still queued
-	// behind other calls.
+	// failed. There may be no NodeErrors after a tie, or if the [Wait] limit was reached while the call was still
+	// queued behind other calls.
 	ErrNoQuorum = errs.ErrNoQuorum
 	// ErrOverloaded indicates that the Locker has stopped acquiring locks because renewals of its existing locks are
 	// falling behind. The condition clears automatically after a temporary burst, or otherwise once enough locks are
@@ -30,8 +30,8 @@ var (
 	ErrNotHeld = errs.ErrNotHeld
 	// ErrClosed indicates that the Locker has been closed.
 	ErrClosed = errs.ErrClosed
-	// ErrUnreleased indicates that locks that are no longer in use may remain on the nodes until they expire. The error
-	// is an [*UnreleasedError], which lists the lock names.
+	// ErrUnreleased indicates that some locks could not be released and may remain on the nodes until they expire. The
+	// error is an [*UnreleasedError], which lists the lock names.
 	ErrUnreleased = errs.ErrUnreleased
 	// ErrDuplicateNode indicates that the same server is listed twice, which would give it two votes.
 	ErrDuplicateNode = errs.ErrDuplicateNode

@@ -77,7 +77,7 @@ const (
 	NodeDown EventKind = event.NodeDown
 	// NodeQuarantined is emitted when a node is reachable but is not voting, either because it may have lost locks or
 	// because Sentinel may have promoted a replica that has disconnected from it. Err contains the reason and, if
-	// known, the duration. The quarantine is reported when the node first refuses a request because of it, or when the
+	// known, the duration. The event is emitted when the quarantine first causes a request to be refused, or when the
 	// node reconnects after being down.
 	NodeQuarantined EventKind = event.NodeQuarantined
 	// NodeMayEvict is emitted when a node has an eviction policy, which means that it will stop voting when its memory
@@ -95,7 +95,8 @@ const (
 	// ReleaseAbandoned is emitted when the Locker stops trying to delete keys that may remain on a node for longer than
 	// [Locker.MaxTTL]. This happens when the Locker is closing, the node rejects the releases with a permanent error,
 	// or too many releases are pending for the node. The node cannot grant the affected locks while their keys exist.
-	// Err is an [*UnreleasedError] listing the lock names, which are batched for up to one second.
+	// Err is an [*UnreleasedError] listing the lock names. Abandoned releases are collected for up to one second and
+	// reported in a single event.
 	ReleaseAbandoned EventKind = event.ReleaseAbandoned
 	// NodeUp is emitted when a node becomes reachable again and is not quarantined, or when its quarantine ends.
 	NodeUp EventKind = event.NodeUp

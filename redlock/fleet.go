@@ -18,8 +18,8 @@ import (
 // ahead of the nodes' clocks so that they exceed any tokens issued before the nodes were cleared. If all nodes are
 // already voting, Bootstrap does nothing.
 //
-// Other Lockers may already be open, as long as they have not requested a lock. If Bootstrap is never called, the time
-// they have spent monitoring the new nodes counts towards the quarantine.
+// Other Lockers may already be open, as long as they have not requested a lock. Without Bootstrap, the initial
+// quarantine is shortened by the time that these Lockers have already spent monitoring the new nodes.
 //
 // Bootstrap requires a response from every node. It can return the following errors:
 //
@@ -47,10 +47,10 @@ func (l *Locker) Bootstrap(ctx context.Context) error {
 // Bootstrap. Fencing tokens start above all existing token counters, and at least one minute ahead of the nodes'
 // clocks. No lock keys are deleted.
 //
-// ForceBootstrap can also resolve an outage in which one node is unreachable and another node, unable to obtain a copy
-// of the long locks (locks that outlast the MaxTTL), is waiting for them to expire. In this case, it modifies only the
-// waiting nodes that have completed their quarantine, and copies the locks from the reachable nodes to them. By calling
-// it, you assert that no other long locks are held.
+// ForceBootstrap can also resolve an outage caused by long locks (locks that outlast the MaxTTL). While one node is
+// unreachable, a restarted node may be unable to obtain a copy of the long locks, and must wait for them to expire.
+// ForceBootstrap ends this wait by copying the long locks from the reachable nodes. It modifies only waiting nodes that
+// have completed their quarantine. By calling ForceBootstrap, you assert that no other long locks are held.
 //
 // In all other cases, ForceBootstrap requires a response from every node. It can return the following errors:
 //
@@ -103,7 +103,8 @@ func (l *Locker) SetMaxTTL(ctx context.Context, d time.Duration) (changed bool, 
 // "redlock:ready:" (after the key prefix), and the Redis user must have access to these keys. Ready does not queue
 // behind other calls or emit lock events.
 //
-// Like any other lock request, Ready starts the quarantine of new nodes, so call [Locker.Bootstrap] first.
+// Like any other lock request, Ready starts the quarantine of new nodes, so if you use [Locker.Bootstrap], call it
+// before Ready.
 func (l *Locker) Ready(ctx context.Context) error {
 	defer runtime.KeepAlive(l)
 	return l.acquirer().Ready(ctx)

@@ -132,8 +132,8 @@ func (lock *Lock) SetMinHold(d time.Duration) {
 //
 // Downgrade can return the following errors:
 //
-//   - [ErrLost] if a quorum did not confirm the conversion in time, or before ctx was cancelled. Other readers may
-//     already have been admitted, so the lock is no longer held.
+//   - [ErrLost] if a quorum did not confirm the conversion in time, or if ctx was cancelled while waiting for
+//     confirmation. Other readers may already have been admitted, so the lock is no longer held.
 //   - [ErrConfig] if the lock has nested [Reentrant] handles, is a semaphore permit, or is already being downgraded.
 //     The lock is unchanged.
 //   - An error matching ctx.Err() if ctx was cancelled before the call. The lock is unchanged.
@@ -190,8 +190,8 @@ func (lock *Lock) Detach() (value string, err error) {
 //
 // Unlock can take longer when a quorum does not confirm the release, because a missing key does not always mean that
 // the lock was lost. For example, the node may never have stored the key, or Downgrade may be replacing it. In these
-// cases, Unlock waits for all nodes. It may also check whether each node that is missing the key is quarantined, and
-// therefore unable to grant the lock to another client. Each check adds up to one node timeout.
+// cases, Unlock waits for all nodes. It may also check whether each node from which the key has disappeared is
+// quarantined, and therefore unable to grant the lock to another client. Each check adds up to one node timeout.
 func (lock *Lock) Unlock(ctx context.Context) error {
 	defer runtime.KeepAlive(lock)
 	return lock.handle().Unlock(ctx)

@@ -49,7 +49,7 @@ func (l *Locker) acquirer() *acquire.Acquirer { return opaque.Pointer(l).Acquire
 func (l *Locker) group() *broadcast.Group { return l.acquirer().Group }
 
 // errNoClients is the error for an empty list of clients.
-var errNoClients = errors.New("no nodes: pass at least one client (typically five or three)")
+var errNoClients = errors.New("no nodes: pass at least one client (typically three or five)")
 
 // New creates a Locker from go-redis clients, each connected to an independent master. It accepts a redis.Client for
 // each node, which may use Sentinel, TLS or hooks. For a ClusterClient, use [NewUniversal] instead. New treats a
@@ -65,8 +65,9 @@ var errNoClients = errors.New("no nodes: pass at least one client (typically fiv
 //   - [ErrConfig] if other clients of a node are configured with a different number of nodes.
 //   - [ErrConfig] if too few nodes are eligible to vote to form a quorum. Replicas, for example, cannot vote.
 //
-// An unreachable node does not cause an error. It is included in the node count and is used once it recovers. The same
-// applies to a minority of nodes that cannot vote. A [NodeDown] event reports the problem with each node.
+// An unreachable node does not cause an error. It is included in the node count and is used once it recovers. Nodes
+// that cannot vote are treated like unreachable nodes, as long as they are a minority. A [NodeDown] event reports the
+// problem with each node.
 //
 // # Connections
 //
@@ -93,11 +94,11 @@ var errNoClients = errors.New("no nodes: pass at least one client (typically fiv
 // # Startup time
 //
 // An unresponsive node delays New by at most two node timeouts (see [WithNodeTimeout]). A slow node that responds to
-// each request within the timeout delays it by at most eight.
+// each request within the timeout delays New by at most eight node timeouts.
 //
-// If a node has completed its quarantine, New brings it up to date before returning, so even a short-lived process that
-// acquires a single lock returns a restarted node to service. This takes a few round trips, and at most eight
-// additional node timeouts.
+// If a node's quarantine has ended, New completes the node's catch-up before returning (see "Restarts" in the package
+// documentation). This takes a few round trips, and at most eight additional node timeouts. As a result, restarted
+// nodes resume voting even if all clients are short-lived processes.
 func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	if len(clients) == 0 {
@@ -173,7 +174,7 @@ func engineConfig(s settings.Locker) engine.Config {
 //
 // When the restart guard is enabled, lock TTLs are limited to the value of [WithMaxTTL], or to the Locker's TTL if that
 // option is not set. Keep this limit at or below the nodes' MaxTTL. The Locker does not monitor custom nodes, so it
-// cannot notify a holder if they lose a longer lock.
+// cannot notify the holder if the nodes lose a lock that outlasts their MaxTTL.
 func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	if len(nodes) == 0 {
@@ -217,8 +218,8 @@ func isNil(v any) bool {
 // do not cause an error if they are absent from a majority of the nodes; see [ReleaseAbandoned].
 //
 // Close can be called more than once, and from an observer, a logger or a function passed to Do. Every call blocks
-// until the Locker has shut down, even if Shutdown started the process, and returns the same result. Close waits up to
-// two seconds each for the observer and the logger to process pending output, but does not wait for a callback that has
+// until the Locker has shut down, even if Shutdown was called first, and returns the same result. Close waits up to two
+// seconds each for the observer and the logger to process pending output, but does not wait for a callback that has
 // been blocked for 250 ms.
 func (l *Locker) Close() error {
 	return l.engine().Close()

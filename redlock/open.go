@@ -31,7 +31,7 @@ import (
 //
 // The following query parameters configure the Locker:
 //
-//   - ?namespace=shop: is equivalent to [WithNamespace]. Leading or trailing whitespace and quotes must be
+//   - "?namespace=shop:" is equivalent to [WithNamespace]("shop:"). Leading or trailing whitespace and quotes must be
 //     percent-encoded.
 //   - ?guard=off is equivalent to [WithoutRestartGuard], and is intended for testing and development.
 //   - ?guard=best-effort is equivalent to [WithBestEffort].

@@ -64,8 +64,8 @@ func WithMinQuarantine(d time.Duration) Option {
 
 // WithoutRestartGuard disables the restart guard, allowing nodes to vote even if they may have lost locks. It is
 // intended for testing and development, where it lets a disposable Redis server grant locks immediately. In production,
-// use it only with nodes that are known never to lose data. With [Open], it can also be set with the ?guard=off URL
-// parameter.
+// use it only with nodes that are known never to lose data. If you use [Open], you can also set this option with the
+// ?guard=off URL parameter.
 //
 // Without the guard, two clients can hold the same lock after a node is flushed or restarts without its data. Held
 // locks are not restored on a node that has lost them. Token counters are not recovered from the other nodes either, so
@@ -79,7 +79,8 @@ func WithoutRestartGuard() Option {
 
 // WithWitnessGuard enables the restart guard on servers that do not allow scripts to call INFO, such as Redis Cloud,
 // Redis Enterprise and Azure Managed Redis. Other servers continue to use the standard guard, and [WithoutRestartGuard]
-// still disables the guard entirely. With [Open], it can also be set with the ?guard=witness URL parameter.
+// still disables the guard entirely. If you use [Open], you can also set this option with the ?guard=witness URL
+// parameter.
 //
 // The witness guard detects a restart or failover from the internal encoding of a special key, called the witness. It
 // relies on a Redis implementation detail that no managed service guarantees, and it has not been tested on these
@@ -94,8 +95,8 @@ func WithoutFencing() Option {
 }
 
 // WithBestEffort enables best-effort mode, which is intended for locks that are only used to avoid duplicate work. It
-// implies [WithoutRestartGuard] and [WithoutFencing], and the first lock is granted immediately. With [Open], it can
-// also be set with the ?guard=best-effort URL parameter.
+// implies [WithoutRestartGuard] and [WithoutFencing], and the first lock is granted immediately. If you use [Open], you
+// can also set this option with the ?guard=best-effort URL parameter.
 //
 // Best-effort mode provides the same guarantees as redsync and supports the same deployments. These include caches that
 // evict keys, older versions of Redis and miniredis, users without permission to call INFO, any Sentinel configuration,
@@ -114,7 +115,7 @@ func WithBestEffort() Option {
 	return func(c *config) { c.BestEffort = true }
 }
 
-// WithObserver registers f to be called for each [Event]. It is called from multiple goroutines and must not block. By
+// WithObserver registers f to be called for each [Event]. f is called from multiple goroutines and must not block. By
 // default there is no observer.
 //
 // The github.com/quorumlock/redlock/otel module converts events to OpenTelemetry metrics and spans, and
@@ -143,10 +144,10 @@ func WithDrift(factor float64) Option {
 // WithNodeTimeout sets the node timeout: how long a node may be unresponsive while a request is pending, regardless of
 // the client's own timeouts. It must be longer than a round trip, and is capped at 10 years.
 //
-// The default is 5% of the TTL, with a minimum of 10 ms and a maximum of 250 ms. Until a majority of the nodes have
-// voted, the default is extended to one third of the TTL (at most 3 s), subject to the call's context and [Wait] limit.
-// This allows calls to survive a brief stall of the only server or of a majority of the nodes. A timeout set with this
-// option is never extended.
+// The default is 5% of the TTL, with a minimum of 10 ms and a maximum of 250 ms. While a request is still waiting for a
+// majority of the nodes to vote, the default timeout is extended to one third of the TTL (at most 3 s), subject to the
+// call's context and [Wait] limit. This allows calls to survive a brief stall of the only server or of a majority of
+// the nodes. A timeout set with this option is never extended.
 //
 // Nodes passed to [NewNodes] enforce their own request timeout. If it is longer than the default, pass it as d so that
 // the Locker does not interpret slow responses as overload.
@@ -163,7 +164,7 @@ func WithKeyPrefix(s string) Option {
 // WithNamespace sets a prefix, such as "shop:", for every key and channel that the Locker uses, including the library's
 // internal keys and channels. The Redis user then needs only the ACL patterns ~shop:* &shop:*. Applications in
 // different namespaces share no state on the servers, not even the node count or the MaxTTL. By default there is no
-// namespace. With [Open], it can also be set with a URL parameter such as "?namespace=shop:".
+// namespace. If you use [Open], you can also set this option with a URL parameter such as "?namespace=shop:".
 //
 // A lock's key consists of the namespace, the [WithKeyPrefix] prefix and the lock name, in that order. A held lock also
 // excludes clients that use the same key without setting the namespace, but the restart guard and fencing token
@@ -196,7 +197,7 @@ func WithRetry(backoff func(attempt int) time.Duration) Option {
 
 // WithEarlyUnlock makes [Lock.Unlock] return as soon as the release has been sent, without waiting for responses. This
 // saves a round trip, which is useful when network latency is high. However, Unlock no longer reports whether the
-// release was confirmed or whether the lock was lost just before it.
+// release was confirmed or whether the lock was lost just before the release.
 //
 // Unlock still waits for the nodes if its context is already cancelled or a [MinHold] period is in effect. An
 // application that exits immediately after Unlock should close its Locker first.

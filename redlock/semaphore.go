@@ -16,12 +16,13 @@ import (
 // A permit behaves like any other [Lock]: it is renewed automatically, is valid until [Lock.Until], and is released
 // with Unlock. If its holder crashes, the permit becomes available again after its TTL.
 //
-// A semaphore with n permits consists of n slots, each of which is a separate lock that requires a quorum. This ensures
-// that there are never more than n holders, regardless of node failures. Counting holders separately on each node would
-// admit too many, because three nodes could each grant their last permit to a different client.
+// A semaphore with n permits consists of n slots, each of which is a separate lock that requires a quorum. There are
+// therefore never more than n holders, under the same assumptions that apply to an exclusive lock (see docs/safety.md).
+// Counting holders separately on each node would admit too many, because three nodes could each grant their last permit
+// to a different client.
 //
-// A permit's fencing token is greater than the token of every permit, in any slot, that was held before its acquisition
-// started. Do not compare the tokens of permits that are held concurrently.
+// A new permit's fencing token is greater than the token of every permit, in any slot, that was held before the new
+// permit was requested. Do not compare the tokens of permits that are held concurrently.
 //
 // The permit count can be changed at any time, even while other clients still use the previous count. The number of
 // holders never exceeds the highest count in use. After the count is reduced, excess permits remain held until they are
@@ -55,9 +56,9 @@ func (l *Locker) Semaphore(name string, permits int) *Semaphore {
 // Waiters are served in arrival order. Without [Fair], a caller may be served ahead of a waiter that arrived up to
 // 50 ms (plus a few round trips) earlier.
 //
-// If ctx is derived from the Contexts of all of the semaphore's permits, Acquire returns [ErrHeld] immediately, because
-// the call would deadlock. A separate goroutine that should wait for a permit must use a context that is not derived
-// from a permit; see [Locker.Lock].
+// If the caller already holds every permit and ctx is derived from all of their contexts, Acquire returns [ErrHeld]
+// immediately, because the call would deadlock. A separate goroutine that should wait for a permit must use a context
+// that is not derived from a permit; see [Locker.Lock].
 func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
 	return asLock(s.semaphore().Acquire(ctx, settings.ApplyLockOptions(opts)))
 }
