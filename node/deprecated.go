@@ -112,7 +112,7 @@ func ParseWaiter(s string) (value string, ttl time.Duration, ok bool) {
 func SurveyFor(pattern string) Request { return protocol.Survey{Pattern: pattern}.Request() }
 
 // SettleAbove returns a [Settle] request that keeps the node's fencing tokens above floor. surveyed is the node's time
-// (Now), as reported by a Survey sent before the other nodes were read.
+// (Now), as reported by a Survey sent before the other nodes were queried.
 //
 // Deprecated: A Locker brings nodes up to date automatically. See [Settle] for the request format.
 func SettleAbove(floor, surveyed uint64) Request {

@@ -8,20 +8,23 @@
 //   - To use a client library other than go-redis, implement [Client] and [Conn].
 //   - To wrap a node or replace the server, for example in a simulation, implement [Node]. Also implement [Listener] to
 //     notify waiters. The [Op] constants document each request.
-//   - To inspect a single server, create a [Redis] with [New] or [NewClient].
+//   - To inspect a single server, create a [Redis] node with [New] or [NewClient].
 //
 // The plain data types are aliases of internal types. The documentation of each alias lists its fields and methods, all
-// of which are covered by the versioning policy. The untyped constants and most of the functions that build or parse
-// keys and values are deprecated.
+// of which are covered by the version policy in docs/reference.md. The untyped constants and most of the functions that
+// build or parse keys and values are deprecated.
 //
 // # Terminology
 //
 // A lock is stored as a key whose value identifies the holder. A writer holds or requests an exclusive lock, and a
 // reader holds or requests a shared lock. A semaphore uses one key, called a slot, for each permit.
 //
+// Clients that wait for a lock are queued in the order of a number called a ticket. In a handoff, a released key is
+// assigned directly to a waiter. A caller yields when it lets another waiter acquire a free key first.
+//
 // A fleet consists of all nodes and clients that share the same locks. The restart guard quarantines a node that may
-// have lost locks, which prevents it from voting. Before it votes again, the node must catch up: a client reads the
-// other nodes and sends it a token floor, the lower bound for its future fencing tokens.
+// have lost locks, which prevents it from voting. Before it votes again, the node must catch up: a client queries the
+// other nodes and sends the recovering node a token floor, the lower bound for its future fencing tokens.
 package node
 
 import "github.com/quorumlock/redlock/internal/protocol"
@@ -33,7 +36,8 @@ import "github.com/quorumlock/redlock/internal/protocol"
 // is Unknown.
 //
 // A Release takes effect after any earlier Acquire, Resume, or Extend with Repair for the same value. If any of these
-// requests received no reply, the node automatically retries the Release until the value can no longer reappear.
+// requests received no reply, the node automatically retries the Release until the delayed request can no longer write
+// the value.
 type Node interface {
 	// Addr identifies the node in errors and logs. It must not contain a password.
 	Addr() string
@@ -80,8 +84,8 @@ type Request = protocol.Request
 //	Err       error         the reason for an Unknown vote
 //	Sent      bool          false if the request was definitely not sent, so no release is required
 //	Permanent bool          a retry will also fail, because of a wrong password, a missing permission, a
-//	                        replica, or a key of the wrong type; replica, authentication and TLS errors are
-//	                        not permanent if the node has worked before
+//	                        key of the wrong type, or a server that is a replica; replica, authentication
+//	                        and TLS errors are not permanent if the node has worked before
 //	Repeated  bool          the request was sent twice because a connection failed; the first copy may still
 //	                        take effect, so a release is required even if the request was refused
 //	Behind    bool          the quarantine has elapsed, but the node grants no requests until it catches up by
@@ -194,14 +198,14 @@ type MessageKind = protocol.MessageKind
 const (
 	// Granted reports that the key was handed off and now contains Value.
 	Granted MessageKind = protocol.MessageGranted
-	// Free notifies the first waiter that the key was released. Value is the waiter's value, and Next is its name in
-	// the queue ([QueueEntry].Waiter).
+	// Free notifies the first waiter that the key was released. Value is the waiter's value, and Next is the waiter's
+	// name in the queue ([QueueEntry].Waiter).
 	Free MessageKind = protocol.MessageFree
 	// Waits notifies a lock's holder that the key has a waiter. Value is the holder's value, and Next identifies the
 	// waiter.
 	Waits MessageKind = protocol.MessageWaits
-	// Idle notifies a multi-lock waiter that an earlier multi-lock waiter has left the lock or permits unused for the
-	// maximum time allowed. Value is the notified waiter's value.
+	// Idle notifies a multi-lock waiter that an earlier multi-lock waiter has reserved the lock or permits for the
+	// maximum time allowed without acquiring them. Value is the notified waiter's value.
 	Idle MessageKind = protocol.MessageIdle
 	// LongIdle is like Idle, but is sent after a longer period, at which point even a Fair multi-lock yields.
 	LongIdle MessageKind = protocol.MessageLongIdle

@@ -3,7 +3,8 @@ package node
 import "github.com/quorumlock/redlock/internal/protocol"
 
 // Op is a small integer that identifies the operation of a [Request]. Its String() method returns the operation name
-// used in errors.
+// used in errors. In the documentation of each operation, names such as Key, Other and Live refer to fields of
+// [Request] or [Reply].
 //
 // A Node replies to an unsupported operation with an Unknown vote and Permanent set.
 type Op = protocol.Op
@@ -26,12 +27,12 @@ const (
 	// If Repair is set, a missing key is recreated. In that case the reply has Repaired set and an Unknown vote, and
 	// the node does not count toward the quorum until the next renewal.
 	Extend Op = protocol.OpExtend
-	// Release deletes Key if it contains Value, and is refused otherwise. Other is used only to roll back a failed
-	// Resume, and specifies the value that the Resume replaced. That value is restored unless it has been released in
-	// the meantime.
+	// Release deletes Key if it contains Value, and is refused otherwise. The Other field is used only to roll back a
+	// failed Resume, and specifies the value that the Resume replaced. That value is restored unless it has been
+	// released in the meantime.
 	Release Op = protocol.OpRelease
-	// Expire is like Release, but prevents other clients from acquiring Key for the duration Live. During this time the
-	// key contains Next, a placeholder value with no owner. The operation is required only for MinHold.
+	// Expire is like Release, but prevents other clients from acquiring Key for the duration specified by Live. During
+	// this time the key contains Next, a placeholder value with no owner. The operation is required only for MinHold.
 	Expire Op = protocol.OpExpire
 	// Resume changes the value of Key from Other to Value and sets the TTL. The reply is the same as for Acquire.
 	Resume Op = protocol.OpResume
@@ -41,8 +42,8 @@ const (
 	// Readers lists the values of up to 100 readers, or of all readers if Held is set.
 	Inspect Op = protocol.OpInspect
 	// Force deletes Key regardless of its value, and is granted if the key existed. It does not delete keys of a Redis
-	// type that locks do not use. If All lists values for Key, a node should delete only the listed values, so that a
-	// delayed request does not affect later holders.
+	// type that locks do not use. If the All field contains values for Key, a node should delete only the listed
+	// values, so that a delayed request does not affect later holders.
 	Force Op = protocol.OpForce
 	// Scan lists the lock keys that match the pattern in Other, and returns them in Keys. If the reply's State is More,
 	// repeat the request with Value set to the reply's Key.
@@ -63,7 +64,7 @@ const (
 	//	Free         the free slots; a free lock is reported as slot 0
 	//	Left         the time until the next held key may expire
 	//	QueueEntries the first queue entries of other Lockers
-	//	Handed       the keys handed off to any of the request's entries, and possibly other keys that belong
+	//	Handed       the keys handed off to waiters listed in the request, and possibly other keys that belong
 	//	             to the Locker
 	//	Token        for a semaphore, an upper bound on the tokens of its permits on this node
 	//
@@ -74,17 +75,17 @@ const (
 	// is empty. Token is the proposed fencing token. If Slots is set, Key is a semaphore slot. A key is never handed
 	// off for longer than the node's MaxTTL.
 	//
-	// If Suffix is set, the key is handed off to the Locker that owns Next, even if that waiter has just left the
-	// queue. The new value then consists of the first 30 bytes of the waiter's value, Suffix, and the waiter's
-	// metadata. If that Locker has no remaining waiters, a lock may be handed off to the first waiter instead.
+	// If Suffix is set, the key is handed off to the Locker of the waiter identified by Next, even if that waiter has
+	// just left the queue. The new value then consists of the first 30 bytes of the waiter's value, Suffix, and the
+	// waiter's metadata. If that Locker has no remaining waiters, a lock may be handed off to the first waiter instead.
 	Pass Op = protocol.OpPass
-	// Enter adds Value to the wait queue of Key for the duration Live. Token is the ticket that determines the position
-	// in the queue; if it is 0, the request is read-only. TTL is the lock TTL requested by the waiter (see
+	// Enter adds Value to the wait queue of Key for the duration specified by Live. Token is the ticket that determines
+	// the position in the queue; if it is 0, the request is read-only. TTL is the lock TTL requested by the waiter (see
 	// [QueueEntry]).
 	//
-	// Enter is granted if the key contains Value. The reply includes Holder, Left and Now, and First reports whether
-	// the waiter is at the head of the queue. A reader is considered first if no writer holds the key or is queued
-	// ahead of it.
+	// Enter is granted if the key contains Value. The reply includes Holder, Left and Now. Its First field reports
+	// whether the waiter is at the head of the queue. A reader is considered first if no writer holds the key or is
+	// queued ahead of it.
 	Enter Op = protocol.OpEnter
 	// Leave removes Value from the wait queue of Key. Unless Held is set, it also releases the key if the key contains
 	// Value. TTL is the same as in the corresponding Enter. The next waiter receives a [Free] message if it can now
@@ -109,12 +110,12 @@ const (
 // These operations control whether a node is allowed to vote.
 const (
 	// Mark reads the state that another node needs in order to resume voting after a quarantine. It is granted if this
-	// node has caught up, meaning that it has a lower bound for its own fencing tokens. The reply includes Now and
-	// MaxTTL, the node's highest token counter in Token, and the longest possible TTL of any lock on the node in Left.
+	// node has caught up, meaning that it has a token floor. The reply includes Now and MaxTTL. Its Token is the node's
+	// highest token counter, and Left is the longest possible TTL of any lock on the node.
 	Mark Op = protocol.OpMark
 	// Settle completes a node's catch-up: it lifts the quarantine and ensures that the node's future fencing tokens are
 	// greater than Token. Use it when the node replies with Behind set. Before sending it, first send a Survey to this
-	// node and then read the other nodes. The following Request fields have special meanings:
+	// node and then query the other nodes. The following Request fields have special meanings:
 	//
 	//	Other      the Now value from the Survey reply; the quarantine must have elapsed by that time
 	//	Next       optional; the MaxTTL in ms from the Survey reply; the node refuses the request if its

@@ -16,8 +16,8 @@ type Command = wire.Command
 // or numbers. ok is false if the command is not a Node operation.
 func ParseCommand(words []any) (c Command, ok bool) { return wire.ParseCommand(words) }
 
-// ParseReply decodes a server's response to a request in the same way as [Redis]. It does not verify that the response
-// belongs to the request.
+// ParseReply decodes a server's response to a request in the same way as a [Redis] node. It does not verify that the
+// response belongs to the request.
 func ParseReply(req Request, answer Result, rules Rules) Reply {
 	return wire.ParseReply(&req, wire.WithoutReceipt(answer), &rules)
 }

@@ -33,24 +33,24 @@ type ReplyHandler = protocol.ReplyHandler
 // This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) HasOneServer() bool { return r.transport().Placement() == keyspace.OneServer }
 
-// ExpectedLag estimates how much longer the node's quarantine will last to account for a replaced master. It returns
-// [Redis.FailoverLag], or 0 for a Redis Cluster hash slot if the other servers are expected to confirm that they do not
-// own the slot. The estimate is used in messages and is not a guarantee.
+// ExpectedLag estimates the time added to the node's quarantine because a replaced master may still accept writes. It
+// returns [Redis.FailoverLag], or 0 for a Redis Cluster hash slot if the other servers are expected to confirm that
+// they do not own the slot. The estimate is used in messages and is not a guarantee.
 //
 // This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) ExpectedLag() time.Duration { return r.transport().ExpectedLag() }
 
 // NewFor reports whether the fleet appears to be new. This is the case if every node that shares the same Peers has
-// responded, none was voting at its first response, and none has stopped voting since. age is the time since the last
-// node first responded. A fleet that lost all of its data before that point also appears new.
+// responded, none was voting when it first responded, and none has since started and then stopped voting. age is the
+// time since the last node first responded. A fleet that lost all of its data before that point also appears new.
 //
 // This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) NewFor() (age time.Duration, isNew bool) { return r.transport().NewFor() }
 
 // Rejoin performs the next step needed for a server to resume voting, which normally happens in the background. If the
-// server is empty, Rejoin starts its quarantine. If the quarantine has elapsed, it calls Options.Behind and returns
-// true. Check must already have been called on every node in the fleet. Rejoin sends no request if Check found that the
-// server was voting or unreachable.
+// server is new or has lost its data, Rejoin starts its quarantine. If the quarantine has elapsed, it calls
+// Options.Behind and returns true. Check must already have been called on every node in the fleet. Rejoin sends no
+// request if Check found that the server was voting or unreachable.
 //
 // This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) Rejoin(ctx context.Context) (behind bool) { return r.transport().Rejoin(ctx) }

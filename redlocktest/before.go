@@ -25,9 +25,9 @@ import (
 //
 // [Node.URL] contains the username and password from the original URL, so do not log it. Each proxy listens on
 // 127.0.0.1 without TLS, and handles TLS and Sentinel discovery on behalf of its clients. Any local process can
-// therefore reach the master using the proxy's client certificate and socket access. If the password is specified as
-// redis://secret@host, or in a Sentinel URL without sentinel_password, the proxy also authenticates, so local processes
-// do not need the password.
+// therefore reach the master through the proxy, without its own client certificate or permission to access the master's
+// Unix socket. If the password is specified as redis://secret@host, or in a Sentinel URL without sentinel_password, the
+// proxy also authenticates, so local processes do not need the password.
 //
 // For a Redis Cluster, the fleet has one node for each voter (a hash slot that acts as a node), and each proxy forwards
 // to the current master of its hash slot. Connect to a cluster fleet using its URLs. The hash slot and the namespace,

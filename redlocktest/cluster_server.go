@@ -6,8 +6,8 @@ import "github.com/quorumlock/redlock/redlocktest/internal/cluster"
 //
 // It supports the [Node] methods Addr, Client, Running, Kill, Restart, RestartEmpty, Pause and Resume. Both Restart and
 // RestartEmpty preserve the server's cluster membership. The Proxied and Tapped options add support for network faults,
-// and Tapped also enables Tap. Both affect client connections, including connections from replicas, but not the cluster
-// bus.
+// and Tapped also enables Tap. Network faults and taps affect client connections, including connections from replicas,
+// but not the cluster bus.
 type ClusterServer struct {
 	*Node
 	member *cluster.Member

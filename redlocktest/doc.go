@@ -7,8 +7,8 @@
 //		redlocktest.Lose(t, locker, "orders/42") // the job must stop now
 //	}
 //
-// An application that creates its own Locker can be tested without changes. It works with plain miniredis, and can
-// acquire locks on a real test server immediately after a call to [BootstrapThrowAway].
+// An application that creates its own Locker can be tested without changes. Its Locker works with plain miniredis, and
+// can acquire locks on a real test server immediately after a call to [BootstrapThrowAway].
 //
 // # Fleets
 //

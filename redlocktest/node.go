@@ -99,9 +99,9 @@ func (n *Node) Resume() {
 	n.server.Resume()
 }
 
-// Delay adds a latency of d in each direction to all subsequent traffic, which increases the round-trip time by twice
-// d. It does not affect ordering, throughput or connection setup. Delay(0) removes the latency. The latency is exactly
-// d in a synctest bubble, and at least d elsewhere.
+// Delay adds a latency of d in each direction to all subsequent traffic, which increases the round-trip time by 2*d. It
+// does not affect ordering, throughput or connection setup. Delay(0) removes the latency. The latency is exactly d in a
+// synctest bubble, and at least d elsewhere.
 //
 // For a real process, Delay panics without the Proxied option.
 func (n *Node) Delay(d time.Duration) {
@@ -158,8 +158,8 @@ func (n *Node) requireProxy(method string) *proxy {
 }
 
 // Options returns a new set of client options containing the node's address and, for a Piped node, its dialer. All
-// other settings use the go-redis defaults. Use Options instead of copying the options of an existing client, which
-// causes go-redis to report errors.
+// other settings use the go-redis defaults. Use this method to configure new clients, because go-redis reports errors
+// if you copy the options of an existing client.
 func (n *Node) Options() *redis.Options {
 	if n.externalURL != "" {
 		proxy, _ := address.Parse(n.externalURL) // Before has made the URL.

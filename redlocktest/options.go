@@ -18,8 +18,9 @@ const (
 	// lock service must at a minimum tolerate this case.
 	None Persistence = iota
 	// Everysec sets appendonly yes and appendfsync everysec. A killed process may lose its last two seconds of writes,
-	// because Redis postpones writing to the file while an fsync is in progress (see aof_buffer_length in INFO). The
-	// kernel retains data that Redis has already written, so only PowerLoss loses more. An embedded node loses no data.
+	// because Redis postpones writing to the file while an fsync is in progress (see aof_buffer_length in INFO). Data
+	// that Redis has already written to the file is retained by the kernel after Kill, but can be discarded by
+	// PowerLoss. An embedded node loses no data.
 	Everysec
 	// Always sets appendonly yes and appendfsync always. No acknowledged write is lost.
 	Always

@@ -22,13 +22,13 @@ import (
 // the clients, and closing the Locker leaves them open. Close the Locker before closing the clients.
 //
 // The Locker uses dedicated connections, so the client never retries or caches its requests, or routes them to a
-// replica. Allow for four such connections in BlockingPoolSize.
+// replica. Make sure that each client's BlockingPoolSize leaves four connections available for the Locker.
 //
 // An existing client does not expose its options or sockets, which results in three differences from New:
 //
-//   - Unlock waits for each node to reply, rather than only for the request to be written. An unresponsive node
-//     therefore delays each of the next few calls by one node timeout until it is marked as down, and WithEarlyUnlock
-//     does not reduce latency.
+//   - Unlock waits for each node to reply, rather than only for the request to be written. WithEarlyUnlock therefore
+//     does not reduce latency. An unresponsive node delays each of the next few Unlock calls by one node timeout, until
+//     the node is marked as down.
 //   - Only one batch is in flight per node, so concurrent calls over a high-latency link take up to one additional
 //     round trip.
 //   - The Locker cannot read SelectDB. Package multilock therefore treats the same lock name in two databases on the

@@ -1,4 +1,4 @@
-// Cron runs a scheduled job on one of three replicas, not necessarily the same replica each time. When a replica
+// Cron runs a scheduled job on one of three hosts, not necessarily the same host each time. When a host
 // crashes during the job, another takes over. See runner.go for the implementation.
 package main
 
@@ -25,7 +25,7 @@ func scenario(ctx context.Context, s *stage.Stage) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var started atomic.Int64
-	var replicas sync.WaitGroup
+	var hosts sync.WaitGroup
 	for i := range 3 {
 		host := s.Host()
 		hostCtx, crash := context.WithCancel(ctx)
@@ -36,19 +36,19 @@ func scenario(ctx context.Context, s *stage.Stage) error {
 				cancel()
 				return errors.New("example finished")
 			}
-			fmt.Printf("replica %d starts the run scheduled for %s\n", i+1, due.Format("15:04:05.0"))
+			fmt.Printf("host %d starts the run scheduled for %s\n", i+1, due.Format("15:04:05.0"))
 			_, err := tx.ExecContext(ctx, `INSERT INTO report VALUES ($1)`, due.UnixMilli())
 			if run == 2 {
-				fmt.Printf("replica %d crashes during the job\n", i+1)
+				fmt.Printf("host %d crashes during the job\n", i+1)
 				host.Disconnect()
 				crash()
-				return errors.New("replica crashed")
+				return errors.New("host crashed")
 			}
 			return err
 		}}
-		replicas.Go(func() { r.run(hostCtx) })
+		hosts.Go(func() { r.run(hostCtx) })
 	}
-	replicas.Wait()
+	hosts.Wait()
 
 	var reports, runs int
 	err := s.DB.QueryRow(`SELECT count(*), (max(due) - min(due)) / $1 + 1 FROM report`, interval.Milliseconds()).Scan(&reports, &runs)

@@ -12,17 +12,17 @@ import (
 
 const schema = `CREATE TABLE done (job TEXT NOT NULL, due BIGINT NOT NULL, PRIMARY KEY (job, due))`
 
-// runner executes a scheduled job on one of any number of replicas.
+// runner executes a scheduled job on one of any number of hosts.
 //
-// When a run is due, every replica waits for the lock. The holder queries the done table and executes any
-// outstanding runs, so most replicas find nothing to do. If a replica crashes during the job, another acquires the
+// When a run is due, every host waits for the lock. The holder queries the done table and executes any
+// outstanding runs, so most hosts find nothing to do. If a host crashes during the job, another acquires the
 // lock one TTL later and restarts that run.
 //
-// The lock prevents replicas from doing the same work concurrently. The primary key prevents a run from being
-// committed twice, even if a suspended replica loses its lock, because the job's writes and its completion record
+// The lock prevents hosts from doing the same work concurrently. The primary key prevents a run from being
+// committed twice, even if a suspended host loses its lock, because the job's writes and its completion record
 // share a transaction. Side effects outside the database may still be repeated, so use an idempotency key for them.
 //
-// Missed runs are executed in order. A replica whose clock is ahead runs the job correspondingly early.
+// Missed runs are executed in order. A host whose clock is ahead runs the job correspondingly early.
 type runner struct {
 	locker   *redlock.Locker
 	db       *sql.DB
@@ -41,7 +41,7 @@ func (r *runner) run(ctx context.Context) {
 			return
 		}
 		err := redlock.ErrLost
-		for errors.Is(err, redlock.ErrLost) { // Another replica may have taken over. Reacquire and check again.
+		for errors.Is(err, redlock.ErrLost) { // Another host may have taken over. Reacquire and check again.
 			err = r.locker.Do(ctx, "cron/"+r.name, func(ctx context.Context, _ *redlock.Lock) error { return r.catchUp(ctx, due) })
 		}
 		if err != nil && ctx.Err() == nil {

@@ -19,8 +19,8 @@ type account struct {
 	id int
 }
 
-// balance reads the balance and records the token. Otherwise, a previous holder could write after this read, and
-// the caller would overwrite that update.
+// balance reads the balance and records the token. If the token were not recorded, a previous holder could write after
+// this read, and the caller would overwrite that update.
 func (a account) balance(ctx context.Context, token uint64) (int, error) {
 	return fenced(a.db.QueryRowContext(ctx, `UPDATE account SET token = $1 WHERE id = $2 AND token <= $1 RETURNING balance`, token, a.id))
 }

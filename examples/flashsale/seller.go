@@ -34,8 +34,8 @@ type seller struct {
 // buy places an order and charges the customer, or returns errSoldOut. Retry after any other error: buy reuses an
 // existing order and charges for it only once.
 //
-// The card is charged outside the lock, after the order is committed. Work under the lock is retried if the lock is
-// lost, and the retry may find that the vouchers are sold out.
+// The card is charged outside the lock, after the order is committed. Charging under the lock would be unsafe: if the
+// lock is lost, the work is retried and may find that the vouchers are sold out.
 func (s *seller) buy(ctx context.Context, customer int) error {
 	for {
 		order, err := s.lockAndOrder(ctx, customer)
