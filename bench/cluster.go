@@ -137,7 +137,7 @@ var clusterFaults = []clusterFault{
 // clusterPauses measures how long grants pause when one master fails, and whether held locks outlast that.
 func clusterPauses(r *run) {
 	faults := slices.DeleteFunc(slices.Clone(clusterFaults), func(f clusterFault) bool { return !r.selects(f.name) })
-	measured := r.inTurns("faults of a cluster", len(faults), func(i int) numbers { return r.outlast(faults[i]) })
+	measured := r.inTurns("cluster faults", len(faults), func(i int) numbers { return r.outlast(faults[i]) })
 	for i, fault := range faults {
 		s := measured[i]
 		r.set(fault.name, "new names", "$median / $longest", numbers{"median": s.median("new"), "longest": s.max("new")})
