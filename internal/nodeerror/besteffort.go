@@ -9,7 +9,7 @@ import (
 // setting that makes the server safe.
 const BestEffortAdvice = "alternatively, if locks only prevent duplicate work, " +
 	"use WithBestEffort or ?guard=best-effort: in that mode a restart, " +
-	"failover or eviction can give a lock two holders, and there are no fencing tokens"
+	"failover or eviction can give the same lock to two clients, and there are no fencing tokens"
 
 // UnsafeServer returns the ErrConfig for a server on which the restart guard or tokens cannot work. It names both
 // ways out: remedy, which makes the server safe, and best effort.

@@ -54,7 +54,7 @@ var (
 	ErrEvicted = fmt.Errorf("%w: %s", ErrQuarantine, causeEviction)
 	// ErrNoValidEpoch is the ErrQuarantine of a node without a valid epoch (its membership record). A
 	// client has yet to write one, which starts the quarantine.
-	ErrNoValidEpoch = fmt.Errorf("the node has just joined the fleet and is %w", ErrQuarantine)
+	ErrNoValidEpoch = fmt.Errorf("the node has just joined or rejoined the fleet and is %w", ErrQuarantine)
 	// ErrCatchingUp means that the node's quarantine is over, but the node does not vote yet. It must
 	// first learn from the other nodes how high the fencing tokens are, and which long locks exist.
 	ErrCatchingUp = errors.New(
@@ -64,7 +64,7 @@ var (
 	ErrResumeInProgress = errors.New("another Resume of this lock is in progress and may still fail: try again")
 	// ErrRecentlyPromoted means that the node has a new master, while the old one may still grant locks.
 	ErrRecentlyPromoted = errors.New("the server was recently promoted and the previous master may still grant " +
-		"locks, or it has evicted keys, which is treated like a promotion with Sentinel and Redis Cluster")
+		"locks (with Sentinel or Redis Cluster, key eviction also causes this error)")
 	// ErrEvictsUnguarded means that the node has evicted keys while the client's restart guard is off.
 	// Without the guard there is no quarantine after which the node could vote again.
 	ErrEvictsUnguarded = fmt.Errorf("%w: the node has evicted keys and may have lost locks: "+

@@ -18,11 +18,11 @@ import (
 const (
 	permissionsAdvice = "the ACL user needs +info +eval +evalsha, the commands used by the lock scripts (+set +get " +
 		"+del +pttl +pexpire +time +zadd +zscore +zrevrange +zrangebyscore +zrem +exists +scan +publish), " +
-		"+subscribe and the channels &" + keyspace.LibraryPattern +
-		" for release notifications, and access to the lock keys and to " + keyspace.LibraryPattern +
-		"; a namespace requires the keys and channels with that prefix; " +
+		"and access to the lock keys and " + keyspace.LibraryPattern +
+		"; release notifications require +subscribe and &" + keyspace.LibraryPattern +
+		"; a namespace requires access to the keys and channels that begin with the namespace; " +
 		"the witness guard requires +object|encoding +append; " +
-		"a cluster requires the keys and channels that begin with " +
+		"a cluster requires access to the keys and channels that begin with " +
 		keyspace.HashTagPrefix + ", and +spublish +ssubscribe"
 	unknownCommandAdvice = "the node does not support this command: the command was renamed, " +
 		"or the server is a Sentinel or is not Redis"
@@ -91,7 +91,7 @@ var knownServerErrors = []knownServerError{
 	{prefix: "This Redis command is not allowed from script", advice: scriptCommandAdvice},
 	// Without fencing, the handshake accepts a Redis that lacks ZADD GT. Locks above the MaxTTL then fail with this text.
 	{prefix: "syntax error", advice: "the restart guard requires ZADD GT (added in Redis 6.2) for this operation: " +
-		"use Redis 7 or newer, or Valkey; " +
+		"use Redis 7 or later, or Valkey; " +
 		BestEffortAdvice},
 	{prefix: "DENIED", advice: "the node is in protected mode: configure a password or bind address on the server"},
 }

@@ -28,7 +28,7 @@ var (
 
 // ReplicasMissing returns the ErrReplicaMissing of a master that has a replica, but lacks two or more.
 func ReplicasMissing(namespace keyspace.Namespace) error {
-	return fmt.Errorf("%w, and with at least one other replica: start the replicas, "+
+	return fmt.Errorf("%w, and at least one other replica is also missing: start the replicas, "+
 		"or run `redlock init%s --recount-replicas` if they were permanently removed",
 		ErrReplicaMissing, namespace.Flag())
 }

@@ -39,8 +39,8 @@ func (c *call) giveUpIfAlwaysLate(bid *claim.Bid, refusal *claim.Refusal) {
 	}
 	refusal.Permanent = true
 	refusal.Err = errs.Detail(errs.ErrNoQuorum, fmt.Errorf(
-		"the nodes granted the lock too late %d times: an attempt took %v, but the lock is valid for only %v: "+
-			"increase its Lease or TTL",
+		"the nodes granted the lock too late in %d attempts: the last attempt took %v, "+
+			"but the lock is valid for only %v: increase its Lease or TTL",
 		c.late.count, elapsed.Round(time.Millisecond), validity))
 }
 
@@ -54,8 +54,8 @@ func (c *call) giveUpIfPartsAlwaysExpire(refusal *claim.Refusal) {
 	if c.late.count >= settings.MaxLateRounds {
 		refusal.Permanent = true
 		refusal.Err = errs.Detail(errs.ErrNoQuorum, fmt.Errorf(
-			"the nodes granted the lock too late %d times: part of the multi-lock expired before the rest was "+
-				"acquired: increase its Lease or TTL",
+			"the nodes granted the lock too late in %d attempts: part of the multi-lock expired before the rest "+
+				"was acquired: increase its Lease or TTL",
 			c.late.count))
 	}
 }

@@ -90,7 +90,7 @@ func (p *setPart) resolveOptionsAndCheckNames() []error {
 	faults := lockerSettings.ResolveLock(&p.options)
 	if p.options.Reentrant {
 		faults = append(faults, errors.New(
-			"Reentrant is not supported for multi-locks: acquire only the locks that ctx does not already hold"))
+			"Reentrant is not supported for multi-locks: omit the locks that the caller already holds"))
 	}
 	if len(p.names) > maxSetSize {
 		faults = append(faults, fmt.Errorf("too many lock names (%d): a multi-lock is limited to %d per Locker",

@@ -17,7 +17,7 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 		return nil, err
 	}
 	if value == "" || protocol.IsMarker(value) {
-		return nil, errs.Because(errs.ErrConfig, "Resume: invalid lock value")
+		return nil, errs.Because(errs.ErrConfig, "Resume: invalid lock value: pass the value returned by Lock.Detach")
 	}
 	options.Shared = protocol.IsReader(value)
 	c := a.newCall(ctx, options, name)

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-var errRepairBlocked = errors.New("the lock is missing from the node, and its key contains a different value")
+var errRepairBlocked = errors.New("cannot restore the lock on this node: the key contains a different value")
 
 // isBlockedRepair reports whether node i would have set the value again, had the key been free.
 func (b *Bid) isBlockedRepair(i int, reply *node.Reply) bool {

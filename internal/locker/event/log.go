@@ -54,8 +54,8 @@ func (l *backgroundLog) dropLine(handler slog.Handler) {
 }
 
 func (l *backgroundLog) warnOfDroppedLines(handler slog.Handler) {
-	warning := slog.NewRecord(time.Now(), slog.LevelWarn, "redlock: log records dropped because the logger was too slow",
-		0)
+	warning := slog.NewRecord(time.Now(), slog.LevelWarn,
+		"redlock: log records dropped because the logger was too slow", 0)
 	warning.AddAttrs(slog.Int64("count", l.dropped.Swap(0)))
 	_ = handler.Handle(context.Background(), warning)
 }

@@ -24,7 +24,7 @@ const bootstrapMargin = 10 * time.Millisecond
 
 // bootstrapObstacleByState maps each node state that prevents a Bootstrap to the explanation for the user.
 var bootstrapObstacleByState = map[node.State]string{
-	node.Epoch: "has an invalid epoch record: the node restarted, failed over, is in quarantine, " +
+	node.Epoch: "has been used before: it has restarted or failed over, is in quarantine, " +
 		"or is used by clients with a different node count",
 	node.Keys:    "contains keys that may be locks",
 	node.Evicted: "has evicted keys under an allkeys-* policy and may have lost locks",
@@ -165,7 +165,8 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 		return err
 	}
 	if vouched.Count(quorum.Granted) < a.group.Size() {
-		return errs.Detail(errs.ErrConfig, fmt.Errorf("%w: wait %v", errs.ErrVouchRefused, a.QuarantineDuration()))
+		return errs.Detail(errs.ErrConfig,
+			fmt.Errorf("%w: wait %v for the quarantine to end", errs.ErrVouchRefused, a.QuarantineDuration()))
 	}
 	a.tokens.Observe(vouch.Floor)
 	return nil

@@ -17,7 +17,7 @@ func TestBootstrapNamesItsObstacleAndOffersForceOnlyWhereThatHelps(t *testing.T)
 		says        string
 		offersForce bool
 	}{
-		node.Epoch:   {"node1: has an invalid epoch record", true},
+		node.Epoch:   {"node1: has been used before", true},
 		node.Keys:    {"node1: contains keys", true},
 		node.Evicted: {"node1: has evicted keys", true},
 		node.Replica: {"node1: is a replica", false},

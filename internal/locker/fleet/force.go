@@ -181,7 +181,8 @@ func (r fleetReading) checkNoNodeVotes() error {
 		return nil
 	}
 	return errs.Config([]error{fmt.Errorf("%d of %d nodes are already voting, so locks may be held: "+
-		"the remaining nodes start voting automatically after a quarantine of %v, which begins with a lock attempt",
+		"the remaining nodes start voting automatically after a quarantine of %v, "+
+		"which starts when a client first requests a lock",
 		r.voting, group.Size(), r.admin.QuarantineDuration())})
 }
 

@@ -49,7 +49,7 @@ func (a *Admin) ConfirmLayout(ctx context.Context, patience time.Duration) error
 			return errs.Detail(errs.ErrConfig, a.group.NodeError(i, reply.Err))
 		}
 	}
-	const need = "group 0 must confirm the number of groups before the first lock"
+	const need = "group 0 must confirm the number of groups before any lock can be acquired"
 	switch {
 	case broadcast.IsMajority(t.Replies, showsOwnLayout):
 		a.layoutConfirmed.Store(true)

@@ -12,7 +12,7 @@ import (
 
 var (
 	errSourceChanged = errors.New("the node lost data while its list of long locks was being read")
-	errKeysForbidden = errors.New("run a client with permission to read and write all lock keys")
+	errKeysForbidden = errors.New("to copy long locks, run a client with permission to read and write all lock keys")
 )
 
 // longLockPages reads the list of long locks of node i, page by page. An error ends the sequence.

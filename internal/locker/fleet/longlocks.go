@@ -92,6 +92,6 @@ func (a *Admin) explainWait(i int, plan catchUpPlan, obstacle error) {
 		return
 	}
 	a.group.Settings.Events.Logger.Warn(
-		"redlock: cannot copy long locks to a node, so it will not vote until they expire",
+		"redlock: cannot copy locks whose TTL exceeds MaxTTL to a node; the node will not vote until the locks expire",
 		"node", a.group.Nodes[i].Addr(), "ttl", plan.request.LongLockTTL, "error", obstacle)
 }

@@ -199,7 +199,7 @@ func (a *Admin) explainFloorFromClocks(plan catchUpPlan) error {
 		shortage = "are known to have retained their fencing tokens"
 	}
 	return fmt.Errorf(
-		"%d of the other nodes %s (%d required): token ordering across this recovery depends on the nodes' clocks",
+		"%d of the other nodes %s (%d required): the order of fencing tokens temporarily depends on the nodes' clocks",
 		plan.voters, shortage, a.requiredVoters())
 }
 

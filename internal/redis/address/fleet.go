@@ -26,8 +26,8 @@ func checkGroups(addresses []*Address) error {
 		}
 	}
 	if !isOneCluster(addresses) && len(addresses)%groups != 0 {
-		return fmt.Errorf("%d URLs cannot be divided into %d groups of equal size: list the nodes group by group, "+
-			"or use a single %s", len(addresses), groups, clusterForm)
+		return fmt.Errorf("%d URLs cannot be divided into %d groups of equal size: "+
+			"list the same number of nodes for each group, in group order, or use a single %s", len(addresses), groups, clusterForm)
 	}
 	return nil
 }

@@ -24,7 +24,8 @@ const (
 )
 
 var errSentinelCutOff = errors.New("a Sentinel has lost contact with all other Sentinels and with two replicas, " +
-	"which may now have a different master (if they were permanently removed, run SENTINEL RESET '*' on that Sentinel)")
+	"which may now have a different master (if the unreachable servers were permanently removed, " +
+	"run SENTINEL RESET '*' on that Sentinel)")
 
 // masterFinder finds the master of one group by asking all its Sentinels. Any single Sentinel may have missed a
 // failover, so a client that kept the first to answer, as go-redis does, could stay with a replaced master for ever.

@@ -100,7 +100,7 @@ func (d *draft) resolveEndpoints(a *Address, s *settings) error {
 		a.endpoints = []string{d.path}
 	case len(d.endpoints) > 1:
 		return errors.New("the connection string lists multiple hosts, but a node is a single master: " +
-			"specify each host with its own options; for a cluster, use " + clusterForm)
+			"use a separate connection string for each master; for a cluster, use " + clusterForm)
 	case d.isConnectionString && a.tls != nil:
 		a.endpoints = []string{d.endpoints[0].withDefaults(azureTLSPort)}
 	default:

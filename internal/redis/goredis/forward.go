@@ -32,7 +32,7 @@ var (
 	errOvertaken = errors.New("a hook retried a pipeline after later pipelines had been written: " +
 		"this retry was dropped to preserve command order, and subsequent retries will be sent")
 	errHooksReturned = errors.New(
-		"a hook forwarded a pipeline after returning: the pipeline was dropped to preserve command order")
+		"a pipeline hook called next after the hook had returned: the pipeline was dropped to preserve command order")
 )
 
 // hookChain runs the program's hooks around one pipeline of a dedicatedConn at a time. The pipeline starts on a redis.Conn

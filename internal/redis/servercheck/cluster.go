@@ -73,7 +73,7 @@ func (v ClusterView) checkMasterCount() error {
 	if len(masters) >= MinClusterMasters {
 		return nil
 	}
-	fault := fmt.Sprintf("a quorum requires at least %d masters, but the cluster has %d",
+	fault := fmt.Sprintf("quorum locking requires at least %d masters, but the cluster has %d",
 		MinClusterMasters, len(masters))
 	const advice = "add shards, or use the cluster as a single node with ?voters=1 (ClusterOptions.Voters), " +
 		"which has weaker guarantees: see docs/safety.md"

@@ -10,6 +10,6 @@ import (
 // whenever the first reply of a pipeline is READONLY, but the pipelines of a node begin with INFO, which a replica answers.
 // The script has no key, so that it needs no right to one.
 func LeaveDemotedMaster(ctx context.Context, conn driver.Conn) {
-	const script = "return {err = 'READONLY redlock has found a replica, and asks for a new connection'}"
+	const script = "return {err = 'READONLY redlock is connected to a replica: forcing a reconnect'}"
 	_, _ = Query(ctx, conn, []any{"eval", script, 0}) // The next handshake shows whether it has helped.
 }

@@ -37,9 +37,9 @@ func HookPrefix(ctx context.Context, conn driver.Conn, space keyspace.NodeSpace)
 	movesHashSlot := space.HashTag != "" && strings.Contains(prefix, "{")
 	if !isPrefixed || second != first || movesHashSlot {
 		return "", nodeerror.UnsafeServer(
-			fmt.Sprintf("a client hook rewrites two occurrences of key %q to %q and %q, "+
-				"which the lock scripts cannot reproduce", key, first, second),
-			"use a client without that hook on all hosts, and use WithNamespace to isolate applications")
+			fmt.Sprintf("a client hook rewrites key %q in a way that the lock scripts cannot reproduce "+
+				"(two copies of the key became %q and %q)", key, first, second),
+			"on every host, use a client without that hook, and use WithNamespace to isolate applications")
 	}
 	return prefix, nil
 }

@@ -19,7 +19,7 @@ const proxyAdvice = "if this is a proxy such as twemproxy or Envoy's redis_proxy
 
 // ErrClosesOnInfo means that the server is a proxy which closes the connection on each command that it does not know.
 var ErrClosesOnInfo = nodeerror.UnsafeServer(
-	"the server responds to PING but closes the connection on INFO, which is required to validate the server",
+	"the server responds to PING but closes the connection on INFO commands, which are required to validate the server",
 	proxyAdvice)
 
 var (

@@ -17,8 +17,8 @@ func (d Description) CheckVersion(ctx context.Context, conn driver.Conn, rules *
 	var lack string
 	switch {
 	case isOlderThan(d.version, 5, 0) && (rules.Guard || rules.Fencing):
-		lack = "which does not allow scripts to write after calling TIME, " +
-			"as the restart guard and fencing tokens require"
+		lack = "but the restart guard and fencing tokens require a version " +
+			"that allows scripts to write after calling TIME"
 	case isOlderThan(d.version, 6, 2) && rules.Fencing:
 		lack = "but fencing tokens require ZADD GT, added in Redis 6.2 (WithoutFencing disables them)"
 	default:
@@ -31,7 +31,8 @@ func (d Description) CheckVersion(ctx context.Context, conn driver.Conn, rules *
 	if err == nil || !strings.Contains(err.Error(), "syntax error") {
 		return err
 	}
-	return nodeerror.UnsafeServer(fmt.Sprintf("the server is Redis %s, %s", d.version, lack), "use Redis 7 or newer, or Valkey")
+	return nodeerror.UnsafeServer(fmt.Sprintf("the server is Redis %s, %s", d.version, lack),
+		"use Redis 7 or later, or Valkey")
 }
 
 // isOlderThan compares a version such as "6.0.16" with a release. A version that cannot be read is not older.

@@ -38,8 +38,8 @@ func TestOnlyWhatAnOldServerCannotServeIsRefused(t *testing.T) {
 		{"6.0.20", protocol.Rules{Guard: true}, syntaxError, ""},
 		{"5.0.14", both, syntaxError, "require ZADD GT"},
 		{"5.0.14", protocol.Rules{Guard: true}, syntaxError, ""},
-		{"4.0.14", protocol.Rules{Guard: true}, syntaxError, "does not allow scripts to write after calling TIME"},
-		{"4.0.14", protocol.Rules{Fencing: true}, syntaxError, "does not allow scripts to write after calling TIME"},
+		{"4.0.14", protocol.Rules{Guard: true}, syntaxError, "a version that allows scripts to write after calling TIME"},
+		{"4.0.14", protocol.Rules{Fencing: true}, syntaxError, "a version that allows scripts to write after calling TIME"},
 		{"4.0.14", protocol.Rules{}, syntaxError, ""},
 		// Another implementation reports an old version, but has the command.
 		{"4.0.0", both, nil, ""},

@@ -142,7 +142,7 @@ func TestBootstrapAfterALoss(t *testing.T) {
 				t.hasNoVote(l, i)
 			}
 			t.eventually("quarantine", func() bool { return t.get(t.Node(i), keyspace.Epoch) != "" })
-			t.fails(t.locker(long).Bootstrap(t.ctx()), redlock.ErrConfig, t.Node(i).Addr(), "has an invalid epoch record")
+			t.fails(t.locker(long).Bootstrap(t.ctx()), redlock.ErrConfig, t.Node(i).Addr(), "has been used before")
 		}
 	})
 }

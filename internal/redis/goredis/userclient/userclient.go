@@ -37,8 +37,8 @@ func CheckFields(client redis.UniversalClient) error {
 	if len(unreadable) == 0 {
 		return nil
 	}
-	return fmt.Errorf("cannot read %s of a %T in go-redis %s: upgrade redlock, or downgrade go-redis",
-		strings.Join(unreadable, " or "), client, redis.Version())
+	return fmt.Errorf("failed to inspect a %T from go-redis %s: cannot read %s: upgrade redlock, or downgrade go-redis",
+		client, redis.Version(), strings.Join(unreadable, " or "))
 }
 
 // fieldOf returns a field of the struct to which value leads, or the zero Value if there is none.

@@ -30,7 +30,7 @@ func (e *eviction) recordEvictionPolicy(policy, evictedKeys string) {
 			loss = "stops voting and may lose locks with a TTL above the MaxTTL"
 		}
 		warning := fmt.Errorf("the node evicts keys when its memory is full (maxmemory-policy %s), "+
-			"after which it %s: set noeviction, or make sure that it never reaches its memory limit", policy, loss)
+			"after which it %s: set maxmemory-policy noeviction, or keep the node below its memory limit", policy, loss)
 		e.transport.AfterUnlockLocked(func() { e.options.OnEvictionPolicy(e.options.Name, warning) })
 	}
 	e.policy = policy

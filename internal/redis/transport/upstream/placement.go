@@ -14,7 +14,7 @@ import (
 
 var (
 	errScanOfManyServers = errors.New("cannot list the keys of a cluster, Ring or proxy because they are spread " +
-		"across multiple servers; a Locker with cluster voters (redlock.NewCluster) can list its locks")
+		"across multiple servers; to list locks on a cluster, use redlock.NewCluster without best-effort mode")
 	errSetWithoutCommonTag = fmt.Errorf("%w: keys are spread across multiple servers, "+
 		"so the names in a multi-lock must share a hash tag: add a common {tag}, "+
 		"or acquire the locks one at a time in a fixed order", nodeerror.ErrConfig)
