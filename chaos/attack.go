@@ -55,8 +55,8 @@ import (
 //
 //   - WithTTL is overridden by cfg.TTL, or by the TTL in cfg.Plan, so that a long TTL does not prolong the run. To test
 //     the application's actual TTL, set cfg.TTL, preferably in a synctest bubble with [redlocktest.Piped].
-//   - WithNodeTimeout is used if it is less than half the validity of a lock with that TTL. If it is not, or the option
-//     is absent, the node timeout is an eighth of the TTL, reduced further if WithDrift or WithMinQuarantine requires
+//   - WithNodeTimeout applies only if the timeout is less than half the validity of the suite's locks. Otherwise, and
+//     by default, the node timeout is an eighth of the TTL, reduced further if WithDrift or WithMinQuarantine requires
 //     it.
 //   - On nodes started by redlocktest, the TTL also overrides WithMaxTTL and WithMinQuarantine. If the nodes already
 //     store a different MaxTTL, Attack appends a suffix such as "chaos-600ms:" to the namespace, provided that the ACL
@@ -106,7 +106,7 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	// otherwise attack another fleet.
 	p.replayFormat = "redlock chaos replay %s --nodes URL,…" + strings.ReplaceAll(app.Keys.Namespace.Flag(), "%", "%%")
 	if canErase { // The command refuses plans that erase nodes.
-		p.replayFormat = "to replay: call cfg, err := chaos.Load(%q, cfg), then pass cfg and the same options to chaos.Attack"
+		p.replayFormat = "to replay: pass the Config returned by chaos.Load(%q, cfg) to chaos.Attack, with the same options"
 	}
 	open := func() (*redlock.Locker, error) { return openLocker(fleet, suiteOpts) }
 	p.Play = playWithSettings(fleet, open, suite)
@@ -140,8 +140,8 @@ func playWithSettings(fleet *redlocktest.Fleet, open procs.Opener, s *settings.L
 func openLocker(fleet *redlocktest.Fleet, opts []redlock.Option) (*redlock.Locker, error) {
 	addresses, _ := address.ParseList(fleet.URLs()) // The fleet has checked its URLs.
 	if address.GroupCount(addresses) > 1 {
-		return nil, errors.New("chaos: groups are not supported, because the suite tests a single fleet: remove " +
-			"?groups= from the URL and use a separate namespace for the test")
+		return nil, errors.New("chaos: the ?groups= URL parameter is not supported, because the suite tests a single fleet: " +
+			"remove it and use a separate namespace for the test")
 	}
 	if address.IsBestEffort(addresses) {
 		return nil, errors.New("chaos: the suite checks guarantees that best-effort mode does not " +

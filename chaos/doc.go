@@ -6,11 +6,11 @@
 //
 //   - [Attack] tests this library on your own fleet, with your own options.
 //   - [Judge] tests another lock implementation.
-//   - [Run] and [RunInTest] test this library on nodes that the suite provides. Programs that use them must call [Main]
-//     first.
+//   - [Run] and [RunInTest] test this library on nodes that the suite provides. Programs that use either function must
+//     call [Main] first.
 //   - [Replay] reruns a saved fault plan, and [Recheck] checks a saved history.
 //
-// The errors that these functions return do not include violations. Call [Found.Err] to find out whether a run passed.
+// These functions do not return an error when they find a violation. Call [Found.Err] to find out whether a run passed.
 //
 // # Concepts
 //
@@ -31,5 +31,5 @@
 //   - C4, server load: the number of scripts that a node runs is bounded by the number of acquisitions and the elapsed
 //     time.
 //
-// C1 is not enforced for plans that violate its assumptions, such as plans with a clock jump.
+// C1 is not required to hold for plans that violate its assumptions, such as plans with a clock jump.
 package chaos

@@ -63,8 +63,8 @@ type Cell struct {
 	C1, C2, C3, C4 report.Verdict
 }
 
-// Exhibit is an executed plan that a report can display as a timeline. Plan, File and Replay are set only if the plan
-// was saved.
+// Exhibit is an executed plan that a report can display as a timeline. The Plan, File and Replay fields are set only if
+// the plan was saved.
 type Exhibit struct {
 	Outcome
 	Seed uint64

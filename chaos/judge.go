@@ -58,8 +58,9 @@ type Taken struct {
 // contended lock, or if the fleet was created by [redlocktest.Before] and cannot be flushed. The data loss plan is
 // skipped if cfg.Plan is set, or if cfg.Faults is set and does not include [fault.Flush].
 //
-// After data loss, the lock must become available again within twice cfg.TTL plus 12 s. Increase cfg.TTL to the length
-// of the implementation's quarantine if the quarantine exceeds this limit, or if Subject.RoundTrip is set.
+// After data loss, the lock must become available again within twice cfg.TTL plus 12 s. Some implementations refuse
+// locks for a quarantine period after data loss. If that period exceeds this limit, or if Subject.RoundTrip is set,
+// increase cfg.TTL to match the period.
 func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subject) (*Found, error) {
 	if lock.Take == nil {
 		return nil, errors.New("chaos: Subject.Take must not be nil")
@@ -78,7 +79,7 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 	}
 	locker, target := &subjectLocker{Subject: lock, ttl: cfg.TTL}, &procs.Nodes{Fleet: fleet}
 	p.What = "the lock implementation " + lock.Name + " on your own nodes"
-	p.replayFormat = "to replay: call cfg, err := chaos.Load(%q, cfg), then pass cfg to chaos.Judge"
+	p.replayFormat = "to replay: pass the Config returned by chaos.Load(%q, cfg) to chaos.Judge"
 	p.Play = func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 		p.Fencing = p.Fencing && lock.Tokens
 		warmUp(ctx, p, locker)

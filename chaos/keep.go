@@ -98,9 +98,9 @@ func createPlanFile(dir string, p fault.Plan) (*os.File, error) {
 
 // Replay reruns the fault plan saved at path.
 //
-// The sim tier reproduces the history to the nanosecond, unless the plan uses semaphore permits or detached locks. The
-// stack tier reproduces the verdict and the order of the faults. Other tiers run the same plan, but the results may
-// differ.
+// The sim tier reproduces the history to the nanosecond, unless the plan uses semaphore permits or detached locks.
+// Fencing tokens may differ. The stack tier reproduces the verdict and the order of the faults. Other tiers run the
+// same plan, but the results may differ.
 //
 // Plans saved by Attack require your own nodes. Replay them with [Load] and [Attack] instead.
 func Replay(ctx context.Context, path string, cfg Config) (*Found, error) {

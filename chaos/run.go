@@ -45,12 +45,12 @@ type Config struct {
 	// a file saved by a failed run.
 	Plan string
 	// Floors sets the coverage minimums: the number of acquisitions, faults and other events that must occur across all
-	// plans. A run that does not meet them is inconclusive and fails. The default requires a few acquisitions and one
-	// fault.
+	// plans. A run that does not meet them is inconclusive and fails. The default requires a few acquisitions and,
+	// unless Plan specifies a plan without faults, one fault.
 	//
 	// A run with insufficient coverage is extended up to four times. The sim and stack tiers extend a run only if
-	// Floors is unset or Duration is set. If Duration is not set, these tiers waive a minimum of one fault when none of
-	// the generated plans contains a fault.
+	// Floors is unset or Duration is set. If neither Duration nor Faults is set and none of the generated plans
+	// contains a fault, these tiers ignore the requirement for one fault.
 	Floors check.Tally
 	// TimingWarnings downgrades minor timing findings (a short delay, an overtaken waiter or slightly excessive server
 	// load) to warnings, as redlock chaos does without --strict. [Found.Report] lists the warnings. They fail the run
@@ -194,7 +194,7 @@ func (cfg Config) plan(p Player, seed uint64) (plan fault.Plan, err error) {
 	default:
 		plan, err = fault.ParsePlan(cfg.Plan)
 		if err == nil && plan.Tier != string(cfg.Tier) {
-			err = errors.New("the plan requires tier " + plan.Tier)
+			err = fmt.Errorf("the plan requires tier %s, but this run uses tier %s", plan.Tier, cfg.Tier)
 		}
 	}
 	return plan.Slower(max(cfg.slowdown, 1)), err

@@ -102,7 +102,7 @@ func Kinds(t Tier) []fault.Kind {
 func (cfg Config) player() (Player, error) {
 	p, known := players[cfg.Tier]
 	if !known {
-		return p, fmt.Errorf("chaos: tier %q is not registered", cfg.Tier)
+		return p, fmt.Errorf("chaos: tier %q is not registered: check the name, or import the package that registers it", cfg.Tier)
 	}
 	p.Kinds = Kinds(cfg.Tier)
 	if work := cfg.work(); p.Works != nil && !slices.Contains(p.Works, work) || !slices.Contains(fault.Works(), work) {

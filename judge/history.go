@@ -115,13 +115,13 @@ func (h *history) readRecord(text []byte, line int) error {
 func (r record) endOfHold() (time.Duration, error) {
 	switch {
 	case r.End < r.Return:
-		return 0, errors.New("the hold ends before it begins")
+		return 0, errors.New("the hold record's end time is before its start time")
 	case r.How == "released": // The lock still claimed to be held at End, so the hold counts even beyond Until.
 		return r.End, nil
 	case r.How != "lost" && r.How != "crashed":
 		return 0, fmt.Errorf("unsupported value %q in the \"how\" field", r.How)
 	case r.Until == 0:
-		return 0, errors.New("the hold has no expiry")
+		return 0, errors.New("the hold record has no expiry time")
 	}
 	return min(r.End, r.Until), nil
 }

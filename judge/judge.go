@@ -86,6 +86,6 @@ func explain(holds []hold, info porcupine.LinearizationInfo) string {
 	if first == nil {
 		return "the history is not linearizable"
 	}
-	return fmt.Sprintf("the longest partial linearization excludes line %d, granted at %v with token %d",
+	return fmt.Sprintf("the longest partial linearization excludes the acquisition on line %d, granted at %v with token %d",
 		first.line, first.returned, first.token)
 }

@@ -88,7 +88,7 @@ func TestWhatCannotBeJudgedIsUndecided(t *testing.T) {
 		{fenced(good, writer(4, 5, 6, 2, `"name":""`)), "no name"},
 		{fenced(good, writer(4, 5, 6, 2, lostWithExpiry(0))), "no expiry"},
 		{fenced(good, writer(5, 4, 6, 2)), "returns before"},
-		{fenced(good, writer(4, 6, 5, 2)), "ends before"},
+		{fenced(good, writer(4, 6, 5, 2)), "end time is before"},
 	} {
 		got, reason := judge(strings.NewReader(c.history), patience)
 		if got != undecided || !strings.Contains(reason, c.reason) {
@@ -107,7 +107,7 @@ func TestCommand(t *testing.T) {
 		output        string
 	}{
 		{"", good, 0, "accepted"},
-		{"", fenced(writer(7, 8, 9, 3), writer(3, 4, 5, 2), writer(1, 2, 6, 1)), 1, "excludes line 3, granted at 4ns"},
+		{"", fenced(writer(7, 8, 9, 3), writer(3, 4, 5, 2), writer(1, 2, 6, 1)), 1, "excludes the acquisition on line 3, granted at 4ns"},
 		{"", fenced(writer(1, 2, 3, 0)), 1, "tokens do not rise"},
 		{"", "", 2, "undecided"},
 		{"-timeout 1ms", endless, 2, `undecided: "a": Porcupine did not finish`},

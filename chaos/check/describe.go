@@ -54,7 +54,7 @@ var kindDescriptions = []kindDescription{
 	{TooMuch, "a node ran more scripts than allowed"},
 	{Missing, "the history is incomplete"},
 	{Undecided, "a checker could not reach a verdict"},
-	{TooLittle, "insufficient test coverage"},
+	{TooLittle, "test coverage was insufficient"},
 }
 
 // Rank orders the kinds by severity. The most severe kind, DoubleGrant, has the lowest rank. Ranks are only meant to be

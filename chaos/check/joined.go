@@ -42,7 +42,7 @@ func (v *view) findIdleJoinedSets(calls []*call) {
 		for _, idle := range v.uncontendedWaits(c) {
 			if idle.to-idle.from > allowed && !v.toleratesLateSet(c, idle.from+allowed) {
 				v.found.add(Idle, about(c.Record),
-					"%s were free and uncontended from %v to %v, but the joined multi-lock call by %s kept waiting (limit %v)",
+					"%s were free and uncontended from %v to %v, but the multilock.Join call by %s kept waiting (limit %v)",
 					strings.Join(c.Names, " and "), idle.from, idle.to, who(c.Record), allowed)
 			}
 		}

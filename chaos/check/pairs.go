@@ -46,7 +46,7 @@ const (
 )
 
 // Pairs returns the pairs that a history exercises. A pair of features is exercised if both are in use at the same
-// time. A feature and a fault are exercised if the feature is in use while the fault is active.
+// time. A feature/fault pair is exercised if the feature is in use while the fault is active.
 func Pairs(h history.Header, records []history.Record) (met []Pair) {
 	plan, err := fault.ParsePlayedPlan(h.Plan)
 	if err != nil {

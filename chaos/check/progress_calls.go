@@ -201,7 +201,7 @@ func (v *view) overtaken(c *call, wait interval) bool {
 		return false
 	}
 	v.found.add(Overtaken, about(c.Record, later.Record),
-		"%s: %s could reach a quorum and waited from %v to %v, but was overtaken by %s, which called %v "+
+		"%s: %s could reach a quorum and waited from %v to %v, but was overtaken by %s, whose call started %v "+
 			"later and acquired the lock at %v (only calls up to %v later may overtake)",
 		c.Name, who(c.Record), c.Call, c.served, who(later.Record), later.Call-c.Call, later.served, v.order)
 	return true

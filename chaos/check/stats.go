@@ -125,8 +125,8 @@ type Tally struct {
 	Shared int
 	// Permits counts the semaphore permits that were acquired.
 	Permits int
-	// Together counts the shared locks and permits that were held concurrently with another client under the same lock
-	// name.
+	// Together counts the shared locks and permits that were held while another client also held the same lock or
+	// semaphore.
 	Together int
 	// InSets counts the locks that were acquired as part of a multi-lock.
 	InSets int

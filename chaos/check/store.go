@@ -41,7 +41,7 @@ func (r run) store() Result {
 	if missing > 2*kills || unexplainedWrites > kills {
 		found.add(Missing, nil,
 			"the history is missing %d accesses that the store accepted (including at least %d"+
-				" writes), which %d killed clients cannot account for",
+				" writes), more than %d killed clients can account for",
 			missing, unexplainedWrites, kills)
 	}
 	return found.into(Result{Name: "store", Claim: C2, Waived: !r.Tokens, Checked: len(accesses)})

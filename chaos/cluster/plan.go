@@ -10,9 +10,9 @@ import (
 // leastFaults is how many faults a plan has even if fewer kinds are asked for.
 const leastFaults = 4
 
-// WithFaults returns p with at least one fault of each given kind and a duration that fits those faults. The seed
-// determines their order. About half of the faults start after the quarantine caused by the previous fault, and the
-// rest start during it.
+// WithFaults returns p with at least one fault of each given kind and a duration long enough to run those faults. The
+// seed determines their order. About half of the faults start after the quarantine caused by the previous fault, and
+// the rest start during it.
 func WithFaults(p fault.Plan, kinds []fault.Kind) fault.Plan {
 	d := fault.NewDice(p.Seed, 23)
 	if len(kinds) > 0 {

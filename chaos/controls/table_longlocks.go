@@ -60,7 +60,7 @@ var longLockControls = []Control{
 	},
 	{
 		Name:   "no wait for a silent node",
-		Breaks: "a node that cannot copy the long locks because another node is unresponsive waits for them to expire",
+		Breaks: "if an unresponsive node prevents long locks from being copied, the restarted node waits for the locks to expire",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/locker/fleet/longlocks.go", "req.LongLockStep = protocol.WaitOutLongLocks", ""),

@@ -42,8 +42,8 @@ func TestFlaws(t *testing.T) {
 		"may hold": after(func(a *attempt, _ event, s *quorum.Step) {
 			s.Release = slices.DeleteFunc(s.Release, func(i int) bool { return a.Vote(i) == quorum.Unknown })
 		}),
-		"Decided=false":           after(func(_ *attempt, _ event, s *quorum.Step) { s.Decided = false }),
-		`releases node \d+ twice`: after(func(_ *attempt, _ event, s *quorum.Step) { s.Release = slices.Repeat(s.Release, 2) }),
+		"Decided=false":          after(func(_ *attempt, _ event, s *quorum.Step) { s.Decided = false }),
+		`lock on node \d+ twice`: after(func(_ *attempt, _ event, s *quorum.Step) { s.Release = slices.Repeat(s.Release, 2) }),
 	} {
 		all, some := newGame(), newGame()
 		all.step, some.step = flaw, flaw

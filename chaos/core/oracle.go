@@ -150,17 +150,17 @@ func (r *referee) judge(e event, step quorum.Step) error {
 	case step.Decided != (before == quorum.Undecided && want != quorum.Undecided):
 		return fmt.Errorf("step reports Decided=%t for a transition from %v to %v", step.Decided, before, want)
 	case len(step.Release) > 0 && want <= quorum.Won:
-		return fmt.Errorf("step releases nodes %v although the outcome of the round is %v", step.Release, want)
+		return fmt.Errorf("step releases the lock on nodes %v although the outcome of the round is %v", step.Release, want)
 	}
 	for k, i := range step.Release {
 		n := &r.nodes[i]
 		switch {
 		case slices.Contains(step.Release[:k], i):
-			return fmt.Errorf("step releases node %d twice", i+1)
+			return fmt.Errorf("step releases the lock on node %d twice", i+1)
 		case n.vote == quorum.Refused:
-			return fmt.Errorf("step releases node %d, which refused the lock", i+1)
+			return fmt.Errorf("step releases the lock on node %d, which had refused it", i+1)
 		case n.released && i != e.node:
-			return fmt.Errorf("step releases node %d again unnecessarily", i+1)
+			return fmt.Errorf("step releases the lock on node %d again unnecessarily", i+1)
 		case n.released:
 			r.Again++
 		}

@@ -116,9 +116,9 @@ func largeEnoughSubnet(subnets string) (netip.Prefix, error) {
 	return netip.Prefix{}, fmt.Errorf("docker: not enough addresses for %d nodes in subnets %q", maxNodes, subnets)
 }
 
-// FreePorts finds n consecutive free ports on 127.0.0.1 and returns the first, which always ends in 1, as in
-// compose.yaml. The ports are below the ephemeral port range and outside the range that redlocktest uses. They are not
-// reserved, so concurrent fleets rely on random selection to avoid collisions.
+// FreePorts finds n consecutive free ports on 127.0.0.1 and returns the lowest port number. Its last digit is always 1,
+// as in compose.yaml. The ports are below the ephemeral port range and outside the range that redlocktest uses. They
+// are not reserved, so concurrent fleets rely on random selection to avoid collisions.
 func FreePorts(n int) (first int, err error) {
 search:
 	for range 50 {

@@ -66,7 +66,7 @@ const (
 )
 
 // CloseClient closes a client's Locker while calls are in progress and locks are held. After Close returns, the client
-// process exits and is replaced. It is supported only in simulated time.
+// process exits and is replaced. It is supported only on the sim and stack tiers.
 const CloseClient Kind = "close-client"
 
 // Evict briefly exhausts a node's memory, causing it to evict every key that is eligible under Plan.Eviction. It is
@@ -196,7 +196,7 @@ func (k Kind) OfCluster() bool { return traits[k].cluster }
 func Known(k Kind) bool { _, known := traits[k]; return known }
 
 // Inside reports whether the fault satisfies the assumptions of mutual exclusion (C1). If a plan contains a fault that
-// does not, C1 is waived, but fencing (C2) is still enforced.
+// does not, C1 is waived, but fencing (C2) must still hold.
 func (k Kind) Inside() bool { return !traits[k].outsideC1 }
 
 // Forgets reports whether the fault may cause a node to lose its lock state.

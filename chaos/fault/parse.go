@@ -65,7 +65,7 @@ func (p *faultParser) parse() (err error) {
 	case (f.On == nil) == (target == "?"):
 		return errors.New("a failpoint and \"node ?\" must be used together")
 	case t.instant != (f.For == 0):
-		return errors.New("+DURATION must be omitted for instantaneous faults and is required for all others")
+		return errors.New("+DURATION is required, except for instantaneous faults, where it must be omitted")
 	}
 	return nil
 }

@@ -17,10 +17,10 @@ type Plan struct {
 	Tier  string
 	Seed  uint64
 	Nodes int
-	// Clients is the number of workers. On tiers that can stop clients, each worker is a process.
+	// Clients is the number of clients. On tiers that can suspend clients, each client is a separate process.
 	Clients int
-	// Share is the number of clients per Locker in simulated time. If it is 0, the seed determines whether one or two
-	// clients use each Locker.
+	// Share is the number of clients per Locker on the sim and stack tiers. If it is 0, the seed determines whether one
+	// or two clients use each Locker.
 	Share int
 	Names int
 	TTL   time.Duration
@@ -43,22 +43,22 @@ type Plan struct {
 	// Faults is sorted by At.
 	Faults []Fault
 
-	// TTLs lists TTLs that are assigned round-robin to the client processes, which are then not configured with the
-	// MaxTTL. If it is empty, all processes use TTL. It applies only in simulated time.
+	// TTLs lists TTLs that are assigned round-robin to the client processes. These processes do not use WithMaxTTL. If
+	// the list is empty, all processes use TTL. This field applies only on the sim and stack tiers.
 	TTLs []time.Duration
 	// MinQuarantine is the minimum length of a quarantine. If it is 0, the MaxTTL is used.
 	MinQuarantine time.Duration
 	// LongTTL, if set, is the TTL used by all but the first ShortClients clients. It must exceed the MaxTTL, and these
-	// clients use separate lock names. It applies only in simulated time, except with MaintenanceWork, where it also
-	// sets the TTL for those lock names on real-time tiers.
+	// clients use separate lock names. With MaintenanceWork, LongTTL is the TTL of the locks with those names, and is
+	// also supported on the cluster and sentinel tiers. Other workloads support it only on the sim and stack tiers.
 	LongTTL time.Duration
 	// Leases makes clients acquire all long locks as leases of duration LongTTL and hold them only briefly. Instead of
-	// waiting for the leases to expire, the run checks every key that outlives the MaxTTL. It applies only in simulated
-	// time.
+	// waiting for the leases to expire, the run checks every key that outlives the MaxTTL. This field applies only on
+	// the sim and stack tiers.
 	Leases bool
 
 	// Features lists the features used by a subset of the workload's calls. The seed determines the proportion of
-	// calls. It applies only in simulated time.
+	// calls. This field applies only on the sim and stack tiers.
 	Features []Feature
 	// Namespace is the namespace used by all Lockers. It applies only on the stack tier.
 	Namespace string
@@ -298,7 +298,7 @@ func parsePlan(text string, validate func(*Plan) error) (Plan, error) {
 		isEmpty = false
 	}
 	if isEmpty {
-		return Plan{}, errors.New("plan: the file is empty")
+		return Plan{}, errors.New("plan: the input is empty")
 	}
 	p = With(p)
 	if err := validate(&p); err != nil {

@@ -38,8 +38,8 @@ func TestPlansAsPeopleSaveThem(t *testing.T) {
 
 func TestErrorsNameTheCauseInAnyForm(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                               "the file is empty",
-		"\ufeff# only a comment\r\n":     "the file is empty",
+		"":                               "the input is empty",
+		"\ufeff# only a comment\r\n":     "the input is empty",
 		"# why\r\n\r\nnodes\tfive\r\n":   "line 3: nodes",
 		"\ufeff# why\r\rnodes\u00a0five": "line 3: nodes",
 	} {

@@ -17,7 +17,7 @@ const LeaderWork = "leader"
 // pause for longer than MaxPause.
 const MaintenanceWork = "maintenance"
 
-// Workloads that test waiting behaviour. They verify that a held or requested lock does not delay other calls.
+// Workloads that test waiting behaviour. They verify that holders and waiters do not delay other calls unnecessarily.
 const (
 	// BankWork simulates transfers between accounts while one account is locked for a long time.
 	BankWork = "bank"
@@ -87,9 +87,9 @@ func (p Plan) WithRates() Plan {
 	return p
 }
 
-// WithParts adds network partitions between clients and nodes for half of all seeds. It temporarily partitions either
-// individual clients or all clients simultaneously from some of the nodes. In the latter case, the set of unreachable
-// nodes is rotated by one for each client, so that consecutive clients reach different majorities.
+// WithParts adds network partitions between clients and nodes for half of all seeds. The partitions temporarily make
+// some nodes unreachable, either for individual clients or for all clients simultaneously. In the latter case, the set
+// of unreachable nodes is rotated by one for each client, so that consecutive clients reach different majorities.
 func (p Plan) WithParts() Plan {
 	d := NewDice(p.Seed, 7)
 	switch d.IntN(6) {

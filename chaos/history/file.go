@@ -23,9 +23,9 @@ type Header struct {
 	// Lock identifies the implementation under test: "redlock", a lock design from package ladder, or a negative
 	// control.
 	Lock string `json:"lock"`
-	// Tokens indicates that the store checks fencing tokens, so fencing (C2) is enforced.
+	// Tokens indicates that the store checks fencing tokens, so fencing (C2) must hold.
 	Tokens bool `json:"tokens"`
-	// Leases indicates that the plan satisfies the assumptions of mutual exclusion (C1), so that property is enforced.
+	// Leases indicates that the plan satisfies the assumptions of mutual exclusion (C1), so that property must hold.
 	Leases bool `json:"leases"`
 	// Server is the server version of the nodes.
 	Server string `json:"server,omitempty"`

@@ -70,7 +70,7 @@ const (
 
 // Values for Record.How, which describes how a hold ended.
 const (
-	// Released means that the holder called Unlock while the lock was still valid.
+	// Released means that the holder called Unlock while the lock still reported that it was held.
 	Released = "released"
 	// Lost means that the holder was notified of the loss or detected that the lock had expired.
 	Lost = "lost"
@@ -110,8 +110,9 @@ type Record struct {
 	How   string        `json:"how,omitempty"`
 	Token uint64        `json:"token,omitempty"`
 
-	// These fields apply to Hold records with a MinHold. The MinHold is measured from the acquisition, which occurred
-	// between Acquired and Return. Unless the lock was downgraded, the acquisition also occurred no earlier than Call.
+	// These fields apply to Hold records with a MinHold. The MinHold is measured from the acquisition. Acquired and
+	// Return are lower and upper bounds on the time of the acquisition. Unless the lock was downgraded, the acquisition
+	// also occurred no earlier than Call.
 	MinHold  time.Duration `json:"minhold,omitempty"`
 	Acquired time.Duration `json:"acquired,omitempty"`
 

@@ -33,9 +33,9 @@ func (d *drawing) drawRecords() {
 			latest[h.Y] = len(d.Holds)
 			d.Holds = append(d.Holds, h)
 			from, to := r.Believed()
-			d.Rows = append(d.Rows, row{from, to, who, fmt.Sprintf("held %s, token %d%s, %s", r.Name, r.Token, minHold(r), r.How)})
+			d.Rows = append(d.Rows, row{from, to, who, fmt.Sprintf("held lock %s, token %d%s, %s", r.Name, r.Token, minHold(r), r.How)})
 		case history.Try:
-			title := fmt.Sprintf("%s failed to acquire %s, %s: %s", who, r.Name, between(r.Call, r.Return), r.Text)
+			title := fmt.Sprintf("%s failed to acquire lock %s, %s: %s", who, r.Name, between(r.Call, r.Return), r.Text)
 			d.Tries = append(d.Tries, d.spanning(r.Call, r.Return, 1, box{Class: string(r.Outcome), Title: title, Y: y + rowH/2}))
 		case history.Read, history.Write:
 			u := d.accessBox(r, y)
@@ -70,10 +70,10 @@ func (d *drawing) hold(i int, r history.Record, y float64) hold {
 		tail := d.spanning(max(from, to), r.Until, 0, box{})
 		h.TailX, h.TailW = tail.X, tail.W
 	}
-	h.Title = fmt.Sprintf("client %d held %s, token %d%s. Requested at %s; held from %s; valid until %s; %s at %s",
+	h.Title = fmt.Sprintf("client %d held lock %s, token %d%s. Requested at %s; held from %s; valid until %s; %s at %s",
 		r.Client, r.Name, r.Token, minHold(r), moment(r.Call), between(from, to), moment(r.Until), cmp.Or(r.How, "ended"), moment(r.End))
 	if from >= to {
-		h.Title = fmt.Sprintf("client %d acquired %s, token %d, but the lock had already expired: returned at %s, valid until %s",
+		h.Title = fmt.Sprintf("client %d acquired lock %s, token %d, but had no time to use it: the call returned at %s, valid until %s",
 			r.Client, r.Name, r.Token, moment(r.Return), moment(r.Until))
 	}
 	h.Title += ifElse(r.Text != "", "; "+r.Text, "")

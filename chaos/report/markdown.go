@@ -26,7 +26,7 @@ func (s summary) markdown() []byte {
 		blocks = append(blocks, listItems(n.Errors)...)
 	}
 	for _, f := range s.examples() {
-		description := fmt.Sprintf("Tier %s, seed %d, 1 of %s: %s", codeSpan(f.Tier), f.Seed, number(f.Total), codeSpan(f.shortText()))
+		description := fmt.Sprintf("Tier %s, seed %d, finding 1 of %s: %s", codeSpan(f.Tier), f.Seed, number(f.Total), codeSpan(f.shortText()))
 		blocks = append(blocks, "### "+f.Headline(), description)
 		if f.Replay != "" {
 			blocks = append(blocks, captionedCode("Replay this plan:", f.Replay))
@@ -55,7 +55,7 @@ func (s summary) propertyTable() string {
 }
 
 func (s summary) tierTable() string {
-	rows := []string{"| Tier | Verdict | Runs | Acquisitions | Faults | Warnings | Invalid plans | Time |", "|---|---|--:|--:|--:|--:|--:|--:|"}
+	rows := []string{"| Tier | Verdict | Runs | Acquisitions | Faults | Warnings | Invalid plans | Duration |", "|---|---|--:|--:|--:|--:|--:|--:|"}
 	for _, t := range s.Tiers {
 		alone := summariseTier(t)
 		cells := []string{

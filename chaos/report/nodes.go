@@ -115,7 +115,8 @@ func (d *drawing) drawStates(n int, nodeFaults []injected, y float64) {
 	slices.SortStableFunc(known, func(a, b history.Record) int { return cmp.Compare(a.Call, b.Call) })
 	add := func(from, to time.Duration, text string) {
 		if from <= d.To && to > d.From && from != to {
-			d.drawState(box{Class: text, Label: text, Title: fmt.Sprintf("node %d %s", n, text), Y: y}, from, to)
+			state := ifElse(text == "cut", "partitioned", text)
+			d.drawState(box{Class: text, Label: state, Title: fmt.Sprintf("node %d %s", n, state), Y: y}, from, to)
 		}
 	}
 	for i, s := range known {
@@ -149,8 +150,8 @@ func (d *drawing) drawClock(n int, nodeFaults []injected, y float64) float64 {
 	end := y
 	add := func(to time.Duration) {
 		if offset != 0 && to > d.From {
-			d.drawState(box{Class: "clock", Label: "clock " + signed(offset), Title: fmt.Sprintf("node %d: clock offset %v",
-				n, offset), Y: y}, from, to)
+			title := fmt.Sprintf("node %d: clock offset %v", n, offset)
+			d.drawState(box{Class: "clock", Label: "clock " + signed(offset), Title: title, Y: y}, from, to)
 			end = y + barH + 1
 		}
 	}

@@ -88,7 +88,7 @@ func TestEveryOutputExplainsTheResult(t *testing.T) {
 		unwanted string
 	}{
 		"warning":           {warningTier(), OK, []string{"Passed with 1 warning", "--strict", lostTurn.Replay}, "Failed"},
-		"too many warnings": {tooMany, Violated, []string{"Failed: a waiter was overtaken by a later call (liveness)", "5 of 200 plans", "1%"}, "--strict"},
+		"too many warnings": {tooMany, Violated, []string{"Failed: a waiter was overtaken by a later call (liveness)", "5 of 200 plans", "more than 1% of"}, "--strict"},
 		"invalid plans":     {invalidTier(), OK, []string{"2 of 200 plans", "seed 9: no such process"}, "overloaded"},
 		"slow processes":    {uncoveredTier("processes"), Undecided, []string{"overloaded", "--duration", "--tier sim,stack"}, "--ttl"},
 		"slow simulation":   {uncoveredTier("sim"), Undecided, []string{"overloaded", "--duration"}, "--tier"},

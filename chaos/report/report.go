@@ -119,7 +119,7 @@ type Check struct {
 	// Claim is the property checked (C1 to C4), or empty if the checker is not tied to a property.
 	Claim   string  `json:"claim,omitempty"`
 	Verdict Verdict `json:"verdict"`
-	// Checked is the number of records or vote combinations examined.
+	// Checked is the number of plans that the checker examined. It is 1 on the core tier, which has no plans.
 	Checked int `json:"checked"`
 	// Found is the total number of findings. Findings may contain only the first few.
 	Found    int       `json:"found"`

@@ -130,7 +130,7 @@ func (f Floor) missed() bool { return f.Got < f.Want }
 // sentence states the verdict on a subject.
 func (v Verdict) sentence(subject string) string {
 	if v.known() == Undecided {
-		return subject + ": could not be decided."
+		return subject + ": the result is undecided."
 	}
 	return subject + ": " + string(v) + "."
 }

@@ -41,7 +41,7 @@ func (n note) lines() []string {
 }
 
 func (f shownFinding) lines() []string {
-	lines := []string{f.Headline(), fmt.Sprintf("%s, seed %d, 1 of %s: %s", f.Tier, f.Seed, number(f.Total), f.shortText())}
+	lines := []string{f.Headline(), fmt.Sprintf("%s, seed %d, finding 1 of %s: %s", f.Tier, f.Seed, number(f.Total), f.shortText())}
 	if f.Replay != "" {
 		lines = append(lines, "replay: "+f.Replay)
 	}

@@ -38,13 +38,16 @@ const (
 
 var page = template.Must(template.New("page.html").Funcs(template.FuncMap{
 	"number": number, "count": count, "noun": noun, "span": span, "percent": percent, "moment": moment, "server": server,
-	"verdict":  Verdict.known,
-	"class":    func(v Verdict) string { return strings.ReplaceAll(string(v.known()), " ", "-") },
-	"alone":    summariseTier,
-	"property": property,
-	"rounded":  roundTimes,
-	"style":    func() template.CSS { return style },
-	"few":      func(all []shownFinding) []shownFinding { return all[:min(len(all), findingsShown)] },
+	"verdict":         Verdict.known,
+	"class":           func(v Verdict) string { return strings.ReplaceAll(string(v.known()), " ", "-") },
+	"alone":           summariseTier,
+	"property":        property,
+	"describeCheck":   describeCheck,
+	"describeCounter": describeCounter,
+	"describeFault":   describeFault,
+	"rounded":         roundTimes,
+	"style":           func() template.CSS { return style },
+	"few":             func(all []shownFinding) []shownFinding { return all[:min(len(all), findingsShown)] },
 }).ParseFS(templates, "*.html"))
 
 // summary is a report together with its verdict. Its JSON omits the records of the timelines. The template of the page

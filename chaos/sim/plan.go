@@ -9,7 +9,7 @@ import (
 )
 
 // Plan generates a plan for the "sim" tier from a seed. Most seeds produce a [SwarmPlan]. The rest produce a plan with
-// a single incident or with a large number of processes.
+// a single failure scenario or with a large number of processes.
 func Plan(seed uint64) fault.Plan { return planOfSeed("sim", seed) }
 
 // StackPlan generates a plan for the "stack" tier from a seed. It works like [Plan], except that it occasionally

@@ -13,12 +13,12 @@
 //     of the seed, the link and the time.
 //   - Network events run one at a time, each at a nanosecond reserved for its link.
 //   - Requests that a client sends at the same instant are sorted.
-//   - No decision depends on the random values in locks or commands, which differ between runs.
+//   - No decision depends on randomly generated lock values or request identifiers, which differ between runs.
 //
 // Replays can still differ in details such as fencing tokens, the choice among free semaphore permits, and the timing
 // of detached locks.
 //
-// C1 to C4 refer to the mutual exclusion, fencing, progress and cost properties. See
+// C1 to C4 refer to the mutual exclusion, fencing, liveness and server load properties. See
 // [github.com/quorumlock/redlock/chaos/check.Claim].
 package sim
 

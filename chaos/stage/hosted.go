@@ -14,11 +14,11 @@ func DrawsHostedPlan(seed uint64) bool { return fault.NewDice(seed, 28).OneIn(12
 // HostedPlan generates a plan that injects faults typical of managed services while three candidates run a leader
 // election.
 //
-// The plan closes idle connections first, because the next attempt is only required to succeed if no other fault has
-// occurred. Failovers, authentication failures and connections closed in mid-request follow in any order, and may
-// overlap the quarantine after a failover. The plan runs until the deadline for electing a leader, excluding the
-// allowance for machine load. In real-time runs, a missing leader can therefore only be detected by requiring a minimum
-// value of check.Tally.Reelected.
+// The plan closes idle connections first, because the reconnection check applies only if no other fault has occurred.
+// Failovers, authentication failures and connections closed in mid-request follow in any order, and may overlap the
+// quarantine after a failover. The plan runs until the deadline for electing a leader, without the extra time that the
+// checkers allow for an overloaded machine. In real-time runs, a missing leader can therefore only be detected by
+// requiring a minimum value of check.Tally.Reelected.
 //
 // Any number of nodes may lose their most recent writes. This is within the assumptions of C1, because no lock lasts
 // longer than the quarantine and a demoted master accepts no writes.
@@ -75,8 +75,8 @@ func Credentials(p fault.Plan, process int) (user, password string) {
 	return "default", "token"
 }
 
-// RefusedForNow reports whether a fault in the plan may explain why a new Locker was rejected with err. If so, the
-// client process is restarted after one TTL.
+// RefusedForNow reports whether a fault in the plan may explain why a new Locker failed with err. If so, the client
+// process is restarted after one TTL.
 func RefusedForNow(p fault.Plan, err error) bool {
 	return errors.Is(err, redlock.ErrConfig) && fault.Has(p, fault.RejectLogin, fault.EndpointFailover)
 }

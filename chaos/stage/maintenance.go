@@ -49,8 +49,8 @@ func InTurn(f fault.Fault, nodes []int, gap time.Duration) (faults []fault.Fault
 }
 
 // MaintenancePlan builds a maintenance plan from p, whose tier, seed, nodes, names and TTLs must already be set. The
-// event starts once all locks are held. The plan runs until the deadline for granting new locks has passed and any lock
-// lost during the event has expired.
+// event starts once all locks are held. The plan runs until the deadline for granting new locks has passed and holders
+// have had time to detect any lock lost during the event.
 func MaintenancePlan(p fault.Plan, e Event) fault.Plan {
 	d := fault.NewDice(p.Seed, 24)
 	p.Work = fault.MaintenanceWork

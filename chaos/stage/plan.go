@@ -21,7 +21,7 @@ func Header(p fault.Plan) history.Header {
 }
 
 // RoundTrip returns the default upper bound on the round-trip time of a request. For real-time runs, it includes part
-// of the allowance for machine load.
+// of the extra time that the checkers allow for an overloaded machine.
 func RoundTrip(p fault.Plan) time.Duration {
 	return min(p.TTL, 500*time.Millisecond)/100 + busyAllowance(p)/4
 }
@@ -90,8 +90,8 @@ func LongLockNames(p fault.Plan) (names []string) {
 // Permits returns the number of permits in each of the plan's semaphores.
 func Permits(p fault.Plan) int { return cmp.Or(p.Permits, workload.Permits) }
 
-// Expect returns the lock names that a complete final phase writes records for. The phase writes a Recover record and a
-// Final record for each name in [Names], and a Recover record for each name that the workloads derive from them.
+// Expect returns the lock names that a complete recovery phase writes records for. The phase writes a Recover record
+// and a Final record for each name in [Names], and a Recover record for each name that the workloads derive from them.
 func Expect(p fault.Plan) (recovers, finals []string) {
 	for _, n := range Names(p) {
 		recovers = append(recovers, n, n+"/long")
@@ -126,8 +126,8 @@ func Bound(p fault.Plan) time.Duration {
 }
 
 // ShortKeysGone returns the delay, measured from when all faults are healed, after which only the keys of long locks
-// can remain. By then, all delayed requests have arrived, every node has caught up, and the keys that the nodes found
-// to be stale or handed off have expired.
+// can remain. By then, all delayed requests have arrived, every node has caught up, and stale keys and keys set by
+// handoffs have expired.
 func ShortKeysGone(p fault.Plan) time.Duration {
 	var longestOutage time.Duration
 	for _, f := range p.Faults {

@@ -1,7 +1,7 @@
-// Package stage contains the logic for running a fault plan that all tiers share. It also computes the time bounds that
-// the checkers apply to a plan.
+// Package stage contains the logic that all tiers use to run a fault plan. It also computes the time bounds that the
+// checkers apply to a plan.
 //
-// C1 to C4 refer to the mutual exclusion, fencing, progress and cost properties. See
+// C1 to C4 refer to the mutual exclusion, fencing, liveness and server load properties. See
 // [github.com/quorumlock/redlock/chaos/check.Claim].
 package stage
 
@@ -22,7 +22,7 @@ import (
 )
 
 // Stage holds the components that a tier provides to run a plan. The clients first run their workloads while package
-// nemesis injects faults into Target. Once all faults are healed, a final phase records whether every lock can be
+// nemesis injects faults into Target. Once all faults are healed, a recovery phase records whether every lock can be
 // acquired again, the contents of the store, and any keys that remain on the nodes.
 type Stage struct {
 	Plan   fault.Plan
@@ -31,11 +31,11 @@ type Stage struct {
 	Log    *history.Log
 	// Work runs the clients until ctx is cancelled and returns once they no longer hold any locks.
 	Work func(ctx context.Context)
-	// Fresh is the Locker used in the final phase. It has not been exposed to any faults.
+	// Fresh is the Locker used in the recovery phase. It has not been exposed to any faults.
 	Fresh workload.Locker
 	// Left lists the suite's lock keys that remain on the nodes.
 	Left func(ctx context.Context) ([]string, error)
-	// Visitor, if set, opens a Locker that the final phase uses for a single attempt and then closes.
+	// Visitor, if set, opens a Locker that the recovery phase uses for a single attempt and then closes.
 	Visitor func() (workload.Closer, error)
 	// Scripts returns the number of scripts that each node has executed so far. If it is nil, C4 is not checked.
 	Scripts func(ctx context.Context) ([]int64, error)
@@ -81,7 +81,7 @@ func rarities(p fault.Plan) workload.Rarities {
 	return drawn
 }
 
-// Result is the history of a single run. If Header is empty, the plan was not run.
+// Result is the history of a single plan. If Header is empty, the plan was not run.
 type Result struct {
 	Header  history.Header
 	Records []history.Record
@@ -93,7 +93,7 @@ type Result struct {
 // InjectionError indicates that a fault could not be injected or healed during a real-time run. This can happen on an
 // overloaded machine.
 type InjectionError struct {
-	// Err also includes any later errors from the run, because an unhealed fault may have caused them.
+	// Err also includes any later errors from the same plan, because an unhealed fault may have caused them.
 	Err error
 }
 
@@ -102,8 +102,8 @@ func (e InjectionError) Unwrap() error { return e.Err }
 
 // Play runs the plan. If ctx is cancelled, it returns the history recorded so far.
 //
-// An interrupted run skips the rest of the final phase and reports no errors, because the signal that cancelled ctx may
-// also have terminated the servers.
+// An interrupted run skips the rest of the recovery phase and reports no errors, because the signal that cancelled ctx
+// may also have terminated the servers.
 func (s *Stage) Play(ctx context.Context) Result {
 	played := s.Plan
 	var errs []error

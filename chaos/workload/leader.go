@@ -16,7 +16,7 @@ type elector interface {
 	Election(office, identity string) *leader.Election
 }
 
-// Election creates a candidate with the given identity for the election named office.
+// Election creates a candidate with the given identity for an election. The office argument is the election's name.
 func (r Redlock) Election(office, identity string) *leader.Election {
 	return leader.New(r.Locker, office, identity)
 }

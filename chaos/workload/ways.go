@@ -97,7 +97,7 @@ func (r Redlock) nest(ctx context.Context, name string, how How, k *redlock.Lock
 		err = unlockErr
 	}
 	if err != nil {
-		return nil, fmt.Errorf("nest: %w", err)
+		return nil, fmt.Errorf("acquire reentrant lock: %w", err)
 	}
 	return inner, nil
 }

@@ -107,7 +107,7 @@ type Client struct {
 	// with nanosecond resolution so that no two clients in a simulation wake at the same time.
 	Dice fault.Dice
 	// Punctual is true if no process or machine is ever suspended, in which case a lock's context must be cancelled on
-	// time. The client then treats a lock as held for as long as it has waited on the lock's context.
+	// time. The history then counts any time spent waiting on the lock's context as time holding the lock.
 	Punctual bool
 	// contextWatchedUntil is when the client last stopped waiting on the context of a lock.
 	contextWatchedUntil time.Duration
