@@ -297,7 +297,7 @@ func (b *bestEffortTest) refusalNamesBothWaysOut(ctx context.Context, t *testing
 	}
 	mustSay(t, err, b.refusal)
 	mustSay(t, err, "WithBestEffort")
-	mustSay(t, err, "two holders")
+	mustSay(t, err, "two clients")
 }
 
 // failOnPanic turns a panic of the function must into a failure. A panic would leave the servers of other tests running.

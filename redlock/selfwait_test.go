@@ -97,7 +97,7 @@ func TestGoroutineThatFollowsTheFirstAdviceWaitsForItsTurn(t *testing.T) {
 func TestNestedCallThatFollowsItsAdviceIsServed(t *testing.T) {
 	rows(t, scripted(3), selfWaits, func(c *client, row selfWait) {
 		outer := c.get(row.outer)
-		c.says(errOf(row.inner(c, outer.Context(), Wait(sec))), "only if the call is nested, "+row.nestedAdvice)
+		c.says(errOf(row.inner(c, outer.Context(), Wait(sec))), "if the call is nested (and only then), "+row.nestedAdvice)
 		c.ok(row.followNestedAdvice(c, outer, row.inner))
 	})
 }
