@@ -68,7 +68,7 @@ type commandLine struct {
 	List    listcmd.Command    `cmd:"" help:"List held locks with their holders and remaining TTLs."`
 	Inspect inspectcmd.Command `cmd:"" help:"Show the holder of a lock and its state on each node."`
 	Unlock  unlockcmd.Command  `cmd:"" help:"Forcibly release a lock, regardless of its holder."`
-	Init    initcmd.Command    `cmd:"" help:"Initialize new nodes without a quarantine. No locks may be held."`
+	Init    initcmd.Command    `cmd:"" help:"Skip the quarantine on new nodes. Use only when no locks are held."`
 	MaxTTL  maxttlcmd.Command  `cmd:"" name:"max-ttl" help:"Show or change the MaxTTL, which sets the quarantine duration."`
 	Bench   benchcmd.Command   `cmd:"" help:"Compare lock throughput and latency with a plain SET NX lock."`
 	Demo    democmd.Command    `cmd:"" help:"Run a live demo of locking while nodes fail and recover."`

@@ -139,7 +139,7 @@ func (r *runner) cleanUp() {
 		if failures[i] == nil || !status.isUsable() {
 			continue
 		}
-		warning := fmt.Sprintf("redlock: cannot clean up node %s: %v; manually delete the keys that match %s",
+		warning := fmt.Sprintf("redlock: cannot clean up node %s: %v; manually delete its keys that match %s",
 			status.Name, failures[i], keyspace.BenchPattern(r.id))
 		showProgress(r.stderr, "")
 		fmt.Fprintln(r.stderr, display.Printable(warning))

@@ -34,7 +34,8 @@ func (r *report) summarize() string {
 
 // notes returns what a reader needs to know to interpret the tables.
 func (r *report) notes() []string {
-	notes := []string{"LOCKS/S counts lock/unlock cycles, and VS PLAIN compares that rate. P50 and P99 are the time to acquire a lock."}
+	notes := []string{"LOCKS/S counts lock/unlock cycles. VS PLAIN is the throughput relative to the plain lock. " +
+		"P50 and P99 are the time to acquire a lock."}
 	notes = append(notes, r.deploymentNotes()...)
 	for _, status := range r.Nodes {
 		if !status.isUsable() {

@@ -46,7 +46,7 @@ type replayCommand struct {
 	Namespace string           `group:"Connection" help:"Namespace for the locks on --nodes (default: the ?namespace= parameter of the URLs)."`
 	// Report is the output folder. Its default differs from that of "redlock chaos run", so that a replay does not
 	// overwrite the report of the original run.
-	Report string `placeholder:"DIR" default:"chaos-replay" group:"Output" help:"Directory for report.html, summary.json, summary.md, junit.xml, and the plans and histories with findings (default: ${default})."`
+	Report string `placeholder:"DIR" default:"chaos-replay" group:"Output" help:"Directory for report.html, summary.json, summary.md, junit.xml, and the plans and histories of runs that had violations or warnings (default: ${default})."`
 	// BestEffort is only there to be refused with a reason.
 	BestEffort connect.Switch `hidden:""`
 	connect.VerbatimFlag
@@ -108,7 +108,7 @@ func (c *recheckCommand) Run(streams cli.Streams) int {
 	for _, result := range summary.Results {
 		waived := ""
 		if result.Waived {
-			waived = ", not claimed"
+			waived = ", not guaranteed in this run"
 		}
 		property := ""
 		if result.Claim != "" {

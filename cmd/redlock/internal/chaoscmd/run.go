@@ -26,9 +26,9 @@ type runCommand struct {
 	Nodes     connect.NodeList `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" group:"Connection" help:"Run against these masters instead of the tiers, injecting only network faults."`
 	Namespace string           `group:"Connection" help:"Namespace for the locks on --nodes (default: the ?namespace= parameter of the URLs)."`
 	TTL       time.Duration    `name:"ttl" default:"600ms" placeholder:"DUR" group:"Connection" help:"TTL of the locks on --nodes (default: ${default})."`
-	Strict    bool             `group:"Test" help:"Fail on any finding. By default an isolated, minor timing finding is only a warning."`
+	Strict    bool             `group:"Test" help:"Treat warnings as failures. By default, an isolated, minor timing problem does not fail the run."`
 	Controls  bool             `group:"Test" help:"Also verify that the suite detects known flaws in simpler lock algorithms (the ladder) and in deliberately broken builds (negative controls). Requires this module's source and the go tool."`
-	Report    string           `placeholder:"DIR" default:"chaos-report" group:"Output" help:"Directory for report.html, summary.json, summary.md, junit.xml, and the plans and histories with findings (default: ${default})."`
+	Report    string           `placeholder:"DIR" default:"chaos-report" group:"Output" help:"Directory for report.html, summary.json, summary.md, junit.xml, and the plans and histories of runs that had violations or warnings (default: ${default})."`
 	// BestEffort is only there to be refused with a reason.
 	BestEffort connect.Switch `hidden:""`
 	connect.VerbatimFlag
@@ -135,7 +135,7 @@ func (c *runCommand) Run(streams cli.Streams) int {
 		if c.Controls {
 			s.runOnKnownFlawedLocks()
 		} else {
-			s.addSkipped("ladder and controls", "use --controls to verify that the suite detects known flaws")
+			s.addSkipped("ladder and controls", "use --controls to verify that the suite detects deliberately flawed locks")
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"runtime"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -99,19 +100,26 @@ func (s *session) withProgressPrinting(config chaos.Config, earlierTurns *chaos.
 // equals the previous one is not printed, as when the final totals equal the last progress line.
 func (s *session) printTotals(current, earlier *chaos.Found) {
 	earlier = cmp.Or(earlier, &chaos.Found{})
-	line := fmt.Sprintf("%-10s %6d %s, %7d acquisitions, %6d faults, %d double grants, %d stale writes, %v\n",
+	line := fmt.Sprintf("%-10s %s, %s, %s, %s, %s, %v\n",
 		current.Config.Tier,
-		current.Runs+earlier.Runs,
-		current.Unit,
-		current.Stats.Holds+earlier.Stats.Holds,
-		current.Stats.Injected+earlier.Stats.Injected,
-		current.Grants+earlier.Grants,
-		current.Stale+earlier.Stale,
+		formatCount(6, current.Runs+earlier.Runs, current.Unit),
+		formatCount(7, current.Stats.Holds+earlier.Stats.Holds, "acquisitions"),
+		formatCount(6, current.Stats.Injected+earlier.Stats.Injected, "faults"),
+		formatCount(0, current.Grants+earlier.Grants, "double grants"),
+		formatCount(0, current.Stale+earlier.Stale, "stale writes"),
 		(current.Took + earlier.Took).Round(time.Second))
 	if line != s.lastTotalsLine {
 		fmt.Fprint(s.stdout, line)
 	}
 	s.lastTotalsLine = line
+}
+
+// formatCount right-aligns count in width columns and appends the plural noun, without its "s" if count is 1.
+func formatCount(width, count int, noun string) string {
+	if count == 1 {
+		noun = strings.TrimSuffix(noun, "s")
+	}
+	return fmt.Sprintf("%*d %s", width, count, noun)
 }
 
 // runTierOnce runs one test environment (tier) for config.Duration, and adds the result to totals. It reports whether
@@ -125,7 +133,7 @@ func (s *session) runTierOnce(config chaos.Config, totals map[chaos.Tier]*chaos.
 	}
 	if tier == chaos.Core {
 		core := chaos.RunCore(s.ctx, config)
-		fmt.Fprintf(s.stdout, "%-10s %6d %s against an oracle: %s, %v\n",
+		fmt.Fprintf(s.stdout, "%-10s %6d %s against a reference model: %s, %v\n",
 			tier, core.Runs, core.Unit, core.Checks[0].Verdict, core.Took.Round(time.Millisecond))
 		s.report.Tiers = append(s.report.Tiers, core)
 		return false

@@ -8,11 +8,12 @@ import (
 
 const (
 	// BestEffortPrice says what --best-effort gives up.
-	BestEffortPrice = "a restart, failover or eviction can give a lock two holders, and there are no fencing tokens"
+	BestEffortPrice = "a restart, failover or eviction can give the same lock to two clients, and there are no fencing tokens"
 	// BestEffortAdvice is the advice of the library in the words of the command.
 	BestEffortAdvice = "if your locks only prevent duplicate work, you can use this server with --best-effort; in that mode, " + BestEffortPrice
 	// BestEffortAdviceForClusterMember is for the URL of one server of a cluster, which has only some of the names.
-	BestEffortAdviceForClusterMember = "use the URL of the whole cluster; " + BestEffortAdvice
+	BestEffortAdviceForClusterMember = "if your locks only prevent duplicate work, " +
+		"you can use --best-effort with the URL of the whole cluster; in that mode, " + BestEffortPrice
 )
 
 // CutBestEffortAdvice removes the library's advice to use best effort from a message, and reports whether it was there.

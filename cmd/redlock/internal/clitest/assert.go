@@ -42,7 +42,7 @@ func Eventually(t *testing.T, description string, condition func() bool) {
 	began := time.Now()
 	for !condition() {
 		if time.Since(began) > time.Minute {
-			t.Fatalf("not within a minute: %s", description)
+			t.Fatalf("timed out after one minute: %s", description)
 		}
 		PauseBetweenLooks(began)
 	}

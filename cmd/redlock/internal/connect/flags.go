@@ -41,7 +41,7 @@ type Flags struct {
 // TTLFlags are the flags that set the lifetime of locks, for subcommands that take locks.
 type TTLFlags struct {
 	TTL    time.Duration `name:"ttl" default:"10s" placeholder:"DUR" group:"Lock" help:"Time until a lock expires unless it is renewed. Locks are renewed about three times per TTL (default: ${default})."`
-	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" group:"Lock" help:"Maximum TTL to request (default: no limit). If all nodes are new, they store this value as their MaxTTL. Without this flag, they store --ttl if it is at most 1m. The stored MaxTTL is at least 10s, and the nodes grant no locks for that long on first use and after each restart."`
+	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" group:"Lock" help:"Maximum TTL to request (default: no limit). If all nodes are new, this flag also sets their MaxTTL (at least 10s), which is the quarantine duration on first use and after each restart. Without the flag, a --ttl of up to 1m sets the MaxTTL instead."`
 }
 
 // TTLOptions returns the library options that correspond to the flags.

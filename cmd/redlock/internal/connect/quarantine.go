@@ -42,12 +42,12 @@ func (f *Flags) DescribeQuarantine(left time.Duration) string {
 		"so they may be missing locks that are still held. "+
 		"They start voting automatically after the quarantine. While another node is down, "+
 		"they may also have to wait for locks above the MaxTTL to expire; run %s to see the remaining time. "+
-		"If none of the nodes is voting or has just failed over, and no locks are held, "+
+		"If no node is voting, no master has just failed over and no locks are held, "+
 		"you can skip the wait with %s --force.",
 		max(time.Second, left.Round(time.Second)), f.Advise("doctor"), f.Advise("init"))
 	if left > LongQuarantine {
-		text += fmt.Sprintf(" A quarantine lasts for the MaxTTL, which was set by init or by the first client, "+
-			"and follows every restart. To shorten future quarantines, run %s %v; "+
+		text += fmt.Sprintf(" Every restart triggers a quarantine that lasts for the MaxTTL, "+
+			"which was set by init or by the first client. To shorten future quarantines, run %s %v; "+
 			"the change takes effect once the old MaxTTL has elapsed.", f.Advise("max-ttl"), DefaultMaxTTL)
 	}
 	return text
@@ -116,7 +116,7 @@ func awaitQuarantineOfFleet(
 		announce(left)
 		longestAnnounced = max(longestAnnounced, left)
 		if time.Since(began) > longestAnnounced+extraWaitAfterQuarantine {
-			return fmt.Errorf("redlock: stopped waiting because the quarantine restarted: %w", err)
+			return fmt.Errorf("redlock: stopped waiting because the nodes were quarantined again: %w", err)
 		}
 	}
 	return nil

@@ -111,7 +111,7 @@ func TestDemoGivesUpOnNodesThatKeepEvicting(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 	})
-	clitest.WantAll(t, text, `^redlock: stopped waiting because the quarantine restarted: .*has evicted keys.*noeviction`, `^exit 3$`)
+	clitest.WantAll(t, text, `^redlock: stopped waiting because the nodes were quarantined again: .*has evicted keys.*noeviction`, `^exit 3$`)
 }
 
 // On nodes that forget locks, the demo ends with status 1.

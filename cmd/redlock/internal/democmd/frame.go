@@ -40,7 +40,7 @@ func (d *demo) headerLine(now time.Duration) display.Line {
 		display.Bold.Sprintf("redlock demo"),
 		display.Normal.Sprintf("  %.1fs of %s  ", min(now, d.Duration).Seconds(), d.Duration),
 		faults,
-		display.Dim.Sprintf("  %d workers, %d Lockers, TTL %s", d.Workers, lockerCount, d.TTL),
+		display.Dim.Sprintf("  %s, %d Lockers, TTL %s", display.Plural(d.Workers, "worker"), lockerCount, d.TTL),
 	}
 }
 

@@ -48,14 +48,14 @@ func awaitNoLeftovers(lockers *groups.Groups, runTag string, timeout time.Durati
 func (c leftoverCount) report(elapsed time.Duration) leftoverReport {
 	when := display.Duration(elapsed) + " after last unlock"
 	switch {
-	case c.unansweringNodeCount == 0 && c.keys == 0:
+	case c.unansweringNodeCount == 0 && c.keys == 0 && c.askedNodeCount > 1:
 		return leftoverReport{
 			styledKeyCount: formatViolationCount(0), explanation: fmt.Sprintf("on all %d nodes, %s", c.askedNodeCount, when),
 		}
 	case c.unansweringNodeCount == 0:
 		return leftoverReport{
 			styledKeyCount: formatViolationCount(c.keys),
-			explanation:    fmt.Sprintf("on %d nodes, %s", c.askedNodeCount, when),
+			explanation:    fmt.Sprintf("on %s, %s", display.Plural(c.askedNodeCount, "node"), when),
 		}
 	}
 	figure := display.Red.Sprintf("unknown")

@@ -111,8 +111,8 @@ func (d *demo) newPlainLogRenderer() func() string {
 
 // describeSetup returns the first line of the plain log, which describes the nodes and the workers.
 func (d *demo) describeSetup() display.Span {
-	workers := fmt.Sprintf("%d workers on %d locks and %d on %q, %d Lockers, TTL %s, duration %s",
-		d.Workers, len(exclusiveNames), longHolderCount, longHoldName, lockerCount, d.TTL, d.Duration)
+	workers := fmt.Sprintf("%s on %d locks and %d on %q, %d Lockers, TTL %s, duration %s",
+		display.Plural(d.Workers, "worker"), len(exclusiveNames), longHolderCount, longHoldName, lockerCount, d.TTL, d.Duration)
 	if d.nodesRunInProcess {
 		return display.Normal.Sprintf("%d embedded nodes, %s; seed %d", embeddedNodeCount, workers, d.seed)
 	}

@@ -79,7 +79,7 @@ func (d *demo) printSafetyRowsLocked(table summaryTable) {
 	}
 	acquired := d.acquisitionsByRole
 	table.row("acquisitions", formatNeutralCount(acquired[rolePlain]),
-		"%d workers, %d locks, %d Lockers, %s", d.Workers, len(exclusiveNames), lockerCount, length)
+		"%s, %d locks, %d Lockers, %s", display.Plural(d.Workers, "worker"), len(exclusiveNames), lockerCount, length)
 	table.row("overlaps", formatViolationCount(d.overlaps), "conflicting holders while a lock was valid")
 	table.row("tokens", d.tokenVerdict(),
 		"%s compared with the lock's previous token", display.Number(d.tokensCompared))

@@ -138,7 +138,7 @@ func (r *fleetReport) checkTrial(n *nodeReport) {
 	// A client that was refused leaves an epoch too, but one that never gets a vote.
 	if n.Epoch != nil && n.Epoch.CaughtUp {
 		r.addFinding(warning, n, "other clients rely on the restart guard on this node. A best-effort client bypasses "+
-			"the guard and can acquire a lock that they still hold after the node restarts. Disable best-effort mode, "+
+			"the guard, so after a node restart it can acquire a lock that is still held. Disable best-effort mode, "+
 			"or use a different server")
 	}
 	if t.hasVoters {

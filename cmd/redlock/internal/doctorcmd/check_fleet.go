@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -72,8 +73,8 @@ func (r *fleetReport) checkFleetSize() {
 		r.addFleetFinding(warning, "a quorum requires %d of %d nodes, so no node failure can be tolerated. "+
 			"Use three or five nodes", quorum.Majority(size), size)
 	case size%2 == 0:
-		r.addFleetFinding(warning, "%d nodes have the same failure tolerance (%d) as %d nodes. Use %d or %d nodes",
-			size, size-quorum.Majority(size), size-1, size-1, size+1)
+		r.addFleetFinding(warning, "%d nodes tolerate only %s, the same as %d nodes. Use %d or %d nodes",
+			size, display.Plural(size-quorum.Majority(size), "failure"), size-1, size-1, size+1)
 	}
 }
 

@@ -158,8 +158,9 @@ func (r *fleetReport) checkPermissions(n *nodeReport) {
 			n.User, strings.Join(forWakeUps, " "), where)
 	}
 	if n.mayNotWait {
-		r.addFinding(note, n, "after 3s without clients, the first lock takes up to a second longer to acquire "+
-			"because user %s does not have permission to run WAIT. Run ACL SETUSER … +wait on every server", n.User)
+		r.addFinding(note, n, "if no client has been connected for 3s, the next lock takes up to a second longer "+
+			"to acquire because user %s does not have permission to run WAIT. "+
+			"Run ACL SETUSER … +wait on every server", n.User)
 	}
 	for _, err := range n.commandErrs {
 		if strings.HasPrefix(err.Error(), "NOREPLICAS") {
@@ -215,7 +216,7 @@ func (r *fleetReport) checkPersistence(n *nodeReport) {
 func (r *fleetReport) checkUnguardedNode(n *nodeReport) {
 	if n.Epoch != nil {
 		r.addFinding(warning, n, "other clients rely on the restart guard on this node. A client with ?guard=off "+
-			"bypasses the guard and can acquire a lock that they still hold after the node restarts. Remove "+
+			"bypasses the guard, so after a node restart it can acquire a lock that is still held. Remove "+
 			"?guard=off, or use a different server")
 	}
 	if n.Voter != nil && !r.checkVoter(n) {

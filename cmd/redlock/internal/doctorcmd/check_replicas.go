@@ -18,12 +18,12 @@ func (r *fleetReport) checkReplicas(n *nodeReport) nodeState {
 	isAlone := n.needsReplicas() && replicas.Attached == 0
 	switch {
 	case isAlone, errors.Is(abstention, nodeerror.ErrNoReplica):
-		r.addFinding(problem, n, "the master cannot vote because no replica is connected, so Sentinel may have "+
-			"promoted one. Start a replica or, if the server has no replicas, connect to it directly")
+		r.addFinding(problem, n, "the master cannot vote because no replica is connected, so it cannot rule out "+
+			"a failover. Start a replica or, if the server has no replicas, connect to it directly")
 		return stateUnusable
 	case errors.Is(abstention, nodeerror.ErrReplicaMissing):
 		r.addFinding(problem, n, "the master cannot vote because it is connected to only %d of its %d replicas, so "+
-			"Sentinel may have promoted one of the others. Start the missing replicas or, if they were removed "+
+			"it cannot rule out a failover to one of the others. Start the missing replicas or, if they were removed "+
 			"permanently, run %s --recount-replicas",
 			replicas.Attached, replicas.Expected, r.initCommand())
 		return stateUnusable

@@ -69,7 +69,7 @@ func (r *fleetReport) addNoteOnRestartQuarantine() {
 	if r.hasVoters() {
 		length = "MaxTTL is %v. A voter that fails over, migrates or restarts now will be quarantined for up to %v"
 		r.addFleetFinding(note, "a voter's quarantine is shortened to about %v if a running client receives a "+
-			"response from every server in the cluster, including replicas (a roll call). "+
+			"response from every server in the cluster, including replicas. "+
 			"This requires Redis 7 or later",
 			r.quarantineWithoutLag())
 	}

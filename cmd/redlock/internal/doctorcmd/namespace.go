@@ -74,8 +74,8 @@ func (r *fleetReport) checkOtherNamespaces() {
 	}
 	slices.Sort(others)
 	for _, other := range slices.Compact(others) {
-		r.addFleetFinding(warning, "the nodes also serve clients %s. Those clients and clients %s exclude each other "+
-			"when they lock the same key, but the restart guard and fencing token order do not apply across "+
+		r.addFleetFinding(warning, "the nodes also serve clients %s. Mutual exclusion holds between those clients "+
+			"and clients %s when they lock the same key, but the restart guard and fencing token order do not apply across "+
 			"namespaces. Use the same namespace for all clients that share a lock (see "+
 			"docs/operations.md#moving-into-a-namespace)",
 			describeNamespace(other), describeNamespace(string(r.namespace)))

@@ -82,6 +82,10 @@ func (r *fleetReport) verdictOf(fleet []*nodeReport, counted outcome) (verdict, 
 	spare := counted.Voting - counted.Majority
 	votingEventually := counted.Voting + countNodes(fleet, stateQuarantined, stateNew, stateRestarted, stateMoving, stateSyncing)
 	isNew := countNodes(fleet, stateNew) == size
+	allNodesAre, haveLostData := fmt.Sprintf("all %d nodes are", size), "have lost their data"
+	if size == 1 {
+		allNodesAre, haveLostData = "the node is", "has lost its data"
+	}
 	switch {
 	case slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.makesNewLockerFail }):
 		return verdictFailing, fmt.Sprintf("NEW CLIENTS CANNOT START with this configuration (for clients that are "+
@@ -105,12 +109,12 @@ func (r *fleetReport) verdictOf(fleet []*nodeReport, counted outcome) (verdict, 
 			"Locks cannot be acquired until the reported problems are fixed", votes)
 	case isNew && r.hasVoters() && r.hasFinding(problem):
 		// The library cannot notice an unsafe ?cluster_node_timeout=, so it must not pass before the first lock either.
-		return verdictDegraded, fmt.Sprintf("all %d nodes are uninitialized, and problems were found. Fix the "+
-			"problems before acquiring the first lock", size)
+		return verdictDegraded, fmt.Sprintf("%s uninitialized, and problems were found. Fix the "+
+			"problems before acquiring the first lock", allNodesAre)
 	case isNew:
-		return verdictNew, fmt.Sprintf("all %d nodes are new or have lost their data. The first lock will be delayed "+
+		return verdictNew, fmt.Sprintf("%s new or %s. The first lock will be delayed "+
 			"by a quarantine of at least %v. If no client holds a lock, run %s to skip the quarantine",
-			size, shortestFirstQuarantine(fleet), r.initCommandFor(fleet))
+			allNodesAre, haveLostData, shortestFirstQuarantine(fleet), r.initCommandFor(fleet))
 	}
 	advice := ""
 	hasLongLock := slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.Epoch != nil && n.Epoch.holdsLongLocks })

@@ -143,8 +143,8 @@ func (r *fleetReport) checkQuarantine(n *nodeReport) nodeState {
 		r.addFinding(warning, n, "quarantined for another %s, or longer if more keys are evicted. The node may have "+
 			"lost locks because it has evicted keys or had eviction enabled", left)
 	case n.Voter != nil && epoch.quarantineLength >= r.quarantineWithoutLag()+n.failoverLag() && epoch.QuarantineLeft > 0:
-		r.addFinding(warning, n, "quarantined for another %s, or less if every server in the cluster responds to a "+
-			"client's roll call. The node may have lost locks because it is new or %s", left, n.causesOfInvalidEpoch())
+		r.addFinding(warning, n, "quarantined for another %s, or less if a running client can reach every server "+
+			"in the cluster. The node may have lost locks because it is new or %s", left, n.causesOfInvalidEpoch())
 	case epoch.QuarantineLeft > 0:
 		r.addFinding(warning, n, "quarantined for another %s. The node may have lost locks because it is new or %s",
 			left, n.causesOfInvalidEpoch())

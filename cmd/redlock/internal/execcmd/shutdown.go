@@ -73,11 +73,11 @@ func (c *Command) warnOfUnreleased(lockers *groups.Groups, unreleased []string, 
 		advice = "release each lock with a command such as "
 	}
 	advice += c.Advise("unlock") + keyspace.PrefixFlag(c.Prefix) + keyspace.NameArgument(unreleased[0])
-	condition := "only if no other client has acquired the lock"
+	condition := "no other client has acquired the lock"
 	if c.Shared {
 		// A forced unlock deletes all readers, also those that have held the lock beside this one.
-		condition = "only if no other client holds or shares the lock"
+		condition = "no other client holds or shares the lock"
 	}
 	chans.TrySend(notices, fmt.Sprintf("%s may remain locked for up to %v because too few nodes confirmed the "+
-		"release; once the nodes recover, and %s, %s", quoteNames(unreleased), c.TTL, condition, advice))
+		"release; once the nodes recover, verify that %s, then %s", quoteNames(unreleased), c.TTL, condition, advice))
 }

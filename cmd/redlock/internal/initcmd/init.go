@@ -29,7 +29,7 @@ import (
 type Command struct {
 	connect.Flags
 	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" group:"Initialization" help:"MaxTTL for new nodes (default: 10s). A restarted node grants no locks for this long, and for at least 10s. Use redlock max-ttl to change it later."`
-	Force  bool          `group:"Initialization" help:"Also initialize nodes that contain other data or are quarantined. You must ensure that no locks are held."`
+	Force  bool          `group:"Initialization" help:"Also initialize nodes that contain other data or are quarantined, or end a wait for long locks while a node is down. You must ensure that no locks are held."`
 
 	RecountReplicas bool `group:"Initialization" help:"Reset the expected replica count of each Sentinel master to its current count. You must ensure that the missing servers are permanently shut down."`
 }
@@ -78,8 +78,12 @@ func (c *Command) initialize(streams cli.Streams) error {
 	case err != nil:
 		return err
 	case changed:
-		fmt.Fprintf(streams.Stdout, "the MaxTTL of all %d nodes is now %v; run %s to see the current quarantine duration\n",
-			len(c.AllNodes()), c.MaxTTL, c.Advise("doctor"))
+		nodes := "the node"
+		if count := len(c.AllNodes()); count > 1 {
+			nodes = fmt.Sprintf("all %d nodes", count)
+		}
+		fmt.Fprintf(streams.Stdout, "the MaxTTL of %s is now %v; run %s to see the current quarantine duration\n",
+			nodes, c.MaxTTL, c.Advise("doctor"))
 		return nil
 	}
 	if err := c.bootstrap(streams); err != nil {

@@ -105,7 +105,8 @@ func (c *Command) recountNode(n connect.Node, client redis.UniversalClient) reco
 	replicas, err := c.countReplicas(ctx, n, client)
 	switch {
 	case errors.Is(err, servercheck.ErrNeedsWitness):
-		return recountResult{text: "expects no replicas because scripts on this server cannot query them; nothing was changed"}
+		return recountResult{text: "replicas are not tracked because scripts on this server cannot read " +
+			"the replication status; nothing was changed"}
 	case err != nil:
 		return recountResult{err: err}
 	case replicas.Online == 0:

@@ -22,7 +22,7 @@ func describeIfFree(state cli.Report) (text string, free bool) {
 	}
 	semaphore := state.(*lockview.Semaphore)
 	inUse := slices.ContainsFunc(semaphore.Slots, func(slot lockview.Slot) bool { return slot.Held || slot.MayBeHeld })
-	return fmt.Sprintf("none of the %d permits is held", semaphore.Permits), semaphore.MajorityAnswered && !inUse
+	return fmt.Sprintf("0 of %s held", display.Plural(semaphore.Permits, "permit")), semaphore.MajorityAnswered && !inUse
 }
 
 // describeDeletion compares the inspections before and after ForceUnlock. It says whether the deletion
