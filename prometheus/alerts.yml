@@ -41,9 +41,10 @@ groups:
             At least one client reports the node as unreachable, misconfigured or quarantined. Run redlock doctor.
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
 
-      # This rule matches a non-voting node that was quarantined in the last 10 minutes, even before the first scrape
-      # of a process. RedlockNodeDown continues to fire after that. If you raise MaxTTL, set "for" to at least twice
-      # the quarantine duration (MaxTTL plus up to 24.5 s on Redis Cluster), and keep both 10m values longer than "for".
+      # This rule matches a non-voting node that was quarantined in the last 10 minutes, including quarantines that
+      # began before the process was first scraped. After 10 minutes, only RedlockNodeDown continues to fire.
+      # If you raise MaxTTL, set "for" to at least twice the quarantine duration (MaxTTL plus up to 24.5 s on Redis
+      # Cluster), and keep both 10m values longer than "for".
       - alert: RedlockNodeQuarantined
         expr: |
           min by (job, node) (redlock_node_up) == 0

@@ -2,8 +2,8 @@
 //
 // Two hosts each add 100 to an account under the same lock. The first is suspended between checking its lock and
 // writing. The lock expires, the second host updates the balance, and the first then resumes and writes a stale
-// result. No lock can prevent this, but the data store can reject the write by comparing fencing tokens. See
-// store.go.
+// result. A lock alone cannot prevent this, but the data store can reject the write by comparing fencing tokens.
+// See store.go.
 package main
 
 import (
