@@ -11,14 +11,14 @@ import (
 )
 
 // Elector implements leader election for gocron.WithDistributedElector. The first host on which a job is due becomes
-// the leader, and its lock is renewed automatically. If the leader crashes, another host takes over when the next job
-// is due after the TTL has expired (see [redlock.WithTTL]).
+// the leader, and its lock is renewed automatically. If the leader crashes, its lock expires after the TTL, and another
+// host takes over the next time a job is due (see [redlock.WithTTL]).
 //
 // gocron consults the Elector only before each run. A running job is not cancelled when its host resigns or loses the
 // lock, so it can overlap with the next leader's jobs.
 //
-// If the leader resigns immediately after running a job, a host whose clock is behind may run the job again. A [Locker]
-// prevents this kind of duplicate run.
+// If the leader resigns immediately after running a job, a host whose clock is behind may run the job again. To prevent
+// this kind of duplicate run, use this package's [Locker] instead of an Elector.
 type Elector struct {
 	locks *redlock.Locker
 	name  string

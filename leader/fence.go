@@ -21,8 +21,8 @@ var errZeroToken = errors.New("leader: the token is 0, which is not a valid fenc
 // written. Call it at the start of each transaction with the term's fencing token. Roll back the transaction on any
 // error. On ErrDeposed, also stop acting as the leader. For pgx, use [FencePgx].
 //
-// Each election requires its own table containing a row. The following statements create the table and are safe to run
-// on every startup:
+// Each election requires its own table, initialized with one row. The following statements create the table and are
+// safe to run on every startup:
 //
 //	CREATE TABLE IF NOT EXISTS indexer_term (token BIGINT NOT NULL, writes BIGINT NOT NULL);
 //	INSERT INTO indexer_term SELECT 0, 0 WHERE NOT EXISTS (SELECT * FROM indexer_term);

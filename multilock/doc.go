@@ -46,8 +46,9 @@
 // longer than that.
 //
 // Use [redlock.Fair] to prevent this starvation. A fair multi-lock initially reserves the available locks for the
-// Locker's TTL or 10 s, whichever is shorter, and quadruples the duration with each subsequent reservation. An
-// application that holds one of the locks and requests another must also wait for the reservation to expire.
+// Locker's TTL or 10 s, whichever is shorter, and quadruples the duration with each subsequent reservation. The
+// reservation blocks other callers until it expires, including a caller that already holds one lock in the set and
+// requests another.
 //
 // # Using multiple Lockers
 //

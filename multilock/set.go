@@ -23,8 +23,8 @@ func On(locker *redlock.Locker, name string) Member {
 	return Member{locker: locker, name: strings.Clone(name)}
 }
 
-// Set describes a group of locks or semaphore permits that are acquired together. A Set can be reused. Mutual exclusion
-// also applies between goroutines that lock the same names.
+// Set describes a group of locks or semaphore permits that are acquired together. A Set can be reused. Goroutines that
+// share a Set compete for its locks in the same way as separate processes.
 type Set struct {
 	names []string
 

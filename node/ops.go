@@ -72,8 +72,8 @@ const (
 	// retrying after a delay.
 	Poll Op = protocol.OpPoll
 	// Pass releases Key and hands it off to the waiter identified by Next, or to the first waiter in the queue if Next
-	// is empty. Token is the proposed fencing token. If Slots is set, Key is a semaphore slot. A key is never handed
-	// off for longer than the node's MaxTTL.
+	// is empty. Token is the proposed fencing token. If Slots is set, Key is a semaphore slot. The TTL of a key that is
+	// handed off never exceeds the node's MaxTTL.
 	//
 	// If Suffix is set, the key is handed off to the Locker of the waiter identified by Next, even if that waiter has
 	// just left the queue. The new value then consists of the first 30 bytes of the waiter's value, Suffix, and the
@@ -114,8 +114,8 @@ const (
 	// highest token counter, and Left is the longest possible TTL of any lock on the node.
 	Mark Op = protocol.OpMark
 	// Settle completes a node's catch-up: it lifts the quarantine and ensures that the node's future fencing tokens are
-	// greater than Token. Use it when the node replies with Behind set. Before sending it, first send a Survey to this
-	// node and then query the other nodes. The following Request fields have special meanings:
+	// greater than Token. When a node replies with Behind set, send it a Survey, query the other nodes, and then send
+	// Settle. The following Request fields have special meanings:
 	//
 	//	Other      the Now value from the Survey reply; the quarantine must have elapsed by that time
 	//	Next       optional; the MaxTTL in ms from the Survey reply; the node refuses the request if its

@@ -40,9 +40,10 @@ func (r *Redis) HasOneServer() bool { return r.transport().Placement() == keyspa
 // This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) ExpectedLag() time.Duration { return r.transport().ExpectedLag() }
 
-// NewFor reports whether the fleet appears to be new. This is the case if every node that shares the same Peers has
-// responded, none was voting when it first responded, and none has since started and then stopped voting. age is the
-// time since the last node first responded. A fleet that lost all of its data before that point also appears new.
+// NewFor reports whether the fleet appears to be new. This is the case if all nodes that share the same Peers have
+// responded, no node was voting at its first response, and any node that began voting later has not stopped. age is
+// measured from the point at which all nodes had responded at least once. A fleet that lost all of its data before that
+// point also appears new.
 //
 // This method is used internally by the Locker and is not intended for applications.
 func (r *Redis) NewFor() (age time.Duration, isNew bool) { return r.transport().NewFor() }

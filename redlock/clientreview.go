@@ -107,7 +107,8 @@ func (r *clientReview) probeCommand(client redis.UniversalClient) userclient.Pro
 	r.warn(userclient.CheckFields(client))
 	single := userclient.ProbeCommand(client, r.settings.NodeTimeout)
 	if single.Panic != nil && !r.settings.SkipsHooks {
-		r.warn(fmt.Errorf("%w: the Locker's keys bypass that hook, so add its key prefix, if any, to your lock names", single.Panic))
+		r.warn(fmt.Errorf("%w: the Locker does not apply that hook to its keys, so if the hook adds a key prefix, "+
+			"add the same prefix to your lock names", single.Panic))
 	}
 	return single
 }

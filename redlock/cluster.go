@@ -127,6 +127,7 @@ func checkNamespaceOfCluster(s *settings.Locker) []error {
 	if !strings.Contains(string(s.Keys.Namespace), "{") {
 		return nil
 	}
-	return []error{fmt.Errorf("the namespace %q contains a {, which would map all nodes to the same hash slot: remove the braces",
+	return []error{fmt.Errorf(
+		`the namespace %q contains "{", which would map all nodes to the same hash slot: remove the braces`,
 		s.Keys.Namespace)}
 }

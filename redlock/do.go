@@ -23,8 +23,8 @@ import (
 //   - If [Locker.Close] released the lock, Do returns the error from fn joined with [ErrClosed].
 //
 // If fn starts a goroutine that should wait for the same lock, pass it context.WithoutCancel of the context given to
-// Do, and do not wait for the goroutine inside fn. A call that uses a context derived from fn's context fails with
-// [ErrHeld] while the lock is held.
+// Do, and do not wait for the goroutine inside fn. While the lock is held, an attempt to acquire it with a context
+// derived from fn's context fails with [ErrHeld].
 //
 // If a quorum does not confirm the release, Do logs the failure instead of returning it, and the Locker retries in the
 // background. An application that is about to exit can wait for the retries with [Locker.Shutdown]. To verify that a
@@ -32,8 +32,8 @@ import (
 //
 //	return lock.Unlock(context.WithoutCancel(ctx))
 //
-// WithoutCancel is necessary because Unlock cancels fn's context. Given that cancelled context, Unlock would wait for
-// every node, and an ErrNoQuorum error would also match context.Canceled.
+// WithoutCancel is necessary because Unlock cancels fn's context. If Unlock were called with fn's context, it would
+// wait for every node, and an ErrNoQuorum error would also match context.Canceled.
 func (l *Locker) Do(ctx context.Context, name string, fn func(ctx context.Context, lock *Lock) error, opts ...LockOption) error {
 	lock, err := l.Lock(ctx, name, opts...)
 	return runAndUnlock(ctx, lock, err, fn)

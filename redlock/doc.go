@@ -18,8 +18,8 @@
 //	})
 //
 // Acquiring the first lock on a server takes 10 s or more, because a new server is indistinguishable from a server that
-// has just lost its data (see "Restarts" below). If you only use locks to avoid duplicate work, [WithBestEffort]
-// removes this delay and supports any server that works with redsync.
+// has just lost its data (see "Restarts" below). If you only use locks to avoid duplicate work, WithBestEffort removes
+// this delay and supports any server that works with the redsync library.
 //
 // # Nodes and quorums
 //

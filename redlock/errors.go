@@ -13,8 +13,8 @@ var (
 	ErrHeld = errs.ErrHeld
 	// ErrNoQuorum indicates that too few nodes responded in time, or that a tie between clients could not be resolved
 	// (see [Locker.TryLock]). The state of the lock is unknown. The error includes a [NodeError] for each node that
-	// failed. There may be no NodeErrors after a tie, or if the [Wait] limit was reached while the call was still
-	// queued behind other calls.
+	// failed. There may be no NodeErrors after a tie, or if a backlog of other calls on this Locker left no time for an
+	// attempt before the [Wait] limit.
 	ErrNoQuorum = errs.ErrNoQuorum
 	// ErrOverloaded indicates that the Locker has stopped acquiring locks because renewals of its existing locks are
 	// falling behind. The condition clears automatically after a temporary burst, or otherwise once enough locks are

@@ -76,9 +76,9 @@ const (
 	// action.
 	NodeDown EventKind = event.NodeDown
 	// NodeQuarantined is emitted when a node is reachable but is not voting, either because it may have lost locks or
-	// because Sentinel may have promoted a replica that has disconnected from it. Err contains the reason and, if
-	// known, the duration. The event is emitted when the quarantine first causes a request to be refused, or when the
-	// node reconnects after being down.
+	// because one of its replicas has disconnected and may have been promoted by Sentinel. Err contains the reason and,
+	// if known, the duration. The event is emitted when the quarantine first causes a request to be refused, or when
+	// the node reconnects after being down.
 	NodeQuarantined EventKind = event.NodeQuarantined
 	// NodeMayEvict is emitted when a node has an eviction policy, which means that it will stop voting when its memory
 	// is full. Err identifies the policy and suggests a remedy. The event is emitted when the Locker first connects and
@@ -107,9 +107,9 @@ const (
 	NodeSettled EventKind = event.NodeSettled
 )
 
-// Event describes Locker activity and is passed to the function registered with [WithObserver]. Fields that are not
-// mentioned in the documentation for its Kind have their zero value. Events never contain secrets such as passwords or
-// lock values.
+// Event describes Locker activity and is passed to the function registered with [WithObserver]. The documentation of
+// each [EventKind] lists the fields that are set. All other fields are zero. Events never contain secrets such as
+// passwords or lock values.
 type Event struct {
 	// Kind is the type of the event.
 	Kind EventKind

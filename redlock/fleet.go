@@ -18,8 +18,8 @@ import (
 // ahead of the nodes' clocks so that they exceed any tokens issued before the nodes were cleared. If all nodes are
 // already voting, Bootstrap does nothing.
 //
-// Other Lockers may already be open, as long as they have not requested a lock. Without Bootstrap, the initial
-// quarantine is shortened by the time that these Lockers have already spent monitoring the new nodes.
+// Other Lockers may already be open, as long as they have not requested a lock. If you do not call Bootstrap, the time
+// that these Lockers have spent monitoring the new nodes counts toward the initial quarantine.
 //
 // Bootstrap requires a response from every node. It can return the following errors:
 //

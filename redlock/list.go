@@ -20,9 +20,9 @@ import (
 const listPageSize = 256
 
 // List returns the state of every lock whose name starts with prefix, sorted by name, as reported by [Locker.Inspect].
-// Semaphore permits are listed by slot name. If unresponsive nodes make it impossible to determine whether a lock is
-// held, the lock is included with Held set to false. If too few nodes respond, List returns [ErrNoQuorum] along with a
-// possibly incomplete list.
+// Each semaphore permit is listed as a separate lock, with a name such as "pool:{pool}:permit:3". If unresponsive nodes
+// make it impossible to determine whether a lock is held, the lock is included with Held set to false. If too few nodes
+// respond, List returns [ErrNoQuorum] along with a possibly incomplete list.
 //
 // List scans the keyspace of each node, so its running time grows with the size of the database. Unrelated keys,
 // including locks created by other libraries, are omitted. If the database contains large values, grant the Redis user

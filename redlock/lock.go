@@ -190,8 +190,8 @@ func (lock *Lock) Detach() (value string, err error) {
 //
 // Unlock can take longer when a quorum does not confirm the release, because a missing key does not always mean that
 // the lock was lost. For example, the node may never have stored the key, or Downgrade may be replacing it. In these
-// cases, Unlock waits for all nodes. It may also check whether each node from which the key has disappeared is
-// quarantined, and therefore unable to grant the lock to another client. Each check adds up to one node timeout.
+// cases, Unlock waits for all nodes. If the key has disappeared from a node, Unlock may also check whether that node is
+// quarantined and therefore cannot grant the lock to another client. Each check adds up to one node timeout.
 func (lock *Lock) Unlock(ctx context.Context) error {
 	defer runtime.KeepAlive(lock)
 	return lock.handle().Unlock(ctx)

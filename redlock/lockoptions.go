@@ -71,9 +71,10 @@ func MinHold(d time.Duration) LockOption {
 	return func(c *lockConfig) { c.MinHold = d }
 }
 
-// Reentrant allows a holder to acquire the same lock again in a nested call. If the call's context is derived from the
-// Context of a lock with the same name held by this Locker, even through context.WithoutCancel, Lock immediately
-// returns another handle to that lock. Unlock each handle once. The lock is released when the last handle is unlocked.
+// Reentrant allows a holder to acquire the same lock again in a nested call. If this Locker already holds the lock and
+// the call's context is derived from the lock's Context, Lock immediately returns another handle (a *Lock) to the same
+// lock. This includes contexts derived with context.WithoutCancel. Unlock each handle once. The lock is released when
+// the last handle is unlocked.
 //
 // Use Reentrant only for nested calls. In a separate goroutine, it would allow that goroutine to run concurrently with
 // the holder. To make the goroutine wait for the lock, pass it a context that is not derived from the lock: either
@@ -128,9 +129,10 @@ func Wait(d time.Duration) LockOption {
 //
 //   - If the call waited for a quarantine to end, its MinHold is raised to at least 4 s, because other hosts detect the
 //     end of the quarantine slightly later.
-//   - The call must acquire the lock within half of that MinHold, measured from when it started or last observed
-//     quarantined nodes. If the nodes are unreachable for longer and recover without a quarantine, the call returns
-//     ErrNoQuorum, because another host may have run the job in the meantime.
+//   - The call must acquire the lock within half of its MinHold, including any increase. This time is measured from the
+//     start of the call, or from the last time that the call found quarantined nodes. If the nodes are unreachable for
+//     longer and recover without a quarantine, the call returns ErrNoQuorum, because another host may have run the job
+//     in the meantime.
 //
 // The job can still run twice if a majority of the nodes restart after one host acquires the lock and before another
 // host requests it.

@@ -44,17 +44,17 @@ func WithTTL(d time.Duration) Option {
 // there is no limit, except that a Locker created by [NewNodes] with the restart guard enabled is limited to its TTL.
 //
 // The option also provides the initial value of the fleet's MaxTTL, which determines how long new and restarted nodes
-// are quarantined (see [Locker.MaxTTL]). If no node has a MaxTTL yet, the first Locker to request a lock sets it to d.
-// Without this option, that Locker uses its TTL, or 10 s if the TTL exceeds one minute. In either case, the minimum is
-// 10 s or the value of [WithMinQuarantine], whichever is lower. [Locker.Bootstrap] uses d without applying this
-// minimum.
+// are quarantined (see [Locker.MaxTTL]). If no node has a MaxTTL yet, the first Locker to request a lock sets the
+// MaxTTL to d. Without this option, that Locker uses its TTL, or 10 s if the TTL exceeds one minute. In either case,
+// the minimum is 10 s or the value of [WithMinQuarantine], whichever is lower. [Locker.Bootstrap] uses d without
+// applying this minimum.
 func WithMaxTTL(d time.Duration) Option {
 	return func(c *config) { c.MaxTTL = d }
 }
 
 // WithMinQuarantine sets the minimum length of a quarantine, during which a node that may have lost locks cannot vote.
-// It applies when the fleet's MaxTTL is shorter than d. The default is 10 s. Locks with a TTL up to this duration are
-// safe even if every node loses all of its data. A round of requests that takes longer than d is treated as failed.
+// The default is 10 s. The minimum applies when the fleet's MaxTTL is shorter than d. Locks with a TTL up to d are safe
+// even if every node loses all of its data. A round of requests that takes longer than d is treated as failed.
 //
 // Lower values are intended for tests that restart nodes in real time. If you lower the value, all clients of the nodes
 // must use the same setting.
@@ -72,7 +72,8 @@ func WithMinQuarantine(d time.Duration) Option {
 // fencing tokens may decrease; their ordering then depends on how closely the clients' clocks are synchronized.
 //
 // A single Locker with this option defeats the restart guard for all other clients of the same nodes; see
-// [NodeGuardBypassed]. If a server is rejected even with the guard disabled, see [WithBestEffort].
+// [NodeGuardBypassed]. If the Locker reports a server as unsupported even with the guard disabled, see
+// [WithBestEffort].
 func WithoutRestartGuard() Option {
 	return func(c *config) { c.RestartGuard = false }
 }

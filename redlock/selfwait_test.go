@@ -23,9 +23,9 @@ type selfWait struct {
 }
 
 var selfWaits = map[string]selfWait{
-	"a lock":                   {locking, locking, "remove the call, or use Reentrant", withReentrant},
-	"a reader in a lock":       {locking, reading, "remove the call, or use Reentrant", withReentrant},
-	"a reader behind a writer": {readingBeforeAWriter, reading, "remove the call, or use Reentrant", withReentrant},
+	"a lock":                   {locking, locking, "remove the call or use Reentrant", withReentrant},
+	"a reader in a lock":       {locking, reading, "remove the call or use Reentrant", withReentrant},
+	"a reader behind a writer": {readingBeforeAWriter, reading, "remove the call or use Reentrant", withReentrant},
 	"a writer in a reader":     {reading, locking, "unlock first", afterUnlock},
 	"a set in a lock":          {locking, lockingXAndY, "remove that lock name", withOnlyY},
 	"a set in a reader":        {reading, lockingXAndY, "unlock first", afterUnlock},
@@ -97,7 +97,7 @@ func TestGoroutineThatFollowsTheFirstAdviceWaitsForItsTurn(t *testing.T) {
 func TestNestedCallThatFollowsItsAdviceIsServed(t *testing.T) {
 	rows(t, scripted(3), selfWaits, func(c *client, row selfWait) {
 		outer := c.get(row.outer)
-		c.says(errOf(row.inner(c, outer.Context(), Wait(sec))), "if the call is nested (and only then), "+row.nestedAdvice)
+		c.says(errOf(row.inner(c, outer.Context(), Wait(sec))), "for nested calls only, "+row.nestedAdvice)
 		c.ok(row.followNestedAdvice(c, outer, row.inner))
 	})
 }

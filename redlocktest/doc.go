@@ -76,10 +76,9 @@
 //
 // # Limitations
 //
-// An embedded node is a miniredis server that expires keys as time passes, and that reports the INFO fields identifying
-// a node in the same way as Redis 7.0. The commands and Lua scripts needed for locking produce the same results as on
-// Redis. However, because of the following differences, tests that pass on embedded nodes should also be run against
-// real servers:
+// An embedded node is a miniredis server. Its keys expire automatically, and INFO reports the same identity fields as
+// Redis 7.0. The commands and Lua scripts needed for locking produce the same results as on Redis. However, because of
+// the following differences, tests that pass on embedded nodes should also be run against real servers:
 //
 //   - Replication, memory limits and ACLs are not implemented. SYNC only assigns a new master_replid, and the node
 //     becomes a replica only through Demote.

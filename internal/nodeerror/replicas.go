@@ -13,8 +13,8 @@ var (
 	ErrReplicaMissing = fmt.Errorf("%w: the master has lost contact with a replica that Sentinel may have promoted",
 		ErrQuarantine)
 	// ErrNoReplica is the ErrReplicaMissing of a master that has no replica at all.
-	ErrNoReplica = fmt.Errorf("%w, and has no other replica: start a replica, "+
-		"or connect to the server directly if it runs without replicas; %s",
+	ErrNoReplica = fmt.Errorf("%w, and has no other replica: start a replica or, "+
+		"if the master is meant to run without replicas, connect to it directly instead of through Sentinel; %s",
 		ErrReplicaMissing, BestEffortAdvice)
 	// ErrReplicaSyncing is the ErrQuarantine of a master whose replicas cannot say yet that they follow it.
 	ErrReplicaSyncing = fmt.Errorf("%w: the master needs a replica in order to vote, "+

@@ -16,7 +16,7 @@ import (
 type nestedAdvice string
 
 const (
-	useReentrant      nestedAdvice = "remove the call, or use Reentrant, which allows both callers to run concurrently"
+	useReentrant      nestedAdvice = "remove the call or use Reentrant (which provides no mutual exclusion between goroutines)"
 	leaveNameOut      nestedAdvice = "remove that lock name from the multi-lock"
 	unlockFirst       nestedAdvice = "unlock first and use a context that is not derived from the outer lock"
 	unlockOrDowngrade nestedAdvice = unlockFirst + ", or acquire the lock with Lock and call Downgrade later"
@@ -28,7 +28,7 @@ const (
 func selfWaitError(origin string, advice nestedAdvice) error {
 	return errs.Detail(errs.ErrHeld, fmt.Errorf("this call would deadlock because ctx is derived from %s: "+
 		"to wait in another goroutine, use context.Background, or context.WithoutCancel of a context created before "+
-		"the lock was acquired; if the call is nested (and only then), %s", origin, advice))
+		"the lock was acquired; for nested calls only, %s", origin, advice))
 }
 
 // reenterIfAlreadyHeld handles a call whose ctx descends from a held lock on the same name. With the option

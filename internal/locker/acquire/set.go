@@ -87,7 +87,7 @@ func (c *call) confirmAllHeldOrRelease(handles []*held.Handle) error {
 	if held.FirstEnded(handles) < 0 {
 		return nil
 	}
-	err := errs.Because(errs.ErrNoQuorum, "the first locks expired before the remaining locks were acquired")
+	err := errs.Because(errs.ErrNoQuorum, "part of the multi-lock expired before the rest was acquired")
 	refusal := &claim.Refusal{Err: err, FreeIn: settings.Forever}
 	c.giveUpIfPartsAlwaysExpire(refusal)
 	return c.releaseAfterFailure(handles, refusal)

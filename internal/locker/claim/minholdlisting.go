@@ -14,7 +14,7 @@ import (
 )
 
 var errListingUnconfirmed = errors.New("the lock was released and its MinHold was applied, " +
-	"but node restarts may end the MinHold early because too few nodes confirmed that they recorded it")
+	"but node restarts may end the MinHold early because too few nodes confirmed its registration as a long lock")
 
 // listLongPlaceholders extends each long placeholder to the end that it has already, which makes the nodes list it. It
 // returns the requests that it has sent.

@@ -106,7 +106,7 @@ func (a *Admin) checkFleetIsNew(survey broadcast.Tally, voting int) error {
 	}
 	continuesEarlierCall := len(faults) == 0 && a.unfinishedBootstrap.matches(survey, a.group.Settings.MaxTTLForBootstrap()/2)
 	if voting > 0 && !continuesEarlierCall {
-		faults = append(faults, fmt.Errorf("%d of %d nodes are already in use", voting, a.group.Size()))
+		faults = append(faults, fmt.Errorf("%d of %d nodes are already voting", voting, a.group.Size()))
 	}
 	if len(faults) == 0 {
 		return nil

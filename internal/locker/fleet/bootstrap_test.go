@@ -21,7 +21,7 @@ func TestBootstrapNamesItsObstacleAndOffersForceOnlyWhereThatHelps(t *testing.T)
 		node.Keys:    {"node1: contains keys", true},
 		node.Evicted: {"node1: has evicted keys", true},
 		node.Replica: {"node1: is a replica", false},
-		node.Valid:   {"1 of 3 nodes are already in use", false},
+		node.Valid:   {"1 of 3 nodes are already voting", false},
 	} {
 		inBubble(t, string(state), func(t *testing.T) {
 			f := newStubFleet(3)
@@ -29,7 +29,7 @@ func TestBootstrapNamesItsObstacleAndOffersForceOnlyWhereThatHelps(t *testing.T)
 			err := f.Bootstrap(t.Context())
 			wantError(t, err, errs.ErrConfig, c.says)
 			want(t, "offers --force", strings.Contains(err.Error(), "--force"), c.offersForce)
-			want(t, "speaks of nodes in use", strings.Contains(err.Error(), "in use"), state == node.Valid)
+			want(t, "speaks of nodes in use", strings.Contains(err.Error(), "already voting"), state == node.Valid)
 			want(t, "vouches", f.countReceived(protocol.OpVouch), 0)
 		})
 	}
@@ -153,7 +153,7 @@ func TestAnUnfinishedBootstrapGoesOnOnlyIfNoNodeCanHaveVoted(t *testing.T) {
 			if c.goesOn {
 				want(t, "error", err, nil)
 			} else {
-				wantError(t, err, errs.ErrConfig, "2 of 3 nodes are already in use")
+				wantError(t, err, errs.ErrConfig, "2 of 3 nodes are already voting")
 			}
 			want(t, "vouches for a node that votes", len(f.nodes[0].received(protocol.OpVouch)), 1)
 		})

@@ -262,7 +262,7 @@ func (s *settings) add(o option, known meaning) error {
 	case settingTuning:
 		s.tuning.Set(known.goRedisName, o.value)
 		if _, err := parseTuning(s.tuning); err != nil {
-			return fmt.Errorf("option %s has a value that go-redis does not accept", o.name)
+			return fmt.Errorf("option %s has an invalid value: see ParseURL in go-redis for the accepted values", o.name)
 		}
 		return nil
 	case settingAddr:

@@ -53,8 +53,8 @@ func (d *draft) resolveNamespace(a *Address, s *settings) error {
 	}
 	if slip := padding.Describe(namespace.written); slip != "" {
 		return fmt.Errorf("the namespace %s, so its locks would not be mutually exclusive with other clients' locks: "+
-			"remove the extra characters, or percent-encode them in a URL if all clients use them (%%20 for a space, "+
-			"%%2B for a plus sign)", slip)
+			"remove the extra characters or, if all clients use this exact namespace, percent-encode it in a URL "+
+			"(%%20 for a space, %%2B for a plus sign)", slip)
 	}
 	a.Namespace = namespace.value
 	return nil

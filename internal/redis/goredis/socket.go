@@ -43,7 +43,8 @@ type pooledSocket struct {
 	softDeadline time.Time
 }
 
-var errProbablyDead = errors.New("another connection to the server failed after this connection was opened")
+var errProbablyDead = errors.New(
+	"the connection is assumed to be broken because another connection to the same server has failed")
 
 func (s *pooledSocket) Read(p []byte) (int, error) {
 	if earlier := s.readErr.Load(); earlier != nil {

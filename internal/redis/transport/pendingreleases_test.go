@@ -55,7 +55,7 @@ func TestCloseTellsWhyItAbandonsARelease(t *testing.T) {
 		f.do("release k mine -> unknown error unsent")
 		f.do("flush -> after=0s")
 		f.do("close")
-		f.do(`abandoned -> error "skipped since"`)
+		f.do(`abandoned -> error "marked as down since"`)
 	})
 }
 

@@ -68,7 +68,7 @@ func (t *bed) hang(l *redlock.Locker) {
 		t.prompt(nodeTimeout, func() { t.fails(errOf(l.TryLock(ctx, fmt.Sprint("lock:lost:", i))), redlock.ErrNoQuorum) })
 	}
 	_, err := l.TryLock(ctx, "lock:z")
-	t.fails(err, redlock.ErrNoQuorum, "skipped since")
+	t.fails(err, redlock.ErrNoQuorum, "marked as down since")
 	t.blames(err, t.Node(0).Addr(), t.Node(1).Addr(), t.Node(2).Addr())
 	t.prompt(nodeTimeout, func() { t.fails(y.Unlock(ctx), redlock.ErrNoQuorum) })
 	time.Sleep(nodeTimeout) // the first repeat of the release has failed, too

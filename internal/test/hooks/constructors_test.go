@@ -66,7 +66,7 @@ func TestConstructorsCheckHooks(t *testing.T) {
 		namespaceAdvice = "use WithNamespace("
 		skipAdvice      = "(no tenant): use WithoutHooks"
 		clientAdvice    = "pass a client without that hook"
-		skippedHook     = "the Locker's keys bypass that hook"
+		skippedHook     = "the Locker does not apply that hook to its keys"
 		sharedLocks     = "from other applications' locks: use WithNamespace("
 	)
 	needTenant := func(redis.Cmder) { panic("no tenant") }

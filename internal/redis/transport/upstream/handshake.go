@@ -30,7 +30,7 @@ func (s *Server) handshake(ctx context.Context, conn *Conn) error {
 	}
 	conn.serverIdentifiedAt, err = s.options.Peers.Bind(runID, s.member)
 	if s.slot != nil && errors.Is(err, nodeerror.ErrDuplicate) {
-		return nodeerror.WithAdvice(err, "a single URL represents the whole cluster: "+
+		return nodeerror.WithAdvice(err, "use a single URL for the whole cluster, and "+
 			"specify additional servers with ?addr=")
 	}
 	if err != nil {
