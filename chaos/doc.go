@@ -28,8 +28,7 @@
 //   - C1, mutual exclusion: conflicting holders never rely on a lock at the same time.
 //   - C2, fencing: with fencing tokens, the store never accepts a stale access or loses an update.
 //   - C3, liveness: a free lock is granted promptly and in order.
-//   - C4, server load: the number of scripts that a node runs is bounded by the number of acquisitions and the elapsed
-//     time.
+//   - C4, server load: the number of scripts that a node runs is bounded by the number of calls and the elapsed time.
 //
 // C1 is not required to hold for plans that violate its assumptions, such as plans with a clock jump.
 package chaos

@@ -59,8 +59,8 @@ type Taken struct {
 // skipped if cfg.Plan is set, or if cfg.Faults is set and does not include [fault.Flush].
 //
 // After data loss, the lock must become available again within twice cfg.TTL plus 12 s. Some implementations refuse
-// locks for a quarantine period after data loss. If that period exceeds this limit, or if Subject.RoundTrip is set,
-// increase cfg.TTL to match the period.
+// locks for a quarantine period after data loss. Increase cfg.TTL to the length of the quarantine if the quarantine
+// exceeds this limit or if Subject.RoundTrip is set.
 func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subject) (*Found, error) {
 	if lock.Take == nil {
 		return nil, errors.New("chaos: Subject.Take must not be nil")

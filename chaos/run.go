@@ -45,12 +45,12 @@ type Config struct {
 	// a file saved by a failed run.
 	Plan string
 	// Floors sets the coverage minimums: the number of acquisitions, faults and other events that must occur across all
-	// plans. A run that does not meet them is inconclusive and fails. The default requires a few acquisitions and,
-	// unless Plan specifies a plan without faults, one fault.
+	// plans. A run that does not meet them is inconclusive and fails. By default, a run requires a few acquisitions and
+	// one fault. No fault is required if Plan specifies a plan without faults.
 	//
 	// A run with insufficient coverage is extended up to four times. The sim and stack tiers extend a run only if
-	// Floors is unset or Duration is set. If neither Duration nor Faults is set and none of the generated plans
-	// contains a fault, these tiers ignore the requirement for one fault.
+	// Floors is unset or Duration is set. These tiers waive the requirement for one fault if the generated plans
+	// contain no faults and both Duration and Faults are unset.
 	Floors check.Tally
 	// TimingWarnings downgrades minor timing findings (a short delay, an overtaken waiter or slightly excessive server
 	// load) to warnings, as redlock chaos does without --strict. [Found.Report] lists the warnings. They fail the run

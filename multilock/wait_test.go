@@ -138,7 +138,8 @@ func TestSlowNodes(t *testing.T) {
 		_, err := set.TryLock(t.Context(), redlock.Lease(520*time.Millisecond))
 		t.is(err, redlock.ErrNoQuorum)
 		took := time.Since(began)
-		t.check(took == 4*240*time.Millisecond && strings.Contains(err.Error(), "expired before the remaining locks"), "after %v: %v", took, err)
+		t.check(took == 4*240*time.Millisecond && strings.Contains(err.Error(), "expired before the rest was acquired"), "after %v: %v", took, err)
+		t.check(!strings.Contains(err.Error(), "too late"), "a single attempt is reported as repeated: %v", err)
 	})
 }
 

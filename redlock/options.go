@@ -53,8 +53,9 @@ func WithMaxTTL(d time.Duration) Option {
 }
 
 // WithMinQuarantine sets the minimum length of a quarantine, during which a node that may have lost locks cannot vote.
-// The default is 10 s. The minimum applies when the fleet's MaxTTL is shorter than d. Locks with a TTL up to d are safe
-// even if every node loses all of its data. A round of requests that takes longer than d is treated as failed.
+// The default is 10 s. The minimum applies when the fleet's MaxTTL is shorter than d. If all clients use this minimum,
+// locks with a TTL up to d are safe even if every node loses all of its data. A round of requests that takes longer
+// than d is treated as failed.
 //
 // Lower values are intended for tests that restart nodes in real time. If you lower the value, all clients of the nodes
 // must use the same setting.

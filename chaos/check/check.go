@@ -76,7 +76,7 @@ const (
 	NoTokenOrder Kind = "no token order"
 	// TokenMissing means that a lock was granted without a token (C2).
 	TokenMissing Kind = "token missing"
-	// TokenRepeated means that two locks had the same token (C2).
+	// TokenRepeated means that two acquisitions of a lock had the same token (C2).
 	TokenRepeated Kind = "token repeated"
 	// TokenBack means that a lock's token was not greater than the token of an earlier acquisition (C2).
 	TokenBack Kind = "token goes back"

@@ -202,7 +202,7 @@ func (v *view) overtaken(c *call, wait interval) bool {
 	}
 	v.found.add(Overtaken, about(c.Record, later.Record),
 		"%s: %s could reach a quorum and waited from %v to %v, but was overtaken by %s, whose call started %v "+
-			"later and acquired the lock at %v (only calls up to %v later may overtake)",
+			"later and acquired the lock at %v (a call may overtake a waiter only if it starts at most %v later)",
 		c.Name, who(c.Record), c.Call, c.served, who(later.Record), later.Call-c.Call, later.served, v.order)
 	return true
 }

@@ -11,7 +11,7 @@ const (
 	SharedFeature Feature = "shared"
 	// PermitsFeature uses semaphore permits.
 	PermitsFeature Feature = "permits"
-	// SetsFeature acquires multi-locks of two names.
+	// SetsFeature acquires two locks as a multi-lock.
 	SetsFeature Feature = "sets"
 	// JoinedFeature uses multilock.Join to acquire a multi-lock across two Lockers that share the same nodes.
 	JoinedFeature Feature = "joined"
@@ -62,7 +62,7 @@ func Features() []Feature {
 // depend.
 var featuresOfWork = map[string]Feature{"permits": PermitsFeature, "any": DetachFeature, MinHoldWork: MinHoldFeature}
 
-// NeedsSecondLocker reports whether the plan's features require a second Locker for each client Locker.
+// NeedsSecondLocker reports whether the plan's features require each Locker to be paired with a second Locker.
 func NeedsSecondLocker(p Plan) bool { return p.MayUse(JoinedFeature) || p.MayUse(ForceUnlockFeature) }
 
 // MayUse reports whether a plan lists a feature or has a workload that implies it. Only PermitsFeature, DetachFeature

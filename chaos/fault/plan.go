@@ -49,8 +49,9 @@ type Plan struct {
 	// MinQuarantine is the minimum length of a quarantine. If it is 0, the MaxTTL is used.
 	MinQuarantine time.Duration
 	// LongTTL, if set, is the TTL used by all but the first ShortClients clients. It must exceed the MaxTTL, and these
-	// clients use separate lock names. With MaintenanceWork, LongTTL is the TTL of the locks with those names, and is
-	// also supported on the cluster and sentinel tiers. Other workloads support it only on the sim and stack tiers.
+	// clients use separate lock names. LongTTL is supported on the sim and stack tiers. With MaintenanceWork, it is
+	// also supported on the cluster and sentinel tiers, and applies to the separate lock names rather than to
+	// particular clients.
 	LongTTL time.Duration
 	// Leases makes clients acquire all long locks as leases of duration LongTTL and hold them only briefly. Instead of
 	// waiting for the leases to expire, the run checks every key that outlives the MaxTTL. This field applies only on

@@ -154,7 +154,7 @@ func (p *Plan) validateTimes(list *problems) {
 		inRange(list, "ttls", ttl, p.TTL, MaxTTLRatio*p.TTL)
 	}
 	if len(p.TTLs) > 0 && p.Tier != "sim" && p.Tier != "stack" {
-		list.add("ttls is supported only on the sim and stack tiers")
+		list.add("the ttls field is supported only on the sim and stack tiers")
 	}
 	p.validateLongTTL(list)
 	p.validateLoad(list)
@@ -185,17 +185,17 @@ func (p *Plan) validateLeases(list *problems) {
 		return
 	}
 	if p.LongTTL == 0 {
-		list.add("leases requires longttl, which sets the lease duration")
+		list.add("the leases field requires longttl, which sets the lease duration")
 	}
 	if !slices.Contains(leaseWorks, p.Work) {
-		list.add("leases requires exclusive locks or one of these workloads: %s", strings.Join(leaseWorks[1:], ", "))
+		list.add("the leases field requires exclusive locks or one of these workloads: %s", strings.Join(leaseWorks[1:], ", "))
 	}
 }
 
 // validateRoutine refuses a claim that nothing would check: only simulations can tell a lost lock from a busy machine.
 func (p *Plan) validateRoutine(list *problems) {
 	if p.Routine && p.Tier != "sim" && p.Tier != "stack" {
-		list.add("routine is supported only on the sim and stack tiers; use \"work %s\" on other tiers", MaintenanceWork)
+		list.add("the routine field is supported only on the sim and stack tiers; use \"work %s\" on other tiers", MaintenanceWork)
 	}
 }
 
@@ -243,7 +243,7 @@ func (p *Plan) validateMaintenance(list *problems) {
 			MaintenanceWork, ShortClients)
 	}
 	if len(p.TTLs) > 0 || p.Rest > 0 {
-		list.add("\"work %s\" cannot be combined with ttls or rest", MaintenanceWork)
+		list.add("\"work %s\" cannot be combined with the ttls or rest fields", MaintenanceWork)
 	}
 }
 

@@ -43,14 +43,14 @@ func TestLimits(t *testing.T) {
 		{maintenance + "maxpause 19s", maintenance + "maxpause 20s", "less than the duration"},
 		{"maxpause 0s", "maxpause 1s", `maxpause requires "work maintenance"`},
 		{maintenance + "clients 3", maintenance + "clients 2", "2 of them contend"},
-		{maintenance, maintenance + "rest 1s", "cannot be combined with ttls or rest"},
-		{maintenance, maintenance + "ttls 2s", "cannot be combined with ttls or rest"},
+		{maintenance, maintenance + "rest 1s", "cannot be combined with the ttls or rest fields"},
+		{maintenance, maintenance + "ttls 2s", "cannot be combined with the ttls or rest fields"},
 		{sentinel + maintenance + "longttl 5s", sentinel + "longttl 5s", `with "work maintenance" on the cluster and sentinel tiers`},
 		{sentinel, sentinel + "nodes 3", "nodes 3: must be 1 on the sentinel tier"},
 		{sentinel, sentinel + "rates 1", "rates are not supported on the sentinel tier"},
 		{"features fair,sets", "features fair,stes", `features "stes": each must be one of shared,permits,`},
 		{"tier stack\nfeatures fair", "tier processes\nfeatures fair", "features are supported only on the sim and stack tiers"},
-		{"tier stack\nroutine on", "tier processes\nroutine on", "routine is supported only on the sim and stack tiers"},
+		{"tier stack\nroutine on", "tier processes\nroutine on", "the routine field is supported only on the sim and stack tiers"},
 		{"work cron\nfeatures fair", "work leader\nfeatures fair", `features cannot be combined with "work leader"`},
 		{"tier stack\nnamespace shop:", "namespace shop:", "namespace and eviction are supported only on the stack tier"},
 		{"tier stack\neviction allkeys-lru", "tier stack\neviction lru", `eviction "lru": must be volatile-lru or allkeys-lru`},
@@ -89,7 +89,7 @@ func TestLimits(t *testing.T) {
 
 func TestLeases(t *testing.T) {
 	const plan = "tier sim\nnodes 3\nclients 3\nnames 1\nttl 4s\nduration 8s\nleases on\n"
-	for lines, want := range map[string]string{"": "leases requires longttl", "longttl 1h\nwork any": "leases requires exclusive locks"} {
+	for lines, want := range map[string]string{"": "the leases field requires longttl", "longttl 1h\nwork any": "the leases field requires exclusive locks"} {
 		if _, err := ParsePlan(plan + lines); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: error %v, want one with %q", lines, err, want)
 		}

@@ -15,7 +15,7 @@ var checkDescriptions = map[string]string{
 	"cost":             "nodes run no more scripts than allowed",
 	"coverage":         "the coverage minimums were met",
 	"data-loss-tested": "the nodes were flushed while a lock was held and contended",
-	"kept":             "held locks are not lost without a fault or during routine maintenance",
+	"kept":             "held locks survive normal operation and routine maintenance",
 	"leader":           "candidates keep campaigning and a leader is elected in time",
 	"leftovers":        "no lock keys are left behind",
 	"maintenance":      "held locks survive maintenance and acquisitions pause only briefly",

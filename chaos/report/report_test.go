@@ -134,7 +134,7 @@ func TestFormat(t *testing.T) {
 		{span(1204 * ms), "1.2 s"}, {span(3*time.Hour + 29*time.Second), "3 h 0 min"}, {moment(1234567890), "1.23456789 s"},
 		{percent(0.99999), "> 99.9 %"}, {percent(0), "0 %"}, {percent(0.00001), "< 0.1 %"}, {percent(0.9876), "98.8 %"},
 		{server("Redis server v=7.0.15 sha=00000000:0 bits=64"), "Redis 7.0.15"}, {server("Valkey server v=8.1.1"), "Valkey 8.1.1"},
-		{missed.Totals().String(), "0 acquisitions, 0 faults of 0 kinds, 0 double grants, 0 stale writes; 0/2 controls caught"},
+		{missed.Totals().String(), "0 acquisitions, 0 faults of 0 kinds, 0 double grants, 0 stale writes; 0/2 negative controls caught"},
 		{fmt.Sprint((&Report{Tiers: []Tier{{Checks: checks}}}).Claims()), "[{C1 not claimed} {C2 violated}]"},
 	} {
 		if c[0] != c[1] {

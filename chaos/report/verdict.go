@@ -42,7 +42,7 @@ func (r *Report) Totals() (t Totals) {
 
 // String formats the totals as a one-line summary.
 func (t Totals) String() string {
-	controls := ifElse(t.Controls > 0, fmt.Sprintf("%d/%d controls caught", t.Caught, t.Controls), "no controls run")
+	controls := ifElse(t.Controls > 0, fmt.Sprintf("%d/%d negative controls caught", t.Caught, t.Controls), "no negative controls run")
 	return fmt.Sprintf("%s, %s of %s, %s, %s; %s",
 		count(t.Acquisitions, "acquisition"), count(t.Faults, "fault"), count(t.Kinds, "kind"),
 		count(t.DoubleGrants, "double grant"), count(t.StaleWrites, "stale write"), controls)

@@ -66,7 +66,7 @@ func hostedVictims(d fault.Dice, nodes int) []int {
 }
 
 // Credentials returns the username and password that a client process authenticates with, or two empty strings if it
-// has none. In a plan with authentication failures, every second process has a password so that both WRONGPASS and
+// has none. In a plan with authentication failures, every other process has a password so that both WRONGPASS and
 // NOAUTH errors occur. A node that does not require a password accepts any password.
 func Credentials(p fault.Plan, process int) (user, password string) {
 	if process%2 == 0 || !fault.Has(p, fault.RejectLogin) {

@@ -28,7 +28,7 @@ const (
 	Share Kind = "share"
 	// Permit acquires semaphore permits.
 	Permit Kind = "permit"
-	// Set acquires a multi-lock on two names, given in random order.
+	// Set acquires two locks as a multi-lock, listed in random order.
 	Set Kind = "set"
 	// Once usually makes a single attempt without waiting, as a short-lived client does.
 	Once Kind = "once"
@@ -113,7 +113,8 @@ type Client struct {
 	contextWatchedUntil time.Duration
 	// connected is true once the client has locked its private name, which shows that it has reached a majority.
 	connected bool
-	// RestFrom and RestTo define an interval, in history time, during which the client starts no new iterations.
+	// RestFrom and RestTo define an interval, measured from the start of the run, during which the client starts no new
+	// iterations.
 	RestFrom, RestTo time.Duration
 	// Period, if set, restricts the client to making calls at time Phase and at multiples of Period after it.
 	Period, Phase time.Duration

@@ -197,7 +197,7 @@ func TestMistakes(t *testing.T) {
 		"redis://h?guard=none":                     "option guard must be off, witness or best-effort",
 		"redis://h?namespace=":                     "option namespace is empty",
 		"redis://h?namespace=a&namespace=b":        "conflict",
-		"redis://h?pool_size=many":                 "option pool_size has a value",
+		"redis://h?pool_size=many":                 "option pool_size has an invalid value",
 		"redis://h?family=5":                       "option family must be 4, 6",
 		"redis://h?ssl=ture":                       "option ssl must be true or false",
 		"redis://h?ssl_cert_reqs=required":         "option ssl_cert_reqs requires TLS",

@@ -72,7 +72,8 @@ func (r *report) deploymentNotes() []string {
 			"redlock doctor shows their placement.")
 	}
 	if groups := len(splitIntoGroups(r.Nodes)); groups > 1 {
-		notes = append(notes, fmt.Sprintf("The nodes form %d groups, and each lock uses one. TOLERATES applies to the weakest group.", groups))
+		notes = append(notes, fmt.Sprintf("The nodes form %d groups, and each lock uses one group. "+
+			"TOLERATES applies to the group that tolerates the fewest failures.", groups))
 	}
 	if r.isBestEffort {
 		notes = append(notes, "Best-effort mode has no restart guard and no fencing tokens. "+

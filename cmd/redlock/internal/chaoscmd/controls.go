@@ -17,7 +17,7 @@ import (
 // The "ladder" is a series of simpler lock algorithms. A "negative control" is this library with one line changed.
 func (s *session) runOnKnownFlawedLocks() {
 	if !redlocktest.HasServer() {
-		s.addCouldNotRun("ladder and controls", errors.New("no redis-server on PATH"))
+		s.addCouldNotRun("flawed lock designs and negative controls", errors.New("no redis-server on PATH"))
 		return
 	}
 	s.runOnSimplerAlgorithms()

@@ -135,7 +135,8 @@ func (c *runCommand) Run(streams cli.Streams) int {
 		if c.Controls {
 			s.runOnKnownFlawedLocks()
 		} else {
-			s.addSkipped("ladder and controls", "use --controls to verify that the suite detects deliberately flawed locks")
+			s.addSkipped("flawed lock designs and negative controls",
+				"use --controls to verify that the suite detects deliberately flawed locks")
 		}
 	})
 }

@@ -133,7 +133,7 @@ func (s *session) runTierOnce(config chaos.Config, totals map[chaos.Tier]*chaos.
 	}
 	if tier == chaos.Core {
 		core := chaos.RunCore(s.ctx, config)
-		fmt.Fprintf(s.stdout, "%-10s %6d %s against a reference model: %s, %v\n",
+		fmt.Fprintf(s.stdout, "%-10s %6d %s against a reference implementation: %s, %v\n",
 			tier, core.Runs, core.Unit, core.Checks[0].Verdict, core.Took.Round(time.Millisecond))
 		s.report.Tiers = append(s.report.Tiers, core)
 		return false

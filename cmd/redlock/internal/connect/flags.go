@@ -41,7 +41,7 @@ type Flags struct {
 // TTLFlags are the flags that set the lifetime of locks, for subcommands that take locks.
 type TTLFlags struct {
 	TTL    time.Duration `name:"ttl" default:"10s" placeholder:"DUR" group:"Lock" help:"Time until a lock expires unless it is renewed. Locks are renewed about three times per TTL (default: ${default})."`
-	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" group:"Lock" help:"Maximum TTL to request (default: no limit). If all nodes are new, this flag also sets their MaxTTL (at least 10s), which is the quarantine duration on first use and after each restart. Without the flag, a --ttl of up to 1m sets the MaxTTL instead."`
+	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" group:"Lock" help:"Maximum TTL to request (default: no limit). If all nodes are new, this flag also sets their MaxTTL (at least 10s), which is the quarantine duration on first use and after each restart. Without this flag, a --ttl between 10s and 1m becomes the MaxTTL of the new nodes."`
 }
 
 // TTLOptions returns the library options that correspond to the flags.

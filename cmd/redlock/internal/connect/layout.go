@@ -94,7 +94,8 @@ func checkEnoughAnswered(replies []EpochReply) error {
 			redlock.ErrNoQuorum, lastFailure)
 	case anySilentVoter && !anyEpoch:
 		// Fleets with different numbers of voters may have only one hash slot in common, which may be the silent one.
-		return fmt.Errorf("%w: the voters that responded are not in use: other clients may use a different ?voters= value; %v",
+		return fmt.Errorf("%w: the hash slots (voters) that responded appear to be unused: "+
+			"other clients may use a different ?voters= value; %v",
 			redlock.ErrNoQuorum, lastFailure)
 	}
 	return nil

@@ -41,7 +41,7 @@ func (f *Flags) DescribeQuarantine(left time.Duration) string {
 	text := fmt.Sprintf("waiting about %v for quarantined nodes. These nodes are new or have lost keys, "+
 		"so they may be missing locks that are still held. "+
 		"They start voting automatically after the quarantine. While another node is down, "+
-		"they may also have to wait for locks above the MaxTTL to expire; run %s to see the remaining time. "+
+		"they may also have to wait for locks with a TTL above the MaxTTL to expire; run %s to see the remaining time. "+
 		"If no node is voting, no master has just failed over and no locks are held, "+
 		"you can skip the wait with %s --force.",
 		max(time.Second, left.Round(time.Second)), f.Advise("doctor"), f.Advise("init"))

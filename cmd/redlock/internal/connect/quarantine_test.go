@@ -76,7 +76,7 @@ func TestAwaitQuarantineExplainsTheWaitForLongLocks(t *testing.T) {
 		var said strings.Builder
 		flags := Flags{Nodes: slices.Repeat(NodeList{"redis://never-dialled"}, 3)}
 		clitest.Must(t, flags.AwaitQuarantine(t.Context(), l, "", &said))
-		clitest.WantAll(t, said.String(), `waiting about \d+s .* may also have to wait for locks above the MaxTTL`, `^redlock: node .* is waiting up to 1h`)
+		clitest.WantAll(t, said.String(), `waiting about \d+s .* may also have to wait for locks with a TTL above the MaxTTL`, `^redlock: node .* is waiting up to 1h`)
 	})
 }
 

@@ -74,7 +74,7 @@ func TestFailuresAreCounted(t *testing.T) {
 		clitest.WantAll(t, d.newPlainLogRenderer()()+out.String(),
 			`\A.*\n.* w1 failed to acquire "accounts" after 1.00s: redlock: no quorum\n.* w1 failed to acquire "accounts": EOF\n`+
 				`.* recovered: w1 acquired "accounts" after a gap of 1.00s\n.* w1 lost "accounts": not renewed in time \(token 0\)\n\n`,
-			`^  failed calls  5 .*: 2 no quorum, 1 lock held, 2 other errors\n  late releases 1 `, `^  lost locks    1 .*, 1 not renewed`)
+			`^  failed calls  5 .*: 2 without quorum, 1 contended, 2 other errors\n  late releases 1 `, `^  lost locks    1 .*, 1 not renewed`)
 	})
 }
 

@@ -105,7 +105,7 @@ func (d *demo) printLivenessRowsLocked(table summaryTable) {
 	if d.gaveUpOther > 0 {
 		otherErrors = fmt.Sprintf(", %d other errors", d.gaveUpOther)
 	}
-	table.row("failed calls", formatNeutralCount(d.failedAttempts()), "%s timeout: %d no quorum, %d lock held%s",
+	table.row("failed calls", formatNeutralCount(d.failedAttempts()), "after %s: %d without quorum, %d contended%s",
 		display.Duration(d.lockWaitTimeout), d.gaveUpNoQuorum, d.gaveUpHeldByOther, otherErrors)
 	table.row("late releases", formatNeutralCount(d.unconfirmedReleases), "not confirmed before Unlock returned")
 	table.row("renewed locks", formatNeutralCount(d.renewedHolds),

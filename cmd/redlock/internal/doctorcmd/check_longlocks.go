@@ -110,8 +110,8 @@ func (r *fleetReport) checkLongLocks(fleet []*nodeReport) {
 		risk = "if the single node crashes before the lock is written to disk. " + persistenceAdvice
 	}
 	for _, n := range fleet {
-		r.addFinding(level, n, "long locks (TTL above the MaxTTL) are in use, with TTLs of up to %s. A second client "+
-			"can acquire a held long lock %s",
+		r.addFinding(level, n, "long locks (TTL above the MaxTTL) are in use, with TTLs of up to %s. Two clients "+
+			"can hold the same long lock %s",
 			display.Duration(ttl), risk)
 	}
 }

@@ -71,7 +71,7 @@ func (r *fleetReport) checkMemory(n *nodeReport) {
 			n.EvictionPolicy)
 		return
 	case n.evictionState() == wire.HasEvicted:
-		r.markUnusable(n, evicts+", and keys have been evicted. With the witness guard, "+
+		r.markUnusable(n, evicts+", and keys have been evicted. With the witness guard (?guard=witness), "+
 			"the node cannot vote after an eviction. "+
 			adviceAfterEviction, n.EvictionPolicy)
 		return

@@ -144,20 +144,20 @@ func (r *fleetReport) checkQuarantine(n *nodeReport) nodeState {
 			"lost locks because it has evicted keys or had eviction enabled", left)
 	case n.Voter != nil && epoch.quarantineLength >= r.quarantineWithoutLag()+n.failoverLag() && epoch.QuarantineLeft > 0:
 		r.addFinding(warning, n, "quarantined for another %s, or less if a running client can reach every server "+
-			"in the cluster. The node may have lost locks because it is new or %s", left, n.causesOfInvalidEpoch())
+			"in the cluster. The node is new or %s, so it may be missing locks", left, n.causesOfInvalidEpoch())
 	case epoch.QuarantineLeft > 0:
-		r.addFinding(warning, n, "quarantined for another %s. The node may have lost locks because it is new or %s",
+		r.addFinding(warning, n, "quarantined for another %s. The node is new or %s, so it may be missing locks",
 			left, n.causesOfInvalidEpoch())
 	case longLockTTLOf(r.fleets()[n.layout.Group]) > 0:
 		r.addFinding(warning, n, "catching up after quarantine: long locks have not been copied from the other nodes "+
 			"yet. Do not restart another node until this is complete. A running client copies them within seconds if "+
 			"its ACL user can read and write all lock keys. If no such client is running, "+
-			"acquire any lock as a user with those permissions")
+			"acquire any lock as a user with those permissions to trigger the copy")
 		return stateCatchingUp
 	default:
 		r.addFinding(warning, n, "catching up after quarantine: fencing tokens have not been synchronized with the "+
 			"other nodes yet. Do not restart another node until this is complete. A running client synchronizes them "+
-			"within seconds. If no client is running, acquire any lock")
+			"within seconds. If no client is running, acquire any lock to trigger the synchronization")
 		return stateCatchingUp
 	}
 	return stateQuarantined

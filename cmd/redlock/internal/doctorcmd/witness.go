@@ -31,7 +31,7 @@ func (n *nodeReport) probeWitnessPermissions(ctx context.Context, client *redis.
 // checkWitness adds a note on what the witness guard does not promise.
 func (r *fleetReport) checkWitness(n *nodeReport) {
 	if n.usesWitness() {
-		r.addFinding(note, n, "the node uses the witness guard, which depends on how Redis encodes strings. Test a "+
-			"failover once, and verify that the node is quarantined afterwards")
+		r.addFinding(note, n, "the node uses the witness guard, a variant of the restart guard that depends on "+
+			"how Redis encodes strings. Test a failover once, and verify that the node is quarantined afterwards")
 	}
 }

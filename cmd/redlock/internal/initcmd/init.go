@@ -28,7 +28,7 @@ import (
 // Command holds the flags of "redlock init".
 type Command struct {
 	connect.Flags
-	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" group:"Initialization" help:"MaxTTL for new nodes (default: 10s). A restarted node grants no locks for this long, and for at least 10s. Use redlock max-ttl to change it later."`
+	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" group:"Initialization" help:"MaxTTL for new nodes (default: 10s). A restarted node grants no locks for this duration or 10s, whichever is longer. Use redlock max-ttl to change it later."`
 	Force  bool          `group:"Initialization" help:"Also initialize nodes that contain other data or are quarantined, or end a wait for long locks while a node is down. You must ensure that no locks are held."`
 
 	RecountReplicas bool `group:"Initialization" help:"Reset the expected replica count of each Sentinel master to its current count. You must ensure that the missing servers are permanently shut down."`

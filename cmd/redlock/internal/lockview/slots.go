@@ -67,7 +67,7 @@ func (in Inspector) CheckSlotsFitInMemory(name string, permits int) error {
 	if permits <= most || permits > redlock.MaxPermits {
 		return nil
 	}
-	return fmt.Errorf("%w: --permits %d: the limit is %d for this name and these nodes; "+
+	return fmt.Errorf("%w: --permits %d: the limit is %d for this name length and number of nodes; "+
 		"use redlock list to find the names of held permits, and pass each name to inspect or unlock", redlock.ErrConfig, permits, most)
 }
 

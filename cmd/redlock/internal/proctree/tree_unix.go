@@ -118,7 +118,7 @@ func (t *unixTree) handleCommandStatus(status syscall.WaitStatus) {
 		groupID, _ := syscall.Getpgid(t.commandPID)
 		if t.config.OwnGroup || groupID != t.groupID {
 			t.config.Notify("the command was suspended because it tried to use the terminal from the background; "+
-				"it still holds the lock: run kill %d to terminate it", t.config.HolderPID)
+				"the lock is still held: run kill %d to terminate the job", t.config.HolderPID)
 		}
 	}
 }

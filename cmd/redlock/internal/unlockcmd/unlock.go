@@ -96,7 +96,7 @@ func (c *Command) confirm(streams cli.Streams, state cli.Report) bool {
 	state.Print(display.NewPage(streams.Stdout))
 	fmt.Fprint(streams.Stderr,
 		"\nIf the holder is still running, "+
-			"two clients may hold the lock until it detects the loss.\nType the lock name to confirm deletion: ")
+			"two clients may hold the lock until the holder detects the loss.\nType the lock name to confirm deletion: ")
 	answer, _ := bufio.NewReader(os.Stdin).ReadString('\n')
 	return strings.TrimSpace(answer) == strings.TrimSpace(c.Name)
 }
