@@ -24,7 +24,7 @@ func TestFirstProgram(t *testing.T) {
 		single := redlocktest.New(t, 1)
 		must(t, single.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
 		run := startProgram(t, program, single.Node(0).Addr())
-		run.awaitOutput(t, "locks are delayed by about 10s")
+		run.awaitOutput(t, "locks will become available in about 10s")
 		// The operator ends the wait. That it also ends by itself is shown in virtual time, in internal/test/acceptance.
 		operator := openOperator(t, single.URLs())
 		must(t, errors.Join(operator.ForceBootstrap(t.Context()), operator.Close()))

@@ -68,7 +68,7 @@ func (e *Engine) warnOfMiniredis(addr string) {
 }
 
 // firstWaitMessage explains the quarantine to somebody who has never heard of it.
-const firstWaitMessage = "redlock: locks are delayed by about %v: a new Redis server is indistinguishable from a " +
+const firstWaitMessage = "redlock: locks will become available in about %v: a new Redis server is indistinguishable from a " +
 	"server that restarted and lost its locks, so it is quarantined until any lost locks have expired. " +
 	"To skip the wait, run `redlock init%s --force`, provided that no locks are held and no master has just failed " +
 	"over. In tests and development, you can instead pass redlock.WithoutRestartGuard(), " +

@@ -69,7 +69,7 @@ func TestMaxTTLOfNewNodes(t *testing.T) {
 
 func TestFirstWaitIsExplainedOnce(t *testing.T) {
 	t.Parallel()
-	const explanation = "locks are delayed by about 10s"
+	const explanation = "locks will become available in about 10s"
 	inBubble(t, func(t *bed) {
 		var log bytes.Buffer
 		l := t.plain(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
