@@ -10,22 +10,22 @@ import (
 
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // nest returns another handle of k.
-func (c *client) nest(k *Lock) *Lock {
+func (c *client) nest(k *redlock.Lock) *redlock.Lock {
 	c.Helper()
-	return c.must(locking(c, k.Context(), Reentrant()))
+	return c.must(locking(c, k.Context(), redlock.Reentrant()))
 }
 
 // With Reentrant, a holder gets another handle of the same lock, with the values of its own ctx.
 func TestReentrant(t *testing.T) {
 	type depth struct{}
 	modelled(3).play(t, func(c *client) {
-		outer := c.must(locking(c, as("me"), Reentrant()))
+		outer := c.must(locking(c, as("me"), redlock.Reentrant()))
 		for i, take := range []way{locking, trying} {
-			k := c.must(take(c, context.WithValue(outer.Context(), depth{}, i), Reentrant()))
+			k := c.must(take(c, context.WithValue(outer.Context(), depth{}, i), redlock.Reentrant()))
 			c.same("values of the context", []any{k.Context().Value(key{}), k.Context().Value(depth{})}, []any{"me", i})
 			c.same("the lock", []any{k.Value(), k.Token(), k.Until()}, []any{outer.Value(), outer.Token(), outer.Until()})
 			outer = k
@@ -54,7 +54,7 @@ func TestReentrantConcurrently(t *testing.T) {
 // A call that would wait for a lock which its own context holds is refused at once.
 func TestLockWithItsOwnContext(t *testing.T) {
 	scripted(3).play(t, func(c *client) {
-		d, wait, three := modelled(3).build(c.T), Wait(time.Minute), c.Semaphore("x", 3)
+		d, wait, three := modelled(3).build(c.T), redlock.Wait(time.Minute), c.Semaphore("x", 3)
 		k := c.get(locking)
 		set, err := multilock.Join(multilock.On(c.Locker, "a"), multilock.On(d.Locker, "b")).Lock(k.Context())
 		c.ok(err)
@@ -63,7 +63,7 @@ func TestLockWithItsOwnContext(t *testing.T) {
 		c.ok(err)
 		r := c.must(c.RLock(background, "r"))
 		c.unlock(c.must(c.RLock(r.Context(), "r")))
-		c.queue(on("r", (*Locker).Lock))
+		c.queue(on("r", (*redlock.Locker).Lock))
 
 		c.start()
 		for _, err := range []error{
@@ -75,15 +75,15 @@ func TestLockWithItsOwnContext(t *testing.T) {
 			errOf(locking(c, set.Context(), wait)), // the lock around the set
 			errOf(three.Acquire(others.Context(), wait)),
 			errOf(multilock.Permits(three, 3).Lock(first.Context(), wait)),
-			errOf(c.RLock(r.Context(), "r", wait, Fair())), // behind the writer that waits for r
+			errOf(c.RLock(r.Context(), "r", wait, redlock.Fair())), // behind the writer that waits for r
 		} {
-			c.is(err, ErrHeld)
+			c.is(err, redlock.ErrHeld)
 			c.says(err, "would deadlock")
 		}
 		c.within(0, sec)
 		c.unlock(first)
 		c.unlock(c.must(acquiring(1)(c, others.Context(), wait)), k) // the permits of that context are others
-		c.is(errOf(locking(c, k.Context(), wait)), canceled, ErrReleased)
+		c.is(errOf(locking(c, k.Context(), wait)), canceled, redlock.ErrReleased)
 	})
 }
 
@@ -96,32 +96,34 @@ func TestReentrantWithWhatIsOver(t *testing.T) {
 		cancel()
 		c.unlock(outer)
 		for _, take := range []way{locking, trying, tryReading} {
-			c.is(errOf(take(c, outer.Context(), Reentrant())), canceled, ErrReleased) // its cause
-			c.is(errOf(take(c, child, Reentrant())), canceled)
+			c.is(errOf(take(c, outer.Context(), redlock.Reentrant())), canceled, redlock.ErrReleased) // its cause
+			c.is(errOf(take(c, child, redlock.Reentrant())), canceled)
 		}
-		beyond := func(k *Lock) (*Lock, error) { return trying(c, context.WithoutCancel(k.Context()), Reentrant()) }
-		c.is(errOf(beyond(outer)), ErrHeld)
+		beyond := func(k *redlock.Lock) (*redlock.Lock, error) {
+			return trying(c, context.WithoutCancel(k.Context()), redlock.Reentrant())
+		}
+		c.is(errOf(beyond(outer)), redlock.ErrHeld)
 		c.done(inner)
-		lost := c.get(tryReading, Lease(sec))
+		lost := c.get(tryReading, redlock.Lease(sec))
 		time.Sleep(2 * sec)
 		k := c.must(beyond(lost))
 		c.that(k.Value() != lost.Value(), "nested in a lock that was lost")
 		c.ok(c.Close())
-		c.is(errOf(beyond(k)), ErrClosed)
+		c.is(errOf(beyond(k)), redlock.ErrClosed)
 	})
 }
 
 // under is the function of a Do.
-type under = func(ctx context.Context, k *Lock) error
+type under = func(ctx context.Context, k *redlock.Lock) error
 
 // doing is Do or TryDo on x.
-type doing = func(ctx context.Context, fn under, opts ...LockOption) error
+type doing = func(ctx context.Context, fn under, opts ...redlock.LockOption) error
 
 func eachDo(t *testing.T, name string, f func(c *client, do doing)) {
-	rows(t, modelled(3), map[string]func(*Locker, context.Context, string, under, ...LockOption) error{
-		name + "/Do": (*Locker).Do, name + "/TryDo": (*Locker).TryDo,
-	}, func(c *client, method func(*Locker, context.Context, string, under, ...LockOption) error) {
-		f(c, func(ctx context.Context, fn under, opts ...LockOption) error {
+	rows(t, modelled(3), map[string]func(*redlock.Locker, context.Context, string, under, ...redlock.LockOption) error{
+		name + "/Do": (*redlock.Locker).Do, name + "/TryDo": (*redlock.Locker).TryDo,
+	}, func(c *client, method func(*redlock.Locker, context.Context, string, under, ...redlock.LockOption) error) {
+		f(c, func(ctx context.Context, fn under, opts ...redlock.LockOption) error {
 			return method(c.Locker, ctx, "x", fn, opts...)
 		})
 	})
@@ -133,7 +135,7 @@ func TestDo(t *testing.T) {
 		for _, result := range []error{nil, errOwn} {
 			var kept context.Context
 			c.start()
-			err := do(as("me"), func(ctx context.Context, k *Lock) error {
+			err := do(as("me"), func(ctx context.Context, k *redlock.Lock) error {
 				kept = ctx
 				c.same("value", ctx.Value(key{}), "me")
 				c.until(k, 988*ms)
@@ -141,7 +143,7 @@ func TestDo(t *testing.T) {
 				c.ok(ctx.Err())
 				c.same("nodes", len(c.have(k.Value())), 3)
 				return result
-			}, Lease(sec))
+			}, redlock.Lease(sec))
 			c.that(err == result, "error %v", err)
 			c.is(kept.Err(), canceled)
 			time.Sleep(20 * ms)
@@ -149,14 +151,14 @@ func TestDo(t *testing.T) {
 		}
 	})
 	eachDo(t, "fn unlocks", func(c *client, do doing) {
-		c.ok(do(background, func(ctx context.Context, k *Lock) error {
-			defer func() { c.is(context.Cause(ctx), ErrReleased) }()
+		c.ok(do(background, func(ctx context.Context, k *redlock.Lock) error {
+			defer func() { c.is(context.Cause(ctx), redlock.ErrReleased) }()
 			return k.Unlock(ctx) // its ctx ends with the lock
 		}))
 		c.clean()
 	})
 	eachDo(t, "the release is not confirmed", func(c *client, do doing) {
-		c.ok(do(background, func(context.Context, *Lock) error {
+		c.ok(do(background, func(context.Context, *redlock.Lock) error {
 			c.at(50 * ms)
 			c.set(hung)
 			return nil
@@ -167,11 +169,11 @@ func TestDo(t *testing.T) {
 	eachDo(t, "panic", func(c *client, do doing) {
 		defer c.clean()
 		defer func() { c.same("recovered", recover(), "boom") }()
-		c.Errorf("returned %v", do(background, func(context.Context, *Lock) error { panic("boom") }))
+		c.Errorf("returned %v", do(background, func(context.Context, *redlock.Lock) error { panic("boom") }))
 	})
 	eachDo(t, "Goexit", func(c *client, do doing) {
 		go func() {
-			c.Errorf("returned %v", do(background, func(context.Context, *Lock) error {
+			c.Errorf("returned %v", do(background, func(context.Context, *redlock.Lock) error {
 				runtime.Goexit()
 				return nil
 			}))
@@ -185,25 +187,25 @@ func TestDo(t *testing.T) {
 func TestDoNotAcquired(t *testing.T) {
 	modelled(3, every(100*ms)).play(t, func(c *client) {
 		c.seize(sec)
-		c.is(c.TryDo(background, "x", nil), ErrHeld)
-		c.is(c.Do(background, "x", nil, Wait(0)), ErrHeld)
-		c.is(c.Do(background, "x", func(context.Context, *Lock) error { return errOwn }), errOwn)
+		c.is(c.TryDo(background, "x", nil), redlock.ErrHeld)
+		c.is(c.Do(background, "x", nil, redlock.Wait(0)), redlock.ErrHeld)
+		c.is(c.Do(background, "x", func(context.Context, *redlock.Lock) error { return errOwn }), errOwn)
 	})
 }
 
 // Readers and permits let a second fn in beside the first, but no more than their kind allows.
 func TestDoOfEveryKind(t *testing.T) {
 	modelled(3, every(100*ms)).play(t, func(c *client) {
-		two, own := c.Semaphore("x", 2), func(context.Context, *Lock) error { return errOwn }
+		two, own := c.Semaphore("x", 2), func(context.Context, *redlock.Lock) error { return errOwn }
 		c.seize(sec)
-		c.is(c.TryRDo(background, "x", nil), ErrHeld)
-		c.is(c.RDo(background, "x", func(context.Context, *Lock) error {
-			c.is(c.TryDo(background, "x", nil), ErrHeld)
+		c.is(c.TryRDo(background, "x", nil), redlock.ErrHeld)
+		c.is(c.RDo(background, "x", func(context.Context, *redlock.Lock) error {
+			c.is(c.TryDo(background, "x", nil), redlock.ErrHeld)
 			return c.TryRDo(background, "x", own)
 		}), errOwn)
-		c.get(acquiring(2), Lease(sec))
-		c.is(two.Do(background, func(context.Context, *Lock) error {
-			c.is(two.TryDo(background, nil), ErrHeld)
+		c.get(acquiring(2), redlock.Lease(sec))
+		c.is(two.Do(background, func(context.Context, *redlock.Lock) error {
+			c.is(two.TryDo(background, nil), redlock.ErrHeld)
 			return two.Do(background, own)
 		}), errOwn)
 		c.is(two.TryDo(background, own), errOwn)
@@ -215,14 +217,14 @@ func TestDoOfEveryKind(t *testing.T) {
 func TestDoLostIsNotCancelled(t *testing.T) {
 	eachDo(t, "", func(c *client, do doing) {
 		lost := func(result func(context.Context) error) error {
-			err := do(background, func(ctx context.Context, _ *Lock) error { <-ctx.Done(); return result(ctx) }, Lease(sec))
+			err := do(background, func(ctx context.Context, _ *redlock.Lock) error { <-ctx.Done(); return result(ctx) }, redlock.Lease(sec))
 			time.Sleep(sec)
 			return err
 		}
 		c.same("for Err", lost(context.Context.Err), "redlock: lock lost: the Lease expired")
 		c.same("for Cause", lost(context.Cause), "redlock: lock lost: the Lease expired")
 		err := lost(func(ctx context.Context) error { return &fs.PathError{Op: "read", Err: errors.Join(ctx.Err(), errOwn)} })
-		c.is(err, ErrLost, errOwn)
+		c.is(err, redlock.ErrLost, errOwn)
 		c.that(errors.As(err, new(*fs.PathError)), "%v has lost the type of the error of fn", err)
 	})
 }
@@ -232,27 +234,27 @@ func TestDoLostIsNotCancelled(t *testing.T) {
 func TestDoLost(t *testing.T) {
 	for _, result := range [][]error{nil, {errOwn}} {
 		eachDo(t, "time is up", func(c *client, do doing) {
-			c.is(do(background, func(ctx context.Context, _ *Lock) error {
+			c.is(do(background, func(ctx context.Context, _ *redlock.Lock) error {
 				<-ctx.Done()
 				c.took(valid)
-				c.is(context.Cause(ctx), ErrLost)
+				c.is(context.Cause(ctx), redlock.ErrLost)
 				return errors.Join(result...)
-			}, Lease(ttl)), append(result, ErrLost)...)
+			}, redlock.Lease(ttl)), append(result, redlock.ErrLost)...)
 		})
 		eachDo(t, "closed", func(c *client, do doing) {
-			c.is(do(background, func(ctx context.Context, _ *Lock) error {
+			c.is(do(background, func(ctx context.Context, _ *redlock.Lock) error {
 				c.ok(c.Close())
-				c.is(context.Cause(ctx), ErrClosed)
+				c.is(context.Cause(ctx), redlock.ErrClosed)
 				return errors.Join(result...)
-			}), append(result, ErrReleased, ErrClosed)...)
+			}), append(result, redlock.ErrReleased, redlock.ErrClosed)...)
 		})
 	}
 	eachDo(t, "taken away", func(c *client, do doing) {
-		c.is(do(background, func(context.Context, *Lock) error {
+		c.is(do(background, func(context.Context, *redlock.Lock) error {
 			time.Sleep(20 * ms)
 			c.seize(0)
 			return canceled // the loss shows only at the release
-		}), ErrLost)
+		}), redlock.ErrLost)
 		c.same("nodes of the stranger", len(c.have(stranger)), 3)
 	})
 }
@@ -260,7 +262,7 @@ func TestDoLost(t *testing.T) {
 // The ctx of fn ends with the caller's, for the same cause. The lock is held until fn returns.
 func TestDoCancelled(t *testing.T) {
 	eachDo(t, "", func(c *client, do doing) {
-		err := do(cancelled(50*ms), func(ctx context.Context, k *Lock) error {
+		err := do(cancelled(50*ms), func(ctx context.Context, k *redlock.Lock) error {
 			<-ctx.Done()
 			c.took(50 * ms)
 			c.is(context.Cause(ctx), errOwn)

@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/racecrash"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // instantNode grants every request at once, and allocates nothing.
@@ -24,7 +24,7 @@ func TestAllocationsOfALockAndUnlock(t *testing.T) {
 	if racecrash.On {
 		limit++
 	}
-	locker, err := NewNodes([]node.Node{instantNode{}})
+	locker, err := redlock.NewNodes([]node.Node{instantNode{}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // A brief lock is one that does not outlast two node timeouts, which by default are half a second.
@@ -17,20 +17,20 @@ var briefKinds = map[string]way{"Lock": locking, "Fair": fairly, "RLock": readin
 
 func TestBriefLeaseEndsWithItsValidity(t *testing.T) {
 	each(t, modelled(3), []time.Duration{10 * ms, 100 * ms, 500 * ms}, func(c *client, d time.Duration) {
-		k := c.get(trying, Lease(d))
+		k := c.get(trying, redlock.Lease(d))
 		validity := d - d/100 - 2*ms
 		c.until(k, validity)
 		c.at(validity - 1)
 		c.ok(k.Err())
 		c.at(validity)
-		c.ended(k, ErrLost)
+		c.ended(k, redlock.ErrLost)
 		c.clean()
 	})
 }
 
 func TestBriefTTLIsRenewed(t *testing.T) {
 	scripted(3).play(t, func(c *client) {
-		k := c.plain().get(locking, TTL(100*ms))
+		k := c.plain().get(locking, redlock.TTL(100*ms))
 		c.at(2 * sec)
 		c.ok(k.ExtendFor(background, 100*ms))
 		c.done(k)
@@ -45,7 +45,7 @@ func TestWaitersForBriefLeasesTakeTurns(t *testing.T) {
 			other := c.plain()
 			clients.Go(func() {
 				for range 4 {
-					k, err := other.Lock(background, "x", Lease(100*ms), Wait(sec))
+					k, err := other.Lock(background, "x", redlock.Lease(100*ms), redlock.Wait(sec))
 					c.ok(err)
 					c.same("holders", holders.Add(1), 1)
 					c.that(time.Until(k.Until()) >= 70*ms, "only %v are left", time.Until(k.Until()))
@@ -62,7 +62,7 @@ func TestWaitersForBriefLeasesTakeTurns(t *testing.T) {
 
 func TestWaiterForABriefLeaseDoesNotFloodTheNodes(t *testing.T) {
 	scripted(3).play(t, func(c *client) {
-		_, held, waits := c.behind(Lease(20 * ms))
+		_, held, waits := c.behind(redlock.Lease(20 * ms))
 		before := c.asked(node.Poll)
 		time.Sleep(sec)
 		c.that(c.asked(node.Poll)-before <= 20, "%d polls in a second", c.asked(node.Poll)-before)
@@ -80,9 +80,9 @@ func TestCallGivesUpIfNodesAreTooSlowForItsLease(t *testing.T) {
 			n.Delay(30 * ms)
 		}
 		other := c.plain()
-		c.is(other.err(trying, Lease(50*ms)), ErrNoQuorum)
-		err := errOf(take(other, c.ending(10*sec), Lease(50*ms)))
-		c.is(err, ErrNoQuorum)
+		c.is(other.err(trying, redlock.Lease(50*ms)), redlock.ErrNoQuorum)
+		err := errOf(take(other, c.ending(10*sec), redlock.Lease(50*ms)))
+		c.is(err, redlock.ErrNoQuorum)
 		c.says(err, "too late", "valid for only 47.5ms", "increase its Lease")
 		c.clean()
 	})
@@ -95,8 +95,8 @@ func TestJoinedSetGivesUpIfNodesAreTooSlowForItsLease(t *testing.T) {
 		c.set(takes(10*ms, 10*ms))
 		other.set(takes(roundTrip/2, roundTrip/2))
 		set := multilock.Join(multilock.On(c.Locker, "x"), multilock.On(other.Locker, "y"))
-		err := errOf(set.Lock(c.ending(time.Minute), Lease(50*ms)))
-		c.is(err, ErrNoQuorum)
+		err := errOf(set.Lock(c.ending(time.Minute), redlock.Lease(50*ms)))
+		c.is(err, redlock.ErrNoQuorum)
 		c.says(err, "too late", "increase its Lease")
 		c.clean()
 	})
@@ -106,7 +106,7 @@ func TestJoinedSetGivesUpIfNodesAreTooSlowForItsLease(t *testing.T) {
 func TestCallForABriefLeaseWaitsThroughAnOutage(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
 		c.set(hung, 1, 2)
-		waits := c.ask(locking, Lease(100*ms))
+		waits := c.ask(locking, redlock.Lease(100*ms))
 		c.at(20 * sec)
 		waits.still()
 		c.set(well)
@@ -119,7 +119,7 @@ func TestExtensionGivesUpIfNodesAreTooSlowForIt(t *testing.T) {
 		k := c.hold()
 		c.set(takes(30*ms, 30*ms))
 		err := k.ExtendFor(c.ending(time.Minute), 50*ms)
-		c.is(err, ErrNoQuorum)
+		c.is(err, redlock.ErrNoQuorum)
 		c.says(err, "validity expired before a quorum")
 		c.done(k)
 	})
@@ -127,7 +127,7 @@ func TestExtensionGivesUpIfNodesAreTooSlowForIt(t *testing.T) {
 
 // R6: on a new connection the release would be repeated, and would find nothing to confirm.
 func TestBriefLockLeavesAStalledConnectionToOtherLocks(t *testing.T) {
-	rows(t, scripted(1), map[string]LockOption{"Lease": Lease(100 * ms), "TTL": TTL(500 * ms)}, func(c *client, brief LockOption) {
+	rows(t, scripted(1), map[string]redlock.LockOption{"Lease": redlock.Lease(100 * ms), "TTL": redlock.TTL(500 * ms)}, func(c *client, brief redlock.LockOption) {
 		other := c.plain()
 		k := other.hold()
 		c.must(other.TryLock(background, "brief", brief))

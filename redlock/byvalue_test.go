@@ -8,11 +8,11 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // stored takes x, waits until all nodes have it, detaches it and starts the stopwatch. It returns the value.
-func (c *client) stored(take way, opts ...LockOption) string {
+func (c *client) stored(take way, opts ...redlock.LockOption) string {
 	c.Helper()
 	k := c.get(take, opts...)
 	time.Sleep(20 * ms)
@@ -24,15 +24,15 @@ func (c *client) stored(take way, opts ...LockOption) string {
 
 func TestStoredValueIsExtendedRepeatedlyAndReleased(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	options := map[string][]Option{
+	options := map[string][]redlock.Option{
 		"defaults":                 nil,
-		"without guard and tokens": {WithoutRestartGuard(), WithoutFencing()},
-		"early unlock":             {WithEarlyUnlock()},
+		"without guard and tokens": {redlock.WithoutRestartGuard(), redlock.WithoutFencing()},
+		"early unlock":             {redlock.WithEarlyUnlock()},
 	}
 	for kind, take := range map[string]way{"writer": trying, "reader": tryReading} {
 		t.Run(kind, func(t *testing.T) {
-			rows(t, scripted(3), options, func(c *client, opts []Option) {
-				value := c.plain(opts...).stored(take, Lease(2*sec), Meta("a~b"))
+			rows(t, scripted(3), options, func(c *client, opts []redlock.Option) {
+				value := c.plain(opts...).stored(take, redlock.Lease(2*sec), redlock.Meta("a~b"))
 				for _, d := range []time.Duration{2 * sec, 5 * sec, time.Minute} {
 					other := c.plain(opts...)
 					c.start()
@@ -41,12 +41,12 @@ func TestStoredValueIsExtendedRepeatedlyAndReleased(t *testing.T) {
 					c.same("validity", until.Sub(c.began), d-d/100-2*ms)
 					c.ok(other.Close())
 					c.at(until.Sub(c.began) - 500*ms)
-					c.is(c.err(trying), ErrHeld)
+					c.is(c.err(trying), redlock.ErrHeld)
 				}
 				other := c.plain(opts...)
 				c.ok(other.Release(background, "x", value))
-				c.is(other.Release(background, "x", value), ErrLost)
-				c.is(errOf(other.Extend(background, "x", value, sec)), ErrLost)
+				c.is(other.Release(background, "x", value), redlock.ErrLost)
+				c.is(errOf(other.Extend(background, "x", value, sec)), redlock.ErrLost)
 				c.clean()
 			})
 		})
@@ -55,16 +55,16 @@ func TestStoredValueIsExtendedRepeatedlyAndReleased(t *testing.T) {
 
 func TestExpiredValueLeavesTheNextHolderAlone(t *testing.T) {
 	scripted(3).play(t, func(c *client) {
-		first := c.hold(Lease(sec))
+		first := c.hold(redlock.Lease(sec))
 		value, _ := first.Detach()
 		c.ok(errOf(c.Extend(background, "x", value, sec)))
 		c.at(1100 * ms)
-		c.is(errOf(c.Extend(background, "x", value, ttl)), ErrLost)
+		c.is(errOf(c.Extend(background, "x", value, ttl)), redlock.ErrLost)
 		c.empty()
-		next := c.hold(Lease(sec))
+		next := c.hold(redlock.Lease(sec))
 		c.rises(first, next)
-		c.is(errOf(c.Extend(background, "x", value, ttl)), ErrLost)
-		c.is(c.Release(background, "x", value), ErrLost)
+		c.is(errOf(c.Extend(background, "x", value, ttl)), redlock.ErrLost)
+		c.is(c.Release(background, "x", value), redlock.ErrLost)
 		c.that(c.expiry(0) <= sec, "the next holder's key expires at %v", c.expiry(0))
 		c.done(next)
 	})
@@ -100,10 +100,10 @@ func TestStoredValueWhileNodesAreDown(t *testing.T) {
 		c.set(deadOrHung[fault], 0)
 		c.ok(errOf(c.Extend(background, "x", value, ttl)))
 		c.set(deadOrHung[fault], 1)
-		c.is(errOf(c.Extend(background, "x", value, ttl)), ErrNoQuorum)
+		c.is(errOf(c.Extend(background, "x", value, ttl)), redlock.ErrNoQuorum)
 		c.same("nodes with the value", c.have(value), "[0 1 2]")
 		err := c.Release(background, "x", value)
-		c.is(err, ErrNoQuorum)
+		c.is(err, redlock.ErrNoQuorum)
 		c.blames(err, 0, 1)
 		c.clean()
 	})
@@ -121,10 +121,10 @@ func TestShutdownNamesAStoredValueThatItCouldNotRelease(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
 		value := c.stored(trying)
 		c.set(dead)
-		c.is(c.Release(background, "x", value), ErrNoQuorum)
-		c.is(c.Shutdown(c.ending(sec)), ErrUnreleased, expired)
-		c.is(c.Release(background, "x", value), ErrClosed)
-		c.is(errOf(c.Extend(background, "x", value, ttl)), ErrClosed)
+		c.is(c.Release(background, "x", value), redlock.ErrNoQuorum)
+		c.is(c.Shutdown(c.ending(sec)), redlock.ErrUnreleased, expired)
+		c.is(c.Release(background, "x", value), redlock.ErrClosed)
+		c.is(errOf(c.Extend(background, "x", value, ttl)), redlock.ErrClosed)
 		c.at(ttl + sec)
 	})
 }
@@ -143,7 +143,7 @@ func TestExtendByValueThatComesTooLate(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
 		value := c.stored(trying)
 		c.set(stalls(sec))
-		c.is(errOf(c.Extend(background, "x", value, 2500*ms)), ErrNoQuorum)
+		c.is(errOf(c.Extend(background, "x", value, 2500*ms)), redlock.ErrNoQuorum)
 	})
 }
 
@@ -152,7 +152,7 @@ func TestExtendByValueReleasesWhatAMinorityHasKept(t *testing.T) {
 	scripted(3).play(t, func(c *client) {
 		value := c.stored(trying)
 		c.del("x", 1, 2)
-		c.is(errOf(c.plain().Extend(background, "x", value, time.Hour)), ErrLost)
+		c.is(errOf(c.plain().Extend(background, "x", value, time.Hour)), redlock.ErrLost)
 		c.clean()
 	})
 }
@@ -164,9 +164,9 @@ func TestExtendByValueKeepsTheKeysThatAnEmptiedNodeLeaves(t *testing.T) {
 		c.del("x", 2)
 		c.ok(c.embedded.Node(1).RestartEmpty())
 		other := c.plain()
-		c.is(errOf(other.Extend(background, "x", value, ttl)), ErrLost)
+		c.is(errOf(other.Extend(background, "x", value, ttl)), redlock.ErrLost)
 		c.at(sec)
-		c.is(other.err(trying), ErrHeld)
+		c.is(other.err(trying), redlock.ErrHeld)
 	})
 }
 
@@ -181,7 +181,7 @@ func TestLockThatWasMadeLongByValueOutlastsARollingRestart(t *testing.T) {
 			c.ok(n.RestartEmpty())
 			for range 15 {
 				time.Sleep(sec)
-				c.is(other.err(trying), ErrHeld)
+				c.is(other.err(trying), redlock.ErrHeld)
 			}
 		}
 		c.ok(other.Release(background, "x", value))
@@ -191,53 +191,53 @@ func TestLockThatWasMadeLongByValueOutlastsARollingRestart(t *testing.T) {
 
 func TestCallsByValueGoThroughALockOfTheSameLocker(t *testing.T) {
 	modelled(3).run(t, "Extend", func(c *client) {
-		k := c.hold(Lease(sec))
+		k := c.hold(redlock.Lease(sec))
 		until, err := c.Extend(background, "x", k.Value(), 5*sec)
 		c.ok(err)
 		c.same("Until", k.Until(), until)
 		c.at(4 * sec)
 		c.ok(k.Err())
 		c.set(dead)
-		c.is(errOf(c.Extend(background, "x", k.Value(), 5*sec)), ErrNoQuorum)
+		c.is(errOf(c.Extend(background, "x", k.Value(), 5*sec)), redlock.ErrNoQuorum)
 		c.set(well)
 		c.done(k)
 	})
 	modelled(3).run(t, "Release", func(c *client) {
 		k := c.hold()
-		nested := c.must(c.Lock(k.Context(), "x", Reentrant()))
-		c.is(c.Release(background, "y", k.Value()), ErrLost)
+		nested := c.must(c.Lock(k.Context(), "x", redlock.Reentrant()))
+		c.is(c.Release(background, "y", k.Value()), redlock.ErrLost)
 		c.ok(k.Err())
 		c.ok(c.Release(background, "x", k.Value()))
-		c.ended(k, ErrReleased)
-		c.ended(nested, ErrReleased)
-		c.is(c.Release(background, "x", k.Value()), ErrLost)
-		c.is(k.Unlock(background), ErrReleased)
-		c.same("ends of releases", len(c.events(ReleaseEnded)), 1)
+		c.ended(k, redlock.ErrReleased)
+		c.ended(nested, redlock.ErrReleased)
+		c.is(c.Release(background, "x", k.Value()), redlock.ErrLost)
+		c.is(k.Unlock(background), redlock.ErrReleased)
+		c.same("ends of releases", len(c.events(redlock.ReleaseEnded)), 1)
 		c.clean()
 	})
 	modelled(3).run(t, "a lost lock", func(c *client) {
 		k := c.hold()
 		c.del("x", 1, 2)
-		c.is(errOf(c.Extend(background, "x", k.Value(), ttl)), ErrLost)
-		c.ended(k, ErrLost)
-		c.is(c.Release(background, "x", k.Value()), ErrLost)
+		c.is(errOf(c.Extend(background, "x", k.Value(), ttl)), redlock.ErrLost)
+		c.ended(k, redlock.ErrLost)
+		c.is(c.Release(background, "x", k.Value()), redlock.ErrLost)
 		c.clean()
 	})
 	scripted(3).run(t, "after a Downgrade", func(c *client) {
 		k := c.hold()
 		writer := k.Value()
 		c.ok(k.Downgrade(background))
-		c.is(c.Release(background, "x", writer), ErrLost)
+		c.is(c.Release(background, "x", writer), redlock.ErrLost)
 		c.ok(k.Err())
 		c.ok(c.Release(background, "x", k.Value()))
-		c.ended(k, ErrReleased)
+		c.ended(k, redlock.ErrReleased)
 		c.clean()
 	})
 	modelled(3).run(t, "MinHold", func(c *client) {
-		k := c.hold(MinHold(sec))
+		k := c.hold(redlock.MinHold(sec))
 		c.ok(c.Release(background, "x", k.Value()))
-		c.is(c.Release(background, "x", k.Value()), ErrLost)
-		c.is(c.err(trying), ErrHeld)
+		c.is(c.Release(background, "x", k.Value()), redlock.ErrLost)
+		c.is(c.err(trying), redlock.ErrHeld)
 	})
 }
 

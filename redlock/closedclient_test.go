@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 func TestIdleLockerRestsAfterItsClientsAreClosed(t *testing.T) {
@@ -21,7 +21,7 @@ func TestIdleLockerRestsAfterItsClientsAreClosed(t *testing.T) {
 		u.closeClients()
 		time.Sleep(5 * sec)
 		u.wantQuiet()
-		u.same("alarms", u.events(NodeDown, NodeRemoved), "[]")
+		u.same("alarms", u.events(redlock.NodeDown, redlock.NodeRemoved), "[]")
 
 		_, err := l.Lock(background, "x")
 		c.says(err, "the Redis client was closed")
@@ -40,7 +40,7 @@ func TestOnlyTheNodeOfAClosedClientRests(t *testing.T) {
 		u.closeClients(1)
 		time.Sleep(2 * sec)
 		c.same("quiet", []bool{u.isQuiet(0), u.isQuiet(1), u.isQuiet(2)}, "[false true false]")
-		c.ok(l.Do(background, "x", func(context.Context, *Lock) error {
+		c.ok(l.Do(background, "x", func(context.Context, *redlock.Lock) error {
 			c.that(u.isQuiet(1), "a lock on the others ends the quiet")
 			return nil
 		}))
@@ -51,7 +51,7 @@ func TestOnlyTheNodeOfAClosedClientRests(t *testing.T) {
 func TestHeldLockKeepsTheConnectionOfAClosedClient(t *testing.T) {
 	scripted(1).play(t, func(c *client) {
 		u := c.unclosed()
-		k := c.must(u.newLocker().Lock(background, "x", Lease(time.Minute)))
+		k := c.must(u.newLocker().Lock(background, "x", redlock.Lease(time.Minute)))
 		u.closeClients()
 		dials := u.traffic[0].dials.Load()
 		time.Sleep(30 * sec)
@@ -106,7 +106,7 @@ func TestNodeWakesIfItsWrapperHasAnotherClient(t *testing.T) {
 		time.Sleep(3 * sec)
 		synctest.Wait()
 		wrapper.UniversalClient = next.programs[0]
-		k := c.must(l.Lock(background, "x", Lease(ttl)))
+		k := c.must(l.Lock(background, "x", redlock.Lease(ttl)))
 		time.Sleep(sec / 2)
 		writes := next.traffic[0].writes.Load()
 		time.Sleep(2 * sec)

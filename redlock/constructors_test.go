@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 func refuseEveryDial(context.Context, string, string) (net.Conn, error) { return nil, errDown }
@@ -29,30 +29,30 @@ func TestEveryConstructorListsAllItsFaults(t *testing.T) {
 	sentinel := redis.NewFailoverClusterClient(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}, Dialer: refuseEveryDial})
 	defer sentinel.Close()
 
-	badTTL := WithTTL(-time.Second)
-	twoNames := WithNodeNames("a", "b")
-	want := func(phrases ...string) func(*Locker, error) {
-		return func(l *Locker, err error) {
+	badTTL := redlock.WithTTL(-time.Second)
+	twoNames := redlock.WithNodeNames("a", "b")
+	want := func(phrases ...string) func(*redlock.Locker, error) {
+		return func(l *redlock.Locker, err error) {
 			t.Helper()
 			for _, phrase := range append(phrases, "TTL -1s") {
 				phrase, isUnwanted := strings.CutPrefix(phrase, "not: ")
-				if l != nil || !errors.Is(err, ErrConfig) || strings.Contains(err.Error(), phrase) == isUnwanted {
+				if l != nil || !errors.Is(err, redlock.ErrConfig) || strings.Contains(err.Error(), phrase) == isUnwanted {
 					t.Errorf("got %v, want an ErrConfig that has %q: %t", err, phrase, !isUnwanted)
 				}
 			}
 		}
 	}
-	want("no nodes")(NewClients(nil, badTTL))
+	want("no nodes")(redlock.NewClients(nil, badTTL))
 	want("node 2: the client is nil", "node 3: the client is nil", "not: node 1", "2 node names for 3")(
-		NewClients([]node.Client{newMaster(0), nil, (*master)(nil)}, badTTL, twoNames))
-	want("node 1: the client is nil", "2 node names for 1")(New([]redis.UniversalClient{nil}, badTTL, twoNames))
-	want("node 2 is nil", "not: node 1", "WithNodeNames cannot be used")(NewNodes([]node.Node{newMaster(0), nil}, badTTL, twoNames))
-	want("-1 voters", "not: node names")(NewCluster(cluster, ClusterOptions{Voters: -1}, badTTL, twoNames))
-	want("2 node names for 3", "remove the braces")(NewCluster(cluster, ClusterOptions{}, badTTL, twoNames, WithNamespace("{a}")))
-	want("no Addrs")(NewCluster(empty, ClusterOptions{}, badTTL))
-	want("not: no Addrs")(NewCluster(fixed, ClusterOptions{}, badTTL))
-	want("no Addrs", "2 node names for 1")(NewCluster(empty, ClusterOptions{}, badTTL, twoNames, WithBestEffort()))
-	want("2 node names for 1")(NewUniversal(sentinel, badTTL, twoNames))
+		redlock.NewClients([]node.Client{newMaster(0), nil, (*master)(nil)}, badTTL, twoNames))
+	want("node 1: the client is nil", "2 node names for 1")(redlock.New([]redis.UniversalClient{nil}, badTTL, twoNames))
+	want("node 2 is nil", "not: node 1", "WithNodeNames cannot be used")(redlock.NewNodes([]node.Node{newMaster(0), nil}, badTTL, twoNames))
+	want("-1 voters", "not: node names")(redlock.NewCluster(cluster, redlock.ClusterOptions{Voters: -1}, badTTL, twoNames))
+	want("2 node names for 3", "remove the braces")(redlock.NewCluster(cluster, redlock.ClusterOptions{}, badTTL, twoNames, redlock.WithNamespace("{a}")))
+	want("no Addrs")(redlock.NewCluster(empty, redlock.ClusterOptions{}, badTTL))
+	want("not: no Addrs")(redlock.NewCluster(fixed, redlock.ClusterOptions{}, badTTL))
+	want("no Addrs", "2 node names for 1")(redlock.NewCluster(empty, redlock.ClusterOptions{}, badTTL, twoNames, redlock.WithBestEffort()))
+	want("2 node names for 1")(redlock.NewUniversal(sentinel, badTTL, twoNames))
 }
 
 // selfWrappingClient makes its own node, as the clients of a simulation do.
@@ -67,7 +67,7 @@ func (c selfWrappingClient) NewNode(options node.Options) (owned *node.Redis, us
 func TestClientMayMakeItsOwnNode(t *testing.T) {
 	modelled(1).play(t, func(f *client) {
 		c := &client{fleet: f.fleet}
-		c.open(NewClients([]node.Client{selfWrappingClient{f.masters[0]}}, c.observing(nil)...))
-		c.same("node", c.last(NodeAdded).Node, "its own")
+		c.open(redlock.NewClients([]node.Client{selfWrappingClient{f.masters[0]}}, c.observing(nil)...))
+		c.same("node", c.last(redlock.NodeAdded).Node, "its own")
 	})
 }

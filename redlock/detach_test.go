@@ -7,7 +7,7 @@ import (
 	"time"
 	"weak"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // A Locker that receives messages must not keep a detached lock, which refers to the values of its caller's context.
@@ -28,7 +28,7 @@ func TestDetachedLockIsGarbage(t *testing.T) {
 			weakRequest := weak.Make(request)
 			k, err := c.Lock(context.WithValue(background, key{}, request), "x")
 			c.ok(err)
-			c.same("handed over", c.last(AcquireEnded).Handed, isHandedOver)
+			c.same("handed over", c.last(redlock.AcquireEnded).Handed, isHandedOver)
 			c.ok(errOf(k.Detach()))
 			time.Sleep(2 * sec)
 			runtime.GC()

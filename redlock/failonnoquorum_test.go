@@ -9,16 +9,16 @@ import (
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // failing adds FailOnNoQuorum to a call, and a Wait that ends the call if the option does not.
-func failing(take way) way { return take.with(FailOnNoQuorum(), Wait(time.Minute)) }
+func failing(take way) way { return take.with(redlock.FailOnNoQuorum(), redlock.Wait(time.Minute)) }
 
 // doingSet takes a set and unlocks it at once.
 func doingSet(newSet func(*client) *multilock.Set) way {
-	return func(c *client, ctx context.Context, opts ...LockOption) (*Lock, error) {
+	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		return nil, newSet(c).Do(ctx, func(context.Context, *multilock.Lock) error { return nil }, opts...)
 	}
 }
@@ -45,13 +45,13 @@ func TestFailOnNoQuorumEndsEveryCallInEveryOutage(t *testing.T) {
 	outages := map[string]struct {
 		begin   func(*redlocktest.Node)
 		tryTime time.Duration
-		opts    []Option
+		opts    []redlock.Option
 	}{
 		"killed":              {(*redlocktest.Node).Kill, 0, nil},
 		"silent":              {(*redlocktest.Node).Pause, 3 * sec, nil},
 		"quarantine":          {func(n *redlocktest.Node) { _ = n.RestartEmpty() }, 0, nil},
-		"killed, best effort": {(*redlocktest.Node).Kill, 0, []Option{WithBestEffort()}},
-		"silent, best effort": {(*redlocktest.Node).Pause, 3 * sec, []Option{WithBestEffort()}},
+		"killed, best effort": {(*redlocktest.Node).Kill, 0, []redlock.Option{redlock.WithBestEffort()}},
+		"silent, best effort": {(*redlocktest.Node).Pause, 3 * sec, []redlock.Option{redlock.WithBestEffort()}},
 	}
 	for name, outage := range outages {
 		for _, n := range []int{1, 3} {
@@ -60,16 +60,16 @@ func TestFailOnNoQuorumEndsEveryCallInEveryOutage(t *testing.T) {
 					take := failing(call.waits)
 					holder := c.plain(outage.opts...)
 					newcomer := c.plain(outage.opts...)
-					holder.get(call.holds, Lease(time.Hour))
+					holder.get(call.holds, redlock.Lease(time.Hour))
 					queued := []*waiter{holder.queue(take), c.plain(outage.opts...).queue(take)}
 					for _, server := range c.embedded.Nodes()[:c.majority()] {
 						outage.begin(server)
 					}
 					c.start()
-					c.is(newcomer.err(take), ErrNoQuorum)
+					c.is(newcomer.err(take), redlock.ErrNoQuorum)
 					c.within(0, outage.tryTime+2*nodeTimeout)
 					for _, w := range queued {
-						c.is(w.err(), ErrNoQuorum)
+						c.is(w.err(), redlock.ErrNoQuorum)
 					}
 					c.within(0, outage.tryTime+heartbeat+nodeTimeout)
 				})
@@ -88,7 +88,7 @@ func TestFailOnNoQuorumEndsOnlyItsOwnCallAndLeavesNothing(t *testing.T) {
 
 		c.set(dead, 0, 1)
 		c.start()
-		c.is(w.err(), ErrNoQuorum)
+		c.is(w.err(), redlock.ErrNoQuorum)
 		c.says(w.err(), "2 of 3 nodes", "connection refused")
 		c.within(0, heartbeat+50*ms)
 		patient.still()
@@ -121,8 +121,8 @@ func TestFailOnNoQuorumWaitsWhileATryFindsAHolder(t *testing.T) {
 
 func TestFailOnNoQuorum(t *testing.T) {
 	modelled(3).run(t, "it excludes WaitForNodes", func(c *client) {
-		err := c.err(trying, FailOnNoQuorum(), WaitForNodes(sec))
-		c.is(err, ErrConfig)
+		err := c.err(trying, redlock.FailOnNoQuorum(), redlock.WaitForNodes(sec))
+		c.is(err, redlock.ErrConfig)
 		c.says(err, "WaitForNodes and FailOnNoQuorum")
 	})
 	modelled(3).run(t, "a tie is no outage", func(c *client) {
@@ -138,18 +138,18 @@ func TestFailOnNoQuorum(t *testing.T) {
 			for _, server := range c.servers {
 				server.put(name, stranger, 200*ms)
 			}
-			c.ask(on(name, (*Locker).Lock))
+			c.ask(on(name, (*redlock.Locker).Lock))
 		}
 		time.Sleep(100 * ms)
 		c.set(dead)
-		c.is(w.err(), ErrNoQuorum)
+		c.is(w.err(), redlock.ErrNoQuorum)
 		c.within(0, heartbeat+50*ms)
 	})
 	scripted(3).run(t, "a set lets the nodes catch up, as a try does", func(c *client) {
 		for _, server := range c.embedded.Nodes() {
 			c.ok(server.RestartEmpty())
 		}
-		c.is(c.err(failing(doingTwoNames)), ErrNoQuorum, node.ErrQuarantine)
+		c.is(c.err(failing(doingTwoNames)), redlock.ErrNoQuorum, node.ErrQuarantine)
 		time.Sleep(2 * ttl)
 		c.ok(c.err(failing(doingTwoNames)))
 	})
@@ -160,7 +160,7 @@ func TestFailOnNoQuorumEndsASetIfOneOfItsLockersIsDown(t *testing.T) {
 		lockers := []*client{c, c.client()}
 		joined := multilock.Join(multilock.On(lockers[0].Locker, "x"), multilock.On(lockers[1].Locker, "y"))
 		lockers[down].set(dead)
-		c.is(errOf(joined.Lock(background, FailOnNoQuorum(), Wait(time.Minute))), ErrNoQuorum)
+		c.is(errOf(joined.Lock(background, redlock.FailOnNoQuorum(), redlock.Wait(time.Minute))), redlock.ErrNoQuorum)
 		c.within(0, 50*ms)
 		c.clean()
 	})

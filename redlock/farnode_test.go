@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // distantMaster is a node.Client for a master that is a given round trip away.
@@ -51,7 +51,7 @@ func (f *fleet) lostWithoutANearNode(count int, longestTTL, span time.Duration) 
 	doomed := &distantMaster{master: newMaster(0), roundTrip: 2 * ms}
 	near := &distantMaster{master: newMaster(1), roundTrip: 2 * ms}
 	far := &distantMaster{master: newMaster(2), roundTrip: 150 * ms}
-	locker, err := NewClients([]node.Client{doomed, near, far})
+	locker, err := redlock.NewClients([]node.Client{doomed, near, far})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func (f *fleet) lostWithoutANearNode(count int, longestTTL, span time.Duration) 
 	time.Sleep(61 * sec) // Tokens then need no second round trip.
 
 	const callsAtATime = 50
-	locks := make([]*Lock, count)
+	locks := make([]*redlock.Lock, count)
 	var calls sync.WaitGroup
 	for i := range locks {
 		if i%callsAtATime == 0 {
@@ -69,7 +69,7 @@ func (f *fleet) lostWithoutANearNode(count int, longestTTL, span time.Duration) 
 		lockTTL := longestTTL - span*time.Duration(i*37%1000)/1000
 		calls.Go(func() {
 			var err error
-			locks[i], err = locker.TryLock(background, fmt.Sprint("session/", i), TTL(lockTTL))
+			locks[i], err = locker.TryLock(background, fmt.Sprint("session/", i), redlock.TTL(lockTTL))
 			f.ok(err)
 		})
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 func newNodes(n int) setup { return setup{n: n, scripts: true, blank: true} }
@@ -18,7 +18,7 @@ func TestTheQuarantineOfNewNodesBeginsWithAnOpenLocker(t *testing.T) {
 		rows(t, newNodes(n), exclusiveJobTries, func(c *client, try jobTry) {
 			hosts := []*client{c.plain(), c.plain()}
 			c.at(ttl + 2*sec)
-			c.same("runs", countRuns(hosts, try, MinHold(time.Minute)), 1)
+			c.same("runs", countRuns(hosts, try, redlock.MinHold(time.Minute)), 1)
 		})
 	}
 	newNodes(1).run(t, "the rest is waited out", func(c *client) {
@@ -30,7 +30,7 @@ func TestTheQuarantineOfNewNodesBeginsWithAnOpenLocker(t *testing.T) {
 	newNodes(3).run(t, "Bootstrap still chooses the MaxTTL", func(c *client) {
 		host := c.plain()
 		c.at(time.Minute)
-		c.ok(c.plain(WithMaxTTL(time.Hour)).Bootstrap(background))
+		c.ok(c.plain(redlock.WithMaxTTL(time.Hour)).Bootstrap(background))
 		host.get(trying)
 		c.at(time.Minute + 2*sec)
 		c.same("MaxTTL", host.MaxTTL(), time.Hour)
@@ -50,7 +50,7 @@ func TestAHeadStartDoesNotOutlastALossOfData(t *testing.T) {
 		c.at(time.Minute + 100*ms)
 		holder := c.plain()
 		c.ok(holder.Bootstrap(background))
-		holder.get(trying, Lease(ttl))
+		holder.get(trying, redlock.Lease(ttl))
 		lose(c)
 		c.start()
 		watcher.get(locking)
@@ -62,13 +62,13 @@ func TestAHeadStartDoesNotOutlastALossOfData(t *testing.T) {
 		c.embedded.Node(0).Cut()
 		c.at(time.Minute + 5*sec)
 		c.embedded.Node(0).Mend()
-		c.is(c.plain().err(trying), ErrNoQuorum, node.ErrQuarantine)
+		c.is(c.plain().err(trying), redlock.ErrNoQuorum, node.ErrQuarantine)
 	})
 }
 
 func warnsOfClocks(hosts ...*client) bool {
-	hasError := func(e Event) bool { return e.Err != nil }
-	return slices.ContainsFunc(hosts, func(c *client) bool { return slices.ContainsFunc(c.events(NodeSettled), hasError) })
+	hasError := func(e redlock.Event) bool { return e.Err != nil }
+	return slices.ContainsFunc(hosts, func(c *client) bool { return slices.ContainsFunc(c.events(redlock.NodeSettled), hasError) })
 }
 
 func TestOnlyALossOfDataRaisesTheAlertOnClocks(t *testing.T) {
@@ -82,7 +82,7 @@ func TestOnlyALossOfDataRaisesTheAlertOnClocks(t *testing.T) {
 			c.at(ttl + 2*sec)
 			c.unlock(waits.lock())
 			c.that(!warnsOfClocks(first, second), "the first run has raised the alert")
-			c.same("nodes that were down", first.events(NodeDown), "[]")
+			c.same("nodes that were down", first.events(redlock.NodeDown), "[]")
 			for _, n := range c.embedded.Nodes() {
 				c.ok(n.RestartEmpty())
 			}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 func TestLateForceUnlockSparesLaterHolders(t *testing.T) {
@@ -24,7 +24,7 @@ func TestLateForceUnlockSparesLaterHolders(t *testing.T) {
 		earlier := c.get(row.take)
 		operator := c.client()
 		operator.set(loses(node.Force, lostRequest))
-		c.is(operator.ForceUnlock(background, "x"), ErrNoQuorum)
+		c.is(operator.ForceUnlock(background, "x"), redlock.ErrNoQuorum)
 		if !row.stays {
 			c.unlock(earlier)
 		}
@@ -35,7 +35,7 @@ func TestLateForceUnlockSparesLaterHolders(t *testing.T) {
 		time.Sleep(100 * ms)
 		c.ok(later.Extend(background))
 		if row.stays {
-			c.is(earlier.Unlock(background), ErrLost)
+			c.is(earlier.Unlock(background), redlock.ErrLost)
 		}
 		c.done(later)
 	})
@@ -135,7 +135,7 @@ func TestForceUnlockSparesAnAcquireThatIsInFlight(t *testing.T) {
 
 func TestForceUnlockDeletesAMinHoldThatBeginsMeanwhile(t *testing.T) {
 	each(t, modelled(3), []bool{false, true}, func(c *client, downgradesFirst bool) {
-		holder := c.hold(MinHold(time.Hour))
+		holder := c.hold(redlock.MinHold(time.Hour))
 		operator := c.client()
 		operator.set(takes(ms, 100*ms))
 		awaitForceUnlock := beginForceUnlock(operator)
@@ -161,7 +161,7 @@ func TestForceUnlockDeletesALeftoverKeyOnAMinority(t *testing.T) {
 
 func TestForceUnlockDeletesAHolderThatDowngradesMeanwhile(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
-		holder := c.hold(Meta("web-1"))
+		holder := c.hold(redlock.Meta("web-1"))
 		operator := c.client()
 		operator.set(takes(ms, 100*ms))
 		awaitForceUnlock := beginForceUnlock(operator)
@@ -170,7 +170,7 @@ func TestForceUnlockDeletesAHolderThatDowngradesMeanwhile(t *testing.T) {
 		laterReader := c.get(tryReading)
 
 		c.ok(awaitForceUnlock())
-		c.is(holder.Extend(background), ErrLost)
+		c.is(holder.Extend(background), redlock.ErrLost)
 		c.ok(laterReader.Extend(background))
 	})
 }

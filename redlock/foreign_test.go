@@ -3,13 +3,13 @@ package redlock_test
 import (
 	"testing"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 func TestWaiterBehindAnotherLibraryAsksAtThePaceOfWithRetry(t *testing.T) {
 	t.Parallel()
-	modes := map[string][]Option{"defaults": nil, "best effort": {WithBestEffort()}}
-	rows(t, scripted(1), modes, func(f *client, opts []Option) {
+	modes := map[string][]redlock.Option{"defaults": nil, "best effort": {redlock.WithBestEffort()}}
+	rows(t, scripted(1), modes, func(f *client, opts []redlock.Option) {
 		c := f.plain(append(opts, every(300*ms))...)
 		f.seize(ttl)
 		f.start()

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // throng starts n calls, a microsecond apart, each with a name of its own. The function that it returns
@@ -38,9 +38,9 @@ func (f *fleet) throng(n int, call func(name string) error) (done func() []time.
 }
 
 // briefly is a call that takes a lock, and releases it at once. keeping is one that keeps it.
-func (c *client) briefly(opts ...LockOption) func(name string) error {
+func (c *client) briefly(opts ...redlock.LockOption) func(name string) error {
 	return func(name string) error {
-		return c.Do(background, name, func(context.Context, *Lock) error { return nil }, opts...)
+		return c.Do(background, name, func(context.Context, *redlock.Lock) error { return nil }, opts...)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestBesideACrowd(t *testing.T) {
 		held, value := c.must(c.Lock(background, "held")), c.detach(c.hold())
 		c.set(takes(trip/2, trip/2))
 		done := c.throng(6000, func(name string) error {
-			if _, err := c.Lock(background, name); err != ErrClosed {
+			if _, err := c.Lock(background, name); err != redlock.ErrClosed {
 				return err
 			}
 			return nil
@@ -100,10 +100,10 @@ func TestBesideACrowd(t *testing.T) {
 		returned(trip, held.Unlock(background))
 		returned(2*trip, c.err(resuming(value)))
 		returned(2*trip, errOf(c.TryLock(background, "tried")))
-		returned(2*trip, errOf(c.Lock(background, "once", Wait(0))))
-		returned(30*ms, errOf(c.Lock(background, "late", Wait(30*ms))), ErrNoQuorum)
-		returned(30*ms, errOf(c.Semaphore("late", 2).Acquire(background, Wait(30*ms))), ErrNoQuorum)
-		returned(30*ms, errOf(multilock.New(c.Locker, "late", "too").Lock(background, Wait(30*ms))), ErrNoQuorum)
+		returned(2*trip, errOf(c.Lock(background, "once", redlock.Wait(0))))
+		returned(30*ms, errOf(c.Lock(background, "late", redlock.Wait(30*ms))), redlock.ErrNoQuorum)
+		returned(30*ms, errOf(c.Semaphore("late", 2).Acquire(background, redlock.Wait(30*ms))), redlock.ErrNoQuorum)
+		returned(30*ms, errOf(multilock.New(c.Locker, "late", "too").Lock(background, redlock.Wait(30*ms))), redlock.ErrNoQuorum)
 		returned(30*ms, errOf(c.Lock(c.ending(30*ms), "late")), expired)
 		c.same("requests of those who gave up", len(c.requests(func(s sent) bool { return s.Key == "late" })), 0)
 		c.that(len(c.rounds()) < 5500, "the crowd is gone")
@@ -147,9 +147,9 @@ func TestCrowdInAnOutage(t *testing.T) {
 	}, func(c *client, call func(*client, string) error) {
 		c.set(dead, 1, 2)
 		c.throng(1000, func(name string) error {
-			err := errOf(c.Lock(background, name, Wait(sec)))
+			err := errOf(c.Lock(background, name, redlock.Wait(sec)))
 			c.blames(err, 1, 2)
-			return unless(ErrNoQuorum, err)
+			return unless(redlock.ErrNoQuorum, err)
 		})()
 		done := c.throng(1000, func(name string) error { return call(c, name) })
 		time.Sleep(5 * sec)
@@ -158,7 +158,7 @@ func TestCrowdInAnOutage(t *testing.T) {
 		time.Sleep(10 * sec)
 		c.that(50 <= asked()-before && asked()-before <= 2000, "%d rounds in 10 s", asked()-before)
 		c.start()
-		c.is(c.err(trying), ErrNoQuorum)
+		c.is(c.err(trying), redlock.ErrNoQuorum)
 		c.took(0)
 		c.set(well)
 		done()
@@ -170,7 +170,7 @@ func TestCrowdInAnOutage(t *testing.T) {
 		ctx := c.ending(70 * sec)
 		defer c.throng(100, func(name string) error { return unless(expired, errOf(c.Lock(ctx, name))) })()
 		time.Sleep(61 * sec)
-		c.blames(c.err(fairly, Wait(sec)), 1, 2)
+		c.blames(c.err(fairly, redlock.Wait(sec)), 1, 2)
 	})
 }
 
@@ -205,7 +205,7 @@ func TestNodesFarAway(t *testing.T) {
 				return k.Unlock(background)
 			})()
 		}
-		c.same("nodes left out", c.events(NodeDown), "[]")
+		c.same("nodes left out", c.events(redlock.NodeDown), "[]")
 	})
 }
 
@@ -241,7 +241,7 @@ func TestCrowdOfForceUnlocks(t *testing.T) {
 }
 
 // using is a call for a throng that holds x for d.
-func (c *client) using(take way, d time.Duration, opts ...LockOption) func(string) error {
+func (c *client) using(take way, d time.Duration, opts ...redlock.LockOption) func(string) error {
 	return func(string) error {
 		k := c.get(take, opts...)
 		time.Sleep(d)
@@ -255,7 +255,7 @@ func TestCrowdAtOneName(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	scripted(1).play(t, func(c *client) {
 		k := c.client().get(locking)
-		c.is(c.err(trying), ErrHeld)
+		c.is(c.err(trying), redlock.ErrHeld)
 		c.distance(10 * ms)
 		done := c.throng(300, c.using(fairly, 0))
 		time.Sleep(500 * ms)
@@ -275,29 +275,29 @@ func TestGivingUpInACrowd(t *testing.T) {
 		want error
 	}
 	rows(t, scripted(1), map[string]row{
-		"before the first answer": {fairly, ms, ErrHeld},
-		"held":                    {fairly, 200 * ms, ErrHeld},
-		"in a quarantine":         {locking, 7 * sec, ErrNoQuorum},
+		"before the first answer": {fairly, ms, redlock.ErrHeld},
+		"held":                    {fairly, 200 * ms, redlock.ErrHeld},
+		"in a quarantine":         {locking, 7 * sec, redlock.ErrNoQuorum},
 	}, func(c *client, r row) {
-		c.ok(c.briefly(Fair())("listens"))
+		c.ok(c.briefly(redlock.Fair())("listens"))
 		c.client().hold()
-		done := c.throng(200, func(string) error { return unless(r.want, c.err(r.take, Wait(r.wait-c.elapsed()))) })
+		done := c.throng(200, func(string) error { return unless(r.want, c.err(r.take, redlock.Wait(r.wait-c.elapsed()))) })
 		time.Sleep(300 * ms)
 		c.ok(c.embedded.Node(0).RestartEmpty())
 		done()
-		c.that(!slices.ContainsFunc(c.events(WaitStarted), func(e Event) bool { return e.Err == nil }), "a WaitStarted has no reason")
+		c.that(!slices.ContainsFunc(c.events(redlock.WaitStarted), func(e redlock.Event) bool { return e.Err == nil }), "a WaitStarted has no reason")
 	})
 }
 
 // R15: a writer bars later readers, however many earlier ones its Locker has. With Fair it waits for all of those.
 func TestWriterBehindACrowdOfReaders(t *testing.T) {
-	rows(t, scripted(1), map[string]LockOption{"plain": nil, "Fair": Fair()}, func(a *client, opt LockOption) {
+	rows(t, scripted(1), map[string]redlock.LockOption{"plain": nil, "Fair": redlock.Fair()}, func(a *client, opt redlock.LockOption) {
 		b := a.client()
 		k, readers := b.get(locking), a.throng(300, a.using(reading, 50*ms, opt))
 		time.Sleep(200 * ms)
 		writer := a.throng(1, a.using(fairly, 0))
 		time.Sleep(200 * ms)
-		late := a.throng(1, b.using(reading, 50*ms, Fair()))
+		late := a.throng(1, b.using(reading, 50*ms, redlock.Fair()))
 		time.Sleep(200 * ms)
 		a.unlock(k)
 		read, written := last(readers()), writer()[0]

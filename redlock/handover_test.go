@@ -9,7 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // R13: two Lockers hand a lock over again and again, each time with a greater token.
@@ -47,7 +47,7 @@ func TestHandOverAfterARestart(t *testing.T) {
 		a.that(a.asked(node.Acquire)+b.asked(node.Acquire) < 10, "so many rounds that the test shows nothing")
 		time.Sleep(20 * ms)
 		a.same("nodes", len(a.have(held.Value())), 3)
-		settled := append(a.events(NodeSettled), b.events(NodeSettled)...)
+		settled := append(a.events(redlock.NodeSettled), b.events(redlock.NodeSettled)...)
 		a.that(len(settled) == 1 || len(settled) == 2, "events %v", settled)
 		for _, e := range settled {
 			a.ok(e.Err)
@@ -57,7 +57,7 @@ func TestHandOverAfterARestart(t *testing.T) {
 }
 
 // outlived fails unless a majority of the keys lives until Until.
-func (f *fleet) outlived(k *Lock) {
+func (f *fleet) outlived(k *redlock.Lock) {
 	f.Helper()
 	live := slices.DeleteFunc(f.have(k.Value()), func(i int) bool { return f.expiry(i) < k.Until().Sub(f.began) })
 	f.that(len(live) >= f.majority(), "only the keys on %v outlive Until", live)
@@ -65,9 +65,9 @@ func (f *fleet) outlived(k *Lock) {
 
 // A hand-over also works without the guard and without tokens.
 func TestHandOverWithoutRules(t *testing.T) {
-	rows(t, scripted(3), map[string][]Option{
-		"no fencing": {WithoutFencing()}, "no guard": {WithoutRestartGuard()}, "neither": {WithoutFencing(), WithoutRestartGuard()},
-	}, func(f *client, opts []Option) {
+	rows(t, scripted(3), map[string][]redlock.Option{
+		"no fencing": {redlock.WithoutFencing()}, "no guard": {redlock.WithoutRestartGuard()}, "neither": {redlock.WithoutFencing(), redlock.WithoutRestartGuard()},
+	}, func(f *client, opts []redlock.Option) {
 		both := []*client{f.plain(opts...), f.plain(opts...)}
 		k := both[1].get(locking)
 		for i := range 6 {
@@ -83,8 +83,8 @@ func TestHandOverWithoutRules(t *testing.T) {
 // nevertheless, above all before it, and is not overtaken for that.
 func TestHandOverWithoutFencing(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	rows(t, scripted(5), map[string]LockOption{"plain": nil, "Fair": Fair(), "Lease": Lease(ttl)}, func(a *client, opt LockOption) {
-		unfenced, b := a.plain(WithoutFencing()), a.client()
+	rows(t, scripted(5), map[string]redlock.LockOption{"plain": nil, "Fair": redlock.Fair(), "Lease": redlock.Lease(ttl)}, func(a *client, opt redlock.LockOption) {
+		unfenced, b := a.plain(redlock.WithoutFencing()), a.client()
 		a.set(takes(5*ms, 0)) // b would be quicker, if the name were free
 		last := b.get(locking)
 		for range 3 {
@@ -117,10 +117,10 @@ func TestCostModel(t *testing.T) {
 			var warm sync.WaitGroup
 			for i, c := range all {
 				warm.Go(func() { // until it is connected and listens
-					own := on(fmt.Sprint(i), (*Locker).Lock)
+					own := on(fmt.Sprint(i), (*redlock.Locker).Lock)
 					k := c.get(own)
 					time.Sleep(3 * sec) // a distant node that was left out is back
-					c.is(c.err(own, Wait(600*ms)), ErrHeld)
+					c.is(c.err(own, redlock.Wait(600*ms)), redlock.ErrHeld)
 					c.unlock(k)
 					time.Sleep(300 * ms)
 				})
@@ -153,20 +153,20 @@ func TestCostModel(t *testing.T) {
 // A Fair call queues without a first attempt. If it is handed the lock just before its Wait ends, the round that
 // replaces the value must not count as that attempt, which may wait for an unresponsive node beyond the Wait.
 func TestWaitLimitsTheRoundAfterAHandoff(t *testing.T) {
-	scripted(3, WithMaxTTL(time.Hour)).play(t, func(c *client) {
+	scripted(3, redlock.WithMaxTTL(time.Hour)).play(t, func(c *client) {
 		// The holder has waited for the lock itself, so it listens for waiters and hands the lock off.
 		first := c.get(locking)
 		held := c.client().queue(locking).after(first)
 		c.set(takes(10*ms, 10*ms))
 		c.start()
-		waiter := c.ask(locking, Fair(), Lease(time.Hour), Wait(sec))
+		waiter := c.ask(locking, redlock.Fair(), redlock.Lease(time.Hour), redlock.Wait(sec))
 		c.at(950 * ms)
 
 		// The votes on the replacement are split: one node grants, one refuses, and one does not answer.
 		c.set(hung, 2)
 		c.unlock(held)
 		c.del("x", 1)
-		c.is(waiter.err(), ErrHeld)
+		c.is(waiter.err(), redlock.ErrHeld)
 		c.same("replacements", c.asked(node.Resume), 1)
 		c.within(sec, sec+20*ms)
 	})

@@ -7,17 +7,17 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // client is a Locker, its links to the nodes, and its events.
 type client struct {
-	*Locker
+	*redlock.Locker
 	*fleet
 	links []*link
 
 	observed sync.Mutex
-	log      []Event
+	log      []redlock.Event
 }
 
 // key is that of a value in a context.
@@ -26,12 +26,14 @@ type key struct{}
 func as(caller string) context.Context { return context.WithValue(background, key{}, caller) }
 
 // unobserved is for a Locker whose Events nobody reads.
-var unobserved = WithObserver(nil)
+var unobserved = redlock.WithObserver(nil)
 
-func every(d time.Duration) Option { return WithRetry(func(int) time.Duration { return d }) }
+func every(d time.Duration) redlock.Option {
+	return redlock.WithRetry(func(int) time.Duration { return d })
+}
 
 // client makes another Locker on these nodes.
-func (f *fleet) client(opts ...Option) *client {
+func (f *fleet) client(opts ...redlock.Option) *client {
 	c := &client{fleet: f}
 	for i, m := range f.masters {
 		c.links = append(c.links, newLink(m, time.Duration(i+1)*ms))
@@ -43,23 +45,23 @@ func (f *fleet) client(opts ...Option) *client {
 			c.links = append(c.links, newLink(r, 0))
 		}
 	}
-	return c.open(NewNodes(c.nodes(), c.observing(opts)...))
+	return c.open(redlock.NewNodes(c.nodes(), c.observing(opts)...))
 }
 
 // plain makes a Locker as programs do. It has no links.
-func (f *fleet) plain(opts ...Option) *client {
+func (f *fleet) plain(opts ...redlock.Option) *client {
 	c := &client{fleet: f}
-	return c.open(New(f.embedded.Clients(), c.observing(opts)...))
+	return c.open(redlock.New(f.embedded.Clients(), c.observing(opts)...))
 }
 
 // through makes a Locker that puts something before the links of c.
-func (c *client) through(wrap func(i int, n *link) node.Node, opts ...Option) *client {
+func (c *client) through(wrap func(i int, n *link) node.Node, opts ...redlock.Option) *client {
 	nodes := c.nodes()
 	for i, n := range c.links {
 		nodes[i] = wrap(i, n)
 	}
 	other := &client{fleet: c.fleet, links: c.links}
-	return other.open(NewNodes(nodes, opts...))
+	return other.open(redlock.NewNodes(nodes, opts...))
 }
 
 func (c *client) nodes() (nodes []node.Node) {
@@ -69,7 +71,7 @@ func (c *client) nodes() (nodes []node.Node) {
 	return nodes
 }
 
-func (c *client) open(l *Locker, err error) *client {
+func (c *client) open(l *redlock.Locker, err error) *client {
 	if err != nil {
 		c.Fatal(err)
 	}
@@ -78,8 +80,8 @@ func (c *client) open(l *Locker, err error) *client {
 	return c
 }
 
-func (c *client) observing(opts []Option) []Option {
-	return append([]Option{WithObserver(func(_ context.Context, e Event) {
+func (c *client) observing(opts []redlock.Option) []redlock.Option {
+	return append([]redlock.Option{redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 		c.auditEvent(e)
 		c.observed.Lock()
 		defer c.observed.Unlock()
@@ -88,67 +90,69 @@ func (c *client) observing(opts []Option) []Option {
 }
 
 // events returns those of these kinds, or all.
-func (c *client) events(kinds ...EventKind) []Event {
+func (c *client) events(kinds ...redlock.EventKind) []redlock.Event {
 	c.observed.Lock()
 	defer c.observed.Unlock()
-	return slices.DeleteFunc(slices.Clone(c.log), func(e Event) bool { return kinds != nil && !slices.Contains(kinds, e.Kind) })
+	return slices.DeleteFunc(slices.Clone(c.log), func(e redlock.Event) bool { return kinds != nil && !slices.Contains(kinds, e.Kind) })
 }
 
 // last returns the latest event of these kinds, or the zero Event.
-func (c *client) last(kinds ...EventKind) Event {
+func (c *client) last(kinds ...redlock.EventKind) redlock.Event {
 	events := c.events(kinds...)
 	if len(events) == 0 {
-		return Event{}
+		return redlock.Event{}
 	}
 	return events[len(events)-1]
 }
 
 // way is a call that takes a lock.
-type way func(c *client, ctx context.Context, opts ...LockOption) (*Lock, error)
+type way func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error)
 
 // on makes a way of a method like Lock.
-func on(name string, method func(*Locker, context.Context, string, ...LockOption) (*Lock, error)) way {
-	return func(c *client, ctx context.Context, opts ...LockOption) (*Lock, error) {
+func on(name string, method func(*redlock.Locker, context.Context, string, ...redlock.LockOption) (*redlock.Lock, error)) way {
+	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		return method(c.Locker, ctx, name, opts...)
 	}
 }
 
 var (
-	locking, trying     = on("x", (*Locker).Lock), on("x", (*Locker).TryLock)
-	reading, tryReading = on("x", (*Locker).RLock), on("x", (*Locker).TryRLock)
-	fairly              = locking.with(Fair())
+	locking, trying     = on("x", (*redlock.Locker).Lock), on("x", (*redlock.Locker).TryLock)
+	reading, tryReading = on("x", (*redlock.Locker).RLock), on("x", (*redlock.Locker).TryRLock)
+	fairly              = locking.with(redlock.Fair())
 	lockOrTry           = map[string]way{"Lock": locking, "TryLock": trying}
 )
 
 // acquiring and tryAcquiring take one of n permits.
 func acquiring(n int) way {
-	return func(c *client, ctx context.Context, opts ...LockOption) (*Lock, error) {
+	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		return c.Semaphore("x", n).Acquire(ctx, opts...)
 	}
 }
 
 func tryAcquiring(n int) way {
-	return func(c *client, ctx context.Context, opts ...LockOption) (*Lock, error) {
+	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		return c.Semaphore("x", n).TryAcquire(ctx, opts...)
 	}
 }
 
-func (w way) with(own ...LockOption) way {
-	return func(c *client, ctx context.Context, opts ...LockOption) (*Lock, error) {
+func (w way) with(own ...redlock.LockOption) way {
+	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		return w(c, ctx, slices.Concat(own, opts)...)
 	}
 }
 
 // get makes a call that must give a lock, and err one that need not.
-func (c *client) get(w way, opts ...LockOption) *Lock {
+func (c *client) get(w way, opts ...redlock.LockOption) *redlock.Lock {
 	c.Helper()
 	return c.must(w(c, background, opts...))
 }
 
-func (c *client) err(w way, opts ...LockOption) error { return errOf(w(c, background, opts...)) }
+func (c *client) err(w way, opts ...redlock.LockOption) error {
+	return errOf(w(c, background, opts...))
+}
 
 // hold takes x, waits until all nodes have it, and starts the stopwatch.
-func (c *client) hold(opts ...LockOption) *Lock {
+func (c *client) hold(opts ...redlock.LockOption) *redlock.Lock {
 	c.Helper()
 	defer c.start()
 	defer time.Sleep(20 * ms)
@@ -160,12 +164,12 @@ type waiter struct {
 	*fleet
 	cancel   context.CancelFunc
 	returned chan struct{}
-	k        *Lock
+	k        *redlock.Lock
 	failure  error
 }
 
 // ask starts a call. queue also gives it the time to enter the queues.
-func (c *client) ask(take way, opts ...LockOption) *waiter {
+func (c *client) ask(take way, opts ...redlock.LockOption) *waiter {
 	ctx, cancel := context.WithCancel(background)
 	w := &waiter{fleet: c.fleet, cancel: cancel, returned: make(chan struct{})}
 	go func() {
@@ -175,7 +179,7 @@ func (c *client) ask(take way, opts ...LockOption) *waiter {
 	return w
 }
 
-func (c *client) queue(take way, opts ...LockOption) *waiter {
+func (c *client) queue(take way, opts ...redlock.LockOption) *waiter {
 	defer time.Sleep(100 * ms)
 	return c.ask(take, opts...)
 }
@@ -186,7 +190,7 @@ func (w *waiter) err() error {
 	return w.failure
 }
 
-func (w *waiter) lock() *Lock {
+func (w *waiter) lock() *redlock.Lock {
 	w.Helper()
 	<-w.returned
 	return w.must(w.k, w.failure)
@@ -203,7 +207,7 @@ func (w *waiter) still() {
 }
 
 // after starts the stopwatch, unlocks k, and returns the lock of the waiter.
-func (w *waiter) after(k *Lock) *Lock {
+func (w *waiter) after(k *redlock.Lock) *redlock.Lock {
 	w.Helper()
 	w.still()
 	w.start()
@@ -212,7 +216,7 @@ func (w *waiter) after(k *Lock) *Lock {
 }
 
 // behind makes c wait behind a holder that hands over: that one has waited itself, so it listens.
-func (c *client) behind(opts ...LockOption) (holder *client, held *Lock, waits *waiter) {
+func (c *client) behind(opts ...redlock.LockOption) (holder *client, held *redlock.Lock, waits *waiter) {
 	c.Helper()
 	first, holder := c.get(locking), c.client()
 	held = holder.queue(locking).after(first)

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing/synctest"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // Every test also checks what the documentation promises of all events, and that a closed Locker keeps nothing.
@@ -27,29 +27,29 @@ const (
 // phaseAfter has for each kind the phases in which it may come, and the phase that follows. The events of a renewal or
 // of the garbage collector may be overtaken by the end of their lock. A permit may be renewed while the others of its
 // set are still being acquired.
-var phaseAfter = map[EventKind]map[lockPhase]lockPhase{
-	AcquireStarted:   {phaseUnknown: phaseAcquiring},
-	WaitStarted:      {phaseAcquiring: phaseWaiting},
-	WaitEnded:        {phaseWaiting: phaseWaited},
-	AcquireEnded:     {phaseAcquiring: phaseHeld, phaseWaited: phaseHeld},
-	TokenWrittenBack: {phaseAcquiring: phaseAcquiring, phaseWaiting: phaseWaiting, phaseHeld: phaseHeld, phaseEnded: phaseEnded},
-	RenewEnded:       {phaseAcquiring: phaseAcquiring, phaseWaiting: phaseWaiting, phaseHeld: phaseHeld, phaseEnded: phaseEnded},
-	LockForgotten:    {phaseHeld: phaseHeld, phaseEnded: phaseEnded},
-	LockLost:         {phaseHeld: phaseEnded},
-	LockDetached:     {phaseHeld: phaseEnded},
-	ReleaseEnded:     {phaseHeld: phaseEnded},
+var phaseAfter = map[redlock.EventKind]map[lockPhase]lockPhase{
+	redlock.AcquireStarted:   {phaseUnknown: phaseAcquiring},
+	redlock.WaitStarted:      {phaseAcquiring: phaseWaiting},
+	redlock.WaitEnded:        {phaseWaiting: phaseWaited},
+	redlock.AcquireEnded:     {phaseAcquiring: phaseHeld, phaseWaited: phaseHeld},
+	redlock.TokenWrittenBack: {phaseAcquiring: phaseAcquiring, phaseWaiting: phaseWaiting, phaseHeld: phaseHeld, phaseEnded: phaseEnded},
+	redlock.RenewEnded:       {phaseAcquiring: phaseAcquiring, phaseWaiting: phaseWaiting, phaseHeld: phaseHeld, phaseEnded: phaseEnded},
+	redlock.LockForgotten:    {phaseHeld: phaseHeld, phaseEnded: phaseEnded},
+	redlock.LockLost:         {phaseHeld: phaseEnded},
+	redlock.LockDetached:     {phaseHeld: phaseEnded},
+	redlock.ReleaseEnded:     {phaseHeld: phaseEnded},
 }
 
 // kindsWithError always say why they have happened.
-var kindsWithError = []EventKind{
-	WaitStarted, LockLost, OverloadStarted,
-	NodeDown, NodeQuarantined, NodeMayEvict, NodeGuardBypassed, NodeHasReplicas, ReleaseAbandoned,
+var kindsWithError = []redlock.EventKind{
+	redlock.WaitStarted, redlock.LockLost, redlock.OverloadStarted,
+	redlock.NodeDown, redlock.NodeQuarantined, redlock.NodeMayEvict, redlock.NodeGuardBypassed, redlock.NodeHasReplicas, redlock.ReleaseAbandoned,
 }
 
 // lockHistory is what is known of one ID.
 type lockHistory struct {
 	phase  lockPhase
-	latest Event
+	latest redlock.Event
 }
 
 // eventAudit follows the events of all observed Lockers of a fleet.
@@ -63,7 +63,7 @@ type eventAudit struct {
 }
 
 // auditEvent fails if an event lacks a field, or may not follow those before it.
-func (f *fleet) auditEvent(e Event) {
+func (f *fleet) auditEvent(e redlock.Event) {
 	a := &f.audit
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -73,17 +73,17 @@ func (f *fleet) auditEvent(e Event) {
 	switch {
 	case phaseAfter[e.Kind] != nil:
 		f.auditLockEvent(e)
-	case e.Kind == OverloadStarted, e.Kind == OverloadEnded:
+	case e.Kind == redlock.OverloadStarted, e.Kind == redlock.OverloadEnded:
 	case e.Node == "" || e.ID != 0:
 		f.Errorf("the event of a node has no node, or an ID: %+v", e)
-	case e.Kind == NodeAdded:
+	case e.Kind == redlock.NodeAdded:
 		a.openNodes++
-	case e.Kind == NodeRemoved:
+	case e.Kind == redlock.NodeRemoved:
 		a.openNodes--
 	}
 }
 
-func (f *fleet) auditLockEvent(e Event) {
+func (f *fleet) auditLockEvent(e redlock.Event) {
 	history := f.audit.historyByID[e.ID]
 	before := history.latest
 	next, mayFollow := phaseAfter[e.Kind][history.phase]
@@ -92,12 +92,12 @@ func (f *fleet) auditLockEvent(e Event) {
 		f.Errorf("the event of a lock has no ID, no name, or a node: %+v", e)
 	case !mayFollow, history.phase != phaseUnknown && e.Name != before.Name:
 		f.Errorf("%+v must not follow %+v", e, before)
-	case before.Kind == WaitEnded && (e.Rounds != before.Rounds || !errors.Is(e.Err, before.Err) || e.Duration < before.Duration):
+	case before.Kind == redlock.WaitEnded && (e.Rounds != before.Rounds || !errors.Is(e.Err, before.Err) || e.Duration < before.Duration):
 		f.Errorf("%+v contradicts %+v", e, before)
-	case e.Kind == LockLost && !errors.Is(e.Err, ErrLost):
+	case e.Kind == redlock.LockLost && !errors.Is(e.Err, redlock.ErrLost):
 		f.Errorf("a loss has another error: %+v", e)
 	}
-	if e.Kind == AcquireEnded && e.Err != nil {
+	if e.Kind == redlock.AcquireEnded && e.Err != nil {
 		next = phaseRefused
 	}
 	if f.audit.historyByID == nil {

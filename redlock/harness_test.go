@@ -18,7 +18,7 @@ import (
 
 	_ "github.com/quorumlock/redlock/internal/test/nodns"
 	"github.com/quorumlock/redlock/quorum"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -59,13 +59,13 @@ var (
 // setup is the nodes of a test, and the options of its first Locker.
 type setup struct {
 	n       int
-	opts    []Option
+	opts    []redlock.Option
 	scripts bool
 	blank   bool // no Bootstrap
 }
 
-func modelled(n int, opts ...Option) setup { return setup{n: n, opts: opts} }
-func scripted(n int, opts ...Option) setup { return setup{n: n, opts: opts, scripts: true} }
+func modelled(n int, opts ...redlock.Option) setup { return setup{n: n, opts: opts} }
+func scripted(n int, opts ...redlock.Option) setup { return setup{n: n, opts: opts, scripts: true} }
 
 // play runs f in a bubble. All goroutines must have ended when f has returned and the Lockers are closed.
 func (s setup) play(t *testing.T, f func(c *client)) {
@@ -120,7 +120,7 @@ type fleet struct {
 	audit    eventAudit
 
 	mu   sync.Mutex
-	kept []*Lock // so that the garbage collector ends none of them
+	kept []*redlock.Lock // so that the garbage collector ends none of them
 }
 
 func (s setup) build(t *testing.T) *client { return s.populate(&fleet{T: t}) }
@@ -266,13 +266,13 @@ func (f *fleet) within(least, most time.Duration) {
 	f.that(least <= f.elapsed() && f.elapsed() <= most, "took %v, want %v to %v", f.elapsed(), least, most)
 }
 
-func (f *fleet) until(k *Lock, d time.Duration) {
+func (f *fleet) until(k *redlock.Lock, d time.Duration) {
 	f.Helper()
 	f.same("Until", k.Until().Sub(f.began), d)
 }
 
 // rises fails unless each lock has a greater token than the one before.
-func (f *fleet) rises(locks ...*Lock) {
+func (f *fleet) rises(locks ...*redlock.Lock) {
 	f.Helper()
 	for i, k := range locks[1:] {
 		f.that(k.Token() > locks[i].Token(), "token %d after %d", k.Token(), locks[i].Token())
@@ -280,8 +280,8 @@ func (f *fleet) rises(locks ...*Lock) {
 }
 
 var kindNames = map[error]string{
-	ErrHeld: "ErrHeld", ErrNoQuorum: "ErrNoQuorum", ErrLost: "ErrLost", ErrReleased: "ErrReleased", ErrNotHeld: "ErrNotHeld",
-	ErrClosed: "ErrClosed", ErrDuplicateNode: "ErrDuplicateNode", ErrConfig: "ErrConfig", canceled: "Canceled", expired: "DeadlineExceeded",
+	redlock.ErrHeld: "ErrHeld", redlock.ErrNoQuorum: "ErrNoQuorum", redlock.ErrLost: "ErrLost", redlock.ErrReleased: "ErrReleased", redlock.ErrNotHeld: "ErrNotHeld",
+	redlock.ErrClosed: "ErrClosed", redlock.ErrDuplicateNode: "ErrDuplicateNode", redlock.ErrConfig: "ErrConfig", canceled: "Canceled", expired: "DeadlineExceeded",
 }
 
 // kindsOf returns the errors of this package and of contexts that err matches.
@@ -306,7 +306,7 @@ func (f *fleet) ok(err error) {
 // errOf is the error of a call with two results.
 func errOf[T any](_ T, err error) error { return err }
 
-func (f *fleet) must(k *Lock, err error) *Lock {
+func (f *fleet) must(k *redlock.Lock, err error) *redlock.Lock {
 	f.Helper()
 	if err != nil || k == nil {
 		f.Fatalf("lock %v, error %v", k, err)
@@ -318,10 +318,10 @@ func (f *fleet) must(k *Lock, err error) *Lock {
 }
 
 // ended fails unless the lock and its Context have ended for this cause.
-func (f *fleet) ended(k *Lock, cause error) {
+func (f *fleet) ended(k *redlock.Lock, cause error) {
 	f.Helper()
-	if cause == ErrClosed {
-		f.is(k.Err(), ErrReleased, ErrClosed)
+	if cause == redlock.ErrClosed {
+		f.is(k.Err(), redlock.ErrReleased, redlock.ErrClosed)
 	} else {
 		f.that(k.Err() == cause, "Err is %v, want %v itself", k.Err(), cause) // programs compare it
 	}
@@ -340,7 +340,7 @@ func (f *fleet) says(err error, words ...string) {
 // blamed returns the nodes that an error names, in its order.
 func blamed(err error) (nodes []int) {
 	switch e := err.(type) {
-	case *NodeError:
+	case *redlock.NodeError:
 		return []int{int(e.Node[len("node")] - '1')}
 	case interface{ Unwrap() []error }:
 		for _, inner := range e.Unwrap() {
@@ -379,7 +379,7 @@ func (f *fleet) clean() {
 	}
 }
 
-func (f *fleet) unlock(locks ...*Lock) {
+func (f *fleet) unlock(locks ...*redlock.Lock) {
 	f.Helper()
 	for _, k := range locks {
 		f.ok(k.Unlock(background))
@@ -387,7 +387,7 @@ func (f *fleet) unlock(locks ...*Lock) {
 }
 
 // done is unlock and clean.
-func (f *fleet) done(locks ...*Lock) {
+func (f *fleet) done(locks ...*redlock.Lock) {
 	f.Helper()
 	f.unlock(locks...)
 	f.clean()

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // This file has the kinds of tries, and the set-ups in which they split the votes.
@@ -18,7 +18,7 @@ import (
 // tryKind is a call that does not wait. All its names begin with job, so that a test can vary the tie-breaking node.
 type tryKind func(c *client, job string) (handle, error)
 
-func tryOn(method func(*Locker, context.Context, string, ...LockOption) (*Lock, error), name string, opts ...LockOption) tryKind {
+func tryOn(method func(*redlock.Locker, context.Context, string, ...redlock.LockOption) (*redlock.Lock, error), name string, opts ...redlock.LockOption) tryKind {
 	return func(c *client, job string) (handle, error) { return method(c.Locker, background, job+name, opts...) }
 }
 
@@ -35,7 +35,7 @@ func trySet(names ...string) tryKind {
 }
 
 func setWithoutWait(c *client, job string) (handle, error) {
-	return setOf(c, job, []string{"a", "b"}).Lock(background, Wait(0))
+	return setOf(c, job, []string{"a", "b"}).Lock(background, redlock.Wait(0))
 }
 
 // tryJoin takes one name through c, and another through a Locker that only this call uses, on the same links.
@@ -53,7 +53,7 @@ func tryPermit(c *client, job string) (handle, error) {
 }
 
 func permitWithoutWait(c *client, job string) (handle, error) {
-	return c.Semaphore(job, 1).Acquire(background, Wait(0))
+	return c.Semaphore(job, 1).Acquire(background, redlock.Wait(0))
 }
 
 func tryPermits(count, size int) tryKind {
@@ -71,13 +71,13 @@ type rivals struct {
 }
 
 var (
-	tryName   = tryOn((*Locker).TryLock, "b")
+	tryName   = tryOn((*redlock.Locker).TryLock, "b")
 	allRivals = map[string]rivals{
 		"TryLock":                {first: tryName, second: tryName},
-		"TryRLock":               {first: tryOn((*Locker).TryRLock, "b"), second: tryName},
-		"TryLock with a Wait":    {first: tryOn((*Locker).TryLock, "b", Wait(1)), second: tryOn((*Locker).TryLock, "b", Wait(1))},
-		"Lock with Wait(0)":      {first: tryOn((*Locker).Lock, "b", Wait(0)), second: tryOn((*Locker).Lock, "b", Wait(0), Fair())},
-		"RLock with Wait(0)":     {first: tryOn((*Locker).RLock, "b", Wait(0)), second: tryName},
+		"TryRLock":               {first: tryOn((*redlock.Locker).TryRLock, "b"), second: tryName},
+		"TryLock with a Wait":    {first: tryOn((*redlock.Locker).TryLock, "b", redlock.Wait(1)), second: tryOn((*redlock.Locker).TryLock, "b", redlock.Wait(1))},
+		"Lock with Wait(0)":      {first: tryOn((*redlock.Locker).Lock, "b", redlock.Wait(0)), second: tryOn((*redlock.Locker).Lock, "b", redlock.Wait(0), redlock.Fair())},
+		"RLock with Wait(0)":     {first: tryOn((*redlock.Locker).RLock, "b", redlock.Wait(0)), second: tryName},
 		"sets of one name":       {first: trySet("b"), second: trySet("b")},
 		"equal sets":             {first: trySet("a", "b"), second: trySet("a", "b")},
 		"sets with Wait(0)":      {first: setWithoutWait, second: setWithoutWait},
@@ -95,7 +95,7 @@ var (
 
 // nearToOtherNodes returns a rival for a. Each of the two is near to another node, and the third node is away, so
 // every round that both begin together is a tie.
-func nearToOtherNodes(a *client, away strike, opts ...Option) *client {
+func nearToOtherNodes(a *client, away strike, opts ...redlock.Option) *client {
 	b := a.client(opts...)
 	b.set(takes(2*ms, 2*ms), 0)
 	b.set(takes(ms, ms), 1)
@@ -110,7 +110,7 @@ func (r rivals) race(a, b *client, job string) {
 	first := begin(func(context.Context) error { return errOf(r.first(a, job)) })
 	secondErr := errOf(r.second(b, job))
 	firstErr := first()
-	oneWins := firstErr == nil && errors.Is(secondErr, ErrHeld) || secondErr == nil && errors.Is(firstErr, ErrHeld)
+	oneWins := firstErr == nil && errors.Is(secondErr, redlock.ErrHeld) || secondErr == nil && errors.Is(firstErr, redlock.ErrHeld)
 	a.that(oneWins, "%s: errors %v and %v", job, firstErr, secondErr)
 }
 

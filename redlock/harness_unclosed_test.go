@@ -10,7 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // unclosed watches a Locker that the test never closes, and does not refer to it. The bubble fails if a goroutine of
@@ -69,7 +69,7 @@ func (f *fleet) unclosed() *unclosed {
 	return u
 }
 
-func (u *unclosed) newLocker(opts ...Option) *Locker {
+func (u *unclosed) newLocker(opts ...redlock.Option) *redlock.Locker {
 	var clients []redis.UniversalClient
 	for _, program := range u.programs {
 		clients = append(clients, program)
@@ -77,9 +77,9 @@ func (u *unclosed) newLocker(opts ...Option) *Locker {
 	return u.newLockerOn(clients, opts...)
 }
 
-func (u *unclosed) newLockerOn(clients []redis.UniversalClient, opts ...Option) *Locker {
+func (u *unclosed) newLockerOn(clients []redis.UniversalClient, opts ...redlock.Option) *redlock.Locker {
 	u.Helper()
-	l, err := New(clients, u.observing(opts)...)
+	l, err := redlock.New(clients, u.observing(opts)...)
 	if err != nil {
 		u.Fatal(err)
 	}
@@ -117,11 +117,11 @@ func (u *unclosed) wantQuiet() {
 func (u *unclosed) wantOpen() {
 	u.Helper()
 	collectAndWait()
-	u.same("nodes removed", len(u.events(NodeRemoved)), 0)
+	u.same("nodes removed", len(u.events(redlock.NodeRemoved)), 0)
 }
 
 // wantNoTimer must be the last use of l. If l has a timer left, it notices that it is dropped, and closes.
-func (u *unclosed) wantNoTimer(l *Locker) {
+func (u *unclosed) wantNoTimer(l *redlock.Locker) {
 	u.Helper()
 	runtime.KeepAlive(l)
 	u.wantOpen()
@@ -130,7 +130,7 @@ func (u *unclosed) wantNoTimer(l *Locker) {
 func (u *unclosed) wantClosed() {
 	u.Helper()
 	collectAndWait()
-	u.same("nodes removed", len(u.events(NodeRemoved)), len(u.traffic))
-	u.same("abandoned", u.events(ReleaseAbandoned), "[]")
+	u.same("nodes removed", len(u.events(redlock.NodeRemoved)), len(u.traffic))
+	u.same("abandoned", u.events(redlock.ReleaseAbandoned), "[]")
 	u.wantQuiet()
 }

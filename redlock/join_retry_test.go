@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/multilock"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // joinWithHeldSecondName returns a set of the free name "a" on c and the name "x" on other nodes,
@@ -24,9 +24,9 @@ func TestJoinRetriesDoNotUseUpTheAdmissionLimit(t *testing.T) {
 		const fourRetries = 4 * (backOff + 4*ms) // An attempt takes two round trips of 2 ms.
 		joined := joinWithHeldSecondName(c, calls*fourRetries+sec, backOff)
 		for range calls {
-			c.is(errOf(joined.Lock(background, Wait(fourRetries+ms))), ErrHeld)
+			c.is(errOf(joined.Lock(background, redlock.Wait(fourRetries+ms))), redlock.ErrHeld)
 		}
-		set, err := joined.Lock(background, Wait(3*sec))
+		set, err := joined.Lock(background, redlock.Wait(3*sec))
 		if err != nil {
 			c.Fatal(err)
 		}
@@ -40,7 +40,7 @@ func TestJoinThatGivesUpInARetryReportsTheLastRefusal(t *testing.T) {
 		set := joinWithHeldSecondName(c, time.Hour, sec)
 		c.setAfter(500*ms, takes(100*ms, 100*ms))
 		_, err := set.Lock(c.ending(1100 * ms))
-		c.is(err, expired, ErrHeld)
+		c.is(err, expired, redlock.ErrHeld)
 		c.same("rounds for the first name", len(c.rounds()), 2)
 	})
 }
@@ -49,7 +49,7 @@ func TestJoinThatGivesUpInARetryReportsTheLastRefusal(t *testing.T) {
 func TestJoinSendsNothingOnceWaitIsOver(t *testing.T) {
 	modelled(1).play(t, func(c *client) {
 		set := joinWithHeldSecondName(c, time.Hour, sec)
-		c.is(errOf(set.Lock(background, Wait(500*ms))), ErrHeld)
+		c.is(errOf(set.Lock(background, redlock.Wait(500*ms))), redlock.ErrHeld)
 		c.same("rounds for the first name", len(c.rounds()), 1)
 	})
 }
@@ -71,7 +71,7 @@ func TestJoinLeavesItsOtherNamesAloneWhileOneIsHeld(t *testing.T) {
 	each(t, modelled(1), []int{1, 2}, func(c *client, busy int) {
 		lockers, joined := joinOfNewLockers(c.T, 3)
 		lockers[busy].seize(3 * sec)
-		set, err := joined.Lock(background, Wait(4*sec))
+		set, err := joined.Lock(background, redlock.Wait(4*sec))
 		if err != nil {
 			c.Fatal(err)
 		}
@@ -84,7 +84,7 @@ func TestJoinLeavesItsOtherNamesAloneWhileALockerIsDown(t *testing.T) {
 	modelled(1).play(t, func(c *client) {
 		lockers, joined := joinOfNewLockers(c.T, 2)
 		lockers[1].set(dead)
-		c.is(errOf(joined.Lock(background, Wait(3*sec))), ErrNoQuorum)
+		c.is(errOf(joined.Lock(background, redlock.Wait(3*sec))), redlock.ErrNoQuorum)
 		c.same("rounds for the first name", len(lockers[0].rounds()), 4)
 	})
 }
@@ -93,7 +93,7 @@ func TestJoinWithFailOnNoQuorumLeavesItsFreeNameAloneToo(t *testing.T) {
 	modelled(1).play(t, func(c *client) {
 		lockers, joined := joinOfNewLockers(c.T, 2)
 		lockers[1].seize(time.Hour)
-		c.is(errOf(joined.Lock(background, FailOnNoQuorum(), Wait(3*sec))), ErrHeld)
+		c.is(errOf(joined.Lock(background, redlock.FailOnNoQuorum(), redlock.Wait(3*sec))), redlock.ErrHeld)
 		c.same("rounds for the first name", len(lockers[0].rounds()), 4)
 	})
 }
@@ -103,6 +103,6 @@ func TestJoinThatTriesKeepsItsOrderWhileItWaitsForNodes(t *testing.T) {
 		lockers, joined := joinOfNewLockers(c.T, 2)
 		lockers[1].set(dead)
 		time.AfterFunc(sec, func() { lockers[0].seize(time.Hour) })
-		c.is(errOf(joined.TryLock(background, WaitForNodes(2*sec), MinHold(8*sec))), ErrHeld)
+		c.is(errOf(joined.TryLock(background, redlock.WaitForNodes(2*sec), redlock.MinHold(8*sec))), redlock.ErrHeld)
 	})
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 func TestLazyLockerOfTheExampleRecoversAfterAFailover(t *testing.T) {
@@ -13,7 +13,7 @@ func TestLazyLockerOfTheExampleRecoversAfterAFailover(t *testing.T) {
 		lazy := &lazyLocker{client: server.Client()}
 		c.ok(server.Replicate())
 		c.ok(server.Demote())
-		c.is(errOf(lazy.get()), ErrConfig)
+		c.is(errOf(lazy.get()), redlock.ErrConfig)
 
 		c.ok(server.Promote())
 		locker, err := lazy.get()
@@ -21,6 +21,6 @@ func TestLazyLockerOfTheExampleRecoversAfterAFailover(t *testing.T) {
 			c.Fatal(err)
 		}
 		defer locker.Close()
-		c.unlock(c.must(locker.Lock(background, "x", Wait(time.Minute))))
+		c.unlock(c.must(locker.Lock(background, "x", redlock.Wait(time.Minute))))
 	})
 }

@@ -6,15 +6,15 @@ import (
 
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // The longest MinHold that is accepted is exactly 100 years.
 func TestLongestMinHold(t *testing.T) {
 	const longest = 100 * 365 * 24 * time.Hour
 	modelled(3).play(t, func(c *client) {
-		c.is(c.err(trying, MinHold(longest+1)), ErrConfig)
-		c.unlock(c.get(trying, MinHold(longest)))
+		c.is(c.err(trying, redlock.MinHold(longest+1)), redlock.ErrConfig)
+		c.unlock(c.get(trying, redlock.MinHold(longest)))
 	})
 }
 

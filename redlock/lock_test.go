@@ -16,13 +16,13 @@ import (
 
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // The Context has the values of the ctx of Lock, but not its deadline. Contexts that derive from it end exactly at Until.
 func TestContext(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
-		k := c.must(locking(c, context.WithValue(c.ending(sec), key{}, "v"), Lease(ttl)))
+		k := c.must(locking(c, context.WithValue(c.ending(sec), key{}, "v"), redlock.Lease(ttl)))
 		c.same("value", k.Context().Value(key{}), "v")
 		_, has := k.Context().Deadline()
 		c.that(!has, "it has a deadline")
@@ -32,29 +32,29 @@ func TestContext(t *testing.T) {
 		c.ok(errors.Join(k.Err(), k.Context().Err(), derived.Err()))
 		<-derived.Done()
 		c.took(valid)
-		c.is(context.Cause(derived), ErrLost)
+		c.is(context.Cause(derived), redlock.ErrLost)
 		c.until(k, valid)
 	})
 }
 
 // firstLooks are the calls that must find a lock lost, whichever comes first.
-var firstLooks = map[string]func(c *client, k *Lock){
-	"Err":     func(c *client, k *Lock) { c.is(k.Err(), ErrLost) },
-	"Context": func(c *client, k *Lock) { c.is(k.Context().Err(), canceled) },
-	"Cause":   func(c *client, k *Lock) { c.is(context.Cause(k.Context()), ErrLost) },
-	"Until":   func(c *client, k *Lock) { c.that(time.Until(k.Until()) <= 0, "Until is still to come") },
-	"Extend":  func(c *client, k *Lock) { c.is(k.Extend(background), ErrLost) },
-	"Unlock":  func(c *client, k *Lock) { c.is(k.Unlock(background), ErrLost) },
+var firstLooks = map[string]func(c *client, k *redlock.Lock){
+	"Err":     func(c *client, k *redlock.Lock) { c.is(k.Err(), redlock.ErrLost) },
+	"Context": func(c *client, k *redlock.Lock) { c.is(k.Context().Err(), canceled) },
+	"Cause":   func(c *client, k *redlock.Lock) { c.is(context.Cause(k.Context()), redlock.ErrLost) },
+	"Until":   func(c *client, k *redlock.Lock) { c.that(time.Until(k.Until()) <= 0, "Until is still to come") },
+	"Extend":  func(c *client, k *redlock.Lock) { c.is(k.Extend(background), redlock.ErrLost) },
+	"Unlock":  func(c *client, k *redlock.Lock) { c.is(k.Unlock(background), redlock.ErrLost) },
 }
 
 // At Until the lock is lost at the first look, even if the timer that ends it is late.
 func TestTruthWithoutTheTimer(t *testing.T) {
-	rows(t, modelled(3), firstLooks, func(c *client, look func(*client, *Lock)) {
-		k := c.get(trying, Lease(ttl))
-		StopTimer(k)
+	rows(t, modelled(3), firstLooks, func(c *client, look func(*client, *redlock.Lock)) {
+		k := c.get(trying, redlock.Lease(ttl))
+		redlock.StopTimer(k)
 		c.at(valid)
 		look(c, k)
-		c.ended(k, ErrLost)
+		c.ended(k, redlock.ErrLost)
 		c.clean()
 	})
 }
@@ -64,12 +64,12 @@ func TestTruthWithoutTheTimer(t *testing.T) {
 func TestErrAndContextAgree(t *testing.T) {
 	modelled(1, unobserved).play(t, func(c *client) {
 		for range 300 {
-			k := c.get(trying, Lease(ttl))
+			k := c.get(trying, redlock.Lease(ttl))
 			var asked sync.WaitGroup
 			for range 8 {
 				asked.Go(func() {
 					time.Sleep(time.Until(k.Until())) // as the timer
-					c.ended(k, ErrLost)
+					c.ended(k, redlock.ErrLost)
 				})
 			}
 			asked.Wait()
@@ -81,14 +81,14 @@ func TestErrAndContextAgree(t *testing.T) {
 // A nil or zero Lock, as a mock returns it, reports that there is no lock, and does not panic.
 func TestNilLock(t *testing.T) {
 	f := &fleet{T: t}
-	for _, k := range []*Lock{nil, {}} {
+	for _, k := range []*redlock.Lock{nil, {}} {
 		k.SetMinHold(sec)
 		f.that(k.Name() == "" && k.Value() == "" && k.Token() == 0 && k.Until().IsZero(), "it has a name, a value, a token or a time")
 		for _, err := range []error{
 			k.Err(), k.Reason(), context.Cause(k.Context()), k.Unlock(background), k.Extend(background), k.ExtendFor(background, sec),
 			k.Downgrade(background), errOf(k.Detach()), errOf(k.Released(background)),
 		} {
-			f.is(err, ErrNotHeld)
+			f.is(err, redlock.ErrNotHeld)
 		}
 	}
 }
@@ -112,7 +112,7 @@ func TestDroppedHandle(t *testing.T) {
 		"the only one": func(c *client) { c.ok(c.err(locking)) },
 		"the last of nested ones": func(c *client) {
 			outer, _ := locking(c, background)
-			c.ok(errOf(locking(c, outer.Context(), Reentrant())))
+			c.ok(errOf(locking(c, outer.Context(), redlock.Reentrant())))
 			c.unlock(outer)
 		},
 	}, func(c *client, drop func(*client)) {
@@ -121,8 +121,8 @@ func TestDroppedHandle(t *testing.T) {
 		c.at(valid - 1)
 		c.same("extensions and releases", c.count(node.Extend)+c.count(node.Release), 0)
 		c.clean()
-		told := c.events(LockForgotten, LockLost)
-		if len(told) != 2 || told[0].Kind != LockForgotten || told[0].Name != "x" {
+		told := c.events(redlock.LockForgotten, redlock.LockLost)
+		if len(told) != 2 || told[0].Kind != redlock.LockForgotten || told[0].Name != "x" {
 			c.Fatalf("events %v", told)
 		}
 		c.says(told[1].Err, "garbage collected")
@@ -131,23 +131,23 @@ func TestDroppedHandle(t *testing.T) {
 
 // A lock is not forgotten while anything of it is in use. Nor is it after an Unlock.
 func TestNotDropped(t *testing.T) {
-	rows(t, modelled(3), map[string]func(c *client, k *Lock) (kept any){
-		"its Context":     func(_ *client, k *Lock) any { return k.Context() },
-		"Done":            func(_ *client, k *Lock) any { return k.Context().Done() },
-		"a nested handle": func(c *client, k *Lock) any { return c.nest(k) },
-		"unlocked":        func(_ *client, k *Lock) any { return k.Unlock(background) },
-		"a derived context": func(c *client, k *Lock) any {
+	rows(t, modelled(3), map[string]func(c *client, k *redlock.Lock) (kept any){
+		"its Context":     func(_ *client, k *redlock.Lock) any { return k.Context() },
+		"Done":            func(_ *client, k *redlock.Lock) any { return k.Context().Done() },
+		"a nested handle": func(c *client, k *redlock.Lock) any { return c.nest(k) },
+		"unlocked":        func(_ *client, k *redlock.Lock) any { return k.Unlock(background) },
+		"a derived context": func(c *client, k *redlock.Lock) any {
 			ctx, cancel := context.WithCancel(k.Context())
 			c.Cleanup(cancel)
 			return ctx
 		},
-	}, func(c *client, keep func(*client, *Lock) any) {
+	}, func(c *client, keep func(*client, *redlock.Lock) any) {
 		k, err := locking(c, background)
 		c.ok(err)
 		kept := keep(c, k)
 		collect()
 		time.Sleep(2 * ttl)
-		c.same("events", c.events(LockForgotten, LockLost), "[]")
+		c.same("events", c.events(redlock.LockForgotten, redlock.LockLost), "[]")
 		runtime.KeepAlive(kept)
 	})
 }
@@ -156,26 +156,26 @@ func TestNotDropped(t *testing.T) {
 func TestDroppedNestedHandle(t *testing.T) {
 	modelled(3).run(t, "of a held lock", func(c *client) {
 		outer := c.hold()
-		c.ok(errOf(locking(c, outer.Context(), Reentrant())))
+		c.ok(errOf(locking(c, outer.Context(), redlock.Reentrant())))
 		var freed atomic.Bool
-		c.ok(c.Do(outer.Context(), "x", func(_ context.Context, k *Lock) error {
+		c.ok(c.Do(outer.Context(), "x", func(_ context.Context, k *redlock.Lock) error {
 			runtime.AddCleanup(opaque.Value(k), freed.Store, true)
 			return nil
-		}, Reentrant()))
+		}, redlock.Reentrant()))
 		collect()
 		c.that(freed.Load(), "a nested handle is kept until the outer one ends")
 		c.done(outer)
-		c.same("events", c.events(LockForgotten, LockLost), "[]")
+		c.same("events", c.events(redlock.LockForgotten, redlock.LockLost), "[]")
 	})
 	modelled(3).run(t, "of a lost lock, after its Unlock", func(c *client) {
 		outer := c.hold()
-		inner, _ := locking(c, outer.Context(), Reentrant())
+		inner, _ := locking(c, outer.Context(), redlock.Reentrant())
 		c.del("x", 0, 1)
-		c.is(inner.Extend(background), ErrLost)
-		c.is(inner.Unlock(background), ErrLost)
+		c.is(inner.Extend(background), redlock.ErrLost)
+		c.is(inner.Unlock(background), redlock.ErrLost)
 		collect()
 		c.same("releases", c.count(node.Release), 0)
-		c.is(outer.Unlock(background), ErrLost)
+		c.is(outer.Unlock(background), redlock.ErrLost)
 		c.same("releases", c.count(node.Release), 3)
 	})
 }
@@ -183,13 +183,13 @@ func TestDroppedNestedHandle(t *testing.T) {
 // The machine is suspended for longer than its lock lives. Go's clock has stood still, and another client
 // may have had the lock. The first look must say so, and nothing is renewed.
 func TestSuspended(t *testing.T) {
-	for _, opt := range []LockOption{nil, Lease(ttl)} {
-		rows(t, modelled(3), firstLooks, func(c *client, look func(*client, *Lock)) {
+	for _, opt := range []redlock.LockOption{nil, redlock.Lease(ttl)} {
+		rows(t, modelled(3), firstLooks, func(c *client, look func(*client, *redlock.Lock)) {
 			k := c.get(trying, opt)
 			time.Sleep(sec)
 			c.suspend(ttl)
 			look(c, k)
-			c.ended(k, ErrLost)
+			c.ended(k, redlock.ErrLost)
 			if opt != nil {
 				c.at(ttl) // A lease leaves its keys, and these nodes have not counted the suspension.
 			}
@@ -203,13 +203,13 @@ func TestSuspended(t *testing.T) {
 				c.within(0, heartbeat)
 			},
 		}, func(c *client, look func(*client, context.Context)) {
-			c.is(c.Do(background, "x", func(ctx context.Context, _ *Lock) error {
+			c.is(c.Do(background, "x", func(ctx context.Context, _ *redlock.Lock) error {
 				time.Sleep(sec)
 				c.suspend(time.Hour)
 				c.start()
 				look(c, ctx)
 				return nil
-			}, opt), ErrLost)
+			}, opt), redlock.ErrLost)
 			c.same("extensions", c.count(node.Extend), 0)
 		})
 	}
@@ -218,7 +218,7 @@ func TestSuspended(t *testing.T) {
 // Renewals that became due in a suspension do not go out at once.
 func TestRenewalsAfterSleep(t *testing.T) {
 	modelled(1, unobserved).run(t, "one bundle for each round trip", func(c *client) {
-		other := c.client().get(trying, Lease(4*sec))
+		other := c.client().get(trying, redlock.Lease(4*sec))
 		c.set(takes(0, 0))
 		c.holdMany(1200)
 		c.set(takes(ms, ms))
@@ -235,7 +235,7 @@ func TestRenewalsAfterSleep(t *testing.T) {
 		c.set(takes(0, 0))
 		c.holdMany(5000)
 		time.Sleep(3200 * ms)
-		k := c.get(trying, TTL(600*ms))
+		k := c.get(trying, redlock.TTL(600*ms))
 		c.suspend(150 * ms)
 		time.Sleep(2 * sec)
 		c.ok(k.Reason())
@@ -244,19 +244,19 @@ func TestRenewalsAfterSleep(t *testing.T) {
 		c.set(takes(0, 0))
 		c.suspend(sec)
 		time.Sleep(time.Hour)
-		c.holdMany(5000, TTL(600*ms))
+		c.holdMany(5000, redlock.TTL(600*ms))
 		time.Sleep(700 * ms)
-		c.that(!slices.ContainsFunc(c.kept, func(k *Lock) bool { return k.Err() != nil }), "locks were lost")
+		c.that(!slices.ContainsFunc(c.kept, func(k *redlock.Lock) bool { return k.Err() != nil }), "locks were lost")
 	})
 }
 
 // An observer gives the lock up when a renewal fails, which may be while that is being sent.
 func TestUnlockFromObserver(t *testing.T) {
 	scripted(3).play(t, func(f *client) {
-		var lock atomic.Pointer[Lock]
+		var lock atomic.Pointer[redlock.Lock]
 		var unlocked atomic.Bool
-		c := f.plain(WithEarlyUnlock(), WithObserver(func(_ context.Context, e Event) {
-			if e.Kind == RenewEnded && e.Err != nil {
+		c := f.plain(redlock.WithEarlyUnlock(), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			if e.Kind == redlock.RenewEnded && e.Err != nil {
 				unlocked.CompareAndSwap(false, lock.Load().Unlock(background) == nil)
 			}
 		}))
@@ -264,7 +264,7 @@ func TestUnlockFromObserver(t *testing.T) {
 		lock.Store(c.get(trying))
 		f.embedded.Node(1).Kill()
 		for range 5 { // until both are left out
-			c.is(errOf(c.TryLock(background, "y")), ErrNoQuorum)
+			c.is(errOf(c.TryLock(background, "y")), redlock.ErrNoQuorum)
 			time.Sleep(100 * ms)
 		}
 		time.Sleep(ttl)
@@ -276,10 +276,10 @@ func TestUnlockFromObserver(t *testing.T) {
 func TestLog(t *testing.T) {
 	var text bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	modelled(3, WithLogger(log), unobserved).play(t, func(c *client) {
+	modelled(3, redlock.WithLogger(log), unobserved).play(t, func(c *client) {
 		c.masters[1].outrun(sec)
-		c.unlock(c.get(locking, Meta("host-7")))
-		c.must(c.Lock(background, "y", Meta("host-7")))
+		c.unlock(c.get(locking, redlock.Meta("host-7")))
+		c.must(c.Lock(background, "y", redlock.Meta("host-7")))
 		c.set(faulty(errors.New("gone")))
 		time.Sleep(ttl)
 		c.ok(c.Close())

@@ -7,12 +7,12 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // behindListeningHolder returns a lock that will be handed over, and a call of c that waits for it. If permits is not 0, the
 // lock is the only one of so many permits that no stranger has.
-func (c *client) behindListeningHolder(permits int) (held *Lock, take way, waits *waiter) {
+func (c *client) behindListeningHolder(permits int) (held *redlock.Lock, take way, waits *waiter) {
 	take = locking
 	if permits > 0 {
 		take = acquiring(permits)

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -26,8 +26,8 @@ func liveHeap() int {
 
 // heapOfLocker returns how much memory a Locker keeps a minute after its use. The servers share the heap, so that is
 // measured by what its end frees.
-func heapOfLocker(t *testing.T, fleet *redlocktest.Fleet, use func(*Locker)) int {
-	locker, err := New(fleet.Clients())
+func heapOfLocker(t *testing.T, fleet *redlocktest.Fleet, use func(*redlock.Locker)) int {
+	locker, err := redlock.New(fleet.Clients())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,10 +40,10 @@ func heapOfLocker(t *testing.T, fleet *redlocktest.Fleet, use func(*Locker)) int
 }
 
 // lockEachSecond takes and releases a lock until ctx ends. All callers begin together, so that batches are large.
-func lockEachSecond(ctx context.Context, locker *Locker, caller int) {
-	options := []LockOption{Wait(time.Duration(caller%3) * sec)}
+func lockEachSecond(ctx context.Context, locker *redlock.Locker, caller int) {
+	options := []redlock.LockOption{redlock.Wait(time.Duration(caller%3) * sec)}
 	if caller%10 == 0 {
-		options = append(options, Lease(time.Hour))
+		options = append(options, redlock.Lease(time.Hour))
 	}
 	for ctx.Err() == nil {
 		if k, err := locker.Lock(ctx, fmt.Sprint("x", caller), options...); err == nil {
@@ -78,8 +78,8 @@ func TestHeapShrinksAfterOutages(t *testing.T) {
 		for _, n := range fleet.Nodes() {
 			n.Delay(2 * ms)
 		}
-		calm := heapOfLocker(t, fleet, func(locker *Locker) { lockEachSecond(cancelled(2*sec), locker, 1) })
-		afterOutages := heapOfLocker(t, fleet, func(locker *Locker) {
+		calm := heapOfLocker(t, fleet, func(locker *redlock.Locker) { lockEachSecond(cancelled(2*sec), locker, 1) })
+		afterOutages := heapOfLocker(t, fleet, func(locker *redlock.Locker) {
 			ctx, stop := context.WithCancel(background)
 			var callers sync.WaitGroup
 			for caller := range 200 {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // drowsyLink suspends the machine for a TTL, just after the next reading of the clock.
@@ -32,10 +32,10 @@ func TestMinHoldOfALockThatRunsOutDuringUnlock(t *testing.T) {
 	modelled(3).play(t, func(other *client) {
 		var armed atomic.Bool
 		c := other.through(func(_ int, n *link) node.Node { return drowsyLink{n, other, &armed} })
-		k := c.hold(MinHold(time.Minute))
+		k := c.hold(redlock.MinHold(time.Minute))
 		armed.Store(true)
 		c.unlock(k)
-		c.is(other.err(trying), ErrHeld)
+		c.is(other.err(trying), redlock.ErrHeld)
 	})
 }
 
@@ -43,10 +43,10 @@ func TestMinHoldOfALockThatRunsOutDuringUnlock(t *testing.T) {
 // pass for a cancelled request.
 func TestDoReportsAnUnconfirmedMinHold(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
-		err := c.Do(background, "x", func(ctx context.Context, k *Lock) error {
+		err := c.Do(background, "x", func(ctx context.Context, k *redlock.Lock) error {
 			c.set(dead, 0, 1)
 			return k.Unlock(context.WithoutCancel(ctx))
-		}, MinHold(time.Minute))
-		c.is(err, ErrNoQuorum)
+		}, redlock.MinHold(time.Minute))
+		c.is(err, redlock.ErrNoQuorum)
 	})
 }

@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // The log names a node when it fails, at level Warn, and when it is back, at level Info.
 func TestLogNamesANodeThatFailsAndReturns(t *testing.T) {
 	scripted(3).play(t, func(fleet *client) {
 		var log strings.Builder
-		c := fleet.plain(WithLogger(slog.New(slog.NewTextHandler(&log, nil))), WithNodeNames("a", "b", "c"))
+		c := fleet.plain(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))), redlock.WithNodeNames("a", "b", "c"))
 		c.embedded.Node(1).Cut()
 		time.Sleep(4 * sec)
 		c.embedded.Node(1).Mend()
@@ -40,7 +40,7 @@ func TestBlockedLoggerHoldsUpNeitherRenewalsNorClose(t *testing.T) {
 	scripted(3).play(t, func(fleet *client) {
 		pipe := make(blockedWriter)
 		defer close(pipe)
-		c := fleet.plain(WithLogger(slog.New(slog.NewTextHandler(pipe, nil))))
+		c := fleet.plain(redlock.WithLogger(slog.New(slog.NewTextHandler(pipe, nil))))
 		k := c.hold()
 		c.ok(c.embedded.Node(0).RestartEmpty())
 		c.unlock(c.must(c.Lock(background, "y")))

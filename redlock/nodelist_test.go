@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 func jsonOf(list []string) string {
@@ -32,7 +32,7 @@ func TestSplitNodes(t *testing.T) {
 			jsonOf(clean), "\ufeff'" + jsonOf(clean) + "'\r\n", strings.ReplaceAll(jsonOf(clean), "/", `\/`),
 			"[" + one + "]", "[" + strings.Join(clean, " ") + "]", "['" + strings.Join(clean, "', '") + "']",
 		} {
-			if got := SplitNodes(text); !slices.Equal(got, clean) {
+			if got := redlock.SplitNodes(text); !slices.Equal(got, clean) {
 				t.Errorf("%q:\n%q, want\n%q", text, got, clean)
 			}
 		}
@@ -50,7 +50,7 @@ func TestSplitNodes(t *testing.T) {
 		"redis://a:1,b:2":                  {"redis://a:1", "b:2"},
 		"redis://:p,q@a:1,b:2,redis://c:3": {"redis://:p,q@a:1", "b:2", "redis://c:3"},
 	} {
-		if got := SplitNodes(text); !slices.Equal(got, want) {
+		if got := redlock.SplitNodes(text); !slices.Equal(got, want) {
 			t.Errorf("%q: %q, want %q", text, got, want)
 		}
 	}
@@ -59,12 +59,12 @@ func TestSplitNodes(t *testing.T) {
 // Open says what to do about a list that is unset or not split, and shows no password.
 func TestOpenOfAList(t *testing.T) {
 	c := modelled(1).build(t)
-	c.refused(errOf(Open(SplitNodes(""))), "no nodes", "environment variable")
+	c.refused(errOf(redlock.Open(redlock.SplitNodes(""))), "no nodes", "environment variable")
 	for _, list := range []string{"redis://:secret@127.0.0.1:1,rediss://127.0.0.1:2", "unix:///none/a,unix:///none/b"} {
-		err := errOf(Open([]string{list}))
+		err := errOf(redlock.Open([]string{list}))
 		c.refused(err, "multiple URLs", "SplitNodes")
 		c.that(!strings.Contains(err.Error(), "secret"), "a password in %v", err)
 	}
-	err := errOf(Open(SplitNodes("redis://:my,secret://@127.0.0.1:1")))
+	err := errOf(redlock.Open(redlock.SplitNodes("redis://:my,secret://@127.0.0.1:1")))
 	c.that(!strings.Contains(err.Error(), "secret"), "a password in %v", err)
 }

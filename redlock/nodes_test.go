@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -23,7 +23,7 @@ func TestSettleWithTooFewOthers(t *testing.T) {
 		ahead := time.Until(time.UnixMicro(int64(c.get(locking).Token())))
 		c.within(0, 3*sec)
 		c.that(ahead > 55*sec, "the token is %v ahead", ahead)
-		c.that(slices.ContainsFunc(c.events(NodeSettled), func(e Event) bool { return e.Err != nil }), "no word of it: %v", c.events())
+		c.that(slices.ContainsFunc(c.events(redlock.NodeSettled), func(e redlock.Event) bool { return e.Err != nil }), "no word of it: %v", c.events())
 	})
 }
 
@@ -34,14 +34,14 @@ func TestOneTryEndsAQuarantine(t *testing.T) {
 	each(t, setup{n: 3, scripts: true, blank: true}, []string{"well", "one is away", "one comes late, one is slow"}, func(f *client, how string) {
 		const maxTTL = 1500 * ms
 		try := func() error {
-			c := f.plain(WithTTL(maxTTL), WithMinQuarantine(maxTTL), WithNodeTimeout(nodeTimeout))
+			c := f.plain(redlock.WithTTL(maxTTL), redlock.WithMinQuarantine(maxTTL), redlock.WithNodeTimeout(nodeTimeout))
 			defer c.Close()
-			return c.TryDo(background, "x", func(context.Context, *Lock) error { return nil })
+			return c.TryDo(background, "x", func(context.Context, *redlock.Lock) error { return nil })
 		}
 		if f.distance(0); how != "well" {
 			f.embedded.Node(1).Cut()
 		}
-		f.is(try(), ErrNoQuorum)
+		f.is(try(), redlock.ErrNoQuorum)
 		time.Sleep(maxTTL + sec)
 		if how == "one comes late, one is slow" {
 			f.embedded.Node(1).Mend()
@@ -74,7 +74,7 @@ func TestBootstrapGoesOn(t *testing.T) {
 		"after a node was lost": func(c *client) { c.ok(c.embedded.Node(2).RestartEmpty()) },
 	}, func(c *client, spoil func(*client)) {
 		c.set(loses(node.Vouch, lostRequest), 2)
-		c.is(c.Bootstrap(background), ErrNoQuorum)
+		c.is(c.Bootstrap(background), redlock.ErrNoQuorum)
 		c.set(well)
 		if spoil != nil {
 			spoil(c)
@@ -90,7 +90,7 @@ func TestBootstrapGoesOn(t *testing.T) {
 
 // Inspect shows the holder of each permit in one round trip, and ForceUnlock deletes all permits.
 func TestInspectPermits(t *testing.T) {
-	modelled(3, WithKeyPrefix("p/")).play(t, func(c *client) {
+	modelled(3, redlock.WithKeyPrefix("p/")).play(t, func(c *client) {
 		holders := func(permits int) (metas []string) {
 			c.start()
 			states, err := c.Semaphore("x", permits).Inspect(background)
@@ -106,23 +106,23 @@ func TestInspectPermits(t *testing.T) {
 			return slices.Sorted(slices.Values(metas))
 		}
 		s := c.Semaphore("x", 3)
-		a, b := c.get(tryAcquiring(3), Meta("a")), c.get(tryAcquiring(3), Meta("b"))
+		a, b := c.get(tryAcquiring(3), redlock.Meta("a")), c.get(tryAcquiring(3), redlock.Meta("b"))
 		c.same("holders of 3 and of 100", []any{holders(3), holders(100)}, "[[a b] [a b]]")
 		c.ok(s.ForceUnlock(background))
 		c.same("holders", holders(3), "[]")
-		c.is(a.Unlock(background), ErrLost)
-		c.is(b.Unlock(background), ErrLost)
+		c.is(a.Unlock(background), redlock.ErrLost)
+		c.is(b.Unlock(background), redlock.ErrLost)
 		c.set(dead, 0, 1)
-		c.is(errOf(s.Inspect(background)), ErrNoQuorum)
-		c.is(s.ForceUnlock(background), ErrNoQuorum)
+		c.is(errOf(s.Inspect(background)), redlock.ErrNoQuorum)
+		c.is(s.ForceUnlock(background), redlock.ErrNoQuorum)
 	})
 }
 
 // WithRevocation asks about all locks when the subscriptions are up: not about all at the same time, or
 // the nodes could not answer in time. It listens for as long as there are locks.
 func TestRevocationOfManyLocks(t *testing.T) {
-	scripted(1, WithRevocation()).play(t, func(c *client) {
-		c.holdMany(512, Lease(ttl))
+	scripted(1, redlock.WithRevocation()).play(t, func(c *client) {
+		c.holdMany(512, redlock.Lease(ttl))
 		before := c.asked(node.Extend)
 		c.start()
 		c.links[0].up(false)
@@ -140,19 +140,19 @@ func TestRevocationOfManyLocks(t *testing.T) {
 
 // After Close, the calls that need every node say so, and do not blame the nodes.
 func TestFleetCallsOfAClosedLocker(t *testing.T) {
-	for name, option := range map[string]Option{"with the guard": nil, "without": WithoutRestartGuard()} {
+	for name, option := range map[string]redlock.Option{"with the guard": nil, "without": redlock.WithoutRestartGuard()} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l, err := New(redlocktest.New(t, 1, redlocktest.Piped()).Clients(), option)
+				l, err := redlock.New(redlocktest.New(t, 1, redlocktest.Piped()).Clients(), option)
 				if err != nil {
 					t.Fatal(err)
 				}
 				_ = l.Close()
 				for range 20 { // A select that could take either way does so at random.
-					if _, err := l.SetMaxTTL(background, time.Minute); err != ErrClosed {
+					if _, err := l.SetMaxTTL(background, time.Minute); err != redlock.ErrClosed {
 						t.Fatalf("SetMaxTTL: %v", err)
 					}
-					if err := l.Bootstrap(background); err != ErrClosed {
+					if err := l.Bootstrap(background); err != redlock.ErrClosed {
 						t.Fatalf("Bootstrap: %v", err)
 					}
 				}

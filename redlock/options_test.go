@@ -16,13 +16,13 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // refused fails unless err is ErrConfig, and says all these words.
 func (f *fleet) refused(err error, words ...string) {
 	f.Helper()
-	f.is(err, ErrConfig)
+	f.is(err, redlock.ErrConfig)
 	f.says(err, words...)
 }
 
@@ -31,30 +31,30 @@ func TestOptions(t *testing.T) {
 	c := modelled(1).build(t)
 	own := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
 	defer own.Close()
-	for says, opts := range map[string][]Option{
-		"TTL 0s":            {WithTTL(0)},
-		"TTL -1s":           {WithTTL(-sec)},
-		"drift factor -0.1": {WithDrift(-0.1)},
-		"drift factor 1":    {WithDrift(1)},
-		"drift factor 7":    {WithDrift(7)},
-		"drift factor NaN":  {WithDrift(math.NaN())},
-		"drift factor -Inf": {WithDrift(math.Inf(-1))},
-		"MaxTTL":            {WithMaxTTL(9 * sec), WithMaxTTL(-sec)},
-		"node timeout -1ns": {WithNodeTimeout(-1)},
-		"retry function":    {WithRetry(nil)},
-		"logger":            {WithLogger(nil)},
+	for says, opts := range map[string][]redlock.Option{
+		"TTL 0s":            {redlock.WithTTL(0)},
+		"TTL -1s":           {redlock.WithTTL(-sec)},
+		"drift factor -0.1": {redlock.WithDrift(-0.1)},
+		"drift factor 1":    {redlock.WithDrift(1)},
+		"drift factor 7":    {redlock.WithDrift(7)},
+		"drift factor NaN":  {redlock.WithDrift(math.NaN())},
+		"drift factor -Inf": {redlock.WithDrift(math.Inf(-1))},
+		"MaxTTL":            {redlock.WithMaxTTL(9 * sec), redlock.WithMaxTTL(-sec)},
+		"node timeout -1ns": {redlock.WithNodeTimeout(-1)},
+		"retry function":    {redlock.WithRetry(nil)},
+		"logger":            {redlock.WithLogger(nil)},
 		// Of 10 s, 9.898 s are valid. Of 22 ms it is 19.78 ms, and the node timeout is at least 10 ms.
-		"twice the node timeout": {WithNodeTimeout(4949 * ms), WithTTL(22 * ms), WithDrift(0.96)},
+		"twice the node timeout": {redlock.WithNodeTimeout(4949 * ms), redlock.WithTTL(22 * ms), redlock.WithDrift(0.96)},
 	} {
 		for _, opt := range opts {
-			c.refused(errOf(NewNodes(c.nodes(), opt)), says)
-			c.refused(errOf(Open([]string{"redis://127.0.0.1:1"}, opt)), says)
-			c.refused(errOf(New([]redis.UniversalClient{own}, opt)), says)
+			c.refused(errOf(redlock.NewNodes(c.nodes(), opt)), says)
+			c.refused(errOf(redlock.Open([]string{"redis://127.0.0.1:1"}, opt)), says)
+			c.refused(errOf(redlock.New([]redis.UniversalClient{own}, opt)), says)
 		}
 	}
 	// The limits themselves are allowed, and 0 is the default node timeout.
-	for _, opt := range []Option{nil, WithDrift(0), WithMaxTTL(ttl), WithNodeTimeout(4949*ms - 1), WithTTL(23 * ms), WithNodeTimeout(0)} {
-		c.ok(errOf(NewNodes(c.nodes(), opt)))
+	for _, opt := range []redlock.Option{nil, redlock.WithDrift(0), redlock.WithMaxTTL(ttl), redlock.WithNodeTimeout(4949*ms - 1), redlock.WithTTL(23 * ms), redlock.WithNodeTimeout(0)} {
+		c.ok(errOf(redlock.NewNodes(c.nodes(), opt)))
 	}
 }
 
@@ -64,47 +64,47 @@ func TestDefaultNodeTimeout(t *testing.T) {
 	for ttl, want := range map[time.Duration]time.Duration{
 		100 * ms: 10 * ms, 200 * ms: 10 * ms, sec: 50 * ms, 4 * sec: 200 * ms, 5 * sec: 250 * ms, time.Minute: 250 * ms,
 	} {
-		c.same(fmt.Sprint("node timeout for ", ttl), c.client(WithTTL(ttl)).NodeTimeout(), want)
+		c.same(fmt.Sprint("node timeout for ", ttl), c.client(redlock.WithTTL(ttl)).NodeTimeout(), want)
 	}
 }
 
 // All faults are reported together, those of the nodes and those of the options.
 func TestAllFaultsAtOnce(t *testing.T) {
 	c := modelled(1).build(t)
-	bad := []Option{WithTTL(-1), WithDrift(2), WithRetry(nil), WithLogger(nil), WithNodeTimeout(-5)}
+	bad := []redlock.Option{redlock.WithTTL(-1), redlock.WithDrift(2), redlock.WithRetry(nil), redlock.WithLogger(nil), redlock.WithNodeTimeout(-5)}
 	refused := func(err error, words ...string) {
 		t.Helper()
 		c.refused(err, append(words, "TTL -1ns", "drift factor 2", "retry function", "logger", "node timeout -5ns")...)
 	}
-	refused(errOf(New(nil, bad...)), "no nodes")
-	refused(errOf(NewClients(nil, bad...)), "no nodes")
-	refused(errOf(Open(nil, bad...)), "no nodes")
-	refused(errOf(NewNodes(nil, bad...)), "no nodes")
+	refused(errOf(redlock.New(nil, bad...)), "no nodes")
+	refused(errOf(redlock.NewClients(nil, bad...)), "no nodes")
+	refused(errOf(redlock.Open(nil, bad...)), "no nodes")
+	refused(errOf(redlock.NewNodes(nil, bad...)), "no nodes")
 
 	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": "127.0.0.1:1"}})
 	defer ring.Close()
-	refused(errOf(New([]redis.UniversalClient{nil, (*redis.Client)(nil), (*redis.ClusterClient)(nil), ring, (*redis.Ring)(nil)}, bad...)),
+	refused(errOf(redlock.New([]redis.UniversalClient{nil, (*redis.Client)(nil), (*redis.ClusterClient)(nil), ring, (*redis.Ring)(nil)}, bad...)),
 		"node 1: the client is nil", "node 2: the client is nil", "node 3: the client is nil", "node 4: a Ring", "node 5: the client is nil")
-	refused(errOf(NewNodes([]node.Node{nil, c.links[0], nil, (*node.Redis)(nil)}, bad...)), "node 1 is nil", "node 3 is nil", "node 4 is nil")
-	err := errOf(Open([]string{"", "redis://127.0.0.1:1", "http://127.0.0.1", "redis://127.0.0.1:x"}, bad...))
+	refused(errOf(redlock.NewNodes([]node.Node{nil, c.links[0], nil, (*node.Redis)(nil)}, bad...)), "node 1 is nil", "node 3 is nil", "node 4 is nil")
+	err := errOf(redlock.Open([]string{"", "redis://127.0.0.1:1", "http://127.0.0.1", "redis://127.0.0.1:x"}, bad...))
 	refused(err, "node 1: ", "node 3: ", "node 4: ")
 	c.that(!strings.Contains(err.Error(), "node 2"), "node 2 is fine: %v", err)
 }
 
 // Names and lock options that cannot work are refused, all faults together, and nothing is sent.
 func TestLockOptions(t *testing.T) {
-	modelled(3, WithMaxTTL(time.Minute)).play(t, func(c *client) {
-		for says, opts := range map[string][]LockOption{
-			"Lease 0s":                     {Lease(0)},
-			"Lease -1ns":                   {Lease(-1)},
-			"Lease 1m0.000000001s|MaxTTL":  {Lease(time.Minute + 1)},
-			"Lease 7ms|must exceed 5ms":    {Lease(7 * ms)},
-			"TTL 0s":                       {TTL(0)},
-			"TTL 1m1s|MaxTTL":              {TTL(61 * sec)},
-			"MinHold -1ns":                 {MinHold(-1)},
-			"TTL and Lease":                {TTL(sec), Lease(sec)},
-			"Meta is too long: 1025 bytes": {Meta(strings.Repeat("m", 1025))},
-			"Wait -1ns|Lease 1h0m0s":       {Wait(-1), Lease(time.Hour)},
+	modelled(3, redlock.WithMaxTTL(time.Minute)).play(t, func(c *client) {
+		for says, opts := range map[string][]redlock.LockOption{
+			"Lease 0s":                     {redlock.Lease(0)},
+			"Lease -1ns":                   {redlock.Lease(-1)},
+			"Lease 1m0.000000001s|MaxTTL":  {redlock.Lease(time.Minute + 1)},
+			"Lease 7ms|must exceed 5ms":    {redlock.Lease(7 * ms)},
+			"TTL 0s":                       {redlock.TTL(0)},
+			"TTL 1m1s|MaxTTL":              {redlock.TTL(61 * sec)},
+			"MinHold -1ns":                 {redlock.MinHold(-1)},
+			"TTL and Lease":                {redlock.TTL(sec), redlock.Lease(sec)},
+			"Meta is too long: 1025 bytes": {redlock.Meta(strings.Repeat("m", 1025))},
+			"Wait -1ns|Lease 1h0m0s":       {redlock.Wait(-1), redlock.Lease(time.Hour)},
 		} {
 			for _, take := range []way{locking, trying, acquiring(1), tryAcquiring(1)} {
 				c.refused(c.err(take, opts...), strings.Split(says, "|")...)
@@ -122,9 +122,9 @@ func TestLockOptions(t *testing.T) {
 			c.refused(errOf(c.Semaphore(name, 1).Acquire(background)), says)
 			c.refused(c.ForceUnlock(background, name), says)
 		}
-		for _, n := range []int{-1, 0, MaxPermits + 1} {
+		for _, n := range []int{-1, 0, redlock.MaxPermits + 1} {
 			says := fmt.Sprint(n, " permits: must be between 1 and 10000")
-			c.refused(c.err(acquiring(n), Reentrant(), Lease(-1)), says, "Reentrant", "Lease -1ns")
+			c.refused(c.err(acquiring(n), redlock.Reentrant(), redlock.Lease(-1)), says, "Reentrant", "Lease -1ns")
 			c.refused(c.err(tryAcquiring(n)), says)
 			c.refused(errOf(c.Semaphore("x", n).Inspect(background)), says)
 			c.refused(c.Semaphore("x", n).ForceUnlock(background), says)
@@ -134,8 +134,8 @@ func TestLockOptions(t *testing.T) {
 		c.refused(errOf(c.Resume(background, "x", protocol.ReadersMarker))) // the marker on a shared key is nobody's value
 		c.same("requests", c.total(), 0)
 
-		c.unlock(c.get(trying, nil, Lease(time.Minute), Wait(0), Meta(strings.Repeat("m", 1024))))
-		c.unlock(c.get(locking, Lease(508*ms))) // 508 − 5.08 − 2 > 500
+		c.unlock(c.get(trying, nil, redlock.Lease(time.Minute), redlock.Wait(0), redlock.Meta(strings.Repeat("m", 1024))))
+		c.unlock(c.get(locking, redlock.Lease(508*ms))) // 508 − 5.08 − 2 > 500
 		c.done(c.get(acquiring(1)), c.get(acquiring(100)))
 	})
 }
@@ -150,11 +150,11 @@ type uncomparable struct {
 func TestListOfNodes(t *testing.T) {
 	modelled(2).play(t, func(c *client) {
 		a, b := c.links[0], c.links[1]
-		err := errOf(NewNodes([]node.Node{a, b, a}))
-		c.is(err, ErrDuplicateNode)
+		err := errOf(redlock.NewNodes([]node.Node{a, b, a}))
+		c.is(err, redlock.ErrDuplicateNode)
 		c.blames(err, 0)
 		nodes := []node.Node{uncomparable{link: a}, uncomparable{link: b}}
-		other := (&client{fleet: c.fleet}).open(NewNodes(nodes))
+		other := (&client{fleet: c.fleet}).open(redlock.NewNodes(nodes))
 		clear(nodes)
 		other.done(other.get(trying))
 	})
@@ -169,11 +169,11 @@ func TestOpenBadURLs(t *testing.T) {
 		"redis://127.0.0.1?db=first", "unix://", "://", "redis://%zz", "redis://127.0.0.1:6379\n",
 		"redis://127.0.0.1:1;redis://127.0.0.1:2",
 	} {
-		err := errOf(Open([]string{"redis://127.0.0.1:1", bad}))
+		err := errOf(redlock.Open([]string{"redis://127.0.0.1:1", bad}))
 		f.refused(err, "node 2: ", "redis://user:password@host:6379/0")
 		f.that(!strings.Contains(fmt.Sprint(err), "node 1"), "%q: node 1 is fine: %v", bad, err)
 	}
-	f.refused(errOf(Open([]string{"redis://127.0.0.1:1", "redis://127.0.0.1?colour=red"})), "node 2: ", "unknown option colour")
+	f.refused(errOf(redlock.Open([]string{"redis://127.0.0.1:1", "redis://127.0.0.1?colour=red"})), "node 2: ", "unknown option colour")
 }
 
 // Nodes that cannot be reached at the start are no error (R8). The error of a lock has their addresses.
@@ -181,11 +181,11 @@ func TestOpenUnreachable(t *testing.T) {
 	for url, addr := range map[string]string{
 		"redis://user:pass@127.0.0.1:2/3": "127.0.0.1:2", "unix:///nowhere/redis.sock": "/nowhere/redis.sock",
 	} {
-		c := (&client{fleet: &fleet{T: t}}).open(Open([]string{"redis://127.0.0.1:1", url}))
+		c := (&client{fleet: &fleet{T: t}}).open(redlock.Open([]string{"redis://127.0.0.1:1", url}))
 		err := errOf(c.Inspect(background, "x")) // it waits for both
-		c.is(err, ErrNoQuorum)
+		c.is(err, redlock.ErrNoQuorum)
 		c.says(err, "node 127.0.0.1:1: ", "node "+addr+": ")
-		c.is(c.err(trying), ErrNoQuorum)
+		c.is(c.err(trying), redlock.ErrNoQuorum)
 		c.ok(c.Close())
 	}
 }
@@ -222,8 +222,8 @@ func TestNoErrorTellsAPassword(t *testing.T) {
 			password := markA + middle + markB
 			for _, written := range []string{password, url.QueryEscape(password), url.PathEscape(password)} {
 				raw := fmt.Sprintf(place, written)
-				err := errOf(Open([]string{raw, "wrong"})) // with a second URL that is surely wrong, no connection is tried
-				f.is(err, ErrConfig)
+				err := errOf(redlock.Open([]string{raw, "wrong"})) // with a second URL that is surely wrong, no connection is tried
+				f.is(err, redlock.ErrConfig)
 				f.keepsSecret(raw, err)
 			}
 		}
@@ -239,13 +239,13 @@ func TestNoNodeErrorTellsAPassword(t *testing.T) {
 		} {
 			for _, written := range []string{markA + middle + markB, url.PathEscape(markA + middle + markB)} {
 				raw, log := fmt.Sprintf(place, written), new(bytes.Buffer)
-				l, err := Open([]string{raw}, WithNodeTimeout(50*ms), WithLogger(slog.New(slog.NewTextHandler(log, nil))))
+				l, err := redlock.Open([]string{raw}, redlock.WithNodeTimeout(50*ms), redlock.WithLogger(slog.New(slog.NewTextHandler(log, nil))))
 				if f.keepsSecret(raw, err); err != nil {
 					continue
 				}
 				for range 2 {
 					_, err = l.TryLock(background, "x")
-					f.that(errors.Is(err, ErrNoQuorum), "%q: %v", raw, err)
+					f.that(errors.Is(err, redlock.ErrNoQuorum), "%q: %v", raw, err)
 					f.keepsSecret(raw, err)
 				}
 				f.ok(l.Close())

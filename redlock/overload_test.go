@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // serialNode takes a millisecond for each request, one after the other. So it can renew 3,300 locks at the default TTL.
@@ -29,7 +29,7 @@ func (n *serialNode) Send(req node.Request, done func(node.Reply)) {
 }
 
 // overloaded returns a client whose 1,000 goroutines have asked for ever more locks, for the given time.
-func (c *client) overloaded(during time.Duration, opts ...Option) *client {
+func (c *client) overloaded(during time.Duration, opts ...redlock.Option) *client {
 	slow := c.through(func(_ int, n *link) node.Node { return &serialNode{Node: n.to} }, opts...)
 	ctx := c.ending(during)
 	var names atomic.Int64
@@ -39,7 +39,7 @@ func (c *client) overloaded(during time.Duration, opts ...Option) *client {
 			for {
 				k, err := slow.Lock(ctx, fmt.Sprint("name", names.Add(1)))
 				if err != nil {
-					c.is(err, expired, ErrNoQuorum, ErrOverloaded)
+					c.is(err, expired, redlock.ErrNoQuorum, redlock.ErrOverloaded)
 					return
 				}
 				c.must(k, nil)
@@ -63,30 +63,30 @@ func TestOverload(t *testing.T) {
 	t.Parallel()
 	modelled(1).run(t, "held locks survive, and new ones wait or are refused with the reason", func(f *client) {
 		var log strings.Builder
-		c := f.overloaded(60*sec, f.observing([]Option{WithLogger(slog.New(slog.NewTextHandler(&log, nil)))})...)
+		c := f.overloaded(60*sec, f.observing([]redlock.Option{redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))})...)
 		c.noneLost()
 		c.that(len(c.kept) > 3300, "only %d locks were granted", len(c.kept))
 
 		c.start()
-		for _, take := range []way{trying, tryReading, tryAcquiring(3), locking.with(Wait(0))} {
+		for _, take := range []way{trying, tryReading, tryAcquiring(3), locking.with(redlock.Wait(0))} {
 			err := c.err(take)
-			c.is(err, ErrNoQuorum, ErrOverloaded)
+			c.is(err, redlock.ErrNoQuorum, redlock.ErrOverloaded)
 			c.says(err, "overdue renewals", "longer TTL")
 		}
 		c.took(0)
-		c.is(c.err(locking, Wait(sec)), ErrNoQuorum, ErrOverloaded)
+		c.is(c.err(locking, redlock.Wait(sec)), redlock.ErrNoQuorum, redlock.ErrOverloaded)
 		c.took(sec)
 
-		c.is(c.err(locking, Wait(sec), FailOnNoQuorum()), ErrNoQuorum, ErrOverloaded)
+		c.is(c.err(locking, redlock.Wait(sec), redlock.FailOnNoQuorum()), redlock.ErrNoQuorum, redlock.ErrOverloaded)
 		c.took(2 * sec)
 
 		waiter := c.ask(locking)
 		time.Sleep(2 * sec)
 		waiter.still()
-		lastWait := f.last(WaitStarted)
+		lastWait := f.last(redlock.WaitStarted)
 		c.same("the name of the last call that began to wait", lastWait.Name, "x")
-		c.is(lastWait.Err, ErrNoQuorum, ErrOverloaded)
-		c.is(f.last(OverloadStarted, OverloadEnded).Err, ErrOverloaded)
+		c.is(lastWait.Err, redlock.ErrNoQuorum, redlock.ErrOverloaded)
+		c.is(f.last(redlock.OverloadStarted, redlock.OverloadEnded).Err, redlock.ErrOverloaded)
 		for _, k := range c.kept[1000:] {
 			go k.Unlock(background)
 			time.Sleep(2 * ms)
@@ -95,7 +95,7 @@ func TestOverload(t *testing.T) {
 		c.ok(c.err(trying))
 		c.kept = c.kept[:1000]
 		c.noneLost()
-		c.same("the last event", f.last(OverloadStarted, OverloadEnded).Kind, OverloadEnded)
+		c.same("the last event", f.last(redlock.OverloadStarted, redlock.OverloadEnded).Kind, redlock.OverloadEnded)
 
 		c.ok(c.Close())
 		for _, line := range []string{`WARN msg="redlock: overload started" error=`, `INFO msg="redlock: overload ended"`} {
@@ -104,11 +104,11 @@ func TestOverload(t *testing.T) {
 	})
 	modelled(1).run(t, "a short lock survives among renewals that each need a request", func(f *client) {
 		c := f.through(func(_ int, n *link) node.Node { return &serialNode{Node: n.to} })
-		c.must(c.TryLock(background, "short", TTL(600*ms)))
+		c.must(c.TryLock(background, "short", redlock.TTL(600*ms)))
 		for i := 0; ; i++ {
-			k, err := c.TryLock(background, fmt.Sprint("name", i), TTL(ttl-time.Duration(i*37%1000)*ms))
+			k, err := c.TryLock(background, fmt.Sprint("name", i), redlock.TTL(ttl-time.Duration(i*37%1000)*ms))
 			if err != nil {
-				c.is(err, ErrNoQuorum, ErrOverloaded)
+				c.is(err, redlock.ErrNoQuorum, redlock.ErrOverloaded)
 				break
 			}
 			c.must(k, nil)
@@ -120,6 +120,6 @@ func TestOverload(t *testing.T) {
 		c := f.overloaded(20 * sec)
 		waiter := c.queue(locking)
 		c.ok(c.Close())
-		c.is(waiter.err(), ErrClosed)
+		c.is(waiter.err(), redlock.ErrClosed)
 	})
 }

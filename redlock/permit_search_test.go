@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // replyEditor is a node that lets a test change each reply before the Locker sees it.
@@ -39,7 +39,7 @@ func TestSlotThatOneCallAsksForIsLeftToIt(t *testing.T) {
 		c.set(overtaken) // The slot still looks free while the acquire of the first call travels.
 		first := c.ask(tryAcquiring(1))
 		time.Sleep(ms)
-		c.is(c.err(tryAcquiring(1)), ErrHeld)
+		c.is(c.err(tryAcquiring(1)), redlock.ErrHeld)
 		c.same("rounds", c.asked(node.Acquire)-roundsBefore, 1)
 		c.done(first.lock())
 	})
@@ -55,7 +55,7 @@ func TestReleasedSlotIsRememberedOnce(t *testing.T) {
 		permit := c.get(tryAcquiring(1))
 		time.Sleep(20 * ms)
 		roundsBefore := c.asked(node.Acquire)
-		c.is(c.err(tryAcquiring(1)), ErrHeld)
+		c.is(c.err(tryAcquiring(1)), redlock.ErrHeld)
 		c.same("rounds", c.asked(node.Acquire)-roundsBefore, 0)
 		c.done(permit)
 	})
@@ -70,7 +70,7 @@ func TestWaiterOutsideTheQueuesCompetesWhenItRetries(t *testing.T) {
 				reply.First = false // Other waiters are queued for the free slots.
 			}
 		})
-		permit := c.get(acquiring(2), Wait(sec))
+		permit := c.get(acquiring(2), redlock.Wait(sec))
 		c.same("searches", c.asked(node.Slots), 2)
 		c.done(permit)
 	})
@@ -122,13 +122,13 @@ func TestTryForAPermitOutlastsItsRivalsButNotForEver(t *testing.T) {
 		rivals, rounds int
 		err            error
 		othersWait     bool
-		opts           []LockOption
+		opts           []redlock.LockOption
 	}
 	rows(t, modelled(1), map[string]row{
 		"a rival for each other permit": {rivals: permits - 1, rounds: permits},
-		"endless rivals":                {rivals: 1000, rounds: 3 + permits, err: ErrHeld},
-		"waiters need the slots":        {rivals: 1000, rounds: 4, err: ErrHeld, othersWait: true},
-		"half of the MinHold passes":    {rivals: 1000, rounds: 4, err: ErrHeld, opts: []LockOption{WaitForNodes(sec), MinHold(20 * ms)}},
+		"endless rivals":                {rivals: 1000, rounds: 3 + permits, err: redlock.ErrHeld},
+		"waiters need the slots":        {rivals: 1000, rounds: 4, err: redlock.ErrHeld, othersWait: true},
+		"half of the MinHold passes":    {rivals: 1000, rounds: 4, err: redlock.ErrHeld, opts: []redlock.LockOption{redlock.WaitForNodes(sec), redlock.MinHold(20 * ms)}},
 	}, func(direct *client, r row) {
 		var rounds atomic.Int64
 		c := direct.through(func(_ int, n *link) node.Node {
@@ -164,7 +164,7 @@ func TestTryForAPermitDoesNotGoThroughSlotsThatOnlyLookFree(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
 		c.set(dead, 2)
 		for range permits {
-			c.get(tryAcquiring(permits), Lease(ttl))
+			c.get(tryAcquiring(permits), redlock.Lease(ttl))
 		}
 		time.Sleep(sec) // Fresh keys would look like ties.
 		c.masters[0].restart()
@@ -174,7 +174,7 @@ func TestTryForAPermitDoesNotGoThroughSlotsThatOnlyLookFree(t *testing.T) {
 			tries = append(tries, begin(func(context.Context) error { return late.err(tryAcquiring(permits)) }))
 		}
 		for i, late := range clients {
-			c.is(tries[i](), ErrHeld)
+			c.is(tries[i](), redlock.ErrHeld)
 			// One search has four listings, and may repeat each but the first.
 			c.that(late.asked(node.Slots) <= 7, "%d listings", late.asked(node.Slots))
 		}
@@ -189,7 +189,7 @@ func TestTryForAPermitRepeatsASplitListingAfterALostRound(t *testing.T) {
 	}
 	rows(t, modelled(2), map[string]row{
 		"the keys are rolled back": {splitListings: 1, listings: 3},
-		"the keys stay":            {splitListings: 1000, listings: 3, err: ErrHeld},
+		"the keys stay":            {splitListings: 1000, listings: 3, err: redlock.ErrHeld},
 	}, func(direct *client, r row) {
 		var listings [2]atomic.Int64
 		c := direct.through(func(i int, n *link) node.Node {

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // With four callers for each permit and holds of ten round trips, permits are hardly ever idle.
@@ -74,7 +74,7 @@ func TestFreePermitsGoAtOnce(t *testing.T) {
 // A crowd of calls takes as many permits of a large semaphore as it needs, each its own.
 func TestLargeSemaphore(t *testing.T) {
 	rows(t, scripted(1, unobserved), map[string]way{
-		"Acquire": acquiring(MaxPermits), "TryAcquire": tryAcquiring(MaxPermits),
+		"Acquire": acquiring(redlock.MaxPermits), "TryAcquire": tryAcquiring(redlock.MaxPermits),
 	}, func(c *client, take way) {
 		const calls = 150 // more than a node lists at once
 		c.throng(calls, func(string) error { return c.get(take).Err() })()
@@ -91,7 +91,7 @@ func TestShortWaitOfACrowd(t *testing.T) {
 		var refused atomic.Int64
 		for range 200 {
 			calls.Go(func() {
-				if k, err := acquiring(1000)(c, background, Wait(20*ms)); err == nil {
+				if k, err := acquiring(1000)(c, background, redlock.Wait(20*ms)); err == nil {
 					c.must(k, nil)
 				} else {
 					refused.Add(1)
@@ -108,7 +108,7 @@ func TestShortWaitOfACrowd(t *testing.T) {
 func TestManyPermitsOfALargeSemaphore(t *testing.T) {
 	scripted(1, unobserved).play(t, func(c *client) {
 		for _, n := range []int{40, 100} {
-			c.ok(errOf(multilock.Permits(c.Semaphore("x", 1000), n).TryLock(background, Lease(ttl))))
+			c.ok(errOf(multilock.Permits(c.Semaphore("x", 1000), n).TryLock(background, redlock.Lease(ttl))))
 		}
 		c.ok(c.Close())
 	})
@@ -126,7 +126,7 @@ func TestPermitsBehindFullLists(t *testing.T) {
 				}
 			}
 		}
-		c.ok(errOf(multilock.Permits(c.Semaphore("x", last+1), 2).TryLock(background, Lease(ttl))))
+		c.ok(errOf(multilock.Permits(c.Semaphore("x", last+1), 2).TryLock(background, redlock.Lease(ttl))))
 		c.ok(c.Close())
 	})
 }

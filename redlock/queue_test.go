@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 var lockOrPermit = map[string]way{"lock": locking, "permit": acquiring(1)}
@@ -37,10 +37,10 @@ func (f *fleet) queued() (places int64) {
 func TestNothingIsLeftOfAWaiter(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	const wait = 500 * ms
-	for _, end := range []error{canceled, ErrClosed, ErrHeld} {
+	for _, end := range []error{canceled, redlock.ErrClosed, redlock.ErrHeld} {
 		for _, before := range []time.Duration{-100 * ms, 0, ms, 3 * ms, 5 * ms, 7 * ms, 9 * ms, 12 * ms} { // the unlock comes so much earlier
 			each(t, scripted(3), []string{"lock", "permit"}, func(holder *client, kind string) {
-				take, c, opt := lockOrPermit[kind], holder.client(), map[error]LockOption{ErrHeld: Wait(wait)}[end]
+				take, c, opt := lockOrPermit[kind], holder.client(), map[error]redlock.LockOption{redlock.ErrHeld: redlock.Wait(wait)}[end]
 				first := c.get(take)
 				held := holder.queue(take).after(first) // now it listens
 				c.start()
@@ -51,7 +51,7 @@ func TestNothingIsLeftOfAWaiter(t *testing.T) {
 				}
 				if time.Sleep(wait - c.elapsed()); end == canceled {
 					w.cancel()
-				} else if end == ErrClosed {
+				} else if end == redlock.ErrClosed {
 					c.ok(c.Close())
 				}
 				err := w.err()

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // Released needs a majority of the nodes and no more, and never returns true with an error.
@@ -20,12 +20,12 @@ func TestReleasedNeedsExactlyAMajority(t *testing.T) {
 
 		c.set(dead, 1)
 		released, err = k.Released(background)
-		c.is(err, ErrNoQuorum)
+		c.is(err, redlock.ErrNoQuorum)
 		c.same("Released with one of three nodes", released, false)
 
 		c.ok(c.Close())
 		released, err = k.Released(background)
-		c.is(err, ErrClosed)
+		c.is(err, redlock.ErrClosed)
 		c.same("Released after Close", released, false)
 	})
 }
@@ -34,16 +34,16 @@ func TestReleasedNeedsExactlyAMajority(t *testing.T) {
 func TestRepeatedUnlockOfALostNestedHandleCountsOnce(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
 		outer := c.hold()
-		inner := c.must(c.Lock(outer.Context(), "x", Reentrant()))
+		inner := c.must(c.Lock(outer.Context(), "x", redlock.Reentrant()))
 		c.seize(0, 0, 1)
-		c.is(outer.Extend(background), ErrLost)
+		c.is(outer.Extend(background), redlock.ErrLost)
 
-		c.is(inner.Unlock(background), ErrLost)
-		c.is(inner.Unlock(background), ErrLost)
+		c.is(inner.Unlock(background), redlock.ErrLost)
+		c.is(inner.Unlock(background), redlock.ErrLost)
 		time.Sleep(20 * ms)
 		c.same("nodes with the value", c.have(outer.Value()), "[2]")
 
-		c.is(outer.Unlock(background), ErrLost)
+		c.is(outer.Unlock(background), redlock.ErrLost)
 		c.clean()
 	})
 }
@@ -51,7 +51,7 @@ func TestRepeatedUnlockOfALostNestedHandleCountsOnce(t *testing.T) {
 // Close repeats a failed release at once, since there is no later chance to repeat it.
 func TestCloseRepeatsAFailedRelease(t *testing.T) {
 	scripted(3).play(t, func(fleet *client) {
-		c := fleet.plain(WithNodeTimeout(nodeTimeout))
+		c := fleet.plain(redlock.WithNodeTimeout(nodeTimeout))
 		k := c.hold()
 		time.Sleep(100 * ms)
 		c.embedded.Node(2).Cut()
@@ -68,7 +68,7 @@ func TestCloseRepeatsAFailedRelease(t *testing.T) {
 // List leaves out a key that is on too few nodes to be a lock, even if every silent node has it too.
 func TestListShowsOnlyNamesThatMayBeHeld(t *testing.T) {
 	scripted(5).play(t, func(c *client) {
-		c.hold(Lease(ttl))
+		c.hold(redlock.Lease(ttl))
 		c.set(dead, 4)
 
 		c.del("x", 2, 3)

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // series returns the times from the first one on, a step apart and below the end.
@@ -52,7 +52,7 @@ func TestRenewal(t *testing.T) {
 func TestKeyOutlivesTwoMissedRenewals(t *testing.T) {
 	ttls := []time.Duration{sec, 1500 * ms, 3 * sec, 6 * sec, 9 * sec, 10 * sec, 15 * sec, 30 * sec, 31 * sec, time.Minute, time.Hour}
 	for _, ttl := range ttls {
-		modelled(3, WithTTL(ttl)).run(t, ttl.String(), func(c *client) {
+		modelled(3, redlock.WithTTL(ttl)).run(t, ttl.String(), func(c *client) {
 			lock := c.hold()
 			c.at(ttl / 2)
 			c.set(dead, 0)
@@ -89,7 +89,7 @@ func TestEndsDoNotWaitForRenewals(t *testing.T) {
 // overlap.
 func TestRenewalOfShortTTLs(t *testing.T) {
 	for _, short := range []time.Duration{25 * ms, 31 * ms, 45 * ms, 61 * ms, 150 * ms} {
-		each(t, modelled(3, WithTTL(short), WithNodeTimeout(10*ms), unobserved), steps(10, 7*ms/5), func(c *client, at time.Duration) {
+		each(t, modelled(3, redlock.WithTTL(short), redlock.WithNodeTimeout(10*ms), unobserved), steps(10, 7*ms/5), func(c *client, at time.Duration) {
 			if at > 7*ms {
 				c.set(takes(ms/20, 0))
 			}
@@ -103,7 +103,7 @@ func TestRenewalOfShortTTLs(t *testing.T) {
 }
 
 // holdMany takes n locks.
-func (c *client) holdMany(n int, opts ...LockOption) {
+func (c *client) holdMany(n int, opts ...redlock.LockOption) {
 	for i := range n {
 		c.must(c.TryLock(background, fmt.Sprint(i), opts...))
 	}
@@ -126,7 +126,7 @@ func TestManyLocks(t *testing.T) {
 		c.empty()
 		c.idle()
 		for _, k := range c.kept {
-			c.ended(k, ErrClosed)
+			c.ended(k, redlock.ErrClosed)
 		}
 		c.silent(time.Minute)
 	})
@@ -151,10 +151,10 @@ func TestBlackHole(t *testing.T) {
 			}
 			k := c.get(trying)
 			<-k.Context().Done()
-			c.ended(k, ErrLost)
+			c.ended(k, redlock.ErrLost)
 			on := slices.DeleteFunc(c.have(k.Value()), func(i int) bool { return c.expiry(i) <= c.elapsed() })
 			c.that(len(on) >= 3 && (!atOnce || len(on) == 5), "told of the loss when the nodes %v had it; cut off at once: %t", on, atOnce)
-			c.is(k.Unlock(background), ErrLost)
+			c.is(k.Unlock(background), redlock.ErrLost)
 		})
 	}
 }
@@ -180,9 +180,9 @@ func TestExtendEveryMaskGone(t *testing.T) {
 				c.same("nodes", c.have(k.Value()), kept)
 				c.unlock(k)
 			} else {
-				c.is(err, ErrLost)
+				c.is(err, redlock.ErrLost)
 				c.took(time.Duration(2*(gone[spare]+1)) * ms)
-				c.ended(k, ErrLost)
+				c.ended(k, redlock.ErrLost)
 				time.Sleep(time.Until(until) - ms) // the program may have read Until
 				c.same("nodes", c.have(k.Value()), kept)
 			}
@@ -195,7 +195,7 @@ func TestExtendEveryMaskGone(t *testing.T) {
 
 // duringRenewal calls f at every half millisecond of the n-th renewal of a lock that two nodes have
 // forgotten. The second renewal repairs them.
-func duringRenewal(t *testing.T, n time.Duration, strike func(c *client), f func(c *client, k *Lock)) {
+func duringRenewal(t *testing.T, n time.Duration, strike func(c *client), f func(c *client, k *redlock.Lock)) {
 	each(t, modelled(5, unobserved), steps(50, ms/2), func(c *client, at time.Duration) {
 		k := c.get(trying)
 		c.at(20 * ms)
@@ -217,7 +217,7 @@ func TestUnlockRacesWithRenewal(t *testing.T) {
 	} {
 		for n := range time.Duration(3) {
 			t.Run(fmt.Sprint(name, " ", int(n+1)), func(t *testing.T) {
-				duringRenewal(t, n+1, strike, func(c *client, k *Lock) {
+				duringRenewal(t, n+1, strike, func(c *client, k *redlock.Lock) {
 					c.done(k)
 					c.same("repaired", c.repairs(1) != nil, n > 0)
 					c.silent(5 * sec)
@@ -230,7 +230,7 @@ func TestUnlockRacesWithRenewal(t *testing.T) {
 // A Detach during a renewal deletes no key.
 func TestDetachRacesWithRenewal(t *testing.T) {
 	for _, stall := range []time.Duration{0, 3 * ms} {
-		duringRenewal(t, 3, func(c *client) { c.set(stalls(stall)) }, func(c *client, k *Lock) {
+		duringRenewal(t, 3, func(c *client) { c.set(stalls(stall)) }, func(c *client, k *redlock.Lock) {
 			value := c.detach(k)
 			time.Sleep(sec)
 			c.same("nodes and releases", []int{len(c.have(value)), c.count(node.Release)}, "[5 0]")

@@ -3,7 +3,7 @@ package redlock_test
 import (
 	"testing"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // A renewal that becomes due during a Downgrade is not sent: it would ask for the value that the
@@ -22,7 +22,7 @@ func TestNoRenewalDuringADowngrade(t *testing.T) {
 // With WithRevocation, all locks are checked when a majority of the subscriptions is up again. One
 // subscription that returns while the majority has worked throughout causes no such check.
 func TestSubscriptionBeyondTheMajorityCausesNoRenewal(t *testing.T) {
-	scripted(3, WithRevocation()).play(t, func(c *client) {
+	scripted(3, redlock.WithRevocation()).play(t, func(c *client) {
 		k := c.hold()
 		c.at(500 * ms)
 		renewalsBefore := len(c.renewals())

@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // The third node lacks the lock, and a rival's key is there when the first repair comes.
 func TestBlockedRepairIsRepeated(t *testing.T) {
-	rows(t, modelled(3), map[string]LockOption{"renewed": nil, "lease": Lease(ttl)}, func(c *client, option LockOption) {
+	rows(t, modelled(3), map[string]redlock.LockOption{"renewed": nil, "lease": redlock.Lease(ttl)}, func(c *client, option redlock.LockOption) {
 		c.seize(250*ms, 2)
 		k := c.hold(option)
 		c.ok(k.Extend(background))
@@ -21,7 +21,7 @@ func TestBlockedRepairIsRepeated(t *testing.T) {
 }
 
 func TestBlockedRepairIsNoProofOfALoss(t *testing.T) {
-	beside := func(c *client, rivalStays time.Duration) *Lock {
+	beside := func(c *client, rivalStays time.Duration) *redlock.Lock {
 		c.seize(ttl/3+rivalStays, 2)
 		k := c.hold()
 		c.masters[0].wipe(ttl, true)
@@ -29,7 +29,7 @@ func TestBlockedRepairIsNoProofOfALoss(t *testing.T) {
 		return k
 	}
 	modelled(3).run(t, "if the other key goes", func(c *client) { c.ok(beside(c, 300*ms).Extend(background)) })
-	modelled(3).run(t, "unless it stays", func(c *client) { c.ended(beside(c, ttl), ErrLost) })
+	modelled(3).run(t, "unless it stays", func(c *client) { c.ended(beside(c, ttl), redlock.ErrLost) })
 }
 
 func TestRepairThatMeetsTheNextHolderEndsTheLock(t *testing.T) {
@@ -38,7 +38,7 @@ func TestRepairThatMeetsTheNextHolderEndsTheLock(t *testing.T) {
 		k := c.hold()
 		c.seize(ttl, 0)
 		c.at(ttl/3 + 20*ms)
-		c.ended(k, ErrLost)
+		c.ended(k, redlock.ErrLost)
 		c.says(k.Reason(), "held by another client")
 	})
 }

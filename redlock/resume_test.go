@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // Another call comes at any half millisecond of a Downgrade, or before or after it, while the nodes are
@@ -23,17 +23,17 @@ func TestDuringDowngrade(t *testing.T) {
 		"slow to go": func(c *client) { c.set(func(w *weather) { w.halt = 2 * ms }) },
 		"write-back": func(c *client) { c.masters[0].outrun(time.Hour) },
 	}
-	for name, meet := range map[string]func(c *client, k *Lock, downgraded func() error){
-		"Unlock": func(c *client, k *Lock, downgraded func() error) {
+	for name, meet := range map[string]func(c *client, k *redlock.Lock, downgraded func() error){
+		"Unlock": func(c *client, k *redlock.Lock, downgraded func() error) {
 			c.unlock(k)
 			next := c.client().get(trying) // at once, whichever value the nodes had
 			if err := downgraded(); err != nil {
-				c.is(err, ErrReleased)
+				c.is(err, redlock.ErrReleased)
 			}
-			c.ended(k, ErrReleased)
+			c.ended(k, redlock.ErrReleased)
 			c.unlock(next)
 		},
-		"Detach": func(c *client, k *Lock, downgraded func() error) { // it gives the lock up, or says that it does not
+		"Detach": func(c *client, k *redlock.Lock, downgraded func() error) { // it gives the lock up, or says that it does not
 			value, err := k.Detach()
 			if err != nil {
 				c.refused(err)
@@ -41,31 +41,31 @@ func TestDuringDowngrade(t *testing.T) {
 				c.unlock(k)
 				return
 			}
-			c.ended(k, ErrReleased)
+			c.ended(k, redlock.ErrReleased)
 			if err := downgraded(); err != nil {
-				c.is(err, ErrReleased)
+				c.is(err, redlock.ErrReleased)
 			}
 			c.unlock(c.must(c.Resume(background, "x", value)))
 		},
-		"ExtendFor": func(c *client, k *Lock, downgraded func() error) {
+		"ExtendFor": func(c *client, k *redlock.Lock, downgraded func() error) {
 			c.start()
 			c.ok(k.ExtendFor(background, ttl))
 			c.that(k.Until().Sub(c.began) >= valid, "held for %v", k.Until().Sub(c.began))
 			c.ok(downgraded())
 			c.unlock(k)
 		},
-		"Close": func(c *client, k *Lock, downgraded func() error) {
+		"Close": func(c *client, k *redlock.Lock, downgraded func() error) {
 			c.ok(c.Close())
-			c.ended(k, ErrClosed)
-			if err := downgraded(); err != nil && err != ErrClosed {
-				c.is(err, ErrReleased, ErrClosed)
+			c.ended(k, redlock.ErrClosed)
+			if err := downgraded(); err != nil && err != redlock.ErrClosed {
+				c.is(err, redlock.ErrReleased, redlock.ErrClosed)
 			}
 		},
 	} {
 		for _, at := range steps(60, ms/2) {
 			t.Run(fmt.Sprint(name, " ", at), func(t *testing.T) {
 				rows(t, modelled(5, unobserved), strikes, func(c *client, strike func(*client)) {
-					k := c.hold(Lease(ttl / 2))
+					k := c.hold(redlock.Lease(ttl / 2))
 					strike(c)
 					downgraded := beginAfter(5*ms, k.Downgrade)
 					time.Sleep(at)
@@ -84,7 +84,7 @@ func TestLossDuringDowngrade(t *testing.T) {
 		c.del("x", 1, 2, 3)
 		downgraded := begin(k.Downgrade)
 		time.Sleep(at)
-		c.is(k.Unlock(background), ErrLost)
+		c.is(k.Unlock(background), redlock.ErrLost)
 		c.that(downgraded() != nil, "a lost lock was downgraded")
 		c.clean()
 	})
@@ -92,7 +92,7 @@ func TestLossDuringDowngrade(t *testing.T) {
 
 // With WithRevocation, a ForceUnlock ends the lock at once, also in the middle of a Downgrade.
 func TestForceUnlockDuringDowngrade(t *testing.T) {
-	scripted(5, WithRevocation()).play(t, func(a *client) {
+	scripted(5, redlock.WithRevocation()).play(t, func(a *client) {
 		b := a.client()
 		for _, at := range steps(40, ms/2) {
 			k := a.get(locking)
@@ -101,11 +101,11 @@ func TestForceUnlockDuringDowngrade(t *testing.T) {
 			time.Sleep(at)
 			b.ok(b.ForceUnlock(background, "x"))
 			time.Sleep(50 * ms)
-			a.ended(k, ErrLost)
+			a.ended(k, redlock.ErrLost)
 			if err := downgraded(); err != nil {
-				a.is(err, ErrLost)
+				a.is(err, redlock.ErrLost)
 			}
-			a.is(k.Unlock(background), ErrLost)
+			a.is(k.Unlock(background), redlock.ErrLost)
 			b.done(b.get(trying))
 		}
 	})
@@ -128,13 +128,13 @@ func TestDowngradeWithoutQuorum(t *testing.T) {
 				c.unlock(k)
 				return
 			}
-			c.is(err, ErrLost, ErrNoQuorum)
-			c.ended(k, ErrLost)
+			c.is(err, redlock.ErrLost, redlock.ErrNoQuorum)
+			c.ended(k, redlock.ErrLost)
 			for range 2 { // before and after Unlock
 				free, err := k.Released(background)
 				c.ok(err)
-				c.same("Released", free, c.client().TryDo(background, "x", func(context.Context, *Lock) error { return nil }) == nil)
-				c.is(k.Unlock(background), ErrLost)
+				c.same("Released", free, c.client().TryDo(background, "x", func(context.Context, *redlock.Lock) error { return nil }) == nil)
+				c.is(k.Unlock(background), redlock.ErrLost)
 				time.Sleep(sec)
 			}
 		})
@@ -146,17 +146,17 @@ func TestDowngradeWithoutQuorum(t *testing.T) {
 func TestDowngradeKeepsUntil(t *testing.T) {
 	dice := newDice(1)
 	for _, drift := range []float64{0.01, 0.2} {
-		scripted(3, WithDrift(drift)).play(t, func(c *client) {
+		scripted(3, redlock.WithDrift(drift)).play(t, func(c *client) {
 			c.distance(0)
 			for i := range time.Duration(12) {
-				k := c.get(locking, Lease(sec), Meta("me"))
+				k := c.get(locking, redlock.Lease(sec), redlock.Meta("me"))
 				c.ok(k.ExtendFor(background, ttl-i%2*dice.upTo(5*sec)))
 				time.Sleep(i % 3 * dice.upTo(sec))
 				until := k.Until()
 				c.ok(k.Downgrade(background))
 				c.that(strings.HasSuffix(k.Value(), ":me"), "the value %q has lost its Meta", k.Value())
 				time.Sleep(time.Until(until) - 1)
-				c.is(c.err(trying), ErrHeld)
+				c.is(c.err(trying), redlock.ErrHeld)
 				c.unlock(k)
 			}
 		})
@@ -164,7 +164,7 @@ func TestDowngradeKeepsUntil(t *testing.T) {
 }
 
 // detach returns the value of k for a Resume, and starts the stopwatch.
-func (c *client) detach(k *Lock) string {
+func (c *client) detach(k *redlock.Lock) string {
 	c.Helper()
 	value, err := k.Detach()
 	c.ok(err)
@@ -174,7 +174,7 @@ func (c *client) detach(k *Lock) string {
 }
 
 func resuming(value string) way {
-	return func(c *client, ctx context.Context, opts ...LockOption) (*Lock, error) {
+	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		return c.Resume(ctx, "x", value, opts...)
 	}
 }
@@ -182,7 +182,7 @@ func resuming(value string) way {
 // A Resume puts the old value back if it is cancelled or its Locker is closed, at any half millisecond of
 // its round and of the write-back of its token.
 func TestResumeCancelled(t *testing.T) {
-	for _, end := range []error{canceled, ErrClosed} {
+	for _, end := range []error{canceled, redlock.ErrClosed} {
 		each(t, modelled(5), steps(40, ms/2), func(a *client, at time.Duration) {
 			value, b, ctx := a.detach(a.hold()), a.client(), background
 			a.masters[0].outrun(time.Hour)
@@ -208,7 +208,7 @@ func TestResumeCancelled(t *testing.T) {
 // A cancel or a Close ends the write-back, as it ends the acquire.
 func TestWriteBackCancelled(t *testing.T) {
 	for _, at := range steps(16, ms/2) {
-		for _, end := range []error{expired, ErrClosed} {
+		for _, end := range []error{expired, redlock.ErrClosed} {
 			rows(t, modelled(3), lockOrTry, func(c *client, take way) {
 				c.masters[0].outrun(time.Hour)
 				ctx := background

@@ -11,7 +11,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // everySplit plays f on 1 to 5 nodes, for each way to put them into so many groups.
@@ -64,7 +64,7 @@ func TestDecidedByTheMajority(t *testing.T) {
 		c.seize(time.Minute)
 		c.at(20 * ms)
 		c.start()
-		c.is(c.err(trying), ErrHeld)
+		c.is(c.err(trying), redlock.ErrHeld)
 		c.took(time.Duration(3*(n-need+1)) * ms)
 		c.clean()
 	})
@@ -87,9 +87,9 @@ func TestEveryMixture(t *testing.T) {
 			c.same("nodes", c.have(c.must(k, err).Value()), free)
 			c.unlock(k)
 		case len(held) > n-c.majority():
-			c.is(err, ErrHeld)
+			c.is(err, redlock.ErrHeld)
 		case len(held) == 0:
-			c.is(err, ErrNoQuorum)
+			c.is(err, redlock.ErrNoQuorum)
 		default:
 			c.that(err != nil, "won")
 		}
@@ -124,7 +124,7 @@ func TestEveryMaskDown(t *testing.T) {
 					c.within(0, slowest)
 					return
 				}
-				c.is(err, ErrNoQuorum)
+				c.is(err, redlock.ErrNoQuorum)
 				c.within(down.least, down.most)
 				named := blamed(err)
 				wrong := slices.ContainsFunc(named, func(i int) bool { return slices.Contains(in[0], i) })
@@ -136,11 +136,11 @@ func TestEveryMaskDown(t *testing.T) {
 
 // WithKeyPrefix is put before every name. Without it the name is the key (R2).
 func TestKeyPrefix(t *testing.T) {
-	modelled(3, WithKeyPrefix("lock:")).play(t, func(c *client) {
+	modelled(3, redlock.WithKeyPrefix("lock:")).play(t, func(c *client) {
 		plain := c.client()
 		c.same("Name", c.hold().Name(), "x")
 		c.same("nodes", len(c.have(plain.hold().Value())), 3)
-		c.is(errOf(plain.TryLock(background, "lock:x")), ErrHeld)
+		c.is(errOf(plain.TryLock(background, "lock:x")), redlock.ErrHeld)
 	})
 }
 
@@ -164,12 +164,12 @@ func TestNodeErrors(t *testing.T) {
 		c.set(dead, 1)
 		c.set(faulty(expired), 2) // no node should say that
 		err := c.err(trying)
-		c.is(err, ErrNoQuorum, errDown, expired)
+		c.is(err, redlock.ErrNoQuorum, errDown, expired)
 		c.same("text", err, "redlock: no quorum: 2 of 3 nodes did not vote (quorum is 2); node node2:6379: connection refused; "+
 			"node node3:6379: context deadline exceeded")
-		first, _ := errors.AsType[*NodeError](err)
+		first, _ := errors.AsType[*redlock.NodeError](err)
 		c.same("errors.As", first, "redlock: node node2:6379: connection refused")
-		c.same("text", &NodeError{"a:1", ErrDuplicateNode}, "redlock: node a:1: two of the nodes are the same server")
+		c.same("text", &redlock.NodeError{"a:1", redlock.ErrDuplicateNode}, "redlock: node a:1: two of the nodes are the same server")
 	})
 }
 
@@ -249,15 +249,15 @@ func TestOneOfThoseWhoTryAtOnce(t *testing.T) {
 		for range 100 {
 			var tries []*waiter
 			for i, c := range clients {
-				tries = append(tries, c.ask(func(c *client, ctx context.Context, _ ...LockOption) (*Lock, error) {
+				tries = append(tries, c.ask(func(c *client, ctx context.Context, _ ...redlock.LockOption) (*redlock.Lock, error) {
 					time.Sleep(dice.upTo(4 * ms))
 					if i%2 == 1 && how == "other TTLs" {
-						return trying(c, ctx, Lease(3*sec))
+						return trying(c, ctx, redlock.Lease(3*sec))
 					}
 					return trying(c, ctx)
 				}))
 			}
-			won := slices.DeleteFunc(tries, func(w *waiter) bool { return errors.Is(w.err(), ErrHeld) })
+			won := slices.DeleteFunc(tries, func(w *waiter) bool { return errors.Is(w.err(), redlock.ErrHeld) })
 			if len(won) != 1 {
 				f.Fatalf("%d of 10 were not told that it is held", len(won))
 			}
@@ -271,10 +271,10 @@ func TestOneOfThoseWhoTryAtOnce(t *testing.T) {
 // both make together ends in a draw. Their TTLs may differ, and so may their addresses for the nodes.
 func TestOneOfTwoThatAreNearToOtherNodes(t *testing.T) {
 	for i := range 60 {
-		take, other := on(fmt.Sprint("job", i/3), (*Locker).TryLock), []time.Duration{ttl, ttl + 100*ms, 2 * ttl}[i%3]
+		take, other := on(fmt.Sprint("job", i/3), (*redlock.Locker).TryLock), []time.Duration{ttl, ttl + 100*ms, 2 * ttl}[i%3]
 		// The last TTL is above the MaxTTL of a.
-		rows(t, modelled(3, WithMaxTTL(ttl+100*ms), every(4*ms)), deadOrHung, func(a *client, away strike) {
-			b := a.client(WithMaxTTL(2*ttl), every(12*ms)) // in place of pauses that differ at random
+		rows(t, modelled(3, redlock.WithMaxTTL(ttl+100*ms), every(4*ms)), deadOrHung, func(a *client, away strike) {
+			b := a.client(redlock.WithMaxTTL(2*ttl), every(12*ms)) // in place of pauses that differ at random
 			b.set(takes(2*ms, 2*ms), 0)
 			b.set(takes(ms, ms), 1)
 			for j, n := range b.links[:i%2*3] {
@@ -282,7 +282,7 @@ func TestOneOfTwoThatAreNearToOtherNodes(t *testing.T) {
 			}
 			a.set(away, 2)
 			b.set(away, 2)
-			first, err := a.ask(take), b.err(take, TTL(other))
+			first, err := a.ask(take), b.err(take, redlock.TTL(other))
 			a.that((first.err() == nil) != (err == nil), "errors %v and %v", first.err(), err)
 		})
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/multilock"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // This file follows the advice in the error of a call that would wait for itself.
@@ -19,7 +19,7 @@ type selfWait struct {
 
 	// nestedAdvice is what the error tells a nested call, and followNestedAdvice does that.
 	nestedAdvice       string
-	followNestedAdvice func(c *client, outer *Lock, inner way) error
+	followNestedAdvice func(c *client, outer *redlock.Lock, inner way) error
 }
 
 var selfWaits = map[string]selfWait{
@@ -33,24 +33,24 @@ var selfWaits = map[string]selfWait{
 	"a set of permits":         {acquiring(2), acquiringBothPermits, "unlock first", afterUnlock},
 }
 
-func readingBeforeAWriter(c *client, ctx context.Context, opts ...LockOption) (*Lock, error) {
+func readingBeforeAWriter(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 	k, err := reading(c, ctx, opts...)
 	begin(func(ctx context.Context) error {
-		return c.Do(ctx, "x", func(context.Context, *Lock) error { return nil })
+		return c.Do(ctx, "x", func(context.Context, *redlock.Lock) error { return nil })
 	})
 	time.Sleep(sec)
 	return k, err
 }
 
-func lockingXAndY(c *client, ctx context.Context, opts ...LockOption) (*Lock, error) {
+func lockingXAndY(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 	return firstMember(multilock.New(c.Locker, "x", "y").Lock(ctx, opts...))
 }
 
-func acquiringBothPermits(c *client, ctx context.Context, opts ...LockOption) (*Lock, error) {
+func acquiringBothPermits(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 	return firstMember(multilock.Permits(c.Semaphore("x", 2), 2).Lock(ctx, opts...))
 }
 
-func firstMember(set *multilock.Lock, err error) (*Lock, error) {
+func firstMember(set *multilock.Lock, err error) (*redlock.Lock, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -58,20 +58,20 @@ func firstMember(set *multilock.Lock, err error) (*Lock, error) {
 	return set.Locks()[0], nil
 }
 
-func withReentrant(c *client, outer *Lock, inner way) error {
-	k, err := inner(c, outer.Context(), Reentrant())
+func withReentrant(c *client, outer *redlock.Lock, inner way) error {
+	k, err := inner(c, outer.Context(), redlock.Reentrant())
 	if err != nil {
 		return err
 	}
 	return k.Unlock(background)
 }
 
-func afterUnlock(c *client, outer *Lock, inner way) error {
+func afterUnlock(c *client, outer *redlock.Lock, inner way) error {
 	c.unlock(outer)
-	return c.get(inner, Wait(sec)).Unlock(background)
+	return c.get(inner, redlock.Wait(sec)).Unlock(background)
 }
 
-func withOnlyY(c *client, outer *Lock, _ way) error {
+func withOnlyY(c *client, outer *redlock.Lock, _ way) error {
 	return multilock.New(c.Locker, "y").Do(outer.Context(), func(context.Context, *multilock.Lock) error { return nil })
 }
 
@@ -79,14 +79,14 @@ func TestGoroutineThatFollowsTheFirstAdviceWaitsForItsTurn(t *testing.T) {
 	rows(t, scripted(3), selfWaits, func(c *client, row selfWait) {
 		request, endRequest := context.WithCancel(background)
 		outer := c.must(row.outer(c, request))
-		err := errOf(row.inner(c, context.WithoutCancel(outer.Context()), Wait(sec)))
-		c.is(err, ErrHeld)
+		err := errOf(row.inner(c, context.WithoutCancel(outer.Context()), redlock.Wait(sec)))
+		c.is(err, redlock.ErrHeld)
 		firstAdvice, _, _ := strings.Cut(fmt.Sprint(err), row.nestedAdvice)
 		c.that(strings.Contains(firstAdvice, "context.WithoutCancel of a context created before the lock"), "error: %v", err)
 
-		followUp := c.queue(func(c *client, _ context.Context, opts ...LockOption) (*Lock, error) {
+		followUp := c.queue(func(c *client, _ context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 			return row.inner(c, context.WithoutCancel(request), opts...)
-		}, Wait(time.Minute))
+		}, redlock.Wait(time.Minute))
 		endRequest()
 		time.Sleep(sec)
 		followUp.still()
@@ -97,7 +97,7 @@ func TestGoroutineThatFollowsTheFirstAdviceWaitsForItsTurn(t *testing.T) {
 func TestNestedCallThatFollowsItsAdviceIsServed(t *testing.T) {
 	rows(t, scripted(3), selfWaits, func(c *client, row selfWait) {
 		outer := c.get(row.outer)
-		c.says(errOf(row.inner(c, outer.Context(), Wait(sec))), "for nested calls only, "+row.nestedAdvice)
+		c.says(errOf(row.inner(c, outer.Context(), redlock.Wait(sec))), "for nested calls only, "+row.nestedAdvice)
 		c.ok(row.followNestedAdvice(c, outer, row.inner))
 	})
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // Package multilock tests what sets do. Here is what only the inside of a Locker or its links can show.
@@ -20,13 +20,13 @@ func TestSetIsLostWithoutTimer(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
 		set, err := multilock.New(c.Locker, "a", "b").Lock(background)
 		c.ok(err)
-		StopTimer(set.Locks()[0])
+		redlock.StopTimer(set.Locks()[0])
 		c.at(valid - 1)
 		c.ok(errors.Join(set.Context().Err(), set.Err()))
 		c.at(valid)
 		c.is(set.Context().Err(), canceled)
-		c.is(set.Err(), ErrLost)
-		c.is(set.Unlock(background), ErrLost)
+		c.is(set.Err(), redlock.ErrLost)
+		c.is(set.Unlock(background), redlock.ErrLost)
 	})
 }
 
@@ -35,7 +35,7 @@ func TestSetLeavesNothing(t *testing.T) {
 	scripted(3).run(t, "given up", func(c *client) {
 		c.distance(10 * ms)
 		for _, at := range steps(60, ms) { // the round is abandoned at every stage
-			if set, err := multilock.New(c.Locker, "a", "b", "c").TryLock(c.ending(at), Meta("m")); err == nil {
+			if set, err := multilock.New(c.Locker, "a", "b", "c").TryLock(c.ending(at), redlock.Meta("m")); err == nil {
 				c.same("locks in the Locker", c.Held(), 3)
 				c.ok(set.Unlock(background))
 			}
@@ -46,26 +46,26 @@ func TestSetLeavesNothing(t *testing.T) {
 		"cut off": func(c *client, set *multilock.Lock) {
 			c.set(hung)
 			time.Sleep(ttl)
-			c.ended(set.Locks()[0], ErrLost)
-			c.ended(set.Locks()[1], ErrLost)
+			c.ended(set.Locks()[0], redlock.ErrLost)
+			c.ended(set.Locks()[1], redlock.ErrLost)
 		},
 		"lost, and unlocked": func(c *client, set *multilock.Lock) {
 			c.seize(ttl)
 			<-set.Context().Done()
 			time.Sleep(100 * ms)
-			c.is(set.Unlock(background), ErrLost)
+			c.is(set.Unlock(background), redlock.ErrLost)
 		},
 		"Close ends a round": func(c *client, _ *multilock.Lock) {
 			c.set(hung)
 			c.start()
 			later(10*ms, func() { _ = c.Close() })
-			c.is(errOf(multilock.New(c.Locker, "a", "b").Lock(background)), ErrClosed)
+			c.is(errOf(multilock.New(c.Locker, "a", "b").Lock(background)), redlock.ErrClosed)
 			c.took(10 * ms)
 		},
 	}, func(c *client, end func(*client, *multilock.Lock)) {
 		set, err := multilock.New(c.Locker, "x", "y").TryLock(background)
 		c.ok(err)
-		c.is(errOf(multilock.New(c.Locker, "x", "y").TryLock(background)), ErrHeld)
+		c.is(errOf(multilock.New(c.Locker, "x", "y").TryLock(background)), redlock.ErrHeld)
 		time.Sleep(sec)
 		end(c, set)
 		c.clean()
@@ -76,7 +76,7 @@ func TestSetLeavesNothing(t *testing.T) {
 // nor stands in its way, and leads to the lock in which they were taken.
 func TestPermitsAreNoLock(t *testing.T) {
 	each(t, modelled(3), []int{1, 2}, func(a *client, n int) {
-		within := func(ctx context.Context, s *Semaphore) context.Context {
+		within := func(ctx context.Context, s *redlock.Semaphore) context.Context {
 			if n == 1 {
 				return a.must(s.Acquire(ctx)).Context()
 			}
@@ -85,15 +85,15 @@ func TestPermitsAreNoLock(t *testing.T) {
 			return set.Context()
 		}
 		b, ctx := a.client(), within(background, a.Semaphore("x", 3))
-		for _, opt := range []LockOption{nil, Reentrant()} {
+		for _, opt := range []redlock.LockOption{nil, redlock.Reentrant()} {
 			a.unlock(a.must(trying(a, ctx, opt)))
 			held := b.hold()
-			a.is(errOf(trying(a, ctx, opt)), ErrHeld)
-			a.is(errOf(tryReading(a, ctx, opt)), ErrHeld)
+			a.is(errOf(trying(a, ctx, opt)), redlock.ErrHeld)
+			a.is(errOf(tryReading(a, ctx, opt)), redlock.ErrHeld)
 			b.unlock(held)
 		}
 		outer := b.get(trying)
-		inner := b.must(trying(b, within(outer.Context(), b.Semaphore("x", 5)), Reentrant()))
+		inner := b.must(trying(b, within(outer.Context(), b.Semaphore("x", 5)), redlock.Reentrant()))
 		b.same("value of the inner lock", inner.Value(), outer.Value())
 	})
 }
@@ -110,16 +110,16 @@ func TestPermitsOneByOne(t *testing.T) {
 		for _, c := range []*client{f, f.client(), f.client(), f.client()} {
 			wg.Go(func() {
 				for range 10 {
-					both, err := multilock.Permits(c.Semaphore("x", 2), 2).Lock(background, Wait(time.Minute))
+					both, err := multilock.Permits(c.Semaphore("x", 2), 2).Lock(background, redlock.Wait(time.Minute))
 					c.ok(err)
 					time.Sleep(20 * ms)
 					c.ok(both.Unlock(background))
 				}
 				time.Sleep(sec)
 				held := map[uint64]bool{}
-				for _, e := range c.events(AcquireEnded, ReleaseEnded, LockLost) {
-					c.that(held[e.ID] || e.Kind == AcquireEnded, "an end of a lock that was not acquired: %+v", e)
-					held[e.ID] = e.Kind == AcquireEnded && e.Err == nil
+				for _, e := range c.events(redlock.AcquireEnded, redlock.ReleaseEnded, redlock.LockLost) {
+					c.that(held[e.ID] || e.Kind == redlock.AcquireEnded, "an end of a lock that was not acquired: %+v", e)
+					held[e.ID] = e.Kind == redlock.AcquireEnded && e.Err == nil
 				}
 			})
 		}
@@ -139,13 +139,13 @@ func TestJoinKeepsItsWait(t *testing.T) {
 		},
 		"a crowd is at its gate": func(b *client) func() []time.Time {
 			b.set(takes(100*ms, 100*ms))
-			return b.throng(2000, b.briefly(Wait(0)))
+			return b.throng(2000, b.briefly(redlock.Wait(0)))
 		},
 	}, func(a *client, occupy func(*client) func() []time.Time) {
 		b := modelled(3, unobserved).build(a.T)
 		defer occupy(b)()
 		a.start()
-		a.is(errOf(multilock.Join(multilock.On(a.Locker, "a"), multilock.On(b.Locker, "b")).Lock(background, Wait(50*ms))), ErrNoQuorum)
+		a.is(errOf(multilock.Join(multilock.On(a.Locker, "a"), multilock.On(b.Locker, "b")).Lock(background, redlock.Wait(50*ms))), redlock.ErrNoQuorum)
 		a.took(50 * ms)
 		a.clean()
 	})

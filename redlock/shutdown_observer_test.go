@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // The observer runs on the goroutine that must release the key of its attempt.
@@ -14,8 +14,8 @@ func TestObserverMayCallCloseDuringAnAttempt(t *testing.T) {
 	modelled(3).play(t, func(f *client) {
 		var c *client
 		var closeErr error
-		c = f.client(WithObserver(func(_ context.Context, e Event) {
-			if e.Kind == TokenWrittenBack {
+		c = f.client(redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			if e.Kind == redlock.TokenWrittenBack {
 				closeErr = c.Close()
 				c.empty()
 			}
@@ -23,7 +23,7 @@ func TestObserverMayCallCloseDuringAnAttempt(t *testing.T) {
 		c.masters[0].outrun(time.Hour)
 		_ = c.err(trying)
 		c.ok(closeErr)
-		c.is(c.err(trying), ErrClosed)
+		c.is(c.err(trying), redlock.ErrClosed)
 	})
 }
 
@@ -33,8 +33,8 @@ func TestObserverMayCallShutdownDuringAnOutage(t *testing.T) {
 		var c *client
 		var once sync.Once
 		shutDown := make(chan error, 1)
-		c = f.plain(WithNodeTimeout(nodeTimeout), WithObserver(func(_ context.Context, e Event) {
-			if e.Kind == RenewEnded && e.Err != nil {
+		c = f.plain(redlock.WithNodeTimeout(nodeTimeout), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			if e.Kind == redlock.RenewEnded && e.Err != nil {
 				once.Do(func() { shutDown <- c.Shutdown(c.ending(time.Minute)) })
 			}
 		}))
@@ -49,7 +49,7 @@ func TestObserverMayCallShutdownDuringAnOutage(t *testing.T) {
 		time.AfterFunc(20*sec, only.Mend)
 		c.ok(<-shutDown)
 		c.within(20*sec, 25*sec)
-		c.is(unlocked(), ErrNoQuorum)
+		c.is(unlocked(), redlock.ErrNoQuorum)
 		c.noneTaken("x")
 	})
 }

@@ -11,17 +11,17 @@ import (
 
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-var forAnHour = Lease(time.Hour)
+var forAnHour = redlock.Lease(time.Hour)
 
 // unreleased fails unless err is an UnreleasedError with exactly these names.
 func (f *fleet) unreleased(err error, names ...string) {
 	f.Helper()
-	unreleased, ok := errors.AsType[*UnreleasedError](err)
-	if !ok || !errors.Is(err, ErrUnreleased) {
+	unreleased, ok := errors.AsType[*redlock.UnreleasedError](err)
+	if !ok || !errors.Is(err, redlock.ErrUnreleased) {
 		f.Fatalf("error %v, want an UnreleasedError", err)
 	}
 	f.same("unreleased names", unreleased.Names, names)
@@ -40,7 +40,7 @@ func (f *fleet) strikeNodes(fault func(*redlocktest.Node), which ...int) {
 }
 
 // holdAtOnce takes the names "many/0" and so on.
-func (c *client) holdAtOnce(count int, opts ...LockOption) {
+func (c *client) holdAtOnce(count int, opts ...redlock.LockOption) {
 	var calls sync.WaitGroup
 	for i := range count {
 		calls.Go(func() { c.must(c.Lock(background, fmt.Sprint("many/", i), opts...)) })
@@ -98,21 +98,21 @@ func TestCloseGoesOnWhileANodeAnswers(t *testing.T) {
 func TestShutdownBesideADeadMinority(t *testing.T) {
 	rows(t, scripted(3), map[string]func(*redlocktest.Node){"cut off": (*redlocktest.Node).Cut, "killed": (*redlocktest.Node).Kill},
 		func(f *client, fault func(*redlocktest.Node)) {
-			c := f.plain(WithNodeNames("a", "b", "c"))
+			c := f.plain(redlock.WithNodeNames("a", "b", "c"))
 			c.must(c.Lock(background, "short"))
 			c.hold(forAnHour)
 			c.strikeNodes(fault, 2)
 			c.ok(c.Shutdown(background))
 			c.within(0, nodeTimeout)
-			c.same("reports", len(c.events(ReleaseAbandoned)), 1)
-			c.same("node", c.last(ReleaseAbandoned).Node, "c")
-			c.unreleased(c.last(ReleaseAbandoned).Err, "x")
+			c.same("reports", len(c.events(redlock.ReleaseAbandoned)), 1)
+			c.same("node", c.last(redlock.ReleaseAbandoned).Node, "c")
+			c.unreleased(c.last(redlock.ReleaseAbandoned).Err, "x")
 		})
 }
 
 func TestCloseNamesTheLongLocksThatStayTaken(t *testing.T) {
 	scripted(3).play(t, func(f *client) {
-		c := f.plain(WithKeyPrefix("app:"), WithNodeNames("node1", "node2", "node3"))
+		c := f.plain(redlock.WithKeyPrefix("app:"), redlock.WithNodeNames("node1", "node2", "node3"))
 		c.must(c.Lock(background, "short"))
 		c.must(c.Semaphore("pool", 1).Acquire(background, forAnHour))
 		c.must(c.RLock(background, "read", forAnHour))
@@ -139,7 +139,7 @@ func TestShutdownWaitsThroughAnOutage(t *testing.T) {
 			cut(c)
 		},
 		"the release of a Do has failed": func(c *client) {
-			c.ok(c.Do(background, "x", func(context.Context, *Lock) error {
+			c.ok(c.Do(background, "x", func(context.Context, *redlock.Lock) error {
 				time.Sleep(20 * ms)
 				cut(c)
 				return nil
@@ -194,12 +194,12 @@ func TestShutdown(t *testing.T) {
 	})
 	modelled(3).run(t, "owes nothing to nodes that have rejected the attempt", func(c *client) {
 		c.set(broken(errOwn))
-		c.is(c.err(trying), ErrNoQuorum)
+		c.is(c.err(trying), redlock.ErrNoQuorum)
 		c.ok(c.Shutdown(background))
 	})
 	modelled(3).run(t, "owes nothing for Ready", func(c *client) {
 		c.set(mute)
-		c.is(c.Ready(background), ErrNoQuorum)
+		c.is(c.Ready(background), redlock.ErrNoQuorum)
 		c.start()
 		c.ok(c.Shutdown(background))
 		c.within(0, nodeTimeout)
@@ -217,7 +217,7 @@ func TestShutdown(t *testing.T) {
 		c.ok(patient())
 	})
 	modelled(3).run(t, "leaves only the rest of a MinHold", func(c *client) {
-		c.hold(MinHold(8 * sec))
+		c.hold(redlock.MinHold(8 * sec))
 		c.set(faulty(errOwn))
 		c.setAfter(5*sec, well)
 		c.ok(c.Shutdown(background))
@@ -231,10 +231,10 @@ func TestCloseDuringAnOutageOwesNothing(t *testing.T) {
 		c := f.plain()
 		k := c.hold(forAnHour)
 		c.embedded.Node(0).Cut()
-		c.is(k.Unlock(background), ErrNoQuorum)
+		c.is(k.Unlock(background), redlock.ErrNoQuorum)
 		c.embedded.Node(0).Mend()
 		time.Sleep(5 * sec)
-		c.is(k.Unlock(background), ErrReleased)
+		c.is(k.Unlock(background), redlock.ErrReleased)
 		c.embedded.Node(0).Cut()
 		c.ok(c.Close())
 	})
@@ -242,18 +242,18 @@ func TestCloseDuringAnOutageOwesNothing(t *testing.T) {
 		c := f.plain()
 		c.embedded.Node(0).Kill()
 		time.Sleep(5 * sec)
-		c.is(c.err(trying, forAnHour), ErrNoQuorum)
+		c.is(c.err(trying, forAnHour), redlock.ErrNoQuorum)
 		c.ok(c.Close())
-		c.same("reports", c.events(ReleaseAbandoned), "[]")
+		c.same("reports", c.events(redlock.ReleaseAbandoned), "[]")
 	})
 }
 
 // The events come from the caller, from the goroutine of the node, from a catch-up, and from the shutdown itself.
 func TestObserverMayCallClose(t *testing.T) {
-	each(t, scripted(1), []EventKind{AcquireEnded, RenewEnded, NodeSettled, ReleaseEnded, NodeRemoved}, func(f *client, kind EventKind) {
-		var closer atomic.Pointer[Locker]
+	each(t, scripted(1), []redlock.EventKind{redlock.AcquireEnded, redlock.RenewEnded, redlock.NodeSettled, redlock.ReleaseEnded, redlock.NodeRemoved}, func(f *client, kind redlock.EventKind) {
+		var closer atomic.Pointer[redlock.Locker]
 		closed := make(chan error, 10)
-		c := f.plain(WithObserver(func(_ context.Context, e Event) {
+		c := f.plain(redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 			if l := closer.Load(); l != nil && e.Kind == kind {
 				closed <- l.Close()
 			}
@@ -261,9 +261,9 @@ func TestObserverMayCallClose(t *testing.T) {
 		c.hold(forAnHour)
 		closer.Store(c.Locker)
 		switch kind {
-		case AcquireEnded, RenewEnded:
+		case redlock.AcquireEnded, redlock.RenewEnded:
 			c.must(c.Lock(background, "renewed"))
-		case NodeSettled:
+		case redlock.NodeSettled:
 			c.ok(c.embedded.Node(0).RestartEmpty())
 		default:
 			c.ok(c.Close())
@@ -274,7 +274,7 @@ func TestObserverMayCallClose(t *testing.T) {
 }
 
 func TestUnreleasedErrorShowsAFewNames(t *testing.T) {
-	err := &UnreleasedError{Names: []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"}, Err: errOwn}
+	err := &redlock.UnreleasedError{Names: []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"}, Err: errOwn}
 	const want = `redlock: not released: ["a" "b" "c" "d" "e" "f" "g" "h" "i" "j"] and 2 more: the caller's own reason`
 	if err.Error() != want {
 		t.Errorf("the text is %s, want %s", err, want)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // dice gives random numbers to many goroutines.
@@ -50,7 +50,7 @@ type hold struct {
 }
 
 // compete has c take the lock n times, and call use with it.
-func (s *storm) compete(c *client, n int, take way, use func(k *Lock)) {
+func (s *storm) compete(c *client, n int, take way, use func(k *redlock.Lock)) {
 	s.turns.Go(func() {
 		for range n {
 			asked := time.Now()
@@ -143,12 +143,12 @@ func rough(t *testing.T, seed uint64, take way, permits int, restarts bool) (mos
 			}
 		}
 		for who := range time.Duration(6) {
-			c := f.client(WithTTL(ttl), WithNodeTimeout(20*ms), WithRetry(func(int) time.Duration { return s.upTo(10 * ms) }), unobserved)
+			c := f.client(redlock.WithTTL(ttl), redlock.WithNodeTimeout(20*ms), redlock.WithRetry(func(int) time.Duration { return s.upTo(10 * ms) }), unobserved)
 			c.set(s.roughen([]float64{0, 0.05, 0.2}[seed%3]))
 			if restarts {
 				c.Saw(uint64(time.Now().Add(who * 9 * sec).UnixMicro()))
 			}
-			s.compete(c, 15, take.with(Wait(20*ttl)), func(k *Lock) {
+			s.compete(c, 15, take.with(redlock.Wait(20*ttl)), func(k *redlock.Lock) {
 				if time.Sleep(s.upTo(10 * ms)); s.chance(0.3) {
 					_ = k.Extend(background)
 					time.Sleep(s.upTo(10 * ms))
@@ -206,13 +206,13 @@ func TestNeverMoreThanPermitsWithQueues(t *testing.T) {
 	for permits := 1; permits <= 3; permits++ {
 		scripted(5-permits%2*2).run(t, fmt.Sprint(permits), func(f *client) {
 			s := &storm{dice: newDice(uint64(permits)), f: f.fleet}
-			take := func(c *client, _ context.Context, opts ...LockOption) (*Lock, error) {
+			take := func(c *client, _ context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 				patience := time.Minute
 				if s.chance(0.3) {
 					patience = s.upTo(2 * sec)
 				}
 				if s.chance(0.5) {
-					opts = append(opts, Fair())
+					opts = append(opts, redlock.Fair())
 				}
 				k, err := acquiring(permits)(c, c.ending(patience), opts...)
 				c.that(err == nil || errors.Is(err, expired), "Acquire: %v", err)
@@ -228,7 +228,7 @@ func TestNeverMoreThanPermitsWithQueues(t *testing.T) {
 						time.AfterFunc(s.upTo(2*sec), deliver)
 					}
 				}))
-				s.compete(c, 15, take, func(*Lock) { time.Sleep(s.upTo(sec)) })
+				s.compete(c, 15, take, func(*redlock.Lock) { time.Sleep(s.upTo(sec)) })
 			}
 			s.rage(2*ttl+s.upTo(sec), func(i int) { f.ok(f.embedded.Node(i).RestartEmpty()) })
 			s.judge(permits)
@@ -243,20 +243,20 @@ func TestTokensRise(t *testing.T) {
 	modelled(5).play(t, func(f *client) {
 		s := &storm{dice: newDice(10), f: f.fleet}
 		for range 16 {
-			c := f.client(WithTTL(sec))
+			c := f.client(redlock.WithTTL(sec))
 			c.set(s.roughen(0))
-			s.compete(c, 500, func(c *client, ctx context.Context, _ ...LockOption) (*Lock, error) {
+			s.compete(c, 500, func(c *client, ctx context.Context, _ ...redlock.LockOption) (*redlock.Lock, error) {
 				if time.Sleep(s.upTo(200 * ms)); s.chance(0.02) {
 					c.Saw(uint64(time.Now().Add(s.upTo(20 * sec)).UnixMicro()))
 				}
 				return trying(c, ctx)
-			}, func(*Lock) {})
+			}, func(*redlock.Lock) {})
 		}
 		s.rage(3*sec, func(i int) { f.masters[i].wipe(sec, s.chance(0.5)) })
 		s.judge(1)
 		written, settled := 0, 0
 		for _, c := range f.clients {
-			written, settled = written+len(c.events(TokenWrittenBack)), settled+len(c.events(NodeSettled))
+			written, settled = written+len(c.events(redlock.TokenWrittenBack)), settled+len(c.events(redlock.NodeSettled))
 		}
 		f.that(len(s.holds) > 2000 && written > 50 && settled >= 5, "%d locks, %d written back, %d nodes settled", len(s.holds), written, settled)
 	})

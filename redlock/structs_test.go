@@ -11,20 +11,20 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/multilock"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 func TestNilLockerAndSemaphoreInASet(t *testing.T) {
 	f := &fleet{T: t}
-	f.is(errOf(multilock.New(nil, "x").TryLock(background)), ErrConfig)
-	f.is(errOf(multilock.Permits(nil, 1).TryLock(background)), ErrConfig)
+	f.is(errOf(multilock.New(nil, "x").TryLock(background)), redlock.ErrConfig)
+	f.is(errOf(multilock.Permits(nil, 1).TryLock(background)), redlock.ErrConfig)
 }
 
 // A zero Locker or Semaphore cannot take locks, but a program may assign to it later.
 func TestZeroLockerAndSemaphoreCanBeAssigned(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
-		var locker Locker
-		var semaphore Semaphore
+		var locker redlock.Locker
+		var semaphore redlock.Semaphore
 		names := multilock.New(&locker, "x", "y")
 		permits := multilock.Permits(&semaphore, 2)
 		copyLocker(&locker, c.Locker)
@@ -38,30 +38,30 @@ func TestZeroLockerAndSemaphoreCanBeAssigned(t *testing.T) {
 }
 
 // copyLocker uses reflection, because go vet reports a plain assignment.
-func copyLocker(to, from *Locker) {
+func copyLocker(to, from *redlock.Locker) {
 	reflect.ValueOf(to).Elem().Set(reflect.ValueOf(from).Elem())
 }
 
 func TestFailedCallsReturnNil(t *testing.T) {
 	scripted(3).play(t, func(c *client) {
 		k, err := c.TryLock(background, "")
-		c.is(err, ErrConfig)
+		c.is(err, redlock.ErrConfig)
 		c.that(k == nil, "TryLock has returned a Lock with its error")
 
 		clients := c.unclosed().programs
-		locker, err := New([]redis.UniversalClient{clients[0], clients[0], clients[1]})
-		c.is(err, ErrDuplicateNode)
+		locker, err := redlock.New([]redis.UniversalClient{clients[0], clients[0], clients[1]})
+		c.is(err, redlock.ErrDuplicateNode)
 		c.that(locker == nil, "New has returned a Locker with its error")
 	})
 }
 
 func TestComparisons(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
-		c.that(!reflect.TypeFor[Locker]().Comparable(), "Lockers are comparable")
-		c.that(!reflect.TypeFor[Lock]().Comparable(), "Locks are comparable")
+		c.that(!reflect.TypeFor[redlock.Locker]().Comparable(), "Lockers are comparable")
+		c.that(!reflect.TypeFor[redlock.Lock]().Comparable(), "Locks are comparable")
 		semaphore := *c.Semaphore("s", 2)
 		c.that(semaphore == *c.Semaphore("s", 2), "equal Semaphores differ")
-		c.that(semaphore != Semaphore{}, "a Semaphore equals the zero value")
+		c.that(semaphore != redlock.Semaphore{}, "a Semaphore equals the zero value")
 	})
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // This file tests how long a try stays in a tie that does not end.
@@ -16,7 +16,7 @@ func TestTieThatNeverEndsIsGivenUp(t *testing.T) {
 	rows(t, modelled(3), tries, func(direct *client, try tryKind) {
 		c := inEndlessTie(direct)
 		err := errOf(try(c, "job"))
-		c.is(err, ErrNoQuorum)
+		c.is(err, redlock.ErrNoQuorum)
 		c.says(err, "split the vote")
 		c.within(2*nodeTimeout, 3*nodeTimeout)
 		c.clean()
@@ -27,7 +27,7 @@ func TestWaitForNodesOutlastsATie(t *testing.T) {
 	modelled(3).play(t, func(direct *client) {
 		c := inEndlessTie(direct)
 		direct.setAfter(2*sec, well, 2)
-		c.done(c.get(trying, WaitForNodes(time.Minute)))
+		c.done(c.get(trying, redlock.WaitForNodes(time.Minute)))
 	})
 }
 
@@ -37,8 +37,8 @@ func TestJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 		c := inEndlessTie(direct)
 		direct.set(well, 2)
 		direct.set(faulty(node.ErrQuarantine), 2)
-		err := c.err(trying, WaitForNodes(time.Minute), MinHold(2*sec))
-		c.is(err, ErrNoQuorum)
+		err := c.err(trying, redlock.WaitForNodes(time.Minute), redlock.MinHold(2*sec))
+		c.is(err, redlock.ErrNoQuorum)
 		c.says(err, "vote was split")
 		c.within(sec, sec+250*ms)
 	})
@@ -52,7 +52,7 @@ func TestJoinedJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 		direct.setAfter(800*ms, well, 1)
 		direct.setAfter(sec+50*ms, well, 2)
 		joined := multilock.Join(multilock.On(c.Locker, "a"), multilock.On(direct.Locker, "b"))
-		c.is(errOf(joined.TryLock(background, WaitForNodes(time.Minute), MinHold(2*sec))), ErrNoQuorum)
+		c.is(errOf(joined.TryLock(background, redlock.WaitForNodes(time.Minute), redlock.MinHold(2*sec))), redlock.ErrNoQuorum)
 	})
 }
 
@@ -60,7 +60,7 @@ func TestTryWithoutAVoteLeavesTheTieToItsRivals(t *testing.T) {
 	modelled(3).play(t, func(direct *client) {
 		c := inEndlessTie(direct)
 		c.seize(ttl, 1)
-		c.is(c.err(trying), ErrHeld)
+		c.is(c.err(trying), redlock.ErrHeld)
 		c.same("rounds", direct.count(node.Acquire, 1), 1)
 	})
 }
@@ -71,7 +71,7 @@ func TestTryWhoseVoteIsLateStaysInATieForFiveRounds(t *testing.T) {
 		c := inEndlessTie(direct)
 		direct.set(takes(ms, 3*nodeTimeout), 1)
 		direct.set(func(w *weather) { w.timeout = sec }, 1)
-		c.is(c.err(trying, Wait(ms)), ErrNoQuorum)
+		c.is(c.err(trying, redlock.Wait(ms)), redlock.ErrNoQuorum)
 		c.same("rounds", direct.count(node.Acquire, 1), 5)
 	})
 }
@@ -81,7 +81,7 @@ func TestTryThatLacksVotesBesideARivalAsksOnceMoreWithinItsWait(t *testing.T) {
 		modelled(3).play(t, func(direct *client) {
 			c := inEndlessTie(direct)
 			direct.set(hung, 1)
-			c.is(c.err(trying, Wait(wait)), ErrNoQuorum)
+			c.is(c.err(trying, redlock.Wait(wait)), redlock.ErrNoQuorum)
 			c.same("rounds", direct.count(node.Acquire, 1), rounds)
 		})
 	}

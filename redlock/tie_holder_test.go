@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // This file tests how a try tells the key of a holder from that of a rival in a tie.
@@ -19,7 +19,7 @@ func TestTryOnAHeldLockCostsOneRoundTrip(t *testing.T) {
 		a.ok(err)
 		time.Sleep(20 * ms)
 		b.start()
-		b.is(errOf(r.second(b, "job")), ErrHeld)
+		b.is(errOf(r.second(b, "job")), redlock.ErrHeld)
 		b.took(time.Duration(1+r.freeParts) * 4 * ms)
 		b.same("requests", b.asked(node.Acquire)+b.asked(node.AcquireAll)+b.asked(node.Slots), 1+r.freeParts)
 		a.ok(held.Unlock(background))
@@ -30,7 +30,7 @@ func TestContextThatEndsInATieDoesNotReportAHolder(t *testing.T) {
 	moments := map[string]time.Duration{"in the roll-back": 5 * ms, "in a pause": 50 * ms}
 	rows(t, modelled(3), moments, func(direct *client, d time.Duration) {
 		c := inEndlessTie(direct)
-		c.is(errOf(trying(c, c.ending(d))), expired, ErrNoQuorum)
+		c.is(errOf(trying(c, c.ending(d))), expired, redlock.ErrNoQuorum)
 	})
 }
 
@@ -38,8 +38,8 @@ func TestKeyOfARivalIsNoHolderIfTooFewNodesVote(t *testing.T) {
 	modelled(3).play(t, func(direct *client) {
 		c := inEndlessTie(direct)
 		direct.set(hung, 1)
-		err := c.err(trying, Wait(ms))
-		c.is(err, ErrNoQuorum)
+		err := c.err(trying, redlock.Wait(ms))
+		c.is(err, redlock.ErrNoQuorum)
 		c.blames(err, 1, 2)
 	})
 }
@@ -49,7 +49,7 @@ func TestKeyThatOutlastsARoundIsAHolder(t *testing.T) {
 	each(t, modelled(3), []int{0, 1}, func(c *client, i int) {
 		c.set(dead, 2)
 		c.seize(ttl, i)
-		c.is(c.err(trying, TTL(ttl/2), WaitForNodes(time.Minute)), ErrHeld)
+		c.is(c.err(trying, redlock.TTL(ttl/2), redlock.WaitForNodes(time.Minute)), redlock.ErrHeld)
 		c.within(nodeTimeout, 2*nodeTimeout)
 	})
 }
@@ -70,7 +70,7 @@ func TestSetNamesTheHeldLockAfterWhatLookedLikeATie(t *testing.T) {
 			c.set(dead, 2)
 			c.servers[i].put("jobb", stranger, ttl)
 			err := errOf(trySet("a", "b")(c, "job"))
-			c.is(err, ErrHeld)
+			c.is(err, redlock.ErrHeld)
 			c.says(err, `["jobb"]`)
 			c.clean()
 			c.del("jobb")

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // This file tests that exactly one of several tries wins when they split the votes.
@@ -117,7 +117,7 @@ func TestOneOfManyTriesForSetsOrPermitsWins(t *testing.T) {
 				try := func(context.Context) error { return errOf(kinds[i%len(kinds)](c, job)) }
 				tries = append(tries, beginAfter(dice.upTo(4*ms), try))
 			}
-			won := slices.DeleteFunc(tries, func(result func() error) bool { return errors.Is(result(), ErrHeld) })
+			won := slices.DeleteFunc(tries, func(result func() error) bool { return errors.Is(result(), redlock.ErrHeld) })
 			f.same(job+": tries that were not told that it is held", len(won), 1)
 		}
 	})

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/test/scenario"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // This file reads the actions of a scene that are not calls of the API. Each read function reads all words of its
@@ -159,7 +159,7 @@ func (s *stage) readClientAction(step *scenario.Step, caller string) func() {
 		return func() { c.Saw(uint64(time.Now().Add(ahead).UnixMicro())) }
 	case "stops-timers":
 		k := s.handleOf(step, caller)
-		return func() { StopTimer(k) }
+		return func() { redlock.StopTimer(k) }
 	case "exits":
 		if s.embedded == nil {
 			step.Fatalf("only servers have connections")

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/scenario"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // This file reads and makes the calls of the API in a scene.
@@ -104,7 +104,7 @@ func (s *stage) readContext(step *scenario.Step) func() context.Context {
 }
 
 // handleOf returns the last lock of a caller, which is nil if the caller has only tried to acquire one.
-func (s *stage) handleOf(step *scenario.Step, caller string) *Lock {
+func (s *stage) handleOf(step *scenario.Step, caller string) *redlock.Lock {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k, ok := s.handles[caller]
@@ -121,14 +121,14 @@ func (s *stage) readAcquisition(step *scenario.Step, caller, method string) apiC
 		return nil
 	}
 	reentrant := step.Flag("Reentrant")
-	opts := readOptions(step, map[string]func() LockOption{"Fair": Fair}, map[string]func(time.Duration) LockOption{
-		"Lease": Lease, "TTL": TTL, "MaxHold": MaxHold, "MinHold": MinHold, "Wait": Wait,
+	opts := readOptions(step, map[string]func() redlock.LockOption{"Fair": redlock.Fair}, map[string]func(time.Duration) redlock.LockOption{
+		"Lease": redlock.Lease, "TTL": redlock.TTL, "MaxHold": redlock.MaxHold, "MinHold": redlock.MinHold, "Wait": redlock.Wait,
 	})
 	if reentrant {
-		opts = append(opts, Reentrant())
+		opts = append(opts, redlock.Reentrant())
 	}
 	if meta, ok := step.Option("Meta"); ok {
-		opts = append(opts, Meta(meta))
+		opts = append(opts, redlock.Meta(meta))
 	}
 	c := s.lockerOf(caller)
 	s.mu.Lock()
@@ -152,13 +152,13 @@ func (s *stage) readAcquisition(step *scenario.Step, caller, method string) apiC
 func (s *stage) readAcquireMethod(step *scenario.Step, method string) way {
 	switch method {
 	case "Lock":
-		return on(step.StringOption("name", "x"), (*Locker).Lock)
+		return on(step.StringOption("name", "x"), (*redlock.Locker).Lock)
 	case "TryLock":
-		return on(step.StringOption("name", "x"), (*Locker).TryLock)
+		return on(step.StringOption("name", "x"), (*redlock.Locker).TryLock)
 	case "RLock":
-		return on(step.StringOption("name", "x"), (*Locker).RLock)
+		return on(step.StringOption("name", "x"), (*redlock.Locker).RLock)
 	case "TryRLock":
-		return on(step.StringOption("name", "x"), (*Locker).TryRLock)
+		return on(step.StringOption("name", "x"), (*redlock.Locker).TryRLock)
 	case "Acquire":
 		return acquiring(step.IntOption("permits", 1))
 	case "TryAcquire":
@@ -236,12 +236,12 @@ func (s *stage) readHandleCall(step *scenario.Step, caller, method string) apiCa
 }
 
 // track makes a new lock the caller's handle, and arranges for its loss to be logged.
-func (s *stage) track(caller string, k *Lock) {
+func (s *stage) track(caller string, k *redlock.Lock) {
 	s.must(k, nil)
 	loss := s.beginResult(caller, "lost")
 	context.AfterFunc(k.Context(), func() {
 		s.ended(k, context.Cause(k.Context()))
-		if k.Err() == ErrLost {
+		if k.Err() == redlock.ErrLost {
 			s.endResult(loss, callResult{err: k.Reason()})
 			s.log(logEntry{rank: rankBackground, who: caller, text: "lost: " + describeError(k.Reason())})
 		}
@@ -252,7 +252,7 @@ func (s *stage) track(caller string, k *Lock) {
 }
 
 // checkTokenRises fails the scene unless the token of a new lock exceeds that of the last writer (R10, R15).
-func (s *stage) checkTokenRises(caller string, k *Lock) {
+func (s *stage) checkTokenRises(caller string, k *redlock.Lock) {
 	if k.Token() == 0 {
 		return
 	}
@@ -266,7 +266,7 @@ func (s *stage) checkTokenRises(caller string, k *Lock) {
 }
 
 // lockResult returns the result of a call, with the validity and the token of the lock if the lock is held.
-func (s *stage) lockResult(k *Lock, err error) callResult {
+func (s *stage) lockResult(k *redlock.Lock, err error) callResult {
 	if k.Err() != nil {
 		return callResult{err: err}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/scenario"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // This file logs what happens in a scene, and turns the log into the lines that the scene records.
@@ -47,7 +47,7 @@ type logEntry struct {
 	nodes []int
 	text  string
 	// event is set if the entry is an event.
-	event Event
+	event redlock.Event
 }
 
 // requestTopics has the names of the requests that a scene can show and count.
@@ -167,7 +167,7 @@ func describeError(err error) string {
 }
 
 // logEvent logs an Event with each field that is set.
-func (s *stage) logEvent(ctx context.Context, client string, e Event) {
+func (s *stage) logEvent(ctx context.Context, client string, e redlock.Event) {
 	s.auditEvent(e)
 	s.mu.Lock()
 	s.firstEventID = cmp.Or(s.firstEventID, e.ID)
@@ -225,7 +225,7 @@ func (s *stage) describeKeys(detail string) string {
 }
 
 // describeState returns the text of a State, in which a value is replaced by the caller that has the value.
-func (s *stage) describeState(state State) string {
+func (s *stage) describeState(state redlock.State) string {
 	text := fmt.Sprintf("%+v", state)
 	s.mu.Lock()
 	defer s.mu.Unlock()

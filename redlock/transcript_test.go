@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/test/scenario"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // TestTranscripts plays the scenes in testdata, whose README lists the verbs.
@@ -26,7 +26,7 @@ func TestWaitingTranscripts(t *testing.T) {
 // playScene plays one variant of a scene in simulated time.
 func playScene(t *testing.T, script *scenario.Script) {
 	var nodes setup
-	var opts []Option
+	var opts []redlock.Option
 	var racy bool
 	script.Settings(t, func(step *scenario.Step) {
 		if nodes.n > 0 {
@@ -48,27 +48,27 @@ func playScene(t *testing.T, script *scenario.Script) {
 }
 
 // readSetting reads a line such as "on 5 models WithTTL=1s", and returns the nodes and the options of all Lockers.
-func readSetting(step *scenario.Step) (setup, []Option) {
+func readSetting(step *scenario.Step) (setup, []redlock.Option) {
 	nodes := setup{n: step.Int()}
 	if nodes.n < 1 {
 		step.Fatalf("a scene needs a node")
 	}
 	nodes.scripts = step.OneOf("models", "servers") == "servers"
 	opts := readOptions(step,
-		map[string]func() Option{
-			"WithEarlyUnlock": WithEarlyUnlock, "WithRevocation": WithRevocation,
-			"WithoutFencing": WithoutFencing, "WithoutRestartGuard": WithoutRestartGuard,
+		map[string]func() redlock.Option{
+			"WithEarlyUnlock": redlock.WithEarlyUnlock, "WithRevocation": redlock.WithRevocation,
+			"WithoutFencing": redlock.WithoutFencing, "WithoutRestartGuard": redlock.WithoutRestartGuard,
 		},
-		map[string]func(time.Duration) Option{
-			"WithTTL": WithTTL, "WithMaxTTL": WithMaxTTL, "WithNodeTimeout": WithNodeTimeout,
+		map[string]func(time.Duration) redlock.Option{
+			"WithTTL": redlock.WithTTL, "WithMaxTTL": redlock.WithMaxTTL, "WithNodeTimeout": redlock.WithNodeTimeout,
 		})
 	if drift, ok := step.Option("WithDrift"); ok {
-		opts = append(opts, WithDrift(step.ParseFloat(drift)))
+		opts = append(opts, redlock.WithDrift(step.ParseFloat(drift)))
 	}
 	pause := step.StringOption("WithRetry", "10ms")
 	if pause == "growing" {
 		growing := func(attempt int) time.Duration { return time.Duration(attempt) * 100 * ms }
-		return nodes, append(opts, WithRetry(growing))
+		return nodes, append(opts, redlock.WithRetry(growing))
 	}
 	return nodes, append(opts, every(step.ParseDuration(pause)))
 }
@@ -94,7 +94,7 @@ func readOptions[T any](step *scenario.Step, flags map[string]func() T, timed ma
 type stage struct {
 	*fleet
 	// opts are the options of every Locker in the scene.
-	opts []Option
+	opts []redlock.Option
 	// racy is true if the scheduler or a random choice decides some times in the scene. The scene then records
 	// nothing, and relies on its want lines.
 	racy bool
@@ -108,7 +108,7 @@ type stage struct {
 	mu sync.Mutex
 	// handles has the last lock that each caller, such as "a2", has acquired. The value is nil if the caller has
 	// only tried to acquire one.
-	handles map[string]*Lock
+	handles map[string]*redlock.Lock
 	// results has the result of the last call that each caller has begun, by caller and method: "a2 Lock".
 	results map[string]*callResult
 	// writerTokens has the token of the last exclusive lock on each name.
@@ -124,7 +124,7 @@ type stage struct {
 }
 
 // newStage returns a stage without Lockers on the given nodes.
-func newStage(f *fleet, opts []Option) *stage {
+func newStage(f *fleet, opts []redlock.Option) *stage {
 	ctx, cancel := context.WithCancel(background)
 	return &stage{
 		fleet:        f,
@@ -132,7 +132,7 @@ func newStage(f *fleet, opts []Option) *stage {
 		ctx:          ctx,
 		cancel:       cancel,
 		lockers:      map[string]*client{},
-		handles:      map[string]*Lock{},
+		handles:      map[string]*redlock.Lock{},
 		results:      map[string]*callResult{},
 		writerTokens: map[string]uint64{},
 	}
@@ -176,7 +176,7 @@ func (s *stage) resetStopwatch() {
 func (s *stage) lockerOf(caller string) *client {
 	letter := caller[:1]
 	if s.lockers[letter] == nil {
-		observer := WithObserver(func(ctx context.Context, e Event) { s.logEvent(ctx, letter, e) })
+		observer := redlock.WithObserver(func(ctx context.Context, e redlock.Event) { s.logEvent(ctx, letter, e) })
 		s.lockers[letter] = s.client().through(func(i int, n *link) node.Node {
 			n.name = fmt.Sprint("node", i+1)
 			return &loggingLink{link: n, stage: s, client: letter, index: i}

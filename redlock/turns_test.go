@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // These tests show with the real scripts that every waiter gets its turn (R13 to R15). Package
@@ -52,16 +52,16 @@ func (f *fleet) lockers(n int) (all []*client) {
 // unlocker is a lock or a set.
 type unlocker interface{ Unlock(context.Context) error }
 
-func bothNames(c *client, opts ...LockOption) (unlocker, error) {
+func bothNames(c *client, opts ...redlock.LockOption) (unlocker, error) {
 	return multilock.New(c.Locker, "x", "y").Lock(background, opts...)
 }
 
-func threeOfFour(c *client, opts ...LockOption) (unlocker, error) {
+func threeOfFour(c *client, opts ...redlock.LockOption) (unlocker, error) {
 	return multilock.Permits(c.Semaphore("x", 4), 3).Lock(background, opts...)
 }
 
-func single(take way) func(*client, ...LockOption) (unlocker, error) {
-	return func(c *client, opts ...LockOption) (unlocker, error) { return take(c, background, opts...) }
+func single(take way) func(*client, ...redlock.LockOption) (unlocker, error) {
+	return func(c *client, opts ...redlock.LockOption) (unlocker, error) { return take(c, background, opts...) }
 }
 
 // Whatever a waiter wants, clients that never pause do not keep it out, although they are nearer.
@@ -69,7 +69,7 @@ func TestNobodyStarves(t *testing.T) {
 	type row struct {
 		loop    way
 		callers int
-		wants   func(*client, ...LockOption) (unlocker, error)
+		wants   func(*client, ...redlock.LockOption) (unlocker, error)
 	}
 	rows(t, scripted(3), map[string]row{
 		"a writer behind one writer":    {locking, 1, single(locking)},
@@ -85,7 +85,7 @@ func TestNobodyStarves(t *testing.T) {
 		stop := far.looping(far.lockers(2), r.callers, r.loop, holdFor(20*ms))
 		defer stop()
 		time.Sleep(100 * ms)
-		k, err := r.wants(far, Wait(300*ms))
+		k, err := r.wants(far, redlock.Wait(300*ms))
 		if far.ok(err); err == nil {
 			far.ok(k.Unlock(background))
 		}
@@ -94,7 +94,7 @@ func TestNobodyStarves(t *testing.T) {
 
 // paced is a try that pauses after a refusal, as a loop must in simulated time.
 func paced(try way) way {
-	return func(c *client, ctx context.Context, opts ...LockOption) (*Lock, error) {
+	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		k, err := try(c, ctx, opts...)
 		if err != nil {
 			time.Sleep(ms)
@@ -117,13 +117,13 @@ func TestSetGivesWay(t *testing.T) {
 		})
 		time.Sleep(150 * ms)
 		program.start()
-		y := program.get(on("y", (*Locker).Lock))
+		y := program.get(on("y", (*redlock.Locker).Lock))
 		program.within(0, 10*ms)
 		program.unlock(y)
 
 		program.start()
 		for range 5 {
-			program.unlock(program.get(on("y", (*Locker).Lock)))
+			program.unlock(program.get(on("y", (*redlock.Locker).Lock)))
 		}
 		program.within(0, 150*ms)
 
@@ -141,9 +141,9 @@ func TestSetOutlastsLongHolds(t *testing.T) {
 		stopX := c.looping(c.lockers(1), 2, locking, holdFor(3*sec))
 		defer stopX()
 		time.Sleep(1500 * ms)
-		stopY := c.looping(c.lockers(1), 2, on("y", (*Locker).Lock), holdFor(3*sec))
+		stopY := c.looping(c.lockers(1), 2, on("y", (*redlock.Locker).Lock), holdFor(3*sec))
 		defer stopY()
-		set, err := bothNames(c, Wait(20*sec))
+		set, err := bothNames(c, redlock.Wait(20*sec))
 		if c.ok(err); err == nil {
 			c.ok(set.Unlock(background))
 		}
@@ -159,20 +159,20 @@ func TestTryBehindAReservation(t *testing.T) {
 			c.servers[0].put(keyspace.Slot(family, slot), stranger, time.Hour)
 		}
 		set := multilock.Permits(c.client().Semaphore("x", permits), 2)
-		ended := begin(func(ctx context.Context) error { return errOf(set.Lock(ctx, Wait(2300*ms), Fair())) })
+		ended := begin(func(ctx context.Context) error { return errOf(set.Lock(ctx, redlock.Wait(2300*ms), redlock.Fair())) })
 		time.Sleep(2200 * ms)
 		err := c.err(tryAcquiring(permits))
-		c.is(err, ErrHeld)
+		c.is(err, redlock.ErrHeld)
 		c.says(err, "other callers are already waiting")
 		c.same("rounds", c.count(node.Acquire), 4)
-		c.is(ended(), ErrHeld)
+		c.is(ended(), redlock.ErrHeld)
 	})
 }
 
 // The place of a waiter lasts only while it can use a lock, so nobody is held up by it afterwards.
 func TestPlaceLapses(t *testing.T) {
 	type row struct {
-		wait  LockOption
+		wait  redlock.LockOption
 		fault func(c *client)
 		after time.Duration
 	}
@@ -182,7 +182,7 @@ func TestPlaceLapses(t *testing.T) {
 	}
 	rows(t, scripted(3), map[string]row{
 		"its host is gone":              {nil, silent, 3*heartbeat + 100*ms},
-		"gone, and its Wait is over":    {Wait(400 * ms), silent, 500 * ms},
+		"gone, and its Wait is over":    {redlock.Wait(400 * ms), silent, 500 * ms},
 		"it reaches only the last node": {nil, func(c *client) { c.set(dead, 0, 1) }, 3*heartbeat + 100*ms},
 	}, func(c *client, r row) {
 		holder, held, waits := c.behind(r.wait)
@@ -200,11 +200,11 @@ func TestPlaceLapses(t *testing.T) {
 // While a majority answers, a Wait ends at most a round trip late, whatever the other nodes do.
 func TestWaitEndsOnTime(t *testing.T) {
 	const trip = 2 * ms
-	kinds := map[string]func(*client, ...LockOption) (unlocker, error){
+	kinds := map[string]func(*client, ...redlock.LockOption) (unlocker, error){
 		"Lock": single(locking), "Fair": single(fairly), "RLock": single(reading),
 		"permit": single(acquiring(4)), "set": bothNames, "permits": threeOfFour,
 	}
-	rows(t, scripted(5), kinds, func(f *client, take func(*client, ...LockOption) (unlocker, error)) {
+	rows(t, scripted(5), kinds, func(f *client, take func(*client, ...redlock.LockOption) (unlocker, error)) {
 		c := f.plain()
 		f.hold()
 		for range 4 {
@@ -214,8 +214,8 @@ func TestWaitEndsOnTime(t *testing.T) {
 		f.embedded.Node(4).Pause()
 		for _, wait := range []time.Duration{20 * ms, 21 * ms, 60 * ms, 400 * ms} {
 			c.start()
-			_, err := take(c, Wait(wait))
-			c.is(err, ErrHeld)
+			_, err := take(c, redlock.Wait(wait))
+			c.is(err, redlock.ErrHeld)
 			c.within(wait, wait+trip+ms)
 		}
 	})
@@ -223,12 +223,12 @@ func TestWaitEndsOnTime(t *testing.T) {
 	scripted(1).run(t, "Join", func(c *client) {
 		var members []multilock.Member
 		for _, prefix := range []string{"a:", "b:", "c:", "d:", "e:"} {
-			members = append(members, multilock.On(c.plain(WithKeyPrefix(prefix)).Locker, "x"))
+			members = append(members, multilock.On(c.plain(redlock.WithKeyPrefix(prefix)).Locker, "x"))
 		}
 		c.distance(trip / 2)
 		c.servers[0].put("a:x", stranger, 94*ms)
 		c.start()
-		c.is(errOf(multilock.Join(members...).Lock(background, Wait(100*ms))), ErrHeld)
+		c.is(errOf(multilock.Join(members...).Lock(background, redlock.Wait(100*ms))), redlock.ErrHeld)
 		c.within(100*ms, 100*ms+trip)
 	})
 	// The votes of the others are split, so the decision would hang on the silent node.
@@ -236,7 +236,7 @@ func TestWaitEndsOnTime(t *testing.T) {
 		c.seize(0)
 		c.setAfter(8*ms, hung, 2)
 		later(8*ms, func() { c.del("x", 0) })
-		c.is(c.err(locking, Wait(50*ms)), ErrHeld)
+		c.is(c.err(locking, redlock.Wait(50*ms)), redlock.ErrHeld)
 		c.within(50*ms, 50*ms+ms)
 	})
 	modelled(3).run(t, "nodes catch up", func(c *client) {
@@ -245,7 +245,7 @@ func TestWaitEndsOnTime(t *testing.T) {
 		c.set(hung, 2)
 		time.Sleep(1100 * ms)
 		c.start()
-		c.is(c.err(locking, Wait(50*ms)), ErrNoQuorum)
+		c.is(c.err(locking, redlock.Wait(50*ms)), redlock.ErrNoQuorum)
 		c.within(50*ms, 51*ms)
 	})
 }
@@ -262,9 +262,9 @@ func TestOverloadedName(t *testing.T) {
 		f.start()
 		for i := 0; f.elapsed() < span; i++ {
 			calls.Go(func() {
-				k, err := locking(lockers[i%4], background, Wait(100*ms))
+				k, err := locking(lockers[i%4], background, redlock.Wait(100*ms))
 				if err != nil {
-					f.that(errors.Is(err, ErrHeld), "error %v", err)
+					f.that(errors.Is(err, redlock.ErrHeld), "error %v", err)
 					return
 				}
 				served.Add(1)
@@ -301,12 +301,12 @@ func TestEveryReaderIsWoken(t *testing.T) {
 // A waiter says that the nodes do not vote, not that another has the lock.
 func TestQuarantineIsNoQuorum(t *testing.T) {
 	rows(t, setup{n: 3, scripts: true, blank: true}, map[string]way{
-		"name": fairly, "permit": acquiring(2).with(Fair()),
+		"name": fairly, "permit": acquiring(2).with(redlock.Fair()),
 	}, func(f *client, take way) {
-		for i, w := range []*waiter{f.plain().queue(take, Wait(2*sec)), f.plain().queue(take, Wait(sec))} {
+		for i, w := range []*waiter{f.plain().queue(take, redlock.Wait(2*sec)), f.plain().queue(take, redlock.Wait(sec))} {
 			err := w.err()
-			f.is(err, ErrNoQuorum)
-			f.that(!errors.Is(err, ErrHeld), "call %d: %v", i, err)
+			f.is(err, redlock.ErrNoQuorum)
+			f.that(!errors.Is(err, redlock.ErrHeld), "call %d: %v", i, err)
 		}
 	})
 }
@@ -328,7 +328,7 @@ func TestNodesWithoutLooks(t *testing.T) {
 		c := f.through(func(_ int, n *link) node.Node { return lookless{n} })
 		unlocked := beginAfter(sec, f.get(take).Unlock)
 		c.start()
-		k := c.get(take, Wait(2*sec))
+		k := c.get(take, redlock.Wait(2*sec))
 		c.within(sec, 1400*ms)
 		c.ok(unlocked())
 		c.done(k)
@@ -338,7 +338,7 @@ func TestNodesWithoutLooks(t *testing.T) {
 // Wait does not count the time for which the machine is suspended, so the place must outlast it.
 func TestPlaceAfterASuspension(t *testing.T) {
 	scripted(3).play(t, func(c *client) {
-		_, held, waits := c.behind(Wait(time.Minute))
+		_, held, waits := c.behind(redlock.Wait(time.Minute))
 		c.suspend(time.Hour)
 		time.Sleep(4*heartbeat + 300*ms)
 		k := waits.after(held)

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // In these tests two sides reach different majorities, which share the node in the middle.
@@ -61,7 +61,7 @@ func TestBothSidesOfAPartitionGetTurns(t *testing.T) {
 		var callers sync.WaitGroup
 		end := c.ending(4 * sec)
 		for _, unreachable := range [][]int{{0, 1}, {3, 4}} {
-			side := c.client(WithRevocation()) // It subscribes at once.
+			side := c.client(redlock.WithRevocation()) // It subscribes at once.
 			side.unlock(side.get(trying))
 			time.Sleep(100 * ms)
 			for _, i := range unreachable {
@@ -92,7 +92,7 @@ func TestBothSidesOfAPartitionGetTurns(t *testing.T) {
 func TestEachRelayedValueIsReleasedOnce(t *testing.T) {
 	scripted(3).play(t, func(c *client) {
 		holder := c.plain()
-		readers := []*Lock{holder.get(reading), holder.get(reading), holder.get(reading)}
+		readers := []*redlock.Lock{holder.get(reading), holder.get(reading), holder.get(reading)}
 		time.Sleep(100 * ms)
 		c.queue(locking)
 		c.embedded.Node(2).Cut()

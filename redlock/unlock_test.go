@@ -14,7 +14,7 @@ import (
 
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // Some nodes have lost the value, to a stranger or to nobody, and one may be dead. If no majority can have
@@ -39,11 +39,11 @@ func TestUnlockEveryMaskGone(t *testing.T) {
 			case surely >= c.majority():
 				c.ok(err)
 			case may < c.majority():
-				c.is(err, ErrLost)
+				c.is(err, redlock.ErrLost)
 			default:
-				c.is(err, ErrNoQuorum)
+				c.is(err, redlock.ErrNoQuorum)
 			}
-			c.ended(k, ErrReleased)
+			c.ended(k, redlock.ErrReleased)
 			c.clean()
 			c.that(!taken || len(c.have(stranger)) == len(gone), "the stranger has lost a key")
 		})
@@ -70,7 +70,7 @@ func TestUnlockRace(t *testing.T) {
 				}()
 			}
 			a, b := <-results, <-results
-			c.that((a == nil) != (b == nil) && cmp.Or(a, b) == ErrReleased, "Unlock twice: %v, %v", a, b)
+			c.that((a == nil) != (b == nil) && cmp.Or(a, b) == redlock.ErrReleased, "Unlock twice: %v, %v", a, b)
 		}
 		c.same("releases", c.count(node.Release), 3*2000)
 	})
@@ -95,8 +95,8 @@ func TestUnlockOfALostSet(t *testing.T) {
 		c.ok(err)
 		time.Sleep(20 * ms)
 		c.del("x", 0, 1)
-		c.is(set.Extend(background), ErrLost)
-		c.is(set.Unlock(cancelled(0)), ErrLost)
+		c.is(set.Extend(background), redlock.ErrLost)
+		c.is(set.Unlock(cancelled(0)), redlock.ErrLost)
 		c.empty()
 	})
 }
@@ -104,16 +104,16 @@ func TestUnlockOfALostSet(t *testing.T) {
 // An observer may answer LockLost with Unlock, which needs the node that has just told of the loss.
 func TestUnlockFromObserverOfALoss(t *testing.T) {
 	scripted(1).play(t, func(f *client) {
-		var lock atomic.Pointer[Lock]
+		var lock atomic.Pointer[redlock.Lock]
 		unlocked := make(chan error, 1)
-		c := f.plain(WithObserver(func(_ context.Context, e Event) {
-			if e.Kind == LockLost {
+		c := f.plain(redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			if e.Kind == redlock.LockLost {
 				unlocked <- lock.Load().Unlock(background)
 			}
 		}))
 		lock.Store(c.hold())
 		f.del("x")
-		f.is(<-unlocked, ErrLost)
+		f.is(<-unlocked, redlock.ErrLost)
 		f.within(0, third+20*ms)
 	})
 }
@@ -134,7 +134,7 @@ func (c mortal) Write(p []byte) (int, error) {
 // A program exits right after its Unlock, on masters that answer one after the other. It leaves nothing,
 // also if they have never seen the script of a release before.
 func TestExitAfterUnlock(t *testing.T) {
-	rows(t, scripted(3), map[string]Option{"Unlock": nil, "early": WithEarlyUnlock()}, func(f *client, opt Option) {
+	rows(t, scripted(3), map[string]redlock.Option{"Unlock": nil, "early": redlock.WithEarlyUnlock()}, func(f *client, opt redlock.Option) {
 		var exited atomic.Bool
 		var clients []redis.UniversalClient
 		for i, n := range f.embedded.Nodes() {
@@ -148,7 +148,7 @@ func TestExitAfterUnlock(t *testing.T) {
 			clients = append(clients, redis.NewClient(o))
 			f.Cleanup(func() { _ = clients[i].Close() })
 		}
-		k := (&client{fleet: f.fleet}).open(New(clients, opt)).get(locking)
+		k := (&client{fleet: f.fleet}).open(redlock.New(clients, opt)).get(locking)
 		time.Sleep(100 * ms)
 		f.unlock(k)
 		exited.Store(true)
@@ -177,7 +177,7 @@ func TestNothingIsSent(t *testing.T) {
 	modelled(3).run(t, "cancelled", func(c *client) { refuses(c, cancelled(0), canceled, errOwn) })
 	modelled(3).run(t, "closed", func(c *client) {
 		c.ok(c.Close())
-		refuses(c, background, ErrClosed)
+		refuses(c, background, redlock.ErrClosed)
 	})
 }
 
@@ -185,11 +185,11 @@ func TestNothingIsSent(t *testing.T) {
 func TestCloseEndsWaiters(t *testing.T) {
 	each(t, modelled(5, every(7*ms)), steps(30, ms), func(c *client, at time.Duration) {
 		c.seize(0, 0, 1, 2)
-		waiters := []*waiter{c.ask(locking), c.ask(locking, Wait(time.Minute)), c.ask(reading)}
+		waiters := []*waiter{c.ask(locking), c.ask(locking, redlock.Wait(time.Minute)), c.ask(reading)}
 		closed := beginAfter(at, func(context.Context) error { return c.Close() })
-		c.is(c.Do(c.ending(time.Hour), "x", nil), ErrClosed)
+		c.is(c.Do(c.ending(time.Hour), "x", nil), redlock.ErrClosed)
 		for _, w := range waiters {
-			c.is(w.err(), ErrClosed)
+			c.is(w.err(), redlock.ErrClosed)
 		}
 		c.took(at)
 		c.ok(closed())
@@ -205,7 +205,7 @@ func TestCloseRaces(t *testing.T) {
 			time.Sleep(4 * ms)
 			c.ok(c.Close())
 			if w.err() == nil {
-				c.ended(w.k, ErrClosed)
+				c.ended(w.k, redlock.ErrClosed)
 			}
 		},
 		"with Unlock": func(c *client) {
@@ -213,7 +213,7 @@ func TestCloseRaces(t *testing.T) {
 			go func() { result <- k.Unlock(background) }()
 			c.ok(c.Close())
 			if err := <-result; err != nil {
-				c.is(err, ErrReleased, ErrClosed)
+				c.is(err, redlock.ErrReleased, redlock.ErrClosed)
 			}
 		},
 	} {
@@ -234,7 +234,7 @@ func TestCloseOfALockerWithItsNodes(t *testing.T) {
 		time.Sleep(500 * ms)
 		c.same("places in the queues", c.queued(), 3)
 		c.ok(c.Close())
-		c.is(w.err(), ErrClosed)
+		c.is(w.err(), redlock.ErrClosed)
 		c.same("places in the queues", c.queued(), 0)
 		c.done(k)
 	})

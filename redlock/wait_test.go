@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // The default pauses grow from about 4 ms to about 100 ms, and vary at random.
@@ -18,7 +18,7 @@ func TestDefaultRetry(t *testing.T) {
 	modelled(1).play(t, func(c *client) {
 		c.set(takes(0, 0))
 		c.seize(0)
-		c.is(errOf(locking(c, c.ending(10*sec))), ErrHeld, expired)
+		c.is(errOf(locking(c, c.ending(10*sec))), redlock.ErrHeld, expired)
 		at, spread := c.rounds(), map[time.Duration]bool{}
 		for i := 1; i < len(at); i++ {
 			pause, mean := at[i]-at[i-1], min(2*ms<<min(i, 6), 100*ms)
@@ -46,7 +46,7 @@ func TestContextEndsWithTheRound(t *testing.T) {
 			}, 0)
 			err := errOf(locking(c, ctx))
 			c.that(errors.Is(err, canceled), "error %v", err)
-			both = both || errors.Is(err, ErrHeld)
+			both = both || errors.Is(err, redlock.ErrHeld)
 		}
 		c.that(both, "never told of what the round found")
 	})
@@ -61,7 +61,7 @@ func TestBrokenMajority(t *testing.T) {
 			c.done(c.get(locking))
 			return
 		}
-		c.is(c.err(locking), ErrNoQuorum, wrongpass)
+		c.is(c.err(locking), redlock.ErrNoQuorum, wrongpass)
 		c.same("rounds", len(c.rounds()), 1)
 		c.clean()
 	})
@@ -72,16 +72,16 @@ func TestBrokenMajority(t *testing.T) {
 func TestShortWaits(t *testing.T) {
 	for _, wait := range []time.Duration{0, 1, 15 * ms, 30 * ms, 60 * ms, 90 * ms, 200 * ms} {
 		rows(t, scripted(3), map[string]way{
-			"Lock": locking, "Fair": fairly, "RLock": reading, "permit": acquiring(1), "fair permit": acquiring(1).with(Fair()),
+			"Lock": locking, "Fair": fairly, "RLock": reading, "permit": acquiring(1), "fair permit": acquiring(1).with(redlock.Fair()),
 		}, func(a *client, take way) {
 			a.distance(10 * ms)
-			a.done(a.get(take, Wait(wait)))
+			a.done(a.get(take, redlock.Wait(wait)))
 			b := a.client()
 			b.get(locking)
 			b.get(acquiring(1))
 			a.ask(locking)
 			for range 3 {
-				a.is(a.err(take, Wait(wait)), ErrHeld)
+				a.is(a.err(take, redlock.Wait(wait)), redlock.ErrHeld)
 			}
 		})
 	}
@@ -91,7 +91,7 @@ func TestShortWaits(t *testing.T) {
 func TestWaiterThatIsWokenInVain(t *testing.T) {
 	scripted(1).play(t, func(c *client) {
 		c.servers[0].put("x", "", time.Minute)
-		c.is(c.err(locking, Wait(5*sec)), ErrHeld)
+		c.is(c.err(locking, redlock.Wait(5*sec)), redlock.ErrHeld)
 		c.that(len(c.rounds()) <= 100, "%d rounds in 5 s", len(c.rounds()))
 	})
 }

@@ -6,25 +6,27 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/multilock"
-	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // everyDo has a Do of each kind, with a Lease of a TTL. For a set, fn gets its last lock.
 var everyDo = map[string]func(c *client, ctx context.Context, fn under) error{
-	"Do":     func(c *client, ctx context.Context, fn under) error { return c.Do(ctx, "x", fn, Lease(ttl)) },
-	"TryRDo": func(c *client, ctx context.Context, fn under) error { return c.TryRDo(ctx, "x", fn, Lease(ttl)) },
+	"Do": func(c *client, ctx context.Context, fn under) error { return c.Do(ctx, "x", fn, redlock.Lease(ttl)) },
+	"TryRDo": func(c *client, ctx context.Context, fn under) error {
+		return c.TryRDo(ctx, "x", fn, redlock.Lease(ttl))
+	},
 	"permit": func(c *client, ctx context.Context, fn under) error {
-		return c.Semaphore("x", 2).Do(ctx, fn, Lease(ttl))
+		return c.Semaphore("x", 2).Do(ctx, fn, redlock.Lease(ttl))
 	},
 	"set": func(c *client, ctx context.Context, fn under) error {
 		return multilock.New(c.Locker, "x", "y").Do(ctx, func(ctx context.Context, k *multilock.Lock) error {
 			return fn(ctx, k.Locks()[1])
-		}, Lease(ttl))
+		}, redlock.Lease(ttl))
 	},
 	"nested": func(c *client, ctx context.Context, fn under) error {
-		return c.Do(ctx, "x", func(ctx context.Context, _ *Lock) error {
-			return c.Do(ctx, "x", fn, Reentrant())
-		}, Lease(ttl))
+		return c.Do(ctx, "x", func(ctx context.Context, _ *redlock.Lock) error {
+			return c.Do(ctx, "x", fn, redlock.Reentrant())
+		}, redlock.Lease(ttl))
 	},
 }
 
@@ -46,13 +48,13 @@ func TestWorkContext(t *testing.T) {
 		modelled(3).run(t, name+"/the caller cancels", func(c *client) {
 			parent, cancel := context.WithCancelCause(background)
 			defer cancel(nil)
-			c.ok(do(c, parent, func(ctx context.Context, k *Lock) error {
+			c.ok(do(c, parent, func(ctx context.Context, k *redlock.Lock) error {
 				c.endsAtOnce(ctx, func() { cancel(errOwn) }, errOwn)
 				return k.Err()
 			}))
 		})
 		modelled(3).run(t, name+"/the caller's deadline", func(c *client) {
-			c.is(do(c, c.ending(sec), func(ctx context.Context, k *Lock) error {
+			c.is(do(c, c.ending(sec), func(ctx context.Context, k *redlock.Lock) error {
 				deadline, _ := ctx.Deadline()
 				c.same("deadline", deadline.Sub(c.began), sec)
 				<-ctx.Done()
@@ -62,32 +64,32 @@ func TestWorkContext(t *testing.T) {
 			}), expired)
 		})
 		modelled(3).run(t, name+"/a loss after that deadline is only a loss", func(c *client) {
-			c.is(do(c, c.ending(sec), func(ctx context.Context, _ *Lock) error {
+			c.is(do(c, c.ending(sec), func(ctx context.Context, _ *redlock.Lock) error {
 				time.Sleep(2 * ttl)
 				return ctx.Err()
-			}), ErrLost)
+			}), redlock.ErrLost)
 		})
 		modelled(3).run(t, name+"/the lock is found lost", func(c *client) {
-			c.is(do(c, background, func(ctx context.Context, k *Lock) error {
+			c.is(do(c, background, func(ctx context.Context, k *redlock.Lock) error {
 				c.endsAtOnce(ctx, func() {
 					c.suspend(ttl)
-					c.is(k.Err(), ErrLost)
-				}, ErrLost)
+					c.is(k.Err(), redlock.ErrLost)
+				}, redlock.ErrLost)
 				return nil
-			}), ErrLost)
+			}), redlock.ErrLost)
 		})
 		modelled(3).run(t, name+"/Err reads the clock", func(c *client) {
-			c.is(do(c, background, func(ctx context.Context, _ *Lock) error {
+			c.is(do(c, background, func(ctx context.Context, _ *redlock.Lock) error {
 				c.endsAtOnce(ctx, func() {
 					c.suspend(ttl)
 					c.is(ctx.Err(), canceled)
-				}, ErrLost)
+				}, redlock.ErrLost)
 				return nil
-			}), ErrLost)
+			}), redlock.ErrLost)
 		})
 		modelled(3).run(t, name+"/the function unlocks", func(c *client) {
-			c.ok(do(c, background, func(ctx context.Context, k *Lock) error {
-				c.endsAtOnce(ctx, func() { c.unlock(k) }, ErrReleased)
+			c.ok(do(c, background, func(ctx context.Context, k *redlock.Lock) error {
+				c.endsAtOnce(ctx, func() { c.unlock(k) }, redlock.ErrReleased)
 				return nil
 			}))
 		})
@@ -97,10 +99,10 @@ func TestWorkContext(t *testing.T) {
 // Err also reads the clock for an outer lock, whose Context the caller has given.
 func TestWorkContextInsideAnotherLock(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
-		outer := c.must(c.Lock(background, "y", Lease(sec)))
-		c.ok(c.Do(outer.Context(), "x", func(ctx context.Context, _ *Lock) error {
+		outer := c.must(c.Lock(background, "y", redlock.Lease(sec)))
+		c.ok(c.Do(outer.Context(), "x", func(ctx context.Context, _ *redlock.Lock) error {
 			c.suspend(sec)
-			c.is(context.Cause(ctx), ErrLost)
+			c.is(context.Cause(ctx), redlock.ErrLost)
 			return nil
 		}))
 	})
@@ -132,9 +134,9 @@ func TestWorkContextAsksItsCallerOnce(t *testing.T) {
 				c.same("lookups", lookups, 1)
 				return nil
 			}
-			return c.Do(ctx, names[:1], func(ctx context.Context, _ *Lock) error {
+			return c.Do(ctx, names[:1], func(ctx context.Context, _ *redlock.Lock) error {
 				return descend(ctx, names[1:])
-			}, Reentrant())
+			}, redlock.Reentrant())
 		}
 		c.ok(descend(countingContext{background, &lookups}, names))
 	})
