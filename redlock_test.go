@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -53,13 +54,6 @@ func start(t *testing.T, ttl time.Duration) (*redlocktest.Fleet, func(...redlock
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // At most one client holds a lock at any time, even while a minority of the nodes is killed.
 func TestOneHolderAtATime(t *testing.T) {
 	fleet, open := start(t, 4*time.Second)
@@ -96,15 +90,15 @@ func TestOneHolderAtATime(t *testing.T) {
 func TestSurvivesAMinority(t *testing.T) {
 	fleet, open := start(t, 2*time.Second)
 	lock, err := open().Lock(ctx, "deploy")
-	must(t, err)
+	require.NoError(t, err)
 	fleet.Node(3).Kill()
 	fleet.Node(4).Pause()
 	time.Sleep(3 * time.Second) // longer than its TTL
-	must(t, lock.Err())
+	require.NoError(t, lock.Err())
 	if _, err := open().TryLock(ctx, "deploy"); !errors.Is(err, redlock.ErrHeld) {
 		t.Errorf("to another it is %v", err)
 	}
-	must(t, lock.Unlock(ctx))
+	require.NoError(t, lock.Unlock(ctx))
 }
 
 // Locks cannot be acquired without a quorum, and the error identifies the nodes that failed.
@@ -130,16 +124,16 @@ func TestRestartedNodeDoesNotVote(t *testing.T) {
 	fleet.Node(3).Cut()
 	fleet.Node(4).Cut()
 	lock, err := mine.Lock(ctx, "deploy") // on nodes 1 to 3
-	must(t, err)
+	require.NoError(t, err)
 	fleet.Node(3).Mend()
 	fleet.Node(4).Mend()
-	must(t, fleet.Node(2).RestartEmpty())
+	require.NoError(t, fleet.Node(2).RestartEmpty())
 	for range 5 {
 		if second, err := other.TryLock(ctx, "deploy"); err == nil {
 			t.Fatalf("two holders: %d and %d", lock.Token(), second.Token())
 		}
 	}
-	must(t, lock.Unlock(ctx))
+	require.NoError(t, lock.Unlock(ctx))
 }
 
 // Fencing tokens increase with every acquisition of a lock, so a data store can reject stale writes.
@@ -152,12 +146,12 @@ func TestTokensRise(t *testing.T) {
 			fleet.Node(0).Kill()
 		}
 		lock, err := lockers[i%2].Lock(ctx, "invoice")
-		must(t, err)
+		require.NoError(t, err)
 		if lock.Token() <= last {
 			t.Errorf("token %d after %d", lock.Token(), last)
 		}
 		last = lock.Token()
-		must(t, lock.Unlock(ctx))
+		require.NoError(t, lock.Unlock(ctx))
 	}
 }
 
@@ -166,7 +160,7 @@ func TestTokensRise(t *testing.T) {
 func TestLossIsSignalledInTime(t *testing.T) {
 	fleet, open := start(t, 2*time.Second)
 	lock, err := open().Lock(ctx, "deploy")
-	must(t, err)
+	require.NoError(t, err)
 	for _, n := range fleet.Nodes() {
 		n.Cut()
 	}
@@ -184,7 +178,7 @@ func TestLossIsSignalledInTime(t *testing.T) {
 func TestWaitersAreServedInOrder(t *testing.T) {
 	fleet, open := start(t, 10*time.Second)
 	lock, err := open().Lock(ctx, "report")
-	must(t, err)
+	require.NoError(t, err)
 	got := make(chan int, 3)
 	for i := range 3 {
 		l := open()
@@ -198,7 +192,7 @@ func TestWaitersAreServedInOrder(t *testing.T) {
 		}()
 		awaitWaiters(t, fleet, "report", i+1)
 	}
-	must(t, lock.Unlock(ctx))
+	require.NoError(t, lock.Unlock(ctx))
 	for i := range 3 {
 		if next := <-got; next != i {
 			t.Errorf("number %d came as number %d", next, i)
@@ -225,15 +219,15 @@ func TestReadersShare(t *testing.T) {
 	_, open := start(t, 4*time.Second)
 	a, b := open(), open()
 	writer, err := a.Lock(ctx, "config")
-	must(t, err)
-	must(t, writer.Downgrade(ctx))
+	require.NoError(t, err)
+	require.NoError(t, writer.Downgrade(ctx))
 	reader, err := b.RLock(ctx, "config")
-	must(t, err)
+	require.NoError(t, err)
 	if _, err := b.TryLock(ctx, "config"); !errors.Is(err, redlock.ErrHeld) {
 		t.Errorf("a writer beside readers: %v", err)
 	}
-	must(t, writer.Unlock(ctx))
-	must(t, reader.Unlock(ctx))
+	require.NoError(t, writer.Unlock(ctx))
+	require.NoError(t, reader.Unlock(ctx))
 }
 
 // A semaphore never has more holders than permits.
@@ -241,17 +235,17 @@ func TestPermits(t *testing.T) {
 	_, open := start(t, 4*time.Second)
 	gpu := open().Semaphore("gpu", 2)
 	first, err := gpu.Acquire(ctx)
-	must(t, err)
+	require.NoError(t, err)
 	second, err := open().Semaphore("gpu", 2).Acquire(ctx)
-	must(t, err)
+	require.NoError(t, err)
 	if _, err := gpu.TryAcquire(ctx); !errors.Is(err, redlock.ErrHeld) {
 		t.Errorf("a third: %v", err)
 	}
-	must(t, first.Unlock(ctx))
+	require.NoError(t, first.Unlock(ctx))
 	third, err := gpu.Acquire(ctx)
-	must(t, err)
-	must(t, second.Unlock(ctx))
-	must(t, third.Unlock(ctx))
+	require.NoError(t, err)
+	require.NoError(t, second.Unlock(ctx))
+	require.NoError(t, third.Unlock(ctx))
 }
 
 // A multi-lock acquires either all of its locks or none, regardless of the order in which they are listed.
@@ -259,12 +253,12 @@ func TestSetsAreAllOrNone(t *testing.T) {
 	_, open := start(t, 4*time.Second)
 	l := open()
 	both, err := multilock.New(l, "alice", "bob").Lock(ctx)
-	must(t, err)
+	require.NoError(t, err)
 	if _, err := multilock.New(open(), "carol", "bob").TryLock(ctx); !errors.Is(err, redlock.ErrHeld) {
 		t.Errorf("one of them is held: %v", err)
 	}
 	carol, err := l.TryLock(ctx, "carol") // the failed attempt left nothing locked
-	must(t, err)
-	must(t, both.Unlock(ctx))
-	must(t, carol.Unlock(ctx))
+	require.NoError(t, err)
+	require.NoError(t, both.Unlock(ctx))
+	require.NoError(t, carol.Unlock(ctx))
 }

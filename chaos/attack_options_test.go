@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/check"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -38,8 +39,8 @@ func TestAttackPassesWithApplicationOptions(t *testing.T) {
 				began := time.Now()
 				cfg := Config{Plan: planWithQuarantine, Floors: check.Tally{Holds: 1}}
 				found, err := Attack(t.Context(), redlocktest.New(t, 1, redlocktest.Piped()), cfg, opts...)
-				must(t, err)
-				must(t, found.Err())
+				require.NoError(t, err)
+				require.NoError(t, found.Err())
 				if took := time.Since(began); took > 20*time.Second || found.Config.TTL != 2*time.Second {
 					t.Errorf("the run took %v with a TTL of %v", took, found.Config.TTL)
 				}
@@ -53,8 +54,8 @@ func TestAttackDoesNotShareMaxTTLWithOtherClientsOfTestNodes(t *testing.T) {
 		fleet := redlocktest.New(t, 1, redlocktest.Piped())
 		app := fleet.Locker(t, redlock.WithMaxTTL(time.Hour))
 		found, err := Attack(t.Context(), fleet, Config{Plan: planWithQuarantine, Floors: check.Tally{Holds: 1}})
-		must(t, err)
-		must(t, found.Err())
+		require.NoError(t, err)
+		require.NoError(t, found.Err())
 		if quarantine := longestQuarantine(app.Ready(t.Context())); quarantine < 59*time.Minute {
 			t.Errorf("after the flush, the application's quarantine is %v", quarantine)
 		}
@@ -87,8 +88,8 @@ func TestAttackKeepsTheMaxTTLOfUserNodes(t *testing.T) {
 	for _, opt := range []redlock.Option{redlock.WithTTL(30 * time.Second), redlock.WithMaxTTL(time.Hour)} {
 		cfg := Config{Plan: shortNodesPlan + "fault 400ms +100ms node 1 kill-keep", Floors: check.Tally{Holds: 1}}
 		found, err := Attack(t.Context(), proxied, cfg, opt)
-		must(t, err)
-		must(t, found.Err())
+		require.NoError(t, err)
+		require.NoError(t, found.Err())
 		requireStoredMaxTTL(t, own, time.Hour)
 	}
 }
@@ -114,10 +115,10 @@ func TestLockerCanBeBootstrappedAfterAttack(t *testing.T) {
 				fleet := redlocktest.New(t, 1, redlocktest.Piped())
 				for _, plan := range []string{planWithQuarantine, secondPlan} {
 					found, err := Attack(t.Context(), fleet, Config{Plan: plan, Floors: check.Tally{Holds: 1}})
-					must(t, err)
-					must(t, found.Err())
+					require.NoError(t, err)
+					require.NoError(t, found.Err())
 				}
-				must(t, fleet.Locker(t).Ready(t.Context()))
+				require.NoError(t, fleet.Locker(t).Ready(t.Context()))
 			})
 		})
 	}
@@ -128,7 +129,7 @@ func TestAttackShortensTheQuarantineOfNewTestNodes(t *testing.T) {
 		began := time.Now()
 		cfg := Config{Plan: strings.Replace(shortNodesPlan, "nodes 1", "nodes 3", 1), Floors: check.Tally{Holds: 1}}
 		found, err := Attack(t.Context(), redlocktest.New(t, 3, redlocktest.Piped()), cfg)
-		must(t, err)
+		require.NoError(t, err)
 		if waited := time.Since(began) - found.Took; waited > 5*time.Second {
 			t.Errorf("Attack waited %v for a quorum", waited)
 		}
@@ -140,18 +141,18 @@ func TestAttackKeepsToTheACLOfTestNodes(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 1, redlocktest.Processes())
 	fleet.Locker(t) // The node now stores a MaxTTL that differs from the TTL of the plan.
-	must(t, fleet.Node(0).Client().ACLSetUser(t.Context(), "default", "resetkeys", "~redlock:*", "~lock:*").Err())
+	require.NoError(t, fleet.Node(0).Client().ACLSetUser(t.Context(), "default", "resetkeys", "~redlock:*", "~lock:*").Err())
 	cfg := Config{Plan: shortNodesPlan, Floors: check.Tally{Holds: 1}}
 	found, err := Attack(t.Context(), fleet, cfg, redlock.WithKeyPrefix("lock:"))
-	must(t, err)
-	must(t, found.Err())
+	require.NoError(t, err)
+	require.NoError(t, found.Err())
 }
 
 func requireStoredMaxTTL(t *testing.T, fleet *redlocktest.Fleet, want time.Duration) {
 	t.Helper()
 	// No test expects this MaxTTL, which the Locker reports if the nodes have none.
 	locker, err := redlock.New(fleet.Clients(), redlock.WithMaxTTL(17*time.Second))
-	must(t, err)
+	require.NoError(t, err)
 	defer locker.Close()
 	_ = locker.Ready(t.Context()) // Nodes in quarantine report their MaxTTL too.
 	if got := locker.MaxTTL(); got != want {

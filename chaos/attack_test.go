@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/procs"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -18,18 +19,11 @@ import (
 
 const shortNodesPlan = "tier nodes\nnodes 1\nclients 2\nnames 1\nttl 400ms\nmaxttl 400ms\nduration 800ms\nguard on\nfencing on\n"
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // usersNode starts a node. It also returns a proxied fleet that treats this node as a user's master.
 func usersNode(t *testing.T) (own, proxied *redlocktest.Fleet) {
 	own = redlocktest.New(t, 1)
 	proxied, err := redlocktest.Before(own.URLs())
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(proxied.Close)
 	return own, proxied
 }
@@ -59,7 +53,7 @@ func TestUsersNodesKeepTheirQuarantine(t *testing.T) {
 				t.Errorf("it did not wait: %v", err)
 			}
 			other, err := redlock.Open(own.URLs(), redlock.WithTTL(ttl), redlock.WithNodeTimeout(ttl/3))
-			must(t, err)
+			require.NoError(t, err)
 			defer other.Close()
 			_, err = other.TryLock(t.Context(), "pay")
 			for try := 0; try < 20 && errors.Is(err, node.ErrTimeout); try++ { // A busy machine may keep the node from answering.
@@ -78,14 +72,14 @@ func TestAttackWaitsForTheQuarantineAndSaysWhy(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	own, proxied := usersNode(t)
-	must(t, own.Node(0).Client().Set(t.Context(), "bank:chaos/1", "no leftover of ours", 0).Err())
+	require.NoError(t, own.Node(0).Client().Set(t.Context(), "bank:chaos/1", "no leftover of ours", 0).Err())
 	var notices []string
 	// A longer TTL gives the node more time to answer, which a busy machine needs.
 	plan := strings.NewReplacer("400ms", "4s", "800ms", "4s").Replace(shortNodesPlan)
 	cfg := Config{TTL: 4 * time.Second, Plan: plan, Floors: check.Tally{Holds: 1}}
 	cfg.Notify = func(text string) { notices = append(notices, text) }
 	found, err := Attack(t.Context(), proxied, cfg, redlock.WithTTL(cfg.TTL), redlock.WithMinQuarantine(cfg.TTL), redlock.WithNamespace("shop:"))
-	must(t, err)
+	require.NoError(t, err)
 	judge(t, found)
 	if !strings.HasSuffix(found.replayFormat, " --namespace=shop:") {
 		t.Errorf("a plan would be replayed by %q", found.replayFormat)
@@ -108,7 +102,7 @@ func TestUsersNodesKeepTheirScripts(t *testing.T) {
 		"on request":      {fleet: proxied, faults: []fault.Kind{fault.ScriptFlush}, flushes: true},
 	} {
 		cfg, player, err := Config{Faults: c.faults}.forFleet(c.fleet, true)
-		must(t, err)
+		require.NoError(t, err)
 		flushes := false
 		for seed := range uint64(20) {
 			flushes = flushes || fault.Has(player.Plan(seed, cfg), fault.ScriptFlush)
@@ -132,7 +126,7 @@ func TestPlanCannotEmptyUsersNodes(t *testing.T) {
 	for _, line := range []string{"fault 0s node 1 flush", "fault 0s +1ms node 1 kill-empty", "fault 0s node 1 backup"} {
 		own, proxied := usersNode(t)
 		db := own.Node(0).Client()
-		must(t, db.Set(t.Context(), "precious", "data", 0).Err())
+		require.NoError(t, db.Set(t.Context(), "precious", "data", 0).Err())
 		_, err := Attack(t.Context(), proxied, Config{Plan: shortNodesPlan + line}, redlock.WithMinQuarantine(time.Second))
 		if err == nil || !strings.Contains(err.Error(), "does not support") || db.Get(t.Context(), "precious").Val() != "data" {
 			t.Errorf("%s: error %v, keys %v", line, err, own.Keys("*"))

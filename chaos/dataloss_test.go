@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -49,7 +50,7 @@ func loadDataLossPlan(t *testing.T, found *Found) Config {
 	t.Helper()
 	lastSeed := found.Config.Seed + uint64(found.Runs) - 1
 	cfg, err := Load(fmt.Sprintf("%s/nodes-%d.plan", found.Config.Dir, lastSeed), Config{})
-	must(t, err)
+	require.NoError(t, err)
 	if !strings.Contains(cfg.Plan, "work "+fault.DeadlinesWork) {
 		t.Fatalf("the last plan is not the data loss plan:\n%s", cfg.Plan)
 	}
@@ -58,7 +59,7 @@ func loadDataLossPlan(t *testing.T, found *Found) Config {
 
 func requireTwoHolders(t *testing.T, found *Found, err error) {
 	t.Helper()
-	must(t, err)
+	require.NoError(t, err)
 	if found.Grants == 0 || found.Err() == nil {
 		t.Fatalf("%d double grants under the faults %v: %v", found.Grants, found.Stats.Faults, found.Err())
 	}
@@ -94,7 +95,7 @@ func TestJudgeReportsThatTheFlushMissedTheLock(t *testing.T) {
 			return lock.Take(ctx, name, ttl)
 		}
 		found, err := Judge(t.Context(), fleet, Config{}, Subject{Take: slowTake})
-		must(t, err)
+		require.NoError(t, err)
 		if !strings.Contains(fmt.Sprint(found.Err()), dataLossMissed) {
 			t.Errorf("result: %v", found.Err())
 		}
@@ -118,12 +119,12 @@ func TestMissedFlushFailsAttackOnlyWithoutRestartGuard(t *testing.T) {
 			fleet.Node(0).Delay(70 * time.Millisecond)
 			opts = append(opts, redlock.WithNodeTimeout(290*time.Millisecond))
 			found, err := Attack(t.Context(), fleet, Config{Faults: []fault.Kind{fault.Flush}}, opts...)
-			must(t, err)
+			require.NoError(t, err)
 			verdict = found.Err()
 		})
 		return verdict
 	}
-	must(t, attackSlowNode())
+	require.NoError(t, attackSlowNode())
 	if err := attackSlowNode(redlock.WithoutRestartGuard()); !strings.Contains(fmt.Sprint(err), dataLossMissed) {
 		t.Errorf("without the restart guard: %v", err)
 	}
@@ -134,16 +135,16 @@ func TestJudgeReportsThatUserNodesCannotLoseData(t *testing.T) {
 	t.Parallel()
 	own, proxied := usersNode(t)
 	db := own.Node(0).Client()
-	must(t, db.Set(t.Context(), "precious", "data", 0).Err())
+	require.NoError(t, db.Set(t.Context(), "precious", "data", 0).Err())
 	for _, faults := range [][]fault.Kind{nil, {fault.Slow}} {
 		cfg := Config{TTL: 50 * time.Millisecond, Faults: faults, Floors: check.Tally{Holds: 1}}
 		found, err := Judge(t.Context(), proxied, cfg, setNXLock(proxied, 10*time.Millisecond))
-		must(t, err)
+		require.NoError(t, err)
 		if reported := strings.Contains(fmt.Sprint(found.Err()), dataLossUnsupported); reported != (faults == nil) {
 			t.Errorf("with the faults %v: %v", faults, found.Err())
 		}
 	}
-	must(t, db.Get(t.Context(), "precious").Err())
+	require.NoError(t, db.Get(t.Context(), "precious").Err())
 }
 
 func TestJudgePassesThisLibraryWithDefaultOptions(t *testing.T) {
@@ -152,7 +153,7 @@ func TestJudgePassesThisLibraryWithDefaultOptions(t *testing.T) {
 		inBubble(t, func(t *testing.T) {
 			fleet := redlocktest.New(t, nodes, redlocktest.Piped())
 			locker, err := redlock.New(fleet.Clients())
-			must(t, err)
+			require.NoError(t, err)
 			defer locker.Close()
 			take := func(ctx context.Context, name string, ttl time.Duration) (*Taken, error) {
 				k, err := locker.Lock(ctx, name, redlock.TTL(ttl))
@@ -162,7 +163,7 @@ func TestJudgePassesThisLibraryWithDefaultOptions(t *testing.T) {
 				return &Taken{Unlock: k.Unlock, Until: k.Until, Lost: k.Context().Done(), Token: k.Token()}, nil
 			}
 			found, err := Judge(t.Context(), fleet, Config{Dir: Dir(t)}, Subject{Take: take, Tokens: true})
-			must(t, err)
+			require.NoError(t, err)
 			judge(t, found)
 			if c := found.Checks[dataLossCheck]; c == nil || c.Verdict != report.OK {
 				t.Errorf("%d nodes: data loss was not tested: %+v", nodes, c)

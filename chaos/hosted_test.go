@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
 	"github.com/quorumlock/redlock/chaos/sim"
 	"github.com/quorumlock/redlock/chaos/stage"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -62,7 +63,7 @@ func TestLeaderOnRealServers(t *testing.T) {
 	t.Run("short", func(t *testing.T) {
 		t.Parallel()
 		plan, err := fault.ParsePlan(shortHostedPlan)
-		must(t, err)
+		require.NoError(t, err)
 		cfg := cfg
 		cfg.Plan = plan.Slower(pace).String()
 		judge(t, RunInTest(t, cfg))
@@ -111,7 +112,7 @@ func TestChosenFaultsKeepTheWorkOfTheSeed(t *testing.T) {
 	for tier, want := range map[Tier]string{Stack: sim.SwarmPlan("stack", seed).Work, Processes: fault.DrawWork(seed)} {
 		cfg := Config{Tier: tier, Faults: []fault.Kind{fault.Cut}}
 		plan, err := cfg.plan(players[tier], seed)
-		must(t, err)
+		require.NoError(t, err)
 		if plan.Work != want {
 			t.Errorf("%s: work %q, want %q", tier, plan.Work, want)
 		}
@@ -122,7 +123,7 @@ func TestChosenFaultsKeepTheWorkOfTheSeed(t *testing.T) {
 func TestRealTimeNeedsAnElectionAfterTheLastFault(t *testing.T) {
 	cfg := Config{Tier: Processes, Work: fault.LeaderWork}
 	plan, err := cfg.plan(players[Processes], 1)
-	must(t, err)
+	require.NoError(t, err)
 	last := plan.Faults[len(plan.Faults)-1]
 	if calm := plan.Duration - last.At; calm < stage.Bound(plan) && cfg.floors().Reelected == 0 {
 		t.Errorf("the office may be vacant for %v, the plan ends %v after its last fault, and no floor applies", stage.Bound(plan), calm)

@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // deadLocker is a Locker whose servers are gone.
@@ -28,7 +29,7 @@ func (deadLocker) Lock(ctx context.Context, _ string, _ workload.How) (workload.
 // An interrupted run stops at once, and reports only what went wrong before the interruption.
 func TestInterruptedPlan(t *testing.T) {
 	plan, err := fault.ParsePlan("tier sim\nnodes 3\nclients 2\nnames 1\nttl 1s\nduration 10s\nguard on\n")
-	must(t, err)
+	require.NoError(t, err)
 	bound := stage.Bound(plan)
 	hold := history.Record{Kind: history.Hold, Name: "x", Return: 1, End: 2, How: history.Released}
 	for name, c := range map[string]struct {

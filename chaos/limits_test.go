@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/sim"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const emptyHeader = `{"version":1,"plan":"","lock":"redlock"}` + "\n"
@@ -25,7 +26,7 @@ func TestGeneratedPlansAreWithinTheLimits(t *testing.T) {
 				if _, err := fault.ParsePlan(plan.String()); err != nil {
 					t.Fatalf("%v\n%v", err, plan)
 				}
-				must(t, checkPlayable(plan, Kinds(tier)))
+				require.NoError(t, checkPlayable(plan, Kinds(tier)))
 			}
 		}
 	}
@@ -63,8 +64,8 @@ func TestConfigBeyondTheLimits(t *testing.T) {
 func TestLargeFilesAreRefusedInLittleMemory(t *testing.T) {
 	write := func(text string, size int64) string {
 		path := filepath.Join(t.TempDir(), "large")
-		must(t, os.WriteFile(path, []byte(text), 0o644))
-		must(t, os.Truncate(path, max(size, int64(len(text)))))
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
+		require.NoError(t, os.Truncate(path, max(size, int64(len(text)))))
 		return path
 	}
 	load := func(path string) error {

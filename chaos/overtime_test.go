@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/nemesis"
 	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/chaos/stage"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -38,13 +39,13 @@ func (l lateTarget) Begin(ctx context.Context, f fault.Fault, node int) error {
 func playLate(ctx context.Context, t *testing.T, text string, delay time.Duration) Outcome {
 	t.Helper()
 	plan, err := fault.ParsePlan(text)
-	must(t, err)
+	require.NoError(t, err)
 	fleet := redlocktest.New(t, plan.Nodes, redlocktest.Piped(), redlocktest.Tapped())
 	open := func() (*redlock.Locker, error) { return redlock.New(fleet.Clients(), stage.Options(plan, 0)...) }
-	must(t, bootstrap(ctx, open))
+	require.NoError(t, bootstrap(ctx, open))
 	target := lateTarget{Target: &procs.Nodes{Fleet: fleet}, delay: delay}
 	outcome := PlayOn(ctx, plan, target, procs.Admins(fleet), open)
-	must(t, outcome.Err)
+	require.NoError(t, outcome.Err)
 	return outcome
 }
 
@@ -106,7 +107,7 @@ func TestOvertime(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				outcome := playLate(t.Context(), t, c.plan, c.delay)
 				played, err := fault.ParsePlayedPlan(outcome.Header.Plan)
-				must(t, err)
+				require.NoError(t, err)
 				if played.Duration != c.wantDuration {
 					t.Errorf("the history has the duration %v, want %v", played.Duration, c.wantDuration)
 				}
@@ -129,7 +130,7 @@ func TestInterruptEndsOvertime(t *testing.T) {
 			t.Errorf("the last hold ended at %v, want %v", end, interruptAt)
 		}
 		played, err := fault.ParsePlayedPlan(outcome.Header.Plan)
-		must(t, err)
+		require.NoError(t, err)
 		if played.Duration.Round(time.Second) != interruptAt {
 			t.Errorf("the history has the duration %v, want %v", played.Duration, interruptAt)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/report"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -293,7 +294,7 @@ func TestJudgeEachCall(t *testing.T) {
 	cfg := Config{Plan: "tier nodes\nnodes 1\nclients 1\nnames 1\nttl 100ms\nduration 100ms\n", Floors: check.Tally{Holds: 1}}
 	for roundTrip, want := range map[time.Duration]report.Verdict{0: report.OK, time.Millisecond: report.Violated} {
 		found, err := Judge(t.Context(), redlocktest.New(t, 1), cfg, Subject{Take: slow, RoundTrip: roundTrip})
-		must(t, err)
+		require.NoError(t, err)
 		if got := found.Checks["progress"].Verdict; got != want {
 			t.Errorf("with a round trip of %v progress is %v: %v", roundTrip, got, found.Err())
 		}

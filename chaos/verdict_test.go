@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/chaos/stage"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -189,7 +190,7 @@ func (failingTarget) Begin(context.Context, fault.Fault, int) error { return err
 func TestFailedInjectionIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		plan, err := fault.ParsePlan("tier nodes\nnodes 1\nclients 1\nnames 1\nttl 1s\nduration 100ms\nfault 50ms node 1 flush")
-		must(t, err)
+		require.NoError(t, err)
 		fleet := redlocktest.New(t, 1, redlocktest.Piped())
 		open := func() (*redlock.Locker, error) { return fleet.Locker(t), nil }
 		outcome := PlayOn(t.Context(), plan, failingTarget{}, procs.Admins(fleet), open)
@@ -228,9 +229,9 @@ func TestTimedRunIsExtendedUntilItsFloorsAreReached(t *testing.T) {
 			// The run has two parts, each with time for one plan.
 			cfg := Config{Tier: "timed", Duration: time.Second, Floors: check.Tally{Holds: c.floor}}
 			found, err := Run(t.Context(), cfg)
-			must(t, err)
+			require.NoError(t, err)
 			_, err = Run(t.Context(), found.Next(cfg))
-			must(t, err)
+			require.NoError(t, err)
 			if fmt.Sprint(ttls) != c.wantTTLs {
 				t.Errorf("%s: the plans had the TTLs %v, want %s", c.name, ttls, c.wantTTLs)
 			}
@@ -243,7 +244,7 @@ func TestStretchedPlansAreValid(t *testing.T) {
 	for _, tier := range []Tier{Cluster, Sentinel} {
 		cfg := Config{Tier: tier, Work: fault.MaintenanceWork, slowdown: maxSlowdown}
 		plan, err := cfg.plan(players[tier], 0)
-		must(t, err)
+		require.NoError(t, err)
 		if _, err := fault.ParsePlan(plan.String()); err != nil {
 			t.Errorf("%s: %v", tier, err)
 		}

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestMain(m *testing.M) {
@@ -31,17 +33,10 @@ type block struct {
 	at         string // the file and its first line there
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func read(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(file)
-	must(t, err)
+	require.NoError(t, err)
 	return string(text)
 }
 
@@ -60,7 +55,7 @@ func pages(t *testing.T) map[string]page {
 	all := map[string]page{}
 	for _, path := range slices.Concat(glob(t, "*.md"), glob(t, "docs/*.md"), glob(t, "docs/internals/*.md"), glob(t, "examples/*.md")) {
 		p, err := parse(path, read(t, path))
-		must(t, err)
+		require.NoError(t, err)
 		all[path] = p
 	}
 	return all
@@ -120,7 +115,7 @@ func TestDocsGo(t *testing.T) {
 			programs++
 		}
 		file := filepath.Join(dir, strings.NewReplacer("/", "_", ".", "_", ":", "_").Replace(b.at)+".go")
-		must(t, os.WriteFile(file, []byte("package part\n"+strings.Replace(text, "func main() {", "func _() {", 1)), 0o600))
+		require.NoError(t, os.WriteFile(file, []byte("package part\n"+strings.Replace(text, "func main() {", "func _() {", 1)), 0o600))
 		args = append(args, file)
 	}
 	if programs == 0 || programs == len(all) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -22,18 +23,18 @@ func TestFirstProgram(t *testing.T) {
 	program := buildProgram(t, firstProgram(t))
 	t.Run("new node", func(t *testing.T) {
 		single := redlocktest.New(t, 1)
-		must(t, single.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
+		require.NoError(t, single.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
 		run := startProgram(t, program, single.Node(0).Addr())
 		run.awaitOutput(t, "locks will become available in about 10s")
 		// The operator ends the wait. That it also ends by itself is shown in virtual time, in internal/test/acceptance.
 		operator := openOperator(t, single.URLs())
-		must(t, errors.Join(operator.ForceBootstrap(t.Context()), operator.Close()))
+		require.NoError(t, errors.Join(operator.ForceBootstrap(t.Context()), operator.Close()))
 		run.wantAtItsEnd(t, "acquired the lock with fencing token")
 	})
 	t.Run("node that votes", func(t *testing.T) {
 		single := redlocktest.New(t, 1)
 		operator := openOperator(t, single.URLs())
-		must(t, errors.Join(operator.Bootstrap(t.Context()), operator.Close()))
+		require.NoError(t, errors.Join(operator.Bootstrap(t.Context()), operator.Close()))
 		startProgram(t, program, single.Node(0).Addr()).wantAtItsEnd(t, "acquired the lock with fencing token")
 	})
 }
@@ -66,7 +67,7 @@ func replaceOnce(t *testing.T, source, old, replacement string) string {
 
 func openOperator(t *testing.T, urls []string) *redlock.Locker {
 	operator, err := redlock.Open(urls, redlock.WithNodeTimeout(3*time.Second))
-	must(t, err)
+	require.NoError(t, err)
 	return operator
 }
 
@@ -76,11 +77,11 @@ func buildProgram(t *testing.T, source string) string {
 	const folder = "./docs/firstprogram"
 	dir := t.TempDir()
 	sourceFile := filepath.Join(dir, "main.go")
-	must(t, os.WriteFile(sourceFile, []byte(source), 0o600))
+	require.NoError(t, os.WriteFile(sourceFile, []byte(source), 0o600))
 	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {folder + "/main.go": sourceFile}})
-	must(t, err)
+	require.NoError(t, err)
 	overlayFile := filepath.Join(dir, "overlay.json")
-	must(t, os.WriteFile(overlayFile, overlay, 0o600))
+	require.NoError(t, os.WriteFile(overlayFile, overlay, 0o600))
 	program := filepath.Join(dir, "program.exe")
 	if out, err := exec.Command("go", "run", "-overlay", overlayFile, "-exec", "cp", folder, program).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -98,12 +99,12 @@ type programRun struct {
 // startProgram starts an executable on the node at address. It is killed when the test ends.
 func startProgram(t *testing.T, program, address string) programRun {
 	output, err := os.Create(filepath.Join(t.TempDir(), "output"))
-	must(t, err)
+	require.NoError(t, err)
 	defer output.Close()
 	cmd := exec.CommandContext(t.Context(), program, address)
 	cmd.Stdout = output
 	cmd.Stderr = output
-	must(t, cmd.Start())
+	require.NoError(t, cmd.Start())
 	return programRun{cmd: cmd, outputFile: output.Name()}
 }
 

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // forMaintainers matches the number of a rule, a page for maintainers, and some terms that only those pages define.
@@ -45,7 +47,7 @@ func TestPublicCommentsNeedNoPageForMaintainers(t *testing.T) {
 
 // publicDirs returns the directories of all packages that are not internal, including those of nested modules.
 func publicDirs(t *testing.T) (dirs []string) {
-	must(t, filepath.WalkDir(".", func(file string, entry fs.DirEntry, err error) error {
+	require.NoError(t, filepath.WalkDir(".", func(file string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -69,11 +71,11 @@ func exportedDocs(t *testing.T, dir string) *doc.Package {
 			continue
 		}
 		file, err := parser.ParseFile(positions, name, nil, parser.ParseComments)
-		must(t, err)
+		require.NoError(t, err)
 		files = append(files, file)
 	}
 	pkg, err := doc.NewFromFiles(positions, files, dir)
-	must(t, err)
+	require.NoError(t, err)
 	return pkg
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -37,9 +38,9 @@ func grouped(n int) string {
 func TestLimitsOfTheLibrary(t *testing.T) {
 	ctx := t.Context()
 	locker, err := redlock.Open(redlocktest.New(t, 1).URLs(), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(20*time.Second))
-	must(t, err)
+	require.NoError(t, err)
 	defer locker.Close()
-	must(t, locker.Bootstrap(ctx))
+	require.NoError(t, locker.Bootstrap(ctx))
 	const year = 365 * 24 * time.Hour
 	for _, c := range []struct {
 		input, limit string

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 var link = regexp.MustCompile(`\]\(([^()\s]*)\)`)
@@ -53,7 +55,7 @@ func TestSourceNamesExistingPages(t *testing.T) {
 	all := pages(t)
 	sourceExtensions := []string{".go", ".lua", ".txt", ".sh", ".yaml", ".yml"}
 	checked := 0
-	must(t, filepath.WalkDir(".", func(file string, entry fs.DirEntry, err error) error {
+	require.NoError(t, filepath.WalkDir(".", func(file string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -134,7 +136,7 @@ func (p page) anchors() map[string]bool {
 // The checks find what they are there to find.
 func TestDocsChecks(t *testing.T) {
 	p, err := parse("x.md", "# One `two`, three\n## R1 to R16\n## R1 to R16\n```go\n# not a heading\n```\n[a](b#c) [d](https://e)\n")
-	must(t, err)
+	require.NoError(t, err)
 	if fmt.Sprint(p.anchors(), p.blocks) != "map[one-two-three:true r1-to-r16:true r1-to-r16-1:true] [{go # not a heading\n x.md:5}]" {
 		t.Error(p.anchors(), p.blocks)
 	}

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // Each module of the repository gets its updates, and is looked through for
@@ -39,7 +41,7 @@ func TestModulesAreLookedAfter(t *testing.T) {
 			}
 		}
 	}
-	must(t, strictly(read(t, ".github/dependabot.yml"), &updates))
+	require.NoError(t, strictly(read(t, ".github/dependabot.yml"), &updates))
 	var updated []string
 	for _, u := range updates.Updates {
 		for _, dir := range append(u.Directories, u.Directory) {
@@ -57,7 +59,7 @@ func TestModulesAreLookedAfter(t *testing.T) {
 			}
 		}
 	}
-	must(t, yaml.Unmarshal([]byte(read(t, ".github/workflows/ci.yml")), &ci))
+	require.NoError(t, yaml.Unmarshal([]byte(read(t, ".github/workflows/ci.yml")), &ci))
 	for what, got := range map[string][]string{"dependabot.yml": updated, "ci.yml, vulnerabilities": ci.Jobs.Vulnerabilities.Strategy.Matrix.Module} {
 		slices.Sort(got)
 		slices.Sort(modules)

@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	suite "github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/sim"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // suiteVerdict returns what the suite's own checkers say of exclusion and tokens.
@@ -40,7 +41,7 @@ func suiteVerdict(played chaos.Outcome) verdict {
 func agreedVerdict(t *testing.T, played chaos.Outcome) verdict {
 	t.Helper()
 	var file bytes.Buffer
-	must(t, suite.WriteAll(&file, played.Header, played.Records))
+	require.NoError(t, suite.WriteAll(&file, played.Header, played.Records))
 	first := suiteVerdict(played)
 	second, reason := judge(&file, patience)
 	if first != second || second == undecided {
@@ -52,11 +53,11 @@ func agreedVerdict(t *testing.T, played chaos.Outcome) verdict {
 // save writes a history and returns its path. The file stays if the test fails or REDLOCK_CHAOS_DIR is set.
 func save(t *testing.T, played chaos.Outcome) string {
 	dir := chaos.Dir(t)
-	must(t, os.MkdirAll(dir, 0o755))
+	require.NoError(t, os.MkdirAll(dir, 0o755))
 	file, err := os.CreateTemp(dir, path.Base(t.Name())+"-*.history")
-	must(t, err)
+	require.NoError(t, err)
 	defer file.Close()
-	must(t, suite.WriteAll(file, played.Header, played.Records))
+	require.NoError(t, suite.WriteAll(file, played.Header, played.Records))
 	return file.Name()
 }
 
@@ -69,7 +70,7 @@ func TestJudgesAgreeOnSimulatedAndPerturbedHistories(t *testing.T) {
 			TTL: time.Second, MaxTTL: time.Second, Drift: 0.01, Duration: 6 * time.Second, Guard: true, Fencing: true,
 		}
 		played := chaos.Outcome(sim.Run(t, fault.Generate(plan, faults, false)).Result)
-		must(t, played.Err)
+		require.NoError(t, played.Err)
 		if got := agreedVerdict(t, played); got != accepted {
 			t.Fatalf("work %q: both judges say %q: see %s", work, got, save(t, played))
 		}

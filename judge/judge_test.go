@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const (
@@ -125,16 +127,9 @@ func TestCommand(t *testing.T) {
 
 func TestJudgeImportsOnlyPorcupine(t *testing.T) {
 	output, err := exec.Command("go", "list", "-deps", "-f", "{{if not .Standard}}{{.ImportPath}}{{end}}", ".").Output()
-	must(t, err)
+	require.NoError(t, err)
 	want := []string{"github.com/anishathalye/porcupine", "github.com/quorumlock/redlock/judge"}
 	if got := strings.Fields(string(output)); !slices.Equal(got, want) {
 		t.Errorf("the judge is built from %v, want %v", got, want)
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/bsm/redislock"
 
 	"github.com/quorumlock/redlock/chaos"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -27,7 +28,7 @@ func TestDefaultJudgeRejectsLibrariesWithoutRestartGuard(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fleet := redlocktest.New(t, c.nodes, redlocktest.Piped())
 				found, err := chaos.Judge(t.Context(), fleet, chaos.Config{}, c.open(fleet))
-				must(t, err)
+				require.NoError(t, err)
 				if found.Grants == 0 || found.Err() == nil {
 					t.Fatalf("no double grant under the faults %v: %v", found.Stats.Faults, found.Err())
 				}

@@ -19,6 +19,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	suite "github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/procs"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -61,7 +62,7 @@ type subject struct {
 func TestEmptyRestartsOfRealServers(t *testing.T) {
 	redlocktest.RequireServer(t)
 	plan, err := fault.ParsePlan(emptyRestarts)
-	must(t, err)
+	require.NoError(t, err)
 	guardOff := &subject{name: "redlock with guard=off", play: playWithoutGuard, want: twoHolders}
 	pending := []*subject{
 		guardOff,
@@ -97,7 +98,7 @@ func TestEmptyRestartsOfRealServers(t *testing.T) {
 // of a lock that should be safe, fails the test.
 func (s *subject) prove(t *testing.T, plan fault.Plan) bool {
 	played := s.play(t, redlocktest.New(t, plan.Nodes, redlocktest.Processes()), plan)
-	must(t, played.Err)
+	require.NoError(t, played.Err)
 	holds := suite.Held(played.Records)
 	if len(holds) == 0 {
 		t.Log("nobody got a lock")
@@ -130,16 +131,16 @@ func hasTestedEnough(t *testing.T, played chaos.Outcome) bool {
 		}
 	}
 	plan, err := fault.ParsePlan(played.Header.Plan)
-	must(t, err)
+	require.NoError(t, err)
 	return len(plan.Faults) == 0
 }
 
 func playRedlock(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.Outcome {
 	open := func() (*redlock.Locker, error) { return procs.Open(plan, fleet.URLs()) }
 	operator, err := open()
-	must(t, err)
-	must(t, procs.Bootstrap(t.Context(), operator))
-	must(t, operator.Close())
+	require.NoError(t, err)
+	require.NoError(t, procs.Bootstrap(t.Context(), operator))
+	require.NoError(t, operator.Close())
 	return chaos.PlayOn(t.Context(), plan, &procs.Nodes{Fleet: fleet}, procs.Admins(fleet), open)
 }
 
@@ -158,7 +159,7 @@ func playRedsync(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.
 	plan.Fencing = false
 	cfg := chaos.Config{Plan: plan.String(), Seed: plan.Seed, TTL: plan.TTL, Floors: check.Tally{Holds: 1}}
 	found, err := chaos.Judge(t.Context(), fleet, cfg, redsyncOn(fleet))
-	must(t, err)
+	require.NoError(t, err)
 	if len(found.Errors) > 0 || len(found.Worst) == 0 {
 		t.Fatalf("the plan was not played: %v", found.Err())
 	}

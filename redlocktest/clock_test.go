@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // reading is what a node's clock showed, and when that was at the earliest and
@@ -17,7 +19,7 @@ type reading struct{ shown, earliest, latest time.Time }
 func read(t *testing.T, n *Node) reading {
 	earliest := time.Now()
 	shown, err := n.Client().Time(t.Context()).Result()
-	must(t, err)
+	require.NoError(t, err)
 	return reading{shown, earliest, time.Now()}
 }
 
@@ -43,7 +45,7 @@ func TestClockRate(t *testing.T) {
 	for i, rate := range []float64{0.5, 1, 2} {
 		n := f.Node(i)
 		begin := read(t, n)
-		must(t, n.Client().Set(t.Context(), "k", "v", time.Minute).Err())
+		require.NoError(t, n.Client().Set(t.Context(), "k", "v", time.Minute).Err())
 		time.Sleep(500 * time.Millisecond)
 		aged := 60 - n.Client().PTTL(t.Context(), "k").Val().Seconds()
 		gained, least, most := read(t, n).since(begin)
@@ -53,7 +55,7 @@ func TestClockRate(t *testing.T) {
 	}
 	n := f.Node(2)
 	begin, pid := read(t, n), field(t, n, "process_id")
-	must(t, n.Restart())
+	require.NoError(t, n.Restart())
 	// The clock runs at the real rate until the new process has loaded libfaketime, which may take most of the restart.
 	// A clock that forgot its drift would lose the 1.5 s that it has gained above.
 	if gained, least, _ := read(t, n).since(begin); gained < least-slack {
@@ -63,7 +65,7 @@ func TestClockRate(t *testing.T) {
 		t.Errorf("the killed process left %q", left)
 	}
 	begin = read(t, n)
-	must(t, n.SetClock(10*time.Second))
+	require.NoError(t, n.SetClock(10*time.Second))
 	if gained, _, most := read(t, n).since(begin); gained < 10 || gained > 10+2*most+slack {
 		t.Errorf("the jump on top of the rate was %.3fs", gained)
 	}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/test/ports"
 	"github.com/quorumlock/redlock/internal/test/process"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestMain(m *testing.M) {
@@ -90,7 +91,7 @@ func TestClose(t *testing.T) {
 			defer sub.Close()
 			sub.Channel()
 			busy.Go(func() { c.BLPop(ctx, 0, "list") })
-			must(s, c.Publish(ctx, "news", strings.Repeat("x", 100_000)).Err())
+			require.NoError(s, c.Publish(ctx, "news", strings.Repeat("x", 100_000)).Err())
 		}
 		s.play("Kill", "node 1", "Pause", "node 2", "[network] Delay 1h", "node 3", "[network] Cut")
 		for _, c := range clients {
@@ -156,7 +157,7 @@ func TestBefore(t *testing.T) {
 	t.Parallel()
 	on(t, "bare password", func(theirs *stage) {
 		f, err := Before([]string{"redis://:secret@" + theirs.node.Addr() + "/3"})
-		must(theirs, err)
+		require.NoError(theirs, err)
 		defer f.Close()
 		s := newStage(theirs.T, kind{}, f)
 		s.play("URL => redis://:secret@"+s.node.Addr()+"/3", "client SET k v", "tap all", "client GET k => v", "BeforeSend => …GET k")
@@ -169,16 +170,16 @@ func TestBefore(t *testing.T) {
 // The proxy does the TLS handshake itself, and Kill must not wait for a master that hangs in it.
 func TestKillEndsADialOfBefore(t *testing.T) {
 	silentMaster, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	defer silentMaster.Close()
 	f, err := Before([]string{"rediss://" + silentMaster.Addr().String()})
-	must(t, err)
+	require.NoError(t, err)
 	defer f.Close()
 	client, err := net.Dial("tcp", f.Node(0).Addr())
-	must(t, err)
+	require.NoError(t, err)
 	defer client.Close()
 	handshake, err := silentMaster.Accept()
-	must(t, err)
+	require.NoError(t, err)
 	defer handshake.Close()
 
 	began := time.Now()
@@ -194,14 +195,14 @@ func TestPortOfAKilledNode(t *testing.T) {
 	f := New(t, 1)
 	f.Node(0).Kill()
 	addr, err := net.ResolveUDPAddr("udp", f.Node(0).Addr())
-	must(t, err)
+	require.NoError(t, err)
 	_, reserveErr := ports.ReserveAddr(addr.String())
 	if _, err := net.ListenUDP("udp", addr); err == nil || reserveErr == nil {
 		t.Error("the port is free")
 	}
 	f.Close()
 	c, err := net.ListenUDP("udp", addr)
-	must(t, err)
+	require.NoError(t, err)
 	_ = c.Close()
 }
 
@@ -212,7 +213,7 @@ func TestPortOfAClusterBus(t *testing.T) {
 	f := New(t, 1, Processes(), Args("--cluster-enabled", "yes"))
 	f.Node(0).Kill()
 	addr, err := net.ResolveTCPAddr("tcp", f.Node(0).Addr())
-	must(t, err)
+	require.NoError(t, err)
 	busPort := addr.Port + ports.ClusterBusOffset
 	if busPort >= firstEphemeralPort {
 		t.Errorf("the bus has port %d, which outgoing connections use too", busPort)
@@ -282,7 +283,7 @@ func TestProcessesDieWithTheirParent(t *testing.T) {
 		fmt.Println("servers", field(t, f.Node(0), "process_id"), field(t, f.Node(1), "process_id"))
 		f.Node(1).Pause()
 		self, _ := os.FindProcess(os.Getpid())
-		must(t, self.Kill())
+		require.NoError(t, self.Kill())
 		time.Sleep(hang)
 	}
 	out, _ := rerunInChildProcess(t, "TMPDIR="+t.TempDir()).Output()

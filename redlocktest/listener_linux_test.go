@@ -5,6 +5,8 @@ import (
 	"net"
 	"syscall"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // TestKilledNodeRefusesWhileItsSocketHasACopy copies the listening socket, as a child process does between
@@ -12,12 +14,12 @@ import (
 func TestKilledNodeRefusesWhileItsSocketHasACopy(t *testing.T) {
 	n := New(t, 1).Nodes()[0]
 	copied, err := n.listener.(*net.TCPListener).File()
-	must(t, err)
+	require.NoError(t, err)
 	defer copied.Close()
 
 	n.Kill()
 	if _, err := net.Dial("tcp", n.Addr()); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Fatalf("a dial to the killed node got %v, want a refusal", err)
 	}
-	must(t, n.Restart())
+	require.NoError(t, n.Restart())
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
@@ -82,7 +83,7 @@ func losePower(s *stage, early, late string) (safe, acked, kept int64) {
 	writer.Wait()
 	s.play("Restart")
 	left, err := s.node.Client().LRange(s.Context(), "list", 0, -1).Result()
-	must(s, err)
+	require.NoError(s, err)
 	for i, v := range left {
 		if v != strconv.Itoa(i+1) {
 			s.Fatalf("entry %d is %s: not the oldest are left", i+1, v)

@@ -249,13 +249,6 @@ func matches(got, want string) bool {
 	return failed(got) == failed(want) && (want == "" || pattern.MatchString(got))
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(hang)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/scenario"
 )
 
@@ -185,7 +186,7 @@ func (s *stage) useRawConnection(name string, step *scenario.Step) error {
 		step.Rest()
 		return err
 	}
-	must(s, c.SetDeadline(time.Now().Add(hang))) // As with TCP, this must succeed on a broken connection too.
+	require.NoError(s, c.SetDeadline(time.Now().Add(hang))) // As with TCP, this must succeed on a broken connection too.
 	switch verb {
 	case "closes":
 		delete(s.conns, name)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // TestTappedStreamKeepsItsOrder checks that frames which the tap does not see keep their position among those
@@ -18,10 +20,10 @@ func TestTappedStreamKeepsItsOrder(t *testing.T) {
 	tapCalls := 0
 	p.tap = func(Command) Action { tapCalls++; return Action{} }
 	defer p.disconnectAll()
-	must(t, p.connect(fromClient, func() (net.Conn, error) { return toServer, nil }))
+	require.NoError(t, p.connect(fromClient, func() (net.Conn, error) { return toServer, nil }))
 	requireForwarded := func(from, to net.Conn, text string) {
 		go io.WriteString(from, text)
-		must(t, expect(to, text))
+		require.NoError(t, expect(to, text))
 	}
 	requireForwarded(client, server, "PING\r\n\r\nPING\r\n")
 	requireForwarded(server, client, ">1\r\n$1\r\na\r\n+PONG\r\n>1\r\n$1\r\nb\r\n+PONG\r\n>1\r\n$1\r\nc\r\n")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const plan = "tier sim\nnodes 5\nclients 6\nnames 1\nttl 1s\nmaxttl 1s\nduration 1m\n"
@@ -47,7 +48,7 @@ func record(t *testing.T, client int, line string) (r history.Record) {
 				value += "ms"
 			}
 			d, err := time.ParseDuration(value)
-			must(t, err)
+			require.NoError(t, err)
 			if fields[key] = d; key == "end" {
 				fields["until"], fields["freed"] = d, d
 			}
@@ -67,16 +68,9 @@ func record(t *testing.T, client int, line string) (r history.Record) {
 		r.How = history.Released
 	}
 	data, err := json.Marshal(fields)
-	must(t, err)
-	must(t, json.Unmarshal(data, &r))
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(data, &r))
 	return r
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // counted formats the findings of the results in the notation of testdata/cases.txt.
@@ -129,7 +123,7 @@ func checkCases(t *testing.T, file string, roundTrip time.Duration, common strin
 	summarize func(*testing.T, history.Header, []history.Record) Summary,
 ) {
 	text, err := os.ReadFile(file)
-	must(t, err)
+	require.NoError(t, err)
 	var checkers []string
 	for line := range strings.Lines(strings.ReplaceAll(string(text), "\n\t", "\t")) {
 		head, body, _ := strings.Cut(line, "\t")

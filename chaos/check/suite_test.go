@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 var update = flag.Bool("update", false, "write testdata/verdicts.txt anew")
@@ -21,13 +22,13 @@ const ms = time.Millisecond
 
 func saved(t *testing.T, name string) string {
 	text, err := os.ReadFile("../testdata/histories/" + name)
-	must(t, err)
+	require.NoError(t, err)
 	return string(text)
 }
 
 func read(t *testing.T, text string, floors Tally) Summary {
 	_, sum, err := Read(strings.NewReader(text), floors)
-	must(t, err)
+	require.NoError(t, err)
 	return sum
 }
 
@@ -35,7 +36,7 @@ func read(t *testing.T, text string, floors Tally) Summary {
 // rule is waived.
 func TestSavedHistories(t *testing.T) {
 	files, err := filepath.Glob("../testdata/histories/*.jsonl")
-	must(t, err)
+	require.NoError(t, err)
 	var got strings.Builder
 	for _, file := range files {
 		name := filepath.Base(file)
@@ -61,7 +62,7 @@ func TestSavedHistories(t *testing.T) {
 		got.WriteString("\n")
 	}
 	if *update {
-		must(t, os.WriteFile("testdata/verdicts.txt", []byte(got.String()), 0o644))
+		require.NoError(t, os.WriteFile("testdata/verdicts.txt", []byte(got.String()), 0o644))
 	}
 	if want, err := os.ReadFile("testdata/verdicts.txt"); err != nil || got.String() != string(want) {
 		t.Errorf("not as in testdata/verdicts.txt (%v; -update writes it):\n%s", err, &got)
@@ -163,8 +164,8 @@ func TestSpread(t *testing.T) {
 	// s receives the histogram through JSON, as another process would.
 	var s Spread
 	text, err := json.Marshal(halves[0])
-	must(t, err)
-	must(t, json.Unmarshal(text, &s))
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(text, &s))
 	s.Add(&halves[1])
 	slices.Sort(exact)
 	for i, want := range exact {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 var (
@@ -64,7 +66,7 @@ func junitVerdict(t *testing.T, text string) Verdict {
 		Failures     []string `xml:"testsuite>testcase>failure"`
 		Errors       []string `xml:"testsuite>testcase>error"`
 	}
-	must(t, xml.Unmarshal([]byte(text), &root))
+	require.NoError(t, xml.Unmarshal([]byte(text), &root))
 	if root.FailureCount != len(root.Failures) || root.ErrorCount != len(root.Errors) {
 		t.Errorf("the counts do not match the test cases: %+v", root)
 	}
@@ -97,7 +99,7 @@ func TestEveryOutputExplainsTheResult(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := &Report{Tiers: []Tier{c.tier}}
 			dir := t.TempDir()
-			must(t, Write(dir, r))
+			require.NoError(t, Write(dir, r))
 			outputs := map[string]string{"the terminal": r.Text()}
 			for _, file := range []string{HTML, JSON, JUnit, Markdown} {
 				outputs[file] = string(read(t, dir, file))

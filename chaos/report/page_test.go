@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
@@ -26,11 +27,11 @@ func TestEverythingIsEscaped(t *testing.T) {
 	active := regexp.MustCompile(`(?i)<(script|link|img|iframe|object|embed)|` +
 		`\b(src|srcset|action|xlink:href)=|href="[^#]|@import|url\([^#]|\bon[a-z]+=`)
 	text, err := json.Marshal(r)
-	must(t, err)
+	require.NoError(t, err)
 	quoted, _ := json.Marshal(evil)
 	// This replaces every string value except the timestamp.
 	text = regexp.MustCompile(`([:\[])"[^"]*[^"Z]"([,}\]])`).ReplaceAll(text, fmt.Append(nil, "$1", string(quoted), "$2"))
-	must(t, json.Unmarshal(text, r))
+	require.NoError(t, json.Unmarshal(text, r))
 	r.Tiers[0].Faults[evil] = 1
 	for i := range r.Timelines[0].Records {
 		rec := &r.Timelines[0].Records[i]
@@ -75,7 +76,7 @@ func TestContrast(t *testing.T) {
 		luminance := func(name string) (sum float64) {
 			_, rest, _ := strings.Cut(css, "--"+name+": #")
 			rgb, err := hex.DecodeString(rest[:6])
-			must(t, err)
+			require.NoError(t, err)
 			for i, weight := range []float64{0.2126, 0.7152, 0.0722} {
 				sum += weight * math.Pow((float64(rgb[i])/255+0.055)/1.055, 2.4)
 			}
@@ -139,7 +140,7 @@ func TestInABrowser(t *testing.T) {
 // is skipped, or failed where REDLOCK_TEST_REQUIRE has "chromium" in it.
 func open(t *testing.T, page string) string {
 	file := filepath.Join(t.TempDir(), HTML)
-	must(t, os.WriteFile(file, []byte(page), 0o644))
+	require.NoError(t, os.WriteFile(file, []byte(page), 0o644))
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer stop()
 	for _, name := range []string{"chromium", "chromium-browser", "google-chrome", "google-chrome-stable"} {

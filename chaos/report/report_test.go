@@ -14,28 +14,22 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 var update = flag.Bool("update", false, "write the files in testdata anew")
 
 const ms = time.Millisecond
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func read(t *testing.T, path ...string) []byte {
 	text, err := os.ReadFile(filepath.Join(path...))
-	must(t, err)
+	require.NoError(t, err)
 	return text
 }
 
 // small returns a report with one entry of each kind and a violation.
 func small(t *testing.T) (r *Report) {
-	must(t, json.Unmarshal(read(t, "testdata", JSON), &r))
+	require.NoError(t, json.Unmarshal(read(t, "testdata", JSON), &r))
 	return r
 }
 
@@ -44,7 +38,7 @@ func small(t *testing.T) (r *Report) {
 func drawn(t *testing.T) *Report {
 	h, records, err := history.ReadAll(bytes.NewReader(read(t, "testdata", "timeline.jsonl")))
 	plan, planErr := fault.ParsePlan(h.Plan)
-	must(t, errors.Join(err, planErr))
+	require.NoError(t, errors.Join(err, planErr))
 	r := small(t)
 	line := &r.Timelines[0]
 	line.Window, line.Plan, line.Records = Window{time.Second, 2 * time.Second}, plan, records
@@ -58,7 +52,7 @@ func drawn(t *testing.T) *Report {
 // written writes a report and returns the content of the named file.
 func written(t *testing.T, r *Report, name string) string {
 	dir := filepath.Join(t.TempDir(), "new")
-	must(t, Write(dir, r))
+	require.NoError(t, Write(dir, r))
 	return string(read(t, dir, name))
 }
 
@@ -68,7 +62,7 @@ func TestWrite(t *testing.T) {
 	for name, r := range map[string]*Report{JSON: small(t), HTML: drawn(t), JUnit: mixedReport(), Markdown: mixedReport()} {
 		got := written(t, r, name)
 		if *update {
-			must(t, os.WriteFile(filepath.Join("testdata", name), []byte(got), 0o644))
+			require.NoError(t, os.WriteFile(filepath.Join("testdata", name), []byte(got), 0o644))
 		}
 		if got != string(read(t, "testdata", name)) {
 			t.Errorf("%s has changed: go test ./chaos/report -update, then git diff", name)

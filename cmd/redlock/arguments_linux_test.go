@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
-	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/execcmd"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // The path of a socket need not be UTF-8, neither in --nodes nor in its variable.
@@ -21,7 +21,7 @@ func TestNodesKeepTheirBytes(t *testing.T) {
 	s.play("nodes 1", "")
 	path := t.TempDir() + "/caf\xe9"
 	listener, err := net.Listen("unix", path)
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	defer listener.Close()
 	go relay(listener, s.Node(0).Addr())
 

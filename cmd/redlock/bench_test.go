@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -30,7 +31,7 @@ func checkBench(t *testing.T, flags ...string) {
 func dumpKeys(t *testing.T, server *redlocktest.Node) map[string]string {
 	t.Helper()
 	keys, err := server.Client().Keys(t.Context(), "*").Result()
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	values := map[string]string{}
 	for _, key := range keys {
 		values[key] = server.Client().Dump(t.Context(), key).Val()
@@ -84,7 +85,7 @@ func checkBenchWithACL(t *testing.T, startServers, rule string) {
 			t.Errorf("server %d still has %q", i+1, left)
 		}
 		denials, err := s.server(i).Client().ACLLog(t.Context(), 100).Result()
-		clitest.Must(t, err)
+		require.NoError(t, err)
 		for _, denial := range denials {
 			// The library tries optional commands, such as MGET.
 			if denial.Reason != "command" {
@@ -106,7 +107,7 @@ func TestBenchLocalOverridesTheEnvironmentAndRemovesItsServers(t *testing.T) {
 	}
 	clitest.WantAll(t, stdout, `"source": "local"`, `On 5 local nodes`)
 	left, err := os.ReadDir(dir)
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	if len(left) > 0 {
 		t.Errorf("files left behind: %v", left)
 	}

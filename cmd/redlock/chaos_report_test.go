@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func requireNoResult(t *testing.T, cmd *exec.Cmd) {
@@ -32,8 +33,8 @@ func TestChaosReportSaysWhyNothingRan(t *testing.T) {
 func TestChaosReportFailureLeavesNoJUnitFile(t *testing.T) {
 	dir := t.TempDir()
 	junit := filepath.Join(dir, "junit.xml")
-	clitest.Must(t, os.WriteFile(junit, []byte("an earlier result"), 0o644))
-	clitest.Must(t, os.Mkdir(filepath.Join(dir, "report.html"), 0o755))
+	require.NoError(t, os.WriteFile(junit, []byte("an earlier result"), 0o644))
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "report.html"), 0o755))
 	requireNoResult(t, exec.Command(binary, "chaos", "replay", "testdata/sim.plan", "--report", dir))
 	if _, err := os.Stat(junit); err == nil {
 		t.Errorf("junit.xml exists: %s", clitest.ReadFile(junit))
@@ -42,7 +43,7 @@ func TestChaosReportFailureLeavesNoJUnitFile(t *testing.T) {
 
 func TestChaosReportIncludesAnOutputError(t *testing.T) {
 	readOnly, err := os.Open("testdata/sim.plan")
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	defer readOnly.Close()
 	dir := t.TempDir()
 	cmd := exec.Command(binary, "chaos", "replay", "testdata/sim.plan", "--report", dir)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -72,7 +73,7 @@ func awaitChildAtWork(t *testing.T, leader int) (child int) {
 func longProcessesPlan(t *testing.T) string {
 	plan := filepath.Join(t.TempDir(), "processes.plan")
 	const text = "tier processes\nnodes 3\nclients 2\nnames 1\nttl 600ms\nmaxttl 600ms\nduration 10m\nguard on\nfencing on\n"
-	clitest.Must(t, os.WriteFile(plan, []byte(text), 0o644))
+	require.NoError(t, os.WriteFile(plan, []byte(text), 0o644))
 	return plan
 }
 
@@ -98,7 +99,7 @@ func TestChaosEndsOnSignals(t *testing.T) {
 			cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 			process := start(t, cmd, "GOMAXPROCS=1")
 			awaitChildAtWork(t, cmd.Process.Pid)
-			clitest.Must(t, syscall.Kill(-cmd.Process.Pid, c.signal))
+			require.NoError(t, syscall.Kill(-cmd.Process.Pid, c.signal))
 			_ = cmd.Wait() // The status is looked at below.
 			status := cmd.ProcessState.ExitCode()
 			reportsError := strings.Contains(process.text(), "could not be") || strings.Contains(process.text(), "encountered an error")
@@ -119,8 +120,8 @@ func TestChaosReportsACrashBeforeTheSignal(t *testing.T) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	process := start(t, cmd)
 	client := awaitChildAtWork(t, cmd.Process.Pid)
-	clitest.Must(t, syscall.Kill(client, syscall.SIGKILL))
-	clitest.Must(t, cmd.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, syscall.Kill(client, syscall.SIGKILL))
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 	_ = cmd.Wait() // The status is looked at below.
 	if cmd.ProcessState.ExitCode() != cli.ExitNoResult || !strings.Contains(process.text(), "exited unexpectedly: signal: killed") {
 		t.Errorf("it ended with %v", cmd.ProcessState)
@@ -130,7 +131,7 @@ func TestChaosReportsACrashBeforeTheSignal(t *testing.T) {
 // In "redlock chaos | tee log", Ctrl-C ends tee too.
 func TestChaosWritesItsReportWithoutAReader(t *testing.T) {
 	reader, writer, err := os.Pipe()
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	defer writer.Close()
 	dir := t.TempDir()
 	cmd := exec.Command(binary, "chaos", "--tier", "sim", "--duration", "10m", "--report", dir)
@@ -138,8 +139,8 @@ func TestChaosWritesItsReportWithoutAReader(t *testing.T) {
 	cmd.Stdout = writer
 	start(t, cmd, "GOMAXPROCS=1")
 	awaitChildAtWork(t, cmd.Process.Pid)
-	clitest.Must(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
-	clitest.Must(t, reader.Close())
+	require.NoError(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
+	require.NoError(t, reader.Close())
 	_ = cmd.Wait() // Too little may have been tried.
 	if _, err := os.Stat(filepath.Join(dir, "summary.json")); err != nil {
 		t.Errorf("it ended with %v: %v", cmd.ProcessState, err)

@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // Neither the content nor the file name of a plan or a history can send control characters to the terminal.
@@ -18,7 +19,7 @@ func TestChaosPrintsNoControlCharacters(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) string {
 		path := filepath.Join(dir, name+"\u009b") // Every system allows this one in a name.
-		clitest.Must(t, os.WriteFile(path, []byte(text), 0o644))
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 		return path
 	}
 	plan := clitest.ReadFile(filepath.Join("testdata", "sim.plan"))

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // guardCase is a state of a fleet of two nodes. The first node always votes. A lock needs both, so it shows whether
@@ -114,7 +115,7 @@ func (c guardCase) checkDoctor(s *script, began time.Time) {
 		}
 	}
 	_, stdout, _ := s.redlock(nil, []string{"doctor"})
-	clitest.Must(s.t, json.Unmarshal([]byte(stdout), &report))
+	require.NoError(s.t, json.Unmarshal([]byte(stdout), &report))
 	second := report.Nodes[1]
 	millis := second.Epoch.LeftMillis
 	if second.State == "new" || second.State == "restarted" {
@@ -154,11 +155,11 @@ func (s *script) storeQuarantine(ago, length time.Duration) {
 	}
 	admitted := time.Now().Add(-ago)
 	text := fmt.Sprintf("%s|%d|%d|%d|%d|", epoch.Identity, epoch.MaxTTL.Milliseconds(), epoch.N, admitted.UnixMilli(), length.Milliseconds())
-	clitest.Must(s.t, client.Set(ctx, keyspace.Epoch, text, 0).Err())
+	require.NoError(s.t, client.Set(ctx, keyspace.Epoch, text, 0).Err())
 }
 
 // storeRecordedTTL adds a member to the TTL record of the first node. Its last lock expires after the time left.
 func (s *script) storeRecordedTTL(member string, left time.Duration) {
 	entry := redis.Z{Member: member, Score: float64(time.Now().Add(left).UnixMilli())}
-	clitest.Must(s.t, s.Node(0).Client().ZAdd(s.t.Context(), keyspace.TTLs, entry).Err())
+	require.NoError(s.t, s.Node(0).Client().ZAdd(s.t.Context(), keyspace.TTLs, entry).Err())
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/serviceproxy"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -29,7 +30,7 @@ func (s *script) compareDoctorWithLock() (status int, stdout, stderr string) {
 			infoCommand = serviceproxy.InfoCommand
 		}
 		info, err := s.Node(0).Client().Do(ctx, infoCommand, "persistence").Text()
-		clitest.Must(s.t, err)
+		require.NoError(s.t, err)
 		return servercheck.InfoField(info, "rdb_changes_since_last_save")
 	}
 	writesBefore := countWrites()
@@ -38,7 +39,7 @@ func (s *script) compareDoctorWithLock() (status int, stdout, stderr string) {
 		s.t.Errorf("the count of writes has gone from %s to %s while doctor ran", writesBefore, writes)
 	}
 	var report struct{ Usable bool }
-	clitest.Must(s.t, json.Unmarshal([]byte(stdout), &report))
+	require.NoError(s.t, json.Unmarshal([]byte(stdout), &report))
 	if err := s.tryLockAsNewClient(); report.Usable != (err == nil) {
 		s.t.Errorf("TryLock ends with %v, but doctor says:\n%s", err, stdout)
 	}
@@ -65,7 +66,7 @@ func TestDoctorBalancer(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 3)
 	front, err := net.Listen("tcp", "127.0.0.1:0")
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	defer front.Close()
 	go func() {
 		for i := 0; ; i++ {
@@ -97,7 +98,7 @@ func TestDoctorReads(t *testing.T) {
 	b.play("nodes 3 processes durable", "")
 	l := b.openLocker()
 	b.noteAcquired(l.Lock(ctx, "a"))
-	clitest.Must(t, l.Close())
+	require.NoError(t, l.Close())
 	b.play("node 12 restarted", "")
 	info := func(n *redlocktest.Node, field string) string {
 		return regexp.MustCompile(field + `:\w+`).FindString(n.Client().Info(ctx).Val())
@@ -105,7 +106,7 @@ func TestDoctorReads(t *testing.T) {
 	const changes = "rdb_changes_since_last_save"
 	was := info(b.Node(2), "master_replid")
 	backup, err := net.Dial("tcp", b.Node(2).Addr()) // This makes a backup as redis-cli --rdb does.
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	defer backup.Close()
 	_, _ = backup.Write([]byte("SYNC\r\n"))
 	clitest.Eventually(t, "it is made, and the data has a new identity", func() bool {

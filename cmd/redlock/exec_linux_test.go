@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/proctree"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
@@ -50,7 +51,7 @@ func (s *script) linux(words []string) (status int, stdout, stderr string) {
 		s.terminal(args)
 	case "type":
 		_, err := s.last().keyboard.WriteString(args[0])
-		clitest.Must(s.t, err)
+		require.NoError(s.t, err)
 		for _, shows := range args[1:] {
 			clitest.Eventually(s.t, shows, func() bool { return strings.Contains(s.last().text(), shows) })
 		}
@@ -116,14 +117,14 @@ func (s *script) terminal(words []string) {
 	control(syscall.TIOCGPTN, unsafe.Pointer(&n))
 	control(syscall.TIOCSWINSZ, unsafe.Pointer(&[4]uint16{24, 80}))
 	slave, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|syscall.O_NOCTTY, 0)
-	clitest.Must(s.t, err)
+	require.NoError(s.t, err)
 	defer slave.Close()
 	cmd := exec.Command(words[0], words[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = slave, slave, slave
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	process := start(s.t, cmd, "REDLOCK_NODES="+s.nodesFlag(), "TERM=xterm", "CI=", "NO_COLOR=")
 	screen, err := os.Create(process.stdoutFile)
-	clitest.Must(s.t, err)
+	require.NoError(s.t, err)
 	process.keyboard = master
 	process.screenCopied.Go(func() {
 		_, _ = io.Copy(screen, master) // The copy ends when the last process has closed the terminal.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -80,7 +81,7 @@ func (s *script) last() *child { return s.children[len(s.children)-1] }
 
 func (s *script) number(word string) int {
 	n, err := strconv.Atoi(word)
-	clitest.Must(s.t, err)
+	require.NoError(s.t, err)
 	return n
 }
 
@@ -136,7 +137,7 @@ func (s *script) proxies(open bool) {
 		return
 	}
 	before, err := redlocktest.Before(s.URLs())
-	clitest.Must(s.t, err)
+	require.NoError(s.t, err)
 	s.t.Cleanup(before.Close)
 	s.proxyFleet, s.vars["proxies"] = before, strings.Join(before.URLs(), ",")
 }

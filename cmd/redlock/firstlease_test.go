@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -15,10 +15,10 @@ import (
 func TestAdviceForAFirstLongLeaseLeadsSomewhere(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 1)
-	clitest.Must(t, fleet.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
+	require.NoError(t, fleet.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
 	tryLease := func() error {
 		l, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(3*time.Second))
-		clitest.Must(t, err)
+		require.NoError(t, err)
 		defer l.Close()
 		_, err = l.TryLock(t.Context(), "job", redlock.Lease(30*time.Second))
 		return err
@@ -29,5 +29,5 @@ func TestAdviceForAFirstLongLeaseLeadsSomewhere(t *testing.T) {
 	if status, _, stderr := runInProcess("init", "--force", "--node-timeout", "3s", "--nodes", fleet.URLs()[0]); status != 0 {
 		t.Fatalf("init --force: %s", stderr)
 	}
-	clitest.Must(t, tryLease())
+	require.NoError(t, tryLease())
 }

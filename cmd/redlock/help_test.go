@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // forEachHelp runs a subtest on the --help output of every command.
@@ -93,7 +94,7 @@ func TestHelpExamplesParse(t *testing.T) {
 		examples, _, _ = strings.Cut(examples, descriptionHeading)
 		for _, match := range example.FindAllStringSubmatch(examples, -1) {
 			args, err := clitest.SplitWords(match[1])
-			clitest.Must(t, err)
+			require.NoError(t, err)
 			if _, err := newParser(&commandLine{}, cli.Streams{}, nil).Parse(args); err != nil {
 				t.Errorf("%s: %v", match[0], err)
 			}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 var (
@@ -108,7 +109,7 @@ func start(t *testing.T, cmd *exec.Cmd, env ...string) *child {
 	t.Helper()
 	createFile := func() *os.File {
 		file, err := os.CreateTemp(t.TempDir(), "")
-		clitest.Must(t, err)
+		require.NoError(t, err)
 		t.Cleanup(func() { _ = file.Close() })
 		return file
 	}
@@ -118,7 +119,7 @@ func start(t *testing.T, cmd *exec.Cmd, env ...string) *child {
 		cmd.Stderr = stderr
 	}
 	cmd.Env = append(os.Environ(), env...)
-	clitest.Must(t, cmd.Start())
+	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		if cmd.ProcessState == nil {
 			_ = cmd.Process.Kill()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -28,17 +29,17 @@ func TestMoveToAnotherDataCentre(t *testing.T) {
 	list := fleet.URLs()[:3:3]
 	open := func() *redlock.Locker {
 		l, err := redlock.Open(list, redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(time.Second))
-		clitest.Must(t, err)
+		require.NoError(t, err)
 		t.Cleanup(func() { _ = l.Close() })
 		return l
 	}
 	keeper := open()
-	clitest.Must(t, keeper.Bootstrap(t.Context()))
+	require.NoError(t, keeper.Bootstrap(t.Context()))
 	held := make([]*redlock.Lock, 20)
 	for i := range held {
 		var err error
 		held[i], err = keeper.Lock(t.Context(), fmt.Sprint("held/", i))
-		clitest.Must(t, err)
+		require.NoError(t, err)
 	}
 
 	var holders, turns atomic.Int64
@@ -100,9 +101,9 @@ func TestMoveToAnotherDataCentre(t *testing.T) {
 		heir := open()
 		for i, k := range held {
 			value, err := k.Detach()
-			clitest.Must(t, err)
+			require.NoError(t, err)
 			held[i], err = heir.Resume(t.Context(), k.Name(), value)
-			clitest.Must(t, err)
+			require.NoError(t, err)
 		}
 		_ = keeper.Close()
 		keeper = heir

@@ -7,14 +7,14 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
-	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 func TestOutputToAFullDisk(t *testing.T) {
 	t.Parallel()
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	defer full.Close()
 	nodes := " --best-effort --node-timeout 3s --nodes " + redlocktest.New(t, 1).URLs()[0]
 

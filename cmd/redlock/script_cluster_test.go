@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -61,7 +62,7 @@ func (s *script) lockerFor(name string) *redlock.Locker {
 	}
 	lockers, err := groups.Open(redlock.SplitNodes(s.vars["nodes"]),
 		redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
-	clitest.Must(s.t, err)
+	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = lockers.Close() })
 	return lockers.For(name)
 }
@@ -70,7 +71,7 @@ func (s *script) lockerFor(name string) *redlock.Locker {
 func (s *script) followDoctor() {
 	_, stdout, _ := s.redlock(nil, []string{"doctor"})
 	var report struct{ Findings []struct{ Commands []string } }
-	clitest.Must(s.t, json.Unmarshal([]byte(stdout), &report))
+	require.NoError(s.t, json.Unmarshal([]byte(stdout), &report))
 	for _, finding := range report.Findings {
 		for _, command := range finding.Commands {
 			words := strings.Fields(command)
@@ -79,5 +80,5 @@ func (s *script) followDoctor() {
 			}
 		}
 	}
-	clitest.Must(s.t, s.cluster.AwaitHealthy())
+	require.NoError(s.t, s.cluster.AwaitHealthy())
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/internal/test/serviceproxy"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
@@ -36,14 +37,14 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 		s.startNodes(int(args[0][0]-'0'), args[1:])
 	case "node":
 		for _, digit := range args[0] {
-			clitest.Must(s.t, s.actOnNode(s.server(int(digit-'1')), args[1], args[2:]))
+			require.NoError(s.t, s.actOnNode(s.server(int(digit-'1')), args[1], args[2:]))
 		}
 	case "cluster":
 		s.startCluster(int(args[0][0]-'0'), len(args) > 1)
 	case "move":
 		hashSlot, _ := strconv.Atoi(args[0])
-		clitest.Must(s.t, s.cluster.MoveSlot(hashSlot, s.cluster.Servers()[args[1][0]-'1']))
-		clitest.Must(s.t, s.cluster.AwaitHealthy())
+		require.NoError(s.t, s.cluster.MoveSlot(hashSlot, s.cluster.Servers()[args[1][0]-'1']))
+		require.NoError(s.t, s.cluster.AwaitHealthy())
 	case "follow":
 		s.followDoctor()
 	case "compare":
@@ -70,9 +71,9 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 	case "permit":
 		s.noteAcquired(s.lockerFor(args[0]).Semaphore(args[0], int(args[1][0]-'0')).Acquire(ctx, redlock.Meta(args[2])))
 	case "release":
-		clitest.Must(s.t, s.locks[args[0]].Unlock(ctx))
+		require.NoError(s.t, s.locks[args[0]].Unlock(ctx))
 	case "force":
-		clitest.Must(s.t, s.lockerFor(args[0]).ForceUnlock(ctx, args[0]))
+		require.NoError(s.t, s.lockerFor(args[0]).ForceUnlock(ctx, args[0]))
 	case "contend":
 		go s.lockerFor(args[0]).Lock(ctx, args[0])
 	case "keys":
@@ -83,7 +84,7 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 	case "cat":
 		stdout = clitest.ReadFile(args[0])
 	case "write":
-		clitest.Must(s.t, os.WriteFile(args[0], []byte(args[1]), 0o700))
+		require.NoError(s.t, os.WriteFile(args[0], []byte(args[1]), 0o700))
 	default:
 		if s.systemCommands == nil {
 			s.t.Fatalf("the command %q is only for scripts in unix/ or linux/", verb)
@@ -125,7 +126,7 @@ func (s *script) nodesFlag() string { return strings.Join(s.URLs(), ",") }
 // openLocker returns a Locker for the session's nodes, which plays another client beside the command.
 func (s *script) openLocker() *redlock.Locker {
 	locker, err := redlock.Open(s.URLs(), redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
-	clitest.Must(s.t, err)
+	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = locker.Close() })
 	return locker
 }
@@ -171,15 +172,15 @@ func (s *script) startNodes(count int, kinds []string) {
 	}
 	if !slices.Contains(kinds, "new") {
 		locker := s.openLocker()
-		clitest.Must(s.t, locker.Bootstrap(s.t.Context()))
-		clitest.Must(s.t, locker.Close()) // No client may remain, because it would notice a later restart.
+		require.NoError(s.t, locker.Bootstrap(s.t.Context()))
+		require.NoError(s.t, locker.Close()) // No client may remain, because it would notice a later restart.
 	}
 }
 
 // noteAcquired waits until a new lock is on all running nodes, not just a majority, and sets the
 // variables that describe the lock.
 func (s *script) noteAcquired(lock *redlock.Lock, err error) {
-	clitest.Must(s.t, err)
+	require.NoError(s.t, err)
 	pattern := lock.Name() + "*"
 	for _, n := range s.nodesWithAllLocks() {
 		clitest.Eventually(s.t, n.Addr()+" has "+lock.Name(), func() bool {
@@ -236,6 +237,6 @@ func pauseAtAcquire(c redlocktest.Command) redlocktest.Action {
 // duration parses a duration, and ends the test if that fails.
 func (s *script) duration(word string) time.Duration {
 	d, err := time.ParseDuration(word)
-	clitest.Must(s.t, err)
+	require.NoError(s.t, err)
 	return d
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -120,7 +121,7 @@ type commandFunc func(s *script, words []string) (status int, stdout, stderr str
 
 func newScript(t *testing.T, systemCommands commandFunc) *script {
 	testBinary, err := os.Executable()
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	return &script{
 		t:              t,
 		systemCommands: systemCommands,

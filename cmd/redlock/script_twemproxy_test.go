@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/test/ports"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // startTwemproxy starts a twemproxy in front of the session's nodes, and makes it the only node of later commands.
@@ -26,7 +27,7 @@ func (s *script) startTwemproxy() {
 		config += fmt.Sprintf("    - %s:1\n", n.Addr())
 	}
 	file := filepath.Join(s.t.TempDir(), "twemproxy.yml")
-	clitest.Must(s.t, os.WriteFile(file, []byte(config), 0o600))
+	require.NoError(s.t, os.WriteFile(file, []byte(config), 0o600))
 	start(s.t, exec.Command(program, "-c", file, "--stats-addr", "127.0.0.1", "--stats-port", s.freePort()))
 	clitest.Eventually(s.t, "twemproxy listens", func() bool {
 		conn, err := net.Dial("tcp", addr)
@@ -41,9 +42,9 @@ func (s *script) startTwemproxy() {
 // freePort returns a port that no other test takes until this one ends.
 func (s *script) freePort() string {
 	addr, reservation, err := ports.Reserve()
-	clitest.Must(s.t, err)
+	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = reservation.Close() })
 	_, port, err := net.SplitHostPort(addr)
-	clitest.Must(s.t, err)
+	require.NoError(s.t, err)
 	return port
 }

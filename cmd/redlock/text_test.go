@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -18,22 +19,22 @@ func TestOperatorCommandsShowNoControlCharacters(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 1)
 	l, err := redlock.Open(fleet.URLs(), redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	defer l.Close()
 	ctx := t.Context()
-	clitest.Must(t, l.Bootstrap(ctx))
+	require.NoError(t, l.Bootstrap(ctx))
 
 	name, meta := "a"+controls, "web"+controls
 	_, err = l.Lock(ctx, name, redlock.Meta(meta))
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	_, err = l.RLock(ctx, "shared"+controls, redlock.Meta(meta+"\x9b"))
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	_, err = l.Semaphore("gpu"+controls, 1).Acquire(ctx, redlock.Meta(meta))
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	_, err = l.Lock(ctx, "bytes\x9b")
-	clitest.Must(t, err)
-	clitest.Must(t, fleet.Node(0).Client().Set(ctx, "foreign", controls+"\x9b"+controls, 0).Err())
-	clitest.Must(t, fleet.Node(0).Client().Set(ctx, "wide", "锁锁锁锁锁锁锁", 0).Err())
+	require.NoError(t, err)
+	require.NoError(t, fleet.Node(0).Client().Set(ctx, "foreign", controls+"\x9b"+controls, 0).Err())
+	require.NoError(t, fleet.Node(0).Client().Set(ctx, "wide", "锁锁锁锁锁锁锁", 0).Err())
 
 	url := fleet.URLs()[0]
 	run := func(args ...string) string {
@@ -54,11 +55,11 @@ func TestOperatorCommandsShowNoControlCharacters(t *testing.T) {
 	}
 
 	var lock struct{ Name, Holder, Value string }
-	clitest.Must(t, json.Unmarshal([]byte(run("inspect", name)), &lock))
+	require.NoError(t, json.Unmarshal([]byte(run("inspect", name)), &lock))
 	if lock.Name != name || lock.Holder != meta || !strings.HasSuffix(lock.Value, " "+meta) {
 		t.Errorf("the JSON of inspect decodes to %q", lock)
 	}
-	clitest.Must(t, json.Unmarshal([]byte(run("inspect", "wide")), &lock))
+	require.NoError(t, json.Unmarshal([]byte(run("inspect", "wide")), &lock))
 	if lock.Value != "…锁锁锁" {
 		t.Errorf("the end of a value is %q", lock.Value)
 	}

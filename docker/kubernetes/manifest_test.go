@@ -24,6 +24,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/quorumlock/redlock/internal/test/ports"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -38,11 +39,11 @@ type manifest struct {
 // read takes the fields that the types have, and no others.
 func read(t *testing.T) (m manifest) {
 	text, err := os.ReadFile("../kubernetes.yaml")
-	must(t, err)
+	require.NoError(t, err)
 	m.text = string(text)
 	for doc := range strings.SplitSeq(m.text, "\n---\n") {
 		var meta metav1.TypeMeta
-		must(t, yaml.Unmarshal([]byte(doc), &meta))
+		require.NoError(t, yaml.Unmarshal([]byte(doc), &meta))
 		into := map[string]any{
 			"v1 Service": &m.service, "apps/v1 StatefulSet": &m.masters,
 			"policy/v1 PodDisruptionBudget": &m.budget, "networking.k8s.io/v1 NetworkPolicy": &m.network,
@@ -50,16 +51,9 @@ func read(t *testing.T) (m manifest) {
 		if into == nil {
 			t.Fatalf("unexpected %+v", meta)
 		}
-		must(t, yaml.UnmarshalStrict([]byte(doc), into))
+		require.NoError(t, yaml.UnmarshalStrict([]byte(doc), into))
 	}
 	return m
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // The manifest is what Kubernetes takes, and has what a lock service needs. Where a whole
@@ -142,16 +136,16 @@ func TestServer(t *testing.T) {
 		t.Skip(err)
 	}
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "users.acl"), []byte("\n"+users(t, "correct-horse")), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "users.acl"), []byte("\n"+users(t, "correct-horse")), 0o600))
 	addr, reservation, err := ports.Reserve()
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = reservation.Close() })
 	cmd := exec.Command(binary)
 	for _, arg := range read(t).masters.Spec.Template.Spec.Containers[0].Args {
 		cmd.Args = append(cmd.Args, strings.NewReplacer("/data", dir, "/etc/redis", dir).Replace(arg))
 	}
 	cmd.Args = append(cmd.Args, "--bind", "127.0.0.1", "--port", strings.TrimPrefix(addr, "127.0.0.1:"))
-	must(t, cmd.Start())
+	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 
 	anybody := redis.NewClient(&redis.Options{Addr: addr})
@@ -168,7 +162,7 @@ func TestServer(t *testing.T) {
 	}
 	l, err := redlock.Open([]string{"redis://locks:correct-horse@" + addr},
 		redlock.WithKeyPrefix("lock:"), redlock.WithNodeTimeout(450*time.Millisecond))
-	must(t, err)
+	require.NoError(t, err)
 	defer l.Close()
 	for err = l.Bootstrap(t.Context()); err != nil; err = l.Bootstrap(t.Context()) { // a busy machine
 		if !strings.Contains(err.Error(), "no answer") {
@@ -176,14 +170,14 @@ func TestServer(t *testing.T) {
 		}
 	}
 	k, err := l.Lock(t.Context(), "a", redlock.Wait(20*time.Second))
-	must(t, err)
-	must(t, k.Unlock(t.Context()))
+	require.NoError(t, err)
+	require.NoError(t, k.Unlock(t.Context()))
 }
 
 // The rights of the user are those that are documented, and tested word by word.
 func TestRights(t *testing.T) {
 	docs, err := os.ReadFile("../../docs/servers.md")
-	must(t, err)
+	require.NoError(t, err)
 	rights := regexp.MustCompile(`~lock:\* .*\+\w+`).FindString(string(docs))
 	if rights == "" || !strings.HasSuffix(users(t, "x"), " "+rights+"\n") {
 		t.Errorf("the user is not given exactly %q", rights)

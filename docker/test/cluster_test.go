@@ -14,6 +14,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/quorumlock/redlock/chaos/docker"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -30,7 +31,7 @@ func TestClusterFile(t *testing.T) {
 		}
 	}
 	text, err := os.ReadFile(clusterFile)
-	must(t, errors.Join(err, yaml.NewDecoder(bytes.NewReader(text)).Decode(&c)))
+	require.NoError(t, errors.Join(err, yaml.NewDecoder(bytes.NewReader(text)).Decode(&c)))
 	for i := 1; i <= 6; i++ {
 		name := fmt.Sprint("server-", i)
 		port := fmt.Sprint("${REDLOCK_PORTS:-710}", i)
@@ -61,7 +62,7 @@ func TestClusterUp(t *testing.T) {
 	docker.RequireDocker(t)
 	image, imageErr := docker.EnsureImage(t.Context())
 	port, err := docker.FreePorts(6)
-	must(t, errors.Join(imageErr, err))
+	require.NoError(t, errors.Join(imageErr, err))
 	t.Setenv("REDLOCK_IMAGE", image)
 	t.Setenv("REDLOCK_PORTS", fmt.Sprint(port/10))
 	defer compose(t, clusterFile, "down", "-v")
@@ -87,7 +88,7 @@ func TestClusterUp(t *testing.T) {
 
 	urls := []string{fmt.Sprintf("redis+cluster://127.0.0.1:%d?addr=127.0.0.1:%d", port, port+1)}
 	first, err := open(t, urls, true).Lock(ctx, "job", redlock.Wait(guard))
-	must(t, err)
+	require.NoError(t, err)
 	compose(t, clusterFile, "kill", "server-1")
 	eventually(t, "a replica has taken over", func() bool { return count("role:master") == 3 && count("role:slave") == 2 })
 
@@ -95,9 +96,9 @@ func TestClusterUp(t *testing.T) {
 	if _, err := other.Lock(ctx, "job", redlock.Wait(time.Second)); err == nil {
 		t.Fatal("two hold it")
 	}
-	must(t, first.Unlock(ctx))
+	require.NoError(t, first.Unlock(ctx))
 	next, err := other.Lock(ctx, "job", redlock.Wait(guard))
-	must(t, err)
+	require.NoError(t, err)
 	if next.Token() <= first.Token() {
 		t.Errorf("token %d after %d", next.Token(), first.Token())
 	}

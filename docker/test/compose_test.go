@@ -22,6 +22,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/quorumlock/redlock/chaos/docker"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -54,7 +55,7 @@ func services(t *testing.T) map[string]service {
 	text, err := os.ReadFile(file)
 	decoder := yaml.NewDecoder(strings.NewReader(string(text)))
 	decoder.KnownFields(true)
-	must(t, errors.Join(err, decoder.Decode(&c)))
+	require.NoError(t, errors.Join(err, decoder.Decode(&c)))
 	if len(c.Services) != 5 || len(c.Volumes) != 5 {
 		t.Fatalf("%d services, %d volumes, want 5", len(c.Services), len(c.Volumes))
 	}
@@ -109,7 +110,7 @@ func TestUp(t *testing.T) {
 	docker.RequireDocker(t)
 	image, imageErr := docker.EnsureImage(t.Context())
 	port, err := docker.FreePorts(5)
-	must(t, errors.Join(imageErr, err))
+	require.NoError(t, errors.Join(imageErr, err))
 	t.Setenv("REDLOCK_IMAGE", image)
 	t.Setenv("REDLOCK_PORTS", fmt.Sprint(port/10))
 	compose(t, file, "config", "-q")
@@ -126,8 +127,8 @@ func TestUp(t *testing.T) {
 	defer first.Close()
 	votes := func() bool {
 		k, err := l.Lock(ctx, "job", redlock.Wait(guard))
-		must(t, err)
-		defer func() { must(t, k.Unlock(ctx)) }()
+		require.NoError(t, err)
+		defer func() { require.NoError(t, k.Unlock(ctx)) }()
 		time.Sleep(50 * time.Millisecond) // a win does not wait for the slowest
 		return first.Get(ctx, k.Name()).Val() == k.Value()
 	}
@@ -139,23 +140,16 @@ func TestUp(t *testing.T) {
 // open is a Locker on masters that may still be starting.
 func open(t *testing.T, urls []string, bootstrap bool) *redlock.Locker {
 	l, err := redlock.Open(urls, redlock.WithTTL(4*time.Second), redlock.WithNodeTimeout(time.Second))
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	if bootstrap {
 		eventually(t, "a majority answers", func() bool {
 			err = l.Bootstrap(t.Context())
 			return !errors.Is(err, redlock.ErrNoQuorum)
 		})
-		must(t, err)
+		require.NoError(t, err)
 	}
 	return l
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func eventually(t *testing.T, what string, ok func() bool) {
@@ -175,7 +169,7 @@ func masters(t *testing.T) (urls []string, kill func(i int) error) {
 	image, imageErr := docker.EnsureImage(t.Context())
 	pool, poolErr := dockertest.NewPool("")
 	host, err := os.Hostname()
-	must(t, errors.Join(imageErr, poolErr, err))
+	require.NoError(t, errors.Join(imageErr, poolErr, err))
 	name, tag, _ := strings.Cut(image, ":")
 	labels := map[string]string{ // by which the next run of chaos/docker removes what a killed test left
 		"io.quorumlock.redlock.fleet": "dockertest", "io.quorumlock.redlock.host": host, "io.quorumlock.redlock.pid": strconv.Itoa(os.Getpid()),
@@ -183,8 +177,8 @@ func masters(t *testing.T) (urls []string, kill func(i int) error) {
 	var ids []string
 	for _, master := range services(t) {
 		r, err := pool.RunWithOptions(&dockertest.RunOptions{Repository: name, Tag: tag, Cmd: master.Command, Labels: labels})
-		must(t, err)
-		t.Cleanup(func() { must(t, pool.Purge(r)) })
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, pool.Purge(r)) })
 		ids, urls = append(ids, r.Container.ID), append(urls, "redis://"+r.GetHostPort("6379/tcp"))
 	}
 	return urls, func(i int) error {
@@ -197,7 +191,7 @@ func masters(t *testing.T) (urls []string, kill func(i int) error) {
 func TestKillInMidAcquire(t *testing.T) {
 	urls, kill := masters(t)
 	proxies, err := redlocktest.Before(urls)
-	must(t, err)
+	require.NoError(t, err)
 	defer proxies.Close()
 	a, b, ctx := open(t, proxies.URLs(), true), open(t, proxies.URLs(), false), t.Context()
 	var dying atomic.Bool
@@ -213,14 +207,14 @@ func TestKillInMidAcquire(t *testing.T) {
 		})
 	}
 	first, err := a.Lock(ctx, "job", redlock.Wait(guard))
-	must(t, err)
+	require.NoError(t, err)
 	eventually(t, "a master is killed", func() bool { return len(killed) > 0 })
 	if _, err := b.Lock(ctx, "job", redlock.Wait(time.Second)); err == nil {
 		t.Fatal("two hold it")
 	}
-	must(t, errors.Join(<-killed, first.Unlock(ctx)))
+	require.NoError(t, errors.Join(<-killed, first.Unlock(ctx)))
 	next, err := b.Lock(ctx, "job", redlock.Wait(guard))
-	must(t, err)
+	require.NoError(t, err)
 	if next.Token() <= first.Token() {
 		t.Errorf("token %d after %d", next.Token(), first.Token())
 	}

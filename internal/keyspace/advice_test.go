@@ -1,20 +1,24 @@
 package keyspace
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
+)
 
 func TestAdviceCanBePastedIntoAShell(t *testing.T) {
 	t.Parallel()
 	for name, argument := range map[string]string{"job": " job", "-job": " -- -job", "it's": ` 'it'\''s'`} {
-		want(t, name, NameArgument(name), argument)
+		require.Equal(t, name, NameArgument(name), argument)
 	}
-	want(t, "escapes", Namespace("a\t~ \\\u200bb").Flag(), ` --namespace=$'a\011~ \134\342\200\213b'`)
+	require.Equal(t, "escapes", Namespace("a\t~ \\\u200bb").Flag(), ` --namespace=$'a\011~ \134\342\200\213b'`)
 }
 
 func TestKeysThatOnlyResembleThoseOfSlots(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"{s}:permit:", "{s}:permit1", "{s}:permit:x1", "{s}:permits:1", "s:permit:1", "{s}:1"} {
 		family, _, isSlot := ParseSlot(key)
-		want(t, key+" is a slot", isSlot, false)
-		want(t, "its family", family, key)
+		require.Equal(t, key+" is a slot", isSlot, false)
+		require.Equal(t, "its family", family, key)
 	}
 }

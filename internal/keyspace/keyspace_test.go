@@ -3,6 +3,8 @@ package keyspace
 import (
 	"fmt"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestKeysOfSlots(t *testing.T) {
@@ -22,7 +24,7 @@ func TestKeysOfSlots(t *testing.T) {
 		}
 	}
 	for key, slot := range map[string]int{"{s}:permit:1": 1, "{s}:permit:007": 7, "{s}:permit:12345678901234567890": -1} {
-		want(t, key, fmt.Sprint(ParseSlot(key)), fmt.Sprint("{s}:permit", slot, true))
+		require.Equal(t, key, fmt.Sprint(ParseSlot(key)), fmt.Sprint("{s}:permit", slot, true))
 	}
 }
 
@@ -42,11 +44,11 @@ func TestNamesAreStable(t *testing.T) {
 		Vacancies("{s}:permit"):       "redlock:queue:{s}:permit:free",
 		CounterMember("{s}:permit:7"): CounterMember("{s}:permit"),
 	} {
-		want(t, "name", got, wanted)
+		require.Equal(t, "name", got, wanted)
 	}
 	for _, name := range []string{"epoch", "identity", "ttls", "tokens", "evictions", "witness", "queue:x", "readers:x"} {
-		want(t, name+" is reserved", Space{Prefix: "redlock:"}.IsReserved(name), true)
-		want(t, name+" is reserved after a prefix", space.IsReserved("redlock:"+name), false)
+		require.Equal(t, name+" is reserved", Space{Prefix: "redlock:"}.IsReserved(name), true)
+		require.Equal(t, name+" is reserved after a prefix", space.IsReserved("redlock:"+name), false)
 	}
 }
 
@@ -65,22 +67,15 @@ func TestNamespace(t *testing.T) {
 		Namespace("shop:").Flag():      " --namespace=shop:",
 		Namespace("Bob's $1").Flag():   ` --namespace='Bob'\''s $1'`,
 	} {
-		want(t, "name", got, wanted)
+		require.Equal(t, "name", got, wanted)
 	}
-	want(t, "own epoch is reserved", Space{Namespace: "shop:"}.IsReserved(Epoch), true)
-	want(t, "default epoch is reserved", Space{Namespace: "redlock:"}.IsReserved("epoch"), true)
-}
-
-func want[T comparable](t *testing.T, what string, got, wanted T) {
-	t.Helper()
-	if got != wanted {
-		t.Fatalf("%s: got %v, want %v", what, got, wanted)
-	}
+	require.Equal(t, "own epoch is reserved", Space{Namespace: "shop:"}.IsReserved(Epoch), true)
+	require.Equal(t, "default epoch is reserved", Space{Namespace: "redlock:"}.IsReserved("epoch"), true)
 }
 
 // With --verbatim, the command would keep the padding of REDLOCK_NAMESPACE too.
 func TestFlagOfAPaddedPrefix(t *testing.T) {
-	want(t, "flag", PrefixFlag("job: "), ` --prefix='job: '`)
+	require.Equal(t, "flag", PrefixFlag("job: "), ` --prefix='job: '`)
 }
 
 // Advice to run the command must work for a program whose namespace has padding.

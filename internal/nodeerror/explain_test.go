@@ -9,6 +9,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // said is an error as a server sends it.
@@ -75,7 +77,7 @@ func TestPassingServerErrors(t *testing.T) {
 		"NOREPLICAS Not enough good replicas to write.", "ERR max number of clients reached",
 		"EXECABORT Transaction discarded because of previous errors.", "ERR something of the value WRONGTYPE",
 	} {
-		want(t, "explained", fmt.Sprint(Explain(text)), fmt.Sprint(text.Error(), false))
+		require.Equal(t, "explained", fmt.Sprint(Explain(text)), fmt.Sprint(text.Error(), false))
 	}
 }
 
@@ -90,12 +92,12 @@ func TestSessionFaults(t *testing.T) {
 		&net.OpError{Op: "remote error", Err: errors.New("tls: expired certificate")},
 	} {
 		explained, _ := Explain(err)
-		want(t, explained.Error(), IsSessionFault(explained), true)
+		require.Equal(t, explained.Error(), IsSessionFault(explained), true)
 	}
 	for _, err := range []error{
 		nil, io.EOF, ErrDuplicate, ErrConfig, said("NOPERM No permissions to access a key"), said("WRONGTYPE Operation"),
 	} {
-		want(t, fmt.Sprint(err), IsSessionFault(err), false)
+		require.Equal(t, fmt.Sprint(err), IsSessionFault(err), false)
 	}
 }
 
@@ -103,13 +105,6 @@ func TestUntrustedCertificateNamesBothWaysOut(t *testing.T) {
 	t.Parallel()
 	explained, _ := Explain(x509.UnknownAuthorityError{})
 	for _, phrase := range []string{"cacert=", "skip_verify=true", "read the password and forge votes"} {
-		want(t, phrase, strings.Contains(explained.Error(), phrase), true)
-	}
-}
-
-func want[T comparable](t *testing.T, what string, got, wanted T) {
-	t.Helper()
-	if got != wanted {
-		t.Fatalf("%s: got %v, want %v", what, got, wanted)
+		require.Equal(t, phrase, strings.Contains(explained.Error(), phrase), true)
 	}
 }

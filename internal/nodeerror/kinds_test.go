@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func alert(text string) error { return &net.OpError{Op: "remote error", Err: errors.New(text)} }
@@ -67,7 +68,7 @@ func TestKindsOfErrors(t *testing.T) {
 		"permanent key unexecuted": {said("NOPERM No permissions to access a key"), said("CROSSSLOT Keys"), said("MOVED 7 127.0.0.1:1")},
 	} {
 		for _, err := range errs {
-			want(t, err.Error(), kindsOf(err), kinds)
+			require.Equal(t, err.Error(), kindsOf(err), kinds)
 		}
 	}
 }
@@ -77,9 +78,9 @@ func TestNoExplanationIsAContextError(t *testing.T) {
 	t.Parallel()
 	for _, err := range []error{context.Canceled, context.DeadlineExceeded} {
 		explained, _ := Explain(err)
-		want(t, "bare", explained, ErrTimeout)
+		require.Equal(t, "bare", explained, ErrTimeout)
 		explained, _ = Explain(fmt.Errorf("dial: %w", err))
-		want(t, "wrapped", errors.Is(explained, err), false)
+		require.Equal(t, "wrapped", errors.Is(explained, err), false)
 	}
 }
 
@@ -117,7 +118,7 @@ func TestBestEffortIsOfferedOnlyForRightsThatItDoesNotNeed(t *testing.T) {
 		"WRONGPASS invalid username-password pair":           false,
 	} {
 		explained, _ := Explain(InHandshake(text))
-		want(t, explained.Error(), strings.Contains(explained.Error(), BestEffortAdvice), isOffered)
+		require.Equal(t, explained.Error(), strings.Contains(explained.Error(), BestEffortAdvice), isOffered)
 	}
 }
 
@@ -135,14 +136,14 @@ func TestALayoutMismatchNamesWhatDiffersAndHowToChangeIt(t *testing.T) {
 		{protocol.Layout{N: 5, Groups: 2}, "{tag}", "?voters= (ClusterOptions.Voters); to change the number, follow docs/operations.md#changing-nodes"},
 	} {
 		err := LayoutMismatch(recorded, c.listed, keyspace.NodeSpace{Namespace: "shop:", HashTag: c.hashTag})
-		want(t, err.Error(), errors.Is(err, ErrLayout) && strings.Contains(err.Error(), c.says), true)
+		require.Equal(t, err.Error(), errors.Is(err, ErrLayout) && strings.Contains(err.Error(), c.says), true)
 	}
 }
 
 func TestOnlyAServerCanSpeakOfItsCluster(t *testing.T) {
 	t.Parallel()
 	for _, err := range []error{nil, errors.New("MOVED 7"), errors.New("cluster support disabled"), said("LOADING")} {
-		want(t, "for a hash slot", ForHashSlot(err), err)
-		want(t, "for a CLUSTER command", ForClusterCommand(err), err)
+		require.Equal(t, "for a hash slot", ForHashSlot(err), err)
+		require.Equal(t, "for a CLUSTER command", ForClusterCommand(err), err)
 	}
 }

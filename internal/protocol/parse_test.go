@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestMalformedEpochs(t *testing.T) {
@@ -12,7 +14,7 @@ func TestMalformedEpochs(t *testing.T) {
 		"", "x", "|||||", "ab|1|2|3|4", "ab|1|2|3|4|5|6", "AB|1|2|3|4|", "ab|99999999999999999999|2|3|4|", "ab|9223372036854775807|2|3|4|",
 	} {
 		_, ok := ParseEpoch(text)
-		want(t, text+" is read", ok, false)
+		require.Equal(t, text+" is read", ok, false)
 	}
 }
 
@@ -24,11 +26,11 @@ func TestRecordedTTLs(t *testing.T) {
 		"30000.0": {TTL: 30 * time.Second, IsOfLongLocks: true, Until: until},
 		"x":       {Until: until},
 	} {
-		want(t, member, ParseRecordedTTL(member, 5000), wanted)
+		require.Equal(t, member, ParseRecordedTTL(member, 5000), wanted)
 	}
 	recorded := RecordedTTL{Until: until}
-	want(t, "it has ended in its last millisecond", recorded.HasEnded(until.Add(time.Millisecond-1)), false)
-	want(t, "it has ended afterwards", recorded.HasEnded(until.Add(time.Millisecond)), true)
+	require.Equal(t, "it has ended in its last millisecond", recorded.HasEnded(until.Add(time.Millisecond-1)), false)
+	require.Equal(t, "it has ended afterwards", recorded.HasEnded(until.Add(time.Millisecond)), true)
 }
 
 // message writes a message as publish in messages.lua does.
@@ -55,7 +57,7 @@ func TestMalformedMessages(t *testing.T) {
 	}
 	for _, text := range bad {
 		_, ok := ParseMessage(text)
-		want(t, text+" is read", ok, false)
+		require.Equal(t, text+" is read", ok, false)
 	}
 }
 
@@ -76,19 +78,12 @@ func FuzzMessage(f *testing.F) {
 			}
 			text := message(fmt.Sprint(m.At), string(m.Kind), m.Key, m.Value, number, m.Next)
 			again, ok := ParseMessage(text + message(fmt.Sprint(m.Rival)))
-			want(t, "it is read", ok, true)
-			want(t, "message", again, m)
+			require.Equal(t, "it is read", ok, true)
+			require.Equal(t, "message", again, m)
 			m.Rival = 0
 			again, ok = ParseMessage(text)
-			want(t, "it is read without a rival", ok, true)
-			want(t, "message without a rival", again, m)
+			require.Equal(t, "it is read without a rival", ok, true)
+			require.Equal(t, "message without a rival", again, m)
 		}
 	})
-}
-
-func want[T comparable](t *testing.T, what string, got, wanted T) {
-	t.Helper()
-	if got != wanted {
-		t.Fatalf("%s: got %v, want %v", what, got, wanted)
-	}
 }

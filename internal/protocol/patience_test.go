@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestTheEndOfAPatienceIsToldOnceToEachRequest(t *testing.T) {
@@ -17,20 +18,20 @@ func TestTheEndOfAPatienceIsToldOnceToEachRequest(t *testing.T) {
 			patience := &Patience{Context: ctx}
 			var told atomic.Int32
 			tell := func() { told.Add(1) }
-			want(t, "the first may wait", patience.NotifyOfEnd(tell), true)
-			want(t, "the second may wait", patience.NotifyOfEnd(tell), true)
-			want(t, "it lasts", patience.Lasts(), true)
+			require.Equal(t, "the first may wait", patience.NotifyOfEnd(tell), true)
+			require.Equal(t, "the second may wait", patience.NotifyOfEnd(tell), true)
+			require.Equal(t, "it lasts", patience.Lasts(), true)
 			if endsByContext {
 				cancel()
 			} else {
 				patience.End()
 			}
 			synctest.Wait()
-			want(t, "it lasts after its end", patience.Lasts(), false)
-			want(t, "a later one may wait", patience.NotifyOfEnd(tell), false)
+			require.Equal(t, "it lasts after its end", patience.Lasts(), false)
+			require.Equal(t, "a later one may wait", patience.NotifyOfEnd(tell), false)
 			patience.End()
 			synctest.Wait()
-			want(t, "requests that were told", told.Load(), 2)
+			require.Equal(t, "requests that were told", told.Load(), 2)
 		})
 	}
 }
@@ -58,14 +59,14 @@ func TestAPatienceLeavesNothingInItsContext(t *testing.T) {
 	patience := &Patience{Context: ctx}
 	patience.NotifyOfEnd(func() {})
 	patience.NotifyOfEnd(func() {})
-	want(t, "watchers", ctx.watchers, 1)
+	require.Equal(t, "watchers", ctx.watchers, 1)
 	patience.End()
-	want(t, "watchers after the end", ctx.watchers, 0)
+	require.Equal(t, "watchers after the end", ctx.watchers, 0)
 }
 
 func TestARequestWithoutPatienceMayNotWait(t *testing.T) {
 	t.Parallel()
 	patience := PatienceOf(&Request{})
-	want(t, "it lasts", patience.Lasts(), false)
-	want(t, "it may wait", patience.NotifyOfEnd(func() {}), false)
+	require.Equal(t, "it lasts", patience.Lasts(), false)
+	require.Equal(t, "it may wait", patience.NotifyOfEnd(func() {}), false)
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestAFairWaiterAsksForASlotOfItsOwnSemaphore(t *testing.T) {
@@ -23,7 +25,7 @@ func TestAFairWaiterAsksForASlotOfItsOwnSemaphore(t *testing.T) {
 		{WithSlotCount("v", 0), []int{0, 2}, 0},
 	} {
 		entry := QueueEntry{Waiter: WaiterName(c.value, time.Second), Ticket: 6}
-		want(t, fmt.Sprint(c.value, c.free), IndexOfSlotFor(entry, c.free), c.index)
+		require.Equal(t, fmt.Sprint(c.value, c.free), IndexOfSlotFor(entry, c.free), c.index)
 	}
 }
 
@@ -31,7 +33,7 @@ func TestOnlyATTLAndAValueNameAWaiter(t *testing.T) {
 	t.Parallel()
 	for name, isName := range map[string]bool{"1|v": true, "1|": true, "1": false, "x|v": false, "|v": false} {
 		_, _, ok := ParseWaiterName(name)
-		want(t, name, ok, isName)
+		require.Equal(t, name, ok, isName)
 	}
 }
 
@@ -40,7 +42,7 @@ func TestEntriesWithOneTicketStandInTheOrderOfTheirNames(t *testing.T) {
 	queue := []QueueEntry{{Waiter: "c", Ticket: 1}, {Waiter: "a", Ticket: 2}, {Waiter: "b", Ticket: 2}}
 	for i, a := range queue {
 		for k, b := range queue {
-			want(t, fmt.Sprint(a, " before ", b), a.Before(b), i < k)
+			require.Equal(t, fmt.Sprint(a, " before ", b), a.Before(b), i < k)
 		}
 	}
 }
@@ -58,7 +60,7 @@ func TestWhatTheContentOfAKeyStandsFor(t *testing.T) {
 		ReadersMarker + "x":      {},
 		BarrierMarker:            {marker: true},
 	} {
-		want(t, content, kind{IsReader(content), IsReadersMarker(content), IsMarker(content)}, wanted)
+		require.Equal(t, content, kind{IsReader(content), IsReadersMarker(content), IsMarker(content)}, wanted)
 	}
 }
 
@@ -67,8 +69,8 @@ func TestAnEpochReadsAsTheNodeHasWrittenIt(t *testing.T) {
 	for _, layout := range []Layout{{N: 5, Groups: 1}, {N: 3, Groups: 2, Group: 1}} {
 		for floor, caughtUp := range map[string]bool{"": false, "7": true} {
 			record, ok := ParseEpoch(fmt.Sprintf("ab|1000|%d|5000|60000|%s", layout.Code(), floor))
-			want(t, "it is read", ok, true)
-			want(t, "record", record, EpochRecord{
+			require.Equal(t, "it is read", ok, true)
+			require.Equal(t, "record", record, EpochRecord{
 				Identity: "ab", MaxTTL: time.Second, N: layout.N, Admitted: time.Unix(5, 0), Quarantine: time.Minute,
 				CaughtUp: caughtUp, Groups: layout.Groups, Group: layout.Group,
 			})
@@ -82,8 +84,8 @@ func TestABundleReportsTheTTLThatGuidesTheClient(t *testing.T) {
 	for _, ttl := range []time.Duration{time.Minute, time.Second, time.Hour, time.Minute} {
 		extends = append(extends, new(Extend{Key: "k", TTL: ttl}.Request()))
 	}
-	want(t, "without repairs", ExtendMany{Extends: extends}.Request().TTL, time.Second)
-	want(t, "with repairs", ExtendMany{Extends: extends, Repair: true}.Request().TTL, time.Hour)
+	require.Equal(t, "without repairs", ExtendMany{Extends: extends}.Request().TTL, time.Second)
+	require.Equal(t, "with repairs", ExtendMany{Extends: extends, Repair: true}.Request().TTL, time.Hour)
 }
 
 func TestASetIsPreparedWithEachOfItsCountersOnce(t *testing.T) {
@@ -93,8 +95,8 @@ func TestASetIsPreparedWithEachOfItsCountersOnce(t *testing.T) {
 	req.Op = OpAcquireAll
 	req.All = []Entry{{Key: "{s}:permit:0"}, {Key: "other"}, {Key: "{s}:permit:1"}}
 	all := EnsurePrepared(&req).All
-	want(t, "keys", len(all.Keys), 3)
-	want(t, "counters", len(all.Counters), 2)
+	require.Equal(t, "keys", len(all.Keys), 3)
+	require.Equal(t, "counters", len(all.Counters), 2)
 }
 
 func TestWhichRequestsSetAndWhichRemoveAValue(t *testing.T) {
@@ -108,15 +110,15 @@ func TestWhichRequestsSetAndWhichRemoveAValue(t *testing.T) {
 			removing = append(removing, op)
 		}
 	}
-	want(t, "setting", fmt.Sprint(setting), "[acquire resume acquire of all]")
-	want(t, "removing", fmt.Sprint(removing), "[release pass expire]")
-	want(t, "a repair sets", MaySetKey(new(Extend{Repair: true}.Request())), true)
+	require.Equal(t, "setting", fmt.Sprint(setting), "[acquire resume acquire of all]")
+	require.Equal(t, "removing", fmt.Sprint(removing), "[release pass expire]")
+	require.Equal(t, "a repair sets", MaySetKey(new(Extend{Repair: true}.Request())), true)
 }
 
 func TestAProgramThatKnowsNoLongLocksWaitsThemOut(t *testing.T) {
 	t.Parallel()
-	want(t, "left", MarkReply{LongestTTL: time.Second, LongLockTTL: time.Hour}.Reply().Left, time.Hour)
-	want(t, "left without long locks", MarkReply{LongestTTL: time.Second}.Reply().Left, time.Second)
+	require.Equal(t, "left", MarkReply{LongestTTL: time.Second, LongLockTTL: time.Hour}.Reply().Left, time.Hour)
+	require.Equal(t, "left without long locks", MarkReply{LongestTTL: time.Second}.Reply().Left, time.Second)
 }
 
 func TestAReleaseReusesTheArgumentsOfItsAcquire(t *testing.T) {
@@ -125,7 +127,7 @@ func TestAReleaseReusesTheArgumentsOfItsAcquire(t *testing.T) {
 	release := Release{Key: "k", Value: "v", RepeatFor: time.Second}.Request()
 	prepared := EnsurePrepared(&acquire)
 	ReusePrepared(&release, &acquire)
-	want(t, "arguments", EnsurePrepared(&release), prepared)
+	require.Equal(t, "arguments", EnsurePrepared(&release), prepared)
 }
 
 func TestWhichContentsOfAKeyAreForeign(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -71,7 +72,7 @@ func TestDispatchLeavesKnownVotesOnTheStack(t *testing.T) {
 // The name was copied when the program passed it. Another copy for each node would cost throughput.
 func TestNodeNeedNotCopyTheRequestOfABroadcast(t *testing.T) {
 	group := groupOf(1, func(_ int, req node.Request, _ func(node.Reply)) {
-		want(t, "allocations", testing.AllocsPerRun(1, func() { protocol.OwnMemory(&req) }), 0)
+		require.Equal(t, "allocations", testing.AllocsPerRun(1, func() { protocol.OwnMemory(&req) }), 0)
 	})
 	group.NewGather(node.Request{Key: "name"}).Send()
 }
@@ -89,6 +90,6 @@ func TestWaitForMajorityOutlastsALostRound(t *testing.T) {
 		b := newBroadcast(node.Slots, len(test.replies))
 		b.WaitForMajority()
 		record(b, test.replies)
-		want(t, name, b.Patience().Lasts(), test.wantWaits)
+		require.Equal(t, name, b.Patience().Lasts(), test.wantWaits)
 	}
 }

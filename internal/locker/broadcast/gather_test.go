@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -64,9 +65,9 @@ func TestSignalWinsOverATimeoutThatHasFired(t *testing.T) {
 	close(timeout)
 	group := groupOf(1, nil)
 	for range 50 {
-		want(t, "with the signal", group.AwaitUntil(t.Context(), signal, timeout), nil)
+		require.Equal(t, "with the signal", group.AwaitUntil(t.Context(), signal, timeout), nil)
 	}
-	want(t, "without the signal", group.AwaitUntil(t.Context(), nil, timeout), errs.ErrWaitOver)
+	require.Equal(t, "without the signal", group.AwaitUntil(t.Context(), nil, timeout), errs.ErrWaitOver)
 }
 
 func TestNodeMayDropAGatherOnlyWhenItsContextHasEnded(t *testing.T) {
@@ -78,10 +79,10 @@ func TestNodeMayDropAGatherOnlyWhenItsContextHasEnded(t *testing.T) {
 		done(granted)
 	})
 	_, err := group.Gather(ctx, node.Request{})
-	want(t, "error", err, nil)
-	want(t, "after the decision", isClosed(mayDrop), false)
+	require.Equal(t, "error", err, nil)
+	require.Equal(t, "after the decision", isClosed(mayDrop), false)
 	cancel()
-	want(t, "after the end of the context", isClosed(mayDrop), true)
+	require.Equal(t, "after the end of the context", isClosed(mayDrop), true)
 }
 
 // pageAfter returns the page of a listing that has the keys a, ab and abb.
@@ -100,7 +101,7 @@ func pageAfter(req node.Request) node.Reply {
 
 func TestGatherPagesJoinsAllPages(t *testing.T) {
 	group := groupOf(1, func(_ int, req node.Request, done func(node.Reply)) {
-		want(t, "a page waits out a stall", protocol.PatienceOf(&req).Lasts(), true)
+		require.Equal(t, "a page waits out a stall", protocol.PatienceOf(&req).Lasts(), true)
 		done(pageAfter(req))
 	})
 	synctest.Test(t, func(t *testing.T) {
@@ -108,7 +109,7 @@ func TestGatherPagesJoinsAllPages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want(t, "keys", fmt.Sprint(tally.Replies[0].Keys), "[a ab abb]")
+		require.Equal(t, "keys", fmt.Sprint(tally.Replies[0].Keys), "[a ab abb]")
 	})
 }
 
@@ -122,6 +123,6 @@ func TestGatherPagesAsksForNoPageAfterItsContextHasEnded(t *testing.T) {
 		done(pageAfter(req))
 	})
 	_, _ = group.GatherPages(ctx, scan) // The last reply and the end of ctx come together, so either may win.
-	want(t, "requests", len(requests), 1)
-	want(t, "the listing has ended", isClosed(requests[0].Decided), true)
+	require.Equal(t, "requests", len(requests), 1)
+	require.Equal(t, "the listing has ended", isClosed(requests[0].Decided), true)
 }

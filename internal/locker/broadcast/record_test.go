@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -28,19 +29,19 @@ func TestWhatABroadcastSignals(t *testing.T) {
 		b.TrackMajorityVoted()
 		b.TrackCompletion(make(chan struct{}))
 		record(b, row.replies)
-		want(t, title+": MajorityVoted", isClosed(b.MajorityVoted()), row.majorityVoted)
-		want(t, title+": the requests wait out a stall", protocol.PatienceOf(&b.Request).Lasts(), !row.majorityVoted)
-		want(t, title+": Decided", isClosed(b.Decided()), row.decided)
-		want(t, title+": the nodes may drop the request", isClosed(b.Request.Decided), row.decided)
-		want(t, title+": Complete", isClosed(b.Complete()), row.complete)
+		require.Equal(t, title+": MajorityVoted", isClosed(b.MajorityVoted()), row.majorityVoted)
+		require.Equal(t, title+": the requests wait out a stall", protocol.PatienceOf(&b.Request).Lasts(), !row.majorityVoted)
+		require.Equal(t, title+": Decided", isClosed(b.Decided()), row.decided)
+		require.Equal(t, title+": the nodes may drop the request", isClosed(b.Request.Decided), row.decided)
+		require.Equal(t, title+": Complete", isClosed(b.Complete()), row.complete)
 	}
 }
 
 func TestOnlyAMajorityOfRefusalsLosesAnExistingLock(t *testing.T) {
 	split := replies{granted, refused, silent}
-	want(t, "acquire", record(newBroadcast(node.Acquire, 3), split).Outcome, quorum.Held)
+	require.Equal(t, "acquire", record(newBroadcast(node.Acquire, 3), split).Outcome, quorum.Held)
 	for _, op := range []node.Op{node.Extend, node.Release, node.Pass, node.Expire, node.Resume} {
-		want(t, op.String(), record(newBroadcast(op, 3), split).Outcome, quorum.NoQuorum)
+		require.Equal(t, op.String(), record(newBroadcast(op, 3), split).Outcome, quorum.NoQuorum)
 	}
 }
 
@@ -60,9 +61,9 @@ func TestHowTheRefusalsOfEmptiedNodesCount(t *testing.T) {
 			configure(b)
 			return record(b, row.replies).Outcome
 		}
-		want(t, title, outcomeWith(func(*broadcast.Broadcast) {}), row.plain)
-		want(t, title+", excused", outcomeWith((*broadcast.Broadcast).ExcuseDataLoss), row.excused)
-		want(t, title+", ignored", outcomeWith((*broadcast.Broadcast).IgnoreDataLoss), row.ignored)
+		require.Equal(t, title, outcomeWith(func(*broadcast.Broadcast) {}), row.plain)
+		require.Equal(t, title+", excused", outcomeWith((*broadcast.Broadcast).ExcuseDataLoss), row.excused)
+		require.Equal(t, title+", ignored", outcomeWith((*broadcast.Broadcast).IgnoreDataLoss), row.ignored)
 	}
 }
 
@@ -78,7 +79,7 @@ func TestDropPlainGrantsKeepsEveryReplyThatExplainsSomething(t *testing.T) {
 	} {
 		b := newBroadcast(node.Acquire, 3)
 		b.DropPlainGrants()
-		want(t, title+" is kept", record(b, row.replies).Replies[2].Vote != quorum.Pending, row.keepsLast)
+		require.Equal(t, title+" is kept", record(b, row.replies).Replies[2].Vote != quorum.Pending, row.keepsLast)
 	}
 }
 
@@ -91,7 +92,7 @@ func TestClockIsReadOnlyWhileTheOutcomeIsOpen(t *testing.T) {
 			return b.Start
 		})
 	}
-	want(t, "readings", readings, 3)
+	require.Equal(t, "readings", readings, 3)
 }
 
 func TestPatienceIsLimitedByTheTTLTheStallTimeoutAndTheSender(t *testing.T) {
@@ -101,22 +102,22 @@ func TestPatienceIsLimitedByTheTTLTheStallTimeoutAndTheSender(t *testing.T) {
 		b.LimitPatience(ofSender)
 		return protocol.PatienceOf(&b.Request).Limit
 	}
-	want(t, "a short TTL", limitFor(3*time.Second, time.Hour), time.Second)
-	want(t, "a long TTL", limitFor(time.Hour, time.Hour), group.Settings.StallTimeout)
-	want(t, "an impatient sender", limitFor(time.Hour, time.Second), time.Second)
+	require.Equal(t, "a short TTL", limitFor(3*time.Second, time.Hour), time.Second)
+	require.Equal(t, "a long TTL", limitFor(time.Hour, time.Hour), group.Settings.StallTimeout)
+	require.Equal(t, "an impatient sender", limitFor(time.Hour, time.Second), time.Second)
 
 	group.Settings.StallTimeout = 0
-	want(t, "without a stall timeout", protocol.PatienceOf(&group.NewGather(node.Request{}).Request), nil)
+	require.Equal(t, "without a stall timeout", protocol.PatienceOf(&group.NewGather(node.Request{}).Request), nil)
 }
 
 func TestRoundMustEndWithinTheShortestQuarantine(t *testing.T) {
 	group := groupOf(3, nil)
 	b := group.NewGather(node.Request{TTL: time.Hour})
 	end := b.Start.Add(group.Settings.MinQuarantine - group.Settings.Drift(group.Settings.MinQuarantine))
-	want(t, "just before the end", b.WithinQuarantine(end.Add(-1)), true)
-	want(t, "at the end", b.WithinQuarantine(end), false)
+	require.Equal(t, "just before the end", b.WithinQuarantine(end.Add(-1)), true)
+	require.Equal(t, "at the end", b.WithinQuarantine(end), false)
 	group.Settings.RestartGuard = false
-	want(t, "without the guard", b.WithinQuarantine(end), true)
+	require.Equal(t, "without the guard", b.WithinQuarantine(end), true)
 }
 
 func TestEachNodeGetsItsOwnFormOfTheRequest(t *testing.T) {
@@ -130,7 +131,7 @@ func TestEachNodeGetsItsOwnFormOfTheRequest(t *testing.T) {
 		var sent []string
 		group := groupOf(3, func(i int, req node.Request, done func(node.Reply)) {
 			sent = append(sent, fmt.Sprint(i, req.Repair))
-			want(t, fmt.Sprintf("%+v: direct", row), protocol.AllowsDirectSend(&req), row.groupAllows && row.senderWaits)
+			require.Equal(t, fmt.Sprintf("%+v: direct", row), protocol.AllowsDirectSend(&req), row.groupAllows && row.senderWaits)
 			done(granted)
 		})
 		group.SendsDirectly = row.groupAllows
@@ -139,8 +140,8 @@ func TestEachNodeGetsItsOwnFormOfTheRequest(t *testing.T) {
 			b.SenderWillWait()
 		}
 		b.SendWith(broadcast.Delivery{KnownVotes: []quorum.Vote{quorum.Refused, quorum.Pending, quorum.Pending}, Repairs: repairOfTheLast})
-		want(t, "nodes and repairs", fmt.Sprint(sent), "[1 false 2 true]")
-		want(t, "the known vote", b.Tally().Votes[0], quorum.Refused)
-		want(t, "outcome", b.Outcome(), quorum.Won)
+		require.Equal(t, "nodes and repairs", fmt.Sprint(sent), "[1 false 2 true]")
+		require.Equal(t, "the known vote", b.Tally().Votes[0], quorum.Refused)
+		require.Equal(t, "outcome", b.Outcome(), quorum.Won)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -38,7 +39,7 @@ func TestHowManyNodesMakeAConditionTrue(t *testing.T) {
 				}
 				for i := range all {
 					all[i] = row.meets
-					want(t, fmt.Sprintf("%s with %d of %d", name, i+1, size), row.condition(tallyOf(all)), i+1 >= needed)
+					require.Equal(t, fmt.Sprintf("%s with %d of %d", name, i+1, size), row.condition(tallyOf(all)), i+1 >= needed)
 				}
 			}
 		}
@@ -90,7 +91,7 @@ func TestTimeUntilFree(t *testing.T) {
 		"a node that does not vote":   {replies{failedWithHolder, heldFor(s), silent}, settings.Forever},
 		"a majority granted too late": {replies{granted, granted, heldFor(s)}, settings.Forever},
 	} {
-		want(t, title, tallyOf(row.replies).TimeUntilFree(), row.want)
+		require.Equal(t, title, tallyOf(row.replies).TimeUntilFree(), row.want)
 	}
 }
 
@@ -109,7 +110,7 @@ func TestTimeUntilQuarantinesEnd(t *testing.T) {
 		"a failure is no quarantine":   {replies{waits(3 * s), waits(2 * s), {Vote: quorum.Unknown, Err: silent.Err, Left: 4 * s}, waits(s)}, 2 * s},
 		"failures alone need no pause": {replies{waits(3 * s), waits(2 * s), silent, silent, silent}, 0},
 	} {
-		want(t, title, tallyOf(row.replies).TimeUntilQuarantinesEnd(), row.want)
+		require.Equal(t, title, tallyOf(row.replies).TimeUntilQuarantinesEnd(), row.want)
 	}
 }
 
@@ -121,8 +122,8 @@ func TestExplanationOfACatchUpLastsForOneQuarantine(t *testing.T) {
 		group.ExplainCatchUp(0, errors.New("explained"))
 		group.ExplainCatchUp(2, errors.New("explained"))
 		time.Sleep(group.Settings.MinQuarantine - 1)
-		want(t, "before the end", fmt.Sprint(tally.NodeErrors()), "[n1 explained n2 behind n3 silent]")
+		require.Equal(t, "before the end", fmt.Sprint(tally.NodeErrors()), "[n1 explained n2 behind n3 silent]")
 		time.Sleep(time.Nanosecond)
-		want(t, "at the end", fmt.Sprint(tally.NodeErrors()), "[n1 behind n2 behind n3 silent]")
+		require.Equal(t, "at the end", fmt.Sprint(tally.NodeErrors()), "[n1 behind n2 behind n3 silent]")
 	})
 }

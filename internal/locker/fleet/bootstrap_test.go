@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -28,9 +29,9 @@ func TestBootstrapNamesItsObstacleAndOffersForceOnlyWhereThatHelps(t *testing.T)
 			f.nodes[1].state = state
 			err := f.Bootstrap(t.Context())
 			wantError(t, err, errs.ErrConfig, c.says)
-			want(t, "offers --force", strings.Contains(err.Error(), "--force"), c.offersForce)
-			want(t, "speaks of nodes in use", strings.Contains(err.Error(), "already voting"), state == node.Valid)
-			want(t, "vouches", f.countReceived(protocol.OpVouch), 0)
+			require.Equal(t, "offers --force", strings.Contains(err.Error(), "--force"), c.offersForce)
+			require.Equal(t, "speaks of nodes in use", strings.Contains(err.Error(), "already voting"), state == node.Valid)
+			require.Equal(t, "vouches", f.countReceived(protocol.OpVouch), 0)
 		})
 	}
 }
@@ -61,12 +62,12 @@ func TestAVouchIsBoundToTheSurveyOfItsNode(t *testing.T) {
 				Force:    c.force,
 			}
 			if c.force {
-				want(t, "error", ForceBootstrap(t.Context(), f.Admin), nil)
+				require.Equal(t, "error", ForceBootstrap(t.Context(), f.Admin), nil)
 			} else {
-				want(t, "error", f.Bootstrap(t.Context()), nil)
+				require.Equal(t, "error", f.Bootstrap(t.Context()), nil)
 			}
-			want(t, "vouch", protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0]), wanted)
-			want(t, "next proposal", f.tokens.Propose(), wanted.Floor+1)
+			require.Equal(t, "vouch", protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0]), wanted)
+			require.Equal(t, "next proposal", f.tokens.Propose(), wanted.Floor+1)
 		})
 	}
 }
@@ -77,9 +78,9 @@ func TestAVouchLosesOnlyTheDelayOfTheQuickerClockReading(t *testing.T) {
 		inBubble(t, name, func(t *testing.T) {
 			f := newStubFleet(1)
 			f.nodes[0].replyDelays = delays
-			want(t, "error", f.Bootstrap(t.Context()), nil)
+			require.Equal(t, "error", f.Bootstrap(t.Context()), nil)
 			vouch := protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0])
-			want(t, "deadline", vouch.Deadline, microsFromNow(1500*time.Millisecond-quick))
+			require.Equal(t, "deadline", vouch.Deadline, microsFromNow(1500*time.Millisecond-quick))
 		})
 	}
 }
@@ -93,9 +94,9 @@ func TestAClockThatJumpsBackBetweenItsReadingsDoesNotProlongAVouch(t *testing.T)
 				n.clockAhead = -time.Hour
 			}
 		}
-		want(t, "error", f.Bootstrap(t.Context()), nil)
+		require.Equal(t, "error", f.Bootstrap(t.Context()), nil)
 		vouch := protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0])
-		want(t, "deadline", vouch.Deadline, microsFromNow(1500*time.Millisecond-time.Hour))
+		require.Equal(t, "deadline", vouch.Deadline, microsFromNow(1500*time.Millisecond-time.Hour))
 	})
 }
 
@@ -114,13 +115,13 @@ func TestALargeDatabaseIsScannedOnlyForLocks(t *testing.T) {
 	}
 	inBubble(t, "Bootstrap scans once, and then reads the clock", func(t *testing.T) {
 		f := newLargeFleet()
-		want(t, "error", f.Bootstrap(t.Context()), nil)
-		want(t, "pages", f.countReceived(protocol.OpSurvey), pages+1)
+		require.Equal(t, "error", f.Bootstrap(t.Context()), nil)
+		require.Equal(t, "pages", f.countReceived(protocol.OpSurvey), pages+1)
 	})
 	inBubble(t, "ForceBootstrap reads one page", func(t *testing.T) {
 		f := newLargeFleet()
-		want(t, "error", ForceBootstrap(t.Context(), f.Admin), nil)
-		want(t, "pages", f.countReceived(protocol.OpSurvey), 1)
+		require.Equal(t, "error", ForceBootstrap(t.Context(), f.Admin), nil)
+		require.Equal(t, "pages", f.countReceived(protocol.OpSurvey), 1)
 	})
 }
 
@@ -151,11 +152,11 @@ func TestAnUnfinishedBootstrapGoesOnOnlyIfNoNodeCanHaveVoted(t *testing.T) {
 			c.meanwhile(t.Context(), f)
 			err := f.Bootstrap(t.Context())
 			if c.goesOn {
-				want(t, "error", err, nil)
+				require.Equal(t, "error", err, nil)
 			} else {
 				wantError(t, err, errs.ErrConfig, "2 of 3 nodes are already voting")
 			}
-			want(t, "vouches for a node that votes", len(f.nodes[0].received(protocol.OpVouch)), 1)
+			require.Equal(t, "vouches for a node that votes", len(f.nodes[0].received(protocol.OpVouch)), 1)
 		})
 	}
 }
@@ -183,7 +184,7 @@ func TestForceBootstrapChangesNothingIfALockMayBeHeld(t *testing.T) {
 			first, second := newStubFleet(3), newStubFleet(3)
 			c.change(second.nodes[0])
 			wantError(t, ForceBootstrap(t.Context(), first.Admin, second.Admin), c.sentinel, c.says)
-			want(t, "vouches", first.countReceived(protocol.OpVouch)+second.countReceived(protocol.OpVouch), 0)
+			require.Equal(t, "vouches", first.countReceived(protocol.OpVouch)+second.countReceived(protocol.OpVouch), 0)
 		})
 	}
 }
@@ -195,13 +196,13 @@ func TestForceBootstrapKeepsTheHighestCounterAndTheLongestMaxTTL(t *testing.T) {
 		waiting.nodes[0].endQuarantine()
 		waiting.nodes[1].mark.HighestCounter = microsFromNow(time.Hour)
 		waiting.nodes[2].listLongLock("gone", 0)
-		want(t, "error", ForceBootstrap(t.Context(), voting.Admin, waiting.Admin), nil)
-		want(t, "vouches in the group that votes", voting.countReceived(protocol.OpVouch), 0)
-		want(t, "vouches in the other", waiting.countReceived(protocol.OpVouch), 3)
-		want(t, "lists read", waiting.countReceived(protocol.OpReadLongLocks), 1)
+		require.Equal(t, "error", ForceBootstrap(t.Context(), voting.Admin, waiting.Admin), nil)
+		require.Equal(t, "vouches in the group that votes", voting.countReceived(protocol.OpVouch), 0)
+		require.Equal(t, "vouches in the other", waiting.countReceived(protocol.OpVouch), 3)
+		require.Equal(t, "lists read", waiting.countReceived(protocol.OpReadLongLocks), 1)
 		vouch := protocol.VouchOf(&waiting.nodes[0].received(protocol.OpVouch)[0])
-		want(t, "floor", vouch.Floor, microsFromNow(time.Hour+maxTokenLeadOverClock))
-		want(t, "MaxTTL", vouch.MaxTTL, time.Minute)
+		require.Equal(t, "floor", vouch.Floor, microsFromNow(time.Hour+maxTokenLeadOverClock))
+		require.Equal(t, "MaxTTL", vouch.MaxTTL, time.Minute)
 		wantError(t, ForceBootstrap(t.Context(), voting.Admin, waiting.Admin), errs.ErrConfig, "all nodes are already voting")
 	})
 }
@@ -233,10 +234,10 @@ func TestForceEndsOnlyWaitsThatASilentNodeCauses(t *testing.T) {
 			f.nodes[2].failure = &silent
 			c.change(f)
 			began := time.Now()
-			want(t, "settled", strings.Join(EndWaitsForSilentNodes(t.Context(), f.Admin), " "), c.settled)
+			require.Equal(t, "settled", strings.Join(EndWaitsForSilentNodes(t.Context(), f.Admin), " "), c.settled)
 			if c.settled != "" {
-				want(t, "time taken", time.Since(began), 0)
-				want(t, "copied locks", len(copiedPages(f.nodes[0])), 1)
+				require.Equal(t, "time taken", time.Since(began), 0)
+				require.Equal(t, "copied locks", len(copiedPages(f.nodes[0])), 1)
 			}
 		})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -34,7 +35,7 @@ var operatorCalls = map[string]operatorCall{
 func atEachRequest(t *testing.T, test func(t *testing.T, call operatorCall, number int)) {
 	for name, call := range operatorCalls {
 		undisturbed := call.newFleet(3)
-		want(t, name, call.run(t.Context(), undisturbed), nil)
+		require.Equal(t, name, call.run(t.Context(), undisturbed), nil)
 		for i := range undisturbed.requestCount {
 			inBubble(t, fmt.Sprint(name, " at request ", i+1), func(t *testing.T) { test(t, call, i+1) })
 		}
@@ -60,7 +61,7 @@ func TestNoNodeIsBlamedForARequestThatCloseHasEnded(t *testing.T) {
 					close(f.closing)
 				}
 			}
-			want(t, "error", call.run(t.Context(), f), errs.ErrClosed)
+			require.Equal(t, "error", call.run(t.Context(), f), errs.ErrClosed)
 		}
 	})
 }
@@ -70,12 +71,12 @@ func TestBootstrapsSendNothingWithoutTheGuardOrWithAWrongNumberOfGroups(t *testi
 	for _, name := range []string{"Bootstrap", "ForceBootstrap"} {
 		f := newStubFleet(3)
 		f.group.Settings.Group.ConfirmLayoutOfGroup0 = func(context.Context, time.Duration) error { return errGroups }
-		want(t, name, operatorCalls[name].run(t.Context(), f), errGroups)
+		require.Equal(t, name, operatorCalls[name].run(t.Context(), f), errGroups)
 		f.group.Settings.RestartGuard = false
-		want(t, name+" without the guard", operatorCalls[name].run(t.Context(), f), nil)
+		require.Equal(t, name+" without the guard", operatorCalls[name].run(t.Context(), f), nil)
 		close(f.closing)
-		want(t, name+" after Close", operatorCalls[name].run(t.Context(), f), errs.ErrClosed)
-		want(t, "requests", f.requestCount, 0)
+		require.Equal(t, name+" after Close", operatorCalls[name].run(t.Context(), f), errs.ErrClosed)
+		require.Equal(t, "requests", f.requestCount, 0)
 	}
 }
 
@@ -105,8 +106,8 @@ func TestSetMaxTTLSaysWhetherItHasChangedANode(t *testing.T) {
 			}
 			changed, err := f.SetMaxTTL(t.Context(), c.maxTTL)
 			wantError(t, err, c.sentinel, "")
-			want(t, "a retry may help", errors.Is(err, errs.ErrNoQuorum), c.sentinel == errs.ErrNoQuorum)
-			want(t, "changed", changed, c.changed)
+			require.Equal(t, "a retry may help", errors.Is(err, errs.ErrNoQuorum), c.sentinel == errs.ErrNoQuorum)
+			require.Equal(t, "changed", changed, c.changed)
 		})
 	}
 }
@@ -131,9 +132,9 @@ func TestALayoutIsConfirmedByAMajorityWithEpochs(t *testing.T) {
 			f.nodes[2].failure = &denied
 			err := f.ConfirmLayout(t.Context(), time.Hour)
 			wantError(t, err, c.sentinel, "")
-			want(t, "a retry may help", errors.Is(err, errs.ErrNoQuorum), c.sentinel == errs.ErrNoQuorum)
+			require.Equal(t, "a retry may help", errors.Is(err, errs.ErrNoQuorum), c.sentinel == errs.ErrNoQuorum)
 			wantError(t, f.ConfirmLayout(t.Context(), time.Hour), c.sentinel, "")
-			want(t, "one request has served both calls", len(f.nodes[0].requests) == 1, c.sentinel == nil)
+			require.Equal(t, "one request has served both calls", len(f.nodes[0].requests) == 1, c.sentinel == nil)
 		})
 	}
 }
@@ -141,16 +142,16 @@ func TestALayoutIsConfirmedByAMajorityWithEpochs(t *testing.T) {
 func TestOneCallConfirmsTheLayoutOfANewFleet(t *testing.T) {
 	f := newStubFleet(1)
 	f.lostRequest = 1
-	want(t, "error", f.ConfirmLayout(t.Context(), time.Hour), nil)
+	require.Equal(t, "error", f.ConfirmLayout(t.Context(), time.Hour), nil)
 }
 
 func TestNoLayoutIsAskedForAfterCloseOrWithoutTheGuard(t *testing.T) {
 	f := newStubFleet(3)
 	close(f.closing)
-	want(t, "after Close", f.ConfirmLayout(t.Context(), time.Hour), errs.ErrClosed)
+	require.Equal(t, "after Close", f.ConfirmLayout(t.Context(), time.Hour), errs.ErrClosed)
 	f.group.Settings.RestartGuard = false
-	want(t, "without the guard", f.ConfirmLayout(t.Context(), time.Hour), nil)
-	want(t, "requests", f.requestCount, 0)
+	require.Equal(t, "without the guard", f.ConfirmLayout(t.Context(), time.Hour), nil)
+	require.Equal(t, "requests", f.requestCount, 0)
 }
 
 func TestWhetherANodeVotesIsAskedOnceForAllEarlierLocks(t *testing.T) {
@@ -158,13 +159,13 @@ func TestWhetherANodeVotesIsAskedOnceForAllEarlierLocks(t *testing.T) {
 		f := newStubFleet(1)
 		before := f.group.Clock.Now()
 		time.Sleep(time.Millisecond)
-		want(t, "a new node", f.KnownNotToVote(0, before), true)
+		require.Equal(t, "a new node", f.KnownNotToVote(0, before), true)
 		f.nodes[0].vote()
-		want(t, "the stored answer", f.KnownNotToVote(0, before), true)
-		want(t, "a new answer", f.KnownNotToVote(0, f.group.Clock.Now()), false)
+		require.Equal(t, "the stored answer", f.KnownNotToVote(0, before), true)
+		require.Equal(t, "a new answer", f.KnownNotToVote(0, f.group.Clock.Now()), false)
 		f.nodes[0].failure = &silent
-		want(t, "a silent node", f.KnownNotToVote(0, f.group.Clock.Now()), false)
-		want(t, "requests", f.requestCount, 3)
+		require.Equal(t, "a silent node", f.KnownNotToVote(0, f.group.Clock.Now()), false)
+		require.Equal(t, "requests", f.requestCount, 3)
 	})
 }
 
@@ -188,8 +189,8 @@ func TestSetMaxTTLWaitsForTheReplicaOfAnIdleMaster(t *testing.T) {
 			}
 			changed, err := f.SetMaxTTL(t.Context(), time.Minute)
 			wantError(t, err, c.sentinel, "")
-			want(t, "changed", changed, c.sentinel == nil)
-			want(t, "time", time.Since(began), c.takes)
+			require.Equal(t, "changed", changed, c.sentinel == nil)
+			require.Equal(t, "time", time.Since(began), c.takes)
 		})
 	}
 }
@@ -198,5 +199,5 @@ func TestNodeWithoutAnEpochIsAskedAgainWhenNoPatienceIsLeft(t *testing.T) {
 	f := newStubFleet(1)
 	f.nodes[0].failure = &node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrNoValidEpoch}
 	wantError(t, f.ConfirmLayout(t.Context(), 0), errs.ErrNoQuorum, "")
-	want(t, "requests", len(f.nodes[0].requests), 2)
+	require.Equal(t, "requests", len(f.nodes[0].requests), 2)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -44,9 +45,9 @@ func TestNoPageOfACopyKeepsTheNodeBusyForLong(t *testing.T) {
 			for _, page := range copiedPages(f.nodes[0]) {
 				sizes = append(sizes, len(page))
 				isSorted := slices.IsSortedFunc(page, func(a, b protocol.LongLock) int { return strings.Compare(a.Key, b.Key) })
-				want(t, "the order can be replayed", isSorted, true)
+				require.Equal(t, "the order can be replayed", isSorted, true)
 			}
-			want(t, "sizes", fmt.Sprint(sizes), fmt.Sprint(c.pageSizes))
+			require.Equal(t, "sizes", fmt.Sprint(sizes), fmt.Sprint(c.pageSizes))
 		})
 	}
 }
@@ -59,13 +60,13 @@ func TestAnUndisputedCopyTakesTheLongestLifeAndFewRequests(t *testing.T) {
 		f.nodes[1].listLongLock("gone", 0)
 		f.nodes[2].listLongLock("k", time.Minute)
 		<-f.CatchUp(0)
-		want(t, "pages", fmt.Sprint(copiedPages(f.nodes[0])), fmt.Sprint([][]protocol.LongLock{f.nodes[1].longLocks[:1]}))
-		want(t, "questions about tombstones", f.countReceived(protocol.OpFindTombstone), 0)
+		require.Equal(t, "pages", fmt.Sprint(copiedPages(f.nodes[0])), fmt.Sprint([][]protocol.LongLock{f.nodes[1].longLocks[:1]}))
+		require.Equal(t, "questions about tombstones", f.countReceived(protocol.OpFindTombstone), 0)
 		copies := f.nodes[0].received(protocol.OpCopyLongLocks)
-		want(t, "requests to take the turn, to copy, and to end the turn", len(copies), 3)
-		want(t, "the turn at the end", protocol.CopyLongLocksOf(&copies[2]).Turn, 0)
+		require.Equal(t, "requests to take the turn, to copy, and to end the turn", len(copies), 3)
+		require.Equal(t, "the turn at the end", protocol.CopyLongLocksOf(&copies[2]).Turn, 0)
 		settle := protocol.SettleOf(&f.nodes[0].received(protocol.OpSettle)[1])
-		want(t, "the MaxTTL that is expected after the probe", settle.SurveyedMaxTTL, quarantine)
+		require.Equal(t, "the MaxTTL that is expected after the probe", settle.SurveyedMaxTTL, quarantine)
 	})
 }
 
@@ -79,9 +80,9 @@ func TestReleasesAreFinishedEarlyOnceForEachRestart(t *testing.T) {
 			target.identity = identity
 			<-f.CatchUp(0)
 		}
-		want(t, "readings of its list", len(target.received(protocol.OpReadLongLocks)), 2)
+		require.Equal(t, "readings of its list", len(target.received(protocol.OpReadLongLocks)), 2)
 		copies := target.received(protocol.OpCopyLongLocks)
-		want(t, "the turn at the end", protocol.CopyLongLocksOf(&copies[len(copies)-1]).Turn, 0)
+		require.Equal(t, "the turn at the end", protocol.CopyLongLocksOf(&copies[len(copies)-1]).Turn, 0)
 	})
 }
 
@@ -108,9 +109,9 @@ func TestACopyBeginsAgainAfterAnyLostRequest(t *testing.T) {
 			plan, _ := f.planCatchUp(0)
 			_, retry := f.settle(0, plan)
 			isLast = f.lostRequest == 0
-			want(t, "retry", retry, !isLast)
+			require.Equal(t, "retry", retry, !isLast)
 			settle := protocol.SettleOf(&f.nodes[0].received(protocol.OpSettle)[1])
-			want(t, "the copy counts as complete", settle.LongLockStep == protocol.LongLocksDone, isLast)
+			require.Equal(t, "the copy counts as complete", settle.LongLockStep == protocol.LongLocksDone, isLast)
 		})
 	}
 }
@@ -121,7 +122,7 @@ func TestACopyEndsIfItLosesItsTurnWhileItLooksForTombstones(t *testing.T) {
 		plan, _ := f.planCatchUp(0)
 		f.nodes[0].replyByOp[protocol.OpCopyLongLocks] = refused
 		_, err := f.newCopyJob(0, plan).finishReleases([]protocol.Entry{{Key: "k", Value: "holder"}})
-		want(t, "error", err, errCopyRefused)
-		want(t, "questions about tombstones", f.countReceived(protocol.OpFindTombstone), 0)
+		require.Equal(t, "error", err, errCopyRefused)
+		require.Equal(t, "questions about tombstones", f.countReceived(protocol.OpFindTombstone), 0)
 	})
 }

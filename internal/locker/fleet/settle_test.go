@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/event"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -88,7 +89,7 @@ func TestWhatANodeLearnsFromTheOthers(t *testing.T) {
 			c.change(f.nodes)
 			began := time.Now()
 			<-f.CatchUp(0)
-			want(t, "delay", time.Since(began), c.delay)
+			require.Equal(t, "delay", time.Since(began), c.delay)
 			wanted := protocol.Settle{
 				Floor:            microsFromNow(c.floorAhead),
 				SurveyedAt:       microsFromNow(0),
@@ -100,13 +101,13 @@ func TestWhatANodeLearnsFromTheOthers(t *testing.T) {
 			if c.warning != "" {
 				wanted.Grace = extraWaitIfTooFewVoters
 			}
-			want(t, "settles", f.countReceived(protocol.OpSettle), 1)
-			want(t, "settle", protocol.SettleOf(&f.nodes[0].received(protocol.OpSettle)[0]), wanted)
-			want(t, "next proposal", f.tokens.Propose(), wanted.Floor+1)
-			want(t, "events", len(f.events), 1)
+			require.Equal(t, "settles", f.countReceived(protocol.OpSettle), 1)
+			require.Equal(t, "settle", protocol.SettleOf(&f.nodes[0].received(protocol.OpSettle)[0]), wanted)
+			require.Equal(t, "next proposal", f.tokens.Propose(), wanted.Floor+1)
+			require.Equal(t, "events", len(f.events), 1)
 			e := f.events[0]
-			want(t, "event", fmt.Sprint(e.Kind, e.Node, e.Token), fmt.Sprint(event.NodeSettled, "node0", wanted.Floor))
-			want(t, "it warns", e.Err != nil, c.warning != "")
+			require.Equal(t, "event", fmt.Sprint(e.Kind, e.Node, e.Token), fmt.Sprint(event.NodeSettled, "node0", wanted.Floor))
+			require.Equal(t, "it warns", e.Err != nil, c.warning != "")
 			wantError(t, e.Err, e.Err, c.warning)
 		})
 	}
@@ -161,9 +162,9 @@ func TestACatchUpThatCannotSucceedEndsInTime(t *testing.T) {
 			began := time.Now()
 			f.CatchUp(0)
 			f.Wait()
-			want(t, "time taken", time.Since(began), c.lasts)
-			want(t, "settles", f.countReceived(protocol.OpSettle), c.settles)
-			want(t, "events", len(f.events), 0)
+			require.Equal(t, "time taken", time.Since(began), c.lasts)
+			require.Equal(t, "settles", f.countReceived(protocol.OpSettle), c.settles)
+			require.Equal(t, "events", len(f.events), 0)
 		})
 	}
 }
@@ -172,11 +173,11 @@ func TestOneJobAtATimeServesANode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleetWithNodeBehind(3)
 		f.before = func(*stubNode, node.Request) { time.Sleep(time.Millisecond) }
-		want(t, "the second job", f.CatchUp(0), f.CatchUp(0))
+		require.Equal(t, "the second job", f.CatchUp(0), f.CatchUp(0))
 		f.Wait()
-		want(t, "requests to the node", len(f.nodes[0].requests), 2)
+		require.Equal(t, "requests to the node", len(f.nodes[0].requests), 2)
 		<-f.CatchUp(0)
-		want(t, "settles", f.countReceived(protocol.OpSettle), 2)
+		require.Equal(t, "settles", f.countReceived(protocol.OpSettle), 2)
 	})
 }
 
@@ -197,8 +198,8 @@ func TestAnAttemptIsRepeatedOnlyIfCatchingUpBringsAMajority(t *testing.T) {
 	} {
 		inBubble(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(3)
-			want(t, "repeats", f.AwaitCatchUp(t.Context(), f.group.TallyOf(c.replies), nil), c.repeats)
-			want(t, "settles", f.countReceived(protocol.OpSettle), c.settles)
+			require.Equal(t, "repeats", f.AwaitCatchUp(t.Context(), f.group.TallyOf(c.replies), nil), c.repeats)
+			require.Equal(t, "settles", f.countReceived(protocol.OpSettle), c.settles)
 		})
 	}
 }
@@ -208,7 +209,7 @@ func TestTheWaitForACatchUpEndsWithItsTimeout(t *testing.T) {
 		f := newFleetWithNodeBehind(1)
 		f.before = func(*stubNode, node.Request) { time.Sleep(time.Second) }
 		tally := f.group.TallyOf([]node.Reply{behind})
-		want(t, "repeats", f.AwaitCatchUp(t.Context(), tally, time.After(time.Millisecond)), false)
+		require.Equal(t, "repeats", f.AwaitCatchUp(t.Context(), tally, time.After(time.Millisecond)), false)
 		f.Wait()
 	})
 }
@@ -240,10 +241,10 @@ func TestAWaitForLongLocksIsExplainedOnceIfItsCauseLasts(t *testing.T) {
 			<-f.CatchUp(0)
 			err := f.group.TallyOf([]node.Reply{behind, granted, granted}).NodeErrors()[0]
 			wantError(t, err, nodeerror.ErrCatchingUp, c.says)
-			want(t, "explained", nodeerror.IsWaitingOutLongLocks(err), c.says != "")
-			want(t, "offers --force", strings.Contains(err.Error(), "--force"), strings.Contains(c.says, "--force"))
-			want(t, "lines in the log", strings.Count(f.log.String(), "\n"), min(len(c.says), 1))
-			want(t, "events", len(f.events), 0)
+			require.Equal(t, "explained", nodeerror.IsWaitingOutLongLocks(err), c.says != "")
+			require.Equal(t, "offers --force", strings.Contains(err.Error(), "--force"), strings.Contains(c.says, "--force"))
+			require.Equal(t, "lines in the log", strings.Count(f.log.String(), "\n"), min(len(c.says), 1))
+			require.Equal(t, "events", len(f.events), 0)
 		})
 	}
 }
@@ -264,7 +265,7 @@ func TestCatchUpRetriesLessOftenWhenMoreNodesAreBehind(t *testing.T) {
 				}
 			}
 			<-f.CatchUp(0)
-			want(t, "pause", settledAt[1].Sub(settledAt[0]), wantPause)
+			require.Equal(t, "pause", settledAt[1].Sub(settledAt[0]), wantPause)
 		})
 	}
 }

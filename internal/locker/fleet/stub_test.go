@@ -189,13 +189,6 @@ func inBubble(t *testing.T, name string, test func(*testing.T)) {
 
 func microsFromNow(d time.Duration) uint64 { return uint64(time.Now().Add(d).UnixMicro()) }
 
-func want[T comparable](t *testing.T, what string, got, wanted T) {
-	t.Helper()
-	if got != wanted {
-		t.Fatalf("%s: got %+v, want %+v", what, got, wanted)
-	}
-}
-
 // wantError checks that err matches the sentinel, which may be nil, and that its text has the phrase.
 func wantError(t *testing.T, err, sentinel error, phrase string) {
 	t.Helper()

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/goredis/neweroptions"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // describe returns all that an address says, leaving out what has its default value.
@@ -113,7 +114,7 @@ var forms = map[string]string{
 func TestForms(t *testing.T) {
 	for text, says := range forms {
 		a, err := Parse(text)
-		want(t, text, err, nil)
+		require.Equal(t, text, err, nil)
 		if got := describe(a); got != says {
 			t.Errorf("%s: %s, want %s", text, got, says)
 		}
@@ -135,9 +136,9 @@ func TestAgreesWithGoRedis(t *testing.T) {
 func wantAgreementWithGoRedis(t *testing.T, text string) {
 	t.Helper()
 	theirs, err := redis.ParseURL(text)
-	want(t, text, err, nil)
+	require.Equal(t, text, err, nil)
 	ours, err := ParseOptions(text)
-	want(t, text, err, nil)
+	require.Equal(t, text, err, nil)
 	if !reflect.DeepEqual(ours, theirs) {
 		t.Errorf("%s:\n%+v, want\n%+v", text, ours, theirs)
 	}
@@ -147,18 +148,18 @@ func wantAgreementWithGoRedis(t *testing.T, text string) {
 func TestOptionsOfNewerGoRedis(t *testing.T) {
 	for _, name := range newerTuningOptions {
 		_, err := Parse("redis://h?" + name + "=1")
-		want(t, name, err, nil)
+		require.Equal(t, name, err, nil)
 	}
 
 	// To ignore this option would be to log in as the default user.
 	const emptyPassword = "redis://u@h?auth_empty_password=1"
 	a, err := Parse(emptyPassword)
-	want(t, emptyPassword, err, nil)
-	want(t, emptyPassword, describe(a), "h:6379 login={u }")
+	require.Equal(t, emptyPassword, err, nil)
+	require.Equal(t, emptyPassword, describe(a), "h:6379 login={u }")
 	options := a.tunedOptions(time.Second, time.Second)
 	logsIn := options.Password != "" || neweroptions.AuthEmptyPassword(options)
-	want(t, "logs in as u", logsIn && options.Username == "u", true)
-	want(t, "behind a proxy", strings.Contains(a.URLOfProxy("p:1"), "auth_empty_password="), true)
+	require.Equal(t, "logs in as u", logsIn && options.Username == "u", true)
+	require.Equal(t, "behind a proxy", strings.Contains(a.URLOfProxy("p:1"), "auth_empty_password="), true)
 }
 
 func TestMistakes(t *testing.T) {
@@ -244,8 +245,8 @@ func TestParseOptionsRefusesWhatItWouldLose(t *testing.T) {
 
 func TestAllAddressesHaveOneNamespace(t *testing.T) {
 	_, faults := ParseList([]string{"redis://a?namespace=x:", "redis://b", "c:1,namespace=x:", "redis://d?namespace=y:"})
-	want(t, "faults", len(faults), 2)
-	want(t, "the first", faults[0].Error(),
+	require.Equal(t, "faults", len(faults), 2)
+	require.Equal(t, "the first", faults[0].Error(),
 		`node 2 has no namespace, but node 1 has namespace "x:": use the same ?namespace= in every URL`)
 }
 
@@ -258,7 +259,7 @@ func TestFleets(t *testing.T) {
 		"redis://a:1?groups=2,redis+cluster://b:2?voters=1&groups=2": "[[a:1] [b:2/slot-8128]]",
 	} {
 		addresses, faults := ParseList(Split(list))
-		want(t, list, len(faults), 0)
+		require.Equal(t, list, len(faults), 0)
 		var names [][]string
 		for group, fleet := range Fleets(addresses) {
 			names = append(names, nil)
@@ -266,7 +267,7 @@ func TestFleets(t *testing.T) {
 				names[group] = append(names[group], a.Name())
 			}
 		}
-		want(t, list, fmt.Sprint(names), fleets)
+		require.Equal(t, list, fmt.Sprint(names), fleets)
 	}
 }
 
@@ -299,7 +300,7 @@ func TestSplitMixedForms(t *testing.T) {
 }
 
 func TestSplitTakesNoOtherOptionForAPassword(t *testing.T) {
-	want(t, "addresses", len(Split("redis://h?auth_empty_password=true,unix:/s")), 2)
+	require.Equal(t, "addresses", len(Split("redis://h?auth_empty_password=true,unix:/s")), 2)
 }
 
 func TestSplitLeavesPasswordsWhole(t *testing.T) {
@@ -343,10 +344,10 @@ func TestNamespaceWithASlip(t *testing.T) {
 		"shop:%0D": "shop:\r", "%22shop:%22%20": `"shop:" `, "a%3Fdb%3D1": "a?db=1", "my+shop's:": "my shop's:", "env=prod;team=a:": "env=prod;team=a:",
 	} {
 		a, err := Parse("redis://h?namespace=" + written)
-		want(t, written, err, nil)
-		want(t, written, a.Namespace, namespace)
+		require.Equal(t, written, err, nil)
+		require.Equal(t, written, a.Namespace, namespace)
 		proxy, err := Parse(a.URLOfProxy("proxy:1"))
-		want(t, written+" behind a proxy", err, nil)
-		want(t, written+" behind a proxy", proxy.Namespace, namespace)
+		require.Equal(t, written+" behind a proxy", err, nil)
+		require.Equal(t, written+" behind a proxy", proxy.Namespace, namespace)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestEachKindOfClientLeavesRetriesAndTimeOutsToTheLibrary(t *testing.T) {
@@ -29,17 +30,17 @@ func TestEachKindOfClientLeavesRetriesAndTimeOutsToTheLibrary(t *testing.T) {
 	} {
 		a := Fleets([]*Address{mustParse(t, text+tuning)})[0][0]
 		forLocker := a.NewLockerClient(timeout)
-		want(t, text+" is a hash slot", forLocker.HashSlot != nil, a.Topology == Cluster)
+		require.Equal(t, text+" is a hash slot", forLocker.HashSlot != nil, a.Topology == Cluster)
 		for _, client := range []*redis.Client{a.NewClient(timeout), forLocker.Client} {
 			o := client.Options()
-			want(t, text+": address", o.Addr, wantAddr)
-			want(t, text+": retries and tries to dial", [2]int{o.MaxRetries, o.DialerRetries}, [2]int{0, 1})
-			want(t, text+": time-outs", [2]time.Duration{o.ReadTimeout, o.WriteTimeout}, [2]time.Duration{timeout, timeout})
-			want(t, text+": deadlines count", o.ContextTimeoutEnabled, true)
-			want(t, text+": protocol", o.Protocol, 2)
-			want(t, text+": pool", o.PoolSize, poolSize)
-			want(t, text+": notifications", o.MaintNotificationsConfig.Mode, maintnotifications.ModeDisabled)
-			want(t, text+": CLIENT SETINFO is left out", o.DisableIdentity, true)
+			require.Equal(t, text+": address", o.Addr, wantAddr)
+			require.Equal(t, text+": retries and tries to dial", [2]int{o.MaxRetries, o.DialerRetries}, [2]int{0, 1})
+			require.Equal(t, text+": time-outs", [2]time.Duration{o.ReadTimeout, o.WriteTimeout}, [2]time.Duration{timeout, timeout})
+			require.Equal(t, text+": deadlines count", o.ContextTimeoutEnabled, true)
+			require.Equal(t, text+": protocol", o.Protocol, 2)
+			require.Equal(t, text+": pool", o.PoolSize, poolSize)
+			require.Equal(t, text+": notifications", o.MaintNotificationsConfig.Mode, maintnotifications.ModeDisabled)
+			require.Equal(t, text+": CLIENT SETINFO is left out", o.DisableIdentity, true)
 			_ = client.Close()
 		}
 		_ = forLocker.Close()
@@ -50,7 +51,7 @@ func TestNameThatACertificateMustHave(t *testing.T) {
 	for text, name := range map[string]string{
 		"rediss://h": "h", "rediss://h?sslHost=n": "n", "rediss+cluster://h": "", "rediss+sentinel://h/m": "",
 	} {
-		want(t, text, mustParse(t, text).Options().TLSConfig.ServerName, name)
+		require.Equal(t, text, mustParse(t, text).Options().TLSConfig.ServerName, name)
 	}
 }
 
@@ -72,7 +73,7 @@ func TestLoneWordIsAUserNameOnceTheCallerAddsCredentials(t *testing.T) {
 		a := mustParse(t, "redis://word@h")
 		d := &dialer{address: a, options: a.Options()}
 		add(d.options)
-		want(t, "the word is offered as a password after adding "+name, d.logsInIfAsked(), name == "nothing")
+		require.Equal(t, "the word is offered as a password after adding "+name, d.logsInIfAsked(), name == "nothing")
 	}
 }
 
@@ -111,14 +112,14 @@ func TestPasswordGoesOnlyToAServerThatAsksForIt(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			a := mustParse(t, "redis+sentinel://u:p@h/m")
-			want(t, fmt.Sprint(c.replies), playLogin(t.Context(), &dialer{address: a, options: a.Options()}, c.replies...), c.want)
+			require.Equal(t, fmt.Sprint(c.replies), playLogin(t.Context(), &dialer{address: a, options: a.Options()}, c.replies...), c.want)
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
 		a := mustParse(t, "redis://p@h")
 		d := &dialer{address: a, options: a.Options()}
 		playLogin(t.Context(), d, asks, "+OK")
-		want(t, "a server that has asked before", playLogin(t.Context(), d, "+OK"), "AUTH p: usable=true failed=false")
+		require.Equal(t, "a server that has asked before", playLogin(t.Context(), d, "+OK"), "AUTH p: usable=true failed=false")
 	})
 }
 
@@ -138,7 +139,7 @@ func TestLoginLeavesNoDeadlineOrCancellationOnTheConnection(t *testing.T) {
 		_, _ = d.logInIfAsked(ctx, conn, "server:1")
 		cancel()
 		_, err := conn.Read(make([]byte, 1))
-		want(t, "a read after an hour", err, nil)
+		require.Equal(t, "a read after an hour", err, nil)
 	})
 }
 
@@ -166,12 +167,12 @@ func TestErrorsOfSentinelsBlameTheAddressOnlyIfAllRefuseFromTheStart(t *testing.
 		{[]error{refusal("LOADING wait")}, false, "master's address: LOADING wait", false},
 	} {
 		err := a.explainSentinelErrors(errors.Join(c.causes...), c.everConnected)
-		want(t, err.Error()+" ends with "+c.says, strings.HasSuffix(err.Error(), c.says), true)
-		want(t, err.Error()+" is an ErrConfig", errors.Is(err, nodeerror.ErrConfig), c.isConfig)
-		want(t, err.Error()+" passes for a reply of the master", nodeerror.ServerReplied(err), false)
-		want(t, err.Error()+" is an EOF", errors.Is(err, io.EOF), strings.Contains(c.says, "EOF"))
+		require.Equal(t, err.Error()+" ends with "+c.says, strings.HasSuffix(err.Error(), c.says), true)
+		require.Equal(t, err.Error()+" is an ErrConfig", errors.Is(err, nodeerror.ErrConfig), c.isConfig)
+		require.Equal(t, err.Error()+" passes for a reply of the master", nodeerror.ServerReplied(err), false)
+		require.Equal(t, err.Error()+" is an EOF", errors.Is(err, io.EOF), strings.Contains(c.says, "EOF"))
 	}
-	want(t, "the error of a closed client", a.explainSentinelErrors(redis.ErrClosed, false), redis.ErrClosed)
+	require.Equal(t, "the error of a closed client", a.explainSentinelErrors(redis.ErrClosed, false), redis.ErrClosed)
 }
 
 // The connection has been closed to interrupt the login, but the error must still name the reason.
@@ -183,14 +184,14 @@ func TestCancelledLoginGivesNoConnection(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
 		usable, err := (&dialer{address: a, options: a.Options()}).logInIfAsked(ctx, conn, "server:1")
-		want(t, "usable", usable, false)
-		want(t, "error", err, context.Canceled)
+		require.Equal(t, "usable", usable, false)
+		require.Equal(t, "error", err, context.Canceled)
 	})
 }
 
 // The lone word before an "@" may be a password, and the user name of a client is shown in traces.
 func TestClientHasAUserNameOnlyTogetherWithAPassword(t *testing.T) {
 	for text, user := range map[string]string{"redis://word@h": "", "redis://u:p@h": "u"} {
-		want(t, text, mustParse(t, text).tunedOptions(time.Second, time.Second).Username, user)
+		require.Equal(t, text, mustParse(t, text).tunedOptions(time.Second, time.Second).Username, user)
 	}
 }

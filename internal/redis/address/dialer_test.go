@@ -15,12 +15,13 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // listen serves each connection on a free port of this machine, and returns the address.
 func listen(t *testing.T, serve func(net.Conn)) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	want(t, "listen", err, nil)
+	require.Equal(t, "listen", err, nil)
 	t.Cleanup(func() { _ = listener.Close() })
 	go func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
@@ -38,13 +39,13 @@ func TestDialHasTwoNodeTimeouts(t *testing.T) {
 	t.Parallel()
 	const timeout = 100 * time.Millisecond
 	a, err := Parse("rediss://" + listen(t, func(net.Conn) { <-t.Context().Done() }))
-	want(t, "error", err, nil)
+	require.Equal(t, "error", err, nil)
 	client := a.NewClient(timeout)
 	defer client.Close()
 	began := time.Now()
 	conn, _ := client.Options().Dialer(t.Context(), "tcp", a.Name())
 	_, err = conn.Write(nil)
-	want(t, fmt.Sprint(err), errors.Is(err, context.DeadlineExceeded) && time.Since(began) >= 2*timeout, true)
+	require.Equal(t, fmt.Sprint(err), errors.Is(err, context.DeadlineExceeded) && time.Since(began) >= 2*timeout, true)
 }
 
 // The client of a Locker has time for a slow DNS lookup or Sentinel.
@@ -57,9 +58,9 @@ func TestDialTimeoutOfALocker(t *testing.T) {
 		"redis://h?dial_timeout=10ms": 200 * time.Millisecond,
 	} {
 		a, err := Parse(text)
-		want(t, text, err, nil)
+		require.Equal(t, text, err, nil)
 		client := a.NewLockerClient(100 * time.Millisecond)
-		want(t, text, client.Options().DialTimeout, dialTimeout)
+		require.Equal(t, text, client.Options().DialTimeout, dialTimeout)
 		_ = client.Close()
 	}
 }
@@ -68,14 +69,14 @@ func TestDialTimeoutOfALocker(t *testing.T) {
 func TestLoginHasTheTimeOfCommands(t *testing.T) {
 	t.Parallel()
 	a, err := Parse("redis://secret@" + listen(t, func(net.Conn) { <-t.Context().Done() }) + "?dial_timeout=1m")
-	want(t, "error", err, nil)
+	require.Equal(t, "error", err, nil)
 	client := a.NewLockerClient(20 * time.Millisecond)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	began := time.Now()
 	_, _ = client.Options().Dialer(ctx, "tcp", a.Name())
-	want(t, "gave up early", time.Since(began) < 5*time.Second, true)
+	require.Equal(t, "gave up early", time.Since(began) < 5*time.Second, true)
 }
 
 // The question whether a server wants a password does not swallow its refusal of the connection.
@@ -87,13 +88,13 @@ func TestRefusalReachesTheClient(t *testing.T) {
 		_, _ = io.Copy(io.Discard, conn)
 		closed.Add(1)
 	}))
-	want(t, "error", err, nil)
+	require.Equal(t, "error", err, nil)
 	conn, err := options.Dialer(t.Context(), "tcp", options.Addr)
-	want(t, "error", err, nil)
+	require.Equal(t, "error", err, nil)
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
 	line, _ := bufio.NewReader(conn).ReadString('\n')
-	want(t, line, strings.Contains(line, "max number"), true)
+	require.Equal(t, line, strings.Contains(line, "max number"), true)
 	eventually(t, "the connection that has asked is closed", func() bool { return closed.Load() == 1 })
 }
 
@@ -113,12 +114,12 @@ func TestOnlyMembersOfAClusterGetThePassword(t *testing.T) {
 				}
 			})
 			a, err := Parse("redis+cluster://" + login + addr)
-			want(t, "error", err, nil)
+			require.Equal(t, "error", err, nil)
 			client, slot := a.Cluster(hangTimeout).NewVoter(driver.HashSlot{})
 			_, err = slot.Members.Ask(t.Context(), driver.Member{ID: id, Addr: addr})
 			_ = client.Close()
-			want(t, fmt.Sprint("refusal: ", err), err != nil && nodeerror.ServerReplied(err), true)
-			want(t, fmt.Sprintf("%s is sent to the ID %q", login, id), gotPassword.Load(), isMember)
+			require.Equal(t, fmt.Sprint("refusal: ", err), err != nil && nodeerror.ServerReplied(err), true)
+			require.Equal(t, fmt.Sprintf("%s is sent to the ID %q", login, id), gotPassword.Load(), isMember)
 		}
 	}
 }

@@ -6,12 +6,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func mustParse(t *testing.T, text string) *Address {
 	t.Helper()
 	a, err := Parse(text)
-	want(t, text, err, nil)
+	require.Equal(t, text, err, nil)
 	return a
 }
 
@@ -107,16 +109,16 @@ func TestWhatAListSaysAboutItsFleet(t *testing.T) {
 		"redis://a?guard=best-effort&groups=2 redis://b?guard=best-effort&groups=2": {2, true, true},
 	} {
 		addresses, faults := ParseList(strings.Fields(list))
-		want(t, list, len(faults), 0)
-		want(t, list, fleet{GroupCount(addresses), IsGuardOff(addresses), IsBestEffort(addresses)}, says)
-		want(t, list, len(Fleets(addresses)), says.groups)
+		require.Equal(t, list, len(faults), 0)
+		require.Equal(t, list, fleet{GroupCount(addresses), IsGuardOff(addresses), IsBestEffort(addresses)}, says)
+		require.Equal(t, list, len(Fleets(addresses)), says.groups)
 	}
 }
 
 // A program may ask for more groups than its address names.
 func TestFleetRefusesMoreVotersThanAClusterHas(t *testing.T) {
 	_, err := Fleet([]*Address{mustParse(t, "redis+cluster://h")}, 0, 34)
-	want(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "34 groups of 3 voters"), true)
+	require.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "34 groups of 3 voters"), true)
 }
 
 func TestNodeBehindAProxyLocksAsWithoutIt(t *testing.T) {
@@ -128,9 +130,9 @@ func TestNodeBehindAProxyLocksAsWithoutIt(t *testing.T) {
 		"redis://h?slot=7&cluster_node_timeout=5s": "p:1 timeout=5s p:1/slot-7",
 		"redis+sentinel://:a@h/m/1?namespace=n:":   "p:1 db=1 login={ a} namespace=n:",
 	} {
-		want(t, text, describe(mustParse(t, mustParse(t, text).URLOfProxy("p:1"))), says)
+		require.Equal(t, text, describe(mustParse(t, mustParse(t, text).URLOfProxy("p:1"))), says)
 	}
-	want(t, "without options", mustParse(t, "redis://h").URLOfProxy("p:1"), "redis://p:1")
+	require.Equal(t, "without options", mustParse(t, "redis://h").URLOfProxy("p:1"), "redis://p:1")
 }
 
 func TestAddressKnowsOfEachPasswordInIt(t *testing.T) {
@@ -141,10 +143,10 @@ func TestAddressKnowsOfEachPasswordInIt(t *testing.T) {
 		"redis://secret@h":     true,
 		"redis+sentinel://h/m?sentinel_password=p": true,
 	} {
-		want(t, text, mustParse(t, text).HasPassword(), hasPassword)
+		require.Equal(t, text, mustParse(t, text).HasPassword(), hasPassword)
 	}
-	want(t, "a piece with a password", MayBeFragment("ssl=true,password=p"), true)
-	want(t, "a plain word", MayBeFragment("backup"), false)
+	require.Equal(t, "a piece with a password", MayBeFragment("ssl=true,password=p"), true)
+	require.Equal(t, "a plain word", MayBeFragment("backup"), false)
 }
 
 func TestSplitFindsWhereEachAddressBegins(t *testing.T) {
@@ -176,9 +178,9 @@ func TestEachSchemeMeansWhatItsNameSays(t *testing.T) {
 			return slices.ContainsFunc(parts, func(part string) bool { return slices.Contains(words, part) })
 		}
 		a := mustParse(t, name+"://h/0")
-		want(t, name+" has TLS", a.tls != nil, hasPart("rediss", "valkeys", "tls", "ssl"))
-		want(t, name+" is a socket", a.network == "unix", hasPart("unix", "socket"))
-		want(t, name+" is behind Sentinel", a.Topology == Sentinel, hasPart("sentinel"))
-		want(t, name+" is a cluster", a.Topology == Cluster, hasPart("cluster"))
+		require.Equal(t, name+" has TLS", a.tls != nil, hasPart("rediss", "valkeys", "tls", "ssl"))
+		require.Equal(t, name+" is a socket", a.network == "unix", hasPart("unix", "socket"))
+		require.Equal(t, name+" is behind Sentinel", a.Topology == Sentinel, hasPart("sentinel"))
+		require.Equal(t, name+" is a cluster", a.Topology == Cluster, hasPart("cluster"))
 	}
 }

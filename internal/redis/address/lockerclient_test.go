@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/nodns"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestLockerClientKeepsItsSentinelsUntilClose(t *testing.T) {
@@ -17,12 +18,12 @@ func TestLockerClientKeepsItsSentinelsUntilClose(t *testing.T) {
 	client := addressOf(t, "", a).NewLockerClient(hangTimeout)
 	for range 2 {
 		conn, err := client.Options().Dialer(t.Context(), "tcp", "")
-		want(t, "error", err, nil)
+		require.Equal(t, "error", err, nil)
 		_ = conn.Close()
 	}
-	want(t, "questions", a.asked.Load(), int64(2))
-	want(t, "connections", a.accepted.Load(), int64(1))
-	want(t, "error", client.Close(), nil)
+	require.Equal(t, "questions", a.asked.Load(), int64(2))
+	require.Equal(t, "connections", a.accepted.Load(), int64(1))
+	require.Equal(t, "error", client.Close(), nil)
 	eventually(t, "the connection is closed", func() bool { return len(a.connections()) == 0 })
 	runtime.KeepAlive(client) // The garbage collector would close the connection too.
 }
@@ -33,13 +34,13 @@ func TestPoolOptionsDoNotReachTheClients(t *testing.T) {
 	server := listen(t, func(net.Conn) {})
 	for _, form := range []string{"redis://" + server, "redis+sentinel://" + server + "/m", "redis+cluster://" + server} {
 		addresses, faults := ParseList([]string{form + "?min_idle_conns=2&pipeline_min_idle_conns=2&max_active_conns=1"})
-		want(t, "faults", len(faults), 0)
+		require.Equal(t, "faults", len(faults), 0)
 		client := Fleets(addresses)[0][0].NewLockerClient(hangTimeout)
 		options := client.Options()
-		want(t, form, [2]int{options.MinIdleConns, options.MaxActiveConns}, [2]int{})
+		require.Equal(t, form, [2]int{options.MinIdleConns, options.MaxActiveConns}, [2]int{})
 		forPipelines := reflect.ValueOf(*options).FieldByName("PipelineMinIdleConns") // Older versions lack it.
-		want(t, form+": idle connections for pipelines", forPipelines.IsValid() && !forPipelines.IsZero(), false)
-		want(t, "error", client.Close(), nil)
+		require.Equal(t, form+": idle connections for pipelines", forPipelines.IsValid() && !forPipelines.IsZero(), false)
+		require.Equal(t, "error", client.Close(), nil)
 	}
 }
 
@@ -50,6 +51,6 @@ func TestCreatingAClientSendsNoDNSQuery(t *testing.T) {
 			t.Fatal(err)
 		}
 		queries := nodns.CountQueries(func() { _ = address.NewLockerClient(time.Second).Close() })
-		want(t, "DNS queries for "+url, queries, 0)
+		require.Equal(t, "DNS queries for "+url, queries, 0)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // hangTimeout is only there to catch a hang.
@@ -20,7 +21,7 @@ func addressOf(t *testing.T, login string, listed ...*fakeSentinel) *Address {
 		addrs = append(addrs, s.addr)
 	}
 	a, err := Parse("redis+sentinel://" + login + strings.Join(addrs, ",") + "/m")
-	want(t, "error", err, nil)
+	require.Equal(t, "error", err, nil)
 	return a
 }
 
@@ -78,8 +79,8 @@ func TestHighestEpochWins(t *testing.T) {
 	a, b, leader := newFakeGroup(t)
 	leader.change(promote)
 	leader.change(func(v *sentinelView) { v.delay = 3 * maxWaitForOtherSentinels })
-	want(t, "listed", lookUpKnowingAll(t, patientFinder(t, a, b, leader)), "new")
-	want(t, "unlisted", lookUpKnowingAll(t, patientFinder(t, a)), "new")
+	require.Equal(t, "listed", lookUpKnowingAll(t, patientFinder(t, a, b, leader)), "new")
+	require.Equal(t, "unlisted", lookUpKnowingAll(t, patientFinder(t, a)), "new")
 }
 
 // A report that comes a moment after the first is waited for, also by a new client.
@@ -90,7 +91,7 @@ func TestFirstReportDoesNotDecide(t *testing.T) {
 	leader.change(func(v *sentinelView) { v.delay = time.Second })
 	f := patientFinder(t, a, leader)
 	f.waitForOthers = time.Hour
-	want(t, "master", lookUp(t, f), "new")
+	require.Equal(t, "master", lookUp(t, f), "new")
 }
 
 func TestMostSentinelsDecideWithoutEpochs(t *testing.T) {
@@ -102,7 +103,7 @@ func TestMostSentinelsDecideWithoutEpochs(t *testing.T) {
 	b.change(promote)
 	c.change(promote)
 	a.change(func(v *sentinelView) { v.delay = maxWaitForOtherSentinels / 5 })
-	want(t, "master", lookUpKnowingAll(t, patientFinder(t, a)), "new")
+	require.Equal(t, "master", lookUpKnowingAll(t, patientFinder(t, a)), "new")
 }
 
 // A Sentinel that hangs delays no look-up for long, and is not asked again meanwhile.
@@ -113,9 +114,9 @@ func TestSilentSentinel(t *testing.T) {
 	f := patientFinder(t, silent, a)
 	eventually(t, "it is asked", func() bool { return lookUp(t, f) != "old" || silent.accepted.Load() > 0 })
 	for range 3 {
-		want(t, "master", lookUp(t, f), "old")
+		require.Equal(t, "master", lookUp(t, f), "old")
 	}
-	want(t, "its connections", silent.accepted.Load(), int64(1))
+	require.Equal(t, "its connections", silent.accepted.Load(), int64(1))
 }
 
 // The last report of a Sentinel that has gone silent does not outvote the others for long. They may have been set up anew.
@@ -124,11 +125,11 @@ func TestOldReportIsForgotten(t *testing.T) {
 	a, _, silent := newFakeGroup(t)
 	silent.change(promote)
 	f := patientFinder(t, a, silent)
-	want(t, "master", lookUpKnowingAll(t, f), "new")
+	require.Equal(t, "master", lookUpKnowingAll(t, f), "new")
 	f.questions.Wait()
 	silent.change(func(v *sentinelView) { v.hangsAt = "master" })
 	f.sentinels[silent.addr].reportedAt = time.Now().Add(-maxReportAge)
-	want(t, "master", lookUp(t, f), "old")
+	require.Equal(t, "master", lookUp(t, f), "old")
 }
 
 // R9: the master of a Sentinel that is cut off may have a successor that votes.
@@ -152,7 +153,7 @@ func TestSentinelThatIsCutOff(t *testing.T) {
 			}
 			v.peerFlags, v.replicaFlags = c.peers, c.replicas
 		})
-		want(t, name, lookUp(t, patientFinder(t, a)) == errSentinelCutOff.Error(), c.isIgnored)
+		require.Equal(t, name, lookUp(t, patientFinder(t, a)) == errSentinelCutOff.Error(), c.isIgnored)
 	}
 }
 
@@ -166,8 +167,8 @@ func TestCutOffSentinelNamesTheOthers(t *testing.T) {
 		s.change(func(v *sentinelView) { v.delay = 3 * maxWaitForOtherSentinels })
 	}
 	f := patientFinder(t, a)
-	want(t, "first", lookUp(t, f), errSentinelCutOff.Error())
-	want(t, "second", lookUp(t, f), "new")
+	require.Equal(t, "first", lookUp(t, f), errSentinelCutOff.Error())
+	require.Equal(t, "second", lookUp(t, f), "new")
 }
 
 func TestCutOffSentinelIsAPassingFault(t *testing.T) {
@@ -178,7 +179,7 @@ func TestCutOffSentinelIsAPassingFault(t *testing.T) {
 	defer client.Close()
 	_, err := client.Options().Dialer(t.Context(), "tcp", "")
 	_, permanent := nodeerror.Explain(err)
-	want(t, err.Error(), !permanent && strings.Contains(err.Error(), "SENTINEL RESET"), true)
+	require.Equal(t, err.Error(), !permanent && strings.Contains(err.Error(), "SENTINEL RESET"), true)
 }
 
 func TestReportThatBreaksOffDoesNotCount(t *testing.T) {
@@ -186,7 +187,7 @@ func TestReportThatBreaksOffDoesNotCount(t *testing.T) {
 	a, _, _ := newFakeGroup(t)
 	a.change(func(v *sentinelView) { v.hangsAt = "replicas" })
 	_, err := newFinder(t, addressOf(t, "", a), time.Second).find(t.Context())
-	want(t, "timed out", isTimeout(err), true)
+	require.Equal(t, "timed out", isTimeout(err), true)
 }
 
 // An unlisted Sentinel stands in for the listed ones, unless its address has gone to a Sentinel of another group.
@@ -198,17 +199,17 @@ func TestUnlistedSentinel(t *testing.T) {
 		stranger.firstID = "y"
 		b.change(func(v *sentinelView) { v.refused = refused })
 		f := patientFinder(t, listed)
-		want(t, name, lookUpKnowingAll(t, f), "old")
+		require.Equal(t, name, lookUpKnowingAll(t, f), "old")
 
 		for _, s := range []*fakeSentinel{listed, c} {
 			s.change(func(v *sentinelView) { v.refused = []string{"get-master-addr-by-name"} })
 		}
 		b.change(promote)
-		want(t, name+", alone", lookUpKnowingAll(t, f), "new")
+		require.Equal(t, name+", alone", lookUpKnowingAll(t, f), "new")
 
 		b.change(func(v *sentinelView) { v.id, v.master, v.peers = "x", "foreign", []*fakeSentinel{stranger} })
 		result := lookUpKnowingAll(t, f)
-		want(t, name+": "+result, strings.Contains(result, b.addr+" is no longer a known Sentinel of this deployment"), true)
+		require.Equal(t, name+": "+result, strings.Contains(result, b.addr+" is no longer a known Sentinel of this deployment"), true)
 	}
 }
 
@@ -218,9 +219,9 @@ func TestListedSentinelsDecideWhatTheGroupIs(t *testing.T) {
 	listed, b, _ := newFakeGroup(t)
 	b.change(func(v *sentinelView) { v.epoch = 7 })
 	f := patientFinder(t, listed)
-	want(t, "master", lookUpKnowingAll(t, f), "old")
+	require.Equal(t, "master", lookUpKnowingAll(t, f), "old")
 	listed.view.Store(&sentinelView{id: "x", master: "new"})
-	want(t, "master", lookUpKnowingAll(t, f), "new")
+	require.Equal(t, "master", lookUpKnowingAll(t, f), "new")
 	eventually(t, "the old group is left", func() bool { return len(b.connections()) == 0 })
 }
 
@@ -230,17 +231,17 @@ func TestLookUpsShareOneConnection(t *testing.T) {
 	f := patientFinder(t, a)
 	lookUpKnowingAll(t, f)
 	f.questions.Wait()
-	want(t, "connections", a.accepted.Load(), int64(1))
+	require.Equal(t, "connections", a.accepted.Load(), int64(1))
 
 	_ = a.connections()[0].Close()
 	lookUp(t, f)
 	f.questions.Wait()
-	want(t, "error after a closed connection", f.sentinels[a.addr].err, nil)
+	require.Equal(t, "error after a closed connection", f.sentinels[a.addr].err, nil)
 
 	f.sentinels[a.addr].conn.usedAt = time.Now().Add(-maxSentinelIdleTime)
 	lookUp(t, f)
 	f.questions.Wait()
-	want(t, "connections after a long pause", a.accepted.Load(), int64(3))
+	require.Equal(t, "connections after a long pause", a.accepted.Load(), int64(3))
 }
 
 func TestSentinelWithTwoAddressesIsAskedOnce(t *testing.T) {
@@ -249,7 +250,7 @@ func TestSentinelWithTwoAddressesIsAskedOnce(t *testing.T) {
 	otherNameOfB := newFakeSentinel(t, *b.view.Load())
 	f := patientFinder(t, a, otherNameOfB)
 	lookUpKnowingAll(t, f)
-	want(t, "questions at the unlisted address", b.asked.Load(), int64(0))
+	require.Equal(t, "questions at the unlisted address", b.asked.Load(), int64(0))
 }
 
 // Close interrupts the login and the questions, and leaves no connection.
@@ -259,13 +260,13 @@ func TestCloseHangsUpOnTheSentinels(t *testing.T) {
 	b.change(func(v *sentinelView) { v.hangsAt = "ping" })
 	c.change(func(v *sentinelView) { v.hangsAt = "master" })
 	f := newFinder(t, addressOf(t, "secret@", a, b, c), time.Hour)
-	want(t, "master", lookUp(t, f), "old")
+	require.Equal(t, "master", lookUp(t, f), "old")
 	openCount := func() int { return len(a.connections()) + len(b.connections()) + len(c.connections()) }
 	eventually(t, "all are connected", func() bool { return openCount() == 3 })
 
 	go f.Close()
 	eventually(t, "all connections are closed", func() bool { return openCount() == 0 })
-	want(t, "after Close", lookUp(t, f), "redis: client is closed")
+	require.Equal(t, "after Close", lookUp(t, f), "redis: client is closed")
 }
 
 // The client of a command cannot close the connections to the Sentinels later, so its dial does.
@@ -283,7 +284,7 @@ func TestDialHangsUpOnTheSentinels(t *testing.T) {
 	}()
 	eventually(t, "it is connected", func() bool { return len(a.connections()) == 1 })
 	cancel()
-	want(t, "cancelled", errors.Is(<-dialEnded, context.Canceled), true)
+	require.Equal(t, "cancelled", errors.Is(<-dialEnded, context.Canceled), true)
 	eventually(t, "the connection is closed", func() bool { return len(a.connections()) == 0 })
 }
 
@@ -302,15 +303,15 @@ func TestFailedUnlistedSentinelIsSpared(t *testing.T) {
 		}
 	}
 	lookUpTimes(5)
-	want(t, "connections while the listed one serves", failing.accepted.Load(), int64(1))
+	require.Equal(t, "connections while the listed one serves", failing.accepted.Load(), int64(1))
 
 	f.sentinels[failing.addr].failedAt = time.Now().Add(-pauseAfterSentinelFault)
 	lookUpTimes(2)
-	want(t, "connections after the pause", failing.accepted.Load(), int64(2))
+	require.Equal(t, "connections after the pause", failing.accepted.Load(), int64(2))
 
 	listed.change(refuse)
 	other.change(refuse)
 	failing.change(func(v *sentinelView) { v.refused = nil })
 	lookUpTimes(1)
-	want(t, "master once it is needed", lookUp(t, f), "old")
+	require.Equal(t, "master once it is needed", lookUp(t, f), "old")
 }

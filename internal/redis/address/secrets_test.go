@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/redis/address/addresstest"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // secretMark is in every piece of the passwords of these tests.
@@ -87,13 +88,13 @@ func TestHasPasswordSparesOrdinaryNames(t *testing.T) {
 		"user:42@tenant", "user:42@tenant:7", "mail:alice@example.com:2024", "backup:root@nas:22", "ssh://git@host:22/repo",
 		"https://example.com:8443/@alice", "https://example.com:8443?to=alice@example.com", "tls:certs/admin@example.com",
 	} {
-		want(t, name, HasPassword(name), false)
+		require.Equal(t, name, HasPassword(name), false)
 	}
 }
 
 func TestHasPasswordWithoutASchemeOfRedis(t *testing.T) {
 	for _, text := range []string{"u:p@h:6379", ":p/q@h:6380/0", "u:p@[::1]:26379", "https://u:p@h/a"} {
-		want(t, text, HasPassword(text), true)
+		require.Equal(t, text, HasPassword(text), true)
 	}
 }
 
@@ -102,7 +103,7 @@ func TestLooksLikeAddress(t *testing.T) {
 		"redis://h": true, "h:1,ssl=true": true, "ter2@h": true, "u:p/q@h:7000": true,
 		"node_modules/@scope/bin": false, "curl https://example.com": false, "ssh root@h": false,
 	} {
-		want(t, command, LooksLikeAddress(command), isAddress)
+		require.Equal(t, command, LooksLikeAddress(command), isAddress)
 	}
 }
 
@@ -119,8 +120,8 @@ func FuzzPassword(f *testing.F) {
 		}
 		for _, place := range []string{"redis://u:%s@h", "redis://h?password=%s", "redis+sentinel://:%s@s,t/m"} {
 			addresses, faults := ParseList(Split(fmt.Sprintf(place+",redis://g", encoded)))
-			want(t, "faults", len(faults), 0)
-			want(t, "password", addresses[0].login.password, password)
+			require.Equal(t, "faults", len(faults), 0)
+			require.Equal(t, "password", addresses[0].login.password, password)
 		}
 	})
 }

@@ -10,16 +10,18 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // selfSigned writes "a b.crt", a certificate that is its own authority, and its key "a b.key".
 func selfSigned(t *testing.T, dir string) (cert []byte) {
 	public, private, _ := ed25519.GenerateKey(nil)
 	cert, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, public, private)
-	want(t, "certificate", err, nil)
+	require.Equal(t, "certificate", err, nil)
 	key, _ := x509.MarshalPKCS8PrivateKey(private)
 	for file, block := range map[string]*pem.Block{"crt": {Type: "CERTIFICATE", Bytes: cert}, "key": {Type: "PRIVATE KEY", Bytes: key}} {
-		want(t, file, os.WriteFile(dir+"/a b."+file, pem.EncodeToMemory(block), 0o600), nil)
+		require.Equal(t, file, os.WriteFile(dir+"/a b."+file, pem.EncodeToMemory(block), 0o600), nil)
 	}
 	return cert
 }
@@ -31,18 +33,18 @@ func TestTLSFiles(t *testing.T) {
 	files := strings.NewReplacer("CRT", dir+"/a%20b.crt", "KEY", dir+"/a%20b.key")
 	authority, _ := x509.ParseCertificate(selfSigned(t, dir))
 	o, err := ParseOptions(files.Replace("rediss://me:secret@host:7000/3?cacert=CRT&cert=CRT&key=KEY&client_name=x"))
-	want(t, "error", err, nil)
-	want(t, "options", fmt.Sprint([]any{o.Addr, o.Username, o.Password, o.DB, o.ClientName, o.TLSConfig.ServerName}),
+	require.Equal(t, "error", err, nil)
+	require.Equal(t, "options", fmt.Sprint([]any{o.Addr, o.Username, o.Password, o.DB, o.ClientName, o.TLSConfig.ServerName}),
 		"[host:7000 me secret 3 x host]")
 	pool := x509.NewCertPool()
 	pool.AddCert(authority)
-	want(t, "authorities", pool.Equal(o.TLSConfig.RootCAs), true)
+	require.Equal(t, "authorities", pool.Equal(o.TLSConfig.RootCAs), true)
 	renewed := selfSigned(t, dir)
 	pair, err := o.TLSConfig.GetClientCertificate(nil)
-	want(t, "the renewed one is shown", err == nil && string(pair.Certificate[0]) == string(renewed), true)
+	require.Equal(t, "the renewed one is shown", err == nil && string(pair.Certificate[0]) == string(renewed), true)
 
 	o, err = ParseOptions("rediss://host:7000")
-	want(t, "without files", err == nil && o.TLSConfig.RootCAs == nil && o.TLSConfig.GetClientCertificate == nil, true)
+	require.Equal(t, "without files", err == nil && o.TLSConfig.RootCAs == nil && o.TLSConfig.GetClientCertificate == nil, true)
 	for query, says := range map[string]string{
 		"cacert=/nowhere/ca.pem":         "certificates: open /nowhere/ca.pem: no such file or directory",
 		"cacert=KEY":                     "a b.key contains no PEM certificate",
@@ -64,12 +66,5 @@ func TestTLSFiles(t *testing.T) {
 		if _, err := ParseOptions(files.Replace(raw)); err == nil || errors.Is(err, ErrCertificate) {
 			t.Errorf("%s: %v", raw, err)
 		}
-	}
-}
-
-func want[T comparable](t *testing.T, what string, got, wanted T) {
-	t.Helper()
-	if got != wanted {
-		t.Fatalf("%s: got %v, want %v", what, got, wanted)
 	}
 }

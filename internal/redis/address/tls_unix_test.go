@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // Reading such a file to its end would block for ever, or use up the memory.
@@ -15,9 +17,9 @@ func TestEndlessTLSFilesAreRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	selfSigned(t, dir)
-	want(t, "pipe", exec.Command("mkfifo", dir+"/pipe").Run(), nil)
-	want(t, "file", os.WriteFile(dir+"/huge", nil, 0o600), nil)
-	want(t, "size", os.Truncate(dir+"/huge", maxTLSFileMiB<<20+1), nil)
+	require.Equal(t, "pipe", exec.Command("mkfifo", dir+"/pipe").Run(), nil)
+	require.Equal(t, "file", os.WriteFile(dir+"/huge", nil, 0o600), nil)
+	require.Equal(t, "size", os.Truncate(dir+"/huge", maxTLSFileMiB<<20+1), nil)
 	for file, says := range map[string]string{
 		dir + "/huge": "is larger than 16 MiB",
 		dir + "/pipe": "is not a regular file",

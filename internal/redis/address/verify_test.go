@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // issued is a certificate with its key.
@@ -33,15 +35,15 @@ func issue(t *testing.T, host string, issuer *issued) *issued {
 		issuer = &issued{cert: template, key: private}
 	}
 	encoded, err := x509.CreateCertificate(rand.Reader, template, issuer.cert, public, issuer.key)
-	want(t, "certificate", err, nil)
+	require.Equal(t, "certificate", err, nil)
 	cert, err := x509.ParseCertificate(encoded)
-	want(t, "certificate", err, nil)
+	require.Equal(t, "certificate", err, nil)
 	return &issued{cert: cert, key: private}
 }
 
 // writeAuthority writes a PEM file, and returns its path for a URL.
 func writeAuthority(t *testing.T, path string, authority *issued) string {
-	want(t, path, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: authority.cert.Raw}), 0o600), nil)
+	require.Equal(t, path, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: authority.cert.Raw}), 0o600), nil)
 	return url.QueryEscape(path)
 }
 
@@ -77,8 +79,8 @@ func TestEachSwitchSkipsOnlyItsPartOfTheVerification(t *testing.T) {
 		"ssl_check_hostname=false&skip_verify=true":          true,
 	} {
 		options, err := ParseOptions("rediss://" + addr + "?" + query)
-		want(t, query, err, nil)
-		want(t, query, closeIfMade(options.Dialer(t.Context(), "tcp", addr)) == nil, isAccepted)
+		require.Equal(t, query, err, nil)
+		require.Equal(t, query, closeIfMade(options.Dialer(t.Context(), "tcp", addr)) == nil, isAccepted)
 	}
 }
 
@@ -88,15 +90,15 @@ func TestAuthoritiesAreReadForEachConnectionUnlessTheCallerSetsThem(t *testing.T
 	addr := listenWithTLS(t, root)
 	path := filepath.Join(t.TempDir(), "ca")
 	options, err := ParseOptions("rediss://" + addr + "?sslHost=server.test&cacert=" + writeAuthority(t, path, issue(t, "old.test", nil)))
-	want(t, "error", err, nil)
+	require.Equal(t, "error", err, nil)
 	dial := func() error { return closeIfMade(options.Dialer(t.Context(), "tcp", addr)) }
 	writeAuthority(t, path, root)
-	want(t, "after the renewal", dial(), nil)
-	want(t, "removal", os.Remove(path), nil)
-	want(t, "without the file", errors.Is(dial(), ErrCertificate), true)
+	require.Equal(t, "after the renewal", dial(), nil)
+	require.Equal(t, "removal", os.Remove(path), nil)
+	require.Equal(t, "without the file", errors.Is(dial(), ErrCertificate), true)
 	options.TLSConfig.RootCAs = x509.NewCertPool()
 	options.TLSConfig.RootCAs.AddCert(root.cert)
-	want(t, "with the caller's authorities", dial(), nil)
+	require.Equal(t, "with the caller's authorities", dial(), nil)
 }
 
 // Some services announce IP addresses, and have one certificate with the name of the whole cluster.
@@ -113,6 +115,6 @@ func TestServerOfAClusterMayHaveTheCertificateOfTheFirstSeed(t *testing.T) {
 	} {
 		a := mustParse(t, text+authority)
 		dial := a.clusterDialer(a.tunedOptions(hangTimeout, hangTimeout))
-		want(t, text, closeIfMade(dial(t.Context(), "tcp", addr)) == nil, isAccepted)
+		require.Equal(t, text, closeIfMade(dial(t.Context(), "tcp", addr)) == nil, isAccepted)
 	}
 }

@@ -16,14 +16,8 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/test/nodns"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	"github.com/quorumlock/redlock/internal/test/require"
 )
-
-func want[T comparable](t *testing.T, what string, got, wanted T) {
-	t.Helper()
-	if got != wanted {
-		t.Fatalf("%s: got %v, want %v", what, got, wanted)
-	}
-}
 
 func TestNumbersOfVoters(t *testing.T) {
 	for _, c := range []struct {
@@ -46,7 +40,7 @@ func TestNumbersOfVoters(t *testing.T) {
 			t.Errorf("%+v: %d voters, %v", c, len(slots), err)
 		}
 		for _, slot := range slots {
-			want(t, "has siblings", slot.HasSiblings, len(slots) > 1)
+			require.Equal(t, "has siblings", slot.HasSiblings, len(slots) > 1)
 		}
 	}
 }
@@ -72,8 +66,8 @@ func TestMasterOfEachHashSlot(t *testing.T) {
 	c := listing([]redis.ClusterSlot{servedBy(10, 19, "b:1", "replica:1"), servedBy(0, 9, "a:1"), servedBy(20, 29)}, nil)
 	for hashSlot, master := range map[int]string{0: "a:1", 9: "a:1", 10: "b:1", 19: "b:1", 20: "", 30: ""} {
 		got, err := c.MasterOf(t.Context(), hashSlot)
-		want(t, fmt.Sprint("master of ", hashSlot), got, master)
-		want(t, fmt.Sprint("no master has ", hashSlot), errors.Is(err, errNoMaster), master == "")
+		require.Equal(t, fmt.Sprint("master of ", hashSlot), got, master)
+		require.Equal(t, fmt.Sprint("no master has ", hashSlot), errors.Is(err, errNoMaster), master == "")
 	}
 }
 
@@ -97,8 +91,8 @@ func TestFailoverClientDialsOnlyASingleMaster(t *testing.T) {
 func TestVoterIsNamedByItsSeedAndAsksOnlyAnnouncedMembers(t *testing.T) {
 	for name, c := range map[string]Cluster{"seed:1/slot-7": new(network).cluster("seed:1", "other:1"), "cluster:6379/slot-7": listing(nil, nil)} {
 		client, slot := c.NewVoter(driver.HashSlot{Number: 7})
-		want(t, "name", client.Options().Addr, name)
-		want(t, name+" has members", slot.Members != nil, c.ReadSlots == nil)
+		require.Equal(t, "name", client.Options().Addr, name)
+		require.Equal(t, name+" has members", slot.Members != nil, c.ReadSlots == nil)
 		_ = client.Close()
 	}
 }
@@ -132,7 +126,7 @@ func TestNewConnectionRunsOnConnectAndChecksItsCluster(t *testing.T) {
 			defer client.Close()
 			// A Locker connects through package goredis, which closes the sockets that go-redis 9.19 to 9.22 leak.
 			closeConnsWhenDone(t.Context(), client)
-			want(t, name, fmt.Sprint(client.Ping(t.Context()).Err()), c.says)
+			require.Equal(t, name, fmt.Sprint(client.Ping(t.Context()).Err()), c.says)
 		})
 	}
 }
@@ -149,15 +143,15 @@ func TestAnswerOfTheClusterServesSubscriptionsLongerThanRequests(t *testing.T) {
 		questionsAfter := func(ctx context.Context, pause time.Duration) int {
 			time.Sleep(pause)
 			_, err := l.dialMaster(ctx)
-			want(t, "dial", fmt.Sprint(err), "dial master:1")
+			require.Equal(t, "dial", fmt.Sprint(err), "dial master:1")
 			return questions
 		}
 		subscription := driver.ForSubscription(t.Context())
-		want(t, "the first dial", questionsAfter(t.Context(), 0), 1)
-		want(t, "a request soon afterwards", questionsAfter(t.Context(), maxAnswerAge-1), 1)
-		want(t, "a later request", questionsAfter(t.Context(), 2), 2)
-		want(t, "a subscription", questionsAfter(subscription, maxAnswerAgeForSubscription-1), 2)
-		want(t, "a later subscription", questionsAfter(subscription, 2), 3)
+		require.Equal(t, "the first dial", questionsAfter(t.Context(), 0), 1)
+		require.Equal(t, "a request soon afterwards", questionsAfter(t.Context(), maxAnswerAge-1), 1)
+		require.Equal(t, "a later request", questionsAfter(t.Context(), 2), 2)
+		require.Equal(t, "a subscription", questionsAfter(subscription, maxAnswerAgeForSubscription-1), 2)
+		require.Equal(t, "a later subscription", questionsAfter(subscription, 2), 3)
 	})
 }
 
@@ -178,11 +172,11 @@ func TestLocatorAsksEachServerOnceAndWaitsLongerForEach(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(20*timeout, cancel)
 		_, err := l.findMaster(ctx)
-		want(t, "it fails", err != nil, true)
+		require.Equal(t, "it fails", err != nil, true)
 		for len(asked) > 0 {
 			askedAt = append(askedAt, <-asked)
 		}
-		want(t, "times of the questions", fmt.Sprint(askedAt), "[0s 50ms 150ms 300ms]")
+		require.Equal(t, "times of the questions", fmt.Sprint(askedAt), "[0s 50ms 150ms 300ms]")
 	})
 }
 
@@ -196,10 +190,10 @@ func TestMemberNeedsToTellOnlyItsClusterAndItsTime(t *testing.T) {
 			n.otherReplies[refused] = refusal
 			l := &locator{cluster: n.cluster()}
 			reply, err := l.Ask(t.Context(), driver.Member{ID: "id", Addr: "member:1"})
-			want(t, "it fails without "+refused, err != nil, wantFailure)
+			require.Equal(t, "it fails without "+refused, err != nil, wantFailure)
 			if !wantFailure {
-				want(t, "nodes", reply.ClusterNodes, "nodes")
-				want(t, "time", reply.Now.Unix(), 7)
+				require.Equal(t, "nodes", reply.ClusterNodes, "nodes")
+				require.Equal(t, "time", reply.Now.Unix(), 7)
 			}
 		})
 	}
@@ -247,15 +241,15 @@ func TestQuestionToAMemberThatHangsEndsWithItsContext(t *testing.T) {
 			defer cancel()
 			began := time.Now()
 			_, err := (&locator{cluster: n.cluster()}).Ask(ctx, driver.Member{ID: "id", Addr: "member:1"})
-			want(t, "it fails after a "+name, err != nil, true)
-			want(t, "the wait for a "+name, time.Since(began), timeout)
+			require.Equal(t, "it fails after a "+name, err != nil, true)
+			require.Equal(t, "the wait for a "+name, time.Since(began), timeout)
 		})
 	}
 }
 
 func TestOptionsOfAnOrdinaryClusterFollowNoSentinel(t *testing.T) {
-	want(t, "without ClusterSlots", FollowsSentinel(new(redis.ClusterOptions)), false)
-	want(t, "with the program's own", FollowsSentinel(&redis.ClusterOptions{ClusterSlots: listing(nil, nil).ReadSlots}), false)
+	require.Equal(t, "without ClusterSlots", FollowsSentinel(new(redis.ClusterOptions)), false)
+	require.Equal(t, "with the program's own", FollowsSentinel(&redis.ClusterOptions{ClusterSlots: listing(nil, nil).ReadSlots}), false)
 }
 
 func TestCreatingAClientSendsNoDNSQuery(t *testing.T) {

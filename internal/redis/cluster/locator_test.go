@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const timeout = 100 * time.Millisecond
@@ -35,9 +37,9 @@ func newNetwork(t *testing.T) *network {
 	n := new(network)
 	t.Cleanup(func() {
 		synctest.Wait()
-		want(t, "open sockets", n.openSockets.Load(), 0)
+		require.Equal(t, "open sockets", n.openSockets.Load(), 0)
 		for client := range n.clients.Range {
-			want(t, "closing a client again", client.(*redis.Client).Close(), redis.ErrClosed)
+			require.Equal(t, "closing a client again", client.(*redis.Client).Close(), redis.ErrClosed)
 		}
 	})
 	return n
@@ -108,7 +110,7 @@ func TestLocatorPassesSeedsThatHangOrAreDown(t *testing.T) {
 				t.Fatalf("it took %v", took)
 			}
 			synctest.Wait()
-			want(t, "sockets that are left open", n.openSockets.Load(), 0)
+			require.Equal(t, "sockets that are left open", n.openSockets.Load(), 0)
 		}
 	})
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func refuseDial(context.Context, string, string) (net.Conn, error) { return nil, errHostDown }
@@ -34,16 +35,16 @@ func TestTuningOfTheProgramDoesNotReachOwnConnections(t *testing.T) {
 		own := adapt(t, program, time.Second).(*ownConnectionsClient).subscriptionClient.Options()
 		synctest.Wait()
 
-		want(t, "time-outs", [2]time.Duration{own.ReadTimeout, own.WriteTimeout}, [2]time.Duration{time.Second, time.Second})
-		want(t, "go-redis limits a dial", own.DialTimeout > 0, false)
-		want(t, "deadlines count", own.ContextTimeoutEnabled, true)
-		want(t, "retries", own.MaxRetries, 0)
-		want(t, "pool", [4]int{own.PoolSize, own.MinIdleConns, own.MaxIdleConns, own.MaxActiveConns}, [4]int{1, 0, 0, 0})
-		want(t, "protocol", own.Protocol, 2)
-		want(t, "the program's processor is shared", own.PushNotificationProcessor == options.PushNotificationProcessor, false)
-		want(t, "notifications", own.MaintNotificationsConfig.Mode, maintnotifications.ModeDisabled)
-		want(t, "CLIENT SETINFO is left out", own.DisableIdentity, true)
-		want(t, "the program's retries", program.Options().MaxRetries, 5)
+		require.Equal(t, "time-outs", [2]time.Duration{own.ReadTimeout, own.WriteTimeout}, [2]time.Duration{time.Second, time.Second})
+		require.Equal(t, "go-redis limits a dial", own.DialTimeout > 0, false)
+		require.Equal(t, "deadlines count", own.ContextTimeoutEnabled, true)
+		require.Equal(t, "retries", own.MaxRetries, 0)
+		require.Equal(t, "pool", [4]int{own.PoolSize, own.MinIdleConns, own.MaxIdleConns, own.MaxActiveConns}, [4]int{1, 0, 0, 0})
+		require.Equal(t, "protocol", own.Protocol, 2)
+		require.Equal(t, "the program's processor is shared", own.PushNotificationProcessor == options.PushNotificationProcessor, false)
+		require.Equal(t, "notifications", own.MaintNotificationsConfig.Mode, maintnotifications.ModeDisabled)
+		require.Equal(t, "CLIENT SETINFO is left out", own.DisableIdentity, true)
+		require.Equal(t, "the program's retries", program.Options().MaxRetries, 5)
 	})
 }
 
@@ -65,7 +66,7 @@ func TestTargetOfEachKindOfClient(t *testing.T) {
 			{redis.NewRing(&redis.RingOptions{}), 0, driver.Target{Name: "*redis.Ring", Cluster: true, Deaf: true, Pooled: true}},
 		} {
 			client := New(c.program, time.Second, c.nodeNumber)
-			want(t, "target", client.Target(), c.want)
+			require.Equal(t, "target", client.Target(), c.want)
 			client.Close()
 			_ = c.program.Close()
 		}
@@ -101,13 +102,13 @@ func TestLanesToAProxyOmitHello(t *testing.T) {
 		}
 		program := redis.NewClient(options)
 		own := adapt(t, program, time.Second).(*ownConnectionsClient)
-		want(t, "a duplicate", sendsHello(own.Duplicate()), true)
+		require.Equal(t, "a duplicate", sendsHello(own.Duplicate()), true)
 		own.OmitHello()
-		want(t, "a duplicate after OmitHello", sendsHello(own.Duplicate()), false)
+		require.Equal(t, "a duplicate after OmitHello", sendsHello(own.Duplicate()), false)
 		written.Reset()
 		<-own.backgroundConnect.start()
-		want(t, "a connection in the background", strings.Contains(written.String(), "hello"), false)
-		want(t, "the original", sendsHello(own), false)
+		require.Equal(t, "a connection in the background", strings.Contains(written.String(), "hello"), false)
+		require.Equal(t, "the original", sendsHello(own), false)
 	})
 }
 
@@ -117,23 +118,23 @@ func TestSideConnectionsAreClosedOrReportTheirFailure(t *testing.T) {
 		sockets := countOpenSockets(options)
 		client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
 		peer, err := client.FindPeer(t.Context())
-		want(t, "FindPeer", err, nil)
-		want(t, "peer", peer, "pipe")
+		require.Equal(t, "FindPeer", err, nil)
+		require.Equal(t, "peer", peer, "pipe")
 		unpooled := client.ConnectUnpooled()
 		_, err = send(t, unpooled, "ping")
-		want(t, "ping", err, nil)
+		require.Equal(t, "ping", err, nil)
 		unpooled.Close(true)
-		want(t, "open sockets", sockets.Load(), 0)
+		require.Equal(t, "open sockets", sockets.Load(), 0)
 
 		for _, dial := range []driver.DialFunc{refuseDial, driver.WithoutDialErrors(refuseDial)} {
 			down := adapt(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: dial}), time.Second)
 			_, err := down.(driver.PeerFinder).FindPeer(t.Context())
-			want(t, "FindPeer at a host that is down", err, errHostDown)
+			require.Equal(t, "FindPeer at a host that is down", err, errHostDown)
 			err = down.Subscribe(t.Context(), "news", time.Second, nil, nil)
-			want(t, "Subscribe fails for that reason", errors.Is(err, errHostDown), true)
+			require.Equal(t, "Subscribe fails for that reason", errors.Is(err, errHostDown), true)
 		}
 		_, err = adapt(t, redis.NewRing(&redis.RingOptions{}), time.Second).(*borrowedClient).DialRaw(t.Context())
-		want(t, "DialRaw of a Ring", err, errors.ErrUnsupported)
+		require.Equal(t, "DialRaw of a Ring", err, errors.ErrUnsupported)
 	})
 }
 
@@ -145,9 +146,9 @@ func TestClosedConnectionStaysClosed(t *testing.T) {
 			conn.Close(true)
 			conn.Close(true)
 			_, err := send(t, conn, "ping")
-			want(t, "ping", err, net.ErrClosed)
+			require.Equal(t, "ping", err, net.ErrClosed)
 		}
-		want(t, "dials", server.dials.Load(), 1)
+		require.Equal(t, "dials", server.dials.Load(), 1)
 	})
 }
 
@@ -161,12 +162,12 @@ func TestClosedClientRefusesEveryConnectionAtOnce(t *testing.T) {
 		inUse.Close(true)
 		for range 2 * poolSize {
 			_, err := send(t, client.Connect(), "ping")
-			want(t, "ping", err, nodeerror.ErrClientClosed)
+			require.Equal(t, "ping", err, nodeerror.ErrClientClosed)
 		}
 		client.connectForPool(t.Context())
-		want(t, "subscription", client.Subscribe(t.Context(), "news", time.Second, nil, nil), redis.ErrClosed)
-		want(t, "dials", server.dials.Load(), 1)
-		want(t, "clients that the pool has kept", len(client.pool.idle)+len(client.pool.blank)+len(client.pool.inUse), 0)
+		require.Equal(t, "subscription", client.Subscribe(t.Context(), "news", time.Second, nil, nil), redis.ErrClosed)
+		require.Equal(t, "dials", server.dials.Load(), 1)
+		require.Equal(t, "clients that the pool has kept", len(client.pool.idle)+len(client.pool.blank)+len(client.pool.inUse), 0)
 	})
 }
 
@@ -190,7 +191,7 @@ func TestFullPoolServesTheWaiterOrLetsItGo(t *testing.T) {
 		cancelled, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Minute, cancel)
 		_, err := client.pool.get(cancelled)
-		want(t, "a wait without a deadline", err, context.Canceled)
+		require.Equal(t, "a wait without a deadline", err, context.Canceled)
 		time.AfterFunc(time.Millisecond, func() { last.Close(true) })
 		connectStream(t, client)
 	})
@@ -210,7 +211,7 @@ func TestConnectionOfASlowOnConnectIsLeftForTheNextRequest(t *testing.T) {
 		wantPending := func() {
 			conn := client.Connect()
 			hurried := driver.WithPassiveDeadline(t.Context(), time.Now().Add(time.Second))
-			want(t, "ping", conn.Do(hurried, [][]any{{"ping"}}, make([]wire.Result, 1)), errOnConnectPending)
+			require.Equal(t, "ping", conn.Do(hurried, [][]any{{"ping"}}, make([]wire.Result, 1)), errOnConnectPending)
 			conn.Close(false)
 			synctest.Wait()
 		}
@@ -219,10 +220,10 @@ func TestConnectionOfASlowOnConnectIsLeftForTheNextRequest(t *testing.T) {
 		wantPending()
 		server.newest.Store(inBackground)
 		time.Sleep(time.Minute / 2)
-		want(t, "the command that sets the connection up", server.newCommands(), "info server")
+		require.Equal(t, "the command that sets the connection up", server.newCommands(), "info server")
 		server.reply("+ok")
 		connectStream(t, client)
-		want(t, "calls of OnConnect", calls, 2)
+		require.Equal(t, "calls of OnConnect", calls, 2)
 	})
 }
 
@@ -238,8 +239,8 @@ func TestEachRoundTripEndsAfterTheNodeTimeoutOrTheDeadline(t *testing.T) {
 				began := time.Now()
 				ctx := driver.WithPassiveDeadline(t.Context(), began.Add(deadline))
 				err := conn.Do(ctx, [][]any{{"get", "a"}}, make([]wire.Result, 1))
-				want(t, name+" has a reply", nodeerror.ServerReplied(err), false)
-				want(t, name+" waits", time.Since(began), wantWait)
+				require.Equal(t, name+" has a reply", nodeerror.ServerReplied(err), false)
+				require.Equal(t, name+" waits", time.Since(began), wantWait)
 				conn.Close(false)
 			}
 		})
@@ -258,8 +259,8 @@ func TestPatientPipelineWithoutADeadlineWaitsForItsReply(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		server.reply(":1")
 		time.Sleep(time.Hour)
-		want(t, "it has given up", len(returned), 0)
+		require.Equal(t, "it has given up", len(returned), 0)
 		server.reply(":2")
-		want(t, "error", <-returned, nil)
+		require.Equal(t, "error", <-returned, nil)
 	})
 }

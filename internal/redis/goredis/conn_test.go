@@ -19,6 +19,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
@@ -65,18 +66,18 @@ func TestHooksSeeServerErrorsButNoClosedCheck(t *testing.T) {
 		hook := new(recordingHook)
 		program.AddHook(hook)
 		client := adapt(t, program, time.Second)
-		want(t, "closed", client.Closed(), false)
+		require.Equal(t, "closed", client.Closed(), false)
 
 		conn := client.Connect()
 		unknownScript := []any{"evalsha", strings.Repeat("0", 40), 0}
 		result, _ := send(t, conn, unknownScript...)
-		want(t, "the transport gets NOSCRIPT", isUnknownScript(result.Err), true)
+		require.Equal(t, "the transport gets NOSCRIPT", isUnknownScript(result.Err), true)
 		_ = conn.Do(t.Context(), [][]any{unknownScript, {"get"}}, make([]wire.Result, 2))
 		conn.Close(false)
 
 		_ = program.Close()
-		want(t, "closed", client.Closed(), true)
-		want(t, "the hook has seen", strings.Join(hook.seen, ", "),
+		require.Equal(t, "closed", client.Closed(), true)
+		require.Equal(t, "the hook has seen", strings.Join(hook.seen, ", "),
 			"evalsha failed=true, pipeline failed=false, evalsha failed=true, get failed=true, pipeline failed=true")
 	})
 }
@@ -95,20 +96,20 @@ func TestIdleConnectionsAreDiscardedAfterOneHasFailed(t *testing.T) {
 		conns := []driver.Conn{client.Connect(), client.Connect(), client.Connect()}
 		for _, conn := range conns {
 			_, err := send(t, conn, "ping")
-			want(t, "ping", err, nil)
+			require.Equal(t, "ping", err, nil)
 		}
 		conns[1].Close(true)
 		conns[2].Close(true)
 		server.ResetConnections()
 		synctest.Wait()
 		_, err := send(t, conns[0], "ping")
-		want(t, "the connection in use fails", err != nil, true)
+		require.Equal(t, "the connection in use fails", err != nil, true)
 		conns[0].Close(true)
 
 		next := client.Connect()
 		defer next.Close(true)
 		_, err = send(t, next, "ping")
-		want(t, "ping on the next connection", err, nil)
+		require.Equal(t, "ping on the next connection", err, nil)
 	})
 }
 
@@ -117,16 +118,16 @@ func TestPoolCanInspectTheSocketOfTLS(t *testing.T) {
 	server := httptest.NewTLSServer(http.NotFoundHandler())
 	defer server.Close()
 	conn, err := tls.Dial("tcp", server.Listener.Addr().String(), server.Client().Transport.(*http.Transport).TLSClientConfig)
-	want(t, "dial", err, nil)
+	require.Equal(t, "dial", err, nil)
 	defer conn.Close()
 	socket := &pooledSocket{Conn: conn, poolFailures: new(atomic.Uint64), lastWritten: new(atomic.Pointer[pooledSocket])}
 	isInspected := func() bool {
 		raw, err := socket.SyscallConn()
 		return err == nil && raw != noSocket{}
 	}
-	want(t, "inspected while session tickets may be unread", isInspected(), false)
+	require.Equal(t, "inspected while session tickets may be unread", isInspected(), false)
 	_, _ = io.WriteString(socket, "GET")
-	want(t, "inspected after its use", isInspected(), true)
+	require.Equal(t, "inspected after its use", isInspected(), true)
 }
 
 // clientPool.put may close a socket after its dial has returned and before go-redis has added it to the pool.
@@ -135,7 +136,7 @@ func TestClosedSocketFailsThePoolCheck(t *testing.T) {
 	socket := &pooledSocket{Conn: conn, poolFailures: new(atomic.Uint64)}
 	_ = socket.Close()
 	_, err := socket.SyscallConn()
-	want(t, "error", err, net.ErrClosed)
+	require.Equal(t, "error", err, net.ErrClosed)
 }
 
 func TestErrorOfALateDialIsNotReplayed(t *testing.T) {
@@ -161,7 +162,7 @@ func TestErrorOfALateDialIsNotReplayed(t *testing.T) {
 		next := client.Connect()
 		defer next.Close(true)
 		_, err := send(t, next, "ping")
-		want(t, "ping", err, nil)
+		require.Equal(t, "ping", err, nil)
 	})
 }
 
@@ -181,7 +182,7 @@ func TestResultsAreAlikeInBothProtocols(t *testing.T) {
 			result, _ := send(t, adapt(t, wrapped, time.Minute).Connect(), words...)
 			return fmt.Sprintf("%T %q", result.Value, result)
 		}
-		want(t, fmt.Sprint(words), resultIn(3), resultIn(2))
+		require.Equal(t, fmt.Sprint(words), resultIn(3), resultIn(2))
 	}
 }
 
@@ -201,11 +202,11 @@ func TestRefusalOfOutdatedCredentialsBlamesTheProvider(t *testing.T) {
 		_, err := send(t, conn, "ping")
 		return err
 	}
-	want(t, "with the old password", ping(), errProviderPending)
+	require.Equal(t, "with the old password", ping(), errProviderPending)
 	callEnded := credentials.call.start()
 	passwords <- "new"
 	<-callEnded
-	want(t, "with the new password", ping(), nil)
+	require.Equal(t, "with the new password", ping(), nil)
 }
 
 // Redis repeats the arguments of a command that it does not know.
@@ -235,7 +236,7 @@ func TestRefusalOfAuthShowsNoPassword(t *testing.T) {
 	client := adapt(t, redis.NewClient(&redis.Options{Addr: addr, CredentialsProvider: func() (string, string) { return "", "" }}), time.Minute)
 	conn := client.Connect()
 	_, err := send(t, conn, "ping")
-	want(t, "ping", err, nil)
+	require.Equal(t, "ping", err, nil)
 	client.(*ownConnectionsClient).credentials.setUserAndPassword("", "secret")
 	_, err = send(t, conn, "ping")
 	check("new login", err)

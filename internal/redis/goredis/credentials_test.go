@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9/auth"
 
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
@@ -53,7 +54,7 @@ func TestNewPasswordReachesTheConnection(t *testing.T) {
 		server := testnode.New(t, testnode.Processes(), testnode.Args("--requirepass", "secret"))
 		admin := func(words ...any) any {
 			result, err := server.Client().Do(t.Context(), words...).Result()
-			want(t, fmt.Sprint(words...), err, nil)
+			require.Equal(t, fmt.Sprint(words...), err, nil)
 			return result
 		}
 		admin("ACL", "SETUSER", "app", "on", ">one", ">two", "~*", "&*", "+@all")
@@ -62,7 +63,7 @@ func TestNewPasswordReachesTheConnection(t *testing.T) {
 		defer program.Close()
 		client := New(program, time.Minute, 0).(*ownConnectionsClient)
 		conn := client.Connect()
-		ping := func() { want(t, "ping", conn.Do(t.Context(), [][]any{{"ping"}}, make([]wire.Result, 1)), nil) }
+		ping := func() { require.Equal(t, "ping", conn.Do(t.Context(), [][]any{{"ping"}}, make([]wire.Result, 1)), nil) }
 		ping()
 		ping()
 
@@ -74,7 +75,7 @@ func TestNewPasswordReachesTheConnection(t *testing.T) {
 		client.credentials.mu.Unlock()
 		deadline := time.Now().Add(time.Minute)
 		for !strings.Contains(fmt.Sprint(admin("INFO", "commandstats")), "cmdstat_auth:calls=1,") {
-			want(t, "it logs in with the new password in time", time.Now().Before(deadline), true)
+			require.Equal(t, "it logs in with the new password in time", time.Now().Before(deadline), true)
 			ping()
 		}
 		conn.Close(true)
@@ -96,8 +97,8 @@ func (overtakingStream) Subscribe(l auth.CredentialsListener) (auth.Credentials,
 func TestInitialCredentialsDoNotReplaceNewerOnes(t *testing.T) {
 	c := newCredentials(t.Context(), &redis.Options{StreamingCredentialsProvider: overtakingStream{}}, time.Minute)
 	_, password, err := c.fetch(t.Context())
-	want(t, "error", err, nil)
-	want(t, "password", password, "new")
+	require.Equal(t, "error", err, nil)
+	require.Equal(t, "password", password, "new")
 }
 
 // Each new connection calls the provider, so a slow one is always at work when the server refuses a login.
@@ -140,6 +141,6 @@ func TestSlowProviderDoesNotHideARefusal(t *testing.T) {
 	// After a login has worked, the next refusal may again be one of outdated credentials.
 	answer("right", nil)
 	wantPing("<nil>")
-	want(t, "rotation", server.Client().ConfigSet(t.Context(), "requirepass", "newer").Err(), nil)
+	require.Equal(t, "rotation", server.Client().ConfigSet(t.Context(), "requirepass", "newer").Err(), nil)
 	wantPing("has not returned yet")
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const (
@@ -120,8 +121,8 @@ func (s *dialScript) wantOutcomes(t *testing.T, outcomes string) {
 	synctest.Wait() // The race detector takes no sleep for a synchronisation.
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	want(t, "dials", strings.Join(s.outcomes, ", "), outcomes)
-	want(t, "open connections", s.open.Load(), 0)
+	require.Equal(t, "dials", strings.Join(s.outcomes, ", "), outcomes)
+	require.Equal(t, "open connections", s.open.Load(), 0)
 }
 
 // describeDial closes the connection that a dial has returned, and says which it was and when it has come.
@@ -186,9 +187,9 @@ func playDialCases(t *testing.T, addr string, config *tls.Config, cases map[stri
 					requests = append(requests, script.describeDial(d.dialForRequest("tcp", addr)))
 				}
 				script.wantOutcomes(t, c.wantDials)
-				want(t, "requests", strings.Join(requests, ", "), c.wantRequests)
-				want(t, "late dials in the end", len(d.lateDials.dials), 0)
-				want(t, "contexts in the end", parent.children.Load(), 0)
+				require.Equal(t, "requests", strings.Join(requests, ", "), c.wantRequests)
+				require.Equal(t, "late dials in the end", len(d.lateDials.dials), 0)
+				require.Equal(t, "contexts in the end", parent.children.Load(), 0)
 			})
 		})
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // frozenServer accepts connections, and counts those on which a client begins a TLS handshake. It never answers.
@@ -26,7 +27,7 @@ type frozenServer struct {
 
 func startFrozenServer(t *testing.T) *frozenServer {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	want(t, "listen", err, nil)
+	require.Equal(t, "listen", err, nil)
 	s := &frozenServer{listener: listener}
 	s.goroutines.Go(func() {
 		for {
@@ -77,7 +78,7 @@ func wantDialPastFrozenServer(t *testing.T, newProgramDialer func(*redis.Options
 
 	for range 3 {
 		_, err := d.dialForRequest("tcp", "master")
-		want(t, "dial to the frozen server", err, context.DeadlineExceeded)
+		require.Equal(t, "dial to the frozen server", err, context.DeadlineExceeded)
 	}
 	master.Store(successor.Listener.Addr().String())
 	conn, err := d.dialForRequest("tcp", "master")
@@ -89,7 +90,7 @@ func wantDialPastFrozenServer(t *testing.T, newProgramDialer func(*redis.Options
 		t.Fatalf("dial to the successor: %v", err)
 	}
 	defer conn.(*tls.Conn).Close()
-	want(t, "server", conn.RemoteAddr().String(), successor.Listener.Addr().String())
+	require.Equal(t, "server", conn.RemoteAddr().String(), successor.Listener.Addr().String())
 	frozen.stop()
-	want(t, "handshakes with the frozen server", frozen.handshakes.Load(), 1)
+	require.Equal(t, "handshakes with the frozen server", frozen.handshakes.Load(), 1)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // directFixture is a connection to a scriptedServer. A net.Pipe survives a read timeout like a TCP connection.
@@ -41,7 +42,7 @@ func (f *directFixture) get(key string, wantBlocked time.Duration) (finish func(
 	began := time.Now()
 	ctx := driver.WithPassiveDeadline(driver.Patient(f.Context()), began.Add(exchangeTimeout))
 	finish = f.conn.ExchangeDirectly(ctx, [][]any{{"get", key}}, f.results, func() {})
-	want(f.T, "time blocked", time.Since(began), wantBlocked)
+	require.Equal(f.T, "time blocked", time.Since(began), wantBlocked)
 	return finish
 }
 
@@ -54,15 +55,15 @@ func (f *directFixture) wantUsableConn() {
 	f.Helper()
 	next := startExchange(f.T, f.conn, "next")
 	f.server.reply("+next")
-	want(f.T, "the next reply", next.outcome(), "next")
+	require.Equal(f.T, "the next reply", next.outcome(), "next")
 }
 
 func TestDirectExchangeReadsAPromptReply(t *testing.T) {
 	withDirectConn(t, func(f *directFixture) {
 		f.replyAfter(time.Millisecond, "+value\r\n")
 		finish := f.get("a", time.Millisecond)
-		want(f.T, "is complete", finish == nil, true)
-		want(f.T, "result", f.results[0], wire.Result{Value: "value"})
+		require.Equal(f.T, "is complete", finish == nil, true)
+		require.Equal(f.T, "result", f.results[0], wire.Result{Value: "value"})
 		time.Sleep(time.Second)
 		f.wantUsableConn()
 	})
@@ -79,10 +80,10 @@ func TestDirectExchangeResumesAReplyThatStallsAtAnyByte(t *testing.T) {
 			}
 			f.replyAfter(exchangeTimeout/2, reply[split:])
 			finish := f.get("a", wantBlocked)
-			want(f.T, "error", finish(), nil)
-			want(f.T, "result", f.results[0], wire.Result{Value: "value"})
+			require.Equal(f.T, "error", finish(), nil)
+			require.Equal(f.T, "result", f.results[0], wire.Result{Value: "value"})
 			f.wantUsableConn()
-			want(f.T, "written", f.server.newCommands(), "get a, get next")
+			require.Equal(f.T, "written", f.server.newCommands(), "get a, get next")
 		})
 	}
 }
@@ -94,8 +95,8 @@ func TestDirectExchangeLeavesTheReplyOfALaterPipeline(t *testing.T) {
 		time.AfterFunc(time.Millisecond, func() { later <- startExchange(f.T, f.conn, "b") })
 		f.replyAfter(2*time.Millisecond, "+first\r\n+"+second+"\r\n")
 		f.get("a", 2*time.Millisecond)
-		want(f.T, "first", f.results[0], wire.Result{Value: "first"})
-		want(f.T, "second", (<-later).outcome(), second)
+		require.Equal(f.T, "first", f.results[0], wire.Result{Value: "first"})
+		require.Equal(f.T, "second", (<-later).outcome(), second)
 	})
 }
 
@@ -116,9 +117,9 @@ func TestDirectExchangeReportsFailures(t *testing.T) {
 			began := time.Now()
 			time.AfterFunc(failsAt, func() { test.fail(f) })
 			finish := f.get("a", min(test.wantTime, driver.DirectWait))
-			want(f.T, name+": error", errors.Is(finish(), test.wantErr), true)
-			want(f.T, name+": result", errors.Is(f.results[0].Err, test.wantErr), true)
-			want(f.T, name+": time", time.Since(began), test.wantTime)
+			require.Equal(f.T, name+": error", errors.Is(finish(), test.wantErr), true)
+			require.Equal(f.T, name+": result", errors.Is(f.results[0].Err, test.wantErr), true)
+			require.Equal(f.T, name+": time", time.Since(began), test.wantTime)
 		})
 	}
 }
@@ -126,10 +127,10 @@ func TestDirectExchangeReportsFailures(t *testing.T) {
 func TestDirectExchangeDefersAWriteThatCouldBlock(t *testing.T) {
 	withDirectConn(t, func(f *directFixture) {
 		finish := f.get(strings.Repeat("a", maxDirectWrite), 0)
-		want(f.T, "bytes written by the caller", len(f.server.newCommands()), 0)
+		require.Equal(f.T, "bytes written by the caller", len(f.server.newCommands()), 0)
 		f.replyAfter(time.Millisecond, "+value\r\n")
-		want(f.T, "error", finish(), nil)
-		want(f.T, "result", f.results[0], wire.Result{Value: "value"})
+		require.Equal(f.T, "error", finish(), nil)
+		require.Equal(f.T, "result", f.results[0], wire.Result{Value: "value"})
 	})
 }
 
@@ -140,10 +141,10 @@ func TestDirectExchangeDefersOtherPipelines(t *testing.T) {
 	} {
 		withDirectConn(t, func(f *directFixture) {
 			finish := f.conn.ExchangeDirectly(f.Context(), commands, make([]wire.Result, len(commands)), func() {})
-			want(f.T, "written by the caller", f.server.newCommands(), "")
+			require.Equal(f.T, "written by the caller", f.server.newCommands(), "")
 			f.replyAfter(time.Millisecond, strings.Repeat("+value\r\n", len(commands)))
-			want(f.T, "error", finish(), nil)
-			want(f.T, "written", f.server.newCommands(), written)
+			require.Equal(f.T, "error", finish(), nil)
+			require.Equal(f.T, "written", f.server.newCommands(), written)
 		})
 	}
 }
@@ -152,7 +153,7 @@ func TestDirectExchangeDoesNotReadAfterAFailedWrite(t *testing.T) {
 	withDirectConn(t, func(f *directFixture) {
 		f.conn.(*dedicatedConn).stream.writes.err = io.ErrShortWrite
 		finish := f.get("a", 0)
-		want(f.T, "error", errors.Is(finish(), io.ErrShortWrite), true)
+		require.Equal(f.T, "error", errors.Is(finish(), io.ErrShortWrite), true)
 	})
 }
 
@@ -170,15 +171,15 @@ func TestDirectExchangeDefersAuthenticationWithNewCredentials(t *testing.T) {
 		credentials.refused.Store(true)
 		f.replyAfter(time.Millisecond, "+value\r\n")
 		f.get("a", time.Millisecond)
-		want(t, "credentials count as refused after a success", credentials.refused.Load(), false)
+		require.Equal(t, "credentials count as refused after a success", credentials.refused.Load(), false)
 
 		time.Sleep(time.Second) // The expired read deadline of the direct exchange must not affect AUTH.
 		rotating.change("new")
 		finish := f.get("b", 0)
 		f.replyAfter(time.Millisecond, "+OK\r\n")
 		f.replyAfter(2*time.Millisecond, "+value\r\n")
-		want(t, "error", finish(), nil)
-		want(t, "written", f.server.newCommands(), "get a, auth app new, get b")
+		require.Equal(t, "error", finish(), nil)
+		require.Equal(t, "written", f.server.newCommands(), "get a, auth app new, get b")
 	})
 }
 
@@ -186,9 +187,9 @@ func TestOnlyTheTimeoutOfADirectReadIsSoft(t *testing.T) {
 	withDirectConn(t, func(f *directFixture) {
 		_ = f.get("a", driver.DirectWait)()
 		socket := f.conn.(*dedicatedConn).stream.socket
-		want(f.T, "failures after both timeouts", socket.poolFailures.Load(), 1)
+		require.Equal(f.T, "failures after both timeouts", socket.poolFailures.Load(), 1)
 		socket.softDeadline = time.Now()
-		want(f.T, "EOF at the deadline is soft", socket.isSoftTimeout(io.EOF), false)
+		require.Equal(f.T, "EOF at the deadline is soft", socket.isSoftTimeout(io.EOF), false)
 	})
 }
 
@@ -216,6 +217,6 @@ func TestDirectExchangeRunsNoApplicationCode(t *testing.T) {
 		if test.socket != nil {
 			conn.stream.open(&pooledSocket{Conn: test.socket})
 		}
-		want(t, name, conn.CanExchangeDirectly(), test.want)
+		require.Equal(t, name, conn.CanExchangeDirectly(), test.want)
 	}
 }

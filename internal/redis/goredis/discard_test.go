@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // failureCounter is a redis.Limiter that allows everything.
@@ -29,7 +31,7 @@ func TestDiscardingAConnectionIsNoFailureForTheLimiter(t *testing.T) {
 		options := newScriptedServer().options()
 		options.Limiter = limiter
 		connectStream(t, adapt(t, redis.NewClient(options), time.Second)).Close(false)
-		want(t, "failures", limiter.failures.Load(), 0)
+		require.Equal(t, "failures", limiter.failures.Load(), 0)
 	})
 }
 
@@ -44,8 +46,8 @@ func TestDiscardingAConnectionDiscardsTheIdleOnes(t *testing.T) {
 		idle := client.(*ownConnectionsClient).lastWritten.Load()
 		inUse.Close(false)
 		defer connectStream(t, client).Close(false)
-		want(t, "the idle socket is closed", idle.closed.Load(), true)
-		want(t, "open sockets", sockets.Load(), 1)
+		require.Equal(t, "the idle socket is closed", idle.closed.Load(), true)
+		require.Equal(t, "open sockets", sockets.Load(), 1)
 	})
 }
 
@@ -85,6 +87,6 @@ func TestDiscardingAConnectionWithoutDeadlinesDoesNotWait(t *testing.T) {
 		returnedInTime := hasReturned.Load()
 		_ = (*server.newest.Load()).Close()
 		synctest.Wait()
-		want(t, "Close has returned", returnedInTime, true)
+		require.Equal(t, "Close has returned", returnedInTime, true)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestOnlyAReplyAboutTheLoginIsARefusedLogin(t *testing.T) {
@@ -20,7 +21,7 @@ func TestOnlyAReplyAboutTheLoginIsARefusedLogin(t *testing.T) {
 		serverError("NOPERM no right to the key"):                           false,
 		errors.New("the tunnel is unauthenticated"):                         false,
 	} {
-		want(t, err.Error(), isRefusedLogin(err), isRefused)
+		require.Equal(t, err.Error(), isRefusedLogin(err), isRefused)
 	}
 }
 
@@ -28,10 +29,10 @@ func TestOnlyAReplyAboutTheLoginIsARefusedLogin(t *testing.T) {
 func TestReplayedServerErrorIsNoReply(t *testing.T) {
 	reply := serverError("READONLY a replica")
 	replayed := fmt.Errorf("bad state: %w", reply)
-	want(t, "it is a reply", nodeerror.ServerReplied(stripReplayedServerError(replayed)), false)
-	want(t, "text", stripReplayedServerError(replayed).Error(), replayed.Error())
+	require.Equal(t, "it is a reply", nodeerror.ServerReplied(stripReplayedServerError(replayed)), false)
+	require.Equal(t, "text", stripReplayedServerError(replayed).Error(), replayed.Error())
 	for _, err := range []error{nil, reply, io.EOF, fmt.Errorf("read: %w", io.EOF)} {
-		want(t, "any other error", stripReplayedServerError(err), err)
+		require.Equal(t, "any other error", stripReplayedServerError(err), err)
 	}
 }
 
@@ -48,8 +49,8 @@ func TestOnlyARefusalOfTheConnectionIsHiddenFromGoRedis(t *testing.T) {
 	} {
 		process := connectionRefusalHook{}.ProcessHook(func(context.Context, redis.Cmder) error { return serverError(c.reply) })
 		err := process(t.Context(), redis.NewCmd(t.Context(), c.command))
-		want(t, c.reply+" is hidden", !nodeerror.ServerReplied(err), c.isHidden)
-		want(t, c.reply+" reaches the transport as a reply", nodeerror.ServerReplied(translateError(err)), true)
-		want(t, "text", translateError(err).Error(), c.reply)
+		require.Equal(t, c.reply+" is hidden", !nodeerror.ServerReplied(err), c.isHidden)
+		require.Equal(t, c.reply+" reaches the transport as a reply", nodeerror.ServerReplied(translateError(err)), true)
+		require.Equal(t, "text", translateError(err).Error(), c.reply)
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestHookRetriesOnlyWhileThatKeepsTheOrder(t *testing.T) {
@@ -26,17 +28,17 @@ func TestHookRetriesOnlyWhileThatKeepsTheOrder(t *testing.T) {
 		first := startExchange(t, conn, "a")
 		second := startExchange(t, conn, "b")
 		server.reply("-BUSY script", ":2")
-		want(t, "written", server.newCommands(), "get a, get b")
-		want(t, "first", first.outcome(), "BUSY script")
-		want(t, "the error of the first", first.err, errOvertaken)
-		want(t, "second", second.outcome(), "2")
+		require.Equal(t, "written", server.newCommands(), "get a, get b")
+		require.Equal(t, "first", first.outcome(), "BUSY script")
+		require.Equal(t, "the error of the first", first.err, errOvertaken)
+		require.Equal(t, "second", second.outcome(), "2")
 
 		third := startExchange(t, conn, "c")
 		server.reply("-BUSY script")
 		server.reply(":3")
-		want(t, "written", server.newCommands(), "get c, get c")
-		want(t, "third", third.outcome(), "3")
-		want(t, "write reports", third.writeReports.Load(), 0)
+		require.Equal(t, "written", server.newCommands(), "get c, get c")
+		require.Equal(t, "third", third.outcome(), "3")
+		require.Equal(t, "write reports", third.writeReports.Load(), 0)
 	})
 }
 
@@ -80,9 +82,9 @@ func TestHooksMayChangeAPipeline(t *testing.T) {
 				for _, reply := range test.replies {
 					server.reply(reply)
 				}
-				want(t, "results", exchange.outcome(), "1, 2")
-				want(t, "written", server.newCommands(), test.wantCommands)
-				want(t, "write reports", exchange.writeReports.Load(), test.wantReports)
+				require.Equal(t, "results", exchange.outcome(), "1, 2")
+				require.Equal(t, "written", server.newCommands(), test.wantCommands)
+				require.Equal(t, "write reports", exchange.writeReports.Load(), test.wantReports)
 			})
 		})
 	}
@@ -112,8 +114,8 @@ func TestNothingIsSentAfterTheHooksHaveReturned(t *testing.T) {
 		second := startExchange(t, conn, "b")
 		time.Sleep(20 * time.Millisecond)
 		server.reply(":2")
-		want(t, "written", server.newCommands(), "get b")
-		want(t, "second", second.outcome(), "2")
+		require.Equal(t, "written", server.newCommands(), "get b")
+		require.Equal(t, "second", second.outcome(), "2")
 	})
 }
 
@@ -123,7 +125,7 @@ func TestExchangeOutlastsAHookThatLeavesItsPipelineRunning(t *testing.T) {
 		exchange := startExchange(t, connectWithHook(t, server.options(), impatientHook(0)), "slow")
 		time.Sleep(20 * time.Millisecond)
 		server.reply(":1")
-		want(t, "result", exchange.outcome(), "1")
+		require.Equal(t, "result", exchange.outcome(), "1")
 	})
 }
 
@@ -144,7 +146,7 @@ func TestRecoveredPanicLeavesNoPipelineWaiting(t *testing.T) {
 		defer conn.Close(false)
 		for range 2 {
 			_, err := send(t, conn, "get", "a")
-			want(t, "the pipeline fails", err != nil, true)
+			require.Equal(t, "the pipeline fails", err != nil, true)
 		}
 	})
 }
@@ -179,13 +181,13 @@ func TestLimiterJudgesEachPipelineAndKeepsTheConnection(t *testing.T) {
 		limiter.refusals <- errors.New("too many")
 		refused := startExchange(t, conn, "b")
 		server.reply("-OOM full")
-		want(t, "first", first.outcome(), "OOM full")
-		want(t, "refused", refused.outcome(), "too many")
+		require.Equal(t, "first", first.outcome(), "OOM full")
+		require.Equal(t, "refused", refused.outcome(), "too many")
 		third := startExchange(t, conn, "c")
-		want(t, "written", server.newCommands(), "get a, get c")
+		require.Equal(t, "written", server.newCommands(), "get a, get c")
 		server.reply(":3")
-		want(t, "third", third.outcome(), "3")
-		want(t, "reported", strings.Join(limiter.reported, ", "), "OOM full, <nil>")
+		require.Equal(t, "third", third.outcome(), "3")
+		require.Equal(t, "reported", strings.Join(limiter.reported, ", "), "OOM full, <nil>")
 	})
 }
 
@@ -195,8 +197,8 @@ func TestBufferOfALargePipelineIsNotKept(t *testing.T) {
 		conn := connectStream(t, adapt(t, redis.NewClient(server.options()), time.Second))
 		exchange := startExchange(t, conn, strings.Repeat("k", 1<<20))
 		server.reply(":1")
-		want(t, "result", exchange.outcome(), "1")
-		want(t, "the buffer is small", cap(*encodingBuffers.Get().(*[]byte)) < 1<<20, true)
+		require.Equal(t, "result", exchange.outcome(), "1")
+		require.Equal(t, "the buffer is small", cap(*encodingBuffers.Get().(*[]byte)) < 1<<20, true)
 	})
 }
 
@@ -210,8 +212,8 @@ func TestHookMayPassOnNothing(t *testing.T) {
 		})
 		exchange := startExchange(t, conn, "a")
 		server.reply(":1")
-		want(t, "result", exchange.outcome(), "1")
-		want(t, "write reports", exchange.writeReports.Load(), 1)
+		require.Equal(t, "result", exchange.outcome(), "1")
+		require.Equal(t, "write reports", exchange.writeReports.Load(), 1)
 	})
 }
 
@@ -229,8 +231,8 @@ func TestHookCannotRetryWithATypedCommandOutOfOrder(t *testing.T) {
 		startExchange(t, conn, "b")
 		server.reply("-BUSY script", ":2")
 		<-first.returned
-		want(t, "error", first.err, errOvertaken)
-		want(t, "written", server.newCommands(), "get a, get b")
+		require.Equal(t, "error", first.err, errOvertaken)
+		require.Equal(t, "written", server.newCommands(), "get a, get b")
 	})
 }
 
@@ -250,9 +252,9 @@ func TestHookThatHasGivenUpCannotRetryDuringTheNextPipeline(t *testing.T) {
 		startExchange(t, conn, "a")
 		server.reply("-BUSY script")
 		startExchange(t, conn, "b")
-		want(t, "the retry", <-retried, errHooksReturned)
+		require.Equal(t, "the retry", <-retried, errHooksReturned)
 		server.reply(":2")
-		want(t, "written", server.newCommands(), "get a, get b")
+		require.Equal(t, "written", server.newCommands(), "get a, get b")
 	})
 }
 
@@ -261,14 +263,14 @@ func TestPipelinesInTurnShareOneHookChain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
 		conn := connectStream(t, adapt(t, redis.NewClient(server.options()), time.Second)).(*dedicatedConn)
-		want(t, "idle chains", len(conn.idleHookChains), 1)
+		require.Equal(t, "idle chains", len(conn.idleHookChains), 1)
 		chain := conn.idleHookChains[0]
 		for _, reply := range []string{":1", "-NOSCRIPT no such script", "-OOM full"} {
 			exchange := startExchange(t, conn, "a")
 			server.reply(reply)
-			want(t, "result", exchange.outcome(), reply[1:])
-			want(t, "only the first chain is idle", slices.Equal(conn.idleHookChains, []*hookChain{chain}), true)
-			want(t, "errors that it has kept", len(chain.serverErrors), 0)
+			require.Equal(t, "result", exchange.outcome(), reply[1:])
+			require.Equal(t, "only the first chain is idle", slices.Equal(conn.idleHookChains, []*hookChain{chain}), true)
+			require.Equal(t, "errors that it has kept", len(chain.serverErrors), 0)
 		}
 	})
 }

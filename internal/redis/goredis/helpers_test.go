@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // scriptedServer accepts any login and answers PING. It records all other commands, and the test writes their replies.
@@ -82,7 +83,7 @@ func connectStream(t *testing.T, client driver.Client) driver.DuplexConn {
 	conn := client.Connect().(driver.DuplexConn)
 	t.Cleanup(func() { conn.Close(false) })
 	_, err := send(t, conn, "ping")
-	want(t, "ping", err, nil)
+	require.Equal(t, "ping", err, nil)
 	return conn
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestTimeLimitHoldsWhateverContextAHookPassesOn(t *testing.T) {
@@ -29,7 +30,7 @@ func TestTimeLimitHoldsWhateverContextAHookPassesOn(t *testing.T) {
 				conn := connectWithHook(t, newScriptedServer().options(), replaceContext)
 				began := time.Now()
 				<-startExchange(t, conn, "a").returned
-				want(t, "the wait for a silent server", time.Since(began), exchangeTimeout)
+				require.Equal(t, "the wait for a silent server", time.Since(began), exchangeTimeout)
 			})
 		})
 	}
@@ -44,11 +45,11 @@ func (annotatedReply) RedisError()     {}
 
 func TestServerErrorIsFoundInTheErrorOfAHook(t *testing.T) {
 	const moved = serverError("MOVED 1 other:1")
-	want(t, "%w", translateError(fmt.Errorf("cache: %w", moved)), error(moved))
-	want(t, "joined", translateError(errors.Join(errors.New("cache"), moved)), error(moved))
-	want(t, "own type", translateError(annotatedReply{cause: moved}), error(moved))
-	want(t, "%v", translateError(fmt.Errorf("cache: %v. Please use EVAL", errNoScript)), error(errNoScript))
-	want(t, "nil", translateError(fmt.Errorf("no Sentinel: %w", redis.Nil)).Error(), "no Sentinel: redis: nil")
+	require.Equal(t, "%w", translateError(fmt.Errorf("cache: %w", moved)), error(moved))
+	require.Equal(t, "joined", translateError(errors.Join(errors.New("cache"), moved)), error(moved))
+	require.Equal(t, "own type", translateError(annotatedReply{cause: moved}), error(moved))
+	require.Equal(t, "%v", translateError(fmt.Errorf("cache: %v. Please use EVAL", errNoScript)), error(errNoScript))
+	require.Equal(t, "nil", translateError(fmt.Errorf("no Sentinel: %w", redis.Nil)).Error(), "no Sentinel: redis: nil")
 }
 
 func TestHookCannotHideAServerErrorOnAnOwnConnection(t *testing.T) {
@@ -61,7 +62,7 @@ func TestHookCannotHideAServerErrorOnAnOwnConnection(t *testing.T) {
 		}
 		exchange := startExchange(t, connectWithHook(t, server.options(), replaceError), "a")
 		server.reply("-MOVED 1 other:1")
-		want(t, "the result", exchange.outcome(), "MOVED 1 other:1")
+		require.Equal(t, "the result", exchange.outcome(), "MOVED 1 other:1")
 	})
 }
 
@@ -75,7 +76,7 @@ func TestNoScriptSurvivesAHookThatClearsIt(t *testing.T) {
 		}
 		exchange := startExchange(t, connectWithHook(t, server.options(), clearError), "a")
 		server.reply("-" + errNoScript.Error())
-		want(t, "the result", exchange.outcome(), errNoScript.Error())
+		require.Equal(t, "the result", exchange.outcome(), errNoScript.Error())
 	})
 }
 
@@ -92,9 +93,9 @@ func TestReplyThatOnConnectHasLeftUnreadGoesToNoRequest(t *testing.T) {
 		defer conn.Close(false)
 		results := make([]wire.Result, 1)
 		err := conn.Do(t.Context(), [][]any{{"get", "a"}}, results)
-		want(t, "the value", results[0].Value, nil)
-		want(t, "the error is the time-out", errors.Is(err, os.ErrDeadlineExceeded), true)
+		require.Equal(t, "the value", results[0].Value, nil)
+		require.Equal(t, "the error is the time-out", errors.Is(err, os.ErrDeadlineExceeded), true)
 		time.Sleep(time.Second)
-		want(t, "commands", server.newCommands(), "client setname orders")
+		require.Equal(t, "commands", server.newCommands(), "client setname orders")
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const (
@@ -124,7 +125,7 @@ func leaveLateDial(t *testing.T, servers *tlsServers, d *dialer) {
 	servers.handshakeTimes["frozen"] = frozenHandshake
 	servers.leadTo("frozen")
 	_, err := d.dialForRequest("tcp", "master")
-	want(t, "dial to the frozen server", err, context.DeadlineExceeded)
+	require.Equal(t, "dial to the frozen server", err, context.DeadlineExceeded)
 }
 
 func TestSlowSuccessorGetsOneHandshake(t *testing.T) {
@@ -134,8 +135,8 @@ func TestSlowSuccessorGetsOneHandshake(t *testing.T) {
 		leaveLateDial(t, &servers, d)
 		servers.leadTo("next")
 		_, took := dialUntilConnected(t, d)
-		want(t, "time", took, slowHandshake)
-		want(t, "handshakes", servers.handshakesWith("next"), 1)
+		require.Equal(t, "time", took, slowHandshake)
+		require.Equal(t, "handshakes", servers.handshakesWith("next"), 1)
 	})
 }
 
@@ -144,8 +145,8 @@ func TestSlowServerGetsOneHandshakeAtEachOfItsAddresses(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"a": slowHandshake, "b": slowHandshake}}
 		servers.leadTo("a", "b")
 		_, took := dialUntilConnected(t, servers.newDialer(t, "master"))
-		want(t, "time", took, slowHandshake)
-		want(t, "handshakes", servers.handshakesWith("a")+servers.handshakesWith("b"), 2)
+		require.Equal(t, "time", took, slowHandshake)
+		require.Equal(t, "handshakes", servers.handshakesWith("a")+servers.handshakesWith("b"), 2)
 	})
 }
 
@@ -156,7 +157,7 @@ func TestLateDialDoesNotHideTheErrorOfASuccessor(t *testing.T) {
 		leaveLateDial(t, &servers, d)
 		servers.leadTo("next")
 		_, err := d.dialForRequest("tcp", "master")
-		want[error](t, "error", err, syscall.ECONNREFUSED)
+		require.Equal[error](t, "error", err, syscall.ECONNREFUSED)
 	})
 }
 
@@ -168,7 +169,7 @@ func TestDialerThatIgnoresItsContextBlocksOnlyForTheDialTimeout(t *testing.T) {
 		leaveLateDial(t, &servers, d)
 		servers.leadTo("next")
 		_, took := dialUntilConnected(t, d)
-		want(t, "time since the first dial", d.maxWait+took, tlsDialTimeout+handshakeTime)
+		require.Equal(t, "time since the first dial", d.maxWait+took, tlsDialTimeout+handshakeTime)
 	})
 }
 
@@ -182,7 +183,7 @@ func TestRepeatedHandshakeReplacesALateDialToTheSameAddress(t *testing.T) {
 		d.mayRepeatHandshake.Store(true)
 		for _, dial := range []string{"the repeated dial", "the next dial"} {
 			_, took := dialUntilConnected(t, d)
-			want(t, "time of "+dial, took, time.Millisecond)
+			require.Equal(t, "time of "+dial, took, time.Millisecond)
 		}
 	})
 }
@@ -193,16 +194,16 @@ func TestHedgeUsesTheConnectionToAnotherServer(t *testing.T) {
 		d := servers.newDialer(t, "master")
 		servers.leadTo("paused")
 		dialUntilConnected(t, d)
-		want(t, "hedge before the move", d.dialAnotherServer("tcp", "master"), false)
+		require.Equal(t, "hedge before the move", d.dialAnotherServer("tcp", "master"), false)
 		servers.leadTo("next")
-		want(t, "first hedge", d.dialAnotherServer("tcp", "master"), true)
+		require.Equal(t, "first hedge", d.dialAnotherServer("tcp", "master"), true)
 		// The pool may have given that hedge an idle connection to the paused server.
-		want(t, "second hedge", d.dialAnotherServer("tcp", "master"), true)
+		require.Equal(t, "second hedge", d.dialAnotherServer("tcp", "master"), true)
 		server, _ := dialUntilConnected(t, d)
-		want(t, "server", server, "next")
-		want(t, "hedge after the move", d.dialAnotherServer("tcp", "master"), false)
-		want(t, "handshakes with the paused server", servers.handshakesWith("paused"), 1)
-		want(t, "handshakes with the next server", servers.handshakesWith("next"), 1)
+		require.Equal(t, "server", server, "next")
+		require.Equal(t, "hedge after the move", d.dialAnotherServer("tcp", "master"), false)
+		require.Equal(t, "handshakes with the paused server", servers.handshakesWith("paused"), 1)
+		require.Equal(t, "handshakes with the next server", servers.handshakesWith("next"), 1)
 	})
 }
 
@@ -211,7 +212,7 @@ func TestSlowMasterBehindSentinelGetsOneHandshake(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"slow": slowHandshake}}
 		servers.leadTo("slow")
 		dialUntilConnected(t, servers.newDialer(t, userclient.FailoverAddr))
-		want(t, "handshakes", servers.handshakesWith("slow"), 1)
+		require.Equal(t, "handshakes", servers.handshakesWith("slow"), 1)
 	})
 }
 
@@ -220,7 +221,7 @@ func TestSubscriptionBehindSentinelMakesOneHandshake(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"slow": slowHandshake}}
 		servers.leadTo("slow")
 		_, err := servers.newDialer(t, userclient.FailoverAddr).dial(t.Context(), "tcp", "master")
-		want(t, "dial", err, nil)
-		want(t, "handshakes", servers.handshakesWith("slow"), 1)
+		require.Equal(t, "dial", err, nil)
+		require.Equal(t, "handshakes", servers.handshakesWith("slow"), 1)
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const lenderDelay = 5 * time.Second
@@ -35,15 +36,15 @@ func TestOnlyOnePatientPipelineIsLeftBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := borrowSlowly(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseDial}))
 		patient := driver.Patient(t.Context())
-		want(t, "an ordinary pipeline", timeEcho(t.Context(), client, time.Second), lenderDelay)
-		want(t, "a patient pipeline", timeEcho(patient, client, time.Second), time.Second)
+		require.Equal(t, "an ordinary pipeline", timeEcho(t.Context(), client, time.Second), lenderDelay)
+		require.Equal(t, "a patient pipeline", timeEcho(patient, client, time.Second), time.Second)
 		client.DropIdle()
-		want(t, "another beside it", timeEcho(patient, client, time.Second), lenderDelay)
+		require.Equal(t, "another beside it", timeEcho(patient, client, time.Second), lenderDelay)
 
 		idleRunner := client.runner.Load()
 		client.DropIdle()
 		idleRunner.awaitEnd()
-		want(t, "one after a rest", timeEcho(patient, client, time.Second), time.Second)
+		require.Equal(t, "one after a rest", timeEcho(patient, client, time.Second), time.Second)
 		time.Sleep(2 * lenderDelay)
 	})
 }
@@ -59,17 +60,17 @@ func TestCloseWaitsOnlyForThePipelinesOfARing(t *testing.T) {
 		plain := borrowSlowly(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseDial}))
 		go timeEcho(driver.Patient(t.Context()), plain, time.Minute)
 		synctest.Wait()
-		want(t, "a Client", timeClose(plain), 0)
+		require.Equal(t, "a Client", timeClose(plain), 0)
 
 		ring := borrowSlowly(t, redis.NewRing(&redis.RingOptions{}))
 		go timeEcho(driver.Patient(t.Context()), ring, time.Minute)
 		synctest.Wait()
-		want(t, "a Ring with a request", timeClose(ring), lenderDelay)
+		require.Equal(t, "a Ring with a request", timeClose(ring), lenderDelay)
 
 		ring = borrowSlowly(t, redis.NewRing(&redis.RingOptions{}))
 		ring.backgroundConnect.start()
 		synctest.Wait()
-		want(t, "a Ring that connects in the background", timeClose(ring), lenderDelay)
+		require.Equal(t, "a Ring that connects in the background", timeClose(ring), lenderDelay)
 	})
 }
 
@@ -93,7 +94,7 @@ func TestLenderConnectsInTheBackgroundOnlyAfterATimeOut(t *testing.T) {
 			}))
 			timeEcho(t.Context(), adapt(t, unexportedWrapper{lender}, time.Second), time.Second)
 			time.Sleep(time.Minute)
-			want(t, "pipelines after "+name, pipelines.Load(), c.wantPipelines)
+			require.Equal(t, "pipelines after "+name, pipelines.Load(), c.wantPipelines)
 		})
 	}
 }
@@ -104,7 +105,7 @@ func TestRunnerKeepsNothingOfEarlierPipelines(t *testing.T) {
 		client := borrowSlowly(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseDial}))
 		timeEcho(driver.Patient(t.Context()), client, time.Minute)
 		r := client.runner.Load()
-		want(t, "elements", len(r.commands)+len(r.results)+len(r.buffer), 0)
-		want(t, "the last command", r.buffer[:1][0], nil)
+		require.Equal(t, "elements", len(r.commands)+len(r.results)+len(r.buffer), 0)
+		require.Equal(t, "the last command", r.buffer[:1][0], nil)
 	})
 }

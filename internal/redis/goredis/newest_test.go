@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9/auth"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 var _ cancellableStream = auth.ContextStreamingCredentialsProvider(nil)
@@ -49,6 +50,6 @@ func TestHooksRecogniseTheErrorsOfAStream(t *testing.T) {
 		"OOM full":            redis.IsOOMError,
 		"MOVED 1 127.0.0.1:2": isMoved,
 	} {
-		want(t, text, matches(serverError(text)), true)
+		require.Equal(t, text, matches(serverError(text)), true)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // slowEchoHook answers each command with its first argument after a delay. Like go-redis by default, it ignores the
@@ -46,16 +47,16 @@ func TestRunnerLeavesAPipelineBehindAtTheDeadline(t *testing.T) {
 		results := make([]wire.Result, 1)
 
 		began := time.Now()
-		want(t, "first reservation", runner.reserve(), true)
-		want(t, "error", runner.run(within(time.Second), commands, results), context.DeadlineExceeded)
-		want(t, "time", time.Since(began), time.Second)
+		require.Equal(t, "first reservation", runner.reserve(), true)
+		require.Equal(t, "error", runner.run(within(time.Second), commands, results), context.DeadlineExceeded)
+		require.Equal(t, "time", time.Since(began), time.Second)
 		clear(commands[0])
-		want(t, "reservation beside the pipeline", runner.reserve(), false)
+		require.Equal(t, "reservation beside the pipeline", runner.reserve(), false)
 
 		time.Sleep(delay)
-		want(t, "result after the deadline", results[0].Value, nil)
-		want(t, "reservation after the pipeline", runner.reserve(), true)
-		want(t, "error", runner.run(within(2*delay), [][]any{{"echo", "second"}}, results), nil)
-		want(t, "result", results[0].Value, "second")
+		require.Equal(t, "result after the deadline", results[0].Value, nil)
+		require.Equal(t, "reservation after the pipeline", runner.reserve(), true)
+		require.Equal(t, "error", runner.run(within(2*delay), [][]any{{"echo", "second"}}, results), nil)
+		require.Equal(t, "result", results[0].Value, "second")
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func (p *provider) subscriptions() int {
@@ -34,9 +35,9 @@ func TestStreamOfCredentialsHasOneSubscriptionAndNoneAtRest(t *testing.T) {
 		for range 2 {
 			connectStream(t, client).Close(false)
 			connectStream(t, client).Close(false)
-			want(t, "subscriptions in use", p.subscriptions(), 1)
+			require.Equal(t, "subscriptions in use", p.subscriptions(), 1)
 			client.DropIdle()
-			want(t, "subscriptions at rest", p.subscriptions(), 0)
+			require.Equal(t, "subscriptions at rest", p.subscriptions(), 0)
 		}
 	})
 }
@@ -59,12 +60,12 @@ func TestConnectionLogsInOnceForEachChangeOfCredentials(t *testing.T) {
 			client.credentials.setUserAndPassword(change.user, change.password)
 			exchange := startExchange(t, conn, "a")
 			if change.wantLogin != "" {
-				want(t, "login", server.newCommands(), change.wantLogin)
+				require.Equal(t, "login", server.newCommands(), change.wantLogin)
 				server.reply("+OK")
 			}
-			want(t, "written", server.newCommands(), "get a")
+			require.Equal(t, "written", server.newCommands(), "get a")
 			server.reply(":1")
-			want(t, "result", exchange.outcome(), "1")
+			require.Equal(t, "result", exchange.outcome(), "1")
 		}
 	})
 }
@@ -85,15 +86,15 @@ func TestProviderIsAskedOnceAMinuteEvenIfItFails(t *testing.T) {
 			synctest.Wait()
 			return calls.Load()
 		}
-		want(t, "calls before a connection needs one", callsAfter(time.Hour), 0)
+		require.Equal(t, "calls before a connection needs one", callsAfter(time.Hour), 0)
 		_, _, _ = c.fetch(t.Context())
-		want(t, "calls within a minute", callsAfter(59*time.Second), 1)
-		want(t, "calls after a minute", callsAfter(2*time.Second), 2)
-		want(t, "calls soon after the failure", callsAfter(59*time.Second), 2)
+		require.Equal(t, "calls within a minute", callsAfter(59*time.Second), 1)
+		require.Equal(t, "calls after a minute", callsAfter(2*time.Second), 2)
+		require.Equal(t, "calls soon after the failure", callsAfter(59*time.Second), 2)
 		_, password := c.current()
-		want(t, "the password of open connections", password, "one")
+		require.Equal(t, "the password of open connections", password, "one")
 		_, _, err := c.fetch(t.Context())
-		want(t, "a new connection", fmt.Sprint(err), "the client's credentials provider failed: no token")
+		require.Equal(t, "a new connection", fmt.Sprint(err), "the client's credentials provider failed: no token")
 	})
 }
 
@@ -114,8 +115,8 @@ func TestOnlyTheFirstConnectionWaitsLongForTheProvider(t *testing.T) {
 					ctx = driver.WithPassiveDeadline(ctx, began.Add(deadline))
 				}
 				_, _, err := c.fetch(ctx)
-				want(t, "error", err, errProviderPending)
-				want(t, "the wait", time.Since(began), wantWait)
+				require.Equal(t, "error", err, errProviderPending)
+				require.Equal(t, "the wait", time.Since(began), wantWait)
 			}
 		})
 	}
@@ -135,8 +136,8 @@ func TestExcusedRefusalLeavesNoReplyInTheResults(t *testing.T) {
 			client.credentials.setUserAndPassword("", "")
 			exchange := startExchange(t, connectStream(t, client), "a")
 			server.reply("-" + reply)
-			want(t, reply+" is among the results", strings.Contains(exchange.outcome(), reply), !isExcused)
-			want(t, reply+" is the error", nodeerror.ServerReplied(exchange.err), !isExcused)
+			require.Equal(t, reply+" is among the results", strings.Contains(exchange.outcome(), reply), !isExcused)
+			require.Equal(t, reply+" is the error", nodeerror.ServerReplied(exchange.err), !isExcused)
 		})
 	}
 }
@@ -160,8 +161,8 @@ func TestSubscriptionToCredentialsIsRepeatedOnlyAfterAFailure(t *testing.T) {
 		c := newCredentials(t.Context(), &redis.Options{StreamingCredentialsProvider: stream}, time.Second)
 		for _, wantErr := range []string{"the client's credentials provider failed: no token", "<nil>", "<nil>"} {
 			_, _, err := c.fetch(t.Context())
-			want(t, "error", fmt.Sprint(err), wantErr)
+			require.Equal(t, "error", fmt.Sprint(err), wantErr)
 		}
-		want(t, "subscriptions", stream.calls.Load(), 2)
+		require.Equal(t, "subscriptions", stream.calls.Load(), 2)
 	})
 }

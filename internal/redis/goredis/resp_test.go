@@ -17,6 +17,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // cannedConn gives its reader the replies, and records what is written.
@@ -55,8 +56,8 @@ func TestCommandsAreEncodedAsByGoRedis(t *testing.T) {
 	} {
 		cmd := redis.NewCmd(t.Context(), words...)
 		encoded, ok := appendCommands([]byte("before"), []redis.Cmder{cmd, cmd})
-		want(t, "ok", ok, true)
-		want(t, "encoding", string(encoded), "before"+strings.Repeat(runInGoRedis(cmd, "+OK\r\n"), 2))
+		require.Equal(t, "ok", ok, true)
+		require.Equal(t, "encoding", string(encoded), "before"+strings.Repeat(runInGoRedis(cmd, "+OK\r\n"), 2))
 	}
 }
 
@@ -143,16 +144,16 @@ func FuzzReadValue(f *testing.F) {
 		if _, isList := value.([]any); isList && errors.As(theirs.Err(), new(redis.Error)) {
 			return // go-redis 9.17 stops reading a list at an error such as OOM. The scripts list only the errors of a GET.
 		}
-		want(t, "error", describe(ours.Err()), describe(theirs.Err()))
-		want(t, "value", describe(ours.Val()), describe(theirs.Val()))
+		require.Equal(t, "error", describe(ours.Err()), describe(theirs.Err()))
+		require.Equal(t, "value", describe(ours.Val()), describe(theirs.Val()))
 	})
 }
 
 // The program's OnConnect function may switch to RESP3.
 func TestMapIsReadAsAList(t *testing.T) {
 	value, err := readValue(bufio.NewReader(strings.NewReader("%2\r\n+a\r\n:1\r\n+b\r\n_\r\n")), 0)
-	want(t, "error", err, nil)
-	want(t, "value", describe(value), describe([]any{"a", int64(1), "b", nil}))
+	require.Equal(t, "error", err, nil)
+	require.Equal(t, "value", describe(value), describe([]any{"a", int64(1), "b", nil}))
 }
 
 func TestBufferOfLargeCommandsDoublesWhenItGrows(t *testing.T) {
@@ -178,9 +179,9 @@ func TestReplyThatBreaksOffReportsTheErrorOfTheSocket(t *testing.T) {
 	} {
 		for length := range len(reply) {
 			_, err := readValue(bufio.NewReader(strings.NewReader(reply[:length])), 0)
-			want(t, fmt.Sprintf("%q", reply[:length]), err, io.EOF)
+			require.Equal(t, fmt.Sprintf("%q", reply[:length]), err, io.EOF)
 		}
 		_, err := readValue(bufio.NewReader(strings.NewReader(reply)), 0)
-		want(t, fmt.Sprintf("%q", reply), err, nil)
+		require.Equal(t, fmt.Sprintf("%q", reply), err, nil)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
@@ -25,9 +26,9 @@ func TestLenderClosed(t *testing.T) {
 		"ring":     redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": addr}, Dialer: refuse}),
 	} {
 		client := adapt(t, struct{ redis.UniversalClient }{lender}, time.Second).(driver.Borrower)
-		want(t, name+" is closed before Close", client.LenderClosed(), false)
+		require.Equal(t, name+" is closed before Close", client.LenderClosed(), false)
 		_ = lender.Close()
-		want(t, name+" is closed after Close", client.LenderClosed(), true)
+		require.Equal(t, name+" is closed after Close", client.LenderClosed(), true)
 	}
 }
 
@@ -62,14 +63,14 @@ func TestDropIdleEmptiesThePool(t *testing.T) {
 			conns := []driver.Conn{client.Connect(), client.Connect()}
 			for _, conn := range conns {
 				_, err := send(t, conn, "ping")
-				want(t, "ping", err, nil)
+				require.Equal(t, "ping", err, nil)
 			}
 			for _, conn := range conns {
 				conn.Close(true)
 			}
-			want(t, "connections before", sockets.Load(), 2)
+			require.Equal(t, "connections before", sockets.Load(), 2)
 			client.DropIdle()
-			want(t, "connections after", sockets.Load(), 0)
+			require.Equal(t, "connections after", sockets.Load(), 0)
 		}
 	})
 }
@@ -90,10 +91,10 @@ func TestFailedConnectionsShareTheirClient(t *testing.T) {
 		}
 		connectAndDiscard()
 		connectAndDiscard()
-		want(t, "open sockets", sockets.Load(), 0)
+		require.Equal(t, "open sockets", sockets.Load(), 0)
 		server.Kill()
 		connectAndDiscard()
 		connectAndDiscard()
-		want(t, "clients", len(clients), 1)
+		require.Equal(t, "clients", len(clients), 1)
 	})
 }

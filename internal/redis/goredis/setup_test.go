@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
@@ -28,10 +29,10 @@ func TestRefusedSetupFailsEachCommand(t *testing.T) {
 			"borrowed":  adapt(t, unexportedWrapper{redis.NewClient(options)}, time.Second).Connect(),
 		} {
 			result, err := send(t, conn, "ping")
-			want(t, name+": the batch and the command fail", err != nil && result.Err != nil, true)
+			require.Equal(t, name+": the batch and the command fail", err != nil && result.Err != nil, true)
 			conn.Close(false)
 		}
-		want(t, "the program's hook has seen", hook.seen[0], "ping failed=true")
+		require.Equal(t, "the program's hook has seen", hook.seen[0], "ping failed=true")
 	})
 }
 
@@ -44,7 +45,7 @@ func TestOwnHooksSeeTheSetupOfAConnectionOnce(t *testing.T) {
 		conn := client.Connect()
 		defer conn.Close(false)
 		_, err := send(t, conn, "ping")
-		want(t, "ping", err, nil)
-		want(t, "the hook has seen", strings.Join(hook.seen, ", "), "hello, ping failed=false, pipeline failed=false")
+		require.Equal(t, "ping", err, nil)
+		require.Equal(t, "the hook has seen", strings.Join(hook.seen, ", "), "hello, ping failed=false, pipeline failed=false")
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // newClusterOfOneMaster returns a client that learns of its master "127.0.0.1:1" from a function, unless that fails.
@@ -32,12 +33,12 @@ func TestShardOfAKeyIsUnknownUntilTheClusterHasAnswered(t *testing.T) {
 			return nil
 		})
 		shards := adapt(t, cluster, time.Second).(driver.Sharded).NewShardMap()
-		want(t, "at first", shards.AddrOf("key"), "")
+		require.Equal(t, "at first", shards.AddrOf("key"), "")
 		time.Sleep(2 * time.Second)
 		began := time.Now()
 		// An older go-redis leaves out a loopback host that comes from ClusterSlots.
-		want(t, "later", strings.TrimPrefix(shards.AddrOf("key"), "127.0.0.1"), ":1")
-		want(t, "the wait", time.Since(began), 0)
+		require.Equal(t, "later", strings.TrimPrefix(shards.AddrOf("key"), "127.0.0.1"), ":1")
+		require.Equal(t, "the wait", time.Since(began), 0)
 	})
 }
 
@@ -55,15 +56,15 @@ func TestLoadTriesFurtherKeysOnlyIfThatMayHelp(t *testing.T) {
 			})
 			shards := adapt(t, cluster, time.Second).(driver.Sharded).NewShardMap()
 			shards.Load(t.Context())
-			want(t, "more tries after "+failure.Error(), tries.Load() > 1, wantMoreTries)
-			want(t, "shard", shards.AddrOf("key"), "")
+			require.Equal(t, "more tries after "+failure.Error(), tries.Load() > 1, wantMoreTries)
+			require.Equal(t, "shard", shards.AddrOf("key"), "")
 		})
 	}
 }
 
 func TestRingWithoutShardsHasNoneForAKey(t *testing.T) {
 	shards := adapt(t, redis.NewRing(&redis.RingOptions{}), time.Second).(driver.Sharded).NewShardMap()
-	want(t, "shard", shards.AddrOf("key"), "")
+	require.Equal(t, "shard", shards.AddrOf("key"), "")
 }
 
 // A master that is frozen or cut off sends no MOVED.
@@ -79,9 +80,9 @@ func TestOnlyAPipelineWithoutAReplyLooksForAFailover(t *testing.T) {
 			shard := adapt(t, cluster, time.Second).(driver.Sharded).NewShardMap().NewClient()
 			defer shard.Close()
 			_, err := send(t, shard.Connect(), "get", "a")
-			want(t, "error", err, outcome)
+			require.Equal(t, "error", err, outcome)
 			time.Sleep(time.Second)
-			want(t, "reads of the hash slots", reads.Load(), wantReads)
+			require.Equal(t, "reads of the hash slots", reads.Load(), wantReads)
 		})
 	}
 }
@@ -109,7 +110,7 @@ func TestShardIsChosenByTheKeyAfterTheHooks(t *testing.T) {
 		hooked := client.NewShardMap()
 		hooked.Load(t.Context())
 		for key := range strings.SplitSeq("abcdefghijklmnop", "") {
-			want(t, key, hooked.AddrOf(key), plain.AddrOf("prod:"+key+":v2"))
+			require.Equal(t, key, hooked.AddrOf(key), plain.AddrOf("prod:"+key+":v2"))
 		}
 		client.Close()
 		_ = program.Close()

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/goredis/neweroptions"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestOnlyASlowDialBehindSentinelStartsAnother(t *testing.T) {
@@ -133,11 +134,11 @@ func TestHedgeGivesUpOrKeepsItsDial(t *testing.T) {
 				options := script.options("127.0.0.1:1")
 				options.TLSConfig = new(tls.Config)
 				client := adapt(t, redis.NewClient(options), requestWait/2).(*ownConnectionsClient)
-				want(t, "before any server is known", client.DialAnotherServer(), false)
+				require.Equal(t, "before any server is known", client.DialAnotherServer(), false)
 				script.describeDial(client.dialer.dialForRequest("tcp", "127.0.0.1:1"))
-				want(t, "at once", client.DialAnotherServer(), c.wantAtOnce)
+				require.Equal(t, "at once", client.DialAnotherServer(), c.wantAtOnce)
 				time.Sleep(3*time.Second - time.Since(script.began))
-				want(t, "later", client.DialAnotherServer(), c.wantLater)
+				require.Equal(t, "later", client.DialAnotherServer(), c.wantLater)
 				script.wantOutcomes(t, c.wantDials)
 			})
 		})
@@ -158,7 +159,7 @@ func TestOneRepeatedHandshakeOutlastsItsRequest(t *testing.T) {
 		request()
 		request()
 		time.Sleep(2 * time.Second)
-		want(t, "the last request", request(), "dial 2 at 5s")
+		require.Equal(t, "the last request", request(), "dial 2 at 5s")
 		script.wantOutcomes(t, "fails at 4s, connects at 4s, fails at 2s")
 	})
 }
@@ -174,7 +175,7 @@ func TestHedgeNeitherTakesAFailureForAConnectionNorRepeatsAHandshake(t *testing.
 		d := newDialer(t.Context(), options, requestWait/2)
 		script.describeDial(d.dialForRequest("tcp", "127.0.0.1:1"))
 		for range 4 {
-			want(t, "a connection waits", d.dialAnotherServer("tcp", "127.0.0.1:1"), false)
+			require.Equal(t, "a connection waits", d.dialAnotherServer("tcp", "127.0.0.1:1"), false)
 		}
 		script.wantOutcomes(t, "connects at 0s, fails at 0s, fails at 4s, fails at 1s, fails at 1s")
 	})

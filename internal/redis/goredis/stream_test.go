@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestStreamGivesEachPipelineItsOwnResults(t *testing.T) {
@@ -21,12 +22,12 @@ func TestStreamGivesEachPipelineItsOwnResults(t *testing.T) {
 		first := startExchange(t, conn, "a", "b")
 		second := startExchange(t, conn, "c")
 		third := startExchange(t, conn, "d")
-		want(t, "written", server.newCommands(), "get a, get b, get c, get d")
-		want(t, "write reports", third.writeReports.Load(), 1)
+		require.Equal(t, "written", server.newCommands(), "get a, get b, get c, get d")
+		require.Equal(t, "write reports", third.writeReports.Load(), 1)
 		server.reply(":1", "-OOM full", "$-1", "+4")
-		want(t, "first", first.outcome(), "1, OOM full")
-		want(t, "second", second.outcome(), "redis: nil")
-		want(t, "third", third.outcome(), "4")
+		require.Equal(t, "first", first.outcome(), "1, OOM full")
+		require.Equal(t, "second", second.outcome(), "redis: nil")
+		require.Equal(t, "third", third.outcome(), "4")
 	})
 }
 
@@ -51,14 +52,14 @@ func TestFailureOfTheStreamEndsLaterPipelines(t *testing.T) {
 				failedAt := time.Now()
 				<-first.returned
 				<-second.returned
-				want(t, "the wait", time.Since(failedAt), 0)
-				want(t, "the result that has come", first.results[0].Value, any(int64(1)))
-				want(t, "the first fails", errors.Is(first.results[1].Err, test.wantErr), true)
-				want(t, "the second fails", errors.Is(second.results[0].Err, test.wantErr), true)
+				require.Equal(t, "the wait", time.Since(failedAt), 0)
+				require.Equal(t, "the result that has come", first.results[0].Value, any(int64(1)))
+				require.Equal(t, "the first fails", errors.Is(first.results[1].Err, test.wantErr), true)
+				require.Equal(t, "the second fails", errors.Is(second.results[0].Err, test.wantErr), true)
 
 				<-startExchange(t, conn, "d").returned
-				want(t, "written", server.newCommands(), "get a, get b, get c")
-				want(t, "dials", server.dials.Load(), 1)
+				require.Equal(t, "written", server.newCommands(), "get a, get b, get c")
+				require.Equal(t, "dials", server.dials.Load(), 1)
 			})
 		})
 	}
@@ -75,8 +76,8 @@ func TestFailedReadEndsABlockedWrite(t *testing.T) {
 		blocked := startExchange(t, conn, "b")
 		<-blocked.returned
 		<-server.received
-		want(t, "the wait", time.Since(began), exchangeTimeout/2)
-		want(t, "write reports", blocked.writeReports.Load(), 0)
+		require.Equal(t, "the wait", time.Since(began), exchangeTimeout/2)
+		require.Equal(t, "write reports", blocked.writeReports.Load(), 0)
 	})
 }
 
@@ -98,7 +99,7 @@ func TestWaitForEarlierPipelinesPostponesTheDeadline(t *testing.T) {
 				time.Sleep(exchangeTimeout / 2)
 				server.reply(":1")
 				<-second.returned
-				want(t, "the wait", time.Since(began), exchangeTimeout/2+exchangeTimeout)
+				require.Equal(t, "the wait", time.Since(began), exchangeTimeout/2+exchangeTimeout)
 			})
 		})
 	}
@@ -128,9 +129,9 @@ func TestOnlyACleanSocketIsReused(t *testing.T) {
 
 				exchange = startExchange(t, connectStream(t, client), "b")
 				server.reply(":3")
-				want(t, "the result on the next connection", exchange.outcome(), "3")
-				want(t, "dials", server.dials.Load(), test.wantDials)
-				want(t, "open sockets", server.openSockets.Load(), 1)
+				require.Equal(t, "the result on the next connection", exchange.outcome(), "3")
+				require.Equal(t, "dials", server.dials.Load(), test.wantDials)
+				require.Equal(t, "open sockets", server.openSockets.Load(), 1)
 			})
 		})
 	}
@@ -146,17 +147,17 @@ func TestNewCredentialsWaitForThePipelinesInFlight(t *testing.T) {
 		first := startExchange(t, conn, "a")
 		client.(*ownConnectionsClient).credentials.setUserAndPassword("user", "new")
 		second := startExchange(t, conn, "b")
-		want(t, "written at first", server.newCommands(), "get a")
+		require.Equal(t, "written at first", server.newCommands(), "get a")
 
 		time.Sleep(exchangeTimeout * 3 / 4)
 		server.reply(":1")
-		want(t, "written after the reply", server.newCommands(), "auth user new")
+		require.Equal(t, "written after the reply", server.newCommands(), "auth user new")
 		time.Sleep(exchangeTimeout * 3 / 4)
 		server.reply("+OK")
-		want(t, "written after the login", server.newCommands(), "get b")
+		require.Equal(t, "written after the login", server.newCommands(), "get b")
 		server.reply(":2")
-		want(t, "first", first.outcome(), "1")
-		want(t, "second", second.outcome(), "2")
+		require.Equal(t, "first", first.outcome(), "1")
+		require.Equal(t, "second", second.outcome(), "2")
 	})
 }
 
@@ -169,22 +170,22 @@ func TestPoolLimitsItsConnections(t *testing.T) {
 			conns = append(conns, connectStream(t, client))
 		}
 		_, err := send(t, client.Connect(), "ping")
-		want(t, "one connection too many", err, context.DeadlineExceeded)
+		require.Equal(t, "one connection too many", err, context.DeadlineExceeded)
 
 		for _, conn := range conns {
 			conn.Close(true)
 		}
 		synctest.Wait()
-		want(t, "idle sockets", server.openSockets.Load(), maxIdleClients)
+		require.Equal(t, "idle sockets", server.openSockets.Load(), maxIdleClients)
 
 		inFlight := startExchange(t, connectStream(t, client), "a")
 		client.Close()
 		synctest.Wait()
-		want(t, "sockets after Close", server.openSockets.Load(), 0)
+		require.Equal(t, "sockets after Close", server.openSockets.Load(), 0)
 		<-inFlight.returned
-		want(t, "the pipeline in flight has a reply", nodeerror.ServerReplied(inFlight.err), false)
+		require.Equal(t, "the pipeline in flight has a reply", nodeerror.ServerReplied(inFlight.err), false)
 		_, err = send(t, client.Connect(), "ping")
-		want(t, "after Close", err, nodeerror.ErrClientClosed)
+		require.Equal(t, "after Close", err, nodeerror.ErrClientClosed)
 	})
 }
 
@@ -200,15 +201,15 @@ func TestFailedWriteEndsTheStreamAndDiscardsIdleSockets(t *testing.T) {
 		server.reply(":1")
 		blocked := startExchange(t, conn, "b")
 		<-blocked.returned
-		want(t, "the write times out", errors.Is(blocked.err, os.ErrDeadlineExceeded), true)
+		require.Equal(t, "the write times out", errors.Is(blocked.err, os.ErrDeadlineExceeded), true)
 		connectStream(t, client)
-		want(t, "dials", server.dials.Load(), 3)
+		require.Equal(t, "dials", server.dials.Load(), 3)
 
 		<-server.received
 		later := startExchange(t, conn, "c")
 		<-later.returned
-		want(t, "the error of a later pipeline", later.err, blocked.err)
-		want(t, "its write reports", later.writeReports.Load(), 0)
+		require.Equal(t, "the error of a later pipeline", later.err, blocked.err)
+		require.Equal(t, "its write reports", later.writeReports.Load(), 0)
 	})
 }
 
@@ -221,6 +222,6 @@ func TestFailedReadDiscardsIdleSocketsAtOnce(t *testing.T) {
 		connectStream(t, client).Close(true)
 		<-startExchange(t, conn, "a").returned
 		connectStream(t, client)
-		want(t, "dials", server.dials.Load(), 3)
+		require.Equal(t, "dials", server.dials.Load(), 3)
 	})
 }

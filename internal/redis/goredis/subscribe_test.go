@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const maxSilence = time.Minute
@@ -41,17 +42,17 @@ func TestSubscriptionSendsHeartbeatsUntilOneIsUnanswered(t *testing.T) {
 		server := newScriptedServer()
 		l := startListener(t, adapt(t, redis.NewClient(server.options()), time.Second))
 		for range 3 {
-			want(t, "written", server.newCommands(), "subscribe news")
+			require.Equal(t, "written", server.newCommands(), "subscribe news")
 			server.reply("*3", "+subscribe", "+news", ":1")
 			server.reply("*3", "+message", "+news", "+hello")
 			time.Sleep(maxSilence)
 		}
 		began := time.Now()
-		want(t, "it times out", errors.Is(<-l.returned, os.ErrDeadlineExceeded), true)
-		want(t, "the wait for the heartbeat", time.Since(began), maxSilence)
-		want(t, "events", strings.Join(l.events, " "), "subscribed hello hello hello")
-		want(t, "written", server.newCommands(), "subscribe news")
-		want(t, "open sockets", server.openSockets.Load(), 0)
+		require.Equal(t, "it times out", errors.Is(<-l.returned, os.ErrDeadlineExceeded), true)
+		require.Equal(t, "the wait for the heartbeat", time.Since(began), maxSilence)
+		require.Equal(t, "events", strings.Join(l.events, " "), "subscribed hello hello hello")
+		require.Equal(t, "written", server.newCommands(), "subscribe news")
+		require.Equal(t, "open sockets", server.openSockets.Load(), 0)
 	})
 }
 
@@ -69,10 +70,10 @@ func TestSubscriptionEndsAtOnceAndLeavesNoSocket(t *testing.T) {
 				server.reply("*3", "+subscribe", "+news", ":1")
 				began := time.Now()
 				end(server, l)
-				want(t, "it fails", <-l.returned != nil, true)
-				want(t, "the wait", time.Since(began), 0)
+				require.Equal(t, "it fails", <-l.returned != nil, true)
+				require.Equal(t, "the wait", time.Since(began), 0)
 				synctest.Wait()
-				want(t, "open sockets", server.openSockets.Load(), 0)
+				require.Equal(t, "open sockets", server.openSockets.Load(), 0)
 			})
 		})
 	}
@@ -87,9 +88,9 @@ func TestHashSlotSubscribesWithoutShardsOnlyIfTheServerLacksThem(t *testing.T) {
 			client := NewInSlot(program, &driver.HashSlot{Number: 7}, time.Second)
 			defer client.Close()
 			l := startListener(t, client)
-			want(t, "written at first", server.newCommands(), "ssubscribe news")
+			require.Equal(t, "written at first", server.newCommands(), "ssubscribe news")
 			server.reply(refusal)
-			want(t, "written after "+refusal, server.newCommands(), wantNext)
+			require.Equal(t, "written after "+refusal, server.newCommands(), wantNext)
 			l.cancel()
 			<-l.returned
 		})
@@ -120,6 +121,6 @@ func TestResetEndsTheSubscription(t *testing.T) {
 		l := startListener(t, adapt(t, redis.NewClient(options), time.Second))
 		server.reply("*3", "+subscribe", "+news", ":1")
 		_ = (*server.newest.Load()).Close()
-		want(t, "it fails with the reset", errors.Is(<-l.returned, syscall.ECONNRESET), true)
+		require.Equal(t, "it fails with the reset", errors.Is(<-l.returned, syscall.ECONNRESET), true)
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/test/nodns"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestFailedSetupLeavesNoSocket(t *testing.T) {
@@ -30,7 +31,7 @@ func TestFailedSetupLeavesNoSocket(t *testing.T) {
 		defer conn.Close(true)
 		for range 2 {
 			_, err := send(t, conn, "ping")
-			want(t, "the request fails", err != nil, true)
+			require.Equal(t, "the request fails", err != nil, true)
 		}
 	}
 	uses := map[string]func(*testing.T, *ownConnectionsClient){
@@ -50,8 +51,8 @@ func TestFailedSetupLeavesNoSocket(t *testing.T) {
 					configure(options)
 					use(t, adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient))
 					synctest.Wait()
-					want(t, "has dialled", server.dials.Load() > 0, true)
-					want(t, "open sockets", server.openSockets.Load(), 0)
+					require.Equal(t, "has dialled", server.dials.Load() > 0, true)
+					require.Equal(t, "open sockets", server.openSockets.Load(), 0)
 				})
 			})
 		}
@@ -63,5 +64,5 @@ func TestAdapterSendsNoDNSQuery(t *testing.T) {
 	options.Addr = "redis.invalid:1"
 	application := redis.NewClient(options)
 	queries := nodns.CountQueries(func() { connectStream(t, adapt(t, application, time.Minute)) })
-	want(t, "DNS queries", queries, 0)
+	require.Equal(t, "DNS queries", queries, 0)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // refusal is an error as a server sends it.
@@ -154,10 +155,10 @@ func TestINFOInScriptsIsProbedOnlyForAGuard(t *testing.T) {
 	server := masterWith(fakeServer{"commands with INFO": says([]any{"INFO"})})
 	for _, rules := range []protocol.Rules{{}, {Guard: true}, {Witness: true}} {
 		d, err := Describe(t.Context(), server, &rules)
-		want(t, "error", err, nil)
-		want(t, fmt.Sprintf("%+v needs a witness", rules), d.NeedsWitness, rules.Guard || rules.Witness)
-		want(t, "it is a master", d.IsMaster, true)
-		want(t, "a witness serves", d.CheckDataIdentity(true), nil)
+		require.Equal(t, "error", err, nil)
+		require.Equal(t, fmt.Sprintf("%+v needs a witness", rules), d.NeedsWitness, rules.Guard || rules.Witness)
+		require.Equal(t, "it is a master", d.IsMaster, true)
+		require.Equal(t, "a witness serves", d.CheckDataIdentity(true), nil)
 	}
 }
 
@@ -231,8 +232,8 @@ func TestWhatBestEffortLearnsOfAServer(t *testing.T) {
 		},
 	} {
 		d, err := DescribeForBestEffort(t.Context(), masterWith(c.changes), "")
-		want(t, name, err, nil)
-		want(t, name, facts{d.Placement, d.RunID, !d.IsMaster, d.InCluster, d.RefusesMessages}, c.want)
+		require.Equal(t, name, err, nil)
+		require.Equal(t, name, facts{d.Placement, d.RunID, !d.IsMaster, d.InCluster, d.RefusesMessages}, c.want)
 	}
 }
 
@@ -255,7 +256,7 @@ func TestOnlyAnAnswerShowsThatTheClusterNodeTimeoutIsHidden(t *testing.T) {
 	} {
 		timeout, err := ClusterNodeTimeout(t.Context(), fakeServer{"config get cluster-node-timeout": c.result}, driver.HashSlot{})
 		c.want.check(t, name, err)
-		want(t, name, timeout, c.timeout)
+		require.Equal(t, name, timeout, c.timeout)
 	}
 }
 
@@ -276,7 +277,7 @@ func TestFailoverLagNeedsBothSettings(t *testing.T) {
 		server := fakeServer{"config get min-replicas-to-write": c.replicas, "config get min-replicas-max-lag": c.maxLag}
 		lag, err := FailoverLag(t.Context(), server)
 		c.want.check(t, name, err)
-		want(t, name, lag, c.lag)
+		require.Equal(t, name, lag, c.lag)
 	}
 }
 
@@ -287,10 +288,10 @@ func TestAClusterViewSkipsBrokenLinesButNeedsATime(t *testing.T) {
 		"time":          says([]any{"100", "7"}),
 	}
 	view, err := ReadClusterView(t.Context(), server)
-	want(t, "error", err, nil)
-	want(t, "members", len(view.Members), 1)
-	want(t, "hash slots", view.Myself().slotCount(), 4)
-	want(t, "time", view.Now.UnixMicro(), 100_000_007)
+	require.Equal(t, "error", err, nil)
+	require.Equal(t, "members", len(view.Members), 1)
+	require.Equal(t, "hash slots", view.Myself().slotCount(), 4)
+	require.Equal(t, "time", view.Now.UnixMicro(), 100_000_007)
 
 	server["time"] = says("OK")
 	_, err = ReadClusterView(t.Context(), server)
@@ -303,14 +304,14 @@ func TestAClusterViewSkipsBrokenLinesButNeedsATime(t *testing.T) {
 func TestBestEffortSeesTheReplicationOfAServer(t *testing.T) {
 	t.Parallel()
 	d, err := DescribeForBestEffort(t.Context(), masterWith(nil), "")
-	want(t, "error", err, nil)
-	want(t, "ID", d.Replication().ID, "abc")
+	require.Equal(t, "error", err, nil)
+	require.Equal(t, "ID", d.Replication().ID, "abc")
 }
 
 func TestOnlyABacklogWithASizeUsesMemory(t *testing.T) {
 	t.Parallel()
 	for info, uses := range map[string]bool{"": false, "mem_replication_backlog:0": false, "mem_replication_backlog:9": true} {
-		want(t, info, UsesMemoryForReplication(info), uses)
+		require.Equal(t, info, UsesMemoryForReplication(info), uses)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // healthyNodes is a cluster whose master a has the hash slot 7, and the replica r. The ID of each server is its host.
@@ -187,9 +188,9 @@ func TestParseHostname(t *testing.T) {
 func TestAMasterConfirmsAnOwnerOnlyWithTheSlotAndAMajority(t *testing.T) {
 	const owner = "a a:1@2 master - 0 0 1 connected 0-9\n"
 	const failed = "b b:1@2 master,fail - 0 0 2 connected 10-19\n"
-	want(t, "its hash slot", ClusterView{Members: ParseClusterNodes(owner)}.confirmsOwner("a", 7), true)
-	want(t, "another hash slot", ClusterView{Members: ParseClusterNodes(owner)}.confirmsOwner("a", 10), false)
-	want(t, "half of the masters", ClusterView{Members: ParseClusterNodes(owner + failed)}.confirmsOwner("a", 7), false)
+	require.Equal(t, "its hash slot", ClusterView{Members: ParseClusterNodes(owner)}.confirmsOwner("a", 7), true)
+	require.Equal(t, "another hash slot", ClusterView{Members: ParseClusterNodes(owner)}.confirmsOwner("a", 10), false)
+	require.Equal(t, "half of the masters", ClusterView{Members: ParseClusterNodes(owner + failed)}.confirmsOwner("a", 7), false)
 }
 
 // The chance that 100 fair draws begin with the same master is negligible.
@@ -204,7 +205,7 @@ func TestSecondOpinionsAreSpreadOverTheHealthyMasters(t *testing.T) {
 		}
 		orders[order] = true
 	}
-	want(t, "orders", fmt.Sprint(orders), "map[bcd:true cbd:true]")
+	require.Equal(t, "orders", fmt.Sprint(orders), "map[bcd:true cbd:true]")
 }
 
 // A question that is left open would end the bubble with a panic.
@@ -213,12 +214,12 @@ func TestNoQuestionToAMemberOutlivesItsAnswer(t *testing.T) {
 		members := fakeMembers{"b:1": {}}
 		slot := driver.HashSlot{Number: 7, ClusterNodeTimeout: time.Second, Members: members}
 		_, err := RollCall{Slot: slot, View: viewOfA()}.Run(context.Background())
-		want(t, "the roll call fails", errors.Is(err, errOtherMember), true)
+		require.Equal(t, "the roll call fails", errors.Is(err, errOtherMember), true)
 
 		synctest.Wait() // The question to the silent master may still be reading the replies.
 		members["b:1"] = replyOf("b", healthyNodes)
 		for range 20 { // The silent master is asked first in about half of these.
-			want(t, "second opinion", viewOfA().ConfirmContact(context.Background(), slot, time.Second, time.Second), nil)
+			require.Equal(t, "second opinion", viewOfA().ConfirmContact(context.Background(), slot, time.Second, time.Second), nil)
 		}
 	})
 }

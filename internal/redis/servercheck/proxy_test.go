@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // pipeDialer has a script for each connection that it accepts: the replies to its commands, after which it is closed.
@@ -67,7 +68,7 @@ func TestAProxyIsBlamedOnlyIfINFOAloneClosesAConnection(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				want(t, "error", ExplainClosedConnection(ctx, &pipeDialer{scripts: c.scripts}, c.err), c.want)
+				require.Equal(t, "error", ExplainClosedConnection(ctx, &pipeDialer{scripts: c.scripts}, c.err), c.want)
 			})
 		})
 	}

@@ -1,6 +1,10 @@
 package servercheck
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
+)
 
 func TestEvictionPolicy(t *testing.T) {
 	t.Parallel()
@@ -11,13 +15,6 @@ func TestEvictionPolicy(t *testing.T) {
 		"maxmemory:9\r\nmaxmemory_policy:noeviction\r\n":   "",
 		"maxmemory:9\r\n": "",
 	} {
-		want(t, memory, EvictionPolicy(memory), policy)
-	}
-}
-
-func want[T comparable](t *testing.T, what string, got, wanted T) {
-	t.Helper()
-	if got != wanted {
-		t.Fatalf("%s: got %v, want %v", what, got, wanted)
+		require.Equal(t, memory, EvictionPolicy(memory), policy)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // constantConn answers every command with err, or with 0 if err is nil.
@@ -50,9 +51,9 @@ func TestOnlyWhatAnOldServerCannotServeIsRefused(t *testing.T) {
 	} {
 		err := Description{version: c.version}.CheckVersion(t.Context(), constantConn{c.zaddErr}, &c.rules)
 		what := fmt.Sprintf("%q with %+v gives %v", c.version, c.rules, err)
-		want(t, what, err == nil, c.says == "")
-		want(t, what, errors.Is(err, nodeerror.ErrConfig), c.says != "")
-		want(t, what, strings.Contains(fmt.Sprint(err), c.says), true)
+		require.Equal(t, what, err == nil, c.says == "")
+		require.Equal(t, what, errors.Is(err, nodeerror.ErrConfig), c.says != "")
+		require.Equal(t, what, strings.Contains(fmt.Sprint(err), c.says), true)
 	}
 }
 
@@ -60,5 +61,5 @@ func TestAnotherErrorSaysNothingAboutTheVersion(t *testing.T) {
 	t.Parallel()
 	loading := errors.New("LOADING the dataset")
 	err := Description{version: "4.0.0"}.CheckVersion(t.Context(), constantConn{loading}, &protocol.Rules{Fencing: true})
-	want(t, "error", err, loading)
+	require.Equal(t, "error", err, loading)
 }

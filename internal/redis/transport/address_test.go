@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // sameServerChecksToTrustAddress is the expected value of the private constant in package upstream.
@@ -129,7 +131,7 @@ func TestAddressOfSeveralMastersHasNoServer(t *testing.T) {
 		f.connected()
 		f.leadTo(newFakeServer("second"), f.master)
 		f.do(`check -> config "multiple masters"`)
-		want(f.t, "the server", f.Server(), "")
+		require.Equal(f.t, "the server", f.Server(), "")
 		f.do(fmt.Sprint(sameServerChecksToTrustAddress-1, `x check -> config "multiple masters"`))
 		f.do("check -> none")
 	})
@@ -145,7 +147,7 @@ func TestHandshakeThatWasGivenUpDoesNotChangeTheServer(t *testing.T) {
 		f.do("acquire k mine -> unknown timeout unsent")
 		f.do("extend k mine -> granted")
 		f.do("sleep 1s")
-		want(f.t, "the server", f.Server(), "first/0")
+		require.Equal(f.t, "the server", f.Server(), "first/0")
 		f.wantCount("acquire", 0)
 	})
 }

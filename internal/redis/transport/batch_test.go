@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/transport/peers"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // Who sends a batch, and what its worker does when the batch no longer counts.
@@ -43,7 +44,7 @@ func TestCallerDoesItsOwnRoundTripOnlyOnAnIdleNodeWithAConnection(t *testing.T) 
 			protocol.AllowDirectSend(&req)
 			f.Send(req, nil)
 			f.t.Log(c.lines)
-			want(f.t, "the caller has waited", time.Since(f.began) > 0, c.isDirect)
+			require.Equal(f.t, "the caller has waited", time.Since(f.began) > 0, c.isDirect)
 		})
 	}
 }
@@ -57,12 +58,12 @@ func TestCallerDoesNotWaitForAHandshakeWhenTheAddressHasMoved(t *testing.T) {
 		f.leadTo(second)
 		// When another node claims its server, the node checks whether its own address has moved.
 		_, err := f.list.Bind("first", &peers.Member{})
-		want(f.t, "the claim is rejected as a duplicate", errors.Is(err, nodeerror.ErrDuplicate), true)
+		require.Equal(f.t, "the claim is rejected as a duplicate", errors.Is(err, nodeerror.ErrDuplicate), true)
 		synctest.Wait()
 		req := f.request(split("extend k mine"))
 		protocol.AllowDirectSend(&req)
 		f.Send(req, nil)
-		want(f.t, "the wait of the caller", time.Since(f.began), 0)
+		require.Equal(f.t, "the wait of the caller", time.Since(f.began), 0)
 	})
 }
 
@@ -163,8 +164,8 @@ func TestNodeWithOnlyQueuedCallsIsBusy(t *testing.T) {
 		f.do("extend k mine -> granted")
 		f.do("stuck 99")
 		f.do("& extend k mine -> unknown timeout unsent")
-		want(f.t, "it is busy for", time.Until(f.BusyUntil()), exact)
-		want(f.t, "it has work", f.snapshot().hasWork, true)
+		require.Equal(f.t, "it is busy for", time.Until(f.BusyUntil()), exact)
+		require.Equal(f.t, "it has work", f.snapshot().hasWork, true)
 		f.do("await")
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // Close works in every state of a node.
@@ -38,13 +39,13 @@ func TestClose(t *testing.T) {
 				fired()
 			}
 			for _, timer := range []*time.Timer{s.deadlines.alarm.timer, s.releaseAlarm.timer, s.probeTimer} {
-				want(s.t, name+": a timer is set", timer != nil && timer.Stop(), false)
+				require.Equal(s.t, name+": a timer is set", timer != nil && timer.Stop(), false)
 			}
 			for _, line := range []string{"delay 0", "continue", "mend", "restart", "sleep 5s"} {
 				s.do(line)
 			}
-			want(s.t, name+": goroutines", goroutines(), 0)
-			want(s.t, name+": the program's client", s.program.Ping(s.t.Context()).Err(), nil)
+			require.Equal(s.t, name+": goroutines", goroutines(), 0)
+			require.Equal(s.t, name+": the program's client", s.program.Ping(s.t.Context()).Err(), nil)
 			s.Close() // a second time
 		})
 	}
@@ -59,8 +60,8 @@ func TestCloseWhileTheClientHangs(t *testing.T) {
 		s.do("7x $op k $new -> unknown closed unsent after=0")
 		end()
 		s.do("await")
-		want(s.t, "goroutines", goroutines(), 0)
-		want(s.t, "the program's client", s.program.Ping(s.t.Context()).Err(), nil)
+		require.Equal(s.t, "goroutines", goroutines(), 0)
+		require.Equal(s.t, "the program's client", s.program.Ping(s.t.Context()).Err(), nil)
 	})
 }
 
@@ -73,9 +74,9 @@ func TestCloseUnderLoad(t *testing.T) {
 		s.Close()
 		wait()
 	}
-	want(t, "the program's client", s.program.Ping(t.Context()).Err(), nil)
+	require.Equal(t, "the program's client", s.program.Ping(t.Context()).Err(), nil)
 	_ = s.program.Close()
-	want(t, "no goroutine is left", eventually(func() bool { return goroutines() == 0 }), true)
+	require.Equal(t, "no goroutine is left", eventually(func() bool { return goroutines() == 0 }), true)
 }
 
 // After a batch that failed without a write, the set-up of a connection does not pass for a release.
@@ -106,7 +107,7 @@ func TestCloseWhileTheProviderHangs(t *testing.T) {
 	s.do("ACL SETUSER app on >secret ~* &* +@all")
 	s.do("until check -> none")
 	s.Close()
-	want(t, "Close has returned first", hang.Err(), nil)
+	require.Equal(t, "Close has returned first", hang.Err(), nil)
 }
 
 // The timer of the periodic check may have fired a moment before Rest stops it.
@@ -115,8 +116,8 @@ func TestLatePeriodicCheckDoesNotEndARest(t *testing.T) {
 		s.do("acquire k mine -> granted")
 		s.do("sleep 1ms")
 		wakes := 0
-		want(s.t, "rests", s.Rest(func() { wakes++ }), true)
+		require.Equal(s.t, "rests", s.Rest(func() { wakes++ }), true)
 		s.checkServerPeriodically()
-		want(s.t, "wakes", wakes, 0)
+		require.Equal(s.t, "wakes", wakes, 0)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -42,7 +43,7 @@ func (s *subject) sendAwaited(line string, wantBlocked time.Duration) <-chan pro
 	replied := make(chan protocol.Reply, 1)
 	began := time.Now()
 	s.Send(req, func(reply protocol.Reply) { replied <- reply })
-	want(s.t, "the time in Send", time.Since(began), wantBlocked)
+	require.Equal(s.t, "the time in Send", time.Since(began), wantBlocked)
 	return replied
 }
 
@@ -55,9 +56,9 @@ func TestDirectSendLeavesASlowReplyToAnotherGoroutine(t *testing.T) {
 		replied := s.sendAwaited("acquire k mine", driver.DirectWait)
 		s.do("sleep 50ms")
 		s.do("continue")
-		want(s.t, "vote", (<-replied).Vote, quorum.Granted)
+		require.Equal(s.t, "vote", (<-replied).Vote, quorum.Granted)
 		s.do("release k mine -> granted")
-		want(s.t, "new connections", len(s.wire.dials.drain()), 0)
+		require.Equal(s.t, "new connections", len(s.wire.dials.drain()), 0)
 	})
 }
 
@@ -67,7 +68,7 @@ func TestDirectSendLeavesARetryToAnotherGoroutine(t *testing.T) {
 		s = s.readyForDirectSends("", "1ms")
 		s.do("SCRIPT FLUSH")
 		replied := s.sendAwaited("acquire k mine", 2*time.Millisecond)
-		want(s.t, "vote", (<-replied).Vote, quorum.Granted)
+		require.Equal(s.t, "vote", (<-replied).Vote, quorum.Granted)
 	})
 }
 
@@ -90,7 +91,7 @@ func TestDirectSendIsRetriedAfterAStrayReply(t *testing.T) {
 		handler := replyFunc(func(reply protocol.Reply) { replied <- reply })
 		s.Node.mu.Lock()
 		s.sendDirectly(strayConn{}, &call{req: &req, queuedAt: time.Now(), handler: handler})
-		want(s.t, "vote", (<-replied).Vote, quorum.Granted)
+		require.Equal(s.t, "vote", (<-replied).Vote, quorum.Granted)
 	})
 }
 
@@ -104,7 +105,7 @@ func TestDirectSendOfARejectedRequest(t *testing.T) {
 		}
 		s.Node.mu.Unlock()
 		replied := s.sendAwaited("acquire k mine", 0)
-		want(s.t, "vote", (<-replied).Vote, quorum.Unknown)
+		require.Equal(s.t, "vote", (<-replied).Vote, quorum.Unknown)
 	})
 }
 
@@ -113,7 +114,7 @@ func TestNoDirectSendToADistantServer(t *testing.T) {
 	simulated(t, func(s *subject) {
 		s = s.readyForDirectSends("", "3ms")
 		replied := s.sendAwaited("acquire k mine", 0)
-		want(s.t, "vote", (<-replied).Vote, quorum.Granted)
+		require.Equal(s.t, "vote", (<-replied).Vote, quorum.Granted)
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
@@ -34,7 +35,7 @@ func replicated(t *testing.T, replicaCount int) (master *subject, replicas []*su
 }
 
 func (s *subject) awaitFollowers(count int) {
-	want(s.t, "the replicas follow", eventually(func() bool {
+	require.Equal(s.t, "the replicas follow", eventually(func() bool {
 		return servercheck.ParseReplication(fmt.Sprint(s.command("INFO", "replication"))).Followers == count
 	}), true)
 }
@@ -49,7 +50,7 @@ func (s *subject) isAt(server *subject) bool {
 func (s *subject) awaitLooks(count int) {
 	s.wire.dials.drain()
 	for range count {
-		want(s.t, "the node looks", s.wire.dials.next().IsZero(), false)
+		require.Equal(s.t, "the node looks", s.wire.dials.next().IsZero(), false)
 	}
 }
 
@@ -74,12 +75,12 @@ func TestNodeMovesToTheSuccessor(t *testing.T) {
 	successor.do("REPLICAOF NO ONE")
 	for _, n := range []*subject{idle, busy} {
 		n.awaitLooks(2)
-		want(t, "it stays until the address moves", n.isAt(master), true)
+		require.Equal(t, "it stays until the address moves", n.isAt(master), true)
 		n.lead(successor)
-		want(t, "it moves", eventually(func() bool { return n.isAt(successor) }), true)
+		require.Equal(t, "it moves", eventually(func() bool { return n.isAt(successor) }), true)
 	}
 	busy.do("sleep 50ms")
-	want(t, "it does not return to the old master", busy.isAt(successor), true)
+	require.Equal(t, "it does not return to the old master", busy.isAt(successor), true)
 }
 
 // The address leads to both masters for a while. That is no load balancer, and no reason to go back.
@@ -90,15 +91,15 @@ func TestNodeMovesOnlyForward(t *testing.T) {
 	successor.do("REPLICAOF NO ONE")
 	master.awaitFollowers(0)
 	n := master.another(checksOften) // It has never seen the replica.
-	want(t, "it connects", eventually(func() bool { return n.isAt(master) }), true)
+	require.Equal(t, "it connects", eventually(func() bool { return n.isAt(master) }), true)
 
 	// The look and the new connection reach the successor. The second connection of the handshake does not.
 	n.lead(append([]*subject{successor, successor}, slices.Repeat([]*subject{master}, 1000)...)...)
-	want(t, "it moves", eventually(func() bool { return n.isAt(successor) }), true)
+	require.Equal(t, "it moves", eventually(func() bool { return n.isAt(successor) }), true)
 	n.awaitLooks(6) // A move back would take three connections.
-	want(t, "it stays", n.isAt(successor), true)
+	require.Equal(t, "it stays", n.isAt(successor), true)
 	for _, err := range n.told.drain() {
-		want(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "multiple masters"), false)
+		require.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "multiple masters"), false)
 	}
 }
 
@@ -116,7 +117,7 @@ func TestMasterWithoutSuccessorIsKept(t *testing.T) {
 	n.do("acquire k mine ttl=500ms -> granted")
 
 	replicas[0].follow(master)
-	want(t, "the search ends", eventually(func() (ended bool) {
+	require.Equal(t, "the search ends", eventually(func() (ended bool) {
 		n.locked(func() { ended = n.Node.server.SearchEndLocked().IsZero() })
 		return ended
 	}), true)
@@ -141,9 +142,9 @@ func TestSearchForASuccessorEnds(t *testing.T) {
 			}
 			return len(n.wire.dials.drain())
 		}
-		want(t, "looks while all follow", looksWithin(time.Minute, 3), 0)
-		want(t, "looks after a loss", looksWithin(5*time.Minute, 2), 240)
-		want(t, "looks after another", looksWithin(time.Second, 1), 2)
+		require.Equal(t, "looks while all follow", looksWithin(time.Minute, 3), 0)
+		require.Equal(t, "looks after a loss", looksWithin(5*time.Minute, 2), 240)
+		require.Equal(t, "looks after another", looksWithin(time.Second, 1), 2)
 	})
 }
 
@@ -155,10 +156,10 @@ func TestBackupStartsNoSearch(t *testing.T) {
 	n.do("check -> none")
 	n.do("vouch -> granted")
 	backup, err := net.Dial("tcp", "127.0.0.1:"+master.info("server", "tcp_port"))
-	want(t, "error", err, nil)
+	require.Equal(t, "error", err, nil)
 	defer backup.Close()
 	fmt.Fprint(backup, "SYNC\r\n")
-	want(t, "it sees the backlog", eventually(func() (sees bool) {
+	require.Equal(t, "it sees the backlog", eventually(func() (sees bool) {
 		master.command("SET", "k", "v") // The backlog takes memory only once something is written.
 		n.locked(func() { sees = n.Node.server.MayFailOverLocked() })
 		return sees
@@ -170,8 +171,8 @@ func TestBackupStartsNoSearch(t *testing.T) {
 	for _, write := range n.wire.writes.drain() {
 		sent += write.data
 	}
-	want(t, "INFO replication is read", strings.Contains(sent, "\r\nreplication\r\n"), true)
-	n.locked(func() { want(t, "it searches", !n.Node.server.SearchEndLocked().IsZero(), false) })
+	require.Equal(t, "INFO replication is read", strings.Contains(sent, "\r\nreplication\r\n"), true)
+	n.locked(func() { require.Equal(t, "it searches", !n.Node.server.SearchEndLocked().IsZero(), false) })
 }
 
 // A server without replicas gets no command for this. Its first replica is noticed without a new connection.
@@ -183,7 +184,7 @@ func TestFirstReplicaIsNoticed(t *testing.T) {
 	n.do("check -> none")
 	awaitReadings := func(section string) (sent string) {
 		n.wire.writes.drain()
-		want(t, "it reads INFO "+section, eventually(func() bool {
+		require.Equal(t, "it reads INFO "+section, eventually(func() bool {
 			for _, write := range n.wire.writes.drain() {
 				sent += write.data
 			}
@@ -192,11 +193,11 @@ func TestFirstReplicaIsNoticed(t *testing.T) {
 		return sent
 	}
 	awaitReadings("memory") // A handshake reads INFO replication too.
-	want(t, "INFO replication is read", strings.Contains(awaitReadings("memory"), "\r\nreplication\r\n"), false)
-	want(t, "warnings without a replica", len(warnings.drain()), 0)
+	require.Equal(t, "INFO replication is read", strings.Contains(awaitReadings("memory"), "\r\nreplication\r\n"), false)
+	require.Equal(t, "warnings without a replica", len(warnings.drain()), 0)
 
 	master.beside("").follow(master)
-	want(t, "warning", strings.HasPrefix(fmt.Sprint(warnings.next()), "the master has replicas"), true)
+	require.Equal(t, "warning", strings.HasPrefix(fmt.Sprint(warnings.next()), "the master has replicas"), true)
 	awaitReadings("replication")
-	want(t, "further warnings", len(warnings.drain()), 0)
+	require.Equal(t, "further warnings", len(warnings.drain()), 0)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
@@ -120,6 +121,6 @@ func TestPolicyThatNewConnectionsDoNotSee(t *testing.T) {
 		s.of(s.program, "watching")
 		s.do("acquire k mine -> granted")
 		time.Sleep(3*time.Second + time.Millisecond)
-		want(t, "connections: the first, and one each second", connections.Load(), 4)
+		require.Equal(t, "connections: the first, and one each second", connections.Load(), 4)
 	})
 }

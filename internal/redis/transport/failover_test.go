@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
@@ -50,7 +51,7 @@ func TestWhatCountsAsAReplica(t *testing.T) {
 	_, returns, _ := strings.Cut(replica.server.Addr(), ":")
 	for _, port := range []string{"0", returns} {
 		c, err := net.Dial("tcp", master.server.Addr())
-		want(t, "dial", err, nil)
+		require.Equal(t, "dial", err, nil)
 		_, _ = fmt.Fprintf(c, "REPLCONF listening-port %s\r\n", port)
 		_, _ = c.Read(make([]byte, 5)) // +OK
 		_, _ = fmt.Fprint(c, "PSYNC ? -1\r\n")
@@ -72,5 +73,5 @@ func TestReplicaForAMoment(t *testing.T) {
 	s.do("REPLICAOF NO ONE")
 	s.wire.dials.drain()
 	s.do("acquire k3 mine -> granted")
-	want(t, "new connections", len(s.wire.dials.drain()), 1)
+	require.Equal(t, "new connections", len(s.wire.dials.drain()), 1)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/transport/peers"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // fake is a subject whose client and servers are fakes. It takes the lines of testdata/README.md that concern only
@@ -76,7 +77,7 @@ func newFake(stage *stage, master *fakeServer, settings string) *fake {
 		"sentinel": &target.Failover, "pooled": &target.Pooled, "cluster": &target.Cluster, "tls": &target.TLS,
 		"nodeadlines": &f.ignoresDeadlines,
 	})
-	want(f.t, "unknown settings", strings.Join(unknown, " "), "")
+	require.Equal(f.t, "unknown settings", strings.Join(unknown, " "), "")
 	if peer {
 		o.Peers = f.list
 	}
@@ -121,13 +122,13 @@ func (f *fake) observe(o *Options) {
 func (f *fake) closeAndAudit() {
 	began := time.Now()
 	f.router.Close()
-	want(f.t, "the time that Close takes", time.Since(began), 0)
+	require.Equal(f.t, "the time that Close takes", time.Since(began), 0)
 	synctest.Wait()
-	want(f.t, "open connections after Close", f.openConns.Load(), 0)
-	want(f.t, "open clients after Close", f.openClients.Load(), 0)
+	require.Equal(f.t, "open connections after Close", f.openConns.Load(), 0)
+	require.Equal(f.t, "open clients after Close", f.openClients.Load(), 0)
 	f.forget()
 	time.Sleep(time.Minute)
-	want(f.t, "events after Close", fmt.Sprint(f.events), "[]")
+	require.Equal(f.t, "events after Close", fmt.Sprint(f.events), "[]")
 	if f.options.Peers == nil {
 		return
 	}
@@ -199,7 +200,7 @@ func (f *fake) take(name string) (taken []fakeEvent) {
 // wantCount takes the events with a name, and checks their number.
 func (f *fake) wantCount(name string, count int) {
 	f.t.Helper()
-	want(f.t, "the number of events "+name, len(f.take(name)), count)
+	require.Equal(f.t, "the number of events "+name, len(f.take(name)), count)
 }
 
 // wantTimes takes the events with a name, and checks when they came, in whole milliseconds since the test began.
@@ -209,7 +210,7 @@ func (f *fake) wantTimes(name, times string) {
 	for _, event := range f.take(name) {
 		got = append(got, event.at.Truncate(time.Millisecond).String())
 	}
-	want(f.t, "the times of "+name, strings.Join(got, " "), times)
+	require.Equal(f.t, "the times of "+name, strings.Join(got, " "), times)
 }
 
 // wantClients takes the events with a name, and checks the numbers of their clients.
@@ -219,7 +220,7 @@ func (f *fake) wantClients(name string, clients ...int) {
 	for _, event := range f.take(name) {
 		got = append(got, event.client)
 	}
-	want(f.t, "the clients of "+name, fmt.Sprint(got), fmt.Sprint(clients))
+	require.Equal(f.t, "the clients of "+name, fmt.Sprint(got), fmt.Sprint(clients))
 }
 
 // wantServer checks which server gets a request now.
@@ -227,14 +228,14 @@ func (f *fake) wantServer(server *fakeServer) {
 	f.t.Helper()
 	f.take("extend")
 	f.do("extend k mine -> granted")
-	want(f.t, "the server of the node", f.take("extend")[0].server.runID, server.runID)
+	require.Equal(f.t, "the server of the node", f.take("extend")[0].server.runID, server.runID)
 }
 
 // wantReconnect checks whether the node makes a new connection by its next request.
 func (f *fake) wantReconnect(reconnects bool) {
 	f.t.Helper()
 	f.do("extend k mine")
-	want(f.t, "the node reconnects", len(f.take("connect")) > 0, reconnects)
+	require.Equal(f.t, "the node reconnects", len(f.take("connect")) > 0, reconnects)
 }
 
 // connected makes the first connection, and forgets the events of that.

@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestOtherErrors(t *testing.T) {
@@ -128,9 +129,9 @@ func TestClosedConnectionsOfThePoolAreSkipped(t *testing.T) {
 	n := New(pool, Options{Timeout: ample})
 	defer n.Close()
 	n.monitorTimer.Stop()
-	want(t, "the first check", n.Check(t.Context()), nil)
+	require.Equal(t, "the first check", n.Check(t.Context()), nil)
 	*pool.closedCount = 2
-	want(t, "with two closed connections", n.Check(t.Context()), nil)
+	require.Equal(t, "with two closed connections", n.Check(t.Context()), nil)
 	*pool.closedCount = 100
-	want(t, "with a server that always hangs up", n.Check(t.Context()), io.EOF)
+	require.Equal(t, "with a server that always hangs up", n.Check(t.Context()), io.EOF)
 }

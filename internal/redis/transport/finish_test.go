@@ -7,6 +7,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // Each case but the first two gives handleResultLocked something to do, so the fast path must leave the call to it.
@@ -43,7 +44,7 @@ func TestFastPathTakesOnlyPlainGrants(t *testing.T) {
 					if c.change != nil {
 						c.change(w, granted)
 					}
-					want(s.t, "taken", w.finishIfPlainGrantLocked(granted, wire.Result{Value: int64(1)}), c.wantTaken)
+					require.Equal(s.t, "taken", w.finishIfPlainGrantLocked(granted, wire.Result{Value: int64(1)}), c.wantTaken)
 				})
 			})
 		})
@@ -58,7 +59,7 @@ func TestResultDoesNotReachACallThatHasAnotherRequestByNow(t *testing.T) {
 		w := &worker{node: s.Node, batch: []*call{reused}, sent: []sentCall{earlier}}
 		s.locked(func() {
 			w.finishBatchLocked(nil)
-			want(s.t, "the call is unanswered", reused.handler != nil, true)
+			require.Equal(s.t, "the call is unanswered", reused.handler != nil, true)
 		})
 	})
 }

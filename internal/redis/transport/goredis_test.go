@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/redis/goredis"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // What a node may do with the program's client, and what not.
@@ -40,9 +41,9 @@ func TestHooks(t *testing.T) {
 		s.do("inspect x -> refused")
 		s.do("cut")
 		s.do("acquire k mine -> unknown timeout")
-		want(s.t, "batches", strings.Join(early.drain(), " "),
+		require.Equal(s.t, "batches", strings.Join(early.drain(), " "),
 			"info info eval info info | eval evalsha | evalsha | eval | evalsha eval evalsha | eval eval eval | evalsha |")
-		want(s.t, "commands that the later hook has seen", len(late.drain()), 0)
+		require.Equal(s.t, "commands that the later hook has seen", len(late.drain()), 0)
 	})
 }
 
@@ -59,21 +60,21 @@ func TestClientIsLeftAlone(t *testing.T) {
 		s.of(s.program, "").do("acquire k mine -> granted")
 		s.do("1000x & acquire k $new -> refused holder=mine")
 		s.do("await")
-		want(s.t, "one connection", eventually(func() bool { return s.wire.open.Load() == 1 }), true)
+		require.Equal(s.t, "one connection", eventually(func() bool { return s.wire.open.Load() == 1 }), true)
 		s.do("3x check -> none")
-		want(s.t, "one more for all checks", s.wire.open.Load() <= 2, true)
-		want(s.t, "connections of the program", s.program.PoolStats().TotalConns, 0)
+		require.Equal(s.t, "one more for all checks", s.wire.open.Load() <= 2, true)
+		require.Equal(s.t, "connections of the program", s.program.PoolStats().TotalConns, 0)
 		for _, write := range s.wire.writes.drain() {
-			want(s.t, "sends CLIENT SETINFO, which few users may", strings.Contains(strings.ToLower(write.data), "setinfo"), false)
+			require.Equal(s.t, "sends CLIENT SETINFO, which few users may", strings.Contains(strings.ToLower(write.data), "setinfo"), false)
 		}
 		taken := s.program.Conn()
 		defer taken.Close()
-		want(s.t, "ping", taken.Ping(s.t.Context()).Err(), nil)
+		require.Equal(s.t, "ping", taken.Ping(s.t.Context()).Err(), nil)
 		s.do("extend k mine -> granted")
 		s.Close()
 		s.of(s.program, "").do("acquire k2 mine -> granted")
-		want(s.t, "stored", taken.Get(s.t.Context(), "k").Val(), "mine")
-		want(s.t, "options", fmt.Sprintf("%+v", *s.program.Options()), before)
+		require.Equal(s.t, "stored", taken.Get(s.t.Context(), "k").Val(), "mine")
+		require.Equal(s.t, "options", fmt.Sprintf("%+v", *s.program.Options()), before)
 	})
 }
 
@@ -105,7 +106,7 @@ func TestIdleConnectionWasClosed(t *testing.T) {
 		func() { s.do("restart") },
 		func() {
 			s.do("CONFIG SET timeout 1")
-			want(t, "the server closes it", eventually(func() bool { return s.info("clients", "connected_clients") == "1" }), true)
+			require.Equal(t, "the server closes it", eventually(func() bool { return s.info("clients", "connected_clients") == "1" }), true)
 		},
 	} {
 		s.do("acquire $new mine -> granted")
@@ -138,8 +139,8 @@ func TestName(t *testing.T) {
 	} {
 		defer c.client.Close()
 		r := New(goredis.New(c.client, 0, c.number), Options{Name: c.option})
-		want(t, "name", r.Addr(), c.name)
-		want(t, "is checked as one behind Sentinel", r.Target().Failover, userclient.Unwrap(c.client) == redis.UniversalClient(sentinel))
+		require.Equal(t, "name", r.Addr(), c.name)
+		require.Equal(t, "is checked as one behind Sentinel", r.Target().Failover, userclient.Unwrap(c.client) == redis.UniversalClient(sentinel))
 		r.Close()
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const errClusterDown errorReply = "CLUSTERDOWN The cluster is down"
@@ -38,9 +39,9 @@ func TestHandshakeFailsWithAnyOfItsSteps(t *testing.T) {
 				}
 				f.master.answer(c.step, failure)
 				err := f.Check(f.t.Context())
-				want(f.t, fmt.Sprint(c.step, ": ", failure, ": it passes"), err == nil, c.isOptional && failure == errNoPermission)
+				require.Equal(f.t, fmt.Sprint(c.step, ": ", failure, ": it passes"), err == nil, c.isOptional && failure == errNoPermission)
 				if failure == io.EOF {
-					want(f.t, fmt.Sprint(err), strings.HasPrefix(err.Error(), "EOF") || strings.HasSuffix(err.Error(), "EOF"), true)
+					require.Equal(f.t, fmt.Sprint(err), strings.HasPrefix(err.Error(), "EOF") || strings.HasSuffix(err.Error(), "EOF"), true)
 				}
 				f.wantCount("give back", 0)
 			})
@@ -77,7 +78,7 @@ func TestHandshakeAsksOnlyWhatItsKindOfNodeNeeds(t *testing.T) {
 				f.wantCount(step, strings.Count(c.steps, step))
 			}
 			f.wantCount("connect", c.connections)
-			want(f.t, "the failover lag", f.FailoverLag(), c.lag)
+			require.Equal(f.t, "the failover lag", f.FailoverLag(), c.lag)
 		})
 	}
 }
@@ -106,9 +107,9 @@ func TestServerHasANameOnlyInAFleet(t *testing.T) {
 	t.Parallel()
 	for settings, name := range map[string]string{"peer": "first/0", "": ""} {
 		faked(t, settings, func(f *fake) {
-			want(f.t, "before the handshake", f.Server(), "")
+			require.Equal(f.t, "before the handshake", f.Server(), "")
 			f.do("check -> none")
-			want(f.t, "after it", f.Server(), name)
+			require.Equal(f.t, "after it", f.Server(), name)
 		})
 	}
 }
@@ -149,7 +150,7 @@ func TestServerThatIsListedTwiceGetsAdviceOnlyAsAHashSlot(t *testing.T) {
 			twin.leadTo(f.master)
 			got, _ := twin.try("check")
 			f.expect("check", got, "duplicate")
-			want(f.t, "the advice", strings.Contains(got.err.Error(), "?addr="), hasAdvice)
+			require.Equal(f.t, "the advice", strings.Contains(got.err.Error(), "?addr="), hasAdvice)
 		})
 	}
 }
@@ -208,7 +209,7 @@ func TestHowOftenAHandshakeIsTried(t *testing.T) {
 		const maxConnectTries = 4
 		for failure, tries := range map[error]int{io.EOF: maxConnectTries, errOutOfMemory: 1} {
 			f.master.answer("info server", failure)
-			want(f.t, "the error", f.Check(f.t.Context()), failure)
+			require.Equal(f.t, "the error", f.Check(f.t.Context()), failure)
 			f.wantCount("connect", tries)
 		}
 		f.clientIsClosed.Store(true)

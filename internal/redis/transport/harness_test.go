@@ -28,6 +28,7 @@ import (
 
 	_ "github.com/quorumlock/redlock/internal/test/nodns"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const (
@@ -155,7 +156,7 @@ func (s *subject) another(settings string, changes ...func(*redis.Options)) *sub
 		"interface": struct{ redis.UniversalClient }{n.program},
 		"twice":     &struct{ redis.UniversalClient }{struct{ *redis.Client }{n.program}},
 	}[wrap]
-	want(s.t, s.at+"the wrapper "+wrap+" is known", known, true)
+	require.Equal(s.t, s.at+"the wrapper "+wrap+" is known", known, true)
 	return n.of(client, strings.Join(rest, " "))
 }
 
@@ -177,7 +178,7 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 		"stall": &o.StallTimeout, "n": &o.N, "lag": &o.Lag, "peer": &peer, "watching": &watching, "serial": &serial,
 		"direct": &direct,
 	})
-	want(s.t, s.at+"unknown settings", strings.Join(unknown, " "), "")
+	require.Equal(s.t, s.at+"unknown settings", strings.Join(unknown, " "), "")
 	if peer {
 		o.Peers = s.list
 	}
@@ -234,16 +235,9 @@ func (s *subject) follow(master *subject) {
 // demote makes the server a replica of a port that never answers, so it keeps its data.
 func (s *subject) demote() {
 	master, err := net.Listen("tcp", "127.0.0.1:0")
-	want(s.t, "listen", err, nil)
+	require.Equal(s.t, "listen", err, nil)
 	s.t.Cleanup(func() { _ = master.Close() })
 	s.command("REPLICAOF", "127.0.0.1", master.Addr().(*net.TCPAddr).Port)
-}
-
-func want[T comparable](t *testing.T, what string, got, wanted T) {
-	t.Helper()
-	if got != wanted {
-		t.Fatalf("%s: got %v, want %v", what, got, wanted)
-	}
 }
 
 // eventually reports whether ok holds before patience ends.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/goredis"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // While a lane is left, the timer of the sweep keeps the Router from becoming garbage.
@@ -28,9 +29,9 @@ func TestLaneOfARestingRouterEnds(t *testing.T) {
 		for !r.Rest(func() {}) {
 			s.do("sleep 7ms")
 		}
-		want(s.t, "lanes at first", len(r.shardNodes()), 1)
+		require.Equal(s.t, "lanes at first", len(r.shardNodes()), 1)
 		s.do("sleep 10m")
-		want(s.t, "lanes in the end", len(r.shardNodes()), 0)
+		require.Equal(s.t, "lanes in the end", len(r.shardNodes()), 0)
 		s.do("continue")
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // R9: what a node learns about its server, what it asks for, and whom it tells.
@@ -121,14 +122,14 @@ func TestNewEpochAtAHandshakeIsLeftToThePeriodicCheck(t *testing.T) {
 		}
 		faked(t, "guard peer", func(f *fake) {
 			bootstrap(f)
-			want(f.t, "the node counts as a voter", !f.list.Epochs.MajorityIsMissing(1), result == 1)
+			require.Equal(f.t, "the node counts as a voter", !f.list.Epochs.MajorityIsMissing(1), result == 1)
 		})
 		// This node has no peers, so that ExpectEpoch depends only on the result of the bootstrap.
 		faked(t, "guard watching", func(f *fake) {
 			bootstrap(f)
-			want(f.t, "the MaxTTL is that of the bootstrap", f.MaxTTL() == time.Hour, result == 1)
+			require.Equal(f.t, "the MaxTTL is that of the bootstrap", f.MaxTTL() == time.Hour, result == 1)
 			f.do("sleep 1500ms")
-			want(f.t, "its epoch is expected", protocol.WatchOf(&f.take("watch")[0].req).ExpectEpoch, result == 1)
+			require.Equal(f.t, "its epoch is expected", protocol.WatchOf(&f.take("watch")[0].req).ExpectEpoch, result == 1)
 			f.wantCount("new epoch", newEpochs)
 		})
 	}
@@ -147,14 +148,14 @@ func TestWhatMakesAnEmptyServerCountAsHavingLostItsData(t *testing.T) {
 			f.do(line)
 			f.forget()
 			f.do("check -> none")
-			want(f.t, line, protocol.AdmitOf(&f.take("admit")[0].req).ExpectEpoch, hasLostData)
+			require.Equal(f.t, line, protocol.AdmitOf(&f.take("admit")[0].req).ExpectEpoch, hasLostData)
 		})
 	}
 	faked(t, "guard", func(f *fake) {
 		f.do("2x check -> none")
 		admits := f.take("admit")
-		want(f.t, "at first", protocol.AdmitOf(&admits[0].req).ExpectEpoch, false)
-		want(f.t, "after it was seen with an epoch", protocol.AdmitOf(&admits[1].req).ExpectEpoch, true)
+		require.Equal(f.t, "at first", protocol.AdmitOf(&admits[0].req).ExpectEpoch, false)
+		require.Equal(f.t, "after it was seen with an epoch", protocol.AdmitOf(&admits[1].req).ExpectEpoch, true)
 	})
 }
 
@@ -169,10 +170,10 @@ func TestTimeWatchedCountsTowardsTheFirstQuarantine(t *testing.T) {
 		var records []string
 		for _, event := range f.take("admit") {
 			admit := protocol.AdmitOf(&event.req)
-			want(f.t, "it gives a head start", admit.GivesHeadStart, true)
+			require.Equal(f.t, "it gives a head start", admit.GivesHeadStart, true)
 			records = append(records, admit.WatchRecord)
 		}
-		want(f.t, "the records", fmt.Sprintf("%q", records), `["" "record" "record"]`)
+		require.Equal(f.t, "the records", fmt.Sprintf("%q", records), `["" "record" "record"]`)
 		f.do("told -> none")
 	})
 }
@@ -227,7 +228,7 @@ func TestRejoinChecksOnlyANodeThatDoesNotVote(t *testing.T) {
 			f.connected()
 			ctx, cancel := context.WithTimeout(f.t.Context(), exact/2)
 			defer cancel()
-			want(f.t, "it needs a catch-up", f.Rejoin(ctx), c.needsCatchUp)
+			require.Equal(f.t, "it needs a catch-up", f.Rejoin(ctx), c.needsCatchUp)
 			f.wantCount("watch", c.sent)
 		})
 	}
@@ -239,10 +240,10 @@ func TestEmptyServerGetsAnEpochOnlyWhenTheMaxTTLIsKnown(t *testing.T) {
 	faked(t, "guard peer", func(f *fake) {
 		f.master.answer("admit", noEpoch)
 		f.do("acquire k mine")
-		want(f.t, "alone", protocol.AdmitOf(&f.take("admit")[0].req).ExpectEpoch, false)
+		require.Equal(f.t, "alone", protocol.AdmitOf(&f.take("admit")[0].req).ExpectEpoch, false)
 		newFake(f.stage, newFakeServer("second"), "guard peer").connected()
 		f.do("check -> none")
-		want(f.t, "after another node has reported", protocol.AdmitOf(&f.take("admit")[0].req).ExpectEpoch, true)
+		require.Equal(f.t, "after another node has reported", protocol.AdmitOf(&f.take("admit")[0].req).ExpectEpoch, true)
 	})
 }
 
@@ -259,7 +260,7 @@ func TestWhichRepliesShowThatAFleetIsNew(t *testing.T) {
 		faked(t, "n=1", func(f *fake) {
 			f.master.answer("admit", c.answer)
 			f.do("admit")
-			want(f.t, fmt.Sprint("new after ", c.answer), isNew(f), c.isEmpty)
+			require.Equal(f.t, fmt.Sprint("new after ", c.answer), isNew(f), c.isEmpty)
 		})
 	}
 	// A node that this client has let vote, and that is in quarantine again, has lost its data.
@@ -273,7 +274,7 @@ func TestWhichRepliesShowThatAFleetIsNew(t *testing.T) {
 			f.master.answer("settle", c.answer)
 			f.sendShared(protocol.Settle{LongLockTTL: time.Hour, LongLockStep: c.step}.Request())
 			f.connected()
-			want(f.t, fmt.Sprintf("new after %+v", c), isNew(f), !c.hasVoted)
+			require.Equal(f.t, fmt.Sprintf("new after %+v", c), isNew(f), !c.hasVoted)
 		})
 	}
 }
@@ -301,6 +302,6 @@ func TestEmptyNodeThatRejoinsGetsItsQuarantine(t *testing.T) {
 			newFake(f.stage, newFakeServer(runID), "guard peer").connected()
 		}
 		f.Rejoin(f.t.Context())
-		want(f.t, "it expects an epoch", protocol.WatchOf(&f.take("watch")[0].req).ExpectEpoch, true)
+		require.Equal(f.t, "it expects an epoch", protocol.WatchOf(&f.take("watch")[0].req).ExpectEpoch, true)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestReleaseSparesNoRequestThatMustNotArriveLate(t *testing.T) {
@@ -13,6 +14,6 @@ func TestReleaseSparesNoRequestThatMustNotArriveLate(t *testing.T) {
 		protocol.OpAcquire: false, protocol.OpExtend: false, protocol.OpResume: false, protocol.OpForce: false,
 	} {
 		win := window{workers: []*worker{batchOf(protocol.OpRelease), batchOf(op)}}
-		want(t, "beside "+op.String(), win.isWorthDeliveringLate(), lingers)
+		require.Equal(t, "beside "+op.String(), win.isWorthDeliveringLate(), lingers)
 	}
 }

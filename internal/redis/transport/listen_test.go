@@ -7,6 +7,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // To stop works at once in any state, and leaves nothing.
@@ -23,7 +25,7 @@ func TestListenStops(t *testing.T) {
 			s.locked(s.workers.stopIdle) // An idle worker would wait for more work.
 			began := time.Now()
 			s.goroutines.Wait()
-			want(s.t, name+": time to end", time.Since(began), 0)
+			require.Equal(s.t, name+": time to end", time.Since(began), 0)
 			s.unlisten()
 		})
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // mostScriptsInAWrite returns the largest number of EVAL commands that one write has had since the last call.
@@ -68,6 +70,6 @@ func TestReleaseNeedsNoSecondTryBehindAForbiddenOne(t *testing.T) {
 		s.wire.writes.drain()
 		s.do("+ " + fmt.Sprintf(release, "forbidden"))
 		s.do(fmt.Sprintf(release, "lock:k") + " -> granted")
-		want(t, release+": writes", len(s.wire.writes.drain()), 1)
+		require.Equal(t, release+": writes", len(s.wire.writes.drain()), 1)
 	}
 }

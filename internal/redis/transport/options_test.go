@@ -9,6 +9,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 type unlimited struct{}
@@ -97,7 +99,7 @@ func TestEveryOptionOfTheClient(t *testing.T) {
 	s.do("CLIENT KILL TYPE pubsub")
 	for names, n := range nodes {
 		s.at = names + ": "
-		want(t, names+": goes down, and up", !n.ups.next() && n.ups.next(), true)
+		require.Equal(t, names+": goes down, and up", !n.ups.next() && n.ups.next(), true)
 		n.do("until extend " + names + " mine -> granted")
 	}
 	for _, line := range logged.drain() {

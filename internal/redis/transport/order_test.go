@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // Which requests form a batch, and in what order.
@@ -94,7 +95,9 @@ func TestOrderAndSizeOfBatches(t *testing.T) {
 		"2x acquire a mine; fence k v; release a mine":  "1 fence",
 		"force k v decided; fence k v":                  "1 fence",
 	} {
-		faked(t, "", func(f *fake) { want(f.t, queued, f.batchesBehindASlowOne(func() { f.queueAll(queued) }), batches) })
+		faked(t, "", func(f *fake) {
+			require.Equal(f.t, queued, f.batchesBehindASlowOne(func() { f.queueAll(queued) }), batches)
+		})
 	}
 }
 
@@ -106,6 +109,6 @@ func TestLargeBundlesFillABatchButLeaveRoomForOtherCalls(t *testing.T) {
 			size++
 		}
 		batches := f.batchesBehindASlowOne(func() { f.queueAll(fmt.Sprint("40x fence k v; 2x bundle a ", size)) })
-		want(f.t, "batches", batches, fmt.Sprintf("%d extend 32 fence, %[1]d extend 8 fence", size))
+		require.Equal(f.t, "batches", batches, fmt.Sprintf("%d extend 32 fence, %[1]d extend 8 fence", size))
 	})
 }

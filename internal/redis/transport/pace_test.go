@@ -3,6 +3,8 @@ package transport
 import (
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestPaceFollowsTheRoundTrips(t *testing.T) {
@@ -41,6 +43,6 @@ func TestPaceFollowsTheRoundTrips(t *testing.T) {
 		if times.allowsSeveralBatches() {
 			interval = times.batchInterval().Round(ms / 10)
 		}
-		want(t, c.name, interval, c.interval)
+		require.Equal(t, c.name, interval, c.interval)
 	}
 }

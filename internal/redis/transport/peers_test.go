@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/transport/upstream"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // R8: each server has one vote, wherever addresses lead to. See also testdata/peers.txt.
@@ -41,7 +42,7 @@ func TestLaterFaultsAreToldOnce(t *testing.T) {
 		})
 		late.do("3x acquire k mine -> unknown error unsent")
 		got, _ := late.try("acquire k mine")
-		want(a.t, "it wraps the cause", errors.Is(got.err, syscall.ECONNREFUSED), true)
+		require.Equal(a.t, "it wraps the cause", errors.Is(got.err, syscall.ECONNREFUSED), true)
 		late.do("sleep 5s")
 		late.do(`told -> error "refused"`)
 		late.lead(a)
@@ -61,7 +62,7 @@ func TestRestartIsNoDuplicate(t *testing.T) {
 			n.do("sleep 61s")
 		}
 		bindings := reflect.ValueOf(a.list).Elem().FieldByName("bindingsByRunID")
-		want(a.t, "few servers are known", bindings.Len() <= 3, true) // The last server that was left may be among them.
+		require.Equal(a.t, "few servers are known", bindings.Len() <= 3, true) // The last server that was left may be among them.
 	})
 }
 
@@ -79,7 +80,7 @@ func TestMessagesOfAnotherServer(t *testing.T) {
 			b.do("silence") // publishes a message, which b hears
 		}
 		a.do("subscription -> none")
-		want(a.t, "messages of another server", len(a.messages.drain()), 0)
+		require.Equal(a.t, "messages of another server", len(a.messages.drain()), 0)
 		a.lead(a)
 		a.do("until subscription -> up")
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/transport/ledger"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // fillPendingReleases leaves no room for a further release with a TTL of up to a minute.
@@ -48,7 +49,7 @@ func TestCloseTellsWhyItAbandonsARelease(t *testing.T) {
 		f.do("close")
 		f.do("abandoned -> closed")
 		f.do("release k other -> unknown closed unsent")
-		want(f.t, "releases are pending", f.HasPendingReleases(), false)
+		require.Equal(f.t, "releases are pending", f.HasPendingReleases(), false)
 	})
 	faked(t, "", func(f *fake) {
 		f.goDown(io.EOF)

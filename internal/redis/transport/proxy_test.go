@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // R20: lanes behind a proxy that spreads keys.
@@ -48,9 +49,9 @@ func TestLanesServeOneKeyAtATimeAfterASilence(t *testing.T) {
 		f.do(`acquireall a,b us -> unknown config permanent unsent "is a proxy"`)
 
 		f.do("sleep 29s")
-		want(f.t, "open clients while lanes are used", f.openClients.Load(), 3)
+		require.Equal(f.t, "open clients while lanes are used", f.openClients.Load(), 3)
 		f.do("sleep 2s")
-		want(f.t, "open clients afterwards", f.openClients.Load(), 1)
+		require.Equal(f.t, "open clients afterwards", f.openClients.Load(), 1)
 		f.do("extend k mine -> granted")
 		f.wantClients("extend", 0)
 
@@ -59,7 +60,7 @@ func TestLanesServeOneKeyAtATimeAfterASilence(t *testing.T) {
 		f.do("extend k mine -> granted")
 		f.wantClients("extend", 3)
 		f.do("sleep 32s")
-		want(f.t, "open clients after the second silence", f.openClients.Load(), 1)
+		require.Equal(f.t, "open clients after the second silence", f.openClients.Load(), 1)
 		f.startLanes()
 		f.router.Close()
 		f.do("extend k mine -> unknown closed unsent")
@@ -112,7 +113,7 @@ func TestLaneThatHasFailedServesNoOtherKeyAndEnds(t *testing.T) {
 		f.do("extend k mine -> granted")
 		f.wantClients("extend", 1, 2)
 		f.do("sleep 1s")
-		want(f.t, "open clients", f.openClients.Load(), 2)
+		require.Equal(f.t, "open clients", f.openClients.Load(), 2)
 	})
 }
 
@@ -131,7 +132,7 @@ func TestOneLaneStandsForAllThatHang(t *testing.T) {
 		// The other lanes end with the keys that they may have left.
 		for _, lanes := range []int32{3, 2, 1, 1} {
 			f.do("sleep 4s")
-			want(f.t, "lanes", f.openClients.Load()-1, lanes)
+			require.Equal(f.t, "lanes", f.openClients.Load()-1, lanes)
 		}
 		f.do("told -> none")
 		f.master.delay("hung", 0)
@@ -178,7 +179,7 @@ func TestOnlyBestEffortDoesWithoutAHandshakeThatAProxyEnds(t *testing.T) {
 		f.do(`acquireall a,b us -> unknown config permanent unsent "is a proxy"`)
 		f.master.answer("extend", io.EOF)
 		got, _ := f.try("extend k mine")
-		want(f.t, "the error, which needs no advice on TLS", got.err.Error(), "EOF")
+		require.Equal(f.t, "the error, which needs no advice on TLS", got.err.Error(), "EOF")
 		f.wantCount("info server", 1)
 	})
 	faked(t, "client=able", func(f *fake) {

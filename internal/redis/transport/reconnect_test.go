@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // R7: when a node that is silent or down gets a new connection.
@@ -33,11 +34,11 @@ func TestWhichNodesAreProbedUrgently(t *testing.T) {
 			f.ProbeUrgently()
 			f.do("sleep 399ms")
 			probes := len(f.take("connect"))
-			want(f.t, "it is probed every 40 ms", probes == 9 || probes == 10, isUrgent)
+			require.Equal(f.t, "it is probed every 40 ms", probes == 9 || probes == 10, isUrgent)
 			f.do("sleep 1200ms")
 			f.forget()
 			f.do("sleep 2s")
-			want(f.t, "it is probed rarely afterwards", len(f.take("connect")) <= 4, true)
+			require.Equal(f.t, "it is probed rarely afterwards", len(f.take("connect")) <= 4, true)
 		})
 	}
 	faked(t, "", func(f *fake) {
@@ -77,7 +78,7 @@ func TestRequestsFailWithWhatTheLastProbeHasFound(t *testing.T) {
 			f.master.answer("admit", abstains("quarantine", "9000"))
 			f.master.answer("watch", abstains("quarantine", "9000"))
 			f.master.delay("info memory", exact/2)
-			want(f.t, "the circuit closes", eventually(func() bool { return !f.snapshot().isCircuitOpen }), true)
+			require.Equal(f.t, "the circuit closes", eventually(func() bool { return !f.snapshot().isCircuitOpen }), true)
 			f.do("told -> quarantine")
 		})
 	}
@@ -223,7 +224,7 @@ func TestWhichCallsAreSentAfterASlowHandshake(t *testing.T) {
 			req := f.request(split(c.request))
 			protocol.SetPatience(&req, &protocol.Patience{Limit: 2 * exact, Context: f.t.Context()})
 			f.expect(c.request, f.sendShared(req), c.result)
-			want(f.t, "the end of its patience", time.Since(f.began), 2*exact)
+			require.Equal(f.t, "the end of its patience", time.Since(f.began), 2*exact)
 			f.do("sleep 1s")
 			f.wantCount(split(c.request)[0], countIf(c.isSent))
 			f.do("state -> up")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // A server that answers with a passing error has not looked at the key, so the bound on late acquires does not apply.
@@ -18,8 +19,8 @@ func TestReleaseThatTheServerPutsOffIsRepeatedWhileTheKeyMayLive(t *testing.T) {
 			s.locked(func() { w.handleResultLocked(&call{req: &release}, outOfMemory, time.Now().Add(d)) })
 			return s.HasPendingReleases()
 		}
-		want(t, "repeated at first", isRepeatedAfter(0), true)
-		want(t, "repeated after 59 minutes", isRepeatedAfter(59*time.Minute), true)
-		want(t, "repeated after the TTL", isRepeatedAfter(time.Hour), false)
+		require.Equal(t, "repeated at first", isRepeatedAfter(0), true)
+		require.Equal(t, "repeated after 59 minutes", isRepeatedAfter(59*time.Minute), true)
+		require.Equal(t, "repeated after the TTL", isRepeatedAfter(time.Hour), false)
 	})
 }

@@ -4,12 +4,14 @@ import (
 	"io"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // rest lets the node try to rest. Its wake-up leaves an event.
 func (f *fake) rest(wantRests bool) {
 	f.t.Helper()
-	want(f.t, "the node rests", f.Rest(func() { f.note(fakeEvent{name: "wake"}) }), wantRests)
+	require.Equal(f.t, "the node rests", f.Rest(func() { f.note(fakeEvent{name: "wake"}) }), wantRests)
 }
 
 func TestNodeThatRestsDoesNothingUntilItsNextRequest(t *testing.T) {
@@ -42,14 +44,14 @@ func TestRestOfANodeWhoseClientIsClosed(t *testing.T) {
 		faked(t, c.settings+" guard watching", func(f *fake) {
 			f.connected()
 			f.clientIsClosed.Store(c.isClosed)
-			want(f.t, "the client is closed", f.ClientClosed(), c.isClosed)
+			require.Equal(f.t, "the client is closed", f.ClientClosed(), c.isClosed)
 			f.rest(true)
 			f.wantCount("hang up", countIf(!c.staysOn))
 			f.do("release k mine -> granted")
 			f.do("sleep 1500ms")
 			f.wantCount("watch", countIf(!c.isClosed))
 			f.lenderIsClosed.Store(true)
-			want(f.t, "the client of the program is closed", f.ClientClosed(), true)
+			require.Equal(f.t, "the client of the program is closed", f.ClientClosed(), true)
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // R18: how a hash slot follows its quarantine. Package servercheck tests what the members are asked.
@@ -33,22 +34,22 @@ func TestQuarantineOfAHashSlotIsFollowedToItsEnd(t *testing.T) {
 		faked(t, settings, func(f *fake) {
 			f.lagging(wire.RollCallLags, wire.RollCallTurn, wire.RollCallProven, wire.RollCallBehind, wire.RollCallVotes)
 			f.do("2x check -> none") // The second handshake finds that the quarantine is being followed.
-			want(f.t, "the expected lag", f.ExpectedLag(), 0)
+			require.Equal(f.t, "the expected lag", f.ExpectedLag(), 0)
 			f.do("sleep 10s")
 			const owner = "me@127.0.0.1:1"
-			want(f.t, "the server and the known owner at first", fmt.Sprint(f.take("look")[0].words[5:7]), "["+owner+" ]")
+			require.Equal(f.t, "the server and the known owner at first", fmt.Sprint(f.take("look")[0].words[5:7]), "["+owner+" ]")
 			f.wantTimes("begin", "0s 500ms 1s 1.5s 2s")
 			f.wantCount("needs catch-up", countIf(f.options.OnNeedsCatchUp != nil))
 			f.wantTimes("hang up", "2s")
 
 			ends := f.take("end")
-			want(f.t, "reports", len(ends), 1)
+			require.Equal(f.t, "reports", len(ends), 1)
 			rules := *f.facts.Rules()
 			rules.Lag = clusterLag
 			report := wire.RollCall{Step: wire.RollCallEnd, Server: owner, Quarantine: "quarantine 1", LatestClock: f.began}
-			want(f.t, "the report", fmt.Sprint(ends[0].words[2:]), fmt.Sprint(report.Command(&rules, wire.NoReceipt)[2:]))
+			require.Equal(f.t, "the report", fmt.Sprint(ends[0].words[2:]), fmt.Sprint(report.Command(&rules, wire.NoReceipt)[2:]))
 			f.do("check -> none")
-			want(f.t, "the known owner in the end", f.take("look")[0].words[6], owner)
+			require.Equal(f.t, "the known owner in the end", f.take("look")[0].words[6], owner)
 		})
 	}
 }
@@ -78,10 +79,10 @@ func TestRollCallThatFailsIsTakenUpByThePeriodicCheck(t *testing.T) {
 			f.do("sleep 900ms")
 			f.wantCount("begin", c.begins)
 			f.wantCount("end", c.reports)
-			want(f.t, c.step+": the expected lag", f.ExpectedLag(), c.expectedLag)
+			require.Equal(f.t, c.step+": the expected lag", f.ExpectedLag(), c.expectedLag)
 			f.do("sleep 200ms")
 			f.wantTimes("end", "1s")
-			want(f.t, "the expected lag after a success", f.ExpectedLag(), 0)
+			require.Equal(f.t, "the expected lag after a success", f.ExpectedLag(), 0)
 		})
 	}
 }
@@ -100,7 +101,7 @@ func TestLagIsExpectedWhereNoRollCanBeCalled(t *testing.T) {
 			f.do("check -> none")
 			f.do("sleep 3s")
 			f.wantCount("begin", 0)
-			want(f.t, "the expected lag", f.ExpectedLag(), clusterLag)
+			require.Equal(f.t, "the expected lag", f.ExpectedLag(), clusterLag)
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // sharded runs a test on a cluster with best effort. The keys a and b have a master each, and the clients 1 and 2.
@@ -63,7 +64,7 @@ func TestRequestsGoToTheShardOfTheirKey(t *testing.T) {
 		f.expect("shared", f.sendShared(f.request(split("extend b mine"))), "granted")
 		f.wantClients("extend", 2)
 
-		want(f.t, "the check", f.router.Check(f.t.Context()), nil)
+		require.Equal(f.t, "the check", f.router.Check(f.t.Context()), nil)
 		f.wantTimes("give up loading", "200ms")
 		f.router.Close()
 		f.moveKey("c", "master-of-c")
@@ -133,7 +134,7 @@ func TestReleaseFollowsItsAcquireAfterTheKeyHasMoved(t *testing.T) {
 			f.wantClients("release", client, client, 2)
 			f.do("sleep 1s")
 			f.do("extend b mine -> granted")
-			want(f.t, "open clients", int(f.openClients.Load()), 3-client)
+			require.Equal(f.t, "open clients", int(f.openClients.Load()), 3-client)
 		})
 	}
 }
@@ -157,10 +158,10 @@ func TestShardEndsWhenItIsIdleAndItsKeyHasAnotherMaster(t *testing.T) {
 			f.moveKey("a", c.master)
 			f.do("sleep 999ms")
 			f.do("extend b mine -> granted")
-			want(f.t, "open clients before the sweep", f.openClients.Load(), 3)
+			require.Equal(f.t, "open clients before the sweep", f.openClients.Load(), 3)
 			f.do("sleep 1ms")
 			f.do("extend b mine -> granted")
-			want(f.t, c.work+": open clients", int(f.openClients.Load()), 3-countIf(c.ends))
+			require.Equal(f.t, c.work+": open clients", int(f.openClients.Load()), 3-countIf(c.ends))
 			f.do("told -> none")
 		})
 	}
@@ -195,7 +196,7 @@ func TestFaultOfANewShardIsPermanentOnlyIfNoneHasWorked(t *testing.T) {
 			f.do("sleep 1s")
 			f.master.answer("extend", io.EOF, errWrongPassword)
 			got, _ := f.try("extend b mine")
-			want(f.t, fmt.Sprint("no advice in ", got.err), got.err.Error() == "EOF", c.firstKey != "")
+			require.Equal(f.t, fmt.Sprint("no advice in ", got.err), got.err.Error() == "EOF", c.firstKey != "")
 			f.do("extend b mine -> " + c.result)
 		})
 	}
@@ -206,24 +207,24 @@ func TestRouterAnswersForAllItsShards(t *testing.T) {
 	for _, key := range []string{"a", "b", "unknown"} {
 		sharded(t, "", func(f *fake) {
 			r := f.router
-			want(f.t, "it is busy at first", r.BusyUntil(), time.Time{})
+			require.Equal(f.t, "it is busy at first", r.BusyUntil(), time.Time{})
 			f.master.delay("release", 30*time.Millisecond)
 			f.master.answer("release", errOutOfMemory, int64(1))
 			f.do("& release " + key + " mine -> unknown error")
-			want(f.t, "it is busy for", time.Until(r.BusyUntil()), exact)
-			want(f.t, "it owes a release at first", r.HasPendingReleases(), false)
+			require.Equal(f.t, "it is busy for", time.Until(r.BusyUntil()), exact)
+			require.Equal(f.t, "it owes a release at first", r.HasPendingReleases(), false)
 			r.AwaitReleaseWritten("mine")
-			want(f.t, "the end of the wait", time.Since(f.began), 30*time.Millisecond)
+			require.Equal(f.t, "the end of the wait", time.Since(f.began), 30*time.Millisecond)
 			f.do("await")
-			want(f.t, "it owes a release", r.HasPendingReleases(), true)
-			want(f.t, "it rests too early", r.Rest(func() {}), false)
+			require.Equal(f.t, "it owes a release", r.HasPendingReleases(), true)
+			require.Equal(f.t, "it rests too early", r.Rest(func() {}), false)
 			r.Flush(f.t.Context())
-			want(f.t, "the end of the flush", time.Since(f.began), 60*time.Millisecond)
+			require.Equal(f.t, "the end of the flush", time.Since(f.began), 60*time.Millisecond)
 			f.wantCount("released late", 1)
-			want(f.t, "it owes a release in the end", r.HasPendingReleases(), false)
+			require.Equal(f.t, "it owes a release in the end", r.HasPendingReleases(), false)
 
-			want(f.t, "it rests", r.Rest(func() { f.note(fakeEvent{name: "wake"}) }), true)
-			want(f.t, "open connections", f.openConns.Load(), 0)
+			require.Equal(f.t, "it rests", r.Rest(func() { f.note(fakeEvent{name: "wake"}) }), true)
+			require.Equal(f.t, "open connections", f.openConns.Load(), 0)
 			f.moveKey("c", "master-of-c")
 			f.do("2x extend c mine -> granted")
 			f.wantCount("wake", 1)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -22,10 +23,10 @@ func TestOddNames(t *testing.T) {
 				s.Send(protocol.Request{Op: op, Key: odd, Value: value, TTL: time.Minute}, func(r protocol.Reply) { replies <- r })
 				return <-replies
 			}
-			want(s.t, "acquire", ask(protocol.OpAcquire, odd).Vote, quorum.Granted)
-			want(s.t, "holder", ask(protocol.OpAcquire, "other").Holder, odd)
-			want(s.t, "extend", ask(protocol.OpExtend, odd).Vote, quorum.Granted)
-			want(s.t, "release", ask(protocol.OpRelease, odd).Vote, quorum.Granted)
+			require.Equal(s.t, "acquire", ask(protocol.OpAcquire, odd).Vote, quorum.Granted)
+			require.Equal(s.t, "holder", ask(protocol.OpAcquire, "other").Holder, odd)
+			require.Equal(s.t, "extend", ask(protocol.OpExtend, odd).Vote, quorum.Granted)
+			require.Equal(s.t, "release", ask(protocol.OpRelease, odd).Vote, quorum.Granted)
 			s.do("DBSIZE -> 0")
 		}
 	})
@@ -92,6 +93,6 @@ func TestCostOfALook(t *testing.T) {
 		s.do("3x " + look)
 		return time.Since(began) < 399*time.Millisecond
 	})
-	want(t, "four looks within 400 ms", beforeNextSweep, true)
+	require.Equal(t, "four looks within 400 ms", beforeNextSweep, true)
 	s.do("calls exists pttl get -> n=3")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
@@ -45,7 +46,7 @@ func TestServerThatHangsUp(t *testing.T) {
 	t.Parallel()
 	s := process(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	want(t, "listen", err, nil)
+	require.Equal(t, "listen", err, nil)
 	defer listener.Close()
 	go func() {
 		for c, err := listener.Accept(); err == nil; c, err = listener.Accept() {
@@ -67,7 +68,7 @@ func TestTLSToAPlainPort(t *testing.T) {
 	for range 5 { // then it is left out
 		got, _ := s.try("acquire k mine")
 		s.expect("acquire", got, "unknown timeout unsent?")
-		want(t, "hints in "+got.err.Error(), strings.Count(got.err.Error(), "may not support TLS"), 1)
+		require.Equal(t, "hints in "+got.err.Error(), strings.Count(got.err.Error(), "may not support TLS"), 1)
 	}
 	s.do(`check -> timeout "may not support TLS"`)
 }
@@ -90,7 +91,7 @@ func TestWordsOfTheServer(t *testing.T) {
 		client := s.another(fmt.Sprintf("user=user%d password=secret", i)).program
 		for _, line := range []string{c.command, "EVAL return(redis.call(unpack(ARGV))) 0 " + c.command} {
 			err, permanent := nodeerror.Explain(client.Do(t.Context(), arguments(split(line))...).Err())
-			want(t, fmt.Sprint(line, ": ", err), permanent && strings.Contains(err.Error(), c.hint), true)
+			require.Equal(t, fmt.Sprint(line, ": ", err), permanent && strings.Contains(err.Error(), c.hint), true)
 		}
 	}
 }
@@ -185,5 +186,5 @@ func TestCluster(t *testing.T) {
 	b.do("continue")
 	s.do("until acquire bar mine -> granted")
 	s.Close()
-	want(t, "the program's client", client.Ping(t.Context()).Err(), nil)
+	require.Equal(t, "the program's client", client.Ping(t.Context()).Err(), nil)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -18,7 +19,7 @@ func (s *subject) sendShared(req protocol.Request) (await func() protocol.Reply)
 	return func() protocol.Reply {
 		s.t.Helper()
 		reply := <-replies
-		want(s.t, "the shared request is unchanged", reflect.DeepEqual(req, original), true)
+		require.Equal(s.t, "the shared request is unchanged", reflect.DeepEqual(req, original), true)
 		return reply
 	}
 }
@@ -40,7 +41,7 @@ func TestLongQueueLeavesASharedRepairUnchanged(t *testing.T) {
 		}
 		await := s.sendShared(s.request(split("extend missing mine repair")))
 		s.do("continue")
-		want(s.t, "vote", await().Vote, quorum.Refused)
+		require.Equal(s.t, "vote", await().Vote, quorum.Refused)
 	})
 }
 
@@ -55,7 +56,7 @@ func TestStallLeavesASharedExpireUnchanged(t *testing.T) {
 		await := s.sendShared(req)
 		s.do("sleep 200ms")
 		s.do("continue")
-		want(s.t, "vote", await().Vote, quorum.Granted)
+		require.Equal(s.t, "vote", await().Vote, quorum.Granted)
 		s.do("life k -> left=800ms")
 	})
 }
@@ -70,8 +71,8 @@ func TestStallIsDiscountedOnce(t *testing.T) {
 			time.Sleep(time.Second)
 			c.discountStall(s.options.Timeout)
 		}
-		want(s.t, "placeholder's TTL", protocol.ExpireOf(c.req).PlaceholderTTL, 58*time.Second)
-		want(s.t, "time until its end", time.Until(c.asAttempt().PlaceholderEnd), 58*time.Second)
+		require.Equal(s.t, "placeholder's TTL", protocol.ExpireOf(c.req).PlaceholderTTL, 58*time.Second)
+		require.Equal(s.t, "time until its end", time.Until(c.asAttempt().PlaceholderEnd), 58*time.Second)
 	})
 }
 
@@ -82,7 +83,7 @@ func TestFlushLeavesASharedReleaseUnchanged(t *testing.T) {
 		await := s.sendShared(s.request(split("release k mine decided")))
 		s.beginFlush()
 		s.do("continue")
-		want(s.t, "vote", await().Vote, quorum.Granted)
+		require.Equal(s.t, "vote", await().Vote, quorum.Granted)
 	})
 }
 
@@ -98,7 +99,7 @@ func TestCallBehindOneThatWaitsOutAStallKeepsItsNodeTimeout(t *testing.T) {
 		s.do("sleep 110ms")
 		began := time.Now()
 		s.sendShared(s.request(split("inspect k")))()
-		want(s.t, "waited", time.Since(began), exact)
+		require.Equal(s.t, "waited", time.Since(began), exact)
 		s.do("continue")
 	})
 }

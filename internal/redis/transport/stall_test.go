@@ -7,6 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // R7: a server that stalls.
@@ -44,7 +45,7 @@ func TestFreezeBeforeASecondRoundTripIsNoticed(t *testing.T) {
 		s.wire.dials.drain()
 		s.do("continue")
 		s.do("acquire k3 mine -> granted")
-		want(s.t, "dials", len(s.wire.dials.drain()), 1)
+		require.Equal(s.t, "dials", len(s.wire.dials.drain()), 1)
 	})
 }
 
@@ -90,7 +91,7 @@ func TestHandshakeIsBegunAgainIfTheMasterMayBeReplaced(t *testing.T) {
 			s.do("pause")
 			s.do("inspect k -> unknown timeout")
 			s.do("sleep 1s")
-			want(s.t, settings+": dials", len(s.wire.dials.drain()), wantDials)
+			require.Equal(s.t, settings+": dials", len(s.wire.dials.drain()), wantDials)
 			s.do("continue")
 		})
 	}

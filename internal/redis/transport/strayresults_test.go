@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // Neither an error nor the text of INFO has a receipt, so beside a stray reply they may be those of other commands (R21).
@@ -16,7 +17,7 @@ func TestAStrayReplyVoidsTheOtherResultsOfItsPipeline(t *testing.T) {
 		w := &worker{node: f.Node, window: f.window}
 		w.discardResults(calls)
 		for _, sent := range calls {
-			want(f.t, "result", sent.Result, stray)
+			require.Equal(f.t, "result", sent.Result, stray)
 		}
 	})
 }

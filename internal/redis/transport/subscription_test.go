@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/transport/peers"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // R13: when a subscription counts, and when it is made again.
@@ -63,7 +64,7 @@ func TestMessagesCountOnlyAfterTheEcho(t *testing.T) {
 		f.publish("no message")
 		f.publish(text)
 		f.do("hear -> free k")
-		want(f.t, "other messages", len(f.messages.drain()), 0)
+		require.Equal(f.t, "other messages", len(f.messages.drain()), 0)
 		f.do("sleep 5s")
 		f.wantCount("echo", 0)
 		f.wantCount("unsubscribe", 0)
@@ -115,7 +116,7 @@ func TestSubscriptionToTheServerOfAnotherNodeEnds(t *testing.T) {
 		f.do("sleep 220ms")
 		rival := &peers.Member{OnContested: func(string) {}}
 		_, err := f.list.Bind("first", rival)
-		want(f.t, "the error of the other node", err, nil)
+		require.Equal(f.t, "the error of the other node", err, nil)
 		defer f.list.Unbind("first", rival, false)
 		f.passEchoOn()
 		f.wantTimes("unsubscribe", "220ms")

@@ -5,6 +5,8 @@ import (
 	"io"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // How a node finds the next master, in simulated time. See endpoint_test.go and testdata/sentinel.txt for real servers.
@@ -30,7 +32,7 @@ func TestWhichNodesWatchTheirReplicas(t *testing.T) {
 			f.do("sleep 2500ms")
 			f.wantCount("info replication", 2*countIf(c.watches))
 			f.wantCount("connect", 0)
-			want(f.t, "warnings", len(f.warnedOfReplicas.drain()), countIf(c.warns))
+			require.Equal(f.t, "warnings", len(f.warnedOfReplicas.drain()), countIf(c.warns))
 		})
 	}
 }
@@ -255,7 +257,7 @@ func TestReplicasAreWatchedOnceTheServerUsesMemoryForThem(t *testing.T) {
 	faked(t, "guard watching", func(f *fake) {
 		f.connected()
 		f.do("sleep 2500ms")
-		want(f.t, "warnings without a replica", len(f.warnedOfReplicas.drain()), 0)
+		require.Equal(f.t, "warnings without a replica", len(f.warnedOfReplicas.drain()), 0)
 		f.master.answer("info memory", "mem_replication_backlog:100")
 		f.master.answer("info replication", f.master.desertedInfo())
 		f.do("sleep 3s")

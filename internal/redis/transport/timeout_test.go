@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // R7: time-outs, and nodes that are left out. See also testdata/timeouts.txt and health.txt.
@@ -26,9 +27,9 @@ func TestPausesBetweenProbes(t *testing.T) {
 		dials := s.wire.dials.drain()
 		for i, longest := range split("50ms 100ms 200ms 400ms 800ms 1s 1s 1s") {
 			probe, hedge := dials[2*i], dials[2*i+1]
-			want(s.t, "time until the hedge", hedge.Sub(probe), minHedgeInterval)
+			require.Equal(s.t, "time until the hedge", hedge.Sub(probe), minHedgeInterval)
 			pause := probe.Sub(end)
-			want(s.t, fmt.Sprint("a pause of ", pause, " is half or all of ", longest), s.span(longest)/2 <= pause && pause <= s.span(longest), true)
+			require.Equal(s.t, fmt.Sprint("a pause of ", pause, " is half or all of ", longest), s.span(longest)/2 <= pause && pause <= s.span(longest), true)
 			end = probe.Add(8 * exact) // the time for which the probe waits for an answer
 		}
 	})
@@ -47,7 +48,7 @@ func TestConnectionAfterAStall(t *testing.T) {
 			s.wire.dials.drain()
 			s.do("continue")
 			s.do("acquire k3 mine -> granted")
-			want(s.t, settings+": dials", len(s.wire.dials.drain()), wantDials)
+			require.Equal(s.t, settings+": dials", len(s.wire.dials.drain()), wantDials)
 		})
 	}
 }
@@ -66,7 +67,7 @@ func TestHandshakeOutlastsItsWorker(t *testing.T) {
 		s.do("continue")
 		s.do("sleep 1ms")
 		s.do("extend k mine -> granted")
-		want(s.t, "dials", len(s.wire.dials.drain()), 1)
+		require.Equal(s.t, "dials", len(s.wire.dials.drain()), 1)
 	})
 }
 
@@ -111,11 +112,11 @@ func TestClientThatHangs(t *testing.T) {
 			for range 200 {
 				got, _ := s.try("acquire k $new")
 				s.expect("acquire", got, "unknown timeout unsent?")
-				want(s.t, "at once or at the timeout", slices.Contains([]int64{0, exact.Microseconds()}, got.numbers["after"]), true)
+				require.Equal(s.t, "at once or at the timeout", slices.Contains([]int64{0, exact.Microseconds()}, got.numbers["after"]), true)
 				s.do("sleep 10ms")
 			}
 			s.do(fmt.Sprint("state -> up? down? owing? stuck=1..", maxAbandonedWindows+1))
-			want(s.t, "few goroutines", goroutines() <= maxAbandonedWindows+5, true)
+			require.Equal(s.t, "few goroutines", goroutines() <= maxAbandonedWindows+5, true)
 			end()
 			s.do("sleep 5s")
 			s.do("acquire k2 mine -> granted")
@@ -132,7 +133,7 @@ func TestSilentNodeUnderLoad(t *testing.T) {
 		for i := range 200 { // 2 s
 			s.do(fmt.Sprintf("10x & acquire k2 %d.$i ttl=1s", i))
 			s.do(fmt.Sprintf("10x & release k2 %d.$i ttl=1s", i))
-			want(s.t, "few goroutines", i%10 != 0 || goroutines() <= 10, true)
+			require.Equal(s.t, "few goroutines", i%10 != 0 || goroutines() <= 10, true)
 			s.do("sleep 10ms")
 		}
 		s.do("state -> down owing queued=0")

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // R5: the reply to an acquire that has waited out a stall tells whether its key may be left on the server.
@@ -35,10 +36,10 @@ func TestAcquireThatIsGivenUpInAStall(t *testing.T) {
 				if c.isDecided {
 					close(decided)
 				}
-				want(s.t, "sent", (<-replies).Sent, c.wantSent)
+				require.Equal(s.t, "sent", (<-replies).Sent, c.wantSent)
 				s.do("continue")
 				s.do("sleep 1ms")
-				want(s.t, "the key exists", s.program.Exists(s.t.Context(), "k").Val() == 1, c.wantSent)
+				require.Equal(s.t, "the key exists", s.program.Exists(s.t.Context(), "k").Val() == 1, c.wantSent)
 				s.do("acquire k2 mine -> granted")
 			})
 		})

@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // What a line does: see testdata/README.md.
@@ -179,7 +180,7 @@ func (s *subject) act(verb string, args []string) bool {
 		"reset":    func() { s.server.ResetConnections() },
 		"kill":     func() { s.server.Kill() },
 		"continue": func() { s.server.Resume() },
-		"restart":  func() { want(s.t, "restart", s.server.Restart(), nil) },
+		"restart":  func() { require.Equal(s.t, "restart", s.server.Restart(), nil) },
 		"delay":    func() { s.server.Delay(s.span(arg)) },
 		"writes":   func() { s.wire.takes.Store(int64(s.span(arg))) },
 		"sleep":    func() { time.Sleep(s.span(arg)) },

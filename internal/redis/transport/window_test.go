@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // Several batches in flight. See also testdata/window.txt.
@@ -93,7 +94,7 @@ func TestCallbackThatHangsCostsLaterBatchesOnlyTheirCallers(t *testing.T) {
 		s.do("sleep 1s")
 		s.do("release k mine -> granted")
 		s.do("state -> up")
-		want(t, "new connections", len(s.wire.dials.drain()), 0)
+		require.Equal(t, "new connections", len(s.wire.dials.drain()), 0)
 	})
 }
 
@@ -117,8 +118,8 @@ func TestFewWorkersStayAfterABurst(t *testing.T) {
 			s.do("& inspect k -> refused")
 			s.do("sleep 1ms")
 		}
-		want(t, "workers during the burst", goroutines() > 2*maxIdleWorkers, true)
+		require.Equal(t, "workers during the burst", goroutines() > 2*maxIdleWorkers, true)
 		s.do("await")
-		want(t, "workers after it", goroutines(), maxIdleWorkers)
+		require.Equal(t, "workers after it", goroutines(), maxIdleWorkers)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -91,7 +92,7 @@ func (w *windowStress) run() {
 	w.repliesMu.Lock()
 	defer w.repliesMu.Unlock()
 	for number := range w.requests {
-		want(w.t, fmt.Sprint("replies to request ", number), w.replyCounts[number], 1)
+		require.Equal(w.t, fmt.Sprint("replies to request ", number), w.replyCounts[number], 1)
 	}
 }
 
@@ -176,7 +177,7 @@ func (w *windowStress) checkHeldKeys() {
 	defer w.repliesMu.Unlock()
 	for _, value := range w.held {
 		if w.granted[value] {
-			want(w.t, "the key of a held lock", w.command("GET", value), any(value))
+			require.Equal(w.t, "the key of a held lock", w.command("GET", value), any(value))
 		}
 	}
 }

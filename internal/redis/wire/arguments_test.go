@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const second, minute, hour = time.Second, time.Minute, time.Hour
@@ -58,9 +59,9 @@ func TestEveryFieldOfARequestReachesTheNode(t *testing.T) {
 			if !ok || !reflect.DeepEqual(command.Requests, requests) {
 				t.Errorf("%#v arrives as %+v", c.typed, command.Requests)
 			}
-			want(t, "namespace", command.Rules.Namespace, namespace)
-			want(t, fmt.Sprint(command.Op, " tells the layout"), protocol.LayoutOf(&command.Rules) == protocol.LayoutOf(&rules), c.sends.layout)
-			want(t, fmt.Sprint(command.Op, " tells the lag"), command.Rules.Lag == second, c.sends.lag)
+			require.Equal(t, "namespace", command.Rules.Namespace, namespace)
+			require.Equal(t, fmt.Sprint(command.Op, " tells the layout"), protocol.LayoutOf(&command.Rules) == protocol.LayoutOf(&rules), c.sends.layout)
+			require.Equal(t, fmt.Sprint(command.Op, " tells the lag"), command.Rules.Lag == second, c.sends.lag)
 		}
 	}
 }
@@ -83,12 +84,12 @@ func TestEachScriptGetsTheCurrentSettingsThatItJudgesBy(t *testing.T) {
 			lag:      !slices.Equal(plain, command(protocol.Rules{Guard: true, Lag: second}, NoEviction)),
 			fencing:  !slices.Equal(plain, command(protocol.Rules{Guard: true, Fencing: true}, NoEviction)),
 		}
-		want(t, req.Op.String(), got, c.sends)
+		require.Equal(t, req.Op.String(), got, c.sends)
 		lagWithoutGuard := !slices.Equal(command(protocol.Rules{}, NoEviction), command(protocol.Rules{Lag: second}, NoEviction))
-		want(t, req.Op.String()+" has a lag without the guard", lagWithoutGuard, false)
+		require.Equal(t, req.Op.String()+" has a lag without the guard", lagWithoutGuard, false)
 
 		inShop := protocol.Rules{Guard: true, MaxTTL: hour, Namespace: "shop:"}
-		want(t, "in another namespace", fmt.Sprint(command(inShop, NoEviction)), fmt.Sprint(encode(inShop, []protocol.Request{req}, false)))
+		require.Equal(t, "in another namespace", fmt.Sprint(command(inShop, NoEviction)), fmt.Sprint(encode(inShop, []protocol.Request{req}, false)))
 	}
 }
 
@@ -107,7 +108,7 @@ func TestTheUsualCommandsAllocateOnlyTheirOwnList(t *testing.T) {
 			protocol.EnsurePrepared(&req)
 			encoder.Encode(requests, false, NoReceipt)
 		})
-		want(t, req.Op.String(), allocations, 1)
+		require.Equal(t, req.Op.String(), allocations, 1)
 	}
 }
 
@@ -128,7 +129,7 @@ func TestOnlyRequestsThatAgreeInTheSharedArgumentsShareACommand(t *testing.T) {
 		"any two releases":  {protocol.Release{}.Request(), protocol.Release{RepeatFor: minute}.Request(), true},
 		"a one-key script":  {inspect, inspect, false},
 	} {
-		want(t, name, CanShareCommand(&c.a, &c.b), c.shares)
+		require.Equal(t, name, CanShareCommand(&c.a, &c.b), c.shares)
 	}
 }
 
@@ -150,7 +151,7 @@ func TestOtherCommandsAreNotTakenForThoseOfAnOperation(t *testing.T) {
 	} {
 		_, isCommand := ParseCommand(words)
 		_, isLoad := ParseLoad(words)
-		want(t, name, isCommand || isLoad, false)
+		require.Equal(t, name, isCommand || isLoad, false)
 	}
 }
 
@@ -171,7 +172,7 @@ func TestABundleReadsAsItsRenewals(t *testing.T) {
 				wanted = append(wanted, extend.Request())
 			}
 			command, _ := ParseCommand(encode(protocol.Rules{Fencing: true}, []protocol.Request{bundle.Request()}, false))
-			want(t, "renewals", fmt.Sprint(command.Requests), fmt.Sprint(wanted))
+			require.Equal(t, "renewals", fmt.Sprint(command.Requests), fmt.Sprint(wanted))
 		}
 	}
 }
@@ -180,7 +181,7 @@ func TestAVoteIsAskedForAsTheGuardOfTheClientWould(t *testing.T) {
 	t.Parallel()
 	for _, witness := range []bool{false, true} {
 		command := AskVote(&protocol.Rules{Guard: true, Witness: witness, N: 3, Namespace: "shop:"}, MayEvict)
-		want(t, "keys and arguments", fmt.Sprintln(command[2:]...), "1 shop:redlock:epoch 3 may shop: \n")
-		want(t, "it has the witness", strings.Contains(command[1].(string), loadLuaFiles("readonlywitness")), witness)
+		require.Equal(t, "keys and arguments", fmt.Sprintln(command[2:]...), "1 shop:redlock:epoch 3 may shop: \n")
+		require.Equal(t, "it has the witness", strings.Contains(command[1].(string), loadLuaFiles("readonlywitness")), witness)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // luaFile is one Lua file of this package. Its name has neither folder nor extension.
@@ -69,7 +71,7 @@ func TestLuaFilesAreInTheirFolders(t *testing.T) {
 		case fastPathHeader.MatchString(file.text):
 			folder = fastPathFolder
 		}
-		want(t, "the folder of "+file.path, path.Dir(file.path), folder)
+		require.Equal(t, "the folder of "+file.path, path.Dir(file.path), folder)
 	}
 }
 

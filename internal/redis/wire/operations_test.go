@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // A server reads from a command what the client has asked, and with which rules. ValuesInCommand
@@ -62,12 +63,12 @@ func TestParseCommand(t *testing.T) {
 		}
 	}
 	c, _ := ParseCommand([]any{"evalsha", operations[protocol.OpInspect].script[defaultVariant]().hash, 1, 7, "", ""})
-	want(t, "a key that is a number", c.Requests[0].Key, "7")
-	want(t, "a TTL is rounded up, even by a ns", protocol.CeilMillis(time.Minute+1), 60_001)
+	require.Equal(t, "a key that is a number", c.Requests[0].Key, "7")
+	require.Equal(t, "a TTL is rounded up, even by a ns", protocol.CeilMillis(time.Minute+1), 60_001)
 	acquire := "evalsha " + operations[protocol.OpAcquire].script[defaultVariant]().hash
 	for _, line := range []string{"get k", "evalsha 0 1 k v", acquire + " x k v", acquire + " 9223372036854775807 k v"} {
 		_, _, ok := ValuesInCommand(strings.Fields(line))
-		want(t, line+" is recognised", ok, false)
+		require.Equal(t, line+" is recognised", ok, false)
 	}
 }
 
@@ -75,9 +76,9 @@ func roundTrip(t *testing.T, rules protocol.Rules, requests []protocol.Request, 
 	op := requests[0].Op
 	command := encode(rules, requests, bySource)
 	c, ok := ParseCommand(command)
-	want(t, op.String(), fmt.Sprint(ok, c.Op, c.Requests), fmt.Sprint(true, op, requests))
+	require.Equal(t, op.String(), fmt.Sprint(ok, c.Op, c.Requests), fmt.Sprint(true, op, requests))
 	if slices.Contains([]protocol.Op{protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpExtend, protocol.OpResume, protocol.OpPass, protocol.OpPoll}, op) {
-		want(t, op.String()+": rules", c.Rules, rules)
+		require.Equal(t, op.String()+": rules", c.Rules, rules)
 	}
 	var words []string
 	for _, word := range command {
@@ -85,7 +86,7 @@ func roundTrip(t *testing.T, rules protocol.Rules, requests []protocol.Request, 
 		words = append(words, fmt.Sprint(word))
 	}
 	got, found, ok := ValuesInCommand(words)
-	want(t, "recognised", fmt.Sprint(got, ok, strings.Join(found, " ")), fmt.Sprint(op, values != "", values))
+	require.Equal(t, "recognised", fmt.Sprint(got, ok, strings.Join(found, " ")), fmt.Sprint(op, values != "", values))
 }
 
 // Each operation reads the answers of its own script, and those of a node that does not
@@ -147,7 +148,7 @@ func TestPrepared(t *testing.T) {
 		change(&plain)
 		change(&prepared)
 		protocol.EnsurePrepared(&prepared)
-		want(t, name, command(prepared), command(plain))
+		require.Equal(t, name, command(prepared), command(plain))
 	}
 }
 
@@ -160,11 +161,4 @@ func encode(rules protocol.Rules, requests []protocol.Request, withSource bool) 
 	var encoder Encoder
 	encoder.Configure(rules, rules.MaxTTL, NoEviction)
 	return encoder.Encode(copies, withSource, NoReceipt)
-}
-
-func want[T comparable](t *testing.T, what string, got, wanted T) {
-	t.Helper()
-	if got != wanted {
-		t.Fatalf("%s: got %v, want %v", what, got, wanted)
-	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -46,7 +47,7 @@ func TestOnlyTheOwnReceiptMakesAVote(t *testing.T) {
 				}
 				votes = append(votes, voteOrStray(reply))
 			}
-			want(t, fmt.Sprint(op, ": ", name), strings.Join(votes, " "), c.want)
+			require.Equal(t, fmt.Sprint(op, ": ", name), strings.Join(votes, " "), c.want)
 		}
 	}
 }
@@ -65,7 +66,7 @@ func TestEveryScriptNeedsItsReceipt(t *testing.T) {
 		other := int64(NewReceipt())
 		for _, value := range []any{int64(1), list(1), list(other), list(other, 1), "text"} {
 			result := NewReceipt().CheckPart(Result{Value: value}, req, 0, 1)
-			want(t, fmt.Sprint(op, " is stray with ", value), result.Err == nodeerror.ErrStrayReply, !IsInfo(op))
+			require.Equal(t, fmt.Sprint(op, " is stray with ", value), result.Err == nodeerror.ErrStrayReply, !IsInfo(op))
 		}
 	}
 }
@@ -74,8 +75,8 @@ func TestUsualGrantHasTheProposedTokenOnlyWithFencing(t *testing.T) {
 	t.Parallel()
 	req := &protocol.Request{Op: protocol.OpAcquire, Token: 7}
 	grant := Result{Value: usualGrant{}}
-	want(t, "with", ParseReply(req, grant, &protocol.Rules{Fencing: true}).Token, 7)
-	want(t, "without", ParseReply(req, grant, &protocol.Rules{}).Token, 0)
+	require.Equal(t, "with", ParseReply(req, grant, &protocol.Rules{Fencing: true}).Token, 7)
+	require.Equal(t, "without", ParseReply(req, grant, &protocol.Rules{}).Token, 0)
 }
 
 // A repair that is sent again may find the value that its first copy has set (R12).
@@ -83,10 +84,10 @@ func TestUsualGrantMayFollowTheOwnRepair(t *testing.T) {
 	t.Parallel()
 	grant := Result{Value: usualGrant{}}
 	for _, op := range []protocol.Op{protocol.OpExtend, protocol.OpExtendMany} {
-		want(t, "may follow", MayFollowOwnChange(&protocol.Request{Op: op, Repair: true}, grant), true)
-		want(t, "unrepeatable", IsUnrepeatable(op, grant), false)
+		require.Equal(t, "may follow", MayFollowOwnChange(&protocol.Request{Op: op, Repair: true}, grant), true)
+		require.Equal(t, "unrepeatable", IsUnrepeatable(op, grant), false)
 	}
-	want(t, "unrepeatable release", IsUnrepeatable(protocol.OpRelease, grant), true)
+	require.Equal(t, "unrepeatable release", IsUnrepeatable(protocol.OpRelease, grant), true)
 }
 
 func TestGrantedBundleIsReadWithoutAllocations(t *testing.T) {
@@ -95,7 +96,7 @@ func TestGrantedBundleIsReadWithoutAllocations(t *testing.T) {
 	whole := Result{Value: list(int64(receipt), 1, 1)}
 	rules := new(protocol.Rules)
 	allocations := testing.AllocsPerRun(100, func() { ParseReply(req, receipt.CheckPart(whole, req, 0, 1), rules) })
-	want(t, "allocations", allocations, 0)
+	require.Equal(t, "allocations", allocations, 0)
 }
 
 func TestEntryWithoutAnExplicitGrantIsUnknown(t *testing.T) {
@@ -106,6 +107,6 @@ func TestEntryWithoutAnExplicitGrantIsUnknown(t *testing.T) {
 		"zero entry":  protocol.ExtendManyReply{Entries: make([]protocol.Reply, 2)}.Reply(),
 		"few entries": protocol.ExtendManyReply{Entries: []protocol.Reply{{Vote: quorum.Granted}}}.Reply(),
 	} {
-		want(t, name, protocol.ReplyForEntry(&reply, 1).Vote, quorum.Unknown)
+		require.Equal(t, name, protocol.ReplyForEntry(&reply, 1).Vote, quorum.Unknown)
 	}
 }

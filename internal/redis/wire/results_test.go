@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -81,13 +82,13 @@ func TestEveryPartOfAResultReachesTheReply(t *testing.T) {
 	}
 	for _, tombstone := range []protocol.Tombstone{protocol.NoTombstone, protocol.TombstoneOfRelease, protocol.TombstoneOfForce} {
 		reply := parse(protocol.OpFindTombstone, int64(tombstone), protocol.Rules{})
-		want(t, "tombstone", protocol.TombstoneOf(&reply), tombstone)
-		want(t, "the vote on it", reply.Vote, protocol.GrantedIf(tombstone != protocol.NoTombstone))
+		require.Equal(t, "tombstone", protocol.TombstoneOf(&reply), tombstone)
+		require.Equal(t, "the vote on it", reply.Vote, protocol.GrantedIf(tombstone != protocol.NoTombstone))
 	}
 	for old, vote := range map[int64]quorum.Vote{0: quorum.Refused, 1: quorum.Granted} {
 		reply := parse(protocol.OpSetMaxTTL, old, protocol.Rules{})
-		want(t, "the vote on a MaxTTL", reply.Vote, vote)
-		want(t, "the old MaxTTL", reply.MaxTTL, time.Duration(old)*ms)
+		require.Equal(t, "the vote on a MaxTTL", reply.Vote, vote)
+		require.Equal(t, "the old MaxTTL", reply.MaxTTL, time.Duration(old)*ms)
 	}
 }
 
@@ -153,18 +154,18 @@ func TestAnAbstentionSaysWhyAndWhetherWaitingHelps(t *testing.T) {
 		if !reflect.DeepEqual(reply, wanted) || !strings.Contains(fmt.Sprint(reply.Err), c.says) {
 			t.Errorf("%v is read as %+v", c.result, reply)
 		}
-		want(t, "in a status", fmt.Sprint(WhyNodeAbstains(list(2, 0, 3, 0, c.result), &rules)), reply.Err.Error())
+		require.Equal(t, "in a status", fmt.Sprint(WhyNodeAbstains(list(2, 0, 3, 0, c.result), &rules)), reply.Err.Error())
 
 		report, ok := ParseVoteReport(list(3, 2, 1, 4, c.result), &rules)
-		want(t, "the report is read", ok, true)
-		want(t, "in a report", fmt.Sprint(report.Abstention), reply.Err.Error())
-		want(t, "report", report, VoteReport{report.Abstention, c.left, ReplicaCounts{Expected: 3, Attached: 2, Online: 1}, 4 * ms})
+		require.Equal(t, "the report is read", ok, true)
+		require.Equal(t, "in a report", fmt.Sprint(report.Abstention), reply.Err.Error())
+		require.Equal(t, "report", report, VoteReport{report.Abstention, c.left, ReplicaCounts{Expected: 3, Attached: 2, Online: 1}, 4 * ms})
 	}
-	want(t, "a node that votes", WhyNodeAbstains(list(2, 1, 3, 0, "7"), &protocol.Rules{}), nil)
-	want(t, "a node without an epoch", WhyNodeAbstains(list(0, 0, 0, 0), &protocol.Rules{}), nodeerror.ErrDataLost)
+	require.Equal(t, "a node that votes", WhyNodeAbstains(list(2, 1, 3, 0, "7"), &protocol.Rules{}), nil)
+	require.Equal(t, "a node without an epoch", WhyNodeAbstains(list(0, 0, 0, 0), &protocol.Rules{}), nodeerror.ErrDataLost)
 	for _, result := range append(corruptions(list(3, 2, 1, 4)), list(3, 2, 1), list(3, 2, 1, 4, "x")) {
 		_, ok := ParseVoteReport(result, &protocol.Rules{})
-		want(t, fmt.Sprint(result, " is a report"), ok, false)
+		require.Equal(t, fmt.Sprint(result, " is a report"), ok, false)
 	}
 }
 
@@ -172,10 +173,10 @@ func TestAHashSlotListsTheKeysOfTheFleet(t *testing.T) {
 	t.Parallel()
 	rules := protocol.Rules{HashTag: keyspace.SlotTag(7)}
 	key := protocol.NodeSpaceOf(&rules).ToNode("k")
-	want(t, "scan", parse(protocol.OpScan, list("0", key), rules).Keys[0], "k")
-	want(t, "poll", parse(protocol.OpPoll, list("8", "7", 5, "", list(), list(), list(key, "v")), rules).Handed[0].Key, "k")
+	require.Equal(t, "scan", parse(protocol.OpScan, list("0", key), rules).Keys[0], "k")
+	require.Equal(t, "poll", parse(protocol.OpPoll, list("8", "7", 5, "", list(), list(), list(key, "v")), rules).Handed[0].Key, "k")
 	page := parse(protocol.OpReadLongLocks, list(1, "id", "", list(key, "v", 5)), rules)
-	want(t, "long locks", protocol.LongLockPageOf(&page).Locks[0].Key, "k")
+	require.Equal(t, "long locks", protocol.LongLockPageOf(&page).Locks[0].Key, "k")
 }
 
 func TestWhichResultsASecondRunMayFalsify(t *testing.T) {
@@ -199,18 +200,18 @@ func TestWhichResultsASecondRunMayFalsify(t *testing.T) {
 		"a repair finds another":      {repair, Result{Value: list(5, "x")}, false, false},
 		"repairs have either outcome": {repairMany, Result{Value: list(1, 2)}, true, true},
 	} {
-		want(t, name+", and is unrepeatable", IsUnrepeatable(c.req.Op, c.result), c.isUnrepeatable)
-		want(t, name+", and may follow its own change", MayFollowOwnChange(&c.req, c.result), c.mayFollowOwnRun)
+		require.Equal(t, name+", and is unrepeatable", IsUnrepeatable(c.req.Op, c.result), c.isUnrepeatable)
+		require.Equal(t, name+", and may follow its own change", MayFollowOwnChange(&c.req, c.result), c.mayFollowOwnRun)
 	}
 	for op := range protocol.Op(protocol.OpCount) {
-		want(t, op.String()+" is sent only once", !IsSafeToRepeat(op), op == protocol.OpForce || op == protocol.OpSetMaxTTL)
+		require.Equal(t, op.String()+" is sent only once", !IsSafeToRepeat(op), op == protocol.OpForce || op == protocol.OpSetMaxTTL)
 	}
 }
 
 func TestOnlyAValueOrAnErrorOfTheServerIsAResult(t *testing.T) {
 	t.Parallel()
-	want(t, "a value", HasResult(Result{Value: resultNo}), true)
-	want(t, "an error of the server", HasResult(Result{Err: nodeerror.ErrSlotMoving}), true)
-	want(t, "an error of the network", HasResult(Result{Err: io.EOF}), false)
-	want(t, "nothing", HasResult(Result{}), false)
+	require.Equal(t, "a value", HasResult(Result{Value: resultNo}), true)
+	require.Equal(t, "an error of the server", HasResult(Result{Err: nodeerror.ErrSlotMoving}), true)
+	require.Equal(t, "an error of the network", HasResult(Result{Err: io.EOF}), false)
+	require.Equal(t, "nothing", HasResult(Result{}), false)
 }

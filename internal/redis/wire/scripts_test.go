@@ -7,15 +7,16 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // Only package keyspace spells the names of keys, and the scripts get all of them from there.
 func TestScriptsSpellNoKeyName(t *testing.T) {
 	t.Parallel()
 	for _, file := range luaFiles(t) {
-		want(t, file.path+" spells a name", strings.Contains(file.text, "'redlock:"), false)
+		require.Equal(t, file.path+" spells a name", strings.Contains(file.text, "'redlock:"), false)
 		code := loadLuaFiles(file.name)
-		want(t, file.path+" has an unknown placeholder", strings.Contains(code, "${"), false)
+		require.Equal(t, file.path+" has an unknown placeholder", strings.Contains(code, "${"), false)
 	}
 }
 
@@ -25,7 +26,7 @@ func TestScriptsQualifyEveryName(t *testing.T) {
 	namePlaceholder := regexp.MustCompile(`(namespace \.\. ')?\$\{\w+_(key|prefix)\}`)
 	for _, file := range luaFiles(t) {
 		for _, use := range namePlaceholder.FindAllString(file.text, -1) {
-			want(t, file.path+" qualifies "+use, strings.HasPrefix(use, "namespace"), true)
+			require.Equal(t, file.path+" qualifies "+use, strings.HasPrefix(use, "namespace"), true)
 		}
 	}
 }
@@ -35,7 +36,7 @@ func TestWithoutNamespaceDamagesNoIdentifier(t *testing.T) {
 	t.Parallel()
 	longerIdentifier := regexp.MustCompile(`[\w.]namespace \.\. `)
 	for _, file := range luaFiles(t) {
-		want(t, "identifier in "+file.path, longerIdentifier.FindString(loadLuaFile(file.name)), "")
+		require.Equal(t, "identifier in "+file.path, longerIdentifier.FindString(loadLuaFile(file.name)), "")
 	}
 }
 
@@ -50,10 +51,10 @@ func TestCommandsStayInTheirNamespace(t *testing.T) {
 			req := protocol.Request{Op: op, Key: "shop:k", Value: "v", All: []protocol.Entry{{Key: "shop:k", Value: "v"}}}
 			words := encode(rules, []protocol.Request{req}, false)
 			for _, key := range words[headerWordCount:][:words[headerWordCount-1].(int)] {
-				want(t, fmt.Sprint(op, ": ", key, " is in the namespace"), strings.HasPrefix(key.(string), "shop:"), true)
+				require.Equal(t, fmt.Sprint(op, ": ", key, " is in the namespace"), strings.HasPrefix(key.(string), "shop:"), true)
 			}
 			command, ok := ParseCommand(words)
-			want(t, fmt.Sprint(op), ok && command.Rules.Namespace == "shop:", true)
+			require.Equal(t, fmt.Sprint(op), ok && command.Rules.Namespace == "shop:", true)
 		}
 	}
 }

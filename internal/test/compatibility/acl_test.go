@@ -3,6 +3,8 @@ package compatibility_test
 import (
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // These are the ACL lines in the manual of 3376dd3c. Operators have copied them, so they must not follow later manuals.
@@ -23,7 +25,7 @@ func (l layout) withUser(rights string) layout {
 	deploy := func(t *testing.T) deployment {
 		d := l.deploy(t)
 		for _, server := range d.servers {
-			must(t, server.Client().ACLSetUser(t.Context(), "locks", strings.Fields(rights)...).Err())
+			require.NoError(t, server.Client().ACLSetUser(t.Context(), "locks", strings.Fields(rights)...).Err())
 		}
 		for i, url := range d.urls {
 			d.urls[i] = strings.Replace(url, "://", "://locks:secret@", 1)

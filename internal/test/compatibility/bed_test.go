@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/compatibility"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/internal/test/serviceproxy"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -85,9 +86,9 @@ func behindSentinel(t *testing.T) deployment {
 	nodes := redlocktest.New(t, 4, redlocktest.Processes(), redlocktest.Args("--repl-diskless-sync-delay", "0")).Nodes()
 	d := deployment{servers: nodes[:1], replicas: nodes[1:]}
 	host, port, err := net.SplitHostPort(nodes[0].Addr())
-	must(t, err)
+	require.NoError(t, err)
 	for _, replica := range d.replicas {
-		must(t, replica.Client().Do(t.Context(), "REPLICAOF", host, port).Err())
+		require.NoError(t, replica.Client().Do(t.Context(), "REPLICAOF", host, port).Err())
 	}
 	d.awaitReplicas(t, len(d.replicas))
 	d.urls = []string{"redis+sentinel://" + sentineltest.Start(t, port) + "?master_name=" + sentineltest.MasterName}
@@ -155,10 +156,10 @@ func (v version) start(t *testing.T, settings Settings) *process {
 	command.Env = append(os.Environ(), clientEnv+"=1")
 	command.Stderr = t.Output()
 	input, err := command.StdinPipe()
-	must(t, err)
+	require.NoError(t, err)
 	output, err := command.StdoutPipe()
-	must(t, err)
-	must(t, command.Start())
+	require.NoError(t, err)
+	require.NoError(t, command.Start())
 	p := &process{version: v, t: t, command: command, client: rpc.NewClient(pipes{output, input})}
 	t.Cleanup(p.kill)
 
@@ -244,12 +245,5 @@ func await(t *testing.T, what string, isTrue func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("not true after %v: %s", callTimeout, what)
 		}
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

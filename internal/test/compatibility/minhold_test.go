@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -49,7 +50,7 @@ func (b bed) leaveMinHoldOfADay(t *testing.T) (old, current *process) {
 
 func restartEmptyAndAwaitVote(t *testing.T, server *redlocktest.Node) {
 	t.Helper()
-	must(t, server.RestartEmpty())
+	require.NoError(t, server.RestartEmpty())
 	await(t, "the restarted node votes", func() bool {
 		stored := server.Client().Get(t.Context(), findKey(t, server, keyspace.Epoch)).Val()
 		epoch, _ := protocol.ParseEpoch(stored)

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -27,7 +28,7 @@ func (b bed) startAndLock(t *testing.T, k kind) *process {
 func findKey(t *testing.T, server *redlocktest.Node, suffix string) string {
 	t.Helper()
 	keys, err := server.Client().Keys(t.Context(), "*"+suffix).Result()
-	must(t, err)
+	require.NoError(t, err)
 	if len(keys) == 0 {
 		return ""
 	}
@@ -43,7 +44,7 @@ func readRecord(t *testing.T, server *redlocktest.Node, suffix string) []string 
 func parseMillis(t *testing.T, field string) time.Duration {
 	t.Helper()
 	millis, err := strconv.ParseInt(field, 10, 64)
-	must(t, err)
+	require.NoError(t, err)
 	return time.Duration(millis) * time.Millisecond
 }
 
@@ -52,15 +53,15 @@ func testStoredTombstones(t *testing.T, b bed) {
 	old := b.startAndLock(t, lease(time.Hour))
 	b.awaitListsOfLongLocks(t, len(b.servers))
 	outdated := b.servers[0]
-	must(t, outdated.Client().Do(t.Context(), "ACL", "SETUSER", "default", "-eval", "-evalsha").Err())
+	require.NoError(t, outdated.Client().Do(t.Context(), "ACL", "SETUSER", "default", "-eval", "-evalsha").Err())
 	old.unlock("held")
 	old.kill()
-	must(t, outdated.Client().Do(t.Context(), "ACL", "SETUSER", "default", "+eval", "+evalsha").Err())
+	require.NoError(t, outdated.Client().Do(t.Context(), "ACL", "SETUSER", "default", "+eval", "+evalsha").Err())
 	if findKey(t, outdated, "held") == "" {
 		t.Fatal("the node has not missed the release")
 	}
 
-	must(t, b.servers[1].RestartEmpty())
+	require.NoError(t, b.servers[1].RestartEmpty())
 	openThisTree(t, b.urls)
 	await(t, "the release is finished", func() bool { return findKey(t, outdated, "held") == "" })
 }
@@ -84,7 +85,7 @@ func testStoredReplicaCount(t *testing.T, b bed) {
 func testStoredFollowRecord(t *testing.T, b bed) {
 	b.startAndLock(t, exclusive).kill()
 	epochs := b.epochs(t)
-	must(t, b.servers[0].Client().ClientKillByFilter(t.Context(), "TYPE", "replica").Err())
+	require.NoError(t, b.servers[0].Client().ClientKillByFilter(t.Context(), "TYPE", "replica").Err())
 	time.Sleep(protocol.ReplicaLag)
 	b.awaitReplicas(t, len(b.replicas))
 
@@ -109,7 +110,7 @@ func testStoredRollCall(t *testing.T, b bed) {
 		return parseMillis(t, epoch[admittedField]) + parseMillis(t, epoch[quarantineField])
 	}
 	old := b.startAndLock(t, exclusive)
-	must(t, voter.Client().FlushAll(t.Context()).Err())
+	require.NoError(t, voter.Client().FlushAll(t.Context()).Err())
 	await(t, "the release has called the roll", func() bool { return len(readRecord(t, voter, keyspace.Owner)) == fieldsWithProof })
 	old.kill()
 	provenEnd := endOfQuarantine()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/test/compatibility"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -70,7 +71,7 @@ func (c check) runOnEachLayout(t *testing.T, release compatibility.Release, old 
 // A release that one list lacks would go without half of its checks.
 func TestAPICheckHasTheSameReleases(t *testing.T) {
 	script, err := os.ReadFile("../../../.ci/api")
-	must(t, err)
+	require.NoError(t, err)
 	list := "released=(" + strings.Trim(fmt.Sprint(compatibility.Releases()), "[]") + ")"
 	if !strings.Contains(string(script), list) {
 		t.Errorf(".ci/api lacks the line %s", list)

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/test/compatibility"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -105,9 +106,9 @@ func store(old *process, release compatibility.Release) map[storedLock]Grant {
 func openThisTree(t *testing.T, urls []string) *groups.Groups {
 	t.Helper()
 	lockers, err := groups.Open(urls)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = lockers.Close() })
-	must(t, untilAnswered(lockers.Ready))
+	require.NoError(t, untilAnswered(lockers.Ready))
 	return lockers
 }
 
@@ -115,7 +116,7 @@ func openThisTree(t *testing.T, urls []string) *groups.Groups {
 func wantListed(t *testing.T, lockers *groups.Groups, grants map[storedLock]Grant) {
 	t.Helper()
 	var states []redlock.State
-	must(t, untilAnswered(func(ctx context.Context) (err error) {
+	require.NoError(t, untilAnswered(func(ctx context.Context) (err error) {
 		states, err = lockers.List(ctx, "")
 		return err
 	}))
@@ -166,10 +167,10 @@ func (d deployment) epochs(t *testing.T) map[epochKey]string {
 	epochs := map[epochKey]string{}
 	for i, server := range d.servers {
 		keys, err := server.Client().Keys(t.Context(), "*"+keyspace.Epoch).Result()
-		must(t, err)
+		require.NoError(t, err)
 		for _, key := range keys {
 			epochs[epochKey{i, key}], err = server.Client().Get(t.Context(), key).Result()
-			must(t, err)
+			require.NoError(t, err)
 		}
 	}
 	if len(epochs) < len(d.servers) {
@@ -185,7 +186,7 @@ func (d deployment) raiseTokenFloors(t *testing.T) (floor uint64) {
 	floor = uint64(time.Now().Add(24 * time.Hour).UnixMicro())
 	for at, epoch := range d.epochs(t) {
 		beforeFloor := epoch[:strings.LastIndexByte(epoch, '|')+1]
-		must(t, d.servers[at.server].Client().Set(t.Context(), at.key, beforeFloor+strconv.FormatUint(floor, 10), 0).Err())
+		require.NoError(t, d.servers[at.server].Client().Set(t.Context(), at.key, beforeFloor+strconv.FormatUint(floor, 10), 0).Err())
 	}
 	return floor
 }
@@ -202,7 +203,7 @@ func testStoredLongLock(t *testing.T, b bed) {
 	listing := b.awaitListsOfLongLocks(t, nodesPerName)
 	old.kill()
 
-	must(t, listing[0].RestartEmpty())
+	require.NoError(t, listing[0].RestartEmpty())
 	awaitOnAllNodes(t, openThisTree(t, b.urls).For(name), name, grant.Value)
 }
 

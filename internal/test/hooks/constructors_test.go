@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -136,7 +137,7 @@ func TestConstructorsCheckHooks(t *testing.T) {
 				}
 				return
 			}
-			must(t, err)
+			require.NoError(t, err)
 			if c.warning == "" {
 				log.want(t, 0, "hook")
 			} else {
@@ -151,7 +152,7 @@ func TestWrappedClientWorksIfOnlySingleCommandsWithKeysPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		needsTenant := hook{single: rewriting(func(string) string { panic("no tenant") }).single}
 		locker := newLocker(t, wrapped(clientsOf(t, newFleet(t), needsTenant)))
-		must(t, locker.Do(t.Context(), "job", nothing))
+		require.NoError(t, locker.Do(t.Context(), "job", nothing))
 	})
 }
 
@@ -165,6 +166,6 @@ func TestHookMayInspectTheResultOfTheSampleCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := clientsOf(t, newFleet(t))
 		clients[0].AddHook(resultHook{change: inspect})
-		must(t, newLocker(t, clients).Do(t.Context(), "job", nothing))
+		require.NoError(t, newLocker(t, clients).Do(t.Context(), "job", nothing))
 	})
 }

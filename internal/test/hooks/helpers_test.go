@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	_ "github.com/quorumlock/redlock/internal/test/nodns"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -97,19 +98,12 @@ func wrapped(clients []redis.UniversalClient) []redis.UniversalClient {
 func newLocker(t *testing.T, clients []redis.UniversalClient, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
 	locker, err := redlock.New(clients, opts...)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = locker.Close() })
 	return locker
 }
 
 func nothing(context.Context, *redlock.Lock) error { return nil }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func wantRefusal(t *testing.T, advice string, clients []redis.UniversalClient, opts ...redlock.Option) {
 	t.Helper()

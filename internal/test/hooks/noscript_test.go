@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // aroundHook wraps each pipeline. Its function gets the rest of the chain as send.
@@ -83,12 +85,12 @@ func TestScriptsAreLoadedThroughHooksThatHandleErrors(t *testing.T) {
 				locker := newLocker(t, clients)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				must(t, locker.Do(ctx, "job", nothing))
+				require.NoError(t, locker.Do(ctx, "job", nothing))
 				for _, n := range fleet.Nodes() {
-					must(t, n.Client().ScriptFlush(t.Context()).Err())
+					require.NoError(t, n.Client().ScriptFlush(t.Context()).Err())
 				}
 				start := time.Now()
-				must(t, locker.Do(ctx, "job", nothing))
+				require.NoError(t, locker.Do(ctx, "job", nothing))
 				if elapsed := time.Since(start); elapsed > time.Millisecond {
 					t.Errorf("a lock/unlock cycle took %v after SCRIPT FLUSH", elapsed)
 				}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -22,10 +23,10 @@ func wantTurnWithin(t *testing.T, limit time.Duration, holder, waiter *redlock.L
 	t.Helper()
 	const hold = 1300 * time.Millisecond
 	lock, err := holder.Lock(t.Context(), "order", redlock.Wait(time.Minute))
-	must(t, err)
+	require.NoError(t, err)
 	time.AfterFunc(hold, func() { _ = lock.Unlock(context.Background()) })
 	began := time.Now()
-	must(t, waiter.Do(t.Context(), "order", nothing, redlock.Wait(time.Minute)))
+	require.NoError(t, waiter.Do(t.Context(), "order", nothing, redlock.Wait(time.Minute)))
 	if delay := time.Since(began) - hold; delay < 0 || delay > limit {
 		t.Errorf("the waiter was served %v after the release, want at most %v", delay, limit)
 	}
@@ -42,18 +43,18 @@ func TestPrefixOfAHookActsAsANamespace(t *testing.T) {
 				wantTurnWithin(t, time.Millisecond, plain, hooked)
 
 				_, err := hooked.TryRLock(t.Context(), prefix+"shared")
-				must(t, err)
+				require.NoError(t, err)
 				wantHeld(t, plain, prefix+"shared")
 				_, err = plain.TryRLock(t.Context(), prefix+"shared")
-				must(t, err)
+				require.NoError(t, err)
 
 				state, err := hooked.Inspect(t.Context(), prefix+"shared")
-				must(t, err)
+				require.NoError(t, err)
 				if len(state.Readers) != 2 {
 					t.Errorf("the readers are not recognised: %+v", state)
 				}
 				locks, err := hooked.List(t.Context(), "")
-				must(t, err)
+				require.NoError(t, err)
 				if len(locks) != 1 || locks[0].Name != prefix+"shared" {
 					t.Errorf("listed: %+v", locks)
 				}
@@ -79,12 +80,12 @@ func TestLongLockBehindAPrefixSurvivesRollingRestarts(t *testing.T) {
 				var log logBuffer
 				locker := newLocker(t, clients, redlock.WithNamespace("shop:"), log.option())
 				lock, err := locker.Lock(t.Context(), "cart", redlock.Lease(time.Hour), redlock.Wait(time.Minute))
-				must(t, err)
+				require.NoError(t, err)
 				log.want(t, 1, "redlock init --namespace=prod:shop: --force")
 				_, err = lock.Detach()
-				must(t, err)
+				require.NoError(t, err)
 				for _, n := range fleet.Nodes() {
-					must(t, n.RestartEmpty())
+					require.NoError(t, n.RestartEmpty())
 					time.Sleep(15 * time.Second)
 				}
 				wantHeld(t, locker, "cart")
@@ -98,7 +99,7 @@ func TestPrefixIsFoundOnNodesThatWereDownAtFirst(t *testing.T) {
 		fleet := newFleet(t)
 		for _, n := range fleet.Nodes() {
 			n.Kill()
-			time.AfterFunc(time.Second, func() { must(t, n.Restart()) })
+			time.AfterFunc(time.Second, func() { require.NoError(t, n.Restart()) })
 		}
 		first := newLocker(t, clientsOf(t, fleet, affix(prefix, "")))
 		second := newLocker(t, clientsOf(t, fleet, affix(prefix, "")))
@@ -177,9 +178,9 @@ func TestRollCallWorksBehindAPrefix(t *testing.T) {
 	client := redis.NewClusterClient(options)
 	defer client.Close()
 	locker, err := redlock.NewUniversal(client)
-	must(t, err)
+	require.NoError(t, err)
 	defer locker.Close()
-	must(t, locker.Do(t.Context(), "job", nothing, redlock.Wait(45*time.Second)))
+	require.NoError(t, locker.Do(t.Context(), "job", nothing, redlock.Wait(45*time.Second)))
 }
 
 // resultTrimmer is a hook that takes the prefix off the texts in a list that a command returns.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
@@ -71,7 +72,7 @@ const always = 1 << 30
 
 func votingFleet(t *testing.T) *redlocktest.Fleet {
 	fleet := newFleet(t)
-	must(t, fleet.Locker(t).Close())
+	require.NoError(t, fleet.Locker(t).Close())
 	return fleet
 }
 
@@ -107,7 +108,7 @@ func TestReplyToAnEqualEarlierRequestIsNoVote(t *testing.T) {
 			onResult(clients, op, replayFirst(always))
 			n := newNode(t, clients[0], node.Options{})
 			req := node.Request{Op: op, Key: "k", Value: "0", TTL: time.Second, All: []node.Entry{{Key: "k", Value: "0"}}}
-			must(t, ask(n, req).Err)
+			require.NoError(t, ask(n, req).Err)
 			wantStray(t, op.String(), ask(n, req).Err)
 		}
 	})
@@ -118,7 +119,7 @@ func TestHandshakeRefusesTheReplyToAnEarlierOne(t *testing.T) {
 		clients := clientsOf(t, votingFleet(t))
 		onResult(clients, protocol.OpAdmit, replayFirst(always))
 		n := newNode(t, clients[0], node.Options{})
-		must(t, n.Check(t.Context()))
+		require.NoError(t, n.Check(t.Context()))
 		wantStray(t, "Check", n.Check(t.Context()))
 	})
 }
@@ -135,7 +136,7 @@ func TestGrantOfOneNodeCountsForNoOther(t *testing.T) {
 			wantStray(t, name, err)
 			synctest.Wait()
 			_, err = fleet.Locker(t).TryLock(t.Context(), name)
-			must(t, err)
+			require.NoError(t, err)
 		}
 	})
 }
@@ -164,9 +165,9 @@ func TestStrayRenewalsOnEveryNodeLoseNoLock(t *testing.T) {
 			onResult(clients[i:i+1], node.Extend, replayFirst(2))
 		}
 		lock, err := newLocker(t, clients, new(logBuffer).option()).Lock(t.Context(), "k", redlock.TTL(time.Second))
-		must(t, err)
+		require.NoError(t, err)
 		time.Sleep(2 * time.Second)
-		must(t, lock.Err())
+		require.NoError(t, lock.Err())
 	})
 }
 
@@ -179,12 +180,12 @@ func TestResultsSwappedWithinABundleExtendNothing(t *testing.T) {
 		var locks []*redlock.Lock
 		for i := range 2 {
 			lock, err := locker.Lock(t.Context(), fmt.Sprint(i), redlock.TTL(time.Second))
-			must(t, err)
+			require.NoError(t, err)
 			locks = append(locks, lock)
 		}
 		synctest.Wait()
 		for _, n := range fleet.Nodes() {
-			must(t, n.Client().Set(t.Context(), "0", "rival", 0).Err())
+			require.NoError(t, n.Client().Set(t.Context(), "0", "rival", 0).Err())
 		}
 		until := locks[0].Until()
 		time.Sleep(time.Second / 2)
@@ -251,7 +252,7 @@ func TestLastingMixUpCostsFewConnections(t *testing.T) {
 			t.Errorf("%d handshakes, want two for each of three batches", handshakes.Load())
 		}
 		time.Sleep(time.Second)
-		must(t, ask(n, protocol.Inspect{Key: "k"}.Request()).Err)
+		require.NoError(t, ask(n, protocol.Inspect{Key: "k"}.Request()).Err)
 	})
 }
 
@@ -266,7 +267,7 @@ func TestNumberInPlaceOfInfoIsAStrayReply(t *testing.T) {
 		}})
 		n := newNode(t, wrapped(clients)[0], node.Options{})
 		inspect := protocol.Inspect{Key: "k"}.Request()
-		must(t, ask(n, inspect).Err)
+		require.NoError(t, ask(n, inspect).Err)
 		isShifted.Store(true)
 		wantStray(t, "the request", ask(n, inspect).Err)
 		wantStray(t, "a handshake", n.Check(t.Context()))
@@ -285,7 +286,7 @@ func TestHookCanReadResultsWithParseReply(t *testing.T) {
 		for _, value := range []string{"holder", "rival"} {
 			token := uint64(time.Now().Add(time.Second).UnixMicro())
 			reply := ask(n, protocol.Acquire{Key: "k", Value: value, TTL: time.Second, ProposedToken: token}.Request())
-			must(t, reply.Err)
+			require.NoError(t, reply.Err)
 			if fmt.Sprint(seen) != fmt.Sprint(reply) {
 				t.Errorf("the hook has read %+v, want %+v", seen, reply)
 			}

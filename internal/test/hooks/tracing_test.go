@@ -12,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
@@ -60,7 +61,7 @@ func TestHookMayKeepItsCommands(t *testing.T) {
 		for _, clients := range [][]redis.UniversalClient{plain, wrapped(plain)} {
 			locker := newLocker(t, clients)
 			wantTurnWithin(t, time.Second, locker, locker)
-			must(t, locker.Close())
+			require.NoError(t, locker.Close())
 		}
 		for cmd, want := range argsWhenSent {
 			if !slices.Equal(cmd.Args(), want) {
@@ -100,7 +101,7 @@ func TestHooksSeeNothingOfAnIdleLockerBehindSentinelWithoutInfo(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	group := sentineltest.NewGroup(t, sentineltest.Config{})
-	must(t, group.Master().Client().Do(t.Context(), "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all", "-info").Err())
+	require.NoError(t, group.Master().Client().Do(t.Context(), "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all", "-info").Err())
 	options := group.FailoverOptions()
 	options.Username, options.Password = "app", "secret"
 	var dials, seen atomic.Int32

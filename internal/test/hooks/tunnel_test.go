@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -48,12 +49,12 @@ func TestLockOutlastsASilenceOfATunnel(t *testing.T) {
 		wantTurnWithin(t, time.Millisecond, newLocker(t, clients), locker)
 
 		lock, err := locker.TryLock(t.Context(), "job")
-		must(t, err)
+		require.NoError(t, err)
 		server.Pause()
 		time.Sleep(7 * time.Second)
 		server.Resume()
 		time.Sleep(10 * time.Second)
-		must(t, lock.Err())
+		require.NoError(t, lock.Err())
 	})
 }
 
@@ -71,11 +72,11 @@ func TestClusterVotersUseTheTunnelAndThePrefixOfNewClient(t *testing.T) {
 	client := redis.NewClusterClient(options)
 	defer client.Close()
 	hooked, err := redlock.NewUniversal(client, redlock.WithNodeTimeout(time.Second))
-	must(t, err)
+	require.NoError(t, err)
 	defer hooked.Close()
-	must(t, hooked.Bootstrap(t.Context()))
+	require.NoError(t, hooked.Bootstrap(t.Context()))
 	plain, err := redlock.NewUniversal(cluster.Client(), redlock.WithNamespace(prefix))
-	must(t, err)
+	require.NoError(t, err)
 	defer plain.Close()
 	wantTurnWithin(t, 5*time.Second, plain, hooked)
 

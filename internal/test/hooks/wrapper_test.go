@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -23,7 +24,7 @@ func TestStructAroundAClientLeavesADemotedMaster(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 2, redlocktest.Processes(), redlocktest.Proxied())
 	old, successor := fleet.Node(0), fleet.Node(1)
-	must(t, old.Replicate())
+	require.NoError(t, old.Replicate())
 	var master atomic.Pointer[redlocktest.Node]
 	master.Store(old)
 	dialMaster := func(ctx context.Context, network, _ string) (net.Conn, error) {
@@ -34,20 +35,20 @@ func TestStructAroundAClientLeavesADemotedMaster(t *testing.T) {
 	fillPool(t, client)
 	locker := newLocker(t, wrapped([]redis.UniversalClient{client}), redlock.WithBestEffort())
 	lock, err := locker.Lock(t.Context(), "held", redlock.TTL(time.Minute), redlock.Wait(time.Minute))
-	must(t, err)
+	require.NoError(t, err)
 
-	must(t, successor.Client().Set(t.Context(), "held", lock.Value(), time.Minute).Err())
+	require.NoError(t, successor.Client().Set(t.Context(), "held", lock.Value(), time.Minute).Err())
 	master.Store(successor)
-	must(t, old.Demote())
-	must(t, locker.Do(t.Context(), "next", nothing, redlock.Wait(20*time.Second)))
-	must(t, lock.Unlock(t.Context()))
+	require.NoError(t, old.Demote())
+	require.NoError(t, locker.Do(t.Context(), "next", nothing, redlock.Wait(20*time.Second)))
+	require.NoError(t, lock.Unlock(t.Context()))
 }
 
 func fillPool(t *testing.T, client *redis.Client) {
 	for range client.Options().PoolSize {
 		conn := client.Conn()
 		defer conn.Close()
-		must(t, conn.Ping(t.Context()).Err())
+		require.NoError(t, conn.Ping(t.Context()).Err())
 	}
 }
 

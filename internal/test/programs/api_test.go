@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // publicFolders leaves out valkey, whose code is generated from that of rueidis.
@@ -38,7 +40,7 @@ func TestEachFunctionWithAStringOrSliceHasARow(t *testing.T) {
 	var functions []string
 	for _, folder := range publicFolders {
 		files, err := filepath.Glob(filepath.Join("../../..", folder, "*.go"))
-		must(t, err)
+		require.NoError(t, err)
 		for _, file := range files {
 			if !strings.HasSuffix(file, "_test.go") {
 				functions = append(functions, functionsWithStringOrSlice(t, file)...)
@@ -60,7 +62,7 @@ func TestEachFunctionWithAStringOrSliceHasARow(t *testing.T) {
 // functionsWithStringOrSlice returns the names of such exported functions in a file, as in "redlock.Locker.Do".
 func functionsWithStringOrSlice(t *testing.T, file string) (names []string) {
 	syntax, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
-	must(t, err)
+	require.NoError(t, err)
 	folder := filepath.Base(filepath.Dir(file))
 	for _, declaration := range syntax.Decls {
 		function, ok := declaration.(*ast.FuncDecl)

@@ -11,6 +11,7 @@ import (
 
 	redlockgocron "github.com/quorumlock/redlock/gocron"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
@@ -155,7 +156,7 @@ var callsWithLoans = map[string]func(*lender){
 	"gocron.NewElector": func(l *lender) { l.keep(redlockgocron.NewElector(redlocktest.NewLocker(l), l.lend("name"))) },
 	"gocron.Locker.Lock": func(l *lender) {
 		locker, err := redlockgocron.NewLocker(redlocktest.NewLocker(l), time.Second)
-		must(l.T, err)
+		require.NoError(l.T, err)
 		l.keep(locker.Lock(l.Context(), l.lend("name")))
 	},
 	"otel.Observer": func(l *lender) {
@@ -202,9 +203,9 @@ func doNothingWithSet(context.Context, *multilock.Lock) error { return nil }
 // detachedValue returns the value of a lock on "name" that the Locker no longer knows.
 func detachedValue(l *lender) string {
 	lock, err := l.locker.Lock(l.Context(), "name")
-	must(l.T, err)
+	require.NoError(l.T, err)
 	value, err := lock.Detach()
-	must(l.T, err)
+	require.NoError(l.T, err)
 	return value
 }
 
@@ -251,7 +252,7 @@ func rueidisOption(l *lender) rueidis.ClientOption {
 
 func newRueidisClient(t *testing.T, n *redlocktest.Node) rueidis.Client {
 	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{n.Addr()}, ForceSingleClient: true, DisableCache: true})
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	return client
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	redlockgocron "github.com/quorumlock/redlock/gocron"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
@@ -94,7 +95,7 @@ func newService(t *testing.T) service {
 // lock takes a lock that stays held after the request.
 func (s service) lock(ctx context.Context, opts ...redlock.LockOption) *redlock.Lock {
 	lock, err := s.locker.Lock(ctx, "name", opts...)
-	must(s.T, err)
+	require.NoError(s.T, err)
 	s.Cleanup(func() { _ = lock.Unlock(context.Background()) })
 	return lock
 }
@@ -120,10 +121,10 @@ var handlers = map[string]func(context.Context, service){
 	"Lock":        func(ctx context.Context, s service) { s.lock(ctx) },
 	"a long lock": func(ctx context.Context, s service) { s.lock(ctx, redlock.TTL(12*time.Second)) },
 	"Reentrant":   func(ctx context.Context, s service) { s.lock(s.lock(ctx).Context(), redlock.Reentrant()) },
-	"Do":          func(ctx context.Context, s service) { must(s.T, s.locker.Do(ctx, "name", workFor(0))) },
-	"Downgrade":   func(ctx context.Context, s service) { must(s.T, s.lock(ctx).Downgrade(ctx)) },
+	"Do":          func(ctx context.Context, s service) { require.NoError(s.T, s.locker.Do(ctx, "name", workFor(0))) },
+	"Downgrade":   func(ctx context.Context, s service) { require.NoError(s.T, s.lock(ctx).Downgrade(ctx)) },
 	"the ctx of Do is checked after the request": func(ctx context.Context, s service) {
-		must(s.T, s.locker.Do(ctx, "name", func(work context.Context, _ *redlock.Lock) error {
+		require.NoError(s.T, s.locker.Do(ctx, "name", func(work context.Context, _ *redlock.Lock) error {
 			time.AfterFunc(time.Second, func() { _ = work.Err() })
 			return nil
 		}))
@@ -153,7 +154,7 @@ var handlers = map[string]func(context.Context, service){
 	},
 	"List that gives up between pages": func(ctx context.Context, s service) {
 		locker, err := redlock.NewNodes([]node.Node{endlessPages{}})
-		must(s.T, err)
+		require.NoError(s.T, err)
 		defer locker.Close()
 		_, _ = locker.List(ctx, "")
 	},
@@ -178,12 +179,12 @@ var handlers = map[string]func(context.Context, service){
 	},
 	"Resume that stops waiting for its second round": func(ctx context.Context, s service) {
 		value, err := s.lock(s.Context()).Detach()
-		must(s.T, err)
+		require.NoError(s.T, err)
 		for _, n := range s.fleet.Nodes() {
 			n.Delay(20 * time.Millisecond)
 		}
 		_, err = s.locker.Resume(stallingAfter(ctx, 50*time.Millisecond), "name", value, redlock.TTL(100*time.Millisecond))
-		must(s.T, err)
+		require.NoError(s.T, err)
 	},
 	"a set of two Lockers, one of which closes": func(ctx context.Context, s service) {
 		other := s.fleet.Locker(s)
@@ -195,12 +196,12 @@ var handlers = map[string]func(context.Context, service){
 	"Unlock with the lock's context after the request, without an observer": func(ctx context.Context, s service) {
 		locker := s.fleet.Locker(s, redlock.WithLogger(slog.New(contextReader{slog.DiscardHandler})))
 		lock, err := locker.Lock(ctx, "name")
-		must(s.T, err)
+		require.NoError(s.T, err)
 		time.AfterFunc(time.Second, func() { _ = lock.Unlock(lock.Context()) })
 	},
 	"a set": func(ctx context.Context, s service) {
 		lock, err := multilock.New(s.locker, "a", "b").Lock(ctx)
-		must(s.T, err)
+		require.NoError(s.T, err)
 		s.Cleanup(func() { _ = lock.Unlock(context.Background()) })
 	},
 	"a set of two Lockers that is rolled back": func(ctx context.Context, s service) {
@@ -209,12 +210,12 @@ var handlers = map[string]func(context.Context, service){
 		_, _ = multilock.Join(multilock.On(s.locker, "a"), multilock.On(other, "name")).TryLock(ctx)
 	},
 	"an election": func(ctx context.Context, s service) {
-		must(s.T, leader.New(s.locker, "office", "me").Run(ctx, leader.Callbacks{OnNewLeader: func(string) {}}))
+		require.NoError(s.T, leader.New(s.locker, "office", "me").Run(ctx, leader.Callbacks{OnNewLeader: func(string) {}}))
 	},
 	"an Elector": func(ctx context.Context, s service) {
 		elector, err := redlockgocron.NewElector(s.locker, "office")
-		must(s.T, err)
-		must(s.T, elector.IsLeader(ctx))
+		require.NoError(s.T, err)
+		require.NoError(s.T, elector.IsLeader(ctx))
 		s.Cleanup(func() { _ = elector.Resign(context.Background()) })
 	},
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gofiber/fiber/v2"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -19,11 +20,11 @@ import (
 // serve runs an app until the test ends, and returns its URL.
 func serve(t *testing.T, app *fiber.App) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	go func() { _ = app.Listener(listener) }()
 	t.Cleanup(func() {
 		http.DefaultClient.CloseIdleConnections()
-		must(t, app.Shutdown())
+		require.NoError(t, app.Shutdown())
 	})
 	return "http://" + listener.Addr().String()
 }
@@ -62,8 +63,8 @@ func TestFiberHandlerLocksAPathParameter(t *testing.T) {
 		})
 	}
 	users.Wait()
-	must(t, untilHang.Err())
-	must(t, locker.Shutdown(untilHang))
+	require.NoError(t, untilHang.Err())
+	require.NoError(t, locker.Shutdown(untilHang))
 	if keys := fleet.Keys("order-*"); len(keys) > 0 {
 		t.Errorf("the nodes still have the keys %v", keys)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/rueidis"
 	"go.uber.org/goleak"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -61,11 +62,11 @@ func TestCloseLeavesNoGoroutine(t *testing.T) {
 		for state, breakNode := range outages {
 			t.Run(kind+", "+state, func(t *testing.T) {
 				fleet := redlocktest.New(t, 1, redlocktest.Processes())
-				must(t, fleet.Locker(t).Close()) // The first Locker of a fleet ends its quarantine.
+				require.NoError(t, fleet.Locker(t).Close()) // The first Locker of a fleet ends its quarantine.
 				client := fleet.Clients()[0]
 				findLeaksAtCleanup(t)
 				locker, err := newLocker(t, fleet.Node(0), client)
-				must(t, err)
+				require.NoError(t, err)
 				useAndClose(t, locker, func() { breakNode(fleet.Node(0)) })
 			})
 		}
@@ -79,7 +80,7 @@ func TestCloseLeavesNoGoroutineOnACluster(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			findLeaksAtCleanup(t)
 			locker, err := newLockerOn(t, redis.NewClusterClient(cluster.Options()), mode)
-			must(t, err)
+			require.NoError(t, err)
 			useAndClose(t, locker, func() {})
 		})
 	}
@@ -88,19 +89,19 @@ func TestCloseLeavesNoGoroutineOnACluster(t *testing.T) {
 func TestCloseLeavesNoGoroutineBehindSentinel(t *testing.T) {
 	master := redlocktest.New(t, 1, redlocktest.Processes()).Node(0)
 	_, port, err := net.SplitHostPort(master.Addr())
-	must(t, err)
+	require.NoError(t, err)
 	sentinel := sentineltest.Start(t, port)
 	findLeaksAtCleanup(t)
 	client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: sentineltest.MasterName, SentinelAddrs: []string{sentinel}})
 	locker, err := newLockerOn(t, client, redlock.WithoutRestartGuard())
-	must(t, err)
+	require.NoError(t, err)
 	useAndClose(t, locker, master.Kill)
 }
 
 // useAndClose closes a Locker that holds a lock, has a waiter, and has made a try since breakNodes was called.
 func useAndClose(t *testing.T, locker *redlock.Locker, breakNodes func()) {
 	lock, err := locker.Lock(endingAfter(t, time.Minute), "name")
-	must(t, err)
+	require.NoError(t, err)
 	var waiter sync.WaitGroup
 	waiter.Go(func() { _, _ = locker.Lock(t.Context(), "name") })
 	_, _ = locker.Lock(endingAfter(t, 50*time.Millisecond), "name")
@@ -123,6 +124,6 @@ func findLeaksAtCleanup(t *testing.T) {
 		for err != nil && time.Now().Before(untilHang) {
 			err = goleak.Find(earlier, dialOfTheProgram)
 		}
-		must(t, err)
+		require.NoError(t, err)
 	})
 }

@@ -10,13 +10,6 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // workFor returns a function for Do that takes the time d.
 func workFor(d time.Duration) func(context.Context, *redlock.Lock) error {
 	return func(context.Context, *redlock.Lock) error {

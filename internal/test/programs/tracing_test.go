@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	redlockotel "github.com/quorumlock/redlock/otel"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -33,7 +34,7 @@ func newTracing() tracing {
 func (tr tracing) observerOption(t *testing.T) redlock.Option {
 	meters := metric.NewMeterProvider(metric.WithReader(metric.NewManualReader()))
 	observe, err := redlockotel.Observer(redlockotel.WithTracerProvider(tr.provider), redlockotel.WithMeterProvider(meters))
-	must(t, err)
+	require.NoError(t, err)
 	return redlock.WithObserver(observe)
 }
 
@@ -41,13 +42,13 @@ func (tr tracing) observerOption(t *testing.T) redlock.Option {
 func (tr tracing) newLocker(t *testing.T, opts ...redlock.Option) *redlock.Locker {
 	clients := redlocktest.New(t, 3, redlocktest.Piped()).Clients()
 	for _, client := range clients {
-		must(t, redisotel.InstrumentTracing(client, redisotel.WithTracerProvider(tr.provider)))
+		require.NoError(t, redisotel.InstrumentTracing(client, redisotel.WithTracerProvider(tr.provider)))
 	}
 	locker, err := redlock.New(clients, opts...)
-	must(t, err)
-	t.Cleanup(func() { must(t, locker.Close()) })
-	must(t, locker.Bootstrap(t.Context()))
-	must(t, locker.Do(t.Context(), "first", workFor(0)))
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, locker.Close()) })
+	require.NoError(t, locker.Bootstrap(t.Context()))
+	require.NoError(t, locker.Do(t.Context(), "first", workFor(0)))
 	synctest.Wait()
 	tr.Reset()
 	return locker
@@ -74,7 +75,7 @@ func TestIdleLockerStartsNoSpan(t *testing.T) {
 func TestRedisotelSeesTheCommandsOfALock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tr := newTracing()
-		must(t, tr.newLocker(t).Do(t.Context(), "order-1", workFor(time.Second)))
+		require.NoError(t, tr.newLocker(t).Do(t.Context(), "order-1", workFor(time.Second)))
 		synctest.Wait()
 		commands := 0
 		for _, span := range tr.Ended() {
@@ -128,7 +129,7 @@ func TestWithoutHooksAllSpansAreChildrenOfTheRequest(t *testing.T) {
 		tr := newTracing()
 		locker := tr.newLocker(t, redlock.WithoutHooks(), tr.observerOption(t))
 		ctx, request := tr.provider.Tracer("test").Start(t.Context(), "request")
-		must(t, locker.Do(ctx, "order-1", workFor(5*time.Second)))
+		require.NoError(t, locker.Do(ctx, "order-1", workFor(5*time.Second)))
 		synctest.Wait()
 		want := []string{"request", "redlock.acquire", "redlock.renew", "redlock.release"}
 		if got := tr.spanNames(); !slices.Equal(got, want) {
@@ -146,10 +147,10 @@ func TestSpanOfExtendIsAChildOfItsOwnRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tr := newTracing()
 		lock, err := redlocktest.NewLocker(t, tr.observerOption(t)).Lock(t.Context(), "order-1")
-		must(t, err)
+		require.NoError(t, err)
 		ctx, request := tr.provider.Tracer("test").Start(lock.Context(), "request")
 		tr.Reset()
-		must(t, lock.Extend(ctx))
+		require.NoError(t, lock.Extend(ctx))
 		if spans := tr.Ended(); len(spans) != 1 || !spans[0].Parent().Equal(request.SpanContext()) {
 			t.Errorf("the spans are %q, want one child of the request", tr.spanNames())
 		}

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestComparisonInterleavesCandidatesAndComputesRatios(t *testing.T) {
@@ -26,7 +26,7 @@ func TestComparisonInterleavesCandidatesAndComputesRatios(t *testing.T) {
 		}
 		r := newRunner(&Command{RowDuration: time.Second}, io.Discard)
 		candidates := []candidate{sleeper(plainKind, 10*time.Millisecond), sleeper(redlockKind, 40*time.Millisecond)}
-		clitest.Must(t, r.compare(t.Context(), candidates))
+		require.NoError(t, r.compare(t.Context(), candidates))
 
 		// Each candidate has one warm-up, and five rounds for each number of callers.
 		if got, want := len(slices.Compact(turns)), 2*(1+5*3); got != want {

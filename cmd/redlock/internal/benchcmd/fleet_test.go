@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -26,10 +27,10 @@ func TestPrivateFleetsAreIsolatedAndTheirTokensFollowTheClock(t *testing.T) {
 		r := newRunner(c, io.Discard)
 		defer r.cleanUp()
 		fleet := r.newFleet("all", c.Fleets()...)
-		clitest.Must(t, fleet.open(1))
-		clitest.Must(t, fleet.activate(t.Context()))
+		require.NoError(t, fleet.open(1))
+		require.NoError(t, fleet.activate(t.Context()))
 		lock, err := fleet.lockers[0].For(contendedLockName).TryLock(t.Context(), contendedLockName)
-		clitest.Must(t, err)
+		require.NoError(t, err)
 		if lead := time.Until(time.UnixMicro(int64(lock.Token()))); lead > time.Second {
 			t.Errorf("the token is %v ahead of the clock", lead)
 		}

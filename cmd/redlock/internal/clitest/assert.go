@@ -17,14 +17,6 @@ const (
 	SlowTimeout = 3 * time.Second
 )
 
-// Must ends the test if err is not nil.
-func Must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // WantAll fails the test for each regular expression that does not match the text. In the expressions,
 // ^ and $ match at the start and the end of each line.
 func WantAll(t *testing.T, text string, patterns ...string) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -19,7 +20,7 @@ func TestListLengthMustBeConfirmedByAMajority(t *testing.T) {
 	fleet := redlocktest.New(t, 3)
 	flags := Flags{Nodes: fleet.URLs(), NodeTimeout: clitest.SlowTimeout}
 	fleet.Node(0).Kill()
-	clitest.Must(t, flags.VerifyRead(nil, flags.Fleets()...))
+	require.NoError(t, flags.VerifyRead(nil, flags.Fleets()...))
 	fleet.Node(1).Kill()
 	if err := flags.VerifyRead(nil, flags.Fleets()...); !errors.Is(err, redlock.ErrNoQuorum) {
 		t.Errorf("with two of three nodes down: %v, want ErrNoQuorum", err)
@@ -35,7 +36,7 @@ func TestListLengthAllowsForTheHandshake(t *testing.T) {
 	web := httptest.NewTLSServer(nil) // It lends its certificate.
 	defer web.Close()
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", web.TLS)
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	defer listener.Close()
 	go func() {
 		client, err := listener.Accept()
@@ -54,5 +55,5 @@ func TestListLengthAllowsForTheHandshake(t *testing.T) {
 	}()
 
 	flags := Flags{Nodes: NodeList{"rediss://" + listener.Addr().String() + "?skip_verify=true"}, NodeTimeout: timeout}
-	clitest.Must(t, flags.VerifyRead(nil, flags.Fleets()...))
+	require.NoError(t, flags.VerifyRead(nil, flags.Fleets()...))
 }

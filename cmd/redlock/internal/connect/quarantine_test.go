@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/groups"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -32,7 +33,7 @@ func TestAwaitQuarantineWaitsOnlyWhereThatHelps(t *testing.T) {
 				l, err := groups.New(1, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
 					return redlock.New(fleet.Clients(), redlock.WithMaxTTL(maxTTL), inGroup)
 				})
-				clitest.Must(t, err)
+				require.NoError(t, err)
 				defer l.Close()
 				_ = l.Ready(t.Context()) // The quarantine begins.
 				time.Sleep(time.Second)
@@ -44,7 +45,7 @@ func TestAwaitQuarantineWaitsOnlyWhereThatHelps(t *testing.T) {
 
 				began := time.Now()
 				flags := Flags{Nodes: slices.Repeat(NodeList{"redis://never-dialled"}, 5)}
-				clitest.Must(t, flags.AwaitQuarantine(t.Context(), l, "", io.Discard))
+				require.NoError(t, flags.AwaitQuarantine(t.Context(), l, "", io.Discard))
 				waited := time.Since(began)
 				err = l.Ready(t.Context())
 				if c.votes && err != nil {
@@ -65,17 +66,17 @@ func TestAwaitQuarantineExplainsTheWaitForLongLocks(t *testing.T) {
 		l, err := groups.New(1, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
 			return redlock.New(fleet.Clients(), inGroup)
 		})
-		clitest.Must(t, err)
+		require.NoError(t, err)
 		defer l.Close()
 		_, err = l.For("a").Lock(t.Context(), "a", redlock.Lease(time.Hour))
-		clitest.Must(t, err)
+		require.NoError(t, err)
 		time.Sleep(time.Second)
 		fleet.Node(2).Pause()
-		clitest.Must(t, fleet.Node(1).Client().FlushAll(t.Context()).Err())
+		require.NoError(t, fleet.Node(1).Client().FlushAll(t.Context()).Err())
 
 		var said strings.Builder
 		flags := Flags{Nodes: slices.Repeat(NodeList{"redis://never-dialled"}, 3)}
-		clitest.Must(t, flags.AwaitQuarantine(t.Context(), l, "", &said))
+		require.NoError(t, flags.AwaitQuarantine(t.Context(), l, "", &said))
 		clitest.WantAll(t, said.String(), `waiting about \d+s .* may also have to wait for locks with a TTL above the MaxTTL`, `^redlock: node .* is waiting up to 1h`)
 	})
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -15,10 +16,10 @@ func TestLeftovers(t *testing.T) {
 	ctx := t.Context()
 	fleet := redlocktest.New(t, 3)
 	lockers, err := groups.Open(fleet.URLs(), redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	defer lockers.Close()
 	locker := lockers.Lockers()[0]
-	clitest.Must(t, locker.Bootstrap(ctx))
+	require.NoError(t, locker.Bootstrap(ctx))
 	// copies counts the keys that match a pattern, on all nodes together.
 	copies := func(pattern string) (count int) {
 		for _, nodes := range fleet.Keys(pattern) {
@@ -33,9 +34,9 @@ func TestLeftovers(t *testing.T) {
 	}
 
 	reader, err := locker.RLock(ctx, sharedName, redlock.Meta("demo-reads"))
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	_, err = locker.Semaphore(semaphoreName, semaphorePermits).Acquire(ctx, redlock.Meta("demo-permit"))
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	clitest.Eventually(t, "all nodes have both locks", func() bool {
 		return copies(sharedName) == 3 && copies(semaphoreName+":*") == 3
 	})
@@ -43,11 +44,11 @@ func TestLeftovers(t *testing.T) {
 	want("demo-permit", `^3 on 3 nodes, \S+ after last unlock`)
 	want("demo-x", `^0 on all 3 nodes`)
 
-	clitest.Must(t, reader.Unlock(ctx))
+	require.NoError(t, reader.Unlock(ctx))
 	clitest.Eventually(t, "no node has readers", func() bool { return copies(sharedName) == 0 })
-	clitest.Must(t, fleet.Node(0).Client().Set(ctx, "accounts", "v:demo-x", 0).Err())
-	clitest.Must(t, fleet.Node(1).Client().Set(ctx, "accounts", "v:demo-x", 0).Err())
-	clitest.Must(t, fleet.Node(1).Client().Set(ctx, "invoices", "v:demo-other", 0).Err())
+	require.NoError(t, fleet.Node(0).Client().Set(ctx, "accounts", "v:demo-x", 0).Err())
+	require.NoError(t, fleet.Node(1).Client().Set(ctx, "accounts", "v:demo-x", 0).Err())
+	require.NoError(t, fleet.Node(1).Client().Set(ctx, "invoices", "v:demo-other", 0).Err())
 	want("demo-x", `^2 on 3 nodes, \S+ after last unlock`)
 
 	// A node that does not answer must not count as an empty one.

@@ -15,12 +15,13 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // TestFindings plays testdata/findings.txt, whose first lines explain its only command.
 func TestFindings(t *testing.T) {
 	sessions, err := clitest.ParseScript(clitest.ReadFile("testdata/findings.txt"))
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	for _, session := range sessions {
 		for _, step := range session.Steps {
 			words, err := clitest.SplitWords(step.Command)
@@ -28,7 +29,7 @@ func TestFindings(t *testing.T) {
 				t.Fatalf("$ %s\nwant: diagnose NODES [FIELD=VALUE…]; error: %v", step.Command, err)
 			}
 			size, err := strconv.Atoi(words[1])
-			clitest.Must(t, err)
+			require.NoError(t, err)
 			if got := diagnoseMadeUpFleet(t, size, words[2:]); !clitest.Matches(step.Want, got) {
 				t.Errorf("$ %s\n%s\nwant:\n%s", step.Command, got, step.Want)
 			}
@@ -139,6 +140,6 @@ func setField(t *testing.T, target any, path, value string) {
 	case *[]error:
 		*field = []error{errors.New(value)}
 	default:
-		clitest.Must(t, json.Unmarshal([]byte(value), target))
+		require.NoError(t, json.Unmarshal([]byte(value), target))
 	}
 }

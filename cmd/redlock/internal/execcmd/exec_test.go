@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -50,19 +51,19 @@ func TestSeveralNamesActAsOne(t *testing.T) {
 		ctx := t.Context()
 		locker, err := groups.Open(redlocktest.New(t, 3).URLs(),
 			redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
-		clitest.Must(t, err)
+		require.NoError(t, err)
 		defer locker.Close()
-		clitest.Must(t, locker.Bootstrap(ctx))
+		require.NoError(t, locker.Bootstrap(ctx))
 
 		command := Command{Names: []string{"a", "b", "c"}, Shared: shared}
 		held, err := command.acquire(ctx, locker)
-		clitest.Must(t, err)
+		require.NoError(t, err)
 		clitest.WantAll(t, held.environment(nil)[0], `=a\nb\nc\z`)
-		clitest.Must(t, held.locks[0].Extend(ctx))
-		clitest.Must(t, held.locks[2].Extend(ctx))
-		clitest.Must(t, held.LossError())
+		require.NoError(t, held.locks[0].Extend(ctx))
+		require.NoError(t, held.locks[2].Extend(ctx))
+		require.NoError(t, held.LossError())
 		clitest.WantAll(t, held.firstToExpire().Name(), `^b$`)
-		clitest.Must(t, held.locks[1].Unlock(ctx))
+		require.NoError(t, held.locks[1].Unlock(ctx))
 		if held.LossError() == nil {
 			t.Error("one of three is over, and the three are not")
 		}
@@ -80,7 +81,7 @@ func TestListingTheHoldersOfAHugeSemaphoreNeedsLittleMemory(t *testing.T) {
 	c := Command{Names: []string{strings.Repeat("\x01", 16<<10)}, Permits: new(redlock.MaxPermits)}
 	c.Nodes = []string{"unix:///missing"}
 	lockers, err := c.OpenUnguarded()
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	defer lockers.Close()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

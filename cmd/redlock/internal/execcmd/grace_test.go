@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -35,11 +35,11 @@ func TestDefaultGraceGivesWayOnlyWhileNodesInQuarantineConfirmTheLock(t *testing
 				t.Cleanup(func() { time.Sleep(time.Minute) }) // This lets go-redis end its attempts to dial.
 				fleet := redlocktest.New(t, 1, redlocktest.Piped())
 				locker, err := redlock.New(fleet.Clients())
-				clitest.Must(t, err)
+				require.NoError(t, err)
 				defer locker.Close()
-				clitest.Must(t, locker.Bootstrap(t.Context()))
+				require.NoError(t, locker.Bootstrap(t.Context()))
 				lock, err := locker.Lock(t.Context(), "a", redlock.TTL(ttl))
-				clitest.Must(t, err)
+				require.NoError(t, err)
 
 				command := Command{Grace: c.grace}
 				command.TTL = ttl

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -28,16 +28,16 @@ func TestPermitBeyondTheReadableSlotsIsCounted(t *testing.T) {
 	fleet := redlocktest.New(t, 1)
 	flags := &connect.Flags{Nodes: fleet.URLs(), NodeTimeout: time.Minute}
 	lockers, err := flags.OpenUnguarded()
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	defer lockers.Close()
 	name := "{s}" + strings.Repeat("\x01", 1000)
 	for _, suffix := range []string{":permit:9999", ":permits", ":permit:other:permit:0"} {
 		_, err = lockers.For(name).TryLock(t.Context(), name+suffix, redlock.Lease(time.Hour))
-		clitest.Must(t, err)
+		require.NoError(t, err)
 	}
 
 	report, err := Inspector{Lockers: lockers, Flags: flags}.Inspect(name, nil)
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	if held := report.(*Lock).PermitsHeld; held != 1 {
 		t.Errorf("%d permits are held, want 1", held)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
-	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -29,7 +29,7 @@ func TestWithoutAQuorumNotEverySlotIsTried(t *testing.T) {
 	defer client.Close()
 	info := client.InfoMap(t.Context(), "stats")
 	commands, err := strconv.Atoi(info.Item("Stats", "total_commands_processed"))
-	clitest.Must(t, err)
+	require.NoError(t, err)
 	if status != cli.ExitNoResult || commands >= redlock.MaxPermits {
 		t.Errorf("status %d after %d commands", status, commands)
 	}
@@ -39,7 +39,7 @@ func TestSemaphoreIsRecognisedOnNodesThatComeBack(t *testing.T) {
 	redlocktest.RequireServer(t)
 	fleet := redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Tapped())
 	node := fleet.Node(0)
-	clitest.Must(t, node.Client().Set(t.Context(), "{a}:permit:0", "holder", 0).Err())
+	require.NoError(t, node.Client().Set(t.Context(), "{a}:permit:0", "holder", 0).Err())
 	// The node is away until the list of nodes is checked, which follows the first inspection.
 	node.Tap(func(command redlocktest.Command) redlocktest.Action {
 		if slices.Equal(command.Args(), []string{"get", keyspace.Epoch}) {
@@ -63,8 +63,8 @@ func TestPermitIsDeletedAlthoughAnotherSlotCannotBeRead(t *testing.T) {
 	redlocktest.RequireServer(t)
 	fleet := redlocktest.New(t, 1, redlocktest.Processes())
 	server := fleet.Node(0).Client()
-	clitest.Must(t, server.Set(t.Context(), "{a}:permit:0", "holder", 0).Err())
-	clitest.Must(t, server.HSet(t.Context(), "{a}:permit:2", "not", "a permit").Err())
+	require.NoError(t, server.Set(t.Context(), "{a}:permit:0", "holder", 0).Err())
+	require.NoError(t, server.HSet(t.Context(), "{a}:permit:2", "not", "a permit").Err())
 	c := Command{Name: "{a}", Permits: new(3), Force: true}
 	c.Nodes = fleet.URLs()
 	c.NodeTimeout = 3 * time.Second
