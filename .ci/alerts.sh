@@ -1,4 +1,4 @@
-# The steps of .ci/run that check the Prometheus alerting rules.
+# This file checks the Prometheus alerting rules.
 
 promtool=$servers_cache/prometheus/promtool
 

@@ -1,18 +1,18 @@
-# The steps of .ci/run that use another go-redis than the oldest supported version, which go.mod requires.
+# This file tests the library with newer versions of go-redis. go.mod requires the oldest supported version.
 
 go_redis=github.com/redis/go-redis/v9
 
 # These packages depend on how go-redis behaves, or have tests with the build tag newestgoredis.
-near_go_redis=(./internal/redis/{goredis,goredis/neweroptions,goredis/userclient,address,cluster,transport} ./internal/test/hooks ./node)
+go_redis_packages=(./internal/redis/{goredis,goredis/neweroptions,goredis/userclient,address,cluster,transport} ./internal/test/hooks ./node)
 
-# with_newest_go_redis runs a command in the workspace of the module bench. That gives the library the go-redis of bench,
-# which Dependabot keeps new. A copy of go.mod would not do, because staticcheck fails with -modfile.
+# with_newest_go_redis runs a command in the bench module's workspace, whose go-redis version Dependabot keeps current.
+# A copy of go.mod would not work, because staticcheck fails with -modfile.
 with_newest_go_redis() {
 	REDLOCK_TEST_SLOW='' GOWORK=$(workspace_of ./bench) GOFLAGS="$GOFLAGS -tags=newestgoredis" "$@"
 }
 
 lint_newest_go_redis() {
-	local packages=("${near_go_redis[@]}" ./redlock)
+	local packages=("${go_redis_packages[@]}" ./redlock)
 	step 'newest go-redis: go vet' with_more_memory with_newest_go_redis go vet "${packages[@]}"
 	step 'newest go-redis: staticcheck' with_more_memory with_newest_go_redis go run "$staticcheck" -tags newestgoredis "${packages[@]}"
 }
@@ -27,8 +27,8 @@ require_no_dns() {
 # test_go_redis runs the tests that depend on go-redis, with the version that the environment selects.
 test_go_redis() {
 	go list -m "$go_redis" &&
-		require_no_dns "${near_go_redis[@]}" ./redlock &&
-		go test -vet=off "${near_go_redis[@]}" &&
+		require_no_dns "${go_redis_packages[@]}" ./redlock &&
+		go test -vet=off "${go_redis_packages[@]}" &&
 		go test -vet=off -run ClientType ./redlock
 }
 

@@ -1,20 +1,20 @@
-# How .ci/run runs its steps and reports them. A job is a series of steps that runs in the background. Its output is
-# held back until it has ended, so that the output of two steps never mixes.
+# This file runs and reports the steps of .ci/run. A job is a series of steps that runs in the background. Its output is
+# buffered until it exits, so that the output of different steps is never interleaved.
 
-scratch=$(mktemp -d)     # This folder has the output and the temporary files of the jobs.
-title=start              # This step is running, or has failed.
-declare -A job_groups=() # Each job that has not been awaited has its process group here, under its name.
+scratch=$(mktemp -d)     # This directory has the output and the temporary files of the jobs.
+title=start              # This is the title of the step that is running or has failed.
+declare -A job_groups=() # This maps the name of each job that has not been awaited to its process group.
 
 finish() {
 	local status=$? name
 	# A second signal would leave the jobs running. So would SIGPIPE, if the reader of the output has gone.
 	trap '' HUP INT PIPE TERM
-	set +e # Output that cannot be written must not stop the clean-up.
+	set +e # A write error must not interrupt the cleanup.
 	for name in "${!job_groups[@]}"; do
 		kill -- "-${job_groups[$name]}" 2>/dev/null
 		wait "${job_groups[$name]}" 2>/dev/null
-		if grep -qsE '^(--- FAIL|FAIL|panic:|\*\*\* FAILED)' "$scratch/$name.log"; then # What it has found must not be lost.
-			printf '\n##### Ended early in the background: %s\n' "$name"
+		if grep -qsE '^(--- FAIL|FAIL|panic:|\*\*\* FAILED)' "$scratch/$name.log"; then # Its failures must still be reported.
+			printf '\n##### Interrupted background job: %s\n' "$name"
 			cat "$scratch/$name.log"
 		fi
 	done
@@ -32,19 +32,19 @@ step() {
 	printf '\n=== %s\n' "$title"
 	"$@"
 	printf -- '--- %s: ok, %ds\n' "$title" $((SECONDS - start))
-	await_ended_jobs
+	await_finished_jobs
 }
 
 # start_job starts a function as the job of that name. Its second argument is the job's niceness, from 0 to 19.
 start_job() {
 	local name=$1 niceness=$2
-	set -m # The job gets a process group, so that it can be ended with its children.
+	set -m # The job gets a process group, so that it can be killed with its children.
 	(
 		job_groups=()
 		title=$name # A failure before the first step must not be blamed on a step of the caller.
 		trap 'echo "$title" >"$scratch/$name.title"' EXIT
 		[ "$niceness" -eq 0 ] || renice -n "$niceness" -p "$BASHPID" >/dev/null
-		export GOTMPDIR=$scratch # The go command leaves its temporary files behind when it is ended.
+		export GOTMPDIR=$scratch # The go command leaves its temporary files behind when it is killed.
 		"$name"
 	) </dev/null >"$scratch/$name.log" 2>&1 &
 	job_groups[$name]=$!
@@ -67,8 +67,8 @@ await_job() {
 	printf '\n##### End of %s\n' "$name"
 }
 
-# await_ended_jobs lets a job that has failed end the run without delay.
-await_ended_jobs() {
+# await_finished_jobs collects the jobs that have exited, so that a failed job stops the run promptly.
+await_finished_jobs() {
 	local name
 	for name in "${!job_groups[@]}"; do
 		kill -0 "${job_groups[$name]}" 2>/dev/null || await_job "$name"

@@ -21,16 +21,15 @@ jobs:
           go-version-file: go.mod
       - run: bash .ci/run
         env:
-          REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # plans and histories of what failed
+          REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # Failed runs save their plans and histories here.
       - if: failure()
         uses: actions/upload-artifact@v7
         with:
           name: chaos
           path: ${{ runner.temp }}/chaos
-          if-no-files-found: ignore # something else failed
+          if-no-files-found: ignore # The failure may be outside the chaos suite.
 
-  # Redis does not run everywhere; the library builds and its core decides
-  # the same wherever Go does.
+  # Redis is not available on these runners, so they only build the module and test the quorum logic.
   other:
     strategy:
       fail-fast: false
@@ -46,14 +45,13 @@ jobs:
       - run: go build ./...
       - run: go test ./quorum/...
 
-  # The tests start servers of their own, so they run where these are: in the
-  # official images.
+  # The tests start their own servers, so they run inside the official images.
   servers:
     strategy:
       fail-fast: false
       matrix:
         image:
-          - redis:7.0 # tags with a Debian release end with that
+          - redis:7.0 # Tags that name a Debian release stop receiving updates with that release.
           - redis:7.2
           - redis:7.4
           - redis:8
@@ -67,10 +65,10 @@ jobs:
     env:
       GOFLAGS: -buildvcs=false
       REDLOCK_TEST_SLOW: 1
-      REDLOCK_TEST_REQUIRE: redis,root # a test that finds no server fails, and one that takes root
+      REDLOCK_TEST_REQUIRE: redis,root # Tests that need a server or root must not be skipped.
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
-      - run: | # Valkey has its own names, and not everywhere those of Redis too
+      - run: | # Some Valkey images lack the redis-* command names.
           for tool in server cli; do
             command -v redis-$tool || ln -s "$(command -v valkey-$tool)" /usr/local/bin/redis-$tool
           done
@@ -91,20 +89,20 @@ jobs:
           go-version-file: go.mod
       - run: bash .ci/run fuzz 1m
 
-  # Against the released commits and the last tag.
+  # This job compares the API with the released commits and the latest tag.
   api:
     runs-on: ubuntu-latest
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # with the tags
+          fetch-depth: 0 # The comparison needs the tags.
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
       - run: bash .ci/api
 
-  # Known vulnerabilities in what is called, module by module.
+  # This job checks each module for known vulnerabilities in reachable code.
   vulnerabilities:
     strategy:
       fail-fast: false

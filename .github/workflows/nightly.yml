@@ -26,10 +26,10 @@ jobs:
         run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server
       - run: bash .ci/run ${{ matrix.step }}
         env:
-          REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # plans and histories of what failed
+          REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # Failed runs save their plans and histories here.
       - if: failure() || cancelled()
         uses: actions/upload-artifact@v7
         with:
           name: chaos-${{ matrix.step }}
           path: ${{ runner.temp }}/chaos
-          if-no-files-found: ignore # something else failed
+          if-no-files-found: ignore # The failure may be outside the chaos suite.

@@ -12,7 +12,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the version is that of the tag
+          fetch-depth: 0 # The version is read from the tag.
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
