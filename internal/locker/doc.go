@@ -2,7 +2,7 @@
 // counts the votes, and keeps track of held locks and waiting calls. This package has no code; its subpackages do.
 //
 // It knows no Redis command and no client library. It reaches each server through the public package node. Only its
-// tests may import the other half, internal/redis. The tests in internal/test/arrows enforce this.
+// tests may import the other half, internal/redis. The tests in internal/test/structure enforce this.
 //
 // The main packages form layers. Each imports only packages further down:
 //

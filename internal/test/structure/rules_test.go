@@ -1,11 +1,11 @@
-package arrows_test
+package structure_test
 
 import (
 	"slices"
 	"strings"
 )
 
-// mayImport has a row for each folder at the root, nested modules too. The row lists the other root folders that
+// mayImport has a row for each top-level directory, including nested modules. The row lists the other directories that
 // its source may import, and go-redis if it may import that. Tests may import anything.
 var mayImport = map[string]string{
 	"quorum":      "",
@@ -30,7 +30,7 @@ var mayImport = map[string]string{
 }
 
 // layers lists the packages of the library from the top down. A package may import only packages of lower
-// layers, so none can refer back to the Locker. CONTRIBUTING.md says what each package holds.
+// layers, so none can refer back to the Locker. The architecture page describes each package.
 var layers = [][]string{
 	{"groups"},
 	{"multilock", "leader"},
@@ -94,15 +94,15 @@ func isTool(pkg string) bool {
 	return isUnder(pkg, "internal/test") || pkg == "internal/redis/address/addresstest"
 }
 
-// impure lists the imports that the decision cores must do without.
+// impure lists the imports that are forbidden in the decision cores, the deterministic packages without I/O.
 var impure = []string{"context", "crypto/rand", "math/rand", "net", "os", "sync"}
 
-// importFault returns the rule that the package in folder pkg breaks by importing path, or "" if it breaks none.
-func importFault(pkg, path string) string {
-	if !rootFolderMayImport(pkg, path) {
-		return "its root folder has no such arrow"
+// importViolation returns the rule that the package in directory pkg breaks by importing path, or "" if it breaks none.
+func importViolation(pkg, path string) string {
+	if !topLevelDirMayImport(pkg, path) {
+		return "mayImport does not allow it"
 	}
-	if isDecisionCore(pkg) && bringsIO(pkg, path) {
+	if isDecisionCore(pkg) && isImpureImport(pkg, path) {
 		return "a decision core does no I/O"
 	}
 	target, isOurs := strings.CutPrefix(path, module+"/")
@@ -118,7 +118,7 @@ func importFault(pkg, path string) string {
 		return ""
 	}
 	if (isUnder(path, goRedis) || target == "internal/redis/goredis") && !slices.Contains(goRedisUsers, pkg) {
-		return "only the adapter and the public packages know go-redis"
+		return "only the adapter and the public packages may use go-redis"
 	}
 	if !isOurs {
 		return ""
@@ -139,8 +139,8 @@ func importFault(pkg, path string) string {
 	return ""
 }
 
-// placementFault returns the rule that a package breaks by its location, or "" if it breaks none.
-func placementFault(pkg string) string {
+// placementViolation returns the rule that a package breaks by its location, or "" if it breaks none.
+func placementViolation(pkg string) string {
 	switch {
 	case !isUnder(pkg, "internal") || isTool(pkg):
 		return ""
@@ -152,16 +152,16 @@ func placementFault(pkg string) string {
 	return ""
 }
 
-func rootFolderMayImport(pkg, path string) bool {
-	folder := rootFolder(pkg)
-	arrows := strings.Fields(mayImport[folder])
+func topLevelDirMayImport(pkg, path string) bool {
+	directory := topLevelDir(pkg)
+	allowed := strings.Fields(mayImport[directory])
 	if target, isOurs := strings.CutPrefix(path, module+"/"); isOurs {
-		return rootFolder(target) == folder || slices.Contains(arrows, rootFolder(target))
+		return topLevelDir(target) == directory || slices.Contains(allowed, topLevelDir(target))
 	}
-	return !isUnder(path, goRedis) || slices.Contains(arrows, "go-redis")
+	return !isUnder(path, goRedis) || slices.Contains(allowed, "go-redis")
 }
 
-func bringsIO(pkg, path string) bool {
+func isImpureImport(pkg, path string) bool {
 	if isUnder(path, "math/rand") && pkg != "quorum" {
 		// The random numbers of the waiting machine are seeded.
 		return false
@@ -189,7 +189,7 @@ func isProduct(pkg string) bool {
 
 func isUnder(path, root string) bool { return path == root || strings.HasPrefix(path, root+"/") }
 
-func rootFolder(path string) string {
-	folder, _, _ := strings.Cut(path, "/")
-	return folder
+func topLevelDir(path string) string {
+	directory, _, _ := strings.Cut(path, "/")
+	return directory
 }

@@ -1,10 +1,8 @@
-// Package arrows_test keeps the structure of this repository: who may import whom, where key names are
-// spelled, and how public types are defined. The rules for imports are in map_test.go. The package has no code besides
-// these tests.
-package arrows_test
+// Package structure_test enforces the structure of this repository: which packages may import each other, where key
+// names are defined, and how public types are declared. The import rules are in rules_test.go.
+package structure_test
 
 import (
-	"bytes"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -21,6 +19,7 @@ import (
 	"testing/fstest"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const (
@@ -29,10 +28,10 @@ const (
 	root    = "../../.."
 )
 
-// structureFaults returns every violation of the rules in a tree of files.
-func structureFaults(t *testing.T, tree fs.FS) []string {
+// structureViolations returns every violation of the rules in a tree of files.
+func structureViolations(t *testing.T, tree fs.FS) []string {
 	t.Helper()
-	var faults []string
+	var violations []string
 	packages := make(map[string]bool)
 	err := fs.WalkDir(tree, ".", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
@@ -47,44 +46,44 @@ func structureFaults(t *testing.T, tree fs.FS) []string {
 			return err
 		}
 		packages[path.Dir(name)] = true
-		faults = append(faults, importFaults(name, file)...)
-		faults = append(faults, keyNameFaults(name, file)...)
-		faults = append(faults, publicTypeFaults(name, file)...)
+		violations = append(violations, importViolations(name, file)...)
+		violations = append(violations, keyNameViolations(name, file)...)
+		violations = append(violations, publicTypeViolations(name, file)...)
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for pkg := range packages {
-		if advice := placementFault(pkg); advice != "" {
-			faults = append(faults, pkg+" is not on the map: "+advice)
+		if advice := placementViolation(pkg); advice != "" {
+			violations = append(violations, pkg+" is not covered by the import rules: "+advice)
 		}
 	}
-	return faults
+	return violations
 }
 
-func importFaults(name string, file *ast.File) []string {
-	var faults []string
+func importViolations(name string, file *ast.File) []string {
+	var violations []string
 	for _, spec := range file.Imports {
 		imported := strings.Trim(spec.Path.Value, "\"`")
-		if rule := importFault(path.Dir(name), imported); rule != "" {
-			faults = append(faults, fmt.Sprintf("%s must not import %s: %s", name, imported, rule))
+		if rule := importViolation(path.Dir(name), imported); rule != "" {
+			violations = append(violations, fmt.Sprintf("%s must not import %s: %s", name, imported, rule))
 		}
 	}
-	return faults
+	return violations
 }
 
-// keyNameLiteral matches a string literal that spells a key or channel of the library. Error texts differ by
-// a blank after the colon.
+// keyNameLiteral matches a string literal that names a key or channel of the library. Error texts differ by
+// a space after the colon.
 var keyNameLiteral = regexp.MustCompile("^[\"`](redlock:[^ ]+|.*:permit(:.*)?)[\"`]$")
 
-// keyNameFaults finds key and channel names that are spelled outside internal/keyspace.
-func keyNameFaults(name string, file *ast.File) []string {
+// keyNameViolations finds key and channel names that are hard-coded outside internal/keyspace.
+func keyNameViolations(name string, file *ast.File) []string {
 	pkg := path.Dir(name)
 	if !isProduct(pkg) || pkg == "internal/keyspace" {
 		return nil
 	}
-	var faults []string
+	var violations []string
 	ast.Inspect(file, func(n ast.Node) bool {
 		literal, ok := n.(*ast.BasicLit)
 		if !ok {
@@ -93,20 +92,20 @@ func keyNameFaults(name string, file *ast.File) []string {
 		// The markers look like keys, but are values.
 		isMarker := strings.Contains(literal.Value, protocol.ReadersMarker) || strings.Contains(literal.Value, protocol.BarrierMarker)
 		if keyNameLiteral.MatchString(literal.Value) && !isMarker {
-			faults = append(faults, fmt.Sprintf("%s spells the name %s: take it from internal/keyspace", name, literal.Value))
+			violations = append(violations, fmt.Sprintf("%s hard-codes the name %s: take it from internal/keyspace", name, literal.Value))
 		}
 		return true
 	})
-	return faults
+	return violations
 }
 
-// publicTypeFaults finds public types that are defined as a type of an internal package. For such a type, go doc
+// publicTypeViolations finds public types that are defined as a type of an internal package. For such a type, go doc
 // shows only a name that users cannot import. Aliases are allowed, because package node needs them.
-func publicTypeFaults(name string, file *ast.File) []string {
+func publicTypeViolations(name string, file *ast.File) []string {
 	if isInternal(name) {
 		return nil
 	}
-	var faults []string
+	var violations []string
 	ast.Inspect(file, func(n ast.Node) bool {
 		spec, ok := n.(*ast.TypeSpec)
 		if !ok {
@@ -114,11 +113,11 @@ func publicTypeFaults(name string, file *ast.File) []string {
 		}
 		isAlias := spec.Assign.IsValid()
 		if spec.Name.IsExported() && !isAlias && isInternal(importPathOf(spec.Type, file)) {
-			faults = append(faults, fmt.Sprintf("%s defines %s as an internal type: see internal/opaque", name, spec.Name))
+			violations = append(violations, fmt.Sprintf("%s defines %s as an internal type: see internal/opaque", name, spec.Name))
 		}
 		return false
 	})
-	return faults
+	return violations
 }
 
 // importPathOf returns the path of the imported package that declares a type, or "" if the type is not imported.
@@ -143,22 +142,22 @@ func TestStructure(t *testing.T) {
 	for _, layer := range layers {
 		for _, pkg := range layer {
 			if _, err := os.Stat(path.Join(root, pkg)); err != nil {
-				t.Errorf("the map names a package that does not exist: %v", err)
+				t.Errorf("layers lists a package that does not exist: %v", err)
 			}
 		}
 	}
-	for _, fault := range structureFaults(t, os.DirFS(root)) {
-		t.Error(fault)
+	for _, violation := range structureViolations(t, os.DirFS(root)) {
+		t.Error(violation)
 	}
 }
 
-// Each rule can fail, and allows what it should.
-func TestPlantedFaults(t *testing.T) {
+// Each row adds one file to an empty tree, to show that a rule rejects a violation or accepts valid code.
+func TestRulesDetectViolations(t *testing.T) {
 	imports := func(path string) string { return fmt.Sprintf("import %q", path) }
 	ours := func(pkg string) string { return imports(module + "/" + pkg) }
 	for _, c := range []struct {
 		file, source string
-		fine         bool
+		allowed      bool
 	}{
 		{"quorum/a.go", imports("osmosis.example/x"), true},
 		{"quorum/a.go", imports("math/rand/v2"), false},
@@ -207,8 +206,8 @@ func TestPlantedFaults(t *testing.T) {
 		{"internal/locker/engine/a.go", ours("internal/locker/held") + "; type A held.Handle", true},
 	} {
 		tree := fstest.MapFS{c.file: {Data: []byte("package a\n" + c.source)}}
-		if faults := structureFaults(t, tree); (len(faults) == 0) != c.fine {
-			t.Errorf("%s with %.60q: %q", c.file, c.source, faults)
+		if violations := structureViolations(t, tree); (len(violations) == 0) != c.allowed {
+			t.Errorf("%s with %.60q: %q", c.file, c.source, violations)
 		}
 	}
 }
@@ -220,39 +219,48 @@ func TestListedPackageOutsideBothHalvesIsRejected(t *testing.T) {
 	layers = append(slices.Clone(layers), []string{"internal/stray"})
 
 	tree := fstest.MapFS{"internal/stray/a.go": {Data: []byte("package stray")}}
-	if faults := structureFaults(t, tree); len(faults) != 1 {
-		t.Errorf("got faults %q, want one for the location of internal/stray", faults)
+	if violations := structureViolations(t, tree); len(violations) != 1 {
+		t.Errorf("got violations %q, want one for the location of internal/stray", violations)
 	}
 }
 
-// CONTRIBUTING.md describes every package of the library, and every path that it names exists.
-func TestContributingShowsTheMap(t *testing.T) {
-	text, err := os.ReadFile(path.Join(root, "CONTRIBUTING.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+// The architecture page must describe every package of the library, and the contributor docs must name only paths that
+// exist.
+func TestContributorDocsMatchTheTree(t *testing.T) {
+	const architecturePage = "docs/internals/architecture.md"
+	architecture := mustReadPage(t, architecturePage)
 	for _, pkg := range slices.Concat(layers...) {
-		if !bytes.Contains(text, []byte("`"+pkg+"/`")) && !strings.HasPrefix(pkg, "internal/locker/waiting/") {
-			t.Errorf("CONTRIBUTING.md does not describe `%s/`", pkg)
+		if !strings.Contains(architecture, "`"+pkg+"/`") && !strings.HasPrefix(pkg, "internal/locker/waiting/") {
+			t.Errorf("%s does not describe `%s/`", architecturePage, pkg)
 		}
 	}
 	quotedPath := regexp.MustCompile("`([a-z.]+/[a-z_./]*)`")
-	for _, match := range quotedPath.FindAllSubmatch(text, -1) {
-		named := string(match[1])
-		if _, isRootFolder := mayImport[rootFolder(named)]; !isRootFolder {
-			continue
-		}
-		if _, err := os.Stat(path.Join(root, named)); err != nil {
-			t.Errorf("CONTRIBUTING.md names %s, which does not exist", named)
+	pages := []string{"CONTRIBUTING.md", architecturePage, "docs/internals/testing.md", "docs/internals/releasing.md"}
+	for _, page := range pages {
+		for _, match := range quotedPath.FindAllStringSubmatch(mustReadPage(t, page), -1) {
+			named := match[1]
+			if _, isTopLevelDir := mayImport[topLevelDir(named)]; !isTopLevelDir {
+				continue
+			}
+			if _, err := os.Stat(path.Join(root, named)); err != nil {
+				t.Errorf("%s names %s, which does not exist", page, named)
+			}
 		}
 	}
 }
 
-// A program that imports redlock compiles go-redis, what that needs, and nothing else from outside.
+func mustReadPage(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(path.Join(root, name))
+	require.NoError(t, err)
+	return string(text)
+}
+
+// An application that imports redlock compiles no third-party code except go-redis and its dependencies.
 func TestShortDependencyList(t *testing.T) {
 	ours, needed := modulesOf(t, module+"/redlock"), modulesOf(t, goRedis)
 	if extra := slices.DeleteFunc(ours, func(m string) bool { return slices.Contains(needed, m) }); !slices.Equal(extra, []string{module}) {
-		t.Errorf("beside go-redis, importing redlock compiles %q", extra)
+		t.Errorf("in addition to go-redis, importing redlock compiles %q", extra)
 	}
 }
 
