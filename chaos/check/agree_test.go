@@ -8,8 +8,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// small returns a short random history of one name, which is about as likely to break the rules as to keep them.
-func small(r *rand.Rand, modes []history.Mode) (holds []history.Record) {
+// generateHolds returns a short random history of one lock, which is about as likely to be valid as invalid.
+func generateHolds(r *rand.Rand, modes []history.Mode) (holds []history.Record) {
 	at := func(from, spread int) time.Duration { return time.Duration(from + r.IntN(spread)) }
 	now := 0
 	for client := range 2 + r.IntN(4) {
@@ -26,8 +26,9 @@ func small(r *rand.Rand, modes []history.Mode) (holds []history.Record) {
 	return holds
 }
 
-// byDefinition applies the rules directly to every pair of holds, as an oracle for the checkers.
-func byDefinition(holds []history.Record, leases bool) (doubles int, ordered bool) {
+// bruteForceCheck is an oracle for the checkers that compares every pair of holds. It returns the number of double
+// grants and whether the tokens are in order.
+func bruteForceCheck(holds []history.Record, leases bool) (doubleGrants int, ordered bool) {
 	ordered = true
 	for i, a := range holds {
 		ordered = ordered && a.Token > 0
@@ -47,54 +48,54 @@ func byDefinition(holds []history.Record, leases bool) (doubles int, ordered boo
 				ordered = ordered && a.Token != b.Token
 			}
 		}
-		countIf(&doubles, clash || a.Mode == history.Permit && inside > a.Permits)
+		countIf(&doubleGrants, clash || a.Mode == history.Permit && inside > a.Permits)
 	}
-	return doubles, ordered
+	return doubleGrants, ordered
 }
 
 // The checkers agree with the oracle, both on a whole history and when they get one hold at a time.
-func TestAgreeWithTheDefinition(t *testing.T) {
+func TestCheckersAgreeWithBruteForce(t *testing.T) {
 	r := rand.New(rand.NewPCG(6, 6))
 	for _, modes := range [][]history.Mode{{history.Exclusive}, {history.Exclusive, history.Shared, history.Shared}, {history.Permit}} {
-		seen := map[[2]bool]int{}
+		seen := map[[2]bool]int{} // The key is {no double grant, tokens in order}.
 		for n := range 5000 {
-			whole := run{Header: history.Header{Leases: n%4 > 0, Tokens: true}, records: small(r, modes)}
-			doubles, ordered := byDefinition(whole.records, whole.Leases)
-			seen[[2]bool{doubles == 0, ordered}]++
+			whole := run{Header: history.Header{Leases: n%4 > 0, Tokens: true}, records: generateHolds(r, modes)}
+			doubleGrants, ordered := bruteForceCheck(whole.records, whole.Leases)
+			seen[[2]bool{doubleGrants == 0, ordered}]++
 			overlap, tokens := NewOverlap(whole.Header), NewTokens(whole.Header)
 			for _, h := range whole.records {
 				overlap.Add(h)
 				tokens.Add(h)
 			}
-			for _, o := range []Result{whole.overlap(), overlap.Result()} {
-				if o.Counts[DoubleGrant]+o.Counts[TooMany] != doubles || (o.Verdict == True) != (doubles == 0) || len(o.Findings) < doubles {
-					t.Fatalf("%+v: %d double grants, the checker says %+v", whole.records, doubles, o)
+			for _, o := range []Result{whole.checkOverlap(), overlap.Result()} {
+				if o.Counts[DoubleGrant]+o.Counts[TooMany] != doubleGrants || (o.Verdict == True) != (doubleGrants == 0) || len(o.Findings) < doubleGrants {
+					t.Fatalf("%+v: %d double grants, the checker says %+v", whole.records, doubleGrants, o)
 				}
 			}
-			if m := whole.model(); (m.Counts[NoOrder] > 0) != (whole.Leases && doubles > 0) || whole.Leases && ordered && m.Claim != C1 {
-				t.Fatalf("%+v: %d double grants, tokens in order %v, the model says %+v", whole.records, doubles, ordered, m)
+			if m := whole.checkLinearizable(); (m.Counts[NoOrder] > 0) != (whole.Leases && doubleGrants > 0) || whole.Leases && ordered && m.Claim != C1 {
+				t.Fatalf("%+v: %d double grants, tokens in order %v, the model says %+v", whole.records, doubleGrants, ordered, m)
 			}
-			for _, k := range []Result{whole.tokens(), tokens.Result()} {
+			for _, k := range []Result{whole.checkTokens(), tokens.Result()} {
 				if (k.Verdict == True) != ordered || k.Checked != len(whole.records) {
 					t.Fatalf("%+v: tokens in order %v, the checker says %+v", whole.records, ordered, k)
 				}
 			}
 		}
 		if min(seen[[2]bool{true, true}], seen[[2]bool{true, false}], seen[[2]bool{false, true}], seen[[2]bool{false, false}]) < 30 {
-			t.Errorf("%q: one-sided: %v", modes, seen)
+			t.Errorf("modes %q: want at least 30 histories for each combination of outcomes, got %v", modes, seen)
 		}
 	}
 }
 
 // A live checker keeps a bounded number of holds however long the run is, and still counts every hold.
-func TestLiveForgets(t *testing.T) {
+func TestLiveCheckerKeepsOnlyRecentHolds(t *testing.T) {
 	o := NewOverlap(history.Header{Leases: true})
 	for at := range time.Duration(maxRecentHolds + 10) {
 		o.Add(history.Record{Kind: history.Hold, Name: "x", Return: at, End: at + 1, How: history.Released, Token: uint64(at)})
 	}
-	// This hold is recorded long after it ended.
+	// This hold is recorded long after it ended. It overlaps the seven oldest holds that the checker still has.
 	o.Add(history.Record{Kind: history.Hold, Name: "x", Return: 10, End: 17, How: history.Released, Token: 10})
-	if got := counted(t, o.Result()); got != "double grant x7" || len(o.holds["x"]) != maxRecentHolds {
-		t.Errorf("%s, %d holds are kept", got, len(o.holds["x"]))
+	if got := findingCounts(t, o.Result()); got != "double grant x7" || len(o.holds["x"]) != maxRecentHolds {
+		t.Errorf("found %q with %d holds kept, want 7 double grants and %d holds", got, len(o.holds["x"]), maxRecentHolds)
 	}
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-const plan = "tier sim\nnodes 5\nclients 6\nnames 1\nttl 1s\nmaxttl 1s\nduration 1m\n"
+const defaultPlan = "tier sim\nnodes 5\nclients 6\nnames 1\nttl 1s\nmaxttl 1s\nduration 1m\n"
 
-// parse reads a history in the notation of testdata/cases.txt.
-func parse(t *testing.T, text string) (h history.Header, records []history.Record) {
-	h = history.Header{Plan: plan, Lock: "redlock", Leases: true, Tokens: true, Progress: true, Cost: true}
+// mustParseHistory parses a history in the notation of testdata/cases.txt.
+func mustParseHistory(t *testing.T, text string) (h history.Header, records []history.Record) {
+	h = history.Header{Plan: defaultPlan, Lock: "redlock", Leases: true, Tokens: true, Progress: true, Cost: true}
 	claims := map[string]*bool{"leases": &h.Leases, "tokens": &h.Tokens, "progress": &h.Progress, "cost": &h.Cost}
 	for line := range strings.Lines(text) {
 		switch word, rest, _ := strings.Cut(strings.TrimSpace(line), " "); word {
@@ -27,13 +27,13 @@ func parse(t *testing.T, text string) (h history.Header, records []history.Recor
 		case "without":
 			*claims[rest] = false
 		default:
-			records = append(records, record(t, len(records)+1, line))
+			records = append(records, mustParseRecord(t, len(records)+1, line))
 		}
 	}
 	return h, records
 }
 
-func record(t *testing.T, client int, line string) (r history.Record) {
+func mustParseRecord(t *testing.T, client int, line string) (r history.Record) {
 	line, text, _ := strings.Cut(strings.TrimSpace(line), " : ")
 	words := strings.Fields(line)
 	fields := map[string]any{"kind": words[0], "client": client, "name": "x", "outcome": "ok", "text": text}
@@ -73,8 +73,9 @@ func record(t *testing.T, client int, line string) (r history.Record) {
 	return r
 }
 
-// counted formats the findings of the results in the notation of testdata/cases.txt.
-func counted(t *testing.T, results ...Result) string {
+// findingCounts formats the findings of the results as in "double grant x2, idle". It also fails the test if a result's
+// verdict or list of findings is inconsistent with its counts.
+func findingCounts(t *testing.T, results ...Result) string {
 	var list []string
 	for _, r := range results {
 		kept, verdict := 0, True
@@ -83,26 +84,35 @@ func counted(t *testing.T, results ...Result) string {
 			kept, verdict = kept+min(n, findingsPerKind), verdict.And(Finding{Kind: kind}.Verdict())
 		}
 		if len(r.Findings) != kept || r.Verdict != verdict || strings.Contains(fmt.Sprint(r.Findings), "%!") {
-			t.Errorf("%+v, want %v and %d findings in sentences", r, verdict, kept)
+			t.Errorf("got %+v, want verdict %v and %d findings without formatting errors", r, verdict, kept)
 		}
 	}
 	slices.Sort(list)
 	return strings.Join(list, ", ")
 }
 
+// These are values for Header.RoundTrip, which selects the progress checks.
+const (
+	noRoundTrip        = 0                // Progress is checked only for each lock.
+	simulatedRoundTrip = time.Millisecond // Progress is also checked for each call.
+)
+
 // The checkers report each kind of violation and accept the near misses, whatever the order of the records.
-func TestCases(t *testing.T) { judgeCases(t, "testdata/cases.txt", 0, "") }
+func TestCases(t *testing.T) { runStrictCases(t, "testdata/cases.txt", noRoundTrip, "") }
 
-// These cases cover histories that claim progress for each call.
-func TestCasesOfEachCall(t *testing.T) { judgeCases(t, "testdata/calls.txt", time.Millisecond, "") }
-
-// These checks need exact times, as simulations have them.
-func TestCasesOfSimulations(t *testing.T) {
-	judgeCases(t, "testdata/simulations.txt", time.Millisecond, "")
+// If a history records its round-trip time, each call must be served promptly and in order.
+func TestCasesOfEachCall(t *testing.T) {
+	runStrictCases(t, "testdata/calls.txt", simulatedRoundTrip, "")
 }
 
+// These cases cover the checks that need exact times and therefore apply only to simulations.
+func TestCasesOfSimulations(t *testing.T) {
+	runStrictCases(t, "testdata/simulations.txt", simulatedRoundTrip, "")
+}
+
+// Every case fails the strict checks. Tolerant must drop the minor timing findings and keep the serious findings.
 func TestCasesOfMinorTimingFindings(t *testing.T) {
-	checkCases(t, "testdata/tolerance.txt", time.Millisecond, "", func(t *testing.T, h history.Header, records []history.Record) Summary {
+	runCases(t, "testdata/tolerance.txt", simulatedRoundTrip, "", func(t *testing.T, h history.Header, records []history.Record) Summary {
 		strict := Records(h, records, Tally{})
 		if strict.Result("progress").Verdict != False && strict.Result("cost").Verdict != False {
 			t.Error("the case passes the strict checks")
@@ -111,15 +121,16 @@ func TestCasesOfMinorTimingFindings(t *testing.T) {
 	})
 }
 
-// judgeCases is checkCases with the strict checks.
-func judgeCases(t *testing.T, file string, roundTrip time.Duration, common string) {
-	checkCases(t, file, roundTrip, common, func(_ *testing.T, h history.Header, records []history.Record) Summary {
+// runStrictCases is runCases with the strict checks.
+func runStrictCases(t *testing.T, file string, roundTrip time.Duration, common string) {
+	runCases(t, file, roundTrip, common, func(_ *testing.T, h history.Header, records []history.Record) Summary {
 		return Records(h, records, Tally{})
 	})
 }
 
-// checkCases compares the findings of summarize with those of the cases in a file. Each case begins with the common lines.
-func checkCases(t *testing.T, file string, roundTrip time.Duration, common string,
+// runCases runs each case of a file as a subtest, and compares the findings of summarize with the expected findings. It
+// prepends the common lines to each case, and checks the records in both their original and reverse order.
+func runCases(t *testing.T, file string, roundTrip time.Duration, common string,
 	summarize func(*testing.T, history.Header, []history.Record) Summary,
 ) {
 	text, err := os.ReadFile(file)
@@ -135,8 +146,8 @@ func checkCases(t *testing.T, file string, roundTrip time.Duration, common strin
 			continue
 		}
 		t.Run(checkers[0]+"/"+name, func(t *testing.T) {
-			const lastPhase = "\nrecover name=chaos/1 token=1\nrecover name=chaos/1/long token=1\nfinal name=chaos/1"
-			h, records := parse(t, common+strings.ReplaceAll(body, "\t", "\n")+lastPhase)
+			const recoveryPhase = "\nrecover name=chaos/1 token=1\nrecover name=chaos/1/long token=1\nfinal name=chaos/1"
+			h, records := mustParseHistory(t, common+strings.ReplaceAll(body, "\t", "\n")+recoveryPhase)
 			h.RoundTrip = roundTrip
 			for range 2 {
 				sum := summarize(t, h, records)
@@ -144,11 +155,11 @@ func checkCases(t *testing.T, file string, roundTrip time.Duration, common strin
 				for _, name := range checkers {
 					results = append(results, sum.Result(name))
 				}
-				if got := counted(t, results...); got != strings.TrimSpace(want) {
+				if got := findingCounts(t, results...); got != strings.TrimSpace(want) {
 					t.Errorf("found %q, want %q: %+v", got, strings.TrimSpace(want), results)
 				}
-				if h.Plan != plan && checkers[0] != "complete" && sum.Result("complete").Verdict != True {
-					t.Errorf("the case is none: %+v", sum.Result("complete"))
+				if h.Plan != defaultPlan && checkers[0] != "complete" && sum.Result("complete").Verdict != True {
+					t.Errorf("the case's history is invalid or incomplete: %+v", sum.Result("complete"))
 				}
 				slices.Reverse(records)
 			}
@@ -156,15 +167,15 @@ func checkCases(t *testing.T, file string, roundTrip time.Duration, common strin
 	}
 }
 
-// Each claim depends on its own field of the header. A history with sets waives progress unless progress is claimed for
-// each call.
-func TestClaims(t *testing.T) {
+// Each header flag waives only its own checkers. A multi-lock waives the progress checker unless the history is checked
+// call by call. The table maps a history to the "checker property" entries that it removes from the list.
+func TestWaivedCheckers(t *testing.T) {
 	const all = "overlap C1, tokens C2, store C2, model C1, recovery C3, leftovers C3, progress C3, cost C4, complete , coverage "
 	for text, waived := range map[string]string{
 		"": "", "without leases": "overlap C1, ", "without tokens": "tokens C2, store C2, ",
 		"without progress": "progress C3, ", "try set=2": "progress C3, ", "without cost": "cost C4, ",
 	} {
-		h, records := parse(t, text)
+		h, records := mustParseHistory(t, text)
 		var claimed []string
 		for _, r := range Records(h, records, Tally{}).Results {
 			if !r.Waived {
@@ -176,7 +187,7 @@ func TestClaims(t *testing.T) {
 			want = strings.Replace(want, "model C1", "model C2", 1)
 		}
 		if got := strings.Join(claimed, ", "); got != want {
-			t.Errorf("%q: claimed are %s", text, got)
+			t.Errorf("%q: enforced checkers are %q, want %q", text, got, want)
 		}
 	}
 }

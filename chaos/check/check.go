@@ -1,8 +1,13 @@
 // Package check verifies histories recorded by the chaos suite. It loads an entire history into memory and checks four
 // properties independently (see [Claim]). An inconclusive check has the verdict [Unknown], which does not pass.
 //
-// In this package, a hold is the period during which one client holds a lock, and the store is the resource that the
-// lock protects.
+// This package uses the following terms:
+//
+//   - A hold is the period during which one client holds a lock.
+//   - The store is the resource that the lock protects.
+//   - A set is a multi-lock. While it waits, it may reserve its free locks to keep later calls from acquiring them.
+//   - A long lock has a TTL above the MaxTTL.
+//   - A lock or permit is split when the nodes grant it to different callers, so that no caller has a quorum.
 package check
 
 import (
@@ -178,10 +183,10 @@ func (f *findings) add(kind Kind, records []history.Record, format string, args 
 	*f = append(*f, found)
 }
 
-func about(records ...history.Record) []history.Record { return records }
+func recordList(records ...history.Record) []history.Record { return records }
 
-// into returns r with the findings and their verdict filled in. The verdict is True if there are no findings.
-func (f findings) into(r Result) Result {
+// toResult returns r with the findings and their verdict filled in. The verdict is True if there are no findings.
+func (f findings) toResult(r Result) Result {
 	r.Verdict = True
 	if len(f) > 0 {
 		r.Counts = make(map[Kind]int)
@@ -197,8 +202,8 @@ func (f findings) into(r Result) Result {
 	return r
 }
 
-// who names the client of a record, for the text of a finding.
-func who(r history.Record) string {
+// clientLabel identifies the client of a record in the text of a finding.
+func clientLabel(r history.Record) string {
 	if r.Kind == history.Recover {
 		return "the recovery client"
 	}

@@ -1,10 +1,8 @@
 package check
 
-import (
-	"testing"
-	"time"
-)
+import "testing"
 
+// These cases cover the progress checks for multilock.Join, FailOnNoQuorum and forced unlocks.
 func TestCasesOfFeatures(t *testing.T) {
-	judgeCases(t, "testdata/features.txt", time.Millisecond, "plan features joined,failonnoquorum\n")
+	runStrictCases(t, "testdata/features.txt", simulatedRoundTrip, "plan features joined,failonnoquorum\n")
 }

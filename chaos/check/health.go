@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// outages has for each node the times at which a caller cannot count on its vote.
+// outages lists, for each node, the intervals in which a caller cannot rely on its vote.
 type outages [][]interval
 
 // add records an outage of the given nodes, which are counted from 1. A nil list means all nodes.
@@ -33,7 +33,7 @@ func (o outages) ofAtLeast(nodes int) []interval {
 	return covered(all, nodes)
 }
 
-// health says when a client can count on a majority of the nodes.
+// health records when each client can rely on a majority of the nodes.
 //
 // A fault of a node makes that node unavailable to all clients. A fault of a client makes nodes unavailable to the
 // clients of the same process. It affects other processes only while the keys and queue entries that the faulty process
@@ -41,16 +41,16 @@ func (o outages) ofAtLeast(nodes int) []interval {
 type health struct {
 	// clientsPerProcess is the number of clients that share one Locker.
 	clientsPerProcess int
-	// calm has the times at which no fault has any effect.
-	calm []interval
-	// commonMajority has the times at which a process without faults of its own has a majority.
+	// faultFree lists the intervals in which no fault has any effect.
+	faultFree []interval
+	// commonMajority lists the times when a process without faults of its own has a majority.
 	commonMajority []interval
 	// majorityByProcess has the times with a majority for each process that has faults of its own.
 	majorityByProcess map[int][]interval
 	// absent has, for each process, the times at which it certainly has no majority and all its keys have expired.
 	absent map[int][]interval
 
-	// noClientFault has the times at which no fault of a client has any effect.
+	// noClientFault lists the times when no fault of a client has any effect.
 	noClientFault []interval
 }
 
@@ -76,7 +76,7 @@ func (h health) process(client int) int { return (client - 1) / h.clientsPerProc
 // health computes from the faults of the history when each client can count on a majority.
 func (r run) health(t timing, work *budget) health {
 	h := health{clientsPerProcess: max(1, r.plan.Share), majorityByProcess: make(map[int][]interval), absent: make(map[int][]interval)}
-	common := r.waitsForSilentNodes()
+	common := r.blockedCatchUps()
 	ofProcess := make(map[int][]history.Record)
 	disturbed := slices.Concat(common...)
 	var clientFaults []interval
@@ -105,7 +105,7 @@ func (r run) health(t timing, work *budget) health {
 		own.Return = whole.to
 		ofProcess[h.process(f.Client)] = append(ofProcess[h.process(f.Client)], own)
 	}
-	h.calm = outside(disturbed)
+	h.faultFree = outside(disturbed)
 	h.noClientFault = outside(clientFaults)
 	h.commonMajority = common.majority()
 	for process, faults := range ofProcess {
@@ -124,8 +124,8 @@ func (r run) health(t timing, work *budget) health {
 	return h
 }
 
-// lastRecorded returns the time up to which the history has all calls of a killed process. Calls that were under way at
-// the kill have no record, and other calls may rightly have waited for them.
+// lastRecorded returns the time up to which the history contains all calls of a killed process. Calls that were in
+// progress at the kill have no record, and other calls may legitimately have waited for them.
 func (r run) lastRecorded(h health, kill history.Record) time.Duration {
 	// busy has, for each client of the process, the end of its last recorded call or hold.
 	busy := make(map[int]time.Duration)
@@ -165,7 +165,7 @@ func (r run) strayKeyTimes(rec history.Record, kind fault.Kind, t timing) []inte
 
 // recoveredBy returns the time by which the nodes that a fault has hit must vote again for all clients.
 func (r run) recoveredBy(rec history.Record, kind fault.Kind) time.Duration {
-	// A release that the fault has held up begins its MinHold late.
+	// If the fault delays a release, the MinHold of that release starts late.
 	at := rec.Return + r.keyLife + stage.LongestMinHold(r.plan) + stage.Settling
 	if kind.Late() {
 		at += stage.Strays(r.plan, rec.Return-rec.Call)
@@ -175,7 +175,7 @@ func (r run) recoveredBy(rec history.Record, kind fault.Kind) time.Duration {
 		// Such a backup has no lasting effect.
 		return rec.Return
 	case kind == fault.Pause && r.hasOnlyShortStalls():
-		// No request is given up in such a stall, so no key has to expire.
+		// No request times out during a short stall, so no key has to expire.
 		return at - r.keyLife
 	case kind == fault.Jump:
 		// Keys and quarantines end by the node's clock, so no bound holds once that clock has jumped.

@@ -12,9 +12,9 @@ type interval struct{ from, to time.Duration }
 
 const never time.Duration = 1 << 62
 
-// covered returns the times at which least or more of the intervals overlap. The result is sorted, and adjacent
-// intervals are merged.
-func covered(list []interval, least int) (times []interval) {
+// covered returns the times at which at least minCount intervals overlap. The result is sorted, and adjacent intervals
+// are merged.
+func covered(list []interval, minCount int) (times []interval) {
 	type edge struct {
 		at   time.Duration
 		step int
@@ -29,9 +29,9 @@ func covered(list []interval, least int) (times []interval) {
 	n := 0
 	for _, e := range edges {
 		n += e.step
-		if n == least && e.step > 0 {
+		if n == minCount && e.step > 0 {
 			times = append(times, interval{e.at, never})
-		} else if n == least-1 && e.step < 0 {
+		} else if n == minCount-1 && e.step < 0 {
 			times[len(times)-1].to = e.at
 		}
 	}

@@ -9,54 +9,55 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// This file adapts the progress checks to joined sets. A joined set acquires the names of one Locker after another, and
-// starts over if one is held. So it has no fixed place in the queues, and holds names that the history does not show.
+// This file adapts the progress checks to joined sets (multilock.Join). A joined set acquires its locks one Locker at a
+// time, and starts over if a lock is held. It therefore has no fixed position in the queues, and temporarily holds
+// locks that the history does not show.
 
 // longestBackoff is the longest pause between two attempts of a call.
 const longestBackoff = 150 * time.Millisecond
 
 func (c *call) isJoined() bool { return c.uses(fault.JoinedFeature) }
 
-// joinedUse returns the time during which the attempts of a joined set may keep any of its names from other calls. The
-// release after its last attempt may split a name among the waiters.
+// joinedUse returns the interval in which the attempts of a joined set may block other calls for its locks. The release
+// after its last attempt may split a lock among the waiters.
 func joinedUse(c *call, b bounds) interval {
 	return interval{c.Call, c.served + b.round + b.lockSplit}
 }
 
-// meetsJoinedSet reports whether a joined set, which may be c itself, waited for a name of c during the given time.
-func (v *view) meetsJoinedSet(c *call, wait interval) bool {
+// overlapsJoinedSet reports whether a joined set, which may be c itself, waited for a lock of c during the interval.
+func (bc *boundsChecker) overlapsJoinedSet(c *call, wait interval) bool {
 	isJoinedWaiter := func(set *call) bool { return set.Call < wait.to && set.served > wait.from && set.isJoined() }
-	return v.plan.MayUse(fault.JoinedFeature) && slices.ContainsFunc(v.namesOf(c), func(name string) bool {
-		sets := v.indexes[name].sets
-		return v.steps.spend(len(sets)) && slices.ContainsFunc(sets, isJoinedWaiter)
+	return bc.plan.MayUse(fault.JoinedFeature) && slices.ContainsFunc(bc.namesOf(c), func(name string) bool {
+		sets := bc.indexes[name].sets
+		return bc.steps.spend(len(sets)) && slices.ContainsFunc(sets, isJoinedWaiter)
 	})
 }
 
 // findIdleJoinedSets adds a finding for each joined set that kept waiting while no other call held or wanted its names.
-func (v *view) findIdleJoinedSets(calls []*call) {
-	allowed := longestBackoff + v.heartbeat + 2*(v.enqueue+v.grant)
+func (bc *boundsChecker) findIdleJoinedSets(calls []*call) {
+	allowed := longestBackoff + bc.heartbeat + 2*(bc.enqueue+bc.grant)
 	for _, c := range calls {
-		if !c.isJoined() || !c.waits() || len(v.found) >= maxFindings {
+		if !c.isJoined() || !c.waits() || len(bc.found) >= maxFindings {
 			continue
 		}
-		for _, idle := range v.uncontendedWaits(c) {
-			if idle.to-idle.from > allowed && !v.toleratesLateSet(c, idle.from+allowed) {
-				v.found.add(Idle, about(c.Record),
+		for _, idle := range bc.uncontendedWaits(c) {
+			if idle.to-idle.from > allowed && !bc.toleratesLateSet(c, idle.from+allowed) {
+				bc.found.add(Idle, recordList(c.Record),
 					"%s were free and uncontended from %v to %v, but the multilock.Join call by %s kept waiting (limit %v)",
-					strings.Join(c.Names, " and "), idle.from, idle.to, who(c.Record), allowed)
+					strings.Join(c.Names, " and "), idle.from, idle.to, clientLabel(c.Record), allowed)
 			}
 		}
 	}
 }
 
-// uncontendedWaits returns the times at which c was the only call for its names, and the bounds of the view applied.
-func (v *view) uncontendedWaits(c *call) (times []interval) {
-	for _, wait := range within(v.applies(c.Client), interval{c.Call, c.served}) {
+// uncontendedWaits returns the intervals in which c was the only call for its locks and the checker's bounds applied.
+func (bc *boundsChecker) uncontendedWaits(c *call) (times []interval) {
+	for _, wait := range within(bc.applies(c.Client), interval{c.Call, c.served}) {
 		var contended []interval
-		for _, name := range v.namesOf(c) {
-			contended = append(contended, within(v.indexes[name].crowded[history.Exclusive], wait)...)
+		for _, name := range bc.namesOf(c) {
+			contended = append(contended, within(bc.indexes[name].contended[history.Exclusive], wait)...)
 		}
-		if !v.steps.spend(1 + len(contended)) {
+		if !bc.steps.spend(1 + len(contended)) {
 			return nil
 		}
 		times = append(times, within(outside(contended), wait)...)

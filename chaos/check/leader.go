@@ -8,30 +8,30 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// leader checks C3 for elections: no call of leader.Run returns before its context ends, and while no fault is in force
-// a leader is elected within stage.Bound. Terms are recorded as holds, so the checkers overlap and tokens judge whether
-// there were two leaders at once, and whether the tokens of terms rise.
-func (r run) leader() Result {
+// checkLeader checks liveness (C3) for elections: leader.Run never returns before its context is cancelled, and a
+// leader is elected within stage.Bound while no fault is active. Terms are recorded as holds, so checkOverlap and
+// checkTokens verify that there is one leader at a time and that the tokens of successive terms increase.
+func (r run) checkLeader() Result {
 	var found findings
 	candidacies := r.recordsOf(history.Candidacy)
 	for _, c := range candidacies {
 		if c.Outcome != history.OK {
-			found.add(GaveUp, about(c), "%s: leader.Run on %s returned at %v, before its context was cancelled: %s",
-				c.Name, who(c), c.Return, c.Text)
+			found.add(GaveUp, recordList(c), "%s: leader.Run on %s returned at %v, before its context was cancelled: %s",
+				c.Name, clientLabel(c), c.Return, c.Text)
 		}
 	}
 	bound := stage.Bound(r.plan)
 	for _, vacancy := range r.vacancies() {
 		if r.Progress && vacancy.to-vacancy.from > bound {
-			office := history.Record{Kind: history.Try, Name: stage.Names(r.plan)[0], Call: vacancy.from, Return: vacancy.to}
-			found.add(Leaderless, about(office), "%s had no leader from %v to %v, although no fault was active (limit %v)",
-				office.Name, vacancy.from, vacancy.to, bound)
+			election := history.Record{Kind: history.Try, Name: stage.Names(r.plan)[0], Call: vacancy.from, Return: vacancy.to}
+			found.add(Leaderless, recordList(election), "%s had no leader from %v to %v, although no fault was active (limit %v)",
+				election.Name, vacancy.from, vacancy.to, bound)
 		}
 	}
-	return found.into(Result{Name: "leader", Claim: C3, Checked: len(candidacies)})
+	return found.toResult(Result{Name: "leader", Claim: C3, Checked: len(candidacies)})
 }
 
-// vacancies returns the times at which nobody led, although no fault was in force and the clients were not at rest.
+// vacancies returns the intervals without a leader, excluding active faults and the plan's idle period (Rest).
 func (r run) vacancies() []interval {
 	restFrom, restTo := stage.Rest(r.plan)
 	excused := []interval{{restFrom, restTo}, {r.plan.Duration, never}}
@@ -53,11 +53,11 @@ func (r run) terms() []history.Record {
 	if !r.hasPlan || r.plan.Work != fault.LeaderWork {
 		return nil
 	}
-	office := stage.Names(r.plan)[0]
-	return slices.DeleteFunc(r.recordsOf(history.Hold), func(h history.Record) bool { return h.Name != office })
+	election := stage.Names(r.plan)[0]
+	return slices.DeleteFunc(r.recordsOf(history.Hold), func(h history.Record) bool { return h.Name != election })
 }
 
-// electedAfterFaults says whether a term began after the end of the last fault.
+// electedAfterFaults reports whether a term began after the end of the last fault.
 func (r run) electedAfterFaults() bool {
 	var last history.Record
 	for rec := range r.faults {

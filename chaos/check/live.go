@@ -14,26 +14,26 @@ type (
 )
 
 // NewOverlap returns an overlap checker for a history with the given header.
-func NewOverlap(h history.Header) *Overlap { return &Overlap{newLive(h, run.overlap)} }
+func NewOverlap(h history.Header) *Overlap { return &Overlap{newLive(h, run.checkOverlap)} }
 
 // NewTokens returns a token checker for a history with the given header.
-func NewTokens(h history.Header) *Tokens { return &Tokens{newLive(h, run.tokens)} }
+func NewTokens(h history.Header) *Tokens { return &Tokens{newLive(h, run.checkTokens)} }
 
 // A live checker keeps the last maxRecentHolds holds of each name, and compares a new hold with at most
 // maxComparedHolds of them. If a lock is badly broken, nearly all holds conflict, and the latest suffice to show that.
 const maxRecentHolds, maxComparedHolds = 8192, 256
 
-// live makes a checker of whole histories incremental. For each new hold it judges the recent holds that may conflict
+// live makes a checker of whole histories incremental. For each new hold it checks the recent holds that may conflict
 // with it twice, with and without the new hold, and adds the difference to the result.
 type live struct {
-	judge  func([]history.Record) Result
+	check  func([]history.Record) Result
 	holds  map[string][]history.Record
 	result Result
 }
 
 func newLive(h history.Header, checker func(run) Result) live {
-	judge := func(holds []history.Record) Result { return checker(run{Header: h, records: holds}) }
-	l := live{judge, make(map[string][]history.Record), judge(nil)}
+	check := func(holds []history.Record) Result { return checker(run{Header: h, records: holds}) }
+	l := live{check, make(map[string][]history.Record), check(nil)}
 	l.result.Counts = make(map[Kind]int)
 	return l
 }
@@ -51,7 +51,7 @@ func (l *live) Add(r history.Record) {
 		}
 	}
 	slices.Reverse(near)
-	before, now := l.judge(near), l.judge(append(near, r))
+	before, now := l.check(near), l.check(append(near, r))
 	for _, f := range now.Findings {
 		known := slices.ContainsFunc(before.Findings, func(old Finding) bool { return old.Text == f.Text })
 		if !known && l.result.Counts[f.Kind] < findingsPerKind {

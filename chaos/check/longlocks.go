@@ -22,7 +22,7 @@ func (r run) longestLongTTL() time.Duration {
 	return longest
 }
 
-// mayBeLong says whether a hold may have been that of a long lock.
+// mayBeLong reports whether a hold may belong to a long lock.
 func (r run) mayBeLong(hold history.Record) bool {
 	if len(r.plan.TTLs) == 0 {
 		return workload.IsLongLock(hold.Name)
@@ -36,7 +36,7 @@ func (r run) mayBeLong(hold history.Record) bool {
 	return ttl > r.lowestMaxTTLUntil(history.End(hold))
 }
 
-// lowestMaxTTLUntil returns the lowest MaxTTL that the fleet has had by a time.
+// lowestMaxTTLUntil returns the fleet's lowest MaxTTL up to the given time.
 func (r run) lowestMaxTTLUntil(end time.Duration) time.Duration {
 	lowest := max(r.plan.TTL, r.plan.MaxTTL)
 	for rec, f := range r.faults {
@@ -47,10 +47,10 @@ func (r run) lowestMaxTTLUntil(end time.Duration) time.Duration {
 	return lowest
 }
 
-// whileSafe returns a copy of the history in which each hold of a long lock ends when the lock is first at risk,
-// because C1 is claimed only until then. A plan of routine maintenance claims that no lock is ever at risk, so its
-// history is unchanged.
-func (r run) whileSafe() run {
+// truncateHoldsAtRisk returns a copy of the history in which each hold of a long lock ends when the lock is first at
+// risk, because mutual exclusion is guaranteed only until then. Routine maintenance must never put a lock at risk, so
+// the history of such a plan is unchanged.
+func (r run) truncateHoldsAtRisk() run {
 	if !r.hasPlan || r.longestLongTTL() == 0 || r.plan.ClaimsRoutine() {
 		return r
 	}
@@ -68,20 +68,21 @@ func (r run) whileSafe() run {
 	return r
 }
 
-// timesAtRisk returns the times at which the nodes may forget a long lock. A history says only that a majority has a
-// lock, and not which nodes. So the lock is at risk while each node of some majority either is silent, or has lost its
-// data and not caught up. At least one node must have lost its data, because silence alone loses no lock.
+// timesAtRisk returns the intervals in which the nodes may lose a long lock. A history shows that a majority stores a
+// lock, but not which nodes. The lock is therefore at risk while each node of some majority either is unresponsive, or
+// has lost its data and not caught up. At least one node must have lost its data, because an unresponsive node keeps
+// its locks.
 func (r run) timesAtRisk() []interval {
-	emptied := r.emptied()
-	silentOrEmpty := r.silences()
-	for i := range silentOrEmpty {
-		silentOrEmpty[i] = append(silentOrEmpty[i], emptied[i]...)
+	dataLoss := r.dataLossTimes()
+	unavailable := r.unresponsiveTimes()
+	for i := range unavailable {
+		unavailable[i] = append(unavailable[i], dataLoss[i]...)
 	}
-	return covered(append(silentOrEmpty.ofAtLeast(r.plan.Nodes/2+1), emptied.ofAtLeast(1)...), 2)
+	return covered(append(unavailable.ofAtLeast(r.plan.Nodes/2+1), dataLoss.ofAtLeast(1)...), 2)
 }
 
-// emptied returns for each node the times from a loss of its data until a client has seen it vote again.
-func (r run) emptied() outages {
+// dataLossTimes returns, for each node, the intervals from a loss of its data until a client has seen it vote again.
+func (r run) dataLossTimes() outages {
 	caughtUp := make(map[int][]time.Duration)
 	for _, e := range r.recordsOf(history.Event) {
 		if e.Text == string(redlock.NodeSettled) && len(e.Nodes) == 1 {
@@ -91,7 +92,7 @@ func (r run) emptied() outages {
 	for _, times := range caughtUp {
 		slices.Sort(times)
 	}
-	emptied := make(outages, r.plan.Nodes)
+	dataLoss := make(outages, r.plan.Nodes)
 	for rec, f := range r.faults {
 		if !r.plan.LosesData(f.Kind) {
 			continue
@@ -103,39 +104,39 @@ func (r run) emptied() outages {
 			if next < len(caughtUp[n]) {
 				until = caughtUp[n][next]
 			}
-			emptied.add([]int{n}, interval{rec.Call, until})
+			dataLoss.add([]int{n}, interval{rec.Call, until})
 		}
 	}
-	return emptied
+	return dataLoss
 }
 
-// silences returns for each node the times at which some client may get no answer from it.
-func (r run) silences() outages {
-	silent := make(outages, r.plan.Nodes)
+// unresponsiveTimes returns, for each node, the intervals in which some client may get no reply from it.
+func (r run) unresponsiveTimes() outages {
+	unresponsive := make(outages, r.plan.Nodes)
 	for rec, f := range r.faults {
 		if f.Kind.Silent() {
-			silent.add(rec.Nodes, interval{rec.Call, rec.Return + stage.Settling})
+			unresponsive.add(rec.Nodes, interval{rec.Call, rec.Return + stage.Settling})
 		}
 	}
-	return silent
+	return unresponsive
 }
 
-// waitsForSilentNodes returns for each node the times at which its catch-up may be blocked, because it cannot get a
-// copy of the long locks. This happens if a node is silent and too few other nodes vote. The wait lasts until no node
-// is silent, and at most for the TTL of a long lock.
+// blockedCatchUps returns, for each node, the intervals in which its catch-up may be blocked because it cannot get a
+// copy of the long locks. This happens if a node is unresponsive and too few other nodes vote. The wait lasts until all
+// nodes respond, and at most for the TTL of a long lock.
 //
 // The times do not depend on the library's own events. Otherwise a bug that keeps a node from ever voting again would
 // excuse itself.
-func (r run) waitsForSilentNodes() outages {
+func (r run) blockedCatchUps() outages {
 	waits := make(outages, r.plan.Nodes)
 	longTTL := r.longestLongTTL()
 	if longTTL == 0 {
 		return waits
 	}
-	silent := r.silences()
-	anySilent := silent.ofAtLeast(1)
+	unresponsive := r.unresponsiveTimes()
+	anyUnresponsive := unresponsive.ofAtLeast(1)
 	quarantines := make(outages, r.plan.Nodes)
-	notVoting := r.silences()
+	notVoting := r.unresponsiveTimes()
 	for rec, f := range r.faults {
 		if r.plan.Forgets(f.Kind) {
 			quarantine := interval{rec.Call, rec.Return + stage.Settling + stage.Voting(r.plan)}
@@ -146,13 +147,13 @@ func (r run) waitsForSilentNodes() outages {
 	tooFewVote := notVoting.ofAtLeast(r.plan.Nodes/2 + 1)
 	for i, ofNode := range quarantines {
 		for _, quarantine := range ofNode {
-			silences := endingAfter(anySilent, quarantine.to-stage.Voting(r.plan))
-			if len(silences) == 0 || !touches(tooFewVote, quarantine) {
+			laterOutages := endingAfter(anyUnresponsive, quarantine.to-stage.Voting(r.plan))
+			if len(laterOutages) == 0 || !touches(tooFewVote, quarantine) {
 				continue
 			}
-			// The expiry that the nodes note for long locks is rounded up by at most a tenth.
+			// The expiry that the nodes record for long locks is rounded up by at most a tenth.
 			longest := interval{quarantine.from, quarantine.to + longTTL*11/10}
-			for _, s := range silences {
+			for _, s := range laterOutages {
 				if s.from < quarantine.to {
 					waits[i] = append(waits[i], interval{longest.from, min(longest.to, s.to+stage.Settling)})
 				}
@@ -175,8 +176,8 @@ func splitOffLongLocks(calls []history.Record) [][]history.Record {
 	return slices.DeleteFunc([][]history.Record{short, long}, func(part []history.Record) bool { return part == nil })
 }
 
-// forName returns the history with the bounds for a name. A value that a fault has left on a node blocks the name of a
-// long lock for a long TTL, also on the nodes that copy it. It does not block other names.
+// forName returns the history with the bounds for the named lock. A stale key that a fault has left on a node blocks a
+// long lock for its long TTL, including on the nodes that copy the key. It does not block other locks.
 func (r run) forName(name string) run {
 	r.plan = stage.ForName(r.plan, name)
 	r.keyLife = keyLife(r.plan)
@@ -189,11 +190,11 @@ func (r run) outlasted() (holds int) {
 	if !r.hasPlan || r.longestLongTTL() == 0 {
 		return 0
 	}
-	emptied := r.emptied()
-	for _, h := range history.Held(r.whileSafe().records) {
+	dataLoss := r.dataLossTimes()
+	for _, h := range history.Held(r.truncateHoldsAtRisk().records) {
 		isWithinHold := func(s interval) bool { return s.from > h.Return && s.to < history.End(h) }
 		nodes := 0
-		for _, ofNode := range emptied {
+		for _, ofNode := range dataLoss {
 			countIf(&nodes, slices.ContainsFunc(ofNode, isWithinHold))
 		}
 		countIf(&holds, r.mayBeLong(h) && nodes > r.plan.Nodes/2)

@@ -10,9 +10,9 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// maintenance is C3 for a plan that claims its faults to be routine: no holder loses its lock, and no client goes
-// without new locks for longer than the plan's MaxPause. In any other plan a holder may lose its lock if it is told.
-func (r run) maintenance() Result {
+// checkMaintenance checks liveness (C3) during routine maintenance: no holder loses its lock, and no client is unable
+// to acquire new locks for longer than the plan's MaxPause. Other faults may cause a loss if the holder is notified.
+func (r run) checkMaintenance() Result {
 	var found findings
 	holds := r.recordsOf(history.Hold)
 	for _, hold := range holds {
@@ -20,17 +20,17 @@ func (r run) maintenance() Result {
 			r.reportLoss(hold, &found)
 		}
 	}
-	ownNames := slices.DeleteFunc(r.recordsOf(history.Hold, history.Try), func(c history.Record) bool { return !workload.IsPrivate(c.Name) })
-	for _, calls := range byName(ownNames) {
+	privateCalls := slices.DeleteFunc(r.recordsOf(history.Hold, history.Try), func(c history.Record) bool { return !workload.IsPrivate(c.Name) })
+	for _, calls := range byName(privateCalls) {
 		r.findPauses(calls, &found)
 	}
 	if len(found) == 0 && r.interrupted() {
-		return found.into(Result{Name: "maintenance", Claim: C3, Waived: true, Checked: len(holds)})
+		return found.toResult(Result{Name: "maintenance", Claim: C3, Waived: true, Checked: len(holds)})
 	}
-	if why := r.untested(holds, ownNames); len(found) == 0 && why != "" {
+	if why := r.whyUntested(holds, privateCalls); len(found) == 0 && why != "" {
 		found.add(TooLittle, nil, "maintenance was not tested: %s", why)
 	}
-	return found.into(Result{Name: "maintenance", Claim: C3, Checked: len(holds)})
+	return found.toResult(Result{Name: "maintenance", Claim: C3, Checked: len(holds)})
 }
 
 // reportLoss adds the finding about a hold that was lost.
@@ -40,14 +40,14 @@ func (r run) reportLoss(hold history.Record, found *findings) {
 	if workload.IsLongLock(hold.Name) {
 		ttl = r.plan.LongTTL
 	}
-	found.add(LostLock, about(hold), "%s lost %s (TTL %v) at %v, %s; held locks must survive maintenance%s",
-		who(hold), hold.Name, ttl, lostAt.Round(time.Millisecond), r.sinceLastFault(lostAt), reason(hold))
+	found.add(LostLock, recordList(hold), "%s lost %s (TTL %v) at %v, %s; held locks must survive maintenance%s",
+		clientLabel(hold), hold.Name, ttl, lostAt.Round(time.Millisecond), r.sinceLastFault(lostAt), errorSuffix(hold))
 	// The report shows the time around From, which would otherwise be the beginning of the hold.
 	(*found)[len(*found)-1].From = lostAt
 }
 
-// findPauses looks for long pauses in the calls of one client for a name that nobody else wants. A pause lasts from
-// a call until that call or a later one gets the lock, or else until the last call returns.
+// findPauses looks for long pauses in one client's calls for its private lock. A pause lasts from a call until that
+// call or a later one acquires the lock, or else until the last call returns.
 func (r run) findPauses(calls []history.Record, found *findings) {
 	slices.SortFunc(calls, func(a, b history.Record) int { return cmp.Compare(a.Call, b.Call) })
 	first := 0
@@ -60,16 +60,16 @@ func (r run) findPauses(calls []history.Record, found *findings) {
 			// The error of the middle call shows what the client waited for. The first error shows only how the pause
 			// began.
 			typical := calls[(first+i)/2]
-			found.add(LongPause, about(calls[first], last), "%s could not acquire a new lock for %v starting at %v, %s; the plan allows %v%s",
-				who(last), pause.Round(time.Millisecond), began.Round(time.Millisecond), r.sinceLastFault(began), r.plan.MaxPause, reason(typical))
+			found.add(LongPause, recordList(calls[first], last), "%s could not acquire a new lock for %v starting at %v, %s; the plan allows %v%s",
+				clientLabel(last), pause.Round(time.Millisecond), began.Round(time.Millisecond), r.sinceLastFault(began), r.plan.MaxPause, errorSuffix(typical))
 		}
 		first = i + 1
 	}
 }
 
-// untested says why a run has not put its claim to the test, or returns "".
-func (r run) untested(holds, ownNames []history.Record) string {
-	if len(ownNames) == 0 {
+// whyUntested returns the reason why a run did not exercise maintenance, or "" if it did.
+func (r run) whyUntested(holds, privateCalls []history.Record) string {
+	if len(privateCalls) == 0 {
 		return "no client requested a new lock"
 	}
 	faults := r.recordsOf(history.Fault)
@@ -100,8 +100,8 @@ func (r run) sinceLastFault(at time.Duration) string {
 	return fmt.Sprintf("%v after the fault %q began", (at - last.Call).Round(time.Millisecond), last.Text)
 }
 
-// reason is a sentence with the error that a client got, or "" if its record has none.
-func reason(rec history.Record) string {
+// errorSuffix formats the client's error for the end of a finding. It returns "" if the record has no error.
+func errorSuffix(rec history.Record) string {
 	if rec.Text == "" {
 		return ""
 	}

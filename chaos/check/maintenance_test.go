@@ -7,13 +7,15 @@ import (
 
 const maintenanceLines = "plan work maintenance\nplan maxpause 2s\n"
 
+// A maintenance run fails if a lock is lost, locking pauses for too long, or no lock is held throughout a fault.
 func TestCasesOfMaintenance(t *testing.T) {
-	judgeCases(t, "testdata/maintenance.txt", 0, maintenanceLines)
+	runStrictCases(t, "testdata/maintenance.txt", noRoundTrip, maintenanceLines)
 }
 
-// A finding says who lost what, after which fault and why, and the report shows the time of the loss.
+// A finding names the client, the preceding fault and the client's error. Its From field is the start of the pause or
+// the time of the loss. The times in the history are call, return and end, in milliseconds.
 func TestFindingsOfMaintenance(t *testing.T) {
-	h, records := parse(t, maintenanceLines+`plan longttl 3s
+	h, records := mustParseHistory(t, maintenanceLines+`plan longttl 3s
 		hold 0 1 4600 until=4500 how=lost name=chaos/1/longttl : lock lost: node 2 is in quarantine
 		fault 1000 1500 nodes=1 : 1s +500ms node 1 kill-keep
 		fault 2000 2500 nodes=2 : 2s +500ms node 2 kill-keep

@@ -9,16 +9,15 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// minHold checks a part of C1: if Unlock of a lock with a MinHold has returned nil, no conflicting call gets the name
-// before the MinHold is over (R11).
+// checkMinHold checks mutual exclusion (C1): if Unlock of a lock with a MinHold has returned nil, no conflicting call
+// acquires the lock before the MinHold has elapsed (R11).
 //
-// Nobody renews a MinHold, so nodes that lose their data can end it. That excuses an early
-// grant. So does a suspension of the clients' machine, whose time passes on the nodes but not
-// in the history.
-func (r run) minHold() Result {
+// A MinHold is not renewed, so an early grant is allowed after a node has lost its data. It is also allowed after the
+// clients' machine was suspended, because that time passes on the nodes but not in the history.
+func (r run) checkMinHold() Result {
 	var found findings
 	if !r.hasPlan {
-		return found.into(Result{Name: "minhold", Claim: C1, Waived: true})
+		return found.toResult(Result{Name: "minhold", Claim: C1, Waived: true})
 	}
 	checked := 0
 	excuses := r.minHoldExcuses()
@@ -43,13 +42,13 @@ func (r run) minHold() Result {
 			}
 			next, end := excluded[i], r.earliestEnd(h)
 			if next.Return < end && !touches(excuses, interval{h.Call, next.Return}) {
-				found.add(EarlyGrant, about(h, next),
+				found.add(EarlyGrant, recordList(h, next),
 					"%s: %s acquired the lock at %v, although %s had released it at %v with a MinHold of %v that lasted until %v",
-					h.Name, who(next), next.Return, who(h), h.End, h.MinHold, end)
+					h.Name, clientLabel(next), next.Return, clientLabel(h), h.End, h.MinHold, end)
 			}
 		}
 	}
-	return found.into(Result{Name: "minhold", Claim: C1, Waived: !r.Leases, Checked: checked})
+	return found.toResult(Result{Name: "minhold", Claim: C1, Waived: !r.Leases, Checked: checked})
 }
 
 // findEarlyPermits adds a finding for each permit that was granted while all permits were held or kept by a MinHold. It
@@ -63,14 +62,14 @@ func (r run) findEarlyPermits(holds []history.Record, excuses []interval, found 
 		}
 	}
 	for _, crowd := range history.Crowds(holds) {
-		found.add(EarlyGrant, about(crowd.Other, crowd.Hold),
+		found.add(EarlyGrant, recordList(crowd.Other, crowd.Hold),
 			"%s: %s acquired a permit at %v, although all %d permits were held or reserved by a MinHold",
-			crowd.Hold.Name, who(crowd.Hold), crowd.Hold.Return, crowd.Room)
+			crowd.Hold.Name, clientLabel(crowd.Hold), crowd.Hold.Return, crowd.Room)
 	}
 	return checked
 }
 
-// confirmedMinHold says whether a hold had a MinHold, and its Unlock has returned nil.
+// confirmedMinHold reports whether a hold had a MinHold, and its Unlock has returned nil.
 func confirmedMinHold(h history.Record) bool {
 	return h.MinHold > 0 && h.How == history.Released && h.Text == ""
 }
@@ -85,7 +84,7 @@ func (r run) earliestEnd(h history.Record) time.Duration {
 	return began + time.Duration(float64(h.MinHold)*(1-r.plan.Drift)) - 2*time.Millisecond
 }
 
-// minHoldExcuses are the times at which a fault may have ended a MinHold.
+// minHoldExcuses returns the intervals in which a fault may have ended a MinHold early.
 func (r run) minHoldExcuses() []interval {
 	var list []interval
 	for rec, f := range r.faults {
@@ -97,8 +96,8 @@ func (r run) minHoldExcuses() []interval {
 	return covered(list, 1)
 }
 
-// minHoldLeft returns the longest time for which the release of a hold asks the nodes to keep the name. A lock that was
-// lost has no MinHold.
+// minHoldLeft returns the longest time for which the release of a hold asks the nodes to keep the key. A lost lock has
+// no MinHold.
 func (r run) minHoldLeft(h history.Record) time.Duration {
 	if h.MinHold == 0 || h.How == history.Lost {
 		return 0

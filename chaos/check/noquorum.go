@@ -14,21 +14,21 @@ import (
 // documents.
 const outageNoticeDelay = time.Second
 
-// judgeFailOnNoQuorum checks that calls with FailOnNoQuorum wait for a holder, but not for the nodes.
-func (j *callJudge) judgeFailOnNoQuorum(calls []*call) {
-	if !j.plan.MayUse(fault.FailOnNoQuorumFeature) {
+// checkFailOnNoQuorum checks that calls with FailOnNoQuorum wait for a holder, but not for the nodes.
+func (cc *callChecker) checkFailOnNoQuorum(calls []*call) {
+	if !cc.plan.MayUse(fault.FailOnNoQuorumFeature) {
 		return
 	}
-	outages := j.certainOutages()
+	outages := cc.certainOutages()
 	for _, c := range calls {
-		if !c.uses(fault.FailOnNoQuorumFeature) || len(j.found) >= maxFindings || !j.steps.spend(len(outages)) {
+		if !c.uses(fault.FailOnNoQuorumFeature) || len(cc.found) >= maxFindings || !cc.steps.spend(len(outages)) {
 			continue
 		}
-		if stoppedWaiting(c) && contains(j.health.calm, interval{c.Call, c.Return + 1}) {
-			j.found.add(FalseOutage, about(c.Record), "%s: a FailOnNoQuorum call by %s failed at %v, although no fault was in effect: %s",
-				c.Name, who(c.Record), c.Return, c.Text)
+		if stoppedWaiting(c) && contains(cc.health.faultFree, interval{c.Call, c.Return + 1}) {
+			cc.found.add(FalseOutage, recordList(c.Record), "%s: a FailOnNoQuorum call by %s failed at %v, although no fault was in effect: %s",
+				c.Name, clientLabel(c.Record), c.Return, c.Text)
 		}
-		j.findMissedOutages(c, outages)
+		cc.findMissedOutages(c, outages)
 	}
 }
 
@@ -40,48 +40,48 @@ func stoppedWaiting(c *call) bool {
 }
 
 // findMissedOutages adds a finding for each of the outages during which a call waited for too long.
-func (j *callJudge) findMissedOutages(c *call, outages []history.Record) {
-	process := j.health.process(c.Client)
-	if stage.IsBrief(j.plan, process+1) {
+func (cc *callChecker) findMissedOutages(c *call, outages []history.Record) {
+	process := cc.health.process(c.Client)
+	if stage.IsBrief(cc.plan, process+1) {
 		return // The call includes closing its Locker, which waits for the nodes.
 	}
 	// A TryLock call may wait out a stall before it fails (R7).
-	stallTimeout := min(j.ttl/3, 3*time.Second)
-	longestTryLock := stallTimeout + 4*j.nodeTimeout
+	stallTimeout := min(cc.ttl/3, 3*time.Second)
+	longestTryLock := stallTimeout + 4*cc.nodeTimeout
 	allowed := longestTryLock + outageNoticeDelay
 	for _, outage := range outages {
-		hitsCaller := outage.Client == 0 || j.health.process(outage.Client) == process
+		hitsCaller := outage.Client == 0 || cc.health.process(outage.Client) == process
 		waited := min(c.served, outage.Return) - max(c.Call, outage.Call)
 		if hitsCaller && waited > allowed {
-			j.found.add(MissedOutage, about(c.Record, outage), "%s: a FailOnNoQuorum call by %s waited for %v without a quorum (limit %v)",
-				c.Name, who(c.Record), waited, allowed)
+			cc.found.add(MissedOutage, recordList(c.Record, outage), "%s: a FailOnNoQuorum call by %s waited for %v without a quorum (limit %v)",
+				c.Name, clientLabel(c.Record), waited, allowed)
 		}
 	}
 }
 
 // certainOutages returns the faults that certainly made a majority of the nodes unreachable for their whole duration.
-func (j *callJudge) certainOutages() (list []history.Record) {
-	for rec, f := range j.faults {
-		isOutage := len(rec.Nodes) > j.plan.Nodes/2 && j.certainlyDisconnects(f)
-		if isOutage && j.steps.spend(len(j.records)) && !j.meetsOtherFault(rec) {
+func (cc *callChecker) certainOutages() (list []history.Record) {
+	for rec, f := range cc.faults {
+		isOutage := len(rec.Nodes) > cc.plan.Nodes/2 && cc.certainlyDisconnects(f)
+		if isOutage && cc.steps.spend(len(cc.records)) && !cc.overlapsOtherFault(rec) {
 			list = append(list, rec)
 		}
 	}
 	return list
 }
 
-// meetsOtherFault reports whether another fault may have healed an outage early, or delayed the callers that it hit.
-func (j *callJudge) meetsOtherFault(outage history.Record) bool {
+// overlapsOtherFault reports whether another fault may have healed an outage early, or delayed the callers that it hit.
+func (cc *callChecker) overlapsOtherFault(outage history.Record) bool {
 	overlapping := 0
-	for rec, f := range j.faults {
-		hitsOtherProcess := f.Client > 0 && j.health.process(f.Client) != j.health.process(outage.Client)
-		onlyDisconnectsNodes := f.Client == 0 && j.certainlyDisconnects(f) && !j.plan.Forgets(f.Kind)
+	for rec, f := range cc.faults {
+		hitsOtherProcess := f.Client > 0 && cc.health.process(f.Client) != cc.health.process(outage.Client)
+		onlyDisconnectsNodes := f.Client == 0 && cc.certainlyDisconnects(f) && !cc.plan.Forgets(f.Kind)
 		if outage.Client > 0 && (hitsOtherProcess || onlyDisconnectsNodes) {
 			continue // Neither changes the partition of a client.
 		}
 		end := rec.Return
-		if j.plan.Forgets(f.Kind) {
-			end += stage.Voting(j.plan) + stage.Settling // An attempt may wait for the node's catch-up.
+		if cc.plan.Forgets(f.Kind) {
+			end += stage.Voting(cc.plan) + stage.Settling // An attempt may wait for the node's catch-up.
 		}
 		if rec.Call <= outage.Return && end >= outage.Call {
 			overlapping++
@@ -91,15 +91,15 @@ func (j *callJudge) meetsOtherFault(outage history.Record) bool {
 }
 
 // certainlyDisconnects reports whether the nodes of a fault cannot answer the clients that it hits.
-func (j *callJudge) certainlyDisconnects(f fault.Fault) bool {
+func (cc *callChecker) certainlyDisconnects(f fault.Fault) bool {
 	switch f.Kind {
 	case fault.KillEmpty, fault.KillKeep, fault.PowerLoss, fault.Pause, fault.Cut, fault.CutIn, fault.CutOut:
 		return true
 	case fault.Part, fault.PartIn, fault.PartOut:
 		// A partition does not apply to a process that starts after it has begun.
-		hasDifferentTTLs := len(j.plan.TTLs) > 0 && j.plan.LongTTL == 0 // forName also sets TTLs, for a long lock.
-		mayStartLate := hasDifferentTTLs || fault.Has(j.plan, fault.KillClient, fault.CloseClient, fault.SetMaxTTL)
-		return !mayStartLate && f.At >= j.plan.TTL/10
+		hasDifferentTTLs := len(cc.plan.TTLs) > 0 && cc.plan.LongTTL == 0 // forName also sets TTLs, for a long lock.
+		mayStartLate := hasDifferentTTLs || fault.Has(cc.plan, fault.KillClient, fault.CloseClient, fault.SetMaxTTL)
+		return !mayStartLate && f.At >= cc.plan.TTL/10
 	}
 	return false
 }

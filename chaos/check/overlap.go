@@ -9,28 +9,28 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// overlap checks C1: two holds of a lock never overlap unless both are shared, and a semaphore never has more holders
-// than permits.
-func (r run) overlap() Result {
+// checkOverlap checks mutual exclusion (C1): two holds of a lock never overlap unless both are shared, and a semaphore
+// never has more holders than permits.
+func (r run) checkOverlap() Result {
 	var found findings
 	for _, crowd := range history.Crowds(r.records) {
 		other, h := crowd.Other, crowd.Hold
-		otherHold := fmt.Sprintf("%s held it from %v to %v", who(other), other.Return, history.End(other))
+		otherHold := fmt.Sprintf("%s held it from %v to %v", clientLabel(other), other.Return, history.End(other))
 		if h.Mode == history.Permit {
-			found.add(TooMany, about(other, h),
+			found.add(TooMany, recordList(other, h),
 				"%s: %s acquired a permit at %v (token %d), so the semaphore had %d holders for %d permits; among the other holders, %s",
-				h.Name, who(h), h.Return, h.Token, crowd.Holders, crowd.Room, otherHold)
+				h.Name, clientLabel(h), h.Return, h.Token, crowd.Holders, crowd.Room, otherHold)
 		} else {
-			found.add(DoubleGrant, about(other, h), "%s: %s acquired the lock at %v while %s (tokens %d and %d)",
-				h.Name, who(h), h.Return, otherHold, h.Token, other.Token)
+			found.add(DoubleGrant, recordList(other, h), "%s: %s acquired the lock at %v while %s (tokens %d and %d)",
+				h.Name, clientLabel(h), h.Return, otherHold, h.Token, other.Token)
 		}
 	}
-	return r.withAllHolders(found.into(Result{Name: "overlap", Claim: C1, Waived: !r.Leases, Checked: len(r.recordsOf(history.Hold))}))
+	return r.withAllHolders(found.toResult(Result{Name: "overlap", Claim: C1, Waived: !r.Leases, Checked: len(r.recordsOf(history.Hold))}))
 }
 
 // withAllHolders adds the records of all simultaneous holders to each TooMany finding, since two holders alone need not
-// show a violation. It handles only the few findings that a result keeps, because handling every crowd would take time
-// quadratic in the number of holders.
+// show a violation. It handles only the few findings that a result keeps, because handling every conflict would take
+// time quadratic in the number of holders.
 func (r run) withAllHolders(result Result) Result {
 	for i, f := range result.Findings {
 		if f.Kind != TooMany {
@@ -59,12 +59,12 @@ func (r run) holdersUpTo(last history.Record) (open []history.Record) {
 	return append(open, last)
 }
 
-// model checks that the holds of each name are linearizable: a correct lock with leases could have granted them in some
-// order, each between its call and its return. Only the claimed rules apply. No search is needed, because the leases
-// fit unless there is a crowd, and the tokens allow only one order.
+// checkLinearizable checks that a correct lock with leases could have granted the holds of each name in some order,
+// each between its call and its return. Only the properties enabled in the header apply. No search is needed, because
+// the leases fit unless conflicting holds overlap, and the tokens allow only one order.
 //
-// The result counts towards C2 if C1 is not claimed or only the tokens are out of order, and otherwise towards C1.
-func (r run) model() Result {
+// The result counts towards C2 if C1 is waived or only the tokens are out of order, and otherwise towards C1.
+func (r run) checkLinearizable() Result {
 	const text = "%s: the history is not linearizable: the acquisition by %s between %v and " +
 		"%v with token %d cannot be ordered, because %s"
 	var found findings
@@ -72,16 +72,16 @@ func (r run) model() Result {
 	for _, ofName := range byName(holds) {
 		if crowds := history.Crowds(ofName); r.Leases && len(crowds) > 0 {
 			h := crowds[0].Hold
-			found.add(NoOrder, about(crowds[0].Other, h), text, h.Name, who(h), h.Call, h.Return, h.Token,
+			found.add(NoOrder, recordList(crowds[0].Other, h), text, h.Name, clientLabel(h), h.Call, h.Return, h.Token,
 				"the previous holder's lease had not expired")
 		} else if h, isMisplaced := r.misplaced(ofName); r.Tokens && isMisplaced {
-			found.add(NoTokenOrder, about(h), text, h.Name, who(h), h.Call, h.Return, h.Token, "the tokens would not increase")
+			found.add(NoTokenOrder, recordList(h), text, h.Name, clientLabel(h), h.Call, h.Return, h.Token, "the tokens would not increase")
 		}
 	}
 	if !r.Leases || slices.Equal(Kinds(found), []Kind{NoTokenOrder}) {
 		claim = C2
 	}
-	return found.into(Result{Name: "model", Claim: claim, Waived: !r.Leases && !r.Tokens, Checked: len(holds)})
+	return found.toResult(Result{Name: "model", Claim: claim, Waived: !r.Leases && !r.Tokens, Checked: len(holds)})
 }
 
 // misplaced replays holds in the order of their tokens, and returns the first hold that happened too early for its

@@ -7,21 +7,21 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// These constants are promises of the library. They are repeated here so that a change in the library cannot loosen the
-// bounds by which the library is judged.
+// These constants are guarantees of the library. They are duplicated here so that a change in the library cannot loosen
+// the bounds that it is checked against.
 const (
 	// newcomerGrace is how much later than a waiter a call may begin and still overtake that waiter.
 	newcomerGrace = 50 * time.Millisecond
-	// tryGrace is how much later than a waiting set a try may begin and still overtake that set.
+	// tryGrace is how much later than a waiting set a non-blocking call may begin and still overtake that set.
 	tryGrace = 2 * time.Second
 	// permitExpiry is the longest time that a waiter needs to notice an expired permit.
 	permitExpiry = time.Second
-	// firstReservation is how long a set initially withholds free names from later calls, excluding the grace period.
+	// firstReservation is how long a set initially withholds free locks from later calls, excluding the grace period.
 	firstReservation = 15 * time.Millisecond
-	// laterReservation is the length of a reservation once the set has seen each of its names free.
+	// laterReservation is the length of a reservation once the set has seen each of its locks free.
 	laterReservation = 350 * time.Millisecond
-	// reservationGrowth is the factor by which a reservation grows whenever the set has reserved in vain and then sees
-	// its names free again.
+	// reservationGrowth is the factor by which a reservation grows when it has expired unused and the set then sees its
+	// locks free again.
 	reservationGrowth = 4
 	// stallHeartbeats is for how many heartbeats the first waiter may leave a free lock unused before others pass it.
 	stallHeartbeats = 4
@@ -57,7 +57,7 @@ type bounds struct {
 	round time.Duration
 	// enqueue is the time from a call until it has joined the queues.
 	enqueue time.Duration
-	// grant is the time from when a name or a permit becomes free until a waiter has it.
+	// grant is the time from when a lock or permit becomes free until a waiter acquires it.
 	grant time.Duration
 	// order is how much later than a waiter a call may begin and still overtake that waiter.
 	order time.Duration
@@ -73,8 +73,8 @@ type bounds struct {
 	grace time.Duration
 }
 
-// calm returns the bounds for times at which no fault has any effect.
-func (t timing) calm() bounds {
+// faultFree returns the bounds for times at which no fault has any effect.
+func (t timing) faultFree() bounds {
 	grace := min(max(4*t.roundTrip, 20*time.Millisecond), t.nodeTimeout)
 	grant := 8 * t.roundTrip
 	nextPoll := t.heartbeat + t.nodeTimeout
@@ -93,29 +93,29 @@ func (t timing) calm() bounds {
 	}
 }
 
-// nearFault returns the bounds for a caller that has a majority while something else is broken.
-// Any step may wait for a silent node then, and a message may be lost or a hand-over split.
+// nearFault returns the bounds for a caller that can reach a majority while a fault has an effect. Any step may then
+// wait for an unresponsive node, a message may be lost, and a handoff may be split.
 func (t timing) nearFault() bounds {
-	b := t.calm()
+	b := t.faultFree()
 	b.enqueue += 2 * t.nodeTimeout
 	b.grant += t.heartbeat + 2*t.nodeTimeout
 	b.order += t.heartbeat + 2*t.nodeTimeout
-	// Tickets use the median clock of the nodes. That median differs for a Locker that has never reached some node.
+	// Queue positions use the median clock of the nodes, which differs for a Locker that has never reached some node.
 	b.order += t.clockSkew
 	b.lockSplit = 0
 	b.permitSplit = 0
-	b.shortReservation = laterReservation + b.grace // A name that is held may look free to a set.
+	b.shortReservation = laterReservation + b.grace // A held lock may look free to a set.
 	return b
 }
 
-// budget is the number of computation steps that a checker has left. Judging a history in which all calls and faults
-// overlap would take hours, so the checker stops and reports Undecided when the budget runs out.
+// budget is the number of computation steps that a checker has left. Checking a history in which all calls and faults
+// overlap would take hours, so the checker stops and reports Undecided when the budget is exhausted.
 type budget int
 
 // maxSteps is the budget of one history.
 var maxSteps budget = 1 << 27
 
-// spend takes some steps, and reports whether there were enough.
+// spend deducts steps from the budget, and reports whether there were enough.
 func (b *budget) spend(steps int) bool {
 	*b -= budget(steps)
 	return *b >= 0

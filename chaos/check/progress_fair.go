@@ -9,27 +9,26 @@ import (
 )
 
 const (
-	// fewestFairCalls is the smallest number of Fair calls for a name at which the percentage of overtaken calls is
-	// judged.
-	fewestFairCalls = 30
-	// mostOvertakenPercent is the largest percentage of Fair calls that may be overtaken. The exceptions that R14 makes
+	// minFairCalls is the number of Fair calls that a lock needs before the percentage of overtaken calls is checked.
+	minFairCalls = 30
+	// maxOvertakenPercent is the largest percentage of Fair calls that may be overtaken. The exceptions that R14 makes
 	// for single calls stay below it.
-	mostOvertakenPercent = 10
+	maxOvertakenPercent = 10
 )
 
-// findUnfairOrder adds a finding if too many Fair calls for a lock or a permit were overtaken by other Fair calls, while
-// no fault had any effect. A call is overtaken by one that came two round trips later, and was served that much earlier.
-func (j *callJudge) findUnfairOrder(calls []*call) {
-	fair := slices.DeleteFunc(j.afterFirstWaits(calls), func(c *call) bool {
+// findUnfairOrder adds a finding if too many Fair calls for a lock or a permit were overtaken by other Fair calls while
+// no fault had any effect. An overtaking call starts at least two round trips later and is served that much earlier.
+func (cc *callChecker) findUnfairOrder(calls []*call) {
+	fair := slices.DeleteFunc(cc.afterFirstWaits(calls), func(c *call) bool {
 		isServedWaiter := c.Kind == history.Hold && c.waits() && c.Set == 0 && c.Mode != history.Shared
 		// A call whose Wait is over before it has seen the queues makes a last attempt as a newcomer.
 		isFair := c.uses(fault.FairFeature) && !c.uses(fault.DeadlineFeature)
-		return !isServedWaiter || !isFair || !contains(j.health.calm, interval{c.Call, c.served})
+		return !isServedWaiter || !isFair || !contains(cc.health.faultFree, interval{c.Call, c.served})
 	})
-	if len(fair) < fewestFairCalls {
+	if len(fair) < minFairCalls {
 		return
 	}
-	margin := j.calm().round
+	margin := cc.faultFree().round
 	order := newGrantOrder(fair)
 	var overtaken []history.Record
 	for _, c := range fair {
@@ -38,24 +37,24 @@ func (j *callJudge) findUnfairOrder(calls []*call) {
 			overtaken = append(overtaken, c.Record)
 		}
 	}
-	if 100*len(overtaken) > mostOvertakenPercent*len(fair) {
-		j.found.add(Overtaken, overtaken[:1],
+	if 100*len(overtaken) > maxOvertakenPercent*len(fair) {
+		cc.found.add(Overtaken, overtaken[:1],
 			"%s: %d of %d Fair calls were overtaken by later calls, starting with the call by %s at %v (limit %d%%)",
-			overtaken[0].Name, len(overtaken), len(fair), who(overtaken[0]), overtaken[0].Call, mostOvertakenPercent)
+			overtaken[0].Name, len(overtaken), len(fair), clientLabel(overtaken[0]), overtaken[0].Call, maxOvertakenPercent)
 	}
 }
 
 // afterFirstWaits returns the calls that began at least a node timeout after the first waiting call of their process.
 // Until then its Locker subscribes and reads the clocks, and R14 promises no order.
-func (j *callJudge) afterFirstWaits(calls []*call) (later []*call) {
+func (cc *callChecker) afterFirstWaits(calls []*call) (later []*call) {
 	firstWaitAt := make(map[int]time.Duration)
 	for _, c := range calls {
-		process := j.health.process(c.Client)
+		process := cc.health.process(c.Client)
 		first, hasWaited := firstWaitAt[process]
 		switch {
 		case !hasWaited && c.waits():
 			firstWaitAt[process] = c.Call
-		case hasWaited && c.Call >= first+j.nodeTimeout:
+		case hasWaited && c.Call >= first+cc.nodeTimeout:
 			later = append(later, c)
 		}
 	}

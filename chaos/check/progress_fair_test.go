@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// fairCalls is a history of forty calls for one lock, 5 ms apart, in which each of the first swaps pairs is served in
-// the wrong order. That is too little for any single call to count as overtaken. All calls are of one process, which has
-// first waited at firstWait ms. The first of the forty comes at 1010 ms.
-func fairCalls(swaps int, features string, firstWait int) string {
+// fairCallHistory returns a history of 40 calls for one lock, 5 ms apart from 1010 ms, in which the first swaps pairs
+// are served in reverse order. The gap is too small for any single call to be reported. All calls come from one
+// process, whose first blocking call starts at firstWait ms.
+func fairCallHistory(swaps int, features string, firstWait int) string {
 	var lines strings.Builder
 	fmt.Fprintln(&lines, "plan clients 50\nplan share 50")
 	fmt.Fprintf(&lines, "hold %d %d 1300\n", firstWait, firstWait+1)
@@ -25,6 +25,7 @@ func fairCalls(swaps int, features string, firstWait int) string {
 	return lines.String()
 }
 
+// Of 40 Fair calls, at most 10 % may be overtaken. Each swap serves two consecutive calls in reverse order.
 func TestFewFairCallsMayBeOvertaken(t *testing.T) {
 	for _, c := range []struct {
 		swaps     int
@@ -34,12 +35,12 @@ func TestFewFairCallsMayBeOvertaken(t *testing.T) {
 	}{
 		{swaps: 4, features: "fair"},
 		{swaps: 5, features: "fair", want: "overtaken"},
-		{swaps: 5, features: "fair", firstWait: 1000},
-		{swaps: 20, features: "lease"},
+		{swaps: 5, features: "fair", firstWait: 1000}, // The swaps come just after the Locker's first wait, and are exempt.
+		{swaps: 20, features: "lease"},                // The limit applies only to Fair calls.
 	} {
-		h, records := parse(t, fairCalls(c.swaps, c.features, c.firstWait))
+		h, records := mustParseHistory(t, fairCallHistory(c.swaps, c.features, c.firstWait))
 		h.RoundTrip = time.Millisecond
-		if got := counted(t, Records(h, records, Tally{}).Result("progress")); got != c.want {
+		if got := findingCounts(t, Records(h, records, Tally{}).Result("progress")); got != c.want {
 			t.Errorf("%+v: found %q", c, got)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// callIndex has all calls for one name, with precomputed intervals, so that judging one call needs no pass over the
-// others. The key of each map is the mode of the call that is judged.
+// callIndex contains all calls for one lock, with precomputed intervals, so that checking one call needs no pass over
+// the others. The key of each map is the mode of the call being checked.
 type callIndex struct {
 	// calls is sorted by the time of the call.
 	calls []*call
@@ -19,13 +19,13 @@ type callIndex struct {
 	sets []*call
 	// writes has the exclusive holds, in the order in which they were granted.
 	writes []*call
-	// giveUps has the times at which waiters for a lock gave up, in order.
+	// giveUps lists the times when waiters for a lock gave up, in order.
 	giveUps []time.Duration
-	// spare has the times at which the name was available and no call took it within the bound for a grant.
+	// spare lists the intervals in which the lock was available and no call acquired it within the bound for a grant.
 	spare map[history.Mode][]interval
-	// crowded has the times at which a try may fail, since too many others hold or ask.
-	crowded map[history.Mode][]interval
-	// splits has the times at which the name or a permit may be split among callers.
+	// contended lists the intervals in which a non-blocking call may fail because of other holders or callers.
+	contended map[history.Mode][]interval
+	// splits lists the times when the name or a permit may be split among callers.
 	splits []interval
 	order  grantOrder
 }
@@ -40,21 +40,21 @@ type callIndex struct {
 // that gives up does not count, because a stream of such waiters would hide that the lock is free. Fair calls for
 // permits are served one or two at a time, so no permit is spare during the turn of such a call.
 func newCallIndex(calls []*call, b bounds, h health) *callIndex {
-	l := &callIndex{calls: calls, splits: splits(calls, b), order: newGrantOrder(calls)}
+	index := &callIndex{calls: calls, splits: splits(calls, b), order: newGrantOrder(calls)}
 	permits := 1
 	var used, present, writers, fairTurns []interval
 	for _, c := range calls {
 		permits = max(permits, c.Permits)
 		if c.Set > 0 && c.waits() {
-			l.sets = append(l.sets, c)
+			index.sets = append(index.sets, c)
 		}
 		if c.Kind == history.Hold && c.Mode == history.Exclusive {
-			l.writes = append(l.writes, c)
+			index.writes = append(index.writes, c)
 		}
 		if c.Kind == history.Hold || c.Granted > 0 || c.waits() && c.Mode == history.Permit {
-			used = append(used, interval{c.served - b.grant, c.gone})
+			used = append(used, interval{c.served - b.grant, c.blocksUntil})
 		} else if c.waits() {
-			l.giveUps = append(l.giveUps, c.served)
+			index.giveUps = append(index.giveUps, c.served)
 		}
 		if c.isJoined() {
 			used = append(used, joinedUse(c, b))
@@ -62,43 +62,43 @@ func newCallIndex(calls []*call, b bounds, h health) *callIndex {
 		if c.Mode == history.Permit && c.waits() && c.uses(fault.FairFeature) {
 			fairTurns = append(fairTurns, interval{c.served - b.grant, c.served})
 		}
-		present = append(present, h.whilePresent(c.Client, interval{c.Call, c.gone + b.grant})...)
+		present = append(present, h.whilePresent(c.Client, interval{c.Call, c.blocksUntil + b.grant})...)
 		if c.Mode == history.Exclusive {
 			// A writer blocks later readers even while it is only waiting.
-			writers = append(writers, h.whilePresent(c.Client, interval{c.Call - b.grant, c.gone + b.grant})...)
+			writers = append(writers, h.whilePresent(c.Client, interval{c.Call - b.grant, c.blocksUntil + b.grant})...)
 		}
 	}
-	slices.Sort(l.giveUps)
-	slices.SortStableFunc(l.writes, func(a, b *call) int { return cmp.Compare(a.served, b.served) })
-	unused := outside(slices.Concat(used, l.splits))
-	l.spare = map[history.Mode][]interval{
+	slices.Sort(index.giveUps)
+	slices.SortStableFunc(index.writes, func(a, b *call) int { return cmp.Compare(a.served, b.served) })
+	unused := outside(slices.Concat(used, index.splits))
+	index.spare = map[history.Mode][]interval{
 		history.Exclusive: unused,
-		history.Shared:    covered(append(outside(slices.Concat(writers, l.splits)), unused...), 1),
-		history.Permit:    outside(slices.Concat(covered(used, permits), nearlyFull(used, permits, l.splits), fairTurns)),
+		history.Shared:    covered(append(outside(slices.Concat(writers, index.splits)), unused...), 1),
+		history.Permit:    outside(slices.Concat(covered(used, permits), nearlyFull(used, permits, index.splits), fairTurns)),
 	}
-	// The thresholds allow for the fact that present includes the try that is judged.
-	l.crowded = map[history.Mode][]interval{
+	// The thresholds allow for the fact that present includes the call being checked.
+	index.contended = map[history.Mode][]interval{
 		history.Exclusive: covered(present, 2),
 		history.Shared:    covered(writers, 1),
 		history.Permit:    covered(present, permits+1),
 	}
-	return l
+	return index
 }
 
 // giveUpsBetween returns how many waiters gave up after one time and before another.
-func (l *callIndex) giveUpsBetween(after, before time.Duration) int {
-	first, _ := slices.BinarySearch(l.giveUps, after+1)
-	end, _ := slices.BinarySearch(l.giveUps, before)
+func (index *callIndex) giveUpsBetween(after, before time.Duration) int {
+	first, _ := slices.BinarySearch(index.giveUps, after+1)
+	end, _ := slices.BinarySearch(index.giveUps, before)
 	return end - first
 }
 
 // writerAt returns the call that holds the name exclusively at a time, or nil.
-func (l *callIndex) writerAt(at time.Duration) *call {
-	granted := sort.Search(len(l.writes), func(i int) bool { return l.writes[i].served > at })
-	if granted == 0 || history.End(l.writes[granted-1].Record) < at {
+func (index *callIndex) writerAt(at time.Duration) *call {
+	granted := sort.Search(len(index.writes), func(i int) bool { return index.writes[i].served > at })
+	if granted == 0 || history.End(index.writes[granted-1].Record) < at {
 		return nil
 	}
-	return l.writes[granted-1]
+	return index.writes[granted-1]
 }
 
 // splits returns the times at which the nodes may have given a name or a permit to different callers. A split needs no

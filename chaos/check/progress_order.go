@@ -16,7 +16,7 @@ type grantOrder struct {
 	first map[class][]*call
 	// readersUntil[i] is when the last reader in calls[:i] was served.
 	readersUntil []time.Duration
-	// setsUntil[i] is the last time at which a try could overtake a waiting set in calls[:i].
+	// setsUntil[i] is the last time at which a non-blocking call could overtake a waiting set in calls[:i].
 	setsUntil []time.Duration
 }
 
@@ -62,7 +62,7 @@ func firstGrants(calls []*call, k class) []*call {
 	return first
 }
 
-// servedFirst returns the one of two calls that was served first. Either may be nil.
+// servedFirst returns whichever call was served first. Either may be nil.
 func servedFirst(a, b *call) *call {
 	if a == nil || b != nil && b.served < a.served {
 		return b
@@ -78,8 +78,8 @@ func (o grantOrder) after(at time.Duration) int {
 // overtaker considers the calls that must not overtake a waiter, and returns the call that was granted first, or nil.
 // The arguments mode and since give the mode of the waiter and the start of its wait.
 //
-// Nodes look only at the first waiter when they admit a newcomer. So a reader may join readers that
-// are before a writer, and a try that overtakes a set also overtakes those who wait behind that set.
+// Nodes look only at the first waiter when they admit a new call. A reader may therefore join readers that are ahead of
+// a writer, and a non-blocking call that overtakes a set also overtakes the waiters behind that set.
 func (o grantOrder) overtaker(mode history.Mode, since time.Duration, b bounds) (first *call) {
 	earlier := o.after(since + b.order)
 	for _, k := range classes {

@@ -8,10 +8,10 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
-// A history that names its lock and has no round trip is of an earlier version, or of a lock
-// that does not promise to serve each call.
-func TestWhichHistoriesAreJudgedCallByCall(t *testing.T) {
-	_, records := parse(t, "hold 0 200 300")
+// A call waits 200 ms for a free lock, which only the per-call check with a short round trip rejects. That check is
+// skipped if the header has a Lock but no RoundTrip, as it does for earlier versions and other implementations.
+func TestHeaderSelectsPerCallChecks(t *testing.T) {
+	_, records := mustParseHistory(t, "hold 0 200 300")
 	for _, c := range []struct {
 		header history.Header
 		want   Verdict
@@ -21,7 +21,7 @@ func TestWhichHistoriesAreJudgedCallByCall(t *testing.T) {
 		{history.Header{Lock: "redlock", RoundTrip: 20 * ms}, True},
 		{history.Header{}, False},
 	} {
-		c.header.Plan = plan
+		c.header.Plan = defaultPlan
 		c.header.Progress = true
 		if got := Records(c.header, records, Tally{}).Result("progress"); got.Verdict != c.want || got.Waived {
 			t.Errorf("lock %q, round trip %v: %+v", c.header.Lock, c.header.RoundTrip, got)
@@ -29,9 +29,10 @@ func TestWhichHistoriesAreJudgedCallByCall(t *testing.T) {
 	}
 }
 
-// Earlier versions of chaos.Judge left the lock of a history empty if the Subject had no Name.
-func TestOldHistoryOfUnnamedRivalMayBeUnfair(t *testing.T) {
-	_, records := parse(t, "hold 0 1 30s\nhold 5 40s 41s\nhold 29s 30s 40s")
+// Earlier versions of chaos.Judge left Header.Lock empty if the Subject had no Name. Such a history must not be checked
+// call by call, so it passes although its third call overtakes the second.
+func TestOldHistoryOfUnnamedLibraryMayBeUnfair(t *testing.T) {
+	_, records := mustParseHistory(t, "hold 0 1 30s\nhold 5 40s 41s\nhold 29s 30s 40s")
 	header := history.Header{
 		Plan:     "tier nodes\nnodes 5\nclients 6\nnames 1\nttl 30s\nmaxttl 30s\nduration 1m\n",
 		Progress: true,
@@ -45,7 +46,7 @@ func TestOldHistoryOfUnnamedRivalMayBeUnfair(t *testing.T) {
 // passing the history.
 func TestTooManyWaitingSetsAreUndecided(t *testing.T) {
 	const sets = 2000
-	records := about(longHold(0, history.Exclusive, 0))
+	records := recordList(longHold(0, history.Exclusive, 0))
 	for i := range sets {
 		records = append(records, history.Record{
 			Kind: history.Try, Client: i + 1, Name: "x", Set: 1, Names: []string{"x"}, Return: time.Minute, Outcome: history.Fail,
@@ -53,14 +54,15 @@ func TestTooManyWaitingSetsAreUndecided(t *testing.T) {
 	}
 	defer func(was budget) { maxSteps = was }(maxSteps)
 	maxSteps = sets * sets / 10
-	header := history.Header{Plan: plan, Progress: true, RoundTrip: ms}
-	if got := counted(t, Records(header, records, Tally{}).Result("progress")); got != "undecided" {
+	header := history.Header{Plan: defaultPlan, Progress: true, RoundTrip: ms}
+	if got := findingCounts(t, Records(header, records, Tally{}).Result("progress")); got != "undecided" {
 		t.Errorf("found %q", got)
 	}
 }
 
-// A round trip above the node timeout says that a healthy node may be late. That excuses no other failure.
-func TestTryMayTimeOutOnABusyMachine(t *testing.T) {
+// A round trip above the node timeout means that a healthy node may be late, so TryLock may time out on a free lock.
+// Any other failure is still a violation.
+func TestTryLockMayTimeOutOnABusyMachine(t *testing.T) {
 	timedOut := "redlock: no quorum: node a: " + nodeerror.ErrTimeout.Error()
 	for _, c := range []struct {
 		roundTrip time.Duration
@@ -72,8 +74,8 @@ func TestTryMayTimeOutOnABusyMachine(t *testing.T) {
 		{ms, timedOut, False},
 	} {
 		try := history.Record{Kind: history.Try, Client: 1, Name: "x", Once: true, Return: 100 * ms, Outcome: history.Unknown, Text: c.text}
-		header := history.Header{Plan: plan, Progress: true, RoundTrip: c.roundTrip}
-		if got := Records(header, about(try), Tally{}).Result("progress"); got.Verdict != c.want {
+		header := history.Header{Plan: defaultPlan, Progress: true, RoundTrip: c.roundTrip}
+		if got := Records(header, recordList(try), Tally{}).Result("progress"); got.Verdict != c.want {
 			t.Errorf("round trip %v, %q: %+v", c.roundTrip, c.text, got)
 		}
 	}

@@ -12,26 +12,26 @@ import (
 // closedConnection matches the errors of a connection that the other side has closed.
 var closedConnection = regexp.MustCompile(`EOF|connection reset|broken pipe`)
 
-// reconnect checks a part of C3: after healthy nodes have closed their idle connections, the next try of a free name
-// gets an answer.
-func (r run) reconnect() Result {
+// checkReconnect checks liveness (C3): after healthy nodes have closed their idle connections, the next non-blocking
+// call for a free lock gets a reply.
+func (r run) checkReconnect() Result {
 	var found findings
 	tries := r.triesAfterClose()
 	// In real time a node may miss its timeout just because the machine is busy.
 	answersInTime := r.RoundTrip < stage.NodeTimeout(r.plan.TTL)
 	for _, try := range tries {
 		if try.Outcome == history.Unknown && (answersInTime || closedConnection.MatchString(try.Text)) {
-			found.add(NoReconnect, about(try),
+			found.add(NoReconnect, recordList(try),
 				"%s was free and the nodes were healthy, but after they closed idle "+
 					"connections, a non-blocking call by %s failed at %v: %s",
-				try.Name, who(try), try.Return, try.Text)
+				try.Name, clientLabel(try), try.Return, try.Text)
 		}
 	}
-	return found.into(Result{Name: "reconnect", Claim: C3, Waived: !r.Progress, Checked: len(tries)})
+	return found.toResult(Result{Name: "reconnect", Claim: C3, Waived: !r.Progress, Checked: len(tries)})
 }
 
-// triesAfterClose returns the first try of each private name after each fault Close. It leaves out the tries that were
-// under way during such a fault, or while any other fault had an effect.
+// triesAfterClose returns the first non-blocking call for each private lock after each Close fault. It omits calls that
+// were in progress during such a fault, or while any other fault had an effect.
 func (r run) triesAfterClose() (tries []history.Record) {
 	if !r.hasPlan || r.plan.Work != fault.LeaderWork {
 		return nil
@@ -48,7 +48,7 @@ func (r run) triesAfterClose() (tries []history.Record) {
 			disturbed = append(disturbed, interval{rec.Call, r.recoveredBy(rec, f.Kind)})
 		}
 	}
-	calm := outside(append(disturbed, closes...))
+	faultFree := outside(append(disturbed, closes...))
 	closes = covered(closes, 1)
 	// lastCall has the previous call for each name.
 	lastCall := make(map[string]history.Record)
@@ -57,7 +57,7 @@ func (r run) triesAfterClose() (tries []history.Record) {
 			continue
 		}
 		idle := interval{lastCall[call.Name].Return, call.Call}
-		if call.Once && touches(closes, idle) && contains(calm, interval{call.Call, call.Return + 1}) {
+		if call.Once && touches(closes, idle) && contains(faultFree, interval{call.Call, call.Return + 1}) {
 			tries = append(tries, call)
 		}
 		lastCall[call.Name] = call

@@ -92,7 +92,7 @@ func (r run) availability() (s Slots) {
 }
 
 // countPeriods counts the periods of a tenth of a TTL that the intervals touch, even if only with their end points. It
-// leaves out the last phase of the run.
+// excludes the recovery phase.
 func (r run) countPeriods(list []interval) (n int) {
 	period := r.plan.TTL / 10
 	// These intervals are ranges of period numbers, not of times.
@@ -219,8 +219,8 @@ func (t Tally) Against(floors Tally) (list []Floor) {
 	return list
 }
 
-// coverage checks that a run has reached its floors, because a run that tested too little proves nothing.
-func coverage(t, floors Tally) Result {
+// checkCoverage checks that a run meets its coverage minimums, because a run that tested too little proves nothing.
+func checkCoverage(t, floors Tally) Result {
 	var found findings
 	list := t.Against(floors)
 	for _, f := range list {
@@ -228,7 +228,7 @@ func coverage(t, floors Tally) Result {
 			found.add(TooLittle, nil, "%s: %d, at least %d required", f.Name, f.Got, f.Want)
 		}
 	}
-	return found.into(Result{Name: "coverage", Checked: len(list)})
+	return found.toResult(Result{Name: "coverage", Checked: len(list)})
 }
 
 // countIf increments *n if the condition is true.

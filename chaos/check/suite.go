@@ -62,26 +62,26 @@ func keyLife(p fault.Plan) time.Duration { return stage.KeyTTL(p) * 11 / 10 }
 // summary runs all checkers that apply to a history. The errors say why its plan or a part of its records is missing.
 func (r run) summary(floors Tally, planErr, readErr error) Summary {
 	plan := r.plan
-	promised := r.whileSafe()
+	guaranteed := r.truncateHoldsAtRisk()
 	sum := Summary{Verdict: True, Stats: r.stats()}
 	sum.Results = []Result{
-		promised.overlap(), promised.tokens(), r.store(), promised.model(), r.recovery(), r.leftovers(), r.progress(), r.cost(),
-		r.complete(planErr, readErr), coverage(sum.Stats.Tally, floors),
+		guaranteed.checkOverlap(), guaranteed.checkTokens(), r.checkStore(), guaranteed.checkLinearizable(), r.checkRecovery(), r.checkLeftovers(), r.checkProgress(), r.checkCost(),
+		r.checkComplete(planErr, readErr), checkCoverage(sum.Stats.Tally, floors),
 	}
 	if r.isSimulation() && plan.Work != fault.MaintenanceWork {
-		sum.Results = append(sum.Results, r.kept())
+		sum.Results = append(sum.Results, r.checkLocksKept())
 	}
 	if r.isSimulation() && plan.LongTTL > 0 {
-		sum.Results = append(sum.Results, r.told())
+		sum.Results = append(sum.Results, r.checkLossNotified())
 	}
 	if sum.Stats.MinHolds > 0 {
-		sum.Results = append(sum.Results, promised.minHold())
+		sum.Results = append(sum.Results, guaranteed.checkMinHold())
 	}
 	if r.hasPlan && plan.Work == fault.LeaderWork {
-		sum.Results = append(sum.Results, r.leader(), r.reconnect())
+		sum.Results = append(sum.Results, r.checkLeader(), r.checkReconnect())
 	}
 	if r.hasPlan && plan.Work == fault.MaintenanceWork {
-		sum.Results = append(sum.Results, r.maintenance())
+		sum.Results = append(sum.Results, r.checkMaintenance())
 	}
 	for _, result := range sum.Results {
 		if !result.Waived {

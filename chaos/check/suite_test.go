@@ -16,17 +16,17 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-var update = flag.Bool("update", false, "write testdata/verdicts.txt anew")
+var update = flag.Bool("update", false, "rewrite testdata/verdicts.txt")
 
 const ms = time.Millisecond
 
-func saved(t *testing.T, name string) string {
+func mustLoadHistory(t *testing.T, name string) string {
 	text, err := os.ReadFile("../testdata/histories/" + name)
 	require.NoError(t, err)
 	return string(text)
 }
 
-func read(t *testing.T, text string, floors Tally) Summary {
+func mustCheckHistory(t *testing.T, text string, floors Tally) Summary {
 	_, sum, err := Read(strings.NewReader(text), floors)
 	require.NoError(t, err)
 	return sum
@@ -40,7 +40,7 @@ func TestSavedHistories(t *testing.T) {
 	var got strings.Builder
 	for _, file := range files {
 		name := filepath.Base(file)
-		sum := read(t, saved(t, name), Tally{})
+		sum := mustCheckHistory(t, mustLoadHistory(t, name), Tally{})
 		passes := !slices.ContainsFunc(sum.Results, func(r Result) bool { return !r.Passes() })
 		if good := strings.HasPrefix(name, "good"); good != (sum.Verdict == True) || good != passes {
 			t.Errorf("%s: %+v", name, sum.Results)
@@ -65,17 +65,17 @@ func TestSavedHistories(t *testing.T) {
 		require.NoError(t, os.WriteFile("testdata/verdicts.txt", []byte(got.String()), 0o644))
 	}
 	if want, err := os.ReadFile("testdata/verdicts.txt"); err != nil || got.String() != string(want) {
-		t.Errorf("not as in testdata/verdicts.txt (%v; -update writes it):\n%s", err, &got)
+		t.Errorf("results differ from testdata/verdicts.txt (read error: %v; use -update to rewrite it):\n%s", err, &got)
 	}
 }
 
-// A file is judged as far as it can be read, and never passes if it was not read to its end.
+// A truncated or corrupt file is checked as far as it can be read, and never passes.
 func TestBrokenFiles(t *testing.T) {
-	good, bad := saved(t, "good-calm.jsonl"), saved(t, "bad-double-grant.jsonl")
+	good, bad := mustLoadHistory(t, "good-calm.jsonl"), mustLoadHistory(t, "bad-double-grant.jsonl")
 	for text, want := range map[string]Verdict{
 		good[:len(good)/2]: Unknown, good[:len(good)-1]: Unknown, good + "noise\n": Unknown, bad[:len(bad)-2]: False,
 	} {
-		if sum := read(t, text, Tally{}); sum.Verdict != want || sum.Result("complete").Verdict != Unknown {
+		if sum := mustCheckHistory(t, text, Tally{}); sum.Verdict != want || sum.Result("complete").Verdict != Unknown {
 			t.Errorf("%s\n%+v, want %v", text, sum.Results, want)
 		}
 	}
@@ -87,11 +87,11 @@ func TestBrokenFiles(t *testing.T) {
 	}
 }
 
-// A floor that is not reached fails the run, whichever it is.
-func TestFloors(t *testing.T) {
-	text := saved(t, "good-calm.jsonl")
-	reached := read(t, text, Tally{}).Stats.Tally
-	if sum := read(t, text, reached); sum.Verdict != True || reached.None() || !(Tally{}).None() {
+// A run passes if it meets every coverage minimum exactly, and is inconclusive if it misses any of them by one.
+func TestCoverageMinimums(t *testing.T) {
+	text := mustLoadHistory(t, "good-calm.jsonl")
+	reached := mustCheckHistory(t, text, Tally{}).Stats.Tally
+	if sum := mustCheckHistory(t, text, reached); sum.Verdict != True || reached.None() || !(Tally{}).None() {
 		t.Errorf("exactly reached: %+v", sum.Results)
 	}
 	floors := map[string]Tally{
@@ -103,14 +103,15 @@ func TestFloors(t *testing.T) {
 		floors[n.name] = high
 	}
 	for name, high := range floors {
-		sum := read(t, text, high)
-		if r := sum.Result("coverage"); sum.Verdict != Unknown || counted(t, r) != "too little" || !strings.HasPrefix(r.Findings[0].Text, name) {
+		sum := mustCheckHistory(t, text, high)
+		if r := sum.Result("coverage"); sum.Verdict != Unknown || findingCounts(t, r) != "too little" || !strings.HasPrefix(r.Findings[0].Text, name) {
 			t.Errorf("%s: %+v", name, r)
 		}
 	}
 }
 
-// A call is contended if it met another holder, not if one came after it.
+// An acquisition counts as contended only if it waited for a conflicting holder. A hold is written as "hold call return
+// end" in milliseconds. The expected value lists each nonzero counter as {name count count}.
 func TestTally(t *testing.T) {
 	for text, want := range map[string]string{
 		"hold 5 10 20; hold 0 10 11; hold 20 21 22": "[{acquisitions 3 3}]",
@@ -120,15 +121,17 @@ func TestTally(t *testing.T) {
 			"{contended acquisitions 1 1} {shared holds 3 3} {shared holds and permits that were held together 1 1} {holds in sets 1 1}]",
 		"hold 0 1 30 mode=permit; hold 2 30 40 mode=permit": "[{acquisitions 2 2} {permits 2 2}]",
 	} {
-		h, records := parse(t, strings.ReplaceAll(text, ";", "\n"))
+		h, records := mustParseHistory(t, strings.ReplaceAll(text, ";", "\n"))
 		if tally := Records(h, records, Tally{}).Stats.Tally; fmt.Sprint(tally.Against(tally)) != want {
 			t.Errorf("%s: %v, want %s", text, tally.Against(tally), want)
 		}
 	}
 }
 
+// The statistics of one history are added twice, so all counts double and all maximums stay the same. The times in the
+// history are call, return and end, in milliseconds by default.
 func TestStats(t *testing.T) {
-	h, records := parse(t, `
+	h, records := mustParseHistory(t, `
 		try 0 999 outcome=fail
 		try 1h 2h outcome=fail
 		hold 4 10 15
@@ -140,7 +143,7 @@ func TestStats(t *testing.T) {
 	var s Stats
 	s.Add(one)
 	s.Add(one)
-	// The name is wanted in ten periods of 100 ms, and held in the first three. The last phase is not counted.
+	// The lock is requested in ten periods of 100 ms, and held in the first three. The recovery phase is not counted.
 	if s.Slots != (Slots{Wanted: 20, Held: 6}) || s.Slots.Part() != 0.3 || (Slots{}).Part() != 1 {
 		t.Errorf("%+v", s.Slots)
 	}
@@ -152,6 +155,7 @@ func TestStats(t *testing.T) {
 	}
 }
 
+// After two histograms are merged, every quantile overestimates the exact value by at most one bucket width.
 func TestSpread(t *testing.T) {
 	var halves [2]Spread
 	exact := []time.Duration{0, 1, 31, 32, 63, 64, 65, 1 << 40, 1<<63 - 1}
@@ -170,10 +174,10 @@ func TestSpread(t *testing.T) {
 	slices.Sort(exact)
 	for i, want := range exact {
 		if got := s.Quantile(float64(i+1) / 1024); got < want || got-want > want/subBuckets {
-			t.Errorf("the %d. of all is %v, want %v", i+1, got, want)
+			t.Errorf("quantile %d/1024 is %v, want %v", i+1, got, want)
 		}
 	}
 	if s.N != 1024 || s.Max != exact[1023] || (&Spread{}).Quantile(0.5) != 0 {
-		t.Errorf("%d, up to %v", s.N, s.Max)
+		t.Errorf("got N = %d and Max = %v, want 1024 and %v, and a median of 0 if empty", s.N, s.Max, exact[1023])
 	}
 }

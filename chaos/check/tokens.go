@@ -7,13 +7,13 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// tokens checks a part of C2 for each name. No two locks have the same token, and a call that began after another call
-// had returned gets a larger token. If C1 is claimed too, the later of two holds has the larger token even if their
-// calls overlapped.
+// checkTokens checks fencing (C2) for each lock. No two acquisitions have the same token, and a call that began after
+// another call had returned gets a larger token. If mutual exclusion (C1) is guaranteed too, the later of two holds has
+// the larger token even if their calls overlapped.
 //
 // Shared holds are not ordered among one another, and may have the same token. Two permits are ordered only if their
 // calls do not overlap, because their tokens come from one counter but the callers do not wait for each other.
-func (r run) tokens() Result {
+func (r run) checkTokens() Result {
 	var found findings
 	locks := slices.DeleteFunc(r.recordsOf(history.Hold, history.Recover), func(l history.Record) bool {
 		return l.Kind == history.Recover && l.Outcome != history.OK || l.Token == 0 && !r.Tokens
@@ -30,7 +30,7 @@ func (r run) tokens() Result {
 			above[l.Mode] = above[l.Mode].with(l, held)
 		}
 	}
-	return found.into(Result{Name: "tokens", Claim: C2, Waived: !r.Tokens, Checked: len(locks)})
+	return found.toResult(Result{Name: "tokens", Claim: C2, Waived: !r.Tokens, Checked: len(locks)})
 }
 
 // comparedModes lists, for the mode of a lock, the modes of the locks with which its token is compared.
@@ -56,7 +56,7 @@ func (s largerTokens) with(l *history.Record, held bool) largerTokens {
 // checkToken adds at most one finding about the token of a lock.
 func checkToken(l *history.Record, held bool, above map[history.Mode]largerTokens, found *findings) {
 	if l.Token == 0 {
-		found.add(TokenMissing, about(*l), "%s: %s acquired the lock at %v without a fencing token", l.Name, who(*l), l.Return)
+		found.add(TokenMissing, recordList(*l), "%s: %s acquired the lock at %v without a fencing token", l.Name, clientLabel(*l), l.Return)
 		return
 	}
 	// before is an earlier lock whose token is no smaller than that of l.
@@ -65,8 +65,8 @@ func checkToken(l *history.Record, held bool, above map[history.Mode]largerToken
 		switch s := above[mode]; {
 		case s.smallest == nil:
 		case s.smallest.Token == l.Token && mode != history.Permit:
-			found.add(TokenRepeated, about(*s.smallest, *l), "%s: %s received token %d at %v, and %s received the same token at %v",
-				l.Name, who(*s.smallest), l.Token, s.smallest.Return, who(*l), l.Return)
+			found.add(TokenRepeated, recordList(*s.smallest, *l), "%s: %s received token %d at %v, and %s received the same token at %v",
+				l.Name, clientLabel(*s.smallest), l.Token, s.smallest.Return, clientLabel(*l), l.Return)
 			return
 		case s.gotFirst.Return < l.Call:
 			before = s.gotFirst
@@ -75,8 +75,8 @@ func checkToken(l *history.Record, held bool, above map[history.Mode]largerToken
 		}
 	}
 	if before != nil {
-		found.add(TokenBack, about(*before, *l),
+		found.add(TokenBack, recordList(*before, *l),
 			"%s: the fencing token did not increase: %s received token %d at %v, then %s (called at %v, acquired at %v) received token %d",
-			l.Name, who(*before), before.Token, before.Return, who(*l), l.Call, l.Return, l.Token)
+			l.Name, clientLabel(*before), before.Token, before.Return, clientLabel(*l), l.Call, l.Return, l.Token)
 	}
 }

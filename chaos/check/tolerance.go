@@ -18,39 +18,39 @@ func Tolerant(h history.Header, records []history.Record) Summary {
 	return r.summary(Tally{}, planErr, nil)
 }
 
-// minorDelay returns the most time by which a minor finding may exceed the strict bound. It covers a delay that the next
-// poll of a waiter ends, but not one that lasts for the whole TTL of a forgotten key.
+// minorDelay returns how far a minor finding may exceed the strict bound. It covers a delay that ends with a waiter's
+// next poll, but not a delay that lasts for the whole TTL of a leaked key.
 func (t timing) minorDelay() time.Duration { return min(t.ttl/2, time.Second) }
 
 // toleratesIdleTime reports whether locks that stayed free for longer than allowed were granted soon afterwards.
 // Without a grant the idle time may have ended only because the callers gave up.
-func (v *view) toleratesIdleTime(d *demand, idle interval, allowed time.Duration) bool {
-	limit := idle.from + allowed + v.minorDelay()
-	if !v.tolerant || idle.to > limit {
+func (bc *boundsChecker) toleratesIdleTime(d *demand, idle interval, allowed time.Duration) bool {
+	limit := idle.from + allowed + bc.minorDelay()
+	if !bc.tolerant || idle.to > limit {
 		return false
 	}
 	endsIdleTime := func(c *call) bool {
-		return c.Kind == history.Hold && c.served >= idle.to && c.served <= limit+v.grant
+		return c.Kind == history.Hold && c.served >= idle.to && c.served <= limit+bc.grant
 	}
 	return slices.ContainsFunc(d.names, func(name string) bool {
-		calls := v.indexes[name].calls
-		return v.steps.spend(len(calls)) && slices.ContainsFunc(calls, endsIdleTime)
+		calls := bc.indexes[name].calls
+		return bc.steps.spend(len(calls)) && slices.ContainsFunc(calls, endsIdleTime)
 	})
 }
 
 // toleratesLostTurn reports whether an overtaken waiter soon had a place in the queue again, and acquired the lock.
 // The length of its wait says nothing, because that depends on how long the overtaking call holds the lock.
-func (v *view) toleratesLostTurn(c *call, wait interval, overtakenAt time.Duration) bool {
-	if !v.tolerant || c.Kind != history.Hold {
+func (bc *boundsChecker) toleratesLostTurn(c *call, wait interval, overtakenAt time.Duration) bool {
+	if !bc.tolerant || c.Kind != history.Hold {
 		return false
 	}
-	next := v.indexes[c.Name].order.overtaker(c.Mode, overtakenAt+v.minorDelay(), v.bounds)
+	next := bc.indexes[c.Name].order.overtaker(c.Mode, overtakenAt+bc.minorDelay(), bc.bounds)
 	return next == nil || next.served >= wait.to
 }
 
 // toleratesLateSet reports whether a multi-lock was granted soon after it was due.
-func (v *view) toleratesLateSet(c *call, due time.Duration) bool {
-	return v.tolerant && c.Kind == history.Hold && c.served <= due+v.minorDelay()
+func (bc *boundsChecker) toleratesLateSet(c *call, due time.Duration) bool {
+	return bc.tolerant && c.Kind == history.Hold && c.served <= due+bc.minorDelay()
 }
 
 // toleratesLoad reports whether a node ran at most 50 % more scripts than allowed. A retry loop that never ends

@@ -97,7 +97,7 @@ func (s *holders) add(h *Record) {
 	}
 }
 
-// endsLater returns the one of two holds that ends later. The first may be nil.
+// endsLater returns whichever hold ends later. The first may be nil.
 func endsLater(first, second *Record) *Record {
 	if first == nil || End(*second) > End(*first) {
 		return second

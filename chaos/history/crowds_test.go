@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// crowdsByDefinition compares each hold with all that began before it.
-func crowdsByDefinition(holds []Record) (crowds []Crowd) {
+// bruteForceCrowds is an oracle for Crowds that compares each hold with every earlier hold.
+func bruteForceCrowds(holds []Record) (crowds []Crowd) {
 	for i, h := range holds {
 		crowd := Crowd{Hold: h, Holders: 1, Room: h.Permits}
-		onlyPermits, inTheWay := h.Mode == Permit, 0
+		onlyPermits, conflicts := h.Mode == Permit, 0
 		for _, other := range holds[:i] {
 			if other.Name != h.Name || End(other) <= h.Return {
 				continue
@@ -20,7 +20,7 @@ func crowdsByDefinition(holds []Record) (crowds []Crowd) {
 			if other.Mode == Shared && h.Mode == Shared {
 				continue
 			}
-			inTheWay++
+			conflicts++
 			onlyPermits = onlyPermits && other.Mode == Permit
 			crowd.Room = max(crowd.Room, other.Permits)
 			if End(other) > End(crowd.Other) {
@@ -30,14 +30,15 @@ func crowdsByDefinition(holds []Record) (crowds []Crowd) {
 		if !onlyPermits {
 			crowd.Room = 1
 		}
-		if inTheWay >= crowd.Room {
+		if conflicts >= crowd.Room {
 			crowds = append(crowds, crowd)
 		}
 	}
 	return crowds
 }
 
-func TestCrowdsAgreeWithTheDefinition(t *testing.T) {
+// On random histories, Crowds finds the same conflicting holds as a comparison of all pairs.
+func TestCrowdsAgreeWithBruteForce(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	modes := []Mode{Permit, Permit, Permit, Permit, Shared, Shared, Exclusive}
 	for range 3000 {
@@ -49,7 +50,7 @@ func TestCrowdsAgreeWithTheDefinition(t *testing.T) {
 			h.End = h.Return + time.Duration(r.IntN(8))
 			records = append(records, h)
 		}
-		if got, want := Crowds(records), crowdsByDefinition(Held(records)); !reflect.DeepEqual(got, want) {
+		if got, want := Crowds(records), bruteForceCrowds(Held(records)); !reflect.DeepEqual(got, want) {
 			t.Fatalf("%+v\nfound %+v\nwant %+v", records, got, want)
 		}
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// judgeNames checks the progress that every lock implementation must make: while a majority of the nodes is healthy, a
-// free name that clients want is granted to one of them within stage.Soon. A fault of any client counts as an outage of
-// all nodes, unless waitersKeepMajorities is true.
-func (r run) judgeNames(calls []history.Record) (found findings) {
-	unavailable := r.waitsForSilentNodes()
+// checkEachLock checks the progress that every lock implementation must make: while a majority of the nodes is healthy,
+// a free lock is granted to one of the clients requesting it within stage.Soon. A fault of any client counts as an
+// outage of all nodes, unless waitersKeepMajorities is true.
+func (r run) checkEachLock(calls []history.Record) (found findings) {
+	unavailable := r.blockedCatchUps()
 	for rec, f := range r.faults {
 		nodes := rec.Nodes
 		if f.Kind.OfClient() {
@@ -33,32 +33,33 @@ func (r run) judgeNames(calls []history.Record) (found findings) {
 	return found
 }
 
-// waitersKeepMajorities says whether clients wait for busy locks, and the only faults part each process once from a
-// minority of the nodes. A key that one process cannot release then excuses nothing, since the others can (R13).
+// waitersKeepMajorities reports whether clients wait for contended locks, and the only faults partition each process at
+// most once from a minority of the nodes. A key that one process cannot release then justifies no delay, because the
+// other processes can release it (R13).
 func (r run) waitersKeepMajorities() bool {
-	isParted := make(map[int]bool)
+	isPartitioned := make(map[int]bool)
 	for _, f := range r.faults {
 		process := (f.Client - 1) / max(1, r.plan.Share)
-		if f.Kind != fault.Part || 2*len(f.Nodes) >= r.plan.Nodes || isParted[process] {
+		if f.Kind != fault.Part || 2*len(f.Nodes) >= r.plan.Nodes || isPartitioned[process] {
 			return false
 		}
-		isParted[process] = true
+		isPartitioned[process] = true
 	}
 	waitForBusyLocks := r.plan.Eager && r.plan.Work == "" && len(r.plan.Features) == 0
 	leavesTimeToRelay := stage.Soon(r.plan) > stage.Settling
 	return r.isSimulation() && waitForBusyLocks && leavesTimeToRelay
 }
 
-// retryPause returns the longest pause between two tries in which a client still counts as wanting the name.
+// retryPause returns the longest pause between two attempts during which a client still counts as requesting the lock.
 func (r run) retryPause() time.Duration { return stage.Soon(r.plan) / 4 }
 
-// tooLong keeps only the intervals that are longer than a wanted name may stay free.
+// tooLong keeps only the intervals that are longer than a requested lock may stay free.
 func (r run) tooLong(list []interval) []interval {
 	allowed := stage.Soon(r.plan) + r.retryPause()
 	return slices.DeleteFunc(list, func(s interval) bool { return s.to-s.from <= allowed })
 }
 
-// findIdleTimes adds a finding whenever a wanted name stayed free for too long while a majority was healthy.
+// findIdleTimes adds a finding whenever a requested lock stayed free for too long while a majority was healthy.
 func (r run) findIdleTimes(calls []history.Record, healthy []interval, found *findings) {
 	pause := r.retryPause()
 	var wanted, taken []interval
@@ -68,7 +69,7 @@ func (r run) findIdleTimes(calls []history.Record, healthy []interval, found *fi
 			s.to += pause
 		}
 		wanted = append(wanted, s)
-		taken = append(taken, r.taken(c))
+		taken = append(taken, r.keyInterval(c))
 	}
 	for _, free := range covered(append(covered(wanted, 1), outside(taken)...), 2) {
 		if len(*found) >= maxFindings {
@@ -85,7 +86,7 @@ func (r run) findIdleTimes(calls []history.Record, healthy []interval, found *fi
 	}
 }
 
-// firstCalls returns up to three calls that were under way during s.
+// firstCalls returns up to three calls that were in progress during s.
 func firstCalls(calls []history.Record, s interval) (first []history.Record) {
 	for _, c := range calls {
 		if c.Call < s.to && c.Return > s.from && len(first) < 3 {
@@ -95,8 +96,8 @@ func firstCalls(calls []history.Record, s interval) (first []history.Record) {
 	return first
 }
 
-// taken returns the interval in which the keys of a call were on the nodes.
-func (r run) taken(c history.Record) interval {
+// keyInterval returns the interval in which the keys of a call were on the nodes.
+func (r run) keyInterval(c history.Record) interval {
 	switch {
 	case c.Kind == history.Hold && (c.How == history.Crashed || c.Text != ""):
 		// The release was never sent, or did not reach all nodes.

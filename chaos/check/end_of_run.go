@@ -10,10 +10,10 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// complete checks that the plan and all lines of the history are readable, that each record is valid, and that the last
-// phase has a record for each name of the plan. Otherwise the verdict is Unknown, because the missing part may contain
-// a violation.
-func (r run) complete(planErr, readErr error) Result {
+// checkComplete checks that the plan and all lines of the history are readable, that each record is valid, and that the
+// recovery phase has a record for each lock of the plan. Otherwise the verdict is Unknown, because the missing part may
+// contain a violation.
+func (r run) checkComplete(planErr, readErr error) Result {
 	var found findings
 	if planErr != nil {
 		found.add(Missing, nil, "cannot parse the plan in the history header: %v", planErr)
@@ -23,7 +23,7 @@ func (r run) complete(planErr, readErr error) Result {
 	}
 	for _, rec := range r.records {
 		if why := whyInvalid(rec); why != "" {
-			found.add(Missing, about(rec), "invalid record (%s): %+v", why, rec)
+			found.add(Missing, recordList(rec), "invalid record (%s): %+v", why, rec)
 		}
 	}
 	expectOneEach := func(kind history.Kind, names []string, format string) {
@@ -43,11 +43,11 @@ func (r run) complete(planErr, readErr error) Result {
 		expectOneEach(history.Recover, recovers, "found %d recovery records for %s, expected 1")
 		expectOneEach(history.Final, finals, "found %d final-value records for %s, expected 1")
 	}
-	return found.into(Result{Name: "complete", Checked: len(r.records)})
+	return found.toResult(Result{Name: "complete", Checked: len(r.records)})
 }
 
-// interrupted reports whether the run was ended early. The findings of its last phase still count, but their absence
-// proves nothing.
+// interrupted reports whether the run was stopped early. Findings from its recovery phase still count, but their
+// absence proves nothing.
 func (r run) interrupted() bool {
 	return slices.ContainsFunc(r.records, func(rec history.Record) bool { return rec.Kind == history.Interrupt })
 }
@@ -93,57 +93,57 @@ func whyInvalid(r history.Record) string {
 	return ""
 }
 
-// recovery checks a part of C3: after all faults were healed, every name could be acquired again within the bound of
-// the plan.
-func (r run) recovery() Result {
+// checkRecovery checks liveness (C3): after all faults were healed, every lock could be acquired within the plan's time
+// limit.
+func (r run) checkRecovery() Result {
 	var found findings
-	last := r.recordsOf(history.Recover)
-	for _, l := range last {
+	recoveries := r.recordsOf(history.Recover)
+	for _, l := range recoveries {
 		bound := stage.Bound(stage.ForName(r.plan, l.Name))
 		switch took := l.Return - l.Call; {
 		case l.Outcome != history.OK:
-			found.add(Stuck, about(l), "%s could not be acquired within %v after all faults were healed: %s", l.Name, took, l.Text)
+			found.add(Stuck, recordList(l), "%s could not be acquired within %v after all faults were healed: %s", l.Name, took, l.Text)
 		case r.hasPlan && took > bound:
-			found.add(Stuck, about(l), "%s took %v to acquire after all faults were healed (limit %v)", l.Name, took, bound)
+			found.add(Stuck, recordList(l), "%s took %v to acquire after all faults were healed (limit %v)", l.Name, took, bound)
 		}
 	}
-	return found.into(Result{Name: "recovery", Claim: C3, Waived: r.interrupted() && len(found) == 0, Checked: len(last)})
+	return found.toResult(Result{Name: "recovery", Claim: C3, Waived: r.interrupted() && len(found) == 0, Checked: len(recoveries)})
 }
 
-// leftovers checks a part of C3: no key of the library was left on a node after all locks were released.
-func (r run) leftovers() Result {
+// checkLeftovers checks liveness (C3): the library left no key on a node after all locks were released.
+func (r run) checkLeftovers() Result {
 	var found findings
 	for _, key := range r.recordsOf(history.Leftover) {
 		text := fmt.Sprintf("key %q was left behind although no client holds the lock", key.Name)
 		if r.plan.Leases && key.Text != "" {
 			text += fmt.Sprintf(": %s (nodes %v)", key.Text, key.Nodes)
 		}
-		found.add(Left, about(key), "%s", text)
+		found.add(Left, recordList(key), "%s", text)
 	}
-	return found.into(Result{Name: "leftovers", Claim: C3, Waived: r.interrupted() && len(found) == 0, Checked: len(found)})
+	return found.toResult(Result{Name: "leftovers", Claim: C3, Waived: r.interrupted() && len(found) == 0, Checked: len(found)})
 }
 
 const (
-	// scriptsPerCall is the most scripts that a node may run for one call, apart from waiting. It covers an acquire and a
-	// release, both again after a split vote, joining and leaving a queue, writing back a token, and resending lost
+	// scriptsPerCall limits the scripts that a node may run for one call, apart from waiting. It covers an acquire and
+	// a release, both again after a split vote, joining and leaving a queue, writing back a token, and resending lost
 	// requests.
 	scriptsPerCall = 16
-	// scriptsPerRetry is the most scripts for each Resume that a client repeats. It covers the request, its release, and
-	// another release after a late grant.
+	// scriptsPerRetry limits the scripts for each retry of Resume. It covers the request, its release, and another
+	// release after a late grant.
 	scriptsPerRetry = 3
-	// scriptsPerPoll is the most scripts for each client in one polling interval. A waiter polls once, and repeats unanswered
+	// scriptsPerPoll limits the scripts per client and polling interval. A waiter polls once, and retries unanswered
 	// requests.
 	scriptsPerPoll = 4
 	// longestPollInterval is the longest polling interval of a waiter that has no quorum.
 	longestPollInterval = 100 * time.Millisecond
 )
 
-// cost checks C4: the number of scripts that a node runs is bounded by the number of calls and the elapsed time,
-// whatever the clients wait for.
-func (r run) cost() Result {
+// checkCost checks server load (C4): the number of scripts that a node runs is bounded by the number of calls and the
+// elapsed time, whatever the clients wait for.
+func (r run) checkCost() Result {
 	var found findings
 	if !r.hasPlan {
-		return found.into(Result{Name: "cost", Claim: C4, Waived: true})
+		return found.toResult(Result{Name: "cost", Claim: C4, Waived: true})
 	}
 	calls := 0
 	retries := 0
@@ -156,19 +156,19 @@ func (r run) cost() Result {
 	if fault.NeedsSecondLocker(r.plan) {
 		clients *= 2 // Each Locker polls the nodes and runs catch-ups, so the nodes see twice as many clients.
 	}
-	// A history that does not claim C4 has no Load records.
+	// A history has Load records only if Header.Cost is set.
 	loads := r.recordsOf(history.Load)
 	for _, l := range loads {
 		took := l.Return - l.Call
-		most := int64(scriptsPerCall*(calls+clients)+scriptsPerRetry*retries) + int64(scriptsPerPoll*clients)*int64(took/pollInterval+1)
-		if l.Value > most && len(l.Nodes) > 0 && !r.toleratesLoad(l.Value, most) {
-			found.add(TooMuch, about(l),
+		limit := int64(scriptsPerCall*(calls+clients)+scriptsPerRetry*retries) + int64(scriptsPerPoll*clients)*int64(took/pollInterval+1)
+		if l.Value > limit && len(l.Nodes) > 0 && !r.toleratesLoad(l.Value, limit) {
+			found.add(TooMuch, recordList(l),
 				"node %d ran %d scripts in %v for %d calls and %d Resume retries from %d clients (limit %d)",
-				l.Nodes[0], l.Value, took, calls, retries, clients, most)
+				l.Nodes[0], l.Value, took, calls, retries, clients, limit)
 		}
 	}
 	if r.Cost && len(loads) == 0 {
 		found.add(Missing, nil, "the history contains no server load records")
 	}
-	return found.into(Result{Name: "cost", Claim: C4, Waived: !r.Cost, Checked: len(loads)})
+	return found.toResult(Result{Name: "cost", Claim: C4, Waived: !r.Cost, Checked: len(loads)})
 }

@@ -9,12 +9,13 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// kept checks C3 for holders: a lock is not lost early if no fault has any effect between its call and its end. A plan
-// with Routine also claims that its faults cost no lock, and that a short stall fails no try.
-func (r run) kept() Result {
+// checkLocksKept checks liveness (C3) for holders: a lock is not lost early if no fault has any effect between the call
+// and the end of the hold. If the plan is Routine, its faults must not cause a loss either, and a short stall must not
+// make TryLock fail.
+func (r run) checkLocksKept() Result {
 	var found findings
 	if !r.Progress {
-		return found.into(Result{Name: "kept", Claim: C3, Waived: true})
+		return found.toResult(Result{Name: "kept", Claim: C3, Waived: true})
 	}
 	holds := r.recordsOf(history.Hold)
 	lost := slices.DeleteFunc(slices.Clone(holds), func(hold history.Record) bool { return !hold.Early })
@@ -24,24 +25,24 @@ func (r run) kept() Result {
 	if r.hasOnlyShortStalls() {
 		r.findStalledTries(&found)
 	}
-	return found.into(Result{Name: "kept", Claim: C3, Checked: len(holds)})
+	return found.toResult(Result{Name: "kept", Claim: C3, Checked: len(holds)})
 }
 
 // findUnexcusedLosses adds a finding for each of these lost holds that no fault excuses.
 func (r run) findUnexcusedLosses(lost []history.Record, found *findings) {
 	steps := maxSteps
-	calm := r.health(r.timing(), &steps).calm
+	faultFree := r.health(r.timing(), &steps).faultFree
 	for _, hold := range lost {
 		if r.plan.Routine {
 			r.reportLoss(hold, found)
-		} else if contains(calm, interval{hold.Call, hold.End}) {
-			found.add(LostLock, about(hold), "%s lost %s at %v, although no fault was in effect%s",
-				who(hold), hold.Name, hold.End, reason(hold))
+		} else if contains(faultFree, interval{hold.Call, hold.End}) {
+			found.add(LostLock, recordList(hold), "%s lost %s at %v, although no fault was in effect%s",
+				clientLabel(hold), hold.Name, hold.End, errorSuffix(hold))
 		}
 	}
 }
 
-// hasOnlyShortStalls says whether the plan is routine, and all its faults are stalls that the library waits out (R7).
+// hasOnlyShortStalls reports whether the plan is routine and all its faults are stalls that the library waits out (R7).
 func (r run) hasOnlyShortStalls() bool {
 	waitsOutStalls := r.plan.Tier != "sim" || r.plan.DefaultTimeout
 	longest := min(r.plan.TTL/3, 3*time.Second) / 2
@@ -53,13 +54,13 @@ func (r run) hasOnlyShortStalls() bool {
 	return r.plan.Routine && waitsOutStalls
 }
 
-// findStalledTries adds a finding for each try that got no answer.
+// findStalledTries adds a finding for each non-blocking call that failed with a node timeout.
 func (r run) findStalledTries(found *findings) {
 	for _, try := range r.recordsOf(history.Try) {
 		if try.Once && try.Outcome == history.Unknown && try.Granted == 0 && strings.Contains(try.Text, nodeTimeoutText) {
-			found.add(LongPause, about(try),
+			found.add(LongPause, recordList(try),
 				"%s: a non-blocking call by %s failed at %v, %s; a stall this short must not cause calls to fail%s",
-				try.Name, who(try), try.Return, r.sinceLastFault(try.Return), reason(try))
+				try.Name, clientLabel(try), try.Return, r.sinceLastFault(try.Return), errorSuffix(try))
 		}
 	}
 }
