@@ -17,13 +17,13 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// suiteVerdict returns what the suite's own checkers say of exclusion and tokens.
-func suiteVerdict(played chaos.Outcome) verdict {
-	played.Header.Leases = true // The second judge demands exclusion of every history.
-	summary := check.Records(played.Header, played.Records, check.Tally{})
+// suiteVerdict returns the verdict of the suite's own checkers on mutual exclusion and tokens.
+func suiteVerdict(outcome chaos.Outcome) verdict {
+	outcome.Header.Leases = true // The Porcupine model requires mutual exclusion in every history.
+	summary := check.Records(outcome.Header, outcome.Records, check.Tally{})
 	overlap := summary.Result("overlap")
 	order := summary.Result("model").Verdict
-	if played.Header.Tokens {
+	if outcome.Header.Tokens {
 		order = order.And(summary.Result("tokens").Verdict)
 	}
 	switch {
@@ -37,31 +37,35 @@ func suiteVerdict(played chaos.Outcome) verdict {
 	return undecided
 }
 
-// agreedVerdict gives a history to both judges. It fails the test unless both decide, and say the same.
-func agreedVerdict(t *testing.T, played chaos.Outcome) verdict {
+// mustAgreeOnVerdict checks a history with both the suite's checkers and Porcupine, and returns their verdict. It fails
+// the test if they disagree or are undecided.
+func mustAgreeOnVerdict(t *testing.T, outcome chaos.Outcome) verdict {
 	t.Helper()
 	var file bytes.Buffer
-	require.NoError(t, suite.WriteAll(&file, played.Header, played.Records))
-	first := suiteVerdict(played)
-	second, reason := judge(&file, patience)
+	require.NoError(t, suite.WriteAll(&file, outcome.Header, outcome.Records))
+	first := suiteVerdict(outcome)
+	second, reason := checkHistory(&file, hangTimeout)
 	if first != second || second == undecided {
-		t.Fatalf("the suite says %q, and the second judge %q (%s): see %s", first, second, reason, save(t, played))
+		t.Fatalf("the suite reports %q, but Porcupine reports %q (%s): see %s", first, second, reason, mustSaveHistory(t, outcome))
 	}
 	return second
 }
 
-// save writes a history and returns its path. The file stays if the test fails or REDLOCK_CHAOS_DIR is set.
-func save(t *testing.T, played chaos.Outcome) string {
+// mustSaveHistory writes a history and returns its path. The file is kept if the test fails or REDLOCK_CHAOS_DIR is
+// set.
+func mustSaveHistory(t *testing.T, outcome chaos.Outcome) string {
 	dir := chaos.Dir(t)
 	require.NoError(t, os.MkdirAll(dir, 0o755))
 	file, err := os.CreateTemp(dir, path.Base(t.Name())+"-*.history")
 	require.NoError(t, err)
 	defer file.Close()
-	require.NoError(t, suite.WriteAll(file, played.Header, played.Records))
+	require.NoError(t, suite.WriteAll(file, outcome.Header, outcome.Records))
 	return file.Name()
 }
 
-func TestJudgesAgreeOnSimulatedAndPerturbedHistories(t *testing.T) {
+// The suite's checkers and Porcupine both accept simulated histories, and still agree after one hold is changed to be
+// barely valid or barely invalid.
+func TestCheckersAgreeOnSimulatedAndPerturbedHistories(t *testing.T) {
 	faults := []fault.Kind{fault.KillEmpty, fault.Cut, fault.KillClient, fault.StopClient}
 	seen := make(map[verdict]int)
 	for seed, work := range []string{"", "shared", "sets", "any"} {
@@ -69,14 +73,14 @@ func TestJudgesAgreeOnSimulatedAndPerturbedHistories(t *testing.T) {
 			Tier: string(chaos.Sim), Seed: uint64(seed), Work: work, Nodes: 3, Clients: 4, Names: 2, Persist: "none",
 			TTL: time.Second, MaxTTL: time.Second, Drift: 0.01, Duration: 6 * time.Second, Guard: true, Fencing: true,
 		}
-		played := chaos.Outcome(sim.Run(t, fault.Generate(plan, faults, false)).Result)
-		require.NoError(t, played.Err)
-		if got := agreedVerdict(t, played); got != accepted {
-			t.Fatalf("work %q: both judges say %q: see %s", work, got, save(t, played))
+		outcome := chaos.Outcome(sim.Run(t, fault.Generate(plan, faults, false)).Result)
+		require.NoError(t, outcome.Err)
+		if got := mustAgreeOnVerdict(t, outcome); got != accepted {
+			t.Fatalf("work %q: both checkers report %q: see %s", work, got, mustSaveHistory(t, outcome))
 		}
 		random := rand.New(rand.NewPCG(plan.Seed, 0))
 		for range 40 {
-			seen[agreedVerdict(t, perturb(played, random))]++
+			seen[mustAgreeOnVerdict(t, perturb(outcome, random))]++
 		}
 	}
 	t.Log(seen)
@@ -87,13 +91,14 @@ func TestJudgesAgreeOnSimulatedAndPerturbedHistories(t *testing.T) {
 	}
 }
 
-// perturb returns a copy of a history in which one hold is changed to just fit, or just not fit, before the next.
-func perturb(played chaos.Outcome, random *rand.Rand) chaos.Outcome {
-	played.Records = slices.Clone(played.Records)
+// perturb returns a copy of a history in which one hold's end, token or mode is changed so that it may just conflict
+// with the next hold.
+func perturb(outcome chaos.Outcome, random *rand.Rand) chaos.Outcome {
+	outcome.Records = slices.Clone(outcome.Records)
 	var neighbours [][2]*suite.Record
 	latest := make(map[string]*suite.Record)
-	for i := range played.Records {
-		r := &played.Records[i]
+	for i := range outcome.Records {
+		r := &outcome.Records[i]
 		if r.Kind != suite.Hold {
 			continue
 		}
@@ -119,5 +124,5 @@ func perturb(played chaos.Outcome, random *rand.Rand) chaos.Outcome {
 		next.Mode = suite.Shared
 	}
 	changed.Freed = changed.End
-	return played
+	return outcome
 }

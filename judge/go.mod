@@ -1,5 +1,5 @@
-// The judge itself needs only Porcupine. The rest is for its tests, in the versions that bench has, so that the gate
-// compiles the library once for both.
+// The command needs only Porcupine. The other modules are for its tests. Their versions match those in bench, so that
+// CI compiles the library once for both.
 module github.com/quorumlock/redlock/judge
 
 go 1.26.0

@@ -35,7 +35,7 @@ type record struct {
 	How     string        `json:"how"`
 }
 
-// history is what the model needs of a history file.
+// history contains the parts of a history file that the model needs.
 type history struct {
 	holdsByName map[string][]hold
 	hasTokens   bool
@@ -89,20 +89,20 @@ func (h *history) readRecord(text []byte, line int) error {
 		return err
 	}
 	switch r.Kind {
-	case "hold": // A set has one such record for each name. A resumed lock has one, whose Return is that of Resume.
+	case "hold": // A multi-lock has one record per lock. A resumed lock has one, whose Return is that of Resume.
 		ended, err := r.endOfHold()
 		if err != nil {
 			return err
 		}
 		return h.addHold(r, line, ended)
-	case "recover": // After the faults the suite takes each name once more. Only its token can be judged.
+	case "recover": // After the faults, the suite acquires each lock once more. Only its token can be checked.
 		if r.Outcome != "fail" {
 			return h.addHold(r, line, r.Return)
 		}
 	case "final", "interrupt": // These follow the last hold.
 		h.isComplete = true
 	case "try": // A lock may refuse any call and still be safe.
-	case "fault", "node", "event": // No fault is an excuse.
+	case "fault", "node", "event": // The model must hold under any fault.
 	case "read", "write": // These are about the store behind the lock.
 	case "candidacy", "visit", "leftover", "load": // These are about progress and cost.
 	default:

@@ -10,7 +10,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// A verdict is what the judge says of a history. Only accepted passes.
+// A verdict is the result of checking a history. Only accepted passes.
 type verdict string
 
 const (
@@ -20,13 +20,13 @@ const (
 	undecided  verdict = "undecided"
 )
 
-// judge reads a history, and returns its verdict with the reason. The timeout applies to each search of Porcupine.
-func judge(file io.Reader, timeout time.Duration) (verdict, string) {
+// checkHistory reads a history and returns its verdict with the reason. The timeout applies to each Porcupine search.
+func checkHistory(file io.Reader, timeout time.Duration) (verdict, string) {
 	h, err := readHistory(file)
 	if err != nil {
 		return undecided, err.Error()
 	}
-	// Exclusion is checked by itself first, so that bad tokens are never taken for two holders.
+	// Mutual exclusion is checked first, so that bad tokens are never reported as two holders.
 	if v, reason := h.check(exclusion, twoHolders, timeout); v != accepted {
 		return v, reason
 	}

@@ -15,10 +15,11 @@ const (
 	fencedHeader   = `{"version":1,"tokens":true}` + "\n"
 	unfencedHeader = `{"version":1,"tokens":false}` + "\n"
 	finalRecord    = `{"kind":"final"}` + "\n"
-	// patience is only there to catch a hang.
-	patience = time.Minute
+	// hangTimeout limits searches that are expected to finish quickly.
+	hangTimeout = time.Minute
 )
 
+// fenced returns a complete history file with the given records and with token checks enabled.
 func fenced(records ...string) string { return fencedHeader + strings.Join(records, "") + finalRecord }
 
 // writer returns the record of an exclusive hold that was released. Further fields replace those of the same name.
@@ -34,6 +35,8 @@ func reader(called, returned, ended, token int) string {
 
 func lostWithExpiry(until int) string { return fmt.Sprintf(`"how":"lost","until":%d`, until) }
 
+// Each history gets the expected verdict. The arguments of writer and reader are the call time, grant time, end time
+// and token of a hold, and fenced builds a history in which tokens are checked.
 func TestModel(t *testing.T) {
 	for name, c := range map[string]struct {
 		history string
@@ -44,9 +47,9 @@ func TestModel(t *testing.T) {
 		"grant at an expiry":          {fenced(writer(1, 2, 8, 1, lostWithExpiry(5)), writer(3, 5, 9, 2)), accepted},
 		"grant before an expiry":      {fenced(writer(1, 2, 8, 1, lostWithExpiry(5)), writer(3, 4, 9, 2)), twoHolders},
 		"grant after a crash":         {fenced(writer(1, 2, 3, 1, `"how":"crashed"`), writer(3, 4, 9, 2)), accepted},
-		"holder not told of expiry":   {fenced(writer(1, 2, 8, 1, `"until":5`), writer(3, 6, 9, 2)), twoHolders},
+		"holder unaware of expiry":    {fenced(writer(1, 2, 8, 1, `"until":5`), writer(3, 6, 9, 2)), twoHolders},
 		"expired on arrival":          {fenced(writer(1, 6, 7, 1, lostWithExpiry(3)), writer(3, 4, 9, 2)), accepted},
-		"expired, beside a holder":    {fenced(writer(1, 2, 9, 1), writer(3, 6, 7, 2, lostWithExpiry(6))), accepted},
+		"expired during another hold": {fenced(writer(1, 2, 9, 1), writer(3, 6, 7, 2, lostWithExpiry(6))), accepted},
 		"token of an expired grant":   {fenced(writer(1, 6, 7, 1, lostWithExpiry(3)), writer(7, 8, 9, 1)), badTokens},
 		"two names":                   {fenced(writer(1, 2, 5, 1), writer(1, 2, 5, 1, `"name":"b"`)), accepted},
 		"repeated token":              {fenced(writer(1, 2, 3, 1), writer(4, 5, 6, 1)), badTokens},
@@ -57,8 +60,8 @@ func TestModel(t *testing.T) {
 		"no tokens, one holder":       {unfencedHeader + writer(1, 2, 3, 0) + writer(4, 5, 6, 0) + finalRecord, accepted},
 		"no tokens, two holders":      {unfencedHeader + writer(1, 2, 6, 0) + writer(4, 5, 6, 0) + finalRecord, twoHolders},
 		"readers together":            {fenced(reader(1, 2, 6, 2), reader(3, 4, 5, 1), writer(0, 6, 7, 3)), accepted},
-		"reader beside a writer":      {fenced(writer(1, 2, 6, 1), reader(3, 4, 5, 2)), twoHolders},
-		"writer beside a last reader": {fenced(reader(1, 2, 9, 1), reader(1, 2, 3, 1), writer(4, 5, 6, 2)), twoHolders},
+		"reader during a writer":      {fenced(writer(1, 2, 6, 1), reader(3, 4, 5, 2)), twoHolders},
+		"writer during a long reader": {fenced(reader(1, 2, 9, 1), reader(1, 2, 3, 1), writer(4, 5, 6, 2)), twoHolders},
 		"reader with writer's token":  {fenced(writer(1, 2, 3, 1), reader(4, 5, 6, 1)), badTokens},
 		"writer with reader's token":  {fenced(reader(1, 2, 3, 2), reader(4, 5, 6, 1), writer(7, 8, 9, 2)), badTokens},
 		"waiting reader, large token": {fenced(reader(1, 2, 3, 2), writer(0, 5, 6, 1)), badTokens},
@@ -67,13 +70,15 @@ func TestModel(t *testing.T) {
 		"tokens fit only in pairs":    {fenced(writer(1, 3, 4, 1), writer(1, 5, 6, 2), writer(1, 2, 2, 3)), badTokens},
 		"byte-order mark":             {"\ufeff" + fenced(writer(1, 2, 3, 1)), accepted},
 	} {
-		if got, reason := judge(strings.NewReader(c.history), patience); got != c.want {
+		if got, reason := checkHistory(strings.NewReader(c.history), hangTimeout); got != c.want {
 			t.Errorf("%s: got %q (%s), want %q", name, got, reason, c.want)
 		}
 	}
 }
 
-func TestWhatCannotBeJudgedIsUndecided(t *testing.T) {
+// An empty, malformed or unsupported history is undecided. The arguments of writer are the call time, grant time, end
+// time and token of a hold, followed by JSON fields that override the defaults.
+func TestInvalidHistoriesAreUndecided(t *testing.T) {
 	good := writer(1, 2, 3, 1)
 	for _, c := range []struct{ history, reason string }{
 		{"", "no client held"},
@@ -92,13 +97,15 @@ func TestWhatCannotBeJudgedIsUndecided(t *testing.T) {
 		{fenced(good, writer(5, 4, 6, 2)), "returns before"},
 		{fenced(good, writer(4, 6, 5, 2)), "end time is before"},
 	} {
-		got, reason := judge(strings.NewReader(c.history), patience)
+		got, reason := checkHistory(strings.NewReader(c.history), hangTimeout)
 		if got != undecided || !strings.Contains(reason, c.reason) {
 			t.Errorf("got %q (%s), want %q (%s)", got, reason, undecided, c.reason)
 		}
 	}
 }
 
+// The command exits with 0 for an accepted history, 1 for a rejected history, and 2 if it is undecided or misused. The
+// arguments of writer and reader are the call time, grant time, end time and token of a hold.
 func TestCommand(t *testing.T) {
 	good := fenced(writer(1, 2, 3, 1))
 	// To reject this history, Porcupine would have to try every subset of the readers.
@@ -125,6 +132,7 @@ func TestCommand(t *testing.T) {
 	}
 }
 
+// The command must not import this project's packages, or it could share a bug with the checkers that it verifies.
 func TestJudgeImportsOnlyPorcupine(t *testing.T) {
 	output, err := exec.Command("go", "list", "-deps", "-f", "{{if not .Standard}}{{.ImportPath}}{{end}}", ".").Output()
 	require.NoError(t, err)

@@ -19,10 +19,10 @@ func TestDefaultJudgeRejectsLibrariesWithoutRestartGuard(t *testing.T) {
 		nodes int
 		open  func(*redlocktest.Fleet) chaos.Subject
 	}{
-		"redislock":             {1, redislockOn},
-		"redsync on one node":   {1, redsyncOn},
-		"redsync on two nodes":  {2, redsyncOn},
-		"redsync on five nodes": {5, redsyncOn},
+		"redislock":             {1, redislockSubject},
+		"redsync on one node":   {1, redsyncSubject},
+		"redsync on two nodes":  {2, redsyncSubject},
+		"redsync on five nodes": {5, redsyncSubject},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -33,23 +33,23 @@ func TestDefaultJudgeRejectsLibrariesWithoutRestartGuard(t *testing.T) {
 					t.Fatalf("no double grant under the faults %v: %v", found.Stats.Faults, found.Err())
 				}
 				worst := found.Worst[0].Outcome
-				if got := agreedVerdict(t, worst); got != twoHolders {
-					t.Errorf("both judges say %q", got)
+				if got := mustAgreeOnVerdict(t, worst); got != twoHolders {
+					t.Errorf("both checkers report %q", got)
 				}
 			})
 		})
 	}
 }
 
-// redislockOn returns bsm/redislock on the first node. Its retry interval is longer than the default Config.TTL.
-func redislockOn(fleet *redlocktest.Fleet) chaos.Subject {
+// redislockSubject returns bsm/redislock on the first node. Its retry interval is longer than the default Config.TTL.
+func redislockSubject(fleet *redlocktest.Fleet) chaos.Subject {
 	locker := redislock.New(fleet.Clients()[0])
-	take := func(ctx context.Context, name string, ttl time.Duration) (*chaos.Taken, error) {
+	acquire := func(ctx context.Context, name string, ttl time.Duration) (*chaos.Taken, error) {
 		lock, err := locker.Obtain(ctx, name, ttl, &redislock.Options{RetryStrategy: redislock.LinearBackoff(time.Second)})
 		if err != nil {
 			return nil, err
 		}
 		return &chaos.Taken{Unlock: lock.Release}, nil
 	}
-	return chaos.Subject{Name: "redislock", Take: take}
+	return chaos.Subject{Name: "redislock", Take: acquire}
 }

@@ -44,7 +44,7 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		flags.Usage()
 		return exitUndecided
 	}
-	v, reason := judge(stdin, *timeout)
+	v, reason := checkHistory(stdin, *timeout)
 	fmt.Fprintf(stdout, "%s: %s\n", v, reason)
 	switch v {
 	case accepted:

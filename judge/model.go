@@ -6,7 +6,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// A hold is one grant of one name to one client. All times are on one monotonic clock.
+// A hold is one acquisition of a lock by a client. All times are on one monotonic clock.
 type hold struct {
 	line   int // This is its line in the history file.
 	shared bool
@@ -17,7 +17,7 @@ type hold struct {
 	ended    time.Duration // The client called Unlock, learnt of a loss or died, or else the lock expired.
 }
 
-// wasReliedOn is false if the lock had already ended when its call returned.
+// wasReliedOn is false if the lock had already expired or been lost when its call returned.
 func (h hold) wasReliedOn() bool { return h.returned < h.ended }
 
 // These are the inputs of the model.
@@ -50,7 +50,7 @@ type lock struct {
 	largestToken uint64 // Readers count here too.
 }
 
-// A rule says whether a lock may grant a hold.
+// A rule reports whether a lock may grant a hold.
 type rule func(lock, hold) bool
 
 // exclusion allows one writer or any number of readers.
@@ -65,7 +65,7 @@ func exclusion(l lock, h hold) bool {
 	}
 }
 
-// fencedExclusion also demands a token above those of all earlier holds that conflict with this one.
+// fencedExclusion also requires a larger token than that of every earlier conflicting hold.
 func fencedExclusion(l lock, h hold) bool {
 	if h.shared {
 		return exclusion(l, h) && h.token > l.writerToken
@@ -79,7 +79,7 @@ func (l lock) afterGrant(h hold) lock {
 		l.writerToken = h.token
 	}
 	switch {
-	case !h.wasReliedOn(): // It uses up its token, and keeps nobody out.
+	case !h.wasReliedOn(): // The hold consumes its token, but blocks no other client.
 	case h.shared:
 		l.readers++
 	default:

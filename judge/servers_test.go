@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// emptyRestarts makes a majority forget its locks twice, while some clients hold names and others wait for them.
+// emptyRestarts restarts a majority without its data twice, while some clients hold locks and others wait for them.
 const emptyRestarts = `
 tier nodes
 nodes 3
@@ -50,27 +50,30 @@ fault 2800ms +10ms node 2,3 kill-empty
 // A subject is a lock implementation, with the verdict that its histories must get.
 type subject struct {
 	name string
-	play func(*testing.T, *redlocktest.Fleet, fault.Plan) chaos.Outcome
+	run  func(*testing.T, *redlocktest.Fleet, fault.Plan) chaos.Outcome
 	want verdict
 	// If control is set, a run proves nothing until that subject is proven.
 	control  *subject
 	isProven bool
 }
 
-// On a busy machine a restart may outlast the locks, and then even a lock without a guard has no two holders. So the
-// plan is repeated more and more slowly, and this library is accepted only at a pace at which guard=off is rejected.
+// When a majority restarts without its data, this library must keep mutual exclusion, whereas redsync and guard=off
+// must produce two holders.
+//
+// On a busy machine a restart may outlast the locks, which hides the violation. The plan is therefore repeated more and
+// more slowly, and this library passes only at a speed at which guard=off is rejected.
 func TestEmptyRestartsOfRealServers(t *testing.T) {
 	redlocktest.RequireServer(t)
 	plan, err := fault.ParsePlan(emptyRestarts)
 	require.NoError(t, err)
-	guardOff := &subject{name: "redlock with guard=off", play: playWithoutGuard, want: twoHolders}
+	guardOff := &subject{name: "redlock with guard=off", run: runWithoutGuard, want: twoHolders}
 	pending := []*subject{
 		guardOff,
-		{name: "redlock", play: playRedlock, want: accepted, control: guardOff},
-		{name: "redlock with mixed work", play: playMixedWork, want: accepted, control: guardOff},
-		{name: "redsync", play: playRedsync, want: twoHolders},
+		{name: "redlock", run: runRedlock, want: accepted, control: guardOff},
+		{name: "redlock with mixed work", run: runMixedWork, want: accepted, control: guardOff},
+		{name: "redsync", run: runRedsync, want: twoHolders},
 		// This shows that the restarts cause the rejection of redsync, and not its adapter.
-		{name: "redsync without restarts", play: playRedsyncWithoutFaults, want: accepted},
+		{name: "redsync without restarts", run: runRedsyncWithoutFaults, want: accepted},
 	}
 	for _, slowdown := range []int{1, 2, 4, 8, 8} {
 		plan.Seed++
@@ -78,7 +81,7 @@ func TestEmptyRestartsOfRealServers(t *testing.T) {
 			for _, s := range pending {
 				t.Run(s.name, func(t *testing.T) {
 					t.Parallel()
-					s.isProven = s.prove(t, plan.Slower(slowdown))
+					s.isProven = s.reproducesVerdict(t, plan.Slower(slowdown))
 				})
 			}
 		})
@@ -94,23 +97,23 @@ func TestEmptyRestartsOfRealServers(t *testing.T) {
 	}
 }
 
-// prove plays a plan once, and reports whether the run has shown the wanted verdict. A disagreement, or the rejection
-// of a lock that should be safe, fails the test.
-func (s *subject) prove(t *testing.T, plan fault.Plan) bool {
-	played := s.play(t, redlocktest.New(t, plan.Nodes, redlocktest.Processes()), plan)
-	require.NoError(t, played.Err)
-	holds := suite.Held(played.Records)
+// reproducesVerdict runs a plan once, and reports whether the run demonstrated the expected verdict. It fails the test
+// if the checkers disagree or reject an implementation that should be safe.
+func (s *subject) reproducesVerdict(t *testing.T, plan fault.Plan) bool {
+	outcome := s.run(t, redlocktest.New(t, plan.Nodes, redlocktest.Processes()), plan)
+	require.NoError(t, outcome.Err)
+	holds := suite.Held(outcome.Records)
 	if len(holds) == 0 {
-		t.Log("nobody got a lock")
+		t.Log("no client acquired a lock")
 		return false
 	}
-	got := agreedVerdict(t, played)
-	t.Logf("%d holds, %d double grants: %s: %s", len(holds), len(suite.Crowds(played.Records)), got, save(t, played))
+	got := mustAgreeOnVerdict(t, outcome)
+	t.Logf("%d holds, %d double grants: %s: %s", len(holds), len(suite.Crowds(outcome.Records)), got, mustSaveHistory(t, outcome))
 	switch {
 	case s.want == accepted && got != accepted:
-		t.Errorf("both judges say %q", got)
-	case s.want == accepted && !hasTestedEnough(t, played):
-		t.Log("the run has tested too little")
+		t.Errorf("both checkers report %q", got)
+	case s.want == accepted && !hasTestedEnough(t, outcome):
+		t.Log("the run had insufficient coverage")
 		return false
 	}
 	return got == s.want
@@ -118,24 +121,24 @@ func (s *subject) prove(t *testing.T, plan fault.Plan) bool {
 
 // hasTestedEnough reports whether a run has ten holds and, if its plan has restarts, one restart that a hold has
 // outlasted and after which a lock was granted again.
-func hasTestedEnough(t *testing.T, played chaos.Outcome) bool {
-	holds := suite.Held(played.Records)
+func hasTestedEnough(t *testing.T, outcome chaos.Outcome) bool {
+	holds := suite.Held(outcome.Records)
 	if len(holds) < 10 {
 		return false
 	}
 	lastHold := holds[len(holds)-1]
-	for _, restart := range played.Records {
+	for _, restart := range outcome.Records {
 		outlastsIt := func(h suite.Record) bool { return h.Return < restart.Call && restart.Return < suite.End(h) }
 		if restart.Kind == suite.Fault && slices.ContainsFunc(holds, outlastsIt) && restart.Return < lastHold.Return {
 			return true
 		}
 	}
-	plan, err := fault.ParsePlan(played.Header.Plan)
+	plan, err := fault.ParsePlan(outcome.Header.Plan)
 	require.NoError(t, err)
 	return len(plan.Faults) == 0
 }
 
-func playRedlock(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.Outcome {
+func runRedlock(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.Outcome {
 	open := func() (*redlock.Locker, error) { return procs.Open(plan, fleet.URLs()) }
 	operator, err := open()
 	require.NoError(t, err)
@@ -144,41 +147,41 @@ func playRedlock(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.
 	return chaos.PlayOn(t.Context(), plan, &procs.Nodes{Fleet: fleet}, procs.Admins(fleet), open)
 }
 
-// playMixedWork adds readers, downgrades and resumed locks.
-func playMixedWork(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.Outcome {
+// runMixedWork adds readers, downgrades and resumed locks.
+func runMixedWork(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.Outcome {
 	plan.Work = "any"
-	return playRedlock(t, fleet, plan)
+	return runRedlock(t, fleet, plan)
 }
 
-func playWithoutGuard(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.Outcome {
+func runWithoutGuard(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.Outcome {
 	plan.Guard = false
-	return playRedlock(t, fleet, plan)
+	return runRedlock(t, fleet, plan)
 }
 
-func playRedsync(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.Outcome {
+func runRedsync(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.Outcome {
 	plan.Fencing = false
 	cfg := chaos.Config{Plan: plan.String(), Seed: plan.Seed, TTL: plan.TTL, Floors: check.Tally{Holds: 1}}
-	found, err := chaos.Judge(t.Context(), fleet, cfg, redsyncOn(fleet))
+	found, err := chaos.Judge(t.Context(), fleet, cfg, redsyncSubject(fleet))
 	require.NoError(t, err)
 	if len(found.Errors) > 0 || len(found.Worst) == 0 {
-		t.Fatalf("the plan was not played: %v", found.Err())
+		t.Fatalf("the plan did not run: %v", found.Err())
 	}
 	return chaos.Outcome{Header: found.Worst[0].Header, Records: found.Worst[0].Records}
 }
 
-func playRedsyncWithoutFaults(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.Outcome {
+func runRedsyncWithoutFaults(t *testing.T, fleet *redlocktest.Fleet, plan fault.Plan) chaos.Outcome {
 	plan.Faults = nil
-	return playRedsync(t, fleet, plan)
+	return runRedsync(t, fleet, plan)
 }
 
-// redsyncOn returns redsync with its default options. Its holders rely on a lock for as long as Mutex.Until says.
-func redsyncOn(fleet *redlocktest.Fleet) chaos.Subject {
+// redsyncSubject returns redsync with its default options. Its holders rely on a lock for as long as Mutex.Until says.
+func redsyncSubject(fleet *redlocktest.Fleet) chaos.Subject {
 	var pools []redsyncredis.Pool
 	for _, client := range fleet.Clients() {
 		pools = append(pools, goredis.NewPool(client))
 	}
 	locker := redsync.New(pools...)
-	take := func(ctx context.Context, name string, ttl time.Duration) (*chaos.Taken, error) {
+	acquire := func(ctx context.Context, name string, ttl time.Duration) (*chaos.Taken, error) {
 		mutex := locker.NewMutex(name, redsync.WithExpiry(ttl))
 		if err := mutex.LockContext(ctx); err != nil {
 			return nil, err
@@ -190,5 +193,5 @@ func redsyncOn(fleet *redlocktest.Fleet) chaos.Subject {
 		}
 		return &chaos.Taken{Until: func() time.Time { return until }, Unlock: unlock}, nil
 	}
-	return chaos.Subject{Name: "redsync", Take: take}
+	return chaos.Subject{Name: "redsync", Take: acquire}
 }
