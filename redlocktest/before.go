@@ -36,8 +36,8 @@ import (
 func Before(urls []string) (*Fleet, error) {
 	f := newFleet(Abilities{Network: true, Tap: true})
 	addresses, errs := address.ParseList(urls)
-	for i, fault := range errs {
-		errs[i] = fmt.Errorf("redlocktest: %w", fault)
+	for i, parseErr := range errs {
+		errs[i] = fmt.Errorf("redlocktest: %w", parseErr)
 	}
 	if len(errs) > 0 {
 		return nil, errors.Join(errs...)
@@ -88,38 +88,38 @@ func (n *Node) configureExternal(master *address.Address) (err error) {
 	return nil
 }
 
-// externalServer is a server that this package did not start and must not stop. Kill and Pause are imitated by
+// externalServer is a server that this package did not start and must not stop. Kill and Pause are simulated by
 // the proxy in front of the server.
 type externalServer struct {
-	// dialingClient sends no commands. Its Dialer knows the way to the master, through TLS and Sentinels.
+	// dialingClient sends no commands. Only its Dialer is used, which handles TLS and Sentinel discovery.
 	dialingClient *redis.Client
 	clientProxy   *proxy
-	// running is false while the server is made to look killed.
+	// running is false while a kill is being simulated.
 	running atomic.Bool
 	// untilKill is the context of the proxy's dials, and endDials cancels it. Start sets both before the proxy accepts
 	// a client.
-	untilKill context.Context
-	endDials  context.CancelFunc
+	untilKill   context.Context
+	cancelDials context.CancelFunc
 }
 
 func (s *externalServer) Start(discardData bool) error {
 	if discardData {
 		return errors.New("redlocktest: cannot erase the data of an external server")
 	}
-	s.untilKill, s.endDials = context.WithCancel(context.Background())
+	s.untilKill, s.cancelDials = context.WithCancel(context.Background())
 	s.running.Store(true)
 	return nil
 }
 
 func (s *externalServer) Kill() {
 	if wasRunning := s.running.Swap(false); wasRunning {
-		s.endDials()
+		s.cancelDials()
 	}
 	s.clientProxy.resume()
 }
 
-// Dial returns as soon as the server is killed, because Node.Kill waits for it. The dial itself may go on for a while,
-// since a handshake with a master or a Sentinel that hangs does not notice that its context has ended.
+// Dial returns as soon as the server is killed, because Node.Kill waits for it. The dial may continue in the
+// background, since a handshake with an unresponsive master or Sentinel ignores the cancellation of its context.
 func (s *externalServer) Dial() (net.Conn, error) {
 	type result struct {
 		conn net.Conn
@@ -145,7 +145,7 @@ func (s *externalServer) Dial() (net.Conn, error) {
 	}
 }
 
-// dialMaster connects to the master, whether or not it is made to look killed.
+// dialMaster connects to the master, even while a kill is being simulated.
 func (s *externalServer) dialMaster(ctx context.Context) (net.Conn, error) {
 	options := s.dialingClient.Options()
 	conn, err := options.Dialer(ctx, options.Network, options.Addr)

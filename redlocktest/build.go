@@ -21,7 +21,7 @@ import (
 // maxStartAttempts is how often startNode tries to start a node whose port turns out to be taken.
 const maxStartAttempts = 5
 
-// startNode creates a node, lets configure give it a server, and starts it. If another program takes one of the
+// startNode creates a node, lets configure give it a server, and starts it. If another process takes one of the
 // node's ports first, startNode tries again with new ports.
 func startNode(configure func(*Node) error) (*Node, error) {
 	for attempt := 1; ; attempt++ {
@@ -65,7 +65,7 @@ func (n *Node) configureEmbedded(cfg *config, index int) (err error) {
 }
 
 // embeddedServer adapts an embedded.Server to the interface nodeServer. Goroutines cannot be stopped as a process
-// can, so a pause is imitated by the proxy in front of the server.
+// can, so a pause is simulated by the proxy in front of the server.
 type embeddedServer struct {
 	*embedded.Server
 	clientProxy *proxy

@@ -12,31 +12,33 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// reading is what a node's clock showed, and when that was at the earliest and
-// at the latest, so that a slow machine makes tests weaker, not wrong.
-type reading struct{ shown, earliest, latest time.Time }
+// clockReading is the time that a node reported, with bounds on the real time of the reading. The bounds keep a slow
+// machine from causing false failures.
+type clockReading struct{ shown, earliest, latest time.Time }
 
-func read(t *testing.T, n *Node) reading {
+func mustReadClock(t *testing.T, n *Node) clockReading {
 	earliest := time.Now()
 	shown, err := n.Client().Time(t.Context()).Result()
 	require.NoError(t, err)
-	return reading{shown, earliest, time.Now()}
+	return clockReading{shown, earliest, time.Now()}
 }
 
-// since returns the seconds that the clock has gained, and those that have really passed.
-func (r reading) since(begin reading) (gained, least, most float64) {
+// since returns how many seconds the node's clock has advanced, and bounds on the real seconds that have elapsed.
+func (r clockReading) since(begin clockReading) (gained, lower, upper float64) {
 	return r.shown.Sub(begin.shown).Seconds(), r.earliest.Sub(begin.latest).Seconds(), r.latest.Sub(begin.earliest).Seconds()
 }
 
-func ahead(t *testing.T, n *Node, d time.Duration) error {
-	const slack = 100 * time.Millisecond // libfaketime counts from when it was loaded
-	r := read(t, n)
-	if least, most := r.shown.Sub(r.latest), r.shown.Sub(r.earliest); least > d+slack || most < d-slack {
-		return fmt.Errorf("%v to %v ahead", least, most)
+// checkClockOffset returns an error unless the node's clock is about d ahead of real time.
+func checkClockOffset(t *testing.T, n *Node, d time.Duration) error {
+	const slack = 100 * time.Millisecond // libfaketime counts from when it was loaded.
+	r := mustReadClock(t, n)
+	if lower, upper := r.shown.Sub(r.latest), r.shown.Sub(r.earliest); lower > d+slack || upper < d-slack {
+		return fmt.Errorf("%v to %v ahead", lower, upper)
 	}
 	return nil
 }
 
+// ClockRate scales both TIME and key expiry. The accumulated drift survives a restart, and SetClock adds to it.
 func TestClockRate(t *testing.T) {
 	t.Parallel()
 	RequireFaketime(t)
@@ -44,35 +46,36 @@ func TestClockRate(t *testing.T) {
 	f := New(t, 3, Processes(), ClockRate(0, 0.5), ClockRate(2, 2))
 	for i, rate := range []float64{0.5, 1, 2} {
 		n := f.Node(i)
-		begin := read(t, n)
+		begin := mustReadClock(t, n)
 		require.NoError(t, n.Client().Set(t.Context(), "k", "v", time.Minute).Err())
 		time.Sleep(500 * time.Millisecond)
 		aged := 60 - n.Client().PTTL(t.Context(), "k").Val().Seconds()
-		gained, least, most := read(t, n).since(begin)
-		if gained < least*rate-slack || aged < 0.5*rate-slack || max(gained, aged) > most*rate+slack {
-			t.Errorf("x%v: in %.3f to %.3fs the clock gained %.3fs, and a key aged by %.3fs", rate, least, most, gained, aged)
+		gained, lower, upper := mustReadClock(t, n).since(begin)
+		if gained < lower*rate-slack || aged < 0.5*rate-slack || max(gained, aged) > upper*rate+slack {
+			t.Errorf("x%v: in %.3f to %.3fs the clock gained %.3fs, and a key aged by %.3fs", rate, lower, upper, gained, aged)
 		}
 	}
 	n := f.Node(2)
-	begin, pid := read(t, n), field(t, n, "process_id")
+	begin, pid := mustReadClock(t, n), mustInfoField(t, n, "process_id")
 	require.NoError(t, n.Restart())
 	// The clock runs at the real rate until the new process has loaded libfaketime, which may take most of the restart.
 	// A clock that forgot its drift would lose the 1.5 s that it has gained above.
-	if gained, least, _ := read(t, n).since(begin); gained < least-slack {
-		t.Errorf("a restart set the clock back: it gained %.3fs in %.3fs", gained, least)
+	if gained, lower, _ := mustReadClock(t, n).since(begin); gained < lower-slack {
+		t.Errorf("a restart set the clock back: it gained %.3fs in %.3fs", gained, lower)
 	}
 	if left, _ := filepath.Glob("/dev/shm/*faketime*_" + pid); len(left) > 0 {
 		t.Errorf("the killed process left %q", left)
 	}
-	begin = read(t, n)
+	begin = mustReadClock(t, n)
 	require.NoError(t, n.SetClock(10*time.Second))
-	if gained, _, most := read(t, n).since(begin); gained < 10 || gained > 10+2*most+slack {
+	if gained, _, upper := mustReadClock(t, n).since(begin); gained < 10 || gained > 10+2*upper+slack {
 		t.Errorf("the jump on top of the rate was %.3fs", gained)
 	}
 }
 
-// The first check of libfaketime in a program starts a server, and to wait for that would hang a bubble.
-func TestFaketimeInABubbleIsRefusedAtOnce(t *testing.T) {
+// The first libfaketime check in a process starts a server, and waiting for that server would hang a synctest bubble.
+// The test runs in a child process so that its check is the first.
+func TestFaketimeInABubbleFailsWithoutHanging(t *testing.T) {
 	if os.Getenv(childProcessEnv) != "" {
 		synctest.Test(t, func(t *testing.T) {
 			RequireFaketime(t)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -22,41 +23,24 @@ func newReplicatedCluster(t *testing.T, opts ...redlocktest.Option) *redlocktest
 	return redlocktest.NewCluster(t, 3, opts...)
 }
 
-func succeed(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func awaitCondition(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for !condition() {
-		if time.Now().After(deadline) {
-			t.Fatalf("waited in vain until %s", what)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-}
-
-// keysOfB returns the keys that a server has in slotOfB, whether or not it serves that slot.
-func keysOfB(t *testing.T, server *redlocktest.ClusterServer) []string {
+// mustListSlotKeys returns the keys that a server has in slotOfB, whether or not it serves that slot.
+func mustListSlotKeys(t *testing.T, server *redlocktest.ClusterServer) []string {
 	t.Helper()
 	keys, err := server.Client().ClusterGetKeysInSlot(t.Context(), slotOfB, 100).Result()
-	succeed(t, err)
+	require.NoError(t, err)
 	slices.Sort(keys)
 	return keys
 }
 
-func wantKeysOfB(t *testing.T, server *redlocktest.ClusterServer, want ...string) {
+func requireSlotKeys(t *testing.T, server *redlocktest.ClusterServer, want ...string) {
 	t.Helper()
-	if got := keysOfB(t, server); !slices.Equal(got, want) {
+	if got := mustListSlotKeys(t, server); !slices.Equal(got, want) {
 		t.Fatalf("%s has the keys %q, want %q", server.Addr(), got, want)
 	}
 }
 
-func TestClusterIsReadyAtOnce(t *testing.T) {
+// When NewCluster returns, all servers are healthy, the replicas are connected and the hash slots are assigned.
+func TestClusterIsReadyImmediately(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		masters, replicas int
@@ -91,11 +75,11 @@ func TestClusterIsReadyAtOnce(t *testing.T) {
 				}
 			}
 			options, err := redis.ParseClusterURL(strings.Replace(cluster.URL(), "+cluster", "", 1) + "&max_redirects=1")
-			succeed(t, err)
+			require.NoError(t, err)
 			if seeds := slices.Compact(options.Addrs); !slices.Equal(seeds, cluster.Options().Addrs) {
 				t.Errorf("the URL has the seeds %q", seeds)
 			}
-			succeed(t, cluster.Client().Set(t.Context(), "a", 1, 0).Err())
+			require.NoError(t, cluster.Client().Set(t.Context(), "a", 1, 0).Err())
 		})
 	}
 }
@@ -107,44 +91,44 @@ func TestClusterReplacesAMasterThatIsKilledOrPaused(t *testing.T) {
 	second := cluster.ReplicasOf(first)[0]
 
 	first.Kill()
-	succeed(t, cluster.AwaitHealthy())
+	require.NoError(t, cluster.AwaitHealthy())
 	if cluster.MasterOf(slotOfB) != second {
 		t.Fatal("the replica has not replaced the killed master")
 	}
-	succeed(t, second.Client().Set(t.Context(), "{b}1", 1, 0).Err())
-	succeed(t, first.Restart())
-	succeed(t, cluster.AwaitHealthy())
-	wantKeysOfB(t, first, "{b}1")
+	require.NoError(t, second.Client().Set(t.Context(), "{b}1", 1, 0).Err())
+	require.NoError(t, first.Restart())
+	require.NoError(t, cluster.AwaitHealthy())
+	requireSlotKeys(t, first, "{b}1")
 
 	second.Pause()
-	succeed(t, cluster.AwaitHealthy())
+	require.NoError(t, cluster.AwaitHealthy())
 	if cluster.MasterOf(slotOfB) != first {
 		t.Fatal("the replica has not replaced the paused master")
 	}
 	second.Resume()
-	succeed(t, cluster.AwaitHealthy())
+	require.NoError(t, cluster.AwaitHealthy())
 	if !slices.Contains(cluster.ReplicasOf(first), second) {
 		t.Fatal("the resumed master has not become a replica")
 	}
 }
 
-func TestClusterMasterThatIsCutOffLosesItsWrites(t *testing.T) {
+func TestClusterPartitionedMasterLosesItsWrites(t *testing.T) {
 	t.Parallel()
-	// With this timeout, nothing happens unless the test asks for it.
+	// The long node timeout prevents automatic failovers.
 	cluster := redlocktest.NewCluster(t, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(time.Minute))
 	master := cluster.MasterOf(slotOfB)
 	replica := cluster.ReplicasOf(master)[0]
 
-	succeed(t, master.CutBus())
-	succeed(t, master.Client().Set(t.Context(), "{b}lost", 1, 0).Err())
+	require.NoError(t, master.CutBus())
+	require.NoError(t, master.Client().Set(t.Context(), "{b}lost", 1, 0).Err())
 	time.Sleep(1500 * time.Millisecond) // A replica connects again within a second.
-	succeed(t, replica.ForceFailover())
+	require.NoError(t, replica.ForceFailover())
 	if cluster.MasterOf(slotOfB) != replica {
 		t.Fatal("the replica has not taken over")
 	}
-	succeed(t, replica.Client().Set(t.Context(), "{b}kept", 1, 0).Err())
-	succeed(t, master.Client().Set(t.Context(), "{b}lost too", 1, 0).Err())
-	wantKeysOfB(t, replica, "{b}kept")
+	require.NoError(t, replica.Client().Set(t.Context(), "{b}kept", 1, 0).Err())
+	require.NoError(t, master.Client().Set(t.Context(), "{b}lost too", 1, 0).Err())
+	requireSlotKeys(t, replica, "{b}kept")
 }
 
 func TestClusterReplicaThatFellBehindTakesOver(t *testing.T) {
@@ -153,46 +137,47 @@ func TestClusterReplicaThatFellBehindTakesOver(t *testing.T) {
 	master := cluster.MasterOf(slotOfB)
 	replica := cluster.ReplicasOf(master)[0]
 
-	succeed(t, replica.CutReplication())
-	succeed(t, master.Client().Set(t.Context(), "{b}lost", 1, 0).Err())
-	succeed(t, replica.ForceFailover())
-	succeed(t, replica.MendReplication())
-	succeed(t, replica.Client().Set(t.Context(), "{b}kept", 1, 0).Err())
-	succeed(t, cluster.AwaitHealthy())
-	wantKeysOfB(t, master, "{b}kept")
+	require.NoError(t, replica.CutReplication())
+	require.NoError(t, master.Client().Set(t.Context(), "{b}lost", 1, 0).Err())
+	require.NoError(t, replica.ForceFailover())
+	require.NoError(t, replica.MendReplication())
+	require.NoError(t, replica.Client().Set(t.Context(), "{b}kept", 1, 0).Err())
+	require.NoError(t, cluster.AwaitHealthy())
+	requireSlotKeys(t, master, "{b}kept")
 
-	succeed(t, master.Failover())
-	succeed(t, cluster.AwaitHealthy())
+	require.NoError(t, master.Failover())
+	require.NoError(t, cluster.AwaitHealthy())
 	if info := replica.Client().Info(t.Context(), "replication").Val(); !strings.Contains(info, "master_link_status:up") {
 		t.Errorf("after MendReplication, the server reports %s", info)
 	}
 }
 
-func TestClusterHealsAfterACut(t *testing.T) {
+// A partitioned master is replaced and stops accepting writes. After MendBus it rejoins as a replica of the new master.
+func TestClusterHealsAfterAPartition(t *testing.T) {
 	t.Parallel()
 	cluster := newReplicatedCluster(t)
 	master := cluster.MasterOf(slotOfB)
 	replica := cluster.ReplicasOf(master)[0]
 
 	master.Pause()
-	succeed(t, master.CutBus())
-	succeed(t, cluster.AwaitHealthy())
+	require.NoError(t, master.CutBus())
+	require.NoError(t, cluster.AwaitHealthy())
 	master.Resume()
-	awaitCondition(t, "the master refuses writes", func() bool {
+	require.Eventually(t, time.Minute, "the master refuses writes", func() bool {
 		return redis.HasErrorPrefix(master.Client().Set(t.Context(), "{b}lost", 1, 0).Err(), "CLUSTERDOWN")
 	})
-	succeed(t, replica.Client().Set(t.Context(), "{b}kept", 1, 0).Err())
-	succeed(t, master.MendBus())
-	succeed(t, cluster.AwaitHealthy())
-	wantKeysOfB(t, master, "{b}kept")
+	require.NoError(t, replica.Client().Set(t.Context(), "{b}kept", 1, 0).Err())
+	require.NoError(t, master.MendBus())
+	require.NoError(t, cluster.AwaitHealthy())
+	requireSlotKeys(t, master, "{b}kept")
 
-	// The former master is a replica now, and a cut ends its replication too.
-	succeed(t, master.CutBus())
-	succeed(t, replica.Client().Set(t.Context(), "{b}late", 1, 0).Err())
+	// The former master is now a replica, so a partition also stops its replication.
+	require.NoError(t, master.CutBus())
+	require.NoError(t, replica.Client().Set(t.Context(), "{b}late", 1, 0).Err())
 	time.Sleep(1500 * time.Millisecond)
-	wantKeysOfB(t, master, "{b}kept")
+	requireSlotKeys(t, master, "{b}kept")
 	if err := master.ForceFailover(); err == nil {
-		t.Error("a replica that is cut off has taken over")
+		t.Error("ForceFailover succeeded on a partitioned replica")
 	}
 }
 
@@ -200,38 +185,38 @@ func TestClusterFailsOverAndMovesSlotsWithAPasswordAndWithoutConfig(t *testing.T
 	t.Parallel()
 	cluster := newReplicatedCluster(t, redlocktest.Args("--requirepass", "secret", "--rename-command", "CONFIG", ""))
 	client := cluster.Client()
-	succeed(t, client.MSet(t.Context(), "{b}1", 1, "{b}2", 2, "{b}3", 3, "{b}4", 4).Err())
+	require.NoError(t, client.MSet(t.Context(), "{b}1", 1, "{b}2", 2, "{b}3", 3, "{b}4", 4).Err())
 	first := cluster.MasterOf(slotOfB)
 	if err := first.Failover(); err == nil {
 		t.Error("a master has failed over to itself")
 	}
 	source := cluster.ReplicasOf(first)[0]
-	succeed(t, source.Failover())
-	succeed(t, cluster.AwaitHealthy())
-	wantKeysOfB(t, source, "{b}1", "{b}2", "{b}3", "{b}4")
+	require.NoError(t, source.Failover())
+	require.NoError(t, cluster.AwaitHealthy())
+	requireSlotKeys(t, source, "{b}1", "{b}2", "{b}3", "{b}4")
 
 	target := cluster.Servers()[1]
 	move, err := cluster.BeginMove(slotOfB, target)
-	succeed(t, err)
-	succeed(t, move.MoveKeys("{b}3", "{b}missing"))
+	require.NoError(t, err)
+	require.NoError(t, move.MoveKeys("{b}3", "{b}missing"))
 	_, err = move.MoveSome(1)
-	succeed(t, err)
+	require.NoError(t, err)
 	if err := source.Client().Get(t.Context(), "{b}1").Err(); !redis.HasErrorPrefix(err, "ASK") {
 		t.Errorf("for a key that has moved, the source answers %v", err)
 	}
-	wantKeysOfB(t, target, "{b}1", "{b}3") // Once the move is called off, Redis 8.6 hides them.
-	succeed(t, move.CallOff())
+	requireSlotKeys(t, target, "{b}1", "{b}3") // Once the move is aborted, Redis 8.6 hides them.
+	require.NoError(t, move.CallOff())
 	if err := source.Client().Get(t.Context(), "{b}1").Err(); err != redis.Nil {
-		t.Errorf("after the move was called off, the source answers %v", err)
+		t.Errorf("after the move was aborted, the source answers %v", err)
 	}
-	wantKeysOfB(t, source, "{b}2", "{b}4")
+	requireSlotKeys(t, source, "{b}2", "{b}4")
 
-	succeed(t, source.Client().Set(t.Context(), "{b}1", "again", 0).Err())
-	succeed(t, cluster.MoveSlot(slotOfB, target))
+	require.NoError(t, source.Client().Set(t.Context(), "{b}1", "again", 0).Err())
+	require.NoError(t, cluster.MoveSlot(slotOfB, target))
 	if cluster.MasterOf(slotOfB) != target || cluster.MasterOf(slotOfB+1) != source {
-		t.Error("not exactly the one slot has moved")
+		t.Error("MoveSlot must move its hash slot and leave the next slot on the source")
 	}
-	wantKeysOfB(t, source)
+	requireSlotKeys(t, source)
 	if got := client.Get(t.Context(), "{b}1").Val(); got != "again" {
 		t.Errorf("after the move, the key has the value %q", got)
 	}
@@ -257,9 +242,9 @@ func TestClusterTapKillsAMasterBeforeItsReply(t *testing.T) {
 	if master.Running() {
 		t.Fatal("the tap has not seen the command")
 	}
-	succeed(t, cluster.AwaitHealthy())
-	succeed(t, master.Restart())
-	succeed(t, cluster.AwaitHealthy())
+	require.NoError(t, cluster.AwaitHealthy())
+	require.NoError(t, master.Restart())
+	require.NoError(t, cluster.AwaitHealthy())
 }
 
 func TestClusterRejectsBadArguments(t *testing.T) {
@@ -276,7 +261,7 @@ func TestClusterRejectsBadArguments(t *testing.T) {
 		}
 	}
 	if _, err := redlocktest.Start(3, redlocktest.ClusterReplicas(1)); err == nil {
-		t.Error("a fleet has taken an option of a cluster")
+		t.Error("Start accepted a cluster option")
 	}
 }
 
@@ -287,7 +272,7 @@ func TestHealthyClusterHasEarlierWritesOnItsReplicas(t *testing.T) {
 	replica := cluster.ReplicasOf(master)[0]
 
 	master.Delay(500 * time.Millisecond) // The replica is a client of the proxy, and master.Client is not.
-	succeed(t, master.Client().Set(t.Context(), "{b}1", 1, 0).Err())
-	succeed(t, cluster.AwaitHealthy())
-	wantKeysOfB(t, replica, "{b}1")
+	require.NoError(t, master.Client().Set(t.Context(), "{b}1", 1, 0).Err())
+	require.NoError(t, cluster.AwaitHealthy())
+	requireSlotKeys(t, replica, "{b}1")
 }

@@ -2,15 +2,15 @@ package redlocktest
 
 import "errors"
 
-// ownServer is a server that this package has started, and whose role and password it may therefore change.
-type ownServer interface {
-	// Replicate makes a replica that has the present data, and gets no later write.
+// managedServer is a server that this package has started, and whose role and password it may therefore change.
+type managedServer interface {
+	// Replicate creates a replica that has the current data and receives no later writes.
 	Replicate() error
 	// Demote makes the server a replica.
 	Demote() error
 	// Promote stops the server, and puts the replica in its place.
 	Promote() error
-	// RejectLogins makes the server demand a password that no client has.
+	// RejectLogins makes the server require a password that no client has.
 	RejectLogins() error
 	// AcceptLogins ends RejectLogins.
 	AcceptLogins() error
@@ -32,7 +32,7 @@ var errNoReplica = errors.New("redlocktest: the node has no replica: call Replic
 // Replicate has no effect on a node that is down. All three methods resume a paused node. They return an error for a
 // node created by [Before], and panic for a real process without the Proxied option.
 func (n *Node) Replicate() error {
-	return n.changeServer("Replicate", func(server ownServer) error {
+	return n.changeServer("Replicate", func(server managedServer) error {
 		if !n.Running() {
 			return nil
 		}
@@ -46,7 +46,7 @@ func (n *Node) Replicate() error {
 // remain open. This state lasts until Promote is called or the node restarts. Demote has no effect on a node that is
 // down.
 func (n *Node) Demote() error {
-	return n.changeServer("Demote", func(server ownServer) error {
+	return n.changeServer("Demote", func(server managedServer) error {
 		switch {
 		case !n.Running():
 			return nil
@@ -60,7 +60,7 @@ func (n *Node) Demote() error {
 // Promote closes all connections and points the node's address to the replica created by Replicate. The new master has
 // a different run_id and master_replid, and an empty script cache. Promote has no effect on a node that is down.
 func (n *Node) Promote() error {
-	return n.changeServer("Promote", func(server ownServer) error {
+	return n.changeServer("Promote", func(server managedServer) error {
 		switch {
 		case !n.Running():
 			return nil
@@ -77,10 +77,10 @@ func (n *Node) Promote() error {
 }
 
 // changeServer calls change under the lifecycle lock. method names the caller in errors.
-func (n *Node) changeServer(method string, change func(ownServer) error) error {
+func (n *Node) changeServer(method string, change func(managedServer) error) error {
 	n.requireProxy(method)
-	server, isOwn := n.server.(ownServer)
-	if !isOwn {
+	server, isManaged := n.server.(managedServer)
+	if !isManaged {
 		return errors.New("redlocktest: Node." + method + " is not supported on an external server")
 	}
 	n.lockLifecycle()

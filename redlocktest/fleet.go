@@ -29,7 +29,7 @@ type Fleet struct {
 
 	// bootstrapping is a lock that guards bootstrapped. A wait for a mutex would stop the clock of a synctest bubble.
 	bootstrapping chan struct{}
-	// bootstrapped has the namespaces for which Locker has let the nodes vote.
+	// bootstrapped is the set of namespaces that Locker has bootstrapped.
 	bootstrapped map[keyspace.Namespace]bool
 }
 

@@ -32,58 +32,61 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func TestBadUse(t *testing.T) {
-	refuses := func(want string) func(*Fleet, error) {
+// Start and Before explain invalid arguments without revealing a password. In a pattern, "…" matches any text.
+func TestInvalidArguments(t *testing.T) {
+	assertRejected := func(want string) func(*Fleet, error) {
 		return func(_ *Fleet, err error) {
 			if err == nil || !matches(err.Error(), "…"+want+"…") || strings.Contains(err.Error(), "hunter2") {
 				t.Errorf("got %v, want %q and no password", err, want)
 			}
 		}
 	}
-	refuses("at least one node")(Start(-1))
-	refuses("at least one node…Persistence(7)")(Start(0, Persist(7)))
-	refuses("at most")(Start(100000))
-	refuses("mutually exclusive")(Start(1, Piped(), Processes()))
-	refuses("Args requires Processes")(Start(1, Args("--maxmemory", "1mb")))
-	refuses("--port")(Start(1, Processes(), Args("--port", "1")))
-	refuses("require Processes")(Start(1, Faketime()))
-	refuses("node index 1 is out of range for a fleet of size 1")(Start(1, Processes(), ClockRate(1, 2)))
-	refuses("invalid ClockRate 0")(Start(1, Processes(), ClockRate(0, 0)))
-	refuses("invalid ClockRate NaN")(Start(1, Processes(), ClockRate(0, math.NaN())))
-	refuses("no nodes")(Before(nil))
-	refuses("node 1: invalid URL…node 2: …colour")(
+	assertRejected("at least one node")(Start(-1))
+	assertRejected("at least one node…Persistence(7)")(Start(0, Persist(7)))
+	assertRejected("at most")(Start(100000))
+	assertRejected("mutually exclusive")(Start(1, Piped(), Processes()))
+	assertRejected("Args requires Processes")(Start(1, Args("--maxmemory", "1mb")))
+	assertRejected("--port")(Start(1, Processes(), Args("--port", "1")))
+	assertRejected("require Processes")(Start(1, Faketime()))
+	assertRejected("node index 1 is out of range for a fleet of size 1")(Start(1, Processes(), ClockRate(1, 2)))
+	assertRejected("invalid ClockRate 0")(Start(1, Processes(), ClockRate(0, 0)))
+	assertRejected("invalid ClockRate NaN")(Start(1, Processes(), ClockRate(0, math.NaN())))
+	assertRejected("no nodes")(Before(nil))
+	assertRejected("node 1: invalid URL…node 2: …colour")(
 		Before([]string{"redis://:hunter2@host:port", "rediss://:hunter2@host:6379?colour=red"}))
-	synctest.Test(t, func(*testing.T) { refuses("Piped option is required")(Start(1)) })
+	synctest.Test(t, func(*testing.T) { assertRejected("Piped option is required")(Start(1)) })
 
 	RequireServer(t)
-	requireNoLeaks(t)
-	refuses("end of the server log…no-such-setting")(Start(2, Processes(), Args("--no-such-setting", "1")))
+	requireNoLeaksAtCleanup(t)
+	assertRejected("end of the server log…no-such-setting")(Start(2, Processes(), Args("--no-such-setting", "1")))
 }
 
-func TestNames(t *testing.T) {
+func TestConstantNames(t *testing.T) {
 	got := fmt.Sprint(None, Everysec, Always, BeforeSend, BeforeReply, Point(2), Pass, Swallow, Reset, Tear, Fate(-1))
 	if got != "None Everysec Always BeforeSend BeforeReply Point(2) Pass Swallow Reset Tear Fate(-1)" {
 		t.Error(got)
 	}
 }
 
-// requireNoLeaks fails the test if it leaves a goroutine or a temporary file behind.
-func requireNoLeaks(t *testing.T) {
+// requireNoLeaksAtCleanup fails the test if it leaves a goroutine or a temporary file behind.
+func requireNoLeaksAtCleanup(t *testing.T) {
 	dir, goroutines := t.TempDir(), runtime.NumGoroutine()
 	t.Setenv("TMPDIR", dir)
 	t.Cleanup(func() {
-		eventually(t, "all goroutines have ended", func() bool { return runtime.NumGoroutine() <= goroutines })
+		require.Eventually(t, hangTimeout, "all goroutines have ended", func() bool { return runtime.NumGoroutine() <= goroutines })
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 			t.Errorf("left behind: %v %v", left, err)
 		}
 	})
 }
 
-// Close leaves nothing, whatever state the nodes are in and whatever goes on.
+// Close leaks no goroutines or files, even with blocked commands and with nodes that are killed, paused, delayed or
+// partitioned. A step marked [network] runs only on fleets that have a proxy.
 func TestClose(t *testing.T) {
-	requireNoLeaks(t)
-	on(t, "all Always 5", func(s *stage) {
-		ctx, f, clients := context.Background(), s.fleet, s.fleet.Clients()
+	requireNoLeaksAtCleanup(t)
+	// The test runs on all kinds of fleet, with Persist(Always) and five nodes.
+	forEachFleet(t, "all Always 5", func(fx *fixture) {
+		ctx, f, clients := context.Background(), fx.fleet, fx.fleet.Clients()
 		var busy sync.WaitGroup
 		defer busy.Wait()
 		for _, c := range clients {
@@ -91,84 +94,89 @@ func TestClose(t *testing.T) {
 			defer sub.Close()
 			sub.Channel()
 			busy.Go(func() { c.BLPop(ctx, 0, "list") })
-			require.NoError(s, c.Publish(ctx, "news", strings.Repeat("x", 100_000)).Err())
+			require.NoError(fx, c.Publish(ctx, "news", strings.Repeat("x", 100_000)).Err())
 		}
-		s.play("Kill", "node 1", "Pause", "node 2", "[network] Delay 1h", "node 3", "[network] Cut")
+		fx.requireSteps("Kill", "node 1", "Pause", "node 2", "[network] Delay 1h", "node 3", "[network] Cut")
 		for _, c := range clients {
 			busy.Go(func() { c.Ping(ctx) })
 		}
 		time.Sleep(50 * time.Millisecond)
 		f.Close()
 		f.Close()
-		s.play("node 4", "Restart => error: …closed", "client PING => error: …closed")
+		fx.requireSteps("node 4", "Restart => error: …closed", "client PING => error: …closed")
 		if slices.ContainsFunc(f.Nodes(), (*Node).Running) {
-			s.Error("a node still runs")
+			fx.Error("a node still runs")
 		}
 	})
-	// After many refused dials go-redis leaves a goroutine behind for a second, over which a bubble would panic.
-	on(t, "piped", func(s *stage) {
-		s.play("Kill", strings.Repeat("client PING => error: …refused\n", 15*runtime.GOMAXPROCS(0)))
+	// After many refused dials, a go-redis goroutine lingers for a second. The bubble panics unless Close waits for it.
+	forEachFleet(t, "piped", func(fx *fixture) {
+		fx.requireSteps("Kill", strings.Repeat("client PING => error: …refused\n", 15*runtime.GOMAXPROCS(0)))
 	})
 }
 
-// Each node and each start has identities of its own, which scripts see too. The address stays.
+// Every node has a unique run_id and master_replid after each start, and scripts see the same values. The node's
+// address does not change.
 func TestIdentity(t *testing.T) {
 	t.Parallel()
-	on(t, "all Always 2", func(s *stage) {
-		seen, addr := map[string]bool{}, s.node.Addr()
+	// The test runs on all kinds of fleet, with Persist(Always) and two nodes.
+	forEachFleet(t, "all Always 2", func(fx *fixture) {
+		seen, addr := map[string]bool{}, fx.node.Addr()
 		for _, step := range []string{"node 1", "node 0", "Restart", "RestartEmpty"} {
-			s.play(step)
+			fx.requireSteps(step)
 			for section, name := range map[string]string{"server": "run_id", "replication": "master_replid"} {
-				id := field(s.T, s.node, name)
+				id := mustInfoField(fx.T, fx.node, name)
 				if len(id) != 40 || seen[id] {
-					s.Errorf("after %s: %s %q is malformed or not new", step, name, id)
+					fx.Errorf("after %s: %s %q is malformed or not new", step, name, id)
 				}
 				seen[id] = true
-				s.play(fmt.Sprintf("client EVAL return␣redis.call('INFO','%s') 0 => …%s:%s…", section, name, id))
+				fx.requireSteps(fmt.Sprintf("client EVAL return␣redis.call('INFO','%s') 0 => …%s:%s…", section, name, id))
 			}
 		}
-		if urls := s.fleet.URLs(); s.fleet.Len() != 2 || !slices.Equal(urls, []string{"redis://" + addr, "redis://" + s.fleet.Node(1).Addr()}) {
-			s.Errorf("%d nodes at %q", s.fleet.Len(), urls)
+		if urls := fx.fleet.URLs(); fx.fleet.Len() != 2 || !slices.Equal(urls, []string{"redis://" + addr, "redis://" + fx.fleet.Node(1).Addr()}) {
+			fx.Errorf("%d nodes at %q", fx.fleet.Len(), urls)
 		}
 	})
 }
 
-// Kills and restarts while commands run, scripts among them, must not upset the embedded server.
+// A node must still accept commands after being restarted repeatedly while clients run pipelines of scripts.
 func TestKillUnderLoad(t *testing.T) {
 	t.Parallel()
-	on(t, "all Always", func(s *stage) {
-		ctx, stop := context.WithCancel(s.Context())
+	// The test runs on all kinds of fleet, with Persist(Always). In a step, "soon" retries until the command succeeds.
+	forEachFleet(t, "all Always", func(fx *fixture) {
+		ctx, stop := context.WithCancel(fx.Context())
 		var busy sync.WaitGroup
 		for range 4 {
 			busy.Go(func() {
 				for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
-					s.outcome("client " + strings.Repeat("EVAL return␣redis.call('INCR','n') 0 | ", 20) + "PING")
+					fx.runText("client " + strings.Repeat("EVAL return␣redis.call('INCR','n') 0 | ", 20) + "PING")
 				}
 			})
 		}
 		defer busy.Wait()
 		defer stop()
-		s.play(strings.Repeat("sleep 20ms \n Restart \n", 5), "soon client SET k v")
+		fx.requireSteps(strings.Repeat("sleep 20ms \n Restart \n", 5), "soon client SET k v")
 	})
 }
 
-// Masters that are not ours: their network is broken, their data stay.
+// Before proxies an external master. Kill makes the master unreachable through the proxy, but leaves it running with
+// its data.
 func TestBefore(t *testing.T) {
 	t.Parallel()
-	on(t, "bare password", func(theirs *stage) {
-		f, err := Before([]string{"redis://:secret@" + theirs.node.Addr() + "/3"})
-		require.NoError(theirs, err)
+	// The external master is a real process with the password "secret". The "hasty" client never retries.
+	forEachFleet(t, "bare password", func(external *fixture) {
+		f, err := Before([]string{"redis://:secret@" + external.node.Addr() + "/3"})
+		require.NoError(external, err)
 		defer f.Close()
-		s := newStage(theirs.T, kind{}, f)
-		s.play("URL => redis://:secret@"+s.node.Addr()+"/3", "client SET k v", "tap all", "client GET k => v", "BeforeSend => …GET k")
-		s.play("Kill", "Running => false", "hasty GET k => error: …", "RestartEmpty => error: …external server…")
-		s.play("Restart", "client GET k => v", "admin GET k => v")
-		theirs.play("Running => true", "admin INFO keyspace => …db3:keys=1…")
+		fx := newFixture(external.T, fleetKind{}, f)
+		fx.requireSteps("URL => redis://:secret@"+fx.node.Addr()+"/3", "client SET k v", "tap all", "client GET k => v", "BeforeSend => …GET k")
+		fx.requireSteps("Kill", "Running => false", "hasty GET k => error: …", "RestartEmpty => error: …external server…")
+		fx.requireSteps("Restart", "client GET k => v", "admin GET k => v")
+		external.requireSteps("Running => true", "admin INFO keyspace => …db3:keys=1…")
 	})
 }
 
 // The proxy does the TLS handshake itself, and Kill must not wait for a master that hangs in it.
-func TestKillEndsADialOfBefore(t *testing.T) {
+func TestKillCancelsDialToExternalMaster(t *testing.T) {
 	silentMaster, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer silentMaster.Close()
@@ -189,8 +197,8 @@ func TestKillEndsADialOfBefore(t *testing.T) {
 	}
 }
 
-// go test runs packages side by side. If one got the port of a node that another has
-// killed, the clients of that node would write to it: so the kernel must know that it is taken.
+// The port of a killed node stays reserved, by a UDP socket, until the fleet is closed. Otherwise a test process
+// running in parallel could start a server there, and receive the writes of the killed node's clients.
 func TestPortOfAKilledNode(t *testing.T) {
 	f := New(t, 1)
 	f.Node(0).Kill()
@@ -206,7 +214,7 @@ func TestPortOfAKilledNode(t *testing.T) {
 	_ = c.Close()
 }
 
-// A server in cluster mode also listens on a second port. An outgoing connection must not be able to take that one.
+// The cluster bus port must be reserved and lie below the ephemeral range, so that no outgoing connection can take it.
 func TestPortOfAClusterBus(t *testing.T) {
 	RequireServer(t)
 	const firstEphemeralPort = 32768
@@ -233,7 +241,8 @@ func rerunInChildProcess(t *testing.T, env ...string) *exec.Cmd {
 	return cmd
 }
 
-// Without a server or the library a test skips or fails, and says what to install.
+// Without redis-server or libfaketime, RequireFaketime prints installation instructions and skips the test, or fails it
+// if REDLOCK_TEST_REQUIRE lists the dependency. In a pattern, "…" matches any text.
 func TestRequire(t *testing.T) {
 	if os.Getenv(childProcessEnv) != "" {
 		process.FaketimeGlob = "/nowhere/*.so"
@@ -256,7 +265,8 @@ func TestRequire(t *testing.T) {
 	}
 }
 
-// A run on another version of the server would pass without a test if the variable left out too much.
+// REDLOCK_TEST_ONLY=servers must skip only embedded fleets. If it skipped real servers too, a run against another
+// server version would pass without testing anything.
 func TestOnlyServers(t *testing.T) {
 	RequireServer(t)
 	t.Setenv("REDLOCK_TEST_ONLY", "servers")
@@ -272,7 +282,7 @@ func TestOnlyServers(t *testing.T) {
 	}
 }
 
-// The servers of a test binary that is killed go with it, stopped ones too.
+// When a test binary is killed, its servers exit too, even if they are paused.
 func TestProcessesDieWithTheirParent(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux kills children with their parent")
@@ -280,21 +290,21 @@ func TestProcessesDieWithTheirParent(t *testing.T) {
 	RequireServer(t)
 	if os.Getenv(childProcessEnv) != "" {
 		f := New(t, 2, Processes())
-		fmt.Println("servers", field(t, f.Node(0), "process_id"), field(t, f.Node(1), "process_id"))
+		fmt.Println("servers", mustInfoField(t, f.Node(0), "process_id"), mustInfoField(t, f.Node(1), "process_id"))
 		f.Node(1).Pause()
 		self, _ := os.FindProcess(os.Getpid())
 		require.NoError(t, self.Kill())
-		time.Sleep(hang)
+		time.Sleep(hangTimeout)
 	}
 	out, _ := rerunInChildProcess(t, "TMPDIR="+t.TempDir()).Output()
 	_, pids, _ := strings.Cut(string(out), "servers ")
 	if len(strings.Fields(pids)) != 2 {
-		t.Fatalf("the child said %q", out)
+		t.Fatalf("want two process IDs in the child's output, got %q", out)
 	}
 	for _, pid := range strings.Fields(pids) {
-		eventually(t, "the server ends", func() bool {
+		require.Eventually(t, hangTimeout, "the server exits", func() bool {
 			stat, err := os.ReadFile("/proc/" + pid + "/stat")
-			return err != nil || strings.Contains(string(stat), ") Z") // in a container nobody may reap orphans
+			return err != nil || strings.Contains(string(stat), ") Z") // In a container, orphans may stay zombies.
 		})
 	}
 }
@@ -304,7 +314,7 @@ func TestRestartWaitsForTheDataOfAServerWithoutINFO(t *testing.T) {
 	RequireServer(t)
 	slowLoad := Args("--rename-command", "INFO", "", "--key-load-delay", "100")
 	n := New(t, 1, Processes(), Persist(Always), slowLoad).Node(0)
-	const keys = 8000 // A server that loads answers its clients after every 1,024 commands.
+	const keys = 8000 // While it loads its data, a server replies to clients after every 1,024 commands.
 	writes := n.Client().Pipeline()
 	for i := range keys {
 		writes.Set(t.Context(), fmt.Sprint(i), "x", 0)

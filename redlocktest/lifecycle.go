@@ -19,7 +19,7 @@ var errFleetClosed = errors.New("redlocktest: the fleet is closed")
 type nodeServer interface {
 	// Start starts the server. If discardData is true, the server starts empty whatever its persistence is.
 	Start(discardData bool) error
-	// Kill stops the server at once, and does nothing if the server is down.
+	// Kill stops the server immediately, and does nothing if the server is down.
 	Kill()
 	// Dial opens a connection directly to the server.
 	Dial() (net.Conn, error)
@@ -105,7 +105,7 @@ func (n *Node) pipeDialer(p *proxy) func(context.Context, string, string) (net.C
 }
 
 // serverDialer returns the function with which a proxy connects to the server. An embedded server has no passwords, so
-// it must be told which connections are those of clients, whose logins it may have to reject.
+// it must be told which connections belong to clients and are subject to RejectLogins.
 func (n *Node) serverDialer(p *proxy) func() (net.Conn, error) {
 	if server, isEmbedded := n.server.(*embeddedServer); isEmbedded && p == n.clientProxy {
 		return server.DialAsClient
@@ -139,7 +139,7 @@ func (n *Node) restart(discardData bool) error {
 	}
 	n.killLocked()
 	err := n.start(discardData)
-	// Another program may have taken the port while the node was down. Most programs free such a port soon.
+	// Another process may have taken the port while the node was down. Most programs free such a port soon.
 	deadline := time.Now().Add(5 * time.Second)
 	for errors.Is(err, syscall.EADDRINUSE) && time.Now().Before(deadline) {
 		time.Sleep(50 * time.Millisecond)

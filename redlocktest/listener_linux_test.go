@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// TestKilledNodeRefusesWhileItsSocketHasACopy copies the listening socket, as a child process does between
-// fork and exec.
+// A killed node must refuse connections even if its listening socket has been duplicated, as happens in a child process
+// between fork and exec.
 func TestKilledNodeRefusesWhileItsSocketHasACopy(t *testing.T) {
 	n := New(t, 1).Nodes()[0]
 	copied, err := n.listener.(*net.TCPListener).File()

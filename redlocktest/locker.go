@@ -31,7 +31,7 @@ func (f *Fleet) Locker(t testing.TB, opts ...redlock.Option) *redlock.Locker {
 	if err != nil {
 		t.Fatalf("redlocktest: %v", err)
 	}
-	// The error would name the locks on nodes that the test has broken.
+	// The error is ignored, because Close cannot release locks on nodes that the test has made unavailable.
 	t.Cleanup(func() { _ = locker.Close() })
 	if err := f.bootstrapOnce(locker); err != nil {
 		t.Fatalf("redlocktest: bootstrap failed (the first Locker of a fleet requires all nodes to be new and reachable): %v", err)
@@ -42,7 +42,7 @@ func (f *Fleet) Locker(t testing.TB, opts ...redlock.Option) *redlock.Locker {
 // bootstrapOnce calls Bootstrap for the first Locker of each namespace. A later call would fail on a broken node, or
 // would end the quarantine that a test has caused.
 func (f *Fleet) bootstrapOnce(locker *redlock.Locker) error {
-	settings := partsOf(locker).Group.Settings
+	settings := acquirerOf(locker).Group.Settings
 	if !settings.RestartGuard {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (f *Fleet) bootstrapOnce(locker *redlock.Locker) error {
 	return nil
 }
 
-// errLostInTest is the cause in the Reason of a lock that Lose has ended.
+// errLostInTest is the cause in the Reason of a lock that Lose has revoked.
 var errLostInTest = errors.New("revoked by redlocktest.Lose")
 
 // Lose forces locker to lose the named lock, so that a test can verify how the application handles lock loss. It does
@@ -78,10 +78,10 @@ func Lose(t testing.TB, locker *redlock.Locker, name string) {
 		t.Errorf("redlocktest: Lose: the Locker is nil")
 		return
 	}
-	if lost := partsOf(locker).Held.Revoke(name, errLostInTest); !lost {
+	if lost := acquirerOf(locker).Held.Revoke(name, errLostInTest); !lost {
 		t.Errorf("redlocktest: Lose: the Locker holds no lock on %q:"+
 			" call Lose after the lock is acquired and before it expires or is released, lost or detached", name)
 	}
 }
 
-func partsOf(locker *redlock.Locker) *acquire.Acquirer { return opaque.Pointer(locker).Acquirer() }
+func acquirerOf(locker *redlock.Locker) *acquire.Acquirer { return opaque.Pointer(locker).Acquirer() }

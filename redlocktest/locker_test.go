@@ -2,7 +2,6 @@ package redlocktest_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -10,34 +9,30 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-func wantError(t *testing.T, what string, got, want error) {
-	t.Helper()
-	if !errors.Is(got, want) {
-		t.Fatalf("%s: %v, want %v", what, got, want)
-	}
-}
-
-func TestNewLockerGrantsAtOnceAndEndsWithItsTest(t *testing.T) {
-	var k *redlock.Lock
+func TestNewLockerGrantsImmediatelyAndClosesWithItsTest(t *testing.T) {
+	var lock *redlock.Lock
 	use := func(t *testing.T) {
 		var err error
-		k, err = redlocktest.NewLocker(t).TryLock(t.Context(), "x")
-		wantError(t, "TryLock", err, nil)
-		if k.Token() == 0 {
+		lock, err = redlocktest.NewLocker(t).TryLock(t.Context(), "x")
+		require.NoError(t, err)
+		if lock.Token() == 0 {
 			t.Error("the lock has no token")
 		}
 	}
 	t.Run("in real time", use)
-	wantError(t, "the lock after its test", k.Err(), redlock.ErrClosed)
+	require.ErrorIs(t, lock.Err(), redlock.ErrClosed)
 	synctest.Test(t, use)
 }
 
-func TestLaterLockersOfAFleet(t *testing.T) {
+// A fleet is bootstrapped once per namespace, by its first Locker with a restart guard. Later Lockers can be created
+// while a node is down, and compete for the same locks.
+func TestFleetBootstrapsOncePerNamespace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fleet := redlocktest.New(t, 3, redlocktest.Piped())
 		fleet.Locker(t, redlock.WithoutRestartGuard())
@@ -47,15 +42,17 @@ func TestLaterLockersOfAFleet(t *testing.T) {
 		second := fleet.Locker(t)
 
 		_, err := first.TryLock(t.Context(), "x")
-		wantError(t, "the first", err, nil)
+		require.NoError(t, err)
 		_, err = second.TryLock(t.Context(), "x")
-		wantError(t, "the second", err, redlock.ErrHeld)
+		require.ErrorIs(t, err, redlock.ErrHeld)
 		_, err = inNamespace.TryLock(t.Context(), "y")
-		wantError(t, "in a namespace", err, nil)
+		require.NoError(t, err)
 	})
 }
 
-func TestLoseEndsTheWorkAndFreesTheName(t *testing.T) {
+// For every kind of lock, Lose cancels the work's context, emits LockLost and deletes the keys before it returns, even
+// on a slow node. Other locks are unaffected.
+func TestLoseCancelsWorkAndFreesTheLock(t *testing.T) {
 	type work = func(context.Context, *redlock.Lock) error
 	for kind, do := range map[string]func(*redlock.Locker, context.Context, work) error{
 		"writer": func(l *redlock.Locker, ctx context.Context, f work) error { return l.TryDo(ctx, "x", f) },
@@ -79,20 +76,20 @@ func TestLoseEndsTheWorkAndFreesTheName(t *testing.T) {
 				}))
 				fleet.Node(2).Delay(10 * time.Millisecond)
 				bystander, err := locker.TryLock(t.Context(), "z")
-				wantError(t, "TryLock", err, nil)
+				require.NoError(t, err)
 				err = do(locker, t.Context(), func(ctx context.Context, _ *redlock.Lock) error {
 					time.Sleep(time.Second)
 					redlocktest.Lose(t, locker, "x")
-					wantError(t, "the cause", context.Cause(ctx), redlock.ErrLost)
+					require.ErrorIs(t, context.Cause(ctx), redlock.ErrLost)
 					if keys := fleet.Keys("x*"); len(keys) > 0 || losses.Load() == 0 {
-						t.Errorf("keys %v, and %d events LockLost", keys, losses.Load())
+						t.Errorf("got keys %v and %d LockLost events, want no keys and at least one event", keys, losses.Load())
 					}
 					return ctx.Err()
 				})
-				wantError(t, "Do", err, redlock.ErrLost)
-				wantError(t, "another lock", bystander.Err(), nil)
+				require.ErrorIs(t, err, redlock.ErrLost)
+				require.NoError(t, bystander.Err())
 				err = do(fleet.Locker(t), t.Context(), func(context.Context, *redlock.Lock) error { return nil })
-				wantError(t, "another Locker", err, nil)
+				require.NoError(t, err)
 			})
 		})
 	}
@@ -107,11 +104,11 @@ type recordingTest struct {
 func (r *recordingTest) Errorf(format string, args ...any) { r.failure = fmt.Sprintf(format, args...) }
 
 func TestLoseFailsTheTestWithoutALock(t *testing.T) {
-	for says, locker := range map[string]*redlock.Locker{`no lock on "x"`: redlocktest.NewLocker(t), "is nil": nil} {
+	for wantMessage, locker := range map[string]*redlock.Locker{`no lock on "x"`: redlocktest.NewLocker(t), "is nil": nil} {
 		recorder := &recordingTest{TB: t}
 		redlocktest.Lose(recorder, locker, "x")
-		if !strings.Contains(recorder.failure, says) {
-			t.Errorf("the failure %q does not say %q", recorder.failure, says)
+		if !strings.Contains(recorder.failure, wantMessage) {
+			t.Errorf("the failure %q does not say %q", recorder.failure, wantMessage)
 		}
 	}
 }

@@ -10,7 +10,7 @@ package redlocktest
 // RejectLogins and AcceptLogins resume a paused node, and have no effect on a node that is down. They return an error
 // for a node created by [Before], and panic for a real process without the Proxied option.
 func (n *Node) RejectLogins() error {
-	return n.changeServer("RejectLogins", func(server ownServer) error {
+	return n.changeServer("RejectLogins", func(server managedServer) error {
 		if !n.Running() {
 			return nil
 		}
@@ -21,7 +21,7 @@ func (n *Node) RejectLogins() error {
 
 // AcceptLogins undoes RejectLogins and closes any client connections opened in the meantime.
 func (n *Node) AcceptLogins() error {
-	return n.changeServer("AcceptLogins", func(server ownServer) error {
+	return n.changeServer("AcceptLogins", func(server managedServer) error {
 		if !n.Running() {
 			return nil
 		}

@@ -32,7 +32,7 @@ type Node struct {
 	// lifecycleLock is held by every method that starts, stops or pauses the server, and guards the fields below.
 	// It is a channel with a buffer of one, because waiting for a sync.Mutex would stop the clock of a synctest bubble.
 	lifecycleLock chan struct{}
-	// listener accepts TCP connections for clientProxy. It is nil while the node is down, so that the port refuses them.
+	// listener accepts TCP connections for clientProxy. It is nil while the node is down, so that dials are refused.
 	listener net.Listener
 	// acceptGoroutines tracks the goroutines that accept connections from listener and dial the server for them.
 	acceptGoroutines sync.WaitGroup

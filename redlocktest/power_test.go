@@ -11,83 +11,84 @@ import (
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
-// awaitFsync returns when everything that was written before the call has been
-// fsynced. An fsync is due every second; the first round outlasts the one that
-// may be under way already.
-const awaitFsync = `
+// waitForFsyncSteps are steps that wait until all earlier writes have been fsynced. An fsync is due every second. The
+// first wait outlasts any fsync that is already in progress.
+const waitForFsyncSteps = `
 	sleep 1200ms
 	soon admin INFO persistence => …aof_pending_bio_fsync:0…
 	sleep 1200ms
 	soon admin INFO persistence => …aof_pending_bio_fsync:0…`
 
-// Acknowledged writes vanish, the last ones only, and never those that are safe.
+// A client writes continuously until the power fails. With Everysec, PowerLoss must sometimes discard the most recent
+// acknowledged writes, but never fsynced writes. With Always, it must keep every acknowledged write.
 func TestPowerLoss(t *testing.T) {
 	t.Parallel()
-	var all sync.WaitGroup // they mostly wait
+	var all sync.WaitGroup // The cases run concurrently because they mostly wait.
+	// A "bare" fleet is a real process without a proxy.
 	for name, c := range map[string]struct {
-		fleet       string
-		early, late string // steps; what was acknowledged between them is safe
-		lossy       int    // so many tries of eight must lose something
+		fleet            string
+		early, late      string // These steps run in order. Writes acknowledged during the early steps must survive.
+		minLossyAttempts int    // This many of about eight attempts must lose a write.
 	}{
-		"running": {"bare Everysec", "sleep 1300ms", awaitFsync + "\n sleep 300ms", 2},
+		"running": {"bare Everysec", "sleep 1300ms", waitForFsyncSteps + "\n sleep 300ms", 2},
 		"paused":  {"bare Everysec", "", "sleep 1700ms \n Pause \n sleep 100ms", 1},
 		"always":  {"bare Always", "sleep 300ms", "", 0},
-		// A rewritten AOF is another file; cutting it would take what is safe.
+		// A rewritten AOF is a new file, so truncating it to the old length would discard durable writes.
 		"rewritten": {"bare Everysec", "sleep 100ms", `admin BGREWRITEAOF
 			soon admin INFO persistence => …aof_rewrite_in_progress:0…aof_rewrite_scheduled:0…`, 0},
 	} {
 		if name == "running" && !slowtest.Enabled() {
 			continue // It takes longest, and "paused" loses writes too.
 		}
-		test := func(s *stage) {
-			for tries, lossy := 0, 0; tries == 0 || lossy < c.lossy; tries++ {
-				safe, acked, kept := losePower(s, c.early, c.late)
-				if kept < safe || name == "always" && kept < acked {
-					s.Fatalf("acknowledged %d, safe %d, kept %d", acked, safe, kept)
+		test := func(fx *fixture) {
+			for attempts, lossy := 0, 0; attempts == 0 || lossy < c.minLossyAttempts; attempts++ {
+				durable, acked, kept := writeUntilPowerLoss(fx, c.early, c.late)
+				if kept < durable || name == "always" && kept < acked {
+					fx.Fatalf("acknowledged %d, safe %d, kept %d", acked, durable, kept)
 				}
 				if kept < acked {
 					lossy++
-				} else if tries >= 7 {
-					s.Fatalf("only %d power losses lost an acknowledged write", lossy)
+				} else if attempts >= 7 {
+					fx.Fatalf("only %d power losses lost an acknowledged write", lossy)
 				}
 			}
 		}
-		all.Go(func() { t.Run(name, func(t *testing.T) { on(t, c.fleet, test) }) })
+		all.Go(func() { t.Run(name, func(t *testing.T) { forEachFleet(t, c.fleet, test) }) })
 	}
-	// What an earlier life wrote, and a quiet node, lose nothing.
-	on(t, "bare Everysec", func(s *stage) {
-		s.play("admin SET k v", awaitFsync, "PowerLoss", "PowerLoss", "Restart", "admin GET k => v")
-		s.play("admin SET k w", awaitFsync, "Pause", "PowerLoss", "Restart", "admin GET k => w")
+	// An idle node loses nothing, whether it is running or paused, and a second PowerLoss has no effect.
+	forEachFleet(t, "bare Everysec", func(fx *fixture) {
+		fx.requireSteps("admin SET k v", waitForFsyncSteps, "PowerLoss", "PowerLoss", "Restart", "admin GET k => v")
+		fx.requireSteps("admin SET k w", waitForFsyncSteps, "Pause", "PowerLoss", "Restart", "admin GET k => w")
 	})
 	all.Wait()
 }
 
-// losePower appends 1, 2, 3 … to a list until the power is lost, after the steps. It returns
-// how many were acknowledged after the early steps and in all, and how many are left.
-func losePower(s *stage, early, late string) (safe, acked, kept int64) {
-	s.play("RestartEmpty")
+// writeUntilPowerLoss appends 1, 2, 3 … to a list while it runs the steps, and then calls PowerLoss. It returns the
+// number of writes acknowledged after the early steps, acknowledged in total, and present after a restart.
+func writeUntilPowerLoss(fx *fixture, early, late string) (durable, acked, kept int64) {
+	fx.requireSteps("RestartEmpty")
 	var last atomic.Int64
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		for s.clients["hasty"].RPush(s.Context(), "list", last.Load()+1).Err() == nil {
+		for fx.clients["hasty"].RPush(fx.Context(), "list", last.Load()+1).Err() == nil {
 			last.Add(1)
 			time.Sleep(time.Millisecond)
 		}
 	})
-	s.play(early)
+	fx.requireSteps(early)
 	if early != "" {
-		eventually(s.T, "a first write", func() bool { return last.Load() > 0 })
-		safe = last.Load()
+		require.Eventually(fx.T, hangTimeout, "a write is acknowledged", func() bool { return last.Load() > 0 })
+		durable = last.Load()
 	}
-	s.play(late, "PowerLoss", "Running => false")
+	fx.requireSteps(late, "PowerLoss", "Running => false")
 	writer.Wait()
-	s.play("Restart")
-	left, err := s.node.Client().LRange(s.Context(), "list", 0, -1).Result()
-	require.NoError(s, err)
+	fx.requireSteps("Restart")
+	left, err := fx.node.Client().LRange(fx.Context(), "list", 0, -1).Result()
+	require.NoError(fx, err)
 	for i, v := range left {
 		if v != strconv.Itoa(i+1) {
-			s.Fatalf("entry %d is %s: not the oldest are left", i+1, v)
+			fx.Fatalf("entry %d is %s: the surviving writes are not a prefix of all writes", i+1, v)
 		}
 	}
-	return safe, last.Load(), int64(len(left))
+	return durable, last.Load(), int64(len(left))
 }

@@ -17,11 +17,11 @@ import (
 const (
 	// adminTimeout limits how long a process may take to change its role or password, or to copy its data.
 	adminTimeout = 15 * time.Second
-	// rotatedPassword is the password of a process while it rejects logins.
+	// rotatedPassword is the password of a process while RejectLogins is in effect.
 	rotatedPassword = "redlocktest-rotated"
 )
 
-// processServer is the redis-server process to which the address of a node leads. A failover replaces that process.
+// processServer is the redis-server process behind a node's address. A failover replaces that process.
 type processServer struct {
 	// current is the process that clients reach.
 	current atomic.Pointer[process.Server]
@@ -58,7 +58,7 @@ func (s *processServer) Replicate() error {
 	if err := s.follow(replica, master); err != nil {
 		return err
 	}
-	if err := s.awaitData(replica); err != nil {
+	if err := s.waitForSync(replica); err != nil {
 		return err
 	}
 	return s.send(replica, "REPLICAOF", "NO", "ONE")
@@ -92,8 +92,8 @@ func (s *processServer) follow(replica, master *process.Server) error {
 	)
 }
 
-// awaitData waits until a replica has loaded the data of its master.
-func (s *processServer) awaitData(replica *process.Server) error {
+// waitForSync waits until a replica has loaded the data of its master.
+func (s *processServer) waitForSync(replica *process.Server) error {
 	ctx, cancel := context.WithTimeout(context.Background(), adminTimeout)
 	defer cancel()
 	client := s.connect(replica)
@@ -131,7 +131,7 @@ func (s *processServer) AcceptLogins() error {
 	return err
 }
 
-// password returns the password that a process of the node demands at the moment, or "".
+// password returns the current password of one of the node's processes, or "".
 func (s *processServer) password(server *process.Server) string {
 	if s.rejectsLogins && server == s.current.Load() {
 		return rotatedPassword
@@ -144,7 +144,7 @@ func (s *processServer) connect(server *process.Server) *redis.Client {
 	return redis.NewClient(&redis.Options{Addr: server.Addr, Password: s.password(server), ReadTimeout: adminTimeout})
 }
 
-// send makes a process execute one command. The error leaves out the arguments, which may hold a password.
+// send makes a process execute one command. The error omits the arguments, which may hold a password.
 func (s *processServer) send(server *process.Server, command ...any) error {
 	client := s.connect(server)
 	defer client.Close()

@@ -35,7 +35,7 @@ type proxy struct {
 	cutToServer bool
 	// cutToClient is true while the data that the server sends are discarded.
 	cutToClient bool
-	// resumed is non-nil while the proxy imitates a paused server, and is closed when the pause ends.
+	// resumed is non-nil while the proxy simulates a paused server, and is closed when the pause ends.
 	resumed chan struct{}
 	// refusing is true while the server is down, so that no new connection is accepted.
 	refusing bool
@@ -61,7 +61,7 @@ func (p *proxy) setDelay(delay time.Duration) {
 	p.delay = max(delay, 0)
 }
 
-// pause imitates a stopped server: until resume, the server gets no commands, and its new replies are held back.
+// pause simulates a stopped server: until resume, the server gets no commands, and its new replies are held back.
 func (p *proxy) pause() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -175,7 +175,7 @@ type proxyConn struct {
 	bypassesTap atomic.Bool
 }
 
-// close closes the connections to both sides at once. Data in transit are lost.
+// close closes the connections to both sides immediately. Data in transit are lost.
 func (c *proxyConn) close() {
 	c.proxy.mu.Lock()
 	delete(c.proxy.conns, c)

@@ -19,7 +19,7 @@ func ServerVersion() string { return process.Version() }
 func HasFaketime() bool { return checkFaketime() == nil && HasServer() }
 
 // checkFaketime returns an error if Faketime cannot work. In a synctest bubble it only looks for the library, because
-// to wait for a server would hang the bubble.
+// waiting for a server would hang the bubble.
 func checkFaketime() error {
 	if inBubble() {
 		return process.CheckFaketimeInstalled()
@@ -48,8 +48,8 @@ func RequireFaketime(t testing.TB) {
 	}
 }
 
-// skipIfOnlyServersAreTested skips a test of embedded nodes if REDLOCK_TEST_ONLY is "servers". A run on another
-// version of the server asks for that, since such a test would only repeat what it has shown before.
+// skipIfOnlyServersAreTested skips a test of embedded nodes if REDLOCK_TEST_ONLY is "servers". Runs against other
+// server versions set that value, because embedded nodes do not depend on the installed server.
 func skipIfOnlyServersAreTested(t testing.TB, opts []Option) {
 	t.Helper()
 	if os.Getenv("REDLOCK_TEST_ONLY") == "servers" && !newConfig(0, opts).processes {

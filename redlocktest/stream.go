@@ -141,7 +141,7 @@ func (s *stream) writeLoop() {
 func (s *stream) transmit(c chunk) bool {
 	if s.swallowing {
 		// The end of the stream is swallowed too, except when the client gives up: the server would otherwise keep
-		// the connection for ever.
+		// the connection forever.
 		if c.eof && s.toServer {
 			s.conn.close()
 		}

@@ -47,14 +47,14 @@ func BootstrapThrowAwayNodes(ctx context.Context, locker *redlock.Locker) error 
 	}
 	defer runtime.KeepAlive(locker)
 	return retryStalledBootstrap(ctx, func(ctx context.Context) error {
-		if err := partsOf(locker).Fleet.EndAllQuarantines(ctx); err != nil {
+		if err := acquirerOf(locker).Fleet.EndAllQuarantines(ctx); err != nil {
 			return err
 		}
 		return locker.Ready(ctx)
 	})
 }
 
-// retryStalledBootstrap keeps a busy machine from failing a test. If a node is really broken, it gives up after three seconds.
+// retryStalledBootstrap retries for up to three seconds, so that a timeout on a busy machine does not fail a test.
 func retryStalledBootstrap(ctx context.Context, bootstrap func(context.Context) error) error {
 	err := bootstrap(ctx)
 	deadline := time.Now().Add(3 * time.Second)

@@ -1,12 +1,13 @@
-// Package cluster makes a Redis Cluster of redis-server processes, and does to it what an operator or a broken
-// network does.
+// Package cluster builds a Redis Cluster from redis-server processes, and performs failovers, slot migrations and
+// network partitions on it.
 //
-// A [Member] is one process. It announces the port of a relay as its bus port, so that every message of the cluster
-// bus passes through this program, which can lose it (bus.go). Replication uses the port of the clients, which often
-// has no proxy. So each member logs in to its master as an ACL user of its own, and a cut disables that user.
+// A [Member] is one process. It announces the port of a relay as its bus port, so that every cluster bus message passes
+// through the test process, which can drop it (bus.go). Replication uses the client port, which often has no proxy.
+// Each member therefore authenticates to its master as a dedicated ACL user, and a partition (a "cut") disables that
+// user.
 //
-// The [Admin] keeps no picture of the cluster. It asks the members each time (view.go), because they fail over by
-// themselves.
+// The [Admin] does not cache the topology. It queries the members each time (view.go), because they can fail over
+// automatically.
 package cluster
 
 import (
@@ -24,7 +25,7 @@ const (
 	slotCount = 16384
 	// maxMembers is the size of the largest cluster. The relays hold four sockets for each pair of members.
 	maxMembers = 100
-	// pollInterval is the pause between two looks at a cluster that has yet to reach some state.
+	// pollInterval is the time between checks while waiting for the cluster to reach a state.
 	pollInterval = 25 * time.Millisecond
 )
 
@@ -70,28 +71,28 @@ func (l Layout) firstSlot(master int) int {
 	return int(math.Round(float64(master) * slotCount / float64(l.Masters)))
 }
 
-// Admin is the operator of one cluster. Call NewMember, Member.Start and Add for each server in turn, and then Form.
-// After that, all methods may be called from several goroutines.
+// Admin manages one cluster. Call NewMember, Member.Start and Add for each server in turn, and then Form. After that,
+// all methods are safe for concurrent use.
 type Admin struct {
 	layout  Layout
 	members []*Member
-	// cutIDs is the set of the IDs of the members that are cut off from the others.
+	// cutIDs is the set of IDs of the partitioned members.
 	cutIDs sync.Map
 }
 
-// NewAdmin returns the operator of a cluster that has no members yet.
+// NewAdmin returns an Admin for a cluster that has no members yet.
 func NewAdmin(layout Layout) *Admin { return &Admin{layout: layout} }
 
-// Add takes in a member that has started, and gives it its slots if it is to be a master.
+// Add registers a started member, and assigns its hash slots if the layout makes it a master.
 func (a *Admin) Add(m *Member) error {
-	id, err := m.text("CLUSTER", "MYID")
+	id, err := m.doText("CLUSTER", "MYID")
 	if err != nil {
 		return err
 	}
 	m.id.Store(&id)
 	a.members = append(a.members, m)
-	// With equal epochs, the masters would spend their first seconds on resolving the collisions. Those who will be
-	// replicas get the lower ones, because Valkey 9 may ignore for good that a server follows a master with a lower epoch.
+	// With equal epochs, the masters would spend their first seconds resolving collisions. Future replicas get the
+	// lower epochs, because Valkey 9 may permanently ignore that a server replicates a master with a lower epoch.
 	if err := m.do("CLUSTER", "SET-CONFIG-EPOCH", a.layout.Size()-m.Index); err != nil {
 		return err
 	}
@@ -104,7 +105,7 @@ func (a *Admin) Add(m *Member) error {
 // Form introduces the members to each other, gives the replicas their masters, and waits until the cluster is healthy.
 func (a *Admin) Form() error {
 	for _, m := range a.members {
-		if err := errors.Join(m.applyCuts(), m.greet(a.members)); err != nil {
+		if err := errors.Join(m.applyCuts(), m.meet(a.members)); err != nil {
 			return err
 		}
 	}
@@ -112,30 +113,30 @@ func (a *Admin) Form() error {
 	for _, replica := range replicas {
 		master := a.members[replica.Index%a.layout.Masters]
 		// The command fails until the replica has finished its handshake with the master.
-		err := a.await(func() error { return replica.do("CLUSTER", "REPLICATE", master.ID()) })
+		err := a.waitFor(func() error { return replica.do("CLUSTER", "REPLICATE", master.ID()) })
 		if err != nil {
 			return err
 		}
 	}
-	if err := a.await(a.checkAcquainted); err != nil {
+	if err := a.waitFor(a.checkMembersKnown); err != nil {
 		return err
 	}
 	for _, m := range a.members {
-		if err := m.greet(a.members); err != nil {
+		if err := m.meet(a.members); err != nil {
 			return err
 		}
 	}
 	return a.AwaitHealthy()
 }
 
-// withinReach returns the members that answer and are not cut off.
-func (a *Admin) withinReach() []*Member {
-	return slices.DeleteFunc(slices.Clone(a.members), func(m *Member) bool { return !m.answers() || m.isCut() })
+// reachableMembers returns the members that are not down, paused or partitioned.
+func (a *Admin) reachableMembers() []*Member {
+	return slices.DeleteFunc(slices.Clone(a.members), func(m *Member) bool { return !m.isResponsive() || m.isCut() })
 }
 
-// await calls check until it returns nil. The time limit is only there to end a hang, and await then returns the last
-// error of check. It gives up at once if the cluster is closed meanwhile.
-func (a *Admin) await(check func() error) error {
+// waitFor calls check until it returns nil. The timeout only prevents a hang, and its error wraps the last error of
+// check. waitFor fails immediately if the cluster is closed.
+func (a *Admin) waitFor(check func() error) error {
 	limit := time.Minute + 4*a.layout.NodeTimeout
 	deadline := time.Now().Add(limit)
 	for {

@@ -18,22 +18,22 @@ const (
 	senderEnd   = 80
 )
 
-// busRelay passes on the bus connections that other members open to one member.
+// busRelay forwards the bus connections that other members open to one member.
 type busRelay struct {
 	// addr is where the relay listens, and serverAddr where the member does.
 	addr, serverAddr string
-	// isLost reports whether messages between the member and another one are lost at the moment.
-	isLost func(otherID string) bool
+	// isPartitioned reports whether messages between the member and another member are currently dropped.
+	isPartitioned func(otherID string) bool
 
-	// untilClose ends when the relay is closed, which closes its connections and frees its ports.
+	// untilClose is cancelled when the relay is closed, which closes its connections and frees its ports.
 	untilClose context.Context
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup
 }
 
 // startBusRelay reserves both ports, and listens on that of the relay.
-func startBusRelay(isLost func(otherID string) bool) (*busRelay, error) {
-	r := &busRelay{isLost: isLost}
+func startBusRelay(isPartitioned func(otherID string) bool) (*busRelay, error) {
+	r := &busRelay{isPartitioned: isPartitioned}
 	r.untilClose, r.cancel = context.WithCancel(context.Background())
 	if err := r.listen(); err != nil {
 		r.close()
@@ -120,10 +120,10 @@ func (r *busRelay) serve(peer net.Conn) {
 	r.forward(ctx, fromPeer, server, peerID)
 }
 
-// forward copies data until reading or writing fails. If a cut loses data, forward returns when that cut ends.
+// forward copies data until reading or writing fails. If a partition drops data, forward returns when it heals.
 //
-// The connection must not go on after the gap. A server sends no second ping on a connection while the first is
-// unanswered, since TCP loses nothing. So it would take the other server for failed for ever.
+// The connection must not continue after the gap. A server relies on TCP, and sends no second ping on a connection
+// while the first is unanswered. It would therefore consider the other server failed forever.
 func (r *busRelay) forward(ctx context.Context, source io.Reader, destination io.Writer, peerID string) {
 	buffer := make([]byte, 8<<10)
 	for {
@@ -131,7 +131,7 @@ func (r *busRelay) forward(ctx context.Context, source io.Reader, destination io
 		if err != nil {
 			return
 		}
-		if r.isLost(peerID) {
+		if r.isPartitioned(peerID) {
 			r.discardUntilMended(ctx, source, peerID)
 			return
 		}
@@ -141,7 +141,7 @@ func (r *busRelay) forward(ctx context.Context, source io.Reader, destination io
 	}
 }
 
-// discardUntilMended discards the data of source until the cut, the source or ctx ends.
+// discardUntilMended discards data until the partition heals, source is closed or ctx is cancelled.
 func (r *busRelay) discardUntilMended(ctx context.Context, source io.Reader, peerID string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -149,7 +149,7 @@ func (r *busRelay) discardUntilMended(ctx context.Context, source io.Reader, pee
 		defer cancel()
 		_, _ = io.Copy(io.Discard, source)
 	})
-	for ctx.Err() == nil && r.isLost(peerID) {
+	for ctx.Err() == nil && r.isPartitioned(peerID) {
 		time.Sleep(pollInterval)
 	}
 }

@@ -21,15 +21,15 @@ func (m *Member) SetReplicationCut(cut bool) error {
 	return m.admin.applyCuts()
 }
 
-// applyCuts tells all members of the present cuts.
+// applyCuts updates the replication users on all responsive members to match the current partitions.
 func (a *Admin) applyCuts() error {
 	var errs []error
 	for _, member := range a.members {
-		if !member.answers() {
-			continue // Start and Resume catch up.
+		if !member.isResponsive() {
+			continue // Start and Resume apply the partitions later.
 		}
 		err := member.applyCuts()
-		if member.answers() {
+		if member.isResponsive() {
 			errs = append(errs, err)
 		}
 	}
@@ -43,10 +43,10 @@ func (a *Admin) isCut(id string) bool {
 	return cut
 }
 
-// replicationUser returns the ACL user as which the member logs in to its master.
+// replicationUser returns the ACL user with which the member authenticates to its master.
 func (m *Member) replicationUser() string { return fmt.Sprint("redlocktest-replica-", m.Index) }
 
-// applyCuts lets exactly those members replicate from m that no cut separates from m.
+// applyCuts allows a member to replicate from m only if neither is partitioned and its replication is not cut.
 func (m *Member) applyCuts() error {
 	m.cutsMu.Lock()
 	defer m.cutsMu.Unlock()

@@ -11,7 +11,7 @@ import (
 const failoverRetryInterval = 5500 * time.Millisecond
 
 // Failover makes the member, which must be a replica, the master of its shard. With force, its master is not asked.
-// Failover returns when all members within reach know the new master.
+// Failover returns when all reachable members know the new master.
 func (m *Member) Failover(force bool) error {
 	command := []any{"CLUSTER", "FAILOVER"}
 	if force {
@@ -24,7 +24,7 @@ func (m *Member) Failover(force bool) error {
 		return err
 	}
 	lastRequest := time.Now()
-	return m.admin.await(func() error {
+	return m.admin.waitFor(func() error {
 		err := m.admin.checkViews(m.checkHasSlots)
 		if err != nil && time.Since(lastRequest) > failoverRetryInterval {
 			lastRequest = time.Now()

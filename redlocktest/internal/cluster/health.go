@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// AwaitHealthy waits until the members within reach form a working cluster and agree on it, and until its replicas
+// AwaitHealthy waits until the reachable members form a working cluster and agree on it, and until its replicas
 // have the writes from before the call.
 func (a *Admin) AwaitHealthy() error {
 	goals := offsetGoals{}
-	return a.await(func() error {
+	return a.waitFor(func() error {
 		if err := a.checkHealthy(); err != nil {
 			clear(goals) // A failover may lose the writes that a goal stands for.
 			return err
@@ -21,13 +21,13 @@ func (a *Admin) AwaitHealthy() error {
 	})
 }
 
-// offsetGoals holds, by master, the replication offset that its replicas have to reach. Each is read only once,
-// because the replicas of a master that is written to all the time may never be level with it.
+// offsetGoals maps each master to the replication offset that its replicas must reach. Each offset is read only once,
+// because replicas may never fully catch up with a master under continuous writes.
 type offsetGoals map[*Member]int64
 
 // checkCaughtUp returns an error if a replica is behind the goal of its master. It adds the goals that are missing.
 func (a *Admin) checkCaughtUp(goals offsetGoals) error {
-	for _, m := range a.withinReach() {
+	for _, m := range a.reachableMembers() {
 		v, err := m.view()
 		if err != nil {
 			return err
@@ -56,7 +56,7 @@ func (a *Admin) checkCaughtUp(goals offsetGoals) error {
 
 // replicationOffset returns how much of the replication stream a master has written, or a replica has applied.
 func (m *Member) replicationOffset() (int64, error) {
-	info, err := m.text("INFO", "replication")
+	info, err := m.doText("INFO", "replication")
 	if err != nil {
 		return 0, err
 	}
@@ -67,7 +67,7 @@ func (m *Member) replicationOffset() (int64, error) {
 
 // checkHealthy returns the first reason why the cluster is not healthy, or nil.
 func (a *Admin) checkHealthy() error {
-	members := a.withinReach()
+	members := a.reachableMembers()
 	if len(members) == 0 {
 		return errors.New("redlocktest: all servers are down, paused or partitioned")
 	}
@@ -76,7 +76,7 @@ func (a *Admin) checkHealthy() error {
 			return err
 		}
 	}
-	if err := a.checkAcquainted(); err != nil {
+	if err := a.checkMembersKnown(); err != nil {
 		return err
 	}
 	reference, err := members[0].view()
@@ -94,8 +94,8 @@ func (a *Admin) checkHealthy() error {
 	return nil
 }
 
-// checkAcquainted returns an error unless each member within reach knows all members, and has no handshake open.
-func (a *Admin) checkAcquainted() error {
+// checkMembersKnown returns an error unless each reachable member knows all members and has no pending handshake.
+func (a *Admin) checkMembersKnown() error {
 	return a.checkViews(func(v view) error {
 		for _, m := range a.members {
 			if _, known := v[m.ID()]; !known {
@@ -109,8 +109,8 @@ func (a *Admin) checkAcquainted() error {
 	})
 }
 
-// checkAgreement returns an error if v suspects one of the members, or gives it another role or other hash slots than the
-// reference does.
+// checkAgreement returns an error if v flags a member as failing, or disagrees with the reference about its role or
+// hash slots.
 func checkAgreement(v, reference view, members []*Member) error {
 	for _, m := range members {
 		entry := v[m.ID()]
@@ -125,9 +125,9 @@ func checkAgreement(v, reference view, members []*Member) error {
 	return nil
 }
 
-// checkRole returns an error if m has slots but is out of reach, or is a replica within reach that is not in sync.
-func (a *Admin) checkRole(m *Member, entry viewEntry, withinReach []*Member) error {
-	if !slices.Contains(withinReach, m) {
+// checkRole returns an error if m has hash slots but is unreachable, or is a reachable replica that is not in sync.
+func (a *Admin) checkRole(m *Member, entry viewEntry, reachable []*Member) error {
+	if !slices.Contains(reachable, m) {
 		if len(entry.slots) > 0 {
 			return fmt.Errorf("redlocktest: %s is down, paused or partitioned, and no replica has taken over its hash slots", m.announcedAddr)
 		}
@@ -147,7 +147,7 @@ func (a *Admin) checkRole(m *Member, entry viewEntry, withinReach []*Member) err
 
 // checkReplyHas returns an error unless the member's reply to a command contains the wanted text.
 func (m *Member) checkReplyHas(wanted string, command ...any) error {
-	reply, err := m.text(command...)
+	reply, err := m.doText(command...)
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ type Member struct {
 	// id is the result of CLUSTER MYID, and nil until Admin.Add.
 	id atomic.Pointer[string]
 	// client sends the commands of the Admin. Each Start replaces it, because a go-redis client that has failed to
-	// dial goes on failing for up to a second.
+	// dial keeps failing for up to a second.
 	client atomic.Pointer[redis.Client]
 	paused atomic.Bool
 	closed atomic.Bool
@@ -56,7 +56,7 @@ func (a *Admin) NewMember(index int, server *process.Server, announcedAddr strin
 		"--cluster-require-full-coverage", "no",
 		"--cluster-replica-validity-factor", "0",
 		"--repl-diskless-sync-delay", "0", // By default a master waits 5 s for more replicas.
-		"--repl-ping-replica-period", "1", // CLUSTER SLOTS leaves out a replica that has received nothing yet.
+		"--repl-ping-replica-period", "1", // CLUSTER SLOTS omits a replica that has received nothing yet.
 	}
 	fixed := []string{
 		"--cluster-enabled", "yes",
@@ -125,7 +125,7 @@ func (m *Member) Pause() {
 	m.process.Pause()
 }
 
-// Resume lets a paused process continue, and tells it of the cuts that have begun or ended meanwhile.
+// Resume resumes a paused process, and applies the partitions that started or healed during the pause.
 func (m *Member) Resume() {
 	m.process.Resume()
 	if wasPaused := m.paused.Swap(false); wasPaused {
@@ -146,12 +146,12 @@ func (m *Member) Close() error {
 	return m.client.Load().Close()
 }
 
-// answers reports whether a command to the member can be expected to return.
-func (m *Member) answers() bool { return m.Running() && !m.paused.Load() }
+// isResponsive reports whether a command to the member can be expected to return.
+func (m *Member) isResponsive() bool { return m.Running() && !m.paused.Load() }
 
-// greet sends CLUSTER MEET for each of the others. To a member that knows m already, that tells m's role and slots at
-// once, whereas the next regular ping may be half a node timeout away.
-func (m *Member) greet(others []*Member) error {
+// meet sends CLUSTER MEET for each of the other members. A member that already knows m learns its role and hash slots
+// immediately, whereas the next regular ping may take half a node timeout.
+func (m *Member) meet(others []*Member) error {
 	var errs []error
 	for _, other := range others {
 		if other != m {
@@ -167,8 +167,8 @@ func (m *Member) do(command ...any) error {
 	return err
 }
 
-// text makes the member execute a command whose reply is a string.
-func (m *Member) text(command ...any) (string, error) {
+// doText makes the member execute a command whose reply is a string.
+func (m *Member) doText(command ...any) (string, error) {
 	reply, err := m.send(command...)
 	if err != nil {
 		return "", err
@@ -176,10 +176,10 @@ func (m *Member) text(command ...any) (string, error) {
 	return reply.Text()
 }
 
-// send makes the member execute a command of two or more words. The error leaves out all later words, which may hold
+// send makes the member execute a command of two or more words. The error omits all later words, which may hold
 // a password.
 func (m *Member) send(command ...any) (*redis.Cmd, error) {
-	if !m.answers() {
+	if !m.isResponsive() {
 		return nil, fmt.Errorf("redlocktest: %s %s: %s is down or paused", command[0], command[1], m.announcedAddr)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)

@@ -45,7 +45,7 @@ func (m *Move) Keys() ([]string, error) {
 // MoveKeys moves each key with a MIGRATE of its own, which bypasses any proxy of the target.
 func (m *Move) MoveKeys(keys []string) error {
 	target := m.target.process
-	// REPLACE overwrites what an earlier move has left on the target when it was called off.
+	// REPLACE overwrites any keys that an aborted migration has left on the target.
 	prefix := []any{"MIGRATE", loopbackIP, portOf(target.Addr), "", 0, commandTimeout.Milliseconds() / 2, "REPLACE"}
 	if target.Password != "" {
 		prefix = append(prefix, "AUTH", target.Password)
@@ -69,7 +69,7 @@ func (m *Move) MoveSome(n int) ([]string, error) {
 	return keys[:count], m.MoveKeys(keys[:count])
 }
 
-// Finish moves the remaining keys, assigns the slot to the target, and waits until all members within reach know that.
+// Finish moves the remaining keys, assigns the slot to the target, and waits until all reachable members know that.
 func (m *Move) Finish() error {
 	// A script may create keys on the source as long as it finds its declared keys there.
 	for {
@@ -86,14 +86,14 @@ func (m *Move) Finish() error {
 		return err
 	}
 	sourceErr := m.source.do("CLUSTER", "SETSLOT", m.slot, "NODE", m.target.ID())
-	// The command fails on a source that has heard of the loss of its last slot, and has become a replica.
-	if err := m.source.admin.await(m.checkFinished); err != nil {
+	// The command fails if the source has already learned that it lost its last slot, and has become a replica.
+	if err := m.source.admin.waitFor(m.checkFinished); err != nil {
 		return errors.Join(sourceErr, err)
 	}
 	return nil
 }
 
-// checkFinished returns an error unless all members within reach know the slot's new master.
+// checkFinished returns an error unless all reachable members know the slot's new master.
 func (m *Move) checkFinished() error {
 	return m.source.admin.checkViews(func(v view) error {
 		if v.masterOf(m.slot) != m.target.ID() {
@@ -103,7 +103,7 @@ func (m *Move) checkFinished() error {
 	})
 }
 
-// CallOff removes the marks of the move from both masters, and leaves all keys where they are.
+// CallOff clears the migration state on both masters, and leaves all keys where they are.
 func (m *Move) CallOff() error {
 	return errors.Join(
 		m.source.do("CLUSTER", "SETSLOT", m.slot, "STABLE"),

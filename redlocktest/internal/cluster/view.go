@@ -15,13 +15,13 @@ type viewEntry struct {
 	flags []string
 	// masterID is the ID of a replica's master, and "-" for a master.
 	masterID string
-	// slots holds slots and ranges of slots, such as "7" and "9-12", but not the marks of a move.
+	// slots holds slots and ranges of slots, such as "7" and "9-12", without migration markers.
 	slots []string
 }
 
-// view asks the member what it believes.
+// view returns the member's view of the cluster.
 func (m *Member) view() (view, error) {
-	text, err := m.text("CLUSTER", "NODES")
+	text, err := m.doText("CLUSTER", "NODES")
 	if err != nil {
 		return nil, err
 	}
@@ -73,8 +73,8 @@ func (a *Admin) views() []view {
 	return views
 }
 
-// mostNamed returns the member whose ID most views give as their answer, or nil if that is the ID of no member.
-func (a *Admin) mostNamed(views []view, answer func(view) string) *Member {
+// mostReported returns the member whose ID answer returns for the most views, or nil if no member has that ID.
+func (a *Admin) mostReported(views []view, answer func(view) string) *Member {
 	counts := map[string]int{}
 	var winner string
 	for _, v := range views {
@@ -98,7 +98,7 @@ func (a *Admin) memberByID(id string) *Member {
 
 // MasterOf returns the master of a slot in the view of most members that answer, or nil.
 func (a *Admin) MasterOf(slot int) *Member {
-	return a.mostNamed(a.views(), func(v view) string { return v.masterOf(slot) })
+	return a.mostReported(a.views(), func(v view) string { return v.masterOf(slot) })
 }
 
 // ReplicasOf returns the replicas of a master in the view of most members that answer.
@@ -106,16 +106,16 @@ func (a *Admin) ReplicasOf(master *Member) []*Member {
 	views := a.views()
 	var replicas []*Member
 	for _, m := range a.members {
-		if a.mostNamed(views, func(v view) string { return v[m.ID()].masterID }) == master {
+		if a.mostReported(views, func(v view) string { return v[m.ID()].masterID }) == master {
 			replicas = append(replicas, m)
 		}
 	}
 	return replicas
 }
 
-// checkViews returns an error unless the view of each member within reach passes the check.
+// checkViews returns an error unless the view of each reachable member passes the check.
 func (a *Admin) checkViews(check func(view) error) error {
-	for _, m := range a.withinReach() {
+	for _, m := range a.reachableMembers() {
 		v, err := m.view()
 		if err != nil {
 			return err

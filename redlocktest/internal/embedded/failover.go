@@ -38,7 +38,7 @@ func (s *Server) Promote() error {
 	return s.start(true)
 }
 
-// role says whether one start of a server is a master or a replica.
+// role records whether a server is a master or a replica. Each start creates a new role.
 type role struct {
 	// dispatcher is the part of miniredis that knows which commands only read.
 	dispatcher *server.Server
@@ -46,7 +46,7 @@ type role struct {
 }
 
 // commandsWithoutWrites lists the commands that a replica accepts although miniredis does not mark them as read-only.
-// The commands that a script calls are judged one by one.
+// The commands that a script calls are checked individually.
 var commandsWithoutWrites = []string{
 	"AUTH", "CLIENT", "CONFIG", "DISCARD", "ECHO", "EVAL", "EVALSHA", "EXEC", "HELLO", "INFO", "MULTI", "PING",
 	"PSUBSCRIBE", "PUBLISH", "PUNSUBSCRIBE", "QUIT", "SCRIPT", "SELECT", "SUBSCRIBE", "SYNC", "TIME", "UNSUBSCRIBE",

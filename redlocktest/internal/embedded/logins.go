@@ -8,7 +8,7 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 )
 
-// RejectLogins makes DialAsClient lead to a server that accepts no login, until AcceptLogins or Kill.
+// RejectLogins makes authentication fail on new connections from DialAsClient, until AcceptLogins or Kill.
 func (s *Server) RejectLogins() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -43,7 +43,7 @@ func (s *Server) DialAsClient() (net.Conn, error) {
 	return clientEnd, nil
 }
 
-// rejectCommand answers as a Redis does whose password the client does not have.
+// rejectCommand replies as Redis does to a client with a wrong or missing password.
 func rejectCommand(client *server.Peer, cmd string, args ...string) bool {
 	isAuth := func(word string) bool { return strings.EqualFold(word, "AUTH") }
 	if cmd == "AUTH" || cmd == "HELLO" && slices.ContainsFunc(args, isAuth) {

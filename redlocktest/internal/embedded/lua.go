@@ -53,7 +53,7 @@ func redisSHA1Hex(state *lua.LState) int {
 	return 1
 }
 
-// redisSetRepl implements redis.set_repl. It has nothing to do, because an embedded server sends no commands to replicas.
+// redisSetRepl implements redis.set_repl as a no-op, because an embedded server sends no commands to replicas.
 func redisSetRepl(state *lua.LState) int {
 	requireOneArgument(state)
 	return 0

@@ -7,12 +7,13 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// A script that is left to miniredis gives the same results, but makes every test on embedded nodes several times slower.
+// The library's scripts must run in the reused Lua state. Falling back to miniredis gives the same results, but makes
+// every test on embedded nodes several times slower.
 func TestScriptsOfTheLibraryAreNotLeftToMiniredis(t *testing.T) {
 	for _, op := range []protocol.Op{protocol.OpAcquire, protocol.OpExtend, protocol.OpRelease, protocol.OpPass, protocol.OpPoll, protocol.OpWatch} {
 		source, _ := wire.ScriptOf(op)
 		if source == "" || compile(source) == nil {
-			t.Errorf("%v: its script has a name that newLuaState lacks: one of %v", op, unsupportedNames)
+			t.Errorf("%v: the script is missing, does not compile, or uses one of %v", op, unsupportedNames)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// Package embedded runs a stand-in for a Redis server inside this program.
+// Package embedded runs an in-process substitute for a Redis server.
 //
 // A [Server] is a miniredis that listens on no port: [Server.Dial] returns an in-memory connection. Killing the
 // server closes the miniredis but keeps its data, which the next start may use or discard.
@@ -32,7 +32,7 @@ type Server struct {
 	// persistent is true if the data survive a restart.
 	persistent bool
 
-	// mu serializes changes of running, store and loginRejecter with Dial. No code waits for time or I/O while holding mu.
+	// mu serializes changes of running, store and loginRejecter with Dial. It is never held across a sleep or I/O.
 	mu      sync.Mutex
 	running atomic.Bool
 	// store is the miniredis of the latest start. Kill leaves store in place, so that a restart can keep the data.

@@ -72,7 +72,7 @@ func (c *clientEnd) Read(b []byte) (int, error) {
 }
 
 // Write succeeds once after an orderly close of the server end, because a socket learns that its peer is gone only
-// from the answer to the next packet. After a reset the socket knows already, so Write fails at once.
+// from the answer to the next packet. After a reset the socket knows already, so Write fails immediately.
 func (c *clientEnd) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
 	if err != io.ErrClosedPipe {

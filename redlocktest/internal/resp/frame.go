@@ -17,7 +17,7 @@ import (
 
 const (
 	// maxLineLength limits the length of a line, so that a stream that is not RESP is detected instead of being
-	// buffered for ever.
+	// buffered forever.
 	maxLineLength = 1 << 20
 	// maxDeclaredSize is the largest string length or element count that a frame may declare.
 	maxDeclaredSize = 1 << 30
@@ -154,7 +154,7 @@ func FirstWord(frame []byte) string {
 	return ""
 }
 
-// Words returns the name and the arguments of a command. An inline command is split at white space, without
+// Words returns the name and the arguments of a command. An inline command is split at whitespace, without
 // regard to quotes.
 func Words(frame []byte) []string {
 	if frame[0] != '*' {

@@ -12,36 +12,36 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This avoids a race detector crash in synctest bubbles.
 	"github.com/quorumlock/redlock/internal/test/scenario"
 )
 
-// hang bounds every wait. The limit catches a broken implementation, and says nothing about speed.
-const hang = 20 * time.Second
+// hangTimeout bounds every wait. It detects a hang and is not a performance requirement.
+const hangTimeout = 20 * time.Second
 
-// kind is one of the four kinds of fleet on which every promise is tested.
-type kind struct {
+// fleetKind is one of the four kinds of fleet on which the tests run.
+type fleetKind struct {
 	opts []Option
 	// tags holds the name of the kind, followed by the groups that the kind belongs to.
 	tags []string
 }
 
-var kinds = []kind{
+var fleetKinds = []fleetKind{
 	{tags: []string{"tcp", "all", "embedded", "network"}},
 	{tags: []string{"piped", "all", "embedded", "network"}, opts: []Option{Piped()}},
 	{tags: []string{"bare", "all", "processes"}, opts: []Option{Processes()}},
 	{tags: []string{"proxied", "all", "processes", "network"}, opts: []Option{Processes(), Proxied()}},
 }
 
-func (k kind) is(tag string) bool { return slices.Contains(k.tags, tag) }
+func (k fleetKind) hasTag(tag string) bool { return slices.Contains(k.tags, tag) }
 
 // run runs f as a subtest, in a bubble if the kind is piped.
-func (k kind) run(t *testing.T, f func(t *testing.T)) {
+func (k fleetKind) run(t *testing.T, f func(t *testing.T)) {
 	t.Run(k.tags[0], func(t *testing.T) {
-		if k.is("processes") {
+		if k.hasTag("processes") {
 			RequireServer(t)
 		}
-		if k.is("piped") {
+		if k.hasTag("piped") {
 			synctest.Test(t, f)
 			return
 		}
@@ -49,15 +49,15 @@ func (k kind) run(t *testing.T, f func(t *testing.T)) {
 	})
 }
 
-// options holds the fleet options that a scene may ask for, by name.
-var options = map[string]Option{
+// optionsByName holds the fleet options that a scenario may ask for, by name.
+var optionsByName = map[string]Option{
 	"Everysec": Persist(Everysec), "Always": Persist(Always), "Tapped": Tapped(), "Faketime": Faketime(),
 	"password": Args("--requirepass", "secret"),
 }
 
-// fleetSpec says on which fleets a scene or a test runs.
+// fleetSpec says on which fleets a scenario or a test runs.
 type fleetSpec struct {
-	kinds []kind
+	kinds []fleetKind
 	size  int
 	opts  []Option
 	// needsFaketime is true if the test must be skipped without libfaketime.
@@ -67,9 +67,9 @@ type fleetSpec struct {
 // readFleetSpec reads words such as "network Tapped 3": a kind or group, options, and the number of nodes.
 func readFleetSpec(step *scenario.Step) fleetSpec {
 	spec := fleetSpec{kinds: kindsTagged(step, step.Word()), size: 1}
-	for options[step.Peek()] != nil {
+	for optionsByName[step.Peek()] != nil {
 		name := step.Word()
-		spec.opts = append(spec.opts, options[name])
+		spec.opts = append(spec.opts, optionsByName[name])
 		spec.needsFaketime = spec.needsFaketime || name == "Faketime"
 	}
 	if step.More() {
@@ -80,71 +80,70 @@ func readFleetSpec(step *scenario.Step) fleetSpec {
 }
 
 // run runs f on a new fleet of each kind. The kinds run concurrently, because they mostly wait.
-func (spec fleetSpec) run(t *testing.T, f func(s *stage)) {
+func (spec fleetSpec) run(t *testing.T, f func(fx *fixture)) {
 	if spec.needsFaketime {
 		RequireFaketime(t)
 	}
 	var all sync.WaitGroup
 	for _, k := range spec.kinds {
 		all.Go(func() {
-			k.run(t, func(t *testing.T) { f(newStage(t, k, New(t, spec.size, slices.Concat(k.opts, spec.opts)...))) })
+			k.run(t, func(t *testing.T) { f(newFixture(t, k, New(t, spec.size, slices.Concat(k.opts, spec.opts)...))) })
 		})
 	}
 	all.Wait()
 }
 
-// on runs f on each kind of fleet that a text such as "network Tapped 3" names, as a scene's "on" line does.
-func on(t *testing.T, fleets string, f func(s *stage)) {
+// forEachFleet runs f on each kind of fleet selected by a text such as "network Tapped 3", like a scenario's "on" line.
+func forEachFleet(t *testing.T, fleets string, f func(fx *fixture)) {
 	readFleetSpec(scenario.NewStep(t, "on", fleets)).run(t, f)
 }
 
 // kindsTagged returns the kinds that have a tag. An unknown tag fails the step, which would otherwise never run.
-func kindsTagged(step *scenario.Step, tag string) []kind {
-	found := slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool { return !k.is(tag) })
+func kindsTagged(step *scenario.Step, tag string) []fleetKind {
+	found := slices.DeleteFunc(slices.Clone(fleetKinds), func(k fleetKind) bool { return !k.hasTag(tag) })
 	if len(found) == 0 {
 		step.Fatalf("no kind of fleet is %q", tag)
 	}
 	return found
 }
 
-// TestScenes plays each scene in testdata on the kinds of fleet that the scene names. The README there lists
-// the verbs.
-func TestScenes(t *testing.T) {
+// TestScenarios runs each scenario in testdata on the kinds of fleet that it selects. The README there lists the verbs.
+func TestScenarios(t *testing.T) {
 	t.Parallel()
 	scenario.Run(t, "testdata/*.txt", scenario.Options{Parallel: true}, func(t *testing.T, script *scenario.Script) {
 		var specs []fleetSpec
 		script.Settings(t, func(step *scenario.Step) { specs = append(specs, readFleetSpec(step)) })
 		if len(specs) != 1 {
-			t.Fatalf(`the scene %q needs exactly one "on" line`, script.Title)
+			t.Fatalf(`the scenario %q needs exactly one "on" line`, script.Title)
 		}
-		specs[0].run(t, func(s *stage) {
-			p := &scenePlayer{stage: s}
-			script.Play(s.T, p.act, p.want)
-			p.requireLastActionSucceeded()
+		specs[0].run(t, func(fx *fixture) {
+			r := &scenarioRunner{fixture: fx}
+			script.Play(fx.T, r.runAction, r.requireExpectation)
+			r.requireLastActionSucceeded()
 		})
 	})
 }
 
-// scenePlayer plays the lines of one scene on a stage.
-type scenePlayer struct {
-	*stage
+// scenarioRunner runs the lines of one scenario on a fixture.
+type scenarioRunner struct {
+	*fixture
 	// lastAction is the latest action, or nil once its outcome has been checked.
 	lastAction *scenario.Step
 	// lastOutcome is the outcome of lastAction.
 	lastOutcome string
 }
 
-// act carries out an action. The action must succeed, unless the next line is a "want result".
-func (p *scenePlayer) act(step *scenario.Step) {
-	p.requireLastActionSucceeded()
-	if !p.appliesHere(step) {
+// runAction runs an action. The action must succeed, unless the next line is a "want result".
+func (r *scenarioRunner) runAction(step *scenario.Step) {
+	r.requireLastActionSucceeded()
+	if !r.appliesHere(step) {
 		return
 	}
 	if isAssertion(step.Text) {
 		step.Fatalf("this check belongs on a want line")
 	}
-	p.lastAction = step
-	p.lastOutcome = p.outcomeOf(step)
+	r.lastAction = step
+	r.lastOutcome = r.runStep(step)
 }
 
 // assertion matches the steps that do nothing but check.
@@ -152,77 +151,77 @@ var assertion = regexp.MustCompile(`^(\[\w+\] )?([abc] (<|reads|is)|took|ahead) 
 
 func isAssertion(text string) bool { return assertion.MatchString(text) }
 
-// want checks the result of the preceding action, or takes a step that is a query or a check.
-func (p *scenePlayer) want(step *scenario.Step) {
-	if !p.appliesHere(step) {
+// requireExpectation handles a want line: it checks the result of the preceding action, or runs a query or a check.
+func (r *scenarioRunner) requireExpectation(step *scenario.Step) {
+	if !r.appliesHere(step) {
 		return
 	}
 	if step.Peek() != "result" {
-		p.requireLastActionSucceeded()
+		r.requireLastActionSucceeded()
 		if !isAssertion(step.Text) {
 			step.Fatalf("a want line needs a check, or a query with =>")
 		}
-		p.check(step)
+		r.requireOutcome(step)
 		return
 	}
 	step.Word()
-	if p.lastAction == nil || !step.More() {
+	if r.lastAction == nil || !step.More() {
 		step.Fatalf(`"want result" must follow an action, and say what the result is`)
 	}
-	if !matches(p.lastOutcome, step.Rest()) {
-		step.Fatalf("got %s", p.lastOutcome)
+	if !matches(r.lastOutcome, step.Rest()) {
+		step.Fatalf("got %s", r.lastOutcome)
 	}
-	p.lastAction = nil
+	r.lastAction = nil
 }
 
-// requireLastActionSucceeded stops the scene if the latest action has failed and no want line has expected that.
-func (p *scenePlayer) requireLastActionSucceeded() {
-	if p.lastAction != nil && !matches(p.lastOutcome, "") {
-		p.lastAction.Fatalf("got %s", p.lastOutcome)
+// requireLastActionSucceeded fails the scenario if the latest action has failed and no want line expected that.
+func (r *scenarioRunner) requireLastActionSucceeded() {
+	if r.lastAction != nil && !matches(r.lastOutcome, "") {
+		r.lastAction.Fatalf("got %s", r.lastOutcome)
 	}
-	p.lastAction = nil
+	r.lastAction = nil
 }
 
-// play takes steps for a test that is written in Go, one step per line. A step must succeed, unless it ends
-// with "=>" and the expected outcome.
-func (s *stage) play(steps ...string) {
-	s.Helper()
+// requireSteps runs scenario steps from a Go test, one per line (see testdata/README.md). A step must succeed, unless
+// it ends with "=>" and the expected outcome.
+func (fx *fixture) requireSteps(steps ...string) {
+	fx.Helper()
 	for line := range strings.Lines(strings.Join(steps, "\n")) {
-		step := scenario.NewStep(s.T, "step", strings.TrimSpace(line))
-		if step.More() && s.appliesHere(step) {
-			s.Log(step.Text)
-			s.check(step)
+		step := scenario.NewStep(fx.T, "step", strings.TrimSpace(line))
+		if step.More() && fx.appliesHere(step) {
+			fx.Log(step.Text)
+			fx.requireOutcome(step)
 		}
 	}
 }
 
-// appliesHere reads a leading condition such as "[piped]", and reports whether the step is for the stage's kind
-// of fleet. If the step is not, appliesHere discards the rest of the step.
-func (s *stage) appliesHere(step *scenario.Step) bool {
+// appliesHere reads a leading condition such as "[piped]", and reports whether the step applies to the fixture's kind
+// of fleet. If not, it discards the rest of the step.
+func (fx *fixture) appliesHere(step *scenario.Step) bool {
 	if !strings.HasPrefix(step.Peek(), "[") {
 		return true
 	}
 	tag := strings.Trim(step.Word(), "[]")
 	kindsTagged(step, tag)
-	if !s.is(tag) {
+	if !fx.hasTag(tag) {
 		step.Rest()
 		return false
 	}
 	return true
 }
 
-// check takes a step, and compares the outcome with the pattern after "=>". A step that begins with "soon" is
+// requireOutcome runs a step, and compares the outcome with the pattern after "=>". A step that begins with "soon" is
 // repeated until its outcome matches.
-func (s *stage) check(step *scenario.Step) {
-	s.Helper()
+func (fx *fixture) requireOutcome(step *scenario.Step) {
+	fx.Helper()
 	deadline := time.Now()
 	if step.Peek() == "soon" {
 		step.Word()
-		deadline = deadline.Add(hang)
+		deadline = deadline.Add(hangTimeout)
 	}
 	text, want, _ := strings.Cut(step.Rest(), " => ")
 	for {
-		got := s.outcomeOf(scenario.NewStep(s.T, step.Position, text))
+		got := fx.runStep(scenario.NewStep(fx.T, step.Position, text))
 		if matches(got, want) {
 			return
 		}
@@ -249,21 +248,10 @@ func matches(got, want string) bool {
 	return failed(got) == failed(want) && (want == "" || pattern.MatchString(got))
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
+// mustInfoField returns the value of one field in the node's INFO.
+func mustInfoField(t *testing.T, n *Node, name string) string {
 	t.Helper()
-	deadline := time.Now().Add(hang)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("never happened: %s", what)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
-}
-
-// field returns the value of one field in the node's INFO.
-func field(t *testing.T, n *Node, name string) string {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), hang)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	info, err := n.Client().Info(ctx).Result()
 	m := regexp.MustCompile(`\n` + name + `:(.*)\r`).FindStringSubmatch(info)
