@@ -110,21 +110,21 @@ const (
 	AbandonMove Kind = "abandon-move"
 )
 
-// trait has the properties of a kind of fault on which the parser, the generator and the checkers depend.
+// trait holds the properties of a fault kind that the parser, the generator and the checkers depend on.
 type trait struct {
 	// instant means that the fault has no duration, so Fault.For is 0.
 	instant bool
 	// takesBy means that the fault needs a value in Fault.By.
 	takesBy bool
-	// client means that the fault hits a client rather than a node.
+	// client means that the fault affects a client rather than a node.
 	client bool
-	// allClients means that the fault hits all clients at once.
+	// allClients means that the fault affects all clients simultaneously.
 	allClients bool
-	// network means that the fault hits the network path to a node, so it may overlap with a fault of the server.
+	// network means that the fault affects the network path to a node, so it may overlap with a server fault.
 	network bool
 	// silent means that the node does not vote during the fault.
 	silent bool
-	// forgets means that the node may have forgotten locks, so it is quarantined after the fault.
+	// forgets means that the node may have lost its lock state, so it is quarantined after the fault.
 	forgets bool
 	// late means that requests dropped during the fault may be retransmitted and arrive after it.
 	late bool
@@ -132,7 +132,7 @@ type trait struct {
 	outsideC1 bool
 	// partition means that the fault separates a client from the nodes in Fault.Nodes.
 	partition bool
-	// hosted marks a fault of hosted endpoints.
+	// hosted marks a fault that is typical of managed services.
 	hosted bool
 	// cluster marks a fault of a Redis Cluster.
 	cluster bool

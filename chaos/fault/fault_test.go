@@ -7,78 +7,85 @@ import (
 	"time"
 )
 
-func base(seed uint64) Plan {
+// withFailpoints is the argument of Generate that allows faults to be triggered by failpoints.
+const withFailpoints = true
+
+// basePlan returns a valid plan without faults.
+func basePlan(seed uint64) Plan {
 	return Plan{Tier: "sim", Seed: seed, Nodes: 5, Clients: 8, Names: 2, TTL: time.Second, MaxTTL: time.Second, Drift: 0.01,
 		Duration: 20 * time.Second, Persist: "none", Guard: true, Fencing: true}
 }
 
-// Every generated plan is unchanged after it is printed and parsed.
-func TestPlansAreTheirText(t *testing.T) {
+// Every generated plan is unchanged after it is printed and parsed, and a seed always generates the same faults.
+func TestPlanTextRoundTrip(t *testing.T) {
 	for seed := range uint64(300) {
-		p := Generate(base(seed), Kinds(), true)
+		p := Generate(basePlan(seed), Kinds(), withFailpoints)
 		if seed%2 == 0 {
 			p = p.WithRates().WithParts().WithWork(Works()[seed%6])
 			p = p.WithTTLs()
 			p.Rest = time.Second
 		}
-		back, err := ParsePlan(p.String())
+		parsed, err := ParsePlan(p.String())
 		if err != nil {
 			t.Fatalf("seed %d: %v\n%v", seed, err, p)
 		}
-		if !reflect.DeepEqual(back, p) {
-			t.Fatalf("seed %d: parsed\n%v\nwas\n%v", seed, back, p)
+		if !reflect.DeepEqual(parsed, p) {
+			t.Fatalf("seed %d: got\n%v\nwant\n%v", seed, parsed, p)
 		}
-		if again := Generate(base(seed), Kinds(), true); seed%2 > 0 && !reflect.DeepEqual(again.Faults, p.Faults) {
-			t.Fatalf("seed %d gives two plans", seed)
+		if again := Generate(basePlan(seed), Kinds(), withFailpoints); seed%2 > 0 && !reflect.DeepEqual(again.Faults, p.Faults) {
+			t.Fatalf("seed %d generated two different plans", seed)
 		}
 	}
 }
 
-// The generated plans together cover everything that the generator can draw, and each plan keeps the generator's rules.
+// Over 300 seeds, Generate often produces every fault kind, every type of failpoint and faults that affect a majority.
+// No fault starts in the first or last tenth of a plan, and server faults on the same node never overlap.
 func TestGenerate(t *testing.T) {
-	kinds, points, careless := map[Kind]int{}, map[Op]int{}, 0
+	kinds := map[Kind]int{}
+	points := map[Op]int{}
+	majorityFaults := 0
 	for seed := range uint64(300) {
-		p := Generate(base(seed), Kinds(), true)
-		serverUntil := make([]time.Duration, p.Nodes+1)
+		p := Generate(basePlan(seed), Kinds(), withFailpoints)
+		serverBusyUntil := make([]time.Duration, p.Nodes+1)
 		for _, f := range p.Faults {
 			kinds[f.Kind]++
 			if f.On != nil {
 				points[f.On.Op]++
 			}
 			if f.At < p.Duration/10 || f.At > p.Duration*9/10 {
-				t.Errorf("seed %d: %v is not in the middle of %v", seed, f, p.Duration)
+				t.Errorf("seed %d: %v starts in the first or last tenth of %v", seed, f, p.Duration)
 			}
 			if len(f.Nodes) > p.Nodes/2 && !f.Kind.OfClient() {
-				careless++
+				majorityFaults++
 			}
 			for _, n := range f.Nodes {
 				if f.Kind.OfNetwork() || f.Kind.OfClient() {
 					continue
 				}
-				if f.At < serverUntil[n] {
-					t.Errorf("seed %d: %v meets another fault of node %d", seed, f, n)
+				if f.At < serverBusyUntil[n] {
+					t.Errorf("seed %d: %v overlaps another fault on node %d", seed, f, n)
 				}
-				serverUntil[n] = f.At + f.For
+				serverBusyUntil[n] = f.At + f.For
 			}
 		}
 	}
 	for _, k := range Kinds() {
 		if kinds[k] < 50 {
-			t.Errorf("%d of %s in 300 plans", kinds[k], k)
+			t.Errorf("got %d %s faults in 300 plans, want at least 50", kinds[k], k)
 		}
 	}
 	for _, op := range []Op{Acquire, Extend, Release} {
 		if points[op] < 20 {
-			t.Errorf("%d points on %s", points[op], op)
+			t.Errorf("got %d %s failpoints, want at least 20", points[op], op)
 		}
 	}
-	if careless < 20 {
-		t.Errorf("a majority is hit at once %d times", careless)
+	if majorityFaults < 20 {
+		t.Errorf("got %d faults that affect a majority, want at least 20", majorityFaults)
 	}
 }
 
-func TestBadFaultsSayWhy(t *testing.T) {
-	for text, why := range map[string]string{
+func TestParseErrors(t *testing.T) {
+	for text, wantErr := range map[string]string{
 		"":                                        "non-negative start time",
 		"-1s node 1 flush":                        "non-negative start time",
 		"1s +0s node 1 pause":                     "followed by a positive duration",
@@ -99,30 +106,34 @@ func TestBadFaultsSayWhy(t *testing.T) {
 		"1s +1s node ? pause on acquire during 1": "a failpoint must have the form",
 		"1s +1s node 1 pause please":              "unexpected trailing text",
 	} {
-		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), why) {
-			t.Errorf("%q: error %v, want one with %q", text, err, why)
+		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), wantErr) {
+			t.Errorf("%q: error %v, want one with %q", text, err, wantErr)
 		}
 	}
 	if _, err := ParsePlan("nodes 5\nclients 0\nnames 1\nttl 1s\nduration 0s\nfault 1s node 6 flush\n"); err == nil ||
 		!strings.Contains(err.Error(), "clients 0") || !strings.Contains(err.Error(), "duration 0s") || !strings.Contains(err.Error(), "5 nodes") {
-		t.Errorf("not every fault is named: %v", err)
+		t.Errorf("the error does not list all three problems: %v", err)
 	}
 	if _, err := ParsePlan("nodes five"); err == nil || !strings.Contains(err.Error(), "line 1: nodes") {
-		t.Errorf("error %v", err)
+		t.Errorf("the error does not name the line and the field: %v", err)
 	}
 }
 
-// C1 is claimed inside the assumptions only.
+// Inside reports whether a plan satisfies the assumptions of mutual exclusion. A clock that exceeds the drift
+// allowance, a clock jump and a disabled restart guard each violate those assumptions.
 func TestInside(t *testing.T) {
-	p := Generate(base(1), []Kind{KillEmpty, Pause}, true).WithRates()
+	p := Generate(basePlan(1), []Kind{KillEmpty, Pause}, withFailpoints).WithRates()
 	if !p.Inside() {
-		t.Error("kills, pauses and rates inside the drift are inside")
+		t.Error("Inside is false for kills, pauses and clock rates within the drift allowance")
 	}
-	fast, jump, off := p, p, p
-	fast.Rates = []float64{1, 1, 2, 1, 1}
-	jump.Faults = append(jump.Faults, Fault{Kind: Jump, Nodes: []int{1}, By: time.Hour})
-	off.Guard = false
-	if fast.Inside() || jump.Inside() || off.Inside() {
-		t.Errorf("fast %v, jump %v, without guard %v: all are outside", fast.Inside(), jump.Inside(), off.Inside())
+	fastClock := p
+	fastClock.Rates = []float64{1, 1, 2, 1, 1}
+	clockJump := p
+	clockJump.Faults = append(clockJump.Faults, Fault{Kind: Jump, Nodes: []int{1}, By: time.Hour})
+	noGuard := p
+	noGuard.Guard = false
+	if fastClock.Inside() || clockJump.Inside() || noGuard.Inside() {
+		t.Errorf("Inside is %v with a fast clock, %v with a clock jump and %v without the restart guard, want all false",
+			fastClock.Inside(), clockJump.Inside(), noGuard.Inside())
 	}
 }

@@ -58,9 +58,9 @@ func Features() []Feature {
 	}
 }
 
-// featuresOfWork maps a workload to a feature that it implies. It lists only features on which the bounds of a plan
+// impliedFeatures maps a workload to a feature that it implies. It lists only features on which the bounds of a plan
 // depend.
-var featuresOfWork = map[string]Feature{"permits": PermitsFeature, "any": DetachFeature, MinHoldWork: MinHoldFeature}
+var impliedFeatures = map[string]Feature{"permits": PermitsFeature, "any": DetachFeature, MinHoldWork: MinHoldFeature}
 
 // NeedsSecondLocker reports whether the plan's features require each Locker to be paired with a second Locker.
 func NeedsSecondLocker(p Plan) bool { return p.MayUse(JoinedFeature) || p.MayUse(ForceUnlockFeature) }
@@ -68,5 +68,5 @@ func NeedsSecondLocker(p Plan) bool { return p.MayUse(JoinedFeature) || p.MayUse
 // MayUse reports whether a plan lists a feature or has a workload that implies it. Only PermitsFeature, DetachFeature
 // and MinHoldFeature are inferred from the workload.
 func (p Plan) MayUse(f Feature) bool {
-	return featuresOfWork[p.Work] == f || slices.Contains(p.Features, f)
+	return impliedFeatures[p.Work] == f || slices.Contains(p.Features, f)
 }

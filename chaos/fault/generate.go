@@ -31,8 +31,8 @@ func (d Dice) Order(n int) []int {
 	return nodes
 }
 
-// someNodes returns a random, sorted subset of the nodes 1 to n that is not empty.
-func (d Dice) someNodes(n int) []int { return Sorted(d.Order(n)[:1+d.IntN(n)]) }
+// randomNodes returns a random, sorted subset of the nodes 1 to n that is not empty.
+func (d Dice) randomNodes(n int) []int { return Sorted(d.Order(n)[:1+d.IntN(n)]) }
 
 // Nap returns a Sleep fault that may be shorter or longer than the TTL. It always lasts more than 50 ms, because a real
 // machine needs longer than that to wake and the library ignores shorter suspensions.
@@ -55,10 +55,10 @@ func Sorted(nodes []int) []int { return slices.Sorted(slices.Values(nodes)) }
 func Generate(p Plan, kinds []Kind, points bool) Plan {
 	g := &generator{plan: p, Dice: NewDice(p.Seed, 0), points: points, busyUntil: make(map[resource]time.Duration)}
 	p.Faults = nil
-	calm := p.Duration / 10
-	for at := calm; len(kinds) > 0; {
+	margin := p.Duration / 10
+	for at := margin; len(kinds) > 0; {
 		at += time.Duration(g.ExpFloat64() * float64(p.TTL) * 2 / 3)
-		if at >= p.Duration-calm {
+		if at >= p.Duration-margin {
 			break
 		}
 		if f := (Fault{At: at, Kind: Pick(g.Dice, kinds...)}); g.place(&f) {
@@ -68,13 +68,13 @@ func Generate(p Plan, kinds []Kind, points bool) Plan {
 	return p
 }
 
-// generator draws faults in the order of time. It tracks which resources the earlier faults occupy, so that it can
-// avoid conflicting faults and preserve a voting majority.
+// generator generates faults in chronological order. It tracks which resources the earlier faults occupy, so that it
+// can avoid conflicting faults and preserve a quorum.
 type generator struct {
 	Dice
 	plan   Plan
 	points bool
-	// busyUntil has the time until which a fault occupies each resource.
+	// busyUntil holds the time until which a fault occupies each resource.
 	busyUntil map[resource]time.Duration
 }
 
@@ -84,7 +84,7 @@ type resource struct {
 	number int
 }
 
-// place draws the remaining fields of a fault, and reports whether the resources that the fault needs are free.
+// place fills in the remaining fields of a fault, and reports whether the resources that the fault needs are free.
 func (g *generator) place(f *Fault) bool {
 	t, ttl := traits[f.Kind], g.plan.TTL
 	if !t.instant {
@@ -111,22 +111,22 @@ func (g *generator) place(f *Fault) bool {
 	if !t.client {
 		mayBreakQuorum := g.mayBreakQuorum()
 		if g.points && t.silent && !t.hosted && !mayBreakQuorum && g.IntN(3) == 0 {
-			return g.atPoint(f)
+			return g.assignFailpoint(f)
 		}
-		return g.onNodes(f, mayBreakQuorum)
+		return g.assignNodes(f, mayBreakQuorum)
 	}
 	f.Client = 1 + g.IntN(g.plan.Clients)
 	if g.busyUntil[resource{"client", f.Client}] > f.At {
 		return false
 	}
 	if t.partition {
-		f.Nodes = g.someNodes(g.plan.Nodes)
+		f.Nodes = g.randomNodes(g.plan.Nodes)
 	}
 	g.busyUntil[resource{"client", f.Client}] = f.At + f.For + ttl/4
 	return true
 }
 
-// mayBreakQuorum draws whether a fault may leave fewer than a majority of the nodes voting.
+// mayBreakQuorum decides at random whether a fault may leave fewer than a majority of the nodes voting.
 func (g *generator) mayBreakQuorum() bool {
 	// One or two nodes cannot spare a vote, so these are the only faults that stop or erase such a node. Attack and
 	// Judge need more of them, because they run a single random plan by default.
@@ -136,7 +136,8 @@ func (g *generator) mayBreakQuorum() bool {
 	return g.OneIn(8)
 }
 
-func (g *generator) onNodes(f *Fault, mayBreakQuorum bool) bool {
+// assignNodes selects the nodes that a fault affects and marks them busy. It reports whether any node was available.
+func (g *generator) assignNodes(f *Fault, mayBreakQuorum bool) bool {
 	t := traits[f.Kind]
 	count := 1
 	kind := "server"
@@ -149,8 +150,8 @@ func (g *generator) onNodes(f *Fault, mayBreakQuorum bool) bool {
 		count = 2
 	}
 	for _, n := range g.Order(g.plan.Nodes) {
-		needed := !mayBreakQuorum && (t.silent || t.forgets) && g.countFree("vote", f.At) <= g.plan.Nodes/2+1
-		if len(f.Nodes) < count && g.busyUntil[resource{kind, n}] <= f.At && !needed {
+		neededForQuorum := !mayBreakQuorum && (t.silent || t.forgets) && g.countFree("vote", f.At) <= g.plan.Nodes/2+1
+		if len(f.Nodes) < count && g.busyUntil[resource{kind, n}] <= f.At && !neededForQuorum {
 			f.Nodes = Sorted(append(f.Nodes, n))
 			// The margin allows for the time that healing the fault takes.
 			g.busyUntil[resource{kind, n}] = f.At + f.length() + g.plan.TTL/50
@@ -165,9 +166,9 @@ func (g *generator) onNodes(f *Fault, mayBreakQuorum bool) bool {
 	return placed
 }
 
-// atPoint attaches a fault to a random failpoint. The node that will reach the failpoint is unknown, so all nodes are
-// marked busy to keep two faults from hitting the same node.
-func (g *generator) atPoint(f *Fault) bool {
+// assignFailpoint attaches a fault to a random failpoint. The node that will reach the failpoint is unknown, so all
+// nodes are marked busy to keep two faults from hitting the same node.
+func (g *generator) assignFailpoint(f *Fault) bool {
 	if g.countFree("server", f.At) < g.plan.Nodes || g.countFree("network", f.At) < g.plan.Nodes {
 		return false
 	}

@@ -184,11 +184,11 @@ func (p Plan) Longest() time.Duration {
 	return most
 }
 
-// field connects a line in the text of a plan with a field of Plan.
+// field maps a line of the text format to a field of Plan.
 type field struct {
 	name   string
 	target any
-	// always says that the line is written even if the field has its zero value.
+	// always is true if the line is written even when the field has its zero value.
 	always bool
 }
 
@@ -221,7 +221,7 @@ func (p Plan) String() string {
 	return b.String()
 }
 
-// format writes a value, or a list of them, as parse reads it.
+// format converts a value or a list of values to the text that parse accepts.
 func format(v any) string {
 	if on, ok := v.(bool); ok {
 		return map[bool]string{true: "on", false: "off"}[on]
@@ -276,7 +276,7 @@ func ParsePlan(text string) (Plan, error) { return parsePlan(text, (*Plan).valid
 
 // ParsePlayedPlan parses the plan stored in a history. Unlike ParsePlan, it enforces only the limits that the checkers
 // require, because the history may come from a different version or a custom tier that accepts other plans.
-func ParsePlayedPlan(text string) (Plan, error) { return parsePlan(text, (*Plan).validatePlayed) }
+func ParsePlayedPlan(text string) (Plan, error) { return parsePlan(text, (*Plan).validateRecorded) }
 
 func parsePlan(text string, validate func(*Plan) error) (Plan, error) {
 	if len(text) > MaxPlanSize {
@@ -284,7 +284,7 @@ func parsePlan(text string, validate func(*Plan) error) (Plan, error) {
 	}
 	var p Plan
 	isEmpty := true
-	for i, line := range linesOf(text) {
+	for i, line := range splitLines(text) {
 		number := i + 1
 		if len(line) > MaxLineSize {
 			return Plan{}, fmt.Errorf("plan, line %d: length exceeds %d bytes", number, MaxLineSize)

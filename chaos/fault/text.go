@@ -7,17 +7,17 @@ import (
 	"unicode/utf16"
 )
 
-// plainText normalises line ends and removes all byte-order marks. Concatenated files have such marks in the middle
-// too.
+// plainText normalises line endings and removes all byte-order marks, including those in the middle of concatenated
+// files.
 var plainText = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n")
 
-// linesOf returns the lines of a plan, whichever editor or shell has saved it.
-func linesOf(text string) []string {
+// splitLines splits a plan into lines. It accepts every supported encoding and line ending.
+func splitLines(text string) []string {
 	return strings.Split(plainText.Replace(toUTF8(text)), "\n")
 }
 
-// toUTF8 decodes a text that begins with a byte-order mark of UTF-16, as the redirections of Windows PowerShell
-// write it. It returns any other text as it is.
+// toUTF8 decodes text that starts with a UTF-16 byte-order mark, which output redirection in Windows PowerShell
+// produces. It returns any other text unchanged.
 func toUTF8(text string) string {
 	var order binary.ByteOrder
 	switch {
@@ -35,7 +35,7 @@ func toUTF8(text string) string {
 	return string(utf16.Decode(units))
 }
 
-// cutField splits a line into the name of a field and its value. Any white space may separate them.
+// cutField splits a line into the name of a field and its value. Any whitespace may separate them.
 func cutField(line string) (name, value string) {
 	line = strings.TrimSpace(line)
 	end := strings.IndexFunc(line, unicode.IsSpace)

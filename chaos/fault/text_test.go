@@ -7,7 +7,7 @@ import (
 	"unicode/utf16"
 )
 
-func inUTF16(order binary.AppendByteOrder, text string) string {
+func encodeUTF16(order binary.AppendByteOrder, text string) string {
 	var encoded []byte
 	for _, unit := range utf16.Encode([]rune("\ufeff" + text)) {
 		encoded = order.AppendUint16(encoded, unit)
@@ -15,8 +15,8 @@ func inUTF16(order binary.AppendByteOrder, text string) string {
 	return string(encoded)
 }
 
-func TestPlansAsPeopleSaveThem(t *testing.T) {
-	plan := Generate(base(1), []Kind{KillEmpty, Pause}, true).WithRates().String()
+func TestParsePlanAcceptsEncodingsAndWhitespace(t *testing.T) {
+	plan := Generate(basePlan(1), []Kind{KillEmpty, Pause}, withFailpoints).WithRates().String()
 	windows := strings.ReplaceAll("# Größe\n"+plan, "\n", "\r\n")
 	for form, text := range map[string]string{
 		"byte-order mark":       "\ufeff" + plan,
@@ -27,8 +27,8 @@ func TestPlansAsPeopleSaveThem(t *testing.T) {
 		"spaces in a list":      strings.Replace(plan, ",", ", ", 1),
 		"CRLF":                  windows,
 		"CR":                    strings.ReplaceAll("# why\n"+plan, "\n", "\r"),
-		"UTF-16, little-endian": inUTF16(binary.LittleEndian, windows),
-		"UTF-16, big-endian":    inUTF16(binary.BigEndian, windows),
+		"UTF-16, little-endian": encodeUTF16(binary.LittleEndian, windows),
+		"UTF-16, big-endian":    encodeUTF16(binary.BigEndian, windows),
 	} {
 		if got, err := ParsePlan(text); err != nil || got.String() != plan {
 			t.Errorf("%s: %v\n%v", form, err, got)
@@ -36,7 +36,7 @@ func TestPlansAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
-func TestErrorsNameTheCauseInAnyForm(t *testing.T) {
+func TestParsePlanErrorsWithUnusualWhitespace(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                               "the input is empty",
 		"\ufeff# only a comment\r\n":     "the input is empty",

@@ -40,14 +40,14 @@ const (
 	MaxDuration = 30 * 24 * time.Hour
 
 	minRate, maxRate = 0.01, 100
-	// maxTierSize is the largest size of a tier's name in bytes.
+	// maxTierSize is the maximum length of a tier's name in bytes.
 	maxTierSize = 64
-	// maxProblems is how many problems of a plan an error names.
+	// maxProblems is the maximum number of validation errors that are reported for a plan.
 	maxProblems = 10
 )
 
-// persistences are the values of Persist, which may also be left out.
-var persistences = []string{"none", "everysec", "always"}
+// persistenceModes lists the valid values of Plan.Persist, which may also be empty.
+var persistenceModes = []string{"none", "everysec", "always"}
 
 // problems collects the validation errors of a plan, up to maxProblems.
 type problems []error
@@ -58,17 +58,17 @@ func (list *problems) add(format string, args ...any) {
 	}
 }
 
-// inRange adds a problem unless a value is from least to most. NaN is in no range.
-func inRange[T int | float64 | time.Duration](list *problems, what string, value, least, most T) {
-	if !(value >= least && value <= most) {
-		list.add("%s %v: must be between %v and %v", what, value, least, most)
+// checkRange adds a problem unless value is within [low, high]. NaN is outside every range.
+func checkRange[T int | float64 | time.Duration](list *problems, what string, value, low, high T) {
+	if !(value >= low && value <= high) {
+		list.add("%s %v: must be between %v and %v", what, value, low, high)
 	}
 }
 
-// validate names the problems of a plan that is to be played, all at once.
+// validate checks a plan before it is run, and joins the problems that it finds into one error.
 func (p *Plan) validate() error {
 	var list problems
-	p.validateWords(&list)
+	p.validateStrings(&list)
 	p.validateBasics(&list)
 	p.validateCounts(&list)
 	p.validateTimes(&list)
@@ -85,8 +85,8 @@ func (p *Plan) validate() error {
 	return errors.Join(list...)
 }
 
-// validatePlayed names the problems that keep the history of a plan from being judged.
-func (p *Plan) validatePlayed() error {
+// validateRecorded checks the plan that is stored in a history. It enforces only what the checkers require.
+func (p *Plan) validateRecorded() error {
 	var list problems
 	p.validateBasics(&list)
 	if p.Clients < 1 || p.TTL <= 0 || p.Duration <= 0 {
@@ -95,13 +95,13 @@ func (p *Plan) validatePlayed() error {
 	return errors.Join(list...)
 }
 
-// validateBasics checks what both playing and judging rely on.
+// validateBasics checks the fields that both the tiers and the checkers rely on.
 func (p *Plan) validateBasics(list *problems) {
 	if !slices.Contains(Works(), p.Work) {
 		list.add("work %.64q: must be one of %s, or omitted for exclusive locks", p.Work, strings.Join(Works()[1:], ", "))
 	}
-	inRange(list, "nodes", p.Nodes, 1, MaxNodes)
-	inRange(list, "names", p.Names, 1, MaxNames)
+	checkRange(list, "nodes", p.Nodes, 1, MaxNodes)
+	checkRange(list, "names", p.Names, 1, MaxNames)
 	if !(p.Drift >= 0 && p.Drift < 1) {
 		list.add("drift %v: must be at least 0 and less than 1", p.Drift)
 	}
@@ -113,24 +113,24 @@ func (p *Plan) validateBasics(list *problems) {
 	}
 }
 
-func (p *Plan) validateWords(list *problems) {
-	// Programs can register their own tiers, so only the code that plays the plan can refuse an unknown tier.
+func (p *Plan) validateStrings(list *problems) {
+	// Applications can register their own tiers, so only the code that runs the plan can reject an unknown tier.
 	if len(p.Tier) > maxTierSize || strings.ContainsFunc(p.Tier, unicode.IsControl) {
 		list.add("tier %.64q: must be a name of at most %d bytes, without control characters", p.Tier, maxTierSize)
 	}
-	if p.Persist != "" && !slices.Contains(persistences, p.Persist) {
-		list.add("persist %.64q: must be one of %s", p.Persist, strings.Join(persistences, ", "))
+	if p.Persist != "" && !slices.Contains(persistenceModes, p.Persist) {
+		list.add("persist %.64q: must be one of %s", p.Persist, strings.Join(persistenceModes, ", "))
 	}
 }
 
 func (p *Plan) validateCounts(list *problems) {
-	mostClients := MaxClients
+	maxClients := MaxClients
 	if p.Tier == "processes" {
-		mostClients = MaxProcesses
+		maxClients = MaxProcesses
 	}
-	inRange(list, "clients", p.Clients, 1, mostClients)
-	inRange(list, "share", p.Share, 0, MaxClients)
-	inRange(list, "permits", p.Permits, 0, MaxPermits)
+	checkRange(list, "clients", p.Clients, 1, maxClients)
+	checkRange(list, "share", p.Share, 0, MaxClients)
+	checkRange(list, "permits", p.Permits, 0, MaxPermits)
 	if len(p.Rates) > 0 && len(p.Rates) != p.Nodes {
 		list.add("%d rates for %d nodes: specify one rate per node", len(p.Rates), p.Nodes)
 	}
@@ -138,20 +138,20 @@ func (p *Plan) validateCounts(list *problems) {
 
 func (p *Plan) validateTimes(list *problems) {
 	for _, rate := range p.Rates {
-		inRange(list, "rates", rate, minRate, maxRate)
+		checkRange(list, "rates", rate, minRate, maxRate)
 	}
-	inRange(list, "duration", p.Duration, time.Millisecond, MaxDuration)
-	inRange(list, "patience", p.Patience, 0, MaxDuration)
-	inRange(list, "rest", p.Rest, 0, MaxDuration)
-	inRange(list, "ttl", p.TTL, ShortestTTL, LongestTTL)
+	checkRange(list, "duration", p.Duration, time.Millisecond, MaxDuration)
+	checkRange(list, "patience", p.Patience, 0, MaxDuration)
+	checkRange(list, "rest", p.Rest, 0, MaxDuration)
+	checkRange(list, "ttl", p.TTL, ShortestTTL, LongestTTL)
 	if p.TTL < ShortestTTL || p.TTL > LongestTTL {
 		// The remaining limits are multiples of the TTL, so they need a valid TTL.
 		return
 	}
-	inRange(list, "maxttl", p.MaxTTL, 0, MaxTTLRatio*p.TTL)
-	inRange(list, "minquarantine", p.MinQuarantine, 0, MaxTTLRatio*p.TTL)
+	checkRange(list, "maxttl", p.MaxTTL, 0, MaxTTLRatio*p.TTL)
+	checkRange(list, "minquarantine", p.MinQuarantine, 0, MaxTTLRatio*p.TTL)
 	for _, ttl := range p.TTLs {
-		inRange(list, "ttls", ttl, p.TTL, MaxTTLRatio*p.TTL)
+		checkRange(list, "ttls", ttl, p.TTL, MaxTTLRatio*p.TTL)
 	}
 	if len(p.TTLs) > 0 && p.Tier != "sim" && p.Tier != "stack" {
 		list.add("the ttls field is supported only on the sim and stack tiers")
@@ -187,12 +187,13 @@ func (p *Plan) validateLeases(list *problems) {
 	if p.LongTTL == 0 {
 		list.add("the leases field requires longttl, which sets the lease duration")
 	}
-	if !slices.Contains(leaseWorks, p.Work) {
-		list.add("the leases field requires exclusive locks or one of these workloads: %s", strings.Join(leaseWorks[1:], ", "))
+	if !slices.Contains(leaseWorkloads, p.Work) {
+		list.add("the leases field requires exclusive locks or one of these workloads: %s", strings.Join(leaseWorkloads[1:], ", "))
 	}
 }
 
-// validateRoutine refuses a claim that nothing would check: only simulations can tell a lost lock from a busy machine.
+// validateRoutine rejects Routine on the real-time tiers, which would not check it. Only a simulation can rule out
+// that an overloaded machine caused the loss of a lock.
 func (p *Plan) validateRoutine(list *problems) {
 	if p.Routine && p.Tier != "sim" && p.Tier != "stack" {
 		list.add("the routine field is supported only on the sim and stack tiers; use \"work %s\" on other tiers", MaintenanceWork)
@@ -216,7 +217,7 @@ func (p *Plan) validateFeatures(list *problems) {
 	}
 }
 
-// validateStack checks the fields that need the real Lua scripts of the tier stack.
+// validateStack checks the fields that need the real Lua scripts of the stack tier.
 func (p *Plan) validateStack(list *problems) {
 	if p.Tier != "stack" && (p.Namespace != "" || p.Eviction != "") {
 		list.add("namespace and eviction are supported only on the stack tier")
@@ -254,14 +255,14 @@ func (p *Plan) validateCluster(list *problems) {
 		}
 		return
 	}
-	inRange(list, "nodes", p.Nodes, MinClusterNodes, MaxClusterNodes)
-	inRange(list, "clustertimeout", p.ClusterTimeout, 500*time.Millisecond, 2*time.Minute)
+	checkRange(list, "nodes", p.Nodes, MinClusterNodes, MaxClusterNodes)
+	checkRange(list, "clustertimeout", p.ClusterTimeout, 500*time.Millisecond, 2*time.Minute)
 	if len(p.Rates) > 0 {
 		list.add("rates are not supported on the cluster tier")
 	}
 	listed := make(map[string]bool)
 	for _, f := range p.Faults {
-		// The tier cluster injects faults in turn, and identifies each fault by its text.
+		// The cluster tier injects faults one at a time, and identifies each fault by its text.
 		if listed[f.String()] {
 			list.add("fault %.100s: listed twice", f)
 		}
@@ -286,30 +287,30 @@ func (p *Plan) validateSentinel(list *problems) {
 }
 
 func (p *Plan) validateLoad(list *problems) {
-	most := MaxLoad
+	limit := MaxLoad
 	switch p.Tier {
 	case "sim":
-		most = MaxSimLoad
+		limit = MaxSimLoad
 	case "stack":
-		most = MaxStackLoad
+		limit = MaxStackLoad
 	}
 	load := float64(p.Nodes) * float64(p.Clients) * float64(p.Duration) / float64(p.TTL)
-	if load > float64(most) {
-		list.add("nodes * clients * duration / ttl is %.0f, but the maximum is %d; run several shorter plans instead", load, most)
+	if load > float64(limit) {
+		list.add("nodes * clients * duration / ttl is %.0f, but the maximum is %d; run several shorter plans instead", load, limit)
 	}
 }
 
 func (p *Plan) validateFault(list *problems, f Fault) {
 	what := fmt.Sprintf("fault %.100s:", f)
-	inRange(list, what+" start time", f.At, 0, MaxDuration)
-	inRange(list, what+" duration", f.For, 0, MaxDuration)
+	checkRange(list, what+" start time", f.At, 0, MaxDuration)
+	checkRange(list, what+" duration", f.For, 0, MaxDuration)
 	switch f.Kind {
 	case SetMaxTTL:
-		inRange(list, what+" MaxTTL", f.By, p.TTL, MaxTTLRatio*min(p.TTL, LongestTTL))
+		checkRange(list, what+" MaxTTL", f.By, p.TTL, MaxTTLRatio*min(p.TTL, LongestTTL))
 	case Jump:
-		inRange(list, what+" clock step", f.By, -MaxDuration, MaxDuration)
+		checkRange(list, what+" clock step", f.By, -MaxDuration, MaxDuration)
 	default:
-		inRange(list, what+" delay", f.By, 0, MaxDuration)
+		checkRange(list, what+" delay", f.By, 0, MaxDuration)
 	}
 	if len(f.Nodes) > 0 && slices.Max(f.Nodes) > p.Nodes || f.On != nil && f.On.Vote > p.Nodes {
 		list.add("%s the plan has only %d nodes", what, p.Nodes)

@@ -5,13 +5,14 @@ import (
 	"testing"
 )
 
-// Each field is accepted at its limit. Beyond the limit it is refused with an error that names the field.
+// Each field is accepted at its limit. Beyond the limit it is rejected with a short error that names the field. The
+// lines of each row are appended to a valid sim plan (5 nodes, 8 clients, a TTL of 1s), whose fields they override.
 func TestLimits(t *testing.T) {
 	const flush = "fault 1s node 1 flush\n"
 	const maintenance = "work maintenance\nmaxpause 1s\n"
 	const sentinel = "tier sentinel\nnodes 1\n"
-	padding := strings.Repeat("\n", MaxPlanSize-len(base(1).String()))
-	for _, c := range []struct{ good, bad, why string }{
+	padding := strings.Repeat("\n", MaxPlanSize-len(basePlan(1).String()))
+	for _, c := range []struct{ valid, invalid, wantErr string }{
 		{"nodes 200", "nodes 201", "nodes 201: must be between 1 and 200"},
 		{"clients 1000", "duration 1s\nclients 1001", "clients 1001: must be"},
 		{"tier processes\nclients 100", "tier processes\nclients 101", "clients 101: must be between 1 and 100"},
@@ -77,16 +78,17 @@ func TestLimits(t *testing.T) {
 		{padding, padding + "\n", "size exceeds 1 MiB"},
 		{"", strings.Repeat("fault 1s node 9 flush\n", 1000), "the plan has only 5 nodes"},
 	} {
-		if _, err := ParsePlan(base(1).String() + c.good); err != nil {
-			t.Errorf("%.50q: %v", c.good, err)
+		if _, err := ParsePlan(basePlan(1).String() + c.valid); err != nil {
+			t.Errorf("%.50q: %v", c.valid, err)
 		}
-		_, err := ParsePlan(base(1).String() + c.bad)
-		if err == nil || !strings.Contains(err.Error(), c.why) || len(err.Error()) > 1000 {
-			t.Errorf("%.50q: error %.1100v, want a short one with %q", c.bad, err, c.why)
+		_, err := ParsePlan(basePlan(1).String() + c.invalid)
+		if err == nil || !strings.Contains(err.Error(), c.wantErr) || len(err.Error()) > 1000 {
+			t.Errorf("%.50q: error %.1100v, want a short one with %q", c.invalid, err, c.wantErr)
 		}
 	}
 }
 
+// Leases require a LongTTL and a workload that supports them. WithWork disables them for any other workload.
 func TestLeases(t *testing.T) {
 	const plan = "tier sim\nnodes 3\nclients 3\nnames 1\nttl 4s\nduration 8s\nleases on\n"
 	for lines, want := range map[string]string{"": "the leases field requires longttl", "longttl 1h\nwork any": "the leases field requires exclusive locks"} {

@@ -33,18 +33,18 @@ const (
 	CronWork = "cron"
 )
 
-// leastNames has the minimum number of names for each workload that needs more than one.
-var leastNames = map[string]int{"sets": 3, "any": 2, BankWork: 4, NestedWork: 2, LoopsWork: 2}
+// minNames holds the minimum number of lock names for each workload that needs more than one.
+var minNames = map[string]int{"sets": 3, "any": 2, BankWork: 4, NestedWork: 2, LoopsWork: 2}
 
-// drawnWorks lists the workloads from which DrawWork chooses. Adding one would change the plans of existing seeds.
-var drawnWorks = []string{"", "shared", "permits", "sets", "once", "any"}
+// basicWorkloads lists the workloads from which DrawWork chooses. Adding one would change the plans of existing seeds.
+var basicWorkloads = []string{"", "shared", "permits", "sets", "once", "any"}
 
-// leaseWorks lists the workloads that a plan with Leases may have.
-var leaseWorks = []string{"", "shared", "permits", "sets"}
+// leaseWorkloads lists the workloads that a plan with Leases may have.
+var leaseWorkloads = []string{"", "shared", "permits", "sets"}
 
 // Works returns all valid values of Plan.Work.
 func Works() []string {
-	return append(slices.Clone(drawnWorks), MinHoldWork, LeaderWork, MaintenanceWork, BankWork, NestedWork, DeadlinesWork, LoopsWork, CronWork)
+	return append(slices.Clone(basicWorkloads), MinHoldWork, LeaderWork, MaintenanceWork, BankWork, NestedWork, DeadlinesWork, LoopsWork, CronWork)
 }
 
 // DrawWork selects the workload for a seed on the real-time tiers. One third of the seeds use only exclusive locks, one
@@ -54,7 +54,7 @@ func DrawWork(seed uint64) string {
 	if third := d.IntN(3); third < 2 {
 		return []string{"", "any"}[third]
 	}
-	return Pick(d, drawnWorks...)
+	return Pick(d, basicWorkloads...)
 }
 
 // With returns a copy of the plan with additional faults. All faults are sorted by At.
@@ -67,13 +67,13 @@ func With(p Plan, more ...Fault) Plan {
 // WithWork returns a copy of the plan with the given workload and with Features cleared. It increases Names if the
 // workload requires more lock names. If the workload does not support Leases, the plan uses regular locks instead.
 func (p Plan) WithWork(work string) Plan {
-	if p.Leases && !slices.Contains(leaseWorks, work) {
+	if p.Leases && !slices.Contains(leaseWorkloads, work) {
 		p.Leases = false
 		p.LongTTL = 0
 	}
 	p.Work = work
 	p.Features = nil
-	p.Names = max(p.Names, leastNames[work])
+	p.Names = max(p.Names, minNames[work])
 	return p
 }
 
@@ -107,7 +107,7 @@ func (p Plan) WithParts() Plan {
 	case 1, 2:
 		for range 1 + d.IntN(3) {
 			p = With(p, Fault{At: d.Between(p.Duration/10, p.Duration*9/10), For: d.Between(p.TTL/10, 2*p.TTL),
-				Kind: Pick(d, Part, PartIn, PartOut), Client: 1 + d.IntN(p.Clients), Nodes: d.someNodes(p.Nodes)})
+				Kind: Pick(d, Part, PartIn, PartOut), Client: 1 + d.IntN(p.Clients), Nodes: d.randomNodes(p.Nodes)})
 		}
 	}
 	return p
@@ -134,9 +134,9 @@ func (p Plan) WithTTLs() Plan {
 	p.Duration += long
 	minority := d.Order(p.Nodes)[:(p.Nodes-1)/2]
 	p.Faults = slices.DeleteFunc(slices.Clone(p.Faults), func(f Fault) bool {
-		loses := f.Kind.Forgets() && (f.Kind != KillKeep || p.Persist == "none")
-		meets := f.On != nil || slices.ContainsFunc(f.Nodes, func(n int) bool { return slices.Contains(minority, n) })
-		return loses || meets && !f.Kind.OfClient() && !f.Kind.OfNetwork()
+		losesData := f.Kind.Forgets() && (f.Kind != KillKeep || p.Persist == "none")
+		affectsMinority := f.On != nil || slices.ContainsFunc(f.Nodes, func(n int) bool { return slices.Contains(minority, n) })
+		return losesData || affectsMinority && !f.Kind.OfClient() && !f.Kind.OfNetwork()
 	})
 	for _, n := range minority {
 		at := d.Between(p.Duration/5, p.Duration*2/3)

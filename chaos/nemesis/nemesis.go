@@ -38,7 +38,7 @@ type Victim interface {
 
 // driver holds the state that the goroutines of one Run share. Each fault has its own goroutine.
 type driver struct {
-	// ctx ends when all faults have to be healed.
+	// ctx is cancelled when all faults have to be healed.
 	ctx    context.Context
 	target Victim
 	log    *history.Log
@@ -96,7 +96,7 @@ func (d *driver) injectAtPoint(f fault.Fault) {
 	}
 }
 
-// heal waits for the end of a fault that has begun, ends it and records it.
+// heal waits for the duration of an active fault, then heals and records it.
 func (d *driver) heal(f fault.Fault, nodes []int, began time.Duration) {
 	if !f.Kind.Instant() {
 		workload.Idle(d.ctx, f.For)
@@ -105,7 +105,7 @@ func (d *driver) heal(f fault.Fault, nodes []int, began time.Duration) {
 	d.log.Add(history.Record{Kind: history.Fault, Call: began, Return: d.log.Now(), Client: f.Client, Nodes: nodes, Text: f.String()})
 }
 
-// applyToAll calls do for all given nodes concurrently, or once for a fault of a client. It collects the errors.
+// applyToAll calls do for all given nodes concurrently, or once for a client fault. It collects the errors.
 func (d *driver) applyToAll(what string, do func(context.Context, fault.Fault, int) error, f fault.Fault, nodes []int) {
 	if f.Kind.OfClient() {
 		nodes = []int{0}

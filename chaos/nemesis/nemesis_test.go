@@ -13,7 +13,7 @@ import (
 
 var errInjection = errors.New("injection failed")
 
-// failingTarget fails to inject a Pause, and reaches every point immediately.
+// failingTarget fails to inject a Pause, and triggers every failpoint immediately.
 type failingTarget struct {
 	Injectors
 	healed int
@@ -43,6 +43,8 @@ func (target *failingTarget) ArmChecked(f fault.Fault, hit func(int, error)) fun
 	return func() {}
 }
 
+// Run reports failed and unsupported injections. It still heals a failed injection, which may have had a partial
+// effect. The target fails to inject a pause, supports a cut only at a fixed time, and does not support a flush.
 func TestRunReturnsInjectionErrors(t *testing.T) {
 	for _, test := range []struct {
 		fault      string
@@ -72,9 +74,10 @@ func TestRunReturnsInjectionErrors(t *testing.T) {
 	}
 }
 
-func TestArmHealsAFailedInjectionWithoutAHit(t *testing.T) {
+// Arm cannot report an error. If the injection fails, the callback is not called and disarm heals the node.
+func TestDisarmHealsFailedInjection(t *testing.T) {
 	target := newFailingTarget()
-	disarm := target.Arm(fault.Fault{Kind: fault.Pause}, func(int) { t.Error("the failed injection counts as a hit") })
+	disarm := target.Arm(fault.Fault{Kind: fault.Pause}, func(int) { t.Error("the callback ran although the injection failed") })
 	disarm()
 	if target.healed != 1 {
 		t.Errorf("got %d heals, want 1", target.healed)
@@ -84,6 +87,6 @@ func TestArmHealsAFailedInjectionWithoutAHit(t *testing.T) {
 func TestFaultWithDurationNeedsAnEnd(t *testing.T) {
 	table := Injectors{fault.Pause: {}}
 	if err := table.End(t.Context(), fault.Fault{Kind: fault.Pause}, 1); err == nil {
-		t.Error("a missing End counts as healing")
+		t.Error("End succeeded although the injector has no End action")
 	}
 }

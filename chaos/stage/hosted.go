@@ -31,7 +31,7 @@ func HostedPlan(tier string, seed uint64, ttl time.Duration) fault.Plan {
 	at := ttl / 2
 	for range 2 {
 		at += d.Between(ttl/2, ttl)
-		p.Faults = append(p.Faults, fault.Fault{At: at, Kind: fault.Close, Nodes: hostedVictims(d, p.Nodes)})
+		p.Faults = append(p.Faults, fault.Fault{At: at, Kind: fault.Close, Nodes: chooseHostedNodes(d, p.Nodes)})
 	}
 	at += ttl / 2
 	kinds := []fault.Kind{fault.EndpointFailover, fault.RejectLogin, fault.Close, fault.Pick(d, fault.HostedKinds()...)}
@@ -45,22 +45,22 @@ func HostedPlan(tier string, seed uint64, ttl time.Duration) fault.Plan {
 	return p
 }
 
-// hostedFault draws a fault of the given kind. The caller sets its start time.
+// hostedFault generates a fault of the given kind. The caller sets its start time.
 func hostedFault(d fault.Dice, p fault.Plan, kind fault.Kind) fault.Fault {
 	if kind == fault.Close {
 		op := fault.Pick(d, fault.Acquire, fault.Extend, fault.Release)
 		return fault.Fault{Kind: kind, On: &fault.Point{Op: op, After: d.IntN(2) == 0, Vote: 1 + d.IntN(p.Nodes)}}
 	}
-	f := fault.Fault{Kind: kind, Nodes: hostedVictims(d, p.Nodes), For: d.Between(p.TTL/4, 2*p.TTL)}
+	f := fault.Fault{Kind: kind, Nodes: chooseHostedNodes(d, p.Nodes), For: d.Between(p.TTL/4, 2*p.TTL)}
 	if kind == fault.EndpointFailover && d.IntN(4) > 0 {
 		f.By = d.Upto(p.TTL)
 	}
 	return f
 }
 
-// hostedVictims draws the nodes that a fault hits. Most often it hits all nodes, as happens when the endpoints share an
-// access token or a maintenance window.
-func hostedVictims(d fault.Dice, nodes int) []int {
+// chooseHostedNodes chooses the nodes that a fault affects. Most often these are all nodes, as happens when the
+// endpoints share an access token or a maintenance window.
+func chooseHostedNodes(d fault.Dice, nodes int) []int {
 	count := fault.Pick(d, nodes, nodes, nodes/2+1, 1)
 	return fault.Sorted(d.Order(nodes)[:count])
 }

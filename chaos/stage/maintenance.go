@@ -8,16 +8,16 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// waitingClients is how many clients of a drawn maintenance plan find their name taken, and wait for it.
+// waitingClients is the number of clients in a generated maintenance plan that wait for another client's lock.
 const waitingClients = 2
 
-// keptNames are the names that the clients of a maintenance plan hold: first those of short locks, then the others.
-func keptNames(p fault.Plan) []string { return append(Names(p), LongLockNames(p)...) }
+// heldLockNames returns the names of the locks that are held in a maintenance plan, with the long locks last.
+func heldLockNames(p fault.Plan) []string { return append(Names(p), LongLockNames(p)...) }
 
-// assignMaintenance gives a client its role in a maintenance plan. The first clients contend for all names, and each
-// further client holds one name. If there are more such holders than names, the extra ones wait.
+// assignMaintenance gives a client its role in a maintenance plan. The first clients contend for all locks, and each
+// further client holds one lock. If there are more such clients than locks, the extra clients wait.
 func assignMaintenance(p fault.Plan, client *workload.Client) {
-	client.Names = keptNames(p)
+	client.Names = heldLockNames(p)
 	if client.Number <= fault.ShortClients {
 		return
 	}
@@ -54,7 +54,7 @@ func InTurn(f fault.Fault, nodes []int, gap time.Duration) (faults []fault.Fault
 func MaintenancePlan(p fault.Plan, e Event) fault.Plan {
 	d := fault.NewDice(p.Seed, 24)
 	p.Work = fault.MaintenanceWork
-	p.Clients = fault.ShortClients + len(keptNames(p)) + waitingClients
+	p.Clients = fault.ShortClients + len(heldLockNames(p)) + waitingClients
 	p.MaxTTL = p.TTL
 	p.Drift = 0.01
 	p.Persist = fault.Pick(d, "everysec", "always")
@@ -84,17 +84,17 @@ func DrawEvent(p fault.Plan, kinds []fault.Kind) Event {
 	var events []func(fault.Plan, fault.Dice) Event
 	for _, kind := range kinds {
 		if kind == fault.Pause {
-			events = append(events, stalls)
+			events = append(events, stallEvent)
 		} else {
-			events = append(events, restarts, restarts, restarts)
+			events = append(events, restartEvent, restartEvent, restartEvent)
 		}
 	}
 	return fault.Pick(d, events...)(p, d)
 }
 
-// restarts draws an event that restarts one node, a majority or all nodes in turn, without waiting for any quarantine.
-// With a TTL of 10 s each node is down for up to 3 s, and the next stops 2 to 8 s after its return.
-func restarts(p fault.Plan, d fault.Dice) Event {
+// restartEvent generates a rolling restart of one node, a majority or all nodes that does not wait for any quarantine.
+// With a TTL of 10 s, each node is down for up to 3 s, and the next node stops 2 to 8 s after the restart.
+func restartEvent(p fault.Plan, d fault.Dice) Event {
 	nodes := d.Order(p.Nodes)[:fault.Pick(d, 1, p.Nodes/2+1, p.Nodes, p.Nodes)]
 	restart := fault.Fault{Kind: fault.KillKeep, For: d.Between(p.TTL/20, p.TTL*3/10)}
 	e := Event{Faults: InTurn(restart, nodes, d.Between(p.TTL/5, p.TTL*4/5)), Pause: Settling}
@@ -115,7 +115,7 @@ func votesAgainAt(p fault.Plan, restart fault.Fault, all []fault.Fault) time.Dur
 	if p.LongTTL == 0 {
 		return quarantineEnd
 	}
-	// A node that is away may be the only one that knows a long lock. So the catch-up waits for that node.
+	// A node that is down may have the only copy of a long lock, so the catch-up waits for that node.
 	for _, other := range all {
 		if back := other.At + other.For; other.At < quarantineEnd+Settling && back > quarantineEnd {
 			return back
@@ -124,8 +124,9 @@ func votesAgainAt(p fault.Plan, restart fault.Fault, all []fault.Fault) time.Dur
 	return quarantineEnd
 }
 
-// stalls freezes one node, a majority or all at once, three times. With a TTL of 10 s each stall is below a second.
-func stalls(p fault.Plan, d fault.Dice) Event {
+// stallEvent generates three stalls, each of which suspends one node, a majority or all nodes. With a TTL of 10 s, each
+// stall lasts less than a second.
+func stallEvent(p fault.Plan, d fault.Dice) Event {
 	e := Event{Pause: Settling}
 	var at time.Duration
 	for range 3 {

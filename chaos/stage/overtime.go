@@ -11,12 +11,12 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// getsOvertime says whether a plan is prolonged if its faults end late.
+// getsOvertime reports whether a plan is extended if its faults end late. The extension is called overtime.
 //
 // The holders of a maintenance plan must outlast its faults, and no fixed duration ensures that on real servers. For
 // example, the members of a cluster may need ten seconds or more to agree on all roles after a failover.
 func getsOvertime(p fault.Plan) bool {
-	// A fault whose point no request reaches ends only with the plan, so the plan must not wait for such a fault.
+	// A fault whose failpoint is never reached ends only with the plan, so the plan must not wait for such a fault.
 	waitsForPoint := slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return f.On != nil })
 	return isRealTime(p) && p.Work == fault.MaintenanceWork && !waitsForPoint && plannedEndOfFaults(p) < p.Duration
 }
@@ -29,15 +29,15 @@ func plannedEndOfFaults(p fault.Plan) (end time.Duration) {
 	return end
 }
 
-// workWithOvertime is workUnderFaults for a plan that gets overtime. When the faults have ended, the clients go on for
-// the time that the plan has between its last fault and its end. The returned duration includes the overtime.
+// workWithOvertime is like workUnderFaults, but after the faults have ended, the clients continue for the time that the
+// plan leaves between its last fault and its end. The returned duration includes the overtime.
 func (s *Stage) workWithOvertime(ctx context.Context) (duration time.Duration, errs []error) {
-	acting, stop := context.WithCancel(ctx)
+	workCtx, stop := context.WithCancel(ctx)
 	faultsEnded := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Go(func() { s.Work(acting) })
+	wg.Go(func() { s.Work(workCtx) })
 	wg.Go(func() {
-		errs = nemesis.Run(acting, s.Target, s.Plan.Faults, s.Log)
+		errs = nemesis.Run(workCtx, s.Target, s.Plan.Faults, s.Log)
 		close(faultsEnded)
 	})
 	select {
@@ -45,7 +45,7 @@ func (s *Stage) workWithOvertime(ctx context.Context) (duration time.Duration, e
 		workload.Idle(ctx, s.Plan.Duration-plannedEndOfFaults(s.Plan))
 	case <-ctx.Done():
 	}
-	// The time is read before stop, because the checkers excuse a call that is cut short only after the duration.
+	// The time is read before stop, because the checkers tolerate a cancelled call only after the duration has elapsed.
 	duration = max(s.Plan.Duration, s.Log.Now())
 	stop()
 	wg.Wait()

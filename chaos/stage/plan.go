@@ -190,7 +190,8 @@ func sentinelLag(p fault.Plan) time.Duration {
 	return 8500 * time.Millisecond
 }
 
-// clusterLag is by how much a cluster prolongs each quarantine: a master that was replaced may take writes for so long.
+// clusterLag returns how much longer a quarantine lasts in a cluster. A replaced master may accept writes for that
+// long.
 func clusterLag(p fault.Plan) time.Duration {
 	if p.ClusterTimeout == 0 {
 		return 0
@@ -221,8 +222,8 @@ func isRealTime(p fault.Plan) bool {
 	return slices.Contains([]string{"processes", "cluster", "sentinel", "docker", "nodes"}, p.Tier)
 }
 
-// busyAllowance returns the time that is added to bounds because the machine may be busy. It is generous, since a bound
-// in real time only has to catch a stuck name. Simulated time needs no allowance.
+// busyAllowance returns the time that is added to bounds because the machine may be overloaded. It is generous, since a
+// bound in real time only has to catch a stuck lock. Simulated time needs no allowance.
 func busyAllowance(p fault.Plan) time.Duration {
 	if isRealTime(p) {
 		return 10 * time.Second

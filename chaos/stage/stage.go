@@ -57,7 +57,7 @@ func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Sto
 		Dice: fault.NewDice(p.Seed, uint64(100+number)), RestFrom: from, RestTo: to, Cancels: p.Cancel,
 		Punctual: !isRealTime(p) && !fault.Has(p, fault.StopClient, fault.Sleep),
 	}
-	client.Features = rarities(p)
+	client.Features = chooseRarities(p)
 	assignWaiting(p, client)
 	if p.Work == fault.MaintenanceWork {
 		assignMaintenance(p, client)
@@ -70,15 +70,15 @@ func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Sto
 	return client
 }
 
-// rarities draws how often the clients of a plan use each of its features. Some plans use a feature in every call,
-// since a bug that needs two concurrent calls with that feature would rarely show otherwise.
-func rarities(p fault.Plan) workload.Rarities {
+// chooseRarities chooses how often the clients of a plan use each of its features. Some plans use a feature in every
+// call, since a bug that needs two concurrent calls with that feature would rarely show otherwise.
+func chooseRarities(p fault.Plan) workload.Rarities {
 	d := fault.NewDice(p.Seed, 27)
-	drawn := make(workload.Rarities)
+	rarities := make(workload.Rarities)
 	for _, f := range p.Features {
-		drawn[f] = fault.Pick(d, 1, 2, 4)
+		rarities[f] = fault.Pick(d, 1, 2, 4)
 	}
-	return drawn
+	return rarities
 }
 
 // Result is the history of a single plan. If Header is empty, the plan was not run.
@@ -105,22 +105,22 @@ func (e InjectionError) Unwrap() error { return e.Err }
 // An interrupted run skips the rest of the recovery phase and reports no errors, because the signal that cancelled ctx
 // may also have terminated the servers.
 func (s *Stage) Play(ctx context.Context) Result {
-	played := s.Plan
+	actual := s.Plan
 	var errs []error
 	if getsOvertime(s.Plan) {
-		played.Duration, errs = s.workWithOvertime(ctx)
+		actual.Duration, errs = s.workWithOvertime(ctx)
 	} else {
 		errs = s.workUnderFaults(ctx)
 	}
 	// In simulated time a failed injection is a bug, which must fail the run.
 	isInvalid := len(errs) > 0 && isRealTime(s.Plan)
-	h := Header(played)
+	h := Header(actual)
 	if ctx.Err() == nil && s.Scripts != nil {
 		h.Cost = true
 		errs = append(errs, s.recordLoads(ctx))
 	}
 	if ctx.Err() == nil {
-		errs = append(errs, s.lastPhase(ctx))
+		errs = append(errs, s.runRecoveryPhase(ctx))
 	}
 	if ctx.Err() != nil {
 		s.Log.Add(history.Record{Kind: history.Interrupt, Call: s.Log.Now()})
@@ -135,12 +135,12 @@ func (s *Stage) Play(ctx context.Context) Result {
 
 // workUnderFaults runs the clients and the nemesis for the duration of the plan.
 func (s *Stage) workUnderFaults(ctx context.Context) (errs []error) {
-	acting, stop := context.WithTimeout(ctx, s.Plan.Duration-s.Log.Now())
+	workCtx, stop := context.WithTimeout(ctx, s.Plan.Duration-s.Log.Now())
 	defer stop()
 	var wg sync.WaitGroup
-	wg.Go(func() { errs = nemesis.Run(acting, s.Target, s.Plan.Faults, s.Log) })
-	s.Work(acting)
-	<-acting.Done()
+	wg.Go(func() { errs = nemesis.Run(workCtx, s.Target, s.Plan.Faults, s.Log) })
+	s.Work(workCtx)
+	<-workCtx.Done()
 	wg.Wait()
 	return errs
 }
@@ -154,8 +154,9 @@ func (s *Stage) recordLoads(ctx context.Context) error {
 	return err
 }
 
-// lastPhase runs after all faults are healed. It acquires every name, reads the store, and looks for leftover keys.
-func (s *Stage) lastPhase(ctx context.Context) error {
+// runRecoveryPhase runs after all faults are healed. It acquires every lock, reads the store, and looks for leftover
+// keys.
+func (s *Stage) runRecoveryPhase(ctx context.Context) error {
 	var errs []error
 	var wg sync.WaitGroup
 	names, stored := Expect(s.Plan)
@@ -188,7 +189,7 @@ func (s *Stage) lastPhase(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// lockModeOf returns how the last phase acquires a name: with all permits for a semaphore, and otherwise exclusively.
+// lockModeOf returns how the recovery phase locks a name: with all permits for a semaphore, and otherwise exclusively.
 func (s *Stage) lockModeOf(name string) workload.How {
 	if strings.HasSuffix(name, workload.Semaphore("")) {
 		return workload.How{Mode: history.Permit, Permits: Permits(s.Plan)}
@@ -204,18 +205,18 @@ func Recover(ctx context.Context, locker workload.Locker, name string, how workl
 	r := history.Record{Kind: history.Recover, Name: name, Call: log.Now(), Outcome: history.OK, Mode: how.Mode, Permits: how.Permits}
 	var held []workload.Held
 	for len(held) < max(how.Permits, 1) && r.Outcome == history.OK {
-		if k, err := locker.Lock(patience, name, how); err != nil {
+		if lock, err := locker.Lock(patience, name, how); err != nil {
 			r.Outcome = history.Fail
 			r.Text = err.Error()
 			r.Token = 0
 		} else {
-			held = append(held, k)
+			held = append(held, lock)
 			r.Token = held[0].Token()
 		}
 	}
 	r.Return = log.Now()
-	for _, k := range held {
-		if err := k.Unlock(ctx); err != nil && r.Text == "" {
+	for _, lock := range held {
+		if err := lock.Unlock(ctx); err != nil && r.Text == "" {
 			r.Text = fmt.Sprintf("unlock: %v", err)
 		}
 	}
@@ -224,7 +225,7 @@ func Recover(ctx context.Context, locker workload.Locker, name string, how workl
 	}
 }
 
-// recordLeftovers records keys that were left, unless ctx has cut short the wait for them to go.
+// recordLeftovers records leftover keys, unless the cancellation of ctx interrupted the wait for their removal.
 func (s *Stage) recordLeftovers(ctx context.Context, keys []string) {
 	if ctx.Err() != nil {
 		return
@@ -254,21 +255,21 @@ func (s *Stage) findLeftovers(ctx context.Context, names []string, longTTL time.
 			// library has to roll it back.
 			for _, patience := range []time.Duration{s.Plan.TTL, s.Plan.TTL / 5000 * time.Duration(i+1)} {
 				bound, stop := context.WithTimeout(ctx, patience)
-				if k, err := s.Fresh.Lock(bound, name, s.lockModeOf(name)); err == nil {
-					_ = k.Unlock(ctx)
+				if lock, err := s.Fresh.Lock(bound, name, s.lockModeOf(name)); err == nil {
+					_ = lock.Unlock(ctx)
 				}
 				stop()
 			}
 		}
-		if keys, err := s.awaitNoKeys(ctx); err == nil && len(keys) == 0 || time.Now().After(end) {
+		if keys, err := s.waitForNoKeys(ctx); err == nil && len(keys) == 0 || time.Now().After(end) {
 			return keys, err
 		}
 	}
 }
 
-// awaitNoKeys waits until no key of a lock is left, and returns the keys that remain. It waits at most a quarter of the
-// TTL, which is two generous node timeouts.
-func (s *Stage) awaitNoKeys(ctx context.Context) ([]string, error) {
+// waitForNoKeys waits until no lock keys are left, and returns any that remain. It waits at most a quarter of the TTL,
+// which is two generous node timeouts.
+func (s *Stage) waitForNoKeys(ctx context.Context) ([]string, error) {
 	within := s.Plan.TTL / 4
 	for end := time.Now().Add(within); ; time.Sleep(within / 20) {
 		keys, err := s.Left(ctx)
@@ -278,9 +279,9 @@ func (s *Stage) awaitNoKeys(ctx context.Context) ([]string, error) {
 	}
 }
 
-// runVisitors runs short-lived clients one after the other, until three have had the lock. All nodes are healthy and
-// the name is free, so each attempt should succeed. A closed Locker must leave no key that could block the next client.
-// runVisitors returns the keys that were left.
+// runVisitors runs short-lived clients sequentially until three have acquired the lock, and returns the keys that they
+// left behind. All nodes are healthy and the lock is free, so each attempt should succeed. A closed Locker must leave
+// no key that could block the next client.
 func (s *Stage) runVisitors(ctx context.Context, name string) (left []string, err error) {
 	for successes, end := 0, time.Now().Add(2*Soon(s.Plan)); successes < 3 && err == nil && ctx.Err() == nil && time.Now().Before(end); {
 		var ok bool
@@ -295,7 +296,7 @@ func (s *Stage) runVisitors(ctx context.Context, name string) (left []string, er
 		case isRealTime(s.Plan):
 			// On a busy machine a node may execute a release after the client has gone. So keys are reported only if
 			// later clients keep leaving some until the deadline.
-			if left, err = s.awaitNoKeys(ctx); len(left) > 0 {
+			if left, err = s.waitForNoKeys(ctx); len(left) > 0 {
 				successes = 0
 			}
 		default:
@@ -307,18 +308,18 @@ func (s *Stage) runVisitors(ctx context.Context, name string) (left []string, er
 	return left, err
 }
 
-// visit opens a Locker, tries the lock once, releases it and closes the Locker. ok says whether both the attempt and
-// the release succeeded.
+// visit opens a Locker, calls TryLock, releases the lock and closes the Locker. It reports whether both the acquisition
+// and the release succeeded.
 func (s *Stage) visit(ctx context.Context, name string) (ok bool, err error) {
 	r := history.Record{Kind: history.Visit, Name: name, Call: s.Log.Now(), Outcome: history.OK}
 	v, err := s.Visitor()
 	if err != nil {
 		return false, err
 	}
-	k, err := v.Lock(ctx, name, workload.How{Try: true})
+	lock, err := v.Lock(ctx, name, workload.How{Try: true})
 	if err == nil {
-		r.Token = k.Token()
-		err = k.Unlock(ctx)
+		r.Token = lock.Token()
+		err = lock.Unlock(ctx)
 	}
 	if err != nil {
 		r.Outcome, r.Text = history.Fail, err.Error()

@@ -8,9 +8,9 @@ import (
 )
 
 // assignWaiting gives a client its role in the workloads CronWork, BankWork and DeadlinesWork. In BankWork and
-// DeadlinesWork the last client holds the first name for a long time, so that other calls queue up.
+// DeadlinesWork the last client holds the first lock for a long time, so that other calls queue up.
 //
-// In DeadlinesWork the other clients begin once that name is held, and call at even intervals. With random intervals
+// In DeadlinesWork the other clients start once that lock is held, and call at even intervals. With random intervals
 // the lock would soon be offered to a call that has time left, which would hide how many offers are wasted.
 func assignWaiting(p fault.Plan, client *workload.Client) {
 	if p.Work == fault.CronWork {

@@ -11,15 +11,15 @@ import (
 // Rarities controls how often clients use each feature of a plan. A value of n means once every n calls on average.
 type Rarities map[fault.Feature]int
 
-// uses draws whether the next call has a feature. It consumes no random number for a feature that the plan lacks, so
-// that plans without features keep their histories.
+// uses decides at random whether the next call uses a feature. It consumes no random number for a feature that the plan
+// lacks, so that plans without features keep their histories.
 func (c *Client) uses(f fault.Feature) bool {
 	rarity, isInPlan := c.Features[f]
 	return isInPlan && c.oneIn(rarity)
 }
 
-// mixKind turns some calls for a plain lock into calls for a permit, a shared lock or a set.
-func (c *Client) mixKind(round *roundPlan) {
+// applyLockTypeFeatures replaces the exclusive lock of some rounds with a permit, a shared lock or a multi-lock.
+func (c *Client) applyLockTypeFeatures(round *roundPlan) {
 	isPlain := round.Mode == history.Exclusive && len(round.With) == 0
 	if !isPlain || round.kind == Audit || strings.HasSuffix(round.name, renewedSuffix) {
 		return
@@ -31,9 +31,9 @@ func (c *Client) mixKind(round *roundPlan) {
 		round.kind = Share
 		round.Mode = fault.Pick(c.Dice, history.Exclusive, history.Shared, history.Shared)
 	case len(c.Names) > 1 && c.uses(fault.SetsFeature):
-		c.makeSet(round)
+		c.makeMultiLock(round)
 	case len(c.Names) > 1 && c.uses(fault.JoinedFeature):
-		c.makeSet(round)
+		c.makeMultiLock(round)
 		round.Joined = true
 	default:
 		return
@@ -42,20 +42,20 @@ func (c *Client) mixKind(round *roundPlan) {
 	round.Way = Plain
 }
 
-// makeSet adds a second name to a round.
-func (c *Client) makeSet(round *roundPlan) {
+// makeMultiLock adds a second lock name to a round.
+func (c *Client) makeMultiLock(round *roundPlan) {
 	others := slices.DeleteFunc(slices.Clone(c.Names), func(name string) bool { return name == round.name })
 	round.kind = Set
 	round.With = []string{fault.Pick(c.Dice, others...)}
 }
 
-// mixOptions draws the options of a call.
-func (c *Client) mixOptions(round *roundPlan) {
+// applyOptionFeatures chooses the lock options of a round from the features of the plan.
+func (c *Client) applyOptionFeatures(round *roundPlan) {
 	round.Try = round.Try || c.uses(fault.TryFeature)
 	round.Fair = round.Fair || c.uses(fault.FairFeature)
 	round.Joined = round.Joined || len(round.With) > 0 && c.uses(fault.JoinedFeature)
 	if round.Joined {
-		round.Fair = false // The library refuses Fair for a joined set.
+		round.Fair = false // The library rejects Fair for a joined multi-lock.
 	}
 	round.FailOnNoQuorum = !round.Try && c.uses(fault.FailOnNoQuorumFeature)
 	round.extends = c.uses(fault.ExtendFeature)
@@ -67,12 +67,12 @@ func (c *Client) mixOptions(round *roundPlan) {
 		round.MaxHold = c.TTL/10 + c.Dice.Upto(2*round.hold)
 	}
 	if c.uses(fault.MinHoldFeature) {
-		round.MinHold = c.drawMinHoldLength()
+		round.MinHold = c.randomMinHold()
 	}
 }
 
-// mixWay draws how a lock is taken and released, and how long its call waits.
-func (c *Client) mixWay(round *roundPlan) {
+// applyCallFeatures chooses the call sequence and the timeout of a round from the features of the plan.
+func (c *Client) applyCallFeatures(round *roundPlan) {
 	isLock := round.Mode != history.Permit && len(round.With) == 0
 	mayChange := isLock && round.Way == Plain && len(c.Features) > 0
 	// A forced unlock would end a MinHold early.
@@ -90,7 +90,7 @@ func (c *Client) mixWay(round *roundPlan) {
 	if mayChange {
 		round.Pause = c.Dice.Between(c.TTL/2000, c.TTL/50)
 	}
-	// The other ways get no short deadline, because they still use the call's context after the acquisition.
+	// The other call sequences get no short deadline, because they still use the call's context after the acquisition.
 	allowsDeadline := round.Way == Plain || round.Way == Do || round.Way == Forced
 	if round.Try || !allowsDeadline || !c.uses(fault.DeadlineFeature) {
 		return

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/leader"
 )
 
-// elector is a Locker whose clients can stand for election.
+// elector is a Locker that supports leader election.
 type elector interface {
 	Election(office, identity string) *leader.Election
 }
@@ -21,13 +21,13 @@ func (r Redlock) Election(office, identity string) *leader.Election {
 	return leader.New(r.Locker, office, identity)
 }
 
-// standForElection is one call of leader.Run, which lasts until ctx ends or the client's rest begins. Each term is
-// recorded as a Hold, and the wait after the last term as a Try.
+// campaign calls leader.Run until ctx is cancelled or the client's idle period begins. Each term is recorded as a Hold,
+// and the wait after the last term as a Try.
 //
-// Run is meant to give up if its Locker has never reached the nodes. So a new client first locks its private name.
-func (c *Client) standForElection(ctx context.Context) {
+// By design, Run fails if its Locker has never reached the nodes. A new client therefore locks its private name first.
+func (c *Client) campaign(ctx context.Context) {
 	if !c.connected {
-		c.takePrivateName(ctx)
+		c.lockPrivateName(ctx)
 		return
 	}
 	office := c.Names[0]
@@ -37,7 +37,7 @@ func (c *Client) standForElection(ctx context.Context) {
 		ctx, cancel = context.WithTimeout(ctx, c.RestFrom-candidacy.Call)
 		defer cancel()
 	}
-	// Run may return while its callback still works. The mutex guards waitingSince, and is never held across a wait.
+	// Run may return while its callback is running. The mutex guards waitingSince, and is never held across a wait.
 	var mu sync.Mutex
 	waitingSince := candidacy.Call
 	election := c.Locker.(elector).Election(office, fmt.Sprintf("client %d", c.Number))
@@ -52,7 +52,7 @@ func (c *Client) standForElection(ctx context.Context) {
 			defer mu.Unlock()
 			waitingSince = now
 		},
-		OnNewLeader: func(string) {}, // With this callback, Run also watches who leads.
+		OnNewLeader: func(string) {}, // This callback makes Run watch for leader changes.
 	})
 	if ctx.Err() == nil {
 		candidacy.Outcome = history.Fail
@@ -70,10 +70,11 @@ func (c *Client) standForElection(ctx context.Context) {
 	lastWait.Call = min(waitingSince, candidacy.Return)
 	mu.Unlock()
 	c.Log.Add(lastWait)
-	Idle(ctx, c.TTL) // A program whose Run has returned is started again after a pause.
+	Idle(ctx, c.TTL) // This simulates the delay before an application is restarted.
 }
 
-// lead works in steps for the length of a term, checks its context before each step, and resigns.
+// lead updates the store repeatedly for the length of a term, and then resigns. It checks the term's context before
+// each access.
 func (c *Client) lead(t *term, r history.Record) {
 	r.Kind = history.Hold
 	r.Outcome = history.OK
@@ -84,7 +85,7 @@ func (c *Client) lead(t *term, r history.Record) {
 	end := r.Return + c.Dice.Between(c.TTL/2, c.TTL*5/2)
 	for c.Log.Now() < end && t.confirm() {
 		read := c.Read(t.ctx, r.Name, r.Token)
-		c.use(t.ctx, t, c.Dice.Between(c.TTL/8, c.TTL/4))
+		c.holdFor(t.ctx, t, c.Dice.Between(c.TTL/8, c.TTL/4))
 		if read.Outcome == history.OK && t.confirm() {
 			c.Write(t.ctx, read)
 		}
@@ -95,15 +96,16 @@ func (c *Client) lead(t *term, r history.Record) {
 // term adapts a leader's term to the interface Held.
 type term struct {
 	*leader.Term
-	// ctx is the context of OnStartedLeading. It is all that a leader learns about the end of its term.
+	// ctx is the context of OnStartedLeading. Its cancellation is the leader's only signal that the term has ended.
 	ctx context.Context
 
 	mu sync.Mutex
-	// confirmedAt is the latest time at which ctx is known not to have ended.
+	// confirmedAt is the latest time at which ctx is known not to have been cancelled.
 	confirmedAt time.Time
 }
 
-// confirm reports whether the leader may go on. It reads the clock first, since the process may be stopped at any time.
+// confirm reports whether the leader may continue. It reads the clock first, because the process may be suspended at
+// any time.
 func (t *term) confirm() bool {
 	now := time.Now()
 	if t.ctx.Err() != nil {
@@ -139,14 +141,14 @@ const privatePrefix = "chaos/private/"
 // IsPrivate reports whether a lock name is used by only one client, which means that the lock is never contended.
 func IsPrivate(name string) bool { return strings.HasPrefix(name, privatePrefix) }
 
-// takePrivateName takes a free name and releases it at once. Until a client has had its first lock it waits, because it
-// has yet to connect. All later calls are tries.
-func (c *Client) takePrivateName(ctx context.Context) {
-	k, r := c.Acquire(ctx, fmt.Sprint(privatePrefix, c.Number), How{Try: c.connected})
-	if k == nil {
+// lockPrivateName acquires an uncontended lock and holds it briefly. It uses Lock until the first success, because the
+// client has yet to connect, and TryLock afterwards.
+func (c *Client) lockPrivateName(ctx context.Context) {
+	lock, r := c.Acquire(ctx, fmt.Sprint(privatePrefix, c.Number), How{Try: c.connected})
+	if lock == nil {
 		return
 	}
 	c.connected = true
-	c.use(ctx, k, c.Dice.Between(c.TTL/500, c.TTL/100))
-	c.Free(k, r)
+	c.holdFor(ctx, lock, c.Dice.Between(c.TTL/500, c.TTL/100))
+	c.Free(lock, r)
 }

@@ -16,9 +16,9 @@ func LongLock(name string) string { return name + longLockSuffix }
 // IsLongLock reports whether name was returned by [LongLock] or is a semaphore name derived from its result.
 func IsLongLock(name string) bool { return strings.Contains(name, longLockSuffix) }
 
-// lengthen changes a round to take a long lock: a lease, a renewed lock, or a short lease that is then extended. Most
-// long locks are held over several quarantines, while the other clients keep asking for them.
-func (c *Client) lengthen(round *roundPlan) {
+// makeLongLock changes a round to acquire a long lock: a lease, a renewed lock, or a short lease that is then extended.
+// Most long locks are held over several quarantines, while the other clients contend for them.
+func (c *Client) makeLongLock(round *roundPlan) {
 	round.name = strings.TrimSuffix(round.name, renewedSuffix)
 	// The round does not update the store, because an update times out after four TTLs and the hold may last longer.
 	round.modify = false
@@ -26,20 +26,21 @@ func (c *Client) lengthen(round *roundPlan) {
 	round.Lease = 0
 	if c.Leases {
 		round.Lease = c.LongTTL
-		// The hold is long enough for other clients to queue up. It is short enough that a waiter that has been cut off
-		// gets its turn before its queue entry expires.
+		// The hold is long enough for other clients to queue up. It is short enough that a partitioned waiter reaches
+		// the head of the queue before its entry expires.
 		round.hold = c.Dice.Between(c.TTL/25, c.TTL/10)
 		if c.Routine && c.oneIn(2) {
-			// No lease is granted during a quarantine. So only one that outlasts it can be released during the catch-up.
+			// No lease is granted during a quarantine, so a lease must outlast the quarantine to be released during
+			// the catch-up.
 			round.hold = c.Dice.Between(c.TTL*11/10, c.TTL*13/10)
 		}
 		return
 	}
-	mayGrow := round.Mode == history.Exclusive && round.Way == Plain && len(round.With) == 0
+	mayExtend := round.Mode == history.Exclusive && round.Way == Plain && len(round.With) == 0
 	switch n := c.Dice.IntN(6); {
-	case n == 0 && mayGrow:
+	case n == 0 && mayExtend:
 		round.Lease = c.TTL
-		round.grows = true
+		round.extendsToLongTTL = true
 	case n < 4:
 		round.Lease = c.Dice.Between((c.TTL+c.LongTTL)/2, c.LongTTL)
 	default:
@@ -54,13 +55,13 @@ func (c *Client) lengthen(round *roundPlan) {
 	}
 }
 
-// grow holds the lock for a while and then extends it for the LongTTL. Errors are ignored, because k.Until and k.Err
-// show the result.
-func (c *Client) grow(ctx context.Context, k Held) {
-	c.use(ctx, k, c.Dice.Upto(c.TTL/2))
-	bound, stop := context.WithTimeout(ctx, c.TTL)
+// extendToLongTTL holds the lock for a while and then extends it for LongTTL. Errors are ignored, because lock.Until
+// and lock.Err show the result.
+func (c *Client) extendToLongTTL(ctx context.Context, lock Held) {
+	c.holdFor(ctx, lock, c.Dice.Upto(c.TTL/2))
+	callCtx, stop := context.WithTimeout(ctx, c.TTL)
 	defer stop()
-	if e, ok := unwrap(k).(extender); ok {
-		_ = e.ExtendFor(bound, c.LongTTL)
+	if e, ok := unwrap(lock).(extender); ok {
+		_ = e.ExtendFor(callCtx, c.LongTTL)
 	}
 }

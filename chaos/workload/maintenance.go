@@ -12,36 +12,36 @@ import (
 // RenewalInterval returns the maximum time between renewals of a lock with the given TTL.
 func RenewalInterval(ttl time.Duration) time.Duration { return ttl / 3 }
 
-// keep takes the client's name and holds it until ctx ends or the lock is lost.
+// holdUntilCancelled acquires the client's lock and holds it until ctx is cancelled or the lock is lost.
 //
-// Clients begin at different times within one renewal interval. So a fault meets some locks just after a renewal,
-// and others just before, when they have the least time left.
-func (c *Client) keep(ctx context.Context) {
+// Clients start at different times within one renewal interval. A fault therefore affects some locks just after a
+// renewal, and others just before, when they have the least time left.
+func (c *Client) holdUntilCancelled(ctx context.Context) {
 	Idle(ctx, c.Dice.Upto(RenewalInterval(cmp.Or(c.LongTTL, c.TTL))))
 	if ctx.Err() != nil {
 		return
 	}
-	k, r := c.Acquire(ctx, c.Names[0], How{TTL: c.LongTTL})
-	if k == nil {
+	lock, r := c.Acquire(ctx, c.Names[0], How{TTL: c.LongTTL})
+	if lock == nil {
 		return
 	}
-	for ctx.Err() == nil && c.holds(k) {
+	for ctx.Err() == nil && c.holds(lock) {
 		read := c.Read(ctx, r.Name, r.Token)
-		c.use(ctx, k, c.Dice.Between(c.TTL/2, c.TTL))
-		if read.Outcome == history.OK && ctx.Err() == nil && c.holds(k) {
+		c.holdFor(ctx, lock, c.Dice.Between(c.TTL/2, c.TTL))
+		if read.Outcome == history.OK && ctx.Err() == nil && c.holds(lock) {
 			c.Write(ctx, read)
 		}
 	}
-	c.Free(k, r)
+	c.Free(lock, r)
 }
 
-// tryKeptName tries one of the names that others keep. If it gets the lock, it shows its token to the store, which
-// from then on refuses an earlier holder.
-func (c *Client) tryKeptName(ctx context.Context) {
-	k, r := c.Acquire(ctx, fault.Pick(c.Dice, c.Names...), How{Try: true})
-	if k == nil {
+// tryHeldLock calls TryLock on a lock that a Keep client should be holding. On success it reads from the store with its
+// fencing token, so that the store rejects the previous holder from then on.
+func (c *Client) tryHeldLock(ctx context.Context) {
+	lock, r := c.Acquire(ctx, fault.Pick(c.Dice, c.Names...), How{Try: true})
+	if lock == nil {
 		return
 	}
 	c.Read(ctx, r.Name, r.Token)
-	c.Free(k, r)
+	c.Free(lock, r)
 }

@@ -28,7 +28,7 @@ type extender interface {
 	ExtendFor(context.Context, time.Duration) error
 }
 
-// explainer is a Held that can say why it has ended.
+// explainer is a Held that reports why the lock is no longer held.
 type explainer interface{ Reason() error }
 
 // How holds the options for a single lock acquisition.
@@ -88,10 +88,10 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 	r.Features = how.features()
 	how.granted = new(time.Time)
 	how.retries = &r.Retries
-	patience, stop := c.withPatience(ctx, cmp.Or(how.Patience, c.Patience))
+	waitCtx, stop := c.withWaitTimeout(ctx, cmp.Or(how.Patience, c.Patience))
 	defer stop()
 	r.Call = c.Log.Now()
-	k, err := c.Locker.Lock(patience, name, how)
+	lock, err := c.Locker.Lock(waitCtx, name, how)
 	// The time is read first, because the client relies on the lock from this moment.
 	r.Return = c.Log.Now()
 	if !how.granted.IsZero() {
@@ -109,19 +109,19 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 	}
 	r.Kind = history.Hold
 	r.Outcome = history.OK
-	r.Token = k.Token()
+	r.Token = lock.Token()
 	r.MinHold = how.MinHold
 	hasKnownValidity := how.MaxHold == 0 && how.Way == Plain && !how.Joined && c.Kind != Any
 	if how.MinHold > 0 && c.Punctual && hasKnownValidity {
 		// The validity counts from just before the acquisition, so Until reveals that time. This does not work for a
 		// client that may have been stopped, whose lock may have been renewed since.
-		r.Acquired = c.Log.At(k.Until()) - cmp.Or(how.Lease, how.TTL, c.TTL)
+		r.Acquired = c.Log.At(lock.Until()) - cmp.Or(how.Lease, how.TTL, c.TTL)
 	}
 	if how.Lease > 0 || how.MaxHold > 0 {
-		r.Until = c.Log.At(k.Until())
+		r.Until = c.Log.At(lock.Until())
 	}
-	reportHold(c.Began, k, r)
-	return k, r
+	reportHold(c.Began, lock, r)
+	return lock, r
 }
 
 // Free releases the lock and records the period for which it was held.
@@ -138,9 +138,9 @@ func (c *Client) Free(lock Held, r history.Record) {
 	}
 	r.Until = c.reliedUntil(lock)
 	reportHold(c.Frees, lock, r)
-	bound, stop := c.boundedContext()
+	callCtx, stop := c.boundedContext()
 	defer stop()
-	if err := lock.Unlock(bound); err != nil {
+	if err := lock.Unlock(callCtx); err != nil {
 		r.Text = cmp.Or(r.Text, fmt.Sprintf("unlock: %v", err))
 	}
 	r.Freed = c.Log.Now()
@@ -148,23 +148,23 @@ func (c *Client) Free(lock Held, r history.Record) {
 }
 
 // downgrade turns an exclusive lock into a shared lock. It records the exclusive hold, and changes r into the record of
-// the shared hold. If the downgrade fails, it unlocks k and returns false.
-func (c *Client) downgrade(k Held, d Downgrader, r *history.Record) (ok bool) {
+// the shared hold. If the downgrade fails, it releases the lock and returns false.
+func (c *Client) downgrade(lock Held, d Downgrader, r *history.Record) (ok bool) {
 	writer := *r
-	writer.Until = c.reliedUntil(k)
+	writer.Until = c.reliedUntil(lock)
 	// The MinHold takes effect only when the shared lock is released.
 	writer.MinHold = 0
 	// The client no longer relies on exclusive access from this moment.
 	writer.End = c.Log.Now()
 	writer.How = history.Released
-	reportHold(c.Frees, k, writer)
-	bound, stop := c.boundedContext()
+	reportHold(c.Frees, lock, writer)
+	callCtx, stop := c.boundedContext()
 	defer stop()
-	err := d.Downgrade(bound)
+	err := d.Downgrade(callCtx)
 	if err != nil {
 		writer.How = history.Lost
 		writer.Text = fmt.Sprintf("downgrade: %v", err)
-		_ = k.Unlock(bound)
+		_ = lock.Unlock(callCtx)
 	}
 	writer.Freed = c.Log.Now()
 	c.Log.Add(writer)
@@ -179,37 +179,37 @@ func (c *Client) downgrade(k Held, d Downgrader, r *history.Record) (ok bool) {
 	}
 	r.Call = writer.End
 	r.Return = writer.End
-	r.Token = k.Token()
+	r.Token = lock.Token()
 	r.Granted = 0
 	// The exclusive hold has recorded the retries. Counting them twice would raise the allowed cost.
 	r.Retries = 0
-	reportHold(c.Began, k, *r)
+	reportHold(c.Began, lock, *r)
 	return true
 }
 
 // reportHold calls report with one record for each name of a hold. It does nothing if report is nil.
-func reportHold(report func(Held, history.Record), k Held, r history.Record) {
+func reportHold(report func(Held, history.Record), lock Held, r history.Record) {
 	if report == nil {
 		return
 	}
-	s, isSet := unwrap(k).(set)
+	s, isSet := unwrap(lock).(multiLock)
 	if !isSet {
-		report(k, r)
+		report(lock, r)
 		return
 	}
 	for i, member := range s.Locks() {
 		r.Name = s.names[i]
 		r.Token = member.Token() // A joined set has one token for each Locker.
-		report(k, r)
+		report(lock, r)
 	}
 }
 
 // reliedUntil returns the time until which the client relies on a lock.
-func (c *Client) reliedUntil(k Held) time.Duration {
+func (c *Client) reliedUntil(lock Held) time.Duration {
 	if c.Punctual {
-		return max(c.Log.At(k.Until()), c.contextWatchedUntil)
+		return max(c.Log.At(lock.Until()), c.contextWatchedUntil)
 	}
-	return c.Log.At(k.Until())
+	return c.Log.At(lock.Until())
 }
 
 // Read reads the counter for name from the store and records the access.

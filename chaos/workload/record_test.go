@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// retryingLocker reports for each lock that a Resume was repeated so many times.
+// retryingLocker reports a fixed number of Resume retries for each lock.
 type retryingLocker struct {
 	Redlock
 	retries int
@@ -26,15 +26,15 @@ func TestDowngradeRecordsRetriesOnce(t *testing.T) {
 	log := history.NewLog(nil)
 	locker := retryingLocker{Redlock{Locker: redlocktest.NewLocker(t)}, retries}
 	c := Client{TTL: time.Minute, Patience: time.Minute, Locker: locker, Log: log}
-	k, r := c.Acquire(t.Context(), "a", How{})
-	if k == nil {
+	lock, r := c.Acquire(t.Context(), "a", How{})
+	if lock == nil {
 		t.Fatalf("acquire: %s", r.Text)
 	}
-	downgraded := c.downgrade(k, k.(Downgrader), &r)
+	downgraded := c.downgrade(lock, lock.(Downgrader), &r)
 	if !downgraded {
 		t.Fatalf("downgrade: %+v", log.Records())
 	}
-	c.Free(k, r)
+	c.Free(lock, r)
 
 	recorded := 0
 	for _, record := range log.Records() {

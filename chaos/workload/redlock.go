@@ -49,7 +49,7 @@ func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 	if how.FailOnNoQuorum {
 		opts = append(opts, redlock.FailOnNoQuorum())
 	}
-	var k *redlock.Lock
+	var lock *redlock.Lock
 	var err error
 	switch {
 	case len(how.With) > 0:
@@ -62,31 +62,31 @@ func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 		if err != nil {
 			return nil, err
 		}
-		return set{all, names}, nil
+		return multiLock{all, names}, nil
 	case how.Way == Do:
-		return r.do(ctx, name, how, opts)
+		return r.lockWithDo(ctx, name, how, opts)
 	case how.Mode == history.Shared:
-		k, err = waitOrTry(how, r.RLock, r.TryRLock)(ctx, name, opts...)
+		lock, err = waitOrTry(how, r.RLock, r.TryRLock)(ctx, name, opts...)
 	case how.Mode == history.Permit:
 		s := r.Semaphore(name, how.Permits)
-		k, err = waitOrTry(how, s.Acquire, s.TryAcquire)(ctx, opts...)
+		lock, err = waitOrTry(how, s.Acquire, s.TryAcquire)(ctx, opts...)
 	default:
-		k, err = waitOrTry(how, r.Locker.Lock, r.TryLock)(ctx, name, opts...)
+		lock, err = waitOrTry(how, r.Locker.Lock, r.TryLock)(ctx, name, opts...)
 	}
 	switch {
 	case err != nil:
 		// Returning k would wrap a nil pointer in a non-nil interface.
 		return nil, err
 	case how.Way == Nested, how.Way == Called:
-		return r.nest(ctx, name, how, k)
+		return r.reenter(ctx, name, how, lock)
 	case how.Way == Moved:
-		return r.move(ctx, name, how, k, resumeOpts)
+		return r.detachAndResume(ctx, name, how, lock, resumeOpts)
 	}
-	return k, nil
+	return lock, nil
 }
 
-// join returns a set whose smallest name belongs to the first Locker, and whose other names belong to the second. All
-// clients then acquire names in the same order, which TryLock needs to break ties.
+// join returns a multi-lock whose smallest name belongs to the first Locker, and whose other names belong to the
+// second. All clients then acquire the locks in the same order, which TryLock needs to break ties.
 func (r Redlock) join(names []string) *multilock.Set {
 	smallest := slices.Min(names)
 	var members []multilock.Member
@@ -107,18 +107,18 @@ func waitOrTry[F any](how How, wait, try F) F {
 	return wait
 }
 
-// set is a Held of several names. Its Token is the token of the first name.
-type set struct {
+// multiLock adapts a multi-lock to the Held interface. Its Token method returns the token of the first lock.
+type multiLock struct {
 	*multilock.Lock
 	names []string
 }
 
-func (s set) Token() uint64 { return s.Locks()[0].Token() }
+func (s multiLock) Token() uint64 { return s.Locks()[0].Token() }
 
 // Values returns the values stored on the nodes for a lock or multi-lock acquired with this library.
 func Values(lock Held) (values []string) {
 	switch lock := unwrap(lock).(type) {
-	case set:
+	case multiLock:
 		for _, member := range lock.Locks() {
 			values = append(values, member.Value())
 		}
@@ -159,11 +159,11 @@ func (b Brief) Lock(ctx context.Context, name string, how How) (Held, error) {
 	if err != nil {
 		return nil, err
 	}
-	k, err := l.Lock(ctx, name, how)
+	lock, err := l.Lock(ctx, name, how)
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
-	return briefLock{k, l}, nil
+	return briefLock{lock, l}, nil
 }
 
 // Close does nothing, because each Locker is closed when its lock is released.
@@ -172,7 +172,7 @@ func (Brief) Close() error { return nil }
 // Refused reports whether err means that another client held the lock.
 func (Brief) Refused(err error) bool { return Redlock{}.Refused(err) }
 
-// briefLock is a lock that Brief has taken. Unlock also closes its Locker.
+// briefLock is a lock that was acquired through Brief. Unlock also closes its Locker.
 type briefLock struct {
 	Held
 	locker Closer
@@ -184,9 +184,9 @@ func (b briefLock) Unlock(ctx context.Context) error {
 
 // unwrap returns the lock inside a briefLock, so that type assertions see all its methods. It returns any other lock
 // unchanged.
-func unwrap(k Held) Held {
-	if b, ok := k.(briefLock); ok {
+func unwrap(lock Held) Held {
+	if b, ok := lock.(briefLock); ok {
 		return b.Held
 	}
-	return k
+	return lock
 }

@@ -30,7 +30,7 @@ type Memory struct {
 	Checks bool
 
 	mu sync.Mutex
-	// last has the latest accepted access to each name.
+	// last holds the latest accepted access to each name.
 	last map[string]history.Record
 }
 

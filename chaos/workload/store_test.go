@@ -8,8 +8,12 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// A store that checks tokens must refuse an older token, even if it has fewer digits or differs by only one in 2^60.
-func TestStores(t *testing.T) {
+// A store that checks tokens must reject an older token, even if it has fewer digits or differs by only one in 2^60.
+// A store that does not check tokens accepts every access.
+//
+// A record without a Kind is a read. The expected string has one entry per access: either the error "stale token", or
+// the stored value and the sequence number of the access, separated by a comma.
+func TestStoresCheckFencingTokens(t *testing.T) {
 	const token = 1 << 60
 	for checks, want := range map[bool]string{true: "[0,1 7,2 stale token stale token 7,3]", false: "[0,1 7,2 8,3 8,4 8,5]"} {
 		for _, s := range []Store{&Memory{Checks: checks}, Redis{redlocktest.New(t, 1).Clients()[0], checks}} {
@@ -25,7 +29,7 @@ func TestStores(t *testing.T) {
 				}
 			}
 			if fmt.Sprint(got) != want {
-				t.Errorf("%T: values and orders %v, want %v", s, got, want)
+				t.Errorf("%T: got %v, want %v", s, got, want)
 			}
 		}
 	}

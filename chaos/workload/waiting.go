@@ -8,12 +8,13 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// briefHold draws the length of a hold. At the TTLs of random plans, it is far shorter than the reservation of a set.
+// briefHold returns a random hold time. With the TTLs of generated plans, it is far shorter than the time for which a
+// waiting multi-lock reserves a free lock.
 func (c *Client) briefHold() time.Duration { return c.Dice.Between(c.TTL/1000, c.TTL/200) }
 
-// drawTransfer draws a transfer between two accounts, or a deposit to one. The last name is the account for the fees,
-// which half of the transfers need too.
-func (c *Client) drawTransfer(round *roundPlan) {
+// generateTransfer generates a transfer between two accounts, or a deposit to one. The last name is the fee account,
+// which half of the transfers also lock.
+func (c *Client) generateTransfer(round *roundPlan) {
 	round.hold = c.briefHold()
 	accounts := len(c.Names) - 1
 	if accounts < 2 || c.oneIn(4) {
@@ -27,19 +28,19 @@ func (c *Client) drawTransfer(round *roundPlan) {
 	}
 }
 
-// nest takes the first name, now and then as a reader, and waits for the last while it holds the first.
-// It reports whether it got both.
-func (c *Client) nest(ctx context.Context) (held bool) {
+// lockNested acquires the first lock, occasionally in shared mode, and holds it while waiting for the last lock. It
+// reports whether both were acquired.
+func (c *Client) lockNested(ctx context.Context) (held bool) {
 	mode := fault.Pick(c.Dice, history.Exclusive, history.Exclusive, history.Exclusive, history.Shared)
 	outer, outerRecord := c.Acquire(ctx, c.Names[0], How{Mode: mode})
 	if outer == nil {
 		return false
 	}
-	// Sets that begin to wait during this pause are queued ahead of the second call.
-	c.use(ctx, outer, c.briefHold())
+	// Multi-locks that start waiting during this pause are queued ahead of the second call.
+	c.holdFor(ctx, outer, c.briefHold())
 	inner, innerRecord := c.Acquire(ctx, c.Names[len(c.Names)-1], How{})
 	if inner != nil {
-		c.use(ctx, inner, c.briefHold())
+		c.holdFor(ctx, inner, c.briefHold())
 		c.Free(inner, innerRecord)
 	}
 	c.contextWatchedUntil = 0 // The client has not watched the outer lock meanwhile.
@@ -47,26 +48,27 @@ func (c *Client) nest(ctx context.Context) (held bool) {
 	return inner != nil
 }
 
-// roundOnSchedule waits for the client's next time to call, and plays a round then.
-func (c *Client) roundOnSchedule(ctx context.Context) {
+// runScheduledRound waits for the client's next scheduled time and then runs a round.
+func (c *Client) runScheduledRound(ctx context.Context) {
 	wait := c.Phase - c.Log.Now()
 	if wait <= 0 {
 		wait = c.Period + wait%c.Period
 	}
 	Idle(ctx, wait)
 	if ctx.Err() == nil {
-		c.round(ctx)
+		c.runRound(ctx)
 	}
 }
 
-// withPatience returns a context for a call, which ends after the duration patience.
-func (c *Client) withPatience(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
+// withWaitTimeout returns a context for one call. If c.Cancels is set, the context is cancelled after the timeout
+// but has no deadline.
+func (c *Client) withWaitTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	if !c.Cancels {
-		return context.WithTimeout(ctx, patience)
+		return context.WithTimeout(ctx, timeout)
 	}
-	patient, cancel := context.WithCancel(ctx)
-	timer := time.AfterFunc(patience, cancel)
-	return patient, func() {
+	waitCtx, cancel := context.WithCancel(ctx)
+	timer := time.AfterFunc(timeout, cancel)
+	return waitCtx, func() {
 		timer.Stop()
 		cancel()
 	}

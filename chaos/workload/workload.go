@@ -139,103 +139,104 @@ func (c *Client) Run(ctx context.Context) {
 			continue
 		}
 		if c.Period > 0 {
-			c.roundOnSchedule(ctx)
+			c.runScheduledRound(ctx)
 			continue
 		}
-		if held := c.round(ctx); held && c.Eager {
+		if held := c.runRound(ctx); held && c.Eager {
 			continue // A call that fails may take no time, so even an eager client pauses after it.
 		}
 		Idle(ctx, c.Dice.Between(c.TTL/200, c.TTL/20))
 	}
 }
 
-// roundPlan describes one round of a client: which lock it takes, how, and what it does while holding the lock.
+// roundPlan describes a round, which in this package is one iteration of a client's loop: which lock the client
+// acquires, with which options, and what it does while holding the lock.
 type roundPlan struct {
 	How
 	kind Kind
 	name string
 	hold time.Duration
-	// modify is true if the client increments the number in the store.
+	// modify is true if the client increments the counter in the store.
 	modify bool
-	// grows is true if the lock is taken for a TTL, and then extended for the LongTTL.
-	grows bool
+	// extendsToLongTTL is true if the lock is acquired for one TTL and then extended for LongTTL.
+	extendsToLongTTL bool
 }
 
-// round acquires one name, uses it, and releases it. It reports whether an eager client may go on at once.
-func (c *Client) round(ctx context.Context) (held bool) {
+// runRound acquires a lock, uses it, and releases it. It reports whether an eager client may continue immediately.
+func (c *Client) runRound(ctx context.Context) (held bool) {
 	switch c.Kind {
 	case Lead:
-		c.standForElection(ctx)
+		c.campaign(ctx)
 		return false
 	case Seldom:
-		c.takePrivateName(ctx)
+		c.lockPrivateName(ctx)
 		Idle(ctx, c.Dice.Between(c.TTL/8, c.TTL/2))
 		return false
 	case Keep:
-		c.keep(ctx)
+		c.holdUntilCancelled(ctx)
 		return false
 	case Rival:
-		c.takePrivateName(ctx)
-		c.tryKeptName(ctx)
+		c.lockPrivateName(ctx)
+		c.tryHeldLock(ctx)
 		for c.Eager && ctx.Err() == nil && !c.oneIn(8) {
-			c.tryKeptName(ctx)
+			c.tryHeldLock(ctx)
 		}
 		return false
 	case Nest:
-		return c.nest(ctx)
+		return c.lockNested(ctx)
 	}
-	return c.take(ctx, c.planRound())
+	return c.executeRound(ctx, c.planRound())
 }
 
-// planRound draws the client's next round, with all its features and options.
+// planRound generates the client's next round, with all its features and options.
 func (c *Client) planRound() roundPlan {
-	round := c.drawBasicRound()
+	round := c.generateBasicRound()
 	if c.Kind == Any {
-		c.vary(&round)
+		c.randomizeCall(&round)
 	}
-	c.mixKind(&round)
+	c.applyLockTypeFeatures(&round)
 	if c.LongTTL > 0 {
-		c.lengthen(&round)
+		c.makeLongLock(&round)
 	}
-	c.mixOptions(&round)
-	c.mixWay(&round)
+	c.applyOptionFeatures(&round)
+	c.applyCallFeatures(&round)
 	return round
 }
 
-// take plays a round, and reports whether it got the lock.
-func (c *Client) take(ctx context.Context, round roundPlan) (held bool) {
-	k, r := c.Acquire(ctx, round.name, round.How)
-	if k == nil {
+// executeRound runs a generated round and reports whether the lock was acquired.
+func (c *Client) executeRound(ctx context.Context, round roundPlan) (held bool) {
+	lock, r := c.Acquire(ctx, round.name, round.How)
+	if lock == nil {
 		return false
 	}
 	if round.modify && !round.extends {
-		c.modify(ctx, k, round)
+		c.modify(ctx, lock, round)
 	} else {
 		if round.Mode == history.Shared {
-			c.Read(ctx, round.name, k.Token())
+			c.Read(ctx, round.name, lock.Token())
 		}
-		if round.grows {
-			c.grow(ctx, k)
+		if round.extendsToLongTTL {
+			c.extendToLongTTL(ctx, lock)
 		}
 		if round.extends || c.Kind == Any && c.oneIn(8) {
-			c.extend(ctx, k, round.hold/2)
+			c.extend(ctx, lock, round.hold/2)
 		}
-		c.use(ctx, k, round.hold)
+		c.holdFor(ctx, lock, round.hold)
 	}
 	mayDowngrade := round.kind == Share && round.Mode == history.Exclusive
-	if d, ok := unwrap(k).(Downgrader); ok && mayDowngrade && !c.oneIn(4) && c.holds(k) {
-		if !c.downgrade(k, d, &r) {
+	if d, ok := unwrap(lock).(Downgrader); ok && mayDowngrade && !c.oneIn(4) && c.holds(lock) {
+		if !c.downgrade(lock, d, &r) {
 			return true
 		}
-		c.use(ctx, k, round.hold)
+		c.holdFor(ctx, lock, round.hold)
 	}
-	c.Free(k, r)
+	c.Free(lock, r)
 	return true
 }
 
-// use holds the lock for d, or until the lock's context or ctx ends.
-func (c *Client) use(ctx context.Context, k Held, d time.Duration) {
-	held, stop := context.WithCancel(k.Context())
+// holdFor holds the lock for d, or until ctx or the lock's context is cancelled.
+func (c *Client) holdFor(ctx context.Context, lock Held, d time.Duration) {
+	held, stop := context.WithCancel(lock.Context())
 	defer stop()
 	defer context.AfterFunc(ctx, stop)()
 	Idle(held, d)
@@ -243,42 +244,43 @@ func (c *Client) use(ctx context.Context, k Held, d time.Duration) {
 }
 
 // holds reports whether the lock is still held. It first calls Now, which blocks while a simulated process is stopped.
-func (c *Client) holds(k Held) bool {
+func (c *Client) holds(lock Held) bool {
 	c.Log.Now()
-	return k.Err() == nil
+	return lock.Err() == nil
 }
 
-// modify reads the number in the store, works for a while, and writes the number plus one. Half of the time it ignores
-// the lock meanwhile. Otherwise it checks the lock before writing, but the write may still come too late. Fencing
-// tokens must protect the store in both cases.
-func (c *Client) modify(ctx context.Context, k Held, round roundPlan) {
-	bound, stop := c.boundedContext()
+// modify reads the counter in the store, works for a while, and writes the incremented value. Half of the time it
+// ignores the lock meanwhile. Otherwise it checks the lock before writing, but the write may still arrive too late.
+// Fencing tokens must protect the store in both cases.
+func (c *Client) modify(ctx context.Context, lock Held, round roundPlan) {
+	callCtx, stop := c.boundedContext()
 	defer stop()
-	r := c.Read(bound, round.name, k.Token())
+	r := c.Read(callCtx, round.name, lock.Token())
 	if r.Outcome != history.OK {
 		return
 	}
 	if !c.oneIn(2) {
-		Idle(bound, round.hold)
+		Idle(callCtx, round.hold)
 	} else {
-		// This holder watches its lock, and stops when that is lost.
-		c.use(ctx, k, round.hold)
-		if k.Err() != nil {
+		// This holder watches its lock, and stops if the lock is lost.
+		c.holdFor(ctx, lock, round.hold)
+		if lock.Err() != nil {
 			return
 		}
 	}
-	c.Write(bound, r)
+	c.Write(callCtx, r)
 }
 
-// extend holds the lock for a while and then extends it. Errors are ignored, because k.Until and k.Err show the result.
-func (c *Client) extend(ctx context.Context, k Held, after time.Duration) {
-	c.use(ctx, k, after)
-	bound, stop := context.WithTimeout(ctx, c.TTL)
+// extend holds the lock for a while and then extends it. Errors are ignored, because lock.Until and lock.Err show the
+// result.
+func (c *Client) extend(ctx context.Context, lock Held, after time.Duration) {
+	c.holdFor(ctx, lock, after)
+	callCtx, stop := context.WithTimeout(ctx, c.TTL)
 	defer stop()
-	if e, ok := unwrap(k).(extender); ok && c.oneIn(2) {
-		_ = e.Extend(bound)
+	if e, ok := unwrap(lock).(extender); ok && c.oneIn(2) {
+		_ = e.Extend(callCtx)
 	} else if ok {
-		_ = e.ExtendFor(bound, c.TTL)
+		_ = e.ExtendFor(callCtx, c.TTL)
 	}
 }
 

@@ -9,15 +9,15 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// drawBasicRound draws a basic round for the client's kind.
-func (c *Client) drawBasicRound() roundPlan {
+// generateBasicRound generates a round for the client's kind, without the features of the plan.
+func (c *Client) generateBasicRound() roundPlan {
 	round := roundPlan{name: fault.Pick(c.Dice, c.Names...), kind: c.Kind}
 	if round.kind == Any {
 		// Permit is left out, because separate plans cover semaphores.
 		round.kind = fault.Pick(c.Dice, Contend, Contend, Contend, Modify, Renew, Share, Share, Once)
 	}
 	round.hold = c.Dice.Between(c.TTL/500, c.TTL/25)
-	c.drawForKind(&round)
+	c.applyKind(&round)
 	if round.kind == Share || round.kind == Permit || round.kind == Set {
 		round.hold = c.Dice.Between(c.TTL/500, c.TTL/8)
 		if c.oneIn(16) {
@@ -31,12 +31,12 @@ func (c *Client) drawBasicRound() roundPlan {
 	return round
 }
 
-// drawForKind draws what is special about the kind of a round.
-func (c *Client) drawForKind(round *roundPlan) {
+// applyKind sets the fields that are specific to the round's kind.
+func (c *Client) applyKind(round *roundPlan) {
 	switch round.kind {
 	case Contend:
-		c.drawContention(round)
-	case Modify: // Now and then the work takes longer than the lease.
+		c.generateContention(round)
+	case Modify: // The work occasionally takes longer than the lease.
 		round.hold = c.Dice.Between(c.TTL/10, c.TTL*23/20)
 		round.Lease = c.TTL
 		round.modify = true
@@ -50,12 +50,12 @@ func (c *Client) drawForKind(round *roundPlan) {
 	case Share:
 		round.Mode = fault.Pick(c.Dice, history.Exclusive, history.Shared, history.Shared, history.Shared)
 	case MinHold:
-		c.drawMinHold(round)
+		c.generateMinHold(round)
 	case Audit:
 		round.name = c.Names[0]
 		round.hold = c.TTL/10 + c.Dice.Between(c.Patience, c.Patience*9/8)
 	case Transfer:
-		c.drawTransfer(round)
+		c.generateTransfer(round)
 	case Whole:
 		round.name = c.Names[0]
 		round.With = c.Names[1:]
@@ -69,23 +69,23 @@ func (c *Client) drawForKind(round *roundPlan) {
 		c.makePermit(round)
 		round.Try = c.oneIn(4)
 	case Set:
-		c.drawSet(round)
+		c.generateMultiLock(round)
 	}
 }
 
-// drawContention draws a brief round that gets in the way of another kind of client.
-func (c *Client) drawContention(round *roundPlan) {
+// generateContention generates a brief round that competes with clients of other kinds.
+func (c *Client) generateContention(round *roundPlan) {
 	switch c.Dice.IntN(6) {
 	case 0:
-		// If a holder relies on renewals by a minority, this round gets the lock at the same time and reveals the flaw.
+		// If a holder relies on renewals by a minority, this round acquires the lock too and reveals the bug.
 		round.name += renewedSuffix
 	case 1, 2, 3: // If another client writes too late, the update of this round is lost.
 		round.modify = true
 	}
 }
 
-// drawSet draws a set of two names, if the client has at least two.
-func (c *Client) drawSet(round *roundPlan) {
+// generateMultiLock changes a round to acquire a multi-lock of two random names, if the client has at least two.
+func (c *Client) generateMultiLock(round *roundPlan) {
 	names := slices.Clone(c.Names)
 	c.Dice.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	if len(names) > 1 {
@@ -95,7 +95,7 @@ func (c *Client) drawSet(round *roundPlan) {
 	}
 }
 
-// makePermit changes a round to take a permit of the semaphore that belongs to its name.
+// makePermit changes a round to acquire a permit of the semaphore that is derived from its name.
 func (c *Client) makePermit(round *roundPlan) {
 	round.kind = Permit
 	round.name = Semaphore(round.name)
@@ -106,8 +106,8 @@ func (c *Client) makePermit(round *roundPlan) {
 // LongestMinHold returns the maximum MinHold that a client with the given TTL chooses.
 func LongestMinHold(ttl time.Duration) time.Duration { return 2 * ttl }
 
-// drawMinHoldLength draws a MinHold. Most are short, so that a plan has many of them.
-func (c *Client) drawMinHoldLength() time.Duration {
+// randomMinHold returns a random MinHold duration. Most are short, so that many fit into one plan.
+func (c *Client) randomMinHold() time.Duration {
 	short := c.Dice.Between(c.TTL/50, c.TTL/3)
 	if c.oneIn(10) {
 		// This MinHold is longer than the lock's TTL, and in most plans longer than the MaxTTL.
@@ -116,15 +116,15 @@ func (c *Client) drawMinHoldLength() time.Duration {
 	return short
 }
 
-// drawMinHold draws a lock with a MinHold.
-func (c *Client) drawMinHold(round *roundPlan) {
-	round.MinHold = c.drawMinHoldLength()
+// generateMinHold changes a round to acquire a lock with a MinHold.
+func (c *Client) generateMinHold(round *roundPlan) {
+	round.MinHold = c.randomMinHold()
 	round.Try = c.oneIn(4)
 	round.Fair = c.oneIn(4)
 	switch c.Dice.IntN(8) {
 	case 0:
 		round.Mode = history.Shared
-	case 1: // The lease may end before the work does, and then there is no MinHold.
+	case 1: // The lease may expire before the work is done, in which case the MinHold does not apply.
 		round.Lease = c.TTL / 2
 		round.hold = c.Dice.Between(c.TTL/4, c.TTL*3/4)
 	default:
@@ -132,8 +132,8 @@ func (c *Client) drawMinHold(round *roundPlan) {
 	}
 }
 
-// vary draws in which way a lock is taken, and with which options.
-func (c *Client) vary(round *roundPlan) {
+// randomizeCall chooses the options and the call sequence for a client of kind Any.
+func (c *Client) randomizeCall(round *roundPlan) {
 	round.Try = round.Try || c.oneIn(8)
 	round.Fair = c.oneIn(4)
 	if n := c.Dice.IntN(8); n == 0 && round.Lease == 0 {

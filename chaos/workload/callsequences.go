@@ -29,9 +29,9 @@ const (
 	Forced Way = "forced"
 )
 
-// do takes a lock with Locker.Do or one of its variants, in a new goroutine. The callback blocks until the returned
-// Held is unlocked or the lock ends.
-func (r Redlock) do(ctx context.Context, name string, how How, opts []redlock.LockOption) (Held, error) {
+// lockWithDo acquires a lock with Locker.Do or one of its variants, in a new goroutine. The callback blocks until the
+// returned Held is unlocked or the callback's context is cancelled.
+func (r Redlock) lockWithDo(ctx context.Context, name string, how How, opts []redlock.LockOption) (Held, error) {
 	acquired := make(chan callbackLock, 1)
 	d := callbackLock{release: make(chan struct{}), result: make(chan error, 1)}
 	doCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -43,16 +43,16 @@ func (r Redlock) do(ctx context.Context, name string, how How, opts []redlock.Lo
 	}
 	go func() {
 		defer cancel()
-		d.result <- run(doCtx, name, func(ctx context.Context, k *redlock.Lock) error {
+		d.result <- run(doCtx, name, func(ctx context.Context, lock *redlock.Lock) error {
 			if !stopCancellation() {
 				return context.Canceled // The cancellation has begun, but ctx may not show it yet.
 			}
-			acquired <- callbackLock{k, ctx, d.release, d.result}
+			acquired <- callbackLock{lock, ctx, d.release, d.result}
 			select {
 			case <-d.release:
 				if how.MinHold > 0 || how.Lease > 0 {
 					// The checks of MinHolds and leases must know of an unconfirmed release, which Do would only log.
-					return k.Unlock(context.WithoutCancel(ctx))
+					return lock.Unlock(context.WithoutCancel(ctx))
 				}
 			case <-ctx.Done():
 				time.Sleep(how.Pause)
@@ -84,15 +84,16 @@ func (d callbackLock) Unlock(context.Context) error {
 	return <-d.result
 }
 
-// nest takes a reentrant second handle of k. It unlocks one of the two handles, as how.Way says, and returns the other.
-func (r Redlock) nest(ctx context.Context, name string, how How, k *redlock.Lock) (Held, error) {
-	inner, err := r.Locker.Lock(k.Context(), name, redlock.Reentrant())
+// reenter acquires a second, reentrant handle for lock. Depending on how.Way, it unlocks one of the two handles and
+// returns the other.
+func (r Redlock) reenter(ctx context.Context, name string, how How, lock *redlock.Lock) (Held, error) {
+	inner, err := r.Locker.Lock(lock.Context(), name, redlock.Reentrant())
 	if err == nil && how.Way == Called {
 		if err = inner.Unlock(ctx); err == nil {
-			return k, nil
+			return lock, nil
 		}
 	}
-	if unlockErr := k.Unlock(ctx); err == nil && unlockErr != nil {
+	if unlockErr := lock.Unlock(ctx); err == nil && unlockErr != nil {
 		_ = inner.Unlock(ctx)
 		err = unlockErr
 	}
@@ -105,15 +106,15 @@ func (r Redlock) nest(ctx context.Context, name string, how How, k *redlock.Lock
 // ErrDetached is returned when a detached lock could not be resumed. Its keys remain until they expire.
 var ErrDetached = errors.New("detached for nothing")
 
-// move detaches the lock, and resumes it by its value on the Locker that Heir selects.
-func (r Redlock) move(ctx context.Context, name string, how How, k *redlock.Lock, opts []redlock.LockOption) (Held, error) {
+// detachAndResume detaches the lock, and resumes it by its value on the Locker that Heir selects.
+func (r Redlock) detachAndResume(ctx context.Context, name string, how How, lock *redlock.Lock, opts []redlock.LockOption) (Held, error) {
 	if how.granted != nil {
 		*how.granted = time.Now()
 	}
 	time.Sleep(how.Pause)
-	value, err := k.Detach()
+	value, err := lock.Detach()
 	if err != nil {
-		_ = k.Unlock(ctx)
+		_ = lock.Unlock(ctx)
 		return nil, err
 	}
 	to := r.Locker
@@ -123,9 +124,9 @@ func (r Redlock) move(ctx context.Context, name string, how How, k *redlock.Lock
 	// Retries pause for at least 20 ms, because a lost quorum takes time to return.
 	for pause := how.Pause; ; pause = max(pause, 20*time.Millisecond) {
 		time.Sleep(pause)
-		k, err = to.Resume(ctx, name, value, opts...)
+		lock, err = to.Resume(ctx, name, value, opts...)
 		if err == nil {
-			return k, nil
+			return lock, nil
 		}
 		if ctx.Err() != nil || !errors.Is(err, redlock.ErrNoQuorum) {
 			return nil, fmt.Errorf("%w, resume: %w", ErrDetached, err)
