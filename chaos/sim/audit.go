@@ -16,9 +16,9 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// audit begins the last phase of a plan with Leases. It waits until only the keys of long locks can be left, and
-// records the keys that break the promise described at ledger. Then it force-unlocks every long lock, as an operator
-// would, so that the rest of the phase need not wait for the leases to expire.
+// audit starts the recovery phase of a plan with Leases. It waits until only the keys of long locks can be left, and
+// records the keys that violate the guarantees described at ledger. Then it force-unlocks every long lock, as an
+// operator would, so that the rest of the phase need not wait for the leases to expire.
 func (w *world) audit(ctx context.Context) error {
 	time.Sleep(stage.ShortKeysGone(w.plan))
 	var errs []error
@@ -26,14 +26,14 @@ func (w *world) audit(ctx context.Context) error {
 		states, err := w.inspect(ctx, name)
 		errs = append(errs, err)
 		for _, state := range states {
-			w.recordObjections(state)
+			w.recordViolations(state)
 			errs = append(errs, w.operator.ForceUnlock(ctx, state.Name))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// inspect returns the state of a name and the states of the permits of its semaphore. It omits whichever of the two the
+// inspect returns the state of a lock and the states of the permits of its semaphore. It omits whichever of the two the
 // plan does not use.
 func (w *world) inspect(ctx context.Context, name string) ([]redlock.State, error) {
 	semaphore := w.operator.Semaphore(workload.Semaphore(name), stage.Permits(w.plan))
@@ -48,31 +48,30 @@ func (w *world) inspect(ctx context.Context, name string) ([]redlock.State, erro
 	return append(permits, state), err
 }
 
-// recordObjections adds a Leftover record for each value in state that should no longer be on the nodes.
-func (w *world) recordObjections(state redlock.State) {
+// recordViolations adds a Leftover record for each value in state that should no longer be on the nodes.
+func (w *world) recordViolations(state redlock.State) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	judge := func(value string, nodes []int) {
-		// If the faults of the plan can undo a release, a value on a majority is judged as leniently as one on a
-		// minority.
+	checkValue := func(value string, nodes []int) {
+		// If the faults of the plan can undo a release, a value on a majority is treated like a value on a minority.
 		onMajority := len(nodes) >= quorum.Majority(w.plan.Nodes) && !mayUndoReleases(w.plan)
-		if why := w.objection(state.Name, value, onMajority); why != "" {
+		if why := w.violation(state.Name, value, onMajority); why != "" {
 			w.record(history.Record{Kind: history.Leftover, Name: state.Name, Nodes: nodes, Text: why})
 		}
 	}
-	var judged []string
+	var checked []string
 	for _, onNode := range state.Nodes {
 		value := onNode.Value
-		if value == "" || slices.Contains(judged, value) {
+		if value == "" || slices.Contains(checked, value) {
 			continue
 		}
-		judged = append(judged, value)
+		checked = append(checked, value)
 		if !protocol.IsReadersMarker(value) {
-			judge(value, nodesWith(state, value))
+			checkValue(value, nodesWith(state, value))
 			continue
 		}
 		for _, reader := range state.Readers { // Inspect shows no reader that is only on a minority.
-			judge(reader, nodesWith(state, value))
+			checkValue(reader, nodesWith(state, value))
 		}
 	}
 }
@@ -86,7 +85,7 @@ func mayUndoReleases(p fault.Plan) bool {
 	}
 	isExpectedFailover := fault.Has(p, fault.Failover) || p.Nodes == 1 && fault.Has(p, fault.EndpointFailover)
 	if len(p.Faults) == 1 && isExpectedFailover {
-		return false // All Lockers go on running, and repeat their releases at the successor.
+		return false // All Lockers keep running, and repeat their releases on the new master.
 	}
 	var losses []fault.Fault
 	mayMissRelease := false
@@ -99,7 +98,7 @@ func mayUndoReleases(p fault.Plan) bool {
 		}
 	}
 	if fault.Has(p, fault.Failover, fault.EndpointFailover) {
-		return true // The old master has taken releases that its replica never gets.
+		return true // The former master has accepted releases that its replica never receives.
 	}
 	var foundAt time.Duration
 	for _, loss := range losses {
@@ -121,18 +120,19 @@ func nodesWith(state redlock.State, value string) (nodes []int) {
 	return nodes
 }
 
-// objection returns why a value must not be left on the nodes, or "" if it may be. It asks the ledger of the Locker
+// violation returns why a value must not be left on the nodes, or "" if it may be. It asks the ledger of the Locker
 // that owns the value. The caller must hold w.mu.
-func (w *world) objection(name, value string, onMajority bool) string {
-	hasExcuse := false
+func (w *world) violation(name, value string, onMajority bool) string {
+	isTolerated := false
 	for _, l := range w.lockers {
 		if l.ledger.owns(value) {
-			return l.ledger.objection(name, value, onMajority)
+			return l.ledger.violation(name, value, onMajority)
 		}
-		hasExcuse = hasExcuse || l.ledger.mayHaveLeft(name)
+		isTolerated = isTolerated || l.ledger.mayHaveLeft(name)
 	}
-	// A barrier belongs to no Locker, and does not show which values it stands for. So any Locker's excuse covers it.
-	if hasExcuse || !onMajority {
+	// A barrier belongs to no Locker, and does not show which values it replaces. It is therefore tolerated if any
+	// Locker may have left a lease behind.
+	if isTolerated || !onMajority {
 		return ""
 	}
 	return fmt.Sprintf("the key still has the value %q although all leases were released", value)

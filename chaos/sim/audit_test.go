@@ -8,17 +8,17 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// plainLeasePlan returns a plan in which clients contend for exclusive leases of an hour, on three nodes.
-func plainLeasePlan(tier string) fault.Plan {
+// exclusiveLeasePlan returns a plan in which clients contend for exclusive leases of an hour, on three nodes.
+func exclusiveLeasePlan(tier string) fault.Plan {
 	return FindPlan(tier, 0, func(p fault.Plan) bool { return p.Leases && p.Nodes == 3 && !p.Routine }).WithWork("")
 }
 
 // All nodes are restored to a time before some releases. The library cannot know of those releases, so the leases that
 // reappear do not count as leftovers.
-func TestAuditExcusesReleasesThatAllNodesLost(t *testing.T) {
+func TestAuditToleratesReleasesThatAllNodesLost(t *testing.T) {
 	defer limitProcessors()()
 	synctest.Test(t, func(t *testing.T) {
-		p := plainLeasePlan("sim")
+		p := exclusiveLeasePlan("sim")
 		p.Duration = p.TTL
 		p.Faults = nil
 		all := []int{1, 2, 3}
@@ -37,9 +37,9 @@ func TestAuditExcusesReleasesThatAllNodesLost(t *testing.T) {
 	})
 }
 
-// The audit is lenient if a plan may undo releases. That must not apply to too many random plans, nor to all plans with
-// backups.
-func TestManyLeasePlansUndoNoRelease(t *testing.T) {
+// The audit of leftover leases is lenient if a plan's faults may undo releases. At least a third of the generated plans
+// with leases must get the strict audit, including some plans that restore a backup.
+func TestEnoughLeasePlansAreAuditedStrictly(t *testing.T) {
 	var all, strict, strictWithBackups int
 	for seed := range uint64(1000) {
 		p := SwarmPlan("sim", seed)
@@ -56,6 +56,6 @@ func TestManyLeasePlansUndoNoRelease(t *testing.T) {
 		}
 	}
 	if strict < all/3 || strictWithBackups < all/40 {
-		t.Errorf("of %d plans with leases, %d can undo no release, %d of them with backups", all, strict, strictWithBackups)
+		t.Errorf("of %d plans with leases, only %d are audited strictly, %d of them with backups", all, strict, strictWithBackups)
 	}
 }

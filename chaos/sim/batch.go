@@ -15,8 +15,8 @@ type batch struct {
 	commands [][]any
 	// resetsAtSend is how often the link had been reset when the batch was sent.
 	resetsAtSend int
-	// draw is the hash that determines the latency of the batch, and whether it is lost or duplicated.
-	draw            uint64
+	// hash determines the latency of the batch, and whether it is lost or duplicated.
+	hash            uint64
 	retransmissions int
 	// lost is true if the batch never reaches the master.
 	lost bool
@@ -34,12 +34,12 @@ type batch struct {
 	isWritten bool
 	// deadline is when the client gives up. It is postponed by the time for which waitsForEarlier is set.
 	deadline int64
-	// waitsForEarlier says that an earlier batch on the connection is unanswered.
+	// waitsForEarlier is true while an earlier batch on the connection is unanswered.
 	waitsForEarlier bool
 	// earlyOutcome keeps an outcome that was known before it was this batch's turn. It is nil if there is none.
 	earlyOutcome *outcome
-	// isHeldUp says that the batch has reached its master before an earlier one was executed.
-	isHeldUp bool
+	// isBlocked is true if the batch reached its master before an earlier batch was executed.
+	isBlocked bool
 }
 
 // resumeTicks is the number of ticks within which a master serves the connections that have waited during its pause.
@@ -61,13 +61,13 @@ func (b *batch) send() {
 	b.resetsAtSend = b.resets
 	b.sentAt = now
 	if b.process.dead() {
-		return // The batch of a killed process reaches nobody.
+		return // A killed process sends nothing.
 	}
-	b.draw = mix(b.network.plan.Seed, b.id, uint64(now), uint64(len(b.commands)), c.number)
-	delay, lost := b.conditions.requestDelay(b.draw)
+	b.hash = mix(b.network.plan.Seed, b.id, uint64(now), uint64(len(b.commands)), c.number)
+	delay, lost := b.conditions.requestDelay(b.hash)
 	b.lost = lost
 	c.unexecuted = append(c.unexecuted, b)
-	b.schedule(now+delay+int64(c.master.extraLatency), b.draw, b.arrive)
+	b.schedule(now+delay+int64(c.master.extraLatency), b.hash, b.arrive)
 }
 
 // arrive runs when a batch is due at its master. It executes the batch unless a fault or an earlier batch prevents
@@ -82,21 +82,21 @@ func (b *batch) arrive() {
 		// TCP retransmits with exponential backoff, even if the client has long abandoned the connection.
 		b.retransmissions++
 		rto := b.conditions.rto
-		b.schedule(b.network.now()+rto<<(b.retransmissions-1)+int64(mix(b.draw, uint64(b.retransmissions))%uint64(rto)), b.draw, b.arrive)
+		b.schedule(b.network.now()+rto<<(b.retransmissions-1)+int64(mix(b.hash, uint64(b.retransmissions))%uint64(rto)), b.hash, b.arrive)
 	case c.resets != b.resetsAtSend, c.boot != 0 && c.boot != m.boot:
 		// The connection was reset before the batch was sent, or the server has restarted.
 		b.fail(syscall.ECONNRESET)
 	case m.downFaults > 0:
 		b.fail(syscall.ECONNREFUSED)
-	case b.resetsAtSend != b.resets && b.draw&1 == 0:
+	case b.resetsAtSend != b.resets && b.hash&1 == 0:
 		// The connection was reset while the batch was in flight. Half of such batches are dropped.
 	case !b.isDuplicate && c.unexecuted[0] != b:
-		b.isHeldUp = true
+		b.isBlocked = true
 	case m.stopped:
 		// When the master resumes, it serves its connections in random order.
 		m.onResume = append(m.onResume, func() {
-			delay := int64(mix(b.draw, uint64(b.network.now()))%resumeTicks) * tickPeriod
-			b.schedule(b.network.now()+delay, b.draw, b.arrive)
+			delay := int64(mix(b.hash, uint64(b.network.now()))%resumeTicks) * tickPeriod
+			b.schedule(b.network.now()+delay, b.hash, b.arrive)
 		})
 	default:
 		b.execute()
@@ -119,7 +119,7 @@ func (b *batch) execute() {
 		b.network.seen["executed late"]++
 	}
 	answers := m.execute(b.commands)
-	b.noteCopies()
+	b.recordCopies()
 	if !b.isDuplicate {
 		b.admitNext()
 		b.maybeDeliverAgain()
@@ -135,21 +135,20 @@ func (b *batch) execute() {
 	}
 }
 
-// admitNext removes an executed batch from the queue of its connection, and schedules the next batch if that was held
-// up.
+// admitNext removes an executed batch from the queue of its connection, and schedules the next batch if it was blocked.
 func (b *batch) admitNext() {
 	c := b.conn
 	c.unexecuted = c.unexecuted[1:]
-	if len(c.unexecuted) > 0 && c.unexecuted[0].isHeldUp {
+	if len(c.unexecuted) > 0 && c.unexecuted[0].isBlocked {
 		next := c.unexecuted[0]
-		b.schedule(b.network.now()+1, next.draw, next.arrive)
+		b.schedule(b.network.now()+1, next.hash, next.arrive)
 	}
 }
 
 // maybeDeliverAgain schedules a duplicate of an executed batch, at the link's rate of duplicates. Later batches may
 // overtake the duplicate, as they may when a proxy repeats a request.
 func (b *batch) maybeDeliverAgain() {
-	after, again := b.conditions.duplicates(b.draw)
+	after, again := b.conditions.duplicates(b.hash)
 	if !again {
 		return
 	}
@@ -157,23 +156,23 @@ func (b *batch) maybeDeliverAgain() {
 	second.isDuplicate = true
 	// The duplicate may set a key again after its release.
 	b.mayLeaveKeys = true
-	b.schedule(b.network.now()+after, b.draw, second.arrive)
+	b.schedule(b.network.now()+after, b.hash, second.arrive)
 }
 
-// reply takes the answers back to the client.
+// reply sends the results to the client.
 func (b *batch) reply(answers []node.Result) {
-	if b.dropsReplies(b.conn.master) || b.conditions.losesReply(b.draw) {
+	if b.dropsReplies(b.conn.master) || b.conditions.losesReply(b.hash) {
 		b.network.seen["lost"]++
 		// A retransmission is not simulated, because it would arrive after the client has timed out.
 		return
 	}
-	arrival := b.network.now() + b.conditions.replyDelay(b.draw) + int64(b.conn.master.extraLatency)
-	b.schedule(arrival, b.draw, func() { b.receive(outcome{answers: answers}) })
+	arrival := b.network.now() + b.conditions.replyDelay(b.hash) + int64(b.conn.master.extraLatency)
+	b.schedule(arrival, b.hash, func() { b.receive(outcome{answers: answers}) })
 }
 
-// fail reports a connection error to the client, unless the replies of the master are cut off.
+// fail reports a connection error to the client, unless the master's replies are being dropped.
 func (b *batch) fail(why error) {
 	if !b.isDuplicate && !b.dropsReplies(b.conn.master) {
-		b.schedule(b.network.now()+b.conditions.replyDelay(b.draw), b.draw, func() { b.receive(outcome{err: why}) })
+		b.schedule(b.network.now()+b.conditions.replyDelay(b.hash), b.hash, func() { b.receive(outcome{err: why}) })
 	}
 }

@@ -28,7 +28,7 @@ func (w *world) onProcess(change func(*process, fault.Fault) (afterUnlock func()
 
 func (p *process) beginKill(fault.Fault) (afterUnlock func()) {
 	for _, l := range p.lockers {
-		l.ledger.noteKill()
+		l.ledger.recordKill()
 	}
 	p.kill()
 	return p.replace

@@ -11,17 +11,17 @@ type commandHook func(words []any)
 
 func (commandHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (note commandHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (hook commandHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, command redis.Cmder) error {
-		note(command.Args())
+		hook(command.Args())
 		return next(ctx, command)
 	}
 }
 
-func (note commandHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (hook commandHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, commands []redis.Cmder) error {
 		for _, command := range commands {
-			note(command.Args())
+			hook(command.Args())
 		}
 		return next(ctx, commands)
 	}

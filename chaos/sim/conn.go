@@ -11,20 +11,21 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// These keys of Result.Seen count the batches that were written while an earlier one on their connection was unanswered.
+// These keys of Result.Seen count the batches that were written while an earlier one on their connection was
+// unanswered.
 const (
 	seenFollower = "written behind an unanswered batch"
 	// seenFollowedMissingScript counts the batches that were in flight when the previous batch returned NOSCRIPT.
 	seenFollowedMissingScript = "followed a missing script"
-	// seenFollowedBreak and seenFollowedSilence count the batches that ended because an earlier batch failed or timed
+	// seenFollowedBreak and seenFollowedTimeout count the batches that ended because an earlier batch failed or timed
 	// out.
 	seenFollowedBreak   = "followed on a broken connection"
-	seenFollowedSilence = "followed on a silent connection"
+	seenFollowedTimeout = "followed on a silent connection"
 )
 
 // conn is one connection, which is opened with its first batch. It keeps order as TCP does: the master executes the
 // batches in the order in which they were written, and the client gets their outcomes in that order. So a batch or a
-// reply that is late or lost holds up all that is behind it.
+// reply that is delayed or lost blocks everything behind it.
 type conn struct {
 	link *link
 	// number distinguishes the connections of a link, which may send at the same moment.
@@ -36,21 +37,21 @@ type conn struct {
 	// resets is how often the link had been reset when the connection was opened.
 	resets int
 
-	// unexecuted has the written batches that the master has not executed, the oldest first. A lost batch stays in the
-	// list, and so blocks all later batches permanently.
+	// unexecuted holds the written batches that the master has not executed, the oldest first. A lost batch stays in
+	// the list, and so blocks all later batches permanently.
 	unexecuted []*batch
-	// unanswered has the written batches for which the client still waits, the oldest first.
+	// unanswered holds the written batches for which the client still waits, the oldest first.
 	unanswered []*batch
-	// unread has the surplus replies of a shifted connection, which the next batch takes for its own.
+	// unread holds the surplus replies after a MixUp, which the next batch reads as if they were its own.
 	unread []*trackedReply
 	// failure is the first error with which a batch has ended. All later batches end with it too.
 	failure error
 }
 
-// duplexConn is a conn that takes a batch while earlier ones are unanswered: a node.DuplexConn.
+// duplexConn implements node.DuplexConn. It accepts a batch while earlier batches are unanswered.
 type duplexConn struct{ *conn }
 
-// hasDuplexConns reports whether the clients of a plan may have several batches in flight. One seed in five stands for
+// hasDuplexConns reports whether the clients of a plan may have several batches in flight. One seed in five simulates
 // a client library that cannot do that.
 func hasDuplexConns(p fault.Plan) bool { return mix(p.Seed, 6, 4)%5 > 0 }
 
@@ -68,7 +69,7 @@ func (c duplexConn) Exchange(ctx context.Context, commands [][]any, results []no
 func (c *conn) roundTrip(ctx context.Context, commands [][]any, results []node.Result, onWritten func()) error {
 	if c.link.network.plan.Leases {
 		for _, words := range commands {
-			c.link.ledger.noteCommand(words)
+			c.link.ledger.recordCommand(words)
 		}
 	}
 	b := c.begin(ctx, commands, onWritten != nil)
@@ -81,7 +82,7 @@ func (c *conn) roundTrip(ctx context.Context, commands [][]any, results []node.R
 	return o.err
 }
 
-// begin makes a batch, and writes it now or after a while. Until it is written, another batch could overtake it.
+// begin creates a batch and writes it, possibly after a delay. Until it is written, another batch could overtake it.
 func (c *conn) begin(ctx context.Context, commands [][]any, mayWriteSlowly bool) *batch {
 	n, l := c.link.network, c.link
 	n.mu.Lock()
@@ -91,7 +92,8 @@ func (c *conn) begin(ctx context.Context, commands [][]any, mayWriteSlowly bool)
 		written: make(chan bool, 1), done: make(chan outcome, 1), recalled: new(false),
 	}
 	if at, ok := ctx.Deadline(); ok && n.plan.DefaultTimeout && n.plan.Routine {
-		// The batch keeps its connection in a stall. Otherwise its lost reply would excuse a key that stays.
+		// The batch keeps its connection during a stall. Otherwise its lost reply would exempt the link from the check
+		// for leftover keys.
 		b.deadline = int64(at.Sub(n.start))
 	} else if ok {
 		b.deadline = min(b.deadline, int64(at.Sub(n.start)))
@@ -142,7 +144,7 @@ func (b *batch) watchDeadline() {
 	})
 }
 
-// cancel ends a batch whose context has ended, and all other unanswered batches on its connection.
+// cancel fails a batch whose context was cancelled, and all other unanswered batches on its connection.
 func (b *batch) cancel(why error) {
 	b.network.mu.Lock()
 	defer b.network.mu.Unlock()
@@ -199,17 +201,17 @@ func (b *batch) takeTurn() {
 	b.deadline += now - b.sentAt
 	if c.failure != nil {
 		if os.IsTimeout(c.failure) {
-			b.network.seen[seenFollowedSilence]++
+			b.network.seen[seenFollowedTimeout]++
 		} else {
 			b.network.seen[seenFollowedBreak]++
 		}
 		b.earlyOutcome = &outcome{err: c.failure}
-		b.scheduleUnless(now+1, b.draw, &b.isFinished, func() { b.end(*b.earlyOutcome) })
+		b.scheduleUnless(now+1, b.hash, &b.isFinished, func() { b.end(*b.earlyOutcome) })
 		return
 	}
 	b.watchDeadline()
 	if b.earlyOutcome != nil {
-		b.scheduleUnless(now+1, b.draw, &b.isFinished, func() { b.receive(*b.earlyOutcome) })
+		b.scheduleUnless(now+1, b.hash, &b.isFinished, func() { b.receive(*b.earlyOutcome) })
 	}
 }
 

@@ -12,12 +12,12 @@ import (
 // Independent random faults would hardly ever form such a sequence.
 type episode func(at time.Duration) (ends time.Duration)
 
-// drawEpisodes draws up to two consecutive episodes, and then background faults that may overlap them.
-func (d *draft) drawEpisodes() {
+// addEpisodes adds up to two consecutive episodes, and then background faults that may overlap them.
+func (d *draft) addEpisodes() {
 	at := d.Between(d.TTL/3, d.TTL)
 	hasBackground := !d.OneIn(3)
 	if d.Leases {
-		// Background faults are rarer here, because together with a loss of data they excuse a lease that reappears.
+		// Background faults are rarer here. Combined with data loss, they make the audit accept a lease that reappears.
 		hasBackground = d.OneIn(3)
 	}
 	if hasBackground && d.OneIn(3) {
@@ -32,10 +32,10 @@ func (d *draft) drawEpisodes() {
 		d.Duration += 2*d.MaxTTL + time.Second
 	}
 	if hasBackground {
-		d.drawBackground()
+		d.addBackgroundFaults()
 	}
 	if d.LongTTL == 0 {
-		d.drawTTLs()
+		d.varyTiming()
 	} else if d.OneIn(6) {
 		d.addFaults(fault.Fault{At: d.Upto(d.Duration), Kind: fault.SetMaxTTL, By: d.Between(d.TTL, 3*d.TTL/2).Truncate(time.Millisecond)})
 	}
@@ -45,40 +45,40 @@ func (d *draft) drawEpisodes() {
 func (d *draft) episodes() []episode {
 	all := []episode{
 		d.random, d.random, d.burst, d.burst, d.burst, d.interruptRequests, d.interruptRequests,
-		d.restartInTurn, d.restartMost, d.restartBesideSilence, d.longPartition, d.closeLockers, d.loseClients,
+		d.rollingRestart, d.restartMajority, d.restartDuringOutage, d.longPartition, d.closeLockers, d.loseClients,
 	}
 	switch {
 	case d.Leases:
-		all = append(all, d.closeLockers, d.loseClients, d.loseClients, d.restoreInTurn, d.restoreInTurn, d.restoreInTurn, d.restoreInTurn)
+		all = append(all, d.closeLockers, d.loseClients, d.loseClients, d.rollingRestore, d.rollingRestore, d.rollingRestore, d.rollingRestore)
 	case d.LongTTL > 0:
-		all = append(all, d.restartMost, d.forgetWithHoldersCutOff, d.forgetWithHoldersCutOff, d.forgetWithHoldersCutOff)
-		all = append(all, d.emptyInTurn, d.emptyInTurn, d.emptyInTurn, d.emptyInTurn)
+		all = append(all, d.restartMajority, d.loseDataWithHoldersPartitioned, d.loseDataWithHoldersPartitioned, d.loseDataWithHoldersPartitioned)
+		all = append(all, d.rollingDataLoss, d.rollingDataLoss, d.rollingDataLoss, d.rollingDataLoss)
 	default:
 		all = append(all, d.random, d.random, d.random, d.random, d.randomOnMinority, d.randomOnMinority)
-		all = append(all, d.forgetBetweenSilences, d.forgetBetweenSilences)
+		all = append(all, d.loseDataBetweenOutages, d.loseDataBetweenOutages)
 	}
 	if d.Tier == "sim" {
 		all = append(all, d.failOverUnderHolder)
 	}
 	if d.Eviction != "" {
-		all = append(all, d.evictMost, d.evictMost)
+		all = append(all, d.evictMajority, d.evictMajority)
 	}
 	if d.Tier == "stack" && d.LongTTL > 0 && !d.Leases {
-		// This tier is slow and plays few plans, so the episode gets a high weight.
-		all = append(all, slices.Repeat([]episode{d.evictWithHoldersCutOff}, 8)...)
+		// This tier is slow and runs few plans, so the episode gets a high weight.
+		all = append(all, slices.Repeat([]episode{d.evictWithHoldersPartitioned}, 8)...)
 	}
 	return all
 }
 
-// drawBackground may add faults that run alongside the episodes: faults of the network and of clients, suspensions of
-// the clients' machine, and clocks of different speeds.
-func (d *draft) drawBackground() {
+// addBackgroundFaults may add faults that run alongside the episodes: network faults, client faults, suspensions of the
+// clients' machine, and clock drift.
+func (d *draft) addBackgroundFaults() {
 	if d.OneIn(3) {
-		kinds := slices.DeleteFunc(d.someKinds(), func(k fault.Kind) bool { return !k.OfNetwork() && !k.OfClient() })
+		kinds := slices.DeleteFunc(d.randomKinds(), func(lock fault.Kind) bool { return !lock.OfNetwork() && !lock.OfClient() })
 		d.addFaults(fault.Generate(d.Plan, kinds, false).Faults...)
 	}
-	// If nodes forget one at a time, tokens depend on reaching the other nodes, so no partitions are added.
-	if d.OneIn(2) && !forgetsOneAtATime(d.Plan) {
+	// If nodes lose their data one at a time, tokens depend on reaching the other nodes, so no partitions are added.
+	if d.OneIn(2) && !losesDataOneAtATime(d.Plan) {
 		d.Plan = d.WithParts()
 	}
 	if d.Tier != "sim" {
@@ -94,18 +94,18 @@ func (d *draft) drawBackground() {
 	}
 }
 
-// drawMixUp may add a MixUp, mostly of a majority. It spares the plans that hold the library to tight bounds, which it
-// would excuse: those without faults, with only routine ones, or with a rest.
-func (d *draft) drawMixUp() {
+// maybeAddMixUp may add a MixUp, usually on a majority of the nodes. It skips plans with no faults, only routine faults
+// or an idle period. Those plans are checked against tight bounds, which a MixUp would relax.
+func (d *draft) maybeAddMixUp() {
 	if d.Tier != "sim" || len(d.Faults) == 0 || d.ClaimsRoutine() || d.Rest > 0 || !d.OneIn(4) {
 		return
 	}
 	if d.Leases && fault.Has(d.Plan, fault.Restore) && !mayUndoReleases(d.Plan) {
-		return // Few plans can show that a backup brings no lease back, and a missed release would excuse that.
+		return // Few plans check that a restore revives no lease, and a missed release would disable that check.
 	}
 	f := fault.Fault{At: d.Upto(d.Duration / 2), Kind: fault.MixUp}
 	if other := fault.Pick(d.Dice, d.Faults...); other.Kind.Forgets() {
-		// A catch-up is so brief that a fault at a random time would seldom meet it.
+		// A catch-up is so brief that a fault at a random time would rarely overlap it.
 		f.At = min(other.At+other.For+d.MaxTTL*3/4, d.Duration*3/4)
 	}
 	f.For = min(d.Between(d.TTL/2, 2*d.TTL), d.Duration*9/10-f.At)
@@ -114,58 +114,58 @@ func (d *draft) drawMixUp() {
 	d.addFaults(f)
 }
 
-// drawTTLs varies the times of a plan that has no long locks.
-func (d *draft) drawTTLs() {
+// varyTiming varies the TTLs and the idle period of a plan that has no long locks.
+func (d *draft) varyTiming() {
 	switch d.IntN(8) {
 	case 0:
 		// This gives realistic TTLs, against which the pauses that do not scale with the TTL are short.
 		d.Plan = d.Slower(5 + d.IntN(40))
 	case 1:
 		d.MaxTTL += d.Upto(d.TTL).Truncate(time.Millisecond)
-	case 2: // Nobody uses the fleet for a while.
+	case 2: // All clients are idle for a while.
 		d.Rest = d.Between(d.TTL, 4*d.TTL)
 		d.Duration += d.Rest
 	case 3:
-		d.forgetAtRest()
+		d.loseDataWhileIdle()
 	}
 	d.Plan = d.WithTTLs()
 }
 
-// forgetAtRest sometimes replaces all faults by one that restarts or flushes a majority while the clients rest. The
-// rest lasts until those nodes must vote again, so the first call after it must get its lock at once.
-func (d *draft) forgetAtRest() {
-	// Short-lived clients have no Locker during the rest that could notice the fault.
+// loseDataWhileIdle sometimes replaces all faults with one that restarts or flushes a majority while the clients are
+// idle. The idle period lasts until those nodes must vote again, so the first call after it must succeed immediately.
+func (d *draft) loseDataWhileIdle() {
+	// Idle short-lived clients have no open Locker that could notice the fault.
 	if d.Work == "once" || !d.OneIn(3) {
 		return
 	}
 	d.Faults = nil
 	d.Rest = 3*d.TTL + stage.Settling + stage.Voting(d.Plan)
-	// The rest begins after a third of the duration.
+	// The idle period starts after a third of the duration.
 	d.Duration = (d.Rest + 2*d.TTL) * 3 / 2
-	d.add(fault.Pick(d.Dice, fault.Flush, fault.KillEmpty, fault.KillKeep), d.Duration/3+d.TTL, d.TTL/2, d.drawMajority()...)
+	d.addNodeFault(fault.Pick(d.Dice, fault.Flush, fault.KillEmpty, fault.KillKeep), d.Duration/3+d.TTL, d.TTL/2, d.randomMajority()...)
 }
 
-// independentKinds returns the faults that may come at any time. A new MaxTTL has to suit the TTLs of the plan, and
-// a MixUp is left to drawMixUp.
+// independentKinds returns the fault kinds that may occur at any time. It omits SetMaxTTL, whose value has to suit the
+// TTLs of the plan, and MixUp, which maybeAddMixUp schedules.
 func (d *draft) independentKinds() []fault.Kind {
-	return slices.DeleteFunc(Kinds(d.Tier), func(k fault.Kind) bool { return k == fault.SetMaxTTL || k == fault.MixUp })
+	return slices.DeleteFunc(Kinds(d.Tier), func(lock fault.Kind) bool { return lock == fault.SetMaxTTL || lock == fault.MixUp })
 }
 
-// someKinds draws two kinds of faults or more.
-func (d *draft) someKinds() []fault.Kind {
+// randomKinds returns at least two random fault kinds.
+func (d *draft) randomKinds() []fault.Kind {
 	kinds := d.independentKinds()
 	if d.OneIn(2) {
-		// A clock jump voids the claim of mutual exclusion (C1), so half of the draws leave such faults out.
-		kinds = slices.DeleteFunc(kinds, func(k fault.Kind) bool { return !k.Inside() })
+		// A clock jump waives mutual exclusion (C1), so such faults are omitted half of the time.
+		kinds = slices.DeleteFunc(kinds, func(lock fault.Kind) bool { return !lock.Inside() })
 	}
-	if d.OneIn(4) { // Where no node forgets, clocks may be far apart.
+	if d.OneIn(4) { // Plans without data loss can have a large clock skew (see clockSkew).
 		kinds = slices.DeleteFunc(kinds, fault.Kind.Forgets)
 	}
 	d.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	return kinds[:2+d.IntN(len(kinds)-1)]
 }
 
-// randomFaults draws independent faults of some kinds, for some time.
+// randomFaults generates independent faults of the given kinds for a period that starts at the given time.
 func (d *draft) randomFaults(at, length time.Duration, kinds []fault.Kind) (faults []fault.Fault, ends time.Duration) {
 	stretch := d.Plan
 	stretch.Seed = d.Uint64()
@@ -174,7 +174,7 @@ func (d *draft) randomFaults(at, length time.Duration, kinds []fault.Kind) (faul
 	ends = at
 	for i := range faults {
 		f := &faults[i]
-		f.At += at - stretch.Duration/10 // The beginning of a generated plan is calm.
+		f.At += at - stretch.Duration/10 // Generate leaves the first tenth of a plan free of faults.
 		ends = max(ends, f.At+f.For+d.TTL/2)
 	}
 	return faults, ends
@@ -205,7 +205,7 @@ func (d *draft) interruptRequests(at time.Duration) (ends time.Duration) {
 
 // random adds independent faults of several kinds.
 func (d *draft) random(at time.Duration) (ends time.Duration) {
-	faults, ends := d.randomFaults(at, 6*d.TTL, d.someKinds())
+	faults, ends := d.randomFaults(at, 6*d.TTL, d.randomKinds())
 	d.addFaults(faults...)
 	return ends
 }
@@ -214,7 +214,7 @@ func (d *draft) random(at time.Duration) (ends time.Duration) {
 // throughout.
 func (d *draft) randomOnMinority(at time.Duration) (ends time.Duration) {
 	spared := d.Order(d.Nodes)[d.minority():]
-	faults, ends := d.randomFaults(at, 6*d.TTL, d.someKinds())
+	faults, ends := d.randomFaults(at, 6*d.TTL, d.randomKinds())
 	for _, f := range slices.DeleteFunc(faults, hitsUnevenly) {
 		f.Nodes = slices.DeleteFunc(f.Nodes, func(n int) bool { return slices.Contains(spared, n) })
 		d.addFaults(f)

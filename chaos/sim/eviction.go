@@ -23,7 +23,7 @@ func (s *stack) setEvictionPolicy(ctx context.Context, number int) error {
 	return errors.Join(s.limitMemory(ctx, number, ampleMemory), n.Client().ConfigSet(ctx, "maxmemory-policy", policy).Err())
 }
 
-// evict lets a node run out of memory for a moment, unless it is down.
+// evict briefly exhausts the memory of a node, unless the node is down.
 func (s *stack) evict(ctx context.Context, _ fault.Fault, number int) error {
 	if !s.Fleet.Node(number - 1).Running() {
 		return nil

@@ -6,11 +6,12 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 )
 
-// Few random plans have an outage that is long enough to expose a FailOnNoQuorum call that keeps waiting.
+// Two of three nodes are partitioned for a whole TTL. The checkers report a FailOnNoQuorum call that keeps waiting.
+// The plan is fixed because few generated plans have an outage that is long enough to expose such a call.
 func TestFailOnNoQuorumDuringLongOutage(t *testing.T) {
 	for name, tier := range map[string]string{"sim": "tier sim\ncalm on", "stack": "tier stack"} {
 		t.Run(name, func(t *testing.T) {
-			r := Run(t, parsePlan(t, tier+`
+			r := Run(t, mustParsePlan(t, tier+`
 				nodes 3
 				clients 3
 				names 2

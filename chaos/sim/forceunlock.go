@@ -28,37 +28,37 @@ type forcedLock struct {
 	owner *locker
 }
 
-func (k forcedLock) Unlock(ctx context.Context) error {
-	force := forceunlock.New(opaque.Pointer(k.owner.Second).Acquirer().Group, k.Name())
+func (lock forcedLock) Unlock(ctx context.Context) error {
+	force := forceunlock.New(opaque.Pointer(lock.owner.Second).Acquirer().Group, lock.Name())
 	err := force.ReadHolders(ctx)
 	// Any other value may belong to the next holder.
-	isOnlyHolder := err == nil && slices.Equal(force.Holders(0), []string{k.Value()})
+	isOnlyHolder := err == nil && slices.Equal(force.Holders(0), []string{lock.Value()})
 	if !isOnlyHolder {
-		return k.Lock.Unlock(ctx)
+		return lock.Lock.Unlock(ctx)
 	}
 	// The deletion may arrive before the release, during the handoff, or when the next holder has the lock.
-	unlockDelay := k.owner.process.world.roundTrip()
-	forceDelay := k.randomDelay(4 * unlockDelay)
+	unlockDelay := lock.owner.process.world.roundTrip()
+	forceDelay := lock.randomDelay(4 * unlockDelay)
 	var deletion sync.WaitGroup
 	defer deletion.Wait()
 	deletion.Go(func() {
 		time.Sleep(forceDelay)
 		if force.DeleteHolders(ctx) == nil {
-			k.countRace(force.Deleted(0))
+			lock.countRace(force.Deleted(0))
 		}
 	})
 	time.Sleep(unlockDelay)
-	return k.Lock.Unlock(ctx)
+	return lock.Lock.Unlock(ctx)
 }
 
 // randomDelay returns a duration below limit that is the same in each replay.
-func (k forcedLock) randomDelay(limit time.Duration) time.Duration {
-	w := k.owner.process.world
+func (lock forcedLock) randomDelay(limit time.Duration) time.Duration {
+	w := lock.owner.process.world
 	return time.Duration(fraction(w.plan.Seed, uint64(w.log.Now())) * float64(limit))
 }
 
-func (k forcedLock) countRace(forceWon bool) {
-	w := k.owner.process.world
+func (lock forcedLock) countRace(forceWon bool) {
+	w := lock.owner.process.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if forceWon {

@@ -6,9 +6,10 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 )
 
-// Whichever side wins the race, the first waiter must be served next and keep its lock.
+// Holders release a contended lock while another Locker force-unlocks it. Each side must win the race several times.
+// Whichever side wins, the first waiter must be served next and keep its lock.
 func TestForcedUnlockRacesWithUnlock(t *testing.T) {
-	r := Run(t, parsePlan(t, `tier sim
+	r := Run(t, mustParsePlan(t, `tier sim
 		nodes 3
 		clients 4
 		names 1

@@ -10,30 +10,30 @@ import (
 // seedsPerIncident is a prime, so that it is independent of other choices that use a remainder of the seed.
 const seedsPerIncident = 11
 
-// drawsIncident reports whether a seed gives an incidentPlan.
-func drawsIncident(seed uint64) bool { return seed%seedsPerIncident == 7 }
+// isIncidentSeed reports whether a seed produces an incidentPlan.
+func isIncidentSeed(seed uint64) bool { return seed%seedsPerIncident == 7 }
 
-// incidentPlan makes a plan in which one kind of fault meets the work that it is most likely to harm.
+// incidentPlan generates an incident: a plan that pairs one fault kind with the workload it is most likely to break.
 //
-// Such a plan has the library's default times, because with a short TTL a key that is taken for nobody expires before
-// a check can object. It has no other faults, which would excuse that key.
+// The plan uses the library's default timing, because with a short TTL an orphaned key expires before a checker can
+// report it. The plan has no unrelated faults, which would make the checkers tolerate that key.
 func incidentPlan(tier string, seed uint64) fault.Plan {
 	d := newDraft(tier, seed)
-	d.drawFleet()
+	d.chooseFleet()
 	d.Nodes = min(d.Nodes, 5)
 	d.Calm = true
 	d.DefaultTimeout = tier == "sim"
 	d.setTTL(10 * time.Second)
-	incidents := []func(){d.giveUpInStalls, d.partitionInTwo, d.restartAmongTries, d.releaseInCatchUp, d.releaseInFailover}
-	// The incidents take turns, so that even a short run has each.
+	incidents := []func(){d.timeOutDuringStalls, d.partitionInTwo, d.restartDuringTryLocks, d.releaseInCatchUp, d.releaseInFailover}
+	// The incidents are selected round-robin, so that even a short run includes each of them.
 	turn := seed / seedsPerIncident % uint64(len(incidents))
 	incidents[turn]()
 	return d.Plan
 }
 
-// drawBusyNames draws a workload in which names are handed from one Locker to the next, and waiters give up within
+// handoffWorkload generates a workload in which locks are handed off between Lockers, and waiters time out within
 // seconds.
-func (d *draft) drawBusyNames() {
+func (d *draft) handoffWorkload() {
 	d.Eager = true
 	d.Names = 1 + d.IntN(2)
 	d.Share = 2 + d.IntN(2)
@@ -42,12 +42,13 @@ func (d *draft) drawBusyNames() {
 	d.Cancel = d.OneIn(2)
 }
 
-// giveUpInStalls freezes a majority several times, so that names are handed over to waiters that have just given up.
-func (d *draft) giveUpInStalls() {
-	d.drawBusyNames()
+// timeOutDuringStalls suspends a majority several times, so that locks are handed off to waiters that have just timed
+// out.
+func (d *draft) timeOutDuringStalls() {
+	d.handoffWorkload()
 	d.Routine = true
 	for range 3 {
-		stall := fault.Fault{Kind: fault.Pause, Nodes: fault.Sorted(d.drawMajority())}
+		stall := fault.Fault{Kind: fault.Pause, Nodes: fault.Sorted(d.randomMajority())}
 		stall.At = d.Duration + d.Between(d.TTL/10, d.TTL/5)
 		stall.For = d.Between(d.TTL/10, d.TTL*3/20)
 		d.addFaults(stall)
@@ -55,9 +56,9 @@ func (d *draft) giveUpInStalls() {
 	}
 }
 
-// partitionInTwo leaves every Locker a majority. But the Lockers are on two sides, which have only one node in common.
+// partitionInTwo splits the Lockers into two groups. Each reaches a majority, but the two share only one node.
 func (d *draft) partitionInTwo() {
-	d.drawBusyNames()
+	d.handoffWorkload()
 	d.Nodes = fault.Pick(d.Dice, 3, 5)
 	nodes := d.Order(d.Nodes)
 	unreached := [][]int{nodes[:d.minority()], nodes[d.minority()+1:]}
@@ -69,9 +70,10 @@ func (d *draft) partitionInTwo() {
 	d.Duration = at + length + d.TTL
 }
 
-// restartAmongTries empties the nodes in turn at the documented pace, while rivals try a name that is held. Each try
-// has the key for a round trip on the node that lacks the lock, where it gets in the way of a repair.
-func (d *draft) restartAmongTries() {
+// restartDuringTryLocks restarts each node without data, at the documented pace, while clients call TryLock on a held
+// lock. Each call occupies the key for a round trip on the node that lacks the lock, which obstructs the holder's
+// repair.
+func (d *draft) restartDuringTryLocks() {
 	d.Nodes = 3
 	d.Names = 1
 	d.Eager = true
@@ -80,18 +82,18 @@ func (d *draft) restartAmongTries() {
 	pause := d.MaxTTL + d.MaxTTL/3 + stage.Settling
 	restarts := stage.InTurn(restart, d.Order(d.Nodes), pause)
 	d.Plan = stage.MaintenancePlan(d.Plan, stage.Event{Faults: restarts, Pause: stage.Settling})
-	d.Clients = fault.ShortClients + 1 // A client that waits would keep the tries from the key.
+	d.Clients = fault.ShortClients + 1 // A queued waiter would prevent the TryLock calls from setting the key.
 	d.slowDown(d.Faults[0].At+d.TTL/2, d.Duration-d.TTL)
 }
 
-// slowDown makes all nodes distant for a time. What can go wrong only within one round trip then happens often.
+// slowDown adds latency to all nodes for a period, which makes races within one round trip more likely.
 func (d *draft) slowDown(from, to time.Duration) {
 	delay := d.Between(30*time.Millisecond, 70*time.Millisecond)
 	d.addFaults(fault.Fault{At: from, For: to - from, Kind: fault.Slow, By: delay, Nodes: fault.Sorted(d.Order(d.Nodes))})
 }
 
-// drawLeases draws a workload in which each client takes leases of an hour, mostly without a rival.
-func (d *draft) drawLeases(clients int) {
+// leaseWorkload generates a workload in which each client acquires one-hour leases, mostly without contention.
+func (d *draft) leaseWorkload(clients int) {
 	d.Nodes = fault.Pick(d.Dice, 1, 1, 3)
 	d.Persist = "always"
 	d.LongTTL = time.Hour
@@ -101,21 +103,21 @@ func (d *draft) drawLeases(clients int) {
 	d.Names = clients
 }
 
-// releaseInCatchUp restarts all nodes with their data, under leases that are released at about the time of the catch-up.
+// releaseInCatchUp restarts all nodes with their data. The leases are released at about the time of the catch-up.
 func (d *draft) releaseInCatchUp() {
-	d.drawLeases(12)
+	d.leaseWorkload(12)
 	d.Routine = true
-	back := d.add(fault.KillKeep, d.Between(d.TTL/10, d.TTL/5), d.TTL/20, d.Order(d.Nodes)...)
-	d.Duration = back + catchUpTime(d.Plan)
-	d.slowDown(back+d.TTL/2, d.Duration)
+	recoveredAt := d.addNodeFault(fault.KillKeep, d.Between(d.TTL/10, d.TTL/5), d.TTL/20, d.Order(d.Nodes)...)
+	d.Duration = recoveredAt + catchUpTime(d.Plan)
+	d.slowDown(recoveredAt+d.TTL/2, d.Duration)
 }
 
-// releaseInFailover replaces all masters, which for a while go on confirming releases that their successors lack.
+// releaseInFailover replaces all masters. For a while, the former masters confirm releases that are not replicated.
 func (d *draft) releaseInFailover() {
-	d.drawLeases(4)
+	d.leaseWorkload(4)
 	f := fault.Fault{At: d.Between(d.TTL/10, d.TTL/2), For: d.Between(d.TTL/20, d.TTL/4), Kind: fault.Failover}
 	if d.Tier == "stack" {
-		d.Nodes = 1 // Embedded nodes show no replica, so clients expect a failover only of a single one.
+		d.Nodes = 1 // Embedded nodes report no replicas, so clients expect a failover only if there is a single node.
 		f.Kind = fault.EndpointFailover
 		f.By = d.Between(d.TTL/50, d.TTL/10)
 	}

@@ -18,7 +18,7 @@ func Kinds(tier string) []fault.Kind {
 	return w.injectors().Kinds()
 }
 
-// injectors returns the table of a simulation: the faults of its fleet, and the client faults that both tiers share.
+// injectors returns the injectors of a simulation: those of its fleet, and the client faults that both tiers share.
 func (w *world) injectors() nemesis.Injectors {
 	partition := nemesis.Injector{Begin: w.onProcess((*process).beginPartition), End: w.onProcess((*process).endPartition)}
 	table := w.fleetInjectors()
@@ -32,8 +32,8 @@ func (w *world) injectors() nemesis.Injectors {
 	return table
 }
 
-// masterInjectors has the node faults of the tier sim. The functions run with world.mu held, so the network can also
-// call them in the middle of a request. An instant fault has no end.
+// masterInjectors implements the node faults of the sim tier. The functions run with world.mu held, so the network can
+// also call them in the middle of a request. An instantaneous fault has no end function.
 var masterInjectors = map[fault.Kind]struct{ begin, end func(*master, fault.Fault) }{
 	fault.KillEmpty:   {begin: (*master).crash, end: (*master).restart},
 	fault.KillKeep:    {begin: (*master).crash, end: (*master).restart},
@@ -62,7 +62,7 @@ var masterInjectors = map[fault.Kind]struct{ begin, end func(*master, fault.Faul
 	},
 }
 
-// fleetInjectors returns the faults of the tier sim: masterInjectors, and the suspension of the clients' machine.
+// fleetInjectors returns the faults of the sim tier: masterInjectors, and the suspension of the clients' machine.
 func (n *network) fleetInjectors() nemesis.Injectors {
 	table := nemesis.Injectors{fault.Sleep: {Begin: n.suspendClients}}
 	for kind, row := range masterInjectors {
@@ -75,7 +75,7 @@ func (n *network) fleetInjectors() nemesis.Injectors {
 	return table
 }
 
-// fleetInjectors returns the faults of the tier stack. It extends the table that every fleet of embedded nodes has.
+// fleetInjectors returns the faults of the stack tier. It extends the table that every fleet of embedded nodes has.
 func (s *stack) fleetInjectors() nemesis.Injectors {
 	table := s.Injectors(redlocktest.Abilities{Empty: true, Network: true, Tap: true})
 	table[fault.Slow] = nemesis.Injector{Begin: s.beginDelay, End: s.endDelay, AtPoint: true}

@@ -13,7 +13,7 @@ import (
 
 // planWithFault returns a short plan with a single fault.
 func planWithFault(t *testing.T, tier string, kind fault.Kind, atPoint bool) fault.Plan {
-	p := parsePlan(t, "tier "+tier+"\nnodes 1\nclients 1\nnames 1\nttl 300ms\nmaxttl 300ms\nduration 40ms\ncalm on")
+	p := mustParsePlan(t, "tier "+tier+"\nnodes 1\nclients 1\nnames 1\nttl 300ms\nmaxttl 300ms\nduration 40ms\ncalm on")
 	f := fault.Fault{Kind: kind, By: time.Millisecond}
 	if !kind.Instant() {
 		f.For = 10 * time.Millisecond
@@ -31,14 +31,15 @@ func TestKindWithoutInjectorIsAnError(t *testing.T) {
 		for _, atPoint := range []bool{false, true} {
 			r := Run(t, planWithFault(t, tier, "unimplemented", atPoint))
 			if !errors.Is(r.Err, nemesis.ErrUnsupported) {
-				t.Errorf("tier %s, at a point %v: got error %v, want ErrUnsupported", tier, atPoint, r.Err)
+				t.Errorf("tier %s, at a failpoint %v: got error %v, want ErrUnsupported", tier, atPoint, r.Err)
 			}
 		}
 	}
 }
 
-// The generator attaches node faults to points without asking the tier.
-func TestEveryNodeFaultWorksAtAPoint(t *testing.T) {
+// Both tiers must support every node fault at a failpoint, because the generator does not ask which faults they support
+// there.
+func TestEveryNodeFaultWorksAtFailpoint(t *testing.T) {
 	for _, tier := range []string{"sim", "stack"} {
 		for _, kind := range Kinds(tier) {
 			if kind.OfClient() {
@@ -46,7 +47,7 @@ func TestEveryNodeFaultWorksAtAPoint(t *testing.T) {
 			}
 			t.Run(fmt.Sprint(tier, "/", kind), func(t *testing.T) {
 				r := Run(t, planWithFault(t, tier, kind, true))
-				injected := count(r.Records, func(r history.Record) bool { return r.Kind == history.Fault })
+				injected := countRecords(r.Records, func(r history.Record) bool { return r.Kind == history.Fault })
 				if r.Err != nil || injected != 1 {
 					t.Errorf("got %d faults and error %v, want 1 fault", injected, r.Err)
 				}

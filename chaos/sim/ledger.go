@@ -16,48 +16,49 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// ledger is what the program of one Locker knows about its leases. In a plan with Leases, it decides whether a value
-// that is still on a node at the end may be there (see audit).
+// ledger records what the application that owns a Locker knows about its leases. In a plan with Leases, it decides
+// whether a value that is still on a node at the end of the run is a violation (see audit).
 //
-// The library promises two things. A key that no caller was given lives for at most the MaxTTL, unless the program gets
-// an error about it. And a released lease does not reappear. A killed program cannot get an error, so it may leave the
-// leases that it held or had requested itself. It must not leave a lease that a node merely handed over.
+// The library gives two guarantees. First, a key that was never returned to a caller lives for at most the MaxTTL,
+// unless the application receives an error about it. Second, a released lease does not reappear. A killed application
+// cannot receive an error, so it may leave behind the leases that it held or had requested itself. It must not leave a
+// lease that a node merely handed off to it.
 type ledger struct {
-	// meta is the suffix of all values of the Locker, including those that are handed over to it.
+	// meta is the suffix of all values of the Locker, including those that are handed off to it.
 	meta   string
 	maxTTL time.Duration
 
 	mu sync.Mutex
-	// requested has the values that the Locker has asked a node to keep for longer than the MaxTTL.
+	// requested holds the values that the Locker has asked a node to keep for longer than the MaxTTL.
 	requested map[string]bool
-	given     map[string]leaseState
+	returned  map[string]leaseState
 	killed    bool
-	// unreleased has the names that may stay taken, according to an error that the program has received.
+	// unreleased lists the names that may remain locked, according to an error that the application has received.
 	unreleased []string
 }
 
-// leaseState is what became of a lease that a caller was given.
+// leaseState is the state of a lease from the caller's point of view.
 type leaseState int
 
 const (
-	neverGiven   leaseState = iota
-	stillHeld               // Unlock has not returned.
-	released                // Unlock has returned nil.
-	takenAway               // Close or a loss has ended it, and the Locker releases it by itself.
-	unlockFailed            // Unlock has told the program that the lease may stay.
+	neverReturned leaseState = iota
+	stillHeld                // Unlock has not returned.
+	released                 // Unlock has returned nil.
+	lostOrClosed             // The lease was lost or the Locker was closed. The Locker is responsible for releasing it.
+	unlockFailed             // Unlock has returned an error, so the application knows that the lease may remain.
 )
 
 func newLedger(lockerNumber int, maxTTL time.Duration) *ledger {
 	return &ledger{
 		meta: fmt.Sprint("locker-", lockerNumber), maxTTL: maxTTL,
-		requested: make(map[string]bool), given: make(map[string]leaseState),
+		requested: make(map[string]bool), returned: make(map[string]leaseState),
 	}
 }
 
 func (l *ledger) owns(value string) bool { return strings.HasSuffix(value, ":"+l.meta) }
 
-// noteCommand notes a command that the Locker sends.
-func (l *ledger) noteCommand(words []any) {
+// recordCommand records the values for which a command requests a TTL above the MaxTTL.
+func (l *ledger) recordCommand(words []any) {
 	command, _ := node.ParseCommand(words)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -73,33 +74,33 @@ func (l *ledger) noteCommand(words []any) {
 	}
 }
 
-// noteHold notes the record of a hold that has begun or ended.
-func (l *ledger) noteHold(k workload.Held, hold history.Record) {
+// recordHold updates the state of a lease when a hold starts or ends.
+func (l *ledger) recordHold(lock workload.Held, hold history.Record) {
 	state := released
 	switch {
 	case hold.Freed == 0:
 		state = stillHeld
 	case hold.How == history.Lost:
-		state = takenAway
+		state = lostOrClosed
 	case hold.Text != "":
 		state = unlockFailed
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, value := range workload.Values(k) {
-		l.given[value] = state
+	for _, value := range workload.Values(lock) {
+		l.returned[value] = state
 	}
 }
 
-func (l *ledger) noteKill() {
+func (l *ledger) recordKill() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.killed = true
 }
 
-// noteClose notes the names that Close could not release. It ignores them if the program was killed, since the program
-// then never sees the error.
-func (l *ledger) noteClose(err error) {
+// recordClose records the locks that Close could not release. It ignores them if the application was killed and
+// therefore never sees the error.
+func (l *ledger) recordClose(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if failure, ok := errors.AsType[*redlock.UnreleasedError](err); ok && !l.killed {
@@ -107,47 +108,48 @@ func (l *ledger) noteClose(err error) {
 	}
 }
 
-// noteTold notes that the program has detached a lock, and knows that nobody could resume it.
-func (l *ledger) noteTold(name string) {
+// recordFailedResume records that the application has detached a lock and knows that it could not be resumed.
+func (l *ledger) recordFailedResume(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.unreleased = append(l.unreleased, name)
 }
 
-// wasTold reports whether the program has got an error that names a lock. A permit has the name of its slot.
-func (l *ledger) wasTold(name string) bool {
+// wasNotified reports whether the application has received an error that names a lock. A permit has the name of its
+// slot.
+func (l *ledger) wasNotified(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Contains(l.unreleased, name)
 }
 
-// mayHaveLeft reports whether the Locker has an excuse for leaving a lease on a name.
+// mayHaveLeft reports whether the Locker is allowed to have left a lease on the given name.
 func (l *ledger) mayHaveLeft(name string) bool {
-	if l.wasTold(name) {
+	if l.wasNotified(name) {
 		return true
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.killed || slices.Contains(slices.Collect(maps.Values(l.given)), unlockFailed)
+	return l.killed || slices.Contains(slices.Collect(maps.Values(l.returned)), unlockFailed)
 }
 
-// objection returns why a value of this Locker must not have outlived the MaxTTL, or "" if it may have.
-func (l *ledger) objection(name, value string, onMajority bool) string {
-	if l.wasTold(name) {
+// violation returns why a value of this Locker must not have outlived the MaxTTL, or "" if it may have.
+func (l *ledger) violation(name, value string, onMajority bool) string {
+	if l.wasNotified(name) {
 		return ""
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch state := l.given[value]; {
-	case state == neverGiven && !l.requested[value]:
+	switch state := l.returned[value]; {
+	case state == neverReturned && !l.requested[value]:
 		return "the lock was handed off but never returned to a caller"
 	case !onMajority:
-		return "" // A minority may have missed a release. It blocks nobody, so no program is told of it.
+		return "" // A minority may have missed a release. That blocks no client, so the library does not report it.
 	case state == released:
 		return "the lock was released but remains on a majority of the nodes"
 	case l.killed, state == unlockFailed:
 		return ""
-	case state == neverGiven:
+	case state == neverReturned:
 		return "the lock was never returned to a caller, and the application was not notified"
 	default:
 		return "the holder lost the lock, and the application was not notified that the key remains"

@@ -9,9 +9,9 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// noteCopies records which long locks this batch has copied to its master or pruned there (R19). Other clients do that,
-// so the check for leftover keys cannot always blame the Locker that owns the lock.
-func (b *batch) noteCopies() {
+// recordCopies records which long locks this batch has copied to its master or pruned there (R19). Other clients do
+// that, so the check for leftover keys cannot always blame the Locker that owns the lock.
+func (b *batch) recordCopies() {
 	source, hash := wire.ScriptOf(protocol.OpCopyLongLocks)
 	for _, words := range b.commands {
 		if len(words) < 2 || words[1] != hash && words[1] != source {
@@ -19,13 +19,13 @@ func (b *batch) noteCopies() {
 		}
 		command, _ := node.ParseCommand(words)
 		for _, lock := range protocol.CopyLongLocksOf(&command.Requests[0]).Locks {
-			b.conn.master.noteCopy(lock)
+			b.conn.master.recordCopy(lock)
 		}
 	}
 }
 
-// noteCopy marks the link from the owner of a copied or pruned lock to m.
-func (m *master) noteCopy(lock protocol.LongLock) {
+// recordCopy marks the link from the owner of a copied or pruned lock to m.
+func (m *master) recordCopy(lock protocol.LongLock) {
 	m.eachLink(func(l *link) {
 		if l.lockerID == "" || !strings.HasPrefix(lock.Value, l.lockerID) {
 			return
@@ -39,14 +39,14 @@ func (m *master) noteCopy(lock protocol.LongLock) {
 	})
 }
 
-// mayHaveMissedRelease reports whether a fault excuses the keys that the link's Locker has left on its master.
+// mayHaveMissedRelease reports whether a fault may have prevented a release from taking effect on the link's master.
 func (l *link) mayHaveMissedRelease() bool {
 	return l.mayLeaveKeys || l.boot != l.master.boot || l.master.downFaults > 0 || l.isUnreachable()
 }
 
-// excusesLeftovers reports whether the link's master may still have keys of a closed Locker, given all links of that
+// toleratesLeftovers reports whether the link's master may still have keys of a closed Locker, given all links of that
 // Locker. A long lock whose release one node has missed looks like a held lock, so a catch-up copies it to other nodes.
-func (l *link) excusesLeftovers(links []*link) bool {
+func (l *link) toleratesLeftovers(links []*link) bool {
 	if l.hasCopiedLock {
 		return slices.ContainsFunc(links, (*link).mayHaveMissedRelease)
 	}

@@ -8,7 +8,9 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-func TestCopiedLockIsExcusedOnlyIfPrunedOrItsReleaseWasLost(t *testing.T) {
+// A catch-up copies a long lock from one node to another. The check for leftover keys tolerates the owner's key on the
+// target node only if the copy was pruned (it has no time left), or if the source node missed the owner's release.
+func TestCopiedLockIsToleratedOnlyIfPrunedOrItsReleaseWasLost(t *testing.T) {
 	for name, test := range map[string]struct {
 		value         string
 		left          time.Duration
@@ -30,9 +32,9 @@ func TestCopiedLockIsExcusedOnlyIfPrunedOrItsReleaseWasLost(t *testing.T) {
 			source := n.links[0]
 			target := n.links[1]
 			source.mayLeaveKeys = test.isReleaseLost
-			target.master.noteCopy(protocol.LongLock{Entry: protocol.Entry{Value: test.value}, Left: test.left})
-			if got := target.excusesLeftovers(n.links); got != test.want {
-				t.Errorf("leftovers on the target are excused: got %v, want %v", got, test.want)
+			target.master.recordCopy(protocol.LongLock{Entry: protocol.Entry{Value: test.value}, Left: test.left})
+			if got := target.toleratesLeftovers(n.links); got != test.want {
+				t.Errorf("toleratesLeftovers on the target node: got %v, want %v", got, test.want)
 			}
 		})
 	}

@@ -32,7 +32,7 @@ type link struct {
 	connsOpened uint64
 	// resets counts the resets of the link. Each breaks all connections that were open.
 	resets int
-	// inFlight has the batches for which the client still waits.
+	// inFlight holds the batches for which the client still waits.
 	inFlight []*batch
 }
 
@@ -93,7 +93,7 @@ func (l *link) dropsReplies(m *master) bool {
 	return m.cuts.out+l.process.cuts[m.number].out+l.conditions.cuts(l.network.now()).out > 0
 }
 
-// isUnreachable reports whether the master is paused, or cut off in either direction.
+// isUnreachable reports whether the master is paused, or partitioned in either direction.
 func (l *link) isUnreachable() bool {
 	return l.master.stopped || l.dropsRequests(l.master) || l.dropsReplies(l.master)
 }

@@ -18,7 +18,7 @@ type locker struct {
 	workload.Redlock
 	process *process
 	ledger  *ledger
-	// onClosed has the fleet's cleanup functions. Close calls them once and sets the list to nil.
+	// onClosed holds the fleet's cleanup functions. Close calls them once and sets the list to nil.
 	onClosed []func()
 	// mayLeaveKeys is true once the Locker has requested a lock whose keys may outlive it: a lock that will be
 	// detached, or a lock with a MinHold.
@@ -101,28 +101,28 @@ func (l *locker) Lock(ctx context.Context, name string, how workload.How) (workl
 	l.process.world.mu.Lock()
 	l.mayLeaveKeys = l.mayLeaveKeys || how.Way == workload.Moved || how.MinHold > 0
 	l.process.world.mu.Unlock()
-	k, err := l.Redlock.Lock(ctx, name, how)
+	lock, err := l.Redlock.Lock(ctx, name, how)
 	if errors.Is(err, workload.ErrDetached) {
-		l.ledger.noteTold(name)
+		l.ledger.recordFailedResume(name)
 	}
 	if how.Way == workload.Moved && err == nil {
-		// Another process may have the lock now, and would renew it for ever if this process were killed.
-		context.AfterFunc(l.process.alive, func() { _ = k.Unlock(context.Background()) })
+		// Another process may hold the lock now, and would renew it indefinitely if this process were killed.
+		context.AfterFunc(l.process.alive, func() { _ = lock.Unlock(context.Background()) })
 	}
 	if how.Way == workload.Forced && err == nil {
-		return forcedLock{Lock: k.(*redlock.Lock), owner: l}, nil
+		return forcedLock{Lock: lock.(*redlock.Lock), owner: l}, nil
 	}
-	return k, err
+	return lock, err
 }
 
 func (l *locker) Close() error {
 	// The delay keeps Close from coinciding with the timeout of a request.
 	time.Sleep(2 * tickPeriod)
 	err := l.Locker.Close()
-	l.ledger.noteClose(err)
+	l.ledger.recordClose(err)
 	if l.Second != nil {
 		secondErr := l.Second.Close()
-		l.ledger.noteClose(secondErr)
+		l.ledger.recordClose(secondErr)
 		err = errors.Join(err, secondErr)
 	}
 	l.process.world.mu.Lock()

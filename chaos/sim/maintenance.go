@@ -13,23 +13,23 @@ import (
 func MaintenancePlan(tier string, seed uint64, kinds []fault.Kind) fault.Plan {
 	d := fault.NewDice(seed, 26)
 	p := fault.Plan{Tier: tier, Seed: seed, Nodes: fault.Pick(d, 1, 1, 3, 3, 5), Names: 6, TTL: 10 * time.Second}
-	p.LongTTL = drawBarelyLongTTL(d)
+	p.LongTTL = chooseLongTTL(d)
 	if tier == "stack" {
 		p.Names = 3 // Embedded nodes are slow.
 	}
 	return stage.MaintenancePlan(p, stage.DrawEvent(p, kinds))
 }
 
-// harmlessKinds are the faults that may come with routine maintenance: a backup, an emptied script cache, connections
-// that break, and clients that are replaced.
+// harmlessKinds lists the faults that may accompany routine maintenance: a backup, a flushed script cache, connection
+// resets, and clients that are replaced.
 var harmlessKinds = []fault.Kind{fault.Backup, fault.ScriptFlush, fault.Reset, fault.CloseClient, fault.KillClient}
 
 // RoutineKinds returns every fault kind that [SwarmPlan] may include in a plan whose Routine field is set.
 func RoutineKinds() []fault.Kind { return slices.Concat(stage.RoutineKinds(), harmlessKinds) }
 
-// drawMaintenance gives the plan one routine event, and the library's default TTL and quarantine. The plan then claims
-// that no held lock is lost, whatever its clients do.
-func (d *draft) drawMaintenance() {
+// addMaintenance gives the plan one routine event, and the library's default TTL and quarantine. The loss of a held
+// lock is then a violation, regardless of the workload.
+func (d *draft) addMaintenance() {
 	d.Routine = true
 	d.Calm = true
 	d.DefaultTimeout = d.Tier == "sim"
@@ -40,7 +40,7 @@ func (d *draft) drawMaintenance() {
 	}
 	d.setTTL(10 * time.Second)
 	if d.LongTTL > 0 && !d.Leases {
-		d.LongTTL = drawBarelyLongTTL(d.Dice)
+		d.LongTTL = chooseLongTTL(d.Dice)
 	}
 	start := d.Between(d.TTL/4, d.TTL)
 	for _, f := range stage.DrawEvent(d.Plan, stage.RoutineKinds()).Faults {
@@ -54,8 +54,8 @@ func (d *draft) drawMaintenance() {
 	}
 }
 
-// drawBarelyLongTTL draws the TTL of long locks for a MaxTTL of 10 s. Most are only a little longer, since these are
-// the first to run out while nodes are in quarantine.
-func drawBarelyLongTTL(d fault.Dice) time.Duration {
+// chooseLongTTL chooses the TTL of long locks for a MaxTTL of 10 s. Most are only slightly above the MaxTTL,
+// because such locks are the first to expire while nodes are in quarantine.
+func chooseLongTTL(d fault.Dice) time.Duration {
 	return time.Duration(fault.Pick(d, 11, 12, 14, 15, 20, 30, 60)) * time.Second
 }

@@ -37,13 +37,13 @@ type master struct {
 	boot int
 	// stopped is true while the server is paused, as by SIGSTOP.
 	stopped bool
-	// onResume has the work that waits for the end of the pause.
+	// onResume holds the work that waits for the end of the pause.
 	onResume     []func()
 	cuts         cuts
 	extraLatency time.Duration
 	// mixUpFaults counts the active faults that mix up replies.
 	mixUpFaults int
-	// subscriptions has the subscriber of each channel.
+	// subscriptions holds the subscriber of each channel.
 	subscriptions map[string]*subscription
 	// formerMaster is the master that this one replaced in a failover, or nil.
 	formerMaster *master

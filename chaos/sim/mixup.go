@@ -10,7 +10,8 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// This file plays the fault MixUp (R21). No decision in it depends on a receipt, because those differ from run to run.
+// This file implements the MixUp fault (R21). No decision in it depends on a receipt, because receipts differ between
+// runs.
 
 // These keys of Result.Seen count the mix-ups that have reached a client.
 const (
@@ -25,7 +26,7 @@ const (
 	seenWrongReplyTo = "wrong reply to "
 )
 
-// pastRepliesPerKind is how many replies to each kind of command are kept, to be given out again.
+// pastRepliesPerKind is the number of replies to each kind of command that are kept for use as stale replies.
 const pastRepliesPerKind = 16
 
 // commandKind is the operation of a script, INFO with its section, or the name of another command.
@@ -36,19 +37,19 @@ type trackedReply struct {
 	result node.Result
 	kind   commandKind
 	node   int
-	// isList says that the result has one element for each lock of the command.
+	// isList is true if the result has one element for each lock of the command.
 	isList bool
 }
 
-// mixUp returns what the client reads in place of a batch's answers. A shifted connection stays so after the fault,
-// until the client closes it.
+// mixUp returns what the client reads in place of a batch's answers. A connection whose replies are out of step stays
+// out of step after the fault, until the client closes it.
 func (b *batch) mixUp(answers []node.Result) outcome {
 	c := b.conn
 	correct := b.track(answers)
 	replies := slices.Clone(correct)
-	dice := fault.NewDice(b.draw, 0)
+	dice := fault.NewDice(b.hash, 0)
 	if c.master.mixUpFaults > 0 && dice.Float64() < mixUpRate(b.network.plan) {
-		replies = b.disorder(dice, replies)
+		replies = b.corruptReplies(dice, replies)
 	}
 	b.network.remember(correct)
 	if len(c.unread) > 0 {
@@ -77,7 +78,7 @@ func (b *batch) mixUp(answers []node.Result) outcome {
 // low one lets clients get past the handshake, and to the later steps of a catch-up.
 func mixUpRate(p fault.Plan) float64 { return []float64{0.1, 0.3, 0.8}[mix(p.Seed, 7, 4)%3] }
 
-// track notes the origin of each answer to the batch.
+// track annotates each answer to the batch with its origin.
 func (b *batch) track(answers []node.Result) (replies []*trackedReply) {
 	for i, words := range b.commands {
 		reply := &trackedReply{result: answers[i], kind: commandKind(fmt.Sprint(words[0])), node: b.conn.master.number}
@@ -92,8 +93,8 @@ func (b *batch) track(answers []node.Result) (replies []*trackedReply) {
 	return replies
 }
 
-// remember keeps replies for staleReply. It leaves out the run_id, because that of another server looks like a wrong
-// list of nodes, which the library rightly refuses.
+// remember keeps replies for staleReply. It omits INFO server, because the run_id of another server looks like a
+// misconfigured node list, which the library correctly rejects.
 func (n *network) remember(replies []*trackedReply) {
 	for _, reply := range replies {
 		if reply.kind == "info server" {
@@ -104,8 +105,8 @@ func (n *network) remember(replies []*trackedReply) {
 	}
 }
 
-// disorder makes one mistake in the replies to a batch. It prefers the mistakes that few batches allow.
-func (b *batch) disorder(dice fault.Dice, replies []*trackedReply) []*trackedReply {
+// corruptReplies introduces one error into the replies to a batch. It prefers the errors that few batches allow.
+func (b *batch) corruptReplies(dice fault.Dice, replies []*trackedReply) []*trackedReply {
 	seen := b.network.seen
 	i := dice.IntN(len(replies))
 	list, _ := replies[i].result.Value.([]any)
@@ -128,7 +129,7 @@ func (b *batch) disorder(dice fault.Dice, replies []*trackedReply) []*trackedRep
 	return replies
 }
 
-// staleReply returns what any node has replied to an earlier command of the same kind, from any client.
+// staleReply returns a random earlier reply to a command of the same kind, from any node and to any client.
 func (n *network) staleReply(dice fault.Dice, correct *trackedReply) *trackedReply {
 	stale := fault.Pick(dice, n.pastReplies[correct.kind]...)
 	if stale.node == correct.node {

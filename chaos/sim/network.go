@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// network is the fleet of the tier sim: modelled masters, and the links to them. It is a discrete-event simulation.
+// network is the fleet of the sim tier: modelled masters, and the links to them. It is a discrete-event simulation.
 // Links put events into one sorted queue, and a single timer runs each event when it is due.
 //
 // The mutex of the world guards the network with its masters, links and batches. The entry points for the library, the
@@ -30,10 +30,10 @@ type network struct {
 	traps        nemesis.Traps
 	// valueIDs maps the random value of each lock to a reproducible number (see identify).
 	valueIDs map[string]uint64
-	// pastReplies has the latest replies that clients were due. It is nil unless the plan has a MixUp.
+	// pastReplies holds the most recent correct replies. It is nil unless the plan has a MixUp.
 	pastReplies map[commandKind][]*trackedReply
 
-	// queue has the pending events in reverse order, so the next event is the last element.
+	// queue holds the pending events in reverse order, so the next event is the last element.
 	queue []*event
 	timer *time.Timer
 	// lastEventAt is the time of the latest event that has run.
@@ -55,7 +55,7 @@ func newNetwork(w *world) *network {
 	return n
 }
 
-// now is the time since the world began, in ns.
+// now returns the time since the start of the simulation, in nanoseconds.
 func (n *network) now() int64 { return int64(time.Since(n.start)) }
 
 // event is a function call that is due at a simulated time. Events are ordered by at, then by scheduledAt, and then by
@@ -156,8 +156,8 @@ func (n *network) ArmChecked(f fault.Fault, hit func(node int, err error)) (disa
 }
 
 // triggerFaults begins the armed faults that wait for a request of this batch, and reports whether there were any. The
-// argument after says whether the batch has been executed. A replaced master triggers no fault, because End heals only
-// the current master.
+// argument after indicates whether the batch has been executed. A replaced master triggers no fault, because End heals
+// only the current master.
 func (n *network) triggerFaults(b *batch, after bool) (triggered bool) {
 	if len(n.traps) == 0 || b.isDuplicate {
 		return false

@@ -24,7 +24,7 @@ func (n *network) connect(owner *locker, opts []redlock.Option) (*redlock.Locker
 			network: n, process: p, ledger: owner.ledger, master: m, boot: m.boot,
 			id: uint64(len(n.links)+1) % tickPeriod, firstID: uint64(firstIndex+1) % tickPeriod,
 		}
-		l.conditions = drawConditions(n.plan, p.number, l.id)
+		l.conditions = generateConditions(n.plan, p.number, l.id)
 		n.links = append(n.links, l)
 		clients = append(clients, l)
 	}
@@ -52,7 +52,7 @@ func (n *network) connect(owner *locker, opts []redlock.Option) (*redlock.Locker
 // arrive, a Locker must have no key on any node that has answered it throughout (C3).
 func (n *network) recordLeftovers(links []*link) {
 	for _, l := range links {
-		if l.excusesLeftovers(links) {
+		if l.toleratesLeftovers(links) {
 			continue
 		}
 		for _, key := range l.master.heldKeys(links[0].lockerID) {
@@ -77,7 +77,7 @@ type orderedNode struct {
 	sentAt int64
 	// sent counts the requests at sentAt, by ordering key.
 	sent map[uint64]uint64
-	// acquires has the ordering key of each acquire at sentAt, by value.
+	// acquires holds the ordering key of each acquire at sentAt, by value.
 	acquires map[string]uint64
 	// repliedAt is the time of the latest reply.
 	repliedAt int64

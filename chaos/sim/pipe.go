@@ -27,7 +27,7 @@ type pipe struct {
 // eval occurs in each command that runs a script, and in hardly any other traffic.
 var eval = []byte("\r\neval")
 
-// Write holds the data back while the process is stopped, and discards it if the process is killed or cut off.
+// Write holds the data back while the process is stopped, and discards it if the process is killed or partitioned.
 func (c *pipe) Write(b []byte) (int, error) {
 	c.process.world.mu.Lock()
 	c.stack.scriptsSent[c.node-1] += int64(bytes.Count(b, eval))
@@ -52,8 +52,8 @@ func (c *pipe) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// countBatch counts a write of scripts if it follows an unanswered batch. Writes of one moment may be parts of one
-// batch. The caller must hold world.mu.
+// countBatch counts a write of scripts if it follows an unanswered batch. Simultaneous writes are not counted, because
+// they may be parts of one batch. The caller must hold world.mu.
 func (c *pipe) countBatch() {
 	if c.unansweredSince.IsZero() {
 		c.unansweredSince = time.Now()
@@ -62,7 +62,7 @@ func (c *pipe) countBatch() {
 	}
 }
 
-// Read blocks while the process is stopped, and discards the replies if the process is killed or cut off.
+// Read blocks while the process is stopped, and discards the replies if the process is killed or partitioned.
 func (c *pipe) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	for {

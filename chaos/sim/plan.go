@@ -22,10 +22,10 @@ func StackPlan(seed uint64) fault.Plan {
 }
 
 func planOfSeed(tier string, seed uint64) fault.Plan {
-	if drawsIncident(seed) {
+	if isIncidentSeed(seed) {
 		return incidentPlan(tier, seed)
 	}
-	if drawsLargePlan(seed) {
+	if isLargePlanSeed(seed) {
 		return largePlan(tier, seed)
 	}
 	return SwarmPlan(tier, seed)
@@ -39,7 +39,7 @@ func HostedPlan(seed uint64) fault.Plan {
 	return stage.HostedPlan("stack", seed, ttl)
 }
 
-// draft is a plan that is being drawn.
+// draft is a plan under construction, together with the random number generator that its methods use.
 type draft struct {
 	fault.Plan
 	fault.Dice
@@ -56,22 +56,22 @@ func newDraft(tier string, seed uint64) *draft {
 // checkers must accept any delay on a lossy network, so a plan that enabled everything would detect few violations.
 func SwarmPlan(tier string, seed uint64) fault.Plan {
 	d := newDraft(tier, seed)
-	d.drawFleet()
+	d.chooseFleet()
 	if d.OneIn(3) {
-		d.drawCrowd()
-		d.drawFeatures()
-		d.drawBriefFaults()
-		d.drawMixUp()
+		d.generateContention()
+		d.chooseFeatures()
+		d.addBriefFaults()
+		d.maybeAddMixUp()
 		return d.Plan
 	}
-	d.drawWork()
-	d.drawLockLength()
-	d.drawFeatures()
+	d.chooseWorkload()
+	d.chooseLockDuration()
+	d.chooseFeatures()
 	if d.OneIn(6) {
-		d.drawMaintenance()
+		d.addMaintenance()
 	} else {
-		d.drawEpisodes()
-		d.drawMixUp()
+		d.addEpisodes()
+		d.maybeAddMixUp()
 	}
 	return d.Plan
 }
@@ -85,8 +85,8 @@ func FindPlan(tier string, seed uint64, isWanted func(fault.Plan) bool) fault.Pl
 	}
 }
 
-// drawFleet draws the nodes, their settings and the network.
-func (d *draft) drawFleet() {
+// chooseFleet chooses the number of nodes, their settings and the quality of the network.
+func (d *draft) chooseFleet() {
 	d.Persist = fault.Pick(d.Dice, "none", "everysec", "always")
 	if d.Tier == "sim" {
 		d.Nodes = fault.Pick(d.Dice, 1, 3, 3, 3, 3, 4, 5, 5, 5, 7)
@@ -101,8 +101,8 @@ func (d *draft) drawFleet() {
 	}
 }
 
-// drawWork draws what a handful of clients do.
-func (d *draft) drawWork() {
+// chooseWorkload chooses a workload for a few clients.
+func (d *draft) chooseWorkload() {
 	d.setTTL(d.Between(300*time.Millisecond, 500*time.Millisecond))
 	d.Clients = 3 + d.IntN(3)
 	d.Names = 1 + d.IntN(2)
@@ -118,8 +118,8 @@ func (d *draft) setTTL(ttl time.Duration) {
 	d.MaxTTL = d.TTL
 }
 
-// drawLockLength gives half of the plans long locks. In half of those plans, the long locks are leases of an hour.
-func (d *draft) drawLockLength() {
+// chooseLockDuration gives half of the plans long locks. In half of those plans, the long locks are leases of an hour.
+func (d *draft) chooseLockDuration() {
 	if d.OneIn(2) {
 		return
 	}
@@ -135,19 +135,19 @@ func (d *draft) drawLockLength() {
 	d.Plan = d.WithWork(fault.Pick(d.Dice, "", "", "shared", "permits", "sets"))
 }
 
-// addLongLocks makes the clients take long locks (R19), and adds some clients that take short ones. The TTL becomes
-// several seconds, so that a client notices a restarted node well within its quarantine.
+// addLongLocks makes the clients acquire long locks (R19), and adds some clients that acquire regular locks. The TTL
+// becomes several seconds, so that a client notices a restarted node well within its quarantine.
 func (d *draft) addLongLocks() {
 	d.setTTL(d.Between(4*time.Second, 5*time.Second))
 	d.Clients += fault.ShortClients
 	d.LongTTL = time.Duration(fault.Pick(d.Dice, 2, 4, 8, 12)) * d.TTL
 }
 
-// extraFeatures are drawn from a separate random stream, so that adding one does not change the rest of a seed's plan.
+// extraFeatures are chosen with a separate generator, so that adding one does not change the rest of a seed's plan.
 var extraFeatures = []fault.Feature{fault.JoinedFeature, fault.FailOnNoQuorumFeature, fault.ForceUnlockFeature}
 
-// drawFeatures adds a subset of the features. Half of the plans get few of them, and some get most.
-func (d *draft) drawFeatures() {
+// chooseFeatures adds a subset of the features. Half of the plans get few of them, and some get most.
+func (d *draft) chooseFeatures() {
 	rarity := fault.Pick(d.Dice, 12, 12, 4, 2)
 	for _, f := range fault.Features() {
 		if slices.Contains(extraFeatures, f) {
@@ -162,12 +162,12 @@ func (d *draft) drawFeatures() {
 	}
 	// Some checks and controls need plans without any feature, so those plans must not become rarer.
 	if len(d.Features) > 0 {
-		d.drawExtraFeatures()
+		d.chooseExtraFeatures()
 	}
 }
 
-// drawExtraFeatures adds a subset of extraFeatures.
-func (d *draft) drawExtraFeatures() {
+// chooseExtraFeatures adds a subset of extraFeatures.
+func (d *draft) chooseExtraFeatures() {
 	dice := fault.NewDice(d.Seed, 42)
 	for _, f := range extraFeatures {
 		hasEnoughNames := f != fault.JoinedFeature || d.Names > 1
@@ -177,9 +177,9 @@ func (d *draft) drawExtraFeatures() {
 	}
 }
 
-// add adds a fault of the given nodes, and returns when it ends. Unless the fault is instantaneous, it lasts a
+// addNodeFault adds a fault of the given nodes, and returns when it ends. Unless the fault is instantaneous, it lasts a
 // twentieth of the TTL plus a random time of at most maxExtra.
-func (d *draft) add(kind fault.Kind, at, maxExtra time.Duration, nodes ...int) (ends time.Duration) {
+func (d *draft) addNodeFault(kind fault.Kind, at, maxExtra time.Duration, nodes ...int) (ends time.Duration) {
 	f := fault.Fault{At: at, Kind: kind, Nodes: fault.Sorted(nodes)}
 	if !kind.Instant() {
 		f.For = d.TTL/20 + d.Upto(maxExtra)

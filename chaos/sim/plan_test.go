@@ -17,14 +17,15 @@ func TestSwarmPlansCanBeSavedAndRead(t *testing.T) {
 			p := SwarmPlan(tier, seed)
 			read, err := fault.ParsePlan(p.String())
 			if err != nil || read.String() != p.String() || !reflect.DeepEqual(read.Features, p.Features) {
-				t.Fatalf("%v: read\n%v\nwas\n%v", err, read, p)
+				t.Fatalf("got error %v and plan\n%v\nwant\n%v", err, read, p)
 			}
 		}
 	}
 }
 
-// The gate plays the first 111 seeds, and the short run the first 37.
-func TestFirstSeedsHaveManyProcesses(t *testing.T) {
+// CI runs the first 111 seeds, which must include both variants of a plan with at least 20 processes. The short test
+// run uses the first 37 seeds, which must include no such plan.
+func TestCISeedsIncludeLargePlans(t *testing.T) {
 	var overloaded, others int
 	for seed := range uint64(111) {
 		p := Plan(seed)
@@ -44,44 +45,46 @@ func TestFirstSeedsHaveManyProcesses(t *testing.T) {
 		}
 	}
 	if overloaded == 0 || others == 0 {
-		t.Errorf("of the plans with twenty processes or more, %d have overload and %d have other work", overloaded, others)
+		t.Errorf("got %d large plans with overload and %d with other workloads, want at least one of each", overloaded, others)
 	}
 }
 
-// A long chaos run counts the pairs that were really exercised. This test shows much sooner that a change has made a
-// pair impossible to draw.
+// Every pair of features and faults that the coverage report expects must occur in some generated plan. A long chaos
+// run counts the pairs that were really exercised, but this test shows much sooner that a pair has become impossible.
 func TestSeedsCombineEachFeatureWithEachFault(t *testing.T) {
 	for _, tier := range []string{"sim", "stack"} {
-		unmet := check.PossiblePairs(tier, Kinds(tier), RoutineKinds())
+		missing := check.PossiblePairs(tier, Kinds(tier), RoutineKinds())
 		for seed := uint64(0); seed < 2000; seed++ {
 			p := SwarmPlan(tier, seed)
-			unmet = slices.DeleteFunc(unmet, func(pair check.Pair) bool { return mentions(p, pair.Feature) && mentions(p, pair.Other) })
+			missing = slices.DeleteFunc(missing, func(pair check.Pair) bool { return planIncludes(p, pair.Feature) && planIncludes(p, pair.Other) })
 		}
-		if len(unmet) > 0 {
-			t.Errorf("%s: no plan has %v", tier, unmet)
+		if len(missing) > 0 {
+			t.Errorf("%s: no plan has %v", tier, missing)
 		}
 	}
 }
 
-// mentions reports whether a plan has a feature, a kind of fault or a line of this name.
-func mentions(p fault.Plan, name string) bool {
+// planIncludes reports whether a plan uses the feature, fault kind or setting with the given name.
+func planIncludes(p fault.Plan, name string) bool {
 	lines := map[string]bool{"longttl": p.LongTTL > 0, "leases": p.Leases, "namespace": p.Namespace != "", "routine": p.Routine}
 	return lines[name] || slices.Contains(p.Features, fault.Feature(name)) || fault.Has(p, fault.Kind(name))
 }
 
-// A feature that a plan names, and no call uses, would be counted and never tested.
+// If a plan lists a feature, some call must use it. Otherwise the feature would count as covered without being tested.
 func TestCallsUseEachFeature(t *testing.T) {
 	for _, feature := range fault.Features() {
-		p := parsePlan(t, "tier sim\nnodes 1\nclients 3\nnames 2\nttl 1s\nduration 1s\ncalm on\nfeatures "+string(feature))
-		used := count(Run(t, p).Records, func(r history.Record) bool { return slices.Contains(r.Features, string(feature)) })
+		p := mustParsePlan(t, "tier sim\nnodes 1\nclients 3\nnames 2\nttl 1s\nduration 1s\ncalm on\nfeatures "+string(feature))
+		used := countRecords(Run(t, p).Records, func(r history.Record) bool { return slices.Contains(r.Features, string(feature)) })
 		if used == 0 {
 			t.Errorf("no call has used %s", feature)
 		}
 	}
 }
 
-func TestEvictionCostsTheVoteAlsoAfterARestart(t *testing.T) {
-	p := parsePlan(t, `tier stack
+// An embedded node loses its eviction policy when it restarts, so the stack tier has to set the policy again. A later
+// eviction must put the node into quarantine and cause no violation.
+func TestEvictionQuarantinesRestartedNode(t *testing.T) {
+	p := mustParsePlan(t, `tier stack
 		nodes 1
 		clients 2
 		names 1
@@ -93,7 +96,7 @@ func TestEvictionCostsTheVoteAlsoAfterARestart(t *testing.T) {
 		fault 100ms +50ms node 1 kill-empty
 		fault 1.5s node 1 evict`)
 	r := Run(t, p)
-	quarantines := count(r.Records, func(r history.Record) bool {
+	quarantines := countRecords(r.Records, func(r history.Record) bool {
 		return r.Kind == history.Event && r.Call >= p.Faults[1].At && strings.Contains(r.Text, "quarantined")
 	})
 	if verdict := check.Records(r.Header, r.Records, check.Tally{}).Verdict; r.Err != nil || verdict != check.True || quarantines == 0 {
@@ -101,8 +104,8 @@ func TestEvictionCostsTheVoteAlsoAfterARestart(t *testing.T) {
 	}
 }
 
-// parsePlan reads a plan whose locks have the restart guard and tokens.
-func parsePlan(t *testing.T, text string) fault.Plan {
+// mustParsePlan parses a plan, with the restart guard and fencing tokens enabled.
+func mustParsePlan(t *testing.T, text string) fault.Plan {
 	t.Helper()
 	p, err := fault.ParsePlan("drift 0.01\nguard on\nfencing on\n" + text)
 	if err != nil {

@@ -24,21 +24,21 @@ type process struct {
 	world *world
 	// number counts from 1. Process 0 belongs to the suite itself, and no fault hits it.
 	number int
-	// alive ends when the process is killed.
+	// alive is cancelled when the process is killed.
 	alive context.Context
 	kill  context.CancelFunc
 	// resumed is nil unless the process is stopped. It is closed when the process resumes.
 	resumed chan struct{}
-	// onResume has the sends and receives that are held back. Each function is called with its index in the list.
+	// onResume holds the sends and receives that are held back. Each function is called with its index in the list.
 	onResume []func(turn int)
-	// cuts has the partitions between the process and each node. Its index is the node number, from 1.
+	// cuts holds the partitions between the process and each node. Its index is the node number, from 1.
 	cuts    []cuts
 	clients []*client
 	lockers []*locker
 
 	// closedAt is the time in the history at which a fault began to close the Lockers. It is 0 until then.
 	closedAt time.Duration
-	// serving ends when the clients must stop. They shut down gracefully unless the process was killed.
+	// serving is cancelled when the clients must stop. They shut down gracefully unless the process was killed.
 	serving     context.Context
 	stopServing context.CancelFunc
 }
@@ -76,8 +76,8 @@ func stagger(i int) time.Duration { return time.Duration(1009 * i) }
 // processOf is the number of a client's process.
 func (w *world) processOf(client int) int { return 1 + (client-1)/w.clientsPerProcess }
 
-// work runs all clients until ctx ends, and returns when they hold nothing.
-func (w *world) work(ctx context.Context) {
+// runClients runs all clients until ctx is cancelled, and returns once they no longer hold any locks.
+func (w *world) runClients(ctx context.Context) {
 	w.ctx = ctx
 	for number := 1; number <= w.processOf(w.plan.Clients); number++ {
 		time.Sleep(stagger(number))
@@ -100,7 +100,7 @@ func (w *world) launch(number int) {
 	switch {
 	case w.ctx.Err() != nil:
 	case err != nil && stage.RefusedForNow(w.plan, err):
-		// The nodes refuse the process for now, so it is restarted until they accept it.
+		// The nodes are temporarily rejecting the process, so it is restarted until they accept it.
 		w.wg.Go(func() {
 			time.Sleep(w.plan.TTL + stagger(number))
 			w.launch(number)
@@ -138,17 +138,17 @@ func (p *process) replace() {
 func (p *process) closeAndReplace() {
 	p.resume()
 	if p.world.plan.Work == fault.LeaderWork {
-		// The candidates stop first, because the checker reports a leader.Run that returns before its context ends.
+		// The candidates stop first, because the checker reports a leader.Run that returns without being cancelled.
 		p.stopServing()
 	}
 	p.world.mu.Lock()
 	lockers := slices.Clone(p.lockers)
 	p.world.mu.Unlock()
 	for _, l := range lockers {
-		_ = l.Close() // The ledger has the error.
+		_ = l.Close() // Close records the error in the ledger.
 	}
 	p.stopServing()
-	if !p.dead() { // A kill starts the next process by itself.
+	if !p.dead() { // A killed process has its replacement started by replace.
 		p.world.launch(p.number)
 	}
 }
@@ -173,7 +173,7 @@ type client struct {
 	*history.Log
 	process *process
 	number  int
-	// holds has the current holds of the worker, by lock name.
+	// holds contains the current holds of the worker, by lock name.
 	holds map[string]openHold
 }
 
@@ -225,18 +225,18 @@ func (c *client) Now() time.Duration {
 	return 0
 }
 
-func (c *client) trackHold(k workload.Held, r history.Record) {
+func (c *client) trackHold(lock workload.Held, r history.Record) {
 	c.process.world.mu.Lock()
 	defer c.process.world.mu.Unlock()
-	c.holds[r.Name] = openHold{k, r}
-	c.noteInLedger(r)
+	c.holds[r.Name] = openHold{lock, r}
+	c.recordInLedger(r)
 }
 
-// noteInLedger notes a hold of the client in a plan with Leases, where each process has one Locker. The caller must
+// recordInLedger records a hold of the client in a plan with Leases, where each process has one Locker. The caller must
 // hold world.mu.
-func (c *client) noteInLedger(hold history.Record) {
+func (c *client) recordInLedger(hold history.Record) {
 	if c.process.world.plan.Leases {
-		c.process.lockers[0].ledger.noteHold(c.holds[hold.Name].lock, hold)
+		c.process.lockers[0].ledger.recordHold(c.holds[hold.Name].lock, hold)
 	}
 }
 
@@ -244,10 +244,10 @@ func (c *client) Add(r history.Record) {
 	c.process.world.mu.Lock()
 	defer c.process.world.mu.Unlock()
 	if r.Kind == history.Hold {
-		c.noteInLedger(r)
+		c.recordInLedger(r)
 		delete(c.holds, r.Name)
 		if c.process.isClosing() && r.How == history.Lost {
-			// A program that closes its Locker no longer relies on its locks.
+			// An application that closes its Locker no longer relies on its locks.
 			r.Until = min(r.Until, c.process.closedAt)
 			r.Early = false
 		}

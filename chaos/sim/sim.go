@@ -77,8 +77,8 @@ func byEnd(a, b history.Record) int {
 // unless the race detector is on (see race.go).
 var limitProcessors = func() (end func()) { return func() {} }
 
-// fleet is the nodes of a world and the connections to them. The type network implements it for the tier sim, and the
-// type stack for the tier stack.
+// fleet is the nodes of a world and the connections to them. The type network implements it for the sim tier, and the
+// type stack for the stack tier.
 type fleet interface {
 	// fleetInjectors returns a new table of the faults that the fleet injects. It also works on a zero fleet.
 	fleetInjectors() nemesis.Injectors
@@ -96,11 +96,11 @@ type fleet interface {
 }
 
 // world is one simulation: a fleet, the client processes, and the store that their locks protect. It is the
-// nemesis.Victim of its plan. It applies the faults of clients itself, and passes the faults of nodes to the fleet.
+// nemesis.Victim of its plan. It applies client faults itself, and passes node faults to the fleet.
 type world struct {
 	fleet
 	plan fault.Plan
-	// addrs has the address of each node.
+	// addrs holds the address of each node.
 	addrs []string
 	// clientsPerProcess is chosen by the fleet, unless the plan sets Share.
 	clientsPerProcess int
@@ -114,7 +114,7 @@ type world struct {
 	// log is nil until the fleet has been bootstrapped.
 	log *history.Log
 	ctx context.Context
-	// processes has the latest process of each number. A replacement takes the number of its predecessor.
+	// processes holds the latest process of each number. A replacement takes the number of its predecessor.
 	processes map[int]*process
 	// clientsStarted counts all clients, including replacements.
 	clientsStarted int
@@ -155,7 +155,7 @@ func (w *world) run() (h history.Header, err error) {
 	w.clientsPerProcess = cmp.Or(w.plan.Share, w.clientsPerProcess)
 	w.mu.Unlock()
 	s := stage.Stage{
-		Plan: w.plan, Target: w, Store: w.store, Log: w.log, Work: w.work, Fresh: w.operator,
+		Plan: w.plan, Target: w, Store: w.store, Log: w.log, Work: w.runClients, Fresh: w.operator,
 		Left: w.leftoverKeys, Visitor: own.openCloser, Scripts: w.scriptCounts, Audit: w.audit,
 	}
 	// A fault hits all clients of a process, so the history has to say which clients share one.

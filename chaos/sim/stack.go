@@ -19,14 +19,14 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// stack is the fleet of the tier stack. Its embedded nodes run the real Lua scripts, and clients reach them with
+// stack is the fleet of the stack tier. Its embedded nodes run the real Lua scripts, and clients reach them with
 // go-redis through pipes.
 type stack struct {
 	procs.Nodes
 	world *world
 	// scriptsSent counts the script calls, by node.
 	scriptsSent []int64
-	// backups has the last result of saveLua, by node.
+	// backups holds the last result of saveLua, by node.
 	backups [][]any
 }
 
@@ -177,7 +177,7 @@ func (s *stack) connect(l *locker, opts []redlock.Option) (*redlock.Locker, func
 		o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 		client := redis.NewClient(o)
 		if s.world.plan.Leases {
-			client.AddHook(commandHook(l.ledger.noteCommand))
+			client.AddHook(commandHook(l.ledger.recordCommand))
 		}
 		clients = append(clients, client)
 	}

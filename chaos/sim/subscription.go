@@ -65,14 +65,14 @@ func (l *link) Subscribe(ctx context.Context, channel string, timeout time.Durat
 // closeAfterPause lets a paused master notice the end of the subscription only after the requests that wait for it.
 func (sub *subscription) closeAfterPause() {
 	sub.isCloseUnread = true
-	sub.mayLeaveKeys = true // A closing Locker cannot release a key if it has missed the message about its hand-over.
+	sub.mayLeaveKeys = true // A closing Locker cannot release a key if it has missed the handoff message.
 	sub.master.onResume = append(sub.master.onResume, func() {
 		sub.schedule(sub.network.now()+resumeTicks*tickPeriod, 0, func() { sub.isCloseUnread = false })
 	})
 }
 
 // seemsOpen reports whether a master cannot notice the end of the subscription, because nothing from the client reaches
-// it. The master then still counts the client as a subscriber, and hands locks over to it. Only plans with Leases or
+// it. The master then still counts the client as a subscriber, and hands locks off to it. Only plans with Leases or
 // Features model this for partitions, so that saved plans keep their histories.
 func (sub *subscription) seemsOpen(m *master) bool {
 	if sub.isCloseUnread {
@@ -83,18 +83,18 @@ func (sub *subscription) seemsOpen(m *master) bool {
 
 // connect subscribes to a channel. If the master is unreachable, the subscription fails after timeout nanoseconds.
 func (sub *subscription) connect(channel string, timeout int64) {
-	draw := mix(sub.network.plan.Seed, sub.id, uint64(sub.network.now()), 11)
-	delay, lost := sub.conditions.requestDelay(draw)
-	sub.schedule(sub.network.now()+delay, draw, func() {
+	hash := mix(sub.network.plan.Seed, sub.id, uint64(sub.network.now()), 11)
+	delay, lost := sub.conditions.requestDelay(hash)
+	sub.schedule(sub.network.now()+delay, hash, func() {
 		switch now := sub.network.now(); {
 		case sub.isClosed || sub.process.dead():
 		case lost || sub.isUnreachable():
 			sub.deliver(now+timeout, notification{err: os.ErrDeadlineExceeded})
 		case sub.master.downFaults > 0:
-			sub.deliver(now+sub.conditions.replyDelay(draw), notification{err: syscall.ECONNREFUSED})
+			sub.deliver(now+sub.conditions.replyDelay(hash), notification{err: syscall.ECONNREFUSED})
 		default:
 			sub.master.subscriptions[channel] = sub
-			sub.deliver(now+sub.conditions.replyDelay(draw), notification{up: true})
+			sub.deliver(now+sub.conditions.replyDelay(hash), notification{up: true})
 			sub.keepAlive(timeout, false)
 		}
 	})
@@ -137,15 +137,15 @@ func (m *master) publish(channel, text string) bool {
 	}
 	now := m.network.now()
 	sub.published++
-	draw := mix(m.network.plan.Seed, sub.id, uint64(now), sub.published, 12)
-	if sub.dropsReplies(m) || sub.conditions.losesReply(draw) {
-		// A closing Locker cannot release a key if it has missed the message about its hand-over.
+	hash := mix(m.network.plan.Seed, sub.id, uint64(now), sub.published, 12)
+	if sub.dropsReplies(m) || sub.conditions.losesReply(hash) {
+		// A closing Locker cannot release a key if it has missed the handoff message.
 		sub.mayLeaveKeys = true
 		return true
 	}
-	sub.lastArrival = sub.nextTick(max(now+sub.conditions.replyDelay(draw)+int64(m.extraLatency), sub.lastArrival+1))
+	sub.lastArrival = sub.nextTick(max(now+sub.conditions.replyDelay(hash)+int64(m.extraLatency), sub.lastArrival+1))
 	sub.deliver(sub.lastArrival, notification{text: text})
-	if after, again := sub.conditions.duplicates(draw); again {
+	if after, again := sub.conditions.duplicates(hash); again {
 		sub.deliver(sub.lastArrival+after, notification{text: text})
 	}
 	return true

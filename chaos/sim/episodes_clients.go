@@ -6,10 +6,10 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// This file has the episodes in which clients shut down, are killed or are cut off.
+// This file contains the episodes in which clients shut down, are killed or are partitioned.
 
-// contenders returns, in random order, the clients that take long locks. If the plan has no long locks, it returns all
-// clients.
+// contenders returns, in random order, the clients that acquire long locks. If the plan has no long locks, it returns
+// all clients.
 func (d *draft) contenders() []int {
 	first := 0
 	if d.LongTTL > 0 {
@@ -31,8 +31,8 @@ func (d *draft) closeLockers(at time.Duration) (ends time.Duration) {
 	return d.closeAllLockers(at + d.TTL/4)
 }
 
-// closeAllLockers closes up to eight Lockers within a few round trips, as at the end of a deployment. So holders hand
-// their locks over to waiters that are closing.
+// closeAllLockers closes up to eight Lockers within a few round trips, as at the end of a deployment. This makes
+// holders hand their locks off to waiters that are closing.
 func (d *draft) closeAllLockers(at time.Duration) (ends time.Duration) {
 	clients := d.contenders()
 	for _, client := range clients[:min(len(clients), 8)] {
@@ -42,14 +42,14 @@ func (d *draft) closeAllLockers(at time.Duration) (ends time.Duration) {
 	return at
 }
 
-// loseClients kills one client, and cuts two others off from all nodes while their connections stay open. One of those
-// two is killed before its partition ends. The other is either closed during its partition or keeps running.
+// loseClients kills one client, and partitions two others from all nodes while their connections stay open. One
+// of the two is killed before its partition ends. The other is either closed during its partition or keeps running.
 func (d *draft) loseClients(at time.Duration) (ends time.Duration) {
 	clients := d.contenders()
 	all := fault.Sorted(d.Order(d.Nodes))
 	dying := fault.Fault{At: at, For: d.TTL, Kind: fault.Part, Client: clients[0], Nodes: all}
-	// The other faults wait until the lock has been handed over to the first client. An earlier fault could hit the
-	// holder, and then no hand-over would happen.
+	// The other faults wait until the lock has been handed off to the first client. An earlier fault could affect the
+	// holder and prevent the handoff.
 	leaving := fault.Fault{At: at + d.Between(d.TTL/3, d.TTL/2), For: 3 * d.TTL / 4, Kind: fault.Part, Client: clients[1], Nodes: all}
 	d.addFaults(dying, leaving,
 		fault.Fault{At: dying.At + dying.For*9/10, Kind: fault.KillClient, Client: dying.Client},

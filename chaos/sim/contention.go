@@ -6,14 +6,15 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// drawCrowd draws a workload in which callers have to wait all the time. The network is calm, so that progress is
-// judged by the tightest bounds. Such a workload is expensive to simulate, so its plan lasts only a few TTLs.
-func (d *draft) drawCrowd() {
+// generateContention generates a workload in which callers have to wait all the time. The network is reliable, so that
+// liveness is checked against the tightest bounds. Such a workload is expensive to simulate, so its plan lasts only a
+// few TTLs.
+func (d *draft) generateContention() {
 	d.Calm = true
 	d.Nodes = min(d.Nodes, 5)
 	d.setTTL(d.Between(400*time.Millisecond, 700*time.Millisecond))
-	fault.Pick(d.Dice, d.eager, d.eager, d.manyPermits, d.manyPermits, d.bank, d.nested, d.loops, d.deadlines, d.deadlines)()
-	if d.OneIn(4) { // The order of Fair calls shows only in a crowd.
+	fault.Pick(d.Dice, d.eagerWorkload, d.eagerWorkload, d.manyPermitsWorkload, d.manyPermitsWorkload, d.bankWorkload, d.nestedWorkload, d.loopsWorkload, d.deadlinesWorkload, d.deadlinesWorkload)()
+	if d.OneIn(4) { // The order of Fair calls is only observable under contention.
 		d.Features = []fault.Feature{fault.FairFeature}
 	}
 	if d.Patience == 0 {
@@ -21,18 +22,18 @@ func (d *draft) drawCrowd() {
 	}
 }
 
-// drawBriefFaults adds a few faults to some of the plans from drawCrowd, without making the plans longer.
-func (d *draft) drawBriefFaults() {
+// addBriefFaults adds a few faults to some of the plans from generateContention, without making the plans longer.
+func (d *draft) addBriefFaults() {
 	switch d.IntN(6) {
 	case 0:
-		d.Plan = fault.Generate(d.Plan, d.someKinds(), true)
+		d.Plan = fault.Generate(d.Plan, d.randomKinds(), true)
 	case 1:
 		d.closeAllLockers(d.Between(d.Duration/4, d.Duration*3/4))
 	}
 }
 
-// eager draws a workload of a few clients that never pause.
-func (d *draft) eager() {
+// eagerWorkload generates a workload of a few clients that never pause.
+func (d *draft) eagerWorkload() {
 	d.Eager = true
 	d.Clients = 3 + d.IntN(6)
 	d.Names = 1
@@ -44,8 +45,8 @@ func (d *draft) eager() {
 	d.Duration = 3 * d.TTL
 }
 
-// manyPermits draws a workload of more clients than a large semaphore can serve, in a few processes.
-func (d *draft) manyPermits() {
+// manyPermitsWorkload generates more clients than a large semaphore can serve, in a few processes.
+func (d *draft) manyPermitsWorkload() {
 	d.Work = "permits"
 	d.Permits = fault.Pick(d.Dice, 10, 30, 100)
 	if d.Tier == "stack" {
@@ -63,9 +64,9 @@ func (d *draft) manyPermits() {
 // would hide such growth.
 func (d *draft) setRealisticTTL() { d.setTTL(d.TTL * time.Duration(14+d.IntN(6))) }
 
-// bank draws a workload of transfers between ten accounts, with an eleventh account for the fees. One account is held
+// bankWorkload generates transfers between ten accounts, with an eleventh account for the fees. One account is locked
 // for a long time, so most clients soon wait for it.
-func (d *draft) bank() {
+func (d *draft) bankWorkload() {
 	d.setRealisticTTL()
 	d.Work = fault.BankWork
 	d.Names = 11
@@ -76,9 +77,9 @@ func (d *draft) bank() {
 	d.Duration = d.TTL * 2 / 3
 }
 
-// nested draws a workload in which some clients take two names one after the other, and five times as many take both
-// names as a set.
-func (d *draft) nested() {
+// nestedWorkload generates clients that acquire two locks one after the other, and five times as many that acquire both
+// as a multi-lock.
+func (d *draft) nestedWorkload() {
 	d.setTTL(4 * d.TTL)
 	d.Work = fault.NestedWork
 	d.Names = 2
@@ -88,9 +89,9 @@ func (d *draft) nested() {
 	d.Duration = d.TTL
 }
 
-// loops draws a workload in which one client waits for a set while the others keep locking its names singly. With the
-// longer of the two TTLs, many holds outlast a long reservation.
-func (d *draft) loops() {
+// loopsWorkload generates one client that waits for a multi-lock while the others keep acquiring its locks
+// individually. With the longer of the two TTLs, many holds outlast a long reservation.
+func (d *draft) loopsWorkload() {
 	d.setTTL(d.TTL * time.Duration(fault.Pick(d.Dice, 16, 400)))
 	d.Work = fault.LoopsWork
 	d.Names = 3
@@ -102,14 +103,14 @@ func (d *draft) loops() {
 	}
 }
 
-// deadlines draws a workload with far more calls for a name or a set than can be served. The calls give up less than a
-// round trip apart, so the first waiter in the queue is always about to leave.
-func (d *draft) deadlines() {
+// deadlinesWorkload generates far more calls for a lock or multi-lock than can be served. The calls time out less than
+// a round trip apart, so the first waiter in the queue is always about to leave.
+func (d *draft) deadlinesWorkload() {
 	d.Work = fault.DeadlinesWork
 	d.Names = 1 + d.IntN(2)
 	d.Nodes = min(d.Nodes, 3)
 	d.Share = fault.Pick(d.Dice, 120, 60, 40)
-	// The last client has a Locker of its own. That Locker has never waited, so it does not hand the name over.
+	// The last client has its own Locker. That Locker has never waited, so it does not hand the lock off.
 	d.Clients = 121
 	d.Cancel = d.OneIn(2)
 	d.Patience = 90 * time.Millisecond // That is 20 round trips, and too long for newcomers to get ahead.
