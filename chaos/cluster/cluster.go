@@ -35,7 +35,7 @@ type Target struct {
 
 	// mu guards heals and traps.
 	mu sync.Mutex
-	// heals holds, by node, the function that ends the fault that has begun there.
+	// heals maps each node to the function that heals its active fault.
 	heals map[int]func() error
 	traps nemesis.Traps
 }
@@ -57,7 +57,7 @@ func (t *Target) URL() string { return fmt.Sprintf("%s&voters=%d", t.cluster.URL
 // Close stops all servers.
 func (t *Target) Close() { t.cluster.Close() }
 
-// masterOf returns the present master of a node, counted from 1.
+// masterOf returns the current master of a node. Nodes are numbered from 1.
 func (t *Target) masterOf(node int) (*redlocktest.ClusterServer, error) {
 	master := t.cluster.MasterOf(t.hashSlots[node-1])
 	if master == nil {
@@ -75,7 +75,7 @@ func (t *Target) replicaOf(master *redlocktest.ClusterServer) (*redlocktest.Clus
 	return replicas[0], nil
 }
 
-// masters returns the present master of each node. The entry is nil if no server knows that master.
+// masters returns the current master of each node. The entry is nil if no server knows that master.
 func (t *Target) masters() []*redlocktest.ClusterServer {
 	var masters []*redlocktest.ClusterServer
 	for _, hashSlot := range t.hashSlots {

@@ -12,7 +12,7 @@ import (
 
 // Begin waits for any earlier fault to finish and then injects f into a node. Nodes are numbered from 1.
 func (t *Target) Begin(ctx context.Context, f fault.Fault, node int) error {
-	// On a busy machine a master may have been taken for failed since the last fault.
+	// On a busy machine, the cluster may have marked a master as failed since the last fault.
 	err := t.turns.await(f, t.cluster.AwaitHealthy)
 	if err == nil {
 		err = t.begin(f.Kind, node)
@@ -94,9 +94,9 @@ func (t *Target) prepareFailover(master *redlocktest.ClusterServer, force bool) 
 // beginMove moves the first half of a node's keys to the spare master, and returns the function that ends the move.
 //
 // Most keys of the suite's locks sort before the library's own keys. So if there are several locks, their keys move
-// while the epoch stays. That is the worst case: if the move is called off, the node votes at once unless a client has
+// while the epoch stays. That is the worst case: if the move is aborted, the node votes immediately unless a client has
 // noticed the move.
-func (t *Target) beginMove(node int, callOff bool) (end func() error, err error) {
+func (t *Target) beginMove(node int, abort bool) (end func() error, err error) {
 	spare, err := t.spareMaster()
 	if err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func (t *Target) beginMove(node int, callOff bool) (end func() error, err error)
 		return nil, err
 	}
 	end = move.Finish
-	if callOff {
+	if abort {
 		end = move.CallOff
 	}
 	keys, err := move.Keys()

@@ -25,32 +25,32 @@ func MaintenancePlan(seed uint64, nodes int, kinds []fault.Kind) fault.Plan {
 	restartKinds := slices.DeleteFunc(slices.Clone(kinds), func(k fault.Kind) bool { return k == fault.PlannedFailover })
 	var events []stage.Event
 	if len(restartKinds) > 0 {
-		events = append(events, restarts(d.Order(nodes), restartKinds))
+		events = append(events, restartEvent(d.Order(nodes), restartKinds))
 	}
 	if len(restartKinds) < len(kinds) {
-		events = append(events, failovers(d.Order(nodes)))
+		events = append(events, failoverEvent(d.Order(nodes)))
 	}
 	return stage.MaintenancePlan(p, events[seed%uint64(len(events))])
 }
 
-// restarts restarts the replicas of the nodes, and then their masters, as far as the kinds allow. Each server is away
-// for 3 s. It takes 2 s to serve again, and the next goes 5 s after that.
-func restarts(nodes []int, kinds []fault.Kind) stage.Event {
-	const away, gap = 3 * time.Second, 7 * time.Second
+// restartEvent restarts the replicas of the nodes and then their masters, as far as kinds allows. Each server is down
+// for 3 s and needs another 2 s to serve requests. The next server stops 5 s after that.
+func restartEvent(nodes []int, kinds []fault.Kind) stage.Event {
+	const downtime, gap = 3 * time.Second, 7 * time.Second
 	e := stage.Event{Pause: stage.Settling}
 	if slices.Contains(kinds, fault.ReplicaAway) {
-		e.Faults = stage.InTurn(fault.Fault{Kind: fault.ReplicaAway, For: away}, nodes, gap)
+		e.Faults = stage.InTurn(fault.Fault{Kind: fault.ReplicaAway, For: downtime}, nodes, gap)
 	}
 	if slices.Contains(kinds, fault.KillKeep) {
-		first := fault.Fault{At: time.Duration(len(e.Faults)) * (away + gap), Kind: fault.KillKeep, For: away}
+		first := fault.Fault{At: time.Duration(len(e.Faults)) * (downtime + gap), Kind: fault.KillKeep, For: downtime}
 		e.Faults = append(e.Faults, stage.InTurn(first, nodes, gap)...)
 		e.Pause = 18 * time.Second
 	}
 	return e
 }
 
-// failovers returns an event that replaces the master of each node. The failovers are planned a second apart, but each
-// waits for a healthy cluster.
-func failovers(nodes []int) stage.Event {
+// failoverEvent returns an event that replaces the master of each node. The failovers are planned a second apart, but
+// each waits for a healthy cluster.
+func failoverEvent(nodes []int) stage.Event {
 	return stage.Event{Faults: stage.InTurn(fault.Fault{Kind: fault.PlannedFailover}, nodes, time.Second), Pause: 15 * time.Second}
 }

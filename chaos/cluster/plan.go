@@ -7,8 +7,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// leastFaults is how many faults a plan has even if fewer kinds are asked for.
-const leastFaults = 4
+// minFaults is the minimum number of faults in a plan. If fewer kinds are requested, they are repeated.
+const minFaults = 4
 
 // WithFaults returns p with at least one fault of each given kind and a duration long enough to run those faults. The
 // seed determines their order. About half of the faults start after the quarantine caused by the previous fault, and
@@ -16,13 +16,13 @@ const leastFaults = 4
 func WithFaults(p fault.Plan, kinds []fault.Kind) fault.Plan {
 	d := fault.NewDice(p.Seed, 23)
 	if len(kinds) > 0 {
-		rounds := (leastFaults + len(kinds) - 1) / len(kinds)
+		rounds := (minFaults + len(kinds) - 1) / len(kinds)
 		kinds = slices.Repeat(kinds, rounds)
 	}
 	p.Faults = nil
 	at := p.TTL
 	for _, i := range d.Perm(len(kinds)) {
-		f := drawFault(d, p, kinds[i])
+		f := generateFault(d, p, kinds[i])
 		f.At = at + d.Between(p.TTL/2, 2*p.TTL)
 		p.Faults = append(p.Faults, f)
 		at = f.At + f.For + p.ClusterTimeout // The cluster takes about that long to become healthy.
@@ -34,20 +34,20 @@ func WithFaults(p fault.Plan, kinds []fault.Kind) fault.Plan {
 	return p
 }
 
-// drawFault draws a fault of the given kind. The caller sets its start time.
-func drawFault(d fault.Dice, p fault.Plan, kind fault.Kind) fault.Fault {
+// generateFault generates a fault of the given kind. The caller sets its start time.
+func generateFault(d fault.Dice, p fault.Plan, kind fault.Kind) fault.Fault {
 	f := fault.Fault{Kind: kind, Nodes: d.Order(p.Nodes)[:1]}
 	switch kind {
 	case fault.PlannedFailover:
-		f.Nodes = drawVictims(d, p.Nodes)
+		f.Nodes = chooseFailoverNodes(d, p.Nodes)
 	case fault.ForcedFailover:
-		f.Nodes = drawVictims(d, p.Nodes)
+		f.Nodes = chooseFailoverNodes(d, p.Nodes)
 		f.For = d.Between(p.TTL/4, 2*p.TTL)
 	case fault.MoveSlot, fault.AbandonMove, fault.ReplicaAway:
 		f.For = d.Between(p.TTL/4, 2*p.TTL)
 	default:
-		// A replica takes over about two and a half node timeouts after its master has gone silent. One master in
-		// four is back before that.
+		// A replica takes over about two and a half node timeouts after its master becomes unresponsive. One master in
+		// four recovers before that.
 		f.For = d.Between(3*p.ClusterTimeout, 4*p.ClusterTimeout)
 		if d.IntN(4) == 0 {
 			f.For = d.Between(p.TTL/10, 2*p.ClusterTimeout)
@@ -61,8 +61,8 @@ func drawFault(d fault.Dice, p fault.Plan, kind fault.Kind) fault.Fault {
 	return f
 }
 
-// drawVictims draws the nodes of a failover: one, or most, or all, as in the maintenance window of a service.
-func drawVictims(d fault.Dice, nodes int) []int {
+// chooseFailoverNodes chooses one node, a majority or all nodes, as in the maintenance window of a managed service.
+func chooseFailoverNodes(d fault.Dice, nodes int) []int {
 	count := fault.Pick(d, 1, nodes/2+1, nodes)
 	return fault.Sorted(d.Order(nodes)[:count])
 }

@@ -18,7 +18,7 @@ func (t *Target) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
 // request reaches the failpoint of f. Other faults are blocked until End is called or, if the failpoint is never
 // reached, until disarm is called.
 func (t *Target) ArmChecked(f fault.Fault, hit func(node int, err error)) (disarm func()) {
-	// If the cluster does not recover, the fault before has reported that, or the last phase will.
+	// If the cluster does not recover, the previous fault has reported that, or the recovery phase will.
 	_ = t.turns.await(f, t.cluster.AwaitHealthy)
 	// The taps stay until the next Arm replaces them. Removing them in disarm could remove those of the next fault.
 	for _, server := range t.cluster.Servers() {
@@ -49,8 +49,8 @@ func (t *Target) ArmChecked(f fault.Fault, hit func(node int, err error)) (disar
 	}
 }
 
-// tap injects a fault if a command has reached the point of a trap. The fault takes effect before the proxy forwards
-// the command or its reply.
+// tap injects a fault if a command has reached an armed failpoint. The fault takes effect before the proxy forwards the
+// command or its reply.
 func (t *Target) tap(number int, c redlocktest.Command) (action redlocktest.Action) {
 	trap := t.triggeredTrap(number, c)
 	if trap == nil {
@@ -64,7 +64,7 @@ func (t *Target) tap(number int, c redlocktest.Command) (action redlocktest.Acti
 	return action
 }
 
-// triggeredTrap returns the trap whose point a command has reached, or nil. A command may carry several lock values.
+// triggeredTrap returns the trap that a command triggers, or nil. A command may carry several lock values.
 func (t *Target) triggeredTrap(number int, c redlocktest.Command) *nemesis.Trap {
 	op, values, _ := node.Recognise(c.Args())
 	t.mu.Lock()

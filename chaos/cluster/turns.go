@@ -7,17 +7,17 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// turns gives the cluster to one fault at a time, in the order in which the faults ask for it. So the faults of a plan
-// keep their order even when they run late. All nodes of a fault share its turn.
+// turns serializes faults in FIFO order, so that the faults of a plan keep their order even when they run late. All
+// nodes of a fault share its turn.
 type turns struct {
 	mu sync.Mutex
-	// queue holds the turns that have not ended. The first one has the cluster.
+	// queue holds the turns that have not ended. The first turn is active.
 	queue []*turn
 }
 
-// turn is the time for which one fault has the cluster.
+// turn is the period in which one fault has exclusive use of the cluster.
 type turn struct {
-	// faultText tells the fault from the others of its plan.
+	// faultText identifies the fault within its plan.
 	faultText string
 	// unfinished counts the nodes of the fault for which done has not been called. turns.mu guards it.
 	unfinished int
@@ -45,7 +45,7 @@ func (t *turns) join(f fault.Fault) *turn {
 	if index >= 0 {
 		return t.queue[index]
 	}
-	// A fault at a point lists no nodes, and hits one.
+	// A fault with a failpoint lists no nodes, but affects one.
 	added := &turn{faultText: text, unfinished: max(1, len(f.Nodes)), begun: make(chan struct{})}
 	t.queue = append(t.queue, added)
 	if len(t.queue) == 1 {
@@ -54,13 +54,13 @@ func (t *turns) join(f fault.Fault) *turn {
 	return added
 }
 
-// done ends the present turn once all nodes of its fault have called it.
+// done ends the active turn once it has been called for every node of the fault.
 func (t *turns) done() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	present := t.queue[0]
-	present.unfinished--
-	if present.unfinished > 0 {
+	active := t.queue[0]
+	active.unfinished--
+	if active.unfinished > 0 {
 		return
 	}
 	t.queue = t.queue[1:]

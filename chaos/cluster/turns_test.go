@@ -11,7 +11,8 @@ import (
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
-// Each fault takes longer than the time until the next, so all but the first have to wait.
+// Twenty one-minute faults are due a second apart, so all but the first have to wait. They must run one at a time and
+// in order, and the two nodes of each fault must share a turn.
 func TestFaultsThatFallBehindKeepTheirOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var queue turns
@@ -39,7 +40,7 @@ func TestFaultsThatFallBehindKeepTheirOrder(t *testing.T) {
 			t.Errorf("the faults began in the order %v", got)
 		}
 		if took := time.Since(start); took != 20*time.Minute {
-			t.Errorf("20 faults of a minute took %v", took)
+			t.Errorf("20 one-minute faults took %v, want 20m", took)
 		}
 	})
 }

@@ -24,227 +24,292 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 const (
-	// hangTimeout ends a wait that should have ended long before.
+	// hangTimeout bounds waits that normally finish much sooner.
 	hangTimeout = 30 * time.Second
-	// silence is how long a connection must deliver nothing to count as silent.
-	silence = 300 * time.Millisecond
+	// noReplyTimeout is how long a test waits before it concludes that a node is unresponsive.
+	noReplyTimeout = 300 * time.Millisecond
+)
+
+// These constants name the ways in which clients reach the nodes of a fleet.
+const (
+	publishedPorts = false
+	directAccess   = true
 )
 
 func TestMain(m *testing.M) {
 	// The go-redis log would be full of lines about dead nodes.
 	logging.Disable()
-	// The tests mostly wait for the daemon, so several can run at once. The command line overrides this default.
+	// The tests mostly wait for the daemon, so several can run concurrently. The command line overrides this default.
 	_ = flag.Set("test.parallel", "6")
 	os.Exit(m.Run())
 }
 
-func must(t *testing.T, errs ...error) {
-	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// readLine returns the next line from a connection, or "silence" after a timeout, or "broken" if the connection breaks.
+// readLine returns the next line from a connection, "timeout" if none arrives, or "broken" if the connection breaks.
 func readLine(conn net.Conn, wait time.Duration) string {
 	_ = conn.SetReadDeadline(time.Now().Add(wait))
 	line, err := bufio.NewReader(conn).ReadString('\n')
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return "silence"
+		return "timeout"
 	case err != nil:
 		return "broken"
 	}
 	return strings.TrimSpace(line)
 }
 
-// checkFaults begins each fault twice on the first node, and ends the faults in the same order. want describes what a
-// connected client sees when it writes meanwhile, and which data is left afterwards.
-func checkFaults(t *testing.T, f *fleet, want string, kinds ...fault.Kind) {
-	ctx, n := t.Context(), f.nodes[0]
-	c := redis.NewClient(&redis.Options{Addr: n.addr, ReadTimeout: hangTimeout})
-	defer c.Close()
-	runID := func() string { return regexp.MustCompile(`run_id:\w+`).FindString(c.Info(ctx, "server").Val()) }
-	script, id := c.ScriptLoad(ctx, "return 1"), runID()
-	conn, err := net.Dial("tcp", n.addr)
-	must(t, err, script.Err(), c.Del(ctx, "late").Err(), c.Set(ctx, "key", 1, 0).Err(), c.Save(ctx).Err())
+// faultEffects describes what a client observes if it sends a SET on an open connection during a fault.
+type faultEffects struct {
+	// replyDuringFault is "+OK", "timeout" or "broken".
+	replyDuringFault string
+	// replyAfterHealing is read only if replyDuringFault is "timeout".
+	replyAfterHealing string
+	// writeApplied is true if the SET has taken effect after the fault is healed.
+	writeApplied bool
+	// dataLost is true if a key that was saved before the fault is gone.
+	dataLost bool
+	// scriptsLost is true if a script that was loaded before the fault is gone.
+	scriptsLost bool
+	// restarted is true if the server has a new run ID.
+	restarted bool
+}
+
+// assertFaultEffects injects the faults into the first node, sends a SET, and heals the faults in the same order. It
+// injects each fault twice, because injection must be idempotent. The second node must respond throughout.
+func assertFaultEffects(t *testing.T, f *fleet, kinds []fault.Kind, want faultEffects) {
+	ctx := t.Context()
+	target := f.nodes[0]
+	client := redis.NewClient(&redis.Options{Addr: target.addr, ReadTimeout: hangTimeout})
+	defer client.Close()
+	runID := func() string { return regexp.MustCompile(`run_id:\w+`).FindString(client.Info(ctx, "server").Val()) }
+	scriptHash, err := client.ScriptLoad(ctx, "return 1").Result()
+	require.NoError(t, err)
+	initialRunID := runID()
+	conn, err := net.Dial("tcp", target.addr)
+	require.NoError(t, err)
 	defer conn.Close()
+	require.NoError(t, client.Del(ctx, "late").Err())
+	require.NoError(t, client.Set(ctx, "key", 1, 0).Err())
+	require.NoError(t, client.Save(ctx).Err())
 	fmt.Fprint(conn, "PING\r\n")
-	saw := []string{readLine(conn, hangTimeout)}
+	require.Equal(t, "reply before the fault", readLine(conn, hangTimeout), "+PONG")
+
 	for _, kind := range kinds {
-		must(t, f.Begin(ctx, fault.Fault{Kind: kind}, 1), f.Begin(ctx, fault.Fault{Kind: kind}, 1))
+		for range 2 {
+			require.NoError(t, f.Begin(ctx, fault.Fault{Kind: kind}, 1))
+		}
 	}
 	fmt.Fprint(conn, "SET late 1\r\n")
-	patience := map[bool]time.Duration{true: silence, false: hangTimeout}[strings.HasPrefix(want, "silence")]
-	saw = append(saw, readLine(conn, patience))
+	timeout := hangTimeout
+	if want.replyDuringFault == "timeout" {
+		timeout = noReplyTimeout
+	}
+	got := faultEffects{replyDuringFault: readLine(conn, timeout)}
 	for i, kind := range kinds {
-		brief, cancel := context.WithTimeout(ctx, silence)
-		if err := n.command(brief, "ping"); err == nil && !kind.Instant() {
-			t.Errorf("%v: it answers before the end of %v", kinds, kinds[i:])
+		pingCtx, cancel := context.WithTimeout(ctx, noReplyTimeout)
+		if err := target.command(pingCtx, "ping"); err == nil && !kind.Instant() {
+			t.Errorf("%v: the node responded before %v were healed", kinds, kinds[i:])
 		}
 		cancel()
-		must(t, f.nodes[1].command(ctx, "ping"), f.End(ctx, fault.Fault{Kind: kind}, 1))
+		require.NoError(t, f.nodes[1].command(ctx, "ping"))
+		require.NoError(t, f.End(ctx, fault.Fault{Kind: kind}, 1))
 	}
-	if saw[1] == "silence" {
-		saw = append(saw, readLine(conn, hangTimeout))
+
+	if got.replyDuringFault == "timeout" {
+		got.replyAfterHealing = readLine(conn, hangTimeout)
 	}
-	saw = append(saw, fmt.Sprint("key ", c.Exists(ctx, "key").Val()), fmt.Sprint("late ", c.Exists(ctx, "late").Val()))
-	saw = append(saw, fmt.Sprint("script ", c.ScriptExists(ctx, script.Val()).Val()), fmt.Sprint("same ", runID() == id))
-	if got := strings.Join(saw, ", "); got != "+PONG, "+want {
-		t.Errorf("%v: %s, want +PONG, %s", kinds, got, want)
+	got.dataLost = client.Exists(ctx, "key").Val() == 0
+	got.writeApplied = client.Exists(ctx, "late").Val() == 1
+	cached, err := client.ScriptExists(ctx, scriptHash).Result()
+	require.NoError(t, err)
+	got.scriptsLost = !cached[0]
+	got.restarted = runID() != initialRunID
+	if got != want {
+		t.Errorf("%v: got %+v, want %+v", kinds, got, want)
 	}
 }
 
-// Faults are tested both through published ports and with direct access. Starting containers takes most of the time, so
-// each of the two tests uses one fleet for all its faults.
+// Each case injects faults into a node with persistence, sends a SET on an open connection, and heals the faults. With
+// published ports, a Cut breaks the connection. All cases share one fleet, because starting containers is slow.
 func TestFaultsOnPublishedPorts(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	f := startFleet(t, "everysec", false)
-	checkFaults(t, f, "silence, +OK, key 1, late 1, script [true], same true", fault.Pause)
-	checkFaults(t, f, "broken, key 1, late 0, script [true], same true", fault.Cut)
-	checkFaults(t, f, "+OK, key 0, late 1, script [true], same true", fault.Flush)
-	checkFaults(t, f, "+OK, key 1, late 1, script [false], same true", fault.ScriptFlush)
-	checkFaults(t, f, "broken, key 1, late 0, script [false], same false", fault.KillKeep, fault.Cut)
-	checkFaults(t, f, "broken, key 0, late 0, script [false], same false", fault.KillEmpty, fault.Cut)
+	f := startFleet(t, "everysec", publishedPorts)
+	assertFaultEffects(t, f, []fault.Kind{fault.Pause},
+		faultEffects{replyDuringFault: "timeout", replyAfterHealing: "+OK", writeApplied: true})
+	assertFaultEffects(t, f, []fault.Kind{fault.Cut},
+		faultEffects{replyDuringFault: "broken"})
+	assertFaultEffects(t, f, []fault.Kind{fault.Flush},
+		faultEffects{replyDuringFault: "+OK", writeApplied: true, dataLost: true})
+	assertFaultEffects(t, f, []fault.Kind{fault.ScriptFlush},
+		faultEffects{replyDuringFault: "+OK", writeApplied: true, scriptsLost: true})
+	assertFaultEffects(t, f, []fault.Kind{fault.KillKeep, fault.Cut},
+		faultEffects{replyDuringFault: "broken", scriptsLost: true, restarted: true})
+	assertFaultEffects(t, f, []fault.Kind{fault.KillEmpty, fault.Cut},
+		faultEffects{replyDuringFault: "broken", dataLost: true, scriptsLost: true, restarted: true})
 	for _, kind := range fault.Kinds() {
-		if f.Can(kind, true) || !f.Can(kind, false) && f.Begin(t.Context(), fault.Fault{Kind: kind}, 1) == nil {
-			t.Errorf("%s: it claims to know points, or does what it cannot", kind)
+		if f.Can(kind, true) {
+			t.Errorf("%s: the fleet reports support for failpoints", kind)
+		}
+		if !f.Can(kind, false) && f.Begin(t.Context(), fault.Fault{Kind: kind}, 1) == nil {
+			t.Errorf("%s: Begin succeeded for an unsupported fault", kind)
 		}
 	}
 }
 
-func TestFaultsInTheNetwork(t *testing.T) {
+// If clients connect directly to the containers, a Cut is a true partition: a SET that is sent during the fault is
+// executed afterwards. The nodes have no persistence, so even KillKeep loses their data.
+func TestFaultsWithDirectAccess(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	if runtime.GOOS != "linux" {
-		t.Skip("containers are reached by their addresses on Linux only: partitions are left out")
+		t.Skip("container addresses are only reachable on Linux")
 	}
-	f := startFleet(t, "none", true)
-	checkFaults(t, f, "silence, +OK, key 1, late 1, script [true], same true", fault.Cut)
-	checkFaults(t, f, "broken, key 0, late 0, script [false], same false", fault.Pause, fault.KillKeep)
-	// Nodes that were away together come back at their own addresses, in whatever order.
-	a, b, ctx := f.nodes[0], f.nodes[1], t.Context()
-	must(t, b.command(ctx, "set", "mine", 1), a.kill(ctx), a.setPaused(ctx, true), b.setDisconnected(ctx, true))
-	must(t, b.setDisconnected(ctx, false), a.restart(ctx, false), b.command(ctx, "get", "mine"))
+	f := startFleet(t, "none", directAccess)
+	assertFaultEffects(t, f, []fault.Kind{fault.Cut},
+		faultEffects{replyDuringFault: "timeout", replyAfterHealing: "+OK", writeApplied: true})
+	assertFaultEffects(t, f, []fault.Kind{fault.Pause, fault.KillKeep},
+		faultEffects{replyDuringFault: "broken", dataLost: true, scriptsLost: true, restarted: true})
+
+	// Nodes that were down at the same time keep their addresses, even if they return in a different order.
+	ctx := t.Context()
+	first, second := f.nodes[0], f.nodes[1]
+	require.NoError(t, second.command(ctx, "set", "mine", 1))
+	require.NoError(t, first.kill(ctx))
+	require.NoError(t, first.setPaused(ctx, true))
+	require.NoError(t, second.setDisconnected(ctx, true))
+	require.NoError(t, second.setDisconnected(ctx, false))
+	require.NoError(t, first.restart(ctx, false))
+	require.NoError(t, second.command(ctx, "get", "mine"))
 }
 
-// startFleet starts two nodes. Its clean-up checks that closing the fleet removes everything, whatever state the nodes
-// are in.
+// startFleet starts two nodes. Its cleanup checks that closing the fleet removes everything, even if the nodes are
+// killed, disconnected or paused.
 func startFleet(t *testing.T, persist string, direct bool) *fleet {
 	RequireDocker(t)
 	t.Parallel()
 	f, err := start(t.Context(), 2, persist, direct)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() {
-		ctx, a, b := context.Background(), f.nodes[0], f.nodes[1]
+		ctx := context.Background()
+		a, b := f.nodes[0], f.nodes[1]
 		volume, err := docker(ctx, "inspect", "--format", "{{range .Mounts}}{{.Name}}{{end}}", a.name)
-		must(t, err, a.kill(ctx), a.setDisconnected(ctx, true), b.setPaused(ctx, true), f.close())
+		// The errors are joined so that the fleet is closed even if an earlier step fails.
+		require.NoError(t, errors.Join(err, a.kill(ctx), a.setDisconnected(ctx, true), b.setPaused(ctx, true), f.close()))
 		if exists(a.name) || exists(b.name) || exists(f.name) || (volume != "") != a.persists() || volume != "" && exists(volume) {
-			t.Errorf("something is left of %s, or of its volume %q", f.name, volume)
+			t.Errorf("fleet %s or its volume %q was not removed completely", f.name, volume)
 		}
 	})
 	return f
 }
 
-// exists says whether the daemon has an object with the given name.
+// exists reports whether the daemon has an object with the given name.
 func exists(name string) bool { return runDocker(context.Background(), "inspect", name) == nil }
 
-// Starting a fleet removes what ended processes have left, and nothing that belongs to a running process.
-func TestAbandoned(t *testing.T) {
+// Starting a fleet removes the containers of processes that have exited, but not those of a running process.
+func TestStartRemovesAbandonedContainers(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	RequireDocker(t)
-	ended := exec.Command("docker", "--version")
+	exited := exec.Command("docker", "--version")
 	image, err := EnsureImage(t.Context())
-	must(t, err, ended.Run())
-	runs, left := &fleet{name: fmt.Sprint("redlock-runs-", os.Getpid())}, fmt.Sprint("redlock-left-", os.Getpid())
-	defer runs.close()
-	must(t, runDocker(t.Context(), append(append([]string{"create", "--name", runs.name}, labels(runs.name)...), image)...))
-	dead := fmt.Sprint(pidLabel, "=", ended.Process.Pid)
-	must(t, runDocker(t.Context(), append(append([]string{"create", "--name", left}, labels(left)...), "--label", dead, image)...))
+	require.NoError(t, err)
+	require.NoError(t, exited.Run())
+	active := &fleet{name: fmt.Sprint("redlock-runs-", os.Getpid())}
+	abandoned := fmt.Sprint("redlock-left-", os.Getpid())
+	defer active.close()
+	require.NoError(t, runDocker(t.Context(), append(append([]string{"create", "--name", active.name}, labels(active.name)...), image)...))
+	exitedPIDLabel := fmt.Sprint(pidLabel, "=", exited.Process.Pid)
+	require.NoError(t, runDocker(t.Context(), append(append([]string{"create", "--name", abandoned}, labels(abandoned)...), "--label", exitedPIDLabel, image)...))
 
 	// This start fails because the image has no server. It must clean up after itself.
-	t.Setenv("REDLOCK_IMAGE", emptyImage(t))
-	_, err = start(t.Context(), 1, "none", false)
+	t.Setenv("REDLOCK_IMAGE", mustCreateEmptyImage(t))
+	_, err = start(t.Context(), 1, "none", publishedPorts)
 	name := regexp.MustCompile(`redlock-[0-9a-f]{8}`).FindString(fmt.Sprint(err))
-	if name == "" || exists(name) || exists(left) || !exists(runs.name) {
-		t.Errorf("%v; left of it: %v, of one that has ended: %v, of one that runs: %v", err, exists(name), exists(left), exists(runs.name))
+	if name == "" || exists(name) || exists(abandoned) || !exists(active.name) {
+		t.Errorf("start returned %v; failed fleet exists: %v, abandoned: %v, active: %v; want only the active fleet",
+			err, exists(name), exists(abandoned), exists(active.name))
 	}
 	for _, n := range []int{0, maxNodes + 1} {
-		if _, err := start(t.Context(), n, "none", false); err == nil || !strings.Contains(err.Error(), "1 to 200 nodes") {
+		if _, err := start(t.Context(), n, "none", publishedPorts); err == nil || !strings.Contains(err.Error(), "1 to 200 nodes") {
 			t.Errorf("%d nodes: %v", n, err)
 		}
 	}
 }
 
-// emptyImage makes an empty image, and returns its tag.
-func emptyImage(t *testing.T) string {
+// mustCreateEmptyImage creates an empty image and returns its tag.
+func mustCreateEmptyImage(t *testing.T) string {
 	tag := fmt.Sprint("redlock-decoy:", os.Getpid())
 	id, err := dockerWithoutTimeout(t.Context(), bytes.NewReader(make([]byte, 1024)), "import", "--change", `ENTRYPOINT ["none"]`, "-", tag)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = runDocker(context.Background(), "rmi", tag, id) })
 	return tag
 }
 
-// An image that was made of other files is made anew, and one that is up to date is left alone.
+// The first build replaces an outdated image, and the second leaves the result unchanged. EnsureImage uses the image in
+// REDLOCK_IMAGE if it exists locally, and fails if it can be neither found nor pulled.
 func TestImage(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	RequireDocker(t)
 	redlocktest.RequireServer(t)
-	tag := emptyImage(t)
+	tag := mustCreateEmptyImage(t)
 	var ids [3]string
 	for i := range ids {
 		id, err := docker(t.Context(), "inspect", "--format", "{{.Id}}", tag)
-		must(t, err, build(t.Context(), tag))
+		require.NoError(t, err)
+		require.NoError(t, build(t.Context(), tag))
 		ids[i] = id
 	}
 	first, _ := hostImage()
 	if again, err := readImage(); err != nil || again.contentHash != first.contentHash || ids[1] == ids[0] || ids[2] != ids[1] {
-		t.Errorf("read twice: %s and %s, %v; images %q", first.contentHash, again.contentHash, err, ids)
+		t.Errorf("got content hashes %s and %s, error %v and image IDs %q; want equal hashes and one rebuild",
+			first.contentHash, again.contentHash, err, ids)
 	}
 	t.Setenv("REDLOCK_IMAGE", ids[1])
 	if image, err := EnsureImage(t.Context()); err != nil || image != ids[1] {
-		t.Errorf("an image that is there: %s, %v", image, err)
+		t.Errorf("existing image: got %s and error %v", image, err)
 	}
 	t.Setenv("REDLOCK_IMAGE", "No Image") // The docker command refuses this name without asking a registry.
 	if image, err := EnsureImage(t.Context()); err == nil || !strings.Contains(err.Error(), "could not be pulled") {
-		t.Errorf("an image that cannot be had: %s, %v", image, err)
+		t.Errorf("unavailable image: got %s and error %v", image, err)
 	}
 }
 
+// A fake ldd reports a missing shared library, which must be an error because the image would not work without it.
 func TestMissingLibrary(t *testing.T) {
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "ldd"), []byte("#!/bin/sh\necho 'libx.so.1 => not found'\n"), 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "ldd"), []byte("#!/bin/sh\necho 'libx.so.1 => not found'\n"), 0o755))
 	t.Setenv("PATH", dir)
 	if libs, err := libraries("server"); err == nil {
-		t.Errorf("it is passed over: %q", libs)
+		t.Errorf("got libraries %q, want an error", libs)
 	}
 }
 
-// endRecorder is a fake test that records whether it was first skipped or failed.
-type endRecorder struct {
+// outcomeRecorder is a fake test that records whether it was first skipped or failed.
+type outcomeRecorder struct {
 	testing.TB
-	said string
+	output string
 }
 
-func (e *endRecorder) Fatal(why ...any) { e.said += fmt.Sprint("fail ", why) }
-func (e *endRecorder) Skip(why ...any)  { e.said += fmt.Sprint("skip ", why) }
+func (e *outcomeRecorder) Fatal(why ...any) { e.output += fmt.Sprint("fail ", why) }
+func (e *outcomeRecorder) Skip(why ...any)  { e.output += fmt.Sprint("skip ", why) }
 
+// Without a docker command, RequireDocker skips the test, or fails it if REDLOCK_TEST_REQUIRE contains "docker".
 func TestRequireDocker(t *testing.T) {
 	t.Setenv("PATH", "")
-	for require, want := range map[string]string{"": "skip", "redis,docker": "fail"} {
-		t.Setenv("REDLOCK_TEST_REQUIRE", require)
-		e := &endRecorder{TB: t}
-		if RequireDocker(e); !strings.HasPrefix(e.said, want) || !strings.Contains(e.said, "cannot reach the Docker daemon") {
-			t.Errorf("REDLOCK_TEST_REQUIRE=%q: %s", require, e.said)
+	for required, want := range map[string]string{"": "skip", "redis,docker": "fail"} {
+		t.Setenv("REDLOCK_TEST_REQUIRE", required)
+		recorder := &outcomeRecorder{TB: t}
+		RequireDocker(recorder)
+		if !strings.HasPrefix(recorder.output, want) || !strings.Contains(recorder.output, "cannot reach the Docker daemon") {
+			t.Errorf("REDLOCK_TEST_REQUIRE=%q: got %q, want %s", required, recorder.output, want)
 		}
 	}
 }
 
-// shortPlan has each fault once, and few containers.
+// shortPlan uses only three containers, and injects each supported fault except KillKeep once.
 const shortPlan = `tier docker
 seed 1
 nodes 3
@@ -264,7 +329,8 @@ fault 6.5s node 1 flush
 fault 8s node 2 script-flush
 `
 
-// This test plays a plan in which containers are killed, frozen, disconnected and flushed.
+// A plan that kills, pauses, disconnects and flushes containers causes no violation. The floors are the minimum
+// activity that the run must reach. Long test runs use generated plans instead of shortPlan.
 func TestTier(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	RequireDocker(t)
@@ -272,5 +338,5 @@ func TestTier(t *testing.T) {
 	floors := check.Tally{Holds: 20, Contended: 5, Renewed: 1, Writes: 5,
 		Faults: map[fault.Kind]int{fault.KillEmpty: 1, fault.Pause: 1, fault.Cut: 1, fault.Flush: 1}}
 	cfg := chaos.Config{Tier: chaos.Docker, Plan: seeds.Some(shortPlan, ""), Work: chaos.Exclusive, Dir: chaos.Dir(t), Floors: floors}
-	must(t, chaos.RunInTest(t, cfg).Err())
+	require.NoError(t, chaos.RunInTest(t, cfg).Err())
 }

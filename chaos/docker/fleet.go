@@ -17,7 +17,7 @@ import (
 // maxNodes is limited by the addresses in the network of a fleet.
 const maxNodes = 200
 
-// fleet is a number of independent masters in containers, on a network of their own.
+// fleet is a group of independent masters that run in containers on a dedicated network.
 //
 // Clients reach the masters either directly at their addresses in that network, or through ports that are published on
 // 127.0.0.1. Direct access needs Linux and a local daemon. In both cases the addresses never change.
@@ -34,8 +34,8 @@ type fleet struct {
 	nodes   []*node
 }
 
-// start starts n masters, and returns when all answer. If it fails, it removes them. It first removes the fleets of
-// programs that were killed before they could clean up.
+// start starts n masters and waits until all respond. On failure, it removes them. It first removes the fleets of
+// processes that were killed before they could clean up.
 func start(ctx context.Context, n int, persist string, direct bool) (*fleet, error) {
 	if n < 1 || n > maxNodes {
 		return nil, fmt.Errorf("docker: a fleet must have 1 to %d nodes, got %d", maxNodes, n)
@@ -44,7 +44,7 @@ func start(ctx context.Context, n int, persist string, direct bool) (*fleet, err
 	if err != nil {
 		return nil, err
 	}
-	_ = removeAbandoned(ctx) // This may fail because another program is removing the same fleets.
+	_ = removeAbandoned(ctx) // This may fail because another process is removing the same fleets.
 	f := &fleet{name: fmt.Sprintf("redlock-%08x", rand.Uint32()), image: image, persist: persist, direct: direct}
 	if err := f.populate(ctx, n); err != nil {
 		return nil, errors.Join(err, f.close())
@@ -99,7 +99,7 @@ func (f *fleet) createNetwork(ctx context.Context) (netip.Prefix, error) {
 		if err := errors.Join(err, roomErr, runDocker(ctx, "network", "rm", f.name)); err != nil {
 			return subnet, err
 		}
-		// Another program may have taken the subnet meanwhile, so a failure is retried.
+		// Another process may have taken the subnet meanwhile, so a failure is retried.
 		if err := runDocker(ctx, append(create, "--subnet", subnet.String(), f.name)...); err == nil || attempt == 5 {
 			return subnet, err
 		}
@@ -135,8 +135,7 @@ search:
 	return 0, fmt.Errorf("docker: cannot find %d consecutive free ports: %w", n, err)
 }
 
-// Every container and network has these labels. Volumes have none: they are
-// anonymous, and go with their container.
+// Every container and network has these labels. Volumes need none, because they are removed with their container.
 const (
 	// fleetLabel holds the name of the fleet.
 	fleetLabel = "io.quorumlock.redlock.fleet"

@@ -87,8 +87,8 @@ type image struct {
 	contentHash string
 }
 
-// hostImage returns the image that this machine's files give. It is cached, because reading the files would take a good
-// part of the second in which a fleet starts.
+// hostImage returns the image that is built from this machine's files. It is cached, because reading the files would
+// add noticeably to the second that a fleet needs to start.
 var hostImage = sync.OnceValues(readImage)
 
 // readImage packs redis-server, redis-cli and the libraries that they load. The entry point is redis-server, so a
@@ -133,8 +133,7 @@ func readImage() (image, error) {
 //	/lib64/ld-linux-x86-64.so.2 (0x00007f59d183d000)
 var lddLibraryPath = regexp.MustCompile(`(/\S+) \(0x`)
 
-// libraries lists what the dynamic loader would load for a program, the loader
-// itself included. A static one needs nothing.
+// libraries lists the shared libraries of an executable, including the dynamic loader. A static executable has none.
 func libraries(program string) (libs []string, err error) {
 	out, err := exec.Command("ldd", program).CombinedOutput()
 	output := string(bytes.TrimSpace(out))

@@ -14,7 +14,7 @@ type row struct {
 }
 
 // table lists the supported faults. It is a slice because the plan of a seed depends on this order. No proxy inspects
-// the commands, so no fault can happen at a point.
+// the commands, so failpoints are not supported.
 func (f *fleet) table() []row {
 	kill := f.locked(func(ctx context.Context, n *node) error { return n.kill(ctx) })
 	return []row{
@@ -62,7 +62,7 @@ func (f *fleet) Can(kind fault.Kind, atPoint bool) bool {
 	return f.injectors().Can(kind, atPoint)
 }
 
-// Arm does nothing, since no fault can happen at a point.
+// Arm does nothing, because failpoints are not supported.
 func (f *fleet) Arm(fault.Fault, func(node int)) (disarm func()) { return func() {} }
 
 // Begin injects a fault into a node, counted from 1.

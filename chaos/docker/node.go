@@ -40,7 +40,7 @@ func (n *node) create(ctx context.Context) error {
 	if n.persists() {
 		args = append(args, f.image, "--appendonly", "yes", "--appendfsync", f.persist)
 	} else {
-		// The data folder is in memory, so that a restart also loses a snapshot that a client has asked for.
+		// The data directory is in memory, so that a restart also loses any snapshot that a client has requested.
 		args = append(args, "--tmpfs", fmt.Sprintf("/data:uid=%d", redisUser), f.image, "--appendonly", "no")
 	}
 	return runDocker(ctx, append(args, "--save", "", "--maxmemory-policy", "noeviction", "--loglevel", "warning",
@@ -69,7 +69,7 @@ func (n *node) start(ctx context.Context) error {
 		return err
 	}
 	for err := n.ping(bounded); err != nil; err = n.ping(bounded) {
-		if runs, inspectErr := n.inspectRunning(bounded); !runs {
+		if running, inspectErr := n.inspectRunning(bounded); !running {
 			ctx, cancel := context.WithTimeout(ctx, startTimeout)
 			defer cancel()
 			log, _ := exec.CommandContext(ctx, "docker", "logs", "--tail", "20", n.name).CombinedOutput()
@@ -96,7 +96,7 @@ func (n *node) ping(ctx context.Context) error {
 	return n.send(ctx, redis.Options{MaxRetries: -1, DialerRetries: 1}, "ping")
 }
 
-// command sends a Redis command with the default retries of go-redis, because a node may be late in coming back.
+// command sends a Redis command with the default retries of go-redis, because a node may be slow to recover.
 func (n *node) command(ctx context.Context, args ...any) error {
 	return n.send(ctx, redis.Options{}, args...)
 }
@@ -113,11 +113,11 @@ func (n *node) send(ctx context.Context, o redis.Options, args ...any) error {
 	return nil
 }
 
-// kill ends the server at once with SIGKILL, paused or not.
+// kill terminates the server with SIGKILL, even if it is paused.
 func (n *node) kill(ctx context.Context) error {
 	if err := changeState(ctx, &n.running, false, "kill", n.name); err != nil {
 		// The error does not matter if the container has already exited by itself.
-		if runs, inspectErr := n.inspectRunning(ctx); runs || inspectErr != nil {
+		if running, inspectErr := n.inspectRunning(ctx); running || inspectErr != nil {
 			return err
 		}
 	}

@@ -21,15 +21,15 @@ func init() {
 	chaos.Register(chaos.Docker, chaos.Player{
 		What: "redis-server in containers, with Docker network partitions",
 		Unit: "plans", Kinds: kinds, Can: new(fleet).Can,
-		// The TTL is longer than on the tier processes, because a container is slow to start.
+		// The TTL is longer than on the processes tier, because a container is slow to start.
 		Plan: func(seed uint64, cfg chaos.Config) fault.Plan {
 			return fault.Generate(chaos.RealTime(chaos.Docker, seed, 2*time.Second, cfg), cfg.Chosen(kinds), false)
 		},
-		Play: play, Ready: ready,
+		Play: runPlan, Ready: ready,
 	})
 }
 
-func play(ctx context.Context, _ *testing.T, p fault.Plan) chaos.Outcome {
+func runPlan(ctx context.Context, _ *testing.T, p fault.Plan) chaos.Outcome {
 	f, err := start(ctx, p.Nodes, p.Persist, runtime.GOOS == "linux")
 	if err != nil {
 		return chaos.Outcome{Err: err}
@@ -50,7 +50,7 @@ func play(ctx context.Context, _ *testing.T, p fault.Plan) chaos.Outcome {
 	return o
 }
 
-// bootstrap lets the nodes vote at once. That is safe because this process has just started their containers.
+// bootstrap lets the nodes vote immediately. That is safe because this process has just started their containers.
 func bootstrap(ctx context.Context, open procs.Opener) error {
 	l, err := open()
 	if err != nil {

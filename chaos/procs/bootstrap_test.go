@@ -22,9 +22,10 @@ func isVouch(c redlocktest.Command) bool {
 	return ok && command.Op == node.Vouch
 }
 
-// A node refuses a vouch that comes after its deadline, as one does on a busy machine or with a fast clock. The
-// clock of an embedded node cannot be set, so a new replication ID causes that refusal here.
-func TestBootstrapRepeatsARefusedVouch(t *testing.T) {
+// Bootstrap sends each node a Vouch request, which lets the node vote without a quarantine, and must retry if the node
+// rejects it. In practice a node rejects a request that arrives after its deadline, on an overloaded machine or with a
+// fast clock. The clock of an embedded node cannot be set, so the test changes the replication ID with SYNC instead.
+func TestBootstrapRetriesRejectedVouch(t *testing.T) {
 	const refusals = 3
 	synctest.Test(t, func(t *testing.T) {
 		server := redlocktest.New(t, 1, redlocktest.Piped(), redlocktest.Tapped()).Node(0)
@@ -46,7 +47,7 @@ func TestBootstrapRepeatsARefusedVouch(t *testing.T) {
 			t.Fatal(err)
 		}
 		if vouches.Load() <= refusals {
-			t.Errorf("only %d vouches were seen", vouches.Load())
+			t.Errorf("got %d Vouch requests, want more than %d", vouches.Load(), refusals)
 		}
 		if _, err := locker.TryLock(t.Context(), "a"); err != nil {
 			t.Error(err)

@@ -92,8 +92,8 @@ func runClient(parent child.Line) (err error) {
 	log := history.NewLogAt(monotonicOrigin().Add(j.Start), func(r history.Record) { send(r, false) })
 	store := workload.Redis{Client: redis.NewClient(&redis.Options{Addr: j.Store}), Checks: j.Plan.Fencing}
 	c := stage.Worker(j.Plan, j.Number, locker, store, log)
-	c.Began = func(k workload.Held, r history.Record) {
-		r.Until = log.At(k.Until())
+	c.Began = func(lock workload.Held, r history.Record) {
+		r.Until = log.At(lock.Until())
 		send(r, true)
 	}
 	c.Frees = c.Began
@@ -104,8 +104,8 @@ func runClient(parent child.Line) (err error) {
 // monotonicOrigin returns the time on this process's clock at which the machine's monotonic clock read 0. It lets all
 // processes record on one time axis.
 //
-// The two clocks are read one after the other, and the process may be suspended in between for longer than a lock takes
-// to change hands. So the fastest of several readings is used.
+// The two clocks are read one after the other, and the process may be suspended in between for longer than a lock
+// handoff takes. The fastest of several readings is therefore used.
 func monotonicOrigin() (best time.Time) {
 	least := time.Hour
 	for range 50 {

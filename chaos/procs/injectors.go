@@ -12,8 +12,8 @@ import (
 // access n.Fleet until an action is called, so the fault kinds can be listed before a fleet is started.
 func (n *Nodes) Injectors(able redlocktest.Abilities) nemesis.Injectors {
 	type node = redlocktest.Node
-	// Only servers that redlocktest has started can be emptied. Other servers must not be flushed, copied or
-	// reconfigured either.
+	// Only servers that redlocktest has started can be restarted without data. Other servers must not be flushed,
+	// copied or reconfigured either.
 	ownServers := able.Empty
 	rows := []struct {
 		kind       fault.Kind
@@ -46,7 +46,7 @@ func (n *Nodes) Injectors(able redlocktest.Abilities) nemesis.Injectors {
 	return table
 }
 
-// injectors returns the table of the tier processes, which adds the faults of clients to the faults of nodes.
+// injectors returns the injectors of the processes tier, which supports client faults as well as node faults.
 func (p *pool) injectors(able redlocktest.Abilities) nemesis.Injectors {
 	table := p.Injectors(able)
 	table[fault.KillClient] = nemesis.Injector{Begin: p.kill}

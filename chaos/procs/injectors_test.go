@@ -9,8 +9,9 @@ import (
 	"github.com/quorumlock/redlock/chaos/nemesis"
 )
 
-func TestFailedInjectionAtAPointIsReported(t *testing.T) {
-	nodes, locker := tapped(t, 1)
+// An unknown fault kind is armed on the first acquire request. When Lock triggers it, the callback receives the error.
+func TestFailedInjectionAtFailpointIsReported(t *testing.T) {
+	nodes, locker := startNodesAndLocker(t, 1)
 	f := fault.Fault{Kind: "unimplemented", On: &fault.Point{Op: fault.Acquire, Vote: 1}}
 	results := make(chan error, 1)
 	disarm := nodes.ArmChecked(f, func(_ int, err error) { results <- err })

@@ -55,7 +55,7 @@ func (n *Nodes) endDelay(_ context.Context, _ fault.Fault, number int) error {
 	return nil
 }
 
-// reset resets all connections of a node. At a point, tap resets only the connection of the request instead.
+// reset resets all connections of a node. At a failpoint, tap resets only the connection of the request instead.
 func (n *Nodes) reset(_ context.Context, f fault.Fault, number int) error {
 	if f.On == nil {
 		n.Fleet.Node(number - 1).ResetConnections()
@@ -63,9 +63,9 @@ func (n *Nodes) reset(_ context.Context, f fault.Fault, number int) error {
 	return nil
 }
 
-// beginFailover lets a node take writes for the duration f.By, which its replica does not get, and then demotes it. A
-// real replica takes a while to start, so on a busy machine the previous failover may not be over yet. The two then
-// merge into one failover, which lasts until both have ended.
+// beginFailover lets a node accept writes without replicating them for f.By, and then demotes it. A real replica takes
+// a while to start, so on a busy machine the previous failover may not be over yet. The two then merge into one
+// failover, which lasts until both have ended.
 func (n *Nodes) beginFailover(_ context.Context, f fault.Fault, number int) error {
 	n.failoverMu.Lock()
 	if n.failovers == nil {
@@ -96,7 +96,7 @@ func (n *Nodes) endFailover(_ context.Context, _ fault.Fault, number int) error 
 	return n.Fleet.Node(number - 1).Promote()
 }
 
-// commandTimeout allows for an overloaded machine, and for a pause of the node in a stretched plan.
+// commandTimeout allows for an overloaded machine, and for a pause of the node in a plan scaled by Plan.Slower.
 const commandTimeout = 15 * time.Second
 
 // command adapts a fault that consists of a Redis command. A paused node executes the command when it resumes. A node
@@ -177,7 +177,7 @@ func (n *Nodes) SetTrap(f fault.Fault, begin nemesis.Action, hit func(node int, 
 		node.Tap(func(c redlocktest.Command) redlocktest.Action { return n.tap(i+1, c) })
 	}
 	return func() {
-		// A fault that is being injected must be reported before disarm returns, or nobody would heal the node.
+		// A fault that is being injected must be reported before disarm returns, or the node would never be healed.
 		defer t.Acting.Wait()
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -190,8 +190,8 @@ func (n *Nodes) SetTrap(f fault.Fault, begin nemesis.Action, hit func(node int, 
 	}
 }
 
-// tap injects a fault if a command has reached the point of a trap. The fault takes effect before the proxy forwards
-// the command or its reply.
+// tap injects a fault if a command has reached an armed failpoint. The fault takes effect before the proxy forwards the
+// command or its reply.
 func (n *Nodes) tap(number int, c redlocktest.Command) (action redlocktest.Action) {
 	t := n.triggeredTrap(number, c)
 	if t == nil {
@@ -208,7 +208,7 @@ func (n *Nodes) tap(number int, c redlocktest.Command) (action redlocktest.Actio
 	return action
 }
 
-// triggeredTrap returns the trap whose point a command has reached, or nil. A command may carry several lock values.
+// triggeredTrap returns the trap that a command triggers, or nil. A command may carry several lock values.
 func (n *Nodes) triggeredTrap(number int, c redlocktest.Command) *nemesis.Trap {
 	op, values, _ := node.Recognise(c.Args())
 	n.mu.Lock()

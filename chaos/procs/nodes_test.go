@@ -10,42 +10,45 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-func tapped(t *testing.T, n int, opts ...redlocktest.Option) (*Nodes, *redlock.Locker) {
+// startNodesAndLocker starts n nodes that support failpoints, and connects a Locker to them.
+func startNodesAndLocker(t *testing.T, n int, opts ...redlocktest.Option) (*Nodes, *redlock.Locker) {
 	fleet := redlocktest.New(t, n, append(opts, redlocktest.Tapped())...)
-	l, err := redlock.New(fleet.Clients(), redlock.WithoutRestartGuard(), redlock.WithTTL(20*time.Second))
+	locker, err := redlock.New(fleet.Clients(), redlock.WithoutRestartGuard(), redlock.WithTTL(20*time.Second))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = l.Close() })
-	return &Nodes{Fleet: fleet}, l
+	t.Cleanup(func() { _ = locker.Close() })
+	return &Nodes{Fleet: fleet}, locker
 }
 
-// A trap works even if it is armed while the previous trap is being disarmed.
+// A failpoint fires even if it is armed while the previous failpoint is being disarmed. It needs a request to all five
+// nodes, so it would not fire if disarming removed the interceptor of any node.
 func TestArmWhileDisarming(t *testing.T) {
-	nodes, l := tapped(t, 5)
+	nodes, locker := startNodesAndLocker(t, 5)
 	f := fault.Fault{Kind: fault.ScriptFlush, On: &fault.Point{Op: fault.Acquire, Vote: 5}}
 	hits := make(chan int, 1)
 	disarm := nodes.Arm(f, func(int) {})
 	for i := range 300 {
 		var wg sync.WaitGroup
-		old := disarm
+		disarmPrevious := disarm
 		wg.Go(func() { disarm = nodes.Arm(f, func(node int) { hits <- node }) })
-		old()
+		disarmPrevious()
 		wg.Wait()
-		k, err := l.Lock(t.Context(), "name")
+		lock, err := locker.Lock(t.Context(), "name")
 		if err != nil {
 			t.Fatal(err)
 		}
 		select {
-		case <-hits: // The nodes are still tapped.
+		case <-hits:
 		case <-time.After(5 * time.Second):
-			t.Fatalf("round %d: nobody was trapped", i)
+			t.Fatalf("iteration %d: the failpoint did not fire", i)
 		}
-		if err := k.Unlock(t.Context()); err != nil && !errors.Is(err, redlock.ErrNoQuorum) { // A busy machine may miss the quorum.
+		if err := lock.Unlock(t.Context()); err != nil && !errors.Is(err, redlock.ErrNoQuorum) { // A busy machine may miss the quorum.
 			t.Fatal(err)
 		}
 	}
@@ -57,62 +60,61 @@ func TestBackup(t *testing.T) {
 	redlocktest.RequireServer(t)
 	nodes := &Nodes{Fleet: redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Tapped())}
 	db := nodes.Fleet.Node(0).Client()
-	identity := func() string {
+	replicationID := func() string {
 		_, id, _ := strings.Cut(db.Info(t.Context(), "replication").Val(), "master_replid:")
 		return id[:40]
 	}
-	before := identity()
+	before := replicationID()
 	err := errors.Join(db.Set(t.Context(), "k", "kept", 0).Err(), nodes.Begin(t.Context(), fault.Fault{Kind: fault.Backup}, 1))
 	if err != nil || !nodes.Can(fault.Backup, false) {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(5 * time.Second); identity() == before; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("the identity is the same")
-		}
-	}
+	require.Eventually(t, 5*time.Second, "the replication ID changes", func() bool { return replicationID() != before })
 	if v := db.Get(t.Context(), "k").Val(); v != "kept" {
-		t.Errorf("k is %q", v)
+		t.Errorf("got value %q after the backup, want %q", v, "kept")
 	}
 }
 
-// Two failovers of one node that overlap end with one promotion, after the later end.
+// If two failovers of one node overlap, the node rejects writes until both have ended.
 func TestFailoversThatOverlap(t *testing.T) {
 	nodes := &Nodes{Fleet: redlocktest.New(t, 1)}
-	ctx, failover := t.Context(), fault.Fault{Kind: fault.EndpointFailover}
+	ctx := t.Context()
+	failover := fault.Fault{Kind: fault.EndpointFailover}
 	write := func() error { return nodes.Fleet.Node(0).Client().Set(ctx, "k", "v", 0).Err() }
 	err := errors.Join(nodes.Begin(ctx, failover, 1), nodes.Begin(ctx, failover, 1), nodes.End(ctx, failover, 1))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if write() == nil {
-		t.Error("the node takes writes before the second failover has ended")
+		t.Error("the node accepted a write before the second failover ended")
 	}
 	if err := errors.Join(nodes.End(ctx, failover, 1), write()); err != nil {
 		t.Error(err)
 	}
 }
 
-// If a trap is disarmed during its injection, it reports the hit before disarm returns. Otherwise nobody would heal the
-// node.
-func TestDisarmInMidFault(t *testing.T) {
+// If a failpoint is disarmed while its fault is being injected, disarm waits for the callback. Otherwise the caller
+// would not know that it has to heal the node.
+func TestDisarmWaitsForInjection(t *testing.T) {
 	redlocktest.RequireServer(t)
-	nodes, l := tapped(t, 1, redlocktest.Processes())
-	var told atomic.Bool
+	nodes, locker := startNodesAndLocker(t, 1, redlocktest.Processes())
+	var reported atomic.Bool
 	disarm := nodes.Arm(fault.Fault{Kind: fault.KillEmpty, On: &fault.Point{Op: fault.Acquire, Vote: 1}}, func(int) {
 		time.Sleep(50 * time.Millisecond)
-		told.Store(true)
+		reported.Store(true)
 	})
-	go func() { _, _ = l.TryLock(t.Context(), "name") }()
+	go func() { _, _ = locker.TryLock(t.Context(), "name") }()
 	for nodes.Fleet.Node(0).Running() {
 		time.Sleep(time.Millisecond)
 	}
-	if disarm(); !told.Load() {
-		t.Error("the trap is gone, and has killed a node that nobody knows of")
+	disarm()
+	if !reported.Load() {
+		t.Error("disarm returned before the callback reported the killed node")
 	}
 }
 
-// The namespace has "redlock:" in it, by which Left tells the library's own keys.
+// LeftIn lists the lock keys of one namespace, and omits queues and the keys of other namespaces. The namespace
+// contains "redlock:", so the filter that Left uses for the library's internal keys would hide the locks.
 func TestLeftInListsTheLocksOfOneNamespace(t *testing.T) {
 	fleet := redlocktest.New(t, 1)
 	space := keyspace.Space{Namespace: "my-redlock:"}
@@ -125,6 +127,6 @@ func TestLeftInListsTheLocksOfOneNamespace(t *testing.T) {
 	left, err := Admins(fleet).LeftIn(t.Context(), space)
 	const want = "my-redlock:chaos/1 on node 1, my-redlock:{chaos/1} on node 1"
 	if got := strings.Join(left, ", "); got != want || err != nil {
-		t.Errorf("got %s, %v", got, err)
+		t.Errorf("got %q and error %v, want %q", got, err, want)
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // pool runs the client processes of a plan, and copies their records into one log. It is the plan's nemesis.Victim: it
-// injects the faults of clients with signals, and passes all other faults to Nodes.
+// injects client faults with signals, and passes all other faults to Nodes.
 type pool struct {
 	Nodes
 	// job is the template for all clients. assignJob fills in Number and Start.
@@ -34,7 +34,7 @@ type process struct {
 	*child.Process
 	// outputRead is closed when all messages of the client have been read.
 	outputRead chan struct{}
-	// killed says that the pool has killed the client, so that its exit is not an error.
+	// killed is true if the pool has killed the client, in which case its exit is not an error.
 	killed bool
 	// holding maps each name that the client has reported as held to the provisional record of that hold.
 	holding map[string]history.Record
@@ -46,8 +46,8 @@ func spawn() (*process, error) {
 	return &process{Process: c, outputRead: make(chan struct{}), holding: make(map[string]history.Record)}, err
 }
 
-// work gives each client its job, and returns when ctx has ended and all clients have exited.
-func (p *pool) work(ctx context.Context) {
+// runClients sends each client its job, and returns once ctx is cancelled and all clients have exited.
+func (p *pool) runClients(ctx context.Context) {
 	p.mu.Lock()
 	for i, c := range p.clients {
 		p.assignJob(c, i+1)

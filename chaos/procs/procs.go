@@ -63,7 +63,7 @@ func Play(ctx context.Context, p fault.Plan) stage.Result {
 	}
 	clientPool.log = history.NewLog(nil) // The plan's clock starts only when all clients are ready.
 	s := stage.Stage{
-		Plan: p, Target: clientPool, Store: workload.Redis{Client: storeFleet.Clients()[0]}, Log: clientPool.log, Work: clientPool.work,
+		Plan: p, Target: clientPool, Store: workload.Redis{Client: storeFleet.Clients()[0]}, Log: clientPool.log, Work: clientPool.runClients,
 		Fresh: workload.Redlock{Locker: fresh}, Visitor: Opener(clientPool.job.open).Visitor,
 		Left: Admins(fleet).Left, Scripts: Clients(fleet.Clients()).Scripts,
 	}

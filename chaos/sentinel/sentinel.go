@@ -20,7 +20,7 @@ import (
 // Kinds returns the fault kinds that a Sentinel deployment supports.
 func Kinds() []fault.Kind { return new(Target).injectors().Kinds() }
 
-// injectors returns the table of the supported faults. No proxy inspects the commands, so none can happen at a point.
+// injectors returns the table of the supported faults. No proxy inspects the commands, so failpoints are not supported.
 func (t *Target) injectors() nemesis.Injectors {
 	return nemesis.Injectors{
 		fault.PlannedFailover: {Begin: t.failOver},
@@ -32,10 +32,10 @@ func (t *Target) injectors() nemesis.Injectors {
 type Target struct {
 	deployment *sentineltest.Group
 
-	// mu guards away.
+	// mu guards stoppedReplicas.
 	mu sync.Mutex
-	// away holds the replicas that are down, the earliest first.
-	away []*sentineltest.Server
+	// stoppedReplicas holds the replicas that are down, in the order in which they were stopped.
+	stoppedReplicas []*sentineltest.Server
 }
 
 // Start starts a Sentinel deployment. The caller must close it.
@@ -79,7 +79,7 @@ func (t *Target) failOver(context.Context, fault.Fault, int) error {
 	return err
 }
 
-// stopReplica shuts down one of the replicas that run.
+// stopReplica shuts down one of the running replicas.
 func (t *Target) stopReplica(context.Context, fault.Fault, int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -89,7 +89,7 @@ func (t *Target) stopReplica(context.Context, fault.Fault, int) error {
 		return errors.New("cannot stop a replica: all replicas are already down")
 	}
 	replicas[index].Stop()
-	t.away = append(t.away, replicas[index])
+	t.stoppedReplicas = append(t.stoppedReplicas, replicas[index])
 	return nil
 }
 
@@ -97,10 +97,10 @@ func (t *Target) stopReplica(context.Context, fault.Fault, int) error {
 func (t *Target) startReplica(context.Context, fault.Fault, int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.away) == 0 {
+	if len(t.stoppedReplicas) == 0 {
 		return nil // Begin has failed.
 	}
-	replica := t.away[0]
-	t.away = t.away[1:]
+	replica := t.stoppedReplicas[0]
+	t.stoppedReplicas = t.stoppedReplicas[1:]
 	return replica.Start()
 }
