@@ -32,8 +32,8 @@ func (n grantingNode) Send(req node.Request, done func(node.Reply)) {
 	done(node.Reply{Vote: quorum.Granted, Sent: true})
 }
 
-// newGroup makes a group of three nodes, of which the last has fallen behind.
-func newGroup() *broadcast.Group {
+// newGroupWithSlowLastNode returns three nodes. The last one drops requests that the others have already decided.
+func newGroupWithSlowLastNode() *broadcast.Group {
 	return &broadcast.Group{
 		Nodes:    []node.Node{grantingNode{}, grantingNode{}, grantingNode{dropsWhenDecided: true}},
 		Settings: &settings.Locker{TTL: time.Minute},
@@ -44,7 +44,7 @@ func newGroup() *broadcast.Group {
 func TestSlowNodeMayDropAScanButNotASurvey(t *testing.T) {
 	wantVotes := map[protocol.Op]quorum.Vote{protocol.OpScan: quorum.Unknown, protocol.OpSurvey: quorum.Granted}
 	for op, want := range wantVotes {
-		tally, err := newGroup().GatherPages(t.Context(), func(int) node.Request { return node.Request{Op: op} })
+		tally, err := newGroupWithSlowLastNode().GatherPages(t.Context(), func(int) node.Request { return node.Request{Op: op} })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func TestSlowNodeMayDropAScanButNotASurvey(t *testing.T) {
 }
 
 func TestDispatchLeavesKnownVotesOnTheStack(t *testing.T) {
-	group := newGroup()
+	group := newGroupWithSlowLastNode()
 	without := testing.AllocsPerRun(100, func() {
 		b := group.NewGather(node.Request{})
 		b.Dispatch(b, nil, quorum.Bid{})
@@ -69,7 +69,7 @@ func TestDispatchLeavesKnownVotesOnTheStack(t *testing.T) {
 	}
 }
 
-// The name was copied when the program passed it. Another copy for each node would cost throughput.
+// The lock name was copied when the application passed it. Another copy for each node would cost throughput.
 func TestNodeNeedNotCopyTheRequestOfABroadcast(t *testing.T) {
 	group := groupOf(1, func(_ int, req node.Request, _ func(node.Reply)) {
 		require.Equal(t, "allocations", testing.AllocsPerRun(1, func() { protocol.OwnMemory(&req) }), 0)
@@ -77,6 +77,8 @@ func TestNodeNeedNotCopyTheRequestOfABroadcast(t *testing.T) {
 	group.NewGather(node.Request{Key: "name"}).Send()
 }
 
+// With WaitForMajority, requests keep waiting for slow nodes until a majority has voted or can no longer vote, even if
+// the round is already lost.
 func TestWaitForMajorityOutlastsALostRound(t *testing.T) {
 	for name, test := range map[string]struct {
 		replies   replies
@@ -89,7 +91,7 @@ func TestWaitForMajorityOutlastsALostRound(t *testing.T) {
 	} {
 		b := newBroadcast(node.Slots, len(test.replies))
 		b.WaitForMajority()
-		record(b, test.replies)
+		recordReplies(b, test.replies)
 		require.Equal(t, name, b.Patience().Lasts(), test.wantWaits)
 	}
 }

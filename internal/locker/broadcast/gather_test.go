@@ -15,35 +15,35 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-func scan(int) node.Request { return protocol.Scan{}.Request() }
+func scanRequest(int) node.Request { return protocol.Scan{}.Request() }
 
-// waits has each call that waits for the nodes or for time to pass.
-var waits = map[string]func(context.Context, *broadcast.Group) error{
+// blockingCalls lists the methods that wait for the nodes or for time to pass.
+var blockingCalls = map[string]func(context.Context, *broadcast.Group) error{
 	"Gather": func(ctx context.Context, g *broadcast.Group) error {
 		_, err := g.Gather(ctx, node.Request{})
 		return err
 	},
 	"GatherPages": func(ctx context.Context, g *broadcast.Group) error {
-		_, err := g.GatherPages(ctx, scan)
+		_, err := g.GatherPages(ctx, scanRequest)
 		return err
 	},
 	"Sleep": func(ctx context.Context, g *broadcast.Group) error { return g.Sleep(ctx, time.Hour) },
 }
 
-func TestWaitsEndWithTheContextOrTheLockerAndThenSendNothing(t *testing.T) {
-	for name, wait := range waits {
+func TestBlockingCallsStopOnCancelOrCloseAndThenSendNothing(t *testing.T) {
+	for name, wait := range blockingCalls {
 		for _, cause := range []error{context.Canceled, errs.ErrClosed} {
 			synctest.Test(t, func(t *testing.T) {
 				sent := 0
 				group := groupOf(3, func(int, node.Request, func(node.Reply)) { sent++ })
 				closing := make(chan struct{})
 				group.Closing = closing
-				ctx, end := context.WithCancel(t.Context())
-				defer end()
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
 				if cause == errs.ErrClosed {
 					time.AfterFunc(time.Second, func() { close(closing) })
 				} else {
-					time.AfterFunc(time.Second, end)
+					time.AfterFunc(time.Second, cancel)
 				}
 				began := time.Now()
 				during := wait(ctx, group)
@@ -70,7 +70,7 @@ func TestSignalWinsOverATimeoutThatHasFired(t *testing.T) {
 	require.Equal(t, "without the signal", group.AwaitUntil(t.Context(), nil, timeout), errs.ErrWaitOver)
 }
 
-func TestNodeMayDropAGatherOnlyWhenItsContextHasEnded(t *testing.T) {
+func TestNodeMayDropAGatherOnlyAfterCancellation(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var mayDrop <-chan struct{}
@@ -79,13 +79,13 @@ func TestNodeMayDropAGatherOnlyWhenItsContextHasEnded(t *testing.T) {
 		done(granted)
 	})
 	_, err := group.Gather(ctx, node.Request{})
-	require.Equal(t, "error", err, nil)
+	require.NoError(t, err)
 	require.Equal(t, "after the decision", isClosed(mayDrop), false)
 	cancel()
-	require.Equal(t, "after the end of the context", isClosed(mayDrop), true)
+	require.Equal(t, "after cancellation", isClosed(mayDrop), true)
 }
 
-// pageAfter returns the page of a listing that has the keys a, ab and abb.
+// pageAfter returns the page after the request's cursor. The listing has three pages, with the keys a, ab and abb.
 func pageAfter(req node.Request) node.Reply {
 	reply := granted
 	reply.Key = "a"
@@ -100,12 +100,12 @@ func pageAfter(req node.Request) node.Reply {
 }
 
 func TestGatherPagesJoinsAllPages(t *testing.T) {
-	group := groupOf(1, func(_ int, req node.Request, done func(node.Reply)) {
-		require.Equal(t, "a page waits out a stall", protocol.PatienceOf(&req).Lasts(), true)
-		done(pageAfter(req))
-	})
 	synctest.Test(t, func(t *testing.T) {
-		tally, err := group.GatherPages(t.Context(), scan)
+		group := groupOf(1, func(_ int, req node.Request, done func(node.Reply)) {
+			require.Equal(t, "a page waits out a stall", protocol.PatienceOf(&req).Lasts(), true)
+			done(pageAfter(req))
+		})
+		tally, err := group.GatherPages(t.Context(), scanRequest)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -113,7 +113,7 @@ func TestGatherPagesJoinsAllPages(t *testing.T) {
 	})
 }
 
-func TestGatherPagesAsksForNoPageAfterItsContextHasEnded(t *testing.T) {
+func TestGatherPagesStopsAfterCancellation(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var requests []node.Request
@@ -122,7 +122,7 @@ func TestGatherPagesAsksForNoPageAfterItsContextHasEnded(t *testing.T) {
 		cancel()
 		done(pageAfter(req))
 	})
-	_, _ = group.GatherPages(ctx, scan) // The last reply and the end of ctx come together, so either may win.
+	_, _ = group.GatherPages(ctx, scanRequest) // The last reply and the cancellation coincide, so either may win.
 	require.Equal(t, "requests", len(requests), 1)
 	require.Equal(t, "the listing has ended", isClosed(requests[0].Decided), true)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
 // pending stands for a reply that has not arrived.
@@ -22,7 +22,7 @@ var (
 	pending   = node.Reply{}
 	granted   = node.Reply{Vote: quorum.Granted, Sent: true}
 	refused   = node.Reply{Vote: quorum.Refused, Sent: true}
-	emptied   = node.Reply{Vote: quorum.Refused, Sent: true, State: protocol.StateBlank}
+	lostData  = node.Reply{Vote: quorum.Refused, Sent: true, State: protocol.StateBlank}
 	silent    = node.Reply{Vote: quorum.Unknown, Sent: true, Err: errors.New("silent")}
 	unsent    = node.Reply{Vote: quorum.Unknown, Err: errors.New("down")}
 	denied    = node.Reply{Vote: quorum.Unknown, Sent: true, Permanent: true, Err: errors.New("denied")}
@@ -31,7 +31,7 @@ var (
 
 type replies = []node.Reply
 
-// funcNode lets a function be a node.
+// funcNode adapts a function to node.Node.
 type funcNode struct {
 	addr string
 	send func(node.Request, func(node.Reply))
@@ -40,7 +40,8 @@ type funcNode struct {
 func (n funcNode) Addr() string                                 { return n.addr }
 func (n funcNode) Send(req node.Request, done func(node.Reply)) { n.send(req, done) }
 
-// groupOf makes a group with the default settings, whose nodes are named n1, n2 and so on.
+// groupOf returns a group with the default settings and nodes named n1, n2 and so on. They call send on the sender's
+// goroutine.
 func groupOf(size int, send func(i int, req node.Request, done func(node.Reply))) *broadcast.Group {
 	s := settings.Defaults()
 	s.Resolve()
@@ -62,7 +63,8 @@ func newBroadcast(op node.Op, size int) *broadcast.Broadcast {
 	return groupOf(size, nil).New(node.Request{Op: op}, time.Now(), new(sync.Mutex))
 }
 
-func record(b *broadcast.Broadcast, all replies) broadcast.Tally {
+// recordReplies records every reply that is not pending, and returns the resulting tally.
+func recordReplies(b *broadcast.Broadcast, all replies) broadcast.Tally {
 	for i, reply := range all {
 		if reply.Vote != quorum.Pending {
 			b.Record(i, reply)

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-func TestWhatABroadcastSignals(t *testing.T) {
+func TestBroadcastSignals(t *testing.T) {
 	for title, row := range map[string]struct {
 		replies                          replies
 		majorityVoted, decided, complete bool
@@ -28,7 +28,7 @@ func TestWhatABroadcastSignals(t *testing.T) {
 		b := newBroadcast(node.Acquire, len(row.replies))
 		b.TrackMajorityVoted()
 		b.TrackCompletion(make(chan struct{}))
-		record(b, row.replies)
+		recordReplies(b, row.replies)
 		require.Equal(t, title+": MajorityVoted", isClosed(b.MajorityVoted()), row.majorityVoted)
 		require.Equal(t, title+": the requests wait out a stall", protocol.PatienceOf(&b.Request).Lasts(), !row.majorityVoted)
 		require.Equal(t, title+": Decided", isClosed(b.Decided()), row.decided)
@@ -39,27 +39,28 @@ func TestWhatABroadcastSignals(t *testing.T) {
 
 func TestOnlyAMajorityOfRefusalsLosesAnExistingLock(t *testing.T) {
 	split := replies{granted, refused, silent}
-	require.Equal(t, "acquire", record(newBroadcast(node.Acquire, 3), split).Outcome, quorum.Held)
+	require.Equal(t, "acquire", recordReplies(newBroadcast(node.Acquire, 3), split).Outcome, quorum.Held)
 	for _, op := range []node.Op{node.Extend, node.Release, node.Pass, node.Expire, node.Resume} {
-		require.Equal(t, op.String(), record(newBroadcast(op, 3), split).Outcome, quorum.NoQuorum)
+		require.Equal(t, op.String(), recordReplies(newBroadcast(op, 3), split).Outcome, quorum.NoQuorum)
 	}
 }
 
-func TestHowTheRefusalsOfEmptiedNodesCount(t *testing.T) {
+// The columns are the outcomes of an extension by default, with ExcuseDataLoss, and with IgnoreDataLoss.
+func TestRefusalsAfterDataLoss(t *testing.T) {
 	grantedWhileEmptied := node.Reply{Vote: quorum.Granted, State: protocol.StateBlank}
 	for title, row := range map[string]struct {
 		replies                 replies
 		plain, excused, ignored quorum.Outcome
 	}{
-		"half are emptied":      {replies{granted, granted, emptied, emptied}, quorum.Held, quorum.NoQuorum, quorum.NoQuorum},
-		"a majority is emptied": {replies{granted, emptied, emptied}, quorum.Held, quorum.Held, quorum.NoQuorum},
-		"half have refused":     {replies{granted, granted, refused, refused}, quorum.Held, quorum.Held, quorum.Held},
-		"a grant always counts": {replies{grantedWhileEmptied}, quorum.Won, quorum.Won, quorum.Won},
+		"half lost their data":     {replies{granted, granted, lostData, lostData}, quorum.Held, quorum.NoQuorum, quorum.NoQuorum},
+		"a majority lost its data": {replies{granted, lostData, lostData}, quorum.Held, quorum.Held, quorum.NoQuorum},
+		"half have refused":        {replies{granted, granted, refused, refused}, quorum.Held, quorum.Held, quorum.Held},
+		"a grant always counts":    {replies{grantedWhileEmptied}, quorum.Won, quorum.Won, quorum.Won},
 	} {
 		outcomeWith := func(configure func(*broadcast.Broadcast)) quorum.Outcome {
 			b := newBroadcast(node.Extend, len(row.replies))
 			configure(b)
-			return record(b, row.replies).Outcome
+			return recordReplies(b, row.replies).Outcome
 		}
 		require.Equal(t, title, outcomeWith(func(*broadcast.Broadcast) {}), row.plain)
 		require.Equal(t, title+", excused", outcomeWith((*broadcast.Broadcast).ExcuseDataLoss), row.excused)
@@ -67,7 +68,7 @@ func TestHowTheRefusalsOfEmptiedNodesCount(t *testing.T) {
 	}
 }
 
-func TestDropPlainGrantsKeepsEveryReplyThatExplainsSomething(t *testing.T) {
+func TestDropPlainGrantsKeepsRepliesNeededForErrors(t *testing.T) {
 	for title, row := range map[string]struct {
 		replies   replies
 		keepsLast bool
@@ -79,7 +80,7 @@ func TestDropPlainGrantsKeepsEveryReplyThatExplainsSomething(t *testing.T) {
 	} {
 		b := newBroadcast(node.Acquire, 3)
 		b.DropPlainGrants()
-		require.Equal(t, title+" is kept", record(b, row.replies).Replies[2].Vote != quorum.Pending, row.keepsLast)
+		require.Equal(t, title+" is kept", recordReplies(b, row.replies).Replies[2].Vote != quorum.Pending, row.keepsLast)
 	}
 }
 
@@ -95,6 +96,7 @@ func TestClockIsReadOnlyWhileTheOutcomeIsOpen(t *testing.T) {
 	require.Equal(t, "readings", readings, 3)
 }
 
+// Patience is how long a request may wait for a stalled node. It is at most a third of the TTL.
 func TestPatienceIsLimitedByTheTTLTheStallTimeoutAndTheSender(t *testing.T) {
 	group := groupOf(3, nil)
 	limitFor := func(ttl, ofSender time.Duration) time.Duration {
@@ -120,7 +122,9 @@ func TestRoundMustEndWithinTheShortestQuarantine(t *testing.T) {
 	require.Equal(t, "without the guard", b.WithinQuarantine(end), true)
 }
 
-func TestEachNodeGetsItsOwnFormOfTheRequest(t *testing.T) {
+// Node 0 is skipped because its vote is known, and only node 2 is asked to repair the key. A direct send requires both
+// that the group allows it and that the sender waits for the reply.
+func TestSendWithAdaptsRequestToEachNode(t *testing.T) {
 	presence := quorum.NewClaim(3)
 	presence.Handed(0, 1)
 	presence.Handed(1, 1)

@@ -17,12 +17,13 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// A condition that rules out a majority needs half of an even number of nodes. One that a majority must meet needs more.
-func TestHowManyNodesMakeAConditionTrue(t *testing.T) {
+// ofThree and ofFour are the numbers of matching replies that make the condition true. Ruling out a majority takes half
+// of an even number of nodes, whereas forming one takes more.
+func TestTallyConditionThresholds(t *testing.T) {
 	moving := node.Reply{Vote: quorum.Unknown, Sent: true, Err: nodeerror.ErrSlotMoving}
 	for name, row := range map[string]struct {
 		condition       func(broadcast.Tally) bool
-		meets           node.Reply
+		matching        node.Reply
 		others          replies
 		ofThree, ofFour int
 	}{
@@ -38,7 +39,7 @@ func TestHowManyNodesMakeAConditionTrue(t *testing.T) {
 					all[i] = other
 				}
 				for i := range all {
-					all[i] = row.meets
+					all[i] = row.matching
 					require.Equal(t, fmt.Sprintf("%s with %d of %d", name, i+1, size), row.condition(tallyOf(all)), i+1 >= needed)
 				}
 			}
@@ -58,8 +59,8 @@ func TestRoundErrorSaysWhatWentWrongAndWhere(t *testing.T) {
 		{quorum.Won, replies{granted, granted, granted}, errs.ErrNoQuorum, "validity expired before a quorum was reached"},
 		{quorum.NoQuorum, replies{silent, unsent, withdrawn}, errs.ErrNoQuorum, "2 of 3 nodes did not vote (quorum is 2) n1 silent n2 down"},
 		{quorum.NoQuorum, replies{granted, refused, silent}, errs.ErrNoQuorum, "1 of 3 nodes did not vote (quorum is 2) n3 silent"},
-		{quorum.NoQuorum, replies{emptied, emptied, granted, granted}, errs.ErrNoQuorum, "the lock is missing from half of the nodes"},
-		{quorum.NoQuorum, replies{emptied, emptied, silent, silent}, errs.ErrNoQuorum, "(quorum is 3) n3 silent n4 silent"},
+		{quorum.NoQuorum, replies{lostData, lostData, granted, granted}, errs.ErrNoQuorum, "the lock is missing from half of the nodes"},
+		{quorum.NoQuorum, replies{lostData, lostData, silent, silent}, errs.ErrNoQuorum, "(quorum is 3) n3 silent n4 silent"},
 	} {
 		tally := tallyOf(row.replies)
 		tally.Outcome = row.outcome
@@ -97,18 +98,18 @@ func TestTimeUntilFree(t *testing.T) {
 
 func TestTimeUntilQuarantinesEnd(t *testing.T) {
 	const s = time.Second
-	waits := func(left time.Duration) node.Reply {
+	quarantinedFor := func(left time.Duration) node.Reply {
 		return node.Reply{Vote: quorum.Unknown, Err: node.ErrQuarantine, Left: left}
 	}
 	for title, row := range map[string]struct {
 		replies replies
 		want    time.Duration
 	}{
-		"all nodes":                    {replies{waits(3 * s), waits(s), waits(2 * s)}, 2 * s},
-		"a majority":                   {replies{waits(3 * s), granted, waits(2 * s)}, 2 * s},
-		"a minority":                   {replies{waits(3 * s), granted, refused}, 0},
-		"a failure is no quarantine":   {replies{waits(3 * s), waits(2 * s), {Vote: quorum.Unknown, Err: silent.Err, Left: 4 * s}, waits(s)}, 2 * s},
-		"failures alone need no pause": {replies{waits(3 * s), waits(2 * s), silent, silent, silent}, 0},
+		"all nodes":                    {replies{quarantinedFor(3 * s), quarantinedFor(s), quarantinedFor(2 * s)}, 2 * s},
+		"a majority":                   {replies{quarantinedFor(3 * s), granted, quarantinedFor(2 * s)}, 2 * s},
+		"a minority":                   {replies{quarantinedFor(3 * s), granted, refused}, 0},
+		"a failure is no quarantine":   {replies{quarantinedFor(3 * s), quarantinedFor(2 * s), {Vote: quorum.Unknown, Err: silent.Err, Left: 4 * s}, quarantinedFor(s)}, 2 * s},
+		"failures alone need no pause": {replies{quarantinedFor(3 * s), quarantinedFor(2 * s), silent, silent, silent}, 0},
 	} {
 		require.Equal(t, title, tallyOf(row.replies).TimeUntilQuarantinesEnd(), row.want)
 	}
