@@ -22,8 +22,8 @@ var (
 	answers = []quorum.Vote{quorum.Granted, quorum.Refused, quorum.Unknown}
 )
 
-// TestEveryRound plays every vote in every order against the oracle of the chaos suite, and checks that
-// every outcome occurs. It plays up to four nodes, and the suite itself plays five.
+// TestEveryRound runs every vote in every order against the oracle of the chaos suite, and checks that
+// every outcome occurs. It runs up to four nodes, and the suite itself runs five.
 func TestEveryRound(t *testing.T) {
 	rounds := 0
 	for n, orders := 1, 1; n <= 4; n++ {
@@ -36,7 +36,7 @@ func TestEveryRound(t *testing.T) {
 	}
 }
 
-// TestRandomRounds plays larger, random rounds against the oracle, and checks that the seed determines them.
+// TestRandomRounds runs larger, random rounds against the oracle, and checks that the seed determines them.
 func TestRandomRounds(t *testing.T) {
 	r := core.Random(1, 50_000)
 	if r.Wrong != nil || slices.Min(r.Outcomes[quorum.Won:]) == 0 ||

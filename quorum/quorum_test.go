@@ -11,7 +11,7 @@ import (
 func TestMajority(t *testing.T) {
 	for n := 1; n <= 1000; n++ {
 		if m := quorum.Majority(n); 2*m <= n || 2*(m-1) > n {
-			t.Errorf("%d of %d nodes: two such majorities fit, or fewer would do", m, n)
+			t.Errorf("Majority = %d for %d nodes, want the smallest number above half", m, n)
 		}
 	}
 }
@@ -38,21 +38,21 @@ func TestDrift(t *testing.T) {
 	}
 }
 
-// TestWhoIsToBlame shows the difference between Held and NoQuorum. A loss is NoQuorum
+// TestHeldOrNoQuorum shows the difference between Held and NoQuorum. A loss is NoQuorum
 // only if too many votes are unknown: there would be no majority even if nobody had
 // refused. Pending votes count as possible grants. So a loss that one refusal has decided
 // is Held. In the table, each letter is the vote of one node, in order of arrival, and a dot is pending.
-func TestWhoIsToBlame(t *testing.T) {
+func TestHeldOrNoQuorum(t *testing.T) {
 	for want, cases := range map[quorum.Outcome][]string{
 		quorum.Held:     {"r", "r.", "rr.", "ru.", "ur.", "gur", "ggrr", "gguur", "ruu.."},
 		quorum.NoQuorum: {"u", "u.", "uu.", "guu", "uu..", "gguuu", "uuu.."},
 	} {
 		for _, votes := range cases {
 			round := quorum.NewRound(len(votes), t0, ttl, drift)
-			came := strings.TrimRight(votes, ".")
-			for i, letter := range came {
+			arrived := strings.TrimRight(votes, ".")
+			for i, letter := range arrived {
 				step := round.Reply(i, answers[strings.IndexRune("gru", letter)], lastMoment)
-				if step.Decided != (i == len(came)-1) || step.Decided && round.Outcome() != want {
+				if step.Decided != (i == len(arrived)-1) || step.Decided && round.Outcome() != want {
 					t.Errorf("%s: %v after reply %d, want %v after the last", votes, round.Outcome(), i, want)
 				}
 			}
@@ -60,7 +60,7 @@ func TestWhoIsToBlame(t *testing.T) {
 	}
 }
 
-// TestExcusedRefusals plays every sequence of votes of up to six nodes, with e for an excused refusal. The outcome
+// TestExcusedRefusals runs every sequence of votes of up to six nodes, with e for an excused refusal. The outcome
 // must depend on the votes alone, and not on their order.
 func TestExcusedRefusals(t *testing.T) {
 	sequences := []string{""}

@@ -5,6 +5,7 @@ import (
 	"time"
 )
 
+// The waiter may have died, so a lock with a long TTL is handed off for only a short time.
 func TestHandOverTTL(t *testing.T) {
 	t.Parallel()
 	const second = time.Second
@@ -16,7 +17,7 @@ func TestHandOverTTL(t *testing.T) {
 		{"a long lock", 11 * second, 10 * second, 3 * second},
 		{"a minute within the MaxTTL", time.Minute, time.Hour, time.Minute},
 		{"more than a minute within the MaxTTL", 61 * second, time.Hour, 3 * second},
-		{"a MaxTTL below the short hand-over", time.Hour, 2 * second, 2 * second},
+		{"a MaxTTL below the short handoff", time.Hour, 2 * second, 2 * second},
 	}
 	for _, test := range tests {
 		if got := handOverTTL(&Call{TTL: test.ttl, MaxTTL: test.maxTTL}); got != test.want {

@@ -10,14 +10,14 @@ import (
 
 var long = os.Getenv("REDLOCK_TEST_LONG") != ""
 
-// smallScripts are played with every deviation at every event.
+// smallScripts are run with every possible deviation at every event. testdata/README.md describes the actions.
 var smallScripts = []struct{ name, actions string }{
-	{"free name", "a waits x hold=3ms, b waits x hold=3ms"},
-	{"hand-over", "a holds x, b1 waits x hold=3ms, 1ms, a1 waits x hold=3ms, b2 waits x hold=3ms, 8ms, a unlocks"},
+	{"free lock", "a waits x hold=3ms, b waits x hold=3ms"},
+	{"handoff", "a holds x, b1 waits x hold=3ms, 1ms, a1 waits x hold=3ms, b2 waits x hold=3ms, 8ms, a unlocks"},
 	{"release while they enter", "a holds x, b waits x hold=3ms, 1ms, c waits x hold=3ms, 2ms, a unlocks"},
 	{"older holder", "a holds x, b1-2 waits x hold=3ms, 8ms, a unlocks-as-older-client"},
 	{"newcomer", "a holds x, b waits x hold=3ms, 8ms, a releases, 2ms, a1 pushes x hold=3ms"},
-	{"deadline at a hand-over", "a holds x, b1 waits x wait=11ms, b2 waits x TTL=20s hold=3ms, 8ms, a unlocks"},
+	{"deadline at a handoff", "a holds x, b1 waits x wait=11ms, b2 waits x TTL=20s hold=3ms, 8ms, a unlocks"},
 	{"deadline at a turn", "a holds x, b1 waits x wait=11ms, b2 waits x hold=3ms, 8ms, a releases"},
 	{"deadline at an expiry", "z seizes x 20ms, b1 waits x wait=25ms, b2 waits x hold=3ms"},
 	{"deadline during a poll", "z seizes x 20ms, b1 waits x wait=23ms, 2ms, c waits x hold=1ms, 2ms, b2 waits x hold=1ms"},
@@ -33,36 +33,36 @@ var smallScripts = []struct{ name, actions string }{
 	{"set of permits", "a holds p/2, b waits p/2 size=2 hold=3ms, 1ms, a1 waits p/2 hold=3ms, 8ms, a unlocks"},
 }
 
-// playToEnd plays a script with the deviations that choose picks.
-func playToEnd(actions string, choose func([]*deviation) *deviation, log *log) error {
+// runToEnd runs a script with the deviations that choose picks, and returns the first violated property.
+func runToEnd(actions string, choose func([]*deviation) *deviation, log *log) error {
 	w := newWorld()
 	w.choose = choose
 	w.log = log
-	if err := w.play(actions); err != nil {
+	if err := w.runActions(actions); err != nil {
 		return err
 	}
-	return attempt(w.finish)
+	return catchViolation(w.finish)
 }
 
-// report plays a run that has failed once more, and shows what happened.
-func report(t *testing.T, actions string, choose func([]*deviation) *deviation) {
+// reportFailure repeats a failed run with logging enabled, and fails the test with that log.
+func reportFailure(t *testing.T, actions string, choose func([]*deviation) *deviation) {
 	t.Helper()
 	log := newLog("polls", "messages")
-	err := playToEnd(actions, choose, log)
+	err := runToEnd(actions, choose, log)
 	t.Errorf("%v\n> %s\n%s", err, actions, strings.Join(log.lines, "\n"))
 }
 
-// course says which deviation happens at which event.
-type course []choice
+// deviationPlan says which deviation happens at which event.
+type deviationPlan []choice
 
 type choice struct {
 	event     int // counted among those that can deviate
 	deviation *deviation
 }
 
-// follow returns a chooser that plays the course. The chooser appends to further each choice that
-// could extend the course.
-func (c course) follow(further *[]choice) func([]*deviation) *deviation {
+// chooser returns a function for world.choose that applies the plan. It appends to further each choice that could
+// extend the plan.
+func (c deviationPlan) chooser(further *[]choice) func([]*deviation) *deviation {
 	event := 0
 	return func(possible []*deviation) *deviation {
 		event++
@@ -81,11 +81,12 @@ func (c course) follow(further *[]choice) func([]*deviation) *deviation {
 	}
 }
 
-// explore plays a course, and every extension of the course by up to more deviations. It stops at a failure.
-func explore(t *testing.T, actions string, c course, more int) (runs int) {
+// explore runs a plan, and every extension of it with at most more additional deviations. It stops at the first
+// failure.
+func explore(t *testing.T, actions string, c deviationPlan, more int) (runs int) {
 	var further []choice
-	if playToEnd(actions, c.follow(&further), nil) != nil {
-		report(t, actions, c.follow(&further))
+	if runToEnd(actions, c.chooser(&further), nil) != nil {
+		reportFailure(t, actions, c.chooser(&further))
 	}
 	runs = 1
 	for _, next := range further {
@@ -97,6 +98,8 @@ func explore(t *testing.T, actions string, c course, more int) (runs int) {
 	return runs
 }
 
+// TestEveryDeviation runs each script once for every way in which one event can deviate, for example by being delayed,
+// lost or duplicated. Every run must preserve mutual exclusion, make progress and leave nothing behind.
 func TestEveryDeviation(t *testing.T) {
 	deviations := 1
 	if long {
@@ -110,44 +113,44 @@ func TestEveryDeviation(t *testing.T) {
 	}
 }
 
-// TestRandomWalks plays larger scripts with many deviations. Each seed has a limit on their harm, so
-// that the stricter promises are checked too.
+// TestRandomWalks runs larger random scripts with many deviations, such as delayed or lost messages. Each seed limits
+// their severity, so that properties which hold only under mild faults, such as ordering, are checked too.
 func TestRandomWalks(t *testing.T) {
 	seeds := uint64(1000)
 	if long {
 		seeds = 50_000
 	}
 	for seed := uint64(0); seed < seeds && !t.Failed(); seed++ {
-		walk(t, seed)
+		checkRandomWalk(t, seed)
 	}
 }
 
-// In this walk a node misses the removal of an entry whose value has changed since, and its replies come late. It offers
-// the lock to the old value after each poll, until a poll removes that value.
-func TestOfferToAnEarlierValueCausesFewPolls(t *testing.T) { walk(t, 11328) }
+// In this walk a node misses the removal of an entry whose value has changed since, and its replies come late. It
+// offers the lock to the old value after each poll, until a poll removes that value.
+func TestOfferToAnEarlierValueCausesFewPolls(t *testing.T) { checkRandomWalk(t, 11328) }
 
-// In this walk two permits are handed over at once, and the later call hears of its permit first.
-func TestPermitsThatAreHandedOverTogetherMayArriveInAnyOrder(t *testing.T) { walk(t, 38519) }
+// In this walk two permits are handed off concurrently, and the later call is notified first.
+func TestPermitsThatAreHandedOverTogetherMayArriveInAnyOrder(t *testing.T) { checkRandomWalk(t, 38519) }
 
-// walk plays the script and the deviations of a seed.
-func walk(t *testing.T, seed uint64) {
+// checkRandomWalk generates a script and its deviations from seed, and fails the test if the run violates a property.
+func checkRandomWalk(t *testing.T, seed uint64) {
 	actions := randomScript(rand.New(rand.NewPCG(seed, 0)))
-	if playToEnd(actions, randomCourse(seed), nil) != nil {
+	if runToEnd(actions, randomChooser(seed), nil) != nil {
 		t.Log("seed", seed)
-		report(t, actions, randomCourse(seed))
+		reportFailure(t, actions, randomChooser(seed))
 	}
 }
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
-func randomCourse(seed uint64) func([]*deviation) *deviation {
+func randomChooser(seed uint64) func([]*deviation) *deviation {
 	r := rand.New(rand.NewPCG(seed, 1))
-	worst := pick(r, reorders, delays, loses, cutsOff)
+	worst := pick(r, severityReorder, severityDelay, severityLoss, severityPartition)
 	rarity := pick(r, 4, 15, 50)
 	left := 40
 	return func(possible []*deviation) *deviation {
 		d := pick(r, possible...)
-		if left == 0 || d.harm > worst || r.IntN(rarity) > 0 || d == callGivesUp && r.IntN(4) > 0 {
+		if left == 0 || d.severity > worst || r.IntN(rarity) > 0 || d == callGivesUp && r.IntN(4) > 0 {
 			return nil
 		}
 		left--
@@ -187,17 +190,17 @@ func randomScript(r *rand.Rand) string {
 	return strings.Join(actions, ", ")
 }
 
-// A crowd costs the nodes as many polls as one call while it waits, and few while it is served.
+// While they wait, 640 calls need no more polls than one call. Serving them takes at most one poll per five calls.
 func TestPollsDoNotGrowWithTheCalls(t *testing.T) {
 	for _, want := range []string{"x", "x shared", "p/1"} {
 		pollsOf := func(calls int) (waiting, served int) {
 			w := newWorld()
 			topic, _, _ := strings.Cut(want, " ")
-			if err := w.play(fmt.Sprintf("a holds %s, b1-%d waits %s, 5s", topic, calls, want)); err != nil {
+			if err := w.runActions(fmt.Sprintf("a holds %s, b1-%d waits %s, 5s", topic, calls, want)); err != nil {
 				t.Fatal(err)
 			}
 			waiting = w.locker("b").polls
-			if err := attempt(w.finish); err != nil {
+			if err := catchViolation(w.finish); err != nil {
 				t.Fatal(err)
 			}
 			return waiting, w.locker("b").polls - waiting

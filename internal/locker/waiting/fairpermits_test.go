@@ -18,7 +18,7 @@ type fairLoad struct {
 	wait time.Duration
 }
 
-// script returns the actions for so many calls. Each Locker has its own distance to each node, so that
+// script generates the actions for the given number of calls. Each Locker has its own latency to each node, so that
 // concurrent requests reach the nodes in different orders.
 func (l fairLoad) script(r *rand.Rand, calls int) string {
 	var actions []string
@@ -40,8 +40,8 @@ func (l fairLoad) script(r *rand.Rand, calls int) string {
 	return strings.Join(actions, ", ")
 }
 
-// countOvertaken returns how many Fair calls have acquired, and how many of them after another that began later,
-// both by more than margin.
+// countOvertaken returns how many Fair calls acquired a permit, and how many of them were overtaken. A call is
+// overtaken if another one started more than margin later and acquired more than margin earlier.
 func (w *world) countOvertaken(margin time.Duration) (served, overtaken int) {
 	acquisitions := slices.Clone(w.log.events)
 	acquisitions = slices.DeleteFunc(acquisitions, func(e loggedEvent) bool {
@@ -78,17 +78,17 @@ func TestFairCallsForPermitsKeepTheirOrder(t *testing.T) {
 			t.Parallel()
 			w := newWorld()
 			w.log = newLog()
-			if err := w.play(load.script(rand.New(rand.NewPCG(1, 2)), calls)); err != nil {
+			if err := w.runActions(load.script(rand.New(rand.NewPCG(1, 2)), calls)); err != nil {
 				t.Fatal(err)
 			}
-			w.run(epoch.Add(3 * calls * roundTrip).Sub(w.now))
+			w.advance(epoch.Add(3 * calls * roundTrip).Sub(w.now))
 			if len(w.log.acquired) < calls {
 				t.Errorf("only %d of %d calls were served in time", len(w.log.acquired), calls)
 			}
 			served, overtaken := w.countOvertaken(2 * roundTrip)
 			t.Logf("%d of %d Fair calls were overtaken", overtaken, served)
 			if 50*overtaken > served {
-				t.Error("that is over 2 %")
+				t.Error("more than 2 % of the Fair calls were overtaken")
 			}
 		})
 	}
@@ -102,7 +102,7 @@ func TestFairCallsForPermitsAreServedUnderOverload(t *testing.T) {
 		w := newWorld()
 		w.log = newLog()
 		load := fairLoad{permits: 100, lockers: 4, fairPercent: 100, wait: wait}
-		if err := w.play(load.script(rand.New(rand.NewPCG(1, 2)), 500)); err != nil {
+		if err := w.runActions(load.script(rand.New(rand.NewPCG(1, 2)), 500)); err != nil {
 			t.Fatal(err)
 		}
 		return len(w.log.acquired)
@@ -110,6 +110,6 @@ func TestFairCallsForPermitsAreServedUnderOverload(t *testing.T) {
 	with, without := served(60*time.Millisecond), served(0)
 	t.Logf("%d calls were served with deadlines, and %d without", with, without)
 	if 10*with < 9*without {
-		t.Error("that is under nine tenths")
+		t.Error("deadlines reduced the throughput by more than a tenth")
 	}
 }

@@ -11,13 +11,13 @@ import (
 // Older clients have one queue for "x" and "{x}", and may hand either key to a waiter.
 func TestGrantOfAnotherKeyServesNobody(t *testing.T) {
 	w := newWorld()
-	if err := w.play("a holds x, b waits x, 10ms"); err != nil {
+	if err := w.runActions("a holds x, b waits x, 10ms"); err != nil {
 		t.Fatal(err)
 	}
 	m := w.locker("b").machine
 	for i := range nodes {
 		if m.HandleMessage(w.now, i, node.Message{Kind: node.Granted, Key: "{x}", Value: w.caller("b").Values[0]}) {
-			t.Errorf("the message of node %d is not left to be undone", i+1)
+			t.Errorf("the Machine consumed the message of node %d, so the key would not be released", i+1)
 		}
 	}
 	if wakeups := m.TakeEffects().Wakeups; len(wakeups) > 0 {
@@ -35,16 +35,16 @@ func TestGrantOfAKeyOutsideTheSemaphoreServesNobody(t *testing.T) {
 		keyspace.Slot(own, -1):  false,
 		keyspace.Slot(other, 1): false,
 	} {
-		w := playAndWant(t, "a1-2 holds p/2, b waits p/2, 10ms")
+		w := mustSimulate(t, "a1-2 holds p/2, b waits p/2, 10ms")
 		msg := node.Message{Kind: node.Granted, Key: key, Value: protocol.Stem(w.caller("b").Values[0]) + "handover"}
 		if got := w.locker("b").machine.HandleMessage(w.now, 0, msg); got != want {
-			t.Errorf("%s is taken: %v", key, got)
+			t.Errorf("the grant of %s was consumed: %v", key, got)
 		}
 	}
 }
 
 func TestOnlyMessagesOfDifferentNodesAboutOneKeyMakeAMajority(t *testing.T) {
-	w := playAndWant(t, "a holds x, b waits x, 10ms")
+	w := mustSimulate(t, "a holds x, b waits x, 10ms")
 	m := w.locker("b").machine
 	value := protocol.Stem(w.caller("b").Values[0]) + "handover"
 	for _, step := range []struct {
@@ -54,17 +54,17 @@ func TestOnlyMessagesOfDifferentNodesAboutOneKeyMakeAMajority(t *testing.T) {
 		key      string
 		wantUsed bool
 	}{
-		{"news of a waiter before any hand-over", 0, node.Waits, "x", false},
-		{"the first hand-over", 0, node.Granted, "x", true},
-		{"the same again", 0, node.Granted, "x", true},
-		{"news of a waiter after it", 0, node.Waits, "x", true},
+		{"a waiter notification before any handoff", 0, node.Waits, "x", false},
+		{"the first handoff", 0, node.Granted, "x", true},
+		{"a duplicate of the handoff", 0, node.Granted, "x", true},
+		{"a waiter notification after the handoff", 0, node.Waits, "x", true},
 		{"the same value in another key", 1, node.Granted, "{x}", false},
 		{"a message for holders", 1, node.Forced, "x", false},
 		{"a message for sets", 1, node.Idle, "x", true},
 	} {
 		used := m.HandleMessage(w.now, step.node, node.Message{Kind: step.kind, Key: step.key, Value: value})
 		if wakeups := m.TakeEffects().Wakeups; used != step.wantUsed || len(wakeups) > 0 {
-			t.Errorf("%s: used: %v, wake-ups: %+v", step.name, used, wakeups)
+			t.Errorf("%s: used: %v, wakeups: %+v", step.name, used, wakeups)
 		}
 	}
 }
@@ -72,7 +72,7 @@ func TestOnlyMessagesOfDifferentNodesAboutOneKeyMakeAMajority(t *testing.T) {
 // No lock exists yet that could be notified, so the call must not rely on the key.
 func TestForceUnlockOfAPendingGrantRequiresARewrite(t *testing.T) {
 	for _, isForced := range []bool{false, true} {
-		w := playAndWant(t, "a holds x, b waits x, 10ms")
+		w := mustSimulate(t, "a holds x, b waits x, 10ms")
 		m := w.locker("b").machine
 		value := protocol.Stem(w.caller("b").Values[0]) + "handover"
 		granted := node.Message{Kind: node.Granted, Key: "x", Value: value, At: w.peek(0, Topic{Key: "x"}).Now}
@@ -83,7 +83,7 @@ func TestForceUnlockOfAPendingGrantRequiresARewrite(t *testing.T) {
 		m.HandleMessage(w.now, 1, granted)
 		wakeups := m.TakeEffects().Wakeups
 		if len(wakeups) != 1 {
-			t.Fatalf("forced: %v, got %d wake-ups, want 1", isForced, len(wakeups))
+			t.Fatalf("forced: %v, got %d wakeups, want 1", isForced, len(wakeups))
 		}
 		if got := wakeups[0].Grant.UsableUnchanged; got == isForced {
 			t.Errorf("forced: %v, UsableUnchanged: %v", isForced, got)

@@ -9,10 +9,10 @@ import (
 	"github.com/quorumlock/redlock/internal/test/scenario"
 )
 
-// collapse returns the actions by which the Fair calls b1 to b8 waste their turns. Each is cancelled during its round, at
-// the age of 103 ms. At the end b9 is nearly that old, and b10 to
+// collapseScript returns actions that make a queue collapse, which means that it wastes turn after turn. Each of the
+// Fair calls b1 to b8 is cancelled during its round, at the age of 103 ms. At the end b9 is nearly that old, and b10 to
 // b30 are much younger.
-func collapse(topic string) string {
+func collapseScript(topic string) string {
 	// A turn comes every two round trips, and these calls are a little closer together.
 	const gap = "3900us"
 	actions := []string{"a holds " + topic}
@@ -26,40 +26,43 @@ func collapse(topic string) string {
 	return strings.Join(actions, ", ")
 }
 
-// playAndWant plays the actions in a new world, and checks the want lines as a scene does.
-func playAndWant(t *testing.T, actions string, wants ...string) *world {
+// mustSimulate runs the actions in a new world, and checks each of wants like a want line of a scenario.
+func mustSimulate(t *testing.T, actions string, wants ...string) *world {
 	t.Helper()
 	w := newWorld()
 	w.log = newLog()
-	w.judge.disturbed(delays) // The judge would otherwise insist on the order of Fair calls.
-	if err := w.play(actions); err != nil {
+	w.checker.recordDisturbance(severityDelay) // The checker would otherwise enforce the order of Fair calls.
+	if err := w.runActions(actions); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range wants {
-		w.want(scenario.NewStep(t, t.Name(), want))
+		w.assertWantLine(scenario.NewStep(t, t.Name(), want))
 	}
 	return w
 }
 
-func TestCollapsedQueuePassesOverAFairCallThatIsAboutToBeCancelled(t *testing.T) {
+// A queue has collapsed when it wastes turn after turn. Here b1 to b8 are cancelled during their rounds, all at the
+// same age. b9 has nearly reached that age, so the younger b10 goes first.
+func TestCollapsedQueueSkipsAFairCallThatIsAboutToBeCancelled(t *testing.T) {
 	for _, topic := range []string{"x", "p/1"} {
-		playAndWant(t, collapse(topic)+", 10ms", "b8 has its turn", "no b9 has its turn", "acquired b10")
+		mustSimulate(t, collapseScript(topic)+", 10ms", "b8 has its turn", "no b9 has its turn", "acquired b10")
 	}
 }
 
-// The guess is wrong here: no further call is cancelled.
+// The queue skips b9 because it expects b9 to be cancelled like the calls before it. That does not happen, so a poll
+// restores the entry of b9. Polls then return to one per heartbeat.
 func TestCollapsedQueuePollsOnlyToGiveCallsTheirPlacesBack(t *testing.T) {
-	playAndWant(t, collapse("x")+", z seizes x 5s, 30ms", "first x b9")
-	playAndWant(t, collapse("x")+", z seizes x 5s, 3s", "b polls x from=200ms times=2..3")
+	mustSimulate(t, collapseScript("x")+", z seizes x 5s, 30ms", "first x b9")
+	mustSimulate(t, collapseScript("x")+", z seizes x 5s, 3s", "b polls x from=200ms times=2..3")
 }
 
 func TestOneWastedTurnDoesNotProlongACollapse(t *testing.T) {
-	w := playAndWant(t, collapse("x")+", 9s, b10 releases, 3ms, b9 quits", "b9 has its turn from=9s")
+	w := mustSimulate(t, collapseScript("x")+", 9s, b10 releases, 3ms, b9 quits", "b9 has its turn from=9s")
 	a := w.locker("b").machine.agents[Topic{Key: "x"}]
 	if !a.hasCollapsed() {
 		t.Error("the collapse has ended within ten heartbeats")
 	}
-	if err := w.play("2s"); err != nil {
+	if err := w.runActions("2s"); err != nil {
 		t.Fatal(err)
 	}
 	if a.hasCollapsed() {
@@ -73,7 +76,7 @@ func TestQueueThatServesCallsDoesNotCollapse(t *testing.T) {
 	for n := 0; n < 2*turnsWastedInCollapse; n += 2 {
 		actions = append(actions, fmt.Sprintf("b%d releases, 3ms, b%d quits, 10ms", n, n+1))
 	}
-	w := playAndWant(t, strings.Join(actions, ", "), "b15 has its turn", "acquired b2 b4 b6 b8 b10 b12 b14 b16")
+	w := mustSimulate(t, strings.Join(actions, ", "), "b15 has its turn", "acquired b2 b4 b6 b8 b10 b12 b14 b16")
 	if w.locker("b").machine.agents[Topic{Key: "x"}].hasCollapsed() {
 		t.Error("the queue has collapsed")
 	}
@@ -81,7 +84,7 @@ func TestQueueThatServesCallsDoesNotCollapse(t *testing.T) {
 
 func TestWhenAQueueCountsAsOverloaded(t *testing.T) {
 	const timeOut = "a holds x, b0 waits x wait=10ms, "
-	// The name is free, but is left to a waiter that does not take it.
+	// The lock is free, but the first waiter never acquires it.
 	const idle = "z stands x 1s, 1ms, b1-12 waits x, 10ms, "
 	tests := []struct {
 		name, actions string
@@ -91,13 +94,13 @@ func TestWhenAQueueCountsAsOverloaded(t *testing.T) {
 		{"a call times out alone", timeOut + "10ms, b1 waits x", false},
 		{"nearly a heartbeat ago", timeOut + "b1 waits x, 1009ms", true},
 		{"a heartbeat ago", timeOut + "b1 waits x, 1010ms", false},
-		{"the first call is cancelled while the name is free", idle + "b1 quits", true},
-		{"a later call is", idle + "b2 quits", false},
-		{"the first call is cancelled while the name is held", "a holds x, b1-12 waits x, 10ms, b1 quits", false},
-		{"the queue collapsed two heartbeats ago", collapse("x") + ", z seizes x 5s, 2s", true},
+		{"the first call is cancelled while the lock is free", idle + "b1 quits", true},
+		{"a later call is cancelled while the lock is free", idle + "b2 quits", false},
+		{"the first call is cancelled while the lock is held", "a holds x, b1-12 waits x, 10ms, b1 quits", false},
+		{"the queue collapsed two heartbeats ago", collapseScript("x") + ", z seizes x 5s, 2s", true},
 	}
 	for _, test := range tests {
-		w := playAndWant(t, test.actions)
+		w := mustSimulate(t, test.actions)
 		m := w.locker("b").machine
 		m.Tick(w.now)
 		if got := m.agents[Topic{Key: "x"}].isOverloaded(); got != test.want {
@@ -106,23 +109,24 @@ func TestWhenAQueueCountsAsOverloaded(t *testing.T) {
 	}
 }
 
-// In each case b0 is cancelled in vain at 600 ms, at the age of 600 ms. The calls under test begin at 400 ms or 500 ms.
-func TestWhichCancellationIsExpectedNext(t *testing.T) {
+// b0 is cancelled after waiting 600 ms for a free lock, so other calls are expected to be cancelled at the same age.
+// The calls under test start at 400 ms and 500 ms. A want of 0 means that no cancellation is expected.
+func TestNextExpectedCancellation(t *testing.T) {
 	const ms = time.Millisecond
 	tests := []struct {
 		name, at400ms, at500ms, later string
 		want                          time.Duration
 	}{
-		{"that of the first call", "x", "x", "249ms", 1000 * ms},
+		{"the first call is next", "x", "x", "249ms", 1000 * ms},
 		{"none after a quarter of a heartbeat", "x", "x", "250ms", 0},
-		{"not that of a Fair call", "x Fair", "x", "0s", 1100 * ms},
-		{"not that of a call that times out before", "x wait=590ms", "x", "0s", 1100 * ms},
-		{"that of an earlier reader", "x shared", "x", "0s", 1000 * ms},
-		{"not that of a later reader", "x", "x shared", "0s", 1000 * ms},
+		{"a Fair call is exempt", "x Fair", "x", "0s", 1100 * ms},
+		{"a call that times out earlier is exempt", "x wait=590ms", "x", "0s", 1100 * ms},
+		{"an earlier reader is next", "x shared", "x", "0s", 1000 * ms},
+		{"a later reader is not next", "x", "x shared", "0s", 1000 * ms},
 	}
 	for _, test := range tests {
 		const actions = "z stands x 2s, b0 waits x, 400ms, b1 waits %s, 100ms, b2-12 waits %s, 100ms, b0 quits, %s"
-		w := playAndWant(t, fmt.Sprintf(actions, test.at400ms, test.at500ms, test.later))
+		w := mustSimulate(t, fmt.Sprintf(actions, test.at400ms, test.at500ms, test.later))
 		m := w.locker("b").machine
 		m.Tick(w.now)
 		got := m.agents[Topic{Key: "x"}].nextExpectedCancellation()
@@ -132,8 +136,10 @@ func TestWhichCancellationIsExpectedNext(t *testing.T) {
 	}
 }
 
-func TestCollapsedQueueExpectsCancellationsForLongerThanAGuessLasts(t *testing.T) {
-	w := playAndWant(t, collapse("x")+", z seizes x 5s, 2s, b31 waits x")
+// Eight calls in a row were cancelled at the age of 103 ms. Such an estimate normally expires after a quarter of a
+// heartbeat, but in a collapsed queue it still applies two seconds later.
+func TestCollapsedQueueKeepsExpectingCancellations(t *testing.T) {
+	w := mustSimulate(t, collapseScript("x")+", z seizes x 5s, 2s, b31 waits x")
 	got := w.locker("b").machine.agents[Topic{Key: "x"}].nextExpectedCancellation()
 	if age := got.Sub(w.caller("b31").StartedAt); age != 103*time.Millisecond {
 		t.Errorf("a new call is expected to be cancelled at the age of %v", age)

@@ -19,7 +19,7 @@ var (
 	freeReply = node.Reply{Vote: quorum.Granted, Free: []int{0}}
 )
 
-// loneWaiter is a Machine with one call, whose entry for the held lock x is on the nodes. The test plays the nodes.
+// loneWaiter is a Machine with one call, which is queued for the held lock x. The test supplies the nodes' replies.
 type loneWaiter struct {
 	*Machine
 	call *Call
@@ -28,7 +28,7 @@ type loneWaiter struct {
 
 func newLoneWaiter(t *testing.T) *loneWaiter {
 	t.Helper()
-	w := playAndWant(t, "a holds x, b waits x, 10ms")
+	w := mustSimulate(t, "a holds x, b waits x, 10ms")
 	return &loneWaiter{Machine: w.locker("b").machine, call: &w.caller("b").Call, now: w.now}
 }
 
@@ -55,7 +55,9 @@ func (l *loneWaiter) hasTurn() bool {
 	return slices.ContainsFunc(l.TakeEffects().Wakeups, func(w Wakeup) bool { return w.Reason == Turn })
 }
 
-func TestFailedPollVoidsWhatANodeHasReportedUnlessItWasNeverSent(t *testing.T) {
+// Node 0 reports a free lock in the first poll, and node 1 in the second. They form a majority only if the report of
+// node 0 survives its failure in the second poll.
+func TestFailedPollDiscardsNodeViewUnlessNeverSent(t *testing.T) {
 	for err, wantTurn := range map[error]bool{errors.New("no answer"): false, node.ErrWithdrawn: true} {
 		l := newLoneWaiter(t)
 		l.nextPoll(freeReply, heldReply, heldReply)
@@ -112,7 +114,7 @@ func TestNextPollComesWhenAMajorityMayBeFree(t *testing.T) {
 	}
 }
 
-// An entry gets a new value after a hand-over by an older client. A node may have missed the removal of the old one.
+// An entry gets a new value after a handoff by an older client. A node may have missed the removal of the old one.
 func TestEntryWithAnEarlierValueOfACallIsRemoved(t *testing.T) {
 	l := newLoneWaiter(t)
 	stale := node.QueueEntry{Waiter: protocol.WaiterName(protocol.Stem(l.call.Values[0])+"previous", ttl)}
@@ -146,13 +148,13 @@ func TestOfferOfAnUnknownKeyMakesTheNodesOfferAgain(t *testing.T) {
 func TestShortHeartbeatDoesNotFloodRecoveringNodes(t *testing.T) {
 	for _, fault := range []string{"b behind 1", "b behind 12", "b quarantined 5s"} {
 		t.Run(fault, func(t *testing.T) {
-			w := playAndWant(t, "a holds x, b waits x, 10ms, "+fault)
+			w := mustSimulate(t, "a holds x, b waits x, 10ms, "+fault)
 			w.locker("b").machine.cfg.Heartbeat = 48 * time.Millisecond
-			if err := w.play("3s"); err != nil {
+			if err := w.runActions("3s"); err != nil {
 				t.Fatal(err)
 			}
 			// Each poll takes 2 ms, and is followed by a pause of one heartbeat.
-			w.want(scenario.NewStep(t, t.Name(), "b polls x from=2s by=3s times=20..21"))
+			w.assertWantLine(scenario.NewStep(t, t.Name(), "b polls x from=2s by=3s times=20..21"))
 		})
 	}
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// play carries out comma-separated actions for a test that is written in Go, and returns the first
-// broken promise. The file testdata/README.md lists the actions.
-func (w *world) play(actions string) error {
-	return attempt(func() {
+// runActions runs comma-separated actions for a test that is written in Go, and returns the first violated property.
+// testdata/README.md lists the actions.
+func (w *world) runActions(actions string) error {
+	return catchViolation(func() {
 		for action := range strings.SplitSeq(actions, ",") {
 			s := scenario.NewStep(violationReporter{}, "script", action)
 			w.act(s)
@@ -25,7 +25,7 @@ func (w *world) play(actions string) error {
 	})
 }
 
-// violationReporter is a scenario.Reporter that panics with a violation, which attempt turns into an error.
+// violationReporter is a scenario.Reporter that panics with a violation, which catchViolation turns into an error.
 type violationReporter struct{}
 
 func (violationReporter) Helper() {}
@@ -36,8 +36,8 @@ func (violationReporter) Fatalf(format string, args ...any) {
 	panic(violation(fmt.Sprintf(format, args...)))
 }
 
-// attempt turns a violation or another panic into an error.
-func attempt(do func()) (err error) {
+// catchViolation turns a violation or another panic into an error.
+func catchViolation(do func()) (err error) {
 	defer func() {
 		switch cause := recover().(type) {
 		case nil:
@@ -51,7 +51,7 @@ func attempt(do func()) (err error) {
 	return nil
 }
 
-// act carries out one action.
+// act runs one action.
 func (w *world) act(s *scenario.Step) {
 	first := s.Word()
 	switch {
@@ -60,7 +60,7 @@ func (w *world) act(s *scenario.Step) {
 			w.log.shown[s.OneOf("calls", "obstacles", "polls", "tickets", "messages")] = first == "show"
 		}
 	case first == "nodes":
-		w.noteNodes(parseTopic(s, s.Word()))
+		w.logNodes(parseTopic(s, s.Word()))
 	case first == "clock":
 		indexes := readNodes(s)
 		step := s.Duration()
@@ -68,7 +68,7 @@ func (w *world) act(s *scenario.Step) {
 			w.skews[i] += step
 		}
 	case !s.More():
-		w.run(s.ParseDuration(first))
+		w.advance(s.ParseDuration(first))
 	default:
 		rest := s.Rest()
 		for _, name := range expand(s, first) {
@@ -108,19 +108,19 @@ func parseRange(s *scenario.Step, text, separator string) (first, last int) {
 	return first, last
 }
 
-// actAs carries out an action of the call, Locker or stranger with the given name.
+// actAs runs an action of the call, Locker or external client with the given name.
 func (w *world) actAs(name string, s *scenario.Step) {
 	switch verb := s.Word(); verb {
 	case "holds":
-		w.newCaller(name, s).holdAtOnce()
+		w.newCaller(name, s).holdImmediately()
 	case "waits", "pushes":
 		w.newCaller(name, s).begin(verb == "pushes")
 	case "unlocks":
-		w.caller(name).unlock(newSuffix)
+		w.caller(name).unlock(handOffWithNewSuffix)
 	case "unlocks-as-older-client":
-		w.caller(name).unlock(olderClient)
+		w.caller(name).unlock(handOffAsOlderClient)
 	case "releases":
-		w.caller(name).unlock(plainly)
+		w.caller(name).unlock(releaseWithoutHandoff)
 	case "quits":
 		if c := w.caller(name); c.waits() {
 			c.giveUp()
@@ -129,29 +129,29 @@ func (w *world) actAs(name string, s *scenario.Step) {
 		w.locker(name).close()
 	case "stalls":
 		w.caller(name).goroutine.last = w.now.Add(s.Duration())
-		w.judge.disturbed(delays)
+		w.checker.recordDisturbance(severityDelay)
 	case "busy":
 		w.locker(name).admission.last = w.now.Add(s.Duration())
-		w.judge.disturbed(delays)
+		w.checker.recordDisturbance(severityDelay)
 	case "deletes":
 		key := s.Word()
 		for i := range nodes {
 			w.servers[i].Del(key)
 		}
 	case "seizes", "sets", "stands":
-		w.actAsStranger(name, verb, s)
+		w.actAsExternalClient(name, verb, s)
 	default:
 		w.changeLinks(w.locker(name), verb, s)
 	}
 }
 
-// actAsStranger lets a client that is no Locker of the world take a key or a queue entry. The client
+// actAsExternalClient creates a key or a queue entry for a client that is not one of the simulated Lockers. The client
 // does nothing further.
-func (w *world) actAsStranger(name, verb string, s *scenario.Step) {
+func (w *world) actAsExternalClient(name, verb string, s *scenario.Step) {
 	topic := parseTopic(s, s.Word())
 	lifetime := s.Duration()
 	indexes := readNodes(s)
-	w.judge.strangerStays(lifetime)
+	w.checker.recordExternalState(lifetime)
 	value := lockerID(name) + w.unique(protocol.StemLength+protocol.SuffixLength-protocol.LockerIDLength)
 	if verb == "sets" {
 		value = lockerID(name)
@@ -182,33 +182,33 @@ func (w *world) changeLinks(l *locker, verb string, s *scenario.Step) {
 		d = s.Duration()
 	}
 	for _, i := range readNodes(s) {
-		switch k := l.links[i]; verb {
+		switch conn := l.links[i]; verb {
 		case "takes":
-			k.distance = d
-			w.judge.disturbed(delays)
+			conn.latency = d
+			w.checker.recordDisturbance(severityDelay)
 		case "lags":
-			k.lag = d
-			w.judge.disturbed(loses)
+			conn.lag = d
+			w.checker.recordDisturbance(severityLoss)
 		case "deaf":
-			k.deaf = true
-			w.judge.disturbed(loses)
+			conn.dropsMessages = true
+			w.checker.recordDisturbance(severityLoss)
 		case "cut":
-			k.cut = true
-			w.judge.disturbed(cutsOff)
+			conn.partitioned = true
+			w.checker.recordDisturbance(severityPartition)
 		case "broken":
-			k.broken = true
+			conn.rejectsPolls = true
 		case "behind":
-			k.behind = true
-			w.judge.disturbed(loses)
+			conn.behind = true
+			w.checker.recordDisturbance(severityLoss)
 		case "refuses":
-			k.refuses = true
+			conn.refuses = true
 		case "jams":
-			k.replies.last = w.now.Add(d)
+			conn.replies.last = w.now.Add(d)
 		case "quarantined":
-			k.votesFrom = w.now.Add(d)
-			w.judge.disturbed(loses)
+			conn.votesFrom = w.now.Add(d)
+			w.checker.recordDisturbance(severityLoss)
 		case "well":
-			k.mend()
+			conn.heal()
 		default:
 			s.Fatalf("unknown verb %q", verb)
 		}
@@ -259,8 +259,8 @@ func (w *world) newCaller(name string, s *scenario.Step) *caller {
 	return c
 }
 
-// holdAtOnce gives a call its name or the lowest free slot on all nodes, for an hour.
-func (c *caller) holdAtOnce() {
+// holdImmediately gives a call its lock or the lowest free slot on all nodes, for an hour.
+func (c *caller) holdImmediately() {
 	w := c.w
 	topic := c.Topics[0]
 	key := topic.Key
@@ -275,7 +275,7 @@ func (c *caller) holdAtOnce() {
 	c.until = w.now.Add(time.Hour)
 	c.locker.observeToken(c.token)
 	c.locker.claims[e.Value] = new([nodes]string)
-	w.judge.won(c)
+	w.checker.checkAcquisition(c)
 	c.phase = holding
 }
 

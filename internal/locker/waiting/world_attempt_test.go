@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// round asks for the names of the call, for a slot, or for the lowest free slots.
+// round tries to acquire the call's locks, the given slot, or the lowest free slots.
 func (c *caller) round(slot int, standing node.Standing) {
 	topic := c.Topics[0]
 	var keys []string
@@ -50,8 +50,8 @@ func (c *caller) majorityHasAllFree(keys []string) bool {
 // lowestSlots returns keys for a set of permits: free ones, as far as there are any.
 func (c *caller) lowestSlots(topic Topic) (keys []string) {
 	var lists [][]int
-	for i, k := range c.locker.links {
-		if !k.cut {
+	for i, conn := range c.locker.links {
+		if !conn.partitioned {
 			lists = append(lists, c.w.allFreeSlots(i, topic))
 		}
 	}
@@ -93,7 +93,7 @@ func (c *caller) bid(entries []node.Entry, requests ...node.Request) {
 	}
 }
 
-// adopt keeps a grant that fits and is recent, and otherwise replaces the grant's value in a round.
+// adopt keeps a grant that is usable and recent, and otherwise replaces the grant's value in a round.
 func (c *caller) adopt(g *Grant) {
 	if !g.UsableUnchanged || c.w.now.Sub(g.ValidFrom) > c.TTL/4 {
 		c.replaced = g
@@ -138,27 +138,27 @@ func (c *caller) conclude(tokens []uint64) {
 
 func (c *caller) win() {
 	c.releaseReplaced()
-	c.note("acquires %s", shortKeys(c.entries))
+	c.logEvent("acquires %s", shortKeys(c.entries))
 	if log := c.w.log; log != nil {
 		log.acquired = append(log.acquired, c.name)
 	}
-	c.w.judge.won(c)
+	c.w.checker.checkAcquisition(c)
 	c.depart(holding)
 	if c.hold > 0 {
-		c.w.after(c.hold, func() { c.unlock(newSuffix) })
+		c.w.after(c.hold, func() { c.unlock(handOffWithNewSuffix) })
 	}
 }
 
 func (c *caller) lose() {
-	c.note("loses its round")
+	c.logEvent("loses its round")
 	c.rollBack()
-	if c.phase == pushing {
+	if c.phase == firstAttempt {
 		c.arrive()
 		return
 	}
 	c.record.woken = false
 	c.locker.machine.AttemptFailed(c.w.now, &c.Call)
-	c.locker.carryOut()
+	c.locker.applyEffects()
 }
 
 func (c *caller) rollBack() {

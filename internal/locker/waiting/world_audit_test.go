@@ -2,8 +2,8 @@ package waiting
 
 import "slices"
 
-// The judge sees only what a Machine does. These audits look inside, for the records that would otherwise go wrong in
-// silence: they leak, or mislead a rare later decision.
+// The checker sees only the behaviour of a Machine. These audits inspect its internal state, for errors that would
+// otherwise go unnoticed because they only leak memory or affect a rare later decision.
 
 // auditClock checks that the Machine has handled its last event at the time of that event.
 func (l *locker) auditClock() {

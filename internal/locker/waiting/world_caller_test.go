@@ -23,11 +23,11 @@ type caller struct {
 	phase phase
 	// queued is true once the call has had to wait for others.
 	queued bool
-	// goroutine keeps the call's wake-ups in order.
+	// goroutine keeps the call's wakeups in order.
 	goroutine lane
 	// deadline is the event at which the call gives up, or nil.
 	deadline *event
-	// inbox holds the wake-ups that the call has not handled yet.
+	// inbox holds the wakeups that the call has not handled yet.
 	inbox []Wakeup
 	// entries holds the keys and values that the call holds or is trying to acquire.
 	entries []node.Entry
@@ -44,7 +44,7 @@ type caller struct {
 type phase int
 
 const (
-	pushing phase = iota // The call makes a first round before it waits.
+	firstAttempt phase = iota // The call makes a first round before it waits.
 	waiting
 	holding
 	done
@@ -70,7 +70,7 @@ func (c *caller) newValue() string {
 
 // begin starts the call. A newcomer first makes a round for slot 0, or for its names.
 func (c *caller) begin(newcomer bool) {
-	c.w.judge.began(c, newcomer)
+	c.w.checker.recordStart(c, newcomer)
 	if !c.Deadline.IsZero() {
 		c.deadline = c.w.after(c.Deadline.Sub(c.w.now), c.giveUp)
 	}
@@ -88,12 +88,12 @@ func (c *caller) arrive() {
 		c.Values = append(c.Values, c.newValue())
 	}
 	c.locker.machine.Arrive(c.w.now, &c.Call)
-	c.locker.carryOut()
+	c.locker.applyEffects()
 }
 
-// deliver puts a wake-up into the channel of the call.
+// deliver puts a wakeup into the channel of the call.
 func (c *caller) deliver(wakeup Wakeup) {
-	c.w.judge.woken(c, wakeup)
+	c.w.checker.checkWakeup(c, wakeup)
 	if g := wakeup.Grant; g != nil {
 		next := new([nodes]string)
 		for i, n := range g.Nodes {
@@ -102,7 +102,7 @@ func (c *caller) deliver(wakeup Wakeup) {
 		c.locker.claims[g.Value] = next
 	}
 	c.inbox = append(c.inbox, wakeup)
-	c.w.plan(0, &event{lane: &c.goroutine, kind: workEvent, do: c.wake, what: func() string { return "wake-up of " + c.name }})
+	c.w.schedule(0, &event{lane: &c.goroutine, kind: workEvent, do: c.wake, describe: func() string { return "wakeup of " + c.name }})
 }
 
 func (c *caller) wake() {
@@ -111,7 +111,7 @@ func (c *caller) wake() {
 	}
 	wakeup := c.inbox[0]
 	c.inbox = c.inbox[1:]
-	c.w.noteWakeup(c, wakeup)
+	c.w.logWakeup(c, wakeup)
 	switch wakeup.Reason {
 	case Blocked:
 		c.queued = true
@@ -126,7 +126,7 @@ func (c *caller) wake() {
 }
 
 func (c *caller) giveUp() {
-	c.note("gives up")
+	c.logEvent("gives up")
 	c.rollBack()
 	c.depart(done)
 }
@@ -137,10 +137,10 @@ func (c *caller) depart(next phase) {
 	c.phase = next
 	c.Acquired = next == holding
 	c.deadline.cancel()
-	c.w.judge.progress()
+	c.w.checker.recordProgress()
 	if arrived {
 		c.locker.machine.Depart(c.w.now, &c.Call)
-		c.locker.carryOut()
+		c.locker.applyEffects()
 	}
 	for _, wakeup := range c.inbox {
 		if g := wakeup.Grant; g != nil {
@@ -149,32 +149,32 @@ func (c *caller) depart(next phase) {
 	}
 }
 
-// passing is how a holder hands its key over.
-type passing int
+// unlockMode says whether and how a holder hands its key off.
+type unlockMode int
 
 const (
-	newSuffix   passing = iota // The value gets a new suffix, and goes to the agent of the waiter.
-	olderClient                // The key gets the value of the waiter's queue entry.
-	plainly                    // The key is released, even if somebody waits.
+	handOffWithNewSuffix  unlockMode = iota // The value gets a new suffix, and goes to the agent of the waiter.
+	handOffAsOlderClient                    // The key gets the value of the waiter's queue entry.
+	releaseWithoutHandoff                   // The key is released, even if somebody waits.
 )
 
-// unlock ends the call's lock, and does nothing if the call holds none.
-func (c *caller) unlock(how passing) {
+// unlock releases the call's lock, and does nothing if the call holds none.
+func (c *caller) unlock(how unlockMode) {
 	if c.phase != holding {
 		return
 	}
 	c.phase = done
-	c.w.judge.progress()
+	c.w.checker.recordProgress()
 	for _, e := range c.entries {
 		req := node.Request{Op: node.Release, Key: e.Key, Value: e.Value}
-		if next, passes := c.successor(e); passes && how != plainly {
+		if next, passes := c.successor(e); passes && how != releaseWithoutHandoff {
 			req = c.locker.passTo(next, c.Topics[0], req)
 		}
-		if how == olderClient {
+		if how == handOffAsOlderClient {
 			req.Suffix = ""
 		}
-		c.note("%s", c.w.describeRelease(req))
-		c.locker.end(req)
+		c.logEvent("%s", c.w.describeRelease(req))
+		c.locker.sendRelease(req)
 	}
 }
 
@@ -182,7 +182,7 @@ func (c *caller) unlock(how passing) {
 func (c *caller) successor(e node.Entry) (waiter string, passes bool) {
 	if _, slot, isPermit := keyspace.ParseSlot(e.Key); isPermit {
 		waiter = c.locker.machine.ChooseSuccessor(c.w.now, c.Topics[0], slot)
-		c.locker.carryOut()
+		c.locker.applyEffects()
 		return waiter, true
 	}
 	next := c.locker.claims[e.Value]

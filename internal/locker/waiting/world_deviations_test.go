@@ -2,11 +2,11 @@ package waiting
 
 import "time"
 
-// deviation is something that happens instead of an event that is due.
+// deviation is a fault that is injected when an event is due, such as a delay or a lost message.
 type deviation struct {
-	name  string
-	harm  harm
-	apply func(*world, *event)
+	name     string
+	severity severity
+	apply    func(*world, *event)
 }
 
 // eventKind says what may happen instead of an event.
@@ -22,7 +22,7 @@ const (
 )
 
 var deviationsOf = [...][]*deviation{
-	requestEvent: {overtaken, slow, lost, nodeFails, lockerIsCutOff},
+	requestEvent: {overtaken, slow, lost, nodeFails, lockerIsPartitioned},
 	releaseEvent: {overtaken, slow, repeated},
 	replyEvent:   {overtaken, slow, lost, callGivesUp},
 	messageEvent: {overtaken, slow, late, lost, repeated, callGivesUp},
@@ -31,40 +31,40 @@ var deviationsOf = [...][]*deviation{
 
 var (
 	// overtaken lets the other lanes get ahead by more than a round trip.
-	overtaken = heldUp("overtaken", reorders, 2500*time.Microsecond)
+	overtaken = delayedBy("overtaken", severityReorder, 2500*time.Microsecond)
 	// slow takes longer than an agent waits for the other nodes.
-	slow = heldUp("slow", delays, 30*time.Millisecond)
+	slow = delayedBy("slow", severityDelay, 30*time.Millisecond)
 	// late takes longer than an agent remembers a departed call.
-	late = heldUp("late", loses, 5*heartbeat/2)
+	late = delayedBy("late", severityLoss, 5*heartbeat/2)
 
-	lost = &deviation{name: "lost", harm: loses, apply: func(_ *world, e *event) { e.lose() }}
+	lost = &deviation{name: "lost", severity: severityLoss, apply: func(_ *world, e *event) { e.lose() }}
 
-	repeated = &deviation{name: "arrives now, and again later", harm: delays, apply: func(w *world, e *event) {
+	repeated = &deviation{name: "arrives now, and again later", severity: severityDelay, apply: func(w *world, e *event) {
 		e.do()
 		w.after(15*time.Millisecond, e.do)
 	}}
 
-	nodeFails = &deviation{name: "the node fails for a while", harm: loses, apply: func(w *world, e *event) {
+	nodeFails = &deviation{name: "the node fails for a while", severity: severityLoss, apply: func(w *world, e *event) {
 		for _, l := range w.lockers {
-			cutForAWhile(l.links[e.link.node])
+			partitionTemporarily(l.links[e.link.node])
 		}
 		e.do()
 	}}
 
-	lockerIsCutOff = &deviation{
-		name: "the Locker reaches only the next node for a while",
-		harm: cutsOff,
+	lockerIsPartitioned = &deviation{
+		name:     "the Locker reaches only the next node for a while",
+		severity: severityPartition,
 		apply: func(_ *world, e *event) {
 			links := e.link.locker.links
-			cutForAWhile(links[e.link.node])
-			cutForAWhile(links[(e.link.node+2)%nodes])
+			partitionTemporarily(links[e.link.node])
+			partitionTemporarily(links[(e.link.node+2)%nodes])
 			e.do()
 		},
 	}
 
 	callGivesUp = &deviation{
-		name: "the first call that waits there gives up",
-		harm: reorders,
+		name:     "the first call that waits there gives up",
+		severity: severityReorder,
 		apply: func(w *world, e *event) {
 			for _, c := range w.callers {
 				if c.locker == e.link.locker && c.waits() {
@@ -77,11 +77,11 @@ var (
 	}
 )
 
-func heldUp(name string, harm harm, d time.Duration) *deviation {
-	return &deviation{name: name, harm: harm, apply: func(w *world, e *event) { w.holdUp(e, d) }}
+func delayedBy(name string, level severity, d time.Duration) *deviation {
+	return &deviation{name: name, severity: level, apply: func(w *world, e *event) { w.postpone(e, d) }}
 }
 
-func cutForAWhile(k *link) {
-	k.cut = true
-	k.w.after(3*nodeTimeout, k.mend)
+func partitionTemporarily(conn *link) {
+	conn.partitioned = true
+	conn.w.after(3*nodeTimeout, conn.heal)
 }

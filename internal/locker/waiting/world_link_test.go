@@ -18,104 +18,108 @@ type link struct {
 
 	requests, replies, messages lane
 
-	// distance is the time that a packet takes in each direction.
-	distance time.Duration
+	// latency is the time that a packet takes in each direction.
+	latency time.Duration
 	// lag is the extra time that messages take.
 	lag time.Duration
-	// deaf is true if messages are lost.
-	deaf bool
-	// cut is true if all traffic is lost.
-	cut bool
-	// broken is true if the node answers polls with a permanent error.
-	broken bool
+	// dropsMessages is true if messages are lost.
+	dropsMessages bool
+	// partitioned is true if all traffic is lost.
+	partitioned bool
+	// rejectsPolls is true if the node answers polls with a permanent error.
+	rejectsPolls bool
 	// refuses is true if the node refuses every acquire, although it reports the key as free to polls.
 	refuses bool
 	// behind is true if the node does not vote until it has caught up.
 	behind bool
 	// votesFrom is when the node's quarantine ends.
 	votesFrom time.Time
-	// repeats holds the releases that are sent again when the link is mended.
+	// repeats holds the releases that are sent again when the link recovers.
 	repeats []node.Request
 }
 
 var errTimeout = errors.New("no answer")
 
 // send simulates node.Node.Send: done is called once, and a release is repeated until it arrives.
-func (k *link) send(req node.Request, done func(node.Reply)) {
-	w := k.w
+func (conn *link) send(req node.Request, done func(node.Reply)) {
+	w := conn.w
 	releases := req.Op == node.Release || req.Op == node.Pass
-	timeOut := func() { k.reply(nodeTimeout, req, node.Reply{Vote: quorum.Unknown, Err: errTimeout}, done) }
-	e := &event{lane: &k.requests, link: k, kind: requestEvent, lose: timeOut}
+	timeOut := func() { conn.reply(nodeTimeout, req, node.Reply{Vote: quorum.Unknown, Err: errTimeout}, done) }
+	e := &event{lane: &conn.requests, link: conn, kind: requestEvent, lose: timeOut}
 	if releases {
 		e.kind = releaseEvent
 	}
-	e.what = func() string { return fmt.Sprintf("%v of %s to node %d", req.Op, k.locker.name, k.node+1) }
+	e.describe = func() string { return fmt.Sprintf("%v of %s to node %d", req.Op, conn.locker.name, conn.node+1) }
 	e.do = func() {
 		switch {
-		case k.cut && releases:
-			k.repeats = append(k.repeats, req)
-		case k.cut:
+		case conn.partitioned && releases:
+			conn.repeats = append(conn.repeats, req)
+		case conn.partitioned:
 			timeOut()
-		case k.broken && req.Op == node.Poll:
-			k.reply(k.distance, req, node.Reply{Vote: quorum.Unknown, Permanent: true}, done)
-		case w.now.Before(k.votesFrom) && !releases:
-			k.reply(k.distance, req, node.Reply{Vote: quorum.Unknown, Left: k.votesFrom.Sub(w.now)}, done)
-		case k.behind && !releases:
-			k.reply(k.distance, req, node.Reply{Vote: quorum.Unknown, Behind: true}, done)
-		case k.refuses && (req.Op == node.Acquire || req.Op == node.AcquireAll):
-			k.reply(k.distance, req, node.Reply{Vote: quorum.Refused}, done)
+		case conn.rejectsPolls && req.Op == node.Poll:
+			conn.reply(conn.latency, req, node.Reply{Vote: quorum.Unknown, Permanent: true}, done)
+		case w.now.Before(conn.votesFrom) && !releases:
+			conn.reply(conn.latency, req, node.Reply{Vote: quorum.Unknown, Left: conn.votesFrom.Sub(w.now)}, done)
+		case conn.behind && !releases:
+			conn.reply(conn.latency, req, node.Reply{Vote: quorum.Unknown, Behind: true}, done)
+		case conn.refuses && (req.Op == node.Acquire || req.Op == node.AcquireAll):
+			conn.reply(conn.latency, req, node.Reply{Vote: quorum.Refused}, done)
 		default:
-			k.reply(k.distance, req, w.answer(k.node, req), done)
+			conn.reply(conn.latency, req, w.answer(conn.node, req), done)
 		}
 	}
-	w.plan(k.distance, e)
+	w.schedule(conn.latency, e)
 }
 
-func (k *link) reply(after time.Duration, req node.Request, reply node.Reply, done func(node.Reply)) {
+func (conn *link) reply(after time.Duration, req node.Request, reply node.Reply, done func(node.Reply)) {
 	if done == nil {
 		return
 	}
-	k.w.plan(after, &event{
-		lane: &k.replies,
-		link: k,
+	conn.w.schedule(after, &event{
+		lane: &conn.replies,
+		link: conn,
 		kind: replyEvent,
 		do:   func() { done(reply) },
-		lose: func() { k.reply(nodeTimeout, req, node.Reply{Vote: quorum.Unknown, Err: errTimeout}, done) },
-		what: func() string { return fmt.Sprintf("reply of node %d to %v of %s", k.node+1, req.Op, k.locker.name) },
+		lose: func() { conn.reply(nodeTimeout, req, node.Reply{Vote: quorum.Unknown, Err: errTimeout}, done) },
+		describe: func() string {
+			return fmt.Sprintf("reply of node %d to %v of %s", conn.node+1, req.Op, conn.locker.name)
+		},
 	})
 }
 
-func (k *link) publish(msg node.Message) {
-	lose := func() { k.w.judge.lostMessage(msg) }
-	if k.deaf || k.cut {
+func (conn *link) publish(msg node.Message) {
+	lose := func() { conn.w.checker.recordLostMessage(msg) }
+	if conn.dropsMessages || conn.partitioned {
 		lose()
 		return
 	}
-	k.w.plan(k.distance+k.lag, &event{
-		lane: &k.messages,
-		link: k,
-		kind: messageEvent,
-		do:   func() { k.locker.handleMessage(k.node, msg) },
-		lose: lose,
-		what: func() string { return fmt.Sprintf("%q of node %d to %s", msg.Kind, k.node+1, k.locker.name) },
+	conn.w.schedule(conn.latency+conn.lag, &event{
+		lane:     &conn.messages,
+		link:     conn,
+		kind:     messageEvent,
+		do:       func() { conn.locker.handleMessage(conn.node, msg) },
+		lose:     lose,
+		describe: func() string { return fmt.Sprintf("%q of node %d to %s", msg.Kind, conn.node+1, conn.locker.name) },
 	})
 }
 
-func (k *link) isFaulty() bool { return k.cut || k.deaf || k.refuses || k.lag > 0 }
+func (conn *link) isFaulty() bool {
+	return conn.partitioned || conn.dropsMessages || conn.refuses || conn.lag > 0
+}
 
-// mend ends the faults of a link.
-func (k *link) mend() {
-	if k.isFaulty() {
-		k.w.judge.disturbed(loses)
+// heal ends the faults of a link.
+func (conn *link) heal() {
+	if conn.isFaulty() {
+		conn.w.checker.recordDisturbance(severityLoss)
 	}
-	k.cut = false
-	k.deaf = false
-	k.broken = false
-	k.behind = false
-	k.refuses = false
-	k.lag = 0
-	for _, req := range k.repeats {
-		k.send(req, nil)
+	conn.partitioned = false
+	conn.dropsMessages = false
+	conn.rejectsPolls = false
+	conn.behind = false
+	conn.refuses = false
+	conn.lag = 0
+	for _, req := range conn.repeats {
+		conn.send(req, nil)
 	}
-	k.repeats = nil
+	conn.repeats = nil
 }

@@ -50,7 +50,7 @@ func (w *world) locker(name string) *locker {
 		NewSuffix:   func() string { return w.unique(protocol.SuffixLength) },
 	}, w.now)
 	for i := range l.links {
-		l.links[i] = &link{w: w, locker: l, node: i, distance: time.Millisecond}
+		l.links[i] = &link{w: w, locker: l, node: i, latency: time.Millisecond}
 	}
 	w.lockers = append(w.lockers, l)
 	return l
@@ -60,8 +60,8 @@ func lockerID(name string) string {
 	return name + strings.Repeat("_", protocol.LockerIDLength-len(name))
 }
 
-// carryOut carries out the effects of the last event of the Machine.
-func (l *locker) carryOut() {
+// applyEffects applies the effects of the last event of the Machine.
+func (l *locker) applyEffects() {
 	w := l.w
 	l.auditClock()
 	effects := l.machine.TakeEffects()
@@ -72,34 +72,34 @@ func (l *locker) carryOut() {
 		l.giveBack(returned)
 	}
 	for _, topic := range effects.Polls {
-		w.plan(0, &event{
-			lane: &l.admission,
-			kind: workEvent,
-			do:   func() { l.poll(topic) },
-			what: func() string { return "start of a poll of " + l.name },
+		w.schedule(0, &event{
+			lane:     &l.admission,
+			kind:     workEvent,
+			do:       func() { l.poll(topic) },
+			describe: func() string { return "start of a poll of " + l.name },
 		})
 	}
-	l.planTick()
-	w.noteSets(l)
+	l.scheduleTick()
+	w.logSets(l)
 }
 
 func (l *locker) giveBack(returned Return) {
 	g := returned.Grant
 	handed := node.Entry{Key: g.Key, Value: g.Value}
-	repeatsRelease := l.w.judge.fates[handed] == "given back" && !returned.PassOn
+	repeatsRelease := l.w.checker.grantOutcomes[handed] == "given back" && !returned.PassOn
 	if !repeatsRelease {
-		l.w.judge.settled(handed, "given back")
+		l.w.checker.checkSettledOnce(handed, "given back")
 	}
 	req := node.Request{Op: node.Release, Key: g.Key, Value: g.Value}
 	if returned.PassOn {
 		l.observeToken(slices.Max(tokensOf(g)))
 		req = l.passTo(returned.Next, returned.Topic, req)
 	}
-	l.w.note(alwaysShown, l.name, "takes no grant for %s, and %s", l.w.nameOf(g.Value), l.w.describeRelease(req))
-	l.end(req)
+	l.w.logEvent(alwaysShown, l.name, "takes no grant for %s, and %s", l.w.nameOf(g.Value), l.w.describeRelease(req))
+	l.sendRelease(req)
 }
 
-// passTo turns a release into a hand-over.
+// passTo turns a release into a handoff.
 func (l *locker) passTo(waiter string, topic Topic, release node.Request) node.Request {
 	release.Op = node.Pass
 	release.Next = waiter
@@ -112,7 +112,7 @@ func (l *locker) passTo(waiter string, topic Topic, release node.Request) node.R
 // close ends the calls that wait, as the Close of a Locker does.
 func (l *locker) close() {
 	l.machine.Close(l.w.now)
-	l.carryOut()
+	l.applyEffects()
 	for _, c := range l.w.callers {
 		if c.locker == l && c.waits() {
 			c.giveUp()
@@ -120,7 +120,7 @@ func (l *locker) close() {
 	}
 }
 
-func (l *locker) planTick() {
+func (l *locker) scheduleTick() {
 	at := l.machine.NextTick()
 	if l.tick != nil && l.tick.at.Equal(at) {
 		return
@@ -133,7 +133,7 @@ func (l *locker) planTick() {
 	l.tick = l.w.after(at.Sub(l.w.now), func() {
 		l.tick = nil
 		l.machine.Tick(l.w.now)
-		l.carryOut()
+		l.applyEffects()
 	})
 }
 
@@ -141,18 +141,18 @@ func (l *locker) poll(topic Topic) {
 	w := l.w
 	poll := l.machine.StartPoll(w.now, topic)
 	l.polls++
-	w.judge.polled(l, poll.Request)
+	w.checker.checkPoll(l, poll.Request)
 	poll.agent.audit(w)
-	w.notePoll(l, poll.Request)
-	l.carryOut()
-	for i, k := range l.links {
-		k.send(poll.Request, func(reply node.Reply) {
+	w.logPoll(l, poll.Request)
+	l.applyEffects()
+	for i, conn := range l.links {
+		conn.send(poll.Request, func(reply node.Reply) {
 			l.observeToken(reply.Token)
 			if l.machine.agents[topic] != poll.agent {
 				w.fail("%s has dropped an agent that awaits a reply", l.name)
 			}
 			l.machine.HandlePollReply(w.now, poll, i, reply)
-			l.carryOut()
+			l.applyEffects()
 		})
 	}
 }
@@ -162,9 +162,9 @@ func (l *locker) observeToken(token uint64) { l.highestToken = max(l.highestToke
 // handleMessage passes a message of node i to the Machine or to a claim. If neither has a use for the
 // message, handleMessage undoes what the message announces.
 func (l *locker) handleMessage(i int, msg node.Message) {
-	l.w.noteMessage(l, i, msg)
+	l.w.logMessage(l, i, msg)
 	used := l.machine.HandleMessage(l.w.now, i, msg)
-	l.carryOut()
+	l.applyEffects()
 	next := l.claims[msg.Value]
 	switch {
 	case used:
@@ -175,20 +175,20 @@ func (l *locker) handleMessage(i int, msg node.Message) {
 	case next != nil:
 		next[i] = msg.Next
 	case msg.Kind == node.Granted:
-		l.w.noteForNode(alwaysShown, l.name, i, "releases the stray "+shortKey(msg.Key)+" on")
+		l.w.logForNode(alwaysShown, l.name, i, "releases the stray "+shortKey(msg.Key)+" on")
 		l.links[i].send(node.Request{Op: node.Release, Key: msg.Key, Value: msg.Value}, nil)
 	}
 }
 
 func (l *locker) release(e node.Entry) {
-	l.end(node.Request{Op: node.Release, Key: e.Key, Value: e.Value})
+	l.sendRelease(node.Request{Op: node.Release, Key: e.Key, Value: e.Value})
 }
 
-// end sends the request that gives a value up.
-func (l *locker) end(req node.Request) {
+// sendRelease sends a release or a handoff to all nodes.
+func (l *locker) sendRelease(req node.Request) {
 	delete(l.claims, req.Value)
-	for _, k := range l.links {
-		k.send(req, nil)
+	for _, conn := range l.links {
+		conn.send(req, nil)
 	}
 }
 
@@ -196,8 +196,8 @@ func (l *locker) end(req node.Request) {
 func (l *locker) broadcast(req node.Request, decided func(tokens []uint64)) {
 	var tokens []uint64
 	others := 0
-	for _, k := range l.links {
-		k.send(req, func(reply node.Reply) {
+	for _, conn := range l.links {
+		conn.send(req, func(reply node.Reply) {
 			l.observeToken(reply.Token)
 			if len(tokens) == majority || others == majority {
 				return

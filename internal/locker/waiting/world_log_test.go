@@ -14,15 +14,15 @@ import (
 
 // log records what happens in a world, in words.
 type log struct {
-	// events holds everything that has happened, for the want lines of a scene.
+	// events holds everything that has happened, for the want lines of a scenario.
 	events []loggedEvent
-	// lines holds the events that are shown, formatted for a scene's recorded results.
+	// lines holds the events that are shown, formatted for a scenario's recorded results.
 	lines []string
 	// shown says which categories of events go into lines. See "show" in testdata/README.md.
 	shown map[string]bool
 	// sets holds how each set was last seen.
 	sets map[*caller]setSnapshot
-	// acquired lists the names of the calls that have acquired by a round or a hand-over, in order.
+	// acquired lists the names of the calls that have acquired by a round or a handoff, in order.
 	acquired []string
 	// tickets holds the ticket that a poll last sent for each call, by the call's name.
 	tickets map[string]time.Time
@@ -37,7 +37,7 @@ type loggedEvent struct {
 	text string
 }
 
-// alwaysShown is the category of the events that a scene cannot hide.
+// alwaysShown is the category of the events that a scenario cannot hide.
 const alwaysShown = ""
 
 func newLog(shown ...string) *log {
@@ -57,11 +57,11 @@ func (w *world) formatLine(who, text string) string {
 	return fmt.Sprintf("%8v  %-4s %s", w.now.Sub(epoch), who, text)
 }
 
-// note logs an event of a call.
-func (c *caller) note(format string, args ...any) { c.w.note("calls", c.name, format, args...) }
+// logEvent logs an event of a call.
+func (c *caller) logEvent(format string, args ...any) { c.w.logEvent("calls", c.name, format, args...) }
 
-// note logs an event, if the world has a log.
-func (w *world) note(category, who, format string, args ...any) {
+// logEvent logs an event, if the world has a log.
+func (w *world) logEvent(category, who, format string, args ...any) {
 	if w.log == nil {
 		return
 	}
@@ -72,9 +72,9 @@ func (w *world) note(category, who, format string, args ...any) {
 	}
 }
 
-// noteForNode logs an event whose text ends with the number of node i. Events that differ only in
+// logForNode logs an event whose text ends with the number of node i. Events that differ only in
 // their node share one line.
-func (w *world) noteForNode(category, who string, i int, text string) {
+func (w *world) logForNode(category, who string, i int, text string) {
 	if w.log == nil {
 		return
 	}
@@ -93,7 +93,7 @@ func (w *world) noteForNode(category, who string, i int, text string) {
 	w.log.lines = append(w.log.lines, start+number)
 }
 
-// nameOf returns the name of the call that a value belongs to, or of the stranger.
+// nameOf returns the name of the call that a value belongs to, or of the external client.
 func (w *world) nameOf(value string) string {
 	if c := w.byStem[protocol.Stem(value)]; c != nil {
 		return c.name
@@ -132,7 +132,7 @@ func abridge(words []string) string {
 	return strings.Join(words, " ")
 }
 
-func (w *world) notePoll(l *locker, req node.Request) {
+func (w *world) logPoll(l *locker, req node.Request) {
 	if w.log == nil {
 		return
 	}
@@ -170,10 +170,10 @@ func (w *world) notePoll(l *locker, req node.Request) {
 	if req.Announce != "" {
 		text += ", announces " + string(req.Announce)
 	}
-	w.note("polls", l.name, "%s", text)
+	w.logEvent("polls", l.name, "%s", text)
 }
 
-func (w *world) noteMessage(l *locker, i int, msg node.Message) {
+func (w *world) logMessage(l *locker, i int, msg node.Message) {
 	if w.log == nil {
 		return
 	}
@@ -181,27 +181,27 @@ func (w *world) noteMessage(l *locker, i int, msg node.Message) {
 	if msg.Kind == node.Waits {
 		text = fmt.Sprintf("%s waits for %s", w.nameOfWaiter(msg.Next), shortKey(msg.Key))
 	}
-	w.noteForNode("messages", l.name, i, "learns that "+text+", from")
+	w.logForNode("messages", l.name, i, "learns that "+text+", from")
 }
 
-func (w *world) noteWakeup(c *caller, wakeup Wakeup) {
+func (w *world) logWakeup(c *caller, wakeup Wakeup) {
 	if w.log == nil {
 		return
 	}
 	switch g := wakeup.Grant; {
 	case wakeup.Reason == Blocked:
-		w.note("obstacles", c.name, "is blocked: %s", describeObstacle(c))
+		w.logEvent("obstacles", c.name, "is blocked: %s", describeObstacle(c))
 	case wakeup.Reason == PollsUnsupported || wakeup.Reason == PollsUnanswered:
-		c.note("is dismissed")
+		c.logEvent("is dismissed")
 	case wakeup.Reason == Turn && c.Kind == Single && c.Topics[0].Slots > 0:
-		c.note("has its turn at slot %d", wakeup.Slot)
+		c.logEvent("has its turn at slot %d", wakeup.Slot)
 	case wakeup.Reason == Turn:
-		c.note("has its turn")
+		c.logEvent("has its turn")
 	case g.UsableUnchanged && !g.ValidFrom.IsZero():
 		w.log.validFrom[c.name] = g.ValidFrom
-		c.note("is handed %s, meant for %s, valid from %v", shortKey(g.Key), w.nameOf(g.Value), g.ValidFrom.Sub(epoch))
+		c.logEvent("is handed %s, meant for %s, valid from %v", shortKey(g.Key), w.nameOf(g.Value), g.ValidFrom.Sub(epoch))
 	default:
-		c.note("is handed %s, meant for %s, to be replaced", shortKey(g.Key), w.nameOf(g.Value))
+		c.logEvent("is handed %s, meant for %s, to be replaced", shortKey(g.Key), w.nameOf(g.Value))
 	}
 }
 
@@ -220,8 +220,8 @@ func (w *world) describeRelease(req node.Request) string {
 	return "passes " + shortKey(req.Key) + " to " + w.nameOfWaiter(req.Next)
 }
 
-// noteSets logs when a set of a Locker starts a reservation, gives way, or rejoins the queues.
-func (w *world) noteSets(l *locker) {
+// logSets logs when a set of a Locker starts a reservation, gives way, or rejoins the queues.
+func (w *world) logSets(l *locker) {
 	if w.log == nil {
 		return
 	}
@@ -238,14 +238,14 @@ func (w *world) noteSets(l *locker) {
 		}
 		w.log.sets[c] = after
 		if rejoined := without(before.givenWay, after.givenWay); len(rejoined) > 0 {
-			c.note("rejoins %s", abridge(rejoined))
+			c.logEvent("rejoins %s", abridge(rejoined))
 		}
 		if left := without(after.givenWay, before.givenWay); len(left) > 0 {
-			c.note("gives way at %s", abridge(left))
+			c.logEvent("gives way at %s", abridge(left))
 		}
 		verb := map[callState]string{callReserving: "reserves", callWatching: "watches", callPausing: "pauses"}[c.state]
 		if verb != "" && (after.state != before.state || !after.timer.Equal(before.timer)) {
-			c.note("%s until %v", verb, after.timer.Sub(epoch))
+			c.logEvent("%s until %v", verb, after.timer.Sub(epoch))
 		}
 	}
 }
@@ -264,8 +264,8 @@ func without(words, excluded []string) []string {
 	return slices.DeleteFunc(slices.Clone(words), func(word string) bool { return slices.Contains(excluded, word) })
 }
 
-// noteNodes logs who holds the keys of a topic on each node, and who is the first in its queue.
-func (w *world) noteNodes(topic Topic) {
+// logNodes logs who holds the keys of a topic on each node, and who is the first in its queue.
+func (w *world) logNodes(topic Topic) {
 	for i, s := range w.servers {
 		var holders []string
 		for _, key := range keysOf(topic) {
@@ -279,7 +279,7 @@ func (w *world) noteNodes(topic Topic) {
 			}
 		}
 		text := fmt.Sprintf("is held by %s, and %s is first, on", abridge(holders), w.firstInQueue(i, topic))
-		w.noteForNode(alwaysShown, shortKey(topic.Key), i, text)
+		w.logForNode(alwaysShown, shortKey(topic.Key), i, text)
 	}
 }
 

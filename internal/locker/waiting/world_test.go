@@ -44,8 +44,8 @@ type world struct {
 	serial int
 
 	// choose picks a deviation for each event that can deviate, or returns nil to let the event happen.
-	choose func([]*deviation) *deviation
-	judge  judge
+	choose  func([]*deviation) *deviation
+	checker checker
 	// log is nil unless a test reads the log.
 	log *log
 }
@@ -63,8 +63,8 @@ type event struct {
 	kind eventKind
 	// lose is called instead of do if the event is lost.
 	lose func()
-	// what describes the event for the log.
-	what func() string
+	// describe describes the event for the log.
+	describe func() string
 }
 
 // lane is a connection or a goroutine. The events of one lane keep their order.
@@ -72,7 +72,7 @@ type lane struct{ last time.Time }
 
 func newWorld() *world {
 	w := &world{now: epoch, byStem: make(map[string]*caller)}
-	w.judge = newJudge(w)
+	w.checker = newChecker(w)
 	for i := range w.servers {
 		w.servers[i] = &model.Server{
 			Clock:   func() int64 { return w.now.Add(w.skews[i]).UnixNano() },
@@ -83,7 +83,7 @@ func newWorld() *world {
 	return w
 }
 
-// violation is what the world panics with when a promise is broken.
+// violation is the panic value for a violated property.
 type violation string
 
 func (w *world) fail(format string, args ...any) {
@@ -91,10 +91,10 @@ func (w *world) fail(format string, args ...any) {
 }
 
 // after sets a timer.
-func (w *world) after(d time.Duration, do func()) *event { return w.plan(d, &event{do: do}) }
+func (w *world) after(d time.Duration, do func()) *event { return w.schedule(d, &event{do: do}) }
 
-// plan lets an event happen after d, or later if its lane is held up.
-func (w *world) plan(d time.Duration, e *event) *event {
+// schedule adds an event that happens after d, or later if its lane is delayed.
+func (w *world) schedule(d time.Duration, e *event) *event {
 	e.at = w.now.Add(max(d, 0))
 	if e.lane != nil {
 		if e.at.Before(e.lane.last) {
@@ -113,8 +113,8 @@ func (e *event) cancel() {
 	}
 }
 
-// holdUp puts off an event that is due, and all that follow it in its lane.
-func (w *world) holdUp(e *event, d time.Duration) {
+// postpone delays an event that is due, and all later events of its lane.
+func (w *world) postpone(e *event, d time.Duration) {
 	var behind []*event
 	w.events = slices.DeleteFunc(w.events, func(other *event) bool {
 		if other.lane == e.lane {
@@ -123,14 +123,14 @@ func (w *world) holdUp(e *event, d time.Duration) {
 		return other.lane == e.lane
 	})
 	e.lane.last = w.now
-	w.plan(d, e)
+	w.schedule(d, e)
 	for _, other := range behind {
-		w.plan(other.at.Sub(w.now), other)
+		w.schedule(other.at.Sub(w.now), other)
 	}
 }
 
-// run lets time pass.
-func (w *world) run(d time.Duration) {
+// advance moves the clock forward by d, and runs the events that become due.
+func (w *world) advance(d time.Duration) {
 	end := w.now.Add(d)
 	for len(w.events) > 0 && !w.events[0].at.After(end) {
 		w.step()
@@ -145,14 +145,14 @@ func (w *world) step() {
 		return
 	}
 	w.now = e.at
-	w.judge.beforeEvent()
+	w.checker.checkProgress()
 	if w.choose != nil && e.kind != exactEvent {
 		if d := w.choose(deviationsOf[e.kind]); d != nil {
 			if w.log != nil {
-				w.note(alwaysShown, "!", "%s: %s", e.what(), d.name)
+				w.logEvent(alwaysShown, "!", "%s: %s", e.describe(), d.name)
 			}
 			e.kind = exactEvent
-			w.judge.disturbed(d.harm)
+			w.checker.recordDisturbance(d.severity)
 			d.apply(w, e)
 			return
 		}
@@ -160,23 +160,23 @@ func (w *world) step() {
 	e.do()
 }
 
-// finish ends all faults and all holds, and runs until nothing happens any more.
+// finish heals all links, makes all holders unlock, runs the remaining events, and checks the final state.
 func (w *world) finish() {
 	for _, l := range w.lockers {
-		for _, k := range l.links {
-			k.mend()
+		for _, conn := range l.links {
+			conn.heal()
 		}
 	}
 	for _, c := range w.callers {
 		if c.hold == 0 {
 			c.hold = time.Millisecond
-			c.unlock(newSuffix)
+			c.unlock(handOffWithNewSuffix)
 		}
 	}
 	for len(w.events) > 0 {
 		w.step()
 	}
-	w.judge.atEnd()
+	w.checker.checkFinalState()
 }
 
 // answer lets node i execute a request.
@@ -203,7 +203,7 @@ func (w *world) allFreeSlots(i int, topic Topic) (free []int) {
 	return free
 }
 
-// publish sends a message of node i. A client that is no Locker of the world listens, and does nothing.
+// publish delivers a message from node i. External clients count as subscribed, but ignore their messages.
 func (w *world) publish(i int, channel, text string) bool {
 	for _, l := range w.lockers {
 		if strings.HasSuffix(channel, l.id) {
@@ -217,7 +217,7 @@ func (w *world) publish(i int, channel, text string) bool {
 	return true
 }
 
-// unique returns n characters that no other call of it returns.
+// unique returns a string of n digits that differs from all earlier results.
 func (w *world) unique(n int) string {
 	w.serial++
 	return fmt.Sprintf("%0*d", n, w.serial)

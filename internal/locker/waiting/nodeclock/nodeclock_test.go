@@ -18,7 +18,7 @@ const (
 func local(d time.Duration) time.Time { return time.Unix(1000, 0).Add(d) }
 func micros(d time.Duration) uint64   { return uint64(local(d).UnixMicro()) }
 
-// reading says that a node has seemed so far ahead to a poll that started at some time.
+// reading says how far ahead a node's clock appeared to a poll that started at the given time.
 type reading struct {
 	node      int
 	at, ahead time.Duration
@@ -32,6 +32,7 @@ func estimatorAfter(readings ...reading) *Estimator {
 	return &e
 }
 
+// A ticket orders a call in the nodes' queues. Each reading is {node, start of the poll, offset of the node's clock}.
 func TestTicketIsTheArrivalByTheMedianClock(t *testing.T) {
 	const arrival = 2 * maxAge
 	tests := []struct {
@@ -41,7 +42,7 @@ func TestTicketIsTheArrivalByTheMedianClock(t *testing.T) {
 	}{
 		{"three clocks", []reading{{0, arrival, 9 * ms}, {1, arrival, ms}, {2, arrival, 5 * ms}}, micros(arrival + 5*ms)},
 		{"an unread clock counts as the latest", []reading{{0, arrival, 9 * ms}, {1, arrival, ms}}, micros(arrival + 9*ms)},
-		{"a silent node keeps its offset", []reading{{0, arrival, 9 * ms}, {1, arrival, ms}, {2, 0, 5 * ms}}, micros(arrival + 5*ms)},
+		{"an unresponsive node keeps its offset", []reading{{0, arrival, 9 * ms}, {1, arrival, ms}, {2, 0, 5 * ms}}, micros(arrival + 5*ms)},
 		{"a minority gives no ticket", []reading{{0, arrival, 0}}, 0},
 		{"a reading counts up to its maximum age", []reading{{0, arrival, 0}, {1, maxAge, 0}}, micros(arrival)},
 		{"an older one does not", []reading{{0, arrival, 0}, {1, maxAge - ms, 0}}, 0},
@@ -79,13 +80,13 @@ func TestTicketIsCorrectedOnlyIfItIsLaterThanDriftExplains(t *testing.T) {
 	}
 }
 
-// poll is one that is answered at once, with the node's time and the holder of the key.
+// poll is a poll that is answered immediately, with the node's time and the holder of the key.
 type poll struct {
 	at, nodeTime time.Duration
 	holder       string
 }
 
-// In each case the queue entry is created at 0 s, and the message about the hand-over arrives at 300 ms.
+// In each case the queue entry is created at 0 s, and the message about the handoff arrives at 300 ms.
 func TestValidityNeverStartsAfterTheHandOver(t *testing.T) {
 	const us = time.Microsecond
 	onTime := poll{100 * ms, 100 * ms, "old"}
@@ -123,6 +124,8 @@ func TestValidityNeverStartsAfterTheHandOver(t *testing.T) {
 	}
 }
 
+// Slow replies can hide that a node's clock was set back. If a large step is possible, the validity of a handed-off key
+// counts from the creation of the queue entry (0) instead of the last poll.
 func TestValidityAllowsForAStepThatRepliesCannotShow(t *testing.T) {
 	type poll struct{ start, repliedAt, nodeTime time.Duration }
 	for name, test := range map[string]struct {

@@ -48,7 +48,7 @@ func randomDelay(random *rand.Rand, n int) time.Duration {
 	return upTo(random, 5*ms)
 }
 
-// sampleAfterRandomPolls returns a waiter's Sample at the given time. Its polls may overlap, and their replies may be lost.
+// sampleAfterRandomPolls returns a waiter's Sample at the given time. Polls may overlap, and replies may be lost.
 func sampleAfterRandomPolls(random *rand.Rand, e *Estimator, clock steppedClock, now time.Duration) (sample Sample) {
 	type poll struct{ start, executedAt, repliedAt time.Duration }
 	var answered []poll
@@ -59,7 +59,7 @@ func sampleAfterRandomPolls(random *rand.Rand, e *Estimator, clock steppedClock,
 		if !isLost && repliedAt <= now {
 			answered = append(answered, poll{start, executedAt, repliedAt})
 		}
-		// A step hides best if the next poll follows the reply at once.
+		// A step hides best if the next poll follows the reply immediately.
 		if random.IntN(4) > 0 {
 			start = repliedAt
 		} else {
@@ -68,7 +68,7 @@ func sampleAfterRandomPolls(random *rand.Rand, e *Estimator, clock steppedClock,
 	}
 	slices.SortFunc(answered, func(a, b poll) int { return cmp.Compare(a.repliedAt, b.repliedAt) })
 	for _, p := range answered {
-		// Package waiting ignores a reply that was overtaken by that to a later poll.
+		// Package waiting ignores a reply that arrives after the reply to a later poll.
 		if local(p.start).After(sample.PollStart) {
 			sample = e.NextSample(local(p.repliedAt), sample, local(p.start), &node.Reply{Now: clock.read(p.executedAt)})
 		}
@@ -76,8 +76,9 @@ func sampleAfterRandomPolls(random *rand.Rand, e *Estimator, clock steppedClock,
 	return sample
 }
 
-// The keys are permits, since a lock passes the same checks and one more.
-func TestNoStepsBackLetAKeptGrantOutliveItsKey(t *testing.T) {
+// Each run hands a key off on a node whose clock is set back at random. The validity that the waiter computes must not
+// end after the key really expires. The keys are permits, since a lock passes the same checks and one more.
+func TestGrantNeverOutlivesItsKeyWhenClockStepsBack(t *testing.T) {
 	const (
 		runs = 20_000
 		ttl  = time.Second

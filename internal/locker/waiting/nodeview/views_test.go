@@ -22,12 +22,12 @@ func reader(locker string, ticket uint64) node.QueueEntry {
 	return entryOf(locker, protocol.ReaderMark, ticket)
 }
 
-func set(size int, ticket uint64) node.QueueEntry {
+func multiLockEntry(size int, ticket uint64) node.QueueEntry {
 	return entryOf("s", protocol.WithSetSize("s", size), ticket)
 }
 
-// polled returns the view after a poll that has found the lowest slots free, and has listed these waiters.
-func polled(free int, listed ...node.QueueEntry) View {
+// viewWithFreeSlots returns the view after a poll that has found the lowest slots free, and has listed these waiters.
+func viewWithFreeSlots(free int, listed ...node.QueueEntry) View {
 	v := View{OtherEntries: listed}
 	for slot := range free {
 		v.FreeSlots = append(v.FreeSlots, slot)
@@ -35,17 +35,19 @@ func polled(free int, listed ...node.QueueEntry) View {
 	return v
 }
 
-// offered returns the view after the node has offered slot 0 to the local entry with this ticket.
-func offered(v View, ticket uint64) View {
+// withOfferToTicket returns the view after the node has offered slot 0 to the local entry with this ticket.
+func withOfferToTicket(v View, ticket uint64) View {
 	v.RecordOffer(at(1), 1, 0, writer("z", ticket))
 	return v
 }
 
 func at(seconds int64) time.Time { return time.Unix(seconds, 0) }
 
-func TestWhomAnEntryWaitsFor(t *testing.T) {
+// The local entry has ticket 10, and lower tickets are ahead of it. In the mixed queue these are two writers, a reader
+// and a multi-lock that needs four slots.
+func TestSlotsNeededAhead(t *testing.T) {
 	const ticket = 10
-	mixed := polled(1, writer("a", 1), reader("b", 2), writer("a", 3), set(4, 4), writer("c", 11))
+	mixed := viewWithFreeSlots(1, writer("a", 1), reader("b", 2), writer("a", 3), multiLockEntry(4, 4), writer("c", 11))
 	tests := []struct {
 		name       string
 		view       View
@@ -55,12 +57,12 @@ func TestWhomAnEntryWaitsFor(t *testing.T) {
 	}{
 		{"a writer waits for all earlier waiters", mixed, false, false, 7},
 		{"a reader does not wait for readers", mixed, true, false, 6},
-		{"a set is never passed", mixed, false, true, 4},
-		{"an offer shows that nobody is ahead", offered(mixed, ticket), true, false, 0},
-		{"a later reader may be behind an unlisted writer", offered(polled(0, writer("a", 1)), 5), true, false, 1},
-		{"it passes that writer in a stalled queue", offered(polled(0, writer("a", 1)), 5), true, true, 0},
-		{"a reader that has left hides no writer", offered(polled(0, reader("a", 1)), 5), true, false, 0},
-		{"an offer says nothing about later waiters", offered(polled(0, set(3, 7)), 5), false, false, 3},
+		{"a multi-lock is not skipped in a stalled queue", mixed, false, true, 4},
+		{"an offer shows that nobody is ahead", withOfferToTicket(mixed, ticket), true, false, 0},
+		{"a later reader may be behind an unlisted writer", withOfferToTicket(viewWithFreeSlots(0, writer("a", 1)), 5), true, false, 1},
+		{"a reader skips an unlisted writer in a stalled queue", withOfferToTicket(viewWithFreeSlots(0, writer("a", 1)), 5), true, true, 0},
+		{"a reader that has left hides no writer", withOfferToTicket(viewWithFreeSlots(0, reader("a", 1)), 5), true, false, 0},
+		{"an offer says nothing about later waiters", withOfferToTicket(viewWithFreeSlots(0, multiLockEntry(3, 7)), 5), false, false, 3},
 	}
 	for _, test := range tests {
 		if got := test.view.SlotsNeededAhead(writer("z", ticket), test.isReader, test.hasStalled); got != test.want {
@@ -69,7 +71,8 @@ func TestWhomAnEntryWaitsFor(t *testing.T) {
 	}
 }
 
-func TestPermitsThatAreLeftToEarlierWaiters(t *testing.T) {
+// The local entry has ticket 10, and must leave enough permits for waiters with lower tickets. Each view is one node's.
+func TestPermitsNeededAhead(t *testing.T) {
 	const ticket = 10
 	tests := []struct {
 		name       string
@@ -77,11 +80,11 @@ func TestPermitsThatAreLeftToEarlierWaiters(t *testing.T) {
 		hasStalled bool
 		want       int
 	}{
-		{"a stale entry on a minority delays nobody", Views{polled(1, set(5, 1)), polled(1), polled(1, writer("a", 1))}, false, 1},
-		{"a node without a free slot has no say", Views{polled(1, set(5, 1)), polled(0), polled(1)}, false, 5},
-		{"an offer lets its own entry pass", Views{offered(polled(0, set(2, 1)), ticket)}, false, 0},
-		{"an offer lets no later entry pass", Views{offered(polled(0, set(2, 1)), 5)}, false, 2},
-		{"a stalled queue is passed", Views{offered(polled(0, writer("a", 1)), 5)}, true, 0},
+		{"a stale entry on a minority delays nobody", Views{viewWithFreeSlots(1, multiLockEntry(5, 1)), viewWithFreeSlots(1), viewWithFreeSlots(1, writer("a", 1))}, false, 1},
+		{"a node without a free slot is ignored", Views{viewWithFreeSlots(1, multiLockEntry(5, 1)), viewWithFreeSlots(0), viewWithFreeSlots(1)}, false, 5},
+		{"an offer lets its own entry pass", Views{withOfferToTicket(viewWithFreeSlots(0, multiLockEntry(2, 1)), ticket)}, false, 0},
+		{"an offer lets no later entry pass", Views{withOfferToTicket(viewWithFreeSlots(0, multiLockEntry(2, 1)), 5)}, false, 2},
+		{"a stalled queue is skipped", Views{withOfferToTicket(viewWithFreeSlots(0, writer("a", 1)), 5)}, true, 0},
 	}
 	for _, test := range tests {
 		if got := test.views.PermitsNeededAhead(writer("z", ticket), test.hasStalled); got != test.want {
@@ -90,7 +93,8 @@ func TestPermitsThatAreLeftToEarlierWaiters(t *testing.T) {
 	}
 }
 
-func TestOffersOutlastOnlyAPollThatTheyHaveOvertaken(t *testing.T) {
+// The node offers slots 3 and 5, and a poll reports slot 0. Whichever happened later on the node counts.
+func TestKeepNewerOffers(t *testing.T) {
 	var previous View
 	for _, slot := range []int{5, 3, 5} {
 		previous.RecordOffer(at(10), 100, slot, writer("z", 1))
@@ -106,7 +110,7 @@ func TestOffersOutlastOnlyAPollThatTheyHaveOvertaken(t *testing.T) {
 		{"the node's clock was set back after the offers", nodeclock.Sample{PollStart: at(11), NodeMicros: 99}, []int{0}},
 	}
 	for _, test := range tests {
-		v := polled(1)
+		v := viewWithFreeSlots(1)
 		v.Clock = test.poll
 		v.KeepNewerOffers(&previous)
 		if !slices.Equal(v.FreeSlots, test.want) {
@@ -115,7 +119,7 @@ func TestOffersOutlastOnlyAPollThatTheyHaveOvertaken(t *testing.T) {
 	}
 }
 
-func TestWhatALocalAttemptLeavesToOtherCalls(t *testing.T) {
+func TestMarkTaken(t *testing.T) {
 	tests := []struct {
 		name          string
 		view          View
@@ -124,10 +128,10 @@ func TestWhatALocalAttemptLeavesToOtherCalls(t *testing.T) {
 		free          []int
 		admitsReaders bool
 	}{
-		{"a call for a permit takes one slot", polled(3), 1, false, []int{0, 2}, true},
-		{"a writer takes everything", polled(1), AllSlots, false, nil, false},
-		{"a reader leaves the lock open to readers", polled(1), AllSlots, true, nil, true},
-		{"a reader opens no node that a writer has", polled(0), AllSlots, true, nil, false},
+		{"a call for a permit takes one slot", viewWithFreeSlots(3), 1, false, []int{0, 2}, true},
+		{"a writer takes everything", viewWithFreeSlots(1), AllSlots, false, nil, false},
+		{"a reader leaves the lock open to readers", viewWithFreeSlots(1), AllSlots, true, nil, true},
+		{"a reader opens no node that a writer has", viewWithFreeSlots(0), AllSlots, true, nil, false},
 		{"a writer closes a node that readers have", View{HeldByReaders: true}, AllSlots, false, nil, false},
 	}
 	for _, test := range tests {
@@ -141,7 +145,7 @@ func TestWhatALocalAttemptLeavesToOtherCalls(t *testing.T) {
 }
 
 func TestReleasedSlotCountsOnceOnEachNode(t *testing.T) {
-	views := Views{polled(3), polled(0), polled(0)}
+	views := Views{viewWithFreeSlots(3), viewWithFreeSlots(0), viewWithFreeSlots(0)}
 	views[0].RecordRelease(0)
 	views[1].RecordRelease(2)
 	views[1].RecordRelease(1)
@@ -154,7 +158,7 @@ func TestReleasedSlotCountsOnceOnEachNode(t *testing.T) {
 }
 
 func TestOneNodeShowsReadersButOnlyAMajorityShowsWaiters(t *testing.T) {
-	busy := polled(0, writer("a", 1))
+	busy := viewWithFreeSlots(0, writer("a", 1))
 	busy.HeldByReaders = true
 	for busyNodes, want := range [][]bool{{false, false}, {true, false}, {true, true}} {
 		views := append(make(Views, 3-busyNodes), slices.Repeat(Views{busy}, busyNodes)...)
@@ -166,7 +170,7 @@ func TestOneNodeShowsReadersButOnlyAMajorityShowsWaiters(t *testing.T) {
 
 func TestFirstWaiterForAFreeSlotIsTheEarliestOnANodeThatHasOne(t *testing.T) {
 	want := writer("b", 2)
-	views := Views{polled(0, writer("a", 1)), polled(1, writer("c", 3)), polled(1), polled(1, want), polled(1, writer("d", 4))}
+	views := Views{viewWithFreeSlots(0, writer("a", 1)), viewWithFreeSlots(1, writer("c", 3)), viewWithFreeSlots(1), viewWithFreeSlots(1, want), viewWithFreeSlots(1, writer("d", 4))}
 	if got := views.FirstOtherWithFreeSlot(); got != want {
 		t.Errorf("the first is %v, want %v", got, want)
 	}
@@ -191,11 +195,11 @@ func TestNextExpiryIsWhenAMajorityMayBeFree(t *testing.T) {
 		want   time.Time
 	}{
 		{"held everywhere", Views{until(30), until(40), until(20)}, true, at(30)},
-		{"free on one node", Views{until(30), polled(1), until(20)}, true, at(20)},
-		{"free on a majority", Views{until(30), polled(1), polled(1)}, true, time.Time{}},
-		{"held for ever on a majority", Views{until(30), {}, {}}, true, time.Time{}},
+		{"free on one node", Views{until(30), viewWithFreeSlots(1), until(20)}, true, at(20)},
+		{"free on a majority", Views{until(30), viewWithFreeSlots(1), viewWithFreeSlots(1)}, true, time.Time{}},
+		{"held forever on a majority", Views{until(30), {}, {}}, true, time.Time{}},
 		{"an expiry has passed", Views{until(10), until(40), until(20)}, true, at(40)},
-		{"a free permit may be another slot", Views{until(30), polled(1), until(20)}, false, at(30)},
+		{"a free permit may be another slot", Views{until(30), viewWithFreeSlots(1), until(20)}, false, at(30)},
 	}
 	for _, test := range tests {
 		if got, ok := test.views.NextExpiry(at(10), test.isLock); !got.Equal(test.want) || ok == test.want.IsZero() {

@@ -8,11 +8,12 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
+// Each list is one node's page of free slots. next is the slot at which the next page starts, or 0 if none is needed.
 func TestFreeAndNextPage(t *testing.T) {
 	const majority = 2
-	cutShort := make([]int, protocol.MaxFreeSlotsListed)
-	for i := range cutShort {
-		cutShort[i] = i
+	truncated := make([]int, protocol.MaxFreeSlotsListed)
+	for i := range truncated {
+		truncated[i] = i
 	}
 	for _, c := range []struct {
 		name  string
@@ -22,12 +23,12 @@ func TestFreeAndNextPage(t *testing.T) {
 	}{
 		{"a majority must list a slot", [][]int{{0, 2, 5}, {2, 3}, {3, 7}}, []int{2, 3}, 0},
 		{"complete lists have nothing in common", [][]int{{0}, {1}, nil}, nil, 0},
-		{"a list that was cut short may go on to the slot", [][]int{cutShort, {900}, nil}, nil, 900},
-		{"two such lists go on where they end", [][]int{cutShort, cutShort, nil}, cutShort, protocol.MaxFreeSlotsListed},
-		{"so do lists of all that a sweep has left", [][]int{cutShort[:100], cutShort[:100], nil}, cutShort[:100], 100},
-		{"shorter lists are complete", [][]int{cutShort[:99], cutShort[:99], nil}, cutShort[:99], 0},
-		{"one list that was cut short leads nowhere", [][]int{cutShort, nil, nil}, nil, 0},
-		{"a page may have some, and be followed by more", [][]int{cutShort, {7, 900}, nil}, []int{7}, 900},
+		{"a truncated list may also contain a later slot", [][]int{truncated, {900}, nil}, nil, 900},
+		{"two truncated lists continue where they end", [][]int{truncated, truncated, nil}, truncated, protocol.MaxFreeSlotsListed},
+		{"lists of 100 slots may be truncated too", [][]int{truncated[:100], truncated[:100], nil}, truncated[:100], 100},
+		{"shorter lists are complete", [][]int{truncated[:99], truncated[:99], nil}, truncated[:99], 0},
+		{"one truncated list cannot form a majority", [][]int{truncated, nil, nil}, nil, 0},
+		{"a page with free slots may have a successor", [][]int{truncated, {7, 900}, nil}, []int{7}, 900},
 	} {
 		if got := Free(c.lists, majority); !slices.Equal(got, c.free) {
 			t.Errorf("%s: free are %v, want %v", c.name, got, c.free)

@@ -11,33 +11,33 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// TestScenes plays the scenes in testdata. The README there lists their verbs.
-func TestScenes(t *testing.T) {
+// TestScenarios runs the scenarios in testdata. The README there lists their verbs.
+func TestScenarios(t *testing.T) {
 	scenario.Run(t, "testdata/*.txt", scenario.Options{}, func(t *testing.T, script *scenario.Script) {
 		w := newWorld()
 		w.log = newLog()
 		act := func(s *scenario.Step) {
 			w.log.lines = nil
-			err := attempt(func() { w.act(s) })
+			err := catchViolation(func() { w.act(s) })
 			s.Record(w.log.lines...)
 			if err != nil {
 				s.Fatalf("%v", err)
 			}
 		}
-		want := func(s *scenario.Step) {
-			if err := attempt(func() { w.want(s) }); err != nil {
+		check := func(s *scenario.Step) {
+			if err := catchViolation(func() { w.assertWantLine(s) }); err != nil {
 				s.Fatalf("%v", err)
 			}
 		}
-		script.Play(t, act, want)
-		if err := attempt(w.finish); err != nil {
+		script.Play(t, act, check)
+		if err := catchViolation(w.finish); err != nil {
 			t.Errorf("after the last line: %v", err)
 		}
 	})
 }
 
-// want checks one want line of a scene.
-func (w *world) want(s *scenario.Step) {
+// assertWantLine checks one want line of a scenario.
+func (w *world) assertWantLine(s *scenario.Step) {
 	switch subject := s.Word(); subject {
 	case "acquired":
 		if got, want := w.log.acquired, w.callNames(s); !slices.Equal(got, want) {
@@ -51,11 +51,11 @@ func (w *world) want(s *scenario.Step) {
 			s.Errorf("the calls have acquired in the order %v", w.log.acquired)
 		}
 	case "first":
-		w.wantFirstInQueues(s)
+		w.assertFirstInQueues(s)
 	case "no":
-		w.wantNoEvent(s)
+		w.assertNoEvent(s)
 	default:
-		w.wantOf(subject, s)
+		w.assertSubject(subject, s)
 	}
 }
 
@@ -72,8 +72,8 @@ func (w *world) callNames(s *scenario.Step) (names []string) {
 	return names
 }
 
-// wantFirstInQueues checks which waiter is first in the queue of a topic on some or all nodes.
-func (w *world) wantFirstInQueues(s *scenario.Step) {
+// assertFirstInQueues checks which waiter is first in the queue of a topic on some or all nodes.
+func (w *world) assertFirstInQueues(s *scenario.Step) {
 	topic := parseTopic(s, s.Word())
 	want := s.Word()
 	for _, i := range readNodes(s) {
@@ -89,8 +89,8 @@ func (w *world) firstInQueue(i int, topic Topic) string {
 	return w.nameOfWaiter(first.Waiter)
 }
 
-// wantOf checks a want line about one call or Locker.
-func (w *world) wantOf(name string, s *scenario.Step) {
+// assertSubject checks a want line about one call or Locker.
+func (w *world) assertSubject(name string, s *scenario.Step) {
 	var got string
 	switch {
 	case s.Flag("obstacle"):
@@ -100,13 +100,13 @@ func (w *world) wantOf(name string, s *scenario.Step) {
 	case s.Flag("Idle"):
 		got = yesOrNo(w.existingLocker(name).machine.Idle())
 	case s.Flag("ticket"):
-		wantTime(s, w.log.tickets[w.caller(name).name])
+		assertTimeInInterval(s, w.log.tickets[w.caller(name).name])
 		return
 	case s.Flag("validity"):
-		wantTime(s, w.log.validFrom[w.caller(name).name])
+		assertTimeInInterval(s, w.log.validFrom[w.caller(name).name])
 		return
 	default:
-		w.wantEvent(name, s)
+		w.assertEvent(name, s)
 		return
 	}
 	if s.Rest() != got {
@@ -121,7 +121,7 @@ func yesOrNo(condition bool) string {
 	return "no"
 }
 
-// interval is a span of time since the start of a scene. Both ends belong to the interval.
+// interval is a span of time since the start of a scenario. Both ends belong to the interval.
 type interval struct{ from, by time.Duration }
 
 // readInterval reads the options from= and by=, both of which are optional.
@@ -131,8 +131,8 @@ func readInterval(s *scenario.Step) interval {
 
 func (i interval) contains(t time.Time) bool { return i.from <= t.Sub(epoch) && t.Sub(epoch) <= i.by }
 
-// wantTime checks that a time lies in the interval that the step gives.
-func wantTime(s *scenario.Step, got time.Time) {
+// assertTimeInInterval checks that a time lies in the interval that the step gives.
+func assertTimeInInterval(s *scenario.Step, got time.Time) {
 	if within := readInterval(s); got.IsZero() {
 		s.Errorf("there is none")
 	} else if !within.contains(got) {
@@ -147,8 +147,8 @@ var eventPhrases = []string{
 	"pauses",
 }
 
-// wantEvent checks how often a call or Locker has had an event whose text matches the rest of the step.
-func (w *world) wantEvent(who string, s *scenario.Step) {
+// assertEvent checks how often a call or Locker has had an event whose text matches the rest of the step.
+func (w *world) assertEvent(who string, s *scenario.Step) {
 	within := readInterval(s)
 	least, most := 1, len(w.log.events)
 	if times, found := s.Option("times"); found {
@@ -162,9 +162,9 @@ func (w *world) wantEvent(who string, s *scenario.Step) {
 	}
 }
 
-// wantNoEvent checks that a call or Locker has had no event of some kind. A misspelt line would
+// assertNoEvent checks that a call or Locker has had no event of some kind. A misspelt line would
 // always pass, so the name must exist and the kind must be one of the eventPhrases.
-func (w *world) wantNoEvent(s *scenario.Step) {
+func (w *world) assertNoEvent(s *scenario.Step) {
 	within := readInterval(s)
 	who := s.Word()
 	phrase := s.Rest()
