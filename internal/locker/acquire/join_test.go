@@ -10,7 +10,9 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/settings"
 )
 
-func TestSetMovesBackAtOnceButOnOnlyAfterFourRefusals(t *testing.T) {
+// A multi-lock acquires its parts one by one. A part that refuses is tried first next time: immediately if it sorts
+// before the current first part, and otherwise only after four refusals. want is the order of the next attempt.
+func TestPartOrderAfterRefusals(t *testing.T) {
 	parts := []*setPart{{names: []string{"a"}}, {names: []string{"b"}}, {names: []string{"c"}}}
 	order := partOrder{sorted: parts}
 	steps := []struct {
@@ -39,7 +41,7 @@ func TestSetMovesBackAtOnceButOnOnlyAfterFourRefusals(t *testing.T) {
 	}
 }
 
-func TestPartOfATryHasTheTimeThatAQuarantineGaveTheSet(t *testing.T) {
+func TestPartOfMultiLockInheritsTimeLimitAfterQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := bootclock.New(func(time.Time) time.Duration { return 0 })
 		part := &setPart{

@@ -13,11 +13,11 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 	"github.com/quorumlock/redlock/node"
 )
 
-// These tests show the limits that its options set for a call. No request is sent.
+// These tests check the time limits that a call derives from its options. They send no requests.
 
 const (
 	second      = time.Second
@@ -28,7 +28,7 @@ const (
 	minQuarantine = 8 * second
 )
 
-// callWith returns a call for one name on three nodes, which begins now.
+// callWith returns a call that starts now, for one lock on three nodes.
 func callWith(options settings.Lock) *call {
 	if options.TTL == 0 {
 		options.TTL = ttl
@@ -42,14 +42,16 @@ func callWith(options settings.Lock) *call {
 	return new((&Acquirer{Group: group}).newCall(context.Background(), options, "x"))
 }
 
-func waitOf(d time.Duration) settings.Lock { return settings.Lock{Wait: d, WaitGiven: true} }
+func withWait(d time.Duration) settings.Lock { return settings.Lock{Wait: d, WaitGiven: true} }
 
-func asTry(options settings.Lock) settings.Lock {
+func asTryLock(options settings.Lock) settings.Lock {
 	options.DisableWaiting()
 	return options
 }
 
-func TestPatienceWithSilentNodesAndPausesOneSecondIntoACall(t *testing.T) {
+// patience is how much longer a request may wait for unresponsive nodes, and pause is the longest delay before the next
+// attempt.
+func TestTimeLimitsOneSecondIntoACall(t *testing.T) {
 	const forever = settings.Forever
 	tests := []struct {
 		name            string
@@ -57,13 +59,13 @@ func TestPatienceWithSilentNodesAndPausesOneSecondIntoACall(t *testing.T) {
 		patience, pause time.Duration
 	}{
 		{"no limit", settings.Lock{}, forever, forever},
-		{"a Wait", waitOf(5 * second), 4 * second, 4 * second},
-		{"a try with a Wait", asTry(settings.Lock{Wait: 5 * second, WaitForNodes: time.Hour}), 4 * second, second},
-		{"a try near the end of its WaitForNodes", asTry(settings.Lock{WaitForNodes: second + 5}), forever, 5},
-		{"a MinHold alone", asTry(settings.Lock{MinHold: 6 * second}), forever, -second},
-		{"a job that must not run twice", asTry(settings.Lock{MinHold: 6 * second, WaitForNodes: time.Hour}), 2 * second, second},
-		{"such a job with a Wait", asTry(settings.Lock{MinHold: 6 * second, WaitForNodes: time.Hour, Wait: time.Hour}), 2 * second, second},
-		{"such a job on a set", asTry(settings.Lock{DeferredMinHold: 6 * second, WaitForNodes: time.Hour}), 2 * second, second},
+		{"a Wait", withWait(5 * second), 4 * second, 4 * second},
+		{"TryLock with Wait", asTryLock(settings.Lock{Wait: 5 * second, WaitForNodes: time.Hour}), 4 * second, second},
+		{"TryLock near the end of WaitForNodes", asTryLock(settings.Lock{WaitForNodes: second + 5}), forever, 5},
+		{"MinHold alone", asTryLock(settings.Lock{MinHold: 6 * second}), forever, -second},
+		{"MinHold and WaitForNodes", asTryLock(settings.Lock{MinHold: 6 * second, WaitForNodes: time.Hour}), 2 * second, second},
+		{"MinHold, WaitForNodes and Wait", asTryLock(settings.Lock{MinHold: 6 * second, WaitForNodes: time.Hour, Wait: time.Hour}), 2 * second, second},
+		{"MinHold of a multi-lock and WaitForNodes", asTryLock(settings.Lock{DeferredMinHold: 6 * second, WaitForNodes: time.Hour}), 2 * second, second},
 	}
 	synctest.Test(t, func(t *testing.T) {
 		for _, test := range tests {
@@ -76,7 +78,9 @@ func TestPatienceWithSilentNodesAndPausesOneSecondIntoACall(t *testing.T) {
 	})
 }
 
-func TestQuarantineRestartsTheTimeToTakeALockAndLengthensOnlyAShortMinHold(t *testing.T) {
+// Each pair is {MinHold, DeferredMinHold}. After it sees a quarantine, the call has half of that time to acquire the
+// lock, however long it has already waited.
+func TestQuarantineRestartsTimeLimitAndRaisesShortMinHold(t *testing.T) {
 	const raised = settings.MinHoldAfterQuarantine
 	synctest.Test(t, func(t *testing.T) {
 		for _, test := range []struct{ given, want [2]time.Duration }{
@@ -84,34 +88,34 @@ func TestQuarantineRestartsTheTimeToTakeALockAndLengthensOnlyAShortMinHold(t *te
 			{[2]time.Duration{0, second}, [2]time.Duration{0, raised}},
 			{[2]time.Duration{time.Hour, 0}, [2]time.Duration{time.Hour, 0}},
 		} {
-			c := callWith(asTry(settings.Lock{WaitForNodes: time.Hour, MinHold: test.given[0], DeferredMinHold: test.given[1]}))
+			c := callWith(asTryLock(settings.Lock{WaitForNodes: time.Hour, MinHold: test.given[0], DeferredMinHold: test.given[1]}))
 			time.Sleep(time.Minute)
 			c.recordQuarantine()
 			got := [2]time.Duration{c.options.MinHold, c.options.DeferredMinHold}
 			if got != test.want || c.timeToTakeLock() != max(got[0], got[1])/2 {
-				t.Errorf("%v becomes %v, with %v to take the lock", test.given, got, c.timeToTakeLock())
+				t.Errorf("%v becomes %v, with %v to acquire the lock", test.given, got, c.timeToTakeLock())
 			}
 		}
 	})
 }
 
-func TestWaitCutsOnlyTheLaterAttemptsOfACallThatWaits(t *testing.T) {
+func TestWaitLimitsOnlyRetriesOfABlockingCall(t *testing.T) {
 	tests := []struct {
 		name             string
 		options          settings.Lock
-		isLater          bool
+		isRetry          bool
 		limited, overdue bool
 	}{
-		{"the first attempt", waitOf(second), false, false, false},
-		{"a later one at the end of the Wait", waitOf(second), true, true, true},
-		{"a later one just before", waitOf(second + 1), true, true, false},
+		{"the first attempt", withWait(second), false, false, false},
+		{"a retry when Wait elapses", withWait(second), true, true, true},
+		{"a retry just before Wait elapses", withWait(second + 1), true, true, false},
 		{"without a Wait", settings.Lock{}, true, false, false},
-		{"a try that breaks a tie", asTry(settings.Lock{}), true, false, false},
+		{"a TryLock retry after a split vote", asTryLock(settings.Lock{}), true, false, false},
 	}
 	synctest.Test(t, func(t *testing.T) {
 		for _, test := range tests {
 			c := callWith(test.options)
-			c.firstAttemptDone = test.isLater
+			c.firstAttemptDone = test.isRetry
 			time.Sleep(second)
 			hasTimeout := c.attemptTimeout() != nil
 			if c.attemptHasTimeLimit() != test.limited || hasTimeout != test.limited || c.attemptIsOverdue() != test.overdue {
@@ -121,9 +125,9 @@ func TestWaitCutsOnlyTheLaterAttemptsOfACallThatWaits(t *testing.T) {
 	})
 }
 
-func TestQueuesLearnTheEarlierOfTheWaitAndTheDeadlineOfTheContext(t *testing.T) {
+func TestDeadlineIsEarlierOfWaitAndContextDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ending, cancel := context.WithTimeout(t.Context(), 5*second)
+		withDeadline, cancel := context.WithTimeout(t.Context(), 5*second)
 		defer cancel()
 		for i, test := range []struct {
 			ctx     context.Context
@@ -131,10 +135,10 @@ func TestQueuesLearnTheEarlierOfTheWaitAndTheDeadlineOfTheContext(t *testing.T) 
 			want    time.Time
 		}{
 			{t.Context(), settings.Lock{}, time.Time{}},
-			{t.Context(), waitOf(second), time.Now().Add(second)},
-			{ending, settings.Lock{}, time.Now().Add(5 * second)},
-			{ending, waitOf(second), time.Now().Add(second)},
-			{ending, waitOf(time.Hour), time.Now().Add(5 * second)},
+			{t.Context(), withWait(second), time.Now().Add(second)},
+			{withDeadline, settings.Lock{}, time.Now().Add(5 * second)},
+			{withDeadline, withWait(second), time.Now().Add(second)},
+			{withDeadline, withWait(time.Hour), time.Now().Add(5 * second)},
 		} {
 			c := callWith(test.options)
 			c.ctx = test.ctx
@@ -145,7 +149,9 @@ func TestQueuesLearnTheEarlierOfTheWaitAndTheDeadlineOfTheContext(t *testing.T) 
 	})
 }
 
-func TestWhichKeysThatWereHandedOverAreKeptWithoutARound(t *testing.T) {
+// A grant is a key that the previous holder handed off. A call uses it without another round of voting only if it is
+// recent enough and has a fencing token where one is needed.
+func TestCanKeepGrant(t *testing.T) {
 	withTokens := []waiting.NodeGrant{{MessageReceived: true, Token: 7}, {MessageReceived: true, Token: 7}, {}}
 	withoutTokens := []waiting.NodeGrant{{MessageReceived: true}, {MessageReceived: true}, {}}
 	tests := []struct {
@@ -160,7 +166,7 @@ func TestWhichKeysThatWereHandedOverAreKeptWithoutARound(t *testing.T) {
 		{"a lease", settings.Lock{LeaseGiven: true}, true, withTokens, ttl / 10},
 		{"a lock that outlasts a quarantine", settings.Lock{TTL: time.Minute}, true, withTokens, minQuarantine / 2},
 		{"the call needs a token", settings.Lock{}, true, withoutTokens, -1},
-		{"the call needs none", settings.Lock{}, false, withoutTokens, ttl / 4},
+		{"fencing is disabled", settings.Lock{}, false, withoutTokens, ttl / 4},
 	}
 	synctest.Test(t, func(t *testing.T) {
 		for _, test := range tests {
@@ -176,53 +182,54 @@ func TestWhichKeysThatWereHandedOverAreKeptWithoutARound(t *testing.T) {
 	})
 }
 
-// In each case the Locker admits nothing, and something happens after a second. No admission may be left behind.
-func TestWhatEndsTheWaitForAdmission(t *testing.T) {
-	const crowd = 256
+// The limiter is saturated, and the event occurs one second into a three-second wait. The call must not leak its share
+// of the limiter's capacity.
+func TestAwaitAdmissionStopsOnOverloadTimeoutOrCancellation(t *testing.T) {
+	const saturatingCost = 256
 	overload := func(c *call, _ context.CancelFunc) { c.Group.Admission.SetOverloaded(true) }
 	cancelled := func(_ *call, cancel context.CancelFunc) { cancel() }
 	tests := []struct {
-		name   string
-		lane   admission.Lane
-		happen func(*call, context.CancelFunc)
-		want   error
-		after  time.Duration
+		name  string
+		lane  admission.Lane
+		event func(*call, context.CancelFunc)
+		want  error
+		after time.Duration
 	}{
-		{"an overload ends a try", admission.LanePrompt, overload, errOverloaded, second},
-		{"a waiter outlasts it", admission.LaneWaiters, overload, errs.ErrWaitOver, 3 * second},
+		{"an overload fails TryLock", admission.LanePrompt, overload, errOverloaded, second},
+		{"a waiter outlasts an overload", admission.LaneWaiters, overload, errs.ErrWaitOver, 3 * second},
 		{"nothing happens", admission.LanePrompt, func(*call, context.CancelFunc) {}, errs.ErrWaitOver, 3 * second},
-		{"a try is cancelled", admission.LanePrompt, cancelled, context.Canceled, second},
+		{"TryLock is cancelled", admission.LanePrompt, cancelled, context.Canceled, second},
 		{"a waiter is cancelled", admission.LaneWaiters, cancelled, context.Canceled, second},
 	}
 	for _, test := range tests {
 		synctest.Test(t, func(t *testing.T) {
-			c := callWith(waitOf(3 * second))
+			c := callWith(withWait(3 * second))
 			limiter := c.Group.Admission
-			limiter.Enqueue(admission.LanePrompt, crowd, 0)
+			limiter.Enqueue(admission.LanePrompt, saturatingCost, 0)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			c.ctx = ctx
 			c.admissionLane = test.lane
-			time.AfterFunc(second, func() { test.happen(c, cancel) })
-			if err := c.awaitAdmission(crowd); err != test.want || time.Since(c.began) != test.after {
+			time.AfterFunc(second, func() { test.event(c, cancel) })
+			if err := c.awaitAdmission(saturatingCost); err != test.want || time.Since(c.began) != test.after {
 				t.Errorf("%s: got %v after %v", test.name, err, time.Since(c.began))
 			}
-			if hasEmittedWait := !c.waitBegan.IsZero(); hasEmittedWait != (test.name == "a waiter outlasts it") {
+			if hasEmittedWait := !c.waitBegan.IsZero(); hasEmittedWait != (test.name == "a waiter outlasts an overload") {
 				t.Errorf("%s: WaitStarted was emitted: %v", test.name, hasEmittedWait)
 			}
 			limiter.SetOverloaded(false)
-			limiter.FinishUnused(crowd)
+			limiter.FinishUnused(saturatingCost)
 			if !limiter.Enqueue(admission.LanePrompt, 1, 0).Immediate() {
-				t.Errorf("%s: the call has kept its admission", test.name)
+				t.Errorf("%s: the call leaked its admission", test.name)
 			}
 		})
 	}
 }
 
-func TestCallThatRunsOutOfTimeNamesAnOverloadOnceBesideItsLastFailure(t *testing.T) {
+func TestTimeoutErrorReportsLastFailureAndOverloadOnce(t *testing.T) {
 	for _, lastFailure := range []error{nil, errs.ErrHeld, errOverloaded} {
 		for _, overloaded := range []bool{false, true} {
-			c := callWith(waitOf(second))
+			c := callWith(withWait(second))
 			c.lastFailure = lastFailure
 			c.Group.Admission.SetOverloaded(overloaded)
 			err := c.emitEndAndConvertError(errs.ErrWaitOver)

@@ -38,7 +38,7 @@ func (n fullNode) replyTo(req *node.Request) node.Reply {
 func TestFullSemaphoreIsReportedAsHeldWhileHalfOfTheNodesStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stalled := fullNode{delay: 2 * nodeTimeout}
-		c := callWith(asTry(settings.Lock{}))
+		c := callWith(asTryLock(settings.Lock{}))
 		c.Group.Nodes = []node.Node{fullNode{}, fullNode{}, stalled, stalled}
 		c.Group.NewNodeError = func(_ string, err error) error { return err }
 		c.Group.Settings.StallTimeout = time.Second

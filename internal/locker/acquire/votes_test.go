@@ -28,11 +28,13 @@ var (
 
 func failure(err error) node.Reply { return node.Reply{Vote: quorum.Unknown, Err: err} }
 
-// rival and holder are refusals that name a key which was set just now, and one that is older.
-func rival(value string) node.Reply {
+// refusedByFreshKey is a refusal because of a key that was just set, possibly by a competing attempt.
+func refusedByFreshKey(value string) node.Reply {
 	return node.Reply{Vote: quorum.Refused, Holder: value, Left: ttl}
 }
-func holder(value string) node.Reply {
+
+// refusedByOldKey is a refusal because of a key that is old enough to belong to a held lock.
+func refusedByOldKey(value string) node.Reply {
 	return node.Reply{Vote: quorum.Refused, Holder: value, Left: ttl / 2}
 }
 
@@ -57,7 +59,7 @@ func TestQuarantineIsBlamedOnlyIfItsEndWouldMakeAMajority(t *testing.T) {
 		want    bool
 	}{
 		{"a majority is in quarantine", []node.Reply{quarantined, quarantined, down}, true},
-		{"one node is, and another votes", []node.Reply{quarantined, granted, down}, true},
+		{"one node is in quarantine, and another votes", []node.Reply{quarantined, granted, down}, true},
 		{"a node is catching up", []node.Reply{behind, granted, down}, true},
 		{"a withdrawn request is no failure", []node.Reply{quarantined, failure(node.ErrWithdrawn), down}, true},
 		{"a majority is down", []node.Reply{quarantined, down, down}, false},
@@ -71,16 +73,17 @@ func TestQuarantineIsBlamedOnlyIfItsEndWouldMakeAMajority(t *testing.T) {
 	}
 }
 
-func TestTryWaitsForNodesOnlyIfNothingButVotesIsMissing(t *testing.T) {
+// TryLock with WaitForNodes retries only if the attempt failed because too few nodes voted.
+func TestLacksOnlyVotes(t *testing.T) {
 	tests := []struct {
 		name    string
 		refusal *claim.Refusal
 		want    bool
 	}{
 		{"too few nodes vote", &claim.Refusal{Err: errs.ErrNoQuorum}, true},
-		{"the only node that votes has a rival's key", heldRefusal(rival("a"), down, down), true},
-		{"that node has a holder's key", heldRefusal(holder("a"), down, down), false},
-		{"a majority votes for rivals", heldRefusal(rival("a"), rival("b"), down), false},
+		{"the only voting node has a fresh key", heldRefusal(refusedByFreshKey("a"), down, down), true},
+		{"the only voting node has an old key", heldRefusal(refusedByOldKey("a"), down, down), false},
+		{"a majority has fresh keys", heldRefusal(refusedByFreshKey("a"), refusedByFreshKey("b"), down), false},
 		{"the Locker is overloaded", &claim.Refusal{Err: errOverloaded}, false},
 		{"no permit is free", &claim.Refusal{Err: errs.ErrHeld}, false},
 	}
@@ -91,18 +94,20 @@ func TestTryWaitsForNodesOnlyIfNothingButVotesIsMissing(t *testing.T) {
 	}
 }
 
-func TestTryTellsAHolderFromTheRivalsInATie(t *testing.T) {
+// TryLock must distinguish a held lock (true) from a tie, in which concurrent clients split the votes and none has a
+// majority (false).
+func TestLostToHolder(t *testing.T) {
 	tests := []struct {
 		name    string
 		replies []node.Reply
 		want    bool
 	}{
-		{"three clients have a vote each", []node.Reply{granted, rival("a"), rival("b")}, false},
-		{"one rival has a majority", []node.Reply{granted, rival("a"), rival("a")}, true},
-		{"one old key shows that the client's other keys are a lock's", []node.Reply{holder("a"), down, granted}, true},
-		{"an old key is left over beside a tie", []node.Reply{holder("a"), rival("b"), granted}, false},
-		{"the call's own grant may still come", []node.Reply{holder("a"), rival("b"), pending}, false},
-		{"too few vote, and none names a holder", []node.Reply{rival("a"), down, down}, false},
+		{"three clients have a vote each", []node.Reply{granted, refusedByFreshKey("a"), refusedByFreshKey("b")}, false},
+		{"another client has a majority", []node.Reply{granted, refusedByFreshKey("a"), refusedByFreshKey("a")}, true},
+		{"an old key may have a majority with the node that is down", []node.Reply{refusedByOldKey("a"), down, granted}, true},
+		{"a stale key remains during a tie", []node.Reply{refusedByOldKey("a"), refusedByFreshKey("b"), granted}, false},
+		{"the call's own grant may still come", []node.Reply{refusedByOldKey("a"), refusedByFreshKey("b"), pending}, false},
+		{"too few vote, and none names a holder", []node.Reply{refusedByFreshKey("a"), down, down}, false},
 	}
 	for _, test := range tests {
 		if got := callWith(settings.Lock{}).lostToHolder(heldRefusal(test.replies...)); got != test.want {
@@ -111,7 +116,9 @@ func TestTryTellsAHolderFromTheRivalsInATie(t *testing.T) {
 	}
 }
 
-func TestWhichKeysMayBelongToARivalInATie(t *testing.T) {
+// A key may belong to a competing attempt if it seems at most one node timeout old, judging by the call's own TTL.
+// Another library's key does not count if it outlasts both that TTL and the MaxTTL.
+func TestIsFresh(t *testing.T) {
 	ofThisLibrary := strings.Repeat("v", protocol.StemLength+protocol.SuffixLength)
 	tests := []struct {
 		holder    string
@@ -134,7 +141,9 @@ func TestWhichKeysMayBelongToARivalInATie(t *testing.T) {
 	}
 }
 
-func TestSetsInATieAgreeOnTheSmallestKeyThatIsTaken(t *testing.T) {
+// Multi-locks that split the votes must agree on the key that breaks the tie. If no refusal names a key, a call uses
+// the key of its own request.
+func TestContestedKeyIsSmallestRefusedKey(t *testing.T) {
 	taken := func(key string) node.Reply { return node.Reply{Vote: quorum.Refused, Key: key} }
 	for want, replies := range map[string][]node.Reply{
 		"b":   {taken("c"), taken("b"), taken(""), taken("d"), {Vote: quorum.Granted, Key: "a"}},
@@ -149,24 +158,26 @@ func TestSetsInATieAgreeOnTheSmallestKeyThatIsTaken(t *testing.T) {
 	}
 }
 
-// addressed is a node of which only the address is used, and renamed one that a client has given a name of its own.
-type addressed struct {
+// addrOnlyNode implements only Addr.
+type addrOnlyNode struct {
 	node.Node
 	addr string
 }
 
-type renamed struct{ addressed }
+// aliasedNode has a custom display name, and reports its real address through Target.
+type aliasedNode struct{ addrOnlyNode }
 
-func (n addressed) Addr() string      { return n.addr }
-func (n renamed) Addr() string        { return "my node" }
-func (n renamed) Target() node.Target { return node.Target{Name: n.addr} }
+func (n addrOnlyNode) Addr() string       { return n.addr }
+func (n aliasedNode) Addr() string        { return "my node" }
+func (n aliasedNode) Target() node.Target { return node.Target{Name: n.addr} }
 
+// Two clients list the same nodes in opposite orders and under different names.
 func TestAllClientsLetTheSameNodeBreakATie(t *testing.T) {
 	addrs := []string{"a:6379", "b:6379", "c:6379"}
 	var listed, reversed []node.Node
 	for _, addr := range addrs {
-		listed = append(listed, addressed{addr: addr})
-		reversed = slices.Insert(reversed, 0, node.Node(renamed{addressed{addr: addr}}))
+		listed = append(listed, addrOnlyNode{addr: addr})
+		reversed = slices.Insert(reversed, 0, node.Node(aliasedNode{addrOnlyNode{addr: addr}}))
 	}
 	chosen := make(map[int]bool)
 	for key := range strings.SplitSeq("a b c d e f g h i j k l", " ") {
@@ -181,7 +192,9 @@ func TestAllClientsLetTheSameNodeBreakATie(t *testing.T) {
 	}
 }
 
-func TestListingEndsAsSoonAsItsRepliesDecide(t *testing.T) {
+// Each reply lists the free slots of a semaphore. The result is decided once pending replies cannot change whether
+// enough slots are free on a majority.
+func TestReadListingIsDecidedAsEarlyAsPossible(t *testing.T) {
 	free := func(slots ...int) node.Reply { return node.Reply{Vote: quorum.Granted, Free: slots} }
 	full := node.Reply{Vote: quorum.Refused}
 	tests := []struct {
@@ -191,8 +204,8 @@ func TestListingEndsAsSoonAsItsRepliesDecide(t *testing.T) {
 		want    bool
 	}{
 		{"enough is free on a majority", []node.Reply{free(1, 2), free(1, 2), pending}, 2, true},
-		{"the last node may complete the number", []node.Reply{free(1, 2), free(1), pending}, 2, false},
-		{"it cannot", []node.Reply{free(1, 2), free(1), pending}, 3, true},
+		{"the last node may supply the missing slot", []node.Reply{free(1, 2), free(1), pending}, 2, false},
+		{"the last node cannot supply enough slots", []node.Reply{free(1, 2), free(1), pending}, 3, true},
 		{"a majority has nothing", []node.Reply{full, free(), pending}, 1, true},
 		{"no majority has voted yet", []node.Reply{full, down, pending}, 1, false},
 		{"all have answered", []node.Reply{free(1), down, down}, 1, true},

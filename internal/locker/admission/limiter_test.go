@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
 const (
@@ -23,8 +23,8 @@ func isClosed(signal <-chan struct{}) bool {
 	}
 }
 
-// room returns how many more broadcasts the Limiter admits at once. It leaves the Limiter as it was.
-func room(l *Limiter) (admitted int) {
+// freeCapacity returns how many more broadcasts the Limiter admits immediately. It leaves the Limiter unchanged.
+func freeCapacity(l *Limiter) (admitted int) {
 	for admitted <= maxLimit {
 		a := l.Enqueue(LanePrompt, OrdinaryCost, 0)
 		if !a.Immediate() {
@@ -37,15 +37,15 @@ func room(l *Limiter) (admitted int) {
 	return admitted
 }
 
-func wantRoom(t *testing.T, l *Limiter, want int) {
+func assertFreeCapacity(t *testing.T, l *Limiter, want int) {
 	t.Helper()
-	if got := room(l); got != want {
+	if got := freeCapacity(l); got != want {
 		t.Errorf("there is room for %d broadcasts, want %d", got, want)
 	}
 }
 
-// withInFlight returns a new Limiter that has admitted one broadcast of this cost.
-func withInFlight(cost int) *Limiter {
+// newLimiterWithInFlight returns a new Limiter that has admitted one broadcast of this cost.
+func newLimiterWithInFlight(cost int) *Limiter {
 	l := New(nodeTimeout)
 	l.Enqueue(LanePrompt, cost, 0)
 	return l
@@ -58,7 +58,8 @@ func enqueue(l *Limiter, lanes ...Lane) (pending []*Admission) {
 	return pending
 }
 
-func wantAdmitted(t *testing.T, pending []*Admission, want ...int) {
+// assertAdmittedIndexes checks that exactly the callers at the given indexes of pending have been admitted.
+func assertAdmittedIndexes(t *testing.T, pending []*Admission, want ...int) {
 	t.Helper()
 	var got []int
 	for i, a := range pending {
@@ -80,28 +81,29 @@ func TestLimitFollowsTheLatency(t *testing.T) {
 		noQuorum  bool
 		wantLimit int
 	}{
-		{"a quick reply raises it", half, nodeTimeout/2 - 1, false, initialLimit + 1},
-		{"a slower reply hardly does", half, nodeTimeout / 2, false, initialLimit},
+		{"a fast reply raises the limit", half, nodeTimeout/2 - 1, false, initialLimit + 1},
+		{"a slower reply raises the limit by less than one", half, nodeTimeout / 2, false, initialLimit},
 		{"a wait for the previous batch is not late", half, 2 * nodeTimeout, false, initialLimit},
-		{"a longer wait halves it", half, 2*nodeTimeout + 1, false, half},
-		{"a time-out halves it", half, nodeTimeout, true, half},
-		{"nodes that fail sooner do not", half, nodeTimeout - 1, true, initialLimit},
+		{"a longer wait halves the limit", half, 2*nodeTimeout + 1, false, half},
+		{"a timeout halves the limit", half, nodeTimeout, true, half},
+		{"a fast failure does not change the limit", half, nodeTimeout - 1, true, initialLimit},
 		{"a limit that is hardly used does not rise", half - 1, 0, false, initialLimit},
 		{"a limit that is hardly used does not fall", half - 1, time.Minute, true, initialLimit},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			l := withInFlight(test.inFlight)
+			l := newLimiterWithInFlight(test.inFlight)
 			start := time.Unix(1, 0)
+			// One unit stays in flight, because an idle Limiter forgets congestion.
 			l.Finish(test.inFlight-1, start, start.Add(test.latency), test.noQuorum)
-			wantRoom(t, l, test.wantLimit-1)
+			assertFreeCapacity(t, l, test.wantLimit-1)
 		})
 	}
 }
 
-// keepBusy finishes so many broadcasts with this latency, while the limit is fully used. It returns the time after the
-// last one. One broadcast must be in flight throughout, so that the Limiter is never idle.
-func keepBusy(l *Limiter, now time.Time, broadcasts int, latency time.Duration) time.Time {
+// finishUnderLoad finishes the given number of broadcasts with this latency while the limit is fully used, and returns
+// the time after the last one. The caller must keep one broadcast in flight, so that the Limiter is never idle.
+func finishUnderLoad(l *Limiter, now time.Time, broadcasts int, latency time.Duration) time.Time {
 	for range broadcasts {
 		l.Enqueue(LanePrompt, maxLimit, 0)
 		l.Finish(maxLimit, now, now.Add(latency), false)
@@ -111,55 +113,55 @@ func keepBusy(l *Limiter, now time.Time, broadcasts int, latency time.Duration) 
 }
 
 func TestLimitStaysWithinItsBounds(t *testing.T) {
-	l := withInFlight(1)
-	now := keepBusy(l, time.Unix(1, 0), 10, time.Second)
-	wantRoom(t, l, minLimit-1)
+	l := newLimiterWithInFlight(1)
+	now := finishUnderLoad(l, time.Unix(1, 0), 10, time.Second)
+	assertFreeCapacity(t, l, minLimit-1)
 	// Slow replies raise the limit by about one for each limit's worth of them.
-	now = keepBusy(l, now, minLimit+1, nodeTimeout)
-	wantRoom(t, l, minLimit)
-	now = keepBusy(l, now, 2*maxLimit, 0)
-	keepBusy(l, now, 2*maxLimit, nodeTimeout)
-	wantRoom(t, l, maxLimit-1)
+	now = finishUnderLoad(l, now, minLimit+1, nodeTimeout)
+	assertFreeCapacity(t, l, minLimit)
+	now = finishUnderLoad(l, now, 2*maxLimit, 0)
+	finishUnderLoad(l, now, 2*maxLimit, nodeTimeout)
+	assertFreeCapacity(t, l, maxLimit-1)
 }
 
 func TestBroadcastsThatAreLateTogetherHalveTheLimitOnce(t *testing.T) {
-	l := withInFlight(1)
+	l := newLimiterWithInFlight(1)
 	for range 3 {
-		keepBusy(l, time.Unix(1, 0), 1, time.Second)
+		finishUnderLoad(l, time.Unix(1, 0), 1, time.Second)
 	}
-	wantRoom(t, l, initialLimit/2-1)
+	assertFreeCapacity(t, l, initialLimit/2-1)
 }
 
 func TestIdleLimiterForgetsCongestionUnlessThereIsAnOutage(t *testing.T) {
-	l := withInFlight(1)
-	keepBusy(l, time.Unix(1, 0), 1, time.Second)
+	l := newLimiterWithInFlight(1)
+	finishUnderLoad(l, time.Unix(1, 0), 1, time.Second)
 	l.SetOutage(true)
 	l.FinishUnused(1)
-	wantRoom(t, l, initialLimit/2)
+	assertFreeCapacity(t, l, initialLimit/2)
 	l.SetOutage(false)
-	wantRoom(t, l, initialLimit)
+	assertFreeCapacity(t, l, initialLimit)
 }
 
 func TestLanesAreServedInRotationAndEachInOrder(t *testing.T) {
-	l := withInFlight(initialLimit)
+	l := newLimiterWithInFlight(initialLimit)
 	pending := enqueue(l, LaneWaiters, LaneWaiters, LaneWaiters, LaneWaiters, LaneWaiters, LaneRetries, LanePrompt)
-	wantAdmitted(t, pending)
+	assertAdmittedIndexes(t, pending)
 	l.FinishUnused(3)
-	wantAdmitted(t, pending, 0, 5, 6)
+	assertAdmittedIndexes(t, pending, 0, 5, 6)
 	now := time.Unix(1, 0)
 	l.Finish(3, now, now.Add(nodeTimeout), false)
-	wantAdmitted(t, pending, 0, 1, 2, 3, 5, 6)
+	assertAdmittedIndexes(t, pending, 0, 1, 2, 3, 5, 6)
 }
 
 func TestCancelledCallerLeavesItsShareToTheNext(t *testing.T) {
-	l := withInFlight(initialLimit)
+	l := newLimiterWithInFlight(initialLimit)
 	pending := enqueue(l, LaneWaiters, LaneWaiters, LaneWaiters, LaneWaiters)
 	l.Cancel(pending[0], OrdinaryCost)
-	wantAdmitted(t, pending)
+	assertAdmittedIndexes(t, pending)
 	l.FinishUnused(1)
-	wantAdmitted(t, pending, 1)
+	assertAdmittedIndexes(t, pending, 1)
 	l.Cancel(pending[1], OrdinaryCost)
-	wantAdmitted(t, pending, 1, 2)
+	assertAdmittedIndexes(t, pending, 1, 2)
 }
 
 func TestOutagePacesOnlyTheRetries(t *testing.T) {
@@ -167,28 +169,28 @@ func TestOutagePacesOnlyTheRetries(t *testing.T) {
 		l := New(nodeTimeout)
 		l.SetOutage(true)
 		retries := enqueue(l, slices.Repeat([]Lane{LaneRetries}, 5)...)
-		wantAdmitted(t, retries, 0)
-		wantAdmitted(t, enqueue(l, LaneWaiters, LanePrompt, l.LaneForTurn(), l.LaneForTurn()), 0, 1, 2, 3)
+		assertAdmittedIndexes(t, retries, 0)
+		assertAdmittedIndexes(t, enqueue(l, LaneWaiters, LanePrompt, l.LaneForTurn(), l.LaneForTurn()), 0, 1, 2, 3)
 
 		time.Sleep(backoff - 1)
 		l.SetOutage(true)
 		l.FinishUnused(1)
-		wantAdmitted(t, retries, 0)
+		assertAdmittedIndexes(t, retries, 0)
 		time.Sleep(time.Nanosecond)
 		synctest.Wait()
-		wantAdmitted(t, retries, 0, 1)
+		assertAdmittedIndexes(t, retries, 0, 1)
 
 		l.RecordNodeReturn()
-		wantAdmitted(t, retries, 0, 1, 2)
+		assertAdmittedIndexes(t, retries, 0, 1, 2)
 		l.SetOutage(false)
-		wantAdmitted(t, retries, 0, 1, 2, 3, 4)
+		assertAdmittedIndexes(t, retries, 0, 1, 2, 3, 4)
 		if lane := l.LaneForTurn(); lane != LaneRetries {
 			t.Errorf("after the outage a call whose turn has come uses the lane %d", lane)
 		}
 
 		// A new outage does not inherit the pause of the last one.
 		l.SetOutage(true)
-		wantAdmitted(t, enqueue(l, LaneRetries, LaneRetries), 0)
+		assertAdmittedIndexes(t, enqueue(l, LaneRetries, LaneRetries), 0)
 	})
 }
 
@@ -221,8 +223,8 @@ func TestNobodyIsAdmittedDuringAnOverload(t *testing.T) {
 			t.Fatal("the overload is not reported")
 		}
 		pending := enqueue(l, LaneWaiters, LanePrompt, LaneRetries)
-		wantAdmitted(t, pending)
+		assertAdmittedIndexes(t, pending)
 		l.SetOverloaded(false)
-		wantAdmitted(t, pending, 0, 1, 2)
+		assertAdmittedIndexes(t, pending, 0, 1, 2)
 	}
 }

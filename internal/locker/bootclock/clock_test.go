@@ -5,9 +5,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
+// The clock ignores reported suspensions up to minSuspension, and never moves backwards.
 func TestClockCountsSuspensionsButNotNoise(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const atStart = -time.Hour

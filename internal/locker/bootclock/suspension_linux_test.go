@@ -6,16 +6,15 @@ import (
 	"time"
 )
 
-// If a thread waits for a processor between two readings of the clocks, that does not
-// count as a suspension.
-func TestWaitingIsNoSuspension(t *testing.T) {
+// A thread may be descheduled between two clock readings. Each row lists the delay before each reading.
+func TestSchedulingDelayIsNotASuspension(t *testing.T) {
 	const slept = 3 * time.Hour
 	for name, waits := range map[string][]time.Duration{
-		"not at all":             {0, 0, 0},
-		"before the second":      {0, time.Second, 0, 0, 0, 0},
-		"before the third":       {0, 0, time.Second, 0, 0, 0},
-		"before each but one":    {time.Second, time.Second, time.Second, time.Second, time.Second, time.Second, time.Second, 0, 0},
-		"a little, now and then": {0, 100 * time.Microsecond, 100 * time.Microsecond},
+		"no delay":                      {0, 0, 0},
+		"before the second reading":     {0, time.Second, 0, 0, 0, 0},
+		"before the third reading":      {0, 0, time.Second, 0, 0, 0},
+		"in the first two measurements": {time.Second, time.Second, time.Second, time.Second, time.Second, time.Second, time.Second, 0, 0},
+		"short delays":                  {0, 100 * time.Microsecond, 100 * time.Microsecond},
 	} {
 		now, read := time.Duration(0), 0
 		monotonic := func() time.Duration {
@@ -27,7 +26,7 @@ func TestWaitingIsNoSuspension(t *testing.T) {
 		}
 		boottime := func() time.Duration { return monotonic() + slept }
 		if by := clockOffset(boottime, monotonic); by < slept || by > slept+minSuspension/10 {
-			t.Errorf("%s: suspended for %v, not %v", name, by, slept)
+			t.Errorf("%s: suspended for %v, want %v", name, by, slept)
 		}
 	}
 	// If every reading is interrupted, the one with the shortest wait counts.
@@ -56,16 +55,16 @@ func TestSuspensionCache(t *testing.T) {
 		t.Helper()
 		got := s.get(wall, func() time.Duration { read = append(read, wall); return asleep })
 		if got != want {
-			t.Errorf("wall clock %v ahead: suspended for %v, not %v", wall, got, want)
+			t.Errorf("wall clock %v ahead: suspended for %v, want %v", wall, got, want)
 		}
 	}
 	check(0, time.Hour, time.Hour)
-	check(time.Millisecond, 0, time.Hour) // corrected by a little: not looked at
+	check(time.Millisecond, 0, time.Hour) // A small adjustment keeps the cached value.
 	check(time.Minute, 61*time.Minute, 61*time.Minute)
 	check(time.Minute, 0, 61*time.Minute)
-	check(0, 62*time.Minute, 62*time.Minute) // set back
+	check(0, 62*time.Minute, 62*time.Minute) // The wall clock was set back.
 	if want := []time.Duration{0, time.Minute, 0}; !slices.Equal(read, want) {
-		t.Errorf("read at %v, not at %v", read, want)
+		t.Errorf("read at %v, want %v", read, want)
 	}
 }
 

@@ -33,6 +33,8 @@ func extensions(ttls ...time.Duration) (bids []*Bid) {
 	return bids
 }
 
+// A bundle is a group of renewals that are sent together. They share one patience (the time to wait for a stalled node,
+// which depends on the TTL), so only similar TTLs are bundled. want lists the TTLs in each bundle.
 func TestSplitIntoBundles(t *testing.T) {
 	const ms, s = time.Millisecond, time.Second
 	for _, c := range []struct {

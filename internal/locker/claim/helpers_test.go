@@ -25,16 +25,16 @@ import (
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
-// The MaxTTL is short.
+// shortTTL equals the default MaxTTL. A lock with longTTL exceeds it, and is therefore copied to nodes that restart.
 const (
-	short = 10 * time.Second
-	long  = time.Hour
+	shortTTL = 10 * time.Second
+	longTTL  = time.Hour
 )
 
-// replyByLetter lets a test spell the replies of all nodes as one word. A dot stands for a node that does not reply yet.
+// replyByLetter lets a test write the replies of all nodes as one string. A dot means that a node does not reply yet.
 var replyByLetter = map[rune]node.Reply{
 	'G': {Vote: quorum.Granted, Sent: true},
 	'R': {Vote: quorum.Refused, Sent: true},
@@ -49,7 +49,7 @@ var replyByLetter = map[rune]node.Reply{
 
 // manualNode keeps each request until the test answers it.
 type manualNode struct {
-	// isQuarantined is what the node says at once when it is asked whether it votes.
+	// isQuarantined determines the reply to OpMark, which is the only request that the node answers by itself.
 	isQuarantined bool
 	publish       func(node.Message)
 
@@ -76,7 +76,7 @@ func (n *manualNode) Listen(_ string, onMessage func(node.Message), _ func(bool)
 	return func() {}, true
 }
 
-// answer gives the reply to the oldest request without one, if there is such a request.
+// answer replies to the oldest unanswered request, if there is one.
 func (n *manualNode) answer(reply node.Reply) {
 	n.mu.Lock()
 	if len(n.unanswered) == 0 {
@@ -102,7 +102,7 @@ type noWaiters struct{}
 
 func (noWaiters) HandleMessage(int, node.Message) (used bool) { return false }
 
-// fixture is a Registry with the default settings, on nodes that the test answers for.
+// fixture is a Registry with the default settings. The test supplies the replies of its nodes.
 type fixture struct {
 	*testing.T
 	*claim.Registry
@@ -111,8 +111,8 @@ type fixture struct {
 	closing chan struct{}
 }
 
-// play runs test as a subtest in a bubble.
-func play(t *testing.T, title string, nodeCount int, test func(f *fixture)) {
+// runWithNodes runs test as a subtest in virtual time, on a fixture with nodeCount nodes.
+func runWithNodes(t *testing.T, title string, nodeCount int, test func(f *fixture)) {
 	t.Run(title, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { test(newFixture(t, nodeCount)) })
 	})
@@ -144,10 +144,11 @@ func refuseToDial(context.Context, string, string) (net.Conn, error) {
 	return nil, errors.New("no server")
 }
 
-// ownNodesOf makes the nodes count as ones that the Locker has made of this client. The test still gets all requests.
-func (f *fixture) ownNodesOf(client redis.UniversalClient) {
+// useOwnedNodesOf makes the Registry treat the nodes as if the Locker had created them from client, rather than
+// received them from the application. Requests still go to the manual nodes.
+func (f *fixture) useOwnedNodesOf(client redis.UniversalClient) {
 	f.Cleanup(func() { _ = client.Close() })
-	rules := node.Rules{MaxTTL: short, N: len(f.nodes), BestEffort: f.group.Settings.BestEffort}
+	rules := node.Rules{MaxTTL: shortTTL, N: len(f.nodes), BestEffort: f.group.Settings.BestEffort}
 	for range f.nodes {
 		owned := node.New(client, node.Options{Timeout: time.Second, Rules: rules})
 		f.Cleanup(owned.Close)
@@ -155,11 +156,11 @@ func (f *fixture) ownNodesOf(client redis.UniversalClient) {
 	}
 }
 
-func (f *fixture) ownNodes() {
-	f.ownNodesOf(redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseToDial}))
+func (f *fixture) useOwnedNodes() {
+	f.useOwnedNodesOf(redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseToDial}))
 }
 
-// answer has each node answer its oldest request as the letters say, and waits for all that follows.
+// answer replies to the oldest request of each node (see replyByLetter), and waits until all goroutines are idle.
 func (f *fixture) answer(letters string) {
 	synctest.Wait()
 	for i, letter := range letters {
@@ -170,8 +171,8 @@ func (f *fixture) answer(letters string) {
 	synctest.Wait()
 }
 
-// bid sends the first request of a new claim.
-func (f *fixture) bid(req node.Request) *claim.Bid {
+// sendBid sends the first request of a new claim.
+func (f *fixture) sendBid(req node.Request) *claim.Bid {
 	c := f.New(req, new(sync.Mutex))
 	f.Track(c)
 	bid := f.NewBid(c.FirstRequest(), time.Now(), []*claim.Claim{c})
@@ -180,14 +181,14 @@ func (f *fixture) bid(req node.Request) *claim.Bid {
 	return bid
 }
 
-// attempt returns a claim for x whose acquire has got these replies.
+// attempt returns a claim for the key x whose acquire request received these replies.
 func (f *fixture) attempt(ttl time.Duration, letters string) *claim.Claim {
-	bid := f.bid(protocol.Acquire{Key: "x", Value: f.NewValue(false, ""), TTL: ttl}.Request())
+	bid := f.sendBid(protocol.Acquire{Key: "x", Value: f.NewValue(false, ""), TTL: ttl}.Request())
 	f.answer(letters)
 	return bid.Claims[0]
 }
 
-// hold is attempt for a claim that becomes a lock.
+// hold is like attempt, but also turns the claim into a held lock.
 func (f *fixture) hold(ttl time.Duration, letters string) *claim.Claim {
 	c := f.attempt(ttl, letters)
 	c.BecomeLockLocked()
@@ -223,33 +224,22 @@ func describe(req node.Request) string {
 	if len(req.All) > 0 {
 		return fmt.Sprintf("%s ×%d", verb, len(req.All))
 	}
-	if req.Op == protocol.OpRelease && req.TTL != short {
+	if req.Op == protocol.OpRelease && req.TTL != shortTTL {
 		return fmt.Sprint(verb, " ", req.TTL)
 	}
 	return verb
 }
 
-func (f *fixture) wantSent(want string) {
+// assertSent checks the requests since the last call of takeSent, in that method's notation.
+func (f *fixture) assertSent(want string) {
 	f.Helper()
-	f.want("requests", f.takeSent(), want)
-}
-
-func (f *fixture) want(what string, got any, want string) {
-	f.Helper()
-	if text := fmt.Sprint(got); text != want {
-		f.Errorf("%s: got %s, want %s", what, text, want)
+	if got := f.takeSent(); got != want {
+		f.Errorf("requests: got %s, want %s", got, want)
 	}
 }
 
-func (f *fixture) wantError(got, want error) {
-	f.Helper()
-	if !errors.Is(got, want) {
-		f.Errorf("got the error %v, want %v", got, want)
-	}
-}
-
-// begin starts a call, and returns the channel that gets its result.
-func begin(call func() error) <-chan error {
+// startCall runs call in a goroutine until it blocks or returns. The channel receives its result.
+func startCall(call func() error) <-chan error {
 	result := make(chan error, 1)
 	go func() { result <- call() }()
 	synctest.Wait()

@@ -1,22 +1,28 @@
 package claim_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 )
+
+// In a string of replies, each G is a node that grants the request.
+//
+// assertSent lists the new requests of each node, with "|" between nodes and "-" for none.
 
 // lossCounter is a claim.Holder.
 type lossCounter struct{ losses int }
 
 func (c *lossCounter) Lose(error) { c.losses++ }
 
-// handedOver returns a claim for x that the first two of three nodes have handed over.
-func (f *fixture) handedOver(ttl time.Duration) *claim.Claim {
+// claimFromTwoOfThreeHandoffs returns a claim for x that the first two of three nodes have handed over.
+func (f *fixture) claimFromTwoOfThreeHandoffs(ttl time.Duration) *claim.Claim {
 	reported := waiting.NodeGrant{MessageReceived: true, Token: 7, Next: "first"}
 	return f.FromGrant(&waiting.Grant{Key: "x", Value: "value", TTL: ttl, Nodes: []waiting.NodeGrant{reported, reported, {}}})
 }
@@ -25,8 +31,9 @@ func (f *fixture) publish(i int, kind node.MessageKind, key string, c *claim.Cla
 	f.nodes[i].publish(node.Message{Kind: kind, Key: key, Value: c.Value()})
 }
 
-// A message that no claim takes makes the Locker pass on what it announces, or the name would stay unused.
-func TestClaimTakesOnlyTheMessagesAboutItsOwnKey(t *testing.T) {
+// The claim is for the key x. If no claim consumes a message, the Locker must pass the announced lock on with a release
+// or a poll. Otherwise the lock would stay unused.
+func TestClaimConsumesOnlyMessagesAboutItsOwnKey(t *testing.T) {
 	keep := func(*claim.Claim) {}
 	release := func(c *claim.Claim) { c.Release(nil) }
 	detachAndWait := func(d time.Duration) func(*claim.Claim) {
@@ -40,51 +47,52 @@ func TestClaimTakesOnlyTheMessagesAboutItsOwnKey(t *testing.T) {
 		kind      node.MessageKind
 		key, want string
 	}{
-		"held: a late hand-over":           {keep, node.Granted, "x", "-"},
-		"held: a hand-over of another key": {keep, node.Granted, "{x}", "release"},
-		"held: a free name":                {keep, node.Free, "x", "poll"},
-		"released":                         {release, node.Granted, "x", "release"},
-		"detached: a late hand-over":       {detachAndWait(long - 1), node.Granted, "x", "-"},
-		"detached: another key":            {detachAndWait(0), node.Granted, "{x}", "release"},
-		"detached: a free name":            {detachAndWait(0), node.Free, "x", "poll"},
-		"detached, and the key is gone":    {detachAndWait(long), node.Granted, "x", "release"},
+		"held: a late handoff":           {keep, node.Granted, "x", "-"},
+		"held: a handoff of another key": {keep, node.Granted, "{x}", "release"},
+		"held: a free lock":              {keep, node.Free, "x", "poll"},
+		"released":                       {release, node.Granted, "x", "release"},
+		"detached: a late handoff":       {detachAndWait(longTTL - 1), node.Granted, "x", "-"},
+		"detached: another key":          {detachAndWait(0), node.Granted, "{x}", "release"},
+		"detached: a free lock":          {detachAndWait(0), node.Free, "x", "poll"},
+		"detached, and the key is gone":  {detachAndWait(longTTL), node.Granted, "x", "release"},
 	} {
-		play(t, title, 3, func(f *fixture) {
-			c := f.handedOver(long)
+		runWithNodes(t, title, 3, func(f *fixture) {
+			c := f.claimFromTwoOfThreeHandoffs(longTTL)
 			row.prepare(c)
 			f.takeSent()
 			f.publish(2, row.kind, row.key, c)
-			f.wantSent("- | - | " + row.want)
+			f.assertSent("- | - | " + row.want)
 		})
 	}
 }
 
 func TestHandOverCountsOnTheNodesThatHaveReportedIt(t *testing.T) {
-	play(t, "late", 3, func(f *fixture) {
-		c := f.handedOver(short)
-		f.want("granted", c.EverGrantedLocked(), "[true true false]")
-		f.want("on all nodes", c.IsOnAllNodesLocked(), "false")
+	runWithNodes(t, "the third node reports late", 3, func(f *fixture) {
+		c := f.claimFromTwoOfThreeHandoffs(shortTTL)
+		require.Equal(f, "granted", fmt.Sprint(c.EverGrantedLocked()), "[true true false]")
+		require.Equal(f, "on all nodes", c.IsOnAllNodesLocked(), false)
 		f.publish(2, node.Granted, "x", c)
-		f.want("on all nodes", c.IsOnAllNodesLocked(), "true")
+		require.Equal(f, "on all nodes", c.IsOnAllNodesLocked(), true)
 	})
 }
 
 func TestNextWaiterIsTheOneThatMostNodesName(t *testing.T) {
-	play(t, "from the hand-over", 3, func(f *fixture) {
-		c := f.handedOver(short)
+	runWithNodes(t, "from the handoff", 3, func(f *fixture) {
+		c := f.claimFromTwoOfThreeHandoffs(shortTTL)
 		c.ListenLocked(new(lossCounter))
 		next, _ := c.NextWaiter()
-		f.want("next", next, "first")
+		require.Equal(f, "next", next, "first")
 	})
+	// Each key lists the next waiter according to each of the three nodes.
 	for named, want := range map[string]string{"a,b,b": "b", "b,b,a": "b", ",,a": "a", "a,b,": "a", ",,": ""} {
 		for _, kind := range []node.MessageKind{node.Waits, node.Granted} {
-			play(t, named, 3, func(f *fixture) {
-				c := f.handedOver(short)
+			runWithNodes(t, named, 3, func(f *fixture) {
+				c := f.claimFromTwoOfThreeHandoffs(shortTTL)
 				for i, next := range strings.Split(named, ",") {
 					f.nodes[i].publish(node.Message{Kind: kind, Key: "x", Value: c.Value(), Next: next})
 				}
 				next, _ := c.NextWaiter()
-				f.want("next", next, want)
+				require.Equal(f, "next", next, want)
 			})
 		}
 	}
@@ -92,37 +100,37 @@ func TestNextWaiterIsTheOneThatMostNodesName(t *testing.T) {
 
 func TestHolderLearnsWhenAForceUnlockLeavesNoMajority(t *testing.T) {
 	listen := func(f *fixture) (*claim.Claim, *lossCounter) {
-		c := f.hold(short, "GGGG")
+		c := f.hold(shortTTL, "GGGG")
 		holder := new(lossCounter)
 		c.ListenLocked(holder)
 		return c, holder
 	}
-	play(t, "once", 4, func(f *fixture) {
+	runWithNodes(t, "the loss is reported once", 4, func(f *fixture) {
 		c, holder := listen(f)
 		f.publish(0, node.Forced, "x", c)
 		f.publish(0, node.Forced, "x", c)
-		f.want("losses after one node", holder.losses, "0")
+		require.Equal(f, "losses after one node", holder.losses, 0)
 		f.publish(1, node.Forced, "x", c)
 		f.publish(2, node.Waits, "x", c)
-		f.want("losses after half of the nodes", holder.losses, "1")
+		require.Equal(f, "losses after half of the nodes", holder.losses, 1)
 	})
-	play(t, "of either value of a Downgrade", 4, func(f *fixture) {
+	runWithNodes(t, "both values of a Downgrade count", 4, func(f *fixture) {
 		writer, holder := listen(f)
 		f.publish(0, node.Forced, "x", writer)
-		f.publish(1, node.Forced, "x", writer.NewDowngradeLocked(short, time.Now()).Claims[0])
-		f.want("losses", holder.losses, "1")
+		f.publish(1, node.Forced, "x", writer.NewDowngradeLocked(shortTTL, time.Now()).Claims[0])
+		require.Equal(f, "losses", holder.losses, 1)
 	})
-	play(t, "not after Detach", 4, func(f *fixture) {
+	runWithNodes(t, "not after Detach", 4, func(f *fixture) {
 		c, holder := listen(f)
 		c.Detach()
 		f.publish(0, node.Forced, "x", c)
 		f.publish(1, node.Forced, "x", c)
-		f.want("losses", holder.losses, "0")
+		require.Equal(f, "losses", holder.losses, 0)
 	})
-	play(t, "and a claim that is no lock yet has nobody to tell", 3, func(f *fixture) {
-		c := f.handedOver(short)
+	runWithNodes(t, "a claim without a holder ignores the messages", 3, func(f *fixture) {
+		c := f.claimFromTwoOfThreeHandoffs(shortTTL)
 		f.publish(0, node.Forced, "x", c)
 		f.publish(1, node.Forced, "x", c)
-		f.wantSent("- | - | -")
+		f.assertSent("- | - | -")
 	})
 }

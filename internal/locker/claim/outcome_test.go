@@ -8,7 +8,17 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
+
+// Replies are written with one letter per node, or a dot for no reply yet:
+//
+//	G  granted
+//	R  refused
+//	E  refused by a node that has lost its data (empty)
+//	S  sent, but timed out (with the error "silent")
+//	Q  in quarantine
+//	P  permission denied
 
 func TestOutcomeOfARelease(t *testing.T) {
 	for title, row := range map[string]struct {
@@ -17,31 +27,32 @@ func TestOutcomeOfARelease(t *testing.T) {
 		acquire, release string
 		want             error
 	}{
-		"a majority confirms":                       {short, "GGG", "GG.", nil},
-		"a majority lacks the value":                {short, "GGG", "RR.", errs.ErrLost},
-		"a majority fails":                          {short, "GGG", "SS.", errs.ErrNoQuorum},
-		"a bare majority loses a node to a restart": {short, "GGR", "GE.", nil},
-		"a bare majority loses a key":               {short, "GGR", "GR.", errs.ErrLost},
-		"half of the nodes await the copy":          {long, "GGGG", "GGEE", nil},
-		"half await the copy, and one fails":        {long, "GGGG", "GSEE", errs.ErrLost},
-		"half lack a long lock, and one votes":      {long, "GGGG", "GGER", errs.ErrLost},
-		"half have lost a short lock":               {short, "GGGG", "GGEE", errs.ErrLost},
-		"a long lock on three nodes needs two":      {long, "GGG", "GER", errs.ErrLost},
-		"an emptied node that never had it":         {short, "GGS", "GRE", errs.ErrLost},
-		"three nodes need not all answer":           {long, "GGG", "EE.", errs.ErrLost},
+		"a majority confirms":                          {shortTTL, "GGG", "GG.", nil},
+		"a majority lacks the value":                   {shortTTL, "GGG", "RR.", errs.ErrLost},
+		"a majority fails":                             {shortTTL, "GGG", "SS.", errs.ErrNoQuorum},
+		"a bare majority loses a node to a restart":    {shortTTL, "GGR", "GE.", nil},
+		"a bare majority loses a key":                  {shortTTL, "GGR", "GR.", errs.ErrLost},
+		"half of the nodes await the copy":             {longTTL, "GGGG", "GGEE", nil},
+		"half await the copy, and one fails":           {longTTL, "GGGG", "GSEE", errs.ErrLost},
+		"half lack a long lock, and one votes":         {longTTL, "GGGG", "GGER", errs.ErrLost},
+		"half have lost a short lock":                  {shortTTL, "GGGG", "GGEE", errs.ErrLost},
+		"a long lock on three nodes needs two":         {longTTL, "GGG", "GER", errs.ErrLost},
+		"a node that lost its data never had the lock": {shortTTL, "GGS", "GRE", errs.ErrLost},
+		"three nodes need not all answer":              {longTTL, "GGG", "EE.", errs.ErrLost},
 	} {
-		play(t, title, len(row.acquire), func(f *fixture) {
+		runWithNodes(t, title, len(row.acquire), func(f *fixture) {
 			for i, letter := range row.release {
 				f.nodes[i].isQuarantined = letter == 'E'
 			}
 			c := f.hold(row.ttl, row.acquire)
 			c.Release(nil)
 			f.answer(row.release)
-			f.wantError(c.AwaitRelease(f.Context()), row.want)
+			require.ErrorIs(f, c.AwaitRelease(f.Context()), row.want)
 		})
 	}
 }
 
+// ofOld and ofNew are the replies to the releases of the writer's value and of the new reader's value.
 func TestReleaseDuringADowngradeCountsEitherValue(t *testing.T) {
 	for title, row := range map[string]struct {
 		ofOld, ofNew string
@@ -53,51 +64,55 @@ func TestReleaseDuringADowngradeCountsEitherValue(t *testing.T) {
 		"a majority has none":      {"GRR", "RRR", errs.ErrLost},
 		"the new one may be left":  {"GRR", "RSS", errs.ErrNoQuorum},
 	} {
-		play(t, title, 3, func(f *fixture) {
-			writer := f.hold(short, "GGG")
-			downgrade := writer.NewDowngradeLocked(short, time.Now())
+		runWithNodes(t, title, 3, func(f *fixture) {
+			writer := f.hold(shortTTL, "GGG")
+			downgrade := writer.NewDowngradeLocked(shortTTL, time.Now())
 			downgrade.SendDowngrade()
 			f.answer("SSS")
 			writer.Release(nil)
 			downgrade.Claims[0].Release(nil)
-			result := begin(func() error { return downgrade.Claims[0].AwaitRelease(f.Context()) })
+			result := startCall(func() error { return downgrade.Claims[0].AwaitRelease(f.Context()) })
 			for i := range f.nodes {
 				dots := strings.Repeat(".", i)
 				f.answer(dots + row.ofOld[i:i+1])
 				f.answer(dots + row.ofNew[i:i+1])
 			}
-			f.wantError(<-result, row.want)
+			require.ErrorIs(f, <-result, row.want)
 		})
 	}
 }
 
+// Releasing a lock before its MinHold has elapsed leaves placeholder keys. If the lock turns out to be lost, they must
+// be deleted before the release returns.
 func TestClaimWithAMinHoldIsGoneOnlyAfterItsPlaceholdersAreSettled(t *testing.T) {
-	play(t, "lost", 3, func(f *fixture) {
-		c := f.hold(short, "GGG")
+	runWithNodes(t, "lost", 3, func(f *fixture) {
+		c := f.hold(shortTTL, "GGG")
 		minHold := claim.NewMinHoldLocked(time.Minute, c)
 		c.Release(nil)
 		go minHold.Settle()
-		result := begin(func() error { return c.AwaitRelease(f.Context()) })
+		result := startCall(func() error { return c.AwaitRelease(f.Context()) })
 		state := func() string { return fmt.Sprint(len(result), len(f.Tracked()), isClosed(c.Gone())) }
 		f.answer("GRR")
 		f.answer("GRR")
-		f.want("returned, tracked and gone before the placeholders are deleted", state(), "0 1 false")
+		require.Equal(f, "returned, tracked and gone before the placeholders are deleted", state(), "0 1 false")
 		f.answer("GRR")
-		f.want("returned, tracked and gone afterwards", state(), "1 0 true")
+		require.Equal(f, "returned, tracked and gone afterwards", state(), "1 0 true")
 	})
-	play(t, "kept", 3, func(f *fixture) {
-		c := f.hold(short, "GGG")
+	runWithNodes(t, "kept", 3, func(f *fixture) {
+		c := f.hold(shortTTL, "GGG")
 		minHold := claim.NewMinHoldLocked(time.Second, c)
 		c.Release(nil)
 		go minHold.Settle()
 		f.answer("GG.")
-		f.wantError(c.AwaitRelease(f.Context()), nil)
-		f.want("gone before the last reply", isClosed(c.Gone()), "false")
+		require.NoError(f, c.AwaitRelease(f.Context()))
+		require.Equal(f, "gone before the last reply", isClosed(c.Gone()), false)
 		f.answer("..G")
-		f.want("gone after it", isClosed(c.Gone()), "true")
+		require.Equal(f, "gone after it", isClosed(c.Gone()), true)
 	})
 }
 
+// A MinHold above the MaxTTL must be added to the nodes' lists of long locks. listing holds the replies to that
+// request.
 func TestReleaseWaitsForTheListingOfALongMinHold(t *testing.T) {
 	for title, row := range map[string]struct {
 		release, listing string
@@ -105,22 +120,22 @@ func TestReleaseWaitsForTheListingOfALongMinHold(t *testing.T) {
 	}{
 		"a majority lists it":              {"GGG", "GGS", nil},
 		"a majority does not answer":       {"GGG", "GSS", errs.ErrNoQuorum},
-		"one of a bare majority is silent": {"GGR", "GSR", errs.ErrNoQuorum},
+		"one of a bare majority times out": {"GGR", "GSR", errs.ErrNoQuorum},
 		"one node is in quarantine":        {"GGR", "GQR", nil},
 		"the user lacks the permission":    {"GGG", "PPP", nil},
 		"the only node does not answer":    {"G", "S", nil},
 	} {
-		play(t, title, len(row.release), func(f *fixture) {
-			c := f.hold(short, strings.Repeat("G", len(row.release)))
-			minHold := claim.NewMinHoldLocked(long, c)
+		runWithNodes(t, title, len(row.release), func(f *fixture) {
+			c := f.hold(shortTTL, strings.Repeat("G", len(row.release)))
+			minHold := claim.NewMinHoldLocked(longTTL, c)
 			c.Release(nil)
 			go minHold.Settle()
-			result := begin(func() error { return c.AwaitRelease(f.Context()) })
+			result := startCall(func() error { return c.AwaitRelease(f.Context()) })
 			f.answer(row.release)
-			f.want("results before the listing is decided", len(result), "0")
+			require.Equal(f, "results before the listing is decided", len(result), 0)
 			f.answer(row.listing)
-			f.wantError(<-result, row.want)
-			f.want("gone", isClosed(c.Gone()), "true")
+			require.ErrorIs(f, <-result, row.want)
+			require.Equal(f, "gone", isClosed(c.Gone()), true)
 		})
 	}
 }

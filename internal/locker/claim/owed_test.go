@@ -8,136 +8,150 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/claim"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 )
 
-// unreleased describes what a shutdown would report.
-func (f *fixture) unreleased() string {
+// Replies are written with one letter per node, or a dot for no reply yet:
+//
+//	G  granted
+//	R  refused
+//	S  sent, but timed out (with the error "silent")
+//	D  down, so the request was not sent
+//	P  permission denied
+//	W  wrong password, so the request was not sent
+//
+// assertSent lists the new requests of each node, with "|" between nodes and "-" for none.
+
+// describeUnreleased formats the releases that a shutdown would report as unconfirmed.
+func (f *fixture) describeUnreleased() string {
 	var texts []string
 	for _, u := range f.Unreleased() {
 		text := fmt.Sprint(u.ErrByNode)
 		if u.Permanent {
-			text += " for good"
+			text += " permanently"
 		}
 		texts = append(texts, text)
 	}
 	return strings.NewReplacer("<nil>", "-", node.ErrTimeout.Error(), "timeout").Replace(strings.Join(texts, ", "))
 }
 
-// repeatOwed starts to repeat the owed releases.
-func (f *fixture) repeatOwed(ctx context.Context) <-chan error {
+// startRepeatingOwed starts to repeat the owed releases.
+func (f *fixture) startRepeatingOwed(ctx context.Context) <-chan error {
 	f.takeSent()
-	return begin(func() error {
+	return startCall(func() error {
 		f.RepeatReleases(ctx, f.Owed())
 		return nil
 	})
 }
 
+// A release is owed if a shutdown would have to repeat or report it. want lists the error of each node, with a dash for
+// none, and is empty if nothing is owed.
 func TestReleaseIsOwedUntilAMajorityIsWithoutTheValue(t *testing.T) {
 	for title, row := range map[string]struct {
 		ttl                    time.Duration
 		acquire, release, want string
 	}{
-		"no reply yet":                          {short, "GGG", "G..", "[- timeout timeout]"},
-		"a grant and a refusal":                 {short, "GGG", "GR.", ""},
-		"a failed minority":                     {short, "GGG", "SGG", ""},
-		"a failed majority":                     {short, "GGG", "GSD", "[- silent down]"},
-		"a failure and no reply":                {short, "GGG", "RS.", "[- silent timeout]"},
-		"half of the nodes":                     {short, "GGGG", "GGSS", "[- - silent silent]"},
-		"a node that never had the value":       {short, "GGR", "GS.", ""},
-		"a node that was sent no release":       {short, "GGR", "SS.", "[silent silent -]"},
-		"a node that may have got a copy":       {long, "GGR", "GSS", "[- silent silent]"},
-		"a majority rejects the release":        {short, "GGG", "PPS", "[denied denied silent] for good"},
-		"a minority rejects the release":        {short, "GGG", "PSG", "[denied silent -]"},
-		"a node that has rejected the acquire":  {short, "GGP", "GSP", ""},
-		"such a node does not make it hopeless": {short, "GGP", "PSP", "[denied silent -]"},
-		"a node that can no longer be asked":    {short, "GGS", "GSW", "[- silent wrong password]"},
+		"no reply yet":                         {shortTTL, "GGG", "G..", "[- timeout timeout]"},
+		"a grant and a refusal":                {shortTTL, "GGG", "GR.", ""},
+		"a failed minority":                    {shortTTL, "GGG", "SGG", ""},
+		"a failed majority":                    {shortTTL, "GGG", "GSD", "[- silent down]"},
+		"a failure and no reply":               {shortTTL, "GGG", "RS.", "[- silent timeout]"},
+		"half of the nodes":                    {shortTTL, "GGGG", "GGSS", "[- - silent silent]"},
+		"a node that never had the value":      {shortTTL, "GGR", "GS.", ""},
+		"a node that was sent no release":      {shortTTL, "GGR", "SS.", "[silent silent -]"},
+		"a node that may have got a copy":      {longTTL, "GGR", "GSS", "[- silent silent]"},
+		"a majority rejects the release":       {shortTTL, "GGG", "PPS", "[denied denied silent] permanently"},
+		"a minority rejects the release":       {shortTTL, "GGG", "PSG", "[denied silent -]"},
+		"a node that has rejected the acquire": {shortTTL, "GGP", "GSP", ""},
+		"a node that rejected the acquire does not make the failure permanent": {shortTTL, "GGP", "PSP", "[denied silent -]"},
+		"a node that can no longer be asked":                                   {shortTTL, "GGS", "GSW", "[- silent wrong password]"},
 	} {
-		play(t, title, len(row.acquire), func(f *fixture) {
+		runWithNodes(t, title, len(row.acquire), func(f *fixture) {
 			f.hold(row.ttl, row.acquire).Release(nil)
 			f.answer(row.release)
-			f.want("unreleased", f.unreleased(), row.want)
+			require.Equal(f, "unreleased", f.describeUnreleased(), row.want)
 		})
 	}
-	play(t, "a long attempt is not copied", 3, func(f *fixture) {
-		f.attempt(long, "GRR").Release(nil)
+	runWithNodes(t, "a long attempt is not copied", 3, func(f *fixture) {
+		f.attempt(longTTL, "GRR").Release(nil)
 		f.answer("SSS")
-		f.want("unreleased", f.unreleased(), "")
+		require.Equal(f, "unreleased", f.describeUnreleased(), "")
 	})
 }
 
-func TestWhatEndsAnOwedRelease(t *testing.T) {
-	play(t, "late confirmations, which a later failure does not undo", 3, func(f *fixture) {
-		c := f.hold(short, "GGG")
+func TestOwedReleaseIsCleared(t *testing.T) {
+	runWithNodes(t, "by late confirmations, which a later failure does not undo", 3, func(f *fixture) {
+		c := f.hold(shortTTL, "GGG")
 		c.Release(nil)
 		f.answer("SS.")
 		f.RecordLateRelease(1, "another value")
 		f.RecordLateRelease(2, c.Value())
 		f.answer("..S")
-		f.want("unreleased", f.unreleased(), "[silent silent -]")
+		require.Equal(f, "unreleased", f.describeUnreleased(), "[silent silent -]")
 		f.RecordLateRelease(0, c.Value())
-		f.want("owed", len(f.Owed()), "0")
+		require.Equal(f, "owed", len(f.Owed()), 0)
 	})
-	play(t, "the first replies of the other nodes", 3, func(f *fixture) {
-		f.hold(short, "GGG").Release(nil)
+	runWithNodes(t, "by the first replies of the other nodes", 3, func(f *fixture) {
+		f.hold(shortTTL, "GGG").Release(nil)
 		f.answer("SGG")
-		f.want("owed", len(f.Owed()), "0")
+		require.Equal(f, "owed", len(f.Owed()), 0)
 	})
-	play(t, "the end of the longest extension", 1, func(f *fixture) {
-		c := f.hold(short, "G")
-		c.NewExtensionLocked(short, long, false, time.Now())
+	runWithNodes(t, "when the longest extension expires", 1, func(f *fixture) {
+		c := f.hold(shortTTL, "G")
+		c.NewExtensionLocked(shortTTL, longTTL, false, time.Now())
 		c.Release(nil)
 		f.answer("S")
-		time.Sleep(long - 1)
-		f.want("unreleased", f.Unreleased(), "[{x 1h0m0s [silent] false}]")
+		time.Sleep(longTTL - 1)
+		require.Equal(f, "unreleased", fmt.Sprint(f.Unreleased()), "[{x 1h0m0s [silent] false}]")
 		time.Sleep(time.Nanosecond)
-		f.want("unreleased", f.Unreleased(), "[]")
+		require.Equal(f, "unreleased", fmt.Sprint(f.Unreleased()), "[]")
 	})
 }
 
-func TestRepetitionGoesOnlyToNodesOnWhichTheReleaseHasFailed(t *testing.T) {
-	play(t, "and waits for them", 5, func(f *fixture) {
-		f.hold(short, "GGGGG").Release(nil)
+func TestRepeatReleasesRetriesOnlyFailedNodes(t *testing.T) {
+	runWithNodes(t, "it waits for their replies or for cancellation", 5, func(f *fixture) {
+		f.hold(shortTTL, "GGGGG").Release(nil)
 		f.answer("SGSS.")
-		done := f.repeatOwed(f.Context())
-		f.wantSent("release | - | release | release | -")
+		done := f.startRepeatingOwed(f.Context())
+		f.assertSent("release | - | release | release | -")
 		f.answer("G.D..")
-		f.want("returned", len(done), "0")
+		require.Equal(f, "returned", len(done), 0)
 		f.answer("...D.")
-		f.want("returned", len(done), "1")
+		require.Equal(f, "returned", len(done), 1)
 
 		ctx, cancel := context.WithCancel(f.Context())
-		done = f.repeatOwed(ctx)
-		f.wantSent("- | - | release | release | -")
+		done = f.startRepeatingOwed(ctx)
+		f.assertSent("- | - | release | release | -")
 		cancel()
 		<-done
 		f.answer("..GG.")
-		f.want("unreleased", f.unreleased(), "")
+		require.Equal(f, "unreleased", f.describeUnreleased(), "")
 	})
-	play(t, "or has been given up", 3, func(f *fixture) {
-		f.hold(short, "GGG")
-		f.hold(short, "GGG").Release(nil)
+	runWithNodes(t, "abandoned requests count as failed", 3, func(f *fixture) {
+		f.hold(shortTTL, "GGG")
+		f.hold(shortTTL, "GGG").Release(nil)
 		f.answer("G..")
 		f.FailUnansweredReleases()
 		ctx, cancel := context.WithCancel(f.Context())
 		defer cancel()
-		f.repeatOwed(ctx)
-		f.wantSent("- | release | release")
+		f.startRepeatingOwed(ctx)
+		f.assertSent("- | release | release")
 	})
 }
 
-func TestRepetitionLeavesOnlyTheRestOfAMinHold(t *testing.T) {
+func TestRepeatedReleaseKeepsOnlyTheRemainingMinHold(t *testing.T) {
 	for title, row := range map[string]struct {
 		after       time.Duration
 		isWithdrawn bool
 		want        string
 	}{
-		"during it":            {2 * time.Second, false, "placeholder 3s"},
-		"at its end":           {5 * time.Second, false, "release"},
-		"after its withdrawal": {2 * time.Second, true, "release"},
+		"during the MinHold":             {2 * time.Second, false, "placeholder 3s"},
+		"when the MinHold elapses":       {5 * time.Second, false, "release"},
+		"after the MinHold is withdrawn": {2 * time.Second, true, "release"},
 	} {
-		play(t, title, 1, func(f *fixture) {
-			c := f.hold(short, "G")
+		runWithNodes(t, title, 1, func(f *fixture) {
+			c := f.hold(shortTTL, "G")
 			minHold := claim.NewMinHoldLocked(5*time.Second, c)
 			c.Release(nil)
 			f.answer("S")
@@ -147,8 +161,8 @@ func TestRepetitionLeavesOnlyTheRestOfAMinHold(t *testing.T) {
 				f.answer("S")
 			}
 			time.Sleep(row.after)
-			f.repeatOwed(f.Context())
-			f.wantSent(row.want)
+			f.startRepeatingOwed(f.Context())
+			f.assertSent(row.want)
 			f.answer("G")
 		})
 	}

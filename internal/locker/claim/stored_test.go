@@ -5,49 +5,60 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-func TestReleaseOfAStoredValueIsJudgedLikeThatOfALock(t *testing.T) {
+// Replies are written with one letter per node:
+//
+//	G  granted
+//	R  refused
+//	E  refused by a node that has lost its data (empty)
+//	S  sent, but timed out (with the error "silent")
+//
+// assertSent lists the new requests of each node, with "|" between nodes and "-" for none.
+
+func TestReleaseStoredCountsVotesLikeUnlock(t *testing.T) {
 	for replies, want := range map[string]error{"GRS": nil, "GRR": errs.ErrLost, "GSS": errs.ErrNoQuorum} {
-		play(t, replies, 3, func(f *fixture) {
-			result := begin(func() error { return f.ReleaseStored(f.Context(), "x", "value") })
+		runWithNodes(t, replies, 3, func(f *fixture) {
+			result := startCall(func() error { return f.ReleaseStored(f.Context(), "x", "value") })
 			f.answer(replies)
-			f.wantError(<-result, want)
+			require.ErrorIs(f, <-result, want)
 		})
 	}
 }
 
+// A lock above the MaxTTL is copied back to nodes that lost their data, so their refusals do not prove that it is lost.
 func TestStoredValueMayBeALongLockThatAwaitsItsCopy(t *testing.T) {
 	for replies, want := range map[string]error{"GGEE": errs.ErrNoQuorum, "GGRR": errs.ErrLost} {
-		play(t, replies, 4, func(f *fixture) {
-			result := begin(func() error {
+		runWithNodes(t, replies, 4, func(f *fixture) {
+			result := startCall(func() error {
 				_, err := f.ExtendStored(f.Context(), "x", "value", time.Second)
 				return err
 			})
 			f.answer(replies)
-			f.wantError(<-result, want)
+			require.ErrorIs(f, <-result, want)
 		})
 	}
 }
 
 func TestClosedLockerSendsNothingForAStoredValue(t *testing.T) {
-	play(t, "closed", 1, func(f *fixture) {
-		detached := f.hold(short, "G")
+	runWithNodes(t, "closed", 1, func(f *fixture) {
+		detached := f.hold(shortTTL, "G")
 		detached.Detach()
 		close(f.closing)
 		_, err := f.ExtendStored(f.Context(), "x", "value", time.Second)
-		f.wantError(err, errs.ErrClosed)
-		f.wantError(f.ReleaseStored(f.Context(), "x", "value"), errs.ErrClosed)
+		require.ErrorIs(f, err, errs.ErrClosed)
+		require.ErrorIs(f, f.ReleaseStored(f.Context(), "x", "value"), errs.ErrClosed)
 		detached.ReleaseDetached(f.Context())
-		f.wantSent("-")
-		f.want("tracked", len(f.Tracked()), "0")
+		f.assertSent("-")
+		require.Equal(f, "tracked", len(f.Tracked()), 0)
 	})
-	play(t, "an extension ends with Close", 1, func(f *fixture) {
-		result := begin(func() error {
+	runWithNodes(t, "Close interrupts an extension", 1, func(f *fixture) {
+		result := startCall(func() error {
 			_, err := f.ExtendStored(f.Context(), "x", "value", time.Second)
 			return err
 		})
 		close(f.closing)
-		f.wantError(<-result, errs.ErrClosed)
+		require.ErrorIs(f, <-result, errs.ErrClosed)
 	})
 }

@@ -19,16 +19,16 @@ import (
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
-// namedNode is a node that is never asked.
+// namedNode has an address, and never replies.
 type namedNode string
 
 func (n namedNode) Addr() string                      { return string(n) }
 func (namedNode) Send(node.Request, func(node.Reply)) {}
 
-// fixture is an Engine on the nodes a and b, with the events after its start.
+// fixture is an Engine on the nodes a and b that records its events.
 type fixture struct {
 	*testing.T
 	*Engine
@@ -38,7 +38,8 @@ type fixture struct {
 	events []string
 }
 
-func play(t *testing.T, test func(f *fixture)) {
+// runWithEngine runs test in virtual time, after it has consumed the startup events.
+func runWithEngine(t *testing.T, test func(f *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{T: t, began: time.Now()}
 		s := settings.Defaults()
@@ -51,7 +52,7 @@ func play(t *testing.T, test func(f *fixture)) {
 		}, []node.Node{namedNode("a"), namedNode("b")})
 		f.Engine = ref.Engine()
 		defer f.Close()
-		f.wantEvents("[0s node added a <nil> 0s node added b <nil>]")
+		f.assertEvents("[0s node added a <nil> 0s node added b <nil>]")
 		test(f)
 	})
 }
@@ -62,8 +63,8 @@ func (f *fixture) observe(_ context.Context, e event.Event) {
 	f.events = append(f.events, fmt.Sprintf("%v %s %s %v", time.Since(f.began), e.Kind, e.Node, e.Err))
 }
 
-// wantEvents checks the events since its last call.
-func (f *fixture) wantEvents(want string) {
+// assertEvents checks the events since its last call. Each is formatted as "time kind node error".
+func (f *fixture) assertEvents(want string) {
 	f.Helper()
 	synctest.Wait()
 	f.mu.Lock()
@@ -74,8 +75,10 @@ func (f *fixture) wantEvents(want string) {
 	f.events = nil
 }
 
+// Only locks above the MaxTTL are reported, and Close flushes the pending report. An event reads "time kind node
+// error", and this error reads "[locks] node reason".
 func TestAbandonedReleasesAreReportedOnceASecondForEachNode(t *testing.T) {
-	play(t, func(f *fixture) {
+	runWithEngine(t, func(f *fixture) {
 		abandon := func(i int, name string, ttl time.Duration, reason string) {
 			f.onReleaseAbandoned(i, node.Request{Key: name, TTL: ttl}, errors.New(reason))
 		}
@@ -85,11 +88,11 @@ func TestAbandonedReleasesAreReportedOnceASecondForEachNode(t *testing.T) {
 		abandon(1, "x", time.Hour, "denied")
 		abandon(1, "y", time.Hour, "denied")
 		time.Sleep(time.Second)
-		f.wantEvents("[1s release abandoned b [x y] b full]")
+		f.assertEvents("[1s release abandoned b [x y] b full]")
 
 		abandon(0, "z", time.Hour, "closed")
 		_ = f.Close()
-		f.wantEvents("[1.5s release abandoned a [z] a closed 1.5s node removed a <nil> 1.5s node removed b <nil>]")
+		f.assertEvents("[1.5s release abandoned a [z] a closed 1.5s node removed a <nil> 1.5s node removed b <nil>]")
 		if f.abandoned.timer.Stop() {
 			f.Error("the timer of the report outlives the Locker")
 		}
@@ -97,7 +100,7 @@ func TestAbandonedReleasesAreReportedOnceASecondForEachNode(t *testing.T) {
 }
 
 func TestUnreleasedErrorHasTheFirstReasonOfEachNode(t *testing.T) {
-	play(t, func(f *fixture) {
+	runWithEngine(t, func(f *fixture) {
 		first, second := errors.New("first"), errors.New("second")
 		values := []claim.Unreleased{{Name: "y", ErrByNode: []error{nil, first}}, {Name: "x", ErrByNode: []error{nil, second}}}
 		if got := f.unreleasedError(values, nil).Error(); got != "[x y] b first" {
@@ -107,17 +110,18 @@ func TestUnreleasedErrorHasTheFirstReasonOfEachNode(t *testing.T) {
 }
 
 func TestNodeThatVotesAgainWakesTheWaiters(t *testing.T) {
-	play(t, func(f *fixture) {
+	runWithEngine(t, func(f *fixture) {
 		returned := f.group.Admission.NodeReturned()
 		f.onNodeStateChange(0, "a", errors.New("silent"))
 		f.onNodeStateChange(0, "a", node.ErrQuarantine)
 		f.onNodeStateChange(0, "a", nil)
 		<-returned
-		f.wantEvents(fmt.Sprintf("[0s node down a silent 0s node quarantined a %v 0s node up a <nil>]", node.ErrQuarantine))
+		f.assertEvents(fmt.Sprintf("[0s node down an unresponsive 0s node quarantined a %v 0s node up a <nil>]", node.ErrQuarantine))
 	})
 }
 
-func TestFirstWaitIsExplainedOnlyIfAllNodesAreNewAtOnce(t *testing.T) {
+// The warning is due once, when both of the two nodes are without data at the same time.
+func TestFirstQuarantineWarningNeedsAllNodesToBeEmpty(t *testing.T) {
 	warnings := warningState{newNodes: map[int]bool{}}
 	for step, row := range []struct {
 		node  int
@@ -159,7 +163,7 @@ type closerFunc func() error
 func (f closerFunc) Close() error { return f() }
 
 func TestEveryOwnedClientIsClosedOnceAndItsErrorReturned(t *testing.T) {
-	play(t, func(f *fixture) {
+	runWithEngine(t, func(f *fixture) {
 		closings := 0
 		for _, err := range []error{io.ErrClosedPipe, nil} {
 			f.OwnClient(closerFunc(func() error {
@@ -175,10 +179,10 @@ func TestEveryOwnedClientIsClosedOnceAndItsErrorReturned(t *testing.T) {
 	})
 }
 
-func TestCloseStopsTheIdleChecksForGood(t *testing.T) {
-	play(t, func(f *fixture) {
+func TestCloseStopsIdleChecksPermanently(t *testing.T) {
+	runWithEngine(t, func(f *fixture) {
 		if f.idle.timer != nil {
-			f.Error("a user's nodes are checked")
+			f.Error("idle checks are scheduled for application-supplied nodes")
 		}
 		f.scheduleIdleCheck()
 		_ = f.Close()
@@ -191,7 +195,7 @@ func TestCloseStopsTheIdleChecksForGood(t *testing.T) {
 
 // The nodes have refused the attempt, so no release is owed. But its call is still running.
 func TestEngineIsNotIdleUntilItsLastAttemptIsRolledBack(t *testing.T) {
-	play(t, func(f *fixture) {
+	runWithEngine(t, func(f *fixture) {
 		c := f.parts.Claims.New(node.Request{Op: node.Acquire}, new(sync.Mutex))
 		f.parts.Claims.Track(c)
 		bid := f.parts.Claims.NewBid(c.FirstRequest(), time.Now(), []*claim.Claim{c})
@@ -199,7 +203,7 @@ func TestEngineIsNotIdleUntilItsLastAttemptIsRolledBack(t *testing.T) {
 		before := f.isIdle()
 		bid.RollBack()
 		if after := f.isIdle(); before || !after {
-			f.Errorf("idle before the roll-back: %t, and after it: %t", before, after)
+			f.Errorf("idle before the rollback: %t, and after it: %t", before, after)
 		}
 	})
 }
@@ -213,7 +217,7 @@ func (w *slowWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// A program may exit as soon as either call has returned.
+// An application may exit as soon as either call has returned.
 func TestCloseAndShutdownWaitForASlowObserverAndLogger(t *testing.T) {
 	for name, shutDown := range map[string]func(*Engine) error{
 		"Close": (*Engine).Close,
@@ -223,7 +227,7 @@ func TestCloseAndShutdownWaitForASlowObserverAndLogger(t *testing.T) {
 			return e.Shutdown(ended)
 		},
 	} {
-		play(t, func(f *fixture) {
+		runWithEngine(t, func(f *fixture) {
 			var observed, logged slowWriter
 			events := &f.settings.Events
 			events.Logger = slog.New(slog.NewTextHandler(&logged, nil))

@@ -20,7 +20,8 @@ func textLogger(out *strings.Builder, level slog.Level) *slog.Logger {
 	return slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: level, ReplaceAttr: dropTime}))
 }
 
-func TestObserverGetsAllEventsAndTheLogWhatNoCallReturns(t *testing.T) {
+// The observer receives every event. An empty level means that the event is not logged.
+func TestEventsAreObservedAndLoggedAtTheirLevel(t *testing.T) {
 	failure := errors.New("failure")
 	for _, row := range []struct {
 		level string

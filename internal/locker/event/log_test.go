@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
 // slowHandler calls delay before it records a line.
@@ -94,7 +94,7 @@ func TestLinesBeyondTheLimitAreDroppedAndCounted(t *testing.T) {
 	})
 }
 
-// A program may still use a handle long after Close, and the logger may be healthy then.
+// An application may still use a handle long after Close, and the logger may be healthy then.
 func TestLineLongAfterCloseLogIsWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		emitter, handler := logLines(0, func() {})
@@ -109,7 +109,7 @@ func TestLineLongAfterCloseLogIsWritten(t *testing.T) {
 }
 
 // Each Do may flush, so the flushes must neither wait for a blocked logger again nor pile up behind it.
-func TestFlushLeavesABlockedQueueAlone(t *testing.T) {
+func TestFlushSkipsABlockedQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var queue Queue
 		unblock := make(chan struct{})

@@ -13,9 +13,9 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-func TestBootstrapNamesItsObstacleAndOffersForceOnlyWhereThatHelps(t *testing.T) {
+func TestBootstrapErrorSuggestsForceOnlyWhereItHelps(t *testing.T) {
 	for state, c := range map[node.State]struct {
-		says        string
+		wantText    string
 		offersForce bool
 	}{
 		node.Epoch:   {"node1: has been used before", true},
@@ -24,19 +24,22 @@ func TestBootstrapNamesItsObstacleAndOffersForceOnlyWhereThatHelps(t *testing.T)
 		node.Replica: {"node1: is a replica", false},
 		node.Valid:   {"1 of 3 nodes are already voting", false},
 	} {
-		inBubble(t, string(state), func(t *testing.T) {
+		runInVirtualTime(t, string(state), func(t *testing.T) {
 			f := newStubFleet(3)
 			f.nodes[1].state = state
 			err := f.Bootstrap(t.Context())
-			wantError(t, err, errs.ErrConfig, c.says)
+			requireErrorIsAndContains(t, err, errs.ErrConfig, c.wantText)
 			require.Equal(t, "offers --force", strings.Contains(err.Error(), "--force"), c.offersForce)
-			require.Equal(t, "speaks of nodes in use", strings.Contains(err.Error(), "already voting"), state == node.Valid)
-			require.Equal(t, "vouches", f.countReceived(protocol.OpVouch), 0)
+			require.Equal(t, "mentions voting nodes", strings.Contains(err.Error(), "already voting"), state == node.Valid)
+			require.Equal(t, "Vouch requests", f.countReceived(protocol.OpVouch), 0)
 		})
 	}
 }
 
-func TestAVouchIsBoundToTheSurveyOfItsNode(t *testing.T) {
+// Bootstrap reads the state of each node (Survey), and then lets the node vote without a quarantine (Vouch). The Vouch
+// request carries the node's identity, a token floor above the fastest clock, and a deadline, which is allowance after
+// the start of the call.
+func TestVouchRequestIsDerivedFromTheSurvey(t *testing.T) {
 	for name, c := range map[string]struct {
 		force                 bool
 		surveyTime, allowance time.Duration
@@ -46,10 +49,10 @@ func TestAVouchIsBoundToTheSurveyOfItsNode(t *testing.T) {
 		"a quick forced survey": {true, time.Second, 1500 * time.Millisecond},
 		"a slow forced survey":  {true, time.Minute, quarantine},
 	} {
-		inBubble(t, name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newStubFleet(3)
 			f.nodes[1].clockAhead = time.Hour
-			f.before = func(n *stubNode, req node.Request) {
+			f.beforeReply = func(n *stubNode, req node.Request) {
 				if n == f.nodes[2] && req.Op == protocol.OpSurvey && len(n.received(protocol.OpSurvey)) == 1 {
 					time.Sleep(c.surveyTime)
 				}
@@ -62,9 +65,9 @@ func TestAVouchIsBoundToTheSurveyOfItsNode(t *testing.T) {
 				Force:    c.force,
 			}
 			if c.force {
-				require.Equal(t, "error", ForceBootstrap(t.Context(), f.Admin), nil)
+				require.NoError(t, ForceBootstrap(t.Context(), f.Admin))
 			} else {
-				require.Equal(t, "error", f.Bootstrap(t.Context()), nil)
+				require.NoError(t, f.Bootstrap(t.Context()))
 			}
 			require.Equal(t, "vouch", protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0]), wanted)
 			require.Equal(t, "next proposal", f.tokens.Propose(), wanted.Floor+1)
@@ -72,39 +75,42 @@ func TestAVouchIsBoundToTheSurveyOfItsNode(t *testing.T) {
 	}
 }
 
-func TestAVouchLosesOnlyTheDelayOfTheQuickerClockReading(t *testing.T) {
+// Bootstrap reads the node's clock twice. Only the delay of the faster reply is deducted from the 1.5 s for which the
+// Vouch request is valid.
+func TestVouchDeadlineUsesTheFasterClockReading(t *testing.T) {
 	const quick, slow = 1200 * time.Millisecond, 2 * time.Second
 	for name, delays := range map[string][]time.Duration{"first": {quick, slow}, "second": {slow, quick}} {
-		inBubble(t, name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newStubFleet(1)
 			f.nodes[0].replyDelays = delays
-			require.Equal(t, "error", f.Bootstrap(t.Context()), nil)
+			require.NoError(t, f.Bootstrap(t.Context()))
 			vouch := protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0])
 			require.Equal(t, "deadline", vouch.Deadline, microsFromNow(1500*time.Millisecond-quick))
 		})
 	}
 }
 
-func TestAClockThatJumpsBackBetweenItsReadingsDoesNotProlongAVouch(t *testing.T) {
+func TestClockStepBackDoesNotExtendVouchDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newStubFleet(1)
 		f.nodes[0].replyDelays = []time.Duration{2 * time.Second}
-		f.before = func(n *stubNode, _ node.Request) {
+		f.beforeReply = func(n *stubNode, _ node.Request) {
 			if len(n.received(protocol.OpSurvey)) > 1 {
 				n.clockAhead = -time.Hour
 			}
 		}
-		require.Equal(t, "error", f.Bootstrap(t.Context()), nil)
+		require.NoError(t, f.Bootstrap(t.Context()))
 		vouch := protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0])
 		require.Equal(t, "deadline", vouch.Deadline, microsFromNow(1500*time.Millisecond-time.Hour))
 	})
 }
 
-func TestALargeDatabaseIsScannedOnlyForLocks(t *testing.T) {
+// A scan of the node takes 30 pages. ForceBootstrap accepts existing keys, so it does not need the scan.
+func TestLargeDatabaseIsScannedOnlyForLocks(t *testing.T) {
 	const pages = 30
 	newLargeFleet := func() *stubFleet {
 		f := newStubFleet(1)
-		f.before = func(n *stubNode, _ node.Request) {
+		f.beforeReply = func(n *stubNode, _ node.Request) {
 			time.Sleep(200 * time.Millisecond)
 			n.state = protocol.StateMore
 			if len(n.received(protocol.OpSurvey))%pages == 0 {
@@ -113,22 +119,24 @@ func TestALargeDatabaseIsScannedOnlyForLocks(t *testing.T) {
 		}
 		return f
 	}
-	inBubble(t, "Bootstrap scans once, and then reads the clock", func(t *testing.T) {
+	runInVirtualTime(t, "Bootstrap scans once, and then reads the clock", func(t *testing.T) {
 		f := newLargeFleet()
-		require.Equal(t, "error", f.Bootstrap(t.Context()), nil)
+		require.NoError(t, f.Bootstrap(t.Context()))
 		require.Equal(t, "pages", f.countReceived(protocol.OpSurvey), pages+1)
 	})
-	inBubble(t, "ForceBootstrap reads one page", func(t *testing.T) {
+	runInVirtualTime(t, "ForceBootstrap reads one page", func(t *testing.T) {
 		f := newLargeFleet()
-		require.Equal(t, "error", ForceBootstrap(t.Context(), f.Admin), nil)
+		require.NoError(t, ForceBootstrap(t.Context(), f.Admin))
 		require.Equal(t, "pages", f.countReceived(protocol.OpSurvey), 1)
 	})
 }
 
-func TestAnUnfinishedBootstrapGoesOnOnlyIfNoNodeCanHaveVoted(t *testing.T) {
+// Node 2 refuses the first Bootstrap, which succeeds on the other nodes. A later call may finish the job only if it
+// comes soon and node 2 is unchanged.
+func TestPartialBootstrapResumesOnlyIfNoNodeCanHaveVoted(t *testing.T) {
 	for name, c := range map[string]struct {
 		meanwhile func(ctx context.Context, f *stubFleet)
-		goesOn    bool
+		resumes   bool
 	}{
 		"just in time":         {func(context.Context, *stubFleet) { time.Sleep(quarantine/2 - 1) }, true},
 		"after half a MaxTTL":  {func(context.Context, *stubFleet) { time.Sleep(quarantine / 2) }, false},
@@ -139,24 +147,24 @@ func TestAnUnfinishedBootstrapGoesOnOnlyIfNoNodeCanHaveVoted(t *testing.T) {
 			f.nodes[2].state = node.Blank
 		}, false},
 		"a node is flushed after all were seen to vote": {func(ctx context.Context, f *stubFleet) {
-			f.nodes[2].vote()
+			f.nodes[2].startVoting()
 			_ = f.Bootstrap(ctx)
 			f.nodes[2].state = node.Blank
 		}, false},
 	} {
-		inBubble(t, name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newStubFleet(3)
 			f.nodes[2].replyByOp[protocol.OpVouch] = refused
-			wantError(t, f.Bootstrap(t.Context()), errs.ErrVouchRefused, "wait 10s")
+			requireErrorIsAndContains(t, f.Bootstrap(t.Context()), errs.ErrVouchRefused, "wait 10s")
 			clear(f.nodes[2].replyByOp)
 			c.meanwhile(t.Context(), f)
 			err := f.Bootstrap(t.Context())
-			if c.goesOn {
-				require.Equal(t, "error", err, nil)
+			if c.resumes {
+				require.NoError(t, err)
 			} else {
-				wantError(t, err, errs.ErrConfig, "2 of 3 nodes are already voting")
+				requireErrorIsAndContains(t, err, errs.ErrConfig, "2 of 3 nodes are already voting")
 			}
-			require.Equal(t, "vouches for a node that votes", len(f.nodes[0].received(protocol.OpVouch)), 1)
+			require.Equal(t, "Vouch requests for a node that votes", len(f.nodes[0].received(protocol.OpVouch)), 1)
 		})
 	}
 }
@@ -171,20 +179,20 @@ func TestForceBootstrapChangesNothingIfALockMayBeHeld(t *testing.T) {
 	for name, c := range map[string]struct {
 		change   func(*stubNode)
 		sentinel error
-		says     string
+		wantText string
 	}{
-		"a replica":           {func(n *stubNode) { n.state = node.Replica }, errs.ErrConfig, "node0: is a replica"},
-		"a voter":             {(*stubNode).vote, errs.ErrConfig, "1 of 3 nodes are already voting"},
-		"a long lock":         {func(n *stubNode) { n.listLongLock("k", time.Minute) }, errs.ErrConfig, `node0: lock "k" is held for another 1m0s`},
-		"a forbidden list":    {withList(denied), errs.ErrConfig, "all lock keys"},
-		"a list that is lost": {withList(silent), errs.ErrNoQuorum, "node0: no answer"},
-		"a failed handshake":  {withList(unusable), errs.ErrNoQuorum, "node0: NOPERM"},
+		"a replica":                        {func(n *stubNode) { n.state = node.Replica }, errs.ErrConfig, "node0: is a replica"},
+		"a voter":                          {(*stubNode).startVoting, errs.ErrConfig, "1 of 3 nodes are already voting"},
+		"a long lock":                      {func(n *stubNode) { n.addLongLock("k", time.Minute) }, errs.ErrConfig, `node0: lock "k" is held for another 1m0s`},
+		"reading the long locks is denied": {withList(denied), errs.ErrConfig, "all lock keys"},
+		"reading the long locks times out": {withList(timedOut), errs.ErrNoQuorum, "node0: no answer"},
+		"a failed handshake":               {withList(handshakeFailed), errs.ErrNoQuorum, "node0: NOPERM"},
 	} {
-		inBubble(t, name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			first, second := newStubFleet(3), newStubFleet(3)
 			c.change(second.nodes[0])
-			wantError(t, ForceBootstrap(t.Context(), first.Admin, second.Admin), c.sentinel, c.says)
-			require.Equal(t, "vouches", first.countReceived(protocol.OpVouch)+second.countReceived(protocol.OpVouch), 0)
+			requireErrorIsAndContains(t, ForceBootstrap(t.Context(), first.Admin, second.Admin), c.sentinel, c.wantText)
+			require.Equal(t, "Vouch requests", first.countReceived(protocol.OpVouch)+second.countReceived(protocol.OpVouch), 0)
 		})
 	}
 }
@@ -195,43 +203,44 @@ func TestForceBootstrapKeepsTheHighestCounterAndTheLongestMaxTTL(t *testing.T) {
 		voting.nodes[1].mark.MaxTTL = time.Minute
 		waiting.nodes[0].endQuarantine()
 		waiting.nodes[1].mark.HighestCounter = microsFromNow(time.Hour)
-		waiting.nodes[2].listLongLock("gone", 0)
-		require.Equal(t, "error", ForceBootstrap(t.Context(), voting.Admin, waiting.Admin), nil)
-		require.Equal(t, "vouches in the group that votes", voting.countReceived(protocol.OpVouch), 0)
-		require.Equal(t, "vouches in the other", waiting.countReceived(protocol.OpVouch), 3)
+		waiting.nodes[2].addLongLock("gone", 0)
+		require.NoError(t, ForceBootstrap(t.Context(), voting.Admin, waiting.Admin))
+		require.Equal(t, "Vouch requests in the group that votes", voting.countReceived(protocol.OpVouch), 0)
+		require.Equal(t, "Vouch requests in the other", waiting.countReceived(protocol.OpVouch), 3)
 		require.Equal(t, "lists read", waiting.countReceived(protocol.OpReadLongLocks), 1)
 		vouch := protocol.VouchOf(&waiting.nodes[0].received(protocol.OpVouch)[0])
 		require.Equal(t, "floor", vouch.Floor, microsFromNow(time.Hour+maxTokenLeadOverClock))
 		require.Equal(t, "MaxTTL", vouch.MaxTTL, time.Minute)
-		wantError(t, ForceBootstrap(t.Context(), voting.Admin, waiting.Admin), errs.ErrConfig, "all nodes are already voting")
+		requireErrorIsAndContains(t, ForceBootstrap(t.Context(), voting.Admin, waiting.Admin), errs.ErrConfig, "all nodes are already voting")
 	})
 }
 
-// Node 0 waits for its catch-up, node 1 votes and has a long lock, and node 2 is silent.
-func TestForceEndsOnlyWaitsThatASilentNodeCauses(t *testing.T) {
+// Node 0 needs to catch up, node 1 votes and has a long lock, and node 2 is unresponsive. The catch-up may be forced
+// only if the unresponsive node is what blocks it. settled lists the nodes on which it was forced.
+func TestEndWaitsForSilentNodes(t *testing.T) {
 	for name, c := range map[string]struct {
 		size    int
 		change  func(f *stubFleet)
 		settled string
 	}{
-		"too few sources":         {3, func(*stubFleet) {}, "node0"},
-		"all nodes answer":        {3, func(f *stubFleet) { f.nodes[2].failure = nil }, ""},
-		"enough nodes vote":       {5, func(*stubFleet) {}, ""},
-		"there are no long locks": {3, func(f *stubFleet) { f.nodes[1].mark.LongLockTTL = 0 }, ""},
-		"the node stops":          {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSurvey] = silent }, ""},
-		"the Settle is lost":      {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSettle] = silent }, ""},
-		"the quarantine goes on":  {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSettle] = refused }, ""},
+		"too few sources":          {3, func(*stubFleet) {}, "node0"},
+		"all nodes answer":         {3, func(f *stubFleet) { f.nodes[2].failure = nil }, ""},
+		"enough nodes vote":        {5, func(*stubFleet) {}, ""},
+		"there are no long locks":  {3, func(f *stubFleet) { f.nodes[1].mark.LongLockTTL = 0 }, ""},
+		"the node stops":           {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSurvey] = timedOut }, ""},
+		"the Settle is lost":       {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSettle] = timedOut }, ""},
+		"the quarantine continues": {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSettle] = refused }, ""},
 		"the Locker is closed meanwhile": {3, func(f *stubFleet) {
 			f.nodes[0].replyByOp[protocol.OpSettle] = refused
 			time.AfterFunc(time.Millisecond, func() { close(f.closing) })
 		}, ""},
 	} {
-		inBubble(t, name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newVotingFleet(c.size)
 			f.nodes[0].endQuarantine()
-			f.nodes[1].listLongLock("k", time.Hour)
+			f.nodes[1].addLongLock("k", time.Hour)
 			f.nodes[2].endQuarantine()
-			f.nodes[2].failure = &silent
+			f.nodes[2].failure = &timedOut
 			c.change(f)
 			began := time.Now()
 			require.Equal(t, "settled", strings.Join(EndWaitsForSilentNodes(t.Context(), f.Admin), " "), c.settled)

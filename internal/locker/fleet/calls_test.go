@@ -31,32 +31,32 @@ var operatorCalls = map[string]operatorCall{
 	}},
 }
 
-// atEachRequest runs a test once for each request that each of the operatorCalls makes.
-func atEachRequest(t *testing.T, test func(t *testing.T, call operatorCall, number int)) {
+// forEachRequest runs test once for each request of each of the operatorCalls. Requests are numbered from 1.
+func forEachRequest(t *testing.T, test func(t *testing.T, call operatorCall, number int)) {
 	for name, call := range operatorCalls {
 		undisturbed := call.newFleet(3)
 		require.Equal(t, name, call.run(t.Context(), undisturbed), nil)
 		for i := range undisturbed.requestCount {
-			inBubble(t, fmt.Sprint(name, " at request ", i+1), func(t *testing.T) { test(t, call, i+1) })
+			runInVirtualTime(t, fmt.Sprint(name, " at request ", i+1), func(t *testing.T) { test(t, call, i+1) })
 		}
 	}
 }
 
-func TestAnOperatorLearnsOfEveryLostRequest(t *testing.T) {
-	atEachRequest(t, func(t *testing.T, call operatorCall, number int) {
+func TestAdminCallsReportEveryLostRequest(t *testing.T) {
+	forEachRequest(t, func(t *testing.T, call operatorCall, number int) {
 		f := call.newFleet(3)
 		f.lostRequest = number
-		wantError(t, call.run(t.Context(), f), errs.ErrNoQuorum, node.ErrTimeout.Error())
+		requireErrorIsAndContains(t, call.run(t.Context(), f), errs.ErrNoQuorum, node.ErrTimeout.Error())
 	})
 }
 
-func TestNoNodeIsBlamedForARequestThatCloseHasEnded(t *testing.T) {
-	atEachRequest(t, func(t *testing.T, call operatorCall, number int) {
+func TestAdminCallsInterruptedByCloseReturnErrClosed(t *testing.T) {
+	forEachRequest(t, func(t *testing.T, call operatorCall, number int) {
 		// A wait that finds both its replies and the Close may choose either, and the result must be the same.
 		for range 4 {
 			f := call.newFleet(3)
 			f.lostRequest = number
-			f.before = func(*stubNode, node.Request) {
+			f.beforeReply = func(*stubNode, node.Request) {
 				if f.requestCount == number {
 					close(f.closing)
 				}
@@ -85,7 +85,7 @@ func TestSetMaxTTLSaysWhetherItHasChangedANode(t *testing.T) {
 	unchanged := node.Reply{Vote: quorum.Granted, MaxTTL: time.Minute}
 	for name, c := range map[string]struct {
 		maxTTL time.Duration
-		// replies replace those of the first nodes to the change.
+		// replies overrides the replies of the first nodes to OpSetMaxTTL.
 		replies  []node.Reply
 		changed  bool
 		sentinel error
@@ -95,25 +95,26 @@ func TestSetMaxTTLSaysWhetherItHasChangedANode(t *testing.T) {
 		"the same when rounded up":    {quarantine - time.Millisecond + 1, nil, false, nil},
 		"another when rounded up":     {quarantine + 1, nil, true, nil},
 		"too short":                   {time.Millisecond, nil, false, errs.ErrConfig},
-		"one write is lost":           {time.Minute, []node.Reply{silent}, true, errs.ErrNoQuorum},
-		"another operator came first": {time.Minute, []node.Reply{silent, unchanged, unchanged}, false, errs.ErrNoQuorum},
+		"one write is lost":           {time.Minute, []node.Reply{timedOut}, true, errs.ErrNoQuorum},
+		"another operator came first": {time.Minute, []node.Reply{timedOut, unchanged, unchanged}, false, errs.ErrNoQuorum},
 		"another layout":              {time.Minute, []node.Reply{otherLayout, otherLayout, otherLayout}, false, errs.ErrConfig},
 	} {
-		inBubble(t, name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newVotingFleet(3)
 			for i, reply := range c.replies {
 				f.nodes[i].replyByOp[protocol.OpSetMaxTTL] = reply
 			}
 			changed, err := f.SetMaxTTL(t.Context(), c.maxTTL)
-			wantError(t, err, c.sentinel, "")
+			require.ErrorIs(t, err, c.sentinel)
 			require.Equal(t, "a retry may help", errors.Is(err, errs.ErrNoQuorum), c.sentinel == errs.ErrNoQuorum)
 			require.Equal(t, "changed", changed, c.changed)
 		})
 	}
 }
 
-// Node 0 always confirms the layout, and node 2 never does.
-func TestALayoutIsConfirmedByAMajorityWithEpochs(t *testing.T) {
+// The layout is the client's number of nodes and groups. Node 0 always confirms it and node 2 never does, so the reply
+// of node 1 decides. Only a success is cached.
+func TestLayoutIsConfirmedByAMajorityWithEpochs(t *testing.T) {
 	for name, c := range map[string]struct {
 		second   node.Reply
 		sentinel error
@@ -122,27 +123,27 @@ func TestALayoutIsConfirmedByAMajorityWithEpochs(t *testing.T) {
 		"it is in quarantine":   {node.Reply{Vote: quorum.Unknown, Err: node.ErrQuarantine, Left: time.Second}, nil},
 		"it must catch up":      {behind, nil},
 		"it has no epoch":       {node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrNoValidEpoch}, errs.ErrNoQuorum},
-		"it is silent":          {silent, errs.ErrNoQuorum},
+		"it times out":          {timedOut, errs.ErrNoQuorum},
 		"it denies the request": {denied, errs.ErrConfig},
 		"it has another layout": {node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrLayout}, errs.ErrConfig},
 	} {
-		inBubble(t, name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newStubFleet(3)
 			f.nodes[1].failure = &c.second
 			f.nodes[2].failure = &denied
 			err := f.ConfirmLayout(t.Context(), time.Hour)
-			wantError(t, err, c.sentinel, "")
+			require.ErrorIs(t, err, c.sentinel)
 			require.Equal(t, "a retry may help", errors.Is(err, errs.ErrNoQuorum), c.sentinel == errs.ErrNoQuorum)
-			wantError(t, f.ConfirmLayout(t.Context(), time.Hour), c.sentinel, "")
+			require.ErrorIs(t, f.ConfirmLayout(t.Context(), time.Hour), c.sentinel)
 			require.Equal(t, "one request has served both calls", len(f.nodes[0].requests) == 1, c.sentinel == nil)
 		})
 	}
 }
 
-func TestOneCallConfirmsTheLayoutOfANewFleet(t *testing.T) {
+func TestConfirmLayoutRetriesAFailedFirstRequest(t *testing.T) {
 	f := newStubFleet(1)
 	f.lostRequest = 1
-	require.Equal(t, "error", f.ConfirmLayout(t.Context(), time.Hour), nil)
+	require.NoError(t, f.ConfirmLayout(t.Context(), time.Hour))
 }
 
 func TestNoLayoutIsAskedForAfterCloseOrWithoutTheGuard(t *testing.T) {
@@ -154,17 +155,17 @@ func TestNoLayoutIsAskedForAfterCloseOrWithoutTheGuard(t *testing.T) {
 	require.Equal(t, "requests", f.requestCount, 0)
 }
 
-func TestWhetherANodeVotesIsAskedOnceForAllEarlierLocks(t *testing.T) {
+func TestKnownNotToVoteCachesItsAnswerForEarlierLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newStubFleet(1)
 		before := f.group.Clock.Now()
 		time.Sleep(time.Millisecond)
 		require.Equal(t, "a new node", f.KnownNotToVote(0, before), true)
-		f.nodes[0].vote()
+		f.nodes[0].startVoting()
 		require.Equal(t, "the stored answer", f.KnownNotToVote(0, before), true)
 		require.Equal(t, "a new answer", f.KnownNotToVote(0, f.group.Clock.Now()), false)
-		f.nodes[0].failure = &silent
-		require.Equal(t, "a silent node", f.KnownNotToVote(0, f.group.Clock.Now()), false)
+		f.nodes[0].failure = &timedOut
+		require.Equal(t, "an unresponsive node", f.KnownNotToVote(0, f.group.Clock.Now()), false)
 		require.Equal(t, "requests", f.requestCount, 3)
 	})
 }
@@ -175,20 +176,20 @@ func TestSetMaxTTLWaitsForTheReplicaOfAnIdleMaster(t *testing.T) {
 		takes             time.Duration
 		sentinel          error
 	}{
-		"the replica acknowledges": {time.Second, time.Second, nil},
-		"it stays silent":          {time.Hour, 2 * time.Second, errs.ErrNoQuorum},
+		"the replica acknowledges":       {time.Second, time.Second, nil},
+		"the replica never acknowledges": {time.Hour, 2 * time.Second, errs.ErrNoQuorum},
 	} {
-		inBubble(t, name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newVotingFleet(3)
 			f.nodes[1].replyByOp[protocol.OpMark] = node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrReplicaUnconfirmed}
 			began := time.Now()
-			f.before = func(n *stubNode, _ node.Request) {
+			f.beforeReply = func(n *stubNode, _ node.Request) {
 				if time.Since(began) >= c.acknowledgesAfter {
 					delete(n.replyByOp, protocol.OpMark)
 				}
 			}
 			changed, err := f.SetMaxTTL(t.Context(), time.Minute)
-			wantError(t, err, c.sentinel, "")
+			require.ErrorIs(t, err, c.sentinel)
 			require.Equal(t, "changed", changed, c.sentinel == nil)
 			require.Equal(t, "time", time.Since(began), c.takes)
 		})
@@ -198,6 +199,6 @@ func TestSetMaxTTLWaitsForTheReplicaOfAnIdleMaster(t *testing.T) {
 func TestNodeWithoutAnEpochIsAskedAgainWhenNoPatienceIsLeft(t *testing.T) {
 	f := newStubFleet(1)
 	f.nodes[0].failure = &node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrNoValidEpoch}
-	wantError(t, f.ConfirmLayout(t.Context(), 0), errs.ErrNoQuorum, "")
+	require.ErrorIs(t, f.ConfirmLayout(t.Context(), 0), errs.ErrNoQuorum)
 	require.Equal(t, "requests", len(f.nodes[0].requests), 2)
 }

@@ -17,16 +17,18 @@ import (
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
-// These tests put an event between two steps of a copy. internal/test/acceptance has the copies on the real scripts.
+// A node that catches up after a restart receives a copy of the long locks (those above the MaxTTL) from the other
+// nodes. These tests inject an event between two steps of that copy. internal/test/acceptance tests it with the real
+// scripts.
 
 const quarantine = 10 * time.Second
 
 var rules = node.Rules{Guard: true, Fencing: true, MaxTTL: quarantine, MinQuarantine: quarantine, N: 3}
 
-// modelNode is a node that answers at once, as the scripts would.
+// modelNode replies synchronously, using the in-memory model of the Lua scripts.
 type modelNode struct {
 	model.Server
 	name string
@@ -40,24 +42,26 @@ func (n *modelNode) Send(req node.Request, done func(node.Reply)) {
 	if n.before != nil {
 		n.before(req)
 	}
-	done(n.ask(req))
+	done(n.execute(req))
 }
 
-func (n *modelNode) ask(req node.Request) node.Reply {
+func (n *modelNode) execute(req node.Request) node.Reply {
 	return wire.ParseReply(&req, wire.Result{Value: n.Answer(&rules, &req)}, &rules)
 }
 
-func (n *modelNode) votes() bool { return n.ask(protocol.Mark{}.Request()).Vote == quorum.Granted }
+func (n *modelNode) votes() bool { return n.execute(protocol.Mark{}.Request()).Vote == quorum.Granted }
 
-func (n *modelNode) lease(key string) {
-	n.ask(protocol.Acquire{Key: key, Value: "holder", TTL: time.Hour}.Request())
+func (n *modelNode) acquireForAnHour(key string) {
+	n.execute(protocol.Acquire{Key: key, Value: "holder", TTL: time.Hour}.Request())
 }
 
-func (n *modelNode) release(key string) { n.ask(protocol.Release{Key: key, Value: "holder"}.Request()) }
+func (n *modelNode) release(key string) {
+	n.execute(protocol.Release{Key: key, Value: "holder"}.Request())
+}
 
-// releaseAsOlderClient leaves no tombstone, as the end of a failed Resume does.
+// releaseAsOlderClient releases the key without leaving a tombstone, like the rollback of a failed Resume.
 func (n *modelNode) releaseAsOlderClient(key string) {
-	n.ask(protocol.Release{Key: key, Value: "holder", RestoreValue: "gone"}.Request())
+	n.execute(protocol.Release{Key: key, Value: "holder", RestoreValue: "gone"}.Request())
 }
 
 // restartEmpty makes the node lose its data, and starts its quarantine.
@@ -96,8 +100,8 @@ func (n *modelNode) beforeCopy(f func(copyRequest node.Request)) {
 	}
 }
 
-// onFleet runs f with three nodes that vote, and an Admin for them.
-func onFleet(t *testing.T, f func(t *testing.T, admin *Admin, nodes []*modelNode)) {
+// runWithModelNodes runs f in virtual time, with three voting nodes and their Admin.
+func runWithModelNodes(t *testing.T, f func(t *testing.T, admin *Admin, nodes []*modelNode)) {
 	synctest.Test(t, func(t *testing.T) {
 		options := settings.Defaults()
 		options.Resolve()
@@ -111,7 +115,7 @@ func onFleet(t *testing.T, f func(t *testing.T, admin *Admin, nodes []*modelNode
 			n := &modelNode{name: strconv.Itoa(i)}
 			n.Server = model.Server{Identity: n.name, Data: model.NewData(), Clock: func() int64 { return time.Now().UnixNano() }}
 			n.Publish = func(_, _ string) bool { return false }
-			n.ask(protocol.Vouch{Identity: n.Identity, Floor: 1, MaxTTL: quarantine}.Request())
+			n.execute(protocol.Vouch{Identity: n.Identity, Floor: 1, MaxTTL: quarantine}.Request())
 			nodes = append(nodes, n)
 			group.Nodes = append(group.Nodes, n)
 		}
@@ -119,9 +123,10 @@ func onFleet(t *testing.T, f func(t *testing.T, admin *Admin, nodes []*modelNode
 	})
 }
 
-func TestALockThatIsReleasedDuringTheCopyIsPruned(t *testing.T) {
-	onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
-		nodes[1].lease("k")
+// Pruning cuts the TTL of the copied key from an hour to one quarantine.
+func TestLockThatIsReleasedDuringTheCopyIsPruned(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		nodes[1].acquireForAnHour("k")
 		nodes[0].restartEmpty()
 		time.Sleep(quarantine)
 		// Node 1 has been read by then, and the copy is still to come.
@@ -137,11 +142,11 @@ func TestALockThatIsReleasedDuringTheCopyIsPruned(t *testing.T) {
 	})
 }
 
-func TestACopyIsVoidIfASourceLosesItsDataMeanwhile(t *testing.T) {
+func TestCopyRestartsIfASourceLosesItsData(t *testing.T) {
 	for page := 1; page <= 3; page++ {
-		onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
 			for i := range protocol.LongLocksPerPage + 1 {
-				nodes[1].lease(strconv.Itoa(i))
+				nodes[1].acquireForAnHour(strconv.Itoa(i))
 				time.Sleep(time.Millisecond)
 			}
 			nodes[0].restartEmpty()
@@ -165,20 +170,20 @@ func TestACopyIsVoidIfASourceLosesItsDataMeanwhile(t *testing.T) {
 
 // The client is suspended between two pages. Meanwhile the source restarts, and gets its locks back in another order.
 func TestPagesOfTwoListsAreNotJoined(t *testing.T) {
-	onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
 		source := nodes[1]
 		for i := range protocol.LongLocksPerPage {
-			source.lease(strconv.Itoa(i))
+			source.acquireForAnHour(strconv.Itoa(i))
 		}
 		time.Sleep(time.Millisecond)
-		source.lease("last")
+		source.acquireForAnHour("last")
 		nodes[0].restartEmpty()
 		time.Sleep(quarantine)
 		source.beforePage(2, func() {
 			source.Identity = "restarted"
 			source.Data = model.NewData()
-			source.ask(protocol.Vouch{Identity: source.Identity, Floor: 1, MaxTTL: quarantine}.Request())
-			source.ask(protocol.Acquire{Key: "last", Value: "holder", TTL: time.Minute}.Request())
+			source.execute(protocol.Vouch{Identity: source.Identity, Floor: 1, MaxTTL: quarantine}.Request())
+			source.execute(protocol.Acquire{Key: "last", Value: "holder", TTL: time.Minute}.Request())
 		})
 		<-admin.CatchUp(0)
 		if holder, _ := nodes[0].Get("last"); !nodes[0].votes() || holder == "" {
@@ -188,24 +193,25 @@ func TestPagesOfTwoListsAreNotJoined(t *testing.T) {
 }
 
 func TestNothingIsCopiedDuringTheQuarantine(t *testing.T) {
-	onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
-		nodes[1].lease("k")
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		nodes[1].acquireForAnHour("k")
 		nodes[0].restartEmpty()
 		time.Sleep(quarantine - time.Millisecond)
 		<-admin.CatchUp(0)
 		if nodes[0].votes() || nodes[0].Seen.Copied > 0 {
-			t.Errorf("the node votes: %t, and has got %d copies", nodes[0].votes(), nodes[0].Seen.Copied)
+			t.Errorf("the node votes: %t, and has received %d copies", nodes[0].votes(), nodes[0].Seen.Copied)
 		}
 	})
 }
 
-func TestACopyWaitsForTheTurnOfAClientThatHasDied(t *testing.T) {
-	onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
-		nodes[1].lease("k")
+// Only one client at a time may copy locks to a node. Here a client reserves that turn for a second, and never uses it.
+func TestCopyWaitsUntilADeadClientsTurnExpires(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		nodes[1].acquireForAnHour("k")
 		nodes[0].restartEmpty()
 		time.Sleep(quarantine)
 		began := time.Now()
-		nodes[0].ask(protocol.CopyLongLocks{Copier: "dead", Turn: time.Second, SurveyedAt: uint64(began.UnixMicro())}.Request())
+		nodes[0].execute(protocol.CopyLongLocks{Copier: "dead", Turn: time.Second, SurveyedAt: uint64(began.UnixMicro())}.Request())
 		<-admin.CatchUp(0)
 		if holder, _ := nodes[0].Get("k"); !nodes[0].votes() || holder == "" || time.Since(began) < time.Second {
 			t.Errorf("after %v the node votes: %t, and the key has %q", time.Since(began), nodes[0].votes(), holder)

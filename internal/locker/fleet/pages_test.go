@@ -26,7 +26,7 @@ func copiedPages(n *stubNode) (pages [][]protocol.LongLock) {
 	return pages
 }
 
-func TestNoPageOfACopyKeepsTheNodeBusyForLong(t *testing.T) {
+func TestCopyPagesAreLimitedByCountAndSize(t *testing.T) {
 	const halfPage = protocol.LongLockPageBytes/2 - len("0holder")
 	for name, c := range map[string]struct {
 		count, padding int
@@ -35,33 +35,34 @@ func TestNoPageOfACopyKeepsTheNodeBusyForLong(t *testing.T) {
 		"many locks":  {protocol.LongLocksPerPage + 1, 0, []int{protocol.LongLocksPerPage, 1}},
 		"large locks": {5, halfPage, []int{2, 2, 1}},
 	} {
-		inBubble(t, name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(2)
 			for i := range c.count {
-				f.nodes[1].listLongLock(strconv.Itoa(i)+strings.Repeat("k", c.padding), time.Hour)
+				f.nodes[1].addLongLock(strconv.Itoa(i)+strings.Repeat("k", c.padding), time.Hour)
 			}
 			<-f.CatchUp(0)
 			var sizes []int
 			for _, page := range copiedPages(f.nodes[0]) {
 				sizes = append(sizes, len(page))
 				isSorted := slices.IsSortedFunc(page, func(a, b protocol.LongLock) int { return strings.Compare(a.Key, b.Key) })
-				require.Equal(t, "the order can be replayed", isSorted, true)
+				require.Equal(t, "the page is sorted", isSorted, true)
 			}
 			require.Equal(t, "sizes", fmt.Sprint(sizes), fmt.Sprint(c.pageSizes))
 		})
 	}
 }
 
-func TestAnUndisputedCopyTakesTheLongestLifeAndFewRequests(t *testing.T) {
+// Two nodes have the lock k with different TTLs. The copy uses the longer one, and skips the expired lock.
+func TestCopyUsesLongestRemainingTTLAndFewRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleetWithNodeBehind(3)
 		f.nodes[0].mark.MaxTTL = time.Second
-		f.nodes[1].listLongLock("k", time.Hour)
-		f.nodes[1].listLongLock("gone", 0)
-		f.nodes[2].listLongLock("k", time.Minute)
+		f.nodes[1].addLongLock("k", time.Hour)
+		f.nodes[1].addLongLock("gone", 0)
+		f.nodes[2].addLongLock("k", time.Minute)
 		<-f.CatchUp(0)
 		require.Equal(t, "pages", fmt.Sprint(copiedPages(f.nodes[0])), fmt.Sprint([][]protocol.LongLock{f.nodes[1].longLocks[:1]}))
-		require.Equal(t, "questions about tombstones", f.countReceived(protocol.OpFindTombstone), 0)
+		require.Equal(t, "tombstone lookups", f.countReceived(protocol.OpFindTombstone), 0)
 		copies := f.nodes[0].received(protocol.OpCopyLongLocks)
 		require.Equal(t, "requests to take the turn, to copy, and to end the turn", len(copies), 3)
 		require.Equal(t, "the turn at the end", protocol.CopyLongLocksOf(&copies[2]).Turn, 0)
@@ -70,11 +71,13 @@ func TestAnUndisputedCopyTakesTheLongestLifeAndFewRequests(t *testing.T) {
 	})
 }
 
-func TestReleasesAreFinishedEarlyOnceForEachRestart(t *testing.T) {
+// The node stays in quarantine during three catch-ups. Its list of long locks is read once for each identity, which
+// changes with a restart.
+func TestMissedReleasesAreLookedUpOncePerRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleetWithNodeBehind(3)
 		target := f.nodes[0]
-		target.listLongLock("k", time.Hour)
+		target.addLongLock("k", time.Hour)
 		target.replyByOp[protocol.OpSettle] = refused
 		for _, identity := range []string{"first", "first", "second"} {
 			target.identity = identity
@@ -86,15 +89,16 @@ func TestReleasesAreFinishedEarlyOnceForEachRestart(t *testing.T) {
 	})
 }
 
-// Each reading takes so long that the turn must be renewed after it.
-func TestACopyBeginsAgainAfterAnyLostRequest(t *testing.T) {
+// The test drops the first request of the copy, then the second, and so on, until a run drops none. Reads are slow
+// enough that the client must renew its turn (its exclusive right to copy) after each one.
+func TestCopyIsRetriedAfterAnyLostRequest(t *testing.T) {
 	for lost, isLast := 1, false; !isLast; lost++ {
 		isLast = true
-		inBubble(t, fmt.Sprint("request ", lost), func(t *testing.T) {
+		runInVirtualTime(t, fmt.Sprint("request ", lost), func(t *testing.T) {
 			f := newFleetWithNodeBehind(3)
-			f.nodes[1].listLongLock("k", time.Hour)
+			f.nodes[1].addLongLock("k", time.Hour)
 			count := 0
-			f.before = func(_ *stubNode, req node.Request) {
+			f.beforeReply = func(_ *stubNode, req node.Request) {
 				if req.Op == protocol.OpReadLongLocks || req.Op == protocol.OpFindTombstone {
 					time.Sleep(2 * f.group.Settings.NodeTimeout)
 				}
@@ -116,13 +120,13 @@ func TestACopyBeginsAgainAfterAnyLostRequest(t *testing.T) {
 	}
 }
 
-func TestACopyEndsIfItLosesItsTurnWhileItLooksForTombstones(t *testing.T) {
+func TestCopyEndsIfItLosesItsTurnWhileItLooksForTombstones(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleetWithNodeBehind(3)
 		plan, _ := f.planCatchUp(0)
 		f.nodes[0].replyByOp[protocol.OpCopyLongLocks] = refused
 		_, err := f.newCopyJob(0, plan).finishReleases([]protocol.Entry{{Key: "k", Value: "holder"}})
 		require.Equal(t, "error", err, errCopyRefused)
-		require.Equal(t, "questions about tombstones", f.countReceived(protocol.OpFindTombstone), 0)
+		require.Equal(t, "tombstone lookups", f.countReceived(protocol.OpFindTombstone), 0)
 	})
 }

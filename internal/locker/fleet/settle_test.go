@@ -15,7 +15,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// In these tests node 0 is the one that catches up.
+// In these tests node 0 catches up after its quarantine. The Admin reads the other nodes, and then sends node 0 a
+// Settle request with a floor for its fencing tokens and the TTL limits.
 
 var behind = node.Reply{Vote: quorum.Unknown, Sent: true, Behind: true, Err: nodeerror.ErrCatchingUp}
 
@@ -63,8 +64,8 @@ var settleCases = map[string]settleCase{
 		floorAhead: time.Minute, maxTTL: time.Hour, minQuarantine: quarantine,
 		warning: "0 of the other nodes are known",
 	},
-	"a silent node is waited for": {
-		size: 3, change: func(n []*stubNode) { n[1].failure = &silent },
+	"an unresponsive node is waited for": {
+		size: 3, change: func(n []*stubNode) { n[1].failure = &timedOut },
 		delay: time.Second, floorAhead: time.Minute, maxTTL: quarantine, minQuarantine: quarantine,
 		warning: "1 of the other nodes could be queried for their fencing tokens",
 	},
@@ -82,9 +83,9 @@ var settleCases = map[string]settleCase{
 	},
 }
 
-func TestWhatANodeLearnsFromTheOthers(t *testing.T) {
+func TestCatchUpDerivesSettleRequestFromOtherNodes(t *testing.T) {
 	for name, c := range settleCases {
-		inBubble(t, name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(c.size)
 			c.change(f.nodes)
 			began := time.Now()
@@ -108,12 +109,12 @@ func TestWhatANodeLearnsFromTheOthers(t *testing.T) {
 			e := f.events[0]
 			require.Equal(t, "event", fmt.Sprint(e.Kind, e.Node, e.Token), fmt.Sprint(event.NodeSettled, "node0", wanted.Floor))
 			require.Equal(t, "it warns", e.Err != nil, c.warning != "")
-			wantError(t, e.Err, e.Err, c.warning)
+			require.Contains(t, fmt.Sprint(e.Err), c.warning)
 		})
 	}
 }
 
-func TestACatchUpThatCannotSucceedEndsInTime(t *testing.T) {
+func TestCatchUpThatCannotSucceedEndsInTime(t *testing.T) {
 	refuseWithTooFewVoters := func(f *stubFleet) {
 		f.nodes[0].replyByOp[protocol.OpSettle] = refused
 		f.nodes[1].endQuarantine()
@@ -123,31 +124,31 @@ func TestACatchUpThatCannotSucceedEndsInTime(t *testing.T) {
 		settles int
 		lasts   time.Duration
 	}{
-		"the node is silent":     {func(f *stubFleet) { f.nodes[0].failure = &silent }, 0, 0},
-		"the quarantine goes on": {func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSettle] = refused }, 1, 0},
-		"it goes on, with long locks": {func(f *stubFleet) {
+		"the node is unresponsive": {func(f *stubFleet) { f.nodes[0].failure = &timedOut }, 0, 0},
+		"the quarantine continues": {func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSettle] = refused }, 1, 0},
+		"the quarantine continues, with long locks": {func(f *stubFleet) {
 			f.nodes[0].replyByOp[protocol.OpSettle] = refused
-			f.nodes[1].listLongLock("k", time.Hour)
+			f.nodes[1].addLongLock("k", time.Hour)
 		}, 1, 0},
 		"the Settle after a copy is refused": {func(f *stubFleet) {
-			f.nodes[1].listLongLock("k", time.Hour)
-			f.before = func(n *stubNode, req node.Request) {
+			f.nodes[1].addLongLock("k", time.Hour)
+			f.beforeReply = func(n *stubNode, req node.Request) {
 				if req.Op == protocol.OpCopyLongLocks {
 					n.replyByOp[protocol.OpSettle] = refused
 				}
 			}
 		}, 2, 0},
 		"the Settle is lost": {func(f *stubFleet) {
-			f.nodes[0].replyByOp[protocol.OpSettle] = silent
+			f.nodes[0].replyByOp[protocol.OpSettle] = timedOut
 			f.nodes[1].endQuarantine()
 		}, 1, 0},
 		"another client came first": {func(f *stubFleet) {
-			f.nodes[0].vote()
+			f.nodes[0].startVoting()
 			f.nodes[1].endQuarantine()
 		}, 0, 0},
 		"the client reaches no majority": {func(f *stubFleet) {
-			f.nodes[1].failure = &silent
-			f.nodes[2].failure = &unusable
+			f.nodes[1].failure = &timedOut
+			f.nodes[2].failure = &handshakeFailed
 		}, 0, 0},
 		"the grace never ends": {refuseWithTooFewVoters, 10, 2250 * time.Millisecond},
 		"the Locker is closed during the grace": {func(f *stubFleet) {
@@ -156,7 +157,7 @@ func TestACatchUpThatCannotSucceedEndsInTime(t *testing.T) {
 		}, 1, time.Millisecond},
 		"the Locker is closed": {func(f *stubFleet) { close(f.closing) }, 0, 0},
 	} {
-		inBubble(t, name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(3)
 			c.change(f)
 			began := time.Now()
@@ -169,10 +170,10 @@ func TestACatchUpThatCannotSucceedEndsInTime(t *testing.T) {
 	}
 }
 
-func TestOneJobAtATimeServesANode(t *testing.T) {
+func TestConcurrentCatchUpsOfANodeShareOneJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleetWithNodeBehind(3)
-		f.before = func(*stubNode, node.Request) { time.Sleep(time.Millisecond) }
+		f.beforeReply = func(*stubNode, node.Request) { time.Sleep(time.Millisecond) }
 		require.Equal(t, "the second job", f.CatchUp(0), f.CatchUp(0))
 		f.Wait()
 		require.Equal(t, "requests to the node", len(f.nodes[0].requests), 2)
@@ -181,22 +182,22 @@ func TestOneJobAtATimeServesANode(t *testing.T) {
 	})
 }
 
-func TestAnAttemptIsRepeatedOnlyIfCatchingUpBringsAMajority(t *testing.T) {
+func TestAttemptIsRepeatedOnlyIfCatchingUpBringsAMajority(t *testing.T) {
 	abstains := func(err error) node.Reply { return node.Reply{Vote: quorum.Unknown, Err: err} }
 	for name, c := range map[string]struct {
 		replies []node.Reply
 		repeats bool
 		settles int
 	}{
-		"a node is behind":         {[]node.Reply{behind, granted, silent}, true, 1},
+		"a node is behind":         {[]node.Reply{behind, granted, timedOut}, true, 1},
 		"a node was not asked":     {[]node.Reply{behind, abstains(node.ErrWithdrawn), refused}, true, 1},
-		"a master is unconfirmed":  {[]node.Reply{abstains(nodeerror.ErrReplicaUnconfirmed), granted, silent}, true, 0},
-		"a node gets its epoch":    {[]node.Reply{abstains(nodeerror.ErrNoValidEpoch), granted, silent}, true, 0},
-		"the others are too few":   {[]node.Reply{behind, refused, silent}, false, 0},
-		"no node has to catch up":  {[]node.Reply{abstains(node.ErrWithdrawn), granted, silent}, false, 0},
-		"a quarantine is not over": {[]node.Reply{abstains(node.ErrQuarantine), granted, silent}, false, 0},
+		"a master is unconfirmed":  {[]node.Reply{abstains(nodeerror.ErrReplicaUnconfirmed), granted, timedOut}, true, 0},
+		"a node gets its epoch":    {[]node.Reply{abstains(nodeerror.ErrNoValidEpoch), granted, timedOut}, true, 0},
+		"the others are too few":   {[]node.Reply{behind, refused, timedOut}, false, 0},
+		"no node has to catch up":  {[]node.Reply{abstains(node.ErrWithdrawn), granted, timedOut}, false, 0},
+		"a quarantine is not over": {[]node.Reply{abstains(node.ErrQuarantine), granted, timedOut}, false, 0},
 	} {
-		inBubble(t, name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(3)
 			require.Equal(t, "repeats", f.AwaitCatchUp(t.Context(), f.group.TallyOf(c.replies), nil), c.repeats)
 			require.Equal(t, "settles", f.countReceived(protocol.OpSettle), c.settles)
@@ -207,31 +208,33 @@ func TestAnAttemptIsRepeatedOnlyIfCatchingUpBringsAMajority(t *testing.T) {
 func TestTheWaitForACatchUpEndsWithItsTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleetWithNodeBehind(1)
-		f.before = func(*stubNode, node.Request) { time.Sleep(time.Second) }
+		f.beforeReply = func(*stubNode, node.Request) { time.Sleep(time.Second) }
 		tally := f.group.TallyOf([]node.Reply{behind})
 		require.Equal(t, "repeats", f.AwaitCatchUp(t.Context(), tally, time.After(time.Millisecond)), false)
 		f.Wait()
 	})
 }
 
-func TestAWaitForLongLocksIsExplainedOnceIfItsCauseLasts(t *testing.T) {
+// If the long locks cannot be copied, node 0 must wait until they expire. A persistent cause appears in the node's
+// error and once in the log. A transient cause appears in neither.
+func TestPersistentWaitForLongLocksIsExplainedOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(nodes []*stubNode)
-		// says is a part of the explanation, or empty if there is none.
-		says string
+		// wantText is a part of the explanation, or empty if there is none.
+		wantText string
 	}{
-		"a silent node":    {func(n []*stubNode) { n[2].failure = &silent }, "run redlock init --force"},
-		"a forbidden list": {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = denied }, "all lock keys"},
-		"a lost page":      {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = silent }, ""},
-		"a silent node during the quarantine": {func(n []*stubNode) {
+		"an unresponsive node": {func(n []*stubNode) { n[2].failure = &timedOut }, "run redlock init --force"},
+		"a forbidden list":     {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = denied }, "all lock keys"},
+		"a lost page":          {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = timedOut }, ""},
+		"an unresponsive node during the quarantine": {func(n []*stubNode) {
 			n[0].state = node.Epoch
-			n[2].failure = &silent
+			n[2].failure = &timedOut
 		}, ""},
 	} {
-		inBubble(t, name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(3)
-			f.nodes[1].listLongLock("k", time.Hour)
-			f.before = func(n *stubNode, req node.Request) {
+			f.nodes[1].addLongLock("k", time.Hour)
+			f.beforeReply = func(n *stubNode, req node.Request) {
 				n.replyByOp[protocol.OpSettle] = granted
 				if protocol.SettleOf(&req).LongLockStep == protocol.WaitOutLongLocks {
 					n.replyByOp[protocol.OpSettle] = refused
@@ -240,10 +243,10 @@ func TestAWaitForLongLocksIsExplainedOnceIfItsCauseLasts(t *testing.T) {
 			c.change(f.nodes)
 			<-f.CatchUp(0)
 			err := f.group.TallyOf([]node.Reply{behind, granted, granted}).NodeErrors()[0]
-			wantError(t, err, nodeerror.ErrCatchingUp, c.says)
-			require.Equal(t, "explained", nodeerror.IsWaitingOutLongLocks(err), c.says != "")
-			require.Equal(t, "offers --force", strings.Contains(err.Error(), "--force"), strings.Contains(c.says, "--force"))
-			require.Equal(t, "lines in the log", strings.Count(f.log.String(), "\n"), min(len(c.says), 1))
+			requireErrorIsAndContains(t, err, nodeerror.ErrCatchingUp, c.wantText)
+			require.Equal(t, "explained", nodeerror.IsWaitingOutLongLocks(err), c.wantText != "")
+			require.Equal(t, "offers --force", strings.Contains(err.Error(), "--force"), strings.Contains(c.wantText, "--force"))
+			require.Equal(t, "lines in the log", strings.Count(f.log.String(), "\n"), min(len(c.wantText), 1))
 			require.Equal(t, "events", len(f.events), 0)
 		})
 	}
@@ -251,7 +254,7 @@ func TestAWaitForLongLocksIsExplainedOnceIfItsCauseLasts(t *testing.T) {
 
 func TestCatchUpRetriesLessOftenWhenMoreNodesAreBehind(t *testing.T) {
 	for size, wantPause := range map[int]time.Duration{3: 150 * time.Millisecond, 7: 250 * time.Millisecond} {
-		inBubble(t, fmt.Sprint(size, " nodes"), func(t *testing.T) {
+		runInVirtualTime(t, fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			f := newVotingFleet(size)
 			f.group.Settings.NodeTimeout = 10 * time.Millisecond
 			for _, n := range f.nodes {
@@ -259,7 +262,7 @@ func TestCatchUpRetriesLessOftenWhenMoreNodesAreBehind(t *testing.T) {
 			}
 			f.nodes[0].replyByOp[protocol.OpSettle] = refused
 			var settledAt []time.Time
-			f.before = func(_ *stubNode, req node.Request) {
+			f.beforeReply = func(_ *stubNode, req node.Request) {
 				if req.Op == protocol.OpSettle {
 					settledAt = append(settledAt, time.Now())
 				}

@@ -23,18 +23,19 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// This file has nodes whose state a test dictates. They show what an Admin sends, and what it makes of each reply.
+// Tests set the state of these stub nodes directly, to check which requests an Admin sends and how it handles each
+// reply.
 
 var (
 	errDenied = errors.New("NOPERM")
 
-	granted = node.Reply{Vote: quorum.Granted, Sent: true}
-	refused = node.Reply{Vote: quorum.Refused, Sent: true}
-	silent  = node.Reply{Vote: quorum.Unknown, Sent: true, Err: node.ErrTimeout}
-	// denied comes from a server that answers, but whose user lacks a right.
+	granted  = node.Reply{Vote: quorum.Granted, Sent: true}
+	refused  = node.Reply{Vote: quorum.Refused, Sent: true}
+	timedOut = node.Reply{Vote: quorum.Unknown, Sent: true, Err: node.ErrTimeout}
+	// denied comes from a server that answers, but whose user lacks a permission.
 	denied = node.Reply{Vote: quorum.Unknown, Sent: true, Permanent: true, Err: errDenied}
-	// unusable comes from a node whose handshake has failed, so that the request has never left.
-	unusable = node.Reply{Vote: quorum.Unknown, Permanent: true, Err: errDenied}
+	// handshakeFailed comes from a node whose handshake has failed, so that the request was never sent.
+	handshakeFailed = node.Reply{Vote: quorum.Unknown, Permanent: true, Err: errDenied}
 )
 
 // stubNode reports its fields, and grants every change.
@@ -62,13 +63,13 @@ func (n *stubNode) Addr() string { return n.name }
 func (n *stubNode) Send(req node.Request, done func(node.Reply)) {
 	n.requests = append(n.requests, req)
 	n.fleet.requestCount++
-	if n.fleet.before != nil {
-		n.fleet.before(n, req)
+	if n.fleet.beforeReply != nil {
+		n.fleet.beforeReply(n, req)
 	}
 	reply, isReplaced := n.replyByOp[req.Op]
 	switch {
 	case n.fleet.requestCount == n.fleet.lostRequest:
-		done(silent)
+		done(timedOut)
 	case n.failure != nil:
 		done(*n.failure)
 	case isReplaced:
@@ -99,12 +100,12 @@ func (n *stubNode) answer(req node.Request) node.Reply {
 		n.mark.MaxTTL = time.Duration(protocol.CeilMillis(req.TTL)) * time.Millisecond
 		return reply
 	case protocol.OpVouch:
-		n.vote()
+		n.startVoting()
 	}
 	return granted
 }
 
-func (n *stubNode) vote() {
+func (n *stubNode) startVoting() {
 	n.state = node.Valid
 	n.mark.CaughtUp = true
 	n.mark.MaxTTL = cmp.Or(n.mark.MaxTTL, quarantine)
@@ -116,12 +117,12 @@ func (n *stubNode) endQuarantine() {
 	n.mark.CaughtUp = false
 }
 
-func (n *stubNode) listLongLock(key string, left time.Duration) {
+func (n *stubNode) addLongLock(key string, left time.Duration) {
 	n.mark.LongLockTTL = time.Hour
 	n.longLocks = append(n.longLocks, protocol.LongLock{Entry: protocol.Entry{Key: key, Value: "holder"}, Left: left})
 }
 
-// received returns the requests of one operation that the node has got.
+// received returns the requests of one operation that the node has received.
 func (n *stubNode) received(op node.Op) []node.Request {
 	return slices.DeleteFunc(slices.Clone(n.requests), func(req node.Request) bool { return req.Op != op })
 }
@@ -138,7 +139,7 @@ type stubFleet struct {
 	// lostRequest is the number of a request that gets no answer, counted from 1 across all nodes.
 	lostRequest int
 	// before, if set, is called before a node answers.
-	before func(n *stubNode, req node.Request)
+	beforeReply func(n *stubNode, req node.Request)
 }
 
 // newStubFleet returns a fleet of new and empty nodes.
@@ -168,12 +169,12 @@ func newStubFleet(size int) *stubFleet {
 func newVotingFleet(size int) *stubFleet {
 	f := newStubFleet(size)
 	for _, n := range f.nodes {
-		n.vote()
+		n.startVoting()
 	}
 	return f
 }
 
-// countReceived returns how many requests of one operation all nodes together have got.
+// countReceived returns how many requests of one operation all nodes have received.
 func (f *stubFleet) countReceived(op node.Op) int {
 	count := 0
 	for _, n := range f.nodes {
@@ -182,15 +183,15 @@ func (f *stubFleet) countReceived(op node.Op) int {
 	return count
 }
 
-// inBubble runs a subtest in virtual time.
-func inBubble(t *testing.T, name string, test func(*testing.T)) {
+// runInVirtualTime runs a subtest in virtual time.
+func runInVirtualTime(t *testing.T, name string, test func(*testing.T)) {
 	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }
 
 func microsFromNow(d time.Duration) uint64 { return uint64(time.Now().Add(d).UnixMicro()) }
 
-// wantError checks that err matches the sentinel, which may be nil, and that its text has the phrase.
-func wantError(t *testing.T, err, sentinel error, phrase string) {
+// requireErrorIsAndContains checks that err matches sentinel and that its message contains phrase.
+func requireErrorIsAndContains(t *testing.T, err, sentinel error, phrase string) {
 	t.Helper()
 	if !errors.Is(err, sentinel) || !strings.Contains(fmt.Sprint(err), phrase) {
 		t.Fatalf("got %v, want %v with %q", err, sentinel, phrase)

@@ -8,17 +8,18 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// The helpers are in copy_test.go.
+// A tombstone records on a node that a long lock was released. A catch-up uses it to finish the release on nodes that
+// missed it, instead of copying the lock. The helpers are in copy_test.go.
 
-// leaseOnAll gives all nodes the lock "k".
-func leaseOnAll(nodes []*modelNode) {
+// acquireOnAll gives all nodes the lock "k".
+func acquireOnAll(nodes []*modelNode) {
 	for _, n := range nodes {
-		n.lease("k")
+		n.acquireForAnHour("k")
 	}
 }
 
-// wantHolders checks how many nodes have the lock "k".
-func wantHolders(t *testing.T, nodes []*modelNode, want int) {
+// assertNodesWithLock checks how many nodes have the lock "k".
+func assertNodesWithLock(t *testing.T, nodes []*modelNode, want int) {
 	t.Helper()
 	got := 0
 	for _, n := range nodes {
@@ -31,40 +32,40 @@ func wantHolders(t *testing.T, nodes []*modelNode, want int) {
 	}
 }
 
-func TestAMissedReleaseIsFinishedInsteadOfCopied(t *testing.T) {
-	onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
-		leaseOnAll(nodes)
+func TestMissedReleaseIsFinishedInsteadOfCopied(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		acquireOnAll(nodes)
 		nodes[2].release("k")
 		nodes[0].restartEmpty()
 		time.Sleep(quarantine)
 		<-admin.CatchUp(0)
-		wantHolders(t, nodes, 0)
+		assertNodesWithLock(t, nodes, 0)
 		if !nodes[0].votes() || nodes[0].Seen.Copied > 0 {
-			t.Errorf("the node votes: %t, and has got %d copies", nodes[0].votes(), nodes[0].Seen.Copied)
+			t.Errorf("the node votes: %t, and has received %d copies", nodes[0].votes(), nodes[0].Seen.Copied)
 		}
 	})
 }
 
-func TestAReleaseThatIsMissedDuringTheCopyIsFinished(t *testing.T) {
-	onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
-		leaseOnAll(nodes)
+func TestReleaseThatIsMissedDuringTheCopyIsFinished(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		acquireOnAll(nodes)
 		nodes[0].restartEmpty()
 		time.Sleep(quarantine)
 		nodes[1].beforePage(2, func() { nodes[2].release("k") })
 		<-admin.CatchUp(0)
-		wantHolders(t, nodes, 0)
+		assertNodesWithLock(t, nodes, 0)
 	})
 }
 
-func TestAReleasedLockLeavesANodeAtTheStartOfItsQuarantine(t *testing.T) {
-	onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
-		leaseOnAll(nodes)
-		nodes[0].lease("in a round that is under way")
+func TestReleasedLockLeavesANodeAtTheStartOfItsQuarantine(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		acquireOnAll(nodes)
+		nodes[0].acquireForAnHour("in a round that is under way")
 		nodes[1].release("k")
 		nodes[2].release("k")
 		nodes[0].restartWithData()
 		<-admin.CatchUp(0)
-		wantHolders(t, nodes, 0)
+		assertNodesWithLock(t, nodes, 0)
 		if _, left := nodes[0].Get("in a round that is under way"); left != time.Hour {
 			t.Errorf("a lock without a tombstone has %v left", left)
 		}
@@ -73,49 +74,49 @@ func TestAReleasedLockLeavesANodeAtTheStartOfItsQuarantine(t *testing.T) {
 
 func TestTombstonesOfAForcedUnlockCountOnlyIfNoMajorityIsLeft(t *testing.T) {
 	for forcedNodes, holders := range map[int]int{1: 2, 2: 0} {
-		onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
-			leaseOnAll(nodes)
+		runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+			acquireOnAll(nodes)
 			for _, n := range nodes[1 : 1+forcedNodes] {
-				n.ask(protocol.Force{Key: "k"}.Request())
+				n.execute(protocol.Force{Key: "k"}.Request())
 			}
 			nodes[0].restartWithData()
 			time.Sleep(quarantine)
 			<-admin.CatchUp(0)
-			wantHolders(t, nodes, holders)
+			assertNodesWithLock(t, nodes, holders)
 		})
 	}
 }
 
 // Each node is a source of the others, so the second reading finds the copies on all of them.
-func TestALockThatEndsWhileAllNodesCatchUpStaysEnded(t *testing.T) {
+func TestLockReleasedWhileAllNodesCatchUpStaysReleased(t *testing.T) {
 	for name, end := range map[string]node.Request{
 		"release":       protocol.Release{Key: "k", Value: "holder"}.Request(),
 		"forced unlock": protocol.Force{Key: "k"}.Request(),
 	} {
 		t.Run(name, func(t *testing.T) {
-			onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
-				leaseOnAll(nodes)
+			runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+				acquireOnAll(nodes)
 				for _, n := range nodes {
 					n.restartWithData()
 				}
 				time.Sleep(2 * quarantine)
 				nodes[0].beforeCopy(func(copyRequest node.Request) {
 					for _, n := range nodes {
-						n.ask(end)
-						n.ask(copyRequest)
+						n.execute(end)
+						n.execute(copyRequest)
 					}
 				})
 				<-admin.CatchUp(0)
-				wantHolders(t, nodes, 0)
+				assertNodesWithLock(t, nodes, 0)
 			})
 		})
 	}
 }
 
 // The release leaves no tombstone on the empty node, which then takes the copy and is its own source.
-func TestAReleaseThatReachesAnEmptyNodeBeforeItsCopyIsFinished(t *testing.T) {
-	onFleet(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
-		leaseOnAll(nodes)
+func TestReleaseThatReachesAnEmptyNodeBeforeItsCopyIsFinished(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		acquireOnAll(nodes)
 		nodes[0].restartEmpty()
 		nodes[1].restartEmpty()
 		time.Sleep(2 * quarantine)
@@ -125,6 +126,6 @@ func TestAReleaseThatReachesAnEmptyNodeBeforeItsCopyIsFinished(t *testing.T) {
 			}
 		})
 		<-admin.CatchUp(0)
-		wantHolders(t, nodes, 0)
+		assertNodesWithLock(t, nodes, 0)
 	})
 }

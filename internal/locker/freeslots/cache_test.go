@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
 const maxAge = 100 * time.Millisecond
@@ -16,6 +16,12 @@ const maxAge = 100 * time.Millisecond
 var (
 	small = Semaphore{Family: "small", Permits: protocol.MaxSlotsReadDirectly}
 	large = Semaphore{Family: "large", Permits: 1000}
+)
+
+// These values of the mayOvertake argument say whether a call may acquire ahead of waiting calls.
+const (
+	withOvertaking    = true
+	withoutOvertaking = false
 )
 
 // guessAll returns the slots that the Cache suggests until it has none left.
@@ -30,7 +36,7 @@ func guessAll(c *Cache, s Semaphore, mayOvertake bool) (slots []int) {
 	return slots
 }
 
-func wantGuesses(t *testing.T, c *Cache, s Semaphore, mayOvertake bool, want ...int) {
+func assertGuesses(t *testing.T, c *Cache, s Semaphore, mayOvertake bool, want ...int) {
 	t.Helper()
 	if got := guessAll(c, s, mayOvertake); !slices.Equal(got, want) {
 		t.Errorf("the guesses are %v, want %v", got, want)
@@ -43,23 +49,24 @@ func release(c *Cache, s Semaphore, slots ...int) {
 	}
 }
 
+// Slots that are out of range or already cached are ignored.
 func TestGuessesAreTheReleasedSlotsOfTheSemaphoreLatestFirst(t *testing.T) {
 	c := NewCache(maxAge)
 	release(c, small, 0, -1, 7, small.Permits, small.Permits-1, 0)
-	wantGuesses(t, c, large, true)
-	wantGuesses(t, c, small, true, small.Permits-1, 7, 0)
+	assertGuesses(t, c, large, withOvertaking)
+	assertGuesses(t, c, small, withOvertaking, small.Permits-1, 7, 0)
 }
 
 func TestSlotIsGivenToOneCallAtATime(t *testing.T) {
-	ways := map[string]func(*Cache) (int, bool){
+	methods := map[string]func(*Cache) (int, bool){
 		"Guess": func(c *Cache) (int, bool) {
 			release(c, small, 3)
-			return c.Guess(small, true)
+			return c.Guess(small, withOvertaking)
 		},
 		"Pick": func(c *Cache) (int, bool) { return c.Pick(small, []int{3}) },
 	}
-	for firstName, first := range ways {
-		for secondName, second := range ways {
+	for firstName, first := range methods {
+		for secondName, second := range methods {
 			c := NewCache(maxAge)
 			if slot, ok := first(c); !ok || slot != 3 {
 				t.Errorf("%s returns %d, %v", firstName, slot, ok)
@@ -75,35 +82,35 @@ func TestSlotIsGivenToOneCallAtATime(t *testing.T) {
 	}
 }
 
-func TestCallThatMayNotOvertakeGuessesOnlyIfNobodyHasWaitedLately(t *testing.T) {
+func TestCallThatMayNotOvertakeGuessesOnlyIfRecentlyUncontended(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCache(maxAge)
 		release(c, small, 1)
-		wantGuesses(t, c, small, false)
+		assertGuesses(t, c, small, withoutOvertaking)
 		c.SetContended(small, false)
 		time.Sleep(maxAge - 1)
-		wantGuesses(t, c, small, false, 1)
+		assertGuesses(t, c, small, withoutOvertaking, 1)
 		release(c, small, 2)
 		time.Sleep(time.Nanosecond)
-		wantGuesses(t, c, small, false)
+		assertGuesses(t, c, small, withoutOvertaking)
 
-		// Contention ends the trust at once, and makes the slots from before useless to any call.
+		// Contention immediately stops guesses for calls that may not overtake, and discards the cached slots.
 		c.SetContended(small, false)
 		c.SetContended(small, true)
 		release(c, small, 3)
-		wantGuesses(t, c, small, false)
-		wantGuesses(t, c, small, true, 3)
+		assertGuesses(t, c, small, withoutOvertaking)
+		assertGuesses(t, c, small, withOvertaking, 3)
 	})
 }
 
 func TestOnlyTheListingOfALargeSemaphoreServesLaterCalls(t *testing.T) {
 	c := NewCache(maxAge)
 	c.Pick(small, []int{1, 2, 3})
-	wantGuesses(t, c, small, true)
+	assertGuesses(t, c, small, withOvertaking)
 
 	picked, _ := c.Pick(large, []int{1, 2, 3})
 	c.EndRequest(large, picked)
-	slots := append(guessAll(c, large, true), picked)
+	slots := append(guessAll(c, large, withOvertaking), picked)
 	slices.Sort(slots)
 	if !slices.Equal(slots, []int{1, 2, 3}) {
 		t.Errorf("the calls get the slots %v, want each listed slot once", slots)
@@ -138,7 +145,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	for slot := range large.Permits {
 		release(c, large, slot)
 	}
-	if got := len(guessAll(c, large, true)); got != protocol.MaxFreeSlotsListed {
+	if got := len(guessAll(c, large, withOvertaking)); got != protocol.MaxFreeSlotsListed {
 		t.Errorf("%d slots are remembered", got)
 	}
 	for n := range maxCachedSemaphores {

@@ -25,8 +25,9 @@ func TestOnlyAnUrgentCheckGoesBeforeTheRenewalOfAShortLock(t *testing.T) {
 	}
 }
 
-// A new connection ends the requests of all other locks on the old one, so it is the last resort.
-func TestOnlyALockThatIsNotBriefAsksForANewConnectionNearItsEnd(t *testing.T) {
+// A lock that is about to expire asks for a new connection. That aborts the requests of all other locks on the old
+// connection, so it is a last resort, and a lock whose TTL is within two node timeouts never does it.
+func TestIsAboutToExpire(t *testing.T) {
 	const ms, sec = time.Millisecond, time.Second
 	synctest.Test(t, func(t *testing.T) {
 		for _, row := range []struct {
@@ -44,7 +45,7 @@ func TestOnlyALockThatIsNotBriefAsksForANewConnectionNearItsEnd(t *testing.T) {
 			table := &Table{group: &broadcast.Group{Clock: clock, Settings: &settings.Locker{NodeTimeout: row.nodeTimeout}}}
 			l := &Lock{table: table, ttl: row.ttl, lastExtensionTTL: row.lastExtension, validUntil: time.Now().Add(row.left)}
 			if l.isAboutToExpireLocked() != row.want {
-				t.Errorf("wrong for %+v", row)
+				t.Errorf("%+v: got %t", row, !row.want)
 			}
 		}
 	})

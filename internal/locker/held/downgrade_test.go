@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
@@ -19,112 +20,114 @@ var (
 	bestEffort = redlock.WithBestEffort()
 )
 
+// In best-effort mode, Downgrade retries once a second while a Redis Cluster slot is migrating. Each attempt is a
+// Resume request.
 func TestDowngradeWaitsForAMovingSlot(t *testing.T) {
-	play(t, "until it has moved", func(f *fixture) {
-		k := f.lock("x")
-		f.follow(slotMoves)
-		time.AfterFunc(1500*ms, func() { f.follow(grants) })
-		f.wantError(k.Downgrade(f.Context()), nil, "")
-		f.want("rounds", f.times(isResume), "[0s 1s 2s]")
-		f.want("validity", time.Until(k.Until()), "9.998s")
+	runWithLocker(t, "until it has moved", func(f *fixture) {
+		lock := f.mustLock("x")
+		f.setNodePolicy(slotMoves)
+		time.AfterFunc(1500*ms, func() { f.setNodePolicy(grants) })
+		require.NoError(f, lock.Downgrade(f.Context()))
+		f.assertSentAt(isResume, "[0s 1s 2s]")
+		require.Equal(f, "validity", time.Until(lock.Until()), 9998*ms)
 	}, bestEffort)
-	play(t, "until its context ends", func(f *fixture) {
-		k := f.lock("x")
-		f.follow(slotMoves)
-		f.wantError(k.Downgrade(f.endingAfter(1500*ms)), redlock.ErrLost, "deadline")
-		f.want("rounds", f.times(isResume), "[0s 1s]")
+	runWithLocker(t, "until its context expires", func(f *fixture) {
+		lock := f.mustLock("x")
+		f.setNodePolicy(slotMoves)
+		f.assertErrorIsAndContains(lock.Downgrade(f.contextWithTimeout(1500*ms)), redlock.ErrLost, "deadline")
+		f.assertSentAt(isResume, "[0s 1s]")
 	}, bestEffort)
-	play(t, "until Unlock", func(f *fixture) {
-		k := f.lock("x")
-		f.follow(slotMoves)
-		result := f.begin(k.Downgrade)
-		f.wantError(k.Unlock(f.Context()), nil, "")
-		f.wantError(<-result, redlock.ErrReleased, "")
-		f.want("rounds", f.times(isResume), "[0s]")
+	runWithLocker(t, "until Unlock", func(f *fixture) {
+		lock := f.mustLock("x")
+		f.setNodePolicy(slotMoves)
+		result := f.startCall(lock.Downgrade)
+		require.NoError(f, lock.Unlock(f.Context()))
+		require.ErrorIs(f, <-result, redlock.ErrReleased)
+		f.assertSentAt(isResume, "[0s]")
 	}, bestEffort)
-	play(t, "until the validity ends, even if its timer is late", func(f *fixture) {
-		k := f.lock("x", redlock.Lease(sec))
+	runWithLocker(t, "until the validity ends, even if its timer is late", func(f *fixture) {
+		lock := f.mustLock("x", redlock.Lease(sec))
 		f.table.StopTimers()
-		f.follow(slotMoves)
-		f.wantError(k.Downgrade(f.endingAfter(2*sec)), redlock.ErrLost, "being migrated")
-		rounds := f.times(isResume)
-		f.want("the last round was in time", rounds[len(rounds)-1] < 998*ms, "true")
+		f.setNodePolicy(slotMoves)
+		f.assertErrorIsAndContains(lock.Downgrade(f.contextWithTimeout(2*sec)), redlock.ErrLost, "being migrated")
+		rounds := f.sendTimes(isResume)
+		require.Equal(f, "the last round was in time", rounds[len(rounds)-1] < 998*ms, true)
 	}, bestEffort)
 	for title, option := range map[string]redlock.Option{"not with the guard": redlock.WithoutFencing(), "not with fencing": redlock.WithoutRestartGuard()} {
-		play(t, title, func(f *fixture) {
-			k := f.lock("x")
-			f.follow(slotMoves)
-			f.wantError(k.Downgrade(f.Context()), redlock.ErrLost, "being migrated")
-			f.want("rounds", f.times(isResume), "[0s]")
+		runWithLocker(t, title, func(f *fixture) {
+			lock := f.mustLock("x")
+			f.setNodePolicy(slotMoves)
+			f.assertErrorIsAndContains(lock.Downgrade(f.Context()), redlock.ErrLost, "being migrated")
+			f.assertSentAt(isResume, "[0s]")
 		}, option)
 	}
-	play(t, "and for nothing else", func(f *fixture) {
-		k := f.lock("x")
-		f.follow(fails)
-		f.wantError(k.Downgrade(f.Context()), redlock.ErrLost, "busy")
-		f.want("rounds", f.times(isResume), "[0s]")
+	runWithLocker(t, "other errors are not retried", func(f *fixture) {
+		lock := f.mustLock("x")
+		f.setNodePolicy(failsBusy)
+		f.assertErrorIsAndContains(lock.Downgrade(f.Context()), redlock.ErrLost, "busy")
+		f.assertSentAt(isResume, "[0s]")
 	}, bestEffort)
 }
 
-func TestDowngradeWhoseContextHasEndedKeepsTheLock(t *testing.T) {
-	play(t, "and sends nothing", func(f *fixture) {
-		k := f.lock("x")
-		f.wantError(k.Downgrade(f.endingAfter(0)), context.DeadlineExceeded, "")
-		f.wantError(k.Err(), nil, "")
-		f.want("rounds", f.times(isResume), "[]")
+func TestDowngradeWithExpiredContextKeepsTheLock(t *testing.T) {
+	runWithLocker(t, "no request is sent", func(f *fixture) {
+		lock := f.mustLock("x")
+		require.ErrorIs(f, lock.Downgrade(f.contextWithTimeout(0)), context.DeadlineExceeded)
+		require.NoError(f, lock.Err())
+		f.assertSentAt(isResume, "[]")
 	})
 }
 
 func TestFailedDowngradeSaysWhyAndEmitsTheLoss(t *testing.T) {
 	for title, row := range map[string]struct {
-		policy policy
+		policy replyPolicy
 		phrase string
 	}{
 		"refused":  {refuses, "its key was deleted"},
-		"failed":   {fails, "busy"},
+		"failed":   {failsBusy, "busy"},
 		"given up": {grants.after(time.Minute), "abandoned before a quorum"},
 		"too late": {grants.after(11 * sec), "Downgrade was not confirmed by a quorum in time"},
 	} {
-		play(t, title, func(f *fixture) {
-			k := f.lock("x", redlock.Lease(time.Hour))
-			f.follow(row.policy)
-			if err := k.Downgrade(f.endingAfter(20 * sec)); !errors.Is(err, redlock.ErrLost) || errors.Is(err, redlock.ErrHeld) {
+		runWithLocker(t, title, func(f *fixture) {
+			lock := f.mustLock("x", redlock.Lease(time.Hour))
+			f.setNodePolicy(row.policy)
+			if err := lock.Downgrade(f.contextWithTimeout(20 * sec)); !errors.Is(err, redlock.ErrLost) || errors.Is(err, redlock.ErrHeld) {
 				f.Errorf("Downgrade returns %v", err)
 			}
-			f.wantError(k.Reason(), redlock.ErrLost, row.phrase)
-			blamesTime := strings.Contains(k.Reason().Error(), "in time")
-			f.want("blames the time", blamesTime, fmt.Sprint(title == "too late"))
-			f.want("losses", len(f.eventsOf(redlock.LockLost)), "1")
+			f.assertErrorIsAndContains(lock.Reason(), redlock.ErrLost, row.phrase)
+			blamesTime := strings.Contains(lock.Reason().Error(), "in time")
+			require.Equal(f, "blames the time", blamesTime, title == "too late")
+			require.Equal(f, "losses", len(f.eventsOf(redlock.LockLost)), 1)
 		})
 	}
 }
 
 func TestDowngradedLockIsFoundOnlyByItsNewValue(t *testing.T) {
-	play(t, "and its old value is released", func(f *fixture) {
-		k := f.lock("x")
-		old := k.Value()
-		f.wantError(k.Downgrade(f.Context()), nil, "")
-		f.want("found by the old and the new value", fmt.Sprint(f.table.Find(old) != nil, f.table.Find(k.Value()) != nil), "false true")
-		f.want("released value", f.requests(isRelease)[0].Value, old)
-		f.wantError(k.Downgrade(f.Context()), nil, "")
-		f.want("rounds", f.times(isResume), "[0s]")
+	runWithLocker(t, "the old value is released", func(f *fixture) {
+		lock := f.mustLock("x")
+		old := lock.Value()
+		require.NoError(f, lock.Downgrade(f.Context()))
+		require.Equal(f, "found by the old and the new value", fmt.Sprint(f.table.Find(old) != nil, f.table.Find(lock.Value()) != nil), "false true")
+		require.Equal(f, "released value", f.requests(isRelease)[0].Value, old)
+		require.NoError(f, lock.Downgrade(f.Context()))
+		f.assertSentAt(isResume, "[0s]")
 	})
 }
 
-func TestDowngradedLockBeginsAnew(t *testing.T) {
-	play(t, "with its renewals", func(f *fixture) {
-		k := f.lock("x")
+func TestDowngradeResetsLockState(t *testing.T) {
+	runWithLocker(t, "the renewal schedule restarts", func(f *fixture) {
+		lock := f.mustLock("x")
 		f.sleepUntil(sec)
-		f.wantError(k.Downgrade(f.Context()), nil, "")
-		f.follow(fails)
+		require.NoError(f, lock.Downgrade(f.Context()))
+		f.setNodePolicy(failsBusy)
 		f.sleepUntil(4300 * ms)
-		f.want("renewals", f.times(isRenewal), "[4.3s]")
-		f.want("logged failures", strings.Count(f.log.String(), "renewal ended"), "1")
+		f.assertSentAt(isRenewal, "[4.3s]")
+		require.Equal(f, "logged failures", strings.Count(f.log.String(), "renewal ended"), 1)
 	})
-	play(t, "and its release does not count that of the old value", func(f *fixture) {
-		k := f.lock("x")
-		f.wantError(k.Downgrade(f.Context()), nil, "")
-		f.follow(refuses)
-		f.wantError(k.Unlock(f.Context()), redlock.ErrLost, "")
+	runWithLocker(t, "Unlock does not count the release of the old value", func(f *fixture) {
+		lock := f.mustLock("x")
+		require.NoError(f, lock.Downgrade(f.Context()))
+		f.setNodePolicy(refuses)
+		require.ErrorIs(f, lock.Unlock(f.Context()), redlock.ErrLost)
 	})
 }

@@ -19,7 +19,7 @@ func (l *Lock) FinishWith(cause error) bool {
 	return true
 }
 
-// RemoveHandle counts one handle less, and reports whether that was the last.
+// RemoveHandle decrements the handle count, and reports whether it reached zero.
 func (l *Lock) RemoveHandle() bool { return l.removeHandle() }
 
 // EmitEvents emits one event of each sort that a held lock has.

@@ -20,53 +20,53 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// These races are too narrow to be brought about from outside.
+// These races are too narrow to reproduce through the public API.
 
-// granting is a node that grants everything, and a release after a while.
-type granting struct {
-	release  time.Duration
-	before   func(node.Request) // if set, is called first
-	sent     atomic.Int32
-	released atomic.Int32
+// grantingNode grants every request. It delays only its replies to releases.
+type grantingNode struct {
+	releaseDelay time.Duration
+	before       func(node.Request) // if set, is called first
+	sent         atomic.Int32
+	released     atomic.Int32
 }
 
-func (n *granting) Addr() string { return "granting" }
+func (n *grantingNode) Addr() string { return "granting" }
 
-func (n *granting) Send(req node.Request, done func(node.Reply)) {
+func (n *grantingNode) Send(req node.Request, done func(node.Reply)) {
 	n.sent.Add(1)
 	if n.before != nil {
 		n.before(req)
 	}
 	reply := node.Reply{Vote: quorum.Granted, Sent: true, Token: req.Token}
-	if req.Op != node.Release || n.release == 0 {
+	if req.Op != node.Release || n.releaseDelay == 0 {
 		done(reply)
 		return
 	}
-	time.AfterFunc(n.release, func() {
+	time.AfterFunc(n.releaseDelay, func() {
 		n.released.Add(1)
 		done(reply)
 	})
 }
 
-// granted makes a Locker on three such nodes. Node i takes i+1 times as long for a release.
-func granted(tb testing.TB, release time.Duration, opts ...redlock.Option) (*redlock.Locker, []*granting) {
-	n := []*granting{{release: release}, {release: 2 * release}, {release: 3 * release}}
-	l, err := redlock.NewNodes([]node.Node{n[0], n[1], n[2]}, opts...)
+// newGrantingLocker returns a Locker on three grantingNodes. Node i takes i+1 times the given delay for a release.
+func newGrantingLocker(tb testing.TB, releaseDelay time.Duration, opts ...redlock.Option) (*redlock.Locker, []*grantingNode) {
+	n := []*grantingNode{{releaseDelay: releaseDelay}, {releaseDelay: 2 * releaseDelay}, {releaseDelay: 3 * releaseDelay}}
+	locker, err := redlock.NewNodes([]node.Node{n[0], n[1], n[2]}, opts...)
 	if err != nil {
 		tb.Fatal(err)
 	}
-	tb.Cleanup(func() { _ = l.Close() })
-	return l, n
+	tb.Cleanup(func() { _ = locker.Close() })
+	return locker, n
 }
 
-func partsOf(l *redlock.Locker) *acquire.Acquirer { return opaque.Pointer(l).Acquirer() }
+func internalsOf(locker *redlock.Locker) *acquire.Acquirer { return opaque.Pointer(locker).Acquirer() }
 
-func taken(tb testing.TB, l *redlock.Locker) *held.Handle {
-	k, err := l.TryLock(context.Background(), "x")
+func mustLockHandle(tb testing.TB, locker *redlock.Locker) *held.Handle {
+	handle, err := locker.TryLock(context.Background(), "x")
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return opaque.Value(k)
+	return opaque.Value(handle)
 }
 
 // A claim may be released while a request that sets its value is being given to the nodes. The release must
@@ -74,8 +74,9 @@ func taken(tb testing.TB, l *redlock.Locker) *held.Handle {
 // all have answered.
 func TestReleaseWaitsForItsBid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, nodes := granted(t, time.Second)
-		claims := partsOf(l).Claims
+		// The nodes answer a release after 1 s, 2 s and 3 s.
+		locker, nodes := newGrantingLocker(t, time.Second)
+		claims := internalsOf(locker).Claims
 		writer := claims.New(protocol.Acquire{TTL: time.Minute}.Request(), new(sync.Mutex))
 		bid := writer.NewDowngradeLocked(time.Minute, time.Now())
 		reader := bid.Claims[0]
@@ -95,7 +96,7 @@ func TestReleaseWaitsForItsBid(t *testing.T) {
 		if took := time.Since(began); took != 3*time.Second || trackedBefore != 1 || len(claims.Tracked()) != 0 {
 			t.Errorf("released after %v, want 3s; tracked until then: %d, and after: %d", took, trackedBefore, len(claims.Tracked()))
 		}
-		if slices.ContainsFunc(nodes, func(n *granting) bool { return n.sent.Load() != 2 }) {
+		if slices.ContainsFunc(nodes, func(n *grantingNode) bool { return n.sent.Load() != 2 }) {
 			t.Error("not every node got one bid and one release")
 		}
 	})
@@ -105,19 +106,20 @@ func TestReleaseWaitsForItsBid(t *testing.T) {
 // release has started.
 func TestUnlockDuringRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, nodes := granted(t, time.Second)
-		k := taken(t, l)
+		// The nodes answer a release after 1 s, 2 s and 3 s.
+		locker, nodes := newGrantingLocker(t, time.Second)
+		handle := mustLockHandle(t, locker)
 		unlocked := make(chan error)
 		extended := make(chan struct{})
 		nodes[2].before = func(req node.Request) {
 			if req.Op == node.Extend {
-				go func() { unlocked <- k.Unlock(context.Background()) }()
-				<-k.Context().Done()
+				go func() { unlocked <- handle.Unlock(context.Background()) }()
+				<-handle.Context().Done()
 			}
 		}
 		// This keeps Unlock from releasing the keys until the extension has seen the ended lock.
-		k.Lock().OnEnd(func(*held.Lock, error) { <-extended })
-		_ = k.Extend(context.Background())
+		handle.Lock().OnEnd(func(*held.Lock, error) { <-extended })
+		_ = handle.Extend(context.Background())
 		close(extended)
 		if err := <-unlocked; err != nil || nodes[1].released.Load() == 0 {
 			t.Errorf("Unlock has returned %v before a majority was released", err)
@@ -126,63 +128,63 @@ func TestUnlockDuringRenewal(t *testing.T) {
 }
 
 // A lock ends once, and the first cause counts.
-func TestEndsOnce(t *testing.T) {
+func TestLockEndsOnlyOnce(t *testing.T) {
 	for _, first := range []error{redlock.ErrReleased, redlock.ErrLost, redlock.ErrClosed} {
-		l, nodes := granted(t, 0)
-		k := taken(t, l)
-		lock := k.Lock()
+		locker, nodes := newGrantingLocker(t, 0)
+		handle := mustLockHandle(t, locker)
+		lock := handle.Lock()
 		if !lock.FinishWith(first) || lock.FinishWith(redlock.ErrReleased) || lock.FinishWith(redlock.ErrLost) {
-			t.Errorf("%v: not ended by the first alone", first)
+			t.Errorf("%v: want only the first FinishWith to succeed", first)
 		}
 		// Unlock releases the keys of a lost lock.
-		_ = k.Unlock(t.Context())
-		cause := context.Cause(k.Context())
-		if sent := nodes[0].sent.Load(); !errors.Is(k.Err(), first) || cause != first || sent != 2 {
-			t.Errorf("ended by %v, with cause %v and %d requests, want %v", k.Err(), cause, sent, first)
+		_ = handle.Unlock(t.Context())
+		cause := context.Cause(handle.Context())
+		if sent := nodes[0].sent.Load(); !errors.Is(handle.Err(), first) || cause != first || sent != 2 {
+			t.Errorf("ended by %v, with cause %v and %d requests, want %v", handle.Err(), cause, sent, first)
 		}
 	}
 }
 
 // Close cannot wait for a claim that it has not seen, so a closed Locker accepts none.
 func TestNoClaimAfterClose(t *testing.T) {
-	l, _ := granted(t, 0)
-	claims := partsOf(l).Claims
+	locker, _ := newGrantingLocker(t, 0)
+	claims := internalsOf(locker).Claims
 	c := claims.New(protocol.Acquire{TTL: time.Minute}.Request(), new(sync.Mutex))
-	_ = l.Close()
+	_ = locker.Close()
 	if claims.Track(c) || len(claims.Tracked()) > 0 {
 		t.Error("a claim is tracked after Close")
 	}
 }
 
 // A call that wins at the moment of Close gets no lock, and there is no event for one.
-func TestWonAndClosed(t *testing.T) {
+func TestAcquireRacingWithCloseReturnsErrClosed(t *testing.T) {
 	closed := make(chan struct{})
 	close(closed)
-	// The call sees the win and Close at once, and picks either at random.
+	// The call sees the win and Close simultaneously, and picks either at random.
 	for range 40 {
-		l, nodes := granted(t, 0, redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+		locker, nodes := newGrantingLocker(t, 0, redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 			if e.Kind == redlock.ReleaseEnded || e.Kind == redlock.LockLost {
 				t.Errorf("event %+v", e)
 			}
 		}))
-		parts := partsOf(l)
+		parts := internalsOf(locker)
 		nodes[2].before = func(node.Request) { parts.Group.Closing = closed }
-		k, err := l.TryLock(t.Context(), "x")
-		if unreleased := len(parts.Claims.Tracked()); k != nil || err != redlock.ErrClosed || unreleased != 0 {
-			t.Fatalf("lock %v, error %v, %d claims not released", k, err, unreleased)
+		handle, err := locker.TryLock(t.Context(), "x")
+		if unreleased := len(parts.Claims.Tracked()); handle != nil || err != redlock.ErrClosed || unreleased != 0 {
+			t.Fatalf("lock %v, error %v, %d claims not released", handle, err, unreleased)
 		}
 	}
 }
 
 // After the last handle has been unlocked, the lock is about to end. No new handle is made then.
-func TestNotNestedInTheEnd(t *testing.T) {
-	l, _ := granted(t, 0)
-	k := taken(t, l)
-	inner := k.Nest(k.Context(), false)
-	if inner == nil || k.Lock().RemoveHandle() || !k.Lock().RemoveHandle() {
+func TestNestFailsAfterLastHandleIsRemoved(t *testing.T) {
+	locker, _ := newGrantingLocker(t, 0)
+	handle := mustLockHandle(t, locker)
+	inner := handle.Nest(handle.Context(), false)
+	if inner == nil || handle.Lock().RemoveHandle() || !handle.Lock().RemoveHandle() {
 		t.Fatal("two handles were not counted")
 	}
-	if k.Nest(k.Context(), false) != nil {
+	if handle.Nest(handle.Context(), false) != nil {
 		t.Error("nested in a lock that is being released")
 	}
 	runtime.KeepAlive(inner)
@@ -190,8 +192,8 @@ func TestNotNestedInTheEnd(t *testing.T) {
 
 // Without an observer, the events of a lock cost no allocation.
 func TestUnobservedEventsAllocateNothing(t *testing.T) {
-	l, _ := granted(t, 0)
-	lock := taken(t, l).Lock()
+	locker, _ := newGrantingLocker(t, 0)
+	lock := mustLockHandle(t, locker).Lock()
 	if n := testing.AllocsPerRun(100, lock.EmitEvents); n > 0 {
 		t.Errorf("%v allocations", n)
 	}

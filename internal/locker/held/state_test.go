@@ -27,8 +27,8 @@ func TestOnlyALockThatIsStillValidRepairsNodes(t *testing.T) {
 	}
 }
 
-// Downgrade has found the lock held here, and its end comes before the next step.
-func TestDowngradeThatIsOvertakenByTheEndSendsNothing(t *testing.T) {
+// A lock may be lost or released just after Downgrade has seen it held.
+func TestBeginDowngradeOfAnEndedLockSendsNothing(t *testing.T) {
 	for _, final := range endedStates {
 		l := &Lock{mu: new(sync.Mutex), claim: new(claim.Claim), state: final}
 		if bid, err := l.beginDowngrade(); bid != nil || err != final.err() {

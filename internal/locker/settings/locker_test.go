@@ -6,12 +6,12 @@ func TestHugeNodeTimeoutDoesNotOverflow(t *testing.T) {
 	s := Defaults()
 	s.NodeTimeout = Forever
 	if s.Resolve() == nil {
-		t.Error("the default TTL passes for more than two node timeouts")
+		t.Error("Resolve accepted a TTL below two node timeouts")
 	}
 	s = Defaults()
 	s.NodeTimeout = Forever
 	s.TTL = MaxDuration
-	if faults := s.Resolve(); faults != nil || 10*s.NodeTimeout < s.NodeTimeout {
-		t.Errorf("with the longest TTL: node timeout %v, faults %v", s.NodeTimeout, faults)
+	if problems := s.Resolve(); problems != nil || 10*s.NodeTimeout < s.NodeTimeout {
+		t.Errorf("with the longest TTL: node timeout %v, problems %v", s.NodeTimeout, problems)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/protocol"
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -91,12 +91,12 @@ type fixture struct {
 	t       *testing.T
 	nodes   [3]*fakeNode
 	waiting fakeReceiver
-	// majorities counts the reports that a majority of the subscriptions has come to work.
-	majorities atomic.Int32
+	// majorityReports counts how often the Manager has reported that a majority of the subscriptions works.
+	majorityReports atomic.Int32
 }
 
-// play runs a test in a bubble.
-func play(t *testing.T, test func(f *fixture)) {
+// runWithManager runs test in virtual time.
+func runWithManager(t *testing.T, test func(f *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{t: t}
@@ -106,36 +106,42 @@ func play(t *testing.T, test func(f *fixture)) {
 			group.Nodes = append(group.Nodes, f.nodes[i])
 		}
 		f.Manager = NewManager(group)
-		f.SetListeners(&f.waiting, func() { f.majorities.Add(1) })
+		f.SetListeners(&f.waiting, func() { f.majorityReports.Add(1) })
 		test(f)
 	})
 }
 
-// establish makes the subscriptions on these nodes work.
-func (f *fixture) establish(nodes ...int) {
+// confirmSubscriptionsOn makes the subscriptions on these nodes work.
+func (f *fixture) confirmSubscriptionsOn(nodes ...int) {
 	for _, i := range nodes {
 		f.nodes[i].setWorking(true)
 	}
 }
 
-// wantSubscriptions checks how many subscriptions the first node has ever had, and how many each node has now.
-func (f *fixture) wantSubscriptions(opened, open int32) {
+type subscriptionCounts struct {
+	// opened is how many subscriptions the first node has ever had.
+	opened int32
+	// open is how many subscriptions each node has now.
+	open int32
+}
+
+func (f *fixture) assertSubscriptions(want subscriptionCounts) {
 	f.t.Helper()
 	synctest.Wait()
-	if got := f.nodes[0].opened.Load(); got != opened {
-		f.t.Errorf("the Manager has subscribed %d times, want %d", got, opened)
+	if got := f.nodes[0].opened.Load(); got != want.opened {
+		f.t.Errorf("the Manager has subscribed %d times, want %d", got, want.opened)
 	}
 	for i, n := range f.nodes {
-		if got := n.open.Load(); got != open {
-			f.t.Errorf("node %d has %d subscriptions, want %d", i, got, open)
+		if got := n.open.Load(); got != want.open {
+			f.t.Errorf("node %d has %d subscriptions, want %d", i, got, want.open)
 		}
 	}
-	if got := f.Subscribed(); got != (open > 0) {
+	if got := f.Subscribed(); got != (want.open > 0) {
 		f.t.Errorf("Subscribed is %v", got)
 	}
 }
 
-func (f *fixture) wantDuration(want time.Duration, call func()) {
+func (f *fixture) assertDuration(want time.Duration, call func()) {
 	f.t.Helper()
 	start := time.Now()
 	call()
@@ -144,11 +150,18 @@ func (f *fixture) wantDuration(want time.Duration, call func()) {
 	}
 }
 
-func (f *fixture) wantAwaitReady(maxWait time.Duration, want bool, after time.Duration) {
+// awaitCase is the argument of an AwaitReady call, with its expected result and duration.
+type awaitCase struct {
+	maxWait time.Duration
+	ready   bool
+	takes   time.Duration
+}
+
+func (f *fixture) assertAwaitReady(c awaitCase) {
 	f.t.Helper()
 	var got bool
-	f.wantDuration(after, func() { got = f.AwaitReady(f.t.Context(), maxWait) })
-	if got != want || f.Ready() != want {
-		f.t.Errorf("AwaitReady is %v and Ready is %v, want %v", got, f.Ready(), want)
+	f.assertDuration(c.takes, func() { got = f.AwaitReady(f.t.Context(), c.maxWait) })
+	if got != c.ready || f.Ready() != c.ready {
+		f.t.Errorf("AwaitReady is %v and Ready is %v, want %v", got, f.Ready(), c.ready)
 	}
 }

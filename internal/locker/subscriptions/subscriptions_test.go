@@ -12,8 +12,8 @@ import (
 )
 
 func TestSubscriptionsLastFromTheFirstRetainUntilIdleAfterTheLastRelease(t *testing.T) {
-	play(t, func(f *fixture) {
-		f.wantSubscriptions(0, 0)
+	runWithManager(t, func(f *fixture) {
+		f.assertSubscriptions(subscriptionCounts{opened: 0, open: 0})
 		for opened := int32(1); opened <= 2; opened++ {
 			f.Retain()
 			f.Retain()
@@ -25,9 +25,9 @@ func TestSubscriptionsLastFromTheFirstRetainUntilIdleAfterTheLastRelease(t *test
 			time.Sleep(2 * idleTimeout)
 			f.Release()
 			time.Sleep(idleTimeout - 1)
-			f.wantSubscriptions(opened, 1)
+			f.assertSubscriptions(subscriptionCounts{opened: opened, open: 1})
 			time.Sleep(time.Nanosecond)
-			f.wantSubscriptions(opened, 0)
+			f.assertSubscriptions(subscriptionCounts{opened: opened, open: 0})
 		}
 	})
 }
@@ -39,19 +39,19 @@ func TestNoNodeIsSubscribedToIfOneCannotSendMessages(t *testing.T) {
 	}
 	for name, fault := range faults {
 		t.Run(name, func(t *testing.T) {
-			play(t, func(f *fixture) {
+			runWithManager(t, func(f *fixture) {
 				fault(f)
 				f.Retain()
 				f.Retain()
-				f.wantSubscriptions(1, 0)
-				f.wantAwaitReady(time.Hour, false, 0)
+				f.assertSubscriptions(subscriptionCounts{opened: 1, open: 0})
+				f.assertAwaitReady(awaitCase{maxWait: time.Hour, ready: false, takes: 0})
 			})
 		})
 	}
 }
 
 func TestMajorityIsReportedEachTimeThatItIsReached(t *testing.T) {
-	play(t, func(f *fixture) {
+	runWithManager(t, func(f *fixture) {
 		f.Retain()
 		for i, step := range []struct {
 			node       int
@@ -67,55 +67,56 @@ func TestMajorityIsReportedEachTimeThatItIsReached(t *testing.T) {
 			{0, true, true, 2},
 		} {
 			f.nodes[step.node].setWorking(step.works)
-			if f.Ready() != step.ready || f.majorities.Load() != step.majorities {
-				f.t.Errorf("after step %d, Ready is %v and there were %d reports", i, f.Ready(), f.majorities.Load())
+			if f.Ready() != step.ready || f.majorityReports.Load() != step.majorities {
+				f.t.Errorf("after step %d, Ready is %v and there were %d reports", i, f.Ready(), f.majorityReports.Load())
 			}
 		}
 	})
 }
 
-func TestOldSubscriptionsSayNothingAboutNewOnes(t *testing.T) {
-	play(t, func(f *fixture) {
+func TestStateOfClosedSubscriptionsDoesNotAffectNewOnes(t *testing.T) {
+	runWithManager(t, func(f *fixture) {
 		f.Retain()
-		f.establish(0, 1)
+		f.confirmSubscriptionsOn(0, 1)
 		setOldWorking := f.nodes[0].setWorking
 		f.Release()
 		time.Sleep(2 * idleTimeout)
-		f.wantAwaitReady(time.Hour, false, 0)
+		f.assertAwaitReady(awaitCase{maxWait: time.Hour, ready: false, takes: 0})
 		f.Retain()
-		f.wantAwaitReady(ms, false, ms)
-		f.establish(0, 1)
+		f.assertAwaitReady(awaitCase{maxWait: ms, ready: false, takes: ms})
+		f.confirmSubscriptionsOn(0, 1)
 		setOldWorking(false)
-		f.wantAwaitReady(time.Hour, true, 0)
+		f.assertAwaitReady(awaitCase{maxWait: time.Hour, ready: true, takes: 0})
 	})
 }
 
-func TestAwaitReadyEndsWithTheMajority(t *testing.T) {
-	play(t, func(f *fixture) {
+func TestAwaitReadyReturnsOnceAMajorityIsSubscribed(t *testing.T) {
+	runWithManager(t, func(f *fixture) {
 		f.Retain()
-		time.AfterFunc(10*ms, func() { f.establish(0) })
-		time.AfterFunc(30*ms, func() { f.establish(2) })
+		time.AfterFunc(10*ms, func() { f.confirmSubscriptionsOn(0) })
+		time.AfterFunc(30*ms, func() { f.confirmSubscriptionsOn(2) })
 		// A single subscription does not prolong the wait.
-		f.wantAwaitReady(20*ms, false, 20*ms)
-		f.wantAwaitReady(time.Hour, true, 10*ms)
+		f.assertAwaitReady(awaitCase{maxWait: 20 * ms, ready: false, takes: 20 * ms})
+		f.assertAwaitReady(awaitCase{maxWait: time.Hour, ready: true, takes: 10 * ms})
 	})
 }
 
-// The Redis user may lack the right to subscribe. Then only few calls should lose a node timeout.
-func TestAwaitReadyPausesOnlyAfterAWholeNodeTimeoutInVain(t *testing.T) {
-	play(t, func(f *fixture) {
+// The Redis user may lack permission to subscribe. After one call has waited for a full node timeout, later calls skip
+// the wait for a while.
+func TestAwaitReadyIsSkippedAfterAFullTimeout(t *testing.T) {
+	runWithManager(t, func(f *fixture) {
 		f.Retain()
 		ctx, cancel := context.WithTimeout(f.t.Context(), ms)
 		defer cancel()
-		f.wantDuration(ms, func() { f.AwaitReady(ctx, time.Hour) })
-		f.wantAwaitReady(nodeTimeout-1, false, nodeTimeout-1)
-		f.wantAwaitReady(nodeTimeout, false, nodeTimeout)
+		f.assertDuration(ms, func() { f.AwaitReady(ctx, time.Hour) })
+		f.assertAwaitReady(awaitCase{maxWait: nodeTimeout - 1, ready: false, takes: nodeTimeout - 1})
+		f.assertAwaitReady(awaitCase{maxWait: nodeTimeout, ready: false, takes: nodeTimeout})
 		time.Sleep(skipAwaitReadyAfterTimeoutFor - 1)
-		f.wantAwaitReady(time.Hour, false, 0)
+		f.assertAwaitReady(awaitCase{maxWait: time.Hour, ready: false, takes: 0})
 		time.Sleep(time.Nanosecond)
-		f.wantAwaitReady(time.Hour, false, nodeTimeout)
-		f.establish(0, 1)
-		f.wantAwaitReady(time.Hour, true, 0)
+		f.assertAwaitReady(awaitCase{maxWait: time.Hour, ready: false, takes: nodeTimeout})
+		f.confirmSubscriptionsOn(0, 1)
+		f.assertAwaitReady(awaitCase{maxWait: time.Hour, ready: true, takes: 0})
 	})
 }
 
@@ -132,7 +133,7 @@ func TestMessageGoesToTheWaitersThenToItsReceiverAndIsOtherwiseUndone(t *testing
 		{name: "the receiver has gone", receiverUses: true, unregistered: true, wantRequests: 1},
 	}
 	for _, test := range tests {
-		play(t, func(f *fixture) {
+		runWithManager(t, func(f *fixture) {
 			f.Retain()
 			f.waiting.uses = test.waitersUse
 			receiver := &fakeReceiver{uses: test.receiverUses}
@@ -174,10 +175,10 @@ func TestUnwantedMessageIsUndoneOnItsNode(t *testing.T) {
 			removal(family, 3),
 		},
 		{"a waiter for one slot by its name", node.Message{Kind: node.Free, Key: slot, Value: "v", Next: "gone"}, removal(slot, 0)},
-		{"news of a waiter needs nothing", node.Message{Kind: node.Waits, Key: "x", Value: "v"}, nil},
+		{"a notification about a waiter needs no request", node.Message{Kind: node.Waits, Key: "x", Value: "v"}, nil},
 	}
 	for _, test := range tests {
-		play(t, func(f *fixture) {
+		runWithManager(t, func(f *fixture) {
 			f.Retain()
 			f.nodes[1].publish(test.message)
 			if got := f.nodes[1].received(); !reflect.DeepEqual(got, test.want) {
@@ -187,8 +188,8 @@ func TestUnwantedMessageIsUndoneOnItsNode(t *testing.T) {
 	}
 }
 
-func TestDepartedWaiterHasOneRemovalUnderWayOnEachNode(t *testing.T) {
-	play(t, func(f *fixture) {
+func TestDepartedWaiterHasOneRemovalInFlightPerNode(t *testing.T) {
+	runWithManager(t, func(f *fixture) {
 		f.Retain()
 		offer := func(i int, key, waiter string, wantRequests int) {
 			f.t.Helper()

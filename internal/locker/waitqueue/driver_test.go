@@ -14,38 +14,38 @@ import (
 )
 
 func TestPollWaitsForAdmissionAndCountsUntilItIsDecided(t *testing.T) {
-	play(t, func(f *fixture) {
-		room := f.room()
+	runWithDriver(t, func(f *fixture) {
+		capacity := f.freeCapacity()
 		f.limiter.SetOverloaded(true)
 		f.arrive(lockTopic, waiting.Single)
 		// This call has no entry on the nodes, so its departure is no reason to hurry.
 		impatient, _ := f.arrive(lockTopic, waiting.Single)
 		f.Depart(impatient)
-		f.pass(time.Second)
-		f.wantRequests()
+		f.advance(time.Second)
+		f.requireNoRequests()
 		f.limiter.SetOverloaded(false)
 		// The second poll, which stores the entry, is admitted without a wait.
 		for range 2 {
-			f.wantRequests(node.Poll)
-			if got := f.room(); got != room-1 {
-				f.t.Errorf("there is room for %d of %d broadcasts beside a poll", got, room)
+			f.requireRequests(node.Poll)
+			if got := f.freeCapacity(); got != capacity-1 {
+				f.t.Errorf("free capacity during a poll is %d of %d", got, capacity)
 			}
-			f.pass(roundTrip)
+			f.advance(roundTrip)
 		}
 	})
 }
 
-// The entry of a call that has left holds up the waiters of other Lockers.
+// The entry of a call that has left blocks the waiters of other Lockers.
 func TestRemovalOfAnEntryNeedsNoAdmission(t *testing.T) {
 	for name, wait := range map[string]time.Duration{"no poll is held back": 0, "a poll is held back": 2 * time.Second} {
 		t.Run(name, func(t *testing.T) {
-			play(t, func(f *fixture) {
-				call, _ := f.queue(lockTopic, waiting.Single)
+			runWithDriver(t, func(f *fixture) {
+				call, _ := f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
 				f.limiter.SetOverloaded(true)
-				f.pass(wait)
-				f.wantRequests()
+				f.advance(wait)
+				f.requireNoRequests()
 				f.Depart(call)
-				entries := f.wantRequests(node.Poll)[0].QueueEntries
+				entries := f.requireRequests(node.Poll)[0].QueueEntries
 				if len(entries) != 1 || entries[0].Live != 0 {
 					f.t.Errorf("the poll has the entries %+v", entries)
 				}
@@ -56,37 +56,37 @@ func TestRemovalOfAnEntryNeedsNoAdmission(t *testing.T) {
 }
 
 func TestEntriesThatHaveLostTheirQuorumAreRemovedWithoutAdmission(t *testing.T) {
-	play(t, func(f *fixture) {
-		f.queue(lockTopic, waiting.Single)
+	runWithDriver(t, func(f *fixture) {
+		f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
 		f.editReplies(func(reply *node.Reply) { reply.Vote = quorum.Unknown })
 		for len(f.takeRequests()) == 0 {
-			f.pass(ms)
+			f.advance(ms)
 		}
 		f.limiter.SetOverloaded(true)
-		f.pass(roundTrip)
-		f.wantRequests(node.Poll)
+		f.advance(roundTrip)
+		f.requireRequests(node.Poll)
 		f.limiter.SetOverloaded(false)
 	})
 }
 
 // The Driver's clock may be slow against that of its timer, so that a tick finds nothing due.
 func TestTickThatComesEarlyIsRepeated(t *testing.T) {
-	play(t, func(f *fixture) {
-		f.queue(lockTopic, waiting.Single)
+	runWithDriver(t, func(f *fixture) {
+		f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
 		f.tickTimer.Reset(ms)
-		f.pass(time.Second)
-		f.wantRequests(node.Poll)
+		f.advance(time.Second)
+		f.requireRequests(node.Poll)
 	})
 }
 
 func TestIdleWaiterPollsAtEveryHeartbeatAndKeepsTheSubscriptions(t *testing.T) {
-	play(t, func(f *fixture) {
-		f.queue(lockTopic, waiting.Single)
+	runWithDriver(t, func(f *fixture) {
+		f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
 		f.editReplies(func(reply *node.Reply) { reply.Token = farToken })
 		f.deps.Subscriptions.Release()
 		for range 5 {
-			f.pass(time.Second)
-			f.wantRequests(node.Poll)
+			f.advance(time.Second)
+			f.requireRequests(node.Poll)
 		}
 		if !f.deps.Subscriptions.Ready() {
 			f.t.Error("the subscriptions have ended while a call waits")
@@ -105,51 +105,51 @@ func TestKeyThatACallHasNotPickedUpIsReleased(t *testing.T) {
 	}
 	for name, end := range endings {
 		t.Run(name, func(t *testing.T) {
-			play(t, func(f *fixture) {
-				call, _ := f.queue(lockTopic, waiting.Single)
-				value := f.grant(call, 0, 1)
+			runWithDriver(t, func(f *fixture) {
+				call, _ := f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
+				value := f.publishHandoff(call, 0, 1)
 				end(f, call)
-				if got := f.wantRequests(node.Release)[0]; got.Key != "x" || got.Value != value {
+				if got := f.requireRequests(node.Release)[0]; got.Key != "x" || got.Value != value {
 					f.t.Errorf("%s=%s is released", got.Key, got.Value)
 				}
 				// A node that hands the key over only now has missed that release.
-				f.grant(call, 0)
-				f.wantRequests(node.Release)
+				f.publishHandoff(call, 0)
+				f.requireRequests(node.Release)
 			})
 		})
 	}
 }
 
 func TestCloseRemovesEntriesWithoutTheUsualDelay(t *testing.T) {
-	play(t, func(f *fixture) {
-		call, wakeups := f.queue(lockTopic, waiting.Single)
-		f.grant(call, 0, 1)
+	runWithDriver(t, func(f *fixture) {
+		call, wakeups := f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
+		f.publishHandoff(call, 0, 1)
 		<-wakeups
 		f.Depart(call)
-		f.wantRequests()
+		f.requireNoRequests()
 		f.Close()
-		f.wantRequests(node.Poll)
+		f.requireRequests(node.Poll)
 	})
 }
 
-func TestUnwantedKeyIsPassedOnBeforeThePollWithAHigherToken(t *testing.T) {
-	play(t, func(f *fixture) {
-		// A reader takes no hand-over.
-		call, _ := f.queue(lockTopic, waiting.Reader)
-		value := f.grant(call, 0, 1)
-		if pass := f.wantRequests(node.Pass, node.Poll)[0]; pass.Value != value || pass.Token <= farToken {
+func TestUnwantedKeyIsPassedOnWithAHigherTokenBeforeThePoll(t *testing.T) {
+	runWithDriver(t, func(f *fixture) {
+		// A reader takes no handoff.
+		call, _ := f.arriveAndWaitUntilQueued(lockTopic, waiting.Reader)
+		value := f.publishHandoff(call, 0, 1)
+		if pass := f.requireRequests(node.Pass, node.Poll)[0]; pass.Value != value || pass.Token <= farToken {
 			f.t.Errorf("%s is passed on with the token %d", pass.Value, pass.Token)
 		}
 	})
 }
 
-// Between a release and the poll, a newcomer would find the name free and nobody waiting.
+// Between a release and the poll, a newcomer would find the lock free and nobody waiting.
 func TestKeyFromAMinorityIsReleasedAfterThePoll(t *testing.T) {
-	play(t, func(f *fixture) {
-		call, _ := f.queue(lockTopic, waiting.Single)
-		value := f.grant(call, 0)
-		f.pass(nodeTimeout)
-		if release := f.wantRequests(node.Poll, node.Release)[1]; release.Value != value || release.TTL != ttl {
+	runWithDriver(t, func(f *fixture) {
+		call, _ := f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
+		value := f.publishHandoff(call, 0)
+		f.advance(nodeTimeout)
+		if release := f.requireRequests(node.Poll, node.Release)[1]; release.Value != value || release.TTL != ttl {
 			f.t.Errorf("%s is released, with repeats for %v", release.Value, release.TTL)
 		}
 	})
@@ -161,34 +161,36 @@ func (f *fixture) heldClaim(key, next string) *claim.Claim {
 	return f.deps.Claims.FromGrant(&waiting.Grant{Key: key, Value: "held", TTL: ttl, Nodes: fromNodes})
 }
 
-func TestWhoGetsALockThatIsReleased(t *testing.T) {
+// A nil successor means a plain release, and an empty one lets the nodes choose the waiter. After a handoff, the lock
+// counts as contended for one node timeout.
+func TestSuccessorOfName(t *testing.T) {
 	tests := []struct {
-		name               string
-		next               string
-		holderQueued, deaf bool
-		want               *claim.Successor
+		name                       string
+		next                       string
+		holderQueued, unsubscribed bool
+		want                       *claim.Successor
 	}{
 		{name: "nobody seems to wait"},
 		{name: "the nodes have named a waiter", next: "w", want: &claim.Successor{Waiter: "w"}},
 		{name: "the holder has had to wait itself", holderQueued: true, want: &claim.Successor{}},
-		{name: "the name may be out of date", next: "w", deaf: true},
-		{name: "the nodes choose in that case", next: "w", deaf: true, holderQueued: true, want: &claim.Successor{}},
+		{name: "without subscriptions, the named waiter may be stale", next: "w", unsubscribed: true},
+		{name: "without subscriptions, a holder that waited lets the nodes choose", next: "w", unsubscribed: true, holderQueued: true, want: &claim.Successor{}},
 	}
 	for _, test := range tests {
-		play(t, func(f *fixture) {
-			f.nodes[0].setWorking(!test.deaf)
-			f.nodes[1].setWorking(!test.deaf)
+		runWithDriver(t, func(f *fixture) {
+			f.nodes[0].setWorking(!test.unsubscribed)
+			f.nodes[1].setWorking(!test.unsubscribed)
 			got := f.SuccessorOfName(f.heldClaim("x", test.next), test.holderQueued)
 			if !sameSuccessor(got, test.want) {
 				f.t.Errorf("%s: the successor is %+v, want %+v", test.name, got, test.want)
 			}
-			f.pass(nodeTimeout - 1)
+			f.advance(nodeTimeout - 1)
 			if f.Contended(lockTopic) != (test.want != nil) || f.Contended(waiting.Topic{Key: "y"}) {
-				f.t.Errorf("%s: Contended does not follow the hand-over", test.name)
+				f.t.Errorf("%s: Contended does not follow the handoff", test.name)
 			}
-			f.pass(1)
+			f.advance(1)
 			if f.Contended(lockTopic) {
-				f.t.Errorf("%s: the name is still contended after a node timeout", test.name)
+				f.t.Errorf("%s: the lock is still contended after a node timeout", test.name)
 			}
 		})
 	}
@@ -197,38 +199,39 @@ func TestWhoGetsALockThatIsReleased(t *testing.T) {
 func sameSuccessor(a, b *claim.Successor) bool { return a == b || a != nil && b != nil && *a == *b }
 
 func TestPermitIsHandedOverOnlyIfSomebodyMayWait(t *testing.T) {
-	play(t, func(f *fixture) {
+	runWithDriver(t, func(f *fixture) {
 		family, _ := keyspace.Space{}.SemaphoreFamily("p")
 		topic := waiting.Topic{Key: family, Slots: 3}
 		permit := f.heldClaim(keyspace.Slot(family, 1), "")
-		want := func(holderQueued bool, want *claim.Successor) {
+		const holderWaited, holderDidNotWait = true, false
+		assertSuccessor := func(holderQueued bool, want *claim.Successor) {
 			f.t.Helper()
 			if got := f.SuccessorOfPermit(permit, 3, holderQueued); !sameSuccessor(got, want) {
 				f.t.Errorf("the successor is %+v, want %+v", got, want)
 			}
 		}
-		want(false, nil)
-		want(true, &claim.Successor{Permits: 3})
-		call, _ := f.queue(topic, waiting.Single)
+		assertSuccessor(holderDidNotWait, nil)
+		assertSuccessor(holderWaited, &claim.Successor{Permits: 3})
+		call, _ := f.arriveAndWaitUntilQueued(topic, waiting.Single)
 		if !f.Contended(topic) {
 			f.t.Error("the semaphore is not contended although a call waits")
 		}
-		want(false, &claim.Successor{Permits: 3})
+		assertSuccessor(holderDidNotWait, &claim.Successor{Permits: 3})
 		// The second release overlaps with the first, so the Locker names the waiter.
-		want(false, &claim.Successor{Permits: 3, Waiter: protocol.WaiterName(protocol.WithSlotCount(call.Values[0], 3), ttl)})
+		assertSuccessor(holderDidNotWait, &claim.Successor{Permits: 3, Waiter: protocol.WaiterName(protocol.WithSlotCount(call.Values[0], 3), ttl)})
 	})
 }
 
 func TestHandOversOfManyNamesAreRememberedUpToALimit(t *testing.T) {
-	play(t, func(f *fixture) {
+	runWithDriver(t, func(f *fixture) {
 		for n := range maxRememberedHandOvers + 1 {
 			if n > 0 && !f.Contended(waiting.Topic{Key: "0"}) {
-				f.t.Fatalf("the first of %d hand-overs is forgotten", n)
+				f.t.Fatalf("the first of %d handoffs is forgotten", n)
 			}
 			f.SuccessorOfName(f.heldClaim(strconv.Itoa(n), "w"), false)
 		}
 		if got := len(f.lastHandOverAtByTopic); got > maxRememberedHandOvers {
-			f.t.Errorf("%d hand-overs are remembered", got)
+			f.t.Errorf("%d handoffs are remembered", got)
 		}
 	})
 }

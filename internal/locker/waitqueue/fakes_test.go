@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/tokens"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
 	"github.com/quorumlock/redlock/internal/protocol"
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -74,12 +74,13 @@ type fixture struct {
 	calls   []*waiting.Call
 }
 
-// play runs a test in a bubble. Then all calls depart, and the Driver must give back all that it has taken.
-func play(t *testing.T, test func(f *fixture)) {
+// runWithDriver runs test in virtual time. It then makes all calls depart, and checks that the Driver leaks no
+// subscriptions, admission capacity or per-call state.
+func runWithDriver(t *testing.T, test func(f *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
-		room := f.room()
+		capacity := f.freeCapacity()
 		f.deps.Subscriptions.Retain()
 		for _, n := range f.nodes {
 			n.setWorking(true)
@@ -89,16 +90,16 @@ func play(t *testing.T, test func(f *fixture)) {
 			f.Driver.Depart(call)
 		}
 		f.deps.Subscriptions.Release()
-		f.pass(time.Second)
+		f.advance(time.Second)
 		if !f.deps.Subscriptions.Subscribed() {
 			t.Error("the subscriptions were released too often")
 		}
-		f.pass(time.Minute)
+		f.advance(time.Minute)
 		if f.deps.Subscriptions.Subscribed() {
 			t.Error("the subscriptions are still retained")
 		}
-		if got := f.room(); got != room {
-			t.Errorf("admission has room for %d broadcasts, and had room for %d", got, room)
+		if got := f.freeCapacity(); got != capacity {
+			t.Errorf("admission has room for %d broadcasts, and had room for %d", got, capacity)
 		}
 		if len(f.callsGivenKeys) > 0 || len(f.expeditePollByTopic) > 0 {
 			t.Errorf("the Driver keeps calls %v and polls %v", f.callsGivenKeys, f.expeditePollByTopic)
@@ -109,8 +110,8 @@ func play(t *testing.T, test func(f *fixture)) {
 func newFixture(t *testing.T) *fixture {
 	lockerSettings := settings.Defaults()
 	lockerSettings.NodeTimeout = nodeTimeout
-	if faults := lockerSettings.Resolve(); faults != nil {
-		t.Fatal(faults)
+	if problems := lockerSettings.Resolve(); problems != nil {
+		t.Fatal(problems)
 	}
 	f := &fixture{t: t, limiter: admission.New(nodeTimeout)}
 	neverSuspended := func(time.Time) time.Duration { return 0 }
@@ -127,14 +128,14 @@ func newFixture(t *testing.T) *fixture {
 	return f
 }
 
-// pass lets time pass, and waits for all that happens at its end.
-func (f *fixture) pass(d time.Duration) {
+// advance sleeps for d, and waits until all goroutines are idle.
+func (f *fixture) advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-// room returns how many more broadcasts are admitted at once.
-func (f *fixture) room() (admitted int) {
+// freeCapacity returns how many more broadcasts are admitted immediately.
+func (f *fixture) freeCapacity() (admitted int) {
 	for {
 		pending := f.limiter.Enqueue(admission.LanePrompt, admission.OrdinaryCost, 0)
 		if !pending.Immediate() {
@@ -167,17 +168,18 @@ func (f *fixture) Depart(call *waiting.Call) {
 	f.Driver.Depart(call)
 }
 
-// queue lets a call wait until the nodes have its entry. It takes the wake-up Blocked, and forgets the requests so far.
-func (f *fixture) queue(topic waiting.Topic, kind waiting.Kind) (*waiting.Call, <-chan Wakeup) {
+// arriveAndWaitUntilQueued starts a call and waits until the nodes have its entry. It consumes the Blocked wakeup and
+// the requests so far.
+func (f *fixture) arriveAndWaitUntilQueued(topic waiting.Topic, kind waiting.Kind) (*waiting.Call, <-chan Wakeup) {
 	call, wakeups := f.arrive(topic, kind)
 	<-wakeups
-	f.pass(5 * roundTrip)
+	f.advance(5 * roundTrip)
 	f.takeRequests()
 	return call, wakeups
 }
 
-// grant has the given nodes hand x over to a call, with a far token. It returns the key's new value.
-func (f *fixture) grant(call *waiting.Call, nodes ...int) string {
+// publishHandoff makes the given nodes hand x off to a call, with farToken. It returns the key's new value.
+func (f *fixture) publishHandoff(call *waiting.Call, nodes ...int) string {
 	value := protocol.Stem(call.Values[0]) + "handover"
 	for _, i := range nodes {
 		f.nodes[i].publish(node.Message{Kind: node.Granted, Key: "x", Value: value, Token: farToken, At: nowMicros()})
@@ -194,7 +196,7 @@ func (f *fixture) editReplies(edit func(*node.Reply)) {
 	}
 }
 
-// takeRequests returns the requests that the first node has got since the last call.
+// takeRequests returns the requests that the first node has received since the last call.
 func (f *fixture) takeRequests() []node.Request {
 	synctest.Wait()
 	n := f.nodes[0]
@@ -205,8 +207,8 @@ func (f *fixture) takeRequests() []node.Request {
 	return requests
 }
 
-// wantRequests is takeRequests, and ends the test unless they have exactly these operations.
-func (f *fixture) wantRequests(want ...node.Op) []node.Request {
+// requireRequests consumes and returns the first node's new requests, which must have exactly these operations.
+func (f *fixture) requireRequests(want ...node.Op) []node.Request {
 	f.t.Helper()
 	requests := f.takeRequests()
 	var got []node.Op
@@ -217,4 +219,9 @@ func (f *fixture) wantRequests(want ...node.Op) []node.Request {
 		f.t.Fatalf("the requests are %v, want %v", got, want)
 	}
 	return requests
+}
+
+func (f *fixture) requireNoRequests() {
+	f.t.Helper()
+	f.requireRequests()
 }

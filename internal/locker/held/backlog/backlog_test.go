@@ -8,8 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
+
+// The expected logs consist of "time:event" entries. "1s:a+b" means that a bundle with the renewals a and b is sent
+// after one second, and "2s:true" that the Backlog reports an overload. One bundle is in flight at a time, for a
+// second. A renewal is late after waiting for 1.5 s.
 
 const maxLocksPerBundle = 256
 
@@ -43,7 +47,8 @@ func (r *recorder) makeBundles(names []string) []Bundle {
 	}}
 }
 
-func play(t *testing.T, want string, f func(*Backlog[string], *recorder)) {
+// runAndAssertLog runs f in virtual time, lets the Backlog drain, and compares the log with want.
+func runAndAssertLog(t *testing.T, want string, f func(*Backlog[string], *recorder)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &recorder{began: time.Now()}
 		f(New(time.Now, func() int { return maxLocksPerBundle }, r.makeBundles, func(overloaded bool) { r.record(overloaded) }), r)
@@ -56,7 +61,7 @@ func play(t *testing.T, want string, f func(*Backlog[string], *recorder)) {
 }
 
 func TestEarliestDeadlineGoesFirst(t *testing.T) {
-	play(t, "[0s:a 1s:urgent+b 2s:b+c]", func(b *Backlog[string], r *recorder) {
+	runAndAssertLog(t, "[0s:a 1s:urgent+b 2s:b+c]", func(b *Backlog[string], r *recorder) {
 		b.Add(r.renewals("a", maxLocksPerBundle, time.Hour)...)
 		b.Add(r.renewals("b", maxLocksPerBundle, time.Hour)...)
 		b.Add(r.renewals("c", 1, time.Hour)...)
@@ -66,7 +71,7 @@ func TestEarliestDeadlineGoesFirst(t *testing.T) {
 }
 
 func TestRenewalsThatWaitShareABundle(t *testing.T) {
-	play(t, "[0s:a 1s:b+c+d]", func(b *Backlog[string], r *recorder) {
+	runAndAssertLog(t, "[0s:a 1s:b+c+d]", func(b *Backlog[string], r *recorder) {
 		for _, name := range []string{"a", "b", "c", "d"} {
 			b.Add(r.renewals(name, 1, time.Hour)...)
 			time.Sleep(100 * time.Millisecond)
@@ -74,8 +79,8 @@ func TestRenewalsThatWaitShareABundle(t *testing.T) {
 	})
 }
 
-func TestUrgentRenewalTakesNoOthersAhead(t *testing.T) {
-	play(t, "[0s:a 1s:urgent+soon 2s:late]", func(b *Backlog[string], r *recorder) {
+func TestUrgentRenewalDoesNotPromoteOthersAddedWithIt(t *testing.T) {
+	runAndAssertLog(t, "[0s:a 1s:urgent+soon 2s:late]", func(b *Backlog[string], r *recorder) {
 		b.Add(r.renewals("a", 1, time.Hour)...)
 		time.Sleep(time.Millisecond)
 		b.Add(r.renewals("soon", maxLocksPerBundle-1, 2*time.Minute)...)
@@ -84,7 +89,7 @@ func TestUrgentRenewalTakesNoOthersAhead(t *testing.T) {
 }
 
 func TestOverloadedUntilNothingWaits(t *testing.T) {
-	play(t, "[0s:a 1s:b 2s:true 2s:c 3s:d 4s:false 4s:e]", func(b *Backlog[string], r *recorder) {
+	runAndAssertLog(t, "[0s:a 1s:b 2s:true 2s:c 3s:d 4s:false 4s:e]", func(b *Backlog[string], r *recorder) {
 		for _, name := range []string{"a", "b", "c", "d", "e"} {
 			b.Add(r.renewals(name, maxLocksPerBundle, time.Hour)...)
 		}
@@ -93,7 +98,7 @@ func TestOverloadedUntilNothingWaits(t *testing.T) {
 
 // Nodes whose circuits are open reply before the bundle is sent to all.
 func TestDecisionDuringSendLeavesNoCostInFlight(t *testing.T) {
-	play(t, "[0s:instant 0s:next]", func(b *Backlog[string], r *recorder) {
+	runAndAssertLog(t, "[0s:instant 0s:next]", func(b *Backlog[string], r *recorder) {
 		b.Add(r.renewals("instant", maxLocksPerBundle, time.Minute)...)
 		b.Add(r.renewals("next", 1, time.Hour)...)
 	})
@@ -110,7 +115,7 @@ func TestOverloadNeedsALateRenewalAndManyThatWait(t *testing.T) {
 		{0, minLocksForOverload, "[0s:a 1s:b 2s:c]"},
 		{1, minLocksForOverload - 1, "[0s:a 1s:b 2s:c]"},
 	} {
-		play(t, row.want, func(b *Backlog[string], r *recorder) {
+		runAndAssertLog(t, row.want, func(b *Backlog[string], r *recorder) {
 			b.Add(r.renewals("a", maxLocksPerBundle, time.Hour)...)
 			second := r.renewals("b", maxLocksPerBundle, time.Hour)
 			second[0].OverloadedAt = r.began.Add(time.Second - row.lateBy)
@@ -122,7 +127,7 @@ func TestOverloadNeedsALateRenewalAndManyThatWait(t *testing.T) {
 
 // A second goroutine could send a bundle before the cost of the first is known, and so exceed the limit.
 func TestRenewalsThatAreAddedDuringASendWaitForIt(t *testing.T) {
-	play(t, "[500ms:a 2s:b]", func(b *Backlog[string], r *recorder) {
+	runAndAssertLog(t, "[500ms:a 2s:b]", func(b *Backlog[string], r *recorder) {
 		b.makeBundles = func(names []string) []Bundle {
 			time.Sleep(500 * time.Millisecond)
 			return r.makeBundles(names)

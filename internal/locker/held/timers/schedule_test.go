@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/internal/locker/held/timers"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
 const maxSleep = 10 * time.Second
@@ -44,78 +44,80 @@ func newFixture() *fixture {
 	return f
 }
 
-func (f *fixture) in(seconds time.Duration) time.Time {
+func (f *fixture) inSeconds(seconds time.Duration) time.Time {
 	return f.clock.Now().Add(seconds * time.Second)
 }
 
+// want lists each firing of the timer as "time [due entries]". While entries remain, the timer fires at least every
+// maxSleep, in order to notice a suspension.
 func TestWhenEntriesAreDue(t *testing.T) {
 	for _, row := range []struct {
 		title string
 		want  string
-		play  func(f *fixture)
+		run   func(f *fixture)
 	}{
 		{"in the order of their times", "[1s [b] 2s [c] 3s [a]]", func(f *fixture) {
-			f.Set(&f.a, f.in(3))
-			f.Set(&f.b, f.in(1))
-			f.Set(&f.c, f.in(2))
+			f.Set(&f.a, f.inSeconds(3))
+			f.Set(&f.b, f.inSeconds(1))
+			f.Set(&f.c, f.inSeconds(2))
 		}},
 		{"together if they are overdue", "[0s [a] 11s [c b]]", func(f *fixture) {
-			f.Set(&f.a, f.in(-1))
+			f.Set(&f.a, f.inSeconds(-1))
 			time.Sleep(time.Second)
-			f.Set(&f.b, f.in(30))
-			f.Set(&f.c, f.in(20))
+			f.Set(&f.b, f.inSeconds(30))
+			f.Set(&f.c, f.inSeconds(20))
 			f.suspended.Add(int64(time.Hour))
 		}},
 		{"Set moves an entry either way", "[1s [] 2s [b] 4s [a]]", func(f *fixture) {
-			f.Set(&f.a, f.in(1))
-			f.Set(&f.b, f.in(3))
-			f.Set(&f.a, f.in(4))
-			f.Set(&f.b, f.in(2))
+			f.Set(&f.a, f.inSeconds(1))
+			f.Set(&f.b, f.inSeconds(3))
+			f.Set(&f.a, f.inSeconds(4))
+			f.Set(&f.b, f.inSeconds(2))
 		}},
 		{"SetNoLaterThan only brings an entry forward", "[1s [a] 2s [b] 3s [c]]", func(f *fixture) {
-			f.SetNoLaterThan(&f.a, f.in(1))
-			f.SetNoLaterThan(&f.a, f.in(5))
-			f.SetNoLaterThan(&f.b, f.in(6))
-			f.SetNoLaterThan(&f.b, f.in(2))
-			f.SetNoLaterThan(&f.c, f.in(3))
+			f.SetNoLaterThan(&f.a, f.inSeconds(1))
+			f.SetNoLaterThan(&f.a, f.inSeconds(5))
+			f.SetNoLaterThan(&f.b, f.inSeconds(6))
+			f.SetNoLaterThan(&f.b, f.inSeconds(2))
+			f.SetNoLaterThan(&f.c, f.inSeconds(3))
 		}},
 		{"a removed entry is not due", "[1s [a] 3s [c]]", func(f *fixture) {
-			f.Set(&f.a, f.in(1))
-			f.Set(&f.b, f.in(2))
-			f.Set(&f.c, f.in(3))
+			f.Set(&f.a, f.inSeconds(1))
+			f.Set(&f.b, f.inSeconds(2))
+			f.Set(&f.c, f.inSeconds(3))
 			f.Remove(&f.b)
 			f.Remove(&f.b)
 		}},
 		{"an entry is found after others have displaced it", "[1s [c] 2s [b]]", func(f *fixture) {
-			f.Set(&f.a, f.in(3))
-			f.Set(&f.b, f.in(2))
-			f.Set(&f.c, f.in(1))
+			f.Set(&f.a, f.inSeconds(3))
+			f.Set(&f.b, f.inSeconds(2))
+			f.Set(&f.c, f.inSeconds(1))
 			f.Remove(&f.a)
 		}},
 		{"an entry can be used again", "[1s [a] 3s [a]]", func(f *fixture) {
-			f.Set(&f.a, f.in(1))
+			f.Set(&f.a, f.inSeconds(1))
 			time.Sleep(2 * time.Second)
-			f.Set(&f.a, f.in(1))
+			f.Set(&f.a, f.inSeconds(1))
 		}},
-		{"new entries do not put off the next look at the clock", "[10s [] 20s [a] 25s [b]]", func(f *fixture) {
-			f.Set(&f.a, f.in(20))
+		{"new entries do not postpone the next clock check", "[10s [] 20s [a] 25s [b]]", func(f *fixture) {
+			f.Set(&f.a, f.inSeconds(20))
 			time.Sleep(5 * time.Second)
-			f.Set(&f.b, f.in(20))
+			f.Set(&f.b, f.inSeconds(20))
 		}},
 		{"nothing runs after Stop", "[]", func(f *fixture) {
-			f.Set(&f.a, f.in(2))
+			f.Set(&f.a, f.inSeconds(2))
 			f.Stop()
 			f.Remove(&f.a)
-			f.SetNoLaterThan(&f.a, f.in(1))
+			f.SetNoLaterThan(&f.a, f.inSeconds(1))
 		}},
 		{"a schedule may be stopped before its first use", "[]", func(f *fixture) {
 			f.Stop()
-			f.Set(&f.a, f.in(1))
+			f.Set(&f.a, f.inSeconds(1))
 		}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFixture()
-			row.play(f)
+			row.run(f)
 			time.Sleep(time.Minute)
 			synctest.Wait()
 			if got := fmt.Sprint(f.runs); got != row.want || f.Len() != 0 {
@@ -125,7 +127,7 @@ func TestWhenEntriesAreDue(t *testing.T) {
 	}
 }
 
-// A run that is still handling its entries must not count, and one that has ended vouches only for its start.
+// A run that is still handling its entries must not count. A finished run covers only the entries due at its start.
 func TestLastFiredIsTheStartOfTheLastCompleteRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := bootclock.New(func(time.Time) time.Duration { return 0 })
@@ -142,13 +144,13 @@ func TestLastFiredIsTheStartOfTheLastCompleteRun(t *testing.T) {
 	})
 }
 
-// An entry is part of its lock, which the spare room of the heap must not keep in memory.
-func TestRemovedEntryIsGarbage(t *testing.T) {
+// An entry is part of its lock, which the spare capacity of the heap must not keep in memory.
+func TestRemovedEntryIsGarbageCollected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture()
 		defer f.Stop()
 		entry := new(timers.NewEntry("a"))
-		f.Set(entry, f.in(1))
+		f.Set(entry, f.inSeconds(1))
 		f.Remove(entry)
 		pointer := weak.Make(entry)
 		runtime.GC()

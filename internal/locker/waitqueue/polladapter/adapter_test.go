@@ -27,7 +27,7 @@ var (
 	timedOut    = node.Reply{Vote: quorum.Unknown, Sent: true, Err: node.ErrTimeout}
 )
 
-// scriptedNode answers at once: by the operation, or else by the value, or else with a refusal.
+// scriptedNode replies synchronously. It looks the reply up by operation, then by value, and otherwise refuses.
 type scriptedNode struct {
 	node.Listener
 	replyByOp    map[node.Op]node.Reply
@@ -61,7 +61,7 @@ func adapterThatLacksPoll(n *scriptedNode) node.Node {
 	return a
 }
 
-func send(t *testing.T, n node.Node, req node.Request) node.Reply {
+func mustSend(t *testing.T, n node.Node, req node.Request) node.Reply {
 	t.Helper()
 	var replies []node.Reply
 	n.Send(req, func(reply node.Reply) { replies = append(replies, reply) })
@@ -92,24 +92,24 @@ func TestOnlyANodeThatLacksPollIsAdapted(t *testing.T) {
 		wantErr     error
 		wantAdapted bool
 	}{
-		"lacks Poll":                {unsupported, refused, nil, true},
-		"has Poll":                  {granted, refused, nil, false},
-		"lacks both":                {unsupported, failure(node.ErrClosed), unsupported.Err, false},
-		"lacks Poll, and is silent": {unsupported, timedOut, node.ErrTimeout, false},
-		"is silent for one poll":    {timedOut, refused, node.ErrTimeout, false},
-		"gets an error from Redis":  {failure(redis.ErrCrossSlot), refused, redis.ErrCrossSlot, false},
-		"is set up wrongly":         {failure(node.ErrClientConfig), refused, node.ErrConfig, false},
-		"is a replica":              {failure(node.ErrReplica), refused, node.ErrReplica, false},
+		"lacks Poll":                      {unsupported, refused, nil, true},
+		"has Poll":                        {granted, refused, nil, false},
+		"lacks both":                      {unsupported, failure(node.ErrClosed), unsupported.Err, false},
+		"lacks Poll, and Enter times out": {unsupported, timedOut, node.ErrTimeout, false},
+		"one poll times out":              {timedOut, refused, node.ErrTimeout, false},
+		"gets an error from Redis":        {failure(redis.ErrCrossSlot), refused, redis.ErrCrossSlot, false},
+		"is misconfigured":                {failure(node.ErrClientConfig), refused, node.ErrConfig, false},
+		"is a replica":                    {failure(node.ErrReplica), refused, node.ErrReplica, false},
 	} {
 		t.Run(title, func(t *testing.T) {
 			n := &scriptedNode{replyByOp: map[node.Op]node.Reply{node.Poll: c.poll, node.Enter: c.enter}}
 			wrapped := Wrap(n)
-			reply := send(t, wrapped, pollOf(0, stored(writer, 5)))
+			reply := mustSend(t, wrapped, pollOf(0, stored(writer, 5)))
 			if !errors.Is(reply.Err, c.wantErr) || AnyLacksPoll([]node.Node{n, wrapped}) != c.wantAdapted {
 				t.Errorf("got %+v after %v", reply, n.ops())
 			}
 			n.requests = nil
-			send(t, wrapped, pollOf(0, stored(writer, 5)))
+			mustSend(t, wrapped, pollOf(0, stored(writer, 5)))
 			if slices.Contains(n.ops(), node.Poll) == c.wantAdapted {
 				t.Errorf("the second poll was sent as %v", n.ops())
 			}
@@ -120,9 +120,9 @@ func TestOnlyANodeThatLacksPollIsAdapted(t *testing.T) {
 func TestNodeThatHasAnsweredAPollIsNeverAdapted(t *testing.T) {
 	n := &scriptedNode{replyByOp: map[node.Op]node.Reply{node.Poll: {Vote: quorum.Granted}}}
 	wrapped := Wrap(n)
-	send(t, wrapped, pollOf(0))
+	mustSend(t, wrapped, pollOf(0))
 	n.replyByOp[node.Poll] = node.Reply{Vote: quorum.Unknown, Permanent: true, Err: errors.New("a key of another type")}
-	reply := send(t, wrapped, pollOf(0))
+	reply := mustSend(t, wrapped, pollOf(0))
 	if !reply.Permanent || !slices.Equal(n.ops(), []node.Op{node.Poll, node.Poll}) {
 		t.Errorf("got %+v after %v", reply, n.ops())
 	}
@@ -151,7 +151,8 @@ func TestAdapterKeepsTheNameThatBreaksTies(t *testing.T) {
 	}
 }
 
-func TestRequestsOfAPoll(t *testing.T) {
+// Removals go first, followed by the stored entries in ticket order. A slot count of 0 means a plain lock.
+func TestPollIsTranslatedToLeaveAndEnterRequests(t *testing.T) {
 	const ttl = 8 * time.Second
 	entries := []node.QueueEntry{stored("late", 9), stored("early", 5), removed("gone")}
 	for slots, want := range map[int][]node.Request{
@@ -167,14 +168,16 @@ func TestRequestsOfAPoll(t *testing.T) {
 		},
 	} {
 		n := new(scriptedNode)
-		send(t, adapterThatLacksPoll(n), pollOf(slots, entries...))
+		mustSend(t, adapterThatLacksPoll(n), pollOf(slots, entries...))
 		if !reflect.DeepEqual(n.requests, want) {
 			t.Errorf("with %d slots:\n got %+v\nwant %+v", slots, n.requests, want)
 		}
 	}
 }
 
-func TestReplyToAPoll(t *testing.T) {
+// A node without Poll says only whether an entry is first, so the adapter adds stand-in entries for the unknown waiters
+// ahead. The replies are keyed by the value of the entry.
+func TestPollReplyIsAssembledFromEntryReplies(t *testing.T) {
 	others := func(ticket uint64, count int) []node.QueueEntry {
 		return slices.Repeat([]node.QueueEntry{{Waiter: unknownWaiter, Ticket: ticket}}, count)
 	}
@@ -206,13 +209,15 @@ func TestReplyToAPoll(t *testing.T) {
 		},
 		"no permit is free, and nobody waits": {pollOf(3), replies{probe: {First: true}}, protocol.PollReply{}},
 	} {
-		got := send(t, adapterThatLacksPoll(&scriptedNode{replyByValue: c.replies}), c.poll)
+		got := mustSend(t, adapterThatLacksPoll(&scriptedNode{replyByValue: c.replies}), c.poll)
 		if want := c.want.Reply(); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s:\n got %+v\nwant %+v", title, got, want)
 		}
 	}
 }
 
+// A watcher is a waiting multi-lock that has yielded its place in all queues. The adapter removes its entry, and caps
+// the reported expiry so that the next poll comes within watcherPollInterval.
 func TestWatcherIsPolledForAndNotStored(t *testing.T) {
 	const neverExpires = -time.Millisecond
 	watcher := stored(writer, protocol.WatcherTicketOffset)
@@ -220,7 +225,7 @@ func TestWatcherIsPolledForAndNotStored(t *testing.T) {
 		0: 0, time.Millisecond: time.Millisecond, time.Minute: watcherPollInterval, neverExpires: watcherPollInterval,
 	} {
 		n := &scriptedNode{replyByValue: map[string]node.Reply{probe: {Holder: "h", Left: left}}}
-		reply := send(t, adapterThatLacksPoll(n), pollOf(0, watcher))
+		reply := mustSend(t, adapterThatLacksPoll(n), pollOf(0, watcher))
 		if reply.Left != want || !slices.Equal(n.ops(), []node.Op{node.Leave, node.Enter}) || n.requests[1].Token != 0 {
 			t.Errorf("with %v left: sent %+v, and got %+v", left, n.requests, reply)
 		}
@@ -230,7 +235,7 @@ func TestWatcherIsPolledForAndNotStored(t *testing.T) {
 func TestPollFailsIfOneOfItsRequestsDoes(t *testing.T) {
 	for _, value := range []string{"gone", "a", "b"} {
 		n := &scriptedNode{replyByValue: map[string]node.Reply{value: timedOut}}
-		reply := send(t, adapterThatLacksPoll(n), pollOf(0, removed("gone"), stored("a", 5), stored("b", 9)))
+		reply := mustSend(t, adapterThatLacksPoll(n), pollOf(0, removed("gone"), stored("a", 5), stored("b", 9)))
 		if !reflect.DeepEqual(reply, timedOut) {
 			t.Errorf("without an answer for %q: %+v", value, reply)
 		}
@@ -241,14 +246,14 @@ func TestPollWithoutEntriesProbesTheQueue(t *testing.T) {
 	probing := []node.Op{node.Enter, node.Enter, node.Leave}
 	for holder, want := range map[string][]node.Op{"": probing, protocol.ReadersMarker: probing, "a writer": {node.Enter}} {
 		n := &scriptedNode{replyByValue: map[string]node.Reply{probe: {Holder: holder, Now: 7}}}
-		reply := send(t, adapterThatLacksPoll(n), pollOf(0))
+		reply := mustSend(t, adapterThatLacksPoll(n), pollOf(0))
 		if !slices.Equal(n.ops(), want) || len(reply.QueueEntries) != 1 {
 			t.Errorf("with the holder %q: sent %v, and got %+v", holder, n.ops(), reply)
 		}
 	}
 }
 
-func TestPassThatTheNodeCannotDoIsARelease(t *testing.T) {
+func TestUnsupportedHandoffBecomesARelease(t *testing.T) {
 	named := protocol.WaiterName(writer, time.Second)
 	set := protocol.WaiterName(protocol.WithSetSize(writer, 1), time.Second)
 	for title, c := range map[string]struct {
@@ -258,37 +263,38 @@ func TestPassThatTheNodeCannotDoIsARelease(t *testing.T) {
 	}{
 		"to a named waiter":   {named, 0, node.Pass},
 		"to the first waiter": {"", 0, node.Release},
-		"to a set":            {set, 0, node.Release},
+		"to a multi-lock":     {set, 0, node.Release},
 		"of a permit":         {named, 3, node.Release},
 	} {
 		n := new(scriptedNode)
 		pass := protocol.Pass{Key: "k", Value: "v", RepeatFor: time.Minute, Successor: c.successor, SlotCount: c.slots}.Request()
-		send(t, adapterThatLacksPoll(n), pass)
+		mustSend(t, adapterThatLacksPoll(n), pass)
 		if got := n.requests[0]; got.Op != c.want || got.Key != "k" || got.Value != "v" || got.TTL != time.Minute {
 			t.Errorf("%s: sent %+v", title, got)
 		}
-		send(t, Wrap(n), pass)
+		mustSend(t, Wrap(n), pass)
 		if got := n.requests[1].Op; got != node.Pass {
 			t.Errorf("%s: a node that may have Poll got a %v", title, got)
 		}
 	}
 }
 
-func TestProbeStandsBehindAllWaitersAndLapsesAtOnce(t *testing.T) {
+func TestProbeQueuesLastAndExpiresImmediately(t *testing.T) {
 	const now = 7
 	n := &scriptedNode{replyByValue: map[string]node.Reply{probe: {Now: now}}}
-	send(t, adapterThatLacksPoll(n), pollOf(0))
+	mustSend(t, adapterThatLacksPoll(n), pollOf(0))
 	if enter := protocol.EnterOf(&n.requests[1]); enter.Ticket < now+uint64(time.Hour.Microseconds()) || enter.EntryLifetime != time.Millisecond {
 		t.Errorf("sent %+v", enter)
 	}
 }
 
-func TestSlowNodeMaySkipWhatStandsInForADecidedRequest(t *testing.T) {
+// The channel lets a slow node skip a request that the other nodes have already decided.
+func TestTranslatedRequestsKeepTheDecidedChannel(t *testing.T) {
 	decided := make(chan struct{})
 	for _, req := range []node.Request{pollOf(0, stored(writer, 5)), protocol.Pass{Key: "k", Value: "v"}.Request()} {
 		n := new(scriptedNode)
 		req.Decided = decided
-		send(t, adapterThatLacksPoll(n), req)
+		mustSend(t, adapterThatLacksPoll(n), req)
 		if n.requests[0].Decided != decided {
 			t.Errorf("for a %v: sent %+v", req.Op, n.requests)
 		}

@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -20,18 +21,18 @@ import (
 
 const (
 	ms = time.Millisecond
-	// arrivalGap is the time between two calls of servesInOrder. It is too long for R14 to allow overtaking.
+	// arrivalGap is the time between two arrivals in assertServedInOrder. It is too long for R14 to allow overtaking.
 	arrivalGap = 60 * ms
 )
 
-// oldNode lacks Poll, and ignores the fields that the documentation of node.Listener lets it ignore. It takes a watcher
-// for an ordinary waiter at the back of the queue.
-type oldNode struct {
+// nodeWithoutPoll rejects Poll, and ignores the fields that the documentation of node.Listener lets it ignore. It
+// treats a watcher as an ordinary waiter at the back of the queue.
+type nodeWithoutPoll struct {
 	node.Listener
 	lacksEnter bool
 }
 
-func (n oldNode) Send(req node.Request, done func(node.Reply)) {
+func (n nodeWithoutPoll) Send(req node.Request, done func(node.Reply)) {
 	if req.Op == node.Poll || req.Op == node.Enter && n.lacksEnter {
 		done(node.Reply{Vote: quorum.Unknown, Permanent: true, Err: errors.New("unknown operation")})
 		return
@@ -53,8 +54,8 @@ type fleet struct {
 	lacksEnter bool
 }
 
-// onFleets runs a test in virtual time, once for each number of nodes that lack Poll.
-func onFleets(t *testing.T, oldNodeCounts []int, test func(*fleet)) {
+// runWithNodesLackingPoll runs a test in virtual time, once for each number of nodes that lack Poll.
+func runWithNodesLackingPoll(t *testing.T, oldNodeCounts []int, test func(*fleet)) {
 	for _, oldNodes := range oldNodeCounts {
 		t.Run([]string{1: "one old node", 2: "two old nodes", 3: "all old"}[oldNodes], func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -73,7 +74,7 @@ func (f *fleet) newNodes() (nodes []node.Node) {
 		n := node.New(client, node.Options{Timeout: 250 * ms, Rules: node.Rules{Fencing: true, N: 3}})
 		f.Cleanup(n.Close)
 		if i < f.oldNodes {
-			nodes = append(nodes, oldNode{Listener: n, lacksEnter: f.lacksEnter})
+			nodes = append(nodes, nodeWithoutPoll{Listener: n, lacksEnter: f.lacksEnter})
 		} else {
 			nodes = append(nodes, n)
 		}
@@ -82,27 +83,20 @@ func (f *fleet) newNodes() (nodes []node.Node) {
 }
 
 func (f *fleet) newLocker() *redlock.Locker {
-	// With this back-off, a call that retries instead of being woken is late.
+	// With this backoff, a call that retries instead of being woken is late.
 	slowRetry := redlock.WithRetry(func(int) time.Duration { return time.Second })
 	locker, err := redlock.NewNodes(f.newNodes(), redlock.WithoutRestartGuard(), redlock.WithKeyPrefix(""), slowRetry)
-	f.must(err)
+	require.NoError(f, err)
 	f.Cleanup(func() { locker.Close() })
 	return locker
-}
-
-func (f *fleet) must(err error) {
-	f.Helper()
-	if err != nil {
-		f.Fatal(err)
-	}
 }
 
 // task is a call that runs a function under some kind of lock.
 type task func(locker *redlock.Locker, work func(context.Context, *redlock.Lock) error) error
 
-// servesInOrder lets the first task hold while the others arrive, on three Lockers in turn. It checks that they run in
-// that order and without delay, that none overlaps the next, and that tokens rise.
-func (f *fleet) servesInOrder(tasks ...task) {
+// assertServedInOrder makes the first task hold the lock while the others arrive, on three Lockers in turn. It checks
+// that they run in that order and without delay, that none overlaps the next, and that tokens increase.
+func (f *fleet) assertServedInOrder(tasks ...task) {
 	const hold, longestChange = 30 * ms, 40 * ms
 	lockers := []*redlock.Locker{f.newLocker(), f.newLocker(), f.newLocker()}
 	var mu sync.Mutex
@@ -138,32 +132,32 @@ func (f *fleet) servesInOrder(tasks ...task) {
 	}
 }
 
-func write(locker *redlock.Locker, work func(context.Context, *redlock.Lock) error) error {
+func withFairLock(locker *redlock.Locker, work func(context.Context, *redlock.Lock) error) error {
 	return locker.Do(context.Background(), "a", work, redlock.Fair())
 }
 
-func read(locker *redlock.Locker, work func(context.Context, *redlock.Lock) error) error {
+func withReadLock(locker *redlock.Locker, work func(context.Context, *redlock.Lock) error) error {
 	return locker.RDo(context.Background(), "a", work)
 }
 
-func takeSet(locker *redlock.Locker, work func(context.Context, *redlock.Lock) error) error {
+func withMultiLock(locker *redlock.Locker, work func(context.Context, *redlock.Lock) error) error {
 	return multilock.New(locker, "a", "b").Do(context.Background(), func(ctx context.Context, set *multilock.Lock) error {
 		return work(ctx, set.Locks()[0])
 	})
 }
 
-func takePermit(locker *redlock.Locker, work func(context.Context, *redlock.Lock) error) error {
+func withFairPermit(locker *redlock.Locker, work func(context.Context, *redlock.Lock) error) error {
 	return locker.Semaphore("s", 2).Do(context.Background(), work, redlock.Fair())
 }
 
 // A lock that kept the value of its queue entry would be deleted by the Leave, and the next call would overlap it.
 func TestFairWaitersKeepTheirOrder(t *testing.T) {
-	onFleets(t, []int{1, 2, 3}, func(f *fleet) { f.servesInOrder(slices.Repeat([]task{write}, 7)...) })
+	runWithNodesLackingPoll(t, []int{1, 2, 3}, func(f *fleet) { f.assertServedInOrder(slices.Repeat([]task{withFairLock}, 7)...) })
 }
 
 // The call gets no message, so only the replies to polls say whose turn it is.
 func TestFairCallLeavesAFreeLockToAnEarlierWaiter(t *testing.T) {
-	onFleets(t, []int{2, 3}, func(f *fleet) {
+	runWithNodesLackingPoll(t, []int{2, 3}, func(f *fleet) {
 		const lifetime = 500 * ms
 		const earlierID = "OtherLocker"
 		began := time.Now()
@@ -176,7 +170,7 @@ func TestFairCallLeavesAFreeLockToAnEarlierWaiter(t *testing.T) {
 		}
 		time.Sleep(50 * ms)
 		_, err := f.newLocker().Lock(f.Context(), "a", redlock.Fair())
-		f.must(err)
+		require.NoError(f, err)
 		if waited := time.Since(began); waited < lifetime || waited > 2*lifetime {
 			f.Errorf("behind an entry that lasts %v, the call was served after %v", lifetime, waited)
 		}
@@ -184,20 +178,23 @@ func TestFairCallLeavesAFreeLockToAnEarlierWaiter(t *testing.T) {
 }
 
 func TestReadersWritersAndSetsTakeTurns(t *testing.T) {
-	onFleets(t, []int{2, 3}, func(f *fleet) { f.servesInOrder(read, write, read, write, takeSet, write, read) })
-}
-
-func TestFairPermitsKeepTheirOrder(t *testing.T) {
-	onFleets(t, []int{1, 2, 3}, func(f *fleet) {
-		other, err := f.newLocker().Semaphore("s", 2).Acquire(f.Context())
-		f.must(err)
-		f.servesInOrder(slices.Repeat([]task{takePermit}, 7)...)
-		f.must(other.Unlock(f.Context()))
+	runWithNodesLackingPoll(t, []int{2, 3}, func(f *fleet) {
+		f.assertServedInOrder(withReadLock, withFairLock, withReadLock, withFairLock, withMultiLock, withFairLock, withReadLock)
 	})
 }
 
-// beginLock lets a set wait in the background. The result calls release, and fails unless the set is served soon after.
-func (f *fleet) beginLock(set *multilock.Set) func(release func(context.Context) error) {
+func TestFairPermitsKeepTheirOrder(t *testing.T) {
+	runWithNodesLackingPoll(t, []int{1, 2, 3}, func(f *fleet) {
+		other, err := f.newLocker().Semaphore("s", 2).Acquire(f.Context())
+		require.NoError(f, err)
+		f.assertServedInOrder(slices.Repeat([]task{withFairPermit}, 7)...)
+		require.NoError(f, other.Unlock(f.Context()))
+	})
+}
+
+// startMultiLock starts acquiring set in the background. The returned function calls release, and checks that set is
+// acquired soon afterwards.
+func (f *fleet) startMultiLock(set *multilock.Set) func(release func(context.Context) error) {
 	result := make(chan error, 1)
 	go func() {
 		_, err := set.Lock(f.Context())
@@ -205,74 +202,76 @@ func (f *fleet) beginLock(set *multilock.Set) func(release func(context.Context)
 	}()
 	return func(release func(context.Context) error) {
 		f.Helper()
-		f.must(release(f.Context()))
+		require.NoError(f, release(f.Context()))
 		releasedAt := time.Now()
-		f.must(<-result)
+		require.NoError(f, <-result)
 		if waited := time.Since(releasedAt); waited > 150*ms {
 			f.Errorf("the set was served %v after the release", waited)
 		}
 	}
 }
 
-func TestSetThatHasGivenWayKeepsNoReaderOut(t *testing.T) {
-	onFleets(t, []int{2, 3}, func(f *fleet) {
+func TestMultiLockThatHasYieldedDoesNotBlockReaders(t *testing.T) {
+	runWithNodesLackingPoll(t, []int{2, 3}, func(f *fleet) {
 		readers := f.newLocker()
 		first, err := readers.RLock(f.Context(), "a")
-		f.must(err)
-		expectSetAfter := f.beginLock(multilock.New(f.newLocker(), "a", "b"))
-		time.Sleep(600 * ms) // The set is a watcher from about 400 to 800 ms.
+		require.NoError(f, err)
+		assertAcquiredAfter := f.startMultiLock(multilock.New(f.newLocker(), "a", "b"))
+		time.Sleep(600 * ms) // The multi-lock yields its place in the queues from about 400 to 800 ms.
 		for _, name := range []string{"a", "b"} {
 			second, err := readers.TryRLock(f.Context(), name)
-			f.must(err)
-			f.must(second.Unlock(f.Context()))
+			require.NoError(f, err)
+			require.NoError(f, second.Unlock(f.Context()))
 		}
-		expectSetAfter(first.Unlock)
+		assertAcquiredAfter(first.Unlock)
 	})
 }
 
-// An old node would tell only the larger set of the release, because that is first in its queue.
-func TestSetsOfPermitsGiveWayAndReturn(t *testing.T) {
-	onFleets(t, []int{1, 2, 3}, func(f *fleet) {
+// Two multi-locks wait for three and two permits, and yield the only free one to a single Acquire. The smaller one must
+// notice when a second permit is released, although a node without Poll would notify only the larger one, which is
+// first in its queue.
+func TestMultiLocksOfPermitsYieldAndRejoin(t *testing.T) {
+	runWithNodesLackingPoll(t, []int{1, 2, 3}, func(f *fleet) {
 		permits := func(count int) *multilock.Set { return multilock.Permits(f.newLocker().Semaphore("s", 3), count) }
 		_, err := permits(1).Lock(f.Context())
-		f.must(err)
+		require.NoError(f, err)
 		held, err := permits(1).Lock(f.Context())
-		f.must(err)
+		require.NoError(f, err)
 		go permits(3).Lock(f.Context())
 		time.Sleep(arrivalGap)
-		expectSetAfter := f.beginLock(permits(2))
+		assertAcquiredAfter := f.startMultiLock(permits(2))
 		time.Sleep(arrivalGap)
 
 		single, err := f.newLocker().Semaphore("s", 3).Acquire(f.Context(), redlock.Wait(1500*ms))
-		f.must(err)
-		f.must(single.Unlock(f.Context()))
-		time.Sleep(4200 * ms) // Both sets are watchers, and their pauses have become long.
-		expectSetAfter(held.Unlock)
+		require.NoError(f, err)
+		require.NoError(f, single.Unlock(f.Context()))
+		time.Sleep(4200 * ms) // Both multi-locks have yielded, and their pauses have become long.
+		assertAcquiredAfter(held.Unlock)
 	})
 }
 
 func TestFairCallWithAShortWaitGetsAFreeLock(t *testing.T) {
-	onFleets(t, []int{3}, func(f *fleet) {
+	runWithNodesLackingPoll(t, []int{3}, func(f *fleet) {
 		locker := f.newLocker()
 		_, err := locker.Lock(f.Context(), "to subscribe", redlock.Fair())
-		f.must(err)
+		require.NoError(f, err)
 		time.Sleep(2 * time.Second) // The readings of the nodes' clocks become too old for a ticket.
 		_, err = locker.Lock(f.Context(), "a", redlock.Fair(), redlock.Wait(ms))
-		f.must(err)
+		require.NoError(f, err)
 	})
 }
 
 func TestCloseLeavesNoEntryBehind(t *testing.T) {
-	onFleets(t, []int{3}, func(f *fleet) {
+	runWithNodesLackingPoll(t, []int{3}, func(f *fleet) {
 		_, err := f.newLocker().Lock(f.Context(), "a")
-		f.must(err)
+		require.NoError(f, err)
 		waiter := f.newLocker()
 		go waiter.Lock(f.Context(), "a")
 		time.Sleep(100 * ms)
 		if queues := f.servers.Keys("*queue*"); len(queues) != 1 {
 			f.Fatalf("before Close: %v", queues)
 		}
-		f.must(waiter.Close())
+		require.NoError(f, waiter.Close())
 		if queues := f.servers.Keys("*queue*"); len(queues) != 0 {
 			f.Errorf("after Close: %v", queues)
 		}
@@ -280,11 +279,11 @@ func TestCloseLeavesNoEntryBehind(t *testing.T) {
 }
 
 func TestWithoutEnterWaitersRetry(t *testing.T) {
-	onFleets(t, []int{3}, func(f *fleet) {
+	runWithNodesLackingPoll(t, []int{3}, func(f *fleet) {
 		f.lacksEnter = true
 		_, err := f.newLocker().Lock(f.Context(), "a", redlock.Lease(time.Second))
-		f.must(err)
+		require.NoError(f, err)
 		_, err = f.newLocker().Lock(f.Context(), "a", redlock.Wait(3*time.Second))
-		f.must(err)
+		require.NoError(f, err)
 	})
 }

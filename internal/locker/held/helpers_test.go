@@ -16,11 +16,12 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
 const (
@@ -31,31 +32,31 @@ const (
 	shortTTL = 10 * sec
 )
 
-// policy says how the node answers a request, and after what time.
-type policy func(node.Request) (node.Reply, time.Duration)
+// replyPolicy returns the node's reply to a request, and the delay before that reply.
+type replyPolicy func(node.Request) (node.Reply, time.Duration)
 
-func always(reply node.Reply) policy {
+func always(reply node.Reply) replyPolicy {
 	return func(node.Request) (node.Reply, time.Duration) { return reply, 0 }
 }
 
 var (
-	grants  = always(node.Reply{Vote: quorum.Granted, Sent: true, Token: 7})
-	refuses = always(node.Reply{Vote: quorum.Refused, Sent: true})
-	emptied = always(node.Reply{Vote: quorum.Refused, Sent: true, State: protocol.StateBlank})
-	fails   = always(node.Reply{Vote: quorum.Unknown, Sent: true, Err: errors.New("busy")})
-	down    = always(node.Reply{Vote: quorum.Unknown, Err: errors.New("down")})
+	grants    = always(node.Reply{Vote: quorum.Granted, Sent: true, Token: 7})
+	refuses   = always(node.Reply{Vote: quorum.Refused, Sent: true})
+	lostData  = always(node.Reply{Vote: quorum.Refused, Sent: true, State: protocol.StateBlank})
+	failsBusy = always(node.Reply{Vote: quorum.Unknown, Sent: true, Err: errors.New("busy")})
+	down      = always(node.Reply{Vote: quorum.Unknown, Err: errors.New("down")})
 )
 
 // after delays the answers of a policy.
-func (p policy) after(delay time.Duration) policy {
+func (p replyPolicy) after(delay time.Duration) replyPolicy {
 	return func(req node.Request) (node.Reply, time.Duration) {
 		reply, _ := p(req)
 		return reply, delay
 	}
 }
 
-// exceptFor answers the requests that match by another policy.
-func (p policy) exceptFor(matches func(node.Request) bool, other policy) policy {
+// exceptFor uses the other policy for matching requests.
+func (p replyPolicy) exceptFor(matches func(node.Request) bool, other replyPolicy) replyPolicy {
 	return func(req node.Request) (node.Reply, time.Duration) {
 		if matches(req) {
 			return other(req)
@@ -64,12 +65,12 @@ func (p policy) exceptFor(matches func(node.Request) bool, other policy) policy 
 	}
 }
 
-func isCheck(req node.Request) bool   { return req.Op == node.Extend && protocol.ExtendOf(&req).Check }
-func isRenewal(req node.Request) bool { return req.Op == node.Extend && !isCheck(req) }
-func isLong(req node.Request) bool    { return isRenewal(req) && req.TTL > shortTTL }
-func isShort(req node.Request) bool   { return isRenewal(req) && req.TTL <= shortTTL }
-func isResume(req node.Request) bool  { return req.Op == node.Resume }
-func isRelease(req node.Request) bool { return req.Op == node.Release }
+func isCheck(req node.Request) bool        { return req.Op == node.Extend && protocol.ExtendOf(&req).Check }
+func isRenewal(req node.Request) bool      { return req.Op == node.Extend && !isCheck(req) }
+func isLongRenewal(req node.Request) bool  { return isRenewal(req) && req.TTL > shortTTL }
+func isShortRenewal(req node.Request) bool { return isRenewal(req) && req.TTL <= shortTTL }
+func isResume(req node.Request) bool       { return req.Op == node.Resume }
+func isRelease(req node.Request) bool      { return req.Op == node.Release }
 
 // sentRequest is a request with its time since the start of the test.
 type sentRequest struct {
@@ -77,7 +78,8 @@ type sentRequest struct {
 	at time.Duration
 }
 
-// fixture is a Locker and its only node, which answers by a policy. There is no allowance for drift but the fixed 2 ms.
+// fixture is a Locker and its only node, which replies according to a policy. The drift allowance is only the fixed 2
+// ms, so a 10 s lock is valid for 9.998 s. Retries are one second apart.
 type fixture struct {
 	*testing.T
 	locker *redlock.Locker
@@ -87,17 +89,18 @@ type fixture struct {
 	log strings.Builder
 
 	mu     sync.Mutex
-	policy policy
+	policy replyPolicy
 	// suspended is how long the machine of the Locker has been suspended.
 	suspended time.Duration
 	sent      []sentRequest
 	events    []redlock.Event
-	// kept keeps the garbage collector from ending a lock.
-	kept []*redlock.Lock
+	// acquired keeps the locks reachable, so that garbage collection does not end them.
+	acquired []*redlock.Lock
 }
 
-// play runs test as a subtest in a bubble. When the Locker has been closed, nothing may be left in it.
-func play(t *testing.T, title string, test func(f *fixture), opts ...redlock.Option) {
+// runWithLocker runs test as a subtest in virtual time. It then closes the Locker, and checks that no locks or timers
+// remain.
+func runWithLocker(t *testing.T, title string, test func(f *fixture), opts ...redlock.Option) {
 	t.Run(title, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fixture{T: t, began: time.Now(), policy: grants}
@@ -111,13 +114,18 @@ func play(t *testing.T, title string, test func(f *fixture), opts ...redlock.Opt
 			if err != nil {
 				t.Fatal(err)
 			}
-			f.table = partsOf(f.locker).Held
+			f.table = internalsOf(f.locker).Held
+			defer f.closeAndRequireNoLeaks()
 			test(f)
-			f.follow(grants)
-			_ = f.locker.Close() // The test may have made a release fail.
-			f.want("locks and timers after Close", fmt.Sprint(len(f.table.Locks()), f.table.Scheduled()), "0 0")
 		})
 	})
+}
+
+func (f *fixture) closeAndRequireNoLeaks() {
+	f.setNodePolicy(grants)
+	_ = f.locker.Close() // The test may have made a release fail.
+	require.Equal(f, "locks after Close", len(f.table.Locks()), 0)
+	require.Equal(f, "timers after Close", f.table.Scheduled(), 0)
 }
 
 func (f *fixture) Addr() string { return "node" }
@@ -160,23 +168,23 @@ func (f *fixture) eventsOf(kind redlock.EventKind) []redlock.Event {
 	return slices.DeleteFunc(slices.Clone(f.events), func(e redlock.Event) bool { return e.Kind != kind })
 }
 
-func (f *fixture) follow(p policy) {
+func (f *fixture) setNodePolicy(p replyPolicy) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.policy = p
 }
 
-func (f *fixture) lock(name string, opts ...redlock.LockOption) *redlock.Lock {
+func (f *fixture) mustLock(name string, opts ...redlock.LockOption) *redlock.Lock {
 	f.Helper()
-	k, err := f.locker.TryLock(f.Context(), name, opts...)
+	lock, err := f.locker.TryLock(f.Context(), name, opts...)
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.kept = append(f.kept, k)
-	return k
+	f.acquired = append(f.acquired, lock)
+	return lock
 }
 
-// sleepUntil waits for a time since the start of the test, and for all that happens then.
+// sleepUntil sleeps until the given time since the start of the test, and waits until all goroutines are idle.
 func (f *fixture) sleepUntil(at time.Duration) {
 	time.Sleep(time.Until(f.began.Add(at)))
 	synctest.Wait()
@@ -190,41 +198,42 @@ func (f *fixture) requests(matches func(node.Request) bool) []sentRequest {
 	return slices.DeleteFunc(slices.Clone(f.sent), func(r sentRequest) bool { return !matches(r.Request) })
 }
 
-// times returns when the requests that match were sent.
-func (f *fixture) times(matches func(node.Request) bool) (times []time.Duration) {
+// sendTimes returns when the requests that match were sent.
+func (f *fixture) sendTimes(matches func(node.Request) bool) (times []time.Duration) {
 	for _, r := range f.requests(matches) {
 		times = append(times, r.at)
 	}
 	return times
 }
 
-func (f *fixture) want(what string, got any, want string) {
+// assertSentAt checks when the matching requests were sent, measured from the start of the test, as in "[0s 1s]".
+func (f *fixture) assertSentAt(matches func(node.Request) bool, want string) {
 	f.Helper()
-	if text := fmt.Sprint(got); text != want {
-		f.Errorf("%s: got %s, want %s", what, text, want)
+	if got := fmt.Sprint(f.sendTimes(matches)); got != want {
+		f.Errorf("requests were sent at %s, want %s", got, want)
 	}
 }
 
-// wantError fails unless the error is of this kind and has the phrase in its text.
-func (f *fixture) wantError(got, kind error, phrase string) {
+// assertErrorIsAndContains checks that got matches kind and that its message contains phrase.
+func (f *fixture) assertErrorIsAndContains(got, kind error, phrase string) {
 	f.Helper()
 	if !errors.Is(got, kind) || !strings.Contains(fmt.Sprint(got), phrase) {
 		f.Errorf("got the error %v, want %v with %q", got, kind, phrase)
 	}
 }
 
-// begin starts a call, and returns the channel that gets its result.
-func (f *fixture) begin(call func(context.Context) error) <-chan error {
+// startCall runs call in a goroutine until it blocks or returns. The channel receives its result.
+func (f *fixture) startCall(call func(context.Context) error) <-chan error {
 	result := make(chan error, 1)
 	go func() { result <- call(f.Context()) }()
 	synctest.Wait()
 	return result
 }
 
-func (f *fixture) endingAfter(d time.Duration) context.Context {
+func (f *fixture) contextWithTimeout(d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(f.Context(), d)
 	f.Cleanup(cancel)
 	return ctx
 }
 
-func lockOf(k *redlock.Lock) *held.Lock { return opaque.Value(k).Lock() }
+func heldLockOf(lock *redlock.Lock) *held.Lock { return opaque.Value(lock).Lock() }
