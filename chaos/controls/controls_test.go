@@ -26,7 +26,7 @@ func TestEveryControlIsCaught(t *testing.T) {
 	if err := p.build(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	// A sample of the schedules is enough here, because TestClean in package probe plays all of them.
+	// A sample of the schedules is enough here, because TestClean in package probe runs all of them.
 	var sample []string
 	for i, c := range All() {
 		if i%10 == 0 {
@@ -40,7 +40,7 @@ func TestEveryControlIsCaught(t *testing.T) {
 				redlocktest.RequireServer(t)
 			}
 			t.Parallel()
-			r := p.play(t.Context(), c, os.Getenv("REDLOCK_TEST_LONG") != "")
+			r := p.testControl(t.Context(), c, os.Getenv("REDLOCK_TEST_LONG") != "")
 			t.Logf("%s\n%s: %+v; random schedules: %+v", r.Evidence, r.Schedule, r.Directed, r.Random)
 			if !r.Caught {
 				t.Errorf("should be caught by %q", c.By)
@@ -53,15 +53,15 @@ func TestEveryControlIsCaught(t *testing.T) {
 			t.Errorf("%v\n%s", err, out)
 		}
 	})
-	t.Run("nor is one without a schedule", func(t *testing.T) {
-		if r := p.play(t.Context(), Control{Name: "new"}, false); r.Caught || !strings.Contains(r.Evidence, "no schedule") {
+	t.Run("a control without a schedule is not caught", func(t *testing.T) {
+		if r := p.testControl(t.Context(), Control{Name: "new"}, false); r.Caught || !strings.Contains(r.Evidence, "no schedule") {
 			t.Errorf("%+v", r)
 		}
 	})
 }
 
 // The page docs/internals/chaos.md must state the current number of controls and of flawed locks in the ladder.
-func TestDocumented(t *testing.T) {
+func TestDocsStateTheNumberOfControls(t *testing.T) {
 	text, err := os.ReadFile(module + "/docs/internals/chaos.md")
 	if want := fmt.Sprintf("All %d controls and the %d flawed locks", len(All()), len(ladder.Rungs())-1); !strings.Contains(string(text), want) {
 		t.Errorf("docs/internals/chaos.md does not say %q: %v", want, err)
@@ -80,10 +80,10 @@ func TestEditsApply(t *testing.T) {
 
 // A control whose quoted text is missing or ambiguous must report that, and must not keep the overlay from
 // being built.
-func TestEditsFindTheirLine(t *testing.T) {
+func TestMissingOrAmbiguousEditIsReported(t *testing.T) {
 	for old, times := range map[string]string{"no such line": "0 times", "return": "times instead of once"} {
 		c := Control{Name: "test", Edits: []Edit{replace("quorum/quorum.go", old, "x")}}
-		r := probe{module: module}.play(t.Context(), c, false)
+		r := probe{module: module}.testControl(t.Context(), c, false)
 		if r.Caught || !strings.Contains(r.Evidence, times) || !strings.Contains(r.Evidence, "quorum/quorum.go") {
 			t.Errorf("%q: %+v", old, r)
 		}
@@ -93,7 +93,7 @@ func TestEditsFindTheirLine(t *testing.T) {
 	}
 }
 
-func TestNotHere(t *testing.T) {
+func TestRunNeedsSourceAndGoCommand(t *testing.T) {
 	if r, err := Run(t.Context(), t.TempDir()); !errors.Is(err, ErrNotHere) || r != nil {
 		t.Errorf("%v, %v", r, err)
 	}

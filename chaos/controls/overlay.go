@@ -40,7 +40,7 @@ go test ./chaos/controls -run 'TestEveryControlIsCaught/%[1]s'`, c.Name, e.File,
 
 // overlay writes into dir a copy of each file that a control changes. The copies contain all controls, each
 // inactive until Env names it. overlay returns the file to pass to "go test -overlay". A control whose quoted
-// text is missing from the source is skipped here, and probe.play reports the error.
+// text is missing from the source is skipped here, and probe.testControl reports the error.
 func overlay(module, dir string, controls []Control) (string, error) {
 	versionsByFile := map[string][]version{}
 	for _, c := range controls {

@@ -42,15 +42,15 @@ func Run(ctx context.Context, module string) ([]report.Control, error) {
 	}
 	results := make([]report.Control, len(All()))
 	running := make(chan struct{}, runtime.NumCPU())
-	var plays sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, c := range All() {
-		plays.Go(func() {
+		wg.Go(func() {
 			running <- struct{}{}
-			results[i] = p.play(ctx, c, true)
+			results[i] = p.testControl(ctx, c, true)
 			<-running
 		})
 	}
-	plays.Wait()
+	wg.Wait()
 	return results, ctx.Err()
 }
 
@@ -65,7 +65,7 @@ type probe struct {
 
 func (p probe) binary() string { return filepath.Join(p.dir, "probe.test") }
 
-// command returns a command that is killed together with its child processes when ctx ends. Killed processes
+// command returns a command that is killed together with its child processes when ctx is cancelled. Killed processes
 // cannot remove their temporary files, so TMPDIR points to p.dir, which the caller removes.
 func (p probe) command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
@@ -106,9 +106,8 @@ func (p probe) build(ctx context.Context) error {
 	return nil
 }
 
-// play runs the schedule of a control with that control active. If search is true, play also tries random
-// plans.
-func (p probe) play(ctx context.Context, c Control, search bool) report.Control {
+// testControl runs the schedule of a control with that control active. If search is true, it also tries random plans.
+func (p probe) testControl(ctx context.Context, c Control, search bool) report.Control {
 	r := report.Control{Name: c.Name, Changed: c.Change(), Directed: &report.Detection{Seeds: 1}}
 	if _, err := c.editedFiles(p.module); err != nil {
 		r.Evidence = err.Error()

@@ -2,7 +2,7 @@ package controls
 
 import "github.com/quorumlock/redlock/chaos/check"
 
-// receiptControls break the rule that a reply names its request (R21).
+// receiptControls break the rule that a reply carries a receipt, which identifies its request (R21).
 var receiptControls = []Control{
 	{
 		Name:   "any receipt will do",

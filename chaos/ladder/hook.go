@@ -22,7 +22,7 @@ type clientHook struct {
 
 var errDead = errors.New("ladder: the client was killed")
 
-// intercept sends commands, subject to the pause or the death that the schedule has arranged.
+// intercept sends commands, unless the schedule has paused or killed the client.
 func (h *clientHook) intercept(cmds []redis.Cmder, send func() error) (err error) {
 	var words []any
 	for _, c := range cmds {

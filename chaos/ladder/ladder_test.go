@@ -13,7 +13,7 @@ import (
 
 func init() { logging.Disable() }
 
-// Every flaw is found, and none in this library.
+// The suite must detect the flaw of every lock design in the ladder, and find none in this library.
 func TestEveryRungIsCaught(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	redlocktest.RequireServer(t)
@@ -30,24 +30,24 @@ func TestEveryRungIsCaught(t *testing.T) {
 	}
 }
 
-// The flaw of each rung is gone on the rung that claims to mend it. TestEveryRungIsCaught covers the last step, from
-// the unguarded majority to this library.
-func TestEveryRungMendsTheLast(t *testing.T) {
+// Each design must pass the schedule that exposes the flaw of the previous design. TestEveryRungIsCaught covers the
+// last step, from a quorum lock without the restart guard to this library.
+func TestEveryRungFixesThePreviousFlaw(t *testing.T) {
 	redlocktest.RequireServer(t)
 	t.Parallel()
 	rungs := Rungs()
-	var plays sync.WaitGroup // The schedules mostly wait, and each has servers of its own.
+	var wg sync.WaitGroup // The schedules mostly wait, and each has servers of its own.
 	for i, r := range rungs[:len(rungs)-2] {
 		better := rungs[i+1]
-		if better.shownBy == r.shownBy { // The next rung has the same flaw.
+		if better.exposedBy == r.exposedBy { // The next rung has the same flaw.
 			better = rungs[i+2]
 		}
-		s := schedules[slices.IndexFunc(schedules, func(s schedule) bool { return s.name == r.shownBy })]
-		plays.Go(func() {
-			if _, found, err := better.playWithRetries(t.Context(), s); err != nil || slices.ContainsFunc(found, s.shows) {
+		s := schedules[slices.IndexFunc(schedules, func(s schedule) bool { return s.name == r.exposedBy })]
+		wg.Go(func() {
+			if _, found, err := better.runWithRetries(t.Context(), s); err != nil || slices.ContainsFunc(found, s.isExpectedFinding) {
 				t.Errorf("%s, %s: %v, %v", better.Title, s.name, found, err)
 			}
 		})
 	}
-	plays.Wait()
+	wg.Wait()
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
-	"github.com/quorumlock/redlock/chaos/internal/scene"
+	"github.com/quorumlock/redlock/chaos/internal/scenario"
 	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -28,24 +28,24 @@ func Run(ctx context.Context) ([]report.Rung, error) {
 	var errs error
 	var mu sync.Mutex
 	var all sync.WaitGroup
-	running := make(chan struct{}, 6) // Schedules mostly wait, so several can run at once.
+	running := make(chan struct{}, 6) // Schedules mostly wait, so several can run concurrently.
 	for i, r := range Rungs() {
 		entry := &found[i]
 		entry.Name, entry.Flaw = r.Title, r.Flaw
 		for _, s := range schedules {
-			if r.Flaw != "" && r.shownBy != s.name {
+			if r.Flaw != "" && r.exposedBy != s.name {
 				continue
 			}
 			entry.Schedule = strings.TrimPrefix(entry.Schedule+"; "+s.name, "; ")
 			all.Go(func() {
 				running <- struct{}{}
-				holds, findings, err := r.playWithRetries(ctx, s)
+				holds, findings, err := r.runWithRetries(ctx, s)
 				<-running
 				mu.Lock()
 				defer mu.Unlock()
 				entry.Holds += holds
 				errs = errors.Join(errs, err)
-				if r.Flaw == "" && len(findings) > 0 || slices.ContainsFunc(findings, s.shows) {
+				if r.Flaw == "" && len(findings) > 0 || slices.ContainsFunc(findings, s.isExpectedFinding) {
 					entry.Found, entry.Evidence = true, findings[0].Text
 				}
 			})
@@ -58,8 +58,8 @@ func Run(ctx context.Context) ([]report.Rung, error) {
 	return found, errs
 }
 
-// shows says whether a finding is the one that the schedule is about.
-func (s schedule) shows(f check.Finding) bool {
+// isExpectedFinding reports whether f is the violation that the schedule is designed to expose.
+func (s schedule) isExpectedFinding(f check.Finding) bool {
 	if s.doubleHolders == nil {
 		return f.Kind == check.Stuck
 	}
@@ -71,17 +71,17 @@ func (s schedule) shows(f check.Finding) bool {
 	return f.Kind == check.DoubleGrant && slices.Equal(pair, s.doubleHolders)
 }
 
-// playWithRetries plays a schedule. If the schedule fails or misses the expected flaw, the machine may be busy. It is
+// runWithRetries runs a schedule. If the schedule fails or misses the expected flaw, the machine may be busy. It is
 // then repeated with twice the TTL, which doubles all its times.
-func (r Rung) playWithRetries(ctx context.Context, s schedule) (holds int, findings []check.Finding, err error) {
+func (r Rung) runWithRetries(ctx context.Context, s schedule) (holds int, findings []check.Finding, err error) {
 	for ttl := 2 * time.Second; ttl <= 32*time.Second && ctx.Err() == nil; ttl *= 2 {
-		holds, findings, err = r.playOnce(ctx, s, ttl)
-		if err == nil && (r.shownBy != s.name || slices.ContainsFunc(findings, s.shows)) {
+		holds, findings, err = r.runOnce(ctx, s, ttl)
+		if err == nil && (r.exposedBy != s.name || slices.ContainsFunc(findings, s.isExpectedFinding)) {
 			break
 		}
 	}
 	if ctx.Err() != nil {
-		return 0, nil, ctx.Err() // The signal that has ended ctx may have ended the servers too.
+		return 0, nil, ctx.Err() // The signal that cancelled ctx may have stopped the servers too.
 	}
 	if err != nil {
 		err = fmt.Errorf("%s, %s: %w", r.Title, s.name, err)
@@ -89,28 +89,28 @@ func (r Rung) playWithRetries(ctx context.Context, s schedule) (holds int, findi
 	return holds, findings, err
 }
 
-// play is one schedule on one rung.
-type play struct {
-	scene.Scene
+// fixture holds the servers and the history of one schedule on one rung.
+type fixture struct {
+	scenario.Scenario
 	rung  Rung
 	fleet *redlocktest.Fleet
 }
 
-// playOnce plays a schedule on new servers. It checks only what a lock without tokens can promise: C1, and that the
-// name can be acquired again.
-func (r Rung) playOnce(ctx context.Context, s schedule, ttl time.Duration) (holds int, findings []check.Finding, err error) {
+// runOnce runs a schedule on new servers. It checks only what a lock without tokens can guarantee: mutual exclusion,
+// and that the lock can be acquired again.
+func (r Rung) runOnce(ctx context.Context, s schedule, ttl time.Duration) (holds int, findings []check.Finding, err error) {
 	fleet, err := redlocktest.Start(r.nodes(), redlocktest.Processes())
 	if err != nil {
 		return 0, nil, err
 	}
 	defer fleet.Close()
-	p := &play{scene.Scene{Name: lockName, TTL: ttl, Patience: ttl * 3 / 2}, r, fleet}
-	records, err := p.Play(ctx, func() {
-		first := p.actor()
+	f := &fixture{scenario.Scenario{Name: lockName, TTL: ttl, LockTimeout: ttl * 3 / 2}, r, fleet}
+	records, err := f.Run(ctx, func() {
+		first := f.newActor()
 		if ours, ok := first.Locker.(workload.Redlock); ok {
-			p.Bootstrap(ours.Locker)
+			f.Bootstrap(ours.Locker)
 		}
-		s.play(p, first)
+		s.run(f, first)
 	})
 	plan := fault.Plan{Tier: "ladder", Nodes: r.nodes(), Clients: 3, Names: 1, TTL: ttl, MaxTTL: ttl, Duration: 5 * ttl, Guard: true}
 	h := history.Header{Plan: plan.String(), Lock: r.Title, Leases: true}
@@ -120,17 +120,17 @@ func (r Rung) playOnce(ctx context.Context, s schedule, ttl time.Duration) (hold
 
 // actor is a client with its own connections, so that the servers see it as a separate process.
 type actor struct {
-	scene.Actor
+	scenario.Actor
 	*clientHook
 }
 
-func (p *play) actor() actor {
-	hook, clients := &clientHook{}, p.fleet.Clients()
+func (f *fixture) newActor() actor {
+	hook, clients := &clientHook{}, f.fleet.Clients()
 	for _, c := range clients {
 		c.AddHook(hook)
 	}
-	lock, end, err := p.rung.Open(clients, p.TTL)
-	p.Check(err)
-	p.Defer(end)
-	return actor{p.Actor(lock), hook}
+	lock, end, err := f.rung.Open(clients, f.TTL)
+	f.RequireNoError(err)
+	f.Defer(end)
+	return actor{f.NewActor(lock), hook}
 }

@@ -15,8 +15,8 @@ type Rung struct {
 	// Flaw briefly describes how the design fails. It is empty for this library.
 	Flaw string
 
-	// shownBy is the name of the schedule that shows the flaw.
-	shownBy string
+	// exposedBy is the name of the schedule that shows the flaw.
+	exposedBy string
 	// single is the lock of a rung that uses one master. It is zero for the rungs that use a majority.
 	single single
 }

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	errHeld = errors.New("ladder: the lock is held by another client")
-	errOver = errors.New("ladder: the lock was lost or released")
+	errHeld    = errors.New("ladder: the lock is held by another client")
+	errNotHeld = errors.New("ladder: the lock was lost or released")
 )
 
 // forever is the validity of a lock whose holder does not track its expiry.
@@ -136,7 +136,7 @@ func (h *held) Until() time.Time         { return *h.until.Load() }
 
 func (h *held) Err() error {
 	if h.ctx.Err() != nil || !time.Now().Before(h.Until()) {
-		return errOver
+		return errNotHeld
 	}
 	return nil
 }
@@ -147,7 +147,7 @@ func (h *held) Unlock(ctx context.Context) error {
 		return err
 	}
 	if ours, err := h.release(h.key, ctx); !ours || err != nil {
-		return cmp.Or(err, errOver)
+		return cmp.Or(err, errNotHeld)
 	}
 	return nil
 }

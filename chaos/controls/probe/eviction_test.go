@@ -2,49 +2,49 @@ package probe
 
 import "time"
 
-// evictions are the schedules in which a node loses a lock because its memory is full. In each, a holds the
-// lock on nodes 1 to 3, node 3 evicts the key, and b tries to get the lock from nodes 3 to 5.
-var evictions = schedules{
+// evictionSchedules make a node lose a lock because its memory is full. In each, client a holds the lock on nodes 1 to
+// 3, node 3 evicts the key, and b tries to acquire the lock on nodes 3 to 5.
+var evictionSchedules = schedules{
 	"eviction unseen": evictHeldLock,
-	"eviction unseen without the guard": func(w *world) {
-		w.Guard = false
-		evictHeldLock(w)
+	"eviction unseen without the guard": func(f *fixture) {
+		f.Guard = false
+		evictHeldLock(f)
 	},
-	"eviction without a quarantine": func(w *world) {
-		w.setPolicy("volatile-lru", 3)
-		a, b := w.twoAfterQuarantine()
-		a.onThree(lease)
-		w.evict(3)
+	"eviction without a quarantine": func(f *fixture) {
+		f.setEvictionPolicy("volatile-lru", 3)
+		a, b := f.newTwoClientsAfterQuarantine()
+		a.mustLockOnFirstThreeNodes(lease)
+		f.evict(3)
 		time.Sleep(ttl / 4) // During this time the clients notice the eviction.
-		b.Try(plain)
+		b.AttemptLock(plain)
 	},
-	"policy read once": func(w *world) {
-		w.Guard = false
-		a, b := w.two()
-		b.On("other").Gets(plain).Unlock() // Client b connects before the policy changes.
-		w.setPolicy("volatile-lru", 3)
+	"policy read once": func(f *fixture) {
+		f.Guard = false
+		a, b := f.newTwoClients()
+		b.WithName("other").MustLock(plain).Unlock() // Client b connects before the policy changes.
+		f.setEvictionPolicy("volatile-lru", 3)
 		time.Sleep(2 * time.Second)
-		a.onThree(lease)
-		w.evict(3)
-		b.Try(plain)
+		a.mustLockOnFirstThreeNodes(lease)
+		f.evict(3)
+		b.AttemptLock(plain)
 	},
 }
 
-func evictHeldLock(w *world) {
-	w.setPolicy("volatile-lru", 3)
-	a, b := w.twoAfterQuarantine()
-	a.onThree(lease)
-	w.evict(3)
-	b.Try(plain)
+func evictHeldLock(f *fixture) {
+	f.setEvictionPolicy("volatile-lru", 3)
+	a, b := f.newTwoClientsAfterQuarantine()
+	a.mustLockOnFirstThreeNodes(lease)
+	f.evict(3)
+	b.AttemptLock(plain)
 }
 
-// twoAfterQuarantine returns two connected clients once all nodes vote. The wait is needed because a node is
-// put in quarantine when it gets an eviction policy.
-func (w *world) twoAfterQuarantine() (a, b client) {
-	a, b = w.two()
+// newTwoClientsAfterQuarantine returns two connected clients once all nodes vote. The wait is needed because a node is
+// quarantined when it gets an eviction policy.
+func (f *fixture) newTwoClientsAfterQuarantine() (a, b client) {
+	a, b = f.newTwoClients()
 	for range 3 {
-		a.On("other").Gets(plain).Unlock()
-		b.On("other").Gets(plain).Unlock()
+		a.WithName("other").MustLock(plain).Unlock()
+		b.WithName("other").MustLock(plain).Unlock()
 		time.Sleep(ttl)
 	}
 	return a, b
@@ -52,13 +52,13 @@ func (w *world) twoAfterQuarantine() (a, b client) {
 
 const ampleMemory = 100 << 20
 
-func (w *world) setPolicy(policy string, n int) {
-	w.Check(w.db(n).Do(w.Ctx, "CONFIG", "SET", "maxmemory", ampleMemory).Err())
-	w.Check(w.db(n).Do(w.Ctx, "CONFIG", "SET", "maxmemory-policy", policy).Err())
+func (f *fixture) setEvictionPolicy(policy string, n int) {
+	f.RequireNoError(f.db(n).Do(f.Ctx, "CONFIG", "SET", "maxmemory", ampleMemory).Err())
+	f.RequireNoError(f.db(n).Do(f.Ctx, "CONFIG", "SET", "maxmemory-policy", policy).Err())
 }
 
 // evict lets node n run out of memory for a moment.
-func (w *world) evict(n int) {
-	w.Check(w.db(n).Do(w.Ctx, "CONFIG", "SET", "maxmemory", 1).Err())
-	w.Check(w.db(n).Do(w.Ctx, "CONFIG", "SET", "maxmemory", ampleMemory).Err())
+func (f *fixture) evict(n int) {
+	f.RequireNoError(f.db(n).Do(f.Ctx, "CONFIG", "SET", "maxmemory", 1).Err())
+	f.RequireNoError(f.db(n).Do(f.Ctx, "CONFIG", "SET", "maxmemory", ampleMemory).Err())
 }

@@ -9,23 +9,23 @@ import (
 	"github.com/quorumlock/redlock/chaos/sim"
 )
 
-// hosted are the schedules about hosted endpoints. Each is a plan of the tier stack, in which three clients stand for
-// election and a fourth tries a private name now and then.
-var hosted = schedules{
-	"failover ends a wait": func(w *world) {
-		w.playPlan(electionPlan + "nodes 1\nfault 2s +2s node 1 endpoint-failover 500ms")
+// hostedSchedules inject the faults of managed services. Each is a plan for the stack tier, in which three clients
+// campaign for leadership and a fourth periodically calls TryLock on an uncontended lock.
+var hostedSchedules = schedules{
+	"failover ends a wait": func(f *fixture) {
+		f.runPlan(electionPlan + "nodes 1\nfault 2s +2s node 1 endpoint-failover 500ms")
 	},
-	"stale token ends a wait": func(w *world) {
-		w.playPlan(electionPlan + "nodes 3\nfault 2s +2s node 1,2,3 reject-login")
+	"stale token ends a wait": func(f *fixture) {
+		f.runPlan(electionPlan + "nodes 3\nfault 2s +2s node 1,2,3 reject-login")
 	},
-	// A Locker checks its nodes in the background, and that may find a closed connection before a try does. With so
-	// many faults, some fall between such a check and a try.
-	"closed connection fails a try": func(w *world) {
+	// A Locker's background health check may find a closed connection before a TryLock call does. With this many
+	// faults, some fall between a health check and a call.
+	"closed connection fails a try": func(f *fixture) {
 		lines := "nodes 1\n"
 		for at := time.Second; at < 5*time.Second; at += 70 * time.Millisecond {
 			lines += fmt.Sprintf("fault %v node 1 close\n", at)
 		}
-		w.playPlan(electionPlan + lines)
+		f.runPlan(electionPlan + lines)
 	},
 }
 
@@ -44,15 +44,15 @@ fencing on
 work leader
 `
 
-// playPlan plays a plan in a bubble and on a fleet of its own.
-func (w *world) playPlan(text string) {
+// runPlan runs a plan in simulated time on a separate fleet, and stores its violations in planViolations.
+func (f *fixture) runPlan(text string) {
 	plan, err := fault.ParsePlan(text)
 	if err != nil {
-		w.t.Fatal(err)
+		f.t.Fatal(err)
 	}
-	played := sim.Run(w.t, plan)
-	if played.Err != nil {
-		w.t.Error(played.Err)
+	outcome := sim.Run(f.t, plan)
+	if outcome.Err != nil {
+		f.t.Error(outcome.Err)
 	}
-	w.foundInPlan = check.Records(played.Header, played.Records, check.Tally{}).Violations()
+	f.planViolations = check.Records(outcome.Header, outcome.Records, check.Tally{}).Violations()
 }

@@ -1,10 +1,11 @@
 package probe
 
-// leases are the schedules in which no key may block its name for the hour of a lease. Each is a plan.
-var leases = schedules{
-	// Three of fourteen clients fall silent and die. Only four hold a permit, so some of the three are waiting.
-	"hands over the whole lease": func(w *world) {
-		w.playPlan(`tier sim
+// leaseSchedules check that a crashed waiter does not block a lock for its whole one-hour lease. Each is a plan.
+var leaseSchedules = schedules{
+	// Three of fourteen clients are partitioned and then killed. Only four clients hold a permit, so some of the three
+	// are waiting.
+	"hands over the whole lease": func(f *fixture) {
+		f.runPlan(`tier sim
 			nodes 3
 			clients 16
 			share 1

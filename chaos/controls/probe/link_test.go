@@ -29,13 +29,13 @@ type link struct {
 	// mu guards the fields below.
 	mu sync.Mutex
 	// drops selects the requests that are lost.
-	drops match
+	drops requestFilter
 	// blockAt selects the request at which the link blocks. That request and all later ones are held back.
-	blockAt match
+	blockAt requestFilter
 	// blocked is true once a request has matched blockAt.
 	blocked bool
-	// muted is true while the node's messages are held back.
-	muted bool
+	// holdsMessages is true while the node's Pub/Sub messages are held back.
+	holdsMessages bool
 	// requestDelay, replyDelay and messageDelay are the latencies of the link.
 	requestDelay, replyDelay, messageDelay time.Duration
 	// clientClockLead is how far the client's wall clock is ahead, which raises the tokens that it proposes.
@@ -52,10 +52,10 @@ type link struct {
 	lastArrival time.Time
 }
 
-// match selects the requests to which a fault applies.
-type match func(node.Request) bool
+// requestFilter selects the requests to which a fault applies.
+type requestFilter func(node.Request) bool
 
-func op(wanted node.Op) match {
+func hasOp(wanted node.Op) requestFilter {
 	return func(r node.Request) bool { return r.Op == wanted }
 }
 
@@ -65,9 +65,9 @@ type links []*link
 
 var allNodes = []int{1, 2, 3, 4, 5}
 
-func (ls links) configure(change func(*link), list ...int) {
+func (ls links) configure(change func(*link), nodes ...int) {
 	for i, l := range ls {
-		if list == nil || slices.Contains(list, i+1) {
+		if nodes == nil || slices.Contains(nodes, i+1) {
 			l.mu.Lock()
 			change(l)
 			l.mu.Unlock()
@@ -75,10 +75,16 @@ func (ls links) configure(change func(*link), list ...int) {
 	}
 }
 
-func (ls links) drop(m match, list ...int) { ls.configure(func(l *link) { l.drops = m }, list...) }
-func (ls links) cut(list ...int)           { ls.drop(func(node.Request) bool { return true }, list...) }
-func (ls links) mend(list ...int)          { ls.drop(nil, list...) }
-func (ls links) mute(list ...int)          { ls.configure(func(l *link) { l.muted = true }, list...) }
+func (ls links) dropRequests(m requestFilter, nodes ...int) {
+	ls.configure(func(l *link) { l.drops = m }, nodes...)
+}
+func (ls links) partition(nodes ...int) {
+	ls.dropRequests(func(node.Request) bool { return true }, nodes...)
+}
+func (ls links) heal(nodes ...int) { ls.dropRequests(nil, nodes...) }
+func (ls links) holdBackMessages(nodes ...int) {
+	ls.configure(func(l *link) { l.holdsMessages = true }, nodes...)
+}
 
 // deliverHeldBack delivers the requests and messages that were held back, and stops holding back new ones.
 func (ls links) deliverHeldBack() {
@@ -88,7 +94,7 @@ func (ls links) deliverHeldBack() {
 		l.heldBack = nil
 		l.blockAt = nil
 		l.blocked = false
-		l.muted = false
+		l.holdsMessages = false
 	})
 	for _, deliver := range waiting {
 		deliver()
@@ -101,16 +107,16 @@ func (l *link) Send(req node.Request, done func(node.Reply)) {
 	l.sent.Add(1)
 	req = l.applyClocks(req)
 	var once sync.Once
-	give := func(reply node.Reply) { once.Do(func() { done(reply) }) }
-	time.AfterFunc(l.timeout, func() { give(node.Reply{Vote: quorum.Unknown, Sent: true, Err: errNoReply}) })
+	replyOnce := func(reply node.Reply) { once.Do(func() { done(reply) }) }
+	time.AfterFunc(l.timeout, func() { replyOnce(node.Reply{Vote: quorum.Unknown, Sent: true, Err: errNoReply}) })
 	if l.drops != nil && l.drops(req) {
 		return
 	}
-	back, forward := l.replyDelay, l.nodeClockStep
+	replyDelay, clockStep := l.replyDelay, l.nodeClockStep
 	deliver := func() {
 		l.Node.Send(req, func(reply node.Reply) {
-			reply.Now += uint64(forward.Microseconds())
-			time.AfterFunc(back, func() { give(reply) })
+			reply.Now += uint64(clockStep.Microseconds())
+			time.AfterFunc(replyDelay, func() { replyOnce(reply) })
 		})
 	}
 	l.blocked = l.blocked || l.blockAt != nil && l.blockAt(req)
@@ -154,7 +160,7 @@ func (l *link) applyClocks(req node.Request) node.Request {
 	return req
 }
 
-// Suspended reports to the Locker how long its machine has been suspended. See world.suspend.
+// Suspended reports to the Locker how long its machine has been suspended. See fixture.suspendClients.
 func (l *link) Suspended() bootclock.Asleep { return bootclock.Asleep(l.suspended.Load()) }
 
 // subscribingLink is a link that also carries the messages that the node publishes.
@@ -166,7 +172,7 @@ func (l subscribingLink) Listen(id string, onMessage func(node.Message), up func
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		m.At += uint64(l.nodeClockStep.Microseconds())
-		if l.muted {
+		if l.holdsMessages {
 			l.heldBack = append(l.heldBack, func() { onMessage(m) })
 		} else {
 			time.AfterFunc(l.messageDelay, func() { onMessage(m) })

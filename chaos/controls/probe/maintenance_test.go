@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// maintenancePlan has the lines that all plans of these schedules share: two short locks, two long ones, two rivals.
+// maintenancePlan has the lines that these plans share: two short locks, two long locks and two contending clients.
 const maintenancePlan = `work maintenance
 clients 6
 names 2
@@ -16,11 +16,11 @@ guard on
 fencing on
 `
 
-// maintenance are the schedules in which a held lock must outlast a routine event. Each is a plan.
-var maintenance = schedules{
+// maintenanceSchedules check that a held lock survives routine maintenance. Each is a plan.
+var maintenanceSchedules = schedules{
 	// The outage and the quarantine together are longer than the long TTL, whenever the last renewal was.
-	"no short renewal": func(w *world) {
-		w.playPlan(maintenancePlan + `tier stack
+	"no short renewal": func(f *fixture) {
+		f.runPlan(maintenancePlan + `tier stack
 			nodes 1
 			ttl 10s
 			maxttl 10s
@@ -31,11 +31,12 @@ var maintenance = schedules{
 	},
 }
 
-// onCluster are the maintenance schedules that need a real Redis Cluster and real time.
-var onCluster = schedules{
-	// Without a roll call, a new master renews nothing for a lag of 9.5 s.
-	"no roll call": func(w *world) {
-		w.playOnCluster(maintenancePlan + `tier cluster
+// clusterSchedules are the maintenance schedules that need a real Redis Cluster and real time.
+var clusterSchedules = schedules{
+	// In a roll call, the other servers confirm that they do not own the hash slot. Without it, a new master renews no
+	// locks for 9.5 s.
+	"no roll call": func(f *fixture) {
+		f.runOnCluster(maintenancePlan + `tier cluster
 			nodes 3
 			ttl 4s
 			maxttl 4s
@@ -47,13 +48,13 @@ var onCluster = schedules{
 	},
 }
 
-// playOnCluster plays a plan on a cluster of its own.
-func (w *world) playOnCluster(text string) {
-	redlocktest.RequireServer(w.t)
-	found := chaos.RunInTest(w.t, chaos.Config{Tier: chaos.Cluster, Plan: text})
+// runOnCluster runs a plan on a cluster of its own.
+func (f *fixture) runOnCluster(text string) {
+	redlocktest.RequireServer(f.t)
+	found := chaos.RunInTest(f.t, chaos.Config{Tier: chaos.Cluster, Plan: text})
 	if len(found.Errors) > 0 {
-		w.t.Fatal(found.Errors)
+		f.t.Fatal(found.Errors)
 	}
-	played := found.Worst[0]
-	w.foundInPlan = check.Records(played.Header, played.Records, check.Tally{}).Violations()
+	outcome := found.Worst[0]
+	f.planViolations = check.Records(outcome.Header, outcome.Records, check.Tally{}).Violations()
 }

@@ -8,24 +8,24 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// minHolds are the schedules in which a name stays taken after Unlock.
-var minHolds = schedules{
-	"MinHold unheeded": func(w *world) {
-		a, b := w.two()
-		a.Gets(workload.How{MinHold: 2 * ttl}).Unlock()
-		b.Within(3 * ttl).Gets(plain)
+// minHoldSchedules check that a released lock remains unavailable for its MinHold, and no longer.
+var minHoldSchedules = schedules{
+	"MinHold unheeded": func(f *fixture) {
+		a, b := f.newTwoClients()
+		a.MustLock(workload.How{MinHold: 2 * ttl}).Unlock()
+		b.WithTimeout(3 * ttl).MustLock(plain)
 	},
-	"MinHold without end": func(w *world) {
-		a, b := w.two()
-		a.Gets(workload.How{MinHold: ttl}).Unlock()
+	"MinHold without end": func(f *fixture) {
+		a, b := f.newTwoClients()
+		a.MustLock(workload.How{MinHold: ttl}).Unlock()
 		time.Sleep(ttl)
-		b.Needs(plain, w.Bound())
+		b.AssertCanLockWithin(plain, f.RecoveryLimit())
 	},
 }
 
 func init() {
-	maps.Copy(all, minHolds)
-	for name := range minHolds {
+	maps.Copy(allSchedules, minHoldSchedules)
+	for name := range minHoldSchedules {
 		planChanges[name] = func(p *fault.Plan) { *p = p.WithWork(fault.MinHoldWork) }
 	}
 }

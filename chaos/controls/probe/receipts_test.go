@@ -1,11 +1,11 @@
 package probe
 
-// receipts are the schedules in which commands get the replies to others (R21). Each is a plan.
-var receipts = schedules{
-	// A try of a held name gets the reply that has granted an earlier call. The plan goes on for a second after the
-	// fault, in which each client probes the node.
-	"any receipt will do": func(w *world) {
-		w.playSeeds(`tier sim
+// receiptSchedules deliver replies to the wrong commands (R21). Each is a plan.
+var receiptSchedules = schedules{
+	// A TryLock call on a held lock receives the reply that granted an earlier call. The plan continues for a second
+	// after the fault, during which each client probes the node.
+	"any receipt will do": func(f *fixture) {
+		f.runPlanWithSeeds(`tier sim
 			nodes 1
 			clients 5
 			names 2

@@ -10,159 +10,160 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// restarts are the schedules about nodes that have lost their data: when their quarantine begins, how long it
-// lasts, and that it ends.
-var restarts = schedules{
-	"no restart guard": func(w *world) {
-		w.Guard = !w.controlActive
-		a, b := w.two()
-		a.onThree(lease)
-		w.restart(3)
-		b.Try(plain)
+// restartSchedules test the quarantine of nodes that have lost their data: when it begins, how long it lasts, and that
+// it ends.
+var restartSchedules = schedules{
+	"no restart guard": func(f *fixture) {
+		f.Guard = !f.controlActive
+		a, b := f.newTwoClients()
+		a.mustLockOnFirstThreeNodes(lease)
+		f.restartEmpty(3)
+		b.AttemptLock(plain)
 	},
 	// Client b has nodes 4 and 5, and its request to node 3 is in transit when node 4 is flushed. Client a
 	// extends its lock: node 3 is out of reach, and node 4 lacks the value. Then the key of a expires on node
 	// 3, and the request of b arrives there.
-	"unguarded repair": func(w *world) {
-		a, b := w.two()
-		first := a.onThree(workload.How{Lease: 4 * timeout})
-		a.cut(3)
-		time.Sleep(4*timeout - timeout*9/10)
-		b.configure(func(l *link) { l.requestDelay = timeout * 19 / 20 }, 3)
-		time.AfterFunc(timeout/20, func() {
-			w.flush(4)
+	"unguarded repair": func(f *fixture) {
+		a, b := f.newTwoClients()
+		first := a.mustLockOnFirstThreeNodes(workload.How{Lease: 4 * nodeTimeout})
+		a.partition(3)
+		time.Sleep(4*nodeTimeout - nodeTimeout*9/10)
+		b.configure(func(l *link) { l.requestDelay = nodeTimeout * 19 / 20 }, 3)
+		time.AfterFunc(nodeTimeout/20, func() {
+			f.flush(4)
 			for range 2 { // The first extension repairs node 4, and the second counts its vote.
-				ctx, stop := context.WithTimeout(w.Ctx, timeout/10)
+				ctx, stop := context.WithTimeout(f.Ctx, nodeTimeout/10)
 				_ = first.Held.(*redlock.Lock).Extend(ctx)
 				stop()
 			}
 		})
-		b.Within(ttl).Gets(plain)
+		b.WithTimeout(ttl).MustLock(plain)
 	},
 	// Client b is a service that calls Bootstrap at every start.
-	"naive Bootstrap": func(w *world) {
-		a, b := w.two()
-		a.onThree(lease)
-		w.flush(3)
-		_ = b.locker.Bootstrap(w.Ctx) // The unchanged library refuses this call.
-		b.Try(plain)
+	"naive Bootstrap": func(f *fixture) {
+		a, b := f.newTwoClients()
+		a.mustLockOnFirstThreeNodes(lease)
+		f.flush(3)
+		_ = b.locker.Bootstrap(f.Ctx) // The unmodified library refuses this call.
+		b.AttemptLock(plain)
 	},
-	"MaxTTL not learnt": func(w *world) {
-		w.MinQuarantine, w.Fencing = short, false
-		w.client().onThree(lease)
-		w.flush(3)
-		w.newcomer()
+	"MaxTTL not learnt": func(f *fixture) {
+		f.MinQuarantine, f.Fencing = shortTTL, false
+		f.newClient().mustLockOnFirstThreeNodes(lease)
+		f.flush(3)
+		f.attemptLockWithShortTTLClient()
 	},
-	"no least quarantine": func(w *world) {
-		w.client().onThree(lease)
-		w.flush(allNodes...)
-		w.newcomer()
+	"no least quarantine": func(f *fixture) {
+		f.newClient().mustLockOnFirstThreeNodes(lease)
+		f.flush(allNodes...)
+		f.attemptLockWithShortTTLClient()
 	},
-	"longer locks forgotten": func(w *world) {
-		w.MinQuarantine = short
-		a := w.client()
-		a.onThree(lease)
-		_, err := a.locker.SetMaxTTL(w.Ctx, short)
-		w.Check(err)
-		w.flush(3)
-		w.newcomer()
+	"longer locks forgotten": func(f *fixture) {
+		f.MinQuarantine = shortTTL
+		a := f.newClient()
+		a.mustLockOnFirstThreeNodes(lease)
+		_, err := a.locker.SetMaxTTL(f.Ctx, shortTTL)
+		f.RequireNoError(err)
+		f.flush(3)
+		f.attemptLockWithShortTTLClient()
 	},
-	"longer locks forgotten by clients": func(w *world) {
-		w.MinQuarantine = short
-		a, b := w.two()
-		a.onThree(lease)
-		_, err := a.locker.SetMaxTTL(w.Ctx, short)
-		w.Check(err)
-		time.Sleep(ttl/8 + timeout) // All clients learn the new MaxTTL.
-		w.flush(allNodes...)
-		b.Within(2 * ttl).Gets(workload.How{Lease: short})
+	"longer locks forgotten by clients": func(f *fixture) {
+		f.MinQuarantine = shortTTL
+		a, b := f.newTwoClients()
+		a.mustLockOnFirstThreeNodes(lease)
+		_, err := a.locker.SetMaxTTL(f.Ctx, shortTTL)
+		f.RequireNoError(err)
+		time.Sleep(ttl/8 + nodeTimeout) // All clients learn the new MaxTTL.
+		f.flush(allNodes...)
+		b.WithTimeout(2 * ttl).MustLock(workload.How{Lease: shortTTL})
 	},
 	"renewal beside a double": twoMasters,
-	"least quarantine only":   oldSnapshots,
-	"settings forgotten":      oldSnapshots,
-	"clock set forward": func(w *world) {
-		a, b := w.two()
-		a.onThree(lease)
-		w.flush(3)
-		b.Fails(plain) // This attempt starts the quarantine of node 3.
-		w.shiftEpoch(admitted, -time.Hour.Milliseconds(), 3)
-		b.Within(ttl / 2).Try(plain)
+	"least quarantine only":   restartFromOldSnapshots,
+	"settings forgotten":      restartFromOldSnapshots,
+	"clock set forward": func(f *fixture) {
+		a, b := f.newTwoClients()
+		a.mustLockOnFirstThreeNodes(lease)
+		f.flush(3)
+		b.RequireLockFails(plain) // This attempt starts the quarantine of node 3.
+		f.shiftEpoch(epochQuarantineStart, -time.Hour.Milliseconds(), 3)
+		b.WithTimeout(ttl / 2).AttemptLock(plain)
 	},
-	"clock set back": func(w *world) {
-		a := w.client()
-		w.flush(allNodes...)
-		a.Fails(plain) // This attempt starts the quarantines.
-		w.shiftEpoch(admitted, time.Minute.Milliseconds(), allNodes...)
-		a.Needs(plain, 2*w.Bound())
+	"clock set back": func(f *fixture) {
+		a := f.newClient()
+		f.flush(allNodes...)
+		a.RequireLockFails(plain) // This attempt starts the quarantines.
+		f.shiftEpoch(epochQuarantineStart, time.Minute.Milliseconds(), allNodes...)
+		a.AssertCanLockWithin(plain, 2*f.RecoveryLimit())
 	},
 	// The only clients are short-lived ones that make one attempt, like cron jobs. Ten of them start per TTL.
-	"quarantine without end": func(w *world) {
-		w.flush(allNodes...)
-		_, err := w.tryWithNewLocker()
-		w.Given(err != nil, "nodes that forgot do not vote")
+	"quarantine without end": func(f *fixture) {
+		f.flush(allNodes...)
+		_, err := f.tryWithNewLocker()
+		f.Require(err != nil, "flushed nodes do not vote")
 		time.Sleep(ttl)
-		w.Actor(lockFunc(func(ctx context.Context) (*redlock.Lock, error) {
+		f.NewActor(lockFunc(func(ctx context.Context) (*redlock.Lock, error) {
 			for ; ; time.Sleep(ttl / 10) {
-				if k, err := w.tryWithNewLocker(); err == nil || ctx.Err() != nil {
-					return k, err
+				if lock, err := f.tryWithNewLocker(); err == nil || ctx.Err() != nil {
+					return lock, err
 				}
 			}
-		})).Needs(plain, w.Bound())
+		})).AssertCanLockWithin(plain, f.RecoveryLimit())
 	},
-	"restart unseen": func(w *world) {
-		w.promises.Progress = true
-		a := w.client()
-		a.Gets(plain).Unlock()
-		w.restart(allNodes...)
+	"restart unseen": func(f *fixture) {
+		f.checks.Progress = true
+		a := f.newClient()
+		a.MustLock(plain).Unlock()
+		f.restartEmpty(allNodes...)
 		time.Sleep(2 * ttl) // No client asks for a lock during this time.
-		a.Within(2 * ttl).Gets(plain)
+		a.WithTimeout(2 * ttl).MustLock(plain)
 	},
-	// A backup is taken of all nodes at once, which gives each a new master_replid.
-	"backup for a restart": func(w *world) {
-		w.promises.Progress = true
-		a := w.client()
-		a.Gets(plain).Unlock()
+	// All nodes are backed up at the same time, which gives each a new master_replid.
+	"backup for a restart": func(f *fixture) {
+		f.checks.Progress = true
+		a := f.newClient()
+		a.MustLock(plain).Unlock()
 		for _, n := range allNodes {
-			w.Check((&procs.Nodes{Fleet: w.fleet}).Begin(w.Ctx, fault.Fault{Kind: fault.Backup}, n))
+			f.RequireNoError((&procs.Nodes{Fleet: f.fleet}).Begin(f.Ctx, fault.Fault{Kind: fault.Backup}, n))
 		}
-		a.Within(2 * ttl).Gets(plain)
+		a.WithTimeout(2 * ttl).MustLock(plain)
 	},
 }
 
-// short is the TTL of a client that is configured differently from the fleet.
-const short = ttl / 4
+// shortTTL is the TTL of a client that is configured differently from the fleet.
+const shortTTL = ttl / 4
 
-// newcomer starts a client that knows nothing about the fleet, and has it wait for the lock for most of a TTL.
-func (w *world) newcomer() {
-	w.MaxTTL = short
-	w.client().Within(ttl * 3 / 4).Try(plain)
+// attemptLockWithShortTTLClient starts a client that has a short TTL and knows nothing about the fleet. The client
+// waits for the lock for most of the fleet's TTL.
+func (f *fixture) attemptLockWithShortTTLClient() {
+	f.MaxTTL = shortTTL
+	f.newClient().WithTimeout(ttl * 3 / 4).AttemptLock(plain)
 }
 
-// oldSnapshots simulates that all nodes restart from a snapshot that was taken before the lock was acquired.
-func oldSnapshots(w *world) {
-	w.MinQuarantine = short
-	w.client().onThree(lease)
-	w.shiftEpoch(identity, 0, allNodes...)
+// restartFromOldSnapshots simulates a restart of all nodes from a snapshot taken before the lock was acquired.
+func restartFromOldSnapshots(f *fixture) {
+	f.MinQuarantine = shortTTL
+	f.newClient().mustLockOnFirstThreeNodes(lease)
+	f.simulateRestartWithData(allNodes...)
 	for _, n := range allNodes {
-		w.Check(w.db(n).Del(w.Ctx, name).Err())
+		f.RequireNoError(f.db(n).Del(f.Ctx, lockName).Err())
 	}
-	w.newcomer()
+	f.attemptLockWithShortTTLClient()
 }
 
 // lockerWithoutLinks returns a Locker that makes its own connections to the nodes.
-func (w *world) lockerWithoutLinks() *redlock.Locker {
-	l, err := redlock.New(w.fleet.Clients(), redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(timeout))
-	w.Check(err)
-	w.Defer(func() { _ = l.Close() })
+func (f *fixture) lockerWithoutLinks() *redlock.Locker {
+	l, err := redlock.New(f.fleet.Clients(), redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(nodeTimeout))
+	f.RequireNoError(err)
+	f.Defer(func() { _ = l.Close() })
 	return l
 }
 
-// tryWithNewLocker makes one attempt with a new Locker, and closes the Locker at once if the attempt fails.
-func (w *world) tryWithNewLocker() (*redlock.Lock, error) {
-	l := w.lockerWithoutLinks()
-	k, err := l.TryLock(w.Ctx, name)
+// tryWithNewLocker makes one attempt with a new Locker, and closes the Locker immediately if the attempt fails.
+func (f *fixture) tryWithNewLocker() (*redlock.Lock, error) {
+	l := f.lockerWithoutLinks()
+	lock, err := l.TryLock(f.Ctx, lockName)
 	if err != nil {
 		_ = l.Close()
 	}
-	return k, err
+	return lock, err
 }

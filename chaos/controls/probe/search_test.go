@@ -12,10 +12,10 @@ import (
 	"github.com/quorumlock/redlock/chaos/sim"
 )
 
-// playSeed plays the random plan of a seed in the tier that c.Search names, and returns the kinds of
+// runSeed runs the random plan of a seed in the tier that c.Search names, and returns the kinds of
 // violations found. Faults that could break mutual exclusion (C1) even in a correct library are removed from
 // the plan.
-func playSeed(t *testing.T, c controls.Control, seed uint64) []check.Kind {
+func runSeed(t *testing.T, c controls.Control, seed uint64) []check.Kind {
 	p := planOfSeed(c.Search, seed)
 	p.Faults = slices.DeleteFunc(p.Faults, func(f fault.Fault) bool { return !f.Kind.Inside() })
 	if change := planChanges[c.Name]; change != nil {
@@ -35,17 +35,17 @@ func planOfSeed(tier string, seed uint64) fault.Plan {
 	return sim.Plan(seed)
 }
 
-// planWith returns a change that replaces a plan by the one of another seed, which has what a control needs.
+// planWith returns a change that replaces a plan with the plan of another seed that satisfies isWanted.
 func planWith(isWanted func(fault.Plan) bool) func(*fault.Plan) {
 	return func(p *fault.Plan) { *p = sim.FindPlan(p.Tier, 1000*p.Seed, isWanted) }
 }
 
-// calmPlanOf is planWith for a plan of some work, without features and faults.
-func calmPlanOf(work string) func(*fault.Plan) {
+// faultFreePlanOf is planWith for a plan with the given workload, and without features or faults.
+func faultFreePlanOf(work string) func(*fault.Plan) {
 	return planWith(func(p fault.Plan) bool { return p.Work == work && len(p.Features)+len(p.Faults) == 0 })
 }
 
-// overloadFromManyProcesses replaces a plan by the one of another seed, in which twenty processes or more cause overload.
+// overloadFromManyProcesses replaces a plan with one in which at least twenty processes cause overload.
 func overloadFromManyProcesses(p *fault.Plan) {
 	for seed := 1000 * p.Seed; p.Work != fault.DeadlinesWork || p.Clients < 20*p.Share; seed++ {
 		*p = sim.Plan(seed)
@@ -63,7 +63,7 @@ func withoutGuard(p *fault.Plan) {
 func hostedPlan(p *fault.Plan) { *p = sim.HostedPlan(p.Seed) }
 
 // planChanges adapts the random plans for some controls. A change either switches on a control that is an
-// option, or selects the workload that can reveal the flaw.
+// option, or selects the workload that can reveal the bug.
 var planChanges = map[string]func(*fault.Plan){
 	"no restart guard":        withoutGuard,
 	"unfenced store":          func(p *fault.Plan) { p.Fencing = false },
@@ -83,12 +83,12 @@ var planChanges = map[string]func(*fault.Plan){
 	"no short renewal":           planWith(func(p fault.Plan) bool { return p.Routine && p.LongTTL > 0 }),
 	"hands over the whole lease": planWith(func(p fault.Plan) bool { return p.Leases }),
 
-	"reservations add up":      calmPlanOf(fault.NestedWork),
-	"long first reservation":   calmPlanOf(fault.BankWork),
-	"reservation without end":  calmPlanOf(fault.NestedWork),
-	"only short reservations":  calmPlanOf(fault.LoopsWork),
-	"reservations never grow":  calmPlanOf(fault.LoopsWork),
-	"deadline ends every turn": calmPlanOf(fault.DeadlinesWork),
+	"reservations add up":      faultFreePlanOf(fault.NestedWork),
+	"long first reservation":   faultFreePlanOf(fault.BankWork),
+	"reservation without end":  faultFreePlanOf(fault.NestedWork),
+	"only short reservations":  faultFreePlanOf(fault.LoopsWork),
+	"reservations never grow":  faultFreePlanOf(fault.LoopsWork),
+	"deadline ends every turn": faultFreePlanOf(fault.DeadlinesWork),
 	"overload of one Locker":   overloadFromManyProcesses,
 }
 
@@ -97,7 +97,7 @@ func search(t *testing.T, c controls.Control) *report.Detection {
 	var d report.Detection
 	for began := time.Now(); !d.Found && d.Seeds < 250 && d.Took < 10*time.Second; d.Took = time.Since(began) {
 		d.Seeds++
-		kinds := playSeed(t, c, uint64(d.Seeds))
+		kinds := runSeed(t, c, uint64(d.Seeds))
 		// A lock that is stuck only for a part of the run is reported as Idle.
 		d.Found = slices.Contains(kinds, c.By) || c.By == check.Stuck && slices.Contains(kinds, check.Idle)
 	}

@@ -7,118 +7,118 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// tokens are the schedules about fencing tokens, which must rise even after a client whose clock is ahead has
-// proposed one.
-var tokens = schedules{
+// tokenSchedules check that fencing tokens increase, even after a client whose clock is ahead has proposed one. A node
+// that has lost its data resumes from a lower bound, the token floor, which a client stores after the quarantine.
+var tokenSchedules = schedules{
 	// Client a pauses for longer than its lease, and then writes without checking its lock.
-	"unfenced store": func(w *world) {
-		w.Store.Checks = !w.controlActive
-		a, b := w.two()
-		read := a.Read(w.Ctx, name, a.Gets(lease).Held.Token())
+	"unfenced store": func(f *fixture) {
+		f.Store.Checks = !f.controlActive
+		a, b := f.newTwoClients()
+		read := a.Read(f.Ctx, lockName, a.MustLock(lease).Held.Token())
 		time.Sleep(ttl)
-		second := b.Within(ttl).Gets(plain)
-		b.Write(w.Ctx, b.Read(w.Ctx, name, second.Held.Token()))
+		second := b.WithTimeout(ttl).MustLock(plain)
+		b.Write(f.Ctx, b.Read(f.Ctx, lockName, second.Held.Token()))
 		second.Unlock()
-		a.Write(w.Ctx, read)
+		a.Write(f.Ctx, read)
 	},
 	// Client a raises the counter of node 1 only, so that the nodes that grant the lock to b report different
 	// tokens.
-	"no write-back": func(w *world) {
-		a, b, c := w.three()
-		a.cut(2, 3, 4, 5)
+	"no write-back": func(f *fixture) {
+		a, b, c := f.newThreeClients()
+		a.partition(2, 3, 4, 5)
 		a.configure(func(l *link) { l.clientClockLead = 30 * time.Second })
-		a.Fails(plain)
-		time.Sleep(timeout) // Client a rolls back during this time.
-		b.onThree(plain).Unlock()
-		c.cut(1)
-		c.Gets(plain)
+		a.RequireLockFails(plain)
+		time.Sleep(nodeTimeout) // Client a rolls back during this time.
+		b.mustLockOnFirstThreeNodes(plain).Unlock()
+		c.partition(1)
+		c.MustLock(plain)
 	},
 	// Node 5 loses its data. After the quarantine, client a reads the tokens of the other nodes, but its
 	// request to store the token floor is held back. Client b completes the catch-up instead, and c locks on
 	// nodes 1, 2 and 5. Node 5 loses its data again, and the request of a arrives after the second quarantine.
 	// Then d locks on nodes 3 to 5.
-	"early floor": func(w *world) {
-		a, b, c := w.three()
-		d := w.client()
-		use := func(c client) {
-			other := c.On("other").Gets(plain)
-			time.Sleep(timeout) // The slowest node replies during this time.
+	"early floor": func(f *fixture) {
+		a, b, c := f.newThreeClients()
+		d := f.newClient()
+		lockAndUnlockOther := func(c client) {
+			other := c.WithName("other").MustLock(plain)
+			time.Sleep(nodeTimeout) // The slowest node replies during this time.
 			other.Unlock()
-			time.Sleep(timeout)
+			time.Sleep(nodeTimeout)
 		}
-		forget := func(admits client) {
-			w.flush(5)
-			use(admits)
-			time.Sleep(ttl + timeout)
+		flushAndWaitOutQuarantine := func(observer client) {
+			f.flush(5)
+			lockAndUnlockOther(observer)
+			time.Sleep(ttl + nodeTimeout)
 		}
-		a.configure(func(l *link) { l.blockAt = op(node.Settle) }, 5)
-		forget(a)
-		use(a)
-		use(b)
-		w.Given(len(a.links[4].heldBack) > 0, "client 1 settles node 5")
-		c.cut(3, 4)
+		a.configure(func(l *link) { l.blockAt = hasOp(node.Settle) }, 5)
+		flushAndWaitOutQuarantine(a)
+		lockAndUnlockOther(a)
+		lockAndUnlockOther(b)
+		f.Require(len(a.links[4].heldBack) > 0, "client 1 sends the token floor to node 5")
+		c.partition(3, 4)
 		c.configure(func(l *link) { l.clientClockLead = 30 * time.Second })
-		c.Gets(plain).Unlock()
-		time.Sleep(timeout)
-		forget(b)
+		c.MustLock(plain).Unlock()
+		time.Sleep(nodeTimeout)
+		flushAndWaitOutQuarantine(b)
 		a.deliverHeldBack()
-		time.Sleep(timeout)
-		d.drop(op(node.Acquire), 1, 2)
-		d.Within(ttl).Gets(plain)
+		time.Sleep(nodeTimeout)
+		d.dropRequests(hasOp(node.Acquire), 1, 2)
+		d.WithTimeout(ttl).MustLock(plain)
 	},
-	"floor without a lead": func(w *world) {
-		a, b := w.two()
+	"floor without a lead": func(f *fixture) {
+		a, b := f.newTwoClients()
 		a.configure(func(l *link) { l.clientClockLead = 50 * time.Second })
-		a.onThree(plain).Unlock()
-		w.flush(3)
-		b.cut(1, 2)
-		b.Within(3 * ttl).Gets(plain)
+		a.mustLockOnFirstThreeNodes(plain).Unlock()
+		f.flush(3)
+		b.partition(1, 2)
+		b.WithTimeout(3 * ttl).MustLock(plain)
 	},
-	"Bootstrap without a lead": func(w *world) {
-		a := w.client()
+	"Bootstrap without a lead": func(f *fixture) {
+		a := f.newClient()
 		a.configure(func(l *link) { l.clientClockLead = 50 * time.Second })
-		a.Gets(plain).Unlock()
-		time.Sleep(timeout) // The release reaches all nodes.
-		w.Check(a.locker.Close())
-		w.restart(allNodes...)
-		b := w.client()
-		w.Bootstrap(b.locker)
-		b.Gets(plain)
+		a.MustLock(plain).Unlock()
+		time.Sleep(nodeTimeout) // The release reaches all nodes.
+		f.RequireNoError(a.locker.Close())
+		f.restartEmpty(allNodes...)
+		b := f.newClient()
+		f.Bootstrap(b.locker)
+		b.MustLock(plain)
 	},
 	// The nodes restart one at a time, each after the previous node has regained its vote.
-	"floor of its own": func(w *world) {
-		a, b := w.two()
+	"floor of its own": func(f *fixture) {
+		a, b := f.newTwoClients()
 		a.configure(func(l *link) { l.clientClockLead = 50 * time.Second })
-		a.Gets(plain).Unlock()
+		a.MustLock(plain).Unlock()
 		for _, n := range allNodes {
-			w.restart(n)
+			f.restartEmpty(n)
 			for range 4 { // These locks start the node's quarantine, and later its catch-up.
-				b.On("other").Gets(plain).Unlock()
+				b.WithName("other").MustLock(plain).Unlock()
 				time.Sleep(ttl / 2)
 			}
 		}
-		b.Gets(plain)
+		b.MustLock(plain)
 	},
 	// A clock was ten minutes ahead when the fleet was set up, so all tokens are ten minutes ahead.
-	"settled alone": func(w *world) {
-		a, b, c := w.three()
-		w.shiftEpoch(floor, (10 * time.Minute).Microseconds(), allNodes...)
+	"settled alone": func(f *fixture) {
+		a, b, c := f.newThreeClients()
+		f.shiftEpoch(epochTokenFloor, (10 * time.Minute).Microseconds(), allNodes...)
 		for range 3 {
-			a.onThree(plain).Unlock()
+			a.mustLockOnFirstThreeNodes(plain).Unlock()
 		}
-		w.flush(3)
-		b.cut(1, 2, 4, 5)
-		b.Within(2 * ttl).Fails(plain)
-		c.cut(1, 2)
-		c.Within(3 * ttl).Gets(plain)
+		f.flush(3)
+		b.partition(1, 2, 4, 5)
+		b.WithTimeout(2 * ttl).RequireLockFails(plain)
+		c.partition(1, 2)
+		c.WithTimeout(3 * ttl).MustLock(plain)
 	},
-	"hand-over without a token": func(w *world) {
-		w.subscribes, w.Fencing = true, false
-		// With Fair, the holder subscribes to messages, and so hands the lock over.
-		first, err := w.client().locker.Lock(w.Ctx, name, redlock.Fair())
-		w.Check(err)
-		w.Fencing = true
-		w.client().Within(ttl).Waits(plain)
-		w.Check(first.Unlock(w.Ctx))
+	"hand-over without a token": func(f *fixture) {
+		f.subscribes, f.Fencing = true, false
+		// With Fair, the holder subscribes to messages, and so hands the lock off.
+		first, err := f.newClient().locker.Lock(f.Ctx, lockName, redlock.Fair())
+		f.RequireNoError(err)
+		f.Fencing = true
+		f.newClient().WithTimeout(ttl).LockInBackground(plain)
+		f.RequireNoError(first.Unlock(f.Ctx))
 	},
 }

@@ -13,74 +13,74 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// windows are the schedules in which an acquire and its release are in flight together, in two batches to the last node.
-// The other nodes are near, and decide each call before that one answers.
+// windowSchedules have an acquire and its release in flight together, in two batches to the last node. No key may be
+// left behind. The other nodes are near, and decide each call before the last node answers.
 //
-// A claim releases again if the reply to its acquire comes after the unlock, which would hide any disorder. So here the
-// acquire has timed out before the unlock, while the transport waits out the stall and keeps its batch in flight.
-var windows = schedules{
+// The library repeats a release if the reply to its acquire arrives after the unlock, which would hide any reordering.
+// Here the acquire therefore times out before the unlock, while the transport keeps its batch in flight.
+var windowSchedules = schedules{
 	// The release is ready while the acquire is still being written.
-	"written in any order": func(w *world) {
-		a, server := w.clientOfDistantServer()
-		server.expect(batchFault{writeTime: timeout + 2*stall/3})
-		w.lockBriefly(a)
+	"written in any order": func(f *fixture) {
+		a, server := f.clientOfDistantServer()
+		server.injectIntoNextBatches(batchFault{writeTime: nodeTimeout + 2*stall/3})
+		f.lockUnlockAndRecordLeftovers(a)
 	},
 	// The connection breaks after the acquire has run, and before the release has. Both are repeated.
-	"delivered in any order": func(w *world) {
-		a, server := w.clientOfDistantServer()
-		server.expect(batchFault{replyDelay: stall, losesReply: true}, batchFault{neverArrives: true})
-		w.lockBriefly(a)
+	"delivered in any order": func(f *fixture) {
+		a, server := f.clientOfDistantServer()
+		server.injectIntoNextBatches(batchFault{replyDelay: stall, losesReply: true}, batchFault{neverArrives: true})
+		f.lockUnlockAndRecordLeftovers(a)
 	},
 	// The server lacks the script of the acquire, and has that of the release.
-	"resent alone": func(w *world) {
-		a, server := w.clientOfDistantServer()
-		server.expect(batchFault{replyDelay: stall, lacksScripts: true})
-		w.lockBriefly(a)
+	"resent alone": func(f *fixture) {
+		a, server := f.clientOfDistantServer()
+		server.injectIntoNextBatches(batchFault{replyDelay: stall, lacksScripts: true})
+		f.lockUnlockAndRecordLeftovers(a)
 	},
 	// The connection breaks. A proxy still has the acquire, and passes it on after both batches have been repeated.
-	"first copy forgotten": func(w *world) {
-		a, server := w.clientOfDistantServer()
-		server.expect(batchFault{replyDelay: stall, arrivesAfter: 6 * timeout, losesReply: true}, batchFault{neverArrives: true})
-		w.lockBriefly(a)
+	"first copy forgotten": func(f *fixture) {
+		a, server := f.clientOfDistantServer()
+		server.injectIntoNextBatches(batchFault{replyDelay: stall, arrivesAfter: 6 * nodeTimeout, losesReply: true}, batchFault{neverArrives: true})
+		f.lockUnlockAndRecordLeftovers(a)
 	},
 }
 
 const (
 	// distantRoundTrip is so long that a batch may still follow one that has been in flight for a node timeout.
-	distantRoundTrip = timeout * 7 / 10
+	distantRoundTrip = nodeTimeout * 7 / 10
 	// stall delays a reply until its call has timed out, and the release has left.
-	stall = timeout * 6 / 10
+	stall = nodeTimeout * 6 / 10
 )
 
-// clientOfDistantServer returns a client that has measured its round trip to the last node, and loaded its scripts there.
-func (w *world) clientOfDistantServer() (client, *distantServer) {
-	w.distant = &distantServer{db: w.db(nodes)}
-	a := w.client()
+// clientOfDistantServer returns a client that has measured its round trip to the last node and loaded scripts there.
+func (f *fixture) clientOfDistantServer() (client, *distantServer) {
+	f.distant = &distantServer{db: f.db(nodeCount)}
+	a := f.newClient()
 	for range 2 {
-		hold := a.Gets(plain)
-		time.Sleep(timeout * 5 / 2)
+		hold := a.MustLock(plain)
+		time.Sleep(nodeTimeout * 5 / 2)
 		hold.Unlock()
-		time.Sleep(timeout * 5 / 2)
+		time.Sleep(nodeTimeout * 5 / 2)
 	}
 	// The node checks its server every 250 ms. The next batches have to fall between two checks.
 	time.Sleep(distantRoundTrip)
-	return a, w.distant
+	return a, f.distant
 }
 
-// lockBriefly unlocks just after the acquire on the distant server has timed out. It then leaves time for all
-// repetitions, but not for a key to expire, and records the keys that are left.
-func (w *world) lockBriefly(a client) {
-	hold := a.Gets(plain)
-	time.Sleep(timeout)
+// lockUnlockAndRecordLeftovers unlocks just after the acquire on the distant server has timed out. It then leaves time
+// for all retries, but not for a key to expire, and records the keys that are left.
+func (f *fixture) lockUnlockAndRecordLeftovers(a client) {
+	hold := a.MustLock(plain)
+	time.Sleep(nodeTimeout)
 	hold.Unlock()
 	time.Sleep(ttl * 3 / 4)
-	w.recordLeftovers()
+	f.recordLeftovers()
 }
 
-// distantNode returns a new node that reaches w.distant, with the world's current rules.
-func (w *world) distantNode() node.Node {
-	n := node.NewClient(w.distant, node.Options{Timeout: timeout, StallTimeout: ttl / 2, Rules: w.Rules, Peers: w.peers})
-	w.Defer(n.Close)
+// distantNode returns a new node that reaches f.distant, with the fixture's current rules.
+func (f *fixture) distantNode() node.Node {
+	n := node.NewClient(f.distant, node.Options{Timeout: nodeTimeout, StallTimeout: ttl / 2, Rules: f.Rules, Peers: f.peers})
+	f.Defer(n.Close)
 	return n
 }
 
@@ -98,8 +98,8 @@ type batchFault struct {
 	losesReply, neverArrives bool
 }
 
-// distantServer is a node.Client whose connections are node.DuplexConns. The server executes a batch when it is written,
-// and its results take distantRoundTrip.
+// distantServer is a node.Client whose connections are node.DuplexConns. The server executes a batch when it is
+// written, and its results take distantRoundTrip.
 type distantServer struct {
 	db redis.UniversalClient
 
@@ -108,7 +108,7 @@ type distantServer struct {
 	faults []batchFault
 }
 
-func (s *distantServer) expect(faults ...batchFault) {
+func (s *distantServer) injectIntoNextBatches(faults ...batchFault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.faults = faults
@@ -158,22 +158,22 @@ func (c distantConn) Do(_ context.Context, commands [][]any, results []node.Resu
 }
 
 func (c distantConn) Exchange(_ context.Context, commands [][]any, results []node.Result, onWritten func()) error {
-	m := c.server.nextFault()
-	time.Sleep(m.writeTime)
+	fault := c.server.nextFault()
+	time.Sleep(fault.writeTime)
 	var answers []node.Result
 	switch {
-	case m.neverArrives:
-	case m.lacksScripts:
+	case fault.neverArrives:
+	case fault.lacksScripts:
 		answers = slices.Repeat([]node.Result{{Err: noScript{}}}, len(commands))
-	case m.arrivesAfter > 0:
+	case fault.arrivesAfter > 0:
 		kept := slices.Clone(commands)
-		time.AfterFunc(m.arrivesAfter, func() { c.server.execute(kept) })
+		time.AfterFunc(fault.arrivesAfter, func() { c.server.execute(kept) })
 	default:
 		answers = c.server.execute(commands)
 	}
 	onWritten()
-	time.Sleep(distantRoundTrip + m.replyDelay)
-	if m.losesReply || m.neverArrives {
+	time.Sleep(distantRoundTrip + fault.replyDelay)
+	if fault.losesReply || fault.neverArrives {
 		return syscall.ECONNRESET
 	}
 	copy(results, answers)

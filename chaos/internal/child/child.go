@@ -62,20 +62,20 @@ func Start(part string, env ...string) (*Process, error) {
 	return p, nil
 }
 
-// End asks the child to end, and waits for that.
+// End asks the child to exit, and waits until it has.
 func (p *Process) End() error {
 	_ = p.Input.Close()
 	return p.Wait()
 }
 
-// Is says whether this process was started for the given part. If so, it tells the parent that the child is ready, and
-// returns the connection to the parent.
+// Is reports whether this process was started for the given part. If so, it tells the parent that the child is ready,
+// and returns the connection to the parent.
 func Is(part string) (Line, bool) {
 	if os.Getenv(partEnv) != part {
 		return Line{}, false
 	}
-	// A terminal, timeout(1) and systemd signal all processes of a run. Only the parent may end a child, because it
-	// would take any other exit for a crash.
+	// A terminal, timeout(1) and systemd signal all processes of a run. Only the parent may stop a child, because it
+	// would report any other exit as a crash.
 	signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	l := Line{gob.NewEncoder(os.Stdout), gob.NewDecoder(os.Stdin)}
 	os.Stdout = os.Stderr // Printed text must not corrupt the gob stream.
