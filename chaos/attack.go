@@ -109,10 +109,10 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 		p.replayFormat = "to replay: pass the Config returned by chaos.Load(%q, cfg) to chaos.Attack, with the same options"
 	}
 	open := func() (*redlock.Locker, error) { return openLocker(fleet, suiteOpts) }
-	p.Play = playWithSettings(fleet, open, suite)
-	found := playUntilFloors(ctx, nil, cfg, p)
+	p.Play = runnerWithSettings(fleet, open, suite)
+	found := runUntilCovered(ctx, nil, cfg, p)
 	if canErase && cfg.wantsDataLoss() {
-		missed := playDataLoss(ctx, cfg, p, found)
+		missed := runDataLossPlan(ctx, cfg, p, found)
 		// A miss hides a violation only if the options give up the protection against data loss.
 		if missed && !app.RestartGuard {
 			found.addCheck(untestedDataLoss(cfg.Seed, dataLossMissed))
@@ -121,9 +121,9 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	return found, ctx.Err()
 }
 
-// playWithSettings returns Attack's Player.Play. Its histories tell the checkers about the settings of the Lockers that
-// open returns.
-func playWithSettings(fleet *redlocktest.Fleet, open procs.Opener, s *settings.Locker) playFunc {
+// runnerWithSettings returns Attack's Player.Play. Its histories tell the checkers about the settings of the Lockers
+// that open returns.
+func runnerWithSettings(fleet *redlocktest.Fleet, open procs.Opener, s *settings.Locker) planRunner {
 	target := &procs.Nodes{Fleet: fleet}
 	return func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 		p.Drift = s.DriftFactor
@@ -169,28 +169,28 @@ func optionsInURLs(fleet *redlocktest.Fleet) (opts []redlock.Option) {
 	return opts
 }
 
-// forFleet completes and validates cfg for a fleet. It also returns a Player that draws plans from the faults that the
-// fleet supports. The caller has to set the Player's Play.
+// forFleet completes and validates cfg for a fleet. It also returns a Player that generates plans from the faults that
+// the fleet supports. The caller has to set the Player's Play.
 func (cfg Config) forFleet(fleet *redlocktest.Fleet, tokens bool) (Config, Player, error) {
 	cfg.Tier = Nodes
 	cfg.Size = fleet.Len()
 	cfg.TTL = cmp.Or(cfg.TTL, 600*time.Millisecond)
-	target, able := &procs.Nodes{Fleet: fleet}, fleet.Abilities()
-	supported := target.Injectors(able).Kinds()
-	drawable := supported
+	target, abilities := &procs.Nodes{Fleet: fleet}, fleet.Abilities()
+	supported := target.Injectors(abilities).Kinds()
+	candidates := supported
 	if len(cfg.Faults) == 0 {
-		// Jumps have to be asked for, because they void C1.
-		drawable = Without(drawable, fault.Jump)
-		// The faults of rented endpoints have to be asked for, because they would change the plan of every seed.
-		drawable = slices.DeleteFunc(drawable, fault.Kind.Hosted)
-		if !able.Empty {
-			drawable = Without(drawable, fault.ScriptFlush) // It would delete the scripts of other programs too.
+		// Clock jumps are opt-in, because mutual exclusion (C1) is not guaranteed under them.
+		candidates = Without(candidates, fault.Jump)
+		// Managed service faults are opt-in, because they would change the plan of every seed.
+		candidates = slices.DeleteFunc(candidates, fault.Kind.Hosted)
+		if !abilities.Empty {
+			candidates = Without(candidates, fault.ScriptFlush) // It would also delete the scripts of other applications.
 		}
 	}
-	player := Player{Unit: "plans", Kinds: drawable, Can: target.Can, Plan: func(seed uint64, cfg Config) fault.Plan {
+	player := Player{Unit: "plans", Kinds: candidates, Can: target.Can, Plan: func(seed uint64, cfg Config) fault.Plan {
 		p := RealTime(Nodes, seed, cfg.TTL, cfg)
 		p.Fencing = tokens
-		return fault.Generate(p, cfg.Chosen(drawable), able.Tap)
+		return fault.Generate(p, cfg.Chosen(candidates), abilities.Tap)
 	}}
 	player.maintenance = realTimeMaintenance(cfg.TTL)
 	if cfg.TTL < fault.ShortestTTL || cfg.TTL > fault.LongestTTL {
@@ -199,7 +199,7 @@ func (cfg Config) forFleet(fleet *redlocktest.Fleet, tokens bool) (Config, Playe
 	if err := cfg.checkMaintenance(player); err != nil {
 		return cfg, player, err
 	}
-	if err := cfg.checkSizeAndFaults(drawable); err != nil || cfg.Plan == "" {
+	if err := cfg.checkSizeAndFaults(candidates); err != nil || cfg.Plan == "" {
 		return cfg, player, err
 	}
 	p, err := cfg.plan(player, cfg.Seed)
@@ -210,14 +210,14 @@ func (cfg Config) forFleet(fleet *redlocktest.Fleet, tokens bool) (Config, Playe
 		return cfg, player, fmt.Errorf("chaos: the plan requires %d nodes, but the fleet has %d", p.Nodes, cfg.Size)
 	}
 	cfg.TTL = p.TTL // The checkers take their bounds from the plan.
-	if err := checkPlayable(p, supported); err != nil {
+	if err := checkFaultsSupported(p, supported); err != nil {
 		return cfg, player, err
 	}
-	return cfg, player, player.checkPoints(p)
+	return cfg, player, player.checkFailpoints(p)
 }
 
-// checkPlayable returns an error if a plan has a fault whose kind is not among kinds.
-func checkPlayable(p fault.Plan, kinds []fault.Kind) error {
+// checkFaultsSupported returns an error if a plan has a fault whose kind is not among kinds.
+func checkFaultsSupported(p fault.Plan, kinds []fault.Kind) error {
 	for _, f := range p.Faults {
 		if !slices.Contains(kinds, f.Kind) {
 			return fmt.Errorf("chaos: cannot inject the plan's fault %q: tier %s does not support %s in this environment; supported faults: %v",
@@ -231,7 +231,7 @@ func checkPlayable(p fault.Plan, kinds []fault.Kind) error {
 // in-memory store. PlayOn waits for a quorum before it starts. If you have just started the nodes, you can call
 // Bootstrap to avoid this wait.
 func PlayOn(ctx context.Context, p fault.Plan, target nemesis.Target, nodes []redis.UniversalClient, open func() (*redlock.Locker, error)) Outcome {
-	// The clients share the first two Lockers. The third takes locks only after all faults are healed.
+	// The clients share the first two Lockers. The third acquires locks only after all faults are healed.
 	lockers := make([]*redlock.Locker, 3)
 	for i := range lockers {
 		l, err := open()

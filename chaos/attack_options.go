@@ -40,7 +40,7 @@ func withShortTTLIfNeeded(fleet *redlocktest.Fleet, ttl time.Duration, opts []re
 	return completed
 }
 
-// overridesForTestNodes returns the options that fit an application's Locker to plans that can erase the nodes. The
+// overridesForTestNodes returns the options that adapt an application's Locker to plans that can erase the nodes. The
 // plans and the checkers assume that a quarantine lasts one TTL.
 func overridesForTestNodes(app *settings.Locker, ttl time.Duration) []redlock.Option {
 	return []redlock.Option{
@@ -51,8 +51,8 @@ func overridesForTestNodes(app *settings.Locker, ttl time.Duration) []redlock.Op
 	}
 }
 
-// overridesForUserNodes returns the options that fit an application's Locker to plans on existing masters. These plans
-// never cause a quarantine, so it keeps the length that the application's locks need.
+// overridesForUserNodes returns the options that adapt an application's Locker to plans on existing masters. These
+// plans never cause a quarantine, so the quarantine keeps the length that the application's locks need.
 func overridesForUserNodes(app *settings.Locker, ttl time.Duration) []redlock.Option {
 	return []redlock.Option{
 		redlock.WithTTL(ttl),

@@ -28,14 +28,15 @@ var applicationOptions = map[string][]redlock.Option{
 	"early unlock":  {redlock.WithEarlyUnlock(), redlock.WithRevocation(), redlock.WithNamespace("shop:")},
 }
 
-// planWithQuarantine is short, and has a TTL that differs from the default of Config.TTL.
+// planWithQuarantine is a short plan that flushes its only node. Its TTL differs from the default of Config.TTL.
 const planWithQuarantine = "tier nodes\nnodes 1\nclients 2\nnames 1\nttl 2s\nmaxttl 2s\nduration 200ms\nguard on\nfencing on\n" +
 	"fault 100ms node 1 flush\n"
 
+// The application's options must neither fail nor prolong a run, which uses the 2 s TTL of its plan.
 func TestAttackPassesWithApplicationOptions(t *testing.T) {
 	for name, opts := range applicationOptions {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			inSimulatedTime(t, func(t *testing.T) {
 				began := time.Now()
 				cfg := Config{Plan: planWithQuarantine, Floors: check.Tally{Holds: 1}}
 				found, err := Attack(t.Context(), redlocktest.New(t, 1, redlocktest.Piped()), cfg, opts...)
@@ -49,8 +50,9 @@ func TestAttackPassesWithApplicationOptions(t *testing.T) {
 	}
 }
 
+// Attack needs a short MaxTTL. It must not shorten the quarantine of a Locker that already uses the same node.
 func TestAttackDoesNotShareMaxTTLWithOtherClientsOfTestNodes(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	inSimulatedTime(t, func(t *testing.T) {
 		fleet := redlocktest.New(t, 1, redlocktest.Piped())
 		app := fleet.Locker(t, redlock.WithMaxTTL(time.Hour))
 		found, err := Attack(t.Context(), fleet, Config{Plan: planWithQuarantine, Floors: check.Tally{Holds: 1}})
@@ -69,41 +71,45 @@ func TestAttackReportsInvalidOptionsAsGiven(t *testing.T) {
 	}
 }
 
+// New masters store their first MaxTTL permanently. It must be the MaxTTL that the application would have chosen for
+// its own TTL, regardless of Config.TTL.
 func TestAttackGivesNewUserNodesTheApplicationsMaxTTL(t *testing.T) {
 	for appTTL, want := range map[time.Duration]time.Duration{30 * time.Second: 30 * time.Second, time.Hour: 10 * time.Second} {
-		own, proxied := usersNode(t)
+		direct, proxied := startUserNode(t)
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		cfg := Config{TTL: 45 * time.Second, Notify: func(string) { stop() }}
 		_, _ = Attack(ctx, proxied, cfg, redlock.WithTTL(appTTL)) // The run is cancelled when the quarantine begins.
-		requireStoredMaxTTL(t, own, want)
+		requireStoredMaxTTL(t, direct, want)
 	}
 }
 
 func TestAttackKeepsTheMaxTTLOfUserNodes(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
-	own, proxied := usersNode(t)
-	own.Locker(t, redlock.WithMaxTTL(time.Hour))
+	direct, proxied := startUserNode(t)
+	direct.Locker(t, redlock.WithMaxTTL(time.Hour))
 	for _, opt := range []redlock.Option{redlock.WithTTL(30 * time.Second), redlock.WithMaxTTL(time.Hour)} {
 		cfg := Config{Plan: shortNodesPlan + "fault 400ms +100ms node 1 kill-keep", Floors: check.Tally{Holds: 1}}
 		found, err := Attack(t.Context(), proxied, cfg, opt)
 		require.NoError(t, err)
 		require.NoError(t, found.Err())
-		requireStoredMaxTTL(t, own, time.Hour)
+		requireStoredMaxTTL(t, direct, time.Hour)
 	}
 }
 
+// Attack must announce a one-hour quarantine and wait, instead of failing. The test cancels it on the announcement.
 func TestAttackWaitsForALongQuarantine(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	_, proxied := usersNode(t)
+	_, proxied := startUserNode(t)
 	cfg := Config{Notify: func(string) { stop() }}
 	if _, err := Attack(ctx, proxied, cfg, redlock.WithMaxTTL(time.Hour)); !errors.Is(err, context.Canceled) {
 		t.Errorf("Attack did not announce a wait: %v", err)
 	}
 }
 
+// Attack must leave no keys behind that would fail the Bootstrap call in Fleet.Locker.
 func TestLockerCanBeBootstrappedAfterAttack(t *testing.T) {
 	secondPlans := map[string]string{
 		"same TTL":      planWithQuarantine,
@@ -111,7 +117,7 @@ func TestLockerCanBeBootstrappedAfterAttack(t *testing.T) {
 	}
 	for name, secondPlan := range secondPlans {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			inSimulatedTime(t, func(t *testing.T) {
 				fleet := redlocktest.New(t, 1, redlocktest.Piped())
 				for _, plan := range []string{planWithQuarantine, secondPlan} {
 					found, err := Attack(t.Context(), fleet, Config{Plan: plan, Floors: check.Tally{Holds: 1}})
@@ -125,7 +131,7 @@ func TestLockerCanBeBootstrappedAfterAttack(t *testing.T) {
 }
 
 func TestAttackShortensTheQuarantineOfNewTestNodes(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	inSimulatedTime(t, func(t *testing.T) {
 		began := time.Now()
 		cfg := Config{Plan: strings.Replace(shortNodesPlan, "nodes 1", "nodes 3", 1), Floors: check.Tally{Holds: 1}}
 		found, err := Attack(t.Context(), redlocktest.New(t, 3, redlocktest.Piped()), cfg)
@@ -136,7 +142,8 @@ func TestAttackShortensTheQuarantineOfNewTestNodes(t *testing.T) {
 	})
 }
 
-func TestAttackKeepsToTheACLOfTestNodes(t *testing.T) {
+// Attack normally moves to a separate namespace if the node stores another MaxTTL, but here the ACL forbids that.
+func TestAttackRespectsTheACLOfTestNodes(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	fleet := redlocktest.New(t, 1, redlocktest.Processes())

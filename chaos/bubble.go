@@ -37,25 +37,25 @@ func asTest(test func(*testing.T)) {
 	testing.Main(func(_, _ string) (bool, error) { return true, nil }, []testing.InternalTest{{Name: "Bubble", F: test}}, nil, nil)
 }
 
-// playRequest asks the child of a bubbleProcess to play one plan.
-type playRequest struct {
+// planRequest asks the child of a bubbleProcess to run one plan.
+type planRequest struct {
 	Tier Tier
 	Plan fault.Plan
 }
 
-// playReply answers a playRequest. Since gob cannot encode arbitrary errors, Failed carries the text of Outcome.Err.
-type playReply struct {
+// planReply answers a planRequest. Since gob cannot encode arbitrary errors, ErrorText carries Outcome.Err.
+type planReply struct {
 	Outcome
-	Failed string
+	ErrorText string
 }
 
-// servePlans plays the plans that the parent sends, until the parent closes the pipe. Closing it also cancels the
-// context of a plan that is under way.
+// servePlans runs the plans that the parent sends, until the parent closes the pipe. Closing it also cancels the
+// context of the running plan.
 func servePlans(t *testing.T, parent child.Line) {
 	ctx, stop := context.WithCancel(t.Context())
-	requests := make(chan playRequest)
+	requests := make(chan planRequest)
 	go func() {
-		for request := new(playRequest); parent.Decode(request) == nil; request = new(playRequest) {
+		for request := new(planRequest); parent.Decode(request) == nil; request = new(planRequest) {
 			requests <- *request
 		}
 		stop()
@@ -66,9 +66,9 @@ func servePlans(t *testing.T, parent child.Line) {
 		os.Exit(1)
 	}()
 	for request := range requests {
-		reply := playReply{Outcome: players[request.Tier].Play(ctx, t, request.Plan)}
+		reply := planReply{Outcome: players[request.Tier].Play(ctx, t, request.Plan)}
 		if reply.Err != nil {
-			reply.Err, reply.Failed = nil, reply.Err.Error()
+			reply.Err, reply.ErrorText = nil, reply.Err.Error()
 		}
 		if err := parent.Encode(reply); err != nil {
 			t.Fatal(err)
@@ -76,29 +76,29 @@ func servePlans(t *testing.T, parent child.Line) {
 	}
 }
 
-// bubbleProcess plays the plans of a tier one after the other, in synctest bubbles in a child process. If the child
-// dies before it replies, that is a finding: the library must not panic, hang or leak a goroutine, whatever happens to
-// its nodes. The next plan then gets a new child.
+// bubbleProcess runs the plans of a tier sequentially, in synctest bubbles in a child process. If the child dies before
+// it replies, that is a finding: the library must not panic, hang or leak a goroutine, whatever happens to its nodes.
+// The next plan then gets a new child.
 type bubbleProcess struct {
 	tier Tier
 	// child is nil before the first plan and after a crash.
 	child *child.Process
 }
 
-// crash is the error of a child process that has died or failed.
-type crash struct {
+// crashError is the error of a child process that has died or failed.
+type crashError struct {
 	error
 	// stderr is everything that the process has printed.
 	stderr string
-	// interrupted says that the process was killed because the run was ended early. It may
-	// have hung, or its plan may only have been long.
+	// interrupted is true if the process was killed because the run was cancelled. It may have hung, or its plan may
+	// only have been long.
 	interrupted bool
 }
 
 var (
-	// hangTimeout is the time after which a plan is taken to hang.
+	// hangTimeout is the time after which a plan is considered to hang.
 	hangTimeout = 5 * time.Minute
-	// interruptGrace is how long a plan may go on after the run was ended early.
+	// interruptGrace is how long a plan may continue after the run is cancelled.
 	interruptGrace = 5 * time.Second
 )
 
@@ -111,22 +111,22 @@ func (b *bubbleProcess) start() (err error) {
 	return err
 }
 
-// end stops the child process, and returns a crash unless it exits successfully. A child can fail even after it has
-// played all plans, for example because of a data race.
-func (b *bubbleProcess) end() error {
+// stop stops the child process, and returns a crashError unless it exits successfully. A child can fail even after it
+// has run all plans, for example because of a data race.
+func (b *bubbleProcess) stop() error {
 	c := b.child
 	b.child = nil
 	if c == nil {
 		return nil
 	}
 	if err := c.End(); err != nil {
-		return crash{error: err, stderr: c.Said.String()}
+		return crashError{error: err, stderr: c.Said.String()}
 	}
 	return nil
 }
 
-// play sends a plan to the child process and waits for the outcome. It kills a child that takes too long.
-func (b *bubbleProcess) play(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
+// runPlan sends a plan to the child process and waits for the outcome. It kills a child that takes too long.
+func (b *bubbleProcess) runPlan(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 	if err := b.start(); err != nil {
 		return Outcome{Err: err}
 	}
@@ -139,8 +139,8 @@ func (b *bubbleProcess) play(ctx context.Context, _ *testing.T, p fault.Plan) Ou
 		_ = c.Process.Kill()
 	})
 	stop := context.AfterFunc(ctx, func() { killTimer.Reset(interruptGrace) })
-	var reply playReply
-	err := c.Encode(playRequest{b.tier, p})
+	var reply planReply
+	err := c.Encode(planRequest{b.tier, p})
 	if err == nil {
 		defer context.AfterFunc(ctx, func() { _ = c.Input.Close() })()
 		err = c.Decode(&reply)
@@ -148,13 +148,13 @@ func (b *bubbleProcess) play(ctx context.Context, _ *testing.T, p fault.Plan) Ou
 	stop()
 	inTime := killTimer.Stop()
 	if err == nil {
-		if reply.Failed != "" {
-			reply.Err = errors.New(reply.Failed)
+		if reply.ErrorText != "" {
+			reply.Err = errors.New(reply.ErrorText)
 		}
 		return reply.Outcome
 	}
-	exit := b.end()
-	failure := crash{stderr: c.Said.String()}
+	exit := b.stop()
+	failure := crashError{stderr: c.Said.String()}
 	switch {
 	case inTime:
 		failure.error = fmt.Errorf("%v", exit)

@@ -14,8 +14,8 @@ func init() {
 	Register(Cluster, Player{
 		What: "a Redis Cluster of redis-server processes, with hash slots acting as nodes",
 		Unit: "plans", Kinds: cluster.Kinds(), Can: new(cluster.Target).Can,
-		Plan: clusterPlan, Play: playOnCluster, Ready: requireServer,
-		maintenance: &maintenancePlanner{kinds: cluster.RoutineKinds(), draw: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {
+		Plan: clusterPlan, Play: runOnCluster, Ready: requireServer,
+		maintenance: &maintenancePlanner{kinds: cluster.RoutineKinds(), generate: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {
 			return cluster.MaintenancePlan(seed, cmp.Or(cfg.Size, fault.MinClusterNodes), kinds)
 		}},
 	})
@@ -29,17 +29,17 @@ func clusterPlan(seed uint64, cfg Config) fault.Plan {
 	p.ClusterTimeout = time.Second
 	kinds := cfg.Chosen(cluster.Kinds())
 	if len(cfg.Faults) == 0 {
-		kinds = Without(kinds, fault.ReplicaAway) // It has to be asked for, because it would change the plan of every seed.
+		kinds = Without(kinds, fault.ReplicaAway) // It is opt-in, because it would change the plan of every seed.
 	}
 	return cluster.WithFaults(p, kinds)
 }
 
-// playOnCluster starts a cluster, plays a plan on it, and stops it.
-func playOnCluster(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
+// runOnCluster starts a cluster, runs a plan on it, and stops it.
+func runOnCluster(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 	target, err := cluster.Start(p)
 	if err != nil {
 		return Outcome{Err: err}
 	}
 	defer target.Close()
-	return playAtURL(ctx, p, target, target.URL())
+	return runAtURL(ctx, p, target, target.URL())
 }

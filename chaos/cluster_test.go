@@ -15,9 +15,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// A quarantine lasts 4.1 s in this plan. All nodes lose their last writes at once, which only the restart guard makes
-// safe. After that each fault leaves a majority, except for the kill, which may overlap the previous quarantine. The
-// kill needs a request to reach its point, so the plan goes on for five seconds in case the faults run late.
+// A quarantine lasts 4.1 s in this plan. All nodes lose their last writes simultaneously, which only the restart guard
+// makes safe. After that each fault leaves a quorum, except for the kill, which may overlap the previous quarantine.
+// The kill needs a request to reach its failpoint, so the plan continues for five seconds in case the faults run late.
 const shortClusterPlan = `
 tier cluster
 nodes 3
@@ -40,20 +40,21 @@ fault 17.5s +3s node 2 pause
 fault 21.5s +3s node ? kill-empty on acquire after 1
 `
 
+// The library must keep its guarantees on a real Redis Cluster through failovers, slot migrations and a crash.
 func TestCluster(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	if pace > 1 && seeds.Some(true, false) {
+	if raceEnabled && !seeds.IsLongRun() {
 		t.Skip("the race detector sees the same code in the shorter cluster tests of other packages: set " + seeds.Long)
 	}
 	redlocktest.RequireServer(t)
 	t.Parallel()
 	floors := check.Tally{Holds: 50, Contended: 10, Renewed: 1, Writes: 10, Points: 1, Injected: 7}
-	judge(t, RunInTest(t, Config{Tier: Cluster, Plan: shortClusterPlan, Dir: Dir(t), Floors: floors}))
+	assertRunPassed(t, RunInTest(t, Config{Tier: Cluster, Plan: shortClusterPlan, Dir: Dir(t), Floors: floors}))
 }
 
-// Each kind of lock gets one plan, and a further plan has five nodes.
+// Each workload must pass one generated plan on a real cluster. The workload "any" uses five nodes instead of three.
 func TestClusterSeeds(t *testing.T) {
-	if seeds.Some(true, false) {
+	if !seeds.IsLongRun() {
 		t.Skip("each plan takes a minute: set " + seeds.Long)
 	}
 	redlocktest.RequireServer(t)
@@ -61,15 +62,17 @@ func TestClusterSeeds(t *testing.T) {
 	for i, work := range []string{Exclusive, "shared", "permits", "sets", "once", "any", fault.MinHoldWork, fault.LeaderWork} {
 		t.Run(work, func(t *testing.T) {
 			t.Parallel()
-			cfg := Config{Tier: Cluster, Seed: *from + uint64(i), Work: work, Dir: Dir(t), Floors: check.Tally{Holds: 10, Injected: 6}}
+			cfg := Config{Tier: Cluster, Seed: *firstSeed + uint64(i), Work: work, Dir: Dir(t), Floors: check.Tally{Holds: 10, Injected: 6}}
 			if work == "any" {
 				cfg.Size = 5
 			}
-			judge(t, RunInTest(t, cfg))
+			assertRunPassed(t, RunInTest(t, cfg))
 		})
 	}
 }
 
+// A generated cluster plan survives a round trip through its text format. It contains every default kind of fault, or
+// only the requested kinds.
 func TestClusterPlans(t *testing.T) {
 	for seed := range uint64(100) {
 		p := clusterPlan(seed, Config{})
@@ -89,7 +92,8 @@ func TestClusterPlans(t *testing.T) {
 	}
 }
 
-func TestClusterPlansThatAreRefused(t *testing.T) {
+// Each line, appended to a valid plan, must cause the given error. Other tiers must reject cluster faults.
+func TestClusterRejectsInvalidPlans(t *testing.T) {
 	for line, want := range map[string]string{
 		"nodes 2":                          "nodes 2: must be between 3 and 9",
 		"clustertimeout 0s":                "clustertimeout 0s: must be between",
@@ -117,7 +121,7 @@ func TestClusterPlansThatAreRefused(t *testing.T) {
 	}
 }
 
-// The suite reaches a cluster of the user's through one proxy for each voter.
+// Attack reaches a user's cluster through one proxy for each hash slot that acts as a node.
 func TestAttackOnACluster(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
@@ -142,16 +146,17 @@ func TestAttackOnACluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	judge(t, found)
+	assertRunPassed(t, found)
 
-	// A lock that was left would be found, although its keys have the hash tags of the voters.
+	// The search for leftover keys must find a held lock, although its keys have hash tags.
 	if _, err := locker.Lock(t.Context(), "chaos/left", redlock.Wait(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	if left, err := procs.Admins(proxies).LeftIn(t.Context(), settingsOf(locker).Keys); len(left) < 2 || err != nil {
-		t.Errorf("of a lock that is held, the suite finds %q, %v", left, err)
+		t.Errorf("found the keys %q, %v; want those of the held lock on a quorum", left, err)
 	}
 
+	// Attack rejects a URL that spreads locks over several fleets.
 	inGroups, err := redlocktest.Before([]string{url + "&groups=2"})
 	if err != nil {
 		t.Fatal(err)

@@ -15,9 +15,9 @@ const (
 	maxSlowdown = 8
 )
 
-// playUntilFloors runs the plans that cfg asks for, and extends the run while it is below its floors.
-func playUntilFloors(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
-	all := play(ctx, t, cfg, p)
+// runUntilCovered runs the plans that cfg asks for, and extends the run while it is below its coverage minimums.
+func runUntilCovered(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
+	all := runPlans(ctx, t, cfg, p)
 	if !cfg.mayExtend(p) {
 		return all
 	}
@@ -30,7 +30,7 @@ func playUntilFloors(ctx context.Context, t *testing.T, cfg Config, p Player) *F
 			cfg.Notify(fmt.Sprintf("%s: only %d of the required %d %s so far; running longer (extension %d of at most %d)",
 				cfg.Tier, missed[0].Got, missed[0].Want, missed[0].Name, number, maxExtensions))
 		}
-		all.playMore(ctx, t, all.Next(cfg).forExtension(number, p), p)
+		all.runMorePlans(ctx, t, all.Next(cfg).forExtension(number, p), p)
 	}
 	return all
 }
@@ -52,9 +52,9 @@ func (cfg Config) mayExtend(p Player) bool {
 
 // forExtension returns the configuration of the extension with the given number, counted from 1.
 //
-// On an overloaded machine requests time out, so clients acquire few locks and few faults reach their point. More plans
-// of the same kind would not help, so plans in real time are stretched, with their timeouts. The plans of Attack and
-// Judge are not stretched, because the caller has chosen their TTL.
+// On an overloaded machine requests time out, so clients acquire few locks and few failpoints are reached. More plans
+// of the same kind would not help, so real-time plans are stretched, together with their timeouts. The plans of Attack
+// and Judge are not stretched, because the caller has chosen their TTL.
 func (cfg Config) forExtension(number int, p Player) Config {
 	if cfg.Duration > 0 { // The time is up, so only a few plans follow.
 		cfg.Duration = 0

@@ -28,7 +28,7 @@ const (
 
 // wantsDataLoss reports whether a run of Attack or Judge should end with the data loss plan.
 func (cfg Config) wantsDataLoss() bool {
-	if cfg.Plan != "" || cfg.drawsMaintenance() {
+	if cfg.Plan != "" || cfg.generatesMaintenance() {
 		return false
 	}
 	return len(cfg.Faults) == 0 || slices.Contains(cfg.Faults, fault.Flush)
@@ -37,9 +37,9 @@ func (cfg Config) wantsDataLoss() bool {
 // dataLossPlan returns a plan that flushes all nodes while a lock is held and contended. Random plans do that only by
 // chance, because they usually preserve a quorum.
 //
-// In fault.DeadlinesWork the last client acquires the lock at the start, and holds it for slightly longer than the
-// patience. The other clients begin their calls one after the other. Each call makes a first attempt, so the result
-// does not depend on the retry interval of the lock.
+// In fault.DeadlinesWork the last client acquires the lock at the start, and holds it for slightly longer than the call
+// timeout, Plan.Patience. The other clients begin their calls one after the other. Each call makes a first attempt, so
+// the result does not depend on the retry interval of the lock.
 func dataLossPlan(seed uint64, cfg Config) fault.Plan {
 	p := RealTime(Nodes, seed, cfg.TTL, cfg).WithWork(fault.DeadlinesWork)
 	p.Names = 1
@@ -54,9 +54,9 @@ func dataLossPlan(seed uint64, cfg Config) fault.Plan {
 	return fault.With(p, flush)
 }
 
-// playDataLoss repeats the data loss plan until its history shows that the flush has hit a held lock. It adds the
+// runDataLossPlan repeats the data loss plan until its history shows that the flush has hit a held lock. It adds the
 // results to found, which has the results of the random plans, and reports whether every attempt has missed.
-func playDataLoss(ctx context.Context, cfg Config, p Player, found *Found) (missed bool) {
+func runDataLossPlan(ctx context.Context, cfg Config, p Player, found *Found) (missed bool) {
 	// The locks and the flush of this plan could reach the floors, and so pass a run whose random plans tested nothing.
 	if len(found.missedFloors()) > 0 && !found.hasViolation() {
 		return false
@@ -74,7 +74,7 @@ func playDataLoss(ctx context.Context, cfg Config, p Player, found *Found) (miss
 		next.Duration = 0
 		next.Plan = dataLossPlan(next.Seed, cfg).String()
 		next.Progress = nil // The callback expects the totals of the whole run.
-		found.Add(play(ctx, nil, next, verifying))
+		found.Add(runPlans(ctx, nil, next, verifying))
 		if ctx.Err() != nil {
 			return false
 		}

@@ -25,7 +25,7 @@ var (
 	setNXSeeds     = flag.Uint64("setnx.seeds", 1, "the number of seeds of TestJudgeRejectsSetNX")
 )
 
-// setNXLock returns the common lock on the first node of a fleet.
+// setNXLock returns a plain SET NX lock on the first node of a fleet.
 func setNXLock(fleet *redlocktest.Fleet, retryInterval time.Duration) Subject {
 	const deleteIfOwner = `if redis.call('GET', KEYS[1]) == ARGV[1] then redis.call('DEL', KEYS[1]) end return 0`
 	db := fleet.Clients()[0]
@@ -44,9 +44,9 @@ func setNXLock(fleet *redlocktest.Fleet, retryInterval time.Duration) Subject {
 	return Subject{Name: "SET NX", Take: take}
 }
 
-// loadDataLossPlan returns the Config that replays the data loss plan of a run. That plan must have failed, whatever
-// the random plans have found.
-func loadDataLossPlan(t *testing.T, found *Found) Config {
+// mustLoadDataLossPlan returns the Config that replays the data loss plan of a run. That plan must have failed,
+// whatever the random plans have found.
+func mustLoadDataLossPlan(t *testing.T, found *Found) Config {
 	t.Helper()
 	lastSeed := found.Config.Seed + uint64(found.Runs) - 1
 	cfg, err := Load(fmt.Sprintf("%s/nodes-%d.plan", found.Config.Dir, lastSeed), Config{})
@@ -65,18 +65,20 @@ func requireTwoHolders(t *testing.T, found *Found, err error) {
 	}
 }
 
+// A SET NX lock is granted twice when its node is flushed. Judge must detect that regardless of the lock's retry
+// interval, and again when the saved plan is replayed.
 func TestJudgeRejectsSetNX(t *testing.T) {
 	for _, retryInterval := range []time.Duration{10 * time.Millisecond, 5 * time.Second} {
 		rejected := 0
 		for seed := *firstSetNXSeed; seed < *firstSetNXSeed+*setNXSeeds; seed++ {
 			t.Run(fmt.Sprintf("retry %v seed %d", retryInterval, seed), func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
+				inSimulatedTime(t, func(t *testing.T) {
 					fleet := redlocktest.New(t, 1, redlocktest.Piped())
 					found, err := Judge(t.Context(), fleet, Config{Seed: seed, Dir: t.TempDir()}, setNXLock(fleet, retryInterval))
 					requireTwoHolders(t, found, err)
 
 					fleet = redlocktest.New(t, 1, redlocktest.Piped())
-					found, err = Judge(t.Context(), fleet, loadDataLossPlan(t, found), setNXLock(fleet, retryInterval))
+					found, err = Judge(t.Context(), fleet, mustLoadDataLossPlan(t, found), setNXLock(fleet, retryInterval))
 					requireTwoHolders(t, found, err)
 					rejected++
 				})
@@ -86,8 +88,9 @@ func TestJudgeRejectsSetNX(t *testing.T) {
 	}
 }
 
+// This lock takes so long to acquire that it is not yet held when the nodes are flushed. The run must not pass.
 func TestJudgeReportsThatTheFlushMissedTheLock(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	inSimulatedTime(t, func(t *testing.T) {
 		fleet := redlocktest.New(t, 1, redlocktest.Piped())
 		lock := setNXLock(fleet, time.Second)
 		slowTake := func(ctx context.Context, name string, ttl time.Duration) (*Taken, error) {
@@ -102,19 +105,21 @@ func TestJudgeReportsThatTheFlushMissedTheLock(t *testing.T) {
 	})
 }
 
-func TestDataLossPlanDoesNotMakeUpForMissedFloors(t *testing.T) {
+func TestDataLossPlanIsSkippedIfCoverageIsInsufficient(t *testing.T) {
 	cfg := Config{Tier: Nodes, TTL: time.Second}
 	player := Player{Play: func(context.Context, *testing.T, fault.Plan) Outcome {
 		t.Fatal("the data loss plan ran, although the random plans have tested nothing")
 		return Outcome{}
 	}}
-	playDataLoss(t.Context(), cfg, player, newFound(cfg, player))
+	runDataLossPlan(t.Context(), cfg, player, newFound(cfg, player))
 }
 
+// The node is so slow that the flush comes before the lock is held. That can hide a violation only if the restart guard
+// is off.
 func TestMissedFlushFailsAttackOnlyWithoutRestartGuard(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	attackSlowNode := func(opts ...redlock.Option) (verdict error) {
-		inBubble(t, func(t *testing.T) {
+		inSimulatedTime(t, func(t *testing.T) {
 			fleet := redlocktest.New(t, 1, redlocktest.Piped())
 			fleet.Node(0).Delay(70 * time.Millisecond)
 			opts = append(opts, redlock.WithNodeTimeout(290*time.Millisecond))
@@ -130,11 +135,12 @@ func TestMissedFlushFailsAttackOnlyWithoutRestartGuard(t *testing.T) {
 	}
 }
 
+// Judge never flushes a user's master. It reports that data loss went untested, unless the caller chose other faults.
 func TestJudgeReportsThatUserNodesCannotLoseData(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
-	own, proxied := usersNode(t)
-	db := own.Node(0).Client()
+	direct, proxied := startUserNode(t)
+	db := direct.Node(0).Client()
 	require.NoError(t, db.Set(t.Context(), "precious", "data", 0).Err())
 	for _, faults := range [][]fault.Kind{nil, {fault.Slow}} {
 		cfg := Config{TTL: 50 * time.Millisecond, Faults: faults, Floors: check.Tally{Holds: 1}}
@@ -150,21 +156,21 @@ func TestJudgeReportsThatUserNodesCannotLoseData(t *testing.T) {
 func TestJudgePassesThisLibraryWithDefaultOptions(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	for _, nodes := range []int{1, 2, 3} {
-		inBubble(t, func(t *testing.T) {
+		inSimulatedTime(t, func(t *testing.T) {
 			fleet := redlocktest.New(t, nodes, redlocktest.Piped())
 			locker, err := redlock.New(fleet.Clients())
 			require.NoError(t, err)
 			defer locker.Close()
 			take := func(ctx context.Context, name string, ttl time.Duration) (*Taken, error) {
-				k, err := locker.Lock(ctx, name, redlock.TTL(ttl))
+				lock, err := locker.Lock(ctx, name, redlock.TTL(ttl))
 				if err != nil {
 					return nil, err
 				}
-				return &Taken{Unlock: k.Unlock, Until: k.Until, Lost: k.Context().Done(), Token: k.Token()}, nil
+				return &Taken{Unlock: lock.Unlock, Until: lock.Until, Lost: lock.Context().Done(), Token: lock.Token()}, nil
 			}
 			found, err := Judge(t.Context(), fleet, Config{Dir: Dir(t)}, Subject{Take: take, Tokens: true})
 			require.NoError(t, err)
-			judge(t, found)
+			assertRunPassed(t, found)
 			if c := found.Checks[dataLossCheck]; c == nil || c.Verdict != report.OK {
 				t.Errorf("%d nodes: data loss was not tested: %+v", nodes, c)
 			}
@@ -175,7 +181,7 @@ func TestJudgePassesThisLibraryWithDefaultOptions(t *testing.T) {
 func TestAttackRejectsLockerWithoutRestartGuard(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	for _, nodes := range []int{1, 2, 3} {
-		inBubble(t, func(t *testing.T) {
+		inSimulatedTime(t, func(t *testing.T) {
 			attack := func(cfg Config) *Found {
 				fleet := redlocktest.New(t, nodes, redlocktest.Piped())
 				found, err := Attack(t.Context(), fleet, cfg, redlock.WithoutRestartGuard(), redlock.WithTTL(30*time.Second))
@@ -183,32 +189,34 @@ func TestAttackRejectsLockerWithoutRestartGuard(t *testing.T) {
 				return found
 			}
 			found := attack(Config{Dir: t.TempDir()})
-			attack(loadDataLossPlan(t, found))
+			attack(mustLoadDataLossPlan(t, found))
 		})
 	}
 }
 
+// Client 1 holds a lock from granted to ended, the nodes are flushed from time 20 to 22, and client 2 calls at
+// contenderCalls. The flush counts only if client 2 had a chance to acquire the lock while client 1 still held it.
 func TestFlushHitContendedLock(t *testing.T) {
 	const ttl = 100
 	flush := history.Record{Kind: history.Fault, Call: 20, Return: 22}
 	for name, c := range map[string]struct {
-		granted, ended, rivalCalls time.Duration
-		lost, want                 bool
+		granted, ended, contenderCalls time.Duration
+		lost, want                     bool
 	}{
-		"new call while held":          {granted: 1, ended: 90, rivalCalls: 25, want: true},
-		"granted during the flush":     {granted: 21, ended: 90, rivalCalls: 25},
-		"rival may never retry":        {granted: 1, ended: 90, rivalCalls: 15},
-		"rival calls too late":         {granted: 1, ended: 90, rivalCalls: 89},
-		"holder notified immediately":  {granted: 1, ended: 21, rivalCalls: 15, lost: true, want: true},
-		"lock lost before the flush":   {granted: 1, ended: 19, rivalCalls: 15, lost: true},
-		"lock expires without a rival": {granted: 1, ended: 100, rivalCalls: 15, lost: true},
+		"new call while held":              {granted: 1, ended: 90, contenderCalls: 25, want: true},
+		"granted during the flush":         {granted: 21, ended: 90, contenderCalls: 25},
+		"contender may never retry":        {granted: 1, ended: 90, contenderCalls: 15},
+		"contender calls too late":         {granted: 1, ended: 90, contenderCalls: 89},
+		"holder notified immediately":      {granted: 1, ended: 21, contenderCalls: 15, lost: true, want: true},
+		"lock lost before the flush":       {granted: 1, ended: 19, contenderCalls: 15, lost: true},
+		"lock expires without a contender": {granted: 1, ended: 100, contenderCalls: 15, lost: true},
 	} {
 		hold := history.Record{Kind: history.Hold, Client: 1, Return: c.granted, End: c.ended, Until: ttl, How: history.Released}
 		if c.lost {
 			hold.How = history.Lost
 		}
-		rival := history.Record{Kind: history.Try, Client: 2, Call: c.rivalCalls, Return: ttl}
-		if got := flushHitContendedLock([]history.Record{flush, hold, rival}, ttl); got != c.want {
+		contender := history.Record{Kind: history.Try, Client: 2, Call: c.contenderCalls, Return: ttl}
+		if got := flushHitContendedLock([]history.Record{flush, hold, contender}, ttl); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}

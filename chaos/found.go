@@ -48,8 +48,8 @@ type Found struct {
 	Kept int
 	// replayFormat is a copy of Player.replayFormat.
 	replayFormat string
-	// plannedFaults is how many faults the plans had. leastFaults is the floor that the run was given for them.
-	plannedFaults, leastFaults int
+	// plannedFaults is how many faults the plans had. minFaults is the configured coverage minimum for faults.
+	plannedFaults, minFaults int
 	// injectionErrors holds the errors of the first few invalid plans.
 	injectionErrors []string
 	warnings        warnings
@@ -111,10 +111,10 @@ func newFound(cfg Config, p Player) *Found {
 // is never waived, and neither is the floor of a run whose faults or plan the caller has chosen. A timed run is
 // extended instead.
 func (f *Found) notePlannedFaults(count int) {
-	f.leastFaults = max(f.leastFaults, f.Config.Floors.Injected)
+	f.minFaults = max(f.minFaults, f.Config.Floors.Injected)
 	f.plannedFaults += count
 	seedsDecide := f.Config.isSimulated() && f.Config.Plan == "" && len(f.Config.Faults) == 0
-	if seedsDecide && f.leastFaults == 1 && f.Config.Duration == 0 {
+	if seedsDecide && f.minFaults == 1 && f.Config.Duration == 0 {
 		f.Config.Floors.Injected = min(1, f.plannedFaults)
 	}
 }
@@ -127,13 +127,13 @@ func (f *Found) addOutcome(p fault.Plan, o Outcome) {
 		f.addInvalidPlan(p, o)
 		return
 	}
-	if c, ok := errors.AsType[crash](o.Err); ok {
+	if c, ok := errors.AsType[crashError](o.Err); ok {
 		f.addCrash(p, c)
 	} else if o.Err != nil {
 		f.addError(fmt.Sprintf("seed %d: %v", p.Seed, o.Err))
 	}
 	if o.Header.Version == 0 {
-		return // Nothing was played.
+		return // The plan did not run.
 	}
 	sum := check.Records(o.Header, o.Records, check.Tally{})
 	exhibit := newExhibit(p, o)
@@ -147,10 +147,10 @@ func (f *Found) addOutcome(p fault.Plan, o Outcome) {
 		}
 	}
 	if sum.Verdict != check.True {
-		exhibit.Plan, exhibit.File, exhibit.Replay = f.keep(p, ".history", exhibit.writeHistory)
+		exhibit.Plan, exhibit.File, exhibit.Replay = f.saveFailure(p, ".history", exhibit.writeHistory)
 	}
 	for _, r := range sum.Results {
-		if r.Name != "coverage" { // Coverage is judged over all plans together.
+		if r.Name != "coverage" { // Coverage is checked over all plans together.
 			f.addResult(r, &exhibit)
 		}
 	}
@@ -175,14 +175,14 @@ func (f *Found) addCells(p fault.Plan, sum check.Summary, stats check.Stats) {
 var crashReason = regexp.MustCompile(`(?s)(panic|fatal error|SIGQUIT): .*`)
 
 // addCrash records a plan whose process died before it replied. The output of the process is saved with the plan.
-func (f *Found) addCrash(p fault.Plan, c crash) {
+func (f *Found) addCrash(p fault.Plan, c crashError) {
 	verdict, fate := report.Violated, "crashed"
 	if c.interrupted {
 		verdict, fate = report.Undecided, "did not finish"
 	}
 	text := fmt.Sprintf("the process running the plan %s (%v): %.2000s", fate, c, cmp.Or(crashReason.FindString(c.stderr), c.stderr))
 	found := report.Finding{Seed: p.Seed, Text: text}
-	found.Plan, _, found.Replay = f.keep(p, ".log", func(w io.Writer) error {
+	found.Plan, _, found.Replay = f.saveFailure(p, ".log", func(w io.Writer) error {
 		_, err := io.WriteString(w, c.stderr)
 		return err
 	})
@@ -277,8 +277,8 @@ func rankByFailure(x Exhibit) int {
 	return 0
 }
 
-// rankByC1 returns 1 if C1 is claimed for a plan, and otherwise 0. Such a plan makes the better exhibit, because two
-// simultaneous holders in its timeline are always a violation.
+// rankByC1 returns 1 if mutual exclusion (C1) must hold for a plan, and otherwise 0. Such a plan makes the better
+// exhibit, because two simultaneous holders in its timeline are always a violation.
 func rankByC1(x Exhibit) int {
 	if x.Header.Leases {
 		return 1

@@ -15,8 +15,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// hostedFloors is what n plans with the faults of rented endpoints must have tried. Above all, each of them must have
-// elected a leader after its last fault.
+// hostedFloors returns the coverage minimums for n hosted plans, which simulate the faults of managed services. Most
+// importantly, each plan must have elected a leader after its last fault.
 func hostedFloors(n int) check.Tally {
 	return check.Tally{
 		Terms: 2 * n, Reelected: n, Reconnects: n,
@@ -24,15 +24,17 @@ func hostedFloors(n int) check.Tally {
 	}
 }
 
+// Leader election must survive the faults of managed services: closed connections, endpoint failovers and
+// authentication failures.
 func TestLeaderOnHostedEndpoints(t *testing.T) {
-	n := cmp.Or(*many, plansToPlay(seeds.Some(9, 200)))
+	n := cmp.Or(*seedCount, scaledPlanCount(seeds.Some(9, 200)))
 	floors := hostedFloors(n)
 	floors.Lost = n / 4
 	floors.Points = n / 2
-	judge(t, RunInTest(t, Config{Tier: Stack, Seed: *from, Runs: n, Work: fault.LeaderWork, Dir: Dir(t), Floors: floors}))
+	assertRunPassed(t, RunInTest(t, Config{Tier: Stack, Seed: *firstSeed, Runs: n, Work: fault.LeaderWork, Dir: Dir(t), Floors: floors}))
 }
 
-// shortHostedPlan has each kind of fault, on all of three endpoints.
+// shortHostedPlan injects each kind of managed service fault on all three endpoints.
 const shortHostedPlan = `tier processes
 nodes 3
 clients 4
@@ -54,7 +56,8 @@ fault 1.6s +500ms node 1,2,3 reject-login
 fault 2.6s +500ms node 1,2,3 endpoint-failover 200ms
 `
 
-// Here a second redis-server is promoted, and ACL SETUSER changes the password.
+// Leader election must also survive the faults of managed services on real servers. A failover promotes a second
+// redis-server, and ACL SETUSER changes the password.
 func TestLeaderOnRealServers(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	redlocktest.RequireServer(t)
@@ -65,20 +68,21 @@ func TestLeaderOnRealServers(t *testing.T) {
 		plan, err := fault.ParsePlan(shortHostedPlan)
 		require.NoError(t, err)
 		cfg := cfg
-		cfg.Plan = plan.Slower(pace).String()
-		judge(t, RunInTest(t, cfg))
+		cfg.Plan = plan.Slower(raceSlowdown).String()
+		assertRunPassed(t, RunInTest(t, cfg))
 	})
-	for i := range uint64(cmp.Or(*many, seeds.Some(0, 12))) {
+	for i := range uint64(cmp.Or(*seedCount, seeds.Some(0, 12))) {
 		t.Run("generated", func(t *testing.T) {
 			t.Parallel()
 			cfg := cfg
-			cfg.Seed, cfg.Work = *from+i, fault.LeaderWork
-			judge(t, RunInTest(t, cfg))
+			cfg.Seed, cfg.Work = *firstSeed+i, fault.LeaderWork
+			assertRunPassed(t, RunInTest(t, cfg))
 		})
 	}
 }
 
-// Most teams rent either one endpoint, or three that share an access token and a maintenance window.
+// Most teams use either one managed endpoint, or three that share an access token and a maintenance window. Each kind
+// of fault must therefore sometimes hit a single endpoint, and one, two and all of three endpoints.
 func TestHostedPlansHitAllEndpointsAtOnce(t *testing.T) {
 	type hit struct {
 		kind         fault.Kind
@@ -88,7 +92,7 @@ func TestHostedPlansHitAllEndpointsAtOnce(t *testing.T) {
 	for seed := range uint64(40) {
 		plan := stage.HostedPlan(string(Stack), seed, time.Second)
 		if !plan.Inside() {
-			t.Errorf("C1 is not claimed for seed %d", seed)
+			t.Errorf("the plan of seed %d violates the assumptions of mutual exclusion", seed)
 		}
 		for _, f := range plan.Faults {
 			seen[hit{f.Kind, plan.Nodes, len(f.Nodes)}] = true
@@ -103,8 +107,8 @@ func TestHostedPlansHitAllEndpointsAtOnce(t *testing.T) {
 	}
 }
 
-// Whoever chooses the faults gets the seed's usual work, also from a seed that would give a hosted plan.
-func TestChosenFaultsKeepTheWorkOfTheSeed(t *testing.T) {
+// If Config.Faults is set, a seed that would otherwise generate a hosted plan uses its ordinary workload.
+func TestChosenFaultsKeepTheSeedsWorkload(t *testing.T) {
 	var seed uint64
 	for !stage.DrawsHostedPlan(seed) {
 		seed++
@@ -119,13 +123,14 @@ func TestChosenFaultsKeepTheWorkOfTheSeed(t *testing.T) {
 	}
 }
 
-// In real time a hosted plan ends before the check "leader" can report that no leader was elected, so a floor has to.
+// In real time, a hosted plan ends before the "leader" checker can report that no leader was elected. A coverage
+// minimum must require the election instead.
 func TestRealTimeNeedsAnElectionAfterTheLastFault(t *testing.T) {
 	cfg := Config{Tier: Processes, Work: fault.LeaderWork}
 	plan, err := cfg.plan(players[Processes], 1)
 	require.NoError(t, err)
 	last := plan.Faults[len(plan.Faults)-1]
-	if calm := plan.Duration - last.At; calm < stage.Bound(plan) && cfg.floors().Reelected == 0 {
-		t.Errorf("the office may be vacant for %v, the plan ends %v after its last fault, and no floor applies", stage.Bound(plan), calm)
+	if remaining := plan.Duration - last.At; remaining < stage.Bound(plan) && cfg.floors().Reelected == 0 {
+		t.Errorf("an election may take %v, but the plan ends %v after its last fault and requires none", stage.Bound(plan), remaining)
 	}
 }

@@ -16,48 +16,48 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// deadLocker is a Locker whose servers are gone.
-type deadLocker struct{}
+// unreachableLocker is a Locker whose servers are down. Its calls block until they are cancelled.
+type unreachableLocker struct{}
 
-func (deadLocker) Refused(error) bool { return false }
+func (unreachableLocker) Refused(error) bool { return false }
 
-func (deadLocker) Lock(ctx context.Context, _ string, _ workload.How) (workload.Held, error) {
+func (unreachableLocker) Lock(ctx context.Context, _ string, _ workload.How) (workload.Held, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
 
-// An interrupted run stops at once, and reports only what went wrong before the interruption.
+// An interrupted run stops immediately, and reports only the violations that occurred before the interruption.
 func TestInterruptedPlan(t *testing.T) {
 	plan, err := fault.ParsePlan("tier sim\nnodes 3\nclients 2\nnames 1\nttl 1s\nduration 10s\nguard on\n")
 	require.NoError(t, err)
 	bound := stage.Bound(plan)
 	hold := history.Record{Kind: history.Hold, Name: "x", Return: 1, End: 2, How: history.Released}
 	for name, c := range map[string]struct {
-		after  time.Duration
-		before []history.Record
-		want   check.Kind
+		interruptAt    time.Duration
+		earlierRecords []history.Record
+		want           check.Kind
 	}{
-		"while clients work":      {after: time.Second},
-		"while names recover":     {after: plan.Duration + bound/2},
-		"after a double grant":    {after: time.Second, before: []history.Record{hold, hold}, want: check.DoubleGrant},
-		"after a failed recovery": {after: plan.Duration + 2*bound, want: check.Stuck},
+		"while clients work":      {interruptAt: time.Second},
+		"during recovery":         {interruptAt: plan.Duration + bound/2},
+		"after a double grant":    {interruptAt: time.Second, earlierRecords: []history.Record{hold, hold}, want: check.DoubleGrant},
+		"after a failed recovery": {interruptAt: plan.Duration + 2*bound, want: check.Stuck},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			ctx, stop := context.WithTimeout(t.Context(), c.after)
+			ctx, stop := context.WithTimeout(t.Context(), c.interruptAt)
 			defer stop()
 			s := stage.Stage{
-				Plan: plan, Log: history.NewLog(nil), Store: &workload.Memory{}, Fresh: deadLocker{},
+				Plan: plan, Log: history.NewLog(nil), Store: &workload.Memory{}, Fresh: unreachableLocker{},
 				Work: func(ctx context.Context) { <-ctx.Done() },
 				Left: func(context.Context) ([]string, error) { return []string{"key"}, errors.New("gone") },
 			}
-			for _, r := range c.before {
+			for _, r := range c.earlierRecords {
 				s.Log.Add(r)
 			}
-			played := s.Play(ctx)
-			if played.Err != nil || s.Log.Now() > c.after+plan.TTL/10 {
-				t.Errorf("%s: ended at %v with %v", name, s.Log.Now(), played.Err)
+			result := s.Play(ctx)
+			if result.Err != nil || s.Log.Now() > c.interruptAt+plan.TTL/10 {
+				t.Errorf("%s: ended at %v with %v", name, s.Log.Now(), result.Err)
 			}
-			sum := check.Records(played.Header, played.Records, check.Tally{})
+			sum := check.Records(result.Header, result.Records, check.Tally{})
 			var got check.Kind
 			if found := sum.Violations(); len(found) > 0 {
 				got = found[0].Kind
@@ -69,11 +69,11 @@ func TestInterruptedPlan(t *testing.T) {
 	}
 }
 
-// A plan that could not begin because the run was ended is no error of the run.
+// A plan that fails to start because the run was cancelled is neither counted nor reported as an error.
 func TestInterruptedStart(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	found := play(ctx, nil, Config{}, fakePlayer(func(fault.Plan) Outcome {
+	found := runPlans(ctx, nil, Config{}, fakePlayer(func(fault.Plan) Outcome {
 		stop()
 		return Outcome{Err: errors.New("the server was terminated")}
 	}))

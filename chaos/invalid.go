@@ -35,7 +35,7 @@ func (f *Found) addInvalidPlan(p fault.Plan, o Outcome) {
 		return
 	}
 	exhibit := newExhibit(p, o)
-	exhibit.Plan, exhibit.File, exhibit.Replay = f.keep(p, ".history", exhibit.writeHistory)
+	exhibit.Plan, exhibit.File, exhibit.Replay = f.saveFailure(p, ".history", exhibit.writeHistory)
 	for _, r := range violations {
 		f.addResult(r, &exhibit)
 	}

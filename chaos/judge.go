@@ -84,20 +84,21 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 		p.Fencing = p.Fencing && lock.Tokens
 		warmUp(ctx, p, locker)
 		o := inProcessStage(p, target, procs.Admins(fleet), locker, func(int) workload.Locker { return locker }).Play(ctx)
-		o.Header.Lock = cmp.Or(lock.Name, "unnamed") // A history without a name would be judged call by call.
+		// An empty name is reserved for handwritten histories.
+		o.Header.Lock = cmp.Or(lock.Name, "unnamed")
 		o.Header.RoundTrip = lock.RoundTrip
 		if locker.missingUnlock.Load() {
 			o.Err = errors.Join(errNoUnlock, o.Err)
 		}
 		return Outcome(o)
 	}
-	found := playUntilFloors(ctx, nil, cfg, p)
+	found := runUntilCovered(ctx, nil, cfg, p)
 	if !cfg.wantsDataLoss() {
 		return found, ctx.Err()
 	}
 	if !fleet.Abilities().Empty {
 		found.addCheck(untestedDataLoss(cfg.Seed, dataLossUnsupported))
-	} else if missed := playDataLoss(ctx, cfg, p, found); missed {
+	} else if missed := runDataLossPlan(ctx, cfg, p, found); missed {
 		found.addCheck(untestedDataLoss(cfg.Seed, dataLossMissed))
 	}
 	return found, ctx.Err()
@@ -156,7 +157,7 @@ type subjectLock struct {
 
 const forever = 365 * 24 * time.Hour
 
-var errOver = errors.New("chaos: the lock is no longer held")
+var errNotHeld = errors.New("chaos: the lock is no longer held")
 
 // watch cancels the lock's context when the lock expires or is lost.
 func (h *subjectLock) watch() {
@@ -167,7 +168,7 @@ func (h *subjectLock) watch() {
 		case <-h.ctx.Done():
 		}
 	}
-	h.cancel(errOver)
+	h.cancel(errNotHeld)
 }
 
 func (h *subjectLock) Context() context.Context { return h.ctx }
@@ -186,16 +187,16 @@ func (h *subjectLock) Err() error {
 	case <-h.Lost:
 		now := time.Now()
 		h.lostAt.CompareAndSwap(nil, &now)
-		return errOver
+		return errNotHeld
 	default:
 	}
 	if h.ctx.Err() != nil || !time.Now().Before(h.Until()) {
-		return errOver
+		return errNotHeld
 	}
 	return nil
 }
 
 func (h *subjectLock) Unlock(ctx context.Context) error {
-	h.cancel(errOver)
+	h.cancel(errNotHeld)
 	return h.Taken.Unlock(ctx)
 }

@@ -11,21 +11,21 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// maintenancePlanner makes the maintenance plans of a tier.
+// maintenancePlanner generates the maintenance plans of a tier.
 type maintenancePlanner struct {
 	// kinds are the faults that count as routine on the tier.
 	kinds []fault.Kind
-	// draw makes the plan of a seed from a subset of the routine kinds.
-	draw func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan
+	// generate returns the plan for a seed, using a subset of the routine kinds.
+	generate func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan
 }
 
 func (m *maintenancePlanner) plan(seed uint64, cfg Config) fault.Plan {
-	return m.draw(seed, cfg, cfg.Chosen(m.kinds))
+	return m.generate(seed, cfg, cfg.Chosen(m.kinds))
 }
 
 // simulatedMaintenance returns the planner for the tiers sim and stack.
 func simulatedMaintenance() *maintenancePlanner {
-	return &maintenancePlanner{kinds: stage.RoutineKinds(), draw: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {
+	return &maintenancePlanner{kinds: stage.RoutineKinds(), generate: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {
 		return sim.MaintenancePlan(string(cfg.Tier), seed, kinds)
 	}}
 }
@@ -33,21 +33,21 @@ func simulatedMaintenance() *maintenancePlanner {
 // realTimeMaintenance returns the planner for independent masters in real time. All locks of its plans have the given
 // TTL.
 func realTimeMaintenance(ttl time.Duration) *maintenancePlanner {
-	return &maintenancePlanner{kinds: stage.RoutineKinds(), draw: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {
+	return &maintenancePlanner{kinds: stage.RoutineKinds(), generate: func(seed uint64, cfg Config, kinds []fault.Kind) fault.Plan {
 		p := fault.Plan{Tier: string(cfg.Tier), Seed: seed, Nodes: cmp.Or(cfg.Size, 5), Names: 4, TTL: ttl}
 		return stage.MaintenancePlan(p, stage.DrawEvent(p, kinds))
 	}}
 }
 
-// drawsMaintenance says whether the seeds of a run give maintenance plans.
-func (cfg Config) drawsMaintenance() bool {
+// generatesMaintenance reports whether the run generates maintenance plans.
+func (cfg Config) generatesMaintenance() bool {
 	return cfg.Plan == "" && cfg.Work == fault.MaintenanceWork
 }
 
-// checkMaintenance returns an error if cfg asks for maintenance plans that the tier cannot draw. A fault that is not
-// routine may cost a correct library its lock, so the run would report false violations.
+// checkMaintenance returns an error if cfg asks for maintenance plans that the tier cannot generate. Even a correct
+// library may lose a lock under a fault that is not routine, so the run would report false violations.
 func (cfg Config) checkMaintenance(p Player) error {
-	if !cfg.drawsMaintenance() {
+	if !cfg.generatesMaintenance() {
 		return nil
 	}
 	if p.maintenance == nil {

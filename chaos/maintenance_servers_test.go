@@ -10,9 +10,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// shortMaintenancePlans are those on real servers that are short enough for every run of the slow tests. Each has four
-// short and four long locks. A cluster's lag is 17 s here, so no lock outlasts a quarantine that includes it.
-// Each plan goes on for more than its maxpause after the beginning of its last fault, so that a longer pause shows.
+// shortMaintenancePlans are short enough for every run of the slow tests. Each has four short and four long locks. A
+// cluster's failover lag is 17 s here, so no lock outlasts a quarantine that includes it. Each plan continues for more
+// than its maxpause after the start of its last fault, so that a longer pause in acquisitions is detected.
 var shortMaintenancePlans = map[string]string{
 	"masters fail over in turn": shortClusterMaintenance + `ttl 5s
 maxttl 5s
@@ -22,7 +22,7 @@ maxpause 12s
 fault 3.5s node 2 planned-failover
 fault 4.5s node 3 planned-failover
 fault 5.5s node 1 planned-failover`,
-	// A restarted master serves nothing for 2 s more, whatever the TTL. Keys with a short one would expire on it meanwhile.
+	// A restarted master serves no requests for another 2 s, during which keys with a short TTL would expire.
 	"servers restart in turn": shortClusterMaintenance + `ttl 10s
 maxttl 10s
 longttl 14s
@@ -35,7 +35,7 @@ fault 18.5s +500ms node 1 kill-keep`,
 	"Sentinel fails over": shortSentinelMaintenance + `duration 29s
 maxpause 22s
 fault 5.5s node 1 planned-failover`,
-	"a replica is away": shortSentinelMaintenance + `duration 25s
+	"a replica is down": shortSentinelMaintenance + `duration 25s
 maxpause 7s
 fault 5.5s +12s node 1 replica-away`,
 }
@@ -46,23 +46,25 @@ const (
 	shortSentinelMaintenance = shortMaintenance + "tier sentinel\nnodes 1\nttl 10s\nmaxttl 10s\nlongttl 14s\n"
 )
 
-// playAtOnce plays all runs at the same time, since they mostly wait. As parallel tests they would queue for their turn.
-func playAtOnce(t *testing.T, runs map[string]Config) {
+// assertAllPassConcurrently starts all runs together, since they mostly wait. With t.Parallel, the -parallel flag would
+// limit them.
+func assertAllPassConcurrently(t *testing.T, runs map[string]Config) {
 	var wg sync.WaitGroup
 	for name, cfg := range runs {
 		wg.Go(func() {
 			t.Run(name, func(t *testing.T) {
 				cfg.Dir = Dir(t)
-				judge(t, RunInTest(t, cfg))
+				assertRunPassed(t, RunInTest(t, cfg))
 			})
 		})
 	}
 	wg.Wait()
 }
 
+// Held locks must survive routine failovers and restarts in a real cluster and behind real Sentinels.
 func TestMaintenanceOfRealServers(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	if pace > 1 && seeds.Some(true, false) {
+	if raceEnabled && !seeds.IsLongRun() {
 		t.Skip("the race detector sees the same code in the shorter tests of other packages: set " + seeds.Long)
 	}
 	redlocktest.RequireServer(t)
@@ -75,19 +77,20 @@ func TestMaintenanceOfRealServers(t *testing.T) {
 		}
 		runs[name] = Config{Tier: Tier(plan.Tier), Plan: text}
 	}
-	playAtOnce(t, runs)
+	assertAllPassConcurrently(t, runs)
 }
 
-// These plans have the default times of the library and of Redis. Two seeds give both events of a tier.
+// Generated maintenance plans use the default timeouts of the library and of Redis. Two seeds cover both maintenance
+// operations of a tier.
 func TestMaintenanceSeedsOnRealServers(t *testing.T) {
-	if seeds.Some(true, false) {
+	if !seeds.IsLongRun() {
 		t.Skip("each plan takes a minute or two: set " + seeds.Long)
 	}
 	redlocktest.RequireServer(t)
 	t.Parallel()
 	runs := make(map[string]Config)
 	for _, tier := range []Tier{Processes, Cluster, Sentinel} {
-		runs[string(tier)] = Config{Tier: tier, Seed: *from, Runs: 2, Work: fault.MaintenanceWork}
+		runs[string(tier)] = Config{Tier: tier, Seed: *firstSeed, Runs: 2, Work: fault.MaintenanceWork}
 	}
-	playAtOnce(t, runs)
+	assertAllPassConcurrently(t, runs)
 }

@@ -15,22 +15,25 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// Held locks must survive routine restarts and stalls, and acquisitions may pause only briefly.
 func TestMaintenanceInSimulatedTime(t *testing.T) {
 	for tier, plans := range map[Tier]int{Sim: seeds.Some(18, 400), Stack: seeds.Some(6, 60)} {
-		n := cmp.Or(*many, plansToPlay(plans))
+		n := cmp.Or(*seedCount, scaledPlanCount(plans))
 		floors := check.Tally{Renewed: 6 * n, Refused: 20 * n, Writes: 6 * n, Faults: map[fault.Kind]int{fault.KillKeep: n / 2, fault.Pause: n / 10}}
-		judge(t, RunInTest(t, Config{Tier: tier, Seed: *from, Runs: n, Work: fault.MaintenanceWork, Dir: Dir(t), Floors: floors}))
+		assertRunPassed(t, RunInTest(t, Config{Tier: tier, Seed: *firstSeed, Runs: n, Work: fault.MaintenanceWork, Dir: Dir(t), Floors: floors}))
 	}
 }
 
-// In the plans of these seeds a quarantine ends while another node is away, so that no majority votes until it is back.
+// With these seeds, a quarantine ends while another node is down, so there is no quorum until that node returns. The
+// checkers must allow for this pause.
 func TestMaintenancePlansAllowForACatchUpThatWaits(t *testing.T) {
 	for _, seed := range []uint64{146, 237} {
-		judge(t, RunInTest(t, Config{Tier: Sim, Seed: seed, Runs: 1, Work: fault.MaintenanceWork, Dir: Dir(t)}))
+		assertRunPassed(t, RunInTest(t, Config{Tier: Sim, Seed: seed, Runs: 1, Work: fault.MaintenanceWork, Dir: Dir(t)}))
 	}
 }
 
-// Each drawn plan can be kept and played again, and seeds give every event of a tier.
+// A generated maintenance plan survives a round trip through its text format. The seeds cover every routine fault of a
+// tier, and Config.Faults restricts a plan to the requested kind.
 func TestMaintenancePlans(t *testing.T) {
 	for _, tier := range []Tier{Sim, Stack, Processes, Cluster, Sentinel} {
 		cfg := Config{Tier: tier, Work: fault.MaintenanceWork}
@@ -56,7 +59,7 @@ func TestMaintenancePlans(t *testing.T) {
 	}
 }
 
-// The tier sentinel plays maintenance plans unless another work is asked for.
+// The sentinel tier runs maintenance plans unless another workload is requested. A plan represents Exclusive as "".
 func TestPlansBehindSentinel(t *testing.T) {
 	for work, want := range map[string]string{"": fault.MaintenanceWork, Exclusive: "", "shared": "shared"} {
 		p, _ := Config{Tier: Sentinel, Work: work}.plan(players[Sentinel], 0)
@@ -66,7 +69,7 @@ func TestPlansBehindSentinel(t *testing.T) {
 	}
 }
 
-func TestMaintenanceThatIsRefused(t *testing.T) {
+func TestMaintenanceRejectsUnsupportedConfigs(t *testing.T) {
 	const work = fault.MaintenanceWork
 	for want, cfg := range map[string]Config{
 		"kill-empty is not a routine maintenance fault on tier sim": {Tier: Sim, Work: work, Faults: []fault.Kind{fault.KillEmpty}},
@@ -84,7 +87,7 @@ func TestMaintenanceThatIsRefused(t *testing.T) {
 	}
 }
 
-// A fleet of the caller's keeps its locks through a restart if it keeps its data, and otherwise the suite says so.
+// Held locks survive a restart of a node with persistence. Without persistence, Attack must report their loss.
 func TestAttackWithMaintenance(t *testing.T) {
 	for persistence, wantsLoss := range map[redlocktest.Persistence]bool{redlocktest.Always: false, redlocktest.None: true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -95,7 +98,7 @@ func TestAttackWithMaintenance(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !wantsLoss {
-				judge(t, found)
+				assertRunPassed(t, found)
 			} else if err := found.Err(); err == nil || !strings.Contains(err.Error(), "held locks must survive maintenance") {
 				t.Errorf("without persistence: %v", err)
 			}

@@ -24,7 +24,7 @@ const (
 	shortStall              = "fault 5s +500ms node 1 pause\n"
 )
 
-// lateTarget begins each fault late, as a cluster does that is not healthy yet.
+// lateTarget delays the start of each fault, like a cluster that must become healthy first.
 type lateTarget struct {
 	nemesis.Target
 	delay time.Duration
@@ -35,8 +35,8 @@ func (l lateTarget) Begin(ctx context.Context, f fault.Fault, node int) error {
 	return l.Target.Begin(ctx, f, node)
 }
 
-// playLate plays a plan on embedded nodes whose faults begin late. It must be called in a bubble.
-func playLate(ctx context.Context, t *testing.T, text string, delay time.Duration) Outcome {
+// mustRunWithDelayedFaults runs a plan on embedded nodes, and delays each fault. Call it in a synctest bubble.
+func mustRunWithDelayedFaults(ctx context.Context, t *testing.T, text string, delay time.Duration) Outcome {
 	t.Helper()
 	plan, err := fault.ParsePlan(text)
 	require.NoError(t, err)
@@ -49,7 +49,7 @@ func playLate(ctx context.Context, t *testing.T, text string, delay time.Duratio
 	return outcome
 }
 
-// findingsOf returns what the checkers say about a run, one finding to a line.
+// findingsOf returns the findings of all checkers, one per line.
 func findingsOf(o Outcome) string {
 	var lines []string
 	for _, result := range check.Records(o.Header, o.Records, check.Tally{}).Results {
@@ -70,6 +70,7 @@ func endOfLastHold(o Outcome) (end time.Duration) {
 	return end
 }
 
+// If its faults start late, a maintenance plan runs overtime, so that the locks are still held during every fault.
 func TestOvertime(t *testing.T) {
 	for name, c := range map[string]struct {
 		plan         string
@@ -99,17 +100,17 @@ func TestOvertime(t *testing.T) {
 			plan:         twentySecondMaintenance + "fault 19.99s +1ms node ? pause on extend after 1\n",
 			wantDuration: 20 * time.Second, wantFinding: "only 0 of 1 faults were injected",
 		},
-		"other work gets none": {
+		"other workloads get no overtime": {
 			plan: twentySecondPlan + shortStall, delay: 3 * time.Second, wantDuration: 20 * time.Second,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				outcome := playLate(t.Context(), t, c.plan, c.delay)
-				played, err := fault.ParsePlayedPlan(outcome.Header.Plan)
+				outcome := mustRunWithDelayedFaults(t.Context(), t, c.plan, c.delay)
+				recorded, err := fault.ParsePlayedPlan(outcome.Header.Plan)
 				require.NoError(t, err)
-				if played.Duration != c.wantDuration {
-					t.Errorf("the history has the duration %v, want %v", played.Duration, c.wantDuration)
+				if recorded.Duration != c.wantDuration {
+					t.Errorf("the history has the duration %v, want %v", recorded.Duration, c.wantDuration)
 				}
 				findings := findingsOf(outcome)
 				if c.wantFinding == "" && findings != "" || !strings.Contains(findings, c.wantFinding) {
@@ -120,19 +121,20 @@ func TestOvertime(t *testing.T) {
 	}
 }
 
+// The late fault would extend the plan from 20 s to 60 s. Cancelling at 30 s must stop it without any finding.
 func TestInterruptEndsOvertime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const interruptAt = 30 * time.Second
 		ctx, cancel := context.WithTimeout(t.Context(), interruptAt)
 		defer cancel()
-		outcome := playLate(ctx, t, twentySecondMaintenance+shortStall, 40*time.Second)
+		outcome := mustRunWithDelayedFaults(ctx, t, twentySecondMaintenance+shortStall, 40*time.Second)
 		if end := endOfLastHold(outcome).Round(time.Second); end != interruptAt {
 			t.Errorf("the last hold ended at %v, want %v", end, interruptAt)
 		}
-		played, err := fault.ParsePlayedPlan(outcome.Header.Plan)
+		recorded, err := fault.ParsePlayedPlan(outcome.Header.Plan)
 		require.NoError(t, err)
-		if played.Duration.Round(time.Second) != interruptAt {
-			t.Errorf("the history has the duration %v, want %v", played.Duration, interruptAt)
+		if recorded.Duration.Round(time.Second) != interruptAt {
+			t.Errorf("the history has the duration %v, want %v", recorded.Duration, interruptAt)
 		}
 		if findings := findingsOf(outcome); findings != "" {
 			t.Error(findings)

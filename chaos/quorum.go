@@ -22,10 +22,10 @@ const quarantineNotice = "waiting about %v for the nodes to leave quarantine: th
 
 // awaitQuorum polls ready, which is Locker.Ready, until a majority of the nodes grants locks. If it has to wait for a
 // quarantine, it calls notify once, unless notify is nil. It allows for only one quarantine, because a node that keeps
-// evicting keys would begin new ones for ever.
+// evicting keys would start new ones indefinitely.
 //
-// It does not call Bootstrap, although that would save the wait. A node that was emptied looks
-// like a new one, and only its operator can know that nobody holds a lock that it has forgotten.
+// It does not call Bootstrap, although that would avoid the wait. A node that has lost its data looks like a new one,
+// and only its operator can know that none of the lost locks is still held.
 func awaitQuorum(ctx context.Context, ready func(context.Context) error, notify func(string)) error {
 	began := time.Now()
 	var quarantine time.Duration

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// quarantined is the error of a node whose quarantine lasts for so long.
+// quarantined is the error of a node with the given remaining quarantine.
 type quarantined time.Duration
 
 func (quarantined) Error() string         { return "in quarantine" }
@@ -22,10 +22,10 @@ func (q quarantined) Left() time.Duration { return time.Duration(q) }
 // awaitQuorum waits for any quarantine that ends, and gives up on one that does not.
 func TestAwaitQuorum(t *testing.T) {
 	for name, c := range map[string]struct {
-		failures func(elapsed time.Duration) error
-		took     time.Duration
-		want     error
-		notices  int
+		failures     func(elapsed time.Duration) error
+		wantDuration time.Duration
+		want         error
+		wantNotices  int
 	}{
 		"quarantines of two lengths": {
 			failures: func(elapsed time.Duration) error {
@@ -34,15 +34,15 @@ func TestAwaitQuorum(t *testing.T) {
 				}
 				return errors.Join(quarantined(max(0, time.Minute-elapsed)), quarantined(5*time.Minute-elapsed))
 			},
-			took: 5 * time.Minute, notices: 1,
+			wantDuration: 5 * time.Minute, wantNotices: 1,
 		},
 		"a node that keeps evicting": {
-			failures: func(time.Duration) error { return quarantined(time.Minute) },
-			took:     time.Minute + quorumTimeout, want: node.ErrQuarantine, notices: 1,
+			failures:     func(time.Duration) error { return quarantined(time.Minute) },
+			wantDuration: time.Minute + quorumTimeout, want: node.ErrQuarantine, wantNotices: 1,
 		},
 		"a node without its replica": {
-			failures: func(time.Duration) error { return node.ErrQuarantine },
-			took:     quorumTimeout, want: node.ErrQuarantine,
+			failures:     func(time.Duration) error { return node.ErrQuarantine },
+			wantDuration: quorumTimeout, want: node.ErrQuarantine,
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestAwaitQuorum(t *testing.T) {
 			}
 			notices := 0
 			err := awaitQuorum(ctx, ready, func(string) { notices++ })
-			if took := time.Since(began); !errors.Is(err, c.want) || took != c.took || notices != c.notices {
+			if took := time.Since(began); !errors.Is(err, c.want) || took != c.wantDuration || notices != c.wantNotices {
 				t.Errorf("%s: %v after %v and %d notices", name, err, took, notices)
 			}
 		})

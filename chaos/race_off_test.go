@@ -2,4 +2,9 @@
 
 package chaos
 
-const part, pace = 1, 1
+// See race_on_test.go.
+const (
+	raceEnabled     = false
+	racePlanDivisor = 1
+	raceSlowdown    = 1
+)

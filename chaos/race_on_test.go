@@ -2,6 +2,11 @@
 
 package chaos
 
-// The race detector makes the code ten times slower. So the number of seeds is divided by part, and the times of plans
-// in real time are multiplied by pace.
-const part, pace = 10, 2
+// The race detector makes the code ten times slower, so the tests run fewer plans and allow more time.
+const (
+	raceEnabled = true
+	// racePlanDivisor divides the number of generated plans.
+	racePlanDivisor = 10
+	// raceSlowdown multiplies all durations in real-time plans.
+	raceSlowdown = 2
+)

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/report"
 )
 
-// checkerOrder is the order of the checkers in a report. Crashes and the checkers of the claims come first.
+// checkerOrder is the order of the checkers in a report. Crashes and the checkers of properties C1 to C4 come first.
 var checkerOrder = []string{
 	"process", "overlap", "minhold", "told", "tokens", "store", "model", "maintenance", "kept",
 	"progress", "leader", "reconnect", "recovery", "leftovers", "cost", "complete",

@@ -87,15 +87,15 @@ func Run(ctx context.Context, cfg Config) (*Found, error) {
 	// A trial start keeps a program that cannot run as a child from being reported as a crash of the library.
 	if err == nil && p.Bubble {
 		var b bubbleProcess
-		err = cmp.Or(b.start(), b.end())
+		err = cmp.Or(b.start(), b.stop())
 	}
 	if err != nil {
 		return nil, err
 	}
 	if cfg.Plan != "" { // An extension would stretch the plan, and so replay a different one.
-		return play(ctx, nil, cfg, p), ctx.Err()
+		return runPlans(ctx, nil, cfg, p), ctx.Err()
 	}
-	return playUntilFloors(ctx, nil, cfg, p), ctx.Err()
+	return runUntilCovered(ctx, nil, cfg, p), ctx.Err()
 }
 
 // RunInTest is like [Run], but executes simulated plans within the test process, using all CPUs. Findings do not fail
@@ -109,28 +109,28 @@ func RunInTest(t *testing.T, cfg Config) *Found {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return playUntilFloors(t.Context(), t, cfg, p)
+	return runUntilCovered(t.Context(), t, cfg, p)
 }
 
-// maxUnplayedInARow is the number of consecutive plans that could not be played after which a run gives up.
-const maxUnplayedInARow = 5
+// maxConsecutiveStartFailures is the number of consecutive plans that may fail to start before a run gives up.
+const maxConsecutiveStartFailures = 5
 
-// play runs exactly the plans that cfg asks for.
-func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
+// runPlans runs exactly the plans that cfg asks for.
+func runPlans(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 	all := newFound(cfg, p)
-	all.playMore(ctx, t, cfg, p)
+	all.runMorePlans(ctx, t, cfg, p)
 	return all
 }
 
-// playMore runs the plans that cfg asks for, and adds their results. Plans in real time run one after the other.
-// Simulated plans run on all processors: as subtests of t, or in child processes if t is nil.
-func (f *Found) playMore(ctx context.Context, t *testing.T, cfg Config, p Player) {
+// runMorePlans runs the plans that cfg asks for, and adds their results. Real-time plans run sequentially. Simulated
+// plans run on all processors: as subtests of t, or in child processes if t is nil.
+func (f *Found) runMorePlans(ctx context.Context, t *testing.T, cfg Config, p Player) {
 	began := time.Now()
 	tookBefore := f.Took
 	var mu sync.Mutex
-	var next, unplayedInARow atomic.Int64
-	playRemaining := func(t *testing.T, playOne playFunc) {
-		for ctx.Err() == nil && unplayedInARow.Load() < maxUnplayedInARow {
+	var next, startFailures atomic.Int64
+	runRemaining := func(t *testing.T, runOne planRunner) {
+		for ctx.Err() == nil && startFailures.Load() < maxConsecutiveStartFailures {
 			i := next.Add(1) - 1
 			if cfg.Duration > 0 && time.Since(began) > cfg.Duration || cfg.Duration == 0 && i >= int64(max(cfg.Runs, 1)) {
 				return
@@ -138,14 +138,14 @@ func (f *Found) playMore(ctx context.Context, t *testing.T, cfg Config, p Player
 			plan, err := cfg.plan(p, cfg.Seed+uint64(i))
 			o := Outcome{Err: err}
 			if err == nil {
-				o = playOne(ctx, t, plan)
+				o = runOne(ctx, t, plan)
 			}
-			if ctx.Err() != nil && o.Header.Version == 0 && !errors.As(o.Err, new(crash)) {
-				return // The run was ended before this plan began.
+			if ctx.Err() != nil && o.Header.Version == 0 && !errors.As(o.Err, new(crashError)) {
+				return // The run was cancelled before this plan began.
 			}
-			unplayedInARow.Add(1)
+			startFailures.Add(1)
 			if o.Header.Version != 0 {
-				unplayedInARow.Store(0)
+				startFailures.Store(0)
 			}
 			mu.Lock()
 			f.addOutcome(plan, o)
@@ -157,7 +157,7 @@ func (f *Found) playMore(ctx context.Context, t *testing.T, cfg Config, p Player
 		}
 	}
 	if !p.Bubble {
-		playRemaining(t, p.Play)
+		runRemaining(t, p.Play)
 		return
 	}
 	// Plans allocate much short-lived memory. By default the garbage collector would take a quarter of the time.
@@ -166,12 +166,12 @@ func (f *Found) playMore(ctx context.Context, t *testing.T, cfg Config, p Player
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
 			if t != nil {
-				t.Run(string(cfg.Tier), func(t *testing.T) { playRemaining(t, withWatchdog(p.Play, panicWithAllStacks)) })
+				t.Run(string(cfg.Tier), func(t *testing.T) { runRemaining(t, withWatchdog(p.Play, panicWithAllStacks)) })
 				return
 			}
 			b := bubbleProcess{tier: cfg.Tier}
-			playRemaining(nil, b.play)
-			if c, ok := errors.AsType[crash](b.end()); ok {
+			runRemaining(nil, b.runPlan)
+			if c, ok := errors.AsType[crashError](b.stop()); ok {
 				mu.Lock()
 				defer mu.Unlock()
 				f.addError(fmt.Sprintf("the simulation process failed: %v\n%.2000s", c, c.stderr))
@@ -181,10 +181,10 @@ func (f *Found) playMore(ctx context.Context, t *testing.T, cfg Config, p Player
 	wg.Wait()
 }
 
-// plan returns the plan to play for a seed: cfg.Plan if that is set, and otherwise a drawn plan.
+// plan returns the plan to run for a seed: cfg.Plan if that is set, and otherwise a generated plan.
 func (cfg Config) plan(p Player, seed uint64) (plan fault.Plan, err error) {
 	switch {
-	case cfg.drawsMaintenance():
+	case cfg.generatesMaintenance():
 		plan = p.maintenance.plan(seed, cfg)
 	case cfg.Plan == "":
 		plan = p.Plan(seed, cfg)

@@ -21,15 +21,16 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-var playedNothing = Outcome{Header: history.Header{Version: history.Version}}
+// emptyOutcome is the outcome of a plan that ran but recorded nothing, which fails the checks.
+var emptyOutcome = Outcome{Header: history.Header{Version: history.Version}}
 
-// fakePlayer returns a Player whose outcomes come from play.
-func fakePlayer(play func(fault.Plan) Outcome) Player {
+// fakePlayer returns a Player whose outcomes come from run. Its plans last 3 s, with a 1 s TTL and one fault at 1 s.
+func fakePlayer(run func(fault.Plan) Outcome) Player {
 	return Player{
 		Plan: func(seed uint64, _ Config) fault.Plan {
 			return fault.Plan{Tier: "odd", Seed: seed, TTL: time.Second, Duration: 3 * time.Second, Faults: []fault.Fault{{At: time.Second}}}
 		},
-		Play: func(_ context.Context, _ *testing.T, p fault.Plan) Outcome { return play(p) },
+		Play: func(_ context.Context, _ *testing.T, p fault.Plan) Outcome { return run(p) },
 	}
 }
 
@@ -40,16 +41,16 @@ func init() {
 			if p.Seed == 4 {
 				end()
 			}
-			return playedNothing
+			return emptyOutcome
 		})
 		p.Bubble = true
 		Register(tier, p)
 	}
-	// This tier plays all plans and then fails its process, as the race detector does.
+	// This tier completes all plans and then fails its process, as the race detector does.
 	p := players["SIGQUIT"]
 	p.Play = func(_ context.Context, t *testing.T, _ fault.Plan) Outcome {
 		t.Error("a race")
-		return playedNothing
+		return emptyOutcome
 	}
 	Register("races", p)
 }
@@ -57,13 +58,14 @@ func init() {
 // If a child process dies, that is a violation: its plan is saved, and the run continues. If the run is interrupted
 // while a child hangs, the child prints its stacks. The verdict is then undecided, since the plan may only be long.
 func TestCrash(t *testing.T) {
-	defer func(was time.Duration) { interruptGrace = was }(interruptGrace)
+	defer func(original time.Duration) { interruptGrace = original }(interruptGrace)
 	interruptGrace = 500 * time.Millisecond
-	for why, runs := range map[string]int{"panic: too much": 10, "SIGQUIT": 4} {
+	// Each fake tier is named after the text that its process prints when it panics or hangs at seed 4.
+	for crashText, runs := range map[string]int{"panic: too much": 10, "SIGQUIT": 4} {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		found, err := Run(ctx, Config{Tier: Tier(why), Seed: 1, Runs: runs, Dir: t.TempDir(), Progress: func(f *Found) {
-			if why == "SIGQUIT" && f.Runs == 3 {
+		found, err := Run(ctx, Config{Tier: Tier(crashText), Seed: 1, Runs: runs, Dir: t.TempDir(), Progress: func(f *Found) {
+			if crashText == "SIGQUIT" && f.Runs == 3 {
 				time.AfterFunc(interruptGrace, stop) // By then the fourth plan has begun.
 			}
 		}})
@@ -75,25 +77,26 @@ func TestCrash(t *testing.T) {
 			want = report.Undecided
 		}
 		if verdict, _ := r.Judge(); !errors.Is(err, ctx.Err()) || verdict != want || c == nil || c.Verdict != want || c.Found != 1 || found.Runs != runs {
-			t.Fatalf("%s: %v, %v, %d runs, %v", why, err, verdict, found.Runs, found.Err())
+			t.Fatalf("%s: %v, %v, %d runs, %v", crashText, err, verdict, found.Runs, found.Err())
 		}
 		f := c.Findings[0]
 		plan, _ := os.ReadFile(f.Plan)
 		log, _ := os.ReadFile(strings.TrimSuffix(f.Plan, ".plan") + ".log")
-		if !strings.Contains(f.Text, why) || !strings.Contains(string(plan), "seed 4\n") || !strings.Contains(string(log), why) {
+		if !strings.Contains(f.Text, crashText) || !strings.Contains(string(plan), "seed 4\n") || !strings.Contains(string(log), crashText) {
 			t.Errorf("%+v\n%s\n%s", f, plan, log)
 		}
 	}
 }
 
-func TestBubbleThatEndsBadly(t *testing.T) {
+// The fake tier "races" completes its plans and then exits with a failure, as after a data race.
+func TestChildFailureAfterLastPlanIsReported(t *testing.T) {
 	if found, err := Run(t.Context(), Config{Tier: "races"}); err != nil || !strings.Contains(fmt.Sprint(found.Errors), "a race") {
 		t.Errorf("%v, %+v", err, found)
 	}
 }
 
 // A requested kind of fault either appears in the plan or is refused with an error.
-func TestFaultsThatWereAskedFor(t *testing.T) {
+func TestRequestedFaultsAreUsedOrRejected(t *testing.T) {
 	for _, tier := range []Tier{Sim, Stack, Processes} {
 		for _, kind := range []fault.Kind{fault.PowerLoss, fault.KillEmpty, fault.Jump} {
 			cfg := Config{Tier: tier, Faults: []fault.Kind{kind}}
@@ -114,43 +117,47 @@ func TestFaultsThatWereAskedFor(t *testing.T) {
 	}
 }
 
-// A run without locks or without faults proves nothing, so it fails even if the caller has set no floors.
-func TestLeastFloors(t *testing.T) {
-	const calm = "tier sim\nnodes 1\nclients 1\nnames 1\nttl 1s\nduration 1s"
+// A run without acquisitions or without faults proves nothing, so it fails even if the caller has set no coverage
+// minimums.
+func TestDefaultCoverageMinimums(t *testing.T) {
+	const planWithoutFaults = "tier sim\nnodes 1\nclients 1\nnames 1\nttl 1s\nduration 1s"
 	for name, c := range map[string]struct {
 		Config
-		got check.Tally
-		ok  bool
+		got      check.Tally
+		wantPass bool
 	}{
-		"nothing":        {},
-		"no faults":      {got: check.Tally{Holds: 99}},
-		"no locks":       {got: check.Tally{Injected: 9}},
-		"enough":         {got: check.Tally{Holds: 99, Injected: 9}, ok: true},
-		"floors of his":  {Config{Floors: check.Tally{Holds: 9}}, check.Tally{Holds: 99}, true},
-		"plan without":   {Config{Plan: calm}, check.Tally{Holds: 99}, true},
-		"plan with some": {Config{Plan: calm + "\nfault 1s node 1 flush"}, check.Tally{Holds: 99}, false},
+		"nothing":             {},
+		"no faults":           {got: check.Tally{Holds: 99}},
+		"no locks":            {got: check.Tally{Injected: 9}},
+		"enough":              {got: check.Tally{Holds: 99, Injected: 9}, wantPass: true},
+		"custom minimums":     {Config{Floors: check.Tally{Holds: 9}}, check.Tally{Holds: 99}, true},
+		"plan without faults": {Config{Plan: planWithoutFaults}, check.Tally{Holds: 99}, true},
+		"plan with a fault":   {Config{Plan: planWithoutFaults + "\nfault 1s node 1 flush"}, check.Tally{Holds: 99}, false},
 	} {
 		f := newFound(c.Config, Player{})
-		if f.Stats.Tally = c.got; (f.Err() == nil) != c.ok {
+		f.Stats.Tally = c.got
+		if (f.Err() == nil) != c.wantPass {
 			t.Errorf("%s: %v", name, f.Err())
 		}
 	}
 }
 
-// A program that plays one seed must not fail because that seed draws no fault. It must if a fault did not happen.
-func TestFloorOfFaultsFollowsTheSeeds(t *testing.T) {
+// A run must not fail just because its seeds generate no fault. It must fail if its only planned fault is not injected.
+func TestFaultMinimumIsWaivedIfNoneIsPlanned(t *testing.T) {
 	f := newFound(Config{Tier: Sim}, Player{})
 	f.Stats.Holds = 99
-	if f.addOutcome(fault.Plan{}, Outcome{}); f.Err() != nil {
+	f.addOutcome(fault.Plan{}, Outcome{})
+	if f.Err() != nil {
 		t.Errorf("without a fault in any plan: %v", f.Err())
 	}
-	if f.addOutcome(fault.Plan{Faults: make([]fault.Fault, 1)}, Outcome{}); f.Err() == nil {
+	f.addOutcome(fault.Plan{Faults: make([]fault.Fault, 1)}, Outcome{})
+	if f.Err() == nil {
 		t.Error("a run passes although its only fault did not happen")
 	}
 }
 
-// A run that was asked for a kind of fault proves nothing without one, and neither does a plan below its caller's floor.
-func TestFloorOfChosenFaultsStays(t *testing.T) {
+// A run without faults fails if the caller has chosen the faults, a duration, or a plan with a minimum of one fault.
+func TestFaultMinimumAppliesToExplicitConfigs(t *testing.T) {
 	for _, cfg := range []Config{
 		{Tier: Sim, Faults: []fault.Kind{fault.Flush}},
 		{Tier: Sim, Duration: time.Second},
@@ -158,14 +165,16 @@ func TestFloorOfChosenFaultsStays(t *testing.T) {
 	} {
 		f := newFound(cfg, Player{})
 		f.Stats.Holds = 99
-		if f.addOutcome(fault.Plan{}, Outcome{}); f.Err() == nil {
+		f.addOutcome(fault.Plan{}, Outcome{})
+		if f.Err() == nil {
 			t.Errorf("%+v passes without a fault", cfg)
 		}
 	}
 }
 
-// The plan of one seed may have too few locks or faults, though the library is correct. That must fail no program.
-func TestSeedsFollowUntilTheDefaultFloorsAreReached(t *testing.T) {
+// One seed may produce too few acquisitions or faults even with a correct library. A simulated run therefore tries up
+// to four more seeds without stretching their plans, unless the caller has set the coverage minimums.
+func TestRunAddsSeedsToReachDefaultCoverage(t *testing.T) {
 	for name, c := range map[string]struct {
 		Config
 		wantSeeds string
@@ -177,27 +186,29 @@ func TestSeedsFollowUntilTheDefaultFloorsAreReached(t *testing.T) {
 		player := fakePlayer(func(p fault.Plan) Outcome {
 			seeds = append(seeds, p.Seed)
 			if p.TTL != time.Second {
-				t.Errorf("%s: seed %d has the TTL %v, which is not its own", name, p.Seed, p.TTL)
+				t.Errorf("%s: seed %d has the TTL %v, want the original 1s", name, p.Seed, p.TTL)
 			}
-			return playedNothing
+			return emptyOutcome
 		})
 		player.Bubble = true
-		playUntilFloors(t.Context(), t, c.Config, player)
+		runUntilCovered(t.Context(), t, c.Config, player)
 		if fmt.Sprint(seeds) != c.wantSeeds {
-			t.Errorf("%s: played the seeds %v, want %s", name, seeds, c.wantSeeds)
+			t.Errorf("%s: ran the seeds %v, want %s", name, seeds, c.wantSeeds)
 		}
 	}
 }
 
-// If a slow machine misses the floors, further plans are stretched.
+// While a real-time run misses its coverage minimums, each further plan is twice as slow, up to a factor of 8. Plans on
+// the caller's own nodes keep their TTL. The expected values list the TTLs of successive plans.
 func TestSlowMachine(t *testing.T) {
 	for tier, want := range map[Tier]string{Processes: "[1s 2s 4s 8s 8s]", Nodes: "[1s 1s 1s 1s 1s]"} {
 		var ttls []time.Duration
-		playUntilFloors(t.Context(), t, Config{Tier: tier, Floors: check.Tally{Holds: 1}}, fakePlayer(func(p fault.Plan) Outcome {
-			if ttls = append(ttls, p.TTL); p.Duration != 3*p.TTL || p.Faults[0].At != p.TTL {
-				t.Errorf("%v", p)
+		runUntilCovered(t.Context(), t, Config{Tier: tier, Floors: check.Tally{Holds: 1}}, fakePlayer(func(p fault.Plan) Outcome {
+			ttls = append(ttls, p.TTL)
+			if p.Duration != 3*p.TTL || p.Faults[0].At != p.TTL {
+				t.Errorf("the plan was not stretched uniformly:\n%v", p)
 			}
-			return playedNothing
+			return emptyOutcome
 		}))
 		if fmt.Sprint(ttls) != want {
 			t.Errorf("%s: TTLs %v, want %v", tier, ttls, want)
@@ -205,87 +216,86 @@ func TestSlowMachine(t *testing.T) {
 	}
 }
 
-// Where no plan can be played, as without an image for Docker, a run gives up.
-func TestGivesUp(t *testing.T) {
-	p := fakePlayer(func(p fault.Plan) Outcome { return map[uint64]Outcome{2: playedNothing}[p.Seed] })
-	if f := play(t.Context(), nil, Config{Runs: 100}, p); f.Runs != 3+maxUnplayedInARow {
-		t.Errorf("%d plans, want %d", f.Runs, 3+maxUnplayedInARow)
+// A run gives up if its plans repeatedly fail to start, for example because a Docker image is missing. Here only the
+// third plan starts, which resets the count of failures.
+func TestRunGivesUpIfPlansCannotStart(t *testing.T) {
+	p := fakePlayer(func(p fault.Plan) Outcome { return map[uint64]Outcome{2: emptyOutcome}[p.Seed] })
+	if f := runPlans(t.Context(), nil, Config{Runs: 100}, p); f.Runs != 3+maxConsecutiveStartFailures {
+		t.Errorf("%d plans, want %d", f.Runs, 3+maxConsecutiveStartFailures)
 	}
 }
 
 // A long run in which every plan fails saves only a limited number of plans, so that it cannot fill the disk.
-func TestKeepsFew(t *testing.T) {
-	cfg, p := Config{Dir: t.TempDir(), Runs: 2, Keep: 3}, fakePlayer(func(fault.Plan) Outcome { return playedNothing })
-	all := play(t.Context(), nil, cfg, p)
+func TestKeepLimitsSavedPlans(t *testing.T) {
+	cfg := Config{Dir: t.TempDir(), Runs: 2, Keep: 3}
+	p := fakePlayer(func(fault.Plan) Outcome { return emptyOutcome })
+	all := runPlans(t.Context(), nil, cfg, p)
 	again := all.Next(cfg)
 	again.Seed = 0 // The files of this seed exist already.
-	all.Add(play(t.Context(), nil, again, p))
+	all.Add(runPlans(t.Context(), nil, again, p))
 	files, err := os.ReadDir(cfg.Dir)
 	if all.Runs != 4 || all.Kept != 3 || len(files) != 6 || err != nil || all.Next(cfg).Dir != "" || all.Next(cfg).Seed != 4 {
 		t.Errorf("%d kept of %d, %v, %v", all.Kept, all.Runs, files, err)
 	}
 }
 
-func TestJudgeFindsNothingHere(t *testing.T) {
-	inBubble(t, judgeThisLibrary)
-}
-
-func judgeThisLibrary(t *testing.T) {
-	const ttl = 400 * time.Millisecond
-	fleet := redlocktest.New(t, 3, redlocktest.Piped())
-	locker, err := redlock.New(fleet.Clients(), redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(ttl/8))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer locker.Close()
-	found, err := Judge(t.Context(), fleet, Config{TTL: ttl, Dir: Dir(t), Faults: []fault.Kind{fault.KillEmpty}}, Subject{
-		Tokens: true,
-		Take: func(ctx context.Context, key string, ttl time.Duration) (*Taken, error) {
-			k, err := locker.Lock(ctx, key, redlock.TTL(ttl))
-			if err != nil {
-				return nil, err
-			}
-			return &Taken{Unlock: k.Unlock, Until: k.Until, Lost: k.Context().Done(), Token: k.Token()}, nil
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	judge(t, found)
-}
-
-// Judge finds two holders where nothing keeps them apart, and says how to play that again.
-// A lock that cannot be released is a mistake of its author, and named as such.
-func TestJudgeFinds(t *testing.T) {
-	inBubble(t, judgeBrokenLocks)
-}
-
-func judgeBrokenLocks(t *testing.T) {
-	dir := t.TempDir()
-	for taken, wants := range map[*Taken][]string{
-		{Unlock: func(context.Context) error { return nil }}: {
-			"acquired the lock", "chaos.Load(" + strconv.Quote(filepath.Join(dir, "nodes-0.plan")),
-		},
-		{}:  {"without an Unlock function"},
-		nil: {"without an Unlock function"},
-	} {
-		cfg := Config{TTL: 50 * time.Millisecond, Floors: check.Tally{Injected: 1}}
-		if len(wants) > 1 {
-			cfg.Dir = dir
+func TestJudgePassesThisLibraryUnderRestarts(t *testing.T) {
+	inSimulatedTime(t, func(t *testing.T) {
+		const ttl = 400 * time.Millisecond
+		fleet := redlocktest.New(t, 3, redlocktest.Piped())
+		locker, err := redlock.New(fleet.Clients(), redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(ttl/8))
+		if err != nil {
+			t.Fatal(err)
 		}
-		found, err := Judge(t.Context(), redlocktest.New(t, 1, redlocktest.Piped()), cfg, Subject{
-			Take: func(context.Context, string, time.Duration) (*Taken, error) { return taken, nil },
+		defer locker.Close()
+		found, err := Judge(t.Context(), fleet, Config{TTL: ttl, Dir: Dir(t), Faults: []fault.Kind{fault.KillEmpty}}, Subject{
+			Tokens: true,
+			Take: func(ctx context.Context, key string, ttl time.Duration) (*Taken, error) {
+				lock, err := locker.Lock(ctx, key, redlock.TTL(ttl))
+				if err != nil {
+					return nil, err
+				}
+				return &Taken{Unlock: lock.Unlock, Until: lock.Until, Lost: lock.Context().Done(), Token: lock.Token()}, nil
+			},
 		})
-		for _, want := range wants {
-			if err != nil || !strings.Contains(fmt.Sprint(found.Err()), want) {
-				t.Errorf("%v, %v, want %q", err, found.Err(), want)
-			}
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		assertRunPassed(t, found)
+	})
 }
 
-// A lock that lets each caller wait at a free name keeps C3, unless it is claimed for each call.
-func TestJudgeEachCall(t *testing.T) {
+// For a lock that grants every call, Judge reports two holders and explains how to replay the plan. If Take returns nil
+// or a lock without an Unlock function, Judge reports that mistake.
+func TestJudgeReportsBrokenLocks(t *testing.T) {
+	inSimulatedTime(t, func(t *testing.T) {
+		dir := t.TempDir()
+		for taken, wants := range map[*Taken][]string{
+			{Unlock: func(context.Context) error { return nil }}: {
+				"acquired the lock", "chaos.Load(" + strconv.Quote(filepath.Join(dir, "nodes-0.plan")),
+			},
+			{}:  {"without an Unlock function"},
+			nil: {"without an Unlock function"},
+		} {
+			cfg := Config{TTL: 50 * time.Millisecond, Floors: check.Tally{Injected: 1}}
+			if len(wants) > 1 {
+				cfg.Dir = dir
+			}
+			found, err := Judge(t.Context(), redlocktest.New(t, 1, redlocktest.Piped()), cfg, Subject{
+				Take: func(context.Context, string, time.Duration) (*Taken, error) { return taken, nil },
+			})
+			for _, want := range wants {
+				if err != nil || !strings.Contains(fmt.Sprint(found.Err()), want) {
+					t.Errorf("%v, %v, want %q", err, found.Err(), want)
+				}
+			}
+		}
+	})
+}
+
+// A lock that takes 30 ms to acquire when it is free violates liveness (C3) only if Subject.RoundTrip enables the limit
+// for each call.
+func TestJudgeChecksEachCallOnlyWithRoundTrip(t *testing.T) {
 	t.Parallel()
 	slow := func(context.Context, string, time.Duration) (*Taken, error) {
 		time.Sleep(30 * time.Millisecond)
@@ -301,9 +311,9 @@ func TestJudgeEachCall(t *testing.T) {
 	}
 }
 
-// A plan that goes on for longer than any should is a violation.
+// A plan that exceeds hangTimeout is a violation. The fake tier "SIGQUIT" hangs at seed 4.
 func TestHang(t *testing.T) {
-	defer func(was time.Duration) { hangTimeout = was }(hangTimeout)
+	defer func(original time.Duration) { hangTimeout = original }(hangTimeout)
 	hangTimeout = 500 * time.Millisecond
 	found, err := Run(t.Context(), Config{Tier: "SIGQUIT", Seed: 4})
 	if c := found.Checks["process"]; err != nil || c == nil || c.Verdict != report.Violated {

@@ -9,13 +9,13 @@ import (
 )
 
 func init() {
-	routine := &maintenancePlanner{kinds: sentinel.Kinds(), draw: func(seed uint64, _ Config, kinds []fault.Kind) fault.Plan {
+	routine := &maintenancePlanner{kinds: sentinel.Kinds(), generate: func(seed uint64, _ Config, kinds []fault.Kind) fault.Plan {
 		return sentinel.MaintenancePlan(seed, kinds)
 	}}
 	Register(Sentinel, Player{
 		What: "a master, two replicas and three Sentinels, running as redis-server processes",
 		Unit: "plans", Kinds: sentinel.Kinds(), Can: new(sentinel.Target).Can,
-		Play: playBehindSentinel, Ready: requireServer, maintenance: routine,
+		Play: runBehindSentinel, Ready: requireServer, maintenance: routine,
 		Plan: func(seed uint64, cfg Config) fault.Plan {
 			p := routine.plan(seed, cfg)
 			if cfg.Work != "" {
@@ -28,12 +28,12 @@ func init() {
 	})
 }
 
-// playBehindSentinel starts a Sentinel deployment, plays a plan on it, and stops it.
-func playBehindSentinel(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
+// runBehindSentinel starts a Sentinel deployment, runs a plan on it, and stops it.
+func runBehindSentinel(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 	target, err := sentinel.Start()
 	if err != nil {
 		return Outcome{Err: err}
 	}
 	defer target.Close()
-	return playAtURL(ctx, p, target, target.URL())
+	return runAtURL(ctx, p, target, target.URL())
 }

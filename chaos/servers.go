@@ -15,15 +15,15 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// playAtURL plays a plan on servers that this process has just started. A single URL addresses all their nodes.
-func playAtURL(ctx context.Context, p fault.Plan, target nemesis.Target, url string) Outcome {
+// runAtURL runs a plan on servers that this process has just started. A single URL addresses all their nodes.
+func runAtURL(ctx context.Context, p fault.Plan, target nemesis.Target, url string) Outcome {
 	urls := []string{url}
 	open := func() (*redlock.Locker, error) { return procs.Open(p, urls) }
 	if err := bootstrap(ctx, open); err != nil {
 		return Outcome{Err: fmt.Errorf("bootstrap: %w", err)}
 	}
 	if p.Work == fault.MaintenanceWork {
-		// These Lockers have the default node timeout, and may take long locks.
+		// These Lockers have the default node timeout, and may acquire locks with a TTL above the MaxTTL.
 		open = func() (*redlock.Locker, error) { return redlock.Open(urls, stage.Options(p, 1)...) }
 	}
 	// These clients connect only in the last phase, and so find the masters that the nodes have by then.
@@ -37,7 +37,7 @@ func playAtURL(ctx context.Context, p fault.Plan, target nemesis.Target, url str
 	return PlayOn(ctx, p, target, nodes, open)
 }
 
-// bootstrap lets the nodes vote at once. That is safe because this process has just started their servers.
+// bootstrap lets the nodes vote immediately. That is safe because this process has just started their servers.
 func bootstrap(ctx context.Context, open procs.Opener) error {
 	l, err := open()
 	if err != nil {

@@ -68,7 +68,7 @@ type Player struct {
 	// findKinds, if set, computes the Kinds on demand. Computing them may start a server, which must not happen merely
 	// because a program imports this package.
 	findKinds func() []fault.Kind
-	// maintenance makes the plans of fault.MaintenanceWork. It is nil on a tier that has none.
+	// maintenance generates the plans of fault.MaintenanceWork. It is nil on a tier that has none.
 	maintenance *maintenancePlanner
 }
 
@@ -119,15 +119,15 @@ func (cfg Config) player() (Player, error) {
 		return p, fmt.Errorf("chaos: %w", err)
 	}
 	if p.Kinds != nil { // A tier that another package registers need not list its kinds.
-		if err := checkPlayable(plan, p.Kinds); err != nil {
+		if err := checkFaultsSupported(plan, p.Kinds); err != nil {
 			return p, err
 		}
 	}
-	return p, p.checkPoints(plan)
+	return p, p.checkFailpoints(plan)
 }
 
-// checkPoints returns an error if a plan has a fault at a point, and the tier cannot inject it there.
-func (p Player) checkPoints(plan fault.Plan) error {
+// checkFailpoints returns an error if a plan has a fault at a failpoint, and the tier cannot inject it there.
+func (p Player) checkFailpoints(plan fault.Plan) error {
 	if p.Can == nil {
 		return nil
 	}
@@ -152,7 +152,7 @@ func (cfg Config) work() string {
 	return cfg.Work
 }
 
-// isSimulated says whether the tier is sim or stack. Their seeds draw a random subset of the faults and features.
+// isSimulated reports whether the tier is sim or stack. Their seeds select a random subset of the faults and features.
 func (cfg Config) isSimulated() bool { return cfg.Tier == Sim || cfg.Tier == Stack }
 
 // Possible returns an error if the tier does not support the configuration on this machine.
@@ -186,23 +186,23 @@ func (cfg Config) floors() check.Tally {
 	if !cfg.Floors.None() {
 		return cfg.Floors
 	}
-	least := check.Tally{Holds: 5, Injected: 1}
+	minimums := check.Tally{Holds: 5, Injected: 1}
 	work := cfg.Work
 	if p, err := fault.ParsePlan(cfg.Plan); err == nil {
 		work = p.Work
-		least.Injected = min(least.Injected, len(p.Faults))
+		minimums.Injected = min(minimums.Injected, len(p.Faults))
 	}
 	if work == fault.MinHoldWork { // Only a MinHold that Unlock has confirmed is checked.
-		least.MinHolds = 1
+		minimums.MinHolds = 1
 	}
 	if work == fault.LeaderWork {
-		least.Terms = 1
+		minimums.Terms = 1
 	}
 	// In real time a hosted plan ends before the check "leader" can report that no leader was elected.
-	if work == fault.LeaderWork && cfg.Plan == "" && cfg.Tier == Processes && cfg.playsHostedPlan(cfg.Seed) {
-		least.Reelected = 1
+	if work == fault.LeaderWork && cfg.Plan == "" && cfg.Tier == Processes && cfg.usesHostedPlan(cfg.Seed) {
+		minimums.Reelected = 1
 	}
-	return least
+	return minimums
 }
 
 // Header returns the history header for running p against this library.

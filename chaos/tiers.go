@@ -40,7 +40,7 @@ func registerSimulated(tier Tier, plan func(seed uint64, cfg Config) fault.Plan,
 	kinds := sim.Kinds(string(tier))
 	works := fault.Works()
 	if tier == Sim {
-		// The plans of elections have the faults of rented endpoints, which this tier cannot play.
+		// Leader election plans use managed service faults, which this tier cannot inject.
 		works = slices.DeleteFunc(works, func(work string) bool { return work == fault.LeaderWork })
 	}
 	Register(tier, Player{
@@ -59,7 +59,7 @@ func registerSimulated(tier Tier, plan func(seed uint64, cfg Config) fault.Plan,
 // withChosenFaults replaces the faults of a simulated plan by random faults of the given kinds. It also resets the
 // settings that were valid only with the original faults.
 func withChosenFaults(p fault.Plan, kinds []fault.Kind) fault.Plan {
-	p.TTLs = nil // The chosen faults may empty a majority, which is unsafe with mixed TTLs.
+	p.TTLs = nil // The chosen faults may erase a majority of the nodes, which is unsafe with mixed TTLs.
 	p.MinQuarantine = 0
 	p.Routine = false
 	p.Calm = p.Leases // A request that arrives twice would set a released lease again.
@@ -71,7 +71,7 @@ func withChosenFaults(p fault.Plan, kinds []fault.Kind) fault.Plan {
 	return p
 }
 
-// simPlan returns the plan of the tier sim for a seed. Only a SwarmPlan stays valid with other work or faults.
+// simPlan returns the sim tier's plan for a seed. Only a SwarmPlan stays valid if its workload or faults are replaced.
 func simPlan(seed uint64, cfg Config) fault.Plan {
 	if cfg.Work != "" || len(cfg.Faults) > 0 {
 		return sim.SwarmPlan(string(Sim), seed)
@@ -79,9 +79,9 @@ func simPlan(seed uint64, cfg Config) fault.Plan {
 	return sim.Plan(seed)
 }
 
-// stackPlan returns the plan of the tier stack for a seed. If cfg.Work asks for elections, that is always a plan with
-// elections. Otherwise sim.StackPlan chooses. But other faults need a SwarmPlan, and so does other work unless the
-// plan has elections.
+// stackPlan returns the stack tier's plan for a seed. The leader workload always gets a hosted plan. Otherwise
+// sim.StackPlan chooses, except that a SwarmPlan is needed if cfg replaces the faults, or replaces the workload of a
+// plan without leader election.
 func stackPlan(seed uint64, cfg Config) fault.Plan {
 	if cfg.Work == fault.LeaderWork {
 		return sim.HostedPlan(seed)
@@ -93,19 +93,20 @@ func stackPlan(seed uint64, cfg Config) fault.Plan {
 	return p
 }
 
-// playsHostedPlan says whether a seed gives a plan with the faults of rented endpoints, on a tier that has such plans.
-func (cfg Config) playsHostedPlan(seed uint64) bool {
+// usesHostedPlan reports whether a seed generates a hosted plan, which simulates the faults of managed services. It
+// applies only to tiers that have such plans.
+func (cfg Config) usesHostedPlan(seed uint64) bool {
 	if cfg.Tier == Processes && cfg.Size > 0 {
-		return false // A hosted plan draws its own number of nodes.
+		return false // A hosted plan chooses its own number of nodes.
 	}
 	return len(cfg.Faults) == 0 && (stage.DrawsHostedPlan(seed) || cfg.Work == fault.LeaderWork)
 }
 
-// processPlan returns the plan of a seed on the tier processes. Unless cfg chooses the faults, only one plan in four
-// may have clock jumps, because they void C1, and only hosted plans have the faults of rented endpoints.
+// processPlan returns the processes tier's plan for a seed. Unless cfg chooses the faults, only hosted plans have
+// managed service faults, and only one plan in four may have clock jumps, under which C1 is not guaranteed.
 func processPlan(seed uint64, cfg Config) fault.Plan {
 	const ttl = 600 * time.Millisecond
-	if cfg.playsHostedPlan(seed) {
+	if cfg.usesHostedPlan(seed) {
 		return stage.HostedPlan(string(Processes), seed, ttl)
 	}
 	p := RealTime(Processes, seed, ttl, cfg)

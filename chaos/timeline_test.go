@@ -35,14 +35,16 @@ func TestMildFindingsDoNotDisplaceASevereOne(t *testing.T) {
 	}
 }
 
+// The window has a margin of a quarter of the finding's length, or of one TTL around a lost lock. An overtaken waiter
+// is shown only until its call returns. For a finding without a time, the window is the first six TTLs.
 func TestTimelineZoomsToTheMostSevereFinding(t *testing.T) {
 	const s = time.Second
-	lostTurn := markOf(check.Finding{Kind: check.Overtaken, From: 2 * s, To: 50 * s, Records: []history.Record{{Return: 6 * s}}})
+	overtaken := markOf(check.Finding{Kind: check.Overtaken, From: 2 * s, To: 50 * s, Records: []history.Record{{Return: 6 * s}}})
 	twoHolders := markOf(check.Finding{Kind: check.DoubleGrant, From: 20*s + 123, To: 28 * s})
 	lostLock := markOf(check.Finding{Kind: check.LostLock, From: 30 * s, To: 30 * s})
 	for want, marks := range map[report.Window][]report.Mark{
-		{From: 1 * s, To: 7 * s}:   {lostTurn},
-		{From: 18 * s, To: 30 * s}: {lostTurn, twoHolders},
+		{From: 1 * s, To: 7 * s}:   {overtaken},
+		{From: 18 * s, To: 30 * s}: {overtaken, twoHolders},
 		{From: 20 * s, To: 40 * s}: {lostLock},
 		{From: 0, To: 60 * s}:      {markOf(check.Finding{Kind: check.Missing})},
 	} {

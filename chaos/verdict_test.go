@@ -76,31 +76,33 @@ func requireVerdict(t *testing.T, found *Found, want report.Verdict) report.Repo
 	return r
 }
 
+// A minor delay is only a warning, unless the run is strict or it occurs in more than one plan and more than 1% of all
+// plans. All plans after firstOutcomes pass.
 func TestOnlyIsolatedMinorFindingsAreWarnings(t *testing.T) {
 	for _, c := range []struct {
-		name         string
-		strict       bool
-		plans        int
-		first        []Outcome
-		want         report.Verdict
-		wantWarnings int
+		name          string
+		strict        bool
+		plans         int
+		firstOutcomes []Outcome
+		want          report.Verdict
+		wantWarnings  int
 	}{
 		{name: "no finding", plans: 3, want: report.OK},
-		{name: "one of 3 plans", plans: 3, first: []Outcome{minorDelay}, want: report.OK, wantWarnings: 1},
-		{name: "strict", strict: true, plans: 200, first: []Outcome{minorDelay}, want: report.Violated},
-		{name: "two of 200 plans", plans: 200, first: []Outcome{minorDelay, minorDelay}, want: report.OK, wantWarnings: 2},
-		{name: "two of 199 plans", plans: 199, first: []Outcome{minorDelay, minorDelay}, want: report.Violated},
-		{name: "long delay", plans: 200, first: []Outcome{longDelay}, want: report.Violated},
-		{name: "two holders", plans: 200, first: []Outcome{minorDelay, twoHolders}, want: report.Violated, wantWarnings: 1},
+		{name: "one of 3 plans", plans: 3, firstOutcomes: []Outcome{minorDelay}, want: report.OK, wantWarnings: 1},
+		{name: "strict", strict: true, plans: 200, firstOutcomes: []Outcome{minorDelay}, want: report.Violated},
+		{name: "two of 200 plans", plans: 200, firstOutcomes: []Outcome{minorDelay, minorDelay}, want: report.OK, wantWarnings: 2},
+		{name: "two of 199 plans", plans: 199, firstOutcomes: []Outcome{minorDelay, minorDelay}, want: report.Violated},
+		{name: "long delay", plans: 200, firstOutcomes: []Outcome{longDelay}, want: report.Violated},
+		{name: "two holders", plans: 200, firstOutcomes: []Outcome{minorDelay, twoHolders}, want: report.Violated, wantWarnings: 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			// The run has two parts, as long runs of the command do. The limit applies to their sum.
 			cfg := Config{Runs: 2, TimingWarnings: !c.strict}
-			player := playerStartingWith(c.first...)
-			found := play(t.Context(), nil, cfg, player)
+			player := playerStartingWith(c.firstOutcomes...)
+			found := runPlans(t.Context(), nil, cfg, player)
 			_ = found.Err() // An early verdict must not affect the final one.
 			cfg.Runs = c.plans - 2
-			found.Add(play(t.Context(), nil, found.Next(cfg), player))
+			found.Add(runPlans(t.Context(), nil, found.Next(cfg), player))
 
 			r := requireVerdict(t, found, c.want)
 			tier, cell := r.Tiers[0], r.Matrix[0]
@@ -116,7 +118,7 @@ func TestOnlyIsolatedMinorFindingsAreWarnings(t *testing.T) {
 
 func TestWarningIsSavedWithoutDisplacingAFailure(t *testing.T) {
 	cfg := Config{Runs: 3, TimingWarnings: true, Dir: t.TempDir(), Keep: 1}
-	found := play(t.Context(), nil, cfg, playerStartingWith(minorDelay, longDelay))
+	found := runPlans(t.Context(), nil, cfg, playerStartingWith(minorDelay, longDelay))
 	warning := requireVerdict(t, found, report.Violated).Tiers[0].Warnings[0]
 	for _, finding := range []report.Finding{warning, found.Checks["progress"].Findings[0]} {
 		if _, err := os.Stat(finding.Plan); err != nil {
@@ -132,23 +134,26 @@ func TestWarningIsSavedWithoutDisplacingAFailure(t *testing.T) {
 	}
 }
 
+// The plan has a minor delay and, later, a call that never acquires a free lock. The output must show the latter.
 func TestFailedPlanShowsItsSeriousFinding(t *testing.T) {
 	outcome := handoffAfter(100 * time.Millisecond)
 	neverServed := history.Record{
 		Kind: history.Try, Name: "chaos/1", Client: 1, Outcome: history.Fail, Call: 10 * time.Second, Return: 20 * time.Second,
 	}
 	outcome.Records = append(outcome.Records, neverServed)
-	found := play(t.Context(), nil, Config{Runs: 3, TimingWarnings: true}, playerStartingWith(outcome))
+	found := runPlans(t.Context(), nil, Config{Runs: 3, TimingWarnings: true}, playerStartingWith(outcome))
 	r := requireVerdict(t, found, report.Violated)
 	if !strings.Contains(r.Text(), "client 1, waiting since 10s") {
 		t.Errorf("the output lacks the finding that failed the run:\n%s", r.Text())
 	}
 }
 
+// The "model" checker verifies mutual exclusion if Header.Leases is set, and otherwise fencing. In a run with both
+// kinds of plans, a violation must be attributed to the property of the plan that failed.
 func TestViolationIsAttributedToItsOwnProperty(t *testing.T) {
 	withoutLeases := promptHandoff
 	withoutLeases.Header.Leases = false
-	found := play(t.Context(), nil, Config{Runs: 3}, playerStartingWith(withoutLeases, twoHolders, withoutLeases))
+	found := runPlans(t.Context(), nil, Config{Runs: 3}, playerStartingWith(withoutLeases, twoHolders, withoutLeases))
 	r := requireVerdict(t, found, report.Violated)
 	if strings.Contains(r.Text(), "fencing (C2): violated") {
 		t.Errorf("two holders are reported as a violation of fencing:\n%s", r.Text())
@@ -157,6 +162,7 @@ func TestViolationIsAttributedToItsOwnProperty(t *testing.T) {
 
 var errInjection = errors.New("the server did not restart")
 
+// The first plan has the given outcome and error, and all others pass. The coverage minimums need three valid plans.
 func TestFailedInjectionInvalidatesOnlyItsPlan(t *testing.T) {
 	failed := stage.InjectionError{Err: errInjection}
 	for _, c := range []struct {
@@ -173,7 +179,7 @@ func TestFailedInjectionInvalidatesOnlyItsPlan(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.outcome.Err = c.err
-			found := play(t.Context(), nil, Config{Runs: c.plans}, playerStartingWith(c.outcome))
+			found := runPlans(t.Context(), nil, Config{Runs: c.plans}, playerStartingWith(c.outcome))
 			requireVerdict(t, found, c.want)
 			if err := found.Err(); err != nil && !strings.Contains(err.Error(), errInjection.Error()) {
 				t.Errorf("the error does not mention the failed injection: %v", err)
@@ -196,7 +202,7 @@ func TestFailedInjectionIsCounted(t *testing.T) {
 		outcome := PlayOn(t.Context(), plan, failingTarget{}, procs.Admins(fleet), open)
 
 		found := newFound(Config{}, Player{})
-		found.Add(play(t.Context(), nil, Config{Runs: 4}, playerStartingWith(outcome)))
+		found.Add(runPlans(t.Context(), nil, Config{Runs: 4}, playerStartingWith(outcome)))
 		tier := requireVerdict(t, found, report.OK).Tiers[0]
 		if tier.InvalidPlans != 1 || !strings.Contains(fmt.Sprint(tier.InjectionErrors), errInjection.Error()) {
 			t.Errorf("got %d invalid plans with the errors %q, want one", tier.InvalidPlans, tier.InjectionErrors)
@@ -204,7 +210,9 @@ func TestFailedInjectionIsCounted(t *testing.T) {
 	})
 }
 
-func TestTimedRunIsExtendedUntilItsFloorsAreReached(t *testing.T) {
+// wantTTLs lists the TTL of each plan: the first part of the run, its stretched extensions, and finally the second
+// part, which is never extended.
+func TestTimedRunIsExtendedUntilCovered(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		// outcome is that of every plan. It has two holds.

@@ -16,7 +16,8 @@ type warnings struct {
 	plans int
 	// findings has the first finding of each plan.
 	findings []report.Finding
-	// violations has the checks and the cells that fail if there are too many warnings. It is nil if there is no warning.
+	// violations has the checks and the cells that fail if there are too many warnings. It is nil if there is no
+	// warning.
 	violations *Found
 }
 

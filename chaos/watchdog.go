@@ -10,17 +10,17 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// playFunc plays one plan, like Player.Play.
-type playFunc = func(context.Context, *testing.T, fault.Plan) Outcome
+// planRunner runs one plan, like Player.Play.
+type planRunner = func(context.Context, *testing.T, fault.Plan) Outcome
 
-// withWatchdog wraps play so that onHang is called if a plan outlasts hangTimeout. Call the returned function outside a
-// bubble, so that it measures real time.
-func withWatchdog(play playFunc, onHang func(message string)) playFunc {
+// withWatchdog wraps run so that onHang is called if a plan exceeds hangTimeout. Call the returned function outside a
+// synctest bubble, so that it measures real time.
+func withWatchdog(run planRunner, onHang func(message string)) planRunner {
 	return func(ctx context.Context, t *testing.T, plan fault.Plan) Outcome {
 		message := fmt.Sprintf("chaos: the following plan did not finish within %v:\n%v", hangTimeout, plan)
 		watchdog := time.AfterFunc(hangTimeout, func() { onHang(message) })
 		defer watchdog.Stop()
-		return play(ctx, t, plan)
+		return run(ctx, t, plan)
 	}
 }
 

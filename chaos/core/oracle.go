@@ -39,18 +39,18 @@ func (o oracle) wins(t tally) wins {
 	return w
 }
 
-// referee feeds the events of one round to an attempt, and checks each step. It derives the expected outcome from the
-// oracle, and tracks which nodes may still hold the value. It shares no counting logic with package quorum.
-type referee struct {
-	*game
+// roundChecker feeds the events of one round to an attempt, and checks each step. It derives the expected outcome from
+// the oracle, and tracks which nodes may still hold the value. It shares no counting logic with package quorum.
+type roundChecker struct {
+	*runner
 	attempt *attempt
 	nodes   []nodeState
 	outcome quorum.Outcome
-	// played counts the events that have been fed to the attempt.
-	played int
+	// applied counts the events that have been fed to the attempt.
+	applied int
 }
 
-// nodeState is what a referee knows about a node.
+// nodeState is what a roundChecker knows about a node.
 type nodeState struct {
 	vote     quorum.Vote
 	released bool
@@ -59,32 +59,32 @@ type nodeState struct {
 	clean bool
 }
 
-// watch plays the events and checks each step. A repeated event must change nothing. At the end no node may hold the
-// value, unless the round was won.
-func (r *referee) watch(events []event) error {
-	a := r.attempt
+// checkEvents applies the events and checks each step. A repeated event must change nothing. At the end no node may
+// hold the value, unless the round was won.
+func (c *roundChecker) checkEvents(events []event) error {
+	a := c.attempt
 	if !a.Until().Equal(until) {
 		return fmt.Errorf("validity expires at %v, want %v", a.Until(), until)
 	}
 	for _, e := range events {
-		r.played++
-		if e != ownerLeaves && r.changes(event{e.node, quorum.Pending, e.now}) {
+		c.applied++
+		if e != callerAbandons && c.changesState(event{e.node, quorum.Pending, e.now}) {
 			return errors.New("a pending vote changed the state of the round")
 		}
-		if err := cmp.Or(r.judge(e, r.step(a, e)), a.disagreement); err != nil {
+		if err := cmp.Or(c.checkStep(e, c.step(a, e)), a.disagreement); err != nil {
 			return err
 		}
 		for _, v := range answers {
-			if e != ownerLeaves {
+			if e != callerAbandons {
 				e.vote = v
 			}
-			if r.changes(e) {
+			if c.changesState(e) {
 				return fmt.Errorf("a duplicate event changed the state of the round: %v", e)
 			}
 		}
 	}
-	for i, n := range r.nodes {
-		if !n.clean && r.outcome != quorum.Won {
+	for i, n := range c.nodes {
+		if !n.clean && c.outcome != quorum.Won {
 			return fmt.Errorf("node %d may hold the lock value indefinitely", i+1)
 		}
 		if a.Vote(i) != n.vote {
@@ -94,15 +94,15 @@ func (r *referee) watch(events []event) error {
 	return a.disagreement
 }
 
-func (r *referee) changes(e event) bool {
-	s := r.step(r.attempt, e)
-	return s.Decided || len(s.Release) > 0 || r.attempt.Outcome() != r.outcome
+func (c *roundChecker) changesState(e event) bool {
+	s := c.step(c.attempt, e)
+	return s.Decided || len(s.Release) > 0 || c.attempt.Outcome() != c.outcome
 }
 
 // expectedOutcome returns the outcome that the round must have after an event.
-func (r *referee) expectedOutcome(e event) quorum.Outcome {
+func (c *roundChecker) expectedOutcome(e event) quorum.Outcome {
 	var t tally
-	for _, n := range r.nodes {
+	for _, n := range c.nodes {
 		t[n.vote]++
 	}
 	ifRefusedGranted := t
@@ -111,49 +111,49 @@ func (r *referee) expectedOutcome(e event) quorum.Outcome {
 	ifUnknownGranted := t
 	ifUnknownGranted[quorum.Granted] += t[quorum.Unknown]
 	ifUnknownGranted[quorum.Unknown] = 0
-	lost := !r.oracle.wins(t).some
+	lost := !c.oracle.wins(t).some
 	switch {
-	case e == ownerLeaves && r.outcome <= quorum.Won:
+	case e == callerAbandons && c.outcome <= quorum.Won:
 		return quorum.Abandoned
-	case r.outcome != quorum.Undecided:
-		return r.outcome
-	case lost && r.certain && !r.oracle.wins(ifUnknownGranted).some:
+	case c.outcome != quorum.Undecided:
+		return c.outcome
+	case lost && c.certain && !c.oracle.wins(ifUnknownGranted).some:
 		// No majority can have the value.
 		return quorum.Held
-	case lost && r.certain && r.oracle.wins(ifUnknownGranted).all:
+	case lost && c.certain && c.oracle.wins(ifUnknownGranted).all:
 		// A majority may have the value, whatever the pending votes are.
 		return quorum.NoQuorum
-	case lost && !r.certain && r.oracle.wins(ifRefusedGranted).some:
+	case lost && !c.certain && c.oracle.wins(ifRefusedGranted).some:
 		return quorum.Held
-	case lost && !r.certain:
+	case lost && !c.certain:
 		return quorum.NoQuorum
 	case !e.now.Before(until):
 		return quorum.Late
-	case r.oracle.wins(t).all:
+	case c.oracle.wins(t).all:
 		return quorum.Won
 	}
 	return quorum.Undecided
 }
 
-// judge returns an error if step is not the correct response to the event.
-func (r *referee) judge(e event, step quorum.Step) error {
-	if e != ownerLeaves {
-		r.nodes[e.node].vote = e.vote
-		r.nodes[e.node].clean = e.vote == quorum.Refused
+// checkStep returns an error if step is not the correct response to the event.
+func (c *roundChecker) checkStep(e event, step quorum.Step) error {
+	if e != callerAbandons {
+		c.nodes[e.node].vote = e.vote
+		c.nodes[e.node].clean = e.vote == quorum.Refused
 	}
-	before := r.outcome
-	want := r.expectedOutcome(e)
-	r.outcome = r.attempt.Outcome()
+	before := c.outcome
+	want := c.expectedOutcome(e)
+	c.outcome = c.attempt.Outcome()
 	switch {
-	case r.outcome != want:
-		return fmt.Errorf("outcome %v, want %v", r.outcome, want)
+	case c.outcome != want:
+		return fmt.Errorf("outcome %v, want %v", c.outcome, want)
 	case step.Decided != (before == quorum.Undecided && want != quorum.Undecided):
 		return fmt.Errorf("step reports Decided=%t for a transition from %v to %v", step.Decided, before, want)
 	case len(step.Release) > 0 && want <= quorum.Won:
 		return fmt.Errorf("step releases the lock on nodes %v although the outcome of the round is %v", step.Release, want)
 	}
 	for k, i := range step.Release {
-		n := &r.nodes[i]
+		n := &c.nodes[i]
 		switch {
 		case slices.Contains(step.Release[:k], i):
 			return fmt.Errorf("step releases the lock on node %d twice", i+1)
@@ -162,7 +162,7 @@ func (r *referee) judge(e event, step quorum.Step) error {
 		case n.released && i != e.node:
 			return fmt.Errorf("step releases the lock on node %d again unnecessarily", i+1)
 		case n.released:
-			r.Again++
+			c.Again++
 		}
 		n.released = true
 		n.clean = n.vote != quorum.Pending

@@ -41,13 +41,13 @@ type drawing struct {
 	Found []box
 	Rows  []row
 
-	// places lists the rows of the names from top to bottom.
-	places []place
-	rowY   map[place]float64
+	// rowKeys lists the rows of the names from top to bottom.
+	rowKeys []rowKey
+	rowY    map[rowKey]float64
 }
 
-// place identifies the row of one client under one name. Client 0 stands for the heading of the name.
-type place struct {
+// rowKey identifies the row of one client under one name. Client 0 stands for the heading of the name.
+type rowKey struct {
 	name   string
 	client int
 }
@@ -90,7 +90,7 @@ const (
 
 // draw lays out a timeline, and narrows its window if that has more than limit records.
 func (t Timeline) draw(prefix string, limit int) *drawing {
-	d := &drawing{Timeline: t, Prefix: prefix, rowY: map[place]float64{}}
+	d := &drawing{Timeline: t, Prefix: prefix, rowY: map[rowKey]float64{}}
 	d.To = max(d.To, d.From+1)
 	d.Window = d.narrow(limit)
 	d.Cut = d.Window != t.Window && t.To > t.From
@@ -111,10 +111,10 @@ func (d *drawing) x(t time.Duration) float64 {
 	return math.Round(d.W*float64(t-d.From)/float64(d.To-d.From)*10) / 10
 }
 
-// spanning returns b placed between two times, with a width of no less than least.
-func (d *drawing) spanning(from, to time.Duration, least float64, b box) box {
+// spanning returns b placed between two times, and at least minW wide.
+func (d *drawing) spanning(from, to time.Duration, minW float64, b box) box {
 	b.X = d.x(from)
-	b.W = max(least, math.Round((d.x(to)-b.X)*10)/10)
+	b.W = max(minW, math.Round((d.x(to)-b.X)*10)/10)
 	return b
 }
 
@@ -127,7 +127,7 @@ func (d *drawing) drawRuler() {
 		step = step * []time.Duration{2, 5, 2}[by%3] / []time.Duration{1, 2, 1}[by%3]
 	}
 	for at := (d.From + step - 1) / step * step; at <= d.To; at += step {
-		d.Ticks = append(d.Ticks, box{X: d.x(at), Label: moment(at)})
+		d.Ticks = append(d.Ticks, box{X: d.x(at), Label: formatTime(at)})
 	}
 }
 
@@ -153,11 +153,11 @@ func width(label string) float64 { return charW * float64(len([]rune(label))) }
 func (d *drawing) drawNames(y float64) float64 {
 	for _, r := range d.Records {
 		if d.shows(r) && r.Kind != history.Fault && r.Name != "" {
-			d.rowY[place{r.Name, 0}], d.rowY[place{r.Name, r.Client}] = 0, 0
+			d.rowY[rowKey{r.Name, 0}], d.rowY[rowKey{r.Name, r.Client}] = 0, 0
 		}
 	}
-	d.places = slices.SortedFunc(maps.Keys(d.rowY), func(a, b place) int { return cmp.Or(cmp.Compare(a.name, b.name), a.client-b.client) })
-	for _, p := range d.places {
+	d.rowKeys = slices.SortedFunc(maps.Keys(d.rowY), func(a, b rowKey) int { return cmp.Or(cmp.Compare(a.name, b.name), a.client-b.client) })
+	for _, p := range d.rowKeys {
 		l := box{Label: "client " + strconv.Itoa(p.client), Class: "client " + colour(p.client), Y: y, H: rowH}
 		if p.client == 0 {
 			l.Label = p.name

@@ -31,7 +31,7 @@ type shownFinding struct {
 	Total int
 }
 
-// property returns the name of a claim's property, or the claim itself if it is unknown.
+// property returns the name of the property with an identifier such as "C1", or the identifier if it is unknown.
 func property(claim string) string { return cmp.Or(check.Claim(claim).Property(), claim) }
 
 // Headline says what happened, and which property it concerns. It contains no text from the run, so it needs no

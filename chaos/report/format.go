@@ -29,16 +29,16 @@ func ifElse[T any](condition bool, then, otherwise T) T {
 	return otherwise
 }
 
-// server extracts the name and the version from a server's version line, such as "Redis server v=7.0.15 sha=00000000:0
-// malloc=jemalloc-5.3.0 bits=64 build=…".
-func server(versionLine string) string {
+// formatServerVersion extracts the name and the version from a server's version line, such as "Redis server v=7.0.15
+// sha=00000000:0 malloc=jemalloc-5.3.0 bits=64 build=…".
+func formatServerVersion(versionLine string) string {
 	name, rest, found := strings.Cut(versionLine, " server v=")
 	version, _, _ := strings.Cut(rest, " ")
 	return ifElse(found, name+" "+version, versionLine)
 }
 
-// span formats a duration for tables, with about three significant digits.
-func span(d time.Duration) string {
+// formatDuration formats a duration for tables, with about three significant digits.
+func formatDuration(d time.Duration) string {
 	switch abs := d.Abs(); {
 	case d == 0:
 		return "0"
@@ -64,9 +64,9 @@ func threeDigits(f float64) string {
 	return strconv.FormatFloat(rounded, 'f', -1, 64)
 }
 
-// signed is like span, but also writes a plus sign, as clock offsets need.
-func signed(d time.Duration) string {
-	return ifElse(d > 0, "+", "") + strings.Replace(span(d), "-", "−", 1)
+// formatSignedDuration is like formatDuration, but also writes a plus sign, as clock offsets need.
+func formatSignedDuration(d time.Duration) string {
+	return ifElse(d > 0, "+", "") + strings.Replace(formatDuration(d), "-", "−", 1)
 }
 
 // percent formats a fraction from 0 to 1 as a percentage. It never rounds up to 100 % or down to 0 %.
@@ -81,16 +81,16 @@ func percent(part float64) string {
 	return strings.TrimSuffix(s, ".0") + " %"
 }
 
-// moment formats a time since the run began in seconds, without trailing zeros.
-func moment(t time.Duration) string {
+// formatTime formats a time since the run began in seconds, without trailing zeros.
+func formatTime(t time.Duration) string {
 	// Integer arithmetic keeps every nanosecond, whereas a float64 would round.
 	s := fmt.Sprintf("%d.%09d", t/time.Second, t%time.Second)
 	return strings.TrimRight(strings.TrimRight(s, "0"), ".") + " s"
 }
 
-// between formats the exact start, end and length of an interval.
-func between(from, to time.Duration) string {
-	return fmt.Sprintf("%s to %s (%s)", moment(from), moment(to), to-from)
+// formatInterval formats the exact start, end and length of an interval.
+func formatInterval(from, to time.Duration) string {
+	return fmt.Sprintf("%s to %s (%s)", formatTime(from), formatTime(to), to-from)
 }
 
 // filter returns a new slice with the elements for which keep is true.

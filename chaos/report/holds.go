@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// drawRecords draws the holds, tries and store accesses of the clients, and fills the table of the timeline.
+// drawRecords draws the holds, failed calls and store accesses of the clients, and fills the table of the timeline.
 func (d *drawing) drawRecords() {
 	common := d.commonDigits()
 	// latest maps the Y of each row to the index of its last hold.
@@ -19,7 +19,7 @@ func (d *drawing) drawRecords() {
 		if !d.shows(r) {
 			continue
 		}
-		who, y := "client "+strconv.Itoa(r.Client), d.rowY[place{r.Name, r.Client}]
+		who, y := "client "+strconv.Itoa(r.Client), d.rowY[rowKey{r.Name, r.Client}]
 		switch r.Kind {
 		case history.Hold:
 			h := d.hold(i, r, y)
@@ -35,7 +35,7 @@ func (d *drawing) drawRecords() {
 			from, to := r.Believed()
 			d.Rows = append(d.Rows, row{from, to, who, fmt.Sprintf("held lock %s, token %d%s, %s", r.Name, r.Token, minHold(r), r.How)})
 		case history.Try:
-			title := fmt.Sprintf("%s failed to acquire lock %s, %s: %s", who, r.Name, between(r.Call, r.Return), r.Text)
+			title := fmt.Sprintf("%s failed to acquire lock %s, %s: %s", who, r.Name, formatInterval(r.Call, r.Return), r.Text)
 			d.Tries = append(d.Tries, d.spanning(r.Call, r.Return, 1, box{Class: string(r.Outcome), Title: title, Y: y + rowH/2}))
 		case history.Read, history.Write:
 			u := d.accessBox(r, y)
@@ -44,17 +44,19 @@ func (d *drawing) drawRecords() {
 				d.Rows = append(d.Rows, row{r.Call, r.Return, who, u.Title})
 			}
 		case history.Fault:
-			d.Rows = append(d.Rows, row{r.Call, r.Return, victims(r), r.Text})
+			d.Rows = append(d.Rows, row{r.Call, r.Return, faultTargets(r), r.Text})
 		}
 	}
 	slices.SortStableFunc(d.Rows, func(a, b row) int { return cmp.Compare(a.At, b.At) })
 }
 
 // minHold returns a clause that names the MinHold of a hold, or "" if the hold has none.
-func minHold(r history.Record) string { return ifElse(r.MinHold > 0, ", MinHold "+span(r.MinHold), "") }
+func minHold(r history.Record) string {
+	return ifElse(r.MinHold > 0, ", MinHold "+formatDuration(r.MinHold), "")
+}
 
-// victims names the clients or nodes that a fault has hit.
-func victims(r history.Record) string {
+// faultTargets names the clients or nodes that a fault has affected.
+func faultTargets(r history.Record) string {
 	nodes := "node " + strings.NewReplacer("[", "", "]", "", " ", ", ").Replace(fmt.Sprint(r.Nodes))
 	return ifElse(r.Client > 0, "client "+strconv.Itoa(r.Client), ifElse(len(r.Nodes) == 0, "all clients", nodes))
 }
@@ -71,10 +73,10 @@ func (d *drawing) hold(i int, r history.Record, y float64) hold {
 		h.TailX, h.TailW = tail.X, tail.W
 	}
 	h.Title = fmt.Sprintf("client %d held lock %s, token %d%s. Requested at %s; held from %s; valid until %s; %s at %s",
-		r.Client, r.Name, r.Token, minHold(r), moment(r.Call), between(from, to), moment(r.Until), cmp.Or(r.How, "ended"), moment(r.End))
+		r.Client, r.Name, r.Token, minHold(r), formatTime(r.Call), formatInterval(from, to), formatTime(r.Until), cmp.Or(r.How, "ended"), formatTime(r.End))
 	if from >= to {
 		h.Title = fmt.Sprintf("client %d acquired lock %s, token %d, but had no time to use it: the call returned at %s, valid until %s",
-			r.Client, r.Name, r.Token, moment(r.Return), moment(r.Until))
+			r.Client, r.Name, r.Token, formatTime(r.Return), formatTime(r.Until))
 	}
 	h.Title += ifElse(r.Text != "", "; "+r.Text, "")
 	return h
@@ -89,7 +91,7 @@ func (d *drawing) accessBox(r history.Record, y float64) box {
 	case history.Unknown:
 		u.Class, did = "unanswered", fmt.Sprintf("%s received no response", r.Kind)
 	}
-	u.Title = fmt.Sprintf("client %d, %s: %s, token %d, %s", r.Client, r.Name, did, r.Token, between(r.Call, r.Return))
+	u.Title = fmt.Sprintf("client %d, %s: %s, token %d, %s", r.Client, r.Name, did, r.Token, formatInterval(r.Call, r.Return))
 	return u
 }
 
@@ -98,12 +100,12 @@ func (d *drawing) accessBox(r history.Record, y float64) box {
 func (d *drawing) markBoxes(marks []Mark) (boxes []box) {
 	for _, m := range filter(marks, func(m Mark) bool { return m.From <= d.To && m.To >= d.From }) {
 		top, bottom := d.HoldsY, d.H-axis
-		for _, p := range d.places {
+		for _, p := range d.rowKeys {
 			if p.name == m.Name {
-				top, bottom = d.rowY[place{p.name, 0}], d.rowY[p]+rowH
+				top, bottom = d.rowY[rowKey{p.name, 0}], d.rowY[p]+rowH
 			}
 		}
-		b := d.spanning(m.From, m.To, 2, box{Title: m.Text + ", " + between(m.From, m.To), More: roundTimes(m.Text), Y: top, H: bottom - top})
+		b := d.spanning(m.From, m.To, 2, box{Title: m.Text + ", " + formatInterval(m.From, m.To), More: roundTimes(m.Text), Y: top, H: bottom - top})
 		b.LabelX = b.X + b.W + 4
 		boxes = append(boxes, b)
 	}

@@ -60,7 +60,7 @@ func (s summary) tierTable() string {
 		alone := summariseTier(t)
 		cells := []string{
 			codeCell(t.Name), string(alone.Verdict), number(t.Runs), number(t.Holds), number(alone.Totals.Faults),
-			number(t.WarnedPlans), number(t.InvalidPlans), span(t.Took),
+			number(t.WarnedPlans), number(t.InvalidPlans), formatDuration(t.Took),
 		}
 		rows = append(rows, "| "+strings.Join(cells, " | ")+" |")
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// faultClasses maps each kind of fault to its CSS class. Similar faults share a class. The classes "down", "paused" and "cut"
-// also name the state of a node during the fault.
+// faultClasses maps each kind of fault to its CSS class. Similar faults share a class. The classes "down", "paused" and
+// "cut" also name the state of a node during the fault.
 var faultClasses = map[fault.Kind]string{
 	fault.KillEmpty: "down", fault.KillKeep: "down", fault.PowerLoss: "down", fault.Restore: "down",
 	fault.Pause: "paused", fault.StopClient: "paused", fault.Sleep: "paused", fault.KillClient: "down", fault.CloseClient: "down",
@@ -47,11 +47,11 @@ func (d *drawing) faults() (all []injected) {
 			in.class = faultClasses[f.Kind]
 			in.label = string(f.Kind)
 			if f.By != 0 {
-				in.label += " " + signed(f.By)
+				in.label += " " + formatSignedDuration(f.By)
 			}
 		}
 		in.Nodes, in.Client = r.Nodes, r.Client
-		at := ifElse(in.Kind.Instant(), "at "+moment(in.from), between(in.from, in.to))
+		at := ifElse(in.Kind.Instant(), "at "+formatTime(in.from), formatInterval(in.from, in.to))
 		in.title = fmt.Sprintf("%s, %s. In the plan: %s", in.label, at, r.Text)
 		all = append(all, in)
 	}
@@ -136,7 +136,7 @@ func (d *drawing) drawStates(n int, nodeFaults []injected, y float64) {
 // drawState adds the bar of one state. The bar keeps its label only if the label fits inside.
 func (d *drawing) drawState(b box, from, to time.Duration) {
 	b = d.spanning(from, to, 0, b)
-	b.H, b.Title = barH-2, b.Title+", "+between(from, to)
+	b.H, b.Title = barH-2, b.Title+", "+formatInterval(from, to)
 	b.label(b.Label)
 	if !b.Inside || b.Label == "up" {
 		b.Label = ""
@@ -151,7 +151,7 @@ func (d *drawing) drawClock(n int, nodeFaults []injected, y float64) float64 {
 	add := func(to time.Duration) {
 		if offset != 0 && to > d.From {
 			title := fmt.Sprintf("node %d: clock offset %v", n, offset)
-			d.drawState(box{Class: "clock", Label: "clock " + signed(offset), Title: title, Y: y}, from, to)
+			d.drawState(box{Class: "clock", Label: "clock " + formatSignedDuration(offset), Title: title, Y: y}, from, to)
 			end = y + barH + 1
 		}
 	}
@@ -174,7 +174,7 @@ func (d *drawing) drawShades(faults []injected) {
 			d.Shades = append(d.Shades, b)
 			continue
 		}
-		for i, p := range d.places {
+		for i, p := range d.rowKeys {
 			b.Title = fmt.Sprintf("client %d: %s", p.client, f.title)
 			if p.client > 0 && (p.client == f.Client || f.Client == 0) {
 				// A fault with Client 0 hits all clients.

@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	lostTurn = Finding{
+	overtakenWaiter = Finding{
 		Kind: "overtaken", Claim: "C3", Text: "a: client 7 waited until 14.031875075s", Seed: 3, Replay: "redlock chaos replay sim-3.plan",
 	}
 	twoHolders = Finding{
@@ -31,7 +31,7 @@ func failingTier(name, checker string, findings ...Finding) Tier {
 func warningTier() Tier {
 	tier := passingTier("sim")
 	tier.WarnedPlans = 1
-	tier.Warnings = []Finding{lostTurn}
+	tier.Warnings = []Finding{overtakenWaiter}
 	return tier
 }
 
@@ -79,8 +79,9 @@ func junitVerdict(t *testing.T, text string) Verdict {
 	return OK
 }
 
+// The terminal output and all four files must contain the advice in want, and not the misleading text in unwanted.
 func TestEveryOutputExplainsTheResult(t *testing.T) {
-	tooMany := failingTier("sim", "progress", lostTurn)
+	tooMany := failingTier("sim", "progress", overtakenWaiter)
 	tooMany.WarnedPlans = 5
 	tooMany.TooManyWarnings = true
 	for name, c := range map[string]struct {
@@ -89,7 +90,7 @@ func TestEveryOutputExplainsTheResult(t *testing.T) {
 		want     []string
 		unwanted string
 	}{
-		"warning":           {warningTier(), OK, []string{"Passed with 1 warning", "--strict", lostTurn.Replay}, "Failed"},
+		"warning":           {warningTier(), OK, []string{"Passed with 1 warning", "--strict", overtakenWaiter.Replay}, "Failed"},
 		"too many warnings": {tooMany, Violated, []string{"Failed: a waiter was overtaken by a later call (liveness)", "5 of 200 plans", "more than 1% of"}, "--strict"},
 		"invalid plans":     {invalidTier(), OK, []string{"2 of 200 plans", "seed 9: no such process"}, "overloaded"},
 		"slow processes":    {uncoveredTier("processes"), Undecided, []string{"overloaded", "--duration", "--tier sim,stack"}, "--ttl"},
@@ -102,7 +103,7 @@ func TestEveryOutputExplainsTheResult(t *testing.T) {
 			require.NoError(t, Write(dir, r))
 			outputs := map[string]string{"the terminal": r.Text()}
 			for _, file := range []string{HTML, JSON, JUnit, Markdown} {
-				outputs[file] = string(read(t, dir, file))
+				outputs[file] = string(mustReadFile(t, dir, file))
 			}
 			if got := junitVerdict(t, outputs[JUnit]); got != c.verdict {
 				t.Errorf("junit.xml says %s, want %s", got, c.verdict)
@@ -136,12 +137,12 @@ func TestReplayBlamesTheMachineOnlyInRealTime(t *testing.T) {
 func TestMostSevereFindingComesFirst(t *testing.T) {
 	s := summarise(&Report{
 		Tiers: []Tier{
-			failingTier("sim", "progress", slices.Repeat([]Finding{lostTurn}, 50)...),
+			failingTier("sim", "progress", slices.Repeat([]Finding{overtakenWaiter}, 50)...),
 			failingTier("stack", "overlap", twoHolders),
 		},
 		Timelines: []Timeline{
-			{Title: "calm"},
-			{Title: "lost turn", Marks: []Mark{{Text: lostTurn.Text}}},
+			{Title: "no findings"},
+			{Title: "overtaken waiter", Marks: []Mark{{Text: overtakenWaiter.Text}}},
 			{Title: "two holders", Marks: []Mark{{Text: twoHolders.Text}}},
 		},
 	})
@@ -149,13 +150,14 @@ func TestMostSevereFindingComesFirst(t *testing.T) {
 		t.Errorf("the headline is %q, want %q", s.Headline, want)
 	}
 	if got := s.examples(); len(got) != 2 || got[0].Finding != twoHolders {
-		t.Errorf("the examples are %v, want the two holders and one lost turn", got)
+		t.Errorf("the examples are %v, want the two holders and one overtaken waiter", got)
 	}
 	if got := s.Drawings()[0].Title; got != "two holders" {
 		t.Errorf("the first timeline is %q", got)
 	}
 }
 
+// Markup and control characters in a run's text must not break junit.xml, and may appear in summary.md only as code.
 func TestTextFromTheRunStaysPlain(t *testing.T) {
 	const markup = "`\n\n# <b>@team</b> ]]> \x00\x1b\xff\ufffe"
 	finding := Finding{Claim: markup, Text: markup, Replay: markup}
@@ -165,10 +167,10 @@ func TestTextFromTheRunStaysPlain(t *testing.T) {
 	tier.InjectionErrors = []string{markup}
 	tier.Errors = []string{markup}
 	r := &Report{Command: markup, Versions: Versions{Library: markup}, Tiers: []Tier{tier}, Skipped: []Skip{{markup, markup, true}}}
-	if got := junitVerdict(t, written(t, r, JUnit)); got != Violated {
+	if got := junitVerdict(t, mustRenderFile(t, r, JUnit)); got != Violated {
 		t.Errorf("junit.xml says %s", got)
 	}
-	for line := range strings.Lines(written(t, r, Markdown)) {
+	for line := range strings.Lines(mustRenderFile(t, r, Markdown)) {
 		if strings.HasPrefix(line, "    ") {
 			continue
 		}
@@ -183,6 +185,7 @@ func TestTextFromTheRunStaysPlain(t *testing.T) {
 	}
 }
 
+// GitHub limits a step summary to 1 MiB. A truncated summary must still contain the replay command.
 func TestMarkdownFitsInAStepSummary(t *testing.T) {
 	r := mixedReport()
 	r.Tiers[0].Errors = slices.Repeat([]string{strings.Repeat("𝄞", 3000)}, 150)
@@ -205,11 +208,12 @@ func TestRoundTimes(t *testing.T) {
 	}
 }
 
+// A timeline that is limited to 10 records must zoom to the overlap of two holders, not to the start of its mark.
 func TestNarrowedTimelineKeepsTheOverlap(t *testing.T) {
 	line := Timeline{Window: Window{0, 1000 * ms}, Marks: []Mark{{Name: "a", From: ms, To: 950 * ms}}}
-	line.Records = append(line.Records, held(1, ms, 950*ms), held(2, 900*ms, 910*ms))
+	line.Records = append(line.Records, holdRecord(1, ms, 950*ms), holdRecord(2, 900*ms, 910*ms))
 	for at := ms; at < line.To; at += 10 * ms {
-		unrelated := held(3, at, at+ms)
+		unrelated := holdRecord(3, at, at+ms)
 		unrelated.Name = "b"
 		line.Records = append(line.Records, unrelated)
 	}

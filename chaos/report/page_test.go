@@ -23,7 +23,7 @@ import (
 // The page escapes all names, errors and plans, and contains nothing that runs or is fetched.
 func TestEverythingIsEscaped(t *testing.T) {
 	const evil = `</title></style></script>"'><script>alert(1)</script><img>`
-	r := drawn(t)
+	r := mustLoadReportWithTimeline(t)
 	active := regexp.MustCompile(`(?i)<(script|link|img|iframe|object|embed)|` +
 		`\b(src|srcset|action|xlink:href)=|href="[^#]|@import|url\([^#]|\bon[a-z]+=`)
 	text, err := json.Marshal(r)
@@ -37,25 +37,25 @@ func TestEverythingIsEscaped(t *testing.T) {
 		rec := &r.Timelines[0].Records[i]
 		rec.Name, rec.How, rec.Text = evil, evil, evil
 	}
-	page := written(t, r, HTML)
+	page := mustRenderFile(t, r, HTML)
 	closed := strings.Count(page, "</style>") + strings.Count(page, "</title>") - strings.Count(page, "<title>")
 	if n := strings.Count(page, "alert(1)"); active.MatchString(page) || n < 100 || closed != 1 {
 		t.Errorf("the page has %q in it, and %d strings, which closed %d elements", active.FindString(page), n, closed-1)
 	}
 }
 
-// A page of the longest run can be opened on a phone.
+// Even for a huge run, the page stays small enough for a phone, shows the marked finding, and says what it omits.
 func TestHugePage(t *testing.T) {
-	r := small(t)
-	c, line := &r.Tiers[0].Checks[0], &r.Timelines[0]
+	r := mustLoadSampleReport(t)
+	c, timeline := &r.Tiers[0].Checks[0], &r.Timelines[0]
 	c.Found, c.Findings = 20000, make([]Finding, 5000)
-	line.Window, line.Marks = Window{0, 20 * time.Second}, []Mark{{From: 15 * time.Second, To: 15 * time.Second, Text: "In sight."}}
-	for at := ms; at < line.To; at += 2 * ms {
-		line.Records = append(line.Records, held(1, at, at+ms))
+	timeline.Window, timeline.Marks = Window{0, 20 * time.Second}, []Mark{{From: 15 * time.Second, To: 15 * time.Second, Text: "In sight."}}
+	for at := ms; at < timeline.To; at += 2 * ms {
+		timeline.Records = append(timeline.Records, holdRecord(1, at, at+ms))
 	}
-	r.Timelines = append(r.Timelines, *line)
+	r.Timelines = append(r.Timelines, *timeline)
 	r.Timelines[1].Marks = nil
-	page := written(t, r, HTML)
+	page := mustRenderFile(t, r, HTML)
 	if n := strings.Count(page, "data-record"); len(page) > 2<<20 || n > maxRecordsDrawn || n < maxRecordsDrawn*3/4 {
 		t.Errorf("the page has %d bytes and %d holds", len(page), n)
 	}
@@ -66,7 +66,7 @@ func TestHugePage(t *testing.T) {
 	}
 }
 
-// Texts can be read in both themes: a contrast of 4.5 to 1, as WCAG 2 has it.
+// In both themes, each foreground/background pair of CSS colours has the contrast of 4.5:1 that WCAG 2 requires.
 func TestContrast(t *testing.T) {
 	const pairs = `text/card text/ground text/faint text/bad-ground text/unsure-ground quiet/card quiet/ground ok/card bad/card
 		bad/bad-ground unsure/card link/card bar-text/c1 bar-text/c2 bar-text/c3 bar-text/c4 bar-text/c5 bar-text/c6 bar-text/c7
@@ -92,9 +92,9 @@ func TestContrast(t *testing.T) {
 	}
 }
 
-// probe is a script that the test adds to a copy of the page. It tells the enclosing page whether the security policy
-// lets an image load, which elements overflow without scrolling, and where the bars are.
-const probe = `<img src="data:image/gif;base64,R0lGODlhAQABAAAAACwAAAAAAQABAAACAkQBADs="><script>onload = () => {
+// layoutScript is added to a copy of the page. It tells the enclosing page whether the security policy lets an image
+// load, which elements overflow without scrolling, and where the bars are.
+const layoutScript = `<img src="data:image/gif;base64,R0lGODlhAQABAAAAACwAAAAAAQABAAACAkQBADs="><script>onload = () => {
   const all = s => [...document.querySelectorAll(s)], box = e => e.getBoundingClientRect();
   const say = text => parent.document.body.append('[' + frameElement.id + ': ' + text + ']');
   const scrolls = e => e && (/auto|scroll/.test(getComputedStyle(e).overflowX) || scrolls(e.parentElement));
@@ -117,28 +117,30 @@ func TestInABrowser(t *testing.T) {
 		id     string
 		report *Report
 		width  int
-	}{{"desk", drawn(t), 1280}, {"phone", drawn(t), 390}, {"empty", &Report{}, 390}} {
-		text := strings.Replace(written(t, f.report, HTML), "default-src 'none';", "default-src 'none'; script-src 'unsafe-inline';", 1)
-		text = html.EscapeString(strings.Replace(text, "</body>", probe, 1))
+	}{{"desk", mustLoadReportWithTimeline(t), 1280}, {"phone", mustLoadReportWithTimeline(t), 390}, {"empty", &Report{}, 390}} {
+		text := strings.Replace(mustRenderFile(t, f.report, HTML), "default-src 'none';", "default-src 'none'; script-src 'unsafe-inline';", 1)
+		text = html.EscapeString(strings.Replace(text, "</body>", layoutScript, 1))
 		fmt.Fprintf(&page, `<iframe id="%s" width="%d" height="800" frameborder="0" srcdoc="%s"></iframe>`, f.id, f.width, text)
+		// The test image is blocked (width 0), the page is as wide as its frame, and no element extends beyond it.
 		want = append(want, fmt.Sprintf("[%s: image 0, %d wide, beyond that ()]", f.id, f.width))
 	}
-	for _, r := range history.Held(drawn(t).Timelines[0].Records) {
+	// The timeline starts at 1 s, with one pixel per millisecond.
+	for _, r := range history.Held(mustLoadReportWithTimeline(t).Timelines[0].Records) {
 		if from, to := r.Believed(); from > time.Second && to-from > 2*ms {
 			want = append(want, fmt.Sprintf("[desk: client %d from %d for %d]", r.Client, (from-time.Second)/ms, (to-from)/ms))
 		}
 	}
-	dom := open(t, "<!DOCTYPE html><body>"+page.String())
-	for _, said := range want {
-		if !strings.Contains(dom, said) {
-			t.Errorf("%s is not among %s", said, dom[strings.LastIndex(dom, "</iframe>"):])
+	dom := mustRenderInBrowser(t, "<!DOCTYPE html><body>"+page.String())
+	for _, measurement := range want {
+		if !strings.Contains(dom, measurement) {
+			t.Errorf("%s is not among %s", measurement, dom[strings.LastIndex(dom, "</iframe>"):])
 		}
 	}
 }
 
-// open returns the DOM that a browser without a network makes of a page. Without a browser the test
-// is skipped, or failed where REDLOCK_TEST_REQUIRE has "chromium" in it.
-func open(t *testing.T, page string) string {
+// mustRenderInBrowser returns the DOM of a page as rendered by a headless browser without network access. If there is
+// no browser, it skips the test, or fails it if REDLOCK_TEST_REQUIRE contains "chromium".
+func mustRenderInBrowser(t *testing.T, page string) string {
 	file := filepath.Join(t.TempDir(), HTML)
 	require.NoError(t, os.WriteFile(file, []byte(page), 0o644))
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -147,7 +149,8 @@ func open(t *testing.T, page string) string {
 		cmd := exec.CommandContext(ctx, name, "--headless=new", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--no-first-run",
 			"--disable-background-networking", "--disable-component-update", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND",
 			"--user-data-dir="+t.TempDir(), "--window-size=1500,900", "--virtual-time-budget=3000", "--dump-dom", "file://"+file)
-		if cmd.WaitDelay = 10 * time.Second; cmd.Err != nil {
+		cmd.WaitDelay = 10 * time.Second
+		if cmd.Err != nil {
 			continue
 		}
 		dom, err := cmd.CombinedOutput()
@@ -156,7 +159,7 @@ func open(t *testing.T, page string) string {
 		}
 		return string(dom)
 	}
-	const why = "no chromium on PATH: the report is not looked at in a browser (install it with: apt install chromium)"
+	const why = "no chromium on PATH: cannot test the report in a browser (install it with: apt install chromium)"
 	if strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), "chromium") {
 		t.Fatal(why + "; REDLOCK_TEST_REQUIRE asks for it")
 	}

@@ -25,13 +25,13 @@ const runSuite = "run"
 // resultList collects the results of a report.
 type resultList struct {
 	results []result
-	// nameClaim returns the name by which the results refer to a claim.
-	nameClaim func(claim string) string
+	// propertyName converts an identifier such as "C1" to the name that the results use.
+	propertyName func(claim string) string
 }
 
 // results evaluates every requirement of the run.
-func (r *Report) results(nameClaim func(string) string) []result {
-	l := resultList{nameClaim: nameClaim}
+func (r *Report) results(propertyName func(string) string) []result {
+	l := resultList{propertyName: propertyName}
 	for _, t := range r.Tiers {
 		l.addTier(t)
 	}
@@ -63,7 +63,7 @@ func (l *resultList) addTier(t Tier) {
 	for _, c := range t.Checks {
 		name := c.Name
 		if c.Claim != "" {
-			name += " (" + l.nameClaim(c.Claim) + ")"
+			name += " (" + l.propertyName(c.Claim) + ")"
 		}
 		l.results = append(l.results, result{
 			suite: t.Name, name: name, verdict: c.Verdict.known(),
@@ -97,7 +97,7 @@ func (l *resultList) addMatrix(matrix []Cell, checked []Claim) {
 			if claim.Verdict == OK || claim.Verdict == NotClaimed {
 				continue
 			}
-			name := fmt.Sprintf("%s under %s (%s)", l.nameClaim(claim.Name), cell.Fault, cell.Config)
+			name := fmt.Sprintf("%s under %s (%s)", l.propertyName(claim.Name), cell.Fault, cell.Config)
 			l.results = append(l.results, result{
 				suite: "faults", name: name, verdict: claim.Verdict,
 				reason: claim.Verdict.sentence(name), redundant: slices.Contains(checked, claim),

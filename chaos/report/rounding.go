@@ -52,5 +52,5 @@ func powerOfTenUpTo(limit time.Duration) time.Duration {
 // Moment formats a time in whole milliseconds, or more precisely if the drawing shows less than 100 ms.
 func (d *drawing) Moment(t time.Duration) string {
 	unit := min(time.Millisecond, powerOfTenUpTo((d.To-d.From)/100))
-	return moment(t.Round(unit))
+	return formatTime(t.Round(unit))
 }

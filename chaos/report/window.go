@@ -81,7 +81,7 @@ func overlaps(records []history.Record) (found []Mark) {
 	for _, crowd := range history.Crowds(records) {
 		if first, then := crowd.Other, crowd.Hold; then.Mode != history.Permit {
 			to := min(history.End(first), history.End(then))
-			text := fmt.Sprintf("client %d and client %d both held lock %s for %s", first.Client, then.Client, then.Name, span(to-then.Return))
+			text := fmt.Sprintf("client %d and client %d both held lock %s for %s", first.Client, then.Client, then.Name, formatDuration(to-then.Return))
 			found = append(found, Mark{Name: then.Name, From: then.Return, To: to, Text: text})
 		}
 	}

@@ -37,7 +37,7 @@ const (
 )
 
 var page = template.Must(template.New("page.html").Funcs(template.FuncMap{
-	"number": number, "count": count, "noun": noun, "span": span, "percent": percent, "moment": moment, "server": server,
+	"number": number, "count": count, "noun": noun, "span": formatDuration, "percent": percent, "moment": formatTime, "server": formatServerVersion,
 	"verdict":         Verdict.known,
 	"class":           func(v Verdict) string { return strings.ReplaceAll(string(v.known()), " ", "-") },
 	"alone":           summariseTier,

@@ -1,4 +1,4 @@
-// Package seeds says how many plans the tests of the chaos suite play.
+// Package seeds selects how many plans the tests of the chaos suite run.
 package seeds
 
 import "os"
@@ -6,9 +6,12 @@ import "os"
 // Long is the environment variable that asks for all plans, as the nightly run does. Any non-empty value counts.
 const Long = "REDLOCK_TEST_LONG"
 
-// Some returns all if the variable Long is set, and otherwise few.
+// IsLongRun reports whether the environment variable named by Long is set.
+func IsLongRun() bool { return os.Getenv(Long) != "" }
+
+// Some returns all in a long run, and otherwise few.
 func Some[T any](few, all T) T {
-	if os.Getenv(Long) != "" {
+	if IsLongRun() {
 		return all
 	}
 	return few

@@ -40,8 +40,8 @@ func Dir(t testing.TB) string {
 	return dir
 }
 
-// keep calls save for a failed plan, unless the limit Config.Keep is reached.
-func (f *Found) keep(p fault.Plan, extension string, write func(io.Writer) error) (plan, evidence, replay string) {
+// saveFailure calls save for a failed plan, unless the limit Config.Keep is reached.
+func (f *Found) saveFailure(p fault.Plan, extension string, write func(io.Writer) error) (plan, evidence, replay string) {
 	if f.Config.Dir == "" || f.Kept >= cmp.Or(f.Config.Keep, defaultKeep) {
 		return "", "", ""
 	}
@@ -79,7 +79,7 @@ func (f *Found) replayCommand(path string) string {
 }
 
 // createPlanFile creates tier-seed.plan, or tier-seed-2.plan and so on if that file exists. Earlier files are evidence
-// and must not be overwritten. Names collide when a plan is replayed, or when several tests play the same seed with
+// and must not be overwritten. Names collide when a plan is replayed, or when several tests run the same seed with
 // different settings.
 func createPlanFile(dir string, p fault.Plan) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
