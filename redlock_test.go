@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -25,26 +26,26 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// start starts five independent masters, and returns them with a function that creates a Locker for each client.
-func start(t *testing.T, ttl time.Duration) (*redlocktest.Fleet, func(...redlock.Option) *redlock.Locker) {
+// startFleet starts and bootstraps five independent masters. It returns them with a function that opens a new Locker.
+func startFleet(t *testing.T, ttl time.Duration) (*redlocktest.Fleet, func(...redlock.Option) *redlock.Locker) {
 	t.Parallel()
 	var opts []redlocktest.Option
 	if redlocktest.HasServer() {
 		opts = append(opts, redlocktest.Processes(), redlocktest.Proxied())
 	}
 	fleet := redlocktest.New(t, 5, opts...)
-	open := func(more ...redlock.Option) *redlock.Locker {
+	open := func(extra ...redlock.Option) *redlock.Locker {
 		// Use a generous node timeout so that the tests pass on a loaded machine.
-		l, err := redlock.Open(fleet.URLs(), append([]redlock.Option{redlock.WithTTL(ttl), redlock.WithNodeTimeout(ttl / 4)}, more...)...)
+		locker, err := redlock.Open(fleet.URLs(), append([]redlock.Option{redlock.WithTTL(ttl), redlock.WithNodeTimeout(ttl / 4)}, extra...)...)
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = l.Close() })
-		return l
+		t.Cleanup(func() { _ = locker.Close() })
+		return locker
 	}
 	operator := open()
 	for tries := 1; ; tries++ {
-		err := operator.Bootstrap(ctx) // equivalent to redlock init; no locks are held yet
+		err := operator.Bootstrap(ctx) // This is equivalent to redlock init. No locks are held yet.
 		if err == nil {
 			return fleet, open
 		}
@@ -56,18 +57,18 @@ func start(t *testing.T, ttl time.Duration) (*redlocktest.Fleet, func(...redlock
 
 // At most one client holds a lock at any time, even while a minority of the nodes is killed.
 func TestOneHolderAtATime(t *testing.T) {
-	fleet, open := start(t, 4*time.Second)
-	var inside, most, done atomic.Int32
+	fleet, open := startFleet(t, 4*time.Second)
+	var holders, maxHolders, done atomic.Int32
 	var wg sync.WaitGroup
 	for range 3 {
-		l := open()
+		locker := open()
 		for range 4 {
 			wg.Go(func() {
 				for range 5 {
-					err := l.Do(ctx, "orders/42", func(context.Context, *redlock.Lock) error {
-						most.Store(max(most.Load(), inside.Add(1)))
+					err := locker.Do(ctx, "orders/42", func(context.Context, *redlock.Lock) error {
+						maxHolders.Store(max(maxHolders.Load(), holders.Add(1)))
 						time.Sleep(time.Millisecond)
-						inside.Add(-1)
+						holders.Add(-1)
 						done.Add(1)
 						return nil
 					})
@@ -81,49 +82,50 @@ func TestOneHolderAtATime(t *testing.T) {
 	fleet.Node(0).Kill()
 	fleet.Node(1).Kill()
 	wg.Wait()
-	if most.Load() != 1 || done.Load() != 60 {
-		t.Errorf("%d at a time, %d in all", most.Load(), done.Load())
+	if maxHolders.Load() != 1 || done.Load() != 60 {
+		t.Errorf("got %d concurrent holders and %d completed calls, want 1 and 60", maxHolders.Load(), done.Load())
 	}
 }
 
 // A held lock is still renewed after a minority of the nodes fails, and other clients receive ErrHeld.
 func TestSurvivesAMinority(t *testing.T) {
-	fleet, open := start(t, 2*time.Second)
+	fleet, open := startFleet(t, 2*time.Second)
 	lock, err := open().Lock(ctx, "deploy")
 	require.NoError(t, err)
 	fleet.Node(3).Kill()
 	fleet.Node(4).Pause()
-	time.Sleep(3 * time.Second) // longer than its TTL
+	time.Sleep(3 * time.Second) // This is longer than the TTL.
 	require.NoError(t, lock.Err())
 	if _, err := open().TryLock(ctx, "deploy"); !errors.Is(err, redlock.ErrHeld) {
-		t.Errorf("to another it is %v", err)
+		t.Errorf("TryLock by another client: got %v, want ErrHeld", err)
 	}
 	require.NoError(t, lock.Unlock(ctx))
 }
 
 // Locks cannot be acquired without a quorum, and the error identifies the nodes that failed.
 func TestNoQuorum(t *testing.T) {
-	fleet, open := start(t, 2*time.Second)
-	l := open()
+	fleet, open := startFleet(t, 2*time.Second)
+	locker := open()
 	for i := range 3 {
 		fleet.Node(i).Kill()
 	}
-	_, err := l.TryLock(ctx, "deploy")
+	_, err := locker.TryLock(ctx, "deploy")
 	var node *redlock.NodeError
 	if !errors.Is(err, redlock.ErrNoQuorum) || !errors.As(err, &node) {
-		t.Errorf("error %v", err)
+		t.Errorf("got %v, want ErrNoQuorum with a NodeError", err)
 	}
 }
 
 // A node that restarts without its data is quarantined until the locks it lost have expired, so it cannot grant them
 // to a second client.
 func TestRestartedNodeDoesNotVote(t *testing.T) {
-	fleet, open := start(t, time.Minute) // avoids a renewal, which would find only two keys and lose the lock
-	brief := redlock.WithNodeTimeout(time.Second)
-	mine, other := open(brief), open(brief)
+	// The long TTL avoids a renewal, which would find only two keys and lose the lock.
+	fleet, open := startFleet(t, time.Minute)
+	shortTimeout := redlock.WithNodeTimeout(time.Second)
+	mine, other := open(shortTimeout), open(shortTimeout)
 	fleet.Node(3).Cut()
 	fleet.Node(4).Cut()
-	lock, err := mine.Lock(ctx, "deploy") // on nodes 1 to 3
+	lock, err := mine.Lock(ctx, "deploy") // Only nodes 0 to 2 grant the lock.
 	require.NoError(t, err)
 	fleet.Node(3).Mend()
 	fleet.Node(4).Mend()
@@ -138,7 +140,7 @@ func TestRestartedNodeDoesNotVote(t *testing.T) {
 
 // Fencing tokens increase with every acquisition of a lock, so a data store can reject stale writes.
 func TestTokensRise(t *testing.T) {
-	fleet, open := start(t, 2*time.Second)
+	fleet, open := startFleet(t, 2*time.Second)
 	lockers := []*redlock.Locker{open(), open()}
 	var last uint64
 	for i := range 20 {
@@ -158,65 +160,62 @@ func TestTokensRise(t *testing.T) {
 // A holder that is partitioned from the nodes detects the loss by its Until deadline, before another client can acquire
 // the lock. Reason reports the cause.
 func TestLossIsSignalledInTime(t *testing.T) {
-	fleet, open := start(t, 2*time.Second)
+	fleet, open := startFleet(t, 2*time.Second)
 	lock, err := open().Lock(ctx, "deploy")
 	require.NoError(t, err)
 	for _, n := range fleet.Nodes() {
 		n.Cut()
 	}
 	<-lock.Context().Done()
-	if over := time.Now(); context.Cause(lock.Context()) != redlock.ErrLost || lock.Until().After(over) {
-		t.Errorf("%v, and Until is %v ahead", context.Cause(lock.Context()), lock.Until().Sub(over))
+	if now := time.Now(); context.Cause(lock.Context()) != redlock.ErrLost || lock.Until().After(now) {
+		t.Errorf("%v, and Until is %v ahead", context.Cause(lock.Context()), lock.Until().Sub(now))
 	}
 	var node *redlock.NodeError
 	if !errors.As(lock.Reason(), &node) {
-		t.Errorf("the reason is %v", lock.Reason())
+		t.Errorf("got the reason %v, want a NodeError", lock.Reason())
 	}
 }
 
 // Waiters are notified when the lock is released, and Fair serves them in arrival order.
 func TestWaitersAreServedInOrder(t *testing.T) {
-	fleet, open := start(t, 10*time.Second)
+	fleet, open := startFleet(t, 10*time.Second)
 	lock, err := open().Lock(ctx, "report")
 	require.NoError(t, err)
 	got := make(chan int, 3)
 	for i := range 3 {
-		l := open()
+		locker := open()
 		go func() {
-			lock, err := l.Lock(ctx, "report", redlock.Fair())
+			lock, err := locker.Lock(ctx, "report", redlock.Fair())
 			if err != nil {
 				t.Error(err)
 			}
 			got <- i
 			_ = lock.Unlock(ctx)
 		}()
-		awaitWaiters(t, fleet, "report", i+1)
+		waitForQueuedWaiters(t, fleet, "report", i+1)
 	}
 	require.NoError(t, lock.Unlock(ctx))
 	for i := range 3 {
 		if next := <-got; next != i {
-			t.Errorf("number %d came as number %d", next, i)
+			t.Errorf("waiter %d was served at position %d", next, i)
 		}
 	}
 }
 
-// awaitWaiters blocks until every node has at least count waiters queued for the named lock.
-func awaitWaiters(t *testing.T, fleet *redlocktest.Fleet, name string, count int) {
+// waitForQueuedWaiters blocks until every node has at least count waiters queued for the named lock.
+func waitForQueuedWaiters(t *testing.T, fleet *redlocktest.Fleet, name string, count int) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for _, n := range fleet.Nodes() {
-		for n.Client().ZCount(ctx, keyspace.Queue(name), "0", "+inf").Val() < int64(count) {
-			if time.Now().After(deadline) {
-				t.Fatalf("%s has fewer than %d waiters", n.Addr(), count)
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
+		require.Eventually(t, time.Until(deadline), fmt.Sprintf("%s has %d waiters", n.Addr(), count), func() bool {
+			return n.Client().ZCount(ctx, keyspace.Queue(name), "0", "+inf").Val() >= int64(count)
+		})
 	}
 }
 
 // A shared lock admits multiple readers and excludes writers. A writer can downgrade without releasing the lock.
 func TestReadersShare(t *testing.T) {
-	_, open := start(t, 4*time.Second)
+	_, open := startFleet(t, 4*time.Second)
 	a, b := open(), open()
 	writer, err := a.Lock(ctx, "config")
 	require.NoError(t, err)
@@ -224,7 +223,7 @@ func TestReadersShare(t *testing.T) {
 	reader, err := b.RLock(ctx, "config")
 	require.NoError(t, err)
 	if _, err := b.TryLock(ctx, "config"); !errors.Is(err, redlock.ErrHeld) {
-		t.Errorf("a writer beside readers: %v", err)
+		t.Errorf("TryLock while readers hold the lock: got %v, want ErrHeld", err)
 	}
 	require.NoError(t, writer.Unlock(ctx))
 	require.NoError(t, reader.Unlock(ctx))
@@ -232,14 +231,14 @@ func TestReadersShare(t *testing.T) {
 
 // A semaphore never has more holders than permits.
 func TestPermits(t *testing.T) {
-	_, open := start(t, 4*time.Second)
+	_, open := startFleet(t, 4*time.Second)
 	gpu := open().Semaphore("gpu", 2)
 	first, err := gpu.Acquire(ctx)
 	require.NoError(t, err)
 	second, err := open().Semaphore("gpu", 2).Acquire(ctx)
 	require.NoError(t, err)
 	if _, err := gpu.TryAcquire(ctx); !errors.Is(err, redlock.ErrHeld) {
-		t.Errorf("a third: %v", err)
+		t.Errorf("third TryAcquire: got %v, want ErrHeld", err)
 	}
 	require.NoError(t, first.Unlock(ctx))
 	third, err := gpu.Acquire(ctx)
@@ -249,15 +248,15 @@ func TestPermits(t *testing.T) {
 }
 
 // A multi-lock acquires either all of its locks or none, regardless of the order in which they are listed.
-func TestSetsAreAllOrNone(t *testing.T) {
-	_, open := start(t, 4*time.Second)
-	l := open()
-	both, err := multilock.New(l, "alice", "bob").Lock(ctx)
+func TestMultiLocksAreAllOrNone(t *testing.T) {
+	_, open := startFleet(t, 4*time.Second)
+	locker := open()
+	both, err := multilock.New(locker, "alice", "bob").Lock(ctx)
 	require.NoError(t, err)
 	if _, err := multilock.New(open(), "carol", "bob").TryLock(ctx); !errors.Is(err, redlock.ErrHeld) {
-		t.Errorf("one of them is held: %v", err)
+		t.Errorf("overlapping multi-lock: got %v, want ErrHeld", err)
 	}
-	carol, err := l.TryLock(ctx, "carol") // the failed attempt left nothing locked
+	carol, err := locker.TryLock(ctx, "carol") // The failed attempt left nothing locked.
 	require.NoError(t, err)
 	require.NoError(t, both.Unlock(ctx))
 	require.NoError(t, carol.Unlock(ctx))

@@ -15,23 +15,30 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// leastPrivilege is all that a user needs whose names begin with "lock:".
+// leastPrivilege is the minimal set of ACL rules for lock names that begin with "lock:".
 const leastPrivilege = "~lock:* ~redlock:* &redlock:* +info +eval +evalsha +set +get +del +pttl +pexpire +time +zadd +zscore +zrevrange +zrangebyscore +zrem +exists +scan +publish +subscribe"
 
-// waking are the rights that are asked for where somebody waits.
-var waking = []string{"&redlock:*", "+zrangebyscore", "+zrem", "+publish", "+subscribe"}
+// queuePermissions are the rules that are needed only to queue and notify waiters.
+var queuePermissions = []string{"&redlock:*", "+zrangebyscore", "+zrem", "+publish", "+subscribe"}
 
-// userTTL is that of the users below: what they may not do they wait for. Those who wait in turn have waitTTL.
-const userTTL, waitTTL = 2 * time.Second, 4 * time.Second
+const (
+	// aclTTL is short, because a user that lacks a permission may have to wait for a key to expire.
+	aclTTL = 2 * time.Second
+	// waiterTTL is for tests in which Lockers wait for each other.
+	waiterTTL = 4 * time.Second
+	// handoffAttempts allows for handoffs that come too late on a loaded machine.
+	handoffAttempts = 10
+)
 
-// The documentation grants these rights and no others, in one place, which the README leads to.
-// The line for a cluster, whose patterns begin with a hash tag, and the manifest for Kubernetes have tests of their own.
-func TestRightsInDocs(t *testing.T) {
+// docs/servers.md lists exactly the rules in leastPrivilege, once, and the README links to them. The rules for a
+// cluster, whose patterns begin with a hash tag, and the Kubernetes manifest have their own tests.
+func TestDocumentedPermissions(t *testing.T) {
 	text, err := os.ReadFile("../../../docs/servers.md")
 	lines := regexp.MustCompile(`(?m)^ACL SETUSER \S+ on >\S+ (~[^{].*)$`).FindAllStringSubmatch(string(text), -1)
 	if len(lines) != 1 || lines[0][1] != leastPrivilege {
@@ -43,225 +50,237 @@ func TestRightsInDocs(t *testing.T) {
 	}
 }
 
-// grant makes a user with the least privilege, less some words, and returns the nodes as he sees them.
-func (t *bed) grant(user string, less ...string) []string {
-	rights := slices.DeleteFunc(strings.Fields(leastPrivilege), func(word string) bool { return slices.Contains(less, word) })
-	t.doAll(t.Nodes(), words("ACL SETUSER "+user+" reset on >secret "+strings.Join(rights, " "))...)
-	return t.urlsOf(user + ":secret@")
+// addUserWithout creates a user that has the rules in leastPrivilege except the omitted ones. It returns the URLs of
+// the nodes with that user's credentials.
+func (t *fixture) addUserWithout(user string, omitted ...string) []string {
+	rules := slices.DeleteFunc(strings.Fields(leastPrivilege), func(rule string) bool { return slices.Contains(omitted, rule) })
+	t.runCommandOnAll(t.Nodes(), splitCommand("ACL SETUSER "+user+" reset on >secret "+strings.Join(rules, " "))...)
+	return t.urlsWithCredentials(user + ":secret@")
 }
 
-func words(command string) (list []any) {
+func splitCommand(command string) (list []any) {
 	for word := range strings.FieldsSeq(command) {
 		list = append(list, word)
 	}
 	return list
 }
 
-// user has such rights, and clients as go-redis makes them: these say more when they connect.
-func (t *bed) user(name string, less ...string) *redlock.Locker {
-	t.grant(name, less...)
-	return t.lockerOf(t.clientsWith(func(o *redis.Options) { o.Username, o.Password = name, "secret" }), waitTTL)
+// lockerForUserWithout calls addUserWithout and returns a Locker for that user. It uses default go-redis clients, which
+// send additional commands when they connect.
+func (t *fixture) lockerForUserWithout(name string, omitted ...string) *redlock.Locker {
+	t.addUserWithout(name, omitted...)
+	return t.lockerFromClients(t.clientsWith(func(o *redis.Options) { o.Username, o.Password = name, "secret" }), waiterTTL)
 }
 
-func (t *bed) urlsOf(login string) (urls []string) {
+func (t *fixture) urlsWithCredentials(credentials string) (urls []string) {
 	for _, n := range t.Nodes() {
-		urls = append(urls, "redis://"+login+n.Addr())
+		urls = append(urls, "redis://"+credentials+n.Addr())
 	}
 	return urls
 }
 
-// A user with the least privilege can do everything.
+// The rules in leastPrivilege are sufficient for every operation.
 func TestLeastPrivilege(t *testing.T) {
-	onServers(t, 3, func(t *bed) {
-		urls := t.grant("locker")
-		t.ok(t.useEverything(urls))
-		t.check(t.handsOver(urls, 10), "a lock is not handed over") // on a busy machine one may come too late
-		l := t.lockerAt(urls, userTTL)
-		k := t.lock(l, "lock:a")
-		t.ok(k.Downgrade(t.ctx()))
-		other := t.got(l.TryRLock(t.ctx(), "lock:a"))
-		t.ok(k.Extend(t.ctx()))
-		s, err := l.Inspect(t.ctx(), "lock:a")
-		t.check(err == nil && len(s.Readers) == 2, "Inspect: %+v, %v", s, err)
-		t.unlock(k, other)
-		t.doAll(t.Nodes(), words("SET forbidden data EX 99")...)
-		t.unlock(t.lock(l, "lock:kept", redlock.MinHold(time.Minute)))
-		list, err := l.List(t.ctx(), "")
-		t.check(err == nil && len(list) > 0 && list[len(list)-1].Name == "lock:kept", "List: %+v, %v", list, err)
-		t.ok(l.Ready(t.ctx()))
-		t.ok(l.Close()) // or it might be the one that settles the node below
-		t.ok(t.catchesUp(urls))
+	runOnServers(t, 3, func(t *fixture) {
+		urls := t.addUserWithout("locker")
+		require.NoError(t, t.runBasicOperations(urls))
+		t.assertTrue(t.observesHandoff(urls, handoffAttempts), "no lock was handed off")
+		locker := t.lockerFromURLs(urls, aclTTL)
+		lock := t.mustAcquire(locker, "lock:a")
+		require.NoError(t, lock.Downgrade(t.ctx()))
+		other := t.mustLock(locker.TryRLock(t.ctx(), "lock:a"))
+		require.NoError(t, lock.Extend(t.ctx()))
+		s, err := locker.Inspect(t.ctx(), "lock:a")
+		t.assertTrue(err == nil && len(s.Readers) == 2, "Inspect: %+v, %v", s, err)
+		t.mustUnlock(lock, other)
+		t.runCommandOnAll(t.Nodes(), splitCommand("SET forbidden data EX 99")...)
+		t.mustUnlock(t.mustAcquire(locker, "lock:kept", redlock.MinHold(time.Minute)))
+		list, err := locker.List(t.ctx(), "")
+		t.assertTrue(err == nil && len(list) > 0 && list[len(list)-1].Name == "lock:kept", "List: %+v, %v", list, err)
+		require.NoError(t, locker.Ready(t.ctx()))
+		require.NoError(t, locker.Close()) // Otherwise this Locker might perform the catch-up below.
+		require.NoError(t, t.flushAndCatchUp(urls))
 	})
 }
 
-// He misses every single word of it, and is told what he needs.
-func TestEveryRightIsNeeded(t *testing.T) {
+// Removing any single rule from leastPrivilege breaks a feature. If that is basic locking, the error lists the required
+// permissions.
+func TestEveryPermissionIsNeeded(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
-	for _, word := range strings.Fields(leastPrivilege) {
-		t.Run(word, func(t *testing.T) {
+	for _, rule := range strings.Fields(leastPrivilege) {
+		t.Run(rule, func(t *testing.T) {
 			nodeCount := 1
-			if word == "+zrevrange" || word == "+evalsha" { // A node catches up from others, and an error may name several.
+			// A catch-up needs other nodes, and one case checks an error that names several nodes.
+			if rule == "+zrevrange" || rule == "+evalsha" {
 				nodeCount = 3
 			}
-			onServers(t, nodeCount, func(t *bed) {
-				urls := t.grant("locker", word)
-				err := t.useEverything(urls)
+			runOnServers(t, nodeCount, func(t *fixture) {
+				urls := t.addUserWithout("locker", rule)
+				err := t.runBasicOperations(urls)
 				switch {
-				case slices.Contains(waking, word):
-					t.ok(err) // where nobody waits
-					t.check(!t.handsOver(urls, 3), "a lock is handed over")
-				case word == "+zrevrange": // it is asked for after a restart only
-					t.ok(err)
-					err = t.catchesUp(urls)
-					t.check(strings.Contains(fmt.Sprint(err), "could be queried for their fencing tokens"), "catching up: %v", err)
+				case slices.Contains(queuePermissions, rule):
+					require.NoError(t, err) // Uncontended locks still work.
+					t.assertTrue(!t.observesHandoff(urls, 3), "a lock was handed off without the permission")
+				case rule == "+zrevrange": // Only a catch-up uses this command.
+					require.NoError(t, err)
+					err = t.flushAndCatchUp(urls)
+					t.assertTrue(strings.Contains(fmt.Sprint(err), "could be queried for their fencing tokens"), "catching up: %v", err)
 				default:
-					t.fails(err, append(words(leastPrivilege)[2:], "redlock:*", redlock.ErrNoQuorum)...)
-					t.check(len(blamed(err)) > nodeCount/2, "too few nodes are named in %q", err)
+					t.requireErrorMatches(err, append(splitCommand(leastPrivilege)[2:], "redlock:*", redlock.ErrNoQuorum)...)
+					t.assertTrue(len(failedNodes(err)) > nodeCount/2, "too few nodes are named in %q", err)
 				}
 			})
 		})
 	}
 }
 
-// useEverything does what one can do with a Locker on new nodes, and returns the first error. It
-// begins again if a busy machine keeps a node from answering.
-func (t *bed) useEverything(urls []string) (err error) {
+// runBasicOperations bootstraps new nodes, then acquires, extends, inspects, resumes and releases a lock. It returns
+// the first error, but starts over if a node times out on a loaded machine.
+func (t *fixture) runBasicOperations(urls []string) (err error) {
 	for range 10 {
-		if err = t.useOnce(urls); !strings.Contains(fmt.Sprint(err), "no answer within the node timeout") {
+		if err = t.runBasicOperationsOnce(urls); !strings.Contains(fmt.Sprint(err), "no answer within the node timeout") {
 			break
 		}
 	}
 	return err
 }
 
-func (t *bed) useOnce(urls []string) error {
+func (t *fixture) runBasicOperationsOnce(urls []string) error {
 	const name = "lock:a"
-	l, ctx := t.lockerAt(urls, userTTL), t.ctx()
-	defer l.Close()
-	if err := l.Bootstrap(ctx); err != nil {
+	locker, ctx := t.lockerFromURLs(urls, aclTTL), t.ctx()
+	defer locker.Close()
+	if err := locker.Bootstrap(ctx); err != nil {
 		return err
 	}
-	k, err := l.Lock(ctx, name)
+	lock, err := locker.Lock(ctx, name)
 	if err != nil {
 		return err
 	}
-	time.Sleep(5 * time.Millisecond) // so that there is something to extend
-	if _, err := l.TryLock(ctx, name); !errors.Is(err, redlock.ErrHeld) {
+	time.Sleep(5 * time.Millisecond) // Give Extend something to add.
+	if _, err := locker.TryLock(ctx, name); !errors.Is(err, redlock.ErrHeld) {
 		return err
 	}
-	if err := cmp.Or(k.Extend(ctx), errOf(l.Inspect(ctx, name)), k.Unlock(ctx), l.ForceUnlock(ctx, name)); err != nil {
+	if err := cmp.Or(lock.Extend(ctx), errOf(locker.Inspect(ctx, name)), lock.Unlock(ctx), locker.ForceUnlock(ctx, name)); err != nil {
 		return err
 	}
-	each(t.Nodes(), t.ahead)
-	if k, err = l.TryLock(ctx, name); err != nil {
+	forEach(t.Nodes(), t.raiseTokenCounters)
+	if lock, err = locker.TryLock(ctx, name); err != nil {
 		return err
 	}
-	value, err := k.Detach()
-	t.ok(err)
-	if k, err = l.Resume(ctx, name, value); err != nil {
+	value, err := lock.Detach()
+	require.NoError(t, err)
+	if lock, err = locker.Resume(ctx, name, value); err != nil {
 		return err
 	}
-	return k.Unlock(ctx)
+	return lock.Unlock(ctx)
 }
 
-// handsOver says whether a lock goes from its holder to who waits in one of so many tries, and not
-// by polling, or with an error.
-func (t *bed) handsOver(urls []string, tries int) bool {
-	var w witness
-	a, b := t.lockerAt(urls, userTTL, w.watch()), t.lockerAt(urls, userTTL, w.watch())
+// observesHandoff reports whether a lock is handed off to a waiter within the given number of attempts. It returns
+// false if the waiter fails, or acquires the lock only by polling.
+func (t *fixture) observesHandoff(urls []string, attempts int) bool {
+	var recorder eventRecorder
+	a, b := t.lockerFromURLs(urls, aclTTL, recorder.observer()), t.lockerFromURLs(urls, aclTTL, recorder.observer())
 	defer a.Close()
 	defer b.Close()
-	for try := range tries {
-		a, b = b, a // who has waited hears who waits
-		k := t.lock(a, "lock:a")
-		got := t.asks(b)
-		time.Sleep(time.Duration(3+try) * 100 * time.Millisecond) // beside a slow node it takes longer to join the queue
-		_ = k.Unlock(t.ctx())                                     // fails without what it needs, and the key expires
-		if next := <-got; next.err != nil || next.k.Unlock(t.ctx()) != nil {
+	for attempt := range attempts {
+		a, b = b, a // Only a Locker that has waited itself learns of other waiters.
+		lock := t.mustAcquire(a, "lock:a")
+		results := t.startWaiters("lock:a", b)
+		// Joining the queue takes longer if a node is slow.
+		time.Sleep(time.Duration(3+attempt) * 100 * time.Millisecond)
+		_ = lock.Unlock(t.ctx()) // If a missing permission makes this fail, the key expires.
+		if next := <-results; next.err != nil || next.lock.Unlock(t.ctx()) != nil {
 			return false
 		}
-		if slices.ContainsFunc(w.of(redlock.AcquireEnded), func(e redlock.Event) bool { return e.Handed }) {
+		if slices.ContainsFunc(recorder.ofKind(redlock.AcquireEnded), func(e redlock.Event) bool { return e.Handed }) {
 			return true
 		}
 	}
 	return false
 }
 
-// catchesUp wipes a node, and returns what is said when it votes again.
-func (t *bed) catchesUp(urls []string) error {
-	var w witness
-	l := t.lockerAt(urls, userTTL, w.watch())
-	t.unlock(t.lock(l, "lock:a"))
-	t.do(t.Node(0), "FLUSHALL")
-	t.eventually("the node is settled", func() bool {
+// flushAndCatchUp flushes node 0, waits until it votes again, and returns the error of its NodeSettled event.
+func (t *fixture) flushAndCatchUp(urls []string) error {
+	var recorder eventRecorder
+	locker := t.lockerFromURLs(urls, aclTTL, recorder.observer())
+	t.mustUnlock(t.mustAcquire(locker, "lock:a"))
+	t.runCommand(t.Node(0), "FLUSHALL")
+	require.Eventually(t, hangTimeout, "the node is settled", func() bool {
 		time.Sleep(50 * time.Millisecond)
-		t.unlock(t.lock(l, "lock:a"))
-		return len(w.of(redlock.NodeSettled)) > 0
+		t.mustUnlock(t.mustAcquire(locker, "lock:a"))
+		return len(recorder.ofKind(redlock.NodeSettled)) > 0
 	})
-	return w.of(redlock.NodeSettled)[0].Err
+	return recorder.ofKind(redlock.NodeSettled)[0].Err
 }
 
-// Users that may not do all that waiting takes poll, and share locks and permits with one that stands in the queues.
-func TestWithoutPermission(t *testing.T) {
-	onServers(t, 3, func(t *bed) {
-		t.locker(waitTTL)
-		users := []*redlock.Locker{t.user("listens"), t.user("polls", waking...), t.user("deaf", "&redlock:*")}
+// Users without the permissions for queues or channels fall back to polling. They still take turns with a user that
+// waits in the queue, and can wait for permits.
+func TestWaitersWithoutQueuePermissionsPoll(t *testing.T) {
+	runOnServers(t, 3, func(t *fixture) {
+		t.newLocker(waiterTTL)
+		users := []*redlock.Locker{
+			t.lockerForUserWithout("listens"),
+			t.lockerForUserWithout("polls", queuePermissions...),
+			t.lockerForUserWithout("nochannels", "&redlock:*"),
+		}
 		for i := range 6 {
-			held := t.lock(users[i%3], "lock:a")
-			got := t.asks(users[(i+1)%3], users[(i+2)%3])
-			queued := []int{0, 3, 3}[i%3] // of the one who listens: a place, when it lapses, and its agent
-			t.eventually("who may wait in the queues does", func() bool { return len(t.inQueue()) == queued })
-			time.Sleep(100 * time.Millisecond) // the others have tried
-			t.check(len(t.inQueue()) == queued, "user %d holds, and the queues have %q", i%3, t.inQueue())
+			held := t.mustAcquire(users[i%3], "lock:a")
+			results := t.startWaiters("lock:a", users[(i+1)%3], users[(i+2)%3])
+			// Only user 0 joins the queue. Its waiter adds three members: its position, its expiry and its agent.
+			queued := []int{0, 3, 3}[i%3]
+			require.Eventually(t, hangTimeout, "the queue has the expected size", func() bool { return len(t.queueMembers()) == queued })
+			time.Sleep(100 * time.Millisecond) // Let the polling users make an attempt.
+			t.assertTrue(len(t.queueMembers()) == queued, "user %d holds, and the queues have %q", i%3, t.queueMembers())
 			for range 2 {
-				t.unlock(held)
-				next := <-got
-				t.check(t.got(next.k, next.err).Token() > held.Token(), "token %d after %d", next.k.Token(), held.Token())
-				held = next.k
+				t.mustUnlock(held)
+				next := <-results
+				t.assertTrue(t.mustLock(next.lock, next.err).Token() > held.Token(), "token %d after %d", next.lock.Token(), held.Token())
+				held = next.lock
 			}
-			t.unlock(held)
+			t.mustUnlock(held)
 		}
-		for _, l := range users[:2] {
-			t.waitForAPermit(l)
+		for _, locker := range users[:2] {
+			t.requireWaiterGetsReleasedPermit(locker)
 		}
-		t.nothingLeft()
+		t.waitForNoLockKeys()
 	})
 }
 
-// inQueue is what stands in the queues of a majority of the nodes.
-func (t *bed) inQueue() (all []string) {
-	on := map[string]int{}
+// queueMembers returns the members of the queue for "lock:a" that a majority of the nodes has.
+func (t *fixture) queueMembers() (all []string) {
+	nodeCounts := map[string]int{}
 	for _, n := range t.Nodes() {
-		for _, who := range n.Client().ZRange(t.Context(), keyspace.Queue("lock:a"), 0, -1).Val() {
-			if on[who]++; on[who] == t.Len()/2+1 {
-				all = append(all, who)
+		for _, member := range n.Client().ZRange(t.Context(), keyspace.Queue("lock:a"), 0, -1).Val() {
+			nodeCounts[member]++
+			if nodeCounts[member] == t.Len()/2+1 {
+				all = append(all, member)
 			}
 		}
 	}
 	return all
 }
 
-// No password, or a wrong one. Errors, events and the log name the node and not the password.
+// With a missing or wrong password, errors, events and the log report the failure without revealing the password.
 func TestWrongPassword(t *testing.T) {
 	const right, wrong = "correct-horse", "battery-staple"
-	onServers(t, 3, func(t *bed) {
-		for login, want := range map[string]string{"": "NOAUTH", ":" + wrong + "@": "WRONGPASS", "nobody:" + wrong + "@": "WRONGPASS"} {
-			var w witness
+	runOnServers(t, 3, func(t *fixture) {
+		for credentials, want := range map[string]string{"": "NOAUTH", ":" + wrong + "@": "WRONGPASS", "nobody:" + wrong + "@": "WRONGPASS"} {
+			var recorder eventRecorder
 			var lines strings.Builder
 			log := slog.New(slog.NewTextHandler(&lines, &slog.HandlerOptions{Level: slog.LevelDebug}))
-			l := t.lockerAt(t.urlsOf(login), long, w.watch(), redlock.WithLogger(log))
-			_, err := l.Lock(t.ctx(), "lock:a")
-			t.fails(err, redlock.ErrNoQuorum, want, "password")
-			t.check(len(blamed(err)) >= 2, "too few nodes are named in %q", err)
-			told := fmt.Sprint(err, errOf(l.Inspect(t.ctx(), "lock:a")))
-			t.check(!strings.Contains(told, wrong), "the password is in %q", told)
-			_ = l.Close()
-			for _, text := range []string{fmt.Sprintf("%+v", w.events), lines.String()} {
-				t.check(strings.Contains(text, "node down") && strings.Contains(text, want), "told %s", text)
-				t.check(!strings.Contains(text, wrong), "the password is in %q", text)
+			locker := t.lockerFromURLs(t.urlsWithCredentials(credentials), minuteTTL, recorder.observer(), redlock.WithLogger(log))
+			_, err := locker.Lock(t.ctx(), "lock:a")
+			t.requireErrorMatches(err, redlock.ErrNoQuorum, want, "password")
+			t.assertTrue(len(failedNodes(err)) >= 2, "too few nodes are named in %q", err)
+			message := fmt.Sprint(err, errOf(locker.Inspect(t.ctx(), "lock:a")))
+			t.assertTrue(!strings.Contains(message, wrong), "the password is in %q", message)
+			_ = locker.Close()
+			for _, text := range []string{fmt.Sprintf("%+v", recorder.events), lines.String()} {
+				t.assertTrue(strings.Contains(text, "node down") && strings.Contains(text, want), "the failure is not reported in %s", text)
+				t.assertTrue(!strings.Contains(text, wrong), "the password is in %q", text)
 			}
 		}
-		t.unlock(t.try(t.bootstrap(t.lockerAt(t.urlsOf(":"+right+"@"), long)), "lock:a"))
+		t.mustUnlock(t.mustTryAcquire(t.mustBootstrap(t.lockerFromURLs(t.urlsWithCredentials(":"+right+"@"), minuteTTL)), "lock:a"))
 	}, redlocktest.Args("--requirepass", right))
 }

@@ -1,6 +1,6 @@
 package acceptance_test
 
-// Addresses in the forms of consoles and of other client libraries.
+// These tests cover the address formats of cloud consoles and other client libraries.
 
 import (
 	"fmt"
@@ -11,200 +11,204 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// locksAt takes and releases a lock on one node, and checks that its key is in this database of the server.
-func (t *bed) locksAt(address string, n *server, db int) {
+// requireLocksInDB acquires and releases a lock through address, and checks that its key is in database db of server n.
+func (t *fixture) requireLocksInDB(address string, n *server, db int) {
 	t.Helper()
-	l := t.lockerAt(redlock.SplitNodes(address), long, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
-	k := t.try(l, "lock:a")
+	locker := t.lockerFromURLs(redlock.SplitNodes(address), minuteTTL, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
+	lock := t.mustTryAcquire(locker, "lock:a")
 	databases := n.Client().Info(t.ctx(), "keyspace").Val()
-	t.check(strings.Contains(databases, fmt.Sprintf("db%d:keys=1,expires=1", db)), "%s: %s", address, databases)
-	t.unlock(k)
-	t.ok(l.Close())
+	t.assertTrue(strings.Contains(databases, fmt.Sprintf("db%d:keys=1,expires=1", db)), "%s: %s", address, databases)
+	t.mustUnlock(lock)
+	require.NoError(t, locker.Close())
 }
 
-// refusedAt checks that an address gives no lock, and that a waiting call says why at once.
-func (t *bed) refusedAt(address string, says ...string) {
+// assertAddressFails checks that Open or Lock fails with all the substrings, without waiting for the deadline and
+// without revealing the password.
+func (t *fixture) assertAddressFails(address string, substrings ...string) {
 	t.Helper()
-	l, err := redlock.Open([]string{address}, patient(long, nil)...)
+	locker, err := redlock.Open([]string{address}, testOptions(minuteTTL)...)
 	if err == nil {
-		_, err = t.closing(l, nil).Lock(t.ctx(), "lock:a")
+		_, err = t.mustOpen(locker, nil).Lock(t.ctx(), "lock:a")
 	}
 	text := fmt.Sprint(err)
-	t.check(!strings.Contains(text, "secret") && !strings.Contains(text, "deadline"), "%s: %s", address, text)
-	for _, words := range says {
-		t.check(strings.Contains(text, words), "%s: %q does not say %q", address, text, words)
+	t.assertTrue(!strings.Contains(text, "secret") && !strings.Contains(text, "deadline"), "%s: %s", address, text)
+	for _, substring := range substrings {
+		t.assertTrue(strings.Contains(text, substring), "%s: %q does not contain %q", address, text, substring)
 	}
 }
 
-// The word before the @ is a password only for a server that asks for one.
-func TestLoneSecret(t *testing.T) {
-	onServers(t, 1, func(t *bed) {
+// In redis://secret@host, "secret" is sent as a password only if the server requires one.
+func TestPasswordWithoutColonInURL(t *testing.T) {
+	runOnServers(t, 1, func(t *fixture) {
 		n := t.Node(0)
 		address := "redis://secret@" + n.Addr() + "/2"
-		t.locksAt(address, n, 2)
-		t.check(!strings.Contains(n.Client().Info(t.ctx(), "commandstats").Val(), "cmdstat_auth"), "sent to a server that did not ask")
+		t.requireLocksInDB(address, n, 2)
+		t.assertTrue(!strings.Contains(n.Client().Info(t.ctx(), "commandstats").Val(), "cmdstat_auth"), "AUTH was sent to a server without a password")
 
-		asking := servers(t.T, 1, redlocktest.Args("--requirepass", "secret")).Node(0)
-		address = "redis://secret@" + asking.Addr() + "/2"
-		t.locksAt(address, asking, 2)
-		t.refusedAt("redis://secret2@"+asking.Addr()+"/2", "NOAUTH")
+		protected := startServers(t.T, 1, redlocktest.Args("--requirepass", "secret")).Node(0)
+		address = "redis://secret@" + protected.Addr() + "/2"
+		t.requireLocksInDB(address, protected, 2)
+		t.assertAddressFails("redis://secret2@"+protected.Addr()+"/2", "NOAUTH")
 
 		options, err := node.ParseURL(address)
-		t.ok(err)
-		t.ok(t.owned(redis.NewClient(options)).Ping(t.ctx()).Err())
+		require.NoError(t, err)
+		require.NoError(t, t.closeOnCleanup(redis.NewClient(options)).Ping(t.ctx()).Err())
 
-		l := t.lockerAt([]string{address}, long, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
-		t.try(l, "lock:b")
-		go func() { _, _ = l.Lock(t.Context(), "lock:b") }()
-		t.eventually("a waiter subscribes", func() bool { return len(asking.Client().PubSubChannels(t.ctx(), "*").Val()) == 1 })
+		locker := t.lockerFromURLs([]string{address}, minuteTTL, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
+		t.mustTryAcquire(locker, "lock:b")
+		go func() { _, _ = locker.Lock(t.Context(), "lock:b") }()
+		require.Eventually(t, hangTimeout, "a waiter subscribes", func() bool { return len(protected.Client().PubSubChannels(t.ctx(), "*").Val()) == 1 })
 	})
 }
 
-// tlsArgs makes a server or a Sentinel speak TLS on a port.
+// tlsArgs returns the arguments that enable TLS on a port of a server or Sentinel.
 func tlsArgs(port string, c certificate) []string {
 	return []string{"--tls-port", port, "--tls-auth-clients", "no", "--tls-cert-file", c.cert, "--tls-key-file", c.key}
 }
 
 func TestTLSOptionsOfOtherLibraries(tt *testing.T) {
 	tt.Parallel()
-	t := &bed{T: tt}
-	own, stranger, port := t.certificate("server"), t.certificate("stranger"), t.freePort()
-	n := servers(tt, 1, redlocktest.Args(append(tlsArgs(port, own), "--requirepass", "secret+/=")...)).Node(0)
+	t := &fixture{T: tt}
+	serverCert, unrelatedCert, port := t.newCertificate("server"), t.newCertificate("stranger"), t.freePort()
+	n := startServers(tt, 1, redlocktest.Args(append(tlsArgs(port, serverCert), "--requirepass", "secret+/=")...)).Node(0)
 	byIP, byName := "127.0.0.1:"+port, "localhost:"+port
-	const login = "?password=secret%2B/="
+	const credentials = "?password=secret%2B/="
 
-	t.locksAt(byIP+",password=secret+/=,ssl=True,abortConnect=False,defaultDatabase=1,cacert="+own.cert, n, 1)
-	t.locksAt(byName+",password=secret+/=,ssl=True,sslHost=127.0.0.1,cacert="+own.cert, n, 0)
-	t.locksAt("tcp://"+byName+login+"&ssl=true&ssl_cert_reqs=none&family=4", n, 0)
-	t.locksAt("valkeys://"+byName+login+"&ssl_check_hostname=false&ssl_ca_certs="+own.cert, n, 0)
-	t.refusedAt("valkeys://"+byName+login+"&ssl_check_hostname=false&ssl_ca_certs="+stranger.cert, "not trusted")
-	t.refusedAt("valkeys://"+byName+login+"&ssl_ca_certs="+own.cert, "issued for a different host")
-	t.fails(errOf(t.lockerAt([]string{"rediss://" + byIP + "?family=6"}, long).TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum, "no suitable address")
+	t.requireLocksInDB(byIP+",password=secret+/=,ssl=True,abortConnect=False,defaultDatabase=1,cacert="+serverCert.cert, n, 1)
+	t.requireLocksInDB(byName+",password=secret+/=,ssl=True,sslHost=127.0.0.1,cacert="+serverCert.cert, n, 0)
+	t.requireLocksInDB("tcp://"+byName+credentials+"&ssl=true&ssl_cert_reqs=none&family=4", n, 0)
+	t.requireLocksInDB("valkeys://"+byName+credentials+"&ssl_check_hostname=false&ssl_ca_certs="+serverCert.cert, n, 0)
+	t.assertAddressFails("valkeys://"+byName+credentials+"&ssl_check_hostname=false&ssl_ca_certs="+unrelatedCert.cert, "not trusted")
+	t.assertAddressFails("valkeys://"+byName+credentials+"&ssl_ca_certs="+serverCert.cert, "issued for a different host")
+	t.requireErrorMatches(errOf(t.lockerFromURLs([]string{"rediss://" + byIP + "?family=6"}, minuteTTL).TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum, "no suitable address")
 }
 
-// A Locker trusts the authorities that the file has when it connects.
-func TestRenewedAuthority(tt *testing.T) {
+// A Locker reads the CA file again when it reconnects.
+func TestRenewedCAFileIsReloaded(tt *testing.T) {
 	tt.Parallel()
-	t := &bed{T: tt}
-	old, renewed, port := t.certificate("old"), t.certificate("renewed"), t.freePort()
-	n := servers(tt, 1, redlocktest.Args(tlsArgs(port, old)...)).Node(0)
-	l := t.bootstrap(t.lockerAt([]string{"rediss://127.0.0.1:" + port + "?cacert=" + old.cert}, long))
+	t := &fixture{T: tt}
+	old, renewed, port := t.newCertificate("old"), t.newCertificate("renewed"), t.freePort()
+	n := startServers(tt, 1, redlocktest.Args(tlsArgs(port, old)...)).Node(0)
+	locker := t.mustBootstrap(t.lockerFromURLs([]string{"rediss://127.0.0.1:" + port + "?cacert=" + old.cert}, minuteTTL))
 
-	t.do(n, "CONFIG", "SET", "tls-cert-file", renewed.cert, "tls-key-file", renewed.key)
-	t.ok(os.Rename(renewed.cert, old.cert))
-	t.do(n, "CLIENT", "KILL", "TYPE", "normal")
-	t.eventually("the Locker connects again", func() bool { return l.Ready(t.ctx()) == nil })
+	t.runCommand(n, "CONFIG", "SET", "tls-cert-file", renewed.cert, "tls-key-file", renewed.key)
+	require.NoError(t, os.Rename(renewed.cert, old.cert))
+	t.runCommand(n, "CLIENT", "KILL", "TYPE", "normal")
+	require.Eventually(t, hangTimeout, "the Locker connects again", func() bool { return locker.Ready(t.ctx()) == nil })
 }
 
-// Sentinels have no password, that of the master, or their own.
+// A Sentinel may have no password, the master's password, or its own credentials.
 func TestSentinelURLs(t *testing.T) {
-	onServers(t, 1, func(t *bed) {
+	runOnServers(t, 1, func(t *fixture) {
 		n := t.Node(0)
-		t.do(n, "ACL", "SETUSER", "app", "on", ">secret-app", "+@all", "~*", "&*")
+		t.runCommand(n, "ACL", "SETUSER", "app", "on", ">secret-app", "+@all", "~*", "&*")
 		_, port, _ := strings.Cut(n.Addr(), ":")
-		open, same := sentineltest.Start(t, port), sentineltest.Start(t, port, "--requirepass", "secret")
+		noPassword, samePassword := sentineltest.Start(t, port), sentineltest.Start(t, port, "--requirepass", "secret")
 
-		t.locksAt("redis+sentinel://app:secret-app@127.0.0.1:"+t.freePort()+"/m/1?addr="+open, n, 1)
-		t.locksAt("redis+sentinel://:secret@"+same+"/m", n, 0)
-		t.locksAt("redis-sentinel://secret@"+same+","+open+"/2#m", n, 2)
-		t.locksAt("redis+sentinel://app:secret-app@"+same+"/m?sentinel_password=secret", n, 0)
-		t.locksAt("redis://:secret@"+same+"?master_name=m&username=app&password=secret-app", n, 0)
+		t.requireLocksInDB("redis+sentinel://app:secret-app@127.0.0.1:"+t.freePort()+"/m/1?addr="+noPassword, n, 1)
+		t.requireLocksInDB("redis+sentinel://:secret@"+samePassword+"/m", n, 0)
+		t.requireLocksInDB("redis-sentinel://secret@"+samePassword+","+noPassword+"/2#m", n, 2)
+		t.requireLocksInDB("redis+sentinel://app:secret-app@"+samePassword+"/m?sentinel_password=secret", n, 0)
+		t.requireLocksInDB("redis://:secret@"+samePassword+"?master_name=m&username=app&password=secret-app", n, 0)
 
-		t.refusedAt("redis+sentinel://app:secret-app@"+same+"/m", "node "+same+"/m: ", "sentinel_password")
-		t.refusedAt("redis+sentinel://:secret@"+open+"/other", `unknown master name "other"`)
-		t.refusedAt("redis+sentinel://:secret@"+n.Addr()+"/m", "is not a Sentinel")
-		t.refusedAt("redis+sentinel://:secret2@"+open+"/m", "WRONGPASS")
+		t.assertAddressFails("redis+sentinel://app:secret-app@"+samePassword+"/m", "node "+samePassword+"/m: ", "sentinel_password")
+		t.assertAddressFails("redis+sentinel://:secret@"+noPassword+"/other", `unknown master name "other"`)
+		t.assertAddressFails("redis+sentinel://:secret@"+n.Addr()+"/m", "is not a Sentinel")
+		t.assertAddressFails("redis+sentinel://:secret2@"+noPassword+"/m", "WRONGPASS")
 
-		// The guard knows of the Sentinel, and so wants a replica.
-		guarded := t.lockerAt([]string{"redis+sentinel://:secret@" + open + "/m/3"}, long)
-		t.ok(guarded.Bootstrap(t.ctx()))
+		// The restart guard recognises a Sentinel URL, and therefore requires a replica.
+		guarded := t.lockerFromURLs([]string{"redis+sentinel://:secret@" + noPassword + "/m/3"}, minuteTTL)
+		require.NoError(t, guarded.Bootstrap(t.ctx()))
 		err := guarded.Ready(t.ctx())
-		t.check(strings.Contains(fmt.Sprint(err), "start a replica"), "a master without replicas: %v", err)
+		t.assertTrue(strings.Contains(fmt.Sprint(err), "start a replica"), "a master without replicas: %v", err)
 	}, redlocktest.Args("--requirepass", "secret"))
 }
 
-// waitsThrough wants a call to go on waiting through a fault, of which an event says these words. The Locker has
-// worked, and its connections to the server n are closed when the fault has begun.
-func (t *bed) waitsThrough(address string, n *server, words string, begin, end func()) {
+// requireWaiterSurvivesFault checks that Lock keeps waiting during a fault. It uses a Locker once, calls begin, and
+// closes the connections to server n. When a NodeDown event contains wantError, it calls end, and Lock must succeed.
+func (t *fixture) requireWaiterSurvivesFault(address string, n *server, wantError string, begin, end func()) {
 	t.Helper()
-	var events witness
-	l := t.lockerAt([]string{address}, long, redlock.WithoutRestartGuard(), redlock.WithoutFencing(), events.watch())
-	t.unlock(t.try(l, "lock:a"))
+	var events eventRecorder
+	locker := t.lockerFromURLs([]string{address}, minuteTTL, redlock.WithoutRestartGuard(), redlock.WithoutFencing(), events.observer())
+	t.mustUnlock(t.mustTryAcquire(locker, "lock:a"))
 	begin()
-	t.do(n, "CLIENT", "KILL", "TYPE", "normal")
-	waited := t.asks(l)
-	t.eventually("an event says "+words, func() bool {
-		return len(waited) > 0 || slices.ContainsFunc(events.of(redlock.NodeDown), func(e redlock.Event) bool {
-			return strings.Contains(e.Err.Error(), words)
+	t.runCommand(n, "CLIENT", "KILL", "TYPE", "normal")
+	waited := t.startWaiters("lock:a", locker)
+	require.Eventually(t, hangTimeout, "a NodeDown event contains "+wantError, func() bool {
+		return len(waited) > 0 || slices.ContainsFunc(events.ofKind(redlock.NodeDown), func(e redlock.Event) bool {
+			return strings.Contains(e.Err.Error(), wantError)
 		})
 	})
 	end()
 	result := <-waited
-	t.unlock(t.got(result.k, result.err))
-	t.ok(l.Close())
+	t.mustUnlock(t.mustLock(result.lock, result.err))
+	require.NoError(t, locker.Close())
 }
 
-// Sentinels that have led to the master may refuse for a while.
+// Once a Sentinel has worked, its errors are treated as temporary, so Lock keeps waiting.
 func TestWaitsOutlastRefusingSentinels(t *testing.T) {
-	onServers(t, 1, func(t *bed) {
+	runOnServers(t, 1, func(t *fixture) {
 		n := t.Node(0)
 		_, port, _ := strings.Cut(n.Addr(), ":")
 		sentinel := sentineltest.Start(t, port, "--requirepass", "secret")
-		operator := t.owned(redis.NewClient(&redis.Options{Addr: sentinel, Password: "secret"}))
-		tell := func(words ...any) { t.ok(operator.Do(t.ctx(), words...).Err()) }
+		operator := t.closeOnCleanup(redis.NewClient(&redis.Options{Addr: sentinel, Password: "secret"}))
+		runOnSentinel := func(args ...any) { require.NoError(t, operator.Do(t.ctx(), args...).Err()) }
 		address := "redis+sentinel://" + sentinel + "/m?sentinel_username=app&sentinel_password=secret"
-		allow := func() { tell("ACL", "SETUSER", "app", "on", ">secret", "+@all", "&*") }
+		allow := func() { runOnSentinel("ACL", "SETUSER", "app", "on", ">secret", "+@all", "&*") }
 		allow()
 
-		t.waitsThrough(address, n, "WRONGPASS", func() { tell("ACL", "DELUSER", "app") }, allow)
-		t.waitsThrough(address, n, `unknown master name "m"`,
-			func() { tell("SENTINEL", "REMOVE", "m") },
-			func() { tell("SENTINEL", "MONITOR", "m", "127.0.0.1", port, 2) })
+		t.requireWaiterSurvivesFault(address, n, "WRONGPASS", func() { runOnSentinel("ACL", "DELUSER", "app") }, allow)
+		t.requireWaiterSurvivesFault(address, n, `unknown master name "m"`,
+			func() { runOnSentinel("SENTINEL", "REMOVE", "m") },
+			func() { runOnSentinel("SENTINEL", "MONITOR", "m", "127.0.0.1", port, 2) })
 	})
 }
 
-// While a file is renewed, it may be missing or half written.
+// A certificate or key file may be missing or half written while it is renewed. Lock keeps waiting until it is
+// restored.
 func TestWaitsOutlastTheRenewalOfFiles(tt *testing.T) {
 	tt.Parallel()
-	t := &bed{T: tt}
-	own, client, port := t.certificate("server"), t.certificate("client"), t.freePort()
-	args := append(tlsArgs(port, own), "--tls-auth-clients", "yes", "--tls-ca-cert-file", client.cert)
-	n := servers(tt, 1, redlocktest.Args(args...)).Node(0)
-	address := "rediss://127.0.0.1:" + port + "?cacert=" + own.cert + "&cert=" + client.cert + "&key=" + client.key
-	for _, file := range []string{own.cert, client.key} {
+	t := &fixture{T: tt}
+	serverCert, client, port := t.newCertificate("server"), t.newCertificate("client"), t.freePort()
+	args := append(tlsArgs(port, serverCert), "--tls-auth-clients", "yes", "--tls-ca-cert-file", client.cert)
+	n := startServers(tt, 1, redlocktest.Args(args...)).Node(0)
+	address := "rediss://127.0.0.1:" + port + "?cacert=" + serverCert.cert + "&cert=" + client.cert + "&key=" + client.key
+	for _, file := range []string{serverCert.cert, client.key} {
 		text, err := os.ReadFile(file)
-		t.ok(err)
-		restore := func() { t.ok(os.WriteFile(file, text, 0o600)) }
-		t.waitsThrough(address, n, "no such file", func() { t.ok(os.Remove(file)) }, restore)
-		t.waitsThrough(address, n, "PEM", func() { t.ok(os.WriteFile(file, text[:len(text)/2], 0o600)) }, restore)
+		require.NoError(t, err)
+		restore := func() { require.NoError(t, os.WriteFile(file, text, 0o600)) }
+		t.requireWaiterSurvivesFault(address, n, "no such file", func() { require.NoError(t, os.Remove(file)) }, restore)
+		t.requireWaiterSurvivesFault(address, n, "PEM", func() { require.NoError(t, os.WriteFile(file, text[:len(text)/2], 0o600)) }, restore)
 	}
 }
 
 func TestSentinelURLWithTLS(tt *testing.T) {
 	tt.Parallel()
-	t := &bed{T: tt}
-	own, masterPort, sentinelPort := t.certificate("server"), t.freePort(), t.freePort()
-	n := servers(tt, 1, redlocktest.Args(tlsArgs(masterPort, own)...)).Node(0)
-	sentineltest.Start(t, masterPort, tlsArgs(sentinelPort, own)...)
-	// The certificate does not name the first Sentinel, whose name therefore must not be asked of the others.
-	t.locksAt("rediss+sentinel://localhost:"+sentinelPort+",127.0.0.1:"+sentinelPort+"/m?cacert="+own.cert, n, 0)
-	t.refusedAt("rediss+sentinel://localhost:"+sentinelPort+"/m?cacert="+own.cert, "issued for a different host")
+	t := &fixture{T: tt}
+	serverCert, masterPort, sentinelPort := t.newCertificate("server"), t.freePort(), t.freePort()
+	n := startServers(tt, 1, redlocktest.Args(tlsArgs(masterPort, serverCert)...)).Node(0)
+	sentineltest.Start(t, masterPort, tlsArgs(sentinelPort, serverCert)...)
+	// The certificate is not valid for the first Sentinel's host name, so that name must not be used to verify the
+	// other servers.
+	t.requireLocksInDB("rediss+sentinel://localhost:"+sentinelPort+",127.0.0.1:"+sentinelPort+"/m?cacert="+serverCert.cert, n, 0)
+	t.assertAddressFails("rediss+sentinel://localhost:"+sentinelPort+"/m?cacert="+serverCert.cert, "issued for a different host")
 }
 
 func TestNamespaceInURLs(t *testing.T) {
 	t.Parallel()
-	bed := inRealTime(t, 1)
-	urls := []string{bed.Node(0).URL() + "?namespace=shop:"}
+	f := startNodesInRealTime(t, 1)
+	urls := []string{f.Node(0).URL() + "?namespace=shop:"}
 	for _, option := range []redlock.Option{nil, redlock.WithNamespace("shop:")} {
-		k := bed.try(bed.bootstrap(bed.lockerAt(urls, long, option)), "a")
-		bed.all(bed.Nodes(), "shop:a", k.Value())
-		bed.unlock(k)
+		lock := f.mustTryAcquire(f.mustBootstrap(f.lockerFromURLs(urls, minuteTTL, option)), "a")
+		f.waitForValue(f.Nodes(), "shop:a", lock.Value())
+		f.mustUnlock(lock)
 	}
-	bed.fails(errOf(redlock.Open(urls, redlock.WithNamespace("bank:"))), redlock.ErrConfig, `"shop:"`, `"bank:"`)
+	f.requireErrorMatches(errOf(redlock.Open(urls, redlock.WithNamespace("bank:"))), redlock.ErrConfig, `"shop:"`, `"bank:"`)
 }

@@ -14,16 +14,17 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// The module bench runs best effort beside redsync on the real servers and proxies. These tests need none of them.
+// The bench module runs best-effort mode alongside redsync on real proxies. These tests use fake proxies instead.
 
-// withOneKeyPerScript adds what a proxy that spreads keys does with scripts: it refuses one without keys. One with
-// several would run on the wrong server, so it fails the test.
-func withOneKeyPerScript(t *testing.T, proxy imitation) imitation {
+// withOneKeyPerScript makes a fake proxy handle scripts as a sharding proxy does. It rejects a script without keys. A
+// script with several keys would run on the wrong server, so it fails the test.
+func withOneKeyPerScript(t *testing.T, proxy commandHandler) commandHandler {
 	return func(client *resp.Peer, command string, args []string) bool {
 		if !strings.HasPrefix(command, "EVAL") {
 			return proxy(client, command, args)
@@ -39,43 +40,44 @@ func withOneKeyPerScript(t *testing.T, proxy imitation) imitation {
 	}
 }
 
+// Behind a sharding proxy, single locks work. Calls that need several keys in one script are rejected by the client.
 func TestBestEffortSendsAProxyOneKeyAtATime(t *testing.T) {
 	t.Parallel()
-	for name, proxy := range map[string]imitation{
+	for name, proxy := range map[string]commandHandler{
 		"twemproxy": twemproxy,
 		"Envoy":     envoyWithoutInfo("unsupported command 'NAME'"),
 		"Envoy, adding up the INFO of its shards": withInfo(map[string]string{"server": "# Server\r\nredis_mode:cluster\r\n"}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			i := newImitator(t, closesAtOnce)
-			l := i.closing(i.open("?guard=best-effort"))
+			f := newFakeServer(t, closeConnection)
+			locker := f.mustOpen(f.open("?guard=best-effort"))
 			// This call begins before the Locker can know what the server is.
 			early := make(chan error)
-			go func() { early <- errOf(multilock.New(l, "{a}1", "{a}2").Lock(i.ctx())) }()
-			i.become(withOneKeyPerScript(t, proxy))
-			i.fails(<-early, redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
+			go func() { early <- errOf(multilock.New(locker, "{a}1", "{a}2").Lock(f.ctx())) }()
+			f.setHandler(withOneKeyPerScript(t, proxy))
+			f.requireErrorMatches(<-early, redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
 
-			k := i.try(l, "lock:a")
-			i.check(k.Token() == 0, "the token is %d", k.Token())
-			i.fails(errOf(multilock.New(l, "{a}1", "{a}2").Lock(i.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
+			lock := f.mustTryAcquire(locker, "lock:a")
+			f.assertTrue(lock.Token() == 0, "the token is %d", lock.Token())
+			f.requireErrorMatches(errOf(multilock.New(locker, "{a}1", "{a}2").Lock(f.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
 			time.Sleep(50 * time.Millisecond) // An idle node lets a caller without a deadline do its own round trip.
-			i.fails(errOf(multilock.New(l, "{a}1", "{a}2").TryLock(context.Background())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
-			i.fails(errOf(l.Semaphore("s", 2).Acquire(i.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
-			i.fails(errOf(l.List(i.ctx(), "")), redlock.ErrNoQuorum, "cannot list the keys")
-			waiter := i.asks(l)
-			i.unlock(k)
-			i.ok((<-waiter).err)
+			f.requireErrorMatches(errOf(multilock.New(locker, "{a}1", "{a}2").TryLock(context.Background())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
+			f.requireErrorMatches(errOf(locker.Semaphore("s", 2).Acquire(f.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
+			f.requireErrorMatches(errOf(locker.List(f.ctx(), "")), redlock.ErrNoQuorum, "cannot list the keys")
+			waiter := f.startWaiters("lock:a", locker)
+			f.mustUnlock(lock)
+			require.NoError(f, (<-waiter).err)
 		})
 	}
 }
 
-func TestAPassingRefusalOfScriptsIsNotTakenForAProxy(t *testing.T) {
+func TestTemporaryScriptErrorIsNotMistakenForAProxy(t *testing.T) {
 	t.Parallel()
 	for _, refusal := range []string{"LOADING Redis is loading the dataset in memory", "BUSY Redis is busy", "ERR try later"} {
 		t.Run(refusal, func(t *testing.T) {
 			t.Parallel()
-			i := newImitator(t, func(client *resp.Peer, command string, args []string) bool {
+			f := newFakeServer(t, func(client *resp.Peer, command string, args []string) bool {
 				// Loading and a busy script may end between the two probes.
 				refuses := command == "EVAL" && (args[1] == "0" || refusal == "ERR try later")
 				if refuses {
@@ -83,16 +85,16 @@ func TestAPassingRefusalOfScriptsIsNotTakenForAProxy(t *testing.T) {
 				}
 				return refuses
 			})
-			l := i.closing(i.open("?guard=best-effort"))
-			i.become(plainNode)
-			i.ok(errOf(multilock.New(l, "a", "b").Lock(i.ctx())))
+			locker := f.mustOpen(f.open("?guard=best-effort"))
+			f.setHandler(forwardAll)
+			require.NoError(f, errOf(multilock.New(locker, "a", "b").Lock(f.ctx())))
 		})
 	}
 }
 
-func TestRefusalsNameBestEffortOnlyIfItHelps(t *testing.T) {
+func TestErrorsSuggestBestEffortOnlyIfItHelps(t *testing.T) {
 	t.Parallel()
-	refusing := func(refusal string, isRefused func(command string, args []string) bool) imitation {
+	refusing := func(refusal string, isRefused func(command string, args []string) bool) commandHandler {
 		return func(client *resp.Peer, command string, args []string) bool {
 			if isRefused(command, args) {
 				client.WriteError(refusal)
@@ -103,67 +105,68 @@ func TestRefusalsNameBestEffortOnlyIfItHelps(t *testing.T) {
 	isInfo := func(command string, _ []string) bool { return command == "INFO" }
 	isScript := func(command string, _ []string) bool { return strings.HasPrefix(command, "EVAL") }
 	lacksKeys := func(command string, args []string) bool { return command == "EVAL" && args[1] == "0" }
-	for name, c := range map[string]struct {
-		imitate imitation
+	for name, tc := range map[string]struct {
+		handler commandHandler
 		helps   bool
 	}{
-		"twemproxy":            {twemproxy, true},
-		"Envoy":                {envoyWithoutInfo("invalid request"), true},
-		"Redis 6.0":            {redis60, true},
-		"no right to INFO":     {refusing("NOPERM this user has no permissions to run the 'info' command", isInfo), true},
-		"a key in each script": {refusing("ERR Lua scripts without any input keys are not supported.", lacksKeys), true},
-		"no right to EVAL":     {refusing("NOPERM this user has no permissions to run the 'eval' command", isScript), false},
-		"no scripts":           {refusing("ERR scripting is disabled", isScript), false},
-		"a replica":            {withInfo(map[string]string{"replication": "role:slave\r\nslave_read_only:1\r\n"}), false},
+		"twemproxy":              {twemproxy, true},
+		"Envoy":                  {envoyWithoutInfo("invalid request"), true},
+		"Redis 6.0":              {redis60, true},
+		"no permission for INFO": {refusing("NOPERM this user has no permissions to run the 'info' command", isInfo), true},
+		"a key in each script":   {refusing("ERR Lua scripts without any input keys are not supported.", lacksKeys), true},
+		"no permission for EVAL": {refusing("NOPERM this user has no permissions to run the 'eval' command", isScript), false},
+		"no scripts":             {refusing("ERR scripting is disabled", isScript), false},
+		"a replica":              {withInfo(map[string]string{"replication": "role:slave\r\nslave_read_only:1\r\n"}), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			i := newImitator(t, c.imitate)
+			f := newFakeServer(t, tc.handler)
 			lockWith := func(opts ...redlock.Option) error {
-				l, err := i.open("", opts...)
+				locker, err := f.open("", opts...)
 				if err != nil {
 					return err
 				}
-				defer l.Close()
-				return errOf(l.Lock(i.ctx(), "lock:a"))
+				defer locker.Close()
+				return errOf(locker.Lock(f.ctx(), "lock:a"))
 			}
 			refusal := lockWith()
 			isNamed := refusal != nil && strings.Contains(refusal.Error(), nodeerror.BestEffortAdvice)
-			i.check(refusal != nil && isNamed == c.helps, "with default options: %v", refusal)
+			f.assertTrue(refusal != nil && isNamed == tc.helps, "with default options: %v", refusal)
 			err := lockWith(redlock.WithBestEffort())
-			i.check((err == nil) == c.helps, "with best effort: %v", err)
-			i.ok(i.ctx().Err())
+			f.assertTrue((err == nil) == tc.helps, "with best effort: %v", err)
+			require.NoError(f, f.ctx().Err())
 		})
 	}
 }
 
 func TestBestEffortLocksOnACacheThatHasEvicted(t *testing.T) {
 	t.Parallel()
-	i := newImitator(t, withInfo(map[string]string{
+	f := newFakeServer(t, withInfo(map[string]string{
 		"memory": "maxmemory:9\r\nmaxmemory_policy:allkeys-lru\r\n",
 		"stats":  "evicted_keys:7\r\n",
 	}))
-	unguarded := i.closing(i.open("?guard=off"))
-	i.fails(errOf(unguarded.TryLock(i.ctx(), "lock:a")), redlock.ErrNoQuorum, redlock.ErrConfig, "noeviction", "WithBestEffort")
-	i.try(i.closing(i.open("?guard=off", redlock.WithBestEffort())), "lock:a")
+	unguarded := f.mustOpen(f.open("?guard=off"))
+	f.requireErrorMatches(errOf(unguarded.TryLock(f.ctx(), "lock:a")), redlock.ErrNoQuorum, redlock.ErrConfig, "noeviction", "WithBestEffort")
+	f.mustTryAcquire(f.mustOpen(f.open("?guard=off", redlock.WithBestEffort())), "lock:a")
 }
 
-// After a planned failover the old master serves its open connections for ten seconds more, while redsync has moved.
+// After a planned failover, the old master serves its open connections for ten more seconds, while redsync already uses
+// the new one. The Locker must switch too, with or without permission to run INFO.
 func TestBestEffortLeavesAMasterThatSentinelHasReplaced(t *testing.T) {
 	t.Parallel()
-	for _, right := range []string{"+info", "-info"} {
-		t.Run(right, func(t *testing.T) { leaveReplacedMaster(t, right) })
+	for _, rule := range []string{"+info", "-info"} {
+		t.Run(rule, func(t *testing.T) { leaveReplacedMaster(t, rule) })
 	}
 }
 
-func leaveReplacedMaster(t *testing.T, rightToInfo string) {
+func leaveReplacedMaster(t *testing.T, infoRule string) {
 	t.Parallel()
-	b := servers(t, 2, redlocktest.Args("--repl-diskless-sync-delay", "0"))
-	old, promoted := b.Node(0), b.Node(1)
-	b.doAll(b.Nodes(), "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all", rightToInfo)
+	f := startServers(t, 2, redlocktest.Args("--repl-diskless-sync-delay", "0"))
+	old, promoted := f.Node(0), f.Node(1)
+	f.runCommandOnAll(f.Nodes(), "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all", infoRule)
 	var master atomic.Pointer[redlocktest.Node]
 	master.Store(old)
-	client := b.owned(redis.NewClient(&redis.Options{
+	client := f.closeOnCleanup(redis.NewClient(&redis.Options{
 		Username: "app",
 		Password: "secret",
 		Addr:     userclient.FailoverAddr,
@@ -171,47 +174,47 @@ func leaveReplacedMaster(t *testing.T, rightToInfo string) {
 			return new(net.Dialer).DialContext(ctx, network, master.Load().Addr())
 		},
 	}))
-	l := b.closing(redlock.New([]redis.UniversalClient{client}, patient(long, []redlock.Option{redlock.WithBestEffort()})...))
+	locker := f.mustOpen(redlock.New([]redis.UniversalClient{client}, testOptions(minuteTTL, redlock.WithBestEffort())...))
 	host, port, _ := net.SplitHostPort(old.Addr())
-	b.ok(promoted.Client().Do(b.ctx(), "replicaof", host, port).Err())
-	k := b.try(l, "lock:held")
-	for ctx := b.ctx(); promoted.Client().Exists(ctx, k.Name()).Val() == 0; {
-		b.ok(ctx.Err())
+	require.NoError(f, promoted.Client().Do(f.ctx(), "replicaof", host, port).Err())
+	lock := f.mustTryAcquire(locker, "lock:held")
+	for ctx := f.ctx(); promoted.Client().Exists(ctx, lock.Name()).Val() == 0; {
+		require.NoError(f, ctx.Err())
 		time.Sleep(20 * time.Millisecond)
 	}
 	time.Sleep(1200 * time.Millisecond) // A periodic check sees the replica, or the address of the master.
 
-	b.ok(promoted.Client().Do(b.ctx(), "replicaof", "no", "one").Err())
+	require.NoError(f, promoted.Client().Do(f.ctx(), "replicaof", "no", "one").Err())
 	master.Store(promoted)
 	for i, hasMoved := 0, false; !hasMoved; i++ {
 		if i == 100 {
 			t.Fatal("locks still go to the old master")
 		}
 		time.Sleep(50 * time.Millisecond)
-		name := b.try(l, "lock:"+strconv.Itoa(i)).Name()
-		hasMoved = promoted.Client().Exists(b.ctx(), name).Val() == 1
+		name := f.mustTryAcquire(locker, "lock:"+strconv.Itoa(i)).Name()
+		hasMoved = promoted.Client().Exists(f.ctx(), name).Val() == 1
 	}
-	b.ok(k.Extend(b.ctx()))
-	b.check(promoted.Client().Exists(b.ctx(), "redlock:epoch").Val() == 0, "best effort has written an epoch")
+	require.NoError(f, lock.Extend(f.ctx()))
+	f.assertTrue(promoted.Client().Exists(f.ctx(), "redlock:epoch").Val() == 0, "best effort has written an epoch")
 }
 
 // Since Redis 7 a new user has no channels. Its waiters must not spend a node timeout on a subscription.
-func TestABestEffortWaiterWithoutChannelsRetriesAtOnce(t *testing.T) {
+func TestBestEffortWaiterWithoutChannelsRetriesImmediately(t *testing.T) {
 	t.Parallel()
-	b := servers(t, 1)
-	admin := b.Node(0).Client()
-	b.ok(admin.Do(b.ctx(), "acl", "setuser", "app", "on", ">secret", "~*", "resetchannels", "+@all", "-@dangerous").Err())
-	url := "redis://app:secret@" + b.Node(0).Addr() + "?guard=best-effort"
-	l := b.closing(redlock.Open([]string{url}, redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(10*time.Second)))
-	b.ok(admin.Set(b.ctx(), "lock:a", "another's", 200*time.Millisecond).Err())
-	b.ok(errOf(l.Lock(b.within(5*time.Second), "lock:a")))
+	f := startServers(t, 1)
+	admin := f.Node(0).Client()
+	require.NoError(f, admin.Do(f.ctx(), "acl", "setuser", "app", "on", ">secret", "~*", "resetchannels", "+@all", "-@dangerous").Err())
+	url := "redis://app:secret@" + f.Node(0).Addr() + "?guard=best-effort"
+	locker := f.mustOpen(redlock.Open([]string{url}, redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(10*time.Second)))
+	require.NoError(f, admin.Set(f.ctx(), "lock:a", "another's", 200*time.Millisecond).Err())
+	require.NoError(f, errOf(locker.Lock(f.timeoutCtx(5*time.Second), "lock:a")))
 }
 
 func TestAnIdleBestEffortLockerSendsNothing(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *bed) {
-		l := t.lockerOf(t.Clients(), long, redlock.WithBestEffort())
-		t.unlock(t.try(l, "lock:a"))
+	runInBubble(t, func(t *fixture) {
+		locker := t.lockerFromClients(t.Clients(), minuteTTL, redlock.WithBestEffort())
+		t.mustUnlock(t.mustTryAcquire(locker, "lock:a"))
 		time.Sleep(time.Second)
 		var commands atomic.Int32
 		t.Node(0).Tap(func(redlocktest.Command) redlocktest.Action {
@@ -219,6 +222,6 @@ func TestAnIdleBestEffortLockerSendsNothing(t *testing.T) {
 			return redlocktest.Action{}
 		})
 		time.Sleep(time.Minute)
-		t.check(commands.Load() == 0, "%d commands in a minute", commands.Load())
+		t.assertTrue(commands.Load() == 0, "%d commands in a minute", commands.Load())
 	}, redlocktest.Tapped())
 }

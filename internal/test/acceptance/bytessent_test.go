@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -17,23 +18,23 @@ import (
 // a slow machine cannot add periodic checks or retries to the count.
 func TestOneLockSendsFewBytesIfScriptsAreCached(t *testing.T) {
 	t.Parallel()
-	runBubble(t, func(test *testing.T) {
+	runSynctest(t, func(test *testing.T) {
 		const maxBytes = 2000
-		t := &bed{T: test, Fleet: redlocktest.New(test, 1, redlocktest.Piped()), piped: true}
-		t.ok(t.bootstrap(t.closing(redlock.New(t.Clients()))).Close())
+		t := &fixture{T: test, Fleet: redlocktest.New(test, 1, redlocktest.Piped()), inBubble: true}
+		require.NoError(t, t.mustBootstrap(t.mustOpen(redlock.New(t.Clients()))).Close())
 
 		uncached := t.bytesSentForOneLock()
 		cached := t.bytesSentForOneLock()
 
 		t.Logf("the first Locker sent %d bytes, and the second %d", uncached, cached)
-		t.check(uncached > maxBytes, "counted only %d bytes, although the scripts had to be sent", uncached)
-		t.check(cached <= maxBytes, "sent %d bytes with cached scripts, want at most %d", cached, maxBytes)
+		t.assertTrue(uncached > maxBytes, "counted only %d bytes, although the scripts had to be sent", uncached)
+		t.assertTrue(cached <= maxBytes, "sent %d bytes with cached scripts, want at most %d", cached, maxBytes)
 	})
 }
 
 // bytesSentForOneLock creates a Locker, acquires and releases a lock, and closes the Locker. It returns the number of
 // bytes written to all connections.
-func (t *bed) bytesSentForOneLock() int64 {
+func (t *fixture) bytesSentForOneLock() int64 {
 	t.Helper()
 	var written atomic.Int64
 	clients := t.clientsWith(func(options *redis.Options) {
@@ -46,10 +47,10 @@ func (t *bed) bytesSentForOneLock() int64 {
 			return writeCountingConn{Conn: conn, written: &written}, nil
 		}
 	})
-	locker := t.closing(redlock.NewUniversal(clients[0]))
+	locker := t.mustOpen(redlock.NewUniversal(clients[0]))
 	doNothing := func(context.Context, *redlock.Lock) error { return nil }
-	t.ok(locker.Do(t.ctx(), "job", doNothing, redlock.Wait(time.Minute)))
-	t.ok(locker.Close())
+	require.NoError(t, locker.Do(t.ctx(), "job", doNothing, redlock.Wait(time.Minute)))
+	require.NoError(t, locker.Close())
 	return written.Load()
 }
 

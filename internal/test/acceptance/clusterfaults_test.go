@@ -1,6 +1,7 @@
 package acceptance_test
 
-// A Redis Cluster whose masters fail, fail over and give hash slots away (R18).
+// These tests cover a Redis Cluster whose masters crash, fail over and migrate hash slots (R18). With three masters,
+// servers[i+3] is the replica of servers[i]. clusterrollcall_test.go defines "lag" and "roll call".
 
 import (
 	"context"
@@ -19,26 +20,27 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// The Locker knows one seed, and that is the master which loses its voter.
+// Voter 0 moves to another server and votes there, and a held lock survives. The Locker's only seed is the old master.
 func TestClusterVoterFollowsItsHashSlot(tt *testing.T) {
 	tt.Parallel()
 	const ttl = 4 * time.Second
-	faults := map[string]func(t *clusterBed) (successor *redlocktest.ClusterServer){
-		"killed": func(t *clusterBed) *redlocktest.ClusterServer {
+	faults := map[string]func(t *clusterFixture) (successor *redlocktest.ClusterServer){
+		"killed": func(t *clusterFixture) *redlocktest.ClusterServer {
 			t.servers[0].Kill()
 			return t.servers[3]
 		},
-		"planned failover": func(t *clusterBed) *redlocktest.ClusterServer {
-			t.ok(t.servers[3].Failover())
+		"planned failover": func(t *clusterFixture) *redlocktest.ClusterServer {
+			require.NoError(t, t.servers[3].Failover())
 			return t.servers[3]
 		},
-		"moved": func(t *clusterBed) *redlocktest.ClusterServer {
-			t.ok(t.cluster.MoveSlot(voterSlots[0], t.servers[1]))
+		"moved": func(t *clusterFixture) *redlocktest.ClusterServer {
+			require.NoError(t, t.cluster.MoveSlot(voterSlots[0], t.servers[1]))
 			return t.servers[1]
 		},
 	}
@@ -47,103 +49,105 @@ func TestClusterVoterFollowsItsHashSlot(tt *testing.T) {
 			if name != "planned failover" {
 				slowtest.SkipUnlessEnabled(tt)
 			}
-			t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1))
-			l := t.bootstrap(t.lockerAt([]string{"redis+cluster://" + t.servers[0].Addr()}, ttl))
-			held := t.lock(l, "held")
-			t.await("all voters have the lock", func() bool { return len(t.keysOn(t.servers[0], "held")) == 1 })
+			t := newClusterFixture(tt, 3, redlocktest.ClusterReplicas(1))
+			locker := t.mustBootstrap(t.lockerFromURLs([]string{"redis+cluster://" + t.servers[0].Addr()}, ttl))
+			held := t.mustAcquire(locker, "held")
+			require.Eventually(t, clusterTimeout, "all voters have the lock", func() bool { return len(t.keysContaining(t.servers[0], "held")) == 1 })
 
 			successor := fault(t)
-			t.unlock(t.lock(l, "meanwhile"))
-			t.awaitVote(successor, 0)
-			t.ok(held.Err())
+			t.mustUnlock(t.mustAcquire(locker, "meanwhile"))
+			t.waitForVoter(successor, 0)
+			require.NoError(t, held.Err())
 
 			// From now on each lock needs the vote of the successor.
 			t.servers[5].Kill()
 			t.servers[2].Kill()
-			k := t.lock(l, "afterwards")
-			t.check(k.Token() > held.Token(), "token %d after %d", k.Token(), held.Token())
+			lock := t.mustAcquire(locker, "afterwards")
+			t.assertTrue(lock.Token() > held.Token(), "token %d after %d", lock.Token(), held.Token())
 		})
 	}
 }
 
-// A master is cut off from its cluster and replaced, and goes on granting locks. One client reaches it and the second
-// voter. Another reaches its successor and the third. Only the lag in the successor's quarantine keeps them apart, so
-// no roll call may end it.
+// A master is partitioned from its cluster and replaced, but keeps granting locks. One client reaches that master and
+// the second voter. Another reaches its successor and the third voter. Only the lag in the successor's quarantine
+// prevents two holders, so no roll call may end it. The cases with twoHolders are negative controls that disable one
+// safeguard.
 func TestClusterLagOutlastsADeposedMaster(tt *testing.T) {
 	slowtest.SkipUnlessEnabled(tt)
 	tt.Parallel()
 	const ttl, clusterNodeTimeout = 2 * time.Second, 10 * time.Second
-	openWithoutRollCall := func(t *clusterBed, claimed redlock.ClusterOptions) {
-		t.partitioned([3]*redlocktest.ClusterServer{t.servers[3], t.servers[1], t.servers[2]}, claimed, ttl)
+	openWithoutRollCall := func(t *clusterFixture, clusterOptions redlock.ClusterOptions) {
+		t.lockerWithMasters([3]*redlocktest.ClusterServer{t.servers[3], t.servers[1], t.servers[2]}, clusterOptions, ttl)
 	}
-	forgetOldMaster := func(t *clusterBed) {
+	forgetOldMaster := func(t *clusterFixture) {
 		for _, s := range t.servers[1:] {
-			t.await("the old master is forgotten", func() bool {
-				_ = s.Client().ClusterForget(t.ctx(), t.servers[0].ID()) // Newer servers pass this on by themselves.
+			require.Eventually(t, clusterTimeout, "the old master is forgotten", func() bool {
+				// Newer servers propagate this command themselves.
+				_ = s.Client().ClusterForget(t.ctx(), t.servers[0].ID())
 				return !strings.Contains(s.Client().ClusterNodes(t.ctx()).Val(), t.servers[0].ID()+" 127")
 			})
 		}
 	}
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		name string
-		// open makes the Locker that starts the quarantine, and later lets the successor catch up.
-		open       func(t *clusterBed)
+		// open creates the Locker that starts the quarantine, and later lets the successor catch up.
+		open       func(t *clusterFixture)
 		twoHolders bool
 	}{
-		{name: "with the lag", open: func(t *clusterBed) { openWithoutRollCall(t, redlock.ClusterOptions{}) }},
-		{name: "without it", twoHolders: true, open: func(t *clusterBed) {
+		{name: "with the lag", open: func(t *clusterFixture) { openWithoutRollCall(t, redlock.ClusterOptions{}) }},
+		{name: "without the lag", twoHolders: true, open: func(t *clusterFixture) {
 			openWithoutRollCall(t, redlock.ClusterOptions{ClusterNodeTimeout: time.Millisecond})
 		}},
-		{name: "a roll call reaches it", open: func(t *clusterBed) {
-			t.reaching(slices.Concat(t.servers[1:], t.servers[:1]), redlock.ClusterOptions{}, ttl)
+		{name: "a roll call reaches the old master", open: func(t *clusterFixture) {
+			t.lockerReachingOnly(slices.Concat(t.servers[1:], t.servers[:1]), redlock.ClusterOptions{}, ttl)
 		}},
-		{name: "a roll call misses it", open: func(t *clusterBed) { t.reaching(t.servers[1:], redlock.ClusterOptions{}, ttl) }},
-		{name: "a roll call asks nobody", twoHolders: true, open: func(t *clusterBed) {
+		{name: "a roll call cannot reach the old master", open: func(t *clusterFixture) { t.lockerReachingOnly(t.servers[1:], redlock.ClusterOptions{}, ttl) }},
+		{name: "a roll call asks nobody", twoHolders: true, open: func(t *clusterFixture) {
 			openWithoutRollCall(t, redlock.ClusterOptions{})
 			lag := servercheck.ClusterLag(clusterNodeTimeout)
 			turn := t.sendRollCall(t.servers[3], wire.RollCall{Step: wire.RollCallBegin}, lag, ttl)
 			t.sendRollCall(t.servers[3], wire.RollCall{Step: wire.RollCallEnd, Quarantine: turn.Quarantine}, lag, ttl)
 		}},
-		{name: "it is forgotten", open: func(t *clusterBed) {
+		{name: "the cluster forgets the old master", open: func(t *clusterFixture) {
 			forgetOldMaster(t)
-			t.reaching(t.servers[1:], redlock.ClusterOptions{}, ttl)
+			t.lockerReachingOnly(t.servers[1:], redlock.ClusterOptions{}, ttl)
 		}},
-		{name: "it is forgotten and not recorded", twoHolders: true, open: func(t *clusterBed) {
+		{name: "the cluster forgets the old master and the owner record is deleted", twoHolders: true, open: func(t *clusterFixture) {
 			forgetOldMaster(t)
-			t.do(t.servers[3].Node, "DEL", keyspace.SlotTag(voterSlots[0])+keyspace.Owner)
-			t.reaching(t.servers[1:], redlock.ClusterOptions{}, ttl)
+			t.runCommand(t.servers[3].Node, "DEL", keyspace.SlotTag(voterSlots[0])+keyspace.Owner)
+			t.lockerReachingOnly(t.servers[1:], redlock.ClusterOptions{}, ttl)
 		}},
 	} {
-		tt.Run(c.name, func(tt *testing.T) {
-			t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(clusterNodeTimeout))
+		tt.Run(tc.name, func(tt *testing.T) {
+			t := newClusterFixture(tt, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(clusterNodeTimeout))
 			s := t.servers
-			t.ok(t.bootstrap(t.open("", ttl)).Close())
-			stale := t.partitioned([3]*redlocktest.ClusterServer{s[0], s[1], nil}, redlock.ClusterOptions{}, ttl)
+			require.NoError(t, t.mustBootstrap(t.openWithQuery("", ttl)).Close())
+			stale := t.lockerWithMasters([3]*redlocktest.ClusterServer{s[0], s[1], nil}, redlock.ClusterOptions{}, ttl)
 			latest := t.keepLeasing(stale, ttl)
-			t.ok(t.cluster.AwaitHealthy()) // The replica gets the owner record.
+			require.NoError(t, t.cluster.AwaitHealthy()) // The replica gets the owner record.
 
-			t.ok(s[0].CutBus())
-			t.ok(s[3].ForceFailover())
-			c.open(t)
-			t.awaitVote(s[3], 0)
+			require.NoError(t, s[0].CutBus())
+			require.NoError(t, s[3].ForceFailover())
+			tc.open(t)
+			t.waitForVoter(s[3], 0)
 
-			fresh := t.partitioned([3]*redlocktest.ClusterServer{s[3], nil, s[2]}, redlock.ClusterOptions{}, ttl)
+			fresh := t.lockerWithMasters([3]*redlocktest.ClusterServer{s[3], nil, s[2]}, redlock.ClusterOptions{}, ttl)
 			first := latest.Load()
-			second := t.lock(fresh, first.Name())
-			t.check((first.Err() == nil) == c.twoHolders, "two holders: %t, want %t", first.Err() == nil, c.twoHolders)
-			t.check(c.twoHolders || second.Token() > first.Token(), "token %d after %d", second.Token(), first.Token())
+			second := t.mustAcquire(fresh, first.Name())
+			t.assertTrue((first.Err() == nil) == tc.twoHolders, "two holders: %t, want %t", first.Err() == nil, tc.twoHolders)
+			t.assertTrue(tc.twoHolders || second.Token() > first.Token(), "token %d after %d", second.Token(), first.Token())
 		})
 	}
 }
 
-// keepLeasing takes a lease on a new name again and again until the test ends, and returns the latest one.
-func (t *clusterBed) keepLeasing(l *redlock.Locker, ttl time.Duration) *atomic.Pointer[redlock.Lock] {
+// keepLeasing acquires leases with new names until the test ends. The result always points to the latest lease.
+func (t *clusterFixture) keepLeasing(locker *redlock.Locker, ttl time.Duration) *atomic.Pointer[redlock.Lock] {
 	var latest atomic.Pointer[redlock.Lock]
-	latest.Store(t.lock(l, "lease", redlock.Lease(ttl)))
+	latest.Store(t.mustAcquire(locker, "lease", redlock.Lease(ttl)))
 	go func(ctx context.Context) {
 		for i := 0; ctx.Err() == nil; i++ {
-			if k, err := l.TryLock(ctx, fmt.Sprint("lease ", i), redlock.Lease(ttl)); err == nil {
-				latest.Store(k)
+			if lock, err := locker.TryLock(ctx, fmt.Sprint("lease ", i), redlock.Lease(ttl)); err == nil {
+				latest.Store(lock)
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
@@ -151,43 +155,44 @@ func (t *clusterBed) keepLeasing(l *redlock.Locker, ttl time.Duration) *atomic.P
 	return &latest
 }
 
-// A master is frozen until its successor votes. It wakes cut off from its cluster, and believes that it is healthy.
-// A client that claims a very long cluster-node-timeout needs a second opinion to refuse it. One that cannot ask for
-// that accepts any master at connection, and shows what happens then.
-func TestClusterConnectionRefusesAWokenMaster(tt *testing.T) {
+// A master is frozen until its successor votes. It resumes partitioned from its cluster, and still considers itself
+// healthy. A default client rejects it. A client with a very long cluster-node-timeout needs a second opinion, which is
+// another master's confirmation of the slot's owner. The last client is a negative control: it cannot ask, so it
+// accepts the stale master and becomes a second holder.
+func TestClusterConnectionRejectsAResumedStaleMaster(tt *testing.T) {
 	slowtest.SkipUnlessEnabled(tt)
 	const ttl = 3 * time.Second
-	t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(5*time.Second))
+	t := newClusterFixture(tt, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(5*time.Second))
 	s := t.servers
-	t.ok(t.bootstrap(t.open("", ttl)).Close())
-	// A master with unanswered pings would wake knowing that it is cut off. So it freezes between two pings, and
-	// before the cut.
-	t.await("the master has just heard from the others", func() bool { return t.hasFreshPongsFromMasters(s[0]) })
+	require.NoError(t, t.mustBootstrap(t.openWithQuery("", ttl)).Close())
+	// Unanswered pings would tell the master that it is partitioned, so freeze it between two pings and before the
+	// partition.
+	require.Eventually(t, clusterTimeout, "the master has just heard from the others", func() bool { return t.hasFreshPongsFromMasters(s[0]) })
 	s[0].Pause()
-	t.ok(s[0].CutBus())
-	t.ok(s[3].ForceFailover())
-	t.partitioned([3]*redlocktest.ClusterServer{s[3], s[1], s[2]}, redlock.ClusterOptions{}, ttl)
-	t.awaitVote(s[3], 0)
-	holder := t.lock(t.partitioned([3]*redlocktest.ClusterServer{s[3], nil, s[2]}, redlock.ClusterOptions{}, ttl), "name")
+	require.NoError(t, s[0].CutBus())
+	require.NoError(t, s[3].ForceFailover())
+	t.lockerWithMasters([3]*redlocktest.ClusterServer{s[3], s[1], s[2]}, redlock.ClusterOptions{}, ttl)
+	t.waitForVoter(s[3], 0)
+	holder := t.mustAcquire(t.lockerWithMasters([3]*redlocktest.ClusterServer{s[3], nil, s[2]}, redlock.ClusterOptions{}, ttl), "name")
 
 	s[0].Resume()
 	staleMasters := [3]*redlocktest.ClusterServer{s[0], s[1], nil}
-	checking := t.partitioned(staleMasters, redlock.ClusterOptions{}, ttl)
-	t.fails(errOf(checking.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "no recent contact with a majority")
+	checking := t.lockerWithMasters(staleMasters, redlock.ClusterOptions{}, ttl)
+	t.requireErrorMatches(errOf(checking.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "no recent contact with a majority")
 
-	asking := t.reaching(s[:2], endlessLagOptions, ttl)
-	t.check(errOf(asking.TryLock(t.ctx(), "name")) != nil, "two holders despite a second opinion")
+	asking := t.lockerReachingOnly(s[:2], endlessLagOptions, ttl)
+	t.assertTrue(errOf(asking.TryLock(t.ctx(), "name")) != nil, "two holders despite a second opinion")
 
-	trusting := t.partitioned(staleMasters, endlessLagOptions, ttl)
-	t.lock(trusting, "name")
-	t.ok(holder.Err())
+	trusting := t.lockerWithMasters(staleMasters, endlessLagOptions, ttl)
+	t.mustAcquire(trusting, "name")
+	require.NoError(t, holder.Err())
 }
 
 // hasFreshPongsFromMasters reports whether all other masters have answered the server's pings within 1.5 s. With a
 // cluster-node-timeout of 5 s, the next regular ping follows 2.5 s after an answer.
-func (t *clusterBed) hasFreshPongsFromMasters(server *redlocktest.ClusterServer) bool {
+func (t *clusterFixture) hasFreshPongsFromMasters(server *redlocktest.ClusterServer) bool {
 	nodes, err := server.Client().ClusterNodes(t.ctx()).Result()
-	t.ok(err)
+	require.NoError(t, err)
 	for line := range strings.Lines(nodes) {
 		fields := strings.Fields(line)
 		flags, pingSent, pongReceived := fields[2], fields[4], fields[5]
@@ -195,7 +200,7 @@ func (t *clusterBed) hasFreshPongsFromMasters(server *redlocktest.ClusterServer)
 			continue
 		}
 		pongMillis, err := strconv.ParseInt(pongReceived, 10, 64)
-		t.ok(err)
+		require.NoError(t, err)
 		if pingSent != "0" || time.Since(time.UnixMilli(pongMillis)) > 1500*time.Millisecond {
 			return false
 		}
@@ -203,47 +208,48 @@ func (t *clusterBed) hasFreshPongsFromMasters(server *redlocktest.ClusterServer)
 	return true
 }
 
-// The key of a lock leaves its master, the epoch stays, and the move is called off. An idle client has seen the move.
-func TestClusterMoveCalledOff(tt *testing.T) {
+// A slot migration moves the key of a lock but not the epoch, and is then aborted. An idle client notices the migration
+// and invalidates the epoch, so the lock is not granted again until it has expired.
+func TestClusterAbortedSlotMigration(tt *testing.T) {
 	const ttl = 4 * time.Second
-	t := newClusterBed(tt, 3)
+	t := newClusterFixture(tt, 3)
 	s := t.servers
-	t.ok(t.bootstrap(t.open("", ttl)).Close())
-	first := t.lock(t.partitioned([3]*redlocktest.ClusterServer{s[0], s[1], nil}, redlock.ClusterOptions{}, ttl), "name", redlock.Lease(ttl))
+	require.NoError(t, t.mustBootstrap(t.openWithQuery("", ttl)).Close())
+	first := t.mustAcquire(t.lockerWithMasters([3]*redlocktest.ClusterServer{s[0], s[1], nil}, redlock.ClusterOptions{}, ttl), "name", redlock.Lease(ttl))
 
 	move, err := t.cluster.BeginMove(voterSlots[0], s[2])
-	t.ok(err)
-	t.ok(move.MoveKeys(t.keysOn(s[0], "name")...))
+	require.NoError(t, err)
+	require.NoError(t, move.MoveKeys(t.keysContaining(s[0], "name")...))
 	epochKey := keyspace.SlotTag(voterSlots[0]) + keyspace.Epoch
-	t.await("the epoch is void, and has kept its MaxTTL", func() bool {
-		return strings.HasPrefix(t.get(s[0].Node, epochKey), strings.Repeat("0", 40)+"|4000|3|")
+	require.Eventually(t, clusterTimeout, "the epoch is invalidated but keeps its MaxTTL", func() bool {
+		return strings.HasPrefix(t.mustGet(s[0].Node, epochKey), strings.Repeat("0", 40)+"|4000|3|")
 	})
-	rival := t.partitioned([3]*redlocktest.ClusterServer{s[0], nil, s[2]}, redlock.ClusterOptions{}, ttl)
-	t.fails(errOf(rival.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "is being migrated")
-	t.ok(move.CallOff())
+	contender := t.lockerWithMasters([3]*redlocktest.ClusterServer{s[0], nil, s[2]}, redlock.ClusterOptions{}, ttl)
+	t.requireErrorMatches(errOf(contender.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "is being migrated")
+	require.NoError(t, move.CallOff())
 
-	t.open("", ttl) // This Locker reaches enough voters to let the first catch up.
-	second := t.lock(rival, "name")
-	t.check(first.Err() != nil, "two holders")
-	t.check(second.Token() > first.Token(), "token %d after %d", second.Token(), first.Token())
+	t.openWithQuery("", ttl) // This Locker reaches enough voters to let the first catch up.
+	second := t.mustAcquire(contender, "name")
+	t.assertTrue(first.Err() != nil, "two holders")
+	t.assertTrue(second.Token() > first.Token(), "token %d after %d", second.Token(), first.Token())
 }
 
-// Behind Sentinel a master loses its vote with any replica. In a cluster it does not.
-func TestClusterMasterOutlastsAReplica(tt *testing.T) {
-	t := newClusterBed(tt, 1, redlocktest.ClusterReplicas(2), redlocktest.Args("--min-replicas-to-write", "1"))
-	l := t.open("&voters=1", long)
-	t.await("the master takes writes", func() bool { return l.Bootstrap(t.ctx()) == nil })
+// Behind Sentinel, losing a replica can cost a master its vote. In a cluster it does not.
+func TestClusterMasterKeepsVotingWhenAReplicaDies(tt *testing.T) {
+	t := newClusterFixture(tt, 1, redlocktest.ClusterReplicas(2), redlocktest.Args("--min-replicas-to-write", "1"))
+	locker := t.openWithQuery("&voters=1", minuteTTL)
+	require.Eventually(t, clusterTimeout, "the master accepts writes", func() bool { return locker.Bootstrap(t.ctx()) == nil })
 	t.servers[1].Kill()
-	t.await("the master has noticed", func() bool {
+	require.Eventually(t, clusterTimeout, "the master has noticed", func() bool {
 		return strings.Contains(t.servers[0].Client().Info(t.ctx(), "replication").Val(), "connected_slaves:1")
 	})
-	t.try(l, "name")
+	t.mustTryAcquire(locker, "name")
 }
 
-// A replica gets the messages of its master, which does not count the replica's subscribers. So the master would
-// announce hand-overs there that it then does not make.
+// A replica receives the messages of its master, but the master does not count the replica's subscribers. They would be
+// told of handoffs that the master then does not perform, so the Locker must drop such a subscription.
 func TestClusterSubscriptionAtAReplicaEnds(tt *testing.T) {
-	t := newClusterBed(tt, 1, redlocktest.ClusterReplicas(1))
+	t := newClusterFixture(tt, 1, redlocktest.ClusterReplicas(1))
 	var subscriptions atomic.Int32
 	options := t.cluster.Options()
 	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -254,19 +260,19 @@ func TestClusterSubscriptionAtAReplicaEnds(tt *testing.T) {
 		return new(net.Dialer).DialContext(ctx, network, addr)
 	}
 	client := redis.NewClusterClient(options)
-	t.owned(client)
-	waiter := t.closing(redlock.NewCluster(client, redlock.ClusterOptions{Voters: 1}, patient(long, nil)...))
-	t.lock(t.bootstrap(t.open("&voters=1", long)), "name")
+	t.closeOnCleanup(client)
+	waiter := t.mustOpen(redlock.NewCluster(client, redlock.ClusterOptions{Voters: 1}, testOptions(minuteTTL)...))
+	t.mustAcquire(t.mustBootstrap(t.openWithQuery("&voters=1", minuteTTL)), "name")
 	go func() { _, _ = waiter.Lock(t.Context(), "name") }()
-	t.await("the subscription is made anew", func() bool { return subscriptions.Load() >= 3 })
+	require.Eventually(t, clusterTimeout, "the Locker has resubscribed twice", func() bool { return subscriptions.Load() >= 3 })
 }
 
-// The address of a master has been given to the master of another cluster, which holds locks too.
+// The addresses of two masters now lead to another cluster that also holds locks. Its votes must not count.
 func TestClusterVoterRefusesAnotherCluster(tt *testing.T) {
-	t := newClusterBed(tt, 3)
+	t := newClusterFixture(tt, 3)
 	other := redlocktest.NewCluster(tt, 3)
-	t.bootstrap(t.lockerAt([]string{other.URL()}, long))
-	t.bootstrap(t.open("", long))
+	t.mustBootstrap(t.lockerFromURLs([]string{other.URL()}, minuteTTL))
+	t.mustBootstrap(t.openWithQuery("", minuteTTL))
 	options := t.cluster.Options()
 	options.Addrs = []string{t.servers[2].Addr()}
 	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -278,50 +284,52 @@ func TestClusterVoterRefusesAnotherCluster(tt *testing.T) {
 		return new(net.Dialer).DialContext(ctx, network, addr)
 	}
 	client := redis.NewClusterClient(options)
-	t.owned(client)
-	misled := t.closing(redlock.NewCluster(client, redlock.ClusterOptions{}, patient(long, nil)...))
-	t.fails(errOf(misled.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "a server in a different cluster")
+	t.closeOnCleanup(client)
+	misled := t.mustOpen(redlock.NewCluster(client, redlock.ClusterOptions{}, testOptions(minuteTTL)...))
+	t.requireErrorMatches(errOf(misled.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "a server in a different cluster")
 }
 
-// Both clients were made before the first lock, when nothing could be compared. They share one voter.
+// Two clients disagree on the number of voters. The first is created before the bootstrap, when its constructor has
+// nothing to compare with. It detects the mismatch later, through the one voter that they share.
 func TestClusterStopsAClientWithOtherVoters(tt *testing.T) {
 	const ttl = 2 * time.Second
-	t := newClusterBed(tt, 3)
-	five := t.open("&voters=5", ttl)
-	t.lock(t.bootstrap(t.open("", ttl)), "name")
-	t.fails(errOf(five.Lock(t.ctx(), "name")), redlock.ErrNoQuorum, redlock.ErrConfig, "list 3 nodes, but this client lists 5")
+	t := newClusterFixture(tt, 3)
+	five := t.openWithQuery("&voters=5", ttl)
+	t.mustAcquire(t.mustBootstrap(t.openWithQuery("", ttl)), "name")
+	t.requireErrorMatches(errOf(five.Lock(t.ctx(), "name")), redlock.ErrNoQuorum, redlock.ErrConfig, "list 3 nodes, but this client lists 5")
 }
 
-// A backup changes the master_replid of a master without replicas, which has forgotten nothing.
+// A backup changes the master_replid of a master without replicas. No data is lost, so there must be no quarantine.
 func TestClusterBackupCostsNoVote(tt *testing.T) {
-	t := newClusterBed(tt, 3, redlocktest.Args("--repl-diskless-sync-delay", "0"))
-	l := t.bootstrap(t.open("", long))
+	t := newClusterFixture(tt, 3, redlocktest.Args("--repl-diskless-sync-delay", "0"))
+	locker := t.mustBootstrap(t.openWithQuery("", minuteTTL))
 	for _, s := range t.servers {
 		identity := func() string {
 			return servercheck.InfoField(s.Client().Info(t.ctx(), "replication").Val(), "master_replid")
 		}
 		before := identity()
 		conn, err := net.Dial("tcp", s.Addr())
-		t.ok(err)
-		t.ok(errOf(conn.Write([]byte("SYNC\r\n"))))
-		t.await("the identity has changed", func() bool { return identity() != before })
-		t.ok(conn.Close())
+		require.NoError(t, err)
+		require.NoError(t, errOf(conn.Write([]byte("SYNC\r\n"))))
+		require.Eventually(t, clusterTimeout, "the identity has changed", func() bool { return identity() != before })
+		require.NoError(t, conn.Close())
 	}
-	t.try(l, "name")
+	t.mustTryAcquire(locker, "name")
 }
 
-// Without the guard, the one endpoint of a single shard is an ordinary node. It leads to the replica for a moment.
+// Without the restart guard, the endpoint of a single shard is an ordinary node. Lock keeps waiting while that endpoint
+// briefly points to the replica.
 func TestClusterEndpointAtAReplicaIsWaitedOut(tt *testing.T) {
-	t := newClusterBed(tt, 1, redlocktest.ClusterReplicas(1))
+	t := newClusterFixture(tt, 1, redlocktest.ClusterReplicas(1))
 	var behindEndpoint atomic.Int32
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, t.servers[behindEndpoint.Load()].Addr())
 	}
-	client := t.owned(redis.NewClient(&redis.Options{Addr: t.servers[0].Addr(), Dialer: dial}))
-	l := t.lockerOf([]redis.UniversalClient{client}, long, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
-	t.unlock(t.lock(l, "name"))
+	client := t.closeOnCleanup(redis.NewClient(&redis.Options{Addr: t.servers[0].Addr(), Dialer: dial}))
+	locker := t.lockerFromClients([]redis.UniversalClient{client}, minuteTTL, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
+	t.mustUnlock(t.mustAcquire(locker, "name"))
 	behindEndpoint.Store(1)
-	t.do(t.servers[0].Node, "CLIENT", "KILL", "TYPE", "normal")
+	t.runCommand(t.servers[0].Node, "CLIENT", "KILL", "TYPE", "normal")
 	time.AfterFunc(time.Second, func() { behindEndpoint.Store(0) })
-	t.lock(l, "name")
+	t.mustAcquire(locker, "name")
 }

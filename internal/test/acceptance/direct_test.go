@@ -13,39 +13,43 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// openOneNode returns a Locker whose next call may do its own round trip.
-func (t *bed) openOneNode(opts ...redlock.Option) *redlock.Locker {
+// lockerReadyForDirectSend returns an idle single-node Locker whose next call may be a direct send, in which the caller
+// does the round trip itself instead of queueing the request for a worker.
+func (t *fixture) lockerReadyForDirectSend(opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
-	l := t.bootstrap(t.lockerAt(t.URLs(), time.Hour, opts...))
-	t.unlock(t.try(l, "loads the scripts"))
+	locker := t.mustBootstrap(t.lockerFromURLs(t.URLs(), time.Hour, opts...))
+	t.mustUnlock(t.mustTryAcquire(locker, "loads the scripts"))
 	time.Sleep(10 * time.Millisecond)
-	return l
+	return locker
 }
 
-func TestCallsThatMustNotBlockOnASilentNode(t *testing.T) {
+func TestCallsThatMustNotBlockOnAnUnresponsiveNode(t *testing.T) {
 	t.Parallel()
 	const timeout = 10 * time.Second
-	for name, call := range map[string]func(*bed, *redlock.Locker, *redlock.Lock){
-		"a context that is cancelled": func(t *bed, l *redlock.Locker, _ *redlock.Lock) {
+	for name, call := range map[string]func(*fixture, *redlock.Locker, *redlock.Lock){
+		"a context that is cancelled": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) {
 			ctx, cancel := context.WithCancel(context.Background())
 			time.AfterFunc(20*time.Millisecond, cancel)
-			if _, err := l.Lock(ctx, "x"); !errors.Is(err, context.Canceled) {
+			if _, err := locker.Lock(ctx, "x"); !errors.Is(err, context.Canceled) {
 				t.Errorf("got %v", err)
 			}
 		},
-		"an early unlock": func(t *bed, _ *redlock.Locker, held *redlock.Lock) { t.ok(held.Unlock(context.Background())) },
+		"an early unlock": func(t *fixture, _ *redlock.Locker, held *redlock.Lock) {
+			require.NoError(t, held.Unlock(context.Background()))
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onServers(t, 1, func(t *bed) {
-				l := t.openOneNode(redlock.WithNodeTimeout(timeout), redlock.WithMinQuarantine(long), redlock.WithEarlyUnlock())
-				held := t.holdEach(l, "held")[0]
+			runOnServers(t, 1, func(t *fixture) {
+				locker := t.lockerReadyForDirectSend(redlock.WithNodeTimeout(timeout), redlock.WithMinQuarantine(minuteTTL), redlock.WithEarlyUnlock())
+				held := t.mustAcquireEach(locker, "held")[0]
 				t.Node(0).Pause()
 				defer t.Node(0).Resume()
 				began := time.Now()
-				call(t, l, held)
+				call(t, locker, held)
 				if took := time.Since(began); took >= timeout/2 {
 					t.Errorf("the call took %v", took)
 				}
@@ -57,14 +61,14 @@ func TestCallsThatMustNotBlockOnASilentNode(t *testing.T) {
 // The node is frozen during each call. A stack dump shows the direct send, which otherwise affects only the speed.
 // The test is not parallel, because the dump would show the goroutines of other tests.
 func TestCancelledDirectSendKeepsTheConnectionAndOtherLocks(test *testing.T) {
-	t := servers(test, 1)
+	t := startServers(test, 1)
 	n := t.Node(0)
 	client := redis.NewClient(&redis.Options{Addr: n.Addr()})
 	defer client.Close()
-	l := t.bootstrap(t.closing(redlock.NewUniversal(client, redlock.WithNodeTimeout(time.Minute), redlock.WithTTL(time.Hour),
+	locker := t.mustBootstrap(t.mustOpen(redlock.NewUniversal(client, redlock.WithNodeTimeout(time.Minute), redlock.WithTTL(time.Hour),
 		redlock.WithMaxTTL(time.Hour), redlock.WithMinQuarantine(time.Hour))))
-	defer l.Close()
-	held := t.try(l, "held")
+	defer locker.Close()
+	held := t.mustTryAcquire(locker, "held")
 	countConnections := func() string {
 		return client.InfoMap(t.ctx(), "stats").Item("Stats", "total_connections_received")
 	}
@@ -73,12 +77,14 @@ func TestCancelledDirectSendKeepsTheConnectionAndOtherLocks(test *testing.T) {
 	sawDirectSend := false
 	stacks := make([]byte, 16<<20)
 	for attempt := 0; attempt < 50 && !sawDirectSend; attempt++ {
-		t.unlock(t.try(l, "x"))
+		t.mustUnlock(t.mustTryAcquire(locker, "x"))
 		time.Sleep(10 * time.Millisecond)
 		n.Pause()
 		ctx, cancel := context.WithCancel(t.ctx())
 		time.AfterFunc(20*time.Millisecond, cancel)
-		t.prompt(10*time.Second, func() { t.fails(errOf(l.Lock(ctx, "x", redlock.Wait(time.Minute))), context.Canceled) })
+		t.assertReturnsWithin(10*time.Second, func() {
+			t.requireErrorMatches(errOf(locker.Lock(ctx, "x", redlock.Wait(time.Minute))), context.Canceled)
+		})
 		length := runtime.Stack(stacks, true)
 		sawDirectSend = strings.Contains(string(stacks[:length]), "ExchangeDirectly")
 		n.Resume()
@@ -87,65 +93,66 @@ func TestCancelledDirectSendKeepsTheConnectionAndOtherLocks(test *testing.T) {
 	if !sawDirectSend {
 		t.Error("no call was sent directly")
 	}
-	t.unlock(t.try(l, "x"))
-	t.unlock(held)
+	t.mustUnlock(t.mustTryAcquire(locker, "x"))
+	t.mustUnlock(held)
 	if after := countConnections(); after != connections {
 		t.Errorf("the server had accepted %s connections before the cancellation, and %s afterwards", connections, after)
 	}
 }
 
-// The reply that grants the lock also shows that the quarantine is over, which causes the event.
+// The reply that grants the lock also shows that the quarantine is over, which causes a NodeUp event. The observer
+// cancels the call and blocks. Lock must still return, and leave no key behind.
 func TestObserverDoesNotBlockTheCallerDuringADirectSend(t *testing.T) {
-	onServers(t, 1, func(t *bed) {
+	runOnServers(t, 1, func(t *fixture) {
 		var toClose atomic.Pointer[redlock.Locker]
 		closed := make(chan error, 1)
 		ctx, cancel := context.WithCancel(t.ctx())
 		defer cancel()
 		lockReturned := make(chan struct{})
-		l := t.openOneNode(redlock.WithNodeTimeout(time.Second), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+		locker := t.lockerReadyForDirectSend(redlock.WithNodeTimeout(time.Second), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 			if e.Kind != redlock.NodeUp {
 				return
 			}
-			if l := toClose.Swap(nil); l != nil {
+			if locker := toClose.Swap(nil); locker != nil {
 				cancel()
 				select {
 				case <-lockReturned:
-					closed <- l.Close()
+					closed <- locker.Close()
 				case <-time.After(10 * time.Second):
 					closed <- errors.New("the observer has blocked a cancelled Lock")
 				}
 			}
 		}))
 		t.flush(t.Node(0))
-		t.fails(errOf(l.TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum)
-		toClose.Store(l)
-		t.ok(t.closing(redlock.Open(t.URLs())).ForceBootstrap(t.ctx()))
-		_, _ = l.Inspect(t.ctx(), "lock:a") // A direct send must follow a batch of one request.
+		t.requireErrorMatches(errOf(locker.TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum)
+		toClose.Store(locker)
+		require.NoError(t, t.mustOpen(redlock.Open(t.URLs())).ForceBootstrap(t.ctx()))
+		_, _ = locker.Inspect(t.ctx(), "lock:a") // A direct send must follow a batch of one request.
 		time.Sleep(10 * time.Millisecond)
 
-		t.fails(errOf(l.Lock(ctx, "lock:a", redlock.Lease(time.Hour))), context.Canceled)
+		t.requireErrorMatches(errOf(locker.Lock(ctx, "lock:a", redlock.Lease(time.Hour))), context.Canceled)
 		close(lockReturned)
-		t.eventually("Close has returned", func() bool { return len(closed) > 0 })
-		t.ok(<-closed)
-		t.nothingLeft()
+		require.Eventually(t, hangTimeout, "Close has returned", func() bool { return len(closed) > 0 })
+		require.NoError(t, <-closed)
+		t.waitForNoLockKeys()
 	})
 }
 
 func TestDirectSendsOutlastFaults(t *testing.T) {
-	onServers(t, 1, func(t *bed) {
+	runOnServers(t, 1, func(t *fixture) {
 		ctx := context.Background()
 		n := t.Node(0)
-		l := t.openOneNode()
+		locker := t.lockerReadyForDirectSend()
 
-		t.do(n, "client", "kill", "type", "normal")
-		t.ok(t.got(l.TryLock(ctx, "after a broken connection")).Unlock(ctx))
+		t.runCommand(n, "client", "kill", "type", "normal")
+		require.NoError(t, t.mustLock(locker.TryLock(ctx, "after a broken connection")).Unlock(ctx))
 
 		n.Pause()
-		if _, err := l.TryLock(ctx, "unanswered"); !errors.Is(err, redlock.ErrNoQuorum) {
-			t.Errorf("on a silent node: %v", err)
+		if _, err := locker.TryLock(ctx, "unanswered"); !errors.Is(err, redlock.ErrNoQuorum) {
+			t.Errorf("on an unresponsive node: %v", err)
 		}
 		n.Resume()
-		t.unlock(t.got(l.Lock(t.ctx(), "unanswered")))
+		t.mustUnlock(t.mustLock(locker.Lock(t.ctx(), "unanswered")))
 
 		// The pauses let the worker become idle, so that calls arrive during the direct sends of others.
 		var callers sync.WaitGroup
@@ -153,7 +160,7 @@ func TestDirectSendsOutlastFaults(t *testing.T) {
 			callers.Go(func() {
 				for i := range 200 {
 					time.Sleep(time.Duration(i%4) * 100 * time.Microsecond)
-					if err := l.Do(ctx, fmt.Sprint(caller), func(context.Context, *redlock.Lock) error { return nil }, redlock.Wait(0)); err != nil {
+					if err := locker.Do(ctx, fmt.Sprint(caller), func(context.Context, *redlock.Lock) error { return nil }, redlock.Wait(0)); err != nil {
 						t.Error(err)
 						return
 					}
@@ -166,27 +173,27 @@ func TestDirectSendsOutlastFaults(t *testing.T) {
 
 // Close races with the rollback of the attempt, while the observer blocks the delivery of replies.
 func TestObserverMayCallCloseBeforeTheRollbackIsQueued(t *testing.T) {
-	onServers(t, 1, func(t *bed) {
+	runOnServers(t, 1, func(t *fixture) {
 		var toClose atomic.Pointer[redlock.Locker]
 		closed := make(chan error, 1)
-		l := t.openOneNode(redlock.WithNodeTimeout(time.Second), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+		locker := t.lockerReadyForDirectSend(redlock.WithNodeTimeout(time.Second), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 			if e.Kind != redlock.NodeUp {
 				return
 			}
-			if l := toClose.Swap(nil); l != nil {
-				closed <- l.Close()
+			if locker := toClose.Swap(nil); locker != nil {
+				closed <- locker.Close()
 			}
 		}))
 		t.flush(t.Node(0))
-		t.fails(errOf(l.TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum)
-		toClose.Store(l)
-		t.ok(t.closing(redlock.Open(t.URLs())).ForceBootstrap(t.ctx()))
-		_, _ = l.Inspect(t.ctx(), "lock:a") // A direct send must follow a batch of one request.
+		t.requireErrorMatches(errOf(locker.TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum)
+		toClose.Store(locker)
+		require.NoError(t, t.mustOpen(redlock.Open(t.URLs())).ForceBootstrap(t.ctx()))
+		_, _ = locker.Inspect(t.ctx(), "lock:a") // A direct send must follow a batch of one request.
 		time.Sleep(10 * time.Millisecond)
 
-		t.fails(errOf(l.Lock(t.ctx(), "lock:a", redlock.Lease(time.Hour))), redlock.ErrClosed)
-		t.eventually("Close has returned", func() bool { return len(closed) > 0 })
-		t.ok(<-closed)
-		t.nothingLeft()
+		t.requireErrorMatches(errOf(locker.Lock(t.ctx(), "lock:a", redlock.Lease(time.Hour))), redlock.ErrClosed)
+		require.Eventually(t, hangTimeout, "Close has returned", func() bool { return len(closed) > 0 })
+		require.NoError(t, <-closed)
+		t.waitForNoLockKeys()
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/serviceproxy"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -12,40 +13,40 @@ import (
 const dragonflyFlag = "--default_lua_flags=allow-undeclared-keys"
 
 // dragonflyURLs returns the URL of an imitation of Dragonfly in front of the first node.
-func (t *bed) dragonflyURLs(dragonfly *serviceproxy.Dragonfly) []string {
+func (t *fixture) dragonflyURLs(dragonfly *serviceproxy.Dragonfly) []string {
 	return []string{"redis://" + serviceproxy.StartDragonfly(t.T, t.Node(0).Addr(), dragonfly).Addr()}
 }
 
 func TestDragonflyWithDefaultFlagsIsRefused(t *testing.T) {
-	onServers(t, 1, func(t *bed) {
-		_, err := redlock.Open(t.dragonflyURLs(&serviceproxy.Dragonfly{}), patient(long, nil)...)
-		t.fails(err, redlock.ErrConfig, dragonflyFlag)
+	runOnServers(t, 1, func(t *fixture) {
+		_, err := redlock.Open(t.dragonflyURLs(&serviceproxy.Dragonfly{}), testOptions(minuteTTL)...)
+		t.requireErrorMatches(err, redlock.ErrConfig, dragonflyFlag)
 	})
 }
 
 // Without the restart guard, exclusive locks need no undeclared key, so only the other calls may fail.
 func TestDragonflyWithDefaultFlagsAndNoGuard(t *testing.T) {
-	onServers(t, 1, func(t *bed) {
+	runOnServers(t, 1, func(t *fixture) {
 		for _, option := range []redlock.Option{redlock.WithBestEffort(), redlock.WithoutRestartGuard()} {
-			locker := t.lockerAt(t.dragonflyURLs(&serviceproxy.Dragonfly{}), long, option)
-			lock := t.lock(locker, "lock:a")
-			t.fails(errOf(locker.List(t.ctx(), "")), redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
-			t.fails(errOf(locker.RLock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
-			t.fails(errOf(locker.Semaphore("permits", 2).Acquire(t.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
-			t.ok(lock.Extend(t.ctx()))
-			t.unlock(lock)
+			locker := t.lockerFromURLs(t.dragonflyURLs(&serviceproxy.Dragonfly{}), minuteTTL, option)
+			lock := t.mustAcquire(locker, "lock:a")
+			t.requireErrorMatches(errOf(locker.List(t.ctx(), "")), redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
+			t.requireErrorMatches(errOf(locker.RLock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
+			t.requireErrorMatches(errOf(locker.Semaphore("permits", 2).Acquire(t.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
+			require.NoError(t, lock.Extend(t.ctx()))
+			t.mustUnlock(lock)
 		}
 	})
 }
 
 func TestDragonflyWithUndeclaredKeysReleasesLongLocks(t *testing.T) {
-	onServers(t, 1, func(t *bed) {
-		locker := t.bootstrap(t.lockerAt(t.dragonflyURLs(&serviceproxy.Dragonfly{AllowUndeclaredKeys: true}), long))
+	runOnServers(t, 1, func(t *fixture) {
+		locker := t.mustBootstrap(t.lockerFromURLs(t.dragonflyURLs(&serviceproxy.Dragonfly{AllowUndeclaredKeys: true}), minuteTTL))
 		countListed := func() int64 { return t.Node(0).Client().ZCard(t.ctx(), keyspace.LongLocks).Val() }
 		lock, err := locker.Lock(t.ctx(), "lock:a", redlock.Lease(24*time.Hour))
-		t.ok(err)
-		t.check(countListed() == 1, "the lease is not listed as a long lock")
-		t.unlock(lock)
-		t.check(countListed() == 0, "the released lease is still listed")
+		require.NoError(t, err)
+		t.assertTrue(countListed() == 1, "the lease is not listed as a long lock")
+		t.mustUnlock(lock)
+		t.assertTrue(countListed() == 0, "the released lease is still listed")
 	})
 }

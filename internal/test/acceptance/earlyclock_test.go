@@ -7,18 +7,19 @@ import (
 	"time"
 )
 
-// With such a clock tickets wrap around, which must not keep a holder from choosing its successor.
+// With the server's clock near zero, the sort keys of queue entries wrap around. Unlock must still be able to choose
+// the next waiter.
 func TestBusySemaphoreWithClockAtUnixEpoch(t *testing.T) {
 	t.Parallel()
-	b := newMiniredisBed(t, 1)
-	b.servers[0].SetTime(time.UnixMilli(1))
+	f := newMiniredisFixture(t, 1)
+	f.servers[0].SetTime(time.UnixMilli(1))
 	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer cancel()
 	var callers sync.WaitGroup
 	for range 12 {
 		callers.Go(func() {
 			for ctx.Err() == nil {
-				permit, err := b.first.Semaphore("s", 3).Acquire(ctx)
+				permit, err := f.first.Semaphore("s", 3).Acquire(ctx)
 				if err != nil {
 					return
 				}

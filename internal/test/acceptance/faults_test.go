@@ -10,119 +10,127 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// deaf is a connection that knows no deadlines, as those of some tunnels.
-type deaf struct{ net.Conn }
+// noDeadlineConn ignores deadlines, as the connections of some tunnels do.
+type noDeadlineConn struct{ net.Conn }
 
-func (deaf) SetDeadline(time.Time) error      { return nil }
-func (deaf) SetReadDeadline(time.Time) error  { return nil }
-func (deaf) SetWriteDeadline(time.Time) error { return nil }
+func (noDeadlineConn) SetDeadline(time.Time) error      { return nil }
+func (noDeadlineConn) SetReadDeadline(time.Time) error  { return nil }
+func (noDeadlineConn) SetWriteDeadline(time.Time) error { return nil }
 
-func deafen(o *redis.Options) {
+func ignoreDeadlines(o *redis.Options) {
 	dial := o.Dialer
 	if dial == nil {
 		dial = (&net.Dialer{}).DialContext
 	}
 	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := dial(ctx, network, addr)
-		return deaf{c}, err
+		return noDeadlineConn{c}, err
 	}
 }
 
-// A node that hangs costs nobody more than the node timeout, whatever the client's own time-outs. When
-// it goes on it executes what it was sent, after the roll-back and with the whole TTL. That is deleted again.
+// A hung node delays no call by more than the node timeout, regardless of the client's own timeouts. When the node
+// resumes, it may execute an acquire after its rollback, with the full TTL. The Locker must delete that key.
 func TestHungNodes(t *testing.T) {
 	t.Parallel()
-	t.Run("deaf connections", func(t *testing.T) { // these may send it later still, and it lives out its TTL
-		onBoth(t, func(t *bed) { t.hang(t.lockerOf(t.clientsWith(deafen), long, brisk)) })
+	// These connections may deliver an acquire even later, so its key may remain until it expires.
+	t.Run("connections without deadlines", func(t *testing.T) {
+		runInBubbleAndOnServers(t, func(t *fixture) {
+			t.runHungNodesScenario(t.lockerFromClients(t.clientsWith(ignoreDeadlines), minuteTTL, withShortNodeTimeout))
+		})
 	})
 	t.Run("clients of Open", func(t *testing.T) {
-		onServers(t, 5, func(t *bed) {
-			t.hang(t.lockerAt(t.URLs(), long, brisk))
-			t.nothingLeft()
+		runOnServers(t, 5, func(t *fixture) {
+			t.runHungNodesScenario(t.lockerFromURLs(t.URLs(), minuteTTL, withShortNodeTimeout))
+			t.waitForNoLockKeys()
 		})
 	})
-	for _, pool := range []int{0, 1} { // the default, and one connection
-		inBubble(t, func(t *bed) {
-			t.hang(t.lockerOf(t.clientsWith(func(o *redis.Options) { o.PoolSize = pool }), long, brisk))
-			t.nothingLeft()
+	for _, pool := range []int{0, 1} { // Zero selects the default pool size.
+		runInBubble(t, func(t *fixture) {
+			t.runHungNodesScenario(t.lockerFromClients(t.clientsWith(func(o *redis.Options) { o.PoolSize = pool }), minuteTTL, withShortNodeTimeout))
+			t.waitForNoLockKeys()
 		})
 	}
 }
 
-// hang stops two nodes, then a third, and lets them go on.
-func (t *bed) hang(l *redlock.Locker) {
-	t.bootstrap(l)
+// runHungNodesScenario pauses two of five nodes, and checks that calls succeed within the node timeout. It pauses a
+// third, and checks that calls fail just as quickly. Finally it resumes the nodes and waits until they all grant locks.
+func (t *fixture) runHungNodesScenario(locker *redlock.Locker) {
+	t.mustBootstrap(locker)
 	ctx := t.Context()
-	x, y := t.held(l, "lock:x"), t.held(l, "lock:y")
-	each(t.Nodes()[:2], (*server).Pause)
-	for i := range 4 { // more than it takes to leave a node out
-		t.prompt(nodeTimeout, func() { t.unlock(t.try(l, fmt.Sprint("lock:won:", i))) })
-		t.prompt(nodeTimeout, func() { t.ok(x.Extend(ctx)) })
+	x, y := t.mustAcquireOnAllNodes(locker, "lock:x"), t.mustAcquireOnAllNodes(locker, "lock:y")
+	forEach(t.Nodes()[:2], (*server).Pause)
+	for i := range 4 { // Four iterations are more than enough to mark a node as down.
+		t.assertReturnsWithin(nodeTimeout, func() { t.mustUnlock(t.mustTryAcquire(locker, fmt.Sprint("lock:won:", i))) })
+		t.assertReturnsWithin(nodeTimeout, func() { require.NoError(t, x.Extend(ctx)) })
 	}
-	t.prompt(nodeTimeout, func() { t.unlock(x) })
+	t.assertReturnsWithin(nodeTimeout, func() { t.mustUnlock(x) })
 	t.Node(2).Pause()
 	for i := range 4 {
-		t.prompt(nodeTimeout, func() { t.fails(errOf(l.TryLock(ctx, fmt.Sprint("lock:lost:", i))), redlock.ErrNoQuorum) })
+		t.assertReturnsWithin(nodeTimeout, func() {
+			t.requireErrorMatches(errOf(locker.TryLock(ctx, fmt.Sprint("lock:lost:", i))), redlock.ErrNoQuorum)
+		})
 	}
-	_, err := l.TryLock(ctx, "lock:z")
-	t.fails(err, redlock.ErrNoQuorum, "marked as down since")
-	t.blames(err, t.Node(0).Addr(), t.Node(1).Addr(), t.Node(2).Addr())
-	t.prompt(nodeTimeout, func() { t.fails(y.Unlock(ctx), redlock.ErrNoQuorum) })
-	time.Sleep(nodeTimeout) // the first repeat of the release has failed, too
-	each(t.Nodes(), (*server).Resume)
-	t.allVote(l, "lock:x")
-	t.allVote(l, "lock:y")
+	_, err := locker.TryLock(ctx, "lock:z")
+	t.requireErrorMatches(err, redlock.ErrNoQuorum, "marked as down since")
+	t.assertFailedNodes(err, t.Node(0).Addr(), t.Node(1).Addr(), t.Node(2).Addr())
+	t.assertReturnsWithin(nodeTimeout, func() { t.requireErrorMatches(y.Unlock(ctx), redlock.ErrNoQuorum) })
+	time.Sleep(nodeTimeout) // Let the first retry of the release fail too.
+	forEach(t.Nodes(), (*server).Resume)
+	t.waitForAllNodesToGrant(locker, "lock:x")
+	t.waitForAllNodesToGrant(locker, "lock:y")
 }
 
-// Waiting outlasts too few nodes, also such as were down when the Locker was made. Nodes that restart,
-// one after the other or all at once, are all taken in again.
+// Lock keeps waiting while there is no quorum, even if the nodes were down when the Locker was created. Nodes that
+// restart, one at a time or together, all vote again.
 func TestRestarts(t *testing.T) {
-	onEach(t, func(t *bed) {
-		each(t.Nodes(), (*server).Kill)
-		l := t.lockerOf(t.Clients(), 2*time.Second) // nobody bootstraps them
-		t.fails(errOf(l.TryLock(t.ctx(), "lock:b")), redlock.ErrNoQuorum)
-		got := t.asks(l)
-		each(t.Nodes()[:2], t.restart)
-		t.fails(errOf(l.TryLock(t.ctx(), "lock:c")), redlock.ErrNoQuorum) // all that are up are no majority
-		each(t.Nodes()[2:], t.restart)
-		o := <-got
-		t.unlock(t.got(o.k, o.err))
-		t.allVote(l, "lock:all")
+	runOnFiveNodes(t, func(t *fixture) {
+		forEach(t.Nodes(), (*server).Kill)
+		locker := t.lockerFromClients(t.Clients(), 2*time.Second) // The nodes are not bootstrapped.
+		t.requireErrorMatches(errOf(locker.TryLock(t.ctx(), "lock:b")), redlock.ErrNoQuorum)
+		results := t.startWaiters("lock:a", locker)
+		forEach(t.Nodes()[:2], t.restart)
+		// Two of five nodes are not a quorum.
+		t.requireErrorMatches(errOf(locker.TryLock(t.ctx(), "lock:c")), redlock.ErrNoQuorum)
+		forEach(t.Nodes()[2:], t.restart)
+		result := <-results
+		t.mustUnlock(t.mustLock(result.lock, result.err))
+		t.waitForAllNodesToGrant(locker, "lock:all")
 		for i, n := range t.Nodes() {
 			t.restart(n)
-			t.unlock(t.lock(l, fmt.Sprint("lock:", i)))
+			t.mustUnlock(t.mustAcquire(locker, fmt.Sprint("lock:", i)))
 		}
-		each(t.Nodes(), t.restart)
-		t.allVote(l, "lock:all")
+		forEach(t.Nodes(), t.restart)
+		t.waitForAllNodesToGrant(locker, "lock:all")
 	})
 }
 
-// A server that cannot vote, as a replica, stops a program that starts only if too few others are
-// left. It votes again when it is mended.
-func TestOddNodes(t *testing.T) {
-	onServers(t, 3, func(t *bed) {
+// A server that cannot vote, such as a replica, fails the constructor only if the remaining nodes are not a quorum. It
+// votes again after it is promoted.
+func TestReplicasListedAsNodes(t *testing.T) {
+	runOnServers(t, 3, func(t *fixture) {
 		first, second := t.Node(1), t.Node(2)
 		host, port, _ := strings.Cut(t.Node(0).Addr(), ":")
-		const ttl = 2 * time.Second // The mended node sits out a quarantine.
-		t.locker(ttl)
-		t.do(first, "REPLICAOF", host, port)
-		var w witness
-		l := t.lockerAt(t.URLs(), ttl, w.watch())
-		t.unlock(t.try(l, "lock:a"))
-		t.eventually("a node is down", func() bool { return len(w.of(redlock.NodeDown)) > 0 })
-		t.fails(w.of(redlock.NodeDown)[0].Err, "replica")
+		const ttl = 2 * time.Second // The promoted node has to wait out a quarantine.
+		t.newLocker(ttl)
+		t.runCommand(first, "REPLICAOF", host, port)
+		var recorder eventRecorder
+		locker := t.lockerFromURLs(t.URLs(), ttl, recorder.observer())
+		t.mustUnlock(t.mustTryAcquire(locker, "lock:a"))
+		require.Eventually(t, hangTimeout, "a node is down", func() bool { return len(recorder.ofKind(redlock.NodeDown)) > 0 })
+		t.requireErrorMatches(recorder.ofKind(redlock.NodeDown)[0].Err, "replica")
 
-		t.do(second, "REPLICAOF", host, port)
-		t.fails(errOf(redlock.New(t.Clients(), unhurried)), redlock.ErrConfig, "replica", first.Addr(), second.Addr())
-		t.fails(errOf(redlock.Open(t.URLs(), unhurried)), redlock.ErrConfig)
+		t.runCommand(second, "REPLICAOF", host, port)
+		t.requireErrorMatches(errOf(redlock.New(t.Clients(), withLongNodeTimeout)), redlock.ErrConfig, "replica", first.Addr(), second.Addr())
+		t.requireErrorMatches(errOf(redlock.Open(t.URLs(), withLongNodeTimeout)), redlock.ErrConfig)
 
-		t.do(first, "REPLICAOF", "NO", "ONE")
-		t.eventually("the mended node votes", func() bool {
-			k, err := l.TryLock(t.ctx(), "lock:a")
-			return err == nil && k.Unlock(t.ctx()) == nil
+		t.runCommand(first, "REPLICAOF", "NO", "ONE")
+		require.Eventually(t, hangTimeout, "the promoted node votes", func() bool {
+			lock, err := locker.TryLock(t.ctx(), "lock:a")
+			return err == nil && lock.Unlock(t.ctx()) == nil
 		})
 	})
 }

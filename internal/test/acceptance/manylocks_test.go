@@ -8,15 +8,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// In these tests the distance limits renewals, to 512 for each round trip of 150 ms.
-func moveFarAway(n *server) { n.Delay(75 * time.Millisecond) }
+// addLatency gives a node a round-trip time of 150 ms, which limits renewals to 512 locks per round trip.
+func addLatency(n *server) { n.Delay(75 * time.Millisecond) }
 
-// trySets asks for so many sets of 100 names at once. It returns those that were not refused for an overload.
-func (t *bed) trySets(l *redlock.Locker, count int) []*multilock.Lock {
+// tryMultiLocksOf100 concurrently tries to acquire count multi-locks of 100 names each. It returns those that did not
+// fail with ErrOverloaded.
+func (t *fixture) tryMultiLocksOf100(locker *redlock.Locker, count int) []*multilock.Lock {
 	sets := make([]*multilock.Lock, count)
 	var calls sync.WaitGroup
 	for set := range sets {
@@ -25,7 +27,7 @@ func (t *bed) trySets(l *redlock.Locker, count int) []*multilock.Lock {
 			names = append(names, fmt.Sprint(set, "/", i))
 		}
 		calls.Go(func() {
-			held, err := multilock.New(l, names...).TryLock(t.ctx())
+			held, err := multilock.New(locker, names...).TryLock(t.ctx())
 			if err == nil {
 				sets[set] = held
 			} else if !errors.Is(err, redlock.ErrOverloaded) {
@@ -37,54 +39,56 @@ func (t *bed) trySets(l *redlock.Locker, count int) []*multilock.Lock {
 	return slices.DeleteFunc(sets, func(held *multilock.Lock) bool { return held == nil })
 }
 
-func (t *bed) allHeld(sets []*multilock.Lock) {
+func (t *fixture) requireNoneLost(sets []*multilock.Lock) {
 	t.Helper()
 	for _, held := range sets {
-		t.ok(held.Reason())
+		require.NoError(t, held.Reason())
 	}
 }
 
-func TestSetsDoNotOutrunRenewals(t *testing.T) {
+// A Locker admits only as many locks as it can renew, so none of the granted locks expires.
+func TestMultiLocksAreLimitedToRenewalCapacity(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *bed) {
+	runInBubble(t, func(t *fixture) {
 		const ttl = 4 * time.Second
-		l := t.bootstrap(t.lockerOf(t.Clients()[:1], ttl))
-		moveFarAway(t.Node(0))
-		sets := t.trySets(l, 200)
+		locker := t.mustBootstrap(t.lockerFromClients(t.Clients()[:1], ttl))
+		addLatency(t.Node(0))
+		sets := t.tryMultiLocksOf100(locker, 200)
 		time.Sleep(ttl + time.Second)
-		t.allHeld(sets)
+		t.requireNoneLost(sets)
 		if len(sets) < 40 {
-			t.Errorf("only %d sets were granted", len(sets))
+			t.Errorf("only %d multi-locks were granted", len(sets))
 		}
 	})
 }
 
+// The keys expire on node 2 during a partition. They must all be restored there before node 0 fails.
 func TestManyLocksAreRepairedBeforeTheNextFailure(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *bed) {
+	runInBubble(t, func(t *fixture) {
 		const ttl = 3 * time.Second
-		l := t.bootstrap(t.lockerOf(t.Clients()[:3], ttl))
-		sets := t.trySets(l, 25)
-		each(t.Nodes(), moveFarAway)
+		locker := t.mustBootstrap(t.lockerFromClients(t.Clients()[:3], ttl))
+		sets := t.tryMultiLocksOf100(locker, 25)
+		forEach(t.Nodes(), addLatency)
 		t.Node(2).Cut()
 		time.Sleep(ttl + time.Second)
 		t.Node(2).Mend()
 		time.Sleep(2 * ttl)
 		t.Node(0).Kill()
 		time.Sleep(ttl + time.Second)
-		t.allHeld(sets)
+		t.requireNoneLost(sets)
 	})
 }
 
-func TestShortLockSurvivesBesideManyLongerOnes(t *testing.T) {
+func TestShortLockSurvivesAmongManyLongerLocks(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *bed) {
-		l := t.bootstrap(t.lockerOf(t.Clients()[:1], 10*time.Second, redlock.WithNodeTimeout(250*time.Millisecond)))
-		sets := t.trySets(l, 50)
-		short := t.got(l.TryLock(t.ctx(), "short", redlock.TTL(time.Second)))
-		moveFarAway(t.Node(0))
+	runInBubble(t, func(t *fixture) {
+		locker := t.mustBootstrap(t.lockerFromClients(t.Clients()[:1], 10*time.Second, redlock.WithNodeTimeout(250*time.Millisecond)))
+		sets := t.tryMultiLocksOf100(locker, 50)
+		short := t.mustLock(locker.TryLock(t.ctx(), "short", redlock.TTL(time.Second)))
+		addLatency(t.Node(0))
 		time.Sleep(8 * time.Second)
-		t.allHeld(sets)
-		t.ok(short.Reason())
+		t.requireNoneLost(sets)
+		require.NoError(t, short.Reason())
 	})
 }

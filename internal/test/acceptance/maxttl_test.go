@@ -1,6 +1,6 @@
 package acceptance_test
 
-// The MaxTTL of a fleet: the cases of internal/test/fleetmodel, on the real scripts.
+// These tests cover the MaxTTL of a fleet. They run the cases of internal/test/fleetmodel against the real scripts.
 
 import (
 	"fmt"
@@ -13,297 +13,336 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 const (
-	least   = 2 * time.Second // the shortest quarantine here
-	lengthy = 5 * least
+	// lowMaxTTL is also the minimum quarantine of the Lockers in these tests.
+	lowMaxTTL  = 2 * time.Second
+	highMaxTTL = 5 * lowMaxTTL
 )
 
-// onThree runs f on the first three nodes, which vote with this MaxTTL. The last node is off.
-func onThree(t *testing.T, name string, maxTTL time.Duration, f func(*bed)) {
+// runOnThreeNodes runs f as a subtest, after bootstrapping the first three of five nodes with maxTTL. Node 3 is unused,
+// and node 4 is down.
+func runOnThreeNodes(t *testing.T, name string, maxTTL time.Duration, f func(*fixture)) {
 	t.Run(name, func(t *testing.T) {
-		onEach(t, func(t *bed) {
+		runOnFiveNodes(t, func(t *fixture) {
 			t.Node(4).Kill()
-			_ = t.bootstrap(t.client(maxTTL)).Close()
+			_ = t.mustBootstrap(t.threeNodeLocker(maxTTL)).Close()
 			f(t)
 		}, redlocktest.Proxied())
 	})
 }
 
-// client knows nothing but its own TTL.
-func (t *bed) client(ttl time.Duration, opts ...redlock.Option) *redlock.Locker {
-	return t.clientOf(t.Clients()[:3], ttl, opts...)
+// threeNodeLocker creates a Locker on the first three nodes. It has to learn the MaxTTL from them.
+func (t *fixture) threeNodeLocker(ttl time.Duration, opts ...redlock.Option) *redlock.Locker {
+	return t.shortQuarantineLocker(t.Clients()[:3], ttl, opts...)
 }
 
-// holder does not reach node 2. So its locks are gone for a majority if node 1 forgets.
-func (t *bed) holder(ttl time.Duration) *redlock.Locker {
-	return t.clientOf(append(t.Clients()[:2:2], t.Node(4).Client()), ttl)
+// lockerWithoutNode2 creates a three-node Locker that reaches only nodes 0 and 1. If node 1 loses its data, a majority
+// lacks this Locker's locks.
+func (t *fixture) lockerWithoutNode2(ttl time.Duration) *redlock.Locker {
+	return t.shortQuarantineLocker(append(t.Clients()[:2:2], t.Node(4).Client()), ttl)
 }
 
-func (t *bed) clientOf(nodes []redis.UniversalClient, ttl time.Duration, opts ...redlock.Option) *redlock.Locker {
-	return t.lockerOf(nodes, ttl, append(opts, redlock.WithMinQuarantine(least), redlock.WithNodeTimeout(250*time.Millisecond))...)
+func (t *fixture) shortQuarantineLocker(nodes []redis.UniversalClient, ttl time.Duration, opts ...redlock.Option) *redlock.Locker {
+	return t.lockerFromClients(nodes, ttl, append(opts, redlock.WithMinQuarantine(lowMaxTTL), redlock.WithNodeTimeout(250*time.Millisecond))...)
 }
 
-func (t *bed) setMaxTTL(d time.Duration) {
+func (t *fixture) setMaxTTL(d time.Duration) {
 	t.Helper()
-	l := t.client(time.Second)
-	defer l.Close()
-	changed, err := l.SetMaxTTL(t.Context(), d)
-	t.ok(err)
-	t.check(changed, "the MaxTTL was %v before", d)
+	locker := t.threeNodeLocker(time.Second)
+	defer locker.Close()
+	changed, err := locker.SetMaxTTL(t.Context(), d)
+	require.NoError(t, err)
+	t.assertTrue(changed, "the MaxTTL was already %v", d)
 }
 
-func (t *bed) epoch(i int) node.EpochRecord {
-	e, _ := node.ParseEpoch(t.snapshot(i))
+func (t *fixture) epoch(i int) node.EpochRecord {
+	e, _ := node.ParseEpoch(t.rawEpoch(i))
 	return e
 }
 
-// abandon leaves a lock on the nodes, and returns until when its holder may believe in it.
-func (t *bed) abandon(l *redlock.Locker, k *redlock.Lock) time.Time {
+// detachAndClose leaves a lock on the nodes, closes its Locker, and returns the end of the lock's validity.
+func (t *fixture) detachAndClose(locker *redlock.Locker, lock *redlock.Lock) time.Time {
 	t.Helper()
-	until := k.Until()
-	t.ok(errOf(k.Detach()))
-	_ = l.Close()
+	until := lock.Until()
+	require.NoError(t, errOf(lock.Detach()))
+	_ = locker.Close()
 	return until
 }
 
-// leased abandons a lock that is on nodes 0 and 1.
-func (t *bed) leased(d time.Duration) time.Time {
-	l := t.holder(time.Second)
-	return t.abandon(l, t.try(l, "lock:a", redlock.Lease(d)))
+// abandonLeaseOnNodes0And1 leaves a lease on those two nodes, and returns the end of its validity.
+func (t *fixture) abandonLeaseOnNodes0And1(name string, ttl time.Duration) time.Time {
+	locker := t.lockerWithoutNode2(time.Second)
+	return t.detachAndClose(locker, t.mustTryAcquire(locker, name, redlock.Lease(ttl)))
 }
 
-// snapshot is the epoch of a node, as restore takes it.
-func (t *bed) snapshot(i int) string { return t.get(t.Node(i), keyspace.Epoch) }
+// rawEpoch returns the unparsed epoch of node i, for use with restartWithEpoch.
+func (t *fixture) rawEpoch(i int) string { return t.mustGet(t.Node(i), keyspace.Epoch) }
 
-// restore has nodes come back without the lock, and with this epoch or none.
-func (t *bed) restore(epoch string, nodes ...int) {
+// restartNodesEmpty restarts the nodes with the given indexes without their data.
+func (t *fixture) restartNodesEmpty(nodes ...int) {
+	for _, i := range nodes {
+		t.restartEmpty(t.Node(i))
+	}
+}
+
+// restartWithEpoch restarts nodes with only the given epoch, as if from a snapshot that predates their locks.
+func (t *fixture) restartWithEpoch(epoch string, nodes ...int) {
 	for _, i := range nodes {
 		t.restartEmpty(t.Node(i))
 		if epoch != "" {
-			t.do(t.Node(i), "SET", keyspace.Epoch, epoch)
+			t.runCommand(t.Node(i), "SET", keyspace.Epoch, epoch)
 		}
 	}
 }
 
-// excluded wants l to get the lock, but not before that time; and then all nodes with this MaxTTL.
-func (t *bed) excluded(l *redlock.Locker, until time.Time, maxTTL time.Duration) {
+// requireAcquiredOnlyAfter acquires and releases a lock, and checks that it was not granted before until.
+func (t *fixture) requireAcquiredOnlyAfter(locker *redlock.Locker, name string, until time.Time) {
 	t.Helper()
-	k := t.lock(l, "lock:a")
-	t.check(!time.Now().Before(until), "two holders, for %v", time.Until(until))
-	t.unlock(k)
+	lock := t.mustAcquire(locker, name)
+	t.assertTrue(!time.Now().Before(until), "two holders, for %v", time.Until(until))
+	t.mustUnlock(lock)
+}
+
+// requireCaughtUpWithMaxTTL waits until each of the first three nodes has caught up, and checks its MaxTTL.
+func (t *fixture) requireCaughtUpWithMaxTTL(maxTTL time.Duration) {
+	t.Helper()
 	for i := range 3 {
-		t.eventually("all vote", func() bool { return t.epoch(i).CaughtUp })
-		t.check(t.epoch(i).MaxTTL == maxTTL, "node %d has a MaxTTL of %v, want %v", i, t.epoch(i).MaxTTL, maxTTL)
+		require.Eventually(t, hangTimeout, "the node has caught up", func() bool { return t.epoch(i).CaughtUp })
+		t.assertTrue(t.epoch(i).MaxTTL == maxTTL, "node %d has a MaxTTL of %v, want %v", i, t.epoch(i).MaxTTL, maxTTL)
 	}
 }
 
+// Nodes lose a held lock, often around a change of the MaxTTL. Whatever TTL the next client uses, it must not acquire
+// the lock before the old one has expired, and the nodes must end up with the same MaxTTL.
 func TestRestartsWithMixedTTLs(t *testing.T) {
 	t.Parallel()
-	for name, opt := range map[string]redlock.Option{"with tokens": nil, "without": redlock.WithoutFencing()} {
-		onThree(t, "one comes back from before a raise, "+name, least, func(t *bed) {
-			snapshot := t.snapshot(1)
-			t.setMaxTTL(lengthy)
-			until := t.leased(lengthy)
-			t.restore(snapshot, 1)
-			t.excluded(t.client(time.Second, opt), until, lengthy)
+	for name, opt := range map[string]redlock.Option{"with tokens": nil, "without tokens": redlock.WithoutFencing()} {
+		runOnThreeNodes(t, "one node restores a snapshot from before an increase, "+name, lowMaxTTL, func(t *fixture) {
+			snapshot := t.rawEpoch(1)
+			t.setMaxTTL(highMaxTTL)
+			until := t.abandonLeaseOnNodes0And1("lock:a", highMaxTTL)
+			t.restartWithEpoch(snapshot, 1)
+			t.requireAcquiredOnlyAfter(t.threeNodeLocker(time.Second, opt), "lock:a", until)
+			t.requireCaughtUpWithMaxTTL(highMaxTTL)
 		})
 	}
-	for _, own := range []time.Duration{time.Second, time.Hour} {
-		onThree(t, fmt.Sprint("one loses everything, and is all that a client of ", own, " reaches"), lengthy, func(t *bed) {
-			until := t.leased(lengthy)
-			t.restore("", 1)
+	for _, clientMaxTTL := range []time.Duration{time.Second, time.Hour} {
+		runOnThreeNodes(t, fmt.Sprint("a client with a MaxTTL of ", clientMaxTTL, " reaches only the node that lost its data"), highMaxTTL, func(t *fixture) {
+			until := t.abandonLeaseOnNodes0And1("lock:a", highMaxTTL)
+			t.restartNodesEmpty(1)
 			t.Node(0).Cut()
 			t.Node(2).Cut()
-			l := t.client(time.Second, redlock.WithMaxTTL(own))
-			_, err := l.Lock(t.Context(), "lock:other", redlock.Wait(least))
-			t.check(err != nil && t.epoch(1).MaxTTL == 0, "Lock: %v; the node has a MaxTTL of %v", err, t.epoch(1).MaxTTL)
+			locker := t.threeNodeLocker(time.Second, redlock.WithMaxTTL(clientMaxTTL))
+			_, err := locker.Lock(t.Context(), "lock:other", redlock.Wait(lowMaxTTL))
+			t.assertTrue(err != nil && t.epoch(1).MaxTTL == 0, "Lock: %v; the node has a MaxTTL of %v", err, t.epoch(1).MaxTTL)
 			t.Node(0).Mend()
 			t.Node(2).Mend()
-			t.excluded(l, until, lengthy)
+			t.requireAcquiredOnlyAfter(locker, "lock:a", until)
+			t.requireCaughtUpWithMaxTTL(highMaxTTL)
 		})
 	}
-	onThree(t, "one loses everything, and one is out of reach", lengthy, func(t *bed) {
-		until := t.leased(lengthy)
-		t.restore("", 1)
+	runOnThreeNodes(t, "one node loses its data while another is unreachable", highMaxTTL, func(t *fixture) {
+		until := t.abandonLeaseOnNodes0And1("lock:a", highMaxTTL)
+		t.restartNodesEmpty(1)
 		t.Node(0).Cut()
-		time.AfterFunc(lengthy-least, t.Node(0).Mend)
-		t.excluded(t.client(time.Second), until, lengthy)
+		time.AfterFunc(highMaxTTL-lowMaxTTL, t.Node(0).Mend)
+		t.requireAcquiredOnlyAfter(t.threeNodeLocker(time.Second), "lock:a", until)
+		t.requireCaughtUpWithMaxTTL(highMaxTTL)
 	})
-	onThree(t, "one comes back from before a lowering", time.Hour, func(t *bed) {
-		snapshot := t.snapshot(1)
-		t.setMaxTTL(least)
-		t.doAll(t.Nodes()[:3], "DEL", keyspace.TTLs) // an hour later
-		until := t.leased(least)
-		t.restore(snapshot, 1)
-		t.excluded(t.client(time.Second), until, least)
+	runOnThreeNodes(t, "one node restores a snapshot from before a decrease", time.Hour, func(t *fixture) {
+		snapshot := t.rawEpoch(1)
+		t.setMaxTTL(lowMaxTTL)
+		t.runCommandOnAll(t.Nodes()[:3], "DEL", keyspace.TTLs) // Simulate that an hour has passed.
+		until := t.abandonLeaseOnNodes0And1("lock:a", lowMaxTTL)
+		t.restartWithEpoch(snapshot, 1)
+		t.requireAcquiredOnlyAfter(t.threeNodeLocker(time.Second), "lock:a", until)
+		t.requireCaughtUpWithMaxTTL(lowMaxTTL)
 	})
-	onThree(t, "all lose the last grants", lengthy, func(t *bed) {
-		until := t.leased(lengthy)
-		t.restore(t.snapshot(1), 0, 1, 2)
-		t.excluded(t.client(time.Second), until, lengthy)
+	runOnThreeNodes(t, "all nodes lose their latest grants", highMaxTTL, func(t *fixture) {
+		until := t.abandonLeaseOnNodes0And1("lock:a", highMaxTTL)
+		t.restartWithEpoch(t.rawEpoch(1), 0, 1, 2)
+		t.requireAcquiredOnlyAfter(t.threeNodeLocker(time.Second), "lock:a", until)
+		t.requireCaughtUpWithMaxTTL(highMaxTTL)
 	})
-	for _, ttl := range []time.Duration{time.Second, lengthy} {
-		onThree(t, fmt.Sprint("most come back from before a raise, and one loses the last grants: ", ttl), least, func(t *bed) {
-			snapshot := t.snapshot(1)
-			t.setMaxTTL(lengthy)
-			until := t.leased(lengthy)
-			t.restore(t.snapshot(0), 0)
-			t.restore(snapshot, 1, 2)
-			t.Node(0).Delay(5 * time.Millisecond) // the client hears the old value first
-			t.excluded(t.client(ttl), until, lengthy)
+	for _, ttl := range []time.Duration{time.Second, highMaxTTL} {
+		runOnThreeNodes(t, fmt.Sprint("two nodes restore a snapshot from before an increase, and one loses its latest grants: ", ttl), lowMaxTTL, func(t *fixture) {
+			snapshot := t.rawEpoch(1)
+			t.setMaxTTL(highMaxTTL)
+			until := t.abandonLeaseOnNodes0And1("lock:a", highMaxTTL)
+			t.restartWithEpoch(t.rawEpoch(0), 0)
+			t.restartWithEpoch(snapshot, 1, 2)
+			t.Node(0).Delay(5 * time.Millisecond) // The client receives the old MaxTTL first.
+			t.requireAcquiredOnlyAfter(t.threeNodeLocker(ttl), "lock:a", until)
+			t.requireCaughtUpWithMaxTTL(highMaxTTL)
 		})
 	}
-	onThree(t, "all lose everything", least, func(t *bed) {
-		until := t.leased(least)
-		t.restore("", 0, 1, 2)
-		t.excluded(t.client(time.Second), until, least)
+	runOnThreeNodes(t, "all nodes lose their data", lowMaxTTL, func(t *fixture) {
+		until := t.abandonLeaseOnNodes0And1("lock:a", lowMaxTTL)
+		t.restartNodesEmpty(0, 1, 2)
+		t.requireAcquiredOnlyAfter(t.threeNodeLocker(time.Second), "lock:a", until)
+		t.requireCaughtUpWithMaxTTL(lowMaxTTL)
 	})
-	onThree(t, "all lose everything, and a busy client remembers", least, func(t *bed) {
-		l := t.client(time.Second)
-		t.setMaxTTL(lengthy)
-		for end := time.Now().Add(lengthy + least); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-			t.unlock(t.try(l, "lock:other"))
+	runOnThreeNodes(t, "all nodes lose their data, and a busy client remembers the MaxTTL", lowMaxTTL, func(t *fixture) {
+		locker := t.threeNodeLocker(time.Second)
+		t.setMaxTTL(highMaxTTL)
+		for end := time.Now().Add(highMaxTTL + lowMaxTTL); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+			t.mustUnlock(t.mustTryAcquire(locker, "lock:other"))
 		}
-		until := t.leased(lengthy)
-		t.restore("", 0, 1, 2)
-		t.excluded(l, until, lengthy)
+		until := t.abandonLeaseOnNodes0And1("lock:a", highMaxTTL)
+		t.restartNodesEmpty(0, 1, 2)
+		t.requireAcquiredOnlyAfter(locker, "lock:a", until)
+		t.requireCaughtUpWithMaxTTL(highMaxTTL)
 	})
-	onThree(t, "all lose everything after a lowering, and a client remembers", lengthy, func(t *bed) {
-		until := t.leased(lengthy)
-		t.setMaxTTL(least)
-		l := t.client(time.Second) // It has never heard of the longer MaxTTL, only of the longer locks.
-		t.restore("", 0, 1, 2)
-		t.excluded(l, until, least)
+	runOnThreeNodes(t, "all nodes lose their data after a decrease, and a client remembers the longer locks", highMaxTTL, func(t *fixture) {
+		until := t.abandonLeaseOnNodes0And1("lock:a", highMaxTTL)
+		t.setMaxTTL(lowMaxTTL)
+		// This Locker never sees the higher MaxTTL, only that longer locks may still exist.
+		locker := t.threeNodeLocker(time.Second)
+		t.restartNodesEmpty(0, 1, 2)
+		t.requireAcquiredOnlyAfter(locker, "lock:a", until)
+		t.requireCaughtUpWithMaxTTL(lowMaxTTL)
 	})
-	onThree(t, "all lose everything long after a lowering, while a long lock is renewed", lengthy, func(t *bed) {
-		l := t.client(time.Second)
-		holder := t.holder(lengthy)
-		k := t.try(holder, "lock:a")
-		t.setMaxTTL(least)
-		time.Sleep(lengthy + least)
-		until := t.abandon(holder, k)
-		t.restore("", 0, 1, 2)
-		t.excluded(l, until, least)
+	runOnThreeNodes(t, "all nodes lose their data long after a decrease, while a long lock is renewed", highMaxTTL, func(t *fixture) {
+		locker := t.threeNodeLocker(time.Second)
+		holder := t.lockerWithoutNode2(highMaxTTL)
+		lock := t.mustTryAcquire(holder, "lock:a")
+		t.setMaxTTL(lowMaxTTL)
+		time.Sleep(highMaxTTL + lowMaxTTL)
+		until := t.detachAndClose(holder, lock)
+		t.restartNodesEmpty(0, 1, 2)
+		t.requireAcquiredOnlyAfter(locker, "lock:a", until)
+		t.requireCaughtUpWithMaxTTL(lowMaxTTL)
 	})
-	onThree(t, "a client forgets long locks that are over, also those of a node that is gone", lengthy, func(t *bed) {
-		l := t.client(time.Second)
-		t.setMaxTTL(least)
+	runOnThreeNodes(t, "a client forgets expired long locks, including those of a node that is down", highMaxTTL, func(t *fixture) {
+		locker := t.threeNodeLocker(time.Second)
+		t.setMaxTTL(lowMaxTTL)
 		t.Node(2).Kill()
-		time.Sleep(lengthy + least)
-		t.restore("", 0, 1)
-		t.unlock(t.lock(l, "lock:a"))
+		time.Sleep(highMaxTTL + lowMaxTTL)
+		t.restartNodesEmpty(0, 1)
+		t.mustUnlock(t.mustAcquire(locker, "lock:a"))
 		quarantine := t.epoch(0).Quarantine
-		t.check(quarantine == least, "the quarantine lasted %v, want %v", quarantine, least)
+		t.assertTrue(quarantine == lowMaxTTL, "the quarantine lasted %v, want %v", quarantine, lowMaxTTL)
 	})
-	onThree(t, "one loses everything after a lowering", lengthy, func(t *bed) {
-		until := t.leased(lengthy)
-		t.setMaxTTL(least)
-		t.restore("", 1)
-		t.excluded(t.client(time.Second), until, least)
+	runOnThreeNodes(t, "one node loses its data after a decrease", highMaxTTL, func(t *fixture) {
+		until := t.abandonLeaseOnNodes0And1("lock:a", highMaxTTL)
+		t.setMaxTTL(lowMaxTTL)
+		t.restartNodesEmpty(1)
+		t.requireAcquiredOnlyAfter(t.threeNodeLocker(time.Second), "lock:a", until)
+		t.requireCaughtUpWithMaxTTL(lowMaxTTL)
 	})
-	onThree(t, "one loses everything long after a lowering, while a long lock is renewed", lengthy, func(t *bed) {
-		l := t.holder(lengthy)
-		k := t.try(l, "lock:a")
-		t.setMaxTTL(least)
-		time.Sleep(lengthy + least)
-		until := t.abandon(l, k)
-		t.restore("", 1)
-		t.excluded(t.client(time.Second), until, least)
+	runOnThreeNodes(t, "one node loses its data long after a decrease, while a long lock is renewed", highMaxTTL, func(t *fixture) {
+		locker := t.lockerWithoutNode2(highMaxTTL)
+		lock := t.mustTryAcquire(locker, "lock:a")
+		t.setMaxTTL(lowMaxTTL)
+		time.Sleep(highMaxTTL + lowMaxTTL)
+		until := t.detachAndClose(locker, lock)
+		t.restartNodesEmpty(1)
+		t.requireAcquiredOnlyAfter(t.threeNodeLocker(time.Second), "lock:a", until)
+		t.requireCaughtUpWithMaxTTL(lowMaxTTL)
 	})
-	onThree(t, "most lose the last grants during a raise", least, func(t *bed) {
-		t.setMaxTTL(lengthy)
-		until := t.leased(lengthy)
-		old := t.snapshot(2)
-		t.restore(old, 0, 1)
-		t.do(t.Node(2), "SET", keyspace.Epoch, strings.Replace(old, "|10000|", "|2000|", 1)) // the command has not come there
-		l := t.client(time.Second)
-		t.eventually("node 0 takes the MaxTTL of the one that votes", func() bool { return t.epoch(0).MaxTTL == least })
-		t.restore(t.snapshot(2), 1) // now only node 0 can tell of the lock
-		t.excluded(l, until, least)
+	runOnThreeNodes(t, "two nodes lose their latest grants during an increase", lowMaxTTL, func(t *fixture) {
+		t.setMaxTTL(highMaxTTL)
+		until := t.abandonLeaseOnNodes0And1("lock:a", highMaxTTL)
+		old := t.rawEpoch(2)
+		t.restartWithEpoch(old, 0, 1)
+		// Simulate that the increase has not reached node 2.
+		t.runCommand(t.Node(2), "SET", keyspace.Epoch, strings.Replace(old, "|10000|", "|2000|", 1))
+		locker := t.threeNodeLocker(time.Second)
+		require.Eventually(t, hangTimeout, "node 0 adopts the MaxTTL of the voting node", func() bool { return t.epoch(0).MaxTTL == lowMaxTTL })
+		t.restartWithEpoch(t.rawEpoch(2), 1) // Now only node 0 knows that a longer lock may exist.
+		t.requireAcquiredOnlyAfter(locker, "lock:a", until)
+		t.requireCaughtUpWithMaxTTL(lowMaxTTL)
 	})
 }
 
 func TestSetMaxTTL(t *testing.T) {
 	t.Parallel()
-	onThree(t, "up", least, func(t *bed) {
-		l := t.client(time.Second)
-		k := t.try(l, "lock:a")
-		t.fails(k.ExtendFor(t.Context(), math.MaxInt64), redlock.ErrConfig)
-		t.setMaxTTL(lengthy)
-		t.try(l, "lock:b", redlock.Lease(lengthy)) // at once, by a client that has not heard of it
-		t.try(t.client(lengthy), "lock:c")
-		t.ok(k.ExtendFor(t.Context(), lengthy))
-		t.check(time.Until(k.Until()) >= least, "the lock that was held has %v", time.Until(k.Until()))
-		t.check(len(t.on(keyspace.LongLocks)) == 0, "locks up to the new MaxTTL are listed")
-		t.eventually("the client hears of it", func() bool { return l.MaxTTL() == lengthy })
-		limited := t.client(time.Second, redlock.WithMaxTTL(least))
-		t.fails(errOf(limited.TryLock(t.Context(), "lock:d", redlock.Lease(lengthy))), redlock.ErrConfig, "WithMaxTTL")
+	runOnThreeNodes(t, "increase", lowMaxTTL, func(t *fixture) {
+		locker := t.threeNodeLocker(time.Second)
+		lock := t.mustTryAcquire(locker, "lock:a")
+		t.requireErrorMatches(lock.ExtendFor(t.Context(), math.MaxInt64), redlock.ErrConfig)
+		t.setMaxTTL(highMaxTTL)
+		// The new MaxTTL applies immediately, even for a client that has not seen it yet.
+		t.mustTryAcquire(locker, "lock:b", redlock.Lease(highMaxTTL))
+		t.mustTryAcquire(t.threeNodeLocker(highMaxTTL), "lock:c")
+		require.NoError(t, lock.ExtendFor(t.Context(), highMaxTTL))
+		t.assertTrue(time.Until(lock.Until()) >= lowMaxTTL, "the extended lock has only %v left", time.Until(lock.Until()))
+		t.assertTrue(len(t.nodesWithKey(keyspace.LongLocks)) == 0, "locks up to the new MaxTTL are listed")
+		require.Eventually(t, hangTimeout, "the client sees the new MaxTTL", func() bool { return locker.MaxTTL() == highMaxTTL })
+		limited := t.threeNodeLocker(time.Second, redlock.WithMaxTTL(lowMaxTTL))
+		t.requireErrorMatches(errOf(limited.TryLock(t.Context(), "lock:d", redlock.Lease(highMaxTTL))), redlock.ErrConfig, "WithMaxTTL")
 	})
-	onThree(t, "down", lengthy, func(t *bed) {
-		l := t.client(lengthy)
-		k := t.try(l, "lock:a")
-		t.setMaxTTL(least)
-		time.Sleep(lengthy + least)
-		t.ok(k.Downgrade(t.Context())) // it has stayed held
-		t.unlock(k)
-		t.check(l.MaxTTL() == least, "the client knows of a MaxTTL of %v", l.MaxTTL())
-		time.Sleep(lengthy + 2*time.Second) // Clients hear a little later that the long locks are over.
-		t.restore("", 1)
-		t.prompt(lengthy-least, func() { t.excluded(t.client(time.Second), time.Now(), least) })
+	runOnThreeNodes(t, "decrease", highMaxTTL, func(t *fixture) {
+		locker := t.threeNodeLocker(highMaxTTL)
+		lock := t.mustTryAcquire(locker, "lock:a")
+		t.setMaxTTL(lowMaxTTL)
+		time.Sleep(highMaxTTL + lowMaxTTL)
+		require.NoError(t, lock.Downgrade(t.Context())) // The lock is still held.
+		t.mustUnlock(lock)
+		t.assertTrue(locker.MaxTTL() == lowMaxTTL, "the client knows of a MaxTTL of %v", locker.MaxTTL())
+		// Clients learn with a short delay that the long locks have expired.
+		time.Sleep(highMaxTTL + 2*time.Second)
+		t.restartNodesEmpty(1)
+		t.assertReturnsWithin(highMaxTTL-lowMaxTTL, func() {
+			t.requireAcquiredOnlyAfter(t.threeNodeLocker(time.Second), "lock:a", time.Now())
+			t.requireCaughtUpWithMaxTTL(lowMaxTTL)
+		})
 	})
-	onThree(t, "down, and a Lease goes on with less", lengthy, func(t *bed) {
-		k := t.try(t.client(time.Second), "lock:a", redlock.Lease(lengthy))
-		t.setMaxTTL(least)
+	runOnThreeNodes(t, "after a decrease, a lease can be extended by a shorter TTL", highMaxTTL, func(t *fixture) {
+		lock := t.mustTryAcquire(t.threeNodeLocker(time.Second), "lock:a", redlock.Lease(highMaxTTL))
+		t.setMaxTTL(lowMaxTTL)
 		for range 12 {
 			time.Sleep(time.Second)
-			t.ok(k.ExtendFor(t.Context(), least))
+			require.NoError(t, lock.ExtendFor(t.Context(), lowMaxTTL))
 		}
-		t.ok(k.Downgrade(t.Context()))
+		require.NoError(t, lock.Downgrade(t.Context()))
 	})
-	onThree(t, "refused", least, func(t *bed) {
+	runOnThreeNodes(t, "refused", lowMaxTTL, func(t *fixture) {
 		for what, c := range map[string]struct {
-			l    *redlock.Locker
-			d    time.Duration
-			kind error
+			locker  *redlock.Locker
+			maxTTL  time.Duration
+			wantErr error
 		}{
-			"a node is down": {t.holder(time.Second), lengthy, redlock.ErrNoQuorum},
-			"too short":      {t.client(time.Second), time.Millisecond, redlock.ErrConfig},
-			"too long":       {t.client(time.Second), math.MaxInt64, redlock.ErrConfig},
-			"another number": {t.clientOf(t.Clients()[:2], time.Second, redlock.WithoutRestartGuard()), lengthy, redlock.ErrConfig},
-			"new nodes":      {t.clientOf(t.Clients()[3:4], time.Second), lengthy, redlock.ErrConfig},
+			"a node is down":   {t.lockerWithoutNode2(time.Second), highMaxTTL, redlock.ErrNoQuorum},
+			"too short":        {t.threeNodeLocker(time.Second), time.Millisecond, redlock.ErrConfig},
+			"too long":         {t.threeNodeLocker(time.Second), math.MaxInt64, redlock.ErrConfig},
+			"wrong node count": {t.shortQuarantineLocker(t.Clients()[:2], time.Second, redlock.WithoutRestartGuard()), highMaxTTL, redlock.ErrConfig},
+			"new nodes":        {t.shortQuarantineLocker(t.Clients()[3:4], time.Second), highMaxTTL, redlock.ErrConfig},
 		} {
-			changed, err := c.l.SetMaxTTL(t.Context(), c.d)
-			t.fails(err, c.kind)
-			t.check(!changed && t.epoch(0).MaxTTL == least, "%s: changed: %v, to %v", what, changed, t.epoch(0).MaxTTL)
+			changed, err := c.locker.SetMaxTTL(t.Context(), c.maxTTL)
+			t.requireErrorMatches(err, c.wantErr)
+			t.assertTrue(!changed && t.epoch(0).MaxTTL == lowMaxTTL, "%s: changed: %v, to %v", what, changed, t.epoch(0).MaxTTL)
 		}
 	})
 }
 
-// A round that lasts as long as a quarantine may have a vote that its node has forgotten, and
-// that the others did not know of when that node asked them.
+// A round that lasts as long as a quarantine must fail. It could otherwise count a vote that a node has since lost, and
+// that the other nodes did not know about when that node caught up.
 func TestRoundLongerThanAQuarantine(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *bed) {
-		l := t.locker(2*time.Minute, redlock.WithNodeTimeout(30*time.Second))
-		k := t.try(l, "lock:a")
-		until := k.Until()
-		each(t.Nodes(), func(n *server) { n.Delay(5 * time.Second) })
-		t.fails(errOf(l.TryLock(t.Context(), "lock:b")), redlock.ErrNoQuorum)
-		err := k.Extend(t.within(time.Minute))
-		t.check(err != nil && k.Until().Equal(until), "Extend: %v, Until moved by %v", err, k.Until().Sub(until))
+	runInBubble(t, func(t *fixture) {
+		locker := t.newLocker(2*time.Minute, redlock.WithNodeTimeout(30*time.Second))
+		lock := t.mustTryAcquire(locker, "lock:a")
+		until := lock.Until()
+		forEach(t.Nodes(), func(n *server) { n.Delay(5 * time.Second) })
+		t.requireErrorMatches(errOf(locker.TryLock(t.Context(), "lock:b")), redlock.ErrNoQuorum)
+		err := lock.Extend(t.timeoutCtx(time.Minute))
+		t.assertTrue(err != nil && lock.Until().Equal(until), "Extend: %v, Until moved by %v", err, lock.Until().Sub(until))
 	})
 }
 
-// A node is told the MaxTTL of the others just after an operator has changed it.
-func TestLateSettleLeavesMaxTTL(t *testing.T) {
+// A delayed catch-up request (Settle) carries the old MaxTTL, and arrives just after SetMaxTTL. It must not undo the
+// change.
+func TestLateCatchUpKeepsTheNewMaxTTL(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *bed) {
-		l := t.bootstrap(t.client(least))
+	runInBubble(t, func(t *fixture) {
+		locker := t.mustBootstrap(t.threeNodeLocker(lowMaxTTL))
 		held := make(chan struct{})
 		var once atomic.Bool
 		t.Node(1).Tap(func(c redlocktest.Command) redlocktest.Action {
@@ -313,9 +352,10 @@ func TestLateSettleLeavesMaxTTL(t *testing.T) {
 			close(held)
 			return redlocktest.Action{Delay: 100 * time.Millisecond}
 		})
-		t.restore("", 1)
+		t.restartNodesEmpty(1)
 		<-held
-		t.setMaxTTL(lengthy)
-		t.excluded(l, time.Now(), lengthy)
+		t.setMaxTTL(highMaxTTL)
+		t.requireAcquiredOnlyAfter(locker, "lock:a", time.Now())
+		t.requireCaughtUpWithMaxTTL(highMaxTTL)
 	}, redlocktest.Tapped())
 }

@@ -32,7 +32,7 @@ func newEndpoint(t *testing.T) *endpoint {
 	return &endpoint{Node: redlocktest.New(t, 1, redlocktest.Piped()).Node(0)}
 }
 
-func (e *endpoint) locker(t *testing.T) *redlock.Locker {
+func (e *endpoint) newLocker(t *testing.T) *redlock.Locker {
 	options := e.Options()
 	dial := options.Dialer
 	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -52,22 +52,23 @@ func (e *endpoint) locker(t *testing.T) *redlock.Locker {
 	return locker
 }
 
-// Calls of every kind go on waiting through a fault of a node that has worked, whether they began before it or not.
+// If a node has worked before, every kind of blocking call keeps waiting through a certificate error, whether it
+// started before or during the outage. A Locker that has never connected fails immediately.
 func TestWaitsOutlastAnUntrustedCertificate(t *testing.T) {
 	t.Parallel()
-	runBubble(t, func(t *testing.T) {
+	runSynctest(t, func(t *testing.T) {
 		const outage = 30 * time.Second
 		ctx := t.Context()
 		e := newEndpoint(t)
-		holder, early, late := e.locker(t), e.locker(t), e.locker(t)
+		holder, early, late := e.newLocker(t), e.newLocker(t), e.newLocker(t)
 		var waits sync.WaitGroup
-		startWaits := func(l *redlock.Locker, prefix string) {
+		startWaits := func(locker *redlock.Locker, prefix string) {
 			for kind, wait := range map[string]func() error{
-				"lock":   func() error { _, err := l.Lock(ctx, prefix+"lock"); return err },
-				"reader": func() error { _, err := l.RLock(ctx, prefix+"reader", redlock.Fair()); return err },
-				"permit": func() error { _, err := l.Semaphore(prefix+"permit", 1).Acquire(ctx); return err },
-				"set":    func() error { _, err := multilock.New(l, prefix+"set", prefix+"free").Lock(ctx); return err },
-				"leader": func() error { _, err := leader.New(l, prefix+"leader", "standby").Campaign(ctx); return err },
+				"lock":   func() error { _, err := locker.Lock(ctx, prefix+"lock"); return err },
+				"reader": func() error { _, err := locker.RLock(ctx, prefix+"reader", redlock.Fair()); return err },
+				"permit": func() error { _, err := locker.Semaphore(prefix+"permit", 1).Acquire(ctx); return err },
+				"set":    func() error { _, err := multilock.New(locker, prefix+"set", prefix+"free").Lock(ctx); return err },
+				"leader": func() error { _, err := leader.New(locker, prefix+"leader", "standby").Campaign(ctx); return err },
 			} {
 				waits.Go(func() {
 					if err := wait(); err != nil {
@@ -91,7 +92,7 @@ func TestWaitsOutlastAnUntrustedCertificate(t *testing.T) {
 		_, tryErr := late.TryLock(ctx, "x")
 		_, waitErr := early.Lock(ctx, "x", redlock.Wait(outage))
 		began := time.Now()
-		_, neverWorkedErr := e.locker(t).Lock(ctx, "x", redlock.Wait(outage))
+		_, neverWorkedErr := e.newLocker(t).Lock(ctx, "x", redlock.Wait(outage))
 		if waited := time.Since(began); waited != 0 {
 			t.Errorf("a node that has never worked fails after %v", waited)
 		}
@@ -108,12 +109,13 @@ func TestWaitsOutlastAnUntrustedCertificate(t *testing.T) {
 	})
 }
 
-// The first copy of an acquire may arrive after the second was refused, so the node needs a release (R5).
-func TestRefusedRepetitionIsRolledBack(t *testing.T) {
+// An acquire is resent after a connection reset. The original may arrive after the retry was refused, so the node still
+// needs a release (R5).
+func TestRefusedRetryIsRolledBack(t *testing.T) {
 	t.Parallel()
-	runBubble(t, func(t *testing.T) {
+	runSynctest(t, func(t *testing.T) {
 		e := newEndpoint(t)
-		locker := e.locker(t)
+		locker := e.newLocker(t)
 		e.Client().Set(t.Context(), "x", "other", time.Minute)
 		e.ResetConnections()
 		if _, err := locker.TryLock(t.Context(), "x"); !errors.Is(err, redlock.ErrHeld) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -19,9 +20,9 @@ type firewall struct {
 	refused atomic.Int64
 }
 
-// lockerBehind returns a Locker whose first nodes are behind the firewall, which it closes. The Locker retries only
-// once a second.
-func (t *bed) lockerBehind(f *firewall, nodeCount int) *redlock.Locker {
+// lockerBehindFirewall returns a Locker whose first nodeCount nodes are behind the firewall, and closes the firewall.
+// The Locker retries only once a second.
+func (t *fixture) lockerBehindFirewall(f *firewall, nodeCount int) *redlock.Locker {
 	guarded := t.clientsWith(func(o *redis.Options) {
 		dial := o.Dialer
 		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -33,64 +34,67 @@ func (t *bed) lockerBehind(f *firewall, nodeCount int) *redlock.Locker {
 		}
 	})
 	clients := append(guarded[:nodeCount], t.Clients()[nodeCount:]...)
-	l := t.bootstrap(t.lockerOf(clients, long, brisk, redlock.WithRetry(func(int) time.Duration { return time.Second })))
+	locker := t.mustBootstrap(t.lockerFromClients(clients, minuteTTL, withShortNodeTimeout, redlock.WithRetry(func(int) time.Duration { return time.Second })))
 	f.closed.Store(true)
-	each(t.Nodes()[:nodeCount], (*server).ResetConnections)
-	return l
+	forEach(t.Nodes()[:nodeCount], (*server).ResetConnections)
+	return locker
 }
 
-// lockAcross checks that a call has its lock within 50 ms after an outage has ended.
-func (t *bed) lockAcross(l *redlock.Locker, outage time.Duration, end func()) {
+// requireLockPromptlyAfterOutage calls Lock, and calls end after the outage. Lock must succeed within 50 ms of that.
+func (t *fixture) requireLockPromptlyAfterOutage(locker *redlock.Locker, outage time.Duration, end func()) {
 	t.Helper()
 	began := time.Now()
 	time.AfterFunc(outage, end)
-	_, err := l.Lock(t.ctx(), "x")
-	t.ok(err)
+	_, err := locker.Lock(t.ctx(), "x")
+	require.NoError(t, err)
 	if delay := time.Since(began) - outage; delay < 0 || delay > 50*time.Millisecond {
 		t.Errorf("the lock came %v after an outage of %v", delay, outage)
 	}
 }
 
+// A waiting call succeeds within 50 ms after the nodes recover, whether they refused connections or were paused.
 func TestFirstLockAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	for outage := 6010 * time.Millisecond; outage < 7*time.Second; outage += 330 * time.Millisecond {
-		inBubble(t, func(t *bed) {
+		runInBubble(t, func(t *fixture) {
 			var f firewall
-			t.lockAcross(t.lockerBehind(&f, 3), outage, func() { f.closed.Store(false) })
+			t.requireLockPromptlyAfterOutage(t.lockerBehindFirewall(&f, 3), outage, func() { f.closed.Store(false) })
 		})
-		inBubble(t, func(t *bed) {
-			l := t.locker(long, brisk)
-			each(t.Nodes(), (*server).Pause)
-			t.lockAcross(l, outage, func() { each(t.Nodes(), (*server).Resume) })
+		runInBubble(t, func(t *fixture) {
+			locker := t.newLocker(minuteTTL, withShortNodeTimeout)
+			forEach(t.Nodes(), (*server).Pause)
+			t.requireLockPromptlyAfterOutage(locker, outage, func() { forEach(t.Nodes(), (*server).Resume) })
 		})
 	}
 }
 
+// Nodes that are down are probed frequently only while calls fail for lack of a quorum. The test counts the dials per
+// node in the sixth second of an outage.
 func TestProbesAreUrgentOnlyWhileCallsLackAMajority(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		nodesDown   int
-		callsGoOn   bool
-		least, most int64
+	for name, tc := range map[string]struct {
+		nodesDown          int
+		callsContinue      bool
+		minDials, maxDials int64
 	}{
-		"a minority is down":  {nodesDown: 2, callsGoOn: true, least: 1, most: 2},
-		"the calls have gone": {nodesDown: 3, callsGoOn: false, least: 1, most: 2},
-		"calls fail":          {nodesDown: 3, callsGoOn: true, least: 20, most: 26},
+		"a minority is down": {nodesDown: 2, callsContinue: true, minDials: 1, maxDials: 2},
+		"calls have stopped": {nodesDown: 3, callsContinue: false, minDials: 1, maxDials: 2},
+		"calls fail":         {nodesDown: 3, callsContinue: true, minDials: 20, maxDials: 26},
 	} {
-		inBubble(t, func(t *bed) {
+		runInBubble(t, func(t *fixture) {
 			var f firewall
-			l := t.lockerBehind(&f, c.nodesDown)
+			locker := t.lockerBehindFirewall(&f, tc.nodesDown)
 			for tenths := range 60 {
 				if tenths == 50 {
 					f.refused.Store(0)
 				}
-				if tenths < 10 || c.callsGoOn {
-					_ = l.Ready(t.ctx())
+				if tenths < 10 || tc.callsContinue {
+					_ = locker.Ready(t.ctx())
 				}
 				time.Sleep(100 * time.Millisecond)
 			}
-			if dials := f.refused.Load() / int64(c.nodesDown); dials < c.least || dials > c.most {
-				t.Errorf("%s: %d dials to a node in a second, want %d to %d", name, dials, c.least, c.most)
+			if dials := f.refused.Load() / int64(tc.nodesDown); dials < tc.minDials || dials > tc.maxDials {
+				t.Errorf("%s: %d dials to a node in a second, want %d to %d", name, dials, tc.minDials, tc.maxDials)
 			}
 		})
 	}

@@ -10,60 +10,68 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// R7: a node that stalls. These are the defaults for a TTL of 10 s.
+// These are the default timeouts for a TTL of 10 s. A call that cannot reach a quorum without a stalled node waits for
+// the stall timeout instead of the node timeout (R7).
 const (
 	defaultNodeTimeout  = 250 * time.Millisecond
 	defaultStallTimeout = 3 * time.Second
 )
 
-// lockerWithDefaults has no explicit node timeout. It returns between two periodic checks of the nodes.
-func (t *bed) lockerWithDefaults(clients []redis.UniversalClient, opts ...redlock.Option) *redlock.Locker {
+// lockerWithDefaults creates and bootstraps a Locker without testOptions. It returns between two periodic checks of the
+// nodes.
+func (t *fixture) lockerWithDefaults(clients []redis.UniversalClient, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
-	l := t.bootstrap(t.closing(redlock.New(clients, opts...)))
-	t.unlock(t.try(l, "loads the scripts"))
+	locker := t.mustBootstrap(t.mustOpen(redlock.New(clients, opts...)))
+	t.mustUnlock(t.mustTryAcquire(locker, "loads the scripts"))
 	time.Sleep(100 * time.Millisecond)
-	return l
+	return locker
 }
 
-// stall pauses nodes, and resumes them after d.
-func stall(nodes []*server, d time.Duration) {
-	each(nodes, (*server).Pause)
-	time.AfterFunc(d, func() { each(nodes, (*server).Resume) })
+// pauseFor pauses nodes, and resumes them after d.
+func pauseFor(nodes []*server, d time.Duration) {
+	forEach(nodes, (*server).Pause)
+	time.AfterFunc(d, func() { forEach(nodes, (*server).Resume) })
 }
 
-// takes checks how long f runs in a bubble.
-func (t *bed) takes(what string, want time.Duration, f func()) {
+// assertDuration checks that f takes the wanted time, or up to 1 ms more. It must run in a bubble.
+func (t *fixture) assertDuration(what string, want time.Duration, f func()) {
 	t.Helper()
 	began := time.Now()
 	f()
 	took := time.Since(began)
-	t.check(want <= took && took <= want+time.Millisecond, "%s took %v, want %v", what, took, want)
+	t.assertTrue(want <= took && took <= want+time.Millisecond, "%s took %v, want %v", what, took, want)
 }
 
-// failsAfter checks that a TryLock finds no majority, and how long that takes.
-func (t *bed) failsAfter(want time.Duration, l *redlock.Locker, opts ...redlock.LockOption) {
+// requireNoQuorumAfter checks that TryLock fails with ErrNoQuorum after the wanted time.
+func (t *fixture) requireNoQuorumAfter(want time.Duration, locker *redlock.Locker, opts ...redlock.LockOption) {
 	t.Helper()
-	t.takes("TryLock", want, func() { t.fails(errOf(l.TryLock(t.ctx(), "x", opts...)), redlock.ErrNoQuorum) })
+	t.assertDuration("TryLock", want, func() { t.requireErrorMatches(errOf(locker.TryLock(t.ctx(), "x", opts...)), redlock.ErrNoQuorum) })
 }
 
+// A majority of the nodes stalls for less than the stall timeout. Each call succeeds as soon as the stall ends.
 func TestCallsOutlastAStall(t *testing.T) {
 	t.Parallel()
-	calls := map[string]func(*bed, *redlock.Locker, *redlock.Lock){
-		"TryLock": func(t *bed, l *redlock.Locker, _ *redlock.Lock) { t.unlock(t.try(l, "x")) },
-		"Fair":    func(t *bed, l *redlock.Locker, _ *redlock.Lock) { t.unlock(t.lock(l, "x", redlock.Fair())) },
-		"Extend":  func(t *bed, _ *redlock.Locker, held *redlock.Lock) { t.ok(held.Extend(t.ctx())) },
-		"Unlock":  func(t *bed, _ *redlock.Locker, held *redlock.Lock) { t.ok(held.Unlock(t.ctx())) },
-		"Ready":   func(t *bed, l *redlock.Locker, _ *redlock.Lock) { t.ok(l.Ready(t.ctx())) },
-		"List":    func(t *bed, l *redlock.Locker, _ *redlock.Lock) { t.ok(errOf(l.List(t.ctx(), ""))) },
-		"a permit": func(t *bed, l *redlock.Locker, _ *redlock.Lock) {
-			t.unlock(t.got(l.Semaphore("s", 2).TryAcquire(t.ctx())))
+	calls := map[string]func(*fixture, *redlock.Locker, *redlock.Lock){
+		"TryLock": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) { t.mustUnlock(t.mustTryAcquire(locker, "x")) },
+		"Fair": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) {
+			t.mustUnlock(t.mustAcquire(locker, "x", redlock.Fair()))
 		},
-		"a set": func(t *bed, l *redlock.Locker, _ *redlock.Lock) {
-			t.ok(errOf(multilock.New(l, "a", "b").TryLock(t.ctx())))
+		"Extend": func(t *fixture, _ *redlock.Locker, held *redlock.Lock) { require.NoError(t, held.Extend(t.ctx())) },
+		"Unlock": func(t *fixture, _ *redlock.Locker, held *redlock.Lock) { require.NoError(t, held.Unlock(t.ctx())) },
+		"Ready":  func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) { require.NoError(t, locker.Ready(t.ctx())) },
+		"List": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) {
+			require.NoError(t, errOf(locker.List(t.ctx(), "")))
+		},
+		"a permit": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) {
+			t.mustUnlock(t.mustLock(locker.Semaphore("s", 2).TryAcquire(t.ctx())))
+		},
+		"a multi-lock": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) {
+			require.NoError(t, errOf(multilock.New(locker, "a", "b").TryLock(t.ctx())))
 		},
 	}
 	// The periodic check comes 900 ms into each stall.
@@ -76,13 +84,13 @@ func TestCallsOutlastAStall(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for _, size := range []int{1, 3} {
 				for _, s := range stalls {
-					inBubble(t, func(t *bed) {
-						l := t.lockerWithDefaults(t.Clients()[:size])
-						held := t.try(l, "held")
+					runInBubble(t, func(t *fixture) {
+						locker := t.lockerWithDefaults(t.Clients()[:size])
+						held := t.mustTryAcquire(locker, "held")
 						time.Sleep(time.Millisecond)
-						stall(t.Nodes()[:size/2+1], s.length)
+						pauseFor(t.Nodes()[:size/2+1], s.length)
 						time.Sleep(s.callAt)
-						t.takes(fmt.Sprintf("%+v on %d nodes", s, size), s.length-s.callAt, func() { call(t, l, held) })
+						t.assertDuration(fmt.Sprintf("%+v on %d nodes", s, size), s.length-s.callAt, func() { call(t, locker, held) })
 					})
 				}
 			}
@@ -93,43 +101,44 @@ func TestCallsOutlastAStall(t *testing.T) {
 func TestRenewalsOutlastAStall(t *testing.T) {
 	t.Parallel()
 	for _, names := range [][]string{{"alone"}, {"in a", "bundle"}} {
-		inBubble(t, func(t *bed) {
+		runInBubble(t, func(t *fixture) {
 			var failures atomic.Int64
-			l := t.lockerWithDefaults(t.Clients()[:1], redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			locker := t.lockerWithDefaults(t.Clients()[:1], redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 				if e.Err != nil {
 					failures.Add(1)
 				}
 			}))
-			locks := t.holdEach(l, names...)
+			locks := t.mustAcquireEach(locker, names...)
 			time.Sleep(3 * time.Second)
-			stall(t.Nodes()[:1], 2*time.Second)
+			pauseFor(t.Nodes()[:1], 2*time.Second)
 			time.Sleep(10 * time.Second)
-			t.unlock(locks...)
-			t.check(failures.Load() == 0, "%v: %d events with an error", names, failures.Load())
+			t.mustUnlock(locks...)
+			t.assertTrue(failures.Load() == 0, "%v: %d events with an error", names, failures.Load())
 		})
 	}
 }
 
-// The server's binding to the node lapses during a stall that outlasts its connection (R8).
+// A stall that outlasts a connection also ends the binding between the node and its server (R8). Calls must wait for
+// the new handshake, and succeed when the stall ends.
 func TestNewConnectionDuringAStall(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *bed) {
-		l := t.lockerWithDefaults(t.Clients()[:1])
-		stall(t.Nodes()[:1], 2900*time.Millisecond)
-		t.takes("on a second connection", 2900*time.Millisecond, func() { t.unlock(t.try(l, "x")) })
-		// The first copy of the acquire may run after the release. The next stall must not hold up its clean-up (R6).
+	runInBubble(t, func(t *fixture) {
+		locker := t.lockerWithDefaults(t.Clients()[:1])
+		pauseFor(t.Nodes()[:1], 2900*time.Millisecond)
+		t.assertDuration("on a second connection", 2900*time.Millisecond, func() { t.mustUnlock(t.mustTryAcquire(locker, "x")) })
+		// The original acquire may run after the release. The next stall must not delay its cleanup (R6).
 		time.Sleep(time.Millisecond)
-		t.all(t.Nodes()[:1], "x", "")
+		t.waitForValue(t.Nodes()[:1], "x", "")
 
-		stall(t.Nodes()[:1], 2500*time.Millisecond)
-		t.takes("New", defaultNodeTimeout, func() { l = t.closing(redlock.New(t.Clients()[:1])) })
-		t.takes("on a first connection", 2500*time.Millisecond-defaultNodeTimeout, func() { t.unlock(t.try(l, "x")) })
+		pauseFor(t.Nodes()[:1], 2500*time.Millisecond)
+		t.assertDuration("New", defaultNodeTimeout, func() { locker = t.mustOpen(redlock.New(t.Clients()[:1])) })
+		t.assertDuration("on a first connection", 2500*time.Millisecond-defaultNodeTimeout, func() { t.mustUnlock(t.mustTryAcquire(locker, "x")) })
 	})
 }
 
-func TestLimitsOfTheWaitForASilentNode(t *testing.T) {
+func TestStallTimeoutLimits(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		options []redlock.Option
 		lock    []redlock.LockOption
 		want    time.Duration
@@ -142,60 +151,60 @@ func TestLimitsOfTheWaitForASilentNode(t *testing.T) {
 		"an explicit node timeout":  {options: []redlock.Option{redlock.WithNodeTimeout(defaultNodeTimeout)}, want: defaultNodeTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *bed) {
-				l := t.lockerWithDefaults(t.Clients()[:1], c.options...)
+			runInBubble(t, func(t *fixture) {
+				locker := t.lockerWithDefaults(t.Clients()[:1], tc.options...)
 				t.Node(0).Pause()
-				t.failsAfter(c.want, l, c.lock...)
+				t.requireNoQuorumAfter(tc.want, locker, tc.lock...)
 			})
 		})
 	}
 }
 
-func TestCallerLimitsTheWaitForASilentNode(t *testing.T) {
+func TestCallerLimitsTheWaitForAnUnresponsiveNode(t *testing.T) {
 	t.Parallel()
 	const limit = 400 * time.Millisecond
-	for name, call := range map[string]func(*bed, *redlock.Locker, *redlock.Lock) error{
-		"Wait": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
-			return errOf(l.Lock(t.ctx(), "x", redlock.Wait(limit)))
+	for name, call := range map[string]func(*fixture, *redlock.Locker, *redlock.Lock) error{
+		"Wait": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) error {
+			return errOf(locker.Lock(t.ctx(), "x", redlock.Wait(limit)))
 		},
-		"Wait for a permit": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
-			return errOf(l.Semaphore("s", 2).Acquire(t.ctx(), redlock.Wait(limit)))
+		"Wait for a permit": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) error {
+			return errOf(locker.Semaphore("s", 2).Acquire(t.ctx(), redlock.Wait(limit)))
 		},
-		"Wait of TryLock": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
-			return errOf(l.TryLock(t.ctx(), "x", redlock.Wait(limit)))
+		"Wait of TryLock": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) error {
+			return errOf(locker.TryLock(t.ctx(), "x", redlock.Wait(limit)))
 		},
-		"Wait of TryAcquire": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
-			return errOf(l.Semaphore("s", 2).TryAcquire(t.ctx(), redlock.Wait(limit)))
+		"Wait of TryAcquire": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) error {
+			return errOf(locker.Semaphore("s", 2).TryAcquire(t.ctx(), redlock.Wait(limit)))
 		},
-		"Wait of a set's TryLock": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
-			return errOf(multilock.New(l, "x", "y").TryLock(t.ctx(), redlock.Wait(limit)))
+		"Wait of a multi-lock's TryLock": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) error {
+			return errOf(multilock.New(locker, "x", "y").TryLock(t.ctx(), redlock.Wait(limit)))
 		},
-		"the context of TryLock": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
-			return errOf(l.TryLock(t.within(limit), "x"))
+		"the context of TryLock": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) error {
+			return errOf(locker.TryLock(t.timeoutCtx(limit), "x"))
 		},
-		"the context of Unlock": func(t *bed, _ *redlock.Locker, held *redlock.Lock) error { return held.Unlock(t.within(limit)) },
+		"the context of Unlock": func(t *fixture, _ *redlock.Locker, held *redlock.Lock) error { return held.Unlock(t.timeoutCtx(limit)) },
 	} {
-		inBubble(t, func(t *bed) {
-			l := t.lockerWithDefaults(t.Clients()[:1])
-			held := t.try(l, "held")
+		runInBubble(t, func(t *fixture) {
+			locker := t.lockerWithDefaults(t.Clients()[:1])
+			held := t.mustTryAcquire(locker, "held")
 			t.Node(0).Pause()
-			t.takes(name, limit, func() { t.check(call(t, l, held) != nil, "%s: no error", name) })
+			t.assertDuration(name, limit, func() { t.assertTrue(call(t, locker, held) != nil, "%s: no error", name) })
 		})
 	}
 }
 
-// Unlock then waits for the releases of two values.
+// During a Downgrade, Unlock waits for the releases of two values. The context must limit both waits.
 func TestContextLimitsAnUnlockDuringADowngrade(t *testing.T) {
 	t.Parallel()
 	const limit = 400 * time.Millisecond
-	inBubble(t, func(t *bed) {
-		held := t.try(t.lockerWithDefaults(t.Clients()[:1]), "x")
+	runInBubble(t, func(t *fixture) {
+		held := t.mustTryAcquire(t.lockerWithDefaults(t.Clients()[:1]), "x")
 		t.Node(0).Pause()
 		var downgrade sync.WaitGroup
 		downgrade.Go(func() { _ = held.Downgrade(t.ctx()) })
 		time.Sleep(time.Millisecond)
-		t.takes("Unlock", limit, func() {
-			t.fails(held.Unlock(t.within(limit)), redlock.ErrNoQuorum, context.DeadlineExceeded)
+		t.assertDuration("Unlock", limit, func() {
+			t.requireErrorMatches(held.Unlock(t.timeoutCtx(limit)), redlock.ErrNoQuorum, context.DeadlineExceeded)
 		})
 		downgrade.Wait()
 	})
@@ -205,88 +214,89 @@ func TestContextLimitsAnUnlockDuringADowngrade(t *testing.T) {
 func TestMinHoldIsNotProlongedByAStall(t *testing.T) {
 	t.Parallel()
 	const minHold, stallLength = 8 * time.Second, 2 * time.Second
-	inBubble(t, func(t *bed) {
-		l := t.lockerWithDefaults(t.Clients()[:1])
-		held := t.got(l.TryLock(t.ctx(), "x", redlock.MinHold(minHold)))
-		stall(t.Nodes()[:1], stallLength)
-		t.check(l.Ready(t.within(time.Millisecond)) != nil, "a paused node is ready")
-		t.unlock(held)
-		left := t.left(t.Node(0), "x")
-		t.check((left-(minHold-stallLength)).Abs() <= 2*time.Millisecond, "the name stays taken for %v", left)
+	runInBubble(t, func(t *fixture) {
+		locker := t.lockerWithDefaults(t.Clients()[:1])
+		held := t.mustLock(locker.TryLock(t.ctx(), "x", redlock.MinHold(minHold)))
+		pauseFor(t.Nodes()[:1], stallLength)
+		t.assertTrue(locker.Ready(t.timeoutCtx(time.Millisecond)) != nil, "a paused node is ready")
+		t.mustUnlock(held)
+		left := t.mustPTTL(t.Node(0), "x")
+		t.assertTrue((left-(minHold-stallLength)).Abs() <= 2*time.Millisecond, "the lock stays held for %v", left)
 	})
 }
 
-func TestNodeThatIsDownFailsCallsAtOnce(t *testing.T) {
+func TestNodeThatIsDownFailsCallsImmediately(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *bed) {
-		l := t.lockerWithDefaults(t.Clients()[:1])
+	runInBubble(t, func(t *fixture) {
+		locker := t.lockerWithDefaults(t.Clients()[:1])
 		t.Node(0).Pause()
-		t.failsAfter(defaultStallTimeout, l)
-		t.failsAfter(0, l)
+		t.requireNoQuorumAfter(defaultStallTimeout, locker)
+		t.requireNoQuorumAfter(0, locker)
 		t.Node(0).Resume()
-		t.unlock(t.lock(l, "x")) // The late grant is released (R5).
+		t.mustUnlock(t.mustAcquire(locker, "x")) // The late grant is released (R5).
 		t.Node(0).Kill()
-		t.failsAfter(0, l)
+		t.requireNoQuorumAfter(0, locker)
 	})
 }
 
-// The three nodes that answer are split, so only the two that hang could decide each round.
+// The three responsive nodes are split, so only the two hung nodes could decide a round. Since a majority responds, a
+// round waits only for the node timeout, and not at all once the hung nodes are marked as down.
 func TestHungMinorityGetsOnlyTheNodeTimeout(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *bed) {
-		l := t.lockerWithDefaults(t.Clients())
-		t.do(t.Node(0), "set", "x", "other", "px", time.Minute.Milliseconds())
-		each(t.Nodes()[3:], (*server).Pause)
+	runInBubble(t, func(t *fixture) {
+		locker := t.lockerWithDefaults(t.Clients())
+		t.runCommand(t.Node(0), "set", "x", "other", "px", time.Minute.Milliseconds())
+		forEach(t.Nodes()[3:], (*server).Pause)
 		for _, want := range []time.Duration{defaultNodeTimeout, defaultNodeTimeout, defaultNodeTimeout, 0, 0} {
-			t.takes("a round", want, func() { t.check(errOf(l.Lock(t.ctx(), "x", redlock.Wait(0))) != nil, "the lock was granted") })
+			t.assertDuration("a round", want, func() { t.assertTrue(errOf(locker.Lock(t.ctx(), "x", redlock.Wait(0))) != nil, "the lock was granted") })
 		}
 	})
-	inBubble(t, func(t *bed) {
-		l := t.lockerWithDefaults(t.Clients())
-		t.do(t.Node(0), "set", "x", "other", "px", time.Minute.Milliseconds())
-		each(t.Nodes()[3:], (*server).Pause)
-		stall(t.Nodes()[2:3], time.Second)
-		t.takes("a round that a majority answers late", time.Second, func() { _, _ = l.TryLock(t.ctx(), "x") })
+	runInBubble(t, func(t *fixture) {
+		locker := t.lockerWithDefaults(t.Clients())
+		t.runCommand(t.Node(0), "set", "x", "other", "px", time.Minute.Milliseconds())
+		forEach(t.Nodes()[3:], (*server).Pause)
+		pauseFor(t.Nodes()[2:3], time.Second)
+		t.assertDuration("a round that a majority answers late", time.Second, func() { _, _ = locker.TryLock(t.ctx(), "x") })
 	})
 }
 
-// On one node, these calls do their own round trip.
+// With a single node, callers do their own round trip. They must still survive a stall and respect their context.
 func TestDirectSendsDuringAStall(t *testing.T) {
-	onServers(t, 1, func(t *bed) {
-		l := t.bootstrap(t.closing(redlock.Open(t.URLs())))
-		stall(t.Nodes(), 600*time.Millisecond)
-		held := t.got(l.TryLock(context.Background(), "x"))
+	runOnServers(t, 1, func(t *fixture) {
+		locker := t.mustBootstrap(t.mustOpen(redlock.Open(t.URLs())))
+		pauseFor(t.Nodes(), 600*time.Millisecond)
+		held := t.mustLock(locker.TryLock(context.Background(), "x"))
 
 		time.Sleep(10 * time.Millisecond)
 		t.Node(0).Pause()
 		defer t.Node(0).Resume()
-		t.prompt(2*time.Second, func() {
-			t.fails(held.Unlock(t.within(400*time.Millisecond)), redlock.ErrNoQuorum, context.DeadlineExceeded)
+		t.assertReturnsWithin(2*time.Second, func() {
+			t.requireErrorMatches(held.Unlock(t.timeoutCtx(400*time.Millisecond)), redlock.ErrNoQuorum, context.DeadlineExceeded)
 		})
 	})
 }
 
 func TestLateExtendOutlastsAStallDespiteALongBackoff(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *bed) {
-		l := t.lockerWithDefaults(t.Clients()[:1], redlock.WithRetry(func(int) time.Duration { return time.Second }))
-		lock := t.got(l.TryLock(t.ctx(), "a", redlock.Lease(10*time.Second)))
+	runInBubble(t, func(t *fixture) {
+		locker := t.lockerWithDefaults(t.Clients()[:1], redlock.WithRetry(func(int) time.Duration { return time.Second }))
+		lock := t.mustLock(locker.TryLock(t.ctx(), "a", redlock.Lease(10*time.Second)))
 		time.Sleep(time.Until(lock.Until()) - 1800*time.Millisecond)
-		stall(t.Nodes()[:1], time.Second)
-		t.ok(lock.Extend(t.ctx()))
+		pauseFor(t.Nodes()[:1], time.Second)
+		require.NoError(t, lock.Extend(t.ctx()))
 	})
 }
 
 func TestLateExtendFailsNoOtherCallInAStall(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *bed) {
-		l := t.lockerWithDefaults(t.Clients()[:1])
-		lock := t.got(l.TryLock(t.ctx(), "a", redlock.Lease(10*time.Second)))
+	runInBubble(t, func(t *fixture) {
+		locker := t.lockerWithDefaults(t.Clients()[:1])
+		lock := t.mustLock(locker.TryLock(t.ctx(), "a", redlock.Lease(10*time.Second)))
 		time.Sleep(time.Until(lock.Until()) - 900*time.Millisecond)
-		stall(t.Nodes()[:1], 700*time.Millisecond)
+		pauseFor(t.Nodes()[:1], 700*time.Millisecond)
 		extended := make(chan error)
 		time.AfterFunc(10*time.Millisecond, func() { extended <- lock.Extend(t.ctx()) })
-		t.ok(errOf(l.TryLock(t.ctx(), "b")))
-		t.ok(<-extended)
+		require.NoError(t, errOf(locker.TryLock(t.ctx(), "b")))
+		require.NoError(t, <-extended)
 	})
 }

@@ -7,30 +7,32 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// throwAwayGrantsAtOnce wants a lock straight after BootstrapThrowAway, in each state in which a test may find its server.
-func (t *bed) throwAwayGrantsAtOnce(client redis.UniversalClient, opts ...redlock.Option) {
-	t.ok(client.Set(t.ctx(), "fixture", "data", time.Hour).Err())
-	t.ok(redlocktest.BootstrapThrowAway(t.ctx(), client, opts...))
-	l := t.closing(redlock.NewUniversal(client, opts...))
-	k := t.try(l, "a", redlock.Lease(time.Hour))
+// requireThrowAwayGrantsImmediately checks that locks work right after BootstrapThrowAway on a server that has other
+// data, already holds a lock, was just flushed, or is in quarantine.
+func (t *fixture) requireThrowAwayGrantsImmediately(client redis.UniversalClient, opts ...redlock.Option) {
+	require.NoError(t, client.Set(t.ctx(), "fixture", "data", time.Hour).Err())
+	require.NoError(t, redlocktest.BootstrapThrowAway(t.ctx(), client, opts...))
+	locker := t.mustOpen(redlock.NewUniversal(client, opts...))
+	lock := t.mustTryAcquire(locker, "a", redlock.Lease(time.Hour))
 
-	t.ok(redlocktest.BootstrapThrowAway(t.ctx(), client, opts...))
-	t.unlock(k)
+	require.NoError(t, redlocktest.BootstrapThrowAway(t.ctx(), client, opts...))
+	t.mustUnlock(lock)
 
 	for _, quarantineBegins := range []bool{false, true} {
-		t.ok(flushMasters(t.ctx(), client))
+		require.NoError(t, flushMasters(t.ctx(), client))
 		if quarantineBegins {
-			t.fails(l.Ready(t.ctx()), redlock.ErrNoQuorum)
+			t.requireErrorMatches(locker.Ready(t.ctx()), redlock.ErrNoQuorum)
 		}
-		t.ok(redlocktest.BootstrapThrowAway(t.ctx(), client, opts...))
-		next := t.got(l.TryLock(t.within(3*time.Second), "a"))
-		t.check(next.Token() > k.Token(), "token %d follows %d", next.Token(), k.Token())
-		t.unlock(next)
+		require.NoError(t, redlocktest.BootstrapThrowAway(t.ctx(), client, opts...))
+		next := t.mustLock(locker.TryLock(t.timeoutCtx(3*time.Second), "a"))
+		t.assertTrue(next.Token() > lock.Token(), "token %d follows %d", next.Token(), lock.Token())
+		t.mustUnlock(next)
 	}
 }
 
@@ -43,48 +45,48 @@ func flushMasters(ctx context.Context, client redis.UniversalClient) error {
 
 func TestThrowAwayServer(t *testing.T) {
 	t.Parallel()
-	b := servers(t, 1)
-	b.throwAwayGrantsAtOnce(b.plainClientAt(b.Node(0).Addr()))
-	b.throwAwayGrantsAtOnce(b.wrappedClientAt(b.Node(0).Addr()), redlock.WithNamespace("shop:"))
+	f := startServers(t, 1)
+	f.requireThrowAwayGrantsImmediately(f.plainClientAt(f.Node(0).Addr()))
+	f.requireThrowAwayGrantsImmediately(f.wrappedClientAt(f.Node(0).Addr()), redlock.WithNamespace("shop:"))
 }
 
 func TestThrowAwaySentinel(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	b, group := replicatedGroup(t)
-	b.throwAwayGrantsAtOnce(b.owned(redis.NewFailoverClient(group.FailoverOptions())))
+	f, group := replicatedGroup(t)
+	f.requireThrowAwayGrantsImmediately(f.closeOnCleanup(redis.NewFailoverClient(group.FailoverOptions())))
 }
 
 func TestThrowAwayCluster(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	takeServerSlot(t)
-	(&bed{T: t}).throwAwayGrantsAtOnce(redlocktest.NewCluster(t, 3).Client())
+	(&fixture{T: t}).requireThrowAwayGrantsImmediately(redlocktest.NewCluster(t, 3).Client())
 }
 
 func TestThrowAwayNodes(t *testing.T) {
-	inBubble(t, func(t *bed) {
-		l := t.closing(redlock.New(t.Clients(), redlock.WithMaxTTL(time.Minute)))
-		t.ok(redlocktest.BootstrapThrowAwayNodes(t.ctx(), l))
-		t.allHaveMaxTTL(time.Minute)
+	runInBubble(t, func(t *fixture) {
+		locker := t.mustOpen(redlock.New(t.Clients(), redlock.WithMaxTTL(time.Minute)))
+		require.NoError(t, redlocktest.BootstrapThrowAwayNodes(t.ctx(), locker))
+		t.assertMaxTTLOnAllNodes(time.Minute)
 
-		// A minority goes on voting, and a call waits already.
-		t.doAll(t.Nodes()[1:], "FLUSHALL")
+		// A minority keeps voting, and a call is already waiting.
+		t.runCommandOnAll(t.Nodes()[1:], "FLUSHALL")
 		waited := make(chan error, 1)
-		go func() { waited <- errOf(l.Lock(t.within(3*time.Second), "a")) }()
+		go func() { waited <- errOf(locker.Lock(t.timeoutCtx(3*time.Second), "a")) }()
 		time.Sleep(time.Second)
-		t.ok(redlocktest.BootstrapThrowAwayNodes(t.ctx(), l))
-		t.ok(<-waited)
+		require.NoError(t, redlocktest.BootstrapThrowAwayNodes(t.ctx(), locker))
+		require.NoError(t, <-waited)
 
 		t.Node(0).Kill()
-		t.fails(redlocktest.BootstrapThrowAwayNodes(t.ctx(), l), redlock.ErrNoQuorum)
+		t.requireErrorMatches(redlocktest.BootstrapThrowAwayNodes(t.ctx(), locker), redlock.ErrNoQuorum)
 		t.Node(1).Kill()
 		time.Sleep(10 * time.Second) // The circuit breakers open meanwhile.
 		t.restartEmpty(t.Node(0))
 		t.restartEmpty(t.Node(1))
-		t.ok(redlocktest.BootstrapThrowAwayNodes(t.ctx(), l))
-		t.try(l, "b")
+		require.NoError(t, redlocktest.BootstrapThrowAwayNodes(t.ctx(), locker))
+		t.mustTryAcquire(locker, "b")
 
-		t.fails(redlocktest.BootstrapThrowAwayNodes(t.ctx(), nil), redlock.ErrConfig)
-		t.fails(redlocktest.BootstrapThrowAway(t.ctx(), nil), redlock.ErrConfig)
+		t.requireErrorMatches(redlocktest.BootstrapThrowAwayNodes(t.ctx(), nil), redlock.ErrConfig)
+		t.requireErrorMatches(redlocktest.BootstrapThrowAway(t.ctx(), nil), redlock.ErrConfig)
 	})
 }

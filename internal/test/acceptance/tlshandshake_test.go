@@ -17,11 +17,11 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// R7: a client with TLS begins no second handshake with a silent server unless a lock is about to expire, and still
-// finds that server's successor. The Dialers of these tests are in charge of TLS, so the bytes stay plain.
+// A TLS client starts no second handshake with an unresponsive server unless a lock is about to expire, but still finds
+// that server's successor (R7). The Dialers in these tests only simulate TCP and TLS, and exchange plaintext.
 
-// connectTCP does with a context what a net.Dialer does while it connects to a server. It waits until the context ends
-// if the host is down.
+// connectTCP simulates a net.Dialer by calling the trace hooks of the context. If the host is down, it blocks until the
+// context is cancelled.
 func connectTCP(ctx context.Context, server string, hostIsDown bool) error {
 	trace := httptrace.ContextClientTrace(ctx)
 	if trace == nil {
@@ -41,8 +41,8 @@ func connectUnreported(ctx context.Context, hostIsDown bool) error {
 	return ctx.Err()
 }
 
-// slowHandshakes stands for a TLS server that has little CPU. It works on one handshake at a time, also on those whose
-// clients have gone.
+// slowHandshakes simulates a TLS server with little CPU. It processes one handshake at a time, including those that
+// their clients have abandoned.
 type slowHandshakes struct {
 	// usesNetDialer is false for clients whose Dialer does not report its TCP connections.
 	usesNetDialer bool
@@ -51,7 +51,7 @@ type slowHandshakes struct {
 	busyUntil chan time.Time
 }
 
-func (s *slowHandshakes) serve(o *redis.Options) {
+func (s *slowHandshakes) install(o *redis.Options) {
 	const handshakeTime = 30 * time.Millisecond
 	dial := o.Dialer
 	o.TLSConfig = new(tls.Config)
@@ -83,25 +83,25 @@ func TestStallCostsEachClientOneHandshakeAtMost(t *testing.T) {
 		{length: 5 * time.Second, usesNetDialer: true, wantHandshakes: clients},
 		{length: 5 * time.Second, usesNetDialer: false, wantHandshakes: clients},
 	} {
-		inBubble(t, func(t *bed) {
+		runInBubble(t, func(t *fixture) {
 			server := slowHandshakes{usesNetDialer: row.usesNetDialer, busyUntil: make(chan time.Time, 1)}
 			server.busyUntil <- time.Now()
 			var lockers []*redlock.Locker
 			for range clients {
-				lockers = append(lockers, t.lockerWithDefaults(t.clientsWith(server.serve)[:1]))
+				lockers = append(lockers, t.lockerWithDefaults(t.clientsWith(server.install)[:1]))
 			}
 			server.begun.Store(0)
 			<-server.busyUntil
 			server.busyUntil <- time.Now().Add(row.length)
-			stall(t.Nodes()[:1], row.length)
+			pauseFor(t.Nodes()[:1], row.length)
 			var calls sync.WaitGroup
 			limit := time.Now().Add(row.length + 3*time.Second)
-			for _, l := range lockers {
-				calls.Go(func() { isReadyBy(l, limit) })
+			for _, locker := range lockers {
+				calls.Go(func() { isReadyBy(locker, limit) })
 			}
 			calls.Wait()
-			t.check(time.Now().Before(limit), "%+v: not all clients are back 3 s after the stall", row)
-			t.check(server.begun.Load() == row.wantHandshakes, "%+v: %d handshakes", row, server.begun.Load())
+			t.assertTrue(time.Now().Before(limit), "%+v: not all clients are back 3 s after the stall", row)
+			t.assertTrue(server.begun.Load() == row.wantHandshakes, "%+v: %d handshakes", row, server.begun.Load())
 		})
 	}
 }
@@ -110,72 +110,72 @@ func TestExpiringLocksCostFewHandshakes(t *testing.T) {
 	t.Parallel()
 	const clients = 40
 	const length = 11 * time.Second
-	inBubble(t, func(t *bed) {
+	runInBubble(t, func(t *fixture) {
 		server := slowHandshakes{usesNetDialer: true, busyUntil: make(chan time.Time, 1)}
 		server.busyUntil <- time.Now()
 		var lockers []*redlock.Locker
 		for range clients {
-			lockers = append(lockers, t.lockerWithDefaults(t.clientsWith(server.serve)[:1]))
+			lockers = append(lockers, t.lockerWithDefaults(t.clientsWith(server.install)[:1]))
 		}
 		var locks []*redlock.Lock
-		for i, l := range lockers {
-			locks = append(locks, t.try(l, fmt.Sprint(i)))
+		for i, locker := range lockers {
+			locks = append(locks, t.mustTryAcquire(locker, fmt.Sprint(i)))
 		}
 		time.Sleep(2 * time.Second)
 		server.begun.Store(0)
 		<-server.busyUntil
 		server.busyUntil <- time.Now().Add(length)
-		stall(t.Nodes()[:1], length)
+		pauseFor(t.Nodes()[:1], length)
 		time.Sleep(length + 8*time.Second)
-		for i, l := range lockers {
-			t.check(locks[i].Err() != nil, "the lock of client %d has not expired", i)
-			t.check(l.Ready(t.ctx()) == nil, "client %d is not back 8 s after the stall", i)
+		for i, locker := range lockers {
+			t.assertTrue(locks[i].Err() != nil, "the lock of client %d has not expired", i)
+			t.assertTrue(locker.Ready(t.ctx()) == nil, "client %d is not back 8 s after the stall", i)
 		}
-		// Each client may begin one in each DialTimeout, and three while its lock is about to expire.
-		t.check(server.begun.Load() <= 5*clients, "%d handshakes", server.begun.Load())
+		// Each client may start one handshake per DialTimeout, and three while its lock is about to expire.
+		t.assertTrue(server.begun.Load() <= 5*clients, "%d handshakes", server.begun.Load())
 	})
 }
 
-func isReadyBy(l *redlock.Locker, limit time.Time) bool {
-	for l.Ready(context.Background()) != nil && time.Now().Before(limit) {
+func isReadyBy(locker *redlock.Locker, limit time.Time) bool {
+	for locker.Ready(context.Background()) != nil && time.Now().Before(limit) {
 		time.Sleep(100 * time.Millisecond)
 	}
 	return time.Now().Before(limit)
 }
 
-// silentStep is the step of a connection at which an old master stops answering.
-type silentStep string
+// hangStep is the step of a connection at which an old master stops responding.
+type hangStep string
 
 const (
-	// silentInTCP is for a host that has vanished.
-	silentInTCP silentStep = "TCP"
-	// silentInTLS is for a frozen server.
-	silentInTLS silentStep = "TLS"
-	// silentInCommands is for a master that is paused for its failover.
-	silentInCommands silentStep = "commands"
+	// hangInTCP is for a host that has vanished.
+	hangInTCP hangStep = "TCP"
+	// hangInTLS is for a frozen server.
+	hangInTLS hangStep = "TLS"
+	// hangInCommands is for a master that is paused for its failover.
+	hangInCommands hangStep = "commands"
 )
 
-// movingAddress leads to a silent server while leadsToSilence is set, and otherwise to the node.
+// movingAddress points to an unresponsive server while pointsToHungServer is set, and otherwise to the node.
 type movingAddress struct {
-	silentIn silentStep
+	hangsIn hangStep
 	// isProxy makes both servers appear to have one IP address and port.
 	isProxy bool
 	// hidesServers makes the Dialer report no TCP connection, like one that ignores its context.
 	hidesServers bool
 	// successorHandshake is how long a TLS handshake with the successor takes, in nanoseconds.
 	successorHandshake atomic.Int64
-	leadsToSilence     atomic.Bool
+	pointsToHungServer atomic.Bool
 }
 
 const (
-	silentServer    = "192.0.2.1:6379"
+	hungServer      = "192.0.2.1:6379"
 	successorServer = "192.0.2.2:6379"
 )
 
 func (a *movingAddress) connectTCP(ctx context.Context, server string) error {
-	hostIsDown := server == silentServer && a.silentIn == silentInTCP
+	hostIsDown := server == hungServer && a.hangsIn == hangInTCP
 	if a.isProxy {
-		server = silentServer
+		server = hungServer
 	}
 	if a.hidesServers {
 		return connectUnreported(ctx, hostIsDown)
@@ -183,13 +183,13 @@ func (a *movingAddress) connectTCP(ctx context.Context, server string) error {
 	return connectTCP(ctx, server, hostIsDown)
 }
 
-func (a *movingAddress) serve(o *redis.Options) {
+func (a *movingAddress) install(o *redis.Options) {
 	dial := o.Dialer
 	o.TLSConfig = new(tls.Config)
 	o.DialTimeout = 5 * time.Second
 	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if a.leadsToSilence.Load() {
-			return a.dialSilentServer(ctx)
+		if a.pointsToHungServer.Load() {
+			return a.dialHungServer(ctx)
 		}
 		if err := a.connectTCP(ctx, successorServer); err != nil {
 			return nil, err
@@ -203,20 +203,20 @@ func (a *movingAddress) serve(o *redis.Options) {
 	}
 }
 
-// silenceFor makes the address lead to the silent server for a time, and returns when it leads to the successor.
-func (a *movingAddress) silenceFor(t *bed, silence time.Duration) {
-	a.leadsToSilence.Store(true)
+// hangFor points the address to the unresponsive server for the given time, and then to the successor.
+func (a *movingAddress) hangFor(t *fixture, outage time.Duration) {
+	a.pointsToHungServer.Store(true)
 	t.Node(0).Cut()
-	time.Sleep(silence)
+	time.Sleep(outage)
 	t.Node(0).Mend()
-	a.leadsToSilence.Store(false)
+	a.pointsToHungServer.Store(false)
 }
 
-func (a *movingAddress) dialSilentServer(ctx context.Context) (net.Conn, error) {
-	if err := a.connectTCP(ctx, silentServer); err != nil {
+func (a *movingAddress) dialHungServer(ctx context.Context) (net.Conn, error) {
+	if err := a.connectTCP(ctx, hungServer); err != nil {
 		return nil, err
 	}
-	if a.silentIn == silentInTLS {
+	if a.hangsIn == hangInTLS {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -225,42 +225,44 @@ func (a *movingAddress) dialSilentServer(ctx context.Context) (net.Conn, error) 
 	return near, nil
 }
 
-func TestClientWithTLSLeavesASilentServer(t *testing.T) {
+func TestClientWithTLSLeavesAHungServer(t *testing.T) {
 	t.Parallel()
-	for _, step := range []silentStep{silentInTCP, silentInTLS, silentInCommands} {
-		for silence := 3500 * time.Millisecond; silence < 9*time.Second; silence += 700 * time.Millisecond {
-			inBubble(t, func(t *bed) {
-				address := movingAddress{silentIn: step}
-				l := t.lockerWithDefaults(t.clientsWith(address.serve)[:1])
-				address.silenceFor(t, silence)
-				isBack := isReadyBy(l, time.Now().Add(2*time.Second))
-				t.check(isBack, "silent in %s for %v: the client is not back 2 s after the address has moved", step, silence)
+	for _, step := range []hangStep{hangInTCP, hangInTLS, hangInCommands} {
+		for outage := 3500 * time.Millisecond; outage < 9*time.Second; outage += 700 * time.Millisecond {
+			runInBubble(t, func(t *fixture) {
+				address := movingAddress{hangsIn: step}
+				locker := t.lockerWithDefaults(t.clientsWith(address.install)[:1])
+				address.hangFor(t, outage)
+				isBack := isReadyBy(locker, time.Now().Add(2*time.Second))
+				t.assertTrue(isBack, "hung in %s for %v: the client is not ready 2 s after the address has moved", step, outage)
 			})
 		}
 	}
 }
 
-func TestHeldLockReachesASuccessorThatLooksLikeTheSilentServer(t *testing.T) {
+// The client cannot tell from the TCP connection that the address has moved. A lock that is about to expire must
+// trigger a new handshake anyway.
+func TestHeldLockReachesASuccessorThatLooksLikeTheHungServer(t *testing.T) {
 	t.Parallel()
 	for _, client := range []string{"behind a proxy", "with a Dialer that hides its servers", "wrapped"} {
-		for _, step := range []silentStep{silentInTCP, silentInTLS, silentInCommands} {
-			// The lock has 6.9 s left when the silence begins.
-			for silence := 2500 * time.Millisecond; silence <= 6100*time.Millisecond; silence += 1200 * time.Millisecond {
-				inBubble(t, func(t *bed) {
+		for _, step := range []hangStep{hangInTCP, hangInTLS, hangInCommands} {
+			// The lock has 6.9 s left when the outage begins.
+			for outage := 2500 * time.Millisecond; outage <= 6100*time.Millisecond; outage += 1200 * time.Millisecond {
+				runInBubble(t, func(t *fixture) {
 					address := movingAddress{
-						silentIn:     step,
+						hangsIn:      step,
 						isProxy:      client == "behind a proxy",
 						hidesServers: client == "with a Dialer that hides its servers",
 					}
-					clients := t.clientsWith(address.serve)[:1]
+					clients := t.clientsWith(address.install)[:1]
 					if client == "wrapped" {
 						clients[0] = struct{ redis.UniversalClient }{clients[0]}
 					}
-					lock := t.try(t.lockerWithDefaults(clients), "a")
+					lock := t.mustTryAcquire(t.lockerWithDefaults(clients), "a")
 					time.Sleep(3 * time.Second)
-					address.silenceFor(t, silence)
+					address.hangFor(t, outage)
 					time.Sleep(10 * time.Second)
-					t.check(lock.Err() == nil, "%s, silent in %s for %v: %v", client, step, silence, lock.Err())
+					t.assertTrue(lock.Err() == nil, "%s, hung in %s for %v: %v", client, step, outage, lock.Err())
 				})
 			}
 		}
@@ -269,16 +271,16 @@ func TestHeldLockReachesASuccessorThatLooksLikeTheSilentServer(t *testing.T) {
 
 func TestHeldLockReachesASuccessorWhoseDialOutlastsARequest(t *testing.T) {
 	t.Parallel()
-	for _, step := range []silentStep{silentInTLS, silentInCommands} {
-		for silence := 2500 * time.Millisecond; silence <= 5*time.Second; silence += 1250 * time.Millisecond {
-			inBubble(t, func(t *bed) {
-				address := movingAddress{silentIn: step, isProxy: true}
-				lock := t.try(t.lockerWithDefaults(t.clientsWith(address.serve)[:1]), "a")
+	for _, step := range []hangStep{hangInTLS, hangInCommands} {
+		for outage := 2500 * time.Millisecond; outage <= 5*time.Second; outage += 1250 * time.Millisecond {
+			runInBubble(t, func(t *fixture) {
+				address := movingAddress{hangsIn: step, isProxy: true}
+				lock := t.mustTryAcquire(t.lockerWithDefaults(t.clientsWith(address.install)[:1]), "a")
 				address.successorHandshake.Store(int64(700 * time.Millisecond))
 				time.Sleep(3 * time.Second)
-				address.silenceFor(t, silence)
+				address.hangFor(t, outage)
 				time.Sleep(10 * time.Second)
-				t.check(lock.Err() == nil, "silent in %s for %v: %v", step, silence, lock.Err())
+				t.assertTrue(lock.Err() == nil, "hung in %s for %v: %v", step, outage, lock.Err())
 			})
 		}
 	}

@@ -1,6 +1,6 @@
 package acceptance_test
 
-// R10: whoever gets the lock later has the larger token.
+// These tests verify that each holder of a lock has a higher fencing token than the previous holder (R10).
 
 import (
 	"context"
@@ -13,32 +13,33 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// skewed is a node as a client sees it whose wall clock is off: what it proposes as a token is off by as much.
-// It sends messages, because a client without them gets no turn while others hand the lock to each other.
-type skewed struct {
+// skewedNode simulates a client with a wrong wall clock, by shifting the tokens that it proposes. It implements
+// node.Listener, because a client that receives no messages starves while others hand the lock off to each other.
+type skewedNode struct {
 	node.Listener
-	by time.Duration
+	skew time.Duration
 }
 
-func (s skewed) Send(req node.Request, done func(node.Reply)) {
+func (s skewedNode) Send(req node.Request, done func(node.Reply)) {
 	if req.Op == node.Acquire || req.Op == node.Resume || req.Op == node.Pass {
-		req.Token = uint64(max(0, int64(req.Token)+s.by.Microseconds()))
+		req.Token = uint64(max(0, int64(req.Token)+s.skew.Microseconds()))
 	}
 	s.Listener.Send(req, done)
 }
 
 // skewedNodes returns nodes for NewNodes, and a function that closes them before the test ends.
-func (t *bed) skewedNodes(ttl, by time.Duration) (nodes []node.Node, closeAll func()) {
+func (t *fixture) skewedNodes(ttl, skew time.Duration) (nodes []node.Node, closeAll func()) {
 	var closers []func()
 	for _, client := range t.Clients() {
 		r := node.New(client, node.Options{Timeout: nodeTimeout, Rules: node.Rules{Guard: true, MaxTTL: ttl, N: t.Len(), Fencing: true}})
 		closers = append(closers, r.Close)
-		nodes = append(nodes, skewed{r, by})
+		nodes = append(nodes, skewedNode{r, skew})
 	}
 	closeAll = sync.OnceFunc(func() {
 		for _, closeNode := range closers {
@@ -49,116 +50,118 @@ func (t *bed) skewedNodes(ttl, by time.Duration) (nodes []node.Node, closeAll fu
 	return nodes, closeAll
 }
 
-func (t *bed) skewedLocker(ttl, by time.Duration, opts ...redlock.Option) *redlock.Locker {
-	nodes, _ := t.skewedNodes(ttl, by)
-	return t.closing(redlock.NewNodes(nodes, append(opts, redlock.WithTTL(ttl), brisk)...))
+func (t *fixture) skewedLocker(ttl, skew time.Duration, opts ...redlock.Option) *redlock.Locker {
+	nodes, _ := t.skewedNodes(ttl, skew)
+	return t.mustOpen(redlock.NewNodes(nodes, append(opts, redlock.WithTTL(ttl), withShortNodeTimeout)...))
 }
 
-// ahead brings all counters of a node above any proposal and floor.
-func (t *bed) ahead(n *server) {
-	words, score := []any{"ZADD", keyspace.Counters}, time.Now().Add(2*time.Minute).UnixMicro()
+// raiseTokenCounters sets all token counters of a node above any proposed token or floor.
+func (t *fixture) raiseTokenCounters(n *server) {
+	args, score := []any{"ZADD", keyspace.Counters}, time.Now().Add(2*time.Minute).UnixMicro()
 	for i := range 4096 {
-		words = append(words, score, i)
+		args = append(args, score, i)
 	}
-	t.do(n, words...)
+	t.runCommand(n, args...)
 }
 
-// contend has a goroutine for each Locker take one name, until there were enough holders. Each holds for
-// the given time, is alone, and has a greater token than the one before.
-func (t *bed) contend(lockers []*redlock.Locker, hold time.Duration, enough func(taken int) bool) {
+// contendAndCheckTokens lets the Lockers compete for one lock, holding it for the given time, until enough returns
+// true. It checks that there is only one holder at a time and that tokens increase.
+func (t *fixture) contendAndCheckTokens(lockers []*redlock.Locker, hold time.Duration, enough func(taken int) bool) {
 	var mu sync.Mutex
 	var before *redlock.Lock
 	var users sync.WaitGroup
 	taken := 0
-	for _, l := range lockers {
+	for _, locker := range lockers {
 		users.Go(func() {
 			for done := false; !done; {
-				k, err := l.Lock(context.Background(), "lock:one", redlock.Wait(3*guard))
-				t.check(err == nil, "Lock: %v", err)
+				lock, err := locker.Lock(context.Background(), "lock:one", redlock.Wait(3*hangTimeout))
+				t.assertTrue(err == nil, "Lock: %v", err)
 				mu.Lock()
-				if k.Err() == nil { // else it was lost before it was looked at
-					t.check(before.Err() != nil && k.Token() > before.Token(), "token %d after %d, which is over: %v",
-						k.Token(), before.Token(), before.Err())
-					before = k
+				if lock.Err() == nil { // Skip a lock that is already lost.
+					t.assertTrue(before.Err() != nil && lock.Token() > before.Token(), "token %d after %d, whose lock has the error %v",
+						lock.Token(), before.Token(), before.Err())
+					before = lock
 					taken++
 				}
 				done = enough(taken) || t.Failed()
 				mu.Unlock()
 				time.Sleep(hold)
-				_ = k.Unlock(context.Background())
+				_ = lock.Unlock(context.Background())
 			}
 		})
 	}
 	users.Wait()
 }
 
-// onClocks counts the nodes that were settled though too few others could be asked for their tokens.
-func (w *witness) onClocks() int {
-	return len(slices.DeleteFunc(w.of(redlock.NodeSettled), func(e redlock.Event) bool { return e.Err == nil }))
+// clockFallbacks counts the catch-ups that relied on clocks, because too few nodes could be queried for their tokens.
+func (recorder *eventRecorder) clockFallbacks() int {
+	return len(slices.DeleteFunc(recorder.ofKind(redlock.NodeSettled), func(e redlock.Event) bool { return e.Err == nil }))
 }
 
-// Tokens rise whatever a minority of the nodes has forgotten meanwhile. At night over 100,000 locks.
+// Tokens increase while random minorities of the nodes restart without data. With REDLOCK_TEST_LONG=1, the test covers
+// 100,000 acquisitions.
 func TestTokensRiseOverRestarts(t *testing.T) {
-	onBoth(t, func(t *bed) {
-		var w witness
-		settled := w.watch(redlock.NodeSettled)
+	runInBubbleAndOnServers(t, func(t *fixture) {
+		var recorder eventRecorder
+		settled := recorder.observer(redlock.NodeSettled)
 		shortQuarantine := redlock.WithMinQuarantine(time.Second)
-		lockers := []*redlock.Locker{ // the clocks of two are of no help to them
-			t.locker(time.Second, settled), t.skewedLocker(time.Second, -3*time.Hour, settled, shortQuarantine),
-			t.locker(time.Second, settled), t.skewedLocker(time.Second, 5*time.Hour, settled, shortQuarantine),
+		lockers := []*redlock.Locker{ // Two of the Lockers have clocks that are off by hours.
+			t.newLocker(time.Second, settled), t.skewedLocker(time.Second, -3*time.Hour, settled, shortQuarantine),
+			t.newLocker(time.Second, settled), t.skewedLocker(time.Second, 5*time.Hour, settled, shortQuarantine),
 		}
 		wanted := 50
 		hold := 25 * time.Millisecond // The test lasts for two quarantines, however many locks are taken meanwhile.
-		if t.piped {
-			each(t.Nodes(), func(n *server) { n.Delay(10 * time.Millisecond) })
-		} else if nightly {
+		if t.inBubble {
+			forEach(t.Nodes(), func(n *server) { n.Delay(10 * time.Millisecond) })
+		} else if longTestsEnabled {
 			lockers = slices.Repeat(lockers, 4)
 			wanted = 100_000
 			hold = time.Millisecond
 		}
 		var restarts atomic.Int64
-		var over atomic.Bool
+		var finished atomic.Bool
 		var users sync.WaitGroup
 		defer users.Wait()
 		users.Go(func() {
-			t.contend(lockers, hold, func(taken int) bool { return taken >= wanted && restarts.Load() >= 4 })
-			over.Store(true)
+			t.contendAndCheckTokens(lockers, hold, func(taken int) bool { return taken >= wanted && restarts.Load() >= 4 })
+			finished.Store(true)
 		})
-		for !over.Load() {
-			two := rand.Perm(5)[:2]
-			t.Node(two[0]).Pause()
+		for !finished.Load() {
+			victims := rand.Perm(5)[:2]
+			t.Node(victims[0]).Pause()
 			time.Sleep(100 * time.Millisecond)
-			t.Node(two[0]).Resume()
-			each([]*server{t.Node(two[0]), t.Node(two[1])}, t.restartEmpty)
-			t.eventually("both are back", func() bool { return over.Load() || t.epoch(two[0]).CaughtUp && t.epoch(two[1]).CaughtUp })
+			t.Node(victims[0]).Resume()
+			forEach([]*server{t.Node(victims[0]), t.Node(victims[1])}, t.restartEmpty)
+			require.Eventually(t, hangTimeout, "both nodes have caught up", func() bool { return finished.Load() || t.epoch(victims[0]).CaughtUp && t.epoch(victims[1]).CaughtUp })
 			restarts.Add(2)
 		}
 		// A busy machine may keep one of the three that are left from answering in time.
-		t.check(!t.piped || w.onClocks() == 0, "too few nodes were asked for their tokens, though only a minority had restarted")
+		t.assertTrue(!t.inBubble || recorder.clockFallbacks() == 0, "too few nodes were asked for their tokens, though only a minority had restarted")
 	})
 }
 
-// A majority, or all, forget everything at once. There is nobody left to ask: tokens then rest on the
-// nodes' clocks, which an event says. They rise though the clock of one client is 50 s ahead of these.
-func TestTokensWhenAMajorityForgets(t *testing.T) {
+// If a majority loses its data at the same time, too few nodes know the latest token. Tokens then depend on the nodes'
+// clocks, and an event reports that. They still increase, although one client's clock is 50 s ahead.
+func TestTokensWhenAMajorityLosesItsData(t *testing.T) {
 	const ttl = 2 * time.Second
-	onEach(t, func(t *bed) {
-		var w witness
-		l, ahead := t.locker(ttl, w.watch()), t.skewedLocker(ttl, 50*time.Second)
+	runOnFiveNodes(t, func(t *fixture) {
+		var recorder eventRecorder
+		locker, ahead := t.newLocker(ttl, recorder.observer()), t.skewedLocker(ttl, 50*time.Second)
 		var last uint64
-		rises := func(l *redlock.Locker) {
-			k := t.lock(l, "lock:a")
-			t.check(k.Token() > last, "token %d after %d", k.Token(), last)
-			last = k.Token()
-			t.unlock(k)
+		requireHigherToken := func(locker *redlock.Locker) {
+			lock := t.mustAcquire(locker, "lock:a")
+			t.assertTrue(lock.Token() > last, "token %d after %d", lock.Token(), last)
+			last = lock.Token()
+			t.mustUnlock(lock)
 		}
-		for _, forget := range []int{3, 5} {
-			rises(ahead)
-			before := w.onClocks()
-			each(t.Nodes()[:forget], t.restartEmpty)
-			rises(t.skewedLocker(ttl, -24*time.Hour, w.watch())) // it remembers nothing: its proposals are as low as can be
-			t.allVote(l, "lock:all")
-			t.check(w.onClocks() > before, "%d of 5 forgot, and no event says so", forget)
+		for _, restarted := range []int{3, 5} {
+			requireHigherToken(ahead)
+			before := recorder.clockFallbacks()
+			forEach(t.Nodes()[:restarted], t.restartEmpty)
+			// A new Locker with a slow clock proposes the lowest possible tokens.
+			requireHigherToken(t.skewedLocker(ttl, -24*time.Hour, recorder.observer()))
+			t.waitForAllNodesToGrant(locker, "lock:all")
+			t.assertTrue(recorder.clockFallbacks() > before, "%d of 5 nodes lost their data, but no event reports it", restarted)
 		}
 	})
 }
@@ -171,26 +174,28 @@ func TestTokensAfterATotalLoss(t *testing.T) {
 	for _, n := range []int{1, 2, 3} {
 		for _, bootstrap := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%d nodes, bootstrap %t", n, bootstrap), func(t *testing.T) {
-				runBubble(t, func(test *testing.T) {
-					t := &bed{T: test, Fleet: redlocktest.New(test, n, redlocktest.Piped()), piped: true}
+				runSynctest(t, func(test *testing.T) {
+					t := &fixture{T: test, Fleet: redlocktest.New(test, n, redlocktest.Piped()), inBubble: true}
 					nodes, closeNodes := t.skewedNodes(ttl, 50*time.Second)
-					ahead := t.closing(redlock.NewNodes(nodes, redlock.WithTTL(ttl), brisk))
+					ahead := t.mustOpen(redlock.NewNodes(nodes, redlock.WithTTL(ttl), withShortNodeTimeout))
 					var last uint64
-					for range 3 { // The first token follows a quarantine, and has the floor of that.
-						k := t.lock(ahead, "lock:a")
-						last = k.Token()
-						t.unlock(k)
+					// The first token comes from the floor that the quarantine has set.
+					for range 3 {
+						lock := t.mustAcquire(ahead, "lock:a")
+						last = lock.Token()
+						t.mustUnlock(lock)
 					}
-					t.ok(ahead.Close())
-					closeNodes() // A node that has taken locks would start a quarantine if it met its emptied server.
+					require.NoError(t, ahead.Close())
+					// An open node that has been used for locks would start a quarantine on the restarted server.
+					closeNodes()
 
-					each(t.Nodes(), t.restartEmpty)
-					l := t.lockerOf(t.Clients(), ttl)
+					forEach(t.Nodes(), t.restartEmpty)
+					locker := t.lockerFromClients(t.Clients(), ttl)
 					if bootstrap {
-						t.bootstrap(l)
+						t.mustBootstrap(locker)
 					}
-					token := t.lock(l, "lock:a").Token()
-					t.check(token > last, "token %d after %d", token, last)
+					token := t.mustAcquire(locker, "lock:a").Token()
+					t.assertTrue(token > last, "token %d after %d", token, last)
 				})
 			})
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// embeddingClient is a program's wrapper.
+// embeddingClient is an application's wrapper around a client.
 type embeddingClient struct{ redis.UniversalClient }
 
 // mustOpen returns a function that takes the results of a constructor, and closes the Locker after the test.
@@ -31,11 +31,18 @@ func mustOpen(t *testing.T) func(*redlock.Locker, error) *redlock.Locker {
 	}
 }
 
-// wantKey takes a lock, and checks whether client finds it under its name, and whether it has a token.
-func wantKey(t *testing.T, locker *redlock.Locker, client redis.UniversalClient, name string, isPlain, hasToken bool) {
+// lockTraits describes how a Locker stores its locks.
+type lockTraits struct {
+	// keyIsName is true if the key is the lock's name, without the hash tag of a voter.
+	keyIsName bool
+	hasToken  bool
+}
+
+// assertLockTraits acquires a lock, and checks its traits. It looks for the key through client.
+func assertLockTraits(t *testing.T, locker *redlock.Locker, client redis.UniversalClient, name string, want lockTraits) {
 	t.Helper()
 	err := locker.Do(t.Context(), name, func(ctx context.Context, lock *redlock.Lock) error {
-		if found := client.Exists(ctx, name).Val() == 1; found != isPlain || (lock.Token() != 0) != hasToken {
+		if found := client.Exists(ctx, name).Val() == 1; found != want.keyIsName || (lock.Token() != 0) != want.hasToken {
 			t.Errorf("%s: found under its name: %t; token %d", name, found, lock.Token())
 		}
 		return nil
@@ -45,6 +52,8 @@ func wantKey(t *testing.T, locker *redlock.Locker, client redis.UniversalClient,
 	}
 }
 
+// On a cluster, NewUniversal uses voters by default. In best-effort mode a lock is one plain key, and a frozen shard
+// does not affect locks on other shards.
 func TestNewUniversalOnACluster(t *testing.T) {
 	redlocktest.RequireServer(t)
 	t.Parallel()
@@ -55,7 +64,7 @@ func TestNewUniversalOnACluster(t *testing.T) {
 	if err := procs.Bootstrap(t.Context(), voters); err != nil {
 		t.Fatal(err)
 	}
-	wantKey(t, voters, client, "voters", false, true)
+	assertLockTraits(t, voters, client, "voters", lockTraits{keyIsName: false, hasToken: true})
 
 	bestEffort := []*redlock.Locker{
 		mustOpen(t)(redlock.NewUniversal(embeddingClient{client}, redlock.WithBestEffort())),
@@ -63,7 +72,7 @@ func TestNewUniversalOnACluster(t *testing.T) {
 		mustOpen(t)(redlock.Open([]string{cluster.URL() + "&guard=best-effort"})),
 	}
 	for _, locker := range bestEffort {
-		wantKey(t, locker, client, "plain", true, false)
+		assertLockTraits(t, locker, client, "plain", lockTraits{keyIsName: true, hasToken: false})
 	}
 
 	// The tag b is in the first third of the hash slots, and a in the last.
@@ -75,7 +84,7 @@ func TestNewUniversalOnACluster(t *testing.T) {
 		_, _ = locker.TryLock(ctx, fmt.Sprint("{b}", i))
 		cancel()
 		if _, err := locker.TryLock(t.Context(), fmt.Sprint("{a}", i)); err != nil {
-			t.Errorf("Locker %d, beside a frozen shard: %v", i, err)
+			t.Errorf("Locker %d, while another shard is frozen: %v", i, err)
 		}
 	}
 }
@@ -102,12 +111,13 @@ func TestNewUniversalBehindSentinel(t *testing.T) {
 	if state, err := locker.Inspect(t.Context(), "routed"); err != nil || !strings.Contains(fmt.Sprint(state), "sentinel") {
 		t.Errorf("got the state %v and the error %v, want a node behind Sentinel", state, err)
 	}
-	wantKey(t, locker, plain, "routed", true, true)
-	wantKey(t, mustOpen(t)(redlock.NewUniversal(plain)), plain, "plain", true, true)
-	wantKey(t, mustOpen(t)(redlock.NewUniversal(routed, redlock.WithBestEffort())), plain, "best effort", true, false)
+	assertLockTraits(t, locker, plain, "routed", lockTraits{keyIsName: true, hasToken: true})
+	assertLockTraits(t, mustOpen(t)(redlock.NewUniversal(plain)), plain, "plain", lockTraits{keyIsName: true, hasToken: true})
+	assertLockTraits(t, mustOpen(t)(redlock.NewUniversal(routed, redlock.WithBestEffort())), plain, "best effort", lockTraits{keyIsName: true, hasToken: false})
 }
 
-// After a planned failover the old master takes writes for about 10 s, while other libraries use the new one.
+// After a planned failover, the old master accepts writes for about 10 s, while other libraries use the new one. The
+// Locker must switch as soon as its client does.
 func TestBestEffortFollowsAFailoverClusterClient(t *testing.T) {
 	redlocktest.RequireServer(t)
 	t.Parallel()
@@ -118,7 +128,7 @@ func TestBestEffortFollowsAFailoverClusterClient(t *testing.T) {
 	routed := redis.NewFailoverClusterClient(options)
 	defer routed.Close()
 	locker := mustOpen(t)(redlock.NewUniversal(routed, redlock.WithBestEffort()))
-	wantKey(t, locker, group.Master().Client(), "before", true, false)
+	assertLockTraits(t, locker, group.Master().Client(), "before", lockTraits{keyIsName: true, hasToken: false})
 
 	promoted, err := group.FailOver()
 	if err != nil {
@@ -130,7 +140,7 @@ func TestBestEffortFollowsAFailoverClusterClient(t *testing.T) {
 			break
 		}
 	}
-	wantKey(t, locker, promoted.Client(), "after", true, false)
+	assertLockTraits(t, locker, promoted.Client(), "after", lockTraits{keyIsName: true, hasToken: false})
 }
 
 func TestBestEffortUnlocksWhileAHashSlotMoves(t *testing.T) {

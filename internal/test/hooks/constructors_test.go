@@ -17,8 +17,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// unreachable returns the options of a client that never connects. The constructors check hooks without a server.
-func unreachable() *redis.UniversalOptions {
+// unreachableOptions returns the options of a client that never connects. The constructors check hooks without a server.
+func unreachableOptions() *redis.UniversalOptions {
 	dial := func(context.Context, string, string) (net.Conn, error) { return nil, io.EOF }
 	return &redis.UniversalOptions{Addrs: []string{"127.0.0.1:1"}, Dialer: dial}
 }
@@ -29,15 +29,16 @@ func withHook[C redis.UniversalClient](client C, h hook) C {
 }
 
 func plainClient(h hook) redis.UniversalClient {
-	return withHook(redis.NewClient(unreachable().Simple()), h)
+	return withHook(redis.NewClient(unreachableOptions().Simple()), h)
 }
 
 func wrappedClient(h hook) redis.UniversalClient {
 	return struct{ redis.UniversalClient }{plainClient(h)}
 }
 
+// routedClient returns a Sentinel client with RouteByLatency, which go-redis implements as a ClusterClient.
 func routedClient(h hook) redis.UniversalClient {
-	options := unreachable()
+	options := unreachableOptions()
 	options.MasterName = "master"
 	options.RouteByLatency = true
 	return withHook(redis.NewUniversalClient(options), h)
@@ -48,20 +49,23 @@ func wrappedRoutedClient(h hook) redis.UniversalClient {
 }
 
 func ringClient(h hook) redis.UniversalClient {
-	options := unreachable()
+	options := unreachableOptions()
 	return withHook(redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": options.Addrs[0]}, Dialer: options.Dialer}), h)
 }
 
 func clusterClient(h hook) redis.UniversalClient {
-	return withHook(redis.NewClusterClient(unreachable().Cluster()), h)
+	return withHook(redis.NewClusterClient(unreachableOptions().Cluster()), h)
 }
 
 func clusterWithServerHook(h hook) redis.UniversalClient {
-	options := unreachable().Cluster()
+	options := unreachableOptions().Cluster()
 	options.NewClient = func(options *redis.Options) *redis.Client { return withHook(redis.NewClient(options), h) }
 	return redis.NewClusterClient(options)
 }
 
+// A constructor warns or fails if a hook would rewrite keys inconsistently or panic. Each case is named after its
+// client, hook and option. "routed" is a Sentinel client that routes by latency. "voters" and "whole cluster" have the
+// hook on a ClusterClient, and "servers" on its per-server clients. A "single" hook ignores pipelines.
 func TestConstructorsCheckHooks(t *testing.T) {
 	const (
 		namespaceAdvice = "use WithNamespace("
@@ -72,76 +76,76 @@ func TestConstructorsCheckHooks(t *testing.T) {
 	)
 	needTenant := func(redis.Cmder) { panic("no tenant") }
 	var (
-		prefixes       = affix("prod:", "")
+		prefixes       = keyAffixHook("prod:", "")
 		prefixesSingle = hook{single: prefixes.single}
 		panics         = hook{single: needTenant, pipelined: needTenant}
 		panicsSingle   = hook{single: needTenant}
-		panicsOnKeys   = hook{single: rewriting(func(string) string { panic("no tenant") }).single}
+		panicsOnKeys   = hook{single: keyRewritingHook(func(string) string { panic("no tenant") }).single}
 		keyPrefix      = redlock.WithKeyPrefix("prod:lock:")
 		withoutHooks   = redlock.WithoutHooks()
 		bestEffort     = redlock.WithBestEffort()
 		namespace      = redlock.WithNamespace("prod:")
 	)
-	for name, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		client func(hook) redis.UniversalClient
 		hook   hook
 		option redlock.Option
 		// If both are empty, the constructor must succeed without a warning about hooks.
-		warning, refusal string
+		wantWarning, wantError string
 	}{
 		"routed, harmless hook":        {client: routedClient},
-		"routed, prefix":               {client: routedClient, hook: prefixes, warning: namespaceAdvice},
-		"routed, prefix, wrapped":      {client: wrappedRoutedClient, hook: prefixes, warning: namespaceAdvice},
-		"routed, prefix, WithoutHooks": {client: routedClient, hook: prefixes, option: withoutHooks, refusal: namespaceAdvice},
+		"routed, prefix":               {client: routedClient, hook: prefixes, wantWarning: namespaceAdvice},
+		"routed, prefix, wrapped":      {client: wrappedRoutedClient, hook: prefixes, wantWarning: namespaceAdvice},
+		"routed, prefix, WithoutHooks": {client: routedClient, hook: prefixes, option: withoutHooks, wantError: namespaceAdvice},
 		"routed, prefix, namespace":    {client: routedClient, hook: prefixes, option: namespace},
 		"routed, prefix, best effort":  {client: routedClient, hook: prefixes, option: bestEffort},
-		"routed, prefix, key prefix":   {client: routedClient, hook: prefixes, option: keyPrefix, warning: "from WithKeyPrefix"},
-		"routed, suffix":               {client: routedClient, hook: affix("", ":prod"), warning: "NewFailoverClient"},
-		"routed, panic":                {client: routedClient, hook: panics, warning: skippedHook},
-		"routed, panic, best effort":   {client: routedClient, hook: panics, option: bestEffort, refusal: clientAdvice},
+		"routed, prefix, key prefix":   {client: routedClient, hook: prefixes, option: keyPrefix, wantWarning: "from WithKeyPrefix"},
+		"routed, suffix":               {client: routedClient, hook: keyAffixHook("", ":prod"), wantWarning: "NewFailoverClient"},
+		"routed, panic":                {client: routedClient, hook: panics, wantWarning: skippedHook},
+		"routed, panic, best effort":   {client: routedClient, hook: panics, option: bestEffort, wantError: clientAdvice},
 
-		"voters, prefix":               {client: clusterClient, hook: prefixes, warning: sharedLocks},
-		"voters, prefix, WithoutHooks": {client: clusterClient, hook: prefixes, option: withoutHooks, warning: namespaceAdvice},
+		"voters, prefix":               {client: clusterClient, hook: prefixes, wantWarning: sharedLocks},
+		"voters, prefix, WithoutHooks": {client: clusterClient, hook: prefixes, option: withoutHooks, wantWarning: namespaceAdvice},
 		"voters, prefix, namespace":    {client: clusterClient, hook: prefixes, option: namespace},
-		"voters, panic":                {client: clusterClient, hook: panics, warning: skippedHook},
+		"voters, panic":                {client: clusterClient, hook: panics, wantWarning: skippedHook},
 
 		"servers, prefix":               {client: clusterWithServerHook, hook: prefixes},
-		"servers, prefix, WithoutHooks": {client: clusterWithServerHook, hook: prefixes, option: withoutHooks, refusal: namespaceAdvice},
-		"servers, panic on keys":        {client: clusterWithServerHook, hook: panicsOnKeys, warning: skippedHook},
-		"servers, single panic":         {client: clusterWithServerHook, hook: panicsSingle, refusal: skipAdvice},
+		"servers, prefix, WithoutHooks": {client: clusterWithServerHook, hook: prefixes, option: withoutHooks, wantError: namespaceAdvice},
+		"servers, panic on keys":        {client: clusterWithServerHook, hook: panicsOnKeys, wantWarning: skippedHook},
+		"servers, single panic":         {client: clusterWithServerHook, hook: panicsSingle, wantError: skipAdvice},
 		"servers, panic, WithoutHooks":  {client: clusterWithServerHook, hook: panics, option: withoutHooks},
 
-		"whole cluster, single prefix": {client: clusterClient, hook: prefixesSingle, option: bestEffort, warning: namespaceAdvice},
-		"whole cluster, panic":         {client: clusterClient, hook: panics, option: bestEffort, refusal: clientAdvice},
-		"ring, single prefix":          {client: ringClient, hook: prefixesSingle, option: bestEffort, warning: namespaceAdvice},
-		"ring, panic":                  {client: ringClient, hook: panics, option: bestEffort, refusal: clientAdvice},
+		"whole cluster, single prefix": {client: clusterClient, hook: prefixesSingle, option: bestEffort, wantWarning: namespaceAdvice},
+		"whole cluster, panic":         {client: clusterClient, hook: panics, option: bestEffort, wantError: clientAdvice},
+		"ring, single prefix":          {client: ringClient, hook: prefixesSingle, option: bestEffort, wantWarning: namespaceAdvice},
+		"ring, panic":                  {client: ringClient, hook: panics, option: bestEffort, wantError: clientAdvice},
 
-		"plain, panic":               {client: plainClient, hook: panics, refusal: skipAdvice},
-		"plain, pipeline panic":      {client: plainClient, hook: hook{pipelined: needTenant}, refusal: skipAdvice},
-		"plain, single panic":        {client: plainClient, hook: panicsSingle, warning: skippedHook},
+		"plain, panic":               {client: plainClient, hook: panics, wantError: skipAdvice},
+		"plain, pipeline panic":      {client: plainClient, hook: hook{pipelined: needTenant}, wantError: skipAdvice},
+		"plain, single panic":        {client: plainClient, hook: panicsSingle, wantWarning: skippedHook},
 		"plain, panic, WithoutHooks": {client: plainClient, hook: panics, option: withoutHooks},
-		"wrapped, single panic":      {client: wrappedClient, hook: panicsSingle, refusal: clientAdvice},
+		"wrapped, single panic":      {client: wrappedClient, hook: panicsSingle, wantError: clientAdvice},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel() // go-redis holds a mutex while it retries a Sentinel, which would stop the clock of a synctest bubble.
-			client := c.client(c.hook)
+			client := tc.client(tc.hook)
 			defer client.Close()
 			var log logBuffer
-			locker, err := redlock.NewUniversal(client, c.option, log.option(), redlock.WithNodeTimeout(10*time.Millisecond))
+			locker, err := redlock.NewUniversal(client, tc.option, log.option(), redlock.WithNodeTimeout(10*time.Millisecond))
 			if err == nil {
 				defer locker.Close()
 			}
-			if c.refusal != "" {
-				if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(err.Error(), c.refusal) {
-					t.Errorf("got %v, want ErrConfig with %q", err, c.refusal)
+			if tc.wantError != "" {
+				if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(err.Error(), tc.wantError) {
+					t.Errorf("got %v, want ErrConfig with %q", err, tc.wantError)
 				}
 				return
 			}
 			require.NoError(t, err)
-			if c.warning == "" {
-				log.want(t, 0, "hook")
+			if tc.wantWarning == "" {
+				log.assertCount(t, 0, "hook")
 			} else {
-				log.want(t, 1, c.warning)
+				log.assertCount(t, 1, tc.wantWarning)
 			}
 		})
 	}
@@ -150,13 +154,14 @@ func TestConstructorsCheckHooks(t *testing.T) {
 // The only single commands that a Locker causes are those that set up a connection, and they have no keys.
 func TestWrappedClientWorksIfOnlySingleCommandsWithKeysPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		needsTenant := hook{single: rewriting(func(string) string { panic("no tenant") }).single}
-		locker := newLocker(t, wrapped(clientsOf(t, newFleet(t), needsTenant)))
-		require.NoError(t, locker.Do(t.Context(), "job", nothing))
+		needsTenant := hook{single: keyRewritingHook(func(string) string { panic("no tenant") }).single}
+		locker := newLocker(t, wrapClients(newClients(t, newFleet(t), needsTenant)))
+		require.NoError(t, locker.Do(t.Context(), "job", doNothing))
 	})
 }
 
-// A successful script always has a non-nil result, so the sample command needs one too.
+// The constructor probes hooks with a sample command. A successful script always has a non-nil result, so the sample
+// needs one too.
 func TestHookMayInspectTheResultOfTheSampleCommand(t *testing.T) {
 	inspect := func(cmds []redis.Cmder) {
 		if cmd := cmds[0].(*redis.Cmd); cmd.Name() == "eval" && cmd.Err() == nil {
@@ -164,8 +169,8 @@ func TestHookMayInspectTheResultOfTheSampleCommand(t *testing.T) {
 		}
 	}
 	synctest.Test(t, func(t *testing.T) {
-		clients := clientsOf(t, newFleet(t))
+		clients := newClients(t, newFleet(t))
 		clients[0].AddHook(resultHook{change: inspect})
-		require.NoError(t, newLocker(t, clients).Do(t.Context(), "job", nothing))
+		require.NoError(t, newLocker(t, clients).Do(t.Context(), "job", doNothing))
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// copyingHook sends copies of the commands, as a hook does that must not modify its caller's arguments.
+// copyingHook sends copies of the commands, like a hook that must not modify its caller's arguments.
 type copyingHook struct{ hook }
 
 func (copyingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
@@ -30,10 +30,10 @@ func (copyingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pro
 
 func TestScriptsAreLoadedThroughAHookThatCopiesCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clients := clientsOf(t, newFleet(t))
+		clients := newClients(t, newFleet(t))
 		for _, client := range clients {
 			client.AddHook(copyingHook{})
 		}
-		wantTurnWithin(t, time.Millisecond, newLocker(t, clients), newLocker(t, clients))
+		requireWaiterAcquiresWithin(t, time.Millisecond, newLocker(t, clients), newLocker(t, clients))
 	})
 }

@@ -1,3 +1,3 @@
-// Package hooks tests Lockers on clients that have the hooks of real programs: for tracing, for a key prefix, and for a
-// tunnel. It also has faulty ones, which mix up replies.
+// Package hooks tests Lockers on go-redis clients with the hooks that applications use for tracing, key prefixes and
+// tunnels. It also uses faulty hooks to produce stray replies, which are replies that belong to a different request.
 package hooks

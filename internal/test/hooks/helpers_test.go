@@ -19,7 +19,7 @@ import (
 // hook is a redis.Hook. Each of its functions may be nil.
 type hook struct {
 	dial func(next redis.DialHook) redis.DialHook
-	// single gets each command that is sent alone, and pipelined each one in a pipeline.
+	// single is called for each command outside a pipeline, and pipelined for each command in a pipeline.
 	single, pipelined func(redis.Cmder)
 }
 
@@ -52,13 +52,13 @@ func (h hook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessP
 	}
 }
 
-// affix returns a hook that puts texts around the keys of scripts.
-func affix(prefix, suffix string) hook {
-	return rewriting(func(key string) string { return prefix + key + suffix })
+// keyAffixHook returns a hook that adds a prefix and a suffix to the keys of scripts.
+func keyAffixHook(prefix, suffix string) hook {
+	return keyRewritingHook(func(key string) string { return prefix + key + suffix })
 }
 
-// rewriting returns a hook that changes the keys of scripts.
-func rewriting(change func(key string) string) hook {
+// keyRewritingHook returns a hook that changes the keys of scripts.
+func keyRewritingHook(change func(key string) string) hook {
 	rewrite := func(cmd redis.Cmder) {
 		if !strings.HasPrefix(cmd.Name(), "eval") {
 			return
@@ -73,7 +73,7 @@ func rewriting(change func(key string) string) hook {
 
 func newFleet(t *testing.T) *redlocktest.Fleet { return redlocktest.New(t, 3, redlocktest.Piped()) }
 
-func clientsOf(t *testing.T, fleet *redlocktest.Fleet, hooks ...hook) []redis.UniversalClient {
+func newClients(t *testing.T, fleet *redlocktest.Fleet, hooks ...hook) []redis.UniversalClient {
 	var clients []redis.UniversalClient
 	for _, n := range fleet.Nodes() {
 		client := redis.NewClient(n.Options())
@@ -86,8 +86,8 @@ func clientsOf(t *testing.T, fleet *redlocktest.Fleet, hooks ...hook) []redis.Un
 	return clients
 }
 
-// wrapped puts a struct around each client.
-func wrapped(clients []redis.UniversalClient) []redis.UniversalClient {
+// wrapClients embeds each client in a struct. That hides its type, so a Locker has to use the client's own pool.
+func wrapClients(clients []redis.UniversalClient) []redis.UniversalClient {
 	var wrappers []redis.UniversalClient
 	for _, client := range clients {
 		wrappers = append(wrappers, struct{ redis.UniversalClient }{client})
@@ -103,9 +103,10 @@ func newLocker(t *testing.T, clients []redis.UniversalClient, opts ...redlock.Op
 	return locker
 }
 
-func nothing(context.Context, *redlock.Lock) error { return nil }
+func doNothing(context.Context, *redlock.Lock) error { return nil }
 
-func wantRefusal(t *testing.T, advice string, clients []redis.UniversalClient, opts ...redlock.Option) {
+// assertNewFails checks that redlock.New returns an ErrConfig that contains advice.
+func assertNewFails(t *testing.T, advice string, clients []redis.UniversalClient, opts ...redlock.Option) {
 	t.Helper()
 	locker, err := redlock.New(clients, opts...)
 	if err == nil {
@@ -116,10 +117,10 @@ func wantRefusal(t *testing.T, advice string, clients []redis.UniversalClient, o
 	}
 }
 
-func wantHeld(t *testing.T, locker *redlock.Locker, name string) {
+func assertHeld(t *testing.T, locker *redlock.Locker, name string) {
 	t.Helper()
 	if _, err := locker.TryLock(t.Context(), name); !errors.Is(err, redlock.ErrHeld) {
-		t.Errorf("a try for %s: got %v, want ErrHeld", name, err)
+		t.Errorf("TryLock(%q): got %v, want ErrHeld", name, err)
 	}
 }
 
@@ -139,7 +140,7 @@ func (b *logBuffer) option() redlock.Option {
 	return redlock.WithLogger(slog.New(slog.NewTextHandler(b, nil)))
 }
 
-func (b *logBuffer) want(t *testing.T, count int, text string) {
+func (b *logBuffer) assertCount(t *testing.T, count int, text string) {
 	t.Helper()
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -78,19 +78,19 @@ func TestScriptsAreLoadedThroughHooksThatHandleErrors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fleet := newFleet(t)
-				clients := clientsOf(t, fleet)
+				clients := newClients(t, fleet)
 				for _, client := range clients {
 					client.AddHook(newHook())
 				}
 				locker := newLocker(t, clients)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				require.NoError(t, locker.Do(ctx, "job", nothing))
+				require.NoError(t, locker.Do(ctx, "job", doNothing))
 				for _, n := range fleet.Nodes() {
 					require.NoError(t, n.Client().ScriptFlush(t.Context()).Err())
 				}
 				start := time.Now()
-				require.NoError(t, locker.Do(ctx, "job", nothing))
+				require.NoError(t, locker.Do(ctx, "job", doNothing))
 				if elapsed := time.Since(start); elapsed > time.Millisecond {
 					t.Errorf("a lock/unlock cycle took %v after SCRIPT FLUSH", elapsed)
 				}

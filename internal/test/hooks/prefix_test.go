@@ -15,18 +15,19 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// prefix has characters with a meaning in the pattern of a SCAN.
+// prefix contains characters that are special in a SCAN pattern.
 const prefix = "[prod]:"
 
-// wantTurnWithin lets one Locker wait for the lock of another, and checks how soon after the release it is served.
-func wantTurnWithin(t *testing.T, limit time.Duration, holder, waiter *redlock.Locker) {
+// requireWaiterAcquiresWithin lets waiter wait for a lock of holder, and checks that it acquires the lock within limit
+// of the release. A limit of a millisecond shows that the waiter was notified and did not poll.
+func requireWaiterAcquiresWithin(t *testing.T, limit time.Duration, holder, waiter *redlock.Locker) {
 	t.Helper()
 	const hold = 1300 * time.Millisecond
 	lock, err := holder.Lock(t.Context(), "order", redlock.Wait(time.Minute))
 	require.NoError(t, err)
 	time.AfterFunc(hold, func() { _ = lock.Unlock(context.Background()) })
 	began := time.Now()
-	require.NoError(t, waiter.Do(t.Context(), "order", nothing, redlock.Wait(time.Minute)))
+	require.NoError(t, waiter.Do(t.Context(), "order", doNothing, redlock.Wait(time.Minute)))
 	if delay := time.Since(began) - hold; delay < 0 || delay > limit {
 		t.Errorf("the waiter was served %v after the release, want at most %v", delay, limit)
 	}
@@ -37,14 +38,14 @@ func TestPrefixOfAHookActsAsANamespace(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fleet := newFleet(t)
-				hooked := newLocker(t, clientsOf(t, fleet, affix(prefix, "")), guard)
-				plain := newLocker(t, clientsOf(t, fleet), guard, redlock.WithNamespace(prefix))
-				wantTurnWithin(t, time.Millisecond, hooked, plain)
-				wantTurnWithin(t, time.Millisecond, plain, hooked)
+				hooked := newLocker(t, newClients(t, fleet, keyAffixHook(prefix, "")), guard)
+				plain := newLocker(t, newClients(t, fleet), guard, redlock.WithNamespace(prefix))
+				requireWaiterAcquiresWithin(t, time.Millisecond, hooked, plain)
+				requireWaiterAcquiresWithin(t, time.Millisecond, plain, hooked)
 
 				_, err := hooked.TryRLock(t.Context(), prefix+"shared")
 				require.NoError(t, err)
-				wantHeld(t, plain, prefix+"shared")
+				assertHeld(t, plain, prefix+"shared")
 				_, err = plain.TryRLock(t.Context(), prefix+"shared")
 				require.NoError(t, err)
 
@@ -73,22 +74,22 @@ func TestLongLockBehindAPrefixSurvivesRollingRestarts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fleet := newFleet(t)
-				clients := clientsOf(t, fleet, affix("prod:", ""))
+				clients := newClients(t, fleet, keyAffixHook("prod:", ""))
 				if isWrapped {
-					clients = wrapped(clients)
+					clients = wrapClients(clients)
 				}
 				var log logBuffer
 				locker := newLocker(t, clients, redlock.WithNamespace("shop:"), log.option())
 				lock, err := locker.Lock(t.Context(), "cart", redlock.Lease(time.Hour), redlock.Wait(time.Minute))
 				require.NoError(t, err)
-				log.want(t, 1, "redlock init --namespace=prod:shop: --force")
+				log.assertCount(t, 1, "redlock init --namespace=prod:shop: --force")
 				_, err = lock.Detach()
 				require.NoError(t, err)
 				for _, n := range fleet.Nodes() {
 					require.NoError(t, n.RestartEmpty())
 					time.Sleep(15 * time.Second)
 				}
-				wantHeld(t, locker, "cart")
+				assertHeld(t, locker, "cart")
 			})
 		})
 	}
@@ -101,20 +102,20 @@ func TestPrefixIsFoundOnNodesThatWereDownAtFirst(t *testing.T) {
 			n.Kill()
 			time.AfterFunc(time.Second, func() { require.NoError(t, n.Restart()) })
 		}
-		first := newLocker(t, clientsOf(t, fleet, affix(prefix, "")))
-		second := newLocker(t, clientsOf(t, fleet, affix(prefix, "")))
-		wantTurnWithin(t, time.Millisecond, first, second)
-		wantTurnWithin(t, time.Millisecond, second, first)
+		first := newLocker(t, newClients(t, fleet, keyAffixHook(prefix, "")))
+		second := newLocker(t, newClients(t, fleet, keyAffixHook(prefix, "")))
+		requireWaiterAcquiresWithin(t, time.Millisecond, first, second)
+		requireWaiterAcquiresWithin(t, time.Millisecond, second, first)
 	})
 }
 
-func TestHookThatChangesKeysOtherwiseNeedsBestEffort(t *testing.T) {
+func TestHookThatAddsASuffixNeedsBestEffort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clients := clientsOf(t, newFleet(t), affix("", ":prod"))
-		wantRefusal(t, "WithBestEffort", clients)
+		clients := newClients(t, newFleet(t), keyAffixHook("", ":prod"))
+		assertNewFails(t, "WithBestEffort", clients)
 		holder := newLocker(t, clients, redlock.WithBestEffort())
 		waiter := newLocker(t, clients, redlock.WithBestEffort())
-		wantTurnWithin(t, 300*time.Millisecond, holder, waiter)
+		requireWaiterAcquiresWithin(t, 300*time.Millisecond, holder, waiter)
 	})
 }
 
@@ -125,54 +126,55 @@ func TestHookThatPrefixesOnlyOneKindOfScriptIsRefused(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			partial := hook{pipelined: func(cmd redis.Cmder) {
 				if cmd.Name() == command {
-					affix(prefix, "").pipelined(cmd)
+					keyAffixHook(prefix, "").pipelined(cmd)
 				}
 			}}
-			wantRefusal(t, "EVAL and EVALSHA identically", clientsOf(t, newFleet(t), partial))
-			wantRefusal(t, "EVAL and EVALSHA identically", clientsOf(t, newFleet(t), partial), redlock.WithBestEffort())
+			assertNewFails(t, "EVAL and EVALSHA identically", newClients(t, newFleet(t), partial))
+			assertNewFails(t, "EVAL and EVALSHA identically", newClients(t, newFleet(t), partial), redlock.WithBestEffort())
 		})
 	}
 }
 
-func TestWithoutHooksDropsNoPrefixInSilence(t *testing.T) {
+func TestWithoutHooksDoesNotSilentlyDropAPrefix(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clients := clientsOf(t, newFleet(t), affix("prod:", ""))
-		wantRefusal(t, `WithNamespace("prod:")`, clients, redlock.WithoutHooks())
-		wantRefusal(t, `WithNamespace("prod:")`, clients, redlock.WithoutHooks(), redlock.WithKeyPrefix("prod:lock:"))
+		clients := newClients(t, newFleet(t), keyAffixHook("prod:", ""))
+		assertNewFails(t, `WithNamespace("prod:")`, clients, redlock.WithoutHooks())
+		assertNewFails(t, `WithNamespace("prod:")`, clients, redlock.WithoutHooks(), redlock.WithKeyPrefix("prod:lock:"))
 		advised := newLocker(t, clients, redlock.WithoutHooks(), redlock.WithNamespace("prod:"))
-		wantTurnWithin(t, time.Millisecond, newLocker(t, clients), advised)
+		requireWaiterAcquiresWithin(t, time.Millisecond, newLocker(t, clients), advised)
 	})
 }
 
 func TestPrefixThatPipelinesLackIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log logBuffer
-		clients := clientsOf(t, newFleet(t), hook{single: affix("prod:", "").single})
+		clients := newClients(t, newFleet(t), hook{single: keyAffixHook("prod:", "").single})
 		newLocker(t, clients, log.option(), redlock.WithNamespace("prod:"))
-		log.want(t, 0, "WithNamespace")
+		log.assertCount(t, 0, "WithNamespace")
 		newLocker(t, clients, log.option())
-		log.want(t, 1, "WithNamespace")
+		log.assertCount(t, 1, "WithNamespace")
 	})
 }
 
-func TestHookThatSparesKeysWithItsPrefix(t *testing.T) {
+func TestHookThatSkipsAlreadyPrefixedKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sparing := rewriting(func(key string) string { return prefix + strings.TrimPrefix(key, prefix) })
-		clients := clientsOf(t, newFleet(t), sparing)
+		prefixOnce := keyRewritingHook(func(key string) string { return prefix + strings.TrimPrefix(key, prefix) })
+		clients := newClients(t, newFleet(t), prefixOnce)
 		holder := newLocker(t, clients, redlock.WithKeyPrefix(prefix))
 		waiter := newLocker(t, clients, redlock.WithKeyPrefix(prefix))
-		wantTurnWithin(t, 300*time.Millisecond, holder, waiter)
+		requireWaiterAcquiresWithin(t, 300*time.Millisecond, holder, waiter)
 	})
 }
 
-// Without a roll call, the first lock would wait for the lag of 92 s.
+// A roll call among the cluster's members shortens the quarantine (R18). Without it, the first lock would wait for an
+// additional 92 s.
 func TestRollCallWorksBehindAPrefix(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	options := redlocktest.NewCluster(t, 3, redlocktest.ClusterNodeTimeout(time.Minute)).Options()
 	options.NewClient = func(options *redis.Options) *redis.Client {
 		client := redis.NewClient(options)
-		client.AddHook(affix(prefix, ""))
+		client.AddHook(keyAffixHook(prefix, ""))
 		return client
 	}
 	client := redis.NewClusterClient(options)
@@ -180,10 +182,10 @@ func TestRollCallWorksBehindAPrefix(t *testing.T) {
 	locker, err := redlock.NewUniversal(client)
 	require.NoError(t, err)
 	defer locker.Close()
-	require.NoError(t, locker.Do(t.Context(), "job", nothing, redlock.Wait(45*time.Second)))
+	require.NoError(t, locker.Do(t.Context(), "job", doNothing, redlock.Wait(45*time.Second)))
 }
 
-// resultTrimmer is a hook that takes the prefix off the texts in a list that a command returns.
+// resultTrimmer is a hook that strips the prefix from the strings in an array reply.
 type resultTrimmer struct{ hook }
 
 func (resultTrimmer) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
@@ -201,16 +203,16 @@ func (resultTrimmer) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.P
 	}
 }
 
-// If its prefix went unnoticed, the periodic check would miss the epoch key and reconnect without end.
-func TestHookThatTakesItsPrefixOffResultsNeedsBestEffort(t *testing.T) {
+// If the prefix went unnoticed, the periodic check would miss the epoch key and reconnect forever.
+func TestHookThatStripsItsPrefixFromResultsNeedsBestEffort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clients := clientsOf(t, newFleet(t), affix(prefix, ""))
+		clients := newClients(t, newFleet(t), keyAffixHook(prefix, ""))
 		for _, client := range clients {
 			client.AddHook(resultTrimmer{})
 		}
-		wantRefusal(t, "WithBestEffort", clients)
+		assertNewFails(t, "WithBestEffort", clients)
 		holder := newLocker(t, clients, redlock.WithBestEffort())
 		waiter := newLocker(t, clients, redlock.WithBestEffort())
-		wantTurnWithin(t, 300*time.Millisecond, holder, waiter)
+		requireWaiterAcquiresWithin(t, 300*time.Millisecond, holder, waiter)
 	})
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// resultHook gives each pipeline to a function once it has its results.
+// resultHook calls change with the commands of each pipeline, after their results have arrived.
 type resultHook struct {
 	hook
 	change func([]redis.Cmder)
@@ -70,13 +70,13 @@ func replayFirst(count int) func(*redis.Cmd) {
 // always is a count for replayFirst that no test reaches.
 const always = 1 << 30
 
-func votingFleet(t *testing.T) *redlocktest.Fleet {
+func newBootstrappedFleet(t *testing.T) *redlocktest.Fleet {
 	fleet := newFleet(t)
 	require.NoError(t, fleet.Locker(t).Close())
 	return fleet
 }
 
-func ask(n node.Node, req node.Request) node.Reply {
+func sendAndWait(n node.Node, req node.Request) node.Reply {
 	replies := make(chan node.Reply, 1)
 	n.Send(req, func(reply node.Reply) { replies <- reply })
 	return <-replies
@@ -90,50 +90,51 @@ func newNode(t *testing.T, client redis.UniversalClient, options node.Options) *
 	return n
 }
 
-func wantStray(t *testing.T, what string, err error) {
+func assertStrayReply(t *testing.T, what string, err error) {
 	t.Helper()
 	if !errors.Is(err, nodeerror.ErrStrayReply) {
 		t.Errorf("%s: got %v, want a stray reply", what, err)
 	}
 }
 
-func TestReplyToAnEqualEarlierRequestIsNoVote(t *testing.T) {
+func TestReplyToAnIdenticalEarlierRequestIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fleet := votingFleet(t)
+		fleet := newBootstrappedFleet(t)
 		for _, op := range []node.Op{
 			node.Acquire, node.AcquireAll, node.Extend, node.Resume, node.Fence, node.Release, node.Poll,
 			node.Mark, node.Survey, node.Settle, node.Vouch, protocol.OpReadLongLocks,
 		} {
-			clients := clientsOf(t, fleet)
+			clients := newClients(t, fleet)
 			onResult(clients, op, replayFirst(always))
 			n := newNode(t, clients[0], node.Options{})
 			req := node.Request{Op: op, Key: "k", Value: "0", TTL: time.Second, All: []node.Entry{{Key: "k", Value: "0"}}}
-			require.NoError(t, ask(n, req).Err)
-			wantStray(t, op.String(), ask(n, req).Err)
+			require.NoError(t, sendAndWait(n, req).Err)
+			assertStrayReply(t, op.String(), sendAndWait(n, req).Err)
 		}
 	})
 }
 
-func TestHandshakeRefusesTheReplyToAnEarlierOne(t *testing.T) {
+func TestHandshakeRejectsTheReplyToAnEarlierHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clients := clientsOf(t, votingFleet(t))
+		clients := newClients(t, newBootstrappedFleet(t))
 		onResult(clients, protocol.OpAdmit, replayFirst(always))
 		n := newNode(t, clients[0], node.Options{})
 		require.NoError(t, n.Check(t.Context()))
-		wantStray(t, "Check", n.Check(t.Context()))
+		assertStrayReply(t, "Check", n.Check(t.Context()))
 	})
 }
 
-func TestGrantOfOneNodeCountsForNoOther(t *testing.T) {
+// The hook copies the first node's grant to the other nodes. The attempt must fail and be rolled back.
+func TestGrantFromOneNodeDoesNotCountForAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fleet := votingFleet(t)
+		fleet := newBootstrappedFleet(t)
 		for name, clients := range map[string][]redis.UniversalClient{
-			"own connections": clientsOf(t, fleet),
-			"borrowed pools":  wrapped(clientsOf(t, fleet)),
+			"own connections": newClients(t, fleet),
+			"borrowed pools":  wrapClients(newClients(t, fleet)),
 		} {
 			onResult(clients, node.Acquire, replayFirst(always))
 			_, err := newLocker(t, clients, new(logBuffer).option()).TryLock(t.Context(), name)
-			wantStray(t, name, err)
+			assertStrayReply(t, name, err)
 			synctest.Wait()
 			_, err = fleet.Locker(t).TryLock(t.Context(), name)
 			require.NoError(t, err)
@@ -141,26 +142,27 @@ func TestGrantOfOneNodeCountsForNoOther(t *testing.T) {
 	})
 }
 
+// After a single stray reply, the node retries the request and returns the server's real answer.
 func TestOneStrayReplyIsReportedAndCostsNoVote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clients := clientsOf(t, votingFleet(t))
+		clients := newClients(t, newBootstrappedFleet(t))
 		onResult(clients, node.Acquire, replayFirst(1))
 		var reports []error
 		n := newNode(t, clients[0], node.Options{Notify: func(_ string, err error) { reports = append(reports, err) }})
-		ask(n, protocol.Acquire{Key: "k", Value: "holder", TTL: time.Second}.Request())
-		reply := ask(n, protocol.Acquire{Key: "k", Value: "rival", TTL: time.Second}.Request())
+		sendAndWait(n, protocol.Acquire{Key: "k", Value: "holder", TTL: time.Second}.Request())
+		reply := sendAndWait(n, protocol.Acquire{Key: "k", Value: "rival", TTL: time.Second}.Request())
 		if reply.Vote != quorum.Refused {
 			t.Errorf("got %+v, want a refusal", reply)
 		}
 		if !slices.Equal(reports, []error{nodeerror.ErrStrayReply, nil}) {
-			t.Errorf("the node has reported %v, want the stray reply and its return", reports)
+			t.Errorf("the node reported %v, want the stray reply and then its recovery", reports)
 		}
 	})
 }
 
 func TestStrayRenewalsOnEveryNodeLoseNoLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clients := clientsOf(t, votingFleet(t))
+		clients := newClients(t, newBootstrappedFleet(t))
 		for i := range clients {
 			onResult(clients[i:i+1], node.Extend, replayFirst(2))
 		}
@@ -171,10 +173,12 @@ func TestStrayRenewalsOnEveryNodeLoseNoLock(t *testing.T) {
 	})
 }
 
+// Two locks are renewed in one request, and the hook swaps their results. Lock 0 has been overwritten, so it must not
+// be extended by the result for lock 1.
 func TestResultsSwappedWithinABundleExtendNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fleet := votingFleet(t)
-		clients := clientsOf(t, fleet)
+		fleet := newBootstrappedFleet(t)
+		clients := newClients(t, fleet)
 		onResult(clients, node.Extend, func(cmd *redis.Cmd) { slices.Reverse(cmd.Val().([]any)) })
 		locker := newLocker(t, clients, new(logBuffer).option())
 		var locks []*redlock.Lock
@@ -190,17 +194,17 @@ func TestResultsSwappedWithinABundleExtendNothing(t *testing.T) {
 		until := locks[0].Until()
 		time.Sleep(time.Second / 2)
 		if locks[0].Until().After(until) {
-			t.Error("the grant of its neighbour has renewed a lock that a rival has")
+			t.Error("an overwritten lock was renewed by the result for another lock")
 		}
 	})
 }
 
-// A second run of either could harm the next holder.
-func TestStrayNoScriptRepeatsNoForcedUnlockOrHandOver(t *testing.T) {
+// The script runs, but its reply is replaced by NOSCRIPT. Running either operation again could harm the next holder.
+func TestStrayNoScriptDoesNotRepeatForceUnlockOrHandoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fleet := votingFleet(t)
+		fleet := newBootstrappedFleet(t)
 		for _, op := range []node.Op{node.Force, node.Pass} {
-			clients := clientsOf(t, fleet)
+			clients := newClients(t, fleet)
 			noScript := clients[0].EvalSha(t.Context(), strings.Repeat("0", 40), nil).Err()
 			var runs atomic.Int32
 			onResult(clients, op, func(cmd *redis.Cmd) {
@@ -208,7 +212,7 @@ func TestStrayNoScriptRepeatsNoForcedUnlockOrHandOver(t *testing.T) {
 				cmd.SetVal(nil)
 				cmd.SetErr(noScript)
 			})
-			ask(newNode(t, clients[0], node.Options{}), node.Request{Op: op, Key: "k", Value: "v", TTL: time.Second})
+			sendAndWait(newNode(t, clients[0], node.Options{}), node.Request{Op: op, Key: "k", Value: "v", TTL: time.Second})
 			if runs.Load() != 1 {
 				t.Errorf("%s has run %d times", op, runs.Load())
 			}
@@ -216,9 +220,11 @@ func TestStrayNoScriptRepeatsNoForcedUnlockOrHandOver(t *testing.T) {
 	})
 }
 
+// After a stray NOSCRIPT, a repair runs twice, and finds the key that its first run has written. That must not count as
+// a vote.
 func TestRepairDoesNotVoteAfterAStrayNoScript(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clients := clientsOf(t, votingFleet(t))
+		clients := newClients(t, newBootstrappedFleet(t))
 		noScript := clients[0].EvalSha(t.Context(), strings.Repeat("0", 40), nil).Err()
 		onResult(clients, node.Extend, func(cmd *redis.Cmd) {
 			if cmd.Name() == "evalsha" {
@@ -228,7 +234,7 @@ func TestRepairDoesNotVoteAfterAStrayNoScript(t *testing.T) {
 		})
 		n := newNode(t, clients[0], node.Options{})
 		for _, key := range []string{"loads the script", "runs twice"} {
-			reply := ask(n, protocol.Extend{Key: key, Value: "v", TTL: time.Second, Repair: true}.Request())
+			reply := sendAndWait(n, protocol.Extend{Key: key, Value: "v", TTL: time.Second, Repair: true}.Request())
 			if reply.Vote != quorum.Unknown {
 				t.Errorf("the repair that %s is %v", key, reply.Vote)
 			}
@@ -236,47 +242,47 @@ func TestRepairDoesNotVoteAfterAStrayNoScript(t *testing.T) {
 	})
 }
 
-func TestLastingMixUpCostsFewConnections(t *testing.T) {
+func TestPersistentStrayRepliesCauseFewReconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clients := clientsOf(t, votingFleet(t))
+		clients := newClients(t, newBootstrappedFleet(t))
 		onResult(clients, node.Acquire, replayFirst(always))
 		var handshakes atomic.Int32
 		onResult(clients, protocol.OpAdmit, func(*redis.Cmd) { handshakes.Add(1) })
 		n := newNode(t, clients[0], node.Options{})
 		for range 40 {
-			ask(n, protocol.Acquire{Key: "k", Value: "v", TTL: time.Second}.Request())
-			ask(n, protocol.Release{Key: "k", Value: "v"}.Request())
+			sendAndWait(n, protocol.Acquire{Key: "k", Value: "v", TTL: time.Second}.Request())
+			sendAndWait(n, protocol.Release{Key: "k", Value: "v"}.Request())
 			time.Sleep(10 * time.Millisecond)
 		}
 		if handshakes.Load() > 6 {
 			t.Errorf("%d handshakes, want two for each of three batches", handshakes.Load())
 		}
 		time.Sleep(time.Second)
-		require.NoError(t, ask(n, protocol.Inspect{Key: "k"}.Request()).Err)
+		require.NoError(t, sendAndWait(n, protocol.Inspect{Key: "k"}.Request()).Err)
 	})
 }
 
 func TestNumberInPlaceOfInfoIsAStrayReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clients := clientsOf(t, votingFleet(t))
+		clients := newClients(t, newBootstrappedFleet(t))
 		var isShifted atomic.Bool
 		clients[0].AddHook(resultHook{change: func(cmds []redis.Cmder) {
 			if isShifted.Load() {
 				cmds[0].(*redis.Cmd).SetVal(int64(1))
 			}
 		}})
-		n := newNode(t, wrapped(clients)[0], node.Options{})
+		n := newNode(t, wrapClients(clients)[0], node.Options{})
 		inspect := protocol.Inspect{Key: "k"}.Request()
-		require.NoError(t, ask(n, inspect).Err)
+		require.NoError(t, sendAndWait(n, inspect).Err)
 		isShifted.Store(true)
-		wantStray(t, "the request", ask(n, inspect).Err)
-		wantStray(t, "a handshake", n.Check(t.Context()))
+		assertStrayReply(t, "the request", sendAndWait(n, inspect).Err)
+		assertStrayReply(t, "a handshake", n.Check(t.Context()))
 	})
 }
 
 func TestHookCanReadResultsWithParseReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clients := clientsOf(t, votingFleet(t))
+		clients := newClients(t, newBootstrappedFleet(t))
 		var seen node.Reply
 		onResult(clients, node.Acquire, func(cmd *redis.Cmd) {
 			command, _ := node.ParseCommand(cmd.Args())
@@ -285,7 +291,7 @@ func TestHookCanReadResultsWithParseReply(t *testing.T) {
 		n := newNode(t, clients[0], node.Options{})
 		for _, value := range []string{"holder", "rival"} {
 			token := uint64(time.Now().Add(time.Second).UnixMicro())
-			reply := ask(n, protocol.Acquire{Key: "k", Value: value, TTL: time.Second, ProposedToken: token}.Request())
+			reply := sendAndWait(n, protocol.Acquire{Key: "k", Value: value, TTL: time.Second, ProposedToken: token}.Request())
 			require.NoError(t, reply.Err)
 			if fmt.Sprint(seen) != fmt.Sprint(reply) {
 				t.Errorf("the hook has read %+v, want %+v", seen, reply)

@@ -18,8 +18,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// counting returns a hook that counts dials and pipelined commands.
-func counting(count *atomic.Int32) hook {
+// countingHook returns a hook that counts dials and pipelined commands.
+func countingHook(count *atomic.Int32) hook {
 	countDials := func(next redis.DialHook) redis.DialHook {
 		return func(ctx context.Context, network, addr string) (net.Conn, error) {
 			count.Add(1)
@@ -32,7 +32,7 @@ func counting(count *atomic.Int32) hook {
 func TestHooksSeeNothingOfAnIdleLocker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen atomic.Int32
-		locker := newLocker(t, clientsOf(t, newFleet(t), counting(&seen), affix(prefix, "")))
+		locker := newLocker(t, newClients(t, newFleet(t), countingHook(&seen), keyAffixHook(prefix, "")))
 		for _, state := range []string{"new nodes", "nodes that vote, after a wait"} {
 			synctest.Wait()
 			if seen.Swap(0) == 0 {
@@ -42,7 +42,7 @@ func TestHooksSeeNothingOfAnIdleLocker(t *testing.T) {
 			if count := seen.Load(); count > 0 {
 				t.Errorf("on %s the hook has seen %d commands or dials", state, count)
 			}
-			wantTurnWithin(t, time.Millisecond, locker, locker)
+			requireWaiterAcquiresWithin(t, time.Millisecond, locker, locker)
 		}
 	})
 }
@@ -57,10 +57,10 @@ func TestHookMayKeepItsCommands(t *testing.T) {
 			defer mu.Unlock()
 			argsWhenSent[cmd] = slices.Clone(cmd.Args())
 		}}
-		plain := clientsOf(t, newFleet(t), keeping)
-		for _, clients := range [][]redis.UniversalClient{plain, wrapped(plain)} {
+		plain := newClients(t, newFleet(t), keeping)
+		for _, clients := range [][]redis.UniversalClient{plain, wrapClients(plain)} {
 			locker := newLocker(t, clients)
-			wantTurnWithin(t, time.Second, locker, locker)
+			requireWaiterAcquiresWithin(t, time.Second, locker, locker)
 			require.NoError(t, locker.Close())
 		}
 		for cmd, want := range argsWhenSent {
@@ -75,24 +75,24 @@ func TestWithoutHooks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen atomic.Int32
 		needsRequest := hook{single: func(redis.Cmder) { panic("no tenant in the context") }}
-		clients := clientsOf(t, newFleet(t), counting(&seen), needsRequest)
+		clients := newClients(t, newFleet(t), countingHook(&seen), needsRequest)
 		locker := newLocker(t, clients, redlock.WithoutHooks())
-		wantTurnWithin(t, time.Millisecond, locker, locker)
+		requireWaiterAcquiresWithin(t, time.Millisecond, locker, locker)
 		if count := seen.Load(); count > 0 {
 			t.Errorf("the hook has seen %d commands or dials", count)
 		}
-		wantRefusal(t, "pass the underlying *redis.Client", wrapped(clients), redlock.WithoutHooks())
+		assertNewFails(t, "pass the underlying *redis.Client", wrapClients(clients), redlock.WithoutHooks())
 	})
 }
 
-func TestStructAroundAClientIsReportedOnce(t *testing.T) {
+func TestWrappedClientIsReportedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log logBuffer
-		clients := clientsOf(t, newFleet(t))
+		clients := newClients(t, newFleet(t))
 		newLocker(t, clients, log.option())
-		log.want(t, 0, "pool")
-		newLocker(t, wrapped(clients), log.option())
-		log.want(t, 1, "pool exhaustion")
+		log.assertCount(t, 0, "pool")
+		newLocker(t, wrapClients(clients), log.option())
+		log.assertCount(t, 1, "pool exhaustion")
 	})
 }
 
@@ -105,23 +105,21 @@ func TestHooksSeeNothingOfAnIdleLockerBehindSentinelWithoutInfo(t *testing.T) {
 	options := group.FailoverOptions()
 	options.Username, options.Password = "app", "secret"
 	var dials, seen atomic.Int32
-	options.Dialer = counting(&dials).dial(new(net.Dialer).DialContext)
+	options.Dialer = countingHook(&dials).dial(new(net.Dialer).DialContext)
 	client := redis.NewFailoverClient(options)
 	t.Cleanup(func() { _ = client.Close() })
-	client.AddHook(counting(&seen))
+	client.AddHook(countingHook(&seen))
 	newLocker(t, []redis.UniversalClient{client}, redlock.WithBestEffort(), redlock.WithNodeTimeout(time.Second))
 
-	awaitDials := func(count int32) {
+	waitForDials := func(count int32) {
 		dials.Store(0)
-		for began := time.Now(); dials.Load() < count; time.Sleep(10 * time.Millisecond) {
-			if time.Since(began) > time.Minute {
-				t.Fatal("the Locker does not look for a new master")
-			}
-		}
+		require.Eventually(t, time.Minute, "the Locker looks for a new master", func() bool {
+			return dials.Load() >= count
+		})
 	}
-	awaitDials(4) // The first check replaces the connection.
+	waitForDials(4) // The first check replaces the connection.
 	seen.Store(0)
-	awaitDials(2)
+	waitForDials(2)
 	if count := seen.Load(); count > 0 {
 		t.Errorf("the hook has seen %d commands or dials", count)
 	}

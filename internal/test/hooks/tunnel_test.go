@@ -22,8 +22,8 @@ func (tunnelConn) SetDeadline(time.Time) error      { return errors.ErrUnsupport
 func (tunnelConn) SetReadDeadline(time.Time) error  { return errors.ErrUnsupported }
 func (tunnelConn) SetWriteDeadline(time.Time) error { return errors.ErrUnsupported }
 
-// tunnel returns a hook that dials in place of the client's Dialer.
-func tunnel(dial redis.DialHook) hook {
+// tunnelHook returns a hook that dials in place of the client's Dialer.
+func tunnelHook(dial redis.DialHook) hook {
 	dialTunnel := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, network, addr)
 		if err != nil {
@@ -38,15 +38,15 @@ func noRoute(context.Context, string, string) (net.Conn, error) {
 	return nil, errors.New("no route without the tunnel")
 }
 
-func TestLockOutlastsASilenceOfATunnel(t *testing.T) {
+func TestLockSurvivesAStalledTunnel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := redlocktest.New(t, 1, redlocktest.Piped()).Node(0)
 		client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: noRoute, ReadTimeout: -2})
 		t.Cleanup(func() { _ = client.Close() })
-		client.AddHook(tunnel(server.Options().Dialer))
+		client.AddHook(tunnelHook(server.Options().Dialer))
 		clients := []redis.UniversalClient{client}
 		locker := newLocker(t, clients)
-		wantTurnWithin(t, time.Millisecond, newLocker(t, clients), locker)
+		requireWaiterAcquiresWithin(t, time.Millisecond, newLocker(t, clients), locker)
 
 		lock, err := locker.TryLock(t.Context(), "job")
 		require.NoError(t, err)
@@ -65,8 +65,8 @@ func TestClusterVotersUseTheTunnelAndThePrefixOfNewClient(t *testing.T) {
 	options.ReadTimeout = -2
 	options.NewClient = func(options *redis.Options) *redis.Client {
 		client := redis.NewClient(options)
-		client.AddHook(tunnel(new(net.Dialer).DialContext))
-		client.AddHook(affix(prefix, ""))
+		client.AddHook(tunnelHook(new(net.Dialer).DialContext))
+		client.AddHook(keyAffixHook(prefix, ""))
 		return client
 	}
 	client := redis.NewClusterClient(options)
@@ -78,7 +78,7 @@ func TestClusterVotersUseTheTunnelAndThePrefixOfNewClient(t *testing.T) {
 	plain, err := redlock.NewUniversal(cluster.Client(), redlock.WithNamespace(prefix))
 	require.NoError(t, err)
 	defer plain.Close()
-	wantTurnWithin(t, 5*time.Second, plain, hooked)
+	requireWaiterAcquiresWithin(t, 5*time.Second, plain, hooked)
 
 	if _, err := redlock.NewUniversal(client, redlock.WithoutHooks()); !errors.Is(err, redlock.ErrConfig) {
 		t.Errorf("WithoutHooks would drop the prefix: got %v, want ErrConfig", err)

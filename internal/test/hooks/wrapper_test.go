@@ -17,8 +17,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// A service keeps its address in a failover, and the old master keeps the connections of the program's pool.
-func TestStructAroundAClientLeavesADemotedMaster(t *testing.T) {
+// A managed service keeps its address in a failover, but the connections in the application's pool still lead to the
+// old master. The Locker must reach the new master anyway.
+func TestWrappedClientLeavesADemotedMaster(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	redlocktest.RequireServer(t)
 	t.Parallel()
@@ -33,14 +34,14 @@ func TestStructAroundAClientLeavesADemotedMaster(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Addr: old.Addr(), Dialer: dialMaster, PoolSize: 160})
 	t.Cleanup(func() { _ = client.Close() })
 	fillPool(t, client)
-	locker := newLocker(t, wrapped([]redis.UniversalClient{client}), redlock.WithBestEffort())
+	locker := newLocker(t, wrapClients([]redis.UniversalClient{client}), redlock.WithBestEffort())
 	lock, err := locker.Lock(t.Context(), "held", redlock.TTL(time.Minute), redlock.Wait(time.Minute))
 	require.NoError(t, err)
 
 	require.NoError(t, successor.Client().Set(t.Context(), "held", lock.Value(), time.Minute).Err())
 	master.Store(successor)
 	require.NoError(t, old.Demote())
-	require.NoError(t, locker.Do(t.Context(), "next", nothing, redlock.Wait(20*time.Second)))
+	require.NoError(t, locker.Do(t.Context(), "next", doNothing, redlock.Wait(20*time.Second)))
 	require.NoError(t, lock.Unlock(t.Context()))
 }
 
@@ -52,10 +53,10 @@ func fillPool(t *testing.T, client *redis.Client) {
 	}
 }
 
-// replicaFeigner is a hook that makes INFO describe a replica.
-type replicaFeigner struct{ hook }
+// fakeReplicaHook is a hook that makes INFO describe a replica.
+type fakeReplicaHook struct{ hook }
 
-func (replicaFeigner) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (fakeReplicaHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		err := next(ctx, cmds)
 		for _, cmd := range cmds {
@@ -68,17 +69,18 @@ func (replicaFeigner) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.
 	}
 }
 
-// The program may go on reading from that replica for days.
+// The application may keep reading from the replica for days, so the Locker must not constantly discard its
+// connections.
 func TestAddressThatStaysAReplicaCostsThePoolFewConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fleet := redlocktest.New(t, 1, redlocktest.Piped())
 		var dials atomic.Int32
-		clients := clientsOf(t, fleet, hook{dial: counting(&dials).dial})
-		locker := newLocker(t, wrapped(clients))
+		clients := newClients(t, fleet, hook{dial: countingHook(&dials).dial})
+		locker := newLocker(t, wrapClients(clients))
 		synctest.Wait()
-		clients[0].AddHook(replicaFeigner{})
+		clients[0].AddHook(fakeReplicaHook{})
 		fleet.Node(0).Pause()
-		_ = locker.Do(t.Context(), "job", nothing, redlock.Wait(20*time.Second))
+		_ = locker.Do(t.Context(), "job", doNothing, redlock.Wait(20*time.Second))
 		fleet.Node(0).Resume()
 		time.Sleep(3 * time.Minute)
 

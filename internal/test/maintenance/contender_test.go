@@ -16,8 +16,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// This file is the client program of TestPreviousReleaseBesideThisOne. It is also compiled by itself in the tree of the
-// previous release, so it uses no other file and only the API of that release.
+// This file is the client program of TestPreviousAndCurrentReleaseShareLocks. It is also compiled by itself in the tree
+// of the previous release, so it uses no other file and only the API of that release.
 
 const (
 	// releaseEnv makes the test binary a contender, and names its release.
@@ -34,14 +34,14 @@ const (
 	current  release = "current"
 )
 
-// busyName is the name that changes hands most often.
-const busyName = "busy"
+// contendedName is the lock that changes holders most often.
+const contendedName = "busy"
 
-// keptName returns the name that the contender of a release holds for as long as it can, while the other asks for it.
+// keptName returns the lock that one release holds for as long as it can, while the other release waits for it.
 func keptName(by release) string { return "kept-by-" + string(by) }
 
-// hold is the time in which a contender was entitled to a name. A contender prints it as JSON when it begins, without To,
-// and again when it ends. All contenders read the clock of one machine.
+// hold is an interval in which a contender held a lock. A contender prints it as JSON when it begins, without To, and
+// again when it ends. All contenders read the same machine's clock.
 type hold struct {
 	Release  release
 	Name     string
@@ -60,7 +60,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// contend competes for names until the standard input ends.
+// contend competes for locks until standard input is closed.
 func contend(own release, url string) {
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
@@ -75,19 +75,20 @@ func contend(own release, url string) {
 	other := previous
 	if own == previous {
 		other = current
-		// This release is the first on the servers, as in an upgrade. If it may not vouch for them, it waits instead.
+		// The previous release uses the servers first, as in an upgrade. If Bootstrap fails, it waits out the
+		// quarantine.
 		_ = locker.Bootstrap(ctx)
 	}
 
-	c := contender{release: own, locker: locker}
+	tc := contender{release: own, locker: locker}
 	const briefly, acrossRenewals, forever = 100 * time.Millisecond, 8 * time.Second, 1000 * time.Hour
 	aboveMaxTTL := redlock.TTL(14 * time.Second)
 	var workers sync.WaitGroup
-	workers.Go(func() { c.holdRepeatedly(ctx, busyName, briefly) })
-	workers.Go(func() { c.holdRepeatedly(ctx, "renewed", acrossRenewals) })
-	workers.Go(func() { c.holdRepeatedly(ctx, "long", acrossRenewals, aboveMaxTTL) })
-	workers.Go(func() { c.holdRepeatedly(ctx, keptName(own), forever) })
-	workers.Go(func() { c.holdRepeatedly(ctx, keptName(other), briefly) })
+	workers.Go(func() { tc.holdRepeatedly(ctx, contendedName, briefly) })
+	workers.Go(func() { tc.holdRepeatedly(ctx, "renewed", acrossRenewals) })
+	workers.Go(func() { tc.holdRepeatedly(ctx, "long", acrossRenewals, aboveMaxTTL) })
+	workers.Go(func() { tc.holdRepeatedly(ctx, keptName(own), forever) })
+	workers.Go(func() { tc.holdRepeatedly(ctx, keptName(other), briefly) })
 	workers.Wait()
 }
 
@@ -96,17 +97,17 @@ type contender struct {
 	locker  *redlock.Locker
 }
 
-// holdRepeatedly takes a name again and again until ctx ends, each time for a random part of maxHold.
-func (c contender) holdRepeatedly(ctx context.Context, name string, maxHold time.Duration, options ...redlock.LockOption) {
+// holdRepeatedly acquires a lock repeatedly until ctx is cancelled, and holds it for a random time up to maxHold.
+func (tc contender) holdRepeatedly(ctx context.Context, name string, maxHold time.Duration, options ...redlock.LockOption) {
 	for ; ctx.Err() == nil; time.Sleep(rand.N(100 * time.Millisecond)) {
-		lock, err := c.locker.Lock(ctx, name, options...)
+		lock, err := tc.locker.Lock(ctx, name, options...)
 		if err != nil {
 			if ctx.Err() == nil {
-				log.Printf("%s release, %s: %v", c.release, name, err)
+				log.Printf("%s release, %s: %v", tc.release, name, err)
 			}
 			continue
 		}
-		h := hold{Release: c.release, Name: name, Token: lock.Token(), From: time.Now()}
+		h := hold{Release: tc.release, Name: name, Token: lock.Token(), From: time.Now()}
 		h.print()
 		select {
 		case <-time.After(rand.N(maxHold)):

@@ -15,12 +15,12 @@ import (
 type Deployment struct {
 	// URL is the address for redlock.Open.
 	URL string
-	// NewClient returns a go-redis client of the fitting type, with default options. The caller must close it.
+	// NewClient returns a go-redis client for the topology, with default options. The caller must close it.
 	NewClient func() redis.UniversalClient
-	// Close ends all servers.
+	// Close stops all servers.
 	Close func()
 
-	// Of the following, only the one for the event's Topology is not nil.
+	// Only the field that matches the event's Topology is set.
 	Fleet   *redlocktest.Fleet
 	Group   *sentineltest.Group
 	Cluster *redlocktest.Cluster
@@ -28,7 +28,7 @@ type Deployment struct {
 
 const defaultNodeTimeout = 15 * time.Second
 
-// clusterDefaults gives back the defaults of Redis, which redlocktest changes to make tests quick.
+// clusterDefaults restores the Redis defaults that redlocktest overrides to speed up tests.
 var clusterDefaults = []string{
 	"cluster-require-full-coverage yes",
 	"cluster-replica-validity-factor 10",

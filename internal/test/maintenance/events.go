@@ -1,8 +1,8 @@
-// Package maintenance does to real servers what an operator does in an upgrade. The benchmark of that name and
-// the test beside the previous release share its events. It needs redis-server on the PATH.
+// Package maintenance performs routine maintenance, such as restarts and failovers, on real servers. The maintenance
+// benchmark and the upgrade test share its events. It needs redis-server on the PATH.
 //
-// The servers have the default settings of Redis and an append-only file, and the operator works at the pace of a real
-// upgrade. Servers that are tuned for the library, or faults that are a quarantine apart, would hide its weaknesses.
+// The servers use the default Redis settings and an append-only file, and events run at the pace of a real upgrade.
+// Tuning the servers for the library, or waiting out a quarantine between faults, would hide its weaknesses.
 package maintenance
 
 import (
@@ -22,16 +22,16 @@ const (
 	Cluster
 )
 
-// Event is a deployment, and what its operator does to it. No event may end a held lock.
+// Event describes a deployment and a maintenance operation on it. No event may cause a held lock to be lost.
 type Event struct {
-	// Name says what happens.
+	// Name describes the operation.
 	Name     string
 	Topology Topology
 	// Settings are the lines of the servers' configuration that differ from the defaults.
 	Settings []string
-	// MaxPause is the longest time without a new lock that the library aims for, with default options.
+	// MaxPause is the target for the longest time in which no lock can be acquired, with default options.
 	MaxPause time.Duration
-	// Play does the operator's work, and returns when the deployment is healthy again.
+	// Play performs the operation, and returns when the deployment is healthy again.
 	Play func(*Deployment) error
 }
 
@@ -61,7 +61,7 @@ func Events() []Event {
 			Name:     "Sentinel, one of two replicas is away for 20 s",
 			Topology: Sentinel,
 			MaxPause: 2 * time.Second,
-			Play:     func(d *Deployment) error { return TakeReplicaAway(d.Group) },
+			Play:     func(d *Deployment) error { return StopReplicaTemporarily(d.Group) },
 		},
 		{
 			Name:     "a cluster's servers restart in turn, 5 s apart",

@@ -12,24 +12,24 @@ import (
 )
 
 const (
-	// restartDowntime is how long a server is away in a restart.
+	// restartDowntime is how long a server is down during a restart.
 	restartDowntime = 3 * time.Second
-	// replicaDowntime is how long a replica is away whose machine is replaced.
+	// replicaDowntime is how long a replica is down while its machine is replaced.
 	replicaDowntime = 20 * time.Second
-	// restartSpacing lies between the readiness of one server and the shutdown of the next.
+	// restartSpacing is the delay between one server becoming ready and the shutdown of the next.
 	restartSpacing = 5 * time.Second
-	// failoverSpacing lies between the end of one failover and the start of the next.
+	// failoverSpacing is the delay between the end of one failover and the start of the next.
 	failoverSpacing = 500 * time.Millisecond
-	// shutdownCallTimeout keeps go-redis from dialing a server for long that has obeyed SHUTDOWN.
+	// shutdownCallTimeout limits how long go-redis redials a server that has exited after SHUTDOWN.
 	shutdownCallTimeout = 100 * time.Millisecond
-	// awaitTimeout is only there to catch a hang.
-	awaitTimeout = time.Minute
+	// hangTimeout exists only to detect hangs.
+	hangTimeout = time.Minute
 )
 
 // Restart shuts a server down cleanly, and starts it with its data 3 s later.
 func Restart(server *redlocktest.Node) error {
 	// The command is repeated, because a server refuses to exit while it writes its first append-only file.
-	err := await(server.Addr()+" shuts down", func() bool {
+	err := waitFor(server.Addr()+" shuts down", func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), shutdownCallTimeout)
 		defer cancel()
 		_ = server.Client().Shutdown(ctx)
@@ -50,8 +50,8 @@ func FailOver(group *sentineltest.Group) error {
 	return group.AwaitHealthy()
 }
 
-// TakeReplicaAway shuts a replica down, starts it with its data 20 s later, and waits until it follows its master.
-func TakeReplicaAway(group *sentineltest.Group) error {
+// StopReplicaTemporarily shuts a replica down, starts it with its data 20 s later, and waits until it follows its master.
+func StopReplicaTemporarily(group *sentineltest.Group) error {
 	replica := group.Replicas()[0]
 	replica.Stop()
 	time.Sleep(replicaDowntime)
@@ -61,14 +61,14 @@ func TakeReplicaAway(group *sentineltest.Group) error {
 	return group.AwaitHealthy()
 }
 
-// RestartInTurn restarts each server, from the last to the first as a StatefulSet of Kubernetes does. The next server
-// is shut down 5 s after one reports cluster_state:ok, which is what a readiness probe asks for.
+// RestartInTurn restarts the servers from last to first, as a Kubernetes StatefulSet does. Each server is shut down 5 s
+// after the previous one reports cluster_state:ok, which is what a readiness probe checks.
 func RestartInTurn(cluster *redlocktest.Cluster) error {
 	for i, server := range slices.Backward(cluster.Servers()) {
 		if err := Restart(server.Node); err != nil {
 			return err
 		}
-		err := await(server.Addr()+" reports cluster_state:ok", func() bool {
+		err := waitFor(server.Addr()+" reports cluster_state:ok", func() bool {
 			return strings.Contains(server.Client().ClusterInfo(context.Background()).Val(), "cluster_state:ok")
 		})
 		if err != nil {
@@ -98,11 +98,11 @@ func FailOverInTurn(cluster *redlocktest.Cluster) error {
 	return cluster.AwaitHealthy()
 }
 
-func await(what string, done func() bool) error {
-	deadline := time.Now().Add(awaitTimeout)
+func waitFor(what string, done func() bool) error {
+	deadline := time.Now().Add(hangTimeout)
 	for !done() {
 		if time.Now().After(deadline) {
-			return fmt.Errorf("maintenance: waited %v in vain until %s", awaitTimeout, what)
+			return fmt.Errorf("maintenance: timed out after %v waiting until %s", hangTimeout, what)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}

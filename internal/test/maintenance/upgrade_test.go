@@ -13,21 +13,23 @@ import (
 
 	"github.com/quorumlock/redlock/internal/test/compatibility"
 	"github.com/quorumlock/redlock/internal/test/maintenance"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 const (
-	// calm is how long the contenders work undisturbed, before an event and when they have recovered from it.
-	calm = 5 * time.Second
-	// aftermath is longer than any TTL of the contenders, so that what an event has done to a lock shows.
-	aftermath = 15 * time.Second
-	// grantTimeout is only there to catch a hang.
+	// quietPeriod is how long the contenders run undisturbed, before an event and after recovering from it.
+	quietPeriod = 5 * time.Second
+	// expiryWait exceeds every TTL of the contenders, so that any effect of an event on a lock becomes visible.
+	expiryWait = 15 * time.Second
+	// grantTimeout exists only to detect hangs.
 	grantTimeout = 2 * time.Minute
 )
 
-// A program is upgraded one process at a time, so clients of two releases share their servers for a while. They
-// exclude each other, their tokens rise, and both get locks again.
-func TestPreviousReleaseBesideThisOne(t *testing.T) {
+// An application is upgraded one process at a time, so two releases of the library share the servers for a while.
+// Through each maintenance event they must exclude each other with increasing tokens, and both must acquire locks
+// afterwards.
+func TestPreviousAndCurrentReleaseShareLocks(t *testing.T) {
 	if os.Getenv("REDLOCK_TEST_LONG") == "" {
 		t.Skip("this test takes minutes: set REDLOCK_TEST_LONG=1")
 	}
@@ -45,31 +47,31 @@ func TestPreviousReleaseBesideThisOne(t *testing.T) {
 			var stops []func()
 			for _, r := range []release{previous, current} {
 				stops = append(stops, startContender(t, programs[r], r, deployment.URL, &seen))
-				seen.awaitGrant(t, r, keptName(r), time.Time{})
+				seen.waitForGrant(t, r, keptName(r), time.Time{})
 			}
-			seen.awaitGrantsToBoth(t)
-			time.Sleep(calm)
+			seen.waitForGrantsToBoth(t)
+			time.Sleep(quietPeriod)
 
 			if err := event.Play(deployment); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(aftermath)
-			seen.awaitGrantsToBoth(t)
-			time.Sleep(calm)
+			time.Sleep(expiryWait)
+			seen.waitForGrantsToBoth(t)
+			time.Sleep(quietPeriod)
 
 			for _, stop := range stops {
 				stop()
 			}
 			holds := seen.ended()
-			for _, fault := range faultsOf(holds) {
-				t.Error(fault)
+			for _, violation := range findViolations(holds) {
+				t.Error(violation)
 			}
 			logSummary(t, holds)
 		})
 	}
 }
 
-// startContender starts a contender that reports to seen. stop lets it end its holds, and waits until it has exited.
+// startContender starts a contender that reports to seen. stop makes it release its locks, and waits until it exits.
 func startContender(t *testing.T, program string, r release, url string, seen *history) (stop func()) {
 	command := exec.Command(program)
 	command.Env = append(os.Environ(), releaseEnv+"="+string(r), urlEnv+"="+url)
@@ -108,7 +110,7 @@ type history struct {
 	holds []hold
 }
 
-// read adds holds until it meets an error or the end.
+// read records holds until decoding fails. It returns io.EOF at the end of the output.
 func (h *history) read(output io.Reader) error {
 	decoder := json.NewDecoder(output)
 	for {
@@ -122,26 +124,22 @@ func (h *history) read(output io.Reader) error {
 	}
 }
 
-// awaitGrantsToBoth waits until each release has been granted busyName once more.
-func (h *history) awaitGrantsToBoth(t *testing.T) {
+// waitForGrantsToBoth waits until each release has acquired contendedName again.
+func (h *history) waitForGrantsToBoth(t *testing.T) {
 	t.Helper()
 	now := time.Now()
-	h.awaitGrant(t, previous, busyName, now)
-	h.awaitGrant(t, current, busyName, now)
+	h.waitForGrant(t, previous, contendedName, now)
+	h.waitForGrant(t, current, contendedName, now)
 }
 
-func (h *history) awaitGrant(t *testing.T, r release, name string, after time.Time) {
+func (h *history) waitForGrant(t *testing.T, r release, name string, after time.Time) {
 	t.Helper()
 	isGranted := func() bool {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		return slices.ContainsFunc(h.holds, func(x hold) bool { return x.Release == r && x.Name == name && x.From.After(after) })
 	}
-	for deadline := time.Now().Add(grantTimeout); !isGranted(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the %s release was not granted %q in %v", r, name, grantTimeout)
-		}
-	}
+	require.Eventually(t, grantTimeout, fmt.Sprintf("the %s release acquires %q", r, name), isGranted)
 }
 
 // ended returns the holds that have ended, in the order in which they began.
@@ -153,23 +151,23 @@ func (h *history) ended() []hold {
 	return holds
 }
 
-// faultsOf finds the holds that overlap the previous hold of their name, or whose token is not higher.
-func faultsOf(holds []hold) (faults []string) {
+// findViolations describes each hold that overlaps the previous hold of the same lock, or does not have a higher token.
+func findViolations(holds []hold) (violations []string) {
 	latest := map[string]hold{}
 	for _, h := range holds {
 		before := latest[h.Name]
 		if h.From.Before(before.To) {
-			faults = append(faults, fmt.Sprintf("two holders: %+v and %+v", before, h))
+			violations = append(violations, fmt.Sprintf("two holders: %+v and %+v", before, h))
 		}
 		if h.Token <= before.Token {
-			faults = append(faults, fmt.Sprintf("the token does not rise from %+v to %+v", before, h))
+			violations = append(violations, fmt.Sprintf("the token does not rise from %+v to %+v", before, h))
 		}
 		latest[h.Name] = h
 	}
-	return faults
+	return violations
 }
 
-// logSummary shows what the event has cost each release.
+// logSummary logs the lost locks, the number of holds and the longest gap between grants for each release.
 func logSummary(t *testing.T, holds []hold) {
 	counts := map[release]int{}
 	longestGaps := map[release]time.Duration{}
@@ -187,13 +185,13 @@ func logSummary(t *testing.T, holds []hold) {
 	t.Logf("holds: %v; longest time without a grant: %v", counts, longestGaps)
 }
 
-func TestFaultsOf(t *testing.T) {
+func TestFindViolations(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
 	first := hold{Name: "a", Token: 5, From: at(1), To: at(3)}
-	for _, c := range []struct {
-		name   string
-		second hold
-		faults int
+	for _, tc := range []struct {
+		name           string
+		second         hold
+		wantViolations int
 	}{
 		{"in turn", hold{Name: "a", Token: 6, From: at(3), To: at(4)}, 0},
 		{"another name", hold{Name: "b", Token: 1, From: at(2), To: at(4)}, 0},
@@ -201,8 +199,8 @@ func TestFaultsOf(t *testing.T) {
 		{"repeated token", hold{Name: "a", Token: 5, From: at(3), To: at(4)}, 1},
 		{"no token", hold{Name: "b", From: at(3), To: at(4)}, 1},
 	} {
-		if faults := faultsOf([]hold{first, c.second}); len(faults) != c.faults {
-			t.Errorf("%s: want %d faults, got %q", c.name, c.faults, faults)
+		if violations := findViolations([]hold{first, tc.second}); len(violations) != tc.wantViolations {
+			t.Errorf("%s: want %d violations, got %q", tc.name, tc.wantViolations, violations)
 		}
 	}
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// publicFolders leaves out valkey, whose code is generated from that of rueidis.
-var publicFolders = []string{
+// publicDirs omits valkey, which is generated from rueidis.
+var publicDirs = []string{
 	"redlock", "multilock", "leader", "groups", "node", "quorum", "gocron", "otel", "prometheus", "rueidis", "redlocktest",
 }
 
-// needNoRow lists the functions that take a string or a slice, and are not in callsWithLoans.
-var needNoRow = []string{
+// exemptFunctions lists the functions that take a string or a slice, but need no entry in retentionCases.
+var exemptFunctions = []string{
 	// These have no state. As with strings.Cut, a result may be a part of an argument.
 	"node.Counter", "node.Family", "node.ParseCommand", "node.ParseEpoch", "node.ParseReply", "node.ParseSlot",
 	"node.ParseWaiter", "node.QueueKey", "node.Reader", "node.Recognise", "node.Room", "node.SlotKey", "node.SlotWaiter",
@@ -32,14 +32,15 @@ var needNoRow = []string{
 	// These apply their options as redlocktest.Start does, and take seconds.
 	"redlocktest.NewCluster", "redlocktest.StartCluster",
 
-	// This one exists to share its request, and says that the request must never change.
+	// This method is meant to share its request, and documents that the request must never change.
 	"node.Redis.SendShared",
 }
 
-func TestEachFunctionWithAStringOrSliceHasARow(t *testing.T) {
+// Every public function that could retain its caller's memory must be in retentionCases or exemptFunctions.
+func TestRetentionCasesCoverThePublicAPI(t *testing.T) {
 	var functions []string
-	for _, folder := range publicFolders {
-		files, err := filepath.Glob(filepath.Join("../../..", folder, "*.go"))
+	for _, dir := range publicDirs {
+		files, err := filepath.Glob(filepath.Join("../../..", dir, "*.go"))
 		require.NoError(t, err)
 		for _, file := range files {
 			if !strings.HasSuffix(file, "_test.go") {
@@ -48,13 +49,13 @@ func TestEachFunctionWithAStringOrSliceHasARow(t *testing.T) {
 		}
 	}
 	for _, name := range functions {
-		if callsWithLoans[name] == nil && !slices.Contains(needNoRow, name) {
-			t.Errorf("%s takes a string or a slice: add it to callsWithLoans", name)
+		if retentionCases[name] == nil && !slices.Contains(exemptFunctions, name) {
+			t.Errorf("%s takes a string or a slice: add it to retentionCases", name)
 		}
 	}
-	for _, name := range needNoRow {
+	for _, name := range exemptFunctions {
 		if !slices.Contains(functions, name) {
-			t.Errorf("%s was not found: remove it from needNoRow", name)
+			t.Errorf("%s was not found: remove it from exemptFunctions", name)
 		}
 	}
 }
@@ -63,7 +64,7 @@ func TestEachFunctionWithAStringOrSliceHasARow(t *testing.T) {
 func functionsWithStringOrSlice(t *testing.T, file string) (names []string) {
 	syntax, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
 	require.NoError(t, err)
-	folder := filepath.Base(filepath.Dir(file))
+	dir := filepath.Base(filepath.Dir(file))
 	for _, declaration := range syntax.Decls {
 		function, ok := declaration.(*ast.FuncDecl)
 		if !ok || !function.Name.IsExported() || !slices.ContainsFunc(function.Type.Params.List, hasStringOrSlice) {
@@ -75,7 +76,7 @@ func functionsWithStringOrSlice(t *testing.T, file string) (names []string) {
 			name = strings.TrimPrefix(receiver, "*") + "." + name
 		}
 		if ast.IsExported(name) {
-			names = append(names, folder+"."+name)
+			names = append(names, dir+"."+name)
 		}
 	}
 	return names

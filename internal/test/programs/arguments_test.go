@@ -22,232 +22,254 @@ import (
 	redlockrueidis "github.com/quorumlock/redlock/rueidis"
 )
 
-func TestNoStringOrSliceOfTheCallerIsKept(t *testing.T) {
-	for name, call := range callsWithLoans {
+// Frameworks such as Fiber reuse the memory behind strings, so the library must copy the arguments that it keeps. Each
+// case passes tracked arguments and keeps the results alive. The arguments must then be garbage collected.
+func TestStringAndSliceArgumentsAreNotRetained(t *testing.T) {
+	for name, call := range retentionCases {
 		t.Run(name, func(t *testing.T) {
-			l := newLender(t)
-			call(l)
-			l.checkNothingIsKept()
+			f := newRetentionFixture(t)
+			call(f)
+			f.assertNothingRetained()
 		})
 	}
 }
 
-// callsWithLoans has a row for each public function that takes a string or a slice.
-var callsWithLoans = map[string]func(*lender){
-	"redlock.Locker.Lock": func(l *lender) { l.keep(l.locker.Lock(l.Context(), l.lend("name"), l.lockOptions()...)) },
-	"redlock.Locker.TryLock": func(l *lender) {
-		l.keep(l.locker.TryLock(l.Context(), l.lend("name"), l.lockOptions()...))
+// retentionCases has a row for each public function that takes a string or a slice.
+var retentionCases = map[string]func(*retentionFixture){
+	"redlock.Locker.Lock": func(f *retentionFixture) {
+		f.mustKeep(f.locker.Lock(f.Context(), f.track("name"), f.trackedLockOptions()...))
 	},
-	"redlock.Locker.RLock": func(l *lender) { l.keep(l.locker.RLock(l.Context(), l.lend("name"), l.lockOptions()...)) },
-	"redlock.Locker.TryRLock": func(l *lender) {
-		l.keep(l.locker.TryRLock(l.Context(), l.lend("name"), l.lockOptions()...))
+	"redlock.Locker.TryLock": func(f *retentionFixture) {
+		f.mustKeep(f.locker.TryLock(f.Context(), f.track("name"), f.trackedLockOptions()...))
 	},
-	"redlock.Locker.Lock, after a wait in vain": func(l *lender) {
-		l.keep(l.locker.Lock(l.Context(), "name"))
-		l.keepFailure(l.locker.Lock(endingAfter(l.T, 100*time.Millisecond), l.lend("name"), l.lockOptions()...))
+	"redlock.Locker.RLock": func(f *retentionFixture) {
+		f.mustKeep(f.locker.RLock(f.Context(), f.track("name"), f.trackedLockOptions()...))
 	},
-	"redlock.Locker.Lock, refused": func(l *lender) {
-		l.keepFailure(l.locker.Lock(l.Context(), l.lend("name"), redlock.TTL(-1)))
+	"redlock.Locker.TryRLock": func(f *retentionFixture) {
+		f.mustKeep(f.locker.TryRLock(f.Context(), f.track("name"), f.trackedLockOptions()...))
 	},
-	"redlock.Locker.Do": func(l *lender) {
-		l.keep(l.locker.Do(l.Context(), l.lend("name"), workFor(0), l.lockOptions()...))
+	"redlock.Locker.Lock, timed out": func(f *retentionFixture) {
+		f.mustKeep(f.locker.Lock(f.Context(), "name"))
+		f.mustFailAndKeep(f.locker.Lock(timeoutCtx(f.T, 100*time.Millisecond), f.track("name"), f.trackedLockOptions()...))
 	},
-	"redlock.Locker.TryDo": func(l *lender) {
-		l.keep(l.locker.TryDo(l.Context(), l.lend("name"), workFor(0), l.lockOptions()...))
+	"redlock.Locker.Lock, refused": func(f *retentionFixture) {
+		f.mustFailAndKeep(f.locker.Lock(f.Context(), f.track("name"), redlock.TTL(-1)))
 	},
-	"redlock.Locker.RDo": func(l *lender) {
-		l.keep(l.locker.RDo(l.Context(), l.lend("name"), workFor(0), l.lockOptions()...))
+	"redlock.Locker.Do": func(f *retentionFixture) {
+		f.mustKeep(f.locker.Do(f.Context(), f.track("name"), workFor(0), f.trackedLockOptions()...))
 	},
-	"redlock.Locker.TryRDo": func(l *lender) {
-		l.keep(l.locker.TryRDo(l.Context(), l.lend("name"), workFor(0), l.lockOptions()...))
+	"redlock.Locker.TryDo": func(f *retentionFixture) {
+		f.mustKeep(f.locker.TryDo(f.Context(), f.track("name"), workFor(0), f.trackedLockOptions()...))
 	},
-	"redlock.Locker.Resume": func(l *lender) {
-		l.keep(l.locker.Resume(l.Context(), l.lend("name"), l.lend(detachedValue(l)), l.lockOptions()...))
+	"redlock.Locker.RDo": func(f *retentionFixture) {
+		f.mustKeep(f.locker.RDo(f.Context(), f.track("name"), workFor(0), f.trackedLockOptions()...))
 	},
-	"redlock.Locker.Release": func(l *lender) {
-		l.keep(l.locker.Release(l.Context(), l.lend("name"), l.lend(detachedValue(l))))
+	"redlock.Locker.TryRDo": func(f *retentionFixture) {
+		f.mustKeep(f.locker.TryRDo(f.Context(), f.track("name"), workFor(0), f.trackedLockOptions()...))
 	},
-	"redlock.Locker.Extend": func(l *lender) {
-		l.keep(l.locker.Extend(l.Context(), l.lend("name"), l.lend(detachedValue(l)), 5*time.Second))
+	"redlock.Locker.Resume": func(f *retentionFixture) {
+		f.mustKeep(f.locker.Resume(f.Context(), f.track("name"), f.track(detachedValue(f)), f.trackedLockOptions()...))
 	},
-	"redlock.Locker.Inspect": func(l *lender) {
-		l.keepFailure(l.locker.Inspect(endingAfter(l.T, time.Millisecond), l.lend("name")))
+	"redlock.Locker.Release": func(f *retentionFixture) {
+		f.mustKeep(f.locker.Release(f.Context(), f.track("name"), f.track(detachedValue(f))))
 	},
-	"redlock.Locker.ForceUnlock": func(l *lender) {
-		l.keepFailure(l.locker.ForceUnlock(endingAfter(l.T, time.Millisecond), l.lend("name")))
+	"redlock.Locker.Extend": func(f *retentionFixture) {
+		f.mustKeep(f.locker.Extend(f.Context(), f.track("name"), f.track(detachedValue(f)), 5*time.Second))
 	},
-	"redlock.Locker.List": func(l *lender) {
-		l.keepFailure(l.locker.List(endingAfter(l.T, time.Millisecond), l.lend("name")))
+	"redlock.Locker.Inspect": func(f *retentionFixture) {
+		f.mustFailAndKeep(f.locker.Inspect(timeoutCtx(f.T, time.Millisecond), f.track("name")))
 	},
-	"redlock.Locker.Semaphore": func(l *lender) { l.keep(l.locker.Semaphore(l.lend("name"), 2)) },
-	"redlock.Semaphore.Acquire": func(l *lender) {
-		l.keep(l.locker.Semaphore("name", 2).Acquire(l.Context(), l.lockOptions()...))
+	"redlock.Locker.ForceUnlock": func(f *retentionFixture) {
+		f.mustFailAndKeep(f.locker.ForceUnlock(timeoutCtx(f.T, time.Millisecond), f.track("name")))
 	},
-	"redlock.Semaphore.TryAcquire": func(l *lender) {
-		l.keep(l.locker.Semaphore("name", 2).TryAcquire(l.Context(), l.lockOptions()...))
+	"redlock.Locker.List": func(f *retentionFixture) {
+		f.mustFailAndKeep(f.locker.List(timeoutCtx(f.T, time.Millisecond), f.track("name")))
 	},
-	"redlock.Semaphore.Do": func(l *lender) {
-		l.keep(l.locker.Semaphore("name", 2).Do(l.Context(), workFor(0), l.lockOptions()...))
+	"redlock.Locker.Semaphore": func(f *retentionFixture) { f.mustKeep(f.locker.Semaphore(f.track("name"), 2)) },
+	"redlock.Semaphore.Acquire": func(f *retentionFixture) {
+		f.mustKeep(f.locker.Semaphore("name", 2).Acquire(f.Context(), f.trackedLockOptions()...))
 	},
-	"redlock.Semaphore.TryDo": func(l *lender) {
-		l.keep(l.locker.Semaphore("name", 2).TryDo(l.Context(), workFor(0), l.lockOptions()...))
+	"redlock.Semaphore.TryAcquire": func(f *retentionFixture) {
+		f.mustKeep(f.locker.Semaphore("name", 2).TryAcquire(f.Context(), f.trackedLockOptions()...))
 	},
-	"redlock.Meta":          func(l *lender) { l.keep(redlock.Meta(l.lend("text"))) },
-	"redlock.WithKeyPrefix": func(l *lender) { l.keep(redlock.WithKeyPrefix(l.lend("text"))) },
-	"redlock.WithNamespace": func(l *lender) { l.keep(redlock.WithNamespace(l.lend("text"))) },
-	"redlock.WithNodeNames": func(l *lender) { l.keep(redlock.WithNodeNames(l.lendAll("a", "b")...)) },
-	"redlock.SplitNodes":    func(l *lender) { l.keep(redlock.SplitNodes(l.lend("redis://a,redis://b"))) },
-	"redlock.New":           func(l *lender) { l.keep(redlock.New(lendSlice(l, newServer(l).Clients()...), l.options()...)) },
-	"redlock.NewUniversal":  func(l *lender) { l.keep(redlock.NewUniversal(newServer(l).Clients()[0], l.options()...)) },
-	"redlock.NewCluster": func(l *lender) {
-		client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{newServer(l).Node(0).Addr()}})
-		l.keep(client)
-		options := append(l.options(), redlock.WithBestEffort())
-		l.keep(redlock.NewCluster(client, redlock.ClusterOptions{}, options...))
+	"redlock.Semaphore.Do": func(f *retentionFixture) {
+		f.mustKeep(f.locker.Semaphore("name", 2).Do(f.Context(), workFor(0), f.trackedLockOptions()...))
 	},
-	"redlock.NewClients": func(l *lender) {
-		l.keep(redlock.NewClients(lendSlice(l, redlockrueidis.Client(rueidisOption(l))), l.options()...))
+	"redlock.Semaphore.TryDo": func(f *retentionFixture) {
+		f.mustKeep(f.locker.Semaphore("name", 2).TryDo(f.Context(), workFor(0), f.trackedLockOptions()...))
 	},
-	"redlock.NewNodes": func(l *lender) {
-		l.keep(redlock.NewNodes(lendSlice[node.Node](l, newSilentNode(l)), l.options()...))
+	"redlock.Meta":          func(f *retentionFixture) { f.mustKeep(redlock.Meta(f.track("text"))) },
+	"redlock.WithKeyPrefix": func(f *retentionFixture) { f.mustKeep(redlock.WithKeyPrefix(f.track("text"))) },
+	"redlock.WithNamespace": func(f *retentionFixture) { f.mustKeep(redlock.WithNamespace(f.track("text"))) },
+	"redlock.WithNodeNames": func(f *retentionFixture) { f.mustKeep(redlock.WithNodeNames(f.trackAll("a", "b")...)) },
+	"redlock.SplitNodes":    func(f *retentionFixture) { f.mustKeep(redlock.SplitNodes(f.track("redis://a,redis://b"))) },
+	"redlock.New": func(f *retentionFixture) {
+		f.mustKeep(redlock.New(trackSlice(f, newServer(f).Clients()...), f.trackedOptions()...))
 	},
-	"redlock.Open":          func(l *lender) { l.keep(redlock.Open(l.lendAll(newServer(l).URLs()...), l.options()...)) },
-	"redlock.Open, refused": func(l *lender) { l.keepFailure(redlock.Open(l.lendAll("redis://127.0.0.1:port"))) },
+	"redlock.NewUniversal": func(f *retentionFixture) {
+		f.mustKeep(redlock.NewUniversal(newServer(f).Clients()[0], f.trackedOptions()...))
+	},
+	"redlock.NewCluster": func(f *retentionFixture) {
+		client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{newServer(f).Node(0).Addr()}})
+		f.mustKeep(client)
+		options := append(f.trackedOptions(), redlock.WithBestEffort())
+		f.mustKeep(redlock.NewCluster(client, redlock.ClusterOptions{}, options...))
+	},
+	"redlock.NewClients": func(f *retentionFixture) {
+		f.mustKeep(redlock.NewClients(trackSlice(f, redlockrueidis.Client(rueidisOption(f))), f.trackedOptions()...))
+	},
+	"redlock.NewNodes": func(f *retentionFixture) {
+		f.mustKeep(redlock.NewNodes(trackSlice[node.Node](f, newPausedNode(f)), f.trackedOptions()...))
+	},
+	"redlock.Open": func(f *retentionFixture) {
+		f.mustKeep(redlock.Open(f.trackAll(newServer(f).URLs()...), f.trackedOptions()...))
+	},
+	"redlock.Open, refused": func(f *retentionFixture) { f.mustFailAndKeep(redlock.Open(f.trackAll("redis://127.0.0.1:port"))) },
 
-	"multilock.New":  func(l *lender) { l.keep(multilock.New(l.locker, l.lendAll("a", "b")...)) },
-	"multilock.On":   func(l *lender) { l.keep(multilock.On(l.locker, l.lend("name"))) },
-	"multilock.Join": func(l *lender) { l.keep(multilock.Join(lendSlice(l, multilock.On(l.locker, "a"))...)) },
-	"multilock.Set.Lock": func(l *lender) {
-		l.keep(multilock.New(l.locker, "a", "b").Lock(l.Context(), l.lockOptions()...))
+	"multilock.New":  func(f *retentionFixture) { f.mustKeep(multilock.New(f.locker, f.trackAll("a", "b")...)) },
+	"multilock.On":   func(f *retentionFixture) { f.mustKeep(multilock.On(f.locker, f.track("name"))) },
+	"multilock.Join": func(f *retentionFixture) { f.mustKeep(multilock.Join(trackSlice(f, multilock.On(f.locker, "a"))...)) },
+	"multilock.Set.Lock": func(f *retentionFixture) {
+		f.mustKeep(multilock.New(f.locker, "a", "b").Lock(f.Context(), f.trackedLockOptions()...))
 	},
-	"multilock.Set.TryLock": func(l *lender) {
-		l.keep(multilock.New(l.locker, "a", "b").TryLock(l.Context(), l.lockOptions()...))
+	"multilock.Set.TryLock": func(f *retentionFixture) {
+		f.mustKeep(multilock.New(f.locker, "a", "b").TryLock(f.Context(), f.trackedLockOptions()...))
 	},
-	"multilock.Set.Do": func(l *lender) {
-		l.keep(multilock.New(l.locker, "a", "b").Do(l.Context(), doNothingWithSet, l.lockOptions()...))
+	"multilock.Set.Do": func(f *retentionFixture) {
+		f.mustKeep(multilock.New(f.locker, "a", "b").Do(f.Context(), doNothingWithSet, f.trackedLockOptions()...))
 	},
-	"multilock.Set.TryDo": func(l *lender) {
-		l.keep(multilock.New(l.locker, "a", "b").TryDo(l.Context(), doNothingWithSet, l.lockOptions()...))
+	"multilock.Set.TryDo": func(f *retentionFixture) {
+		f.mustKeep(multilock.New(f.locker, "a", "b").TryDo(f.Context(), doNothingWithSet, f.trackedLockOptions()...))
 	},
-	"leader.New":         func(l *lender) { l.keep(leader.New(l.locker, l.lend("office"), l.lend("identity"))) },
-	"groups.Open":        func(l *lender) { l.keep(groups.Open(l.lendAll(newServer(l).URLs()...), l.options()...)) },
-	"groups.Groups.For":  func(l *lender) { l.keep(newGroups(l).For(l.lend("name"))) },
-	"groups.Groups.Set":  func(l *lender) { l.keep(newGroups(l).Set(l.lendAll("a", "b")...)) },
-	"groups.Groups.List": func(l *lender) { l.keep(newGroups(l).List(l.Context(), l.lend("name"))) },
+	"leader.New": func(f *retentionFixture) { f.mustKeep(leader.New(f.locker, f.track("office"), f.track("identity"))) },
+	"groups.Open": func(f *retentionFixture) {
+		f.mustKeep(groups.Open(f.trackAll(newServer(f).URLs()...), f.trackedOptions()...))
+	},
+	"groups.Groups.For":  func(f *retentionFixture) { f.mustKeep(newGroups(f).For(f.track("name"))) },
+	"groups.Groups.Set":  func(f *retentionFixture) { f.mustKeep(newGroups(f).Set(f.trackAll("a", "b")...)) },
+	"groups.Groups.List": func(f *retentionFixture) { f.mustKeep(newGroups(f).List(f.Context(), f.track("name"))) },
 
-	"node.New":       func(l *lender) { l.keep(node.New(l.fleet.Clients()[0], nodeOptions(l))) },
-	"node.NewClient": func(l *lender) { l.keep(node.NewClient(redlockrueidis.Client(rueidisOption(l)), nodeOptions(l))) },
-	"node.ParseURL":  func(l *lender) { l.keep(node.ParseURL(l.lend("redis://user:secret@127.0.0.1:1"))) },
-	"node.ParseURL, a connection string": func(l *lender) {
-		l.keep(node.ParseURL(l.lend("127.0.0.1:1,user=name,password=secret")))
+	"node.New": func(f *retentionFixture) { f.mustKeep(node.New(f.fleet.Clients()[0], nodeOptions(f))) },
+	"node.NewClient": func(f *retentionFixture) {
+		f.mustKeep(node.NewClient(redlockrueidis.Client(rueidisOption(f)), nodeOptions(f)))
 	},
-	"node.Redis.Send": func(l *lender) { newSilentNode(l).Send(request(l), func(node.Reply) {}) },
-	"node.Redis.Send, prepared": func(l *lender) {
-		req := request(l)
+	"node.ParseURL": func(f *retentionFixture) { f.mustKeep(node.ParseURL(f.track("redis://user:secret@127.0.0.1:1"))) },
+	"node.ParseURL, a connection string": func(f *retentionFixture) {
+		f.mustKeep(node.ParseURL(f.track("127.0.0.1:1,user=name,password=secret")))
+	},
+	"node.Redis.Send": func(f *retentionFixture) { newPausedNode(f).Send(request(f), func(node.Reply) {}) },
+	"node.Redis.Send, prepared": func(f *retentionFixture) {
+		req := request(f)
 		req.Prepare()
-		newSilentNode(l).Send(req, func(node.Reply) {})
+		newPausedNode(f).Send(req, func(node.Reply) {})
 	},
-	"node.Redis.Listen": func(l *lender) {
-		stop, _ := newSilentNode(l).Listen(l.lend("id"), func(node.Message) {}, func(bool) {})
-		l.Cleanup(stop)
+	"node.Redis.Listen": func(f *retentionFixture) {
+		stop, _ := newPausedNode(f).Listen(f.track("id"), func(node.Message) {}, func(bool) {})
+		f.Cleanup(stop)
 	},
-	"node.Redis.Written": func(l *lender) { newSilentNode(l).Written(l.lend("value")) },
+	"node.Redis.Written": func(f *retentionFixture) { newPausedNode(f).Written(f.track("value")) },
 
-	"gocron.NewElector": func(l *lender) { l.keep(redlockgocron.NewElector(redlocktest.NewLocker(l), l.lend("name"))) },
-	"gocron.Locker.Lock": func(l *lender) {
-		locker, err := redlockgocron.NewLocker(redlocktest.NewLocker(l), time.Second)
-		require.NoError(l.T, err)
-		l.keep(locker.Lock(l.Context(), l.lend("name")))
+	"gocron.NewElector": func(f *retentionFixture) {
+		f.mustKeep(redlockgocron.NewElector(redlocktest.NewLocker(f), f.track("name")))
 	},
-	"otel.Observer": func(l *lender) {
-		l.keep(redlockotel.Observer(lendSlice(l, redlockotel.WithNames(strings.ToLower))...))
+	"gocron.Locker.Lock": func(f *retentionFixture) {
+		locker, err := redlockgocron.NewLocker(redlocktest.NewLocker(f), time.Second)
+		require.NoError(f.T, err)
+		f.mustKeep(locker.Lock(f.Context(), f.track("name")))
 	},
-	"prometheus.New": func(l *lender) { l.keep(redlockprom.New(lendSlice(l, redlockprom.WithNames(strings.ToLower))...)) },
-	"rueidis.New":    func(l *lender) { l.keep(redlockrueidis.New(lendSlice(l, rueidisOption(l)), l.options()...)) },
-	"rueidis.Client": func(l *lender) {
-		option := rueidisOption(l)
-		option.Username = l.lend("Username")
-		option.Password = l.lend("Password")
-		option.ClientName = l.lend("ClientName")
-		option.Sentinel.MasterSet = l.lend("Sentinel.MasterSet")
-		option.Sentinel.Username = l.lend("Sentinel.Username")
-		option.Sentinel.Password = l.lend("Sentinel.Password")
-		option.Sentinel.ClientName = l.lend("Sentinel.ClientName")
-		option.ClientSetInfo = l.lendAll("library", "version")
-		option.ClientTrackingOptions = l.lendAll("OPTIN")
-		l.keep(redlockrueidis.Client(option))
+	"otel.Observer": func(f *retentionFixture) {
+		f.mustKeep(redlockotel.Observer(trackSlice(f, redlockotel.WithNames(strings.ToLower))...))
 	},
-	"rueidis.FromClients": func(l *lender) {
-		l.keep(redlockrueidis.FromClients(lendSlice(l, newRueidisClient(l.T, newServer(l).Node(0))), l.options()...))
+	"prometheus.New": func(f *retentionFixture) {
+		f.mustKeep(redlockprom.New(trackSlice(f, redlockprom.WithNames(strings.ToLower))...))
+	},
+	"rueidis.New": func(f *retentionFixture) {
+		f.mustKeep(redlockrueidis.New(trackSlice(f, rueidisOption(f)), f.trackedOptions()...))
+	},
+	"rueidis.Client": func(f *retentionFixture) {
+		option := rueidisOption(f)
+		option.Username = f.track("Username")
+		option.Password = f.track("Password")
+		option.ClientName = f.track("ClientName")
+		option.Sentinel.MasterSet = f.track("Sentinel.MasterSet")
+		option.Sentinel.Username = f.track("Sentinel.Username")
+		option.Sentinel.Password = f.track("Sentinel.Password")
+		option.Sentinel.ClientName = f.track("Sentinel.ClientName")
+		option.ClientSetInfo = f.trackAll("library", "version")
+		option.ClientTrackingOptions = f.trackAll("OPTIN")
+		f.mustKeep(redlockrueidis.Client(option))
+	},
+	"rueidis.FromClients": func(f *retentionFixture) {
+		f.mustKeep(redlockrueidis.FromClients(trackSlice(f, newRueidisClient(f.T, newServer(f).Node(0))), f.trackedOptions()...))
 	},
 
-	"redlocktest.Args":         func(l *lender) { l.keep(redlocktest.Args(l.lendAll("--maxmemory", "1gb")...)) },
-	"redlocktest.Before":       func(l *lender) { l.keep(redlocktest.Before(l.lendAll(newServer(l).URLs()...))) },
-	"redlocktest.New":          func(l *lender) { l.keep(redlocktest.New(l, 1, lendSlice(l, redlocktest.Piped())...)) },
-	"redlocktest.Start":        func(l *lender) { l.keep(redlocktest.Start(1, lendSlice(l, redlocktest.Piped())...)) },
-	"redlocktest.NewLocker":    func(l *lender) { l.keep(redlocktest.NewLocker(l, l.options()...)) },
-	"redlocktest.Fleet.Locker": func(l *lender) { l.keep(newServer(l).Locker(l, l.options()...)) },
-	"redlocktest.Fleet.Keys":   func(l *lender) { l.keep(newServer(l).Keys(l.lend("name*"))) },
-	"redlocktest.BootstrapThrowAway": func(l *lender) {
-		l.keep(redlocktest.BootstrapThrowAway(l.Context(), newServer(l).Clients()[0], l.options()...))
+	"redlocktest.Args":         func(f *retentionFixture) { f.mustKeep(redlocktest.Args(f.trackAll("--maxmemory", "1gb")...)) },
+	"redlocktest.Before":       func(f *retentionFixture) { f.mustKeep(redlocktest.Before(f.trackAll(newServer(f).URLs()...))) },
+	"redlocktest.New":          func(f *retentionFixture) { f.mustKeep(redlocktest.New(f, 1, trackSlice(f, redlocktest.Piped())...)) },
+	"redlocktest.Start":        func(f *retentionFixture) { f.mustKeep(redlocktest.Start(1, trackSlice(f, redlocktest.Piped())...)) },
+	"redlocktest.NewLocker":    func(f *retentionFixture) { f.mustKeep(redlocktest.NewLocker(f, f.trackedOptions()...)) },
+	"redlocktest.Fleet.Locker": func(f *retentionFixture) { f.mustKeep(newServer(f).Locker(f, f.trackedOptions()...)) },
+	"redlocktest.Fleet.Keys":   func(f *retentionFixture) { f.mustKeep(newServer(f).Keys(f.track("name*"))) },
+	"redlocktest.BootstrapThrowAway": func(f *retentionFixture) {
+		f.mustKeep(redlocktest.BootstrapThrowAway(f.Context(), newServer(f).Clients()[0], f.trackedOptions()...))
 	},
-	"redlocktest.Lose": func(l *lender) {
-		locker := redlocktest.NewLocker(l)
-		l.keep(locker.Lock(l.Context(), "name"))
-		redlocktest.Lose(l, locker, l.lend("name"))
+	"redlocktest.Lose": func(f *retentionFixture) {
+		locker := redlocktest.NewLocker(f)
+		f.mustKeep(locker.Lock(f.Context(), "name"))
+		redlocktest.Lose(f, locker, f.track("name"))
 	},
 }
 
 func doNothingWithSet(context.Context, *multilock.Lock) error { return nil }
 
-// detachedValue returns the value of a lock on "name" that the Locker no longer knows.
-func detachedValue(l *lender) string {
-	lock, err := l.locker.Lock(l.Context(), "name")
-	require.NoError(l.T, err)
+// detachedValue acquires and detaches the lock "name", and returns its value.
+func detachedValue(f *retentionFixture) string {
+	lock, err := f.locker.Lock(f.Context(), "name")
+	require.NoError(f.T, err)
 	value, err := lock.Detach()
-	require.NoError(l.T, err)
+	require.NoError(f.T, err)
 	return value
 }
 
 // newServer returns a fleet of one node, which answers on a socket.
-func newServer(l *lender) *redlocktest.Fleet { return redlocktest.New(l, 1) }
+func newServer(f *retentionFixture) *redlocktest.Fleet { return redlocktest.New(f, 1) }
 
-func newGroups(l *lender) *groups.Groups {
-	g, err := groups.Open(newServer(l).URLs())
-	l.keep(g, err)
+func newGroups(f *retentionFixture) *groups.Groups {
+	g, err := groups.Open(newServer(f).URLs())
+	f.mustKeep(g, err)
 	return g
 }
 
-func newSilentNode(l *lender) *node.Redis {
-	n := node.New(l.fleet.Clients()[2], node.Options{Timeout: time.Second})
-	l.keep(n)
-	l.Cleanup(l.fleet.Node(2).Resume)
+func newPausedNode(f *retentionFixture) *node.Redis {
+	n := node.New(f.fleet.Clients()[2], node.Options{Timeout: time.Second})
+	f.mustKeep(n)
+	f.Cleanup(f.fleet.Node(2).Resume)
 	return n
 }
 
-func nodeOptions(l *lender) node.Options {
-	rules := node.Rules{Namespace: l.lend("Namespace"), HashTag: l.lend("HashTag")}
-	return node.Options{Name: l.lend("Name"), Rules: rules, Timeout: time.Second}
+func nodeOptions(f *retentionFixture) node.Options {
+	rules := node.Rules{Namespace: f.track("Namespace"), HashTag: f.track("HashTag")}
+	return node.Options{Name: f.track("Name"), Rules: rules, Timeout: time.Second}
 }
 
-func request(l *lender) node.Request {
+func request(f *retentionFixture) node.Request {
 	return node.Request{
 		Op:           node.AcquireAll,
 		TTL:          time.Second,
-		Key:          l.lend("Key"),
-		Value:        l.lend("Value"),
-		Other:        l.lend("Other"),
-		Next:         l.lend("Next"),
-		Suffix:       l.lend("Suffix"),
-		Standing:     node.Standing(l.lend(string(node.Trying))),
-		Announce:     node.MessageKind(l.lend(string(node.Free))),
-		All:          lendSlice(l, node.Entry{Key: l.lend("Entry.Key"), Value: l.lend("Entry.Value")}),
-		QueueEntries: lendSlice(l, node.QueueEntry{Waiter: l.lend("Waiter")}),
+		Key:          f.track("Key"),
+		Value:        f.track("Value"),
+		Other:        f.track("Other"),
+		Next:         f.track("Next"),
+		Suffix:       f.track("Suffix"),
+		Standing:     node.Standing(f.track(string(node.Trying))),
+		Announce:     node.MessageKind(f.track(string(node.Free))),
+		All:          trackSlice(f, node.Entry{Key: f.track("Entry.Key"), Value: f.track("Entry.Value")}),
+		QueueEntries: trackSlice(f, node.QueueEntry{Waiter: f.track("Waiter")}),
 	}
 }
 
-func rueidisOption(l *lender) rueidis.ClientOption {
-	return rueidis.ClientOption{InitAddress: l.lendAll(newServer(l).Node(0).Addr())}
+func rueidisOption(f *retentionFixture) rueidis.ClientOption {
+	return rueidis.ClientOption{InitAddress: f.trackAll(newServer(f).Node(0).Addr())}
 }
 
 func newRueidisClient(t *testing.T, n *redlocktest.Node) rueidis.Client {

@@ -21,7 +21,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// pooledContext stands for a context of Gin, which belongs to another request once its handler has returned.
+// pooledContext simulates a Gin context, which is reused for another request once its handler has returned. Any use
+// after recycled is set fails the test.
 type pooledContext struct {
 	request  context.Context
 	t        *testing.T
@@ -40,7 +41,7 @@ func (c *pooledContext) Done() <-chan struct{}       { return c.use().Done() }
 func (c *pooledContext) Err() error                  { return c.use().Err() }
 func (c *pooledContext) Value(key any) any           { return c.use().Value(key) }
 
-// stallingContext holds up the first goroutine that calls Done after stallAt, as a busy scheduler might. Package context
+// stallingContext delays the first goroutine that calls Done after stallAt, as a busy scheduler might. Package context
 // calls Done on the parent of a context that it has just cancelled.
 type stallingContext struct {
 	context.Context
@@ -75,7 +76,7 @@ func (contextReader) Handle(ctx context.Context, _ slog.Record) error {
 	return nil
 }
 
-// service is a program with a logger and the observer of the otel module.
+// service is an application with a logger and the observer of the otel module.
 type service struct {
 	*testing.T
 	fleet  *redlocktest.Fleet
@@ -92,8 +93,8 @@ func newService(t *testing.T) service {
 	return service{T: t, fleet: fleet, locker: locker}
 }
 
-// lock takes a lock that stays held after the request.
-func (s service) lock(ctx context.Context, opts ...redlock.LockOption) *redlock.Lock {
+// mustLock acquires the lock "name", which stays held after the request.
+func (s service) mustLock(ctx context.Context, opts ...redlock.LockOption) *redlock.Lock {
 	lock, err := s.locker.Lock(ctx, "name", opts...)
 	require.NoError(s.T, err)
 	s.Cleanup(func() { _ = lock.Unlock(context.Background()) })
@@ -116,13 +117,13 @@ func (endlessPages) Send(_ node.Request, done func(node.Reply)) {
 
 const requestTimeout = 100 * time.Millisecond
 
-// handlers make calls that leave work behind.
+// handlers are request handlers whose calls leave background work running.
 var handlers = map[string]func(context.Context, service){
-	"Lock":        func(ctx context.Context, s service) { s.lock(ctx) },
-	"a long lock": func(ctx context.Context, s service) { s.lock(ctx, redlock.TTL(12*time.Second)) },
-	"Reentrant":   func(ctx context.Context, s service) { s.lock(s.lock(ctx).Context(), redlock.Reentrant()) },
+	"Lock":        func(ctx context.Context, s service) { s.mustLock(ctx) },
+	"a long lock": func(ctx context.Context, s service) { s.mustLock(ctx, redlock.TTL(12*time.Second)) },
+	"Reentrant":   func(ctx context.Context, s service) { s.mustLock(s.mustLock(ctx).Context(), redlock.Reentrant()) },
 	"Do":          func(ctx context.Context, s service) { require.NoError(s.T, s.locker.Do(ctx, "name", workFor(0))) },
-	"Downgrade":   func(ctx context.Context, s service) { require.NoError(s.T, s.lock(ctx).Downgrade(ctx)) },
+	"Downgrade":   func(ctx context.Context, s service) { require.NoError(s.T, s.mustLock(ctx).Downgrade(ctx)) },
 	"the ctx of Do is checked after the request": func(ctx context.Context, s service) {
 		require.NoError(s.T, s.locker.Do(ctx, "name", func(work context.Context, _ *redlock.Lock) error {
 			time.AfterFunc(time.Second, func() { _ = work.Err() })
@@ -130,25 +131,25 @@ var handlers = map[string]func(context.Context, service){
 		}))
 	},
 	"Detach after the request": func(ctx context.Context, s service) {
-		lock := s.lock(ctx)
+		lock := s.mustLock(ctx)
 		time.AfterFunc(time.Second, func() { _, _ = lock.Detach() })
 	},
-	"a wait in vain": func(ctx context.Context, s service) {
-		s.lock(s.Context())
+	"a wait that times out": func(ctx context.Context, s service) {
+		s.mustLock(s.Context())
 		_, _ = s.locker.Lock(ctx, "name")
 	},
 	"Extend in an outage": func(ctx context.Context, s service) {
-		lock := s.lock(s.Context())
+		lock := s.mustLock(s.Context())
 		s.pauseMajority()
 		_ = lock.Extend(ctx)
 	},
 	"Unlock in an outage": func(ctx context.Context, s service) {
-		lock := s.lock(s.Context())
+		lock := s.mustLock(s.Context())
 		s.pauseMajority()
 		_ = lock.Unlock(ctx)
 	},
 	"Shutdown in an outage": func(ctx context.Context, s service) {
-		s.lock(s.Context())
+		s.mustLock(s.Context())
 		s.pauseMajority()
 		_ = s.locker.Shutdown(ctx)
 	},
@@ -158,7 +159,7 @@ var handlers = map[string]func(context.Context, service){
 		defer locker.Close()
 		_, _ = locker.List(ctx, "")
 	},
-	"Check of a silent node": func(ctx context.Context, s service) {
+	"Check of an unresponsive node": func(ctx context.Context, s service) {
 		s.pauseMajority()
 		n := node.New(s.fleet.Clients()[0], node.Options{Timeout: time.Second})
 		s.Cleanup(n.Close)
@@ -178,7 +179,7 @@ var handlers = map[string]func(context.Context, service){
 		_ = n.Check(ctx)
 	},
 	"Resume that stops waiting for its second round": func(ctx context.Context, s service) {
-		value, err := s.lock(s.Context()).Detach()
+		value, err := s.mustLock(s.Context()).Detach()
 		require.NoError(s.T, err)
 		for _, n := range s.fleet.Nodes() {
 			n.Delay(20 * time.Millisecond)
@@ -186,9 +187,9 @@ var handlers = map[string]func(context.Context, service){
 		_, err = s.locker.Resume(stallingAfter(ctx, 50*time.Millisecond), "name", value, redlock.TTL(100*time.Millisecond))
 		require.NoError(s.T, err)
 	},
-	"a set of two Lockers, one of which closes": func(ctx context.Context, s service) {
+	"a multi-lock across two Lockers, one of which closes": func(ctx context.Context, s service) {
 		other := s.fleet.Locker(s)
-		s.lock(s.Context())
+		s.mustLock(s.Context())
 		time.AfterFunc(50*time.Millisecond, func() { _ = other.Close() })
 		set := multilock.Join(multilock.On(s.locker, "name"), multilock.On(other, "other"))
 		_, _ = set.Lock(stallingAfter(ctx, time.Millisecond))
@@ -199,14 +200,14 @@ var handlers = map[string]func(context.Context, service){
 		require.NoError(s.T, err)
 		time.AfterFunc(time.Second, func() { _ = lock.Unlock(lock.Context()) })
 	},
-	"a set": func(ctx context.Context, s service) {
+	"a multi-lock": func(ctx context.Context, s service) {
 		lock, err := multilock.New(s.locker, "a", "b").Lock(ctx)
 		require.NoError(s.T, err)
 		s.Cleanup(func() { _ = lock.Unlock(context.Background()) })
 	},
-	"a set of two Lockers that is rolled back": func(ctx context.Context, s service) {
+	"a multi-lock across two Lockers that is rolled back": func(ctx context.Context, s service) {
 		other := s.fleet.Locker(s)
-		s.lock(s.Context())
+		s.mustLock(s.Context())
 		_, _ = multilock.Join(multilock.On(s.locker, "a"), multilock.On(other, "name")).TryLock(ctx)
 	},
 	"an election": func(ctx context.Context, s service) {
@@ -220,6 +221,8 @@ var handlers = map[string]func(context.Context, service){
 	},
 }
 
+// Frameworks such as Gin reuse a context after its handler returns. Later renewals, losses and log calls must not touch
+// it, or pooledContext fails the test.
 func TestNoContextIsUsedAfterItsCall(t *testing.T) {
 	endings := map[string]func(service){
 		"an outage": service.pauseMajority,
@@ -229,9 +232,10 @@ func TestNoContextIsUsedAfterItsCall(t *testing.T) {
 		for ending, end := range endings {
 			t.Run(name+", then "+ending, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					t.Cleanup(func() { time.Sleep(time.Minute) }) // The logger gets the time for its last lines.
+					// Let the slow logger write its last lines.
+					t.Cleanup(func() { time.Sleep(time.Minute) })
 					s := newService(t)
-					ctx := &pooledContext{request: endingAfter(t, requestTimeout), t: t}
+					ctx := &pooledContext{request: timeoutCtx(t, requestTimeout), t: t}
 					handle(ctx, s)
 					ctx.recycled.Store(true)
 					time.Sleep(5 * time.Second) // Locks are renewed.

@@ -29,8 +29,8 @@ func serve(t *testing.T, app *fiber.App) string {
 	return "http://" + listener.Addr().String()
 }
 
-// Fiber overwrites the string from Params with the path of a later request. The queue of a name outlives the request
-// that has begun it, so some requests give up while others go on waiting.
+// Fiber overwrites the string from Params with the path of a later request. The wait queue of a lock outlives the
+// request that created it, because some requests give up while others keep waiting. No key may be left behind.
 func TestFiberHandlerLocksAPathParameter(t *testing.T) {
 	fleet := redlocktest.New(t, 3, redlocktest.Piped())
 	locker := fleet.Locker(t, redlock.WithNodeTimeout(time.Second))
@@ -48,11 +48,11 @@ func TestFiberHandlerLocksAPathParameter(t *testing.T) {
 	})
 	url := serve(t, app)
 
-	untilHang := endingAfter(t, time.Minute)
+	ctx := timeoutCtx(t, time.Minute)
 	var users sync.WaitGroup
 	for user := range 12 {
 		users.Go(func() {
-			for i := user; served.Load() < 100 && untilHang.Err() == nil; i++ {
+			for i := user; served.Load() < 100 && ctx.Err() == nil; i++ {
 				response, err := http.Get(fmt.Sprintf("%s/order-%d", url, i%3))
 				if err != nil {
 					t.Error(err)
@@ -63,8 +63,8 @@ func TestFiberHandlerLocksAPathParameter(t *testing.T) {
 		})
 	}
 	users.Wait()
-	require.NoError(t, untilHang.Err())
-	require.NoError(t, locker.Shutdown(untilHang))
+	require.NoError(t, ctx.Err())
+	require.NoError(t, locker.Shutdown(ctx))
 	if keys := fleet.Keys("order-*"); len(keys) > 0 {
 		t.Errorf("the nodes still have the keys %v", keys)
 	}

@@ -17,19 +17,19 @@ import (
 	redlockrueidis "github.com/quorumlock/redlock/rueidis"
 )
 
-// shortTimeout limits how long a silent node delays Close.
+// shortTimeout limits how long an unresponsive node delays Close.
 var shortTimeout = redlock.WithNodeTimeout(50 * time.Millisecond)
 
-// kindsOfLockers make a Locker on one server. The given client stays open during the search for leaks. A client whose
-// pool the Locker shares is closed before that search, since only go-redis can end a command that waits there.
-var kindsOfLockers = map[string]func(*testing.T, *redlocktest.Node, redis.UniversalClient) (*redlock.Locker, error){
+// lockerConstructors create a Locker on one server. The given client stays open during the leak check. A client whose
+// pool the Locker shares is closed before the check, because only go-redis can abort a command that waits in that pool.
+var lockerConstructors = map[string]func(*testing.T, *redlocktest.Node, redis.UniversalClient) (*redlock.Locker, error){
 	"Open": func(_ *testing.T, n *redlocktest.Node, _ redis.UniversalClient) (*redlock.Locker, error) {
 		return redlock.Open([]string{n.URL()}, shortTimeout)
 	},
 	"a client": func(_ *testing.T, _ *redlocktest.Node, client redis.UniversalClient) (*redlock.Locker, error) {
 		return redlock.NewUniversal(client, shortTimeout)
 	},
-	"a struct around a client": func(t *testing.T, n *redlocktest.Node, _ redis.UniversalClient) (*redlock.Locker, error) {
+	"a wrapped client": func(t *testing.T, n *redlocktest.Node, _ redis.UniversalClient) (*redlock.Locker, error) {
 		type wrapper struct{ redis.UniversalClient }
 		return newLockerOn(t, wrapper{redis.NewClient(n.Options())})
 	},
@@ -45,7 +45,7 @@ var kindsOfLockers = map[string]func(*testing.T, *redlocktest.Node, redis.Univer
 	},
 }
 
-// newLockerOn makes a Locker on a client, and closes that client when the test ends.
+// newLockerOn creates a Locker on a client, and closes the client when the test ends.
 func newLockerOn(t *testing.T, client redis.UniversalClient, opts ...redlock.Option) (*redlock.Locker, error) {
 	t.Cleanup(func() { _ = client.Close() })
 	return redlock.NewUniversal(client, append(opts, shortTimeout)...)
@@ -54,17 +54,17 @@ func newLockerOn(t *testing.T, client redis.UniversalClient, opts ...redlock.Opt
 // The servers are processes, because embedded ones have goroutines for each connection.
 func TestCloseLeavesNoGoroutine(t *testing.T) {
 	outages := map[string]func(*redlocktest.Node){
-		"healthy": func(*redlocktest.Node) {},
-		"down":    (*redlocktest.Node).Kill,
-		"silent":  (*redlocktest.Node).Pause,
+		"healthy":      func(*redlocktest.Node) {},
+		"down":         (*redlocktest.Node).Kill,
+		"unresponsive": (*redlocktest.Node).Pause,
 	}
-	for kind, newLocker := range kindsOfLockers {
+	for kind, newLocker := range lockerConstructors {
 		for state, breakNode := range outages {
 			t.Run(kind+", "+state, func(t *testing.T) {
 				fleet := redlocktest.New(t, 1, redlocktest.Processes())
 				require.NoError(t, fleet.Locker(t).Close()) // The first Locker of a fleet ends its quarantine.
 				client := fleet.Clients()[0]
-				findLeaksAtCleanup(t)
+				assertNoLeaksAtCleanup(t)
 				locker, err := newLocker(t, fleet.Node(0), client)
 				require.NoError(t, err)
 				useAndClose(t, locker, func() { breakNode(fleet.Node(0)) })
@@ -78,7 +78,7 @@ func TestCloseLeavesNoGoroutineOnACluster(t *testing.T) {
 	modes := map[string]redlock.Option{"voters": redlock.WithoutRestartGuard(), "best effort": redlock.WithBestEffort()}
 	for name, mode := range modes {
 		t.Run(name, func(t *testing.T) {
-			findLeaksAtCleanup(t)
+			assertNoLeaksAtCleanup(t)
 			locker, err := newLockerOn(t, redis.NewClusterClient(cluster.Options()), mode)
 			require.NoError(t, err)
 			useAndClose(t, locker, func() {})
@@ -91,38 +91,39 @@ func TestCloseLeavesNoGoroutineBehindSentinel(t *testing.T) {
 	_, port, err := net.SplitHostPort(master.Addr())
 	require.NoError(t, err)
 	sentinel := sentineltest.Start(t, port)
-	findLeaksAtCleanup(t)
+	assertNoLeaksAtCleanup(t)
 	client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: sentineltest.MasterName, SentinelAddrs: []string{sentinel}})
 	locker, err := newLockerOn(t, client, redlock.WithoutRestartGuard())
 	require.NoError(t, err)
 	useAndClose(t, locker, master.Kill)
 }
 
-// useAndClose closes a Locker that holds a lock, has a waiter, and has made a try since breakNodes was called.
+// useAndClose acquires a lock, starts a waiter, calls breakNodes, calls TryLock, and then closes the Locker.
 func useAndClose(t *testing.T, locker *redlock.Locker, breakNodes func()) {
-	lock, err := locker.Lock(endingAfter(t, time.Minute), "name")
+	lock, err := locker.Lock(timeoutCtx(t, time.Minute), "name")
 	require.NoError(t, err)
 	var waiter sync.WaitGroup
 	waiter.Go(func() { _, _ = locker.Lock(t.Context(), "name") })
-	_, _ = locker.Lock(endingAfter(t, 50*time.Millisecond), "name")
+	_, _ = locker.Lock(timeoutCtx(t, 50*time.Millisecond), "name")
 	breakNodes()
-	_, _ = locker.TryLock(endingAfter(t, 100*time.Millisecond), "other")
+	_, _ = locker.TryLock(timeoutCtx(t, 100*time.Millisecond), "other")
 	_ = locker.Close() // The error would name the locks on broken nodes.
 	waiter.Wait()
 	<-lock.Context().Done()
 }
 
-// findLeaksAtCleanup fails the test if a goroutine that starts from now on outlasts it.
-func findLeaksAtCleanup(t *testing.T) {
+// assertNoLeaksAtCleanup fails the test if a goroutine that starts from now on outlasts it.
+func assertNoLeaksAtCleanup(t *testing.T) {
 	earlier := goleak.IgnoreCurrent()
-	// Only its own time limit ends the handshake of the program's rueidis client with a silent server.
-	dialOfTheProgram := goleak.IgnoreAnyFunction("github.com/redis/rueidis.(*singleClient).Dedicate")
+	// A handshake between the application's rueidis client and an unresponsive server ends only at its own timeout.
+	applicationDial := goleak.IgnoreAnyFunction("github.com/redis/rueidis.(*singleClient).Dedicate")
 	t.Cleanup(func() {
-		// One search waits for less than half a second. The program's go-redis client repeats a dial for longer.
-		untilHang := time.Now().Add(3 * time.Second)
-		err := goleak.Find(earlier, dialOfTheProgram)
-		for err != nil && time.Now().Before(untilHang) {
-			err = goleak.Find(earlier, dialOfTheProgram)
+		// goleak.Find waits for less than half a second, but the application's go-redis client retries a dial for
+		// longer.
+		deadline := time.Now().Add(3 * time.Second)
+		err := goleak.Find(earlier, applicationDial)
+		for err != nil && time.Now().Before(deadline) {
+			err = goleak.Find(earlier, applicationDial)
 		}
 		require.NoError(t, err)
 	})

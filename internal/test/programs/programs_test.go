@@ -1,5 +1,5 @@
-// Package programs_test tests the library and its add-on modules among what real programs use: web frameworks that
-// reuse their buffers and contexts, tracing, and a detector of leaked goroutines.
+// Package programs_test tests the library and its add-on modules together with tools that applications use: web
+// frameworks that reuse buffers and contexts, tracing, and a goroutine leak detector.
 package programs_test
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// workFor returns a function for Do that takes the time d.
+// workFor returns a callback for Do that sleeps for d.
 func workFor(d time.Duration) func(context.Context, *redlock.Lock) error {
 	return func(context.Context, *redlock.Lock) error {
 		time.Sleep(d)
@@ -18,8 +18,8 @@ func workFor(d time.Duration) func(context.Context, *redlock.Lock) error {
 	}
 }
 
-// endingAfter returns a context that ends after the time d.
-func endingAfter(t *testing.T, d time.Duration) context.Context {
+// timeoutCtx returns a context that expires after d.
+func timeoutCtx(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx

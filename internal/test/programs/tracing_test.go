@@ -20,7 +20,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// tracing records the spans of a program.
+// tracing records the spans of an application.
 type tracing struct {
 	*tracetest.SpanRecorder
 	provider *trace.TracerProvider
@@ -38,7 +38,8 @@ func (tr tracing) observerOption(t *testing.T) redlock.Option {
 	return redlock.WithObserver(observe)
 }
 
-// newLocker returns a Locker on clients with the hooks of redisotel. It has taken a lock, whose spans are forgotten.
+// newLocker returns a Locker whose clients are instrumented with redisotel. It runs one lock/unlock cycle to warm up,
+// and discards the spans recorded so far.
 func (tr tracing) newLocker(t *testing.T, opts ...redlock.Option) *redlock.Locker {
 	clients := redlocktest.New(t, 3, redlocktest.Piped()).Clients()
 	for _, client := range clients {
@@ -137,7 +138,7 @@ func TestWithoutHooksAllSpansAreChildrenOfTheRequest(t *testing.T) {
 		}
 		for _, span := range tr.Ended() {
 			if !span.Parent().Equal(request.SpanContext()) {
-				t.Errorf("%s is no child of the request", span.Name())
+				t.Errorf("%s is not a child of the request", span.Name())
 			}
 		}
 	})

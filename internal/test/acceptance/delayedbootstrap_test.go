@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -19,27 +20,29 @@ var bootstrapsByName = map[string]func(*redlock.Locker, context.Context) error{
 	"ForceBootstrap": (*redlock.Locker).ForceBootstrap,
 }
 
+// A bootstrap reads the state of each node (Survey), and then lets the node vote (Vouch). A delayed Vouch that arrives
+// after a flush must not let the node skip its quarantine.
 func TestLateVouchDoesNotLetAFlushedNodeVote(t *testing.T) {
 	t.Parallel()
-	// The first copy of the Vouch arrives after its repetition on a new connection.
+	// The original Vouch arrives after its retry on a new connection.
 	const vouchDelay = 2600 * time.Millisecond
 	for name, bootstrap := range bootstrapsByName {
 		for _, surveyDelay := range []time.Duration{0, 2200 * time.Millisecond} {
 			t.Run(fmt.Sprint(name, ", survey delayed by ", surveyDelay), func(t *testing.T) {
-				inBubble(t, func(t *bed) {
+				runInBubble(t, func(t *fixture) {
 					for _, n := range t.Nodes() {
 						delayFirstRequests(n, redlocktest.BeforeSend, map[node.Op]time.Duration{protocol.OpSurvey: surveyDelay, protocol.OpVouch: vouchDelay})
 					}
 					arrival := time.Now().Add(surveyDelay + vouchDelay)
-					// The first call fails if the nodes refuse the repetition. An operator then calls again.
-					if bootstrap(t.plain(), t.ctx()) != nil {
-						t.ok(bootstrap(t.plain(), t.ctx()))
+					// The first call fails if the nodes reject the retry. An operator would then call again.
+					if bootstrap(t.plainLocker(), t.ctx()) != nil {
+						require.NoError(t, bootstrap(t.plainLocker(), t.ctx()))
 					}
-					t.held(t.plain(), "lock:a")
-					each(t.Nodes(), t.flush)
-					t.check(time.Now().Before(arrival), "the first copy has arrived before the flush")
+					t.mustAcquireOnAllNodes(t.plainLocker(), "lock:a")
+					forEach(t.Nodes(), t.flush)
+					t.assertTrue(time.Now().Before(arrival), "the first copy has arrived before the flush")
 					time.Sleep(time.Until(arrival) + 100*time.Millisecond)
-					t.fails(errOf(t.plain().TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum)
+					t.requireErrorMatches(errOf(t.plainLocker().TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum)
 				}, redlocktest.Tapped())
 			})
 		}
@@ -51,33 +54,34 @@ func TestBootstrapOutlastsASlowReplyToItsSurvey(t *testing.T) {
 	for name, bootstrap := range bootstrapsByName {
 		for _, delay := range []time.Duration{700 * time.Millisecond, 1400 * time.Millisecond, 2200 * time.Millisecond} {
 			t.Run(fmt.Sprint(name, ", ", delay), func(t *testing.T) {
-				inBubble(t, func(t *bed) {
+				runInBubble(t, func(t *fixture) {
 					for _, n := range t.Nodes() {
 						delayFirstRequests(n, redlocktest.BeforeReply, map[node.Op]time.Duration{protocol.OpSurvey: delay})
 					}
-					t.ok(bootstrap(t.plain(), t.ctx()))
+					require.NoError(t, bootstrap(t.plainLocker(), t.ctx()))
 				}, redlocktest.Tapped())
 			})
 		}
 	}
 }
 
+// redlocktest.Fleet.Locker bootstraps the nodes even if the request that lets them vote (Vouch) is delayed.
 func TestFleetLockerOutlastsALateVouch(t *testing.T) {
 	t.Parallel()
 	for _, lateNodes := range []int{1, 5} {
 		t.Run(fmt.Sprint(lateNodes, " late"), func(t *testing.T) {
-			inBubble(t, func(t *bed) {
+			runInBubble(t, func(t *fixture) {
 				for _, n := range t.Nodes()[:lateNodes] {
 					delayFirstRequests(n, redlocktest.BeforeSend, map[node.Op]time.Duration{protocol.OpVouch: 600 * time.Millisecond})
 				}
-				t.try(t.Locker(t.T), "lock:a")
-				t.check(t.epoch(0).CaughtUp, "the late node does not vote")
+				t.mustTryAcquire(t.Locker(t.T), "lock:a")
+				t.assertTrue(t.epoch(0).CaughtUp, "the late node does not vote")
 			}, redlocktest.Tapped())
 		})
 	}
 }
 
-// delayFirstRequests holds back the first request of each of the given operations, or its result.
+// delayFirstRequests delays the first request of each given operation, or its reply, depending on point.
 func delayFirstRequests(n *redlocktest.Node, point redlocktest.Point, delays map[node.Op]time.Duration) {
 	wasSeen := map[node.Op]*atomic.Bool{}
 	for op := range delays {
@@ -94,10 +98,10 @@ func delayFirstRequests(n *redlocktest.Node, point redlocktest.Point, delays map
 }
 
 func opOf(command redlocktest.Command) (op node.Op, isRequest bool) {
-	var words []any
+	var args []any
 	for _, word := range command.Args() {
-		words = append(words, word)
+		args = append(args, word)
 	}
-	parsed, isRequest := node.ParseCommand(words)
+	parsed, isRequest := node.ParseCommand(args)
 	return parsed.Op, isRequest
 }

@@ -1,7 +1,7 @@
 package acceptance_test
 
-// Tests in real time mostly wait, and bubbles compute without a pause. So each kind has a limit of its own, and both
-// run side by side, unless there is only one processor. That is always so with the race detector.
+// Real-time tests mostly wait, while synctest bubbles are CPU-bound, so each kind has its own concurrency limit. The
+// two kinds run concurrently unless there is only one processor, which is always the case with the race detector.
 
 import (
 	"runtime"
@@ -27,10 +27,11 @@ var (
 	}
 )
 
-// runBubble is synctest.Test, once one of the bubbleSlots is free.
-func runBubble(t *testing.T, f func(*testing.T)) {
+// runSynctest is synctest.Test, once one of the bubbleSlots is free.
+func runSynctest(t *testing.T, f func(*testing.T)) {
 	if racecrash.On {
-		// The race detector sees the library's bubbles in package redlock, and the whole stack on real servers here.
+		// The race detector already covers the library's bubbles in package redlock, and the whole stack on real
+		// servers here.
 		slowtest.SkipUnlessEnabled(t)
 	}
 	bubbleSlots <- struct{}{}
@@ -45,14 +46,14 @@ func takeServerSlot(t *testing.T) {
 		return
 	}
 	if runtime.GOMAXPROCS(0) == 1 {
-		keepBubblesOut(t)
+		blockBubbles(t)
 	}
 	serverSlots <- struct{}{}
 	t.Cleanup(func() { <-serverSlots })
 }
 
-// keepBubblesOut lets no bubble run until the test ends. All tests in real time share the only one of the bubbleSlots.
-func keepBubblesOut(t *testing.T) {
+// blockBubbles prevents bubbles from running until the test ends. All real-time tests share the single bubble slot.
+func blockBubbles(t *testing.T) {
 	testsInRealTime.Lock()
 	defer testsInRealTime.Unlock()
 	if testsInRealTime.count == 0 {

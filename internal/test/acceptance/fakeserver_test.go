@@ -13,42 +13,43 @@ import (
 	resp "github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// An imitation answers a command as some proxy or old server does, or returns false to leave it to a real node.
-// The command is in upper case.
-type imitation func(client *resp.Peer, command string, args []string) (answered bool)
+// A commandHandler answers a command as a particular proxy or old server would, or returns false to forward it to the
+// node. The command is in upper case.
+type commandHandler func(client *resp.Peer, command string, args []string) (answered bool)
 
-// imitator is an address at which an imitation stands before an embedded node.
-type imitator struct {
-	*bed
+// fakeServer passes each command to a commandHandler, in front of an embedded node.
+type fakeServer struct {
+	*fixture
 	listener *resp.Server
 	backend  redis.UniversalClient
 }
 
-func newImitator(t *testing.T, first imitation) *imitator {
-	i := &imitator{bed: inRealTime(t, 1)}
-	i.backend = i.Nodes()[0].Client()
+func newFakeServer(t *testing.T, first commandHandler) *fakeServer {
+	f := &fakeServer{fixture: startNodesInRealTime(t, 1)}
+	f.backend = f.Nodes()[0].Client()
 	listener, err := resp.NewServer("127.0.0.1:0")
-	i.ok(err)
+	require.NoError(f, err)
 	t.Cleanup(listener.Close)
-	i.listener = listener
-	i.become(first)
-	return i
+	f.listener = listener
+	f.setHandler(first)
+	return f
 }
 
-// become sets how all further commands are answered, also those on open connections.
-func (i *imitator) become(imitate imitation) {
-	i.listener.SetPreHook(func(client *resp.Peer, command string, args ...string) bool {
-		if !imitate(client, command, args) {
-			i.forward(client, command, args)
+// setHandler sets how all further commands are answered, also those on open connections.
+func (f *fakeServer) setHandler(handler commandHandler) {
+	f.listener.SetPreHook(func(client *resp.Peer, command string, args ...string) bool {
+		if !handler(client, command, args) {
+			f.forward(client, command, args)
 		}
 		return true
 	})
 }
 
-func (i *imitator) forward(client *resp.Peer, command string, args []string) {
+func (f *fakeServer) forward(client *resp.Peer, command string, args []string) {
 	switch command {
 	case "HELLO", "SUBSCRIBE": // These would change the connection that all clients share.
 		client.WriteError("ERR unknown command")
@@ -57,11 +58,11 @@ func (i *imitator) forward(client *resp.Peer, command string, args []string) {
 		client.WriteInline("PONG")
 		return
 	}
-	words := []any{command}
+	fullCommand := []any{command}
 	for _, arg := range args {
-		words = append(words, arg)
+		fullCommand = append(fullCommand, arg)
 	}
-	reply, err := i.backend.Do(context.Background(), words...).Result()
+	reply, err := f.backend.Do(context.Background(), fullCommand...).Result()
 	if err != nil && !errors.Is(err, redis.Nil) {
 		reply = err
 	}
@@ -86,13 +87,13 @@ func writeForwardedReply(client *resp.Peer, reply any) {
 	}
 }
 
-// open makes a Locker of the imitator's address. path follows that address in the URL.
-func (i *imitator) open(path string, opts ...redlock.Option) (*redlock.Locker, error) {
-	url := "redis://" + i.listener.Addr().String() + path
-	return redlock.Open([]string{url}, patient(long, opts)...)
+// open creates a Locker from the server's URL, followed by path.
+func (f *fakeServer) open(path string, opts ...redlock.Option) (*redlock.Locker, error) {
+	url := "redis://" + f.listener.Addr().String() + path
+	return redlock.Open([]string{url}, testOptions(minuteTTL, opts...)...)
 }
 
-func plainNode(*resp.Peer, string, []string) bool { return false }
+func forwardAll(*resp.Peer, string, []string) bool { return false }
 
 // twemproxy closes the connection on a command that it does not know.
 func twemproxy(client *resp.Peer, command string, _ []string) bool {
@@ -103,7 +104,7 @@ func twemproxy(client *resp.Peer, command string, _ []string) bool {
 	return unknown
 }
 
-// twemproxyWithPassword checks the login only of commands that it knows.
+// twemproxyWithPassword requires authentication only for the commands that it supports.
 func twemproxyWithPassword(client *resp.Peer, command string, args []string) bool {
 	if !twemproxy(client, command, args) {
 		client.WriteError("NOAUTH Authentication required")
@@ -113,7 +114,7 @@ func twemproxyWithPassword(client *resp.Peer, command string, args []string) boo
 
 // envoyWithoutInfo is Envoy's redis_proxy in the versions that refuse INFO. refusal is their reply to an unknown
 // command, in which NAME stands for that command.
-func envoyWithoutInfo(refusal string) imitation {
+func envoyWithoutInfo(refusal string) commandHandler {
 	return func(client *resp.Peer, command string, _ []string) bool {
 		unknown := slices.Contains([]string{"HELLO", "INFO", "SELECT"}, command)
 		if unknown {
@@ -124,7 +125,7 @@ func envoyWithoutInfo(refusal string) imitation {
 }
 
 // withInfo replaces the sections of INFO that are given.
-func withInfo(sections map[string]string) imitation {
+func withInfo(sections map[string]string) commandHandler {
 	return func(client *resp.Peer, command string, args []string) bool {
 		if command != "INFO" || len(args) != 1 {
 			return false
@@ -146,17 +147,17 @@ func redis60(client *resp.Peer, command string, args []string) bool {
 	return withInfo(map[string]string{"server": "# Server\r\nredis_version:6.0.20\r\n"})(client, command, args)
 }
 
-// closesAtOnce is a TCP proxy without a backend, or a port that wants TLS.
-func closesAtOnce(client *resp.Peer, _ string, _ []string) bool {
+// closeConnection behaves like a TCP proxy without a backend, or a port that expects TLS.
+func closeConnection(client *resp.Peer, _ string, _ []string) bool {
 	client.Close()
 	return true
 }
 
-func TestOpenNamesWhatAServerLacks(t *testing.T) {
+func TestOpenReportsMissingServerFeatures(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		imitate    imitation
-		path, says string
+	for name, tc := range map[string]struct {
+		handler         commandHandler
+		path, wantError string
 	}{
 		"twemproxy":                 {twemproxy, "", "closes the connection on INFO"},
 		"twemproxy with a password": {twemproxyWithPassword, "", "closes the connection on INFO"},
@@ -171,55 +172,55 @@ func TestOpenNamesWhatAServerLacks(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			i := newImitator(t, c.imitate)
-			i.fails(errOf(i.open(c.path)), redlock.ErrConfig, c.says)
-			err := errOf(i.open(c.path, redlock.WithoutRestartGuard()))
-			i.fails(err, redlock.ErrConfig, c.says)
-			i.check(!strings.Contains(err.Error(), "TLS"), "%q suggests TLS", err)
+			f := newFakeServer(t, tc.handler)
+			f.requireErrorMatches(errOf(f.open(tc.path)), redlock.ErrConfig, tc.wantError)
+			err := errOf(f.open(tc.path, redlock.WithoutRestartGuard()))
+			f.requireErrorMatches(err, redlock.ErrConfig, tc.wantError)
+			f.assertTrue(!strings.Contains(err.Error(), "TLS"), "%q suggests TLS", err)
 		})
 	}
 }
 
 func TestAWrappedClientRecognisesTwemproxy(t *testing.T) {
 	t.Parallel()
-	i := newImitator(t, twemproxy)
-	client := i.owned(redis.NewClient(&redis.Options{Addr: i.listener.Addr().String(), MaxRetries: -1}))
+	f := newFakeServer(t, twemproxy)
+	client := f.closeOnCleanup(redis.NewClient(&redis.Options{Addr: f.listener.Addr().String(), MaxRetries: -1}))
 	wrapped := struct{ redis.UniversalClient }{client}
-	err := errOf(redlock.New([]redis.UniversalClient{wrapped}, patient(long, nil)...))
-	i.fails(err, redlock.ErrConfig, "closes the connection on INFO")
+	err := errOf(redlock.New([]redis.UniversalClient{wrapped}, testOptions(minuteTTL)...))
+	f.requireErrorMatches(err, redlock.ErrConfig, "closes the connection on INFO")
 }
 
 func TestTheGuardRefusesAProxyThatListsSeveralShards(t *testing.T) {
 	t.Parallel()
 	const shard = "# Replication\r\nrole:master\r\nmaster_replid:%d\r\n"
-	i := newImitator(t, withInfo(map[string]string{"replication": fmt.Sprintf(shard+shard, 1, 2)}))
-	i.fails(errOf(i.open("")), redlock.ErrConfig, "describes multiple servers")
+	f := newFakeServer(t, withInfo(map[string]string{"replication": fmt.Sprintf(shard+shard, 1, 2)}))
+	f.requireErrorMatches(errOf(f.open("")), redlock.ErrConfig, "describes multiple servers")
 }
 
 func TestRedis60ServesLocksWithoutFencing(t *testing.T) {
 	t.Parallel()
-	i := newImitator(t, redis60)
-	l := i.bootstrap(i.closing(i.open("", redlock.WithoutFencing())))
-	i.unlock(i.try(l, "lock:a"))
+	f := newFakeServer(t, redis60)
+	locker := f.mustBootstrap(f.mustOpen(f.open("", redlock.WithoutFencing())))
+	f.mustUnlock(f.mustTryAcquire(locker, "lock:a"))
 }
 
 func TestAWaitEndsWhenTwemproxyComesUp(t *testing.T) {
 	t.Parallel()
-	i := newImitator(t, closesAtOnce)
-	l := i.closing(i.open(""))
-	got := i.asks(l)
-	i.become(twemproxy)
+	f := newFakeServer(t, closeConnection)
+	locker := f.mustOpen(f.open(""))
+	got := f.startWaiters("lock:a", locker)
+	f.setHandler(twemproxy)
 	err := (<-got).err
-	i.fails(err, redlock.ErrNoQuorum, redlock.ErrConfig, "closes the connection on INFO")
+	f.requireErrorMatches(err, redlock.ErrNoQuorum, redlock.ErrConfig, "closes the connection on INFO")
 }
 
-// Each of these servers closes connections or refuses INFO for a reason that passes.
-func TestPassingFaultsAreNotTakenForAProxy(t *testing.T) {
+// Each of these servers closes connections or rejects INFO for a temporary reason, so Open must succeed.
+func TestTemporaryFaultsAreNotMistakenForAProxy(t *testing.T) {
 	t.Parallel()
 	var stopped atomic.Bool
 	var pings atomic.Int32
-	for name, imitate := range map[string]imitation{
-		"no backend, or TLS": closesAtOnce,
+	for name, handler := range map[string]commandHandler{
+		"no backend, or TLS": closeConnection,
 		"Envoy without a backend": func(client *resp.Peer, _ string, _ []string) bool {
 			client.WriteError("no upstream host")
 			return true
@@ -228,36 +229,37 @@ func TestPassingFaultsAreNotTakenForAProxy(t *testing.T) {
 			if command == "INFO" {
 				stopped.Store(true)
 			}
-			return (stopped.Load() || command == "HELLO") && closesAtOnce(client, command, args)
+			return (stopped.Load() || command == "HELLO") && closeConnection(client, command, args)
 		},
 		"a server with room for one client": func(client *resp.Peer, command string, args []string) bool {
 			if command != "PING" {
-				return closesAtOnce(client, command, args)
+				return closeConnection(client, command, args)
 			}
 			if pings.Add(1) != 2 {
 				return false
 			}
 			client.WriteError("ERR max number of clients reached")
-			return closesAtOnce(client, command, args)
+			return closeConnection(client, command, args)
 		},
 		"a server that closes connections, but not on INFO": func(client *resp.Peer, command string, args []string) bool {
-			return command == "HELLO" && closesAtOnce(client, command, args)
+			return command == "HELLO" && closeConnection(client, command, args)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			i := newImitator(t, imitate)
-			i.closing(i.open(""))
+			f := newFakeServer(t, handler)
+			f.mustOpen(f.open(""))
 		})
 	}
 }
 
-func TestANodeThatHasWorkedIsNeverTakenForTwemproxy(t *testing.T) {
+// The error must not match ErrConfig, which would report the fault as permanent.
+func TestNodeThatHasWorkedIsNotMistakenForTwemproxy(t *testing.T) {
 	t.Parallel()
-	i := newImitator(t, plainNode)
-	l := i.bootstrap(i.closing(i.open("")))
-	i.become(func(client *resp.Peer, command string, args []string) bool {
-		return command != "PING" && closesAtOnce(client, command, args)
+	f := newFakeServer(t, forwardAll)
+	locker := f.mustBootstrap(f.mustOpen(f.open("")))
+	f.setHandler(func(client *resp.Peer, command string, args []string) bool {
+		return command != "PING" && closeConnection(client, command, args)
 	})
-	i.fails(errOf(l.Lock(i.ctx(), "lock:a", redlock.Wait(500*time.Millisecond))), redlock.ErrNoQuorum)
+	f.requireErrorMatches(errOf(locker.Lock(f.ctx(), "lock:a", redlock.Wait(500*time.Millisecond))), redlock.ErrNoQuorum)
 }

@@ -13,59 +13,61 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// forgetfulFirewall drops a connection, and tells neither side.
-type forgetfulFirewall struct{ forgetsNext atomic.Bool }
+// droppingFirewall drops a connection without notifying either side. Setting dropNext drops the next connection that is
+// written to.
+type droppingFirewall struct{ dropNext atomic.Bool }
 
-func (f *forgetfulFirewall) guard(o *redis.Options) {
+func (f *droppingFirewall) install(o *redis.Options) {
 	dial := o.Dialer
 	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, network, addr)
-		return &forgettableConn{Conn: conn, firewall: f}, err
+		return &droppableConn{Conn: conn, firewall: f}, err
 	}
 }
 
-type forgettableConn struct {
+type droppableConn struct {
 	net.Conn
-	firewall  *forgetfulFirewall
-	forgotten bool
+	firewall *droppingFirewall
+	dropped  bool
 }
 
-func (c *forgettableConn) Write(p []byte) (int, error) {
-	c.forgotten = c.forgotten || c.firewall.forgetsNext.Swap(false)
-	if c.forgotten {
+func (c *droppableConn) Write(p []byte) (int, error) {
+	c.dropped = c.dropped || c.firewall.dropNext.Swap(false)
+	if c.dropped {
 		return len(p), nil
 	}
 	return c.Conn.Write(p)
 }
 
-func TestConnectionThatWasDroppedInSilenceIsReplaced(t *testing.T) {
+// A call on a dropped connection succeeds on a new one, after three quarters of the stall timeout.
+func TestSilentlyDroppedConnectionIsReplaced(t *testing.T) {
 	t.Parallel()
 	for name, wrap := range map[string]func(redis.UniversalClient) redis.UniversalClient{
-		"own connections":    func(c redis.UniversalClient) redis.UniversalClient { return c },
-		"the program's pool": func(c redis.UniversalClient) redis.UniversalClient { return struct{ redis.UniversalClient }{c} },
+		"own connections":        func(c redis.UniversalClient) redis.UniversalClient { return c },
+		"the application's pool": func(c redis.UniversalClient) redis.UniversalClient { return struct{ redis.UniversalClient }{c} },
 	} {
-		inBubble(t, func(t *bed) {
-			var f forgetfulFirewall
-			l := t.lockerWithDefaults([]redis.UniversalClient{wrap(t.clientsWith(f.guard)[0])})
-			f.forgetsNext.Store(true)
-			t.takes(name, defaultStallTimeout*3/4, func() { t.unlock(t.try(l, "x")) })
+		runInBubble(t, func(t *fixture) {
+			var f droppingFirewall
+			locker := t.lockerWithDefaults([]redis.UniversalClient{wrap(t.clientsWith(f.install)[0])})
+			f.dropNext.Store(true)
+			t.assertDuration(name, defaultStallTimeout*3/4, func() { t.mustUnlock(t.mustTryAcquire(locker, "x")) })
 		})
 	}
 }
 
-// The lock would expire before the connection has been silent for the Locker's stall timeout.
+// The lock would expire before the Locker's stall timeout, so its renewal must replace the connection sooner.
 func TestShortLockOutlivesADroppedConnection(t *testing.T) {
 	t.Parallel()
 	// The periodic check, which comes 900 ms after the lock, meets the dropped connection before or after the renewal.
 	for _, dropAt := range []time.Duration{100 * time.Millisecond, 800 * time.Millisecond} {
-		inBubble(t, func(t *bed) {
-			var f forgetfulFirewall
-			l := t.lockerWithDefaults(t.clientsWith(f.guard)[:1])
-			held := t.got(l.TryLock(t.ctx(), "x", redlock.TTL(2*time.Second)))
+		runInBubble(t, func(t *fixture) {
+			var f droppingFirewall
+			locker := t.lockerWithDefaults(t.clientsWith(f.install)[:1])
+			held := t.mustLock(locker.TryLock(t.ctx(), "x", redlock.TTL(2*time.Second)))
 			time.Sleep(dropAt)
-			f.forgetsNext.Store(true)
+			f.dropNext.Store(true)
 			time.Sleep(5 * time.Second)
-			t.unlock(held)
+			t.mustUnlock(held)
 		})
 	}
 }
@@ -73,9 +75,9 @@ func TestShortLockOutlivesADroppedConnection(t *testing.T) {
 // A proxy that has lost its backend may accept connections, and never answer on them.
 func TestLockOutlivesAnOutageThatSwallowsHandshakes(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *bed) {
+	runInBubble(t, func(t *fixture) {
 		var swallows atomic.Bool
-		l := t.lockerWithDefaults(t.clientsWith(func(o *redis.Options) {
+		locker := t.lockerWithDefaults(t.clientsWith(func(o *redis.Options) {
 			dial := o.Dialer
 			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if !swallows.Load() {
@@ -86,7 +88,7 @@ func TestLockOutlivesAnOutageThatSwallowsHandshakes(t *testing.T) {
 				return near, nil
 			}
 		})[:1])
-		k := t.try(l, "x")
+		lock := t.mustTryAcquire(locker, "x")
 		time.Sleep(3 * time.Second) // The first renewal is about to be due.
 		swallows.Store(true)
 		t.Node(0).Cut()
@@ -94,11 +96,11 @@ func TestLockOutlivesAnOutageThatSwallowsHandshakes(t *testing.T) {
 		swallows.Store(false)
 		t.Node(0).Mend()
 		time.Sleep(10 * time.Second)
-		t.unlock(k)
+		t.mustUnlock(lock)
 	})
 }
 
-// The lease would expire before its connection has been silent for the stall timeout.
+// The lease would expire before the stall timeout, so Extend must replace the connection sooner.
 func TestLateExtendReplacesADroppedConnection(t *testing.T) {
 	t.Parallel()
 	const lease = 10 * time.Second
@@ -106,18 +108,18 @@ func TestLateExtendReplacesADroppedConnection(t *testing.T) {
 		// With an earlier drop, the extension is queued behind the periodic check.
 		for _, droppedFor := range []time.Duration{0, 1100 * time.Millisecond} {
 			for _, isWrapped := range []bool{false, true} {
-				inBubble(t, func(t *bed) {
-					var f forgetfulFirewall
-					clients := t.clientsWith(f.guard)[:1]
+				runInBubble(t, func(t *fixture) {
+					var f droppingFirewall
+					clients := t.clientsWith(f.install)[:1]
 					if isWrapped {
 						clients[0] = struct{ redis.UniversalClient }{clients[0]}
 					}
-					lock := t.got(t.lockerWithDefaults(clients).TryLock(t.ctx(), "a", redlock.Lease(lease)))
+					lock := t.mustLock(t.lockerWithDefaults(clients).TryLock(t.ctx(), "a", redlock.Lease(lease)))
 					time.Sleep(lease - left - droppedFor)
-					f.forgetsNext.Store(true)
+					f.dropNext.Store(true)
 					time.Sleep(droppedFor)
 					err := lock.Extend(t.ctx())
-					t.check(err == nil, "%v left, dropped for %v, wrapped %t: %v", left, droppedFor, isWrapped, err)
+					t.assertTrue(err == nil, "%v left, dropped for %v, wrapped %t: %v", left, droppedFor, isWrapped, err)
 					time.Sleep(lease) // The pool's call on the dropped connection ends.
 				})
 			}
