@@ -53,7 +53,9 @@ func TestDocumentedPermissions(t *testing.T) {
 // addUserWithout creates a user that has the rules in leastPrivilege except the omitted ones. It returns the URLs of
 // the nodes with that user's credentials.
 func (t *fixture) addUserWithout(user string, omitted ...string) []string {
-	rules := slices.DeleteFunc(strings.Fields(leastPrivilege), func(rule string) bool { return slices.Contains(omitted, rule) })
+	rules := slices.DeleteFunc(strings.Fields(leastPrivilege), func(rule string) bool {
+		return slices.Contains(omitted, rule)
+	})
 	t.runCommandOnAll(t.Nodes(), splitCommand("ACL SETUSER "+user+" reset on >secret "+strings.Join(rules, " "))...)
 	return t.urlsWithCredentials(user + ":secret@")
 }
@@ -125,9 +127,11 @@ func TestEveryPermissionIsNeeded(t *testing.T) {
 				case rule == "+zrevrange": // Only a catch-up uses this command.
 					require.NoError(t, err)
 					err = t.flushAndCatchUp(urls)
-					t.assertTrue(strings.Contains(fmt.Sprint(err), "could be queried for their fencing tokens"), "catching up: %v", err)
+					t.assertTrue(strings.Contains(fmt.Sprint(err), "could be queried for their fencing tokens"),
+						"catching up: %v", err)
 				default:
-					t.requireErrorMatches(err, append(splitCommand(leastPrivilege)[2:], "redlock:*", redlock.ErrNoQuorum)...)
+					t.requireErrorMatches(err,
+						append(splitCommand(leastPrivilege)[2:], "redlock:*", redlock.ErrNoQuorum)...)
 					t.assertTrue(len(failedNodes(err)) > nodeCount/2, "too few nodes are named in %q", err)
 				}
 			})
@@ -229,13 +233,16 @@ func TestWaitersWithoutQueuePermissionsPoll(t *testing.T) {
 			results := t.startWaiters("lock:a", users[(i+1)%3], users[(i+2)%3])
 			// Only user 0 joins the queue. Its waiter adds three members: its position, its expiry and its agent.
 			queued := []int{0, 3, 3}[i%3]
-			require.Eventually(t, hangTimeout, "the queue has the expected size", func() bool { return len(t.queueMembers()) == queued })
+			require.Eventually(t, hangTimeout, "the queue has the expected size", func() bool {
+				return len(t.queueMembers()) == queued
+			})
 			time.Sleep(100 * time.Millisecond) // Let the polling users make an attempt.
 			t.assertTrue(len(t.queueMembers()) == queued, "user %d holds, and the queues have %q", i%3, t.queueMembers())
 			for range 2 {
 				t.mustUnlock(held)
 				next := <-results
-				t.assertTrue(t.mustLock(next.lock, next.err).Token() > held.Token(), "token %d after %d", next.lock.Token(), held.Token())
+				t.assertTrue(t.mustLock(next.lock, next.err).Token() > held.Token(),
+					"token %d after %d", next.lock.Token(), held.Token())
 				held = next.lock
 			}
 			t.mustUnlock(held)
@@ -269,7 +276,8 @@ func TestWrongPassword(t *testing.T) {
 			var recorder eventRecorder
 			var lines strings.Builder
 			log := slog.New(slog.NewTextHandler(&lines, &slog.HandlerOptions{Level: slog.LevelDebug}))
-			locker := t.lockerFromURLs(t.urlsWithCredentials(credentials), minuteTTL, recorder.observer(), redlock.WithLogger(log))
+			locker := t.lockerFromURLs(t.urlsWithCredentials(credentials), minuteTTL, recorder.observer(),
+				redlock.WithLogger(log))
 			_, err := locker.Lock(t.ctx(), "lock:a")
 			t.requireErrorMatches(err, redlock.ErrNoQuorum, want, "password")
 			t.assertTrue(len(failedNodes(err)) >= 2, "too few nodes are named in %q", err)
@@ -277,7 +285,8 @@ func TestWrongPassword(t *testing.T) {
 			t.assertTrue(!strings.Contains(message, wrong), "the password is in %q", message)
 			_ = locker.Close()
 			for _, text := range []string{fmt.Sprintf("%+v", recorder.events), lines.String()} {
-				t.assertTrue(strings.Contains(text, "node down") && strings.Contains(text, want), "the failure is not reported in %s", text)
+				t.assertTrue(strings.Contains(text, "node down") && strings.Contains(text, want),
+					"the failure is not reported in %s", text)
 				t.assertTrue(!strings.Contains(text, wrong), "the password is in %q", text)
 			}
 		}

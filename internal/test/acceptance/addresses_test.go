@@ -21,7 +21,8 @@ import (
 // requireLocksInDB acquires and releases a lock through address, and checks that its key is in database db of server n.
 func (t *fixture) requireLocksInDB(address string, n *server, db int) {
 	t.Helper()
-	locker := t.lockerFromURLs(redlock.SplitNodes(address), minuteTTL, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
+	locker := t.lockerFromURLs(redlock.SplitNodes(address), minuteTTL, redlock.WithoutRestartGuard(),
+		redlock.WithoutFencing())
 	lock := t.mustTryAcquire(locker, "lock:a")
 	databases := n.Client().Info(t.ctx(), "keyspace").Val()
 	t.assertTrue(strings.Contains(databases, fmt.Sprintf("db%d:keys=1,expires=1", db)), "%s: %s", address, databases)
@@ -50,7 +51,8 @@ func TestPasswordWithoutColonInURL(t *testing.T) {
 		n := t.Node(0)
 		address := "redis://secret@" + n.Addr() + "/2"
 		t.requireLocksInDB(address, n, 2)
-		t.assertTrue(!strings.Contains(n.Client().Info(t.ctx(), "commandstats").Val(), "cmdstat_auth"), "AUTH was sent to a server without a password")
+		t.assertTrue(!strings.Contains(n.Client().Info(t.ctx(), "commandstats").Val(), "cmdstat_auth"),
+			"AUTH was sent to a server without a password")
 
 		protected := startServers(t.T, 1, redlocktest.Args("--requirepass", "secret")).Node(0)
 		address = "redis://secret@" + protected.Addr() + "/2"
@@ -64,7 +66,9 @@ func TestPasswordWithoutColonInURL(t *testing.T) {
 		locker := t.lockerFromURLs([]string{address}, minuteTTL, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
 		t.mustTryAcquire(locker, "lock:b")
 		go func() { _, _ = locker.Lock(t.Context(), "lock:b") }()
-		require.Eventually(t, hangTimeout, "a waiter subscribes", func() bool { return len(protected.Client().PubSubChannels(t.ctx(), "*").Val()) == 1 })
+		require.Eventually(t, hangTimeout, "a waiter subscribes", func() bool {
+			return len(protected.Client().PubSubChannels(t.ctx(), "*").Val()) == 1
+		})
 	})
 }
 
@@ -81,13 +85,16 @@ func TestTLSOptionsOfOtherLibraries(tt *testing.T) {
 	byIP, byName := "127.0.0.1:"+port, "localhost:"+port
 	const credentials = "?password=secret%2B/="
 
-	t.requireLocksInDB(byIP+",password=secret+/=,ssl=True,abortConnect=False,defaultDatabase=1,cacert="+serverCert.cert, n, 1)
+	t.requireLocksInDB(byIP+",password=secret+/=,ssl=True,abortConnect=False,defaultDatabase=1,cacert="+serverCert.cert,
+		n, 1)
 	t.requireLocksInDB(byName+",password=secret+/=,ssl=True,sslHost=127.0.0.1,cacert="+serverCert.cert, n, 0)
 	t.requireLocksInDB("tcp://"+byName+credentials+"&ssl=true&ssl_cert_reqs=none&family=4", n, 0)
 	t.requireLocksInDB("valkeys://"+byName+credentials+"&ssl_check_hostname=false&ssl_ca_certs="+serverCert.cert, n, 0)
-	t.assertAddressFails("valkeys://"+byName+credentials+"&ssl_check_hostname=false&ssl_ca_certs="+unrelatedCert.cert, "not trusted")
+	t.assertAddressFails("valkeys://"+byName+credentials+"&ssl_check_hostname=false&ssl_ca_certs="+unrelatedCert.cert,
+		"not trusted")
 	t.assertAddressFails("valkeys://"+byName+credentials+"&ssl_ca_certs="+serverCert.cert, "issued for a different host")
-	t.requireErrorMatches(errOf(t.lockerFromURLs([]string{"rediss://" + byIP + "?family=6"}, minuteTTL).TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum, "no suitable address")
+	t.requireErrorMatches(errOf(t.lockerFromURLs([]string{"rediss://" + byIP + "?family=6"}, minuteTTL).TryLock(t.ctx(), "lock:a")),
+		redlock.ErrNoQuorum, "no suitable address")
 }
 
 // A Locker reads the CA file again when it reconnects.
@@ -118,7 +125,8 @@ func TestSentinelURLs(t *testing.T) {
 		t.requireLocksInDB("redis+sentinel://app:secret-app@"+samePassword+"/m?sentinel_password=secret", n, 0)
 		t.requireLocksInDB("redis://:secret@"+samePassword+"?master_name=m&username=app&password=secret-app", n, 0)
 
-		t.assertAddressFails("redis+sentinel://app:secret-app@"+samePassword+"/m", "node "+samePassword+"/m: ", "sentinel_password")
+		t.assertAddressFails("redis+sentinel://app:secret-app@"+samePassword+"/m", "node "+samePassword+"/m: ",
+			"sentinel_password")
 		t.assertAddressFails("redis+sentinel://:secret@"+noPassword+"/other", `unknown master name "other"`)
 		t.assertAddressFails("redis+sentinel://:secret@"+n.Addr()+"/m", "is not a Sentinel")
 		t.assertAddressFails("redis+sentinel://:secret2@"+noPassword+"/m", "WRONGPASS")
@@ -136,7 +144,8 @@ func TestSentinelURLs(t *testing.T) {
 func (t *fixture) requireWaiterSurvivesFault(address string, n *server, wantError string, begin, end func()) {
 	t.Helper()
 	var events eventRecorder
-	locker := t.lockerFromURLs([]string{address}, minuteTTL, redlock.WithoutRestartGuard(), redlock.WithoutFencing(), events.observer())
+	locker := t.lockerFromURLs([]string{address}, minuteTTL, redlock.WithoutRestartGuard(), redlock.WithoutFencing(),
+		events.observer())
 	t.mustUnlock(t.mustTryAcquire(locker, "lock:a"))
 	begin()
 	t.runCommand(n, "CLIENT", "KILL", "TYPE", "normal")
@@ -185,7 +194,8 @@ func TestWaitsOutlastTheRenewalOfFiles(tt *testing.T) {
 		require.NoError(t, err)
 		restore := func() { require.NoError(t, os.WriteFile(file, text, 0o600)) }
 		t.requireWaiterSurvivesFault(address, n, "no such file", func() { require.NoError(t, os.Remove(file)) }, restore)
-		t.requireWaiterSurvivesFault(address, n, "PEM", func() { require.NoError(t, os.WriteFile(file, text[:len(text)/2], 0o600)) }, restore)
+		t.requireWaiterSurvivesFault(address, n, "PEM",
+			func() { require.NoError(t, os.WriteFile(file, text[:len(text)/2], 0o600)) }, restore)
 	}
 }
 
@@ -198,7 +208,8 @@ func TestSentinelURLWithTLS(tt *testing.T) {
 	// The certificate is not valid for the first Sentinel's host name, so that name must not be used to verify the
 	// other servers.
 	t.requireLocksInDB("rediss+sentinel://localhost:"+sentinelPort+",127.0.0.1:"+sentinelPort+"/m?cacert="+serverCert.cert, n, 0)
-	t.assertAddressFails("rediss+sentinel://localhost:"+sentinelPort+"/m?cacert="+serverCert.cert, "issued for a different host")
+	t.assertAddressFails("rediss+sentinel://localhost:"+sentinelPort+"/m?cacert="+serverCert.cert,
+		"issued for a different host")
 }
 
 func TestNamespaceInURLs(t *testing.T) {
@@ -210,5 +221,6 @@ func TestNamespaceInURLs(t *testing.T) {
 		f.waitForValue(f.Nodes(), "shop:a", lock.Value())
 		f.mustUnlock(lock)
 	}
-	f.requireErrorMatches(errOf(redlock.Open(urls, redlock.WithNamespace("bank:"))), redlock.ErrConfig, `"shop:"`, `"bank:"`)
+	f.requireErrorMatches(errOf(redlock.Open(urls, redlock.WithNamespace("bank:"))),
+		redlock.ErrConfig, `"shop:"`, `"bank:"`)
 }

@@ -131,7 +131,8 @@ func failedNodes(err error) (nodes []string) {
 // assertFailedNodes checks that err names exactly the given nodes.
 func (t *fixture) assertFailedNodes(err error, nodes ...string) {
 	t.Helper()
-	t.assertTrue(slices.Equal(failedNodes(err), slices.Sorted(slices.Values(nodes))), "%q names %v, want %v", err, failedNodes(err), nodes)
+	t.assertTrue(slices.Equal(failedNodes(err), slices.Sorted(slices.Values(nodes))),
+		"%q names %v, want %v", err, failedNodes(err), nodes)
 }
 
 // nodesWithKey returns the indexes of the nodes that have a key.
@@ -142,7 +143,9 @@ func (t *fixture) nodesWithKey(key string) []int { return t.Keys(key)[key] }
 func (t *fixture) waitForValue(nodes []*server, key, value string) {
 	t.Helper()
 	for _, n := range nodes {
-		require.Eventually(t, hangTimeout, n.Addr()+" has "+key+"="+value, func() bool { return t.mustGet(n, key) == value })
+		require.Eventually(t, hangTimeout, n.Addr()+" has "+key+"="+value, func() bool {
+			return t.mustGet(n, key) == value
+		})
 	}
 }
 

@@ -60,10 +60,13 @@ func TestBestEffortSendsAProxyOneKeyAtATime(t *testing.T) {
 
 			lock := f.mustTryAcquire(locker, "lock:a")
 			f.assertTrue(lock.Token() == 0, "the token is %d", lock.Token())
-			f.requireErrorMatches(errOf(multilock.New(locker, "{a}1", "{a}2").Lock(f.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
+			f.requireErrorMatches(errOf(multilock.New(locker, "{a}1", "{a}2").Lock(f.ctx())),
+				redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
 			time.Sleep(50 * time.Millisecond) // An idle node lets a caller without a deadline do its own round trip.
-			f.requireErrorMatches(errOf(multilock.New(locker, "{a}1", "{a}2").TryLock(context.Background())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
-			f.requireErrorMatches(errOf(locker.Semaphore("s", 2).Acquire(f.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
+			f.requireErrorMatches(errOf(multilock.New(locker, "{a}1", "{a}2").TryLock(context.Background())),
+				redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
+			f.requireErrorMatches(errOf(locker.Semaphore("s", 2).Acquire(f.ctx())),
+				redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
 			f.requireErrorMatches(errOf(locker.List(f.ctx(), "")), redlock.ErrNoQuorum, "cannot list the keys")
 			waiter := f.startWaiters("lock:a", locker)
 			f.mustUnlock(lock)
@@ -146,7 +149,8 @@ func TestBestEffortLocksOnACacheThatHasEvicted(t *testing.T) {
 		"stats":  "evicted_keys:7\r\n",
 	}))
 	unguarded := f.mustOpen(f.open("?guard=off"))
-	f.requireErrorMatches(errOf(unguarded.TryLock(f.ctx(), "lock:a")), redlock.ErrNoQuorum, redlock.ErrConfig, "noeviction", "WithBestEffort")
+	f.requireErrorMatches(errOf(unguarded.TryLock(f.ctx(), "lock:a")),
+		redlock.ErrNoQuorum, redlock.ErrConfig, "noeviction", "WithBestEffort")
 	f.mustTryAcquire(f.mustOpen(f.open("?guard=off", redlock.WithBestEffort())), "lock:a")
 }
 

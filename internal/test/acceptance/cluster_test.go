@@ -132,7 +132,9 @@ func (t *clusterFixture) executedCommands(commands ...string) []string {
 func TestClusterServesEveryKindOfLock(tt *testing.T) {
 	t := newClusterFixture(tt, 3)
 	require.NoError(t, t.cluster.Client().Set(t.ctx(), "data of the program", 1, 0).Err())
-	t.requireAllLockKindsWork(func(opts ...redlock.Option) *redlock.Locker { return t.openWithQuery("", minuteTTL, opts...) })
+	t.requireAllLockKindsWork(func(opts ...redlock.Option) *redlock.Locker {
+		return t.openWithQuery("", minuteTTL, opts...)
+	})
 	if got := t.executedCommands("publish", "subscribe", "spublish", "ssubscribe"); !slices.Equal(got, []string{"spublish", "ssubscribe"}) {
 		t.Errorf("got the commands %q, want only sharded pub/sub", got)
 	}
@@ -143,7 +145,9 @@ func TestClusterServesEveryKindOfLock(tt *testing.T) {
 	t.requireErrorMatches(errOf(t.openWithQuery("", minuteTTL).TryLock(t.ctx(), "same")), redlock.ErrHeld)
 	for voter, master := range t.servers {
 		want := []string{keyspace.SlotTag(voterSlots[voter]) + "same"}
-		require.Eventually(t, clusterTimeout, "the lock is on each master", func() bool { return slices.Equal(t.keysContaining(master, "same"), want) })
+		require.Eventually(t, clusterTimeout, "the lock is on each master", func() bool {
+			return slices.Equal(t.keysContaining(master, "same"), want)
+		})
 	}
 
 	// Each namespace is a separate fleet, even if it contains glob characters.
@@ -155,13 +159,17 @@ func TestClusterServesEveryKindOfLock(tt *testing.T) {
 	t.mustAcquire(five, "a")
 	require.Eventually(t, clusterTimeout, "five voters have the lock", func() bool {
 		state, err := five.Inspect(t.ctx(), "a")
-		return err == nil && len(state.Nodes) == 5 && !slices.ContainsFunc(state.Nodes, func(n redlock.NodeState) bool { return n.Value == "" })
+		return err == nil && len(state.Nodes) == 5 && !slices.ContainsFunc(state.Nodes, func(n redlock.NodeState) bool {
+			return n.Value == ""
+		})
 	})
 }
 
 func TestClusterWithoutShardedPubSub(tt *testing.T) {
 	t := newClusterFixture(tt, 3, redlocktest.Args("--rename-command", "SPUBLISH", "", "--rename-command", "SSUBSCRIBE", ""))
-	t.requireAllLockKindsWork(func(opts ...redlock.Option) *redlock.Locker { return t.openWithQuery("", minuteTTL, opts...) })
+	t.requireAllLockKindsWork(func(opts ...redlock.Option) *redlock.Locker {
+		return t.openWithQuery("", minuteTTL, opts...)
+	})
 }
 
 // The documented permissions for a cluster are sufficient, and errors explain what to do if one is missing.
@@ -175,13 +183,16 @@ func TestClusterWithLeastPrivilege(tt *testing.T) {
 
 	// Managed services forbid CONFIG. The option that the error suggests must work.
 	t.runCommandOnCluster("ACL", "SETUSER", "locks", "-config")
-	t.requireErrorMatches(errOf(redlock.Open([]string{url}, testOptions(minuteTTL)...)), redlock.ErrConfig, "?cluster_node_timeout=15s")
+	t.requireErrorMatches(errOf(redlock.Open([]string{url}, testOptions(minuteTTL)...)),
+		redlock.ErrConfig, "?cluster_node_timeout=15s")
 	t.mustAcquire(t.lockerFromURLs([]string{url + "&cluster_node_timeout=15s"}, minuteTTL), "lock:a")
 
 	t.runCommandOnCluster("ACL", "SETUSER", "locks", "-cluster|slots")
-	t.requireErrorMatches(errOf(t.lockerFromURLs([]string{url}, minuteTTL).Lock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, "+cluster|slots")
+	t.requireErrorMatches(errOf(t.lockerFromURLs([]string{url}, minuteTTL).Lock(t.ctx(), "lock:b")),
+		redlock.ErrNoQuorum, "+cluster|slots")
 	wrong := strings.Replace(url, "secret", "wrong", 1)
-	t.requireErrorMatches(errOf(t.lockerFromURLs([]string{wrong}, minuteTTL).Lock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, "check the username and password")
+	t.requireErrorMatches(errOf(t.lockerFromURLs([]string{wrong}, minuteTTL).Lock(t.ctx(), "lock:b")),
+		redlock.ErrNoQuorum, "check the username and password")
 
 	// Credentials that the ClusterClient's NewClient function sets are used.
 	t.runCommandOnCluster("ACL", "SETUSER", "locks", "+cluster|slots", "+config|get")
@@ -200,18 +211,24 @@ func TestClusterWithLeastPrivilege(tt *testing.T) {
 func TestClusterConfigurationErrors(tt *testing.T) {
 	t := newClusterFixture(tt, 3, redlocktest.ClusterReplicas(1))
 	for _, s := range []*redlocktest.ClusterServer{t.servers[0], t.servers[3]} {
-		t.requireErrorMatches(errOf(redlock.Open([]string{"redis://" + s.Addr()}, testOptions(minuteTTL)...)), redlock.ErrConfig, "use redis+cluster://")
+		t.requireErrorMatches(errOf(redlock.Open([]string{"redis://" + s.Addr()}, testOptions(minuteTTL)...)),
+			redlock.ErrConfig, "use redis+cluster://")
 	}
 	standalone := startServers(tt, 1).Node(0)
-	t.requireErrorMatches(errOf(redlock.Open([]string{"redis+cluster://" + standalone.Addr()}, testOptions(minuteTTL)...)), redlock.ErrConfig, "use a redis://")
+	t.requireErrorMatches(errOf(redlock.Open([]string{"redis+cluster://" + standalone.Addr()}, testOptions(minuteTTL)...)),
+		redlock.ErrConfig, "use a redis://")
 	t.requireErrorMatches(t.openError("&namespace={shop}"), redlock.ErrConfig, "remove the braces")
-	t.requireErrorMatches(errOf(redlock.Open([]string{t.cluster.URL(), "redis+cluster://" + t.servers[4].Addr()}, testOptions(minuteTTL)...)), redlock.ErrDuplicateNode, "?addr=")
+	t.requireErrorMatches(errOf(redlock.Open([]string{t.cluster.URL(), "redis+cluster://" + t.servers[4].Addr()}, testOptions(minuteTTL)...)),
+		redlock.ErrDuplicateNode, "?addr=")
 
 	t.requireErrorMatches(t.openWithQuery("", 3*time.Second).Ready(t.ctx()), redlock.ErrNoQuorum, "quarantine")
-	require.Eventually(t, clusterTimeout, "the quarantine has begun", func() bool { return len(t.keysContaining(t.servers[2], keyspace.Epoch)) == 1 })
+	require.Eventually(t, clusterTimeout, "the quarantine has begun", func() bool {
+		return len(t.keysContaining(t.servers[2], keyspace.Epoch)) == 1
+	})
 	t.requireErrorMatches(t.openWithQuery("", 3*time.Second).Bootstrap(t.ctx()), redlock.ErrConfig, "wait 3s")
 	// Without a roll call, the quarantine is the TTL, one and a half times the cluster-node-timeout of 2 s, and 2 s.
-	withoutRollCall := t.lockerWithMasters([3]*redlocktest.ClusterServer(t.servers), redlock.ClusterOptions{}, 3*time.Second)
+	withoutRollCall := t.lockerWithMasters([3]*redlocktest.ClusterServer(t.servers), redlock.ClusterOptions{},
+		3*time.Second)
 	t.requireErrorMatches(withoutRollCall.Bootstrap(t.ctx()), redlock.ErrConfig, "wait 8s")
 	t.requireErrorMatches(t.openError("&voters=5"), redlock.ErrConfig, "list 3 nodes, but this client lists 5", "?voters=")
 }
@@ -219,7 +236,9 @@ func TestClusterConfigurationErrors(tt *testing.T) {
 func TestClusterOfOneShard(tt *testing.T) {
 	t := newClusterFixture(tt, 1)
 	t.requireErrorMatches(t.openError(""), redlock.ErrConfig, "the cluster has 1", "?voters=1")
-	t.requireAllLockKindsWork(func(opts ...redlock.Option) *redlock.Locker { return t.openWithQuery("&voters=1", minuteTTL, opts...) })
+	t.requireAllLockKindsWork(func(opts ...redlock.Option) *redlock.Locker {
+		return t.openWithQuery("&voters=1", minuteTTL, opts...)
+	})
 }
 
 // The servers announce IP addresses. Their certificate is valid either for those addresses or only for the host name in
@@ -231,7 +250,8 @@ func TestClusterWithTLS(tt *testing.T) {
 	var ports []string
 	for _, s := range t.servers {
 		port := t.freePort()
-		t.runCommand(s.Node, "CONFIG", "SET", "tls-auth-clients", "no", "tls-cert-file", forAddress.cert, "tls-key-file", forAddress.key, "tls-port", port)
+		t.runCommand(s.Node, "CONFIG", "SET", "tls-auth-clients", "no", "tls-cert-file", forAddress.cert,
+			"tls-key-file", forAddress.key, "tls-port", port)
 		t.runCommand(s.Node, "CONFIG", "SET", "cluster-announce-port", port)
 		ports = append(ports, port)
 	}
@@ -240,7 +260,8 @@ func TestClusterWithTLS(tt *testing.T) {
 		return strings.Contains(listed, ports[1]) && strings.Contains(listed, ports[2])
 	})
 	t.requireAllLockKindsWork(func(opts ...redlock.Option) *redlock.Locker {
-		return t.lockerFromURLs([]string{"rediss+cluster://127.0.0.1:" + ports[0] + "?cacert=" + forAddress.cert}, minuteTTL, opts...)
+		return t.lockerFromURLs([]string{"rediss+cluster://127.0.0.1:" + ports[0] + "?cacert=" + forAddress.cert},
+			minuteTTL, opts...)
 	})
 
 	// An application's NewClient function may add TLS to a copy of the options.
@@ -252,15 +273,18 @@ func TestClusterWithTLS(tt *testing.T) {
 		return redis.NewClient(&withTLS)
 	}})
 	t.closeOnCleanup(client)
-	t.mustTryAcquire(t.mustOpen(redlock.NewCluster(client, redlock.ClusterOptions{}, testOptions(minuteTTL)...)), "by factory")
+	t.mustTryAcquire(t.mustOpen(redlock.NewCluster(client, redlock.ClusterOptions{}, testOptions(minuteTTL)...)),
+		"by factory")
 
 	t.runCommandOnCluster("CONFIG", "SET", "tls-cert-file", forName.cert, "tls-key-file", forName.key)
-	t.mustAcquire(t.lockerFromURLs([]string{"rediss+cluster://localhost:" + ports[0] + "?family=4&cacert=" + forName.cert}, minuteTTL), "by name")
+	t.mustAcquire(t.lockerFromURLs([]string{"rediss+cluster://localhost:" + ports[0] + "?family=4&cacert=" + forName.cert}, minuteTTL),
+		"by name")
 	byAddress := t.lockerFromURLs([]string{"rediss+cluster://127.0.0.1:" + ports[0] + "?cacert=" + forName.cert}, minuteTTL)
 	t.requireErrorMatches(errOf(byAddress.Lock(t.ctx(), "by address")), redlock.ErrNoQuorum, "issued for a different host")
 
 	// A roll call reaches members that announce a host name and have a certificate for that name only.
-	t.runCommandOnCluster("CONFIG", "SET", "cluster-announce-hostname", "localhost", "cluster-preferred-endpoint-type", "hostname")
+	t.runCommandOnCluster("CONFIG", "SET", "cluster-announce-hostname", "localhost", "cluster-preferred-endpoint-type",
+		"hostname")
 	for _, s := range t.servers {
 		require.Eventually(t, clusterTimeout, "the names are announced", func() bool {
 			return strings.Count(fmt.Sprint(s.Client().ClusterSlots(t.ctx()).Val()), "localhost:") == 3
@@ -285,7 +309,8 @@ func TestClusterWithGroups(tt *testing.T) {
 	_, err = g.Set(names...).Lock(t.ctx())
 	require.NoError(t, err)
 	for _, master := range t.servers {
-		t.assertTrue(len(t.keysContaining(master, keyspace.Epoch)) == 1, "%s has the voters %q", master.Addr(), t.keysContaining(master, keyspace.Epoch))
+		t.assertTrue(len(t.keysContaining(master, keyspace.Epoch)) == 1,
+			"%s has the voters %q", master.Addr(), t.keysContaining(master, keyspace.Epoch))
 	}
 
 	// Groups created from a ClusterClient use the same voters.
@@ -319,11 +344,15 @@ func TestClusterWithGroups(tt *testing.T) {
 // The witness guard works for a hash slot behind the proxy of a managed service that forbids INFO in scripts.
 func TestClusterSlotWithTheWitnessGuard(tt *testing.T) {
 	tt.Parallel()
-	t := &clusterFixture{fixture: startServers(tt, 1, redlocktest.Args(serviceproxy.ServerArgs()...), redlocktest.Args("--cluster-enabled", "yes"))}
+	t := &clusterFixture{fixture: startServers(tt, 1, redlocktest.Args(serviceproxy.ServerArgs()...),
+		redlocktest.Args("--cluster-enabled", "yes"))}
 	t.runCommand(t.Node(0), "CLUSTER", "ADDSLOTSRANGE", 0, keyspace.HashSlotCount-1)
-	require.Eventually(t, clusterTimeout, "the cluster is up", func() bool { return t.Node(0).Client().Exists(t.ctx(), "key").Err() == nil })
+	require.Eventually(t, clusterTimeout, "the cluster is up", func() bool {
+		return t.Node(0).Client().Exists(t.ctx(), "key").Err() == nil
+	})
 	url := "redis://" + serviceproxy.Start(t, t.Node(0).Addr()).Addr() + "?slot=7"
-	t.requireErrorMatches(errOf(redlock.Open([]string{url}, testOptions(minuteTTL)...)), redlock.ErrConfig, "?guard=witness")
+	t.requireErrorMatches(errOf(redlock.Open([]string{url}, testOptions(minuteTTL)...)),
+		redlock.ErrConfig, "?guard=witness")
 	t.mustAcquire(t.mustBootstrap(t.lockerFromURLs([]string{url + "&guard=witness"}, minuteTTL)), "name")
 	t.assertTrue(t.mustGet(t.Node(0), keyspace.SlotTag(7)+keyspace.Witness) != "", "there is no witness")
 }

@@ -52,7 +52,9 @@ func TestClusterVoterFollowsItsHashSlot(tt *testing.T) {
 			t := newClusterFixture(tt, 3, redlocktest.ClusterReplicas(1))
 			locker := t.mustBootstrap(t.lockerFromURLs([]string{"redis+cluster://" + t.servers[0].Addr()}, ttl))
 			held := t.mustAcquire(locker, "held")
-			require.Eventually(t, clusterTimeout, "all voters have the lock", func() bool { return len(t.keysContaining(t.servers[0], "held")) == 1 })
+			require.Eventually(t, clusterTimeout, "all voters have the lock", func() bool {
+				return len(t.keysContaining(t.servers[0], "held")) == 1
+			})
 
 			successor := fault(t)
 			t.mustUnlock(t.mustAcquire(locker, "meanwhile"))
@@ -101,7 +103,9 @@ func TestClusterLagOutlastsADeposedMaster(tt *testing.T) {
 		{name: "a roll call reaches the old master", open: func(t *clusterFixture) {
 			t.lockerReachingOnly(slices.Concat(t.servers[1:], t.servers[:1]), redlock.ClusterOptions{}, ttl)
 		}},
-		{name: "a roll call cannot reach the old master", open: func(t *clusterFixture) { t.lockerReachingOnly(t.servers[1:], redlock.ClusterOptions{}, ttl) }},
+		{name: "a roll call cannot reach the old master", open: func(t *clusterFixture) {
+			t.lockerReachingOnly(t.servers[1:], redlock.ClusterOptions{}, ttl)
+		}},
 		{name: "a roll call asks nobody", twoHolders: true, open: func(t *clusterFixture) {
 			openWithoutRollCall(t, redlock.ClusterOptions{})
 			lag := servercheck.ClusterLag(clusterNodeTimeout)
@@ -119,7 +123,8 @@ func TestClusterLagOutlastsADeposedMaster(tt *testing.T) {
 		}},
 	} {
 		tt.Run(tc.name, func(tt *testing.T) {
-			t := newClusterFixture(tt, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(clusterNodeTimeout))
+			t := newClusterFixture(tt, 3, redlocktest.ClusterReplicas(1),
+				redlocktest.ClusterNodeTimeout(clusterNodeTimeout))
 			s := t.servers
 			require.NoError(t, t.mustBootstrap(t.openWithQuery("", ttl)).Close())
 			stale := t.lockerWithMasters([3]*redlocktest.ClusterServer{s[0], s[1], nil}, redlock.ClusterOptions{}, ttl)
@@ -134,8 +139,10 @@ func TestClusterLagOutlastsADeposedMaster(tt *testing.T) {
 			fresh := t.lockerWithMasters([3]*redlocktest.ClusterServer{s[3], nil, s[2]}, redlock.ClusterOptions{}, ttl)
 			first := latest.Load()
 			second := t.mustAcquire(fresh, first.Name())
-			t.assertTrue((first.Err() == nil) == tc.twoHolders, "two holders: %t, want %t", first.Err() == nil, tc.twoHolders)
-			t.assertTrue(tc.twoHolders || second.Token() > first.Token(), "token %d after %d", second.Token(), first.Token())
+			t.assertTrue((first.Err() == nil) == tc.twoHolders,
+				"two holders: %t, want %t", first.Err() == nil, tc.twoHolders)
+			t.assertTrue(tc.twoHolders || second.Token() > first.Token(),
+				"token %d after %d", second.Token(), first.Token())
 		})
 	}
 }
@@ -167,7 +174,9 @@ func TestClusterConnectionRejectsAResumedStaleMaster(tt *testing.T) {
 	require.NoError(t, t.mustBootstrap(t.openWithQuery("", ttl)).Close())
 	// Unanswered pings would tell the master that it is partitioned, so freeze it between two pings and before the
 	// partition.
-	require.Eventually(t, clusterTimeout, "the master has just heard from the others", func() bool { return t.hasFreshPongsFromMasters(s[0]) })
+	require.Eventually(t, clusterTimeout, "the master has just heard from the others", func() bool {
+		return t.hasFreshPongsFromMasters(s[0])
+	})
 	s[0].Pause()
 	require.NoError(t, s[0].CutBus())
 	require.NoError(t, s[3].ForceFailover())
@@ -178,7 +187,8 @@ func TestClusterConnectionRejectsAResumedStaleMaster(tt *testing.T) {
 	s[0].Resume()
 	staleMasters := [3]*redlocktest.ClusterServer{s[0], s[1], nil}
 	checking := t.lockerWithMasters(staleMasters, redlock.ClusterOptions{}, ttl)
-	t.requireErrorMatches(errOf(checking.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "no recent contact with a majority")
+	t.requireErrorMatches(errOf(checking.TryLock(t.ctx(), "name")),
+		redlock.ErrNoQuorum, "no recent contact with a majority")
 
 	asking := t.lockerReachingOnly(s[:2], endlessLagOptions, ttl)
 	t.assertTrue(errOf(asking.TryLock(t.ctx(), "name")) != nil, "two holders despite a second opinion")
@@ -215,7 +225,8 @@ func TestClusterAbortedSlotMigration(tt *testing.T) {
 	t := newClusterFixture(tt, 3)
 	s := t.servers
 	require.NoError(t, t.mustBootstrap(t.openWithQuery("", ttl)).Close())
-	first := t.mustAcquire(t.lockerWithMasters([3]*redlocktest.ClusterServer{s[0], s[1], nil}, redlock.ClusterOptions{}, ttl), "name", redlock.Lease(ttl))
+	first := t.mustAcquire(t.lockerWithMasters([3]*redlocktest.ClusterServer{s[0], s[1], nil}, redlock.ClusterOptions{}, ttl),
+		"name", redlock.Lease(ttl))
 
 	move, err := t.cluster.BeginMove(voterSlots[0], s[2])
 	require.NoError(t, err)
@@ -238,7 +249,9 @@ func TestClusterAbortedSlotMigration(tt *testing.T) {
 func TestClusterMasterKeepsVotingWhenAReplicaDies(tt *testing.T) {
 	t := newClusterFixture(tt, 1, redlocktest.ClusterReplicas(2), redlocktest.Args("--min-replicas-to-write", "1"))
 	locker := t.openWithQuery("&voters=1", minuteTTL)
-	require.Eventually(t, clusterTimeout, "the master accepts writes", func() bool { return locker.Bootstrap(t.ctx()) == nil })
+	require.Eventually(t, clusterTimeout, "the master accepts writes", func() bool {
+		return locker.Bootstrap(t.ctx()) == nil
+	})
 	t.servers[1].Kill()
 	require.Eventually(t, clusterTimeout, "the master has noticed", func() bool {
 		return strings.Contains(t.servers[0].Client().Info(t.ctx(), "replication").Val(), "connected_slaves:1")
@@ -264,7 +277,9 @@ func TestClusterSubscriptionAtAReplicaEnds(tt *testing.T) {
 	waiter := t.mustOpen(redlock.NewCluster(client, redlock.ClusterOptions{Voters: 1}, testOptions(minuteTTL)...))
 	t.mustAcquire(t.mustBootstrap(t.openWithQuery("&voters=1", minuteTTL)), "name")
 	go func() { _, _ = waiter.Lock(t.Context(), "name") }()
-	require.Eventually(t, clusterTimeout, "the Locker has resubscribed twice", func() bool { return subscriptions.Load() >= 3 })
+	require.Eventually(t, clusterTimeout, "the Locker has resubscribed twice", func() bool {
+		return subscriptions.Load() >= 3
+	})
 }
 
 // The addresses of two masters now lead to another cluster that also holds locks. Its votes must not count.
@@ -296,7 +311,8 @@ func TestClusterStopsAClientWithOtherVoters(tt *testing.T) {
 	t := newClusterFixture(tt, 3)
 	five := t.openWithQuery("&voters=5", ttl)
 	t.mustAcquire(t.mustBootstrap(t.openWithQuery("", ttl)), "name")
-	t.requireErrorMatches(errOf(five.Lock(t.ctx(), "name")), redlock.ErrNoQuorum, redlock.ErrConfig, "list 3 nodes, but this client lists 5")
+	t.requireErrorMatches(errOf(five.Lock(t.ctx(), "name")),
+		redlock.ErrNoQuorum, redlock.ErrConfig, "list 3 nodes, but this client lists 5")
 }
 
 // A backup changes the master_replid of a master without replicas. No data is lost, so there must be no quarantine.
@@ -326,7 +342,8 @@ func TestClusterEndpointAtAReplicaIsWaitedOut(tt *testing.T) {
 		return new(net.Dialer).DialContext(ctx, network, t.servers[behindEndpoint.Load()].Addr())
 	}
 	client := t.closeOnCleanup(redis.NewClient(&redis.Options{Addr: t.servers[0].Addr(), Dialer: dial}))
-	locker := t.lockerFromClients([]redis.UniversalClient{client}, minuteTTL, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
+	locker := t.lockerFromClients([]redis.UniversalClient{client}, minuteTTL, redlock.WithoutRestartGuard(),
+		redlock.WithoutFencing())
 	t.mustUnlock(t.mustAcquire(locker, "name"))
 	behindEndpoint.Store(1)
 	t.runCommand(t.servers[0].Node, "CLIENT", "KILL", "TYPE", "normal")

@@ -84,7 +84,9 @@ func (t *clusterFixture) lockerWithMasters(
 
 // lockerReachingOnly creates a Locker that discovers the cluster as usual, but can connect only to the given servers.
 // The first server is its seed.
-func (t *clusterFixture) lockerReachingOnly(servers []*redlocktest.ClusterServer, clusterOptions redlock.ClusterOptions, ttl time.Duration) *redlock.Locker {
+func (t *clusterFixture) lockerReachingOnly(
+	servers []*redlocktest.ClusterServer, clusterOptions redlock.ClusterOptions, ttl time.Duration,
+) *redlock.Locker {
 	t.Helper()
 	options := t.cluster.Options()
 	options.Addrs = []string{servers[0].Addr()}

@@ -60,7 +60,8 @@ func TestClusterRollCallOfEveryLocker(tt *testing.T) {
 	g, err := groups.Open([]string{t.cluster.URL() + endlessLag + "&groups=2&namespace=groups:"}, testOptions(briefTTL)...)
 	require.NoError(t, err)
 	defer g.Close()
-	withLeastPrivilege := t.lockerFromURLs([]string{t.addDocumentedUser(nil) + endlessLag}, briefTTL, redlock.WithKeyPrefix("lock:"))
+	withLeastPrivilege := t.lockerFromURLs([]string{t.addDocumentedUser(nil) + endlessLag}, briefTTL,
+		redlock.WithKeyPrefix("lock:"))
 	opts := testOptions(briefTTL, redlock.WithNamespace("client:"))
 	ofClient := t.mustOpen(redlock.NewCluster(t.cluster.Client(), endlessLagOptions, opts...))
 	require.Eventually(t, clusterTimeout, "all fleets vote", func() bool {
@@ -71,7 +72,8 @@ func TestClusterRollCallOfEveryLocker(tt *testing.T) {
 
 func TestClusterRollCallWithTheWitnessGuard(tt *testing.T) {
 	tt.Parallel()
-	t := &clusterFixture{fixture: startServers(tt, 1, redlocktest.Args(serviceproxy.ServerArgs()...), redlocktest.Args("--cluster-enabled", "yes"))}
+	t := &clusterFixture{fixture: startServers(tt, 1, redlocktest.Args(serviceproxy.ServerArgs()...),
+		redlocktest.Args("--cluster-enabled", "yes"))}
 	proxy := serviceproxy.Start(t, t.Node(0).Addr()).Addr()
 	_, port, _ := net.SplitHostPort(proxy)
 	t.runCommand(t.Node(0), "CONFIG", "SET", "cluster-announce-port", port)
@@ -90,7 +92,8 @@ func TestClusterKeepsTheLagWithoutTheOwnerRecord(tt *testing.T) {
 	url := t.addDocumentedUser(strings.NewReplacer(patterns[1], patterns[2]))
 	prefix := redlock.WithKeyPrefix("lock:")
 	locker := t.lockerFromURLs([]string{url + endlessLag}, briefTTL, prefix)
-	t.requireErrorMatches(errOf(locker.Lock(t.ctx(), "name", redlock.Wait(2*time.Second))), redlock.ErrNoQuorum, "in quarantine for another 1h3")
+	t.requireErrorMatches(errOf(locker.Lock(t.ctx(), "name", redlock.Wait(2*time.Second))),
+		redlock.ErrNoQuorum, "in quarantine for another 1h3")
 	require.NoError(t, locker.Close())
 
 	t.runCommandOnCluster("FLUSHALL")
@@ -131,7 +134,9 @@ func TestClusterRollCallScript(tt *testing.T) {
 	master := t.servers[0]
 	masters := [3]*redlocktest.ClusterServer(t.servers)
 	t.requireErrorMatches(t.lockerWithMasters(masters, endlessLagOptions, briefTTL).Ready(t.ctx()), redlock.ErrNoQuorum)
-	require.Eventually(t, clusterTimeout, "the quarantine has begun", func() bool { return t.epochOn(master, 0).Identity != "" })
+	require.Eventually(t, clusterTimeout, "the quarantine has begun", func() bool {
+		return t.epochOn(master, 0).Identity != ""
+	})
 	lag := servercheck.ClusterLag(time.Hour)
 	send := func(req wire.RollCall, want wire.RollCallState) wire.RollCallReply {
 		t.Helper()
@@ -147,13 +152,16 @@ func TestClusterRollCallScript(tt *testing.T) {
 
 	// A roll call has no effect on a different quarantine, or if the latest clock among the members is beyond the lag.
 	// Otherwise the quarantine ends one TTL after that clock.
-	send(wire.RollCall{Step: wire.RollCallEnd, Quarantine: turn.Quarantine + "0", LatestClock: time.Now()}, wire.RollCallLags)
-	send(wire.RollCall{Step: wire.RollCallEnd, Quarantine: turn.Quarantine, LatestClock: time.Now().Add(2 * lag)}, wire.RollCallLags)
+	send(wire.RollCall{Step: wire.RollCallEnd, Quarantine: turn.Quarantine + "0", LatestClock: time.Now()},
+		wire.RollCallLags)
+	send(wire.RollCall{Step: wire.RollCallEnd, Quarantine: turn.Quarantine, LatestClock: time.Now().Add(2 * lag)},
+		wire.RollCallLags)
 	ahead := time.Now().Add(time.Second)
 	send(wire.RollCall{Step: wire.RollCallEnd, Quarantine: turn.Quarantine, LatestClock: ahead}, wire.RollCallProven)
 	shortened := t.epochOn(master, 0)
 	end := shortened.Admitted.Add(shortened.Quarantine)
-	t.assertTrue(end.Sub(ahead.Add(briefTTL)).Abs() <= time.Millisecond, "the quarantine ends at %v, want %v after %v", end, briefTTL, ahead)
+	t.assertTrue(end.Sub(ahead.Add(briefTTL)).Abs() <= time.Millisecond,
+		"the quarantine ends at %v, want %v after %v", end, briefTTL, ahead)
 
 	// An older client restores the lag, and RollCallLook removes it again.
 	epochKey := keyspace.SlotTag(voterSlots[0]) + keyspace.Epoch
@@ -184,11 +192,14 @@ func TestClusterNewIdentityAfterReceivedData(tt *testing.T) {
 	receivedKey := keyspace.SlotTag(voterSlots[2]) + keyspace.Received
 	t.runCommand(master.Node, "SET", receivedKey, t.epochOn(master, 2).Identity+"|1")
 	t.runCommand(master.Node, "DEBUG", "CHANGE-REPL-ID")
-	t.requireErrorMatches(errOf(t.openWithQuery("&voters=1", minuteTTL).TryLock(t.ctx(), "other")), redlock.ErrNoQuorum, "quarantine")
+	t.requireErrorMatches(errOf(t.openWithQuery("&voters=1", minuteTTL).TryLock(t.ctx(), "other")),
+		redlock.ErrNoQuorum, "quarantine")
 }
 
 // sendRollCall runs a step of a roll call on the first of three voters, for a client with this lag and TTL.
-func (t *clusterFixture) sendRollCall(master *redlocktest.ClusterServer, req wire.RollCall, lag, ttl time.Duration) wire.RollCallReply {
+func (t *clusterFixture) sendRollCall(
+	master *redlocktest.ClusterServer, req wire.RollCall, lag, ttl time.Duration,
+) wire.RollCallReply {
 	t.Helper()
 	req.Server = master.ID() + "@" + master.Addr()
 	rules := protocol.Rules{N: 3, Guard: true, Lag: lag, MinQuarantine: ttl, HashTag: keyspace.SlotTag(voterSlots[0])}

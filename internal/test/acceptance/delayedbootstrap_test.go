@@ -31,7 +31,8 @@ func TestLateVouchDoesNotLetAFlushedNodeVote(t *testing.T) {
 			t.Run(fmt.Sprint(name, ", survey delayed by ", surveyDelay), func(t *testing.T) {
 				runInBubble(t, func(t *fixture) {
 					for _, n := range t.Nodes() {
-						delayFirstRequests(n, redlocktest.BeforeSend, map[node.Op]time.Duration{protocol.OpSurvey: surveyDelay, protocol.OpVouch: vouchDelay})
+						delayFirstRequests(n, redlocktest.BeforeSend,
+							map[node.Op]time.Duration{protocol.OpSurvey: surveyDelay, protocol.OpVouch: vouchDelay})
 					}
 					arrival := time.Now().Add(surveyDelay + vouchDelay)
 					// The first call fails if the nodes reject the retry. An operator would then call again.
@@ -72,7 +73,8 @@ func TestFleetLockerOutlastsALateVouch(t *testing.T) {
 		t.Run(fmt.Sprint(lateNodes, " late"), func(t *testing.T) {
 			runInBubble(t, func(t *fixture) {
 				for _, n := range t.Nodes()[:lateNodes] {
-					delayFirstRequests(n, redlocktest.BeforeSend, map[node.Op]time.Duration{protocol.OpVouch: 600 * time.Millisecond})
+					delayFirstRequests(n, redlocktest.BeforeSend,
+						map[node.Op]time.Duration{protocol.OpVouch: 600 * time.Millisecond})
 				}
 				t.mustTryAcquire(t.Locker(t.T), "lock:a")
 				t.assertTrue(t.epoch(0).CaughtUp, "the late node does not vote")

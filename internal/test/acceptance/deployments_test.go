@@ -31,7 +31,8 @@ func (t *fixture) requireAddressesWork(scheme string, nodes []*server, addrs []s
 	_, err := locker.TryLock(t.ctx(), "lock:a")
 	t.requireErrorMatches(err, redlock.ErrNoQuorum)
 	t.assertFailedNodes(err, addrs[:2]...)
-	t.requireErrorMatches(errOf(redlock.Open([]string{urls[2], nodes[2].URL()}, redlock.WithoutRestartGuard(), withLongNodeTimeout)), redlock.ErrDuplicateNode)
+	t.requireErrorMatches(errOf(redlock.Open([]string{urls[2], nodes[2].URL()}, redlock.WithoutRestartGuard(), withLongNodeTimeout)),
+		redlock.ErrDuplicateNode)
 }
 
 func TestIPv6(t *testing.T) {
@@ -81,21 +82,27 @@ func TestClusterAsANode(t *testing.T) {
 				return strings.Contains(info, "cluster_state:ok") && strings.Contains(info, "cluster_slots_ok:16384")
 			})
 		}
-		t.requireErrorMatches(errOf(redlock.Open(t.URLs()[:1], withLongNodeTimeout)), redlock.ErrConfig, "Cluster", addrs[0])
-		single, cluster := startServers(t.T, 2), t.closeOnCleanup(redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs}))
+		t.requireErrorMatches(errOf(redlock.Open(t.URLs()[:1], withLongNodeTimeout)),
+			redlock.ErrConfig, "Cluster", addrs[0])
+		single, cluster := startServers(t.T,
+			2), t.closeOnCleanup(redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs}))
 		// A whole cluster is rejected while the restart guard and fencing tokens are enabled.
 		t.requireErrorMatches(errOf(redlock.New(append(single.Clients(), cluster), withLongNodeTimeout)), redlock.ErrConfig)
 
 		// The permits of a semaphore and its queue always share a hash slot. The names of a multi-lock need a common
 		// hash tag.
-		alone := t.lockerFromClients([]redis.UniversalClient{cluster}, minuteTTL, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
+		alone := t.lockerFromClients([]redis.UniversalClient{cluster}, minuteTTL, redlock.WithoutRestartGuard(),
+			redlock.WithoutFencing())
 		t.requireWaiterGetsReleasedPermit(alone)
-		t.requireErrorMatches(errOf(multilock.New(alone, "lock:foo", "lock:bar").Lock(t.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, "{tag}")
+		t.requireErrorMatches(errOf(multilock.New(alone, "lock:foo", "lock:bar").Lock(t.ctx())),
+			redlock.ErrNoQuorum, redlock.ErrConfig, "{tag}")
 		set, err := multilock.New(alone, "lock:{x}foo", "lock:{x}bar").Lock(t.ctx())
-		t.assertTrue(err == nil && len(t.Keys("lock:*")) == 2 && set.Unlock(t.ctx()) == nil, "a multi-lock in one hash slot: %v", err)
+		t.assertTrue(err == nil && len(t.Keys("lock:*")) == 2 && set.Unlock(t.ctx()) == nil,
+			"a multi-lock in one hash slot: %v", err)
 		t.waitForNoLockKeys()
 
-		locker := t.lockerFromClients(append(single.Clients(), cluster), minuteTTL, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
+		locker := t.lockerFromClients(append(single.Clients(), cluster), minuteTTL, redlock.WithoutRestartGuard(),
+			redlock.WithoutFencing())
 		single.Node(0).Kill() // A quorum now needs the cluster's vote.
 		for i, name := range []string{"lock:{b}", "lock:{c}", "lock:{a}"} {
 			lock := t.mustAcquire(locker, name)
@@ -104,7 +111,8 @@ func TestClusterAsANode(t *testing.T) {
 			t.mustUnlock(lock)
 		}
 		t.Node(0).Kill()
-		t.requireErrorMatches(errOf(locker.TryLock(t.ctx(), "lock:{b}")), redlock.ErrNoQuorum, "node cluster "+strings.Join(addrs, ",")+": ")
+		t.requireErrorMatches(errOf(locker.TryLock(t.ctx(), "lock:{b}")),
+			redlock.ErrNoQuorum, "node cluster "+strings.Join(addrs, ",")+": ")
 		t.restart(single.Node(0))
 		t.mustUnlock(t.mustAcquire(locker, "lock:{b}"))
 	}, redlocktest.Args("--cluster-enabled", "yes", "--cluster-require-full-coverage", "no"))
@@ -123,7 +131,9 @@ func newSentinelFixture(tt *testing.T) sentinelFixture {
 	t := startServers(tt, 3, redlocktest.Args("--min-replicas-to-write", "1", "--min-replicas-max-lag", "1", "--repl-diskless-sync-delay", "0"))
 	host, masterPort, _ := strings.Cut(t.Node(0).Addr(), ":")
 	t.runCommandOnAll(t.Nodes()[1:], "REPLICAOF", host, masterPort)
-	require.Eventually(t, hangTimeout, "both replicas keep up, so the master votes", func() bool { return t.replicationInfoContains(t.Node(0), "min_slaves_good_slaves:2") })
+	require.Eventually(t, hangTimeout, "both replicas keep up, so the master votes", func() bool {
+		return t.replicationInfoContains(t.Node(0), "min_slaves_good_slaves:2")
+	})
 	sentinel := sentineltest.Start(t, masterPort)
 	operator := redis.NewSentinelClient(&redis.Options{Addr: sentinel})
 	t.Cleanup(func() { _ = operator.Close() })
@@ -146,7 +156,9 @@ func (t sentinelFixture) failoverClient() redis.UniversalClient {
 // failOver kills the master, and returns the promoted replica once it accepts writes.
 func (t sentinelFixture) failOver() (promoted *server) {
 	t.Node(0).Kill()
-	require.Eventually(t, hangTimeout, "Sentinel begins a failover", func() bool { return t.operator.Failover(t.ctx(), sentineltest.MasterName).Err() == nil })
+	require.Eventually(t, hangTimeout, "Sentinel begins a failover", func() bool {
+		return t.operator.Failover(t.ctx(), sentineltest.MasterName).Err() == nil
+	})
 	require.Eventually(t, hangTimeout, "a replica is promoted, and followed by the other", func() bool {
 		for _, promoted = range t.Nodes()[1:] {
 			if t.replicationInfoContains(promoted, "role:master") && t.replicationInfoContains(promoted, "min_slaves_good_slaves:1") {
@@ -168,7 +180,8 @@ func TestSentinelFailsOver(t *testing.T) {
 	runOnServers(t, 2, func(t *fixture) {
 		f := newSentinelFixture(t.T)
 		open := func(opt redlock.Option) *redlock.Locker {
-			return t.lockerFromClients(append(t.Clients(), f.failoverClient()), minuteTTL, opt, withShortNodeTimeout, redlock.WithNodeNames("a", "b", "trio"))
+			return t.lockerFromClients(append(t.Clients(), f.failoverClient()), minuteTTL, opt, withShortNodeTimeout,
+				redlock.WithNodeNames("a", "b", "trio"))
 		}
 		locker := t.mustBootstrap(open(nil))
 		kept := t.mustAcquire(locker, "lock:kept")
@@ -182,7 +195,8 @@ func TestSentinelFailsOver(t *testing.T) {
 		short := t.mustPTTL(promoted, "lock:kept")
 		require.NoError(t, kept.Extend(t.ctx()))
 		t.assertTrue(t.mustPTTL(promoted, "lock:kept") > short, "the key on the new master was not extended")
-		t.requireErrorMatches(errOf(locker.TryLock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, "node b: ", "node trio: in quarantine")
+		t.requireErrorMatches(errOf(locker.TryLock(t.ctx(), "lock:b")),
+			redlock.ErrNoQuorum, "node b: ", "node trio: in quarantine")
 		t.mustUnlock(kept)
 		t.assertTrue(t.mustGet(promoted, "lock:kept") == "", "the new master still has the key")
 
@@ -201,7 +215,8 @@ func TestSentinelWithDefaultSettings(tt *testing.T) {
 	t := newSentinelFixture(tt)
 	t.runCommandOnAll(t.Nodes(), "CONFIG", "SET", "min-replicas-to-write", "0")
 	t.mustUnlock(t.mustTryAcquire(t.mustBootstrap(t.lockerFromClients([]redis.UniversalClient{t.failoverClient()}, minuteTTL)), "lock:a"))
-	t.requireErrorMatches(errOf(redlock.Open([]string{"redis://" + t.sentinel}, withLongNodeTimeout)), redlock.ErrConfig, "the server is a Sentinel")
+	t.requireErrorMatches(errOf(redlock.Open([]string{"redis://" + t.sentinel}, withLongNodeTimeout)),
+		redlock.ErrConfig, "the server is a Sentinel")
 }
 
 // Without INFO, scripts cannot see the replicas, so a partitioned master must stop accepting writes by itself.

@@ -44,7 +44,8 @@ func TestCallsThatMustNotBlockOnAnUnresponsiveNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runOnServers(t, 1, func(t *fixture) {
-				locker := t.lockerReadyForDirectSend(redlock.WithNodeTimeout(timeout), redlock.WithMinQuarantine(minuteTTL), redlock.WithEarlyUnlock())
+				locker := t.lockerReadyForDirectSend(redlock.WithNodeTimeout(timeout),
+					redlock.WithMinQuarantine(minuteTTL), redlock.WithEarlyUnlock())
 				held := t.mustAcquireEach(locker, "held")[0]
 				t.Node(0).Pause()
 				defer t.Node(0).Resume()

@@ -31,8 +31,10 @@ func TestDragonflyWithDefaultFlagsAndNoGuard(t *testing.T) {
 			locker := t.lockerFromURLs(t.dragonflyURLs(&serviceproxy.Dragonfly{}), minuteTTL, option)
 			lock := t.mustAcquire(locker, "lock:a")
 			t.requireErrorMatches(errOf(locker.List(t.ctx(), "")), redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
-			t.requireErrorMatches(errOf(locker.RLock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
-			t.requireErrorMatches(errOf(locker.Semaphore("permits", 2).Acquire(t.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
+			t.requireErrorMatches(errOf(locker.RLock(t.ctx(), "lock:b")),
+				redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
+			t.requireErrorMatches(errOf(locker.Semaphore("permits", 2).Acquire(t.ctx())),
+				redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
 			require.NoError(t, lock.Extend(t.ctx()))
 			t.mustUnlock(lock)
 		}

@@ -43,8 +43,10 @@ func (c *droppableConn) Write(p []byte) (int, error) {
 func TestSilentlyDroppedConnectionIsReplaced(t *testing.T) {
 	t.Parallel()
 	for name, wrap := range map[string]func(redis.UniversalClient) redis.UniversalClient{
-		"own connections":        func(c redis.UniversalClient) redis.UniversalClient { return c },
-		"the application's pool": func(c redis.UniversalClient) redis.UniversalClient { return struct{ redis.UniversalClient }{c} },
+		"own connections": func(c redis.UniversalClient) redis.UniversalClient { return c },
+		"the application's pool": func(c redis.UniversalClient) redis.UniversalClient {
+			return struct{ redis.UniversalClient }{c}
+		},
 	} {
 		runInBubble(t, func(t *fixture) {
 			var f droppingFirewall

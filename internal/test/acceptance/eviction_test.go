@@ -37,8 +37,10 @@ func TestCacheThatFillsUp(t *testing.T) {
 		for i := 0; !evicted(); i++ {
 			t.runCommand(t.Node(0), "SET", fmt.Sprint("cache:", i), strings.Repeat("x", 100_000), "EX", 3600)
 		}
-		t.requireErrorMatches(errOf(contender.TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum, "in quarantine", "node has evicted keys", "noeviction")
-		t.requireErrorMatches(errOf(unguarded.Lock(t.ctx(), "lock:a")), redlock.ErrNoQuorum, redlock.ErrConfig, "node has evicted keys", "noeviction")
+		t.requireErrorMatches(errOf(contender.TryLock(t.ctx(), "lock:a")),
+			redlock.ErrNoQuorum, "in quarantine", "node has evicted keys", "noeviction")
+		t.requireErrorMatches(errOf(unguarded.Lock(t.ctx(), "lock:a")),
+			redlock.ErrNoQuorum, redlock.ErrConfig, "node has evicted keys", "noeviction")
 
 		t.runCommand(t.Node(0), "CONFIG", "SET", "maxmemory", "100mb")
 		second, err := contender.Lock(t.ctx(), "lock:a")
@@ -115,7 +117,8 @@ func TestEvictionOfAnyRecords(t *testing.T) {
 					t.evictLocksAndRandomRecords(n, random)
 					t.waitForAllNodesToGrant(contender, "lock:other")
 				}
-				t.assertTrue(len(t.nodesWithKey("lock:long")) == t.Len(), "the long lock is only on %v", t.nodesWithKey("lock:long"))
+				t.assertTrue(len(t.nodesWithKey("lock:long")) == t.Len(),
+					"the long lock is only on %v", t.nodesWithKey("lock:long"))
 
 				first := t.mustAcquire(holder, "lock:a", redlock.Lease(ttl))
 				for _, n := range t.Nodes() {

@@ -120,11 +120,14 @@ func TestReplicasListedAsNodes(t *testing.T) {
 		var recorder eventRecorder
 		locker := t.lockerFromURLs(t.URLs(), ttl, recorder.observer())
 		t.mustUnlock(t.mustTryAcquire(locker, "lock:a"))
-		require.Eventually(t, hangTimeout, "a node is down", func() bool { return len(recorder.ofKind(redlock.NodeDown)) > 0 })
+		require.Eventually(t, hangTimeout, "a node is down", func() bool {
+			return len(recorder.ofKind(redlock.NodeDown)) > 0
+		})
 		t.requireErrorMatches(recorder.ofKind(redlock.NodeDown)[0].Err, "replica")
 
 		t.runCommand(second, "REPLICAOF", host, port)
-		t.requireErrorMatches(errOf(redlock.New(t.Clients(), withLongNodeTimeout)), redlock.ErrConfig, "replica", first.Addr(), second.Addr())
+		t.requireErrorMatches(errOf(redlock.New(t.Clients(), withLongNodeTimeout)),
+			redlock.ErrConfig, "replica", first.Addr(), second.Addr())
 		t.requireErrorMatches(errOf(redlock.Open(t.URLs(), withLongNodeTimeout)), redlock.ErrConfig)
 
 		t.runCommand(first, "REPLICAOF", "NO", "ONE")

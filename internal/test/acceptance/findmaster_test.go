@@ -33,7 +33,8 @@ func TestDiscoveredSentinelsReplaceTheListedOne(tt *testing.T) {
 	address := "redis+sentinel://" + listed.Addr() + "/" + sentineltest.MasterName
 	var lockers []*redlock.Locker
 	for _, credentials := range []string{"", "?sentinel_username=app&sentinel_password=secret"} {
-		locker := t.lockerFromURLs([]string{address + credentials}, minuteTTL, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
+		locker := t.lockerFromURLs([]string{address + credentials}, minuteTTL, redlock.WithoutRestartGuard(),
+			redlock.WithoutFencing())
 		t.mustUnlock(t.mustTryAcquire(locker, "lock:a"))
 		lockers = append(lockers, locker)
 	}
@@ -53,7 +54,9 @@ func TestNodeHasReplicasWarning(tt *testing.T) {
 		var events eventRecorder
 		locker := t.lockerFromURLs([]string{address}, minuteTTL, events.observer(redlock.NodeHasReplicas))
 		for range 2 { // Each connection has a handshake.
-			require.Eventually(t, hangTimeout, "the master answers", func() bool { return errOf(locker.Inspect(t.ctx(), "lock:a")) == nil })
+			require.Eventually(t, hangTimeout, "the master answers", func() bool {
+				return errOf(locker.Inspect(t.ctx(), "lock:a")) == nil
+			})
 			require.NoError(t, group.Master().Client().Do(t.ctx(), "CLIENT", "KILL", "TYPE", "normal").Err())
 		}
 		require.NoError(t, locker.Close())

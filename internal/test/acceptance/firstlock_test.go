@@ -24,9 +24,12 @@ func (t *fixture) plainLocker(opts ...redlock.Option) *redlock.Locker {
 // startQuarantines requests a lock from new nodes, and waits until each of them has started its quarantine.
 func (t *fixture) startQuarantines(locker *redlock.Locker) {
 	t.Helper()
-	t.requireErrorMatches(errOf(locker.Lock(t.ctx(), "lock:first", redlock.Wait(time.Second))), redlock.ErrNoQuorum, "quarantine")
+	t.requireErrorMatches(errOf(locker.Lock(t.ctx(), "lock:first", redlock.Wait(time.Second))),
+		redlock.ErrNoQuorum, "quarantine")
 	// A round ends as soon as it is lost, so some nodes get their epoch only with the next periodic check.
-	require.Eventually(t, hangTimeout, "all nodes have an epoch", func() bool { return len(t.nodesWithKey(keyspace.Epoch)) == t.Len() })
+	require.Eventually(t, hangTimeout, "all nodes have an epoch", func() bool {
+		return len(t.nodesWithKey(keyspace.Epoch)) == t.Len()
+	})
 }
 
 func (t *fixture) assertMaxTTLOnAllNodes(want time.Duration) {
@@ -148,7 +151,9 @@ func TestForceBootstrap(t *testing.T) {
 		runInBubble(t, func(t *fixture) {
 			holder := t.mustBootstrap(t.plainLocker())
 			require.NoError(t, errOf(t.mustTryAcquire(holder, "lock:a", redlock.Lease(time.Hour)).Detach()))
-			require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool { return len(t.nodesWithKey("lock:a")) == t.Len() })
+			require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool {
+				return len(t.nodesWithKey("lock:a")) == t.Len()
+			})
 			require.NoError(t, holder.Close())
 			forEach(t.Nodes()[1:], t.flush)
 			t.runCommand(t.Node(0), "DEL", keyspace.Epoch)
@@ -200,7 +205,8 @@ func TestBypassedGuardIsReported(t *testing.T) {
 			t.mustUnlock(t.mustAcquireOnAllNodes(locker, "lock:a"))
 		}
 		warnings := len(recorder.ofKind(redlock.NodeGuardBypassed))
-		t.assertTrue(warnings == 5 && len(recorder.nodeNames(redlock.NodeGuardBypassed)) == 5, "%d warnings: %v", warnings, recorder.nodeNames(redlock.NodeGuardBypassed))
+		t.assertTrue(warnings == 5 && len(recorder.nodeNames(redlock.NodeGuardBypassed)) == 5,
+			"%d warnings: %v", warnings, recorder.nodeNames(redlock.NodeGuardBypassed))
 	}, redlocktest.Persist(redlocktest.Always))
 }
 

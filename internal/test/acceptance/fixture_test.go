@@ -99,7 +99,9 @@ func runInBubbleAndOnServers(t *testing.T, f func(*fixture), opts ...redlocktest
 func runInBubble(t *testing.T, f func(*fixture), opts ...redlocktest.Option) {
 	runSynctest(t, func(t *testing.T) {
 		// Periodic timers keep a hung bubble from being reported as a deadlock.
-		watchdog := time.AfterFunc(15*time.Minute, func() { panic(t.Name() + ": still running after 15 minutes of simulated time") })
+		watchdog := time.AfterFunc(15*time.Minute, func() {
+			panic(t.Name() + ": still running after 15 minutes of simulated time")
+		})
 		t.Cleanup(func() { watchdog.Stop() })
 		f(&fixture{T: t, Fleet: redlocktest.New(t, 5, append(opts, redlocktest.Piped())...), inBubble: true})
 	})
@@ -133,7 +135,9 @@ func (t *fixture) newLocker(ttl time.Duration, opts ...redlock.Option) *redlock.
 	return locker
 }
 
-func (t *fixture) lockerFromClients(clients []redis.UniversalClient, ttl time.Duration, opts ...redlock.Option) *redlock.Locker {
+func (t *fixture) lockerFromClients(
+	clients []redis.UniversalClient, ttl time.Duration, opts ...redlock.Option,
+) *redlock.Locker {
 	t.Helper()
 	return t.mustOpen(redlock.New(clients, testOptions(ttl, slices.Concat(t.defaultOptions, opts)...)...))
 }

@@ -56,7 +56,9 @@ func TestDoubleGrant(t *testing.T) {
 			}
 			// The guard depends on what real servers report about themselves, so that case always runs on them.
 			if rules == "guard" || longTestsEnabled && (guarded || !needsDisk) {
-				t.Run(name+"/"+rules+"/servers", func(t *testing.T) { runOnServers(t, 3, run, persist, redlocktest.Proxied()) })
+				t.Run(name+"/"+rules+"/servers", func(t *testing.T) {
+					runOnServers(t, 3, run, persist, redlocktest.Proxied())
+				})
 			}
 		}
 	}
@@ -147,12 +149,16 @@ func TestBootstrapAfterALoss(t *testing.T) {
 			for range 2 { // In the second iteration, the quarantine has begun.
 				for _, locker := range []*redlock.Locker{locker, t.newLocker(minuteTTL)} {
 					err := locker.Bootstrap(t.ctx())
-					t.assertTrue(errors.Is(err, redlock.ErrConfig) || errors.Is(err, redlock.ErrNoQuorum), "Bootstrap: %v", err)
+					t.assertTrue(errors.Is(err, redlock.ErrConfig) || errors.Is(err, redlock.ErrNoQuorum),
+						"Bootstrap: %v", err)
 				}
 				t.requireNodeDoesNotVote(locker, i)
 			}
-			require.Eventually(t, hangTimeout, "the quarantine has begun", func() bool { return t.mustGet(t.Node(i), keyspace.Epoch) != "" })
-			t.requireErrorMatches(t.newLocker(minuteTTL).Bootstrap(t.ctx()), redlock.ErrConfig, t.Node(i).Addr(), "has been used before")
+			require.Eventually(t, hangTimeout, "the quarantine has begun", func() bool {
+				return t.mustGet(t.Node(i), keyspace.Epoch) != ""
+			})
+			t.requireErrorMatches(t.newLocker(minuteTTL).Bootstrap(t.ctx()),
+				redlock.ErrConfig, t.Node(i).Addr(), "has been used before")
 		}
 	})
 }
@@ -167,13 +173,16 @@ func TestFleetVotesByItself(t *testing.T) {
 		runInBubble(t, func(t *fixture) {
 			var recorder eventRecorder
 			began := time.Now()
-			opts = append(opts, redlock.WithTTL(time.Second), redlock.WithMaxTTL(1500*time.Millisecond), recorder.observer())
+			opts = append(opts, redlock.WithTTL(time.Second), redlock.WithMaxTTL(1500*time.Millisecond),
+				recorder.observer())
 			locker := t.mustOpen(redlock.New(t.Clients(), opts...))
 			t.mustAcquire(locker, "lock:a")
 			took := time.Since(began)
-			t.assertTrue(took >= quarantine && took <= quarantine+2*time.Second, "the nodes voted after %v, want %v", took, quarantine)
+			t.assertTrue(took >= quarantine && took <= quarantine+2*time.Second,
+				"the nodes voted after %v, want %v", took, quarantine)
 			t.waitForAllNodesToGrant(locker, "lock:b")
-			t.assertTrue(len(recorder.nodeNames(redlock.NodeSettled)) == t.Len(), "settled: %v", recorder.nodeNames(redlock.NodeSettled))
+			t.assertTrue(len(recorder.nodeNames(redlock.NodeSettled)) == t.Len(),
+				"settled: %v", recorder.nodeNames(redlock.NodeSettled))
 		})
 	}
 }
@@ -212,7 +221,9 @@ func TestNoExtraRoundTrips(t *testing.T) {
 		stats := func(n *server) string { return n.Client().Info(t.ctx(), "commandstats").Val() }
 		// Wait until the script of the periodic check is cached, because a batch with an unknown script is sent twice.
 		for _, n := range t.Nodes() {
-			require.Eventually(t, hangTimeout, "the periodic check has run", func() bool { return strings.Contains(stats(n), "cmdstat_pttl:") })
+			require.Eventually(t, hangTimeout, "the periodic check has run", func() bool {
+				return strings.Contains(stats(n), "cmdstat_pttl:")
+			})
 		}
 		// The fast path rounds its cap of tokens down to seconds, and so refuses those just above the floor of Bootstrap.
 		time.Sleep(time.Second)
@@ -220,7 +231,9 @@ func TestNoExtraRoundTrips(t *testing.T) {
 		t.runCommandOnAll(t.Nodes(), "CONFIG", "RESETSTAT")
 		for i := range cycles {
 			lock := t.mustTryAcquire(locker, fmt.Sprint("lock:", i))
-			require.Eventually(t, hangTimeout, "every node has the lock", func() bool { return len(t.nodesWithKey(lock.Name())) == t.Len() })
+			require.Eventually(t, hangTimeout, "every node has the lock", func() bool {
+				return len(t.nodesWithKey(lock.Name())) == t.Len()
+			})
 			// A grant that arrives after the release could cause a second release.
 			time.Sleep(2 * time.Millisecond)
 			t.mustUnlock(lock)
@@ -232,7 +245,8 @@ func TestNoExtraRoundTrips(t *testing.T) {
 				calls, _ := strconv.Atoi(m[2])
 				calls -= perSecond[m[1]] * (1 + int(time.Since(began).Seconds()))
 				// The test itself sends KEYS.
-				t.assertTrue(calls <= maxCalls[m[1]] || m[1] == "keys", "%s, and at most %d are needed", m[0], maxCalls[m[1]])
+				t.assertTrue(calls <= maxCalls[m[1]] || m[1] == "keys",
+					"%s, and at most %d are needed", m[0], maxCalls[m[1]])
 				if m[1] == "evalsha" {
 					scripts += calls
 				}

@@ -43,14 +43,16 @@ func TestHolderLearnsThatAllNodesHaveLostItsLongLock(t *testing.T) {
 
 func TestHolderRestoresTheLastExtensionThatTheOnlyNodeHasLost(t *testing.T) {
 	runOnFiveNodes(t, func(t *fixture) {
-		lock := t.mustTryAcquire(t.mustBootstrap(t.shortQuarantineLocker(t.Clients()[:1], lowMaxTTL)), "lock:a", redlock.Lease(time.Hour))
+		lock := t.mustTryAcquire(t.mustBootstrap(t.shortQuarantineLocker(t.Clients()[:1], lowMaxTTL)), "lock:a",
+			redlock.Lease(time.Hour))
 		// The node comes back with an earlier expiry, which lies just after its quarantine.
 		t.runCommand(t.Node(0), "PEXPIRE", "lock:a", (lowMaxTTL + time.Second).Milliseconds())
 		t.runCommand(t.Node(0), "DEL", keyspace.Epoch)
 		time.Sleep(lowMaxTTL)
 		require.NoError(t, lock.Err())
 		left := t.mustPTTL(t.Node(0), "lock:a")
-		t.assertTrue(left > time.Until(lock.Until()), "the key has %v left, and the lease %v", left, time.Until(lock.Until()))
+		t.assertTrue(left > time.Until(lock.Until()),
+			"the key has %v left, and the lease %v", left, time.Until(lock.Until()))
 	})
 }
 
@@ -66,15 +68,20 @@ func TestLeaseSurvivesWhenHalfOfTheNodesLoseTheirData(t *testing.T) {
 				debug := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 				locker := t.mustBootstrap(t.shortQuarantineLocker(t.Clients()[:size], lowMaxTTL, redlock.WithLogger(debug)))
 				lock := t.mustTryAcquire(locker, "lock:a", redlock.Lease(time.Hour))
-				require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool { return len(t.nodesWithKey("lock:a")) == size })
+				require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool {
+					return len(t.nodesWithKey("lock:a")) == size
+				})
 				for _, half := range halves {
 					t.restartNodesEmpty(half...)
 					for _, i := range half {
-						require.Eventually(t, hangTimeout, "the restarted node votes again", func() bool { return t.nodeVotes(i) })
+						require.Eventually(t, hangTimeout, "the restarted node votes again", func() bool {
+							return t.nodeVotes(i)
+						})
 					}
 				}
 				t.mustUnlock(lock)
-				t.assertTrue(log.count("the lock is missing from half of the nodes") > 0, "no check is explained in the log")
+				t.assertTrue(log.count("the lock is missing from half of the nodes") > 0,
+					"no check is explained in the log")
 			})
 		})
 	}
@@ -82,7 +89,8 @@ func TestLeaseSurvivesWhenHalfOfTheNodesLoseTheirData(t *testing.T) {
 
 func TestHolderLearnsThatTwoNodesHaveLostItsLongLockInTurn(t *testing.T) {
 	runOnFiveNodes(t, func(t *fixture) {
-		lock := t.mustTryAcquire(t.mustBootstrap(t.shortQuarantineLocker(t.Clients()[:2], lowMaxTTL)), "lock:a", redlock.Lease(time.Hour))
+		lock := t.mustTryAcquire(t.mustBootstrap(t.shortQuarantineLocker(t.Clients()[:2], lowMaxTTL)), "lock:a",
+			redlock.Lease(time.Hour))
 		// Node 0 votes without the lock, as it would if node 1 lost its data just before the copy.
 		t.runCommand(t.Node(0), "DEL", "lock:a")
 		t.restartNodesEmpty(1)
@@ -131,7 +139,8 @@ func TestRenewalKeepsALongLockThatOneOfTwoNodesHasLost(t *testing.T) {
 	})
 	t.Run("the holder checks for a missed revocation", func(t *testing.T) {
 		runOnFiveNodes(t, func(t *fixture) {
-			lock := t.mustTryAcquire(t.mustBootstrap(t.lockerOnFirstNodes(2, redlock.WithRevocation())), "lock:a", redlock.Lease(time.Hour))
+			lock := t.mustTryAcquire(t.mustBootstrap(t.lockerOnFirstNodes(2, redlock.WithRevocation())), "lock:a",
+				redlock.Lease(time.Hour))
 			time.Sleep(5100 * time.Millisecond)
 			t.restartNodesEmpty(0)
 			time.Sleep(20 * time.Second)
@@ -166,7 +175,8 @@ func TestCheckRestoresAShortenedExpiryWithDriftAllowance(t *testing.T) {
 		time.Sleep(7 * time.Second) // Two checks fit into this time.
 		allowance := t.mustPTTL(t.Node(0), "lock:a") - time.Until(until)
 		t.assertTrue(allowance > 30*time.Second, "the key outlives the lease by %v, want a hundredth of an hour", allowance)
-		t.assertTrue(lock.Until().Sub(until) < time.Second, "the check has prolonged the lease by %v", lock.Until().Sub(until))
+		t.assertTrue(lock.Until().Sub(until) < time.Second,
+			"the check has prolonged the lease by %v", lock.Until().Sub(until))
 		t.mustUnlock(lock)
 	})
 }
@@ -180,9 +190,12 @@ func TestUnlockRemovesARevokedLongLockThatARepairHasSpread(t *testing.T) {
 		time.Sleep(time.Second)
 		t.restartNodesEmpty(0, 1)
 		time.Sleep(time.Minute)
-		t.assertTrue(len(t.nodesWithKey("lock:a")) == 3, "the value has spread only to the nodes %v", t.nodesWithKey("lock:a"))
+		t.assertTrue(len(t.nodesWithKey("lock:a")) == 3,
+			"the value has spread only to the nodes %v", t.nodesWithKey("lock:a"))
 		t.requireErrorMatches(lock.Unlock(t.ctx()), redlock.ErrLost)
-		require.Eventually(t, hangTimeout, "no node has the lock", func() bool { return len(t.nodesWithKey("lock:a")) == 0 })
+		require.Eventually(t, hangTimeout, "no node has the lock", func() bool {
+			return len(t.nodesWithKey("lock:a")) == 0
+		})
 	})
 }
 
@@ -191,7 +204,9 @@ func TestUnlockRemovesARevokedLongLockThatARepairHasSpread(t *testing.T) {
 func TestRenewalLearnsOfARevocationWhileHalfOfTheNodesAreDown(t *testing.T) {
 	runOnFiveNodes(t, func(t *fixture) {
 		lock := t.mustTryAcquire(t.mustBootstrap(t.lockerOnFirstNodes(4)), "lock:a", redlock.TTL(30*time.Second))
-		require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool { return len(t.nodesWithKey("lock:a")) == 4 })
+		require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool {
+			return len(t.nodesWithKey("lock:a")) == 4
+		})
 		contender := t.lockerOnFirstNodes(4)
 		t.Node(3).Kill()
 		require.NoError(t, contender.ForceUnlock(t.ctx(), "lock:a"))

@@ -24,14 +24,22 @@ func TestEvictedLeaseComesBack(t *testing.T) {
 				locker := t.mustBootstrap(t.lockerFromURLs(t.URLs(), quarantine, redlock.WithMinQuarantine(quarantine)))
 				value, err := t.mustAcquire(locker, "lock:a", redlock.Lease(time.Hour)).Detach()
 				require.NoError(t, err)
-				require.Eventually(t, hangTimeout, "all nodes have the lease", func() bool { return len(t.nodesWithKey("lock:a")) == size })
+				require.Eventually(t, hangTimeout, "all nodes have the lease", func() bool {
+					return len(t.nodesWithKey("lock:a")) == size
+				})
 
 				t.runCommandOnAll(t.Nodes(), "CONFIG", "SET", "maxmemory", "1")
-				require.Eventually(t, hangTimeout, "the lease is evicted", func() bool { return len(t.nodesWithKey("lock:a")) == 0 })
+				require.Eventually(t, hangTimeout, "the lease is evicted", func() bool {
+					return len(t.nodesWithKey("lock:a")) == 0
+				})
 				t.runCommandOnAll(t.Nodes(), "CONFIG", "SET", "maxmemory", "1gb")
 				t.mustUnlock(t.mustAcquire(locker, "lock:b"))
-				require.Eventually(t, hangTimeout, "all nodes have the lease again", func() bool { return len(t.nodesWithKey("lock:a")) == size })
-				require.Eventually(t, hangTimeout, "the lease is resumed", func() bool { return errOf(locker.Resume(t.ctx(), "lock:a", value)) == nil })
+				require.Eventually(t, hangTimeout, "all nodes have the lease again", func() bool {
+					return len(t.nodesWithKey("lock:a")) == size
+				})
+				require.Eventually(t, hangTimeout, "the lease is resumed", func() bool {
+					return errOf(locker.Resume(t.ctx(), "lock:a", value)) == nil
+				})
 			})
 		})
 	}
@@ -59,7 +67,9 @@ func TestHolderLearnsOfALossWhoseQuarantineItHasMissed(t *testing.T) {
 	t.Parallel()
 	runOnThreeNodes(t, "Lease", lowMaxTTL, func(t *fixture) {
 		lock := t.mustTryAcquire(t.threeNodeLocker(time.Second), "lock:a", redlock.Lease(time.Hour))
-		require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool { return len(t.nodesWithKey("lock:a")) == 3 })
+		require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool {
+			return len(t.nodesWithKey("lock:a")) == 3
+		})
 		// Each node changes in one step, so that the holder never sees one that does not vote.
 		const catchUpWithoutTheLock = `redis.call('DEL', 'lock:a', 'redlock:long') ` + raiseFloor
 		for _, n := range t.Nodes()[:3] {
@@ -75,7 +85,9 @@ func TestMissedReleaseDoesNotEndALaterLock(t *testing.T) {
 	runOnThreeNodes(t, "a node is partitioned", lowMaxTTL, func(t *fixture) {
 		job := t.threeNodeLocker(time.Second)
 		lock := t.mustTryAcquire(job, "lock:a", redlock.Lease(time.Hour))
-		require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool { return len(t.nodesWithKey("lock:a")) == 3 })
+		require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool {
+			return len(t.nodesWithKey("lock:a")) == 3
+		})
 		t.Node(0).Cut()
 		t.mustUnlock(lock)
 		_ = job.Close()
@@ -96,10 +108,13 @@ func TestUnlockSucceedsWhileHalfOfTheNodesAwaitTheCopy(t *testing.T) {
 	for name, isEmptied := range map[string]bool{"restarted without data": true, "the key is deleted": false} {
 		t.Run(name, func(t *testing.T) {
 			runOnFiveNodes(t, func(t *fixture) {
-				lock := t.mustTryAcquire(t.mustBootstrap(t.shortQuarantineLocker(t.Clients()[:2], lowMaxTTL)), "lock:a", redlock.Lease(time.Hour))
+				lock := t.mustTryAcquire(t.mustBootstrap(t.shortQuarantineLocker(t.Clients()[:2], lowMaxTTL)), "lock:a",
+					redlock.Lease(time.Hour))
 				if isEmptied {
 					t.restartNodesEmpty(0)
-					require.Eventually(t, hangTimeout, "the Locker has reconnected", func() bool { return t.mustGet(t.Node(0), keyspace.Epoch) != "" })
+					require.Eventually(t, hangTimeout, "the Locker has reconnected", func() bool {
+						return t.mustGet(t.Node(0), keyspace.Epoch) != ""
+					})
 					t.mustUnlock(lock)
 					return
 				}

@@ -44,7 +44,9 @@ func (t *fixture) rollingRestartEmpty(nodes ...int) {
 // waitForThreeNodesToVote waits until the first three nodes vote.
 func (t *fixture) waitForThreeNodesToVote() {
 	t.Helper()
-	require.Eventually(t, hangTimeout, "all nodes vote", func() bool { return t.nodeVotes(0) && t.nodeVotes(1) && t.nodeVotes(2) })
+	require.Eventually(t, hangTimeout, "all nodes vote", func() bool {
+		return t.nodeVotes(0) && t.nodeVotes(1) && t.nodeVotes(2)
+	})
 }
 
 // detachLeaseOnNodes0And1 acquires a one-hour lease on those two nodes, detaches it, and returns its value.
@@ -96,7 +98,9 @@ func TestLongLocksSurviveRestarts(t *testing.T) {
 		}
 		t.requireErrorMatches(errOf(locker.Resume(t.ctx(), "lock:a", protocol.BarrierMarker)), redlock.ErrConfig)
 		t.mustUnlock(t.mustLock(locker.Resume(t.ctx(), "lock:a", value, redlock.Lease(time.Hour))))
-		require.Eventually(t, hangTimeout, "the lists are empty", func() bool { return len(t.nodesWithKey(keyspace.LongLocks)) == 0 })
+		require.Eventually(t, hangTimeout, "the lists are empty", func() bool {
+			return len(t.nodesWithKey(keyspace.LongLocks)) == 0
+		})
 		t.mustUnlock(t.mustTryAcquire(locker, "lock:a"))
 	})
 	runOnThreeNodes(t, "a MinHold lasts until its end although all nodes restart without data", lowMaxTTL, func(t *fixture) {
@@ -125,7 +129,9 @@ func TestLongLocksSurviveRestarts(t *testing.T) {
 	runOnThreeNodes(t, "a MinHold that has reached only a minority is not copied", lowMaxTTL, func(t *fixture) {
 		job := t.threeNodeLocker(time.Second)
 		lock := t.mustTryAcquire(job, "lock:a", redlock.MinHold(week))
-		require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool { return len(t.nodesWithKey("lock:a")) == 3 })
+		require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool {
+			return len(t.nodesWithKey("lock:a")) == 3
+		})
 		t.Node(1).Kill()
 		t.Node(2).Kill()
 		t.requireErrorMatches(lock.Unlock(t.ctx()), redlock.ErrNoQuorum)
@@ -163,7 +169,9 @@ func TestLongLocksSurviveRestarts(t *testing.T) {
 		}
 		t.mustUnlock(locks...)
 		require.NoError(t, set.Unlock(t.ctx()))
-		require.Eventually(t, hangTimeout, "the lists are empty", func() bool { return len(t.nodesWithKey(keyspace.LongLocks)) == 0 })
+		require.Eventually(t, hangTimeout, "the lists are empty", func() bool {
+			return len(t.nodesWithKey(keyspace.LongLocks)) == 0
+		})
 	})
 	runOnThreeNodes(t, "a lock that was handed off", lowMaxTTL, func(t *fixture) {
 		first := t.mustTryAcquire(t.threeNodeLocker(time.Second), "lock:a")
@@ -206,7 +214,8 @@ func TestLongLocksSurviveRestarts(t *testing.T) {
 		locker := t.threeNodeLocker(time.Second)
 		// The error is ErrHeld or ErrNoQuorum, depending on whether the node that has the lock answers last.
 		err := errOf(locker.TryLock(t.ctx(), "lock:a"))
-		t.assertTrue(err != nil && strings.Contains(err.Error(), "quarantine"), "got %v, want a refusal that names the quarantine", err)
+		t.assertTrue(err != nil && strings.Contains(err.Error(), "quarantine"),
+			"got %v, want a refusal that names the quarantine", err)
 		t.waitForThreeNodesToVote()
 		t.requireHeld(locker, "lock:a")
 		t.mustUnlock(t.mustLock(locker.Resume(t.ctx(), "lock:a", value)))
@@ -214,14 +223,17 @@ func TestLongLocksSurviveRestarts(t *testing.T) {
 	runOnThreeNodes(t, "an older client has extended the quarantine to the TTL of the long lock", lowMaxTTL, func(t *fixture) {
 		t.detachLeaseOnNodes0And1("lock:a")
 		epoch := t.epoch(1)
-		t.runCommand(t.Node(1), "SET", keyspace.Epoch, fmt.Sprintf("%s|%d|3|%d|3600000|", epoch.Identity, lowMaxTTL.Milliseconds(), time.Now().UnixMilli()))
+		t.runCommand(t.Node(1), "SET", keyspace.Epoch,
+			fmt.Sprintf("%s|%d|3|%d|3600000|", epoch.Identity, lowMaxTTL.Milliseconds(), time.Now().UnixMilli()))
 		t.threeNodeLocker(time.Second)
 		t.assertReturnsWithin(2*lowMaxTTL, t.waitForThreeNodesToVote)
 	})
 	runOnThreeNodes(t, "a node restarts while another is unreachable", lowMaxTTL, func(t *fixture) {
 		noted := t.threeNodeLocker(time.Second)
 		lock := t.mustTryAcquire(noted, "lock:other", redlock.Lease(time.Hour))
-		require.Eventually(t, hangTimeout, "node 2 has a note", func() bool { return len(t.nodesWithKey("lock:other")) == 3 })
+		require.Eventually(t, hangTimeout, "node 2 has a note", func() bool {
+			return len(t.nodesWithKey("lock:other")) == 3
+		})
 		t.mustUnlock(lock)
 		require.NoError(t, noted.Close())
 		t.detachLeaseOnNodes0And1("lock:a")
@@ -229,7 +241,8 @@ func TestLongLocksSurviveRestarts(t *testing.T) {
 		locker := t.threeNodeLocker(time.Second, log.option())
 		t.Node(0).Cut()
 		t.restartNodesEmpty(1)
-		t.requireErrorMatches(errOf(locker.Lock(t.timeoutCtx(3*lowMaxTTL), "lock:a")), context.DeadlineExceeded, redlock.ErrNoQuorum, "catching up")
+		t.requireErrorMatches(errOf(locker.Lock(t.timeoutCtx(3*lowMaxTTL), "lock:a")),
+			context.DeadlineExceeded, redlock.ErrNoQuorum, "catching up")
 		t.assertTrue(log.count("bring that node back online with its data") == 1, "the wait is not explained exactly once")
 		t.Node(0).Mend()
 		t.waitForThreeNodesToVote()
@@ -258,7 +271,9 @@ func TestReleasedLongLocksAreNotCopied(t *testing.T) {
 		t.rollingRestartEmpty(2)
 		t.assertTrue(len(t.nodesWithKey("lock:a")) == 3, "the lock was not copied")
 		t.mustUnlock(lock)
-		require.Eventually(t, hangTimeout, "no node has the lock", func() bool { return len(t.nodesWithKey("lock:a")) == 0 })
+		require.Eventually(t, hangTimeout, "no node has the lock", func() bool {
+			return len(t.nodesWithKey("lock:a")) == 0
+		})
 	})
 	runOnThreeNodes(t, "a node comes back with a lock that the others have released", lowMaxTTL, func(t *fixture) {
 		t.detachLeaseOnNodes0And1("lock:a")
@@ -286,7 +301,9 @@ func TestPermissionsToCopyLongLocks(t *testing.T) {
 		var log logBuffer
 		t.lockerFromURLs(t.addUserWithout("neighbour", "~lock:*"), ttl, quick, log.option())
 		t.runCommand(t.Node(0), "FLUSHALL")
-		require.Eventually(t, hangTimeout, "the wait is explained", func() bool { return log.count("run a client with permission") > 0 })
+		require.Eventually(t, hangTimeout, "the wait is explained", func() bool {
+			return log.count("run a client with permission") > 0
+		})
 		t.assertTrue(!t.nodeVotes(0), "the node votes without the lock")
 
 		locker := t.lockerFromURLs(urls, ttl, quick)
@@ -315,7 +332,9 @@ func TestLongLocksOnACluster(tt *testing.T) {
 	t.requireHeld(locker, "shared")
 	t.mustUnlock(t.mustLock(locker.Resume(t.ctx(), "{user}:7", value)), reader, permit)
 	for _, master := range t.servers {
-		require.Eventually(t, clusterTimeout, "the list is empty", func() bool { return len(t.keysContaining(master, keyspace.LongLocks)) == 0 })
+		require.Eventually(t, clusterTimeout, "the list is empty", func() bool {
+			return len(t.keysContaining(master, keyspace.LongLocks)) == 0
+		})
 	}
 }
 
@@ -331,7 +350,9 @@ func TestUnlockWithALongMinHoldRespectsItsContext(t *testing.T) {
 			0:                      t.mustTryAcquire(locker, "lock:a", redlock.MinHold(week)),
 			100 * time.Millisecond: t.mustTryAcquire(locker, "lock:b", redlock.MinHold(week)),
 		}
-		require.Eventually(t, hangTimeout, "all nodes have the locks", func() bool { return len(t.nodesWithKey("lock:b")) == 3 })
+		require.Eventually(t, hangTimeout, "all nodes have the locks", func() bool {
+			return len(t.nodesWithKey("lock:b")) == 3
+		})
 		t.restart(t.Node(1))
 		time.Sleep(2 * time.Second)
 		t.Node(2).Cut()

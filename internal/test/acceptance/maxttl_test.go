@@ -48,8 +48,11 @@ func (t *fixture) lockerWithoutNode2(ttl time.Duration) *redlock.Locker {
 	return t.shortQuarantineLocker(append(t.Clients()[:2:2], t.Node(4).Client()), ttl)
 }
 
-func (t *fixture) shortQuarantineLocker(nodes []redis.UniversalClient, ttl time.Duration, opts ...redlock.Option) *redlock.Locker {
-	return t.lockerFromClients(nodes, ttl, append(opts, redlock.WithMinQuarantine(lowMaxTTL), redlock.WithNodeTimeout(250*time.Millisecond))...)
+func (t *fixture) shortQuarantineLocker(
+	nodes []redis.UniversalClient, ttl time.Duration, opts ...redlock.Option,
+) *redlock.Locker {
+	return t.lockerFromClients(nodes, ttl,
+		append(opts, redlock.WithMinQuarantine(lowMaxTTL), redlock.WithNodeTimeout(250*time.Millisecond))...)
 }
 
 func (t *fixture) setMaxTTL(d time.Duration) {
@@ -140,7 +143,8 @@ func TestRestartsWithMixedTTLs(t *testing.T) {
 			t.Node(2).Cut()
 			locker := t.threeNodeLocker(time.Second, redlock.WithMaxTTL(clientMaxTTL))
 			_, err := locker.Lock(t.Context(), "lock:other", redlock.Wait(lowMaxTTL))
-			t.assertTrue(err != nil && t.epoch(1).MaxTTL == 0, "Lock: %v; the node has a MaxTTL of %v", err, t.epoch(1).MaxTTL)
+			t.assertTrue(err != nil && t.epoch(1).MaxTTL == 0,
+				"Lock: %v; the node has a MaxTTL of %v", err, t.epoch(1).MaxTTL)
 			t.Node(0).Mend()
 			t.Node(2).Mend()
 			t.requireAcquiredOnlyAfter(locker, "lock:a", until)
@@ -254,7 +258,9 @@ func TestRestartsWithMixedTTLs(t *testing.T) {
 		// Simulate that the increase has not reached node 2.
 		t.runCommand(t.Node(2), "SET", keyspace.Epoch, strings.Replace(old, "|10000|", "|2000|", 1))
 		locker := t.threeNodeLocker(time.Second)
-		require.Eventually(t, hangTimeout, "node 0 adopts the MaxTTL of the voting node", func() bool { return t.epoch(0).MaxTTL == lowMaxTTL })
+		require.Eventually(t, hangTimeout, "node 0 adopts the MaxTTL of the voting node", func() bool {
+			return t.epoch(0).MaxTTL == lowMaxTTL
+		})
 		t.restartWithEpoch(t.rawEpoch(2), 1) // Now only node 0 knows that a longer lock may exist.
 		t.requireAcquiredOnlyAfter(locker, "lock:a", until)
 		t.requireCaughtUpWithMaxTTL(lowMaxTTL)
@@ -274,9 +280,12 @@ func TestSetMaxTTL(t *testing.T) {
 		require.NoError(t, lock.ExtendFor(t.Context(), highMaxTTL))
 		t.assertTrue(time.Until(lock.Until()) >= lowMaxTTL, "the extended lock has only %v left", time.Until(lock.Until()))
 		t.assertTrue(len(t.nodesWithKey(keyspace.LongLocks)) == 0, "locks up to the new MaxTTL are listed")
-		require.Eventually(t, hangTimeout, "the client sees the new MaxTTL", func() bool { return locker.MaxTTL() == highMaxTTL })
+		require.Eventually(t, hangTimeout, "the client sees the new MaxTTL", func() bool {
+			return locker.MaxTTL() == highMaxTTL
+		})
 		limited := t.threeNodeLocker(time.Second, redlock.WithMaxTTL(lowMaxTTL))
-		t.requireErrorMatches(errOf(limited.TryLock(t.Context(), "lock:d", redlock.Lease(highMaxTTL))), redlock.ErrConfig, "WithMaxTTL")
+		t.requireErrorMatches(errOf(limited.TryLock(t.Context(), "lock:d", redlock.Lease(highMaxTTL))),
+			redlock.ErrConfig, "WithMaxTTL")
 	})
 	runOnThreeNodes(t, "decrease", highMaxTTL, func(t *fixture) {
 		locker := t.threeNodeLocker(highMaxTTL)
@@ -317,7 +326,8 @@ func TestSetMaxTTL(t *testing.T) {
 		} {
 			changed, err := c.locker.SetMaxTTL(t.Context(), c.maxTTL)
 			t.requireErrorMatches(err, c.wantErr)
-			t.assertTrue(!changed && t.epoch(0).MaxTTL == lowMaxTTL, "%s: changed: %v, to %v", what, changed, t.epoch(0).MaxTTL)
+			t.assertTrue(!changed && t.epoch(0).MaxTTL == lowMaxTTL,
+				"%s: changed: %v, to %v", what, changed, t.epoch(0).MaxTTL)
 		}
 	})
 }

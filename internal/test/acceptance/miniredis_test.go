@@ -328,7 +328,9 @@ func (divertingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { ret
 
 func (h divertingHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
-		return errOf(h.target.Pipelined(ctx, func(pipeline redis.Pipeliner) error { return pipeline.BatchProcess(ctx, cmds...) }))
+		return errOf(h.target.Pipelined(ctx, func(pipeline redis.Pipeliner) error {
+			return pipeline.BatchProcess(ctx, cmds...)
+		}))
 	}
 }
 

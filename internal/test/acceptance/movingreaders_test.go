@@ -18,7 +18,9 @@ const slotOfB = 3300
 func TestBestEffortKeepsReadersWhoseKeysAreOnTwoMasters(t *testing.T) {
 	t.Parallel()
 	t.Run("the marker moves first", func(t *testing.T) {
-		splitKeysOfReaders(newClusterFixture(t, 2, redlocktest.ClusterReplicas(0)), func(name string) string { return name })
+		splitKeysOfReaders(newClusterFixture(t, 2, redlocktest.ClusterReplicas(0)), func(name string) string {
+			return name
+		})
 	})
 	t.Run("the set moves first", func(t *testing.T) {
 		splitKeysOfReaders(newClusterFixture(t, 2, redlocktest.ClusterReplicas(0)), keyspace.Readers)
@@ -54,7 +56,9 @@ func splitKeysOfReaders(t *clusterFixture, firstToMove func(name string) string)
 	require.NoError(t, move.Finish())
 	require.NoError(t, staying.Extend(t.ctx()))
 	t.mustUnlock(staying)
-	require.Eventually(t, clusterTimeout, "the retried release has deleted the keys", func() bool { return len(t.keysContaining(target, "{b}")) == 0 })
+	require.Eventually(t, clusterTimeout, "the retried release has deleted the keys", func() bool {
+		return len(t.keysContaining(target, "{b}")) == 0
+	})
 }
 
 // The source of a migrating hash slot creates no new keys, but Downgrade has to create the set of readers. It therefore
@@ -91,12 +95,15 @@ func downgradeDuringMove(t *clusterFixture) {
 
 	require.NoError(t, move.Finish())
 	require.NoError(t, <-resultOfLate)
-	t.assertTrue(late.Until().Sub(promisedEnd) < wait, "the wait has prolonged the lock by %v", late.Until().Sub(promisedEnd))
+	t.assertTrue(late.Until().Sub(promisedEnd) < wait,
+		"the wait has prolonged the lock by %v", late.Until().Sub(promisedEnd))
 	t.mustUnlock(t.mustLock(locker.TryRLock(t.ctx(), late.Name())))
 	t.requireErrorMatches(errOf(locker.TryLock(t.ctx(), late.Name())), redlock.ErrHeld)
 	t.mustUnlock(late)
 	t.mustUnlock(early)
-	require.Eventually(t, clusterTimeout, "no key is left", func() bool { return len(t.keysContaining(target, "{b}")) == 0 })
+	require.Eventually(t, clusterTimeout, "no key is left", func() bool {
+		return len(t.keysContaining(target, "{b}")) == 0
+	})
 }
 
 // Detecting a half-migrated shared lock uses EXISTS, but best-effort mode must work without that permission.

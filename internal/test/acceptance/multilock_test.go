@@ -22,7 +22,8 @@ func TestLargestMultiLock(t *testing.T) {
 		t.assertTrue(len(t.Keys("lock:*")) == 1, "the failed multi-lock left keys behind")
 		t.mustUnlock(last)
 		lock, err := multilock.New(locker, names...).Lock(t.ctx())
-		t.assertTrue(lock.Token() > last.Token() && len(t.Keys("lock:*")) == 100, "token %d after %d: %v", lock.Token(), last.Token(), err)
+		t.assertTrue(lock.Token() > last.Token() && len(t.Keys("lock:*")) == 100,
+			"token %d after %d: %v", lock.Token(), last.Token(), err)
 		require.NoError(t, cmp.Or(lock.Extend(t.ctx()), lock.Unlock(t.ctx())))
 		t.waitForNoLockKeys()
 	})

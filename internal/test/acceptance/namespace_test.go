@@ -33,7 +33,7 @@ func TestNamespaceNeedsOnlyItsOwnPatterns(t *testing.T) {
 		require.NoError(t, t.runBasicOperations(urls))
 		t.assertTrue(t.observesHandoff(urls, handoffAttempts), "no lock was handed off")
 		locker := t.lockerFromURLs(urls, aclTTL)
-		t.useReadersPermitsAndSets(locker)
+		t.useReadersPermitsAndMultiLocks(locker)
 		require.NoError(t, locker.Ready(t.ctx()))
 		require.NoError(t, errOf(locker.SetMaxTTL(t.ctx(), 2*aclTTL)))
 		require.NoError(t, errOf(locker.SetMaxTTL(t.ctx(), aclTTL)))
@@ -50,13 +50,14 @@ func TestNamespaceNeedsOnlyItsOwnPatterns(t *testing.T) {
 	}, redlocktest.Args("--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru"))
 }
 
-// useReadersPermitsAndSets exercises the kinds of locks that need additional keys.
-func (t *fixture) useReadersPermitsAndSets(locker *redlock.Locker) {
+// useReadersPermitsAndMultiLocks exercises the kinds of locks that need additional keys.
+func (t *fixture) useReadersPermitsAndMultiLocks(locker *redlock.Locker) {
 	first := t.mustLock(locker.RLock(t.ctx(), "shared"))
 	second := t.mustLock(locker.TryRLock(t.ctx(), "shared"))
 	require.NoError(t, first.Extend(t.ctx()))
 	list, err := locker.List(t.ctx(), "")
-	t.assertTrue(err == nil && len(list) == 1 && list[0].Name == "shared" && len(list[0].Readers) == 2, "List: %+v, %v", list, err)
+	t.assertTrue(err == nil && len(list) == 1 && list[0].Name == "shared" && len(list[0].Readers) == 2,
+		"List: %+v, %v", list, err)
 	t.mustUnlock(first, second)
 
 	// The nodes keep a list of free slots only for a large semaphore.
@@ -82,11 +83,14 @@ func TestNamespacesShareNothing(t *testing.T) {
 		plainLock := t.mustTryAcquire(plain, "lock:a")
 		shop := t.mustBootstrap(t.lockerFromClients(t.Clients()[:3], minuteTTL, withShopNamespace))
 		shopLock := t.mustTryAcquire(shop, "lock:a")
-		t.assertTrue(shopLock.Token() > 0 && shopLock.Name() == "lock:a", "%q has the token %d", shopLock.Name(), shopLock.Token())
-		t.assertTrue(plain.MaxTTL() < minuteTTL && shop.MaxTTL() == minuteTTL, "the MaxTTLs are %v and %v", plain.MaxTTL(), shop.MaxTTL())
+		t.assertTrue(shopLock.Token() > 0 && shopLock.Name() == "lock:a",
+			"%q has the token %d", shopLock.Name(), shopLock.Token())
+		t.assertTrue(plain.MaxTTL() < minuteTTL && shop.MaxTTL() == minuteTTL,
+			"the MaxTTLs are %v and %v", plain.MaxTTL(), shop.MaxTTL())
 
 		// The advice in an error must not direct an operator to the other team's fleet.
-		t.requireErrorMatches(errOf(redlock.New(t.Clients(), withShopNamespace, withLongNodeTimeout)), redlock.ErrConfig, "follow docs/operations.md#changing-nodes")
+		t.requireErrorMatches(errOf(redlock.New(t.Clients(), withShopNamespace, withLongNodeTimeout)),
+			redlock.ErrConfig, "follow docs/operations.md#changing-nodes")
 		t.requireErrorMatches(errOf(shop.TryLock(t.ctx(), "redlock:epoch")), redlock.ErrConfig, "reserved for internal use")
 
 		t.runCommandOnAll(t.Nodes(), "DEL", "shop:"+keyspace.Epoch)
@@ -108,13 +112,16 @@ func TestNamespaceAndKeyPrefixExcludeEachOther(t *testing.T) {
 			other := lockers[(i+1)%len(lockers)]
 			for _, take := range []func(context.Context, string, ...redlock.LockOption) (*redlock.Lock, error){holder.Lock, holder.RLock} {
 				held := t.mustLock(take(t.ctx(), "a"))
-				require.Eventually(t, hangTimeout, "all nodes have the key", func() bool { return len(t.nodesWithKey("shop:lock:a")) == t.Len() })
+				require.Eventually(t, hangTimeout, "all nodes have the key", func() bool {
+					return len(t.nodesWithKey("shop:lock:a")) == t.Len()
+				})
 				t.requireErrorMatches(errOf(other.TryLock(t.ctx(), "a")), redlock.ErrHeld)
 				t.requireErrorMatches(errOf(other.TryRLock(t.ctx(), "a")), redlock.ErrHeld)
 				state, err := other.Inspect(t.ctx(), "a")
 				t.assertTrue(err == nil && state.Held, "Inspect: %+v, %v", state, err)
 				if state.Value != held.Value() {
-					t.requireErrorMatches(errOf(other.Resume(t.ctx(), "a", state.Value)), redlock.ErrConfig, "invalid lock value")
+					t.requireErrorMatches(errOf(other.Resume(t.ctx(), "a", state.Value)),
+						redlock.ErrConfig, "invalid lock value")
 				}
 
 				time.AfterFunc(100*time.Millisecond, func() { _ = held.Unlock(context.Background()) })

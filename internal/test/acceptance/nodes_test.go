@@ -23,10 +23,12 @@ func TestListedTwice(tt *testing.T) {
 	t := startNodesInRealTime(tt, 2)
 	urls, clients, addr := t.URLs(), t.Clients(), t.Node(1).Addr()
 	for _, duplicate := range []redis.UniversalClient{clients[1], t.Clients()[1]} {
-		t.requireErrorMatches(errOf(redlock.New(append(clients, duplicate), withLongNodeTimeout)), redlock.ErrDuplicateNode, addr)
+		t.requireErrorMatches(errOf(redlock.New(append(clients, duplicate), withLongNodeTimeout)),
+			redlock.ErrDuplicateNode, addr)
 	}
 	for _, duplicate := range []string{addr, strings.Replace(addr, "127.0.0.1", "localhost", 1), addr + "/1"} {
-		t.requireErrorMatches(errOf(redlock.Open(append(urls, "redis://"+duplicate), withLongNodeTimeout)), redlock.ErrDuplicateNode, addr, strings.TrimSuffix(duplicate, "/1"))
+		t.requireErrorMatches(errOf(redlock.Open(append(urls, "redis://"+duplicate), withLongNodeTimeout)),
+			redlock.ErrDuplicateNode, addr, strings.TrimSuffix(duplicate, "/1"))
 	}
 }
 
@@ -67,11 +69,13 @@ func TestNodeNames(tt *testing.T) {
 		"sentinel#1 sentinel#2 127.0.0.1:1": nil, "paris oslo rome": redlock.WithNodeNames("paris", "oslo", "rome"),
 	} {
 		var recorder eventRecorder
-		locker := t.lockerFromClients(clients, minuteTTL, redlock.WithNodeTimeout(50*time.Millisecond), recorder.observer(), opt)
+		locker := t.lockerFromClients(clients, minuteTTL, redlock.WithNodeTimeout(50*time.Millisecond),
+			recorder.observer(), opt)
 		state, err := locker.Inspect(t.ctx(), "lock:a") // Inspect waits for every node.
 		t.requireErrorMatches(err, redlock.ErrNoQuorum)
 		t.assertFailedNodes(err, strings.Fields(list)...)
-		t.assertTrue(slices.Equal(recorder.nodeNames(redlock.NodeAdded), failedNodes(err)), "nodes in events: %v", recorder.nodeNames(redlock.NodeAdded))
+		t.assertTrue(slices.Equal(recorder.nodeNames(redlock.NodeAdded), failedNodes(err)),
+			"nodes in events: %v", recorder.nodeNames(redlock.NodeAdded))
 		for i, name := range strings.Fields(list) {
 			t.assertTrue(state.Nodes[i].Node == name, "%s is %s in the state", name, state.Nodes[i].Node)
 		}
@@ -82,7 +86,8 @@ func TestNodeNames(tt *testing.T) {
 		t.requireErrorMatches(errOf(redlock.New(clients, redlock.WithNodeNames(names...))), redlock.ErrConfig, wantError)
 		t.requireErrorMatches(errOf(redlock.Open(t.URLs(), redlock.WithNodeNames(names...))), redlock.ErrConfig, wantError)
 	}
-	t.requireErrorMatches(errOf(redlock.NewNodes(nil, redlock.WithNodeNames())), redlock.ErrConfig, "provide their own names")
+	t.requireErrorMatches(errOf(redlock.NewNodes(nil, redlock.WithNodeNames())),
+		redlock.ErrConfig, "provide their own names")
 }
 
 // The caller's clients stay usable while a Locker uses them and after it is closed, even with a pool of one connection.

@@ -67,8 +67,14 @@ func TestWaitsOutlastAnUntrustedCertificate(t *testing.T) {
 				"lock":   func() error { _, err := locker.Lock(ctx, prefix+"lock"); return err },
 				"reader": func() error { _, err := locker.RLock(ctx, prefix+"reader", redlock.Fair()); return err },
 				"permit": func() error { _, err := locker.Semaphore(prefix+"permit", 1).Acquire(ctx); return err },
-				"set":    func() error { _, err := multilock.New(locker, prefix+"set", prefix+"free").Lock(ctx); return err },
-				"leader": func() error { _, err := leader.New(locker, prefix+"leader", "standby").Campaign(ctx); return err },
+				"set": func() error {
+					_, err := multilock.New(locker, prefix+"set", prefix+"free").Lock(ctx)
+					return err
+				},
+				"leader": func() error {
+					_, err := leader.New(locker, prefix+"leader", "standby").Campaign(ctx)
+					return err
+				},
 			} {
 				waits.Go(func() {
 					if err := wait(); err != nil {

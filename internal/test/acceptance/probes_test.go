@@ -34,7 +34,9 @@ func (t *fixture) lockerBehindFirewall(f *firewall, nodeCount int) *redlock.Lock
 		}
 	})
 	clients := append(guarded[:nodeCount], t.Clients()[nodeCount:]...)
-	locker := t.mustBootstrap(t.lockerFromClients(clients, minuteTTL, withShortNodeTimeout, redlock.WithRetry(func(int) time.Duration { return time.Second })))
+	locker := t.mustBootstrap(t.lockerFromClients(clients, minuteTTL, withShortNodeTimeout, redlock.WithRetry(func(int) time.Duration {
+		return time.Second
+	})))
 	f.closed.Store(true)
 	forEach(t.Nodes()[:nodeCount], (*server).ResetConnections)
 	return locker

@@ -101,7 +101,9 @@ func TestLongLockInQuarantineKeepsMostOfTheMaxTTL(t *testing.T) {
 	})
 	runOnThreePersistentNodes(t, "an unresponsive node keeps the long renewals undecided", func(t *fixture, locker *redlock.Locker) {
 		lock := t.mustAcquire(locker, "lock:a", redlock.TTL(longTTL))
-		require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool { return len(t.nodesWithKey("lock:a")) == 3 })
+		require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool {
+			return len(t.nodesWithKey("lock:a")) == 3
+		})
 		t.Node(2).Pause()
 		defer t.Node(2).Resume()
 		minLeft := minValidity(t, lock, t.Nodes()[:1])

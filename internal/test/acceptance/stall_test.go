@@ -50,14 +50,18 @@ func (t *fixture) assertDuration(what string, want time.Duration, f func()) {
 // requireNoQuorumAfter checks that TryLock fails with ErrNoQuorum after the wanted time.
 func (t *fixture) requireNoQuorumAfter(want time.Duration, locker *redlock.Locker, opts ...redlock.LockOption) {
 	t.Helper()
-	t.assertDuration("TryLock", want, func() { t.requireErrorMatches(errOf(locker.TryLock(t.ctx(), "x", opts...)), redlock.ErrNoQuorum) })
+	t.assertDuration("TryLock", want, func() {
+		t.requireErrorMatches(errOf(locker.TryLock(t.ctx(), "x", opts...)), redlock.ErrNoQuorum)
+	})
 }
 
 // A majority of the nodes stalls for less than the stall timeout. Each call succeeds as soon as the stall ends.
 func TestCallsOutlastAStall(t *testing.T) {
 	t.Parallel()
 	calls := map[string]func(*fixture, *redlock.Locker, *redlock.Lock){
-		"TryLock": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) { t.mustUnlock(t.mustTryAcquire(locker, "x")) },
+		"TryLock": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) {
+			t.mustUnlock(t.mustTryAcquire(locker, "x"))
+		},
 		"Fair": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) {
 			t.mustUnlock(t.mustAcquire(locker, "x", redlock.Fair()))
 		},
@@ -90,7 +94,9 @@ func TestCallsOutlastAStall(t *testing.T) {
 						time.Sleep(time.Millisecond)
 						pauseFor(t.Nodes()[:size/2+1], s.length)
 						time.Sleep(s.callAt)
-						t.assertDuration(fmt.Sprintf("%+v on %d nodes", s, size), s.length-s.callAt, func() { call(t, locker, held) })
+						t.assertDuration(fmt.Sprintf("%+v on %d nodes", s, size), s.length-s.callAt, func() {
+							call(t, locker, held)
+						})
 					})
 				}
 			}
@@ -125,14 +131,18 @@ func TestNewConnectionDuringAStall(t *testing.T) {
 	runInBubble(t, func(t *fixture) {
 		locker := t.lockerWithDefaults(t.Clients()[:1])
 		pauseFor(t.Nodes()[:1], 2900*time.Millisecond)
-		t.assertDuration("on a second connection", 2900*time.Millisecond, func() { t.mustUnlock(t.mustTryAcquire(locker, "x")) })
+		t.assertDuration("on a second connection", 2900*time.Millisecond, func() {
+			t.mustUnlock(t.mustTryAcquire(locker, "x"))
+		})
 		// The original acquire may run after the release. The next stall must not delay its cleanup (R6).
 		time.Sleep(time.Millisecond)
 		t.waitForValue(t.Nodes()[:1], "x", "")
 
 		pauseFor(t.Nodes()[:1], 2500*time.Millisecond)
 		t.assertDuration("New", defaultNodeTimeout, func() { locker = t.mustOpen(redlock.New(t.Clients()[:1])) })
-		t.assertDuration("on a first connection", 2500*time.Millisecond-defaultNodeTimeout, func() { t.mustUnlock(t.mustTryAcquire(locker, "x")) })
+		t.assertDuration("on a first connection", 2500*time.Millisecond-defaultNodeTimeout, func() {
+			t.mustUnlock(t.mustTryAcquire(locker, "x"))
+		})
 	})
 }
 
@@ -182,7 +192,9 @@ func TestCallerLimitsTheWaitForAnUnresponsiveNode(t *testing.T) {
 		"the context of TryLock": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) error {
 			return errOf(locker.TryLock(t.timeoutCtx(limit), "x"))
 		},
-		"the context of Unlock": func(t *fixture, _ *redlock.Locker, held *redlock.Lock) error { return held.Unlock(t.timeoutCtx(limit)) },
+		"the context of Unlock": func(t *fixture, _ *redlock.Locker, held *redlock.Lock) error {
+			return held.Unlock(t.timeoutCtx(limit))
+		},
 	} {
 		runInBubble(t, func(t *fixture) {
 			locker := t.lockerWithDefaults(t.Clients()[:1])
@@ -248,7 +260,9 @@ func TestHungMinorityGetsOnlyTheNodeTimeout(t *testing.T) {
 		t.runCommand(t.Node(0), "set", "x", "other", "px", time.Minute.Milliseconds())
 		forEach(t.Nodes()[3:], (*server).Pause)
 		for _, want := range []time.Duration{defaultNodeTimeout, defaultNodeTimeout, defaultNodeTimeout, 0, 0} {
-			t.assertDuration("a round", want, func() { t.assertTrue(errOf(locker.Lock(t.ctx(), "x", redlock.Wait(0))) != nil, "the lock was granted") })
+			t.assertDuration("a round", want, func() {
+				t.assertTrue(errOf(locker.Lock(t.ctx(), "x", redlock.Wait(0))) != nil, "the lock was granted")
+			})
 		}
 	})
 	runInBubble(t, func(t *fixture) {
@@ -256,7 +270,9 @@ func TestHungMinorityGetsOnlyTheNodeTimeout(t *testing.T) {
 		t.runCommand(t.Node(0), "set", "x", "other", "px", time.Minute.Milliseconds())
 		forEach(t.Nodes()[3:], (*server).Pause)
 		pauseFor(t.Nodes()[2:3], time.Second)
-		t.assertDuration("a round that a majority answers late", time.Second, func() { _, _ = locker.TryLock(t.ctx(), "x") })
+		t.assertDuration("a round that a majority answers late", time.Second, func() {
+			_, _ = locker.TryLock(t.ctx(), "x")
+		})
 	})
 }
 
@@ -271,7 +287,8 @@ func TestDirectSendsDuringAStall(t *testing.T) {
 		t.Node(0).Pause()
 		defer t.Node(0).Resume()
 		t.assertReturnsWithin(2*time.Second, func() {
-			t.requireErrorMatches(held.Unlock(t.timeoutCtx(400*time.Millisecond)), redlock.ErrNoQuorum, context.DeadlineExceeded)
+			t.requireErrorMatches(held.Unlock(t.timeoutCtx(400*time.Millisecond)),
+				redlock.ErrNoQuorum, context.DeadlineExceeded)
 		})
 	})
 }

@@ -38,7 +38,9 @@ func (t *fixture) requireThrowAwayGrantsImmediately(client redis.UniversalClient
 
 func flushMasters(ctx context.Context, client redis.UniversalClient) error {
 	if cluster, ok := client.(*redis.ClusterClient); ok {
-		return cluster.ForEachMaster(ctx, func(ctx context.Context, master *redis.Client) error { return master.FlushAll(ctx).Err() })
+		return cluster.ForEachMaster(ctx, func(ctx context.Context, master *redis.Client) error {
+			return master.FlushAll(ctx).Err()
+		})
 	}
 	return client.FlushAll(ctx).Err()
 }

@@ -86,13 +86,15 @@ func TestTLS(tt *testing.T) {
 		// The error is permanent, so Lock does not wait.
 		_, err := t.lockerFromURLs(urls(params), minuteTTL).Lock(t.ctx(), "lock:a")
 		t.requireErrorMatches(err, redlock.ErrNoQuorum, wantError)
-		t.assertTrue(len(failedNodes(err)) >= 2 && slices.Contains(addrs, failedNodes(err)[0]), "nodes named: %v in %q", failedNodes(err), err)
+		t.assertTrue(len(failedNodes(err)) >= 2 && slices.Contains(addrs, failedNodes(err)[0]),
+			"nodes named: %v in %q", failedNodes(err), err)
 	}
 
 	requireLockWorks(t.lockerFromURLs(urls(url.Values{"cacert": {serverCert.cert}}), minuteTTL))
 	requireLockFails(nil, "?cacert=ca.pem") // The system's CAs do not include the test certificate.
 	requireLockFails(url.Values{"cacert": {unrelatedCert.cert}}, "certificate is not trusted")
-	t.requireErrorMatches(errOf(t.lockerFromURLs([]string{"redis://" + addrs[0]}, minuteTTL).TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum, "use rediss://")
+	t.requireErrorMatches(errOf(t.lockerFromURLs([]string{"redis://" + addrs[0]}, minuteTTL).TryLock(t.ctx(), "lock:a")),
+		redlock.ErrNoQuorum, "use rediss://")
 	_, err := redlock.Open(urls(url.Values{"cacert": {filepath.Join(t.TempDir(), "none.pem")}}))
 	t.requireErrorMatches(err, redlock.ErrConfig, "node 3: rediss://"+addrs[2], "none.pem: no such file")
 
@@ -102,7 +104,8 @@ func TestTLS(tt *testing.T) {
 	const unknown = "rejected the client certificate"
 	requireLockFails(url.Values{"cert": {client.cert}, "key": {client.key}}, "?cacert=ca.pem")
 	requireLockFails(url.Values{"cacert": {serverCert.cert}}, unknown)
-	requireLockFails(url.Values{"cacert": {serverCert.cert}, "cert": {unrelatedCert.cert}, "key": {unrelatedCert.key}}, unknown)
+	requireLockFails(url.Values{"cacert": {serverCert.cert}, "cert": {unrelatedCert.cert}, "key": {unrelatedCert.key}},
+		unknown)
 }
 
 // With TLS 1.3 a server rejects a client's certificate after the client has finished its handshake. On a busy

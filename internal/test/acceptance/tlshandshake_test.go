@@ -234,7 +234,8 @@ func TestClientWithTLSLeavesAHungServer(t *testing.T) {
 				locker := t.lockerWithDefaults(t.clientsWith(address.install)[:1])
 				address.hangFor(t, outage)
 				isBack := isReadyBy(locker, time.Now().Add(2*time.Second))
-				t.assertTrue(isBack, "hung in %s for %v: the client is not ready 2 s after the address has moved", step, outage)
+				t.assertTrue(isBack, "hung in %s for %v: the client is not ready 2 s after the address has moved",
+					step, outage)
 			})
 		}
 	}

@@ -132,11 +132,14 @@ func TestTokensRiseOverRestarts(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			t.Node(victims[0]).Resume()
 			forEach([]*server{t.Node(victims[0]), t.Node(victims[1])}, t.restartEmpty)
-			require.Eventually(t, hangTimeout, "both nodes have caught up", func() bool { return finished.Load() || t.epoch(victims[0]).CaughtUp && t.epoch(victims[1]).CaughtUp })
+			require.Eventually(t, hangTimeout, "both nodes have caught up", func() bool {
+				return finished.Load() || t.epoch(victims[0]).CaughtUp && t.epoch(victims[1]).CaughtUp
+			})
 			restarts.Add(2)
 		}
 		// A busy machine may keep one of the three that are left from answering in time.
-		t.assertTrue(!t.inBubble || recorder.clockFallbacks() == 0, "too few nodes were asked for their tokens, though only a minority had restarted")
+		t.assertTrue(!t.inBubble || recorder.clockFallbacks() == 0,
+			"too few nodes were asked for their tokens, though only a minority had restarted")
 	})
 }
 
@@ -161,7 +164,8 @@ func TestTokensWhenAMajorityLosesItsData(t *testing.T) {
 			// A new Locker with a slow clock proposes the lowest possible tokens.
 			requireHigherToken(t.skewedLocker(ttl, -24*time.Hour, recorder.observer()))
 			t.waitForAllNodesToGrant(locker, "lock:all")
-			t.assertTrue(recorder.clockFallbacks() > before, "%d of 5 nodes lost their data, but no event reports it", restarted)
+			t.assertTrue(recorder.clockFallbacks() > before,
+				"%d of 5 nodes lost their data, but no event reports it", restarted)
 		}
 	})
 }

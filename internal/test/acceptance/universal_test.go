@@ -112,8 +112,10 @@ func TestNewUniversalBehindSentinel(t *testing.T) {
 		t.Errorf("got the state %v and the error %v, want a node behind Sentinel", state, err)
 	}
 	assertLockTraits(t, locker, plain, "routed", lockTraits{keyIsName: true, hasToken: true})
-	assertLockTraits(t, mustOpen(t)(redlock.NewUniversal(plain)), plain, "plain", lockTraits{keyIsName: true, hasToken: true})
-	assertLockTraits(t, mustOpen(t)(redlock.NewUniversal(routed, redlock.WithBestEffort())), plain, "best effort", lockTraits{keyIsName: true, hasToken: false})
+	assertLockTraits(t, mustOpen(t)(redlock.NewUniversal(plain)), plain, "plain",
+		lockTraits{keyIsName: true, hasToken: true})
+	assertLockTraits(t, mustOpen(t)(redlock.NewUniversal(routed, redlock.WithBestEffort())), plain, "best effort",
+		lockTraits{keyIsName: true, hasToken: false})
 }
 
 // After a planned failover, the old master accepts writes for about 10 s, while other libraries use the new one. The

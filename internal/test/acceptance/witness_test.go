@@ -64,7 +64,9 @@ func (t *serviceFixture) waitForReplication(replica, master *server) {
 // restartWithData restarts a server, and makes sure that it has loaded the key "saved" from its disk.
 func (t *serviceFixture) restartWithData(n *server) {
 	t.restart(n)
-	require.Eventually(t, hangTimeout, "the data is back", func() bool { return n.Client().Get(t.ctx(), "saved").Val() == "yes" })
+	require.Eventually(t, hangTimeout, "the data is back", func() bool {
+		return n.Client().Get(t.ctx(), "saved").Val() == "yes"
+	})
 }
 
 func (t *serviceFixture) promote(n *server) { t.runCommand(n, "REPLICAOF", "NO", "ONE") }
@@ -155,10 +157,11 @@ func TestWitnessKeepsTheVoteWhileNothingIsLost(t *testing.T) {
 
 		t.runCommand(t.master, "SAVE")
 		t.replicate(t.spare, t.master)
-		t.useReadersPermitsAndSets(locker)
+		t.useReadersPermitsAndMultiLocks(locker)
 		t.assertTrue(t.observesHandoff(urls, handoffAttempts), "no lock was handed off")
 		t.assertTrue(t.mustGet(t.master, "shop:"+keyspace.Epoch) == epoch, "the epoch has changed")
-		t.assertTrue(len(t.master.Client().Keys(t.ctx(), "redlock:*").Val()) == 0, "keys outside the namespace: %v", t.Keys("*"))
+		t.assertTrue(len(t.master.Client().Keys(t.ctx(), "redlock:*").Val()) == 0,
+			"keys outside the namespace: %v", t.Keys("*"))
 	})
 }
 
@@ -174,7 +177,8 @@ func TestWitnessInALongNamespace(t *testing.T) {
 
 func TestWitnessIsAnExplicitChoice(t *testing.T) {
 	runOnManagedService(t, func(t *serviceFixture) {
-		t.requireErrorMatches(errOf(redlock.Open(t.urls(), withLongNodeTimeout)), redlock.ErrConfig, "does not allow INFO in scripts", "?guard=witness", "WithWitnessGuard")
+		t.requireErrorMatches(errOf(redlock.Open(t.urls(), withLongNodeTimeout)),
+			redlock.ErrConfig, "does not allow INFO in scripts", "?guard=witness", "WithWitnessGuard")
 		t.assertTrue(len(t.Keys("*")) == 0, "a refused client has written %v", t.Keys("*"))
 	})
 }
@@ -182,7 +186,8 @@ func TestWitnessIsAnExplicitChoice(t *testing.T) {
 // APPEND is replaced by a command that does not change the encoding, as might happen on a Redis-compatible server.
 func TestWitnessIsRefusedWhereItWouldNoticeNothing(t *testing.T) {
 	runOnManagedService(t, func(t *serviceFixture) {
-		t.requireErrorMatches(errOf(redlock.Open(t.urls(), redlock.WithWitnessGuard(), withLongNodeTimeout)), redlock.ErrConfig, "the witness guard cannot work")
+		t.requireErrorMatches(errOf(redlock.Open(t.urls(), redlock.WithWitnessGuard(), withLongNodeTimeout)),
+			redlock.ErrConfig, "the witness guard cannot work")
 		t.assertTrue(len(t.Keys("*")) == 0, "a refused client has written %v", t.Keys("*"))
 	}, redlocktest.Args("--rename-command", "APPEND", "unused", "--rename-command", "SETNX", "APPEND"))
 }

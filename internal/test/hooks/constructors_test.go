@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// unreachableOptions returns the options of a client that never connects. The constructors check hooks without a server.
+// unreachableOptions configures a client that never connects. The constructors check hooks without a server.
 func unreachableOptions() *redis.UniversalOptions {
 	dial := func(context.Context, string, string) (net.Conn, error) { return nil, io.EOF }
 	return &redis.UniversalOptions{Addrs: []string{"127.0.0.1:1"}, Dialer: dial}
@@ -127,11 +127,13 @@ func TestConstructorsCheckHooks(t *testing.T) {
 		"wrapped, single panic":      {client: wrappedClient, hook: panicsSingle, wantError: clientAdvice},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel() // go-redis holds a mutex while it retries a Sentinel, which would stop the clock of a synctest bubble.
+			// go-redis holds a mutex while it retries a Sentinel, which would stop the clock of a synctest bubble.
+			t.Parallel()
 			client := tc.client(tc.hook)
 			defer client.Close()
 			var log logBuffer
-			locker, err := redlock.NewUniversal(client, tc.option, log.option(), redlock.WithNodeTimeout(10*time.Millisecond))
+			locker, err := redlock.NewUniversal(client, tc.option, log.option(),
+				redlock.WithNodeTimeout(10*time.Millisecond))
 			if err == nil {
 				defer locker.Close()
 			}

@@ -37,7 +37,8 @@ func newRetryHook() redis.Hook {
 	}}
 }
 
-// newBreakerHook returns a circuit breaker that opens at the first NOSCRIPT. It ignores the commands that miniredis lacks.
+// newBreakerHook returns a circuit breaker that opens at the first NOSCRIPT. It ignores errors for the commands that
+// miniredis lacks.
 func newBreakerHook() redis.Hook {
 	var isOpen atomic.Bool
 	return aroundHook{around: func(send func() error) error {

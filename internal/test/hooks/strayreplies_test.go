@@ -212,7 +212,8 @@ func TestStrayNoScriptDoesNotRepeatForceUnlockOrHandoff(t *testing.T) {
 				cmd.SetVal(nil)
 				cmd.SetErr(noScript)
 			})
-			sendAndWait(newNode(t, clients[0], node.Options{}), node.Request{Op: op, Key: "k", Value: "v", TTL: time.Second})
+			sendAndWait(newNode(t, clients[0], node.Options{}),
+				node.Request{Op: op, Key: "k", Value: "v", TTL: time.Second})
 			if runs.Load() != 1 {
 				t.Errorf("%s has run %d times", op, runs.Load())
 			}

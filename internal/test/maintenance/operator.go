@@ -50,7 +50,8 @@ func FailOver(group *sentineltest.Group) error {
 	return group.AwaitHealthy()
 }
 
-// StopReplicaTemporarily shuts a replica down, starts it with its data 20 s later, and waits until it follows its master.
+// StopReplicaTemporarily shuts a replica down, starts it with its data 20 s later, and waits until it follows its
+// master.
 func StopReplicaTemporarily(group *sentineltest.Group) error {
 	replica := group.Replicas()[0]
 	replica.Stop()

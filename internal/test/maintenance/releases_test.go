@@ -102,7 +102,8 @@ func TestLeasesReleasedDuringAFailoverStayReleased(t *testing.T) {
 func (fixture failoverFixture) releaseDuringFailover(t *testing.T) (released []string) {
 	var leases []*redlock.Lock
 	for i := range 40 {
-		lease, err := fixture.locker.Lock(t.Context(), fmt.Sprint("job/", i), redlock.Lease(time.Hour), redlock.Wait(time.Minute))
+		lease, err := fixture.locker.Lock(t.Context(), fmt.Sprint("job/", i), redlock.Lease(time.Hour),
+			redlock.Wait(time.Minute))
 		require.NoError(t, err)
 		leases = append(leases, lease)
 	}

@@ -137,7 +137,9 @@ func (h *history) waitForGrant(t *testing.T, r release, name string, after time.
 	isGranted := func() bool {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		return slices.ContainsFunc(h.holds, func(x hold) bool { return x.Release == r && x.Name == name && x.From.After(after) })
+		return slices.ContainsFunc(h.holds, func(x hold) bool {
+			return x.Release == r && x.Name == name && x.From.After(after)
+		})
 	}
 	require.Eventually(t, grantTimeout, fmt.Sprintf("the %s release acquires %q", r, name), isGranted)
 }

@@ -124,11 +124,15 @@ var retentionCases = map[string]func(*retentionFixture){
 	"redlock.Open": func(f *retentionFixture) {
 		f.mustKeep(redlock.Open(f.trackAll(newServer(f).URLs()...), f.trackedOptions()...))
 	},
-	"redlock.Open, refused": func(f *retentionFixture) { f.mustFailAndKeep(redlock.Open(f.trackAll("redis://127.0.0.1:port"))) },
+	"redlock.Open, refused": func(f *retentionFixture) {
+		f.mustFailAndKeep(redlock.Open(f.trackAll("redis://127.0.0.1:port")))
+	},
 
-	"multilock.New":  func(f *retentionFixture) { f.mustKeep(multilock.New(f.locker, f.trackAll("a", "b")...)) },
-	"multilock.On":   func(f *retentionFixture) { f.mustKeep(multilock.On(f.locker, f.track("name"))) },
-	"multilock.Join": func(f *retentionFixture) { f.mustKeep(multilock.Join(trackSlice(f, multilock.On(f.locker, "a"))...)) },
+	"multilock.New": func(f *retentionFixture) { f.mustKeep(multilock.New(f.locker, f.trackAll("a", "b")...)) },
+	"multilock.On":  func(f *retentionFixture) { f.mustKeep(multilock.On(f.locker, f.track("name"))) },
+	"multilock.Join": func(f *retentionFixture) {
+		f.mustKeep(multilock.Join(trackSlice(f, multilock.On(f.locker, "a"))...))
+	},
 	"multilock.Set.Lock": func(f *retentionFixture) {
 		f.mustKeep(multilock.New(f.locker, "a", "b").Lock(f.Context(), f.trackedLockOptions()...))
 	},
@@ -203,10 +207,18 @@ var retentionCases = map[string]func(*retentionFixture){
 		f.mustKeep(redlockrueidis.FromClients(trackSlice(f, newRueidisClient(f.T, newServer(f).Node(0))), f.trackedOptions()...))
 	},
 
-	"redlocktest.Args":         func(f *retentionFixture) { f.mustKeep(redlocktest.Args(f.trackAll("--maxmemory", "1gb")...)) },
-	"redlocktest.Before":       func(f *retentionFixture) { f.mustKeep(redlocktest.Before(f.trackAll(newServer(f).URLs()...))) },
-	"redlocktest.New":          func(f *retentionFixture) { f.mustKeep(redlocktest.New(f, 1, trackSlice(f, redlocktest.Piped())...)) },
-	"redlocktest.Start":        func(f *retentionFixture) { f.mustKeep(redlocktest.Start(1, trackSlice(f, redlocktest.Piped())...)) },
+	"redlocktest.Args": func(f *retentionFixture) {
+		f.mustKeep(redlocktest.Args(f.trackAll("--maxmemory", "1gb")...))
+	},
+	"redlocktest.Before": func(f *retentionFixture) {
+		f.mustKeep(redlocktest.Before(f.trackAll(newServer(f).URLs()...)))
+	},
+	"redlocktest.New": func(f *retentionFixture) {
+		f.mustKeep(redlocktest.New(f, 1, trackSlice(f, redlocktest.Piped())...))
+	},
+	"redlocktest.Start": func(f *retentionFixture) {
+		f.mustKeep(redlocktest.Start(1, trackSlice(f, redlocktest.Piped())...))
+	},
 	"redlocktest.NewLocker":    func(f *retentionFixture) { f.mustKeep(redlocktest.NewLocker(f, f.trackedOptions()...)) },
 	"redlocktest.Fleet.Locker": func(f *retentionFixture) { f.mustKeep(newServer(f).Locker(f, f.trackedOptions()...)) },
 	"redlocktest.Fleet.Keys":   func(f *retentionFixture) { f.mustKeep(newServer(f).Keys(f.track("name*"))) },

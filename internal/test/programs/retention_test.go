@@ -73,8 +73,8 @@ func (f *retentionFixture) trackedOptions() []redlock.Option {
 	return trackSlice(f, redlock.WithKeyPrefix(f.track("prefix:")), redlock.WithNamespace(f.track("namespace")))
 }
 
-// mustKeep keeps the results of a call reachable until the test ends, and then closes them. An error among them fails the
-// test, since a call that was refused would keep nothing.
+// mustKeep keeps the results of a call reachable until the test ends, and then closes them. An error among them fails
+// the test, because a rejected call would retain nothing.
 func (f *retentionFixture) mustKeep(results ...any) {
 	f.Helper()
 	for _, result := range results {

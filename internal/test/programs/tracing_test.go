@@ -87,7 +87,8 @@ func TestRedisotelSeesTheCommandsOfALock(t *testing.T) {
 			}
 		}
 		if commands < 6 {
-			t.Errorf("%d of the spans %q name the lock, want an acquire and a release for each node", commands, tr.spanNames())
+			t.Errorf("%d of the spans %q name the lock, want an acquire and a release for each node", commands,
+				tr.spanNames())
 		}
 	})
 }
