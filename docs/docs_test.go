@@ -15,33 +15,33 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if err := os.Chdir(".."); err != nil { // files are named from the root of the module
+	if err := os.Chdir(".."); err != nil { // The tests use paths relative to the module root.
 		panic(err)
 	}
 	_ = flag.Set("test.parallel", "4") // Some tests mostly wait. The command line can still choose another number.
 	m.Run()
 }
 
-// page is a text for users: its prose, and its blocks of code.
+// page is a parsed Markdown file.
 type page struct {
-	prose  []string // by line; empty within a block
-	blocks []block
+	prose  []string // one element per line, empty for the lines of code blocks
+	blocks []codeBlock
 }
 
-type block struct {
+type codeBlock struct {
 	lang, text string
-	at         string // the file and its first line there
+	position   string // the file:line of the block's first line
 }
 
-func read(t *testing.T, file string) string {
+func mustReadFile(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	require.NoError(t, err)
 	return string(text)
 }
 
-// glob fails where it finds nothing: a test of nothing would pass.
-func glob(t *testing.T, pattern string) []string {
+// mustGlob fails the test if no file matches, because a check of zero files would always pass.
+func mustGlob(t *testing.T, pattern string) []string {
 	t.Helper()
 	found, err := filepath.Glob(pattern)
 	if len(found) == 0 {
@@ -50,36 +50,36 @@ func glob(t *testing.T, pattern string) []string {
 	return found
 }
 
-// pages are all texts in Markdown that this module shows its users, by their paths.
-func pages(t *testing.T) map[string]page {
+// mustParsePages returns the Markdown pages of the documentation, keyed by path.
+func mustParsePages(t *testing.T) map[string]page {
 	all := map[string]page{}
-	for _, path := range slices.Concat(glob(t, "*.md"), glob(t, "docs/*.md"), glob(t, "docs/internals/*.md"), glob(t, "examples/*.md")) {
-		p, err := parse(path, read(t, path))
+	for _, path := range slices.Concat(mustGlob(t, "*.md"), mustGlob(t, "docs/*.md"), mustGlob(t, "docs/internals/*.md"), mustGlob(t, "examples/*.md")) {
+		p, err := parseMarkdown(path, mustReadFile(t, path))
 		require.NoError(t, err)
 		all[path] = p
 	}
 	return all
 }
 
-// blocks are those of all pages in a language. There must be one.
-func blocks(t *testing.T, lang string) (list []block) {
-	for _, p := range pages(t) {
-		list = append(list, slices.DeleteFunc(p.blocks, func(b block) bool { return b.lang != lang })...)
+// mustFindCodeBlocks returns the code blocks in the given language from all pages. It fails the test if there are none.
+func mustFindCodeBlocks(t *testing.T, lang string) (list []codeBlock) {
+	for _, p := range mustParsePages(t) {
+		list = append(list, slices.DeleteFunc(p.blocks, func(b codeBlock) bool { return b.lang != lang })...)
 	}
 	if len(list) == 0 {
-		t.Fatalf("no block of %s", lang)
+		t.Fatalf("found no %s code block", lang)
 	}
 	return list
 }
 
-func parse(path, text string) (page, error) {
+func parseMarkdown(path, text string) (page, error) {
 	var p page
-	var open *block
+	var open *codeBlock
 	for i, line := range strings.Split(text, "\n") {
 		lang, fence := strings.CutPrefix(line, "```")
 		switch {
 		case fence && open == nil:
-			open = &block{lang: lang, at: fmt.Sprint(path, ":", i+2)}
+			open = &codeBlock{lang: lang, position: fmt.Sprint(path, ":", i+2)}
 		case fence:
 			p.blocks = append(p.blocks, *open)
 			open = nil
@@ -92,57 +92,58 @@ func parse(path, text string) (page, error) {
 		p.prose = append(p.prose, line)
 	}
 	if open != nil {
-		return p, fmt.Errorf("%s: the block of code does not end", open.at)
+		return p, fmt.Errorf("%s: unterminated code block", open.position)
 	}
 	return p, nil
 }
 
-// Every Go block builds: programs as they stand, declarations and statements
-// within what stands around them in a program of the reader's. All are files of
-// one package, so that one build does.
-func TestDocsGo(t *testing.T) {
+// Every Go code block in the documentation compiles. Fragments first get the imports and variables that they assume.
+// All blocks become files of one package, so that a single build checks them.
+func TestGoBlocksCompile(t *testing.T) {
 	t.Parallel()
-	dir, args := t.TempDir(), []string{"build", "-gcflags=-N -l"} // nothing of it is run
-	programs, all := 0, blocks(t, "go")
+	dir := t.TempDir()
+	args := []string{"build", "-gcflags=-N -l"} // The code never runs, so skip optimization.
+	programs := 0
+	all := mustFindCodeBlocks(t, "go")
 	for _, b := range all {
 		text, isProgram := strings.CutPrefix(b.text, "package main\n")
 		switch {
 		case !isProgram:
-			text = surround(text)
+			text = wrapFragment(text)
 		case !strings.Contains(text, "\nfunc main() {\n"):
-			t.Errorf("%s: a program without main", b.at)
+			t.Errorf("%s: a program without main", b.position)
 		default:
 			programs++
 		}
-		file := filepath.Join(dir, strings.NewReplacer("/", "_", ".", "_", ":", "_").Replace(b.at)+".go")
+		file := filepath.Join(dir, strings.NewReplacer("/", "_", ".", "_", ":", "_").Replace(b.position)+".go")
 		require.NoError(t, os.WriteFile(file, []byte("package part\n"+strings.Replace(text, "func main() {", "func _() {", 1)), 0o600))
 		args = append(args, file)
 	}
 	if programs == 0 || programs == len(all) {
-		t.Errorf("%d programs among %d blocks", programs, len(all))
+		t.Errorf("%d of %d blocks are programs, want both programs and fragments", programs, len(all))
 	}
-	slices.Sort(args[2:]) // for the build cache
+	slices.Sort(args[2:]) // A stable order lets the build cache work.
 	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
-		t.Errorf("not every block builds (the files end in their lines): %v\n%s", err, out)
+		t.Errorf("a code block does not compile (file names give its page and line): %v\n%s", err, out)
 	}
 }
 
-// known are the packages that a block may use without an import.
-var known = []string{
+// implicitImports are the packages that a block may use without an import.
+var implicitImports = []string{
 	"context", "errors", "fmt", "net/http", "log", "os", "log/slog", "strings", "testing", "time", "crypto/tls",
 	"github.com/quorumlock/redlock/groups", "github.com/quorumlock/redlock/multilock", "github.com/quorumlock/redlock/redlock",
 	"github.com/quorumlock/redlock/redlocktest", "github.com/redis/go-redis/v9",
 }
 
-// surround gives a block its imports. Statements become the body of a function
-// that has what they may refer to.
-func surround(text string) string {
+// wrapFragment adds the imports that a code fragment needs. It wraps bare statements in a function whose parameters are
+// the variables that the documentation assumes.
+func wrapFragment(text string) string {
 	if !regexp.MustCompile(`(?m)^(func|type) `).MatchString(text) {
 		text = "func _(ctx context.Context, locker *redlock.Locker, client redis.UniversalClient, clients []redis.UniversalClient,\n" +
 			"\turls []string,\n" +
 			"\tship func(context.Context, uint64) error, work func(context.Context) error) error {\n{\n" + text + "\n}\nreturn nil\n}\n"
 	}
-	for _, path := range known {
+	for _, path := range implicitImports {
 		name := filepath.Base(strings.Replace(path, "go-redis/v9", "redis", 1))
 		if regexp.MustCompile(`\b` + name + `\.[A-Z]`).MatchString(text) {
 			text = fmt.Sprintf("import %q\n%s", path, text)

@@ -3,6 +3,7 @@ package docs_test
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,47 +18,49 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// The program of the README locks on a new node with other data, and on one that votes.
+// The README's first program acquires its lock both on a bootstrapped node and on a new node that has unrelated data.
+// On the new node, it first reports the quarantine.
 func TestFirstProgram(t *testing.T) {
 	t.Parallel()
-	program := buildProgram(t, firstProgram(t))
+	program := mustBuildProgram(t, readmeProgram(t))
 	t.Run("new node", func(t *testing.T) {
 		single := redlocktest.New(t, 1)
 		require.NoError(t, single.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
 		run := startProgram(t, program, single.Node(0).Addr())
-		run.awaitOutput(t, "locks will become available in about 10s")
-		// The operator ends the wait. That it also ends by itself is shown in virtual time, in internal/test/acceptance.
-		operator := openOperator(t, single.URLs())
+		run.waitForOutput(t, "locks will become available in about 10s")
+		// End the quarantine early. internal/test/acceptance shows in virtual time that it also ends by itself.
+		operator := mustOpenLocker(t, single.URLs())
 		require.NoError(t, errors.Join(operator.ForceBootstrap(t.Context()), operator.Close()))
-		run.wantAtItsEnd(t, "acquired the lock with fencing token")
+		run.assertExitsWithOutput(t, "acquired the lock with fencing token")
 	})
-	t.Run("node that votes", func(t *testing.T) {
+	t.Run("bootstrapped node", func(t *testing.T) {
 		single := redlocktest.New(t, 1)
-		operator := openOperator(t, single.URLs())
+		operator := mustOpenLocker(t, single.URLs())
 		require.NoError(t, errors.Join(operator.Bootstrap(t.Context()), operator.Close()))
-		startProgram(t, program, single.Node(0).Addr()).wantAtItsEnd(t, "acquired the lock with fencing token")
+		startProgram(t, program, single.Node(0).Addr()).assertExitsWithOutput(t, "acquired the lock with fencing token")
 	})
 }
 
-// With a node that it cannot reach, the program retries until its Wait is over, so the test shortens that.
+// If its node is unreachable, the README's program prints the connection error when its Wait expires. The test shortens
+// that wait.
 func TestFirstProgramGivesUp(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
-	impatient := replaceOnce(t, firstProgram(t), "redlock.Wait(time.Minute)", "redlock.Wait(2*time.Second)")
+	impatient := mustReplaceOnce(t, readmeProgram(t), "redlock.Wait(time.Minute)", "redlock.Wait(2*time.Second)")
 	missingSocket := filepath.Join(t.TempDir(), "sock")
-	startProgram(t, buildProgram(t, impatient), missingSocket).wantAtItsEnd(t, "no such file")
+	startProgram(t, mustBuildProgram(t, impatient), missingSocket).assertExitsWithOutput(t, "no such file")
 }
 
-// firstProgram returns the first block of Go in the README. It takes its address as an argument, so that no test reaches
-// a server that happens to run on the default port.
-func firstProgram(t *testing.T) string {
-	code := pages(t)["README.md"].blocks
-	source := code[slices.IndexFunc(code, func(b block) bool { return b.lang == "go" })].text
-	source = replaceOnce(t, source, "import (", "import (\n\t\"os\"")
-	return replaceOnce(t, source, `"localhost:6379"`, "os.Args[1]")
+// readmeProgram returns the README's first Go code block, changed to take the address as an argument so that no test
+// reaches a server that happens to run on the default port.
+func readmeProgram(t *testing.T) string {
+	code := mustParsePages(t)["README.md"].blocks
+	source := code[slices.IndexFunc(code, func(b codeBlock) bool { return b.lang == "go" })].text
+	source = mustReplaceOnce(t, source, "import (", "import (\n\t\"os\"")
+	return mustReplaceOnce(t, source, `"localhost:6379"`, "os.Args[1]")
 }
 
-func replaceOnce(t *testing.T, source, old, replacement string) string {
+func mustReplaceOnce(t *testing.T, source, old, replacement string) string {
 	t.Helper()
 	if !strings.Contains(source, old) {
 		t.Fatalf("the program has no %s", old)
@@ -65,25 +68,25 @@ func replaceOnce(t *testing.T, source, old, replacement string) string {
 	return strings.Replace(source, old, replacement, 1)
 }
 
-func openOperator(t *testing.T, urls []string) *redlock.Locker {
+func mustOpenLocker(t *testing.T, urls []string) *redlock.Locker {
 	operator, err := redlock.Open(urls, redlock.WithNodeTimeout(3*time.Second))
 	require.NoError(t, err)
 	return operator
 }
 
-// buildProgram returns the path of an executable with this source. An overlay puts the source at the same path in
+// mustBuildProgram returns the path of an executable with this source. An overlay puts the source at the same path in
 // every run, so that go run finds the linked program in the build cache.
-func buildProgram(t *testing.T, source string) string {
-	const folder = "./docs/firstprogram"
+func mustBuildProgram(t *testing.T, source string) string {
+	const packageDir = "./docs/firstprogram"
 	dir := t.TempDir()
 	sourceFile := filepath.Join(dir, "main.go")
 	require.NoError(t, os.WriteFile(sourceFile, []byte(source), 0o600))
-	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {folder + "/main.go": sourceFile}})
+	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {packageDir + "/main.go": sourceFile}})
 	require.NoError(t, err)
 	overlayFile := filepath.Join(dir, "overlay.json")
 	require.NoError(t, os.WriteFile(overlayFile, overlay, 0o600))
 	program := filepath.Join(dir, "program.exe")
-	if out, err := exec.Command("go", "run", "-overlay", overlayFile, "-exec", "cp", folder, program).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "run", "-overlay", overlayFile, "-exec", "cp", packageDir, program).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	return program
@@ -92,11 +95,11 @@ func buildProgram(t *testing.T, source string) string {
 // programRun is a program that has been started.
 type programRun struct {
 	cmd *exec.Cmd
-	// outputFile gets its standard output and its standard error.
+	// outputFile receives both standard output and standard error.
 	outputFile string
 }
 
-// startProgram starts an executable on the node at address. It is killed when the test ends.
+// startProgram runs an executable against the node at address. The process is killed when the test ends.
 func startProgram(t *testing.T, program, address string) programRun {
 	output, err := os.Create(filepath.Join(t.TempDir(), "output"))
 	require.NoError(t, err)
@@ -108,23 +111,22 @@ func startProgram(t *testing.T, program, address string) programRun {
 	return programRun{cmd: cmd, outputFile: output.Name()}
 }
 
-// awaitOutput waits until the program has written a text.
-func (r programRun) awaitOutput(t *testing.T, text string) {
+// waitForOutput waits until the program's output contains text.
+func (r programRun) waitForOutput(t *testing.T, text string) {
 	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for !strings.Contains(read(t, r.outputFile), text) {
-		if time.Now().After(deadline) {
-			t.Fatalf("it does not say %q:\n%s", text, read(t, r.outputFile))
+	require.EventuallyNoError(t, time.Minute, func() error {
+		if output := mustReadFile(t, r.outputFile); !strings.Contains(output, text) {
+			return fmt.Errorf("the output does not contain %q:\n%s", text, output)
 		}
-		time.Sleep(20 * time.Millisecond)
-	}
+		return nil
+	})
 }
 
-// wantAtItsEnd waits for the end of the program, whose output must then have a text.
-func (r programRun) wantAtItsEnd(t *testing.T, text string) {
+// assertExitsWithOutput waits for the program to exit and checks that its output contains text.
+func (r programRun) assertExitsWithOutput(t *testing.T, text string) {
 	t.Helper()
 	_ = r.cmd.Wait() // Without usable nodes the program is meant to fail.
-	if output := read(t, r.outputFile); !strings.Contains(output, text) {
-		t.Errorf("it does not say %q:\n%s", text, output)
+	if output := mustReadFile(t, r.outputFile); !strings.Contains(output, text) {
+		t.Errorf("the output does not contain %q:\n%s", text, output)
 	}
 }

@@ -16,12 +16,13 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// forMaintainers matches the number of a rule, a page for maintainers, and some terms that only those pages define.
-var forMaintainers = regexp.MustCompile(`\bR\d\d?\b|internals/|rules\.md|CONTRIBUTING|` +
+// maintainerJargon matches the number of a rule, a page for maintainers, and some terms that only those pages define.
+var maintainerJargon = regexp.MustCompile(`\bR\d\d?\b|internals/|rules\.md|CONTRIBUTING|` +
 	`(?i:\b(tombstone|receipt|roll call|stray repl|owed release|second opinion|head start|short renewal))`)
 
-// The reader of go doc has only the manual. That also goes for internal types that an alias makes public.
-func TestPublicCommentsNeedNoPageForMaintainers(t *testing.T) {
+// Public doc comments must not rely on the maintainer documentation, which users do not read. This includes the
+// comments of internal types that are exported through an alias.
+func TestPublicCommentsAvoidMaintainerJargon(t *testing.T) {
 	t.Parallel()
 	aliases := 0
 	for _, dir := range publicDirs(t) {
@@ -35,8 +36,8 @@ func TestPublicCommentsNeedNoPageForMaintainers(t *testing.T) {
 		}
 		for _, comment := range comments {
 			oneLine := strings.Join(strings.Fields(comment), " ")
-			if found := forMaintainers.FindString(oneLine); found != "" {
-				t.Errorf("%s: say the fact in place of %q in:\n%s", dir, found, comment)
+			if found := maintainerJargon.FindString(oneLine); found != "" {
+				t.Errorf("%s: state the fact instead of referring to %q in:\n%s", dir, found, comment)
 			}
 		}
 	}
@@ -66,7 +67,7 @@ func publicDirs(t *testing.T) (dirs []string) {
 func exportedDocs(t *testing.T, dir string) *doc.Package {
 	positions := token.NewFileSet()
 	var files []*ast.File
-	for _, name := range glob(t, filepath.Join(dir, "*.go")) {
+	for _, name := range mustGlob(t, filepath.Join(dir, "*.go")) {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}

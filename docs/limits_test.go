@@ -16,25 +16,25 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// wantLimit fails the test unless the row of an input on a page has a limit that begins with this text.
-func wantLimit(t *testing.T, path, input, limit string) {
+// assertLimitDocumented checks that the page at path has a table row for input whose second cell begins with limit.
+func assertLimitDocumented(t *testing.T, path, input, limit string) {
 	t.Helper()
 	row := fmt.Sprintf("| %s | %s", input, limit)
-	_, rest, found := strings.Cut(read(t, path), row)
+	_, rest, found := strings.Cut(mustReadFile(t, path), row)
 	if !found || !strings.HasPrefix(strings.TrimLeft(rest, ",;"), " ") { // 1 is not the beginning of 1,000.
 		t.Errorf("%s has no row that begins with %q", path, row)
 	}
 }
 
-// grouped writes a number as the docs do.
-func grouped(n int) string {
+// withCommas formats n with thousands separators.
+func withCommas(n int) string {
 	if n < 1000 {
 		return strconv.Itoa(n)
 	}
-	return fmt.Sprintf("%s,%03d", grouped(n/1000), n%1000)
+	return fmt.Sprintf("%s,%03d", withCommas(n/1000), n%1000)
 }
 
-// The library accepts each input at its documented limit, and refuses one more.
+// The library accepts each input at its documented limit, and returns ErrConfig just above it.
 func TestLimitsOfTheLibrary(t *testing.T) {
 	ctx := t.Context()
 	locker, err := redlock.Open(redlocktest.New(t, 1).URLs(), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(20*time.Second))
@@ -44,8 +44,8 @@ func TestLimitsOfTheLibrary(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	for _, c := range []struct {
 		input, limit string
-		most         int
-		try          func(n int) (any, error)
+		maximum      int
+		tryLock      func(n int) (any, error)
 	}{
 		{"Lock name", "1 byte to 64 KiB", 64 << 10, func(n int) (any, error) {
 			return locker.TryLock(ctx, strings.Repeat("x", n))
@@ -70,36 +70,37 @@ func TestLimitsOfTheLibrary(t *testing.T) {
 			return locker.TryLock(ctx, "minhold", redlock.MinHold(time.Duration(n)*year))
 		}},
 	} {
-		wantLimit(t, "docs/reference.md", c.input, c.limit)
-		if _, err := c.try(c.most + 1); !errors.Is(err, redlock.ErrConfig) {
+		assertLimitDocumented(t, "docs/reference.md", c.input, c.limit)
+		if _, err := c.tryLock(c.maximum + 1); !errors.Is(err, redlock.ErrConfig) {
 			t.Errorf("%s beyond its limit: %.200v", c.input, err)
 		}
-		if _, err := c.try(c.most); err != nil {
+		if _, err := c.tryLock(c.maximum); err != nil {
 			t.Errorf("%s at its limit: %.200v", c.input, err)
 		}
 	}
 }
 
-// The packages of these constants test that they are enforced.
+// The documented limits of chaos plans and histories match the constants. The packages that define the constants test
+// that they are enforced.
 func TestLimitsOfPlansAndHistories(t *testing.T) {
-	load := fmt.Sprintf("%s; %s on the tier `sim`, %s", grouped(fault.MaxLoad), grouped(fault.MaxSimLoad), grouped(fault.MaxStackLoad))
+	load := fmt.Sprintf("%s; %s on the tier `sim`, %s", withCommas(fault.MaxLoad), withCommas(fault.MaxSimLoad), withCommas(fault.MaxStackLoad))
 	for input, limit := range map[string]string{
 		"`chaos --nodes`":           fmt.Sprint(fault.MaxNodes, " nodes"),
 		"a plan":                    fmt.Sprint(fault.MaxPlanSize>>20, " MiB"),
 		"a line of a plan":          fmt.Sprint(fault.MaxLineSize>>10, " KiB"),
-		"`nodes`, `Config.Size`":    "1 to " + grouped(fault.MaxNodes),
-		"`clients`":                 "1 to " + grouped(fault.MaxClients) + "; " + grouped(fault.MaxProcesses),
-		"`permits`":                 "0 to " + grouped(fault.MaxPermits),
-		"`names`":                   "1 to " + grouped(fault.MaxNames),
+		"`nodes`, `Config.Size`":    "1 to " + withCommas(fault.MaxNodes),
+		"`clients`":                 "1 to " + withCommas(fault.MaxClients) + "; " + withCommas(fault.MaxProcesses),
+		"`permits`":                 "0 to " + withCommas(fault.MaxPermits),
+		"`names`":                   "1 to " + withCommas(fault.MaxNames),
 		"`ttl`, `Config.TTL`":       fmt.Sprintf("%d ms to %.0f h", fault.ShortestTTL.Milliseconds(), fault.LongestTTL.Hours()),
-		"`maxttl`, `minquarantine`": grouped(fault.MaxTTLRatio) + " times",
+		"`maxttl`, `minquarantine`": withCommas(fault.MaxTTLRatio) + " times",
 		"`duration`, `rest`, each time in a `fault`": fmt.Sprintf("%.0f days", fault.MaxDuration.Hours()/24),
 		"`nodes` × `clients` × `duration` / `ttl`":   load,
-		"faults of a plan":                           grouped(fault.MaxFaults),
+		"faults of a plan":                           withCommas(fault.MaxFaults),
 		"a history":                                  fmt.Sprint(history.MaxFileSize>>20, " MiB"),
-		"records of a history":                       grouped(history.MaxRecords) + ", of which " + grouped(fault.MaxFaults),
+		"records of a history":                       withCommas(history.MaxRecords) + ", of which " + withCommas(fault.MaxFaults),
 		"a line of a history":                        fmt.Sprintf("%d MiB, and %d nodes", history.MaxLineSize>>20, fault.MaxNodes),
 	} {
-		wantLimit(t, "docs/internals/chaos.md", input, limit)
+		assertLimitDocumented(t, "docs/internals/chaos.md", input, limit)
 	}
 }

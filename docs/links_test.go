@@ -17,17 +17,17 @@ import (
 
 var link = regexp.MustCompile(`\]\(([^()\s]*)\)`)
 
-// Every link within the repository leads to a file, and to a heading in it if
-// it names one.
+// Every relative link points to an existing file and, if it has an anchor, to an existing heading.
 func TestDocsLinks(t *testing.T) {
-	all, checked := pages(t), 0
+	all := mustParsePages(t)
+	checked := 0
 	for path, p := range all {
-		for _, m := range p.undefined() {
-			t.Errorf("%s: %s leads nowhere", path, m)
+		for _, m := range p.unmatchedReferences() {
+			t.Errorf("%s: %s has no matching link definition or reference", path, m)
 		}
 		for i, line := range p.prose {
 			for _, m := range link.FindAllStringSubmatch(line, -1) {
-				if strings.Contains(m[1], ":") { // of the web
+				if strings.Contains(m[1], ":") { // External URLs are not checked.
 					continue
 				}
 				checked++
@@ -50,9 +50,9 @@ func TestDocsLinks(t *testing.T) {
 }
 
 // Comments, error messages and scripts send their readers to pages, so those pages and headings must exist.
-func TestSourceNamesExistingPages(t *testing.T) {
+func TestSourceRefersToExistingPages(t *testing.T) {
 	pagePath := regexp.MustCompile(`\bdocs/[a-z/]+\.md(#[a-z0-9-]+)?`)
-	all := pages(t)
+	all := mustParsePages(t)
 	sourceExtensions := []string{".go", ".lua", ".txt", ".sh", ".yaml", ".yml"}
 	checked := 0
 	require.NoError(t, filepath.WalkDir(".", func(file string, entry fs.DirEntry, err error) error {
@@ -65,7 +65,7 @@ func TestSourceNamesExistingPages(t *testing.T) {
 		if entry.IsDir() || !slices.Contains(sourceExtensions, filepath.Ext(file)) {
 			return nil
 		}
-		for _, named := range pagePath.FindAllString(read(t, file), -1) {
+		for _, named := range pagePath.FindAllString(mustReadFile(t, file), -1) {
 			checked++
 			path, anchor, _ := strings.Cut(named, "#")
 			if _, err := os.Stat(path); err != nil {
@@ -82,33 +82,34 @@ func TestSourceNamesExistingPages(t *testing.T) {
 }
 
 var (
-	reference  = regexp.MustCompile(`\[(#\d+)\](\[([^\]]+)\])?`) // of an issue: [#1], or [#1][name] where two have it
-	definition = regexp.MustCompile(`^\[([^\]]+)\]: https://\S+$`)
+	// issueReference matches [#1], and [#1][label] for issues of different repositories that share a number.
+	issueReference = regexp.MustCompile(`\[(#\d+)\](\[([^\]]+)\])?`)
+	linkDefinition = regexp.MustCompile(`^\[([^\]]+)\]: https://\S+$`)
 )
 
-// undefined are the references of a page to issues that it does not define, and
-// what it defines and does not refer to.
-func (p page) undefined() (wrong []string) {
-	defined, wanted := map[string]bool{}, map[string]bool{}
+// unmatchedReferences returns the page's issue references that have no link definition, and its unused link
+// definitions.
+func (p page) unmatchedReferences() (unmatched []string) {
+	defined, referenced := map[string]bool{}, map[string]bool{}
 	for _, line := range p.prose {
-		if m := definition.FindStringSubmatch(line); m != nil {
+		if m := linkDefinition.FindStringSubmatch(line); m != nil {
 			defined[m[1]] = true
 			continue
 		}
-		for _, m := range reference.FindAllStringSubmatch(line, -1) {
+		for _, m := range issueReference.FindAllStringSubmatch(line, -1) {
 			name := cmp.Or(m[3], m[1])
-			wanted[name] = true
+			referenced[name] = true
 			if !slices.ContainsFunc(p.prose, func(l string) bool { return strings.HasPrefix(l, "["+name+"]: ") }) {
-				wrong = append(wrong, m[0])
+				unmatched = append(unmatched, m[0])
 			}
 		}
 	}
 	for name := range defined {
-		if !wanted[name] {
-			wrong = append(wrong, name+", which nothing refers to,")
+		if !referenced[name] {
+			unmatched = append(unmatched, name+", which nothing refers to,")
 		}
 	}
-	return wrong
+	return unmatched
 }
 
 var (
@@ -116,7 +117,7 @@ var (
 	punctuation = regexp.MustCompile(`[^\pL\p{Nd}_ -]`)
 )
 
-// anchors are those that GitHub gives the headings of a page.
+// anchors returns the anchors that GitHub generates for the page's headings.
 func (p page) anchors() map[string]bool {
 	found := map[string]bool{}
 	for _, line := range p.prose {
@@ -133,9 +134,10 @@ func (p page) anchors() map[string]bool {
 	return found
 }
 
-// The checks find what they are there to find.
-func TestDocsChecks(t *testing.T) {
-	p, err := parse("x.md", "# One `two`, three\n## R1 to R16\n## R1 to R16\n```go\n# not a heading\n```\n[a](b#c) [d](https://e)\n")
+// The Markdown helpers extract anchors, code blocks and links, and detect unmatched references and unterminated blocks.
+// Otherwise the documentation tests could pass without checking anything.
+func TestMarkdownHelpers(t *testing.T) {
+	p, err := parseMarkdown("x.md", "# One `two`, three\n## R1 to R16\n## R1 to R16\n```go\n# not a heading\n```\n[a](b#c) [d](https://e)\n")
 	require.NoError(t, err)
 	if fmt.Sprint(p.anchors(), p.blocks) != "map[one-two-three:true r1-to-r16:true r1-to-r16-1:true] [{go # not a heading\n x.md:5}]" {
 		t.Error(p.anchors(), p.blocks)
@@ -143,11 +145,11 @@ func TestDocsChecks(t *testing.T) {
 	if m := link.FindAllStringSubmatch(p.prose[6], -1); len(m) != 2 || m[0][1] != "b#c" {
 		t.Errorf("links: %v", m)
 	}
-	p, err = parse("x.md", "[#1], [#2][two], [#3]\n[#1]: https://x\n[two]: https://x\n[#4]: https://x\n")
-	if got := fmt.Sprint(p.undefined()); err != nil || got != "[[#3] #4, which nothing refers to,]" {
-		t.Errorf("undefined: %s, %v", got, err)
+	p, err = parseMarkdown("x.md", "[#1], [#2][two], [#3]\n[#1]: https://x\n[two]: https://x\n[#4]: https://x\n")
+	if got := fmt.Sprint(p.unmatchedReferences()); err != nil || got != "[[#3] #4, which nothing refers to,]" {
+		t.Errorf("unmatched references: %s, %v", got, err)
 	}
-	if _, err := parse("x.md", "```go\n"); err == nil {
-		t.Error("a block without an end is no error")
+	if _, err := parseMarkdown("x.md", "```go\n"); err == nil {
+		t.Error("got no error for an unterminated code block")
 	}
 }

@@ -9,12 +9,12 @@ import (
 func TestExcerptsAreTested(t *testing.T) {
 	withoutTabs := strings.NewReplacer("\t", "").Replace
 	var tested strings.Builder
-	for _, file := range append(glob(t, "redlock/example_*_test.go"), "examples/schedulers/recipes.go") {
-		tested.WriteString(withoutTabs(read(t, file)))
+	for _, file := range append(mustGlob(t, "redlock/example_*_test.go"), "examples/schedulers/recipes.go") {
+		tested.WriteString(withoutTabs(mustReadFile(t, file)))
 	}
-	for _, b := range blocks(t, "golang") {
+	for _, b := range mustFindCodeBlocks(t, "golang") {
 		if !strings.Contains(tested.String(), withoutTabs(b.text)) {
-			t.Errorf("%s: no example has this code:\n%s", b.at, b.text)
+			t.Errorf("%s: no example has this code:\n%s", b.position, b.text)
 		}
 	}
 }

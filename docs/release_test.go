@@ -14,10 +14,9 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// Each module of the repository gets its updates, and is looked through for
-// known vulnerabilities.
-func TestModulesAreLookedAfter(t *testing.T) {
-	var modules []string // as "." or "otel"
+// Dependabot and the vulnerability scan in CI each list exactly the Go modules of this repository.
+func TestEveryModuleIsUpdatedAndScanned(t *testing.T) {
+	var modules []string // directories, such as "." or "otel"
 	err := filepath.WalkDir(".", func(file string, d fs.DirEntry, err error) error {
 		if err == nil && d.Name() == "go.mod" {
 			modules = append(modules, filepath.ToSlash(filepath.Dir(file)))
@@ -41,7 +40,7 @@ func TestModulesAreLookedAfter(t *testing.T) {
 			}
 		}
 	}
-	require.NoError(t, strictly(read(t, ".github/dependabot.yml"), &updates))
+	require.NoError(t, decodeStrictYAML(mustReadFile(t, ".github/dependabot.yml"), &updates))
 	var updated []string
 	for _, u := range updates.Updates {
 		for _, dir := range append(u.Directories, u.Directory) {
@@ -59,7 +58,7 @@ func TestModulesAreLookedAfter(t *testing.T) {
 			}
 		}
 	}
-	require.NoError(t, yaml.Unmarshal([]byte(read(t, ".github/workflows/ci.yml")), &ci))
+	require.NoError(t, yaml.Unmarshal([]byte(mustReadFile(t, ".github/workflows/ci.yml")), &ci))
 	for what, got := range map[string][]string{"dependabot.yml": updated, "ci.yml, vulnerabilities": ci.Jobs.Vulnerabilities.Strategy.Matrix.Module} {
 		slices.Sort(got)
 		slices.Sort(modules)
@@ -71,21 +70,22 @@ func TestModulesAreLookedAfter(t *testing.T) {
 
 // A "go get -u" or a new dependency can raise go-redis unnoticed, and with it the go-redis of every importer.
 func TestImportedModulesRequireTheOldestGoRedis(t *testing.T) {
-	oldest := regexp.MustCompile(`go-redis (v9\.\d+\.\d+) or later`).FindStringSubmatch(read(t, "docs/reference.md"))
+	oldest := regexp.MustCompile(`go-redis (v9\.\d+\.\d+) or later`).FindStringSubmatch(mustReadFile(t, "docs/reference.md"))
 	if oldest == nil {
 		t.Fatal("docs/reference.md does not name the oldest go-redis")
 	}
 	for _, module := range []string{".", "otel", "prometheus", "gocron", "rueidis", "valkey"} {
-		if !strings.Contains(read(t, path.Join(module, "go.mod")), "github.com/redis/go-redis/v9 "+oldest[1]) {
+		if !strings.Contains(mustReadFile(t, path.Join(module, "go.mod")), "github.com/redis/go-redis/v9 "+oldest[1]) {
 			t.Errorf("%s/go.mod does not require go-redis %s, as docs/reference.md promises", module, oldest[1])
 		}
 	}
 }
 
-// A workflow that users are to copy is one, and has the actions in the versions of ours.
-func TestWorkflowsToCopy(t *testing.T) {
-	ours := read(t, ".github/workflows/ci.yml")
-	for _, file := range glob(t, "docs/*.yml") {
+// Each example GitHub workflow has only known fields, read-only access to the repository, and a timeout for each job.
+// It uses the same versions of actions as this repository's CI.
+func TestExampleWorkflows(t *testing.T) {
+	ciWorkflow := mustReadFile(t, ".github/workflows/ci.yml")
+	for _, file := range mustGlob(t, "docs/*.yml") {
 		var w struct {
 			Name        string
 			On          map[string]any
@@ -100,24 +100,24 @@ func TestWorkflowsToCopy(t *testing.T) {
 				}
 			}
 		}
-		if err := strictly(read(t, file), &w); err != nil || len(w.On) == 0 || w.Permissions["contents"] != "read" || len(w.Jobs) == 0 {
-			t.Errorf("%s is no workflow that only reads: %v", file, err)
+		if err := decodeStrictYAML(mustReadFile(t, file), &w); err != nil || len(w.On) == 0 || w.Permissions["contents"] != "read" || len(w.Jobs) == 0 {
+			t.Errorf("%s is not a valid read-only workflow: %v", file, err)
 		}
 		for name, job := range w.Jobs {
 			if job.Timeout == 0 || len(job.Steps) == 0 {
-				t.Errorf("%s: job %s has no steps, or no end", file, name)
+				t.Errorf("%s: job %s has no steps or no timeout", file, name)
 			}
 			for _, s := range job.Steps {
-				if s.Run == "" && !strings.Contains(ours, "uses: "+s.Uses+"\n") {
-					t.Errorf("%s: %q is not what ours use", file, s.Uses)
+				if s.Run == "" && !strings.Contains(ciWorkflow, "uses: "+s.Uses+"\n") {
+					t.Errorf("%s: ci.yml does not use the action %q", file, s.Uses)
 				}
 			}
 		}
 	}
 }
 
-// strictly decodes a text with the fields that v has, and no others.
-func strictly(text string, v any) error {
+// decodeStrictYAML decodes text into v and rejects unknown fields.
+func decodeStrictYAML(text string, v any) error {
 	decoder := yaml.NewDecoder(strings.NewReader(text))
 	decoder.KnownFields(true)
 	return decoder.Decode(v)

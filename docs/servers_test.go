@@ -10,13 +10,13 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Each string that servers.md offers to paste is one address that the parser accepts. Nothing is dialled.
-func TestStringsToPaste(t *testing.T) {
-	offered := cellsUnder("Address", pages(t)["docs/servers.md"])
-	if len(offered) == 0 {
+// Each example address in servers.md parses as exactly one node. Nothing is dialled.
+func TestExampleAddressesParse(t *testing.T) {
+	examples := columnCells("Address", mustParsePages(t)["docs/servers.md"])
+	if len(examples) == 0 {
 		t.Fatal("docs/servers.md has no table with an Address column")
 	}
-	for _, cell := range offered {
+	for _, cell := range examples {
 		text := strings.ReplaceAll(strings.Trim(cell, "`"), "PORT", "6379")
 		if list := redlock.SplitNodes(text); !slices.Equal(list, []string{text}) {
 			t.Errorf("%s is split into %q", cell, list)
@@ -27,16 +27,16 @@ func TestStringsToPaste(t *testing.T) {
 	}
 }
 
-// The versions that internals/servers.md names for a step of .ci/run are those that the step demands, and no others.
-func TestTestedVersions(t *testing.T) {
-	script, text := read(t, ".ci/servers.sh"), read(t, "docs/internals/servers.md")
+// The server versions that internals/servers.md lists as tested are exactly the versions that .ci/run requires.
+func TestDocumentedServerVersionsMatchCI(t *testing.T) {
+	script, text := mustReadFile(t, ".ci/servers.sh"), mustReadFile(t, "docs/internals/servers.md")
 	for step, function := range map[string]string{"servers": "servers", "newest": "newest_servers"} {
 		_, body, _ := strings.Cut(script, "\n"+function+"() {\n")
 		body, _, _ = strings.Cut(body, "\n}\n")
-		demanded := serverVersions(`require_version "\$folder/(\w+)" (\d+\.\d+)`, body)
-		claimed := serverVersions(`\| (\w+) (\d+\.\d+)\.\d+ \| .\.ci/run `+step, text)
-		if len(demanded) == 0 || !slices.Equal(claimed, demanded) {
-			t.Errorf(".ci/run %s tests %q, but docs/internals/servers.md names %q", step, demanded, claimed)
+		required := serverVersions(`require_version "\$folder/(\w+)" (\d+\.\d+)`, body)
+		documented := serverVersions(`\| (\w+) (\d+\.\d+)\.\d+ \| .\.ci/run `+step, text)
+		if len(required) == 0 || !slices.Equal(documented, required) {
+			t.Errorf(".ci/run %s tests %q, but docs/internals/servers.md names %q", step, required, documented)
 		}
 	}
 }
@@ -49,8 +49,8 @@ func serverVersions(pattern, text string) (found []string) {
 	return found
 }
 
-// cellsUnder returns the cells that are not empty of all columns with this heading.
-func cellsUnder(heading string, p page) (found []string) {
+// columnCells returns the non-empty cells of all table columns with the given heading.
+func columnCells(heading string, p page) (found []string) {
 	const outsideSuchTable = -1
 	column := outsideSuchTable
 	for _, line := range p.prose {
