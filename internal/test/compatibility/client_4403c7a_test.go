@@ -18,16 +18,16 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// The files client_COMMIT_test.go are the client program, which a test commands with net/rpc on its standard input
-// and output. Each release compiles its own file and those of earlier releases. So a file uses only the API of the
-// release in its name, and no file that is compiled later.
+// The client_COMMIT_test.go files make up the client program, which tests control with net/rpc over standard input and
+// output. Each release compiles its own file and the files of earlier releases. A file may therefore use only the
+// packages and API of the release in its name, and nothing from later files.
 
 const (
 	// clientEnv makes the test binary a client.
 	clientEnv = "REDLOCK_COMPATIBILITY_CLIENT"
-	// callTimeout is only there to catch a hang.
-	callTimeout = time.Minute
-	// stallAllowance is for how long a busy machine may keep the nodes from answering. It is far below a quarantine.
+	// hangTimeout is long enough that only a hang exceeds it.
+	hangTimeout = time.Minute
+	// stallAllowance is how long an overloaded machine may delay replies. It is much shorter than a quarantine.
 	stallAllowance = 3 * time.Second
 )
 
@@ -36,13 +36,13 @@ func TestMain(m *testing.M) {
 	if os.Getenv(clientEnv) == "" {
 		os.Exit(m.Run())
 	}
-	if err := rpc.Register(&Client{holdings: map[string]holding{}}); err != nil {
+	if err := rpc.Register(&Client{handles: map[string]handle{}}); err != nil {
 		log.Fatal(err)
 	}
 	rpc.ServeConn(pipes{os.Stdin, os.Stdout})
 }
 
-// pipes joins two directions into a connection.
+// pipes combines a reader and a writer into a connection.
 type pipes struct {
 	io.Reader
 	io.WriteCloser
@@ -51,7 +51,7 @@ type pipes struct {
 // Nothing is the argument or result of a call that has none.
 type Nothing struct{}
 
-// Settings say how a client opens its nodes.
+// Settings configure how a client opens its nodes.
 type Settings struct {
 	URLs []string
 	// MaxTTL is the argument of WithMaxTTL, or 0 for the default. All other options have their defaults.
@@ -61,19 +61,19 @@ type Settings struct {
 // Request asks for a lock.
 type Request struct {
 	Name string
-	// Wait is false for a try.
+	// Wait selects Lock instead of TryLock.
 	Wait bool
 	// Permits is the size of a semaphore.
 	Permits int
 	// Duration is the length of a lease, a TTL or a MinHold.
 	Duration time.Duration
-	// Value is that of the lock to resume.
+	// Value identifies the lock to resume.
 	Value string
 }
 
-// Grant is the answer to a Request. Of a set, it describes the first lock.
+// Grant is the reply to a Request. For a multi-lock, it describes the first lock.
 type Grant struct {
-	// Refused is true if somebody else has the lock. The other fields are then zero.
+	// Refused is true if the lock is already held. The other fields are then zero.
 	Refused bool
 	Value   string
 	Token   uint64
@@ -92,16 +92,16 @@ func (s singleLocker) For(string) *redlock.Locker { return s.Locker }
 
 func (s singleLocker) Set(names ...string) *multilock.Set { return multilock.New(s.Locker, names...) }
 
-// holding is a lock, a set or a term of office.
-type holding interface {
+// handle is a held lock, a held multi-lock or a leadership term.
+type handle interface {
 	Extend(ctx context.Context) error
 	Unlock(ctx context.Context) error
 }
 
-// heldSet makes a set a holding. The first release extends only single locks.
-type heldSet struct{ *multilock.Lock }
+// multiLockHandle adapts a multi-lock to handle. The first release can extend only single locks.
+type multiLockHandle struct{ *multilock.Lock }
 
-func (s heldSet) Extend(ctx context.Context) error {
+func (s multiLockHandle) Extend(ctx context.Context) error {
 	for _, lock := range s.Locks() {
 		if err := lock.Extend(ctx); err != nil {
 			return err
@@ -112,12 +112,12 @@ func (s heldSet) Extend(ctx context.Context) error {
 
 // Client has the methods that a test can call. Each kind of lock is a method that takes a Request.
 type Client struct {
-	lockers   lockers
-	handOvers atomic.Int64
+	lockers  lockers
+	handoffs atomic.Int64
 
 	mu sync.Mutex
-	// holdings has what the client holds, by the name of the Request.
-	holdings map[string]holding
+	// handles maps Request.Name to the lock that the client acquired.
+	handles map[string]handle
 }
 
 func (c *Client) Open(s Settings, _ *Nothing) error {
@@ -129,7 +129,7 @@ func (c *Client) Open(s Settings, _ *Nothing) error {
 func (c *Client) options(s Settings) []redlock.Option {
 	options := []redlock.Option{redlock.WithObserver(func(_ context.Context, event redlock.Event) {
 		if event.Kind == redlock.AcquireEnded && event.Handed {
-			c.handOvers.Add(1)
+			c.handoffs.Add(1)
 		}
 	})}
 	if s.MaxTTL > 0 {
@@ -138,11 +138,11 @@ func (c *Client) options(s Settings) []redlock.Option {
 	return options
 }
 
-func (c *Client) Bootstrap(Nothing, *Nothing) error { return untilAnswered(c.lockers.Bootstrap) }
+func (c *Client) Bootstrap(Nothing, *Nothing) error { return retryOnNoQuorum(c.lockers.Bootstrap) }
 
-// HandOvers counts the locks that their previous holder has handed to this client.
-func (c *Client) HandOvers(_ Nothing, count *int64) error {
-	*count = c.handOvers.Load()
+// Handoffs returns the number of locks that this client received directly from their previous holder.
+func (c *Client) Handoffs(_ Nothing, count *int64) error {
+	*count = c.handoffs.Load()
 	return nil
 }
 
@@ -158,7 +158,7 @@ func (c *Client) Lease(r Request, g *Grant) error { return c.lock(r, g, redlock.
 func (c *Client) Reentrant(r Request, g *Grant) error { return c.lock(r, g, redlock.Reentrant()) }
 
 func (c *Client) Shared(r Request, g *Grant) error {
-	return c.takeOne(r, g, func(ctx context.Context) (*redlock.Lock, error) {
+	return c.acquireOne(r, g, func(ctx context.Context) (*redlock.Lock, error) {
 		if r.Wait {
 			return c.lockers.For(r.Name).RLock(ctx, r.Name)
 		}
@@ -166,20 +166,20 @@ func (c *Client) Shared(r Request, g *Grant) error {
 	})
 }
 
-// Downgraded takes the exclusive lock, and turns it into a shared one.
+// Downgraded acquires the exclusive lock, and turns it into a shared one.
 func (c *Client) Downgraded(r Request, g *Grant) error {
 	if err := c.lock(r, g); err != nil || g.Refused {
 		return err
 	}
-	lock := c.holding(r.Name).(*redlock.Lock)
-	err := untilAnswered(lock.Downgrade)
+	lock := c.handle(r.Name).(*redlock.Lock)
+	err := retryOnNoQuorum(lock.Downgrade)
 	*g = grantOf(lock)
 	return err
 }
 
 func (c *Client) Permit(r Request, g *Grant) error {
 	semaphore := c.lockers.For(r.Name).Semaphore(r.Name, r.Permits)
-	return c.takeOne(r, g, func(ctx context.Context) (*redlock.Lock, error) {
+	return c.acquireOne(r, g, func(ctx context.Context) (*redlock.Lock, error) {
 		if r.Wait {
 			return semaphore.Acquire(ctx)
 		}
@@ -187,34 +187,34 @@ func (c *Client) Permit(r Request, g *Grant) error {
 	})
 }
 
-// Set takes the name together with a second one.
-func (c *Client) Set(r Request, g *Grant) error {
-	return c.takeSet(r, g, c.lockers.Set(r.Name, r.Name+"-second"))
+// MultiLock acquires the named lock together with a second lock.
+func (c *Client) MultiLock(r Request, g *Grant) error {
+	return c.acquireMulti(r, g, c.lockers.Set(r.Name, r.Name+"-second"))
 }
 
 func (c *Client) Resume(r Request, g *Grant) error {
-	return c.takeOne(r, g, func(ctx context.Context) (*redlock.Lock, error) {
+	return c.acquireOne(r, g, func(ctx context.Context) (*redlock.Lock, error) {
 		return c.lockers.For(r.Name).Resume(ctx, r.Name, r.Value)
 	})
 }
 
 func (c *Client) Detach(name string, value *string) (err error) {
-	*value, err = c.holding(name).(*redlock.Lock).Detach()
+	*value, err = c.handle(name).(*redlock.Lock).Detach()
 	return err
 }
 
-func (c *Client) Extend(name string, _ *Nothing) error { return untilAnswered(c.holding(name).Extend) }
+func (c *Client) Extend(name string, _ *Nothing) error { return retryOnNoQuorum(c.handle(name).Extend) }
 
 func (c *Client) Unlock(name string, _ *Nothing) error {
-	err := c.holding(name).Unlock(context.Background())
+	err := c.handle(name).Unlock(context.Background())
 	if errors.Is(err, redlock.ErrNoQuorum) {
-		return nil // The Locker repeats the release, and the next holder shows that it has arrived.
+		return nil // The Locker retries the release, and the next acquisition proves that it arrived.
 	}
 	return err
 }
 
 func (c *Client) lock(r Request, g *Grant, options ...redlock.LockOption) error {
-	return c.takeOne(r, g, func(ctx context.Context) (*redlock.Lock, error) {
+	return c.acquireOne(r, g, func(ctx context.Context) (*redlock.Lock, error) {
 		if r.Wait {
 			return c.lockers.For(r.Name).Lock(ctx, r.Name, options...)
 		}
@@ -222,8 +222,8 @@ func (c *Client) lock(r Request, g *Grant, options ...redlock.LockOption) error 
 	})
 }
 
-func (c *Client) takeOne(r Request, g *Grant, acquire func(context.Context) (*redlock.Lock, error)) error {
-	return c.take(r, g, func(ctx context.Context) (holding, Grant, error) {
+func (c *Client) acquireOne(r Request, g *Grant, acquire func(context.Context) (*redlock.Lock, error)) error {
+	return c.acquireAndStore(r, g, func(ctx context.Context) (handle, Grant, error) {
 		lock, err := acquire(ctx)
 		if err != nil {
 			return nil, Grant{}, err
@@ -232,24 +232,24 @@ func (c *Client) takeOne(r Request, g *Grant, acquire func(context.Context) (*re
 	})
 }
 
-func (c *Client) takeSet(r Request, g *Grant, set *multilock.Set) error {
+func (c *Client) acquireMulti(r Request, g *Grant, set *multilock.Set) error {
 	acquire := set.TryLock
 	if r.Wait {
 		acquire = set.Lock
 	}
-	return c.take(r, g, func(ctx context.Context) (holding, Grant, error) {
+	return c.acquireAndStore(r, g, func(ctx context.Context) (handle, Grant, error) {
 		locks, err := acquire(ctx)
 		if err != nil {
 			return nil, Grant{}, err
 		}
-		return heldSet{locks}, grantOf(locks.Locks()[0]), nil
+		return multiLockHandle{locks}, grantOf(locks.Locks()[0]), nil
 	})
 }
 
-// take keeps what acquire returns under the name of the request, and writes the answer to g.
-func (c *Client) take(r Request, g *Grant, acquire func(context.Context) (holding, Grant, error)) error {
-	var held holding
-	err := untilAnswered(func(ctx context.Context) (err error) {
+// acquireAndStore calls acquire, stores the handle under r.Name, and writes the reply to g.
+func (c *Client) acquireAndStore(r Request, g *Grant, acquire func(context.Context) (handle, Grant, error)) error {
+	var held handle
+	err := retryOnNoQuorum(func(ctx context.Context) (err error) {
 		held, *g, err = acquire(ctx)
 		return err
 	})
@@ -262,23 +262,24 @@ func (c *Client) take(r Request, g *Grant, acquire func(context.Context) (holdin
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.holdings[r.Name] = held
+	c.handles[r.Name] = held
 	return nil
 }
 
-func (c *Client) holding(name string) holding {
+func (c *Client) handle(name string) handle {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.holdings[name]
+	return c.handles[name]
 }
 
 func grantOf(lock *redlock.Lock) Grant {
 	return Grant{Value: lock.Value(), Token: lock.Token()}
 }
 
-// untilAnswered repeats a call that too few nodes have answered. The releases give a node only 250 ms by default.
-func untilAnswered(call func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+// retryOnNoQuorum retries a call that fails with ErrNoQuorum, for up to stallAllowance. The default node timeout of the
+// releases is only 250 ms.
+func retryOnNoQuorum(call func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
 	began := time.Now()
 	for {

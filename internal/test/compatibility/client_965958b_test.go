@@ -9,20 +9,20 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// OwnTTL takes a lock that renews itself for another time than the TTL of its Locker.
-func (c *Client) OwnTTL(r Request, g *Grant) error { return c.lock(r, g, redlock.TTL(r.Duration)) }
+// CustomTTL acquires an automatically renewed lock whose TTL differs from the Locker's.
+func (c *Client) CustomTTL(r Request, g *Grant) error { return c.lock(r, g, redlock.TTL(r.Duration)) }
 
-// PermitSet takes as many permits of a semaphore as a set can have.
-func (c *Client) PermitSet(r Request, g *Grant) error {
-	const largestSet = 100
+// MultiPermit acquires all permits of a semaphore, up to the size limit of a multi-lock.
+func (c *Client) MultiPermit(r Request, g *Grant) error {
+	const maxMultiLockSize = 100
 	semaphore := c.lockers.For(r.Name).Semaphore(r.Name, r.Permits)
-	return c.takeSet(r, g, multilock.Permits(semaphore, min(r.Permits, largestSet)))
+	return c.acquireMulti(r, g, multilock.Permits(semaphore, min(r.Permits, maxMultiLockSize)))
 }
 
-// Leader campaigns for an office. An election has no try, so a campaign of a second stands in for that.
+// Leader campaigns for leadership. Elections have no equivalent of TryLock, so a one-second campaign replaces it.
 func (c *Client) Leader(r Request, g *Grant) error {
 	election := leader.New(c.lockers.For(r.Name), r.Name, holderMeta)
-	return c.take(r, g, func(ctx context.Context) (holding, Grant, error) {
+	return c.acquireAndStore(r, g, func(ctx context.Context) (handle, Grant, error) {
 		if !r.Wait {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, time.Second)
@@ -32,14 +32,14 @@ func (c *Client) Leader(r Request, g *Grant) error {
 		if err != nil {
 			return nil, Grant{}, err
 		}
-		return office{term}, Grant{Token: term.Token()}, nil
+		return termHandle{term}, Grant{Token: term.Token()}, nil
 	})
 }
 
-// office makes a term a holding.
-type office struct{ term *leader.Term }
+// termHandle adapts a leadership term to handle.
+type termHandle struct{ term *leader.Term }
 
-// Extend only reports whether the term lasts, because it renews itself.
-func (o office) Extend(context.Context) error { return context.Cause(o.term.Context()) }
+// Extend only checks that the term has not ended, because a term renews itself.
+func (o termHandle) Extend(context.Context) error { return context.Cause(o.term.Context()) }
 
-func (o office) Unlock(ctx context.Context) error { return o.term.Resign(ctx) }
+func (o termHandle) Unlock(ctx context.Context) error { return o.term.Resign(ctx) }

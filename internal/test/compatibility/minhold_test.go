@@ -1,6 +1,7 @@
 package compatibility_test
 
-// This tree puts the placeholder of a long MinHold on the list of long locks, which no release up to 348839bf does.
+// A lock that is released before its MinHold has passed leaves a placeholder value. This tree adds a long-lived
+// placeholder to the node's list of long locks (locks above the MaxTTL), which no release up to 348839bf does.
 
 import (
 	"testing"
@@ -15,43 +16,44 @@ import (
 const dailyJob = "daily"
 
 // Only a client of the release is running, so it must copy the placeholder to each restarted node.
-func testReleaseCopiesMinHold(t *testing.T, b bed) {
-	old, current := b.leaveMinHoldOfADay(t)
+func testReleaseCopiesMinHold(t *testing.T, f fixture) {
+	old, current := f.leaveOneDayMinHold(t)
 	current.kill()
-	for _, server := range b.servers {
-		restartEmptyAndAwaitVote(t, server)
+	for _, server := range f.servers {
+		restartEmptyAndWaitForVote(t, server)
 	}
-	old.wantRefused(exclusive, dailyJob)
+	old.requireRefused(exclusive, dailyJob)
 }
 
 // The earliest releases do not copy long locks. They must neither end the MinHold nor quarantine the node for a day.
-func testRestartDuringMinHold(t *testing.T, b bed) {
-	old, current := b.leaveMinHoldOfADay(t)
-	restartEmptyAndAwaitVote(t, b.servers[0])
-	old.wantRefused(exclusive, dailyJob)
-	current.wantRefused(exclusive, dailyJob)
+func testRestartDuringMinHold(t *testing.T, f fixture) {
+	old, current := f.leaveOneDayMinHold(t)
+	restartEmptyAndWaitForVote(t, f.servers[0])
+	old.requireRefused(exclusive, dailyJob)
+	current.requireRefused(exclusive, dailyJob)
 }
 
-// leaveMinHoldOfADay starts a client of the release and one of this tree, which leaves a MinHold on all nodes.
-func (b bed) leaveMinHoldOfADay(t *testing.T) (old, current *process) {
+// leaveOneDayMinHold starts an old and a current client. The current client locks dailyJob with a MinHold of one day
+// and unlocks it, which leaves a placeholder on every node.
+func (f fixture) leaveOneDayMinHold(t *testing.T) (old, current *process) {
 	t.Helper()
-	old = b.startAndLock(t, exclusive)
-	current = thisTree.start(t, Settings{URLs: b.urls})
-	grant := current.take(minHold(24*time.Hour), dailyJob)
-	for _, server := range b.servers {
-		await(t, "the node has the lock", func() bool {
+	old = f.startOldHolder(t, exclusive)
+	current = thisTree.start(t, Settings{URLs: f.urls})
+	grant := current.mustLock(minHold(24*time.Hour), dailyJob)
+	for _, server := range f.servers {
+		require.Eventually(t, hangTimeout, "the node has the lock", func() bool {
 			return server.Client().Get(t.Context(), findKey(t, server, dailyJob)).Val() == grant.Value
 		})
 	}
-	current.unlock(dailyJob)
-	b.awaitListsOfLongLocks(t, len(b.servers))
+	current.mustUnlock(dailyJob)
+	f.waitForLongLockLists(t, len(f.servers))
 	return old, current
 }
 
-func restartEmptyAndAwaitVote(t *testing.T, server *redlocktest.Node) {
+func restartEmptyAndWaitForVote(t *testing.T, server *redlocktest.Node) {
 	t.Helper()
 	require.NoError(t, server.RestartEmpty())
-	await(t, "the restarted node votes", func() bool {
+	require.Eventually(t, hangTimeout, "the restarted node votes", func() bool {
 		stored := server.Client().Get(t.Context(), findKey(t, server, keyspace.Epoch)).Val()
 		epoch, _ := protocol.ParseEpoch(stored)
 		return epoch.CaughtUp

@@ -1,6 +1,7 @@
 package compatibility_test
 
-// In these checks a release writes a record and dies. This tree must then act as only that record can tell it to.
+// In these checks, a released client writes a record on the nodes and is killed. Each check then expects behaviour that
+// this tree can show only if it has read that record.
 
 import (
 	"maps"
@@ -16,15 +17,15 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// startAndLock lets a client of the release prepare the nodes, and take the lock "held".
-func (b bed) startAndLock(t *testing.T, k kind) *process {
-	old := b.old.start(t, Settings{URLs: b.urls})
-	call[Nothing](old, "Bootstrap", Nothing{})
-	old.take(k, "held")
+// startOldHolder starts a released client, which bootstraps the nodes and acquires the lock "held".
+func (f fixture) startOldHolder(t *testing.T, k lockKind) *process {
+	old := f.old.start(t, Settings{URLs: f.urls})
+	mustCall[Nothing](old, "Bootstrap", Nothing{})
+	old.mustLock(k, "held")
 	return old
 }
 
-// findKey returns the key of a server that ends as given, in whatever namespace or hash slot, or "".
+// findKey returns a key with the given suffix in any namespace or hash slot, or "" if the server has none.
 func findKey(t *testing.T, server *redlocktest.Node, suffix string) string {
 	t.Helper()
 	keys, err := server.Client().Keys(t.Context(), "*"+suffix).Result()
@@ -41,83 +42,87 @@ func readRecord(t *testing.T, server *redlocktest.Node, suffix string) []string 
 	return strings.Split(server.Client().Get(t.Context(), findKey(t, server, suffix)).Val(), "|")
 }
 
-func parseMillis(t *testing.T, field string) time.Duration {
+func mustParseMillis(t *testing.T, field string) time.Duration {
 	t.Helper()
 	millis, err := strconv.ParseInt(field, 10, 64)
 	require.NoError(t, err)
 	return time.Duration(millis) * time.Millisecond
 }
 
-// One node has missed a release, and another restarts empty. Only the tombstone on the third stops the copy.
-func testStoredTombstones(t *testing.T, b bed) {
-	old := b.startAndLock(t, lease(time.Hour))
-	b.awaitListsOfLongLocks(t, len(b.servers))
-	outdated := b.servers[0]
+// One node misses the unlock of a long lock, and a second restarts without data. This tree must find the old client's
+// tombstone (the record of the unlock) on the third node, and delete the stale lock instead of copying it.
+func testStoredTombstones(t *testing.T, f fixture) {
+	old := f.startOldHolder(t, lease(time.Hour))
+	f.waitForLongLockLists(t, len(f.servers))
+	outdated := f.servers[0]
 	require.NoError(t, outdated.Client().Do(t.Context(), "ACL", "SETUSER", "default", "-eval", "-evalsha").Err())
-	old.unlock("held")
+	old.mustUnlock("held")
 	old.kill()
 	require.NoError(t, outdated.Client().Do(t.Context(), "ACL", "SETUSER", "default", "+eval", "+evalsha").Err())
 	if findKey(t, outdated, "held") == "" {
-		t.Fatal("the node has not missed the release")
+		t.Fatal("the node should have missed the unlock, but the key is gone")
 	}
 
-	require.NoError(t, b.servers[1].RestartEmpty())
-	openThisTree(t, b.urls)
-	await(t, "the release is finished", func() bool { return findKey(t, outdated, "held") == "" })
+	require.NoError(t, f.servers[1].RestartEmpty())
+	mustOpenThisTree(t, f.urls)
+	require.Eventually(t, hangTimeout, "the stale lock is deleted", func() bool { return findKey(t, outdated, "held") == "" })
 }
 
-// A client that counted anew would be content with the last replica.
-func testStoredReplicaCount(t *testing.T, b bed) {
-	b.startAndLock(t, exclusive).kill()
-	for _, replica := range b.replicas[1:] {
+// The old client records that the master has three replicas, and two of them then die. This tree must refuse to lock. A
+// client that ignored the stored count would accept the one remaining replica.
+func testStoredReplicaCount(t *testing.T, f fixture) {
+	f.startOldHolder(t, exclusive).kill()
+	for _, replica := range f.replicas[1:] {
 		replica.Kill()
 	}
-	b.awaitReplicas(t, 1)
+	f.waitForReplicas(t, 1)
 
-	current := thisTree.start(t, Settings{URLs: b.urls})
+	current := thisTree.start(t, Settings{URLs: f.urls})
 	err := current.client.Call("Client.Exclusive", exclusive.request("other", false), &Grant{})
 	if err == nil || !strings.Contains(err.Error(), nodeerror.ErrReplicaMissing.Error()) {
 		t.Errorf("want an error about missing replicas, got %v", err)
 	}
 }
 
-// All replicas connect anew while no client runs. A client that began a new follow record would not notice.
-func testStoredFollowRecord(t *testing.T, b bed) {
-	b.startAndLock(t, exclusive).kill()
-	epochs := b.epochs(t)
-	require.NoError(t, b.servers[0].Client().ClientKillByFilter(t.Context(), "TYPE", "replica").Err())
+// All replicas reconnect while no client is running. This tree must detect the gap in replication from the old client's
+// follow record, and start a quarantine (a new epoch). A client that started a new record would miss the gap.
+func testStoredFollowRecord(t *testing.T, f fixture) {
+	f.startOldHolder(t, exclusive).kill()
+	epochs := f.epochs(t)
+	require.NoError(t, f.servers[0].Client().ClientKillByFilter(t.Context(), "TYPE", "replica").Err())
 	time.Sleep(protocol.ReplicaLag)
-	b.awaitReplicas(t, len(b.replicas))
+	f.waitForReplicas(t, len(f.replicas))
 
-	thisTree.start(t, Settings{URLs: b.urls}).take(exclusive, "other")
-	if maps.Equal(epochs, b.epochs(t)) {
-		t.Error("the break has caused no quarantine")
+	thisTree.start(t, Settings{URLs: f.urls}).mustLock(exclusive, "other")
+	if maps.Equal(epochs, f.epochs(t)) {
+		t.Error("the gap in replication did not cause a quarantine")
 	}
 }
 
-// A catch-up backdates the admission by the lag that a roll call has saved (R18). So the end of the quarantine in the
-// epoch shows whose roll call has counted: one of this tree would come later.
-func testStoredRollCall(t *testing.T, b bed) {
+// A roll call proves that a cluster master owns its hash slot, which shortens its quarantine (R18). The old client
+// stores that proof for a flushed node and is killed. This tree must reuse the proof: with a roll call of its own, the
+// epoch would record a later end of the quarantine.
+func testStoredRollCall(t *testing.T, f fixture) {
 	const (
 		fieldsWithProof = 4
 		admittedField   = 3
 		quarantineField = 4
 		floorField      = 5
 	)
-	voter := b.servers[0]
+	voter := f.servers[0]
 	endOfQuarantine := func() time.Duration {
 		epoch := readRecord(t, voter, keyspace.Epoch)
-		return parseMillis(t, epoch[admittedField]) + parseMillis(t, epoch[quarantineField])
+		return mustParseMillis(t, epoch[admittedField]) + mustParseMillis(t, epoch[quarantineField])
 	}
-	old := b.startAndLock(t, exclusive)
+	old := f.startOldHolder(t, exclusive)
 	require.NoError(t, voter.Client().FlushAll(t.Context()).Err())
-	await(t, "the release has called the roll", func() bool { return len(readRecord(t, voter, keyspace.Owner)) == fieldsWithProof })
+	require.Eventually(t, hangTimeout, "the old client has stored its roll call", func() bool { return len(readRecord(t, voter, keyspace.Owner)) == fieldsWithProof })
 	old.kill()
 	provenEnd := endOfQuarantine()
 
-	openThisTree(t, b.urls)
-	await(t, "the voter has caught up", func() bool { return readRecord(t, voter, keyspace.Epoch)[floorField] != "" })
+	mustOpenThisTree(t, f.urls)
+	require.Eventually(t, hangTimeout, "the voter has caught up", func() bool { return readRecord(t, voter, keyspace.Epoch)[floorField] != "" })
 	if delay := endOfQuarantine() - provenEnd; delay != 0 {
-		t.Errorf("the quarantine has ended %v after the time that the release has proven", delay)
+		t.Errorf("the quarantine ended %v later than the old client's roll call allows", delay)
 	}
 }

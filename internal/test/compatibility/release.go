@@ -1,10 +1,10 @@
-// Package compatibility tests this tree against real clients of each released commit, which it builds from the git
-// history. They share real servers, with default options:
+// Package compatibility tests this tree against a real client of each released commit, which it builds from the git
+// history. Old and current clients share real servers and use default options:
 //
 //	REDLOCK_TEST_LONG=1 go test ./internal/test/compatibility
 //
-// Package maintenance has the previous release beside this tree while servers restart and fail over.
-// .ci/api compares the Go API with that of each release.
+// Package maintenance runs the previous release alongside this tree while servers restart and fail over. .ci/api
+// compares the Go API with each release.
 package compatibility
 
 import (
@@ -17,7 +17,7 @@ import (
 	"testing"
 )
 
-// Release is a commit against which programs are written.
+// Release is the hash of a released commit, on which applications may depend.
 type Release string
 
 // Releases returns all releases, the oldest first.
@@ -36,27 +36,27 @@ func (r Release) Includes(other Release) bool {
 	return slices.Index(Releases(), r) >= slices.Index(Releases(), other)
 }
 
-// BuildTest compiles test files of the current folder as a package of their own in the tree of the release, with the
-// dependencies of that tree. It returns the path of the program.
+// BuildTest copies test files from the current directory into the release's source tree, and compiles them there as a
+// separate package with the release's dependencies. It returns the path of the test binary.
 //
 // If the clone lacks the commit, BuildTest skips the test, or fails it if REDLOCK_TEST_REQUIRE contains "history".
 func (r Release) BuildTest(t *testing.T, files ...string) (program string) {
 	t.Helper()
-	folder := filepath.Join(r.extract(t), "guest")
-	if err := os.Mkdir(folder, 0o700); err != nil {
+	dir := filepath.Join(r.extract(t), "guest")
+	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	runIn(t, ".", "cp", slices.Concat(files, []string{folder})...)
-	program = filepath.Join(folder, "program")
-	// With -trimpath the build cache serves the next run, whose tree is in another temporary folder.
-	runIn(t, folder, "go", "test", "-c", "-vet=off", "-trimpath", "-buildvcs=false", "-o", program)
+	runIn(t, ".", "cp", slices.Concat(files, []string{dir})...)
+	program = filepath.Join(dir, "program")
+	// With -trimpath, the next run can use the build cache although its temporary directory differs.
+	runIn(t, dir, "go", "test", "-c", "-vet=off", "-trimpath", "-buildvcs=false", "-o", program)
 	return program
 }
 
-// extract writes the files of the release into a temporary folder.
+// extract writes the files of the release into a temporary directory.
 func (r Release) extract(t *testing.T) (tree string) {
 	t.Helper()
-	const repository = "../../.." // All tests that build a release are in a folder of internal/test.
+	const repository = "../../.." // All tests that build a release are in a subdirectory of internal/test.
 	tree = t.TempDir()
 	archive := filepath.Join(tree, "release.tar")
 	git := exec.Command("git", "-c", "safe.directory=*", "-C", repository, "archive", "--output", archive, string(r))

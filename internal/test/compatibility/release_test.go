@@ -12,29 +12,31 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// check is a test that is run on new servers for each of its releases and layouts.
+// check is a test that is run on new servers for each of its releases and topologies.
 type check struct {
 	title string
 	// since is the first release that the check applies to, or "" for all.
-	since   compatibility.Release
-	layouts []layout
-	run     func(*testing.T, bed)
+	since      compatibility.Release
+	topologies []topology
+	run        func(*testing.T, fixture)
 }
 
 var checks = []check{
-	{"shares nodes with this tree", "", allLayouts, testSharing},
-	{"uses nodes that this tree has prepared", "", allLayouts, testRollBack},
-	{"this tree opens what it has stored", "", allLayouts, testStoredData},
-	{"this tree copies its long locks", "85c2d61", []layout{threeMasters, namespace, groupsOfMasters}, testStoredLongLock},
-	{"a node restarts during a MinHold of this tree", "", []layout{threeMasters}, testRestartDuringMinHold},
-	{"copies a MinHold of this tree", "85c2d61", []layout{threeMasters, namespace}, testReleaseCopiesMinHold},
-	{"this tree heeds its tombstones", "3376dd3c", []layout{threeMasters, namespace}, testStoredTombstones},
-	{"this tree expects the replicas that it has counted", "3376dd3c", []layout{sentinel}, testStoredReplicaCount},
-	{"this tree finds a break in its follow record", "3376dd3c", []layout{sentinel}, testStoredFollowRecord},
-	{"this tree uses its roll call", "3376dd3c", []layout{clusterVoters}, testStoredRollCall},
-	{"its ACL lines serve both", "3376dd3c", layoutsWithACL, testSharing},
+	{"shares nodes with this tree", "", allTopologies, testSharing},
+	{"uses nodes that this tree has bootstrapped", "", allTopologies, testRollback},
+	{"this tree reads its stored data", "", allTopologies, testStoredData},
+	{"this tree copies its long locks", "85c2d61", []topology{threeMasters, namespace, groupsOfMasters}, testStoredLongLock},
+	{"a node restarts during a MinHold of this tree", "", []topology{threeMasters}, testRestartDuringMinHold},
+	{"copies a MinHold of this tree", "85c2d61", []topology{threeMasters, namespace}, testReleaseCopiesMinHold},
+	{"this tree respects its tombstones", "3376dd3c", []topology{threeMasters, namespace}, testStoredTombstones},
+	{"this tree expects the replicas that it has counted", "3376dd3c", []topology{sentinel}, testStoredReplicaCount},
+	{"this tree finds a replication gap in its follow record", "3376dd3c", []topology{sentinel}, testStoredFollowRecord},
+	{"this tree uses its roll call", "3376dd3c", []topology{clusterVoters}, testStoredRollCall},
+	{"its ACL rules work for both versions", "3376dd3c", topologiesWithACL, testSharing},
 }
 
+// TestReleases builds a client of each release and runs all checks that apply to it. In the title of a check, "it" is
+// the release.
 func TestReleases(t *testing.T) {
 	if os.Getenv("REDLOCK_TEST_LONG") == "" {
 		t.Skip("this test builds every release: set REDLOCK_TEST_LONG=1")
@@ -47,28 +49,29 @@ func TestReleases(t *testing.T) {
 			old := version{name: string(release), program: release.BuildTest(t, clientFiles...)}
 			for _, c := range checks {
 				if release.Includes(c.since) {
-					t.Run(c.title, func(t *testing.T) { c.runOnEachLayout(t, release, old) })
+					t.Run(c.title, func(t *testing.T) { c.runOnEachTopology(t, release, old) })
 				}
 			}
 		})
 	}
 }
 
-// runOnEachLayout runs the layouts that the release can use at once, whatever the flag -parallel says. They mostly wait.
-func (c check) runOnEachLayout(t *testing.T, release compatibility.Release, old version) {
+// runOnEachTopology runs the check on every topology that the release supports. The subtests mostly wait, so they run
+// concurrently regardless of -parallel.
+func (c check) runOnEachTopology(t *testing.T, release compatibility.Release, old version) {
 	var running sync.WaitGroup
-	for _, l := range c.layouts {
-		if !release.Includes(l.since) {
+	for _, topo := range c.topologies {
+		if !release.Includes(topo.since) {
 			continue
 		}
 		running.Go(func() {
-			t.Run(l.name, func(t *testing.T) { c.run(t, bed{deployment: l.deploy(t), release: release, old: old}) })
+			t.Run(topo.name, func(t *testing.T) { c.run(t, fixture{deployment: topo.deploy(t), release: release, old: old}) })
 		})
 	}
 	running.Wait()
 }
 
-// A release that one list lacks would go without half of its checks.
+// Releases and .ci/api must list the same commits. Otherwise a release would miss either the API check or these tests.
 func TestAPICheckHasTheSameReleases(t *testing.T) {
 	script, err := os.ReadFile("../../../.ci/api")
 	require.NoError(t, err)

@@ -9,162 +9,167 @@ import (
 )
 
 const (
-	// timeToQueue lets a call that waits reach the queues of the nodes.
+	// timeToQueue is the time that a blocked Lock call gets to join the nodes' wait queues.
 	timeToQueue = 150 * time.Millisecond
-	// promptly is below the TTL, so a waiter that gets its lock in this time was not served by an expiry.
-	promptly = 7 * time.Second
-	// maxTurns limits the turns that may pass until each side was handed the lock. A busy machine may delay a
-	// waiter until the name is free, but not every time.
+	// maxAcquireDelay is shorter than the TTL, so a waiter that acquires the lock this quickly did not rely on expiry.
+	maxAcquireDelay = 7 * time.Second
+	// maxTurns limits how often the lock may change hands before both clients have received a handoff. An overloaded
+	// machine may delay a waiter until the lock is already free, but not every time.
 	maxTurns = 20
 )
 
-// scene is something that two clients do with one name. It is played twice, with the release in either role.
-type scene struct {
+// scenario is an interaction of two clients on one lock name. It runs twice, with the release in either role.
+type scenario struct {
 	title string
-	// since is the first release that has all that the scene needs, or "" for all.
+	// since is the first release that supports the scenario, or "" for all.
 	since compatibility.Release
-	play  func(first, second *process, name string)
+	run   func(first, second *process, name string)
 }
 
-var scenes = []scene{
-	{"exclusive locks", "", handToEachOther(exclusive)},
-	{"fair locks", "", handToEachOther(kind{method: "Fair"})},
-	{"a lease and a reentrant lock", "", takeTurns(lease(10*time.Second), kind{method: "Reentrant"})},
+var scenarios = []scenario{
+	{"exclusive locks", "", handOffBothWays(exclusive)},
+	{"fair locks", "", handOffBothWays(lockKind{method: "Fair"})},
+	{"a lease and a reentrant lock", "", takeTurns(lease(10*time.Second), lockKind{method: "Reentrant"})},
 	{"a reader and a writer", "", takeTurns(shared, exclusive)},
-	{"a downgraded lock and a writer", "", takeTurns(kind{method: "Downgraded"}, exclusive)},
+	{"a downgraded lock and a writer", "", takeTurns(lockKind{method: "Downgraded"}, exclusive)},
 	{"the only permit", "", takeTurns(permitOf(1), permitOf(1))},
-	{"a set and one of its names", "", takeTurns(set, exclusive)},
-	{"sets", "", takeTurns(set, set)},
+	{"a multi-lock and one of its names", "", takeTurns(multiLock, exclusive)},
+	{"multi-locks", "", takeTurns(multiLock, multiLock)},
 	{"two readers", "", holdTogether(shared, shared, exclusive)},
 	{"two permits", "", holdTogether(permitOf(2), permitOf(2), permitOf(2))},
-	{"a detached lock", "", passOnByValue},
-	{"a TTL of its own", "965958b", takeTurns(ownTTL(9*time.Second), exclusive)},
-	{"a set of permits and a permit", "965958b", takeTurns(permitSetOf(3), permitOf(3))},
-	{"leaders", "965958b", handToEachOther(leading)},
+	{"a detached lock", "", detachAndResume},
+	{"a custom TTL", "965958b", takeTurns(customTTL(9*time.Second), exclusive)},
+	{"several permits and one permit", "965958b", takeTurns(multiPermitOf(3), permitOf(3))},
+	{"leaders", "965958b", handOffBothWays(leadership)},
 	{"a MinHold", "cf9e098", waitOutMinHold},
-	{"long locks", "85c2d61", takeTurns(lease(time.Hour), ownTTL(time.Minute))},
-	{"more than 100 permits", "85c2d61", holdTogether(permitSetOf(101), permitOf(101), permitOf(101))},
+	{"long locks", "85c2d61", takeTurns(lease(time.Hour), customTTL(time.Minute))},
+	{"more than 100 permits", "85c2d61", holdTogether(multiPermitOf(101), permitOf(101), permitOf(101))},
 }
 
-// A program is upgraded one process at a time, so clients of a release and of this tree share their nodes for a while.
-func testSharing(t *testing.T, b bed) {
-	settings := Settings{URLs: b.urls}
-	call[Nothing](b.old.start(t, settings), "Bootstrap", Nothing{})
-	for _, s := range scenes {
-		if !b.release.Includes(s.since) {
+// An application is upgraded one process at a time, so old and current clients share their nodes for a while. Every
+// scenario must work between them.
+func testSharing(t *testing.T, f fixture) {
+	settings := Settings{URLs: f.urls}
+	mustCall[Nothing](f.old.start(t, settings), "Bootstrap", Nothing{})
+	for _, s := range scenarios {
+		if !f.release.Includes(s.since) {
 			continue
 		}
-		for _, roles := range [][2]version{{b.old, thisTree}, {thisTree, b.old}} {
+		for _, roles := range [][2]version{{f.old, thisTree}, {thisTree, f.old}} {
 			title := s.title + ", " + roles[0].name + " first"
 			t.Run(title, func(t *testing.T) {
-				s.play(roles[0].start(t, settings), roles[1].start(t, settings), allowedPrefix+strings.ReplaceAll(title, " ", "-"))
+				s.run(roles[0].start(t, settings), roles[1].start(t, settings), allowedPrefix+strings.ReplaceAll(title, " ", "-"))
 			})
 		}
 	}
 }
 
-// A program may be rolled back after this tree has prepared new nodes.
-func testRollBack(t *testing.T, b bed) {
-	settings := Settings{URLs: b.urls}
+// An application may be rolled back, so the release must work on nodes that this tree has bootstrapped.
+func testRollback(t *testing.T, f fixture) {
+	settings := Settings{URLs: f.urls}
 	current := thisTree.start(t, settings)
-	call[Nothing](current, "Bootstrap", Nothing{})
-	handToEachOther(exclusive)(current, b.old.start(t, settings), "name")
+	mustCall[Nothing](current, "Bootstrap", Nothing{})
+	handOffBothWays(exclusive)(current, f.old.start(t, settings), "name")
 }
 
-// party is a client with the kind of lock that it asks for.
-type party struct {
+// contender is a client with the kind of lock that it asks for.
+type contender struct {
 	*process
-	kind kind
+	kind lockKind
 }
 
-// passTurn lets the rival wait for the name while the holder extends and releases it. It returns the rival's grant.
-func passTurn(holder, rival party, name string, held Grant) Grant {
+// mustTransferLock checks that waiter is blocked while holder has the lock, and acquires it promptly and with a higher
+// token after holder unlocks. It returns the waiter's grant.
+func mustTransferLock(holder, waiter contender, name string, held Grant) Grant {
 	t := holder.t
 	t.Helper()
-	rival.wantRefused(rival.kind, name)
-	waiting := rival.beginToWait(rival.kind, name)
+	waiter.requireRefused(waiter.kind, name)
+	waiting := waiter.startLock(waiter.kind, name)
 	time.Sleep(timeToQueue)
-	holder.extend(name)
+	holder.mustExtend(name)
 	if waiting.hasReturned() {
-		t.Fatalf("two holders: %s has %+v, and %s is granted %+v", holder.name, held, rival.name, waiting.await())
+		t.Fatalf("two holders: %s has %+v, and %s is granted %+v", holder.name, held, waiter.name, waiting.waitForResult())
 	}
 
 	released := time.Now()
-	holder.unlock(name)
-	next := waiting.await()
-	if waited := time.Since(released); waited > promptly {
-		t.Errorf("%s gets the name only %v after %s has released it", rival.name, waited, holder.name)
+	holder.mustUnlock(name)
+	next := waiting.waitForResult()
+	if waited := time.Since(released); waited > maxAcquireDelay {
+		t.Errorf("%s acquired the lock only %v after %s released it", waiter.name, waited, holder.name)
 	}
-	wantRising(t, held.Token, next.Token)
+	assertTokenIncreases(t, held.Token, next.Token)
 	return next
 }
 
-// takeTurns passes a name back and forth between two kinds that exclude each other.
-func takeTurns(firstKind, secondKind kind) func(first, second *process, name string) {
+// takeTurns returns a scenario that passes a lock back and forth between two mutually exclusive kinds.
+func takeTurns(firstKind, secondKind lockKind) func(first, second *process, name string) {
 	return func(first, second *process, name string) {
-		a, b := party{first, firstKind}, party{second, secondKind}
-		held := a.take(a.kind, name)
-		held = passTurn(a, b, name, held)
-		passTurn(b, a, name, held)
-		a.unlock(name)
+		a, b := contender{first, firstKind}, contender{second, secondKind}
+		held := a.mustLock(a.kind, name)
+		held = mustTransferLock(a, b, name, held)
+		mustTransferLock(b, a, name, held)
+		a.mustUnlock(name)
 	}
 }
 
-// handToEachOther is like takeTurns, and each client must get the lock from the other without a round of its own.
-func handToEachOther(k kind) func(first, second *process, name string) {
+// handOffBothWays is like takeTurns, but continues until each client has received the lock by a direct handoff.
+func handOffBothWays(k lockKind) func(first, second *process, name string) {
 	return func(first, second *process, name string) {
-		a, b := party{first, k}, party{second, k}
-		held := a.take(k, name)
-		for turns := 0; a.handOvers() == 0 || b.handOvers() == 0; turns += 2 {
+		a, b := contender{first, k}, contender{second, k}
+		held := a.mustLock(k, name)
+		for turns := 0; a.handoffs() == 0 || b.handoffs() == 0; turns += 2 {
 			if turns == maxTurns {
-				a.t.Fatalf("in %d turns, %s was handed the lock %d times, and %s %d times", turns, a.name, a.handOvers(), b.name, b.handOvers())
+				a.t.Fatalf("in %d turns, %s was handed the lock %d times, and %s %d times", turns, a.name, a.handoffs(), b.name, b.handoffs())
 			}
-			held = passTurn(a, b, name, held)
-			held = passTurn(b, a, name, held)
+			held = mustTransferLock(a, b, name, held)
+			held = mustTransferLock(b, a, name, held)
 		}
-		a.unlock(name)
+		a.mustUnlock(name)
 	}
 }
 
-func (p party) handOvers() int64 { return call[int64](p.process, "HandOvers", Nothing{}) }
+func (p contender) handoffs() int64 { return mustCall[int64](p.process, "Handoffs", Nothing{}) }
 
-// holdTogether lets both clients hold a name at once, which leaves no room for the excluded kind.
-func holdTogether(firstKind, secondKind, excluded kind) func(first, second *process, name string) {
+// holdTogether returns a scenario in which both clients hold the lock concurrently, and neither can acquire it as the
+// excluded kind.
+func holdTogether(firstKind, secondKind, excluded lockKind) func(first, second *process, name string) {
 	return func(first, second *process, name string) {
-		first.take(firstKind, name)
-		second.take(secondKind, name)
-		first.wantRefused(excluded, name)
-		second.wantRefused(excluded, name)
-		first.extend(name)
-		first.unlock(name)
-		second.extend(name) // The release of the other must have left this one alone.
-		second.unlock(name)
+		first.mustLock(firstKind, name)
+		second.mustLock(secondKind, name)
+		first.requireRefused(excluded, name)
+		second.requireRefused(excluded, name)
+		first.mustExtend(name)
+		first.mustUnlock(name)
+		second.mustExtend(name) // The first client's unlock must not affect the second client.
+		second.mustUnlock(name)
 	}
 }
 
-func passOnByValue(first, second *process, name string) {
-	detached := first.take(exclusive, name)
-	value := call[string](first, "Detach", name)
-	second.wantRefused(exclusive, name)
+// detachAndResume checks that the second client can resume a lock that the first has detached.
+func detachAndResume(first, second *process, name string) {
+	detached := first.mustLock(exclusive, name)
+	value := mustCall[string](first, "Detach", name)
+	second.requireRefused(exclusive, name)
 
-	resumed := call[Grant](second, "Resume", Request{Name: name, Value: value})
-	wantRising(first.t, detached.Token, resumed.Token)
-	passTurn(party{second, exclusive}, party{first, exclusive}, name, resumed)
-	first.unlock(name)
+	resumed := mustCall[Grant](second, "Resume", Request{Name: name, Value: value})
+	assertTokenIncreases(first.t, detached.Token, resumed.Token)
+	mustTransferLock(contender{second, exclusive}, contender{first, exclusive}, name, resumed)
+	first.mustUnlock(name)
 }
 
+// waitOutMinHold checks that an early unlock does not admit the second client before the MinHold has passed.
 func waitOutMinHold(first, second *process, name string) {
 	const duration = 2 * time.Second
 	began := time.Now()
-	held := first.take(minHold(duration), name)
-	waiting := second.beginToWait(exclusive, name)
+	held := first.mustLock(minHold(duration), name)
+	waiting := second.startLock(exclusive, name)
 	time.Sleep(timeToQueue)
-	first.unlock(name)
+	first.mustUnlock(name)
 
-	next := waiting.await()
+	next := waiting.waitForResult()
 	if waited := time.Since(began); waited < duration {
-		first.t.Errorf("%s gets the name %v after %s took it with a MinHold of %v", second.name, waited, first.name, duration)
+		first.t.Errorf("%s acquired the lock %v after %s acquired it with a MinHold of %v", second.name, waited, first.name, duration)
 	}
-	wantRising(first.t, held.Token, next.Token)
-	second.unlock(name)
+	assertTokenIncreases(first.t, held.Token, next.Token)
+	second.mustUnlock(name)
 }

@@ -1,4 +1,5 @@
-// Package conformance tests what every client library must do behind node.Client.
+// Package conformance is the test suite that every implementation of node.Client must pass. The adapters for go-redis,
+// rueidis and valkey-go run it.
 package conformance
 
 import (
@@ -14,6 +15,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -21,55 +23,66 @@ import (
 
 const (
 	ttl = time.Minute
-	// ample is long enough for any reply on a busy machine.
-	ample   = 5 * time.Second
-	timeout = 500 * time.Millisecond
+	// longTimeout is long enough for any reply on a busy machine.
+	longTimeout = 5 * time.Second
+	// shortTimeout is for tests that wait for a timeout to expire.
+	shortTimeout = 500 * time.Millisecond
+	// hangTimeout limits each wait of a test.
+	hangTimeout = 2 * longTimeout
+	// proposedToken is the fencing token that requests propose.
+	proposedToken = 7
 )
 
-// subject is a node whose client is under test.
-type subject struct {
+// fixture is a node whose client is under test.
+type fixture struct {
 	*testing.T
 	*node.Redis
 	server *redlocktest.Node
-	// slow delays every write of the client, as on a busy machine.
-	slow atomic.Bool
-	// exited drops every write of the client, as if its program had exited.
+	// slowWrites delays every write of the client, as on a busy machine.
+	slowWrites atomic.Bool
+	// exited drops every write of the client, as if its process had exited.
 	exited atomic.Bool
-	// dials counts the connections of dialChangingReceipts, of which the first faultyDials get wrong receipts.
+	// dials counts the connections of dialCorruptingReceipts. The first faultyDials of them send wrong receipts.
 	dials, faultyDials atomic.Int32
 }
 
-// Dial makes the connections of the client to be tested.
+// Dial opens the connections of the client under test.
 type Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Test runs all tests on embedded and on real servers. plug makes a node with the client
-// to be tested.
-func Test(t *testing.T, plug func(n *redlocktest.Node, o node.Options, dial Dial) *node.Redis) {
-	tests := map[string]func(*subject){
-		"operations": testOperations, "looks": testPolls, "order": testOrder, "silence": testSilentServer, "restarts": testRestarts, "messages": testMessages, "exit": testProgramExit,
-		"receipts": testReceipts,
+// Test runs the tests of basic node behaviour on embedded and on real servers. newNode returns a node that uses the
+// client under test.
+func Test(t *testing.T, newNode func(n *redlocktest.Node, o node.Options, dial Dial) *node.Redis) {
+	tests := map[string]func(*fixture){
+		"operations":   testOperations,
+		"polls":        testPolls,
+		"order":        testOrder,
+		"unresponsive": testUnresponsiveServer,
+		"restarts":     testRestarts,
+		"messages":     testMessages,
+		"exit":         testProcessExit,
+		"receipts":     testReceipts,
 	}
 	for kind, opts := range map[string][]redlocktest.Option{"embedded": nil, "processes": {redlocktest.Processes()}} {
-		for what, test := range tests {
-			t.Run(kind+"/"+what, func(t *testing.T) {
+		for name, test := range tests {
+			t.Run(kind+"/"+name, func(t *testing.T) {
 				t.Parallel()
 				if kind == "processes" {
 					redlocktest.RequireServer(t)
 				}
-				s := &subject{T: t, server: redlocktest.New(t, 1, append(opts, redlocktest.Proxied())...).Node(0)}
-				o := node.Options{Timeout: ample, Peers: node.NewPeers(), Rules: node.Rules{Fencing: true, N: 1, MaxTTL: ttl}}
+				f := &fixture{T: t, server: redlocktest.New(t, 1, append(opts, redlocktest.Proxied())...).Node(0)}
+				o := node.Options{Timeout: longTimeout, Peers: node.NewPeers(), Rules: node.Rules{Fencing: true, N: 1, MaxTTL: ttl}}
 				dial := new(net.Dialer).DialContext
-				switch what {
-				case "silence", "restarts":
-					o.Timeout = timeout
+				switch name {
+				case "unresponsive", "restarts":
+					o.Timeout = shortTimeout
 				case "receipts":
-					dial = s.dialChangingReceipts
+					dial = f.dialCorruptingReceipts
 				case "exit":
-					dial = s.dialUntilExit
+					dial = f.dialUntilExit
 				}
-				s.Redis = plug(s.server, o, dial)
-				t.Cleanup(s.Close)
-				test(s)
+				f.Redis = newNode(f.server, o, dial)
+				t.Cleanup(f.Close)
+				test(f)
 			})
 		}
 	}
@@ -77,166 +90,169 @@ func Test(t *testing.T, plug func(n *redlocktest.Node, o node.Options, dial Dial
 
 func request(op node.Op, key, value string) node.Request {
 	all := []node.Entry{{Key: key + "1", Value: value + "1"}, {Key: key + "2", Value: value + "2"}}
-	return node.Request{Op: op, Key: key, Value: value, TTL: ttl, Token: 7, Live: ample, All: all}
+	return node.Request{Op: op, Key: key, Value: value, TTL: ttl, Token: proposedToken, Live: longTimeout, All: all}
 }
 
-func (s *subject) send(op node.Op, key, value string) <-chan node.Reply {
-	return s.sendRequest(request(op, key, value))
+func (f *fixture) send(op node.Op, key, value string) <-chan node.Reply {
+	return f.sendRequest(request(op, key, value))
 }
 
-func (s *subject) sendRequest(req node.Request) <-chan node.Reply {
+func (f *fixture) sendRequest(req node.Request) <-chan node.Reply {
 	replies := make(chan node.Reply, 1)
-	s.Send(req, func(r node.Reply) { replies <- r })
+	f.Send(req, func(r node.Reply) { replies <- r })
 	return replies
 }
 
-func receive[T any](s *subject, from <-chan T) (v T) {
-	s.Helper()
+func mustReceive[T any](f *fixture, from <-chan T) (v T) {
+	f.Helper()
 	select {
 	case v = <-from:
-	case <-time.After(2 * ample):
-		s.Fatalf("no %T has come", v)
+	case <-time.After(hangTimeout):
+		f.Fatalf("timed out waiting for a %T", v)
 	}
 	return v
 }
 
-func (s *subject) must(ok bool, got ...any) {
-	s.Helper()
+// requireTrue stops the test and prints got unless ok is true.
+func (f *fixture) requireTrue(ok bool, got ...any) {
+	f.Helper()
 	if !ok {
-		s.Fatalf("got %+v", got)
+		f.Fatalf("got %+v", got)
 	}
 }
 
-func (s *subject) vote(op node.Op, key, value string, want quorum.Vote) node.Reply {
-	s.Helper()
-	r := receive(s, s.send(op, key, value))
-	s.must(r.Vote == want, r)
+// requireVote sends a request, checks the node's vote, and returns the reply.
+func (f *fixture) requireVote(op node.Op, key, value string, want quorum.Vote) node.Reply {
+	f.Helper()
+	r := mustReceive(f, f.send(op, key, value))
+	if r.Vote != want {
+		f.Fatalf("%v %s: got %+v, want the vote %v", op, key, r, want)
+	}
 	return r
 }
 
-func (s *subject) eventually(ok func() bool) {
-	s.Helper()
-	for ends := time.Now().Add(2 * ample); !ok(); time.Sleep(10 * time.Millisecond) {
-		s.must(time.Now().Before(ends), "no further within", 2*ample)
-	}
+// waitForGrant retries a request with the key "k" and the value "mine" until the node grants it.
+func (f *fixture) waitForGrant(op node.Op) {
+	f.Helper()
+	require.Eventually(f.T, hangTimeout, "the node grants the request", func() bool {
+		return mustReceive(f, f.send(op, "k", "mine")).Vote == quorum.Granted
+	})
 }
 
-// awaitGrant repeats a request for the key k until the node grants it.
-func (s *subject) awaitGrant(op node.Op) {
-	s.Helper()
-	s.eventually(func() bool { return receive(s, s.send(op, "k", "mine")).Vote == quorum.Granted })
+// testOperations checks that the client parses every shape of reply. A server error must reach the caller without
+// affecting other requests.
+func testOperations(f *fixture) {
+	f.server.Client().RPush(f.Context(), "list", "x")
+	r := f.requireVote(node.Acquire, "list", "mine", quorum.Unknown)
+	f.requireTrue(r.Permanent && strings.Contains(r.Err.Error(), "WRONGTYPE"), r)
+	r = f.requireVote(node.Acquire, "k", "mine", quorum.Granted)
+	require.Equal(f.T, "token", r.Token, proposedToken)
+	r = f.requireVote(node.Acquire, "k", "other", quorum.Refused)
+	f.requireTrue(r.Holder == "mine" && r.Left > 0 && r.Left <= ttl, r)
+	f.requireVote(node.Extend, "k", "mine", quorum.Granted)
+	f.requireVote(node.Extend, "k", "other", quorum.Refused)
+	f.requireVote(node.Release, "k", "other", quorum.Refused)
+	f.requireVote(node.Inspect, "k", "", quorum.Granted)
+	f.requireVote(node.Release, "k", "mine", quorum.Granted)
+	f.requireVote(node.Inspect, "k", "", quorum.Refused)
+	f.requireVote(node.AcquireAll, "k", "mine", quorum.Granted)
 }
 
-// testOperations checks that replies of all shapes are read. An error of the server must reach the
-// user, and must not affect other requests.
-func testOperations(s *subject) {
-	s.server.Client().RPush(s.Context(), "list", "x")
-	r := s.vote(node.Acquire, "list", "mine", quorum.Unknown)
-	s.must(r.Permanent && strings.Contains(r.Err.Error(), "WRONGTYPE"), r)
-	r = s.vote(node.Acquire, "k", "mine", quorum.Granted)
-	s.must(r.Token == 7, r)
-	r = s.vote(node.Acquire, "k", "other", quorum.Refused)
-	s.must(r.Holder == "mine" && r.Left > 0 && r.Left <= ttl, r)
-	s.vote(node.Extend, "k", "mine", quorum.Granted)
-	s.vote(node.Extend, "k", "other", quorum.Refused)
-	s.vote(node.Release, "k", "other", quorum.Refused)
-	s.vote(node.Inspect, "k", "", quorum.Granted)
-	s.vote(node.Release, "k", "mine", quorum.Granted)
-	s.vote(node.Inspect, "k", "", quorum.Refused)
-	s.vote(node.AcquireAll, "k", "mine", quorum.Granted)
-}
-
-// testPolls checks that the lists within the reply to a Poll are read, even if they are empty.
-func testPolls(s *subject) {
+// testPolls checks that the client parses the nested lists in a Poll reply, including empty lists. Two Lockers poll a
+// semaphore with three permits. The second Locker must see the first one's queue entry, and its own permit.
+func testPolls(f *fixture) {
 	const family, first, second = "{s}:permit", "AAAAAAAAAAA", "BBBBBBBBBBB"
-	look := func(locker string, place node.QueueEntry) node.Reply {
-		place.Live = ttl
-		return receive(s, s.sendRequest(node.Request{Op: node.Poll, Key: family, Slots: 3, Value: locker, QueueEntries: []node.QueueEntry{place}}))
+	poll := func(locker string, entry node.QueueEntry) node.Reply {
+		entry.Live = ttl
+		return mustReceive(f, f.sendRequest(node.Request{Op: node.Poll, Key: family, Slots: 3, Value: locker, QueueEntries: []node.QueueEntry{entry}}))
 	}
 	other := node.QueueEntry{Waiter: protocol.WaiterName(first+"waits", ttl), Ticket: 1_800_000_000_000_001}
-	r := look(first, other)
-	s.must(r.Vote == quorum.Granted && slices.Equal(r.Free, []int{0, 1, 2}) && r.QueueEntries == nil && r.Handed == nil && r.Left < 0, r)
+	r := poll(first, other)
+	f.requireTrue(r.Vote == quorum.Granted && slices.Equal(r.Free, []int{0, 1, 2}) && r.QueueEntries == nil && r.Handed == nil && r.Left < 0, r)
 
 	handed := node.Entry{Key: keyspace.Slot(family, 1), Value: second + "waits"}
-	s.vote(node.Acquire, handed.Key, handed.Value, quorum.Granted)
-	r = look(second, node.QueueEntry{Waiter: protocol.WaiterName(handed.Value, ttl), Ticket: 1})
-	s.must(r.Vote == quorum.Granted && slices.Equal(r.Free, []int{0, 2}) && r.Token == 7 && r.Left > 0 && r.Now > 0, r)
-	s.must(slices.Equal(r.QueueEntries, []node.QueueEntry{other}) && slices.Equal(r.Handed, []node.Entry{handed}), r)
+	f.requireVote(node.Acquire, handed.Key, handed.Value, quorum.Granted)
+	r = poll(second, node.QueueEntry{Waiter: protocol.WaiterName(handed.Value, ttl), Ticket: 1})
+	f.requireTrue(r.Vote == quorum.Granted && slices.Equal(r.Free, []int{0, 2}) && r.Token == proposedToken && r.Left > 0 && r.Now > 0, r)
+	f.requireTrue(slices.Equal(r.QueueEntries, []node.QueueEntry{other}) && slices.Equal(r.Handed, []node.Entry{handed}), r)
 }
 
 // testOrder checks that requests are executed in the order in which they were sent, in batches too.
-func testOrder(s *subject) {
+func testOrder(f *fixture) {
 	var all []<-chan node.Reply
 	for i := range 500 {
-		all = append(all, s.send(node.Acquire, "k", fmt.Sprint("v", i)), s.send(node.Release, "k", fmt.Sprint("v", i)))
+		all = append(all, f.send(node.Acquire, "k", fmt.Sprint("v", i)), f.send(node.Release, "k", fmt.Sprint("v", i)))
 	}
 	for i, replies := range all {
-		r := receive(s, replies)
-		s.must(r.Vote == quorum.Granted || errors.Is(r.Err, node.ErrWithdrawn), i, r)
+		r := mustReceive(f, replies)
+		f.requireTrue(r.Vote == quorum.Granted || errors.Is(r.Err, node.ErrWithdrawn), i, r)
 	}
 }
 
-// testSilentServer checks that a request to a server that hangs ends with the node timeout, and that
-// the node votes again when the server is back.
-func testSilentServer(s *subject) {
-	s.awaitGrant(node.Acquire)
-	s.server.Cut()
+// testUnresponsiveServer checks that a request to a partitioned server times out, and that the node votes again when
+// the partition heals.
+func testUnresponsiveServer(f *fixture) {
+	f.waitForGrant(node.Acquire)
+	f.server.Cut()
 	began := time.Now()
-	r := s.vote(node.Extend, "k", "mine", quorum.Unknown)
-	s.must(time.Since(began) <= ample && errors.Is(r.Err, node.ErrTimeout), time.Since(began), r)
-	s.server.Mend()
-	s.awaitGrant(node.Extend)
+	r := f.requireVote(node.Extend, "k", "mine", quorum.Unknown)
+	f.requireTrue(time.Since(began) <= longTimeout && errors.Is(r.Err, node.ErrTimeout), time.Since(began), r)
+	f.server.Mend()
+	f.waitForGrant(node.Extend)
 }
 
 // testRestarts checks that the node works after a restart, which deletes the scripts and breaks the
 // connection. The client must not replace an idle connection unnoticed, because the node has to
 // learn which server it talks to.
-func testRestarts(s *subject) {
-	s.awaitGrant(node.Acquire)
-	s.server.Kill()
-	s.must(s.vote(node.Acquire, "k2", "mine", quorum.Unknown).Err != nil, "no reason")
-	for _, idle := range []time.Duration{0, 4 * timeout} { // Some libraries check idle connections periodically.
-		err := s.server.RestartEmpty()
-		s.must(err == nil, err)
+func testRestarts(f *fixture) {
+	f.waitForGrant(node.Acquire)
+	f.server.Kill()
+	f.requireTrue(f.requireVote(node.Acquire, "k2", "mine", quorum.Unknown).Err != nil, "no error from a killed server")
+	for _, idle := range []time.Duration{0, 4 * shortTimeout} { // Some libraries check idle connections periodically.
+		require.NoError(f.T, f.server.RestartEmpty())
 		time.Sleep(idle)
-		s.awaitGrant(node.Acquire)
-		id, _, _ := strings.Cut(s.Server(), "/")
-		s.must(id != "" && strings.Contains(s.server.Client().Info(s.Context(), "server").Val(), "run_id:"+id), "another server:", id)
+		f.waitForGrant(node.Acquire)
+		id, _, _ := strings.Cut(f.Server(), "/")
+		f.requireTrue(id != "" && strings.Contains(f.server.Client().Info(f.Context(), "server").Val(), "run_id:"+id), "a stale run_id:", id)
 	}
 }
 
 // testMessages checks that a waiter gets a message when the key is free.
-func testMessages(s *subject) {
+func testMessages(f *fixture) {
 	const locker = "AAAAAAAAAAA"
-	heard, up := make(chan node.Message, 9), make(chan bool, 9)
-	stop, ok := s.Listen(locker, func(m node.Message) { heard <- m }, func(is bool) { up <- is })
-	s.must(ok && receive(s, up), "no subscription")
+	messages := make(chan node.Message, 9)
+	subscribed := make(chan bool, 9)
+	stop, ok := f.Listen(locker, func(m node.Message) { messages <- m }, func(active bool) { subscribed <- active })
+	f.requireTrue(ok && mustReceive(f, subscribed), "no subscription")
 	defer stop()
-	s.vote(node.Acquire, "k", "mine", quorum.Granted)
-	s.vote(node.Enter, "k", locker+"waits", quorum.Refused)
-	s.vote(node.Release, "k", "mine", quorum.Granted)
-	m := receive(s, heard)
-	s.must(m.Kind == node.Free && m.Key == "k" && m.Value == locker+"waits", m)
+	f.requireVote(node.Acquire, "k", "mine", quorum.Granted)
+	f.requireVote(node.Enter, "k", locker+"waits", quorum.Refused)
+	f.requireVote(node.Release, "k", "mine", quorum.Granted)
+	m := mustReceive(f, messages)
+	f.requireTrue(m.Kind == node.Free && m.Key == "k" && m.Value == locker+"waits", m)
 }
 
-// testProgramExit checks that a release has left when Written returns, so that a program may exit then.
-func testProgramExit(s *subject) {
-	s.vote(node.Acquire, "k", "mine", quorum.Granted)
-	s.slow.Store(true)
-	s.send(node.Release, "k", "mine")
-	s.Written("mine")
-	s.exited.Store(true)
-	s.eventually(func() bool { return s.server.Client().Exists(s.Context(), "k").Val() == 0 })
+// testProcessExit checks that a release has been written to the socket when Written returns, so that the application
+// can exit immediately.
+func testProcessExit(f *fixture) {
+	f.requireVote(node.Acquire, "k", "mine", quorum.Granted)
+	f.slowWrites.Store(true)
+	f.send(node.Release, "k", "mine")
+	f.Written("mine")
+	f.exited.Store(true)
+	require.Eventually(f.T, hangTimeout, "the key is deleted", func() bool {
+		return f.server.Client().Exists(f.Context(), "k").Val() == 0
+	})
 }
 
-// dialUntilExit makes connections that drop all writes once the simulated program has exited.
-func (s *subject) dialUntilExit(ctx context.Context, network, addr string) (net.Conn, error) {
+// dialUntilExit makes connections that drop all writes once the simulated process has exited.
+func (f *fixture) dialUntilExit(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 	return hookedConn{conn, func(p []byte) (int, error) {
-		if s.slow.Load() {
+		if f.slowWrites.Load() {
 			time.Sleep(50 * time.Millisecond)
 		}
-		if s.exited.Load() {
+		if f.exited.Load() {
 			return 0, net.ErrClosed
 		}
 		return conn.Write(p)

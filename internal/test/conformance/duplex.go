@@ -12,67 +12,68 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// never is a time limit that no test waits for.
-const never = time.Hour
+// noTimeout is a timeout that no test reaches.
+const noTimeout = time.Hour
 
-// duplexSubject is a client whose connections are node.DuplexConn, on a network that the test controls.
-type duplexSubject struct {
-	*subject
+// duplexFixture is a client whose connections are node.DuplexConn, on a network that the test controls.
+type duplexFixture struct {
+	*fixture
 	client node.Client
-	// dials counts the client's connections, and bytesWritten what has gone into them.
+	// dials counts the client's connections, and bytesWritten the bytes written to all of them.
 	dials, bytesWritten atomic.Int64
-	// writesReturnLate makes each Write return long after its data have left.
+	// writesReturnLate makes each Write return well after it has sent its data.
 	writesReturnLate atomic.Bool
-	// replyGate keeps the replies from the client while it is locked.
+	// replyGate withholds replies from the client while it is locked.
 	replyGate sync.RWMutex
 }
 
 // TestDuplex tests the contract of node.DuplexConn. newClient makes the client to be tested, which TestDuplex closes.
 func TestDuplex(t *testing.T, newClient func(t *testing.T, n *redlocktest.Node, dial Dial) node.Client) {
 	testResets(t, newClient)
-	tests := map[string]func(*duplexSubject){
+	tests := map[string]func(*duplexFixture){
 		"order":              testPipelinesKeepOrder,
 		"late writes":        testLateWrites,
-		"broken":             testBrokenConnectionEndsAll,
+		"broken":             testBrokenConnectionFailsAll,
 		"closed while idle":  testClosedWhileIdle,
-		"time-out":           testTimeoutEndsLaterPipelines,
+		"timeout":            testTimeoutFailsLaterPipelines,
 		"postponed deadline": testPostponedDeadline,
 		"distant node":       testRequestsToDistantNodeOverlap,
 	}
 	for name, test := range tests {
 		t.Run("duplex/"+name, func(t *testing.T) {
 			t.Parallel()
-			s := &duplexSubject{subject: &subject{T: t, server: redlocktest.New(t, 1).Node(0)}}
-			s.client = newClient(t, s.server, s.dial)
-			test(s)
+			f := &duplexFixture{fixture: &fixture{T: t, server: redlocktest.New(t, 1).Node(0)}}
+			f.client = newClient(t, f.server, f.dial)
+			test(f)
 		})
 	}
 }
 
-func (s *duplexSubject) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (f *duplexFixture) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
-	s.dials.Add(1)
-	return controlledConn{Conn: conn, subject: s}, nil
+	f.dials.Add(1)
+	return controlledConn{Conn: conn, fixture: f}, nil
 }
 
-// controlledConn is a connection that obeys the switches of a duplexSubject.
+// controlledConn is a connection whose reads and writes a duplexFixture can delay.
 type controlledConn struct {
 	net.Conn
-	subject *duplexSubject
+	fixture *duplexFixture
 }
 
 func (c controlledConn) Write(data []byte) (int, error) {
-	c.subject.bytesWritten.Add(int64(len(data))) // A count after the write could come later than the reply.
+	c.fixture.bytesWritten.Add(int64(len(data))) // A count after the write could come later than the reply.
 	n, err := c.Conn.Write(data)
-	if c.subject.writesReturnLate.Load() {
+	if c.fixture.writesReturnLate.Load() {
 		time.Sleep(20 * time.Millisecond)
 	}
 	return n, err
@@ -80,54 +81,54 @@ func (c controlledConn) Write(data []byte) (int, error) {
 
 func (c controlledConn) Read(buffer []byte) (int, error) {
 	n, err := c.Conn.Read(buffer)
-	c.subject.replyGate.RLock()
-	defer c.subject.replyGate.RUnlock()
+	c.fixture.replyGate.RLock()
+	defer c.fixture.replyGate.RUnlock()
 	return n, err
 }
 
 // holdReplies keeps all replies from the client until release is called, or the test ends.
-func (s *duplexSubject) holdReplies() (release func()) {
-	s.replyGate.Lock()
-	release = sync.OnceFunc(s.replyGate.Unlock)
-	s.Cleanup(release)
+func (f *duplexFixture) holdReplies() (release func()) {
+	f.replyGate.Lock()
+	release = sync.OnceFunc(f.replyGate.Unlock)
+	f.Cleanup(release)
 	return release
 }
 
-// connect returns a connection that has been used once, as after the handshake of a node.
-func (s *duplexSubject) connect() node.DuplexConn {
-	s.Cleanup(s.client.Close)
-	conn, isDuplex := s.client.Connect().(node.DuplexConn)
-	s.must(isDuplex, "no DuplexConn")
-	s.Cleanup(func() { conn.Close(false) })
-	err := ask(conn, ample)
-	s.must(err == nil, err)
+// mustConnect returns a connection that has been used once, as after the handshake of a node.
+func (f *duplexFixture) mustConnect() node.DuplexConn {
+	f.Cleanup(f.client.Close)
+	conn, isDuplex := f.client.Connect().(node.DuplexConn)
+	f.requireTrue(isDuplex, "no DuplexConn")
+	f.Cleanup(func() { conn.Close(false) })
+	require.NoError(f.T, roundTrip(conn, longTimeout))
 	return conn
 }
 
 // exchange is a call of Exchange in a goroutine.
 type exchange struct {
 	results []node.Result
-	// written gets bytesWritten as of the call of onWritten, and ended the error of Exchange.
+	// written receives the value of bytesWritten when onWritten is called. ended receives the result of Exchange.
 	written chan int64
 	ended   chan error
 }
 
-// start begins an Exchange. The test fails if onWritten is called twice, or lasts beyond the end of Exchange.
-func (s *duplexSubject) start(conn node.DuplexConn, within time.Duration, commands ...[]any) *exchange {
+// startExchange calls Exchange in a goroutine. The test fails if onWritten is called twice, or is still running when
+// Exchange returns.
+func (f *duplexFixture) startExchange(conn node.DuplexConn, timeout time.Duration, commands ...[]any) *exchange {
 	e := &exchange{results: make([]node.Result, len(commands)), written: make(chan int64, 1), ended: make(chan error, 1)}
 	var reported, returned atomic.Bool
 	onWritten := func() {
 		if reported.Swap(true) {
-			s.Error("onWritten is called twice")
+			f.Error("onWritten is called twice")
 			return
 		}
-		e.written <- s.bytesWritten.Load()
+		e.written <- f.bytesWritten.Load()
 		time.Sleep(time.Millisecond) // This gives Exchange the chance to return too early.
 		if returned.Load() {
-			s.Error("onWritten runs after Exchange has returned")
+			f.Error("onWritten runs after Exchange has returned")
 		}
 	}
-	ctx := passiveDeadline{Context: context.Background(), deadline: time.Now().Add(within)}
+	ctx := passiveDeadline{Context: context.Background(), deadline: time.Now().Add(timeout)}
 	go func() {
 		err := conn.Exchange(ctx, commands, e.results, onWritten)
 		returned.Store(true)
@@ -136,15 +137,15 @@ func (s *duplexSubject) start(conn node.DuplexConn, within time.Duration, comman
 	return e
 }
 
-// write begins an Exchange, and returns when the next may begin.
-func (s *duplexSubject) write(conn node.DuplexConn, within time.Duration, commands ...[]any) *exchange {
-	s.Helper()
-	e := s.start(conn, within, commands...)
-	receive(s.subject, e.written)
+// writePipeline starts an Exchange and waits until its commands are written, so that the next Exchange may start.
+func (f *duplexFixture) writePipeline(conn node.DuplexConn, timeout time.Duration, commands ...[]any) *exchange {
+	f.Helper()
+	e := f.startExchange(conn, timeout, commands...)
+	mustReceive(f.fixture, e.written)
 	return e
 }
 
-// passiveDeadline is a context that does not end at its deadline, like that of a node.
+// passiveDeadline is a context that has a deadline but is never cancelled, like the contexts that a node passes.
 type passiveDeadline struct {
 	context.Context
 	deadline time.Time
@@ -152,52 +153,51 @@ type passiveDeadline struct {
 
 func (c passiveDeadline) Deadline() (time.Time, bool) { return c.deadline, true }
 
-func (s *duplexSubject) mustSucceed(e *exchange) {
-	s.Helper()
-	err := receive(s.subject, e.ended)
-	s.must(err == nil, err)
+func (f *duplexFixture) requireSuccess(e *exchange) {
+	f.Helper()
+	require.NoError(f.T, mustReceive(f.fixture, e.ended))
 }
 
-// mustFail checks that a pipeline ends without an answer, and returns its error.
-func (s *duplexSubject) mustFail(e *exchange) error {
-	s.Helper()
-	err := receive(s.subject, e.ended)
-	s.must(err != nil && !errors.As(err, new(node.ServerError)), err)
+// requireFailure checks that a pipeline fails without any reply from the server, and returns its error.
+func (f *duplexFixture) requireFailure(e *exchange) error {
+	f.Helper()
+	err := mustReceive(f.fixture, e.ended)
+	f.requireTrue(err != nil && !errors.As(err, new(node.ServerError)), err)
 	for _, result := range e.results {
-		s.must(result.Value == nil, result)
+		f.requireTrue(result.Value == nil, result)
 	}
 	return err
 }
 
-func (s *duplexSubject) mustTimeOut(e *exchange) {
-	s.Helper()
-	err := s.mustFail(e)
+func (f *duplexFixture) requireTimeout(e *exchange) {
+	f.Helper()
+	err := f.requireFailure(e)
 	var netErr net.Error
-	s.must(errors.As(err, &netErr) && netErr.Timeout(), "no time-out:", err)
+	f.requireTrue(errors.As(err, &netErr) && netErr.Timeout(), "no timeout:", err)
 }
 
-// mustStayBroken checks that a connection sends nothing more, and does not connect again, although the server is well.
-func (s *duplexSubject) mustStayBroken(conn node.DuplexConn) {
-	s.Helper()
-	dials := s.dials.Load()
+// requireStaysBroken checks that a connection neither sends commands nor reconnects, although the server is healthy.
+func (f *duplexFixture) requireStaysBroken(conn node.DuplexConn) {
+	f.Helper()
+	dials := f.dials.Load()
 	for range 3 {
-		_ = s.mustFail(s.start(conn, never, []any{"SET", "late", 1}))
+		_ = f.requireFailure(f.startExchange(conn, noTimeout, []any{"SET", "late", 1}))
 	}
-	s.must(s.dials.Load() == dials, "a new connection")
-	s.must(s.server.Client().Exists(s.Context(), "late").Val() == 0, "a command on a broken connection")
+	require.Equal(f.T, "number of dials", f.dials.Load(), dials)
+	f.requireTrue(f.server.Client().Exists(f.Context(), "late").Val() == 0, "a command on a broken connection")
 }
 
 var increment = []any{"INCR", "counter"}
 
-// testPipelinesKeepOrder checks that many pipelines are written while none is answered, that each is reported only with its
-// last byte, and that they run in order and get their own results.
-func testPipelinesKeepOrder(s *duplexSubject) {
+// testPipelinesKeepOrder writes many pipelines while all replies are withheld. The client must call onWritten only
+// after a pipeline's last byte. The pipelines must run in order, and each must get its own results.
+func testPipelinesKeepOrder(f *duplexFixture) {
 	shapes := []struct{ increments, valueSize int }{{1, 0}, {3, 1000}, {1, 2 << 20}, {1, 0}, {200, 10}, {2, 600_000}, {1, 10}}
-	conn := s.connect()
-	s.server.Delay(5 * time.Millisecond)
-	release := s.holdReplies()
+	conn := f.mustConnect()
+	f.server.Delay(5 * time.Millisecond)
+	release := f.holdReplies()
 	var all []*exchange
-	bytesSent := s.bytesWritten.Load()
+	bytesSent := f.bytesWritten.Load()
 	for i := range 4 * len(shapes) {
 		shape := shapes[i%len(shapes)]
 		var commands [][]any
@@ -206,22 +206,22 @@ func testPipelinesKeepOrder(s *duplexSubject) {
 		}
 		commands = append(commands, []any{"SET", "value", strings.Repeat("x", shape.valueSize)})
 		bytesSent += encodedSize(commands)
-		e := s.start(conn, never, commands...)
-		written := receive(s.subject, e.written)
-		s.must(written == bytesSent, "pipeline", i, "is reported at byte", written, "and ends at", bytesSent)
+		e := f.startExchange(conn, noTimeout, commands...)
+		written := mustReceive(f.fixture, e.written)
+		require.Equal(f.T, fmt.Sprint("bytes written at onWritten of pipeline ", i), written, bytesSent)
 		all = append(all, e)
 	}
 	release()
 
 	var counter int64
 	for i, e := range all {
-		s.mustSucceed(e)
+		f.requireSuccess(e)
 		last := len(e.results) - 1
 		for _, result := range e.results[:last] {
 			counter++
-			s.must(result.Value == counter, "pipeline", i, "wants", counter, result)
+			f.requireTrue(result.Value == counter, "pipeline", i, "wants", counter, result)
 		}
-		s.must(e.results[last].Value == "OK", "pipeline", i, e.results[last])
+		f.requireTrue(e.results[last].Value == "OK", "pipeline", i, e.results[last])
 	}
 }
 
@@ -238,104 +238,110 @@ func encodedSize(commands [][]any) int64 {
 	return int64(size)
 }
 
-// testLateWrites checks the reports of writes that return after their replies have come. The node would take a late report for
-// that of its next batch, and so would a client that confuses equal pipelines.
-func testLateWrites(s *duplexSubject) {
+// testLateWrites checks onWritten when Write returns after the reply has already arrived. The node would attribute a
+// late call to its next batch, and so would a client that confuses identical pipelines.
+func testLateWrites(f *duplexFixture) {
 	const repeats = 10
-	conn := s.connect()
-	bytesSent := s.bytesWritten.Load() + (2*repeats+1)*encodedSize([][]any{increment})
+	conn := f.mustConnect()
+	bytesSent := f.bytesWritten.Load() + (2*repeats+1)*encodedSize([][]any{increment})
 	for _, late := range []bool{false, true} {
-		s.writesReturnLate.Store(late)
+		f.writesReturnLate.Store(late)
 		for range repeats {
-			s.mustSucceed(s.start(conn, never, increment))
+			f.requireSuccess(f.startExchange(conn, noTimeout, increment))
 		}
 	}
-	release := s.holdReplies()
-	last := s.start(conn, never, increment)
-	written := receive(s.subject, last.written)
-	s.must(written == bytesSent, "a report at byte", written, "and not at", bytesSent)
+	release := f.holdReplies()
+	last := f.startExchange(conn, noTimeout, increment)
+	written := mustReceive(f.fixture, last.written)
+	require.Equal(f.T, "bytes written at the last onWritten", written, bytesSent)
 	release()
-	s.mustSucceed(last)
+	f.requireSuccess(last)
 }
 
-func testBrokenConnectionEndsAll(s *duplexSubject) {
-	conn := s.connect()
-	s.server.CutOut()
+// testBrokenConnectionFailsAll checks that a connection reset fails every pipeline that is waiting for a reply.
+func testBrokenConnectionFailsAll(f *duplexFixture) {
+	conn := f.mustConnect()
+	f.server.CutOut()
 	var all []*exchange
 	for range 3 {
-		all = append(all, s.write(conn, never, increment))
+		all = append(all, f.writePipeline(conn, noTimeout, increment))
 	}
-	s.server.ResetConnections()
-	s.server.Mend()
+	f.server.ResetConnections()
+	f.server.Mend()
 	for _, e := range all {
-		_ = s.mustFail(e)
+		_ = f.requireFailure(e)
 	}
-	s.mustStayBroken(conn)
+	f.requireStaysBroken(conn)
 }
 
-// testClosedWhileIdle checks that the next pipeline gets the socket's error, although a client that reads all the time has seen
-// it long before. By that error the node tells a server's idle time-out from a fault.
-func testClosedWhileIdle(s *duplexSubject) {
-	conn := s.connect()
-	s.server.CloseConnections()
-	time.Sleep(timeout / 5)
-	err := s.mustFail(s.start(conn, never, increment))
-	s.must(nodeerror.IsClosedByServer(err), err)
-	s.mustStayBroken(conn)
+// testClosedWhileIdle checks that the next pipeline gets the socket's error, even if the client's read loop saw it much
+// earlier. The node needs that error to distinguish a server's idle timeout from a failure.
+func testClosedWhileIdle(f *duplexFixture) {
+	conn := f.mustConnect()
+	f.server.CloseConnections()
+	time.Sleep(shortTimeout / 5)
+	err := f.requireFailure(f.startExchange(conn, noTimeout, increment))
+	f.requireTrue(nodeerror.IsClosedByServer(err), err)
+	f.requireStaysBroken(conn)
 }
 
-func testTimeoutEndsLaterPipelines(s *duplexSubject) {
-	conn := s.connect()
-	s.server.Pause()
-	first := s.write(conn, 2*timeout, increment)
-	later := []*exchange{s.write(conn, never, increment), s.write(conn, never, increment)}
-	s.mustTimeOut(first)
+// testTimeoutFailsLaterPipelines checks that a timeout also fails the later pipelines on the same connection.
+func testTimeoutFailsLaterPipelines(f *duplexFixture) {
+	conn := f.mustConnect()
+	f.server.Pause()
+	first := f.writePipeline(conn, 2*shortTimeout, increment)
+	later := []*exchange{f.writePipeline(conn, noTimeout, increment), f.writePipeline(conn, noTimeout, increment)}
+	f.requireTimeout(first)
 	for _, e := range later {
-		_ = s.mustFail(e)
+		_ = f.requireFailure(e)
 	}
-	s.server.Resume()
-	s.mustStayBroken(conn)
+	f.server.Resume()
+	f.requireStaysBroken(conn)
 }
 
-// testPostponedDeadline checks that the wait for an earlier pipeline does not count against a deadline, which applies after it.
-func testPostponedDeadline(s *duplexSubject) {
-	const within = 2 * timeout
-	conn := s.connect()
-	release := s.holdReplies()
-	first := s.write(conn, never, increment)
-	second := s.write(conn, within, increment)
-	third := s.write(conn, within, []any{"BLPOP", "empty", 0})
-	time.Sleep(within + timeout)
+// testPostponedDeadline checks that a pipeline's timeout excludes the time spent waiting for earlier pipelines, but
+// still applies afterwards. The third pipeline blocks on the server forever.
+func testPostponedDeadline(f *duplexFixture) {
+	const timeout = 2 * shortTimeout
+	conn := f.mustConnect()
+	release := f.holdReplies()
+	first := f.writePipeline(conn, noTimeout, increment)
+	second := f.writePipeline(conn, timeout, increment)
+	third := f.writePipeline(conn, timeout, []any{"BLPOP", "empty", 0})
+	time.Sleep(timeout + shortTimeout)
 	release()
-	s.mustSucceed(first)
-	s.mustSucceed(second)
-	s.mustTimeOut(third)
+	f.requireSuccess(first)
+	f.requireSuccess(second)
+	f.requireTimeout(third)
 }
 
-// testRequestsToDistantNodeOverlap checks that a request reaches a distant server while the one before it is unanswered.
-func testRequestsToDistantNodeOverlap(s *duplexSubject) {
+// testRequestsToDistantNodeOverlap checks that a request reaches a high-latency server while the previous request is
+// still unanswered.
+func testRequestsToDistantNodeOverlap(f *duplexFixture) {
 	const oneWay = 100 * time.Millisecond
-	s.server.Delay(oneWay)
-	s.Redis = node.NewClient(s.client, node.Options{Timeout: never, Peers: node.NewPeers(), Rules: node.Rules{N: 1, MaxTTL: ttl}})
-	s.Cleanup(s.Close)
-	s.vote(node.Acquire, "k", "mine", quorum.Granted) // The node learns how distant the server is.
+	f.server.Delay(oneWay)
+	f.Redis = node.NewClient(f.client, node.Options{Timeout: noTimeout, Peers: node.NewPeers(), Rules: node.Rules{N: 1, MaxTTL: ttl}})
+	f.Cleanup(f.Close)
+	f.requireVote(node.Acquire, "k", "mine", quorum.Granted) // The node measures the round-trip time.
 
-	// Nothing follows a request whose reply is late, so a busy machine may need several tries.
-	try := 0
-	s.eventually(func() bool {
-		try++
-		firstKey, secondKey := fmt.Sprint("first", try), fmt.Sprint("second", try)
-		release := s.holdReplies()
-		bytesBefore := s.bytesWritten.Load()
-		first := s.send(node.Acquire, firstKey, firstKey)
-		s.eventually(func() bool { return s.bytesWritten.Load() > bytesBefore })
-		second := s.send(node.Acquire, secondKey, secondKey)
+	// The node stops sending while a reply is overdue, so an overloaded machine may need several attempts.
+	attempt := 0
+	require.Eventually(f.T, hangTimeout, "two requests overlap", func() bool {
+		attempt++
+		firstKey, secondKey := fmt.Sprint("first", attempt), fmt.Sprint("second", attempt)
+		release := f.holdReplies()
+		bytesBefore := f.bytesWritten.Load()
+		first := f.send(node.Acquire, firstKey, firstKey)
+		require.Eventually(f.T, hangTimeout, "the first request is written", func() bool {
+			return f.bytesWritten.Load() > bytesBefore
+		})
+		second := f.send(node.Acquire, secondKey, secondKey)
 		time.Sleep(3 * oneWay)
-		secondHasArrived := s.server.Client().Exists(s.Context(), secondKey).Val() == 1
+		secondHasArrived := f.server.Client().Exists(f.Context(), secondKey).Val() == 1
 		release()
 		for _, replies := range []<-chan node.Reply{first, second} {
-			r := receive(s.subject, replies)
-			s.must(r.Vote == quorum.Granted, r)
+			r := mustReceive(f.fixture, replies)
+			f.requireTrue(r.Vote == quorum.Granted, r)
 		}
 		return secondHasArrived
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -18,7 +19,9 @@ type Library[O any] struct {
 
 // Test runs all tests of this package.
 func (l Library[O]) Test(t *testing.T) {
-	t.Run("hurry", func(t *testing.T) { l.testShortFirstDeadline(&subject{T: t, server: redlocktest.New(t, 1).Node(0)}) })
+	t.Run("short first deadline", func(t *testing.T) {
+		l.testShortFirstDeadline(&fixture{T: t, server: redlocktest.New(t, 1).Node(0)})
+	})
 	TestDuplex(t, func(_ *testing.T, n *redlocktest.Node, dial Dial) node.Client {
 		return l.Client(l.Option(dial, n.Addr()))
 	})
@@ -27,22 +30,22 @@ func (l Library[O]) Test(t *testing.T) {
 	})
 }
 
-func ask(c node.Conn, within time.Duration) error {
-	ctx, cancel := context.WithTimeout(context.Background(), within)
+func roundTrip(c node.Conn, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return c.Do(ctx, [][]any{{"EXISTS", "k"}}, make([]node.Result, 1))
 }
 
 // testShortFirstDeadline checks that a connection does not keep the short deadline of its first request.
-func (l Library[O]) testShortFirstDeadline(s *subject) {
-	const hurry = 200 * time.Millisecond
+func (l Library[O]) testShortFirstDeadline(f *fixture) {
+	const firstTimeout = 200 * time.Millisecond
 	var c node.Conn
-	s.eventually(func() bool { // A busy machine may need several tries.
-		c = l.Client(l.Option(nil, s.server.Addr())).Connect()
-		return ask(c, hurry) == nil
+	// An overloaded machine may need several attempts.
+	require.Eventually(f.T, hangTimeout, "a first request meets the short deadline", func() bool {
+		c = l.Client(l.Option(nil, f.server.Addr())).Connect()
+		return roundTrip(c, firstTimeout) == nil
 	})
 	defer c.Close(true)
-	s.server.Delay(hurry)
-	err := ask(c, time.Minute)
-	s.must(err == nil, err)
+	f.server.Delay(firstTimeout)
+	require.NoError(f.T, roundTrip(c, time.Minute))
 }

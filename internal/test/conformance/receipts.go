@@ -12,26 +12,29 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// testReceipts checks that a grant with the receipt of another command is no vote, and ends its connection.
-func testReceipts(s *subject) {
-	s.vote(node.Acquire, "k", "mine", quorum.Granted)
+// testReceipts checks that a reply with the wrong receipt does not count as a vote, and makes the node drop the
+// connection. A receipt is a number that a script echoes, so that the client can match the reply to its command.
+func testReceipts(f *fixture) {
+	f.requireVote(node.Acquire, "k", "mine", quorum.Granted)
 
-	s.faultyDials.Store(s.dials.Load())
-	r := s.vote(node.Acquire, "k", "mine", quorum.Granted)
-	s.must(r.Repeated, r)
+	// Only existing connections corrupt receipts, so the retry on a new connection succeeds.
+	f.faultyDials.Store(f.dials.Load())
+	r := f.requireVote(node.Acquire, "k", "mine", quorum.Granted)
+	f.requireTrue(r.Repeated, r)
 
-	s.faultyDials.Store(math.MaxInt32)
-	r = s.vote(node.Acquire, "k", "mine", quorum.Unknown)
-	s.must(errors.Is(r.Err, nodeerror.ErrStrayReply) && r.Sent && !r.Permanent, r)
+	// All connections corrupt receipts, so the request fails.
+	f.faultyDials.Store(math.MaxInt32)
+	r = f.requireVote(node.Acquire, "k", "mine", quorum.Unknown)
+	f.requireTrue(errors.Is(r.Err, nodeerror.ErrStrayReply) && r.Sent && !r.Permanent, r)
 }
 
 var receiptOnWire = regexp.MustCompile(`\n-\d{15}\r`)
 
-func (s *subject) dialChangingReceipts(ctx context.Context, network, addr string) (net.Conn, error) {
+func (f *fixture) dialCorruptingReceipts(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-	number := s.dials.Add(1)
+	number := f.dials.Add(1)
 	return hookedConn{conn, func(p []byte) (int, error) {
-		if number <= s.faultyDials.Load() {
+		if number <= f.faultyDials.Load() {
 			p = receiptOnWire.ReplaceAll(p, []byte("\n-300000000000000\r"))
 		}
 		return conn.Write(p)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -15,70 +16,71 @@ import (
 // lostKey is the key of a request that never reaches the server.
 const lostKey = "lost-on-its-way"
 
-// testResets checks that a connection which is given up ends with a reset, unless it carries only a release.
+// testResets checks that an abandoned connection is closed with a TCP reset, so that an unsent request cannot arrive
+// late. A connection that carries only a release is closed normally.
 func testResets(t *testing.T, newClient func(t *testing.T, n *redlocktest.Node, dial Dial) node.Client) {
-	wait := func(*subject) {}
-	closeNode := func(s *subject) { s.Close() }
+	letTimeOut := func(*fixture) {}
+	closeNode := func(f *fixture) { f.Close() }
 	for name, row := range map[string]struct {
 		op        node.Op
-		next      func(*subject)
+		abandon   func(*fixture)
 		wantReset bool
 	}{
-		"an acquire times out":    {node.Acquire, wait, true},
-		"a release times out":     {node.Release, wait, false},
+		"an acquire times out":    {node.Acquire, letTimeOut, true},
+		"a release times out":     {node.Release, letTimeOut, false},
 		"Close during an acquire": {node.Acquire, closeNode, true},
 		"Close during a release":  {node.Release, closeNode, false},
 	} {
 		t.Run("reset/"+name, func(t *testing.T) {
 			t.Parallel()
-			s := &subject{T: t, server: redlocktest.New(t, 1).Node(0)}
-			losses := make(chan *losingConn, 1)
+			f := &fixture{T: t, server: redlocktest.New(t, 1).Node(0)}
+			dropped := make(chan *droppingConn, 1)
 			dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 				conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-				return &losingConn{Conn: conn, losses: losses, wasReset: make(chan bool, 1)}, err
+				return &droppingConn{Conn: conn, dropped: dropped, wasReset: make(chan bool, 1)}, err
 			}
-			s.Redis = node.NewClient(newClient(t, s.server, dial), node.Options{Timeout: timeout})
-			defer s.Close()
-			s.awaitGrant(node.Acquire)
-			s.awaitGrant(node.Release)
-			s.send(row.op, lostKey, "lost")
-			conn := receive(s, losses)
-			row.next(s)
-			wasReset := receive(s, conn.wasReset)
-			s.must(wasReset == row.wantReset, "the connection was reset:", wasReset)
+			f.Redis = node.NewClient(newClient(t, f.server, dial), node.Options{Timeout: shortTimeout})
+			defer f.Close()
+			f.waitForGrant(node.Acquire)
+			f.waitForGrant(node.Release)
+			f.send(row.op, lostKey, "lost")
+			conn := mustReceive(f, dropped)
+			row.abandon(f)
+			wasReset := mustReceive(f, conn.wasReset)
+			require.Equal(f.T, "connection was reset", wasReset, row.wantReset)
 		})
 	}
 }
 
-// losingConn loses the request for lostKey and all later ones, and reports how it is closed.
-type losingConn struct {
+// droppingConn drops the request for lostKey and all later requests, and reports how it is closed.
+type droppingConn struct {
 	net.Conn
-	// losses gets the connection when it begins to lose requests, if there is room.
-	losses        chan<- *losingConn
-	isLosing      atomic.Bool
+	// dropped receives the connection whenever it drops a request, unless the channel is full.
+	dropped       chan<- *droppingConn
+	isDropping    atomic.Bool
 	resetsOnClose atomic.Bool
 	wasReset      chan bool
 	closeOnce     sync.Once
 }
 
-func (c *losingConn) Write(p []byte) (int, error) {
-	if !c.isLosing.Load() && !strings.Contains(string(p), lostKey) {
+func (c *droppingConn) Write(p []byte) (int, error) {
+	if !c.isDropping.Load() && !strings.Contains(string(p), lostKey) {
 		return c.Conn.Write(p)
 	}
-	c.isLosing.Store(true)
+	c.isDropping.Store(true)
 	select {
-	case c.losses <- c:
+	case c.dropped <- c:
 	default:
 	}
 	return len(p), nil
 }
 
-func (c *losingConn) SetLinger(seconds int) error {
+func (c *droppingConn) SetLinger(seconds int) error {
 	c.resetsOnClose.Store(seconds == 0)
 	return nil
 }
 
-func (c *losingConn) Close() error {
+func (c *droppingConn) Close() error {
 	c.closeOnce.Do(func() { c.wasReset <- c.resetsOnClose.Load() })
 	return c.Conn.Close()
 }

@@ -25,30 +25,30 @@ type version struct {
 
 var thisTree = version{name: "this tree", program: os.Args[0]}
 
-// layout is a way to deploy and address servers.
-type layout struct {
+// topology is a way to deploy and address servers.
+type topology struct {
 	name string
-	// since is the first release that can use the layout, or "" for all.
+	// since is the first release that can use the topology, or "" for all.
 	since  compatibility.Release
 	deploy func(*testing.T) deployment
 }
 
-// deployment is the running servers of a layout.
+// deployment is the running servers of a topology.
 type deployment struct {
 	urls    []string
 	servers []*redlocktest.Node
-	// replicas follow the only server of a layout with a Sentinel.
+	// replicas follow the only server of a topology with a Sentinel.
 	replicas []*redlocktest.Node
 }
 
 var (
-	threeMasters    = layout{"three masters", "", masters(3, "")}
-	namespace       = layout{"namespace", "85c2d61", masters(3, "?namespace=shop:")}
-	groupsOfMasters = layout{"groups of masters", "85c2d61", masters(6, "?groups=2")}
-	clusterVoters   = layout{"cluster voters", "85c2d61", cluster("")}
-	sentinel        = layout{"Sentinel", "3376dd3c", behindSentinel}
+	threeMasters    = topology{"three masters", "", masters(3, "")}
+	namespace       = topology{"namespace", "85c2d61", masters(3, "?namespace=shop:")}
+	groupsOfMasters = topology{"groups of masters", "85c2d61", masters(6, "?groups=2")}
+	clusterVoters   = topology{"cluster voters", "85c2d61", cluster("")}
+	sentinel        = topology{"Sentinel", "3376dd3c", behindSentinel}
 
-	allLayouts = []layout{
+	allTopologies = []topology{
 		{"one master", "", masters(1, "")},
 		threeMasters,
 		namespace,
@@ -81,7 +81,7 @@ func cluster(options string) func(*testing.T) deployment {
 	}
 }
 
-// behindSentinel starts a master with three replicas, so that it needs two of them.
+// behindSentinel starts a Sentinel and a master with three replicas. The master needs two of them to vote.
 func behindSentinel(t *testing.T) deployment {
 	nodes := redlocktest.New(t, 4, redlocktest.Processes(), redlocktest.Args("--repl-diskless-sync-delay", "0")).Nodes()
 	d := deployment{servers: nodes[:1], replicas: nodes[1:]}
@@ -90,14 +90,14 @@ func behindSentinel(t *testing.T) deployment {
 	for _, replica := range d.replicas {
 		require.NoError(t, replica.Client().Do(t.Context(), "REPLICAOF", host, port).Err())
 	}
-	d.awaitReplicas(t, len(d.replicas))
+	d.waitForReplicas(t, len(d.replicas))
 	d.urls = []string{"redis+sentinel://" + sentineltest.Start(t, port) + "?master_name=" + sentineltest.MasterName}
 	return d
 }
 
-func (d deployment) awaitReplicas(t *testing.T, count int) {
+func (d deployment) waitForReplicas(t *testing.T, count int) {
 	t.Helper()
-	await(t, "the master lists its replicas", func() bool {
+	require.Eventually(t, hangTimeout, "the master lists its replicas", func() bool {
 		info := d.servers[0].Client().Info(t.Context(), "replication").Val()
 		return strings.Count(info, "state=online") == count
 	})
@@ -109,35 +109,35 @@ func serviceWithoutInfo(t *testing.T) deployment {
 	return deployment{urls: []string{"redis://" + proxy.Addr() + "?guard=witness"}, servers: fleet.Nodes()}
 }
 
-// bed is a release, and new servers of a layout that the release can use.
-type bed struct {
+// fixture is a release, and new servers of a topology that the release can use.
+type fixture struct {
 	deployment
 	release compatibility.Release
 	// old is the client program of the release.
 	old version
 }
 
-// kind is a kind of lock: a method of Client, with those fields of its Request that do not change.
-type kind struct {
+// lockKind is a kind of lock: the Client method that acquires it, and the fixed fields of its Request.
+type lockKind struct {
 	method   string
 	permits  int
 	duration time.Duration
 }
 
 var (
-	exclusive = kind{method: "Exclusive"}
-	shared    = kind{method: "Shared"}
-	set       = kind{method: "Set"}
-	leading   = kind{method: "Leader"}
+	exclusive  = lockKind{method: "Exclusive"}
+	shared     = lockKind{method: "Shared"}
+	multiLock  = lockKind{method: "MultiLock"}
+	leadership = lockKind{method: "Leader"}
 )
 
-func lease(d time.Duration) kind   { return kind{method: "Lease", duration: d} }
-func ownTTL(d time.Duration) kind  { return kind{method: "OwnTTL", duration: d} }
-func minHold(d time.Duration) kind { return kind{method: "MinHold", duration: d} }
-func permitOf(permits int) kind    { return kind{method: "Permit", permits: permits} }
-func permitSetOf(permits int) kind { return kind{method: "PermitSet", permits: permits} }
+func lease(d time.Duration) lockKind     { return lockKind{method: "Lease", duration: d} }
+func customTTL(d time.Duration) lockKind { return lockKind{method: "CustomTTL", duration: d} }
+func minHold(d time.Duration) lockKind   { return lockKind{method: "MinHold", duration: d} }
+func permitOf(permits int) lockKind      { return lockKind{method: "Permit", permits: permits} }
+func multiPermitOf(permits int) lockKind { return lockKind{method: "MultiPermit", permits: permits} }
 
-func (k kind) request(name string, wait bool) Request {
+func (k lockKind) request(name string, wait bool) Request {
 	return Request{Name: name, Wait: wait, Permits: k.permits, Duration: k.duration}
 }
 
@@ -149,7 +149,7 @@ type process struct {
 	client  *rpc.Client
 }
 
-// start runs a client that has opened the nodes, until the test ends.
+// start launches a client process and makes it open the nodes. The process is killed when the test ends.
 func (v version) start(t *testing.T, settings Settings) *process {
 	t.Helper()
 	command := exec.Command(v.program)
@@ -167,7 +167,7 @@ func (v version) start(t *testing.T, settings Settings) *process {
 	if slices.ContainsFunc(settings.URLs, func(url string) bool { return strings.Contains(url, "groups=") }) {
 		method = "OpenGroups"
 	}
-	call[Nothing](p, method, settings)
+	mustCall[Nothing](p, method, settings)
 	return p
 }
 
@@ -177,22 +177,22 @@ func (p *process) kill() {
 	_ = p.command.Wait()
 }
 
-// pending is a call that is under way.
-type pending[Result any] struct {
+// pendingCall is an RPC in progress.
+type pendingCall[Result any] struct {
 	process *process
 	call    *rpc.Call
 	result  Result
 }
 
-func begin[Result, Argument any](p *process, method string, argument Argument) *pending[Result] {
-	c := &pending[Result]{process: p}
+func startCall[Result, Argument any](p *process, method string, argument Argument) *pendingCall[Result] {
+	c := &pendingCall[Result]{process: p}
 	c.call = p.client.Go("Client."+method, argument, &c.result, nil)
 	return c
 }
 
-func (c *pending[Result]) hasReturned() bool { return len(c.call.Done) > 0 }
+func (c *pendingCall[Result]) hasReturned() bool { return len(c.call.Done) > 0 }
 
-func (c *pending[Result]) await() Result {
+func (c *pendingCall[Result]) waitForResult() Result {
 	c.process.t.Helper()
 	<-c.call.Done
 	if c.call.Error != nil {
@@ -201,49 +201,41 @@ func (c *pending[Result]) await() Result {
 	return c.result
 }
 
-func call[Result, Argument any](p *process, method string, argument Argument) Result {
+func mustCall[Result, Argument any](p *process, method string, argument Argument) Result {
 	p.t.Helper()
-	return begin[Result](p, method, argument).await()
+	return startCall[Result](p, method, argument).waitForResult()
 }
 
-func (p *process) beginToWait(k kind, name string) *pending[Grant] {
-	return begin[Grant](p, k.method, k.request(name, true))
+func (p *process) startLock(k lockKind, name string) *pendingCall[Grant] {
+	return startCall[Grant](p, k.method, k.request(name, true))
 }
 
-func (p *process) take(k kind, name string) Grant {
+func (p *process) mustLock(k lockKind, name string) Grant {
 	p.t.Helper()
-	return p.beginToWait(k, name).await()
+	return p.startLock(k, name).waitForResult()
 }
 
-func (p *process) wantRefused(k kind, name string) {
+// requireRefused makes one non-blocking attempt to acquire the lock, and fails the test if it succeeds.
+func (p *process) requireRefused(k lockKind, name string) {
 	p.t.Helper()
-	if grant := call[Grant](p, k.method, k.request(name, false)); !grant.Refused {
+	if grant := mustCall[Grant](p, k.method, k.request(name, false)); !grant.Refused {
 		p.t.Fatalf("two holders: %s is granted %s %+v", p.name, k.method, grant)
 	}
 }
 
-func (p *process) extend(name string) {
+func (p *process) mustExtend(name string) {
 	p.t.Helper()
-	call[Nothing](p, "Extend", name)
+	mustCall[Nothing](p, "Extend", name)
 }
 
-func (p *process) unlock(name string) {
+func (p *process) mustUnlock(name string) {
 	p.t.Helper()
-	call[Nothing](p, "Unlock", name)
+	mustCall[Nothing](p, "Unlock", name)
 }
 
-func wantRising(t *testing.T, earlier, later uint64) {
+func assertTokenIncreases(t *testing.T, earlier, later uint64) {
 	t.Helper()
 	if later <= earlier {
-		t.Errorf("the token %d is not above %d", later, earlier)
-	}
-}
-
-func await(t *testing.T, what string, isTrue func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(callTimeout); !isTrue(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not true after %v: %s", callTimeout, what)
-		}
+		t.Errorf("fencing token %d is not greater than %d", later, earlier)
 	}
 }
