@@ -8,102 +8,110 @@ import (
 )
 
 var (
-	short    = spec{name: "short", ttl: 1}
-	mid      = spec{name: "mid", ttl: 2, renews: []uint8{2}}
-	long     = spec{name: "long", ttl: 3, renews: []uint8{3}}
-	grows    = spec{name: "grows", ttl: 2, renews: []uint8{2, 3}}
-	oldShort = spec{name: "old short", ttl: 1, old: true}
-	oldLong  = spec{name: "old long", ttl: 3, renews: []uint8{3}, old: true}
-	before   = spec{name: "old list", ttl: 3, renews: []uint8{3}}
-	after    = spec{name: "new list", ttl: 1, list: "ABD", after: "C"}
-	early    = spec{name: "new list", ttl: 1, list: "ABD"}
-	newest   = spec{name: "newest list", ttl: 1, list: "ADE", after: "BC"}
+	shortClient     = clientConfig{name: "short", ttl: 1}
+	mediumClient    = clientConfig{name: "mid", ttl: 2, renewalTTLs: []uint8{2}}
+	longClient      = clientConfig{name: "long", ttl: 3, renewalTTLs: []uint8{3}}
+	growingClient   = clientConfig{name: "grows", ttl: 2, renewalTTLs: []uint8{2, 3}}
+	oldShortClient  = clientConfig{name: "old short", ttl: 1, old: true}
+	oldLongClient   = clientConfig{name: "old long", ttl: 3, renewalTTLs: []uint8{3}, old: true}
+	usesABC         = clientConfig{name: "old list", ttl: 3, renewalTTLs: []uint8{3}}
+	usesABD         = clientConfig{name: "new list", ttl: 1, nodes: "ABD", afterRemovalOf: "C"}
+	usesABDTooEarly = clientConfig{name: "new list", ttl: 1, nodes: "ABD"}
+	usesADE         = clientConfig{name: "newest list", ttl: 1, nodes: "ADE", afterRemovalOf: "BC"}
 
-	up, down, both = []uint8{3}, []uint8{1}, []uint8{1, 3}
+	// These are the values to which an operator may set the MaxTTL.
+	raised           = []uint8{3}
+	lowered          = []uint8{1}
+	loweredAndRaised = []uint8{1, 3}
 
-	anyLoss = []loss{everything, lastGrants, snapshot, nothing, epoch}
-	emptied = []loss{everything}
+	anyLoss     = []loss{losesAll, losesLastGrants, loadsSnapshot, losesNothing, losesEpoch}
+	allDataLost = []loss{losesAll}
 )
 
+// A slow case runs only with REDLOCK_TEST_LONG=1.
 const quick, slow = false, true
 
-// A case has three nodes, a least of 1 and the clients long and short, unless it says otherwise.
+// A testCase defaults to three nodes, a minQuarantine of 1, and the clients longClient and shortClient.
 type testCase struct {
 	name string
 	slow bool
-	world
+	config
 }
 
-func TestHolds(t *testing.T) {
-	run(t, []testCase{
-		{"mixed TTLs", quick, world{m: 3, losses: anyLoss}},
-		{"three TTLs", slow, world{m: 3, losses: anyLoss, clients: []spec{long, mid, short}}},
-		{"up", slow, world{m: 1, writes: up, losses: anyLoss}},
-		{"up, and a holder extends for longer", slow, world{m: 2, writes: up, losses: emptied, clients: []spec{grows, short}}},
-		{"up, and settles overlap", slow, world{m: 1, writes: up, losses: emptied, overlap: true}},
-		{"down", slow, world{m: 3, writes: down, losses: anyLoss}},
-		{"down, and renewals are lost", slow, world{m: 3, writes: down, losses: []loss{lastRenewal}}},
-		{"down and up", slow, world{m: 3, writes: both, losses: emptied}},
-		{"five nodes", slow, world{nodes: 5, m: 2, losses: emptied, clients: []spec{mid, short}}},
-		{"all lose the last grants", quick, world{m: 3, losses: []loss{lastGrants}, all: true, cut: true}},
-		{"all lose the last grants, up", slow, world{m: 1, writes: up, losses: []loss{lastGrants}, all: true}},
-		{"all lose the last grants, down", slow, world{m: 2, writes: down, losses: []loss{lastGrants}, all: true, clients: []spec{mid, short}}},
-		{"all lose everything, no lock above least", slow, world{m: 2, least: 2, losses: emptied, all: true, cut: true, clients: []spec{grows, short}}},
-		{"one restarts, one is out of reach", slow, world{m: 3, losses: anyLoss, cut: true}},
-		{"old and new clients", slow, world{m: 3, losses: anyLoss, clients: []spec{oldLong, long, short}}},
-		{"a node is replaced", quick, world{m: 3, losses: emptied, clients: []spec{before, after}}},
-		{"a node is replaced during a raise", slow, world{m: 1, writes: up, losses: emptied, clients: []spec{before, after}}},
-		{"two nodes are replaced", slow, world{m: 3, losses: emptied, clients: []spec{before, after, newest}}},
-	}, func(t *testing.T, w world, r Result) {
+// With all rules in place, no reachable state has two holders, and every client holds the lock in some state.
+func TestMutualExclusion(t *testing.T) {
+	searchEach(t, []testCase{
+		{"mixed TTLs", quick, config{maxTTL: 3, losses: anyLoss}},
+		{"three TTLs", slow, config{maxTTL: 3, losses: anyLoss, clients: []clientConfig{longClient, mediumClient, shortClient}}},
+		{"MaxTTL raised", slow, config{maxTTL: 1, maxTTLChanges: raised, losses: anyLoss}},
+		{"MaxTTL raised, and a holder extends for longer", slow, config{maxTTL: 2, maxTTLChanges: raised, losses: allDataLost, clients: []clientConfig{growingClient, shortClient}}},
+		{"MaxTTL raised, and catch-ups overlap", slow, config{maxTTL: 1, maxTTLChanges: raised, losses: allDataLost, concurrentCatchUps: true}},
+		{"MaxTTL lowered", slow, config{maxTTL: 3, maxTTLChanges: lowered, losses: anyLoss}},
+		{"MaxTTL lowered, and renewals are lost", slow, config{maxTTL: 3, maxTTLChanges: lowered, losses: []loss{losesLastRenewal}}},
+		{"MaxTTL lowered and raised", slow, config{maxTTL: 3, maxTTLChanges: loweredAndRaised, losses: allDataLost}},
+		{"five nodes", slow, config{nodes: 5, maxTTL: 2, losses: allDataLost, clients: []clientConfig{mediumClient, shortClient}}},
+		{"all lose the last grants", quick, config{maxTTL: 3, losses: []loss{losesLastGrants}, majorityRestarts: true, unreachableNodes: true}},
+		{"all lose the last grants, MaxTTL raised", slow, config{maxTTL: 1, maxTTLChanges: raised, losses: []loss{losesLastGrants}, majorityRestarts: true}},
+		{"all lose the last grants, MaxTTL lowered", slow, config{maxTTL: 2, maxTTLChanges: lowered, losses: []loss{losesLastGrants}, majorityRestarts: true, clients: []clientConfig{mediumClient, shortClient}}},
+		{"all lose everything, no lock above the minimum quarantine", slow, config{maxTTL: 2, minQuarantine: 2, losses: allDataLost, majorityRestarts: true, unreachableNodes: true, clients: []clientConfig{growingClient, shortClient}}},
+		{"one restarts, one is unreachable", slow, config{maxTTL: 3, losses: anyLoss, unreachableNodes: true}},
+		{"old and new clients", slow, config{maxTTL: 3, losses: anyLoss, clients: []clientConfig{oldLongClient, longClient, shortClient}}},
+		{"a node is replaced", quick, config{maxTTL: 3, losses: allDataLost, clients: []clientConfig{usesABC, usesABD}}},
+		{"a node is replaced during a raise", slow, config{maxTTL: 1, maxTTLChanges: raised, losses: allDataLost, clients: []clientConfig{usesABC, usesABD}}},
+		{"two nodes are replaced", slow, config{maxTTL: 3, losses: allDataLost, clients: []clientConfig{usesABC, usesABD, usesADE}}},
+	}, func(t *testing.T, cfg config, r Result) {
 		switch {
-		case r.Fault != "":
+		case r.Violation != "":
 			t.Error("two clients hold the lock")
 		case !r.Complete:
-			t.Error("the search was cut short")
-		case r.Goals != 1<<len(w.clients)-1:
-			t.Errorf("only the clients %03b ever had the lock", r.Goals)
+			t.Error("the search reached the state limit")
+		case r.Goals != 1<<len(cfg.clients)-1:
+			t.Errorf("not every client acquired the lock: bit mask %03b", r.Goals)
 		}
 	})
 }
 
-func TestBreaks(t *testing.T) {
-	run(t, []testCase{
-		{"released: all come back from a snapshot", quick, world{m: 3, losses: []loss{snapshot}, all: true, clients: []spec{oldLong, oldShort}}},
-		{"draft: a node does not learn", quick, world{m: 3, losses: emptied, draft: noLearning}},
-		{"draft: no limit on an acquire round", quick, world{m: 1, writes: up, losses: emptied, draft: noAcquireLimit}},
-		{"draft: no limit on a renewal round", slow, world{m: 3, writes: both, losses: emptied, draft: noRenewalLimit}},
-		{"draft: a settle lowers without longer", slow, world{m: 1, writes: up, losses: []loss{lastGrants}, all: true, draft: noLongerOnSettle}},
-		{"draft: lowering without longer", quick, world{m: 3, writes: down, losses: emptied, draft: noLongerOnLowering}},
-		{"draft: renewals do not prolong longer", quick, world{m: 3, writes: down, losses: emptied, draft: noProlonging}},
-		{"draft: renewals are not checked", quick, world{m: 2, losses: []loss{snapshot}, all: true, clients: []spec{grows, short}, draft: noRenewalCheck}},
-		{"mistake: up while an old client is left", quick, world{m: 1, writes: up, losses: emptied, clients: []spec{long, oldShort}}},
-		{"mistake: down while an old client holds", slow, world{m: 3, writes: down, losses: emptied, clients: []spec{oldLong, short}}},
-		{"mistake: a node is replaced while it runs", quick, world{m: 3, clients: []spec{before, early}}},
-		{"limit: all lose everything, a lock above least", quick, world{m: 3, losses: emptied, all: true}},
-		{"limit: all come back from before a raise", quick, world{m: 1, writes: up, losses: []loss{snapshot}, all: true}},
-		{"limit: up, one restarts, one is out of reach", quick, world{m: 1, writes: up, losses: emptied, cut: true}},
-		{"limit: down, one restarts, one is out of reach", quick, world{m: 3, writes: down, losses: emptied, cut: true}},
-		{"limit: down, all lose the last renewal", slow, world{m: 3, writes: down, losses: []loss{lastRenewal}, all: true}},
-	}, func(t *testing.T, _ world, r Result) {
-		if r.Fault == "" {
-			t.Error("no two clients hold the lock")
+// The search must find two holders in each of these cases. A "mutation" removes one rule to show that the rule is
+// necessary. A "mistake" is an operator error, and a "limit" is a known limitation of the design.
+func TestUnsafeCasesHaveTwoHolders(t *testing.T) {
+	searchEach(t, []testCase{
+		{"old clients: all come back from a snapshot", quick, config{maxTTL: 3, losses: []loss{loadsSnapshot}, majorityRestarts: true, clients: []clientConfig{oldLongClient, oldShortClient}}},
+		{"mutation: a node does not adopt its peers' MaxTTL", quick, config{maxTTL: 3, losses: allDataLost, mutation: ignorePeerMaxTTL}},
+		{"mutation: no limit on an acquire round", quick, config{maxTTL: 1, maxTTLChanges: raised, losses: allDataLost, mutation: noAcquireLimit}},
+		{"mutation: no limit on a renewal round", slow, config{maxTTL: 3, maxTTLChanges: loweredAndRaised, losses: allDataLost, mutation: noRenewalLimit}},
+		{"mutation: a catch-up forgets the former MaxTTL", slow, config{maxTTL: 1, maxTTLChanges: raised, losses: []loss{losesLastGrants}, majorityRestarts: true, mutation: catchUpForgetsFormerTTL}},
+		{"mutation: lowering forgets the former MaxTTL", quick, config{maxTTL: 3, maxTTLChanges: lowered, losses: allDataLost, mutation: loweringForgetsFormerTTL}},
+		{"mutation: renewals do not prolong the former MaxTTL", quick, config{maxTTL: 3, maxTTLChanges: lowered, losses: allDataLost, mutation: renewalForgetsFormerTTL}},
+		{"mutation: renewals are not checked", quick, config{maxTTL: 2, losses: []loss{loadsSnapshot}, majorityRestarts: true, clients: []clientConfig{growingClient, shortClient}, mutation: noRenewalCheck}},
+		{"mistake: MaxTTL raised while an old client remains", quick, config{maxTTL: 1, maxTTLChanges: raised, losses: allDataLost, clients: []clientConfig{longClient, oldShortClient}}},
+		{"mistake: MaxTTL lowered while an old client holds the lock", slow, config{maxTTL: 3, maxTTLChanges: lowered, losses: allDataLost, clients: []clientConfig{oldLongClient, shortClient}}},
+		{"mistake: a node is replaced while it runs", quick, config{maxTTL: 3, clients: []clientConfig{usesABC, usesABDTooEarly}}},
+		{"limit: all lose everything, a lock above least", quick, config{maxTTL: 3, losses: allDataLost, majorityRestarts: true}},
+		{"limit: all come back from before a raise", quick, config{maxTTL: 1, maxTTLChanges: raised, losses: []loss{loadsSnapshot}, majorityRestarts: true}},
+		{"limit: MaxTTL raised, one restarts, one is out of reach", quick, config{maxTTL: 1, maxTTLChanges: raised, losses: allDataLost, unreachableNodes: true}},
+		{"limit: MaxTTL lowered, one restarts, one is out of reach", quick, config{maxTTL: 3, maxTTLChanges: lowered, losses: allDataLost, unreachableNodes: true}},
+		{"limit: MaxTTL lowered, all lose the last renewal", slow, config{maxTTL: 3, maxTTLChanges: lowered, losses: []loss{losesLastRenewal}, majorityRestarts: true}},
+	}, func(t *testing.T, _ config, r Result) {
+		if r.Violation == "" {
+			t.Error("found no state with two holders")
 		}
 	})
 }
 
-func run(t *testing.T, cases []testCase, check func(*testing.T, world, Result)) {
+func searchEach(t *testing.T, cases []testCase, check func(*testing.T, config, Result)) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			if c.slow && os.Getenv("REDLOCK_TEST_LONG") == "" {
 				t.Skip("only with REDLOCK_TEST_LONG=1")
 			}
-			c.nodes, c.least = cmp.Or(c.nodes, 3), cmp.Or(c.least, 1)
+			c.nodes = cmp.Or(c.nodes, 3)
+			c.minQuarantine = cmp.Or(c.minQuarantine, 1)
 			if c.clients == nil {
-				c.clients = []spec{long, short}
+				c.clients = []clientConfig{longClient, shortClient}
 			}
-			r := Search(&walk{world: c.world})
+			r := Search(&fleet{config: c.config})
 			t.Logf("%d states\n%s", r.States, strings.Join(r.Trace, "\n"))
-			check(t, c.world, r)
+			check(t, c.config, r)
 		})
 	}
 }

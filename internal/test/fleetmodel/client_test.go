@@ -2,83 +2,99 @@ package fleetmodel
 
 import "slices"
 
-func (w *walk) clientSteps(c int) {
-	me, my := w.from.clients[c], &w.clients[c]
-	if w.from.count(func(_ int, n *node) bool { return n.awaited>>c&1 == 1 && n.phase != off }) > 0 {
+// clientSteps visits every action that client c can take. A client starts only after the nodes that it replaces have
+// been removed.
+func (f *fleet) clientSteps(c int) {
+	self := f.from.clients[c]
+	settings := &f.clients[c]
+	if f.from.count(func(_ int, n *node) bool { return n.removalAwaitedBy>>c&1 == 1 && n.phase != removed }) > 0 {
 		return
 	}
-	if me.ttl != 0 {
-		w.step("gives up its round", c, -1, func(s *state) { s.endRound(c) })
-	} else if me.left != 0 {
-		w.step("unlocks", c, -1, func(s *state) { s.clients[c].left = 0; s.endRound(c) })
+	if self.roundTTL != 0 {
+		f.step("gives up its round", c, None, func(s *state) { s.endRound(c) })
+	} else if self.validity != 0 {
+		f.step("unlocks", c, None, func(s *state) {
+			s.clients[c].validity = 0
+			s.endRound(c)
+		})
 	}
-	for i := range w.from.nodes {
-		n := &w.from.nodes[i]
-		if n.listed>>c&1 == 0 {
+	for i := range f.from.nodes {
+		n := &f.from.nodes[i]
+		if n.usedBy>>c&1 == 0 {
 			continue
 		}
-		if n.phase == voting && n.key == 0 && (my.ttl == n.m || my.ttl < n.m && !my.old) {
-			w.step("is granted", c, i, func(s *state) {
-				s.nodes[i].key, s.nodes[i].left = uint8(c+1), my.ttl
-				if me.left == 0 { // otherwise it is late, or a repair, and does not count
-					w.ack(s, c, i, my.ttl)
+		if n.phase == voting && n.owner == 0 && (settings.ttl == n.maxTTL || settings.ttl < n.maxTTL && !settings.old) {
+			f.step("is granted", c, i, func(s *state) {
+				s.nodes[i].owner = uint8(c + 1)
+				s.nodes[i].keyTTL = settings.ttl
+				if self.validity == 0 { // For a holder, this is a late grant or a repair, which counts in no round.
+					f.countVote(s, c, i, settings.ttl)
 				}
 			})
 		}
-		for _, ttl := range my.renews {
-			if me.left != 0 && int(n.key) == c+1 && (me.ttl == 0 || me.ttl == ttl) && w.mayRenew(n, my, ttl) {
-				w.step("renews", c, i, func(s *state) { w.renew(&s.nodes[i], my, ttl); w.ack(s, c, i, ttl) })
+		for _, ttl := range settings.renewalTTLs {
+			if self.validity != 0 && int(n.owner) == c+1 && (self.roundTTL == 0 || self.roundTTL == ttl) && f.mayRenew(n, settings, ttl) {
+				f.step("renews", c, i, func(s *state) {
+					f.renew(&s.nodes[i], settings, ttl)
+					f.countVote(s, c, i, ttl)
+				})
 			}
 		}
-		w.quarantineSteps(c, i)
+		f.quarantineSteps(c, i)
 	}
 }
 
-// guesses are what a client may take for the MaxTTL of a node without an epoch.
-func (w *world) guesses(my *spec) []uint8 { return append([]uint8{my.ttl, w.m}, w.writes...) }
+// maxTTLGuesses returns the values that a client may assume for the MaxTTL of a node without an epoch.
+func (cfg *config) maxTTLGuesses(settings *clientConfig) []uint8 {
+	return append([]uint8{settings.ttl, cfg.maxTTL}, cfg.maxTTLChanges...)
+}
 
-func (w *world) mayRenew(n *node, my *spec, ttl uint8) bool {
-	if my.old || w.draft == noRenewalCheck {
+func (cfg *config) mayRenew(n *node, settings *clientConfig, ttl uint8) bool {
+	if settings.old || cfg.mutation == noRenewalCheck {
 		return true
 	}
-	return ttl <= n.bound() || n.phase == empty && ttl <= slices.Max(w.guesses(my))
+	return ttl <= n.longestTTL() || n.phase == empty && ttl <= slices.Max(cfg.maxTTLGuesses(settings))
 }
 
-func (w *world) renew(n *node, my *spec, ttl uint8) {
-	n.left = max(n.left, ttl)
-	if w.losesRenewals() {
-		n.saved = n.longer
+func (cfg *config) renew(n *node, settings *clientConfig, ttl uint8) {
+	n.keyTTL = max(n.keyTTL, ttl)
+	if cfg.losesRenewals() {
+		n.persistedTTLs = n.formerTTLs
 	}
-	above := ttl > n.m && w.draft != noProlonging
-	if !my.old && above {
-		n.longer.put(ttl)
+	exceedsMaxTTL := ttl > n.maxTTL && cfg.mutation != renewalForgetsFormerTTL
+	if !settings.old && exceedsMaxTTL {
+		n.formerTTLs.put(ttl)
 	}
 }
 
-// losesRenewals keeps saved out of the states of the cases that do not need it.
-func (w *world) losesRenewals() bool { return slices.Contains(w.losses, lastRenewal) }
+// losesRenewals reports whether a restart may lose a renewal. Other cases leave persistedTTLs empty, which reduces the
+// number of states.
+func (cfg *config) losesRenewals() bool { return slices.Contains(cfg.losses, losesLastRenewal) }
 
-// ack counts node i. A round begins with its first vote and is won with its last: any other
-// timing only makes the client believe in the lock for less time.
-func (w *world) ack(s *state, c, i int, ttl uint8) {
-	me := &s.clients[c]
-	me.ttl = ttl
-	s.nodes[i].acked |= 1 << c
-	if s.count(func(_ int, n *node) bool { return n.acked>>c&1 == 1 }) >= w.majority() {
-		me.left = max(me.left, ttl-me.round)
+// countVote counts node i in the round of client c. A round begins with its first vote and is won with its last,
+// because any other timing only shortens the lock's validity.
+func (cfg *config) countVote(s *state, c, i int, ttl uint8) {
+	self := &s.clients[c]
+	self.roundTTL = ttl
+	s.nodes[i].countedBy |= 1 << c
+	if s.count(func(_ int, n *node) bool { return n.countedBy>>c&1 == 1 }) >= cfg.majority() {
+		self.validity = max(self.validity, ttl-self.roundAge)
 		s.endRound(c)
 	}
 }
 
-// endRound also deletes the keys of a client that has no lock: they could only keep others out.
+// endRound discards the votes of client c. Unless the client holds the lock, it also deletes the client's keys, which
+// could only block other clients.
 func (s *state) endRound(c int) {
-	me := &s.clients[c]
-	me.ttl, me.round = 0, 0
+	self := &s.clients[c]
+	self.roundTTL = 0
+	self.roundAge = 0
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		n.acked &^= 1 << c
-		if me.left == 0 && int(n.key) == c+1 {
-			n.key, n.left = 0, 0
+		n.countedBy &^= 1 << c
+		if self.validity == 0 && int(n.owner) == c+1 {
+			n.owner = 0
+			n.keyTTL = 0
 		}
 	}
 }

@@ -1,9 +1,16 @@
-// Package fleetmodel has an exhaustive [Search] for models of small fleets. Its own tests visit every
-// state of a fleet whose MaxTTL or nodes change, and look for two holders of one lock (R9, R12).
+// Package fleetmodel provides [Search], an exhaustive model checker for small fleets. The package's tests visit every
+// state of a fleet whose MaxTTL or node list changes, and check that a lock never has two holders (rules R9 and R12 in
+// docs/internals/rules.md).
 //
-// Time passes in units, and no state has an absolute time. So the states are finite, though
-// time, locks, restarts and runs of the operator's command have no end.
+// The models use these terms from the rules:
 //
-// Left out are tokens, readers, queues, Sentinel, wrong clocks, and requests that arrive
-// after their lock has ended.
+//   - A round is one attempt to collect a majority of votes for an acquisition or a renewal.
+//   - An epoch is the record in which a node stores its MaxTTL and the state of its quarantine.
+//   - A catch-up ends a quarantine: a client reads the other nodes, updates the restarted node, and lets it vote.
+//
+// Time advances in discrete units, and states contain only relative times. The state space is therefore finite, without
+// any bound on time or on the number of locks, restarts and MaxTTL changes.
+//
+// The model omits fencing tokens, readers, queues, Sentinel, clock errors, and requests that arrive after their lock
+// was released or has expired.
 package fleetmodel

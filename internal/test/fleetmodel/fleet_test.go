@@ -2,133 +2,143 @@ package fleetmodel
 
 import "strings"
 
+// A loss is the effect of a restart on a node's data.
 type loss string
 
 const (
-	everything  loss = "restarts empty"
-	lastGrants  loss = "restarts without the last grants"
-	lastRenewal loss = "restarts without the last grants and the last renewal"
-	snapshot    loss = "restarts from a snapshot of the first state"
-	nothing     loss = "restarts with all data"
-	epoch       loss = "loses only its epoch"
+	losesAll         loss = "restarts empty"
+	losesLastGrants  loss = "restarts without the last grants"
+	losesLastRenewal loss = "restarts without the last grants and the last renewal"
+	loadsSnapshot    loss = "restarts from a snapshot of the first state"
+	losesNothing     loss = "restarts with all data"
+	losesEpoch       loss = "loses only its epoch"
 )
 
-func (w *world) first() (s state) {
+func (cfg *config) initial() (s state) {
 	for i := range s.nodes {
-		n, name := &s.nodes[i], rune('A'+i)
-		if i < w.nodes {
-			n.phase, n.m = voting, w.m
+		n := &s.nodes[i]
+		name := rune('A' + i)
+		if i < cfg.nodes {
+			n.phase = voting
+			n.maxTTL = cfg.maxTTL
 		}
-		for c, my := range w.clients {
-			if strings.ContainsRune(my.list, name) || my.list == "" && i < w.nodes {
-				n.listed |= 1 << c
+		for c, settings := range cfg.clients {
+			if strings.ContainsRune(settings.nodes, name) || settings.nodes == "" && i < cfg.nodes {
+				n.usedBy |= 1 << c
 			}
-			if strings.ContainsRune(my.after, name) {
-				n.awaited |= 1 << c
+			if strings.ContainsRune(settings.afterRemovalOf, name) {
+				n.removalAwaitedBy |= 1 << c
 			}
 		}
 	}
 	return s
 }
 
-// steps visits all that can happen next.
-func (w *walk) steps() {
-	w.step("a unit passes", -1, -1, w.tick)
-	for c := range w.clients {
-		w.clientSteps(c)
+// steps visits every successor of the current state.
+func (f *fleet) steps() {
+	f.step("one time unit passes", None, None, f.tick)
+	for c := range f.clients {
+		f.clientSteps(c)
 	}
-	for k := range w.from.settles {
-		w.settleSteps(k)
+	for k := range f.from.catchUps {
+		f.catchUpSteps(k)
 	}
-	for i, n := range &w.from.nodes {
-		if n.phase == empty || n.phase == off {
+	for i, n := range &f.from.nodes {
+		if n.phase == empty || n.phase == removed {
 			continue
 		}
-		for _, m := range w.writes {
-			w.step("the command writes", -1, i, func(s *state) { w.write(&s.nodes[i], m) })
+		for _, maxTTL := range f.maxTTLChanges {
+			f.step("the operator sets MaxTTL", None, i, func(s *state) { f.setMaxTTL(&s.nodes[i], maxTTL) })
 		}
-		if !w.all && !w.spare(i) {
+		if !f.majorityRestarts && !f.hasQuorumWithout(i) {
 			continue
 		}
-		for _, l := range w.losses {
-			w.step(string(l), -1, i, func(s *state) { w.restart(s, i, l) })
+		for _, l := range f.losses {
+			f.step(string(l), None, i, func(s *state) { f.restart(s, i, l) })
 		}
-		if n.awaited != 0 {
-			w.step("is off for good", -1, i, func(s *state) {
-				w.restart(s, i, everything)
-				s.nodes[i].phase = off
+		if n.removalAwaitedBy != 0 {
+			f.step("is removed permanently", None, i, func(s *state) {
+				f.restart(s, i, losesAll)
+				s.nodes[i].phase = removed
 			})
 		}
 	}
 }
 
-// spare says whether some list with node i has a majority that votes without it.
-func (w *walk) spare(i int) bool {
-	for c := range w.clients {
-		list := w.from.nodes[i].listed & (1 << c)
-		if w.from.count(func(j int, n *node) bool { return j != i && n.listed&list != 0 && n.phase == voting }) >= w.majority() {
+// hasQuorumWithout reports whether some client that uses node i has a voting majority without it.
+func (f *fleet) hasQuorumWithout(i int) bool {
+	for c := range f.clients {
+		list := f.from.nodes[i].usedBy & (1 << c)
+		if f.from.count(func(j int, n *node) bool { return j != i && n.usedBy&list != 0 && n.phase == voting }) >= f.majority() {
 			return true
 		}
 	}
 	return false
 }
 
-func (w *world) write(n *node, m uint8) {
-	if m < n.m && w.draft != noLongerOnLowering {
-		n.longer.put(n.m)
-		if w.losesRenewals() {
-			n.saved = n.longer
+func (cfg *config) setMaxTTL(n *node, maxTTL uint8) {
+	if maxTTL < n.maxTTL && cfg.mutation != loweringForgetsFormerTTL {
+		n.formerTTLs.put(n.maxTTL)
+		if cfg.losesRenewals() {
+			n.persistedTTLs = n.formerTTLs
 		}
 	}
-	n.m = m
+	n.maxTTL = maxTTL
 }
 
-func (w *world) restart(s *state, i int, l loss) {
+func (cfg *config) restart(s *state, i int, l loss) {
 	n := &s.nodes[i]
-	s.voidSettles(i)
-	n.phase, n.age, n.wait = stale, 0, 0
+	s.cancelCatchUps(i)
+	n.phase = stale
+	n.age = 0
+	n.quarantine = 0
 	switch l {
-	case everything:
-		*n = node{wiring: n.wiring}
-	case snapshot:
-		*n = node{wiring: n.wiring, phase: stale, m: w.m}
-	case lastGrants:
-		n.key, n.left = 0, 0
-	case lastRenewal:
-		n.key, n.left, n.longer = 0, 0, n.saved
-	case epoch:
-		n.phase, n.m = empty, 0
+	case losesAll:
+		*n = node{clientView: n.clientView}
+	case loadsSnapshot:
+		*n = node{clientView: n.clientView, phase: stale, maxTTL: cfg.maxTTL}
+	case losesLastGrants:
+		n.owner = 0
+		n.keyTTL = 0
+	case losesLastRenewal:
+		n.owner = 0
+		n.keyTTL = 0
+		n.formerTTLs = n.persistedTTLs
+	case losesEpoch:
+		n.phase = empty
+		n.maxTTL = 0
 	}
 }
 
-func (w *world) tick(s *state) {
+func (cfg *config) tick(s *state) {
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		if expires(&n.left) {
-			n.key = 0
+		if countDown(&n.keyTTL) {
+			n.owner = 0
 		}
-		n.longer.tick()
-		n.saved.tick()
+		n.formerTTLs.tick()
+		n.persistedTTLs.tick()
 		if n.phase == quarantined {
-			n.age = min(n.age+1, maxTTL)
+			n.age = min(n.age+1, largestTTL)
 		}
 	}
-	for c, my := range w.clients {
-		me := &s.clients[c]
-		limit := me.ttl
-		if !my.old && (me.left == 0 && w.draft != noAcquireLimit || me.left != 0 && w.draft != noRenewalLimit) {
-			limit = min(limit, w.least) // so it is over before the reads that let one of its voters vote again
+	for c, settings := range cfg.clients {
+		self := &s.clients[c]
+		limit := self.roundTTL
+		if !settings.old && (self.validity == 0 && cfg.mutation != noAcquireLimit || self.validity != 0 && cfg.mutation != noRenewalLimit) {
+			limit = min(limit, cfg.minQuarantine) // The round must end before the catch-up of any of its voters begins.
 		}
-		if me.ttl != 0 {
-			me.round++
+		if self.roundTTL != 0 {
+			self.roundAge++
 		}
-		if expires(&me.left) || me.round >= limit {
+		if countDown(&self.validity) || self.roundAge >= limit {
 			s.endRound(c)
 		}
 	}
 }
 
-func expires(left *uint8) bool {
+// countDown subtracts one unit from a remaining time, and reports whether it has just expired.
+func countDown(left *uint8) bool {
 	if *left == 0 {
 		return false
 	}

@@ -5,43 +5,43 @@ import (
 	"math/bits"
 )
 
-// The methods in this file make a walk a Model.
+// The methods in this file implement Model for fleet.
 
-func (w *walk) First() state { return w.first() }
+func (f *fleet) Initial() state { return f.initial() }
 
-func (w *walk) Steps(from *state, visit func(Step, *state)) {
-	w.from = *from
-	w.visit = visit
-	w.steps()
+func (f *fleet) Steps(from *state, visit func(Step, *state)) {
+	f.from = *from
+	f.visit = visit
+	f.steps()
 }
 
-func (w *walk) ID(s *state) uint64 { return Hash(s.actors, s.nodes[:]) }
+func (f *fleet) ID(s *state) uint64 { return Hash(s.actors, s.nodes[:]) }
 
-func (w *walk) Fault(s *state) string {
-	if bits.OnesCount(w.Goals(s)) > 1 {
+func (f *fleet) Violation(s *state) string {
+	if bits.OnesCount(f.Goals(s)) > 1 {
 		return "two holders"
 	}
 	return ""
 }
 
 // Goals has a bit for each client that holds the lock.
-func (w *walk) Goals(s *state) (holders uint) {
-	for c, me := range s.clients {
-		if me.left > 0 {
+func (f *fleet) Goals(s *state) (holders uint) {
+	for c, self := range s.clients {
+		if self.validity > 0 {
 			holders |= 1 << c
 		}
 	}
 	return holders
 }
 
-func (w *walk) Describe(step Step, s *state) string {
+func (f *fleet) Describe(step Step, s *state) string {
 	line := step.Action
-	if step.Client != Nobody {
-		line = w.clients[step.Client].name + " " + line
+	if step.Client != None {
+		line = f.clients[step.Client].name + " " + line
 	}
-	if step.Node == Nobody {
+	if step.Node == None {
 		return line
 	}
 	n := &s.nodes[step.Node]
-	return fmt.Sprintf("%c: %s (m %d, bound %d, wait %d)", 'A'+step.Node, line, n.m, n.bound(), n.wait)
+	return fmt.Sprintf("%c: %s (MaxTTL %d, longest TTL %d, quarantine %d)", 'A'+step.Node, line, n.maxTTL, n.longestTTL(), n.quarantine)
 }

@@ -1,123 +1,139 @@
 package fleetmodel
 
-// quarantineSteps are what client c does for a node that does not vote.
-func (w *walk) quarantineSteps(c, i int) {
-	n, my := &w.from.nodes[i], &w.clients[c]
-	admit := func(m, wait uint8) {
-		w.step("admits", c, i, func(s *state) {
+// quarantineSteps visits the steps in which client c starts or ends the quarantine of node i.
+func (f *fleet) quarantineSteps(c, i int) {
+	n := &f.from.nodes[i]
+	settings := &f.clients[c]
+	admit := func(maxTTL, quarantine uint8) {
+		f.step("starts the quarantine", c, i, func(s *state) {
 			to := &s.nodes[i]
-			to.phase, to.m, to.wait = quarantined, m, wait
+			to.phase = quarantined
+			to.maxTTL = maxTTL
+			to.quarantine = quarantine
 		})
 	}
 	switch {
 	case n.phase > quarantined:
-	case n.phase < quarantined && my.old:
-		admit(my.ttl, my.ttl)
+	case n.phase < quarantined && settings.old:
+		admit(settings.ttl, settings.ttl)
 	case n.phase == stale:
-		admit(n.m, max(n.bound(), w.least))
+		admit(n.maxTTL, max(n.longestTTL(), f.minQuarantine))
 	case n.phase == empty:
-		for _, m := range w.guesses(my) {
-			admit(m, max(m, w.least))
+		for _, maxTTL := range f.maxTTLGuesses(settings) {
+			admit(maxTTL, max(maxTTL, f.minQuarantine))
 		}
-	case my.old:
-		if n.m == my.ttl && n.age >= n.wait {
-			w.step("lets vote", c, i, func(s *state) { s.letVote(i) })
+	case settings.old:
+		if n.maxTTL == settings.ttl && n.age >= n.quarantine {
+			f.step("ends the quarantine", c, i, func(s *state) { s.letVote(i) })
 		}
-	case !w.from.settles[0].active:
-		w.beginSettle(0, c, i)
-	case !w.from.settles[1].active && w.overlap:
-		w.beginSettle(1, c, i)
+	case !f.from.catchUps[0].active:
+		f.beginCatchUp(0, c, i)
+	case !f.from.catchUps[1].active && f.concurrentCatchUps:
+		f.beginCatchUp(1, c, i)
 	}
 }
 
-func (w *walk) beginSettle(k, c, i int) {
-	w.step("notes the age", c, i, func(s *state) {
-		s.settles[k] = settle{active: true, age: s.nodes[i].age}
-		s.nodes[i].target |= 1 << k
+func (f *fleet) beginCatchUp(k, c, i int) {
+	f.step("begins a catch-up", c, i, func(s *state) {
+		s.catchUps[k] = catchUp{active: true, age: s.nodes[i].age}
+		s.nodes[i].targetOf |= 1 << k
 		for j := range s.nodes {
-			if j != i && s.nodes[j].listed>>c&1 == 1 {
-				s.nodes[j].unread |= 1 << k
+			if j != i && s.nodes[j].usedBy>>c&1 == 1 {
+				s.nodes[j].unreadBy |= 1 << k
 			}
 		}
 	})
 }
 
-func (w *walk) settleSteps(k int) {
-	job := w.from.settles[k]
+// catchUpSteps visits the next steps of catch-up k: reading a peer, giving up, or updating the target node.
+func (f *fleet) catchUpSteps(k int) {
+	job := f.from.catchUps[k]
 	if !job.active {
 		return
 	}
 	target, missing := 0, false
-	for i := range w.from.nodes {
-		n := &w.from.nodes[i]
-		if n.target>>k&1 == 1 {
+	for i := range f.from.nodes {
+		n := &f.from.nodes[i]
+		if n.targetOf>>k&1 == 1 {
 			target = i
 		}
-		if n.unread>>k&1 == 1 && n.phase != off {
+		if n.unreadBy>>k&1 == 1 && n.phase != removed {
 			missing = true
-			w.step("a settle reads", -1, i, func(s *state) { s.nodes[i].unread &^= 1 << k; s.settles[k].read(n) })
+			f.step("a catch-up reads", None, i, func(s *state) {
+				s.nodes[i].unreadBy &^= 1 << k
+				s.catchUps[k].read(n)
+			})
 		}
 	}
-	w.step("a settle is given up", -1, target, func(s *state) { s.endSettle(k) })
-	enough := job.voters > uint8(w.nodes)-w.majority()
-	if !enough && (job.heard+1 < w.majority() || missing && !w.cut) {
+	f.step("a catch-up is abandoned", None, target, func(s *state) { s.endCatchUp(k) })
+	enoughVoters := job.voters > uint8(f.nodes)-f.majority()
+	if !enoughVoters && (job.replies+1 < f.majority() || missing && !f.unreachableNodes) {
 		return
 	}
-	w.step("a settle writes", -1, target, func(s *state) {
+	f.step("a catch-up writes", None, target, func(s *state) {
 		n := &s.nodes[target]
-		if w.draft != noLearning {
-			was := n.m
-			if job.teach(n, enough, w.least); n.m < was && w.draft != noLongerOnSettle {
-				n.longer.put(was)
+		if f.mutation != ignorePeerMaxTTL {
+			formerMaxTTL := n.maxTTL
+			job.applyTo(n, enoughVoters, f.minQuarantine)
+			if n.maxTTL < formerMaxTTL && f.mutation != catchUpForgetsFormerTTL {
+				n.formerTTLs.put(formerMaxTTL)
 			}
 		}
-		if s.endSettle(k); job.age >= n.wait {
+		s.endCatchUp(k)
+		if job.age >= n.quarantine {
 			s.letVote(target)
 		}
 	})
 }
 
-func (job *settle) read(n *node) {
-	of := &job.rest
-	if job.heard++; n.phase == voting {
+func (job *catchUp) read(n *node) {
+	largest := &job.nonVoting
+	job.replies++
+	if n.phase == voting {
 		job.voters++
-		of = &job.voting
+		largest = &job.voting
 	}
-	of.m, of.bound = max(of.m, n.m), max(of.bound, n.bound())
+	largest.maxTTL = max(largest.maxTTL, n.maxTTL)
+	largest.longestTTL = max(largest.longestTTL, n.longestTTL())
 }
 
-func (job *settle) teach(n *node, enough bool, least uint8) {
-	m := job.voting.m
+// applyTo sets the MaxTTL and the quarantine of n from the replies of its peers. enoughVoters means that every majority
+// includes one of the voters that replied.
+func (job *catchUp) applyTo(n *node, enoughVoters bool, minQuarantine uint8) {
+	maxTTL := job.voting.maxTTL
 	if job.voters == 0 {
-		m = max(n.m, job.rest.m)
+		maxTTL = max(n.maxTTL, job.nonVoting.maxTTL)
 	}
-	if !enough {
-		n.wait = max(n.wait, job.rest.bound)
-	} else if m < n.m {
-		n.wait -= min(n.wait, n.m-m)
+	if !enoughVoters {
+		n.quarantine = max(n.quarantine, job.nonVoting.longestTTL)
+	} else if maxTTL < n.maxTTL {
+		n.quarantine -= min(n.quarantine, n.maxTTL-maxTTL)
 	}
-	n.m, n.wait = m, max(n.wait, least, job.voting.bound)
+	n.maxTTL = maxTTL
+	n.quarantine = max(n.quarantine, minQuarantine, job.voting.longestTTL)
 }
 
 func (s *state) letVote(i int) {
 	n := &s.nodes[i]
-	n.phase, n.age, n.wait = voting, 0, 0
-	s.voidSettles(i)
+	n.phase = voting
+	n.age = 0
+	n.quarantine = 0
+	s.cancelCatchUps(i)
 }
 
-// voidSettles ends the settles for node i, whose writes it would ignore.
-func (s *state) voidSettles(i int) {
-	for k := range s.settles {
-		if s.nodes[i].target>>k&1 == 1 {
-			s.endSettle(k)
+// cancelCatchUps ends the catch-ups for node i, which would ignore their writes.
+func (s *state) cancelCatchUps(i int) {
+	for k := range s.catchUps {
+		if s.nodes[i].targetOf>>k&1 == 1 {
+			s.endCatchUp(k)
 		}
 	}
 }
 
-func (s *state) endSettle(k int) {
-	s.settles[k] = settle{}
+func (s *state) endCatchUp(k int) {
+	s.catchUps[k] = catchUp{}
 	for i := range s.nodes {
-		s.nodes[i].target &^= 1 << k
-		s.nodes[i].unread &^= 1 << k
+		s.nodes[i].targetOf &^= 1 << k
+		s.nodes[i].unreadBy &^= 1 << k
 	}
 }

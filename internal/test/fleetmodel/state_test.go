@@ -1,41 +1,55 @@
 package fleetmodel
 
-// world is what does not change in a case.
-type world struct {
-	nodes    int   // that vote at first; others that a client lists are empty
-	m, least uint8 // MaxTTL at first, and the shortest quarantine
-	clients  []spec
-	writes   []uint8 // by the command: any, on any node, at any time, which covers all runs and interruptions
-	losses   []loss  // what a restart may do
-	all      bool    // so many may restart that no majority votes
-	cut      bool    // a settle may miss nodes that run
-	overlap  bool    // two settles may be under way
-	draft    draft
+// config holds the parameters of one test case.
+type config struct {
+	// nodes is the number of nodes that vote initially. Any other node in a client's list starts empty.
+	nodes int
+	// maxTTL is the initial MaxTTL.
+	maxTTL        uint8
+	minQuarantine uint8
+	clients       []clientConfig
+	// maxTTLChanges are the values that an operator may set on any node at any time. This covers every sequence of
+	// complete and interrupted changes.
+	maxTTLChanges []uint8
+	// losses are the possible effects of a restart.
+	losses []loss
+	// majorityRestarts lets so many nodes restart that no majority votes.
+	majorityRestarts bool
+	// unreachableNodes lets a catch-up miss nodes that are running.
+	unreachableNodes bool
+	// concurrentCatchUps allows two catch-ups at a time.
+	concurrentCatchUps bool
+	mutation           mutation
 }
 
-// spec is the settings of a client. Sets of nodes are strings, such as "ABD".
-type spec struct {
-	name        string
-	ttl         uint8
-	renews      []uint8 // the TTLs that it may extend for
-	old         bool    // of a release in which MaxTTL is a setting, here equal to ttl
-	list, after string  // its nodes, if not the first ones; and those that are off before it starts
+// clientConfig holds the settings of a client. A set of nodes is a string with one letter per node, such as "ABD".
+type clientConfig struct {
+	name string
+	ttl  uint8
+	// renewalTTLs are the TTLs with which the client may extend its lock.
+	renewalTTLs []uint8
+	// old marks a client of a release in which MaxTTL is a client setting. Its MaxTTL equals ttl.
+	old bool
+	// nodes is the client's node list, or "" for the initial nodes.
+	nodes string
+	// afterRemovalOf lists the nodes that must be removed before the client starts.
+	afterRemovalOf string
 }
 
-// draft is a rule that is left out, to show that it is needed.
-type draft int
+// A mutation removes one rule from the model, to show that the rule is necessary.
+type mutation int
 
 const (
-	noLearning draft = iota + 1
+	ignorePeerMaxTTL mutation = iota + 1
 	noAcquireLimit
 	noRenewalLimit
-	noLongerOnSettle
-	noLongerOnLowering
-	noProlonging
+	catchUpForgetsFormerTTL
+	loweringForgetsFormerTTL
+	renewalForgetsFormerTTL
 	noRenewalCheck
 )
 
-const maxTTL = 3
+const largestTTL = 3
 
 type state struct {
 	nodes [5]node
@@ -43,81 +57,88 @@ type state struct {
 }
 
 type actors struct {
-	clients [3]client
-	settles [2]settle
+	clients  [3]client
+	catchUps [2]catchUp
 }
 
-// node has all that is known of it, even by others. So nodes can change places.
+// node also holds what clients and catch-ups know about the node, so that Hash can treat nodes as interchangeable.
 type node struct {
-	wiring
+	clientView
 	phase         phase
-	key, left     uint8 // the client, from 1, and for how long
-	m, age, wait  uint8 // m is 0 without an epoch
-	longer, saved ttls  // saved is longer before the last renewal
-	target        uint8 // bits: the settles that are for this node
+	owner         uint8        // 1 + the index of the client that has the key, or 0
+	keyTTL        uint8        // the time until the key expires
+	maxTTL        uint8        // 0 without an epoch
+	age           uint8        // the time spent in quarantine
+	quarantine    uint8        // the length of the quarantine
+	formerTTLs    expiringTTLs // TTLs from before MaxTTL was lowered, which locks may still have
+	persistedTTLs expiringTTLs // formerTTLs before the last renewal
+	targetOf      uint8        // bit mask of the catch-ups for this node
 }
 
-// wiring is what a restart does not touch.
-type wiring struct {
-	listed, awaited uint8 // bits: the clients that use it, and that start only when it is off
-	acked, unread   uint8 // bits: the clients whose round it counts in, the settles that have yet to read it
+// clientView is the state that clients keep about a node, which a restart does not affect. Each field is a bit mask.
+type clientView struct {
+	usedBy           uint8 // the clients that use the node
+	removalAwaitedBy uint8 // the clients that start only after the node is removed
+	countedBy        uint8 // the clients whose current round has the node's vote
+	unreadBy         uint8 // the catch-ups that have yet to read the node
 }
 
 type phase uint8
 
 const (
 	empty phase = iota // no epoch
-	stale              // the epoch of other data
+	stale              // an epoch from before the restart
 	quarantined
 	voting
-	off
+	removed
 )
 
 type client struct {
-	left       uint8 // of its validity; it holds the lock while this is not 0
-	ttl, round uint8 // what the round under way asks for, and its age
+	validity           uint8 // the remaining time for which the client holds the lock
+	roundTTL, roundAge uint8 // the requested TTL and the age of the current round
 }
 
-type settle struct {
-	active        bool
-	age           uint8 // of the node, before the others were read
-	heard, voters uint8
-	voting, rest  struct{ m, bound uint8 } // the largest that were read
+type catchUp struct {
+	active            bool
+	age               uint8 // the target's age before its peers were read
+	replies, voters   uint8
+	voting, nonVoting struct{ maxTTL, longestTTL uint8 } // the largest values read from each kind of peer
 }
 
-// walk makes the states that can follow one.
-type walk struct {
-	world
+// fleet is the Model. It generates the successors of the state from.
+type fleet struct {
+	config
 	from, to state
 	visit    func(Step, *state)
 }
 
-func (w *walk) step(what string, c, i int, change func(s *state)) {
-	w.to = w.from
-	change(&w.to)
-	w.visit(Step{what, c, i}, &w.to)
+func (f *fleet) step(action string, c, i int, change func(s *state)) {
+	f.to = f.from
+	change(&f.to)
+	f.visit(Step{action, c, i}, &f.to)
 }
 
-func (w *world) majority() uint8 { return uint8(w.nodes/2 + 1) }
+func (cfg *config) majority() uint8 { return uint8(cfg.nodes/2 + 1) }
 
-func (s *state) count(is func(i int, n *node) bool) (sum uint8) {
+func (s *state) count(matches func(i int, n *node) bool) (sum uint8) {
 	for i := range s.nodes {
-		if is(i, &s.nodes[i]) {
+		if matches(i, &s.nodes[i]) {
 			sum++
 		}
 	}
 	return sum
 }
 
-func (n *node) bound() uint8 { return max(n.m, n.longer[0]) }
+// longestTTL returns the longest TTL that a lock on the node may have.
+func (n *node) longestTTL() uint8 { return max(n.maxTTL, n.formerTTLs[0]) }
 
-// ttls is a set of TTLs that expire: the largest that counts now, in one unit, and so on.
-type ttls [maxTTL]uint8
+// expiringTTLs is a set of TTLs that expire. Element i is the largest TTL that is still in effect i units from now.
+type expiringTTLs [largestTTL]uint8
 
-func (l *ttls) put(ttl uint8) {
-	for in := range ttl {
-		l[in] = max(l[in], ttl)
+func (l *expiringTTLs) put(ttl uint8) {
+	for i := range ttl {
+		l[i] = max(l[i], ttl)
 	}
 }
 
-func (l *ttls) tick() { *l = ttls{l[1], l[2]} }
+func (l *expiringTTLs) tick() { *l = expiringTTLs{l[1], l[2]} }

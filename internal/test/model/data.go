@@ -22,7 +22,7 @@ type Data struct {
 	queues map[string]*queue
 	// vacancies holds the vacancies of large semaphores by family.
 	vacancies map[string]*vacancies
-	// handed holds the permits of large semaphores that were handed over.
+	// handed holds the permits of large semaphores that were handed to waiters.
 	handed map[agentInQueue]handedKeys
 	// longLocks holds the expiry in ms of each listed value.
 	longLocks map[protocol.Entry]int64
@@ -30,7 +30,7 @@ type Data struct {
 	tombstones map[tombstone]int64
 	// notes is like ttls, for the TTLs of long locks.
 	notes map[int64]int64
-	// copier names the copy of long locks whose turn it is.
+	// copier identifies the catch-up that may currently copy long locks to this node.
 	copier storedKey
 	// ttls maps each unlisted TTL that may exceed MaxTTL to the time until which it may be in use, both in ms.
 	ttls           map[int64]int64

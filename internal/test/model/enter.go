@@ -33,11 +33,11 @@ func (s *Server) enter(req protocol.Enter) any {
 // isFirst reports whether nobody waits before a waiter. A reader does not count other readers.
 func (q *queue) isFirst(waiter string) bool {
 	forReader := queueEntry{waiter: waiter}.isReader()
-	for _, p := range q.inLine() {
-		if p.waiter == waiter {
+	for _, entry := range q.inLine() {
+		if entry.waiter == waiter {
 			return true
 		}
-		if !forReader || !p.isReader() {
+		if !forReader || !entry.isReader() {
 			return false
 		}
 	}
@@ -45,7 +45,7 @@ func (q *queue) isFirst(waiter string) bool {
 }
 
 func (s *Server) leave(req protocol.Leave) any {
-	wasQueued := s.queueWithLapsed(keyspace.Queue(req.Key)).remove(protocol.WaiterName(req.Value, req.TTL))
+	wasQueued := s.queueWithExpired(keyspace.Queue(req.Key)).remove(protocol.WaiterName(req.Value, req.TTL))
 	e, found := s.lookup(req.Key)
 	if found && e.value == req.Value && !req.KeepLock {
 		delete(s.Data.keys, req.Key)
@@ -71,8 +71,8 @@ func (s *Server) slots(req protocol.Slots) any {
 	} else {
 		self := node.QueueEntry{Waiter: protocol.WaiterName(req.Value, req.TTL), Ticket: req.Ticket, Live: req.EntryLifetime}
 		q := s.putEntries(queueKey(req.Family, req.SlotCount), self)
-		p, _ := q.firstFor(firstOrZero(free))
-		first = q.entries[0].waiter == self.Waiter || p.waiter == self.Waiter
+		entry, _ := q.firstFor(firstOrZero(free))
+		first = q.entries[0].waiter == self.Waiter || entry.waiter == self.Waiter
 	}
 	return []any{left, integerList(free), decimal(s.nowMicros()), boolResult(first)}
 }
@@ -80,14 +80,14 @@ func (s *Server) slots(req protocol.Slots) any {
 // hasSpareSlots reports whether nobody waits, or more slots are free than the waiters need.
 func (q *queue) hasSpareSlots(free int) bool {
 	needed := 0
-	for _, p := range q.inLine() {
-		needed += p.slotsNeeded()
+	for _, entry := range q.inLine() {
+		needed += entry.slotsNeeded()
 	}
 	return needed == 0 || needed < free
 }
 
 func (s *Server) leaveSlots(req protocol.LeaveSlots) any {
-	wasQueued := s.queueWithLapsed(queueKey(req.Family, req.SlotCount)).remove(protocol.WaiterName(req.Value, req.TTL))
+	wasQueued := s.queueWithExpired(queueKey(req.Family, req.SlotCount)).remove(protocol.WaiterName(req.Value, req.TTL))
 	q := s.queue(queueKey(req.Family, req.SlotCount))
 	if free, _ := s.freeSlots(req.Family, req.SlotCount, 0); len(free) > 0 {
 		s.wakeFirst(q, keyspace.Slot(req.Family, free[0]), free[0], false, nil)

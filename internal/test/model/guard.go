@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// epoch is what a node stores about its part in a fleet; see epoch.lua.
+// epoch is the record in which a node stores its fleet settings and quarantine state; see epoch.lua.
 type epoch struct {
 	// identity is the master_replid of the data that may vote, or empty if the server has no epoch.
 	identity string
@@ -21,9 +21,9 @@ type epoch struct {
 	admitted int64
 	// quarantine is the length of the quarantine in ms.
 	quarantine int64
-	// floor is the number that the server's tokens stay above.
+	// floor is the exclusive lower bound of the server's fencing tokens.
 	floor uint64
-	// caughtUp says that the server has a floor, and so may vote.
+	// caughtUp is true if the server has a floor, and so may vote.
 	caughtUp bool
 }
 
@@ -32,9 +32,9 @@ type identityRecord struct{ run, identity string }
 
 func decimal(n int64) string { return strconv.FormatInt(n, 10) }
 
-// guard mirrors the function check_vote in vote.lua. It returns the abstention of a server that may not
-// vote, and otherwise nil and the token floor. A simulated server is always a master.
-func (s *Server) guard(n int) (abstention []any, floor uint64) {
+// checkVote mirrors check_vote in vote.lua. If the server may not vote, it returns an abstention, which is the script
+// result that gives the reason. Otherwise it returns nil and the token floor. A simulated server is always a master.
+func (s *Server) checkVote(n int) (abstention []any, floor uint64) {
 	ep := &s.Data.epoch
 	switch {
 	case ep.identity == "":
@@ -62,14 +62,14 @@ func (s *Server) guard(n int) (abstention []any, floor uint64) {
 // longestTTL returns the longest TTL in ms that an unlisted lock here may have, given the MaxTTL.
 func (s *Server) longestTTL(maxTTL int64) int64 { return s.longestInUse(s.Data.ttls, maxTTL) }
 
-// longestInUse returns the longest TTL of a record that is still in use, or most if that is longer.
-func (s *Server) longestInUse(record map[int64]int64, most int64) int64 {
+// longestInUse returns the longest TTL in record that is still in use, but at least longest.
+func (s *Server) longestInUse(record map[int64]int64, longest int64) int64 {
 	for ttl, ends := range record {
 		if ends >= s.nowMillis() {
-			most = max(most, ttl)
+			longest = max(longest, ttl)
 		}
 	}
-	return most
+	return longest
 }
 
 // recordTTLInUse records that a lock with this TTL in ms may begin now.
@@ -96,12 +96,12 @@ func (s *Server) setMaxTTL(rules *node.Rules, req protocol.SetMaxTTL) any {
 	return old
 }
 
-// checkGuard calls guard if the client uses the restart guard.
+// checkGuard calls checkVote if the client uses the restart guard.
 func (s *Server) checkGuard(rules *node.Rules) (abstention []any, floor uint64) {
 	if !rules.Guard {
 		return nil, 0
 	}
-	abstention, floor = s.guard(rules.N)
+	abstention, floor = s.checkVote(rules.N)
 	if reasonOf(abstention) == "quarantine" {
 		s.Seen.Quarantine++
 	}
@@ -118,13 +118,13 @@ func reasonOf(abstention []any) string {
 
 // votes reports whether the server votes for a client with these rules.
 func (s *Server) votes(rules *node.Rules) bool {
-	abstention, _ := s.guard(rules.N)
+	abstention, _ := s.checkVote(rules.N)
 	return abstention == nil
 }
 
 // isWaiting reports whether only its quarantine or its catch-up keeps the server from voting.
 func (s *Server) isWaiting(rules *node.Rules) bool {
-	abstention, _ := s.guard(rules.N)
+	abstention, _ := s.checkVote(rules.N)
 	return reasonOf(abstention) == "quarantine" || reasonOf(abstention) == "behind"
 }
 
@@ -151,7 +151,7 @@ func (s *Server) Quarantine(rules node.Rules, d time.Duration) {
 	s.Data.epoch.quarantine = toMillis(d)
 }
 
-// Floor returns the number that the server's tokens stay above, or 0 if the server has not caught up.
+// Floor returns the exclusive lower bound of the server's fencing tokens, or 0 if the server has not caught up.
 func (s *Server) Floor() uint64 { return s.Data.epoch.floor }
 
 // LowerFloor lowers the token floor, as if it had been set that much earlier.
@@ -160,7 +160,7 @@ func (s *Server) LowerFloor(by time.Duration) { s.Data.epoch.floor -= uint64(by.
 // admit starts the quarantine of a server with new data, as admit.lua does.
 func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
 	maxTTL := cmp.Or(s.Data.epoch.maxTTL, toMillis(rules.MaxTTL))
-	abstention, _ := s.guard(rules.N)
+	abstention, _ := s.checkVote(rules.N)
 	if reasonOf(abstention) == "config" {
 		return abstention
 	}
@@ -181,7 +181,7 @@ func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
 		s.Seen.Admissions++
 	}
 	s.identify(rules.Lag != 0)
-	abstention, _ = s.guard(rules.N)
+	abstention, _ = s.checkVote(rules.N)
 	return s.status(abstention)
 }
 
@@ -202,7 +202,7 @@ func (s *Server) checkOldMaster(rules *node.Rules, left int64) []any {
 	if lag == 0 {
 		return nil
 	}
-	abstention, _ := s.guard(rules.N)
+	abstention, _ := s.checkVote(rules.N)
 	switch {
 	case reasonOf(abstention) == "config", reasonOf(abstention) == "new":
 		return abstention
@@ -219,6 +219,8 @@ func (s *Server) highestCounter() (highest uint64) {
 	return highest
 }
 
+// mark returns the state that a catch-up reads from each peer: whether it votes, its highest token, its clock and its
+// TTL limits.
 func (s *Server) mark(rules *node.Rules) any {
 	top := s.highestCounter()
 	ready := s.votes(rules)
@@ -229,6 +231,7 @@ func (s *Server) mark(rules *node.Rules) any {
 	return []any{boolResult(ready), decimal(int64(top)), decimal(s.nowMicros()), maxTTL, s.longestTTL(maxTTL), s.longLockTTL()}
 }
 
+// settle completes a catch-up. If the quarantine is over, it sets the token floor and lets the server vote.
 func (s *Server) settle(rules *node.Rules, req protocol.Settle) any {
 	ep := &s.Data.epoch
 	surveyed := int64(req.SurveyedAt)
@@ -284,11 +287,12 @@ func (s *Server) settle(rules *node.Rules, req protocol.Settle) any {
 	return resultYes
 }
 
+// survey returns the server's identity, and whether it has an epoch or any lock data.
 func (s *Server) survey(rules *node.Rules) any {
 	ep := &s.Data.epoch
 	state := node.Blank
 	readOnly := *s // A Survey stores no new identity.
-	abstention, _ := readOnly.guard(rules.N)
+	abstention, _ := readOnly.checkVote(rules.N)
 	switch {
 	case abstention == nil, reasonOf(abstention) == "behind":
 		state = node.Valid
@@ -303,6 +307,7 @@ func (s *Server) survey(rules *node.Rules) any {
 	return []any{s.Identity, string(state), decimal(s.nowMicros())}
 }
 
+// vouch lets the server vote without a quarantine, as Bootstrap and ForceBootstrap request.
 func (s *Server) vouch(rules *node.Rules, req protocol.Vouch) any {
 	late := req.Deadline != 0 && s.nowMicros() > int64(req.Deadline)
 	old := s.Data.epoch
@@ -319,8 +324,9 @@ func (s *Server) vouch(rules *node.Rules, req protocol.Vouch) any {
 	return resultYes
 }
 
+// watch answers a client's periodic status check.
 func (s *Server) watch(rules *node.Rules, req protocol.Watch) any {
-	abstention, _ := s.guard(rules.N)
+	abstention, _ := s.checkVote(rules.N)
 	switch {
 	case s.Data.epoch.identity == "" && !req.ExpectEpoch:
 		return []any{resultNo, resultNo, resultNo, resultNo}

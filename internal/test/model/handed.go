@@ -50,8 +50,8 @@ func (s *Server) recordHandedKey(receiver agent, key string, ttl time.Duration) 
 // findHandedLock returns the key and its value if the lock was handed over to one of the entries of a Poll.
 func (s *Server) findHandedLock(req protocol.Poll) []any {
 	e, found := s.lookup(req.Key)
-	for _, p := range req.Entries {
-		if found && protocol.Stem(p.Value()) == protocol.Stem(e.value) {
+	for _, entry := range req.Entries {
+		if found && protocol.Stem(entry.Value()) == protocol.Stem(e.value) {
 			return []any{req.Key, e.value}
 		}
 	}

@@ -8,12 +8,12 @@ import (
 // watchLife is how long in ms a watchRecord outlives a check.
 const watchLife = 3000
 
-// watchRecord says since when clients have watched a server without an epoch; see headstart.lua. Its times are in ms.
-// The model always keeps it itself, as a server with other keys does.
+// watchRecord records since when clients have watched a server without an epoch; see headstart.lua. Its times are in
+// ms. The model always stores the record on the server, as the scripts do if the database is not empty.
 type watchRecord struct {
 	identity string
 	lag      int64
-	// start and expires are by the server's clock, and clientStart is by that of a client.
+	// start and expires use the server's clock, and clientStart uses a client's clock.
 	start       int64
 	clientStart int64
 	expires     int64

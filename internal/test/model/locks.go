@@ -34,7 +34,7 @@ func (s *Server) acquire(rules *node.Rules, req protocol.Acquire) any {
 		return abstention
 	case protocol.IsReader(req.Value):
 		return s.acquireShared(rules, req, floor)
-	case s.isLeftToWaiter(req.Key, req.Standing):
+	case s.isReservedForWaiter(req.Key, req.Standing):
 		return s.holderResult(req.Key)
 	case !found:
 		s.set(req.Key, req.Value, req.TTL)
@@ -59,7 +59,7 @@ func (s *Server) acquireAll(rules *node.Rules, req protocol.AcquireAll) any {
 		repeated = repeated || found
 	}
 	for i, wanted := range req.Entries {
-		if !repeated && s.isLeftToWaiter(wanted.Key, req.Standing) {
+		if !repeated && s.isReservedForWaiter(wanted.Key, req.Standing) {
 			return append(s.holderResult(wanted.Key), int64(i+1))
 		}
 	}
@@ -134,7 +134,7 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 	if holderMatches {
 		return resultYes
 	}
-	delete(s.queueWithLapsed(keyspace.Queue(req.Key)).agents, expectedRepair)
+	delete(s.queueWithExpired(keyspace.Queue(req.Key)).agents, expectedRepair)
 	s.Seen.Repaired++
 	return resultRepaired
 }

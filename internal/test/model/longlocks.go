@@ -95,7 +95,7 @@ func (s *Server) longLockTTL() int64 {
 	return longest
 }
 
-// readLongLocks returns a page of the list, as readlong.lua does. Its pages may end elsewhere.
+// readLongLocks returns a page of the list, as readlong.lua does. The page boundaries may differ from the script's.
 func (s *Server) readLongLocks(rules *node.Rules, req protocol.ReadLongLocks) any {
 	after, _ := strconv.ParseInt(req.Cursor, 10, 64)
 	entries := s.entriesExpiringAfter(max(after, s.nowMillis()))

@@ -19,7 +19,7 @@ func (s *Server) pass(rules *node.Rules, req protocol.Pass) any {
 		delete(s.Data.keys, replacementKey(req.Key, req.Value))
 		return resultNo
 	}
-	handed := s.handOver(rules, req, holderMatches)
+	handed := s.handOff(rules, req, holderMatches)
 	if holderMatches && !handed {
 		delete(s.Data.keys, req.Key)
 		s.wakeWaiters(req.Key)
@@ -27,8 +27,8 @@ func (s *Server) pass(rules *node.Rules, req protocol.Pass) any {
 	return boolResult(holderMatches)
 }
 
-// handOver gives the key to the successor, and reports whether that succeeded.
-func (s *Server) handOver(rules *node.Rules, req protocol.Pass, holderMatches bool) bool {
+// handOff gives the key to the successor, and reports whether that succeeded.
+func (s *Server) handOff(rules *node.Rules, req protocol.Pass, holderMatches bool) bool {
 	q := s.queue(queueKey(req.Key, req.SlotCount))
 	permit := req.SlotCount > 0
 	slot := 0
@@ -41,7 +41,7 @@ func (s *Server) handOver(rules *node.Rules, req protocol.Pass, holderMatches bo
 		next.waiter = q.successor(slot)
 	}
 	value, ttl, ok := protocol.ParseWaiterName(next.waiter)
-	if !ok || !next.acceptsHandover() || !next.canUse(slot) {
+	if !ok || !next.acceptsHandoff() || !next.canUse(slot) {
 		return false
 	}
 	toAgent := req.Suffix != "" && q.hasAgent(next.agent())
@@ -60,9 +60,9 @@ func (s *Server) handOver(rules *node.Rules, req protocol.Pass, holderMatches bo
 	}
 	var more []string
 	if toAgent {
-		served, rival := q.findServedAndRival(next, slot)
+		served, competitor := q.findServedAndCompetitor(next, slot)
 		q.remove(cmp.Or(served, next.waiter))
-		more = append(more, decimal(int64(rival)))
+		more = append(more, decimal(int64(competitor)))
 	} else {
 		q.remove(next.waiter)
 	}
@@ -70,9 +70,9 @@ func (s *Server) handOver(rules *node.Rules, req protocol.Pass, holderMatches bo
 	if !permit {
 		successor = q.successor(slot)
 	}
-	token := s.handOverToken(rules, req, floor, permit && holderMatches)
+	token := s.handoffToken(rules, req, floor, permit && holderMatches)
 	if req.SlotCount > 1 {
-		q.recordHandOver(giver, next.agent(), s.nowMillis())
+		q.recordHandoff(giver, next.agent(), s.nowMillis())
 	}
 	if req.SlotCount > protocol.MaxSlotsReadDirectly {
 		s.recordHandedKey(next.agent(), req.Key, ttl)
@@ -94,9 +94,9 @@ func withSuffix(value, suffix string) string {
 	return protocol.Stem(value) + suffix
 }
 
-// handOverToken returns the token of a hand-over. new_token in pass.lua explains why a permit keeps
+// handoffToken returns the token of a handoff. new_token in pass.lua explains why a permit keeps
 // the proposed one.
-func (s *Server) handOverToken(rules *node.Rules, req protocol.Pass, floor uint64, permitFromHolder bool) int64 {
+func (s *Server) handoffToken(rules *node.Rules, req protocol.Pass, floor uint64, permitFromHolder bool) int64 {
 	if rules.Fencing && permitFromHolder && floor < req.ProposedToken && req.ProposedToken <= s.tokenCap() {
 		s.raiseCounterTo(req.Key, req.ProposedToken)
 		return int64(req.ProposedToken)
@@ -104,32 +104,32 @@ func (s *Server) handOverToken(rules *node.Rules, req protocol.Pass, floor uint6
 	return s.nextToken(rules, req.Key, req.ProposedToken, floor)
 }
 
-// findServedAndRival returns the waiter that the agent of an entry will serve, and the ticket of the
+// findServedAndCompetitor returns the waiter that the agent of an entry will serve, and the ticket of the
 // first waiter of another Locker; see pass.lua.
-func (q *queue) findServedAndRival(named queueEntry, slot int) (served string, rival uint64) {
-	behindRival := 0
-	for _, p := range q.inLine() {
-		if lockerOf(p.value()) != lockerOf(named.value()) {
-			if rival == 0 && p.canUse(slot) {
-				rival = p.ticket
+func (q *queue) findServedAndCompetitor(named queueEntry, slot int) (served string, competitor uint64) {
+	behindCompetitor := 0
+	for _, entry := range q.inLine() {
+		if lockerOf(entry.value()) != lockerOf(named.value()) {
+			if competitor == 0 && entry.canUse(slot) {
+				competitor = entry.ticket
 			}
-		} else if served == "" && p.acceptsHandover() && p.agent() == named.agent() {
-			served = p.waiter
+		} else if served == "" && entry.acceptsHandoff() && entry.agent() == named.agent() {
+			served = entry.waiter
 		}
-		if rival > 0 {
-			behindRival++
-			if served != "" || named.agent().slots == 0 || behindRival > 32 {
+		if competitor > 0 {
+			behindCompetitor++
+			if served != "" || named.agent().slots == 0 || behindCompetitor > 32 {
 				break
 			}
 		}
 	}
-	return served, rival
+	return served, competitor
 }
 
 // hasTooManyUnconfirmed and recordHandOver mirror unconfirmed.lua.
 func (q *queue) hasTooManyUnconfirmed(a agent, slotCount int, nowMillis int64) bool {
 	state := q.agents[a]
-	sinceFirst := nowMillis - state.lapses + toMillis(protocol.PermitConfirmationTimeout)
+	sinceFirst := nowMillis - state.expires + toMillis(protocol.PermitConfirmationTimeout)
 	limit := (slotCount + 1) / 2
 	if sinceFirst < 20 {
 		limit = (3*slotCount + 3) / 4
@@ -137,17 +137,17 @@ func (q *queue) hasTooManyUnconfirmed(a agent, slotCount int, nowMillis int64) b
 	return state.unconfirmed >= min(max(3, limit), 1000)
 }
 
-func (q *queue) recordHandOver(giver, receiver agent, nowMillis int64) {
+func (q *queue) recordHandoff(giver, receiver agent, nowMillis int64) {
 	const longestAgentLifetimeMillis = 3000
 	state := q.agents[receiver]
 	if giver == receiver && state.unconfirmed == 0 {
 		return
 	}
-	state.lapses = min(state.lapses, nowMillis+toMillis(protocol.PermitConfirmationTimeout))
+	state.expires = min(state.expires, nowMillis+toMillis(protocol.PermitConfirmationTimeout))
 	state.unconfirmed++
 	q.agents[receiver] = state
 	if q.hasAgent(giver) {
-		q.agents[giver] = agentState{lapses: nowMillis + longestAgentLifetimeMillis}
+		q.agents[giver] = agentState{expires: nowMillis + longestAgentLifetimeMillis}
 	}
 }
 
@@ -159,8 +159,8 @@ func (s *Server) relay(req protocol.Relay) any {
 	}
 	isInformed := map[string]bool{lockerOf(req.Value): true}
 	anyWasTold := false
-	for _, p := range s.queue(key).inLine() {
-		locker := lockerOf(p.value())
+	for _, entry := range s.queue(key).inLine() {
+		locker := lockerOf(entry.value())
 		if !isInformed[locker] && s.publishTo(locker, protocol.MessageRelay, req.Key, req.Value, 0, "") {
 			anyWasTold = true
 		}

@@ -12,8 +12,8 @@ import (
 // poll refreshes the entries of one Locker and returns what is free, as poll.lua does.
 func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
 	abstention, floor := s.checkGuard(rules)
-	hasRemoved := slices.ContainsFunc(req.Entries, func(p node.QueueEntry) bool {
-		return p.Live == 0 && s.queueWithLapsed(queueKey(req.Key, req.SlotCount)).has(p.Waiter)
+	hasRemoved := slices.ContainsFunc(req.Entries, func(entry node.QueueEntry) bool {
+		return entry.Live == 0 && s.queueWithExpired(queueKey(req.Key, req.SlotCount)).has(entry.Waiter)
 	})
 	s.updateEntries(req, abstention == nil)
 	if abstention != nil {
@@ -30,12 +30,12 @@ func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
 	}
 	free, left := s.freeSlots(req.Key, req.SlotCount, req.FirstSlot)
 	others := []any{}
-	for _, p := range q.inLine() {
+	for _, entry := range q.inLine() {
 		if len(others)/2 >= len(free)+32 {
 			break
 		}
-		if !ownEntries[p.waiter] && p.canUse(firstOrZero(free)) {
-			others = append(others, p.waiter, decimal(int64(p.ticket)))
+		if !ownEntries[entry.waiter] && entry.canUse(firstOrZero(free)) {
+			others = append(others, entry.waiter, decimal(int64(entry.ticket)))
 		}
 	}
 	if req.Announce != "" && len(free) > 0 {
@@ -52,26 +52,26 @@ func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
 func (s *Server) updateEntries(req protocol.Poll, votes bool) {
 	var kept, removed []node.QueueEntry
 	var longest time.Duration
-	for _, p := range req.Entries {
-		if p.Live == 0 || !votes {
-			removed = append(removed, p)
+	for _, entry := range req.Entries {
+		if entry.Live == 0 || !votes {
+			removed = append(removed, entry)
 			continue
 		}
-		kept = append(kept, p)
-		longest = max(longest, p.Live)
+		kept = append(kept, entry)
+		longest = max(longest, entry.Live)
 	}
 	key := queueKey(req.Key, req.SlotCount)
 	self := agent{locker: req.LockerID, slots: req.SlotCount}
 	if len(kept) == 0 {
-		delete(s.queueWithLapsed(key).agents, self)
+		delete(s.queueWithExpired(key).agents, self)
 	} else {
 		q := s.putEntries(key, kept...)
 		if q.agents == nil {
 			q.agents = make(map[agent]agentState)
 		}
-		q.agents[self] = agentState{lapses: s.nowMillis() + toMillis(longest)}
+		q.agents[self] = agentState{expires: s.nowMillis() + toMillis(longest)}
 	}
-	s.queueWithLapsed(key).removeAll(waitersOf(removed))
+	s.queueWithExpired(key).removeAll(waitersOf(removed))
 }
 
 // pollLock is the part of poll for a lock, as opposed to a semaphore.
@@ -79,8 +79,8 @@ func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]boo
 	e, taken := s.lookup(req.Key)
 	shared := e.value == protocol.ReadersMarker
 	others := []any{}
-	for _, p := range q.othersAtLock(ownEntries) {
-		others = append(others, p.waiter, decimal(int64(p.ticket)))
+	for _, entry := range q.othersAtLock(ownEntries) {
+		others = append(others, entry.waiter, decimal(int64(entry.ticket)))
 	}
 	free := []int{0}
 	left := pttlNoExpiry
@@ -103,27 +103,27 @@ func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]boo
 
 // othersAtLock returns the entries of other waiters that affect whose turn it is; see others_at_lock in poll.lua.
 func (q *queue) othersAtLock(ownEntries map[string]bool) (others []queueEntry) {
-	for _, p := range q.inLine() {
-		if ownEntries[p.waiter] {
+	for _, entry := range q.inLine() {
+		if ownEntries[entry.waiter] {
 			continue
 		}
-		if !p.isReader() || len(others) == 0 {
-			others = append(others, p)
+		if !entry.isReader() || len(others) == 0 {
+			others = append(others, entry)
 		}
-		if !p.isReader() {
+		if !entry.isReader() {
 			break
 		}
 	}
 	return others
 }
 
-// announceIdle tells each other agent with a set in the queue that so many slots have stayed unused for too long.
+// announceIdle tells every other agent with a queued multi-lock that freeCount slots have been unused for too long.
 func (s *Server) announceIdle(req protocol.Poll, q *queue, ownEntries map[string]bool, freeCount int) {
 	agentsNotified := make(map[agent]bool)
-	for _, p := range q.entries {
-		if p.isSet() && !ownEntries[p.waiter] && !agentsNotified[p.agent()] {
-			agentsNotified[p.agent()] = true
-			s.publish(req.Announce, req.Key, p.value(), int64(freeCount), p.waiter)
+	for _, entry := range q.entries {
+		if entry.isMultiLock() && !ownEntries[entry.waiter] && !agentsNotified[entry.agent()] {
+			agentsNotified[entry.agent()] = true
+			s.publish(req.Announce, req.Key, entry.value(), int64(freeCount), entry.waiter)
 		}
 	}
 }
@@ -132,21 +132,21 @@ func (s *Server) announceIdle(req protocol.Poll, q *queue, ownEntries map[string
 func (s *Server) offerSlots(family string, q *queue, ownEntries map[string]bool, free []int) {
 	offers := make(map[string]int)
 	freeCount := len(free)
-	for _, p := range q.inLine() {
+	for _, entry := range q.inLine() {
 		if len(free) == 0 {
 			return
 		}
-		if !p.canUse(free[0]) {
+		if !entry.canUse(free[0]) {
 			continue
 		}
-		if freeCount-len(free) > protocol.MaxSlotsAheadOfFair && protocol.HasFairMark(p.value()) {
+		if freeCount-len(free) > protocol.MaxSlotsAheadOfFair && protocol.HasFairMark(entry.value()) {
 			return
 		}
-		index := protocol.IndexOfSlotFor(node.QueueEntry{Waiter: p.waiter, Ticket: p.ticket}, free)
-		if locker := lockerOf(p.value()); !ownEntries[p.waiter] && offers[locker] < 4 {
+		index := protocol.IndexOfSlotFor(node.QueueEntry{Waiter: entry.waiter, Ticket: entry.ticket}, free)
+		if locker := lockerOf(entry.value()); !ownEntries[entry.waiter] && offers[locker] < 4 {
 			offers[locker]++
-			s.publishFree(p, keyspace.Slot(family, free[index]))
+			s.publishFree(entry, keyspace.Slot(family, free[index]))
 		}
-		free = slices.Concat(free[:index], free[min(index+p.slotsNeeded(), len(free)):])
+		free = slices.Concat(free[:index], free[min(index+entry.slotsNeeded(), len(free)):])
 	}
 }

@@ -27,12 +27,11 @@ type queueEntry struct {
 	// waiter is the name that protocol.WaiterName makes.
 	waiter string
 	ticket uint64
-	// lapses is the time in ms at which the entry lapses.
-	lapses int64
+	// expires is the time in ms at which the entry expires.
+	expires int64
 }
 
-// agent stands for all waiters of one Locker that wait for a semaphore of one size, or with 0 slots
-// for a lock.
+// agent represents all waiters of one Locker in a queue. slots is the size of their semaphore, or 0 for a lock.
 type agent struct {
 	locker string
 	slots  int
@@ -40,37 +39,37 @@ type agent struct {
 
 // agentState is what a queue knows about an agent.
 type agentState struct {
-	// lapses is the time in ms at which the agent's last entry lapses.
-	lapses int64
-	// unconfirmed counts the permits that were handed to the agent since its last poll or hand-over.
+	// expires is the time in ms at which the agent's last entry expires.
+	expires int64
+	// unconfirmed counts the permits that were handed to the agent since its last poll or handoff.
 	unconfirmed int
 }
 
 // idleLifetimeMillis is how long a queue or a list of vacancies outlives its last use.
 const idleLifetimeMillis = 5000
 
-func (p queueEntry) compare(other queueEntry) int {
-	return cmp.Or(cmp.Compare(p.ticket, other.ticket), strings.Compare(p.waiter, other.waiter))
+func (entry queueEntry) compare(other queueEntry) int {
+	return cmp.Or(cmp.Compare(entry.ticket, other.ticket), strings.Compare(entry.waiter, other.waiter))
 }
 
-func (p queueEntry) value() string  { return node.QueueEntry{Waiter: p.waiter}.Value() }
-func (p queueEntry) isReader() bool { return protocol.IsReader(p.value()) }
-func (p queueEntry) isSet() bool    { return protocol.SetSize(p.value()) > 0 }
+func (entry queueEntry) value() string     { return node.QueueEntry{Waiter: entry.waiter}.Value() }
+func (entry queueEntry) isReader() bool    { return protocol.IsReader(entry.value()) }
+func (entry queueEntry) isMultiLock() bool { return protocol.SetSize(entry.value()) > 0 }
 
 // agent returns the agent that stands for the entry's waiter.
-func (p queueEntry) agent() agent {
-	return agent{locker: lockerOf(p.value()), slots: protocol.SlotCount(p.value())}
+func (entry queueEntry) agent() agent {
+	return agent{locker: lockerOf(entry.value()), slots: protocol.SlotCount(entry.value())}
 }
 
 // slotsNeeded returns the number of slots that the waiter needs.
-func (p queueEntry) slotsNeeded() int { return max(1, protocol.SetSize(p.value())) }
+func (entry queueEntry) slotsNeeded() int { return max(1, protocol.SetSize(entry.value())) }
 
-func (p queueEntry) canUse(slot int) bool {
-	return cmp.Or(protocol.SlotCount(p.value()), protocol.MaxSlotsReadDirectly) > slot
+func (entry queueEntry) canUse(slot int) bool {
+	return cmp.Or(protocol.SlotCount(entry.value()), protocol.MaxSlotsReadDirectly) > slot
 }
 
-func (p queueEntry) acceptsHandover() bool {
-	return !p.isReader() && !p.isSet() && !protocol.HasFairMark(p.value())
+func (entry queueEntry) acceptsHandoff() bool {
+	return !entry.isReader() && !entry.isMultiLock() && !protocol.HasFairMark(entry.value())
 }
 
 func lockerOf(value string) string { return value[:min(len(value), protocol.LockerIDLength)] }
@@ -78,7 +77,8 @@ func lockerOf(value string) string { return value[:min(len(value), protocol.Lock
 // inLine returns the entries without those of watchers.
 func (q *queue) inLine() []queueEntry { return q.entries[:len(q.entries)-len(q.watchers())] }
 
-// watchers returns the entries of the sets that have given way, which come last.
+// watchers returns the entries of multi-locks that have given up their position and only want notifications. They sort
+// last.
 func (q *queue) watchers() []queueEntry {
 	first := len(q.entries)
 	for first > 0 && q.entries[first-1].ticket >= protocol.WatcherTicketOffset {
@@ -91,18 +91,18 @@ func (q *queue) clone() *queue {
 	return &queue{entries: slices.Clone(q.entries), agents: maps.Clone(q.agents), expires: q.expires}
 }
 
-// queue returns the queue with this key, after removing the entries and agents that have lapsed.
+// queue returns the queue with this key, after removing the entries and agents that have expired.
 func (s *Server) queue(key string) *queue {
-	q := s.queueWithLapsed(key)
+	q := s.queueWithExpired(key)
 	now := s.nowMillis()
-	q.entries = slices.DeleteFunc(q.entries, func(p queueEntry) bool { return p.lapses <= now })
-	maps.DeleteFunc(q.agents, func(_ agent, state agentState) bool { return state.lapses <= now })
+	q.entries = slices.DeleteFunc(q.entries, func(entry queueEntry) bool { return entry.expires <= now })
+	maps.DeleteFunc(q.agents, func(_ agent, state agentState) bool { return state.expires <= now })
 	return q
 }
 
-// queueWithLapsed returns the queue with this key, including entries that have lapsed. If there is
+// queueWithExpired returns the queue with this key, including entries that have expired. If there is
 // none, it returns an empty queue that is not stored.
-func (s *Server) queueWithLapsed(key string) *queue {
+func (s *Server) queueWithExpired(key string) *queue {
 	q := s.Data.queues[key]
 	if q == nil || s.nowMillis() > q.expires {
 		delete(s.Data.queues, key)
@@ -133,10 +133,10 @@ func (s *Server) putEntries(key string, entries ...node.QueueEntry) *queue {
 	q := s.queue(key)
 	missing := waitersOf(entries)
 	q.removeAll(missing)
-	for _, p := range slices.Backward(entries) { // Of a waiter that is listed twice, the last entry counts.
-		if missing[p.Waiter] {
-			q.entries = append(q.entries, queueEntry{waiter: p.Waiter, ticket: p.Ticket, lapses: s.nowMillis() + toMillis(p.Live)})
-			delete(missing, p.Waiter)
+	for _, entry := range slices.Backward(entries) { // Of a waiter that is listed twice, the last entry counts.
+		if missing[entry.Waiter] {
+			q.entries = append(q.entries, queueEntry{waiter: entry.Waiter, ticket: entry.Ticket, expires: s.nowMillis() + toMillis(entry.Live)})
+			delete(missing, entry.Waiter)
 		}
 	}
 	slices.SortFunc(q.entries, queueEntry.compare)
@@ -147,14 +147,14 @@ func (s *Server) putEntries(key string, entries ...node.QueueEntry) *queue {
 
 func waitersOf(entries []node.QueueEntry) map[string]bool {
 	waiters := make(map[string]bool, len(entries))
-	for _, p := range entries {
-		waiters[p.Waiter] = true
+	for _, entry := range entries {
+		waiters[entry.Waiter] = true
 	}
 	return waiters
 }
 
 func (q *queue) has(waiter string) bool {
-	return slices.ContainsFunc(q.entries, func(p queueEntry) bool { return p.waiter == waiter })
+	return slices.ContainsFunc(q.entries, func(entry queueEntry) bool { return entry.waiter == waiter })
 }
 
 func (q *queue) hasAgent(a agent) bool {
@@ -165,28 +165,28 @@ func (q *queue) hasAgent(a agent) bool {
 // remove removes the entry of a waiter, and reports whether there was one.
 func (q *queue) remove(waiter string) bool {
 	before := len(q.entries)
-	q.entries = slices.DeleteFunc(q.entries, func(p queueEntry) bool { return p.waiter == waiter })
+	q.entries = slices.DeleteFunc(q.entries, func(entry queueEntry) bool { return entry.waiter == waiter })
 	return len(q.entries) < before
 }
 
 func (q *queue) removeAll(waiters map[string]bool) {
-	q.entries = slices.DeleteFunc(q.entries, func(p queueEntry) bool { return waiters[p.waiter] })
+	q.entries = slices.DeleteFunc(q.entries, func(entry queueEntry) bool { return waiters[entry.waiter] })
 }
 
 // firstFor returns the first entry whose waiter can use a slot.
 func (q *queue) firstFor(slot int) (first queueEntry, found bool) {
-	for _, p := range q.inLine() {
-		if p.canUse(slot) {
-			return p, true
+	for _, entry := range q.inLine() {
+		if entry.canUse(slot) {
+			return entry, true
 		}
 	}
 	return queueEntry{}, false
 }
 
-// successor returns the first waiter for a slot if that waiter accepts a hand-over, and otherwise "".
+// successor returns the first waiter for a slot if that waiter accepts a handoff, and otherwise "".
 func (q *queue) successor(slot int) string {
 	first, found := q.firstFor(slot)
-	if !found || !first.acceptsHandover() {
+	if !found || !first.acceptsHandoff() {
 		return ""
 	}
 	return first.waiter
@@ -208,22 +208,22 @@ func (s *Server) publishTo(locker string, kind node.MessageKind, key, value stri
 	return s.Publish(keyspace.Channel(locker), b.String())
 }
 
-func (s *Server) publishFree(p queueEntry, key string) bool {
-	return s.publish(node.Free, key, p.value(), 0, p.waiter)
+func (s *Server) publishFree(entry queueEntry, key string) bool {
+	return s.publish(node.Free, key, entry.value(), 0, entry.waiter)
 }
 
-// announceRelease tells the first waiter and the watchers of one queue that a key has come free.
+// announceRelease tells the first waiter and the watchers of one queue that a key has become free.
 func (s *Server) announceRelease(q *queue, key string, slot int) {
 	s.wakeFirst(q, key, slot, false, nil)
-	for _, p := range q.watchers() {
-		if p.canUse(slot) {
-			s.publishFree(p, key)
+	for _, entry := range q.watchers() {
+		if entry.canUse(slot) {
+			s.publishFree(entry, key)
 		}
 	}
 }
 
-// wakeWaiters tells those who wait for a key, and for its semaphore if it is a slot, that the key has
-// come free.
+// wakeWaiters notifies the waiters of a key that it has become free. If the key is a slot, it also notifies the waiters
+// of its semaphore.
 func (s *Server) wakeWaiters(key string) {
 	s.announceRelease(s.queueOfLock(key), key, 0)
 	family, slot, ok := slotOf(key)
@@ -236,38 +236,38 @@ func (s *Server) wakeWaiters(key string) {
 	s.announceRelease(s.queue(keyspace.SemaphoreQueue(family)), key, slot)
 }
 
-// wakeFirst tells the first writer or set in a queue, or else all readers before it, that a key is
-// free; see wake_first in queue.lua.
+// wakeFirst tells the first writer or multi-lock in a queue, or else all readers ahead of it, that a key is free; see
+// wake_first in queue.lua.
 func (s *Server) wakeFirst(q *queue, key string, slot int, onlyReaders bool, informed map[string]bool) {
 	agentsNotified := make(map[agent]bool)
 	unreachable := make(map[string]bool)
-	for _, p := range q.inLine() {
-		if onlyReaders && !p.isReader() {
+	for _, entry := range q.inLine() {
+		if onlyReaders && !entry.isReader() {
 			break
 		}
-		if !p.canUse(slot) || agentsNotified[p.agent()] {
+		if !entry.canUse(slot) || agentsNotified[entry.agent()] {
 			continue
 		}
-		if !informed[p.waiter] && !s.publishFree(p, key) {
-			unreachable[p.waiter] = true
+		if !informed[entry.waiter] && !s.publishFree(entry, key) {
+			unreachable[entry.waiter] = true
 			continue
 		}
-		if !p.isReader() {
+		if !entry.isReader() {
 			break
 		}
 		onlyReaders = true
-		agentsNotified[p.agent()] = q.hasAgent(p.agent())
+		agentsNotified[entry.agent()] = q.hasAgent(entry.agent())
 	}
 	q.removeAll(unreachable)
 }
 
 // waited returns how long the waiter of an entry has waited, according to its ticket.
-func (s *Server) waited(p queueEntry) time.Duration {
-	return time.Duration(s.nowMicros()-int64(p.ticket)) * time.Microsecond
+func (s *Server) waited(entry queueEntry) time.Duration {
+	return time.Duration(s.nowMicros()-int64(entry.ticket)) * time.Microsecond
 }
 
-func (s *Server) tryOvertakes(p queueEntry, standing node.Standing) bool {
-	return standing == node.Trying && p.isSet() && s.waited(p) <= 2*time.Second
+func (s *Server) tryLockOvertakes(entry queueEntry, standing node.Standing) bool {
+	return standing == node.Trying && entry.isMultiLock() && s.waited(entry) <= 2*time.Second
 }
 
 // firstIsOverdue reports whether the first waiter for a slot has waited so long that a newcomer must
@@ -277,14 +277,14 @@ func (s *Server) firstIsOverdue(q *queue, key string, slot int, standing node.St
 		return true
 	}
 	first, found := q.firstFor(slot)
-	if !found || s.tryOvertakes(first, standing) {
+	if !found || s.tryLockOvertakes(first, standing) {
 		return false
 	}
 	return s.waited(first) > 50*time.Millisecond && s.publishFree(first, key)
 }
 
-// isLeftToWaiter reports whether a key is free, but must be kept for a waiter.
-func (s *Server) isLeftToWaiter(key string, standing node.Standing) bool {
+// isReservedForWaiter reports whether a key is free, but must be kept for a waiter.
+func (s *Server) isReservedForWaiter(key string, standing node.Standing) bool {
 	_, taken := s.lookup(key)
 	if taken || standing != node.Newcomer && standing != node.Trying {
 		return false
@@ -306,7 +306,7 @@ func (s *Server) queueBarsReader(key string, standing node.Standing) bool {
 		return true
 	}
 	first, found := q.firstFor(0)
-	return found && !first.isReader() && !s.tryOvertakes(first, standing)
+	return found && !first.isReader() && !s.tryLockOvertakes(first, standing)
 }
 
 // expectedRepair is the member of a queue that keeps newcomers out until a repair is repeated; see repair.lua.
@@ -314,11 +314,11 @@ var expectedRepair = agent{locker: "repair"}
 
 func (s *Server) expectRepair(key string) {
 	const repairWaitMillis = 500
-	q := s.queueWithLapsed(keyspace.Queue(key))
+	q := s.queueWithExpired(keyspace.Queue(key))
 	if q.agents == nil {
 		q.agents = make(map[agent]agentState)
 	}
-	q.agents[expectedRepair] = agentState{lapses: s.nowMillis() + repairWaitMillis}
+	q.agents[expectedRepair] = agentState{expires: s.nowMillis() + repairWaitMillis}
 	q.expires = max(q.expires, s.nowMillis()+repairWaitMillis)
 	s.Data.queues[keyspace.Queue(key)] = q
 }

@@ -4,6 +4,8 @@
 // would return. That is much faster than running the script, which simulations need. Most methods
 // mirror one script or one Lua function, and a test sends the same requests to the model and to the
 // scripts. The model has no eviction policy and no replicas.
+//
+// docs/internals/rules.md defines the terms of the protocol, such as epoch, catch-up and long lock.
 package model
 
 import (
@@ -24,7 +26,7 @@ type Server struct {
 	Run string
 	// Identity is the master_replid, which identifies the server's data.
 	Identity string
-	// Promoted says that the server was a replica before.
+	// Promoted is true if the server was a replica before.
 	Promoted bool
 	// Data is what the server stores.
 	Data Data

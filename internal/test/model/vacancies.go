@@ -10,7 +10,7 @@ import (
 
 // vacancies are the slots of a large semaphore that were free; see vacancies.lua.
 type vacancies struct {
-	// slots are the slots that were free, in rising order.
+	// slots are the slots that were free, in ascending order.
 	slots []int
 	// sweeps has the last sweep for each size that clients gave the semaphore.
 	sweeps map[int]sweep
@@ -21,7 +21,7 @@ type vacancies struct {
 type sweep struct {
 	// at is the time of the sweep in ms.
 	at int64
-	// more says that the sweep stopped before the last slot.
+	// more is true if the sweep stopped before the last slot.
 	more bool
 }
 
@@ -44,7 +44,7 @@ func (s *Server) vacancies(family string) *vacancies {
 	return v
 }
 
-// freeSlots returns free slots in rising order, and the time in ms until another may expire.
+// freeSlots returns free slots in ascending order, and the time in ms until another may expire.
 func (s *Server) freeSlots(family string, slots, firstSlot int) (free []int, left int64) {
 	if slots <= protocol.MaxSlotsReadDirectly {
 		return s.readSlots(family, slots)

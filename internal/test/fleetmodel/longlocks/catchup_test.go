@@ -2,7 +2,7 @@ package longlocks
 
 import "slices"
 
-// A method is how a catch-up lets its node vote.
+// A method is the way in which a catch-up makes its node safe to vote.
 type method uint8
 
 const (
@@ -12,7 +12,7 @@ const (
 	// fromAll copies from all nodes, its own included, because too few vote.
 	fromAll
 
-	// byWaiting copies nothing and waits out the notes, because a node is silent or the client is older.
+	// byWaiting copies nothing and waits out the notes, because a node is unreachable or the client is older.
 	byWaiting
 )
 
@@ -24,7 +24,7 @@ const (
 	pruned
 )
 
-// A catchUp is one client's attempt to let one node vote. Its zero value is not under way.
+// A catchUp is one client's attempt to end the quarantine of one node. The zero value is inactive.
 type catchUp struct {
 	method method
 	phase  phase
@@ -35,7 +35,7 @@ type catchUp struct {
 	// answers and voters count the other nodes in the current reading.
 	answers, voters uint8
 
-	// found has the live entries of the current reading. In the first they wait to be copied.
+	// found holds the live entries of the current reading. Entries of the first reading are removed as they are copied.
 	found  times
 	copied [len(times{})]bool
 
@@ -60,22 +60,22 @@ func (s *state) endCatchUp(k int) {
 	s.catchUps[k] = catchUp{}
 }
 
-// beginCatchUps has the ways in which a client may set out to let node i vote.
+// beginCatchUps visits each way in which a client may start a catch-up for node i.
 func (f *fleet) beginCatchUps(i int) {
 	n := &f.from.nodes[i]
-	if n.votes() || n.age < short && f.draft != readingInQuarantine {
+	if n.votes() || n.age < short && f.mutation != readingInQuarantine {
 		return
 	}
 	if f.catchUpsIgnoreNotes {
-		f.step("a client that ignores notes lets it vote", nobody, i, func(s *state) { f.letVote(s, i) })
+		f.step("a client that ignores notes lets it vote", none, i, func(s *state) { f.letVote(s, i) })
 	}
 	k := slices.Index(f.from.catchUps[:], catchUp{})
-	lacksTurn := f.takesTurns && slices.Contains(n.targetOf[:], true)
-	if k < 0 || k > 0 && !f.overlap || lacksTurn {
+	lacksTurn := f.oneCatchUpPerNode && slices.Contains(n.targetOf[:], true)
+	if k < 0 || k > 0 && !f.concurrentCatchUps || lacksTurn {
 		return
 	}
 	begin := func(action string, method method) {
-		f.step(action, nobody, i, func(s *state) {
+		f.step(action, none, i, func(s *state) {
 			s.catchUps[k] = catchUp{method: method, surveyedAge: n.age}
 			s.nodes[i].targetOf[k] = true
 			f.finishReleasesAfterReading(s, method)
@@ -84,7 +84,7 @@ func (f *fleet) beginCatchUps(i int) {
 	}
 	switch {
 	case f.waitingOnly:
-	case f.otherVoters(i) < f.sourcesNeeded() && f.draft != sourcesInQuarantine:
+	case f.otherVoters(i) < f.sourcesNeeded() && f.mutation != sourcesInQuarantine:
 		begin("a catch-up begins to copy from all", fromAll)
 	default:
 		begin("a catch-up begins to copy from voters", fromVoters)
@@ -100,7 +100,7 @@ func (f *fleet) beginReading(s *state, k int) {
 	c.answers = 0
 	c.voters = 0
 	c.found = times{}
-	readsOwnList := c.method == fromAll && f.draft != ownListLeftOut || c.method == fromVoters && f.draft == ownListIsSource
+	readsOwnList := c.method == fromAll && f.mutation != ownListLeftOut || c.method == fromVoters && f.mutation == ownListIsSource
 	for i := range f.size {
 		n := &s.nodes[i]
 		n.unreadBy[k] = readsOwnList || !n.targetOf[k]
@@ -113,7 +113,7 @@ func (f *fleet) catchUpSteps(k int) {
 		return
 	}
 	target := f.from.target(k)
-	f.step("a catch-up is given up", nobody, target, func(s *state) { s.endCatchUp(k) })
+	f.step("a catch-up is abandoned", none, target, func(s *state) { s.endCatchUp(k) })
 	for i := range f.size {
 		f.readStep(k, i)
 	}
@@ -123,7 +123,7 @@ func (f *fleet) catchUpSteps(k int) {
 	case c.phase == pruned:
 		f.voteStep(k, target, c.mustWait)
 	case !f.hasReadEnough(k, target):
-	case f.draft == noCopy:
+	case f.mutation == noCopy:
 		f.voteStep(k, target, c.mustWait)
 	case c.phase == secondReading:
 		f.pruneStep(k, target)
@@ -137,18 +137,18 @@ func (f *fleet) catchUpSteps(k int) {
 func (f *fleet) readStep(k, i int) {
 	n := &f.from.nodes[i]
 	method := f.from.catchUps[k].method
-	countsAsVoter := !n.targetOf[k] && (n.votes() || f.draft == sourcesInQuarantine)
+	countsAsVoter := !n.targetOf[k] && (n.votes() || f.mutation == sourcesInQuarantine)
 	if !n.unreadBy[k] || method == fromVoters && !countsAsVoter && !n.targetOf[k] {
 		return
 	}
-	f.step("a catch-up reads it", nobody, i, func(s *state) {
+	f.step("a catch-up reads it", none, i, func(s *state) {
 		s.nodes[i].unreadBy[k] = false
 		c := &s.catchUps[k]
 		if countsAsVoter && method != fromAll {
 			c.voters++
 		}
 		// The notes are read only once, before anything is copied.
-		if c.phase == firstReading && n.plainNote > 0 && f.draft != oneKindOfNote {
+		if c.phase == firstReading && n.plainNote > 0 && f.mutation != oneKindOfNote {
 			c.mustWait = true
 		}
 		if method == byWaiting {
@@ -180,14 +180,14 @@ func (f *fleet) hasReadAll(k int) bool {
 func (f *fleet) hasReadEnough(k, target int) bool {
 	c := &f.from.catchUps[k]
 	switch {
-	case c.method == fromAll && f.forced:
+	case c.method == fromAll && f.forceBootstrap:
 		unread := count(f.nodes(f.from), func(n *node) bool { return n.unreadBy[k] })
 		return !f.from.nodes[target].unreadBy[k] && f.size-unread >= f.majority()
 	case c.method == fromAll:
 		return f.hasReadAll(k)
 	case f.from.nodes[target].unreadBy[k]:
 		return false
-	case f.draft == oneSource:
+	case f.mutation == oneSource:
 		return c.voters > 0
 	}
 	return int(c.voters) >= f.sourcesNeeded()
@@ -199,7 +199,7 @@ func (f *fleet) copySteps(k, target int) {
 		if left == 0 {
 			continue
 		}
-		f.step("a catch-up copies a value", nobody, target, func(s *state) {
+		f.step("a catch-up copies a value", none, target, func(s *state) {
 			if !f.hasEnded(&s.nodes[target], value(v)) {
 				f.copyValue(&s.nodes[target], value(v), left)
 			}
@@ -211,8 +211,8 @@ func (f *fleet) copySteps(k, target int) {
 }
 
 func (f *fleet) secondReadingStep(k, target int) {
-	f.step("a catch-up begins its second reading", nobody, target, func(s *state) {
-		if f.draft == noSecondReading {
+	f.step("a catch-up begins its second reading", none, target, func(s *state) {
+		if f.mutation == noSecondReading {
 			s.catchUps[k].phase = pruned
 			return
 		}
@@ -222,9 +222,9 @@ func (f *fleet) secondReadingStep(k, target int) {
 }
 
 func (f *fleet) pruneStep(k, target int) {
-	f.step("a catch-up prunes", nobody, target, func(s *state) {
+	f.step("a catch-up prunes", none, target, func(s *state) {
 		c := &s.catchUps[k]
-		if f.draft != tombstonesReadOnce {
+		if f.mutation != tombstonesReadOnce {
 			f.finishReleasesAfterReading(s, c.method)
 		}
 		f.prune(&s.nodes[target], c.found)
@@ -241,7 +241,7 @@ func (f *fleet) waitStep(k, target int) {
 	switch {
 	case int(c.voters) >= f.sourcesNeeded():
 		f.voteStep(k, target, c.mustWait)
-	case f.hasReadAll(k), f.silentNodes && majorityAnswers:
+	case f.hasReadAll(k), f.unreachableNodes && majorityAnswers:
 		f.voteStep(k, target, c.mustWait || own.note > 0 || own.plainNote > 0)
 	}
 }
@@ -250,7 +250,7 @@ func (f *fleet) voteStep(k, target int, mustWait bool) {
 	if f.from.nodes[target].age < short || mustWait && f.from.catchUps[k].surveyedAge < long {
 		return
 	}
-	f.step("a catch-up lets it vote", nobody, target, func(s *state) { f.letVote(s, target) })
+	f.step("a catch-up lets it vote", none, target, func(s *state) { f.letVote(s, target) })
 }
 
 // letVote also ends the catch-ups for the node, since a voter refuses their writes.
@@ -261,7 +261,7 @@ func (f *fleet) letVote(s *state, i int) {
 		n.note = long
 	}
 	for k, isTarget := range n.targetOf {
-		if isTarget && (f.draft != copiesToVoters || s.catchUps[k].phase == pruned) {
+		if isTarget && (f.mutation != copiesToVoters || s.catchUps[k].phase == pruned) {
 			s.endCatchUp(k)
 		}
 	}

@@ -15,101 +15,101 @@ type client struct {
 	value    value
 	validity uint8
 
-	// roundTTL is what the round under way asks for, or 0 if there is none.
+	// roundTTL is the TTL that the current round requests, or 0 between rounds.
 	roundTTL, roundAge uint8
 
 	// hasReplaced is true once the client has begun a Resume or a Downgrade.
 	hasReplaced bool
 
-	// tombstones counts those that its release has left, in the cases that look for ghosts.
+	// tombstones is the number of tombstones that the client's release left, in cases that check for orphans.
 	tombstones uint8
 }
 
-// shares reports whether client c allows readers beside it. A Downgrade does so from its start.
+// shares reports whether client c allows concurrent readers. A Downgrade does so from its start.
 func (f *fleet) shares(s *state, c int) bool {
 	return f.clients[c].reader || f.clients[c].downgrades && s.clients[c].hasReplaced
 }
 
 func (f *fleet) clientSteps(c int) {
-	me := &f.from.clients[c]
-	if me.stage == holding {
-		f.step("unlocks", c, nobody, func(s *state) { f.finish(s, c) })
+	self := &f.from.clients[c]
+	if self.stage == holding {
+		f.step("unlocks", c, none, func(s *state) { f.finish(s, c) })
 	}
-	if me.stage == idle && f.clients[c].handedFor > 0 {
-		f.step("stops waiting", c, nobody, func(s *state) { f.finish(s, c) })
+	if self.stage == idle && f.clients[c].handoffTTL > 0 {
+		f.step("stops waiting", c, none, func(s *state) { f.finish(s, c) })
 	}
-	if me.roundTTL != 0 {
-		f.step("gives up its round", c, nobody, func(s *state) { f.endRound(s, c) })
+	if self.roundTTL != 0 {
+		f.step("gives up its round", c, none, func(s *state) { f.endRound(s, c) })
 	}
 	for i := range f.size {
 		f.acquireStep(c, i)
-		f.handOverStep(c, i)
+		f.handoffStep(c, i)
 		f.lateDeletionStep(c, i)
 		f.extendSteps(c, i)
 		f.replaceStep(c, i)
 		f.releaseStep(c, i, value(c))
-		if me.hasReplaced {
+		if self.hasReplaced {
 			f.releaseStep(c, i, successor)
 		}
 	}
 }
 
-// acquireStep is a grant. For a holder it is a late grant or a repair, which counts in no round.
+// acquireStep lets node i grant the lock. For a holder, this is a late grant or a repair, which counts in no round.
 func (f *fleet) acquireStep(c, i int) {
-	me := &f.from.clients[c]
+	self := &f.from.clients[c]
 	n := &f.from.nodes[i]
-	awaitsHandOver := f.clients[c].handedFor > 0 && me.stage != holding
-	if !n.votes() || me.stage > holding || awaitsHandOver {
+	awaitsHandoff := f.clients[c].handoffTTL > 0 && self.stage != holding
+	if !n.votes() || self.stage > holding || awaitsHandoff {
 		return
 	}
-	// A request may find its own value, if a catch-up has copied that from a node which was faster.
-	findsOwnValue := n.holds(me.value)
-	if findsOwnValue && (me.stage != acquiring || n.countedBy[c]) {
+	// A request may find its own value, if a catch-up has copied the value from a faster node.
+	findsOwnValue := n.holds(self.value)
+	if findsOwnValue && (self.stage != acquiring || n.countedBy[c]) {
 		return
 	}
-	if !findsOwnValue && !f.admits(n, f.isReader(me.value)) {
+	if !findsOwnValue && !f.admits(n, f.isReader(self.value)) {
 		return
 	}
 	ttl := f.clients[c].ttl
 	f.step("is granted", c, i, func(s *state) {
-		if !findsOwnValue || f.draft != repeatedAcquireChangesNothing {
-			f.set(&s.nodes[i], me.value, ttl)
+		if !findsOwnValue || f.mutation != repeatedAcquireChangesNothing {
+			f.set(&s.nodes[i], self.value, ttl)
 		}
-		if me.stage != holding {
+		if self.stage != holding {
 			s.clients[c].stage = acquiring
 			f.countVote(s, c, i, ttl)
 		}
 	})
 }
 
-// handOverStep is a hand-over on one node, which may come at any time after the previous holder's release there.
-func (f *fleet) handOverStep(c, i int) {
+// handoffStep is a handoff on one node, which may come at any time after the previous holder's release there.
+func (f *fleet) handoffStep(c, i int) {
 	n := &f.from.nodes[i]
-	ttl := f.clients[c].handedFor
+	ttl := f.clients[c].handoffTTL
 	if ttl > 0 && n.votes() && n.isFree() {
 		f.step("is handed the key", c, i, func(s *state) { f.set(&s.nodes[i], original, ttl) })
 	}
 }
 
-// lateDeletionStep is a late grant to a holder, which a late ForceUnlock deletes again. Only a draft trusts the
-// tombstone of that.
+// lateDeletionStep models a late grant to a holder, which a late ForceUnlock deletes again. Only a mutation trusts the
+// resulting tombstone.
 func (f *fleet) lateDeletionStep(c, i int) {
-	me := &f.from.clients[c]
-	if f.draft == oneForcedTombstoneCounts && me.stage == holding && f.from.nodes[i].isFree() {
-		f.step("loses a late grant by force", c, i, func(s *state) { s.nodes[i].tombstones[me.value] = true })
+	self := &f.from.clients[c]
+	if f.mutation == oneForcedTombstoneCounts && self.stage == holding && f.from.nodes[i].isFree() {
+		f.step("loses a late grant by force", c, i, func(s *state) { s.nodes[i].tombstones[self.value] = true })
 	}
 }
 
 func (f *fleet) extendSteps(c, i int) {
-	me := &f.from.clients[c]
+	self := &f.from.clients[c]
 	n := &f.from.nodes[i]
-	if me.stage != holding || !n.holds(me.value) {
+	if self.stage != holding || !n.holds(self.value) {
 		return
 	}
 	older := f.clients[c].older
 	for _, ttl := range f.clients[c].extensions {
-		inOtherRound := me.roundTTL != 0 && me.roundTTL != ttl
-		if inOtherRound || !f.confirmsExtension(n, me.value, ttl, older) {
+		inOtherRound := self.roundTTL != 0 && self.roundTTL != ttl
+		if inOtherRound || !f.confirmsExtension(n, self.value, ttl, older) {
 			continue
 		}
 		action := "extends"
@@ -117,7 +117,7 @@ func (f *fleet) extendSteps(c, i int) {
 			action = "extends for long"
 		}
 		f.step(action, c, i, func(s *state) {
-			f.extend(&s.nodes[i], me.value, ttl, older)
+			f.extend(&s.nodes[i], self.value, ttl, older)
 			f.countVote(s, c, i, ttl)
 		})
 	}
@@ -125,11 +125,11 @@ func (f *fleet) extendSteps(c, i int) {
 
 // replaceStep is a Resume or a Downgrade on one node.
 func (f *fleet) replaceStep(c, i int) {
-	me := &f.from.clients[c]
+	self := &f.from.clients[c]
 	n := &f.from.nodes[i]
-	mayBegin := f.clients[c].resumes && me.stage == holding && me.roundTTL == 0 && !me.hasReplaced
-	mayBegin = mayBegin || f.clients[c].handedFor > 0 && me.stage == idle
-	if !n.votes() || !n.holds(original) || !mayBegin && me.stage != replacing {
+	mayBegin := f.clients[c].resumes && self.stage == holding && self.roundTTL == 0 && !self.hasReplaced
+	mayBegin = mayBegin || f.clients[c].handoffTTL > 0 && self.stage == idle
+	if !n.votes() || !n.holds(original) || !mayBegin && self.stage != replacing {
 		return
 	}
 	f.step("replaces its value", c, i, func(s *state) {
@@ -143,9 +143,9 @@ func (f *fleet) replaceStep(c, i int) {
 // releaseStep releases v on one node, if the client has given that value up. A value that was handed over may be
 // released at any time, since a late message about it has no receiver.
 func (f *fleet) releaseStep(c, i int, v value) {
-	me := &f.from.clients[c]
-	givenUp := me.stage == finished || me.stage == holding && v != me.value
-	givenUp = givenUp || f.clients[c].handedFor > 0 && v == original
+	self := &f.from.clients[c]
+	givenUp := self.stage == finished || self.stage == holding && v != self.value
+	givenUp = givenUp || f.clients[c].handoffTTL > 0 && v == original
 	if f.releases != atAnyTime || !givenUp {
 		return
 	}
@@ -153,12 +153,12 @@ func (f *fleet) releaseStep(c, i int, v value) {
 	if n.key[v] == 0 && !n.isListed(v) && (v != original || n.restorable == 0) {
 		return
 	}
-	undoesResume := v == successor && me.value == original && !f.clients[c].downgrades
+	undoesResume := v == successor && self.value == original && !f.clients[c].downgrades
 	f.step("releases a value", c, i, func(s *state) {
 		if undoesResume {
 			f.restore(&s.nodes[i])
 		}
-		if undoesResume && f.draft != undoneResumeLeavesTombstone {
+		if undoesResume && f.mutation != undoneResumeLeavesTombstone {
 			f.releaseWithoutTombstone(&s.nodes[i], v)
 		} else {
 			f.release(&s.nodes[i], v)
@@ -169,62 +169,62 @@ func (f *fleet) releaseStep(c, i int, v value) {
 // countVote counts node i in the client's round. A round begins with its first vote and is won with its
 // last, since any other timing only shortens the validity.
 func (f *fleet) countVote(s *state, c, i int, ttl uint8) {
-	me := &s.clients[c]
-	me.roundTTL = ttl
+	self := &s.clients[c]
+	self.roundTTL = ttl
 	s.nodes[i].countedBy[c] = true
 	votes := count(f.nodes(s), func(n *node) bool { return n.countedBy[c] })
 	durableMissing := count(f.nodes(s), func(n *node) bool { return n.durable && !n.countedBy[c] })
 	if votes < f.majority() || durableMissing > 0 {
 		return
 	}
-	if me.stage == replacing {
-		me.value = successor
+	if self.stage == replacing {
+		self.value = successor
 	}
-	me.stage = holding
-	raise(&me.validity, ttl-me.roundAge)
+	self.stage = holding
+	raise(&self.validity, ttl-self.roundAge)
 	f.endRound(s, c)
 }
 
 // endRound forgets the votes. A client that has not won its acquire, its Downgrade or the replacement of a
-// hand-over is finished.
+// handoff is finished.
 func (f *fleet) endRound(s *state, c int) {
-	me := &s.clients[c]
-	me.roundTTL = 0
-	me.roundAge = 0
+	self := &s.clients[c]
+	self.roundTTL = 0
+	self.roundAge = 0
 	for i := range f.size {
 		s.nodes[i].countedBy[c] = false
 	}
-	mustReplace := f.clients[c].downgrades || f.clients[c].handedFor > 0
+	mustReplace := f.clients[c].downgrades || f.clients[c].handoffTTL > 0
 	switch {
-	case me.stage == acquiring, me.stage == replacing && mustReplace:
+	case self.stage == acquiring, self.stage == replacing && mustReplace:
 		f.finish(s, c)
-	case me.stage == replacing:
-		me.stage = holding
+	case self.stage == replacing:
+		self.stage = holding
 	}
 }
 
 func (f *fleet) tickClient(s *state, c int) {
-	me := &s.clients[c]
+	self := &s.clients[c]
 	limit := uint8(short)
-	if f.draft == noRoundLimit {
-		limit = me.roundTTL
+	if f.mutation == noRoundLimit {
+		limit = self.roundTTL
 	}
-	if me.roundTTL != 0 {
-		me.roundAge++
-		if me.roundAge >= limit {
+	if self.roundTTL != 0 {
+		self.roundAge++
+		if self.roundAge >= limit {
 			f.endRound(s, c)
 		}
 	}
-	if countDown(&me.validity) {
+	if countDown(&self.validity) {
 		f.finish(s, c)
 	}
 }
 
-// finish ends the client's lock. In the cases that look for ghosts, it releases the value at once.
+// finish makes the client give up its lock. In cases that check for orphans, it releases the value immediately.
 func (f *fleet) finish(s *state, c int) {
-	me := &s.clients[c]
-	me.stage = finished
-	me.validity = 0
+	self := &s.clients[c]
+	self.stage = finished
+	self.validity = 0
 	f.endRound(s, c)
 	if f.releases == atAnyTime || f.releases == reachNone {
 		return
@@ -233,15 +233,15 @@ func (f *fleet) finish(s *state, c int) {
 	for i := range f.size {
 		n := &s.nodes[i]
 		switch {
-		case mustMiss && n.holds(me.value):
+		case mustMiss && n.holds(self.value):
 			mustMiss = false
 		case n.age == 0:
 			// The node is still down.
 		case f.releases == leaveEntries:
-			n.remove(me.value)
+			n.remove(self.value)
 		default:
-			f.release(n, me.value)
+			f.release(n, self.value)
 		}
 	}
-	me.tombstones = uint8(count(f.nodes(s), func(n *node) bool { return n.tombstones[me.value] }))
+	self.tombstones = uint8(count(f.nodes(s), func(n *node) bool { return n.tombstones[self.value] }))
 }

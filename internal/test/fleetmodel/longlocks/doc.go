@@ -1,18 +1,28 @@
-// Package longlocks has only tests. They visit every state of three small models of long locks (R19).
+// Package longlocks contains only tests. They exhaustively check three small models of long locks, which are locks
+// whose TTL exceeds the MaxTTL (rule R19 in docs/internals/rules.md). A quarantine does not outlast such a lock, so a
+// catch-up copies it to the restarted node. In addition to the terms of package fleetmodel:
 //
-// The model of a fleet looks for two holders of one name, and for ghosts: values that stay on nodes
-// after their release. Time passes in units, and no state has an absolute time, so restarts, renewals
-// and catch-ups need no bound. Each client takes the name once. One more client is implied: it is a
-// fault if a majority would grant it the name against a holder. A hand-over is a release, and a grant
-// whose value the waiter replaces. A permit is a lock, and an eviction is a restart that keeps the list.
+//   - The list is a node's index of its long locks. A catch-up reads the lists of other nodes, copies their entries,
+//     reads the lists again, and prunes the entries that were not in both readings.
+//   - A note records the TTL of a long lock. A node that cannot get a copy stays in quarantine for that long. A plain
+//     note does the same for a lock that is not listed.
+//   - A tombstone records that a listed value was released.
+//   - A barrier is a key that holds conflicting values after a copy. It refuses all clients.
+//   - An orphan is a value that stays on the nodes after its release.
 //
-// That model has no tokens, and reads a list in one step. The model of tokens adds the counters and
-// floors, and leaves out expiry. The model of paging shows that reading a list in pages finds all that
-// one step would, except for entries that come or go meanwhile.
+// The fleet model searches for two holders of one lock, and for orphans. Time advances in discrete units and states
+// contain only relative times, so restarts, renewals and catch-ups need no bound. Each client acquires the lock once.
+// One more client is implied: it is a violation if a majority would grant it a lock that conflicts with a holder. A
+// handoff is modelled as a release followed by a grant whose value the waiter replaces, a permit as a lock, and an
+// eviction as a restart that keeps the list.
 //
-// Each model has cases that must hold, and drafts that must break. A draft changes one rule, to show
-// that the rule is needed. A limit is a case that breaks although all rules are kept.
+// The fleet model has no fencing tokens and reads a list atomically. The token model adds counters and their lower
+// bounds (floors), and omits expiry. The paging model shows that reading a list in pages finds the same entries as an
+// atomic read, except for entries that are added or removed meanwhile.
 //
-// Left out are queues, Sentinel, wrong clocks, changes of MaxTTL, a ForceUnlock of a held lock, and the check that
-// tells a holder of a loss. A value that a Resume has replaced counts as in use whatever the key holds.
+// Each model has cases that must be safe, and mutations that must cause a violation. A mutation changes one rule to
+// show that the rule is necessary.
+//
+// The models omit queues, Sentinel, clock errors, MaxTTL changes, ForceUnlock of a held lock, and the check that
+// notifies a holder of a lost lock. A value that Resume has replaced counts as in use regardless of what the key holds.
 package longlocks

@@ -4,7 +4,7 @@ import "github.com/quorumlock/redlock/internal/test/fleetmodel"
 
 const (
 	twoHolders = "two holders"
-	ghost      = "a ghost"
+	orphan     = "an orphan"
 	falseLoss  = "Unlock reports the loss of a healthy lock"
 )
 
@@ -12,18 +12,18 @@ const (
 // that hold the lock.
 const copyKept = 1 << maxClients
 
-// fleet is the model of a fleet. This file has its time, its restarts and its faults.
+// fleet is the fleet model. This file defines its clock, restarts and invariants.
 type fleet struct {
-	world
+	config
 	stepper[state]
 }
 
 func (f *fleet) nodes(s *state) []node { return s.nodes[:f.size] }
 
-func (f *fleet) First() (s state) {
+func (f *fleet) Initial() (s state) {
 	for i := range f.size {
 		f.letVote(&s, i)
-		if f.plainlyNoted && i > 0 {
+		if f.initialPlainNotes && i > 0 {
 			s.nodes[i].plainNote = long
 		}
 	}
@@ -42,7 +42,7 @@ func (f *fleet) Describe(step fleetmodel.Step, s *state) string {
 
 func (f *fleet) Steps(from *state, visit func(fleetmodel.Step, *state)) {
 	f.begin(from, visit)
-	f.step("a unit passes", nobody, nobody, f.tick)
+	f.step("one time unit passes", none, none, f.tick)
 	for c := range f.clients {
 		f.clientSteps(c)
 	}
@@ -70,10 +70,10 @@ func (f *fleet) mayRestart(i int) bool {
 // liftStep lifts a barrier, as any extension, Resume or release may.
 func (f *fleet) liftStep(i int) {
 	n := &f.from.nodes[i]
-	if !f.liftsBarriers || !n.barrier || f.competes(n) && f.draft != barrierLiftedAmongRivals {
+	if !f.liftsBarriers || !n.barrier || f.competes(n) && f.mutation != barrierLiftedDuringConflict {
 		return
 	}
-	f.step("its barrier is lifted", nobody, i, func(s *state) {
+	f.step("its barrier is lifted", none, i, func(s *state) {
 		lifted := &s.nodes[i]
 		lifted.barrier = false
 		for v := value(0); f.competes(lifted); v++ {
@@ -135,7 +135,7 @@ func (f *fleet) restarts(i int) {
 	}
 }
 
-// restartsFromSnapshots brings back any long lock that there has been, with its full time.
+// restartsFromSnapshots restarts node i with any long lock that has existed, at its full TTL.
 func (f *fleet) restartsFromSnapshots(i int) {
 	for c, behaviour := range f.clients {
 		if f.from.clients[c].stage == idle || behaviour.ttl != long {
@@ -150,7 +150,7 @@ func (f *fleet) restartsFromSnapshots(i int) {
 
 // restart also ends the catch-ups for the node, which would refuse their writes.
 func (f *fleet) restart(i int, loss loss, kept data) {
-	f.step(string(loss), nobody, i, func(s *state) {
+	f.step(string(loss), none, i, func(s *state) {
 		n := &s.nodes[i]
 		n.data = kept
 		n.age = 0
@@ -162,58 +162,59 @@ func (f *fleet) restart(i int, loss loss, kept data) {
 	})
 }
 
-func (f *fleet) Fault(s *state) string {
+func (f *fleet) Violation(s *state) string {
 	for c := range f.clients {
-		me := &s.clients[c]
-		if me.validity > 0 && f.hasRival(s, c) {
+		self := &s.clients[c]
+		if self.validity > 0 && f.hasConflict(s, c) {
 			return twoHolders
 		}
-		if me.validity > 0 && f.liftsBarriers && f.unlockFailsAtBarriers(s, me.value) {
+		if self.validity > 0 && f.liftsBarriers && f.unlockFailsAtBarriers(s, self.value) {
 			return falseLoss
 		}
-		if me.stage == finished && me.tombstones >= f.tombstones && f.hasGhost(s, me.value) {
-			return ghost
+		if self.stage == finished && self.tombstones >= f.tombstones && f.hasOrphan(s, self.value) {
+			return orphan
 		}
 	}
-	return holds
+	return noViolation
 }
 
-// hasRival reports whether a client that holder c excludes has the lock too, or could get it now.
-func (f *fleet) hasRival(s *state, c int) bool {
+// hasConflict reports whether a client that conflicts with holder c also holds the lock, or could acquire it now.
+func (f *fleet) hasConflict(s *state, c int) bool {
 	shares := f.shares(s, c)
 	for other := range f.clients {
 		if other != c && s.clients[other].validity > 0 && !(shares && f.shares(s, other)) {
 			return true
 		}
 	}
-	admitsRival := func(n *node) bool { return n.votes() && f.admits(n, !shares) }
-	return count(f.nodes(s), admitsRival) >= f.majority()
+	admitsConflict := func(n *node) bool { return n.votes() && f.admits(n, !shares) }
+	return count(f.nodes(s), admitsConflict) >= f.majority()
 }
 
-// unlockFailsAtBarriers reports whether a majority has v without a rival, and yet no majority would confirm its release.
+// unlockFailsAtBarriers reports whether a majority has v without a conflicting value, but no majority would confirm its
+// release.
 func (f *fleet) unlockFailsAtBarriers(s *state, v value) bool {
 	having := count(f.nodes(s), func(n *node) bool { return n.key[v] > 0 && !f.competes(n) })
 	confirming := count(f.nodes(s), func(n *node) bool { return f.confirmsRelease(n, v) })
 	return having >= f.majority() && confirming < f.majority()
 }
 
-// hasGhost reports whether a released value is on more voters than its release can explain.
-func (f *fleet) hasGhost(s *state, v value) bool {
+// hasOrphan reports whether a released value is on more voters than its release can explain.
+func (f *fleet) hasOrphan(s *state, v value) bool {
 	if f.releases == atAnyTime || f.releases == reachNone && v != original {
 		return false
 	}
-	haunted := count(f.nodes(s), func(n *node) bool {
+	votersWithValue := count(f.nodes(s), func(n *node) bool {
 		return n.votes() && (n.key[v] > short || n.key[v] > 0 && n.isListed(v))
 	})
 	if f.releases == missOne {
-		return haunted >= f.majority()
+		return votersWithValue >= f.majority()
 	}
-	return haunted > 0
+	return votersWithValue > 0
 }
 
 func (f *fleet) Goals(s *state) (goals uint) {
-	for c, me := range s.clients {
-		if me.validity > 0 {
+	for c, self := range s.clients {
+		if self.validity > 0 {
 			goals |= 1 << c
 		}
 	}

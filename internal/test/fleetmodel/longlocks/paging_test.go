@@ -9,9 +9,9 @@ import (
 	"github.com/quorumlock/redlock/internal/test/fleetmodel"
 )
 
-// This file has the model of paging. One client reads the list of one source, while entries are
-// renewed, released and added, and the source restarts. The reading must find every lock that was held
-// from its first page to its last. Any other was released, or was granted without the restarted node.
+// This file contains the paging model. One client reads the list of one source node while entries are renewed, released
+// and added, and while the source restarts. The client must find every lock that was held from the first page to the
+// last. Any other lock was either released, or granted without the restarted node.
 
 const entryMissed = "a held lock was not read"
 
@@ -20,11 +20,11 @@ const (
 	maxScore = 3
 )
 
-// A pagingDraft changes one rule of the model of paging.
-type pagingDraft uint8
+// A pagingMutation changes one rule of the paging model.
+type pagingMutation uint8
 
 const (
-	pagesByOffset pagingDraft = iota + 1
+	pagesByOffset pagingMutation = iota + 1
 	pagesCutTies
 	pagesDescend
 	renewalsLowerScores
@@ -46,7 +46,7 @@ type entry struct {
 type reading struct {
 	begun, ended bool
 
-	// cursor is the last score that was read, or in one draft the number of entries.
+	// cursor is the last score that was read, or in one mutation the number of entries.
 	cursor uint8
 
 	// inQuarantine and epochChanged are about the source.
@@ -60,15 +60,15 @@ type pagingState struct {
 
 type paging struct {
 	pageSize int
-	draft    pagingDraft
+	mutation pagingMutation
 	stepper[pagingState]
 }
 
-func (m *paging) First() pagingState { return pagingState{} }
+func (m *paging) Initial() pagingState { return pagingState{} }
 
 func (m *paging) ID(s *pagingState) uint64 {
-	if m.draft == pagesByOffset || m.draft == pagesCutTies {
-		// These drafts depend on the order of entries that tie.
+	if m.mutation == pagesByOffset || m.mutation == pagesCutTies {
+		// These mutations depend on the order of entries that tie.
 		return fleetmodel.Hash(s.reading, [][entries]entry{s.list})
 	}
 	return fleetmodel.Hash(s.reading, s.list[:])
@@ -80,11 +80,11 @@ func (m *paging) Describe(step fleetmodel.Step, s *pagingState) string {
 
 func (e *entry) String() string { return fmt.Sprintf("score %d", e.score) }
 
-func (m *paging) Fault(s *pagingState) string {
+func (m *paging) Violation(s *pagingState) string {
 	if s.ended && count(s.list[:], func(e *entry) bool { return e.needed && !e.found }) > 0 {
 		return entryMissed
 	}
-	return holds
+	return noViolation
 }
 
 // Goals has one bit, for a finished reading of a full list.
@@ -104,9 +104,9 @@ func (m *paging) Steps(from *pagingState, visit func(fleetmodel.Step, *pagingSta
 		m.entrySteps(i)
 	}
 	m.restartSteps()
-	sourceChanged := from.inQuarantine || from.epochChanged && m.draft != epochUnchecked
+	sourceChanged := from.inQuarantine || from.epochChanged && m.mutation != epochUnchecked
 	if !sourceChanged {
-		m.step("a page is read", nobody, nobody, m.readPage)
+		m.step("a page is read", none, none, m.readPage)
 	}
 }
 
@@ -114,13 +114,13 @@ func (m *paging) entrySteps(i int) {
 	e := m.from.list[i]
 	for score := uint8(1); score <= maxScore; score++ {
 		// A needed entry is missing only after a restart, and comes back as a copy with any score.
-		if !e.stale && (score > e.score || m.draft == renewalsLowerScores) {
-			m.step("is added or renewed", nobody, i, func(s *pagingState) { s.list[i].score = score })
+		if !e.stale && (score > e.score || m.mutation == renewalsLowerScores) {
+			m.step("is added or renewed", none, i, func(s *pagingState) { s.list[i].score = score })
 		}
 	}
-	m.step("is released", nobody, i, func(s *pagingState) { s.list[i] = entry{} })
+	m.step("is released", none, i, func(s *pagingState) { s.list[i] = entry{} })
 	if e.score > 0 {
-		m.step("is released, but stays listed", nobody, i, func(s *pagingState) {
+		m.step("is released, but stays listed", none, i, func(s *pagingState) {
 			s.list[i] = entry{score: e.score, stale: true}
 		})
 	}
@@ -128,7 +128,7 @@ func (m *paging) entrySteps(i int) {
 
 // restartSteps empties the source, and lets it vote again once it has its copy of the held locks.
 func (m *paging) restartSteps() {
-	m.step("the source restarts empty", nobody, nobody, func(s *pagingState) {
+	m.step("the source restarts empty", none, none, func(s *pagingState) {
 		s.inQuarantine = true
 		s.epochChanged = s.begun
 		for i := range s.list {
@@ -138,7 +138,7 @@ func (m *paging) restartSteps() {
 	})
 	uncopied := count(m.from.list[:], func(e *entry) bool { return e.needed && e.score == 0 })
 	if m.from.inQuarantine && uncopied == 0 {
-		m.step("the source votes again", nobody, nobody, func(s *pagingState) { s.inQuarantine = false })
+		m.step("the source votes again", none, none, func(s *pagingState) { s.inQuarantine = false })
 	}
 }
 
@@ -156,9 +156,9 @@ func (m *paging) readPage(s *pagingState) {
 		hasLiveEntry = hasLiveEntry || !e.stale
 	}
 	switch {
-	case len(page) < m.pageSize, !hasLiveEntry && m.draft == endsWithoutLiveEntry:
+	case len(page) < m.pageSize, !hasLiveEntry && m.mutation == endsWithoutLiveEntry:
 		s.ended = true
-	case m.draft == pagesByOffset:
+	case m.mutation == pagesByOffset:
 		s.cursor += uint8(len(page))
 	default:
 		s.cursor = m.rank(page[len(page)-1])
@@ -167,7 +167,7 @@ func (m *paging) readPage(s *pagingState) {
 
 // rank is the place of an entry in the order of reading.
 func (m *paging) rank(e *entry) uint8 {
-	if m.draft == pagesDescend {
+	if m.mutation == pagesDescend {
 		return maxScore + 1 - e.score
 	}
 	return e.score
@@ -178,35 +178,38 @@ func (m *paging) nextPage(s *pagingState) []*entry {
 	var rest []*entry
 	for i := range s.list {
 		e := &s.list[i]
-		if e.score > 0 && (m.rank(e) > s.cursor || m.draft == pagesByOffset) {
+		if e.score > 0 && (m.rank(e) > s.cursor || m.mutation == pagesByOffset) {
 			rest = append(rest, e)
 		}
 	}
 	slices.SortStableFunc(rest, func(a, b *entry) int { return cmp.Compare(m.rank(a), m.rank(b)) })
-	if m.draft == pagesByOffset {
+	if m.mutation == pagesByOffset {
 		rest = rest[min(int(s.cursor), len(rest)):]
 	}
 	size := min(m.pageSize, len(rest))
-	for size < len(rest) && rest[size].score == rest[size-1].score && m.draft != pagesCutTies {
+	for size < len(rest) && rest[size].score == rest[size-1].score && m.mutation != pagesCutTies {
 		size++
 	}
 	return rest[:size]
 }
 
+// Reading the list of long locks page by page never misses a held lock, even if the list changes between pages. Each
+// mutation changes one paging rule and must miss a lock.
 func TestPaging(t *testing.T) {
+	const fullListRead = 1 // This is the model's only goal.
 	for _, c := range []struct {
-		name, fault string
+		name, violation string
 		paging
 	}{
-		{"pages of one", holds, paging{pageSize: 1}},
-		{"pages of two", holds, paging{pageSize: 2}},
-		{"draft: pages by offset", entryMissed, paging{pageSize: 2, draft: pagesByOffset}},
-		{"draft: a page ends among ties", entryMissed, paging{pageSize: 2, draft: pagesCutTies}},
-		{"draft: the highest scores come first", entryMissed, paging{pageSize: 2, draft: pagesDescend}},
-		{"draft: a shorter renewal lowers the score", entryMissed, paging{pageSize: 2, draft: renewalsLowerScores}},
-		{"draft: a page without a live entry is the last", entryMissed, paging{pageSize: 2, draft: endsWithoutLiveEntry}},
-		{"draft: the epoch is not compared between pages", entryMissed, paging{pageSize: 2, draft: epochUnchecked}},
+		{"pages of one", noViolation, paging{pageSize: 1}},
+		{"pages of two", noViolation, paging{pageSize: 2}},
+		{"mutation: pages by offset", entryMissed, paging{pageSize: 2, mutation: pagesByOffset}},
+		{"mutation: a page ends among ties", entryMissed, paging{pageSize: 2, mutation: pagesCutTies}},
+		{"mutation: the highest scores come first", entryMissed, paging{pageSize: 2, mutation: pagesDescend}},
+		{"mutation: a shorter renewal lowers the score", entryMissed, paging{pageSize: 2, mutation: renewalsLowerScores}},
+		{"mutation: a page without a live entry is the last", entryMissed, paging{pageSize: 2, mutation: endsWithoutLiveEntry}},
+		{"mutation: the epoch is not compared between pages", entryMissed, paging{pageSize: 2, mutation: epochUnchecked}},
 	} {
-		t.Run(c.name, func(t *testing.T) { check(t, quick, &c.paging, c.fault, 1) })
+		t.Run(c.name, func(t *testing.T) { checkModel(t, quick, &c.paging, c.violation, fullListRead) })
 	}
 }

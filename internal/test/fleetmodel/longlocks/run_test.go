@@ -9,16 +9,16 @@ import (
 	"github.com/quorumlock/redlock/internal/test/fleetmodel"
 )
 
-const nobody = fleetmodel.Nobody
+const none = fleetmodel.None
 
 // A slow case runs only with REDLOCK_TEST_LONG=1.
 const quick, slow = false, true
 
-// holds is the fault that is wanted of a case that must have none.
-const holds = ""
+// noViolation is the expected result for a safe model.
+const noViolation = ""
 
-// check searches a model for the wanted fault. A model that holds must also reach all its goals.
-func check[S any](t *testing.T, isSlow bool, model fleetmodel.Model[S], wantFault string, wantGoals uint) {
+// checkModel searches a model and expects the given violation. A safe model must also reach all of wantGoals.
+func checkModel[S any](t *testing.T, isSlow bool, model fleetmodel.Model[S], wantViolation string, wantGoals uint) {
 	t.Helper()
 	if isSlow && os.Getenv("REDLOCK_TEST_LONG") == "" {
 		t.Skip("only with REDLOCK_TEST_LONG=1")
@@ -26,17 +26,17 @@ func check[S any](t *testing.T, isSlow bool, model fleetmodel.Model[S], wantFaul
 	result := fleetmodel.Search(model)
 	t.Logf("%d states\n%s", result.States, strings.Join(result.Trace, "\n"))
 	switch {
-	case result.Fault != wantFault:
-		t.Errorf("found the fault %q, want %q", result.Fault, wantFault)
-	case wantFault != holds:
+	case result.Violation != wantViolation:
+		t.Errorf("found the violation %q, want %q", result.Violation, wantViolation)
+	case wantViolation != noViolation:
 	case !result.Complete:
-		t.Error("the search was cut short")
+		t.Error("the search reached the state limit")
 	case result.Goals&wantGoals != wantGoals:
 		t.Errorf("reached the goals %b, want %b", result.Goals, wantGoals)
 	}
 }
 
-// A stepper makes the states that follow one. Each model embeds one.
+// A stepper generates the successors of a state. Each model embeds a stepper.
 type stepper[S any] struct {
 	from  *S
 	next  S
@@ -59,10 +59,10 @@ func (st *stepper[S]) step(action string, client, node int, change func(*S)) {
 // describe returns the line of a trace. It shows the node of the step as it is afterwards.
 func describe[Node any](step fleetmodel.Step, nodes []Node, format func(*Node) string) string {
 	line := step.Action
-	if step.Client != nobody {
+	if step.Client != none {
 		line = fmt.Sprintf("client %d %s", step.Client, line)
 	}
-	if step.Node == nobody {
+	if step.Node == none {
 		return line
 	}
 	return fmt.Sprintf("%c: %s (%s)", 'A'+step.Node, line, format(&nodes[step.Node]))

@@ -1,11 +1,11 @@
 package longlocks
 
-// This file has what the scripts do on one node, each in one step.
+// This file models the Lua scripts. Each runs atomically on one node.
 
 // admits reports whether the key is free, or whether a reader may join it.
-func (w *world) admits(n *node, reader bool) bool {
+func (cfg *config) admits(n *node, reader bool) bool {
 	for v, left := range n.key {
-		if left > 0 && (n.barrier || !reader || !w.isReader(value(v))) {
+		if left > 0 && (n.barrier || !reader || !cfg.isReader(value(v))) {
 			return false
 		}
 	}
@@ -13,15 +13,15 @@ func (w *world) admits(n *node, reader bool) bool {
 }
 
 // set makes v live for at least ttl. It lists and notes a long lock.
-func (w *world) set(n *node, v value, ttl uint8) {
+func (cfg *config) set(n *node, v value, ttl uint8) {
 	raise(&n.key[v], ttl)
 	if ttl == short {
 		return
 	}
-	if !w.waitingOnly {
+	if !cfg.waitingOnly {
 		n.list[v] = ttl
 	}
-	if w.keepsNotes() {
+	if cfg.keepsNotes() {
 		n.note = ttl
 	}
 }
@@ -30,57 +30,57 @@ func (w *world) set(n *node, v value, ttl uint8) {
 func underPlainNote(n *node, v value) bool { return n.plainNote > 0 && !n.isListed(v) }
 
 // confirmsExtension reports whether a node that holds v extends it.
-func (w *world) confirmsExtension(n *node, v value, ttl uint8, olderClient bool) bool {
+func (cfg *config) confirmsExtension(n *node, v value, ttl uint8, olderClient bool) bool {
 	switch {
 	case ttl == short, underPlainNote(n, v):
 		return true
 	case olderClient:
 		return n.note > 0 || n.plainNote > 0
 	}
-	return n.votes() || w.waitingOnly || w.draft == longRenewalsInQuarantine
+	return n.votes() || cfg.waitingOnly || cfg.mutation == longRenewalsInQuarantine
 }
 
-func (w *world) extend(n *node, v value, ttl uint8, olderClient bool) {
+func (cfg *config) extend(n *node, v value, ttl uint8, olderClient bool) {
 	switch {
-	case ttl == short, w.draft == renewalsUnlisted:
+	case ttl == short, cfg.mutation == renewalsUnlisted:
 		raise(&n.key[v], ttl)
 	case olderClient, underPlainNote(n, v):
 		n.key[v] = ttl
 		n.plainNote = ttl
 	default:
-		w.set(n, v, ttl)
+		cfg.set(n, v, ttl)
 	}
 }
 
 // replace puts the successor in the place of the original value, which stays listed.
-func (w *world) replace(n *node) {
+func (cfg *config) replace(n *node) {
 	n.restorable = n.key[original]
 	n.key[original] = 0
-	if w.draft == resumeUnlists {
+	if cfg.mutation == resumeUnlists {
 		n.list[original] = 0
 	}
-	w.set(n, successor, long)
+	cfg.set(n, successor, long)
 }
 
 // restore brings the original value back after a Resume has failed. The release of the successor follows.
-func (w *world) restore(n *node) {
+func (cfg *config) restore(n *node) {
 	if !n.holds(successor) || n.restorable == 0 {
 		return
 	}
 	raise(&n.key[original], n.restorable)
-	if w.draft == resumeUnlists {
+	if cfg.mutation == resumeUnlists {
 		n.list[original] = n.restorable
 	}
 }
 
 // competes reports whether the key has values that exclude each other.
-func (w *world) competes(n *node) bool {
+func (cfg *config) competes(n *node) bool {
 	values, writers := 0, 0
 	for v, left := range n.key {
 		if left > 0 {
 			values++
 		}
-		if left > 0 && !w.isReader(value(v)) {
+		if left > 0 && !cfg.isReader(value(v)) {
 			writers++
 		}
 	}
@@ -88,22 +88,22 @@ func (w *world) competes(n *node) bool {
 }
 
 // confirmsRelease reports whether a node tells the holder of v that it still had the lock.
-func (w *world) confirmsRelease(n *node, v value) bool {
-	lifts := !w.competes(n) && w.draft != releaseLiftsNoBarrier
+func (cfg *config) confirmsRelease(n *node, v value) bool {
+	lifts := !cfg.competes(n) && cfg.mutation != releaseLiftsNoBarrier
 	return n.holds(v) || n.key[v] > 0 && lifts
 }
 
 // release takes v out of the key and the list, and leaves a tombstone if v was listed.
-func (w *world) release(n *node, v value) {
-	if w.tombstones > 0 && n.isListed(v) {
+func (cfg *config) release(n *node, v value) {
+	if cfg.tombstones > 0 && n.isListed(v) {
 		n.tombstones[v] = true
 	}
-	w.releaseWithoutTombstone(n, v)
+	cfg.releaseWithoutTombstone(n, v)
 }
 
 // releaseWithoutTombstone looks into a barrier only for a listed value.
-func (w *world) releaseWithoutTombstone(n *node, v value) {
-	if n.barrier && n.isListed(v) && w.draft == releaseEndsBarrier {
+func (cfg *config) releaseWithoutTombstone(n *node, v value) {
+	if n.barrier && n.isListed(v) && cfg.mutation == releaseEndsBarrier {
 		n.key = times{}
 	}
 	if v == original && !n.holds(v) {
@@ -115,63 +115,63 @@ func (w *world) releaseWithoutTombstone(n *node, v value) {
 	n.list[v] = 0
 }
 
-// isLive reports whether a reading takes the entry of v.
-func (w *world) isLive(n *node, v value) bool {
-	mayHaveEvicted := w.mayEvict() && !n.votes() && w.draft != evictedValueNotLive
+// isLive reports whether a catch-up that reads the node's list counts the entry of v.
+func (cfg *config) isLive(n *node, v value) bool {
+	mayHaveEvicted := cfg.mayEvict() && !n.votes() && cfg.mutation != evictedValueNotLive
 	switch {
-	case n.isListed(v) && mayHaveEvicted && (n.isFree() || w.draft != onlyMissingKeyIsEvicted):
+	case n.isListed(v) && mayHaveEvicted && (n.isFree() || cfg.mutation != onlyMissingKeyIsEvicted):
 		return true
 	case !n.isListed(v), n.isFree():
 		return false
-	case n.holds(v), w.draft == anyKeyMakesLive:
+	case n.holds(v), cfg.mutation == anyKeyMakesLive:
 		return true
 	case n.key[v] > 0:
-		return w.draft != barrierNotLive
+		return cfg.mutation != barrierNotLive
 	}
-	return v == original && n.restorable > 0 && w.draft != replacedValueNotLive
+	return v == original && n.restorable > 0 && cfg.mutation != replacedValueNotLive
 }
 
 // hasEnded reports whether a node refuses the copy of v, because it knows that nobody holds v.
-func (w *world) hasEnded(n *node, v value) bool {
+func (cfg *config) hasEnded(n *node, v value) bool {
 	switch {
-	case w.draft == endedValuesAreCopied:
+	case cfg.mutation == endedValuesAreCopied:
 		return false
-	case w.size == 1:
+	case cfg.size == 1:
 		return !n.isListed(v)
 	}
-	return n.tombstones[v] && w.releases != forcedOnAll
+	return n.tombstones[v] && cfg.releases != forcedOnAll
 }
 
 // copyValue adds v to the key, the list and the notes. Where v competes with another value, the key
 // becomes a barrier that keeps both.
-func (w *world) copyValue(n *node, v value, left uint8) {
-	if !w.resolveAsDraft(n, v, left) {
-		n.barrier = n.barrier || !n.holds(v) && !w.admits(n, w.isReader(v))
+func (cfg *config) copyValue(n *node, v value, left uint8) {
+	if !cfg.resolveAsMutation(n, v, left) {
+		n.barrier = n.barrier || !n.holds(v) && !cfg.admits(n, cfg.isReader(v))
 		raise(&n.key[v], left)
 	}
-	if w.draft != copiesUnlisted {
+	if cfg.mutation != copiesUnlisted {
 		raise(&n.list[v], left)
 	}
-	if w.keepsNotes() && w.draft != copiesUnnoted {
+	if cfg.keepsNotes() && cfg.mutation != copiesUnnoted {
 		raise(&n.note, left)
 	}
 }
 
-// resolveAsDraft lets a draft choose between a copied value and those in the key. It returns true if
+// resolveAsMutation lets a mutation choose between a copied value and those in the key. It returns true if
 // the copied value has lost.
-func (w *world) resolveAsDraft(n *node, copied value, left uint8) bool {
+func (cfg *config) resolveAsMutation(n *node, copied value, left uint8) bool {
 	for i, otherLeft := range n.key {
 		other := value(i)
 		if other == copied || !n.holds(other) {
 			continue
 		}
 		switch {
-		case w.draft == longerValueWins && n.isListed(other) && otherLeft >= left,
-			w.draft == copiedWriterYieldsToReaders && w.isReader(other) && !w.isReader(copied):
+		case cfg.mutation == longerValueWins && n.isListed(other) && otherLeft >= left,
+			cfg.mutation == copiedWriterYieldsToReaders && cfg.isReader(other) && !cfg.isReader(copied):
 			return true
-		case w.draft == longerValueWins && n.isListed(other),
-			w.draft == copyOverwrites && !n.isListed(other),
-			w.draft == copiedReaderReplacesReaders && w.isReader(other) && w.isReader(copied):
+		case cfg.mutation == longerValueWins && n.isListed(other),
+			cfg.mutation == copyOverwrites && !n.isListed(other),
+			cfg.mutation == copiedReaderReplacesReaders && cfg.isReader(other) && cfg.isReader(copied):
 			n.remove(other)
 		}
 	}
@@ -180,9 +180,9 @@ func (w *world) resolveAsDraft(n *node, copied value, left uint8) bool {
 
 // prune unlists each value that was not live in both readings. Such a value still lives as long as a
 // lock that is not listed, because the node may have confirmed an extension of that length meanwhile.
-func (w *world) prune(n *node, liveInBoth times) {
+func (cfg *config) prune(n *node, liveInBoth times) {
 	limit := uint8(short)
-	if n.plainNote > 0 && w.draft != pruneIgnoresPlainNotes {
+	if n.plainNote > 0 && cfg.mutation != pruneIgnoresPlainNotes {
 		limit = long
 	}
 	for i, live := range liveInBoth {
@@ -192,7 +192,7 @@ func (w *world) prune(n *node, liveInBoth times) {
 		}
 		n.list[v] = 0
 		n.key[v] = min(n.key[v], limit)
-		switch w.draft {
+		switch cfg.mutation {
 		case pruneDeletes:
 			n.remove(v)
 		case pruneShortensKey:

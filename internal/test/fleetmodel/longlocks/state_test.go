@@ -4,7 +4,7 @@ import "fmt"
 
 // All times are in units.
 const (
-	// short is the MaxTTL, the quarantine, and the limit of a round.
+	// short is the MaxTTL, the quarantine, and the time limit of a round.
 	short = 2
 
 	// long outlasts two quarantines in a row.
@@ -20,7 +20,7 @@ const (
 	maxCatchUps = 2
 )
 
-// A value is what a client locks with. Client c begins with value c.
+// A value identifies a holder in the lock's key. Client c begins with value c.
 type value uint8
 
 const (
@@ -42,7 +42,7 @@ type actors struct {
 	catchUps [maxCatchUps]catchUp
 }
 
-// A node also has what clients and catch-ups know about it, so that nodes can change places.
+// A node also holds what clients and catch-ups know about it, so that nodes are interchangeable when states are hashed.
 type node struct {
 	data
 
@@ -70,10 +70,10 @@ type data struct {
 	// tombstones says which listed values were released here. They never expire, which is the worst case for safety.
 	tombstones [len(times{})]bool
 
-	// restorable is the life of the record which says that the original value was replaced.
+	// restorable is the remaining TTL of the record that allows a failed Resume to restore the original value.
 	restorable uint8
 
-	// note is the life of the note of listed locks, and plainNote that of locks which are not listed.
+	// note and plainNote are the remaining TTLs of the notes for listed and unlisted locks.
 	note, plainNote uint8
 }
 
@@ -108,7 +108,7 @@ func (d *data) tick() {
 	countDown(&d.plainNote)
 }
 
-// countDown takes one unit from a time, and reports whether that has ended it.
+// countDown subtracts one unit from a remaining time, and reports whether it has just expired.
 func countDown(left *uint8) bool {
 	if *left == 0 {
 		return false
@@ -117,5 +117,5 @@ func countDown(left *uint8) bool {
 	return *left == 0
 }
 
-// raise makes a time at least as long as least.
-func raise(left *uint8, least uint8) { *left = max(*left, least) }
+// raise increases *left to at least minimum.
+func raise(left *uint8, minimum uint8) { *left = max(*left, minimum) }

@@ -7,19 +7,19 @@ import (
 	"github.com/quorumlock/redlock/internal/test/fleetmodel"
 )
 
-// This file has the model of tokens (R10, R15). All its locks are long, so none expires, and only a
-// release or a restart takes one from a node. Clients propose no token and floors ignore the clocks,
-// because in a real fleet those hide a broken rule for as long as the clocks agree.
+// This file contains the fencing token model (R10, R15). All its locks are long, so they never expire, and only a
+// release or a restart removes a lock from a node. Clients propose no token and floors ignore the clocks, because both
+// would hide a broken rule for as long as the clocks agree.
 
-const tokenFalls = "a token is too low"
+const tokenTooLow = "a token is too low"
 
 const tokenNodes = 3
 
-// A tokenDraft changes one rule of the model of tokens.
-type tokenDraft uint8
+// A tokenMutation changes one rule of the token model.
+type tokenMutation uint8
 
 const (
-	copyReplacesFloor tokenDraft = iota + 1
+	copyReplacesFloor tokenMutation = iota + 1
 	floorFromOneSource
 	floorIgnoresOwnCounter
 	lateWriteBack
@@ -71,13 +71,13 @@ type tokenState struct {
 type tokens struct {
 	clients []behaviour
 
-	// maxRestarts keeps the states few enough.
+	// maxRestarts bounds the state space.
 	maxRestarts uint8
-	draft       tokenDraft
+	mutation    tokenMutation
 	stepper[tokenState]
 }
 
-func (m *tokens) First() tokenState { return tokenState{} }
+func (m *tokens) Initial() tokenState { return tokenState{} }
 
 func (m *tokens) ID(s *tokenState) uint64 { return fleetmodel.Hash(s.tokenActors, s.nodes[:]) }
 
@@ -87,18 +87,18 @@ func (m *tokens) Describe(step fleetmodel.Step, s *tokenState) string {
 	})
 }
 
-func (m *tokens) Fault(s *tokenState) string {
-	for _, me := range s.clients {
-		if me.stage == holding && me.token <= me.mustExceed {
-			return tokenFalls
+func (m *tokens) Violation(s *tokenState) string {
+	for _, self := range s.clients {
+		if self.stage == holding && self.token <= self.mustExceed {
+			return tokenTooLow
 		}
 	}
-	return holds
+	return noViolation
 }
 
 func (m *tokens) Goals(s *tokenState) (holders uint) {
-	for c, me := range s.clients {
-		if me.stage == holding {
+	for c, self := range s.clients {
+		if self.stage == holding {
 			holders |= 1 << c
 		}
 	}
@@ -126,7 +126,7 @@ func (m *tokens) Steps(from *tokenState, visit func(fleetmodel.Step, *tokenState
 }
 
 func (m *tokens) restart(i int, loss loss, kept tokenNode) {
-	m.step(string(loss), nobody, i, func(s *tokenState) {
+	m.step(string(loss), none, i, func(s *tokenState) {
 		s.restarts++
 		s.nodes[i] = kept
 		s.nodes[i].restarted = true
@@ -134,9 +134,9 @@ func (m *tokens) restart(i int, loss loss, kept tokenNode) {
 }
 
 func (m *tokens) clientSteps(c int) {
-	me := &m.from.clients[c]
-	if me.stage == acquiring || me.stage == holding {
-		m.step("gives up", c, nobody, func(s *tokenState) {
+	self := &m.from.clients[c]
+	if self.stage == acquiring || self.stage == holding {
+		m.step("gives up", c, none, func(s *tokenState) {
 			s.clients[c] = tokenClient{stage: finished}
 			s.forgetAnswers(c)
 		})
@@ -145,15 +145,15 @@ func (m *tokens) clientSteps(c int) {
 		n := &m.from.nodes[i]
 		hasValue := n.key[c] && !n.barrier
 		switch {
-		case me.stage == finished && n.key[c]:
+		case self.stage == finished && n.key[c]:
 			m.step("releases", c, i, func(s *tokenState) { s.nodes[i].release(c) })
-		case me.stage == finished:
-		case me.token != 0 && hasValue:
+		case self.stage == finished:
+		case self.token != 0 && hasValue:
 			m.step("writes its token back, or renews", c, i, func(s *tokenState) {
-				raise(&s.nodes[i].counter, me.token)
-				m.countAnswer(s, c, i, me.token)
+				raise(&s.nodes[i].counter, self.token)
+				m.countAnswer(s, c, i, self.token)
 			})
-		case me.token == 0 && !n.restarted && n.answers[c] == 0 && (hasValue || m.admits(n, c)):
+		case self.token == 0 && !n.restarted && n.answers[c] == 0 && (hasValue || m.admits(n, c)):
 			m.step("is granted", c, i, func(s *tokenState) {
 				s.clients[c].stage = acquiring
 				m.countAnswer(s, c, i, m.grant(&s.nodes[i], c))
@@ -191,7 +191,7 @@ func (m *tokens) grant(n *tokenNode, c int) uint8 {
 	joins := m.clients[c].reader && !n.isFree()
 	n.key[c] = true
 	switch {
-	case joins && m.draft == readersShareBelowFloor:
+	case joins && m.mutation == readersShareBelowFloor:
 		raise(&n.counter, 1)
 	case !joins || n.counter <= n.floor:
 		n.counter = max(n.counter, n.floor) + 1
@@ -202,8 +202,8 @@ func (m *tokens) grant(n *tokenNode, c int) uint8 {
 // countAnswer takes the highest answer of the first majority as the token. The client holds the lock
 // once a majority has that token.
 func (m *tokens) countAnswer(s *tokenState, c, i int, answer uint8) {
-	me := &s.clients[c]
-	if me.stage == holding {
+	self := &s.clients[c]
+	if self.stage == holding {
 		return
 	}
 	s.nodes[i].answers[c] = answer
@@ -211,26 +211,26 @@ func (m *tokens) countAnswer(s *tokenState, c, i int, answer uint8) {
 		return
 	}
 	for _, n := range s.nodes {
-		raise(&me.token, n.answers[c])
+		raise(&self.token, n.answers[c])
 	}
-	if count(s.nodes[:], func(n *tokenNode) bool { return n.answers[c] == me.token }) <= tokenNodes/2 {
+	if count(s.nodes[:], func(n *tokenNode) bool { return n.answers[c] == self.token }) <= tokenNodes/2 {
 		return
 	}
-	me.stage = holding
+	self.stage = holding
 	s.forgetAnswers(c)
 	for later := range m.clients {
 		if s.clients[later].stage < holding && m.excludes(c, later) {
-			raise(&s.clients[later].mustExceed, me.token)
+			raise(&s.clients[later].mustExceed, self.token)
 		}
 	}
 }
 
 // isInQuarantine reports whether a round that counts node n from before its restart may still be won.
-// The limit of a round includes writing the token back.
+// The time limit of a round includes writing the token back.
 func (m *tokens) isInQuarantine(n *tokenNode) bool {
 	for c, answer := range n.answers {
 		writesBack := m.from.clients[c].token != 0
-		if answer > 0 && !(writesBack && m.draft == lateWriteBack) {
+		if answer > 0 && !(writesBack && m.mutation == lateWriteBack) {
 			return true
 		}
 	}
@@ -245,27 +245,27 @@ func (m *tokens) catchUpSteps(target int) {
 	}
 	for i := range m.from.nodes {
 		if i != target && !m.from.nodes[i].read {
-			m.step("a catch-up reads it", nobody, i, func(s *tokenState) { m.read(s, i, target) })
+			m.step("a catch-up reads it", none, i, func(s *tokenState) { m.read(s, i, target) })
 		}
 	}
 	readAll := read == tokenNodes-1
 	switch {
-	case !catchUp.hasFloor && (readAll || read > 0 && m.draft == floorFromOneSource):
-		m.step("a catch-up has its floor", nobody, target, func(s *tokenState) {
+	case !catchUp.hasFloor && (readAll || read > 0 && m.mutation == floorFromOneSource):
+		m.step("a catch-up has its floor", none, target, func(s *tokenState) {
 			s.catchUp.hasFloor = true
 			s.forgetReads()
 		})
 	case readAll:
-		m.step("a catch-up lets it vote", nobody, target, func(s *tokenState) {
+		m.step("a catch-up lets it vote", none, target, func(s *tokenState) {
 			n := &s.nodes[target]
 			n.restarted = false
 			n.floor = catchUp.floor
 			// A writer may have stored its token through a copy, since the floor was read. A reader that
 			// joins a copied reader must not share that token.
-			if m.draft != floorIgnoresOwnCounter {
+			if m.mutation != floorIgnoresOwnCounter {
 				raise(&n.floor, n.counter)
 			}
-			if m.draft == copyReplacesFloor && !n.isFree() {
+			if m.mutation == copyReplacesFloor && !n.isFree() {
 				n.floor = 0
 			}
 			s.catchUp = tokenCatchUp{}
@@ -297,25 +297,28 @@ func (s *tokenState) forgetReads() {
 	}
 }
 
+// A holder's fencing token exceeds the token of every earlier conflicting holder, even when catch-ups copy locks to
+// restarted nodes. Each mutation changes one rule and must produce a token that is too low.
 func TestTokens(t *testing.T) {
 	for _, c := range []struct {
-		name  string
-		slow  bool
-		fault string
+		name      string
+		slow      bool
+		violation string
 		tokens
 	}{
-		{"a writer and a reader, one restart", quick, holds, tokens{clients: of(lease, reader), maxRestarts: 1}},
-		{"two writers", slow, holds, tokens{clients: of(lease, lease), maxRestarts: 3}},
-		{"a writer and a reader", slow, holds, tokens{clients: of(lease, reader), maxRestarts: 3}},
-		{"three writers", slow, holds, tokens{clients: of(lease, lease, lease), maxRestarts: 2}},
-		{"two writers and a reader", slow, holds, tokens{clients: of(lease, lease, reader), maxRestarts: 2}},
-		{"a writer and two readers", slow, holds, tokens{clients: of(lease, reader, reader), maxRestarts: 2}},
-		{"draft: a node with a copy needs no floor", quick, tokenFalls, tokens{clients: of(lease, lease), maxRestarts: 1, draft: copyReplacesFloor}},
-		{"draft: one source is enough for the floor", quick, tokenFalls, tokens{clients: of(lease, lease), maxRestarts: 1, draft: floorFromOneSource}},
-		{"draft: the floor may be below the node's own counter", quick, tokenFalls, tokens{clients: of(lease, reader), maxRestarts: 2, draft: floorIgnoresOwnCounter}},
-		{"draft: a token may be written back after the limit of a round", quick, tokenFalls, tokens{clients: of(lease, lease, lease), maxRestarts: 1, draft: lateWriteBack}},
-		{"draft: a reader shares a counter below the floor", quick, tokenFalls, tokens{clients: of(lease, reader, reader), maxRestarts: 1, draft: readersShareBelowFloor}},
+		{"a writer and a reader, one restart", quick, noViolation, tokens{clients: clients(lease, reader), maxRestarts: 1}},
+		{"two writers", slow, noViolation, tokens{clients: clients(lease, lease), maxRestarts: 3}},
+		{"a writer and a reader", slow, noViolation, tokens{clients: clients(lease, reader), maxRestarts: 3}},
+		{"three writers", slow, noViolation, tokens{clients: clients(lease, lease, lease), maxRestarts: 2}},
+		{"two writers and a reader", slow, noViolation, tokens{clients: clients(lease, lease, reader), maxRestarts: 2}},
+		{"a writer and two readers", slow, noViolation, tokens{clients: clients(lease, reader, reader), maxRestarts: 2}},
+		{"mutation: a node with a copy needs no floor", quick, tokenTooLow, tokens{clients: clients(lease, lease), maxRestarts: 1, mutation: copyReplacesFloor}},
+		{"mutation: one source is enough for the floor", quick, tokenTooLow, tokens{clients: clients(lease, lease), maxRestarts: 1, mutation: floorFromOneSource}},
+		{"mutation: the floor may be below the node's own counter", quick, tokenTooLow, tokens{clients: clients(lease, reader), maxRestarts: 2, mutation: floorIgnoresOwnCounter}},
+		{"mutation: a token may be written back after the limit of a round", quick, tokenTooLow, tokens{clients: clients(lease, lease, lease), maxRestarts: 1, mutation: lateWriteBack}},
+		{"mutation: a reader shares a counter below the floor", quick, tokenTooLow, tokens{clients: clients(lease, reader, reader), maxRestarts: 1, mutation: readersShareBelowFloor}},
 	} {
-		t.Run(c.name, func(t *testing.T) { check(t, c.slow, &c.tokens, c.fault, 1<<len(c.clients)-1) })
+		everyClientHolds := uint(1)<<len(c.clients) - 1
+		t.Run(c.name, func(t *testing.T) { checkModel(t, c.slow, &c.tokens, c.violation, everyClientHolds) })
 	}
 }

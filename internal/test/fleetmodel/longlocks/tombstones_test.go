@@ -1,20 +1,21 @@
 package longlocks
 
-// This file has what catch-ups do about values that have a tombstone.
+// This file models how catch-ups handle values that have a tombstone.
 
-// hasTombstone reports whether enough nodes say that v has ended.
+// hasTombstone reports whether enough nodes have recorded the release of v.
 func (f *fleet) hasTombstone(s *state, v value) bool {
 	reports := func(n *node) bool { return n.tombstones[v] }
 	needed := 1
 	if f.releases == forcedOnAll {
 		needed = f.sourcesNeeded()
 	}
-	return f.draft != tombstonesIgnored && count(f.nodes(s), reports) >= needed
+	return f.mutation != tombstonesIgnored && count(f.nodes(s), reports) >= needed
 }
 
-// finishReleasesAfterReading leaves out the search for tombstones where a catch-up believes nodes that all list the same.
+// finishReleasesAfterReading calls finishReleases if the nodes disagree about a value, or if they may agree only
+// because they copied it from each other.
 func (f *fleet) finishReleasesAfterReading(s *state, method method) {
-	mayReadCopies := method == fromAll && f.size > 1 && f.draft != agreeingSourcesAreBelieved
+	mayReadCopies := method == fromAll && f.size > 1 && f.mutation != agreeingSourcesAreBelieved
 	for v := range value(len(times{})) {
 		listing := count(f.nodes(s), func(n *node) bool { return f.isLive(n, v) })
 		isDisputed := listing > 0 && listing < f.size
@@ -25,7 +26,7 @@ func (f *fleet) finishReleasesAfterReading(s *state, method method) {
 	}
 }
 
-// finishReleases releases each value that has a tombstone on all nodes that run.
+// finishReleases releases, on all running nodes, each value that has a tombstone.
 func (f *fleet) finishReleases(s *state) {
 	for v := range value(len(times{})) {
 		if f.tombstones == 0 || !f.hasTombstone(s, v) {
@@ -47,17 +48,17 @@ func (f *fleet) lateReleaseSteps(i int) {
 	}
 	for v := range value(len(times{})) {
 		if f.hasTombstone(f.from, v) {
-			f.step("a catch-up finishes a release", nobody, i, func(s *state) { f.release(&s.nodes[i], v) })
+			f.step("a catch-up finishes a release", none, i, func(s *state) { f.release(&s.nodes[i], v) })
 		}
 	}
 }
 
-// beginQuarantine is what clients do when they first reach node i after its restart.
+// beginQuarantine models what clients do when they first reach node i after its restart.
 func (f *fleet) beginQuarantine(s *state, i int) {
-	if f.draft != tombstonesReadAfterQuarantine && s.nodes[i].list != (times{}) {
+	if f.mutation != tombstonesReadAfterQuarantine && s.nodes[i].list != (times{}) {
 		f.finishReleases(s)
 	}
-	if f.draft != earlyPruneWithoutTombstone || count(f.nodes(s), (*node).votes) < f.sourcesNeeded() {
+	if f.mutation != earlyPruneWithoutTombstone || count(f.nodes(s), (*node).votes) < f.sourcesNeeded() {
 		return
 	}
 	var live times

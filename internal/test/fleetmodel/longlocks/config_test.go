@@ -2,8 +2,8 @@ package longlocks
 
 import "slices"
 
-// A world is what does not change in a case of the model of a fleet.
-type world struct {
+// A config holds the parameters of one test case of the fleet model.
+type config struct {
 	// size is the number of nodes, or 0 for three.
 	size    int
 	clients []behaviour
@@ -18,14 +18,14 @@ type world struct {
 	// durableNode makes one node lose nothing, and take part in every round that is won.
 	durableNode bool
 
-	// silentNodes lets a catch-up miss nodes that run.
-	silentNodes bool
+	// unreachableNodes lets a catch-up miss nodes that are running.
+	unreachableNodes bool
 
-	// forced lets a catch-up copy from any majority, as ForceBootstrap does while a node is silent.
-	forced bool
+	// forceBootstrap lets a catch-up copy from any majority, as ForceBootstrap does while a node is unreachable.
+	forceBootstrap bool
 
-	// tombstones is how many of them a release must leave for a ghost to be a fault. With 0 a release leaves none, as
-	// with older clients.
+	// tombstones is the number of tombstones that a release must leave before an orphan counts as a violation. With 0,
+	// a release leaves none, as with older clients.
 	tombstones uint8
 
 	// liftsBarriers lets a request lift a barrier whose values no longer compete.
@@ -34,29 +34,29 @@ type world struct {
 	// alwaysNoted gives every voter a note, as in a fleet that has other long locks.
 	alwaysNoted bool
 
-	// plainlyNoted gives all nodes but one a plain note at first, as a lowering of MaxTTL that has failed halfway does.
-	plainlyNoted bool
+	// initialPlainNotes starts all nodes but one with a plain note, as after an interrupted lowering of MaxTTL.
+	initialPlainNotes bool
 
-	// overlap lets two catch-ups be under way.
-	overlap bool
+	// concurrentCatchUps allows two catch-ups at a time.
+	concurrentCatchUps bool
 
-	// takesTurns lets overlapping catch-ups be only for different nodes, as they are unless a client stalls in its turn.
-	takesTurns bool
+	// oneCatchUpPerNode restricts concurrent catch-ups to different nodes, which holds unless a client stalls.
+	oneCatchUpPerNode bool
 
 	// olderCatchUps lets older clients end quarantines. They copy nothing, and wait out all notes.
 	olderCatchUps bool
 
-	// catchUpsIgnoreNotes lets clients from before the notes end a quarantine after their own MaxTTL.
+	// catchUpsIgnoreNotes lets clients that predate notes end a quarantine after their own MaxTTL.
 	catchUpsIgnoreNotes bool
 
 	// waitingOnly is the design without lists and copies, in which every node waits out the notes.
 	waitingOnly bool
 
 	releases releases
-	draft    draft
+	mutation mutation
 }
 
-// A behaviour is what a client may do.
+// A behaviour describes the actions that a client may take.
 type behaviour struct {
 	ttl uint8
 
@@ -70,11 +70,11 @@ type behaviour struct {
 	// downgrades makes that replacement a reader.
 	downgrades bool
 
-	// handedFor is the TTL for which nodes hand the name over to the client, or 0 if it acquires the name. It is long
-	// if the previous holder is an older client. The client holds the lock once it has replaced that value.
-	handedFor uint8
+	// handoffTTL is the TTL with which nodes hand the lock to the client, or 0 if the client acquires it itself. It is
+	// long if the previous holder is an older client. The client holds the lock once it has replaced that value.
+	handoffTTL uint8
 
-	// older is a client from before long locks. It lists nothing, and extends as far as any note says.
+	// older marks a client that predates long locks. It lists nothing, and extends as far as any note allows.
 	older bool
 }
 
@@ -90,14 +90,14 @@ const (
 	evictsRecord    loss = "evicts the record of a Resume"
 )
 
-// releases says which nodes a release reaches. All but the first make a case look for ghosts.
+// releases says which nodes a release reaches. All but the first make a case look for orphans.
 type releases uint8
 
 const (
 	// atAnyTime lets a release reach each node at any time, again, or never.
 	atAnyTime releases = iota
 
-	// reachAll makes a release reach all nodes at once, except those that have just restarted.
+	// reachAll makes a release reach all nodes simultaneously, except those that have just restarted.
 	reachAll
 
 	// forcedOnAll is like reachAll, but the tombstones are those of a ForceUnlock.
@@ -109,15 +109,15 @@ const (
 	// missOne is like reachAll, but one node that has the value misses the release.
 	missOne
 
-	// reachNone is for a waiter that dies. Only the value that was handed over to it counts as a ghost.
+	// reachNone is for a waiter that dies. Only the value that was handed over to it counts as an orphan.
 	reachNone
 )
 
-// A draft changes one rule of the model of a fleet.
-type draft uint8
+// A mutation changes one rule of the fleet model.
+type mutation uint8
 
 const (
-	noCopy draft = iota + 1
+	noCopy mutation = iota + 1
 	oneSource
 	sourcesInQuarantine
 	ownListLeftOut
@@ -153,38 +153,40 @@ const (
 	earlyPruneWithoutTombstone
 	undoneResumeLeavesTombstone
 	oneForcedTombstoneCounts
-	barrierLiftedAmongRivals
+	barrierLiftedDuringConflict
 	releaseLiftsNoBarrier
 	endedValuesAreCopied
 	agreeingSourcesAreBelieved
 )
 
-func (w *world) majority() int { return w.size/2 + 1 }
+func (cfg *config) majority() int { return cfg.size/2 + 1 }
 
-// sourcesNeeded is the number of voters of which one is in every majority.
-func (w *world) sourcesNeeded() int { return w.size - w.majority() + 1 }
+// sourcesNeeded returns the smallest number of voters that intersects every majority.
+func (cfg *config) sourcesNeeded() int { return cfg.size - cfg.majority() + 1 }
 
 // mayWaitOutNotes reports whether a catch-up may copy nothing, and wait instead.
-func (w *world) mayWaitOutNotes() bool { return w.olderCatchUps || w.silentNodes || w.waitingOnly }
+func (cfg *config) mayWaitOutNotes() bool {
+	return cfg.olderCatchUps || cfg.unreachableNodes || cfg.waitingOnly
+}
 
 // mayEvict reports whether the nodes have an eviction policy.
-func (w *world) mayEvict() bool { return slices.Contains(w.losses, evictsKey) }
+func (cfg *config) mayEvict() bool { return slices.Contains(cfg.losses, evictsKey) }
 
 // oldestAge is the age beyond which no rule can tell a difference.
-func (w *world) oldestAge() uint8 {
-	if w.keepsNotes() || w.plainlyNoted {
+func (cfg *config) oldestAge() uint8 {
+	if cfg.keepsNotes() || cfg.initialPlainNotes {
 		return long
 	}
 	return short
 }
 
 // keepsNotes is false if nobody reads the notes, which would then only multiply the states.
-func (w *world) keepsNotes() bool { return w.mayWaitOutNotes() && w.draft != noNotes }
+func (cfg *config) keepsNotes() bool { return cfg.mayWaitOutNotes() && cfg.mutation != noNotes }
 
 // isReader reports whether a value is that of a reader.
-func (w *world) isReader(v value) bool {
+func (cfg *config) isReader(v value) bool {
 	if v == successor {
-		return w.clients[0].reader || w.clients[0].downgrades
+		return cfg.clients[0].reader || cfg.clients[0].downgrades
 	}
-	return w.clients[v].reader
+	return cfg.clients[v].reader
 }
