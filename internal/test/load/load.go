@@ -1,5 +1,5 @@
-// Package load does the same over and over, and measures how long that takes. The bench
-// of the command and the benchmarks beside other libraries share it.
+// Package load runs an operation repeatedly and measures its latency and throughput. It is shared by the redlock bench
+// command and the benchmarks that compare libraries.
 package load
 
 import (
@@ -12,24 +12,24 @@ import (
 )
 
 const (
-	// maxKept is how many times a Sample keeps, so that a measurement of any length needs 32 MiB.
+	// maxKept is the number of latencies that a Sample keeps, which limits its size to 32 MiB.
 	maxKept = 1 << 22
-	// batchSize is how many times a worker collects by itself, since a mutex for each would slow the workers down.
+	// batchSize is the number of latencies that a worker buffers. Locking a mutex for each would slow the workers down.
 	batchSize = 4096
 )
 
-// Sample is how long many runs took.
+// Sample holds the latencies of many runs of an operation.
 type Sample struct {
-	Took []time.Duration // sorted; a random choice if there were millions of runs
-	Span time.Duration   // from the first run to the end of the last
+	Took []time.Duration // sorted latencies; a random subset if there were more than maxKept runs
+	Span time.Duration   // from the start of the first run to the end of the last
 
-	omitted int64         // the runs that Took lacks
-	longest time.Duration // of all runs, also of those omitted
+	omitted int64         // the number of runs that are not in Took
+	longest time.Duration // the maximum latency, including omitted runs
 }
 
-// add records runs by reservoir sampling, so each has the same chance to be among the limit that are kept.
-func (s *Sample) add(limit int, times ...time.Duration) {
-	for _, took := range times {
+// add records latencies and keeps at most limit of them. Reservoir sampling gives each the same chance to be kept.
+func (s *Sample) add(limit int, latencies ...time.Duration) {
+	for _, took := range latencies {
 		s.longest = max(s.longest, took)
 		if len(s.Took) < limit {
 			s.Took = append(s.Took, took)
@@ -42,10 +42,10 @@ func (s *Sample) add(limit int, times ...time.Duration) {
 	}
 }
 
-// Runs is the number of runs.
+// Runs returns the number of runs.
 func (s Sample) Runs() int64 { return int64(len(s.Took)) + s.omitted }
 
-// Quantile returns the time that the part q of all runs kept to. It is 0 without any run.
+// Quantile returns the q-quantile of the latencies, or 0 for an empty sample.
 func (s Sample) Quantile(q float64) time.Duration {
 	if len(s.Took) == 0 {
 		return 0
@@ -56,63 +56,64 @@ func (s Sample) Quantile(q float64) time.Duration {
 	return s.Took[min(int(q*float64(len(s.Took))), len(s.Took)-1)]
 }
 
-// PerSecond is the number of runs per second.
+// PerSecond returns the number of runs per second.
 func (s Sample) PerSecond() float64 { return float64(s.Runs()) / s.Span.Seconds() }
 
-// Run has workers do the same for a time d, and at least once each. do returns the time
-// that counts. A worker ends at its first error, and Run returns the first of all.
-func Run(workers int, d time.Duration, do func(worker int) (time.Duration, error)) (s Sample, first error) {
+// Run calls operation in a loop from concurrent workers for the duration d, and at least once per worker. operation
+// returns the latency to record. A worker stops at its first error, and Run returns the first error of any worker.
+func Run(workers int, d time.Duration, operation func(worker int) (time.Duration, error)) (s Sample, firstErr error) {
 	var mu sync.Mutex
 	var running sync.WaitGroup
 	began := time.Now()
 	for i := range workers {
 		running.Go(func() {
-			var own []time.Duration
+			var batch []time.Duration
 			var err error
 			for more := true; more; more = err == nil && time.Since(began) < d {
 				var took time.Duration
-				if took, err = do(i); err == nil {
-					own = append(own, took)
+				if took, err = operation(i); err == nil {
+					batch = append(batch, took)
 				}
-				if len(own) == batchSize {
+				if len(batch) == batchSize {
 					mu.Lock()
-					s.add(maxKept, own...)
+					s.add(maxKept, batch...)
 					mu.Unlock()
-					own = own[:0]
+					batch = batch[:0]
 				}
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			s.add(maxKept, own...)
-			first = cmp.Or(first, err)
+			s.add(maxKept, batch...)
+			firstErr = cmp.Or(firstErr, err)
 		})
 	}
 	running.Wait()
 	s.Span = time.Since(began)
 	slices.Sort(s.Took)
-	return s, first
+	return s, firstErr
 }
 
-// Lock takes a lock, and returns the function that releases it.
+// Lock acquires a lock, and returns the function that releases it.
 type Lock func(ctx context.Context) (unlock func(context.Context) error, err error)
 
-// HandOver has two take turns on one lock for a time d, and at least once. It measures
-// from the call of unlock until the other one, who waits meanwhile, has the lock. hold
-// returns how long a turn lasts.
-func HandOver(ctx context.Context, two [2]Lock, d time.Duration, hold func() time.Duration) (s Sample, err error) {
+// HandOver passes one lock back and forth between two clients for the duration d, and at least once. It measures the
+// handoff latency, from the start of unlock until the waiting client has the lock. hold returns how long to hold the
+// lock each time.
+func HandOver(ctx context.Context, clients [2]Lock, d time.Duration, hold func() time.Duration) (s Sample, err error) {
 	began := time.Now()
-	unlock, lockErr := two[0](ctx)
+	unlock, lockErr := clients[0](ctx)
 	for next := 1; cmp.Or(err, lockErr) == nil && (s.Took == nil || time.Since(began) < d); next = 1 - next {
-		release, got := unlock, make(chan time.Time)
+		release := unlock
+		acquired := make(chan time.Time)
 		go func() {
-			unlock, lockErr = two[next](ctx)
-			got <- time.Now()
+			unlock, lockErr = clients[next](ctx)
+			acquired <- time.Now()
 		}()
 		time.Sleep(hold())
-		from := time.Now()
+		unlockStart := time.Now()
 		err = release(ctx)
-		if at := <-got; lockErr == nil {
-			s.add(maxKept, at.Sub(from))
+		if at := <-acquired; lockErr == nil {
+			s.add(maxKept, at.Sub(unlockStart))
 		}
 	}
 	if lockErr == nil {

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/load"
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // Avoids a synctest crash under -race.
 )
 
 const ms = time.Millisecond
 
+// Three workers each complete ten 10 ms runs in 100 ms, and report their index as the latency. With a duration of 0,
+// Run still calls the operation once.
 func TestRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := load.Run(3, 100*ms, func(worker int) (time.Duration, error) {
@@ -32,7 +34,7 @@ func TestRun(t *testing.T) {
 	})
 }
 
-// A worker that fails stops. The others go on, and what they did counts.
+// A worker stops when it fails. The other worker continues, and its runs are recorded.
 func TestRunFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken := errors.New("broken")
@@ -49,21 +51,24 @@ func TestRunFails(t *testing.T) {
 	})
 }
 
-func TestHandOver(t *testing.T) {
+// Unlocking takes 2 ms and locking 3 ms, so each handoff takes 5 ms. The second measurement stops at the first lock
+// error. Both measurements must leave the lock free.
+func TestHandoffLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := make(chan struct{}, 1)
 		free <- struct{}{}
-		fails := errors.New("no lock")
-		left := 21 // locks until one fails
+		errLock := errors.New("no lock")
+		callsUntilFailure := 21 // The first measurement makes 11 calls, so the tenth call of the second one fails.
 		lock := func(context.Context) (func(context.Context) error, error) {
 			<-free
 			time.Sleep(3 * ms)
-			if left--; left == 0 {
+			callsUntilFailure--
+			if callsUntilFailure == 0 {
 				free <- struct{}{}
-				return nil, fails
+				return nil, errLock
 			}
 			return func(context.Context) error {
-				time.Sleep(2 * ms) // which counts: a hand-over begins with the call
+				time.Sleep(2 * ms) // This counts, because a handoff begins when unlock is called.
 				free <- struct{}{}
 				return nil
 			}, nil
@@ -74,7 +79,7 @@ func TestHandOver(t *testing.T) {
 			t.Errorf("%v, %v, free %d", s.Took, err, len(free))
 		}
 		s, err = load.HandOver(t.Context(), [2]load.Lock{lock, lock}, time.Hour, hold)
-		if err != fails || len(s.Took) != 8 || len(free) != 1 {
+		if err != errLock || len(s.Took) != 8 || len(free) != 1 {
 			t.Errorf("%v, %v, free %d", s.Took, err, len(free))
 		}
 	})

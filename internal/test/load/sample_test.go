@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-func TestSampleStandsForTheRunsThatItOmits(t *testing.T) {
+// A Sample that keeps only some latencies still reports the exact rate and maximum, and an approximate median.
+func TestSampleStatisticsIncludeOmittedRuns(t *testing.T) {
 	const kept, runs = 2000, 100_000
 	s := Sample{Span: time.Second}
 	for took := range time.Duration(runs) {
@@ -16,7 +17,7 @@ func TestSampleStandsForTheRunsThatItOmits(t *testing.T) {
 	slices.Sort(s.Took)
 	medianError := (s.Quantile(0.5) - runs/2).Abs()
 	if len(s.Took) != kept || s.PerSecond() != runs || s.Quantile(1) != runs-1 || medianError > runs/10 {
-		t.Errorf("%d kept, %v a second, median %d, longest %d", len(s.Took), s.PerSecond(), s.Quantile(0.5), s.Quantile(1))
+		t.Errorf("%d kept, %v per second, median %d, longest %d", len(s.Took), s.PerSecond(), s.Quantile(0.5), s.Quantile(1))
 	}
 }
 

@@ -18,16 +18,16 @@ const (
 	luaLoader = "internal/redis/wire/scripts.go"
 )
 
-// luaTestDirs are the packages that test the scripts themselves. A server does not report which lines a test reaches,
-// so a Lua fault is tried with all tests, and with these first. The tests of the model notice most.
+// luaTestDirs are the packages that test the scripts directly. A server does not report which lines a test reaches, so
+// all tests run against a Lua mutation, starting with these. The model's tests catch the most.
 var luaTestDirs = []string{"internal/test/model", "internal/redis/wire", "internal/redis/transport"}
 
-// luaChange is one kind of fault in a line of Lua.
+// luaChange is one kind of mutation in a line of Lua.
 type luaChange struct {
 	kind    string
 	pattern *regexp.Regexp
-	// faulty and harmless replace a match of pattern. The second changes the text, but not what it does.
-	faulty, harmless string
+	// mutated and harmless replace a match of pattern. The second changes the text, but not what it does.
+	mutated, harmless string
 }
 
 var (
@@ -55,26 +55,27 @@ func operatorChange(from, to string) luaChange {
 	return luaChange{
 		kind:     fmt.Sprintf("%q for %q", to, from),
 		pattern:  regexp.MustCompile(" " + regexp.QuoteMeta(from) + " "),
-		faulty:   " " + to + " ",
+		mutated:  " " + to + " ",
 		harmless: " $0",
 	}
 }
 
-// listLuaFaults returns the faults of the chosen Lua files.
-func listLuaFaults(isChosen fileFilter) (faults []fault, err error) {
+// listLuaMutations returns the mutations of the chosen Lua files.
+func listLuaMutations(isChosen fileFilter) (mutations []mutation, err error) {
 	err = filepath.WalkDir(luaDir, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(path) != ".lua" || !isChosen(path) {
 			return err
 		}
 		source, err := os.ReadFile(path)
-		faults = append(faults, luaFaults(path, string(source))...)
+		mutations = append(mutations, luaMutations(path, string(source))...)
 		return err
 	})
-	return faults, err
+	return mutations, err
 }
 
-// luaFaults returns the faults of one file. It leaves out those that break the syntax, since any test would catch them.
-func luaFaults(path, source string) (faults []fault) {
+// luaMutations returns the mutations of one file. It leaves out those that break the syntax, since any test would catch
+// them.
+func luaMutations(path, source string) (mutations []mutation) {
 	lineStart := 0
 	for i, line := range strings.SplitAfter(source, "\n") {
 		code, _, _ := strings.Cut(line, "--")
@@ -85,23 +86,23 @@ func luaFaults(path, source string) (faults []fault) {
 					replacement := change.pattern.ExpandString(nil, template, code, match)
 					return source[:lineStart+match[0]] + string(replacement) + source[lineStart+match[1]:]
 				}
-				// The scripts add 0 to make a number of a text, and subtracting it would do the same.
+				// The scripts add 0 to convert a string to a number, and subtracting it would do the same.
 				isConversion := strings.HasPrefix(code[match[0]:], " + 0")
-				if isConversion || !isValidLua(sourceWith(change.faulty)) {
+				if isConversion || !isValidLua(sourceWith(change.mutated)) {
 					continue
 				}
-				faults = append(faults, fault{
+				mutations = append(mutations, mutation{
 					position:    token.Position{Filename: path, Line: i + 1, Column: match[0] + 1},
 					kind:        change.kind,
 					code:        strings.TrimSpace(code),
-					faultyLua:   sourceWith(change.faulty),
+					mutatedLua:  sourceWith(change.mutated),
 					harmlessLua: sourceWith(change.harmless),
 				})
 			}
 		}
 		lineStart += len(line)
 	}
-	return faults
+	return mutations
 }
 
 func isValidLua(source string) bool {
@@ -113,7 +114,7 @@ func isValidLua(source string) bool {
 func redirectLuaLoader(source string) (string, error) {
 	const call = "sources.ReadFile("
 	if !strings.Contains(source, call) {
-		return "", fmt.Errorf("%s does not contain %q, so Lua faults would have no effect", luaLoader, call)
+		return "", fmt.Errorf("%s does not contain %q, so Lua mutations would have no effect", luaLoader, call)
 	}
 	return strings.ReplaceAll(source, call, "mutantReadFile(sources.ReadFile, "), nil
 }

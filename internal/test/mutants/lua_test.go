@@ -6,12 +6,12 @@ import (
 	"testing"
 )
 
-func TestLuaFaultsKeepTheSyntaxAndSpareComments(t *testing.T) {
-	// The first line cannot be dropped, because its statement goes on.
+func TestLuaMutationsKeepTheSyntaxAndSpareComments(t *testing.T) {
+	// The first line cannot be dropped, because its statement continues on the next line.
 	const source = "f(${limit}, -- this and that\n  a + 0)\nif a < b then\n  g()\nend\n"
 	var got []string
-	for _, f := range luaFaults("x.lua", source) {
-		got = append(got, f.String())
+	for _, m := range luaMutations("x.lua", source) {
+		got = append(got, m.String())
 	}
 	want := []string{
 		"x.lua:3:1\tnever\tif a < b then",
@@ -19,11 +19,12 @@ func TestLuaFaultsKeepTheSyntaxAndSpareComments(t *testing.T) {
 		"x.lua:4:1\tdropped\tg()",
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("faults %q, want %q", got, want)
+		t.Errorf("mutations %q, want %q", got, want)
 	}
 }
 
-// The next two tests stand for those of the library. They fail only when they are run with a changed script.
+// The next two tests are inputs for TestOnlyATestOfBehaviourCatchesALuaMutation. The first fails on any change to a
+// script, and the second only if the call of g is dropped.
 
 func TestSampleThatComparesText(t *testing.T) {
 	if os.Getenv("REDLOCK_MUTANT_LUA") != "" {
@@ -37,7 +38,9 @@ func TestSampleThatNeedsTheCall(t *testing.T) {
 	}
 }
 
-func TestOnlyATestOfBehaviourCatchesALuaFault(t *testing.T) {
+// A test that also fails on a harmless change merely compares the script's text, so it does not count as catching a
+// mutation.
+func TestOnlyATestOfBehaviourCatchesALuaMutation(t *testing.T) {
 	binary, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -46,11 +49,11 @@ func TestOnlyATestOfBehaviourCatchesALuaFault(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dropped := luaFaults("x.lua", "g()")[0]
+	dropped := luaMutations("x.lua", "g()")[0]
 	for name, want := range map[string]bool{"TestSampleThatComparesText": false, "TestSampleThatNeedsTheCall": true} {
 		sample := &test{binary: binary, name: name, namesInBinary: names}
 		if got := sample.catches(dropped); got != want {
-			t.Errorf("%s catches the fault: %t, want %t", name, got, want)
+			t.Errorf("%s catches the mutation: %t, want %t", name, got, want)
 		}
 	}
 }

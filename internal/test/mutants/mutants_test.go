@@ -12,7 +12,7 @@ import (
 
 // sampleModule has a public package whose test covers a generic function of an internal package, but
 // never calls that function with equal arguments. The internal package has no tests of its own. It has an untyped
-// constant, with which a fault would not compile.
+// constant, with which a mutation would not compile.
 var sampleModule = fstest.MapFS{
 	"go.mod": {Data: []byte("module sample\n\ngo 1.26\n")},
 	"internal/order/order.go": {Data: []byte(`package order
@@ -42,7 +42,7 @@ func TestGrows(t *testing.T) {
 `)},
 }
 
-// Faults are planted in the packages that a public package imports, and each gets the right verdict.
+// Packages that a public package imports are mutated too, and each mutation gets the right verdict.
 func TestVerdictsInAnImportedPackage(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.CopyFS(".", sampleModule); err != nil {
@@ -53,7 +53,7 @@ func TestVerdictsInAnImportedPackage(t *testing.T) {
 		t.Fatal(err)
 	}
 	workDir := t.TempDir()
-	faults, overlay, err := plant(workDir, packages, everyFile)
+	mutations, overlay, err := instrument(workDir, packages, everyFile)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,23 +64,23 @@ func TestVerdictsInAnImportedPackage(t *testing.T) {
 	profileTests(tests)
 
 	var got []string
-	for _, f := range faults {
-		result, _ := tryFault(f, tests, 0)
-		got = append(got, fmt.Sprintf("%s: %s, %s", result, f.code, f.kind))
+	for _, m := range mutations {
+		result, _ := tryMutation(m, tests, 0)
+		got = append(got, fmt.Sprintf("%s: %s, %s", result, m.code, m.kind))
 	}
 	want := []string{"missed: a < b, at equality", "caught: a, one less"}
 	if !slices.Equal(got, want) {
 		t.Fatalf("verdicts %q, want %q", got, want)
 	}
 
-	// The first test passes with the fault and uses up the time, so the second one is not started.
-	if result, _ := tryFault(faults[0], slices.Repeat(tests, 2), time.Microsecond); result != undecided {
+	// The first test passes with the mutation and uses up the time, so the second one is not started.
+	if result, _ := tryMutation(mutations[0], slices.Repeat(tests, 2), time.Microsecond); result != undecided {
 		t.Errorf("verdict %s after the time limit, want %s", result, undecided)
 	}
 }
 
-// New code in the library may have a form for which a planted fault does not compile.
-func TestLibraryCompilesWithAllFaults(t *testing.T) {
+// New code in the library may have a form for which a mutation does not compile.
+func TestLibraryCompilesWithAllMutations(t *testing.T) {
 	if os.Getenv("REDLOCK_TEST_LONG") == "" {
 		t.Skip("this test compiles the whole library: set REDLOCK_TEST_LONG=1")
 	}
@@ -89,7 +89,7 @@ func TestLibraryCompilesWithAllFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, overlay, err := plant(t.TempDir(), library, everyFile)
+	_, overlay, err := instrument(t.TempDir(), library, everyFile)
 	if err != nil {
 		t.Fatal(err)
 	}

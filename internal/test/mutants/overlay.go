@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 )
 
-// switchesFormat is the source of a file that is added to each package with faults. Its arguments are
+// switchesFormat is the source of a file that is added to each package with mutations. Its arguments are
 // the name of the package and the number of switches.
 //
-// The variable REDLOCK_MUTANT holds the number of the fault that is on. If REDLOCK_REACHED names a
+// The variable REDLOCK_MUTANT holds the number of the mutation that is on. If REDLOCK_REACHED names a
 // file, the number of each switch that the process reaches is appended to that file.
 const switchesFormat = `package %s
 
@@ -29,7 +29,7 @@ var mutantNumber, _ = strconv.Atoi(os.Getenv("REDLOCK_MUTANT"))
 var mutantLog, _ = os.OpenFile(os.Getenv("REDLOCK_REACHED"), os.O_APPEND|os.O_WRONLY, 0)
 var mutantReached [%d]atomic.Bool
 
-// mutantOn reports whether fault n is on.
+// mutantOn reports whether mutation n is on.
 func mutantOn(n int) bool {
 	if mutantLog != nil && !mutantReached[n].Swap(true) {
 		fmt.Fprintln(mutantLog, n)
@@ -45,7 +45,7 @@ func mutantReadFile(read func(string) ([]byte, error), file string) ([]byte, err
 	return read(file)
 }
 
-// mutantCompare stands for the operators <, <=, > and >=. Fault n inverts the result for equal operands.
+// mutantCompare stands for the operators <, <=, > and >=. Mutation n inverts the result for equal operands.
 func mutantCompare[T cmp.Ordered](n int, a, b T, less, orEqual bool) bool {
 	if mutantOn(n) != orEqual && a == b {
 		return true
@@ -59,7 +59,7 @@ type mutantNumeric interface {
 		~float32 | ~float64
 }
 
-// mutantLower returns a, or one less if fault n is on.
+// mutantLower returns a, or one less if mutation n is on.
 func mutantLower[T mutantNumeric](n int, a T) T {
 	if mutantOn(n) {
 		return a - 1
@@ -68,13 +68,13 @@ func mutantLower[T mutantNumeric](n int, a T) T {
 }
 `
 
-// plant writes copies of the packages with all faults of the chosen files into workDir. It returns the faults, and
-// the path of a file for the -overlay flag of the go command, which substitutes the copies.
-func plant(workDir string, packages []goPackage, isChosen fileFilter) (faults []fault, overlay string, err error) {
-	p := planter{positions: token.NewFileSet(), isChosen: isChosen, constants: map[string]bool{}}
+// instrument writes copies of the packages with all mutations of the chosen files into workDir. It returns the
+// mutations, and the path of a file for the -overlay flag of the go command, which substitutes the copies.
+func instrument(workDir string, packages []goPackage, isChosen fileFilter) (mutations []mutation, overlay string, err error) {
+	in := instrumenter{positions: token.NewFileSet(), isChosen: isChosen, constants: map[string]bool{}}
 	for _, pkg := range packages {
 		for _, file := range pkg.GoFiles {
-			if err := p.collectConstants(filepath.Join(pkg.Dir, file)); err != nil {
+			if err := in.collectConstants(filepath.Join(pkg.Dir, file)); err != nil {
 				return nil, "", err
 			}
 		}
@@ -83,12 +83,12 @@ func plant(workDir string, packages []goPackage, isChosen fileFilter) (faults []
 	for _, pkg := range packages {
 		for _, file := range pkg.GoFiles {
 			path := filepath.Join(pkg.Dir, file)
-			sources[path], err = p.plantFile(path)
+			sources[path], err = in.instrumentFile(path)
 			if err != nil {
 				return nil, "", err
 			}
 		}
-		switchCount := len(p.faults) + 1 // Faults are numbered from 1, across all packages.
+		switchCount := len(in.mutations) + 1 // Mutations are numbered from 1, across all packages.
 		sources[filepath.Join(pkg.Dir, "mutant.go")] = fmt.Sprintf(switchesFormat, pkg.Name, switchCount)
 	}
 	if loader := filepath.FromSlash(luaLoader); sources[loader] != "" {
@@ -98,7 +98,7 @@ func plant(workDir string, packages []goPackage, isChosen fileFilter) (faults []
 		}
 	}
 	overlay, err = writeOverlay(workDir, sources)
-	return p.faults, overlay, err
+	return in.mutations, overlay, err
 }
 
 // writeOverlay writes the sources, which are keyed by the path that each replaces, into workDir. It

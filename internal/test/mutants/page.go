@@ -7,7 +7,7 @@ import (
 	"regexp"
 )
 
-// fileFilter reports whether a source file is to get faults. The path is relative to the root of the module.
+// fileFilter reports whether a source file should be mutated. The path is relative to the root of the module.
 type fileFilter func(path string) bool
 
 func everyFile(string) bool { return true }

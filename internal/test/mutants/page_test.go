@@ -8,7 +8,7 @@ import (
 	"testing/fstest"
 )
 
-func TestOnlyTheFilesOfAPageGetFaults(t *testing.T) {
+func TestOnlyTheFilesOfAPageGetMutations(t *testing.T) {
 	t.Chdir(t.TempDir())
 	goFile := &fstest.MapFile{Data: []byte("package p\nvar _ = true\n")}
 	luaFile := &fstest.MapFile{Data: []byte("g()\n")}
@@ -26,19 +26,19 @@ func TestOnlyTheFilesOfAPageGetFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	inGo, _, err := plant(t.TempDir(), []goPackage{{Dir: "p", GoFiles: []string{"named.go", "other.go"}}}, isChosen)
+	inGo, _, err := instrument(t.TempDir(), []goPackage{{Dir: "p", GoFiles: []string{"named.go", "other.go"}}}, isChosen)
 	if err != nil {
 		t.Fatal(err)
 	}
-	inLua, err := listLuaFaults(isChosen)
+	inLua, err := listLuaMutations(isChosen)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var got []string
-	for _, f := range slices.Concat(inGo, inLua) {
-		got = append(got, filepath.Base(f.position.Filename))
+	for _, m := range slices.Concat(inGo, inLua) {
+		got = append(got, filepath.Base(m.position.Filename))
 	}
 	if want := []string{"named.go", "named.lua"}; !slices.Equal(got, want) {
-		t.Errorf("faults in %q, want %q", got, want)
+		t.Errorf("mutations in %q, want %q", got, want)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// test is one top-level test, fuzz test or example in a binary that contains all faults.
+// test is one top-level test, fuzz test or example in a binary that contains all mutations.
 type test struct {
 	// dir is the directory of the test's package, in which the test runs.
 	dir string
@@ -24,11 +24,11 @@ type test struct {
 	name   string
 	// namesInBinary are the names of all tests of the package.
 	namesInBinary []string
-	// passes says that the test passes without a fault.
+	// passes is true if the test passes without a mutation.
 	passes bool
-	// reachedFaults are the numbers of the faults whose switches the test reaches.
-	reachedFaults []string
-	// cpuTime is the processor time that the test takes without a fault.
+	// reachedMutations are the numbers of the mutations whose switches the test reaches.
+	reachedMutations []string
+	// cpuTime is the processor time that the test takes without a mutation.
 	cpuTime time.Duration
 	// timeout is the time after which the test counts as hanging, and so as failed.
 	timeout time.Duration
@@ -36,15 +36,15 @@ type test struct {
 
 func (t *test) String() string { return t.dir + "." + t.name }
 
-// verdict is the result of trying the tests with one fault.
+// verdict is the result of trying the tests with one mutation.
 type verdict string
 
 const (
-	// caught means that a test fails with the fault.
+	// caught means that a test fails with the mutation.
 	caught verdict = "caught"
-	// missed means that all tests pass with the fault.
+	// missed means that all tests pass with the mutation.
 	missed verdict = "missed"
-	// undecided means that the time for the fault ran out before all tests were tried.
+	// undecided means that the time for the mutation ran out before all tests were tried.
 	undecided verdict = "undecided"
 )
 
@@ -89,7 +89,7 @@ func profileTests(tests []*test) {
 	slices.SortStableFunc(tests, func(a, b *test) int { return cmp.Compare(a.cpuTime, b.cpuTime) })
 }
 
-// profile runs the test without a fault, to learn which faults it reaches and how long it takes. A test
+// profile runs the test without a mutation, to learn which mutations it reaches and how long it takes. A test
 // that fails even then is not run again.
 func (t *test) profile() {
 	reachedFile := t.binary + "." + t.name
@@ -102,39 +102,39 @@ func (t *test) profile() {
 	elapsed := time.Since(began)
 	reached, err := os.ReadFile(reachedFile)
 	if err != nil || !process.Success() {
-		log.Printf("%s is left out: it fails without a fault", t)
+		log.Printf("%s is left out: it fails without a mutation", t)
 		return
 	}
 	t.passes = true
-	t.reachedFaults = strings.Fields(string(reached))
+	t.reachedMutations = strings.Fields(string(reached))
 	t.cpuTime = process.UserTime()
 	t.timeout = 20*time.Second + 5*elapsed
 }
 
-// tryFault runs the tests that reach the fault, in order, and returns the first test that fails. With
-// a limit above 0, tryFault starts no further test after that time.
-func tryFault(f fault, tests []*test, limit time.Duration) (verdict, *test) {
+// tryMutation runs the tests that reach the mutation, in order, and returns the first test that fails. With
+// a limit above 0, tryMutation starts no further test after that time.
+func tryMutation(m mutation, tests []*test, limit time.Duration) (verdict, *test) {
 	began := time.Now()
-	for _, t := range testsFor(f, tests) {
+	for _, t := range testsFor(m, tests) {
 		if limit > 0 && time.Since(began) > limit {
 			return undecided, nil
 		}
-		if t.catches(f) {
+		if t.catches(m) {
 			return caught, t
 		}
 	}
 	return missed, nil
 }
 
-// testsFor returns the tests that may reach a fault, in the order in which to try them.
-func testsFor(f fault, tests []*test) []*test {
-	dir := filepath.Dir(f.position.Filename)
+// testsFor returns the tests that may reach a mutation, in the order in which to try them.
+func testsFor(m mutation, tests []*test) []*test {
+	dir := filepath.Dir(m.position.Filename)
 	nearDirs := []string{filepath.ToSlash(dir)}
 	// A subpackage, such as transport/upstream, is also covered by the scenarios of its parent.
 	if parent := filepath.Dir(dir); parent != "." {
 		nearDirs = append(nearDirs, filepath.ToSlash(parent))
 	}
-	if f.isInLua() {
+	if m.isInLua() {
 		nearDirs = luaTestDirs
 	}
 	distance := func(t *test) int {
@@ -145,7 +145,7 @@ func testsFor(f fault, tests []*test) []*test {
 	}
 	var chosen []*test
 	for _, t := range tests {
-		mayReach := f.isInLua() || slices.Contains(t.reachedFaults, strconv.Itoa(f.number))
+		mayReach := m.isInLua() || slices.Contains(t.reachedMutations, strconv.Itoa(m.number))
 		if t.passes && mayReach {
 			chosen = append(chosen, t)
 		}
@@ -154,17 +154,17 @@ func testsFor(f fault, tests []*test) []*test {
 	return chosen
 }
 
-// catches reports whether the test fails because of what the fault does.
-func (t *test) catches(f fault) bool {
-	if !f.isInLua() {
-		return t.failsTwice("REDLOCK_MUTANT=" + strconv.Itoa(f.number))
+// catches reports whether the test fails because of what the mutation does.
+func (t *test) catches(m mutation) bool {
+	if !m.isInLua() {
+		return t.failsTwice("REDLOCK_MUTANT=" + strconv.Itoa(m.number))
 	}
-	file := f.position.Filename
-	return t.failsTwice(luaVariable(file, f.faultyLua)) && !t.failsTwice(luaVariable(file, f.harmlessLua))
+	file := m.position.Filename
+	return t.failsTwice(luaVariable(file, m.mutatedLua)) && !t.failsTwice(luaVariable(file, m.harmlessLua))
 }
 
 // failsTwice reports whether the test fails in two runs in a row. A single failure may come from a busy
-// machine and not from the fault.
+// machine and not from the mutation.
 func (t *test) failsTwice(variable string) bool {
 	for range 2 {
 		if t.run(variable).Success() {

@@ -1,7 +1,8 @@
-// Package nodns keeps the DNS queries of a test binary inside the process. Importing it replaces net.DefaultResolver with
-// a resolver that knows only the hosts file.
+// Package nodns keeps the DNS queries of a test binary inside the process. Importing it replaces net.DefaultResolver
+// with a resolver that knows only the hosts file.
 //
-// Since v9.19, go-redis resolves a client's host name in NewClient, even if the client has its own Dialer or never connects.
+// Since v9.19, go-redis resolves a client's host name in NewClient, even if the client has its own Dialer or never
+// connects.
 package nodns
 
 import (
@@ -24,7 +25,8 @@ func rejectQuery(context.Context, string, string) (net.Conn, error) {
 	return nil, errors.New("no name server")
 }
 
-// CountQueries returns the number of DNS queries that the process attempts while f runs. Do not use it in a parallel test.
+// CountQueries returns the number of DNS queries that the process attempts while f runs. Do not use it in a parallel
+// test.
 func CountQueries(f func()) int64 {
 	before := queries.Load()
 	f()

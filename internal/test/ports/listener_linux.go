@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// StopListening makes a TCP port refuse connections at once. Close alone is not enough: whenever any goroutine
+// StopListening makes a TCP port refuse connections immediately. Close alone is not enough: whenever any goroutine
 // starts a program, the child process holds a copy of the socket until it calls exec.
 func StopListening(listener net.Listener) {
 	if socket, err := listener.(*net.TCPListener).SyscallConn(); err == nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // minPort and maxPort bound the ports of servers. The range lies below the ports that operating systems assign to
-// outgoing connections, so that no such connection can occupy the port of a killed server before that restarts.
+// outgoing connections, so that no such connection can occupy the port of a killed server before it restarts.
 const (
 	minPort = 20000
 	maxPort = 32000

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/ports"
 )
 
-// ErrNoFaketime says that libfaketime is not installed.
+// ErrNoFaketime indicates that libfaketime is not installed.
 var ErrNoFaketime = errors.New("redlocktest: Faketime and ClockRate require libfaketime, " +
 	"but no libfaketimeMT.so.1 with a matching libc.so.6 was found under /usr/lib/*/faketime (install it with: " +
 	"apt install faketime)")
@@ -39,8 +39,8 @@ func CheckFaketime() error {
 	return checkServerUnderFaketime()
 }
 
-// checkServerUnderFaketime starts a server with a FakeClock, once in each program. Debian's builds of Redis 8 and Valkey 8
-// and later crash then: they pass memory from jemalloc's own functions to those of the preloaded libc.
+// checkServerUnderFaketime starts a server with a FakeClock, once in each program. Debian's builds of Redis 8 and
+// Valkey 8 and later crash then: they pass memory from jemalloc's own functions to those of the preloaded libc.
 var checkServerUnderFaketime = sync.OnceValue(func() error {
 	if !Available() {
 		return nil // Starting a server reports that.

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// Without this check the chaos suite would plan jumps of the clock for a server that cannot start.
+// CheckFaketime fails if redis-server exits under libfaketime. Otherwise the chaos suite would plan clock jumps for a
+// server that cannot start.
 func TestServerThatCrashesUnderFaketimeIsNoticed(t *testing.T) {
 	if _, err := findPreloadLibraries(); err != nil {
 		t.Skip(err)
@@ -18,6 +19,6 @@ func TestServerThatCrashesUnderFaketimeIsNoticed(t *testing.T) {
 	}
 	t.Setenv("PATH", dir)
 	if err := CheckFaketime(); err == nil || !strings.Contains(err.Error(), "does not run under libfaketime") {
-		t.Errorf("got %v", err)
+		t.Errorf("got error %v, want one that blames libfaketime", err)
 	}
 }

@@ -1,4 +1,4 @@
-// Package process runs a real redis-server as a child process, and makes it suffer faults.
+// Package process runs a real redis-server as a child process, and injects faults into it.
 //
 // A [Server] keeps its address and its directory across restarts. [Server.Start] launches redis-server and polls
 // the port until that very process answers. Stop, Kill, Pause and Resume send SIGTERM, SIGKILL, SIGSTOP and
@@ -34,9 +34,9 @@ const serverBinary = "redis-server"
 const stopTimeout = 30 * time.Second
 
 var (
-	// ErrUnsupported says that this operating system lacks the signals that a Server needs.
+	// ErrUnsupported indicates that this operating system lacks the signals that a Server needs.
 	ErrUnsupported = errors.New("redlocktest: Processes is only supported on Unix; use embedded nodes on this platform")
-	// ErrPortTaken says that another program listens on the server's port.
+	// ErrPortTaken indicates that another program listens on the server's port.
 	ErrPortTaken = errors.New("port is already in use")
 )
 
@@ -123,7 +123,7 @@ func startChild(cmd *exec.Cmd) (*childProcess, error) {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		started <- cmd.Start()
-		_ = cmd.Wait() // Wait returns at once if Start has failed.
+		_ = cmd.Wait() // Wait returns immediately if Start has failed.
 	}()
 	err := <-started
 	return &childProcess{Process: cmd.Process, exited: exited}, err
@@ -158,7 +158,7 @@ func (s *Server) Start(discardData bool) error {
 		return fmt.Errorf("redlocktest: %s: %w", serverBinary, err)
 	}
 	s.latestChild.Store(child)
-	if err := s.awaitReady(child); err != nil {
+	if err := s.waitForReady(child); err != nil {
 		s.Kill()
 		return fmt.Errorf("redlocktest: %s on %s: %w%s", serverBinary, s.Addr, err, s.logTail())
 	}
@@ -196,7 +196,8 @@ func (s *Server) launch(discardData bool) (*childProcess, error) {
 	return startChild(cmd)
 }
 
-// Stop lets the server save its data and exit, as an operator does. It kills a server that takes longer than stopTimeout.
+// Stop lets the server save its data and exit, as an operator does. It kills a server that takes longer than
+// stopTimeout.
 func (s *Server) Stop() {
 	child := s.latestChild.Load()
 	if child == nil {

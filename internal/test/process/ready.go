@@ -21,9 +21,9 @@ const (
 	logTailBytes = 2000
 )
 
-// awaitReady waits until the child answers on the server's port. It fails if the child exits, if another server
+// waitForReady waits until the child answers on the server's port. It fails if the child exits, if another server
 // answers, or if startTimeout passes.
-func (s *Server) awaitReady(child *childProcess) error {
+func (s *Server) waitForReady(child *childProcess) error {
 	var probeErr error
 	inTime := waitUntil(startTimeout, probeInterval, func() bool {
 		probeErr = s.probe(child.Pid)

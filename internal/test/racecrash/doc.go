@@ -1,13 +1,10 @@
-// Package racecrash keeps tests that use testing/synctest from crashing under
-// -race: imported, it gives the process one processor, and without -race does
-// nothing.
+// Package racecrash keeps tests that use testing/synctest from crashing under -race. Importing it sets GOMAXPROCS to 1
+// in race builds, and has no effect otherwise.
 //
-// A timer in a bubble that is due while nobody waits for it is fired by the
-// goroutine that looks at it. The race detector has one context for all timers
-// of a bubble, and when two goroutines do that at one moment on two processors
-// it dies with SIGSEGV or "ThreadSanitizer: CHECK failed". So in Go 1.26.8;
-// compare golang/go#78156, open when this was written.
+// If a timer in a bubble is due while no goroutine waits for it, the next goroutine that inspects it fires it. The race
+// detector has one context for all timers of a bubble. When two goroutines fire timers in parallel, it crashes with
+// SIGSEGV or "ThreadSanitizer: CHECK failed". This occurs in Go 1.26.8; see also golang/go#78156.
 package racecrash
 
-// On says that the race detector is on, which makes all ten times slower.
+// On reports whether the race detector is enabled, which makes tests about ten times slower.
 var On bool

@@ -16,14 +16,14 @@ import (
 
 const sentinelCount = 3
 
-// Config describes a Group. The servers keep an append-only file, as under the common Helm charts. All other settings
-// are the defaults of Redis. So a replica gets its copy after 5 s, and a master counts as down after 30 s.
+// Config describes a Group. The servers keep an append-only file, as with the common Helm charts. All other settings
+// are the Redis defaults, so a replica's initial sync starts after 5 s, and a master counts as down after 30 s.
 type Config struct {
 	// Replicas is the number of replicas.
 	Replicas int
 	// Settings are lines for the configuration of the master and of each replica, such as "min-replicas-to-write 1".
 	Settings []string
-	// SentinelSettings are lines for that of each Sentinel, such as "sentinel down-after-milliseconds m 2000".
+	// SentinelSettings are configuration lines for each Sentinel, such as "sentinel down-after-milliseconds m 2000".
 	SentinelSettings []string
 	// Password is required by all servers and Sentinels, unless it is "".
 	Password string
@@ -70,7 +70,7 @@ func (g *Group) start() error {
 		}
 	}
 	// A Sentinel that misses a replica in its first INFO learns of it only ten seconds later.
-	if err := await(func() error { return checkReplicasAttached(master, g.config.Replicas) }); err != nil {
+	if err := waitFor(func() error { return checkReplicasAttached(master, g.config.Replicas) }); err != nil {
 		return err
 	}
 	for range sentinelCount {
@@ -153,8 +153,8 @@ func (g *Group) FailoverOptions() *redis.FailoverOptions {
 	}
 }
 
-// Master returns the server that most of the Sentinels that answer name as the master, or nil if none answers. A
-// master that is down stays the master until a replica has taken over.
+// Master returns the server that most responding Sentinels report as the master, or nil if none responds. A master that
+// is down remains the master until a replica has taken over.
 func (g *Group) Master() *Server {
 	var master *Server
 	votes := map[*Server]int{}
@@ -192,8 +192,8 @@ func (g *Group) masterNamedBy(sentinel *Server) *Server {
 // it. The old master is not paused. It takes writes until the Sentinels make it a replica, about ten seconds later.
 func (g *Group) FailOver() (*Server, error) {
 	old := g.Master()
-	// A Sentinel refuses while it knows no fit replica, and during an earlier failover.
-	err := await(func() error {
+	// A Sentinel refuses while it knows no eligible replica, and during an earlier failover.
+	err := waitFor(func() error {
 		sentinels := answering(g.sentinels)
 		if len(sentinels) == 0 {
 			return errNoMaster
@@ -204,7 +204,7 @@ func (g *Group) FailOver() (*Server, error) {
 		return nil, err
 	}
 	var promoted *Server
-	err = await(func() error {
+	err = waitFor(func() error {
 		promoted = g.Master()
 		if promoted == nil || promoted == old {
 			return errors.New("the Sentinels name no new master")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
@@ -12,36 +13,30 @@ import (
 func TestGroupKeepsRolesAndDataThroughAFailoverAndARestart(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	group := sentineltest.NewGroup(t, sentineltest.Config{Replicas: 2, Password: "secret", Settings: []string{"repl-diskless-sync-delay 0"}})
 	client := redis.NewFailoverClient(group.FailoverOptions())
 	defer client.Close()
-	must(client.Set(t.Context(), "key", "value", 0).Err())
+	require.NoError(t, client.Set(t.Context(), "key", "value", 0).Err())
 
 	old := group.Master()
 	promoted, err := group.FailOver()
-	must(err)
+	require.NoError(t, err)
 	for _, sentinel := range group.Sentinels() {
 		// With the default periods, the Sentinels would take ten seconds to make the old master a replica.
-		must(sentinel.Client().Do(t.Context(), "SENTINEL", "DEBUG", "PUBLISH-PERIOD", 500, "INFO-PERIOD", 500).Err())
+		require.NoError(t, sentinel.Client().Do(t.Context(), "SENTINEL", "DEBUG", "PUBLISH-PERIOD", 500, "INFO-PERIOD", 500).Err())
 	}
-	must(group.AwaitHealthy())
+	require.NoError(t, group.AwaitHealthy())
 	if promoted == old || group.Master() != promoted || old.Info("role") != "slave" {
 		t.Fatalf("after the failover %s is the master, and the old master %s is a %s", group.Master().Addr(), old.Addr(), old.Info("role"))
 	}
 
 	promoted.Stop()
 	if promoted.Running() {
-		t.Fatal("the server runs after Stop")
+		t.Fatal("the server is still running after Stop")
 	}
-	must(promoted.Start())
+	require.NoError(t, promoted.Start())
 	if role := promoted.Info("role"); role != "master" {
 		t.Errorf("the promoted server came back as a %s", role)
 	}
-	must(promoted.Client().Get(t.Context(), "key").Err())
+	require.NoError(t, promoted.Client().Get(t.Context(), "key").Err())
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// awaitTimeout is only there to catch a hang.
-const awaitTimeout = 2 * time.Minute
+// hangTimeout is long enough that only a hang exceeds it.
+const hangTimeout = 2 * time.Minute
 
 var errNoMaster = errors.New("no Sentinel names a master")
 
 // AwaitHealthy waits until the processes that are neither down nor paused agree: each server but the master is online
 // as its replica, and each Sentinel names that master, has no failover in progress, and knows these replicas and the
 // other Sentinels. After two minutes it returns an error that says what is missing.
-func (g *Group) AwaitHealthy() error { return await(g.checkHealth) }
+func (g *Group) AwaitHealthy() error { return waitFor(g.checkHealth) }
 
 func (g *Group) checkHealth() error {
 	master := g.Master()
@@ -73,7 +73,7 @@ func (g *Group) checkSentinel(sentinel, master *Server, replicas []*Server) erro
 	return nil
 }
 
-// checkReplicasAttached returns nil once the replicas have asked the master for their copy.
+// checkReplicasAttached returns nil once the replicas have requested their initial sync.
 func checkReplicasAttached(master *Server, count int) error {
 	if attached := master.Info("connected_slaves"); attached != strconv.Itoa(count) {
 		return fmt.Errorf("the master has %s of %d replicas", attached, count)
@@ -81,21 +81,21 @@ func checkReplicasAttached(master *Server, count int) error {
 	return nil
 }
 
-// answering returns those of the servers that are neither down nor paused.
+// answering returns the servers that are neither down nor paused.
 func answering(servers []*Server) []*Server {
 	return slices.DeleteFunc(slices.Clone(servers), func(s *Server) bool { return !s.answers() })
 }
 
-// await repeats check until it returns nil. After awaitTimeout it returns the last error.
-func await(check func() error) error {
-	deadline := time.Now().Add(awaitTimeout)
+// waitFor retries check until it returns nil. After hangTimeout it returns the last error.
+func waitFor(check func() error) error {
+	deadline := time.Now().Add(hangTimeout)
 	for {
 		err := check()
 		if err == nil {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("sentineltest: after %v: %w", awaitTimeout, err)
+			return fmt.Errorf("sentineltest: after %v: %w", hangTimeout, err)
 		}
 		time.Sleep(50 * time.Millisecond)
 	}

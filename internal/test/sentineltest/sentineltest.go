@@ -1,7 +1,7 @@
 // Package sentineltest starts real Sentinels for tests and benchmarks. It needs redis-server on the PATH.
 //
-// A [Group] is a whole deployment: a master, its replicas and three Sentinels. [Start] gives a lone Sentinel to a
-// master that runs already, which is enough to test an address.
+// A [Group] is a whole deployment: a master, its replicas and three Sentinels. [Start] adds a single Sentinel to a
+// running master, which is enough to test an address.
 package sentineltest
 
 import (

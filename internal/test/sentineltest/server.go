@@ -83,7 +83,7 @@ func (s *Server) Info(field string) string {
 	return value
 }
 
-// Start starts the server with its data, and returns when it has loaded them. A server that runs is killed first.
+// Start starts the server and returns when it has loaded its data. A running server is killed first.
 func (s *Server) Start() error { return s.start(false) }
 
 // StartEmpty is like Start, but the server has lost its data.

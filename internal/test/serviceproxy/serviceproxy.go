@@ -1,10 +1,10 @@
-// Package serviceproxy imitates, for tests, a hosted service whose scripts may not call INFO.
+// Package serviceproxy imitates, for tests, a managed service whose scripts may not call INFO.
 //
 // The servers behind a [Proxy] are started with [ServerArgs], which renames INFO. The proxy still answers
 // INFO for clients, but without anything that identifies a server. It also keeps its clients' connections open
 // when the server behind it restarts or is replaced. So only the witness guard can notice such a change.
 //
-// [StartServerless] imitates another kind of service, which wants a key in each script. [StartDragonfly] imitates Dragonfly.
+// [StartServerless] imitates a service that requires a key in every script. [StartDragonfly] imitates Dragonfly.
 package serviceproxy
 
 import (
@@ -37,11 +37,12 @@ type Proxy struct {
 	dragonfly *Dragonfly
 }
 
-// Start starts a Proxy before the server at serverAddr. The Proxy and its connections end with the test.
+// Start starts a Proxy in front of the server at serverAddr. The Proxy and its connections close when the test ends.
 func Start(t testing.TB, serverAddr string) *Proxy { return start(t, &Proxy{}, serverAddr) }
 
-// StartServerless is like Start, for a Proxy that refuses scripts without keys, as ElastiCache Serverless does. Its server
-// needs no ServerArgs. It should be a cluster of one master, which refuses keys of several hash slots in one script.
+// StartServerless is like Start, for a Proxy that refuses scripts without keys, as ElastiCache Serverless does. Its
+// server needs no ServerArgs. It should be a cluster of one master, which refuses keys of several hash slots in one
+// script.
 func StartServerless(t testing.TB, serverAddr string) *Proxy {
 	return start(t, &Proxy{isServerless: true}, serverAddr)
 }
@@ -74,7 +75,7 @@ func start(t testing.TB, p *Proxy, serverAddr string) *Proxy {
 // Addr returns the address to which clients connect.
 func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 
-// LeadTo sends all further commands to another server, also those on open connections.
+// LeadTo sends all further commands to another server, including commands on open connections.
 func (p *Proxy) LeadTo(serverAddr string) { p.serverAddr.Store(&serverAddr) }
 
 // session is the state of one client's connection.
@@ -83,8 +84,8 @@ type session struct {
 	server     net.Conn
 	replies    *bufio.Reader
 	serverAddr string
-	// login is the client's AUTH command, which each new connection to a server repeats.
-	login []string
+	// authCommand is the client's AUTH command, which each new connection to a server repeats.
+	authCommand []string
 }
 
 // identityLine matches the lines of INFO that identify a server or its data.
@@ -115,7 +116,7 @@ func (p *Proxy) serve(client net.Conn) {
 				continue
 			}
 		case "auth":
-			s.login = words
+			s.authCommand = words
 		}
 		if p.dragonfly != nil {
 			p.dragonfly.rewriteCommand(words)
@@ -164,8 +165,8 @@ func (s *session) connect(serverAddr string) error {
 	s.server = server
 	s.replies = bufio.NewReader(server)
 	s.serverAddr = serverAddr
-	if s.login != nil {
-		_, _, err = s.forward(serverAddr, s.login)
+	if s.authCommand != nil {
+		_, _, err = s.forward(serverAddr, s.authCommand)
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-// Package testnode gives the nodes of package redlocktest to the tests inside the library's packages.
+// Package testnode makes the nodes of package redlocktest available to the library's in-package tests.
 //
 // Those tests cannot import redlocktest, which imports the library to make Lockers. They import this package instead.
 // An external test file of their package imports [github.com/quorumlock/redlock/internal/test/testnode/link], which
@@ -47,7 +47,7 @@ func Piped() Option { return func(c *Config) { c.Piped = true } }
 // Processes starts a real server, and skips the test if none is installed.
 func Processes() Option { return func(c *Config) { c.Processes = true } }
 
-// Proxied gives a real server the network faults.
+// Proxied puts a proxy in front of a real server, so that tests can inject network faults.
 func Proxied() Option { return func(c *Config) { c.Proxied = true } }
 
 // Persist lets all data survive a restart.
@@ -59,7 +59,7 @@ func Args(args ...string) Option { return func(c *Config) { c.Args = append(c.Ar
 // Start is set by package link.
 var Start func(testing.TB, Config) Node
 
-// New starts a node that ends with the test.
+// New starts a node that is stopped when the test ends.
 func New(t testing.TB, opts ...Option) Node {
 	t.Helper()
 	if Start == nil {
