@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// instantNode grants every request at once, and allocates nothing.
+// instantNode grants every request immediately, and allocates nothing.
 type instantNode struct{}
 
 func (instantNode) Addr() string { return "instant" }
@@ -18,7 +18,7 @@ func (instantNode) Send(req node.Request, done func(node.Reply)) {
 	done(node.Reply{Vote: quorum.Granted, Sent: true, Token: req.Token})
 }
 
-// The count is that of the layers above the transport. Two of its allocations are closures that only a user's node needs.
+// The limit covers the layers above the transport. Two of the allocations are closures that only custom nodes need.
 func TestAllocationsOfALockAndUnlock(t *testing.T) {
 	limit := 30.0
 	if racecrash.On {

@@ -1,6 +1,7 @@
 package redlock_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -11,14 +12,14 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// stored takes x, waits until all nodes have it, detaches it and starts the stopwatch. It returns the value.
-func (c *client) stored(take way, opts ...redlock.LockOption) string {
+// mustAcquireAndDetach acquires "x", waits for all nodes, detaches the lock, resets the stopwatch and returns the value.
+func (c *client) mustAcquireAndDetach(acquire acquireFunc, opts ...redlock.LockOption) string {
 	c.Helper()
-	k := c.get(take, opts...)
+	lock := c.mustAcquire(acquire, opts...)
 	time.Sleep(20 * ms)
-	value, err := k.Detach()
-	c.ok(err)
-	c.start()
+	value, err := lock.Detach()
+	c.assertNoError(err)
+	c.resetStopwatch()
 	return value
 }
 
@@ -29,223 +30,223 @@ func TestStoredValueIsExtendedRepeatedlyAndReleased(t *testing.T) {
 		"without guard and tokens": {redlock.WithoutRestartGuard(), redlock.WithoutFencing()},
 		"early unlock":             {redlock.WithEarlyUnlock()},
 	}
-	for kind, take := range map[string]way{"writer": trying, "reader": tryReading} {
+	for kind, acquire := range map[string]acquireFunc{"writer": tryLock, "reader": tryRLock} {
 		t.Run(kind, func(t *testing.T) {
-			rows(t, scripted(3), options, func(c *client, opts []redlock.Option) {
-				value := c.plain(opts...).stored(take, redlock.Lease(2*sec), redlock.Meta("a~b"))
+			forEachCase(t, embeddedNodes(3), options, func(c *client, opts []redlock.Option) {
+				value := c.newDirectClient(opts...).mustAcquireAndDetach(acquire, redlock.Lease(2*sec), redlock.Meta("a~b"))
 				for _, d := range []time.Duration{2 * sec, 5 * sec, time.Minute} {
-					other := c.plain(opts...)
-					c.start()
+					other := c.newDirectClient(opts...)
+					c.resetStopwatch()
 					until, err := other.Extend(background, "x", value, d)
-					c.ok(err)
-					c.same("validity", until.Sub(c.began), d-d/100-2*ms)
-					c.ok(other.Close())
-					c.at(until.Sub(c.began) - 500*ms)
-					c.is(c.err(trying), redlock.ErrHeld)
+					c.assertNoError(err)
+					c.assertEqual("validity", until.Sub(c.stopwatchStart), d-d/100-2*ms)
+					c.assertNoError(other.Close())
+					c.sleepUntil(until.Sub(c.stopwatchStart) - 500*ms)
+					c.assertErrorIs(c.acquireErr(tryLock), redlock.ErrHeld)
 				}
-				other := c.plain(opts...)
-				c.ok(other.Release(background, "x", value))
-				c.is(other.Release(background, "x", value), redlock.ErrLost)
-				c.is(errOf(other.Extend(background, "x", value, sec)), redlock.ErrLost)
-				c.clean()
+				other := c.newDirectClient(opts...)
+				c.assertNoError(other.Release(background, "x", value))
+				c.assertErrorIs(other.Release(background, "x", value), redlock.ErrLost)
+				c.assertErrorIs(errOf(other.Extend(background, "x", value, sec)), redlock.ErrLost)
+				c.healAndAssertClean()
 			})
 		})
 	}
 }
 
 func TestExpiredValueLeavesTheNextHolderAlone(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		first := c.hold(redlock.Lease(sec))
+	embeddedNodes(3).run(t, func(c *client) {
+		first := c.mustHoldOnAllNodes(redlock.Lease(sec))
 		value, _ := first.Detach()
-		c.ok(errOf(c.Extend(background, "x", value, sec)))
-		c.at(1100 * ms)
-		c.is(errOf(c.Extend(background, "x", value, ttl)), redlock.ErrLost)
-		c.empty()
-		next := c.hold(redlock.Lease(sec))
-		c.rises(first, next)
-		c.is(errOf(c.Extend(background, "x", value, ttl)), redlock.ErrLost)
-		c.is(c.Release(background, "x", value), redlock.ErrLost)
-		c.that(c.expiry(0) <= sec, "the next holder's key expires at %v", c.expiry(0))
-		c.done(next)
+		c.assertNoError(errOf(c.Extend(background, "x", value, sec)))
+		c.sleepUntil(1100 * ms)
+		c.assertErrorIs(errOf(c.Extend(background, "x", value, defaultTTL)), redlock.ErrLost)
+		c.assertNoKeys()
+		next := c.mustHoldOnAllNodes(redlock.Lease(sec))
+		c.assertTokensIncrease(first, next)
+		c.assertErrorIs(errOf(c.Extend(background, "x", value, defaultTTL)), redlock.ErrLost)
+		c.assertErrorIs(c.Release(background, "x", value), redlock.ErrLost)
+		c.assertTrue(c.keyExpiry(node0) <= sec, "the next holder's key expires at %v", c.keyExpiry(node0))
+		c.unlockAndAssertClean(next)
 	})
 }
 
 func TestValueOfAnotherLibrary(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		c.seize(sec)
-		c.ok(errOf(c.plain().Extend(background, "x", stranger, time.Hour)))
-		c.at(5 * sec)
-		c.same("nodes with the value", c.have(stranger), "[0 1 2]")
-		c.ok(c.Release(background, "x", stranger))
-		c.at(6 * sec)
-		c.same("nodes with the value", c.have(stranger), "[]")
+	embeddedNodes(3).run(t, func(c *client) {
+		c.plantForeignLock(sec)
+		c.assertNoError(errOf(c.newDirectClient().Extend(background, "x", foreignValue, time.Hour)))
+		c.sleepUntil(5 * sec)
+		c.assertEqual("nodes with the value", c.nodesWithValue(foreignValue), "[0 1 2]")
+		c.assertNoError(c.Release(background, "x", foreignValue))
+		c.sleepUntil(6 * sec)
+		c.assertEqual("nodes with the value", c.nodesWithValue(foreignValue), "[]")
 	})
 }
 
 func TestReleaseByValueWakesAWaiter(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		value := c.stored(trying)
-		waits := c.client().queue(locking)
-		c.start()
-		c.ok(c.Release(background, "x", value))
-		k := waits.lock()
-		c.within(0, 50*ms)
-		c.done(k)
+	embeddedNodes(3).run(t, func(c *client) {
+		value := c.mustAcquireAndDetach(tryLock)
+		pending := c.newClient().enqueueWaiter(blockingLock)
+		c.resetStopwatch()
+		c.assertNoError(c.Release(background, "x", value))
+		lock := pending.waitForLock()
+		c.assertElapsedBetween(0, 50*ms)
+		c.unlockAndAssertClean(lock)
 	})
 }
 
 func TestStoredValueWhileNodesAreDown(t *testing.T) {
-	each(t, modelled(3), []string{"dead", "hung"}, func(c *client, fault string) {
-		value := c.stored(trying)
-		c.set(deadOrHung[fault], 0)
-		c.ok(errOf(c.Extend(background, "x", value, ttl)))
-		c.set(deadOrHung[fault], 1)
-		c.is(errOf(c.Extend(background, "x", value, ttl)), redlock.ErrNoQuorum)
-		c.same("nodes with the value", c.have(value), "[0 1 2]")
+	forEachValue(t, modelNodes(3), []string{"refuses connections", "drops requests"}, func(c *client, fault string) {
+		value := c.mustAcquireAndDetach(tryLock)
+		c.setLinks(nodeOutages[fault], node0)
+		c.assertNoError(errOf(c.Extend(background, "x", value, defaultTTL)))
+		c.setLinks(nodeOutages[fault], node1)
+		c.assertErrorIs(errOf(c.Extend(background, "x", value, defaultTTL)), redlock.ErrNoQuorum)
+		c.assertEqual("nodes with the value", c.nodesWithValue(value), "[0 1 2]")
 		err := c.Release(background, "x", value)
-		c.is(err, redlock.ErrNoQuorum)
-		c.blames(err, 0, 1)
-		c.clean()
+		c.assertErrorIs(err, redlock.ErrNoQuorum)
+		c.assertErrorNamesNodes(err, node0, node1)
+		c.healAndAssertClean()
 	})
-	// The name is free, since a majority is without the value.
-	modelled(3).run(t, "a bare majority", func(c *client) {
-		value := c.stored(trying)
-		c.del("x", 2)
-		c.set(dead, 0)
-		c.ok(c.Release(background, "x", value))
-		c.clean()
+	// The lock is free, since a majority is without the value.
+	modelNodes(3).subtest(t, "a bare majority", func(c *client) {
+		value := c.mustAcquireAndDetach(tryLock)
+		c.deleteKey("x", node2)
+		c.setLinks(refuseConnections, node0)
+		c.assertNoError(c.Release(background, "x", value))
+		c.healAndAssertClean()
 	})
 }
 
 func TestShutdownNamesAStoredValueThatItCouldNotRelease(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		value := c.stored(trying)
-		c.set(dead)
-		c.is(c.Release(background, "x", value), redlock.ErrNoQuorum)
-		c.is(c.Shutdown(c.ending(sec)), redlock.ErrUnreleased, expired)
-		c.is(c.Release(background, "x", value), redlock.ErrClosed)
-		c.is(errOf(c.Extend(background, "x", value, ttl)), redlock.ErrClosed)
-		c.at(ttl + sec)
+	modelNodes(3).run(t, func(c *client) {
+		value := c.mustAcquireAndDetach(tryLock)
+		c.setLinks(refuseConnections)
+		c.assertErrorIs(c.Release(background, "x", value), redlock.ErrNoQuorum)
+		c.assertErrorIs(c.Shutdown(c.ctxWithTimeout(sec)), redlock.ErrUnreleased, context.DeadlineExceeded)
+		c.assertErrorIs(c.Release(background, "x", value), redlock.ErrClosed)
+		c.assertErrorIs(errOf(c.Extend(background, "x", value, defaultTTL)), redlock.ErrClosed)
+		c.sleepUntil(defaultTTL + sec)
 	})
 }
 
-func TestStoredValueAndAnEndedContext(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		value := c.stored(trying)
-		c.is(errOf(c.Extend(cancelled(0), "x", value, ttl)), canceled, errOwn)
-		c.same("extensions", c.asked(node.Extend), 0)
-		c.ok(c.Release(cancelled(0), "x", value))
-		c.empty()
+func TestStoredValueAndACancelledContext(t *testing.T) {
+	modelNodes(3).run(t, func(c *client) {
+		value := c.mustAcquireAndDetach(tryLock)
+		c.assertErrorIs(errOf(c.Extend(ctxCanceledAfter(0), "x", value, defaultTTL)), context.Canceled, errCustom)
+		c.assertEqual("extensions", c.broadcastCount(node.Extend), 0)
+		c.assertNoError(c.Release(ctxCanceledAfter(0), "x", value))
+		c.assertNoKeys()
 	})
 }
 
 func TestExtendByValueThatComesTooLate(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		value := c.stored(trying)
-		c.set(stalls(sec))
-		c.is(errOf(c.Extend(background, "x", value, 2500*ms)), redlock.ErrNoQuorum)
+	modelNodes(3).run(t, func(c *client) {
+		value := c.mustAcquireAndDetach(tryLock)
+		c.setLinks(blockSend(sec))
+		c.assertErrorIs(errOf(c.Extend(background, "x", value, 2500*ms)), redlock.ErrNoQuorum)
 	})
 }
 
 // R19: a catch-up could copy the key that the failed extension has prolonged.
 func TestExtendByValueReleasesWhatAMinorityHasKept(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		value := c.stored(trying)
-		c.del("x", 1, 2)
-		c.is(errOf(c.plain().Extend(background, "x", value, time.Hour)), redlock.ErrLost)
-		c.clean()
+	embeddedNodes(3).run(t, func(c *client) {
+		value := c.mustAcquireAndDetach(tryLock)
+		c.deleteKey("x", node1, node2)
+		c.assertErrorIs(errOf(c.newDirectClient().Extend(background, "x", value, time.Hour)), redlock.ErrLost)
+		c.healAndAssertClean()
 	})
 }
 
 // R11: only the key on the first node keeps others out until the end of the validity.
-func TestExtendByValueKeepsTheKeysThatAnEmptiedNodeLeaves(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		value := c.stored(trying)
-		c.del("x", 2)
-		c.ok(c.embedded.Node(1).RestartEmpty())
-		other := c.plain()
-		c.is(errOf(other.Extend(background, "x", value, ttl)), redlock.ErrLost)
-		c.at(sec)
-		c.is(other.err(trying), redlock.ErrHeld)
+func TestExtendByValueKeepsRemainingKeysAfterDataLoss(t *testing.T) {
+	embeddedNodes(3).run(t, func(c *client) {
+		value := c.mustAcquireAndDetach(tryLock)
+		c.deleteKey("x", node2)
+		c.assertNoError(c.embedded.Node(1).RestartEmpty())
+		other := c.newDirectClient()
+		c.assertErrorIs(errOf(other.Extend(background, "x", value, defaultTTL)), redlock.ErrLost)
+		c.sleepUntil(sec)
+		c.assertErrorIs(other.acquireErr(tryLock), redlock.ErrHeld)
 	})
 }
 
 // R19: the extension lists the lock, so that each node gets a copy after its restart.
 func TestLockThatWasMadeLongByValueOutlastsARollingRestart(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		value := c.stored(trying)
-		other := c.plain()
-		c.ok(errOf(other.Extend(background, "x", value, time.Hour)))
+	embeddedNodes(3).run(t, func(c *client) {
+		value := c.mustAcquireAndDetach(tryLock)
+		other := c.newDirectClient()
+		c.assertNoError(errOf(other.Extend(background, "x", value, time.Hour)))
 		for _, n := range c.embedded.Nodes() {
 			time.Sleep(sec)
-			c.ok(n.RestartEmpty())
+			c.assertNoError(n.RestartEmpty())
 			for range 15 {
 				time.Sleep(sec)
-				c.is(other.err(trying), redlock.ErrHeld)
+				c.assertErrorIs(other.acquireErr(tryLock), redlock.ErrHeld)
 			}
 		}
-		c.ok(other.Release(background, "x", value))
-		c.clean()
+		c.assertNoError(other.Release(background, "x", value))
+		c.healAndAssertClean()
 	})
 }
 
 func TestCallsByValueGoThroughALockOfTheSameLocker(t *testing.T) {
-	modelled(3).run(t, "Extend", func(c *client) {
-		k := c.hold(redlock.Lease(sec))
-		until, err := c.Extend(background, "x", k.Value(), 5*sec)
-		c.ok(err)
-		c.same("Until", k.Until(), until)
-		c.at(4 * sec)
-		c.ok(k.Err())
-		c.set(dead)
-		c.is(errOf(c.Extend(background, "x", k.Value(), 5*sec)), redlock.ErrNoQuorum)
-		c.set(well)
-		c.done(k)
+	modelNodes(3).subtest(t, "Extend", func(c *client) {
+		lock := c.mustHoldOnAllNodes(redlock.Lease(sec))
+		until, err := c.Extend(background, "x", lock.Value(), 5*sec)
+		c.assertNoError(err)
+		c.assertEqual("Until", lock.Until(), until)
+		c.sleepUntil(4 * sec)
+		c.assertNoError(lock.Err())
+		c.setLinks(refuseConnections)
+		c.assertErrorIs(errOf(c.Extend(background, "x", lock.Value(), 5*sec)), redlock.ErrNoQuorum)
+		c.setLinks(healthy)
+		c.unlockAndAssertClean(lock)
 	})
-	modelled(3).run(t, "Release", func(c *client) {
-		k := c.hold()
-		nested := c.must(c.Lock(k.Context(), "x", redlock.Reentrant()))
-		c.is(c.Release(background, "y", k.Value()), redlock.ErrLost)
-		c.ok(k.Err())
-		c.ok(c.Release(background, "x", k.Value()))
-		c.ended(k, redlock.ErrReleased)
-		c.ended(nested, redlock.ErrReleased)
-		c.is(c.Release(background, "x", k.Value()), redlock.ErrLost)
-		c.is(k.Unlock(background), redlock.ErrReleased)
-		c.same("ends of releases", len(c.events(redlock.ReleaseEnded)), 1)
-		c.clean()
+	modelNodes(3).subtest(t, "Release", func(c *client) {
+		lock := c.mustHoldOnAllNodes()
+		nested := c.mustLock(c.Lock(lock.Context(), "x", redlock.Reentrant()))
+		c.assertErrorIs(c.Release(background, "y", lock.Value()), redlock.ErrLost)
+		c.assertNoError(lock.Err())
+		c.assertNoError(c.Release(background, "x", lock.Value()))
+		c.assertEndedWith(lock, redlock.ErrReleased)
+		c.assertEndedWith(nested, redlock.ErrReleased)
+		c.assertErrorIs(c.Release(background, "x", lock.Value()), redlock.ErrLost)
+		c.assertErrorIs(lock.Unlock(background), redlock.ErrReleased)
+		c.assertEqual("ends of releases", len(c.events(redlock.ReleaseEnded)), 1)
+		c.healAndAssertClean()
 	})
-	modelled(3).run(t, "a lost lock", func(c *client) {
-		k := c.hold()
-		c.del("x", 1, 2)
-		c.is(errOf(c.Extend(background, "x", k.Value(), ttl)), redlock.ErrLost)
-		c.ended(k, redlock.ErrLost)
-		c.is(c.Release(background, "x", k.Value()), redlock.ErrLost)
-		c.clean()
+	modelNodes(3).subtest(t, "a lost lock", func(c *client) {
+		lock := c.mustHoldOnAllNodes()
+		c.deleteKey("x", node1, node2)
+		c.assertErrorIs(errOf(c.Extend(background, "x", lock.Value(), defaultTTL)), redlock.ErrLost)
+		c.assertEndedWith(lock, redlock.ErrLost)
+		c.assertErrorIs(c.Release(background, "x", lock.Value()), redlock.ErrLost)
+		c.healAndAssertClean()
 	})
-	scripted(3).run(t, "after a Downgrade", func(c *client) {
-		k := c.hold()
-		writer := k.Value()
-		c.ok(k.Downgrade(background))
-		c.is(c.Release(background, "x", writer), redlock.ErrLost)
-		c.ok(k.Err())
-		c.ok(c.Release(background, "x", k.Value()))
-		c.ended(k, redlock.ErrReleased)
-		c.clean()
+	embeddedNodes(3).subtest(t, "after a Downgrade", func(c *client) {
+		lock := c.mustHoldOnAllNodes()
+		writer := lock.Value()
+		c.assertNoError(lock.Downgrade(background))
+		c.assertErrorIs(c.Release(background, "x", writer), redlock.ErrLost)
+		c.assertNoError(lock.Err())
+		c.assertNoError(c.Release(background, "x", lock.Value()))
+		c.assertEndedWith(lock, redlock.ErrReleased)
+		c.healAndAssertClean()
 	})
-	modelled(3).run(t, "MinHold", func(c *client) {
-		k := c.hold(redlock.MinHold(sec))
-		c.ok(c.Release(background, "x", k.Value()))
-		c.is(c.Release(background, "x", k.Value()), redlock.ErrLost)
-		c.is(c.err(trying), redlock.ErrHeld)
+	modelNodes(3).subtest(t, "MinHold", func(c *client) {
+		lock := c.mustHoldOnAllNodes(redlock.MinHold(sec))
+		c.assertNoError(c.Release(background, "x", lock.Value()))
+		c.assertErrorIs(c.Release(background, "x", lock.Value()), redlock.ErrLost)
+		c.assertErrorIs(c.acquireErr(tryLock), redlock.ErrHeld)
 	})
 }
 
 func TestValuesThatAreRefused(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		permit := c.get(tryAcquiring(2))
-		before := c.total()
-		for value, says := range map[string]string{
+	embeddedNodes(3).run(t, func(c *client) {
+		permit := c.mustAcquire(tryAcquirePermit(2))
+		before := c.totalRequests()
+		for value, wantText := range map[string]string{
 			"":                                  "value is empty",
 			protocol.ReadersMarker:              "marker",
 			protocol.ReadersMarker + ":team":    "marker",
@@ -253,12 +254,12 @@ func TestValuesThatAreRefused(t *testing.T) {
 			strings.Repeat("a", 11) + "~theirs": "12th byte",
 			permit.Value():                      "permit",
 		} {
-			c.refused(c.Release(background, "x", value), says)
-			c.refused(errOf(c.Extend(background, "x", value, ttl)), says)
+			c.assertConfigError(c.Release(background, "x", value), wantText)
+			c.assertConfigError(errOf(c.Extend(background, "x", value, defaultTTL)), wantText)
 		}
-		c.refused(c.Release(background, "", ""), "name is empty", "value is empty")
-		c.refused(errOf(c.Extend(background, "x", "value", 0)), "TTL 0s")
-		c.same("requests", c.total(), before)
-		c.done(permit)
+		c.assertConfigError(c.Release(background, "", ""), "name is empty", "value is empty")
+		c.assertConfigError(errOf(c.Extend(background, "x", "value", 0)), "TTL 0s")
+		c.assertEqual("requests", c.totalRequests(), before)
+		c.unlockAndAssertClean(permit)
 	})
 }

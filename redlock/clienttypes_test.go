@@ -23,7 +23,7 @@ import (
 // inNewerWrappers returns the client inside the wrappers that the oldest go-redis lacks. newest_test.go sets it.
 var inNewerWrappers = func(redis.UniversalClient) []redis.UniversalClient { return nil }
 
-// embeddingClient is a program's wrapper.
+// embeddingClient is an application's wrapper.
 type embeddingClient struct{ redis.UniversalClient }
 
 // withWrappers returns the client, and the same inside each kind of wrapper.
@@ -32,8 +32,8 @@ func withWrappers(client redis.UniversalClient) []redis.UniversalClient {
 	return append(all, inNewerWrappers(client)...)
 }
 
-// wantVerdict gives New the client in each wrapper, and then closes it. refusal is empty if the client is accepted.
-func wantVerdict(t *testing.T, client redis.UniversalClient, options []redlock.Option, refusal string) {
+// assertNewResult calls New with the client in each wrapper, and then closes the client. It expects an ErrConfig that contains refusal, or no ErrConfig if refusal is empty.
+func assertNewResult(t *testing.T, client redis.UniversalClient, options []redlock.Option, refusal string) {
 	t.Helper()
 	defer client.Close()
 	for _, wrapped := range withWrappers(client) {
@@ -71,7 +71,7 @@ func TestClientTypes(t *testing.T) {
 			{routed, nil, "use redis.NewFailoverClient"},
 			{ring, weak, "a Ring shards"},
 		} {
-			wantVerdict(t, c.client, c.options, c.refusal)
+			assertNewResult(t, c.client, c.options, c.refusal)
 		}
 	})
 }

@@ -11,37 +11,38 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-func TestIdleLockerRestsAfterItsClientsAreClosed(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		u := c.unclosed()
-		l := u.newLocker()
-		held := c.hold()
-		later(sec, func() { c.unlock(held) })
-		c.ok(l.Do(background, "x", doNothing))
-		u.closeClients()
+// Once its go-redis clients are closed, an idle Locker stops all connections, traffic and timers. Lock then fails, but Inspect still reconnects.
+func TestIdleLockerDisconnectsAfterItsClientsAreClosed(t *testing.T) {
+	embeddedNodes(3).run(t, func(c *client) {
+		fixture := c.newUnclosedFixture()
+		locker := fixture.newLocker()
+		held := c.mustHoldOnAllNodes()
+		runAfter(sec, func() { c.unlock(held) })
+		c.assertNoError(locker.Do(background, "x", doNothing))
+		fixture.closeClients()
 		time.Sleep(5 * sec)
-		u.wantQuiet()
-		u.same("alarms", u.events(redlock.NodeDown, redlock.NodeRemoved), "[]")
+		fixture.assertNoTraffic()
+		fixture.assertEqual("unexpected events", fixture.events(redlock.NodeDown, redlock.NodeRemoved), "[]")
 
-		_, err := l.Lock(background, "x")
-		c.says(err, "the Redis client was closed")
-		c.ok(errOf(l.Inspect(background, "x")))
+		_, err := locker.Lock(background, "x")
+		c.assertErrorContains(err, "the Redis client was closed")
+		c.assertNoError(errOf(locker.Inspect(background, "x")))
 		time.Sleep(2 * sec)
-		u.wantQuiet()
-		u.wantNoTimer(l)
+		fixture.assertNoTraffic()
+		fixture.assertNoTimer(locker)
 	})
 }
 
-func TestOnlyTheNodeOfAClosedClientRests(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		u := c.unclosed()
-		l := u.newLocker()
-		defer l.Close()
-		u.closeClients(1)
+func TestOnlyTheNodeOfAClosedClientDisconnects(t *testing.T) {
+	embeddedNodes(3).run(t, func(c *client) {
+		fixture := c.newUnclosedFixture()
+		locker := fixture.newLocker()
+		defer locker.Close()
+		fixture.closeClients(node1)
 		time.Sleep(2 * sec)
-		c.same("quiet", []bool{u.isQuiet(0), u.isQuiet(1), u.isQuiet(2)}, "[false true false]")
-		c.ok(l.Do(background, "x", func(context.Context, *redlock.Lock) error {
-			c.that(u.isQuiet(1), "a lock on the others ends the quiet")
+		c.assertEqual("quiet", []bool{fixture.hasNoTraffic(node0), fixture.hasNoTraffic(node1), fixture.hasNoTraffic(node2)}, "[false true false]")
+		c.assertNoError(locker.Do(background, "x", func(context.Context, *redlock.Lock) error {
+			c.assertTrue(fixture.hasNoTraffic(node1), "a lock on the other nodes caused traffic on the closed client")
 			return nil
 		}))
 	})
@@ -49,68 +50,68 @@ func TestOnlyTheNodeOfAClosedClientRests(t *testing.T) {
 
 // A client behind Sentinel cannot dial once it is closed, so the release needs the connection that is open.
 func TestHeldLockKeepsTheConnectionOfAClosedClient(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
-		u := c.unclosed()
-		k := c.must(u.newLocker().Lock(background, "x", redlock.Lease(time.Minute)))
-		u.closeClients()
-		dials := u.traffic[0].dials.Load()
+	embeddedNodes(1).run(t, func(c *client) {
+		fixture := c.newUnclosedFixture()
+		lock := c.mustLock(fixture.newLocker().Lock(background, "x", redlock.Lease(time.Minute)))
+		fixture.closeClients()
+		dials := fixture.traffic[0].dials.Load()
 		time.Sleep(30 * sec)
-		c.unlock(k)
-		c.same("dials", u.traffic[0].dials.Load(), dials)
+		c.unlock(lock)
+		c.assertEqual("dials", fixture.traffic[0].dials.Load(), dials)
 		time.Sleep(2 * sec)
-		u.wantQuiet()
+		fixture.assertNoTraffic()
 	})
 }
 
-func TestNodeThatIsDownRestsAndComesBack(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
-		u := c.unclosed()
-		l := u.newLocker()
+func TestDownNodeOfAClosedClientReconnectsOnlyOnDemand(t *testing.T) {
+	embeddedNodes(1).run(t, func(c *client) {
+		fixture := c.newUnclosedFixture()
+		locker := fixture.newLocker()
 		c.embedded.Node(0).Kill()
 		time.Sleep(5 * sec)
-		u.closeClients()
+		fixture.closeClients()
 		time.Sleep(2 * sec)
-		u.wantQuiet()
-		c.ok(c.embedded.Node(0).Restart())
-		c.ok(errOf(l.Inspect(background, "x")))
+		fixture.assertNoTraffic()
+		c.assertNoError(c.embedded.Node(0).Restart())
+		c.assertNoError(errOf(locker.Inspect(background, "x")))
 		time.Sleep(4 * sec)
-		u.wantQuiet()
+		fixture.assertNoTraffic()
 	})
 }
 
 type wrappedClient struct{ redis.UniversalClient }
 
-func TestLockerRestsAfterAWrappedClientIsClosed(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
-		u := c.unclosed()
-		l := u.newLockerOn([]redis.UniversalClient{wrappedClient{u.programs[0]}})
-		c.ok(l.Do(background, "x", doNothing))
-		u.closeClients()
+func TestLockerStopsTimersAfterAWrappedClientIsClosed(t *testing.T) {
+	embeddedNodes(1).run(t, func(c *client) {
+		fixture := c.newUnclosedFixture()
+		locker := fixture.newLockerOn([]redis.UniversalClient{wrappedClient{fixture.redisClients[0]}})
+		c.assertNoError(locker.Do(background, "x", doNothing))
+		fixture.closeClients()
 		for range 2 {
 			time.Sleep(3 * sec)
-			c.says(errOf(l.Lock(background, "x")), "the Redis client was closed")
+			c.assertErrorContains(errOf(locker.Lock(background, "x")), "the Redis client was closed")
 		}
 		time.Sleep(3 * sec)
-		u.wantNoTimer(l)
+		fixture.assertNoTimer(locker)
 	})
 }
 
 // A wrapper that has replaced its client only seems to be closed. Its node must be checked while it has a lock.
 func TestNodeWakesIfItsWrapperHasAnotherClient(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
-		u, next := c.unclosed(), c.unclosed()
-		wrapper := &wrappedClient{u.programs[0]}
-		l := u.newLockerOn([]redis.UniversalClient{wrapper})
-		defer l.Close()
-		u.closeClients()
+	embeddedNodes(1).run(t, func(c *client) {
+		fixture, next := c.newUnclosedFixture(), c.newUnclosedFixture()
+		wrapper := &wrappedClient{fixture.redisClients[0]}
+		locker := fixture.newLockerOn([]redis.UniversalClient{wrapper})
+		defer locker.Close()
+		fixture.closeClients()
 		time.Sleep(3 * sec)
 		synctest.Wait()
-		wrapper.UniversalClient = next.programs[0]
-		k := c.must(l.Lock(background, "x", redlock.Lease(ttl)))
+		wrapper.UniversalClient = next.redisClients[0]
+		lock := c.mustLock(locker.Lock(background, "x", redlock.Lease(defaultTTL)))
 		time.Sleep(sec / 2)
 		writes := next.traffic[0].writes.Load()
 		time.Sleep(2 * sec)
-		c.that(next.traffic[0].writes.Load() > writes, "the server is not checked")
-		c.unlock(k)
+		c.assertTrue(next.traffic[0].writes.Load() > writes, "the server is not checked")
+		c.unlock(lock)
 	})
 }

@@ -16,7 +16,7 @@ import (
 
 func refuseEveryDial(context.Context, string, string) (net.Conn, error) { return nil, errDown }
 
-func TestEveryConstructorListsAllItsFaults(t *testing.T) {
+func TestEveryConstructorReportsAllProblems(t *testing.T) {
 	newCluster := func(options redis.ClusterOptions) *redis.ClusterClient {
 		options.Dialer = refuseEveryDial
 		client := redis.NewClusterClient(&options)
@@ -31,43 +31,44 @@ func TestEveryConstructorListsAllItsFaults(t *testing.T) {
 
 	badTTL := redlock.WithTTL(-time.Second)
 	twoNames := redlock.WithNodeNames("a", "b")
-	want := func(phrases ...string) func(*redlock.Locker, error) {
-		return func(l *redlock.Locker, err error) {
+	// Every error must also report the invalid TTL. A phrase that starts with "not: " must be absent.
+	assertConfigError := func(phrases ...string) func(*redlock.Locker, error) {
+		return func(locker *redlock.Locker, err error) {
 			t.Helper()
 			for _, phrase := range append(phrases, "TTL -1s") {
 				phrase, isUnwanted := strings.CutPrefix(phrase, "not: ")
-				if l != nil || !errors.Is(err, redlock.ErrConfig) || strings.Contains(err.Error(), phrase) == isUnwanted {
+				if locker != nil || !errors.Is(err, redlock.ErrConfig) || strings.Contains(err.Error(), phrase) == isUnwanted {
 					t.Errorf("got %v, want an ErrConfig that has %q: %t", err, phrase, !isUnwanted)
 				}
 			}
 		}
 	}
-	want("no nodes")(redlock.NewClients(nil, badTTL))
-	want("node 2: the client is nil", "node 3: the client is nil", "not: node 1", "2 node names for 3")(
-		redlock.NewClients([]node.Client{newMaster(0), nil, (*master)(nil)}, badTTL, twoNames))
-	want("node 1: the client is nil", "2 node names for 1")(redlock.New([]redis.UniversalClient{nil}, badTTL, twoNames))
-	want("node 2 is nil", "not: node 1", "WithNodeNames cannot be used")(redlock.NewNodes([]node.Node{newMaster(0), nil}, badTTL, twoNames))
-	want("-1 voters", "not: node names")(redlock.NewCluster(cluster, redlock.ClusterOptions{Voters: -1}, badTTL, twoNames))
-	want("2 node names for 3", "remove the braces")(redlock.NewCluster(cluster, redlock.ClusterOptions{}, badTTL, twoNames, redlock.WithNamespace("{a}")))
-	want("no Addrs")(redlock.NewCluster(empty, redlock.ClusterOptions{}, badTTL))
-	want("not: no Addrs")(redlock.NewCluster(fixed, redlock.ClusterOptions{}, badTTL))
-	want("no Addrs", "2 node names for 1")(redlock.NewCluster(empty, redlock.ClusterOptions{}, badTTL, twoNames, redlock.WithBestEffort()))
-	want("2 node names for 1")(redlock.NewUniversal(sentinel, badTTL, twoNames))
+	assertConfigError("no nodes")(redlock.NewClients(nil, badTTL))
+	assertConfigError("node 2: the client is nil", "node 3: the client is nil", "not: node 1", "2 node names for 3")(
+		redlock.NewClients([]node.Client{newModelServer(0), nil, (*modelServer)(nil)}, badTTL, twoNames))
+	assertConfigError("node 1: the client is nil", "2 node names for 1")(redlock.New([]redis.UniversalClient{nil}, badTTL, twoNames))
+	assertConfigError("node 2 is nil", "not: node 1", "WithNodeNames cannot be used")(redlock.NewNodes([]node.Node{newModelServer(0), nil}, badTTL, twoNames))
+	assertConfigError("-1 voters", "not: node names")(redlock.NewCluster(cluster, redlock.ClusterOptions{Voters: -1}, badTTL, twoNames))
+	assertConfigError("2 node names for 3", "remove the braces")(redlock.NewCluster(cluster, redlock.ClusterOptions{}, badTTL, twoNames, redlock.WithNamespace("{a}")))
+	assertConfigError("no Addrs")(redlock.NewCluster(empty, redlock.ClusterOptions{}, badTTL))
+	assertConfigError("not: no Addrs")(redlock.NewCluster(fixed, redlock.ClusterOptions{}, badTTL))
+	assertConfigError("no Addrs", "2 node names for 1")(redlock.NewCluster(empty, redlock.ClusterOptions{}, badTTL, twoNames, redlock.WithBestEffort()))
+	assertConfigError("2 node names for 1")(redlock.NewUniversal(sentinel, badTTL, twoNames))
 }
 
 // selfWrappingClient makes its own node, as the clients of a simulation do.
-type selfWrappingClient struct{ *master }
+type selfWrappingClient struct{ *modelServer }
 
 func (c selfWrappingClient) NewNode(options node.Options) (owned *node.Redis, used node.Node) {
 	options.Name = "its own"
-	owned = node.NewClient(c.master, options)
+	owned = node.NewClient(c.modelServer, options)
 	return owned, owned
 }
 
 func TestClientMayMakeItsOwnNode(t *testing.T) {
-	modelled(1).play(t, func(f *client) {
+	modelNodes(1).run(t, func(f *client) {
 		c := &client{fleet: f.fleet}
-		c.open(redlock.NewClients([]node.Client{selfWrappingClient{f.masters[0]}}, c.observing(nil)...))
-		c.same("node", c.last(redlock.NodeAdded).Node, "its own")
+		c.mustOpen(redlock.NewClients([]node.Client{selfWrappingClient{f.models[0]}}, c.withEventRecorder(nil)...))
+		c.assertEqual("node", c.lastEvent(redlock.NodeAdded).Node, "its own")
 	})
 }

@@ -13,9 +13,9 @@ import (
 // A Locker that receives messages must not keep a detached lock, which refers to the values of its caller's context.
 func TestDetachedLockIsGarbage(t *testing.T) {
 	for name, isHandedOver := range map[string]bool{"taken in a round": false, "handed over": true} {
-		scripted(1).run(t, name, func(f *client) {
-			c := f.plain()
-			holder, held, waiter := c.behind()
+		embeddedNodes(1).subtest(t, name, func(f *client) {
+			c := f.newDirectClient()
+			holder, held, waiter := c.enqueueBehindHolder()
 			waiter.cancel()
 			time.Sleep(100 * ms)
 			if isHandedOver {
@@ -26,14 +26,14 @@ func TestDetachedLockIsGarbage(t *testing.T) {
 
 			request := new([1024]byte)
 			weakRequest := weak.Make(request)
-			k, err := c.Lock(context.WithValue(background, key{}, request), "x")
-			c.ok(err)
-			c.same("handed over", c.last(redlock.AcquireEnded).Handed, isHandedOver)
-			c.ok(errOf(k.Detach()))
+			lock, err := c.Lock(context.WithValue(background, contextKey{}, request), "x")
+			c.assertNoError(err)
+			c.assertEqual("handed over", c.lastEvent(redlock.AcquireEnded).Handed, isHandedOver)
+			c.assertNoError(errOf(lock.Detach()))
 			time.Sleep(2 * sec)
 			runtime.GC()
 			runtime.GC()
-			c.that(weakRequest.Value() == nil, "the value of the context is still in memory")
+			c.assertTrue(weakRequest.Value() == nil, "the value of the context is still in memory")
 		})
 	}
 }

@@ -19,211 +19,215 @@ func doNothing(context.Context, *redlock.Lock) error { return nil }
 
 // Nothing that a Locker has done may leave a reference behind that keeps it open.
 func TestDroppedLockerCloses(t *testing.T) {
-	rows(t, scripted(3), map[string]func(c *client, l *redlock.Locker){
+	forEachCase(t, embeddedNodes(3), map[string]func(c *client, locker *redlock.Locker){
 		"unused": func(*client, *redlock.Locker) {},
-		"Do":     func(c *client, l *redlock.Locker) { c.ok(l.Do(background, "x", doNothing)) },
-		"permit": func(c *client, l *redlock.Locker) { c.ok(l.Semaphore("s", 2).Do(background, doNothing)) },
-		"set": func(c *client, l *redlock.Locker) {
-			c.ok(multilock.New(l, "x", "y").Do(background, func(context.Context, *multilock.Lock) error { return nil }))
+		"Do":     func(c *client, locker *redlock.Locker) { c.assertNoError(locker.Do(background, "x", doNothing)) },
+		"permit": func(c *client, locker *redlock.Locker) {
+			c.assertNoError(locker.Semaphore("s", 2).Do(background, doNothing))
 		},
-		"the context has the Locker": func(c *client, l *redlock.Locker) {
-			ctx := context.WithValue(background, key{}, l)
-			k, err := l.Lock(ctx, "x")
-			c.ok(err)
-			c.ok(k.Extend(ctx))
-			c.ok(k.Unlock(k.Context()))
-			c.ok(errOf(l.Inspect(ctx, "x")))
+		"multi-lock": func(c *client, locker *redlock.Locker) {
+			c.assertNoError(multilock.New(locker, "x", "y").Do(background, func(context.Context, *multilock.Lock) error { return nil }))
 		},
-		"handed over": func(c *client, l *redlock.Locker) {
-			held := c.hold()
-			later(sec, func() { c.unlock(held) })
-			c.ok(l.Do(context.WithValue(background, key{}, l), "x", doNothing))
+		"the context has the Locker": func(c *client, locker *redlock.Locker) {
+			ctx := context.WithValue(background, contextKey{}, locker)
+			lock, err := locker.Lock(ctx, "x")
+			c.assertNoError(err)
+			c.assertNoError(lock.Extend(ctx))
+			c.assertNoError(lock.Unlock(lock.Context()))
+			c.assertNoError(errOf(locker.Inspect(ctx, "x")))
 		},
-		"gave up": func(c *client, l *redlock.Locker) {
-			held := c.hold()
-			c.is(errOf(l.Lock(context.WithValue(background, key{}, l), "x", redlock.Wait(sec))), redlock.ErrHeld)
+		"handed over": func(c *client, locker *redlock.Locker) {
+			held := c.mustHoldOnAllNodes()
+			runAfter(sec, func() { c.unlock(held) })
+			c.assertNoError(locker.Do(context.WithValue(background, contextKey{}, locker), "x", doNothing))
+		},
+		"gave up": func(c *client, locker *redlock.Locker) {
+			held := c.mustHoldOnAllNodes()
+			c.assertErrorIs(errOf(locker.Lock(context.WithValue(background, contextKey{}, locker), "x", redlock.Wait(sec))), redlock.ErrHeld)
 			c.unlock(held)
 		},
 	}, func(c *client, use func(*client, *redlock.Locker)) {
-		u := c.unclosed()
-		use(c, u.newLocker())
-		u.wantClosed()
-		u.same("alarms", u.events(redlock.NodeDown, redlock.LockLost, redlock.LockForgotten), "[]")
-		c.empty()
+		fixture := c.newUnclosedFixture()
+		use(c, fixture.newLocker())
+		fixture.assertClosedAfterGC()
+		fixture.assertEqual("unexpected events", fixture.events(redlock.NodeDown, redlock.LockLost, redlock.LockForgotten), "[]")
+		c.assertNoKeys()
 	})
 }
 
 // With a short MaxTTL, a distant node always has a periodic check to answer.
 func TestDroppedLockerClosesOnDistantNode(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
-		u := c.unclosed()
+	embeddedNodes(1).run(t, func(c *client) {
+		fixture := c.newUnclosedFixture()
 		c.embedded.Node(0).Delay(150 * ms)
-		u.newLocker(redlock.WithTTL(sec), redlock.WithMaxTTL(sec), redlock.WithNodeTimeout(400*ms))
-		u.wantClosed()
+		fixture.newLocker(redlock.WithTTL(sec), redlock.WithMaxTTL(sec), redlock.WithNodeTimeout(400*ms))
+		fixture.assertClosedAfterGC()
 	})
 }
 
 func TestWhatKeepsALockerOpen(t *testing.T) {
-	rows(t, scripted(3), map[string]func(c *client, l *redlock.Locker) (use func() error){
-		"a copy": func(_ *client, l *redlock.Locker) func() error {
+	forEachCase(t, embeddedNodes(3), map[string]func(c *client, locker *redlock.Locker) (use func() error){
+		"a copy": func(_ *client, locker *redlock.Locker) func() error {
 			copied := new(redlock.Locker)
-			copyLocker(copied, l)
+			copyLocker(copied, locker)
 			return func() error { return copied.Do(background, "x", doNothing) }
 		},
-		"Semaphore": func(_ *client, l *redlock.Locker) func() error {
-			s := l.Semaphore("s", 2)
+		"Semaphore": func(_ *client, locker *redlock.Locker) func() error {
+			s := locker.Semaphore("s", 2)
 			return func() error { return s.Do(background, doNothing) }
 		},
-		"Set": func(_ *client, l *redlock.Locker) func() error {
-			s := multilock.New(l, "x", "y")
+		"Set": func(_ *client, locker *redlock.Locker) func() error {
+			s := multilock.New(locker, "x", "y")
 			return func() error { return s.Do(background, func(context.Context, *multilock.Lock) error { return nil }) }
 		},
-		"a held Lock": func(c *client, l *redlock.Locker) func() error {
-			k, err := l.Lock(background, "x")
-			c.ok(err)
-			return func() error { return k.Unlock(background) }
+		"a held Lock": func(c *client, locker *redlock.Locker) func() error {
+			lock, err := locker.Lock(background, "x")
+			c.assertNoError(err)
+			return func() error { return lock.Unlock(background) }
 		},
-		"an unlocked Lock": func(c *client, l *redlock.Locker) func() error {
-			k, err := l.Lock(background, "x")
-			c.ok(err)
-			c.unlock(k)
-			return func() error { return errOf(k.Released(background)) }
+		"an unlocked Lock": func(c *client, locker *redlock.Locker) func() error {
+			lock, err := locker.Lock(background, "x")
+			c.assertNoError(err)
+			c.unlock(lock)
+			return func() error { return errOf(lock.Released(background)) }
 		},
 	}, func(c *client, keep func(*client, *redlock.Locker) func() error) {
-		u := c.unclosed()
-		use := keep(c, u.newLocker())
-		u.wantOpen()
-		c.ok(use())
-		u.wantClosed()
+		fixture := c.newUnclosedFixture()
+		use := keep(c, fixture.newLocker())
+		fixture.assertOpenAfterGC()
+		c.assertNoError(use())
+		fixture.assertClosedAfterGC()
 	})
 }
 
 // The other groups ask group 0 before their first lock.
 func TestLockerOfAGroupKeepsGroup0Open(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var watched []*unclosed
+		var watched []*unclosedFixture
 		g, err := groups.New(2, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
-			u := (&fleet{T: t, embedded: redlocktest.New(t, 1, redlocktest.Piped())}).unclosed()
-			watched = append(watched, u)
-			return u.newLocker(inGroup), nil
+			fixture := (&fleet{T: t, embedded: redlocktest.New(t, 1, redlocktest.Piped())}).newUnclosedFixture()
+			watched = append(watched, fixture)
+			return fixture.newLocker(inGroup), nil
 		})
-		watched[0].ok(err)
+		watched[0].assertNoError(err)
 		second := g.Lockers()[1]
-		watched[0].wantOpen()
+		watched[0].assertOpenAfterGC()
 		runtime.KeepAlive(second)
-		watched[1].wantClosed()
-		watched[0].wantClosed()
+		watched[1].assertClosedAfterGC()
+		watched[0].assertClosedAfterGC()
 	})
 }
 
 func TestClosedLockerWithObserverThatRefersToItIsFreed(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
+	embeddedNodes(1).run(t, func(c *client) {
 		var isDropped func() bool
 		func() {
-			var l *redlock.Locker
-			l = c.unclosed().newLocker(redlock.WithObserver(func(context.Context, redlock.Event) { runtime.KeepAlive(&l) }))
-			isDropped = redlock.WatchAnchor(l)
-			c.ok(l.Close())
+			var locker *redlock.Locker
+			locker = c.newUnclosedFixture().newLocker(redlock.WithObserver(func(context.Context, redlock.Event) { runtime.KeepAlive(&locker) }))
+			isDropped = redlock.WatchAnchor(locker)
+			c.assertNoError(locker.Close())
 		}()
 		time.Sleep(time.Minute) // The runtime keeps a stopped timer until it would have fired.
-		collectAndWait()
-		c.that(isDropped(), "the Locker is still in memory")
+		collectGarbageAndWait()
+		c.assertTrue(isDropped(), "the Locker is still in memory")
 	})
 }
 
 func TestDroppedLockerKeepsItsLocks(t *testing.T) {
-	scripted(3).run(t, "a forgotten lease", func(c *client) {
-		u := c.unclosed()
-		c.ok(errOf(u.newLocker().Lock(background, "x", redlock.Lease(time.Minute))))
-		u.wantOpen()
-		c.at(59 * sec)
-		c.is(errOf(c.TryLock(background, "x")), redlock.ErrHeld)
-		u.same("nodes removed", len(u.events(redlock.NodeRemoved)), 0)
-		u.wantClosed()
+	embeddedNodes(3).subtest(t, "a forgotten lease", func(c *client) {
+		fixture := c.newUnclosedFixture()
+		c.assertNoError(errOf(fixture.newLocker().Lock(background, "x", redlock.Lease(time.Minute))))
+		fixture.assertOpenAfterGC()
+		c.sleepUntil(59 * sec)
+		c.assertErrorIs(errOf(c.TryLock(background, "x")), redlock.ErrHeld)
+		fixture.assertEqual("nodes removed", len(fixture.events(redlock.NodeRemoved)), 0)
+		fixture.assertClosedAfterGC()
 	})
-	scripted(3).run(t, "a lock of which only Done is kept", func(c *client) {
-		u := c.unclosed()
-		k, err := u.newLocker().Lock(background, "x")
-		c.ok(err)
-		done := k.Context().Done()
-		u.wantOpen()
-		time.Sleep(3 * ttl)
-		u.same("ended", u.events(redlock.LockLost, redlock.LockForgotten, redlock.ReleaseEnded), "[]")
-		c.ok(c.ForceUnlock(background, "x"))
+	embeddedNodes(3).subtest(t, "a lock of which only Done is kept", func(c *client) {
+		fixture := c.newUnclosedFixture()
+		lock, err := fixture.newLocker().Lock(background, "x")
+		c.assertNoError(err)
+		done := lock.Context().Done()
+		fixture.assertOpenAfterGC()
+		time.Sleep(3 * defaultTTL)
+		fixture.assertEqual("ended", fixture.events(redlock.LockLost, redlock.LockForgotten, redlock.ReleaseEnded), "[]")
+		c.assertNoError(c.ForceUnlock(background, "x"))
 		<-done
-		time.Sleep(ttl)
-		u.wantClosed()
+		time.Sleep(defaultTTL)
+		fixture.assertClosedAfterGC()
 	})
 }
 
 func TestDroppedLockerRepeatsItsReleases(t *testing.T) {
 	const lease = time.Minute
-	dropInOutage := func(c *client, cut ...int) *unclosed {
-		u := c.unclosed()
-		k, err := u.newLocker().Lock(background, "x", redlock.Lease(lease))
-		c.ok(err)
+	dropInOutage := func(c *client, cut ...int) *unclosedFixture {
+		fixture := c.newUnclosedFixture()
+		lock, err := fixture.newLocker().Lock(background, "x", redlock.Lease(lease))
+		c.assertNoError(err)
 		time.Sleep(sec)
 		for _, i := range cut {
 			c.embedded.Node(i).Cut()
 		}
-		_ = k.Unlock(background) // The result depends on how many nodes are cut off.
-		collectAndWait()
+		_ = lock.Unlock(background) // The result depends on how many nodes are partitioned.
+		collectGarbageAndWait()
 		time.Sleep(lease / 2)
-		u.same("nodes removed", len(u.events(redlock.NodeRemoved)), 0)
-		return u
+		fixture.assertEqual("nodes removed", len(fixture.events(redlock.NodeRemoved)), 0)
+		return fixture
 	}
-	each(t, scripted(3), [][]int{{0}, {0, 1, 2}}, func(c *client, cut []int) {
-		u := dropInOutage(c, cut...)
+	forEachValue(t, embeddedNodes(3), [][]int{{0}, {0, 1, 2}}, func(c *client, cut []int) {
+		fixture := dropInOutage(c, cut...)
 		for _, i := range cut {
 			c.embedded.Node(i).ResetConnections()
 			c.embedded.Node(i).Mend()
 		}
 		time.Sleep(3 * sec)
-		u.wantClosed()
-		c.that(c.expiry(0) <= c.elapsed(), "the key is left")
+		fixture.assertClosedAfterGC()
+		c.assertTrue(c.keyExpiry(node0) <= c.elapsed(), "the key is left")
 	})
-	scripted(3).run(t, "until the key has expired", func(c *client) {
-		u := dropInOutage(c, 0)
+	embeddedNodes(3).subtest(t, "until the key has expired", func(c *client) {
+		fixture := dropInOutage(c, 0)
 		time.Sleep(lease)
-		u.wantClosed()
+		fixture.assertClosedAfterGC()
 	})
 }
 
 // callsByMethod has a call for each method of a Locker or Semaphore that takes a context.
-var callsByMethod = map[string]func(l *redlock.Locker) error{
-	"Locker.Lock":           func(l *redlock.Locker) error { return errOf(l.Lock(background, "x")) },
-	"Locker.TryLock":        func(l *redlock.Locker) error { return errOf(l.TryLock(background, "x")) },
-	"Locker.RLock":          func(l *redlock.Locker) error { return errOf(l.RLock(background, "x")) },
-	"Locker.TryRLock":       func(l *redlock.Locker) error { return errOf(l.TryRLock(background, "x")) },
-	"Locker.Do":             func(l *redlock.Locker) error { return l.Do(background, "x", doNothing) },
-	"Locker.TryDo":          func(l *redlock.Locker) error { return l.TryDo(background, "x", doNothing) },
-	"Locker.RDo":            func(l *redlock.Locker) error { return l.RDo(background, "x", doNothing) },
-	"Locker.TryRDo":         func(l *redlock.Locker) error { return l.TryRDo(background, "x", doNothing) },
-	"Locker.Resume":         func(l *redlock.Locker) error { return errOf(l.Resume(background, "x", stranger)) },
-	"Locker.Release":        func(l *redlock.Locker) error { return l.Release(background, "x", stranger) },
-	"Locker.Extend":         func(l *redlock.Locker) error { return errOf(l.Extend(background, "x", stranger, ttl)) },
-	"Locker.Bootstrap":      func(l *redlock.Locker) error { return l.Bootstrap(background) },
-	"Locker.ForceBootstrap": func(l *redlock.Locker) error { return l.ForceBootstrap(background) },
-	"Locker.SetMaxTTL":      func(l *redlock.Locker) error { return errOf(l.SetMaxTTL(background, 2*ttl)) },
-	"Locker.Ready":          func(l *redlock.Locker) error { return l.Ready(background) },
-	"Locker.Inspect":        func(l *redlock.Locker) error { return errOf(l.Inspect(background, "x")) },
-	"Locker.ForceUnlock":    func(l *redlock.Locker) error { return l.ForceUnlock(background, "x") },
-	"Locker.List":           func(l *redlock.Locker) error { return errOf(l.List(background, "")) },
-	"Semaphore.Acquire":     func(l *redlock.Locker) error { return errOf(l.Semaphore("s", 2).Acquire(background)) },
-	"Semaphore.TryAcquire":  func(l *redlock.Locker) error { return errOf(l.Semaphore("s", 2).TryAcquire(background)) },
-	"Semaphore.Do":          func(l *redlock.Locker) error { return l.Semaphore("s", 2).Do(background, doNothing) },
-	"Semaphore.TryDo":       func(l *redlock.Locker) error { return l.Semaphore("s", 2).TryDo(background, doNothing) },
-	"Semaphore.Inspect":     func(l *redlock.Locker) error { return errOf(l.Semaphore("s", 2).Inspect(background)) },
-	"Semaphore.ForceUnlock": func(l *redlock.Locker) error { return l.Semaphore("s", 2).ForceUnlock(background) },
-	"Set.Lock":              func(l *redlock.Locker) error { return errOf(multilock.New(l, "x", "y").Lock(background)) },
-	"Lock.Unlock": func(l *redlock.Locker) error {
-		k, _ := l.Lock(background, "x")
-		return k.Unlock(background)
+var callsByMethod = map[string]func(locker *redlock.Locker) error{
+	"Locker.Lock":     func(locker *redlock.Locker) error { return errOf(locker.Lock(background, "x")) },
+	"Locker.TryLock":  func(locker *redlock.Locker) error { return errOf(locker.TryLock(background, "x")) },
+	"Locker.RLock":    func(locker *redlock.Locker) error { return errOf(locker.RLock(background, "x")) },
+	"Locker.TryRLock": func(locker *redlock.Locker) error { return errOf(locker.TryRLock(background, "x")) },
+	"Locker.Do":       func(locker *redlock.Locker) error { return locker.Do(background, "x", doNothing) },
+	"Locker.TryDo":    func(locker *redlock.Locker) error { return locker.TryDo(background, "x", doNothing) },
+	"Locker.RDo":      func(locker *redlock.Locker) error { return locker.RDo(background, "x", doNothing) },
+	"Locker.TryRDo":   func(locker *redlock.Locker) error { return locker.TryRDo(background, "x", doNothing) },
+	"Locker.Resume":   func(locker *redlock.Locker) error { return errOf(locker.Resume(background, "x", foreignValue)) },
+	"Locker.Release":  func(locker *redlock.Locker) error { return locker.Release(background, "x", foreignValue) },
+	"Locker.Extend": func(locker *redlock.Locker) error {
+		return errOf(locker.Extend(background, "x", foreignValue, defaultTTL))
 	},
-	"Lock.Released": func(l *redlock.Locker) error {
-		k, _ := l.Lock(background, "x")
-		_ = k.Unlock(background)
-		return errOf(k.Released(background))
+	"Locker.Bootstrap":      func(locker *redlock.Locker) error { return locker.Bootstrap(background) },
+	"Locker.ForceBootstrap": func(locker *redlock.Locker) error { return locker.ForceBootstrap(background) },
+	"Locker.SetMaxTTL":      func(locker *redlock.Locker) error { return errOf(locker.SetMaxTTL(background, 2*defaultTTL)) },
+	"Locker.Ready":          func(locker *redlock.Locker) error { return locker.Ready(background) },
+	"Locker.Inspect":        func(locker *redlock.Locker) error { return errOf(locker.Inspect(background, "x")) },
+	"Locker.ForceUnlock":    func(locker *redlock.Locker) error { return locker.ForceUnlock(background, "x") },
+	"Locker.List":           func(locker *redlock.Locker) error { return errOf(locker.List(background, "")) },
+	"Semaphore.Acquire":     func(locker *redlock.Locker) error { return errOf(locker.Semaphore("s", 2).Acquire(background)) },
+	"Semaphore.TryAcquire":  func(locker *redlock.Locker) error { return errOf(locker.Semaphore("s", 2).TryAcquire(background)) },
+	"Semaphore.Do":          func(locker *redlock.Locker) error { return locker.Semaphore("s", 2).Do(background, doNothing) },
+	"Semaphore.TryDo":       func(locker *redlock.Locker) error { return locker.Semaphore("s", 2).TryDo(background, doNothing) },
+	"Semaphore.Inspect":     func(locker *redlock.Locker) error { return errOf(locker.Semaphore("s", 2).Inspect(background)) },
+	"Semaphore.ForceUnlock": func(locker *redlock.Locker) error { return locker.Semaphore("s", 2).ForceUnlock(background) },
+	"Set.Lock":              func(locker *redlock.Locker) error { return errOf(multilock.New(locker, "x", "y").Lock(background)) },
+	"Lock.Unlock": func(locker *redlock.Locker) error {
+		lock, _ := locker.Lock(background, "x")
+		return lock.Unlock(background)
+	},
+	"Lock.Released": func(locker *redlock.Locker) error {
+		lock, _ := locker.Lock(background, "x")
+		_ = lock.Unlock(background)
+		return errOf(lock.Released(background))
 	},
 }
 
@@ -238,22 +242,22 @@ func TestCallKeepsItsLockerOpen(t *testing.T) {
 			}
 		}
 	}
-	rows(t, scripted(1), callsByMethod, func(c *client, call func(*redlock.Locker) error) {
+	forEachCase(t, embeddedNodes(1), callsByMethod, func(c *client, call func(*redlock.Locker) error) {
 		const delay = 20 * ms
 		c.embedded.Node(0).Delay(delay)
-		u := c.unclosed()
+		fixture := c.newUnclosedFixture()
 		lockers := make(chan *redlock.Locker, 1)
 		isDropped := func() func() bool {
-			l := u.newLocker()
-			c.Cleanup(redlock.CloseWithoutAnchor(l))
-			lockers <- l
-			return redlock.WatchAnchor(l)
+			locker := fixture.newLocker()
+			c.Cleanup(redlock.CloseWithoutAnchor(locker))
+			lockers <- locker
+			return redlock.WatchAnchor(locker)
 		}()
 		result := make(chan error, 1)
 		go func() { result <- call(<-lockers) }()
 		for synctest.Wait(); len(result) == 0; synctest.Wait() {
 			runtime.GC()
-			c.that(!isDropped(), "dropped after %v", c.elapsed())
+			c.assertTrue(!isDropped(), "dropped after %v", c.elapsed())
 			time.Sleep(delay)
 		}
 	})
@@ -261,21 +265,21 @@ func TestCallKeepsItsLockerOpen(t *testing.T) {
 
 // A closed client that follows Sentinel cannot dial, so its node needs the connection that is open.
 func TestClosedFailoverClientKeepsItsConnection(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
-		u := c.unclosed()
-		u.programs[0].Options().Addr = userclient.FailoverAddr
-		l := u.newLocker(redlock.WithoutRestartGuard())
-		defer l.Close()
-		c.ok(l.Do(background, "x", doNothing))
-		u.closeClients()
-		traffic := u.traffic[0]
+	embeddedNodes(1).run(t, func(c *client) {
+		fixture := c.newUnclosedFixture()
+		fixture.redisClients[0].Options().Addr = userclient.FailoverAddr
+		locker := fixture.newLocker(redlock.WithoutRestartGuard())
+		defer locker.Close()
+		c.assertNoError(locker.Do(background, "x", doNothing))
+		fixture.closeClients()
+		traffic := fixture.traffic[0]
 		dials := traffic.dials.Load()
 		time.Sleep(5 * sec)
 		writes := traffic.writes.Load()
 		time.Sleep(time.Minute)
-		c.same("writes", traffic.writes.Load(), writes)
-		c.ok(errOf(l.Inspect(background, "x")))
-		c.ok(l.ForceUnlock(background, "x"))
-		c.same("dials", traffic.dials.Load(), dials)
+		c.assertEqual("writes", traffic.writes.Load(), writes)
+		c.assertNoError(errOf(locker.Inspect(background, "x")))
+		c.assertNoError(locker.ForceUnlock(background, "x"))
+		c.assertEqual("dials", traffic.dials.Load(), dials)
 	})
 }

@@ -8,14 +8,14 @@ func StopTimer(k *Lock) { k.handle().Lock().Table().StopTimers() }
 // NodeTimeout returns the node timeout that results from the options.
 func (l *Locker) NodeTimeout() time.Duration { return l.group().Settings.NodeTimeout }
 
-// Held returns the number of locks whose keys the Locker has not released yet.
-func (l *Locker) Held() int { return len(l.acquirer().Held.Locks()) }
+// HeldLockCount returns the number of locks whose keys the Locker has not released yet.
+func (l *Locker) HeldLockCount() int { return len(l.acquirer().Held.Locks()) }
 
-// Open returns the number of claims that may still have keys on the nodes.
-func (l *Locker) Open() int { return len(l.acquirer().Claims.Tracked()) }
+// OpenClaimCount returns the number of claims that may still have keys on the nodes.
+func (l *Locker) OpenClaimCount() int { return len(l.acquirer().Claims.Tracked()) }
 
-// Planned returns the number of renewals and expiries that are scheduled.
-func (l *Locker) Planned() int { return l.acquirer().Held.Scheduled() }
+// TimerCount returns the number of renewals and expiries that are scheduled.
+func (l *Locker) TimerCount() int { return l.acquirer().Held.Scheduled() }
 
-// Saw makes the Locker propose tokens above n, as if its clock were ahead.
-func (l *Locker) Saw(n uint64) { l.acquirer().Tokens.Observe(n) }
+// ObserveToken makes the Locker propose tokens above n, as if its clock were ahead.
+func (l *Locker) ObserveToken(n uint64) { l.acquirer().Tokens.Observe(n) }

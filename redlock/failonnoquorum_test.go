@@ -13,31 +13,33 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// failing adds FailOnNoQuorum to a call, and a Wait that ends the call if the option does not.
-func failing(take way) way { return take.with(redlock.FailOnNoQuorum(), redlock.Wait(time.Minute)) }
+// failingFast adds FailOnNoQuorum to a call, and a Wait that ends the call if that option does not.
+func failingFast(acquire acquireFunc) acquireFunc {
+	return acquire.with(redlock.FailOnNoQuorum(), redlock.Wait(time.Minute))
+}
 
-// doingSet takes a set and unlocks it at once.
-func doingSet(newSet func(*client) *multilock.Set) way {
+// multiLockDo acquires a multi-lock and unlocks it immediately.
+func multiLockDo(newSet func(*client) *multilock.Set) acquireFunc {
 	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		return nil, newSet(c).Do(ctx, func(context.Context, *multilock.Lock) error { return nil }, opts...)
 	}
 }
 
 var (
-	doingTwoNames   = doingSet(func(c *client) *multilock.Set { return multilock.New(c.Locker, "x", "y") })
-	doingTwoPermits = doingSet(func(c *client) *multilock.Set { return multilock.Permits(c.Semaphore("x", 2), 2) })
+	doWithTwoLocks   = multiLockDo(func(c *client) *multilock.Set { return multilock.New(c.Locker, "x", "y") })
+	doWithTwoPermits = multiLockDo(func(c *client) *multilock.Set { return multilock.Permits(c.Semaphore("x", 2), 2) })
 )
 
-// blockedCall is a call that waits, and a try whose lock is in its way.
-type blockedCall struct{ waits, holds way }
+// blockedCall pairs a blocking call with a call that acquires a conflicting lock.
+type blockedCall struct{ blocked, blocker acquireFunc }
 
 var blockedCalls = map[string]blockedCall{
-	"Lock":           {locking, trying},
-	"Fair":           {fairly, trying},
-	"RLock":          {reading, trying},
-	"permit":         {acquiring(1), tryAcquiring(1)},
-	"set":            {doingTwoNames, trying},
-	"set of permits": {doingTwoPermits, tryAcquiring(2)},
+	"Lock":           {blockingLock, tryLock},
+	"Fair":           {fairLock, tryLock},
+	"RLock":          {blockingRLock, tryLock},
+	"permit":         {acquirePermit(1), tryAcquirePermit(1)},
+	"multi-lock":     {doWithTwoLocks, tryLock},
+	"set of permits": {doWithTwoPermits, tryAcquirePermit(2)},
 }
 
 func TestFailOnNoQuorumEndsEveryCallInEveryOutage(t *testing.T) {
@@ -47,31 +49,31 @@ func TestFailOnNoQuorumEndsEveryCallInEveryOutage(t *testing.T) {
 		tryTime time.Duration
 		opts    []redlock.Option
 	}{
-		"killed":              {(*redlocktest.Node).Kill, 0, nil},
-		"silent":              {(*redlocktest.Node).Pause, 3 * sec, nil},
-		"quarantine":          {func(n *redlocktest.Node) { _ = n.RestartEmpty() }, 0, nil},
-		"killed, best effort": {(*redlocktest.Node).Kill, 0, []redlock.Option{redlock.WithBestEffort()}},
-		"silent, best effort": {(*redlocktest.Node).Pause, 3 * sec, []redlock.Option{redlock.WithBestEffort()}},
+		"killed":                    {(*redlocktest.Node).Kill, 0, nil},
+		"unresponsive":              {(*redlocktest.Node).Pause, 3 * sec, nil},
+		"quarantine":                {func(n *redlocktest.Node) { _ = n.RestartEmpty() }, 0, nil},
+		"killed, best effort":       {(*redlocktest.Node).Kill, 0, []redlock.Option{redlock.WithBestEffort()}},
+		"unresponsive, best effort": {(*redlocktest.Node).Pause, 3 * sec, []redlock.Option{redlock.WithBestEffort()}},
 	}
 	for name, outage := range outages {
 		for _, n := range []int{1, 3} {
 			t.Run(fmt.Sprint(name, "/", n), func(t *testing.T) {
-				rows(t, scripted(n), blockedCalls, func(c *client, call blockedCall) {
-					take := failing(call.waits)
-					holder := c.plain(outage.opts...)
-					newcomer := c.plain(outage.opts...)
-					holder.get(call.holds, redlock.Lease(time.Hour))
-					queued := []*waiter{holder.queue(take), c.plain(outage.opts...).queue(take)}
+				forEachCase(t, embeddedNodes(n), blockedCalls, func(c *client, call blockedCall) {
+					acquire := failingFast(call.blocked)
+					holder := c.newDirectClient(outage.opts...)
+					newcomer := c.newDirectClient(outage.opts...)
+					holder.mustAcquire(call.blocker, redlock.Lease(time.Hour))
+					queued := []*waiter{holder.enqueueWaiter(acquire), c.newDirectClient(outage.opts...).enqueueWaiter(acquire)}
 					for _, server := range c.embedded.Nodes()[:c.majority()] {
 						outage.begin(server)
 					}
-					c.start()
-					c.is(newcomer.err(take), redlock.ErrNoQuorum)
-					c.within(0, outage.tryTime+2*nodeTimeout)
+					c.resetStopwatch()
+					c.assertErrorIs(newcomer.acquireErr(acquire), redlock.ErrNoQuorum)
+					c.assertElapsedBetween(0, outage.tryTime+2*nodeTimeout)
 					for _, w := range queued {
-						c.is(w.err(), redlock.ErrNoQuorum)
+						c.assertErrorIs(w.waitForResult(), redlock.ErrNoQuorum)
 					}
-					c.within(0, outage.tryTime+heartbeat+nodeTimeout)
+					c.assertElapsedBetween(0, outage.tryTime+heartbeatInterval+nodeTimeout)
 				})
 			})
 		}
@@ -79,89 +81,89 @@ func TestFailOnNoQuorumEndsEveryCallInEveryOutage(t *testing.T) {
 }
 
 func TestFailOnNoQuorumEndsOnlyItsOwnCallAndLeavesNothing(t *testing.T) {
-	rows(t, scripted(3), blockedCalls, func(c *client, call blockedCall) {
-		held := c.client().get(call.holds)
-		patient := c.queue(call.waits)
-		w := c.queue(failing(call.waits))
-		time.Sleep(6 * sec) // A set has given way by now.
-		w.still()
+	forEachCase(t, embeddedNodes(3), blockedCalls, func(c *client, call blockedCall) {
+		held := c.newClient().mustAcquire(call.blocker)
+		patient := c.enqueueWaiter(call.blocked)
+		w := c.enqueueWaiter(failingFast(call.blocked))
+		time.Sleep(6 * sec) // A multi-lock has yielded its queue positions by now.
+		w.requireWaiting()
 
-		c.set(dead, 0, 1)
-		c.start()
-		c.is(w.err(), redlock.ErrNoQuorum)
-		c.says(w.err(), "2 of 3 nodes", "connection refused")
-		c.within(0, heartbeat+50*ms)
-		patient.still()
+		c.setLinks(refuseConnections, node0, node1)
+		c.resetStopwatch()
+		c.assertErrorIs(w.waitForResult(), redlock.ErrNoQuorum)
+		c.assertErrorContains(w.waitForResult(), "2 of 3 nodes", "connection refused")
+		c.assertElapsedBetween(0, heartbeatInterval+50*ms)
+		patient.requireWaiting()
 
-		c.set(well)
+		c.setLinks(healthy)
 		c.unlock(held)
-		c.ok(patient.err())
-		_ = patient.k.Unlock(background) // A set is unlocked already.
-		time.Sleep(4 * heartbeat)        // The nodes that were out of reach drop the queue entry by themselves.
-		c.clean()
+		c.assertNoError(patient.waitForResult())
+		_ = patient.lock.Unlock(background) // A multi-lock is unlocked already.
+		time.Sleep(4 * heartbeatInterval)   // The nodes that were out of reach drop the queue entry by themselves.
+		c.healAndAssertClean()
 	})
 }
 
-func TestFailOnNoQuorumWaitsWhileATryFindsAHolder(t *testing.T) {
+func TestFailOnNoQuorumKeepsWaitingForAHeldLock(t *testing.T) {
 	faults := map[string]func(*client){
-		"a dead minority":   func(c *client) { c.set(dead, 0) },
-		"a silent minority": func(c *client) { c.set(hung, 0) },
-		"lost messages":     func(c *client) { c.set(deaf) },
-		"lost polls":        func(c *client) { c.set(loses(node.Poll, lostReply)) },
+		"a dead minority":          func(c *client) { c.setLinks(refuseConnections, node0) },
+		"an unresponsive minority": func(c *client) { c.setLinks(dropRequests, node0) },
+		"lost messages":            func(c *client) { c.setLinks(dropMessages) },
+		"lost polls":               func(c *client) { c.setLinks(dropOp(node.Poll, lostReply)) },
 	}
-	rows(t, scripted(3), faults, func(c *client, begin func(*client)) {
-		held := c.client().hold()
-		w := c.queue(failing(locking))
+	forEachCase(t, embeddedNodes(3), faults, func(c *client, begin func(*client)) {
+		held := c.newClient().mustHoldOnAllNodes()
+		w := c.enqueueWaiter(failingFast(blockingLock))
 		begin(c)
 		time.Sleep(3 * sec)
-		w.still()
-		c.unlock(w.after(held))
+		w.requireWaiting()
+		c.unlock(w.mustAcquireAfterUnlock(held))
 	})
 }
 
 func TestFailOnNoQuorum(t *testing.T) {
-	modelled(3).run(t, "it excludes WaitForNodes", func(c *client) {
-		err := c.err(trying, redlock.FailOnNoQuorum(), redlock.WaitForNodes(sec))
-		c.is(err, redlock.ErrConfig)
-		c.says(err, "WaitForNodes and FailOnNoQuorum")
+	modelNodes(3).subtest(t, "it excludes WaitForNodes", func(c *client) {
+		err := c.acquireErr(tryLock, redlock.FailOnNoQuorum(), redlock.WaitForNodes(sec))
+		c.assertErrorIs(err, redlock.ErrConfig)
+		c.assertErrorContains(err, "WaitForNodes and FailOnNoQuorum")
 	})
-	modelled(3).run(t, "a tie is no outage", func(c *client) {
+	modelNodes(3).subtest(t, "a tie is no outage", func(c *client) {
 		c.servers[0].put("x", "one rival", sec)
 		c.servers[1].put("x", "another", sec)
-		c.done(c.get(failing(locking)))
+		c.unlockAndAssertClean(c.mustAcquire(failingFast(blockingLock)))
 	})
-	modelled(3, every(time.Hour)).run(t, "neither a long back-off nor other retries delay it", func(c *client) {
-		c.seize(time.Hour)
-		w := c.queue(failing(locking))
+	modelNodes(3, retryEvery(time.Hour)).subtest(t, "neither a long backoff nor other retries delay it", func(c *client) {
+		c.plantForeignLock(time.Hour)
+		w := c.enqueueWaiter(failingFast(blockingLock))
 		for i := range 10 {
 			name := fmt.Sprint("name", i)
 			for _, server := range c.servers {
-				server.put(name, stranger, 200*ms)
+				server.put(name, foreignValue, 200*ms)
 			}
-			c.ask(on(name, (*redlock.Locker).Lock))
+			c.startAcquire(acquireNamed(name, (*redlock.Locker).Lock))
 		}
 		time.Sleep(100 * ms)
-		c.set(dead)
-		c.is(w.err(), redlock.ErrNoQuorum)
-		c.within(0, heartbeat+50*ms)
+		c.setLinks(refuseConnections)
+		c.assertErrorIs(w.waitForResult(), redlock.ErrNoQuorum)
+		c.assertElapsedBetween(0, heartbeatInterval+50*ms)
 	})
-	scripted(3).run(t, "a set lets the nodes catch up, as a try does", func(c *client) {
+	embeddedNodes(3).subtest(t, "a multi-lock lets the nodes catch up, as TryLock does", func(c *client) {
 		for _, server := range c.embedded.Nodes() {
-			c.ok(server.RestartEmpty())
+			c.assertNoError(server.RestartEmpty())
 		}
-		c.is(c.err(failing(doingTwoNames)), redlock.ErrNoQuorum, node.ErrQuarantine)
-		time.Sleep(2 * ttl)
-		c.ok(c.err(failing(doingTwoNames)))
+		c.assertErrorIs(c.acquireErr(failingFast(doWithTwoLocks)), redlock.ErrNoQuorum, node.ErrQuarantine)
+		time.Sleep(2 * defaultTTL)
+		c.assertNoError(c.acquireErr(failingFast(doWithTwoLocks)))
 	})
 }
 
-func TestFailOnNoQuorumEndsASetIfOneOfItsLockersIsDown(t *testing.T) {
-	each(t, modelled(3), []int{0, 1}, func(c *client, down int) {
-		lockers := []*client{c, c.client()}
+func TestFailOnNoQuorumEndsAMultiLockIfOneOfItsLockersIsDown(t *testing.T) {
+	forEachValue(t, modelNodes(3), []int{0, 1}, func(c *client, down int) {
+		lockers := []*client{c, c.newClient()}
 		joined := multilock.Join(multilock.On(lockers[0].Locker, "x"), multilock.On(lockers[1].Locker, "y"))
-		lockers[down].set(dead)
-		c.is(errOf(joined.Lock(background, redlock.FailOnNoQuorum(), redlock.Wait(time.Minute))), redlock.ErrNoQuorum)
-		c.within(0, 50*ms)
-		c.clean()
+		lockers[down].setLinks(refuseConnections)
+		c.assertErrorIs(errOf(joined.Lock(background, redlock.FailOnNoQuorum(), redlock.Wait(time.Minute))), redlock.ErrNoQuorum)
+		c.assertElapsedBetween(0, 50*ms)
+		c.healAndAssertClean()
 	})
 }

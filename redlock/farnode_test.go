@@ -15,7 +15,7 @@ import (
 
 // distantMaster is a node.Client for a master that is a given round trip away.
 type distantMaster struct {
-	*master
+	*modelServer
 	roundTrip time.Duration
 	isDead    atomic.Bool
 }
@@ -37,7 +37,7 @@ func (c distantConn) Exchange(_ context.Context, commands [][]any, results []nod
 	}
 	c.to.mu.Lock()
 	for i, words := range commands {
-		results[i] = c.to.answer(words)
+		results[i] = c.to.execute(words)
 	}
 	c.to.mu.Unlock()
 	onWritten()
@@ -45,18 +45,18 @@ func (c distantConn) Exchange(_ context.Context, commands [][]any, results []nod
 	return nil
 }
 
-// lostWithoutANearNode takes locks on two near nodes and a far one, kills a near one, and returns how many locks are
+// countLostAfterNearNodeFails acquires locks on two near nodes and a far one, kills a near one, and returns how many locks are
 // lost then. The TTLs are spread evenly over the given span below longestTTL.
-func (f *fleet) lostWithoutANearNode(count int, longestTTL, span time.Duration) (lost int) {
-	doomed := &distantMaster{master: newMaster(0), roundTrip: 2 * ms}
-	near := &distantMaster{master: newMaster(1), roundTrip: 2 * ms}
-	far := &distantMaster{master: newMaster(2), roundTrip: 150 * ms}
+func (f *fleet) countLostAfterNearNodeFails(count int, longestTTL, span time.Duration) (lost int) {
+	doomed := &distantMaster{modelServer: newModelServer(0), roundTrip: 2 * ms}
+	near := &distantMaster{modelServer: newModelServer(1), roundTrip: 2 * ms}
+	far := &distantMaster{modelServer: newModelServer(2), roundTrip: 150 * ms}
 	locker, err := redlock.NewClients([]node.Client{doomed, near, far})
 	if err != nil {
 		f.Fatal(err)
 	}
 	defer locker.Close()
-	f.ok(locker.Bootstrap(background))
+	f.assertNoError(locker.Bootstrap(background))
 	time.Sleep(61 * sec) // Tokens then need no second round trip.
 
 	const callsAtATime = 50
@@ -70,7 +70,7 @@ func (f *fleet) lostWithoutANearNode(count int, longestTTL, span time.Duration) 
 		calls.Go(func() {
 			var err error
 			locks[i], err = locker.TryLock(background, fmt.Sprint("session/", i), redlock.TTL(lockTTL))
-			f.ok(err)
+			f.assertNoError(err)
 		})
 	}
 	calls.Wait()
@@ -91,7 +91,7 @@ func (f *fleet) lostWithoutANearNode(count int, longestTTL, span time.Duration) 
 // The renewals of these locks fit through the link to the far node only if they share requests.
 func TestLocksWithDifferentTTLsSurviveOnANearAndAFarNode(t *testing.T) {
 	t.Parallel()
-	modelled(3).play(t, func(c *client) {
-		c.same("lost locks", c.lostWithoutANearNode(4000, 3*sec, 300*ms), 0)
+	modelNodes(3).run(t, func(c *client) {
+		c.assertEqual("lost locks", c.countLostAfterNearNodeFails(4000, 3*sec, 300*ms), 0)
 	})
 }

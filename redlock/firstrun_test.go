@@ -10,30 +10,34 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-func newNodes(n int) setup { return setup{n: n, scripts: true, blank: true} }
+// freshNodes is like embeddedNodes, but skips Bootstrap, so the nodes start in quarantine.
+func freshNodes(n int) fleetConfig {
+	return fleetConfig{nodeCount: n, embedded: true, skipBootstrap: true}
+}
 
+// An idle Locker watches new nodes, and that time counts toward their first quarantine (the head start).
 func TestTheQuarantineOfNewNodesBeginsWithAnOpenLocker(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{1, 3} {
-		rows(t, newNodes(n), exclusiveJobTries, func(c *client, try jobTry) {
-			hosts := []*client{c.plain(), c.plain()}
-			c.at(ttl + 2*sec)
-			c.same("runs", countRuns(hosts, try, redlock.MinHold(time.Minute)), 1)
+		forEachCase(t, freshNodes(n), exclusiveJobs, func(c *client, try jobFunc) {
+			hosts := []*client{c.newDirectClient(), c.newDirectClient()}
+			c.sleepUntil(defaultTTL + 2*sec)
+			c.assertEqual("runs", countRuns(hosts, try, redlock.MinHold(time.Minute)), 1)
 		})
 	}
-	newNodes(1).run(t, "the rest is waited out", func(c *client) {
-		host := c.plain()
-		c.at(6500 * ms)
-		host.get(locking)
-		c.within(ttl+sec, ttl+2*sec) // The head start begins with the first periodic check.
+	freshNodes(1).subtest(t, "Lock waits for the remaining quarantine", func(c *client) {
+		host := c.newDirectClient()
+		c.sleepUntil(6500 * ms)
+		host.mustAcquire(blockingLock)
+		c.assertElapsedBetween(defaultTTL+sec, defaultTTL+2*sec) // The head start begins with the first periodic check.
 	})
-	newNodes(3).run(t, "Bootstrap still chooses the MaxTTL", func(c *client) {
-		host := c.plain()
-		c.at(time.Minute)
-		c.ok(c.plain(redlock.WithMaxTTL(time.Hour)).Bootstrap(background))
-		host.get(trying)
-		c.at(time.Minute + 2*sec)
-		c.same("MaxTTL", host.MaxTTL(), time.Hour)
+	freshNodes(3).subtest(t, "Bootstrap still chooses the MaxTTL", func(c *client) {
+		host := c.newDirectClient()
+		c.sleepUntil(time.Minute)
+		c.assertNoError(c.newDirectClient(redlock.WithMaxTTL(time.Hour)).Bootstrap(background))
+		host.mustAcquire(tryLock)
+		c.sleepUntil(time.Minute + 2*sec)
+		c.assertEqual("MaxTTL", host.MaxTTL(), time.Hour)
 	})
 }
 
@@ -42,69 +46,70 @@ func TestAHeadStartDoesNotOutlastALossOfData(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	losses := map[string]func(c *client){
 		"flush":         func(c *client) { c.embedded.Node(0).Client().FlushAll(background) },
-		"restart":       func(c *client) { c.ok(c.embedded.Node(0).RestartEmpty()) },
+		"restart":       func(c *client) { c.assertNoError(c.embedded.Node(0).RestartEmpty()) },
 		"deleted epoch": func(c *client) { c.embedded.Node(0).Client().Del(background, "redlock:epoch", "x") },
 	}
-	rows(t, newNodes(1), losses, func(c *client, lose func(*client)) {
-		watcher := c.plain()
-		c.at(time.Minute + 100*ms)
-		holder := c.plain()
-		c.ok(holder.Bootstrap(background))
-		holder.get(trying, redlock.Lease(ttl))
+	forEachCase(t, freshNodes(1), losses, func(c *client, lose func(*client)) {
+		watcher := c.newDirectClient()
+		c.sleepUntil(time.Minute + 100*ms)
+		holder := c.newDirectClient()
+		c.assertNoError(holder.Bootstrap(background))
+		holder.mustAcquire(tryLock, redlock.Lease(defaultTTL))
 		lose(c)
-		c.start()
-		watcher.get(locking)
-		c.within(ttl, ttl+2*sec)
+		c.resetStopwatch()
+		watcher.mustAcquire(blockingLock)
+		c.assertElapsedBetween(defaultTTL, defaultTTL+2*sec)
 	})
-	newNodes(1).run(t, "nor a time in which nobody watches", func(c *client) {
-		c.plain()
-		c.at(time.Minute)
+	freshNodes(1).subtest(t, "a gap in monitoring also resets it", func(c *client) {
+		c.newDirectClient()
+		c.sleepUntil(time.Minute)
 		c.embedded.Node(0).Cut()
-		c.at(time.Minute + 5*sec)
+		c.sleepUntil(time.Minute + 5*sec)
 		c.embedded.Node(0).Mend()
-		c.is(c.plain().err(trying), redlock.ErrNoQuorum, node.ErrQuarantine)
+		c.assertErrorIs(c.newDirectClient().acquireErr(tryLock), redlock.ErrNoQuorum, node.ErrQuarantine)
 	})
 }
 
-func warnsOfClocks(hosts ...*client) bool {
+func emittedClockWarning(hosts ...*client) bool {
 	hasError := func(e redlock.Event) bool { return e.Err != nil }
 	return slices.ContainsFunc(hosts, func(c *client) bool { return slices.ContainsFunc(c.events(redlock.NodeSettled), hasError) })
 }
 
-func TestOnlyALossOfDataRaisesTheAlertOnClocks(t *testing.T) {
+// NodeSettled carries an error if tokens depend on the clocks after a data loss. A fleet's first start must not raise it.
+func TestOnlyDataLossRaisesTheClockWarning(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	for _, n := range []int{3, 5} {
-		newNodes(n).run(t, "first run, then a loss of everything", func(c *client) {
-			first := c.plain()
-			waits := first.ask(locking)
-			c.at(5 * sec)
-			second := c.plain()
-			c.at(ttl + 2*sec)
-			c.unlock(waits.lock())
-			c.that(!warnsOfClocks(first, second), "the first run has raised the alert")
-			c.same("nodes that were down", first.events(redlock.NodeDown), "[]")
+		freshNodes(n).subtest(t, "first run, then a loss of everything", func(c *client) {
+			first := c.newDirectClient()
+			pending := first.startAcquire(blockingLock)
+			c.sleepUntil(5 * sec)
+			second := c.newDirectClient()
+			c.sleepUntil(defaultTTL + 2*sec)
+			c.unlock(pending.waitForLock())
+			c.assertTrue(!emittedClockWarning(first, second), "the first run has raised the alert")
+			c.assertEqual("nodes that were down", first.events(redlock.NodeDown), "[]")
 			for _, n := range c.embedded.Nodes() {
-				c.ok(n.RestartEmpty())
+				c.assertNoError(n.RestartEmpty())
 			}
-			first.get(locking)
-			c.that(warnsOfClocks(first, second), "the loss has raised no alert")
+			first.mustAcquire(blockingLock)
+			c.assertTrue(emittedClockWarning(first, second), "the loss has raised no alert")
 		})
 	}
-	scripted(3).run(t, "a majority was emptied before the Locker was made", func(c *client) {
-		c.ok(c.embedded.Node(0).RestartEmpty())
-		c.ok(c.embedded.Node(1).RestartEmpty())
-		host := c.plain()
-		host.get(locking)
-		c.at(ttl + 3*sec)
-		c.that(warnsOfClocks(append(c.clients, host)...), "no alert")
+	embeddedNodes(3).subtest(t, "a majority lost its data before the Locker was made", func(c *client) {
+		c.assertNoError(c.embedded.Node(0).RestartEmpty())
+		c.assertNoError(c.embedded.Node(1).RestartEmpty())
+		host := c.newDirectClient()
+		host.mustAcquire(blockingLock)
+		c.sleepUntil(defaultTTL + 3*sec)
+		c.assertTrue(emittedClockWarning(append(c.clients, host)...), "no alert")
 	})
-	newNodes(3).run(t, "a node has counters but no epoch", func(c *client) {
+	freshNodes(3).subtest(t, "a node has counters but no epoch", func(c *client) {
 		for _, n := range c.embedded.Nodes() {
-			c.ok(n.Client().Do(background, "ZADD", "redlock:tokens", 7, 1).Err())
+			c.assertNoError(n.Client().Do(background, "ZADD", "redlock:tokens", 7, 1).Err())
 		}
-		host := c.plain()
-		host.get(locking)
-		c.at(ttl + 3*sec)
-		c.that(warnsOfClocks(append(c.clients, host)...), "no alert")
+		host := c.newDirectClient()
+		host.mustAcquire(blockingLock)
+		c.sleepUntil(defaultTTL + 3*sec)
+		c.assertTrue(emittedClockWarning(append(c.clients, host)...), "no alert")
 	})
 }

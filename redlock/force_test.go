@@ -10,187 +10,188 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
+// The deletion requests of a ForceUnlock time out, and arrive after another caller has acquired the lock.
 func TestLateForceUnlockSparesLaterHolders(t *testing.T) {
 	type row struct {
-		take way
+		acquire acquireFunc
 		// stays is true if the earlier holder is still there when the request arrives.
 		stays bool
 	}
-	rows(t, scripted(3), map[string]row{
-		"writer":                        {take: trying},
-		"reader":                        {take: tryReading},
-		"reader beside the earlier one": {take: tryReading, stays: true},
+	forEachCase(t, embeddedNodes(3), map[string]row{
+		"writer":                           {acquire: tryLock},
+		"reader":                           {acquire: tryRLock},
+		"reader alongside the earlier one": {acquire: tryRLock, stays: true},
 	}, func(c *client, row row) {
-		earlier := c.get(row.take)
-		operator := c.client()
-		operator.set(loses(node.Force, lostRequest))
-		c.is(operator.ForceUnlock(background, "x"), redlock.ErrNoQuorum)
+		earlier := c.mustAcquire(row.acquire)
+		operator := c.newClient()
+		operator.setLinks(dropOp(node.Force, lostRequest))
+		c.assertErrorIs(operator.ForceUnlock(background, "x"), redlock.ErrNoQuorum)
 		if !row.stays {
 			c.unlock(earlier)
 		}
-		later := c.get(row.take)
+		later := c.mustAcquire(row.acquire)
 		for _, n := range operator.links {
-			n.to.Send(*operator.sent(node.Force)[0].Request, func(node.Reply) {})
+			n.backend.Send(*operator.sentRequests(node.Force)[0].Request, func(node.Reply) {})
 		}
 		time.Sleep(100 * ms)
-		c.ok(later.Extend(background))
+		c.assertNoError(later.Extend(background))
 		if row.stays {
-			c.is(earlier.Unlock(background), redlock.ErrLost)
+			c.assertErrorIs(earlier.Unlock(background), redlock.ErrLost)
 		}
-		c.done(later)
+		c.unlockAndAssertClean(later)
 	})
 }
 
 func TestForceUnlockEndsMoreReadersThanInspectLists(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
+	embeddedNodes(1).run(t, func(c *client) {
 		for range 101 {
-			c.get(tryReading)
+			c.mustAcquire(tryRLock)
 		}
-		c.ok(c.ForceUnlock(background, "x"))
-		c.empty()
+		c.assertNoError(c.ForceUnlock(background, "x"))
+		c.assertNoKeys()
 	})
 }
 
 func TestForceUnlockSparesAHolderThatArrivesBeforeTheDeletion(t *testing.T) {
-	type holders struct{ first, next way }
-	rows(t, scripted(3), map[string]holders{
-		"writer, then writer":                    {trying, trying},
-		"writer, then reader of the same Locker": {trying, tryReading},
-		"reader, then reader":                    {tryReading, tryReading},
-		"reader, then writer":                    {tryReading, trying},
+	type holders struct{ first, next acquireFunc }
+	forEachCase(t, embeddedNodes(3), map[string]holders{
+		"writer, then writer":                    {tryLock, tryLock},
+		"writer, then reader of the same Locker": {tryLock, tryRLock},
+		"reader, then reader":                    {tryRLock, tryRLock},
+		"reader, then writer":                    {tryRLock, tryLock},
 	}, func(c *client, row holders) {
-		first := c.get(row.first)
-		operator := c.client()
-		operator.set(takes(ms, 150*ms))
-		awaitForceUnlock := beginForceUnlock(operator)
+		first := c.mustAcquire(row.first)
+		operator := c.newClient()
+		operator.setLinks(latency(ms, 150*ms))
+		awaitForceUnlock := startForceUnlock(operator)
 		time.Sleep(80 * ms)
 		c.unlock(first)
-		next := c.get(row.next)
+		next := c.mustAcquire(row.next)
 
-		c.ok(awaitForceUnlock())
-		c.ok(next.Extend(background))
-		c.done(next)
+		c.assertNoError(awaitForceUnlock())
+		c.assertNoError(next.Extend(background))
+		c.unlockAndAssertClean(next)
 	})
 }
 
 func TestOverlappingForceUnlocksSpareTheNextHolder(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		c.hold()
-		operator := c.client()
-		operator.set(takes(ms, 100*ms))
-		awaitForceUnlock := beginForceUnlock(operator)
+	modelNodes(3).run(t, func(c *client) {
+		c.mustHoldOnAllNodes()
+		operator := c.newClient()
+		operator.setLinks(latency(ms, 100*ms))
+		awaitForceUnlock := startForceUnlock(operator)
 		time.Sleep(10 * ms)
-		c.ok(c.ForceUnlock(background, "x"))
-		next := c.get(trying)
+		c.assertNoError(c.ForceUnlock(background, "x"))
+		next := c.mustAcquire(tryLock)
 
-		c.ok(awaitForceUnlock())
-		c.ok(next.Extend(background))
+		c.assertNoError(awaitForceUnlock())
+		c.assertNoError(next.Extend(background))
 	})
 }
 
 func TestForceUnlockSparesTheNextHolderThatASlowNodeReports(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		first := c.hold()
-		operator := c.client()
-		operator.set(takes(100*ms, ms), 2)
-		awaitForceUnlock := beginForceUnlock(operator)
+	modelNodes(3).run(t, func(c *client) {
+		first := c.mustHoldOnAllNodes()
+		operator := c.newClient()
+		operator.setLinks(latency(100*ms, ms), node2)
+		awaitForceUnlock := startForceUnlock(operator)
 		time.Sleep(10 * ms)
 		c.unlock(first)
-		next := c.get(trying)
+		next := c.mustAcquire(tryLock)
 
-		c.ok(awaitForceUnlock())
-		c.same("nodes with the next holder", c.have(next.Value()), "[0 1 2]")
+		c.assertNoError(awaitForceUnlock())
+		c.assertEqual("nodes with the next holder", c.nodesWithValue(next.Value()), "[0 1 2]")
 	})
 }
 
 func TestForceUnlockSparesTheNextHolderAfterItsDowngrade(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		first := c.hold()
-		operator := c.client()
-		operator.set(takes(100*ms, 50*ms), 2)
-		awaitForceUnlock := beginForceUnlock(operator)
+	modelNodes(3).run(t, func(c *client) {
+		first := c.mustHoldOnAllNodes()
+		operator := c.newClient()
+		operator.setLinks(latency(100*ms, 50*ms), node2)
+		awaitForceUnlock := startForceUnlock(operator)
 		time.Sleep(10 * ms)
 		c.unlock(first)
-		next := c.get(trying)
+		next := c.mustAcquire(tryLock)
 		time.Sleep(100 * ms)
-		c.ok(next.Downgrade(background))
+		c.assertNoError(next.Downgrade(background))
 
-		c.ok(awaitForceUnlock())
-		c.ok(next.Extend(background))
+		c.assertNoError(awaitForceUnlock())
+		c.assertNoError(next.Extend(background))
 	})
 }
 
 func TestForceUnlockSparesAnAcquireThatIsInFlight(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		operator := c.client()
-		operator.set(takes(5*ms, 5*ms))
-		c.set(takes(20*ms, 20*ms), 1, 2)
-		awaitForceUnlock := beginForceUnlock(operator)
-		next := c.get(trying)
+	modelNodes(3).run(t, func(c *client) {
+		operator := c.newClient()
+		operator.setLinks(latency(5*ms, 5*ms))
+		c.setLinks(latency(20*ms, 20*ms), node1, node2)
+		awaitForceUnlock := startForceUnlock(operator)
+		next := c.mustAcquire(tryLock)
 
-		c.ok(awaitForceUnlock())
-		c.same("nodes with the next holder", c.have(next.Value()), "[0 1 2]")
+		c.assertNoError(awaitForceUnlock())
+		c.assertEqual("nodes with the next holder", c.nodesWithValue(next.Value()), "[0 1 2]")
 	})
 }
 
 func TestForceUnlockDeletesAMinHoldThatBeginsMeanwhile(t *testing.T) {
-	each(t, modelled(3), []bool{false, true}, func(c *client, downgradesFirst bool) {
-		holder := c.hold(redlock.MinHold(time.Hour))
-		operator := c.client()
-		operator.set(takes(ms, 100*ms))
-		awaitForceUnlock := beginForceUnlock(operator)
+	forEachValue(t, modelNodes(3), []bool{false, true}, func(c *client, downgradesFirst bool) {
+		holder := c.mustHoldOnAllNodes(redlock.MinHold(time.Hour))
+		operator := c.newClient()
+		operator.setLinks(latency(ms, 100*ms))
+		awaitForceUnlock := startForceUnlock(operator)
 		time.Sleep(10 * ms)
 		if downgradesFirst {
-			c.ok(holder.Downgrade(background))
+			c.assertNoError(holder.Downgrade(background))
 		}
 		c.unlock(holder)
 
-		c.ok(awaitForceUnlock())
-		c.done(c.get(trying))
+		c.assertNoError(awaitForceUnlock())
+		c.unlockAndAssertClean(c.mustAcquire(tryLock))
 	})
 }
 
 func TestForceUnlockDeletesALeftoverKeyOnAMinority(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		c.seize(time.Hour, 2)
-		c.hold()
-		c.ok(c.ForceUnlock(background, "x"))
-		c.empty()
+	modelNodes(3).run(t, func(c *client) {
+		c.plantForeignLock(time.Hour, node2)
+		c.mustHoldOnAllNodes()
+		c.assertNoError(c.ForceUnlock(background, "x"))
+		c.assertNoKeys()
 	})
 }
 
 func TestForceUnlockDeletesAHolderThatDowngradesMeanwhile(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		holder := c.hold(redlock.Meta("web-1"))
-		operator := c.client()
-		operator.set(takes(ms, 100*ms))
-		awaitForceUnlock := beginForceUnlock(operator)
+	modelNodes(3).run(t, func(c *client) {
+		holder := c.mustHoldOnAllNodes(redlock.Meta("web-1"))
+		operator := c.newClient()
+		operator.setLinks(latency(ms, 100*ms))
+		awaitForceUnlock := startForceUnlock(operator)
 		time.Sleep(10 * ms)
-		c.ok(holder.Downgrade(background))
-		laterReader := c.get(tryReading)
+		c.assertNoError(holder.Downgrade(background))
+		laterReader := c.mustAcquire(tryRLock)
 
-		c.ok(awaitForceUnlock())
-		c.is(holder.Extend(background), redlock.ErrLost)
-		c.ok(laterReader.Extend(background))
+		c.assertNoError(awaitForceUnlock())
+		c.assertErrorIs(holder.Extend(background), redlock.ErrLost)
+		c.assertNoError(laterReader.Extend(background))
 	})
 }
 
 // A deletion wakes waiters, which may then acquire any slot. So no slot may be read after the first deletion.
 func TestSemaphoreForceUnlockReadsAllSlotsBeforeItDeletesAny(t *testing.T) {
 	const permits = 250
-	modelled(1).play(t, func(c *client) {
+	modelNodes(1).run(t, func(c *client) {
 		for range permits {
-			c.get(tryAcquiring(permits))
+			c.mustAcquire(tryAcquirePermit(permits))
 		}
-		c.ok(c.Semaphore("x", permits).ForceUnlock(background))
-		lastRead := slices.Max(c.times(c.sent(node.Inspect)))
-		firstDeletion := slices.Min(c.times(c.sent(node.Force)))
-		c.that(lastRead < firstDeletion, "a slot was read at %v, after a deletion at %v", lastRead, firstDeletion)
-		c.same("deletions", c.count(node.Force), permits)
+		c.assertNoError(c.Semaphore("x", permits).ForceUnlock(background))
+		lastRead := slices.Max(c.sendTimes(c.sentRequests(node.Inspect)))
+		firstDeletion := slices.Min(c.sendTimes(c.sentRequests(node.Force)))
+		c.assertTrue(lastRead < firstDeletion, "a slot was read at %v, after a deletion at %v", lastRead, firstDeletion)
+		c.assertEqual("deletions", c.requestCount(node.Force), permits)
 	})
 }
 
-// beginForceUnlock starts a ForceUnlock of "x", and returns a function that waits for its result.
-func beginForceUnlock(operator *client) func() error {
-	return begin(func(ctx context.Context) error { return operator.ForceUnlock(ctx, "x") })
+// startForceUnlock starts a ForceUnlock of "x", and returns a function that waits for its result.
+func startForceUnlock(operator *client) func() error {
+	return startCall(func(ctx context.Context) error { return operator.ForceUnlock(ctx, "x") })
 }

@@ -6,18 +6,19 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-func TestWaiterBehindAnotherLibraryAsksAtThePaceOfWithRetry(t *testing.T) {
+// Another library sends no release notification, so the waiter notices the deletion only at its next retry.
+func TestWaiterBehindAnotherLibraryUsesRetryDelay(t *testing.T) {
 	t.Parallel()
 	modes := map[string][]redlock.Option{"defaults": nil, "best effort": {redlock.WithBestEffort()}}
-	rows(t, scripted(1), modes, func(f *client, opts []redlock.Option) {
-		c := f.plain(append(opts, every(300*ms))...)
-		f.seize(ttl)
-		f.start()
-		waits := c.ask(locking)
-		f.at(100 * ms)
-		f.del("x")
-		k := waits.lock()
-		f.within(300*ms, 400*ms)
-		f.unlock(k)
+	forEachCase(t, embeddedNodes(1), modes, func(f *client, opts []redlock.Option) {
+		c := f.newDirectClient(append(opts, retryEvery(300*ms))...)
+		f.plantForeignLock(defaultTTL)
+		f.resetStopwatch()
+		pending := c.startAcquire(blockingLock)
+		f.sleepUntil(100 * ms)
+		f.deleteKey("x")
+		lock := pending.waitForLock()
+		f.assertElapsedBetween(300*ms, 400*ms)
+		f.unlock(lock)
 	})
 }

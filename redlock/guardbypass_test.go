@@ -7,23 +7,23 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// A client with the guard that was refused leaves an epoch, and its error advises best effort.
+// A refused client with the restart guard leaves an epoch key behind, and its error recommends best effort. Following that advice must not cause a NodeGuardBypassed warning.
 func TestBestEffortBypassesOnlyAGuardThatHasVoted(t *testing.T) {
 	for name, row := range map[string]struct {
-		nodes    setup
+		nodes    fleetConfig
 		option   redlock.Option
 		warnings int
 	}{
-		"guard on":               {scripted(1), redlock.WithTTL(ttl), 0},
-		"best effort, voted":     {scripted(1), redlock.WithBestEffort(), 1},
-		"best effort, left over": {setup{n: 1, scripts: true, blank: true}, redlock.WithBestEffort(), 0},
-		"guard off, left over":   {setup{n: 1, scripts: true, blank: true}, redlock.WithoutRestartGuard(), 1},
+		"guard on":               {embeddedNodes(1), redlock.WithTTL(defaultTTL), 0},
+		"best effort, voted":     {embeddedNodes(1), redlock.WithBestEffort(), 1},
+		"best effort, left over": {freshNodes(1), redlock.WithBestEffort(), 0},
+		"guard off, left over":   {freshNodes(1), redlock.WithoutRestartGuard(), 1},
 	} {
-		row.nodes.run(t, name, func(f *client) {
-			_ = f.err(trying) // Only the epoch matters.
-			c := f.plain(row.option)
+		row.nodes.subtest(t, name, func(f *client) {
+			_ = f.acquireErr(tryLock) // Only the epoch matters.
+			c := f.newDirectClient(row.option)
 			time.Sleep(100 * ms)
-			c.same("warnings", len(c.events(redlock.NodeGuardBypassed)), row.warnings)
+			c.assertEqual("warnings", len(c.events(redlock.NodeGuardBypassed)), row.warnings)
 		})
 	}
 }

@@ -12,139 +12,137 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// R13: two Lockers hand a lock over again and again, each time with a greater token.
-func TestHandOver(t *testing.T) {
-	scripted(5).play(t, func(a *client) {
-		b, held, waits := a.behind()
-		k := waits.after(held)
-		time.Sleep(20 * ms) // for the slowest
-		rounds, waits := a.asked(node.Acquire)+b.asked(node.Acquire), b.queue(locking)
+// R13: two Lockers hand a lock off repeatedly, each time with a greater token.
+func TestHandoff(t *testing.T) {
+	embeddedNodes(5).run(t, func(a *client) {
+		b, held, pending := a.enqueueBehindHolder()
+		lock := pending.mustAcquireAfterUnlock(held)
+		time.Sleep(20 * ms) // Wait for the slowest node.
+		rounds, pending := a.broadcastCount(node.Acquire)+b.broadcastCount(node.Acquire), b.enqueueWaiter(blockingLock)
 		for i := range 20 {
-			again := []*client{a, b}[i%2].ask(locking)
+			again := []*client{a, b}[i%2].startAcquire(blockingLock)
 			time.Sleep(time.Duration(i) * 30 * ms)
-			held, k, waits = k, waits.after(k), again
-			a.rises(held, k)
+			held, lock, pending = lock, pending.mustAcquireAfterUnlock(lock), again
+			a.assertTokensIncrease(held, lock)
 		}
-		rounds = a.asked(node.Acquire) + b.asked(node.Acquire) - rounds // one before each wait, if the name is not known to be busy
-		passed := a.asked(node.Pass) + b.asked(node.Pass)
-		a.that(rounds <= 21 && passed >= 19, "%d rounds and %d hand-overs for 20 locks", rounds, passed)
-		a.done(waits.after(k))
+		rounds = a.broadcastCount(node.Acquire) + b.broadcastCount(node.Acquire) - rounds // Each wait starts with one round, unless the lock is known to be contended.
+		passed := a.broadcastCount(node.Pass) + b.broadcastCount(node.Pass)
+		a.assertTrue(rounds <= 21 && passed >= 19, "%d rounds and %d handoffs for 20 locks", rounds, passed)
+		a.unlockAndAssertClean(pending.mustAcquireAfterUnlock(lock))
 	})
 }
 
-// A node restarts while all locks are handed over, so that no acquire reaches it. After its quarantine it
+// A node restarts while all locks are handed off, so that no acquire reaches it. After its quarantine it
 // takes part again (R10).
-func TestHandOverAfterARestart(t *testing.T) {
+func TestHandoffAfterARestart(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	scripted(3).play(t, func(a *client) {
-		b, held, waits := a.behind()
-		a.ok(a.embedded.Node(2).RestartEmpty())
-		for i, end := 0, time.Now().Add(ttl+5*heartbeat); time.Now().Before(end); i++ {
-			again := []*client{b, a}[i%2].ask(locking)
-			time.Sleep(70 * ms) // too short for a renewal, and for setting the value on the other nodes
-			held, waits = waits.after(held), again
+	embeddedNodes(3).run(t, func(a *client) {
+		b, held, pending := a.enqueueBehindHolder()
+		a.assertNoError(a.embedded.Node(2).RestartEmpty())
+		for i, end := 0, time.Now().Add(defaultTTL+5*heartbeatInterval); time.Now().Before(end); i++ {
+			again := []*client{b, a}[i%2].startAcquire(blockingLock)
+			time.Sleep(70 * ms) // This is too short for a renewal or a repair.
+			held, pending = pending.mustAcquireAfterUnlock(held), again
 		}
-		a.that(a.asked(node.Acquire)+b.asked(node.Acquire) < 10, "so many rounds that the test shows nothing")
+		a.assertTrue(a.broadcastCount(node.Acquire)+b.broadcastCount(node.Acquire) < 10, "so many rounds that the test shows nothing")
 		time.Sleep(20 * ms)
-		a.same("nodes", len(a.have(held.Value())), 3)
+		a.assertEqual("nodes", len(a.nodesWithValue(held.Value())), 3)
 		settled := append(a.events(redlock.NodeSettled), b.events(redlock.NodeSettled)...)
-		a.that(len(settled) == 1 || len(settled) == 2, "events %v", settled)
+		a.assertTrue(len(settled) == 1 || len(settled) == 2, "events %v", settled)
 		for _, e := range settled {
-			a.ok(e.Err)
+			a.assertNoError(e.Err)
 		}
-		a.done(waits.after(held))
+		a.unlockAndAssertClean(pending.mustAcquireAfterUnlock(held))
 	})
 }
 
-// outlived fails unless a majority of the keys lives until Until.
-func (f *fleet) outlived(k *redlock.Lock) {
+// assertKeysOutliveValidity checks that a majority of the keys lives until Until.
+func (f *fleet) assertKeysOutliveValidity(lock *redlock.Lock) {
 	f.Helper()
-	live := slices.DeleteFunc(f.have(k.Value()), func(i int) bool { return f.expiry(i) < k.Until().Sub(f.began) })
-	f.that(len(live) >= f.majority(), "only the keys on %v outlive Until", live)
+	live := slices.DeleteFunc(f.nodesWithValue(lock.Value()), func(i int) bool { return f.keyExpiry(i) < lock.Until().Sub(f.stopwatchStart) })
+	f.assertTrue(len(live) >= f.majority(), "only the keys on %v outlive Until", live)
 }
 
-// A hand-over also works without the guard and without tokens.
-func TestHandOverWithoutRules(t *testing.T) {
-	rows(t, scripted(3), map[string][]redlock.Option{
+// A handoff also works without the guard and without tokens.
+func TestHandoffWithoutGuardOrFencing(t *testing.T) {
+	forEachCase(t, embeddedNodes(3), map[string][]redlock.Option{
 		"no fencing": {redlock.WithoutFencing()}, "no guard": {redlock.WithoutRestartGuard()}, "neither": {redlock.WithoutFencing(), redlock.WithoutRestartGuard()},
 	}, func(f *client, opts []redlock.Option) {
-		both := []*client{f.plain(opts...), f.plain(opts...)}
-		k := both[1].get(locking)
+		both := []*client{f.newDirectClient(opts...), f.newDirectClient(opts...)}
+		lock := both[1].mustAcquire(blockingLock)
 		for i := range 6 {
-			k = both[i%2].queue(locking).after(k)
-			f.within(0, 50*ms)
-			f.outlived(k)
+			lock = both[i%2].enqueueWaiter(blockingLock).mustAcquireAfterUnlock(lock)
+			f.assertElapsedBetween(0, 50*ms)
+			f.assertKeysOutliveValidity(lock)
 		}
-		f.done(k)
+		f.unlockAndAssertClean(lock)
 	})
 }
 
-// A holder WithoutFencing raises no counter when it hands the lock over. Who has fencing gets a token
-// nevertheless, above all before it, and is not overtaken for that.
-func TestHandOverWithoutFencing(t *testing.T) {
+// A holder that uses WithoutFencing raises no counter in a handoff. A waiter with fencing must still get a token above all earlier ones, and must not lose its turn while it requests that token.
+func TestHandoffWithoutFencing(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	rows(t, scripted(5), map[string]redlock.LockOption{"plain": nil, "Fair": redlock.Fair(), "Lease": redlock.Lease(ttl)}, func(a *client, opt redlock.LockOption) {
-		unfenced, b := a.plain(redlock.WithoutFencing()), a.client()
-		a.set(takes(5*ms, 0)) // b would be quicker, if the name were free
-		last := b.get(locking)
+	forEachCase(t, embeddedNodes(5), map[string]redlock.LockOption{"plain": nil, "Fair": redlock.Fair(), "Lease": redlock.Lease(defaultTTL)}, func(a *client, opt redlock.LockOption) {
+		unfenced, b := a.newDirectClient(redlock.WithoutFencing()), a.newClient()
+		a.setLinks(latency(5*ms, 0)) // Client b would win a race for a free lock.
+		last := b.mustAcquire(blockingLock)
 		for range 3 {
-			held := unfenced.queue(locking, opt).after(last) // it has waited, and so listens
-			first, second := a.queue(locking, opt), b.ask(locking, opt)
-			time.Sleep(2 * heartbeat)
-			k := first.after(held)
-			next := second.after(k)
-			a.rises(last, k, next)
+			held := unfenced.enqueueWaiter(blockingLock, opt).mustAcquireAfterUnlock(last) // This holder has waited, so it is subscribed.
+			first, second := a.enqueueWaiter(blockingLock, opt), b.startAcquire(blockingLock, opt)
+			time.Sleep(2 * heartbeatInterval)
+			lock := first.mustAcquireAfterUnlock(held)
+			next := second.mustAcquireAfterUnlock(lock)
+			a.assertTokensIncrease(last, lock, next)
 			last = next
 		}
-		a.same("tokens that were asked for", a.asked(node.Resume), 3)
-		a.done(last)
+		a.assertEqual("tokens that were asked for", a.broadcastCount(node.Resume), 3)
+		a.unlockAndAssertClean(last)
 	})
 }
 
 // These are the formulas of docs/internals/benchmarks.md. A message to node i takes d(i), and m is the majority-th smallest
 // of these:
 //   - a lock takes 2m, however slow the other nodes are;
-//   - a hand-over takes 2m: m for the release, and m for the message to the waiter;
-//   - the last of w waiters waits for w times the hold and a hand-over.
+//   - a handoff takes 2m: m for the release, and m for the message to the waiter;
+//   - the last of w waiters waits for w times the hold and a handoff.
 func TestCostModel(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	for _, delays := range [][]time.Duration{{3}, {2, 5, 9}, {1, 2, 3, 4, 40}, {25, 25, 25, 25, 100}, {1, 1, 2, 3, 5, 8, 13}} {
-		scripted(len(delays)).run(t, fmt.Sprintf("%d", delays), func(f *client) {
+		embeddedNodes(len(delays)).subtest(t, fmt.Sprintf("%d", delays), func(f *client) {
 			for i, n := range f.embedded.Nodes() {
 				n.Delay(delays[i] * ms)
 			}
-			all, m := []*client{f, f.client(), f.client(), f.client(), f.client()}, delays[f.majority()-1]*ms
+			all, m := []*client{f, f.newClient(), f.newClient(), f.newClient(), f.newClient()}, delays[f.majority()-1]*ms
 			var warm sync.WaitGroup
 			for i, c := range all {
-				warm.Go(func() { // until it is connected and listens
-					own := on(fmt.Sprint(i), (*redlock.Locker).Lock)
-					k := c.get(own)
-					time.Sleep(3 * sec) // a distant node that was left out is back
-					c.is(c.err(own, redlock.Wait(600*ms)), redlock.ErrHeld)
-					c.unlock(k)
+				warm.Go(func() { // Warm up until the client is connected and subscribed.
+					own := acquireNamed(fmt.Sprint(i), (*redlock.Locker).Lock)
+					lock := c.mustAcquire(own)
+					time.Sleep(3 * sec) // A distant node that was marked down recovers.
+					c.assertErrorIs(c.acquireErr(own, redlock.Wait(600*ms)), redlock.ErrHeld)
+					c.unlock(lock)
 					time.Sleep(300 * ms)
 				})
 			}
 			warm.Wait()
-			f.start()
-			k := f.get(trying)
-			f.within(2*m, 2*m+ms) // the bytes are sent one after the other
-			// A request waits for a check of its node or a look that is under way, so all must happen
-			// between two of them. The clients check once a second from their creation, which the
-			// simulated clock puts at a whole second. An agent looks a second after its last look.
+			f.resetStopwatch()
+			lock := f.mustAcquire(tryLock)
+			f.assertElapsedBetween(2*m, 2*m+ms) // The bytes are sent one after the other.
+			// A request waits for a health check or poll that is in flight, so the measurement must fit between two of them. Clients check once a second from their creation, which is at a whole second of simulated time. Waiters poll a second after their last poll.
 			time.Sleep(time.Until(time.Now().Truncate(sec).Add(sec + 60*ms)))
 			var waiters []*waiter
 			for _, c := range all[1:] {
-				waiters = append(waiters, c.queue(fairly))
+				waiters = append(waiters, c.enqueueWaiter(fairLock))
 			}
 			time.Sleep(110 * ms) // The last one has corrected its ticket.
 			for i, w := range waiters {
-				f.start()
-				unlocked := beginAfter(50*ms, k.Unlock)
-				if k = w.lock(); i > 1 { // the first use of a script takes another round trip
-					f.within(50*ms+2*m, 51*ms+2*m)
+				f.resetStopwatch()
+				unlocked := startCallAfter(50*ms, lock.Unlock)
+				lock = w.waitForLock()
+				if i > 1 { // The first use of a script takes another round trip.
+					f.assertElapsedBetween(50*ms+2*m, 51*ms+2*m)
 				}
-				defer func() { f.ok(unlocked()) }()
+				defer func() { f.assertNoError(unlocked()) }()
 			}
 		})
 	}
@@ -153,21 +151,21 @@ func TestCostModel(t *testing.T) {
 // A Fair call queues without a first attempt. If it is handed the lock just before its Wait ends, the round that
 // replaces the value must not count as that attempt, which may wait for an unresponsive node beyond the Wait.
 func TestWaitLimitsTheRoundAfterAHandoff(t *testing.T) {
-	scripted(3, redlock.WithMaxTTL(time.Hour)).play(t, func(c *client) {
+	embeddedNodes(3, redlock.WithMaxTTL(time.Hour)).run(t, func(c *client) {
 		// The holder has waited for the lock itself, so it listens for waiters and hands the lock off.
-		first := c.get(locking)
-		held := c.client().queue(locking).after(first)
-		c.set(takes(10*ms, 10*ms))
-		c.start()
-		waiter := c.ask(locking, redlock.Fair(), redlock.Lease(time.Hour), redlock.Wait(sec))
-		c.at(950 * ms)
+		first := c.mustAcquire(blockingLock)
+		held := c.newClient().enqueueWaiter(blockingLock).mustAcquireAfterUnlock(first)
+		c.setLinks(latency(10*ms, 10*ms))
+		c.resetStopwatch()
+		waiter := c.startAcquire(blockingLock, redlock.Fair(), redlock.Lease(time.Hour), redlock.Wait(sec))
+		c.sleepUntil(950 * ms)
 
 		// The votes on the replacement are split: one node grants, one refuses, and one does not answer.
-		c.set(hung, 2)
+		c.setLinks(dropRequests, node2)
 		c.unlock(held)
-		c.del("x", 1)
-		c.is(waiter.err(), redlock.ErrHeld)
-		c.same("replacements", c.asked(node.Resume), 1)
-		c.within(sec, sec+20*ms)
+		c.deleteKey("x", node1)
+		c.assertErrorIs(waiter.waitForResult(), redlock.ErrHeld)
+		c.assertEqual("replacements", c.broadcastCount(node.Resume), 1)
+		c.assertElapsedBetween(sec, sec+20*ms)
 	})
 }

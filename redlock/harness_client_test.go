@@ -10,58 +10,60 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// client is a Locker, its links to the nodes, and its events.
+// client is a Locker under test, with its links to the nodes and the events that it has emitted.
 type client struct {
 	*redlock.Locker
 	*fleet
 	links []*link
 
-	observed sync.Mutex
-	log      []redlock.Event
+	eventsMu sync.Mutex
+	eventLog []redlock.Event
 }
 
-// key is that of a value in a context.
-type key struct{}
+// contextKey is the key of the value that tests store in a context.
+type contextKey struct{}
 
-func as(caller string) context.Context { return context.WithValue(background, key{}, caller) }
+func ctxWithValue(caller string) context.Context {
+	return context.WithValue(background, contextKey{}, caller)
+}
 
-// unobserved is for a Locker whose Events nobody reads.
-var unobserved = redlock.WithObserver(nil)
+// withoutObserver turns off the recording and auditing of a Locker's events.
+var withoutObserver = redlock.WithObserver(nil)
 
-func every(d time.Duration) redlock.Option {
+func retryEvery(d time.Duration) redlock.Option {
 	return redlock.WithRetry(func(int) time.Duration { return d })
 }
 
-// client makes another Locker on these nodes.
-func (f *fleet) client(opts ...redlock.Option) *client {
+// newClient creates another Locker on the same nodes, with its own links.
+func (f *fleet) newClient(opts ...redlock.Option) *client {
 	c := &client{fleet: f}
-	for i, m := range f.masters {
+	for i, m := range f.models {
 		c.links = append(c.links, newLink(m, time.Duration(i+1)*ms))
 	}
 	if f.embedded != nil {
 		for _, own := range f.embedded.Clients() {
-			r := node.New(own, node.Options{Timeout: nodeTimeout, Rules: node.Rules{Guard: true, MaxTTL: ttl, N: len(f.servers), Fencing: true}})
+			r := node.New(own, node.Options{Timeout: nodeTimeout, Rules: node.Rules{Guard: true, MaxTTL: defaultTTL, N: len(f.servers), Fencing: true}})
 			f.Cleanup(r.Close)
 			c.links = append(c.links, newLink(r, 0))
 		}
 	}
-	return c.open(redlock.NewNodes(c.nodes(), c.observing(opts)...))
+	return c.mustOpen(redlock.NewNodes(c.nodes(), c.withEventRecorder(opts)...))
 }
 
-// plain makes a Locker as programs do. It has no links.
-func (f *fleet) plain(opts ...redlock.Option) *client {
+// newDirectClient creates a Locker with [redlock.New], as applications do. It has no links, so link faults and request counters do not apply to it.
+func (f *fleet) newDirectClient(opts ...redlock.Option) *client {
 	c := &client{fleet: f}
-	return c.open(redlock.New(f.embedded.Clients(), c.observing(opts)...))
+	return c.mustOpen(redlock.New(f.embedded.Clients(), c.withEventRecorder(opts)...))
 }
 
-// through makes a Locker that puts something before the links of c.
-func (c *client) through(wrap func(i int, n *link) node.Node, opts ...redlock.Option) *client {
+// withWrappedLinks creates a Locker that shares the links of c, each wrapped by wrap. Its events are not recorded.
+func (c *client) withWrappedLinks(wrap func(i int, n *link) node.Node, opts ...redlock.Option) *client {
 	nodes := c.nodes()
 	for i, n := range c.links {
 		nodes[i] = wrap(i, n)
 	}
 	other := &client{fleet: c.fleet, links: c.links}
-	return other.open(redlock.NewNodes(nodes, opts...))
+	return other.mustOpen(redlock.NewNodes(nodes, opts...))
 }
 
 func (c *client) nodes() (nodes []node.Node) {
@@ -71,33 +73,35 @@ func (c *client) nodes() (nodes []node.Node) {
 	return nodes
 }
 
-func (c *client) open(l *redlock.Locker, err error) *client {
+// mustOpen stores the result of a constructor in c, and closes the Locker when the test ends.
+func (c *client) mustOpen(locker *redlock.Locker, err error) *client {
 	if err != nil {
 		c.Fatal(err)
 	}
-	c.Locker, c.clients = l, append(c.clients, c)
-	c.Cleanup(func() { _ = l.Close() })
+	c.Locker, c.clients = locker, append(c.clients, c)
+	c.Cleanup(func() { _ = locker.Close() })
 	return c
 }
 
-func (c *client) observing(opts []redlock.Option) []redlock.Option {
+// withEventRecorder prepends an observer that audits and records every event. An observer in opts replaces it.
+func (c *client) withEventRecorder(opts []redlock.Option) []redlock.Option {
 	return append([]redlock.Option{redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 		c.auditEvent(e)
-		c.observed.Lock()
-		defer c.observed.Unlock()
-		c.log = append(c.log, e)
+		c.eventsMu.Lock()
+		defer c.eventsMu.Unlock()
+		c.eventLog = append(c.eventLog, e)
 	})}, opts...)
 }
 
-// events returns those of these kinds, or all.
+// events returns the recorded events of the given kinds, or all events if no kind is given.
 func (c *client) events(kinds ...redlock.EventKind) []redlock.Event {
-	c.observed.Lock()
-	defer c.observed.Unlock()
-	return slices.DeleteFunc(slices.Clone(c.log), func(e redlock.Event) bool { return kinds != nil && !slices.Contains(kinds, e.Kind) })
+	c.eventsMu.Lock()
+	defer c.eventsMu.Unlock()
+	return slices.DeleteFunc(slices.Clone(c.eventLog), func(e redlock.Event) bool { return kinds != nil && !slices.Contains(kinds, e.Kind) })
 }
 
-// last returns the latest event of these kinds, or the zero Event.
-func (c *client) last(kinds ...redlock.EventKind) redlock.Event {
+// lastEvent returns the latest event of these kinds, or the zero Event.
+func (c *client) lastEvent(kinds ...redlock.EventKind) redlock.Event {
 	events := c.events(kinds...)
 	if len(events) == 0 {
 		return redlock.Event{}
@@ -105,155 +109,159 @@ func (c *client) last(kinds ...redlock.EventKind) redlock.Event {
 	return events[len(events)-1]
 }
 
-// way is a call that takes a lock.
-type way func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error)
+// acquireFunc acquires a lock or permit with the Locker of c.
+type acquireFunc func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error)
 
-// on makes a way of a method like Lock.
-func on(name string, method func(*redlock.Locker, context.Context, string, ...redlock.LockOption) (*redlock.Lock, error)) way {
+// acquireNamed returns an acquireFunc that calls a method such as Locker.Lock with the given lock name.
+func acquireNamed(name string, method func(*redlock.Locker, context.Context, string, ...redlock.LockOption) (*redlock.Lock, error)) acquireFunc {
 	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		return method(c.Locker, ctx, name, opts...)
 	}
 }
 
+// These functions acquire the lock "x".
 var (
-	locking, trying     = on("x", (*redlock.Locker).Lock), on("x", (*redlock.Locker).TryLock)
-	reading, tryReading = on("x", (*redlock.Locker).RLock), on("x", (*redlock.Locker).TryRLock)
-	fairly              = locking.with(redlock.Fair())
-	lockOrTry           = map[string]way{"Lock": locking, "TryLock": trying}
+	blockingLock, tryLock   = acquireNamed("x", (*redlock.Locker).Lock), acquireNamed("x", (*redlock.Locker).TryLock)
+	blockingRLock, tryRLock = acquireNamed("x", (*redlock.Locker).RLock), acquireNamed("x", (*redlock.Locker).TryRLock)
+	fairLock                = blockingLock.with(redlock.Fair())
+	lockAndTryLock          = map[string]acquireFunc{"Lock": blockingLock, "TryLock": tryLock}
 )
 
-// acquiring and tryAcquiring take one of n permits.
-func acquiring(n int) way {
+// acquirePermit waits for a permit of the semaphore "x", which has n permits.
+func acquirePermit(n int) acquireFunc {
 	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		return c.Semaphore("x", n).Acquire(ctx, opts...)
 	}
 }
 
-func tryAcquiring(n int) way {
+func tryAcquirePermit(n int) acquireFunc {
 	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		return c.Semaphore("x", n).TryAcquire(ctx, opts...)
 	}
 }
 
-func (w way) with(own ...redlock.LockOption) way {
+func (acquire acquireFunc) with(own ...redlock.LockOption) acquireFunc {
 	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
-		return w(c, ctx, slices.Concat(own, opts)...)
+		return acquire(c, ctx, slices.Concat(own, opts)...)
 	}
 }
 
-// get makes a call that must give a lock, and err one that need not.
-func (c *client) get(w way, opts ...redlock.LockOption) *redlock.Lock {
+// mustAcquire returns the acquired lock, or stops the test.
+func (c *client) mustAcquire(acquire acquireFunc, opts ...redlock.LockOption) *redlock.Lock {
 	c.Helper()
-	return c.must(w(c, background, opts...))
+	return c.mustLock(acquire(c, background, opts...))
 }
 
-func (c *client) err(w way, opts ...redlock.LockOption) error {
-	return errOf(w(c, background, opts...))
+// acquireErr calls acquire and returns only its error.
+func (c *client) acquireErr(acquire acquireFunc, opts ...redlock.LockOption) error {
+	return errOf(acquire(c, background, opts...))
 }
 
-// hold takes x, waits until all nodes have it, and starts the stopwatch.
-func (c *client) hold(opts ...redlock.LockOption) *redlock.Lock {
+// mustHoldOnAllNodes acquires "x" with TryLock, sleeps until the slower nodes have granted it too, and resets the stopwatch.
+func (c *client) mustHoldOnAllNodes(opts ...redlock.LockOption) *redlock.Lock {
 	c.Helper()
-	defer c.start()
-	defer time.Sleep(20 * ms)
-	return c.get(trying, opts...)
+	lock := c.mustAcquire(tryLock, opts...)
+	time.Sleep(20 * ms)
+	c.resetStopwatch()
+	return lock
 }
 
-// waiter is a call in the background.
+// waiter is an acquisition that runs in the background.
 type waiter struct {
 	*fleet
 	cancel   context.CancelFunc
 	returned chan struct{}
-	k        *redlock.Lock
-	failure  error
+	lock     *redlock.Lock
+	err      error
 }
 
-// ask starts a call. queue also gives it the time to enter the queues.
-func (c *client) ask(take way, opts ...redlock.LockOption) *waiter {
+// startAcquire calls acquire in a new goroutine.
+func (c *client) startAcquire(acquire acquireFunc, opts ...redlock.LockOption) *waiter {
 	ctx, cancel := context.WithCancel(background)
 	w := &waiter{fleet: c.fleet, cancel: cancel, returned: make(chan struct{})}
 	go func() {
 		defer close(w.returned)
-		w.k, w.failure = take(c, ctx, opts...)
+		w.lock, w.err = acquire(c, ctx, opts...)
 	}()
 	return w
 }
 
-func (c *client) queue(take way, opts ...redlock.LockOption) *waiter {
+// enqueueWaiter is like startAcquire, but then sleeps for 100 ms so that the call can enter the wait queues.
+func (c *client) enqueueWaiter(acquire acquireFunc, opts ...redlock.LockOption) *waiter {
 	defer time.Sleep(100 * ms)
-	return c.ask(take, opts...)
+	return c.startAcquire(acquire, opts...)
 }
 
-// err and lock wait for the call.
-func (w *waiter) err() error {
+// waitForResult waits until the call returns, and returns its error.
+func (w *waiter) waitForResult() error {
 	<-w.returned
-	return w.failure
+	return w.err
 }
 
-func (w *waiter) lock() *redlock.Lock {
+func (w *waiter) waitForLock() *redlock.Lock {
 	w.Helper()
 	<-w.returned
-	return w.must(w.k, w.failure)
+	return w.mustLock(w.lock, w.err)
 }
 
-// still fails if the call has returned.
-func (w *waiter) still() {
+// requireWaiting stops the test if the call has returned.
+func (w *waiter) requireWaiting() {
 	w.Helper()
 	select {
 	case <-w.returned:
-		w.Fatalf("the call has returned %v, %v", w.k, w.failure)
+		w.Fatalf("the call has returned %v, %v", w.lock, w.err)
 	default:
 	}
 }
 
-// after starts the stopwatch, unlocks k, and returns the lock of the waiter.
-func (w *waiter) after(k *redlock.Lock) *redlock.Lock {
+// mustAcquireAfterUnlock checks that the call is still waiting, resets the stopwatch, unlocks lock, and returns the lock that the waiter then acquires.
+func (w *waiter) mustAcquireAfterUnlock(lock *redlock.Lock) *redlock.Lock {
 	w.Helper()
-	w.still()
-	w.start()
-	w.unlock(k)
-	return w.lock()
+	w.requireWaiting()
+	w.resetStopwatch()
+	w.unlock(lock)
+	return w.waitForLock()
 }
 
-// behind makes c wait behind a holder that hands over: that one has waited itself, so it listens.
-func (c *client) behind(opts ...redlock.LockOption) (holder *client, held *redlock.Lock, waits *waiter) {
+// enqueueBehindHolder makes c wait for "x" behind a new client that will hand the lock off. Only a Locker that has waited is subscribed and learns of waiters, so the holder first waits for the lock itself.
+func (c *client) enqueueBehindHolder(opts ...redlock.LockOption) (holder *client, held *redlock.Lock, pending *waiter) {
 	c.Helper()
-	first, holder := c.get(locking), c.client()
-	held = holder.queue(locking).after(first)
-	return holder, held, c.queue(locking, opts...)
+	first, holder := c.mustAcquire(blockingLock), c.newClient()
+	held = holder.enqueueWaiter(blockingLock).mustAcquireAfterUnlock(first)
+	return holder, held, c.enqueueWaiter(blockingLock, opts...)
 }
 
-// begin starts a call like Extend. The function that it returns waits for the result.
-func begin(call func(context.Context) error) func() error { return beginAfter(0, call) }
+// startCall runs a call such as Extend in the background. The returned function waits for the result.
+func startCall(call func(context.Context) error) func() error { return startCallAfter(0, call) }
 
-func beginAfter(d time.Duration, call func(context.Context) error) func() error {
+func startCallAfter(d time.Duration, call func(context.Context) error) func() error {
 	result := make(chan error, 1)
 	time.AfterFunc(d, func() { result <- call(background) })
 	return func() error { return <-result }
 }
 
-// set changes the weather on these links. setAfter does that later.
-func (c *client) set(change strike, which ...int) {
-	for _, n := range pick(c.links, which) {
+// setLinks applies change to the links to the given nodes.
+func (c *client) setLinks(change linkFault, indexes ...int) {
+	for _, n := range selectByIndex(c.links, indexes) {
 		n.mu.Lock()
-		change(&n.weather)
+		change(&n.state)
 		n.mu.Unlock()
 	}
 }
 
-func (c *client) setAfter(d time.Duration, change strike, which ...int) {
-	time.AfterFunc(d, func() { c.set(change, which...) })
+func (c *client) setLinksAfter(d time.Duration, change linkFault, indexes ...int) {
+	time.AfterFunc(d, func() { c.setLinks(change, indexes...) })
 }
 
-// suspend suspends the machine of c for d: that time passes for others alone.
-func (c *client) suspend(d time.Duration) { c.set(func(w *weather) { w.slept += d }) }
+// suspendHost simulates a suspension of the client's machine: the boot clock advances by d, but Go's clock does not.
+func (c *client) suspendHost(d time.Duration) { c.setLinks(func(w *linkState) { w.suspended += d }) }
 
-// requests returns those that were sent on these links, and that fit.
-func (c *client) requests(fits func(sent) bool, which ...int) (found []sent) {
-	for _, n := range pick(c.links, which) {
+// requestsMatching returns the matching requests that were sent to the given nodes.
+func (c *client) requestsMatching(match func(sentRequest) bool, indexes ...int) (found []sentRequest) {
+	for _, n := range selectByIndex(c.links, indexes) {
 		n.mu.Lock()
-		for _, s := range n.log {
-			if fits(s) {
+		for _, s := range n.requests {
+			if match(s) {
 				found = append(found, s)
 			}
 		}
@@ -262,45 +270,56 @@ func (c *client) requests(fits func(sent) bool, which ...int) (found []sent) {
 	return found
 }
 
-func (c *client) sent(op node.Op, which ...int) []sent {
-	return c.requests(func(s sent) bool { return s.Op == op }, which...)
+func (c *client) sentRequests(op node.Op, indexes ...int) []sentRequest {
+	return c.requestsMatching(func(s sentRequest) bool { return s.Op == op }, indexes...)
 }
 
-// count counts requests on these links, asked on the first one, and total those of all kinds.
-func (c *client) count(op node.Op, which ...int) int { return len(c.sent(op, which...)) }
-func (c *client) asked(op node.Op) int               { return c.count(op, 0) }
-func (c *client) total() int                         { return len(c.requests(func(sent) bool { return true })) }
+// requestCount returns the total number of op requests that were sent to the given nodes.
+func (c *client) requestCount(op node.Op, indexes ...int) int {
+	return len(c.sentRequests(op, indexes...))
+}
 
-// times returns when requests were sent, on the stopwatch.
-func (c *client) times(requests []sent) (at []time.Duration) {
+// broadcastCount counts the op requests to the first node, so that a request to all nodes counts once.
+func (c *client) broadcastCount(op node.Op) int { return c.requestCount(op, node0) }
+
+func (c *client) totalRequests() int {
+	return len(c.requestsMatching(func(sentRequest) bool { return true }))
+}
+
+// sendTimes returns when requests were sent, on the stopwatch.
+func (c *client) sendTimes(requests []sentRequest) (at []time.Duration) {
 	for _, s := range requests {
-		at = append(at, s.at.Sub(c.began))
+		at = append(at, s.at.Sub(c.stopwatchStart))
 	}
 	return at
 }
 
-func (c *client) rounds() []time.Duration   { return c.times(c.sent(node.Acquire, 0)) }
-func (c *client) renewals() []time.Duration { return c.times(c.sent(node.Extend, 0)) }
-func (c *client) repairs(which ...int) []time.Duration {
-	return c.times(c.requests(func(s sent) bool { return s.Repair }, which...))
+func (c *client) roundTimes() []time.Duration {
+	return c.sendTimes(c.sentRequests(node.Acquire, node0))
+}
+func (c *client) renewalTimes() []time.Duration {
+	return c.sendTimes(c.sentRequests(node.Extend, node0))
+}
+func (c *client) repairTimes(indexes ...int) []time.Duration {
+	return c.sendTimes(c.requestsMatching(func(s sentRequest) bool { return s.Repair }, indexes...))
 }
 
-// silent fails if c sends anything within d.
-func (c *client) silent(d time.Duration) {
+// assertNoRequestsFor sleeps for d and checks that c sends nothing in that time.
+func (c *client) assertNoRequestsFor(d time.Duration) {
 	c.Helper()
-	before := c.total()
+	before := c.totalRequests()
 	time.Sleep(d)
-	c.same("requests", c.total(), before)
+	c.assertEqual("requests", c.totalRequests(), before)
 }
 
-// listens fails unless c has so many subscriptions on each node.
-func (c *client) listens(n int) {
+// assertSubscriptions checks that c has n subscriptions on each node.
+func (c *client) assertSubscriptions(n int) {
 	c.Helper()
-	c.set(func(w *weather) { c.same("subscriptions", w.listening, n) })
+	c.setLinks(func(w *linkState) { c.assertEqual("subscriptions", w.subscriptions, n) })
 }
 
-// idle fails if the Locker still keeps a lock, a claim or a timer.
-func (c *client) idle() {
+// assertLockerIdle checks that the Locker has no lock, claim or timer left.
+func (c *client) assertLockerIdle() {
 	c.Helper()
-	c.same("locks, claims and timers in the Locker", []int{c.Held(), c.Open(), c.Planned()}, "[0 0 0]")
+	c.assertEqual("locks, claims and timers in the Locker", []int{c.HeldLockCount(), c.OpenClaimCount(), c.TimerCount()}, "[0 0 0]")
 }

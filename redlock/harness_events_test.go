@@ -9,9 +9,9 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Every test also checks what the documentation promises of all events, and that a closed Locker keeps nothing.
+// The audit in this file runs in every test that uses fleetConfig.run. It checks the documented order and fields of events, and that a closed Locker retains nothing.
 
-// lockPhase is how far the events with one ID have come.
+// lockPhase is the state of a lock according to its events so far.
 type lockPhase string
 
 const (
@@ -24,9 +24,7 @@ const (
 	phaseEnded     lockPhase = "ended"
 )
 
-// phaseAfter has for each kind the phases in which it may come, and the phase that follows. The events of a renewal or
-// of the garbage collector may be overtaken by the end of their lock. A permit may be renewed while the others of its
-// set are still being acquired.
+// phaseAfter maps each event kind to the phases in which it is allowed, and those to the next phase. Renewal and garbage collection events may arrive after the lock's final event. A permit may be renewed while the rest of its multi-lock is still being acquired.
 var phaseAfter = map[redlock.EventKind]map[lockPhase]lockPhase{
 	redlock.AcquireStarted:   {phaseUnknown: phaseAcquiring},
 	redlock.WaitStarted:      {phaseAcquiring: phaseWaiting},
@@ -40,13 +38,13 @@ var phaseAfter = map[redlock.EventKind]map[lockPhase]lockPhase{
 	redlock.ReleaseEnded:     {phaseHeld: phaseEnded},
 }
 
-// kindsWithError always say why they have happened.
+// kindsWithError lists the events whose Err field must be set.
 var kindsWithError = []redlock.EventKind{
 	redlock.WaitStarted, redlock.LockLost, redlock.OverloadStarted,
 	redlock.NodeDown, redlock.NodeQuarantined, redlock.NodeMayEvict, redlock.NodeGuardBypassed, redlock.NodeHasReplicas, redlock.ReleaseAbandoned,
 }
 
-// lockHistory is what is known of one ID.
+// lockHistory is the audit state of one lock ID.
 type lockHistory struct {
 	phase  lockPhase
 	latest redlock.Event
@@ -114,13 +112,13 @@ func (f *fleet) auditClosed() {
 	}
 	synctest.Wait()
 	for _, c := range f.clients {
-		c.same("locks and timers of a closed Locker", []int{c.Held(), c.Planned()}, "[0 0]")
-		c.listens(0)
+		c.assertEqual("locks and timers of a closed Locker", []int{c.HeldLockCount(), c.TimerCount()}, "[0 0]")
+		c.assertSubscriptions(0)
 	}
 	a := &f.audit
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	f.that(a.openNodes == 0 || a.mayStayOpen, "%d more nodes were added than removed", a.openNodes)
+	f.assertTrue(a.openNodes == 0 || a.mayStayOpen, "%d more nodes were added than removed", a.openNodes)
 	for _, history := range a.historyByID {
 		if history.phase != phaseEnded && history.phase != phaseRefused {
 			f.Errorf("nothing follows %+v", history.latest)

@@ -14,62 +14,68 @@ import (
 
 var (
 	errDown    = errors.New("connection refused")
-	errSilence = errors.New("no answer in time")
+	errTimeout = errors.New("no answer in time")
 )
 
-// loss is how the network loses a request.
-type loss int
+// packetLoss says whether the network delivers a request, drops it, or drops its reply.
+type packetLoss int
 
 const (
-	delivered loss = iota
+	delivered packetLoss = iota
 	lostRequest
 	lostReply
 )
 
-// weather is the state of a link. That at the time of a Send applies to the whole request.
-type weather struct {
-	there, back time.Duration
-	ahead       time.Duration // the clock of the node, as its answers and messages show it
-	slept       time.Duration // by the machine of the Locker, while that clock went on
-	listening   int           // subscriptions that are not stopped
-	faults
+// linkState describes how a link behaves. The state at the time of Send applies to the whole round trip.
+type linkState struct {
+	requestDelay, replyDelay time.Duration
+	clockOffset              time.Duration // This is added to the node's clock in replies and messages.
+	suspended                time.Duration // This is the total time for which the client's machine was suspended.
+	subscriptions            int           // This counts the subscriptions that have not been stopped.
+	activeFaults
 }
 
-// faults is the part of the weather that well ends.
-type faults struct {
-	timeout   time.Duration // in place of nodeTimeout
-	dead      bool          // certainly not sent, and said so at once
-	unsent    time.Duration // the same for an acquire, but said this much later
-	fault     error         // what the server answers in place of a vote
-	permanent bool          // … and goes on doing so
-	reorder   bool          // requests may overtake one another
-	hung      bool          // all requests are lost
-	lose      func(node.Request) loss
-	delay     func(node.Request) (there, back time.Duration)
-	stall     time.Duration                        // Send returns this much later, except for a release: the process was suspended
-	halt      time.Duration                        // the same for a release: it has thousands to send
-	post      func(m node.Message, deliver func()) // takes each message
-	lag       time.Duration                        // until the end of a subscription is reported
+// activeFaults is the part of a linkState that healthy resets.
+type activeFaults struct {
+	timeout              time.Duration // If set, this replaces nodeTimeout.
+	refusesConnections   bool          // Requests fail immediately and are reported as not sent.
+	withdrawAcquireAfter time.Duration // Acquire requests are reported as not sent after this delay.
+	serverErr            error         // The server replies with this error instead of a vote.
+	permanent            bool          // The serverErr is reported as permanent.
+	reorder              bool          // Requests may overtake one another.
+	dropsRequests        bool          // All requests are dropped and time out.
+	sendBlocksFor        time.Duration // Send blocks this long, except for releases, as if the process were paused.
+	releaseBlocksFor     time.Duration // Send blocks this long for releases, as if thousands were queued.
+	unsubscribeDelay     time.Duration // The end of a subscription is reported this late.
+
+	// These optional hooks decide what happens to each request or Pub/Sub message.
+	lossFor   func(node.Request) packetLoss
+	delayFor  func(node.Request) (requestDelay, replyDelay time.Duration)
+	onMessage func(m node.Message, deliver func())
 }
 
-// strike is a change of the weather.
-type strike = func(w *weather)
+// linkFault changes the state of a link. Tests apply it with client.setLinks.
+type linkFault = func(state *linkState)
 
-func well(w *weather) { w.faults = faults{} }
-func dead(w *weather) { w.dead = true }
-func hung(w *weather) { w.hung = true }
-func deaf(w *weather) { w.post = func(node.Message, func()) {} }
+func healthy(state *linkState)           { state.activeFaults = activeFaults{} }
+func refuseConnections(state *linkState) { state.refusesConnections = true }
+func dropRequests(state *linkState)      { state.dropsRequests = true }
+func dropMessages(state *linkState)      { state.onMessage = func(node.Message, func()) {} }
 
-// mute loses all replies.
-func mute(w *weather) { w.lose = func(node.Request) loss { return lostReply } }
+// dropReplies lets the server execute each request, but drops the reply.
+func dropReplies(state *linkState) {
+	state.lossFor = func(node.Request) packetLoss { return lostReply }
+}
 
-// overdue has requests arrive when the node has given them up.
-func overdue(w *weather) { w.there, w.timeout, w.reorder = 60*ms, 20*ms, true }
+// deliverAfterTimeout makes requests time out after 20 ms and reach the server after 60 ms.
+func deliverAfterTimeout(state *linkState) {
+	state.requestDelay, state.timeout, state.reorder = 60*ms, 20*ms, true
+}
 
-// overtaken lets a release overtake its acquire, which takes 40 ms to arrive.
-func overtaken(w *weather) {
-	w.reorder = true
-	w.delay = func(req node.Request) (there, back time.Duration) {
+// deliverReleaseFirst lets a release overtake its acquire, which takes 40 ms to arrive.
+func deliverReleaseFirst(state *linkState) {
+	state.reorder = true
+	state.delayFor = func(req node.Request) (requestDelay, replyDelay time.Duration) {
 		if req.Op == node.Acquire {
 			return 40 * ms, 3 * ms
 		}
@@ -77,238 +83,238 @@ func overtaken(w *weather) {
 	}
 }
 
-var deadOrHung = map[string]strike{"dead": dead, "hung": hung}
+var nodeOutages = map[string]linkFault{"refuses connections": refuseConnections, "drops requests": dropRequests}
 
-func takes(there, back time.Duration) strike {
-	return func(w *weather) { w.there, w.back = there, back }
+func latency(requestDelay, replyDelay time.Duration) linkFault {
+	return func(state *linkState) { state.requestDelay, state.replyDelay = requestDelay, replyDelay }
 }
-func stalls(d time.Duration) strike { return func(w *weather) { w.stall = d } }
-func faulty(err error) strike       { return func(w *weather) { w.fault = err } }
-func broken(err error) strike       { return func(w *weather) { w.fault, w.permanent = err, true } }
-func posts(post func(node.Message, func())) strike {
-	return func(w *weather) { w.post = post }
+func blockSend(d time.Duration) linkFault { return func(state *linkState) { state.sendBlocksFor = d } }
+func temporaryError(err error) linkFault  { return func(state *linkState) { state.serverErr = err } }
+func permanentError(err error) linkFault {
+	return func(state *linkState) { state.serverErr, state.permanent = err, true }
+}
+func interceptMessages(post func(node.Message, func())) linkFault {
+	return func(state *linkState) { state.onMessage = post }
 }
 
-// ignores loses the messages of one kind.
-func ignores(kind node.MessageKind) strike {
-	return posts(func(m node.Message, deliver func()) {
+// dropMessagesOfKind loses the messages of one kind.
+func dropMessagesOfKind(kind node.MessageKind) linkFault {
+	return interceptMessages(func(m node.Message, deliver func()) {
 		if m.Kind != kind {
 			deliver()
 		}
 	})
 }
 
-func loses(op node.Op, how loss) strike {
-	return func(w *weather) {
-		w.lose = func(req node.Request) loss { return map[node.Op]loss{op: how}[req.Op] }
+func dropOp(op node.Op, loss packetLoss) linkFault {
+	return func(state *linkState) {
+		state.lossFor = func(req node.Request) packetLoss { return map[node.Op]packetLoss{op: loss}[req.Op] }
 	}
 }
 
-// box keeps messages until it is opened. It can be opened several times.
-type box struct {
-	mu   sync.Mutex
-	told []func()
+// messageBuffer holds Pub/Sub messages back. Every call of deliverAll delivers all of them again.
+type messageBuffer struct {
+	mu         sync.Mutex
+	deliveries []func()
 }
 
-func (b *box) keep(_ node.Message, deliver func()) {
+func (b *messageBuffer) add(_ node.Message, deliver func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.told = append(b.told, deliver)
+	b.deliveries = append(b.deliveries, deliver)
 }
 
-func (b *box) open() (n int) {
+func (b *messageBuffer) deliverAll() int {
 	b.mu.Lock()
-	told := b.told
+	deliveries := b.deliveries
 	b.mu.Unlock()
-	for _, deliver := range told {
+	for _, deliver := range deliveries {
 		deliver()
 	}
-	return len(told)
+	return len(deliveries)
 }
 
-// link is the network between a Locker and a node. Before a master it does what node.Node promises: each
-// request gets one answer in time; a release comes after its acquire, unless requests are reordered; a
-// release that did not arrive is repeated. Before a node.Redis it leaves all that to it.
+// link simulates the network between a Locker and a node. In front of a modelServer it also implements the contract of node.Node: every request gets one reply within the timeout, a release arrives after its acquire unless reordering is enabled, and an undelivered release is retried. A node.Redis provides these guarantees itself.
 type link struct {
-	to         node.Node
-	redis      *node.Redis // the same, if it is one
-	name, host string      // other names of the same server: for errors, and for connections
+	backend    node.Node
+	redis      *node.Redis // This is the backend if that is a *node.Redis, and otherwise nil.
+	name, host string      // If set, these override the results of Addr and Target.
 
-	mu       sync.Mutex
-	weather  weather
-	log      []sent
-	arrivals time.Time         // when the last request gets to the server
-	pending  int               // requests on their way to it
-	released map[string]string // what to put back, by value; "" is nothing
-	up       func(bool)        // reports the last subscription
+	mu               sync.Mutex
+	state            linkState
+	requests         []sentRequest
+	lastArrival      time.Time         // The last request reaches the server at this time.
+	pending          int               // This many requests are in flight to the server.
+	released         map[string]string // This maps each released value to the value that its release restores, if any.
+	reportSubscribed func(bool)        // This reports to the Locker that its latest subscription is up or down.
 }
 
-// sent is a request that the Locker has sent.
-type sent struct {
+// sentRequest is a request that the Locker has sent.
+type sentRequest struct {
 	*node.Request
 	at time.Time
 }
 
 func newLink(to node.Node, d time.Duration) *link {
 	r, _ := to.(*node.Redis)
-	return &link{to: to, redis: r, weather: weather{there: d, back: d}, released: make(map[string]string)}
+	return &link{backend: to, redis: r, state: linkState{requestDelay: d, replyDelay: d}, released: make(map[string]string)}
 }
 
-func (n *link) Addr() string        { return cmp.Or(n.name, n.to.Addr()) }
-func (n *link) Target() node.Target { return node.Target{Name: cmp.Or(n.host, n.to.Addr())} }
+func (l *link) Addr() string        { return cmp.Or(l.name, l.backend.Addr()) }
+func (l *link) Target() node.Target { return node.Target{Name: cmp.Or(l.host, l.backend.Addr())} }
 
-func (n *link) now() weather {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.weather
+func (l *link) currentState() linkState {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.state
 }
 
-// Suspended is what a Locker asks its first node. It begins far below 0, as it may in a time namespace. So
-// a time of Go's clock does not pass for one of the Locker's in any test.
-func (n *link) Suspended() bootclock.Asleep { return bootclock.Asleep(n.now().slept - 1000*time.Hour) }
+// Suspended provides the boot clock offset, which a Locker reads from its first node. The offset starts far below zero, as it may in a time namespace, so tests fail if the library confuses Go's clock with the boot clock.
+func (l *link) Suspended() bootclock.Asleep {
+	return bootclock.Asleep(l.currentState().suspended - 1000*time.Hour)
+}
 
-// clock turns a time of the node into what the Locker reads.
-func (n *link) clock(µs uint64) uint64 {
-	if µs == 0 {
+// shiftTimestamp converts a timestamp of the node to the value that the Locker sees.
+func (l *link) shiftTimestamp(micros uint64) uint64 {
+	if micros == 0 {
 		return 0
 	}
-	w := n.now()
-	return µs + uint64((w.ahead + w.slept).Microseconds())
+	state := l.currentState()
+	return micros + uint64((state.clockOffset + state.suspended).Microseconds())
 }
 
-func (n *link) Send(req node.Request, done func(node.Reply)) {
-	n.mu.Lock()
-	w, pause := n.weather, n.weather.stall
-	n.log = append(n.log, sent{new(req), time.Now()})
+func (l *link) Send(req node.Request, done func(node.Reply)) {
+	l.mu.Lock()
+	state, pause := l.state, l.state.sendBlocksFor
+	l.requests = append(l.requests, sentRequest{new(req), time.Now()})
 	if req.Op == node.Release {
-		n.released[req.Value], pause = req.Other, w.halt
+		l.released[req.Value], pause = req.Other, state.releaseBlocksFor
 	}
-	n.mu.Unlock()
+	l.mu.Unlock()
 	req.QueueEntries = slices.Clone(req.QueueEntries)
 	for i := range req.QueueEntries {
 		if p := &req.QueueEntries[i]; p.Ticket > 0 {
-			p.Ticket -= uint64(w.slept.Microseconds()) // in a bubble the clock of the node has stood still too
+			p.Ticket -= uint64(state.suspended.Microseconds()) // A simulated suspension does not advance the node's clock.
 		}
 	}
-	if w.dead || w.fault != nil && !w.permanent {
-		n.owe(req, time.Now())
+	if state.refusesConnections || state.serverErr != nil && !state.permanent {
+		l.retryRelease(req, time.Now())
 	}
 	switch {
-	case w.dead, w.unsent > 0 && req.Op == node.Acquire:
-		later(w.unsent, func() { done(node.Reply{Vote: quorum.Unknown, Err: errDown}) })
+	case state.refusesConnections, state.withdrawAcquireAfter > 0 && req.Op == node.Acquire:
+		runAfter(state.withdrawAcquireAfter, func() { done(node.Reply{Vote: quorum.Unknown, Err: errDown}) })
 	default:
-		n.travel(req, done, w)
+		l.roundTrip(req, done, state)
 	}
 	time.Sleep(pause)
 }
 
-// travel takes a request to the server and its answer back, or loses it.
-func (n *link) travel(req node.Request, done func(node.Reply), w weather) {
-	there, back, fate, timeout := w.there, w.back, delivered, cmp.Or(w.timeout, nodeTimeout)
-	if w.delay != nil {
-		there, back = w.delay(req)
+// roundTrip delivers a request and its reply, subject to the delays and losses in state.
+func (l *link) roundTrip(req node.Request, done func(node.Reply), state linkState) {
+	requestDelay, replyDelay, loss, timeout := state.requestDelay, state.replyDelay, delivered, cmp.Or(state.timeout, nodeTimeout)
+	if state.delayFor != nil {
+		requestDelay, replyDelay = state.delayFor(req)
 	}
-	if w.lose != nil {
-		fate = w.lose(req)
+	if state.lossFor != nil {
+		loss = state.lossFor(req)
 	}
-	giveUp := func() { done(node.Reply{Vote: quorum.Unknown, Sent: true, Err: errSilence}) }
-	if w.hung || fate == lostRequest {
-		later(timeout, func() {
-			n.owe(req, time.Now())
+	giveUp := func() { done(node.Reply{Vote: quorum.Unknown, Sent: true, Err: errTimeout}) }
+	if state.dropsRequests || loss == lostRequest {
+		runAfter(timeout, func() {
+			l.retryRelease(req, time.Now())
 			giveUp()
 		})
 		return
 	}
-	trip := n.board(there, w.reorder || n.redis != nil)
-	silent := fate == lostReply || trip+back > timeout && n.redis == nil
-	if silent {
-		later(timeout, giveUp)
+	trip := l.scheduleArrival(requestDelay, state.reorder || l.redis != nil)
+	timesOut := loss == lostReply || trip+replyDelay > timeout && l.redis == nil
+	if timesOut {
+		runAfter(timeout, giveUp)
 	}
-	later(trip, func() {
-		n.arrive(req, w, trip > timeout, func(r node.Reply) {
-			r.Now = n.clock(r.Now)
+	runAfter(trip, func() {
+		l.execute(req, state, trip > timeout, func(r node.Reply) {
+			r.Now = l.shiftTimestamp(r.Now)
 			for i := range r.QueueEntries {
-				r.QueueEntries[i].Ticket += uint64(w.slept.Microseconds())
+				r.QueueEntries[i].Ticket += uint64(state.suspended.Microseconds())
 			}
-			if !silent {
-				later(back, func() { done(r) })
+			if !timesOut {
+				runAfter(replyDelay, func() { done(r) })
 			}
 		})
 	})
 }
 
-// board returns when a request reaches the server. Requests arrive in order, as on a connection.
-func (n *link) board(there time.Duration, reorder bool) time.Duration {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	arrives := time.Now().Add(there)
-	if !reorder && n.pending > 0 && !arrives.After(n.arrivals) {
-		arrives = n.arrivals.Add(1)
+// scheduleArrival returns the time until a request reaches the server. Unless reorder is set, requests arrive in order, as on a connection.
+func (l *link) scheduleArrival(requestDelay time.Duration, reorder bool) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	arrives := time.Now().Add(requestDelay)
+	if !reorder && l.pending > 0 && !arrives.After(l.lastArrival) {
+		arrives = l.lastArrival.Add(1)
 	}
-	if arrives.After(n.arrivals) {
-		n.arrivals = arrives
+	if arrives.After(l.lastArrival) {
+		l.lastArrival = arrives
 	}
-	n.pending++
+	l.pending++
 	return time.Until(arrives)
 }
 
-// arrive executes a request. If an acquire was given up, and its release has overtaken it, its key is
-// deleted: a real node repeats such a release.
-func (n *link) arrive(req node.Request, w weather, givenUp bool, done func(node.Reply)) {
-	n.mu.Lock()
-	n.pending--
-	other, released := n.released[req.Value]
-	n.mu.Unlock()
-	if w.fault != nil {
-		done(node.Reply{Vote: quorum.Unknown, Sent: true, Err: w.fault, Permanent: w.permanent})
+// execute passes a request to the server. If the request has timed out and was overtaken by its release, the release is retried, as a real node would do.
+func (l *link) execute(req node.Request, state linkState, timedOut bool, done func(node.Reply)) {
+	l.mu.Lock()
+	l.pending--
+	other, released := l.released[req.Value]
+	l.mu.Unlock()
+	if state.serverErr != nil {
+		done(node.Reply{Vote: quorum.Unknown, Sent: true, Err: state.serverErr, Permanent: state.permanent})
 		return
 	}
-	n.to.Send(req, done)
-	if givenUp && released && (req.Op == node.Acquire || req.Op == node.Resume || req.Repair) {
+	l.backend.Send(req, done)
+	if timedOut && released && (req.Op == node.Acquire || req.Op == node.Resume || req.Repair) {
 		req.Op, req.Other = node.Release, other
-		n.owe(req, time.Now())
+		l.retryRelease(req, time.Now())
 	}
 }
 
-// owe repeats a release until the server answers, for as long as the key may live.
-func (n *link) owe(req node.Request, since time.Time) {
-	if req.Op != node.Release || n.redis != nil {
+// retryRelease repeats a release until the server answers, for as long as the key may live.
+func (l *link) retryRelease(req node.Request, since time.Time) {
+	if req.Op != node.Release || l.redis != nil {
 		return
 	}
 	time.AfterFunc(250*ms, func() {
-		if w := n.now(); !w.dead && !w.hung && w.fault == nil {
-			n.to.Send(req, func(node.Reply) {})
+		if state := l.currentState(); !state.refusesConnections && !state.dropsRequests && state.serverErr == nil {
+			l.backend.Send(req, func(node.Reply) {})
 		} else if time.Since(since) < req.TTL {
-			n.owe(req, since)
+			l.retryRelease(req, since)
 		}
 	})
 }
 
-func (n *link) Listen(id string, hear func(node.Message), up func(bool)) (func(), bool) {
-	if n.redis == nil {
+func (l *link) Listen(id string, onMessage func(node.Message), up func(bool)) (func(), bool) {
+	if l.redis == nil {
 		return nil, false
 	}
-	stop, ok := n.redis.Listen(id, func(m node.Message) {
-		m.At = n.clock(m.At)
+	stop, ok := l.redis.Listen(id, func(m node.Message) {
+		m.At = l.shiftTimestamp(m.At)
 		if m.Rival > 0 {
-			m.Rival += uint64(n.now().slept.Microseconds())
+			m.Rival += uint64(l.currentState().suspended.Microseconds())
 		}
-		if post := n.now().post; post != nil {
-			post(m, func() { hear(m) })
+		if post := l.currentState().onMessage; post != nil {
+			post(m, func() { onMessage(m) })
 		} else {
-			hear(m)
+			onMessage(m)
 		}
-	}, func(is bool) {
-		if is {
+	}, func(isUp bool) {
+		if isUp {
 			up(true)
 		} else {
-			later(n.now().lag, func() { up(false) })
+			runAfter(l.currentState().unsubscribeDelay, func() { up(false) })
 		}
 	})
 	count := func(by int) {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		n.weather.listening, n.up = n.weather.listening+by, up
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.state.subscriptions, l.reportSubscribed = l.state.subscriptions+by, up
 	}
 	count(1)
 	return func() {
@@ -317,8 +323,8 @@ func (n *link) Listen(id string, hear func(node.Message), up func(bool)) (func()
 	}, ok
 }
 
-// later runs f after d. If d is 0, it runs f at once: a node may answer from within Send.
-func later(d time.Duration, f func()) {
+// runAfter runs f after d. If d is 0, it runs f immediately: a node may answer from within Send.
+func runAfter(d time.Duration, f func()) {
 	if d <= 0 {
 		f()
 		return

@@ -16,30 +16,30 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// server is the keys of a node, as an operator sees them.
-type server interface {
+// keyStore gives tests direct access to the keys of a node.
+type keyStore interface {
 	get(key string) (value string, left time.Duration)
 	put(key, value string, ttl time.Duration)
 	del(key string)
-	keys() []string // of locks and queues
+	keys() []string // The epoch, counter and identity keys are omitted.
 }
 
-// embedded runs the real scripts.
-type embedded struct{ *redlocktest.Node }
+// embeddedServer is a redlocktest node, which runs the real Lua scripts.
+type embeddedServer struct{ *redlocktest.Node }
 
-func (e embedded) put(key, value string, ttl time.Duration) {
+func (e embeddedServer) put(key, value string, ttl time.Duration) {
 	e.Client().Set(background, key, value, ttl)
 }
-func (e embedded) del(key string) { e.Client().Del(background, key) }
+func (e embeddedServer) del(key string) { e.Client().Del(background, key) }
 
-func (e embedded) get(key string) (string, time.Duration) {
+func (e embeddedServer) get(key string) (string, time.Duration) {
 	if !e.Running() {
 		return "", 0
 	}
 	return e.Client().Get(background, key).Val(), e.Client().PTTL(background, key).Val()
 }
 
-func (e embedded) keys() []string {
+func (e embeddedServer) keys() []string {
 	if !e.Running() {
 		return nil
 	}
@@ -48,138 +48,144 @@ func (e embedded) keys() []string {
 	})
 }
 
-// master is a Redis in Go. It is a node.Node that answers at once, for a link to be put before it. For the
-// table it is also a node.Client.
-type master struct {
-	number int
-	fast   float64       // by how much its clock runs faster than ours
-	wall   time.Duration // by how much it is ahead
-	began  time.Time
+// modelServer is an in-memory model of a Redis master. As a node.Node it replies immediately, and a link adds the network. It also implements node.Client, for tests that include the real transport.
+type modelServer struct {
+	number      int
+	clockDrift  float64       // Its clock runs faster than the test's by this fraction.
+	clockOffset time.Duration // Its clock is ahead by this much.
+	createdAt   time.Time
 
 	mu sync.Mutex
 	model.Server
-	boot  int
-	loses loss // what the network of the node.Client does
-	ears  map[string]chan string
+	boot        int
+	loss        packetLoss // This applies only to connections of the node.Client.
+	subscribers map[string]chan string
 }
 
-// masterRules leave the length of a quarantine to the test.
-var masterRules = node.Rules{Guard: true, Fencing: true, MaxTTL: 1000 * time.Hour, N: 1}
+// modelRules leave the length of a quarantine to the test.
+var modelRules = node.Rules{Guard: true, Fencing: true, MaxTTL: 1000 * time.Hour, N: 1}
 
-func newMaster(i int) *master {
-	m := &master{number: i + 1, began: time.Now(), ears: map[string]chan string{}}
+func newModelServer(i int) *modelServer {
+	m := &modelServer{number: i + 1, createdAt: time.Now(), subscribers: map[string]chan string{}}
 	m.Clock, m.Publish = m.clock, m.publish
-	m.restart()
+	m.restartEmpty()
 	return m
 }
 
-func (m *master) clock() int64 {
-	passed := time.Since(m.began)
-	return m.began.Add(passed + time.Duration(float64(passed)*m.fast) + m.wall).UnixNano()
+func (m *modelServer) clock() int64 {
+	passed := time.Since(m.createdAt)
+	return m.createdAt.Add(passed + time.Duration(float64(passed)*m.clockDrift) + m.clockOffset).UnixNano()
 }
 
-// locked is for defer m.locked()().
-func (m *master) locked() (unlock func()) {
+// locked locks m.mu and returns the unlock function. Use it as defer m.locked()().
+func (m *modelServer) locked() (unlock func()) {
 	m.mu.Lock()
 	return m.mu.Unlock
 }
 
-func (m *master) Addr() string { return fmt.Sprintf("node%d:6379", m.number) }
+func (m *modelServer) Addr() string { return fmt.Sprintf("node%d:6379", m.number) }
 
-func (m *master) Send(req node.Request, done func(node.Reply)) {
+func (m *modelServer) Send(req node.Request, done func(node.Reply)) {
 	if req.Op == node.Settle {
-		req.TTL = 0 // see masterRules
+		req.TTL = 0 // See modelRules.
 	}
 	m.mu.Lock()
-	answer := m.Answer(&masterRules, &req)
+	answer := m.Answer(&modelRules, &req)
 	m.mu.Unlock()
-	done(node.ParseReply(req, node.Result{Value: answer}, masterRules))
+	done(node.ParseReply(req, node.Result{Value: answer}, modelRules))
 }
 
-func (m *master) vouch() {
+func (m *modelServer) bootstrap() {
 	m.Send(node.Request{Op: node.Vouch, Other: m.Identity}, func(node.Reply) {})
 }
 
-// restart starts it without its data.
-func (m *master) restart() {
+// restartEmpty restarts the server without its data.
+func (m *modelServer) restartEmpty() {
 	defer m.locked()()
 	m.boot++
 	m.Data, m.Identity = model.NewData(), fmt.Sprint("id", m.number, m.boot)
 	m.Start(fmt.Sprint("run", m.number, m.boot))
 }
 
-// wipe takes its keys, and its counters if that is wanted. It is in quarantine for d then.
-func (m *master) wipe(d time.Duration, counters bool) {
+// These constants name the second argument of wipeAndQuarantine.
+const (
+	dropCounters = true
+	keepCounters = false
+)
+
+// wipeAndQuarantine deletes all keys, and optionally the token counters, and quarantines the server for d.
+func (m *modelServer) wipeAndQuarantine(d time.Duration, counters bool) {
 	defer m.locked()()
 	old := m.Data
-	if m.Data = model.NewData(); !counters {
+	m.Data = model.NewData()
+	if !counters {
 		m.KeepCounters(old)
 	}
-	m.Quarantine(masterRules, d)
+	m.Quarantine(modelRules, d)
 }
 
-// tokens returns the counter of x, and what all tokens stay above.
-func (m *master) tokens() (counter, floor uint64) {
+// tokenState returns the token counter of "x" and the floor that all tokens must exceed.
+func (m *modelServer) tokenState() (counter, floor uint64) {
 	defer m.locked()()
 	return m.Counter("x"), m.Floor()
 }
 
-// outrun sets the counter of x to a time in the future, and returns the next token.
-func (m *master) outrun(by time.Duration) uint64 {
+// advanceTokenCounter sets the token counter of "x" ahead of the clock, and returns the next token. Doing so on a minority of the nodes makes the next acquisition write its token back.
+func (m *modelServer) advanceTokenCounter(by time.Duration) uint64 {
 	defer m.locked()()
 	m.SetCounter("x", uint64(time.Now().Add(by).UnixMicro()))
 	return m.Counter("x") + 1
 }
 
-func (m *master) get(key string) (string, time.Duration) {
+func (m *modelServer) get(key string) (string, time.Duration) {
 	defer m.locked()()
 	return m.Get(key)
 }
 
-func (m *master) put(key, value string, ttl time.Duration) {
+func (m *modelServer) put(key, value string, ttl time.Duration) {
 	defer m.locked()()
 	m.Put(key, value, ttl)
 }
 
-func (m *master) del(key string) {
+func (m *modelServer) del(key string) {
 	defer m.locked()()
 	m.Del(key)
 }
 
-func (m *master) keys() []string { return m.held("") }
+func (m *modelServer) keys() []string { return m.keysWithValue("") }
 
-// held returns the keys that have a value, or those that have any if it is "".
-func (m *master) held(value string) []string {
+// keysWithValue returns the keys that hold value, or all lock keys if value is empty.
+func (m *modelServer) keysWithValue(value string) []string {
 	defer m.locked()()
 	return m.Held(value)
 }
 
-func (m *master) lose(what loss) {
+func (m *modelServer) setLoss(what packetLoss) {
 	defer m.locked()()
-	m.loses = what
+	m.loss = what
 }
 
-func (m *master) travel()             { time.Sleep(time.Duration(m.number) * ms) }
-func (m *master) Target() node.Target { return node.Target{Name: m.Addr()} }
-func (m *master) Closed() bool        { return false }
-func (m *master) Close()              {}
-func (m *master) Connect() node.Conn  { return &wire{m, m.boot} }
+func (m *modelServer) sleepOneWay()        { time.Sleep(time.Duration(m.number) * ms) }
+func (m *modelServer) Target() node.Target { return node.Target{Name: m.Addr()} }
+func (m *modelServer) Closed() bool        { return false }
+func (m *modelServer) Close()              {}
+func (m *modelServer) Connect() node.Conn  { return &modelConn{m, m.boot} }
 
-// wire is a connection to one start of the server.
-type wire struct {
-	*master
-	to int
+// modelConn is a connection to a modelServer. It breaks when the server restarts.
+type modelConn struct {
+	*modelServer
+	bootAtConnect int
 }
 
-func (c *wire) Close(bool) {}
+func (c *modelConn) Close(bool) {}
 
-func (c *wire) Do(ctx context.Context, commands [][]any, results []node.Result) error {
-	c.travel()
+func (c *modelConn) Do(ctx context.Context, commands [][]any, results []node.Result) error {
+	c.sleepOneWay()
 	c.mu.Lock()
-	loses, gone := c.loses, c.boot != c.to
+	loses, gone := c.loss, c.boot != c.bootAtConnect
 	for i, words := range commands {
 		if loses != lostRequest && !gone {
-			results[i] = c.answer(words)
+			results[i] = c.execute(words)
 		}
 	}
 	c.mu.Unlock()
@@ -189,15 +195,15 @@ func (c *wire) Do(ctx context.Context, commands [][]any, results []node.Result) 
 		time.Sleep(time.Until(ends))
 		return os.ErrDeadlineExceeded
 	}
-	c.travel()
+	c.sleepOneWay()
 	if gone {
 		return syscall.ECONNRESET
 	}
 	return nil
 }
 
-// answer is that of a server that knows all scripts, so that a request is one round trip.
-func (m *master) answer(words []any) node.Result {
+// execute runs a command as a server that has all scripts cached, so that every request takes one round trip.
+func (m *modelServer) execute(words []any) node.Result {
 	c, ok := node.ParseCommand(words)
 	if !ok {
 		return m.Server.Do(words)
@@ -212,30 +218,30 @@ func (m *master) answer(words []any) node.Result {
 	return node.Result{Value: answers[0]}
 }
 
-func (m *master) publish(channel, text string) bool { // called by answer
-	ear := m.ears[channel]
-	if ear != nil {
-		time.AfterFunc(time.Duration(m.number)*ms, func() { ear <- text })
+func (m *modelServer) publish(channel, text string) bool { // The caller holds m.mu.
+	inbox := m.subscribers[channel]
+	if inbox != nil {
+		time.AfterFunc(time.Duration(m.number)*ms, func() { inbox <- text })
 	}
-	return ear != nil
+	return inbox != nil
 }
 
-func (m *master) Subscribe(ctx context.Context, channel string, _ time.Duration, up func(), hear func(string)) error {
-	ear := make(chan string, 100)
-	m.travel()
+func (m *modelServer) Subscribe(ctx context.Context, channel string, _ time.Duration, up func(), onMessage func(string)) error {
+	inbox := make(chan string, 100)
+	m.sleepOneWay()
 	m.mu.Lock()
-	m.ears[channel] = ear
+	m.subscribers[channel] = inbox
 	m.mu.Unlock()
 	defer func() {
 		defer m.locked()()
-		delete(m.ears, channel)
+		delete(m.subscribers, channel)
 	}()
-	m.travel()
+	m.sleepOneWay()
 	up()
 	for {
 		select {
-		case text := <-ear:
-			hear(text)
+		case text := <-inbox:
+			onMessage(text)
 		case <-ctx.Done():
 			return ctx.Err()
 		}

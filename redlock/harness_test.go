@@ -28,180 +28,198 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// A test says where it plays, and gets a Locker there:
+// Most tests choose a kind of fleet and receive a client, which combines a Locker, the fleet and the assertions:
 //
-//	modelled(5).play(t, func(c *client) {    five masters in Go, which send no messages: times are exact
-//	scripted(3).play(t, func(c *client) {    three embedded servers with the real scripts, for waiters and readers
+//	modelNodes(5).run(t, func(c *client) { ... })     // Go models without Pub/Sub, for exact timing
+//	embeddedNodes(3).run(t, func(c *client) { ... })  // embedded servers with the real scripts and wait queues
 //
-// Node i is i+1 ms away, the name is "x", and the clock moves only when all goroutines wait. This file has
-// the fleet and the checks, harness_client_test.go what a Locker does, harness_link_test.go the network,
-// harness_events_test.go what is checked in every test.
+// Tests run in a synctest bubble, so time advances only when all goroutines are blocked. Node i has a one-way latency
+// of i+1 ms. Helpers use the lock name "x" unless they take a name. Times are measured on the fleet's stopwatch.
+//
+// A round is one acquire request to all nodes. A tie is a round in which concurrent clients split the votes. A slot is
+// the key of one semaphore permit. R1, R2 and so on refer to docs/internals/rules.md.
 
 const (
 	ms  = time.Millisecond
 	sec = time.Second
-	// The defaults, and what follows from them.
-	ttl         = 10 * sec
-	valid       = ttl - 102*ms // less 1 % and 2 ms
-	third       = 3300 * ms    // between two renewals, on the grid of 50 ms
-	heartbeat   = sec          // between two looks of a waiter
-	nodeTimeout = 250 * ms
+	// These are the library's defaults and the values derived from them.
+	defaultTTL        = 10 * sec
+	defaultValidity   = defaultTTL - 102*ms // The drift allowance is 1% plus 2 ms.
+	renewalInterval   = 3300 * ms           // This is a third of the TTL, rounded down to a multiple of 50 ms.
+	heartbeatInterval = sec                 // A queued waiter polls at this interval.
+	nodeTimeout       = 250 * ms
 
-	stranger = "somebody-else"
+	// foreignValue is the lock value of a client outside the test, such as another library.
+	foreignValue = "somebody-else"
+	// noExpiry is the TTL of a key that never expires.
+	noExpiry time.Duration = 0
+)
+
+// These constants name node indexes in calls of helpers. Addresses count from 1, so node0 is "node1:6379" in errors.
+const (
+	node0 = iota
+	node1
+	node2
+	node3
+	node4
 )
 
 var (
-	background        = context.Background()
-	canceled, expired = context.Canceled, context.DeadlineExceeded
-	errOwn            = errors.New("the caller's own reason")
+	background = context.Background()
+	errCustom  = errors.New("the caller's own reason")
 )
 
-// setup is the nodes of a test, and the options of its first Locker.
-type setup struct {
-	n       int
-	opts    []redlock.Option
-	scripts bool
-	blank   bool // no Bootstrap
+// fleetConfig describes the nodes of a test and the options of its first Locker.
+type fleetConfig struct {
+	nodeCount     int
+	opts          []redlock.Option
+	embedded      bool
+	skipBootstrap bool
 }
 
-func modelled(n int, opts ...redlock.Option) setup { return setup{n: n, opts: opts} }
-func scripted(n int, opts ...redlock.Option) setup { return setup{n: n, opts: opts, scripts: true} }
+func modelNodes(n int, opts ...redlock.Option) fleetConfig {
+	return fleetConfig{nodeCount: n, opts: opts}
+}
+func embeddedNodes(n int, opts ...redlock.Option) fleetConfig {
+	return fleetConfig{nodeCount: n, opts: opts, embedded: true}
+}
 
-// play runs f in a bubble. All goroutines must have ended when f has returned and the Lockers are closed.
-func (s setup) play(t *testing.T, f func(c *client)) {
+// run calls f in a synctest bubble. All goroutines must exit once f has returned and the Lockers are closed.
+func (s fleetConfig) run(t *testing.T, f func(c *client)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		watchdog := time.AfterFunc(4*time.Hour, func() { panic(t.Name() + ": runs for ever") })
+		watchdog := time.AfterFunc(4*time.Hour, func() { panic(t.Name() + ": the test hangs") })
 		t.Cleanup(func() { watchdog.Stop() })
 		nodes := &fleet{T: t}
-		t.Cleanup(nodes.auditClosed) // This runs after the clean-ups that close the Lockers.
+		t.Cleanup(nodes.auditClosed) // This runs after the cleanups that close the Lockers.
 		f(s.populate(nodes))
 	})
 }
 
-// run is play as a subtest.
-func (s setup) run(t *testing.T, name string, f func(c *client)) {
+// subtest is like run, but creates a subtest.
+func (s fleetConfig) subtest(t *testing.T, name string, f func(c *client)) {
 	t.Helper()
-	t.Run(name, func(t *testing.T) { s.play(t, f) })
+	t.Run(name, func(t *testing.T) { s.run(t, f) })
 }
 
-// rows and each play f for every row or value, on nodes of its own.
-func rows[T any](t *testing.T, s setup, table map[string]T, f func(c *client, row T)) {
+// forEachCase runs f as a subtest for each table entry, each time on a new fleet.
+func forEachCase[T any](t *testing.T, s fleetConfig, table map[string]T, f func(c *client, row T)) {
 	t.Helper()
 	for name, row := range table {
-		s.run(t, name, func(c *client) { f(c, row) })
+		s.subtest(t, name, func(c *client) { f(c, row) })
 	}
 }
 
-func each[T any](t *testing.T, s setup, values []T, f func(c *client, value T)) {
+// forEachValue is like forEachCase, but names each subtest after its value.
+func forEachValue[T any](t *testing.T, s fleetConfig, values []T, f func(c *client, value T)) {
 	t.Helper()
 	for _, value := range values {
-		s.run(t, fmt.Sprint(value), func(c *client) { f(c, value) })
+		s.subtest(t, fmt.Sprint(value), func(c *client) { f(c, value) })
 	}
 }
 
-// steps returns n moments, a step apart. Each is 1 ns late, so that no answer comes at the same time.
-func steps(n int, step time.Duration) (moments []time.Duration) {
+// timeSteps returns n offsets that are step apart. Each is 1 ns late, so that it never coincides with a reply.
+func timeSteps(n int, step time.Duration) (moments []time.Duration) {
 	for i := range n {
 		moments = append(moments, time.Duration(i)*step+1)
 	}
 	return moments
 }
 
-// fleet is the nodes of a test, with its checks and a stopwatch. Where a method takes the numbers of
-// nodes, nil stands for all.
+// fleet holds the nodes and clients of a test, and a stopwatch. Methods that take node indexes apply to all nodes if the list is nil.
 type fleet struct {
 	*testing.T
-	servers  []server
-	masters  []*master          // if modelled
-	embedded *redlocktest.Fleet // if scripted
-	clients  []*client
-	began    time.Time
-	audit    eventAudit
+	servers        []keyStore
+	models         []*modelServer     // Only modelNodes sets this.
+	embedded       *redlocktest.Fleet // This is nil with modelNodes.
+	clients        []*client
+	stopwatchStart time.Time
+	audit          eventAudit
 
-	mu   sync.Mutex
-	kept []*redlock.Lock // so that the garbage collector ends none of them
+	mu       sync.Mutex
+	acquired []*redlock.Lock // These references keep the garbage collector from stopping renewal.
 }
 
-func (s setup) build(t *testing.T) *client { return s.populate(&fleet{T: t}) }
+// build creates a fleet and returns its first client, without starting a bubble.
+func (s fleetConfig) build(t *testing.T) *client { return s.populate(&fleet{T: t}) }
 
 // populate gives an empty fleet its nodes and its first Locker.
-func (s setup) populate(f *fleet) *client {
-	if s.scripts {
-		f.embed(s)
+func (s fleetConfig) populate(f *fleet) *client {
+	if s.embedded {
+		f.startEmbeddedServers(s)
 	}
-	for i := len(f.servers); i < s.n; i++ {
-		m := newMaster(i)
-		m.vouch()
-		f.masters, f.servers = append(f.masters, m), append(f.servers, m)
+	for i := len(f.servers); i < s.nodeCount; i++ {
+		m := newModelServer(i)
+		m.bootstrap()
+		f.models, f.servers = append(f.models, m), append(f.servers, m)
 	}
-	defer f.start()
-	return f.client(s.opts...)
+	defer f.resetStopwatch()
+	return f.newClient(s.opts...)
 }
 
-func (f *fleet) embed(s setup) {
-	f.embedded = redlocktest.New(f.T, s.n, redlocktest.Piped())
-	if !s.blank {
-		operator := f.plain()
-		f.ok(operator.Bootstrap(background))
-		f.ok(operator.Close())
+func (f *fleet) startEmbeddedServers(s fleetConfig) {
+	f.embedded = redlocktest.New(f.T, s.nodeCount, redlocktest.Piped())
+	if !s.skipBootstrap {
+		operator := f.newDirectClient()
+		f.assertNoError(operator.Bootstrap(background))
+		f.assertNoError(operator.Close())
 	}
 	for i, n := range f.embedded.Nodes() {
 		n.Delay(time.Duration(i+1) * ms)
-		f.servers = append(f.servers, embedded{n})
+		f.servers = append(f.servers, embeddedServer{n})
 	}
 }
 
 func (f *fleet) majority() int { return quorum.Majority(len(f.servers)) }
 
-// pick returns these elements.
-func pick[T any](all []T, which []int) (picked []T) {
-	if which == nil {
+// selectByIndex returns the elements at the given indexes, or all elements if the list is nil.
+func selectByIndex[T any](all []T, indexes []int) (picked []T) {
+	if indexes == nil {
 		return all
 	}
-	for _, i := range which {
+	for _, i := range indexes {
 		picked = append(picked, all[i])
 	}
 	return picked
 }
 
-// seize gives x to a stranger on these nodes, for ever if d is 0.
-func (f *fleet) seize(d time.Duration, on ...int) {
-	for _, s := range pick(f.servers, on) {
-		s.put("x", stranger, d)
+// plantForeignLock sets "x" to foreignValue on the given nodes, with a TTL of d.
+func (f *fleet) plantForeignLock(d time.Duration, indexes ...int) {
+	for _, s := range selectByIndex(f.servers, indexes) {
+		s.put("x", foreignValue, d)
 	}
 }
 
-// del deletes a key, and tells nobody.
-func (f *fleet) del(key string, on ...int) {
-	for _, s := range pick(f.servers, on) {
+// deleteKey deletes a key on the given nodes without notifying waiters or holders.
+func (f *fleet) deleteKey(key string, indexes ...int) {
+	for _, s := range selectByIndex(f.servers, indexes) {
 		s.del(key)
 	}
 }
 
-// have returns the nodes on which x has this value.
-func (f *fleet) have(value string) (on []int) {
+// nodesWithValue returns the nodes on which x has this value.
+func (f *fleet) nodesWithValue(value string) (indexes []int) {
 	for i, s := range f.servers {
 		if got, _ := s.get("x"); got == value {
-			on = append(on, i)
+			indexes = append(indexes, i)
 		}
 	}
-	return on
+	return indexes
 }
 
-// expiry is when x expires on a node, on the stopwatch.
-func (f *fleet) expiry(i int) time.Duration {
+// keyExpiry returns the stopwatch time at which "x" expires on node i.
+func (f *fleet) keyExpiry(i int) time.Duration {
 	_, left := f.servers[i].get("x")
 	return f.elapsed() + left
 }
 
-// left lists the keys and queues on all nodes, but for those of the stranger.
-func (f *fleet) left() (found []string) {
+// leftoverKeys lists the lock and queue keys on all nodes, except keys that hold foreignValue.
+func (f *fleet) leftoverKeys() (found []string) {
 	for i, s := range f.servers {
 		for _, key := range s.keys() {
 			// The notes and tombstones of long locks outlast them by design, and block no name.
 			isRecord := key == "redlock:ttls" || key == "redlock:tombstones"
-			if value, _ := s.get(key); value != stranger && !isRecord && !f.onlyExpectsRepair(i, key) {
+			if value, _ := s.get(key); value != foreignValue && !isRecord && !f.onlyExpectsRepair(i, key) {
 				found = append(found, fmt.Sprintf("node %d: %s=%s", i, key, value))
 			}
 		}
@@ -209,8 +227,7 @@ func (f *fleet) left() (found []string) {
 	return found
 }
 
-// onlyExpectsRepair reports whether a key on node i is a queue with nothing but the member of a repair, which lapses after
-// half a second. A lock leaves that if it is released before its repair is repeated.
+// onlyExpectsRepair reports whether a key on node i is a queue that contains only a repair marker, which expires after half a second. A lock leaves the marker behind if it is released before its repair is retried.
 func (f *fleet) onlyExpectsRepair(i int, key string) bool {
 	if f.embedded == nil {
 		return false
@@ -219,176 +236,179 @@ func (f *fleet) onlyExpectsRepair(i int, key string) bool {
 	return slices.Equal(members, []string{"@repair"})
 }
 
-// The stopwatch runs from the beginning of the test, or from start.
-func (f *fleet) start()                 { f.began = time.Now() }
-func (f *fleet) elapsed() time.Duration { return time.Since(f.began) }
+// resetStopwatch sets the stopwatch to zero. It first starts when the fleet has been created.
+func (f *fleet) resetStopwatch()        { f.stopwatchStart = time.Now() }
+func (f *fleet) elapsed() time.Duration { return time.Since(f.stopwatchStart) }
 
-// at waits for a time on the stopwatch, and for all that happens then.
-func (f *fleet) at(d time.Duration) {
+// sleepUntil sleeps until the stopwatch shows d, and then waits until all other goroutines are blocked.
+func (f *fleet) sleepUntil(d time.Duration) {
 	time.Sleep(d - f.elapsed())
 	synctest.Wait()
 }
 
-// ending is a context that expires after d. cancelled is one that is cancelled then. The cause is errOwn.
-func (f *fleet) ending(d time.Duration) context.Context {
-	ctx, cancel := context.WithTimeoutCause(background, d, errOwn)
+// ctxWithTimeout returns a context that expires after d with the cause errCustom.
+func (f *fleet) ctxWithTimeout(d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeoutCause(background, d, errCustom)
 	f.Cleanup(cancel)
 	return ctx
 }
 
-func cancelled(d time.Duration) context.Context {
+// ctxCanceledAfter returns a context that is cancelled after d with the cause errCustom.
+func ctxCanceledAfter(d time.Duration) context.Context {
 	ctx, cancel := context.WithCancelCause(background)
-	later(d, func() { cancel(errOwn) })
+	runAfter(d, func() { cancel(errCustom) })
 	return ctx
 }
 
-func (f *fleet) that(holds bool, format string, args ...any) {
+// assertTrue reports a failure unless condition is true. Like the other assert methods of fleet, it lets the test continue, so background goroutines and observers may call it.
+func (f *fleet) assertTrue(condition bool, format string, args ...any) {
 	f.Helper()
-	if !holds {
+	if !condition {
 		f.Errorf(format, args...)
 	}
 }
 
-// same compares as text, so "[0 1]" stands for a list, and 0 for any kind of number.
-func (f *fleet) same(what string, got, want any) {
+// assertEqual compares the fmt.Sprint forms of two values, so "[0 1]" matches a slice and 0 matches any integer type.
+func (f *fleet) assertEqual(what string, got, want any) {
 	f.Helper()
-	f.that(fmt.Sprint(got) == fmt.Sprint(want), "%s: %v, want %v", what, got, want)
+	f.assertTrue(fmt.Sprint(got) == fmt.Sprint(want), "%s: %v, want %v", what, got, want)
 }
 
-// took and within check the stopwatch, and until checks a lock against it.
-func (f *fleet) took(d time.Duration) {
+// assertElapsed checks that the stopwatch shows exactly d.
+func (f *fleet) assertElapsed(d time.Duration) {
 	f.Helper()
-	f.within(d, d)
+	f.assertElapsedBetween(d, d)
 }
 
-func (f *fleet) within(least, most time.Duration) {
+func (f *fleet) assertElapsedBetween(least, most time.Duration) {
 	f.Helper()
-	f.that(least <= f.elapsed() && f.elapsed() <= most, "took %v, want %v to %v", f.elapsed(), least, most)
+	f.assertTrue(least <= f.elapsed() && f.elapsed() <= most, "took %v, want %v to %v", f.elapsed(), least, most)
 }
 
-func (f *fleet) until(k *redlock.Lock, d time.Duration) {
+// assertValidUntil checks that lock.Until() is the stopwatch time d.
+func (f *fleet) assertValidUntil(lock *redlock.Lock, d time.Duration) {
 	f.Helper()
-	f.same("Until", k.Until().Sub(f.began), d)
+	f.assertEqual("Until", lock.Until().Sub(f.stopwatchStart), d)
 }
 
-// rises fails unless each lock has a greater token than the one before.
-func (f *fleet) rises(locks ...*redlock.Lock) {
+// assertTokensIncrease checks that each lock has a greater token than the one before.
+func (f *fleet) assertTokensIncrease(locks ...*redlock.Lock) {
 	f.Helper()
-	for i, k := range locks[1:] {
-		f.that(k.Token() > locks[i].Token(), "token %d after %d", k.Token(), locks[i].Token())
+	for i, lock := range locks[1:] {
+		f.assertTrue(lock.Token() > locks[i].Token(), "token %d after %d", lock.Token(), locks[i].Token())
 	}
 }
 
-var kindNames = map[error]string{
+var sentinelNames = map[error]string{
 	redlock.ErrHeld: "ErrHeld", redlock.ErrNoQuorum: "ErrNoQuorum", redlock.ErrLost: "ErrLost", redlock.ErrReleased: "ErrReleased", redlock.ErrNotHeld: "ErrNotHeld",
-	redlock.ErrClosed: "ErrClosed", redlock.ErrDuplicateNode: "ErrDuplicateNode", redlock.ErrConfig: "ErrConfig", canceled: "Canceled", expired: "DeadlineExceeded",
+	redlock.ErrClosed: "ErrClosed", redlock.ErrDuplicateNode: "ErrDuplicateNode", redlock.ErrConfig: "ErrConfig", context.Canceled: "Canceled", context.DeadlineExceeded: "DeadlineExceeded",
 }
 
-// kindsOf returns the errors of this package and of contexts that err matches.
-func kindsOf(err error) []error {
-	all := slices.SortedFunc(maps.Keys(kindNames), func(a, b error) int { return cmp.Compare(kindNames[a], kindNames[b]) })
+// sentinelsOf returns the errors in sentinelNames that err matches.
+func sentinelsOf(err error) []error {
+	all := slices.SortedFunc(maps.Keys(sentinelNames), func(a, b error) int { return cmp.Compare(sentinelNames[a], sentinelNames[b]) })
 	return slices.DeleteFunc(all, func(kind error) bool { return !errors.Is(err, kind) })
 }
 
-// is fails unless err matches all of these errors, and no other kind. With none, it must be nil.
-func (f *fleet) is(err error, want ...error) {
+// assertErrorIs checks that err matches every error in want and no other error in sentinelNames. If want is empty, err must be nil.
+func (f *fleet) assertErrorIs(err error, want ...error) {
 	f.Helper()
 	missing := slices.ContainsFunc(want, func(e error) bool { return !errors.Is(err, e) })
-	extra := slices.ContainsFunc(kindsOf(err), func(e error) bool { return !slices.Contains(want, e) })
-	f.that(!missing && !extra && (err == nil) == (len(want) == 0), "error %v, want %q", err, want)
+	extra := slices.ContainsFunc(sentinelsOf(err), func(e error) bool { return !slices.Contains(want, e) })
+	f.assertTrue(!missing && !extra && (err == nil) == (len(want) == 0), "error %v, want %q", err, want)
 }
 
-func (f *fleet) ok(err error) {
+func (f *fleet) assertNoError(err error) {
 	f.Helper()
-	f.is(err)
+	f.assertErrorIs(err)
 }
 
-// errOf is the error of a call with two results.
+// errOf discards the first of two results.
 func errOf[T any](_ T, err error) error { return err }
 
-func (f *fleet) must(k *redlock.Lock, err error) *redlock.Lock {
+// mustLock stops the test unless an acquisition succeeded. It keeps the lock reachable until the test ends.
+func (f *fleet) mustLock(lock *redlock.Lock, err error) *redlock.Lock {
 	f.Helper()
-	if err != nil || k == nil {
-		f.Fatalf("lock %v, error %v", k, err)
+	if err != nil || lock == nil {
+		f.Fatalf("lock %v, error %v", lock, err)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.kept = append(f.kept, k)
-	return k
+	f.acquired = append(f.acquired, lock)
+	return lock
 }
 
-// ended fails unless the lock and its Context have ended for this cause.
-func (f *fleet) ended(k *redlock.Lock, cause error) {
+// assertEndedWith checks that the lock is no longer held and its Context is cancelled, both with the given cause.
+func (f *fleet) assertEndedWith(lock *redlock.Lock, cause error) {
 	f.Helper()
 	if cause == redlock.ErrClosed {
-		f.is(k.Err(), redlock.ErrReleased, redlock.ErrClosed)
+		f.assertErrorIs(lock.Err(), redlock.ErrReleased, redlock.ErrClosed)
 	} else {
-		f.that(k.Err() == cause, "Err is %v, want %v itself", k.Err(), cause) // programs compare it
+		f.assertTrue(lock.Err() == cause, "Err is %v, want %v itself", lock.Err(), cause) // Applications compare it with ==.
 	}
-	f.is(k.Context().Err(), canceled)
-	f.is(context.Cause(k.Context()), cause)
+	f.assertErrorIs(lock.Context().Err(), context.Canceled)
+	f.assertErrorIs(context.Cause(lock.Context()), cause)
 }
 
-// says fails unless the text of err has all these words.
-func (f *fleet) says(err error, words ...string) {
+// assertErrorContains checks that the message of err contains every substring.
+func (f *fleet) assertErrorContains(err error, substrings ...string) {
 	f.Helper()
-	for _, word := range words {
-		f.that(err != nil && strings.Contains(err.Error(), word), "%q does not say %q", err, word)
+	for _, substring := range substrings {
+		f.assertTrue(err != nil && strings.Contains(err.Error(), substring), "%q does not contain %q", err, substring)
 	}
 }
 
-// blamed returns the nodes that an error names, in its order.
-func blamed(err error) (nodes []int) {
+// nodesInError returns the indexes of the nodes that err names, in order.
+func nodesInError(err error) (nodes []int) {
 	switch e := err.(type) {
 	case *redlock.NodeError:
 		return []int{int(e.Node[len("node")] - '1')}
 	case interface{ Unwrap() []error }:
 		for _, inner := range e.Unwrap() {
-			nodes = append(nodes, blamed(inner)...)
+			nodes = append(nodes, nodesInError(inner)...)
 		}
 	}
 	return nodes
 }
 
-func (f *fleet) blames(err error, nodes ...int) {
+func (f *fleet) assertErrorNamesNodes(err error, nodes ...int) {
 	f.Helper()
-	f.that(slices.Equal(blamed(err), nodes), "%q does not name exactly the nodes %v", err, nodes)
+	f.assertTrue(slices.Equal(nodesInError(err), nodes), "%q does not name exactly the nodes %v", err, nodes)
 }
 
-// empty fails if a key or a queue is left now.
-func (f *fleet) empty() {
+// assertNoKeys checks that no lock or queue key exists right now. It ignores keys that hold foreignValue.
+func (f *fleet) assertNoKeys() {
 	f.Helper()
-	left := f.left()
-	f.that(left == nil, "left behind: %v", left)
+	left := f.leftoverKeys()
+	f.assertTrue(left == nil, "left behind: %v", left)
 }
 
-// clean mends the network, and waits for what is under way, which ends long before any TTL. Then nothing
-// may be left: not on the nodes, and not in the Lockers.
-func (f *fleet) clean() {
+// healAndAssertClean removes all link faults and sleeps until pending requests have finished, which takes at most a second. It then checks that nothing is left on the nodes or in the Lockers.
+func (f *fleet) healAndAssertClean() {
 	f.Helper()
 	for _, c := range f.clients {
-		c.set(well)
+		c.setLinks(healthy)
 	}
 	if f.embedded == nil {
-		time.Sleep(700 * ms) // for releases that are repeated
+		time.Sleep(700 * ms) // Failed releases are retried in this time.
 	}
 	time.Sleep(300 * ms)
-	f.empty()
+	f.assertNoKeys()
 	for _, c := range f.clients {
-		c.idle()
+		c.assertLockerIdle()
 	}
 }
 
 func (f *fleet) unlock(locks ...*redlock.Lock) {
 	f.Helper()
-	for _, k := range locks {
-		f.ok(k.Unlock(background))
+	for _, lock := range locks {
+		f.assertNoError(lock.Unlock(background))
 	}
 }
 
-// done is unlock and clean.
-func (f *fleet) done(locks ...*redlock.Lock) {
+// unlockAndAssertClean unlocks the locks and calls healAndAssertClean.
+func (f *fleet) unlockAndAssertClean(locks ...*redlock.Lock) {
 	f.Helper()
 	f.unlock(locks...)
-	f.clean()
+	f.healAndAssertClean()
 }

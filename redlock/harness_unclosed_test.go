@@ -13,21 +13,20 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// unclosed watches a Locker that the test never closes, and does not refer to it. The bubble fails if a goroutine of
-// that Locker is left.
-type unclosed struct {
-	// client has the events. Its Locker is nil.
+// unclosedFixture observes a Locker without referring to it, so that the Locker can be garbage collected. The synctest bubble fails if the Locker leaks a goroutine.
+type unclosedFixture struct {
+	// client records the events. Its Locker is nil.
 	*client
-	programs []*redis.Client
-	traffic  []*traffic
+	redisClients []*redis.Client
+	traffic      []*trafficCounter
 }
 
-// traffic counts what one go-redis client, and the Locker with its options, do on the network.
-type traffic struct{ conns, dials, writes atomic.Int64 }
+// trafficCounter counts the network activity of one go-redis client and of Lockers that copy its options.
+type trafficCounter struct{ conns, dials, writes atomic.Int64 }
 
 type countedConn struct {
 	net.Conn
-	traffic   *traffic
+	traffic   *trafficCounter
 	closeOnce sync.Once
 }
 
@@ -41,8 +40,8 @@ func (c *countedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// counting changes options so that their connections are counted.
-func (t *traffic) counting(options *redis.Options) *redis.Options {
+// instrument changes options so that their connections are counted.
+func (t *trafficCounter) instrument(options *redis.Options) *redis.Options {
 	dial := options.Dialer
 	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		t.dials.Add(1)
@@ -56,81 +55,81 @@ func (t *traffic) counting(options *redis.Options) *redis.Options {
 	return options
 }
 
-func (f *fleet) unclosed() *unclosed {
+func (f *fleet) newUnclosedFixture() *unclosedFixture {
 	f.audit.mayStayOpen = true
-	u := &unclosed{client: &client{fleet: f}}
+	u := &unclosedFixture{client: &client{fleet: f}}
 	for _, n := range f.embedded.Nodes() {
-		counted := new(traffic)
-		program := redis.NewClient(counted.counting(n.Options()))
-		f.Cleanup(func() { _ = program.Close() })
-		u.programs = append(u.programs, program)
+		counted := new(trafficCounter)
+		redisClient := redis.NewClient(counted.instrument(n.Options()))
+		f.Cleanup(func() { _ = redisClient.Close() })
+		u.redisClients = append(u.redisClients, redisClient)
 		u.traffic = append(u.traffic, counted)
 	}
 	return u
 }
 
-func (u *unclosed) newLocker(opts ...redlock.Option) *redlock.Locker {
+func (u *unclosedFixture) newLocker(opts ...redlock.Option) *redlock.Locker {
 	var clients []redis.UniversalClient
-	for _, program := range u.programs {
-		clients = append(clients, program)
+	for _, redisClient := range u.redisClients {
+		clients = append(clients, redisClient)
 	}
 	return u.newLockerOn(clients, opts...)
 }
 
-func (u *unclosed) newLockerOn(clients []redis.UniversalClient, opts ...redlock.Option) *redlock.Locker {
+func (u *unclosedFixture) newLockerOn(clients []redis.UniversalClient, opts ...redlock.Option) *redlock.Locker {
 	u.Helper()
-	l, err := redlock.New(clients, u.observing(opts)...)
+	locker, err := redlock.New(clients, u.withEventRecorder(opts)...)
 	if err != nil {
 		u.Fatal(err)
 	}
-	return l
+	return locker
 }
 
-func (u *unclosed) closeClients(which ...int) {
-	for _, program := range pick(u.programs, which) {
-		u.ok(program.Close())
+func (u *unclosedFixture) closeClients(indexes ...int) {
+	for _, redisClient := range selectByIndex(u.redisClients, indexes) {
+		u.assertNoError(redisClient.Close())
 	}
 }
 
-// collectAndWait collects the garbage, and gives a Locker the time to act on that.
-func collectAndWait() {
+// collectGarbageAndWait collects the garbage, and gives a Locker the time to act on that.
+func collectGarbageAndWait() {
 	time.Sleep(sec) // A request that a slow node has yet to answer refers to the context of its call.
-	collect()
+	collectGarbage()
 	time.Sleep(6 * sec)
 }
 
-// isQuiet reports whether a node has no connection, and gets neither a dial nor a write for some seconds.
-func (u *unclosed) isQuiet(i int) bool {
+// hasNoTraffic reports whether a node has no connection, and gets neither a dial nor a write for some seconds.
+func (u *unclosedFixture) hasNoTraffic(i int) bool {
 	t := u.traffic[i]
 	before := t.dials.Load() + t.writes.Load()
 	time.Sleep(3 * sec)
 	return t.conns.Load() == 0 && t.dials.Load()+t.writes.Load() == before
 }
 
-func (u *unclosed) wantQuiet() {
+func (u *unclosedFixture) assertNoTraffic() {
 	u.Helper()
 	for i := range u.traffic {
-		u.that(u.isQuiet(i), "node %d is not quiet, with %d connections", i, u.traffic[i].conns.Load())
+		u.assertTrue(u.hasNoTraffic(i), "node %d is not quiet, with %d connections", i, u.traffic[i].conns.Load())
 	}
 }
 
-func (u *unclosed) wantOpen() {
+func (u *unclosedFixture) assertOpenAfterGC() {
 	u.Helper()
-	collectAndWait()
-	u.same("nodes removed", len(u.events(redlock.NodeRemoved)), 0)
+	collectGarbageAndWait()
+	u.assertEqual("nodes removed", len(u.events(redlock.NodeRemoved)), 0)
 }
 
-// wantNoTimer must be the last use of l. If l has a timer left, it notices that it is dropped, and closes.
-func (u *unclosed) wantNoTimer(l *redlock.Locker) {
+// assertNoTimer must be the last use of locker. A remaining timer would notice that the Locker is unreachable and close it, which this method detects.
+func (u *unclosedFixture) assertNoTimer(locker *redlock.Locker) {
 	u.Helper()
-	runtime.KeepAlive(l)
-	u.wantOpen()
+	runtime.KeepAlive(locker)
+	u.assertOpenAfterGC()
 }
 
-func (u *unclosed) wantClosed() {
+func (u *unclosedFixture) assertClosedAfterGC() {
 	u.Helper()
-	collectAndWait()
-	u.same("nodes removed", len(u.events(redlock.NodeRemoved)), len(u.traffic))
-	u.same("abandoned", u.events(redlock.ReleaseAbandoned), "[]")
-	u.wantQuiet()
+	collectGarbageAndWait()
+	u.assertEqual("nodes removed", len(u.events(redlock.NodeRemoved)), len(u.traffic))
+	u.assertEqual("abandoned", u.events(redlock.ReleaseAbandoned), "[]")
+	u.assertNoTraffic()
 }

@@ -19,21 +19,21 @@ func (f *fleet) putReaders(node, first, last int) {
 	}
 	var readers []redis.Z
 	for number := first; number != last+step; number += step {
-		expiry := time.Now().Add(ttl/2).UnixMilli() + int64(len(readers))
+		expiry := time.Now().Add(defaultTTL/2).UnixMilli() + int64(len(readers))
 		readers = append(readers, redis.Z{Score: float64(expiry), Member: fmt.Sprintf("0123456789a~%04d", number)})
 	}
-	f.servers[node].put("x", protocol.ReadersMarker, ttl)
-	f.ok(f.embedded.Node(node).Client().ZAdd(background, keyspace.Readers("x"), readers...).Err())
+	f.servers[node].put("x", protocol.ReadersMarker, defaultTTL)
+	f.assertNoError(f.embedded.Node(node).Client().ZAdd(background, keyspace.Readers("x"), readers...).Err())
 }
 
 // A node lists only the readers that expire first, so two nodes with the same readers may list none in common.
 func TestInspectWithManyReaders(t *testing.T) {
 	const most = protocol.MaxListedReaders
 	type row struct {
-		onNodes [][2]int // the first and the last reader of each node
+		onNodes [][2]int // Each entry has the numbers of the first and last reader on one node.
 		readers int
 	}
-	rows(t, scripted(3), map[string]row{
+	forEachCase(t, embeddedNodes(3), map[string]row{
 		"both lists are cut":           {[][2]int{{1, 1000}, {1000, 1}}, 2 * most},
 		"one list is cut":              {[][2]int{{1, 1000}, {998, 1000}}, 3},
 		"on a minority":                {[][2]int{{1, 1000}}, 0},
@@ -43,11 +43,11 @@ func TestInspectWithManyReaders(t *testing.T) {
 			c.putReaders(node, numbers[0], numbers[1])
 		}
 		state, err := c.Inspect(background, "x")
-		c.ok(err)
-		c.same("Held", state.Held, row.readers > 0)
-		c.same("readers", len(state.Readers), row.readers)
+		c.assertNoError(err)
+		c.assertEqual("Held", state.Held, row.readers > 0)
+		c.assertEqual("readers", len(state.Readers), row.readers)
 		list, err := c.List(background, "")
-		c.ok(err)
-		c.same("listed", len(list) > 0, row.readers > 0)
+		c.assertNoError(err)
+		c.assertEqual("listed", len(list) > 0, row.readers > 0)
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Lanes come and go during an outage, which is no news about the proxy.
+// Lanes open and close during an outage, which must not cause additional NodeDown or NodeUp events.
 func TestProxyThatFreezesWhileLanesAreInUseIsReportedOnce(t *testing.T) {
 	var downs, ups atomic.Int32
 	observe := func(_ context.Context, event redlock.Event) {
@@ -22,8 +22,8 @@ func TestProxyThatFreezesWhileLanesAreInUseIsReportedOnce(t *testing.T) {
 			ups.Add(1)
 		}
 	}
-	proxySetUp{options: []redlock.Option{redlock.WithObserver(observe)}}.run(t, func(t *testing.T, p *proxied) {
-		p.startLanes()
+	proxyConfig{options: []redlock.Option{redlock.WithObserver(observe)}}.run(t, func(t *testing.T, p *proxyFixture) {
+		p.enableLanes()
 		defer runtime.KeepAlive(p.mustLockMany("held", 5))
 		upsBefore := ups.Load()
 		p.server.Pause()

@@ -8,19 +8,19 @@ import (
 )
 
 func TestLazyLockerOfTheExampleRecoversAfterAFailover(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
+	embeddedNodes(1).run(t, func(c *client) {
 		server := c.embedded.Node(0)
 		lazy := &lazyLocker{client: server.Client()}
-		c.ok(server.Replicate())
-		c.ok(server.Demote())
-		c.is(errOf(lazy.get()), redlock.ErrConfig)
+		c.assertNoError(server.Replicate())
+		c.assertNoError(server.Demote())
+		c.assertErrorIs(errOf(lazy.get()), redlock.ErrConfig)
 
-		c.ok(server.Promote())
+		c.assertNoError(server.Promote())
 		locker, err := lazy.get()
 		if err != nil {
 			c.Fatal(err)
 		}
 		defer locker.Close()
-		c.unlock(c.must(locker.Lock(background, "x", redlock.Wait(time.Minute))))
+		c.unlock(c.mustLock(locker.Lock(background, "x", redlock.Wait(time.Minute))))
 	})
 }

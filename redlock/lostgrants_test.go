@@ -10,71 +10,70 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// behindListeningHolder returns a lock that will be handed over, and a call of c that waits for it. If permits is not 0, the
-// lock is the only one of so many permits that no stranger has.
-func (c *client) behindListeningHolder(permits int) (held *redlock.Lock, take way, waits *waiter) {
-	take = locking
+// enqueueBehindSubscribedHolder returns a lock that will be handed off, and a call of c that waits for it. If permits is not 0, the lock is a permit of a semaphore of that size whose other permits are held by foreign clients.
+func (c *client) enqueueBehindSubscribedHolder(permits int) (held *redlock.Lock, acquire acquireFunc, pending *waiter) {
+	acquire = blockingLock
 	if permits > 0 {
-		take = acquiring(permits)
+		acquire = acquirePermit(permits)
 	}
 	for slot := 1; slot < permits; slot++ {
 		for _, s := range c.servers {
 			s.put(keyspace.Slot("x:{x}:permit", slot), "stranger", time.Hour)
 		}
 	}
-	first := c.get(take)
-	held = c.client().queue(take).after(first)
-	return held, take, c.queue(take)
+	first := c.mustAcquire(acquire)
+	held = c.newClient().enqueueWaiter(acquire).mustAcquireAfterUnlock(first)
+	return held, acquire, c.enqueueWaiter(acquire)
 }
 
-// The waiter's Locker is cut off during the hand-over, and its call gives up before it is back.
+// The waiter's Locker is partitioned during the handoff, and the call gives up. After the partition heals, the next waiter must get the lock without waiting for the key to expire.
 func TestKeyHandedToADepartedWaiterIsFound(t *testing.T) {
 	for _, permits := range []int{0, 2, 101} {
 		for _, anotherWaits := range []bool{false, true} {
-			scripted(1).run(t, fmt.Sprint(permits, " permits, another call waits: ", anotherWaits), func(c *client) {
-				held, take, waits := c.behindListeningHolder(permits)
+			embeddedNodes(1).subtest(t, fmt.Sprint(permits, " permits, another call waits: ", anotherWaits), func(c *client) {
+				held, acquire, pending := c.enqueueBehindSubscribedHolder(permits)
 				var next *waiter
 				if anotherWaits {
-					next = c.queue(take)
+					next = c.enqueueWaiter(acquire)
 				} else {
-					next = c.client().queue(take)
+					next = c.newClient().enqueueWaiter(acquire)
 				}
-				c.set(deaf)
-				c.set(hung)
+				c.setLinks(dropMessages)
+				c.setLinks(dropRequests)
 				c.unlock(held)
-				waits.cancel()
+				pending.cancel()
 				time.Sleep(5 * sec)
-				next.still()
-				c.set(well)
-				c.start()
-				next.lock()
-				c.within(0, 1500*ms)
+				next.requireWaiting()
+				c.setLinks(healthy)
+				c.resetStopwatch()
+				next.waitForLock()
+				c.assertElapsedBetween(0, 1500*ms)
 			})
 		}
 	}
 }
 
-// One node hands the key over, and the waiter gives that back. The others follow only then, and their messages are lost.
-func TestKeyHandedOverAfterItsReturnIsReleasedAgain(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		holder, held, waits := c.behind()
-		holder.set(takes(100*ms, 0), 1, 2)
-		c.set(ignores(node.Granted), 1, 2)
-		waits.after(held)
-		c.within(0, 1500*ms)
+// One node hands the key off, and the waiter releases that minority grant. The other nodes hand off only afterwards, and their messages are lost. The waiter must still get the lock promptly.
+func TestKeyHandedOffAfterItsReturnIsReleasedAgain(t *testing.T) {
+	embeddedNodes(3).run(t, func(c *client) {
+		holder, held, pending := c.enqueueBehindHolder()
+		holder.setLinks(latency(100*ms, 0), node1, node2)
+		c.setLinks(dropMessagesOfKind(node.Granted), node1, node2)
+		pending.mustAcquireAfterUnlock(held)
+		c.assertElapsedBetween(0, 1500*ms)
 	})
 }
 
 func TestSubscriptionOutlastsAStall(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
-		first := c.get(locking)
-		held := c.plain().queue(locking).after(first)
-		waits := c.plain().queue(locking)
+	embeddedNodes(1).run(t, func(c *client) {
+		first := c.mustAcquire(blockingLock)
+		held := c.newDirectClient().enqueueWaiter(blockingLock).mustAcquireAfterUnlock(first)
+		pending := c.newDirectClient().enqueueWaiter(blockingLock)
 		c.embedded.Node(0).Pause()
 		time.Sleep(1400 * ms)
 		c.embedded.Node(0).Resume()
 		time.Sleep(10 * ms)
-		waits.after(held)
-		c.took(2 * ms)
+		pending.mustAcquireAfterUnlock(held)
+		c.assertElapsed(2 * ms)
 	})
 }

@@ -24,8 +24,7 @@ func liveHeap() int {
 	return int(stats.HeapAlloc)
 }
 
-// heapOfLocker returns how much memory a Locker keeps a minute after its use. The servers share the heap, so that is
-// measured by what its end frees.
+// heapOfLocker returns how much memory a Locker retains a minute after its last use. The servers share the heap, so it measures how much closing the Locker frees.
 func heapOfLocker(t *testing.T, fleet *redlocktest.Fleet, use func(*redlock.Locker)) int {
 	locker, err := redlock.New(fleet.Clients())
 	if err != nil {
@@ -39,16 +38,16 @@ func heapOfLocker(t *testing.T, fleet *redlocktest.Fleet, use func(*redlock.Lock
 	return withLocker - liveHeap()
 }
 
-// lockEachSecond takes and releases a lock until ctx ends. All callers begin together, so that batches are large.
+// lockEachSecond acquires and releases a lock until ctx ends. All callers begin together, so that batches are large.
 func lockEachSecond(ctx context.Context, locker *redlock.Locker, caller int) {
 	options := []redlock.LockOption{redlock.Wait(time.Duration(caller%3) * sec)}
 	if caller%10 == 0 {
 		options = append(options, redlock.Lease(time.Hour))
 	}
 	for ctx.Err() == nil {
-		if k, err := locker.Lock(ctx, fmt.Sprint("x", caller), options...); err == nil {
+		if lock, err := locker.Lock(ctx, fmt.Sprint("x", caller), options...); err == nil {
 			time.Sleep(500 * ms)
-			_ = k.Unlock(ctx)
+			_ = lock.Unlock(ctx)
 		}
 		time.Sleep(time.Until(time.Now().Truncate(sec).Add(sec)))
 	}
@@ -78,7 +77,7 @@ func TestHeapShrinksAfterOutages(t *testing.T) {
 		for _, n := range fleet.Nodes() {
 			n.Delay(2 * ms)
 		}
-		calm := heapOfLocker(t, fleet, func(locker *redlock.Locker) { lockEachSecond(cancelled(2*sec), locker, 1) })
+		calm := heapOfLocker(t, fleet, func(locker *redlock.Locker) { lockEachSecond(ctxCanceledAfter(2*sec), locker, 1) })
 		afterOutages := heapOfLocker(t, fleet, func(locker *redlock.Locker) {
 			ctx, stop := context.WithCancel(background)
 			var callers sync.WaitGroup

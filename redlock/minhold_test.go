@@ -11,42 +11,40 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// drowsyLink suspends the machine for a TTL, just after the next reading of the clock.
-type drowsyLink struct {
+// suspendingLink suspends the machine for a TTL, just after the next reading of the clock.
+type suspendingLink struct {
 	*link
 	client *client
 	armed  *atomic.Bool
 }
 
-func (n drowsyLink) Suspended() bootclock.Asleep {
+func (n suspendingLink) Suspended() bootclock.Asleep {
 	asleep := n.link.Suspended()
 	if n.armed.Swap(false) {
-		n.client.suspend(ttl)
+		n.client.suspendHost(defaultTTL)
 	}
 	return asleep
 }
 
-// The lock's time may run out after Unlock has found it held. A result of nil still means that
-// the name is kept.
-func TestMinHoldOfALockThatRunsOutDuringUnlock(t *testing.T) {
-	modelled(3).play(t, func(other *client) {
+// The lock may expire after Unlock has found it held. A nil result must still mean that the MinHold is in place.
+func TestMinHoldOfALockThatExpiresDuringUnlock(t *testing.T) {
+	modelNodes(3).run(t, func(other *client) {
 		var armed atomic.Bool
-		c := other.through(func(_ int, n *link) node.Node { return drowsyLink{n, other, &armed} })
-		k := c.hold(redlock.MinHold(time.Minute))
+		c := other.withWrappedLinks(func(_ int, n *link) node.Node { return suspendingLink{n, other, &armed} })
+		lock := c.mustHoldOnAllNodes(redlock.MinHold(time.Minute))
 		armed.Store(true)
-		c.unlock(k)
-		c.is(other.err(trying), redlock.ErrHeld)
+		c.unlock(lock)
+		c.assertErrorIs(other.acquireErr(tryLock), redlock.ErrHeld)
 	})
 }
 
-// This is how the docs of Do say to learn of a MinHold that was not confirmed. The error must not
-// pass for a cancelled request.
+// The documentation of Do recommends this way to detect an unconfirmed MinHold. The error must not match context.Canceled.
 func TestDoReportsAnUnconfirmedMinHold(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		err := c.Do(background, "x", func(ctx context.Context, k *redlock.Lock) error {
-			c.set(dead, 0, 1)
-			return k.Unlock(context.WithoutCancel(ctx))
+	modelNodes(3).run(t, func(c *client) {
+		err := c.Do(background, "x", func(ctx context.Context, lock *redlock.Lock) error {
+			c.setLinks(refuseConnections, node0, node1)
+			return lock.Unlock(context.WithoutCancel(ctx))
 		}, redlock.MinHold(time.Minute))
-		c.is(err, redlock.ErrNoQuorum)
+		c.assertErrorIs(err, redlock.ErrNoQuorum)
 	})
 }

@@ -37,6 +37,6 @@ func TestClientTypeMultiDB(t *testing.T) {
 			t.Fatal(err)
 		}
 		weak := []redlock.Option{redlock.WithoutRestartGuard(), redlock.WithoutFencing()}
-		wantVerdict(t, multiDB, weak, "a MultiDBClient fails over")
+		assertNewResult(t, multiDB, weak, "a MultiDBClient fails over")
 	})
 }

@@ -15,9 +15,9 @@ func jsonOf(list []string) string {
 	return string(text)
 }
 
-// However the list was written, it is the clean one.
+// SplitNodes returns the same URLs regardless of separators, quotes, brackets and surrounding whitespace.
 func TestSplitNodes(t *testing.T) {
-	password := url.UserPassword("app", `a,b:c/d?e#f%g@h "i"`).String() // with the comma as it is
+	password := url.UserPassword("app", `a,b:c/d?e#f%g@h "i"`).String() // The comma stays unescaped.
 	for _, clean := range [][]string{
 		{"redis://a:1", "redis://b:2", "rediss://c:3/0?cacert=/x"},
 		{"redis://" + password + "@a:1", "redis://" + password + "@b:2", "REDIS://:p,q@c:3"},
@@ -46,7 +46,7 @@ func TestSplitNodes(t *testing.T) {
 		`["a:1,password=p;'"]`:             {"a:1,password=p;'"},
 		"[::1]:1,password=p]":              {"[::1]:1,password=p]"},
 		`"",`:                              nil,
-		`redis://:p\,q@a:1,redis://b:2`:    {"redis://:p,q@a:1", "redis://b:2"}, // as it had to be written before
+		`redis://:p\,q@a:1,redis://b:2`:    {"redis://:p,q@a:1", "redis://b:2"}, // An escaped comma is accepted too.
 		"redis://a:1,b:2":                  {"redis://a:1", "b:2"},
 		"redis://:p,q@a:1,b:2,redis://c:3": {"redis://:p,q@a:1", "b:2", "redis://c:3"},
 	} {
@@ -58,13 +58,13 @@ func TestSplitNodes(t *testing.T) {
 
 // Open says what to do about a list that is unset or not split, and shows no password.
 func TestOpenOfAList(t *testing.T) {
-	c := modelled(1).build(t)
-	c.refused(errOf(redlock.Open(redlock.SplitNodes(""))), "no nodes", "environment variable")
+	c := modelNodes(1).build(t)
+	c.assertConfigError(errOf(redlock.Open(redlock.SplitNodes(""))), "no nodes", "environment variable")
 	for _, list := range []string{"redis://:secret@127.0.0.1:1,rediss://127.0.0.1:2", "unix:///none/a,unix:///none/b"} {
 		err := errOf(redlock.Open([]string{list}))
-		c.refused(err, "multiple URLs", "SplitNodes")
-		c.that(!strings.Contains(err.Error(), "secret"), "a password in %v", err)
+		c.assertConfigError(err, "multiple URLs", "SplitNodes")
+		c.assertTrue(!strings.Contains(err.Error(), "secret"), "a password in %v", err)
 	}
 	err := errOf(redlock.Open(redlock.SplitNodes("redis://:my,secret://@127.0.0.1:1")))
-	c.that(!strings.Contains(err.Error(), "secret"), "a password in %v", err)
+	c.assertTrue(!strings.Contains(err.Error(), "secret"), "a password in %v", err)
 }

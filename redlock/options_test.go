@@ -19,19 +19,19 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// refused fails unless err is ErrConfig, and says all these words.
-func (f *fleet) refused(err error, words ...string) {
+// assertConfigError checks that err is an ErrConfig whose message contains every substring.
+func (f *fleet) assertConfigError(err error, words ...string) {
 	f.Helper()
-	f.is(err, redlock.ErrConfig)
-	f.says(err, words...)
+	f.assertErrorIs(err, redlock.ErrConfig)
+	f.assertErrorContains(err, words...)
 }
 
-// Each option that cannot work is refused, in all constructors.
+// NewNodes, Open and New reject invalid options. The keys of the table are the expected error texts.
 func TestOptions(t *testing.T) {
-	c := modelled(1).build(t)
+	c := modelNodes(1).build(t)
 	own := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
 	defer own.Close()
-	for says, opts := range map[string][]redlock.Option{
+	for wantText, opts := range map[string][]redlock.Option{
 		"TTL 0s":            {redlock.WithTTL(0)},
 		"TTL -1s":           {redlock.WithTTL(-sec)},
 		"drift factor -0.1": {redlock.WithDrift(-0.1)},
@@ -47,54 +47,54 @@ func TestOptions(t *testing.T) {
 		"twice the node timeout": {redlock.WithNodeTimeout(4949 * ms), redlock.WithTTL(22 * ms), redlock.WithDrift(0.96)},
 	} {
 		for _, opt := range opts {
-			c.refused(errOf(redlock.NewNodes(c.nodes(), opt)), says)
-			c.refused(errOf(redlock.Open([]string{"redis://127.0.0.1:1"}, opt)), says)
-			c.refused(errOf(redlock.New([]redis.UniversalClient{own}, opt)), says)
+			c.assertConfigError(errOf(redlock.NewNodes(c.nodes(), opt)), wantText)
+			c.assertConfigError(errOf(redlock.Open([]string{"redis://127.0.0.1:1"}, opt)), wantText)
+			c.assertConfigError(errOf(redlock.New([]redis.UniversalClient{own}, opt)), wantText)
 		}
 	}
 	// The limits themselves are allowed, and 0 is the default node timeout.
-	for _, opt := range []redlock.Option{nil, redlock.WithDrift(0), redlock.WithMaxTTL(ttl), redlock.WithNodeTimeout(4949*ms - 1), redlock.WithTTL(23 * ms), redlock.WithNodeTimeout(0)} {
-		c.ok(errOf(redlock.NewNodes(c.nodes(), opt)))
+	for _, opt := range []redlock.Option{nil, redlock.WithDrift(0), redlock.WithMaxTTL(defaultTTL), redlock.WithNodeTimeout(4949*ms - 1), redlock.WithTTL(23 * ms), redlock.WithNodeTimeout(0)} {
+		c.assertNoError(errOf(redlock.NewNodes(c.nodes(), opt)))
 	}
 }
 
 // The node timeout is a twentieth of the TTL, at least 10 ms and at most 250 ms.
 func TestDefaultNodeTimeout(t *testing.T) {
-	c := modelled(1).build(t)
+	c := modelNodes(1).build(t)
 	for ttl, want := range map[time.Duration]time.Duration{
 		100 * ms: 10 * ms, 200 * ms: 10 * ms, sec: 50 * ms, 4 * sec: 200 * ms, 5 * sec: 250 * ms, time.Minute: 250 * ms,
 	} {
-		c.same(fmt.Sprint("node timeout for ", ttl), c.client(redlock.WithTTL(ttl)).NodeTimeout(), want)
+		c.assertEqual(fmt.Sprint("node timeout for ", ttl), c.newClient(redlock.WithTTL(ttl)).NodeTimeout(), want)
 	}
 }
 
-// All faults are reported together, those of the nodes and those of the options.
-func TestAllFaultsAtOnce(t *testing.T) {
-	c := modelled(1).build(t)
+// Constructors report all problems with their nodes and options in a single error.
+func TestAllConfigErrorsAreReportedTogether(t *testing.T) {
+	c := modelNodes(1).build(t)
 	bad := []redlock.Option{redlock.WithTTL(-1), redlock.WithDrift(2), redlock.WithRetry(nil), redlock.WithLogger(nil), redlock.WithNodeTimeout(-5)}
-	refused := func(err error, words ...string) {
+	assertAllReported := func(err error, words ...string) {
 		t.Helper()
-		c.refused(err, append(words, "TTL -1ns", "drift factor 2", "retry function", "logger", "node timeout -5ns")...)
+		c.assertConfigError(err, append(words, "TTL -1ns", "drift factor 2", "retry function", "logger", "node timeout -5ns")...)
 	}
-	refused(errOf(redlock.New(nil, bad...)), "no nodes")
-	refused(errOf(redlock.NewClients(nil, bad...)), "no nodes")
-	refused(errOf(redlock.Open(nil, bad...)), "no nodes")
-	refused(errOf(redlock.NewNodes(nil, bad...)), "no nodes")
+	assertAllReported(errOf(redlock.New(nil, bad...)), "no nodes")
+	assertAllReported(errOf(redlock.NewClients(nil, bad...)), "no nodes")
+	assertAllReported(errOf(redlock.Open(nil, bad...)), "no nodes")
+	assertAllReported(errOf(redlock.NewNodes(nil, bad...)), "no nodes")
 
 	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": "127.0.0.1:1"}})
 	defer ring.Close()
-	refused(errOf(redlock.New([]redis.UniversalClient{nil, (*redis.Client)(nil), (*redis.ClusterClient)(nil), ring, (*redis.Ring)(nil)}, bad...)),
+	assertAllReported(errOf(redlock.New([]redis.UniversalClient{nil, (*redis.Client)(nil), (*redis.ClusterClient)(nil), ring, (*redis.Ring)(nil)}, bad...)),
 		"node 1: the client is nil", "node 2: the client is nil", "node 3: the client is nil", "node 4: a Ring", "node 5: the client is nil")
-	refused(errOf(redlock.NewNodes([]node.Node{nil, c.links[0], nil, (*node.Redis)(nil)}, bad...)), "node 1 is nil", "node 3 is nil", "node 4 is nil")
+	assertAllReported(errOf(redlock.NewNodes([]node.Node{nil, c.links[0], nil, (*node.Redis)(nil)}, bad...)), "node 1 is nil", "node 3 is nil", "node 4 is nil")
 	err := errOf(redlock.Open([]string{"", "redis://127.0.0.1:1", "http://127.0.0.1", "redis://127.0.0.1:x"}, bad...))
-	refused(err, "node 1: ", "node 3: ", "node 4: ")
-	c.that(!strings.Contains(err.Error(), "node 2"), "node 2 is fine: %v", err)
+	assertAllReported(err, "node 1: ", "node 3: ", "node 4: ")
+	c.assertTrue(!strings.Contains(err.Error(), "node 2"), "node 2 is fine: %v", err)
 }
 
-// Names and lock options that cannot work are refused, all faults together, and nothing is sent.
+// Invalid names and lock options are rejected before anything is sent. The keys of the first table list the expected substrings of the error, separated by "|".
 func TestLockOptions(t *testing.T) {
-	modelled(3, redlock.WithMaxTTL(time.Minute)).play(t, func(c *client) {
-		for says, opts := range map[string][]redlock.LockOption{
+	modelNodes(3, redlock.WithMaxTTL(time.Minute)).run(t, func(c *client) {
+		for wantText, opts := range map[string][]redlock.LockOption{
 			"Lease 0s":                     {redlock.Lease(0)},
 			"Lease -1ns":                   {redlock.Lease(-1)},
 			"Lease 1m0.000000001s|MaxTTL":  {redlock.Lease(time.Minute + 1)},
@@ -106,37 +106,37 @@ func TestLockOptions(t *testing.T) {
 			"Meta is too long: 1025 bytes": {redlock.Meta(strings.Repeat("m", 1025))},
 			"Wait -1ns|Lease 1h0m0s":       {redlock.Wait(-1), redlock.Lease(time.Hour)},
 		} {
-			for _, take := range []way{locking, trying, acquiring(1), tryAcquiring(1)} {
-				c.refused(c.err(take, opts...), strings.Split(says, "|")...)
+			for _, acquire := range []acquireFunc{blockingLock, tryLock, acquirePermit(1), tryAcquirePermit(1)} {
+				c.assertConfigError(c.acquireErr(acquire, opts...), strings.Split(wantText, "|")...)
 			}
-			c.refused(c.Do(background, "", nil, opts...), strings.Split(says+"|name is empty", "|")...)
-			c.refused(c.TryDo(background, "x", nil, opts...), strings.Split(says, "|")...)
+			c.assertConfigError(c.Do(background, "", nil, opts...), strings.Split(wantText+"|name is empty", "|")...)
+			c.assertConfigError(c.TryDo(background, "x", nil, opts...), strings.Split(wantText, "|")...)
 		}
-		for name, says := range map[string]string{
+		for name, wantText := range map[string]string{
 			"": "name is empty", keyspace.Epoch: "is reserved", keyspace.Counters: "is reserved", keyspace.Queue("x"): "is reserved",
 			keyspace.ReadersPrefix + "{x}": "is reserved",
 		} {
-			c.refused(errOf(c.TryLock(background, name)), says)
-			c.refused(errOf(c.Inspect(background, name)), says)
-			c.refused(errOf(c.Resume(background, name, "value")), says)
-			c.refused(errOf(c.Semaphore(name, 1).Acquire(background)), says)
-			c.refused(c.ForceUnlock(background, name), says)
+			c.assertConfigError(errOf(c.TryLock(background, name)), wantText)
+			c.assertConfigError(errOf(c.Inspect(background, name)), wantText)
+			c.assertConfigError(errOf(c.Resume(background, name, "value")), wantText)
+			c.assertConfigError(errOf(c.Semaphore(name, 1).Acquire(background)), wantText)
+			c.assertConfigError(c.ForceUnlock(background, name), wantText)
 		}
 		for _, n := range []int{-1, 0, redlock.MaxPermits + 1} {
-			says := fmt.Sprint(n, " permits: must be between 1 and 10000")
-			c.refused(c.err(acquiring(n), redlock.Reentrant(), redlock.Lease(-1)), says, "Reentrant", "Lease -1ns")
-			c.refused(c.err(tryAcquiring(n)), says)
-			c.refused(errOf(c.Semaphore("x", n).Inspect(background)), says)
-			c.refused(c.Semaphore("x", n).ForceUnlock(background), says)
+			wantText := fmt.Sprint(n, " permits: must be between 1 and 10000")
+			c.assertConfigError(c.acquireErr(acquirePermit(n), redlock.Reentrant(), redlock.Lease(-1)), wantText, "Reentrant", "Lease -1ns")
+			c.assertConfigError(c.acquireErr(tryAcquirePermit(n)), wantText)
+			c.assertConfigError(errOf(c.Semaphore("x", n).Inspect(background)), wantText)
+			c.assertConfigError(c.Semaphore("x", n).ForceUnlock(background), wantText)
 		}
-		c.refused(errOf(c.Semaphore("}x", 1).Acquire(background)), "hash tag")
-		c.refused(errOf(c.Resume(background, "x", "")))
-		c.refused(errOf(c.Resume(background, "x", protocol.ReadersMarker))) // the marker on a shared key is nobody's value
-		c.same("requests", c.total(), 0)
+		c.assertConfigError(errOf(c.Semaphore("}x", 1).Acquire(background)), "hash tag")
+		c.assertConfigError(errOf(c.Resume(background, "x", "")))
+		c.assertConfigError(errOf(c.Resume(background, "x", protocol.ReadersMarker))) // The marker on a shared key is nobody's value.
+		c.assertEqual("requests", c.totalRequests(), 0)
 
-		c.unlock(c.get(trying, nil, redlock.Lease(time.Minute), redlock.Wait(0), redlock.Meta(strings.Repeat("m", 1024))))
-		c.unlock(c.get(locking, redlock.Lease(508*ms))) // 508 − 5.08 − 2 > 500
-		c.done(c.get(acquiring(1)), c.get(acquiring(100)))
+		c.unlock(c.mustAcquire(tryLock, nil, redlock.Lease(time.Minute), redlock.Wait(0), redlock.Meta(strings.Repeat("m", 1024))))
+		c.unlock(c.mustAcquire(blockingLock, redlock.Lease(508*ms))) // 508 − 5.08 − 2 > 500
+		c.unlockAndAssertClean(c.mustAcquire(acquirePermit(1)), c.mustAcquire(acquirePermit(100)))
 	})
 }
 
@@ -148,19 +148,19 @@ type uncomparable struct {
 
 // A node that is listed twice is refused. The list is copied: a later change by the caller has no effect.
 func TestListOfNodes(t *testing.T) {
-	modelled(2).play(t, func(c *client) {
+	modelNodes(2).run(t, func(c *client) {
 		a, b := c.links[0], c.links[1]
 		err := errOf(redlock.NewNodes([]node.Node{a, b, a}))
-		c.is(err, redlock.ErrDuplicateNode)
-		c.blames(err, 0)
+		c.assertErrorIs(err, redlock.ErrDuplicateNode)
+		c.assertErrorNamesNodes(err, node0)
 		nodes := []node.Node{uncomparable{link: a}, uncomparable{link: b}}
-		other := (&client{fleet: c.fleet}).open(redlock.NewNodes(nodes))
+		other := (&client{fleet: c.fleet}).mustOpen(redlock.NewNodes(nodes))
 		clear(nodes)
-		other.done(other.get(trying))
+		other.unlockAndAssertClean(other.mustAcquire(tryLock))
 	})
 }
 
-// If a URL is wrong, the error has its number.
+// The error for an invalid URL gives its position in the list.
 func TestOpenBadURLs(t *testing.T) {
 	f := &fleet{T: t}
 	for _, bad := range []string{
@@ -170,10 +170,10 @@ func TestOpenBadURLs(t *testing.T) {
 		"redis://127.0.0.1:1;redis://127.0.0.1:2",
 	} {
 		err := errOf(redlock.Open([]string{"redis://127.0.0.1:1", bad}))
-		f.refused(err, "node 2: ", "redis://user:password@host:6379/0")
-		f.that(!strings.Contains(fmt.Sprint(err), "node 1"), "%q: node 1 is fine: %v", bad, err)
+		f.assertConfigError(err, "node 2: ", "redis://user:password@host:6379/0")
+		f.assertTrue(!strings.Contains(fmt.Sprint(err), "node 1"), "%q: node 1 is fine: %v", bad, err)
 	}
-	f.refused(errOf(redlock.Open([]string{"redis://127.0.0.1:1", "redis://127.0.0.1?colour=red"})), "node 2: ", "unknown option colour")
+	f.assertConfigError(errOf(redlock.Open([]string{"redis://127.0.0.1:1", "redis://127.0.0.1?colour=red"})), "node 2: ", "unknown option colour")
 }
 
 // Nodes that cannot be reached at the start are no error (R8). The error of a lock has their addresses.
@@ -181,82 +181,83 @@ func TestOpenUnreachable(t *testing.T) {
 	for url, addr := range map[string]string{
 		"redis://user:pass@127.0.0.1:2/3": "127.0.0.1:2", "unix:///nowhere/redis.sock": "/nowhere/redis.sock",
 	} {
-		c := (&client{fleet: &fleet{T: t}}).open(redlock.Open([]string{"redis://127.0.0.1:1", url}))
-		err := errOf(c.Inspect(background, "x")) // it waits for both
-		c.is(err, redlock.ErrNoQuorum)
-		c.says(err, "node 127.0.0.1:1: ", "node "+addr+": ")
-		c.is(c.err(trying), redlock.ErrNoQuorum)
-		c.ok(c.Close())
+		c := (&client{fleet: &fleet{T: t}}).mustOpen(redlock.Open([]string{"redis://127.0.0.1:1", url}))
+		err := errOf(c.Inspect(background, "x")) // It waits for both.
+		c.assertErrorIs(err, redlock.ErrNoQuorum)
+		c.assertErrorContains(err, "node 127.0.0.1:1: ", "node "+addr+": ")
+		c.assertErrorIs(c.acquireErr(tryLock), redlock.ErrNoQuorum)
+		c.assertNoError(c.Close())
 	}
 }
 
-// Passwords that break a URL in different ways. Each half has a mark.
-var awkward = []string{
+// awkwardPasswordParts break URL parsing in different ways. Tests put them between passwordPrefix and passwordSuffix.
+var awkwardPasswordParts = []string{
 	"", "@", "/", "#", "?", ":", "%", "%zz", " ", "[", "]", "&", "=", "\\", "\n", "\x00", "+", ";", ",", "|", "^", "%2F", "//",
 	"@/", "@?", "@#", "/@", "?@", "#@", "@h:1/", "@h:1/0?", "@h/0#", ":1/", ":1/0?", ":1/0#", "é", "\xff", "://", "1/2",
 }
 
-const markA, markB = "LEFTHALF", "rightHALF"
+const passwordPrefix, passwordSuffix = "LEFTHALF", "rightHALF"
 
-// The places where a password stands, or where people put it.
-var places = []string{
+// passwordURLFormats lists the correct and incorrect places where users put a password.
+var passwordURLFormats = []string{
 	"redis://:%s@127.0.0.1:1/0", "redis://user:%s@127.0.0.1:1", "rediss://user:%s@127.0.0.1:1/0",
 	"redis://me@corp:%s@127.0.0.1:1", "redis://user:1%s@127.0.0.1:1/0",
-	// URLs that have another fault too.
+	// These URLs have a second mistake.
 	"redis://user:%s@127.0.0.1:99999", "redis://user:%s@127.0.0.1:port", "redis://user:%s@[::1:1", "redis://user:%s@",
 	"redis://user:%s@not a host:1", "redis://user:%s@127.0.0.1:1/abc", "redis://user:%s@127.0.0.1:1/0/1",
 	"redis://user:%s@127.0.0.1:1?colour=red", "redis://user:%s@127.0.0.1:1?db=x", "redis://user:%s@127.0.0.1:1?%%zz",
 	"http://user:%s@127.0.0.1:1", "unix://user:%s@/nowhere/redis.sock", "unix://user:%s@", "user:%s@127.0.0.1:1", ":%s@127.0.0.1",
 	"%s@127.0.0.1", "redis:user:%s@127.0.0.1:1", "redis:/:%s@127.0.0.1:1", "redis:///:%s@127.0.0.1:1", "//:%s@127.0.0.1:1",
 	"redis//:%s@127.0.0.1:1", " redis://:%s@127.0.0.1:1", "redis://:%s@127.0.0.1:1\n",
-	// URLs with the password in a wrong place.
+	// These URLs have the password in the wrong place.
 	"redis://%s@127.0.0.1:1/x", "127.0.0.1:1,password=%s,ssl=true", "localhost:1,password=%s", "redis://127.0.0.1:1/0?password=%s",
 	"redis://127.0.0.1:1?colour=red&password=%s", "http://127.0.0.1:1?password=%s", "redis://127.0.0.1:1,password=%s",
 }
 
 // No error shows a password, whatever else is wrong. A percent-encoded password is not shown either.
-func TestNoErrorTellsAPassword(t *testing.T) {
+func TestConfigErrorsHidePasswords(t *testing.T) {
 	f := &fleet{T: t}
-	for _, place := range places {
-		for _, middle := range awkward {
-			password := markA + middle + markB
+	for _, place := range passwordURLFormats {
+		for _, middle := range awkwardPasswordParts {
+			password := passwordPrefix + middle + passwordSuffix
 			for _, written := range []string{password, url.QueryEscape(password), url.PathEscape(password)} {
 				raw := fmt.Sprintf(place, written)
-				err := errOf(redlock.Open([]string{raw, "wrong"})) // with a second URL that is surely wrong, no connection is tried
-				f.is(err, redlock.ErrConfig)
-				f.keepsSecret(raw, err)
+				err := errOf(redlock.Open([]string{raw, "wrong"})) // With a second URL that is surely wrong, no connection is tried.
+				f.assertErrorIs(err, redlock.ErrConfig)
+				f.assertNoPassword(raw, err)
 			}
 		}
 	}
 }
 
-// The error of a node that cannot be reached does not show it either, and neither does the log.
-func TestNoNodeErrorTellsAPassword(t *testing.T) {
+// Neither the error of an unreachable node nor the log contains the password.
+func TestNodeErrorsHidePasswords(t *testing.T) {
 	f := &fleet{T: t}
-	for _, middle := range awkward {
+	for _, middle := range awkwardPasswordParts {
 		for _, place := range []string{
 			"redis://user:%s@127.0.0.1:1", "redis://:%s@127.0.0.1:99999/0", "rediss://:%s@127.0.0.1:1", "unix://u:%s@/nowhere/redis.sock",
 		} {
-			for _, written := range []string{markA + middle + markB, url.PathEscape(markA + middle + markB)} {
+			for _, written := range []string{passwordPrefix + middle + passwordSuffix, url.PathEscape(passwordPrefix + middle + passwordSuffix)} {
 				raw, log := fmt.Sprintf(place, written), new(bytes.Buffer)
-				l, err := redlock.Open([]string{raw}, redlock.WithNodeTimeout(50*ms), redlock.WithLogger(slog.New(slog.NewTextHandler(log, nil))))
-				if f.keepsSecret(raw, err); err != nil {
+				locker, err := redlock.Open([]string{raw}, redlock.WithNodeTimeout(50*ms), redlock.WithLogger(slog.New(slog.NewTextHandler(log, nil))))
+				f.assertNoPassword(raw, err)
+				if err != nil {
 					continue
 				}
 				for range 2 {
-					_, err = l.TryLock(background, "x")
-					f.that(errors.Is(err, redlock.ErrNoQuorum), "%q: %v", raw, err)
-					f.keepsSecret(raw, err)
+					_, err = locker.TryLock(background, "x")
+					f.assertTrue(errors.Is(err, redlock.ErrNoQuorum), "%q: %v", raw, err)
+					f.assertNoPassword(raw, err)
 				}
-				f.ok(l.Close())
-				f.keepsSecret(raw, log)
+				f.assertNoError(locker.Close())
+				f.assertNoPassword(raw, log)
 			}
 		}
 	}
 }
 
-func (f *fleet) keepsSecret(raw string, shown any) {
+func (f *fleet) assertNoPassword(raw string, shown any) {
 	f.Helper()
 	text := fmt.Sprint(shown)
-	f.that(!strings.Contains(text, markA) && !strings.Contains(text, markB), "%q: the password is in %q", raw, text)
+	f.assertTrue(!strings.Contains(text, passwordPrefix) && !strings.Contains(text, passwordSuffix), "%q: the password is in %q", raw, text)
 }

@@ -1,6 +1,7 @@
 package redlock_test
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -28,21 +29,21 @@ func (n *serialNode) Send(req node.Request, done func(node.Reply)) {
 	time.AfterFunc(delay, func() { n.Node.Send(req, done) })
 }
 
-// overloaded returns a client whose 1,000 goroutines have asked for ever more locks, for the given time.
-func (c *client) overloaded(during time.Duration, opts ...redlock.Option) *client {
-	slow := c.through(func(_ int, n *link) node.Node { return &serialNode{Node: n.to} }, opts...)
-	ctx := c.ending(during)
+// newOverloadedClient returns a client on slow nodes, after 1,000 goroutines have kept acquiring locks for the given time.
+func (c *client) newOverloadedClient(during time.Duration, opts ...redlock.Option) *client {
+	slow := c.withWrappedLinks(func(_ int, n *link) node.Node { return &serialNode{Node: n.backend} }, opts...)
+	ctx := c.ctxWithTimeout(during)
 	var names atomic.Int64
 	var callers sync.WaitGroup
 	for range 1000 {
 		callers.Go(func() {
 			for {
-				k, err := slow.Lock(ctx, fmt.Sprint("name", names.Add(1)))
+				lock, err := slow.Lock(ctx, fmt.Sprint("name", names.Add(1)))
 				if err != nil {
-					c.is(err, expired, redlock.ErrNoQuorum, redlock.ErrOverloaded)
+					c.assertErrorIs(err, context.DeadlineExceeded, redlock.ErrNoQuorum, redlock.ErrOverloaded)
 					return
 				}
-				c.must(k, nil)
+				c.mustLock(lock, nil)
 			}
 		})
 	}
@@ -50,76 +51,76 @@ func (c *client) overloaded(during time.Duration, opts ...redlock.Option) *clien
 	return slow
 }
 
-func (f *fleet) noneLost() {
+func (f *fleet) requireNoLockLost() {
 	f.Helper()
-	for _, k := range f.kept {
-		if k.Err() != nil {
-			f.Fatalf("of %d locks, %s is lost: %v", len(f.kept), k.Name(), k.Reason())
+	for _, lock := range f.acquired {
+		if lock.Err() != nil {
+			f.Fatalf("of %d locks, %s is lost: %v", len(f.acquired), lock.Name(), lock.Reason())
 		}
 	}
 }
 
 func TestOverload(t *testing.T) {
 	t.Parallel()
-	modelled(1).run(t, "held locks survive, and new ones wait or are refused with the reason", func(f *client) {
+	modelNodes(1).subtest(t, "held locks survive, and new ones wait or are refused with the reason", func(f *client) {
 		var log strings.Builder
-		c := f.overloaded(60*sec, f.observing([]redlock.Option{redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))})...)
-		c.noneLost()
-		c.that(len(c.kept) > 3300, "only %d locks were granted", len(c.kept))
+		c := f.newOverloadedClient(60*sec, f.withEventRecorder([]redlock.Option{redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))})...)
+		c.requireNoLockLost()
+		c.assertTrue(len(c.acquired) > 3300, "only %d locks were granted", len(c.acquired))
 
-		c.start()
-		for _, take := range []way{trying, tryReading, tryAcquiring(3), locking.with(redlock.Wait(0))} {
-			err := c.err(take)
-			c.is(err, redlock.ErrNoQuorum, redlock.ErrOverloaded)
-			c.says(err, "overdue renewals", "longer TTL")
+		c.resetStopwatch()
+		for _, acquire := range []acquireFunc{tryLock, tryRLock, tryAcquirePermit(3), blockingLock.with(redlock.Wait(0))} {
+			err := c.acquireErr(acquire)
+			c.assertErrorIs(err, redlock.ErrNoQuorum, redlock.ErrOverloaded)
+			c.assertErrorContains(err, "overdue renewals", "longer TTL")
 		}
-		c.took(0)
-		c.is(c.err(locking, redlock.Wait(sec)), redlock.ErrNoQuorum, redlock.ErrOverloaded)
-		c.took(sec)
+		c.assertElapsed(0)
+		c.assertErrorIs(c.acquireErr(blockingLock, redlock.Wait(sec)), redlock.ErrNoQuorum, redlock.ErrOverloaded)
+		c.assertElapsed(sec)
 
-		c.is(c.err(locking, redlock.Wait(sec), redlock.FailOnNoQuorum()), redlock.ErrNoQuorum, redlock.ErrOverloaded)
-		c.took(2 * sec)
+		c.assertErrorIs(c.acquireErr(blockingLock, redlock.Wait(sec), redlock.FailOnNoQuorum()), redlock.ErrNoQuorum, redlock.ErrOverloaded)
+		c.assertElapsed(2 * sec)
 
-		waiter := c.ask(locking)
+		waiter := c.startAcquire(blockingLock)
 		time.Sleep(2 * sec)
-		waiter.still()
-		lastWait := f.last(redlock.WaitStarted)
-		c.same("the name of the last call that began to wait", lastWait.Name, "x")
-		c.is(lastWait.Err, redlock.ErrNoQuorum, redlock.ErrOverloaded)
-		c.is(f.last(redlock.OverloadStarted, redlock.OverloadEnded).Err, redlock.ErrOverloaded)
-		for _, k := range c.kept[1000:] {
-			go k.Unlock(background)
+		waiter.requireWaiting()
+		lastWait := f.lastEvent(redlock.WaitStarted)
+		c.assertEqual("the name of the last call that began to wait", lastWait.Name, "x")
+		c.assertErrorIs(lastWait.Err, redlock.ErrNoQuorum, redlock.ErrOverloaded)
+		c.assertErrorIs(f.lastEvent(redlock.OverloadStarted, redlock.OverloadEnded).Err, redlock.ErrOverloaded)
+		for _, lock := range c.acquired[1000:] {
+			go lock.Unlock(background)
 			time.Sleep(2 * ms)
 		}
-		c.unlock(waiter.lock())
-		c.ok(c.err(trying))
-		c.kept = c.kept[:1000]
-		c.noneLost()
-		c.same("the last event", f.last(redlock.OverloadStarted, redlock.OverloadEnded).Kind, redlock.OverloadEnded)
+		c.unlock(waiter.waitForLock())
+		c.assertNoError(c.acquireErr(tryLock))
+		c.acquired = c.acquired[:1000]
+		c.requireNoLockLost()
+		c.assertEqual("the last event", f.lastEvent(redlock.OverloadStarted, redlock.OverloadEnded).Kind, redlock.OverloadEnded)
 
-		c.ok(c.Close())
+		c.assertNoError(c.Close())
 		for _, line := range []string{`WARN msg="redlock: overload started" error=`, `INFO msg="redlock: overload ended"`} {
-			c.that(strings.Contains(log.String(), line), "the log lacks %s", line)
+			c.assertTrue(strings.Contains(log.String(), line), "the log lacks %s", line)
 		}
 	})
-	modelled(1).run(t, "a short lock survives among renewals that each need a request", func(f *client) {
-		c := f.through(func(_ int, n *link) node.Node { return &serialNode{Node: n.to} })
-		c.must(c.TryLock(background, "short", redlock.TTL(600*ms)))
+	modelNodes(1).subtest(t, "a short lock survives among renewals that each need a request", func(f *client) {
+		c := f.withWrappedLinks(func(_ int, n *link) node.Node { return &serialNode{Node: n.backend} })
+		c.mustLock(c.TryLock(background, "short", redlock.TTL(600*ms)))
 		for i := 0; ; i++ {
-			k, err := c.TryLock(background, fmt.Sprint("name", i), redlock.TTL(ttl-time.Duration(i*37%1000)*ms))
+			lock, err := c.TryLock(background, fmt.Sprint("name", i), redlock.TTL(defaultTTL-time.Duration(i*37%1000)*ms))
 			if err != nil {
-				c.is(err, redlock.ErrNoQuorum, redlock.ErrOverloaded)
+				c.assertErrorIs(err, redlock.ErrNoQuorum, redlock.ErrOverloaded)
 				break
 			}
-			c.must(k, nil)
+			c.mustLock(lock, nil)
 		}
 		time.Sleep(15 * sec)
-		c.noneLost()
+		c.requireNoLockLost()
 	})
-	modelled(1).run(t, "Close ends a call that waits", func(f *client) {
-		c := f.overloaded(20 * sec)
-		waiter := c.queue(locking)
-		c.ok(c.Close())
-		c.is(waiter.err(), redlock.ErrClosed)
+	modelNodes(1).subtest(t, "Close ends a call that waits", func(f *client) {
+		c := f.newOverloadedClient(20 * sec)
+		waiter := c.enqueueWaiter(blockingLock)
+		c.assertNoError(c.Close())
+		c.assertErrorIs(waiter.waitForResult(), redlock.ErrClosed)
 	})
 }

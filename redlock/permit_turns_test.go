@@ -15,12 +15,12 @@ import (
 // With four callers for each permit and holds of ten round trips, permits are hardly ever idle.
 func TestPermitsStayInUse(t *testing.T) {
 	const permits = 20
-	each(t, scripted(3), []int{1, 4}, func(f *client, lockers int) {
-		all := f.lockers(lockers)
-		f.distance(3 * ms)
+	forEachValue(t, embeddedNodes(3), []int{1, 4}, func(f *client, lockers int) {
+		all := f.newDirectClients(lockers)
+		f.setServerLatency(3 * ms)
 		var held atomic.Int64
-		stop := f.looping(all, 4*permits, acquiring(permits), func() {
-			f.that(held.Add(1) <= permits, "one permit too many")
+		stop := f.startLockLoops(all, 4*permits, acquirePermit(permits), func() {
+			f.assertTrue(held.Add(1) <= permits, "one permit too many")
 			time.Sleep(60 * ms)
 			held.Add(-1)
 		})
@@ -33,13 +33,13 @@ func TestPermitsStayInUse(t *testing.T) {
 			sum += held.Load()
 		}
 		share := float64(sum) / samples / permits
-		f.that(share >= 0.8, "%.0f %% are in use", 100*share)
+		f.assertTrue(share >= 0.8, "%.0f %% are in use", 100*share)
 	})
 }
 
-// Permits that come free together go to the first waiters together, also if no message tells of them.
-func TestFreePermitsGoAtOnce(t *testing.T) {
-	each(t, scripted(3), []int{12, 300}, func(f *client, permits int) {
+// Permits that expire together go to the first waiters concurrently, although no message announces the expiry.
+func TestExpiredPermitsAreGrantedConcurrently(t *testing.T) {
+	forEachValue(t, embeddedNodes(3), []int{12, 300}, func(f *client, permits int) {
 		const free = 12
 		family, _ := (keyspace.Space{}).SemaphoreFamily("x")
 		for slot := range permits {
@@ -48,51 +48,51 @@ func TestFreePermitsGoAtOnce(t *testing.T) {
 				lasts = 1500 * ms
 			}
 			for _, s := range f.servers {
-				s.put(keyspace.Slot(family, slot), stranger, lasts)
+				s.put(keyspace.Slot(family, slot), foreignValue, lasts)
 			}
 		}
-		f.start()
-		lockers := f.lockers(3)
+		f.resetStopwatch()
+		lockers := f.newDirectClients(3)
 		var waiters []*waiter
 		for i := range free + 3 {
-			waiters = append(waiters, lockers[i%3].ask(acquiring(permits)))
+			waiters = append(waiters, lockers[i%3].startAcquire(acquirePermit(permits)))
 			time.Sleep(20 * ms)
 		}
-		waiters[0].lock()
-		f.within(1500*ms, 2500*ms)
-		f.start()
+		waiters[0].waitForLock()
+		f.assertElapsedBetween(1500*ms, 2500*ms)
+		f.resetStopwatch()
 		for _, w := range waiters[:free] {
-			w.lock()
+			w.waitForLock()
 		}
-		f.within(0, 50*ms) // One after the other they would take twice that.
+		f.assertElapsedBetween(0, 50*ms) // One after the other they would take twice that.
 		for _, w := range waiters[free:] {
-			w.still()
+			w.requireWaiting()
 		}
 	})
 }
 
-// A crowd of calls takes as many permits of a large semaphore as it needs, each its own.
+// Many concurrent calls each acquire a distinct permit of a large semaphore.
 func TestLargeSemaphore(t *testing.T) {
-	rows(t, scripted(1, unobserved), map[string]way{
-		"Acquire": acquiring(redlock.MaxPermits), "TryAcquire": tryAcquiring(redlock.MaxPermits),
-	}, func(c *client, take way) {
-		const calls = 150 // more than a node lists at once
-		c.throng(calls, func(string) error { return c.get(take).Err() })()
-		c.same("keys", len(c.embedded.Keys("x:*")), calls)
+	forEachCase(t, embeddedNodes(1, withoutObserver), map[string]acquireFunc{
+		"Acquire": acquirePermit(redlock.MaxPermits), "TryAcquire": tryAcquirePermit(redlock.MaxPermits),
+	}, func(c *client, acquire acquireFunc) {
+		const calls = 150 // This is more than one page of a listing.
+		c.startCallers(calls, func(string) error { return c.mustAcquire(acquire).Err() })()
+		c.assertEqual("keys", len(c.embedded.Keys("x:*")), calls)
 	})
 }
 
-// A crowd goes to the queues at once. If its Wait ends there, it still gets the permits that are free.
-func TestShortWaitOfACrowd(t *testing.T) {
-	scripted(1, unobserved).play(t, func(c *client) {
-		c.distance(3 * ms)
-		c.unlock(c.get(fairly)) // Now it has its subscription.
+// A burst of calls enters the wait queues directly. Calls whose Wait ends there must still get the free permits.
+func TestBurstWithShortWaitGetsFreePermits(t *testing.T) {
+	embeddedNodes(1, withoutObserver).run(t, func(c *client) {
+		c.setServerLatency(3 * ms)
+		c.unlock(c.mustAcquire(fairLock)) // Now it has its subscription.
 		var calls sync.WaitGroup
 		var refused atomic.Int64
 		for range 200 {
 			calls.Go(func() {
-				if k, err := acquiring(1000)(c, background, redlock.Wait(20*ms)); err == nil {
-					c.must(k, nil)
+				if lock, err := acquirePermit(1000)(c, background, redlock.Wait(20*ms)); err == nil {
+					c.mustLock(lock, nil)
 				} else {
 					refused.Add(1)
 				}
@@ -100,33 +100,33 @@ func TestShortWaitOfACrowd(t *testing.T) {
 			time.Sleep(ms / 20)
 		}
 		calls.Wait()
-		c.that(refused.Load() <= 10, "%d calls were refused", refused.Load()) // A few may lose a race too late.
+		c.assertTrue(refused.Load() <= 10, "%d calls were refused", refused.Load()) // A few may lose a race too late.
 	})
 }
 
-// A set of permits needs more free slots than a single permit, and the node has to list that many.
+// A multi-lock of permits needs more free slots than a single permit, and the node has to list that many.
 func TestManyPermitsOfALargeSemaphore(t *testing.T) {
-	scripted(1, unobserved).play(t, func(c *client) {
+	embeddedNodes(1, withoutObserver).run(t, func(c *client) {
 		for _, n := range []int{40, 100} {
-			c.ok(errOf(multilock.Permits(c.Semaphore("x", 1000), n).TryLock(background, redlock.Lease(ttl))))
+			c.assertNoError(errOf(multilock.Permits(c.Semaphore("x", 1000), n).TryLock(background, redlock.Lease(defaultTTL))))
 		}
-		c.ok(c.Close())
+		c.assertNoError(c.Close())
 	})
 }
 
-// Two nodes fill their lists with slots that only they have free. A set finds its permits on different pages.
-func TestPermitsBehindFullLists(t *testing.T) {
-	scripted(3, unobserved).play(t, func(c *client) {
+// Two nodes fill their lists with slots that only they have free. A multi-lock finds its permits on different pages.
+func TestPermitsAreFoundOnLaterListingPages(t *testing.T) {
+	embeddedNodes(3, withoutObserver).run(t, func(c *client) {
 		const last = 2 * (protocol.MaxFreeSlotsListed + 1)
 		family, _ := (keyspace.Space{}).SemaphoreFamily("x")
 		for slot := 1; slot < last; slot++ {
 			for i, s := range c.servers {
 				if i != slot%2 {
-					s.put(keyspace.Slot(family, slot), stranger, time.Hour)
+					s.put(keyspace.Slot(family, slot), foreignValue, time.Hour)
 				}
 			}
 		}
-		c.ok(errOf(multilock.Permits(c.Semaphore("x", last+1), 2).TryLock(background, redlock.Lease(ttl))))
-		c.ok(c.Close())
+		c.assertNoError(errOf(multilock.Permits(c.Semaphore("x", last+1), 2).TryLock(background, redlock.Lease(defaultTTL))))
+		c.assertNoError(c.Close())
 	})
 }

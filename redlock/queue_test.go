@@ -1,6 +1,7 @@
 package redlock_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -15,115 +16,114 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-var lockOrPermit = map[string]way{"lock": locking, "permit": acquiring(1)}
+var lockOrPermit = map[string]acquireFunc{"lock": blockingLock, "permit": acquirePermit(1)}
 
-// distance puts all embedded nodes d away.
-func (f *fleet) distance(d time.Duration) {
+// setServerLatency sets the one-way latency of all embedded nodes.
+func (f *fleet) setServerLatency(d time.Duration) {
 	for _, n := range f.embedded.Nodes() {
 		n.Delay(d)
 	}
 }
 
-// queued counts the places in the queues of x, on all nodes.
-func (f *fleet) queued() (places int64) {
+// queueEntryCount returns the total number of waiters in the queues of "x" on all nodes.
+func (f *fleet) queueEntryCount() (places int64) {
 	for _, n := range f.embedded.Nodes() {
 		places += n.Client().ZCount(background, keyspace.Queue("x"), "0", "+inf").Val()
 	}
 	return places
 }
 
-// However a wait ends, it leaves no place in a queue, no key and no subscription. That is also so if the
-// lock or the permit comes free at that moment. The next waiter for a permit is then told of it.
+// However a wait ends, it leaves no queue entry, key or subscription, even if the lock or permit is released at that moment. The next waiter for a permit must then be woken.
 func TestNothingIsLeftOfAWaiter(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	const wait = 500 * ms
-	for _, end := range []error{canceled, redlock.ErrClosed, redlock.ErrHeld} {
-		for _, before := range []time.Duration{-100 * ms, 0, ms, 3 * ms, 5 * ms, 7 * ms, 9 * ms, 12 * ms} { // the unlock comes so much earlier
-			each(t, scripted(3), []string{"lock", "permit"}, func(holder *client, kind string) {
-				take, c, opt := lockOrPermit[kind], holder.client(), map[error]redlock.LockOption{redlock.ErrHeld: redlock.Wait(wait)}[end]
-				first := c.get(take)
-				held := holder.queue(take).after(first) // now it listens
-				c.start()
-				w, unlocked := c.queue(take, opt), beginAfter(wait-100*ms-before, held.Unlock)
+	for _, end := range []error{context.Canceled, redlock.ErrClosed, redlock.ErrHeld} {
+		for _, before := range []time.Duration{-100 * ms, 0, ms, 3 * ms, 5 * ms, 7 * ms, 9 * ms, 12 * ms} { // The holder unlocks this long before the wait ends.
+			forEachValue(t, embeddedNodes(3), []string{"lock", "permit"}, func(holder *client, kind string) {
+				acquire, c, opt := lockOrPermit[kind], holder.newClient(), map[error]redlock.LockOption{redlock.ErrHeld: redlock.Wait(wait)}[end]
+				first := c.mustAcquire(acquire)
+				held := holder.enqueueWaiter(acquire).mustAcquireAfterUnlock(first) // The holder is now subscribed.
+				c.resetStopwatch()
+				w, unlocked := c.enqueueWaiter(acquire, opt), startCallAfter(wait-100*ms-before, held.Unlock)
 				var next *waiter
 				if kind == "permit" {
-					next = c.client().ask(take)
+					next = c.newClient().startAcquire(acquire)
 				}
-				if time.Sleep(wait - c.elapsed()); end == canceled {
+				time.Sleep(wait - c.elapsed())
+				if end == context.Canceled {
 					w.cancel()
 				} else if end == redlock.ErrClosed {
-					c.ok(c.Close())
+					c.assertNoError(c.Close())
 				}
-				err := w.err()
-				c.that(errors.Is(err, end) || err == nil && before >= 0, "%v after the unlock: error %v, want %v", before, err, end)
-				c.within(0, wait+50*ms)
-				_ = w.k.Unlock(background) // if it has come just in time
-				c.ok(unlocked())
+				err := w.waitForResult()
+				c.assertTrue(errors.Is(err, end) || err == nil && before >= 0, "%v after the unlock: error %v, want %v", before, err, end)
+				c.assertElapsedBetween(0, wait+50*ms)
+				_ = w.lock.Unlock(background) // The call may have succeeded just in time.
+				c.assertNoError(unlocked())
 				if next != nil {
-					c.unlock(next.lock())
-					c.within(0, wait-before+100*ms)
+					c.unlock(next.waitForLock())
+					c.assertElapsedBetween(0, wait-before+100*ms)
 				}
-				c.clean()
+				c.healAndAssertClean()
 				time.Sleep(4 * sec)
 				for _, c := range c.clients {
-					c.listens(0)
+					c.assertSubscriptions(0)
 				}
-				c.same("channels", c.embedded.Node(0).Client().PubSubChannels(background, "*").Val(), "[]")
+				c.assertEqual("channels", c.embedded.Node(0).Client().PubSubChannels(background, "*").Val(), "[]")
 			})
 		}
 	}
 }
 
-// A Lock has ended, but could not leave the queue. When it is its turn, its Locker is told once, and gives
-// up the place. Then the next waiter is told.
-func TestTurnOfOneWhoIsGone(t *testing.T) {
-	scripted(5).play(t, func(a *client) {
-		b, held, waits := a.behind()
-		a.unlock(waits.after(held))
-		k := a.client().get(locking) // by one who hears nothing
-		waits = a.queue(locking)
+// A Lock call has returned without removing its queue entry. When the entry reaches the front, its Locker is notified and removes it with one poll, which wakes the next waiter.
+func TestStaleQueueEntryIsRemovedOnItsTurn(t *testing.T) {
+	embeddedNodes(5).run(t, func(a *client) {
+		b, held, pending := a.enqueueBehindHolder()
+		a.unlock(pending.mustAcquireAfterUnlock(held))
+		lock := a.newClient().mustAcquire(blockingLock) // This holder is not subscribed.
+		pending = a.enqueueWaiter(blockingLock)
 		for _, n := range a.embedded.Nodes() {
 			n.Client().ZAdd(background, keyspace.Queue("x"), redis.Z{Score: 1, Member: protocol.WaiterName(held.Value()[:protocol.LockerIDLength]+"gone", 2*sec)})
 		}
-		before := b.asked(node.Poll)
-		k = waits.after(k)
-		a.within(0, 100*ms)
-		a.done(k)
-		b.same("looks that remove the place", b.asked(node.Poll)-before, 1)
+		before := b.broadcastCount(node.Poll)
+		lock = pending.mustAcquireAfterUnlock(lock)
+		a.assertElapsedBetween(0, 100*ms)
+		a.unlockAndAssertClean(lock)
+		b.assertEqual("polls that remove the queue entry", b.broadcastCount(node.Poll)-before, 1)
 	})
 }
 
-// The answers to a look from before a lost round cause no further round.
-func TestLookFromBeforeARound(t *testing.T) {
-	scripted(3).play(t, func(a *client) {
-		b := a.client()
-		held, waits := b.get(locking), a.queue(locking)
-		var free box
-		a.set(posts(free.keep))
-		a.set(takes(0, 100*ms))
+// Replies to a poll that was sent before a failed round must not trigger another round.
+func TestStalePollReplyTriggersNoRound(t *testing.T) {
+	embeddedNodes(3).run(t, func(a *client) {
+		b := a.newClient()
+		held, pending := b.mustAcquire(blockingLock), a.enqueueWaiter(blockingLock)
+		var free messageBuffer
+		a.setLinks(interceptMessages(free.add))
+		a.setLinks(latency(0, 100*ms))
 		b.unlock(held)
-		for looks := a.asked(node.Poll); a.asked(node.Poll) == looks; {
+		for polls := a.broadcastCount(node.Poll); a.broadcastCount(node.Poll) == polls; {
 			time.Sleep(ms)
 		}
-		time.Sleep(10 * ms) // the look has reached the nodes, and its answers are on their way
-		a.seize(time.Minute)
-		rounds := a.asked(node.Acquire)
-		free.open()
+		time.Sleep(10 * ms) // The poll has reached the nodes, and the replies are in flight.
+		a.plantForeignLock(time.Minute)
+		rounds := a.broadcastCount(node.Acquire)
+		free.deliverAll()
 		time.Sleep(900 * ms)
-		waits.still()
-		a.same("rounds", a.asked(node.Acquire)-rounds, 1)
+		pending.requireWaiting()
+		a.assertEqual("rounds", a.broadcastCount(node.Acquire)-rounds, 1)
 	})
 }
 
-// publish sends a text to the Locker of a value, from these nodes.
+// publish sends a Pub/Sub message from the given nodes to the Locker that owns the lock value to.
 func (f *fleet) publish(to, text string, from ...int) {
-	for _, n := range pick(f.embedded.Nodes(), from) {
+	for _, n := range selectByIndex(f.embedded.Nodes(), from) {
 		n.Client().Publish(background, "redlock:"+to[:protocol.LockerIDLength], text)
 	}
 }
 
-// message is a text as the scripts make it: time, kind, key, value, token, and the next waiter.
-func message(parts ...string) (text string) {
+// encodeMessage encodes a message as the scripts do. The parts are time, kind, key, value, token and next waiter.
+func encodeMessage(parts ...string) (text string) {
 	for _, p := range parts {
 		text += fmt.Sprintf("%d:%s", len(p), p)
 	}
@@ -132,100 +132,100 @@ func message(parts ...string) (text string) {
 
 // Messages may come twice, late, or for a value that nobody waits for.
 func TestStrayMessages(t *testing.T) {
-	scripted(5).run(t, "twice, and again later", func(a *client) {
-		b, held, waits := a.behind()
-		var told box
-		twice := posts(func(m node.Message, deliver func()) {
+	embeddedNodes(5).subtest(t, "twice, and again later", func(a *client) {
+		b, held, pending := a.enqueueBehindHolder()
+		var messages messageBuffer
+		twice := interceptMessages(func(m node.Message, deliver func()) {
 			deliver()
 			deliver()
-			told.keep(m, deliver)
+			messages.add(m, deliver)
 		})
-		a.set(twice)
-		b.set(twice)
-		k, again := waits.after(held), b.queue(locking)
-		told.open()
-		time.Sleep(2 * heartbeat)
-		a.same("nodes", len(a.have(k.Value())), 5)
-		k = again.after(k)
-		told.open() // about a lock that is over
-		time.Sleep(heartbeat)
-		a.same("nodes of the next", len(a.have(k.Value())), 5)
-		a.done(k)
+		a.setLinks(twice)
+		b.setLinks(twice)
+		lock, again := pending.mustAcquireAfterUnlock(held), b.enqueueWaiter(blockingLock)
+		messages.deliverAll()
+		time.Sleep(2 * heartbeatInterval)
+		a.assertEqual("nodes", len(a.nodesWithValue(lock.Value())), 5)
+		lock = again.mustAcquireAfterUnlock(lock)
+		messages.deliverAll() // These messages now refer to a released lock.
+		time.Sleep(heartbeatInterval)
+		a.assertEqual("nodes of the next", len(a.nodesWithValue(lock.Value())), 5)
+		a.unlockAndAssertClean(lock)
 	})
-	scripted(3).run(t, "nobody waits", func(a *client) {
-		_, held, waits := a.behind()
-		nobody := a.sent(node.Poll)[0].Value + "nobody"
+	embeddedNodes(3).subtest(t, "nobody waits", func(a *client) {
+		_, held, pending := a.enqueueBehindHolder()
+		nobody := a.sentRequests(node.Poll)[0].Value + "nobody"
 		for _, s := range a.servers {
 			s.put("y", nobody, time.Hour)
 		}
 		for _, text := range []string{
-			message("1", "granted", "y", nobody, "7", ""), message("1", "granted", "z", nobody, "7", ""),
-			message("1", "free", "y", nobody, "0", ""), message("1", "waits", "y", nobody, "0", "x"),
-			message("1", "what?", "y", nobody, "0", ""), message("1", "granted", "x", held.Value(), "x", "x"),
-			"", "x", "1:", "-1:x", "9999999999999999999999:x", "3:abc", message("1", "granted", "y"), message("", "", "", "", "", ""),
+			encodeMessage("1", "granted", "y", nobody, "7", ""), encodeMessage("1", "granted", "z", nobody, "7", ""),
+			encodeMessage("1", "free", "y", nobody, "0", ""), encodeMessage("1", "waits", "y", nobody, "0", "x"),
+			encodeMessage("1", "what?", "y", nobody, "0", ""), encodeMessage("1", "granted", "x", held.Value(), "x", "x"),
+			"", "x", "1:", "-1:x", "9999999999999999999999:x", "3:abc", encodeMessage("1", "granted", "y"), encodeMessage("", "", "", "", "", ""),
 		} {
 			a.publish(nobody, text)
 		}
 		time.Sleep(50 * ms)
-		a.done(waits.after(held)) // y was released too
+		a.unlockAndAssertClean(pending.mustAcquireAfterUnlock(held)) // This also checks that "y" was released.
 	})
 }
 
-// If a node cannot send messages, all nodes are polled.
-func TestPollsWhereNotAllCanTell(t *testing.T) {
-	scripted(3).play(t, func(f *client) {
-		c := f.through(func(i int, n *link) node.Node { return []node.Node{n, struct{ node.Node }{n}, n}[i] }, every(50*ms))
-		unlocked := beginAfter(sec, f.client().hold().Unlock)
-		k := c.get(fairly)
-		c.within(sec, 1100*ms)
-		c.listens(0)
-		c.same("looks", c.asked(node.Poll), 0)
-		c.ok(unlocked())
-		c.done(k)
+// If any node lacks Pub/Sub, the waiter retries with backoff instead of subscribing and queueing.
+func TestWaiterRetriesIfANodeLacksPubSub(t *testing.T) {
+	embeddedNodes(3).run(t, func(f *client) {
+		c := f.withWrappedLinks(func(i int, n *link) node.Node { return []node.Node{n, struct{ node.Node }{n}, n}[i] }, retryEvery(50*ms))
+		unlocked := startCallAfter(sec, f.newClient().mustHoldOnAllNodes().Unlock)
+		lock := c.mustAcquire(fairLock)
+		c.assertElapsedBetween(sec, 1100*ms)
+		c.assertSubscriptions(0)
+		c.assertEqual("polls", c.broadcastCount(node.Poll), 0)
+		c.assertNoError(unlocked())
+		c.unlockAndAssertClean(lock)
 	})
 }
 
-// What a waiter for a permit makes of messages that are not as usual. Its slots are deleted without a word.
+// All slots are deleted without notification, and the waiter then receives an unusual message. Each case says whether that message makes it start a round.
 func TestMessagesAboutSlots(t *testing.T) {
 	const family, future = "x:{x}:permit", "9999999999999999"
 	type row struct {
-		tell   func(c *client, value string)
-		served bool
+		publish     func(c *client, value string)
+		startsRound bool
 	}
-	rows(t, scripted(3), map[string]row{
-		"older than its last look": {func(c *client, value string) {
-			c.publish(value, message("1", "free", family+":0", value, "0", ""))
+	forEachCase(t, embeddedNodes(3), map[string]row{
+		"older than its last poll": {func(c *client, value string) {
+			c.publish(value, encodeMessage("1", "free", family+":0", value, "0", ""))
 		}, false},
 		"something is free, but not what": {func(c *client, value string) {
-			c.publish(value, message(future, "free", family, value, "0", ""))
+			c.publish(value, encodeMessage(future, "free", family, value, "0", ""))
 		}, true},
 		"each node names another slot": {func(c *client, value string) {
 			for i := range 3 {
-				c.publish(value, message(fmt.Sprint(time.Now().UnixMicro()), "free", keyspace.Slot(family, i), value, "0", ""), i)
+				c.publish(value, encodeMessage(fmt.Sprint(time.Now().UnixMicro()), "free", keyspace.Slot(family, i), value, "0", ""), i)
 			}
 		}, true},
-		"a hand-over, as by a lock on the name of a slot, is released": {func(c *client, value string) {
+		"a handoff, as by a lock on the name of a slot, is released": {func(c *client, value string) {
 			for _, key := range []string{family, family + ":7", "y"} {
 				for _, s := range c.servers {
 					s.put(key, value, time.Hour)
 				}
-				c.publish(value, message(future, "granted", key, value, "7", ""))
+				c.publish(value, encodeMessage(future, "granted", key, value, "7", ""))
 			}
-		}, true}, // The hand-over may have removed its place, so it looks.
+		}, true}, // The handoff may have removed the queue entry, so the waiter polls.
 	}, func(c *client, r row) {
-		holder := c.client()
+		holder := c.newClient()
 		for range 3 {
-			holder.get(tryAcquiring(3))
+			holder.mustAcquire(tryAcquirePermit(3))
 		}
-		waits, looks := c.queue(acquiring(3)), c.sent(node.Poll)
+		pending, polls := c.enqueueWaiter(acquirePermit(3)), c.sentRequests(node.Poll)
 		for slot := range 3 {
-			c.del(keyspace.Slot(family, slot))
+			c.deleteKey(keyspace.Slot(family, slot))
 		}
-		r.tell(c, looks[len(looks)-1].QueueEntries[0].Value())
+		r.publish(c, polls[len(polls)-1].QueueEntries[0].Value())
 		time.Sleep(100 * ms)
-		c.same("it has made a round", c.asked(node.Acquire) > 0, r.served)
-		k := waits.lock()
-		c.ok(holder.Close())
-		c.done(k)
+		c.assertEqual("it has made a round", c.broadcastCount(node.Acquire) > 0, r.startsRound)
+		lock := pending.waitForLock()
+		c.assertNoError(holder.Close())
+		c.unlockAndAssertClean(lock)
 	})
 }

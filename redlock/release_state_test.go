@@ -9,76 +9,76 @@ import (
 
 // Released needs a majority of the nodes and no more, and never returns true with an error.
 func TestReleasedNeedsExactlyAMajority(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		k := c.hold()
-		c.done(k)
+	modelNodes(3).run(t, func(c *client) {
+		lock := c.mustHoldOnAllNodes()
+		c.unlockAndAssertClean(lock)
 
-		c.set(dead, 0)
-		released, err := k.Released(background)
-		c.ok(err)
-		c.same("Released with two of three nodes", released, true)
+		c.setLinks(refuseConnections, node0)
+		released, err := lock.Released(background)
+		c.assertNoError(err)
+		c.assertEqual("Released with two of three nodes", released, true)
 
-		c.set(dead, 1)
-		released, err = k.Released(background)
-		c.is(err, redlock.ErrNoQuorum)
-		c.same("Released with one of three nodes", released, false)
+		c.setLinks(refuseConnections, node1)
+		released, err = lock.Released(background)
+		c.assertErrorIs(err, redlock.ErrNoQuorum)
+		c.assertEqual("Released with one of three nodes", released, false)
 
-		c.ok(c.Close())
-		released, err = k.Released(background)
-		c.is(err, redlock.ErrClosed)
-		c.same("Released after Close", released, false)
+		c.assertNoError(c.Close())
+		released, err = lock.Released(background)
+		c.assertErrorIs(err, redlock.ErrClosed)
+		c.assertEqual("Released after Close", released, false)
 	})
 }
 
 // The keys of a lost lock stay until every handle is unlocked, however often one handle is unlocked.
 func TestRepeatedUnlockOfALostNestedHandleCountsOnce(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		outer := c.hold()
-		inner := c.must(c.Lock(outer.Context(), "x", redlock.Reentrant()))
-		c.seize(0, 0, 1)
-		c.is(outer.Extend(background), redlock.ErrLost)
+	modelNodes(3).run(t, func(c *client) {
+		outer := c.mustHoldOnAllNodes()
+		inner := c.mustLock(c.Lock(outer.Context(), "x", redlock.Reentrant()))
+		c.plantForeignLock(noExpiry, node0, node1)
+		c.assertErrorIs(outer.Extend(background), redlock.ErrLost)
 
-		c.is(inner.Unlock(background), redlock.ErrLost)
-		c.is(inner.Unlock(background), redlock.ErrLost)
+		c.assertErrorIs(inner.Unlock(background), redlock.ErrLost)
+		c.assertErrorIs(inner.Unlock(background), redlock.ErrLost)
 		time.Sleep(20 * ms)
-		c.same("nodes with the value", c.have(outer.Value()), "[2]")
+		c.assertEqual("nodes with the value", c.nodesWithValue(outer.Value()), "[2]")
 
-		c.is(outer.Unlock(background), redlock.ErrLost)
-		c.clean()
+		c.assertErrorIs(outer.Unlock(background), redlock.ErrLost)
+		c.healAndAssertClean()
 	})
 }
 
-// Close repeats a failed release at once, since there is no later chance to repeat it.
+// Close repeats a failed release immediately, since there is no later chance to repeat it.
 func TestCloseRepeatsAFailedRelease(t *testing.T) {
-	scripted(3).play(t, func(fleet *client) {
-		c := fleet.plain(redlock.WithNodeTimeout(nodeTimeout))
-		k := c.hold()
+	embeddedNodes(3).run(t, func(fleet *client) {
+		c := fleet.newDirectClient(redlock.WithNodeTimeout(nodeTimeout))
+		lock := c.mustHoldOnAllNodes()
 		time.Sleep(100 * ms)
 		c.embedded.Node(2).Cut()
-		c.unlock(k)
+		c.unlock(lock)
 		time.Sleep(nodeTimeout + 10*ms) // The release has timed out, and its repetition is not due yet.
 		c.embedded.Node(2).ResetConnections()
 		c.embedded.Node(2).Mend()
-		c.same("nodes with the value before Close", c.have(k.Value()), "[2]")
-		c.ok(c.Close())
-		c.empty()
+		c.assertEqual("nodes with the value before Close", c.nodesWithValue(lock.Value()), "[2]")
+		c.assertNoError(c.Close())
+		c.assertNoKeys()
 	})
 }
 
-// List leaves out a key that is on too few nodes to be a lock, even if every silent node has it too.
+// List leaves out a key that is on too few nodes to be a lock, even if every unresponsive node has it too.
 func TestListShowsOnlyNamesThatMayBeHeld(t *testing.T) {
-	scripted(5).play(t, func(c *client) {
-		c.hold(redlock.Lease(ttl))
-		c.set(dead, 4)
+	embeddedNodes(5).run(t, func(c *client) {
+		c.mustHoldOnAllNodes(redlock.Lease(defaultTTL))
+		c.setLinks(refuseConnections, node4)
 
-		c.del("x", 2, 3)
+		c.deleteKey("x", node2, node3)
 		states, err := c.List(background, "")
-		c.ok(err)
-		c.same("names listed with the key on two nodes and one node silent", len(states), 1)
+		c.assertNoError(err)
+		c.assertEqual("names listed with the key on two nodes and one node down", len(states), 1)
 
-		c.del("x", 1)
+		c.deleteKey("x", node1)
 		states, err = c.List(background, "")
-		c.ok(err)
-		c.same("names listed with the key on one node and one node silent", len(states), 0)
+		c.assertNoError(err)
+		c.assertEqual("names listed with the key on one node and one node down", len(states), 0)
 	})
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// series returns the times from the first one on, a step apart and below the end.
-func series(first, step, end time.Duration) (times []time.Duration) {
+// timeSeries returns first, first+step and so on, up to but excluding end.
+func timeSeries(first, step, end time.Duration) (times []time.Duration) {
 	for at := first; at < end; at += step {
 		times = append(times, at)
 	}
@@ -27,22 +27,22 @@ func series(first, step, end time.Duration) (times []time.Duration) {
 // does, from the beginning or later. No request follows its Unlock.
 func TestRenewal(t *testing.T) {
 	for _, from := range []time.Duration{0, 20 * ms} {
-		rows(t, modelled(5, unobserved), map[string]strike{
-			"well": well, "slow": takes(100*ms, 100*ms), "too slow": takes(300*ms, 100*ms), "hung": hung, "dead": dead, "broken": broken(errDown),
-		}, func(c *client, s strike) {
-			later(from, func() { c.set(s, 0, 2) })
-			k, want := c.get(trying), series(third, third, 10*time.Minute)
-			c.at(10 * time.Minute)
-			c.ok(errors.Join(k.Err(), k.Context().Err()))
+		forEachCase(t, modelNodes(5, withoutObserver), map[string]linkFault{
+			"healthy": healthy, "slow": latency(100*ms, 100*ms), "too slow": latency(300*ms, 100*ms), "drops requests": dropRequests, "refuses connections": refuseConnections, "broken": permanentError(errDown),
+		}, func(c *client, s linkFault) {
+			runAfter(from, func() { c.setLinks(s, node0, node2) })
+			lock, want := c.mustAcquire(tryLock), timeSeries(renewalInterval, renewalInterval, 10*time.Minute)
+			c.sleepUntil(10 * time.Minute)
+			c.assertNoError(errors.Join(lock.Err(), lock.Context().Err()))
 			for i := range 5 {
-				c.same("renewals", c.times(c.sent(node.Extend, i)), want)
+				c.assertEqual("renewals", c.sendTimes(c.sentRequests(node.Extend, i)), want)
 			}
-			c.until(k, want[len(want)-1]+valid)
-			c.that(len(c.have(k.Value())) >= 3, "on %v", c.have(k.Value()))
-			c.unlock(k)
+			c.assertValidUntil(lock, want[len(want)-1]+defaultValidity)
+			c.assertTrue(len(c.nodesWithValue(lock.Value())) >= 3, "on %v", c.nodesWithValue(lock.Value()))
+			c.unlock(lock)
 			time.Sleep(20 * ms)
-			c.silent(time.Minute)
-			c.clean()
+			c.assertNoRequestsFor(time.Minute)
+			c.healAndAssertClean()
 		})
 	}
 }
@@ -52,175 +52,175 @@ func TestRenewal(t *testing.T) {
 func TestKeyOutlivesTwoMissedRenewals(t *testing.T) {
 	ttls := []time.Duration{sec, 1500 * ms, 3 * sec, 6 * sec, 9 * sec, 10 * sec, 15 * sec, 30 * sec, 31 * sec, time.Minute, time.Hour}
 	for _, ttl := range ttls {
-		modelled(3, redlock.WithTTL(ttl)).run(t, ttl.String(), func(c *client) {
-			lock := c.hold()
-			c.at(ttl / 2)
-			c.set(dead, 0)
-			c.at(ttl/2 + 2*ttl/3)
-			c.set(well, 0)
+		modelNodes(3, redlock.WithTTL(ttl)).subtest(t, ttl.String(), func(c *client) {
+			lock := c.mustHoldOnAllNodes()
+			c.sleepUntil(ttl / 2)
+			c.setLinks(refuseConnections, node0)
+			c.sleepUntil(ttl/2 + 2*ttl/3)
+			c.setLinks(healthy, node0)
 			jitter := max(90*ms, ttl/110)
-			expiresAt := c.expiry(0)
-			c.at(expiresAt - jitter)
-			c.that(c.expiry(0) > expiresAt+ttl/2, "the key is not renewed %v before it expires", jitter)
-			c.done(lock)
+			expiresAt := c.keyExpiry(node0)
+			c.sleepUntil(expiresAt - jitter)
+			c.assertTrue(c.keyExpiry(node0) > expiresAt+ttl/2, "the key is not renewed %v before it expires", jitter)
+			c.unlockAndAssertClean(lock)
 		})
 	}
 }
 
 // Locks end exactly at their Until, however long it takes to renew all others, and to release those that
 // have ended.
-func TestEndsDoNotWaitForRenewals(t *testing.T) {
-	modelled(5, unobserved).play(t, func(c *client) {
+func TestExpiryIsNotDelayedByRenewals(t *testing.T) {
+	modelNodes(5, withoutObserver).run(t, func(c *client) {
 		var over sync.WaitGroup
 		for i := range 200 {
-			k := c.must(c.TryLock(background, fmt.Sprint(i)))
+			lock := c.mustLock(c.TryLock(background, fmt.Sprint(i)))
 			over.Go(func() {
-				<-k.Context().Done()
-				c.same("late by", time.Since(k.Until()), "0s")
+				<-lock.Context().Done()
+				c.assertEqual("late by", time.Since(lock.Until()), "0s")
 			})
 		}
-		c.set(func(w *weather) { w.dead, w.stall, w.halt = true, 2*ms, 2*ms })
+		c.setLinks(func(w *linkState) { w.refusesConnections, w.sendBlocksFor, w.releaseBlocksFor = true, 2*ms, 2*ms })
 		over.Wait()
-		c.clean()
+		c.healAndAssertClean()
 	})
 }
 
-// With very short TTLs, a third is about as long as the grid. Renewals are still a third apart, and do not
-// overlap.
+// With a very short TTL, the renewal interval is close to the timer granularity. Renewals must not become much more frequent than three per TTL.
 func TestRenewalOfShortTTLs(t *testing.T) {
 	for _, short := range []time.Duration{25 * ms, 31 * ms, 45 * ms, 61 * ms, 150 * ms} {
-		each(t, modelled(3, redlock.WithTTL(short), redlock.WithNodeTimeout(10*ms), unobserved), steps(10, 7*ms/5), func(c *client, at time.Duration) {
+		forEachValue(t, modelNodes(3, redlock.WithTTL(short), redlock.WithNodeTimeout(10*ms), withoutObserver), timeSteps(10, 7*ms/5), func(c *client, at time.Duration) {
 			if at > 7*ms {
-				c.set(takes(ms/20, 0))
+				c.setLinks(latency(ms/20, 0))
 			}
-			c.at(at)
-			k := c.get(trying)
+			c.sleepUntil(at)
+			lock := c.mustAcquire(tryLock)
 			time.Sleep(sec)
-			c.that(len(c.renewals()) <= int(2*sec/(short/3))+1, "TTL %v: %d renewals in a second", short, len(c.renewals()))
-			c.unlock(k)
+			c.assertTrue(len(c.renewalTimes()) <= int(2*sec/(short/3))+1, "TTL %v: %d renewals in a second", short, len(c.renewalTimes()))
+			c.unlock(lock)
 		})
 	}
 }
 
-// holdMany takes n locks.
-func (c *client) holdMany(n int, opts ...redlock.LockOption) {
+// mustLockMany acquires n locks.
+func (c *client) mustLockMany(n int, opts ...redlock.LockOption) {
 	for i := range n {
-		c.must(c.TryLock(background, fmt.Sprint(i), opts...))
+		c.mustLock(c.TryLock(background, fmt.Sprint(i), opts...))
 	}
 }
 
 // Thousands of locks renew with one timer and no goroutine of their own.
 func TestManyLocks(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	modelled(1, unobserved).play(t, func(c *client) {
+	modelNodes(1, withoutObserver).run(t, func(c *client) {
 		const n = 3000
-		c.set(takes(ms/100, 0))
+		c.setLinks(latency(ms/100, 0))
 		before := runtime.NumGoroutine()
-		c.holdMany(n)
-		for _, at := range series(sec, sec, 20*sec) {
-			c.at(at)
-			c.that(runtime.NumGoroutine()-before < 100, "%d goroutines more", runtime.NumGoroutine()-before)
+		c.mustLockMany(n)
+		for _, at := range timeSeries(sec, sec, 20*sec) {
+			c.sleepUntil(at)
+			c.assertTrue(runtime.NumGoroutine()-before < 100, "%d goroutines more", runtime.NumGoroutine()-before)
 		}
-		c.same("locks and renewals", []int{c.Held(), c.count(node.Extend)}, []int{n, 5 * n})
-		c.ok(c.Close())
-		c.empty()
-		c.idle()
-		for _, k := range c.kept {
-			c.ended(k, redlock.ErrClosed)
+		c.assertEqual("locks and renewals", []int{c.HeldLockCount(), c.requestCount(node.Extend)}, []int{n, 5 * n})
+		c.assertNoError(c.Close())
+		c.assertNoKeys()
+		c.assertLockerIdle()
+		for _, lock := range c.acquired {
+			c.assertEndedWith(lock, redlock.ErrClosed)
 		}
-		c.silent(time.Minute)
+		c.assertNoRequestsFor(time.Minute)
 	})
 }
 
-// R11: a client is cut off at a random moment. It knows that its lock is lost before a majority has lost
+// R11: a client is partitioned at a random moment. It knows that its lock is lost before a majority has lost
 // the key, and before the last node that it could reach has. The clocks of the nodes are up to 1 % fast.
-func TestBlackHole(t *testing.T) {
-	dice := newDice(30)
+func TestPartitionedHolderLearnsOfLossBeforeKeysExpire(t *testing.T) {
+	random := newLockedRand(30)
 	for range 400 {
-		modelled(5, unobserved).play(t, func(c *client) {
-			atOnce, cut, moment := dice.chance(0.5), hung, 100*ms+dice.upTo(20*sec)
-			if dice.chance(0.5) {
-				cut = mute
+		modelNodes(5, withoutObserver).run(t, func(c *client) {
+			atOnce, cut, moment := random.chance(0.5), dropRequests, 100*ms+random.upTo(20*sec)
+			if random.chance(0.5) {
+				cut = dropReplies
 			}
-			for i, m := range c.masters {
-				m.fast = dice.upTo(sec).Seconds() / 100
-				c.set(takes(dice.upTo(30*ms), dice.upTo(30*ms)), i)
-				if c.setAfter(moment, cut, i); !atOnce {
-					moment = 100*ms + dice.upTo(20*sec)
+			for i, m := range c.models {
+				m.clockDrift = random.upTo(sec).Seconds() / 100
+				c.setLinks(latency(random.upTo(30*ms), random.upTo(30*ms)), i)
+				c.setLinksAfter(moment, cut, i)
+				if !atOnce {
+					moment = 100*ms + random.upTo(20*sec)
 				}
 			}
-			k := c.get(trying)
-			<-k.Context().Done()
-			c.ended(k, redlock.ErrLost)
-			on := slices.DeleteFunc(c.have(k.Value()), func(i int) bool { return c.expiry(i) <= c.elapsed() })
-			c.that(len(on) >= 3 && (!atOnce || len(on) == 5), "told of the loss when the nodes %v had it; cut off at once: %t", on, atOnce)
-			c.is(k.Unlock(background), redlock.ErrLost)
+			lock := c.mustAcquire(tryLock)
+			<-lock.Context().Done()
+			c.assertEndedWith(lock, redlock.ErrLost)
+			on := slices.DeleteFunc(c.nodesWithValue(lock.Value()), func(i int) bool { return c.keyExpiry(i) <= c.elapsed() })
+			c.assertTrue(len(on) >= 3 && (!atOnce || len(on) == 5), "told of the loss when the nodes %v had it; partitioned from all nodes together: %t", on, atOnce)
+			c.assertErrorIs(lock.Unlock(background), redlock.ErrLost)
 		})
 	}
 }
 
-// Some nodes have lost the value, to a stranger or to nobody. If a majority is left, the lock is extended.
-// Otherwise it is lost with the answer that makes that certain. No key is created, and the stranger's stay.
-func TestExtendEveryMaskGone(t *testing.T) {
+// Every subset of the nodes loses the key, by deletion or to a foreign client. Extend succeeds if a majority is left, and otherwise returns ErrLost as soon as that is certain. It creates no key and leaves foreign keys alone.
+func TestExtendWithKeyMissingOnEverySubset(t *testing.T) {
 	for _, taken := range []bool{false, true} {
-		everySplit(t, 2, func(c *client, in [][]int) {
-			k, kept, gone := c.hold(), in[0], in[1]
-			if c.del("x", gone...); taken {
-				c.seize(time.Minute, gone...)
+		forEachNodeSplit(t, 2, func(c *client, subsets [][]int) {
+			lock, kept, gone := c.mustHoldOnAllNodes(), subsets[0], subsets[1]
+			c.deleteKey("x", gone...)
+			if taken {
+				c.plantForeignLock(time.Minute, gone...)
 			}
-			until, spare := k.Until(), len(c.links)-c.majority()
+			until, spare := lock.Until(), len(c.links)-c.majority()
 			if len(gone) > spare+1 {
-				c.set(dead, gone[0]) // the others say enough
+				c.setLinks(refuseConnections, gone[0]) // The other replies suffice to prove the loss.
 				spare++
 			}
-			if err := k.Extend(background); len(kept) >= c.majority() {
-				c.ok(err)
-				c.until(k, valid)
+			if err := lock.Extend(background); len(kept) >= c.majority() {
+				c.assertNoError(err)
+				c.assertValidUntil(lock, defaultValidity)
 				time.Sleep(20 * ms)
-				c.same("nodes", c.have(k.Value()), kept)
-				c.unlock(k)
+				c.assertEqual("nodes", c.nodesWithValue(lock.Value()), kept)
+				c.unlock(lock)
 			} else {
-				c.is(err, redlock.ErrLost)
-				c.took(time.Duration(2*(gone[spare]+1)) * ms)
-				c.ended(k, redlock.ErrLost)
-				time.Sleep(time.Until(until) - ms) // the program may have read Until
-				c.same("nodes", c.have(k.Value()), kept)
+				c.assertErrorIs(err, redlock.ErrLost)
+				c.assertElapsed(time.Duration(2*(gone[spare]+1)) * ms)
+				c.assertEndedWith(lock, redlock.ErrLost)
+				time.Sleep(time.Until(until) - ms) // The application may have read Until.
+				c.assertEqual("nodes", c.nodesWithValue(lock.Value()), kept)
 			}
-			c.same("extensions", c.count(node.Extend), len(c.links))
-			c.clean()
-			c.that(!taken || len(c.have(stranger)) == len(gone), "the stranger has lost a key")
+			c.assertEqual("extensions", c.requestCount(node.Extend), len(c.links))
+			c.healAndAssertClean()
+			c.assertTrue(!taken || len(c.nodesWithValue(foreignValue)) == len(gone), "a foreign key was deleted")
 		})
 	}
 }
 
-// duringRenewal calls f at every half millisecond of the n-th renewal of a lock that two nodes have
+// forEachMomentOfRenewal calls f at every half millisecond of the n-th renewal of a lock that two nodes have
 // forgotten. The second renewal repairs them.
-func duringRenewal(t *testing.T, n time.Duration, strike func(c *client), f func(c *client, k *redlock.Lock)) {
-	each(t, modelled(5, unobserved), steps(50, ms/2), func(c *client, at time.Duration) {
-		k := c.get(trying)
-		c.at(20 * ms)
-		c.del("x", 1, 3)
-		c.at(n*third - ms)
-		strike(c)
-		c.at(n*third + at)
-		f(c, k)
+func forEachMomentOfRenewal(t *testing.T, n time.Duration, inject func(c *client), f func(c *client, lock *redlock.Lock)) {
+	forEachValue(t, modelNodes(5, withoutObserver), timeSteps(50, ms/2), func(c *client, at time.Duration) {
+		lock := c.mustAcquire(tryLock)
+		c.sleepUntil(20 * ms)
+		c.deleteKey("x", node1, node3)
+		c.sleepUntil(n*renewalInterval - ms)
+		inject(c)
+		c.sleepUntil(n*renewalInterval + at)
+		f(c, lock)
 	})
 }
 
 // An Unlock during a renewal leaves no key, and nothing is sent after it.
 func TestUnlockRacesWithRenewal(t *testing.T) {
-	for name, strike := range map[string]func(c *client){
+	for name, inject := range map[string]func(c *client){
 		"in order":     func(*client) {},
-		"slow Sends":   func(c *client) { c.set(stalls(3 * ms)) },
-		"overdue":      func(c *client) { c.set(overdue, 1, 3) },
-		"replies lost": func(c *client) { c.set(mute, 1, 3) },
+		"slow Sends":   func(c *client) { c.setLinks(blockSend(3 * ms)) },
+		"overdue":      func(c *client) { c.setLinks(deliverAfterTimeout, node1, node3) },
+		"replies lost": func(c *client) { c.setLinks(dropReplies, node1, node3) },
 	} {
 		for n := range time.Duration(3) {
 			t.Run(fmt.Sprint(name, " ", int(n+1)), func(t *testing.T) {
-				duringRenewal(t, n+1, strike, func(c *client, k *redlock.Lock) {
-					c.done(k)
-					c.same("repaired", c.repairs(1) != nil, n > 0)
-					c.silent(5 * sec)
+				forEachMomentOfRenewal(t, n+1, inject, func(c *client, lock *redlock.Lock) {
+					c.unlockAndAssertClean(lock)
+					c.assertEqual("repaired", c.repairTimes(node1) != nil, n > 0)
+					c.assertNoRequestsFor(5 * sec)
 				})
 			})
 		}
@@ -230,25 +230,25 @@ func TestUnlockRacesWithRenewal(t *testing.T) {
 // A Detach during a renewal deletes no key.
 func TestDetachRacesWithRenewal(t *testing.T) {
 	for _, stall := range []time.Duration{0, 3 * ms} {
-		duringRenewal(t, 3, func(c *client) { c.set(stalls(stall)) }, func(c *client, k *redlock.Lock) {
-			value := c.detach(k)
+		forEachMomentOfRenewal(t, 3, func(c *client) { c.setLinks(blockSend(stall)) }, func(c *client, lock *redlock.Lock) {
+			value := c.mustDetach(lock)
 			time.Sleep(sec)
-			c.same("nodes and releases", []int{len(c.have(value)), c.count(node.Release)}, "[5 0]")
+			c.assertEqual("nodes and releases", []int{len(c.nodesWithValue(value)), c.requestCount(node.Release)}, "[5 0]")
 		})
 	}
 }
 
-// A node that has forgotten a reader gets it again, as it does for a writer.
+// A node that has lost a reader gets it again, as it does for a writer.
 func TestReaderIsRepaired(t *testing.T) {
-	scripted(5).play(t, func(c *client) {
-		r, other := c.get(tryReading), c.client().get(tryReading)
+	embeddedNodes(5).run(t, func(c *client) {
+		r, other := c.mustAcquire(tryRLock), c.newClient().mustAcquire(tryRLock)
 		for _, n := range c.embedded.Nodes()[:2] {
 			n.Client().ZRem(background, keyspace.ReadersPrefix+"{x}", r.Value())
 		}
-		time.Sleep(ttl)
+		time.Sleep(defaultTTL)
 		for _, n := range c.embedded.Nodes() {
-			c.ok(n.Client().ZScore(background, keyspace.ReadersPrefix+"{x}", r.Value()).Err())
+			c.assertNoError(n.Client().ZScore(background, keyspace.ReadersPrefix+"{x}", r.Value()).Err())
 		}
-		c.done(other, r)
+		c.unlockAndAssertClean(other, r)
 	})
 }

@@ -7,38 +7,38 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// The third node lacks the lock, and a rival's key is there when the first repair comes.
+// The third node lacks the lock, and a competitor's key is there when the first repair comes.
 func TestBlockedRepairIsRepeated(t *testing.T) {
-	rows(t, modelled(3), map[string]redlock.LockOption{"renewed": nil, "lease": redlock.Lease(ttl)}, func(c *client, option redlock.LockOption) {
-		c.seize(250*ms, 2)
-		k := c.hold(option)
-		c.ok(k.Extend(background))
-		c.at(400 * ms)
-		c.same("nodes with the lock", c.have(k.Value()), "[0 1 2]")
-		c.silent(sec)
-		c.done(k)
+	forEachCase(t, modelNodes(3), map[string]redlock.LockOption{"renewed": nil, "lease": redlock.Lease(defaultTTL)}, func(c *client, option redlock.LockOption) {
+		c.plantForeignLock(250*ms, node2)
+		lock := c.mustHoldOnAllNodes(option)
+		c.assertNoError(lock.Extend(background))
+		c.sleepUntil(400 * ms)
+		c.assertEqual("nodes with the lock", c.nodesWithValue(lock.Value()), "[0 1 2]")
+		c.assertNoRequestsFor(sec)
+		c.unlockAndAssertClean(lock)
 	})
 }
 
 func TestBlockedRepairIsNoProofOfALoss(t *testing.T) {
-	beside := func(c *client, rivalStays time.Duration) *redlock.Lock {
-		c.seize(ttl/3+rivalStays, 2)
-		k := c.hold()
-		c.masters[0].wipe(ttl, true)
-		c.at(ttl/3 + sec)
-		return k
+	holdWithBlockedRepair := func(c *client, foreignKeyStays time.Duration) *redlock.Lock {
+		c.plantForeignLock(defaultTTL/3+foreignKeyStays, node2)
+		lock := c.mustHoldOnAllNodes()
+		c.models[0].wipeAndQuarantine(defaultTTL, dropCounters)
+		c.sleepUntil(defaultTTL/3 + sec)
+		return lock
 	}
-	modelled(3).run(t, "if the other key goes", func(c *client) { c.ok(beside(c, 300*ms).Extend(background)) })
-	modelled(3).run(t, "unless it stays", func(c *client) { c.ended(beside(c, ttl), redlock.ErrLost) })
+	modelNodes(3).subtest(t, "if the other key goes", func(c *client) { c.assertNoError(holdWithBlockedRepair(c, 300*ms).Extend(background)) })
+	modelNodes(3).subtest(t, "unless it stays", func(c *client) { c.assertEndedWith(holdWithBlockedRepair(c, defaultTTL), redlock.ErrLost) })
 }
 
 func TestRepairThatMeetsTheNextHolderEndsTheLock(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		c.seize(ttl, 2)
-		k := c.hold()
-		c.seize(ttl, 0)
-		c.at(ttl/3 + 20*ms)
-		c.ended(k, redlock.ErrLost)
-		c.says(k.Reason(), "held by another client")
+	modelNodes(3).run(t, func(c *client) {
+		c.plantForeignLock(defaultTTL, node2)
+		lock := c.mustHoldOnAllNodes()
+		c.plantForeignLock(defaultTTL, node0)
+		c.sleepUntil(defaultTTL/3 + 20*ms)
+		c.assertEndedWith(lock, redlock.ErrLost)
+		c.assertErrorContains(lock.Reason(), "held by another client")
 	})
 }

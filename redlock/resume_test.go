@@ -12,101 +12,100 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Another call comes at any half millisecond of a Downgrade, or before or after it, while the nodes are
-// well, one of them is not, requests leave slowly, or the token has to be written back.
-func TestDuringDowngrade(t *testing.T) {
-	strikes := map[string]func(c *client){
-		"well":       func(*client) {},
-		"dead":       func(c *client) { c.set(dead, 0) },
-		"hung":       func(c *client) { c.set(hung, 1) },
-		"slow":       func(c *client) { c.set(stalls(2 * ms)) },
-		"slow to go": func(c *client) { c.set(func(w *weather) { w.halt = 2 * ms }) },
-		"write-back": func(c *client) { c.masters[0].outrun(time.Hour) },
+// Another call starts before, after or at every half millisecond of a Downgrade. This is repeated with healthy nodes, a failed node, slow sends and a token write-back.
+func TestCallsDuringDowngrade(t *testing.T) {
+	faults := map[string]func(c *client){
+		"healthy":             func(*client) {},
+		"refuses connections": func(c *client) { c.setLinks(refuseConnections, node0) },
+		"hung":                func(c *client) { c.setLinks(dropRequests, node1) },
+		"slow":                func(c *client) { c.setLinks(blockSend(2 * ms)) },
+		"slow releases":       func(c *client) { c.setLinks(func(w *linkState) { w.releaseBlocksFor = 2 * ms }) },
+		"write-back":          func(c *client) { c.models[0].advanceTokenCounter(time.Hour) },
 	}
-	for name, meet := range map[string]func(c *client, k *redlock.Lock, downgraded func() error){
-		"Unlock": func(c *client, k *redlock.Lock, downgraded func() error) {
-			c.unlock(k)
-			next := c.client().get(trying) // at once, whichever value the nodes had
+	for name, interleave := range map[string]func(c *client, lock *redlock.Lock, downgraded func() error){
+		"Unlock": func(c *client, lock *redlock.Lock, downgraded func() error) {
+			c.unlock(lock)
+			next := c.newClient().mustAcquire(tryLock) // The lock is free immediately, whichever value the nodes had.
 			if err := downgraded(); err != nil {
-				c.is(err, redlock.ErrReleased)
+				c.assertErrorIs(err, redlock.ErrReleased)
 			}
-			c.ended(k, redlock.ErrReleased)
+			c.assertEndedWith(lock, redlock.ErrReleased)
 			c.unlock(next)
 		},
-		"Detach": func(c *client, k *redlock.Lock, downgraded func() error) { // it gives the lock up, or says that it does not
-			value, err := k.Detach()
+		"Detach": func(c *client, lock *redlock.Lock, downgraded func() error) { // Detach either succeeds or returns ErrConfig and leaves the lock held.
+			value, err := lock.Detach()
 			if err != nil {
-				c.refused(err)
-				c.ok(downgraded())
-				c.unlock(k)
+				c.assertConfigError(err)
+				c.assertNoError(downgraded())
+				c.unlock(lock)
 				return
 			}
-			c.ended(k, redlock.ErrReleased)
+			c.assertEndedWith(lock, redlock.ErrReleased)
 			if err := downgraded(); err != nil {
-				c.is(err, redlock.ErrReleased)
+				c.assertErrorIs(err, redlock.ErrReleased)
 			}
-			c.unlock(c.must(c.Resume(background, "x", value)))
+			c.unlock(c.mustLock(c.Resume(background, "x", value)))
 		},
-		"ExtendFor": func(c *client, k *redlock.Lock, downgraded func() error) {
-			c.start()
-			c.ok(k.ExtendFor(background, ttl))
-			c.that(k.Until().Sub(c.began) >= valid, "held for %v", k.Until().Sub(c.began))
-			c.ok(downgraded())
-			c.unlock(k)
+		"ExtendFor": func(c *client, lock *redlock.Lock, downgraded func() error) {
+			c.resetStopwatch()
+			c.assertNoError(lock.ExtendFor(background, defaultTTL))
+			c.assertTrue(lock.Until().Sub(c.stopwatchStart) >= defaultValidity, "held for %v", lock.Until().Sub(c.stopwatchStart))
+			c.assertNoError(downgraded())
+			c.unlock(lock)
 		},
-		"Close": func(c *client, k *redlock.Lock, downgraded func() error) {
-			c.ok(c.Close())
-			c.ended(k, redlock.ErrClosed)
+		"Close": func(c *client, lock *redlock.Lock, downgraded func() error) {
+			c.assertNoError(c.Close())
+			c.assertEndedWith(lock, redlock.ErrClosed)
 			if err := downgraded(); err != nil && err != redlock.ErrClosed {
-				c.is(err, redlock.ErrReleased, redlock.ErrClosed)
+				c.assertErrorIs(err, redlock.ErrReleased, redlock.ErrClosed)
 			}
 		},
 	} {
-		for _, at := range steps(60, ms/2) {
+		for _, at := range timeSteps(60, ms/2) {
 			t.Run(fmt.Sprint(name, " ", at), func(t *testing.T) {
-				rows(t, modelled(5, unobserved), strikes, func(c *client, strike func(*client)) {
-					k := c.hold(redlock.Lease(ttl / 2))
-					strike(c)
-					downgraded := beginAfter(5*ms, k.Downgrade)
+				forEachCase(t, modelNodes(5, withoutObserver), faults, func(c *client, inject func(*client)) {
+					lock := c.mustHoldOnAllNodes(redlock.Lease(defaultTTL / 2))
+					inject(c)
+					downgraded := startCallAfter(5*ms, lock.Downgrade)
 					time.Sleep(at)
-					meet(c, k, downgraded)
-					c.clean()
+					interleave(c, lock, downgraded)
+					c.healAndAssertClean()
 				})
 			})
 		}
 	}
 }
 
-// If a majority has forgotten the lock, Unlock says so at any moment of a Downgrade.
+// If a majority has lost the lock, Unlock says so at any moment of a Downgrade.
 func TestLossDuringDowngrade(t *testing.T) {
-	each(t, modelled(5), steps(40, ms/2), func(c *client, at time.Duration) {
-		k := c.hold()
-		c.del("x", 1, 2, 3)
-		downgraded := begin(k.Downgrade)
+	forEachValue(t, modelNodes(5), timeSteps(40, ms/2), func(c *client, at time.Duration) {
+		lock := c.mustHoldOnAllNodes()
+		c.deleteKey("x", node1, node2, node3)
+		downgraded := startCall(lock.Downgrade)
 		time.Sleep(at)
-		c.is(k.Unlock(background), redlock.ErrLost)
-		c.that(downgraded() != nil, "a lost lock was downgraded")
-		c.clean()
+		c.assertErrorIs(lock.Unlock(background), redlock.ErrLost)
+		c.assertTrue(downgraded() != nil, "a lost lock was downgraded")
+		c.healAndAssertClean()
 	})
 }
 
-// With WithRevocation, a ForceUnlock ends the lock at once, also in the middle of a Downgrade.
+// With WithRevocation, a ForceUnlock ends the lock immediately, also in the middle of a Downgrade.
 func TestForceUnlockDuringDowngrade(t *testing.T) {
-	scripted(5, redlock.WithRevocation()).play(t, func(a *client) {
-		b := a.client()
-		for _, at := range steps(40, ms/2) {
-			k := a.get(locking)
+	embeddedNodes(5, redlock.WithRevocation()).run(t, func(a *client) {
+		b := a.newClient()
+		for _, at := range timeSteps(40, ms/2) {
+			lock := a.mustAcquire(blockingLock)
 			time.Sleep(sec)
-			downgraded := beginAfter(5*ms, k.Downgrade)
+			downgraded := startCallAfter(5*ms, lock.Downgrade)
 			time.Sleep(at)
-			b.ok(b.ForceUnlock(background, "x"))
+			b.assertNoError(b.ForceUnlock(background, "x"))
 			time.Sleep(50 * ms)
-			a.ended(k, redlock.ErrLost)
+			a.assertEndedWith(lock, redlock.ErrLost)
 			if err := downgraded(); err != nil {
-				a.is(err, redlock.ErrLost)
+				a.assertErrorIs(err, redlock.ErrLost)
 			}
-			a.is(k.Unlock(background), redlock.ErrLost)
-			b.done(b.get(trying))
+			a.assertErrorIs(lock.Unlock(background), redlock.ErrLost)
+			b.unlockAndAssertClean(b.mustAcquire(tryLock))
 		}
 	})
 }
@@ -115,26 +114,26 @@ func TestForceUnlockDuringDowngrade(t *testing.T) {
 // others can take it, whichever value each node has.
 func TestDowngradeWithoutQuorum(t *testing.T) {
 	for code := range 27 {
-		fates := []loss{loss(code % 3), loss(code / 3 % 3), loss(code / 9)}
-		modelled(3).run(t, fmt.Sprint(fates), func(c *client) {
-			defer c.clean()
-			k := c.hold()
-			for i, fate := range fates {
-				c.set(loses(node.Resume, fate), i)
+		losses := []packetLoss{packetLoss(code % 3), packetLoss(code / 3 % 3), packetLoss(code / 9)}
+		modelNodes(3).subtest(t, fmt.Sprint(losses), func(c *client) {
+			defer c.healAndAssertClean()
+			lock := c.mustHoldOnAllNodes()
+			for i, loss := range losses {
+				c.setLinks(dropOp(node.Resume, loss), i)
 			}
-			err := k.Downgrade(background)
-			if slices.Sorted(slices.Values(fates))[1] == delivered {
-				c.ok(err)
-				c.unlock(k)
+			err := lock.Downgrade(background)
+			if slices.Sorted(slices.Values(losses))[1] == delivered {
+				c.assertNoError(err)
+				c.unlock(lock)
 				return
 			}
-			c.is(err, redlock.ErrLost, redlock.ErrNoQuorum)
-			c.ended(k, redlock.ErrLost)
-			for range 2 { // before and after Unlock
-				free, err := k.Released(background)
-				c.ok(err)
-				c.same("Released", free, c.client().TryDo(background, "x", func(context.Context, *redlock.Lock) error { return nil }) == nil)
-				c.is(k.Unlock(background), redlock.ErrLost)
+			c.assertErrorIs(err, redlock.ErrLost, redlock.ErrNoQuorum)
+			c.assertEndedWith(lock, redlock.ErrLost)
+			for range 2 { // Before and after Unlock.
+				free, err := lock.Released(background)
+				c.assertNoError(err)
+				c.assertEqual("Released", free, c.newClient().TryDo(background, "x", doNothing) == nil)
+				c.assertErrorIs(lock.Unlock(background), redlock.ErrLost)
 				time.Sleep(sec)
 			}
 		})
@@ -144,36 +143,36 @@ func TestDowngradeWithoutQuorum(t *testing.T) {
 // The holder may have read the Until of an ExtendFor. No Downgrade moves that back, or asks for more than
 // the MaxTTL, and writers stay out for that long.
 func TestDowngradeKeepsUntil(t *testing.T) {
-	dice := newDice(1)
+	random := newLockedRand(1)
 	for _, drift := range []float64{0.01, 0.2} {
-		scripted(3, redlock.WithDrift(drift)).play(t, func(c *client) {
-			c.distance(0)
+		embeddedNodes(3, redlock.WithDrift(drift)).run(t, func(c *client) {
+			c.setServerLatency(0)
 			for i := range time.Duration(12) {
-				k := c.get(locking, redlock.Lease(sec), redlock.Meta("me"))
-				c.ok(k.ExtendFor(background, ttl-i%2*dice.upTo(5*sec)))
-				time.Sleep(i % 3 * dice.upTo(sec))
-				until := k.Until()
-				c.ok(k.Downgrade(background))
-				c.that(strings.HasSuffix(k.Value(), ":me"), "the value %q has lost its Meta", k.Value())
+				lock := c.mustAcquire(blockingLock, redlock.Lease(sec), redlock.Meta("me"))
+				c.assertNoError(lock.ExtendFor(background, defaultTTL-i%2*random.upTo(5*sec)))
+				time.Sleep(i % 3 * random.upTo(sec))
+				until := lock.Until()
+				c.assertNoError(lock.Downgrade(background))
+				c.assertTrue(strings.HasSuffix(lock.Value(), ":me"), "the value %q has lost its Meta", lock.Value())
 				time.Sleep(time.Until(until) - 1)
-				c.is(c.err(trying), redlock.ErrHeld)
-				c.unlock(k)
+				c.assertErrorIs(c.acquireErr(tryLock), redlock.ErrHeld)
+				c.unlock(lock)
 			}
 		})
 	}
 }
 
-// detach returns the value of k for a Resume, and starts the stopwatch.
-func (c *client) detach(k *redlock.Lock) string {
+// mustDetach returns the value of k for a Resume, and starts the stopwatch.
+func (c *client) mustDetach(lock *redlock.Lock) string {
 	c.Helper()
-	value, err := k.Detach()
-	c.ok(err)
-	c.same("value", value, k.Value())
-	c.start()
+	value, err := lock.Detach()
+	c.assertNoError(err)
+	c.assertEqual("value", value, lock.Value())
+	c.resetStopwatch()
 	return value
 }
 
-func resuming(value string) way {
+func resumeValue(value string) acquireFunc {
 	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		return c.Resume(ctx, "x", value, opts...)
 	}
@@ -182,44 +181,44 @@ func resuming(value string) way {
 // A Resume puts the old value back if it is cancelled or its Locker is closed, at any half millisecond of
 // its round and of the write-back of its token.
 func TestResumeCancelled(t *testing.T) {
-	for _, end := range []error{canceled, redlock.ErrClosed} {
-		each(t, modelled(5), steps(40, ms/2), func(a *client, at time.Duration) {
-			value, b, ctx := a.detach(a.hold()), a.client(), background
-			a.masters[0].outrun(time.Hour)
-			if end == canceled {
-				ctx = cancelled(at)
+	for _, end := range []error{context.Canceled, redlock.ErrClosed} {
+		forEachValue(t, modelNodes(5), timeSteps(40, ms/2), func(a *client, at time.Duration) {
+			value, b, ctx := a.mustDetach(a.mustHoldOnAllNodes()), a.newClient(), background
+			a.models[0].advanceTokenCounter(time.Hour)
+			if end == context.Canceled {
+				ctx = ctxCanceledAfter(at)
 			} else {
-				later(at, func() { _ = b.Close() })
+				runAfter(at, func() { _ = b.Close() })
 			}
-			k, err := b.Resume(ctx, "x", value)
-			a.same("won", err == nil, at > 12*ms)
+			lock, err := b.Resume(ctx, "x", value)
+			a.assertEqual("won", err == nil, at > 12*ms)
 			time.Sleep(sec)
 			if err != nil {
-				a.is(err, end)
-				a.same("nodes of the old value", len(a.have(value)), 5)
-				k = a.get(resuming(value))
+				a.assertErrorIs(err, end)
+				a.assertEqual("nodes of the old value", len(a.nodesWithValue(value)), 5)
+				lock = a.mustAcquire(resumeValue(value))
 			}
-			_ = k.Unlock(background) // Close may have been first
-			a.clean()
+			_ = lock.Unlock(background) // Close may have been first.
+			a.healAndAssertClean()
 		})
 	}
 }
 
 // A cancel or a Close ends the write-back, as it ends the acquire.
 func TestWriteBackCancelled(t *testing.T) {
-	for _, at := range steps(16, ms/2) {
-		for _, end := range []error{expired, redlock.ErrClosed} {
-			rows(t, modelled(3), lockOrTry, func(c *client, take way) {
-				c.masters[0].outrun(time.Hour)
+	for _, at := range timeSteps(16, ms/2) {
+		for _, end := range []error{context.DeadlineExceeded, redlock.ErrClosed} {
+			forEachCase(t, modelNodes(3), lockAndTryLock, func(c *client, acquire acquireFunc) {
+				c.models[0].advanceTokenCounter(time.Hour)
 				ctx := background
-				if end == expired {
-					ctx = c.ending(at)
+				if end == context.DeadlineExceeded {
+					ctx = c.ctxWithTimeout(at)
 				} else {
-					later(at, func() { _ = c.Close() })
+					runAfter(at, func() { _ = c.Close() })
 				}
-				c.is(errOf(take(c, ctx)), end)
-				c.took(at)
-				c.clean()
+				c.assertErrorIs(errOf(acquire(c, ctx)), end)
+				c.assertElapsed(at)
+				c.healAndAssertClean()
 			})
 		}
 	}

@@ -11,42 +11,42 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// This file follows the advice in the error of a call that would wait for itself.
+// The following tests check that the advice in a self-deadlock error works.
 
-// selfWait is a call, inner, that cannot be served while outer is held.
-type selfWait struct {
-	outer, inner way
+// selfDeadlock is a call, inner, that cannot be served while outer is held.
+type selfDeadlock struct {
+	outer, inner acquireFunc
 
 	// nestedAdvice is what the error tells a nested call, and followNestedAdvice does that.
 	nestedAdvice       string
-	followNestedAdvice func(c *client, outer *redlock.Lock, inner way) error
+	followNestedAdvice func(c *client, outer *redlock.Lock, inner acquireFunc) error
 }
 
-var selfWaits = map[string]selfWait{
-	"a lock":                   {locking, locking, "remove the call or use Reentrant", withReentrant},
-	"a reader in a lock":       {locking, reading, "remove the call or use Reentrant", withReentrant},
-	"a reader behind a writer": {readingBeforeAWriter, reading, "remove the call or use Reentrant", withReentrant},
-	"a writer in a reader":     {reading, locking, "unlock first", afterUnlock},
-	"a set in a lock":          {locking, lockingXAndY, "remove that lock name", withOnlyY},
-	"a set in a reader":        {reading, lockingXAndY, "unlock first", afterUnlock},
-	"a permit":                 {acquiring(1), acquiring(1), "unlock first", afterUnlock},
-	"a set of permits":         {acquiring(2), acquiringBothPermits, "unlock first", afterUnlock},
+var selfDeadlocks = map[string]selfDeadlock{
+	"a lock":                   {blockingLock, blockingLock, "remove the call or use Reentrant", withReentrant},
+	"a reader in a lock":       {blockingLock, blockingRLock, "remove the call or use Reentrant", withReentrant},
+	"a reader behind a writer": {rlockThenQueueWriter, blockingRLock, "remove the call or use Reentrant", withReentrant},
+	"a writer in a reader":     {blockingRLock, blockingLock, "unlock first", afterUnlock},
+	"a multi-lock in a lock":   {blockingLock, lockXAndY, "remove that lock name", withOnlyY},
+	"a multi-lock in a reader": {blockingRLock, lockXAndY, "unlock first", afterUnlock},
+	"a permit":                 {acquirePermit(1), acquirePermit(1), "unlock first", afterUnlock},
+	"a multi-lock of permits":  {acquirePermit(2), acquireBothPermits, "unlock first", afterUnlock},
 }
 
-func readingBeforeAWriter(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
-	k, err := reading(c, ctx, opts...)
-	begin(func(ctx context.Context) error {
-		return c.Do(ctx, "x", func(context.Context, *redlock.Lock) error { return nil })
+func rlockThenQueueWriter(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
+	lock, err := blockingRLock(c, ctx, opts...)
+	startCall(func(ctx context.Context) error {
+		return c.Do(ctx, "x", doNothing)
 	})
 	time.Sleep(sec)
-	return k, err
+	return lock, err
 }
 
-func lockingXAndY(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
+func lockXAndY(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 	return firstMember(multilock.New(c.Locker, "x", "y").Lock(ctx, opts...))
 }
 
-func acquiringBothPermits(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
+func acquireBothPermits(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 	return firstMember(multilock.Permits(c.Semaphore("x", 2), 2).Lock(ctx, opts...))
 }
 
@@ -58,46 +58,46 @@ func firstMember(set *multilock.Lock, err error) (*redlock.Lock, error) {
 	return set.Locks()[0], nil
 }
 
-func withReentrant(c *client, outer *redlock.Lock, inner way) error {
-	k, err := inner(c, outer.Context(), redlock.Reentrant())
+func withReentrant(c *client, outer *redlock.Lock, inner acquireFunc) error {
+	lock, err := inner(c, outer.Context(), redlock.Reentrant())
 	if err != nil {
 		return err
 	}
-	return k.Unlock(background)
+	return lock.Unlock(background)
 }
 
-func afterUnlock(c *client, outer *redlock.Lock, inner way) error {
+func afterUnlock(c *client, outer *redlock.Lock, inner acquireFunc) error {
 	c.unlock(outer)
-	return c.get(inner, redlock.Wait(sec)).Unlock(background)
+	return c.mustAcquire(inner, redlock.Wait(sec)).Unlock(background)
 }
 
-func withOnlyY(c *client, outer *redlock.Lock, _ way) error {
+func withOnlyY(c *client, outer *redlock.Lock, _ acquireFunc) error {
 	return multilock.New(c.Locker, "y").Do(outer.Context(), func(context.Context, *multilock.Lock) error { return nil })
 }
 
 func TestGoroutineThatFollowsTheFirstAdviceWaitsForItsTurn(t *testing.T) {
-	rows(t, scripted(3), selfWaits, func(c *client, row selfWait) {
+	forEachCase(t, embeddedNodes(3), selfDeadlocks, func(c *client, row selfDeadlock) {
 		request, endRequest := context.WithCancel(background)
-		outer := c.must(row.outer(c, request))
+		outer := c.mustLock(row.outer(c, request))
 		err := errOf(row.inner(c, context.WithoutCancel(outer.Context()), redlock.Wait(sec)))
-		c.is(err, redlock.ErrHeld)
+		c.assertErrorIs(err, redlock.ErrHeld)
 		firstAdvice, _, _ := strings.Cut(fmt.Sprint(err), row.nestedAdvice)
-		c.that(strings.Contains(firstAdvice, "context.WithoutCancel of a context created before the lock"), "error: %v", err)
+		c.assertTrue(strings.Contains(firstAdvice, "context.WithoutCancel of a context created before the lock"), "error: %v", err)
 
-		followUp := c.queue(func(c *client, _ context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
+		followUp := c.enqueueWaiter(func(c *client, _ context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 			return row.inner(c, context.WithoutCancel(request), opts...)
 		}, redlock.Wait(time.Minute))
 		endRequest()
 		time.Sleep(sec)
-		followUp.still()
-		c.unlock(followUp.after(outer))
+		followUp.requireWaiting()
+		c.unlock(followUp.mustAcquireAfterUnlock(outer))
 	})
 }
 
 func TestNestedCallThatFollowsItsAdviceIsServed(t *testing.T) {
-	rows(t, scripted(3), selfWaits, func(c *client, row selfWait) {
-		outer := c.get(row.outer)
-		c.says(errOf(row.inner(c, outer.Context(), redlock.Wait(sec))), "for nested calls only, "+row.nestedAdvice)
-		c.ok(row.followNestedAdvice(c, outer, row.inner))
+	forEachCase(t, embeddedNodes(3), selfDeadlocks, func(c *client, row selfDeadlock) {
+		outer := c.mustAcquire(row.outer)
+		c.assertErrorContains(errOf(row.inner(c, outer.Context(), redlock.Wait(sec))), "for nested calls only, "+row.nestedAdvice)
+		c.assertNoError(row.followNestedAdvice(c, outer, row.inner))
 	})
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/settings"
 )
 
-// These tests are about packages settings and errs. They are here because test binaries of their own would cost more than they do.
+// These tests cover the packages settings and errs. Linking separate test binaries would take longer than running them.
 
-// wantOnlyFault checks that there is one fault and that it has the phrase, or that there is none if the phrase is empty.
-func wantOnlyFault(t *testing.T, what string, faults []error, phrase string) {
+// assertOnlyProblem checks that there is exactly one error and that it contains phrase, or no error if phrase is empty.
+func assertOnlyProblem(t *testing.T, what string, problems []error, phrase string) {
 	t.Helper()
-	if len(faults) != min(len(phrase), 1) || !strings.Contains(fmt.Sprint(faults), phrase) {
-		t.Errorf("%s: got %q, want %q", what, faults, phrase)
+	if len(problems) != min(len(phrase), 1) || !strings.Contains(fmt.Sprint(problems), phrase) {
+		t.Errorf("%s: got %q, want %q", what, problems, phrase)
 	}
 }
 
@@ -29,8 +29,8 @@ func TestLimitsOfTheOptionsOfALocker(t *testing.T) {
 	// Without drift, a TTL loses 2 ms.
 	const twoTimeouts = 2*time.Second + 2*time.Millisecond
 	for name, c := range map[string]struct {
-		change func(*settings.Locker)
-		fault  string
+		change  func(*settings.Locker)
+		wantErr string
 	}{
 		"no TTL":                    {func(s *settings.Locker) { s.TTL = 0 }, "TTL 0s: must be positive"},
 		"a TTL of 1 ns":             {func(s *settings.Locker) { s.TTL = 1 }, "twice the node timeout"},
@@ -42,10 +42,10 @@ func TestLimitsOfTheOptionsOfALocker(t *testing.T) {
 		"a MaxTTL below the TTL":    {func(s *settings.Locker) { s.MaxTTL = s.TTL - 1 }, "WithMaxTTL"},
 		"too short a quarantine":    {func(s *settings.Locker) { s.MinQuarantine = twoTimeouts }, "increase the MinQuarantine"},
 		"a negative drift":          {func(s *settings.Locker) { s.DriftFactor = -0.01 }, "drift factor"},
-		"a drift of all":            {func(s *settings.Locker) { s.DriftFactor = 1 }, "drift factor"},
+		"a drift of 1":              {func(s *settings.Locker) { s.DriftFactor = 1 }, "drift factor"},
 		"a drift that is no number": {func(s *settings.Locker) { s.DriftFactor = math.NaN() }, "drift factor"},
 		"a negative node timeout":   {func(s *settings.Locker) { s.NodeTimeout = -1 }, "node timeout -1ns"},
-		"no back-off":               {func(s *settings.Locker) { s.Backoff = nil }, "retry function"},
+		"no backoff":                {func(s *settings.Locker) { s.Backoff = nil }, "retry function"},
 		"no logger":                 {func(s *settings.Locker) { s.Events.Logger = nil }, "logger"},
 		"slow nodes with the default quarantine": {func(s *settings.Locker) {
 			s.TTL = time.Minute
@@ -56,7 +56,7 @@ func TestLimitsOfTheOptionsOfALocker(t *testing.T) {
 		s.DriftFactor = 0
 		s.NodeTimeout = time.Second
 		c.change(&s)
-		wantOnlyFault(t, name, s.Resolve(), c.fault)
+		assertOnlyProblem(t, name, s.Resolve(), c.wantErr)
 	}
 }
 
@@ -69,7 +69,7 @@ func TestLimitsOfTheOptionsOfALock(t *testing.T) {
 	const tooBrief = 7 * time.Millisecond
 	for _, c := range []struct {
 		options settings.Lock
-		fault   string
+		wantErr string
 	}{
 		{settings.Lock{TTLGiven: true}, "TTL 0s: must be positive"},
 		{settings.Lock{TTLGiven: true, TTL: 1}, "(0s) must exceed 5ms"},
@@ -90,13 +90,13 @@ func TestLimitsOfTheOptionsOfALock(t *testing.T) {
 		{settings.Lock{Meta: strings.Repeat("m", 1024)}, ""},
 		{settings.Lock{Meta: strings.Repeat("m", 1025)}, "maximum 1024"},
 	} {
-		wantOnlyFault(t, fmt.Sprintf("%+v", c.options), s.ResolveLock(&c.options), c.fault)
+		assertOnlyProblem(t, fmt.Sprintf("%+v", c.options), s.ResolveLock(&c.options), c.wantErr)
 	}
 	s.NeedsTTLLimit = true
-	wantOnlyFault(t, "the MaxTTL of the user's nodes", s.CheckLockTTL("TTL", time.Hour), "")
-	wantOnlyFault(t, "above it", s.CheckLockTTL("TTL", time.Hour+1), "NewNodes")
+	assertOnlyProblem(t, "the MaxTTL of the user's nodes", s.CheckLockTTL("TTL", time.Hour), "")
+	assertOnlyProblem(t, "above it", s.CheckLockTTL("TTL", time.Hour+1), "NewNodes")
 	s.TTLLimit = settings.Forever
-	wantOnlyFault(t, "without a limit", s.CheckLockTTL("TTL", settings.MaxDuration+1), "100 years")
+	assertOnlyProblem(t, "without a limit", s.CheckLockTTL("TTL", settings.MaxDuration+1), "100 years")
 }
 
 func TestALockerOfOneGroupTakesOnlyItsOwnNamesAndProbes(t *testing.T) {
@@ -140,7 +140,7 @@ func TestSettingsThatFollowFromTheTTL(t *testing.T) {
 		s.MinQuarantine = c.minQuarantine
 		s.BestEffort = c.bestEffort
 		s.WitnessGuard = true
-		wantOnlyFault(t, "options", s.Resolve(), "")
+		assertOnlyProblem(t, "options", s.Resolve(), "")
 		if got := (derived{s.StallTimeout, s.MaxTTLForNewNodes(), s.MaxTTLForBootstrap()}); got != c.want {
 			t.Errorf("%+v: got %+v", c, got)
 		}
@@ -165,9 +165,9 @@ func TestTheDefaultBackoffDoublesUpToItsLimit(t *testing.T) {
 
 func TestEachNodeNeedsANameOfItsOwn(t *testing.T) {
 	t.Parallel()
-	for names, fault := range map[string]string{"a,b": "", "a": "1 node names for 2", "a,": "node 2: name is empty", "a,a": "node 2: duplicate"} {
+	for names, wantErr := range map[string]string{"a,b": "", "a": "1 node names for 2", "a,": "node 2: name is empty", "a,a": "node 2: duplicate"} {
 		s := settings.Locker{NodeNames: strings.Split(names, ",")}
-		wantOnlyFault(t, names, s.CheckNodeNames(2), fault)
+		assertOnlyProblem(t, names, s.CheckNodeNames(2), wantErr)
 	}
 }
 
@@ -180,7 +180,7 @@ func TestALockOptionThatIsNilIsSkipped(t *testing.T) {
 	}
 }
 
-func TestATryKeepsItsWaitOnlyForSilentNodes(t *testing.T) {
+func TestTryLockAppliesWaitOnlyToUnresponsiveNodes(t *testing.T) {
 	t.Parallel()
 	options := settings.Lock{Wait: time.Second}
 	options.DisableWaiting()

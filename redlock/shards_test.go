@@ -21,9 +21,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// twoShards is a best-effort Locker on a Ring. The names that begin with "a" are on shard a until they are moved, and all
+// ringFixture is a best-effort Locker on a Ring. The names that begin with "a" are on shard a until they are moved, and all
 // others on shard b.
-type twoShards struct {
+type ringFixture struct {
 	*redlock.Locker
 	ring    *redis.Ring
 	a, b    *redlocktest.Node
@@ -37,14 +37,14 @@ type twoShards struct {
 }
 
 // Get implements redis.ConsistentHash.
-func (s *twoShards) Get(key string) string {
+func (s *ringFixture) Get(key string) string {
 	if strings.HasPrefix(key, "a") && !s.isMoved.Load() {
 		return "a"
 	}
 	return "b"
 }
 
-func (s *twoShards) observe(_ context.Context, event redlock.Event) {
+func (s *ringFixture) observe(_ context.Context, event redlock.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if event.Kind == redlock.NodeRemoved {
@@ -55,7 +55,7 @@ func (s *twoShards) observe(_ context.Context, event redlock.Event) {
 	}
 }
 
-func (s *twoShards) wantStatuses(t *testing.T, count int, last redlock.EventKind) {
+func (s *ringFixture) assertStatusEvents(t *testing.T, count int, last redlock.EventKind) {
 	t.Helper()
 	synctest.Wait()
 	s.mu.Lock()
@@ -65,7 +65,7 @@ func (s *twoShards) wantStatuses(t *testing.T, count int, last redlock.EventKind
 	}
 }
 
-func (s *twoShards) mustLock(t *testing.T, name string) *redlock.Lock {
+func (s *ringFixture) mustLock(t *testing.T, name string) *redlock.Lock {
 	t.Helper()
 	lock, err := s.TryLock(t.Context(), name)
 	if err != nil {
@@ -74,10 +74,10 @@ func (s *twoShards) mustLock(t *testing.T, name string) *redlock.Lock {
 	return lock
 }
 
-func onTwoShards(t *testing.T, test func(*testing.T, *twoShards)) {
+func onTwoShards(t *testing.T, test func(*testing.T, *ringFixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		fleet := redlocktest.New(t, 2, redlocktest.Piped())
-		s := &twoShards{a: fleet.Node(0), b: fleet.Node(1)}
+		s := &ringFixture{a: fleet.Node(0), b: fleet.Node(1)}
 		nodeAt := map[string]*redlocktest.Node{"127.0.0.1:1": s.a, "127.0.0.1:2": s.b}
 		s.ring = redis.NewRing(&redis.RingOptions{
 			Addrs: map[string]string{"a": "127.0.0.1:1", "b": "127.0.0.1:2"},
@@ -92,7 +92,7 @@ func onTwoShards(t *testing.T, test func(*testing.T, *twoShards)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer time.Sleep(time.Minute) // go-redis needs some time to give up on a silent shard.
+		defer time.Sleep(time.Minute) // go-redis needs some time to give up on an unresponsive shard.
 		defer s.ring.Close()
 		defer func() {
 			if s.Locker != nil {
@@ -103,8 +103,8 @@ func onTwoShards(t *testing.T, test func(*testing.T, *twoShards)) {
 	})
 }
 
-func TestSilentShardDelaysOnlyItsOwnNames(t *testing.T) {
-	onTwoShards(t, func(t *testing.T, s *twoShards) {
+func TestUnresponsiveShardDelaysOnlyItsOwnNames(t *testing.T) {
+	onTwoShards(t, func(t *testing.T, s *ringFixture) {
 		held := s.mustLock(t, "b-held")
 		s.mustLock(t, "a-held")
 		s.a.Pause()
@@ -119,17 +119,17 @@ func TestSilentShardDelaysOnlyItsOwnNames(t *testing.T) {
 		if err := held.Err(); err != nil {
 			t.Errorf("the lock on the healthy shard: %v", err)
 		}
-		s.wantStatuses(t, 1, redlock.NodeDown)
+		s.assertStatusEvents(t, 1, redlock.NodeDown)
 		s.a.Resume()
 		time.Sleep(10 * time.Second)
 		s.mustLock(t, "a-again")
-		s.wantStatuses(t, 2, redlock.NodeUp)
+		s.assertStatusEvents(t, 2, redlock.NodeUp)
 	})
 }
 
-func TestSilentShardDoesNotHoldBackRenewals(t *testing.T) {
-	onTwoShards(t, func(t *testing.T, s *twoShards) {
-		// The renewals of the silent shard are more than the backlog keeps in flight.
+func TestUnresponsiveShardDoesNotHoldBackRenewals(t *testing.T) {
+	onTwoShards(t, func(t *testing.T, s *ringFixture) {
+		// The renewals of the unresponsive shard are more than the backlog keeps in flight.
 		var silent []*redlock.Lock
 		for i := range 300 {
 			silent = append(silent, s.mustLock(t, fmt.Sprint("a", i)))
@@ -146,7 +146,7 @@ func TestSilentShardDoesNotHoldBackRenewals(t *testing.T) {
 }
 
 func TestStallOfAShardIsWaitedOut(t *testing.T) {
-	onTwoShards(t, func(t *testing.T, s *twoShards) {
+	onTwoShards(t, func(t *testing.T, s *ringFixture) {
 		s.a.Pause()
 		time.AfterFunc(time.Second, s.a.Resume)
 		s.mustLock(t, "a")
@@ -155,14 +155,14 @@ func TestStallOfAShardIsWaitedOut(t *testing.T) {
 
 // The unanswered acquire is repeated (R6), and then reaches the key's new shard.
 func TestReleaseFollowsItsAcquireToAnotherShard(t *testing.T) {
-	onTwoShards(t, func(t *testing.T, s *twoShards) {
+	onTwoShards(t, func(t *testing.T, s *ringFixture) {
 		s.mustLock(t, "a-first")
 		s.a.Pause()
 		time.AfterFunc(100*time.Millisecond, func() { s.isMoved.Store(true) })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := s.TryLock(ctx, "a"); err == nil {
-			t.Fatal("a silent shard has granted a lock")
+			t.Fatal("an unresponsive shard has granted a lock")
 		}
 		time.Sleep(5 * time.Second)
 		s.mustLock(t, "a")
@@ -170,21 +170,21 @@ func TestReleaseFollowsItsAcquireToAnotherShard(t *testing.T) {
 }
 
 func TestReplacedShardDoesNotStayDown(t *testing.T) {
-	onTwoShards(t, func(t *testing.T, s *twoShards) {
+	onTwoShards(t, func(t *testing.T, s *ringFixture) {
 		if err := s.a.RejectLogins(); err != nil {
 			t.Fatal(err)
 		}
 		_, _ = s.TryLock(t.Context(), "a")
-		s.wantStatuses(t, 1, redlock.NodeDown)
+		s.assertStatusEvents(t, 1, redlock.NodeDown)
 		s.isMoved.Store(true)
 		time.Sleep(time.Second)
 		s.mustLock(t, "a")
-		s.wantStatuses(t, 2, redlock.NodeUp)
+		s.assertStatusEvents(t, 2, redlock.NodeUp)
 	})
 }
 
 func TestFlushRepeatsTheReleasesOfAShard(t *testing.T) {
-	onTwoShards(t, func(t *testing.T, s *twoShards) {
+	onTwoShards(t, func(t *testing.T, s *ringFixture) {
 		n := node.New(s.ring, node.Options{Timeout: time.Second, Rules: node.Rules{BestEffort: true}})
 		defer n.Close()
 		s.a.Cut()
@@ -204,7 +204,7 @@ func TestFlushRepeatsTheReleasesOfAShard(t *testing.T) {
 }
 
 func TestReadersMustBeOnTheShardOfTheirName(t *testing.T) {
-	onTwoShards(t, func(t *testing.T, s *twoShards) {
+	onTwoShards(t, func(t *testing.T, s *ringFixture) {
 		for name, want := range map[string]error{"x": nil, "{x}": nil, "a{b": nil, "a}b": redlock.ErrConfig, "{}x": redlock.ErrConfig} {
 			if _, err := s.TryRLock(t.Context(), name); !errors.Is(err, want) {
 				t.Errorf("TryRLock(%q) returned %v, want %v", name, err, want)
@@ -213,7 +213,7 @@ func TestReadersMustBeOnTheShardOfTheirName(t *testing.T) {
 	})
 }
 
-// slowPipelineHook delays each pipeline, as a busy scheduler may, and then calls itself.
+// slowPipelineHook is a function that is called before each pipeline, after a delay such as a busy scheduler may cause.
 type slowPipelineHook func()
 
 func (slowPipelineHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
@@ -230,7 +230,7 @@ func (h slowPipelineHook) ProcessPipelineHook(next redis.ProcessPipelineHook) re
 // go-redis may panic if a pipeline begins while its Ring is being closed.
 func TestNoPipelineBeginsOnARingAfterClose(t *testing.T) {
 	for _, closeAfter := range []time.Duration{time.Microsecond, 10 * time.Millisecond, time.Second} {
-		onTwoShards(t, func(t *testing.T, s *twoShards) {
+		onTwoShards(t, func(t *testing.T, s *ringFixture) {
 			synctest.Wait() // go-redis does not allow AddHook while a pipeline runs, such as one that New has begun.
 			var isClosed atomic.Bool
 			s.ring.AddHook(slowPipelineHook(func() {
@@ -248,8 +248,8 @@ func TestNoPipelineBeginsOnARingAfterClose(t *testing.T) {
 }
 
 // The Locker is never closed, so the bubble fails if a goroutine of a shard is left.
-func TestShardsOfAnUnclosedLockerRest(t *testing.T) {
-	use := func(t *testing.T, s *twoShards) {
+func TestShardsOfAnUnclosedLockerLeakNoGoroutines(t *testing.T) {
+	use := func(t *testing.T, s *ringFixture) {
 		for _, name := range []string{"a", "b"} {
 			if err := s.mustLock(t, name).Unlock(t.Context()); err != nil {
 				t.Fatal(err)
@@ -259,10 +259,10 @@ func TestShardsOfAnUnclosedLockerRest(t *testing.T) {
 		_, _ = s.Inspect(t.Context(), "a")
 	}
 	t.Run("dropped", func(t *testing.T) {
-		onTwoShards(t, func(t *testing.T, s *twoShards) {
+		onTwoShards(t, func(t *testing.T, s *ringFixture) {
 			use(t, s)
 			s.Locker = nil
-			collectAndWait()
+			collectGarbageAndWait()
 			time.Sleep(time.Minute)
 			if !s.isRemoved.Load() {
 				t.Error("the Locker is still open")
@@ -271,7 +271,7 @@ func TestShardsOfAnUnclosedLockerRest(t *testing.T) {
 	})
 	t.Run("closed Ring", func(t *testing.T) {
 		var kept *redlock.Locker
-		onTwoShards(t, func(t *testing.T, s *twoShards) {
+		onTwoShards(t, func(t *testing.T, s *ringFixture) {
 			use(t, s)
 			kept, s.Locker = s.Locker, nil
 		})
@@ -280,7 +280,7 @@ func TestShardsOfAnUnclosedLockerRest(t *testing.T) {
 }
 
 func TestDroppedLockerRepeatsTheReleasesOfAShard(t *testing.T) {
-	onTwoShards(t, func(t *testing.T, s *twoShards) {
+	onTwoShards(t, func(t *testing.T, s *ringFixture) {
 		lock, err := s.TryLock(t.Context(), "a", redlock.Lease(time.Hour))
 		if err != nil {
 			t.Fatal(err)
@@ -288,12 +288,12 @@ func TestDroppedLockerRepeatsTheReleasesOfAShard(t *testing.T) {
 		s.a.Cut()
 		_ = lock.Unlock(t.Context())
 		s.Locker = nil
-		collectAndWait()
+		collectGarbageAndWait()
 		time.Sleep(time.Minute)
 		s.a.ResetConnections()
 		s.a.Mend()
 		time.Sleep(time.Minute)
-		collectAndWait()
+		collectGarbageAndWait()
 		if left, err := s.ring.Exists(t.Context(), "a").Result(); left != 0 || err != nil || !s.isRemoved.Load() {
 			t.Errorf("%d keys are left, with the error %v; the Locker is closed: %t", left, err, s.isRemoved.Load())
 		}

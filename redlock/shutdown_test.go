@@ -15,266 +15,264 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-var forAnHour = redlock.Lease(time.Hour)
-
-// unreleased fails unless err is an UnreleasedError with exactly these names.
-func (f *fleet) unreleased(err error, names ...string) {
+// requireUnreleased checks that err is an UnreleasedError with exactly these names.
+func (f *fleet) requireUnreleased(err error, names ...string) {
 	f.Helper()
 	unreleased, ok := errors.AsType[*redlock.UnreleasedError](err)
 	if !ok || !errors.Is(err, redlock.ErrUnreleased) {
 		f.Fatalf("error %v, want an UnreleasedError", err)
 	}
-	f.same("unreleased names", unreleased.Names, names)
+	f.assertEqual("unreleased names", unreleased.Names, names)
 }
 
-// noneTaken fails if any node has a key that matches pattern.
-func (f *fleet) noneTaken(pattern string) {
+// assertNoKeysMatching fails if any node has a key that matches pattern.
+func (f *fleet) assertNoKeysMatching(pattern string) {
 	f.Helper()
-	f.same("keys that are left", len(f.embedded.Keys(pattern)), 0)
+	f.assertEqual("keys that are left", len(f.embedded.Keys(pattern)), 0)
 }
 
-func (f *fleet) strikeNodes(fault func(*redlocktest.Node), which ...int) {
-	for _, n := range pick(f.embedded.Nodes(), which) {
+func (f *fleet) applyToServers(fault func(*redlocktest.Node), indexes ...int) {
+	for _, n := range selectByIndex(f.embedded.Nodes(), indexes) {
 		fault(n)
 	}
 }
 
-// holdAtOnce takes the names "many/0" and so on.
-func (c *client) holdAtOnce(count int, opts ...redlock.LockOption) {
+// mustLockManyConcurrently acquires the locks "many/0", "many/1" and so on.
+func (c *client) mustLockManyConcurrently(count int, opts ...redlock.LockOption) {
 	var calls sync.WaitGroup
 	for i := range count {
-		calls.Go(func() { c.must(c.Lock(background, fmt.Sprint("many/", i), opts...)) })
+		calls.Go(func() { c.mustLock(c.Lock(background, fmt.Sprint("many/", i), opts...)) })
 	}
 	calls.Wait()
 }
 
 func TestEveryCloseWaitsForTheReleases(t *testing.T) {
-	scripted(3).play(t, func(f *client) {
-		c := f.plain()
-		k := c.hold(forAnHour)
+	embeddedNodes(3).run(t, func(f *client) {
+		c := f.newDirectClient()
+		lock := c.mustHoldOnAllNodes(hourLease)
 		go c.Close()
-		<-k.Context().Done()
-		c.ok(c.Close())
-		c.noneTaken("x")
+		<-lock.Context().Done()
+		c.assertNoError(c.Close())
+		c.assertNoKeysMatching("x")
 	})
 }
 
 // The slow node needs several node timeouts, and the others decide each release long before.
-func TestCloseGoesOnWhileANodeAnswers(t *testing.T) {
+func TestCloseWaitsForASlowNode(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	for name, unlocksFirst := range map[string]bool{"held": false, "just unlocked": true} {
-		scripted(3).run(t, name, func(f *client) {
-			c := f.plain(unobserved)
-			c.holdAtOnce(400, forAnHour)
+		embeddedNodes(3).subtest(t, name, func(f *client) {
+			c := f.newDirectClient(withoutObserver)
+			c.mustLockManyConcurrently(400, hourLease)
 			time.Sleep(100 * ms)
 			c.embedded.Node(2).Delay(100 * ms)
 			if unlocksFirst {
-				for _, k := range c.kept {
-					go k.Unlock(background)
+				for _, lock := range c.acquired {
+					go lock.Unlock(background)
 				}
 				time.Sleep(50 * ms)
 			}
-			c.ok(c.Close())
-			c.noneTaken("many/*")
+			c.assertNoError(c.Close())
+			c.assertNoKeysMatching("many/*")
 		})
 	}
-	// The Locker cannot flush these nodes, so each release must itself forbid them to put it off.
-	scripted(3).run(t, "Redis nodes of the user", func(c *client) {
-		c.holdAtOnce(400)
+	// The Locker cannot flush custom nodes, so each release request must itself be marked as not deferrable.
+	embeddedNodes(3).subtest(t, "Redis nodes passed to NewNodes", func(c *client) {
+		c.mustLockManyConcurrently(400)
 		time.Sleep(100 * ms)
 		c.embedded.Node(2).Delay(100 * ms)
-		c.ok(c.Close())
-		c.noneTaken("many/*")
+		c.assertNoError(c.Close())
+		c.assertNoKeysMatching("many/*")
 	})
-	modelled(1).run(t, "nodes of the user", func(f *client) {
-		c := f.through(func(_ int, n *link) node.Node { return &serialNode{Node: n.to} })
-		c.holdAtOnce(600)
-		c.ok(c.Close())
-		c.empty()
+	modelNodes(1).subtest(t, "nodes passed to NewNodes", func(f *client) {
+		c := f.withWrappedLinks(func(_ int, n *link) node.Node { return &serialNode{Node: n.backend} })
+		c.mustLockManyConcurrently(600)
+		c.assertNoError(c.Close())
+		c.assertNoKeys()
 	})
 }
 
-// A dead minority is neither slow nor an error. A long key that stays there is reported.
-func TestShutdownBesideADeadMinority(t *testing.T) {
-	rows(t, scripted(3), map[string]func(*redlocktest.Node){"cut off": (*redlocktest.Node).Cut, "killed": (*redlocktest.Node).Kill},
+// A failed minority neither delays Shutdown nor makes it fail. A long lock's key that remains there is reported in an event.
+func TestShutdownWithADeadMinority(t *testing.T) {
+	forEachCase(t, embeddedNodes(3), map[string]func(*redlocktest.Node){"partitioned": (*redlocktest.Node).Cut, "killed": (*redlocktest.Node).Kill},
 		func(f *client, fault func(*redlocktest.Node)) {
-			c := f.plain(redlock.WithNodeNames("a", "b", "c"))
-			c.must(c.Lock(background, "short"))
-			c.hold(forAnHour)
-			c.strikeNodes(fault, 2)
-			c.ok(c.Shutdown(background))
-			c.within(0, nodeTimeout)
-			c.same("reports", len(c.events(redlock.ReleaseAbandoned)), 1)
-			c.same("node", c.last(redlock.ReleaseAbandoned).Node, "c")
-			c.unreleased(c.last(redlock.ReleaseAbandoned).Err, "x")
+			c := f.newDirectClient(redlock.WithNodeNames("a", "b", "c"))
+			c.mustLock(c.Lock(background, "short"))
+			c.mustHoldOnAllNodes(hourLease)
+			c.applyToServers(fault, node2)
+			c.assertNoError(c.Shutdown(background))
+			c.assertElapsedBetween(0, nodeTimeout)
+			c.assertEqual("reports", len(c.events(redlock.ReleaseAbandoned)), 1)
+			c.assertEqual("node", c.lastEvent(redlock.ReleaseAbandoned).Node, "c")
+			c.requireUnreleased(c.lastEvent(redlock.ReleaseAbandoned).Err, "x")
 		})
 }
 
 func TestCloseNamesTheLongLocksThatStayTaken(t *testing.T) {
-	scripted(3).play(t, func(f *client) {
-		c := f.plain(redlock.WithKeyPrefix("app:"), redlock.WithNodeNames("node1", "node2", "node3"))
-		c.must(c.Lock(background, "short"))
-		c.must(c.Semaphore("pool", 1).Acquire(background, forAnHour))
-		c.must(c.RLock(background, "read", forAnHour))
-		c.ok(c.must(c.Lock(background, "extended")).ExtendFor(background, time.Hour))
-		c.ok(errOf(c.must(c.Lock(background, "detached", forAnHour)).Detach()))
-		c.hold(forAnHour)
-		c.strikeNodes((*redlocktest.Node).Cut, 1, 2)
+	embeddedNodes(3).run(t, func(f *client) {
+		c := f.newDirectClient(redlock.WithKeyPrefix("app:"), redlock.WithNodeNames("node1", "node2", "node3"))
+		c.mustLock(c.Lock(background, "short"))
+		c.mustLock(c.Semaphore("pool", 1).Acquire(background, hourLease))
+		c.mustLock(c.RLock(background, "read", hourLease))
+		c.assertNoError(c.mustLock(c.Lock(background, "extended")).ExtendFor(background, time.Hour))
+		c.assertNoError(errOf(c.mustLock(c.Lock(background, "detached", hourLease)).Detach()))
+		c.mustHoldOnAllNodes(hourLease)
+		c.applyToServers((*redlocktest.Node).Cut, node1, node2)
 
 		err := c.Close()
-		c.took(nodeTimeout)
-		c.unreleased(err, "extended", "pool:{pool}:permit:0", "read", "x")
-		c.blames(errors.Unwrap(err), 1, 2)
-		c.same("the second Close", c.Close(), err)
-		c.unreleased(c.Shutdown(background), "extended", "pool:{pool}:permit:0", "read", "short", "x")
+		c.assertElapsed(nodeTimeout)
+		c.requireUnreleased(err, "extended", "pool:{pool}:permit:0", "read", "x")
+		c.assertErrorNamesNodes(errors.Unwrap(err), node1, node2)
+		c.assertEqual("the second Close", c.Close(), err)
+		c.requireUnreleased(c.Shutdown(background), "extended", "pool:{pool}:permit:0", "read", "short", "x")
 	})
 }
 
-// Each row leaves the key x to nobody while the nodes do not answer.
+// Each case leaves the key "x" on unresponsive nodes. Shutdown releases it if the nodes recover in time, and otherwise reports it.
 func TestShutdownWaitsThroughAnOutage(t *testing.T) {
-	cut := func(c *client) { c.strikeNodes((*redlocktest.Node).Cut) }
-	ways := map[string]func(c *client){
+	cut := func(c *client) { c.applyToServers((*redlocktest.Node).Cut) }
+	variants := map[string]func(c *client){
 		"held": func(c *client) {
-			c.hold(forAnHour)
+			c.mustHoldOnAllNodes(hourLease)
 			cut(c)
 		},
 		"the release of a Do has failed": func(c *client) {
-			c.ok(c.Do(background, "x", func(context.Context, *redlock.Lock) error {
+			c.assertNoError(c.Do(background, "x", func(context.Context, *redlock.Lock) error {
 				time.Sleep(20 * ms)
 				cut(c)
 				return nil
-			}, forAnHour))
+			}, hourLease))
 		},
 		"a call was cancelled in flight": func(c *client) {
-			c.ok(c.Ready(background))
+			c.assertNoError(c.Ready(background))
 			time.Sleep(20 * ms)
-			c.strikeNodes((*redlocktest.Node).CutOut)
-			c.is(errOf(c.Lock(cancelled(20*ms), "x", forAnHour)), canceled, errOwn)
+			c.applyToServers((*redlocktest.Node).CutOut)
+			c.assertErrorIs(errOf(c.Lock(ctxCanceledAfter(20*ms), "x", hourLease)), context.Canceled, errCustom)
 		},
 	}
-	rows(t, scripted(3), ways, func(f *client, leave func(*client)) {
-		c := f.plain()
+	forEachCase(t, embeddedNodes(3), variants, func(f *client, leave func(*client)) {
+		c := f.newDirectClient()
 		leave(c)
-		time.AfterFunc(20*sec, func() { c.strikeNodes((*redlocktest.Node).Mend, 0, 1) })
-		time.AfterFunc(20*sec+900*ms, func() { c.strikeNodes((*redlocktest.Node).Mend, 2) })
-		c.start()
-		c.ok(c.Shutdown(c.ending(time.Minute)))
-		c.within(20*sec, 23*sec)
-		c.noneTaken("x")
+		time.AfterFunc(20*sec, func() { c.applyToServers((*redlocktest.Node).Mend, node0, node1) })
+		time.AfterFunc(20*sec+900*ms, func() { c.applyToServers((*redlocktest.Node).Mend, node2) })
+		c.resetStopwatch()
+		c.assertNoError(c.Shutdown(c.ctxWithTimeout(time.Minute)))
+		c.assertElapsedBetween(20*sec, 23*sec)
+		c.assertNoKeysMatching("x")
 	})
-	rows(t, scripted(3), ways, func(f *client, leave func(*client)) {
-		c := f.plain()
+	forEachCase(t, embeddedNodes(3), variants, func(f *client, leave func(*client)) {
+		c := f.newDirectClient()
 		leave(c)
-		c.start()
-		err := c.Shutdown(c.ending(5 * sec))
-		c.within(5*sec, 5*sec+nodeTimeout)
-		c.unreleased(err, "x")
-		c.is(err, expired)
-		c.unreleased(c.Close(), "x")
+		c.resetStopwatch()
+		err := c.Shutdown(c.ctxWithTimeout(5 * sec))
+		c.assertElapsedBetween(5*sec, 5*sec+nodeTimeout)
+		c.requireUnreleased(err, "x")
+		c.assertErrorIs(err, context.DeadlineExceeded)
+		c.requireUnreleased(c.Close(), "x")
 	})
 }
 
 func TestShutdown(t *testing.T) {
-	modelled(3).run(t, "releases even if ctx has ended", func(c *client) {
-		c.hold()
-		c.ok(c.Shutdown(cancelled(0)))
-		c.empty()
+	modelNodes(3).subtest(t, "releases even if ctx has ended", func(c *client) {
+		c.mustHoldOnAllNodes()
+		c.assertNoError(c.Shutdown(ctxCanceledAfter(0)))
+		c.assertNoKeys()
 	})
-	modelled(3).run(t, "waits only until the keys have expired", func(c *client) {
-		c.hold()
-		c.set(dead)
-		c.ok(c.Shutdown(background))
-		c.within(ttl, ttl+sec)
+	modelNodes(3).subtest(t, "waits only until the keys have expired", func(c *client) {
+		c.mustHoldOnAllNodes()
+		c.setLinks(refuseConnections)
+		c.assertNoError(c.Shutdown(background))
+		c.assertElapsedBetween(defaultTTL, defaultTTL+sec)
 	})
-	modelled(3).run(t, "does not wait for a fault that somebody must correct", func(c *client) {
-		c.hold()
-		c.set(broken(errOwn))
-		c.unreleased(c.Shutdown(background), "x")
-		c.within(0, 10*ms)
+	modelNodes(3).subtest(t, "does not wait for a permanent error", func(c *client) {
+		c.mustHoldOnAllNodes()
+		c.setLinks(permanentError(errCustom))
+		c.requireUnreleased(c.Shutdown(background), "x")
+		c.assertElapsedBetween(0, 10*ms)
 	})
-	modelled(3).run(t, "owes nothing to nodes that have rejected the attempt", func(c *client) {
-		c.set(broken(errOwn))
-		c.is(c.err(trying), redlock.ErrNoQuorum)
-		c.ok(c.Shutdown(background))
+	modelNodes(3).subtest(t, "needs no release on nodes that have rejected the attempt", func(c *client) {
+		c.setLinks(permanentError(errCustom))
+		c.assertErrorIs(c.acquireErr(tryLock), redlock.ErrNoQuorum)
+		c.assertNoError(c.Shutdown(background))
 	})
-	modelled(3).run(t, "owes nothing for Ready", func(c *client) {
-		c.set(mute)
-		c.is(c.Ready(background), redlock.ErrNoQuorum)
-		c.start()
-		c.ok(c.Shutdown(background))
-		c.within(0, nodeTimeout)
+	modelNodes(3).subtest(t, "needs no release for Ready", func(c *client) {
+		c.setLinks(dropReplies)
+		c.assertErrorIs(c.Ready(background), redlock.ErrNoQuorum)
+		c.resetStopwatch()
+		c.assertNoError(c.Shutdown(background))
+		c.assertElapsedBetween(0, nodeTimeout)
 	})
-	modelled(3).run(t, "each call has its own ctx, and Close waits for them all", func(c *client) {
-		c.hold()
-		c.set(faulty(errOwn))
-		c.setAfter(5*sec, well)
-		patient := begin(c.Shutdown)
-		c.unreleased(c.Shutdown(c.ending(sec)), "x")
-		c.took(sec)
-		c.ok(c.Close())
-		c.within(5*sec, 5*sec+300*ms)
-		c.empty()
-		c.ok(patient())
+	modelNodes(3).subtest(t, "each call has its own ctx, and Close waits for them all", func(c *client) {
+		c.mustHoldOnAllNodes()
+		c.setLinks(temporaryError(errCustom))
+		c.setLinksAfter(5*sec, healthy)
+		patient := startCall(c.Shutdown)
+		c.requireUnreleased(c.Shutdown(c.ctxWithTimeout(sec)), "x")
+		c.assertElapsed(sec)
+		c.assertNoError(c.Close())
+		c.assertElapsedBetween(5*sec, 5*sec+300*ms)
+		c.assertNoKeys()
+		c.assertNoError(patient())
 	})
-	modelled(3).run(t, "leaves only the rest of a MinHold", func(c *client) {
-		c.hold(redlock.MinHold(8 * sec))
-		c.set(faulty(errOwn))
-		c.setAfter(5*sec, well)
-		c.ok(c.Shutdown(background))
-		c.that(7900*ms < c.expiry(0) && c.expiry(0) < 8100*ms, "the name is taken until %v, want 8s", c.expiry(0))
+	modelNodes(3).subtest(t, "leaves only the rest of a MinHold", func(c *client) {
+		c.mustHoldOnAllNodes(redlock.MinHold(8 * sec))
+		c.setLinks(temporaryError(errCustom))
+		c.setLinksAfter(5*sec, healthy)
+		c.assertNoError(c.Shutdown(background))
+		c.assertTrue(7900*ms < c.keyExpiry(node0) && c.keyExpiry(node0) < 8100*ms, "the name is taken until %v, want 8s", c.keyExpiry(node0))
 	})
 }
 
-// Only a release that is still owed makes Close fail.
-func TestCloseDuringAnOutageOwesNothing(t *testing.T) {
-	scripted(1).run(t, "for a release that has succeeded since", func(f *client) {
-		c := f.plain()
-		k := c.hold(forAnHour)
+// Close fails only if a release is still pending.
+func TestCloseSucceedsDuringAnOutageWithoutPendingReleases(t *testing.T) {
+	embeddedNodes(1).subtest(t, "for a release that has succeeded since", func(f *client) {
+		c := f.newDirectClient()
+		lock := c.mustHoldOnAllNodes(hourLease)
 		c.embedded.Node(0).Cut()
-		c.is(k.Unlock(background), redlock.ErrNoQuorum)
+		c.assertErrorIs(lock.Unlock(background), redlock.ErrNoQuorum)
 		c.embedded.Node(0).Mend()
 		time.Sleep(5 * sec)
-		c.is(k.Unlock(background), redlock.ErrReleased)
+		c.assertErrorIs(lock.Unlock(background), redlock.ErrReleased)
 		c.embedded.Node(0).Cut()
-		c.ok(c.Close())
+		c.assertNoError(c.Close())
 	})
-	scripted(1).run(t, "for an attempt that was never sent", func(f *client) {
-		c := f.plain()
+	embeddedNodes(1).subtest(t, "for an attempt that was never sent", func(f *client) {
+		c := f.newDirectClient()
 		c.embedded.Node(0).Kill()
 		time.Sleep(5 * sec)
-		c.is(c.err(trying, forAnHour), redlock.ErrNoQuorum)
-		c.ok(c.Close())
-		c.same("reports", c.events(redlock.ReleaseAbandoned), "[]")
+		c.assertErrorIs(c.acquireErr(tryLock, hourLease), redlock.ErrNoQuorum)
+		c.assertNoError(c.Close())
+		c.assertEqual("reports", c.events(redlock.ReleaseAbandoned), "[]")
 	})
 }
 
 // The events come from the caller, from the goroutine of the node, from a catch-up, and from the shutdown itself.
 func TestObserverMayCallClose(t *testing.T) {
-	each(t, scripted(1), []redlock.EventKind{redlock.AcquireEnded, redlock.RenewEnded, redlock.NodeSettled, redlock.ReleaseEnded, redlock.NodeRemoved}, func(f *client, kind redlock.EventKind) {
+	forEachValue(t, embeddedNodes(1), []redlock.EventKind{redlock.AcquireEnded, redlock.RenewEnded, redlock.NodeSettled, redlock.ReleaseEnded, redlock.NodeRemoved}, func(f *client, kind redlock.EventKind) {
 		var closer atomic.Pointer[redlock.Locker]
 		closed := make(chan error, 10)
-		c := f.plain(redlock.WithObserver(func(_ context.Context, e redlock.Event) {
-			if l := closer.Load(); l != nil && e.Kind == kind {
-				closed <- l.Close()
+		c := f.newDirectClient(redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			if locker := closer.Load(); locker != nil && e.Kind == kind {
+				closed <- locker.Close()
 			}
 		}))
-		c.hold(forAnHour)
+		c.mustHoldOnAllNodes(hourLease)
 		closer.Store(c.Locker)
 		switch kind {
 		case redlock.AcquireEnded, redlock.RenewEnded:
-			c.must(c.Lock(background, "renewed"))
+			c.mustLock(c.Lock(background, "renewed"))
 		case redlock.NodeSettled:
-			c.ok(c.embedded.Node(0).RestartEmpty())
+			c.assertNoError(c.embedded.Node(0).RestartEmpty())
 		default:
-			c.ok(c.Close())
+			c.assertNoError(c.Close())
 		}
-		c.ok(<-closed)
-		c.noneTaken("x")
+		c.assertNoError(<-closed)
+		c.assertNoKeysMatching("x")
 	})
 }
 
 func TestUnreleasedErrorShowsAFewNames(t *testing.T) {
-	err := &redlock.UnreleasedError{Names: []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"}, Err: errOwn}
+	err := &redlock.UnreleasedError{Names: []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"}, Err: errCustom}
 	const want = `redlock: not released: ["a" "b" "c" "d" "e" "f" "g" "h" "i" "j"] and 2 more: the caller's own reason`
 	if err.Error() != want {
 		t.Errorf("the text is %s, want %s", err, want)

@@ -15,66 +15,66 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// dice gives random numbers to many goroutines.
-type dice struct {
+// lockedRand is a seeded random source that is safe for concurrent use.
+type lockedRand struct {
 	mu  sync.Mutex
 	rng *rand.Rand
 }
 
-func newDice(seed uint64) *dice { return &dice{rng: rand.New(rand.NewPCG(seed, 1))} }
+func newLockedRand(seed uint64) *lockedRand { return &lockedRand{rng: rand.New(rand.NewPCG(seed, 1))} }
 
-// upTo is a time of at most d. It practically never repeats, so the order of events depends on the seed alone.
-func (d *dice) upTo(most time.Duration) time.Duration {
+// upTo returns a random duration in (0, most]. Values rarely repeat, so the order of events depends only on the seed.
+func (d *lockedRand) upTo(most time.Duration) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return time.Duration(d.rng.Int64N(int64(most)) + 1)
 }
 
-func (d *dice) chance(p float64) bool { return d.upTo(sec).Seconds() <= p }
+func (d *lockedRand) chance(p float64) bool { return d.upTo(sec).Seconds() <= p }
 
-// storm is clients that compete on a bad network, and what they have held.
-type storm struct {
-	*dice
-	f     *fleet
-	turns sync.WaitGroup
+// stressTest runs competing clients on a faulty network and records when each held the lock.
+type stressTest struct {
+	*lockedRand
+	fleet      *fleet
+	contenders sync.WaitGroup
 
-	noting sync.Mutex
-	holds  []hold
+	holdsMu sync.Mutex
+	holds   []holdInterval
 }
 
-// hold lasts from the return of the call to the call of Unlock, or to the end of the lock.
-type hold struct {
-	by              *client
-	asked, from, to time.Time
-	token           uint64
+// holdInterval lasts from the return of the acquisition until Unlock is called or the lock expires.
+type holdInterval struct {
+	by                  *client
+	requested, from, to time.Time
+	token               uint64
 }
 
-// compete has c take the lock n times, and call use with it.
-func (s *storm) compete(c *client, n int, take way, use func(k *redlock.Lock)) {
-	s.turns.Go(func() {
+// startContender starts a goroutine in which c makes n attempts, and calls use with each lock that it acquires.
+func (s *stressTest) startContender(c *client, n int, acquire acquireFunc, use func(lock *redlock.Lock)) {
+	s.contenders.Go(func() {
 		for range n {
 			asked := time.Now()
-			k, err := take(c, background)
+			lock, err := acquire(c, background)
 			if err != nil {
 				continue
 			}
 			from := time.Now()
-			use(k)
-			h := hold{c, asked, from, slices.MinFunc([]time.Time{time.Now(), k.Until()}, time.Time.Compare), k.Token()}
-			s.noting.Lock()
+			use(lock)
+			h := holdInterval{c, asked, from, slices.MinFunc([]time.Time{time.Now(), lock.Until()}, time.Time.Compare), lock.Token()}
+			s.holdsMu.Lock()
 			s.holds = append(s.holds, h)
-			s.noting.Unlock()
-			_ = k.Unlock(background) // it may be lost
+			s.holdsMu.Unlock()
+			_ = lock.Unlock(background) // It may be lost.
 			time.Sleep(s.upTo(5 * ms))
 		}
 	})
 }
 
-// rage calls strike again and again, until all have had their turns.
-func (s *storm) rage(pause time.Duration, strike func(i int)) {
+// injectUntilDone calls inject for one node after another, once per pause, until all contenders have finished.
+func (s *stressTest) injectUntilDone(pause time.Duration, inject func(i int)) {
 	over := make(chan struct{})
 	go func() {
-		s.turns.Wait()
+		s.contenders.Wait()
 		close(over)
 	}()
 	for i := 0; ; i++ {
@@ -82,15 +82,14 @@ func (s *storm) rage(pause time.Duration, strike func(i int)) {
 		case <-over:
 			return
 		case <-time.After(pause):
-			strike(i % len(s.f.servers))
+			inject(i % len(s.fleet.servers))
 		}
 	}
 }
 
-// judge fails if there were ever more holders than that, or if a token is not above all that were held
-// before its call began. It returns the largest number of holders.
-func (s *storm) judge(permits int) (most int) {
-	slices.SortFunc(s.holds, func(a, b hold) int { return a.from.Compare(b.from) })
+// assertSafety checks that there were never more holders than permits, and that each token exceeds all tokens that were held before its call started. It returns the highest number of concurrent holders.
+func (s *stressTest) assertSafety(permits int) (most int) {
+	slices.SortFunc(s.holds, func(a, b holdInterval) int { return a.from.Compare(b.from) })
 	changes := 0
 	for i, h := range s.holds {
 		together := 1
@@ -98,81 +97,81 @@ func (s *storm) judge(permits int) (most int) {
 			if h.from.Before(before.to) {
 				together++
 			}
-			if h.token <= before.token && (permits == 1 || before.from.Before(h.asked)) {
-				s.f.Errorf("token %d after %d", h.token, before.token)
+			if h.token <= before.token && (permits == 1 || before.from.Before(h.requested)) {
+				s.fleet.Errorf("token %d after %d", h.token, before.token)
 			}
 		}
-		if most = max(most, together); i > 0 && h.by != s.holds[i-1].by {
+		most = max(most, together)
+		if i > 0 && h.by != s.holds[i-1].by {
 			changes++
 		}
 	}
-	s.f.that(most <= permits, "%d holders at a time, of %d permits", most, permits)
-	s.f.that(len(s.holds) >= 40 && changes >= 15, "only %d holds and %d changes of hand: this proves little", len(s.holds), changes)
-	s.f.clean()
+	s.fleet.assertTrue(most <= permits, "%d holders at a time, of %d permits", most, permits)
+	s.fleet.assertTrue(len(s.holds) >= 40 && changes >= 15, "only %d holds and %d changes of holder: too few to be meaningful", len(s.holds), changes)
+	s.fleet.healAndAssertClean()
 	return most
 }
 
-// roughen makes a link lose this share of its requests, or make them late.
-func (s *storm) roughen(share float64) strike {
-	return func(w *weather) {
+// lossyLink returns a fault that delays the given share of requests, and drops two thirds as many requests or replies.
+func (s *stressTest) lossyLink(share float64) linkFault {
+	return func(w *linkState) {
 		w.timeout = 20 * ms
-		w.delay = func(node.Request) (there, back time.Duration) {
+		w.delayFor = func(node.Request) (requestDelay, replyDelay time.Duration) {
 			if s.chance(share) {
 				return s.upTo(60 * ms), s.upTo(5 * ms)
 			}
 			return s.upTo(4 * ms), s.upTo(4 * ms)
 		}
-		w.lose = func(node.Request) loss {
+		w.lossFor = func(node.Request) packetLoss {
 			if s.chance(share * 2 / 3) {
-				return lostRequest + loss(s.upTo(2)-1)
+				return lostRequest + packetLoss(s.upTo(2)-1)
 			}
 			return delivered
 		}
 	}
 }
 
-// rough plays a storm on nodes whose clocks are up to 1 % off. Holders extend their locks, or are cut off.
-// The clocks of the clients differ too. If restarts is set, one node after the other restarts empty.
-func rough(t *testing.T, seed uint64, take way, permits int, restarts bool) (most int) {
-	modelled([]int{3, 5, 5, 4, 3, 2, 1, 5}[seed%8]).run(t, fmt.Sprint("seed=", seed), func(f *client) {
-		s, ttl := &storm{dice: newDice(seed), f: f.fleet}, 150*ms
-		for _, m := range f.masters {
-			m.fast = (s.upTo(2*sec) - sec).Seconds() / 100
-			if seed%4 == 2 { // all at the limit, where drift matters more than latency
-				ttl, m.fast = sec, 0.01
+// runStressTest runs six clients on nodes whose clocks drift by up to 1%. Holders randomly extend their locks or are partitioned. If restarts is set, the clients' clocks differ too, and the nodes lose their data in turn.
+func runStressTest(t *testing.T, seed uint64, acquire acquireFunc, permits int, restarts bool) (most int) {
+	modelNodes([]int{3, 5, 5, 4, 3, 2, 1, 5}[seed%8]).subtest(t, fmt.Sprint("seed=", seed), func(f *client) {
+		s, ttl := &stressTest{lockedRand: newLockedRand(seed), fleet: f.fleet}, 150*ms
+		for _, m := range f.models {
+			m.clockDrift = (s.upTo(2*sec) - sec).Seconds() / 100
+			if seed%4 == 2 { // All clocks run at the limit, and drift matters more than latency.
+				ttl, m.clockDrift = sec, 0.01
 			}
 		}
 		for who := range time.Duration(6) {
-			c := f.client(redlock.WithTTL(ttl), redlock.WithNodeTimeout(20*ms), redlock.WithRetry(func(int) time.Duration { return s.upTo(10 * ms) }), unobserved)
-			c.set(s.roughen([]float64{0, 0.05, 0.2}[seed%3]))
+			c := f.newClient(redlock.WithTTL(ttl), redlock.WithNodeTimeout(20*ms), redlock.WithRetry(func(int) time.Duration { return s.upTo(10 * ms) }), withoutObserver)
+			c.setLinks(s.lossyLink([]float64{0, 0.05, 0.2}[seed%3]))
 			if restarts {
-				c.Saw(uint64(time.Now().Add(who * 9 * sec).UnixMicro()))
+				c.ObserveToken(uint64(time.Now().Add(who * 9 * sec).UnixMicro()))
 			}
-			s.compete(c, 15, take.with(redlock.Wait(20*ttl)), func(k *redlock.Lock) {
-				if time.Sleep(s.upTo(10 * ms)); s.chance(0.3) {
-					_ = k.Extend(background)
+			s.startContender(c, 15, acquire.with(redlock.Wait(20*ttl)), func(lock *redlock.Lock) {
+				time.Sleep(s.upTo(10 * ms))
+				if s.chance(0.3) {
+					_ = lock.Extend(background)
 					time.Sleep(s.upTo(10 * ms))
 				}
-				if s.chance(0.25) { // the keys stay; the holder may rely on the lock until Until
-					c.set(hung)
-					<-k.Context().Done()
-					c.setAfter(s.upTo(50*ms), func(w *weather) { w.hung = false })
+				if s.chance(0.25) { // The keys stay; the holder may rely on the lock until Until.
+					c.setLinks(dropRequests)
+					<-lock.Context().Done()
+					c.setLinksAfter(s.upTo(50*ms), func(w *linkState) { w.dropsRequests = false })
 				}
 			})
 		}
-		s.rage(3*ttl, func(i int) {
-			if restarts && len(f.masters) > 2 {
-				f.masters[i].wipe(ttl+ttl/50, true)
+		s.injectUntilDone(3*ttl, func(i int) {
+			if restarts && len(f.models) > 2 {
+				f.models[i].wipeAndQuarantine(ttl+ttl/50, dropCounters)
 			}
 		})
-		most = s.judge(permits)
+		most = s.assertSafety(permits)
 	})
 	return most
 }
 
-// stormCount returns how many seeds a test gives to rough. Eight seeds have every size of fleet and every share of
-// losses, and 24 have every combination of the two.
-func stormCount() uint64 {
+// stressSeedCount returns the number of seeds to run. Eight seeds cover every fleet size and loss rate, and 24 cover every combination of the two.
+func stressSeedCount() uint64 {
 	if slowtest.Enabled() {
 		return 24
 	}
@@ -181,57 +180,60 @@ func stormCount() uint64 {
 
 func TestNeverTwoHolders(t *testing.T) {
 	t.Parallel()
-	for seed := range stormCount() {
-		rough(t, seed, locking, 1, false)
+	for seed := range stressSeedCount() {
+		const permits, restarts = 1, false
+		runStressTest(t, seed, blockingLock, permits, restarts)
 	}
 }
 
 func TestNeverMoreThanPermits(t *testing.T) {
 	t.Parallel()
 	var full uint64
-	for seed := range stormCount() {
-		if permits := 1 + int(seed%3); rough(t, seed, acquiring(permits), permits, true) == permits {
+	for seed := range stressSeedCount() {
+		const restarts = true
+		permits := 1 + int(seed%3)
+		if runStressTest(t, seed, acquirePermit(permits), permits, restarts) == permits {
 			full++
 		}
 	}
-	if full < stormCount()*2/3 {
-		t.Errorf("all permits were held in %d of %d storms: this proves little", full, stormCount())
+	if full < stressSeedCount()*2/3 {
+		t.Errorf("all permits were held in %d of %d runs: too few to be meaningful", full, stressSeedCount())
 	}
 }
 
-// The same with queues on the nodes. Messages are lost, late, or repeated. Nodes are emptied. Waiters give
-// up at random times.
+// The permit limit also holds with wait queues, while messages are lost or duplicated late, nodes restart without data, and waiters give up at random times.
 func TestNeverMoreThanPermitsWithQueues(t *testing.T) {
 	t.Parallel()
 	for permits := 1; permits <= 3; permits++ {
-		scripted(5-permits%2*2).run(t, fmt.Sprint(permits), func(f *client) {
-			s := &storm{dice: newDice(uint64(permits)), f: f.fleet}
-			take := func(c *client, _ context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
-				patience := time.Minute
+		embeddedNodes(5-permits%2*2).subtest(t, fmt.Sprint(permits), func(f *client) {
+			s := &stressTest{lockedRand: newLockedRand(uint64(permits)), fleet: f.fleet}
+			acquire := func(c *client, _ context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
+				timeout := time.Minute
 				if s.chance(0.3) {
-					patience = s.upTo(2 * sec)
+					timeout = s.upTo(2 * sec)
 				}
 				if s.chance(0.5) {
 					opts = append(opts, redlock.Fair())
 				}
-				k, err := acquiring(permits)(c, c.ending(patience), opts...)
-				c.that(err == nil || errors.Is(err, expired), "Acquire: %v", err)
-				return k, err
+				lock, err := acquirePermit(permits)(c, c.ctxWithTimeout(timeout), opts...)
+				c.assertTrue(err == nil || errors.Is(err, context.DeadlineExceeded), "Acquire: %v", err)
+				return lock, err
 			}
 			for range 6 {
-				c := f.client()
-				c.set(posts(func(_ node.Message, deliver func()) {
+				c := f.newClient()
+				c.setLinks(interceptMessages(func(_ node.Message, deliver func()) {
 					if s.chance(0.2) {
 						return
 					}
-					if deliver(); s.chance(0.2) {
+					deliver()
+					if s.chance(0.2) {
 						time.AfterFunc(s.upTo(2*sec), deliver)
 					}
 				}))
-				s.compete(c, 15, take, func(*redlock.Lock) { time.Sleep(s.upTo(sec)) })
+				s.startContender(c, 15, acquire, func(*redlock.Lock) { time.Sleep(s.upTo(sec)) })
 			}
-			s.rage(2*ttl+s.upTo(sec), func(i int) { f.ok(f.embedded.Node(i).RestartEmpty()) })
-			s.judge(permits)
+			s.injectUntilDone(2*defaultTTL+s.upTo(sec), func(i int) { f.assertNoError(f.embedded.Node(i).RestartEmpty()) })
+			s.assertSafety(permits)
 		})
 	}
 }
@@ -240,24 +242,25 @@ func TestNeverMoreThanPermitsWithQueues(t *testing.T) {
 // node after the other restarts empty.
 func TestTokensRise(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	modelled(5).play(t, func(f *client) {
-		s := &storm{dice: newDice(10), f: f.fleet}
+	modelNodes(5).run(t, func(f *client) {
+		s := &stressTest{lockedRand: newLockedRand(10), fleet: f.fleet}
 		for range 16 {
-			c := f.client(redlock.WithTTL(sec))
-			c.set(s.roughen(0))
-			s.compete(c, 500, func(c *client, ctx context.Context, _ ...redlock.LockOption) (*redlock.Lock, error) {
-				if time.Sleep(s.upTo(200 * ms)); s.chance(0.02) {
-					c.Saw(uint64(time.Now().Add(s.upTo(20 * sec)).UnixMicro()))
+			c := f.newClient(redlock.WithTTL(sec))
+			c.setLinks(s.lossyLink(0))
+			s.startContender(c, 500, func(c *client, ctx context.Context, _ ...redlock.LockOption) (*redlock.Lock, error) {
+				time.Sleep(s.upTo(200 * ms))
+				if s.chance(0.02) {
+					c.ObserveToken(uint64(time.Now().Add(s.upTo(20 * sec)).UnixMicro()))
 				}
-				return trying(c, ctx)
+				return tryLock(c, ctx)
 			}, func(*redlock.Lock) {})
 		}
-		s.rage(3*sec, func(i int) { f.masters[i].wipe(sec, s.chance(0.5)) })
-		s.judge(1)
+		s.injectUntilDone(3*sec, func(i int) { f.models[i].wipeAndQuarantine(sec, s.chance(0.5)) })
+		s.assertSafety(1)
 		written, settled := 0, 0
 		for _, c := range f.clients {
 			written, settled = written+len(c.events(redlock.TokenWrittenBack)), settled+len(c.events(redlock.NodeSettled))
 		}
-		f.that(len(s.holds) > 2000 && written > 50 && settled >= 5, "%d locks, %d written back, %d nodes settled", len(s.holds), written, settled)
+		f.assertTrue(len(s.holds) > 2000 && written > 50 && settled >= 5, "%d locks, %d written back, %d nodes settled", len(s.holds), written, settled)
 	})
 }

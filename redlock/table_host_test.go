@@ -10,44 +10,45 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// host is the machine of one Locker of the table. It can be killed, which ends its connections. It can also be cut off
-// from nodes, which then take its connections for open and go on counting it as a listener.
-type host struct {
-	life context.Context
-	kill context.CancelFunc
-	// ended ends the subscriptions whose end the nodes have not heard of.
-	ended context.Context
+// clientHost simulates the machine of one Locker. Killing it closes its connections. Partitioning it does not, so the nodes still count it as a subscriber.
+type clientHost struct {
+	aliveCtx context.Context
+	kill     context.CancelFunc
+	// testCtx ends the subscriptions that the nodes still consider open.
+	testCtx context.Context
 
-	mu        sync.Mutex
-	cutNodes  int             // It does not reach the first so many nodes.
-	lockerID  string          // All values of its Locker begin with this.
-	requested map[string]bool // It has asked a node to keep these values for longer than the MaxTTL.
-	// requestedOnThirdNode has those of the values for which it has asked the third node.
+	mu               sync.Mutex
+	partitionedNodes int             // The host cannot reach the first partitionedNodes nodes.
+	lockerID         string          // All values of its Locker begin with this.
+	requested        map[string]bool // A value maps to true if the host requested a TTL above the MaxTTL for it.
+	// requestedOnThirdNode lists the values for which such a request was sent to the third node.
 	requestedOnThirdNode []string
 }
 
-func newHost(ended context.Context) *host {
-	h := &host{ended: ended, requested: make(map[string]bool)}
-	h.life, h.kill = context.WithCancel(ended)
+func newClientHost(testCtx context.Context) *clientHost {
+	h := &clientHost{testCtx: testCtx, requested: make(map[string]bool)}
+	h.aliveCtx, h.kill = context.WithCancel(testCtx)
 	return h
 }
 
-func (h *host) cut(nodes int) {
+func (h *clientHost) partitionFromFirst(nodes int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.cutNodes = nodes
+	h.partitionedNodes = nodes
 }
 
-func (h *host) isCutFrom(m *master) bool {
+func (h *clientHost) isPartitionedFrom(m *modelServer) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return m.number <= h.cutNodes
+	return m.number <= h.partitionedNodes
 }
 
-func (h *host) reaches(m *master) bool { return h.life.Err() == nil && !h.isCutFrom(m) }
+func (h *clientHost) reaches(m *modelServer) bool {
+	return h.aliveCtx.Err() == nil && !h.isPartitionedFrom(m)
+}
 
-// note notes the values in commands that leave the host for a master.
-func (h *host) note(m *master, commands [][]any) {
+// recordValues records the lock values in commands that the host sends to m.
+func (h *clientHost) recordValues(m *modelServer, commands [][]any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, words := range commands {
@@ -61,8 +62,8 @@ func (h *host) note(m *master, commands [][]any) {
 					continue
 				}
 				h.lockerID = entry.Value[:protocol.LockerIDLength]
-				h.requested[entry.Value] = h.requested[entry.Value] || req.TTL > tableMaxTTL
-				if req.TTL > tableMaxTTL && m.number == 3 {
+				h.requested[entry.Value] = h.requested[entry.Value] || req.TTL > matrixMaxTTL
+				if req.TTL > matrixMaxTTL && m.number == 3 {
 					h.requestedOnThirdNode = append(h.requestedOnThirdNode, entry.Value)
 				}
 			}
@@ -70,8 +71,8 @@ func (h *host) note(m *master, commands [][]any) {
 	}
 }
 
-// clients returns the ways from the host to the masters.
-func (h *host) clients(masters []*master) (clients []node.Client) {
+// clients returns one node.Client per server, each subject to the faults of the host.
+func (h *clientHost) clients(masters []*modelServer) (clients []node.Client) {
 	for _, m := range masters {
 		clients = append(clients, hostClient{m, h})
 	}
@@ -79,34 +80,34 @@ func (h *host) clients(masters []*master) (clients []node.Client) {
 }
 
 type hostClient struct {
-	*master
-	host *host
+	*modelServer
+	host *clientHost
 }
 
-func (c hostClient) Connect() node.Conn { return hostConn{c.master.Connect(), c} }
+func (c hostClient) Connect() node.Conn { return hostConn{c.modelServer.Connect(), c} }
 
-func (c hostClient) Subscribe(ctx context.Context, channel string, silence time.Duration, up func(), hear func(string)) error {
-	if !c.host.reaches(c.master) {
+func (c hostClient) Subscribe(ctx context.Context, channel string, silence time.Duration, up func(), onMessage func(string)) error {
+	if !c.host.reaches(c.modelServer) {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	onNode, unsubscribe := context.WithCancel(c.host.ended)
+	onNode, unsubscribe := context.WithCancel(c.host.testCtx)
 	hangUp := func() {
-		if !c.host.isCutFrom(c.master) {
+		if !c.host.isPartitionedFrom(c.modelServer) {
 			time.AfterFunc(time.Duration(c.number)*ms, unsubscribe)
 		}
 	}
 	defer hangUp()
-	defer context.AfterFunc(c.host.life, hangUp)()
+	defer context.AfterFunc(c.host.aliveCtx, hangUp)()
 	// The subscription may outlive this call on the node, so nothing is passed on after ctx has ended.
-	arrives := func() bool { return ctx.Err() == nil && c.host.reaches(c.master) }
-	go c.master.Subscribe(onNode, channel, silence, func() {
+	arrives := func() bool { return ctx.Err() == nil && c.host.reaches(c.modelServer) }
+	go c.modelServer.Subscribe(onNode, channel, silence, func() {
 		if arrives() {
 			up()
 		}
 	}, func(text string) {
 		if arrives() {
-			hear(text)
+			onMessage(text)
 		}
 	})
 	<-ctx.Done()
@@ -120,9 +121,9 @@ type hostConn struct {
 
 // Do lets a request that has left the host arrive, whatever happens to the host meanwhile.
 func (c hostConn) Do(ctx context.Context, commands [][]any, results []node.Result) error {
-	h, m := c.client.host, c.client.master
+	h, m := c.client.host, c.client.modelServer
 	if h.reaches(m) {
-		h.note(m, commands)
+		h.recordValues(m, commands)
 		if err := c.Conn.Do(ctx, commands, results); h.reaches(m) {
 			return err
 		}

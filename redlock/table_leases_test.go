@@ -14,24 +14,24 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// TestTableLeases lets every kind of call wait for a lock of an hour, and lets its program meet every fate at every
-// step of the holder's release. The promise is that a key which no caller was given lives for at most the MaxTTL, or
-// the program is told; and that what was unlocked or closed is gone.
+// TestInterruptedLeaseWaiters makes every kind of call wait for a one-hour lock, and interrupts the waiting application
+// in every way at every step of the holder's release. A key that no caller received must expire within the MaxTTL
+// unless the application is notified, and locks that were unlocked or closed must be gone.
 //
-//	TABLE='permit/killed' go test ./redlock -run TestTableLeases    a part of it
-//	TABLE='*'             go test ./redlock -run TestTableLeases    all of it, as in the long run
-func TestTableLeases(t *testing.T) {
-	part := os.Getenv("TABLE")
-	cells := leaseCells()
-	if part != "" {
-		cells = slices.DeleteFunc(cells, func(c leaseCell) bool { return !matches(part, c.String()) })
+//	TABLE='permit/killed' go test ./redlock -run TestInterruptedLeaseWaiters  # matching call/interruption/time
+//	TABLE='*'             go test ./redlock -run TestInterruptedLeaseWaiters  # all cases, as in the long run
+func TestInterruptedLeaseWaiters(t *testing.T) {
+	pattern := os.Getenv("TABLE")
+	cases := leaseCases()
+	if pattern != "" {
+		cases = slices.DeleteFunc(cases, func(c leaseCase) bool { return !matchesCasePattern(pattern, c.String()) })
 	}
-	if len(cells) == 0 {
-		t.Fatal("TABLE selects no cell of TestTableLeases: correct it, or play only TestTable with -run 'TestTable$'")
+	if len(cases) == 0 {
+		t.Fatal("TABLE matches no case of this test: correct it, or use -run TestConcurrentCallPairs")
 	}
-	found := make(findings)
-	for _, c := range sampleOf(cells, 0) {
-		found.add(c.String(), c.play(t))
+	found := make(violationReport)
+	for _, c := range sampleOf(cases, 0) {
+		found.add(c.String(), c.run(t))
 	}
 	found.report(t)
 }
@@ -39,51 +39,53 @@ func TestTableLeases(t *testing.T) {
 // waitingCall waits for all or a part of what its blocker holds.
 type waitingCall struct {
 	name    string
-	take    taking
-	blocker taking
-	opts    []redlock.Option // of the waiter's Locker
+	acquire acquireHandleFunc
+	blocker acquireHandleFunc
+	opts    []redlock.Option // These configure the waiter's Locker.
 }
 
-type taking func(ctx context.Context, l *redlock.Locker) (handle, error)
+type acquireHandleFunc func(ctx context.Context, locker *redlock.Locker) (handle, error)
 
-func lockWith(opts ...redlock.LockOption) taking {
-	return func(ctx context.Context, l *redlock.Locker) (handle, error) { return l.Lock(ctx, "x", opts...) }
+func lockWith(opts ...redlock.LockOption) acquireHandleFunc {
+	return func(ctx context.Context, locker *redlock.Locker) (handle, error) {
+		return locker.Lock(ctx, "x", opts...)
+	}
 }
 
-func leaseShare(ctx context.Context, l *redlock.Locker) (handle, error) {
-	return l.RLock(ctx, "x", hourLease)
+func leaseReadLock(ctx context.Context, locker *redlock.Locker) (handle, error) {
+	return locker.RLock(ctx, "x", hourLease)
 }
 
-// leasePermit takes the only permit of a semaphore, so that it is handed over.
-func leasePermit(ctx context.Context, l *redlock.Locker) (handle, error) {
-	return l.Semaphore("x", 1).Acquire(ctx, hourLease)
+// leasePermit acquires the only permit of a semaphore, so that it is handed off.
+func leasePermit(ctx context.Context, locker *redlock.Locker) (handle, error) {
+	return locker.Semaphore("x", 1).Acquire(ctx, hourLease)
 }
 
-func leaseOneOfTwo(ctx context.Context, l *redlock.Locker) (handle, error) {
-	return l.Semaphore("x", 2).Acquire(ctx, hourLease)
+func leaseOneOfTwo(ctx context.Context, locker *redlock.Locker) (handle, error) {
+	return locker.Semaphore("x", 2).Acquire(ctx, hourLease)
 }
 
-func leaseBothPermits(ctx context.Context, l *redlock.Locker) (handle, error) {
-	return multilock.Permits(l.Semaphore("x", 2), 2).Lock(ctx, hourLease)
+func leaseBothPermits(ctx context.Context, locker *redlock.Locker) (handle, error) {
+	return multilock.Permits(locker.Semaphore("x", 2), 2).Lock(ctx, hourLease)
 }
 
-func leaseNames(ctx context.Context, l *redlock.Locker) (handle, error) {
-	return multilock.New(l, "x", "y").Lock(ctx, hourLease)
+func leaseMultiLock(ctx context.Context, locker *redlock.Locker) (handle, error) {
+	return multilock.New(locker, "x", "y").Lock(ctx, hourLease)
 }
 
 // leaseInDo returns the lock of a function that runs until its lock ends.
-func leaseInDo(ctx context.Context, l *redlock.Locker) (handle, error) {
+func leaseInDo(ctx context.Context, locker *redlock.Locker) (handle, error) {
 	got, failed := make(chan handle, 1), make(chan error, 1)
 	go func() {
-		failed <- l.Do(ctx, "x", func(_ context.Context, k *redlock.Lock) error {
-			got <- k
-			<-k.Context().Done()
+		failed <- locker.Do(ctx, "x", func(_ context.Context, lock *redlock.Lock) error {
+			got <- lock
+			<-lock.Context().Done()
 			return nil
 		}, hourLease)
 	}()
 	select {
-	case k := <-got:
-		return k, nil
+	case lock := <-got:
+		return lock, nil
 	case err := <-failed:
 		return nil, err
 	}
@@ -99,220 +101,219 @@ var waitingCalls = []waitingCall{
 	{"early", leaseLock, leaseLock, []redlock.Option{redlock.WithEarlyUnlock()}},
 	{"unfenced", leaseLock, leaseLock, []redlock.Option{redlock.WithoutFencing()}},
 	{"after a short lock", leaseLock, lockWith(), nil},
-	{"after a reader", leaseLock, leaseShare, nil},
-	{"shared", leaseShare, leaseLock, nil},
+	{"after a reader", leaseLock, leaseReadLock, nil},
+	{"shared", leaseReadLock, leaseLock, nil},
 	{"permit", leasePermit, leasePermit, nil},
 	{"one of two permits", leaseOneOfTwo, leaseBothPermits, nil},
 	{"permits", leaseBothPermits, leaseBothPermits, nil},
-	{"names", leaseNames, leaseLock, nil},
+	{"multi-lock", leaseMultiLock, leaseLock, nil},
 }
 
-// waitingProgram is the program of the waiter, and what it knows.
-type waitingProgram struct {
-	host   *host
+// waitingApp is the application that waits for the lock.
+type waitingApp struct {
+	host   *clientHost
 	locker *redlock.Locker
 	giveUp context.CancelFunc
 
-	mu   sync.Mutex
-	got  handle // nil unless its call has returned a lock
-	told bool   // Close has returned an error that names the lock.
+	mu       sync.Mutex
+	acquired handle // This is nil unless the call has returned a lock.
+	notified bool   // Close has returned an error that names the lock.
 }
 
-func (p *waitingProgram) close() {
-	err := p.locker.Close()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.told = p.told || namesLock(err)
+func (app *waitingApp) close() {
+	err := app.locker.Close()
+	app.mu.Lock()
+	defer app.mu.Unlock()
+	app.notified = app.notified || namesLock(err)
 }
 
-// fate is what happens to the program of the waiter.
-type fate struct {
-	name   string
-	dies   bool // Nobody can be told anything.
-	outage bool // Close may fail.
-	misses bool // The first node misses the releases. It may keep a key, which a restart must not spread.
-	befall func(p *waitingProgram)
+// interruption is something that happens to the waiting application.
+type interruption struct {
+	name            string
+	dies            bool // The process dies, so it cannot be notified.
+	outage          bool // Close may fail.
+	missesFirstNode bool // The first node misses the releases. It may keep a key, which a restart must not spread.
+	apply           func(app *waitingApp)
 }
 
-var fates = []fate{
-	{name: "killed", dies: true, befall: func(p *waitingProgram) { p.host.kill() }},
-	{name: "silent", dies: true, befall: func(p *waitingProgram) {
-		p.host.cut(3)
-		p.host.kill()
+var interruptions = []interruption{
+	{name: "killed", dies: true, apply: func(app *waitingApp) { app.host.kill() }},
+	{name: "unresponsive", dies: true, apply: func(app *waitingApp) {
+		app.host.partitionFromFirst(3)
+		app.host.kill()
 	}},
-	{name: "gives up", befall: func(p *waitingProgram) { p.giveUp() }},
-	{name: "gives up, cut off for 5 s", befall: func(p *waitingProgram) {
-		p.host.cut(3)
-		p.giveUp()
+	{name: "gives up", apply: func(app *waitingApp) { app.giveUp() }},
+	{name: "gives up, partitioned for 5 s", apply: func(app *waitingApp) {
+		app.host.partitionFromFirst(3)
+		app.giveUp()
 		time.Sleep(5 * time.Second)
-		p.host.cut(0)
+		app.host.partitionFromFirst(0)
 	}},
-	{name: "closes and exits", befall: closeAndExit},
-	{name: "gives up, closes and exits", befall: func(p *waitingProgram) {
-		p.giveUp()
+	{name: "closes and exits", apply: closeAndExit},
+	{name: "gives up, closes and exits", apply: func(app *waitingApp) {
+		app.giveUp()
 		time.Sleep(ms / 4)
-		closeAndExit(p)
+		closeAndExit(app)
 	}},
-	{name: "closes twice and exits", befall: func(p *waitingProgram) {
-		go p.close() // A signal handler does this, and a defer the rest.
+	{name: "closes twice and exits", apply: func(app *waitingApp) {
+		go app.close() // This simulates a signal handler that races with a deferred Close.
 		time.Sleep(ms / 4)
-		closeAndExit(p)
+		closeAndExit(app)
 	}},
-	{name: "closes without one node", misses: true, befall: func(p *waitingProgram) {
-		p.host.cut(1)
-		closeAndExit(p)
+	{name: "closes without one node", missesFirstNode: true, apply: func(app *waitingApp) {
+		app.host.partitionFromFirst(1)
+		closeAndExit(app)
 	}},
-	{name: "closes without a majority", outage: true, befall: func(p *waitingProgram) {
-		p.host.cut(2)
-		closeAndExit(p)
+	{name: "closes without a majority", outage: true, apply: func(app *waitingApp) {
+		app.host.partitionFromFirst(2)
+		closeAndExit(app)
 	}},
 }
 
-func closeAndExit(p *waitingProgram) {
-	p.close()
-	p.host.kill()
+func closeAndExit(app *waitingApp) {
+	app.close()
+	app.host.kill()
 }
 
-// fateMoments are the times of a fate after the holder's release has begun. A node is 1, 2 or 3 ms away. They go from
-// waiting, over a hand-over or an acquire that is on its way, to holding.
-var fateMoments = []time.Duration{
+// interruptionTimes are relative to the start of the holder's release. With latencies of 1, 2 and 3 ms, they cover waiting, a handoff or acquire in flight, and holding the lock.
+var interruptionTimes = []time.Duration{
 	-500 * ms, -5 * ms / 2, -ms / 2, 3 * ms / 2, 5 * ms / 2, 7 * ms / 2, 9 * ms / 2, 13 * ms / 2, 17 * ms / 2, 23 * ms / 2, 33 * ms / 2, 500 * ms,
 }
 
-type leaseCell struct {
-	call   waitingCall
-	fate   fate
-	moment time.Duration
+type leaseCase struct {
+	call         waitingCall
+	interruption interruption
+	moment       time.Duration
 }
 
-func (c leaseCell) String() string {
-	return fmt.Sprintf("%s/%s/%v", c.call.name, c.fate.name, c.moment)
+func (c leaseCase) String() string {
+	return fmt.Sprintf("%s/%s/%v", c.call.name, c.interruption.name, c.moment)
 }
 
-func leaseCells() (cells []leaseCell) {
+func leaseCases() (cases []leaseCase) {
 	for _, call := range waitingCalls {
-		for _, fate := range fates {
-			for _, moment := range fateMoments {
-				cells = append(cells, leaseCell{call, fate, moment})
+		for _, interruption := range interruptions {
+			for _, moment := range interruptionTimes {
+				cases = append(cases, leaseCase{call, interruption, moment})
 			}
 		}
 	}
-	return cells
+	return cases
 }
 
-// play runs a cell, and returns what is wrong.
-func (c leaseCell) play(t *testing.T) []string {
-	return cell{kind: kind{name: c.String(), is: long}}.in(t, func(w *world) {
+// run runs the case and returns the violations that it found.
+func (c leaseCase) run(t *testing.T) []string {
+	return pairCase{handleKind: handleKind{name: c.String(), traits: longLease}}.withFixture(t, func(fx *pairFixture) {
 		ended, end := context.WithCancel(background)
 		defer end()
-		held := w.takeAfterWaiting(c.call.blocker)
-		p := &waitingProgram{host: newHost(ended)}
-		p.locker = w.lockerOn(p.host.clients(w.masters), c.call.opts...)
+		held := fx.acquireAfterWaiting(c.call.blocker)
+		app := &waitingApp{host: newClientHost(ended)}
+		app.locker = fx.newLockerOn(app.host.clients(fx.models), c.call.opts...)
 		var ctx context.Context
-		ctx, p.giveUp = context.WithCancel(ended)
+		ctx, app.giveUp = context.WithCancel(ended)
 		go func() {
-			if k, err := c.call.take(ctx, p.locker); err == nil {
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				p.got = k
+			if lock, err := c.call.acquire(ctx, app.locker); err == nil {
+				app.mu.Lock()
+				defer app.mu.Unlock()
+				app.acquired = lock
 			}
 		}()
 
 		const queued = 1200 * ms // The waiter has polled, so the holder has heard of it.
-		var befallen sync.WaitGroup
-		befallen.Go(func() {
+		var interrupted sync.WaitGroup
+		interrupted.Go(func() {
 			time.Sleep(queued + c.moment)
-			c.fate.befall(p)
+			c.interruption.apply(app)
 		})
 		time.Sleep(queued)
-		w.never(held.Unlock(background) != nil, "the holder's Unlock fails")
-		befallen.Wait()
+		fx.failIf(held.Unlock(background) != nil, "the holder's Unlock fails")
+		interrupted.Wait()
 		time.Sleep(time.Second)
-		c.judge(w, p)
+		c.checkLeftoverKeys(fx, app)
 	})
 }
 
-// takeAfterWaiting takes a lock for which its Locker has waited. Only such a Locker listens, and so hands locks over.
-func (w *world) takeAfterWaiting(take taking) handle {
-	first, err := take(background, w.a)
+// acquireAfterWaiting acquires a lock after waiting for it. Only a Locker that has waited is subscribed and hands off.
+func (fx *pairFixture) acquireAfterWaiting(acquire acquireHandleFunc) handle {
+	first, err := acquire(background, fx.owner)
 	if err != nil {
-		panic(w.String() + ": " + err.Error())
+		panic(fx.String() + ": " + err.Error())
 	}
 	time.AfterFunc(100*ms, func() { _ = first.Unlock(background) })
-	second, err := take(background, w.b)
+	second, err := acquire(background, fx.peer)
 	if err != nil {
-		panic(w.String() + ": " + err.Error())
+		panic(fx.String() + ": " + err.Error())
 	}
 	time.Sleep(100 * ms)
 	return second
 }
 
-// judge holds what the program has left on the nodes to the promise.
-func (c leaseCell) judge(w *world, p *waitingProgram) {
-	p.mu.Lock()
-	got, told := p.got, p.told
-	p.mu.Unlock()
-	w.never(told && !c.fate.outage, "Close fails though a majority answers")
+// checkLeftoverKeys checks that the keys that the application left behind are either allowed to stay or gone after the MaxTTL.
+func (c leaseCase) checkLeftoverKeys(fx *pairFixture, app *waitingApp) {
+	app.mu.Lock()
+	got, notified := app.acquired, app.notified
+	app.mu.Unlock()
+	fx.failIf(notified && !c.interruption.outage, "Close fails though a majority answers")
 
-	var rightful []string // These values may stay.
-	if got != nil && c.fate.dies {
-		for _, k := range (holder{handle: got}).locks() {
-			rightful = append(rightful, k.Value())
+	var allowed []string // These values may stay.
+	if got != nil && c.interruption.dies {
+		for _, lock := range (trackedHandle{handle: got}).locks() {
+			allowed = append(allowed, lock.Value())
 		}
 	} else if got != nil {
 		err := got.Unlock(background)
-		w.never(err != nil && !errors.Is(err, redlock.ErrReleased), "Unlock: %v", err)
+		fx.failIf(err != nil && !errors.Is(err, redlock.ErrReleased), "Unlock: %v", err)
 	}
-	time.Sleep(tableMaxTTL)
-	if told {
+	time.Sleep(matrixMaxTTL)
+	if notified {
 		return
 	}
 
-	p.host.mu.Lock()
-	lockerID := p.host.lockerID
-	requestedOnThirdNode := p.host.requestedOnThirdNode
-	for value, requested := range p.host.requested {
-		if requested && c.fate.dies { // Its own request was on its way.
-			rightful = append(rightful, value)
+	app.host.mu.Lock()
+	lockerID := app.host.lockerID
+	requestedOnThirdNode := app.host.requestedOnThirdNode
+	for value, requested := range app.host.requested {
+		if requested && c.interruption.dies { // Its own request was in flight.
+			allowed = append(allowed, value)
 		}
 	}
-	p.host.mu.Unlock()
-	masters := w.masters
-	if c.fate.misses {
+	app.host.mu.Unlock()
+	masters := fx.models
+	if c.interruption.missesFirstNode {
 		masters = masters[1:]
-		keepsKey := len(w.masters[0].held(lockerID)) > 0
-		w.mu.Lock()
-		abandoned := w.events[redlock.ReleaseAbandoned]
-		w.mu.Unlock()
-		w.never(keepsKey && abandoned == 0, "%s: a node keeps a key, and no event says so", c.fate.name)
+		keepsKey := len(fx.models[0].keysWithValue(lockerID)) > 0
+		fx.mu.Lock()
+		abandoned := fx.events[redlock.ReleaseAbandoned]
+		fx.mu.Unlock()
+		fx.failIf(keepsKey && abandoned == 0, "%s: a node keeps a key, and no event says so", c.interruption.name)
 		// The second node restarts empty. So only a tombstone on the third can keep the value from spreading.
-		isKept := func(value string) bool { return len(w.masters[0].held(value)) > 0 }
+		isKept := func(value string) bool { return len(fx.models[0].keysWithValue(value)) > 0 }
 		if slices.ContainsFunc(requestedOnThirdNode, isKept) {
-			w.restartAndCatchUp(masters[0])
+			fx.restartAndCatchUp(masters[0])
 		}
 	}
 	isBlocked := false
 	for _, m := range masters {
-		left := m.held(lockerID)
+		left := m.keysWithValue(lockerID)
 		isBlocked = isBlocked || len(left) > 0
-		for _, value := range rightful {
-			left = slices.DeleteFunc(left, func(key string) bool { return slices.Contains(m.held(value), key) })
+		for _, value := range allowed {
+			left = slices.DeleteFunc(left, func(key string) bool { return slices.Contains(m.keysWithValue(value), key) })
 		}
-		w.never(len(left) > 0 && got == nil, "%s: no caller got a key, and it outlives the MaxTTL untold", c.fate.name)
-		w.never(len(left) > 0 && got != nil, "%s: a key was given up, and it outlives the MaxTTL untold", c.fate.name)
+		fx.failIf(len(left) > 0 && got == nil, "%s: no caller got a key, and it outlives the MaxTTL without being reported", c.interruption.name)
+		fx.failIf(len(left) > 0 && got != nil, "%s: a key was given up, and it outlives the MaxTTL without being reported", c.interruption.name)
 	}
 	if !isBlocked {
-		_, err := c.call.take(in(time.Second), w.a)
-		w.never(err != nil, "%s: the waiter has left no key, and the next caller gets: %v", c.fate.name, err)
+		_, err := c.call.acquire(shortDeadline(time.Second), fx.owner)
+		fx.failIf(err != nil, "%s: the waiter has left no key, and the next caller gets: %v", c.interruption.name, err)
 	}
 }
 
 // restartAndCatchUp restarts a master without its data, and waits until it votes and what it has pruned is gone.
-func (w *world) restartAndCatchUp(m *master) {
-	m.restart()
+func (fx *pairFixture) restartAndCatchUp(m *modelServer) {
+	m.restartEmpty()
 	for range 3 { // A Locker notices the restart, and then the end of the quarantine, when it uses the nodes.
-		k, _ := w.a.TryLock(background, "another name")
-		_ = k.Unlock(background)
-		time.Sleep(tableMaxTTL + time.Second)
+		lock, _ := fx.owner.TryLock(background, "another name")
+		_ = lock.Unlock(background)
+		time.Sleep(matrixMaxTTL + time.Second)
 	}
 }

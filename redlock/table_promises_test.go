@@ -13,322 +13,335 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// What the API docs promise, as TestTable sees it.
+// This file checks the documented guarantees of the API for TestConcurrentCallPairs.
 
-// answer is how a call has returned, and what was so at that moment.
-type answer struct {
-	call
-	err      error
-	took     time.Duration
-	held     bool            // the handle is held
-	part     bool            // a lock of it is
-	got      []*redlock.Lock // what the call has taken
-	others   bool            // there are other holders
-	rivals   bool            // … of another value
-	released bool            // another call would release the handle too
-	begun    trait           // of all calls so far
+// callOutcome is the result of a call, and the state of the test when it returned.
+type callOutcome struct {
+	pairCall
+	err            error
+	took           time.Duration
+	held           bool            // The handle under test is held.
+	partlyHeld     bool            // At least one of its locks is held.
+	acquired       []*redlock.Lock // The call acquired these locks.
+	othersHold     bool            // Another handle is held.
+	otherValueHeld bool            // Another handle with a different value is held.
+	released       bool            // Another call that releases the handle has started.
+	started        trait           // These are the traits of all calls started so far.
 }
 
-// gone says that the ctx of the call came from the handle, and ended with it.
-func (a *answer) gone() bool { return a.is&inside != 0 && !a.held }
+// lostItsContext reports whether the call used the handle's context, and the handle is no longer held.
+func (outcome *callOutcome) lostItsContext() bool {
+	return outcome.traits&acquiresNested != 0 && !outcome.held
+}
 
-// lapsed says that a handle which is not renewed for ever has had the time that it was given.
-func (w *world) lapsed() bool { return w.is&lapses != 0 && !time.Now().Before(w.h.until) }
+// mayHaveExpired reports whether a handle with a limited lifetime has passed its initial Until.
+func (fx *pairFixture) mayHaveExpired() bool {
+	return fx.traits&limitedLifetime != 0 && !time.Now().Before(fx.subject.initialUntil)
+}
 
-// reasons has when an error is true.
-var reasons = []struct {
-	err  error
-	fits func(w *world, a *answer) bool
+// errorConditions lists the conditions under which each error is justified.
+var errorConditions = []struct {
+	err         error
+	isJustified func(fx *pairFixture, outcome *callOutcome) bool
 }{
-	{redlock.ErrHeld, func(w *world, a *answer) bool {
+	{redlock.ErrHeld, func(fx *pairFixture, outcome *callOutcome) bool {
 		// A lease leaves its keys, which outlive it by the allowance for drift.
-		hasJustLapsed := w.lapsed() && time.Since(w.h.one.Until()) < ttl/50
-		return hasJustLapsed || a.part || a.others || a.took < time.Second || a.begun&robs != 0 || w.bad || len(w.detached) > 0 || w.is&kept != 0
+		hasJustLapsed := fx.mayHaveExpired() && time.Since(fx.subject.firstLock.Until()) < defaultTTL/50
+		return hasJustLapsed || outcome.partlyHeld || outcome.othersHold || outcome.took < time.Second || outcome.started&mayLoseLock != 0 || fx.hadOutage || len(fx.detached) > 0 || fx.traits&hasMinHold != 0
 	}},
-	{redlock.ErrNoQuorum, func(w *world, a *answer) bool {
-		// A renewal holds the first call back for a round trip. So may Close's release of another lock of a set.
-		heldBack := w.is&eager != 0 || w.is&partial != 0 && w.first.is&closes != 0
-		together := w.when == 0 || heldBack && w.when > 0 && w.when < 6*ms
+	{redlock.ErrNoQuorum, func(fx *pairFixture, outcome *callOutcome) bool {
+		// A renewal holds the first call back for a round trip. So may Close's release of another lock of a multi-lock.
+		heldBack := fx.traits&renewsImmediately != 0 || fx.traits&composite != 0 && fx.first.traits&closesLocker != 0
+		together := fx.delay == 0 || heldBack && fx.delay > 0 && fx.delay < 6*ms
 
-		split := w.state > 0 && together && a.begun&robs != 0                                                    // each of two calls is first on one node, and the third is away
-		minority := w.is&bare != 0 && w.state > 0                                                                // the MinHold reaches one node
-		return split || minority || w.bad || a.is&expires != 0 || a.is&robs != 0 && w.first.is&(robs|downs) != 0 // while one replaces a value, another cannot
+		// Each of two calls is first on one node, and the third node is unavailable.
+		split := fx.state > 0 && together && outcome.started&mayLoseLock != 0
+		// The MinHold reaches only one node.
+		minority := fx.traits&bareMajority != 0 && fx.state > 0
+		// Only one call at a time can replace a value.
+		bothReplace := outcome.traits&mayLoseLock != 0 && fx.first.traits&(mayLoseLock|downgrades) != 0
+		return split || minority || fx.hadOutage || outcome.traits&ctxExpires != 0 || bothReplace
 	}},
-	{redlock.ErrLost, func(w *world, a *answer) bool {
-		return a.begun&robs != 0 || w.bad || w.lapsed()
+	{redlock.ErrLost, func(fx *pairFixture, outcome *callOutcome) bool {
+		return outcome.started&mayLoseLock != 0 || fx.hadOutage || fx.mayHaveExpired()
 	}},
-	{redlock.ErrReleased, func(w *world, a *answer) bool { return a.released }},
-	{redlock.ErrClosed, func(w *world, a *answer) bool { return a.begun&closes != 0 }},
-	{redlock.ErrConfig, func(w *world, a *answer) bool { return w.is&partial != 0 || a.begun&(inside|downs) != 0 }},
-	{context.Canceled, func(w *world, a *answer) bool { return a.gone() }},
-	{context.DeadlineExceeded, func(w *world, a *answer) bool { return a.is&expires != 0 }},
+	{redlock.ErrReleased, func(fx *pairFixture, outcome *callOutcome) bool { return outcome.released }},
+	{redlock.ErrClosed, func(fx *pairFixture, outcome *callOutcome) bool { return outcome.started&closesLocker != 0 }},
+	{redlock.ErrConfig, func(fx *pairFixture, outcome *callOutcome) bool {
+		return fx.traits&composite != 0 || outcome.started&(acquiresNested|downgrades) != 0
+	}},
+	{context.Canceled, func(fx *pairFixture, outcome *callOutcome) bool { return outcome.lostItsContext() }},
+	{context.DeadlineExceeded, func(fx *pairFixture, outcome *callOutcome) bool { return outcome.traits&ctxExpires != 0 }},
 }
 
-// judge holds a call to the docs.
-func (w *world) judge(a *answer) {
-	known := a.err == nil
-	for _, r := range reasons {
-		if !errors.Is(a.err, r.err) || r.err != redlock.ErrLost && errors.Is(a.err, redlock.ErrLost) { // whose reasons may match others
+// checkOutcome checks the error and the duration of a call against the documentation.
+func (fx *pairFixture) checkOutcome(outcome *callOutcome) {
+	known := outcome.err == nil
+	for _, r := range errorConditions {
+		if !errors.Is(outcome.err, r.err) || r.err != redlock.ErrLost && errors.Is(outcome.err, redlock.ErrLost) { // An ErrLost may wrap other sentinels as its reason.
 			continue
 		}
 		known = true
-		w.never(!a.gone() && a.is&expires == 0 && !slices.Contains(a.errs, r.err), "%s: the docs do not name this error: %v", a.name, a.err)
-		w.never(!r.fits(w, a), "%s: untrue: %v", a.name, a.err)
+		fx.failIf(!outcome.lostItsContext() && outcome.traits&ctxExpires == 0 && !slices.Contains(outcome.documentedErrs, r.err), "%s: the docs do not name this error: %v", outcome.name, outcome.err)
+		fx.failIf(!r.isJustified(fx, outcome), "%s: unjustified error: %v", outcome.name, outcome.err)
 	}
-	w.never(!known, "%s: an error of no kind: %v", a.name, a.err)
-	w.never(a.begun&downs == 0 && strings.HasPrefix(a.name, "Lock") && a.got != nil && protocol.IsReader(a.got[0].Value()), "%s: gives a reader", a.name)
-	w.never(a.err == nil && a.held && a.is&downs != 0 && (w.is&permit != 0 || w.is&(nests|reader) == nests && w.others[0].held()), "%s: a permit or nested, and no ErrConfig", a.name)
-	w.never(a.is&inside != 0 && a.held && !a.rivals && a.took > time.Second && !w.bad, "%s: waits for itself", a.name)
+	fx.failIf(!known, "%s: the error matches no sentinel: %v", outcome.name, outcome.err)
+	fx.failIf(outcome.started&downgrades == 0 && strings.HasPrefix(outcome.name, "Lock") && outcome.acquired != nil && protocol.IsReader(outcome.acquired[0].Value()), "%s: returned a read lock", outcome.name)
+	fx.failIf(outcome.err == nil && outcome.held && outcome.traits&downgrades != 0 && (fx.traits&isPermit != 0 || fx.traits&(isNested|isReader) == isNested && fx.others[0].held()), "%s: want ErrConfig for a permit or nested handle", outcome.name)
+	fx.failIf(outcome.traits&acquiresNested != 0 && outcome.held && !outcome.otherValueHeld && outcome.took > time.Second && !fx.hadOutage, "%s: waits for itself", outcome.name)
 	limit := 600 * ms
-	if w.bad {
+	if fx.hadOutage {
 		limit = 6 * time.Second
-	} else if a.is&(inside|outside) != 0 {
+	} else if outcome.traits&(acquiresNested|acquiresSeparately) != 0 {
 		limit = 3 * time.Second
-	} else if w.mayWaitOutStall(a) {
+	} else if fx.mayWaitOutStall(outcome) {
 		limit += 3 * time.Second
 	}
-	if a.is&forces != 0 {
-		limit += 2 * nodeTimeout // Each of its two calls waits for a silent node once more, to read the holders.
+	if outcome.traits&forceUnlocks != 0 {
+		limit += 2 * nodeTimeout // Each of its two calls waits for an unresponsive node once more, to read the holders.
 	}
-	w.never(a.took > limit, "%s: took %v", a.name, a.took.Round(time.Second))
+	fx.failIf(outcome.took > limit, "%s: took %v", outcome.name, outcome.took.Round(time.Second))
 }
 
-// mayWaitOutStall reports whether a Downgrade and a Resume may have met while a node is silent. A node at which one of
-// them is under way does not vote for the other (R7). That lasts until its final release, a moment after it has returned.
-func (w *world) mayWaitOutStall(a *answer) bool {
-	isOneOfThem := a.is&(downs|resumes) != 0 && a.is&expires == 0
-	haveMet := a.begun&downs != 0 && a.begun&resumes != 0 && w.when != often
-	return states[w.state].silentMinority && isOneOfThem && haveMet
+// mayWaitOutStall reports whether a Downgrade and a Resume may have met while a node is unresponsive. A node at which one of
+// them is in progress does not vote for the other (R7). That lasts until its final release, a moment after it has returned.
+func (fx *pairFixture) mayWaitOutStall(outcome *callOutcome) bool {
+	isOneOfThem := outcome.traits&(downgrades|resumes) != 0 && outcome.traits&ctxExpires == 0
+	haveMet := outcome.started&downgrades != 0 && outcome.started&resumes != 0 && fx.delay != beforeEachRenewal
+	return fleetStates[fx.state].unresponsiveMinority && isOneOfThem && haveMet
 }
 
-// call makes a call, and judges it.
-func (w *world) call(c call) {
-	w.mu.Lock()
-	w.begun |= c.is
-	if c.is&ends != 0 {
-		w.endings++
+// runCall makes a call and checks its outcome.
+func (fx *pairFixture) runCall(c pairCall) {
+	fx.mu.Lock()
+	fx.started |= c.traits
+	if c.traits&releasesLock != 0 {
+		fx.releaseCalls++
 	}
-	w.mu.Unlock()
+	fx.mu.Unlock()
 	began := time.Now()
-	a := &answer{call: c, err: c.do(w, w.h)}
-	a.took, a.held = time.Since(began), w.h.held()
-	a.part = slices.ContainsFunc(w.h.locks(), func(k *redlock.Lock) bool { return k.Err() == nil })
+	outcome := &callOutcome{pairCall: c, err: c.do(fx, fx.subject)}
+	outcome.took, outcome.held = time.Since(began), fx.subject.held()
+	outcome.partlyHeld = slices.ContainsFunc(fx.subject.locks(), func(h *redlock.Lock) bool { return h.Err() == nil })
 
-	w.mu.Lock()
-	others := slices.Clone(w.others)
-	if a.err == nil {
-		w.done |= c.is
-		if c.is&(inside|outside) != 0 {
-			a.got = others[len(others)-1].locks()
-			others = others[:len(others)-1] // this call has just got that
+	fx.mu.Lock()
+	others := slices.Clone(fx.others)
+	if outcome.err == nil {
+		fx.succeeded |= c.traits
+		if c.traits&(acquiresNested|acquiresSeparately) != 0 {
+			outcome.acquired = others[len(others)-1].locks()
+			others = others[:len(others)-1] // This call has just acquired the last handle.
 		}
 	}
-	a.begun, a.released = w.begun, w.endings > 1 || c.is&ends == 0 && w.endings > 0
-	w.mu.Unlock()
-	for _, k := range others {
-		if k.held() {
-			a.others, a.rivals = true, a.rivals || k.locks()[0].Value() != w.h.one.Value()
+	outcome.started, outcome.released = fx.started, fx.releaseCalls > 1 || c.traits&releasesLock == 0 && fx.releaseCalls > 0
+	fx.mu.Unlock()
+	for _, h := range others {
+		if h.held() {
+			outcome.othersHold, outcome.otherValueHeld = true, outcome.otherValueHeld || h.locks()[0].Value() != fx.subject.firstLock.Value()
 		}
 	}
-	w.judge(a)
+	fx.checkOutcome(outcome)
 }
 
-// unlock is Unlock, and notes what its result promises about the MinHold.
-func (w *world) unlock(ctx context.Context, h *ours) error {
+// unlock calls Unlock and records what the result guarantees about the MinHold.
+func (fx *pairFixture) unlock(ctx context.Context, h *subjectHandle) error {
 	err := h.Unlock(ctx)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.kept = w.kept || w.is&kept != 0 && err == nil
-	w.dropped = w.dropped || errors.Is(err, redlock.ErrLost) && w.endings <= 1 // else the other call may have kept a part
+	fx.mu.Lock()
+	defer fx.mu.Unlock()
+	fx.minHoldConfirmed = fx.minHoldConfirmed || fx.traits&hasMinHold != 0 && err == nil
+	fx.minHoldDropped = fx.minHoldDropped || errors.Is(err, redlock.ErrLost) && fx.releaseCalls <= 1 // A second call may have kept part of the MinHold.
 	return err
 }
 
-// closeOurs closes the Locker of the handle. Close fails only if it cannot release a long lock, and then names it.
-func (w *world) closeOurs() error {
-	err := w.a.Close()
+// closeOwner closes the Locker of the handle. Close fails only if it cannot release a long lock, and then names it.
+func (fx *pairFixture) closeOwner() error {
+	err := fx.owner.Close()
 	if err == nil {
 		return nil
 	}
-	w.never(w.is&long == 0 || w.state == 0, "Close: untrue: %v", err)
-	w.never(!namesLock(err), "Close: the error does not name the lock: %v", err)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.told = true
+	fx.failIf(fx.traits&longLease == 0 || fx.state == 0, "Close: unjustified error: %v", err)
+	fx.failIf(!namesLock(err), "Close: the error does not name the lock: %v", err)
+	fx.mu.Lock()
+	defer fx.mu.Unlock()
+	fx.closeFailed = true
 	return nil
 }
 
-var lockName = regexp.MustCompile(`\b[xy]\b`)
+var lockNamePattern = regexp.MustCompile(`\b[xy]\b`)
 
-// namesLock reports whether an error has one of the names of the table.
-func namesLock(err error) bool { return err != nil && lockName.MatchString(err.Error()) }
+// namesLock reports whether err mentions the lock "x" or "y".
+func namesLock(err error) bool { return err != nil && lockNamePattern.MatchString(err.Error()) }
 
-// outlast waits for the end of a MinHold. If Unlock has confirmed it, nobody gets the name before.
-// Of a lost lock nothing is kept.
-func (w *world) outlast() {
-	ends := w.h.began.Add(minHold)
+// checkMinHold sleeps past the end of the MinHold. If Unlock confirmed it, the lock must be unavailable until then. A lost lock must leave no placeholder.
+func (fx *pairFixture) checkMinHold() {
+	ends := fx.subject.began.Add(pairMinHold)
 	defer func() { time.Sleep(time.Until(ends) + time.Second) }()
-	if time.Until(ends) < ttl { // the keys of the lock itself may last for as long
+	if time.Until(ends) < defaultTTL { // The keys of the lock itself may last for as long.
 		return
 	}
 	time.Sleep(time.Until(ends) - 20*ms)
-	for _, m := range w.masters {
-		w.never(w.dropped && len(m.held("")) > 0, "lost, and the MinHold is left: %v", m.held(""))
+	for _, m := range fx.models {
+		fx.failIf(fx.minHoldDropped && len(m.keysWithValue("")) > 0, "lost, and the MinHold is left: %v", m.keysWithValue(""))
 	}
-	if w.kept && w.begun&forces == 0 {
-		k, err := w.b.TryLock(background, "x")
-		w.never(!errors.Is(err, redlock.ErrHeld), "Unlock has confirmed the MinHold, and before its end TryLock says: %v", err)
-		_ = k.Unlock(background)
+	if fx.minHoldConfirmed && fx.started&forceUnlocks == 0 {
+		h, err := fx.peer.TryLock(background, "x")
+		fx.failIf(!errors.Is(err, redlock.ErrHeld), "Unlock has confirmed the MinHold, and before its end TryLock says: %v", err)
+		_ = h.Unlock(background)
 	}
 }
 
-// lock and slot note what a call has got. There must be no other holder then.
-func (w *world) lock(k handle, err error) error { return w.got(holder{k, false}, err) }
-func (w *world) slot(k handle, err error) error { return w.got(holder{k, true}, err) }
+// recordLock and recordPermit record an acquired handle and check mutual exclusion.
+func (fx *pairFixture) recordLock(h handle, err error) error {
+	return fx.recordHandle(trackedHandle{h, false}, err)
+}
+func (fx *pairFixture) recordPermit(h handle, err error) error {
+	return fx.recordHandle(trackedHandle{h, true}, err)
+}
 
-func (w *world) got(k holder, err error) error {
+func (fx *pairFixture) recordHandle(h trackedHandle, err error) error {
 	if err != nil {
 		return err
 	}
-	w.mu.Lock()
-	held := append(slices.Clone(w.others), w.h.holder)
-	w.others = append(w.others, k)
-	robbed, reads := w.begun&robs != 0, w.begun&downs != 0
-	w.mu.Unlock()
+	fx.mu.Lock()
+	held := append(slices.Clone(fx.others), fx.subject.trackedHandle)
+	fx.others = append(fx.others, h)
+	mayBeLost, reads := fx.started&mayLoseLock != 0, fx.started&downgrades != 0
+	fx.mu.Unlock()
 	values := map[string]bool{}
-	for _, new := range k.locks() {
-		values[new.Value()] = true
+	for _, added := range h.locks() {
+		values[added.Value()] = true
 		for _, other := range held {
 			for _, old := range other.locks() {
-				same := old.Value() == new.Value()
-				if old.Err() != nil || robbed {
+				same := old.Value() == added.Value()
+				if old.Err() != nil || mayBeLost {
 					continue
 				}
-				w.never(same && other.permit != k.permit, "two holders: a permit passes for a lock")
-				if k.permit && other.permit {
+				fx.failIf(same && other.permit != h.permit, "two holders: a permit and a lock share a value")
+				if h.permit && other.permit {
 					values[old.Value()] = true
-				} else if !k.permit && !other.permit && !same && old.Name() == new.Name() {
-					w.never(!protocol.IsReader(new.Value()) || !protocol.IsReader(old.Value()) && !reads, "two holders")
+				} else if !h.permit && !other.permit && !same && old.Name() == added.Name() {
+					fx.failIf(!protocol.IsReader(added.Value()) || !protocol.IsReader(old.Value()) && !reads, "two holders")
 				}
 			}
 		}
 	}
-	w.never(k.permit && len(values) > permits, "too many holders of permits")
+	fx.failIf(h.permit && len(values) > pairPermits, "too many holders of permits")
 	return nil
 }
 
-// settled judges what the calls have left, and whether it stays.
-func (w *world) settled() {
+// checkAfterCalls checks the state of the handles after both calls, and that held locks are still renewed.
+func (fx *pairFixture) checkAfterCalls() {
 	time.Sleep(50 * ms)
-	if w.bad {
-		time.Sleep(5 * time.Second) // until the nodes are back
+	if fx.hadOutage {
+		time.Sleep(5 * time.Second) // Wait until the nodes have recovered.
 	}
-	robbed, swapped := w.begun&robs != 0, w.begun&downs != 0 && w.bad
-	for _, value := range w.detached {
-		if value != "" && time.Now().Before(w.h.one.Until()) {
-			err := w.lock(w.b.Resume(background, "x", value))
-			w.never(err != nil && !robbed, "detached, and Resume says: %v", err)
+	mayBeLost, swapped := fx.started&mayLoseLock != 0, fx.started&downgrades != 0 && fx.hadOutage
+	for _, value := range fx.detached {
+		if value != "" && time.Now().Before(fx.subject.firstLock.Until()) {
+			err := fx.recordLock(fx.peer.Resume(background, "x", value))
+			fx.failIf(err != nil && !mayBeLost, "detached, and Resume says: %v", err)
 		}
 	}
-	w.agree(w.h.holder)
-	err, lapsed := w.h.Err(), w.lapsed()
-	w.never(w.done&ends != 0 && !errors.Is(err, redlock.ErrReleased) && !robbed && !swapped, "was released, and Err says: %v", err)
-	w.never(w.begun&ends == 0 && err != nil && !robbed && !swapped && !lapsed, "lost while all was well")
-	if w.done&forces != 0 && w.is&(lapses|long) == 0 && !w.bad {
-		notice := ttl/3 + 300*ms
-		if w.is&eager != 0 && w.state > 0 && w.first.is&w.second.is&robs != 0 {
-			notice = time.Until(w.h.Until()) // one node is repaired, as it missed that renewal, and one is away
+	fx.checkConsistency(fx.subject.trackedHandle)
+	err, lapsed := fx.subject.Err(), fx.mayHaveExpired()
+	fx.failIf(fx.succeeded&releasesLock != 0 && !errors.Is(err, redlock.ErrReleased) && !mayBeLost && !swapped, "was released, and Err says: %v", err)
+	fx.failIf(fx.started&releasesLock == 0 && err != nil && !mayBeLost && !swapped && !lapsed, "the lock was lost without a fault")
+	if fx.succeeded&forceUnlocks != 0 && fx.traits&(limitedLifetime|longLease) == 0 && !fx.hadOutage {
+		notice := defaultTTL/3 + 300*ms
+		if fx.traits&renewsImmediately != 0 && fx.state > 0 && fx.first.traits&fx.second.traits&mayLoseLock != 0 {
+			notice = time.Until(fx.subject.Until()) // One node is repaired, as it missed that renewal, and one is down.
 		}
 		time.Sleep(notice)
-		w.never(w.h.held(), "ForceUnlock: the next renewal has not noticed it")
+		fx.failIf(fx.subject.held(), "ForceUnlock: the next renewal has not noticed it")
 	}
-	live := slices.DeleteFunc(append(slices.Clone(w.others), w.h.holder), func(k holder) bool { return !k.held() })
-	if len(live) > 0 && (w.when == often || w.is&lapses != 0) {
-		time.Sleep(10 * ttl)
+	live := slices.DeleteFunc(append(slices.Clone(fx.others), fx.subject.trackedHandle), func(h trackedHandle) bool { return !h.held() })
+	if len(live) > 0 && (fx.delay == beforeEachRenewal || fx.traits&limitedLifetime != 0) {
+		time.Sleep(10 * defaultTTL)
 	} else if len(live) > 0 {
-		time.Sleep(ttl * 6 / 5) // enough to see that it is renewed
+		time.Sleep(defaultTTL * 6 / 5) // The lock survives this only if it is renewed.
 	}
-	for _, k := range live {
-		w.agree(k)
-		w.never(!k.held() && !robbed && w.is&lapses == 0, "lost while all was well")
+	for _, h := range live {
+		fx.checkConsistency(h)
+		fx.failIf(!h.held() && !mayBeLost && fx.traits&limitedLifetime == 0, "the lock was lost without a fault")
 	}
-	w.never(w.is&lapses != 0 && w.h.held(), "held for ever")
+	fx.failIf(fx.traits&limitedLifetime != 0 && fx.subject.held(), "the lock never expires")
 }
 
-// agree compares what a handle says with itself, and with the nodes.
-func (w *world) agree(k holder) {
-	err, ctx, left := k.Err(), k.Context(), time.Until(k.Until())
-	w.never((err == nil) != (ctx.Err() == nil), "Err is %v, the Context says %v", err, context.Cause(ctx))
-	w.never(err != nil && !errors.Is(err, context.Cause(ctx)), "Err is %v, the Context says %v", err, context.Cause(ctx))
-	w.never(err == nil && left <= 0 || errors.Is(err, redlock.ErrLost) && left > 0, "Err is %v, and Until says otherwise", err)
-	w.never(err != nil && !errors.Is(k.Reason(), context.Cause(ctx)), "Err is %v, and Reason %v", err, k.Reason())
-	w.never(k.Token() == 0 && w.is&unfenced == 0, "the token is 0")
-	for _, l := range k.locks() {
-		on := 0
-		for _, m := range w.masters {
-			on += min(1, len(m.held(l.Value())))
+// checkConsistency checks that the accessors of a handle agree with each other and with the nodes.
+func (fx *pairFixture) checkConsistency(h trackedHandle) {
+	err, ctx, left := h.Err(), h.Context(), time.Until(h.Until())
+	fx.failIf((err == nil) != (ctx.Err() == nil), "Err is %v, the Context says %v", err, context.Cause(ctx))
+	fx.failIf(err != nil && !errors.Is(err, context.Cause(ctx)), "Err is %v, the Context says %v", err, context.Cause(ctx))
+	fx.failIf(err == nil && left <= 0 || errors.Is(err, redlock.ErrLost) && left > 0, "Err is %v, and Until says otherwise", err)
+	fx.failIf(err != nil && !errors.Is(h.Reason(), context.Cause(ctx)), "Err is %v, and Reason %v", err, h.Reason())
+	fx.failIf(h.Token() == 0 && fx.traits&unfenced == 0, "the token is 0")
+	for _, lock := range h.locks() {
+		nodeCount := 0
+		for _, m := range fx.models {
+			nodeCount += min(1, len(m.keysWithValue(lock.Value())))
 		}
-		w.never(err == nil && on < 2 && w.begun&robs == 0, "held, and on %d nodes", on)
+		fx.failIf(err == nil && nodeCount < 2 && fx.started&mayLoseLock == 0, "held, and on %d nodes", nodeCount)
 	}
 }
 
-// free unlocks everything. Then anybody can have it, and no key is left.
-func (w *world) free() {
-	for _, m := range w.masters {
-		m.lose(delivered)
+// unlockAllAndCheck unlocks every handle, and checks that the lock and all permits are available and no key is left.
+func (fx *pairFixture) unlockAllAndCheck() {
+	for _, m := range fx.models {
+		m.setLoss(delivered)
 	}
 	var token uint64
-	for _, k := range append(slices.Clone(w.others), w.h.holder) {
-		before := k.Err()
+	for _, h := range append(slices.Clone(fx.others), fx.subject.trackedHandle) {
+		before := h.Err()
 		var err error
-		if k == w.h.holder {
-			err = w.unlock(background, w.h)
+		if h == fx.subject.trackedHandle {
+			err = fx.unlock(background, fx.subject)
 		} else {
-			err = k.Unlock(background)
+			err = h.Unlock(background)
 		}
-		w.never(err != nil && before == nil && w.begun&robs == 0, "Unlock at the end: %v", err)
-		if !k.permit {
-			token = max(token, k.Token())
+		fx.failIf(err != nil && before == nil && fx.started&mayLoseLock == 0, "Unlock at the end: %v", err)
+		if !h.permit {
+			token = max(token, h.Token())
 		}
 	}
-	if w.is&early != 0 || w.begun&^ends != 0 {
-		time.Sleep(20 * ms) // what failed is released in the background
+	if fx.traits&unlocksEarly != 0 || fx.started&^releasesLock != 0 {
+		time.Sleep(20 * ms) // Some releases finish in the background.
 	}
-	if w.bad {
-		time.Sleep(2 * ttl) // what could not be released expires
+	if fx.hadOutage {
+		time.Sleep(2 * defaultTTL) // Keys that could not be released expire.
 	}
-	if w.is&kept != 0 {
-		w.outlast()
+	if fx.traits&hasMinHold != 0 {
+		fx.checkMinHold()
 	}
-	if w.told { // The program has an operator end what Close could not release.
-		_ = w.b.ForceUnlock(background, "x")
-		_ = w.b.ForceUnlock(background, "y")
-		_ = w.b.Semaphore("x", permits).ForceUnlock(background)
+	if fx.closeFailed { // An operator removes the locks that Close could not release.
+		_ = fx.peer.ForceUnlock(background, "x")
+		_ = fx.peer.ForceUnlock(background, "y")
+		_ = fx.peer.Semaphore("x", pairPermits).ForceUnlock(background)
 	}
-	k, err := w.b.TryLock(background, "x")
-	w.never(err != nil, "all is unlocked, and TryLock says: %v", err)
-	w.never(err == nil && k.Token() <= token, "a later lock has a smaller token")
-	all, err := multilock.Permits(w.b.Semaphore("x", permits), permits).TryLock(background)
-	w.never(err != nil, "all is unlocked, and for all permits TryLock says: %v", err)
-	_, _ = k.Unlock(background), all.Unlock(background)
+	h, err := fx.peer.TryLock(background, "x")
+	fx.failIf(err != nil, "all is unlocked, and TryLock says: %v", err)
+	fx.failIf(err == nil && h.Token() <= token, "a later lock has a smaller token")
+	all, err := multilock.Permits(fx.peer.Semaphore("x", pairPermits), pairPermits).TryLock(background)
+	fx.failIf(err != nil, "all is unlocked, and for all permits TryLock says: %v", err)
+	_, _ = h.Unlock(background), all.Unlock(background)
 	time.Sleep(time.Second)
-	if w.state > 0 {
-		time.Sleep(2 * ttl) // what a node was not told expires
+	if fx.state > 0 {
+		time.Sleep(2 * defaultTTL) // Keys expire on a node that missed the release.
 	}
-	for i, m := range w.masters {
-		left := m.held("")
+	for i, m := range fx.models {
+		left := m.keysWithValue("")
 		if i == 0 {
-			left = slices.DeleteFunc(left, w.silentNodeMayKeep)
+			left = slices.DeleteFunc(left, fx.unresponsiveNodeMayKeep)
 		}
-		w.never(len(left) > 0, "left behind: %v", left)
+		fx.failIf(len(left) > 0, "left behind: %v", left)
 	}
 }
 
-// silentNodeMayKeep reports whether a key may stay on the first node, since that node was silent and nobody is left to
+// unresponsiveNodeMayKeep reports whether a key may stay on the first node, since that node was unresponsive and nobody is left to
 // release a long lock there. A closed Locker cannot. A detached lock has no holder, and ForceUnlock is never repeated.
-func (w *world) silentNodeMayKeep(key string) bool {
-	if w.is&long == 0 || !states[w.state].silentMinority {
+func (fx *pairFixture) unresponsiveNodeMayKeep(key string) bool {
+	if fx.traits&longLease == 0 || !fleetStates[fx.state].unresponsiveMinority {
 		return false
 	}
-	detached := slices.ContainsFunc(w.detached, func(value string) bool { return value != "" })
-	return w.begun&closes != 0 || key == "x" && detached && w.done&forces != 0
+	detached := slices.ContainsFunc(fx.detached, func(value string) bool { return value != "" })
+	return fx.started&closesLocker != 0 || key == "x" && detached && fx.succeeded&forceUnlocks != 0
 }

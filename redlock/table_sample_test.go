@@ -8,39 +8,39 @@ import (
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
-// The strides of the samples are primes, so that they do not keep meeting the same state, fate or moment.
+// The strides are prime, so that a sample does not always select the same fleet state, interruption or time.
 const (
 	shortStride = 23
 	slowStride  = 5
 	dailyStride = 13
 )
 
-var tableDay = flag.Int("day", 0, "play only the cells of this day; 13 consecutive days cover a table")
+var sampleDay = flag.Int("day", 0, "run only the cases of this day; 13 consecutive days cover a table")
 
-// sampleOf returns the cells of a table that this run plays. Samples with consecutive offsets have different cells.
-func sampleOf[Cell any](cells []Cell, offset int) (sample []Cell) {
+// sampleOf returns the cases of a matrix that this run runs. Samples with consecutive offsets have different cases.
+func sampleOf[Case any](cases []Case, offset int) (sample []Case) {
 	stride := shortStride
 	switch {
-	case *tableDay > 0:
+	case *sampleDay > 0:
 		stride = dailyStride
-		offset += *tableDay
+		offset += *sampleDay
 	case os.Getenv("TABLE") != "" || os.Getenv("REDLOCK_TEST_LONG") != "":
-		return cells
+		return cases
 	case slowtest.Enabled() && !racecrash.On:
 		stride = slowStride
 	}
-	for i := offset % stride; i < len(cells); i += stride {
-		sample = append(sample, cells[i])
+	for i := offset % stride; i < len(cases); i += stride {
+		sample = append(sample, cases[i])
 	}
 	return sample
 }
 
-// rankOfKind numbers the base kinds from 0, and likewise the other kinds. All base kinds have the same cells, and
-// there are more of them than slowStride. So with the rank as the offset, the slow run plays each usual pair of calls
+// rankOfKind numbers the base kinds from 0, and likewise the other kinds. All base kinds have the same cases, and
+// there are more of them than slowStride. So with the rank as the offset, the slow run runs each usual pair of calls
 // at each of its moments on at least one base kind.
 func rankOfKind(index int) (rank int) {
-	for _, earlier := range kinds[:index] {
-		if earlier.is&base == kinds[index].is&base {
+	for _, earlier := range handleKinds[:index] {
+		if earlier.traits&baseKind == handleKinds[index].traits&baseKind {
 			rank++
 		}
 	}

@@ -16,180 +16,180 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// world is one cell of the table while it is played.
-type world struct {
-	cell
-	masters []*master
-	lockers []*redlock.Locker
-	a, b    *redlock.Locker // a has the handle
-	h       *ours
-	bad     bool // a majority was away
+// pairFixture holds the state of one running case.
+type pairFixture struct {
+	pairCase
+	models      []*modelServer
+	lockers     []*redlock.Locker
+	owner, peer *redlock.Locker // The owner holds the handle under test.
+	subject     *subjectHandle
+	hadOutage   bool // A majority of the nodes was unavailable at some point.
 
-	mu          sync.Mutex
-	others      []holder // taken by calls, and the outer ones of nested handles
-	detached    []string
-	begun, done trait // of calls that have begun, and that have returned no error
-	endings     int   // calls that would release the handle
-	kept        bool  // an Unlock has confirmed the MinHold
-	dropped     bool  // an Unlock has found the lock lost, so there is no MinHold
-	told        bool  // Close has said that a long lock may stay
-	events      map[redlock.EventKind]int
-	faults      []string
+	mu                 sync.Mutex
+	others             []trackedHandle // These are the handles that calls acquired, and the outer handle of a nested one.
+	detached           []string
+	started, succeeded trait // These are the combined traits of the started and of the successful calls.
+	releaseCalls       int   // This counts the started calls that release the handle.
+	minHoldConfirmed   bool  // An Unlock has confirmed the MinHold.
+	minHoldDropped     bool  // An Unlock has found the lock lost, so there is no MinHold.
+	closeFailed        bool  // Close has said that a long lock may stay.
+	events             map[redlock.EventKind]int
+	violations         []string
 }
 
-// holder is a handle of ours or of others.
-type holder struct {
+// trackedHandle is any handle that a case has acquired.
+type trackedHandle struct {
 	handle
 	permit bool
 }
 
-// ours is the handle of a cell. For calls that a set does not have, one is its first lock.
-type ours struct {
-	holder
-	one   *redlock.Lock
-	value string
-	until time.Time // its first Until
-	began time.Time // a moment before it was taken
+// subjectHandle is the handle under test. Methods that a multi-lock lacks are called on firstLock.
+type subjectHandle struct {
+	trackedHandle
+	firstLock    *redlock.Lock
+	value        string
+	initialUntil time.Time
+	began        time.Time // The acquisition started at this time.
 }
 
-func (h holder) locks() []*redlock.Lock {
+func (h trackedHandle) locks() []*redlock.Lock {
 	switch k := h.handle.(type) {
 	case *multilock.Lock:
 		return k.Locks()
-	case inDo:
+	case lockInDo:
 		return []*redlock.Lock{k.Lock}
 	}
 	return []*redlock.Lock{h.handle.(*redlock.Lock)}
 }
 
-func (h holder) held() bool { return h.Err() == nil }
+func (h trackedHandle) held() bool { return h.Err() == nil }
 
-// never notes a fault if it is one.
-func (w *world) never(fault bool, format string, args ...any) {
-	if !fault {
+// failIf records a violation if the condition is true.
+func (fx *pairFixture) failIf(violation bool, format string, args ...any) {
+	if !violation {
 		return
 	}
-	what, _, _ := strings.Cut(fmt.Sprintf(format, args...), "; node ") // the same for all nodes and times
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !slices.Contains(w.faults, what) {
-		w.faults = append(w.faults, what)
+	what, _, _ := strings.Cut(fmt.Sprintf(format, args...), "; node ") // Drop the node details, so that equal violations are grouped.
+	fx.mu.Lock()
+	defer fx.mu.Unlock()
+	if !slices.Contains(fx.violations, what) {
+		fx.violations = append(fx.violations, what)
 	}
 }
 
-func (w *world) locker(opts ...redlock.Option) *redlock.Locker {
-	clients := make([]node.Client, len(w.masters))
-	for i, m := range w.masters {
+func (fx *pairFixture) newLocker(opts ...redlock.Option) *redlock.Locker {
+	clients := make([]node.Client, len(fx.models))
+	for i, m := range fx.models {
 		clients[i] = m
 	}
-	return w.lockerOn(clients, opts...)
+	return fx.newLockerOn(clients, opts...)
 }
 
-// tableMaxTTL is the MaxTTL of the nodes.
-const tableMaxTTL = 2 * ttl
+// matrixMaxTTL is the MaxTTL of the nodes.
+const matrixMaxTTL = 2 * defaultTTL
 
-func (w *world) lockerOn(clients []node.Client, opts ...redlock.Option) *redlock.Locker {
-	if w.is&long == 0 { // The option refuses long locks.
-		opts = append(opts, redlock.WithMaxTTL(tableMaxTTL))
+func (fx *pairFixture) newLockerOn(clients []node.Client, opts ...redlock.Option) *redlock.Locker {
+	if fx.traits&longLease == 0 { // The option refuses long locks.
+		opts = append(opts, redlock.WithMaxTTL(matrixMaxTTL))
 	}
-	l, err := redlock.NewClients(clients, append(opts, redlock.WithObserver(w.observe))...)
+	locker, err := redlock.NewClients(clients, append(opts, redlock.WithObserver(fx.observe))...)
 	if err != nil {
 		panic(err)
 	}
-	w.lockers = append(w.lockers, l)
-	return l
+	fx.lockers = append(fx.lockers, locker)
+	return locker
 }
 
-func (w *world) observe(_ context.Context, e redlock.Event) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.events[e.Kind]++
+func (fx *pairFixture) observe(_ context.Context, e redlock.Event) {
+	fx.mu.Lock()
+	defer fx.mu.Unlock()
+	fx.events[e.Kind]++
 	if e.Kind == redlock.AcquireEnded && e.Err == nil {
-		w.events["held"]++
+		fx.events["held"]++
 	}
 }
 
-// play runs a cell, and returns what is wrong.
-func (c cell) play(t *testing.T) []string {
-	return c.in(t, func(w *world) {
+// run runs the case and returns the violations that it found.
+func (c pairCase) run(t *testing.T) []string {
+	return c.withFixture(t, func(fx *pairFixture) {
 		began := time.Now()
-		h := w.taken()
-		w.h = &ours{h, h.locks()[0], h.locks()[0].Value(), h.Until(), began}
+		h := fx.mustAcquireSubject()
+		fx.subject = &subjectHandle{h, h.locks()[0], h.locks()[0].Value(), h.Until(), began}
 		time.Sleep(10 * ms)
-		states[c.state].set(w)
-		w.meet()
-		w.settled()
-		w.free()
+		fleetStates[c.state].apply(fx)
+		fx.runBothCalls()
+		fx.checkAfterCalls()
+		fx.unlockAllAndCheck()
 	})
 }
 
-// in runs f in a world of its own, and adds what its events say.
-func (c cell) in(t *testing.T, f func(w *world)) []string {
-	w := &world{cell: c, events: map[redlock.EventKind]int{}}
+// withFixture calls f with a new fixture in a bubble, checks that the events are balanced, and returns all violations.
+func (c pairCase) withFixture(t *testing.T, f func(fx *pairFixture)) []string {
+	fx := &pairFixture{pairCase: c, events: map[redlock.EventKind]int{}}
 	synctest.Test(t, func(*testing.T) {
-		defer time.AfterFunc(time.Hour, func() { panic(c.String() + ": runs for ever") }).Stop()
+		defer time.AfterFunc(time.Hour, func() { panic(c.String() + ": the test hangs") }).Stop()
 		for i := range 3 {
-			w.masters = append(w.masters, newMaster(i))
+			fx.models = append(fx.models, newModelServer(i))
 		}
-		w.b, w.a = w.locker(), w.locker(c.opts...)
-		operator := w.b
-		if c.is&long != 0 {
-			operator = w.locker(redlock.WithMaxTTL(tableMaxTTL))
+		fx.peer, fx.owner = fx.newLocker(), fx.newLocker(c.opts...)
+		operator := fx.peer
+		if c.traits&longLease != 0 {
+			operator = fx.newLocker(redlock.WithMaxTTL(matrixMaxTTL))
 		}
 		if err := operator.Bootstrap(background); err != nil {
 			panic(err)
 		}
-		f(w)
-		for _, l := range w.lockers {
-			_ = l.Close()
+		f(fx)
+		for _, locker := range fx.lockers {
+			_ = locker.Close()
 		}
-		e := w.events
-		w.never(e[redlock.AcquireStarted] != e[redlock.AcquireEnded] || e[redlock.WaitStarted] != e[redlock.WaitEnded], "events: a call has no end")
-		w.never(e["held"] != e[redlock.LockLost]+e[redlock.LockDetached]+e[redlock.ReleaseEnded], "events: a lock has no end, or two")
+		e := fx.events
+		fx.failIf(e[redlock.AcquireStarted] != e[redlock.AcquireEnded] || e[redlock.WaitStarted] != e[redlock.WaitEnded], "events: a call has no end")
+		fx.failIf(e["held"] != e[redlock.LockLost]+e[redlock.LockDetached]+e[redlock.ReleaseEnded], "events: a lock has no end, or two")
 	})
-	return w.faults
+	return fx.violations
 }
 
-func (w *world) taken() holder {
-	k, err := w.take(w)
+func (fx *pairFixture) mustAcquireSubject() trackedHandle {
+	lock, err := fx.acquire(fx)
 	if err != nil {
-		panic(w.String() + ": " + err.Error())
+		panic(fx.String() + ": " + err.Error())
 	}
-	return holder{k, w.is&permit != 0}
+	return trackedHandle{lock, fx.traits&isPermit != 0}
 }
 
-// meet makes the two calls, the second one when the cell wants it.
-func (w *world) meet() {
+// runBothCalls starts the first call, and makes the second after the delay of the case.
+func (fx *pairFixture) runBothCalls() {
 	var first sync.WaitGroup
-	first.Go(func() { w.call(w.first) })
-	times, pause := 1, max(w.when, 0)
-	switch w.when {
-	case often:
-		times, pause = 3, time.Until(w.h.Until())*3/10
-	case afterwards:
+	first.Go(func() { fx.runCall(fx.first) })
+	times, pause := 1, max(fx.delay, 0)
+	switch fx.delay {
+	case beforeEachRenewal:
+		times, pause = 3, time.Until(fx.subject.Until())*3/10
+	case afterFirstReturns:
 		first.Wait()
 	}
 	for range times {
 		time.Sleep(pause)
-		w.call(w.second)
+		fx.runCall(fx.second)
 	}
 	first.Wait()
 }
 
-// findings has the cells in which each fault was found.
-type findings map[string][]string
+// violationReport maps each violation to the cases in which it occurred.
+type violationReport map[string][]string
 
-func (f findings) add(cell string, faults []string) {
-	for _, fault := range faults {
-		f[fault] = append(f[fault], cell)
+func (f violationReport) add(caseName string, violations []string) {
+	for _, violation := range violations {
+		f[violation] = append(f[violation], caseName)
 	}
 }
 
-// report fails the test once for each fault.
-func (f findings) report(t *testing.T) {
+// report fails the test once for each distinct violation.
+func (f violationReport) report(t *testing.T) {
 	t.Helper()
-	for _, fault := range slices.Sorted(maps.Keys(f)) {
-		cells := slices.Sorted(slices.Values(f[fault]))
-		t.Errorf("%s: %d cells, from\n\t%s\nto\n\t%s", fault, len(cells), cells[0], cells[len(cells)-1])
+	for _, violation := range slices.Sorted(maps.Keys(f)) {
+		cases := slices.Sorted(slices.Values(f[violation]))
+		t.Errorf("%s: %d cases, from\n\t%s\nto\n\t%s", violation, len(cases), cases[0], cases[len(cases)-1])
 	}
 }

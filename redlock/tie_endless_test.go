@@ -9,80 +9,80 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// This file tests how long a try stays in a tie that does not end.
+// The following tests check how long a non-blocking call keeps retrying in a tie that never resolves.
 
 func TestTieThatNeverEndsIsGivenUp(t *testing.T) {
-	tries := map[string]tryKind{"a name": tryName, "a set": trySet("b", "a"), "a permit": tryPermit}
-	rows(t, modelled(3), tries, func(direct *client, try tryKind) {
-		c := inEndlessTie(direct)
+	tries := map[string]tryFunc{"a single lock": trySingleLock, "a multi-lock": tryMultiLock("b", "a"), "a permit": tryPermit}
+	forEachCase(t, modelNodes(3), tries, func(direct *client, try tryFunc) {
+		c := newClientInEndlessTie(direct)
 		err := errOf(try(c, "job"))
-		c.is(err, redlock.ErrNoQuorum)
-		c.says(err, "split the vote")
-		c.within(2*nodeTimeout, 3*nodeTimeout)
-		c.clean()
+		c.assertErrorIs(err, redlock.ErrNoQuorum)
+		c.assertErrorContains(err, "split the vote")
+		c.assertElapsedBetween(2*nodeTimeout, 3*nodeTimeout)
+		c.healAndAssertClean()
 	})
 }
 
 func TestWaitForNodesOutlastsATie(t *testing.T) {
-	modelled(3).play(t, func(direct *client) {
-		c := inEndlessTie(direct)
-		direct.setAfter(2*sec, well, 2)
-		c.done(c.get(trying, redlock.WaitForNodes(time.Minute)))
+	modelNodes(3).run(t, func(direct *client) {
+		c := newClientInEndlessTie(direct)
+		direct.setLinksAfter(2*sec, healthy, node2)
+		c.unlockAndAssertClean(c.mustAcquire(tryLock, redlock.WaitForNodes(time.Minute)))
 	})
 }
 
-// A rival may win at any time, even if a minority is in quarantine. A later lock could repeat its run.
+// A competitor may win at any time, even if a minority is in quarantine. A later lock could repeat its run.
 func TestJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
-	modelled(3).play(t, func(direct *client) {
-		c := inEndlessTie(direct)
-		direct.set(well, 2)
-		direct.set(faulty(node.ErrQuarantine), 2)
-		err := c.err(trying, redlock.WaitForNodes(time.Minute), redlock.MinHold(2*sec))
-		c.is(err, redlock.ErrNoQuorum)
-		c.says(err, "vote was split")
-		c.within(sec, sec+250*ms)
+	modelNodes(3).run(t, func(direct *client) {
+		c := newClientInEndlessTie(direct)
+		direct.setLinks(healthy, node2)
+		direct.setLinks(temporaryError(node.ErrQuarantine), node2)
+		err := c.acquireErr(tryLock, redlock.WaitForNodes(time.Minute), redlock.MinHold(2*sec))
+		c.assertErrorIs(err, redlock.ErrNoQuorum)
+		c.assertErrorContains(err, "vote was split")
+		c.assertElapsedBetween(sec, sec+250*ms)
 	})
 }
 
 // Each attempt of a Join makes new inner calls, which must not count the time anew.
 func TestJoinedJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
-	modelled(3).play(t, func(direct *client) {
-		c := inEndlessTie(direct)
-		direct.set(dead, 1)
-		direct.setAfter(800*ms, well, 1)
-		direct.setAfter(sec+50*ms, well, 2)
+	modelNodes(3).run(t, func(direct *client) {
+		c := newClientInEndlessTie(direct)
+		direct.setLinks(refuseConnections, node1)
+		direct.setLinksAfter(800*ms, healthy, node1)
+		direct.setLinksAfter(sec+50*ms, healthy, node2)
 		joined := multilock.Join(multilock.On(c.Locker, "a"), multilock.On(direct.Locker, "b"))
-		c.is(errOf(joined.TryLock(background, redlock.WaitForNodes(time.Minute), redlock.MinHold(2*sec))), redlock.ErrNoQuorum)
+		c.assertErrorIs(errOf(joined.TryLock(background, redlock.WaitForNodes(time.Minute), redlock.MinHold(2*sec))), redlock.ErrNoQuorum)
 	})
 }
 
-func TestTryWithoutAVoteLeavesTheTieToItsRivals(t *testing.T) {
-	modelled(3).play(t, func(direct *client) {
-		c := inEndlessTie(direct)
-		c.seize(ttl, 1)
-		c.is(c.err(trying), redlock.ErrHeld)
-		c.same("rounds", direct.count(node.Acquire, 1), 1)
+func TestTryLockWithoutAVoteLeavesTheTieToItsCompetitors(t *testing.T) {
+	modelNodes(3).run(t, func(direct *client) {
+		c := newClientInEndlessTie(direct)
+		c.plantForeignLock(defaultTTL, node1)
+		c.assertErrorIs(c.acquireErr(tryLock), redlock.ErrHeld)
+		c.assertEqual("rounds", direct.requestCount(node.Acquire, node1), 1)
 	})
 }
 
-// The Wait ends the wait for each roll-back before the client has learned of its grant.
-func TestTryWhoseVoteIsLateStaysInATieForFiveRounds(t *testing.T) {
-	modelled(3).play(t, func(direct *client) {
-		c := inEndlessTie(direct)
-		direct.set(takes(ms, 3*nodeTimeout), 1)
-		direct.set(func(w *weather) { w.timeout = sec }, 1)
-		c.is(c.err(trying, redlock.Wait(ms)), redlock.ErrNoQuorum)
-		c.same("rounds", direct.count(node.Acquire, 1), 5)
+// The Wait ends the wait for each rollback before the client has learned of its grant.
+func TestTryLockWhoseVoteIsLateStaysInATieForFiveRounds(t *testing.T) {
+	modelNodes(3).run(t, func(direct *client) {
+		c := newClientInEndlessTie(direct)
+		direct.setLinks(latency(ms, 3*nodeTimeout), node1)
+		direct.setLinks(func(w *linkState) { w.timeout = sec }, node1)
+		c.assertErrorIs(c.acquireErr(tryLock, redlock.Wait(ms)), redlock.ErrNoQuorum)
+		c.assertEqual("rounds", direct.requestCount(node.Acquire, node1), 5)
 	})
 }
 
-func TestTryThatLacksVotesBesideARivalAsksOnceMoreWithinItsWait(t *testing.T) {
+func TestContendedTryLockWithoutQuorumRetriesOnceWithinItsWait(t *testing.T) {
 	for wait, rounds := range map[time.Duration]int{nodeTimeout + 20*ms: 1, time.Minute: 2} {
-		modelled(3).play(t, func(direct *client) {
-			c := inEndlessTie(direct)
-			direct.set(hung, 1)
-			c.is(c.err(trying, redlock.Wait(wait)), redlock.ErrNoQuorum)
-			c.same("rounds", direct.count(node.Acquire, 1), rounds)
+		modelNodes(3).run(t, func(direct *client) {
+			c := newClientInEndlessTie(direct)
+			direct.setLinks(dropRequests, node1)
+			c.assertErrorIs(c.acquireErr(tryLock, redlock.Wait(wait)), redlock.ErrNoQuorum)
+			c.assertEqual("rounds", direct.requestCount(node.Acquire, node1), rounds)
 		})
 	}
 }

@@ -12,18 +12,18 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// This file tests that exactly one of several tries wins when they split the votes.
+// These tests check that exactly one of several non-blocking calls wins when they split the votes.
 
-// Both clients pause equally long, so only their agreement on the tie-breaking node can part them.
-func TestEveryKindOfTryBreaksATie(t *testing.T) {
-	for name, r := range allRivals {
+// Both clients have the same retry delay, so only their agreement on the tie-breaking node can resolve the tie.
+func TestEveryNonBlockingCallBreaksATie(t *testing.T) {
+	for name, r := range competingCallPairs {
 		t.Run(name, func(t *testing.T) {
-			rows(t, modelled(3, every(4*ms)), deadOrHung, func(a *client, away strike) {
-				b := nearToOtherNodes(a, away, every(4*ms))
+			forEachCase(t, modelNodes(3, retryEvery(4*ms)), nodeOutages, func(a *client, fault linkFault) {
+				b := newTiedCompetitor(a, fault, retryEvery(4*ms))
 				for i := range 12 {
-					a.start()
-					r.race(a, b, fmt.Sprint("job", i))
-					a.within(0, 8*nodeTimeout)
+					a.resetStopwatch()
+					r.assertOneWins(a, b, fmt.Sprint("job", i))
+					a.assertElapsedBetween(0, 8*nodeTimeout)
 					time.Sleep(sec)
 				}
 			})
@@ -33,80 +33,82 @@ func TestEveryKindOfTryBreaksATie(t *testing.T) {
 
 // Releases are slow, so after a tie each search for a permit finds the slot still taken.
 func TestTieForAPermitThatLooksTakenAfterwards(t *testing.T) {
-	modelled(3, every(4*ms)).play(t, func(a *client) {
-		b := nearToOtherNodes(a, dead, every(4*ms))
-		slowReleases := func(w *weather) {
-			oneWay := w.there
+	modelNodes(3, retryEvery(4*ms)).run(t, func(a *client) {
+		b := newTiedCompetitor(a, refuseConnections, retryEvery(4*ms))
+		slowReleases := func(w *linkState) {
+			oneWay := w.requestDelay
 			w.reorder = true
-			w.delay = func(req node.Request) (there, back time.Duration) {
+			w.delayFor = func(req node.Request) (requestDelay, replyDelay time.Duration) {
 				if req.Op == node.Release {
 					return 20 * ms, oneWay
 				}
 				return oneWay, oneWay
 			}
 		}
-		a.set(slowReleases)
-		b.set(slowReleases)
-		allRivals["TryAcquire"].race(a, b, "job")
+		a.setLinks(slowReleases)
+		b.setLinks(slowReleases)
+		competingCallPairs["TryAcquire"].assertOneWins(a, b, "job")
 	})
 }
 
 // An old key on a minority of the nodes is no holder, and its node does not break the tie.
-func TestTieBesideALeftoverKey(t *testing.T) {
-	modelled(3, every(4*ms)).play(t, func(a *client) {
-		b := nearToOtherNodes(a, well, every(4*ms))
+func TestTieWithALeftoverKey(t *testing.T) {
+	modelNodes(3, retryEvery(4*ms)).run(t, func(a *client) {
+		b := newTiedCompetitor(a, healthy, retryEvery(4*ms))
 		for i := range 12 {
 			job := fmt.Sprint("job", i)
-			a.servers[2].put(job+"b", stranger, ttl/2)
-			allRivals["TryLock"].race(a, b, job)
+			a.servers[2].put(job+"b", foreignValue, defaultTTL/2)
+			competingCallPairs["TryLock"].assertOneWins(a, b, job)
 		}
 	})
 }
 
-// Each client learns of the old key and of its rival's key before it learns of its own vote.
-func TestTieBesideALeftoverKeyWhenTheGrantsComeLast(t *testing.T) {
-	modelled(3, every(4*ms)).play(t, func(a *client) {
-		b := a.client(every(4 * ms))
-		a.set(takes(2*ms, 2*ms))
-		b.set(takes(2*ms, 2*ms))
-		a.set(takes(ms, 5*ms), 0)
-		b.set(takes(ms, 5*ms), 1)
-		a.servers[2].put("jobb", stranger, ttl/2)
-		allRivals["TryLock"].race(a, b, "job")
+// Each client learns of the old key and of its competitor's key before it learns of its own vote.
+func TestTieWithALeftoverKeyWhenTheGrantsComeLast(t *testing.T) {
+	modelNodes(3, retryEvery(4*ms)).run(t, func(a *client) {
+		b := a.newClient(retryEvery(4 * ms))
+		a.setLinks(latency(2*ms, 2*ms))
+		b.setLinks(latency(2*ms, 2*ms))
+		a.setLinks(latency(ms, 5*ms), node0)
+		b.setLinks(latency(ms, 5*ms), node1)
+		a.servers[2].put("jobb", foreignValue, defaultTTL/2)
+		competingCallPairs["TryLock"].assertOneWins(a, b, "job")
 	})
 }
 
-// Each node lacks another slot, so a set has to take its permits one by one.
-func TestTieOfSetsThatTakePermitsOneByOne(t *testing.T) {
-	modelled(3, every(4*ms)).play(t, func(a *client) {
-		b := nearToOtherNodes(a, well, every(4*ms))
+// Each node lacks another slot, so a multi-lock has to take its permits one by one.
+func TestTieOfMultiLocksThatTakePermitsOneByOne(t *testing.T) {
+	modelNodes(3, retryEvery(4*ms)).run(t, func(a *client) {
+		b := newTiedCompetitor(a, healthy, retryEvery(4*ms))
 		for i := range 12 {
 			job := fmt.Sprint("job", i)
 			slots, err := a.Semaphore(job, 3).Inspect(background)
-			a.ok(err)
+			a.assertNoError(err)
 			for j, slot := range slots {
-				a.servers[2-j].put(slot.Name, stranger, ttl/2)
+				a.servers[2-j].put(slot.Name, foreignValue, defaultTTL/2)
 			}
-			rivals{first: tryPermits(3, 3), second: tryPermits(3, 3)}.race(a, b, job)
+			competingCalls{first: tryPermits(3, 3), second: tryPermits(3, 3)}.assertOneWins(a, b, job)
 		}
 	})
 }
 
-// Six clients try within 4 ms, and the nodes are about 10 ms away. Any two of the sets exclude each other.
-func TestOneOfManyTriesForSetsOrPermitsWins(t *testing.T) {
-	crowds := map[string][]tryKind{
-		"sets with a common name":    {trySet("a", "b"), trySet("c", "b"), tryName},
-		"sets without a common name": {trySet("a", "b"), trySet("b", "c"), trySet("c", "a")},
-		"a permit":                   {tryPermit},
-		"sets of permits":            {tryPermits(2, 3)},
+// Six clients try within 4 ms, and the nodes are about 10 ms away. Any two of the multi-locks exclude each other.
+func TestOneOfManyCallsForMultiLocksOrPermitsWins(t *testing.T) {
+	groups := map[string][]tryFunc{
+		"multi-locks with a common name":    {tryMultiLock("a", "b"), tryMultiLock("c", "b"), trySingleLock},
+		"multi-locks without a common name": {tryMultiLock("a", "b"), tryMultiLock("b", "c"), tryMultiLock("c", "a")},
+		"a permit":                          {tryPermit},
+		"multi-locks of permits":            {tryPermits(2, 3)},
 	}
-	rows(t, modelled(5), crowds, func(f *client, kinds []tryKind) {
-		dice := newDice(1)
+	forEachCase(t, modelNodes(5), groups, func(f *client, kinds []tryFunc) {
+		random := newLockedRand(1)
 		var clients []*client
 		for range 6 {
-			c := f.client(unobserved)
-			c.set(func(w *weather) {
-				w.delay = func(node.Request) (there, back time.Duration) { return 8*ms + dice.upTo(4*ms), 8*ms + dice.upTo(4*ms) }
+			c := f.newClient(withoutObserver)
+			c.setLinks(func(w *linkState) {
+				w.delayFor = func(node.Request) (requestDelay, replyDelay time.Duration) {
+					return 8*ms + random.upTo(4*ms), 8*ms + random.upTo(4*ms)
+				}
 			})
 			clients = append(clients, c)
 		}
@@ -115,22 +117,22 @@ func TestOneOfManyTriesForSetsOrPermitsWins(t *testing.T) {
 			var tries []func() error
 			for i, c := range clients {
 				try := func(context.Context) error { return errOf(kinds[i%len(kinds)](c, job)) }
-				tries = append(tries, beginAfter(dice.upTo(4*ms), try))
+				tries = append(tries, startCallAfter(random.upTo(4*ms), try))
 			}
 			won := slices.DeleteFunc(tries, func(result func() error) bool { return errors.Is(result(), redlock.ErrHeld) })
-			f.same(job+": tries that were not told that it is held", len(won), 1)
+			f.assertEqual(job+": calls that did not return ErrHeld", len(won), 1)
 		}
 	})
 }
 
 func TestOneOfThreeDistantHostsWinsWhileANodeIsDead(t *testing.T) {
-	modelled(3).play(t, func(f *client) {
+	modelNodes(3).run(t, func(f *client) {
 		var hosts []*client
 		for _, oneWay := range [][2]time.Duration{{61 * ms, 97 * ms}, {33 * ms, 100 * ms}, {51 * ms, 23 * ms}} {
-			c := f.client(every(4 * ms))
-			c.set(dead, 2)
+			c := f.newClient(retryEvery(4 * ms))
+			c.setLinks(refuseConnections, node2)
 			for i, d := range oneWay {
-				c.set(takes(d, d), i)
+				c.setLinks(latency(d, d), i)
 			}
 			hosts = append(hosts, c)
 		}
@@ -138,10 +140,10 @@ func TestOneOfThreeDistantHostsWinsWhileANodeIsDead(t *testing.T) {
 			job := fmt.Sprint("job", round)
 			var tries []func() error
 			for _, c := range hosts {
-				tries = append(tries, begin(func(context.Context) error { return errOf(tryName(c, job)) }))
+				tries = append(tries, startCall(func(context.Context) error { return errOf(trySingleLock(c, job)) }))
 			}
 			won := slices.DeleteFunc(tries, func(result func() error) bool { return result() != nil })
-			f.same(job+": winners", len(won), 1)
+			f.assertEqual(job+": winners", len(won), 1)
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// This file reads and makes the calls of the API in a scene.
+// This file reads and makes the calls of the API in a scenario.
 
 // methodKey is the key under which the context of a call has the name of the method, so that events can show
 // which context they got.
@@ -21,18 +21,18 @@ type methodKey struct{}
 
 // callResult is what a call has returned, or why a lock was lost.
 type callResult struct {
-	// returned is false while the call is under way.
+	// returned is false while the call is in progress.
 	returned bool
 	// at is the time on the stopwatch at which the call returned.
 	at  time.Duration
 	err error
-	// text describes what the call returned beside its error.
+	// text describes the results other than the error.
 	text string
 	// numbers has the values that want lines can bound: "until", "token" and "left".
 	numbers map[string]time.Duration
 }
 
-// String returns the result as a scene records it.
+// String returns the result as a scenario records it.
 func (r callResult) String() string {
 	if r.err == nil {
 		return cmp.Or(r.text, "ok")
@@ -44,7 +44,7 @@ func (r callResult) String() string {
 type apiCall func(context.Context) callResult
 
 // readCall reads a call such as "a Lock Fair deadline=1s &".
-func (s *stage) readCall(step *scenario.Step, caller, method string) func() {
+func (s *scenarioRunner) readCall(step *scenario.Step, caller, method string) func() {
 	inBackground := step.Flag("&")
 	newContext := s.readContext(step)
 	call := s.readAcquisition(step, caller, method)
@@ -69,8 +69,8 @@ func (s *stage) readCall(step *scenario.Step, caller, method string) func() {
 	return run
 }
 
-// beginResult notes that a call is under way, and returns the place for its result.
-func (s *stage) beginResult(caller, method string) *callResult {
+// beginResult notes that a call is in progress, and returns the place for its result.
+func (s *scenarioRunner) beginResult(caller, method string) *callResult {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	result := &callResult{}
@@ -79,7 +79,7 @@ func (s *stage) beginResult(caller, method string) *callResult {
 }
 
 // endResult notes that a call has returned now.
-func (s *stage) endResult(result *callResult, got callResult) {
+func (s *scenarioRunner) endResult(result *callResult, got callResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	*result = got
@@ -88,34 +88,34 @@ func (s *stage) endResult(result *callResult, got callResult) {
 }
 
 // readContext reads the word that says which context a call gets.
-func (s *stage) readContext(step *scenario.Step) func() context.Context {
+func (s *scenarioRunner) readContext(step *scenario.Step) func() context.Context {
 	if outer, ok := step.Option("within"); ok {
 		return s.handleOf(step, outer).Context
 	}
 	if value, ok := step.Option("deadline"); ok {
 		d := step.ParseDuration(value)
-		return func() context.Context { return s.ending(d) }
+		return func() context.Context { return s.ctxWithTimeout(d) }
 	}
 	if value, ok := step.Option("cancel"); ok {
 		d := step.ParseDuration(value)
-		return func() context.Context { return cancelled(d) }
+		return func() context.Context { return ctxCanceledAfter(d) }
 	}
 	return func() context.Context { return s.ctx }
 }
 
 // handleOf returns the last lock of a caller, which is nil if the caller has only tried to acquire one.
-func (s *stage) handleOf(step *scenario.Step, caller string) *redlock.Lock {
+func (s *scenarioRunner) handleOf(step *scenario.Step, caller string) *redlock.Lock {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	k, ok := s.handles[caller]
+	lock, ok := s.handles[caller]
 	if !ok {
 		step.Fatalf("%q has never asked for a lock", caller)
 	}
-	return k
+	return lock
 }
 
 // readAcquisition reads a call that returns a lock. It returns nil for any other method.
-func (s *stage) readAcquisition(step *scenario.Step, caller, method string) apiCall {
+func (s *scenarioRunner) readAcquisition(step *scenario.Step, caller, method string) apiCall {
 	acquire := s.readAcquireMethod(step, method)
 	if acquire == nil {
 		return nil
@@ -137,44 +137,44 @@ func (s *stage) readAcquisition(step *scenario.Step, caller, method string) apiC
 		s.handles[caller] = nil
 	}
 	return func(ctx context.Context) callResult {
-		k, err := acquire(c, ctx, opts...)
+		lock, err := acquire(c, ctx, opts...)
 		if err == nil {
-			s.track(caller, k)
+			s.track(caller, lock)
 			if !reentrant && !strings.HasSuffix(method, "Acquire") {
-				s.checkTokenRises(caller, k)
+				s.checkTokenRises(caller, lock)
 			}
 		}
-		return s.lockResult(k, err)
+		return s.lockResult(lock, err)
 	}
 }
 
 // readAcquireMethod reads the arguments of a method that returns a lock. It returns nil for any other method.
-func (s *stage) readAcquireMethod(step *scenario.Step, method string) way {
+func (s *scenarioRunner) readAcquireMethod(step *scenario.Step, method string) acquireFunc {
 	switch method {
 	case "Lock":
-		return on(step.StringOption("name", "x"), (*redlock.Locker).Lock)
+		return acquireNamed(step.StringOption("name", "x"), (*redlock.Locker).Lock)
 	case "TryLock":
-		return on(step.StringOption("name", "x"), (*redlock.Locker).TryLock)
+		return acquireNamed(step.StringOption("name", "x"), (*redlock.Locker).TryLock)
 	case "RLock":
-		return on(step.StringOption("name", "x"), (*redlock.Locker).RLock)
+		return acquireNamed(step.StringOption("name", "x"), (*redlock.Locker).RLock)
 	case "TryRLock":
-		return on(step.StringOption("name", "x"), (*redlock.Locker).TryRLock)
+		return acquireNamed(step.StringOption("name", "x"), (*redlock.Locker).TryRLock)
 	case "Acquire":
-		return acquiring(step.IntOption("permits", 1))
+		return acquirePermit(step.IntOption("permits", 1))
 	case "TryAcquire":
-		return tryAcquiring(step.IntOption("permits", 1))
+		return tryAcquirePermit(step.IntOption("permits", 1))
 	case "Resume":
 		if owner, ok := step.Option("from"); ok {
-			return resuming(s.handleOf(step, owner).Value())
+			return resumeValue(s.handleOf(step, owner).Value())
 		}
 		step.OneOf("wrong-value")
-		return resuming("wrong")
+		return resumeValue("wrong")
 	}
 	return nil
 }
 
 // readLockerCall reads a call of a Locker that returns no lock. It returns nil for any other method.
-func (s *stage) readLockerCall(step *scenario.Step, caller, method string) apiCall {
+func (s *scenarioRunner) readLockerCall(step *scenario.Step, caller, method string) apiCall {
 	c := s.lockerOf(caller)
 	switch method {
 	case "Close":
@@ -193,41 +193,41 @@ func (s *stage) readLockerCall(step *scenario.Step, caller, method string) apiCa
 }
 
 // readHandleCall reads a call of a method of the caller's last lock.
-func (s *stage) readHandleCall(step *scenario.Step, caller, method string) apiCall {
-	k := s.handleOf(step, caller)
+func (s *scenarioRunner) readHandleCall(step *scenario.Step, caller, method string) apiCall {
+	lock := s.handleOf(step, caller)
 	switch method {
 	case "Unlock":
-		return func(ctx context.Context) callResult { return s.lockResult(k, k.Unlock(ctx)) }
+		return func(ctx context.Context) callResult { return s.lockResult(lock, lock.Unlock(ctx)) }
 	case "Extend":
-		return func(ctx context.Context) callResult { return s.lockResult(k, k.Extend(ctx)) }
+		return func(ctx context.Context) callResult { return s.lockResult(lock, lock.Extend(ctx)) }
 	case "Downgrade":
-		return func(ctx context.Context) callResult { return s.lockResult(k, k.Downgrade(ctx)) }
+		return func(ctx context.Context) callResult { return s.lockResult(lock, lock.Downgrade(ctx)) }
 	case "Detach":
-		return func(context.Context) callResult { return s.lockResult(k, errOf(k.Detach())) }
+		return func(context.Context) callResult { return s.lockResult(lock, errOf(lock.Detach())) }
 	case "ExtendFor":
 		d := step.Duration()
-		return func(ctx context.Context) callResult { return s.lockResult(k, k.ExtendFor(ctx, d)) }
+		return func(ctx context.Context) callResult { return s.lockResult(lock, lock.ExtendFor(ctx, d)) }
 	case "SetMinHold":
 		d := step.Duration()
 		return func(context.Context) callResult {
-			k.SetMinHold(d)
-			return s.lockResult(k, nil)
+			lock.SetMinHold(d)
+			return s.lockResult(lock, nil)
 		}
 	case "Reason":
 		return func(context.Context) callResult {
-			reason := k.Reason()
-			cause := context.Cause(k.Context())
-			s.that(errors.Is(reason, cause), "Reason is %v, but the Context says %v", reason, cause)
-			return s.lockResult(k, reason)
+			reason := lock.Reason()
+			cause := context.Cause(lock.Context())
+			s.assertTrue(errors.Is(reason, cause), "Reason is %v, but the Context says %v", reason, cause)
+			return s.lockResult(lock, reason)
 		}
 	case "Until":
 		return func(context.Context) callResult {
-			until := s.stopwatchAt(k.Until())
+			until := s.stopwatchAt(lock.Until())
 			return callResult{text: until.String(), numbers: map[string]time.Duration{"until": until}}
 		}
 	case "Released":
 		return func(ctx context.Context) callResult {
-			released, err := k.Released(ctx)
+			released, err := lock.Released(ctx)
 			return callResult{err: err, text: fmt.Sprint(released)}
 		}
 	}
@@ -236,52 +236,52 @@ func (s *stage) readHandleCall(step *scenario.Step, caller, method string) apiCa
 }
 
 // track makes a new lock the caller's handle, and arranges for its loss to be logged.
-func (s *stage) track(caller string, k *redlock.Lock) {
-	s.must(k, nil)
+func (s *scenarioRunner) track(caller string, lock *redlock.Lock) {
+	s.mustLock(lock, nil)
 	loss := s.beginResult(caller, "lost")
-	context.AfterFunc(k.Context(), func() {
-		s.ended(k, context.Cause(k.Context()))
-		if k.Err() == redlock.ErrLost {
-			s.endResult(loss, callResult{err: k.Reason()})
-			s.log(logEntry{rank: rankBackground, who: caller, text: "lost: " + describeError(k.Reason())})
+	context.AfterFunc(lock.Context(), func() {
+		s.assertEndedWith(lock, context.Cause(lock.Context()))
+		if lock.Err() == redlock.ErrLost {
+			s.endResult(loss, callResult{err: lock.Reason()})
+			s.log(logEntry{rank: rankBackground, who: caller, text: "lost: " + describeError(lock.Reason())})
 		}
 	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.handles[caller] = k
+	s.handles[caller] = lock
 }
 
-// checkTokenRises fails the scene unless the token of a new lock exceeds that of the last writer (R10, R15).
-func (s *stage) checkTokenRises(caller string, k *redlock.Lock) {
-	if k.Token() == 0 {
+// checkTokenRises fails the scenario unless the token of a new lock exceeds that of the last writer (R10, R15).
+func (s *scenarioRunner) checkTokenRises(caller string, lock *redlock.Lock) {
+	if lock.Token() == 0 {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	last := s.writerTokens[k.Name()]
-	s.that(k.Token() > last, "%s has the token %d after %d", caller, k.Token(), last)
-	if !protocol.IsReader(k.Value()) {
-		s.writerTokens[k.Name()] = k.Token()
+	last := s.writerTokens[lock.Name()]
+	s.assertTrue(lock.Token() > last, "%s has the token %d after %d", caller, lock.Token(), last)
+	if !protocol.IsReader(lock.Value()) {
+		s.writerTokens[lock.Name()] = lock.Token()
 	}
 }
 
 // lockResult returns the result of a call, with the validity and the token of the lock if the lock is held.
-func (s *stage) lockResult(k *redlock.Lock, err error) callResult {
-	if k.Err() != nil {
+func (s *scenarioRunner) lockResult(lock *redlock.Lock, err error) callResult {
+	if lock.Err() != nil {
 		return callResult{err: err}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	until := s.stopwatchAt(k.Until())
+	until := s.stopwatchAt(lock.Until())
 	result := callResult{err: err, text: fmt.Sprint("held until ", until), numbers: map[string]time.Duration{"until": until}}
-	if protocol.IsReader(k.Value()) {
+	if protocol.IsReader(lock.Value()) {
 		result.text = fmt.Sprint("shared until ", until)
 	}
-	if k.Token() != 0 {
-		result.numbers["token"] = s.tokenTime(k.Token())
+	if lock.Token() != 0 {
+		result.numbers["token"] = s.tokenTime(lock.Token())
 	}
 	if s.isShown("tokens") {
-		result.text += ", token " + s.describeToken(k.Token())
+		result.text += ", token " + s.describeToken(lock.Token())
 	}
 	return result
 }

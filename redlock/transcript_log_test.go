@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// This file logs what happens in a scene, and turns the log into the lines that the scene records.
+// This file logs what happens in a scenario, and turns the log into the lines that the scenario records.
 
 // logRank orders the entries of one instant. Different goroutines make these entries, so their real order is up to
 // the scheduler. Entries of different instants are always in the order of time.
@@ -39,7 +39,7 @@ type logEntry struct {
 	instant time.Time
 	at      time.Duration
 	rank    logRank
-	// topic is the word with which a scene asks to see the entry. An entry without a topic is always recorded.
+	// topic is the word with which a scenario asks to see the entry. An entry without a topic is always recorded.
 	topic string
 	// who is a client or a caller.
 	who string
@@ -50,7 +50,7 @@ type logEntry struct {
 	event redlock.Event
 }
 
-// requestTopics has the names of the requests that a scene can show and count.
+// requestTopics has the names of the requests that a scenario can show and count.
 var requestTopics = []string{"acquire", "extend", "repair", "release", "fence", "poll", "vacancies", "hand-over"}
 
 // readTopic reads one topic of a "show" action.
@@ -59,7 +59,7 @@ func readTopic(step *scenario.Step) string {
 }
 
 // show chooses the topics that are recorded from now on, and begins the period that want lines look at.
-func (s *stage) show(topics []string) {
+func (s *scenarioRunner) show(topics []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.shownTopics = topics
@@ -67,17 +67,17 @@ func (s *stage) show(topics []string) {
 }
 
 // hide stops the recording of all topics.
-func (s *stage) hide() {
+func (s *scenarioRunner) hide() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.shownTopics = nil
 }
 
-// isShown reports whether the scene records a topic now. The caller must hold s.mu.
-func (s *stage) isShown(topic string) bool { return slices.Contains(s.shownTopics, topic) }
+// isShown reports whether the scenario records a topic now. The caller must hold s.mu.
+func (s *scenarioRunner) isShown(topic string) bool { return slices.Contains(s.shownTopics, topic) }
 
 // log adds an entry at the present time.
-func (s *stage) log(entry logEntry) {
+func (s *scenarioRunner) log(entry logEntry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	entry.instant = time.Now()
@@ -104,7 +104,7 @@ func appendOrMerge(log []*logEntry, entry logEntry) []*logEntry {
 }
 
 // takeUnrecorded returns the lines for the entries since the last action.
-func (s *stage) takeUnrecorded() []string {
+func (s *scenarioRunner) takeUnrecorded() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	slices.SortStableFunc(s.unrecorded, compareEntries)
@@ -134,15 +134,17 @@ func compareEntries(a, b *logEntry) int {
 var shorten = strings.NewReplacer("redlock: ", "", ":6379", "", "node node", "node ").Replace
 
 // stopwatchAt returns a time as the stopwatch shows it, without the nanoseconds by which links keep requests apart.
-func (s *stage) stopwatchAt(t time.Time) time.Duration { return t.Sub(s.began).Round(time.Microsecond) }
-
-// tokenTime returns a token as a time on the stopwatch. That is possible because tokens follow the clock (R10).
-func (s *stage) tokenTime(token uint64) time.Duration {
-	return time.UnixMicro(int64(token)).Sub(s.began)
+func (s *scenarioRunner) stopwatchAt(t time.Time) time.Duration {
+	return t.Sub(s.stopwatchStart).Round(time.Microsecond)
 }
 
-// describeToken returns a token as a scene records it.
-func (s *stage) describeToken(token uint64) string {
+// tokenTime returns a token as a time on the stopwatch. That is possible because tokens follow the clock (R10).
+func (s *scenarioRunner) tokenTime(token uint64) time.Duration {
+	return time.UnixMicro(int64(token)).Sub(s.stopwatchStart)
+}
+
+// describeToken returns a token as a scenario records it.
+func (s *scenarioRunner) describeToken(token uint64) string {
 	if token == 0 {
 		return "none"
 	}
@@ -152,22 +154,22 @@ func (s *stage) describeToken(token uint64) string {
 // errorKinds returns the names of the errors of the library and of contexts that err matches.
 func errorKinds(err error) []string {
 	var names []string
-	for _, kind := range kindsOf(err) {
-		names = append(names, kindNames[kind])
+	for _, kind := range sentinelsOf(err) {
+		names = append(names, sentinelNames[kind])
 	}
 	return names
 }
 
 // describeError returns the kinds of an error, followed by its text unless the error is one of the kinds itself.
 func describeError(err error) string {
-	if slices.Contains(kindsOf(err), err) {
-		return kindNames[err]
+	if slices.Contains(sentinelsOf(err), err) {
+		return sentinelNames[err]
 	}
 	return fmt.Sprintf("%s (%s)", strings.Join(errorKinds(err), ", "), strings.ReplaceAll(err.Error(), "\n", "; "))
 }
 
 // logEvent logs an Event with each field that is set.
-func (s *stage) logEvent(ctx context.Context, client string, e redlock.Event) {
+func (s *scenarioRunner) logEvent(ctx context.Context, client string, e redlock.Event) {
 	s.auditEvent(e)
 	s.mu.Lock()
 	s.firstEventID = cmp.Or(s.firstEventID, e.ID)
@@ -192,14 +194,13 @@ func (s *stage) logEvent(ctx context.Context, client string, e redlock.Event) {
 	s.log(logEntry{rank: rankEvent, topic: "events", who: client, text: text, event: e})
 }
 
-// keyOwners says for each node who has the key x: a caller, "stranger", "readers", "other" for a value that no
-// handle has, or "-" for nobody.
-func (s *stage) keyOwners() []string {
-	ownerOf := map[string]string{"": "-", stranger: "stranger", protocol.ReadersMarker: "readers"}
+// keyOwners returns the owner of "x" on each node: a caller, "stranger", "readers", "other" for a value that no handle has, or "-" if the key does not exist.
+func (s *scenarioRunner) keyOwners() []string {
+	ownerOf := map[string]string{"": "-", foreignValue: "stranger", protocol.ReadersMarker: "readers"}
 	s.mu.Lock()
-	for caller, k := range s.handles {
+	for caller, lock := range s.handles {
 		// Nested handles share a value, which then goes by the first of their names.
-		ownerOf[k.Value()] = min(cmp.Or(ownerOf[k.Value()], caller), caller)
+		ownerOf[lock.Value()] = min(cmp.Or(ownerOf[lock.Value()], caller), caller)
 	}
 	s.mu.Unlock()
 	var owners []string
@@ -211,27 +212,27 @@ func (s *stage) keyOwners() []string {
 }
 
 // describeKeys returns the owner of x on each node, with the key's "expiry" or with the node's "tokens".
-func (s *stage) describeKeys(detail string) string {
+func (s *scenarioRunner) describeKeys(detail string) string {
 	owners := s.keyOwners()
 	for i, owner := range owners {
 		if detail == "tokens" {
-			counter, floor := s.masters[i].tokens()
+			counter, floor := s.models[i].tokenState()
 			owners[i] += fmt.Sprintf(" (counter %s, floor %s)", s.describeToken(counter), s.describeToken(floor))
 		} else if owner != "-" {
-			owners[i] += fmt.Sprint(" until ", s.expiry(i))
+			owners[i] += fmt.Sprint(" until ", s.keyExpiry(i))
 		}
 	}
 	return strings.Join(owners, ", ")
 }
 
 // describeState returns the text of a State, in which a value is replaced by the caller that has the value.
-func (s *stage) describeState(state redlock.State) string {
+func (s *scenarioRunner) describeState(state redlock.State) string {
 	text := fmt.Sprintf("%+v", state)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for caller, k := range s.handles {
-		if k != nil {
-			text = strings.ReplaceAll(text, k.Value(), caller)
+	for caller, lock := range s.handles {
+		if lock != nil {
+			text = strings.ReplaceAll(text, lock.Value(), caller)
 		}
 	}
 	return strings.NewReplacer(" Err:<nil>", "", "Node:", "", " Value: ", " ").Replace(text)
@@ -240,7 +241,7 @@ func (s *stage) describeState(state redlock.State) string {
 // loggingLink logs the requests, replies and messages that pass over a link.
 type loggingLink struct {
 	*link
-	stage *stage
+	runner *scenarioRunner
 	// client is the letter of the client, and index the index of the node.
 	client string
 	index  int
@@ -248,7 +249,7 @@ type loggingLink struct {
 
 // logTraffic logs one request, reply or message.
 func (n *loggingLink) logTraffic(topic, text string) {
-	n.stage.log(logEntry{rank: rankTraffic, topic: topic, who: n.client, nodes: []int{n.index}, text: text})
+	n.runner.log(logEntry{rank: rankTraffic, topic: topic, who: n.client, nodes: []int{n.index}, text: text})
 }
 
 // Send logs the request and its reply.
@@ -273,7 +274,7 @@ func (n *loggingLink) Send(req node.Request, done func(node.Reply)) {
 	})
 }
 
-// requestName returns the name under which scenes know a request.
+// requestName returns the name under which scenarios know a request.
 func requestName(req node.Request) string {
 	switch {
 	case req.Repair:

@@ -22,27 +22,27 @@ func (r *failureRecorder) Fatalf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// failureOf plays a line, and returns why the line fails, or "".
-func failureOf(text string, play func(*scenario.Step)) string {
+// failureOf runs a line, and returns why the line fails, or "".
+func failureOf(text string, run func(*scenario.Step)) string {
 	var recorder failureRecorder
-	var played sync.WaitGroup
-	played.Go(func() {
-		step := scenario.NewStep(&recorder, "scene", text)
-		play(step)
+	var finished sync.WaitGroup
+	finished.Go(func() {
+		step := scenario.NewStep(&recorder, "scenario", text)
+		run(step)
 		step.Done()
 	})
-	played.Wait()
+	finished.Wait()
 	return recorder.failure
 }
 
-// TestTranscriptMistakes checks that a misspelt action fails its scene, and that each kind of want line can fail.
-func TestTranscriptMistakes(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		s := newStage(c.fleet, nil)
+// TestScenarioMistakes checks that a misspelt action fails its scenario, and that each kind of want line can fail.
+func TestScenarioMistakes(t *testing.T) {
+	modelNodes(3).run(t, func(c *client) {
+		s := newScenarioRunner(c.fleet, nil)
 		defer s.finish()
-		s.act(scenario.NewStep(t, "scene", "a TryLock"))
-		players := map[string]func(*scenario.Step){
-			"on": func(step *scenario.Step) { readSetting(step) }, ">": s.act, "want": s.want,
+		s.runAction(scenario.NewStep(t, "scenario", "a TryLock"))
+		runners := map[string]func(*scenario.Step){
+			"on": func(step *scenario.Step) { readSetting(step) }, ">": s.runAction, "want": s.checkWantLine,
 		}
 		for line, want := range map[string]string{
 			"on 3 models WithTLL=1s":              `unused words ["WithTLL=1s"]`,
@@ -75,7 +75,7 @@ func TestTranscriptMistakes(t *testing.T) {
 			"want expiry ..10s":                   "node 1 has 10.001s",
 		} {
 			keyword, text, _ := strings.Cut(line, " ")
-			if got := failureOf(text, players[keyword]); !strings.Contains(got, want) {
+			if got := failureOf(text, runners[keyword]); !strings.Contains(got, want) {
 				t.Errorf("%s fails with %q, want %q", line, got, want)
 			}
 		}

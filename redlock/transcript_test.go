@@ -13,47 +13,47 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// TestTranscripts plays the scenes in testdata, whose README lists the verbs.
-func TestTranscripts(t *testing.T) {
-	scenario.Run(t, "testdata/*.txt", scenario.Options{}, playScene)
+// TestScenarios runs the scenarios in testdata, whose README lists the verbs.
+func TestScenarios(t *testing.T) {
+	scenario.Run(t, "testdata/*.txt", scenario.Options{}, runScenario)
 }
 
-// TestWaitingTranscripts plays the scenes about waiters in the queues of the nodes.
-func TestWaitingTranscripts(t *testing.T) {
-	scenario.Run(t, "testdata/waiting/*.txt", scenario.Options{}, playScene)
+// TestWaitingScenarios runs the scenarios about waiters in the queues of the nodes.
+func TestWaitingScenarios(t *testing.T) {
+	scenario.Run(t, "testdata/waiting/*.txt", scenario.Options{}, runScenario)
 }
 
-// playScene plays one variant of a scene in simulated time.
-func playScene(t *testing.T, script *scenario.Script) {
-	var nodes setup
+// runScenario runs one variant of a scenario in simulated time.
+func runScenario(t *testing.T, script *scenario.Script) {
+	var nodes fleetConfig
 	var opts []redlock.Option
 	var racy bool
 	script.Settings(t, func(step *scenario.Step) {
-		if nodes.n > 0 {
-			step.Fatalf("the scene has its nodes already")
+		if nodes.nodeCount > 0 {
+			step.Fatalf("the scenario has its nodes already")
 		}
 		racy = step.Flag("racy")
 		nodes, opts = readSetting(step)
 	})
-	if nodes.n == 0 {
-		t.Fatal(`the scene needs a line such as "on 3 models"`)
+	if nodes.nodeCount == 0 {
+		t.Fatal(`the scenario needs a line such as "on 3 models"`)
 	}
-	nodes.play(t, func(c *client) {
-		s := newStage(c.fleet, opts)
+	nodes.run(t, func(c *client) {
+		s := newScenarioRunner(c.fleet, opts)
 		s.racy = racy
 		defer s.cancel()
-		script.Play(s.T, s.act, s.want)
+		script.Play(s.T, s.runAction, s.checkWantLine)
 		s.finish()
 	})
 }
 
 // readSetting reads a line such as "on 5 models WithTTL=1s", and returns the nodes and the options of all Lockers.
-func readSetting(step *scenario.Step) (setup, []redlock.Option) {
-	nodes := setup{n: step.Int()}
-	if nodes.n < 1 {
-		step.Fatalf("a scene needs a node")
+func readSetting(step *scenario.Step) (fleetConfig, []redlock.Option) {
+	nodes := fleetConfig{nodeCount: step.Int()}
+	if nodes.nodeCount < 1 {
+		step.Fatalf("a scenario needs a node")
 	}
-	nodes.scripts = step.OneOf("models", "servers") == "servers"
+	nodes.embedded = step.OneOf("models", "servers") == "servers"
 	opts := readOptions(step,
 		map[string]func() redlock.Option{
 			"WithEarlyUnlock": redlock.WithEarlyUnlock, "WithRevocation": redlock.WithRevocation,
@@ -70,7 +70,7 @@ func readSetting(step *scenario.Step) (setup, []redlock.Option) {
 		growing := func(attempt int) time.Duration { return time.Duration(attempt) * 100 * ms }
 		return nodes, append(opts, redlock.WithRetry(growing))
 	}
-	return nodes, append(opts, every(step.ParseDuration(pause)))
+	return nodes, append(opts, retryEvery(step.ParseDuration(pause)))
 }
 
 // readOptions reads the options of the library that a line names: those without an argument, and those that take
@@ -90,15 +90,15 @@ func readOptions[T any](step *scenario.Step, flags map[string]func() T, timed ma
 	return opts
 }
 
-// stage is the state of one scene while the scene is played.
-type stage struct {
+// scenarioRunner is the state of one scenario while the scenario runs.
+type scenarioRunner struct {
 	*fleet
-	// opts are the options of every Locker in the scene.
+	// opts are the options of every Locker in the scenario.
 	opts []redlock.Option
-	// racy is true if the scheduler or a random choice decides some times in the scene. The scene then records
+	// racy is true if the scheduler or a random choice decides some times in the scenario. The scenario then records
 	// nothing, and relies on its want lines.
 	racy bool
-	// ctx is the context of calls that name no other. It is cancelled at the end of the scene.
+	// ctx is the context of calls that name no other. It is cancelled at the end of the scenario.
 	ctx    context.Context
 	cancel context.CancelFunc
 	// lockers has the Locker of each client, by the client's letter.
@@ -113,7 +113,7 @@ type stage struct {
 	results map[string]*callResult
 	// writerTokens has the token of the last exclusive lock on each name.
 	writerTokens map[string]uint64
-	// firstEventID is the first ID that an Event has had, so that the IDs in a scene can count from 1.
+	// firstEventID is the first ID that an Event has had, so that the IDs in a scenario can count from 1.
 	firstEventID uint64
 	// shownTopics are the topics of the last "show" action.
 	shownTopics []string
@@ -123,10 +123,10 @@ type stage struct {
 	sinceShow []*logEntry
 }
 
-// newStage returns a stage without Lockers on the given nodes.
-func newStage(f *fleet, opts []redlock.Option) *stage {
+// newScenarioRunner returns a runner for the given fleet. It creates Lockers on first use.
+func newScenarioRunner(f *fleet, opts []redlock.Option) *scenarioRunner {
 	ctx, cancel := context.WithCancel(background)
-	return &stage{
+	return &scenarioRunner{
 		fleet:        f,
 		opts:         opts,
 		ctx:          ctx,
@@ -138,8 +138,8 @@ func newStage(f *fleet, opts []redlock.Option) *stage {
 	}
 }
 
-// act plays one action, waits for all that follows at the same moment, and records what has happened.
-func (s *stage) act(step *scenario.Step) {
+// runAction runs one action, waits for all that follows at the same moment, and records what has happened.
+func (s *scenarioRunner) runAction(step *scenario.Step) {
 	run := s.readAction(step)
 	step.Done()
 	run()
@@ -153,33 +153,33 @@ func (s *stage) act(step *scenario.Step) {
 }
 
 // finish ends all faults and calls, unlocks what is held, and checks that nothing is left.
-func (s *stage) finish() {
+func (s *scenarioRunner) finish() {
 	for _, c := range s.lockers {
-		c.set(well)
+		c.setLinks(healthy)
 	}
 	s.cancel()
 	synctest.Wait()
-	for _, k := range s.kept {
-		_ = k.Unlock(background) // The lock may have ended already.
+	for _, lock := range s.acquired {
+		_ = lock.Unlock(background) // The lock may have ended already.
 	}
-	s.clean()
+	s.healAndAssertClean()
 }
 
-// resetStopwatch sets the time of the scene to 0.
-func (s *stage) resetStopwatch() {
+// resetScenarioTime sets the time of the scenario to 0.
+func (s *scenarioRunner) resetScenarioTime() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.start()
+	s.resetStopwatch()
 }
 
 // lockerOf returns the Locker of a caller, and creates the Locker on first use. The callers "a" and "a2" share one.
-func (s *stage) lockerOf(caller string) *client {
+func (s *scenarioRunner) lockerOf(caller string) *client {
 	letter := caller[:1]
 	if s.lockers[letter] == nil {
 		observer := redlock.WithObserver(func(ctx context.Context, e redlock.Event) { s.logEvent(ctx, letter, e) })
-		s.lockers[letter] = s.client().through(func(i int, n *link) node.Node {
+		s.lockers[letter] = s.newClient().withWrappedLinks(func(i int, n *link) node.Node {
 			n.name = fmt.Sprint("node", i+1)
-			return &loggingLink{link: n, stage: s, client: letter, index: i}
+			return &loggingLink{link: n, runner: s, client: letter, index: i}
 		}, append(s.opts, observer)...)
 	}
 	return s.lockers[letter]

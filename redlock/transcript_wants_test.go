@@ -10,10 +10,10 @@ import (
 	"github.com/quorumlock/redlock/internal/test/scenario"
 )
 
-// This file checks the want lines of a scene.
+// This file checks the want lines of a scenario.
 
-// want checks one want line.
-func (s *stage) want(step *scenario.Step) {
+// checkWantLine checks one want line.
+func (s *scenarioRunner) checkWantLine(step *scenario.Step) {
 	subject := step.Word()
 	switch {
 	case subject == "keys":
@@ -21,25 +21,25 @@ func (s *stage) want(step *scenario.Step) {
 			step.Errorf("the keys are %v", got)
 		}
 	case subject == "expiry", subject == "counter", subject == "floor":
-		s.wantOnNodes(step, subject)
+		s.checkNodes(step, subject)
 	case callerName.MatchString(subject) && s.lockers[subject[:1]] != nil:
-		s.wantOfCaller(step, subject)
+		s.checkCaller(step, subject)
 	default:
-		step.Fatalf("%q is neither a caller of this scene nor a property of nodes", subject)
+		step.Fatalf("%q is neither a caller of this scenario nor a property of nodes", subject)
 	}
 }
 
-// wantOnNodes checks a line such as "want expiry 10s..11s nodes=1,2".
-func (s *stage) wantOnNodes(step *scenario.Step, property string) {
+// checkNodes checks a line such as "want expiry 10s..11s nodes=1,2".
+func (s *scenarioRunner) checkNodes(step *scenario.Step, property string) {
 	nodes := s.readNodes(step)
 	bounds := step.Word()
-	if property != "expiry" && s.masters == nil {
+	if property != "expiry" && s.models == nil {
 		step.Fatalf("only models show their tokens")
 	}
 	for _, i := range nodes {
-		got := s.expiry(i)
+		got := s.keyExpiry(i)
 		if property != "expiry" {
-			token, floor := s.masters[i].tokens()
+			token, floor := s.models[i].tokenState()
 			if property == "floor" {
 				token = floor
 			}
@@ -65,13 +65,13 @@ func inBounds(step *scenario.Step, got time.Duration, bounds string) bool {
 	return low <= got && got <= high
 }
 
-// wantOfCaller checks a line that begins with the name of a caller.
-func (s *stage) wantOfCaller(step *scenario.Step, caller string) {
+// checkCaller checks a line that begins with the name of a caller.
+func (s *scenarioRunner) checkCaller(step *scenario.Step, caller string) {
 	switch verb := step.Word(); verb {
 	case "sent":
-		s.wantTraffic(step, caller, step.OneOf(requestTopics...))
+		s.checkTraffic(step, caller, step.OneOf(requestTopics...))
 	case "received":
-		s.wantTraffic(step, caller, "messages")
+		s.checkTraffic(step, caller, "messages")
 	case "emitted":
 		var kinds []string
 		for _, e := range s.entriesSinceShow(caller, "events") {
@@ -84,27 +84,27 @@ func (s *stage) wantOfCaller(step *scenario.Step, caller string) {
 			step.Errorf("the events are %q", kinds)
 		}
 	case "event":
-		s.wantEvent(step, caller, step.Word())
+		s.checkEvent(step, caller, step.Word())
 	case "value":
-		wantText(step, s.handleOf(step, caller).Value())
+		checkText(step, s.handleOf(step, caller).Value())
 	case "held":
 		if err := s.handleOf(step, caller).Err(); err != nil {
 			step.Errorf("the lock has ended: %v", err)
 		}
 	case "keys-outlive-validity":
 		until := s.stopwatchAt(s.handleOf(step, caller).Until())
-		nodes := s.have(s.handleOf(step, caller).Value())
-		nodes = slices.DeleteFunc(nodes, func(i int) bool { return s.expiry(i) < until })
+		nodes := s.nodesWithValue(s.handleOf(step, caller).Value())
+		nodes = slices.DeleteFunc(nodes, func(i int) bool { return s.keyExpiry(i) < until })
 		if len(nodes) < s.majority() {
 			step.Errorf("only %d keys live until %v", len(nodes), until)
 		}
 	default:
-		s.wantResult(step, caller, verb)
+		s.checkResult(step, caller, verb)
 	}
 }
 
-// wantResult checks the result of the caller's last call of a method, or with the method "lost" the loss of its lock.
-func (s *stage) wantResult(step *scenario.Step, caller, method string) {
+// checkResult checks the result of the caller's last call of a method, or with the method "lost" the loss of its lock.
+func (s *scenarioRunner) checkResult(step *scenario.Step, caller, method string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	result := s.results[caller+" "+method]
@@ -139,15 +139,15 @@ func (s *stage) wantResult(step *scenario.Step, caller, method string) {
 		if list != "none" {
 			nodes = s.parseNodes(step, list)
 		}
-		if !slices.Equal(blamed(result.err), nodes) {
+		if !slices.Equal(nodesInError(result.err), nodes) {
 			step.Errorf("the error is %v", result.err)
 		}
 	}
-	wantText(step, result.String())
+	checkText(step, result.String())
 }
 
-// wantText checks each says="…" and omits="…" of a line against a text.
-func wantText(step *scenario.Step, text string) {
+// checkText checks each says="…" and omits="…" of a line against a text.
+func checkText(step *scenario.Step, text string) {
 	text = shorten(text)
 	for key, wanted := range map[string]bool{"says": true, "omits": false} {
 		for {
@@ -163,7 +163,7 @@ func wantText(step *scenario.Step, text string) {
 }
 
 // entriesSinceShow returns a client's entries of one topic since the last "show" action.
-func (s *stage) entriesSinceShow(client, topic string) []*logEntry {
+func (s *scenarioRunner) entriesSinceShow(client, topic string) []*logEntry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(s.sinceShow), func(e *logEntry) bool {
@@ -171,19 +171,19 @@ func (s *stage) entriesSinceShow(client, topic string) []*logEntry {
 	})
 }
 
-// wantEvent checks the text of a client's last event of one kind.
-func (s *stage) wantEvent(step *scenario.Step, client, kind string) {
+// checkEvent checks the text of a client's last event of one kind.
+func (s *scenarioRunner) checkEvent(step *scenario.Step, client, kind string) {
 	for _, e := range slices.Backward(s.entriesSinceShow(client, "events")) {
 		if string(e.event.Kind) == kind {
-			wantText(step, e.text)
+			checkText(step, e.text)
 			return
 		}
 	}
 	step.Fatalf("there was no such event")
 }
 
-// wantTraffic checks the requests of one kind that a client has sent, or the messages that it has received.
-func (s *stage) wantTraffic(step *scenario.Step, client, topic string) {
+// checkTraffic checks the requests of one kind that a client has sent, or the messages that it has received.
+func (s *scenarioRunner) checkTraffic(step *scenario.Step, client, topic string) {
 	phrase := step.StringOption("with", "")
 	var times []time.Duration
 	var nodes []int

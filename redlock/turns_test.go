@@ -16,19 +16,18 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// These tests show with the real scripts that every waiter gets its turn (R13 to R15). Package
-// waiting has the single steps.
+// These tests use the real scripts to show that every waiter gets its turn (R13 to R15). Package waiting tests the individual steps.
 
-// looping starts callers that take and hold again and again. stop ends them, and waits for that.
-func (f *fleet) looping(lockers []*client, callers int, take way, hold func()) (stop func()) {
+// startLockLoops starts callers that repeatedly acquire, hold and release a lock. The returned function stops them and waits until they exit.
+func (f *fleet) startLockLoops(lockers []*client, callers int, acquire acquireFunc, hold func()) (stop func()) {
 	ctx, cancel := context.WithCancel(background)
 	var all sync.WaitGroup
 	for i := range callers {
 		all.Go(func() {
 			for ctx.Err() == nil {
-				if k, err := take(lockers[i%len(lockers)], ctx); err == nil {
+				if lock, err := acquire(lockers[i%len(lockers)], ctx); err == nil {
 					hold()
-					f.unlock(k)
+					f.unlock(lock)
 				}
 			}
 		})
@@ -42,158 +41,159 @@ func (f *fleet) looping(lockers []*client, callers int, take way, hold func()) (
 
 func holdFor(d time.Duration) func() { return func() { time.Sleep(d) } }
 
-func (f *fleet) lockers(n int) (all []*client) {
+func (f *fleet) newDirectClients(n int) (all []*client) {
 	for range n {
-		all = append(all, f.plain(unobserved))
+		all = append(all, f.newDirectClient(withoutObserver))
 	}
 	return all
 }
 
-// unlocker is a lock or a set.
+// unlocker is a lock or a multi-lock.
 type unlocker interface{ Unlock(context.Context) error }
 
-func bothNames(c *client, opts ...redlock.LockOption) (unlocker, error) {
+func multiLockXAndY(c *client, opts ...redlock.LockOption) (unlocker, error) {
 	return multilock.New(c.Locker, "x", "y").Lock(background, opts...)
 }
 
-func threeOfFour(c *client, opts ...redlock.LockOption) (unlocker, error) {
+func acquireThreeOfFourPermits(c *client, opts ...redlock.LockOption) (unlocker, error) {
 	return multilock.Permits(c.Semaphore("x", 4), 3).Lock(background, opts...)
 }
 
-func single(take way) func(*client, ...redlock.LockOption) (unlocker, error) {
-	return func(c *client, opts ...redlock.LockOption) (unlocker, error) { return take(c, background, opts...) }
+func asUnlocker(acquire acquireFunc) func(*client, ...redlock.LockOption) (unlocker, error) {
+	return func(c *client, opts ...redlock.LockOption) (unlocker, error) { return acquire(c, background, opts...) }
 }
 
-// Whatever a waiter wants, clients that never pause do not keep it out, although they are nearer.
+// No kind of waiter is starved by clients that reacquire the lock in a tight loop, although they are closer to the nodes.
 func TestNobodyStarves(t *testing.T) {
 	type row struct {
-		loop    way
+		loop    acquireFunc
 		callers int
-		wants   func(*client, ...redlock.LockOption) (unlocker, error)
+		acquire func(*client, ...redlock.LockOption) (unlocker, error)
 	}
-	rows(t, scripted(3), map[string]row{
-		"a writer behind one writer":    {locking, 1, single(locking)},
-		"a writer behind tries":         {paced(trying), 1, single(locking)},
-		"a reader behind one writer":    {locking, 1, single(reading)},
-		"a permit behind tries":         {paced(tryAcquiring(1)), 1, single(acquiring(1))},
-		"a set behind writers":          {locking, 3, bothNames},
-		"a set behind readers":          {reading, 3, bothNames},
-		"three permits behind one each": {acquiring(4), 6, threeOfFour},
+	forEachCase(t, embeddedNodes(3), map[string]row{
+		"a writer behind one writer":         {blockingLock, 1, asUnlocker(blockingLock)},
+		"a writer behind non-blocking calls": {sleepingOnFailure(tryLock), 1, asUnlocker(blockingLock)},
+		"a reader behind one writer":         {blockingLock, 1, asUnlocker(blockingRLock)},
+		"a permit behind non-blocking calls": {sleepingOnFailure(tryAcquirePermit(1)), 1, asUnlocker(acquirePermit(1))},
+		"a multi-lock behind writers":        {blockingLock, 3, multiLockXAndY},
+		"a multi-lock behind readers":        {blockingRLock, 3, multiLockXAndY},
+		"three permits behind one each":      {acquirePermit(4), 6, acquireThreeOfFourPermits},
 	}, func(far *client, r row) {
-		far.distance(ms)
-		far.set(takes(3*ms, 3*ms))
-		stop := far.looping(far.lockers(2), r.callers, r.loop, holdFor(20*ms))
+		far.setServerLatency(ms)
+		far.setLinks(latency(3*ms, 3*ms))
+		stop := far.startLockLoops(far.newDirectClients(2), r.callers, r.loop, holdFor(20*ms))
 		defer stop()
 		time.Sleep(100 * ms)
-		k, err := r.wants(far, redlock.Wait(300*ms))
-		if far.ok(err); err == nil {
-			far.ok(k.Unlock(background))
+		lock, err := r.acquire(far, redlock.Wait(300*ms))
+		far.assertNoError(err)
+		if err == nil {
+			far.assertNoError(lock.Unlock(background))
 		}
 	})
 }
 
-// paced is a try that pauses after a refusal, as a loop must in simulated time.
-func paced(try way) way {
+// sleepingOnFailure makes a non-blocking call sleep after it fails, so that a retry loop lets simulated time advance.
+func sleepingOnFailure(try acquireFunc) acquireFunc {
 	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
-		k, err := try(c, ctx, opts...)
+		lock, err := try(c, ctx, opts...)
 		if err != nil {
 			time.Sleep(ms)
 		}
-		return k, err
+		return lock, err
 	}
 }
 
-// A program holds x and asks for y, behind a set that waits for both. The set gives way, holds nothing
-// meanwhile, and is served when the program is done.
-func TestSetGivesWay(t *testing.T) {
-	scripted(3).play(t, func(program *client) {
-		x := program.get(locking)
-		served := begin(func(context.Context) error {
-			set, err := bothNames(program.client())
+// An application holds "x" and requests "y", behind a multi-lock that waits for both. The multi-lock yields, holds nothing in the meantime, and succeeds when the application is done.
+func TestMultiLockYieldsToAvoidDeadlock(t *testing.T) {
+	embeddedNodes(3).run(t, func(app *client) {
+		x := app.mustAcquire(blockingLock)
+		served := startCall(func(context.Context) error {
+			set, err := multiLockXAndY(app.newClient())
 			if err != nil {
 				return err
 			}
 			return set.Unlock(background)
 		})
 		time.Sleep(150 * ms)
-		program.start()
-		y := program.get(on("y", (*redlock.Locker).Lock))
-		program.within(0, 10*ms)
-		program.unlock(y)
+		app.resetStopwatch()
+		y := app.mustAcquire(acquireNamed("y", (*redlock.Locker).Lock))
+		app.assertElapsedBetween(0, 10*ms)
+		app.unlock(y)
 
-		program.start()
+		app.resetStopwatch()
 		for range 5 {
-			program.unlock(program.get(on("y", (*redlock.Locker).Lock)))
+			app.unlock(app.mustAcquire(acquireNamed("y", (*redlock.Locker).Lock)))
 		}
-		program.within(0, 150*ms)
+		app.assertElapsedBetween(0, 150*ms)
 
-		program.start()
-		program.unlock(x)
-		program.ok(served())
-		program.within(0, 60*ms)
-		program.clean()
+		app.resetStopwatch()
+		app.unlock(x)
+		app.assertNoError(served())
+		app.assertElapsedBetween(0, 60*ms)
+		app.healAndAssertClean()
 	})
 }
 
-// Holds that are longer than the first reservation, and never end together, do not keep a set out.
-func TestSetOutlastsLongHolds(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
-		stopX := c.looping(c.lockers(1), 2, locking, holdFor(3*sec))
+// A multi-lock is not starved when its locks are never released together and are held for longer than its first reservation.
+func TestMultiLockOutlastsLongHolds(t *testing.T) {
+	embeddedNodes(1).run(t, func(c *client) {
+		stopX := c.startLockLoops(c.newDirectClients(1), 2, blockingLock, holdFor(3*sec))
 		defer stopX()
 		time.Sleep(1500 * ms)
-		stopY := c.looping(c.lockers(1), 2, on("y", (*redlock.Locker).Lock), holdFor(3*sec))
+		stopY := c.startLockLoops(c.newDirectClients(1), 2, acquireNamed("y", (*redlock.Locker).Lock), holdFor(3*sec))
 		defer stopY()
-		set, err := bothNames(c, redlock.Wait(20*sec))
-		if c.ok(err); err == nil {
-			c.ok(set.Unlock(background))
+		set, err := multiLockXAndY(c, redlock.Wait(20*sec))
+		c.assertNoError(err)
+		if err == nil {
+			c.assertNoError(set.Unlock(background))
 		}
 	})
 }
 
-// A try does not ask again and again for a permit that is kept for a waiter, however large the semaphore.
-func TestTryBehindAReservation(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
+// TryAcquire does not ask repeatedly for a permit that is kept for a waiter, however large the semaphore.
+func TestTryAcquireGivesUpOnAReservedPermit(t *testing.T) {
+	embeddedNodes(1).run(t, func(c *client) {
 		const permits = 500
 		family, _ := (keyspace.Space{}).SemaphoreFamily("x")
 		for slot := range permits - 1 {
-			c.servers[0].put(keyspace.Slot(family, slot), stranger, time.Hour)
+			c.servers[0].put(keyspace.Slot(family, slot), foreignValue, time.Hour)
 		}
-		set := multilock.Permits(c.client().Semaphore("x", permits), 2)
-		ended := begin(func(ctx context.Context) error { return errOf(set.Lock(ctx, redlock.Wait(2300*ms), redlock.Fair())) })
+		set := multilock.Permits(c.newClient().Semaphore("x", permits), 2)
+		ended := startCall(func(ctx context.Context) error { return errOf(set.Lock(ctx, redlock.Wait(2300*ms), redlock.Fair())) })
 		time.Sleep(2200 * ms)
-		err := c.err(tryAcquiring(permits))
-		c.is(err, redlock.ErrHeld)
-		c.says(err, "other callers are already waiting")
-		c.same("rounds", c.count(node.Acquire), 4)
-		c.is(ended(), redlock.ErrHeld)
+		err := c.acquireErr(tryAcquirePermit(permits))
+		c.assertErrorIs(err, redlock.ErrHeld)
+		c.assertErrorContains(err, "other callers are already waiting")
+		c.assertEqual("rounds", c.requestCount(node.Acquire), 4)
+		c.assertErrorIs(ended(), redlock.ErrHeld)
 	})
 }
 
-// The place of a waiter lasts only while it can use a lock, so nobody is held up by it afterwards.
-func TestPlaceLapses(t *testing.T) {
+// The queue entry of a waiter that can no longer use the lock expires, and then blocks no other client.
+func TestQueueEntryExpires(t *testing.T) {
 	type row struct {
 		wait  redlock.LockOption
 		fault func(c *client)
 		after time.Duration
 	}
 	silent := func(c *client) {
-		c.set(hung)
-		c.set(deaf)
+		c.setLinks(dropRequests)
+		c.setLinks(dropMessages)
 	}
-	rows(t, scripted(3), map[string]row{
-		"its host is gone":              {nil, silent, 3*heartbeat + 100*ms},
+	forEachCase(t, embeddedNodes(3), map[string]row{
+		"its host is gone":              {nil, silent, 3*heartbeatInterval + 100*ms},
 		"gone, and its Wait is over":    {redlock.Wait(400 * ms), silent, 500 * ms},
-		"it reaches only the last node": {nil, func(c *client) { c.set(dead, 0, 1) }, 3*heartbeat + 100*ms},
+		"it reaches only the last node": {nil, func(c *client) { c.setLinks(refuseConnections, node0, node1) }, 3*heartbeatInterval + 100*ms},
 	}, func(c *client, r row) {
-		holder, held, waits := c.behind(r.wait)
-		defer waits.cancel()
+		holder, held, pending := c.enqueueBehindHolder(r.wait)
+		defer pending.cancel()
 		r.fault(c)
 		time.Sleep(r.after)
-		holder.set(dead, 0) // So the last node is needed for a majority.
-		c.del("x", 0)
+		holder.setLinks(refuseConnections, node0) // So the last node is needed for a majority.
+		c.deleteKey("x", node0)
 		c.unlock(held)
 		time.Sleep(20 * ms)
-		c.ok(holder.err(trying))
+		c.assertNoError(holder.acquireErr(tryLock))
 	})
 }
 
@@ -201,120 +201,120 @@ func TestPlaceLapses(t *testing.T) {
 func TestWaitEndsOnTime(t *testing.T) {
 	const trip = 2 * ms
 	kinds := map[string]func(*client, ...redlock.LockOption) (unlocker, error){
-		"Lock": single(locking), "Fair": single(fairly), "RLock": single(reading),
-		"permit": single(acquiring(4)), "set": bothNames, "permits": threeOfFour,
+		"Lock": asUnlocker(blockingLock), "Fair": asUnlocker(fairLock), "RLock": asUnlocker(blockingRLock),
+		"permit": asUnlocker(acquirePermit(4)), "multi-lock": multiLockXAndY, "permits": acquireThreeOfFourPermits,
 	}
-	rows(t, scripted(5), kinds, func(f *client, take func(*client, ...redlock.LockOption) (unlocker, error)) {
-		c := f.plain()
-		f.hold()
+	forEachCase(t, embeddedNodes(5), kinds, func(f *client, acquire func(*client, ...redlock.LockOption) (unlocker, error)) {
+		c := f.newDirectClient()
+		f.mustHoldOnAllNodes()
 		for range 4 {
-			f.get(tryAcquiring(4))
+			f.mustAcquire(tryAcquirePermit(4))
 		}
-		f.distance(trip / 2)
+		f.setServerLatency(trip / 2)
 		f.embedded.Node(4).Pause()
 		for _, wait := range []time.Duration{20 * ms, 21 * ms, 60 * ms, 400 * ms} {
-			c.start()
-			_, err := take(c, redlock.Wait(wait))
-			c.is(err, redlock.ErrHeld)
-			c.within(wait, wait+trip+ms)
+			c.resetStopwatch()
+			_, err := acquire(c, redlock.Wait(wait))
+			c.assertErrorIs(err, redlock.ErrHeld)
+			c.assertElapsedBetween(wait, wait+trip+ms)
 		}
 	})
 	// The first name comes free so late that the rounds at the other Lockers do not fit into the Wait.
-	scripted(1).run(t, "Join", func(c *client) {
+	embeddedNodes(1).subtest(t, "Join", func(c *client) {
 		var members []multilock.Member
 		for _, prefix := range []string{"a:", "b:", "c:", "d:", "e:"} {
-			members = append(members, multilock.On(c.plain(redlock.WithKeyPrefix(prefix)).Locker, "x"))
+			members = append(members, multilock.On(c.newDirectClient(redlock.WithKeyPrefix(prefix)).Locker, "x"))
 		}
-		c.distance(trip / 2)
-		c.servers[0].put("a:x", stranger, 94*ms)
-		c.start()
-		c.is(errOf(multilock.Join(members...).Lock(background, redlock.Wait(100*ms))), redlock.ErrHeld)
-		c.within(100*ms, 100*ms+trip)
+		c.setServerLatency(trip / 2)
+		c.servers[0].put("a:x", foreignValue, 94*ms)
+		c.resetStopwatch()
+		c.assertErrorIs(errOf(multilock.Join(members...).Lock(background, redlock.Wait(100*ms))), redlock.ErrHeld)
+		c.assertElapsedBetween(100*ms, 100*ms+trip)
 	})
-	// The votes of the others are split, so the decision would hang on the silent node.
-	modelled(3).run(t, "a later round", func(c *client) {
-		c.seize(0)
-		c.setAfter(8*ms, hung, 2)
-		later(8*ms, func() { c.del("x", 0) })
-		c.is(c.err(locking, redlock.Wait(50*ms)), redlock.ErrHeld)
-		c.within(50*ms, 50*ms+ms)
+	// The votes of the others are split, so the decision would hang on the unresponsive node.
+	modelNodes(3).subtest(t, "a later round", func(c *client) {
+		c.plantForeignLock(noExpiry)
+		c.setLinksAfter(8*ms, dropRequests, node2)
+		runAfter(8*ms, func() { c.deleteKey("x", node0) })
+		c.assertErrorIs(c.acquireErr(blockingLock, redlock.Wait(50*ms)), redlock.ErrHeld)
+		c.assertElapsedBetween(50*ms, 50*ms+ms)
 	})
-	modelled(3).run(t, "nodes catch up", func(c *client) {
-		c.masters[0].wipe(sec, true)
-		c.masters[1].wipe(sec, true)
-		c.set(hung, 2)
+	modelNodes(3).subtest(t, "nodes catch up", func(c *client) {
+		c.models[0].wipeAndQuarantine(sec, dropCounters)
+		c.models[1].wipeAndQuarantine(sec, dropCounters)
+		c.setLinks(dropRequests, node2)
 		time.Sleep(1100 * ms)
-		c.start()
-		c.is(c.err(locking, redlock.Wait(50*ms)), redlock.ErrNoQuorum)
-		c.within(50*ms, 51*ms)
+		c.resetStopwatch()
+		c.assertErrorIs(c.acquireErr(blockingLock, redlock.Wait(50*ms)), redlock.ErrNoQuorum)
+		c.assertElapsedBetween(50*ms, 51*ms)
 	})
 }
 
-// Most calls for an overloaded name give up just before their turn. It is handed on all the same.
-func TestOverloadedName(t *testing.T) {
+// Most calls for an overloaded lock give up just before their turn. Throughput must stay within 10% of the optimum.
+func TestOverloadedLockKeepsItsThroughput(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	scripted(3).play(t, func(f *client) {
+	embeddedNodes(3).run(t, func(f *client) {
 		const hold, trip, span = 4 * ms, 6 * ms, sec
-		lockers := f.lockers(4)
-		f.distance(trip / 2)
+		lockers := f.newDirectClients(4)
+		f.setServerLatency(trip / 2)
 		var served atomic.Int64
 		var calls sync.WaitGroup
-		f.start()
+		f.resetStopwatch()
 		for i := 0; f.elapsed() < span; i++ {
 			calls.Go(func() {
-				k, err := locking(lockers[i%4], background, redlock.Wait(100*ms))
+				lock, err := blockingLock(lockers[i%4], background, redlock.Wait(100*ms))
 				if err != nil {
-					f.that(errors.Is(err, redlock.ErrHeld), "error %v", err)
+					f.assertTrue(errors.Is(err, redlock.ErrHeld), "error %v", err)
 					return
 				}
 				served.Add(1)
 				time.Sleep(hold)
-				f.unlock(k)
+				f.unlock(lock)
 			})
 			time.Sleep((hold + trip) / 6)
 		}
 		calls.Wait()
 		best := int64(span / (hold + trip))
-		f.that(served.Load() >= best*9/10, "%d were served, of at best %d", served.Load(), best)
+		f.assertTrue(served.Load() >= best*9/10, "%d were served, of at best %d", served.Load(), best)
 	})
 }
 
 // One release wakes the readers of all Lockers, however many they are.
 func TestEveryReaderIsWoken(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	scripted(1).play(t, func(f *client) {
-		k := f.get(locking)
-		var crowds []func() []time.Time
-		for _, c := range f.lockers(10) {
-			crowds = append(crowds, c.throng(40, func(string) error { return c.get(reading).Err() }))
+	embeddedNodes(1).run(t, func(f *client) {
+		lock := f.mustAcquire(blockingLock)
+		var groups []func() []time.Time
+		for _, c := range f.newDirectClients(10) {
+			groups = append(groups, c.startCallers(40, func(string) error { return c.mustAcquire(blockingRLock).Err() }))
 		}
 		time.Sleep(100 * ms)
-		f.start()
-		f.unlock(k)
-		for _, done := range crowds {
+		f.resetStopwatch()
+		f.unlock(lock)
+		for _, done := range groups {
 			done()
 		}
-		f.within(0, 50*ms)
+		f.assertElapsedBetween(0, 50*ms)
 	})
 }
 
-// A waiter says that the nodes do not vote, not that another has the lock.
+// While the nodes are in quarantine, a waiter reports ErrNoQuorum rather than ErrHeld.
 func TestQuarantineIsNoQuorum(t *testing.T) {
-	rows(t, setup{n: 3, scripts: true, blank: true}, map[string]way{
-		"name": fairly, "permit": acquiring(2).with(redlock.Fair()),
-	}, func(f *client, take way) {
-		for i, w := range []*waiter{f.plain().queue(take, redlock.Wait(2*sec)), f.plain().queue(take, redlock.Wait(sec))} {
-			err := w.err()
-			f.is(err, redlock.ErrNoQuorum)
-			f.that(!errors.Is(err, redlock.ErrHeld), "call %d: %v", i, err)
+	forEachCase(t, freshNodes(3), map[string]acquireFunc{
+		"name": fairLock, "permit": acquirePermit(2).with(redlock.Fair()),
+	}, func(f *client, acquire acquireFunc) {
+		for i, w := range []*waiter{f.newDirectClient().enqueueWaiter(acquire, redlock.Wait(2*sec)), f.newDirectClient().enqueueWaiter(acquire, redlock.Wait(sec))} {
+			err := w.waitForResult()
+			f.assertErrorIs(err, redlock.ErrNoQuorum)
+			f.assertTrue(!errors.Is(err, redlock.ErrHeld), "call %d: %v", i, err)
 		}
 	})
 }
 
-// lookless is a node from before there were looks. It does not say that its fault is permanent.
-type lookless struct{ *link }
+// nodeWithoutPoll is a node that does not implement Poll, and does not report that error as permanent.
+type nodeWithoutPoll struct{ *link }
 
-func (n lookless) Send(req node.Request, done func(node.Reply)) {
+func (n nodeWithoutPoll) Send(req node.Request, done func(node.Reply)) {
 	if req.Op == node.Poll {
 		done(node.Reply{Vote: quorum.Unknown, Err: errors.New("unknown operation")})
 		return
@@ -322,27 +322,27 @@ func (n lookless) Send(req node.Request, done func(node.Reply)) {
 	n.link.Send(req, done)
 }
 
-// On such nodes a waiter polls.
-func TestNodesWithoutLooks(t *testing.T) {
-	rows(t, scripted(3), map[string]way{"Lock": locking, "Fair": fairly, "permit": acquiring(1)}, func(f *client, take way) {
-		c := f.through(func(_ int, n *link) node.Node { return lookless{n} })
-		unlocked := beginAfter(sec, f.get(take).Unlock)
-		c.start()
-		k := c.get(take, redlock.Wait(2*sec))
-		c.within(sec, 1400*ms)
-		c.ok(unlocked())
-		c.done(k)
+// If the nodes do not implement Poll, a waiter falls back to retrying.
+func TestWaiterRetriesIfNodesLackPoll(t *testing.T) {
+	forEachCase(t, embeddedNodes(3), map[string]acquireFunc{"Lock": blockingLock, "Fair": fairLock, "permit": acquirePermit(1)}, func(f *client, acquire acquireFunc) {
+		c := f.withWrappedLinks(func(_ int, n *link) node.Node { return nodeWithoutPoll{n} })
+		unlocked := startCallAfter(sec, f.mustAcquire(acquire).Unlock)
+		c.resetStopwatch()
+		lock := c.mustAcquire(acquire, redlock.Wait(2*sec))
+		c.assertElapsedBetween(sec, 1400*ms)
+		c.assertNoError(unlocked())
+		c.unlockAndAssertClean(lock)
 	})
 }
 
-// Wait does not count the time for which the machine is suspended, so the place must outlast it.
-func TestPlaceAfterASuspension(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		_, held, waits := c.behind(redlock.Wait(time.Minute))
-		c.suspend(time.Hour)
-		time.Sleep(4*heartbeat + 300*ms)
-		k := waits.after(held)
-		c.within(0, 50*ms)
-		c.done(k)
+// Wait does not count the time for which the machine is suspended, so the queue entry must survive the suspension.
+func TestQueueEntrySurvivesSuspension(t *testing.T) {
+	embeddedNodes(3).run(t, func(c *client) {
+		_, held, pending := c.enqueueBehindHolder(redlock.Wait(time.Minute))
+		c.suspendHost(time.Hour)
+		time.Sleep(4*heartbeatInterval + 300*ms)
+		lock := pending.mustAcquireAfterUnlock(held)
+		c.assertElapsedBetween(0, 50*ms)
+		c.unlockAndAssertClean(lock)
 	})
 }

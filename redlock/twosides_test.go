@@ -10,63 +10,64 @@ import (
 
 // In these tests two sides reach different majorities, which share the node in the middle.
 
-// cutFrom loses all that passes between c and one node. The node does not notice that.
-func (c *client) cutFrom(i int) {
-	c.set(hung, i)
-	c.set(deaf, i)
+// partitionFrom drops all traffic between c and node i, without the node noticing.
+func (c *client) partitionFrom(i int) {
+	c.setLinks(dropRequests, i)
+	c.setLinks(dropMessages, i)
 }
 
 // The holder's value stays on the third node, which only the waiter reaches.
 func TestWaiterReleasesWhatTheHolderCannotReach(t *testing.T) {
-	each(t, scripted(3), []int{0, 2}, func(c *client, permits int) {
-		held, _, waits := c.behindListeningHolder(permits)
+	forEachValue(t, embeddedNodes(3), []int{0, 2}, func(c *client, permits int) {
+		held, _, pending := c.enqueueBehindSubscribedHolder(permits)
 		holder := c.clients[len(c.clients)-1]
-		holder.cutFrom(2)
-		c.cutFrom(0)
-		waits.after(held)
-		c.within(0, sec)
+		holder.partitionFrom(node2)
+		c.partitionFrom(node0)
+		pending.mustAcquireAfterUnlock(held)
+		c.assertElapsedBetween(0, sec)
 	})
 }
 
+// A holder that cannot reach a node asks waiters to release its value there. This also works for a later waiter.
 func TestRelayReachesAWaiterThatComesLater(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		holder, held, waits := c.behind()
-		waits.cancel()
+	embeddedNodes(3).run(t, func(c *client) {
+		holder, held, pending := c.enqueueBehindHolder()
+		pending.cancel()
 		time.Sleep(100 * ms)
-		holder.cutFrom(2)
-		c.cutFrom(0)
+		holder.partitionFrom(node2)
+		c.partitionFrom(node0)
 		c.unlock(held)
 		time.Sleep(2 * sec)
-		c.start()
-		c.get(locking)
-		c.within(0, 2*sec)
+		c.resetStopwatch()
+		c.mustAcquire(blockingLock)
+		c.assertElapsedBetween(0, 2*sec)
 	})
 }
 
 // The first node hands the key to a waiter that does not reach it, and that gives up afterwards.
-func TestOtherWaitersReleaseAHandOverThatCannotBeTakenUp(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		holder, held, waits := c.behind()
-		next := holder.queue(locking)
-		holder.cutFrom(2)
-		c.cutFrom(0)
-		time.AfterFunc(50*ms, waits.cancel)
-		next.after(held)
-		c.within(0, sec)
+func TestOtherWaitersReleaseAHandoffThatCannotBeTakenUp(t *testing.T) {
+	embeddedNodes(3).run(t, func(c *client) {
+		holder, held, pending := c.enqueueBehindHolder()
+		next := holder.enqueueWaiter(blockingLock)
+		holder.partitionFrom(node2)
+		c.partitionFrom(node0)
+		time.AfterFunc(50*ms, pending.cancel)
+		next.mustAcquireAfterUnlock(held)
+		c.assertElapsedBetween(0, sec)
 	})
 }
 
 func TestBothSidesOfAPartitionGetTurns(t *testing.T) {
-	rows(t, scripted(5), map[string]way{"lock": locking, "permit": acquiring(1)}, func(c *client, take way) {
+	forEachCase(t, embeddedNodes(5), map[string]acquireFunc{"lock": blockingLock, "permit": acquirePermit(1)}, func(c *client, acquire acquireFunc) {
 		var callers sync.WaitGroup
-		end := c.ending(4 * sec)
+		end := c.ctxWithTimeout(4 * sec)
 		for _, unreachable := range [][]int{{0, 1}, {3, 4}} {
-			side := c.client(redlock.WithRevocation()) // It subscribes at once.
-			side.unlock(side.get(trying))
+			side := c.newClient(redlock.WithRevocation()) // It subscribes immediately.
+			side.unlock(side.mustAcquire(tryLock))
 			time.Sleep(100 * ms)
 			for _, i := range unreachable {
-				side.set(dead, i)
-				side.links[i].up(false)
+				side.setLinks(refuseConnections, i)
+				side.links[i].reportSubscribed(false)
 			}
 			for range 3 {
 				time.Sleep(ms)
@@ -74,13 +75,13 @@ func TestBothSidesOfAPartitionGetTurns(t *testing.T) {
 					time.Sleep(300 * ms)
 					turns := 0
 					for end.Err() == nil {
-						if k, err := take(side, end); err == nil {
+						if lock, err := acquire(side, end); err == nil {
 							turns++
 							time.Sleep(50 * ms)
-							c.unlock(k)
+							c.unlock(lock)
 						}
 					}
-					c.that(turns >= 4, "a caller without the nodes %v has had %d turns", unreachable, turns)
+					c.assertTrue(turns >= 4, "a caller without the nodes %v has had %d turns", unreachable, turns)
 				})
 			}
 		}
@@ -90,17 +91,17 @@ func TestBothSidesOfAPartitionGetTurns(t *testing.T) {
 
 // The holder has never waited, and so is not subscribed.
 func TestEachRelayedValueIsReleasedOnce(t *testing.T) {
-	scripted(3).play(t, func(c *client) {
-		holder := c.plain()
-		readers := []*redlock.Lock{holder.get(reading), holder.get(reading), holder.get(reading)}
+	embeddedNodes(3).run(t, func(c *client) {
+		holder := c.newDirectClient()
+		readers := []*redlock.Lock{holder.mustAcquire(blockingRLock), holder.mustAcquire(blockingRLock), holder.mustAcquire(blockingRLock)}
 		time.Sleep(100 * ms)
-		c.queue(locking)
+		c.enqueueWaiter(blockingLock)
 		c.embedded.Node(2).Cut()
 		c.unlock(readers[:2]...)
-		time.Sleep(ttl)
-		for _, k := range readers[:2] {
-			releases := c.requests(func(s sent) bool { return s.Value == k.Value() }, 2)
-			c.same("releases", len(releases), 1)
+		time.Sleep(defaultTTL)
+		for _, lock := range readers[:2] {
+			releases := c.requestsMatching(func(s sentRequest) bool { return s.Value == lock.Value() }, 2)
+			c.assertEqual("releases", len(releases), 1)
 		}
 	})
 }

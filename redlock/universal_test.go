@@ -16,7 +16,7 @@ func TestNewUniversalRefusals(t *testing.T) {
 	defer cluster.Close()
 	ring := redis.NewRing(&redis.RingOptions{})
 	defer ring.Close()
-	want := func(text string) func(*redlock.Locker, error) {
+	assertConfigError := func(text string) func(*redlock.Locker, error) {
 		return func(_ *redlock.Locker, err error) {
 			t.Helper()
 			if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(err.Error(), text) {
@@ -25,13 +25,13 @@ func TestNewUniversalRefusals(t *testing.T) {
 		}
 	}
 	bestEffort := redlock.WithBestEffort()
-	want("is nil")(redlock.NewUniversal(nil))
-	want("is nil")(redlock.NewUniversal((*redis.ClusterClient)(nil)))
-	want("is nil")(redlock.NewCluster(nil, redlock.ClusterOptions{}, bestEffort))
-	want("WithBestEffort")(redlock.NewUniversal(ring))
-	want("do not set Voters")(redlock.NewCluster(cluster, redlock.ClusterOptions{Voters: 3}, bestEffort))
+	assertConfigError("is nil")(redlock.NewUniversal(nil))
+	assertConfigError("is nil")(redlock.NewUniversal((*redis.ClusterClient)(nil)))
+	assertConfigError("is nil")(redlock.NewCluster(nil, redlock.ClusterOptions{}, bestEffort))
+	assertConfigError("WithBestEffort")(redlock.NewUniversal(ring))
+	assertConfigError("do not set Voters")(redlock.NewCluster(cluster, redlock.ClusterOptions{Voters: 3}, bestEffort))
 	_, err := groups.New(2, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
 		return redlock.NewUniversal(cluster, inGroup, bestEffort)
 	})
-	want("or use groups")(nil, err)
+	assertConfigError("or use groups")(nil, err)
 }

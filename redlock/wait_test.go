@@ -15,55 +15,55 @@ import (
 
 // The default pauses grow from about 4 ms to about 100 ms, and vary at random.
 func TestDefaultRetry(t *testing.T) {
-	modelled(1).play(t, func(c *client) {
-		c.set(takes(0, 0))
-		c.seize(0)
-		c.is(errOf(locking(c, c.ending(10*sec))), redlock.ErrHeld, expired)
-		at, spread := c.rounds(), map[time.Duration]bool{}
+	modelNodes(1).run(t, func(c *client) {
+		c.setLinks(latency(0, 0))
+		c.plantForeignLock(noExpiry)
+		c.assertErrorIs(errOf(blockingLock(c, c.ctxWithTimeout(10*sec))), redlock.ErrHeld, context.DeadlineExceeded)
+		at, spread := c.roundTimes(), map[time.Duration]bool{}
 		for i := 1; i < len(at); i++ {
 			pause, mean := at[i]-at[i-1], min(2*ms<<min(i, 6), 100*ms)
-			c.that(mean/2 <= pause && pause <= mean*3/2, "pause %d is %v, want %v up or down by half", i, pause, mean)
+			c.assertTrue(mean/2 <= pause && pause <= mean*3/2, "pause %d is %v, want %v up or down by half", i, pause, mean)
 			spread[pause] = true
 		}
-		c.that(len(at) >= 60 && len(spread) >= len(at)/2, "%d rounds in 10 s, %d different pauses", len(at), len(spread))
-		c.same("releases", c.count(node.Release), 0) // nothing was taken
+		c.assertTrue(len(at) >= 60 && len(spread) >= len(at)/2, "%d rounds in 10 s, %d different pauses", len(at), len(spread))
+		c.assertEqual("releases", c.requestCount(node.Release), 0) // Nothing was taken.
 	})
 }
 
-// The context may end at the moment at which a round is lost. The error then matches the first, or both.
+// If the context is cancelled just as a round fails, the error matches context.Canceled and may also match ErrHeld.
 func TestContextEndsWithTheRound(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		c.seize(time.Minute)
-		c.set(takes(0, 0))
+	modelNodes(3).run(t, func(c *client) {
+		c.plantForeignLock(time.Minute)
+		c.setLinks(latency(0, 0))
 		both := false
 		for range 50 {
 			ctx, cancel := context.WithCancel(background)
-			c.set(func(w *weather) {
-				w.lose = func(node.Request) loss {
+			c.setLinks(func(w *linkState) {
+				w.lossFor = func(node.Request) packetLoss {
 					cancel()
 					return delivered
 				}
 			}, 0)
-			err := errOf(locking(c, ctx))
-			c.that(errors.Is(err, canceled), "error %v", err)
+			err := errOf(blockingLock(c, ctx))
+			c.assertTrue(errors.Is(err, context.Canceled), "error %v", err)
 			both = both || errors.Is(err, redlock.ErrHeld)
 		}
-		c.that(both, "never told of what the round found")
+		c.assertTrue(both, "no error matched ErrHeld")
 	})
 }
 
-// If a majority of the nodes has a fault that waiting cannot cure, Lock returns at once.
-func TestBrokenMajority(t *testing.T) {
+// If a majority of the nodes has a fault that waiting cannot cure, Lock returns immediately.
+func TestLockFailsFastOnPermanentErrors(t *testing.T) {
 	wrongpass := errors.New("WRONGPASS invalid username-password pair")
-	everySplit(t, 2, func(c *client, in [][]int) {
-		c.set(broken(wrongpass), in[1]...)
-		if len(in[0]) >= c.majority() {
-			c.done(c.get(locking))
+	forEachNodeSplit(t, 2, func(c *client, subsets [][]int) {
+		c.setLinks(permanentError(wrongpass), subsets[1]...)
+		if len(subsets[0]) >= c.majority() {
+			c.unlockAndAssertClean(c.mustAcquire(blockingLock))
 			return
 		}
-		c.is(c.err(locking), redlock.ErrNoQuorum, wrongpass)
-		c.same("rounds", len(c.rounds()), 1)
-		c.clean()
+		c.assertErrorIs(c.acquireErr(blockingLock), redlock.ErrNoQuorum, wrongpass)
+		c.assertEqual("rounds", len(c.roundTimes()), 1)
+		c.healAndAssertClean()
 	})
 }
 
@@ -71,102 +71,103 @@ func TestBrokenMajority(t *testing.T) {
 // same Locker waits for it. The nodes are 10 ms away.
 func TestShortWaits(t *testing.T) {
 	for _, wait := range []time.Duration{0, 1, 15 * ms, 30 * ms, 60 * ms, 90 * ms, 200 * ms} {
-		rows(t, scripted(3), map[string]way{
-			"Lock": locking, "Fair": fairly, "RLock": reading, "permit": acquiring(1), "fair permit": acquiring(1).with(redlock.Fair()),
-		}, func(a *client, take way) {
-			a.distance(10 * ms)
-			a.done(a.get(take, redlock.Wait(wait)))
-			b := a.client()
-			b.get(locking)
-			b.get(acquiring(1))
-			a.ask(locking)
+		forEachCase(t, embeddedNodes(3), map[string]acquireFunc{
+			"Lock": blockingLock, "Fair": fairLock, "RLock": blockingRLock, "permit": acquirePermit(1), "fair permit": acquirePermit(1).with(redlock.Fair()),
+		}, func(a *client, acquire acquireFunc) {
+			a.setServerLatency(10 * ms)
+			a.unlockAndAssertClean(a.mustAcquire(acquire, redlock.Wait(wait)))
+			b := a.newClient()
+			b.mustAcquire(blockingLock)
+			b.mustAcquire(acquirePermit(1))
+			a.startAcquire(blockingLock)
 			for range 3 {
-				a.is(a.err(take, redlock.Wait(wait)), redlock.ErrHeld)
+				a.assertErrorIs(a.acquireErr(acquire, redlock.Wait(wait)), redlock.ErrHeld)
 			}
 		})
 	}
 }
 
-// A key with an empty value is free to a look, and is not to a round. The waiter slows down.
-func TestWaiterThatIsWokenInVain(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
+// A poll reports a key with an empty value as free, but acquiring it fails. The waiter must back off instead of spinning.
+func TestWaiterBacksOffAfterSpuriousWakeups(t *testing.T) {
+	embeddedNodes(1).run(t, func(c *client) {
 		c.servers[0].put("x", "", time.Minute)
-		c.is(c.err(locking, redlock.Wait(5*sec)), redlock.ErrHeld)
-		c.that(len(c.rounds()) <= 100, "%d rounds in 5 s", len(c.rounds()))
+		c.assertErrorIs(c.acquireErr(blockingLock, redlock.Wait(5*sec)), redlock.ErrHeld)
+		c.assertTrue(len(c.roundTimes()) <= 100, "%d rounds in 5 s", len(c.roundTimes()))
 	})
 }
 
-// A newcomer does not take a free name while another waits, not even in the moment between two holders.
+// A newcomer does not take a free lock while another waits, not even in the moment between two holders.
 func TestFairDoesNotBarge(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	scripted(5).play(t, func(a *client) {
-		b, c := a.client(), a.client()
-		held := b.get(locking)
-		for _, at := range steps(30, ms/2) {
-			waits, unlocked := a.queue(fairly), begin(held.Unlock)
+	embeddedNodes(5).run(t, func(a *client) {
+		b, c := a.newClient(), a.newClient()
+		held := b.mustAcquire(blockingLock)
+		for _, at := range timeSteps(30, ms/2) {
+			pending, unlocked := a.enqueueWaiter(fairLock), startCall(held.Unlock)
 			time.Sleep(at)
-			late := c.ask(fairly)
-			held = late.after(waits.lock())
-			a.ok(unlocked())
+			late := c.startAcquire(fairLock)
+			held = late.mustAcquireAfterUnlock(pending.waitForLock())
+			a.assertNoError(unlocked())
 			a, b, c = b, c, a
 		}
-		a.done(held)
+		a.unlockAndAssertClean(held)
 	})
 }
 
 // R15: readers agree on their token without a second round trip. Inspect shows them, and they keep other
 // libraries out too.
-func TestReadersTogether(t *testing.T) {
-	scripted(5).play(t, func(a *client) {
-		b := a.client()
+func TestConcurrentReaders(t *testing.T) {
+	embeddedNodes(5).run(t, func(a *client) {
+		b := a.newClient()
 		for i := range 3 {
-			b.set(takes(time.Duration(10-4*i)*ms, 0), i) // the last node first
+			b.setLinks(latency(time.Duration(10-4*i)*ms, 0), i) // The requests of b reach the nodes in reverse order.
 		}
-		b.get(tryReading)
-		time.Sleep(100 * ms) // it is on all nodes
-		before := a.count(node.Fence) + b.count(node.Fence)
+		b.mustAcquire(tryRLock)
+		time.Sleep(100 * ms) // It is on all nodes.
+		before := a.requestCount(node.Fence) + b.requestCount(node.Fence)
 		for range 10 {
-			other := b.ask(reading)
-			a.get(reading)
-			other.lock()
+			other := b.startAcquire(blockingRLock)
+			a.mustAcquire(blockingRLock)
+			other.waitForLock()
 		}
-		a.same("write-backs", a.count(node.Fence)+b.count(node.Fence), before)
+		a.assertEqual("write-backs", a.requestCount(node.Fence)+b.requestCount(node.Fence), before)
 		var values []string
-		for _, r := range a.kept {
+		for _, r := range a.acquired {
 			values = append(values, r.Value())
 		}
 		s, err := a.Inspect(background, "x")
-		a.that(err == nil && s.Held && s.Value == "" && slices.Equal(s.Readers, slices.Sorted(slices.Values(values))), "%+v, %v", s, err)
-		a.that(!a.embedded.Node(0).Client().SetNX(background, "x", stranger, ttl).Val(), "who knows nothing of readers gets the key")
+		a.assertTrue(err == nil && s.Held && s.Value == "" && slices.Equal(s.Readers, slices.Sorted(slices.Values(values))), "%+v, %v", s, err)
+		a.assertTrue(!a.embedded.Node(0).Client().SetNX(background, "x", foreignValue, defaultTTL).Val(), "SET NX succeeded on a read-locked key")
 	})
 }
 
-// Readers that come again and again, each for 150 ms, do not starve a writer.
+// Readers that come repeatedly, each for 150 ms, do not starve a writer.
 func TestWriterIsNotStarved(t *testing.T) {
-	scripted(3).play(t, func(w *client) {
+	embeddedNodes(3).run(t, func(w *client) {
 		ctx, stop := context.WithCancel(background)
 		var readers sync.WaitGroup
-		lockers := []*client{w.client(), w.client(), w.client()}
-		for i, at := range steps(30, 5*ms) {
+		lockers := []*client{w.newClient(), w.newClient(), w.newClient()}
+		for i, at := range timeSteps(30, 5*ms) {
 			readers.Go(func() {
-				for time.Sleep(at); ctx.Err() == nil; {
-					if k, err := reading(lockers[i%3], ctx); err == nil {
+				time.Sleep(at)
+				for ctx.Err() == nil {
+					if lock, err := blockingRLock(lockers[i%3], ctx); err == nil {
 						time.Sleep(150 * ms)
-						w.unlock(k)
+						w.unlock(lock)
 					}
 				}
 			})
 		}
 		for range 5 {
 			time.Sleep(300 * ms)
-			w.start()
-			k := w.get(locking)
-			w.within(0, 2*heartbeat)
+			w.resetStopwatch()
+			lock := w.mustAcquire(blockingLock)
+			w.assertElapsedBetween(0, 2*heartbeatInterval)
 			time.Sleep(10 * ms)
-			w.unlock(k)
+			w.unlock(lock)
 		}
 		stop()
 		readers.Wait()
-		w.clean()
+		w.healAndAssertClean()
 	})
 }

@@ -15,24 +15,24 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// jobTry is a try that unlocks at once, as for a short job.
-type jobTry func(c *client, opts ...redlock.LockOption) error
+// jobFunc acquires a lock without waiting for a holder and unlocks it immediately, like a short scheduled job.
+type jobFunc func(c *client, opts ...redlock.LockOption) error
 
-func jobOf(take way) jobTry {
+func jobOf(acquire acquireFunc) jobFunc {
 	return func(c *client, opts ...redlock.LockOption) error {
-		k, err := take(c, background, opts...)
+		lock, err := acquire(c, background, opts...)
 		if err != nil {
 			return err
 		}
-		return k.Unlock(background)
+		return lock.Unlock(background)
 	}
 }
 
-var exclusiveJobTries = map[string]jobTry{
-	"TryLock":    jobOf(trying),
-	"Wait(0)":    jobOf(locking.with(redlock.Wait(0))),
-	"TryAcquire": jobOf(tryAcquiring(1)),
-	"set": func(c *client, opts ...redlock.LockOption) error {
+var exclusiveJobs = map[string]jobFunc{
+	"TryLock":    jobOf(tryLock),
+	"Wait(0)":    jobOf(blockingLock.with(redlock.Wait(0))),
+	"TryAcquire": jobOf(tryAcquirePermit(1)),
+	"multi-lock": func(c *client, opts ...redlock.LockOption) error {
 		set, err := multilock.New(c.Locker, "x", "y").TryLock(background, opts...)
 		if err != nil {
 			return err
@@ -41,8 +41,8 @@ var exclusiveJobTries = map[string]jobTry{
 	},
 }
 
-// countRuns has each host try the job at once, and returns how many have run it.
-func countRuns(hosts []*client, try jobTry, opts ...redlock.LockOption) int32 {
+// countRuns makes all hosts attempt the job concurrently, and returns how many ran it.
+func countRuns(hosts []*client, try jobFunc, opts ...redlock.LockOption) int32 {
 	var runs atomic.Int32
 	var tries sync.WaitGroup
 	for _, host := range hosts {
@@ -61,10 +61,10 @@ func countRuns(hosts []*client, try jobTry, opts ...redlock.LockOption) int32 {
 
 func TestOneHostRunsAJobAfterAQuarantine(t *testing.T) {
 	for _, n := range []int{1, 3} {
-		rows(t, setup{n: n, scripts: true, blank: true}, exclusiveJobTries, func(c *client, try jobTry) {
-			hosts := []*client{c, c.plain(), c.plain(every(700 * ms)), c.plain(every(time.Hour))}
-			c.same("runs", countRuns(hosts, try, redlock.WaitForNodes(time.Minute), redlock.MinHold(10*ms)), 1)
-			c.within(ttl, ttl+2*sec)
+		forEachCase(t, freshNodes(n), exclusiveJobs, func(c *client, try jobFunc) {
+			hosts := []*client{c, c.newDirectClient(), c.newDirectClient(retryEvery(700 * ms)), c.newDirectClient(retryEvery(time.Hour))}
+			c.assertEqual("runs", countRuns(hosts, try, redlock.WaitForNodes(time.Minute), redlock.MinHold(10*ms)), 1)
+			c.assertElapsedBetween(defaultTTL, defaultTTL+2*sec)
 		})
 	}
 }
@@ -80,76 +80,77 @@ func TestOneHostRunsAJobAfterAnOutage(t *testing.T) {
 		"stall":                             {(*redlocktest.Node).Pause, (*redlocktest.Node).Resume, 8 * sec},
 	}
 	for _, n := range []int{1, 3} {
-		rows(t, scripted(n), outages, func(c *client, o outage) {
-			hosts := []*client{c.plain(), c.plain(), c.plain()}
+		forEachCase(t, embeddedNodes(n), outages, func(c *client, o outage) {
+			hosts := []*client{c.newDirectClient(), c.newDirectClient(), c.newDirectClient()}
 			for _, n := range c.embedded.Nodes() {
 				o.begin(n)
 				time.AfterFunc(o.lasts, func() { o.end(n) })
 			}
-			c.same("runs", countRuns(hosts, jobOf(trying), redlock.WaitForNodes(time.Minute), redlock.MinHold(30*sec)), 1)
+			c.assertEqual("runs", countRuns(hosts, jobOf(tryLock), redlock.WaitForNodes(time.Minute), redlock.MinHold(30*sec)), 1)
 		})
 	}
 }
 
-func TestAHostThatWasCutOffRepeatsNoRun(t *testing.T) {
-	rows(t, modelled(3), map[string]strike{"dead": dead, "hung": hung}, func(c *client, fault strike) {
-		late := c.client()
-		late.set(fault)
-		late.setAfter(2*sec, well)
-		c.unlock(c.get(trying, redlock.MinHold(sec)))
-		err := late.err(trying, redlock.WaitForNodes(time.Minute), redlock.MinHold(sec))
-		c.is(err, redlock.ErrNoQuorum)
-		c.says(err, "half of MinHold")
+// A host that reaches the nodes only after half of the MinHold must fail, because another host may already have run the job.
+func TestPartitionedHostDoesNotRepeatAJob(t *testing.T) {
+	forEachCase(t, modelNodes(3), map[string]linkFault{"refuses connections": refuseConnections, "drops requests": dropRequests}, func(c *client, fault linkFault) {
+		late := c.newClient()
+		late.setLinks(fault)
+		late.setLinksAfter(2*sec, healthy)
+		c.unlock(c.mustAcquire(tryLock, redlock.MinHold(sec)))
+		err := late.acquireErr(tryLock, redlock.WaitForNodes(time.Minute), redlock.MinHold(sec))
+		c.assertErrorIs(err, redlock.ErrNoQuorum)
+		c.assertErrorContains(err, "half of MinHold")
 	})
-	scripted(1).run(t, "a grant after a stall would come too late", func(c *client) {
-		late := c.plain()
+	embeddedNodes(1).subtest(t, "a grant after a stall would come too late", func(c *client) {
+		late := c.newDirectClient()
 		c.embedded.Node(0).Pause()
 		time.AfterFunc(2*sec, c.embedded.Node(0).Resume)
-		c.says(late.err(trying, redlock.WaitForNodes(time.Minute), redlock.MinHold(sec)), "half of MinHold")
+		c.assertErrorContains(late.acquireErr(tryLock, redlock.WaitForNodes(time.Minute), redlock.MinHold(sec)), "half of MinHold")
 	})
 }
 
 func TestAKeyOnTheOnlyNodeThatVotes(t *testing.T) {
-	modelled(3).run(t, "an old one is a holder's", func(c *client) {
-		c.seize(2*sec, 0)
-		c.set(faulty(node.ErrQuarantine), 1, 2)
-		c.is(c.err(trying, redlock.WaitForNodes(time.Minute)), redlock.ErrHeld, node.ErrQuarantine)
-		c.within(0, sec)
+	modelNodes(3).subtest(t, "an old one is a holder's", func(c *client) {
+		c.plantForeignLock(2*sec, node0)
+		c.setLinks(temporaryError(node.ErrQuarantine), node1, node2)
+		c.assertErrorIs(c.acquireErr(tryLock, redlock.WaitForNodes(time.Minute)), redlock.ErrHeld, node.ErrQuarantine)
+		c.assertElapsedBetween(0, sec)
 	})
-	modelled(3).run(t, "a fresh one may be that of a failed round", func(c *client) {
-		c.seize(ttl, 0)
-		c.set(faulty(node.ErrQuarantine), 1, 2)
-		c.setAfter(50*ms, well)
-		c.get(trying, redlock.WaitForNodes(time.Minute))
+	modelNodes(3).subtest(t, "a fresh one may be that of a failed round", func(c *client) {
+		c.plantForeignLock(defaultTTL, node0)
+		c.setLinks(temporaryError(node.ErrQuarantine), node1, node2)
+		c.setLinksAfter(50*ms, healthy)
+		c.mustAcquire(tryLock, redlock.WaitForNodes(time.Minute))
 	})
 }
 
 func TestWaitForNodes(t *testing.T) {
-	each(t, modelled(3), []string{"TryLock", "TryRLock"}, func(c *client, name string) {
-		try := map[string]way{"TryLock": trying, "TryRLock": tryReading}[name].with(redlock.WaitForNodes(5 * sec))
-		c.set(dead, 0, 1)
-		c.is(c.err(try), redlock.ErrNoQuorum)
-		c.within(5*sec, 5*sec+10*ms)
+	forEachValue(t, modelNodes(3), []string{"TryLock", "TryRLock"}, func(c *client, name string) {
+		try := map[string]acquireFunc{"TryLock": tryLock, "TryRLock": tryRLock}[name].with(redlock.WaitForNodes(5 * sec))
+		c.setLinks(refuseConnections, node0, node1)
+		c.assertErrorIs(c.acquireErr(try), redlock.ErrNoQuorum)
+		c.assertElapsedBetween(5*sec, 5*sec+10*ms)
 
-		c.start()
-		c.setAfter(2*sec, well)
-		c.unlock(c.get(try))
-		c.within(2*sec, 3*sec)
+		c.resetStopwatch()
+		c.setLinksAfter(2*sec, healthy)
+		c.unlock(c.mustAcquire(try))
+		c.assertElapsedBetween(2*sec, 3*sec)
 
-		c.at(4 * sec)
-		c.seize(time.Minute)
-		c.start()
-		c.is(c.err(try), redlock.ErrHeld)
-		c.within(0, 10*ms)
+		c.sleepUntil(4 * sec)
+		c.plantForeignLock(time.Minute)
+		c.resetStopwatch()
+		c.assertErrorIs(c.acquireErr(try), redlock.ErrHeld)
+		c.assertElapsedBetween(0, 10*ms)
 	})
-	modelled(3).run(t, "what ends the wait early", func(c *client) {
-		c.is(c.err(trying, redlock.WaitForNodes(-1)), redlock.ErrConfig)
-		c.set(dead)
-		c.is(errOf(trying(c, c.ending(sec), redlock.WaitForNodes(time.Hour))), context.DeadlineExceeded, redlock.ErrNoQuorum)
-		c.set(well)
-		c.set(broken(errOwn))
-		c.start()
-		c.says(c.err(trying, redlock.WaitForNodes(time.Hour)), errOwn.Error())
-		c.within(0, sec)
+	modelNodes(3).subtest(t, "what ends the wait early", func(c *client) {
+		c.assertErrorIs(c.acquireErr(tryLock, redlock.WaitForNodes(-1)), redlock.ErrConfig)
+		c.setLinks(refuseConnections)
+		c.assertErrorIs(errOf(tryLock(c, c.ctxWithTimeout(sec), redlock.WaitForNodes(time.Hour))), context.DeadlineExceeded, redlock.ErrNoQuorum)
+		c.setLinks(healthy)
+		c.setLinks(permanentError(errCustom))
+		c.resetStopwatch()
+		c.assertErrorContains(c.acquireErr(tryLock, redlock.WaitForNodes(time.Hour)), errCustom.Error())
+		c.assertElapsedBetween(0, sec)
 	})
 }
