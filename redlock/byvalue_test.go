@@ -12,7 +12,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// mustAcquireAndDetach acquires "x", waits for all nodes, detaches the lock, resets the stopwatch and returns the value.
+// mustAcquireAndDetach acquires "x", waits for all nodes, detaches the lock, resets the stopwatch and returns the
+// value.
 func (c *client) mustAcquireAndDetach(acquire acquireFunc, opts ...redlock.LockOption) string {
 	c.Helper()
 	lock := c.mustAcquire(acquire, opts...)

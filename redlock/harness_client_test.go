@@ -42,7 +42,10 @@ func (f *fleet) newClient(opts ...redlock.Option) *client {
 	}
 	if f.embedded != nil {
 		for _, own := range f.embedded.Clients() {
-			r := node.New(own, node.Options{Timeout: nodeTimeout, Rules: node.Rules{Guard: true, MaxTTL: defaultTTL, N: len(f.servers), Fencing: true}})
+			r := node.New(own, node.Options{
+				Timeout: nodeTimeout,
+				Rules:   node.Rules{Guard: true, MaxTTL: defaultTTL, N: len(f.servers), Fencing: true},
+			})
 			f.Cleanup(r.Close)
 			c.links = append(c.links, newLink(r, 0))
 		}
@@ -50,7 +53,8 @@ func (f *fleet) newClient(opts ...redlock.Option) *client {
 	return c.mustOpen(redlock.NewNodes(c.nodes(), c.withEventRecorder(opts)...))
 }
 
-// newDirectClient creates a Locker with [redlock.New], as applications do. It has no links, so link faults and request counters do not apply to it.
+// newDirectClient creates a Locker with [redlock.New], as applications do. It has no links, so link faults and request
+// counters do not apply to it.
 func (f *fleet) newDirectClient(opts ...redlock.Option) *client {
 	c := &client{fleet: f}
 	return c.mustOpen(redlock.New(f.embedded.Clients(), c.withEventRecorder(opts)...))
@@ -78,7 +82,8 @@ func (c *client) mustOpen(locker *redlock.Locker, err error) *client {
 	if err != nil {
 		c.Fatal(err)
 	}
-	c.Locker, c.clients = locker, append(c.clients, c)
+	c.Locker = locker
+	c.clients = append(c.clients, c)
 	c.Cleanup(func() { _ = locker.Close() })
 	return c
 }
@@ -97,7 +102,9 @@ func (c *client) withEventRecorder(opts []redlock.Option) []redlock.Option {
 func (c *client) events(kinds ...redlock.EventKind) []redlock.Event {
 	c.eventsMu.Lock()
 	defer c.eventsMu.Unlock()
-	return slices.DeleteFunc(slices.Clone(c.eventLog), func(e redlock.Event) bool { return kinds != nil && !slices.Contains(kinds, e.Kind) })
+	return slices.DeleteFunc(slices.Clone(c.eventLog), func(e redlock.Event) bool {
+		return kinds != nil && !slices.Contains(kinds, e.Kind)
+	})
 }
 
 // lastEvent returns the latest event of these kinds, or the zero Event.
@@ -113,7 +120,9 @@ func (c *client) lastEvent(kinds ...redlock.EventKind) redlock.Event {
 type acquireFunc func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error)
 
 // acquireNamed returns an acquireFunc that calls a method such as Locker.Lock with the given lock name.
-func acquireNamed(name string, method func(*redlock.Locker, context.Context, string, ...redlock.LockOption) (*redlock.Lock, error)) acquireFunc {
+func acquireNamed(
+	name string, method func(*redlock.Locker, context.Context, string, ...redlock.LockOption) (*redlock.Lock, error),
+) acquireFunc {
 	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		return method(c.Locker, ctx, name, opts...)
 	}
@@ -121,10 +130,12 @@ func acquireNamed(name string, method func(*redlock.Locker, context.Context, str
 
 // These functions acquire the lock "x".
 var (
-	blockingLock, tryLock   = acquireNamed("x", (*redlock.Locker).Lock), acquireNamed("x", (*redlock.Locker).TryLock)
-	blockingRLock, tryRLock = acquireNamed("x", (*redlock.Locker).RLock), acquireNamed("x", (*redlock.Locker).TryRLock)
-	fairLock                = blockingLock.with(redlock.Fair())
-	lockAndTryLock          = map[string]acquireFunc{"Lock": blockingLock, "TryLock": tryLock}
+	blockingLock   = acquireNamed("x", (*redlock.Locker).Lock)
+	tryLock        = acquireNamed("x", (*redlock.Locker).TryLock)
+	blockingRLock  = acquireNamed("x", (*redlock.Locker).RLock)
+	tryRLock       = acquireNamed("x", (*redlock.Locker).TryRLock)
+	fairLock       = blockingLock.with(redlock.Fair())
+	lockAndTryLock = map[string]acquireFunc{"Lock": blockingLock, "TryLock": tryLock}
 )
 
 // acquirePermit waits for a permit of the semaphore "x", which has n permits.
@@ -157,7 +168,8 @@ func (c *client) acquireErr(acquire acquireFunc, opts ...redlock.LockOption) err
 	return errOf(acquire(c, background, opts...))
 }
 
-// mustHoldOnAllNodes acquires "x" with TryLock, sleeps until the slower nodes have granted it too, and resets the stopwatch.
+// mustHoldOnAllNodes acquires "x" with TryLock, sleeps until the slower nodes have granted it too, and resets the
+// stopwatch.
 func (c *client) mustHoldOnAllNodes(opts ...redlock.LockOption) *redlock.Lock {
 	c.Helper()
 	lock := c.mustAcquire(tryLock, opts...)
@@ -214,7 +226,8 @@ func (w *waiter) requireWaiting() {
 	}
 }
 
-// mustAcquireAfterUnlock checks that the call is still waiting, resets the stopwatch, unlocks lock, and returns the lock that the waiter then acquires.
+// mustAcquireAfterUnlock checks that the call is still waiting, resets the stopwatch, unlocks lock, and returns the
+// lock that the waiter then acquires.
 func (w *waiter) mustAcquireAfterUnlock(lock *redlock.Lock) *redlock.Lock {
 	w.Helper()
 	w.requireWaiting()
@@ -223,10 +236,12 @@ func (w *waiter) mustAcquireAfterUnlock(lock *redlock.Lock) *redlock.Lock {
 	return w.waitForLock()
 }
 
-// enqueueBehindHolder makes c wait for "x" behind a new client that will hand the lock off. Only a Locker that has waited is subscribed and learns of waiters, so the holder first waits for the lock itself.
+// enqueueBehindHolder makes c wait for "x" behind a new client that will hand the lock off. Only a Locker that has
+// waited is subscribed and learns of waiters, so the holder first waits for the lock itself.
 func (c *client) enqueueBehindHolder(opts ...redlock.LockOption) (holder *client, held *redlock.Lock, pending *waiter) {
 	c.Helper()
-	first, holder := c.mustAcquire(blockingLock), c.newClient()
+	first := c.mustAcquire(blockingLock)
+	holder = c.newClient()
 	held = holder.enqueueWaiter(blockingLock).mustAcquireAfterUnlock(first)
 	return holder, held, c.enqueueWaiter(blockingLock, opts...)
 }
@@ -254,7 +269,9 @@ func (c *client) setLinksAfter(d time.Duration, change linkFault, indexes ...int
 }
 
 // suspendHost simulates a suspension of the client's machine: the boot clock advances by d, but Go's clock does not.
-func (c *client) suspendHost(d time.Duration) { c.setLinks(func(w *linkState) { w.suspended += d }) }
+func (c *client) suspendHost(d time.Duration) {
+	c.setLinks(func(state *linkState) { state.suspended += d })
+}
 
 // requestsMatching returns the matching requests that were sent to the given nodes.
 func (c *client) requestsMatching(match func(sentRequest) bool, indexes ...int) (found []sentRequest) {
@@ -315,11 +332,31 @@ func (c *client) assertNoRequestsFor(d time.Duration) {
 // assertSubscriptions checks that c has n subscriptions on each node.
 func (c *client) assertSubscriptions(n int) {
 	c.Helper()
-	c.setLinks(func(w *linkState) { c.assertEqual("subscriptions", w.subscriptions, n) })
+	c.setLinks(func(state *linkState) { c.assertEqual("subscriptions", state.subscriptions, n) })
 }
 
 // assertLockerIdle checks that the Locker has no lock, claim or timer left.
 func (c *client) assertLockerIdle() {
 	c.Helper()
-	c.assertEqual("locks, claims and timers in the Locker", []int{c.HeldLockCount(), c.OpenClaimCount(), c.TimerCount()}, "[0 0 0]")
+	c.assertEqual("locks, claims and timers in the Locker", []int{
+		c.HeldLockCount(),
+		c.OpenClaimCount(),
+		c.TimerCount(),
+	}, "[0 0 0]")
+}
+
+// mustDetach returns the value of k for a Resume, and starts the stopwatch.
+func (c *client) mustDetach(lock *redlock.Lock) string {
+	c.Helper()
+	value, err := lock.Detach()
+	c.assertNoError(err)
+	c.assertEqual("value", value, lock.Value())
+	c.resetStopwatch()
+	return value
+}
+
+func resumeValue(value string) acquireFunc {
+	return func(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
+		return c.Resume(ctx, "x", value, opts...)
+	}
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// The audit in this file runs in every test that uses fleetConfig.run. It checks the documented order and fields of events, and that a closed Locker retains nothing.
+// The audit in this file runs in every test that uses fleetConfig.run. It checks the documented order and fields of
+// events, and that a closed Locker retains nothing.
 
 // lockPhase is the state of a lock according to its events so far.
 type lockPhase string
@@ -24,24 +25,37 @@ const (
 	phaseEnded     lockPhase = "ended"
 )
 
-// phaseAfter maps each event kind to the phases in which it is allowed, and those to the next phase. Renewal and garbage collection events may arrive after the lock's final event. A permit may be renewed while the rest of its multi-lock is still being acquired.
+// phaseAfter maps each event kind to the phases in which it is allowed, and those to the next phase. Renewal and
+// garbage collection events may arrive after the lock's final event. A permit may be renewed while the rest of its
+// multi-lock is still being acquired.
 var phaseAfter = map[redlock.EventKind]map[lockPhase]lockPhase{
-	redlock.AcquireStarted:   {phaseUnknown: phaseAcquiring},
-	redlock.WaitStarted:      {phaseAcquiring: phaseWaiting},
-	redlock.WaitEnded:        {phaseWaiting: phaseWaited},
-	redlock.AcquireEnded:     {phaseAcquiring: phaseHeld, phaseWaited: phaseHeld},
-	redlock.TokenWrittenBack: {phaseAcquiring: phaseAcquiring, phaseWaiting: phaseWaiting, phaseHeld: phaseHeld, phaseEnded: phaseEnded},
-	redlock.RenewEnded:       {phaseAcquiring: phaseAcquiring, phaseWaiting: phaseWaiting, phaseHeld: phaseHeld, phaseEnded: phaseEnded},
-	redlock.LockForgotten:    {phaseHeld: phaseHeld, phaseEnded: phaseEnded},
-	redlock.LockLost:         {phaseHeld: phaseEnded},
-	redlock.LockDetached:     {phaseHeld: phaseEnded},
-	redlock.ReleaseEnded:     {phaseHeld: phaseEnded},
+	redlock.AcquireStarted: {phaseUnknown: phaseAcquiring},
+	redlock.WaitStarted:    {phaseAcquiring: phaseWaiting},
+	redlock.WaitEnded:      {phaseWaiting: phaseWaited},
+	redlock.AcquireEnded:   {phaseAcquiring: phaseHeld, phaseWaited: phaseHeld},
+	redlock.TokenWrittenBack: {
+		phaseAcquiring: phaseAcquiring,
+		phaseWaiting:   phaseWaiting,
+		phaseHeld:      phaseHeld,
+		phaseEnded:     phaseEnded,
+	},
+	redlock.RenewEnded: {
+		phaseAcquiring: phaseAcquiring,
+		phaseWaiting:   phaseWaiting,
+		phaseHeld:      phaseHeld,
+		phaseEnded:     phaseEnded,
+	},
+	redlock.LockForgotten: {phaseHeld: phaseHeld, phaseEnded: phaseEnded},
+	redlock.LockLost:      {phaseHeld: phaseEnded},
+	redlock.LockDetached:  {phaseHeld: phaseEnded},
+	redlock.ReleaseEnded:  {phaseHeld: phaseEnded},
 }
 
 // kindsWithError lists the events whose Err field must be set.
 var kindsWithError = []redlock.EventKind{
 	redlock.WaitStarted, redlock.LockLost, redlock.OverloadStarted,
-	redlock.NodeDown, redlock.NodeQuarantined, redlock.NodeMayEvict, redlock.NodeGuardBypassed, redlock.NodeHasReplicas, redlock.ReleaseAbandoned,
+	redlock.NodeDown, redlock.NodeQuarantined, redlock.NodeMayEvict, redlock.NodeGuardBypassed, redlock.NodeHasReplicas,
+	redlock.ReleaseAbandoned,
 }
 
 // lockHistory is the audit state of one lock ID.
@@ -90,7 +104,8 @@ func (f *fleet) auditLockEvent(e redlock.Event) {
 		f.Errorf("the event of a lock has no ID, no name, or a node: %+v", e)
 	case !mayFollow, history.phase != phaseUnknown && e.Name != before.Name:
 		f.Errorf("%+v must not follow %+v", e, before)
-	case before.Kind == redlock.WaitEnded && (e.Rounds != before.Rounds || !errors.Is(e.Err, before.Err) || e.Duration < before.Duration):
+	case before.Kind == redlock.WaitEnded &&
+		(e.Rounds != before.Rounds || !errors.Is(e.Err, before.Err) || e.Duration < before.Duration):
 		f.Errorf("%+v contradicts %+v", e, before)
 	case e.Kind == redlock.LockLost && !errors.Is(e.Err, redlock.ErrLost):
 		f.Errorf("a loss has another error: %+v", e)

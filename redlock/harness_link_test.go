@@ -134,7 +134,9 @@ func (b *messageBuffer) deliverAll() int {
 	return len(deliveries)
 }
 
-// link simulates the network between a Locker and a node. In front of a modelServer it also implements the contract of node.Node: every request gets one reply within the timeout, a release arrives after its acquire unless reordering is enabled, and an undelivered release is retried. A node.Redis provides these guarantees itself.
+// link simulates the network between a Locker and a node. In front of a modelServer it also implements the contract of
+// node.Node: every request gets one reply within the timeout, a release arrives after its acquire unless reordering is
+// enabled, and an undelivered release is retried. A node.Redis provides these guarantees itself.
 type link struct {
 	backend    node.Node
 	redis      *node.Redis // This is the backend if that is a *node.Redis, and otherwise nil.
@@ -169,7 +171,8 @@ func (l *link) currentState() linkState {
 	return l.state
 }
 
-// Suspended provides the boot clock offset, which a Locker reads from its first node. The offset starts far below zero, as it may in a time namespace, so tests fail if the library confuses Go's clock with the boot clock.
+// Suspended provides the boot clock offset, which a Locker reads from its first node. The offset starts far below zero,
+// as it may in a time namespace, so tests fail if the library confuses Go's clock with the boot clock.
 func (l *link) Suspended() bootclock.Asleep {
 	return bootclock.Asleep(l.currentState().suspended - 1000*time.Hour)
 }
@@ -211,7 +214,10 @@ func (l *link) Send(req node.Request, done func(node.Reply)) {
 
 // roundTrip delivers a request and its reply, subject to the delays and losses in state.
 func (l *link) roundTrip(req node.Request, done func(node.Reply), state linkState) {
-	requestDelay, replyDelay, loss, timeout := state.requestDelay, state.replyDelay, delivered, cmp.Or(state.timeout, nodeTimeout)
+	requestDelay := state.requestDelay
+	replyDelay := state.replyDelay
+	loss := delivered
+	timeout := cmp.Or(state.timeout, nodeTimeout)
 	if state.delayFor != nil {
 		requestDelay, replyDelay = state.delayFor(req)
 	}
@@ -244,7 +250,8 @@ func (l *link) roundTrip(req node.Request, done func(node.Reply), state linkStat
 	})
 }
 
-// scheduleArrival returns the time until a request reaches the server. Unless reorder is set, requests arrive in order, as on a connection.
+// scheduleArrival returns the time until a request reaches the server. Unless reorder is set, requests arrive in order,
+// as on a connection.
 func (l *link) scheduleArrival(requestDelay time.Duration, reorder bool) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -259,7 +266,8 @@ func (l *link) scheduleArrival(requestDelay time.Duration, reorder bool) time.Du
 	return time.Until(arrives)
 }
 
-// execute passes a request to the server. If the request has timed out and was overtaken by its release, the release is retried, as a real node would do.
+// execute passes a request to the server. If the request has timed out and was overtaken by its release, the release is
+// retried, as a real node would do.
 func (l *link) execute(req node.Request, state linkState, timedOut bool, done func(node.Reply)) {
 	l.mu.Lock()
 	l.pending--
@@ -330,4 +338,22 @@ func runAfter(d time.Duration, f func()) {
 		return
 	}
 	time.AfterFunc(d, f)
+}
+
+// replyEditor is a node that lets a test change each reply before the Locker sees it.
+type replyEditor struct {
+	node.Node
+	edit func(node.Request, *node.Reply)
+}
+
+func (e replyEditor) Send(req node.Request, done func(node.Reply)) {
+	e.Node.Send(req, func(reply node.Reply) {
+		e.edit(req, &reply)
+		done(reply)
+	})
+}
+
+// withEditedReplies returns a Locker on the links of c whose replies all pass through edit.
+func (c *client) withEditedReplies(edit func(node.Request, *node.Reply)) *client {
+	return c.withWrappedLinks(func(_ int, n *link) node.Node { return replyEditor{Node: n, edit: edit} })
 }

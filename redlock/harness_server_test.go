@@ -48,7 +48,8 @@ func (e embeddedServer) keys() []string {
 	})
 }
 
-// modelServer is an in-memory model of a Redis master. As a node.Node it replies immediately, and a link adds the network. It also implements node.Client, for tests that include the real transport.
+// modelServer is an in-memory model of a Redis master. As a node.Node it replies immediately, and a link adds the
+// network. It also implements node.Client, for tests that include the real transport.
 type modelServer struct {
 	number      int
 	clockDrift  float64       // Its clock runs faster than the test's by this fraction.
@@ -103,7 +104,8 @@ func (m *modelServer) bootstrap() {
 func (m *modelServer) restartEmpty() {
 	defer m.locked()()
 	m.boot++
-	m.Data, m.Identity = model.NewData(), fmt.Sprint("id", m.number, m.boot)
+	m.Data = model.NewData()
+	m.Identity = fmt.Sprint("id", m.number, m.boot)
 	m.Start(fmt.Sprint("run", m.number, m.boot))
 }
 
@@ -130,7 +132,8 @@ func (m *modelServer) tokenState() (counter, floor uint64) {
 	return m.Counter("x"), m.Floor()
 }
 
-// advanceTokenCounter sets the token counter of "x" ahead of the clock, and returns the next token. Doing so on a minority of the nodes makes the next acquisition write its token back.
+// advanceTokenCounter sets the token counter of "x" ahead of the clock, and returns the next token. Doing so on a
+// minority of the nodes makes the next acquisition write its token back.
 func (m *modelServer) advanceTokenCounter(by time.Duration) uint64 {
 	defer m.locked()()
 	m.SetCounter("x", uint64(time.Now().Add(by).UnixMicro()))
@@ -152,10 +155,10 @@ func (m *modelServer) del(key string) {
 	m.Del(key)
 }
 
-func (m *modelServer) keys() []string { return m.keysWithValue("") }
+func (m *modelServer) keys() []string { return m.keysWithValuePrefix("") }
 
-// keysWithValue returns the keys that hold value, or all lock keys if value is empty.
-func (m *modelServer) keysWithValue(value string) []string {
+// keysWithValuePrefix returns the lock keys whose value starts with value. An empty value matches all of them.
+func (m *modelServer) keysWithValuePrefix(value string) []string {
 	defer m.locked()()
 	return m.Held(value)
 }

@@ -1,14 +1,11 @@
 package redlock_test
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -16,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	_ "github.com/quorumlock/redlock/internal/test/nodns"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
@@ -126,7 +124,8 @@ func timeSteps(n int, step time.Duration) (moments []time.Duration) {
 	return moments
 }
 
-// fleet holds the nodes and clients of a test, and a stopwatch. Methods that take node indexes apply to all nodes if the list is nil.
+// fleet holds the nodes and clients of a test, and a stopwatch. Methods that take node indexes apply to all nodes if
+// the list is nil.
 type fleet struct {
 	*testing.T
 	servers        []keyStore
@@ -151,7 +150,8 @@ func (s fleetConfig) populate(f *fleet) *client {
 	for i := len(f.servers); i < s.nodeCount; i++ {
 		m := newModelServer(i)
 		m.bootstrap()
-		f.models, f.servers = append(f.models, m), append(f.servers, m)
+		f.models = append(f.models, m)
+		f.servers = append(f.servers, m)
 	}
 	defer f.resetStopwatch()
 	return f.newClient(s.opts...)
@@ -227,7 +227,8 @@ func (f *fleet) leftoverKeys() (found []string) {
 	return found
 }
 
-// onlyExpectsRepair reports whether a key on node i is a queue that contains only a repair marker, which expires after half a second. A lock leaves the marker behind if it is released before its repair is retried.
+// onlyExpectsRepair reports whether a key on node i is a queue that contains only a repair marker, which expires after
+// half a second. A lock leaves the marker behind if it is released before its repair is retried.
 func (f *fleet) onlyExpectsRepair(i int, key string) bool {
 	if f.embedded == nil {
 		return false
@@ -260,155 +261,30 @@ func ctxCanceledAfter(d time.Duration) context.Context {
 	return ctx
 }
 
-// assertTrue reports a failure unless condition is true. Like the other assert methods of fleet, it lets the test continue, so background goroutines and observers may call it.
-func (f *fleet) assertTrue(condition bool, format string, args ...any) {
-	f.Helper()
-	if !condition {
-		f.Errorf(format, args...)
+// freshNodes is like embeddedNodes, but skips Bootstrap, so the nodes start in quarantine.
+func freshNodes(n int) fleetConfig {
+	return fleetConfig{nodeCount: n, embedded: true, skipBootstrap: true}
+}
+
+// setServerLatency sets the one-way latency of all embedded nodes.
+func (f *fleet) setServerLatency(d time.Duration) {
+	for _, n := range f.embedded.Nodes() {
+		n.Delay(d)
 	}
 }
 
-// assertEqual compares the fmt.Sprint forms of two values, so "[0 1]" matches a slice and 0 matches any integer type.
-func (f *fleet) assertEqual(what string, got, want any) {
-	f.Helper()
-	f.assertTrue(fmt.Sprint(got) == fmt.Sprint(want), "%s: %v, want %v", what, got, want)
+// queueEntryCount returns the total number of waiters in the queues of "x" on all nodes.
+func (f *fleet) queueEntryCount() (places int64) {
+	for _, n := range f.embedded.Nodes() {
+		places += n.Client().ZCount(background, keyspace.Queue("x"), "0", "+inf").Val()
+	}
+	return places
 }
 
-// assertElapsed checks that the stopwatch shows exactly d.
-func (f *fleet) assertElapsed(d time.Duration) {
-	f.Helper()
-	f.assertElapsedBetween(d, d)
-}
-
-func (f *fleet) assertElapsedBetween(least, most time.Duration) {
-	f.Helper()
-	f.assertTrue(least <= f.elapsed() && f.elapsed() <= most, "took %v, want %v to %v", f.elapsed(), least, most)
-}
-
-// assertValidUntil checks that lock.Until() is the stopwatch time d.
-func (f *fleet) assertValidUntil(lock *redlock.Lock, d time.Duration) {
-	f.Helper()
-	f.assertEqual("Until", lock.Until().Sub(f.stopwatchStart), d)
-}
-
-// assertTokensIncrease checks that each lock has a greater token than the one before.
-func (f *fleet) assertTokensIncrease(locks ...*redlock.Lock) {
-	f.Helper()
-	for i, lock := range locks[1:] {
-		f.assertTrue(lock.Token() > locks[i].Token(), "token %d after %d", lock.Token(), locks[i].Token())
+func (f *fleet) applyToServers(fault func(*redlocktest.Node), indexes ...int) {
+	for _, n := range selectByIndex(f.embedded.Nodes(), indexes) {
+		fault(n)
 	}
 }
 
-var sentinelNames = map[error]string{
-	redlock.ErrHeld: "ErrHeld", redlock.ErrNoQuorum: "ErrNoQuorum", redlock.ErrLost: "ErrLost", redlock.ErrReleased: "ErrReleased", redlock.ErrNotHeld: "ErrNotHeld",
-	redlock.ErrClosed: "ErrClosed", redlock.ErrDuplicateNode: "ErrDuplicateNode", redlock.ErrConfig: "ErrConfig", context.Canceled: "Canceled", context.DeadlineExceeded: "DeadlineExceeded",
-}
-
-// sentinelsOf returns the errors in sentinelNames that err matches.
-func sentinelsOf(err error) []error {
-	all := slices.SortedFunc(maps.Keys(sentinelNames), func(a, b error) int { return cmp.Compare(sentinelNames[a], sentinelNames[b]) })
-	return slices.DeleteFunc(all, func(kind error) bool { return !errors.Is(err, kind) })
-}
-
-// assertErrorIs checks that err matches every error in want and no other error in sentinelNames. If want is empty, err must be nil.
-func (f *fleet) assertErrorIs(err error, want ...error) {
-	f.Helper()
-	missing := slices.ContainsFunc(want, func(e error) bool { return !errors.Is(err, e) })
-	extra := slices.ContainsFunc(sentinelsOf(err), func(e error) bool { return !slices.Contains(want, e) })
-	f.assertTrue(!missing && !extra && (err == nil) == (len(want) == 0), "error %v, want %q", err, want)
-}
-
-func (f *fleet) assertNoError(err error) {
-	f.Helper()
-	f.assertErrorIs(err)
-}
-
-// errOf discards the first of two results.
-func errOf[T any](_ T, err error) error { return err }
-
-// mustLock stops the test unless an acquisition succeeded. It keeps the lock reachable until the test ends.
-func (f *fleet) mustLock(lock *redlock.Lock, err error) *redlock.Lock {
-	f.Helper()
-	if err != nil || lock == nil {
-		f.Fatalf("lock %v, error %v", lock, err)
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.acquired = append(f.acquired, lock)
-	return lock
-}
-
-// assertEndedWith checks that the lock is no longer held and its Context is cancelled, both with the given cause.
-func (f *fleet) assertEndedWith(lock *redlock.Lock, cause error) {
-	f.Helper()
-	if cause == redlock.ErrClosed {
-		f.assertErrorIs(lock.Err(), redlock.ErrReleased, redlock.ErrClosed)
-	} else {
-		f.assertTrue(lock.Err() == cause, "Err is %v, want %v itself", lock.Err(), cause) // Applications compare it with ==.
-	}
-	f.assertErrorIs(lock.Context().Err(), context.Canceled)
-	f.assertErrorIs(context.Cause(lock.Context()), cause)
-}
-
-// assertErrorContains checks that the message of err contains every substring.
-func (f *fleet) assertErrorContains(err error, substrings ...string) {
-	f.Helper()
-	for _, substring := range substrings {
-		f.assertTrue(err != nil && strings.Contains(err.Error(), substring), "%q does not contain %q", err, substring)
-	}
-}
-
-// nodesInError returns the indexes of the nodes that err names, in order.
-func nodesInError(err error) (nodes []int) {
-	switch e := err.(type) {
-	case *redlock.NodeError:
-		return []int{int(e.Node[len("node")] - '1')}
-	case interface{ Unwrap() []error }:
-		for _, inner := range e.Unwrap() {
-			nodes = append(nodes, nodesInError(inner)...)
-		}
-	}
-	return nodes
-}
-
-func (f *fleet) assertErrorNamesNodes(err error, nodes ...int) {
-	f.Helper()
-	f.assertTrue(slices.Equal(nodesInError(err), nodes), "%q does not name exactly the nodes %v", err, nodes)
-}
-
-// assertNoKeys checks that no lock or queue key exists right now. It ignores keys that hold foreignValue.
-func (f *fleet) assertNoKeys() {
-	f.Helper()
-	left := f.leftoverKeys()
-	f.assertTrue(left == nil, "left behind: %v", left)
-}
-
-// healAndAssertClean removes all link faults and sleeps until pending requests have finished, which takes at most a second. It then checks that nothing is left on the nodes or in the Lockers.
-func (f *fleet) healAndAssertClean() {
-	f.Helper()
-	for _, c := range f.clients {
-		c.setLinks(healthy)
-	}
-	if f.embedded == nil {
-		time.Sleep(700 * ms) // Failed releases are retried in this time.
-	}
-	time.Sleep(300 * ms)
-	f.assertNoKeys()
-	for _, c := range f.clients {
-		c.assertLockerIdle()
-	}
-}
-
-func (f *fleet) unlock(locks ...*redlock.Lock) {
-	f.Helper()
-	for _, lock := range locks {
-		f.assertNoError(lock.Unlock(background))
-	}
-}
-
-// unlockAndAssertClean unlocks the locks and calls healAndAssertClean.
-func (f *fleet) unlockAndAssertClean(locks ...*redlock.Lock) {
-	f.Helper()
-	f.unlock(locks...)
-	f.healAndAssertClean()
-}
+func doNothing(context.Context, *redlock.Lock) error { return nil }

@@ -18,7 +18,10 @@ import (
 // tryFunc is a non-blocking acquisition. Its lock names start with job, so that a test can vary the tie-breaking node.
 type tryFunc func(c *client, job string) (handle, error)
 
-func tryWithMethod(method func(*redlock.Locker, context.Context, string, ...redlock.LockOption) (*redlock.Lock, error), name string, opts ...redlock.LockOption) tryFunc {
+func tryWithMethod(
+	method func(*redlock.Locker, context.Context, string, ...redlock.LockOption) (*redlock.Lock, error), name string,
+	opts ...redlock.LockOption,
+) tryFunc {
 	return func(c *client, job string) (handle, error) { return method(c.Locker, background, job+name, opts...) }
 }
 
@@ -73,11 +76,20 @@ type competingCalls struct {
 var (
 	trySingleLock      = tryWithMethod((*redlock.Locker).TryLock, "b")
 	competingCallPairs = map[string]competingCalls{
-		"TryLock":                        {first: trySingleLock, second: trySingleLock},
-		"TryRLock":                       {first: tryWithMethod((*redlock.Locker).TryRLock, "b"), second: trySingleLock},
-		"TryLock with a Wait":            {first: tryWithMethod((*redlock.Locker).TryLock, "b", redlock.Wait(1)), second: tryWithMethod((*redlock.Locker).TryLock, "b", redlock.Wait(1))},
-		"Lock with Wait(0)":              {first: tryWithMethod((*redlock.Locker).Lock, "b", redlock.Wait(0)), second: tryWithMethod((*redlock.Locker).Lock, "b", redlock.Wait(0), redlock.Fair())},
-		"RLock with Wait(0)":             {first: tryWithMethod((*redlock.Locker).RLock, "b", redlock.Wait(0)), second: trySingleLock},
+		"TryLock":  {first: trySingleLock, second: trySingleLock},
+		"TryRLock": {first: tryWithMethod((*redlock.Locker).TryRLock, "b"), second: trySingleLock},
+		"TryLock with a Wait": {
+			first:  tryWithMethod((*redlock.Locker).TryLock, "b", redlock.Wait(1)),
+			second: tryWithMethod((*redlock.Locker).TryLock, "b", redlock.Wait(1)),
+		},
+		"Lock with Wait(0)": {
+			first:  tryWithMethod((*redlock.Locker).Lock, "b", redlock.Wait(0)),
+			second: tryWithMethod((*redlock.Locker).Lock, "b", redlock.Wait(0), redlock.Fair()),
+		},
+		"RLock with Wait(0)": {
+			first:  tryWithMethod((*redlock.Locker).RLock, "b", redlock.Wait(0)),
+			second: trySingleLock,
+		},
 		"multi-locks of one name":        {first: tryMultiLock("b"), second: tryMultiLock("b")},
 		"equal multi-locks":              {first: tryMultiLock("a", "b"), second: tryMultiLock("a", "b")},
 		"multi-locks with Wait(0)":       {first: multiLockWithoutWait, second: multiLockWithoutWait},
@@ -93,7 +105,8 @@ var (
 	}
 )
 
-// newTiedCompetitor returns a client that is closest to node 1, whereas a is closest to node 0. It applies fault to both links to node 2. Unless that node grants, every round that both clients start together is a tie.
+// newTiedCompetitor returns a client that is closest to node 1, whereas a is closest to node 0. It applies fault to
+// both links to node 2. Unless that node grants, every round that both clients start together is a tie.
 func newTiedCompetitor(a *client, fault linkFault, opts ...redlock.Option) *client {
 	b := a.newClient(opts...)
 	b.setLinks(latency(2*ms, 2*ms), node0)
@@ -109,7 +122,8 @@ func (r competingCalls) assertOneWins(a, b *client, job string) {
 	first := startCall(func(context.Context) error { return errOf(r.first(a, job)) })
 	secondErr := errOf(r.second(b, job))
 	firstErr := first()
-	oneWins := firstErr == nil && errors.Is(secondErr, redlock.ErrHeld) || secondErr == nil && errors.Is(firstErr, redlock.ErrHeld)
+	oneWins := firstErr == nil && errors.Is(secondErr, redlock.ErrHeld) ||
+		secondErr == nil && errors.Is(firstErr, redlock.ErrHeld)
 	a.assertTrue(oneWins, "%s: errors %v and %v", job, firstErr, secondErr)
 }
 
@@ -132,7 +146,8 @@ func (n alwaysContested) Send(req node.Request, done func(node.Reply)) {
 	runAfter(ms, func() { done(refusal) })
 }
 
-// newClientInEndlessTie returns a client that gets the vote of node 1, while competitors get that of node 0, and node 2 is dead.
+// newClientInEndlessTie returns a client that gets the vote of node 1, while competitors get that of node 0, and node 2
+// is dead.
 func newClientInEndlessTie(direct *client) *client {
 	direct.setLinks(refuseConnections, node2)
 	return direct.withWrappedLinks(func(i int, n *link) node.Node {

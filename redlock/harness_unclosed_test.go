@@ -13,7 +13,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// unclosedFixture observes a Locker without referring to it, so that the Locker can be garbage collected. The synctest bubble fails if the Locker leaks a goroutine.
+// unclosedFixture observes a Locker without referring to it, so that the Locker can be garbage collected. The synctest
+// bubble fails if the Locker leaks a goroutine.
 type unclosedFixture struct {
 	// client records the events. Its Locker is nil.
 	*client
@@ -119,7 +120,8 @@ func (u *unclosedFixture) assertOpenAfterGC() {
 	u.assertEqual("nodes removed", len(u.events(redlock.NodeRemoved)), 0)
 }
 
-// assertNoTimer must be the last use of locker. A remaining timer would notice that the Locker is unreachable and close it, which this method detects.
+// assertNoTimer must be the last use of locker. A remaining timer would notice that the Locker is unreachable and close
+// it, which this method detects.
 func (u *unclosedFixture) assertNoTimer(locker *redlock.Locker) {
 	u.Helper()
 	runtime.KeepAlive(locker)
@@ -132,4 +134,16 @@ func (u *unclosedFixture) assertClosedAfterGC() {
 	u.assertEqual("nodes removed", len(u.events(redlock.NodeRemoved)), len(u.traffic))
 	u.assertEqual("abandoned", u.events(redlock.ReleaseAbandoned), "[]")
 	u.assertNoTraffic()
+}
+
+// collectGarbage runs the garbage collector until the cleanups of all unreachable objects have run. They run outside
+// the bubble, so simulated time does not wait for them.
+func collectGarbage() {
+	for range 3 { // A cleanup may make more objects unreachable.
+		var ran atomic.Bool
+		runtime.AddCleanup(new(*int), ran.Store, true)
+		for runtime.GC(); !ran.Load(); {
+			runtime.Gosched()
+		}
+	}
 }

@@ -1,7 +1,10 @@
 package redlock_test
 
 import (
+	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +12,9 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // putReaders gives x to the readers with the numbers from first to last on one node. They expire in that order.
@@ -50,4 +56,111 @@ func TestInspectWithManyReaders(t *testing.T) {
 		c.assertNoError(err)
 		c.assertEqual("listed", len(list) > 0, row.readers > 0)
 	})
+}
+
+// Inspect shows the holder of each permit in one round trip, and ForceUnlock deletes all permits.
+func TestInspectPermits(t *testing.T) {
+	modelNodes(3, redlock.WithKeyPrefix("p/")).run(t, func(c *client) {
+		holders := func(permits int) (metas []string) {
+			c.resetStopwatch()
+			states, err := c.Semaphore("x", permits).Inspect(background)
+			c.assertNoError(err)
+			c.assertElapsedBetween(0, 7*ms)
+			for _, state := range states {
+				if state.Held {
+					metas = append(metas, state.Meta)
+				}
+				slot, err := c.Inspect(background, state.Name)
+				c.assertTrue(err == nil && slot.Value == state.Value, "%s: %+v, %v", state.Name, slot, err)
+			}
+			return slices.Sorted(slices.Values(metas))
+		}
+		s := c.Semaphore("x", 3)
+		a := c.mustAcquire(tryAcquirePermit(3), redlock.Meta("a"))
+		b := c.mustAcquire(tryAcquirePermit(3), redlock.Meta("b"))
+		c.assertEqual("holders of 3 and of 100", []any{holders(3), holders(100)}, "[[a b] [a b]]")
+		c.assertNoError(s.ForceUnlock(background))
+		c.assertEqual("holders", holders(3), "[]")
+		c.assertErrorIs(a.Unlock(background), redlock.ErrLost)
+		c.assertErrorIs(b.Unlock(background), redlock.ErrLost)
+		c.setLinks(refuseConnections, node0, node1)
+		c.assertErrorIs(errOf(s.Inspect(background)), redlock.ErrNoQuorum)
+		c.assertErrorIs(s.ForceUnlock(background), redlock.ErrNoQuorum)
+	})
+}
+
+// List finds every kind of lock among unrelated keys, and includes locks whose state is uncertain because nodes are
+// down. Each expected entry has the form "name held readerCount meta".
+func TestList(t *testing.T) {
+	embeddedNodes(3, redlock.WithKeyPrefix("a[:")).run(t, func(c *client) {
+		list := func(prefix string, want ...error) (found []string) {
+			states, err := c.List(background, prefix)
+			c.assertErrorIs(err, want...)
+			for _, s := range states {
+				found = append(found, strings.TrimSpace(fmt.Sprint(s.Name, " ", s.Held, " ", len(s.Readers), " ", s.Meta)))
+			}
+			return found
+		}
+		c.assertEqual("nothing", list(""), "[]")
+		for i, s := range c.servers {
+			s.put("a[:data", "the session of a user, which has just as many bytes", time.Hour)
+			s.put(fmt.Sprint("a[:leftover", i), strings.Repeat("v", 38), time.Hour)
+			s.put("a[:redlock:ready:1", strings.Repeat("v", 38), time.Hour)
+			s.put("a[:", strings.Repeat("v", 38), time.Hour) // The lock name would be empty.
+			s.put("a[:large", strings.Repeat("v", 38)+strings.Repeat(":", 2000), time.Hour)
+			s.put("a[:without readers", protocol.ReadersMarker, time.Hour)
+		}
+		c.mustAcquire(blockingLock, redlock.Meta("me"))
+		c.mustAcquire(acquireNamed("r*", (*redlock.Locker).RLock))
+		c.mustAcquire(acquireNamed("ra", (*redlock.Locker).Lock))
+		c.mustAcquire(acquirePermit(1))
+		c.mustLock(c.newClient().Lock(background, "elsewhere"))
+		c.assertEqual("all", list(""), "[r* true 1 ra true 0 x true 0 me x:{x}:permit:0 true 0]")
+		c.assertEqual("by prefix", list("r*"), "[r* true 1]")
+		c.setLinks(dropOp(node.Inspect, lostRequest), node0, node1)
+		c.assertEqual("if the majority fails after the scan", list("ra", redlock.ErrNoQuorum), "[ra false 0]")
+		c.setLinks(healthy)
+		c.setLinks(refuseConnections, node0)
+		c.assertEqual("with one node down", list("l"), "[leftover1 false 0 leftover2 false 0]")
+		c.setLinks(refuseConnections, node1)
+		c.assertEqual("without a majority", list("ra", redlock.ErrNoQuorum), "[ra false 0]")
+		c.assertErrorIs(errOf(c.List(c.ctxWithTimeout(ms), "")), context.DeadlineExceeded)
+	})
+}
+
+// List leaves out a key that is on too few nodes to be a lock, even if every unresponsive node has it too.
+func TestListShowsOnlyNamesThatMayBeHeld(t *testing.T) {
+	embeddedNodes(5).run(t, func(c *client) {
+		c.mustHoldOnAllNodes(redlock.Lease(defaultTTL))
+		c.setLinks(refuseConnections, node4)
+
+		c.deleteKey("x", node2, node3)
+		states, err := c.List(background, "")
+		c.assertNoError(err)
+		c.assertEqual("names listed with the key on two nodes and one node down", len(states), 1)
+
+		c.deleteKey("x", node1)
+		states, err = c.List(background, "")
+		c.assertNoError(err)
+		c.assertEqual("names listed with the key on one node and one node down", len(states), 0)
+	})
+}
+
+// The name of a slot is twice as long as that of its semaphore.
+func TestSlotsOfTheLongestNameCanBeListedInspectedAndDeleted(t *testing.T) {
+	t.Parallel()
+	locker := redlocktest.NewLocker(t)
+	semaphore := locker.Semaphore(strings.Repeat("n", 64<<10), 1)
+	if _, err := semaphore.Acquire(t.Context(), redlock.Lease(10*time.Second)); err != nil {
+		t.Fatalf("Acquire: %.200v", err)
+	}
+	if held, err := locker.List(t.Context(), ""); len(held) != 1 {
+		t.Errorf("List: %d permits, error %.200v", len(held), err)
+	}
+	if _, err := semaphore.Inspect(t.Context()); err != nil {
+		t.Errorf("Inspect: %.200v", err)
+	}
+	if err := semaphore.ForceUnlock(t.Context()); err != nil {
+		t.Errorf("ForceUnlock: %.200v", err)
+	}
 }

@@ -1,14 +1,11 @@
 package redlock_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"log/slog"
 	"maps"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,10 +16,12 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// The Context has the values of the ctx of Lock, but not its deadline. Contexts that derive from it end exactly at Until.
+// The Context has the values of the ctx of Lock, but not its deadline. Contexts that derive from it end exactly at
+// Until.
 func TestContext(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
-		lock := c.mustLock(blockingLock(c, context.WithValue(c.ctxWithTimeout(sec), contextKey{}, "v"), redlock.Lease(defaultTTL)))
+		lock := c.mustLock(blockingLock(c, context.WithValue(c.ctxWithTimeout(sec), contextKey{}, "v"),
+			redlock.Lease(defaultTTL)))
 		c.assertEqual("value", lock.Context().Value(contextKey{}), "v")
 		_, has := lock.Context().Deadline()
 		c.assertTrue(!has, "it has a deadline")
@@ -61,7 +60,8 @@ func TestExpiryIsDetectedWithoutTheTimer(t *testing.T) {
 	})
 }
 
-// Once Err reports a loss, the lock's context is cancelled too, whether the timer or another caller detected the expiry.
+// Once Err reports a loss, the lock's context is cancelled too, whether the timer or another caller detected the
+// expiry.
 func TestErrAndContextAgree(t *testing.T) {
 	modelNodes(1, withoutObserver).run(t, func(c *client) {
 		for range 300 {
@@ -84,23 +84,14 @@ func TestNilLock(t *testing.T) {
 	f := &fleet{T: t}
 	for _, lock := range []*redlock.Lock{nil, {}} {
 		lock.SetMinHold(sec)
-		f.assertTrue(lock.Name() == "" && lock.Value() == "" && lock.Token() == 0 && lock.Until().IsZero(), "it has a name, a value, a token or a time")
+		f.assertTrue(lock.Name() == "" && lock.Value() == "" && lock.Token() == 0 && lock.Until().IsZero(),
+			"it has a name, a value, a token or a time")
 		for _, err := range []error{
-			lock.Err(), lock.Reason(), context.Cause(lock.Context()), lock.Unlock(background), lock.Extend(background), lock.ExtendFor(background, sec),
+			lock.Err(), lock.Reason(), context.Cause(lock.Context()), lock.Unlock(background), lock.Extend(background),
+			lock.ExtendFor(background, sec),
 			lock.Downgrade(background), errOf(lock.Detach()), errOf(lock.Released(background)),
 		} {
 			f.assertErrorIs(err, redlock.ErrNotHeld)
-		}
-	}
-}
-
-// collectGarbage runs the garbage collector until the cleanups of all unreachable objects have run. They run outside the bubble, so simulated time does not wait for them.
-func collectGarbage() {
-	for range 3 { // A cleanup may make more objects unreachable.
-		var ran atomic.Bool
-		runtime.AddCleanup(new(*int), ran.Store, true)
-		for runtime.GC(); !ran.Load(); {
-			runtime.Gosched()
 		}
 	}
 }
@@ -180,7 +171,8 @@ func TestDroppedNestedHandle(t *testing.T) {
 	})
 }
 
-// The machine is suspended for longer than the TTL. Go's clock has stood still, but another client may have held the lock. The first call afterwards must report the loss, and no renewal may be sent.
+// The machine is suspended for longer than the TTL. Go's clock has stood still, but another client may have held the
+// lock. The first call afterwards must report the loss, and no renewal may be sent.
 func TestLockIsLostAfterLongSuspension(t *testing.T) {
 	for _, opt := range []redlock.LockOption{nil, redlock.Lease(defaultTTL)} {
 		forEachCase(t, modelNodes(3), lossChecks, func(c *client, check func(*client, *redlock.Lock)) {
@@ -245,51 +237,8 @@ func TestRenewalsAfterSuspension(t *testing.T) {
 		time.Sleep(time.Hour)
 		c.mustLockMany(5000, redlock.TTL(600*ms))
 		time.Sleep(700 * ms)
-		c.assertTrue(!slices.ContainsFunc(c.acquired, func(lock *redlock.Lock) bool { return lock.Err() != nil }), "locks were lost")
-	})
-}
-
-// An observer may call Unlock when a renewal fails, even if the renewal is still being sent.
-func TestUnlockFromObserver(t *testing.T) {
-	embeddedNodes(3).run(t, func(f *client) {
-		var held atomic.Pointer[redlock.Lock]
-		var unlocked atomic.Bool
-		c := f.newDirectClient(redlock.WithEarlyUnlock(), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
-			if e.Kind == redlock.RenewEnded && e.Err != nil {
-				unlocked.CompareAndSwap(false, held.Load().Unlock(background) == nil)
-			}
-		}))
-		f.embedded.Node(2).Kill()
-		held.Store(c.mustAcquire(tryLock))
-		f.embedded.Node(1).Kill()
-		for range 5 { // Repeat until both nodes are marked down.
-			c.assertErrorIs(errOf(c.TryLock(background, "y")), redlock.ErrNoQuorum)
-			time.Sleep(100 * ms)
-		}
-		time.Sleep(defaultTTL)
-		c.assertTrue(unlocked.Load(), "the Unlock of the observer has not returned")
-	})
-}
-
-// The log reports events that callers cannot otherwise see, once each and at the right level. It contains no lock value.
-func TestLog(t *testing.T) {
-	var text bytes.Buffer
-	log := slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	modelNodes(3, redlock.WithLogger(log), withoutObserver).run(t, func(c *client) {
-		c.models[1].advanceTokenCounter(sec)
-		c.unlock(c.mustAcquire(blockingLock, redlock.Meta("host-7")))
-		c.mustLock(c.Lock(background, "y", redlock.Meta("host-7")))
-		c.setLinks(temporaryError(errors.New("gone")))
-		time.Sleep(defaultTTL)
-		c.assertNoError(c.Close())
-		for line, n := range map[string]int{
-			`level=WARN msg="redlock: lock lost" name=y token=`:      1,
-			`level=DEBUG msg="redlock: token written back" name=x `:  1,
-			`level=DEBUG msg="redlock: renewal ended" name=y token=`: 1,
-			`error="redlock: no quorum: 2 of 3 nodes did not vote`:   1,
-			"acquire": 0, "release": 0, "host-7": 0, "INFO": 0, "ERROR": 0,
-		} {
-			c.assertTrue(strings.Count(text.String(), line) == n, "%q is not %d times in\n%s", line, n, &text)
-		}
+		c.assertTrue(!slices.ContainsFunc(c.acquired, func(lock *redlock.Lock) bool {
+			return lock.Err() != nil
+		}), "locks were lost")
 	})
 }

@@ -9,10 +9,48 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
+	"github.com/quorumlock/redlock/internal/test/racecrash"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
+
+// instantNode grants every request immediately, and allocates nothing.
+type instantNode struct{}
+
+func (instantNode) Addr() string { return "instant" }
+
+func (instantNode) Send(req node.Request, done func(node.Reply)) {
+	done(node.Reply{Vote: quorum.Granted, Sent: true, Token: req.Token})
+}
+
+// The limit covers the layers above the transport. Two of the allocations are closures that only custom nodes need.
+func TestAllocationsOfALockAndUnlock(t *testing.T) {
+	limit := 30.0
+	if racecrash.On {
+		limit++
+	}
+	locker, err := redlock.NewNodes([]node.Node{instantNode{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer locker.Close()
+	got := testing.AllocsPerRun(1000, func() {
+		lock, err := locker.TryLock(background, "name")
+		if err == nil {
+			err = lock.Unlock(background)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+	if got > limit {
+		t.Errorf("TryLock and Unlock make %v allocations, want at most %v", got, limit)
+	}
+}
 
 func liveHeap() int {
 	// The second collection empties the pools, and the third frees what cleanups have dropped.
@@ -24,7 +62,8 @@ func liveHeap() int {
 	return int(stats.HeapAlloc)
 }
 
-// heapOfLocker returns how much memory a Locker retains a minute after its last use. The servers share the heap, so it measures how much closing the Locker frees.
+// heapOfLocker returns how much memory a Locker retains a minute after its last use. The servers share the heap, so it
+// measures how much closing the Locker frees.
 func heapOfLocker(t *testing.T, fleet *redlocktest.Fleet, use func(*redlock.Locker)) int {
 	locker, err := redlock.New(fleet.Clients())
 	if err != nil {
@@ -94,4 +133,32 @@ func TestHeapShrinksAfterOutages(t *testing.T) {
 			t.Errorf("outages have left more than %d KB", allowance>>10)
 		}
 	})
+}
+
+// A Locker that receives messages must not keep a detached lock, which refers to the values of its caller's context.
+func TestDetachedLockIsGarbage(t *testing.T) {
+	for name, isHandedOver := range map[string]bool{"taken in a round": false, "handed over": true} {
+		embeddedNodes(1).subtest(t, name, func(f *client) {
+			c := f.newDirectClient()
+			holder, held, waiter := c.enqueueBehindHolder()
+			waiter.cancel()
+			time.Sleep(100 * ms)
+			if isHandedOver {
+				time.AfterFunc(100*ms, func() { holder.unlock(held) })
+			} else {
+				holder.unlock(held)
+			}
+
+			request := new([1024]byte)
+			weakRequest := weak.Make(request)
+			lock, err := c.Lock(context.WithValue(background, contextKey{}, request), "x")
+			c.assertNoError(err)
+			c.assertEqual("handed over", c.lastEvent(redlock.AcquireEnded).Handed, isHandedOver)
+			c.assertNoError(errOf(lock.Detach()))
+			time.Sleep(2 * sec)
+			runtime.GC()
+			runtime.GC()
+			c.assertTrue(weakRequest.Value() == nil, "the value of the context is still in memory")
+		})
+	}
 }

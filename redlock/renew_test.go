@@ -1,11 +1,14 @@
 package redlock_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -28,10 +31,16 @@ func timeSeries(first, step, end time.Duration) (times []time.Duration) {
 func TestRenewal(t *testing.T) {
 	for _, from := range []time.Duration{0, 20 * ms} {
 		forEachCase(t, modelNodes(5, withoutObserver), map[string]linkFault{
-			"healthy": healthy, "slow": latency(100*ms, 100*ms), "too slow": latency(300*ms, 100*ms), "drops requests": dropRequests, "refuses connections": refuseConnections, "broken": permanentError(errDown),
+			"healthy":             healthy,
+			"slow":                latency(100*ms, 100*ms),
+			"too slow":            latency(300*ms, 100*ms),
+			"drops requests":      dropRequests,
+			"refuses connections": refuseConnections,
+			"broken":              permanentError(errDown),
 		}, func(c *client, s linkFault) {
 			runAfter(from, func() { c.setLinks(s, node0, node2) })
-			lock, want := c.mustAcquire(tryLock), timeSeries(renewalInterval, renewalInterval, 10*time.Minute)
+			lock := c.mustAcquire(tryLock)
+			want := timeSeries(renewalInterval, renewalInterval, 10*time.Minute)
 			c.sleepUntil(10 * time.Minute)
 			c.assertNoError(errors.Join(lock.Err(), lock.Context().Err()))
 			for i := range 5 {
@@ -50,7 +59,19 @@ func TestRenewal(t *testing.T) {
 // A restarted node cannot be repaired during its quarantine. So a node that misses two renewals must still have its
 // key when the third arrives, even if that renewal is delayed.
 func TestKeyOutlivesTwoMissedRenewals(t *testing.T) {
-	ttls := []time.Duration{sec, 1500 * ms, 3 * sec, 6 * sec, 9 * sec, 10 * sec, 15 * sec, 30 * sec, 31 * sec, time.Minute, time.Hour}
+	ttls := []time.Duration{
+		sec,
+		1500 * ms,
+		3 * sec,
+		6 * sec,
+		9 * sec,
+		10 * sec,
+		15 * sec,
+		30 * sec,
+		31 * sec,
+		time.Minute,
+		time.Hour,
+	}
 	for _, ttl := range ttls {
 		modelNodes(3, redlock.WithTTL(ttl)).subtest(t, ttl.String(), func(c *client) {
 			lock := c.mustHoldOnAllNodes()
@@ -79,32 +100,30 @@ func TestExpiryIsNotDelayedByRenewals(t *testing.T) {
 				c.assertEqual("late by", time.Since(lock.Until()), "0s")
 			})
 		}
-		c.setLinks(func(w *linkState) { w.refusesConnections, w.sendBlocksFor, w.releaseBlocksFor = true, 2*ms, 2*ms })
+		c.setLinks(func(state *linkState) {
+			state.refusesConnections, state.sendBlocksFor, state.releaseBlocksFor = true, 2*ms, 2*ms
+		})
 		over.Wait()
 		c.healAndAssertClean()
 	})
 }
 
-// With a very short TTL, the renewal interval is close to the timer granularity. Renewals must not become much more frequent than three per TTL.
+// With a very short TTL, the renewal interval is close to the timer granularity. Renewals must not become much more
+// frequent than three per TTL.
 func TestRenewalOfShortTTLs(t *testing.T) {
 	for _, short := range []time.Duration{25 * ms, 31 * ms, 45 * ms, 61 * ms, 150 * ms} {
-		forEachValue(t, modelNodes(3, redlock.WithTTL(short), redlock.WithNodeTimeout(10*ms), withoutObserver), timeSteps(10, 7*ms/5), func(c *client, at time.Duration) {
-			if at > 7*ms {
-				c.setLinks(latency(ms/20, 0))
-			}
-			c.sleepUntil(at)
-			lock := c.mustAcquire(tryLock)
-			time.Sleep(sec)
-			c.assertTrue(len(c.renewalTimes()) <= int(2*sec/(short/3))+1, "TTL %v: %d renewals in a second", short, len(c.renewalTimes()))
-			c.unlock(lock)
-		})
-	}
-}
-
-// mustLockMany acquires n locks.
-func (c *client) mustLockMany(n int, opts ...redlock.LockOption) {
-	for i := range n {
-		c.mustLock(c.TryLock(background, fmt.Sprint(i), opts...))
+		forEachValue(t, modelNodes(3, redlock.WithTTL(short), redlock.WithNodeTimeout(10*ms), withoutObserver),
+			timeSteps(10, 7*ms/5), func(c *client, at time.Duration) {
+				if at > 7*ms {
+					c.setLinks(latency(ms/20, 0))
+				}
+				c.sleepUntil(at)
+				lock := c.mustAcquire(tryLock)
+				time.Sleep(sec)
+				c.assertTrue(len(c.renewalTimes()) <= int(2*sec/(short/3))+1, "TTL %v: %d renewals in a second", short,
+					len(c.renewalTimes()))
+				c.unlock(lock)
+			})
 	}
 }
 
@@ -137,7 +156,9 @@ func TestPartitionedHolderLearnsOfLossBeforeKeysExpire(t *testing.T) {
 	random := newLockedRand(30)
 	for range 400 {
 		modelNodes(5, withoutObserver).run(t, func(c *client) {
-			atOnce, cut, moment := random.chance(0.5), dropRequests, 100*ms+random.upTo(20*sec)
+			atOnce := random.chance(0.5)
+			cut := dropRequests
+			moment := 100*ms + random.upTo(20*sec)
 			if random.chance(0.5) {
 				cut = dropReplies
 			}
@@ -153,22 +174,27 @@ func TestPartitionedHolderLearnsOfLossBeforeKeysExpire(t *testing.T) {
 			<-lock.Context().Done()
 			c.assertEndedWith(lock, redlock.ErrLost)
 			on := slices.DeleteFunc(c.nodesWithValue(lock.Value()), func(i int) bool { return c.keyExpiry(i) <= c.elapsed() })
-			c.assertTrue(len(on) >= 3 && (!atOnce || len(on) == 5), "told of the loss when the nodes %v had it; partitioned from all nodes together: %t", on, atOnce)
+			c.assertTrue(len(on) >= 3 && (!atOnce || len(on) == 5),
+				"told of the loss when the nodes %v had it; partitioned from all nodes together: %t", on, atOnce)
 			c.assertErrorIs(lock.Unlock(background), redlock.ErrLost)
 		})
 	}
 }
 
-// Every subset of the nodes loses the key, by deletion or to a foreign client. Extend succeeds if a majority is left, and otherwise returns ErrLost as soon as that is certain. It creates no key and leaves foreign keys alone.
+// Every subset of the nodes loses the key, by deletion or to a foreign client. Extend succeeds if a majority is left,
+// and otherwise returns ErrLost as soon as that is certain. It creates no key and leaves foreign keys alone.
 func TestExtendWithKeyMissingOnEverySubset(t *testing.T) {
 	for _, taken := range []bool{false, true} {
 		forEachNodeSplit(t, 2, func(c *client, subsets [][]int) {
-			lock, kept, gone := c.mustHoldOnAllNodes(), subsets[0], subsets[1]
+			lock := c.mustHoldOnAllNodes()
+			kept := subsets[0]
+			gone := subsets[1]
 			c.deleteKey("x", gone...)
 			if taken {
 				c.plantForeignLock(time.Minute, gone...)
 			}
-			until, spare := lock.Until(), len(c.links)-c.majority()
+			until := lock.Until()
+			spare := len(c.links) - c.majority()
 			if len(gone) > spare+1 {
 				c.setLinks(refuseConnections, gone[0]) // The other replies suffice to prove the loss.
 				spare++
@@ -241,7 +267,8 @@ func TestDetachRacesWithRenewal(t *testing.T) {
 // A node that has lost a reader gets it again, as it does for a writer.
 func TestReaderIsRepaired(t *testing.T) {
 	embeddedNodes(5).run(t, func(c *client) {
-		r, other := c.mustAcquire(tryRLock), c.newClient().mustAcquire(tryRLock)
+		r := c.mustAcquire(tryRLock)
+		other := c.newClient().mustAcquire(tryRLock)
 		for _, n := range c.embedded.Nodes()[:2] {
 			n.Client().ZRem(background, keyspace.ReadersPrefix+"{x}", r.Value())
 		}
@@ -250,5 +277,178 @@ func TestReaderIsRepaired(t *testing.T) {
 			c.assertNoError(n.Client().ZScore(background, keyspace.ReadersPrefix+"{x}", r.Value()).Err())
 		}
 		c.unlockAndAssertClean(other, r)
+	})
+}
+
+// A renewal that becomes due during a Downgrade is not sent: it would ask for the value that the
+// Downgrade is replacing.
+func TestNoRenewalDuringADowngrade(t *testing.T) {
+	modelNodes(3).run(t, func(c *client) {
+		lock := c.mustHoldOnAllNodes()
+		c.sleepUntil(renewalInterval - 120*ms)
+		c.setLinks(latency(100*ms, 100*ms))
+		c.assertNoError(lock.Downgrade(background))
+		c.assertEqual("renewals", c.renewalTimes(), "[]")
+		c.unlockAndAssertClean(lock)
+	})
+}
+
+// With WithRevocation, all locks are checked when a majority of the subscriptions is up again. One
+// subscription that returns while the majority has worked throughout causes no such check.
+func TestSubscriptionBeyondTheMajorityCausesNoRenewal(t *testing.T) {
+	embeddedNodes(3, redlock.WithRevocation()).run(t, func(c *client) {
+		lock := c.mustHoldOnAllNodes()
+		c.sleepUntil(500 * ms)
+		renewalsBefore := len(c.renewalTimes())
+		c.embedded.Node(2).ResetConnections()
+		c.sleepUntil(renewalInterval - 500*ms)
+		c.assertEqual("renewals", len(c.renewalTimes())-renewalsBefore, 0)
+		c.unlockAndAssertClean(lock)
+	})
+}
+
+// WithRevocation verifies all locks when its subscriptions come back. It paces the requests so that the nodes can reply
+// in time, and unsubscribes when no lock is left.
+func TestRevocationOfManyLocks(t *testing.T) {
+	embeddedNodes(1, redlock.WithRevocation()).run(t, func(c *client) {
+		c.mustLockMany(512, redlock.Lease(defaultTTL))
+		before := c.broadcastCount(node.Extend)
+		c.resetStopwatch()
+		c.links[0].reportSubscribed(false)
+		c.links[0].reportSubscribed(true)
+		c.sleepUntil(1)
+		// The sizes of the bundles vary, because the timer fires while the locks are still being scheduled.
+		early := c.broadcastCount(node.Extend) - before
+		c.assertTrue(early >= 256 && early < 512, "%d renewals before the first answer", early)
+		c.sleepUntil(100 * ms)
+		c.assertEqual("renewals", c.broadcastCount(node.Extend)-before, 512)
+		time.Sleep(defaultTTL + 5*sec)
+		c.assertSubscriptions(0)
+	})
+}
+
+// The third node lacks the lock, and a competitor's key is there when the first repair comes.
+func TestBlockedRepairIsRepeated(t *testing.T) {
+	forEachCase(t, modelNodes(3), map[string]redlock.LockOption{
+		"renewed": nil,
+		"lease":   redlock.Lease(defaultTTL),
+	}, func(c *client, option redlock.LockOption) {
+		c.plantForeignLock(250*ms, node2)
+		lock := c.mustHoldOnAllNodes(option)
+		c.assertNoError(lock.Extend(background))
+		c.sleepUntil(400 * ms)
+		c.assertEqual("nodes with the lock", c.nodesWithValue(lock.Value()), "[0 1 2]")
+		c.assertNoRequestsFor(sec)
+		c.unlockAndAssertClean(lock)
+	})
+}
+
+func TestBlockedRepairIsNoProofOfALoss(t *testing.T) {
+	holdWithBlockedRepair := func(c *client, foreignKeyStays time.Duration) *redlock.Lock {
+		c.plantForeignLock(defaultTTL/3+foreignKeyStays, node2)
+		lock := c.mustHoldOnAllNodes()
+		c.models[0].wipeAndQuarantine(defaultTTL, dropCounters)
+		c.sleepUntil(defaultTTL/3 + sec)
+		return lock
+	}
+	modelNodes(3).subtest(t, "if the other key goes", func(c *client) {
+		c.assertNoError(holdWithBlockedRepair(c, 300*ms).Extend(background))
+	})
+	modelNodes(3).subtest(t, "unless it stays", func(c *client) {
+		c.assertEndedWith(holdWithBlockedRepair(c, defaultTTL), redlock.ErrLost)
+	})
+}
+
+func TestRepairThatMeetsTheNextHolderEndsTheLock(t *testing.T) {
+	modelNodes(3).run(t, func(c *client) {
+		c.plantForeignLock(defaultTTL, node2)
+		lock := c.mustHoldOnAllNodes()
+		c.plantForeignLock(defaultTTL, node0)
+		c.sleepUntil(defaultTTL/3 + 20*ms)
+		c.assertEndedWith(lock, redlock.ErrLost)
+		c.assertErrorContains(lock.Reason(), "held by another client")
+	})
+}
+
+// distantMaster is a node.Client for a master that is a given round trip away.
+type distantMaster struct {
+	*modelServer
+	roundTrip time.Duration
+	isDead    atomic.Bool
+}
+
+func (m *distantMaster) Connect() node.Conn { return distantConn{m} }
+
+// distantConn is a node.DuplexConn. The master executes a pipeline as soon as it is written, which keeps their order.
+type distantConn struct{ to *distantMaster }
+
+func (distantConn) Close(bool) {}
+
+func (c distantConn) Do(ctx context.Context, commands [][]any, results []node.Result) error {
+	return c.Exchange(ctx, commands, results, func() {})
+}
+
+func (c distantConn) Exchange(_ context.Context, commands [][]any, results []node.Result, onWritten func()) error {
+	if c.to.isDead.Load() {
+		return syscall.ECONNREFUSED
+	}
+	c.to.mu.Lock()
+	for i, words := range commands {
+		results[i] = c.to.execute(words)
+	}
+	c.to.mu.Unlock()
+	onWritten()
+	time.Sleep(c.to.roundTrip)
+	return nil
+}
+
+// countLostAfterNearNodeFails acquires locks on two near nodes and a far one, kills a near one, and returns how many
+// locks are lost then. The TTLs are spread evenly over the given span below longestTTL.
+func (f *fleet) countLostAfterNearNodeFails(count int, longestTTL, span time.Duration) (lost int) {
+	doomed := &distantMaster{modelServer: newModelServer(0), roundTrip: 2 * ms}
+	near := &distantMaster{modelServer: newModelServer(1), roundTrip: 2 * ms}
+	far := &distantMaster{modelServer: newModelServer(2), roundTrip: 150 * ms}
+	locker, err := redlock.NewClients([]node.Client{doomed, near, far})
+	if err != nil {
+		f.Fatal(err)
+	}
+	defer locker.Close()
+	f.assertNoError(locker.Bootstrap(background))
+	time.Sleep(61 * sec) // Tokens then need no second round trip.
+
+	const callsAtATime = 50
+	locks := make([]*redlock.Lock, count)
+	var calls sync.WaitGroup
+	for i := range locks {
+		if i%callsAtATime == 0 {
+			time.Sleep(longestTTL * 3 / 10 * callsAtATime / time.Duration(count))
+		}
+		lockTTL := longestTTL - span*time.Duration(i*37%1000)/1000
+		calls.Go(func() {
+			var err error
+			locks[i], err = locker.TryLock(background, fmt.Sprint("session/", i), redlock.TTL(lockTTL))
+			f.assertNoError(err)
+		})
+	}
+	calls.Wait()
+	if f.Failed() {
+		f.FailNow()
+	}
+	time.Sleep(longestTTL * 4 / 10)
+	doomed.isDead.Store(true)
+	time.Sleep(longestTTL * 12 / 10)
+	for _, lock := range locks {
+		if lock.Err() != nil {
+			lost++
+		}
+	}
+	return lost
+}
+
+// The renewals of these locks fit through the link to the far node only if they share requests.
+func TestLocksWithDifferentTTLsSurviveOnANearAndAFarNode(t *testing.T) {
+	t.Parallel()
+	modelNodes(3).run(t, func(c *client) {
+		c.assertEqual("lost locks", c.countLostAfterNearNodeFails(4000, 3*sec, 300*ms), 0)
 	})
 }

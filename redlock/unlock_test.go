@@ -12,17 +12,21 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Every subset of the nodes loses the key, by deletion or to a foreign client, and one node may be down. Unlock returns ErrLost if no majority can have had the value. It leaves foreign keys alone and releases the rest.
+// Every subset of the nodes loses the key, by deletion or to a foreign client, and one node may be down. Unlock returns
+// ErrLost if no majority can have had the value. It leaves foreign keys alone and releases the rest.
 func TestUnlockWithKeyMissingOnEverySubset(t *testing.T) {
 	for i := range 12 {
 		taken, down := i%2 == 1, i/2
 		forEachNodeSplit(t, 2, func(c *client, subsets [][]int) {
-			lock, kept, gone := c.mustHoldOnAllNodes(), subsets[0], subsets[1]
+			lock := c.mustHoldOnAllNodes()
+			kept := subsets[0]
+			gone := subsets[1]
 			c.deleteKey("x", gone...)
 			if taken {
 				c.plantForeignLock(time.Minute, gone...)
@@ -63,7 +67,7 @@ func TestUnlockRace(t *testing.T) {
 					ready.Add(1)
 					for spins := 0; ready.Load() < 2; spins++ {
 						if spins > 1000 {
-							runtime.Gosched() // There is one processor, or much else to do.
+							runtime.Gosched() // The machine has one processor or is busy.
 						}
 					}
 					results <- lock.Unlock(background)
@@ -134,108 +138,116 @@ func (c exitableConn) Write(p []byte) (int, error) {
 // An application exits right after its Unlock, on masters that answer one after the other. It leaves nothing,
 // even if they have never seen the script of a release before.
 func TestExitAfterUnlock(t *testing.T) {
-	forEachCase(t, embeddedNodes(3), map[string]redlock.Option{"Unlock": nil, "early": redlock.WithEarlyUnlock()}, func(f *client, opt redlock.Option) {
-		var exited atomic.Bool
-		var clients []redis.UniversalClient
-		for i, n := range f.embedded.Nodes() {
-			n.Delay(time.Duration(1+2*i) * ms)
-			o := n.Options()
-			dial := o.Dialer
-			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-				conn, err := dial(ctx, network, addr)
-				return exitableConn{conn, &exited}, err
+	forEachCase(t, embeddedNodes(3), map[string]redlock.Option{"Unlock": nil, "early": redlock.WithEarlyUnlock()},
+		func(f *client, opt redlock.Option) {
+			var exited atomic.Bool
+			var clients []redis.UniversalClient
+			for i, n := range f.embedded.Nodes() {
+				n.Delay(time.Duration(1+2*i) * ms)
+				o := n.Options()
+				dial := o.Dialer
+				o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+					conn, err := dial(ctx, network, addr)
+					return exitableConn{conn, &exited}, err
+				}
+				clients = append(clients, redis.NewClient(o))
+				f.Cleanup(func() { _ = clients[i].Close() })
 			}
-			clients = append(clients, redis.NewClient(o))
-			f.Cleanup(func() { _ = clients[i].Close() })
-		}
-		lock := (&client{fleet: f.fleet}).mustOpen(redlock.New(clients, opt)).mustAcquire(blockingLock)
-		time.Sleep(100 * ms)
-		f.unlock(lock)
-		exited.Store(true)
-		time.Sleep(sec)
-		f.assertNoKeys()
-	})
+			lock := (&client{fleet: f.fleet}).mustOpen(redlock.New(clients, opt)).mustAcquire(blockingLock)
+			time.Sleep(100 * ms)
+			f.unlock(lock)
+			exited.Store(true)
+			time.Sleep(sec)
+			f.assertNoKeys()
+		})
 }
 
-// Nothing is sent by a closed Locker, or with a context that is done.
-func TestNoRequestsAfterCloseOrCancel(t *testing.T) {
-	assertAllCallsFail := func(c *client, ctx context.Context, want ...error) {
-		for range 20 { // Select may choose either case.
-			for _, acquire := range []acquireFunc{blockingLock, tryLock, blockingRLock, acquirePermit(2), tryAcquirePermit(2)} {
-				c.assertErrorIs(errOf(acquire(c, ctx)), want...)
-			}
-			c.assertErrorIs(errOf(c.Inspect(ctx, "x")), want...)
-			c.assertErrorIs(errOf(c.Resume(ctx, "x", "value")), want...)
-			c.assertErrorIs(errOf(multilock.New(c.Locker, "x", "y").TryLock(ctx)), want...)
-			c.assertErrorIs(c.ForceUnlock(ctx, "x"), want...)
-			c.assertErrorIs(c.Do(ctx, "x", nil), want...)
-			c.assertErrorIs(c.TryDo(ctx, "x", nil), want...)
-		}
-		c.assertEqual("requests", c.totalRequests(), 0)
-		c.assertLockerIdle()
-	}
-	modelNodes(3).subtest(t, "cancelled", func(c *client) { assertAllCallsFail(c, ctxCanceledAfter(0), context.Canceled, errCustom) })
-	modelNodes(3).subtest(t, "closed", func(c *client) {
+// Released needs a majority of the nodes and no more, and never returns true with an error.
+func TestReleasedNeedsExactlyAMajority(t *testing.T) {
+	modelNodes(3).run(t, func(c *client) {
+		lock := c.mustHoldOnAllNodes()
+		c.unlockAndAssertClean(lock)
+
+		c.setLinks(refuseConnections, node0)
+		released, err := lock.Released(background)
+		c.assertNoError(err)
+		c.assertEqual("Released with two of three nodes", released, true)
+
+		c.setLinks(refuseConnections, node1)
+		released, err = lock.Released(background)
+		c.assertErrorIs(err, redlock.ErrNoQuorum)
+		c.assertEqual("Released with one of three nodes", released, false)
+
 		c.assertNoError(c.Close())
-		assertAllCallsFail(c, background, redlock.ErrClosed)
+		released, err = lock.Released(background)
+		c.assertErrorIs(err, redlock.ErrClosed)
+		c.assertEqual("Released after Close", released, false)
 	})
 }
 
-// Close ends all waiters immediately, in any state, and leaves nothing of theirs on the nodes.
-func TestCloseEndsWaiters(t *testing.T) {
-	forEachValue(t, modelNodes(5, retryEvery(7*ms)), timeSteps(30, ms), func(c *client, at time.Duration) {
-		c.plantForeignLock(noExpiry, node0, node1, node2)
-		waiters := []*waiter{c.startAcquire(blockingLock), c.startAcquire(blockingLock, redlock.Wait(time.Minute)), c.startAcquire(blockingRLock)}
-		closed := startCallAfter(at, func(context.Context) error { return c.Close() })
-		c.assertErrorIs(c.Do(c.ctxWithTimeout(time.Hour), "x", nil), redlock.ErrClosed)
-		for _, w := range waiters {
-			c.assertErrorIs(w.waitForResult(), redlock.ErrClosed)
-		}
-		c.assertElapsed(at)
-		c.assertNoError(closed())
+// The keys of a lost lock stay until every handle is unlocked, however often one handle is unlocked.
+func TestRepeatedUnlockOfALostNestedHandleCountsOnce(t *testing.T) {
+	modelNodes(3).run(t, func(c *client) {
+		outer := c.mustHoldOnAllNodes()
+		inner := c.mustLock(c.Lock(outer.Context(), "x", redlock.Reentrant()))
+		c.plantForeignLock(noExpiry, node0, node1)
+		c.assertErrorIs(outer.Extend(background), redlock.ErrLost)
+
+		c.assertErrorIs(inner.Unlock(background), redlock.ErrLost)
+		c.assertErrorIs(inner.Unlock(background), redlock.ErrLost)
+		time.Sleep(20 * ms)
+		c.assertEqual("nodes with the value", c.nodesWithValue(outer.Value()), "[2]")
+
+		c.assertErrorIs(outer.Unlock(background), redlock.ErrLost)
 		c.healAndAssertClean()
 	})
 }
 
-// Close meets another call at one moment. Either may be first, so each race is run many times.
-func TestCloseRaces(t *testing.T) {
-	for name, race := range map[string]func(c *client){
-		"with a win": func(c *client) {
-			w := c.startAcquire(tryLock)
-			time.Sleep(4 * ms)
-			c.assertNoError(c.Close())
-			if w.waitForResult() == nil {
-				c.assertEndedWith(w.lock, redlock.ErrClosed)
-			}
-		},
-		"with Unlock": func(c *client) {
-			lock, result := c.mustAcquire(tryLock), make(chan error)
-			go func() { result <- lock.Unlock(background) }()
-			c.assertNoError(c.Close())
-			if err := <-result; err != nil {
-				c.assertErrorIs(err, redlock.ErrReleased, redlock.ErrClosed)
-			}
-		},
-	} {
-		for range 150 {
-			modelNodes(3).subtest(t, name, func(c *client) {
-				race(c)
-				c.healAndAssertClean()
-			})
-		}
-	}
+// suspendingLink suspends the machine for a TTL, just after the next reading of the clock.
+type suspendingLink struct {
+	*link
+	client *client
+	armed  *atomic.Bool
 }
 
-// When Close returns, the waiters of a Locker that has its own nodes have left the queues.
-func TestCloseRemovesQueueEntries(t *testing.T) {
-	forEachCase(t, embeddedNodes(3), map[string]acquireFunc{"Lock": blockingLock, "Fair": fairLock}, func(holder *client, acquire acquireFunc) {
-		lock, c := holder.mustHoldOnAllNodes(), holder.newDirectClient()
-		w := c.startAcquire(acquire)
-		time.Sleep(500 * ms)
-		c.assertEqual("queue entries", c.queueEntryCount(), 3)
-		c.assertNoError(c.Close())
-		c.assertErrorIs(w.waitForResult(), redlock.ErrClosed)
-		c.assertEqual("queue entries", c.queueEntryCount(), 0)
-		c.unlockAndAssertClean(lock)
+func (n suspendingLink) Suspended() bootclock.Asleep {
+	asleep := n.link.Suspended()
+	if n.armed.Swap(false) {
+		n.client.suspendHost(defaultTTL)
+	}
+	return asleep
+}
+
+// The lock may expire after Unlock has found it held. A nil result must still mean that the MinHold is in place.
+func TestMinHoldOfALockThatExpiresDuringUnlock(t *testing.T) {
+	modelNodes(3).run(t, func(other *client) {
+		var armed atomic.Bool
+		c := other.withWrappedLinks(func(_ int, n *link) node.Node { return suspendingLink{n, other, &armed} })
+		lock := c.mustHoldOnAllNodes(redlock.MinHold(time.Minute))
+		armed.Store(true)
+		c.unlock(lock)
+		c.assertErrorIs(other.acquireErr(tryLock), redlock.ErrHeld)
+	})
+}
+
+// An observer may call Unlock when a renewal fails, even if the renewal is still being sent.
+func TestUnlockFromObserver(t *testing.T) {
+	embeddedNodes(3).run(t, func(f *client) {
+		var held atomic.Pointer[redlock.Lock]
+		var unlocked atomic.Bool
+		c := f.newDirectClient(redlock.WithEarlyUnlock(), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			if e.Kind == redlock.RenewEnded && e.Err != nil {
+				unlocked.CompareAndSwap(false, held.Load().Unlock(background) == nil)
+			}
+		}))
+		f.embedded.Node(2).Kill()
+		held.Store(c.mustAcquire(tryLock))
+		f.embedded.Node(1).Kill()
+		for range 5 { // Repeat until both nodes are marked down.
+			c.assertErrorIs(errOf(c.TryLock(background, "y")), redlock.ErrNoQuorum)
+			time.Sleep(100 * ms)
+		}
+		time.Sleep(defaultTTL)
+		c.assertTrue(unlocked.Load(), "the Unlock of the observer has not returned")
 	})
 }

@@ -19,9 +19,11 @@ func TestDefaultRetry(t *testing.T) {
 		c.setLinks(latency(0, 0))
 		c.plantForeignLock(noExpiry)
 		c.assertErrorIs(errOf(blockingLock(c, c.ctxWithTimeout(10*sec))), redlock.ErrHeld, context.DeadlineExceeded)
-		at, spread := c.roundTimes(), map[time.Duration]bool{}
+		at := c.roundTimes()
+		spread := map[time.Duration]bool{}
 		for i := 1; i < len(at); i++ {
-			pause, mean := at[i]-at[i-1], min(2*ms<<min(i, 6), 100*ms)
+			pause := at[i] - at[i-1]
+			mean := min(2*ms<<min(i, 6), 100*ms)
 			c.assertTrue(mean/2 <= pause && pause <= mean*3/2, "pause %d is %v, want %v up or down by half", i, pause, mean)
 			spread[pause] = true
 		}
@@ -38,8 +40,8 @@ func TestContextEndsWithTheRound(t *testing.T) {
 		both := false
 		for range 50 {
 			ctx, cancel := context.WithCancel(background)
-			c.setLinks(func(w *linkState) {
-				w.lossFor = func(node.Request) packetLoss {
+			c.setLinks(func(state *linkState) {
+				state.lossFor = func(node.Request) packetLoss {
 					cancel()
 					return delivered
 				}
@@ -72,7 +74,11 @@ func TestLockFailsFastOnPermanentErrors(t *testing.T) {
 func TestShortWaits(t *testing.T) {
 	for _, wait := range []time.Duration{0, 1, 15 * ms, 30 * ms, 60 * ms, 90 * ms, 200 * ms} {
 		forEachCase(t, embeddedNodes(3), map[string]acquireFunc{
-			"Lock": blockingLock, "Fair": fairLock, "RLock": blockingRLock, "permit": acquirePermit(1), "fair permit": acquirePermit(1).with(redlock.Fair()),
+			"Lock":        blockingLock,
+			"Fair":        fairLock,
+			"RLock":       blockingRLock,
+			"permit":      acquirePermit(1),
+			"fair permit": acquirePermit(1).with(redlock.Fair()),
 		}, func(a *client, acquire acquireFunc) {
 			a.setServerLatency(10 * ms)
 			a.unlockAndAssertClean(a.mustAcquire(acquire, redlock.Wait(wait)))
@@ -87,7 +93,8 @@ func TestShortWaits(t *testing.T) {
 	}
 }
 
-// A poll reports a key with an empty value as free, but acquiring it fails. The waiter must back off instead of spinning.
+// A poll reports a key with an empty value as free, but acquiring it fails. The waiter must back off instead of
+// spinning.
 func TestWaiterBacksOffAfterSpuriousWakeups(t *testing.T) {
 	embeddedNodes(1).run(t, func(c *client) {
 		c.servers[0].put("x", "", time.Minute)
@@ -100,10 +107,12 @@ func TestWaiterBacksOffAfterSpuriousWakeups(t *testing.T) {
 func TestFairDoesNotBarge(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	embeddedNodes(5).run(t, func(a *client) {
-		b, c := a.newClient(), a.newClient()
+		b := a.newClient()
+		c := a.newClient()
 		held := b.mustAcquire(blockingLock)
 		for _, at := range timeSteps(30, ms/2) {
-			pending, unlocked := a.enqueueWaiter(fairLock), startCall(held.Unlock)
+			pending := a.enqueueWaiter(fairLock)
+			unlocked := startCall(held.Unlock)
 			time.Sleep(at)
 			late := c.startAcquire(fairLock)
 			held = late.mustAcquireAfterUnlock(pending.waitForLock())
@@ -136,8 +145,10 @@ func TestConcurrentReaders(t *testing.T) {
 			values = append(values, r.Value())
 		}
 		s, err := a.Inspect(background, "x")
-		a.assertTrue(err == nil && s.Held && s.Value == "" && slices.Equal(s.Readers, slices.Sorted(slices.Values(values))), "%+v, %v", s, err)
-		a.assertTrue(!a.embedded.Node(0).Client().SetNX(background, "x", foreignValue, defaultTTL).Val(), "SET NX succeeded on a read-locked key")
+		a.assertTrue(err == nil && s.Held && s.Value == "" && slices.Equal(s.Readers, slices.Sorted(slices.Values(values))),
+			"%+v, %v", s, err)
+		a.assertTrue(!a.embedded.Node(0).Client().SetNX(background, "x", foreignValue, defaultTTL).Val(),
+			"SET NX succeeded on a read-locked key")
 	})
 }
 
@@ -169,5 +180,64 @@ func TestWriterIsNotStarved(t *testing.T) {
 		stop()
 		readers.Wait()
 		w.healAndAssertClean()
+	})
+}
+
+// Without a quorum, a queue cannot serve any waiter. Only a Fair call has a position to keep.
+func TestCallDoesNotQueueDuringAnOutage(t *testing.T) {
+	embeddedNodes(1).run(t, func(c *client) {
+		c.setLinks(refuseConnections)
+		c.assertErrorIs(c.acquireErr(blockingLock, redlock.Wait(300*ms)), redlock.ErrNoQuorum)
+		c.assertEqual("polls", c.broadcastCount(node.Poll), 0)
+	})
+}
+
+// A handoff costs the nodes more than a release, and there is no queue that it could serve.
+func TestHolderThatCouldNotQueueDoesNotHandOff(t *testing.T) {
+	embeddedNodes(1).run(t, func(f *client) {
+		c := f.withWrappedLinks(func(_ int, n *link) node.Node { return nodeWithoutPoll{n} })
+		c.plantForeignLock(50 * ms)
+		c.unlockAndAssertClean(c.mustAcquire(blockingLock))
+		c.assertEqual("handoffs", c.broadcastCount(node.Pass), 0)
+	})
+}
+
+// The deadline leaves only 1 ms more than an acquisition with a minimal Wait takes.
+func TestFairCallWithAShortDeadlineGetsAFreeLockWithoutSubscribing(t *testing.T) {
+	embeddedNodes(3).run(t, func(c *client) {
+		c.unlockAndAssertClean(c.mustAcquire(tryLock)) // The first lock of a Locker takes longer.
+		c.resetStopwatch()
+		lock := c.mustAcquire(fairLock, redlock.Wait(ms))
+		timeWithWait := c.elapsed()
+		c.unlock(lock)
+		c.unlockAndAssertClean(c.mustLock(fairLock(c, c.ctxWithTimeout(timeWithWait+ms))))
+	})
+}
+
+// The retry delay is a minute, but the call makes a last attempt shortly before its one-second deadline.
+func TestCallDoesNotSleepThroughItsDeadline(t *testing.T) {
+	modelNodes(3, retryEvery(time.Minute)).run(t, func(c *client) {
+		c.plantForeignLock(defaultTTL, node0, node1, node2)
+		runAfter(100*ms, func() { c.deleteKey("x") })
+		lock := c.mustLock(blockingLock(c, c.ctxWithTimeout(sec)))
+		c.assertElapsedBetween(sec-nodeTimeout, sec)
+		c.unlockAndAssertClean(lock)
+	})
+}
+
+// Another library sends no release notification, so the waiter notices the deletion only at its next retry.
+func TestWaiterBehindAnotherLibraryUsesRetryDelay(t *testing.T) {
+	t.Parallel()
+	modes := map[string][]redlock.Option{"defaults": nil, "best effort": {redlock.WithBestEffort()}}
+	forEachCase(t, embeddedNodes(1), modes, func(f *client, opts []redlock.Option) {
+		c := f.newDirectClient(append(opts, retryEvery(300*ms))...)
+		f.plantForeignLock(defaultTTL)
+		f.resetStopwatch()
+		pending := c.startAcquire(blockingLock)
+		f.sleepUntil(100 * ms)
+		f.deleteKey("x")
+		lock := pending.waitForLock()
+		f.assertElapsedBetween(300*ms, 400*ms)
+		f.unlock(lock)
 	})
 }
