@@ -1,5 +1,5 @@
-// Package scenario parses and runs scene files, the text format of the project's table tests. This package
-// defines the format. Each test that uses the package defines its own verbs.
+// Package scenario parses and runs scenario files, the text format of the project's table tests. This package defines
+// the format. Each test that uses the package defines its own verbs.
 //
 // # Format
 //
@@ -15,25 +15,25 @@
 //	    16ms  a  Extend: ok
 //	want a Extend ok before 20ms
 //
-// The start of a line says what the line is. Empty lines are ignored, and any other line is an error.
+// The prefix of a line determines its kind. Empty lines are ignored, and an unknown prefix is an error.
 //
-//   - "== " begins a scene. The title states what the scene proves, and must be unique among the files of a run.
+//   - "== " begins a scenario. The title states what the scenario proves, and must be unique among the files of a run.
 //   - "> " is one action.
-//   - "want " is an expectation that a person wrote. Every scene needs at least one, and -update never changes it.
+//   - "want " is an explicit expectation. Every scenario needs at least one, and -update never changes it.
 //   - An indented line is a result that the action above it recorded. Results are optional. The runner compares
-//     them in order, and "go test -update" rewrites them for the scenes that pass otherwise.
+//     them in order, and "go test -update" rewrites them for the scenarios that pass otherwise.
 //   - "on " is a setting that the test needs before the first action, such as the kind of server.
 //   - "each " declares variants.
 //
-// Actions and want lines above the first title begin every scene of the file. The "on" lines there apply to
-// every scene that has none of its own.
+// Actions and want lines above the first title run at the start of every scenario in the file. The "on" lines there
+// apply to every scenario that has none of its own.
 //
-// Spaces separate the words of a line. Text in double quotes is part of one word, and has the escapes of Go.
+// Spaces separate the words of a line. Text in double quotes is part of one word, and may use Go escape sequences.
 //
 // # Variants
 //
-// A scene with "each fault = dead | hung" is played once for each value, which replaces "<fault>". The value "-"
-// stands for nothing, and a line that has no words left is skipped. Several "each" lines give all combinations.
+// A scenario with "each fault = dead | hung" is run once for each value, which replaces "<fault>". The value "-"
+// is the empty string, and a line that has no words left is skipped. Several "each" lines give all combinations.
 // Names that vary together are separated by ", ", and a line that begins with "| " adds one more variant:
 //
 //	each begin, end = pause, continue
@@ -43,10 +43,10 @@
 //
 // # Strictness
 //
-// A recording accepts a fault as readily as the right behaviour, and a misspelt option silently tests something
-// else. So the want lines state what the title promises, and a [Step] fails the test if a word is malformed or is
+// Recorded results capture a bug as readily as correct behaviour, and a misspelt option would silently test something
+// else. The want lines therefore assert what the title states, and a [Step] fails the test if a word is malformed or is
 // never read. Every such error names the file and the line.
 //
-// The package uses only the standard library, because a requirement of the tests would reach the go.sum of
-// programs that import the library.
+// The package uses only the standard library, because the test dependencies of an imported package are added to the
+// go.sum file of the application that imports it.
 package scenario

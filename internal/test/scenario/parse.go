@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// lineKind says what a line that has words is for. The value is the word that such a line begins with.
+// lineKind distinguishes actions, expectations and settings. Its value is the keyword that starts the line.
 type lineKind string
 
 const (
@@ -22,26 +22,26 @@ const (
 	labelIndent  = "  "
 )
 
-// file is a parsed scene file.
+// file is a parsed scenario file.
 type file struct {
 	path string
-	// source has every line of the file, so that an update can keep all but the results as they are.
+	// source has every line except the recorded results, so that an update can preserve those lines.
 	source []sourceLine
 	// preamble has the lines above the first title.
-	preamble *scene
-	scenes   []*scene
+	preamble  *scenario
+	scenarios []*scenario
 }
 
 // sourceLine is a line of a file that is not a recorded result.
 type sourceLine struct {
 	text string
-	// action is the parsed line if the line is an action of a scene, and nil otherwise.
-	action *line
-	scene  *scene
+	// action is the parsed line if the line is an action of a scenario, and nil otherwise.
+	action   *line
+	scenario *scenario
 }
 
-// scene is a title and the lines below the title.
-type scene struct {
+// scenario is a title and the lines below the title.
+type scenario struct {
 	title    string
 	position string
 	lines    []*line
@@ -59,8 +59,8 @@ type line struct {
 
 // parser reads a file line by line.
 type parser struct {
-	file  *file
-	scene *scene
+	file     *file
+	scenario *scenario
 	// action is the action that a result on the next line belongs to, or nil if no result may follow.
 	action *line
 	// labels names the variants that a result on the next line belongs to.
@@ -69,10 +69,10 @@ type parser struct {
 	axis *axis
 }
 
-// parse parses the text of a scene file. The path is used in errors.
+// parse parses the text of a scenario file. The path is used in errors.
 func parse(path, text string) (*file, error) {
-	preamble := &scene{}
-	p := &parser{file: &file{path: path, preamble: preamble}, scene: preamble}
+	preamble := &scenario{}
+	p := &parser{file: &file{path: path, preamble: preamble}, scenario: preamble}
 	number := 0
 	for text := range strings.Lines(text) {
 		number++
@@ -81,10 +81,10 @@ func parse(path, text string) (*file, error) {
 			return nil, fmt.Errorf("%s: %w", position, err)
 		}
 	}
-	if len(p.file.scenes) == 0 {
-		return nil, fmt.Errorf("%s:1: the file has no scene", path)
+	if len(p.file.scenarios) == 0 {
+		return nil, fmt.Errorf("%s:1: the file has no scenario", path)
 	}
-	for _, s := range p.file.scenes {
+	for _, s := range p.file.scenarios {
 		if err := s.validate(); err != nil {
 			return nil, err
 		}
@@ -106,11 +106,11 @@ func (p *parser) parseLine(position, text string) error {
 	switch {
 	case text == "" || text[0] == '#':
 	case keyword == "==" && rest != "":
-		p.scene = &scene{title: rest, position: position}
-		p.file.scenes = append(p.file.scenes, p.scene)
-	case keyword == "each" && p.scene != p.file.preamble:
+		p.scenario = &scenario{title: rest, position: position}
+		p.file.scenarios = append(p.file.scenarios, p.scenario)
+	case keyword == "each" && p.scenario != p.file.preamble:
 		p.axis, err = parseAxis(position, rest)
-		p.scene.axes = append(p.scene.axes, p.axis)
+		p.scenario.axes = append(p.scenario.axes, p.axis)
 	case keyword == "|" && openAxis != nil:
 		p.axis = openAxis
 		err = p.axis.addRows(rest)
@@ -119,11 +119,11 @@ func (p *parser) parseLine(position, text string) error {
 	default:
 		err = fmt.Errorf("unexpected line %q: want a title, a comment, or a line with >, want, on or each", text)
 	}
-	p.file.source = append(p.file.source, sourceLine{text: text, action: p.action, scene: p.scene})
+	p.file.source = append(p.file.source, sourceLine{text: text, action: p.action, scenario: p.scenario})
 	return err
 }
 
-// parseWords adds an action, a want line or a setting to the current scene.
+// parseWords adds an action, a want line or a setting to the current scenario.
 func (p *parser) parseWords(kind lineKind, position, text string) error {
 	words, err := splitWords(text)
 	if err != nil {
@@ -133,8 +133,8 @@ func (p *parser) parseWords(kind lineKind, position, text string) error {
 		return fmt.Errorf("nothing follows %q", kind)
 	}
 	l := &line{kind: kind, position: position, text: text[:words[len(words)-1].end]}
-	p.scene.lines = append(p.scene.lines, l)
-	if kind == actionLine && p.scene != p.file.preamble {
+	p.scenario.lines = append(p.scenario.lines, l)
+	if kind == actionLine && p.scenario != p.file.preamble {
 		l.results = map[string][]string{}
 		p.action = l
 		p.labels = []string{""}
@@ -145,7 +145,7 @@ func (p *parser) parseWords(kind lineKind, position, text string) error {
 // parseResult adds a recorded result, or the label of the results that follow, to the current action.
 func (p *parser) parseResult(text string) error {
 	if p.action == nil {
-		return errors.New("a recorded result must stand directly below an action of a scene")
+		return errors.New("a recorded result must stand directly below an action of a scenario")
 	}
 	if result, ok := strings.CutPrefix(text, resultIndent); ok {
 		for _, label := range p.labels {
@@ -165,8 +165,8 @@ func (p *parser) parseResult(text string) error {
 	return nil
 }
 
-// validate checks what can be known only when the whole scene has been read.
-func (s *scene) validate() error {
+// validate performs the checks that need the complete scenario.
+func (s *scenario) validate() error {
 	declared := map[string]bool{}
 	for _, a := range s.axes {
 		for _, name := range a.names {
@@ -181,7 +181,7 @@ func (s *scene) validate() error {
 	}
 	for _, v := range s.variants() {
 		if !slices.ContainsFunc(s.lines, func(l *line) bool { return l.kind == wantLine && v.fill(l.text) != "" }) {
-			return fmt.Errorf("%s: the scene %q has no want line", s.position, s.title)
+			return fmt.Errorf("%s: the scenario %q has no want line", s.position, s.title)
 		}
 	}
 	return nil
@@ -193,7 +193,7 @@ func (f *file) format() string {
 	for _, source := range f.source {
 		out.WriteString(source.text + "\n")
 		if source.action != nil {
-			out.WriteString(source.action.formatResults(source.scene.variants()))
+			out.WriteString(source.action.formatResults(source.scenario.variants()))
 		}
 	}
 	return out.String()
@@ -231,7 +231,7 @@ func (l *line) resultsOf(v variant) []string {
 	return l.results[""]
 }
 
-// indent returns results as they stand in a file.
+// indent formats results as they appear in a file.
 func indent(results []string) string {
 	var out strings.Builder
 	for _, result := range results {

@@ -11,34 +11,34 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "rewrite the recorded results in scene files")
+var update = flag.Bool("update", false, "rewrite the recorded results in scenario files")
 
-// Options changes how [Run] plays scenes. The zero value plays them one after another, and compares exactly.
+// Options changes how [Run] runs scenarios. The zero value runs them one after another, and compares exactly.
 type Options struct {
-	// Parallel plays all files, scenes and variants as parallel subtests.
+	// Parallel runs all files, scenarios and variants as parallel subtests.
 	Parallel bool
 }
 
-// Run calls play for each variant of each scene in the files that match the pattern. The subtests are named
-// file/title/variant. The function play sets up what the scene needs and calls [Script.Play], or skips the test.
-func Run(t *testing.T, pattern string, opts Options, play func(*testing.T, *Script)) {
+// Run calls run for each variant of each scenario in the files that match the pattern. The subtests are named
+// file/title/variant. The run function sets up a fixture and calls [Script.Play], or skips the test.
+func Run(t *testing.T, pattern string, opts Options, run func(*testing.T, *Script)) {
 	t.Helper()
 	files, err := load(pattern)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &runner{opts: opts, update: *update, play: play}
+	r := &runner{opts: opts, update: *update, run: run}
 	for _, f := range files {
 		name := strings.TrimSuffix(filepath.Base(f.path), filepath.Ext(f.path))
 		r.subtest(t, name, func(t *testing.T) { r.runFile(t, f) })
 	}
 }
 
-// load parses the files that match the pattern, and refuses a title that occurs twice.
+// load parses the files that match the pattern, and rejects duplicate titles.
 func load(pattern string) ([]*file, error) {
 	paths, err := filepath.Glob(pattern)
 	if err != nil || len(paths) == 0 {
-		return nil, fmt.Errorf("no scene file matches %q", pattern)
+		return nil, fmt.Errorf("no scenario file matches %q", pattern)
 	}
 	var files []*file
 	positions := map[string]string{}
@@ -51,7 +51,7 @@ func load(pattern string) ([]*file, error) {
 		if err != nil {
 			return nil, err
 		}
-		for _, s := range f.scenes {
+		for _, s := range f.scenarios {
 			if first, ok := positions[s.title]; ok {
 				return nil, fmt.Errorf("%s: the title %q is already used at %s", s.position, s.title, first)
 			}
@@ -62,16 +62,16 @@ func load(pattern string) ([]*file, error) {
 	return files, nil
 }
 
-// runner plays the scenes of one call of Run.
+// runner runs the scenarios of one call of Run.
 type runner struct {
 	opts   Options
 	update bool
-	play   func(*testing.T, *Script)
+	run    func(*testing.T, *Script)
 	// mu guards the results of all lines, since variants may run in parallel.
 	mu sync.Mutex
 }
 
-// subtest runs f as a subtest, in parallel if the options say so.
+// subtest runs f as a subtest, in parallel if Options.Parallel is set.
 func (r *runner) subtest(t *testing.T, name string, f func(*testing.T)) {
 	t.Run(name, func(t *testing.T) {
 		if r.opts.Parallel {
@@ -81,7 +81,7 @@ func (r *runner) subtest(t *testing.T, name string, f func(*testing.T)) {
 	})
 }
 
-// runFile plays the scenes of a file. With -update it rewrites the file when all of them have ended.
+// runFile runs the scenarios of a file. With -update it rewrites the file when all of them have ended.
 func (r *runner) runFile(t *testing.T, f *file) {
 	if r.update {
 		t.Cleanup(func() {
@@ -90,17 +90,17 @@ func (r *runner) runFile(t *testing.T, f *file) {
 			}
 		})
 	}
-	for _, s := range f.scenes {
+	for _, s := range f.scenarios {
 		r.subtest(t, s.title, func(t *testing.T) {
 			if !r.update {
 				s.checkLabels(t)
 			}
 			for _, v := range s.variants() {
-				script := &Script{Title: s.title, runner: r, preamble: f.preamble, scene: s, variant: v}
+				script := &Script{Title: s.title, runner: r, preamble: f.preamble, scenario: s, variant: v}
 				if v.label == "" {
-					r.play(t, script)
+					r.run(t, script)
 				} else {
-					r.subtest(t, v.label, func(t *testing.T) { r.play(t, script) })
+					r.subtest(t, v.label, func(t *testing.T) { r.run(t, script) })
 				}
 			}
 		})
@@ -108,7 +108,7 @@ func (r *runner) runFile(t *testing.T, f *file) {
 }
 
 // checkLabels fails the test for results that belong to no variant, since nothing would compare them.
-func (s *scene) checkLabels(t Reporter) {
+func (s *scenario) checkLabels(t Reporter) {
 	variants := s.variants()
 	for _, l := range s.lines {
 		for label := range l.results {
@@ -119,15 +119,15 @@ func (s *scene) checkLabels(t Reporter) {
 	}
 }
 
-// Script is one variant of one scene. A test may play a Script several times, for example on several kinds of
+// Script is one variant of one scenario. A test may run a Script several times, for example on several kinds of
 // servers.
 type Script struct {
-	// Title is the title of the scene.
+	// Title is the title of the scenario.
 	Title string
 
 	runner   *runner
-	preamble *scene
-	scene    *scene
+	preamble *scenario
+	scenario *scenario
 	variant  variant
 	// settingsRead is true once Settings has been called.
 	settingsRead bool
@@ -140,8 +140,8 @@ type Test interface {
 	Logf(format string, args ...any)
 }
 
-// Settings calls read for each "on" line of the scene, or for those of the file if the scene has none.
-// A test whose scenes have such lines must call Settings before [Script.Play].
+// Settings calls read for each "on" line of the scenario, or for those of the file if the scenario has none.
+// A test whose scenarios have such lines must call Settings before [Script.Play].
 func (s *Script) Settings(t Reporter, read func(*Step)) {
 	t.Helper()
 	s.settingsRead = true
@@ -152,10 +152,10 @@ func (s *Script) Settings(t Reporter, read func(*Step)) {
 	}
 }
 
-// settings returns the "on" lines that apply to the scene.
+// settings returns the "on" lines that apply to the scenario.
 func (s *Script) settings() []*line {
 	isOther := func(l *line) bool { return l.kind != settingLine }
-	if own := slices.DeleteFunc(slices.Clone(s.scene.lines), isOther); len(own) > 0 {
+	if own := slices.DeleteFunc(slices.Clone(s.scenario.lines), isOther); len(own) > 0 {
 		return own
 	}
 	return slices.DeleteFunc(slices.Clone(s.preamble.lines), isOther)
@@ -171,11 +171,11 @@ func (s *Script) Play(t Test, act, want func(*Step)) {
 	var transcript strings.Builder
 	defer func() {
 		if t.Failed() {
-			t.Logf("%s: the scene as it was played:\n%s", s.scene.position, transcript.String())
+			t.Logf("%s: the scenario as it was run:\n%s", s.scenario.position, transcript.String())
 		}
 	}()
-	var played []playedLine
-	for _, l := range slices.Concat(s.preamble.lines, s.scene.lines) {
+	var executed []executedLine
+	for _, l := range slices.Concat(s.preamble.lines, s.scenario.lines) {
 		text := s.variant.fill(l.text)
 		if l.kind == settingLine {
 			continue
@@ -195,24 +195,24 @@ func (s *Script) Play(t Test, act, want func(*Step)) {
 		}
 		transcript.WriteString(indent(step.results))
 		if l.results != nil {
-			played = append(played, playedLine{line: l, step: step})
+			executed = append(executed, executedLine{line: l, step: step})
 		}
 	}
-	s.compareOrUpdate(t, played)
+	s.compareOrUpdate(t, executed)
 }
 
-// playedLine is an action of the file, and the Step that has the new results of the action.
-type playedLine struct {
+// executedLine is an action of the file, and the Step that has the new results of the action.
+type executedLine struct {
 	line *line
 	step *Step
 }
 
 // compareOrUpdate reports the first action whose results differ from the file, or with -update replaces the results.
-func (s *Script) compareOrUpdate(t Test, played []playedLine) {
+func (s *Script) compareOrUpdate(t Test, executed []executedLine) {
 	t.Helper()
 	s.runner.mu.Lock()
 	defer s.runner.mu.Unlock()
-	for _, p := range played {
+	for _, p := range executed {
 		recorded := p.line.resultsOf(s.variant)
 		switch {
 		case slices.Equal(recorded, p.step.results):

@@ -41,29 +41,29 @@ func (c *counter) act(s *Step) {
 	}
 }
 
-func (c *counter) want(s *Step) {
+func (c *counter) assertSum(s *Step) {
 	if s.Int() != c.sum {
 		s.Errorf("got %d", c.sum)
 	}
 }
 
-// playText plays a file of the counter language, and returns its text afterwards and all failures.
-func playText(text string, update bool) (after, failures string) {
+// runText runs a file of the counter language, and returns its text afterwards and all failures.
+func runText(text string, update bool) (after, failures string) {
 	f, err := parse("f.txt", text)
 	if err != nil {
 		return text, err.Error()
 	}
 	var all []string
-	for _, s := range f.scenes {
+	for _, s := range f.scenarios {
 		for _, v := range s.variants() {
 			t := &fakeTest{}
 			if !update {
 				s.checkLabels(t)
 			}
-			script := &Script{runner: &runner{update: update}, preamble: f.preamble, scene: s, variant: v}
+			script := &Script{runner: &runner{update: update}, preamble: f.preamble, scenario: s, variant: v}
 			var c counter
 			var ended sync.WaitGroup
-			ended.Go(func() { script.Play(t, c.act, c.want) })
+			ended.Go(func() { script.Play(t, c.act, c.assertSum) })
 			ended.Wait()
 			all = append(all, t.failures...)
 		}
@@ -71,7 +71,7 @@ func playText(text string, update bool) (after, failures string) {
 	return f.format(), strings.Join(all, "\n")
 }
 
-const validFile = `# Every scene begins at one.
+const validFile = `# Every scenario begins at one.
 > add 1 quietly
 
 == Variants that agree share their results
@@ -93,18 +93,18 @@ want <sum>
 
 func TestValidFile(t *testing.T) {
 	for _, text := range []string{validFile, strings.ReplaceAll(validFile, "\n", "\r\n")} {
-		if after, failures := playText(text, false); after != validFile || failures != "" {
+		if after, failures := runText(text, false); after != validFile || failures != "" {
 			t.Errorf("failures %q, and the file became\n%s", failures, after)
 		}
 	}
 }
 
-func TestMistakesFail(t *testing.T) {
+func TestInvalidFilesFailWithPosition(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                       "f.txt:1: the file has no scene",
-		"== a\n> add 1":                          `f.txt:1: the scene "a" has no want line`,
-		"want 0\n== a":                           `f.txt:2: the scene "a" has no want line`,
-		"== a\neach n = - | 0\nwant <n>":         `f.txt:1: the scene "a" has no want line`,
+		"":                                       "f.txt:1: the file has no scenario",
+		"== a\n> add 1":                          `f.txt:1: the scenario "a" has no want line`,
+		"want 0\n== a":                           `f.txt:2: the scenario "a" has no want line`,
+		"== a\neach n = - | 0\nwant <n>":         `f.txt:1: the scenario "a" has no want line`,
 		"== a\nwnat 0":                           "f.txt:2: unexpected line",
 		"==\nwant 0":                             "f.txt:1: unexpected line",
 		"== a\n| 1\nwant 0":                      "f.txt:2: unexpected line",
@@ -132,7 +132,7 @@ func TestMistakesFail(t *testing.T) {
 		"== a\n> add 0\nwant 0":                  "f.txt:2: add 0: the results differ",
 		"== a\nwant 1":                           "f.txt:2: 1: got 0",
 	} {
-		if _, failures := playText(text, false); !strings.Contains(failures, want) {
+		if _, failures := runText(text, false); !strings.Contains(failures, want) {
 			t.Errorf("%q fails with %q, want %q", text, failures, want)
 		}
 	}
@@ -140,14 +140,14 @@ func TestMistakesFail(t *testing.T) {
 
 func TestUpdateRewritesResults(t *testing.T) {
 	stale := strings.NewReplacer("    sum 3\n", "", "sum 4", "sum 9", "[2, 5, - ", "[gone ").Replace(validFile)
-	if after, failures := playText(stale, true); after != validFile || failures != "" {
+	if after, failures := runText(stale, true); after != validFile || failures != "" {
 		t.Errorf("failures %q, and the file became\n%s", failures, after)
 	}
 }
 
-func TestUpdateKeepsAFailingScene(t *testing.T) {
+func TestUpdateKeepsAFailingScenario(t *testing.T) {
 	const text = "== a\n> add 1\n    sum 2\nwant 2\n"
-	if after, failures := playText(text, true); after != text || failures == "" {
+	if after, failures := runText(text, true); after != text || failures == "" {
 		t.Errorf("failures %q, and the file became\n%s", failures, after)
 	}
 }
@@ -173,14 +173,14 @@ func TestRun(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write("a.txt", "on file\n== a\nwant 0\n== b\neach n = 1 | 2\non scene <n>\nwant 0\n")
+	write("a.txt", "on file\n== a\nwant 0\n== b\neach n = 1 | 2\non scenario <n>\nwant 0\n")
 	var settings []string
 	Run(t, filepath.Join(dir, "*.txt"), Options{}, func(t *testing.T, script *Script) {
 		script.Settings(t, func(s *Step) { settings = append(settings, s.Rest()) })
 		var c counter
-		script.Play(t, c.act, c.want)
+		script.Play(t, c.act, c.assertSum)
 	})
-	if want := []string{"file", "scene 1", "scene 2"}; !slices.Equal(settings, want) {
+	if want := []string{"file", "scenario 1", "scenario 2"}; !slices.Equal(settings, want) {
 		t.Errorf("the settings are %q, want %q", settings, want)
 	}
 	write("b.txt", "\n== b\nwant 0\n")
@@ -190,7 +190,7 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// TestDamagedFiles checks that no random damage makes the package panic, and that an update is then stable.
+// Randomly corrupted files must not cause a panic. Each either fails with a position, or passes after an update.
 func TestDamagedFiles(t *testing.T) {
 	pieces := []string{"", "\n", " ", "    ", `"`, `\`, "# ", "== ", "> ", "want ", "each ", " | ", ", ", "=", "[", "]",
 		"<n>", "-", "\xff", "\r", "\t"}
@@ -202,11 +202,11 @@ func TestDamagedFiles(t *testing.T) {
 			end := min(len(text), start+random.IntN(8))
 			text = text[:start] + pieces[random.IntN(len(pieces))] + text[end:]
 		}
-		updated, failures := playText(text, true)
+		updated, failures := runText(text, true)
 		if failures != "" && !strings.HasPrefix(failures, "f.txt:") {
 			t.Fatalf("%q fails without a position: %s", text, failures)
 		}
-		if _, again := playText(updated, false); failures == "" && again != "" {
+		if _, again := runText(updated, false); failures == "" && again != "" {
 			t.Fatalf("%q fails after an update: %s", text, again)
 		}
 	}

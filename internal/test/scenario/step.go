@@ -16,11 +16,11 @@ type Reporter interface {
 	Fatalf(format string, args ...any)
 }
 
-// Step is one line of a scene while the line is played. Its methods read the words of the line, each word once,
-// and stop the test if a word is missing or malformed. A word that nothing has read fails the test as well.
+// Step is one line of a running scenario. Its methods consume the words of the line, and stop the test if a word is
+// missing or malformed. A word that is never read also fails the test.
 //
-// [Step.Word] and its like take the first unread word. [Step.Flag] and [Step.Option] find their word anywhere, so
-// call them first if an optional positional word may follow.
+// Positional methods such as [Step.Word] consume the first unread word. [Step.Flag] and [Step.Option] search the whole
+// line, so call them first if an optional positional word may follow.
 type Step struct {
 	// Position is the file and the line number.
 	Position string
@@ -85,13 +85,13 @@ func NewStep(t Reporter, position, text string) *Step {
 	return s
 }
 
-// Errorf fails the test with the position and the text of the line, and lets the scene go on.
+// Errorf fails the test with the position and the text of the line, and lets the scenario continue.
 func (s *Step) Errorf(format string, args ...any) {
 	s.t.Helper()
 	s.t.Errorf("%s: %s: %s", s.Position, s.Text, fmt.Sprintf(format, args...))
 }
 
-// Fatalf fails the test with the position and the text of the line, and stops the scene.
+// Fatalf fails the test with the position and the text of the line, and stops the scenario.
 func (s *Step) Fatalf(format string, args ...any) {
 	s.t.Helper()
 	s.t.Fatalf("%s: %s: %s", s.Position, s.Text, fmt.Sprintf(format, args...))
@@ -148,7 +148,7 @@ func (s *Step) OneOf(choices ...string) string {
 	return value
 }
 
-// Words reads all remaining words. The caller must then refuse those that it does not know.
+// Words reads all remaining words. The caller must reject unknown ones.
 func (s *Step) Words() []string {
 	var values []string
 	for s.More() {
@@ -179,13 +179,13 @@ func (s *Step) Int() int {
 	return s.ParseInt(s.Word())
 }
 
-// Flag reads the given word wherever it stands without quotes, and reports whether the line has that word.
+// Flag reads the given unquoted word at any position, and reports whether it was present.
 func (s *Step) Flag(name string) bool {
 	_, found := s.take(func(written string) bool { return written == name })
 	return found
 }
 
-// Option reads the word "key=value" wherever it stands, and reports whether the line has such a word.
+// Option reads the word "key=value" at any position, and reports whether it was present.
 func (s *Step) Option(key string) (value string, found bool) {
 	value, found = s.take(func(written string) bool { return strings.HasPrefix(written, key+"=") })
 	return strings.TrimPrefix(value, key+"="), found
@@ -217,7 +217,7 @@ func (s *Step) IntOption(key string, fallback int) int {
 	return fallback
 }
 
-// take reads the first word that matches as it is written. A repetition stays unread, and so fails the line.
+// take reads the first word whose source text matches. A duplicate stays unread, and so fails the line.
 func (s *Step) take(matches func(written string) bool) (value string, found bool) {
 	for i, w := range s.unread {
 		if matches(s.Text[w.start:w.end]) {

@@ -57,16 +57,16 @@ func (a *axis) addRows(text string) error {
 	return nil
 }
 
-// variant is one choice of values for all names that a scene declares.
+// variant is one choice of values for all names that a scenario declares.
 type variant struct {
-	// label lists the values. The label is empty in a scene without variants.
+	// label lists the values. The label is empty in a scenario without variants.
 	label string
 	// replacements has each placeholder followed by its value, as strings.NewReplacer takes them.
 	replacements []string
 }
 
-// variants returns all combinations of the scene's "each" lines. A scene without such a line has one variant.
-func (s *scene) variants() []variant {
+// variants returns all combinations of the scenario's "each" lines. A scenario without such a line has one variant.
+func (s *scenario) variants() []variant {
 	variants := []variant{{}}
 	for _, a := range s.axes {
 		var combined []variant
