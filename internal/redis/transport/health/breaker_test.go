@@ -32,14 +32,16 @@ func assertProbeDelay(t *testing.T, b *Breaker, now time.Time, want time.Duratio
 func openBreaker(cause error) *Breaker {
 	b := new(Breaker)
 	for range FailedBatchesToOpen {
-		b.RecordFailedBatch(cause, false, false, start)
+		b.RecordFailedBatch(cause, false /* permanent */, false /* outlastedStall */, start)
 	}
 	return b
 }
 
 func TestCircuitOpensOnceAfterThreeConsecutiveFailures(t *testing.T) {
 	var b Breaker
-	fail := func() (opened bool) { return b.RecordFailedBatch(io.EOF, false, false, start) }
+	fail := func() (opened bool) {
+		return b.RecordFailedBatch(io.EOF, false /* permanent */, false /* outlastedStall */, start)
+	}
 	fail()
 	assertEqual(t, "LastBatchFailed after a failure", b.LastBatchFailed(), true)
 	b.RecordAnsweredBatch()
@@ -71,7 +73,7 @@ func TestThreeStrayRepliesWithinASecondOpenTheCircuit(t *testing.T) {
 		for range 3 {
 			now = now.Add(interval)
 			b.RecordAnsweredBatch()
-			b.RecordFailedBatch(nodeerror.ErrStrayReply, false, false, now)
+			b.RecordFailedBatch(nodeerror.ErrStrayReply, false /* permanent */, false /* outlastedStall */, now)
 		}
 		assertEqual(t, "IsOpen with an interval of "+interval.String(), b.IsOpen(), wantOpen)
 		if wantOpen {
@@ -91,7 +93,7 @@ func TestOpenCircuitReportsItsLatestCauseUntilReset(t *testing.T) {
 	b.Reset()
 	assertEqual(t, "Err after Reset", b.Err(), nil)
 	assertEqual(t, "Outage after Reset", b.Outage(now), 0)
-	assertEqual(t, "opened by one failure after Reset", b.RecordFailedBatch(io.EOF, false, false, now), false)
+	assertEqual(t, "opened by one failure after Reset", b.RecordFailedBatch(io.EOF, false /* permanent */, false /* outlastedStall */, now), false)
 }
 
 func TestProbeDelayDoublesUpToTheMaximum(t *testing.T) {
@@ -118,10 +120,10 @@ func TestUrgentProbesKeepAFixedRateUntilTheUrgencyExpires(t *testing.T) {
 	assertProbeDelay(t, b, now, 4*minProbeDelay)
 }
 
-// pauseAfterLongOutage returns the pause that follows the tenth failed probe, while calls lack a majority.
+// pauseAfterLongOutage returns the pause after the tenth failed probe, once urgent probing has been requested.
 func pauseAfterLongOutage(cause error, now time.Time) time.Duration {
 	var b Breaker
-	b.RecordFailedBatch(cause, false, true, now)
+	b.RecordFailedBatch(cause, false /* permanent */, true /* outlastedStall */, now)
 	for range 10 {
 		b.RecordFailedProbe(now, now)
 	}
@@ -129,6 +131,7 @@ func pauseAfterLongOutage(cause error, now time.Time) time.Duration {
 	return b.NextProbe().Sub(now)
 }
 
+// Only dials that fail without reaching the server are retried at the urgent rate. DNS failures are not.
 func TestOnlyProbesThatCostTheServerNothingAreUrgent(t *testing.T) {
 	for cause, wantUrgent := range map[error]bool{
 		syscall.ECONNREFUSED: true,
@@ -145,7 +148,8 @@ func TestOnlyProbesThatCostTheServerNothingAreUrgent(t *testing.T) {
 	}
 }
 
-func TestPausesDifferBetweenClientsButNotBetweenReplays(t *testing.T) {
+// The jitter is derived from the current time, so clients spread out while simulations stay reproducible.
+func TestProbeJitterIsDeterministicButDiffersBetweenClients(t *testing.T) {
 	const clients = 100
 	pauses := make(map[time.Duration]bool)
 	for client := range int64(clients) {

@@ -13,8 +13,9 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// A server that answers everything but writes is down once, and up when the fault has stayed away for a while.
-func TestSessionFaultOnAnOpenCircuit(t *testing.T) {
+// A server that answers but rejects writes is reported as down once. It is reported as recovered when the error has not
+// recurred for quietTimeToRecover.
+func TestRepeatedReplicaErrorIsReportedOnce(t *testing.T) {
 	var reports []error
 	r := StatusReporter{Report: func(err error) { reports = append(reports, err) }}
 	now := time.Now()
@@ -48,7 +49,7 @@ func TestProbeBeforeACopyDoesNotEndTheQuarantine(t *testing.T) {
 	}
 }
 
-// statusEvents are what can happen to a StatusReporter, by their names in TestOnlyChangesOfTheStatusAreReported.
+// statusEvents returns the inputs to a StatusReporter, keyed by their names in TestOnlyChangesOfTheStatusAreReported.
 func statusEvents(r *StatusReporter) map[string]func() {
 	now := time.Unix(1000, 0)
 	reply := func(op protocol.Op, vote quorum.Vote, err error) func() {
@@ -77,6 +78,8 @@ func statusEvents(r *StatusReporter) map[string]func() {
 	}
 }
 
+// Each key is a sequence of events, where "acquire-replica" is an acquire that fails with ErrReplica and "check" is a
+// successful periodic check. Each value lists the expected reports, where "votes" means healthy.
 func TestOnlyChangesOfTheStatusAreReported(t *testing.T) {
 	for history, wanted := range map[string]string{
 		"acquire check batch check-behind":                         "",

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestOnlyRequestsThatMaySetAKeyAreTracked(t *testing.T) {
@@ -21,12 +22,12 @@ func TestOnlyRequestsThatMaySetAKeyAreTracked(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := New[call]()
 			c := track(l, test.req)
-			assertEqual(t, "tracked values", l.AcquireCount(), test.wantCount)
+			require.Equal(t, "tracked values", l.AcquireCount(), test.wantCount)
 			_, isOnlyRequest := l.CallOf("a")
-			assertEqual(t, "is the only request", isOnlyRequest, test.wantOnlyRequest)
+			require.Equal(t, "is the only request", isOnlyRequest, test.wantOnlyRequest)
 
 			l.Untrack(&c.record, c.req)
-			assertEqual(t, "tracked values after Untrack", l.AcquireCount(), 0)
+			require.Equal(t, "tracked values after Untrack", l.AcquireCount(), 0)
 		})
 	}
 }
@@ -38,24 +39,24 @@ func TestSecondCallForAValueLeavesTheFirstTracked(t *testing.T) {
 	l.Untrack(&second.record, second.req)
 
 	tracked, isOnlyRequest := l.CallOf("a")
-	assertEqual(t, "tracked call", tracked, first)
-	assertEqual(t, "is the only request", isOnlyRequest, false)
+	require.Equal(t, "tracked call", tracked, first)
+	require.Equal(t, "is the only request", isOnlyRequest, false)
 }
 
 func TestFirstCopyOfAResentAcquireOutlivesItsCall(t *testing.T) {
 	l := New[call]()
 	c := track(l, acquireOf("a"))
-	expiry := l.Unanswered(&c.record, c.req, true, start)
-	assertEqual(t, "expiry", expiry, start.Add(ttl))
+	expiry := l.Unanswered(&c.record, c.req, true /* willBeResent */, start)
+	require.Equal(t, "expiry", expiry, start.Add(ttl))
 
 	// The second copy is answered, and the call is recycled.
 	l.Untrack(&c.record, c.req)
 	*c = call{}
 	tracked, _ := l.CallOf("a")
-	assertEqual(t, "tracked call", tracked, nil)
+	require.Equal(t, "tracked call", tracked, nil)
 
-	l.Answered(releaseOf("a"), deleted, false, start)
-	assertEqual(t, "successful release is retried", l.HasPendingRelease("a"), true)
+	l.Answered(releaseOf("a"), deleted, false /* isPermanent */, start)
+	require.Equal(t, "successful release is retried", l.HasPendingRelease("a"), true)
 }
 
 func TestOnlyUnansweredAcquiresWithoutAPendingReleaseExpire(t *testing.T) {
@@ -66,9 +67,9 @@ func TestOnlyUnansweredAcquiresWithoutAPendingReleaseExpire(t *testing.T) {
 	trackUnanswered(l, acquireOf("released"))
 	l.Failed(releaseOf("released"), start)
 
-	assertEqual(t, "first expiry", l.ExpireAcquires(start), start.Add(ttl))
-	assertEqual(t, "second expiry", l.ExpireAcquires(start.Add(ttl)), start.Add(time.Hour))
-	assertEqual(t, "expired value is tracked", l.Tracks("short"), false)
-	assertEqual(t, "third expiry", l.ExpireAcquires(start.Add(time.Hour)), never)
-	assertEqual(t, "remaining acquires", l.AcquireCount(), 2)
+	require.Equal(t, "first expiry", l.ExpireAcquires(start), start.Add(ttl))
+	require.Equal(t, "second expiry", l.ExpireAcquires(start.Add(ttl)), start.Add(time.Hour))
+	require.Equal(t, "expired value is tracked", l.Tracks("short"), false)
+	require.Equal(t, "third expiry", l.ExpireAcquires(start.Add(time.Hour)), never)
+	require.Equal(t, "remaining acquires", l.AcquireCount(), 2)
 }

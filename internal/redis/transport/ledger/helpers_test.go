@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -24,13 +25,6 @@ var (
 type call struct {
 	req    *protocol.Request
 	record Acquire[call]
-}
-
-func assertEqual[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Fatalf("%s: got %+v, want %+v", what, got, want)
-	}
 }
 
 func acquireOf(value string) protocol.Request {
@@ -62,7 +56,7 @@ func track(l *Ledger[call], req protocol.Request) *call {
 // trackUnanswered records a request that timed out at start.
 func trackUnanswered(l *Ledger[call], req protocol.Request) {
 	c := track(l, req)
-	l.Unanswered(&c.record, c.req, false, start)
+	l.Unanswered(&c.record, c.req, false /* willBeResent */, start)
 }
 
 func newFullLedger() *Ledger[call] {
@@ -73,11 +67,11 @@ func newFullLedger() *Ledger[call] {
 	return l
 }
 
-// startOnlyRetry starts the pending releases, of which there must be exactly one.
-func startOnlyRetry(t *testing.T, l *Ledger[call], now time.Time) *protocol.Request {
+// mustStartOnlyRetry starts the pending releases, of which there must be exactly one.
+func mustStartOnlyRetry(t *testing.T, l *Ledger[call], now time.Time) *protocol.Request {
 	t.Helper()
 	retries := l.StartAll(now)
-	assertEqual(t, "number of retries", len(retries), 1)
+	require.Equal(t, "number of retries", len(retries), 1)
 	return &retries[0]
 }
 

@@ -3,6 +3,8 @@ package ledger
 import (
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestRestartResetsBackoffAndTTLs(t *testing.T) {
@@ -12,13 +14,13 @@ func TestRestartResetsBackoffAndTTLs(t *testing.T) {
 	now := start.Add(time.Millisecond)
 	l.Restart(now)
 
-	assertEqual(t, "expiry of the acquire", l.ExpireAcquires(now), now.Add(ttl))
-	assertEqual(t, "has live keys after the original TTL", l.HasLiveKeys(start.Add(ttl)), true)
-	assertEqual(t, "has live keys after the restarted TTL", l.HasLiveKeys(now.Add(ttl)), false)
+	require.Equal(t, "expiry of the acquire", l.ExpireAcquires(now), now.Add(ttl))
+	require.Equal(t, "has live keys after the original TTL", l.HasLiveKeys(start.Add(ttl)), true)
+	require.Equal(t, "has live keys after the restarted TTL", l.HasLiveKeys(now.Add(ttl)), false)
 	due, _ := l.StartDue(1, now)
-	assertEqual(t, "due releases", valuesOf(due), "b")
+	require.Equal(t, "due releases", valuesOf(due), "b")
 	outcome := l.Failed(releaseOf("b"), now)
-	assertEqual(t, "retry delay", outcome.RetryAt.Sub(now), minReleaseRetryDelay)
+	require.Equal(t, "retry delay", outcome.RetryAt.Sub(now), minReleaseRetryDelay)
 }
 
 func TestTrimKeepsAllRecords(t *testing.T) {
@@ -27,19 +29,20 @@ func TestTrimKeepsAllRecords(t *testing.T) {
 	l.Failed(releaseOf("b"), start)
 	l.Trim()
 
-	assertEqual(t, "acquire is tracked", l.Tracks("a"), true)
-	assertEqual(t, "release is tracked", l.Tracks("b"), true)
+	require.Equal(t, "acquire is tracked", l.Tracks("a"), true)
+	require.Equal(t, "release is tracked", l.Tracks("b"), true)
 	l.Untrack(&c.record, c.req)
-	assertEqual(t, "acquire is tracked after Untrack", l.Tracks("a"), false)
+	require.Equal(t, "acquire is tracked after Untrack", l.Tracks("a"), false)
 }
 
+// Only "a" has a second acquire that may still arrive, so only its release is retried.
 func TestTrimSeparatesTheValuesOfAnUnansweredMultiLock(t *testing.T) {
 	l := New[call]()
 	trackUnanswered(l, multiLockOf("a", "b"))
 	l.Trim()
 	track(l, acquireOf("a"))
 
-	l.Answered(releaseOf("a"), deleted, false, start)
-	l.Answered(releaseOf("b"), deleted, false, start)
-	assertEqual(t, "retried releases", valuesOf(l.StartAll(start)), "a")
+	l.Answered(releaseOf("a"), deleted, false /* isPermanent */, start)
+	l.Answered(releaseOf("b"), deleted, false /* isPermanent */, start)
+	require.Equal(t, "retried releases", valuesOf(l.StartAll(start)), "a")
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestStartDueStartsTheOldestReleasesUpToTheLimit(t *testing.T) {
@@ -14,26 +15,26 @@ func TestStartDueStartsTheOldestReleasesUpToTheLimit(t *testing.T) {
 		l.Failed(releaseOf(value), start)
 	}
 	due, next := l.StartDue(limit, start)
-	assertEqual(t, "started before the delay", valuesOf(due), "")
-	assertEqual(t, "next call", next, start.Add(minReleaseRetryDelay))
+	require.Equal(t, "started before the delay", valuesOf(due), "")
+	require.Equal(t, "next call", next, start.Add(minReleaseRetryDelay))
 
 	due, next = l.StartDue(limit, next)
-	assertEqual(t, "started after the delay", valuesOf(due), "c b")
+	require.Equal(t, "started after the delay", valuesOf(due), "c b")
 	due, next = l.StartDue(limit, next)
-	assertEqual(t, "started at the limit", valuesOf(due), "")
+	require.Equal(t, "started at the limit", valuesOf(due), "")
 
-	l.Answered(releaseOf("c"), deleted, false, next)
+	l.Answered(releaseOf("c"), deleted, false /* isPermanent */, next)
 	due, next = l.StartDue(limit, next)
-	assertEqual(t, "started after a reply", valuesOf(due), "a")
-	assertEqual(t, "next call when no release is waiting", next, never)
+	require.Equal(t, "started after a reply", valuesOf(due), "a")
+	require.Equal(t, "next call when no release is waiting", next, never)
 }
 
 func TestStartAllSkipsOnlyReleasesInProgress(t *testing.T) {
 	l := New[call]()
 	l.Failed(releaseOf("a"), start)
-	assertEqual(t, "first call", valuesOf(l.StartAll(start)), "a")
+	require.Equal(t, "first call", valuesOf(l.StartAll(start)), "a")
 	l.Failed(releaseOf("b"), start)
-	assertEqual(t, "second call", valuesOf(l.StartAll(start)), "b")
+	require.Equal(t, "second call", valuesOf(l.StartAll(start)), "b")
 }
 
 func TestHandoffIsRetriedAsAnIndependentRelease(t *testing.T) {
@@ -43,11 +44,11 @@ func TestHandoffIsRetriedAsAnIndependentRelease(t *testing.T) {
 	l := New[call]()
 	l.Failed(Attempt{Req: &handoff}, start)
 
-	retry := startOnlyRetry(t, l, start)
-	assertEqual(t, "operation", retry.Op, protocol.OpRelease)
-	assertEqual(t, "Decided", retry.Decided, nil)
-	assertEqual(t, "patience", protocol.PatienceOf(retry), nil)
-	assertEqual(t, "operation of the original request", handoff.Op, protocol.OpPass)
+	retry := mustStartOnlyRetry(t, l, start)
+	require.Equal(t, "operation", retry.Op, protocol.OpRelease)
+	require.Equal(t, "Decided", retry.Decided, nil)
+	require.Equal(t, "patience", protocol.PatienceOf(retry), nil)
+	require.Equal(t, "operation of the original request", handoff.Op, protocol.OpPass)
 }
 
 func TestRetryIsNotSentDirectly(t *testing.T) {
@@ -55,7 +56,7 @@ func TestRetryIsNotSentDirectly(t *testing.T) {
 	protocol.AllowDirectSend(awaited.Req)
 	l := New[call]()
 	l.Failed(awaited, start)
-	assertEqual(t, "direct", protocol.AllowsDirectSend(startOnlyRetry(t, l, start)), false)
+	require.Equal(t, "direct", protocol.AllowsDirectSend(mustStartOnlyRetry(t, l, start)), false)
 }
 
 func TestRetryDoesNotProlongAPlaceholder(t *testing.T) {
@@ -65,15 +66,15 @@ func TestRetryDoesNotProlongAPlaceholder(t *testing.T) {
 	} {
 		l := New[call]()
 		l.Failed(expireOf("a", 5*time.Second), start)
-		retry := startOnlyRetry(t, l, start.Add(elapsed))
-		assertEqual(t, "placeholder TTL", protocol.ExpireOf(retry).PlaceholderTTL, want)
+		retry := mustStartOnlyRetry(t, l, start.Add(elapsed))
+		require.Equal(t, "placeholder TTL", protocol.ExpireOf(retry).PlaceholderTTL, want)
 	}
 }
 
 func TestReleaseReplacesAPendingExpire(t *testing.T) {
 	for name, release := range map[string]func(*Ledger[call]){
 		"failed":   func(l *Ledger[call]) { l.Failed(releaseOf("a"), start) },
-		"answered": func(l *Ledger[call]) { l.Answered(releaseOf("a"), serverError, false, start) },
+		"answered": func(l *Ledger[call]) { l.Answered(releaseOf("a"), serverError, false /* isPermanent */, start) },
 		"lost in a failover": func(l *Ledger[call]) {
 			l.Remember(releaseOf("a"), "old master", start)
 			l.Review("new master", never, start)
@@ -83,7 +84,7 @@ func TestReleaseReplacesAPendingExpire(t *testing.T) {
 			l := New[call]()
 			l.Failed(expireOf("a", time.Minute), start)
 			release(l)
-			assertEqual(t, "operation", startOnlyRetry(t, l, start).Op, protocol.OpRelease)
+			require.Equal(t, "operation", mustStartOnlyRetry(t, l, start).Op, protocol.OpRelease)
 		})
 	}
 }
@@ -95,7 +96,7 @@ func TestAbandonAllRemovesReleasesAndTheirAcquires(t *testing.T) {
 	l.StartAll(start)
 	l.Failed(releaseOf("a"), start)
 
-	assertEqual(t, "abandoned releases", valuesOf(l.AbandonAll(start)), "b a")
-	assertEqual(t, "released value is tracked", l.Tracks("a"), false)
-	assertEqual(t, "held value is tracked", l.Tracks("held"), true)
+	require.Equal(t, "abandoned releases", valuesOf(l.AbandonAll(start)), "b a")
+	require.Equal(t, "released value is tracked", l.Tracks("a"), false)
+	require.Equal(t, "held value is tracked", l.Tracks("held"), true)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestFailoverRetriesTheReleasesOfTheOldMasterOnce(t *testing.T) {
@@ -15,15 +16,15 @@ func TestFailoverRetriesTheReleasesOfTheOldMasterOnce(t *testing.T) {
 	now := start.Add(time.Hour)
 
 	anyIsDue, _ := l.Review("new master", now, now)
-	assertEqual(t, "a release is due", anyIsDue, true)
-	assertEqual(t, "has live keys", l.HasLiveKeys(now), true)
+	require.Equal(t, "a release is due", anyIsDue, true)
+	require.Equal(t, "has live keys", l.HasLiveKeys(now), true)
 	due, _ := l.StartDue(2, now)
-	assertEqual(t, "due releases", valuesOf(due), "a")
-	assertEqual(t, "TTL is marked as unknown", protocol.HasUnknownTTL(&due[0]), true)
+	require.Equal(t, "due releases", valuesOf(due), "a")
+	require.Equal(t, "TTL is marked as unknown", protocol.HasUnknownTTL(&due[0]), true)
 
-	l.Answered(releaseOf("a"), deleted, false, now)
+	l.Answered(releaseOf("a"), deleted, false /* isPermanent */, now)
 	anyIsDue, _ = l.Review("new master", now, now)
-	assertEqual(t, "a release is due again", anyIsDue, false)
+	require.Equal(t, "a release is due again", anyIsDue, false)
 }
 
 func TestFailoverRestoresThePlaceholderForItsRemainingTime(t *testing.T) {
@@ -32,8 +33,8 @@ func TestFailoverRestoresThePlaceholderForItsRemainingTime(t *testing.T) {
 	now := start.Add(time.Minute)
 	l.Review("new master", never, now)
 
-	retry := startOnlyRetry(t, l, now)
-	assertEqual(t, "placeholder TTL", protocol.ExpireOf(retry).PlaceholderTTL, 59*time.Minute)
+	retry := mustStartOnlyRetry(t, l, now)
+	require.Equal(t, "placeholder TTL", protocol.ExpireOf(retry).PlaceholderTTL, 59*time.Minute)
 }
 
 func TestReviewForgetsOnlyReplicatedReleases(t *testing.T) {
@@ -45,7 +46,7 @@ func TestReviewForgetsOnlyReplicatedReleases(t *testing.T) {
 	l.Review("old master", now, now)
 
 	l.Review("new master", never, now)
-	assertEqual(t, "retried releases", valuesOf(l.StartAll(now)), "recent")
+	require.Equal(t, "retried releases", valuesOf(l.StartAll(now)), "recent")
 }
 
 func TestRememberDropsTheOldestReleaseAtTheLimit(t *testing.T) {
@@ -54,14 +55,14 @@ func TestRememberDropsTheOldestReleaseAtTheLimit(t *testing.T) {
 		l.Remember(releaseOf(strconv.Itoa(i)), "old master", start)
 	}
 	l.Review("new master", never, start)
-	assertEqual(t, "pending releases", l.ReleaseCount(), MaxPending)
-	assertEqual(t, "oldest release is pending", l.HasPendingRelease("0"), false)
+	require.Equal(t, "pending releases", l.ReleaseCount(), MaxPending)
+	require.Equal(t, "oldest release is pending", l.HasPendingRelease("0"), false)
 }
 
 func TestReviewReturnsReleasesThatDoNotFit(t *testing.T) {
 	l := newFullLedger()
 	l.Remember(releaseOf("a"), "old master", start)
 	anyIsDue, abandoned := l.Review("new master", never, start)
-	assertEqual(t, "a release is due", anyIsDue, false)
-	assertEqual(t, "abandoned releases", valuesOf(abandoned), "a")
+	require.Equal(t, "a release is due", anyIsDue, false)
+	require.Equal(t, "abandoned releases", valuesOf(abandoned), "a")
 }

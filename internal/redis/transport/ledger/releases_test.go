@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -86,8 +87,8 @@ func TestOutcomeOfAnAnsweredRelease(t *testing.T) {
 			}
 			attempt := releaseOf("a")
 			attempt.IsAwaited = !test.timedOut
-			assertEqual(t, "outcome", l.Answered(attempt, test.reply, test.isPermanent, start), test.want)
-			assertEqual(t, "value is still tracked", l.Tracks("a"), !test.want.RetryAt.IsZero())
+			require.Equal(t, "outcome", l.Answered(attempt, test.reply, test.isPermanent, start), test.want)
+			require.Equal(t, "value is still tracked", l.Tracks("a"), !test.want.RetryAt.IsZero())
 		})
 	}
 }
@@ -110,11 +111,11 @@ func TestRetriesOfAnAnsweredReleaseEnd(t *testing.T) {
 			attempt.Req.TTL = test.ttl
 			end := start.Add(test.wantEnd)
 
-			l.Answered(attempt, test.reply, false, start.Add(heldFor))
-			l.Answered(attempt, test.reply, false, end.Add(-time.Nanosecond))
-			assertEqual(t, "pending just before the end", l.HasPendingRelease("a"), true)
-			l.Answered(attempt, test.reply, false, end)
-			assertEqual(t, "tracked at the end", l.Tracks("a"), false)
+			l.Answered(attempt, test.reply, false /* isPermanent */, start.Add(heldFor))
+			l.Answered(attempt, test.reply, false /* isPermanent */, end.Add(-time.Nanosecond))
+			require.Equal(t, "pending just before the end", l.HasPendingRelease("a"), true)
+			l.Answered(attempt, test.reply, false /* isPermanent */, end)
+			require.Equal(t, "tracked at the end", l.Tracks("a"), false)
 		})
 	}
 }
@@ -124,7 +125,7 @@ func TestFailedReleaseBacksOffAndOutlastsItsTTL(t *testing.T) {
 	now := start
 	for _, want := range []int64{250, 500, 1000, 2000, 2000} {
 		outcome := l.Failed(releaseOf("a"), now)
-		assertEqual(t, "delay in milliseconds", outcome.RetryAt.Sub(now).Milliseconds(), want)
+		require.Equal(t, "delay in milliseconds", outcome.RetryAt.Sub(now).Milliseconds(), want)
 		now = now.Add(ttl)
 	}
 }
@@ -132,12 +133,12 @@ func TestFailedReleaseBacksOffAndOutlastsItsTTL(t *testing.T) {
 func TestFullLedgerAcceptsOnlyReleasesOfLongLocks(t *testing.T) {
 	l := newFullLedger()
 	trackUnanswered(l, multiLockOf("a", "b"))
-	assertEqual(t, "failed release", l.Failed(releaseOf("a"), start).Abandoned, ErrFull)
-	assertEqual(t, "answered release", l.Answered(releaseOf("b"), notFound, false, start).Abandoned, ErrFull)
-	assertEqual(t, "remaining acquires", l.AcquireCount(), 0)
+	require.Equal(t, "failed release", l.Failed(releaseOf("a"), start).Abandoned, ErrFull)
+	require.Equal(t, "answered release", l.Answered(releaseOf("b"), notFound, false /* isPermanent */, start).Abandoned, ErrFull)
+	require.Equal(t, "remaining acquires", l.AcquireCount(), 0)
 
 	long := releaseOf("long")
 	long.Req.TTL = time.Minute + time.Second
-	assertEqual(t, "release of a long lock", l.Failed(long, start).Abandoned, nil)
-	assertEqual(t, "pending releases", l.ReleaseCount(), MaxPending+1)
+	require.Equal(t, "release of a long lock", l.Failed(long, start).Abandoned, nil)
+	require.Equal(t, "pending releases", l.ReleaseCount(), MaxPending+1)
 }

@@ -8,17 +8,18 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This import lets synctest bubbles run under -race.
 )
 
-// fleet is a view with the nodes a to d.
+// fleet is an EpochView with four members, named a to d.
 type fleet struct {
 	*EpochView
 	members [4]Member
 }
 
-// afterReports runs a check in a bubble, on a view that has had a history such as "a:empty 2s b:votes:1m". A node is
-// "empty", "votes", "abstains" or has "caught-up". Its MaxTTL may follow, and is a minute otherwise. A duration is a pause.
+// afterReports replays a history such as "a:empty 2s b:votes:1m" in simulated time, and then calls check. Each word is
+// either a pause or a report of the form node:state[:MaxTTL]. The state is "empty", "votes", "abstains" or "caught-up",
+// and the MaxTTL defaults to one minute.
 func afterReports(t *testing.T, history string, check func(f *fleet)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fleet{EpochView: NewEpochView()}
@@ -43,20 +44,22 @@ func afterReports(t *testing.T, history string, check func(f *fleet)) {
 	})
 }
 
-// wantAfterReports checks what a question gives after each history.
-func wantAfterReports[T comparable](t *testing.T, ask func(f *fleet) T, wantByHistory map[string]T) {
+// assertAfterReports checks the result of query after each history.
+func assertAfterReports[T comparable](t *testing.T, query func(f *fleet) T, wantByHistory map[string]T) {
 	t.Helper()
 	for history, want := range wantByHistory {
 		afterReports(t, history, func(f *fleet) {
-			if got := ask(f); got != want {
+			if got := query(f); got != want {
 				t.Errorf("after %q: got %v, want %v", history, got, want)
 			}
 		})
 	}
 }
 
+// In this and the following tables, each key is a sequence of pauses and reports. A report has the form
+// node:state[:MaxTTL], with a default MaxTTL of one minute.
 func TestMaxTTLIsThatOfTheLastVoterOrElseTheLongest(t *testing.T) {
-	wantAfterReports(t, (*fleet).MaxTTL, map[string]time.Duration{
+	assertAfterReports(t, (*fleet).MaxTTL, map[string]time.Duration{
 		"a:empty":                     0,
 		"a:votes b:empty":             time.Minute,
 		"a:votes b:votes:5s":          5 * time.Second,
@@ -69,7 +72,7 @@ func TestMaxTTLIsThatOfTheLastVoterOrElseTheLongest(t *testing.T) {
 
 // If all nodes lose their data, only clients know how long the locks may live.
 func TestLongestTTLIsForgottenOnlyWhenANewerReportOutlivesIt(t *testing.T) {
-	wantAfterReports(t, (*fleet).LongestTTL, map[string]time.Duration{
+	assertAfterReports(t, (*fleet).LongestTTL, map[string]time.Duration{
 		"a:votes b:votes:5s":     time.Minute,
 		"a:votes a:votes:5s":     5 * time.Second,
 		"a:votes 1h a:empty":     time.Minute,
@@ -79,7 +82,7 @@ func TestLongestTTLIsForgottenOnlyWhenANewerReportOutlivesIt(t *testing.T) {
 }
 
 func TestMajorityCountsOnlyRecentVoters(t *testing.T) {
-	wantAfterReports(t, func(f *fleet) bool { return f.MajorityIsMissing(3) }, map[string]bool{
+	assertAfterReports(t, func(f *fleet) bool { return f.MajorityIsMissing(3) }, map[string]bool{
 		"a:votes b:abstains":     true,
 		"a:votes 1999ms b:votes": false,
 		"a:votes 2s b:votes":     true,
@@ -87,7 +90,7 @@ func TestMajorityCountsOnlyRecentVoters(t *testing.T) {
 }
 
 func TestClientChoosesAMaxTTLOnlyIfMostNodesAreEmpty(t *testing.T) {
-	wantAfterReports(t, func(f *fleet) bool { return f.CanChooseMaxTTL(4) }, map[string]bool{
+	assertAfterReports(t, func(f *fleet) bool { return f.CanChooseMaxTTL(4) }, map[string]bool{
 		"":                        false,
 		"a:empty a:empty b:empty": false,
 		"a:empty b:empty c:empty": true,
@@ -96,7 +99,7 @@ func TestClientChoosesAMaxTTLOnlyIfMostNodesAreEmpty(t *testing.T) {
 }
 
 func TestEmptyNodeRejoinsOnlyAFleetThatVotes(t *testing.T) {
-	wantAfterReports(t, func(f *fleet) bool { return f.NeedsRejoin(&f.members[0], 4) }, map[string]bool{
+	assertAfterReports(t, func(f *fleet) bool { return f.NeedsRejoin(&f.members[0], 4) }, map[string]bool{
 		"a:votes":                            false,
 		"a:abstains":                         true,
 		"b:votes c:votes d:votes":            false,
@@ -113,7 +116,7 @@ func TestFleetIsNewUntilANodeShowsThatItWasInUse(t *testing.T) {
 		}
 		return notNew
 	}
-	wantAfterReports(t, age, map[string]time.Duration{
+	assertAfterReports(t, age, map[string]time.Duration{
 		"a:empty a:abstains":                      notNew,
 		"a:empty 1s b:empty 2s a:abstains 3s":     5 * time.Second,
 		"a:empty b:abstains a:votes a:votes 1s":   time.Second,

@@ -9,9 +9,9 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
-// R8: a node discards the votes on requests that are older than the time which Bind returns. So that time must be
-// after the last vote of another node, also once the binding of that node is forgotten.
-func TestServerIsOwnedOnlySinceAnotherNodeLeftIt(t *testing.T) {
+// R8: a node discards votes on requests older than the time that Bind returns. That time must be later than the
+// previous owner's last vote, even after the previous binding has been forgotten.
+func TestOwnershipStartsAfterPreviousOwnersLastVote(t *testing.T) {
 	for _, pause := range []time.Duration{time.Second, 2 * expiredBindingLife} {
 		synctest.Test(t, func(t *testing.T) {
 			const runID = "server"
@@ -21,7 +21,7 @@ func TestServerIsOwnedOnlySinceAnotherNodeLeftIt(t *testing.T) {
 				t.Fatal(err)
 			}
 			lastVote := time.Now()
-			group.Unbind(runID, first, false)
+			group.Unbind(runID, first, false /* serverRejected */)
 			time.Sleep(pause)
 
 			ownedSince, err := group.Bind(runID, &Member{Timeout: first.Timeout})
@@ -32,8 +32,8 @@ func TestServerIsOwnedOnlySinceAnotherNodeLeftIt(t *testing.T) {
 	}
 }
 
-// R8: a node keeps its server for two node timeouts after its last connection. If the handshake has rejected the server,
-// it does so until its next probe, and the other node is a duplicate meanwhile.
+// R8: a node owns its server for two node timeouts after its last connection closes. If the handshake rejected the
+// server, ownership lasts until the next probe, and any other node is a duplicate until then.
 func TestWhenAnotherNodeGetsAServer(t *testing.T) {
 	const timeout, maxProbeDelay = 100 * time.Millisecond, time.Second
 	for _, c := range []struct {
@@ -62,7 +62,7 @@ func TestWhenAnotherNodeGetsAServer(t *testing.T) {
 			synctest.Wait()
 			isDuplicate := errors.Is(err, nodeerror.ErrDuplicate)
 			if (err == nil) != c.wantOwns || isDuplicate != c.wantDuplicate || (len(contested) > 0) != c.wantDuplicate {
-				t.Errorf("%+v: error %v, and the owner is told %d times", c, err, len(contested))
+				t.Errorf("%+v: error %v, and OnContested was called %d times", c, err, len(contested))
 			}
 		})
 	}
@@ -76,18 +76,18 @@ func TestNodeThatGetsItsOwnServerBackKeepsItsVotes(t *testing.T) {
 			if ownedSince, err := group.Bind("server", owner); err != nil || !ownedSince.IsZero() {
 				t.Errorf("owned since %v, error %v", ownedSince, err)
 			}
-			group.Unbind("server", owner, false)
+			group.Unbind("server", owner, false /* serverRejected */)
 			time.Sleep(expiredBindingLife)
 		}
 	})
 }
 
-func TestServersThatHideTheirRunIDAreNoDuplicates(t *testing.T) {
+func TestServersWithoutRunIDAreNotDuplicates(t *testing.T) {
 	group := NewGroup()
 	for _, member := range []*Member{{}, {}} {
 		if _, err := group.Bind("", member); err != nil {
 			t.Fatal(err)
 		}
-		defer group.Unbind("", member, false)
+		defer group.Unbind("", member, false /* serverRejected */)
 	}
 }

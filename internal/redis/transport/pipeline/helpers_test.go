@@ -56,8 +56,8 @@ func newPipeline() *Pipeline[int] {
 	return p
 }
 
-// runPass encodes the entries, and answers each command with one of the replies.
-func runPass(t *testing.T, p *Pipeline[int], entries []Entry[int], encoding Encoding, replies ...wire.Result) {
+// encodeAndReply encodes the entries, and answers each command with one of the replies.
+func encodeAndReply(t *testing.T, p *Pipeline[int], entries []Entry[int], encoding Encoding, replies ...wire.Result) {
 	t.Helper()
 	commands, results := p.Encode(entries, encoding)
 	if len(commands) != len(replies) {

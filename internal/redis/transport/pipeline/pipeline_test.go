@@ -13,6 +13,8 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
+// The want column lists the encoded commands: "eval" carries the script source, "evalsha" only its hash, and "load" is
+// a separate command that caches the script.
 func TestWhichCommandsCarryTheirScript(t *testing.T) {
 	poll := new(protocol.Poll{Key: "k"}.Request())
 	pass := new(protocol.Pass{Key: "k", Value: "v"}.Request())
@@ -35,7 +37,7 @@ func TestWhichCommandsCarryTheirScript(t *testing.T) {
 		"many servers":       {requests: []*protocol.Request{pass, pass}, keysOnManyServers: true, want: "eval eval"},
 		"unknown server":     {requests: []*protocol.Request{pass, pass}, serverIsUnknown: true, want: "eval eval"},
 		"forced unlock":      {requests: []*protocol.Request{otherKey, sameKey, force}, want: "evalsha eval eval"},
-		"second try":         {requests: []*protocol.Request{pass, pass}, encoding: Encoding{withSources: true}, want: "eval eval"},
+		"retry":              {requests: []*protocol.Request{pass, pass}, encoding: Encoding{withSources: true}, want: "eval eval"},
 	}
 	for name, test := range tests {
 		p := Pipeline[int]{KeysOnManyServers: test.keysOnManyServers, ServerIsUnknown: test.serverIsUnknown, LoadedScripts: new(LoadedScripts)}
@@ -50,20 +52,20 @@ func TestWhichCommandsCarryTheirScript(t *testing.T) {
 	}
 }
 
-func TestReusedWordsServeTheNextPipeline(t *testing.T) {
+func TestArgumentBufferIsClearedAndReused(t *testing.T) {
 	p := Pipeline[int]{ReusesWords: true, LoadedScripts: new(LoadedScripts)}
 	p.Encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
 	requests := []*protocol.Request{new(protocol.Release{Key: "k", Value: "v"}.Request())}
 	p.Encode(entriesOf(requests...), Encoding{})
 	firstWord := &p.commands[0][0]
 	p.SplitResults()
-	assertEqual(t, "the word after its pipeline", *firstWord, nil)
+	assertEqual(t, "first argument after the pipeline", *firstWord, nil)
 	p.Encode(entriesOf(requests...), Encoding{})
-	assertEqual(t, "the place of the next command", &p.commands[0][0], firstWord)
+	assertEqual(t, "address of the next command", &p.commands[0][0], firstWord)
 }
 
 // A handoff is never sent again, so nothing else would bring its script back after SCRIPT FLUSH.
-func TestScriptIsCarriedAgainAfterTheServerHasLackedIt(t *testing.T) {
+func TestScriptSourceIsSentAgainAfterNoScript(t *testing.T) {
 	p := Pipeline[int]{LoadedScripts: new(LoadedScripts)}
 	p.LoadedScripts.isLoaded[protocol.OpPass].Store(true)
 	p.Encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
@@ -103,7 +105,7 @@ func TestAdjacentRequestsShareACommandOnlyOnOneServer(t *testing.T) {
 		p := newPipeline()
 		p.KeysOnManyServers = keysOnManyServers
 		entries := entriesOf(releaseOf("a"), releaseOf("b"))
-		runPass(t, p, entries, p.FirstEncoding(), replies...)
+		encodeAndReply(t, p, entries, p.FirstEncoding(), replies...)
 		assertEqual(t, "first result", entries[0].Result, deleted)
 		assertEqual(t, "second result", entries[1].Result, notFound)
 	}
@@ -113,7 +115,7 @@ func TestResultOfALoadCommandIsSkipped(t *testing.T) {
 	p := newPipeline()
 	handoff := new(protocol.Pass{Key: "k", Value: "v"}.Request())
 	entries := entriesOf(handoff, handoff)
-	runPass(t, p, entries, p.FirstEncoding(), wire.Result{Value: "loaded"}, deleted, notFound)
+	encodeAndReply(t, p, entries, p.FirstEncoding(), wire.Result{Value: "loaded"}, deleted, notFound)
 	assertEqual(t, "first result", entries[0].Result, deleted)
 	assertEqual(t, "second result", entries[1].Result, notFound)
 	assertEqual(t, "script is loaded", p.LoadedScripts.isLoaded[protocol.OpPass].Load(), true)
@@ -163,7 +165,7 @@ func TestErrorOfASharedCommandDeterminesTheNextEncoding(t *testing.T) {
 	} {
 		t.Run(err.Error(), func(t *testing.T) {
 			entries := entriesOf(releaseOf("a"), releaseOf("b"))
-			runPass(t, newPipeline(), entries, Encoding{}, wire.Result{Err: err})
+			encodeAndReply(t, newPipeline(), entries, Encoding{}, wire.Result{Err: err})
 			assertEqual(t, "HasEncodingFailure", HasEncodingFailure(entries), want.encodingFailure)
 			assertEqual(t, "IsUnanswered", entries[1].IsUnanswered(), want.unanswered)
 			assertEqual(t, "NextEncoding", NextEncoding(Encoding{}, entries), want.next)

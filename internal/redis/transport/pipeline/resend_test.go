@@ -46,11 +46,12 @@ func TestReleasesFollowAResentExtendMany(t *testing.T) {
 	entries[1].Result.Value = int64(1)
 	entries[2].Result.Value = int64(0)
 	resend := AfterBrokenConnection(entries)
-	assertEqual(t, "what is sent resend", fmt.Sprint(resend.Entries), fmt.Sprint(entriesOf(entries[0].Req, entries[2].Req)))
+	assertEqual(t, "resent entries", fmt.Sprint(resend.Entries), fmt.Sprint(entriesOf(entries[0].Req, entries[2].Req)))
 }
 
-// A second run of an answered request could harm the next holder, so it is resent only if it may depend on the failed one.
-func TestWhichAnsweredRequestsFollowOneThatIsSentAgain(t *testing.T) {
+// Running an answered request again could harm the next holder, so it is resent only if it may depend on the failed
+// request.
+func TestWhichAnsweredRequestsAreResentWithAFailedOne(t *testing.T) {
 	t.Parallel()
 	requests := map[string]protocol.Request{
 		"acquire a mine":            protocol.Acquire{Key: "a", Value: "mine"}.Request(),
@@ -66,7 +67,7 @@ func TestWhichAnsweredRequestsFollowOneThatIsSentAgain(t *testing.T) {
 	}
 	for _, c := range []struct {
 		failed, answered string
-		follows          bool
+		wantResent       bool
 	}{
 		{"acquire a mine", "release a mine", true},
 		{"acquire a mine", "release b mine", false},
@@ -85,7 +86,7 @@ func TestWhichAnsweredRequestsFollowOneThatIsSentAgain(t *testing.T) {
 		}
 		resend := AfterEncodingFailure(entries)
 		wantCount := 1
-		if c.follows {
+		if c.wantResent {
 			wantCount = 2
 		}
 		assertEqual(t, c.failed+", "+c.answered, len(resend.Entries), wantCount)
@@ -100,12 +101,12 @@ func TestResendConfinesASharedFailureToItsKey(t *testing.T) {
 		p := newPipeline()
 		failure := wire.Result{Err: err}
 		entries := entriesOf(releaseOf("missing"), releaseOf("bad"), releaseOf("good"))
-		runPass(t, p, entries, p.FirstEncoding(), failure)
+		encodeAndReply(t, p, entries, p.FirstEncoding(), failure)
 		assertEqual(t, "shared failure counts as a result", wire.HasResult(entries[0].Result), false)
 
 		resend := AfterEncodingFailure(entries)
 		next := NextEncoding(p.FirstEncoding(), entries)
-		runPass(t, p, resend.Entries, next, listOf(notFound), failure, listOf(deleted))
+		encodeAndReply(t, p, resend.Entries, next, listOf(notFound), failure, listOf(deleted))
 		resend.MergeResults()
 		assertEqual(t, "missing key", entries[0].Result, wantIfNotFound)
 		assertEqual(t, "bad key", entries[1].Result, failure)

@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/transport/peers"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestServerBelongsToOneNodeAtATime(t *testing.T) {
@@ -20,13 +21,13 @@ func TestServerBelongsToOneNodeAtATime(t *testing.T) {
 		second := newFixture(t, cfg, redis)
 		conn := first.mustConnect()
 
-		assertErrorIs(t, "Connect of the second node", second.connect(), nodeerror.ErrDuplicate)
-		first.assertReconnects()
+		require.ErrorIs(t, second.connect(), nodeerror.ErrDuplicate)
+		first.requireReconnects()
 
 		conn.Close(false)
 		advanceClock(2 * nodeTimeout)
 		conn = second.mustConnect()
-		assertEqual(t, "time since the takeover", time.Since(conn.ServerIdentifiedAt()), 0)
+		require.Equal(t, "time since the takeover", time.Since(conn.ServerIdentifiedAt()), 0)
 	})
 }
 
@@ -39,21 +40,21 @@ func TestNodeLeavesContestedServerIfItsAddressHasMoved(t *testing.T) {
 		first.mustConnect()
 		first.client.routeTo(newMaster("b"))
 
-		assertErrorIs(t, "Connect of the second node", second.connect(), nodeerror.ErrDuplicate)
-		first.assertReconnects(NewSocket)
+		require.ErrorIs(t, second.connect(), nodeerror.ErrDuplicate)
+		first.requireReconnects(NewSocket)
 	})
 }
 
 func TestHashSlotsMayShareAServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		options := Options{Peers: peers.NewGroup()}
-		redis := newMaster("a").with("cluster nodes", "id 127.0.0.1:1@2 myself,master - 0 0 1 connected 0-16383")
+		redis := newMaster("a").withReply("cluster nodes", "id 127.0.0.1:1@2 myself,master - 0 0 1 connected 0-16383")
 		redis.answers["time"] = []any{time.Now().Unix(), 0}
 		for number := range 2 {
 			f := newFixture(t, config{options: options, slot: &driver.HashSlot{Number: number}}, redis)
 			conn := f.mustConnect()
-			assertEqual(t, "run ID", conn.RunID(), "a"+keyspace.SlotTag(number))
-			assertEqual(t, "Rules.HashTag", f.facts.Rules().HashTag, keyspace.SlotTag(number))
+			require.Equal(t, "run ID", conn.RunID(), "a"+keyspace.SlotTag(number))
+			require.Equal(t, "Rules.HashTag", f.facts.Rules().HashTag, keyspace.SlotTag(number))
 		}
 	})
 }
@@ -61,10 +62,10 @@ func TestHashSlotsMayShareAServer(t *testing.T) {
 func TestLoadBalancerIsRejectedUntilAddressIsStable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, config{}, newMaster("a"), newMaster("b"))
-		assertErrorIs(t, "Connect that reaches two masters", f.connect(), errSeveralMasters)
+		require.ErrorIs(t, f.connect(), errSeveralMasters)
 
 		for range sameServerChecksToTrustAddress - 1 {
-			assertErrorIs(t, "Connect while the address is suspect", f.connect(), errSeveralMasters)
+			require.ErrorIs(t, f.connect(), errSeveralMasters)
 		}
 		f.mustConnect()
 	})
@@ -76,7 +77,7 @@ func TestDemotedMasterIsNotMistakenForLoadBalancer(t *testing.T) {
 		f.mustConnect()
 
 		f.client.routeTo(newMaster("b"), newReplica("a"))
-		assertErrorIs(t, "Connect during the failover", f.connect(), nil)
+		require.NoError(t, f.connect())
 	})
 }
 
@@ -85,12 +86,12 @@ func TestChangeOfServerRetiresOldConnection(t *testing.T) {
 		f := newFixture(t, config{}, newMaster("a"))
 		f.mustConnect()
 		f.mustConnect()
-		f.assertReconnects()
+		f.requireReconnects()
 
 		f.client.routeTo(newMaster("b"))
 		f.mustConnect()
-		f.assertReconnects(LeaveOldServer)
-		assertEqual(t, "run ID", f.runID(), "b")
+		f.requireReconnects(LeaveOldServer)
+		require.Equal(t, "run ID", f.runID(), "b")
 	})
 }
 
@@ -104,7 +105,7 @@ func TestCancelledHandshakeDoesNotChangeServer(t *testing.T) {
 
 		_, err := f.server.Connect(ctx, cancelOnReply)
 
-		assertErrorIs(t, "Connect", err, nodeerror.ErrTimeout)
-		assertEqual(t, "run ID", f.runID(), "new")
+		require.ErrorIs(t, err, nodeerror.ErrTimeout)
+		require.Equal(t, "run ID", f.runID(), "new")
 	})
 }

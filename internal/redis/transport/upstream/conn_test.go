@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func ping(ctx context.Context, conn *Conn) (any, error) {
@@ -22,13 +23,13 @@ func TestPooledConnDiscardsResultsOfAnotherServer(t *testing.T) {
 		conn := f.mustConnect()
 
 		value, err := ping(t.Context(), conn)
-		assertErrorIs(t, "ping to the same server", err, nil)
-		assertEqual(t, "result from the same server", value, "PONG")
+		require.NoError(t, err)
+		require.Equal(t, "result from the same server", value, "PONG")
 
 		redis.answers["info server"] = "run_id:b"
 		value, err = ping(t.Context(), conn)
-		assertErrorIs(t, "ping to another server", err, ErrOtherServerReplied)
-		assertEqual(t, "result from another server", value, nil)
+		require.ErrorIs(t, err, ErrOtherServerReplied)
+		require.Equal(t, "result from another server", value, nil)
 	})
 }
 
@@ -37,12 +38,12 @@ func TestConnReportsRepliesOnlyDuringHandshake(t *testing.T) {
 		f := newFixture(t, config{target: driver.Target{Pooled: true}}, newMaster("a"))
 		replies := 0
 		conn, err := f.server.Connect(t.Context(), func() { replies++ })
-		assertErrorIs(t, "Connect", err, nil)
-		assertEqual(t, "replies after the handshake", replies, 1)
+		require.NoError(t, err)
+		require.Equal(t, "replies after the handshake", replies, 1)
 
 		_, err = ping(t.Context(), conn)
-		assertErrorIs(t, "ping", err, nil)
-		assertEqual(t, "replies after a ping", replies, 1)
+		require.NoError(t, err)
+		require.Equal(t, "replies after a ping", replies, 1)
 	})
 }
 
@@ -65,6 +66,6 @@ func TestWhichConnsAllowDirectSends(t *testing.T) {
 		"hash slot":             {duplex: directConn{isAllowed: true}, hashSlot: new(driver.HashSlot)},
 	} {
 		conn := &Conn{duplex: test.duplex, facts: &Facts{hashSlot: test.hashSlot}}
-		assertEqual(t, name, conn.Direct() != nil, test.want)
+		require.Equal(t, name, conn.Direct() != nil, test.want)
 	}
 }

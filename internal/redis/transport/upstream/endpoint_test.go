@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // These texts are INFO replication of master "a", which once took over from "predecessor".
@@ -15,7 +16,7 @@ const (
 )
 
 func newReplicatedMaster() *fakeRedis {
-	return newMaster("a").with("info replication", infoWithReplica)
+	return newMaster("a").withReply("info replication", infoWithReplica)
 }
 
 func TestEndpointFollowsOnlyASuccessor(t *testing.T) {
@@ -28,23 +29,23 @@ func TestEndpointFollowsOnlyASuccessor(t *testing.T) {
 		{"same master", newMaster("a"), false},
 		{"replica", newReplica("b"), false},
 		{"previous master", newMaster("predecessor"), false},
-		{"unreachable server", newMaster("b").with("info server", io.EOF), false},
+		{"unreachable server", newMaster("b").withReply("info server", io.EOF), false},
 	}
 	for _, tt := range tests {
 		runInBubble(t, tt.name, func(t *testing.T) {
 			f := newFixture(t, config{options: Options{Rules: guarded}}, newReplicatedMaster())
 			f.mustConnect()
 			f.client.routeTo(tt.nowAtAddress)
-			f.learn(protocol.OpReadReplication, infoWithReplica)
-			f.assertReconnects()
+			f.deliverReply(protocol.OpReadReplication, infoWithReplica)
+			f.requireReconnects()
 
-			f.learn(protocol.OpReadReplication, infoWithoutReplica)
+			f.deliverReply(protocol.OpReadReplication, infoWithoutReplica)
 
 			if tt.wantMove {
-				f.assertReconnects(NewSocket)
-				f.assertSubmitted(protocol.OpReadReplication)
+				f.requireReconnects(NewSocket)
+				f.requireSubmitted(protocol.OpReadReplication)
 			} else {
-				f.assertReconnects()
+				f.requireReconnects()
 			}
 		})
 	}
@@ -56,16 +57,16 @@ func TestSearchForSuccessorIsRateLimitedAndEnds(t *testing.T) {
 		f.mustConnect()
 		dialsOfOneCheck := func() int32 {
 			before := f.client.dials.Load()
-			f.learn(protocol.OpReadReplication, infoWithoutReplica)
+			f.deliverReply(protocol.OpReadReplication, infoWithoutReplica)
 			return f.client.dials.Load() - before
 		}
 
-		assertEqual(t, "dials when the replica disappears", dialsOfOneCheck(), 1)
-		assertEqual(t, "dials immediately afterwards", dialsOfOneCheck(), 0)
+		require.Equal(t, "dials when the replica disappears", dialsOfOneCheck(), 1)
+		require.Equal(t, "dials immediately afterwards", dialsOfOneCheck(), 0)
 		advanceClock(minPauseBetweenLooks)
-		assertEqual(t, "dials after a pause", dialsOfOneCheck(), 1)
+		require.Equal(t, "dials after a pause", dialsOfOneCheck(), 1)
 		advanceClock(successorSearchTime)
-		assertEqual(t, "dials after the search has ended", dialsOfOneCheck(), 0)
+		require.Equal(t, "dials after the search has ended", dialsOfOneCheck(), 0)
 	})
 }
 
@@ -76,12 +77,12 @@ func TestFirstReplicaIsMonitoredAndReportedOnce(t *testing.T) {
 		f := newFixture(t, config{options: options}, newMaster("a"))
 		f.mustConnect()
 
-		f.learn(protocol.OpReadEvictionPolicy, "mem_replication_backlog:1024")
+		f.deliverReply(protocol.OpReadEvictionPolicy, "mem_replication_backlog:1024")
 		f.withLock(f.server.CheckLocked)
-		f.assertSubmitted(protocol.OpReadEvictionPolicy, protocol.OpWatch, protocol.OpReadReplication)
+		f.requireSubmitted(protocol.OpReadEvictionPolicy, protocol.OpWatch, protocol.OpReadReplication)
 
-		f.learn(protocol.OpReadReplication, infoWithReplica)
-		f.learn(protocol.OpReadReplication, infoWithReplica)
-		assertEqual(t, "warnings", warnings, 1)
+		f.deliverReply(protocol.OpReadReplication, infoWithReplica)
+		f.deliverReply(protocol.OpReadReplication, infoWithReplica)
+		require.Equal(t, "warnings", warnings, 1)
 	})
 }

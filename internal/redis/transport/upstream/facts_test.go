@@ -8,6 +8,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestPermanenceOfErrors(t *testing.T) {
@@ -28,9 +29,9 @@ func TestPermanenceOfErrors(t *testing.T) {
 			var reply protocol.Reply
 			reply.Err, reply.Permanent = f.facts.Explain(tt.err)
 
-			assertEqual(t, "IsPermanent before the first handshake", f.facts.IsPermanent(&reply), tt.wantAtFirst)
+			require.Equal(t, "IsPermanent before the first handshake", f.facts.IsPermanent(&reply), tt.wantAtFirst)
 			f.mustConnect()
-			assertEqual(t, "IsPermanent after the first handshake", f.facts.IsPermanent(&reply), tt.wantOnceWorked)
+			require.Equal(t, "IsPermanent after the first handshake", f.facts.IsPermanent(&reply), tt.wantOnceWorked)
 		})
 	}
 }
@@ -39,15 +40,15 @@ func TestTimeoutIsBlamedOnTLSOnlyBeforeFirstReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		plain := newFixture(t, config{})
 		err, _ := plain.facts.Explain(context.DeadlineExceeded)
-		assertEqual(t, "error without TLS", err, nodeerror.ErrTimeout)
+		require.Equal(t, "error without TLS", err, nodeerror.ErrTimeout)
 
 		encrypted := newFixture(t, config{target: driver.Target{TLS: true}}, newMaster("a"))
 		err, _ = encrypted.facts.Explain(context.DeadlineExceeded)
-		assertErrorContains(t, "error before the first reply", err, "TLS")
+		require.ErrorContains(t, err, "TLS")
 
 		encrypted.mustConnect()
 		err, _ = encrypted.facts.Explain(context.DeadlineExceeded)
-		assertEqual(t, "error after the first reply", err, nodeerror.ErrTimeout)
+		require.Equal(t, "error after the first reply", err, nodeerror.ErrTimeout)
 	})
 }
 
@@ -55,10 +56,10 @@ func TestSentinelRulesApplyOnlyWithGuard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := driver.Target{Failover: true}
 		f := newFixture(t, config{target: target, options: Options{Rules: guarded}})
-		assertEqual(t, "Rules.Sentinel with the guard", f.facts.Rules().Sentinel, true)
-		assertEqual(t, "FailoverLag with the guard", f.facts.FailoverLag(), protocol.ReplicaLag)
+		require.Equal(t, "Rules.Sentinel with the guard", f.facts.Rules().Sentinel, true)
+		require.Equal(t, "FailoverLag with the guard", f.facts.FailoverLag(), protocol.ReplicaLag)
 
 		f = newFixture(t, config{target: target})
-		assertEqual(t, "Rules.Sentinel without the guard", f.facts.Rules().Sentinel, false)
+		require.Equal(t, "Rules.Sentinel without the guard", f.facts.Rules().Sentinel, false)
 	})
 }

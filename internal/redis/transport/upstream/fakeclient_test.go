@@ -50,11 +50,11 @@ func newMaster(runID string) *fakeRedis {
 }
 
 func newReplica(runID string) *fakeRedis {
-	return newMaster(runID).with("info replication", "role:slave")
+	return newMaster(runID).withReply("info replication", "role:slave")
 }
 
-// with replaces the answer to a command, and returns r.
-func (r *fakeRedis) with(command string, answer any) *fakeRedis {
+// withReply replaces the answer to a command, and returns r.
+func (r *fakeRedis) withReply(command string, answer any) *fakeRedis {
 	r.answers[command] = answer
 	return r
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// fakeTransport records what a Server asks of its node. It fails the test if a Locked method is called without the mutex.
+// fakeTransport records what a Server asks of its node. It fails the test if a Locked method is called without the
+// mutex.
 type fakeTransport struct {
 	t *testing.T
 

@@ -1,9 +1,7 @@
 package upstream
 
 import (
-	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const (
@@ -73,7 +72,7 @@ func (f *fixture) connect() error {
 
 func (f *fixture) mustConnect() *Conn {
 	f.t.Helper()
-	assertErrorIs(f.t, "Connect", f.connect(), nil)
+	require.NoError(f.t, f.connect())
 	return f.transport.conn
 }
 
@@ -90,12 +89,12 @@ func (f *fixture) runID() string {
 	return f.server.RunIDLocked()
 }
 
-// learn passes the answer to a request with this operation to the Server.
-func (f *fixture) learn(op protocol.Op, answer any) {
-	f.learnRequest(protocol.Request{Op: op}, answer)
+// deliverReply passes the answer to a request with this operation to the Server.
+func (f *fixture) deliverReply(op protocol.Op, answer any) {
+	f.deliverReplyTo(protocol.Request{Op: op}, answer)
 }
 
-func (f *fixture) learnRequest(req protocol.Request, answer any) {
+func (f *fixture) deliverReplyTo(req protocol.Request, answer any) {
 	result := resultOf(answer)
 	if wire.IsInfo(req.Op) {
 		f.withLock(func() { f.server.LearnInfoLocked(req.Op, result) })
@@ -105,20 +104,20 @@ func (f *fixture) learnRequest(req protocol.Request, answer any) {
 	f.withLock(func() { f.server.LearnLocked(&req, &reply, result, time.Now()) })
 }
 
-// assertReconnects checks all calls of ReconnectLocked so far.
-func (f *fixture) assertReconnects(want ...Reconnect) {
+// requireReconnects checks all calls of ReconnectLocked so far.
+func (f *fixture) requireReconnects(want ...Reconnect) {
 	f.t.Helper()
-	assertSlice(f.t, "reconnects", f.transport.reconnects, want)
+	requireSliceEqual(f.t, "reconnects", f.transport.reconnects, want)
 }
 
-// assertSubmitted checks the operations of all calls of SubmitLocked so far.
-func (f *fixture) assertSubmitted(want ...protocol.Op) {
+// requireSubmitted checks the operations of all calls of SubmitLocked so far.
+func (f *fixture) requireSubmitted(want ...protocol.Op) {
 	f.t.Helper()
 	var got []protocol.Op
 	for _, req := range f.transport.submitted {
 		got = append(got, req.Op)
 	}
-	assertSlice(f.t, "submitted requests", got, want)
+	requireSliceEqual(f.t, "submitted requests", got, want)
 }
 
 // runInBubble runs a subtest with a fake clock.
@@ -132,30 +131,9 @@ func advanceClock(d time.Duration) {
 	synctest.Wait()
 }
 
-func assertEqual[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Fatalf("%s: got %v, want %v", what, got, want)
-	}
-}
-
-func assertSlice[T comparable](t *testing.T, what string, got, want []T) {
+func requireSliceEqual[T comparable](t *testing.T, what string, got, want []T) {
 	t.Helper()
 	if !slices.Equal(got, want) {
 		t.Fatalf("%s: got %v, want %v", what, got, want)
-	}
-}
-
-func assertErrorIs(t *testing.T, what string, got, want error) {
-	t.Helper()
-	if !errors.Is(got, want) {
-		t.Fatalf("%s: got error %v, want %v", what, got, want)
-	}
-}
-
-func assertErrorContains(t *testing.T, what string, got error, want string) {
-	t.Helper()
-	if got == nil || !strings.Contains(got.Error(), want) {
-		t.Fatalf("%s: got error %v, want one that contains %q", what, got, want)
 	}
 }

@@ -3,6 +3,8 @@ package upstream
 import (
 	"testing"
 	"testing/synctest"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 const errNoScript errorReply = "NOSCRIPT No matching script. Please use EVAL."
@@ -16,14 +18,14 @@ func TestFirstHandshakeSendsSourceOnlyIfScriptIsMissing(t *testing.T) {
 	}{
 		{"cached", newMaster("a"), []string{"evalsha"}, nil},
 		{"missing", newMaster("a").withoutScripts(), []string{"evalsha", "eval"}, nil},
-		{"other error", newMaster("a").with("admit", errBusy), []string{"evalsha"}, errBusy},
-		{"NOSCRIPT twice", newMaster("a").with("admit", errNoScript), []string{"evalsha", "eval"}, errNoScript},
+		{"other error", newMaster("a").withReply("admit", errBusy), []string{"evalsha"}, errBusy},
+		{"NOSCRIPT twice", newMaster("a").withReply("admit", errNoScript), []string{"evalsha", "eval"}, errNoScript},
 	}
 	for _, tt := range tests {
 		runInBubble(t, tt.name, func(t *testing.T) {
 			f := newFixture(t, config{options: Options{Rules: guarded}}, tt.redis)
-			assertErrorIs(t, "Connect", f.connect(), tt.wantErr)
-			assertSlice(t, "commands", f.client.admitCommands, tt.wantCommands)
+			require.ErrorIs(t, f.connect(), tt.wantErr)
+			requireSliceEqual(t, "commands", f.client.admitCommands, tt.wantCommands)
 		})
 	}
 }
@@ -36,7 +38,7 @@ func TestHandshakeAfterRestartSendsSourceImmediately(t *testing.T) {
 
 		f.client.routeTo(newMaster("b").withoutScripts())
 		f.mustConnect()
-		assertSlice(t, "commands", f.client.admitCommands, []string{"eval"})
+		requireSliceEqual(t, "commands", f.client.admitCommands, []string{"eval"})
 	})
 }
 
@@ -47,9 +49,9 @@ func TestHandshakeReportsNoScriptAsReply(t *testing.T) {
 			f := newFixture(t, config{options: Options{Rules: guarded}}, redis)
 			replies := 0
 			_, err := f.server.Connect(t.Context(), func() { replies++ })
-			assertErrorIs(t, "Connect", err, nil)
+			require.NoError(t, err)
 			return replies
 		}
-		assertEqual(t, "replies", countReplies(newMaster("a").withoutScripts()), countReplies(newMaster("a"))+1)
+		require.Equal(t, "replies", countReplies(newMaster("a").withoutScripts()), countReplies(newMaster("a"))+1)
 	})
 }

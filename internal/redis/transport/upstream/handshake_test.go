@@ -9,31 +9,32 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestHandshakeAcceptsHealthyMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, config{options: Options{Rules: guarded}}, newMaster("a"))
-		assertEqual(t, "MaxTTL before the handshake", f.facts.MaxTTL(), guarded.MaxTTL)
+		require.Equal(t, "MaxTTL before the handshake", f.facts.MaxTTL(), guarded.MaxTTL)
 
 		conn := f.mustConnect()
 
-		assertEqual(t, "run ID of the connection", conn.RunID(), "a")
-		assertEqual(t, "run ID of the node", f.runID(), "a")
-		assertErrorIs(t, "Abstention", conn.Abstention(), nil)
-		assertEqual(t, "HasWorked", f.facts.HasWorked(), true)
-		assertEqual(t, "MaxTTL after the handshake", f.facts.MaxTTL(), fleetMaxTTL)
-		assertEqual(t, "open connections", f.client.openConns.Load(), 1)
-		f.assertReconnects()
+		require.Equal(t, "run ID of the connection", conn.RunID(), "a")
+		require.Equal(t, "run ID of the node", f.runID(), "a")
+		require.NoError(t, conn.Abstention())
+		require.Equal(t, "HasWorked", f.facts.HasWorked(), true)
+		require.Equal(t, "MaxTTL after the handshake", f.facts.MaxTTL(), fleetMaxTTL)
+		require.Equal(t, "open connections", f.client.openConns.Load(), 1)
+		f.requireReconnects()
 	})
 }
 
 func TestHandshakeAcceptsMasterThatCannotVoteYet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		redis := newMaster("a").with("admit", abstainingStatus("behind"))
+		redis := newMaster("a").withReply("admit", abstainingStatus("behind"))
 		f := newFixture(t, config{options: Options{Rules: guarded}}, redis)
 		conn := f.mustConnect()
-		assertErrorIs(t, "Abstention", conn.Abstention(), nodeerror.ErrCatchingUp)
+		require.ErrorIs(t, conn.Abstention(), nodeerror.ErrCatchingUp)
 	})
 }
 
@@ -56,13 +57,13 @@ func TestHandshakeRejectsUnsuitableServer(t *testing.T) {
 	}
 	for _, tt := range tests {
 		runInBubble(t, tt.name, func(t *testing.T) {
-			redis := newMaster("a").with(tt.command, tt.answer)
+			redis := newMaster("a").withReply(tt.command, tt.answer)
 			f := newFixture(t, config{options: Options{Rules: guarded}}, redis)
 
-			assertErrorContains(t, "Connect", f.connect(), tt.wantErr)
-			assertEqual(t, "HasWorked", f.facts.HasWorked(), false)
-			assertEqual(t, "run ID", f.runID(), "")
-			assertEqual(t, "open connections", f.client.openConns.Load(), 0)
+			require.ErrorContains(t, f.connect(), tt.wantErr)
+			require.Equal(t, "HasWorked", f.facts.HasWorked(), false)
+			require.Equal(t, "run ID", f.runID(), "")
+			require.Equal(t, "open connections", f.client.openConns.Load(), 0)
 		})
 	}
 }
@@ -72,15 +73,15 @@ func TestClusterClientSkipsHandshake(t *testing.T) {
 		// A handshake would reject the replica.
 		f := newFixture(t, config{target: driver.Target{Cluster: true}}, newReplica("a"))
 		f.mustConnect()
-		assertEqual(t, "HasWorked before any reply", f.facts.HasWorked(), false)
+		require.Equal(t, "HasWorked before any reply", f.facts.HasWorked(), false)
 
-		f.learn(protocol.OpAcquire, int64(1))
-		assertEqual(t, "HasWorked after a reply", f.facts.HasWorked(), true)
+		f.deliverReply(protocol.OpAcquire, int64(1))
+		require.Equal(t, "HasWorked after a reply", f.facts.HasWorked(), true)
 	})
 }
 
 func TestConnectRetriesStaleConnections(t *testing.T) {
-	closed := newMaster("a").with("info server", io.EOF)
+	closed := newMaster("a").withReply("info server", io.EOF)
 	tests := []struct {
 		name      string
 		redis     *fakeRedis
@@ -108,7 +109,7 @@ func TestConnectRetriesStaleConnections(t *testing.T) {
 			if err := f.connect(); err == nil {
 				t.Fatal("Connect succeeded, want an error")
 			}
-			assertEqual(t, "dials", f.client.dials.Load(), tt.wantDials)
+			require.Equal(t, "dials", f.client.dials.Load(), tt.wantDials)
 		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestHedgeOvertakesSlowHandshake(t *testing.T) {
@@ -32,11 +33,11 @@ func TestHedgeOvertakesSlowHandshake(t *testing.T) {
 
 			_, err := f.server.ConnectWithHedges(t.Context(), nil)
 
-			assertErrorIs(t, "ConnectWithHedges", err, nil)
-			assertEqual(t, "duration", time.Since(start), tt.wantDuration)
-			assertEqual(t, "HedgeNow while no call waits", f.server.HedgeNow(), false)
+			require.NoError(t, err)
+			require.Equal(t, "duration", time.Since(start), tt.wantDuration)
+			require.Equal(t, "HedgeNow while no call waits", f.server.HedgeNow(), false)
 			advanceClock(slowLatency)
-			assertEqual(t, "open connections after the slow handshake", f.client.openConns.Load(), 1)
+			require.Equal(t, "open connections after the slow handshake", f.client.openConns.Load(), 1)
 		})
 	}
 }

@@ -50,10 +50,10 @@ func TestReactionToReply(t *testing.T) {
 			f := newFixture(t, cfg, newMaster("a"))
 			f.mustConnect()
 
-			f.learnRequest(tt.req, tt.answer)
+			f.deliverReplyTo(tt.req, tt.answer)
 
-			f.assertReconnects(tt.wantReconnects...)
-			f.assertSubmitted(tt.wantSubmitted...)
+			f.requireReconnects(tt.wantReconnects...)
+			f.requireSubmitted(tt.wantSubmitted...)
 		})
 	}
 }

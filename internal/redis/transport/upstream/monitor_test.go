@@ -8,6 +8,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestRequestsOfPeriodicCheck(t *testing.T) {
@@ -32,10 +33,10 @@ func TestRequestsOfPeriodicCheck(t *testing.T) {
 		runInBubble(t, tt.name, func(t *testing.T) {
 			f := newFixture(t, config{options: Options{Rules: tt.rules}, target: tt.target}, newMaster("a"))
 			f.mustConnect()
-			assertEqual(t, "NeedsChecks", f.server.NeedsChecks(), tt.want != nil)
+			require.Equal(t, "NeedsChecks", f.server.NeedsChecks(), tt.want != nil)
 			if tt.want != nil {
 				f.withLock(f.server.CheckLocked)
-				f.assertSubmitted(tt.want...)
+				f.requireSubmitted(tt.want...)
 			}
 		})
 	}
@@ -50,9 +51,9 @@ func TestCheckExpectsEpochOnlyAfterUseForLocks(t *testing.T) {
 				f.server.RecordUseForLocks()
 			}
 			f.withLock(f.server.CheckLocked)
-			f.assertSubmitted(protocol.OpReadEvictionPolicy, protocol.OpWatch)
+			f.requireSubmitted(protocol.OpReadEvictionPolicy, protocol.OpWatch)
 			watch := protocol.WatchOf(&f.transport.submitted[1])
-			assertEqual(t, "ExpectEpoch", watch.ExpectEpoch, used)
+			require.Equal(t, "ExpectEpoch", watch.ExpectEpoch, used)
 		})
 	}
 }
@@ -64,12 +65,12 @@ func TestCheckReportsNewEpochOnce(t *testing.T) {
 		f := newFixture(t, config{options: options}, newMaster("a"))
 		f.mustConnect()
 
-		f.learn(protocol.OpWatch, votingStatus(initialFloor))
-		assertEqual(t, "OnNewEpoch calls for the initial epoch", newEpochs, 0)
+		f.deliverReply(protocol.OpWatch, votingStatus(initialFloor))
+		require.Equal(t, "OnNewEpoch calls for the initial epoch", newEpochs, 0)
 
-		f.learn(protocol.OpWatch, votingStatus("99"))
-		f.learn(protocol.OpWatch, votingStatus("99"))
-		assertEqual(t, "OnNewEpoch calls for a later epoch", newEpochs, 1)
+		f.deliverReply(protocol.OpWatch, votingStatus("99"))
+		f.deliverReply(protocol.OpWatch, votingStatus("99"))
+		require.Equal(t, "OnNewEpoch calls for a later epoch", newEpochs, 1)
 	})
 }
 
@@ -82,11 +83,11 @@ func TestCheckReportsServerThatMustCatchUp(t *testing.T) {
 			OnMajorityMissing: func() { calls = append(calls, "OnMajorityMissing") },
 		}})
 
-		f.learn(protocol.OpWatch, errBusy) // A failed check says nothing about the vote.
-		f.learn(protocol.OpWatch, []any{"behind"})
-		f.learn(protocol.OpWatch, votingStatus(initialFloor))
+		f.deliverReply(protocol.OpWatch, errBusy) // A failed check says nothing about the vote.
+		f.deliverReply(protocol.OpWatch, []any{"behind"})
+		f.deliverReply(protocol.OpWatch, votingStatus(initialFloor))
 
-		assertSlice(t, "recorded checks", f.transport.checks, []error{nodeerror.ErrCatchingUp, nil})
-		assertSlice(t, "callbacks", calls, []string{"OnNeedsCatchUp", "OnMajorityMissing"})
+		requireSliceEqual(t, "recorded checks", f.transport.checks, []error{nodeerror.ErrCatchingUp, nil})
+		requireSliceEqual(t, "callbacks", calls, []string{"OnNeedsCatchUp", "OnMajorityMissing"})
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // Each search opens a connection to the master, and a replica may be down for hours.
@@ -22,9 +24,9 @@ func TestSearchesBehindSentinelSlowDown(t *testing.T) {
 		return pauses
 	}
 	const atFirst = "[0s 500ms 500ms 500ms 500ms 500ms 625ms]"
-	assertEqual(t, "the first pauses", fmt.Sprint(pausesWithin(3500*time.Millisecond)), atFirst)
+	require.Equal(t, "the first pauses", fmt.Sprint(pausesWithin(3500*time.Millisecond)), atFirst)
 	pauses := pausesWithin(time.Minute)
-	assertEqual(t, "the pause in the end", pauses[len(pauses)-1], maxSearchPause)
+	require.Equal(t, "the final pause", pauses[len(pauses)-1], maxSearchPause)
 	now = now.Add(time.Minute)
-	assertEqual(t, "the pauses after the replicas were back", fmt.Sprint(pausesWithin(3500*time.Millisecond)), atFirst)
+	require.Equal(t, "the pauses after the replicas were back", fmt.Sprint(pausesWithin(3500*time.Millisecond)), atFirst)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/transport/peers"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -25,7 +26,7 @@ func newSubscriber(t *testing.T) *subscriber {
 	s := &subscriber{fixture: newFixture(t, config{options: Options{Peers: peers.NewGroup()}}, newMaster("a"))}
 	s.mustConnect()
 	stop, ok := s.server.Listen("locker", func(protocol.Message) { s.messages.Add(1) }, s.working.Store)
-	assertEqual(t, "Listen succeeded", ok, true)
+	require.Equal(t, "Listen succeeded", ok, true)
 	s.stop = stop
 	synctest.Wait()
 	s.withLock(func() { s.echo = s.transport.sent[0] })
@@ -48,18 +49,18 @@ func TestSubscriptionDeliversMessagesOnlyAfterEcho(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSubscriber(t)
 		s.publish(protocol.LastMessageText)
-		assertEqual(t, "working before the echo", s.working.Load(), false)
-		assertEqual(t, "messages before the echo", s.messages.Load(), 0)
+		require.Equal(t, "working before the echo", s.working.Load(), false)
+		require.Equal(t, "messages before the echo", s.messages.Load(), 0)
 
 		s.deliverEcho(quorum.Granted)
 		s.publish(protocol.LastMessageText)
-		assertEqual(t, "working after the echo", s.working.Load(), true)
-		assertEqual(t, "messages after the echo", s.messages.Load(), 1)
+		require.Equal(t, "working after the echo", s.working.Load(), true)
+		require.Equal(t, "messages after the echo", s.messages.Load(), 1)
 
 		s.stop()
 		advanceClock(time.Minute)
-		assertEqual(t, "working after stop", s.working.Load(), false)
-		assertEqual(t, "subscriptions after stop", s.client.subscriptions.Load(), 0)
+		require.Equal(t, "working after stop", s.working.Load(), false)
+		require.Equal(t, "subscriptions after stop", s.client.subscriptions.Load(), 0)
 	})
 }
 
@@ -68,8 +69,8 @@ func TestSubscriptionEndsIfServerHasNoSubscriber(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSubscriber(t)
 		s.deliverEcho(quorum.Refused)
-		assertEqual(t, "working", s.working.Load(), false)
-		assertEqual(t, "subscriptions", s.client.subscriptions.Load(), 0)
+		require.Equal(t, "working", s.working.Load(), false)
+		require.Equal(t, "subscriptions", s.client.subscriptions.Load(), 0)
 	})
 }
 
@@ -77,8 +78,8 @@ func TestSubscriptionEndsIfEchoNeverArrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSubscriber(t)
 		advanceClock(3 * echoInterval)
-		assertEqual(t, "echoes sent", len(s.transport.sent), 3)
-		assertEqual(t, "subscriptions", s.client.subscriptions.Load(), 0)
+		require.Equal(t, "echoes sent", len(s.transport.sent), 3)
+		require.Equal(t, "subscriptions", s.client.subscriptions.Load(), 0)
 	})
 }
 
@@ -89,11 +90,11 @@ func TestSubscriptionRestartsWhenServerChanges(t *testing.T) {
 
 		s.client.routeTo(newMaster("b"))
 		s.mustConnect()
-		assertEqual(t, "subscriptions after the change", s.client.subscriptions.Load(), 0)
+		require.Equal(t, "subscriptions after the change", s.client.subscriptions.Load(), 0)
 
 		advanceClock(minResubscribeDelay)
-		assertEqual(t, "subscriptions after a pause", s.client.subscriptions.Load(), 1)
-		assertEqual(t, "working before a new echo", s.working.Load(), false)
+		require.Equal(t, "subscriptions after a pause", s.client.subscriptions.Load(), 1)
+		require.Equal(t, "working before a new echo", s.working.Load(), false)
 	})
 }
 
