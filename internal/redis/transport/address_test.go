@@ -12,93 +12,100 @@ import (
 const sameServerChecksToTrustAddress = 20
 
 // R8: two connections that reach different servers reveal a load balancer, unless a failover or restart explains it.
-func TestWhatCountsAsSeveralMasters(t *testing.T) {
+func TestLoadBalancerDetection(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
+	// A handshake opens two connections. Once they have reached different servers, the address is rejected until enough
+	// later handshakes have reached only one.
+	runWithFakes(t, "", func(f *fakeFixture) {
 		second := newFakeServer("second")
-		f.leadTo(f.master, second, f.master)
-		f.do(`check -> config "multiple masters"`)
-		f.do(fmt.Sprint(sameServerChecksToTrustAddress-1, `x check -> config "multiple masters"`))
+		f.routeTo(f.master, second, f.master)
+		f.run(`check -> config "multiple masters"`)
+		f.run(fmt.Sprint(sameServerChecksToTrustAddress-1, `x check -> config "multiple masters"`))
 		// A second connection that fails or is slow proves nothing.
-		second.answer("info server", io.EOF)
-		f.leadTo(f.master, second)
-		f.do(`check -> config "multiple masters"`)
-		second.delay("info server", forever)
-		f.leadTo(f.master, second, f.master)
-		f.do(`check -> config "multiple masters" after=100ms`)
-		f.do("check -> none")
+		second.stubReplies("info server", io.EOF)
+		f.routeTo(f.master, second)
+		f.run(`check -> config "multiple masters"`)
+		second.delayReplies("info server", forever)
+		f.routeTo(f.master, second, f.master)
+		f.run(`check -> config "multiple masters" after=100ms`)
+		f.run("check -> none")
 	})
-	faked(t, "", func(f *fake) {
-		f.master.answer("info server", "run_id:first", io.EOF)
-		f.leadTo(f.master, newFakeServer("restarted"))
-		f.do(`check -> error "EOF"`)
-		f.do("check -> none")
+	// If the first server stops responding, it may have restarted, so the address is not rejected.
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.master.stubReplies("info server", "run_id:first", io.EOF)
+		f.routeTo(f.master, newFakeServer("restarted"))
+		f.run(`check -> error "EOF"`)
+		f.run("check -> none")
 	})
+	// A second connection that reaches a replica indicates a failover, but only if the node has worked before.
 	for hasWorked, result := range map[bool]string{true: "none", false: `config "multiple masters"`} {
-		faked(t, "", func(f *fake) {
+		runWithFakes(t, "", func(f *fakeFixture) {
 			if hasWorked {
-				f.connected()
+				f.connectAndClearEvents()
 			}
-			f.master.answer("info replication", replicaInfo)
-			f.leadTo(newFakeServer("promoted"), f.master)
-			f.do("check -> " + result)
+			f.master.stubReplies("info replication", replicaInfo)
+			f.routeTo(newFakeServer("promoted"), f.master)
+			f.run("check -> " + result)
 		})
 	}
 	// A pool may still have connections to the previous server.
 	for settings, result := range map[string]string{"pooled": "none", "": `config "multiple masters"`} {
-		faked(t, settings, func(f *fake) {
-			f.connected()
-			f.leadTo(newFakeServer("second"), f.master)
-			f.do("check -> " + result)
+		runWithFakes(t, settings, func(f *fakeFixture) {
+			f.connectAndClearEvents()
+			f.routeTo(newFakeServer("second"), f.master)
+			f.run("check -> " + result)
 		})
 	}
 }
 
-func TestCheckThatFindsAnotherServerEndsTheConnectionToTheOld(t *testing.T) {
+func TestCheckThatFindsNewServerClosesOldConnection(t *testing.T) {
 	t.Parallel()
-	faked(t, "sentinel", func(f *fake) {
-		f.connected()
-		f.do("check -> none")
-		f.wantCount("give back", 1)
-		f.wantCount("hang up", 0)
+	runWithFakes(t, "sentinel", func(f *fakeFixture) {
+		f.connectAndClearEvents()
+		f.run("check -> none")
+		f.requireEventCount("return conn to pool", 1)
+		f.requireEventCount("close conn", 0)
 		second := newFakeServer("second")
-		f.leadTo(second)
-		f.do("check -> none")
-		f.wantCount("hang up", 1)
-		f.forget()
-		f.wantServer(second)
-		f.wantCount("connect", 0)
+		f.routeTo(second)
+		f.run("check -> none")
+		f.requireEventCount("close conn", 1)
+		f.clearEvents()
+		f.requireCurrentServer(second)
+		f.requireEventCount("connect", 0)
 
-		// A batch that is under way keeps its connection.
-		second.delay("slow", exact/2)
-		f.do("& extend slow mine -> granted")
-		f.leadTo(f.master)
-		f.do("check -> none")
-		f.wantCount("hang up", 0)
-		f.do("await")
-		f.wantCount("hang up", 1)
-		f.wantServer(f.master)
+		// A batch in flight keeps its connection.
+		second.delayReplies("slow", nodeTimeout/2)
+		f.run("& extend slow mine -> granted")
+		f.routeTo(f.master)
+		f.run("check -> none")
+		f.requireEventCount("close conn", 0)
+		f.run("await")
+		f.requireEventCount("close conn", 1)
+		f.requireCurrentServer(f.master)
 	})
 }
 
-func TestNodeGivesUpItsServerOnlyIfItsAddressLeadsElsewhere(t *testing.T) {
+// When a second node reaches the same server, the first node dials its own address again. It gives up the server only
+// if that dial reaches a different one.
+func TestContestedNodeReconnectsOnlyIfItsAddressHasMoved(t *testing.T) {
 	t.Parallel()
 	unreachable := newFakeServer("unreachable")
-	unreachable.answer("info server", io.EOF)
-	for now, givesUp := range map[*fakeServer]bool{newFakeServer("second"): true, newFakeServer("first"): false, unreachable: false} {
-		faked(t, "peer", func(f *fake) {
-			rival := newFake(f.stage, newFakeServer("rival"), "peer")
-			f.connected()
-			f.leadTo(now)
-			rival.leadTo(f.master)
-			rival.do("check -> duplicate")
-			f.wantCount("connect", 1)
-			f.wantReconnect(givesUp)
+	unreachable.stubReplies("info server", io.EOF)
+	for nowAtAddress, wantReconnect := range map[*fakeServer]bool{newFakeServer("second"): true, newFakeServer("first"): false, unreachable: false} {
+		runWithFakes(t, "peer", func(f *fakeFixture) {
+			other := newFakeFixture(f.testEnv, newFakeServer("other"), "peer")
+			f.connectAndClearEvents()
+			f.routeTo(nowAtAddress)
+			other.routeTo(f.master)
+			other.run("check -> duplicate")
+			f.requireEventCount("connect", 1)
+			f.requireReconnected(wantReconnect)
 		})
 	}
 }
 
-// A pool may use another connection for each batch. In a cluster, any server may then reply.
+// A pool may use a different connection for each batch, so a changed run_id fails the batch. The check is skipped for a
+// cluster, where any server may reply, and for a server without a run_id.
 func TestWhichPooledClientsVerifyTheServerOfEachBatch(t *testing.T) {
 	t.Parallel()
 	for serverInfo, result := range map[string]string{
@@ -106,48 +113,49 @@ func TestWhichPooledClientsVerifyTheServerOfEachBatch(t *testing.T) {
 		"run_id:first\r\nredis_mode:cluster": "granted",
 		"no identity":                        "granted",
 	} {
-		faked(t, "pooled", func(f *fake) {
-			f.master.answer("info server", serverInfo)
-			f.connected()
-			f.do("extend k mine -> granted")
-			f.master.answer("info server", "run_id:second")
-			f.do("extend k mine -> " + result)
+		runWithFakes(t, "pooled", func(f *fakeFixture) {
+			f.master.stubReplies("info server", serverInfo)
+			f.connectAndClearEvents()
+			f.run("extend k mine -> granted")
+			f.master.stubReplies("info server", "run_id:second")
+			f.run("extend k mine -> " + result)
 		})
 	}
 }
 
-// An idle connection of the pool would not show where the address leads now.
+// An idle connection from the pool would not reveal which server the address routes to now.
 func TestSecondConnectionOfAHandshakeIsNew(t *testing.T) {
 	t.Parallel()
-	faked(t, "client=able", func(f *fake) {
-		f.do("2x check -> none")
-		f.wantCount("connect unpooled", 1)
+	runWithFakes(t, "client=full", func(f *fakeFixture) {
+		f.run("2x check -> none")
+		f.requireEventCount("connect unpooled", 1)
 	})
 }
 
-func TestAddressOfSeveralMastersHasNoServer(t *testing.T) {
+func TestNodeBehindLoadBalancerOwnsNoServer(t *testing.T) {
 	t.Parallel()
-	faked(t, "peer", func(f *fake) {
-		f.connected()
-		f.leadTo(newFakeServer("second"), f.master)
-		f.do(`check -> config "multiple masters"`)
+	runWithFakes(t, "peer", func(f *fakeFixture) {
+		f.connectAndClearEvents()
+		f.routeTo(newFakeServer("second"), f.master)
+		f.run(`check -> config "multiple masters"`)
 		require.Equal(f.t, "the server", f.Server(), "")
-		f.do(fmt.Sprint(sameServerChecksToTrustAddress-1, `x check -> config "multiple masters"`))
-		f.do("check -> none")
+		f.run(fmt.Sprint(sameServerChecksToTrustAddress-1, `x check -> config "multiple masters"`))
+		f.run("check -> none")
 	})
 }
 
-// Another handshake may have reached a newer master meanwhile.
-func TestHandshakeThatWasGivenUpDoesNotChangeTheServer(t *testing.T) {
+// The first handshake completes after its timeout. By then a second handshake has reached a newer master, which the
+// node must keep.
+func TestAbandonedHandshakeDoesNotChangeServer(t *testing.T) {
 	t.Parallel()
-	faked(t, "peer sentinel nodeadlines", func(f *fake) {
+	runWithFakes(t, "peer sentinel nodeadlines", func(f *fakeFixture) {
 		old := newFakeServer("old")
-		old.delay("info server", 3*exact)
-		f.leadTo(old, f.master)
-		f.do("acquire k mine -> unknown timeout unsent")
-		f.do("extend k mine -> granted")
-		f.do("sleep 1s")
+		old.delayReplies("info server", 3*nodeTimeout)
+		f.routeTo(old, f.master)
+		f.run("acquire k mine -> unknown timeout unsent")
+		f.run("extend k mine -> granted")
+		f.run("sleep 1s")
 		require.Equal(f.t, "the server", f.Server(), "first/0")
-		f.wantCount("acquire", 0)
+		f.requireEventCount("acquire", 0)
 	})
 }

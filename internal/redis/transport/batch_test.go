@@ -16,9 +16,11 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// Who sends a batch, and what its worker does when the batch no longer counts.
+// These tests cover which goroutine sends a batch, and how a worker handles a batch that fails or is abandoned.
 
-func TestCallerDoesItsOwnRoundTripOnlyOnAnIdleNodeWithAConnection(t *testing.T) {
+// In a direct send, the caller performs the round trip instead of a worker, so simulated time passes during Send. Each
+// row's lines set up the state of the node.
+func TestDirectSendRequiresIdleConnectedNode(t *testing.T) {
 	t.Parallel()
 	const roundTrip = time.Millisecond
 	for _, c := range []struct {
@@ -31,167 +33,174 @@ func TestCallerDoesItsOwnRoundTripOnlyOnAnIdleNodeWithAConnection(t *testing.T) 
 		{"cluster", []string{"extend k mine"}, false},
 		{"", []string{"+ extend k mine", "extend k mine"}, false},
 		{"", []string{"extend k mine", "& fence k mine"}, false},
-		{"", []string{"release k mine"}, false}, // The reply costs the node its connection.
+		{"", []string{"release k mine"}, false}, // The WRONGPASS reply closes the connection.
 		{"", []string{"extend k mine", "stuck 99", "& extend k mine"}, false},
 	} {
-		faked(t, "client=duplex "+c.settings, func(f *fake) {
-			f.master.delay("fence", roundTrip)
-			f.master.answer("release", errWrongPassword)
+		runWithFakes(t, "client=duplex "+c.settings, func(f *fakeFixture) {
+			f.master.delayReplies("fence", roundTrip)
+			f.master.stubReplies("release", errWrongPassword)
 			for _, line := range c.lines {
-				f.do(line)
+				f.run(line)
 			}
-			req := f.request(split("fence k mine"))
+			req := f.parseRequest(splitWords("fence k mine"))
 			protocol.AllowDirectSend(&req)
 			f.Send(req, nil)
 			f.t.Log(c.lines)
-			require.Equal(f.t, "the caller has waited", time.Since(f.began) > 0, c.isDirect)
+			require.Equal(f.t, "the caller has waited", time.Since(f.startTime) > 0, c.isDirect)
 		})
 	}
 }
 
 func TestCallerDoesNotWaitForAHandshakeWhenTheAddressHasMoved(t *testing.T) {
 	t.Parallel()
-	faked(t, "client=duplex peer", func(f *fake) {
-		f.do("extend k mine -> granted")
+	runWithFakes(t, "client=duplex peer", func(f *fakeFixture) {
+		f.run("extend k mine -> granted")
 		second := newFakeServer("second")
-		second.delay("info stats", exact/2)
-		f.leadTo(second)
+		second.delayReplies("info stats", nodeTimeout/2)
+		f.routeTo(second)
 		// When another node claims its server, the node checks whether its own address has moved.
-		_, err := f.list.Bind("first", &peers.Member{})
+		_, err := f.peerGroup.Bind("first", &peers.Member{})
 		require.Equal(f.t, "the claim is rejected as a duplicate", errors.Is(err, nodeerror.ErrDuplicate), true)
 		synctest.Wait()
-		req := f.request(split("extend k mine"))
+		req := f.parseRequest(splitWords("extend k mine"))
 		protocol.AllowDirectSend(&req)
 		f.Send(req, nil)
-		require.Equal(f.t, "the wait of the caller", time.Since(f.began), 0)
+		require.Equal(f.t, "the wait of the caller", time.Since(f.startTime), 0)
 	})
 }
 
 // Without a stall timeout the deadline of the socket is early enough, and an interrupt could hit the next batch.
-func TestCloseInterruptsOnlyAHandshakeThatWaitsOutAStall(t *testing.T) {
+func TestCloseInterruptsHandshakeOnlyWithStallTimeout(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		settings, slow string
-		interrupts     int
+		settings, hungCommand string
+		interrupts            int
 	}{{"stall=4s", "info server", 1}, {"", "info server", 0}, {"stall=4s", "nothing", 0}} {
-		faked(t, "client=able "+c.settings, func(f *fake) {
-			f.master.delay(c.slow, forever)
-			f.do("& extend k mine")
-			f.do("close")
-			f.wantCount("interrupt", c.interrupts)
+		runWithFakes(t, "client=full "+c.settings, func(f *fakeFixture) {
+			f.master.delayReplies(c.hungCommand, forever)
+			f.run("& extend k mine")
+			f.run("close")
+			f.requireEventCount("interrupt", c.interrupts)
 		})
 	}
 }
 
 func TestLateRepliesOfAnAbandonedBatchChangeNothing(t *testing.T) {
 	t.Parallel()
-	faked(t, "sentinel nodeadlines", func(f *fake) {
-		f.master.delay("info server", exact*3/2)
-		f.do("2x extend k mine -> unknown timeout unsent after=100ms") // The first handshake is answered during the second.
-		f.do("sleep 1s")
+	// The reply to the first handshake arrives during the second handshake.
+	runWithFakes(t, "sentinel nodeadlines", func(f *fakeFixture) {
+		f.master.delayReplies("info server", nodeTimeout*3/2)
+		f.run("2x extend k mine -> unknown timeout unsent after=100ms")
+		f.run("sleep 1s")
 	})
-	faked(t, "nodeadlines", func(f *fake) {
-		f.connected()
-		f.master.answer("acquire", errNoScript, errNoPermission)
-		f.master.delay("acquire", exact/2)
-		f.do("+ acquire a mine -> unknown timeout")
-		f.do("& acquire b theirs -> unknown timeout")
-		f.master.delay("acquire", 2*exact)
-		f.do("sleep 1s")
-		f.do("await")
-		f.wantCount("acquire", 2) // The late refusal of their shared command does not have each sent by itself.
+	runWithFakes(t, "nodeadlines", func(f *fakeFixture) {
+		f.connectAndClearEvents()
+		f.master.stubReplies("acquire", errNoScript, errNoPermission)
+		f.master.delayReplies("acquire", nodeTimeout/2)
+		f.run("+ acquire a mine -> unknown timeout")
+		f.run("& acquire b theirs -> unknown timeout")
+		f.master.delayReplies("acquire", 2*nodeTimeout)
+		f.run("sleep 1s")
+		f.run("await")
+		f.requireEventCount("acquire", 2) // The late error of the shared command does not cause individual retries.
 	})
-	faked(t, "sentinel nodeadlines", func(f *fake) {
-		f.connected()
-		f.master.answer("acquire", io.EOF)
-		f.master.delay("info server", 2*exact)
-		f.do("acquire k mine -> unknown timeout")
-		f.do("sleep 1s")
-		f.wantCount("acquire", 1)
+	// The handshake for a retry completes after the timeout, so the acquire is not sent again.
+	runWithFakes(t, "sentinel nodeadlines", func(f *fakeFixture) {
+		f.connectAndClearEvents()
+		f.master.stubReplies("acquire", io.EOF)
+		f.master.delayReplies("info server", 2*nodeTimeout)
+		f.run("acquire k mine -> unknown timeout")
+		f.run("sleep 1s")
+		f.requireEventCount("acquire", 1)
 	})
 }
 
 func TestForcedUnlockIsNotRepeatedOnANewConnection(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
-		f.connected()
-		f.master.answer("force", io.EOF)
-		f.do(`force k -> unknown error "not safe to retry"`)
-		f.wantCount("force", 1)
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.connectAndClearEvents()
+		f.master.stubReplies("force", io.EOF)
+		f.run(`force k -> unknown error "not safe to retry"`)
+		f.requireEventCount("force", 1)
 	})
 }
 
-// A pool may return the time-out of an earlier dial at once.
-func TestHandshakeThatTimesOutAtOnceIsNotTriedAgain(t *testing.T) {
+// A pool may immediately return the timeout error of an earlier dial. A handshake is therefore retried only if it has
+// taken at least the node timeout.
+func TestHandshakeThatTimesOutEarlyIsNotRetried(t *testing.T) {
 	t.Parallel()
-	for delay, connects := range map[time.Duration]int{exact - 1: 1, exact: 2} {
-		faked(t, "sentinel stall=4s", func(f *fake) {
-			f.master.answer("info server", os.ErrDeadlineExceeded, "run_id:first")
-			f.master.delay("info server", delay)
-			f.do("extend k mine -> unknown timeout unsent?")
-			f.do("sleep 1s")
-			f.wantCount("connect", connects)
+	for delay, connects := range map[time.Duration]int{nodeTimeout - 1: 1, nodeTimeout: 2} {
+		runWithFakes(t, "sentinel stall=4s", func(f *fakeFixture) {
+			f.master.stubReplies("info server", os.ErrDeadlineExceeded, "run_id:first")
+			f.master.delayReplies("info server", delay)
+			f.run("extend k mine -> unknown timeout unsent?")
+			f.run("sleep 1s")
+			f.requireEventCount("connect", connects)
 		})
 	}
 }
 
-func TestClosedClientStillCarriesTheReleasesOfABatch(t *testing.T) {
+func TestClosedClientStillSendsReleasesOfABatch(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
-		f.connected()
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.connectAndClearEvents()
 		f.clientIsClosed.Store(true)
-		f.do(`+ acquire a mine -> unknown config permanent unsent "client was closed"`)
-		f.do(`+ extend b held -> unknown config permanent unsent "client was closed"`)
-		f.do("release c old -> granted")
-		f.do("state -> up")
+		f.run(`+ acquire a mine -> unknown config permanent unsent "client was closed"`)
+		f.run(`+ extend b held -> unknown config permanent unsent "client was closed"`)
+		f.run("release c old -> granted")
+		f.run("state -> up")
 	})
 }
 
-func TestWriteOfAHandshakeIsNotThatOfARelease(t *testing.T) {
+// AwaitReleaseWritten ("written") returns when the release is written after the 30 ms handshake. It does not wait for
+// the reply.
+func TestHandshakeWriteDoesNotCountAsReleaseWrite(t *testing.T) {
 	t.Parallel()
-	faked(t, "client=able sentinel", func(f *fake) {
-		f.master.delay("info server", 30*time.Millisecond)
-		f.master.delay("release", 50*time.Millisecond)
-		f.do("& release k mine -> granted")
-		f.do("written mine -> after=30ms")
-		f.do("await")
+	runWithFakes(t, "client=full sentinel", func(f *fakeFixture) {
+		f.master.delayReplies("info server", 30*time.Millisecond)
+		f.master.delayReplies("release", 50*time.Millisecond)
+		f.run("& release k mine -> granted")
+		f.run("written mine -> after=30ms")
+		f.run("await")
 	})
 }
 
+// "stuck 99" simulates so many hung workers that no new one starts, so the request stays queued.
 func TestNodeWithOnlyQueuedCallsIsBusy(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
-		f.do("extend k mine -> granted")
-		f.do("stuck 99")
-		f.do("& extend k mine -> unknown timeout unsent")
-		require.Equal(f.t, "it is busy for", time.Until(f.BusyUntil()), exact)
-		require.Equal(f.t, "it has work", f.snapshot().hasWork, true)
-		f.do("await")
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.run("extend k mine -> granted")
+		f.run("stuck 99")
+		f.run("& extend k mine -> unknown timeout unsent")
+		require.Equal(f.t, "time until BusyUntil", time.Until(f.BusyUntil()), nodeTimeout)
+		require.Equal(f.t, "hasWork", f.snapshot().hasWork, true)
+		f.run("await")
 	})
 }
 
-// A request and its handler are parts of a lock, and each would keep all of that in memory.
-func TestAnsweredCallsBecomeGarbage(t *testing.T) {
+// A request and its handler are embedded in a lock, so a leftover reference to either would keep the whole lock in
+// memory.
+func TestAnsweredCallsAreGarbageCollected(t *testing.T) {
 	t.Parallel()
 	type lock struct {
 		req   protocol.Request
 		reply protocol.Reply
 	}
-	faked(t, "", func(f *fake) {
+	runWithFakes(t, "", func(f *fakeFixture) {
 		var locks []weak.Pointer[lock]
 		send := func(line string) {
-			l := &lock{req: f.request(split(line))}
+			l := &lock{req: f.parseRequest(splitWords(line))}
 			protocol.EnsurePrepared(&l.req)
 			f.SendShared(&l.req, time.Now(), replyFunc(func(reply protocol.Reply) { l.reply = reply }), 0)
 			locks = append(locks, weak.Make(l))
 		}
-		f.master.delay("slow", time.Millisecond)
-		f.do("& fence slow mine")
+		f.master.delayReplies("slow", time.Millisecond)
+		f.run("& fence slow mine")
 		for _, line := range []string{"acquire a 1", "acquire b 2", "release c 3", "extend d 4", "acquire e 5", "release e 5", "fence f 6"} {
 			send(line)
 		}
-		f.Send(f.request(split("fence last mine")), nil) // The encoder may keep what it has encoded last.
-		f.do("sleep 2ms")
+		f.Send(f.parseRequest(splitWords("fence last mine")), nil) // The encoder may retain the last request.
+		f.run("sleep 2ms")
 		runtime.GC()
 		for i, pointer := range locks {
 			if pointer.Value() != nil {
@@ -201,28 +210,30 @@ func TestAnsweredCallsBecomeGarbage(t *testing.T) {
 	})
 }
 
-// R6: the batch that lacks its script absorbs the later one, and so learns that their connection has broken.
+// R6: the first batch gets NOSCRIPT, and the second finds the connection broken. The first absorbs the second, and both
+// are retried on one new connection.
 func TestBatchesAreRepeatedTogetherIfALaterOneFindsTheConnectionBroken(t *testing.T) {
 	t.Parallel()
-	faked(t, "client=duplex sentinel", func(f *fake) {
-		f.master.delay("k", 10*time.Millisecond)
-		f.do("extend k mine -> granted")
-		f.forget()
-		f.master.answer("acquire", errNoScript, int64(1))
-		f.master.answer("extend", io.EOF, int64(1))
-		f.do("& acquire k mine -> granted")
-		f.do("sleep 1ms")
-		f.do("extend other theirs -> granted after=19ms")
-		f.do("await")
-		f.wantTimes("connect", "20ms")
+	runWithFakes(t, "client=duplex sentinel", func(f *fakeFixture) {
+		f.master.delayReplies("k", 10*time.Millisecond)
+		f.run("extend k mine -> granted")
+		f.clearEvents()
+		f.master.stubReplies("acquire", errNoScript, resultGranted)
+		f.master.stubReplies("extend", io.EOF, resultGranted)
+		f.run("& acquire k mine -> granted")
+		f.run("sleep 1ms")
+		f.run("extend other theirs -> granted after=19ms")
+		f.run("await")
+		f.requireEventTimes("connect", "20ms")
 	})
 }
 
+// Two acquires share one command, which fails with NOPERM. They are then retried separately.
 func TestKeyThatFailsASharedCommandFailsOnlyItsOwnRequest(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
-		f.master.answer("acquire", errNoPermission, errNoPermission, int64(1))
-		f.do(`+ acquire forbidden mine -> unknown error permanent "NOPERM"`)
-		f.do("acquire allowed theirs -> granted")
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.master.stubReplies("acquire", errNoPermission, errNoPermission, resultGranted)
+		f.run(`+ acquire forbidden mine -> unknown error permanent "NOPERM"`)
+		f.run("acquire allowed theirs -> granted")
 	})
 }

@@ -26,49 +26,52 @@ type directConn struct{ driver.DirectConn }
 
 func (directConn) CanExchangeDirectly() bool { return true }
 
-// readyForDirectSends returns an idle node with a connection that has the given delay in each direction.
-func (s *subject) readyForDirectSends(settings, delay string) *subject {
-	s = s.another("direct " + settings)
-	s.do("load acquire release inspect")
-	s.do("delay " + delay)
-	s.do("release k warm -> refused")
-	s.do("sleep 1ms")
-	return s
+// newDirectSendNode returns an idle node with a connection that has the given delay in each direction.
+func (f *nodeFixture) newDirectSendNode(settings, delay string) *nodeFixture {
+	f = f.newNode("direct " + settings)
+	f.run("load acquire release inspect")
+	f.run("delay " + delay)
+	f.run("release k warm -> refused")
+	f.run("sleep 1ms")
+	return f
 }
 
-// sendAwaited sends a request that allows a direct send, and checks how long Send blocks.
-func (s *subject) sendAwaited(line string, wantBlocked time.Duration) <-chan protocol.Reply {
-	req := s.request(split(line))
+// sendAndRequireBlockedFor sends a request that allows a direct send, and checks how long Send blocks. In a direct
+// send, the caller performs the round trip instead of a worker.
+func (f *nodeFixture) sendAndRequireBlockedFor(line string, wantBlocked time.Duration) <-chan protocol.Reply {
+	req := f.parseRequest(splitWords(line))
 	protocol.AllowDirectSend(&req)
 	replied := make(chan protocol.Reply, 1)
 	began := time.Now()
-	s.Send(req, func(reply protocol.Reply) { replied <- reply })
-	require.Equal(s.t, "the time in Send", time.Since(began), wantBlocked)
+	f.Send(req, func(reply protocol.Reply) { replied <- reply })
+	require.Equal(f.t, "the time in Send", time.Since(began), wantBlocked)
 	return replied
 }
 
+// The server is paused, so Send returns after driver.DirectWait. The reply still arrives on the same connection.
 func TestDirectSendLeavesASlowReplyToAnotherGoroutine(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s = s.readyForDirectSends("", "1ms")
-		s.wire.dials.drain()
-		s.do("pause")
-		replied := s.sendAwaited("acquire k mine", driver.DirectWait)
-		s.do("sleep 50ms")
-		s.do("continue")
-		require.Equal(s.t, "vote", (<-replied).Vote, quorum.Granted)
-		s.do("release k mine -> granted")
-		require.Equal(s.t, "new connections", len(s.wire.dials.drain()), 0)
+	runSimulated(t, func(f *nodeFixture) {
+		f = f.newDirectSendNode("", "1ms")
+		f.network.dials.drain()
+		f.run("pause")
+		replied := f.sendAndRequireBlockedFor("acquire k mine", driver.DirectWait)
+		f.run("sleep 50ms")
+		f.run("continue")
+		require.Equal(f.t, "vote", (<-replied).Vote, quorum.Granted)
+		f.run("release k mine -> granted")
+		require.Equal(f.t, "new connections", len(f.network.dials.drain()), 0)
 	})
 }
 
+// Send blocks for one round trip, which returns NOSCRIPT. The retry happens in the background.
 func TestDirectSendLeavesARetryToAnotherGoroutine(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s = s.readyForDirectSends("", "1ms")
-		s.do("SCRIPT FLUSH")
-		replied := s.sendAwaited("acquire k mine", 2*time.Millisecond)
-		require.Equal(s.t, "vote", (<-replied).Vote, quorum.Granted)
+	runSimulated(t, func(f *nodeFixture) {
+		f = f.newDirectSendNode("", "1ms")
+		f.run("SCRIPT FLUSH")
+		replied := f.sendAndRequireBlockedFor("acquire k mine", 2*time.Millisecond)
+		require.Equal(f.t, "vote", (<-replied).Vote, quorum.Granted)
 	})
 }
 
@@ -83,47 +86,51 @@ func (strayConn) ExchangeDirectly(_ context.Context, _ [][]any, results []wire.R
 
 func TestDirectSendIsRetriedAfterAStrayReply(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s = s.readyForDirectSends("", "1ms")
-		req := s.request(split("acquire k mine"))
+	runSimulated(t, func(f *nodeFixture) {
+		f = f.newDirectSendNode("", "1ms")
+		req := f.parseRequest(splitWords("acquire k mine"))
 		protocol.EnsurePrepared(&req)
 		replied := make(chan protocol.Reply, 1)
 		handler := replyFunc(func(reply protocol.Reply) { replied <- reply })
-		s.Node.mu.Lock()
-		s.sendDirectly(strayConn{}, &call{req: &req, queuedAt: time.Now(), handler: handler})
-		require.Equal(s.t, "vote", (<-replied).Vote, quorum.Granted)
+		f.Node.mu.Lock()
+		// sendDirectly releases the mutex.
+		f.sendDirectly(strayConn{}, &call{req: &req, queuedAt: time.Now(), handler: handler})
+		require.Equal(f.t, "vote", (<-replied).Vote, quorum.Granted)
 	})
 }
 
+// While the circuit is open, the request fails without blocking the caller.
 func TestDirectSendOfARejectedRequest(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s = s.readyForDirectSends("", "1ms")
-		s.Node.mu.Lock()
-		for !s.breaker.IsOpen() {
-			s.breaker.RecordFailedBatch(errWrongPassword, true, true, time.Now())
+	runSimulated(t, func(f *nodeFixture) {
+		f = f.newDirectSendNode("", "1ms")
+		f.Node.mu.Lock()
+		for !f.breaker.IsOpen() {
+			f.breaker.RecordFailedBatch(errWrongPassword, true /* permanent */, true /* outlastedStall */, time.Now())
 		}
-		s.Node.mu.Unlock()
-		replied := s.sendAwaited("acquire k mine", 0)
-		require.Equal(s.t, "vote", (<-replied).Vote, quorum.Unknown)
+		f.Node.mu.Unlock()
+		replied := f.sendAndRequireBlockedFor("acquire k mine", 0)
+		require.Equal(f.t, "vote", (<-replied).Vote, quorum.Unknown)
 	})
 }
 
+// A round trip of 6 ms exceeds driver.DirectWait, so Send does not block.
 func TestNoDirectSendToADistantServer(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s = s.readyForDirectSends("", "3ms")
-		replied := s.sendAwaited("acquire k mine", 0)
-		require.Equal(s.t, "vote", (<-replied).Vote, quorum.Granted)
+	runSimulated(t, func(f *nodeFixture) {
+		f = f.newDirectSendNode("", "3ms")
+		replied := f.sendAndRequireBlockedFor("acquire k mine", 0)
+		require.Equal(f.t, "vote", (<-replied).Vote, quorum.Granted)
 	})
 }
 
+// A request that arrives during a direct send does not wait for its reply, and takes only one round trip of 4 ms.
 func TestBatchFollowsADirectSend(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s = s.readyForDirectSends("", "2ms")
-		go s.sendAwaited("acquire k mine", 4*time.Millisecond)
-		s.do("sleep 1ms")
-		s.do("release k mine -> granted after=4ms")
+	runSimulated(t, func(f *nodeFixture) {
+		f = f.newDirectSendNode("", "2ms")
+		go f.sendAndRequireBlockedFor("acquire k mine", 4*time.Millisecond)
+		f.run("sleep 1ms")
+		f.run("release k mine -> granted after=4ms")
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -19,7 +20,9 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-func TestOtherErrors(t *testing.T) {
+// Each map key describes the result of nodeerror.Explain: the kind of error, whether it is permanent, whether it wraps
+// the original, and a quoted part of its message. Explaining an error twice must not change it.
+func TestErrorClassification(t *testing.T) {
 	t.Parallel()
 	op := func(op string, err error) error { return &net.OpError{Op: op, Err: err} }
 	wrapped := func(err error) error { return fmt.Errorf("wrapped: %w", err) }
@@ -48,57 +51,58 @@ func TestOtherErrors(t *testing.T) {
 			explained, permanent := nodeerror.Explain(err)
 			again, _ := nodeerror.Explain(explained)
 			var got outcome
-			got.fail(explained)
-			got.add(permanent, "permanent")
-			got.add(errors.Is(explained, err), "wraps")
-			got.add(!errors.Is(again, explained) && again.Error() != explained.Error(), "changes-again")
-			(&subject{stage: &stage{t: t}}).expect(err.Error(), got, expected)
+			got.addError(explained)
+			got.addIf(permanent, "permanent")
+			got.addIf(errors.Is(explained, err), "wraps")
+			got.addIf(!errors.Is(again, explained) && again.Error() != explained.Error(), "changes-again")
+			(&nodeFixture{testEnv: &testEnv{t: t}}).requireOutcome(err.Error(), got, expected)
 		}
 	}
 }
 
-// scripted is a Client with prepared answers of its server, by the first two words of a command.
-type scripted struct {
+// stubClient is a driver.Client with fixed replies, keyed by the first two words of a command.
+type stubClient struct {
 	driver.Client
-	answers scriptedConn
+	answers stubConn
 }
 
-func (s scripted) Connect() driver.Conn { return s.answers }
-func (scripted) Target() driver.Target  { return driver.Target{Name: "scripted"} }
-func (scripted) Closed() bool           { return false }
-func (scripted) Close()                 {}
+func (c stubClient) Connect() driver.Conn { return c.answers }
+func (stubClient) Target() driver.Target  { return driver.Target{Name: "scripted"} }
+func (stubClient) Closed() bool           { return false }
+func (stubClient) Close()                 {}
 
-type scriptedConn map[string]any
+type stubConn map[string]any
 
-func (scriptedConn) Close(bool) {}
-func (answers scriptedConn) Do(_ context.Context, commands [][]any, results []wire.Result) error {
+func (stubConn) Close(bool) {}
+func (answers stubConn) Do(_ context.Context, commands [][]any, results []wire.Result) error {
 	for i, words := range commands {
 		results[i].Value = answers[fmt.Sprint(words[0], " ", words[1])]
 		if results[i].Value == nil {
-			results[i].Value = []any{} // nothing is missing
+			results[i].Value = []any{} // This tells the handshake that no command is missing.
 		}
 	}
 	return nil
 }
 
-// If scripts may not call INFO, or the server has no identity, nobody would notice a restart.
+// The restart guard cannot detect a restart if the server has no replication ID or scripts may not call INFO. The error
+// recommends WithBestEffort.
 func TestServersWithoutIdentity(t *testing.T) {
 	t.Parallel()
 	const role = "role:master\r\n"
-	for _, answers := range []scriptedConn{
+	for _, answers := range []stubConn{
 		{"info replication": role},
 		{"info replication": role + "master_replid:" + strings.Repeat("0", 40)},
 		{"info replication": role + "master_replid:1234", fmt.Sprint("eval ", wire.MissingCommandsProbe()[1]): []any{"INFO"}},
 	} {
 		answers["info server"] = "run_id:1\r\n"
 		for _, guard := range []bool{true, false} {
-			r := New(scripted{answers: answers}, Options{Timeout: ample, Rules: protocol.Rules{Guard: guard, MaxTTL: patience, N: 1}})
-			defer r.Close()
-			s := &subject{stage: &stage{t: t}, Node: r}
-			s.do(`canguard -> config "WithBestEffort"`)
+			node := New(stubClient{answers: answers}, Options{Timeout: realNodeTimeout, Rules: protocol.Rules{Guard: guard, MaxTTL: time.Minute, N: 1}})
+			defer node.Close()
+			f := &nodeFixture{testEnv: &testEnv{t: t}, Node: node}
+			f.run(`canguard -> config "WithBestEffort"`)
 			if guard {
-				s.do(`check -> config "WithBestEffort"`)
-				s.do(`acquire k mine -> unknown config permanent unsent "WithBestEffort"`)
+				f.run(`check -> config "WithBestEffort"`)
+				f.run(`acquire k mine -> unknown config permanent unsent "WithBestEffort"`)
 			}
 		}
 	}
@@ -106,7 +110,7 @@ func TestServersWithoutIdentity(t *testing.T) {
 
 // stalePool is a Client whose pool hands out closed connections first, as go-redis does under TLS.
 type stalePool struct {
-	scripted
+	stubClient
 	closedCount *int
 }
 
@@ -125,13 +129,13 @@ func (closedConn) Do(context.Context, [][]any, []wire.Result) error { return io.
 
 func TestClosedConnectionsOfThePoolAreSkipped(t *testing.T) {
 	t.Parallel()
-	pool := stalePool{scripted: scripted{answers: scriptedConn{"info replication": "role:master\r\n"}}, closedCount: new(int)}
-	n := New(pool, Options{Timeout: ample})
+	pool := stalePool{stubClient: stubClient{answers: stubConn{"info replication": "role:master\r\n"}}, closedCount: new(int)}
+	n := New(pool, Options{Timeout: realNodeTimeout})
 	defer n.Close()
 	n.monitorTimer.Stop()
 	require.Equal(t, "the first check", n.Check(t.Context()), nil)
 	*pool.closedCount = 2
 	require.Equal(t, "with two closed connections", n.Check(t.Context()), nil)
 	*pool.closedCount = 100
-	require.Equal(t, "with a server that always hangs up", n.Check(t.Context()), io.EOF)
+	require.Equal(t, "with a server that closes every connection", n.Check(t.Context()), io.EOF)
 }

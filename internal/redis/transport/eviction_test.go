@@ -14,27 +14,27 @@ import (
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
-// These tests cover servers that hide something, which testdata/eviction.txt cannot express.
+// These tests cover servers that hide their eviction policy or counter, which testdata/eviction.txt cannot express.
 
-// evict lets the server run out of memory for a moment. With keys, it evicts only those and the keys that expire, as an
-// allkeys-* policy may.
-func (s *subject) evict(keys []string) {
+// evict briefly lowers maxmemory to force evictions. If keys are given, only they and the keys with a TTL are evicted,
+// which is one possible outcome of an allkeys-* policy.
+func (f *nodeFixture) evict(keys []string) {
 	if len(keys) > 0 {
-		memory := s.server.Client().Info(s.t.Context(), "memory").Val()
-		defer s.command("CONFIG", "SET", "maxmemory-policy", servercheck.InfoField(memory, "maxmemory_policy"))
-		s.command("CONFIG", "SET", "maxmemory-policy", "volatile-lru")
+		memory := f.server.Client().Info(f.t.Context(), "memory").Val()
+		defer f.mustCommand("CONFIG", "SET", "maxmemory-policy", servercheck.InfoField(memory, "maxmemory_policy"))
+		f.mustCommand("CONFIG", "SET", "maxmemory-policy", "volatile-lru")
 	}
 	for _, key := range keys {
-		s.command("PEXPIRE", key, time.Hour.Milliseconds())
+		f.mustCommand("PEXPIRE", key, time.Hour.Milliseconds())
 	}
-	s.command("SET", "cached", "1", "PX", time.Hour.Milliseconds())
-	s.command("CONFIG", "SET", "maxmemory", 1)
-	s.command("CONFIG", "SET", "maxmemory", 100<<20)
+	f.mustCommand("SET", "cached", "1", "PX", time.Hour.Milliseconds())
+	f.mustCommand("CONFIG", "SET", "maxmemory", 1)
+	f.mustCommand("CONFIG", "SET", "maxmemory", 100<<20)
 }
 
-// rewrite replaces a text in the arguments of all commands that the node sends.
-func (s *subject) rewrite(old, new string) {
-	s.program.AddHook(hook(func(cmds []redis.Cmder) error {
+// rewriteCommands adds a hook that replaces old with new in all command arguments. It affects nodes created afterwards.
+func (f *nodeFixture) rewriteCommands(old, new string) {
+	f.appClient.AddHook(pipelineHook(func(cmds []redis.Cmder) error {
 		for _, cmd := range cmds {
 			args := cmd.Args()
 			for i, arg := range args {
@@ -47,69 +47,72 @@ func (s *subject) rewrite(old, new string) {
 	}))
 }
 
-func TestClientReadsTheCounterWhereScriptsMayNot(t *testing.T) {
+// Scripts cannot call INFO here, so an eviction is detected only by the periodic check or by a handshake.
+func TestClientReadsEvictionCounterIfScriptsCannot(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s.do("CONFIG SET maxmemory 100000000")
-		s.do("CONFIG SET maxmemory-policy volatile-lru")
-		s.rewrite("'INFO'", "'FORBIDDEN'")
-		s.of(s.program, "watching")
-		s.do("acquire k mine -> granted")
-		s.do("evict")
-		s.do("acquire unseen mine -> granted") // This shows that the script cannot read the counter.
+	runSimulated(t, func(f *nodeFixture) {
+		f.run("CONFIG SET maxmemory 100000000")
+		f.run("CONFIG SET maxmemory-policy volatile-lru")
+		f.rewriteCommands("'INFO'", "'FORBIDDEN'")
+		f.replaceNode(f.appClient, "watching")
+		f.run("acquire k mine -> granted")
+		f.run("evict")
+		f.run("acquire unseen mine -> granted") // This shows that the script cannot read the counter.
 		time.Sleep(time.Second + time.Millisecond)
-		s.do(`acquire k other -> unknown config permanent "node has evicted keys"`)
+		f.run(`acquire k other -> unknown config permanent "node has evicted keys"`)
 
-		s.of(s.program, "") // A new client reads the counter when it connects.
-		s.do(`acquire k other -> unknown config permanent "node has evicted keys"`)
+		f.replaceNode(f.appClient, "") // A new client reads the counter when it connects.
+		f.run(`acquire k other -> unknown config permanent "node has evicted keys"`)
 	})
 }
 
-func TestHiddenCounter(t *testing.T) {
+// A server that may evict but does not report evicted_keys is rejected with the restart guard. Without the guard it
+// only causes a warning.
+func TestServerWithoutEvictionCounter(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s.do("CONFIG SET maxmemory 100000000")
-		s.do("CONFIG SET maxmemory-policy volatile-lru")
-		s.rewrite("stats", "unknown")
-		s.of(s.program, "guard")
-		s.do(`check -> config "no evicted_keys" "set maxmemory-policy noeviction"`)
-		s.of(s.program, "")
-		s.do("acquire k mine -> granted")
-		s.do(`warned -> error "volatile-lru"`)
+	runSimulated(t, func(f *nodeFixture) {
+		f.run("CONFIG SET maxmemory 100000000")
+		f.run("CONFIG SET maxmemory-policy volatile-lru")
+		f.rewriteCommands("stats", "unknown")
+		f.replaceNode(f.appClient, "guard")
+		f.run(`check -> config "no evicted_keys" "set maxmemory-policy noeviction"`)
+		f.replaceNode(f.appClient, "")
+		f.run("acquire k mine -> granted")
+		f.run(`warned -> error "volatile-lru"`)
 	})
 }
 
 // A client of a Cluster cannot know the policy of each master, so the scripts read it.
 func TestEvictionInACluster(t *testing.T) {
 	t.Parallel()
-	master := process(t, testnode.Args("--cluster-enabled", "yes"))
-	master.do("CLUSTER ADDSLOTSRANGE 0 16383")
+	master := newRealFixture(t, testnode.Args("--cluster-enabled", "yes"))
+	master.run("CLUSTER ADDSLOTSRANGE 0 16383")
 	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{master.server.Addr()}})
 	defer client.Close()
-	s := master.another("").of(client, "")
-	s.do("until acquire k mine -> granted")
-	s.do("CONFIG SET maxmemory-policy allkeys-lru")
-	s.do("evict")
-	s.do(`acquire k other -> unknown config permanent "node has evicted keys"`)
-	s.do("CONFIG SET maxmemory-policy noeviction")
-	s.do("acquire k other -> granted")
+	f := master.newNode("").replaceNode(client, "")
+	f.run("until acquire k mine -> granted")
+	f.run("CONFIG SET maxmemory-policy allkeys-lru")
+	f.run("evict")
+	f.run(`acquire k other -> unknown config permanent "node has evicted keys"`)
+	f.run("CONFIG SET maxmemory-policy noeviction")
+	f.run("acquire k other -> granted")
 }
 
-// A proxy may lead to servers with different policies. The node must not connect again and again
-// until two answers agree.
+// A proxy may route to servers with different eviction policies. Here only the periodic check sees the policy, and
+// handshakes do not. The node must reconnect once per check, and not in a loop until both agree.
 func TestPolicyThatNewConnectionsDoNotSee(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s.do("CONFIG SET maxmemory 100000000")
-		s.do("CONFIG SET maxmemory-policy volatile-lru")
+	runSimulated(t, func(f *nodeFixture) {
+		f.run("CONFIG SET maxmemory 100000000")
+		f.run("CONFIG SET maxmemory-policy volatile-lru")
 		var connections atomic.Int32
-		s.program.AddHook(hook(func(cmds []redis.Cmder) error {
+		f.appClient.AddHook(pipelineHook(func(cmds []redis.Cmder) error {
 			isNewConnection := slices.Contains(cmds[0].Args(), any("server"))
 			if !isNewConnection {
 				return nil
 			}
 			if connections.Add(1) > 20 {
-				return nil // This ends a loop, in which simulated time would stand still.
+				return nil // Break a reconnect loop, which would keep simulated time from advancing.
 			}
 			for _, cmd := range cmds {
 				if slices.Contains(cmd.Args(), any("memory")) {
@@ -118,8 +121,8 @@ func TestPolicyThatNewConnectionsDoNotSee(t *testing.T) {
 			}
 			return nil
 		}))
-		s.of(s.program, "watching")
-		s.do("acquire k mine -> granted")
+		f.replaceNode(f.appClient, "watching")
+		f.run("acquire k mine -> granted")
 		time.Sleep(3*time.Second + time.Millisecond)
 		require.Equal(t, "connections: the first, and one each second", connections.Load(), 4)
 	})

@@ -12,66 +12,68 @@ import (
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
-// R9 on real masters and their replicas. See also testdata/failover.txt.
+// These tests cover R9 on real masters and their replicas. See also testdata/failover.txt.
 
-// The settings that a master behind Sentinel needs with the witness guard, and the longer quarantine.
+// With the witness guard, a master behind Sentinel needs nonzero min-replicas-to-write and min-replicas-max-lag, which
+// are the two numbers in each map key. The failover lag, which extends the quarantine, is the latter plus 2 s.
 func TestFailoverLag(t *testing.T) {
 	t.Parallel()
-	s := process(t)
-	lag := func(s *subject, expected string) {
-		c := s.client.Connect()
+	f := newRealFixture(t)
+	requireLag := func(f *nodeFixture, expected string) {
+		c := f.client.Connect()
 		defer c.Close(true)
 		lag, err := servercheck.FailoverLag(t.Context(), c)
 		err, permanent := nodeerror.Explain(err)
-		got := listed(lag)
-		got.fail(err)
-		got.add(permanent, "permanent")
-		s.expect("lag", got, expected)
+		got := outcomeOfValue(lag)
+		got.addError(err)
+		got.addIf(permanent, "permanent")
+		f.requireOutcome("lag", got, expected)
 	}
 	const refused = "0s config permanent"
 	for settings, expected := range map[string]string{"0 10": refused, "1 0": refused, "1 7": "9s", "2 10": "12s"} {
-		s.do("CONFIG SET min-replicas-to-write " + strings.Replace(settings, " ", " min-replicas-max-lag ", 1))
-		lag(s, expected)
+		f.run("CONFIG SET min-replicas-to-write " + strings.Replace(settings, " ", " min-replicas-max-lag ", 1))
+		requireLag(f, expected)
 	}
-	s.do("ACL SETUSER locks on >secret ~* +@all -config")
-	lag(s.another("user=locks password=secret"), `0s error permanent "NOPERM" "also needs +config|get"`)
+	f.run("ACL SETUSER locks on >secret ~* +@all -config")
+	requireLag(f.newNode("user=locks password=secret"), `0s error permanent "NOPERM" "also needs +config|get"`)
 }
 
-// A backup is no replica, and one that comes back while its old connection is open is not another one.
-func TestWhatCountsAsAReplica(t *testing.T) {
+// A backup client (port 0) is not a replica, and a replica that reconnects while its old connection is open counts only
+// once. The replica count in redlock:identity therefore stays at 2.
+func TestBackupsAndReconnectsDoNotCountAsReplicas(t *testing.T) {
 	t.Parallel()
 	const behindSentinel = "guard fencing sentinel"
-	master := process(t, testnode.Args("--repl-diskless-sync-delay", "0", "--min-replicas-to-write", "1")).another(behindSentinel)
-	replica := master.beside("")
-	replica.follow(master)
-	master.beside("").follow(master)
-	master.do("until replication min_slaves_good_slaves -> 2")
-	master.do("vouch -> granted")
-	master.do("until acquire k mine -> granted")
-	_, returns, _ := strings.Cut(replica.server.Addr(), ":")
-	for _, port := range []string{"0", returns} {
+	master := newRealFixture(t, testnode.Args("--repl-diskless-sync-delay", "0", "--min-replicas-to-write", "1")).newNode(behindSentinel)
+	replica := master.newNodeOnNewServer("")
+	replica.replicateFrom(master)
+	master.newNodeOnNewServer("").replicateFrom(master)
+	master.run("until replication min_slaves_good_slaves -> 2")
+	master.run("vouch -> granted")
+	master.run("until acquire k mine -> granted")
+	_, replicaPort, _ := strings.Cut(replica.server.Addr(), ":")
+	for _, port := range []string{"0", replicaPort} {
 		c, err := net.Dial("tcp", master.server.Addr())
-		require.Equal(t, "dial", err, nil)
+		require.NoError(t, err)
 		_, _ = fmt.Fprintf(c, "REPLCONF listening-port %s\r\n", port)
 		_, _ = c.Read(make([]byte, 5)) // +OK
 		_, _ = fmt.Fprint(c, "PSYNC ? -1\r\n")
-		master.do("until replication connected_slaves -> 3")
-		master.another(behindSentinel).do("acquire $new mine -> granted")
+		master.run("until replication connected_slaves -> 3")
+		master.newNode(behindSentinel).run("acquire $new mine -> granted")
 		_ = c.Close()
-		master.do("until replication connected_slaves -> 2")
-		master.do("GET redlock:identity -> $id|2|3500")
+		master.run("until replication connected_slaves -> 2")
+		master.run("GET redlock:identity -> $id|2|3500")
 	}
 }
 
-// A master that was a replica for a moment is asked again at once, on a new connection.
-func TestReplicaForAMoment(t *testing.T) {
+// The READONLY error closes the connection. The next request succeeds on a new one.
+func TestBrieflyDemotedMasterIsUsableImmediately(t *testing.T) {
 	t.Parallel()
-	s := process(t)
-	s.do("acquire k mine -> granted")
-	s.do("demote")
-	s.do(`acquire k2 mine -> unknown error "READONLY"`)
-	s.do("REPLICAOF NO ONE")
-	s.wire.dials.drain()
-	s.do("acquire k3 mine -> granted")
-	require.Equal(t, "new connections", len(s.wire.dials.drain()), 1)
+	f := newRealFixture(t)
+	f.run("acquire k mine -> granted")
+	f.run("demote")
+	f.run(`acquire k2 mine -> unknown error "READONLY"`)
+	f.run("REPLICAOF NO ONE")
+	f.network.dials.drain()
+	f.run("acquire k3 mine -> granted")
+	require.Equal(t, "new connections", len(f.network.dials.drain()), 1)
 }

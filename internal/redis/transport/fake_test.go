@@ -16,14 +16,14 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// fake is a subject whose client and servers are fakes. It takes the lines of testdata/README.md that concern only
-// the node. Each command, each call of the client and each callback leaves an event.
-type fake struct {
-	*subject
-	// master is the server to which the address leads at first.
+// fakeFixture is a nodeFixture with a fake client and fake servers. It supports the actions of testdata/README.md that
+// involve only the node. Commands, calls of the client and callbacks are recorded as named events.
+type fakeFixture struct {
+	*nodeFixture
+	// master is the server that the node's address initially routes to.
 	master       *fakeServer
 	clientTarget driver.Target
-	// ignoresDeadlines has the client wait for each answer, however long that takes.
+	// ignoresDeadlines makes the client wait for each reply, however long it takes.
 	ignoresDeadlines bool
 
 	clientIsClosed, lenderIsClosed, refusesSubscriptions atomic.Bool
@@ -33,7 +33,7 @@ type fake struct {
 
 	// fakeMu guards the fields below.
 	fakeMu sync.Mutex
-	// route has the servers of the next connections. The last one stays.
+	// route lists the servers for the next connections. The last server gets all further connections.
 	route       []*fakeServer
 	masterOfKey map[string]string
 	events      []fakeEvent
@@ -45,61 +45,62 @@ type fakeEvent struct {
 	at     time.Duration
 	client int
 	server *fakeServer
-	// req is complete if isRequest is true. Any other command has words.
+	// req is fully set if isRequest is true. Other commands set words instead.
 	req       protocol.Request
 	isRequest bool
 	words     []any
-	// requestNames has the operations of a "pipeline", which is noted when it ends.
+	// requestNames lists the operations of a "pipeline" event, which is recorded when the pipeline ends.
 	requestNames []string
 }
 
-// faked runs a test in a bubble, as a subtest that is named like the settings of its node.
-func faked(t *testing.T, settings string, test func(f *fake)) {
+// runWithFakes runs a subtest, named after the node's settings, in simulated time. The fake master has the run ID
+// "first". testdata/README.md lists the settings.
+func runWithFakes(t *testing.T, settings string, test func(f *fakeFixture)) {
 	t.Helper()
 	t.Run(settings, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { test(newFake(newStage(t, true, nil), newFakeServer("first"), settings)) })
+		synctest.Test(t, func(t *testing.T) { test(newFakeFixture(newTestEnv(t, true, nil), newFakeServer("first"), settings)) })
 	})
 }
 
-// newFake makes a node on a server. Its periodic check runs only with the setting "watching", and "mute" leaves out all callbacks.
-func newFake(stage *stage, master *fakeServer, settings string) *fake {
-	f := &fake{subject: &subject{stage: stage}, master: master, route: []*fakeServer{master}}
+// newFakeFixture creates a node for a fake server. The periodic check runs only with the setting "watching".
+func newFakeFixture(env *testEnv, master *fakeServer, settings string) *fakeFixture {
+	f := &fakeFixture{nodeFixture: &nodeFixture{testEnv: env}, master: master, route: []*fakeServer{master}}
 	f.published = make(chan string)
 	f.interrupts = make(chan struct{})
 	f.masterOfKey = make(map[string]string)
-	o := Options{Timeout: exact, Name: master.runID, Rules: protocol.Rules{MaxTTL: time.Minute, N: 3}}
+	o := Options{Timeout: nodeTimeout, Name: master.runID, Rules: protocol.Rules{MaxTTL: time.Minute, N: 3}}
 	target := &f.clientTarget
 	var kind string
-	var peer, watching, mute bool
-	unknown := f.set(split(settings), map[string]any{
+	var peer, watching, noCallbacks bool
+	unknown := f.parseOptions(splitWords(settings), map[string]any{
 		"timeout": &o.Timeout, "stall": &o.StallTimeout, "guard": &o.Guard, "witness": &o.Witness, "besteffort": &o.BestEffort,
-		"maxttl": &o.MaxTTL, "n": &o.N, "lag": &o.Lag, "peer": &peer, "watching": &watching, "mute": &mute, "client": &kind,
+		"maxttl": &o.MaxTTL, "n": &o.N, "lag": &o.Lag, "peer": &peer, "watching": &watching, "nocallbacks": &noCallbacks, "client": &kind,
 		"sentinel": &target.Failover, "pooled": &target.Pooled, "cluster": &target.Cluster, "tls": &target.TLS,
 		"nodeadlines": &f.ignoresDeadlines,
 	})
 	require.Equal(f.t, "unknown settings", strings.Join(unknown, " "), "")
 	if peer {
-		o.Peers = f.list
+		o.Peers = f.peerGroup
 	}
-	if !mute {
-		f.observe(&o)
+	if !noCallbacks {
+		f.recordCallbacks(&o)
 	}
 	client := f.newClient()
 	f.router = NewRouter(map[string]driver.Client{
-		"": client, "slot": slotClient{client, silentMembers{}}, "loneslot": slotClient{fakeClient: client},
-		"sharded": shardedClient{client}, "able": ableClient{client}, "duplex": duplexClient{client},
+		"": client, "slot": slotClient{client, unreachableMembers{}}, "slot-no-members": slotClient{fakeClient: client},
+		"sharded": shardedClient{client}, "full": fullClient{client}, "duplex": duplexClient{client},
 		"basic": struct{ driver.Client }{client},
 	}[kind], o)
 	f.Node = f.router.Node
 	if f.monitorTimer != nil && !watching {
-		f.locked(func() { f.monitorTimer.Stop() })
+		f.withLock(func() { f.monitorTimer.Stop() })
 	}
-	f.t.Cleanup(f.closeAndAudit)
+	f.t.Cleanup(f.requireCleanClose)
 	return f
 }
 
-func (f *fake) observe(o *Options) {
-	recordIn := func(errs *record[error]) func(string, error) {
+func (f *fakeFixture) recordCallbacks(o *Options) {
+	recordIn := func(errs *recorder[error]) func(string, error) {
 		return func(addr string, err error) {
 			if addr != f.master.runID {
 				f.t.Errorf("%v is reported for the node %q", err, addr)
@@ -107,26 +108,26 @@ func (f *fake) observe(o *Options) {
 			errs.add(err)
 		}
 	}
-	o.OnStatusChange = recordIn(&f.told)
-	o.OnEvictionPolicy = recordIn(&f.warned)
-	o.OnReplicas = recordIn(&f.warnedOfReplicas)
-	o.OnReleaseAbandoned = func(_ protocol.Request, err error) { f.abandoned.add(err) }
-	o.OnReleasedLate = func(string) { f.note(fakeEvent{name: "released late"}) }
-	o.OnNeedsCatchUp = func() { f.note(fakeEvent{name: "needs catch-up"}) }
-	o.OnMajorityMissing = func() { f.note(fakeEvent{name: "majority missing"}) }
-	o.OnNewEpoch = func() { f.note(fakeEvent{name: "new epoch"}) }
+	o.OnStatusChange = recordIn(&f.statusChanges)
+	o.OnEvictionPolicy = recordIn(&f.evictionWarnings)
+	o.OnReplicas = recordIn(&f.replicaWarnings)
+	o.OnReleaseAbandoned = func(_ protocol.Request, err error) { f.abandonedReleases.add(err) }
+	o.OnReleasedLate = func(string) { f.recordEvent(fakeEvent{name: "released late"}) }
+	o.OnNeedsCatchUp = func() { f.recordEvent(fakeEvent{name: "needs catch-up"}) }
+	o.OnMajorityMissing = func() { f.recordEvent(fakeEvent{name: "majority missing"}) }
+	o.OnNewEpoch = func() { f.recordEvent(fakeEvent{name: "new epoch"}) }
 }
 
-// closeAndAudit ends every test. Whatever state the node is in, Close takes no time, and leaves no connection, client,
-// activity or claim to a server behind.
-func (f *fake) closeAndAudit() {
+// requireCleanClose runs at the end of every test. In any state of the node, Close must return immediately and leave no
+// connection, client, background activity or ownership of a server behind.
+func (f *fakeFixture) requireCleanClose() {
 	began := time.Now()
 	f.router.Close()
 	require.Equal(f.t, "the time that Close takes", time.Since(began), 0)
 	synctest.Wait()
 	require.Equal(f.t, "open connections after Close", f.openConns.Load(), 0)
 	require.Equal(f.t, "open clients after Close", f.openClients.Load(), 0)
-	f.forget()
+	f.clearEvents()
 	time.Sleep(time.Minute)
 	require.Equal(f.t, "events after Close", fmt.Sprint(f.events), "[]")
 	if f.options.Peers == nil {
@@ -134,25 +135,25 @@ func (f *fake) closeAndAudit() {
 	}
 	successor := &peers.Member{}
 	runID := f.master.runID + f.facts.Rules().HashTag
-	if _, err := f.list.Bind(runID, successor); err != nil {
+	if _, err := f.peerGroup.Bind(runID, successor); err != nil {
 		f.t.Fatalf("after Close: %v", err)
 	}
-	f.list.Unbind(runID, successor, false)
+	f.peerGroup.Unbind(runID, successor, false /* serverRejected */)
 }
 
-func (f *fake) newClient() *fakeClient {
+func (f *fakeFixture) newClient() *fakeClient {
 	f.openClients.Add(1)
 	return &fakeClient{f: f, number: int(f.clientsMade.Add(1)) - 1}
 }
 
-// leadTo has the next connections reach these servers in turn. The last one stays.
-func (f *fake) leadTo(servers ...*fakeServer) {
+// routeTo sends the next connections to these servers in order. The last server gets all further connections.
+func (f *fakeFixture) routeTo(servers ...*fakeServer) {
 	f.fakeMu.Lock()
 	defer f.fakeMu.Unlock()
 	f.route = servers
 }
 
-func (f *fake) nextServer() *fakeServer {
+func (f *fakeFixture) nextServer() *fakeServer {
 	f.fakeMu.Lock()
 	defer f.fakeMu.Unlock()
 	next := f.route[0]
@@ -163,28 +164,28 @@ func (f *fake) nextServer() *fakeServer {
 }
 
 // moveKey tells a sharded client the address of the master that has a key.
-func (f *fake) moveKey(key, addr string) {
+func (f *fakeFixture) moveKey(key, addr string) {
 	f.fakeMu.Lock()
 	defer f.fakeMu.Unlock()
 	f.masterOfKey[key] = addr
 }
 
-func (f *fake) note(event fakeEvent) {
+func (f *fakeFixture) recordEvent(event fakeEvent) {
 	f.fakeMu.Lock()
 	defer f.fakeMu.Unlock()
-	event.at = time.Since(f.began)
+	event.at = time.Since(f.startTime)
 	f.events = append(f.events, event)
 }
 
-// forget removes all events.
-func (f *fake) forget() {
+// clearEvents removes all events.
+func (f *fakeFixture) clearEvents() {
 	f.fakeMu.Lock()
 	defer f.fakeMu.Unlock()
 	f.events = nil
 }
 
-// take removes the events with a name, and returns them.
-func (f *fake) take(name string) (taken []fakeEvent) {
+// takeEvents removes and returns the events with the given name.
+func (f *fakeFixture) takeEvents(name string) (taken []fakeEvent) {
 	synctest.Wait()
 	f.fakeMu.Lock()
 	defer f.fakeMu.Unlock()
@@ -197,56 +198,57 @@ func (f *fake) take(name string) (taken []fakeEvent) {
 	return taken
 }
 
-// wantCount takes the events with a name, and checks their number.
-func (f *fake) wantCount(name string, count int) {
+// requireEventCount consumes the events with the given name and checks their number.
+func (f *fakeFixture) requireEventCount(name string, count int) {
 	f.t.Helper()
-	require.Equal(f.t, "the number of events "+name, len(f.take(name)), count)
+	require.Equal(f.t, "the number of events "+name, len(f.takeEvents(name)), count)
 }
 
-// wantTimes takes the events with a name, and checks when they came, in whole milliseconds since the test began.
-func (f *fake) wantTimes(name, times string) {
+// requireEventTimes consumes the events with the given name and checks when they occurred. times lists durations since
+// the start of the test, truncated to milliseconds.
+func (f *fakeFixture) requireEventTimes(name, times string) {
 	f.t.Helper()
 	var got []string
-	for _, event := range f.take(name) {
+	for _, event := range f.takeEvents(name) {
 		got = append(got, event.at.Truncate(time.Millisecond).String())
 	}
 	require.Equal(f.t, "the times of "+name, strings.Join(got, " "), times)
 }
 
-// wantClients takes the events with a name, and checks the numbers of their clients.
-func (f *fake) wantClients(name string, clients ...int) {
+// requireEventClients consumes the events with the given name and checks the fakeClient.number of each.
+func (f *fakeFixture) requireEventClients(name string, clients ...int) {
 	f.t.Helper()
 	var got []int
-	for _, event := range f.take(name) {
+	for _, event := range f.takeEvents(name) {
 		got = append(got, event.client)
 	}
 	require.Equal(f.t, "the clients of "+name, fmt.Sprint(got), fmt.Sprint(clients))
 }
 
-// wantServer checks which server gets a request now.
-func (f *fake) wantServer(server *fakeServer) {
+// requireCurrentServer sends a request and checks which server receives it.
+func (f *fakeFixture) requireCurrentServer(server *fakeServer) {
 	f.t.Helper()
-	f.take("extend")
-	f.do("extend k mine -> granted")
-	require.Equal(f.t, "the server of the node", f.take("extend")[0].server.runID, server.runID)
+	f.takeEvents("extend")
+	f.run("extend k mine -> granted")
+	require.Equal(f.t, "the server of the node", f.takeEvents("extend")[0].server.runID, server.runID)
 }
 
-// wantReconnect checks whether the node makes a new connection by its next request.
-func (f *fake) wantReconnect(reconnects bool) {
+// requireReconnected sends a request, consumes the "connect" events, and checks whether there were any.
+func (f *fakeFixture) requireReconnected(reconnects bool) {
 	f.t.Helper()
-	f.do("extend k mine")
-	require.Equal(f.t, "the node reconnects", len(f.take("connect")) > 0, reconnects)
+	f.run("extend k mine")
+	require.Equal(f.t, "the node reconnects", len(f.takeEvents("connect")) > 0, reconnects)
 }
 
-// connected makes the first connection, and forgets the events of that.
-func (f *fake) connected() {
+// connectAndClearEvents completes a handshake and discards all events so far.
+func (f *fakeFixture) connectAndClearEvents() {
 	f.t.Helper()
-	f.do("check -> none")
-	f.forget()
+	f.run("check -> none")
+	f.clearEvents()
 }
 
-func countIf(is bool) int {
-	if is {
+func oneIf(condition bool) int {
+	if condition {
 		return 1
 	}
 	return 0

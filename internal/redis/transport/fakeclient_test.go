@@ -13,22 +13,24 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// fakeClient stands for a client library. It notes each call as an event of its fake.
+// fakeClient is a driver.Client that records calls as events of its fixture.
 type fakeClient struct {
-	f *fake
-	// number is 0 for the client of the node, and counts those of shards and lanes from 1.
+	f *fakeFixture
+	// number is 0 for the node's own client. The clients of shards and lanes are numbered from 1 in order of creation.
 	number int
 	closed atomic.Bool
 	// onWrite is nil unless the client reports its writes.
 	onWrite func()
 }
 
-func (c *fakeClient) note(name string) { c.f.note(fakeEvent{name: name, client: c.number}) }
+func (c *fakeClient) recordEvent(name string) {
+	c.f.recordEvent(fakeEvent{name: name, client: c.number})
+}
 
 func (c *fakeClient) Target() driver.Target { return c.f.clientTarget }
 func (c *fakeClient) Closed() bool          { return c.f.clientIsClosed.Load() }
 func (c *fakeClient) LenderClosed() bool    { return c.f.lenderIsClosed.Load() }
-func (c *fakeClient) DropIdle()             { c.note("drop idle") }
+func (c *fakeClient) DropIdle()             { c.recordEvent("drop idle") }
 
 func (c *fakeClient) Close() {
 	if !c.closed.Swap(true) {
@@ -37,20 +39,20 @@ func (c *fakeClient) Close() {
 }
 
 func (c *fakeClient) Duplicate() driver.Client {
-	c.note("lane")
+	c.recordEvent("open lane")
 	return c.f.newClient()
 }
 
 func (c *fakeClient) Connect() driver.Conn {
-	c.note("connect")
+	c.recordEvent("connect")
 	c.f.openConns.Add(1)
 	return &fakeConn{client: c, server: c.f.nextServer()}
 }
 
-// Subscribe passes on what the test sends to fake.published. An empty text breaks the connection.
+// Subscribe delivers the messages sent to fakeFixture.published. An empty message breaks the connection.
 func (c *fakeClient) Subscribe(ctx context.Context, _ string, _ time.Duration, onSubscribed func(), onMessage func(string)) error {
-	c.note("subscribe")
-	defer c.note("unsubscribe")
+	c.recordEvent("subscribe")
+	defer c.recordEvent("unsubscribe")
 	if c.f.refusesSubscriptions.Load() {
 		return errNoPermission
 	}
@@ -80,9 +82,9 @@ func (c *fakeConn) Close(reusable bool) {
 	}
 	c.client.f.openConns.Add(-1)
 	if reusable {
-		c.client.note("give back")
+		c.client.recordEvent("return conn to pool")
 	} else {
-		c.client.note("hang up")
+		c.client.recordEvent("close conn")
 	}
 }
 
@@ -97,9 +99,9 @@ func (c *fakeConn) Do(ctx context.Context, commands [][]any, results []wire.Resu
 		c.client.onWrite()
 	}
 	pipeline := fakeEvent{name: "pipeline"}
-	defer func() { c.client.f.note(pipeline) }()
+	defer func() { c.client.f.recordEvent(pipeline) }()
 	for i, words := range commands {
-		events := readCommand(words)
+		events := eventsOfCommand(words)
 		for _, event := range events {
 			if event.isRequest {
 				pipeline.requestNames = append(pipeline.requestNames, event.name)
@@ -119,8 +121,8 @@ func (c *fakeConn) execute(ctx context.Context, events []fakeEvent) wire.Result 
 	for _, event := range events {
 		event.client = c.client.number
 		event.server = c.server
-		c.client.f.note(event)
-		answer, delay := c.server.nextAnswer(event)
+		c.client.f.recordEvent(event)
+		answer, delay := c.server.nextReply(event)
 		if err := c.wait(ctx, delay); err != nil {
 			return wire.Result{Err: err}
 		}
@@ -135,7 +137,8 @@ func (c *fakeConn) execute(ctx context.Context, events []fakeEvent) wire.Result 
 	return wire.Result{Value: values[0]}
 }
 
-// wait lets a delay pass. The socket times out a moment after its deadline, so that it never races with a timer of the node.
+// wait simulates a slow reply. The socket times out just after its deadline, so that it never races with one of the
+// node's timers.
 func (c *fakeConn) wait(ctx context.Context, delay time.Duration) error {
 	if delay == 0 {
 		return nil
@@ -158,7 +161,7 @@ func (c *fakeConn) wait(ctx context.Context, delay time.Duration) error {
 	return os.ErrDeadlineExceeded
 }
 
-// slotClient is the client of the hash slot 5.
+// slotClient is the client of a node that is hash slot 5 of a cluster.
 type slotClient struct {
 	*fakeClient
 	members driver.Members
@@ -166,14 +169,14 @@ type slotClient struct {
 
 func (c slotClient) HashSlot() driver.HashSlot { return driver.HashSlot{Number: 5, Members: c.members} }
 
-// silentMembers stands for the other servers of a cluster, none of which can be reached.
-type silentMembers struct{}
+// unreachableMembers represents the other servers of a cluster, none of which can be reached.
+type unreachableMembers struct{}
 
-func (silentMembers) Ask(context.Context, driver.Member) (driver.MemberReply, error) {
+func (unreachableMembers) Ask(context.Context, driver.Member) (driver.MemberReply, error) {
 	return driver.MemberReply{}, io.EOF
 }
 
-// shardedClient is its own map of shards, which fake.moveKey fills.
+// shardedClient is a client that also serves as its own shard map, which fakeFixture.moveKey fills.
 type shardedClient struct{ *fakeClient }
 
 func (c shardedClient) NewShardMap() driver.ShardMap { return c }
@@ -181,7 +184,7 @@ func (c shardedClient) NewClient() driver.Client     { return c.f.newClient() }
 
 func (c shardedClient) Load(ctx context.Context) {
 	<-ctx.Done()
-	c.note("give up loading")
+	c.recordEvent("give up loading")
 }
 
 func (c shardedClient) AddrOf(key string) string {
@@ -190,33 +193,33 @@ func (c shardedClient) AddrOf(key string) string {
 	return c.f.masterOfKey[key]
 }
 
-// ableClient has the abilities that go-redis has beyond those of fakeClient.
-type ableClient struct{ *fakeClient }
+// fullClient adds further optional driver interfaces that the go-redis adapter implements.
+type fullClient struct{ *fakeClient }
 
-func (c ableClient) Tell(onWrite func())     { c.onWrite = onWrite }
-func (c ableClient) OmitHello()              { c.note("omit hello") }
-func (c ableClient) AllowRepeatedHandshake() { c.note("allow handshake") }
-func (c ableClient) DialAnotherServer() bool { return c.f.nextServer() != c.f.master }
+func (c fullClient) Tell(onWrite func())     { c.onWrite = onWrite }
+func (c fullClient) OmitHello()              { c.recordEvent("omit hello") }
+func (c fullClient) AllowRepeatedHandshake() { c.recordEvent("allow handshake") }
+func (c fullClient) DialAnotherServer() bool { return c.f.nextServer() != c.f.master }
 
-func (c ableClient) ConnectUnpooled() driver.Conn {
-	c.note("connect unpooled")
+func (c fullClient) ConnectUnpooled() driver.Conn {
+	c.recordEvent("connect unpooled")
 	return c.Connect()
 }
 
-func (c ableClient) Interrupt() {
-	c.note("interrupt")
+func (c fullClient) Interrupt() {
+	c.recordEvent("interrupt")
 	select {
 	case c.f.interrupts <- struct{}{}:
 	default:
 	}
 }
 
-func (c ableClient) FindPeer(ctx context.Context) (string, error) {
+func (c fullClient) FindPeer(ctx context.Context) (string, error) {
 	conn := fakeConn{client: c.fakeClient, server: c.f.nextServer()}
 	return conn.server.runID, conn.execute(ctx, []fakeEvent{{name: "find peer"}}).Err
 }
 
-// duplexClient has connections that take a pipeline while earlier ones are unanswered.
+// duplexClient has connections that accept a pipeline while earlier pipelines are unanswered.
 type duplexClient struct{ *fakeClient }
 
 func (c duplexClient) Connect() driver.Conn { return duplexConn{Conn: c.fakeClient.Connect()} }

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// Each case but the first two gives handleResultLocked something to do, so the fast path must leave the call to it.
+// All cases but the first two need the bookkeeping in handleResultLocked, so the fast path must decline them.
 func TestFastPathTakesOnlyPlainGrants(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -34,32 +34,33 @@ func TestFastPathTakesOnlyPlainGrants(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulated(t, func(s *subject) {
+			runSimulated(t, func(f *nodeFixture) {
 				if !c.neverWorked {
-					s.facts.AssumeWorked()
+					f.facts.AssumeWorked()
 				}
-				w := &worker{node: s.Node}
-				granted := &call{req: new(s.request(split(c.request))), handler: replyFunc(func(protocol.Reply) {}), queuedAt: time.Now()}
-				s.locked(func() {
+				w := &worker{node: f.Node}
+				granted := &call{req: new(f.parseRequest(splitWords(c.request))), handler: replyFunc(func(protocol.Reply) {}), queuedAt: time.Now()}
+				f.withLock(func() {
 					if c.change != nil {
 						c.change(w, granted)
 					}
-					require.Equal(s.t, "taken", w.finishIfPlainGrantLocked(granted, wire.Result{Value: int64(1)}), c.wantTaken)
+					require.Equal(f.t, "taken", w.finishIfPlainGrantLocked(granted, wire.Result{Value: resultGranted}), c.wantTaken)
 				})
 			})
 		})
 	}
 }
 
-func TestResultDoesNotReachACallThatHasAnotherRequestByNow(t *testing.T) {
+// Calls are recycled. The result of a call's earlier request must not be delivered as the reply to its current request.
+func TestStaleResultDoesNotReachReusedCall(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		reused := &call{req: new(s.request(split("acquire taken mine"))), handler: replyFunc(func(protocol.Reply) {})}
-		earlier := sentCall{Call: reused, Req: new(s.request(split("acquire free mine"))), Result: wire.Result{Value: int64(1)}}
-		w := &worker{node: s.Node, batch: []*call{reused}, sent: []sentCall{earlier}}
-		s.locked(func() {
+	runSimulated(t, func(f *nodeFixture) {
+		reused := &call{req: new(f.parseRequest(splitWords("acquire taken mine"))), handler: replyFunc(func(protocol.Reply) {})}
+		earlier := sentCall{Call: reused, Req: new(f.parseRequest(splitWords("acquire free mine"))), Result: wire.Result{Value: resultGranted}}
+		w := &worker{node: f.Node, batch: []*call{reused}, sent: []sentCall{earlier}}
+		f.withLock(func() {
 			w.finishBatchLocked(nil)
-			require.Equal(s.t, "the call is unanswered", reused.handler != nil, true)
+			require.Equal(f.t, "the call is unanswered", reused.handler != nil, true)
 		})
 	})
 }

@@ -14,16 +14,17 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// What a node may do with the program's client, and what not.
+// These tests cover how a node uses the application's go-redis client.
 
-// The program's hooks (tracing, metrics) see each batch once, even if its reply is lost,
-// and do not change the result. If they see it twice, go-redis now gives hooks to a clone
-// made by WithTimeout.
+// The application's hooks (tracing, metrics) see each batch once, even if its reply is lost, and do not change the
+// result. Hooks added after the node was created see nothing. A "|" marks the end of a batch.
+//
+// If batches appear twice, go-redis has started to copy hooks to the clone that WithTimeout returns.
 func TestHooks(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		var early, late record[string]
-		into := func(seen *record[string]) hook {
+	runSimulated(t, func(f *nodeFixture) {
+		var early, late recorder[string]
+		recordInto := func(seen *recorder[string]) pipelineHook {
 			return func(cmds []redis.Cmder) error {
 				for _, cmd := range cmds {
 					seen.add(cmd.Name())
@@ -32,90 +33,91 @@ func TestHooks(t *testing.T) {
 				return nil
 			}
 		}
-		s.program.AddHook(into(&early))
-		s.of(s.program, "")
-		s.program.AddHook(into(&late))
-		s.do("acquire k mine -> granted")
-		s.do("+ extend k mine")
-		s.do("+ release k mine -> granted") // it brings its script at once
-		s.do("inspect x -> refused")
-		s.do("cut")
-		s.do("acquire k mine -> unknown timeout")
-		require.Equal(s.t, "batches", strings.Join(early.drain(), " "),
+		f.appClient.AddHook(recordInto(&early))
+		f.replaceNode(f.appClient, "")
+		f.appClient.AddHook(recordInto(&late))
+		f.run("acquire k mine -> granted")
+		f.run("+ extend k mine")
+		f.run("+ release k mine -> granted") // The first release is sent with its script source.
+		f.run("inspect x -> refused")
+		f.run("cut")
+		f.run("acquire k mine -> unknown timeout")
+		require.Equal(f.t, "batches", strings.Join(early.drain(), " "),
 			"info info eval info info | eval evalsha | evalsha | eval | evalsha eval evalsha | eval eval eval | evalsha |")
-		require.Equal(s.t, "commands that the later hook has seen", len(late.drain()), 0)
+		require.Equal(f.t, "commands that the later hook has seen", len(late.drain()), 0)
 	})
 }
 
-// The node uses one connection, however many requests there are. The program's options stay
-// as they are, and so does its pool: the node votes while all connections of that are taken.
-func TestClientIsLeftAlone(t *testing.T) {
+// The node uses one connection of its own, however many requests there are. It changes neither the options nor the pool
+// of the application's client, and works while that pool is exhausted.
+func TestApplicationClientIsNotModified(t *testing.T) {
 	t.Parallel()
-	onBoth(t, func(s *subject) {
-		s = s.another("", func(o *redis.Options) {
+	runSimulatedAndReal(t, func(f *nodeFixture) {
+		f = f.newNode("", func(o *redis.Options) {
 			o.ReadTimeout, o.WriteTimeout, o.MaxRetries, o.PoolSize = time.Minute, time.Hour, 5, 1
 		})
-		s.Close()
-		before := fmt.Sprintf("%+v", *s.program.Options())
-		s.of(s.program, "").do("acquire k mine -> granted")
-		s.do("1000x & acquire k $new -> refused holder=mine")
-		s.do("await")
-		require.Equal(s.t, "one connection", eventually(func() bool { return s.wire.open.Load() == 1 }), true)
-		s.do("3x check -> none")
-		require.Equal(s.t, "one more for all checks", s.wire.open.Load() <= 2, true)
-		require.Equal(s.t, "connections of the program", s.program.PoolStats().TotalConns, 0)
-		for _, write := range s.wire.writes.drain() {
-			require.Equal(s.t, "sends CLIENT SETINFO, which few users may", strings.Contains(strings.ToLower(write.data), "setinfo"), false)
+		f.Close()
+		before := fmt.Sprintf("%+v", *f.appClient.Options())
+		f.replaceNode(f.appClient, "").run("acquire k mine -> granted")
+		f.run("1000x & acquire k $new -> refused holder=mine")
+		f.run("await")
+		require.Eventually(f.t, hangTimeout, "only one connection is open", func() bool { return f.network.openConns.Load() == 1 })
+		f.run("3x check -> none")
+		require.Equal(f.t, "all checks share one additional connection", f.network.openConns.Load() <= 2, true)
+		require.Equal(f.t, "connections of the application", f.appClient.PoolStats().TotalConns, 0)
+		for _, write := range f.network.writes.drain() {
+			require.Equal(f.t, "sends CLIENT SETINFO, which few ACLs allow", strings.Contains(strings.ToLower(write.data), "setinfo"), false)
 		}
-		taken := s.program.Conn()
+		taken := f.appClient.Conn()
 		defer taken.Close()
-		require.Equal(s.t, "ping", taken.Ping(s.t.Context()).Err(), nil)
-		s.do("extend k mine -> granted")
-		s.Close()
-		s.of(s.program, "").do("acquire k2 mine -> granted")
-		require.Equal(s.t, "stored", taken.Get(s.t.Context(), "k").Val(), "mine")
-		require.Equal(s.t, "options", fmt.Sprintf("%+v", *s.program.Options()), before)
+		require.NoError(f.t, taken.Ping(f.t.Context()).Err())
+		f.run("extend k mine -> granted")
+		f.Close()
+		f.replaceNode(f.appClient, "").run("acquire k2 mine -> granted")
+		require.Equal(f.t, "stored", taken.Get(f.t.Context(), "k").Val(), "mine")
+		require.Equal(f.t, "options", fmt.Sprintf("%+v", *f.appClient.Options()), before)
 	})
 }
 
-// A program closes its clients before the Locker. The next lock reports that, and held
+// If an application closes its clients before the Locker, new locks and extensions fail with a clear error, but held
 // locks can still be released.
 func TestClosedClient(t *testing.T) {
 	t.Parallel()
-	onBoth(t, func(s *subject) {
+	runSimulatedAndReal(t, func(f *nodeFixture) {
 		const refused = ` -> unknown config permanent unsent "the Redis client was closed"`
-		s.do("acquire k mine -> granted")
-		_ = s.program.Close()
+		f.run("acquire k mine -> granted")
+		_ = f.appClient.Close()
 		for _, request := range []string{"acquire k2 mine2", "resume k new old=mine", "acquireall a,b us", "extend k mine"} {
-			s.do(request + refused)
+			f.run(request + refused)
 		}
-		s.do("release k mine -> granted")
-		s.do("state -> up")
-		s.of(s.program, "").do(`check -> config "the Redis client was closed"`)
-		s.of(struct{ *redis.Client }{s.program}, "").do("acquire k mine" + refused)
+		f.run("release k mine -> granted")
+		f.run("state -> up")
+		f.replaceNode(f.appClient, "").run(`check -> config "the Redis client was closed"`)
+		f.replaceNode(struct{ *redis.Client }{f.appClient}, "").run("acquire k mine" + refused)
 	})
 }
 
-// Servers and firewalls close idle connections. If the next acquire noticed that, this
-// vote would be lost on all nodes at the same time.
+// Servers and firewalls close idle connections. That must not fail the next acquire, because it would fail on all nodes
+// at the same time.
 func TestIdleConnectionWasClosed(t *testing.T) {
 	t.Parallel()
-	s := process(t)
-	for _, end := range []func(){
-		func() { s.do("CLIENT KILL TYPE normal SKIPME yes") },
-		func() { s.do("restart") },
+	f := newRealFixture(t)
+	for _, closeConn := range []func(){
+		func() { f.run("CLIENT KILL TYPE normal SKIPME yes") },
+		func() { f.run("restart") },
 		func() {
-			s.do("CONFIG SET timeout 1")
-			require.Equal(t, "the server closes it", eventually(func() bool { return s.info("clients", "connected_clients") == "1" }), true)
+			f.run("CONFIG SET timeout 1")
+			require.Eventually(t, hangTimeout, "the server closes the idle connection", func() bool { return f.infoField("clients", "connected_clients") == "1" })
 		},
 	} {
-		s.do("acquire $new mine -> granted")
-		end()
-		s.do("acquire $new mine -> granted")
+		f.run("acquire $new mine -> granted")
+		closeConn()
+		f.run("acquire $new mine -> granted")
 	}
 }
 
-// The name of a node is its address. If its client has none, it has a number.
+// A node is named after Options.Name or its address. If the client has no address, the name is the kind of client and
+// the node's number.
 func TestName(t *testing.T) {
 	t.Parallel()
 	single := redis.NewClient(&redis.Options{Addr: "a:1"})
@@ -138,21 +140,21 @@ func TestName(t *testing.T) {
 		{&struct{ *redis.Client }{sentinel}, 0, "", "*struct { *redis.Client }"},
 	} {
 		defer c.client.Close()
-		r := New(goredis.New(c.client, 0, c.number), Options{Name: c.option})
-		require.Equal(t, "name", r.Addr(), c.name)
-		require.Equal(t, "is checked as one behind Sentinel", r.Target().Failover, userclient.Unwrap(c.client) == redis.UniversalClient(sentinel))
-		r.Close()
+		node := New(goredis.New(c.client, 0, c.number), Options{Name: c.option})
+		require.Equal(t, "name", node.Addr(), c.name)
+		require.Equal(t, "Target().Failover", node.Target().Failover, userclient.Unwrap(c.client) == redis.UniversalClient(sentinel))
+		node.Close()
 	}
 }
 
-// provider is a stream of credentials for the user app, which never change.
-type provider struct {
+// credentialsProvider is a streaming provider of fixed credentials for the user "app".
+type credentialsProvider struct {
 	password string
 	// onUnsubscribe, if set, is called when the subscription ends.
 	onUnsubscribe func()
 }
 
-func (p *provider) Subscribe(auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
+func (p *credentialsProvider) Subscribe(auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
 	unsubscribe := func() error {
 		if p.onUnsubscribe != nil {
 			p.onUnsubscribe()

@@ -14,7 +14,7 @@ import (
 
 const errClusterDown errorReply = "CLUSTERDOWN The cluster is down"
 
-// A check that was not answered has not passed. A refusal counts only where the user needs the right to the command.
+// A broken connection at any step fails the handshake. NOPERM fails it only if the step is not optional.
 func TestHandshakeFailsWithAnyOfItsSteps(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -33,24 +33,25 @@ func TestHandshakeFailsWithAnyOfItsSteps(t *testing.T) {
 		{"peer client=slot guard", "look", true},
 	} {
 		for _, failure := range []error{io.EOF, errNoPermission} {
-			faked(t, c.settings, func(f *fake) {
+			runWithFakes(t, c.settings, func(f *fakeFixture) {
 				if f.options.Witness {
-					f.master.answer("missing commands", []any{"INFO"})
+					f.master.stubReplies("missing commands", []any{"INFO"})
 				}
-				f.master.answer(c.step, failure)
+				f.master.stubReplies(c.step, failure)
 				err := f.Check(f.t.Context())
-				require.Equal(f.t, fmt.Sprint(c.step, ": ", failure, ": it passes"), err == nil, c.isOptional && failure == errNoPermission)
+				require.Equal(f.t, fmt.Sprint(c.step, ": ", failure, ": Check succeeds"), err == nil, c.isOptional && failure == errNoPermission)
 				if failure == io.EOF {
 					require.Equal(f.t, fmt.Sprint(err), strings.HasPrefix(err.Error(), "EOF") || strings.HasSuffix(err.Error(), "EOF"), true)
 				}
-				f.wantCount("give back", 0)
+				f.requireEventCount("return conn to pool", 0)
 			})
 		}
 	}
 }
 
-// The users of a server need only the rights for the commands of their kind of node.
-func TestHandshakeAsksOnlyWhatItsKindOfNodeNeeds(t *testing.T) {
+// An ACL user should need permissions only for the commands that its kind of deployment requires. Each row lists the
+// conditional steps that its handshake performs.
+func TestHandshakeSendsOnlyRequiredCommands(t *testing.T) {
 	t.Parallel()
 	steps := []string{"admit", "cluster nodes", "pttl", "config get cluster-node-timeout", "look", "config get min-replicas-max-lag", "wait"}
 	for _, c := range []struct {
@@ -69,20 +70,22 @@ func TestHandshakeAsksOnlyWhatItsKindOfNodeNeeds(t *testing.T) {
 		{settings: "client=slot", steps: "cluster nodes, pttl", connections: 1},
 		{"client=slot guard", "admit, cluster nodes, config get cluster-node-timeout, look", false, 1, 5 * time.Second},
 	} {
-		faked(t, c.settings, func(f *fake) {
+		runWithFakes(t, c.settings, func(f *fakeFixture) {
 			if c.lacksInfo {
-				f.master.answer("missing commands", []any{"INFO"})
+				f.master.stubReplies("missing commands", []any{"INFO"})
 			}
-			f.do("check -> none")
+			f.run("check -> none")
 			for _, step := range steps {
-				f.wantCount(step, strings.Count(c.steps, step))
+				f.requireEventCount(step, strings.Count(c.steps, step))
 			}
-			f.wantCount("connect", c.connections)
+			f.requireEventCount("connect", c.connections)
 			require.Equal(f.t, "the failover lag", f.FailoverLag(), c.lag)
 		})
 	}
 }
 
+// The address of a single cluster member is used as an ordinary node. The columns are the results of Check while the
+// server is a master, while it is a replica from the start, and after it has been demoted.
 func TestMemberOfAClusterAsAPlainNode(t *testing.T) {
 	t.Parallel()
 	const isMember = `config "part of a Redis Cluster"`
@@ -91,25 +94,26 @@ func TestMemberOfAClusterAsAPlainNode(t *testing.T) {
 		{"guard", isMember, isMember, isMember},
 		{"pooled", "none", "replica", "replica"},
 	} {
-		faked(t, c.settings, func(f *fake) {
-			f.master.answer("info server", "run_id:first\r\nredis_mode:cluster")
-			f.master.answer("info replication", replicaInfo)
-			f.do("check -> " + c.asReplica)
-			f.master.answer("info replication", f.master.masterInfo(0))
-			f.do("check -> " + c.asMaster)
-			f.master.answer("info replication", replicaInfo)
-			f.do("check -> " + c.afterFailover)
+		runWithFakes(t, c.settings, func(f *fakeFixture) {
+			f.master.stubReplies("info server", "run_id:first\r\nredis_mode:cluster")
+			f.master.stubReplies("info replication", replicaInfo)
+			f.run("check -> " + c.asReplica)
+			f.master.stubReplies("info replication", f.master.masterInfo(0))
+			f.run("check -> " + c.asMaster)
+			f.master.stubReplies("info replication", replicaInfo)
+			f.run("check -> " + c.afterFailover)
 		})
 	}
 }
 
-func TestServerHasANameOnlyInAFleet(t *testing.T) {
+// Node.Server returns "run ID/database", but only for a node in a peer group.
+func TestServerIsIdentifiedOnlyWithPeers(t *testing.T) {
 	t.Parallel()
 	for settings, name := range map[string]string{"peer": "first/0", "": ""} {
-		faked(t, settings, func(f *fake) {
+		runWithFakes(t, settings, func(f *fakeFixture) {
 			require.Equal(f.t, "before the handshake", f.Server(), "")
-			f.do("check -> none")
-			require.Equal(f.t, "after it", f.Server(), name)
+			f.run("check -> none")
+			require.Equal(f.t, "after the handshake", f.Server(), name)
 		})
 	}
 }
@@ -117,128 +121,131 @@ func TestServerHasANameOnlyInAFleet(t *testing.T) {
 // R18: only the master of a hash slot votes for it. An epoch must not travel to the next master with the keys.
 func TestHashSlotNeedsItsMaster(t *testing.T) {
 	t.Parallel()
-	const moving = onlyMember + " [5->-other]"
-	const unheardOf = onlyMember + "\nother 127.0.0.1:3@4 master - 0 0 1 connected 9"
+	const migrating = singleMemberCluster + " [5->-other]"
+	const withUncontactedMaster = singleMemberCluster + "\nother 127.0.0.1:3@4 master - 0 0 1 connected 9"
 	for _, c := range []struct {
 		settings, nodes, result string
 		voidsEpoch              bool
 	}{
-		{"client=slot guard", moving, `error "being migrated"`, true},
-		{"client=slot", moving, `error "being migrated"`, false},
-		{"client=slot guard", strings.Replace(onlyMember, "0-", "6-", 1), `error "served by another master"`, false},
-		{"client=loneslot guard", unheardOf, `error "no recent contact"`, false},
-		{"client=slot", unheardOf, "none", false},
+		{"client=slot guard", migrating, `error "being migrated"`, true},
+		{"client=slot", migrating, `error "being migrated"`, false},
+		{"client=slot guard", strings.Replace(singleMemberCluster, "0-", "6-", 1), `error "served by another master"`, false},
+		{"client=slot-no-members guard", withUncontactedMaster, `error "no recent contact"`, false},
+		{"client=slot", withUncontactedMaster, "none", false},
 	} {
-		faked(t, c.settings, func(f *fake) {
-			f.master.answer("cluster nodes", c.nodes)
-			f.do("check -> " + c.result)
-			f.wantCount("void epoch", countIf(c.voidsEpoch))
+		runWithFakes(t, c.settings, func(f *fakeFixture) {
+			f.master.stubReplies("cluster nodes", c.nodes)
+			f.run("check -> " + c.result)
+			f.requireEventCount("void epoch", oneIf(c.voidsEpoch))
 		})
 	}
-	faked(t, "client=slot", func(f *fake) {
-		f.master.answer("pttl", errClusterDown)
-		f.do(`check -> error "reports that the cluster is down"`)
+	runWithFakes(t, "client=slot", func(f *fakeFixture) {
+		f.master.stubReplies("pttl", errClusterDown)
+		f.run(`check -> error "reports that the cluster is down"`)
 	})
 }
 
-func TestServerThatIsListedTwiceGetsAdviceOnlyAsAHashSlot(t *testing.T) {
+func TestDuplicateErrorSuggestsAddrOptionOnlyForHashSlots(t *testing.T) {
 	t.Parallel()
 	for settings, hasAdvice := range map[string]bool{"peer client=slot": true, "peer": false} {
-		faked(t, settings, func(f *fake) {
-			f.connected()
-			twin := newFake(f.stage, newFakeServer("twin"), settings)
-			twin.leadTo(f.master)
-			got, _ := twin.try("check")
-			f.expect("check", got, "duplicate")
+		runWithFakes(t, settings, func(f *fakeFixture) {
+			f.connectAndClearEvents()
+			duplicate := newFakeFixture(f.testEnv, newFakeServer("twin"), settings)
+			duplicate.routeTo(f.master)
+			got, _ := duplicate.runUnchecked("check")
+			f.requireOutcome("check", got, "duplicate")
 			require.Equal(f.t, "the advice", strings.Contains(got.err.Error(), "?addr="), hasAdvice)
 		})
 	}
 }
 
-// R18: clients with different numbers of voters could each find a majority, so one refusal stops all voters.
-func TestOtherLayoutOfAHashSlotStopsNewLocksOnAllNodes(t *testing.T) {
+// R18: clients with different numbers of voters could each reach a quorum. So when one hash slot rejects the client's
+// node count, its peers refuse new locks until that slot accepts the client. Held locks can still be extended and
+// released.
+func TestLayoutConflictOnHashSlotStopsNewLocksOnAllNodes(t *testing.T) {
 	t.Parallel()
 	otherLayout := []any{"config", "0", "5"}
 	for settings, stopsAll := range map[string]bool{"peer guard client=slot": true, "peer guard": false, "guard client=slot": false} {
-		faked(t, settings, func(f *fake) {
-			other := newFake(f.stage, newFakeServer("second"), "peer guard client=slot")
-			f.connected()
-			f.master.answer("acquire", otherLayout)
-			f.master.answer("admit", otherLayout)
-			f.do("acquire k mine -> unknown config permanent")
-			f.wantCount("connect", countIf(f.facts.IsHashSlot()))
-			f.do("check -> config")
+		runWithFakes(t, settings, func(f *fakeFixture) {
+			other := newFakeFixture(f.testEnv, newFakeServer("second"), "peer guard client=slot")
+			f.connectAndClearEvents()
+			f.master.stubReplies("acquire", otherLayout)
+			f.master.stubReplies("admit", otherLayout)
+			f.run("acquire k mine -> unknown config permanent")
+			f.requireEventCount("connect", oneIf(f.facts.IsHashSlot()))
+			f.run("check -> config")
 			if !stopsAll {
-				other.do("acquire k mine -> granted")
+				other.run("acquire k mine -> granted")
 				return
 			}
 			const refused = ` -> unknown config permanent unsent "first rejected this client"`
-			other.do("acquire k mine" + refused)
-			other.do("poll k A" + refused)
-			other.do("extend k mine repair -> granted")
-			other.do("release k mine -> granted")
-			f.master.answer("admit", io.EOF)
-			f.do("sleep 1s")
-			other.do("acquire k mine" + refused)
-			f.master.answer("admit", votesWithFloor(7))
-			f.do("sleep 2s")
-			other.do("acquire k mine -> granted")
+			other.run("acquire k mine" + refused)
+			other.run("poll k A" + refused)
+			other.run("extend k mine repair -> granted")
+			other.run("release k mine -> granted")
+			f.master.stubReplies("admit", io.EOF)
+			f.run("sleep 1s")
+			other.run("acquire k mine" + refused)
+			f.master.stubReplies("admit", votingStatusWithFloor(7))
+			f.run("sleep 2s")
+			other.run("acquire k mine -> granted")
 		})
 	}
 }
 
 func TestCanGuardKeepsOnlyAConnectionThatWorks(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
-		f.do("canguard -> none")
-		f.wantCount("give back", 1)
-		f.master.answer("info replication", io.EOF)
-		f.do(`canguard -> error "EOF"`)
-		f.wantCount("hang up", 1)
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.run("canguard -> none")
+		f.requireEventCount("return conn to pool", 1)
+		f.master.stubReplies("info replication", io.EOF)
+		f.run(`canguard -> error "EOF"`)
+		f.requireEventCount("close conn", 1)
 	})
 }
 
-// Only a node that has worked can have idle connections in the pool of its client.
-func TestHowOftenAHandshakeIsTried(t *testing.T) {
+// A handshake is retried after EOF, because the pool may have returned a stale connection. That is possible only if the
+// node has worked before.
+func TestHandshakeRetries(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
-		f.master.answer("info server", io.EOF, "run_id:first")
-		f.do(`check -> error "may require TLS"`)
-		f.wantCount("connect", 1)
-		f.connected()
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.master.stubReplies("info server", io.EOF, "run_id:first")
+		f.run(`check -> error "may require TLS"`)
+		f.requireEventCount("connect", 1)
+		f.connectAndClearEvents()
 		const maxConnectTries = 4
 		for failure, tries := range map[error]int{io.EOF: maxConnectTries, errOutOfMemory: 1} {
-			f.master.answer("info server", failure)
+			f.master.stubReplies("info server", failure)
 			require.Equal(f.t, "the error", f.Check(f.t.Context()), failure)
-			f.wantCount("connect", tries)
+			f.requireEventCount("connect", tries)
 		}
 		f.clientIsClosed.Store(true)
-		f.do(`check -> config "client was closed"`)
+		f.run(`check -> config "client was closed"`)
 	})
 }
 
-func TestServerThatLacksWhatLocksNeedIsRefused(t *testing.T) {
+func TestUnsuitableServerIsRejected(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		step   string
-		answer any
-		fault  string
+		step      string
+		answer    any
+		wantError string
 	}{
 		{"missing commands", []any{"PEXPIRE"}, "cannot call PEXPIRE"},
 		{"info server", "run_id:first\r\nredis_version:4.0.0", "is Redis 4.0.0"},
 		{"info memory", "maxmemory:1\r\nmaxmemory_policy:unheard-of", "can evict any key"},
 	} {
-		faked(t, "guard peer", func(f *fake) {
-			f.master.answer(c.step, c.answer)
-			f.master.answer("zadd "+keyspace.Counters+" XX GT -inf", errorReply("ERR syntax error"))
-			f.do(fmt.Sprintf("check -> config %q", c.fault))
-			f.wantCount("admit", 0)
+		runWithFakes(t, "guard peer", func(f *fakeFixture) {
+			f.master.stubReplies(c.step, c.answer)
+			f.master.stubReplies("zadd "+keyspace.Counters+" XX GT -inf", errorReply("ERR syntax error"))
+			f.run(fmt.Sprintf("check -> config %q", c.wantError))
+			f.requireEventCount("admit", 0)
 
-			// The node keeps the server until its next probe, so that a second listing is told as such.
-			f.do("sleep 1s")
-			twin := newFake(f.stage, newFakeServer("twin"), "peer")
-			twin.leadTo(f.master)
-			twin.do("check -> duplicate")
+			// The node owns the server until its next probe, so that a second node for it is reported as a duplicate.
+			f.run("sleep 1s")
+			duplicate := newFakeFixture(f.testEnv, newFakeServer("twin"), "peer")
+			duplicate.routeTo(f.master)
+			duplicate.run("check -> duplicate")
 		})
 	}
 }

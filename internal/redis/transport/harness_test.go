@@ -27,118 +27,124 @@ import (
 	"github.com/quorumlock/redlock/internal/test/testnode"
 
 	_ "github.com/quorumlock/redlock/internal/test/nodns"
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This import lets synctest bubbles run under -race.
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
+// Most tests in this package consist of lines such as f.run("acquire k mine -> granted"). The text before the arrow is
+// an action, here a request for the key "k" with the lock value "mine". The text after the arrow is the expected
+// result. testdata/README.md describes the notation and its terms. R5, R7 and so on refer to docs/internals/rules.md.
+
 const (
-	// exact is the node timeout in bubbles, where time stands still while anything runs.
-	exact = 100 * time.Millisecond
-	// ample is the node timeout on real servers, for a busy machine.
-	ample = 20 * time.Second
-	// patience ends a test that hangs. It measures nothing.
-	patience = time.Minute
+	// nodeTimeout is the node timeout in simulated time, where tests can assert exact durations.
+	nodeTimeout = 100 * time.Millisecond
+	// realNodeTimeout is the node timeout on real servers. It is long enough for an overloaded machine.
+	realNodeTimeout = 20 * time.Second
+	// hangTimeout only stops a test that hangs. It is not a performance requirement.
+	hangTimeout = time.Minute
 )
 
-// logged has what go-redis logs: these tests break hundreds of connections.
-var logged logbook
+// goRedisLog captures the log of go-redis, which would be noisy because these tests break hundreds of connections.
+var goRedisLog logRecorder
 
-type logbook struct{ record[string] }
+type logRecorder struct{ recorder[string] }
 
-func (l *logbook) Printf(_ context.Context, format string, v ...any) {
+func (l *logRecorder) Printf(_ context.Context, format string, v ...any) {
 	l.add(fmt.Sprintf(format, v...))
 }
 
 func TestMain(m *testing.M) {
-	redis.SetLogger(&logged)
+	redis.SetLogger(&goRedisLog)
 	debug.SetGCPercent(400)
-	_ = flag.Set("test.parallel", "8") // Tests on real servers mostly wait. The command line can still choose another number.
+	// Tests on real servers mostly wait. The command line can still override this value.
+	_ = flag.Set("test.parallel", "8")
 	os.Exit(m.Run())
 }
 
-// stage is what the nodes of one test share.
-type stage struct {
+// testEnv is the state that all nodes of one test share.
+type testEnv struct {
 	t             *testing.T
-	simulated     bool // in a bubble, on embedded servers; otherwise on processes
+	simulated     bool // true for a synctest bubble, false for redis-server processes
 	serverOptions []testnode.Option
-	began         time.Time
-	list          *peers.Group
-	named         map[string]*subject // the nodes of a transcript
-	nodes         int                 // how many were made
-	at            string              // the place in a transcript
-	i             int                 // counts the repetitions of a line
-	until         bool                // says that the line is repeated until its expectation holds
-	token         uint64              // the last one that a node has answered
-	cursor        string              // of the last survey
-	batch         []*call             // requests that wait for the rest of their batch
-	open          []func()            // each waits for a reply, and checks it
+	startTime     time.Time
+	peerGroup     *peers.Group
+	named         map[string]*nodeFixture // the nodes of a scenario, by name
+	nodeCount     int                     // the number of nodes created so far
+	failurePrefix string                  // the position in a scenario file, or the name of a test case
+	repetition    int                     // the index of the current repetition of a line such as "3x ..."
+	isPolling     bool                    // whether the current line is repeated until its expectation holds
+	lastToken     uint64                  // the most recent fencing token in a reply
+	cursor        string                  // the cursor returned by the last survey
+	batch         []*call                 // requests that wait for the rest of their batch
+	pendingChecks []func()                // functions that each wait for one reply and check it
 }
 
-// subject is a node that is tested, with all around it. Tests speak to it in the notation
-// of testdata/README.md.
-type subject struct {
-	// remake replaces the node by one of the same client and settings.
-	remake func()
-	*stage
+// nodeFixture is a Node under test, together with its server, its network and a record of its callbacks.
+type nodeFixture struct {
+	// recreateNode replaces the node with a new one that has the same client and settings.
+	recreateNode func()
+	*testEnv
 	*Node
-	router   *Router // takes single requests in the place of Node, if it is set
-	server   testnode.Node
-	program  *redis.Client // the node was made of it
-	wire     network
-	hasGuard bool
-	told     record[error]            // by OnStatusChange
-	warned   record[error]            // by OnEvictionPolicy
-	ups      record[bool]             // of its subscription
-	messages record[protocol.Message] // that it has heard there
-	unlisten func()
+	router             *Router // if set, receives single requests instead of Node
+	server             testnode.Node
+	appClient          *redis.Client // the application's client, from which the node was created
+	network            testNetwork
+	hasGuard           bool
+	statusChanges      recorder[error]            // calls of OnStatusChange
+	evictionWarnings   recorder[error]            // calls of OnEvictionPolicy
+	subscriptionStates recorder[bool]             // true when the subscription comes up, false when it drops
+	messages           recorder[protocol.Message] // messages received by the subscription
+	unlisten           func()
 
-	warnedOfReplicas record[error] // by OnReplicas
-	abandoned        record[error] // by OnReleaseAbandoned
+	replicaWarnings   recorder[error] // calls of OnReplicas
+	abandonedReleases recorder[error] // calls of OnReleaseAbandoned
 }
 
-// simulated runs f in a bubble, which panics if a goroutine is left over.
-func simulated(t *testing.T, f func(s *subject), opts ...testnode.Option) {
+// runSimulated runs a test against an embedded server in a synctest bubble, which panics if a goroutine leaks.
+func runSimulated(t *testing.T, fn func(f *nodeFixture), opts ...testnode.Option) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(600 * time.Millisecond) // a bubble begins at a full second, which would hide faults in reading TIME
-		f(start(t, true, append(opts, testnode.Piped())))
+		// A bubble starts on a whole second, which would hide bugs in parsing the reply to TIME.
+		time.Sleep(600 * time.Millisecond)
+		fn(newFixture(t, true, append(opts, testnode.Piped())))
 	})
 }
 
-// process returns a node on a real server.
-func process(t *testing.T, opts ...testnode.Option) *subject {
+// newRealFixture starts a redis-server process and returns a node for it.
+func newRealFixture(t *testing.T, opts ...testnode.Option) *nodeFixture {
 	t.Helper()
-	return start(t, false, append(opts, testnode.Processes()))
+	return newFixture(t, false, append(opts, testnode.Processes()))
 }
 
-func onBoth(t *testing.T, f func(s *subject)) {
-	t.Run("simulated", func(t *testing.T) { simulated(t, f) })
-	t.Run("real", func(t *testing.T) { f(process(t)) })
+func runSimulatedAndReal(t *testing.T, fn func(f *nodeFixture)) {
+	t.Run("simulated", func(t *testing.T) { runSimulated(t, fn) })
+	t.Run("real", func(t *testing.T) { fn(newRealFixture(t)) })
 }
 
-func start(t *testing.T, simulated bool, opts []testnode.Option) *subject {
-	first := subject{stage: newStage(t, simulated, opts)}
-	return first.beside("")
+func newFixture(t *testing.T, simulated bool, opts []testnode.Option) *nodeFixture {
+	first := nodeFixture{testEnv: newTestEnv(t, simulated, opts)}
+	return first.newNodeOnNewServer("")
 }
 
-func newStage(t *testing.T, simulated bool, opts []testnode.Option) *stage {
-	return &stage{t: t, simulated: simulated, serverOptions: opts, began: time.Now(), list: peers.NewGroup()}
+func newTestEnv(t *testing.T, simulated bool, opts []testnode.Option) *testEnv {
+	return &testEnv{t: t, simulated: simulated, serverOptions: opts, startTime: time.Now(), peerGroup: peers.NewGroup()}
 }
 
-// beside makes a node on a new server.
-func (s *subject) beside(settings string) *subject {
-	next := subject{stage: s.stage, server: testnode.New(s.t, s.serverOptions...)}
-	return next.another(settings)
+// newNodeOnNewServer starts another server with the same options and returns a node for it.
+func (f *nodeFixture) newNodeOnNewServer(settings string) *nodeFixture {
+	next := nodeFixture{testEnv: f.testEnv, server: testnode.New(f.t, f.serverOptions...)}
+	return next.newNode(settings)
 }
 
-// another makes a node on the same server, of a client with the defaults of go-redis.
-func (s *subject) another(settings string, changes ...func(*redis.Options)) *subject {
-	n := &subject{stage: s.stage, server: s.server}
-	n.lead(s)
-	o := &redis.Options{Addr: s.server.Addr(), Dialer: n.wire.dial}
+// newNode returns another node for the same server. Its client has the defaults of go-redis, except for the given
+// settings and changes. testdata/README.md lists the settings.
+func (f *nodeFixture) newNode(settings string, changes ...func(*redis.Options)) *nodeFixture {
+	n := &nodeFixture{testEnv: f.testEnv, server: f.server}
+	n.routeTo(f)
+	o := &redis.Options{Addr: f.server.Addr(), Dialer: n.network.dial}
 	var wrap string
 	var behindSentinel bool
-	rest := s.set(split(settings), map[string]any{
+	rest := f.parseOptions(splitWords(settings), map[string]any{
 		"user": &o.Username, "password": &o.Password, "db": &o.DB, "name": &o.ClientName, "wrap": &wrap,
 		"sentinel": &behindSentinel,
 	})
@@ -148,42 +154,42 @@ func (s *subject) another(settings string, changes ...func(*redis.Options)) *sub
 	for _, change := range changes {
 		change(o)
 	}
-	n.program = redis.NewClient(o)
-	s.t.Cleanup(func() { _ = n.program.Close() })
+	n.appClient = redis.NewClient(o)
+	f.t.Cleanup(func() { _ = n.appClient.Close() })
 	client, known := map[string]redis.UniversalClient{
-		"":          n.program,
-		"client":    struct{ *redis.Client }{n.program},
-		"interface": struct{ redis.UniversalClient }{n.program},
-		"twice":     &struct{ redis.UniversalClient }{struct{ *redis.Client }{n.program}},
+		"":          n.appClient,
+		"client":    struct{ *redis.Client }{n.appClient},
+		"interface": struct{ redis.UniversalClient }{n.appClient},
+		"twice":     &struct{ redis.UniversalClient }{struct{ *redis.Client }{n.appClient}},
 	}[wrap]
-	require.Equal(s.t, s.at+"the wrapper "+wrap+" is known", known, true)
-	return n.of(client, strings.Join(rest, " "))
+	require.Equal(f.t, f.failurePrefix+"the wrapper "+wrap+" is known", known, true)
+	return n.replaceNode(client, strings.Join(rest, " "))
 }
 
-// of replaces the node by one of this client.
-func (s *subject) of(client redis.UniversalClient, settings string) *subject {
-	s.remake = func() { s.of(client, settings) }
-	s.nodes++
-	o := Options{Timeout: ample, Name: fmt.Sprint("node", s.nodes), Rules: protocol.Rules{MaxTTL: time.Minute, N: 3}}
-	o.OnStatusChange = func(_ string, err error) { s.told.add(err) }
-	o.OnEvictionPolicy = func(_ string, err error) { s.warned.add(err) }
-	o.OnReplicas = func(_ string, err error) { s.warnedOfReplicas.add(err) }
-	o.OnReleaseAbandoned = func(_ protocol.Request, err error) { s.abandoned.add(err) }
-	if s.simulated {
-		o.Timeout = exact
+// replaceNode replaces the fixture's node with a new one that uses client, and returns the fixture.
+func (f *nodeFixture) replaceNode(client redis.UniversalClient, settings string) *nodeFixture {
+	f.recreateNode = func() { f.replaceNode(client, settings) }
+	f.nodeCount++
+	o := Options{Timeout: realNodeTimeout, Name: fmt.Sprint("node", f.nodeCount), Rules: protocol.Rules{MaxTTL: time.Minute, N: 3}}
+	o.OnStatusChange = func(_ string, err error) { f.statusChanges.add(err) }
+	o.OnEvictionPolicy = func(_ string, err error) { f.evictionWarnings.add(err) }
+	o.OnReplicas = func(_ string, err error) { f.replicaWarnings.add(err) }
+	o.OnReleaseAbandoned = func(_ protocol.Request, err error) { f.abandonedReleases.add(err) }
+	if f.simulated {
+		o.Timeout = nodeTimeout
 	}
 	var peer, watching, serial, direct bool
-	unknown := s.set(split(settings), map[string]any{
+	unknown := f.parseOptions(splitWords(settings), map[string]any{
 		"timeout": &o.Timeout, "guard": &o.Guard, "fencing": &o.Fencing, "maxttl": &o.MaxTTL, "least": &o.MinQuarantine,
 		"stall": &o.StallTimeout, "n": &o.N, "lag": &o.Lag, "peer": &peer, "watching": &watching, "serial": &serial,
 		"direct": &direct,
 	})
-	require.Equal(s.t, s.at+"unknown settings", strings.Join(unknown, " "), "")
+	require.Equal(f.t, f.failurePrefix+"unknown settings", strings.Join(unknown, " "), "")
 	if peer {
-		o.Peers = s.list
+		o.Peers = f.peerGroup
 	}
 	if watching {
-		o.OnNeedsCatchUp = func() { s.told.add(nodeerror.ErrCatchingUp) }
+		o.OnNeedsCatchUp = func() { f.statusChanges.add(nodeerror.ErrCatchingUp) }
 	}
 	adapter := goredis.New(client, o.Timeout, 0)
 	if serial {
@@ -192,57 +198,60 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 	if direct {
 		adapter = directClient{Client: adapter}
 	}
-	s.Node = New(adapter, o)
-	s.hasGuard = o.Guard
-	s.t.Cleanup(s.Node.Close)
-	if s.monitorTimer != nil && !watching { // so that nothing happens between two lines
-		s.locked(func() { s.monitorTimer.Stop() })
+	f.Node = New(adapter, o)
+	f.hasGuard = o.Guard
+	f.t.Cleanup(f.Node.Close)
+	// Stop the periodic check, so that nothing happens between two lines of the test.
+	if f.monitorTimer != nil && !watching {
+		f.withLock(func() { f.monitorTimer.Stop() })
 	}
-	return s
+	return f
 }
 
-// addHook gives the program's client a hook, and replaces the node, which runs only the hooks that it was made with.
-func (s *subject) addHook(hook redis.Hook) {
-	s.program.AddHook(hook)
-	s.remake()
+// addHook adds a hook to the application's client. It recreates the node, because a node runs only the hooks that
+// existed when it was created.
+func (f *nodeFixture) addHook(hook redis.Hook) {
+	f.appClient.AddHook(hook)
+	f.recreateNode()
 }
 
-func (s *subject) locked(f func()) {
-	s.mu.Lock()
-	defer s.unlockAndRunCallbacks()
-	f()
+func (f *nodeFixture) withLock(fn func()) {
+	f.mu.Lock()
+	defer f.unlockAndRunCallbacks()
+	fn()
 }
 
-// command is executed for an administrator.
-func (s *subject) command(words ...any) any {
-	s.t.Helper()
-	v, err := s.server.Client().Do(s.t.Context(), words...).Result()
+// mustCommand runs a command directly on the server, bypassing the node, and returns the reply.
+func (f *nodeFixture) mustCommand(words ...any) any {
+	f.t.Helper()
+	v, err := f.server.Client().Do(f.t.Context(), words...).Result()
 	if err != nil && !errors.Is(err, redis.Nil) {
-		s.t.Fatalf("%s%v: %v", s.at, words, err)
+		f.t.Fatalf("%s%v: %v", f.failurePrefix, words, err)
 	}
 	return v
 }
 
-func (s *subject) info(section, field string) string {
-	return servercheck.InfoField(fmt.Sprint(s.command("INFO", section)), field)
+func (f *nodeFixture) infoField(section, field string) string {
+	return servercheck.InfoField(fmt.Sprint(f.mustCommand("INFO", section)), field)
 }
 
-// follow makes the server a replica of that of master.
-func (s *subject) follow(master *subject) {
-	s.do("REPLICAOF " + strings.Replace(master.server.Addr(), ":", " ", 1))
+// replicateFrom makes the fixture's server a replica of master's server.
+func (f *nodeFixture) replicateFrom(master *nodeFixture) {
+	f.run("REPLICAOF " + strings.Replace(master.server.Addr(), ":", " ", 1))
 }
 
 // demote makes the server a replica of a port that never answers, so it keeps its data.
-func (s *subject) demote() {
+func (f *nodeFixture) demote() {
 	master, err := net.Listen("tcp", "127.0.0.1:0")
-	require.Equal(s.t, "listen", err, nil)
-	s.t.Cleanup(func() { _ = master.Close() })
-	s.command("REPLICAOF", "127.0.0.1", master.Addr().(*net.TCPAddr).Port)
+	require.NoError(f.t, err)
+	f.t.Cleanup(func() { _ = master.Close() })
+	f.mustCommand("REPLICAOF", "127.0.0.1", master.Addr().(*net.TCPAddr).Port)
 }
 
-// eventually reports whether ok holds before patience ends.
-func eventually(ok func() bool) bool {
-	for end := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) {
+// pollUntil reports whether ok returns true within hangTimeout. Unlike require.Eventually it polls at a fixed interval,
+// which determines how far simulated time advances and how many requests an "until" line sends.
+func pollUntil(ok func() bool) bool {
+	for end := time.Now().Add(hangTimeout); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			return false
 		}
@@ -250,42 +259,48 @@ func eventually(ok func() bool) bool {
 	return true
 }
 
-// record collects what other goroutines report.
-type record[T any] struct {
-	mu  sync.Mutex
-	all []T
+// recorder is a concurrency-safe queue of values that other goroutines report.
+type recorder[T any] struct {
+	mu     sync.Mutex
+	values []T
 }
 
-func (r *record[T]) add(v T) {
+func (r *recorder[T]) add(v T) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.all = append(r.all, v)
+	r.values = append(r.values, v)
 }
 
-// take removes the oldest, at most n.
-func (r *record[T]) take(n int) (taken []T) {
+// take removes and returns up to n of the oldest values.
+func (r *recorder[T]) take(n int) (taken []T) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n = min(n, len(r.all))
-	taken, r.all = r.all[:n:n], r.all[n:]
+	n = min(n, len(r.values))
+	taken = r.values[:n:n]
+	r.values = r.values[n:]
 	return taken
 }
 
-// next waits for the oldest. It returns the zero value if none comes.
-func (r *record[T]) next() (v T) {
+// waitForNext removes and returns the oldest value. It returns the zero value if none arrives within hangTimeout.
+func (r *recorder[T]) waitForNext() (v T) {
 	var taken []T
-	if eventually(func() bool { taken = r.take(1); return len(taken) > 0 }) {
+	arrived := pollUntil(func() bool {
+		taken = r.take(1)
+		return len(taken) > 0
+	})
+	if arrived {
 		v = taken[0]
 	}
 	return v
 }
 
-func (r *record[T]) drain() []T { return r.take(1 << 30) }
+// drain removes and returns all values.
+func (r *recorder[T]) drain() []T { return r.take(1 << 30) }
 
-// goroutines counts the goroutines of this package, its subpackages, the goredis adapter and go-redis. It ignores
+// countGoroutines counts the goroutines of this package, its subpackages, the goredis adapter and go-redis. It ignores
 // tests, servers, and the runtime's cleanup of a garbage-collected go-redis pool. A test that calls it cannot run
 // in parallel.
-func goroutines() (count int) {
+func countGoroutines() (count int) {
 	// Stack traces include file paths, so the first pattern matches this package as well as its subpackages.
 	counted := []string{"internal/redis/transport/", "internal/redis/goredis.", "redis/go-redis/"}
 	ignored := []string{"transport.Test", "redlocktest.", "maintnotifications.", "runtime.runCleanups"}

@@ -9,29 +9,30 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// While a lane is left, the timer of the sweep keeps the Router from becoming garbage.
-func TestLaneOfARestingRouterEnds(t *testing.T) {
+// A lane (see proxy_test.go) must eventually be closed even while its Router is resting. Otherwise the sweep timer
+// would keep the Router from being garbage collected.
+func TestRestingRouterClosesItsLanes(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		r := NewRouter(goredis.New(s.program, s.options.Timeout, 0), Options{Timeout: s.options.Timeout})
+	runSimulated(t, func(f *nodeFixture) {
+		r := NewRouter(goredis.New(f.appClient, f.options.Timeout, 0), Options{Timeout: f.options.Timeout})
 		defer r.Close()
 		r.facts.AssumeProxy()
 		r.recordSilence()
-		s.do("pause")
+		f.run("pause")
 		// The Node's own timer ends with the shortest TTL, because the circuit is open by then.
 		for _, ttl := range []time.Duration{2 * time.Second, time.Minute, time.Minute, time.Minute} {
-			acquire := s.request(split("acquire k " + ttl.String()))
+			acquire := f.parseRequest(splitWords("acquire k " + ttl.String()))
 			acquire.TTL = ttl
 			r.Send(acquire, func(protocol.Reply) {})
-			s.do("sleep 200ms")
+			f.run("sleep 200ms")
 		}
-		s.do("sleep 5s")
+		f.run("sleep 5s")
 		for !r.Rest(func() {}) {
-			s.do("sleep 7ms")
+			f.run("sleep 7ms")
 		}
-		require.Equal(s.t, "lanes at first", len(r.shardNodes()), 1)
-		s.do("sleep 10m")
-		require.Equal(s.t, "lanes in the end", len(r.shardNodes()), 0)
-		s.do("continue")
+		require.Equal(f.t, "lanes when Rest succeeds", len(r.shardNodes()), 1)
+		f.run("sleep 10m")
+		require.Equal(f.t, "lanes after 10 minutes", len(r.shardNodes()), 0)
+		f.run("continue")
 	})
 }

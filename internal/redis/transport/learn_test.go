@@ -10,70 +10,75 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// R9: what a node learns about its server, what it asks for, and whom it tells.
+// These tests cover R9: what a node reads from its server, and which callbacks it then calls. An epoch is the restart
+// guard's record on a server. The handshake reads it with an Admit request, and the periodic check with a Watch
+// request.
 
 // noEpoch is the result of an Admit or a Watch on an empty server.
 var noEpoch = []any{int64(0), int64(0), int64(0)}
 
-func TestWhatThePeriodicCheckAsks(t *testing.T) {
+// Each row gives the number of commands of each kind that the periodic check sends in two seconds.
+func TestPeriodicCheckCommands(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		settings                  string
-		evicts, lacksInfo         bool
-		policies, watches, counts int
+		settings                                 string
+		evicts, lacksInfo                        bool
+		policyReads, watches, evictionCountReads int
 	}{
-		{settings: "", policies: 2},
-		{settings: "maxttl=1s", policies: 2},
-		{settings: "", evicts: true, policies: 2, counts: 2},
-		{settings: "guard", evicts: true, policies: 2, watches: 2},
-		{settings: "guard witness", evicts: true, lacksInfo: true, policies: 2, watches: 2, counts: 2},
-		{settings: "guard maxttl=4s", policies: 4, watches: 4},
-		{settings: "guard maxttl=1ms", policies: 100, watches: 100},
-		{settings: "guard cluster", policies: 2, watches: 2},
+		{settings: "", policyReads: 2},
+		{settings: "maxttl=1s", policyReads: 2},
+		{settings: "", evicts: true, policyReads: 2, evictionCountReads: 2},
+		{settings: "guard", evicts: true, policyReads: 2, watches: 2},
+		{settings: "guard witness", evicts: true, lacksInfo: true, policyReads: 2, watches: 2, evictionCountReads: 2},
+		{settings: "guard maxttl=4s", policyReads: 4, watches: 4},
+		{settings: "guard maxttl=1ms", policyReads: 100, watches: 100},
+		{settings: "guard cluster", policyReads: 2, watches: 2},
 		{settings: "cluster"},
 		{settings: "besteffort"},
 		{settings: "besteffort sentinel"},
 	} {
-		faked(t, c.settings+" watching", func(f *fake) {
+		runWithFakes(t, c.settings+" watching", func(f *fakeFixture) {
 			if c.evicts {
-				f.master.answer("info memory", "maxmemory:1\r\nmaxmemory_policy:volatile-lru")
+				f.master.stubReplies("info memory", "maxmemory:1\r\nmaxmemory_policy:volatile-lru")
 			}
 			if c.lacksInfo {
-				f.master.answer("missing commands", []any{"INFO"})
+				f.master.stubReplies("missing commands", []any{"INFO"})
 			}
-			f.connected()
-			f.do("sleep 2010ms")
-			f.wantCount("info memory", c.policies)
-			f.wantCount("watch", c.watches)
-			f.wantCount("info stats", c.counts)
-			f.wantCount("connect", 0)
+			f.connectAndClearEvents()
+			f.run("sleep 2010ms")
+			f.requireEventCount("info memory", c.policyReads)
+			f.requireEventCount("watch", c.watches)
+			f.requireEventCount("info stats", c.evictionCountReads)
+			f.requireEventCount("connect", 0)
 		})
 	}
 }
 
-func TestEachNewEvictionPolicyIsToldOnce(t *testing.T) {
+func TestEachNewEvictionPolicyIsReportedOnce(t *testing.T) {
 	t.Parallel()
-	setPolicy := func(f *fake, policy string) {
-		f.master.answer("info memory", "maxmemory:1\r\nmaxmemory_policy:"+policy)
-		f.do("sleep 1s")
-		f.do("3x check -> none")
+	setPolicy := func(f *fakeFixture, policy string) {
+		f.master.stubReplies("info memory", "maxmemory:1\r\nmaxmemory_policy:"+policy)
+		f.run("sleep 1s")
+		f.run("3x check -> none")
 	}
-	faked(t, "watching", func(f *fake) {
+	runWithFakes(t, "watching", func(f *fakeFixture) {
 		setPolicy(f, "volatile-lru")
-		f.do(`warned -> error "it stops voting:"`)
+		f.run(`warned -> error "it stops voting:"`)
 		setPolicy(f, "allkeys-lru")
-		f.do(`warned -> error "may lose locks with a TTL above the MaxTTL"`)
-		f.forget()
-		f.master.answer("info memory", errOutOfMemory)
-		f.do("sleep 1s")
-		f.wantCount("connect", 0)
+		f.run(`warned -> error "may lose locks with a TTL above the MaxTTL"`)
+		f.clearEvents()
+		f.master.stubReplies("info memory", errOutOfMemory)
+		f.run("sleep 1s")
+		f.requireEventCount("connect", 0)
 		setPolicy(f, "noeviction")
-		f.do("warned -> none")
+		f.run("warned -> none")
 	})
-	faked(t, "mute", func(f *fake) { setPolicy(f, "volatile-lru") })
+	runWithFakes(t, "nocallbacks", func(f *fakeFixture) { setPolicy(f, "volatile-lru") })
 }
 
-func TestWhomThePeriodicCheckTells(t *testing.T) {
+// Two periodic checks get the same result. The columns count the calls of OnNeedsCatchUp, OnMajorityMissing and
+// OnNewEpoch.
+func TestPeriodicCheckCallbacks(t *testing.T) {
 	t.Parallel()
 	quarantine := []any{"quarantine", "9000"}
 	for _, c := range []struct {
@@ -81,110 +86,117 @@ func TestWhomThePeriodicCheckTells(t *testing.T) {
 		result                               any
 		catchUps, majorityMissing, newEpochs int
 	}{
-		{"the same epoch", votesWithFloor(7), 0, 0, 0},
-		{"another epoch", votesWithFloor(8), 0, 0, 1},
-		{"a quarantine", abstains(quarantine...), 0, 2, 0},
+		{"the same epoch", votingStatusWithFloor(7), 0, 0, 0},
+		{"another epoch", votingStatusWithFloor(8), 0, 0, 1},
+		{"a quarantine", abstainingStatus(quarantine...), 0, 2, 0},
+		// The fields of a result are MaxTTL, whether the node votes, longest TTL, long-lock TTL, and reason.
 		{"a quarantine with another MaxTTL", []any{int64(5000), int64(0), int64(5000), int64(0), quarantine}, 2, 2, 0},
 		{"a quarantine with long locks", []any{int64(60000), int64(0), int64(60000), int64(1), quarantine}, 2, 2, 0},
 		{"the end of a quarantine", []any{"behind"}, 2, 1, 0}, // The vote of the handshake counts for two seconds.
 		{"a promotion", []any{"double"}, 0, 1, 0},
 		{"an error", errOutOfMemory, 0, 0, 0},
 	} {
-		faked(t, "guard watching n=1", func(f *fake) {
+		runWithFakes(t, "guard watching n=1", func(f *fakeFixture) {
 			f.t.Log(c.name)
-			f.connected()
-			f.master.answer("watch", c.result)
-			f.do("sleep 2500ms")
-			f.wantCount("needs catch-up", c.catchUps)
-			f.wantCount("majority missing", c.majorityMissing)
-			f.wantCount("new epoch", c.newEpochs)
-			f.wantCount("admit", 0)
+			f.connectAndClearEvents()
+			f.master.stubReplies("watch", c.result)
+			f.run("sleep 2500ms")
+			f.requireEventCount("needs catch-up", c.catchUps)
+			f.requireEventCount("majority missing", c.majorityMissing)
+			f.requireEventCount("new epoch", c.newEpochs)
+			f.requireEventCount("admit", 0)
 		})
 	}
 }
 
-// R19: a whole quarantine may pass while a client is cut off, and its long locks must then be checked.
+// R19: a whole quarantine may pass while a client is partitioned, and its long locks must then be verified. So the
+// periodic check reports a new epoch even if a handshake saw it first.
 func TestNewEpochAtAHandshakeIsLeftToThePeriodicCheck(t *testing.T) {
 	t.Parallel()
-	faked(t, "guard watching", func(f *fake) {
-		f.connected()
-		f.master.answer("admit", votesWithFloor(8))
-		f.master.answer("watch", votesWithFloor(8))
-		f.connected()
-		f.do("sleep 2500ms")
-		f.wantTimes("new epoch", "1s")
+	runWithFakes(t, "guard watching", func(f *fakeFixture) {
+		f.connectAndClearEvents()
+		f.master.stubReplies("admit", votingStatusWithFloor(8))
+		f.master.stubReplies("watch", votingStatusWithFloor(8))
+		f.connectAndClearEvents()
+		f.run("sleep 2500ms")
+		f.requireEventTimes("new epoch", "1s")
 	})
+	// An epoch that this client has created with a successful bootstrap (result 1) is not reported as new.
 	for result, newEpochs := range map[int64]int{1: 0, 0: 1} {
-		bootstrap := func(f *fake) {
-			f.master.answer("admit", noEpoch)
-			f.master.answer("vouch", result)
-			f.sendShared(protocol.Vouch{Identity: "first", Floor: 7, MaxTTL: time.Hour}.Request())
+		bootstrap := func(f *fakeFixture) {
+			f.master.stubReplies("admit", noEpoch)
+			f.master.stubReplies("vouch", result)
+			f.sendSharedAndWait(protocol.Vouch{Identity: "first", Floor: 7, MaxTTL: time.Hour}.Request())
 		}
-		faked(t, "guard peer", func(f *fake) {
+		runWithFakes(t, "guard peer", func(f *fakeFixture) {
 			bootstrap(f)
-			require.Equal(f.t, "the node counts as a voter", !f.list.Epochs.MajorityIsMissing(1), result == 1)
+			require.Equal(f.t, "the node counts as a voter", !f.peerGroup.Epochs.MajorityIsMissing(1), result == 1)
 		})
 		// This node has no peers, so that ExpectEpoch depends only on the result of the bootstrap.
-		faked(t, "guard watching", func(f *fake) {
+		runWithFakes(t, "guard watching", func(f *fakeFixture) {
 			bootstrap(f)
 			require.Equal(f.t, "the MaxTTL is that of the bootstrap", f.MaxTTL() == time.Hour, result == 1)
-			f.do("sleep 1500ms")
-			require.Equal(f.t, "its epoch is expected", protocol.WatchOf(&f.take("watch")[0].req).ExpectEpoch, result == 1)
-			f.wantCount("new epoch", newEpochs)
+			f.run("sleep 1500ms")
+			require.Equal(f.t, "ExpectEpoch", protocol.WatchOf(&f.takeEvents("watch")[0].req).ExpectEpoch, result == 1)
+			f.requireEventCount("new epoch", newEpochs)
 		})
 	}
 }
 
-// A quarantine would make Bootstrap refuse the server, so an empty one gets none until it is needed for locks.
-func TestWhatMakesAnEmptyServerCountAsHavingLostItsData(t *testing.T) {
+// Bootstrap refuses a quarantined server. A handshake therefore sets ExpectEpoch, which quarantines an empty server,
+// only after a lock was requested or the server was seen with an epoch.
+func TestWhenEmptyServerCountsAsDataLoss(t *testing.T) {
 	t.Parallel()
 	for line, hasLostData := range map[string]bool{
 		"acquire k mine": true, "poll k A": true, "slots {s}:permit mine": true,
 		"extend k mine": false, "inspect k": false, "release k mine": false,
 	} {
-		faked(t, "guard", func(f *fake) {
-			f.master.answer("admit", noEpoch)
-			f.master.answer(split(line)[0], []any{"new"})
-			f.do(line)
-			f.forget()
-			f.do("check -> none")
-			require.Equal(f.t, line, protocol.AdmitOf(&f.take("admit")[0].req).ExpectEpoch, hasLostData)
+		runWithFakes(t, "guard", func(f *fakeFixture) {
+			f.master.stubReplies("admit", noEpoch)
+			f.master.stubReplies(splitWords(line)[0], []any{"new"})
+			f.run(line)
+			f.clearEvents()
+			f.run("check -> none")
+			require.Equal(f.t, line, protocol.AdmitOf(&f.takeEvents("admit")[0].req).ExpectEpoch, hasLostData)
 		})
 	}
-	faked(t, "guard", func(f *fake) {
-		f.do("2x check -> none")
-		admits := f.take("admit")
-		require.Equal(f.t, "at first", protocol.AdmitOf(&admits[0].req).ExpectEpoch, false)
-		require.Equal(f.t, "after it was seen with an epoch", protocol.AdmitOf(&admits[1].req).ExpectEpoch, true)
+	runWithFakes(t, "guard", func(f *fakeFixture) {
+		f.run("2x check -> none")
+		admits := f.takeEvents("admit")
+		require.Equal(f.t, "ExpectEpoch in the first handshake", protocol.AdmitOf(&admits[0].req).ExpectEpoch, false)
+		require.Equal(f.t, "ExpectEpoch once an epoch was seen", protocol.AdmitOf(&admits[1].req).ExpectEpoch, true)
 	})
 }
 
+// Each periodic check of an empty server sends back the record that the server last returned, which shows how long the
+// server has been observed. An error does not discard the record.
 func TestTimeWatchedCountsTowardsTheFirstQuarantine(t *testing.T) {
 	t.Parallel()
-	faked(t, "guard watching", func(f *fake) {
+	runWithFakes(t, "guard watching", func(f *fakeFixture) {
 		watched := []any{int64(0), int64(0), int64(0), int64(0), "record"}
-		f.master.answer("admit", noEpoch, watched, errOutOfMemory, watched)
-		f.master.answer("watch", noEpoch)
-		f.connected()
-		f.do("sleep 3500ms")
+		f.master.stubReplies("admit", noEpoch, watched, errOutOfMemory, watched)
+		f.master.stubReplies("watch", noEpoch)
+		f.connectAndClearEvents()
+		f.run("sleep 3500ms")
 		var records []string
-		for _, event := range f.take("admit") {
+		for _, event := range f.takeEvents("admit") {
 			admit := protocol.AdmitOf(&event.req)
-			require.Equal(f.t, "it gives a head start", admit.GivesHeadStart, true)
+			require.Equal(f.t, "GivesHeadStart", admit.GivesHeadStart, true)
 			records = append(records, admit.WatchRecord)
 		}
 		require.Equal(f.t, "the records", fmt.Sprintf("%q", records), `["" "record" "record"]`)
-		f.do("told -> none")
+		f.run("told -> none")
 	})
 }
 
-// If all nodes lose their data, only clients that know a raised MaxTTL can restore it.
-func TestGrantAboveTheMaxTTLHasTheNodeAskForIt(t *testing.T) {
+// A grant above the known MaxTTL of one minute suggests that the MaxTTL was raised, so the node reads it with a Watch.
+// If all nodes lose their data, only clients that know the new value can restore it.
+func TestGrantAboveMaxTTLRefreshesMaxTTL(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		settings, line string
 		longLockTTL    int64
-		asks           bool
+		wantWatch      bool
 	}{
 		{"guard", "acquire k mine ttl=61s -> granted", 0, true},
 		{"guard", "acquireall a,b us ttl=61s -> granted", 0, true},
@@ -193,13 +205,13 @@ func TestGrantAboveTheMaxTTLHasTheNodeAskForIt(t *testing.T) {
 		{"guard", "acquire k mine ttl=61s -> unknown error", 0, false},
 		{"", "acquire k mine ttl=61s -> granted", 0, false},
 	} {
-		faked(t, c.settings, func(f *fake) {
-			f.master.answer("admit", []any{int64(60000), int64(1), int64(60000), c.longLockTTL})
-			if split(c.line)[5] == "unknown" {
-				f.master.answer("acquire", errOutOfMemory)
+		runWithFakes(t, c.settings, func(f *fakeFixture) {
+			f.master.stubReplies("admit", []any{int64(60000), int64(1), int64(60000), c.longLockTTL})
+			if splitWords(c.line)[5] == "unknown" {
+				f.master.stubReplies("acquire", errOutOfMemory)
 			}
-			f.do(c.line)
-			f.wantCount("watch", countIf(c.asks))
+			f.run(c.line)
+			f.requireEventCount("watch", oneIf(c.wantWatch))
 		})
 	}
 }
@@ -207,29 +219,29 @@ func TestGrantAboveTheMaxTTLHasTheNodeAskForIt(t *testing.T) {
 func TestRejoinChecksOnlyANodeThatDoesNotVote(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		admit             []any
-		watches           []any
-		sent              int
-		needsCatchUp      bool
-		endsWithItsCaller bool
+		admit        []any
+		watches      []any
+		wantWatches  int
+		needsCatchUp bool
+		watchHangs   bool
 	}{
-		{admit: votesWithFloor(7), watches: []any{[]any{"behind"}}},
-		{admit: abstains("behind"), watches: []any{[]any{"behind"}}, sent: 1, needsCatchUp: true},
-		{admit: abstains("behind"), watches: []any{abstains("quarantine", "9000")}, sent: 1},
-		{admit: abstains("behind"), watches: []any{[]any{"new"}, []any{"behind"}}, sent: 3, needsCatchUp: true},
-		{admit: abstains("behind"), watches: []any{[]any{"behind"}}, sent: 1, endsWithItsCaller: true},
+		{admit: votingStatusWithFloor(7), watches: []any{[]any{"behind"}}},
+		{admit: abstainingStatus("behind"), watches: []any{[]any{"behind"}}, wantWatches: 1, needsCatchUp: true},
+		{admit: abstainingStatus("behind"), watches: []any{abstainingStatus("quarantine", "9000")}, wantWatches: 1},
+		{admit: abstainingStatus("behind"), watches: []any{[]any{"new"}, []any{"behind"}}, wantWatches: 3, needsCatchUp: true},
+		{admit: abstainingStatus("behind"), watches: []any{[]any{"behind"}}, wantWatches: 1, watchHangs: true},
 	} {
-		faked(t, "guard", func(f *fake) {
-			f.master.answer("admit", c.admit)
-			f.master.answer("watch", c.watches...)
-			if c.endsWithItsCaller {
-				f.master.delay("watch", forever)
+		runWithFakes(t, "guard", func(f *fakeFixture) {
+			f.master.stubReplies("admit", c.admit)
+			f.master.stubReplies("watch", c.watches...)
+			if c.watchHangs {
+				f.master.delayReplies("watch", forever)
 			}
-			f.connected()
-			ctx, cancel := context.WithTimeout(f.t.Context(), exact/2)
+			f.connectAndClearEvents()
+			ctx, cancel := context.WithTimeout(f.t.Context(), nodeTimeout/2)
 			defer cancel()
-			require.Equal(f.t, "it needs a catch-up", f.Rejoin(ctx), c.needsCatchUp)
-			f.wantCount("watch", c.sent)
+			require.Equal(f.t, "Rejoin reports that a catch-up is needed", f.Rejoin(ctx), c.needsCatchUp)
+			f.requireEventCount("watch", c.wantWatches)
 		})
 	}
 }
@@ -237,19 +249,20 @@ func TestRejoinChecksOnlyANodeThatDoesNotVote(t *testing.T) {
 // A wrong MaxTTL on an empty node could shut other clients out, so the node must not guess it.
 func TestEmptyServerGetsAnEpochOnlyWhenTheMaxTTLIsKnown(t *testing.T) {
 	t.Parallel()
-	faked(t, "guard peer", func(f *fake) {
-		f.master.answer("admit", noEpoch)
-		f.do("acquire k mine")
-		require.Equal(f.t, "alone", protocol.AdmitOf(&f.take("admit")[0].req).ExpectEpoch, false)
-		newFake(f.stage, newFakeServer("second"), "guard peer").connected()
-		f.do("check -> none")
-		require.Equal(f.t, "after another node has reported", protocol.AdmitOf(&f.take("admit")[0].req).ExpectEpoch, true)
+	runWithFakes(t, "guard peer", func(f *fakeFixture) {
+		f.master.stubReplies("admit", noEpoch)
+		f.run("acquire k mine")
+		require.Equal(f.t, "ExpectEpoch before any node has reported", protocol.AdmitOf(&f.takeEvents("admit")[0].req).ExpectEpoch, false)
+		newFakeFixture(f.testEnv, newFakeServer("second"), "guard peer").connectAndClearEvents()
+		f.run("check -> none")
+		require.Equal(f.t, "after another node has reported", protocol.AdmitOf(&f.takeEvents("admit")[0].req).ExpectEpoch, true)
 	})
 }
 
+// A fleet of one node counts as new if its server is empty, but not if the request fails.
 func TestWhichRepliesShowThatAFleetIsNew(t *testing.T) {
 	t.Parallel()
-	isNew := func(f *fake) bool {
+	isNew := func(f *fakeFixture) bool {
 		_, isNew := f.NewFor()
 		return isNew
 	}
@@ -257,23 +270,23 @@ func TestWhichRepliesShowThatAFleetIsNew(t *testing.T) {
 		answer  any
 		isEmpty bool
 	}{{noEpoch, true}, {errOutOfMemory, false}} {
-		faked(t, "n=1", func(f *fake) {
-			f.master.answer("admit", c.answer)
-			f.do("admit")
+		runWithFakes(t, "n=1", func(f *fakeFixture) {
+			f.master.stubReplies("admit", c.answer)
+			f.run("admit")
 			require.Equal(f.t, fmt.Sprint("new after ", c.answer), isNew(f), c.isEmpty)
 		})
 	}
-	// A node that this client has let vote, and that is in quarantine again, has lost its data.
+	// If this client has completed a node's catch-up and the node abstains again, the node has lost its data.
 	for _, c := range []struct {
 		step     protocol.LongLockStep
 		answer   any
 		hasVoted bool
-	}{{"", int64(1), true}, {"", errOutOfMemory, false}, {protocol.ProbeBeforeCopy, int64(1), false}} {
-		faked(t, "guard n=1", func(f *fake) {
-			f.master.answer("admit", abstains("behind"))
-			f.master.answer("settle", c.answer)
-			f.sendShared(protocol.Settle{LongLockTTL: time.Hour, LongLockStep: c.step}.Request())
-			f.connected()
+	}{{"", resultGranted, true}, {"", errOutOfMemory, false}, {protocol.ProbeBeforeCopy, resultGranted, false}} {
+		runWithFakes(t, "guard n=1", func(f *fakeFixture) {
+			f.master.stubReplies("admit", abstainingStatus("behind"))
+			f.master.stubReplies("settle", c.answer)
+			f.sendSharedAndWait(protocol.Settle{LongLockTTL: time.Hour, LongLockStep: c.step}.Request())
+			f.connectAndClearEvents()
 			require.Equal(f.t, fmt.Sprintf("new after %+v", c), isNew(f), !c.hasVoted)
 		})
 	}
@@ -282,26 +295,27 @@ func TestWhichRepliesShowThatAFleetIsNew(t *testing.T) {
 // A server that evicts all the time must not get a new connection, or an Admit, for every batch.
 func TestOnlyThePeriodicCheckStartsTheQuarantineAfterAnEviction(t *testing.T) {
 	t.Parallel()
-	faked(t, "guard watching client=slot", func(f *fake) {
-		f.connected()
-		f.master.answer("acquire", []any{"evicted"})
-		f.master.answer("watch", []any{"evicted"})
-		f.do("acquire k mine -> unknown quarantine")
-		f.do("sleep 1500ms")
-		f.wantTimes("admit", "1s")
-		f.wantCount("connect", 0)
+	runWithFakes(t, "guard watching client=slot", func(f *fakeFixture) {
+		f.connectAndClearEvents()
+		f.master.stubReplies("acquire", []any{"evicted"})
+		f.master.stubReplies("watch", []any{"evicted"})
+		f.run("acquire k mine -> unknown quarantine")
+		f.run("sleep 1500ms")
+		f.requireEventTimes("admit", "1s")
+		f.requireEventCount("connect", 0)
 	})
 }
 
+// Two of three nodes vote, so the empty third node must have lost its data. Rejoin sets ExpectEpoch to quarantine it.
 func TestEmptyNodeThatRejoinsGetsItsQuarantine(t *testing.T) {
 	t.Parallel()
-	faked(t, "guard peer", func(f *fake) {
-		f.master.answer("admit", noEpoch)
-		f.connected()
+	runWithFakes(t, "guard peer", func(f *fakeFixture) {
+		f.master.stubReplies("admit", noEpoch)
+		f.connectAndClearEvents()
 		for _, runID := range []string{"second", "third"} {
-			newFake(f.stage, newFakeServer(runID), "guard peer").connected()
+			newFakeFixture(f.testEnv, newFakeServer(runID), "guard peer").connectAndClearEvents()
 		}
 		f.Rejoin(f.t.Context())
-		require.Equal(f.t, "it expects an epoch", protocol.WatchOf(&f.take("watch")[0].req).ExpectEpoch, true)
+		require.Equal(f.t, "ExpectEpoch", protocol.WatchOf(&f.takeEvents("watch")[0].req).ExpectEpoch, true)
 	})
 }

@@ -1,4 +1,4 @@
 package transport_test
 
-// The tests inside the package get their nodes through this import, which they cannot have themselves.
+// This import supplies the test servers. The in-package tests cannot import it themselves because of an import cycle.
 import _ "github.com/quorumlock/redlock/internal/test/testnode/link"

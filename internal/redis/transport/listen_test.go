@@ -11,43 +11,44 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// To stop works at once in any state, and leaves nothing.
+// Stopping a subscription takes effect immediately in every state, leaks no goroutine, and is idempotent.
 func TestListenStops(t *testing.T) {
 	t.Parallel()
 	for name, lines := range map[string][]string{
-		"up": {"sleep 1s"}, "at once": nil, "down": {"kill", "sleep 1s"}, "cut": {"cut", "sleep 50ms"}, "hung": {"pause", "sleep 50ms"},
+		"up": {"sleep 1s"}, "starting": nil, "down": {"kill", "sleep 1s"}, "partitioned": {"cut", "sleep 50ms"}, "hung": {"pause", "sleep 50ms"},
 	} {
-		simulated(t, func(s *subject) {
+		runSimulated(t, func(f *nodeFixture) {
 			for _, line := range append([]string{"listen"}, lines...) {
-				s.try(line) // do would let it subscribe first
+				f.runUnchecked(line) // Unlike run, this does not wait for the subscription to start.
 			}
-			s.unlisten()
-			s.locked(s.workers.stopIdle) // An idle worker would wait for more work.
+			f.unlisten()
+			f.withLock(f.workers.stopIdle) // An idle worker would wait for more work.
 			began := time.Now()
-			s.goroutines.Wait()
-			require.Equal(s.t, name+": time to end", time.Since(began), 0)
-			s.unlisten()
+			f.goroutines.Wait()
+			require.Equal(f.t, name+": time to end", time.Since(began), 0)
+			f.unlisten()
 		})
 	}
 }
 
+// A plain client can subscribe. For cluster clients and wrapped clients, Listen returns false ("deaf").
 func TestWhichClientsListen(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s.another("", func(o *redis.Options) { // go-redis does not accept this a second time
+	runSimulated(t, func(f *nodeFixture) {
+		f.newNode("", func(o *redis.Options) { // go-redis does not accept this configuration a second time.
 			o.MaintNotificationsConfig = &maintnotifications.Config{
 				Mode: maintnotifications.ModeEnabled, EndpointType: maintnotifications.EndpointTypeNone,
 			}
-		}).do("listen -> none")
-		cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{s.server.Addr()}, Dialer: s.wire.dial})
-		defer cluster.Close() // otherwise the garbage collector does, outside the bubble
-		s.of(cluster, "").do("listen -> deaf")
-		s.another("wrap=interface").do("listen -> deaf")
+		}).run("listen -> none")
+		cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{f.server.Addr()}, Dialer: f.network.dial})
+		defer cluster.Close() // Otherwise the garbage collector would close it outside the bubble.
+		f.replaceNode(cluster, "").run("listen -> deaf")
+		f.newNode("wrap=interface").run("listen -> deaf")
 	})
 }
 
-// message writes a message as publish in messages.lua does.
-func message(parts ...string) (text string) {
+// encodeMessage encodes a message in the same way as the function publish in messages.lua.
+func encodeMessage(parts ...string) (text string) {
 	for _, p := range parts {
 		text += fmt.Sprint(len(p), ":", p)
 	}

@@ -14,78 +14,79 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// network makes the connections of a client, and sees what is written to them.
-type network struct {
-	open   atomic.Int64               // counts the connections that are not closed
-	to     atomic.Pointer[[]*subject] // new connections lead to their servers, in turn
-	turn   atomic.Int64
-	takes  atomic.Int64           // how long each write does, as on a busy machine
-	tear   atomic.Pointer[string] // a write breaks off before these bytes, and so does its connection
-	dials  record[time.Time]
-	writes record[parcel]
+// testNetwork dials the connections of a client, records their writes, and injects faults.
+type testNetwork struct {
+	openConns   atomic.Int64                   // the number of open connections
+	targets     atomic.Pointer[[]*nodeFixture] // the fixtures whose servers get new connections, round-robin
+	targetIndex atomic.Int64
+	writeDelay  atomic.Int64           // the duration of each write, as on an overloaded machine
+	breakBefore atomic.Pointer[string] // if set, the connection breaks just before these bytes
+	dials       recorder[time.Time]
+	writes      recorder[recordedWrite]
 }
 
-type parcel struct {
+type recordedWrite struct {
 	at   time.Time
 	data string
 }
 
-// lead makes the address of the node lead to other servers. Open connections stay.
-func (s *subject) lead(to ...*subject) {
-	s.wire.to.Store(&to)
-	s.wire.turn.Store(-1)
+// routeTo distributes new connections round-robin over the servers of the given fixtures. Open connections are not
+// affected.
+func (f *nodeFixture) routeTo(to ...*nodeFixture) {
+	f.network.targets.Store(&to)
+	f.network.targetIndex.Store(-1)
 }
 
-func (w *network) dial(ctx context.Context, network, _ string) (net.Conn, error) {
-	w.dials.add(time.Now())
-	to := *w.to.Load()
-	o := to[int(w.turn.Add(1))%len(to)].server.Options()
+func (n *testNetwork) dial(ctx context.Context, network, _ string) (net.Conn, error) {
+	n.dials.add(time.Now())
+	to := *n.targets.Load()
+	o := to[int(n.targetIndex.Add(1))%len(to)].server.Options()
 	if o.Dialer == nil {
 		o.Dialer = new(net.Dialer).DialContext
 	}
 	conn, err := o.Dialer(ctx, network, o.Addr)
 	if err == nil {
-		w.open.Add(1)
+		n.openConns.Add(1)
 	}
-	if socket, ok := conn.(syscall.Conn); ok { // go-redis looks at it
+	if socket, ok := conn.(syscall.Conn); ok { // go-redis uses the socket for health checks.
 		return struct {
-			tapped
+			recordingConn
 			syscall.Conn
-		}{tapped{conn, w}, socket}, err
+		}{recordingConn{conn, n}, socket}, err
 	}
-	return tapped{conn, w}, err
+	return recordingConn{conn, n}, err
 }
 
-type tapped struct {
+type recordingConn struct {
 	net.Conn
-	wire *network
+	network *testNetwork
 }
 
-func (c tapped) Close() error {
-	c.wire.open.Add(-1)
+func (c recordingConn) Close() error {
+	c.network.openConns.Add(-1)
 	return c.Conn.Close()
 }
 
-func (c tapped) Write(p []byte) (int, error) {
-	time.Sleep(time.Duration(c.wire.takes.Load()))
+func (c recordingConn) Write(p []byte) (int, error) {
+	time.Sleep(time.Duration(c.network.writeDelay.Load()))
 	data := string(p)
-	c.wire.writes.add(parcel{time.Now(), data})
-	if tear := c.wire.tear.Load(); tear != nil && strings.Contains(data, *tear) {
-		c.wire.tear.Store(nil)
-		n, _ := c.Conn.Write(p[:strings.Index(data, *tear)])
-		time.Sleep(time.Millisecond) // what was sent is executed
+	c.network.writes.add(recordedWrite{time.Now(), data})
+	if tear := c.network.breakBefore.Load(); tear != nil && strings.Contains(data, *tear) {
+		c.network.breakBefore.Store(nil)
+		written, _ := c.Conn.Write(p[:strings.Index(data, *tear)])
+		time.Sleep(time.Millisecond) // Let the server execute the part that was sent.
 		_ = c.Conn.Close()
-		return n, net.ErrClosed
+		return written, net.ErrClosed
 	}
 	return c.Conn.Write(p)
 }
 
-// hook sees the pipelines of a client before they are sent. Its error keeps one from being sent.
-type hook func(cmds []redis.Cmder) error
+// pipelineHook is called before each pipeline of a client. If it returns an error, the pipeline is not sent.
+type pipelineHook func(cmds []redis.Cmder) error
 
-func (hook) DialHook(next redis.DialHook) redis.DialHook          { return next }
-func (hook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
-func (h hook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (pipelineHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (pipelineHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+func (h pipelineHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		if err := h(cmds); err != nil {
 			return err
@@ -94,19 +95,19 @@ func (h hook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessP
 	}
 }
 
-// hang keeps the pipelines whose first command begins so from returning, until end is called.
-func (s *subject) hang(command string) (end func()) {
-	until := make(chan struct{})
-	s.addHook(hook(func(cmds []redis.Cmder) error {
-		if strings.HasPrefix(cmds[0].Name(), command) {
-			<-until
+// blockPipelines blocks every pipeline whose first command has the given prefix, until unblock is called.
+func (f *nodeFixture) blockPipelines(prefix string) (unblock func()) {
+	unblocked := make(chan struct{})
+	f.addHook(pipelineHook(func(cmds []redis.Cmder) error {
+		if strings.HasPrefix(cmds[0].Name(), prefix) {
+			<-unblocked
 		}
 		return nil
 	}))
-	return func() { close(until) }
+	return func() { close(unblocked) }
 }
 
-// serialClient stands for a client library that reports its writes, and takes one pipeline at a time.
+// serialClient simulates a client library that reports its writes and handles one pipeline at a time.
 type serialClient struct {
 	driver.Client
 	onWrite func()

@@ -19,26 +19,26 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// How requests and replies are written: see testdata/README.md.
+// This file parses requests and expectations, and formats replies, in the notation of testdata/README.md.
 
 const lockerA, lockerB = "AAAAAAAAAAA", "BBBBBBBBBBB"
 
-// padding fills a value such as A-1 up to the length of a Stem.
+// padding extends a value such as A-1 to protocol.StemLength.
 var padding = strings.Repeat("_", protocol.StemLength-len(lockerA+"-1"))
 
 var (
-	summand   = regexp.MustCompile(`-?[^+-]+`)
-	lockers   = strings.NewReplacer("A-", lockerA+"-", "A~", lockerA+"~", "B-", lockerB+"-", "B~", lockerB+"~", "…", padding)
-	lastValue atomic.Uint64
+	summand          = regexp.MustCompile(`-?[^+-]+`)
+	lockerIDExpander = strings.NewReplacer("A-", lockerA+"-", "A~", lockerA+"~", "B-", lockerB+"-", "B~", lockerB+"~", "…", padding)
+	lastValue        atomic.Uint64
 
-	// opNames are in the order of the Ops.
+	// opNames is indexed by protocol.Op.
 	opNames = strings.Fields("acquire extend release resume fence inspect force mark settle survey vouch " +
 		"enter leave pass acquireall slots leaveslots echo setmaxttl expire scan poll watch admit readpolicy readcount readlong copy " +
 		"extendmany readreplication tombstone")
 )
 
-// split returns the words of a line. A phrase in quotes is one.
-func split(line string) []string {
+// splitWords splits a line at spaces. A quoted phrase counts as one word.
+func splitWords(line string) []string {
 	quoted := false
 	return strings.FieldsFunc(line, func(r rune) bool {
 		quoted = quoted != (r == '"')
@@ -49,39 +49,39 @@ func split(line string) []string {
 func unquote(word string) string { return strings.Trim(word, `"`) }
 func newValue() string           { return fmt.Sprint("value", lastValue.Add(1)) }
 
-// expand writes out the names of Lockers, and what begins with a $.
-func (s *subject) expand(line string) string {
-	return os.Expand(lockers.Replace(line), func(name string) string {
+// expand replaces abbreviated Locker IDs and $ variables in a line.
+func (f *nodeFixture) expand(line string) string {
+	return os.Expand(lockerIDExpander.Replace(line), func(name string) string {
 		switch sum, inMillis := strings.CutPrefix(name, "ms:"); {
 		case name == "new":
 			return newValue()
 		case name == "id":
-			return s.info("replication", "master_replid")
+			return f.infoField("replication", "master_replid")
 		case name == "otherid":
 			// The scripts compare only as many digits as the epoch has, so a short identity could match by chance.
 			return strings.Repeat("a", 40)
 		case name == "name":
-			return s.Addr()
+			return f.Addr()
 		case name == "op":
-			return opNames[s.i%int(protocol.OpForce+1)]
+			return opNames[f.repetition%int(protocol.OpForce+1)]
 		case inMillis:
-			return fmt.Sprint(s.sum(sum) / 1000)
+			return fmt.Sprint(f.evalSum(sum) / 1000)
 		}
-		return fmt.Sprint(s.sum(name))
+		return fmt.Sprint(f.evalSum(name))
 	})
 }
 
-// sum adds numbers, durations and names. Times are in µs.
-func (s *subject) sum(text string) (sum int64) {
+// evalSum evaluates a sum of numbers, durations and variables, such as "T+1m-1". Times are in microseconds.
+func (f *nodeFixture) evalSum(text string) (sum int64) {
 	for _, term := range summand.FindAllString(text, -1) {
 		term, minus := strings.CutPrefix(term, "-")
-		n, ok := map[string]int64{"T": s.began.UnixMicro(), "now": time.Now().UnixMicro(), "i": int64(s.i)}[term]
+		n, ok := map[string]int64{"T": f.startTime.UnixMicro(), "now": time.Now().UnixMicro(), "i": int64(f.repetition)}[term]
 		if d, err := time.ParseDuration(term); err == nil {
 			n = d.Microseconds()
 		} else if digits, err := strconv.ParseInt(term, 10, 64); err == nil {
 			n = digits
 		} else if !ok {
-			s.t.Fatalf("%s%q is no number", s.at, term)
+			f.t.Fatalf("%s%q is not a number", f.failurePrefix, term)
 		}
 		if minus {
 			n = -n
@@ -91,12 +91,13 @@ func (s *subject) sum(text string) (sum int64) {
 	return sum
 }
 
-func (s *subject) span(text string) time.Duration {
-	return time.Duration(s.sum(text)) * time.Microsecond
+func (f *nodeFixture) evalDuration(text string) time.Duration {
+	return time.Duration(f.evalSum(text)) * time.Microsecond
 }
 
-// set stores the words "name" and "name=value" in the fields of these names. It returns the other words.
-func (s *subject) set(words []string, fields map[string]any) (rest []string) {
+// parseOptions stores each word of the form "name" or "name=value" through the pointer fields[name]. It returns the
+// remaining words.
+func (f *nodeFixture) parseOptions(words []string, fields map[string]any) (rest []string) {
 	for _, word := range words {
 		name, value, hasValue := strings.Cut(word, "=")
 		field := fields[name]
@@ -109,11 +110,11 @@ func (s *subject) set(words []string, fields map[string]any) (rest []string) {
 		case *string:
 			*to = value
 		case *int:
-			*to = int(s.sum(value))
+			*to = int(f.evalSum(value))
 		case *uint64:
-			*to = uint64(s.sum(value))
+			*to = uint64(f.evalSum(value))
 		case *time.Duration:
-			*to = s.span(value)
+			*to = f.evalDuration(value)
 		default:
 			rest = append(rest, unquote(word))
 		}
@@ -121,7 +122,8 @@ func (s *subject) set(words []string, fields map[string]any) (rest []string) {
 	return rest
 }
 
-func (s *subject) request(words []string) protocol.Request {
+// parseRequest builds a request from words such as "acquire", "k", "mine" and "ttl=10s".
+func (f *nodeFixture) parseRequest(words []string) protocol.Request {
 	req := protocol.Request{Op: protocol.Op(slices.Index(opNames, words[0])), TTL: time.Minute, Live: time.Minute}
 	switch req.Op {
 	case protocol.OpSlots, protocol.OpLeaveSlots:
@@ -129,17 +131,17 @@ func (s *subject) request(words []string) protocol.Request {
 	case protocol.OpSurvey:
 		req = protocol.Survey{Pattern: "*"}.Request()
 	case protocol.OpVouch:
-		req = protocol.Vouch{Identity: s.expand("$id"), Floor: 1, Deadline: uint64(s.sum("now+1m"))}.Request()
+		req = protocol.Vouch{Identity: f.expand("$id"), Floor: 1, Deadline: uint64(f.evalSum("now+1m"))}.Request()
 	case protocol.OpCopyLongLocks:
-		req.Next, req.Other = "first", fmt.Sprint(s.sum("now"))
+		req.Next, req.Other = "first", fmt.Sprint(f.evalSum("now"))
 	case protocol.OpSettle:
-		now := uint64(s.sum("now"))
+		now := uint64(f.evalSum("now"))
 		req = protocol.Settle{Floor: 1, SurveyedAt: now, ClientUnixMillis: now / 1000}.Request()
 	}
 	var decided, more bool
 	var kept, removed, longLockStep string
 	var longLockTTL time.Duration
-	rest := s.set(words[1:], map[string]any{
+	rest := f.parseOptions(words[1:], map[string]any{
 		"ttl": &req.TTL, "live": &req.Live, "quarantine": &req.Quarantine, "repair": &req.Repair, "held": &req.Held, "check": &req.Held, "force": &req.Held,
 		"token": &req.Token, "ticket": &req.Token, "floor": &req.Token, "next": &req.Next, "had": &req.Next,
 		"old": &req.Other, "pattern": &req.Other, "identity": &req.Other, "surveyed": &req.Other, "known": &req.Other,
@@ -148,22 +150,22 @@ func (s *subject) request(words []string) protocol.Request {
 		"slots": &req.Slots, "from": &req.FirstSlot,
 		"standing": (*string)(&req.Standing), "suffix": &req.Suffix, "wake": &req.Wake, "announce": (*string)(&req.Announce), "keep": &kept, "remove": &removed,
 	})
-	req.QueueEntries = append(s.places(kept, req.TTL, req.Live), s.places(removed, req.TTL, 0)...)
+	req.QueueEntries = append(f.parseQueueEntries(kept, req.TTL, req.Live), f.parseQueueEntries(removed, req.TTL, 0)...)
 	switch {
 	case int(req.Op) >= len(opNames):
-		s.t.Fatalf("%sunknown operation %q", s.at, words[0])
+		f.t.Fatalf("%sunknown operation %q", f.failurePrefix, words[0])
 	case !slices.Contains([]protocol.Standing{"", protocol.Newcomer, protocol.Trying, protocol.InTurn}, req.Standing):
-		s.t.Fatalf("%sunknown standing %q", s.at, req.Standing)
+		f.t.Fatalf("%sunknown standing %q", f.failurePrefix, req.Standing)
 	case slices.ContainsFunc(rest, func(word string) bool { return strings.Contains(word, "=") }):
-		s.t.Fatalf("%sunknown option among %q", s.at, rest)
+		f.t.Fatalf("%sunknown option among %q", f.failurePrefix, rest)
 	case len(rest) > 2:
-		s.t.Fatalf("%swhat is %q?", s.at, rest[2])
+		f.t.Fatalf("%sunexpected argument %q", f.failurePrefix, rest[2])
 	case req.Op == protocol.OpAcquireAll:
 		for key := range strings.SplitSeq(rest[0], ",") {
 			req.All = append(req.All, protocol.Entry{Key: key, Value: key + "-" + rest[1]})
 		}
 	case more:
-		req.Value = s.cursor
+		req.Value = f.cursor
 	case len(rest) > 0:
 		req.Key, req.Value = rest[0], strings.Join(rest[1:], "")
 	}
@@ -187,17 +189,17 @@ func (s *subject) request(words []string) protocol.Request {
 	return req
 }
 
-// places reads a list such as "A-1@7,A-2@now". A ticket follows the "@".
-func (s *subject) places(list string, ttl, live time.Duration) (places []protocol.QueueEntry) {
+// parseQueueEntries parses a list such as "A-1@7,A-2@now", in which each entry is value@ticket.
+func (f *nodeFixture) parseQueueEntries(list string, ttl, live time.Duration) (entries []protocol.QueueEntry) {
 	for word := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
 		value, ticket, _ := strings.Cut(word, "@")
-		places = append(places, protocol.QueueEntry{Waiter: protocol.WaiterName(value, ttl), Ticket: uint64(s.sum(ticket)), Live: live})
+		entries = append(entries, protocol.QueueEntry{Waiter: protocol.WaiterName(value, ttl), Ticket: uint64(f.evalSum(ticket)), Live: live})
 	}
-	return places
+	return entries
 }
 
-// ranges writes numbers as a list, with "3..6" for three or more in a row.
-func ranges(all []int) string {
+// formatRanges formats a list of numbers, abbreviating three or more consecutive ones as "3..6".
+func formatRanges(all []int) string {
 	var list []string
 	for len(all) > 0 {
 		n := 1
@@ -215,7 +217,8 @@ func ranges(all []int) string {
 	return strings.Join(list, ",")
 }
 
-// outcome is what came of a line. An expectation has all of its words, and any of its numbers.
+// outcome is the result of an action. An expectation must list all of its words in order, and may check any of its
+// numbers.
 type outcome struct {
 	words   []string
 	numbers numbers
@@ -224,47 +227,48 @@ type outcome struct {
 
 type numbers map[string]int64
 
-func (o *outcome) add(is bool, word ...any) {
-	if is {
+func (o *outcome) addIf(condition bool, word ...any) {
+	if condition {
 		o.words = append(o.words, fmt.Sprint(word...))
 	}
 }
 
-// fail adds an error, with a word for the first kind that it matches.
-func (o *outcome) fail(err error) {
+// addError records an error, and adds the word for the first kind of error that it matches.
+func (o *outcome) addError(err error) {
 	o.err = errors.Join(o.err, err)
 	for _, kind := range []struct {
-		word string
-		is   error
+		word   string
+		target error
 	}{
-		{"context", context.Canceled}, {"context", context.DeadlineExceeded}, // never right: a caller would take it for its own
+		// No test expects "context": a caller would mistake such an error for the cancellation of its own context.
+		{"context", context.Canceled}, {"context", context.DeadlineExceeded},
 		{"timeout", nodeerror.ErrTimeout}, {"withdrawn", nodeerror.ErrWithdrawn}, {"closed", nodeerror.ErrClosed}, {"config", nodeerror.ErrConfig}, {"replica", nodeerror.ErrReplica},
 		{"duplicate", nodeerror.ErrDuplicate}, {"new", nodeerror.ErrNoValidEpoch}, {"quarantine", nodeerror.ErrQuarantine}, {"behind", nodeerror.ErrCatchingUp}, {"error", err},
 	} {
-		if err != nil && errors.Is(err, kind.is) {
-			o.add(true, kind.word)
+		if err != nil && errors.Is(err, kind.target) {
+			o.addIf(true, kind.word)
 			return
 		}
 	}
 }
 
-func describe(op protocol.Op, r protocol.Reply) outcome {
+func outcomeOfReply(op protocol.Op, r protocol.Reply) outcome {
 	o := outcome{words: []string{r.Vote.String()}, numbers: numbers{
 		"left": r.Left.Microseconds(), "maxttl": r.MaxTTL.Microseconds(), "token": int64(r.Token), "now": int64(r.Now),
 	}}
-	o.fail(r.Err)
-	o.add(r.Behind != (r.Err == nodeerror.ErrCatchingUp), "Behind=", r.Behind)
-	o.add(r.Permanent, "permanent")
-	o.add(!r.Sent, "unsent")
-	o.add(r.Repeated && r.Vote == quorum.Refused, "repeated")
-	o.add(r.Repaired, "repaired")
-	o.add(r.First, "first")
-	o.add(r.State != "", r.State)
-	o.add(r.Identity != "" && op != protocol.OpReadLongLocks, r.Identity)
-	o.add(r.Holder != "", "holder=", r.Holder)
-	o.add(r.Key != "" && op != protocol.OpSurvey, "key=", r.Key)
-	o.add(r.Readers != nil, "readers=", strings.Join(r.Readers, ","))
-	o.add(r.Free != nil, "free=", ranges(r.Free))
+	o.addError(r.Err)
+	o.addIf(r.Behind != (r.Err == nodeerror.ErrCatchingUp), "Behind=", r.Behind)
+	o.addIf(r.Permanent, "permanent")
+	o.addIf(!r.Sent, "unsent")
+	o.addIf(r.Repeated && r.Vote == quorum.Refused, "repeated")
+	o.addIf(r.Repaired, "repaired")
+	o.addIf(r.First, "first")
+	o.addIf(r.State != "", r.State)
+	o.addIf(r.Identity != "" && op != protocol.OpReadLongLocks, r.Identity)
+	o.addIf(r.Holder != "", "holder=", r.Holder)
+	o.addIf(r.Key != "" && op != protocol.OpSurvey, "key=", r.Key)
+	o.addIf(r.Readers != nil, "readers=", strings.Join(r.Readers, ","))
+	o.addIf(r.Free != nil, "free=", formatRanges(r.Free))
 	var others, handed []string
 	for _, p := range r.QueueEntries {
 		others = append(others, fmt.Sprint(p.Value(), "@", p.Ticket))
@@ -272,26 +276,27 @@ func describe(op protocol.Op, r protocol.Reply) outcome {
 	for _, e := range r.Handed {
 		handed = append(handed, e.Key+"="+e.Value)
 	}
-	o.add(others != nil, "others=", strings.Join(others, ","))
-	o.add(handed != nil, "handed=", strings.Join(handed, ","))
+	o.addIf(others != nil, "others=", strings.Join(others, ","))
+	o.addIf(handed != nil, "handed=", strings.Join(handed, ","))
 	for _, lock := range protocol.LongLockPageOf(&r).Locks {
-		o.add(lock.Left > 0, lock.Key, "=", lock.Value)
-		o.add(lock.Left == 0, "gone:", lock.Key, "=", lock.Value)
+		o.addIf(lock.Left > 0, lock.Key, "=", lock.Value)
+		o.addIf(lock.Left == 0, "gone:", lock.Key, "=", lock.Value)
 	}
-	o.add(protocol.TombstoneOf(&r) == protocol.TombstoneOfForce, "forced")
+	o.addIf(protocol.TombstoneOf(&r) == protocol.TombstoneOfForce, "forced")
 	o.numbers["long"] = protocol.MarkReplyOf(&r).LongLockTTL.Microseconds()
 	return o
 }
 
-func (s *subject) matches(got outcome, expected string) bool {
+// matches reports whether an outcome meets an expectation. The empty expectation accepts every outcome.
+func (f *nodeFixture) matches(got outcome, expected string) bool {
 	words := got.words
-	for _, word := range split(expected) {
+	for _, word := range splitWords(expected) {
 		name, value, _ := strings.Cut(word, "=")
 		n, isNumber := got.numbers[name]
 		bare, optional := strings.CutSuffix(word, "?")
 		switch {
 		case word[0] == '"' && strings.Contains(fmt.Sprint(got.err), unquote(word)):
-		case isNumber && value != "" && s.within(name, n, value):
+		case isNumber && value != "" && f.isWithinBounds(name, n, value):
 		case len(words) > 0 && words[0] == bare:
 			words = words[1:]
 		case !optional:
@@ -301,19 +306,19 @@ func (s *subject) matches(got outcome, expected string) bool {
 	return len(words) == 0 || expected == ""
 }
 
-func (s *subject) within(name string, n int64, bounds string) bool {
+func (f *nodeFixture) isWithinBounds(name string, n int64, bounds string) bool {
 	from, to, _ := strings.Cut(bounds, "..")
-	least, most := s.sum(from), s.sum(cmp.Or(to, from))
-	if name == "left" && least > 0 && !s.simulated { // real time passes, and servers count whole ms
-		least, most = max(1, least-s.sum("now-T+2ms")), most+s.sum("2ms")
+	lower, upper := f.evalSum(from), f.evalSum(cmp.Or(to, from))
+	if name == "left" && lower > 0 && !f.simulated { // Real time passes, and servers round to milliseconds.
+		lower, upper = max(1, lower-f.evalSum("now-T+2ms")), upper+f.evalSum("2ms")
 	}
-	return least <= n && n <= most
+	return lower <= n && n <= upper
 }
 
-func (s *subject) expect(line string, got outcome, expected string) {
-	s.t.Helper()
-	if !s.matches(got, expected) {
+func (f *nodeFixture) requireOutcome(line string, got outcome, expected string) {
+	f.t.Helper()
+	if !f.matches(got, expected) {
 		maps.DeleteFunc(got.numbers, func(_ string, n int64) bool { return n == 0 })
-		s.t.Fatalf("%s%s (i=%d, T=%d)\ngot %v %v, error: %v", s.at, line, s.i, s.sum("T"), got.words, got.numbers, got.err)
+		f.t.Fatalf("%s%s (i=%d, T=%d)\ngot %v %v, error: %v", f.failurePrefix, line, f.repetition, f.evalSum("T"), got.words, got.numbers, got.err)
 	}
 }

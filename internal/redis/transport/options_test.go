@@ -13,10 +13,10 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-type unlimited struct{}
+type noopLimiter struct{}
 
-func (unlimited) Allow() error       { return nil }
-func (unlimited) ReportResult(error) {}
+func (noopLimiter) Allow() error       { return nil }
+func (noopLimiter) ReportResult(error) {}
 
 // fields are values for redis.Options, by name.
 type fields map[string]any
@@ -34,11 +34,11 @@ func (f fields) existInGoRedis() bool {
 	return true
 }
 
-// clientOptions has every option of go-redis, each with those that it needs.
+// clientOptions returns a test value for every go-redis option, together with the options that it depends on.
 func clientOptions() []fields {
 	all := slices.Clone(optionsWithNewerTypes)
 	for name, value := range (fields{
-		"Network": "tcp4", "NodeAddress": "elsewhere:1", "ClientName": "app", "Protocol": 3, "DB": 3, "Limiter": unlimited{},
+		"Network": "tcp4", "NodeAddress": "elsewhere:1", "ClientName": "app", "Protocol": 3, "DB": 3, "Limiter": noopLimiter{},
 		"MaxRetries": 9, "MaxRetryBackoff": -1, "DialTimeout": time.Hour, "DialerRetries": 1, "DialerRetryTimeout": time.Hour,
 		"ReadTimeout": -2, "WriteTimeout": -1, "ContextTimeoutEnabled": true, "ReadBufferSize": 4096, "WriteBufferSize": 16,
 		"PipelineReadBufferSize": 4096, "PipelineWriteBufferSize": 4096, "PipelinePoolSize": 1, "PipelineMinIdleConns": 2,
@@ -50,7 +50,7 @@ func clientOptions() []fields {
 		"OnConnect":                    func(ctx context.Context, c *redis.Conn) error { return c.Ping(ctx).Err() },
 		"CredentialsProvider":          func() (string, string) { return "app", "secret" },
 		"CredentialsProviderContext":   func(context.Context) (string, string, error) { return "app", "secret", nil },
-		"StreamingCredentialsProvider": &provider{password: "secret"},
+		"StreamingCredentialsProvider": &credentialsProvider{password: "secret"},
 		"DialerRetryBackoff":           func(int) time.Duration { return time.Hour },
 		"PushNotificationProcessor":    redis.NewPushNotificationProcessor(),
 		"MaintNotificationsConfig":     &maintnotifications.Config{Mode: maintnotifications.ModeAuto},
@@ -67,42 +67,44 @@ func clientOptions() []fields {
 	}...)
 }
 
-// With any options of the program, the node connects, votes, listens, and connects again.
-// go-redis logs nothing meanwhile.
+// With any option set on the application's client, the node connects, votes, subscribes and reconnects, and go-redis
+// logs nothing.
 func TestEveryOptionOfTheClient(t *testing.T) {
-	s := process(t)
-	s.do("ACL SETUSER app on >secret ~* &* +@all")
-	s.do("ACL SETUSER open on nopass ~* &* +@all")
-	logged.drain()
-	// TLS has tests of its own. A recorder is only told what happens, like the one for all clients.
+	f := newRealFixture(t)
+	f.run("ACL SETUSER app on >secret ~* &* +@all")
+	f.run("ACL SETUSER open on nopass ~* &* +@all")
+	goRedisLog.drain()
+	// TLS has its own tests. An OTelRecorder only observes, like the global recorder.
 	tried := map[string]bool{"Addr": true, "TLSConfig": true, "OTelRecorder": true}
-	nodes := make(map[string]*subject)
+	nodes := make(map[string]*nodeFixture)
 	for _, set := range clientOptions() {
 		if !set.existInGoRedis() {
 			continue
 		}
 		var names string
-		n := s.another("", func(o *redis.Options) {
+		n := f.newNode("", func(o *redis.Options) {
 			for name, value := range set {
 				field := reflect.ValueOf(o).Elem().FieldByName(name)
 				field.Set(reflect.ValueOf(value).Convert(field.Type()))
-				tried[name], names = true, names+name
+				tried[name] = true
+				names += name
 			}
 		})
-		nodes[names], s.at = n, names+": "
-		n.do("check -> none")
-		n.do("listen -> none")
-		n.do("until subscription -> up")
-		n.do("acquire " + names + " mine -> granted")
+		nodes[names] = n
+		f.failurePrefix = names + ": "
+		n.run("check -> none")
+		n.run("listen -> none")
+		n.run("until subscription -> up")
+		n.run("acquire " + names + " mine -> granted")
 	}
-	s.do("CLIENT KILL TYPE normal SKIPME yes")
-	s.do("CLIENT KILL TYPE pubsub")
+	f.run("CLIENT KILL TYPE normal SKIPME yes")
+	f.run("CLIENT KILL TYPE pubsub")
 	for names, n := range nodes {
-		s.at = names + ": "
-		require.Equal(t, names+": goes down, and up", !n.ups.next() && n.ups.next(), true)
-		n.do("until extend " + names + " mine -> granted")
+		f.failurePrefix = names + ": "
+		require.Equal(t, names+": the subscription drops and recovers", !n.subscriptionStates.waitForNext() && n.subscriptionStates.waitForNext(), true)
+		n.run("until extend " + names + " mine -> granted")
 	}
-	for _, line := range logged.drain() {
+	for _, line := range goRedisLog.drain() {
 		t.Error("logged: ", line)
 	}
 	if optionsWithNewerTypes == nil {
@@ -110,7 +112,7 @@ func TestEveryOptionOfTheClient(t *testing.T) {
 	}
 	for field := range reflect.TypeFor[redis.Options]().Fields() {
 		if field.IsExported() && !tried[field.Name] {
-			t.Errorf("go-redis has a new option %s: may the node's own connections have it?", field.Name)
+			t.Errorf("go-redis has a new option %s: check whether the node's own connections should inherit it", field.Name)
 		}
 	}
 }

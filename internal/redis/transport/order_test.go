@@ -10,9 +10,9 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// Which requests form a batch, and in what order.
+// These tests cover how queued requests are grouped into batches and ordered.
 
-// bundleOf returns a bundle of renewals with the values name0, name1 and so on.
+// bundleOf returns an ExtendMany request (a bundle of renewals) with the values name0, name1 and so on.
 func bundleOf(name string, count int) protocol.Request {
 	var extends []*protocol.Request
 	for i := range count {
@@ -24,17 +24,17 @@ func bundleOf(name string, count int) protocol.Request {
 	return protocol.ExtendMany{Extends: extends}.Request()
 }
 
-// batchesBehindASlowOne runs queue while a batch is in flight. It returns the batches that follow, each as its runs of
-// one operation, such as "96 extend 32 acquire".
-func (f *fake) batchesBehindASlowOne(queue func()) string {
-	f.connected()
-	f.master.delay("slow", time.Millisecond)
-	f.do("& fence slow mine")
-	f.forget()
+// batchesFormedFrom calls queue while a slow batch is in flight, and returns the batches that follow, separated by
+// commas. Each batch is run-length encoded, as in "96 extend 32 acquire".
+func (f *fakeFixture) batchesFormedFrom(queue func()) string {
+	f.connectAndClearEvents()
+	f.master.delayReplies("slow", time.Millisecond)
+	f.run("& fence slow mine")
+	f.clearEvents()
 	queue()
-	f.do("sleep 2ms")
+	f.run("sleep 2ms")
 	var batches []string
-	for _, pipeline := range f.take("pipeline")[1:] {
+	for _, pipeline := range f.takeEvents("pipeline")[1:] {
 		var runs []string
 		for names := pipeline.requestNames; len(names) > 0; {
 			length := 1
@@ -50,21 +50,21 @@ func (f *fake) batchesBehindASlowOne(queue func()) string {
 }
 
 // queueAll sends requests such as "3x acquire k $new" or "bundle a 3", and does not wait for their replies.
-func (f *fake) queueAll(lines string) {
+func (f *fakeFixture) queueAll(lines string) {
 	for line := range strings.SplitSeq(lines, "; ") {
-		words := split(line)
+		words := splitWords(line)
 		count := 1
 		if times, ok := strings.CutSuffix(words[0], "x"); ok {
-			count = int(f.sum(times))
+			count = int(f.evalSum(times))
 			words = words[1:]
 		}
 		if words[0] == "bundle" {
 			for range count {
-				f.Send(bundleOf(words[1], int(f.sum(words[2]))), nil)
+				f.Send(bundleOf(words[1], int(f.evalSum(words[2]))), nil)
 			}
 			continue
 		}
-		req := f.request(words)
+		req := f.parseRequest(words)
 		for range count {
 			if words[2] == "$new" {
 				req.Value = newValue()
@@ -74,7 +74,10 @@ func (f *fake) queueAll(lines string) {
 	}
 }
 
-// R12: a renewal must not wait for a long queue, nor starve it, nor overtake the acquire of its own lock.
+// R12: a renewal must not wait behind a long queue, starve that queue, or overtake the acquire of its own lock.
+//
+// Each key lists the queued requests, where "bundle a 3" is one ExtendMany for the locks a0 to a2. Each value lists the
+// resulting batches of up to 128 requests: "1 extend 127 fence, 1 fence" is two batches.
 func TestOrderAndSizeOfBatches(t *testing.T) {
 	t.Parallel()
 	for queued, batches := range map[string]string{
@@ -95,20 +98,20 @@ func TestOrderAndSizeOfBatches(t *testing.T) {
 		"2x acquire a mine; fence k v; release a mine":  "1 fence",
 		"force k v decided; fence k v":                  "1 fence",
 	} {
-		faked(t, "", func(f *fake) {
-			require.Equal(f.t, queued, f.batchesBehindASlowOne(func() { f.queueAll(queued) }), batches)
+		runWithFakes(t, "", func(f *fakeFixture) {
+			require.Equal(f.t, queued, f.batchesFormedFrom(func() { f.queueAll(queued) }), batches)
 		})
 	}
 }
 
 func TestLargeBundlesFillABatchButLeaveRoomForOtherCalls(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
+	runWithFakes(t, "", func(f *fakeFixture) {
 		size := 1
 		for protocol.Cost(size) < maxBatchSize {
 			size++
 		}
-		batches := f.batchesBehindASlowOne(func() { f.queueAll(fmt.Sprint("40x fence k v; 2x bundle a ", size)) })
+		batches := f.batchesFormedFrom(func() { f.queueAll(fmt.Sprint("40x fence k v; 2x bundle a ", size)) })
 		require.Equal(f.t, "batches", batches, fmt.Sprintf("%d extend 32 fence, %[1]d extend 8 fence", size))
 	})
 }

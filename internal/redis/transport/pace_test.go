@@ -7,10 +7,10 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-func TestPaceFollowsTheRoundTrips(t *testing.T) {
+func TestBatchIntervalAdaptsToRoundTripTime(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
-	// A phase is a number of round trips of one length, 100 ms apart.
+	// A phase is a series of round trips of equal duration, 100 ms apart.
 	type phase struct {
 		count int
 		took  time.Duration
@@ -18,11 +18,11 @@ func TestPaceFollowsTheRoundTrips(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		phases []phase
-		// interval is about the pause between batches, or 0 if a window has one batch.
+		// interval is the approximate pause between batches, or 0 if only one batch may be in flight.
 		interval time.Duration
 	}{
 		{"a nearby server", []phase{{9, minDistantRoundTrip - 1}}, 0},
-		{"a server that is just distant", []phase{{1, minDistantRoundTrip}}, minBatchInterval},
+		{"a server exactly at the latency threshold", []phase{{1, minDistantRoundTrip}}, minBatchInterval},
 		{"a distant server", []phase{{1, 8 * ms}}, ms},
 		{"a slow first reply", []phase{{1, 80 * ms}, {1, 8 * ms}}, ms},
 		{"a single stall", []phase{{1, 8 * ms}, {1, time.Second}}, 4 * ms},

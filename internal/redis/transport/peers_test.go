@@ -16,89 +16,91 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// R8: each server has one vote, wherever addresses lead to. See also testdata/peers.txt.
+// These tests cover R8: each server has one vote, however addresses are routed. See also testdata/peers.txt.
 
-// pair runs f on two nodes of one fleet, each with a server of its own.
-func pair(t *testing.T, f func(a, b *subject)) {
+// runWithTwoPeers runs a test in simulated time on two nodes of one fleet, each with its own server.
+func runWithTwoPeers(t *testing.T, test func(a, b *nodeFixture)) {
 	t.Helper()
-	simulated(t, func(s *subject) { f(s.another("peer"), s.beside("peer")) })
+	runSimulated(t, func(f *nodeFixture) { test(f.newNode("peer"), f.newNodeOnNewServer("peer")) })
 }
 
-// A node that was down at the start comes back, and is a server that is listed already. An
-// expired certificate, which tells the time, is a fault of the same kind with each probe.
-func TestLaterFaultsAreToldOnce(t *testing.T) {
+// A node is first down, then a duplicate of another node, and finally has an expired certificate. Each cause is
+// reported once, although the certificate error contains the time and so differs for every probe.
+func TestEachNewFailureCauseIsReportedOnce(t *testing.T) {
 	t.Parallel()
-	pair(t, func(a, b *subject) {
-		a.do("check -> none")
-		b.do("kill")
-		late := b.another("peer", func(o *redis.Options) {
+	runWithTwoPeers(t, func(a, b *nodeFixture) {
+		a.run("check -> none")
+		b.run("kill")
+		late := b.newNode("peer", func(o *redis.Options) {
 			dial := o.Dialer
 			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-				if time.Since(a.began) > 10*time.Second {
+				if time.Since(a.startTime) > 10*time.Second {
 					return nil, x509.CertificateInvalidError{Reason: x509.Expired, Detail: time.Now().String()}
 				}
 				return dial(ctx, network, addr)
 			}
 		})
-		late.do("3x acquire k mine -> unknown error unsent")
-		got, _ := late.try("acquire k mine")
-		require.Equal(a.t, "it wraps the cause", errors.Is(got.err, syscall.ECONNREFUSED), true)
-		late.do("sleep 5s")
-		late.do(`told -> error "refused"`)
-		late.lead(a)
-		late.do("sleep 10s")
-		late.do(`told -> duplicate error "certificate is not trusted"`)
+		late.run("3x acquire k mine -> unknown error unsent")
+		got, _ := late.runUnchecked("acquire k mine")
+		require.Equal(a.t, "the error wraps the cause", errors.Is(got.err, syscall.ECONNREFUSED), true)
+		late.run("sleep 5s")
+		late.run(`told -> error "refused"`)
+		late.routeTo(a)
+		late.run("sleep 10s")
+		late.run(`told -> duplicate error "certificate is not trusted"`)
 	})
 }
 
-// A restart changes the run_id, which is no duplicate, and old ones are forgotten.
-func TestRestartIsNoDuplicate(t *testing.T) {
+// A restart changes the run_id. The node keeps voting, and the peer group forgets old run IDs.
+func TestRestartedServerIsNotADuplicate(t *testing.T) {
 	t.Parallel()
-	pair(t, func(a, b *subject) {
-		for _, n := range []*subject{a, b, a, b, a, b} {
-			a.do("acquire $new mine -> granted")
-			b.do("acquire $new mine -> granted")
-			n.do("restart")
-			n.do("sleep 61s")
+	runWithTwoPeers(t, func(a, b *nodeFixture) {
+		for _, n := range []*nodeFixture{a, b, a, b, a, b} {
+			a.run("acquire $new mine -> granted")
+			b.run("acquire $new mine -> granted")
+			n.run("restart")
+			n.run("sleep 61s")
 		}
-		bindings := reflect.ValueOf(a.list).Elem().FieldByName("bindingsByRunID")
-		require.Equal(a.t, "few servers are known", bindings.Len() <= 3, true) // The last server that was left may be among them.
+		bindings := reflect.ValueOf(a.peerGroup).Elem().FieldByName("bindingsByRunID")
+		// The limit allows for the most recently replaced run ID.
+		require.Equal(a.t, "at most three run IDs are remembered", bindings.Len() <= 3, true)
 	})
 }
 
-// A message can be a vote too. So nothing is heard of a server that another node has.
-func TestMessagesOfAnotherServer(t *testing.T) {
+// A message can carry a vote, so a node must ignore a subscription that reaches the server of another node.
+func TestMessagesFromAnotherNodesServerAreIgnored(t *testing.T) {
 	t.Parallel()
-	pair(t, func(a, b *subject) {
-		a.do("acquire k mine -> granted")
-		b.do("acquire k mine -> granted")
-		a.lead(b) // its connection stays where it is
-		a.do("listen")
-		b.do("listen")
+	runWithTwoPeers(t, func(a, b *nodeFixture) {
+		a.run("acquire k mine -> granted")
+		b.run("acquire k mine -> granted")
+		a.routeTo(b) // The existing connection for requests is not affected.
+		a.run("listen")
+		b.run("listen")
 		for range 50 {
-			b.do("sleep 101ms")
-			b.do("silence") // publishes a message, which b hears
+			b.run("sleep 101ms")
+			b.run("silence") // This publishes a message and checks that b receives it.
 		}
-		a.do("subscription -> none")
+		a.run("subscription -> none")
 		require.Equal(a.t, "messages of another server", len(a.messages.drain()), 0)
-		a.lead(a)
-		a.do("until subscription -> up")
+		a.routeTo(a)
+		a.run("until subscription -> up")
 	})
 }
 
-// A subscription ends when the node speaks to another server, and begins there.
+// When the node moves to another server, its subscription is closed and reopened there.
 func TestSubscriptionMoves(t *testing.T) {
 	t.Parallel()
-	pair(t, func(a, b *subject) {
-		a.do("listen")
-		a.lead(b)
-		a.locked(func() {
-			upstreamAdapter{a.Node}.ReconnectLocked(upstream.LeaveOldServer) // That of the subscription stays.
+	runWithTwoPeers(t, func(a, b *nodeFixture) {
+		a.run("listen")
+		a.routeTo(b)
+		a.withLock(func() {
+			// This does not close the subscription's connection.
+			upstreamAdapter{a.Node}.ReconnectLocked(upstream.LeaveOldServer)
 		})
-		a.do("acquire k mine -> granted")
-		a.do("sleep 1s")
-		a.do("subscription -> up down up")
+		a.run("acquire k mine -> granted")
+		a.run("sleep 1s")
+		a.run("subscription -> up down up")
 		a.server = b.server
-		a.do("silence")
+		a.run("silence")
 	})
 }

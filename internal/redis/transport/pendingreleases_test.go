@@ -12,97 +12,100 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// fillPendingReleases leaves no room for a further release with a TTL of up to a minute.
-func (f *fake) fillPendingReleases() {
-	f.locked(func() {
+// fillPendingReleases fills the ledger, so that it rejects further releases with a TTL of up to a minute.
+func (f *fakeFixture) fillPendingReleases() {
+	f.withLock(func() {
 		for i := range ledger.MaxPending {
 			f.ledger.Failed(ledger.Attempt{Req: &protocol.Request{Value: fmt.Sprint(i)}}, time.Now().Add(forever))
 		}
 	})
-	f.t.Cleanup(func() { f.locked(func() { f.ledger.AbandonAll(time.Now()) }) })
+	f.t.Cleanup(func() { f.withLock(func() { f.ledger.AbandonAll(time.Now()) }) })
 }
 
-func TestReleaseWithoutRoomIsAbandonedUnlessItsLockIsLong(t *testing.T) {
+func TestFullLedgerAbandonsReleaseUnlessLockIsLong(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
+	runWithFakes(t, "", func(f *fakeFixture) {
 		f.fillPendingReleases()
-		f.master.answer("acquire", io.EOF)
+		f.master.stubReplies("acquire", io.EOF)
 		for _, failure := range []error{errOutOfMemory, errors.New("broken")} {
-			f.master.answer("release", failure)
-			f.do("acquire k mine -> unknown error")
-			f.do("release k mine ttl=1m -> unknown error")
-			f.do(`abandoned -> error "too many releases"`)
-			f.do("state -> up owing acquires=0")
-			f.do("extend k other -> granted")
-			f.do("release k $new ttl=61s -> unknown error")
-			f.do("abandoned -> none")
-			f.do("extend k other -> granted")
+			f.master.stubReplies("release", failure)
+			f.run("acquire k mine -> unknown error")
+			f.run("release k mine ttl=1m -> unknown error")
+			f.run(`abandoned -> error "too many releases"`)
+			f.run("state -> up owing acquires=0")
+			f.run("extend k other -> granted")
+			f.run("release k $new ttl=61s -> unknown error")
+			f.run("abandoned -> none")
+			f.run("extend k other -> granted")
 		}
 	})
 }
 
-func TestCloseTellsWhyItAbandonsARelease(t *testing.T) {
+func TestCloseReportsWhyReleaseIsAbandoned(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
-		f.master.answer("release", errOutOfMemory)
-		f.do("release k mine -> unknown error")
-		f.do("close")
-		f.do("abandoned -> closed")
-		f.do("release k other -> unknown closed unsent")
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.master.stubReplies("release", errOutOfMemory)
+		f.run("release k mine -> unknown error")
+		f.run("close")
+		f.run("abandoned -> closed")
+		f.run("release k other -> unknown closed unsent")
 		require.Equal(f.t, "releases are pending", f.HasPendingReleases(), false)
 	})
-	faked(t, "", func(f *fake) {
-		f.goDown(io.EOF)
-		f.do("release k mine -> unknown error unsent")
-		f.do("flush -> after=0s")
-		f.do("close")
-		f.do(`abandoned -> error "marked as down since"`)
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.openCircuit(io.EOF)
+		f.run("release k mine -> unknown error unsent")
+		f.run("flush -> after=0s")
+		f.run("close")
+		f.run(`abandoned -> error "marked as down since"`)
 	})
 }
 
+// OnReleasedLate is called when a release succeeds on a retry, or after its caller has timed out.
 func TestOnlyAReleaseThatHasFailedIsReportedAsLate(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
-		f.master.answer("release", int64(0), errOutOfMemory, errOutOfMemory, errOutOfMemory, int64(1))
-		f.do("release k theirs -> refused")
-		f.do("release k mine -> unknown error")
-		f.do("sleep 5s")
-		f.wantTimes("release", "0s 0s 250ms 750ms 1.75s")
-		f.wantTimes("released late", "1.75s")
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.master.stubReplies("release", resultRefused, errOutOfMemory, errOutOfMemory, errOutOfMemory, resultGranted)
+		f.run("release k theirs -> refused")
+		f.run("release k mine -> unknown error")
+		f.run("sleep 5s")
+		f.requireEventTimes("release", "0s 0s 250ms 750ms 1.75s")
+		f.requireEventTimes("released late", "1.75s")
 	})
-	faked(t, "stall=4s", func(f *fake) {
-		f.master.delay("release", 2*exact)
-		f.do("release k mine -> unknown timeout")
-		f.do("sleep 1s")
-		f.wantTimes("released late", "200ms")
+	runWithFakes(t, "stall=4s", func(f *fakeFixture) {
+		f.master.delayReplies("release", 2*nodeTimeout)
+		f.run("release k mine -> unknown timeout")
+		f.run("sleep 1s")
+		f.requireEventTimes("released late", "200ms")
 	})
 }
 
-// R5: the first copy of a repeated acquire may still lie in a proxy, and reach the server after the release.
+// R5: the first copy of a retried acquire may still be buffered in a proxy and reach the server after the release. The
+// release is therefore repeated until the TTL has passed.
 func TestReleaseOfARepeatedAcquireIsRepeatedAlthoughItSucceeds(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
-		f.connected()
-		f.master.answer("acquire", io.EOF, int64(1))
-		f.do("acquire k mine ttl=1s -> granted")
-		f.do("release k mine ttl=1s -> granted")
-		f.do("sleep 5s")
-		f.wantTimes("release", "0s 250ms 750ms 1.75s")
-		f.do("state -> up")
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.connectAndClearEvents()
+		f.master.stubReplies("acquire", io.EOF, resultGranted)
+		f.run("acquire k mine ttl=1s -> granted")
+		f.run("release k mine ttl=1s -> granted")
+		f.run("sleep 5s")
+		f.requireEventTimes("release", "0s 250ms 750ms 1.75s")
+		f.run("state -> up")
 	})
 }
 
-// R5: a server that wakes from a stall may just have executed acquires that were given up.
-func TestPendingReleasesAreRepeatedAtOnceOnlyAfterAStall(t *testing.T) {
+// R5: a server that recovers from a stall may just have executed abandoned acquires. A reply that takes longer than the
+// node timeout therefore triggers the retry, which otherwise waits for its backoff of 250 ms.
+func TestPendingReleasesAreRetriedImmediatelyAfterStall(t *testing.T) {
 	t.Parallel()
-	for delay, times := range map[time.Duration]string{exact: "0s 250ms", exact + time.Millisecond: "0s 101ms"} {
-		faked(t, "stall=4s", func(f *fake) {
-			f.master.answer("release", errOutOfMemory, int64(1))
-			f.master.delay("fence", delay)
-			f.do("release k mine -> unknown error")
-			f.do("fence k mine")
-			f.do("sleep 1s")
-			f.wantTimes("release", times)
+	for delay, times := range map[time.Duration]string{nodeTimeout: "0s 250ms", nodeTimeout + time.Millisecond: "0s 101ms"} {
+		runWithFakes(t, "stall=4s", func(f *fakeFixture) {
+			f.master.stubReplies("release", errOutOfMemory, resultGranted)
+			f.master.delayReplies("fence", delay)
+			f.run("release k mine -> unknown error")
+			f.run("fence k mine")
+			f.run("sleep 1s")
+			f.requireEventTimes("release", times)
 		})
 	}
 }

@@ -10,140 +10,151 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// R20: lanes behind a proxy that spreads keys.
+// These tests cover R20 behind a sharding proxy. After a timeout, the Router sends requests over lanes: extra clients
+// that each serve one key at a time, so that a hung shard does not block other keys. Client 0 is the node's own client,
+// and lanes are numbered from 1.
 
-// behindProxy runs a test with best effort on a proxy whose server for the key "hung" is silent.
-func behindProxy(t *testing.T, settings string, test func(f *fake)) {
+// runBehindProxy runs a test with best effort on a fake proxy that never answers requests for the key "hung".
+func runBehindProxy(t *testing.T, settings string, test func(f *fakeFixture)) {
 	t.Helper()
-	faked(t, "besteffort "+settings, func(f *fake) {
-		f.master.answer("script without keys", errorReply("ERR a script needs a key"))
-		f.master.delay("hung", forever)
-		f.connected()
+	runWithFakes(t, "besteffort "+settings, func(f *fakeFixture) {
+		f.master.stubReplies("script without keys", errorReply("ERR a script needs a key"))
+		f.master.delayReplies("hung", forever)
+		f.connectAndClearEvents()
 		test(f)
 	})
 }
 
-// startLanes lets the node meet a silence.
-func (f *fake) startLanes() {
+// startLanes causes a timeout, after which the Router uses lanes.
+func (f *fakeFixture) startLanes() {
 	f.t.Helper()
-	f.do("fence hung mine -> unknown timeout")
-	f.do("sleep 1ms")
-	f.forget()
+	f.run("fence hung mine -> unknown timeout")
+	f.run("sleep 1ms")
+	f.clearEvents()
 }
 
-func TestLanesServeOneKeyAtATimeAfterASilence(t *testing.T) {
+// After a timeout, a slow key keeps lane 1 busy while other keys share lane 2. The Router returns to its own client (0)
+// after 30 seconds, and opens new lanes after the next timeout.
+func TestLanesServeOneKeyAtATimeAfterTimeout(t *testing.T) {
 	t.Parallel()
-	behindProxy(t, "", func(f *fake) {
-		f.do("extend k mine -> granted")
-		f.wantClients("extend", 0)
+	runBehindProxy(t, "", func(f *fakeFixture) {
+		f.run("extend k mine -> granted")
+		f.requireEventClients("extend", 0)
 		f.startLanes()
-		f.master.delay("slow", 30*time.Millisecond)
-		f.do("2x & extend slow mine -> granted")
-		f.do("extend k mine -> granted after=0s")
-		f.do("extend other mine -> granted after=0s")
-		f.do("await")
-		f.wantClients("extend", 1, 2, 2, 1)
-		f.do("watch")
-		f.wantClients("watch", 0)
-		f.wantClients("info server", 0) // The proxy might pass the handshake of a lane on to the server that hangs.
-		f.do(`acquireall a,b us -> unknown config permanent unsent "is a proxy"`)
+		f.master.delayReplies("slow", 30*time.Millisecond)
+		f.run("2x & extend slow mine -> granted")
+		f.run("extend k mine -> granted after=0s")
+		f.run("extend other mine -> granted after=0s")
+		f.run("await")
+		f.requireEventClients("extend", 1, 2, 2, 1)
+		f.run("watch")
+		f.requireEventClients("watch", 0)
+		// The proxy might pass the handshake of a lane on to the server that hangs.
+		f.requireEventClients("info server", 0)
+		f.run(`acquireall a,b us -> unknown config permanent unsent "is a proxy"`)
 
-		f.do("sleep 29s")
+		f.run("sleep 29s")
 		require.Equal(f.t, "open clients while lanes are used", f.openClients.Load(), 3)
-		f.do("sleep 2s")
+		f.run("sleep 2s")
 		require.Equal(f.t, "open clients afterwards", f.openClients.Load(), 1)
-		f.do("extend k mine -> granted")
-		f.wantClients("extend", 0)
+		f.run("extend k mine -> granted")
+		f.requireEventClients("extend", 0)
 
-		f.do("sleep 5s")
+		f.run("sleep 5s")
 		f.startLanes()
-		f.do("extend k mine -> granted")
-		f.wantClients("extend", 3)
-		f.do("sleep 32s")
-		require.Equal(f.t, "open clients after the second silence", f.openClients.Load(), 1)
+		f.run("extend k mine -> granted")
+		f.requireEventClients("extend", 3)
+		f.run("sleep 32s")
+		require.Equal(f.t, "open clients after the second timeout", f.openClients.Load(), 1)
 		f.startLanes()
 		f.router.Close()
-		f.do("extend k mine -> unknown closed unsent")
+		f.run("extend k mine -> unknown closed unsent")
 	})
 }
 
-func TestOnlyASilentProxyGetsLanes(t *testing.T) {
+// Requests stay on the node's own client (0) if the server is not a proxy, if the client cannot be duplicated, or if
+// the failure is not a timeout.
+func TestOnlyUnresponsiveProxyGetsLanes(t *testing.T) {
 	t.Parallel()
-	staysOnItsClient := func(f *fake) {
-		f.master.delay("hung", forever)
-		f.do("extend hung mine -> unknown timeout")
-		f.do("extend k mine -> granted")
-		f.wantClients("extend", 0, 0)
+	staysOnItsClient := func(f *fakeFixture) {
+		f.master.delayReplies("hung", forever)
+		f.run("extend hung mine -> unknown timeout")
+		f.run("extend k mine -> granted")
+		f.requireEventClients("extend", 0, 0)
 	}
-	faked(t, "besteffort", staysOnItsClient)
-	behindProxy(t, "client=basic", staysOnItsClient)
-	behindProxy(t, "", func(f *fake) {
-		f.master.answer("fence", io.EOF)
-		f.do("fence k mine -> unknown error")
-		f.do("sleep 1s")
-		f.do("extend k mine -> granted")
-		f.wantClients("extend", 0)
+	runWithFakes(t, "besteffort", staysOnItsClient)
+	runBehindProxy(t, "client=basic", staysOnItsClient)
+	runBehindProxy(t, "", func(f *fakeFixture) {
+		f.master.stubReplies("fence", io.EOF)
+		f.run("fence k mine -> unknown error")
+		f.run("sleep 1s")
+		f.run("extend k mine -> granted")
+		f.requireEventClients("extend", 0)
 	})
 }
 
+// Acquires may occupy only half of the lanes. Extensions and releases may use the rest.
 func TestHalfOfTheLanesAreKeptForHeldLocks(t *testing.T) {
 	t.Parallel()
 	for settings, limit := range map[string]int{"pooled": maxPooledLanes, "": maxLanes} {
-		behindProxy(t, settings, func(f *fake) {
+		runBehindProxy(t, settings, func(f *fakeFixture) {
 			f.startLanes()
 			for _, op := range []string{"acquire", "extend", "release"} {
-				f.master.delay(op, exact/2)
+				f.master.delayReplies(op, nodeTimeout/2)
 			}
-			f.do("& extend held mine")
-			f.do("& release released mine")
-			f.do(fmt.Sprint(limit/2+1, "x & acquire new$i $new"))
-			f.wantCount("lane", 2+limit/2)
-			f.do(fmt.Sprint(limit/2, "x & extend held$i mine"))
-			f.wantCount("lane", limit/2-2)
+			f.run("& extend held mine")
+			f.run("& release released mine")
+			f.run(fmt.Sprint(limit/2+1, "x & acquire new$i $new"))
+			f.requireEventCount("open lane", 2+limit/2)
+			f.run(fmt.Sprint(limit/2, "x & extend held$i mine"))
+			f.requireEventCount("open lane", limit/2-2)
 		})
 	}
 }
 
-func TestLaneThatHasFailedServesNoOtherKeyAndEnds(t *testing.T) {
+func TestFailedLaneIsNotReusedAndIsClosed(t *testing.T) {
 	t.Parallel()
-	behindProxy(t, "", func(f *fake) {
+	runBehindProxy(t, "", func(f *fakeFixture) {
 		f.startLanes()
-		f.do("extend hung mine -> unknown timeout")
-		f.do("sleep 1ms")
-		f.do("extend k mine -> granted")
-		f.wantClients("extend", 1, 2)
-		f.do("sleep 1s")
+		f.run("extend hung mine -> unknown timeout")
+		f.run("sleep 1ms")
+		f.run("extend k mine -> granted")
+		f.requireEventClients("extend", 1, 2)
+		f.run("sleep 1s")
 		require.Equal(f.t, "open clients", f.openClients.Load(), 2)
 	})
 }
 
-func TestOneLaneStandsForAllThatHang(t *testing.T) {
+// Only the first lane that hangs is reported as down. It stays open until its key responds again.
+func TestHungLanesAreReportedAsOneOutage(t *testing.T) {
 	t.Parallel()
-	behindProxy(t, "", func(f *fake) {
+	runBehindProxy(t, "", func(f *fakeFixture) {
 		f.startLanes()
-		f.silence("hung")
-		f.do(`told -> timeout "the proxy, or a server behind it"`)
-		f.silence("brief")
-		f.master.delay("brief", 0)
-		f.master.delay("acquired", forever)
-		f.do("3x acquire acquired $new ttl=5s -> unknown timeout")
-		f.master.delay("released", forever)
-		f.do("3x release released $new ttl=10s -> unknown timeout")
-		// The other lanes end with the keys that they may have left.
+		f.hangUntilCircuitOpens("hung")
+		f.run(`told -> timeout "the proxy, or a server behind it"`)
+		f.hangUntilCircuitOpens("brief")
+		f.master.delayReplies("brief", 0)
+		f.master.delayReplies("acquired", forever)
+		f.run("3x acquire acquired $new ttl=5s -> unknown timeout")
+		f.master.delayReplies("released", forever)
+		f.run("3x release released $new ttl=10s -> unknown timeout")
+		// The other lanes are closed once the keys that they may have left behind have expired.
 		for _, lanes := range []int32{3, 2, 1, 1} {
-			f.do("sleep 4s")
+			f.run("sleep 4s")
 			require.Equal(f.t, "lanes", f.openClients.Load()-1, lanes)
 		}
-		f.do("told -> none")
-		f.master.delay("hung", 0)
-		f.do("sleep 2s")
-		f.do("told -> votes")
-		f.silence("next")
-		f.do("told -> timeout")
+		f.run("told -> none")
+		f.master.delayReplies("hung", 0)
+		f.run("sleep 2s")
+		f.run("told -> votes")
+		f.hangUntilCircuitOpens("next")
+		f.run("told -> timeout")
 	})
 }
 
-func TestWhatNeedsItsKeysOnOneServer(t *testing.T) {
+// Sets, semaphores and shared locks (the value A~1) use several keys. The table shows which of them best effort rejects
+// without sending them, on a cluster and behind a proxy.
+func TestRequestsThatNeedTheirKeysOnOneServer(t *testing.T) {
 	t.Parallel()
 	const refused = "unknown config permanent unsent "
 	requests := map[string]struct{ onCluster, behindProxy string }{
@@ -156,34 +167,34 @@ func TestWhatNeedsItsKeysOnOneServer(t *testing.T) {
 		"acquireall {s}a,{s}b us":   {"granted", refused + `"is a proxy"`},
 		"acquireall a,b us":         {refused + `"common {tag}"`, refused + `"is a proxy"`},
 	}
-	faked(t, "besteffort cluster", func(f *fake) {
+	runWithFakes(t, "besteffort cluster", func(f *fakeFixture) {
 		for request, results := range requests {
-			f.do(request + " -> " + results.onCluster)
+			f.run(request + " -> " + results.onCluster)
 		}
 	})
-	behindProxy(t, "", func(f *fake) {
+	runBehindProxy(t, "", func(f *fakeFixture) {
 		for request, results := range requests {
-			f.do(request + " -> " + results.behindProxy)
+			f.run(request + " -> " + results.behindProxy)
 		}
-		f.do("listen -> deaf")
-		f.do("state -> up")
+		f.run("listen -> deaf")
+		f.run("state -> up")
 	})
 }
 
-func TestOnlyBestEffortDoesWithoutAHandshakeThatAProxyEnds(t *testing.T) {
+func TestOnlyBestEffortAcceptsProxyThatClosesOnInfo(t *testing.T) {
 	t.Parallel()
-	faked(t, "besteffort client=able tls", func(f *fake) {
-		f.master.answer("info server", servercheck.ErrClosesOnInfo)
-		f.do("check -> none")
-		f.wantCount("omit hello", 1)
-		f.do(`acquireall a,b us -> unknown config permanent unsent "is a proxy"`)
-		f.master.answer("extend", io.EOF)
-		got, _ := f.try("extend k mine")
+	runWithFakes(t, "besteffort client=full tls", func(f *fakeFixture) {
+		f.master.stubReplies("info server", servercheck.ErrClosesOnInfo)
+		f.run("check -> none")
+		f.requireEventCount("omit hello", 1)
+		f.run(`acquireall a,b us -> unknown config permanent unsent "is a proxy"`)
+		f.master.stubReplies("extend", io.EOF)
+		got, _ := f.runUnchecked("extend k mine")
 		require.Equal(f.t, "the error, which needs no advice on TLS", got.err.Error(), "EOF")
-		f.wantCount("info server", 1)
+		f.requireEventCount("info server", 1)
 	})
-	faked(t, "client=able", func(f *fake) {
-		f.master.answer("info server", servercheck.ErrClosesOnInfo)
-		f.do("check -> config")
+	runWithFakes(t, "client=full", func(f *fakeFixture) {
+		f.master.stubReplies("info server", servercheck.ErrClosesOnInfo)
+		f.run("check -> config")
 	})
 }

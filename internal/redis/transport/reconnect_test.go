@@ -10,100 +10,106 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// R7: when a node that is silent or down gets a new connection.
+// These tests cover R7: when a node that is unresponsive or down gets a new connection.
 
-// goDown opens the circuit at once, and lets all probes fail with the same error.
-func (f *fake) goDown(cause error) {
+// openCircuit makes all handshakes fail with cause, and sends requests until the circuit breaker opens.
+func (f *fakeFixture) openCircuit(cause error) {
 	f.t.Helper()
-	f.master.answer("info server", cause)
-	f.do("3x extend k mine -> unknown error unsent")
-	f.do("state -> down")
-	f.forget()
+	f.master.stubReplies("info server", cause)
+	f.run("3x extend k mine -> unknown error unsent")
+	f.run("state -> down")
+	f.clearEvents()
 }
 
+// ProbeUrgently temporarily raises the probe rate of a node that is down, but only for a plain, unpooled address.
 func TestWhichNodesAreProbedUrgently(t *testing.T) {
 	t.Parallel()
 	for settings, isUrgent := range map[string]bool{"": true, "pooled": false, "sentinel": false, "client=slot": false} {
-		faked(t, settings, func(f *fake) {
+		runWithFakes(t, settings, func(f *fakeFixture) {
 			f.ProbeUrgently() // A node that is up needs no probe.
-			f.do("sleep 2s")
-			f.wantCount("connect", 0)
-			f.goDown(syscall.ECONNREFUSED)
-			f.do("sleep 10s")
-			f.forget()
+			f.run("sleep 2s")
+			f.requireEventCount("connect", 0)
+			f.openCircuit(syscall.ECONNREFUSED)
+			f.run("sleep 10s")
+			f.clearEvents()
 			f.ProbeUrgently()
-			f.do("sleep 399ms")
-			probes := len(f.take("connect"))
-			require.Equal(f.t, "it is probed every 40 ms", probes == 9 || probes == 10, isUrgent)
-			f.do("sleep 1200ms")
-			f.forget()
-			f.do("sleep 2s")
-			require.Equal(f.t, "it is probed rarely afterwards", len(f.take("connect")) <= 4, true)
+			f.run("sleep 399ms")
+			probes := len(f.takeEvents("connect"))
+			require.Equal(f.t, "the node is probed every 40 ms", probes == 9 || probes == 10, isUrgent)
+			f.run("sleep 1200ms")
+			f.clearEvents()
+			f.run("sleep 2s")
+			require.Equal(f.t, "the node is probed rarely afterwards", len(f.takeEvents("connect")) <= 4, true)
 		})
 	}
-	faked(t, "", func(f *fake) {
-		f.goDown(syscall.ECONNREFUSED)
-		f.master.delay("info server", 500*time.Millisecond)
-		f.do("sleep 100ms")
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.openCircuit(syscall.ECONNREFUSED)
+		f.master.delayReplies("info server", 500*time.Millisecond)
+		f.run("sleep 100ms")
 		f.ProbeUrgently()
-		f.do("sleep 400ms")
-		f.wantCount("connect", 1) // The probe that is under way stays the only one.
+		f.run("sleep 400ms")
+		f.requireEventCount("connect", 1) // No second probe starts while one is in progress.
 	})
 }
 
-func TestRequestsFailWithWhatTheLastProbeHasFound(t *testing.T) {
+// While the circuit is open, requests fail with the latest cause. The error keeps the time at which the node went down,
+// which ends in ".001" here.
+func TestRequestsFailWithErrorOfLastProbe(t *testing.T) {
 	t.Parallel()
-	for settings, afterHangUp := range map[string]string{
-		"":    `unknown error unsent "EOF"`,
-		"tls": `unknown error permanent unsent "WRONGPASS"`, // A server that rejects a certificate may just hang up.
+	for settings, afterEOF := range map[string]string{
+		"": `unknown error unsent "EOF"`,
+		// A server that rejects a certificate may just close the connection, so EOF does not replace a permanent cause.
+		"tls": `unknown error permanent unsent "WRONGPASS"`,
 	} {
-		faked(t, settings+" guard watching", func(f *fake) {
-			f.do("sleep 1ms")
-			f.goDown(syscall.ECONNREFUSED)
+		runWithFakes(t, settings+" guard watching", func(f *fakeFixture) {
+			f.run("sleep 1ms")
+			f.openCircuit(syscall.ECONNREFUSED)
 			for _, c := range []struct {
 				cause  error
 				result string
 			}{
 				{io.EOF, `unknown error unsent "EOF"`},
 				{errWrongPassword, `unknown error permanent unsent "WRONGPASS" ".001: "`},
-				{io.EOF, afterHangUp},
+				{io.EOF, afterEOF},
 				{syscall.ECONNREFUSED, `unknown error unsent "refused"`},
 			} {
-				f.master.answer("info server", c.cause)
-				f.do("sleep 1s")
-				f.do("extend k mine -> " + c.result)
+				f.master.stubReplies("info server", c.cause)
+				f.run("sleep 1s")
+				f.run("extend k mine -> " + c.result)
 			}
-			f.do(`told -> error error "WRONGPASS"`)
-			f.master.answer("info server", "run_id:first")
-			f.master.answer("admit", abstains("quarantine", "9000"))
-			f.master.answer("watch", abstains("quarantine", "9000"))
-			f.master.delay("info memory", exact/2)
-			require.Equal(f.t, "the circuit closes", eventually(func() bool { return !f.snapshot().isCircuitOpen }), true)
-			f.do("told -> quarantine")
+			f.run(`told -> error error "WRONGPASS"`)
+			f.master.stubReplies("info server", "run_id:first")
+			f.master.stubReplies("admit", abstainingStatus("quarantine", "9000"))
+			f.master.stubReplies("watch", abstainingStatus("quarantine", "9000"))
+			f.master.delayReplies("info memory", nodeTimeout/2)
+			require.Equal(f.t, "the circuit closes", pollUntil(func() bool { return !f.snapshot().isCircuitOpen }), true)
+			f.run("told -> quarantine")
 		})
 	}
 }
 
 func TestOneFailedBatchOpensTheCircuitOnlyAfterTheStallTimeout(t *testing.T) {
 	t.Parallel()
-	faked(t, "stall=2s", func(f *fake) {
-		f.master.answer("extend", io.EOF, int64(1))
-		f.do("extend k mine -> unknown error")
-		f.do("extend k mine -> granted")
-		f.master.delay("extend", forever)
-		f.do("extend k mine -> unknown timeout after=100ms")
-		f.do("extend k mine -> unknown timeout unsent after=100ms")
-		f.do("sleep 50ms")
-		f.do("extend k mine -> unknown timeout unsent after=50ms") // From three node timeouts on, calls fail at once.
-		f.do("extend k mine -> unknown timeout unsent after=0s")
-		f.do("sleep 3199ms") // The second connection, after 1.5 s, has a stall timeout of its own.
-		f.do("state -> up")
-		f.do("sleep 2ms")
-		f.do("state -> down")
+	runWithFakes(t, "stall=2s", func(f *fakeFixture) {
+		f.master.stubReplies("extend", io.EOF, resultGranted)
+		f.run("extend k mine -> unknown error")
+		f.run("extend k mine -> granted")
+		f.master.delayReplies("extend", forever)
+		f.run("extend k mine -> unknown timeout after=100ms")
+		f.run("extend k mine -> unknown timeout unsent after=100ms")
+		f.run("sleep 50ms")
+		f.run("extend k mine -> unknown timeout unsent after=50ms") // After three node timeouts, calls fail fast.
+		f.run("extend k mine -> unknown timeout unsent after=0s")
+		f.run("sleep 3199ms") // The second connection, after 1.5 s, has a stall timeout of its own.
+		f.run("state -> up")
+		f.run("sleep 2ms")
+		f.run("state -> down")
 	})
 }
 
 // A renewal may be queued behind any batch, and its lock must not expire on a connection that a firewall has dropped.
+// The node therefore reconnects after a quarter of the shortest unexpired TTL, but waits at least one node timeout.
+// TTLs of up to two node timeouts are ignored.
 func TestShortestLeaseLimitsTheWaitOnAnOldConnection(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -116,99 +122,104 @@ func TestShortestLeaseLimitsTheWaitOnAnOldConnection(t *testing.T) {
 		{[]string{"extend k mine ttl=4s", "sleep 4s", "extend k mine ttl=8s"}, 2 * time.Second},
 		{[]string{"extend k mine ttl=4s", "sleep 3s", "extend k mine ttl=4s", "sleep 3s"}, time.Second},
 		{[]string{"extend k mine ttl=200ms"}, 3 * time.Second},
-		{[]string{"extend k mine ttl=201ms"}, exact},
+		{[]string{"extend k mine ttl=201ms"}, nodeTimeout},
 		{[]string{"release k mine ttl=4s"}, 3 * time.Second},
 	} {
-		faked(t, "sentinel stall=4s", func(f *fake) {
+		runWithFakes(t, "sentinel stall=4s", func(f *fakeFixture) {
 			for _, line := range c.lines {
-				f.do(line)
+				f.run(line)
 			}
-			f.forget()
-			due := time.Since(f.began) + c.wait
-			f.master.delay("fence", forever)
-			f.do("& fence k mine")
+			f.clearEvents()
+			due := time.Since(f.startTime) + c.wait
+			f.master.delayReplies("fence", forever)
+			f.run("& fence k mine")
 			time.Sleep(c.wait + time.Millisecond)
-			f.wantTimes("connect", due.String())
+			f.requireEventTimes("connect", due.String())
 		})
 	}
 }
 
-func TestHedgesBeginBesideASilentHandshake(t *testing.T) {
+// A hedge is an additional handshake that starts while the first is unanswered. With TLS, a hedge starts only if the
+// client can tell that the address now routes to another server.
+func TestUnansweredHandshakeIsHedged(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		settings, connects string
-		moves              bool
+		settings, connectTimes string
+		addressMoves           bool
 	}{
 		{"", "0s 500ms 1s", false},
 		{"timeout=300ms", "0s 900ms", false},
 		{"tls", "0s", true},
-		{"tls client=able", "0s", false},
-		{"tls client=able", "0s 500ms 500ms", true},
+		{"tls client=full", "0s", false},
+		{"tls client=full", "0s 500ms 500ms", true},
 	} {
-		faked(t, c.settings+" stall=4s", func(f *fake) {
-			f.master.delay("info server", forever)
-			f.do("& extend k mine")
-			if c.moves {
-				f.leadTo(newFakeServer("second"))
+		runWithFakes(t, c.settings+" stall=4s", func(f *fakeFixture) {
+			f.master.delayReplies("info server", forever)
+			f.run("& extend k mine")
+			if c.addressMoves {
+				f.routeTo(newFakeServer("second"))
 			}
-			f.do("sleep 1200ms")
-			f.wantTimes("connect", c.connects)
+			f.run("sleep 1200ms")
+			f.requireEventTimes("connect", c.connectTimes)
 		})
 	}
 }
 
-// The first result counts. The other handshake may have reached the old master, so its connection is not reused.
+// The first handshake to finish wins. The slower one may have reached the old master, so its connection is not reused.
 func TestHandshakeThatEndsAfterItsHedgeIsClosed(t *testing.T) {
 	t.Parallel()
-	faked(t, "sentinel stall=4s nodeadlines", func(f *fake) {
+	runWithFakes(t, "sentinel stall=4s nodeadlines", func(f *fakeFixture) {
 		slow := newFakeServer("first")
-		slow.delay("info stats", time.Second)
-		f.leadTo(slow, f.master)
-		f.do("& extend k mine")
-		f.do("sleep 2s")
-		f.wantTimes("extend", "500ms")
-		f.wantTimes("hang up", "1s")
+		slow.delayReplies("info stats", time.Second)
+		f.routeTo(slow, f.master)
+		f.run("& extend k mine")
+		f.run("sleep 2s")
+		f.requireEventTimes("extend", "500ms")
+		f.requireEventTimes("close conn", "1s")
 	})
 }
 
-func TestReconnectNowActsOnSilenceAtMostTwiceASecond(t *testing.T) {
+// ReconnectNow is called every 50 ms while a command hangs. It acts only after a node timeout without a reply, and at
+// most twice a second.
+func TestReconnectNowIsRateLimited(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ settings, silent, connects, actions string }{
-		{"client=able stall=4s", "extend", "100ms", "100ms 600ms"}, // A batch is repeated only once.
-		{"client=able stall=4s", "info server", "0s 100ms 500ms 600ms", "100ms 600ms"},
+	for _, c := range []struct{ settings, hungCommand, connectTimes, actionTimes string }{
+		{"client=full stall=4s", "extend", "100ms", "100ms 600ms"}, // A batch is repeated only once.
+		{"client=full stall=4s", "info server", "0s 100ms 500ms 600ms", "100ms 600ms"},
 		{"stall=4s", "extend", "100ms", ""}, // The batch fails, and the call behind it connects.
-		{"client=able stall=4s", "nothing", "", ""},
+		{"client=full stall=4s", "nothing", "", ""},
 	} {
-		faked(t, c.settings+" sentinel", func(f *fake) {
-			if c.silent != "info server" {
-				f.connected()
+		runWithFakes(t, c.settings+" sentinel", func(f *fakeFixture) {
+			if c.hungCommand != "info server" {
+				f.connectAndClearEvents()
 			}
-			f.master.delay(c.silent, forever)
-			f.do("& extend k mine")
+			f.master.delayReplies(c.hungCommand, forever)
+			f.run("& extend k mine")
 			for step := range 13 {
 				if step == 1 {
-					f.do("& extend k mine")
+					f.run("& extend k mine")
 				}
 				f.ReconnectNow()
-				f.do("sleep 50ms")
+				f.run("sleep 50ms")
 			}
-			f.wantTimes("connect", c.connects)
-			f.wantTimes("allow handshake", c.actions)
+			f.requireEventTimes("connect", c.connectTimes)
+			f.requireEventTimes("allow handshake", c.actionTimes)
 		})
 	}
-	faked(t, "client=able", func(f *fake) {
-		f.goDown(syscall.ECONNREFUSED)
+	runWithFakes(t, "client=full", func(f *fakeFixture) {
+		f.openCircuit(syscall.ECONNREFUSED)
 		f.ReconnectNow()
-		f.wantTimes("connect", "0s")
-		f.wantCount("allow handshake", 1)
-		f.do("sleep 1s")
-		f.do("close")
+		f.requireEventTimes("connect", "0s")
+		f.requireEventCount("allow handshake", 1)
+		f.run("sleep 1s")
+		f.run("close")
 		f.ReconnectNow()
-		f.wantCount("allow handshake", 0)
+		f.requireEventCount("allow handshake", 0)
 	})
 }
 
-// An acquire that has waited in vain for a connection is not sent, so that its caller knows that it leaves no key.
+// An acquire that times out while waiting for a connection is never sent, so its caller knows that it leaves no key.
+// Extensions, and acquires whose round the other nodes have decided, are still sent.
 func TestWhichCallsAreSentAfterASlowHandshake(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -219,42 +230,44 @@ func TestWhichCallsAreSentAfterASlowHandshake(t *testing.T) {
 		{"acquire k mine decided", "unknown timeout", true},
 		{"extend k mine", "unknown timeout", true},
 	} {
-		faked(t, "stall=4s", func(f *fake) {
-			f.master.delay("info stats", 400*time.Millisecond)
-			req := f.request(split(c.request))
-			protocol.SetPatience(&req, &protocol.Patience{Limit: 2 * exact, Context: f.t.Context()})
-			f.expect(c.request, f.sendShared(req), c.result)
-			require.Equal(f.t, "the end of its patience", time.Since(f.began), 2*exact)
-			f.do("sleep 1s")
-			f.wantCount(split(c.request)[0], countIf(c.isSent))
-			f.do("state -> up")
+		runWithFakes(t, "stall=4s", func(f *fakeFixture) {
+			f.master.delayReplies("info stats", 400*time.Millisecond)
+			req := f.parseRequest(splitWords(c.request))
+			protocol.SetPatience(&req, &protocol.Patience{Limit: 2 * nodeTimeout, Context: f.t.Context()})
+			f.requireOutcome(c.request, f.sendSharedAndWait(req), c.result)
+			require.Equal(f.t, "time until the request fails", time.Since(f.startTime), 2*nodeTimeout)
+			f.run("sleep 1s")
+			f.requireEventCount(splitWords(c.request)[0], oneIf(c.isSent))
+			f.run("state -> up")
 		})
 	}
 }
 
-// Close must not wait for a caller, nor a caller for a write that will never come.
+// AwaitReleaseWritten ("written") returns when Close or ReconnectNow abandons the batch, here after 50 ms. Close must
+// not wait for a caller, nor a caller for a write that will never happen.
 func TestWaitForAWriteEndsWithItsBatch(t *testing.T) {
 	t.Parallel()
 	for _, end := range []func(*Node){(*Node).Close, (*Node).ReconnectNow} {
-		faked(t, "stall=4s", func(f *fake) {
-			f.master.delay("release", forever)
-			f.do("release k mine -> unknown timeout")
-			time.AfterFunc(exact/2, func() { end(f.Node) })
-			f.do("written mine -> after=50ms")
+		runWithFakes(t, "stall=4s", func(f *fakeFixture) {
+			f.master.delayReplies("release", forever)
+			f.run("release k mine -> unknown timeout")
+			time.AfterFunc(nodeTimeout/2, func() { end(f.Node) })
+			f.run("written mine -> after=50ms")
 		})
 	}
 }
 
-// Each reply gives the node timeout its restarts back, or a process that is slow now and then would end up without any.
-func TestRestartsAfterAStallOfTheProcessAreCountedFromTheLastReply(t *testing.T) {
+// A timer that fires late indicates that this process stalled, and restarts the node timeout a limited number of times.
+// Each reply resets that count. Otherwise occasional stalls would use up the limit.
+func TestReplyResetsTimeoutRestartsAfterProcessStall(t *testing.T) {
 	t.Parallel()
-	faked(t, "stall=4s", func(f *fake) {
-		f.master.delay("extend", exact*3/2)
+	runWithFakes(t, "stall=4s", func(f *fakeFixture) {
+		f.master.delayReplies("extend", nodeTimeout*3/2)
 		for range maxRestartsAfterProcessStall + 1 {
-			f.do("& extend k mine -> granted")
-			f.locked(func() { f.deadlines.alarm.timer.Reset(exact * 13 / 10) }) // The timer fires late.
-			f.do("await")
-			f.do("sleep 1s")
+			f.run("& extend k mine -> granted")
+			f.withLock(func() { f.deadlines.alarm.timer.Reset(nodeTimeout * 13 / 10) }) // The timer fires late.
+			f.run("await")
+			f.run("sleep 1s")
 		}
 	})
 }

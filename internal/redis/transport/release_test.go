@@ -9,15 +9,16 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// A server that answers with a passing error has not looked at the key, so the bound on late acquires does not apply.
-func TestReleaseThatTheServerPutsOffIsRepeatedWhileTheKeyMayLive(t *testing.T) {
-	simulated(t, func(s *subject) {
+// After a temporary error the key may still exist, so the release is retried for the whole TTL. The shorter limit for
+// late acquires does not apply.
+func TestReleaseIsRetriedAfterTemporaryErrorUntilTTLExpires(t *testing.T) {
+	runSimulated(t, func(f *nodeFixture) {
 		release := protocol.Release{Key: "k", Value: "mine", RepeatFor: time.Hour}.Request()
 		outOfMemory := wire.Result{Err: errOutOfMemory}
-		w := &worker{node: s.Node}
+		w := &worker{node: f.Node}
 		isRepeatedAfter := func(d time.Duration) bool {
-			s.locked(func() { w.handleResultLocked(&call{req: &release}, outOfMemory, time.Now().Add(d)) })
-			return s.HasPendingReleases()
+			f.withLock(func() { w.handleResultLocked(&call{req: &release}, outOfMemory, time.Now().Add(d)) })
+			return f.HasPendingReleases()
 		}
 		require.Equal(t, "repeated at first", isRepeatedAfter(0), true)
 		require.Equal(t, "repeated after 59 minutes", isRepeatedAfter(59*time.Minute), true)

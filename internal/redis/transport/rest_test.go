@@ -8,101 +8,104 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// rest lets the node try to rest. Its wake-up leaves an event.
-func (f *fake) rest(wantRests bool) {
+// requireRestResult calls Rest, which suspends an idle node until its next request, and checks whether it succeeds.
+// Waking the node records a "wake" event.
+func (f *fakeFixture) requireRestResult(wantRests bool) {
 	f.t.Helper()
-	require.Equal(f.t, "the node rests", f.Rest(func() { f.note(fakeEvent{name: "wake"}) }), wantRests)
+	require.Equal(f.t, "Rest", f.Rest(func() { f.recordEvent(fakeEvent{name: "wake"}) }), wantRests)
 }
 
 func TestNodeThatRestsDoesNothingUntilItsNextRequest(t *testing.T) {
 	t.Parallel()
-	faked(t, "guard watching", func(f *fake) {
-		f.connected()
-		f.do("extend k mine -> granted")
-		f.rest(true)
-		f.wantCount("hang up", 1)
-		f.wantCount("drop idle", 1)
+	runWithFakes(t, "guard watching", func(f *fakeFixture) {
+		f.connectAndClearEvents()
+		f.run("extend k mine -> granted")
+		f.requireRestResult(true)
+		f.requireEventCount("close conn", 1)
+		f.requireEventCount("drop idle", 1)
 		f.goroutines.Wait()
-		f.do("sleep 10s")
-		f.wantCount("connect", 0)
-		f.do("2x extend k mine -> granted")
-		f.wantCount("wake", 1)
-		f.do("sleep 2500ms")
-		f.wantTimes("watch", "11s 12s")
-		f.do("close")
-		f.rest(false)
+		f.run("sleep 10s")
+		f.requireEventCount("connect", 0)
+		f.run("2x extend k mine -> granted")
+		f.requireEventCount("wake", 1)
+		f.run("sleep 2500ms")
+		f.requireEventTimes("watch", "11s 12s")
+		f.run("close")
+		f.requireRestResult(false)
 	})
 }
 
-// Such a client cannot find the master behind Sentinel again, and its node grants nothing.
+// A closed Sentinel client cannot find the master again, so its node keeps the connection while resting. A node with a
+// closed client grants nothing, so it does not resume the periodic check.
 func TestRestOfANodeWhoseClientIsClosed(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		settings          string
-		isClosed, staysOn bool
+		settings            string
+		isClosed, keepsConn bool
 	}{{"sentinel", true, true}, {"sentinel", false, false}, {"", true, false}} {
-		faked(t, c.settings+" guard watching", func(f *fake) {
-			f.connected()
+		runWithFakes(t, c.settings+" guard watching", func(f *fakeFixture) {
+			f.connectAndClearEvents()
 			f.clientIsClosed.Store(c.isClosed)
 			require.Equal(f.t, "the client is closed", f.ClientClosed(), c.isClosed)
-			f.rest(true)
-			f.wantCount("hang up", countIf(!c.staysOn))
-			f.do("release k mine -> granted")
-			f.do("sleep 1500ms")
-			f.wantCount("watch", countIf(!c.isClosed))
+			f.requireRestResult(true)
+			f.requireEventCount("close conn", oneIf(!c.keepsConn))
+			f.run("release k mine -> granted")
+			f.run("sleep 1500ms")
+			f.requireEventCount("watch", oneIf(!c.isClosed))
 			f.lenderIsClosed.Store(true)
-			require.Equal(f.t, "the client of the program is closed", f.ClientClosed(), true)
+			require.Equal(f.t, "the client of the application is closed", f.ClientClosed(), true)
 		})
 	}
 }
 
-func TestWorkUnderWayPutsOffTheRestAndThePeriodicChecks(t *testing.T) {
+// A Rest that fails also pauses the periodic checks, which could otherwise keep the node busy indefinitely.
+func TestRequestInFlightPreventsRest(t *testing.T) {
 	t.Parallel()
-	faked(t, "guard watching", func(f *fake) {
-		f.connected()
-		f.master.delay("slow", exact/2)
-		f.do("& extend slow mine -> granted")
-		f.rest(false)
-		f.do("sleep 2500ms")
-		f.wantTimes("watch", "2s")
+	runWithFakes(t, "guard watching", func(f *fakeFixture) {
+		f.connectAndClearEvents()
+		f.master.delayReplies("slow", nodeTimeout/2)
+		f.run("& extend slow mine -> granted")
+		f.requireRestResult(false)
+		f.run("sleep 2500ms")
+		f.requireEventTimes("watch", "2s")
 
-		// The worker of a batch that was given up stays in the client until its socket times out.
-		f.master.delay("slow", forever)
-		f.do("extend slow mine -> unknown timeout")
-		f.rest(false)
-		f.do("sleep 1ms")
-		f.rest(true)
+		// The worker of an abandoned batch stays blocked in the client until its socket times out.
+		f.master.delayReplies("slow", forever)
+		f.run("extend slow mine -> unknown timeout")
+		f.requireRestResult(false)
+		f.run("sleep 1ms")
+		f.requireRestResult(true)
 	})
 }
 
-// A server that is gone for good must not keep a Locker alive.
+// A server that is permanently down must not keep a Locker alive.
 func TestNodeThatIsDownRestsOnceItsKeysHaveExpired(t *testing.T) {
 	t.Parallel()
-	faked(t, "besteffort", func(f *fake) {
-		f.master.answer("acquire", io.EOF)
-		f.do("acquire k mine ttl=5s -> unknown error")
-		f.master.answer("info server", io.EOF)
-		f.do("2x extend k mine -> unknown error unsent")
-		f.do("release k mine ttl=5s -> unknown error unsent")
-		f.do("sleep 4999ms")
-		f.rest(false)
-		f.do("sleep 1ms")
-		f.rest(true)
-		f.do("state -> up")
-		f.forget()
-		f.do("sleep 10s")
-		f.wantCount("connect", 0)
+	runWithFakes(t, "besteffort", func(f *fakeFixture) {
+		f.master.stubReplies("acquire", io.EOF)
+		f.run("acquire k mine ttl=5s -> unknown error")
+		f.master.stubReplies("info server", io.EOF)
+		f.run("2x extend k mine -> unknown error unsent")
+		f.run("release k mine ttl=5s -> unknown error unsent")
+		f.run("sleep 4999ms")
+		f.requireRestResult(false)
+		f.run("sleep 1ms")
+		f.requireRestResult(true)
+		f.run("state -> up")
+		f.clearEvents()
+		f.run("sleep 10s")
+		f.requireEventCount("connect", 0)
 	})
-	faked(t, "", func(f *fake) {
-		f.master.delay("info server", forever)
-		f.do("3x extend k mine -> unknown timeout unsent")
-		f.do("sleep 200ms")
-		f.rest(false) // A probe is under way.
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.master.delayReplies("info server", forever)
+		f.run("3x extend k mine -> unknown timeout unsent")
+		f.run("sleep 200ms")
+		f.requireRestResult(false) // A probe is in progress.
 	})
-	faked(t, "", func(f *fake) {
-		f.master.answer("release", errOutOfMemory)
-		f.do("release k mine ttl=10ms -> unknown error")
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.master.stubReplies("release", errOutOfMemory)
+		f.run("release k mine ttl=10ms -> unknown error")
 		time.Sleep(20 * time.Millisecond)
-		f.rest(false) // The node is up, so the release gets its next try.
+		f.requireRestResult(false) // The node is up, so the release will be retried.
 	})
 }

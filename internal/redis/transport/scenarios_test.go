@@ -9,42 +9,42 @@ import (
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
-// TestScenes plays the scenes in testdata, each on an empty server.
-func TestScenes(t *testing.T) {
+// TestScenarios runs the scenarios in testdata, each on an empty server.
+func TestScenarios(t *testing.T) {
 	t.Parallel()
 	pool := &serverPool{owner: t}
 	scenario.Run(t, "testdata/*.txt", scenario.Options{Parallel: true}, func(t *testing.T, script *scenario.Script) {
-		settings := sceneSettings{servers: "both", times: 1}
+		settings := scenarioSettings{servers: "both", times: 1}
 		script.Settings(t, settings.read)
-		play := func(s *subject) { playScene(s, script, settings) }
+		run := func(f *nodeFixture) { runScenario(f, script, settings) }
 		if settings.servers != "real" {
-			t.Run("simulated", func(t *testing.T) { simulated(t, play, settings.options...) })
+			t.Run("simulated", func(t *testing.T) { runSimulated(t, run, settings.options...) })
 		}
 		switch {
 		case settings.servers == "simulated":
 		case settings.reused:
-			t.Run("real", func(t *testing.T) { play(pool.process(t)) })
+			t.Run("real", func(t *testing.T) { run(pool.newFixture(t)) })
 		default:
 			options := append(settings.options, testnode.Args(settings.serverArgs...))
-			t.Run("real", func(t *testing.T) { play(process(t, options...)) })
+			t.Run("real", func(t *testing.T) { run(newRealFixture(t, options...)) })
 		}
 	})
 }
 
-// sceneSettings are what the "on" line of a scene asks for.
-type sceneSettings struct {
+// scenarioSettings holds the options from a scenario's "on" line.
+type scenarioSettings struct {
 	// servers is "simulated", "real" or "both".
 	servers string
-	// times is how often the lines of the scene are played on one server.
+	// times is the number of times that the scenario is run on the same server.
 	times   int
 	options []testnode.Option
-	// reused lets the scene have a real server that other scenes have had before it.
+	// reused allows a real server that earlier scenarios have used.
 	reused bool
 	// serverArgs are the arguments of a real redis-server.
 	serverArgs []string
 }
 
-func (s *sceneSettings) read(step *scenario.Step) {
+func (s *scenarioSettings) read(step *scenario.Step) {
 	s.servers = step.OneOf("simulated", "real", "both")
 	s.times = step.IntOption("times", 1)
 	s.reused = step.Flag("reused")
@@ -62,56 +62,58 @@ func (s *sceneSettings) read(step *scenario.Step) {
 	}
 }
 
-// scenePlayer plays the lines of one scene. It holds each action back until it has seen the next
-// line, because an action that is repeated or runs in the background needs its want line beforehand.
-type scenePlayer struct {
-	// first is the node with which the scene began.
-	first *subject
-	// serverIsReused forbids the actions whose effects would reach the next scene.
+// scenarioRunner runs the lines of one scenario. It defers each action until it has seen the next line, because an
+// action that is repeated or runs in the background needs its want line in advance.
+type scenarioRunner struct {
+	// first is the node that the scenario starts with.
+	first *nodeFixture
+	// serverIsReused forbids actions whose effects would leak into the next scenario.
 	serverIsReused bool
-	// heldAction is the action that has not been played yet, or empty.
-	heldAction string
-	// lastAction is the action that was played last.
+	// pendingAction is the deferred action, or empty.
+	pendingAction string
+	// lastAction is the most recently executed action.
 	lastAction string
 }
 
-func playScene(s *subject, script *scenario.Script, settings sceneSettings) {
-	s.named = map[string]*subject{"": s}
-	player := &scenePlayer{first: s, serverIsReused: settings.reused}
+// runScenario runs a scenario. Unless the last action is "state", the default node must then be up, with no pending
+// release or unconfirmed acquire.
+func runScenario(f *nodeFixture, script *scenario.Script, settings scenarioSettings) {
+	f.named = map[string]*nodeFixture{"": f}
+	runner := &scenarioRunner{first: f, serverIsReused: settings.reused}
 	for range settings.times {
-		script.Play(s.t, player.handleAction, player.handleWant)
-		player.playHeldAction("")
+		script.Play(f.t, runner.handleAction, runner.handleWant)
+		runner.runPendingAction("")
 	}
-	s.await()
-	if player.lastAction != "state" {
-		s.named[""].do("state -> up")
-	}
-}
-
-func (p *scenePlayer) handleAction(step *scenario.Step) {
-	p.playHeldAction("")
-	p.first.at = step.Position + ": "
-	p.heldAction = step.Rest()
-	if p.serverIsReused && lastingAction.MatchString(p.heldAction) {
-		step.Fatalf(`this action needs a new server: give the scene an "on" line without "reused"`)
+	f.waitForReplies()
+	if runner.lastAction != "state" {
+		f.named[""].run("state -> up")
 	}
 }
 
-func (p *scenePlayer) handleWant(step *scenario.Step) {
-	if p.heldAction == "" {
+func (p *scenarioRunner) handleAction(step *scenario.Step) {
+	p.runPendingAction("")
+	p.first.failurePrefix = step.Position + ": "
+	p.pendingAction = step.Rest()
+	if p.serverIsReused && irreversibleAction.MatchString(p.pendingAction) {
+		step.Fatalf(`this action needs a new server: give the scenario an "on" line without "reused"`)
+	}
+}
+
+func (p *scenarioRunner) handleWant(step *scenario.Step) {
+	if p.pendingAction == "" {
 		step.Fatalf("a want line must follow an action")
 	}
-	p.playHeldAction(" -> " + step.Rest())
+	p.runPendingAction(" -> " + step.Rest())
 }
 
-// playHeldAction plays the held action, if any. expectation is empty, or an arrow and what must result.
-func (p *scenePlayer) playHeldAction(expectation string) {
-	if p.heldAction == "" {
+// runPendingAction runs the deferred action, if any. expectation is empty, or " -> " and the expected result.
+func (p *scenarioRunner) runPendingAction(expectation string) {
+	if p.pendingAction == "" {
 		return
 	}
-	s := p.first
-	p.lastAction = p.heldAction
-	p.heldAction = ""
+	f := p.first
+	p.lastAction = p.pendingAction
+	p.pendingAction = ""
 	firstWord, line, _ := strings.Cut(p.lastAction, " ")
 	name, isNamed := strings.CutSuffix(firstWord, ":")
 	if !isNamed {
@@ -120,12 +122,12 @@ func (p *scenePlayer) playHeldAction(expectation string) {
 	}
 	switch verb, settings, _ := strings.Cut(line+expectation, " "); {
 	case verb == "node":
-		s.named[name] = cmp.Or(s.named[name], s).another(settings)
+		f.named[name] = cmp.Or(f.named[name], f).newNode(settings)
 	case verb == "server":
-		s.named[name] = s.beside(settings)
-	case s.named[name] == nil:
-		s.t.Fatalf("%sthere is no node %q", s.at, name)
+		f.named[name] = f.newNodeOnNewServer(settings)
+	case f.named[name] == nil:
+		f.t.Fatalf("%sthere is no node %q", f.failurePrefix, name)
 	default:
-		s.named[name].do(line + expectation)
+		f.named[name].run(line + expectation)
 	}
 }

@@ -11,88 +11,90 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// What the scripts do is in testdata. These tests need loops, or odd bytes.
+// The scenarios in testdata cover most behaviour of the scripts. The tests here need loops or special bytes.
 
-// Values and keys may have any bytes, also those that are special in Lua or RESP.
-func TestOddNames(t *testing.T) {
+// The inputs include bytes that are special in Lua or RESP.
+func TestKeysAndValuesMayContainAnyBytes(t *testing.T) {
 	t.Parallel()
-	onBoth(t, func(s *subject) {
-		for _, odd := range []string{"a b", "a\r\nb", "\x00", "ключ", "%s", "'\"\\", "{x}y", strings.Repeat("v", 100_000)} {
-			ask := func(op protocol.Op, value string) protocol.Reply {
+	runSimulatedAndReal(t, func(f *nodeFixture) {
+		for _, text := range []string{"a b", "a\r\nb", "\x00", "ключ", "%s", "'\"\\", "{x}y", strings.Repeat("v", 100_000)} {
+			send := func(op protocol.Op, value string) protocol.Reply {
 				replies := make(chan protocol.Reply, 1)
-				s.Send(protocol.Request{Op: op, Key: odd, Value: value, TTL: time.Minute}, func(r protocol.Reply) { replies <- r })
+				f.Send(protocol.Request{Op: op, Key: text, Value: value, TTL: time.Minute}, func(r protocol.Reply) { replies <- r })
 				return <-replies
 			}
-			require.Equal(s.t, "acquire", ask(protocol.OpAcquire, odd).Vote, quorum.Granted)
-			require.Equal(s.t, "holder", ask(protocol.OpAcquire, "other").Holder, odd)
-			require.Equal(s.t, "extend", ask(protocol.OpExtend, odd).Vote, quorum.Granted)
-			require.Equal(s.t, "release", ask(protocol.OpRelease, odd).Vote, quorum.Granted)
-			s.do("DBSIZE -> 0")
+			require.Equal(f.t, "acquire", send(protocol.OpAcquire, text).Vote, quorum.Granted)
+			require.Equal(f.t, "holder", send(protocol.OpAcquire, "other").Holder, text)
+			require.Equal(f.t, "extend", send(protocol.OpExtend, text).Vote, quorum.Granted)
+			require.Equal(f.t, "release", send(protocol.OpRelease, text).Vote, quorum.Granted)
+			f.run("DBSIZE -> 0")
 		}
 	})
 }
 
-// Long names slow their batch down, and do no other harm.
+// A batch with 128 keys of 64 KiB each succeeds, and so does the request that follows it.
 func TestLongNamesInABatch(t *testing.T) {
 	t.Parallel()
-	s := process(t)
-	s.do("128x + acquire ${i}" + strings.Repeat("x", 64<<10) + " $new -> granted")
-	s.do("acquire short mine -> granted")
+	f := newRealFixture(t)
+	f.run("128x + acquire ${i}" + strings.Repeat("x", 64<<10) + " $new -> granted")
+	f.run("acquire short mine -> granted")
 }
 
-// R15: however many readers wait, a writer among them bars those behind it, and no others.
-func TestWriterInACrowdOfReaders(t *testing.T) {
+// R15: however many readers wait, a queued writer blocks exactly those with a later ticket. Values with a "~" are
+// readers. A reader that no writer blocks gets the reply "first".
+func TestQueuedWriterBlocksOnlyLaterReaders(t *testing.T) {
 	t.Parallel()
-	onBoth(t, func(s *subject) {
-		reader := func(i, writerAt int) {
+	runSimulatedAndReal(t, func(f *nodeFixture) {
+		enqueueReader := func(i, writerAt int) {
 			reply := map[bool]string{true: "refused first", false: "refused holder=" + protocol.ReadersMarker}[i < writerAt]
-			s.do(fmt.Sprintf("enter k B~%d ticket=%d -> %s", i, 1000+2*i, reply))
+			f.run(fmt.Sprintf("enter k B~%d ticket=%d -> %s", i, 1000+2*i, reply))
 		}
-		s.do("acquire k B~holds -> granted")
-		s.do("enter k B-writer ticket=1000+120-1")
+		f.run("acquire k B~holds -> granted")
+		f.run("enter k B-writer ticket=1000+120-1")
 		for i := range 2 * 80 {
-			reader(i*7%80, 60)
+			enqueueReader(i*7%80, 60)
 		}
-		s.do("enter k B-late ticket=1000+80-1") // with an early ticket
+		f.run("enter k B-late ticket=1000+80-1") // This writer arrives later, but has an earlier ticket.
 		for i := range 80 {
-			reader(i, 40)
+			enqueueReader(i, 40)
 		}
-		s.do("leave k B-late -> granted")
-		s.do("leave k B-writer")
-		reader(79, 80)
+		f.run("leave k B-late -> granted")
+		f.run("leave k B-writer")
+		enqueueReader(79, 80)
 	})
 }
 
-// A Poll may have more places than Lua can give to one command.
-func TestLookWithManyPlaces(t *testing.T) {
+// A poll may carry more queue entries than Lua can pass to one Redis command.
+func TestPollWithManyQueueEntries(t *testing.T) {
 	t.Parallel()
-	onBoth(t, func(s *subject) {
-		places := make([]string, 4100)
-		for i := range places {
-			places[i] = fmt.Sprint("B~", i, "@", i+1)
+	runSimulatedAndReal(t, func(f *nodeFixture) {
+		entries := make([]string, 4100)
+		for i := range entries {
+			entries[i] = fmt.Sprint("B~", i, "@", i+1)
 		}
-		s.do("poll k B keep=" + strings.Join(places, ",") + " -> granted free=0")
-		s.do("ZCARD redlock:queue:{k} -> 8201")
-		s.do("poll k B remove=" + strings.Join(places, ",") + " -> granted free=0")
-		s.do("DBSIZE -> 0")
+		f.run("poll k B keep=" + strings.Join(entries, ",") + " -> granted free=0")
+		f.run("ZCARD redlock:queue:{k} -> 8201")
+		f.run("poll k B remove=" + strings.Join(entries, ",") + " -> granted free=0")
+		f.run("DBSIZE -> 0")
 	})
 }
 
-// R15: between two sweeps, a look at a large semaphore reads only the slots that were released.
-func TestCostOfALook(t *testing.T) {
+// R15: a large semaphore is scanned for free slots at most every 400 ms. Between scans, a poll reads only the slots
+// that were released, so three polls cost three reads here.
+func TestPollOfLargeSemaphoreReadsOnlyReleasedSlots(t *testing.T) {
 	t.Parallel()
-	s := process(t)
-	s.do("fill {s}:permit 0 10000")
-	s.do("release {s}:permit:9999 other -> granted")
-	const look = "poll {s}:permit A slots=10000 keep=A-1#10000@1 -> granted free=9999"
-	beforeNextSweep := eventually(func() bool { // A busy machine may need several tries.
-		s.do("DEL redlock:queue:{s}:permit:free")
+	f := newRealFixture(t)
+	f.run("fill {s}:permit 0 10000")
+	f.run("release {s}:permit:9999 other -> granted")
+	const poll = "poll {s}:permit A slots=10000 keep=A-1#10000@1 -> granted free=9999"
+	// An overloaded machine may need several attempts.
+	require.Eventually(t, hangTimeout, "four polls complete within 400 ms", func() bool {
+		f.run("DEL redlock:queue:{s}:permit:free")
 		began := time.Now()
-		s.do(look)
-		s.do("CONFIG RESETSTAT")
-		s.do("3x " + look)
+		f.run(poll)
+		f.run("CONFIG RESETSTAT")
+		f.run("3x " + poll)
 		return time.Since(began) < 399*time.Millisecond
 	})
-	require.Equal(t, "four looks within 400 ms", beforeNextSweep, true)
-	s.do("calls exists pttl get -> n=3")
+	f.run("calls exists pttl get -> n=3")
 }

@@ -8,31 +8,31 @@ import (
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
-// lastingAction matches the actions of a scene that change a server in a way that serverPool does not undo.
-var lastingAction = regexp.MustCompile(`\b(kill|restart|pause|demote|follow|evict|ACL|CONFIG SET|REPLICAOF)\b`)
+// irreversibleAction matches the actions that change a server in a way that serverPool does not undo.
+var irreversibleAction = regexp.MustCompile(`\b(kill|restart|pause|demote|follow|evict|ACL|CONFIG SET|REPLICAOF)\b`)
 
-// serverPool lends real servers to one scene after the other. To start a server takes longer than most scenes do.
+// serverPool reuses real servers across scenarios, because starting a server takes longer than most scenarios.
 type serverPool struct {
-	// owner is the test with which the servers end.
+	// owner is the test whose cleanup stops the servers.
 	owner *testing.T
-	idle  record[testnode.Node]
+	idle  recorder[testnode.Node]
 }
 
-// process returns a node on a real server that has no keys, scripts, statistics or other clients.
-func (p *serverPool) process(t *testing.T) *subject {
+// newFixture returns a node on a real server that has no keys, scripts, statistics or other clients.
+func (p *serverPool) newFixture(t *testing.T) *nodeFixture {
 	t.Helper()
-	first := subject{server: p.take(t)}
+	first := nodeFixture{server: p.take(t)}
 	t.Cleanup(func() {
 		if !t.Failed() {
 			p.idle.add(first.server)
 		}
 	})
-	first.stage = newStage(t, false, []testnode.Option{testnode.Processes()})
-	// The clients go first, so that no late command of the previous scene is executed after the flush.
+	first.testEnv = newTestEnv(t, false, []testnode.Option{testnode.Processes()})
+	// Disconnect clients first, so that no late command from the previous scenario runs after the flush.
 	for _, command := range []string{"CLIENT KILL TYPE normal", "CLIENT KILL TYPE pubsub", "FLUSHALL", "SCRIPT FLUSH", "CONFIG RESETSTAT"} {
-		first.command(arguments(strings.Fields(command))...)
+		first.mustCommand(commandArgs(strings.Fields(command))...)
 	}
-	return first.another("")
+	return first.newNode("")
 }
 
 // take returns an idle server, or starts one.
@@ -43,7 +43,7 @@ func (p *serverPool) take(t *testing.T) testnode.Node {
 	return testnode.New(cleanedUpByOwner{T: t, owner: p.owner}, testnode.Processes())
 }
 
-// cleanedUpByOwner is a test that skips and fails by itself, but leaves its clean-up to a longer one.
+// cleanedUpByOwner reports skips and failures to T, but registers cleanups with the longer-lived owner.
 type cleanedUpByOwner struct {
 	*testing.T
 	owner *testing.T

@@ -10,96 +10,103 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// sendShared sends a request as a broadcast does. The result waits for the reply, and checks that the request is unchanged.
-func (s *subject) sendShared(req protocol.Request) (await func() protocol.Reply) {
+// sendShared sends a request the way a broadcast does, which shares one Request among all nodes. The returned function
+// waits for the reply and checks that the node has not modified the request.
+func (f *nodeFixture) sendShared(req protocol.Request) (waitForReply func() protocol.Reply) {
 	req.Prepare()
 	original := req
 	replies := make(chan protocol.Reply, 1)
-	s.SendShared(&req, time.Now(), replyFunc(func(reply protocol.Reply) { replies <- reply }), 0)
+	f.SendShared(&req, time.Now(), replyFunc(func(reply protocol.Reply) { replies <- reply }), 0)
 	return func() protocol.Reply {
-		s.t.Helper()
+		f.t.Helper()
 		reply := <-replies
-		require.Equal(s.t, "the shared request is unchanged", reflect.DeepEqual(req, original), true)
+		require.Equal(f.t, "the shared request is unchanged", reflect.DeepEqual(req, original), true)
 		return reply
 	}
 }
 
-// occupy pauses the server with a batch in flight, so that later calls stay queued.
-func (s *subject) occupy() {
-	s.do("acquire k mine -> granted")
-	s.do("pause")
-	s.do("& inspect other")
-	s.do("sleep 1ms")
+// pauseWithBatchInFlight acquires the key "k" and pauses the server with a batch in flight, so that later calls stay
+// queued.
+func (f *nodeFixture) pauseWithBatchInFlight() {
+	f.run("acquire k mine -> granted")
+	f.run("pause")
+	f.run("& inspect other")
+	f.run("sleep 1ms")
 }
 
+// Behind a long queue, a repair is sent as a plain extension, which is refused here. The node must make that change on
+// a copy, because other nodes share the request.
 func TestLongQueueLeavesASharedRepairUnchanged(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s.occupy()
+	runSimulated(t, func(f *nodeFixture) {
+		f.pauseWithBatchInFlight()
 		for range maxQueueLengthToRestoreKeys + 1 {
-			s.Send(s.request(split("inspect other")), nil)
+			f.Send(f.parseRequest(splitWords("inspect other")), nil)
 		}
-		await := s.sendShared(s.request(split("extend missing mine repair")))
-		s.do("continue")
-		require.Equal(s.t, "vote", await().Vote, quorum.Refused)
+		waitForReply := f.sendShared(f.parseRequest(splitWords("extend missing mine repair")))
+		f.run("continue")
+		require.Equal(f.t, "vote", waitForReply().Vote, quorum.Refused)
 	})
 }
 
+// The 200 ms spent in the queue are deducted from the placeholder's TTL, on a copy of the shared request.
 func TestStallLeavesASharedExpireUnchanged(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s = s.another("stall=1s")
-		s.occupy()
+	runSimulated(t, func(f *nodeFixture) {
+		f = f.newNode("stall=1s")
+		f.pauseWithBatchInFlight()
 		expire := protocol.Expire{Key: "k", Value: "mine", RepeatFor: time.Minute, Placeholder: "kept", PlaceholderTTL: time.Second}
 		req := expire.Request()
 		protocol.SetPatience(&req, &protocol.Patience{Limit: time.Second})
-		await := s.sendShared(req)
-		s.do("sleep 200ms")
-		s.do("continue")
-		require.Equal(s.t, "vote", await().Vote, quorum.Granted)
-		s.do("life k -> left=800ms")
+		waitForReply := f.sendShared(req)
+		f.run("sleep 200ms")
+		f.run("continue")
+		require.Equal(f.t, "vote", waitForReply().Vote, quorum.Granted)
+		f.run("life k -> left=800ms")
 	})
 }
 
 // A call may wait in the queue, and again for a handshake. Counting the first wait twice would end a MinHold early.
 func TestStallIsDiscountedOnce(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
+	runSimulated(t, func(f *nodeFixture) {
 		req := protocol.Expire{PlaceholderTTL: time.Minute}.Request()
 		c := &call{req: &req, queuedAt: time.Now()}
 		for range 2 {
 			time.Sleep(time.Second)
-			c.discountStall(s.options.Timeout)
+			c.discountStall(f.options.Timeout)
 		}
-		require.Equal(s.t, "placeholder's TTL", protocol.ExpireOf(c.req).PlaceholderTTL, 58*time.Second)
-		require.Equal(s.t, "time until its end", time.Until(c.asAttempt().PlaceholderEnd), 58*time.Second)
+		require.Equal(f.t, "placeholder's TTL", protocol.ExpireOf(c.req).PlaceholderTTL, 58*time.Second)
+		require.Equal(f.t, "time until its end", time.Until(c.asAttempt().PlaceholderEnd), 58*time.Second)
 	})
 }
 
+// A flush must deliver a queued release whose round is already decided, without modifying the shared request.
 func TestFlushLeavesASharedReleaseUnchanged(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s.occupy()
-		await := s.sendShared(s.request(split("release k mine decided")))
-		s.beginFlush()
-		s.do("continue")
-		require.Equal(s.t, "vote", await().Vote, quorum.Granted)
+	runSimulated(t, func(f *nodeFixture) {
+		f.pauseWithBatchInFlight()
+		waitForReply := f.sendShared(f.parseRequest(splitWords("release k mine decided")))
+		f.beginFlush()
+		f.run("continue")
+		require.Equal(f.t, "vote", waitForReply().Vote, quorum.Granted)
 	})
 }
 
-// R7: the timer of a call that waits out a stall fires late, so the call behind it must set its own.
-func TestCallBehindOneThatWaitsOutAStallKeepsItsNodeTimeout(t *testing.T) {
+// R7: the first call may wait for a second, so the timer is set far ahead. An ordinary call behind it must still time
+// out after one node timeout.
+func TestCallQueuedBehindLongerDeadlineKeepsItsNodeTimeout(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s = s.another("stall=2s")
-		s.occupy()
-		patient := s.request(split("inspect k"))
+	runSimulated(t, func(f *nodeFixture) {
+		f = f.newNode("stall=2s")
+		f.pauseWithBatchInFlight()
+		patient := f.parseRequest(splitWords("inspect k"))
 		protocol.SetPatience(&patient, &protocol.Patience{Limit: time.Second})
-		s.Send(patient, func(protocol.Reply) {})
-		s.do("sleep 110ms")
+		f.Send(patient, func(protocol.Reply) {})
+		f.run("sleep 110ms")
 		began := time.Now()
-		s.sendShared(s.request(split("inspect k")))()
-		require.Equal(s.t, "waited", time.Since(began), exact)
-		s.do("continue")
+		f.sendShared(f.parseRequest(splitWords("inspect k")))()
+		require.Equal(f.t, "waited", time.Since(began), nodeTimeout)
+		f.run("continue")
 	})
 }

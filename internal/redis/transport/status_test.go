@@ -2,13 +2,15 @@ package transport
 
 import "testing"
 
-func TestFaultOfOneServerOfAClusterOutlastsTheVoteOfAnother(t *testing.T) {
+// A READONLY error is followed by a grant. A single server is then reported as recovered ("votes"). A cluster is not,
+// because the grant may have come from a different server.
+func TestVoteDoesNotClearErrorStatusOfCluster(t *testing.T) {
 	t.Parallel()
-	for settings, told := range map[string]string{"cluster": "error", "": "error votes"} {
-		faked(t, settings, func(f *fake) {
-			f.master.answer("acquire", errorReply("READONLY You can't write against a read only replica."), int64(1))
-			f.do("2x acquire k $new")
-			f.do("told -> " + told)
+	for settings, wantReports := range map[string]string{"cluster": "error", "": "error votes"} {
+		runWithFakes(t, settings, func(f *fakeFixture) {
+			f.master.stubReplies("acquire", errorReply("READONLY You can't write against a read only replica."), resultGranted)
+			f.run("2x acquire k $new")
+			f.run("told -> " + wantReports)
 		})
 	}
 }

@@ -8,10 +8,11 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// Neither an error nor the text of INFO has a receipt, so beside a stray reply they may be those of other commands (R21).
-func TestAStrayReplyVoidsTheOtherResultsOfItsPipeline(t *testing.T) {
+// R21: a stray reply is one that belongs to another command. Errors and INFO text carry no receipt that identifies
+// their command, so they cannot be trusted in a pipeline with a stray reply.
+func TestStrayReplyInvalidatesWholePipeline(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
+	runWithFakes(t, "", func(f *fakeFixture) {
 		stray := wire.Result{Err: nodeerror.ErrStrayReply}
 		calls := []sentCall{{Result: wire.Result{Value: "maxmemory:0"}}, {Result: stray}, {Result: wire.Result{Err: errNoScript}}}
 		w := &worker{node: f.Node, window: f.window}

@@ -9,76 +9,77 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// R13: when a subscription counts, and when it is made again.
+// These tests cover R13: when a subscription is trusted, and when the node resubscribes. A node with peers verifies its
+// subscription by publishing a test message, the echo, over its request connection.
 
-// publish hands a text to the subscription. An empty one breaks its connection.
-func (f *fake) publish(text string) {
+// publish delivers a message to the subscription. An empty message breaks its connection.
+func (f *fakeFixture) publish(text string) {
 	f.published <- text
 	synctest.Wait()
 }
 
-// passEchoOn hands the last test message to the subscription.
-func (f *fake) passEchoOn() {
-	echoes := f.take("echo")
+// deliverEcho delivers the node's most recent test message to the subscription.
+func (f *fakeFixture) deliverEcho() {
+	echoes := f.takeEvents("echo")
 	f.publish(protocol.EchoOf(&echoes[len(echoes)-1].req).Text)
 }
 
-func TestPausesBetweenSubscriptions(t *testing.T) {
+func TestResubscribeBackoff(t *testing.T) {
 	t.Parallel()
-	faked(t, "", func(f *fake) {
+	runWithFakes(t, "", func(f *fakeFixture) {
 		f.refusesSubscriptions.Store(true)
-		f.do("listen")
-		f.do("sleep 6s")
-		f.wantTimes("subscribe", "0s 250ms 750ms 1.75s 3.75s 5.75s")
-		f.do("subscription -> none")
+		f.run("listen")
+		f.run("sleep 6s")
+		f.requireEventTimes("subscribe", "0s 250ms 750ms 1.75s 3.75s 5.75s")
+		f.run("subscription -> none")
 		f.refusesSubscriptions.Store(false)
-		f.do("sleep 2s")
-		f.publish("")
-		f.do("sleep 1s")
-		f.wantTimes("subscribe", "7.75s 8.25s")
-		f.do("subscription -> up down up")
-		f.do("close")
-		f.do("listen -> deaf")
+		f.run("sleep 2s")
+		f.publish("") // An empty message breaks the connection.
+		f.run("sleep 1s")
+		f.requireEventTimes("subscribe", "7.75s 8.25s")
+		f.run("subscription -> up down up")
+		f.run("close")
+		f.run("listen -> deaf")
 	})
 }
 
-func TestUserWithoutChannelsDoesNotListen(t *testing.T) {
+func TestUserWithoutChannelPermissionsDoesNotSubscribe(t *testing.T) {
 	t.Parallel()
-	faked(t, "besteffort", func(f *fake) {
-		f.master.answer("publish probe", "table")
-		f.connected()
-		f.do("listen -> deaf")
+	runWithFakes(t, "besteffort", func(f *fakeFixture) {
+		f.master.stubReplies("publish probe", "table") // This is the Lua type of an error reply.
+		f.connectAndClearEvents()
+		f.run("listen -> deaf")
 	})
 }
 
 func TestMessagesCountOnlyAfterTheEcho(t *testing.T) {
 	t.Parallel()
-	faked(t, "peer client=slot", func(f *fake) {
-		text := message("1", "free", protocol.NodeSpaceOf(f.facts.Rules()).Qualify("k"), "", "0", "")
-		f.do("listen")
+	runWithFakes(t, "peer client=slot", func(f *fakeFixture) {
+		text := encodeMessage("1", "free", protocol.NodeSpaceOf(f.facts.Rules()).Qualify("k"), "", "0", "")
+		f.run("listen")
 		f.publish(text)
-		f.do("sleep 300ms")
-		f.do("subscription -> none")
-		f.passEchoOn()
-		f.do("subscription -> up")
+		f.run("sleep 300ms")
+		f.run("subscription -> none")
+		f.deliverEcho()
+		f.run("subscription -> up")
 		f.publish("no message")
 		f.publish(text)
-		f.do("hear -> free k")
+		f.run("hear -> free k")
 		require.Equal(f.t, "other messages", len(f.messages.drain()), 0)
-		f.do("sleep 5s")
-		f.wantCount("echo", 0)
-		f.wantCount("unsubscribe", 0)
+		f.run("sleep 5s")
+		f.requireEventCount("echo", 0)
+		f.requireEventCount("unsubscribe", 0)
 
-		// The subscription keeps the server from other nodes, also while no other connection does.
-		f.rest(true)
-		f.do("sleep 1s")
-		rival := newFake(f.stage, newFakeServer("rival"), "peer client=slot")
-		rival.leadTo(f.master)
-		rival.do("check -> duplicate")
-		f.do("unlisten")
-		f.do("sleep 1s")
-		rival.do("check -> none")
-		rival.do("close")
+		// The subscription alone keeps the node's ownership of the server, even without another connection.
+		f.requireRestResult(true)
+		f.run("sleep 1s")
+		other := newFakeFixture(f.testEnv, newFakeServer("other"), "peer client=slot")
+		other.routeTo(f.master)
+		other.run("check -> duplicate")
+		f.run("unlisten")
+		f.run("sleep 1s")
+		other.run("check -> none")
+		other.run("close")
 	})
 }
 
@@ -88,38 +89,41 @@ func TestSubscriptionThatIsNotConfirmedEnds(t *testing.T) {
 		"peer":               {"0s 250ms 500ms", "750ms"},
 		"peer timeout=500ms": {"0s 250ms 500ms 750ms", "1s"},
 	} {
-		faked(t, settings, func(f *fake) {
-			f.do("listen")
-			f.do("sleep " + c.end)
-			f.wantTimes("echo", c.echoes)
-			f.wantTimes("unsubscribe", c.end)
-			f.do("subscription -> none")
+		runWithFakes(t, settings, func(f *fakeFixture) {
+			f.run("listen")
+			f.run("sleep " + c.end)
+			f.requireEventTimes("echo", c.echoes)
+			f.requireEventTimes("unsubscribe", c.end)
+			f.run("subscription -> none")
 		})
 	}
-	// A server passes messages on to its replicas, but hands no lock over unless it counts a subscriber itself.
-	faked(t, "peer", func(f *fake) {
-		f.master.delay("echo", exact/2)
-		f.master.answer("echo", int64(0))
-		f.do("listen")
-		f.passEchoOn()
-		f.do("sleep 200ms")
-		f.wantTimes("unsubscribe", "50ms")
-		f.do("subscription -> none")
+	// A master forwards messages to its replicas, so the echo may arrive although the master counts no subscriber. Such
+	// a master would not hand over any lock.
+	runWithFakes(t, "peer", func(f *fakeFixture) {
+		f.master.delayReplies("echo", nodeTimeout/2)
+		f.master.stubReplies("echo", resultRefused)
+		f.run("listen")
+		f.deliverEcho()
+		f.run("sleep 200ms")
+		f.requireEventTimes("unsubscribe", "50ms")
+		f.run("subscription -> none")
 	})
 }
 
+// Another node takes ownership of the server before the echo arrives, so the subscription is closed without ever being
+// reported as up.
 func TestSubscriptionToTheServerOfAnotherNodeEnds(t *testing.T) {
 	t.Parallel()
-	faked(t, "peer", func(f *fake) {
-		f.do("listen")
-		f.rest(true)
-		f.do("sleep 220ms")
-		rival := &peers.Member{OnContested: func(string) {}}
-		_, err := f.list.Bind("first", rival)
-		require.Equal(f.t, "the error of the other node", err, nil)
-		defer f.list.Unbind("first", rival, false)
-		f.passEchoOn()
-		f.wantTimes("unsubscribe", "220ms")
-		f.do("subscription -> none")
+	runWithFakes(t, "peer", func(f *fakeFixture) {
+		f.run("listen")
+		f.requireRestResult(true)
+		f.run("sleep 220ms")
+		other := &peers.Member{OnContested: func(string) {}}
+		_, err := f.peerGroup.Bind("first", other)
+		require.NoError(f.t, err)
+		defer f.peerGroup.Unbind("first", other, false /* serverRejected */)
+		f.deliverEcho()
+		f.requireEventTimes("unsubscribe", "220ms")
+		f.run("subscription -> none")
 	})
 }

@@ -9,13 +9,14 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// How a node finds the next master, in simulated time. See endpoint_test.go and testdata/sentinel.txt for real servers.
+// These tests cover, in simulated time, how a node finds the successor of its master after a failover. See
+// endpoint_test.go and testdata/sentinel.txt for real servers.
 
 func TestWhichNodesWatchTheirReplicas(t *testing.T) {
 	t.Parallel()
 	for settings, c := range map[string]struct{ watches, warns bool }{
 		"guard":                      {true, true},
-		"guard mute":                 {true, false},
+		"guard nocallbacks":          {true, false},
 		"besteffort sentinel":        {true, false},
 		"":                           {},
 		"sentinel":                   {},
@@ -25,50 +26,54 @@ func TestWhichNodesWatchTheirReplicas(t *testing.T) {
 		"guard cluster":              {},
 		"guard client=slot":          {},
 	} {
-		faked(t, settings+" watching", func(f *fake) {
-			f.master.answer("info replication", f.master.masterInfo(1))
-			f.master.answer("info memory", "mem_replication_backlog:100")
-			f.connected()
-			f.do("sleep 2500ms")
-			f.wantCount("info replication", 2*countIf(c.watches))
-			f.wantCount("connect", 0)
-			require.Equal(f.t, "warnings", len(f.warnedOfReplicas.drain()), countIf(c.warns))
+		runWithFakes(t, settings+" watching", func(f *fakeFixture) {
+			f.master.stubReplies("info replication", f.master.masterInfo(1))
+			f.master.stubReplies("info memory", "mem_replication_backlog:100")
+			f.connectAndClearEvents()
+			f.run("sleep 2500ms")
+			f.requireEventCount("info replication", 2*oneIf(c.watches))
+			f.requireEventCount("connect", 0)
+			require.Equal(f.t, "warnings", len(f.replicaWarnings.drain()), oneIf(c.warns))
 		})
 	}
 }
 
-func TestWhenANodeLooksForASuccessor(t *testing.T) {
+// A missing replica may have been promoted, so the periodic check, which runs every second, dials the address again
+// while one is missing.
+func TestWhenNodeSearchesForSuccessor(t *testing.T) {
 	t.Parallel()
 	s := newFakeServer("first")
-	alone, deserted, one, two := s.masterInfo(0), s.desertedInfo(), s.masterInfo(1), s.masterInfo(2)
+	noReplicas, backlogOnly, one, two := s.masterInfo(0), s.lostReplicasInfo(), s.masterInfo(1), s.masterInfo(2)
 	const syncing = "slave0:ip=127.0.0.1,port=1,state=wait_bgsave,offset=0,lag=0\r\n"
 	for _, c := range []struct {
 		name string
-		// readings are those of the handshake, and of each periodic check.
-		readings []string
-		looks    string
+		// readings has INFO replication for the handshake, and then for each periodic check.
+		readings    []string
+		searchTimes string
 	}{
-		{"a replica left before the handshake", []string{deserted, deserted, deserted}, "1s 2s"},
-		{"a replica leaves and returns", []string{one, one, deserted, deserted, one}, "2s 3s"},
+		{"a replica left before the handshake", []string{backlogOnly, backlogOnly, backlogOnly}, "1s 2s"},
+		{"a replica leaves and returns", []string{one, one, backlogOnly, backlogOnly, one}, "2s 3s"},
 		{"one of two leaves", []string{two, one, two}, "1s"},
-		{"a backup", []string{alone, deserted, deserted}, ""},
-		{"a first replica leaves", []string{alone, one, deserted}, "2s"},
-		{"a replica syncs without a backlog", []string{alone, alone + syncing}, "1s"},
-		{"the backlog expires", []string{one, deserted, alone, alone}, "1s"},
+		{"a backup", []string{noReplicas, backlogOnly, backlogOnly}, ""},
+		{"a first replica leaves", []string{noReplicas, one, backlogOnly}, "2s"},
+		{"a replica syncs without a backlog", []string{noReplicas, noReplicas + syncing}, "1s"},
+		{"the backlog expires", []string{one, backlogOnly, noReplicas, noReplicas}, "1s"},
 	} {
-		faked(t, "besteffort sentinel watching", func(f *fake) {
+		runWithFakes(t, "besteffort sentinel watching", func(f *fakeFixture) {
 			f.t.Log(c.name)
-			f.master.answer("info replication", c.readings[0])
-			f.connected()
+			f.master.stubReplies("info replication", c.readings[0])
+			f.connectAndClearEvents()
 			for _, reading := range c.readings[1:] {
-				f.master.answer("info replication", reading)
-				f.do("sleep 1s")
+				f.master.stubReplies("info replication", reading)
+				f.run("sleep 1s")
 			}
-			f.wantTimes("connect", c.looks)
+			f.requireEventTimes("connect", c.searchTimes)
 		})
 	}
 }
 
+// The master has lost its replica, and the address now routes to the server of the row. The node moves only to a
+// reachable master that is neither its current server ("first") nor that server's predecessor.
 func TestWhichServerCountsAsASuccessor(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -82,95 +87,101 @@ func TestWhichServerCountsAsASuccessor(t *testing.T) {
 		{"unreachable", "info server", io.EOF, false},
 		{"first", "ping", "PONG", false},
 	} {
-		faked(t, "guard watching", func(f *fake) {
-			f.master.answer("info replication", f.master.desertedInfo()+"master_replid2:old\r\n")
-			f.connected()
+		runWithFakes(t, "guard watching", func(f *fakeFixture) {
+			f.master.stubReplies("info replication", f.master.lostReplicasInfo()+"master_replid2:old\r\n")
+			f.connectAndClearEvents()
 			other := newFakeServer(c.name)
-			other.answer(c.step, c.answer)
-			f.leadTo(other)
-			f.do("sleep 1500ms")
-			f.wantCount("admit", countIf(c.moves)) // An idle node moves without waiting for a request.
+			other.stubReplies(c.step, c.answer)
+			f.routeTo(other)
+			f.run("sleep 1500ms")
+			f.requireEventCount("admit", oneIf(c.moves)) // An idle node moves without waiting for a request.
 			if c.moves {
-				f.wantServer(other)
+				f.requireCurrentServer(other)
 			} else {
-				f.wantServer(f.master)
+				f.requireCurrentServer(f.master)
 			}
 		})
 	}
 }
 
-// The next master is judged by its own replicas, not by those that the last one had.
+// The old master had two replicas and the new master has one, which must not count as a missing replica. The only
+// connections are one for the search and one for the move.
 func TestSearchStartsAfreshOnTheSuccessor(t *testing.T) {
 	t.Parallel()
-	faked(t, "besteffort sentinel watching", func(f *fake) {
-		f.master.answer("info replication", f.master.masterInfo(2), f.master.masterInfo(1))
-		f.connected()
+	runWithFakes(t, "besteffort sentinel watching", func(f *fakeFixture) {
+		f.master.stubReplies("info replication", f.master.masterInfo(2), f.master.masterInfo(1))
+		f.connectAndClearEvents()
 		successor := newFakeServer("successor")
-		successor.answer("info replication", successor.masterInfo(1))
-		f.leadTo(successor)
-		f.do("sleep 5s")
-		f.wantTimes("connect", "1s 1s")
-		f.wantServer(successor)
+		successor.stubReplies("info replication", successor.masterInfo(1))
+		f.routeTo(successor)
+		f.run("sleep 5s")
+		f.requireEventTimes("connect", "1s 1s")
+		f.requireCurrentServer(successor)
 	})
 }
 
-func TestSlowLookForASuccessorIsTheOnlyOneAndMayBeOutdated(t *testing.T) {
+// No second search starts while one is in progress. Its result is ignored if the node has moved to a third server in
+// the meantime.
+func TestSlowSuccessorSearchIsNotDuplicatedAndStaleResultIsIgnored(t *testing.T) {
 	t.Parallel()
-	faked(t, "besteffort sentinel watching timeout=1s", func(f *fake) {
-		f.master.answer("info replication", f.master.desertedInfo())
-		f.connected()
+	runWithFakes(t, "besteffort sentinel watching timeout=1s", func(f *fakeFixture) {
+		f.master.stubReplies("info replication", f.master.lostReplicasInfo())
+		f.connectAndClearEvents()
 		slow, third := newFakeServer("slow"), newFakeServer("third")
-		slow.delay("info server", 3*time.Second)
-		f.leadTo(slow, third)
-		f.do("sleep 3500ms")
-		f.wantTimes("connect", "1s")
-		f.connected()
-		f.do("sleep 2s")
-		f.wantServer(third)
-		f.wantCount("connect", 0)
+		slow.delayReplies("info server", 3*time.Second)
+		f.routeTo(slow, third)
+		f.run("sleep 3500ms")
+		f.requireEventTimes("connect", "1s")
+		f.connectAndClearEvents()
+		f.run("sleep 2s")
+		f.requireCurrentServer(third)
+		f.requireEventCount("connect", 0)
 	})
 }
 
+// Without INFO there is no run_id, so a best-effort node detects a failover by comparing remote addresses ("find
+// peer"). That requires support from the client.
 func TestSentinelIsFollowedByAddressesIfInfoIsDenied(t *testing.T) {
 	t.Parallel()
 	withoutInfo := func(s *fakeServer) *fakeServer {
-		s.answer("info server", errNoPermission)
-		s.answer("info replication", errNoPermission)
+		s.stubReplies("info server", errNoPermission)
+		s.stubReplies("info replication", errNoPermission)
 		return s
 	}
-	faked(t, "besteffort sentinel watching client=able timeout=1s", func(f *fake) {
+	runWithFakes(t, "besteffort sentinel watching client=full timeout=1s", func(f *fakeFixture) {
 		withoutInfo(f.master)
-		f.connected()
-		f.do("sleep 3500ms")
-		f.wantTimes("connect", "1s") // A failover may have come before the first look.
+		f.connectAndClearEvents()
+		f.run("sleep 3500ms")
+		f.requireEventTimes("connect", "1s") // A failover may have happened before the first lookup.
 		successor := withoutInfo(newFakeServer("successor"))
-		successor.answer("find peer", io.EOF, "found")
-		successor.delay("find peer", 1200*time.Millisecond)
-		f.leadTo(successor)
-		f.do("sleep 4s")
-		f.wantTimes("find peer", "1s 2s 3s 4s 6s")
-		f.wantTimes("connect", "7.2s")
-		f.wantServer(successor)
+		successor.stubReplies("find peer", io.EOF, "found")
+		successor.delayReplies("find peer", 1200*time.Millisecond)
+		f.routeTo(successor)
+		f.run("sleep 4s")
+		f.requireEventTimes("find peer", "1s 2s 3s 4s 6s")
+		f.requireEventTimes("connect", "7.2s")
+		f.requireCurrentServer(successor)
 	})
-	for _, settings := range []string{"besteffort sentinel", "sentinel client=able"} {
-		faked(t, settings+" watching", func(f *fake) {
-			f.master.answer("info server", "no identity")
-			f.connected()
-			f.do("sleep 2500ms")
-			f.wantCount("connect", 0)
-			f.wantCount("info replication", 0)
+	for _, settings := range []string{"besteffort sentinel", "sentinel client=full"} {
+		runWithFakes(t, settings+" watching", func(f *fakeFixture) {
+			f.master.stubReplies("info server", "no identity")
+			f.connectAndClearEvents()
+			f.run("sleep 2500ms")
+			f.requireEventCount("connect", 0)
+			f.requireEventCount("info replication", 0)
 		})
 	}
 }
 
-func TestWhichRepliesEndAConnection(t *testing.T) {
+func TestWhichRepliesCloseTheConnection(t *testing.T) {
 	t.Parallel()
 	const noReplicas errorReply = "NOREPLICAS Not enough good replicas to write."
 	for _, c := range []struct {
 		settings string
 		answer   any
-		// ends says that the client must not reuse the connection, and atOnce that an idle node replaces it.
-		ends, atOnce bool
+		// closesConn means that the connection must not be reused. reconnectsImmediately means that the node replaces
+		// it without waiting for a request.
+		closesConn, reconnectsImmediately bool
 	}{
 		{"guard sentinel", []any{"missing"}, true, true},
 		{"guard sentinel", []any{"unconfirmed"}, true, true},
@@ -181,116 +192,121 @@ func TestWhichRepliesEndAConnection(t *testing.T) {
 		{"", errWrongPassword, true, false},
 		{"client=slot", errorReply("MOVED 5 127.0.0.1:3"), true, false},
 	} {
-		faked(t, c.settings, func(f *fake) {
-			f.connected()
-			f.master.answer("acquire", c.answer)
-			f.do("+ acquire k mine")
-			f.do("acquire other mine2")
-			f.wantCount("watch", countIf(c.atOnce))
-			f.wantCount("hang up", countIf(c.ends))
-			f.wantReconnect(c.ends)
-			if c.atOnce {
-				f.do("acquire k mine")
-				f.wantReconnect(false) // The next search is not due yet.
+		runWithFakes(t, c.settings, func(f *fakeFixture) {
+			f.connectAndClearEvents()
+			f.master.stubReplies("acquire", c.answer)
+			f.run("+ acquire k mine")
+			f.run("acquire other mine2")
+			f.requireEventCount("watch", oneIf(c.reconnectsImmediately))
+			f.requireEventCount("close conn", oneIf(c.closesConn))
+			f.requireReconnected(c.closesConn)
+			if c.reconnectsImmediately {
+				f.run("acquire k mine")
+				f.requireReconnected(false) // The next search is not due yet.
 			}
 		})
 	}
 }
 
+// While no replica has confirmed a master behind Sentinel, the handshake sends WAIT once and repeats Admit for a
+// limited time. The result column has the error of Check ("none" for success) and its duration.
 func TestHandshakeWaitsForAReplicaToConfirm(t *testing.T) {
 	t.Parallel()
-	unconfirmed := abstains("unconfirmed")
+	unconfirmed := abstainingStatus("unconfirmed")
 	for _, c := range []struct {
 		settings string
 		wait     any
 		admits   []any
 		result   string
 	}{
-		{"", int64(1), []any{unconfirmed, votesWithFloor(7)}, "none after=0s"},
-		{"", errNoPermission, []any{unconfirmed, unconfirmed, unconfirmed, votesWithFloor(7)}, "none after=50ms"},
-		{"timeout=1s", int64(0), []any{unconfirmed, unconfirmed, votesWithFloor(7)}, "none after=50ms"},
+		{"", int64(1), []any{unconfirmed, votingStatusWithFloor(7)}, "none after=0s"},
+		{"", errNoPermission, []any{unconfirmed, unconfirmed, unconfirmed, votingStatusWithFloor(7)}, "none after=50ms"},
+		{"timeout=1s", int64(0), []any{unconfirmed, unconfirmed, votingStatusWithFloor(7)}, "none after=50ms"},
 		{"timeout=1s", int64(0), []any{unconfirmed}, "none after=1500ms"},
 		{"", int64(0), []any{unconfirmed}, "none after=700ms"}, // A node timeout is left for the rest of the handshake.
-		{"", io.EOF, []any{unconfirmed, votesWithFloor(7)}, `error "EOF" after=0s`},
+		{"", io.EOF, []any{unconfirmed, votingStatusWithFloor(7)}, `error "EOF" after=0s`},
 		{"", int64(0), []any{unconfirmed, errors.New("broken")}, `error "broken" after=0s`},
 	} {
-		faked(t, "guard sentinel "+c.settings, func(f *fake) {
-			f.master.answer("wait", c.wait)
-			f.master.answer("admit", c.admits...)
-			f.do("check -> " + c.result)
-			f.wantCount("wait", 1)
+		runWithFakes(t, "guard sentinel "+c.settings, func(f *fakeFixture) {
+			f.master.stubReplies("wait", c.wait)
+			f.master.stubReplies("admit", c.admits...)
+			f.run("check -> " + c.result)
+			f.requireEventCount("wait", 1)
 		})
 	}
 }
 
-// R18: a server that was frozen for long may have been replaced, if it has a replica that could be promoted.
-func TestWhichStallsEndAConnection(t *testing.T) {
+// R18: a server that stalled for three node timeouts may have been replaced, if it has a replica that could be
+// promoted.
+func TestWhichStallsCloseTheConnection(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		settings   string
-		followers  int
-		stall      time.Duration
-		connection string
+		settings  string
+		replicas  int
+		stall     time.Duration
+		wantEvent string
 	}{
-		{"guard", 0, 3 * exact, ""},
-		{"guard", 1, 3 * exact, "hang up"},
-		{"guard", 1, 3*exact - 1, ""},
-		{"sentinel", 0, 3 * exact, "hang up"},
-		{"lag=1s", 0, 3 * exact, "hang up"},
-		{"client=slot", 0, 3 * exact, "give back"},
+		{"guard", 0, 3 * nodeTimeout, ""},
+		{"guard", 1, 3 * nodeTimeout, "close conn"},
+		{"guard", 1, 3*nodeTimeout - 1, ""},
+		{"sentinel", 0, 3 * nodeTimeout, "close conn"},
+		{"lag=1s", 0, 3 * nodeTimeout, "close conn"},
+		{"client=slot", 0, 3 * nodeTimeout, "return conn to pool"},
 	} {
-		faked(t, c.settings+" stall=4s", func(f *fake) {
-			f.master.answer("info replication", f.master.masterInfo(c.followers))
-			f.connected()
-			f.master.delay("fence", c.stall)
-			f.do("fence k mine -> unknown timeout")
-			f.do("sleep 1s")
-			f.wantReconnect(c.connection != "")
-			f.wantCount("hang up", countIf(c.connection == "hang up"))
-			f.wantCount("give back", countIf(c.connection == "give back"))
+		runWithFakes(t, c.settings+" stall=4s", func(f *fakeFixture) {
+			f.master.stubReplies("info replication", f.master.masterInfo(c.replicas))
+			f.connectAndClearEvents()
+			f.master.delayReplies("fence", c.stall)
+			f.run("fence k mine -> unknown timeout")
+			f.run("sleep 1s")
+			f.requireReconnected(c.wantEvent != "")
+			f.requireEventCount("close conn", oneIf(c.wantEvent == "close conn"))
+			f.requireEventCount("return conn to pool", oneIf(c.wantEvent == "return conn to pool"))
 		})
 	}
 }
 
 func TestReplicasAreWatchedOnceTheServerUsesMemoryForThem(t *testing.T) {
 	t.Parallel()
-	faked(t, "guard watching", func(f *fake) {
-		f.connected()
-		f.do("sleep 2500ms")
-		require.Equal(f.t, "warnings without a replica", len(f.warnedOfReplicas.drain()), 0)
-		f.master.answer("info memory", "mem_replication_backlog:100")
-		f.master.answer("info replication", f.master.desertedInfo())
-		f.do("sleep 3s")
-		f.wantTimes("info replication", "4s 5s")
-		f.wantCount("connect", 0) // The backlog has appeared under its eyes, and so comes from a backup.
+	runWithFakes(t, "guard watching", func(f *fakeFixture) {
+		f.connectAndClearEvents()
+		f.run("sleep 2500ms")
+		require.Equal(f.t, "warnings without a replica", len(f.replicaWarnings.drain()), 0)
+		f.master.stubReplies("info memory", "mem_replication_backlog:100")
+		f.master.stubReplies("info replication", f.master.lostReplicasInfo())
+		f.run("sleep 3s")
+		f.requireEventTimes("info replication", "4s 5s")
+		f.requireEventCount("connect", 0) // No replica was seen on this connection, so a backup created the backlog.
 
 		// Between two connections a replica may have come and gone.
-		f.connected()
-		f.do("sleep 1s")
-		f.wantTimes("connect", "6s")
+		f.connectAndClearEvents()
+		f.run("sleep 1s")
+		f.requireEventTimes("connect", "6s")
 	})
 }
 
-func TestAddressThatStillLeadsToTheReplacedMasterIsNoLoadBalancer(t *testing.T) {
+// The search and the new connection reach the successor, but the second connection of the handshake reaches the old
+// master.
+func TestAddressThatStillReachesOldMasterIsNotALoadBalancer(t *testing.T) {
 	t.Parallel()
-	faked(t, "guard watching", func(f *fake) {
-		f.master.answer("info replication", f.master.desertedInfo())
-		f.connected()
+	runWithFakes(t, "guard watching", func(f *fakeFixture) {
+		f.master.stubReplies("info replication", f.master.lostReplicasInfo())
+		f.connectAndClearEvents()
 		successor := newFakeServer("successor")
-		f.leadTo(successor, successor, f.master)
-		f.do("sleep 1500ms")
-		f.wantServer(successor)
+		f.routeTo(successor, successor, f.master)
+		f.run("sleep 1500ms")
+		f.requireCurrentServer(successor)
 	})
 }
 
-// Without a run_id, no other server can be told from this one.
-func TestLookForASuccessorNeedsAServerWithAnIdentity(t *testing.T) {
+// Without a run_id, the node could not distinguish a successor from its current server.
+func TestSuccessorSearchRequiresRunID(t *testing.T) {
 	t.Parallel()
-	faked(t, "guard watching", func(f *fake) {
-		f.master.answer("info server", "no identity")
-		f.master.answer("info replication", f.master.desertedInfo())
-		f.connected()
-		f.do("sleep 2500ms")
-		f.wantCount("connect", 0)
+	runWithFakes(t, "guard watching", func(f *fakeFixture) {
+		f.master.stubReplies("info server", "no identity")
+		f.master.stubReplies("info replication", f.master.lostReplicasInfo())
+		f.connectAndClearEvents()
+		f.run("sleep 2500ms")
+		f.requireEventCount("connect", 0)
 	})
 }

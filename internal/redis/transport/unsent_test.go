@@ -8,8 +8,8 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// R5: the reply to an acquire that has waited out a stall tells whether its key may be left on the server.
-func TestAcquireThatIsGivenUpInAStall(t *testing.T) {
+// R5: Reply.Sent must tell the caller whether an acquire that timed out during a stall may leave a key on the server.
+func TestAcquireAbandonedDuringStallReportsWhetherItWasSent(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		isConnected, isDecided bool
@@ -20,27 +20,27 @@ func TestAcquireThatIsGivenUpInAStall(t *testing.T) {
 		"after the other nodes' verdict": {isDecided: true, wantSent: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulated(t, func(s *subject) {
-				s = s.another("stall=1s")
+			runSimulated(t, func(f *nodeFixture) {
+				f = f.newNode("stall=1s")
 				if c.isConnected {
-					s.do("acquire warm mine -> granted")
+					f.run("acquire warm mine -> granted")
 				}
-				s.do("pause")
-				acquire := s.request(split("acquire k mine"))
+				f.run("pause")
+				acquire := f.parseRequest(splitWords("acquire k mine"))
 				protocol.SetPatience(&acquire, &protocol.Patience{Limit: 500 * time.Millisecond})
 				decided := make(chan struct{})
 				acquire.Decided = decided
 				replies := make(chan protocol.Reply, 1)
-				s.Send(acquire, func(reply protocol.Reply) { replies <- reply })
-				s.do("sleep 200ms")
+				f.Send(acquire, func(reply protocol.Reply) { replies <- reply })
+				f.run("sleep 200ms")
 				if c.isDecided {
 					close(decided)
 				}
-				require.Equal(s.t, "sent", (<-replies).Sent, c.wantSent)
-				s.do("continue")
-				s.do("sleep 1ms")
-				require.Equal(s.t, "the key exists", s.program.Exists(s.t.Context(), "k").Val() == 1, c.wantSent)
-				s.do("acquire k2 mine -> granted")
+				require.Equal(f.t, "sent", (<-replies).Sent, c.wantSent)
+				f.run("continue")
+				f.run("sleep 1ms")
+				require.Equal(f.t, "the key exists", f.appClient.Exists(f.t.Context(), "k").Val() == 1, c.wantSent)
+				f.run("acquire k2 mine -> granted")
 			})
 		})
 	}

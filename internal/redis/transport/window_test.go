@@ -13,23 +13,24 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// Several batches in flight. See also testdata/window.txt.
+// These tests cover the window, which is the set of batches in flight on one connection. See also testdata/window.txt
+// and testdata/windowfaults.txt.
 
-// distant returns a node that knows its round trip of 40 ms.
-func (s *subject) distant(settings string, hooks ...redis.Hook) *subject {
-	s = s.another(settings)
+// newNodeWith40msRoundTrip returns a node that has measured this latency, and so keeps several batches in flight.
+func (f *nodeFixture) newNodeWith40msRoundTrip(settings string, hooks ...redis.Hook) *nodeFixture {
+	f = f.newNode(settings)
 	for _, hook := range hooks {
-		s.addHook(hook)
+		f.addHook(hook)
 	}
-	s.do("load acquire release inspect")
-	s.do("delay 20ms")
-	s.do("release k warm -> refused")
-	return s
+	f.run("load acquire release inspect")
+	f.run("delay 20ms")
+	f.run("release k warm -> refused")
+	return f
 }
 
 // slowHook makes the next pipeline pause before it is sent, and after it has been answered.
 type slowHook struct {
-	hook
+	pipelineHook
 	before, after atomic.Int64
 }
 
@@ -46,80 +47,98 @@ func (h *slowHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pro
 
 func TestBatchDoesNotOvertakeOneInASlowHook(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
+	runSimulated(t, func(f *nodeFixture) {
 		slow := new(slowHook)
-		s = s.distant("", slow)
+		f = f.newNodeWith40msRoundTrip("", slow)
 		slow.before.Store(int64(10 * time.Millisecond))
-		s.do("& acquire k mine -> granted after=50ms")
-		s.do("release k mine -> granted after=50ms")
-		s.do("GET k -> nil")
+		f.run("& acquire k mine -> granted after=50ms")
+		f.run("release k mine -> granted after=50ms")
+		f.run("GET k -> nil")
 	})
 }
 
 func TestRepliesAreDeliveredInOrderDespiteASlowHook(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
+	runSimulated(t, func(f *nodeFixture) {
 		slow := new(slowHook)
-		s = s.distant("", slow)
+		f = f.newNodeWith40msRoundTrip("", slow)
 		slow.after.Store(int64(10 * time.Millisecond))
-		s.do("& acquire k mine -> granted after=50ms")
-		s.do("sleep 1ms")
-		s.do("release k mine -> granted after=49ms")
+		f.run("& acquire k mine -> granted after=50ms")
+		f.run("sleep 1ms")
+		f.run("release k mine -> granted after=49ms")
 	})
 }
 
-// R7: each reply comes within the node timeout of the one before it, so the server is not silent.
+// R7: each reply arrives within one node timeout of the previous reply, so no request times out.
 func TestLaterBatchesOutlastTheNodeTimeoutWhileTheServerAnswers(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
+	runSimulated(t, func(f *nodeFixture) {
 		slow := new(slowHook)
-		s = s.distant("", slow)
+		f = f.newNodeWith40msRoundTrip("", slow)
 		for i := range 3 {
 			slow.after.Store(int64(time.Duration(i) * 70 * time.Millisecond))
-			s.do(fmt.Sprintf("& acquire k%d v%[1]d -> granted after=%dms", i, 40+70*i))
+			f.run(fmt.Sprintf("& acquire k%d v%[1]d -> granted after=%dms", i, 40+70*i))
 		}
-		s.do("await")
+		f.run("await")
 	})
 }
 
-// The server has answered, so its connection stays and its circuit is not touched.
-func TestCallbackThatHangsCostsLaterBatchesOnlyTheirCallers(t *testing.T) {
+// A reply handler blocks, so the next batch times out. The server has answered, so the connection stays open and the
+// circuit stays closed.
+func TestBlockedCallbackTimesOutLaterBatchesButKeepsConnection(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s = s.distant("")
-		s.wire.dials.drain()
-		s.Send(s.request(split("inspect k")), func(protocol.Reply) { time.Sleep(time.Second) })
-		s.do("sleep 1ms")
-		s.do("acquire k mine -> unknown timeout after=339ms")
-		s.do("sleep 1s")
-		s.do("release k mine -> granted")
-		s.do("state -> up")
-		require.Equal(t, "new connections", len(s.wire.dials.drain()), 0)
+	runSimulated(t, func(f *nodeFixture) {
+		f = f.newNodeWith40msRoundTrip("")
+		f.network.dials.drain()
+		f.Send(f.parseRequest(splitWords("inspect k")), func(protocol.Reply) { time.Sleep(time.Second) })
+		f.run("sleep 1ms")
+		f.run("acquire k mine -> unknown timeout after=339ms")
+		f.run("sleep 1s")
+		f.run("release k mine -> granted")
+		f.run("state -> up")
+		require.Equal(t, "new connections", len(f.network.dials.drain()), 0)
 	})
 }
 
 // An observer may call Close, which flushes the node while the observer's own worker is the first of the window.
 func TestFlushFromACallbackGetsTheRepliesOfLaterBatches(t *testing.T) {
 	t.Parallel()
-	simulated(t, func(s *subject) {
-		s = s.distant("")
-		s.do("acquire k mine -> granted")
-		s.Send(s.request(split("inspect k")), func(protocol.Reply) { s.Flush(s.t.Context()) })
-		s.do("sleep 1ms")
-		s.do("release k mine -> granted after=64ms")
-		s.do("acquire k next -> granted after=40ms")
+	runSimulated(t, func(f *nodeFixture) {
+		f = f.newNodeWith40msRoundTrip("")
+		f.run("acquire k mine -> granted")
+		f.Send(f.parseRequest(splitWords("inspect k")), func(protocol.Reply) { f.Flush(f.t.Context()) })
+		f.run("sleep 1ms")
+		f.run("release k mine -> granted after=64ms")
+		f.run("acquire k next -> granted after=40ms")
+	})
+}
+
+// A slow reply handler delays the delivery of two answered batches. "unlock" must still wait until its release has been
+// written, which "wire release" confirms.
+func TestUnlockWaitsForItsWriteWhileAnsweredBatchesAreDelivered(t *testing.T) {
+	t.Parallel()
+	runSimulated(t, func(f *nodeFixture) {
+		f = f.newNodeWith40msRoundTrip("")
+		f.run("acquire k mine -> granted")
+		f.Send(f.parseRequest(splitWords("inspect k")), func(protocol.Reply) { time.Sleep(2 * time.Millisecond) })
+		f.run("sleep 0ms")
+		f.run("& inspect other")
+		f.run("sleep 41ms")
+		f.network.writes.drain()
+		f.run("unlock k mine")
+		f.run("wire release -> 0s")
 	})
 }
 
 func TestFewWorkersStayAfterABurst(t *testing.T) {
-	simulated(t, func(s *subject) {
-		s = s.distant("")
+	runSimulated(t, func(f *nodeFixture) {
+		f = f.newNodeWith40msRoundTrip("")
 		for range 40 {
-			s.do("& inspect k -> refused")
-			s.do("sleep 1ms")
+			f.run("& inspect k -> refused")
+			f.run("sleep 1ms")
 		}
-		require.Equal(t, "workers during the burst", goroutines() > 2*maxIdleWorkers, true)
-		s.do("await")
-		require.Equal(t, "workers after it", goroutines(), maxIdleWorkers)
+		require.Equal(t, "workers during the burst", countGoroutines() > 2*maxIdleWorkers, true)
+		f.run("await")
+		require.Equal(t, "workers after the burst", countGoroutines(), maxIdleWorkers)
 	})
 }

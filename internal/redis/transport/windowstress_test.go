@@ -16,14 +16,15 @@ import (
 
 var windowSeeds = flag.Uint64("window-seeds", 8, "the number of seeds for TestWindowUnderFaults")
 
-// windowStress sends random requests to a node. Each lock has a key of its own, which is named like its value.
+// windowStress sends random requests to a node. Each lock uses its value as its key.
 type windowStress struct {
-	*subject
+	*nodeFixture
 	random *rand.Rand
 	slow   *slowHook
 	// minDelay and maxDelay bound the network delay that a fault sets.
 	minDelay, maxDelay time.Duration
-	// losesReplies says that connections break and the server pauses. Otherwise every acquire must get a vote.
+	// losesReplies enables connection resets and server pauses. Without them, every acquire that is sent must be
+	// granted.
 	losesReplies bool
 	held         []string
 	requests     int
@@ -37,23 +38,24 @@ type windowStress struct {
 	granted     map[string]bool
 }
 
-// Requests trickle in, so that most batches have others before them. Each has one reply, a release is answered after
-// its acquire, and the keys are those of the locks that are held.
+// Random requests arrive a few at a time under random faults, so that several batches are usually in flight. Each
+// request must get exactly one reply, a release must be answered after its acquire, held locks must keep their keys,
+// and no key may remain at the end.
 func TestWindowUnderFaults(t *testing.T) {
 	t.Parallel()
 	for seed := range *windowSeeds {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			settings := []string{"timeout=300ms", "timeout=100ms", "timeout=300ms stall=1s", "timeout=100ms stall=1s"}[seed%4]
-			simulated(t, func(s *subject) {
+			runSimulated(t, func(f *nodeFixture) {
 				w := newWindowStress(seed, 15*time.Millisecond, 25*time.Millisecond)
-				w.subject = s.distant(settings, w.slow)
-				w.run()
+				w.nodeFixture = f.newNodeWith40msRoundTrip(settings, w.slow)
+				w.runWorkload()
 			})
 			// These delays give round trips on both sides of driver.DirectWait.
-			simulated(t, func(s *subject) {
+			runSimulated(t, func(f *nodeFixture) {
 				w := newWindowStress(seed, 0, 4*time.Millisecond)
-				w.subject = s.readyForDirectSends(settings, "1ms")
-				w.run()
+				w.nodeFixture = f.newDirectSendNode(settings, "1ms")
+				w.runWorkload()
 			})
 		})
 	}
@@ -72,22 +74,22 @@ func newWindowStress(seed uint64, minDelay, maxDelay time.Duration) *windowStres
 	}
 }
 
-func (w *windowStress) run() {
+func (w *windowStress) runWorkload() {
 	for range 150 {
 		w.injectFault()
 		for range 1 + w.random.IntN(2) {
 			w.sendRandomRequest()
 		}
-		time.Sleep(w.upTo(12 * time.Millisecond))
+		time.Sleep(w.randomDuration(12 * time.Millisecond))
 	}
 	w.server.Resume()
 	time.Sleep(5 * time.Second)
-	w.checkHeldKeys()
+	w.requireHeldKeysExist()
 	for _, value := range w.held {
 		w.send(protocol.OpRelease, value)
 	}
 	time.Sleep(5 * time.Second)
-	w.do("KEYS value* -> none")
+	w.run("KEYS value* -> none")
 
 	w.repliesMu.Lock()
 	defer w.repliesMu.Unlock()
@@ -96,26 +98,26 @@ func (w *windowStress) run() {
 	}
 }
 
-func (w *windowStress) upTo(limit time.Duration) time.Duration {
+func (w *windowStress) randomDuration(limit time.Duration) time.Duration {
 	return time.Duration(w.random.Int64N(int64(limit)))
 }
 
 func (w *windowStress) injectFault() {
 	switch fault := w.random.IntN(50); {
 	case fault < 2:
-		w.do("SCRIPT FLUSH")
-		w.do("load " + []string{"acquire", "release", "extend"}[w.random.IntN(3)])
+		w.run("SCRIPT FLUSH")
+		w.run("load " + []string{"acquire", "release", "extend"}[w.random.IntN(3)])
 	case fault < 4:
-		w.slow.before.Store(int64(w.upTo(30 * time.Millisecond)))
+		w.slow.before.Store(int64(w.randomDuration(30 * time.Millisecond)))
 	case fault < 6:
-		w.slow.after.Store(int64(w.upTo(30 * time.Millisecond)))
+		w.slow.after.Store(int64(w.randomDuration(30 * time.Millisecond)))
 	case fault < 7:
-		w.server.Delay(w.minDelay + w.upTo(w.maxDelay-w.minDelay))
+		w.server.Delay(w.minDelay + w.randomDuration(w.maxDelay-w.minDelay))
 	case fault < 8 && w.losesReplies:
 		w.server.ResetConnections()
 	case fault < 9 && w.losesReplies:
 		w.server.Pause()
-		time.AfterFunc(w.upTo(400*time.Millisecond), func() { w.server.Resume() })
+		time.AfterFunc(w.randomDuration(400*time.Millisecond), func() { w.server.Resume() })
 	}
 }
 
@@ -172,12 +174,12 @@ func (w *windowStress) recordReply(number int, req *protocol.Request, reply prot
 	w.granted[req.Value] = req.Op == protocol.OpAcquire && reply.Vote == quorum.Granted
 }
 
-func (w *windowStress) checkHeldKeys() {
+func (w *windowStress) requireHeldKeysExist() {
 	w.repliesMu.Lock()
 	defer w.repliesMu.Unlock()
 	for _, value := range w.held {
 		if w.granted[value] {
-			require.Equal(w.t, "the key of a held lock", w.command("GET", value), any(value))
+			require.Equal(w.t, "the key of a held lock", w.mustCommand("GET", value), any(value))
 		}
 	}
 }

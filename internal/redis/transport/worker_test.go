@@ -15,80 +15,84 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// The order of requests, and releases. See also testdata/order.txt and releases.txt.
+// These tests cover the ordering of requests and releases. See also testdata/order.txt and testdata/releases.txt.
 
-// More requests than one pipeline takes are answered in the order in which they came.
+// Requests that span several batches are executed in the order in which they were queued.
 func TestManyBatchesInOrder(t *testing.T) {
 	t.Parallel()
-	s := process(t)
+	f := newRealFixture(t)
 	for i := range 3*maxBatchSize + 1 {
-		s.do(fmt.Sprint("+ acquire k v", i, " -> granted"))
-		s.do(fmt.Sprint("+ inspect k -> granted holder=v", i))
-		s.do("+ force k -> granted")
+		f.run(fmt.Sprint("+ acquire k v", i, " -> granted"))
+		f.run(fmt.Sprint("+ inspect k -> granted holder=v", i))
+		f.run("+ force k -> granted")
 	}
-	s.do("inspect k -> refused")
+	f.run("inspect k -> refused")
 }
 
-// users has eight goroutines take and release a key, again and again, until a release ends
-// with the node. Half of them release without waiting for the vote.
-func (s *subject) users(rounds int, key func(user int) string, check func(acquired, released protocol.Reply)) (wait func()) {
-	var users sync.WaitGroup
+// startLockCycles starts eight goroutines that each acquire and release a key for the given number of rounds, or until
+// the node is closed. Half of them release without waiting for the reply to the acquire.
+func (f *nodeFixture) startLockCycles(rounds int, key func(user int) string, check func(acquired, released protocol.Reply)) (wait func()) {
+	var workers sync.WaitGroup
 	for u := range 8 {
-		users.Go(func() {
+		workers.Go(func() {
 			for range rounds {
 				req := protocol.Request{Op: protocol.OpAcquire, Key: key(u), Value: newValue(), TTL: time.Minute}
 				acquired, released := make(chan protocol.Reply, 1), make(chan protocol.Reply, 1)
-				s.Send(req, func(r protocol.Reply) { acquired <- r })
+				f.Send(req, func(r protocol.Reply) { acquired <- r })
 				if u%2 == 0 {
-					acquired <- <-acquired
+					acquired <- <-acquired // Wait for the reply, and keep it for check.
 				}
 				req.Op = protocol.OpRelease
-				s.Send(req, func(r protocol.Reply) { released <- r })
+				f.Send(req, func(r protocol.Reply) { released <- r })
 				last := <-released
-				if check(<-acquired, last); errors.Is(last.Err, nodeerror.ErrClosed) {
+				check(<-acquired, last)
+				if errors.Is(last.Err, nodeerror.ErrClosed) {
 					return
 				}
 			}
 		})
 	}
-	return users.Wait
+	return workers.Wait
 }
 
-// An acquire that is released at once leaves no key, whether it was granted, refused or withdrawn.
+// An acquire that is released immediately leaves no key, whether it was granted, refused or withdrawn.
 func TestReleaseFollowsItsAcquire(t *testing.T) {
 	t.Parallel()
-	s := process(t)
-	s.users(150, func(u int) string { return fmt.Sprint("k", u%3) }, func(acquired, released protocol.Reply) {
+	f := newRealFixture(t)
+	wait := f.startLockCycles(150, func(u int) string { return fmt.Sprint("k", u%3) }, func(acquired, released protocol.Reply) {
 		withdrawn := acquired.Err == nodeerror.ErrWithdrawn && !acquired.Sent
 		if released.Vote == quorum.Unknown || acquired.Vote == quorum.Unknown && !withdrawn {
 			t.Errorf("%+v, %+v", acquired, released)
 		}
-	})()
-	s.do("DBSIZE -> 0")
-	s.do("state -> up")
+	})
+	wait()
+	f.run("DBSIZE -> 0")
+	f.run("state -> up")
 }
 
 func TestScriptFlushUnderLoad(t *testing.T) {
 	t.Parallel()
-	s := process(t)
-	s.users(50, func(u int) string { return fmt.Sprint("k", u) }, func(acquired, released protocol.Reply) {
+	f := newRealFixture(t)
+	wait := f.startLockCycles(50, func(u int) string { return fmt.Sprint("k", u) }, func(acquired, released protocol.Reply) {
 		if released.Vote != quorum.Granted || acquired.Vote != quorum.Granted && acquired.Err != nodeerror.ErrWithdrawn {
 			t.Errorf("%+v, %+v", acquired, released)
 		}
-		if err := s.server.Client().ScriptFlush(t.Context()).Err(); err != nil {
+		if err := f.server.Client().ScriptFlush(t.Context()).Err(); err != nil {
 			t.Error(err)
 		}
-	})()
-	s.do("DBSIZE -> 0")
-	s.do("state -> up")
+	})
+	wait()
+	f.run("DBSIZE -> 0")
+	f.run("state -> up")
 }
 
-// Whichever scripts the server knows, a batch has the same effect as its requests one after the other.
-func TestBatchWithHalfTheScripts(t *testing.T) {
+// For every subset of cached scripts, a batch has the same effect as its requests sent one by one.
+func TestBatchWithPartlyCachedScripts(t *testing.T) {
 	t.Parallel()
 	const lookup = "inspect elsewhere -> refused"
-	s := process(t)
-	for _, batch := range [][]string{ // k holds x before
+	f := newRealFixture(t)
+	// The key k initially holds x. Requests without an arrow must be granted. The last item checks the final value.
+	for _, batch := range [][]string{
 		{"release k x", "acquire k a", "acquire k b -> refused holder=a", "GET k -> a"},
 		{"release k x", "acquire k a", "release k a", "GET k -> nil"},
 		{"release k x", "acquire k a", "release k a", "acquire k b", "release k b", "acquire k c", "release k c", "GET k -> nil"},
@@ -104,68 +108,70 @@ func TestBatchWithHalfTheScripts(t *testing.T) {
 		subsets := []string{""}
 		for _, op := range opNames {
 			if slices.ContainsFunc(requests, func(line string) bool { return strings.HasPrefix(line, op+" ") }) {
-				for _, known := range subsets {
-					subsets = append(subsets, known+" "+op)
+				for _, cached := range subsets {
+					subsets = append(subsets, cached+" "+op)
 				}
 			}
 		}
-		for _, known := range subsets {
-			s := s.another("")
-			s.at = fmt.Sprintf("%q, with%s: ", batch, known)
-			s.do("SCRIPT FLUSH")
-			s.do("load" + known)
-			s.do("SET k x PX 30000")
+		for _, cached := range subsets {
+			f := f.newNode("")
+			f.failurePrefix = fmt.Sprintf("%q, with%s: ", batch, cached)
+			f.run("SCRIPT FLUSH")
+			f.run("load" + cached)
+			f.run("SET k x PX 30000")
 			for _, line := range requests {
 				if !strings.Contains(line, "->") {
 					line += " -> granted"
 				}
-				s.do("+ " + line)
+				f.run("+ " + line)
 			}
-			s.sendBatch()
-			s.await()
-			s.do(result)
+			f.sendBatch()
+			f.waitForReplies()
+			f.run(result)
 		}
 	}
 }
 
-// However long the queue, each request has one answer, and no key outlives its release.
-func TestCrowdUnderFaults(t *testing.T) {
+// However long the queue grows under random faults, each request gets exactly one reply, and no key outlives its
+// release.
+func TestLongQueueUnderFaults(t *testing.T) {
 	t.Parallel()
 	faults := []string{"pause", "continue", "continue", "continue", "continue", "reset", "delay 3ms", "delay 23ms"}
 	for seed := range uint64(2) {
-		simulated(t, func(s *subject) {
-			s, rnd := s.another("peer"), rand.New(rand.NewPCG(seed, 1))
-			put := func(op, value string) {
-				s.try(fmt.Sprintf("& %s %s %[2]s ttl=1h %s", op, value, []string{"", "decided"}[rnd.IntN(2)]))
+		runSimulated(t, func(f *nodeFixture) {
+			f = f.newNode("peer")
+			rnd := rand.New(rand.NewPCG(seed, 1))
+			send := func(op, value string) {
+				f.runUnchecked(fmt.Sprintf("& %s %s %[2]s ttl=1h %s", op, value, []string{"", "decided"}[rnd.IntN(2)]))
 			}
 			var held []string
-			s.do("delay 10ms")
+			f.run("delay 10ms")
 			for range 40 {
 				if i := rnd.IntN(2 * len(faults)); i < len(faults) {
-					s.do(faults[i])
+					f.run(faults[i])
 				}
 				for range rnd.IntN(2) * rnd.IntN(400) {
 					switch k, i := rnd.IntN(10), rnd.IntN(max(1, len(held))); {
 					case k < 3 || len(held) == 0:
 						held = append(held, newValue())
-						put("acquire", held[len(held)-1])
+						send("acquire", held[len(held)-1])
 					case k < 7:
-						put([]string{"extend repair", "extend"}[min(k-3, 1)], held[i])
+						send([]string{"extend repair", "extend"}[min(k-3, 1)], held[i])
 					default:
-						put("release", held[i])
+						send("release", held[i])
 						held = slices.Delete(held, i, i+1)
 					}
 				}
-				s.do(fmt.Sprint("sleep ", rnd.IntN(70), "ms"))
+				f.run(fmt.Sprint("sleep ", rnd.IntN(70), "ms"))
 			}
 			for _, value := range held {
-				put("release", value)
+				send("release", value)
 			}
-			s.do("continue")
-			s.do("delay 0")
-			s.do("sleep 5s")
-			s.do("await -> after=0")
-			s.do("KEYS value* -> none")
+			f.run("continue")
+			f.run("delay 0")
+			f.run("sleep 5s")
+			f.run("await -> after=0")
+			f.run("KEYS value* -> none")
 		})
 	}
 }
