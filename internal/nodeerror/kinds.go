@@ -39,13 +39,13 @@ func IsRefusalBeforeScript(err error) bool {
 
 // IsBrokenConnection reports whether err, from a connection that has worked, means that the connection is gone.
 // Client libraries and operating systems have many words for that. So every error counts that is neither a
-// reply, nor a time-out, nor the end of the client.
+// reply, nor a timeout, nor the end of the client.
 func IsBrokenConnection(err error) bool {
 	if ServerReplied(err) || errors.Is(err, ErrClosed) {
 		return false
 	}
 	if errors.Is(err, syscall.ETIMEDOUT) {
-		return true // The kernel has given up on the connection, which is no time-out of the request.
+		return true // The kernel has given up on the connection, which is no timeout of the request.
 	}
 	explained, permanent := Explain(err)
 	return !permanent && !errors.Is(explained, ErrTimeout)
@@ -54,7 +54,7 @@ func IsBrokenConnection(err error) bool {
 // IsUnreachable reports whether err says only that the node is silent, or that the network has failed.
 func IsUnreachable(err error) bool {
 	isNetworkError := errors.As(err, new(*net.OpError)) && !isRejectedClientCertificate(err)
-	// go-redis strips the OpError from an error in the set-up of a connection.
+	// go-redis strips the OpError from an error in the setup of a connection.
 	isSystemError := errors.As(err, new(syscall.Errno))
 	return isNetworkError || isSystemError || errors.Is(err, ErrTimeout) || IsClosedByServer(err)
 }

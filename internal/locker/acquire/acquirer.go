@@ -8,7 +8,7 @@
 //     nodes (queue.go). Where there are no queues, it backs off and retries.
 //  3. An attempt for names is one round (round.go): admission, a claim for each name, a bid, and after a
 //     win a held lock for each claim. An attempt for a permit first has to find a free slot (permits.go).
-//  4. A waiter may also get the key without a round, by a hand-over (grant.go).
+//  4. A waiter may also get the key without a round, by a handoff (grant.go).
 //
 // A failed attempt returns a *claim.Refusal if the nodes have decided against it. Any other error ends the
 // call. deadline.go has the rules of the option Wait. A try waits for no holder, but breaks ties (try.go)

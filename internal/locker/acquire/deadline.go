@@ -56,7 +56,7 @@ func (c *call) patienceLeft() time.Duration {
 	return c.timeToTakeLock()
 }
 
-// rollBackTimeout returns a channel that fires when the option Wait ends the wait for a roll-back, or nil. A try gives
+// rollBackTimeout returns a channel that fires when the option Wait ends the wait for a rollback, or nil. A try gives
 // a silent node one node timeout for its vote, and one for the release.
 func (c *call) rollBackTimeout() <-chan time.Time {
 	if c.options.SilentNodeWait > 0 {

@@ -16,7 +16,7 @@ import (
 func (c *call) acceptGrant(wakeup waitqueue.Wakeup) (*claim.Refusal, error) {
 	c.targets[0].key = wakeup.Grant.Key
 	c.hasWaitedInQueues = true
-	// Only a first attempt may overrun the option Wait. Requests that follow a hand-over get no such exemption.
+	// Only a first attempt may overrun the option Wait. Requests that follow a handoff get no such exemption.
 	c.firstAttemptDone = true
 	var err error
 	if c.canKeepGrant(wakeup.Grant) {
@@ -39,7 +39,7 @@ func (c *call) acceptGrant(wakeup waitqueue.Wakeup) (*claim.Refusal, error) {
 func (c *call) canKeepGrant(grant *waiting.Grant) bool {
 	for _, fromNode := range grant.Nodes {
 		if fromNode.MessageReceived && fromNode.Token == 0 && c.settings().Fencing {
-			// The previous holder used WithoutFencing, so its hand-over did not produce a fencing token.
+			// The previous holder used WithoutFencing, so its handoff did not produce a fencing token.
 			return false
 		}
 	}
@@ -52,7 +52,7 @@ func (c *call) canKeepGrant(grant *waiting.Grant) bool {
 	return grant.UsableUnchanged && age <= min(maxAge, c.settings().MinQuarantine/2)
 }
 
-// holdGrantedKeyAsIs makes a key that was handed over the call's lock. Each node that reported the hand-over counts
+// holdGrantedKeyAsIs makes a key that was handed over the call's lock. Each node that reported the handoff counts
 // as a yes vote, and validity counts from grant.ValidFrom. No request is sent, unless the fencing token has to be
 // written back to the nodes.
 func (c *call) holdGrantedKeyAsIs(grant *waiting.Grant, handedOver *claim.Claim) error {

@@ -63,8 +63,8 @@ func cancelOnAnyClose(ctx context.Context, parts []*setPart) (context.Context, c
 // partOrder decides which of its parts a set waits for.
 //
 // A set that always waited for the first part would take those names again and again while a later one is held. So
-// it moves to the part that refuses it. But sets that wait for different parts get their hand-overs at the same time,
-// and refuse each other. If all of them moved at once, they would swap places for ever. So a set moves back at once,
+// it moves to the part that refuses it. But sets that wait for different parts get their handoffs at the same time,
+// and refuse each other. If all of them moved at once, they would swap places forever. So a set moves back at once,
 // but on only after several refusals, which gathers rival sets in one queue.
 type partOrder struct {
 	sorted []*setPart

@@ -18,7 +18,7 @@ import (
 // That happens if the queues cannot be used, or if the option Wait ran out before the call had any result.
 func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 	if err := c.confirmGroupCount(); err != nil {
-		// A hand-over would give the call a lock. If there is time for another attempt, that reports the error.
+		// A handoff would give the call a lock. If there is time for another attempt, that reports the error.
 		return c.waitIsOver(), err
 	}
 	if !c.retainsSubscriptions {

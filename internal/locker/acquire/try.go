@@ -20,7 +20,7 @@ import (
 // Programs take ErrHeld to mean that another host runs the job. So a try that gives up in a tie returns ErrNoQuorum.
 
 // minRoundsPerTie is how many rounds a try makes before its time limit applies. With a silent or distant node, a
-// single round and its roll-back can use up that time.
+// single round and its rollback can use up that time.
 const minRoundsPerTie = 5
 
 // tryOrWait makes attempts as wait does. If the call is a try, each attempt includes the rounds that break a tie.

@@ -29,7 +29,7 @@ const (
 	LaneWaiters Lane = iota
 	// LanePrompt is for calls that must not wait, and for the follow-up requests of an attempt that has begun.
 	LanePrompt
-	// LaneRetries is for the later attempts of a waiting call: after a back-off, or when it is next in line.
+	// LaneRetries is for the later attempts of a waiting call: after a backoff, or when it is next in line.
 	LaneRetries
 
 	laneCount
@@ -179,7 +179,7 @@ func (l *Limiter) Finish(cost int, start, now time.Time, noQuorum bool) {
 }
 
 // SetOutage records whether the latest attempt of a waiter failed because too few nodes answered.
-// During an outage, retries are admitted one at a time, with a back-off between them.
+// During an outage, retries are admitted one at a time, with a backoff between them.
 func (l *Limiter) SetOutage(outage bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

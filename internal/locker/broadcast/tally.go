@@ -128,7 +128,7 @@ func (t Tally) RoundError() error {
 }
 
 // TimeUntilFree returns the time until enough keys of other holders have expired for a majority to grant. It
-// returns settings.Forever if the replies do not tell. A waiter then pauses for its usual back-off.
+// returns settings.Forever if the replies do not tell. A waiter then pauses for its usual backoff.
 func (t Tally) TimeUntilFree() time.Duration {
 	var expiries []time.Duration
 	for i, vote := range t.Votes {

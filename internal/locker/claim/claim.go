@@ -196,7 +196,7 @@ func (c *Claim) Detach() {
 		r.subscriptions.Unregister(value)
 		return
 	}
-	// A node's late message about the hand-over would make the Locker release a value that has no receiver. So the value
+	// A node's late message about the handoff would make the Locker release a value that has no receiver. So the value
 	// has one for as long as the key can live. That may be days, so nothing here may keep the lock or the Locker in memory.
 	r.subscriptions.Register(value, detachedValue{key: c.Key()})
 	c.mu.Lock()

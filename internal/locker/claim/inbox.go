@@ -88,7 +88,7 @@ func (c *Claim) NextWaiter() (best string, mostNodes int) {
 }
 
 // HandleMessage records a message from node i. It returns false for a Free message, which is meant for a waiter.
-// It also returns false for the hand-over of another key. Older clients can cause that, because they use one queue
+// It also returns false for the handoff of another key. Older clients can cause that, because they use one queue
 // for both "{name}" and "name".
 func (in *inbox) HandleMessage(i int, message node.Message) (used bool) {
 	c := in.claim
@@ -98,7 +98,7 @@ func (in *inbox) HandleMessage(i int, message node.Message) (used bool) {
 	c.mu.Lock()
 	switch message.Kind {
 	case node.Granted:
-		// The lock is already held through a majority. This node's hand-over has merely come later.
+		// The lock is already held through a majority. This node's handoff has merely come later.
 		in.reportsByNode[i].nextWaiter = message.Next
 		c.presence.Handed(i, message.Token)
 	case node.Waits:
@@ -121,7 +121,7 @@ type detachedValue struct {
 	key string
 }
 
-// HandleMessage consumes the late messages about the hand-over.
+// HandleMessage consumes the late messages about the handoff.
 func (d detachedValue) HandleMessage(_ int, message node.Message) (used bool) {
 	return message.Kind == node.Granted && message.Key == d.key
 }

@@ -49,7 +49,7 @@ func (c *Claim) Release(successor *Successor) {
 	}
 	c.prepareReleaseLocked(successor)
 	c.releaseSentToAll.Add(1)
-	// Stop receiving messages before the release is sent. Otherwise the message about a late hand-over could be
+	// Stop receiving messages before the release is sent. Otherwise the message about a late handoff could be
 	// consumed here, and nobody would release that key.
 	c.delayReleaseLocked()
 	hasInbox := c.inbox != nil
@@ -98,7 +98,7 @@ func (c *Claim) prepareReleaseLocked(successor *Successor) {
 		// A slow node must not put the release off when the others have confirmed it, since there is no later time.
 		c.releaseBroadcast.Request.Decided = nil
 	}
-	// A hand-over is never sent directly. With that, the benchmark "contend" shows several times as many overtaken waiters.
+	// A handoff is never sent directly. With that, the benchmark "contend" shows several times as many overtaken waiters.
 	if c.isReleaseAwaited && successor == nil && !group.Settings.EarlyUnlock {
 		c.releaseBroadcast.SenderWillWait()
 	}
@@ -177,7 +177,7 @@ func (h releaseHandler) HandleReply(i int, reply node.Reply) {
 	}
 }
 
-// relayFailedRelease lets waiters release a lock on the nodes that this Locker no longer reaches. A roll-back is not
+// relayFailedRelease lets waiters release a lock on the nodes that this Locker no longer reaches. A rollback is not
 // relayed, since that of a Resume must restore the old value.
 func (c *Claim) relayFailedRelease() {
 	if !c.releaseHasFailed.Load() {
@@ -193,7 +193,7 @@ func (c *Claim) relayFailedRelease() {
 
 // repeatRelease sends the release again to node i, which may have set the value after the first release. It does
 // nothing if Release has not been called. The repetition always goes out after the first release, whose reply must
-// show whether the node still had the lock. A hand-over is repeated as a plain release, and a MinHold with the time
+// show whether the node still had the lock. A handoff is repeated as a plain release, and a MinHold with the time
 // that remains.
 func (c *Claim) repeatRelease(i int) {
 	c.mu.Lock()
@@ -210,7 +210,7 @@ func (c *Claim) repeatRelease(i int) {
 	case protocol.OpExpire:
 		req = c.repeatedExpireLocked()
 	case protocol.OpPass:
-		// The waiter may have had the key and released it already. A second hand-over would give out the same value
+		// The waiter may have had the key and released it already. A second handoff would give out the same value
 		// again, which nobody would release (R6).
 		req = protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: protocol.PassOf(&req).RepeatFor}.Request()
 	}

@@ -66,7 +66,7 @@ func MetaOf(value string) string {
 	return meta
 }
 
-// NewSuffix makes the random part that a hand-over adds to the value of a waiter.
+// NewSuffix makes the random part that a handoff adds to the value of a waiter.
 func NewSuffix() string {
 	var random [protocol.SuffixLength * 3 / 4]byte
 	_, _ = rand.Read(random[:]) // crypto/rand.Read never fails.

@@ -76,7 +76,7 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration, policy retryPoli
 		if t.Outcome == quorum.NoQuorum || t.Outcome == quorum.Late {
 			lastResult = t.RoundError()
 		}
-		// The nodes may always be too slow for a brief extension, while the lock's own renewals keep it for ever.
+		// The nodes may always be too slow for a brief extension, while the lock's own renewals keep it forever.
 		if t.Outcome == quorum.Late && l.settings().IsBrief(bid.Request.TTL) {
 			lateRounds++
 		}
@@ -158,7 +158,7 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 	switch {
 	case outcome == quorum.Held && isRenewal:
 		// Lose leaves the LockLost event to another goroutine. This goroutine delivers a node's replies, so an
-		// observer that called Unlock from here would wait for those replies for ever.
+		// observer that called Unlock from here would wait for those replies forever.
 		l.Lose(nil)
 	case outcome == quorum.Held:
 		l.loseAndEmit()

@@ -44,7 +44,7 @@ type Handle struct {
 }
 
 // newHandle makes the first handle of a lock. If the handle is garbage-collected without Unlock, renewal
-// stops, so that the name does not stay locked for ever. A Context in use refers to the handle, and so
+// stops, so that the name does not stay locked forever. A Context in use refers to the handle, and so
 // keeps it alive.
 func newHandle(l *Lock, anchor *Anchor) *Handle {
 	h := &Handle{lock: l, anchor: anchor}

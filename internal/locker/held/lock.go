@@ -135,7 +135,7 @@ func (t *Table) Hold(ctx context.Context, a Acquisition) (*Handle, error) {
 		return nil, errs.ErrClosed
 	}
 	l.claim.BecomeLockLocked()
-	// A reader takes no part in hand-overs between holders. It needs the nodes' messages only to learn of a
+	// A reader takes no part in handoffs between holders. It needs the nodes' messages only to learn of a
 	// ForceUnlock.
 	if !a.Options.Shared || t.group.Settings.Revocation {
 		l.claim.ListenLocked(l)
@@ -187,10 +187,10 @@ const maxEarlyRepairDelay = 100 * time.Millisecond
 // that lack it.
 //
 // A lock that was handed over may be missing on the nodes where the previous holder had no key. A permit of a
-// large semaphore needs the early renewal even without a hand-over. A node lists only a few free slots, and if it
+// large semaphore needs the early renewal even without a handoff. A node lists only a few free slots, and if it
 // lacks the permit, it lists that taken slot in place of a free one.
 //
-// A waiter that was handed a key for only a short time replaces its value. A node that gets the hand-over after that
+// A waiter that was handed a key for only a short time replaces its value. A node that gets the handoff after that
 // request lacks the new value. A lease is repaired in this case too, because no later renewal would do so.
 func (l *Lock) needsEarlyRepairLocked() bool {
 	mayHaveGaps := l.claim.HandedOver() || l.permits > protocol.MaxSlotsReadDirectly

@@ -32,7 +32,7 @@ const (
 	MaxDefaultNodeTimeout = 250 * time.Millisecond
 
 	// MaxLateRounds is how many rounds for a brief lock may come after their validity before a call gives up. That
-	// many outlast a burst of load, since each is followed by a back-off.
+	// many outlast a burst of load, since each is followed by a backoff.
 	MaxLateRounds = 10
 
 	// minLockValidity is what a lock's validity must exceed, unless two node timeouts are less. Timers and schedulers

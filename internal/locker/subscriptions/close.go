@@ -12,7 +12,7 @@ import (
 // ctx ends.
 //
 // After the last Release the waiters have left the queues, and no node hands them a key any more. The message about an
-// earlier hand-over may still be on its way, since messages take another connection than replies. But a node's messages
+// earlier handoff may still be on its way, since messages take another connection than replies. But a node's messages
 // arrive in order. So Close has each node publish one more, and waits for it.
 func (m *Manager) Close(ctx context.Context) {
 	m.mu.Lock()

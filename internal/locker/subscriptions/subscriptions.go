@@ -228,7 +228,7 @@ func (m *Manager) AllReady() bool {
 }
 
 // AwaitReady waits until Ready is true, for at most maxWait and at most a node timeout. If the result is false,
-// the caller must retry with a back-off instead of queueing. Once a wait has lasted a whole node timeout, later
+// the caller must retry with a backoff instead of queueing. Once a wait has lasted a whole node timeout, later
 // calls do not wait for a while, because the Redis user may lack the right to subscribe.
 func (m *Manager) AwaitReady(ctx context.Context, maxWait time.Duration) bool {
 	nodeTimeout := m.group.Settings.NodeTimeout

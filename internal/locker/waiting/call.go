@@ -128,7 +128,7 @@ const (
 	// report AttemptFailed or Depart.
 	Handed
 	// PollsUnsupported tells the call that a majority of the nodes rejects polls permanently. The call must
-	// Depart, and retry with a back-off instead of queueing.
+	// Depart, and retry with a backoff instead of queueing.
 	PollsUnsupported
 	// PollsUnanswered tells the call that the first few polls have all failed. The call must Depart, and try to
 	// acquire directly before it queues again. Other implementations of a node may grant locks without supporting

@@ -44,7 +44,7 @@ func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 }
 
 // departureNeedsPoll reports whether a poll must follow promptly when a call leaves, so that other waiters are not
-// delayed. Needless polls cost throughput, since the next hand-over may have to wait for their batch.
+// delayed. Needless polls cost throughput, since the next handoff may have to wait for their batch.
 func (a *agent) departureNeedsPoll(entry *queueEntry, wasAttempting bool) bool {
 	switch {
 	case entry.call.Kind == Set:

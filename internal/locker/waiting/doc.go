@@ -15,7 +15,7 @@
 //   - An offer is a node's message that a slot is free and that one of the agent's entries is first.
 //   - A view is what an agent knows about one node from polls and offers.
 //   - A turn is a call's permission to start a round, which is a broadcast that tries to acquire.
-//   - A hand-over is a release that gives the key directly to a waiter, and a grant is that key.
+//   - A handoff is a release that gives the key directly to a waiter, and a grant is that key.
 //
 // # The life of a call
 //

@@ -29,7 +29,7 @@ type queueEntry struct {
 	// lets other waiters go first, and after the call has left.
 	listElement *list.Element
 	// storedOnNodes is true if a poll has stored the entry on the nodes and no removal has been
-	// scheduled. It stays true if a hand-over removes the entry, or if a poll removes the entry just before it lapses.
+	// scheduled. It stays true if a handoff removes the entry, or if a poll removes the entry just before it lapses.
 	// The call's departure then still wakes the next waiter.
 	storedOnNodes bool
 	// storedTicket is the ticket with which a poll last stored the entry on the nodes.

@@ -2,7 +2,7 @@ package waiting
 
 import "slices"
 
-// Fair calls for the permits of a semaphore take no hand-overs (R14). Concurrent hand-overs reach the nodes in different
+// Fair calls for the permits of a semaphore take no handoffs (R14). Concurrent handoffs reach the nodes in different
 // orders, so they either name their recipients from old views or split between waiters. Both lose the order of the queue.
 //
 // Such a call wins its permit in a round instead, and its entry stays on the nodes until then. Only Fair calls near the head
@@ -10,7 +10,7 @@ import "slices"
 // poll that removes the winner's entry, so that poll starts at once.
 
 // isFairForPermit reports whether the call is Fair and wants one of several permits. The permit of a semaphore that has
-// only one is handed over as a lock is, because its hand-overs cannot overlap.
+// only one is handed over as a lock is, because its handoffs cannot overlap.
 func (c *Call) isFairForPermit() bool {
 	return c.Fair && c.Kind == Single && c.Topics[0].Slots > 1
 }

@@ -39,7 +39,7 @@ func (a *agent) handleIdleMessage(i int, msg node.Message) {
 
 // makeBlockedSetsGiveWay takes each set out of the local queue that cannot use the given number of free slots, or that
 // waits for another name. A Fair set goes only with another Fair set. If it never went, two of them could
-// reserve in turns for ever.
+// reserve in turns forever.
 func (a *agent) makeBlockedSetsGiveWay(kind node.MessageKind, freeSlots int) {
 	for entry := range a.nonReaderQueue.all {
 		c := entry.call

@@ -18,7 +18,7 @@ import (
 // and sends a message to the waiter's Locker. If a majority does so, that Locker has the lock. A
 // grant is as good as a won round, because the nodes apply the same restart guard and issue tokens.
 //
-// Two rules keep hand-overs safe (R13):
+// Two rules keep handoffs safe (R13):
 //
 //   - Each value is given to at most one call. The stem of the value identifies the queue entry that
 //     the grant is addressed to, and that entry remembers the value. A message for an entry that the
@@ -30,7 +30,7 @@ type Grant struct {
 	Key, Value string
 	// TTL is the TTL that the nodes gave the key.
 	TTL time.Duration
-	// Nodes holds what each node has reported about the hand-over, indexed by node.
+	// Nodes holds what each node has reported about the handoff, indexed by node.
 	Nodes []NodeGrant
 	// ValidFrom is the start of the validity: on a majority of the nodes, the key lives for a TTL from
 	// then. If no such time is known, ValidFrom is zero and UsableUnchanged is false.
@@ -43,9 +43,9 @@ type Grant struct {
 
 // NodeGrant is what one node has reported about a Grant.
 type NodeGrant struct {
-	// MessageReceived is true if the node's message about the hand-over has arrived.
+	// MessageReceived is true if the node's message about the handoff has arrived.
 	MessageReceived bool
-	// Token is the fencing token that the node issued with the hand-over.
+	// Token is the fencing token that the node issued with the handoff.
 	Token uint64
 	// Next is the ID of the next waiter in the node's queue, or "" if the node has named none.
 	Next string
@@ -55,7 +55,7 @@ type NodeGrant struct {
 	// validFrom is a local time such that the node keeps the key for at least a TTL after it. It is zero if the
 	// key may be gone.
 	validFrom time.Time
-	// nodeMicros is the node's time at the hand-over, in µs.
+	// nodeMicros is the node's time at the handoff, in µs.
 	nodeMicros uint64
 	// otherLockersFirstTicket is the ticket (arrival time) of the node's first waiter from another Locker, or 0 if
 	// there is none.
@@ -116,7 +116,7 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Messag
 	return true
 }
 
-// pollAfterStrayGrant schedules polls after a node has handed over a key that no call can use. The hand-over still
+// pollAfterStrayGrant schedules polls after a node has handed over a key that no call can use. The handoff still
 // removed this Locker's first entry from the node's queue, and a poll stores the entry again.
 func (m *Machine) pollAfterStrayGrant(key string) {
 	topics := []Topic{{Key: key}}
@@ -137,7 +137,7 @@ func (m *Machine) pollAfterStrayGrant(key string) {
 }
 
 // handleSuccessorMessage records which waiter is next on node i for a key that is being handed to this entry. The
-// result is false if no hand-over with the message's value is in progress.
+// result is false if no handoff with the message's value is in progress.
 func (e *queueEntry) handleSuccessorMessage(i int, msg node.Message) bool {
 	grant := e.grantsByValue[msg.Value]
 	if grant == nil || grant.settled {
@@ -182,7 +182,7 @@ func (a *agent) findOrCreatePendingGrant(addressee *queueEntry, handed node.Entr
 	return grant
 }
 
-// grantMajorityTimeout returns how long to wait for a majority of the nodes to confirm a hand-over. The wait is
+// grantMajorityTimeout returns how long to wait for a majority of the nodes to confirm a handoff. The wait is
 // longer while permits are handed over in quick succession. The releasing holder then names the recipient, so the
 // nodes rarely disagree. A short wait would give back many keys whose messages are merely delayed by the load.
 func (a *agent) grantMajorityTimeout() time.Duration {
@@ -233,8 +233,8 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 		grant.UsableUnchanged = isValid && a.grantFitsRecipientWithoutRewrite(grant, recipient)
 	}
 
-	// A hand-over removes this Locker's first entry from the nodes, but a concurrent poll may have stored the
-	// entry again. That leftover entry is harmless if more local calls wait for the lock. The next hand-over goes
+	// A handoff removes this Locker's first entry from the nodes, but a concurrent poll may have stored the
+	// entry again. That leftover entry is harmless if more local calls wait for the lock. The next handoff goes
 	// to the entry, and the key is then given to the next call or passed on.
 	leftoverIsHarmless := a.topic.isLock() && a.callCount > 1
 	recipient.removalCanWait = leftoverIsHarmless || !a.pollMayHaveRestoredEntry(grant)
@@ -248,7 +248,7 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 	tookPlaceOfAddressee := grant.addressee.inLocalQueue() && !recipient.storedOnNodes
 	tookPlaceOfLaterCall := a.callCount > 1 && a.hasLostItsPlace(recipient)
 	if tookPlaceOfAddressee || tookPlaceOfLaterCall {
-		// The hand-over may have removed the entry of a call that still waits, and a poll restores the entry.
+		// The handoff may have removed the entry of a call that still waits, and a poll restores the entry.
 		a.pollNowOrAfterHandOverBurst()
 	}
 }
@@ -280,7 +280,7 @@ func (a *agent) settleGrantsAfterAttempt(entry *queueEntry) {
 	}
 }
 
-// pollMayHaveRestoredEntry reports whether a poll may have put back the queue entry that the hand-over removed.
+// pollMayHaveRestoredEntry reports whether a poll may have put back the queue entry that the handoff removed.
 func (a *agent) pollMayHaveRestoredEntry(grant *trackedGrant) bool {
 	for i, n := range grant.Nodes {
 		if n.MessageReceived && a.viewsByNode[i].Clock.NodeMicros >= n.nodeMicros {
@@ -305,7 +305,7 @@ func (a *agent) returnGrant(grant *trackedGrant) {
 	}
 	a.emitReturn(returned)
 	if a.callCount > 0 {
-		// The hand-over removed one of the agent's entries, and a poll restores the entry.
+		// The handoff removed one of the agent's entries, and a poll restores the entry.
 		a.pollNowOrAfterHandOverBurst()
 	} else {
 		a.shutDownBy(a.now().Add(a.propagationGracePeriod()))

@@ -7,12 +7,12 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// The message about a hand-over can be lost, and only a poll then shows the key (R13). The agent recognises such a key by
+// The message about a handoff can be lost, and only a poll then shows the key (R13). The agent recognises such a key by
 // the entry that it was handed to. So it remembers the entries of departed calls, and goes on polling, until the nodes
 // have answered. A value without an entry is left alone, since it may be that of a lock that was detached.
 
 // recordGrantsFoundByPoll records the keys that a poll found handed over to this agent on node i. The
-// messages about those hand-overs may still be in transit, or may be lost.
+// messages about those handoffs may still be in transit, or may be lost.
 func (a *agent) recordGrantsFoundByPoll(poll *Poll, i int) {
 	reply := &poll.replies[i]
 	found := reply.Handed
@@ -34,7 +34,7 @@ func (a *agent) recordGrantsFoundByPoll(poll *Poll, i int) {
 }
 
 // returnAgainIfOvertaken releases a grant once more if a poll has found it well after its return. The release has then
-// reached that node before the hand-over.
+// reached that node before the handoff.
 func (a *agent) returnAgainIfOvertaken(grant *trackedGrant, poll *Poll) {
 	if !grant.wasReturned() || poll.startedAt.Sub(grant.returnedAt) < a.propagationGracePeriod() {
 		return

@@ -96,7 +96,7 @@ type Machine struct {
 	arrivalCount int
 	// agents holds the queue state of each lock or semaphore that has waiting calls, or cleanup left to do.
 	agents map[Topic]*agent
-	// entriesByValuePrefix finds a queue entry by its stem: the start of its lock value, which a hand-over leaves
+	// entriesByValuePrefix finds a queue entry by its stem: the start of its lock value, which a handoff leaves
 	// unchanged. An entry stays in the map for a while after its call has left, because messages may arrive late.
 	entriesByValuePrefix map[string]*queueEntry
 	// nodeClocks estimates the clocks of the nodes. The estimates order the waiters, and tell how long a

@@ -86,7 +86,7 @@ func (a *agent) isOverloaded() bool {
 }
 
 // detectLongLine marks the call of a new entry if another Locker's waiter came before it by a quarter of its time limit.
-// One of many processes has too few calls to learn of an overload from their time-outs.
+// One of many processes has too few calls to learn of an overload from their timeouts.
 func (a *agent) detectLongLine(entry *queueEntry) {
 	c := entry.call
 	if c.Deadline.IsZero() {

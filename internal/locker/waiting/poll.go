@@ -93,7 +93,7 @@ func (a *agent) pollNow() { a.pollBy(a.now()) }
 func (a *agent) pollWithin(d time.Duration) { a.pollBy(a.now().Add(d)) }
 
 // pollNowOrAfterHandOverBurst requests a poll at once, unless permits are being handed over in quick succession. In
-// that case the poll is delayed, so that a single poll covers the hand-overs of several round trips.
+// that case the poll is delayed, so that a single poll covers the handoffs of several round trips.
 func (a *agent) pollNowOrAfterHandOverBurst() {
 	if a.handOversMayOverlap() && !a.hasUnassignedSlot {
 		a.pollWithin(a.propagationGracePeriod())
@@ -125,7 +125,7 @@ func (a *agent) requestPoll() {
 }
 
 // StartPoll builds a poll that Effects has asked for. The time now must be read before the first
-// request is sent, because the validity of later hand-overs counts from that time.
+// request is sent, because the validity of later handoffs counts from that time.
 func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 	m.now = now
 	a := m.agents[topic]
@@ -238,7 +238,7 @@ func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
 		a.lastPollStoredAnyEntry = true
 		a.expectGrantsUntil(a.now().Add(a.machine.maxEntryLifetime() + entry.handOverTTL))
 
-		// The validity of a hand-over counts from the last poll, so polls must be frequent relative to the TTL.
+		// The validity of a handoff counts from the last poll, so polls must be frequent relative to the TTL.
 		// For a lock below two node timeouts, that would flood the nodes. Its call rewrites a key that is handed over.
 		interval := max(entry.call.TTL/10, a.machine.cfg.NodeTimeout/5)
 		poll.nextPollWithin = min(poll.nextPollWithin, interval)
@@ -275,7 +275,7 @@ func (a *agent) forgetOldDeparturesAttemptsAndSuccessors() {
 
 // storableEntries iterates over the first n entries of a local queue that should be stored on the
 // nodes. It skips entries that have expired. It also skips entries that are being handed a key,
-// because a poll would store such an entry again just after the hand-over has removed the entry.
+// because a poll would store such an entry again just after the handoff has removed the entry.
 func (a *agent) storableEntries(queue *localQueue, n int) iter.Seq[*queueEntry] {
 	return func(yield func(*queueEntry) bool) {
 		for entry := range queue.all {

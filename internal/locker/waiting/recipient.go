@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// maxOvertakingTime limits unfairness between Lockers (R14). A call may accept a hand-over ahead of
+// maxOvertakingTime limits unfairness between Lockers (R14). A call may accept a handoff ahead of
 // another Locker's waiter only if the call arrived at most this much later than that waiter.
 const maxOvertakingTime = 50 * time.Millisecond
 
@@ -17,7 +17,7 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 		return nil // A poll follows the attempt: see requeueAfterFailedAttempt and departureNeedsPoll.
 	}
 	// An addressee that has lost its place gets the key if no later call may. If the key were passed on, the next
-	// Locker's first call would have lost its place too when the key arrives, and so on for ever.
+	// Locker's first call would have lost its place too when the key arrives, and so on forever.
 	var fallback *queueEntry
 	for entry := range a.nonReaderQueue.all {
 		if entry != grant.addressee && a.wasRecentlyChosenAsSuccessor(entry.waiterID) {
@@ -30,7 +30,7 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 			continue // The turn belongs to a later call, which has the time to use it.
 		}
 		if a.mayHaveMissedHandOver(entry, grant) {
-			continue // The hand-over then removed a later call's entry, and that call would lose its place for nothing.
+			continue // The handoff then removed a later call's entry, and that call would lose its place for nothing.
 		}
 		if a.mayTakeGrant(entry, grant) {
 			return entry
@@ -70,7 +70,7 @@ func (a *agent) wouldOvertakeOtherLockersWaiter(grant *trackedGrant, entry *queu
 	return a.countNodesWithEarlierRival(grant, entry) >= a.machine.majority()
 }
 
-// orderDependsOnMissingMessages reports whether the nodes that have not yet announced the hand-over of a lock could
+// orderDependsOnMissingMessages reports whether the nodes that have not yet announced the handoff of a lock could
 // still show that its recipient would overtake another waiter. Only nodes that answered the last poll count.
 func (a *agent) orderDependsOnMissingMessages(grant *trackedGrant) bool {
 	if !a.topic.isLock() || a.lastDecidedPoll == nil {
@@ -89,10 +89,10 @@ func (a *agent) orderDependsOnMissingMessages(grant *trackedGrant) bool {
 	return a.countNodesWithEarlierRival(grant, recipient)+missing >= a.machine.majority()
 }
 
-// countNodesWithEarlierRival returns how many nodes have reported, with their hand-over, a waiter of another Locker that
+// countNodesWithEarlierRival returns how many nodes have reported, with their handoff, a waiter of another Locker that
 // the entry must not overtake.
 func (a *agent) countNodesWithEarlierRival(grant *trackedGrant, entry *queueEntry) int {
-	// Round trips are added because an entry can stay on the nodes for a few of them after its hand-over.
+	// Round trips are added because an entry can stay on the nodes for a few of them after its handoff.
 	bound := maxOvertakingTime + 8*a.roundTrip
 	// The key was meant for an earlier call if that call has left, or has lost its place under overload.
 	wasMeantForEarlierCall := !grant.addressee.inLocalQueue() || grant.addressee.arrivedBefore(entry)
@@ -121,7 +121,7 @@ func (a *agent) grantFitsRecipientWithoutRewrite(grant *trackedGrant, recipient 
 		return true
 	}
 	// A permit's token must exceed the tokens of all permits that were held before the call began (R15).
-	// tokenFloor stands for those tokens. A hand-over does not guarantee a higher token, because a node may use
+	// tokenFloor stands for those tokens. A handoff does not guarantee a higher token, because a node may use
 	// the token that the previous holder proposed, whatever its own counter says. A higher token on one node is
 	// enough, because the lock takes the largest token.
 	aboveFloor := grant.countNodes(func(n NodeGrant) bool { return n.Token > recipient.tokenFloor })

@@ -115,7 +115,7 @@ func (m *Machine) endReservation(c *Call) {
 }
 
 // growReservation lengthens the next reservation of a set whose reservation was in vain. Only that of a Fair set has no
-// limit. A holder that takes its next name before it releases the last would otherwise be stopped for ever longer.
+// limit. A holder that takes its next name before it releases the last would otherwise be stopped forever longer.
 func (m *Machine) growReservation(c *Call) {
 	switch {
 	case c.Fair:
@@ -162,7 +162,7 @@ func (a *agent) trackUnused() {
 
 // departureEndsReservation reports whether the entry is that of a set which gives up while it keeps something free
 // from others. That counts as the end of its reservation. Otherwise a line of sets that time out one after the other
-// would keep a name idle for ever, although none of them uses up its reservation.
+// would keep a name idle forever, although none of them uses up its reservation.
 func (a *agent) departureEndsReservation(entry *queueEntry) bool {
 	if entry.call.Kind != Set || entry != a.nonReaderQueue.first() || a.unusedSince.IsZero() {
 		return false

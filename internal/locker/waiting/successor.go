@@ -27,7 +27,7 @@ func (m *Machine) ChooseSuccessor(now time.Time, topic Topic, slot int) string {
 		return ""
 	}
 	if topic.Slots == 1 {
-		return "" // The hand-overs of a single permit cannot overlap.
+		return "" // The handoffs of a single permit cannot overlap.
 	}
 	mayOverlap := a.handOversMayOverlap()
 	a.lastPermitReleasedAt = now
@@ -51,7 +51,7 @@ func (m *Machine) ChooseSuccessor(now time.Time, topic Topic, slot int) string {
 	return a.designateSuccessor(waiters)
 }
 
-// handOversMayOverlap reports whether this Locker released a permit so recently that the hand-over of
+// handOversMayOverlap reports whether this Locker released a permit so recently that the handoff of
 // that permit may still be in progress.
 func (a *agent) handOversMayOverlap() bool {
 	return a.now().Sub(a.lastPermitReleasedAt) < 2*a.propagationGracePeriod()
@@ -59,7 +59,7 @@ func (a *agent) handOversMayOverlap() bool {
 
 // designateSuccessor picks one of the first waiters, records that a permit is being handed to that waiter, and
 // returns the waiter's ID. waiters must be in the order of arrival. The result is "" if there is none, or if the
-// first accepts no hand-over.
+// first accepts no handoff.
 //
 // Always picking the very first would be wrong. All agents act on views that are a few round trips old, so they would
 // all send their permits to the same Locker, which would soon have to pass them on. Instead one of the waiters that are
@@ -104,7 +104,7 @@ func acceptsPermitByHandOver(entry node.QueueEntry) bool {
 func belongsToSet(entry node.QueueEntry) bool { return protocol.SetSize(entry.Value()) > 0 }
 
 // wasRecentlyChosenAsSuccessor reports whether this Locker chose the waiter to receive a permit so recently that the
-// hand-over may still be in progress.
+// handoff may still be in progress.
 func (a *agent) wasRecentlyChosenAsSuccessor(waiterID string) bool {
 	at, ok := a.chosenAsSuccessorAtByWaiterID[waiterID]
 	return ok && a.now().Sub(at) < a.propagationGracePeriod()

@@ -49,7 +49,7 @@ type Driver struct {
 	// retainsSubscriptions is true while the machine is not idle, and so needs messages.
 	retainsSubscriptions bool
 
-	// callsGivenKeys holds the waiting calls that were sent a hand-over.
+	// callsGivenKeys holds the waiting calls that were sent a handoff.
 	callsGivenKeys map[*waiting.Call]struct{}
 
 	// tickTimer calls the machine's Tick at tickAt. tickAt is zero while the timer is not set.
@@ -191,7 +191,7 @@ func (d *Driver) runOnMachineAndApplyEffects(event func(now time.Time)) {
 	//
 	// The order matters for handed-over keys that no call wants. A key that goes on to another waiter is sent
 	// first, because a poll would delay it. A key that is only released is sent last. The poll must first restore
-	// the queue entry that the hand-over removed, or a newcomer would find that nobody waits for the name.
+	// the queue entry that the handoff removed, or a newcomer would find that nobody waits for the name.
 	for _, unwanted := range effects.Returns {
 		if unwanted.PassOn {
 			d.broadcastGrantReturn(d.requestToReturnGrant(unwanted), unwanted.MayBeOn)

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// maxRememberedHandOvers is the number of names at which a Driver forgets its hand-overs, to bound its memory.
+// maxRememberedHandOvers is the number of names at which a Driver forgets its handoffs, to bound its memory.
 const maxRememberedHandOvers = 1024
 
 // SuccessorOfName returns the waiter that should get a lock when its holder releases it. holderQueued says whether
@@ -90,7 +90,7 @@ func (d *Driver) requestToReturnGrant(unwanted waiting.Return) node.Request {
 	if !unwanted.PassOn {
 		return release.Request()
 	}
-	// The next holder's fencing token must exceed the tokens that the nodes issued with this hand-over.
+	// The next holder's fencing token must exceed the tokens that the nodes issued with this handoff.
 	for _, fromNode := range grant.Nodes {
 		d.deps.Tokens.Observe(fromNode.Token)
 	}

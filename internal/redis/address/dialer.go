@@ -90,7 +90,7 @@ func (d *dialer) logsInIfAsked() bool {
 //
 // This cannot wait for the OnConnect of go-redis, which runs only after SELECT has succeeded.
 func (d *dialer) logInIfAsked(ctx context.Context, conn net.Conn, addr string) (usable bool, err error) {
-	// Only closing the connection interrupts a read. A dial that runs out of time still fails with a time-out.
+	// Only closing the connection interrupts a read. A dial that runs out of time still fails with a timeout.
 	dialCtx := ctx
 	stop := context.AfterFunc(dialCtx, func() { _ = conn.Close() })
 	defer func() {

@@ -28,7 +28,7 @@ var errSentinelCutOff = errors.New("a Sentinel has lost contact with all other S
 	"run SENTINEL RESET '*' on that Sentinel)")
 
 // masterFinder finds the master of one group by asking all its Sentinels. Any single Sentinel may have missed a
-// failover, so a client that kept the first to answer, as go-redis does, could stay with a replaced master for ever.
+// failover, so a client that kept the first to answer, as go-redis does, could stay with a replaced master forever.
 //
 // The Sentinels are the listed ones, which are in the address, and the unlisted ones, which a listed one has last
 // named. A report does not count if its Sentinel is cut off, or is unlisted and not known to belong to the group. Among

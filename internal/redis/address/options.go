@@ -23,7 +23,7 @@ type setting int
 const (
 	// settingUnsupported is for options that cannot be honoured, and whose loss would matter.
 	settingUnsupported setting = iota
-	// settingIgnored is for the pools, retries and time-outs of other libraries, which a Locker chooses itself.
+	// settingIgnored is for the pools, retries and timeouts of other libraries, which a Locker chooses itself.
 	settingIgnored
 	// settingTuning is for options that go-redis reads.
 	settingTuning

@@ -17,7 +17,7 @@ import (
 )
 
 // maxSentinelIdleTime is how long after its last use a connection to a Sentinel is used again. A firewall may have
-// forgotten an older one, and finding that out would cost a time-out in the middle of a failover.
+// forgotten an older one, and finding that out would cost a timeout in the middle of a failover.
 const maxSentinelIdleTime = 10 * time.Second
 
 // sentinelReport is what one Sentinel says about a group. A Sentinel's user may lack the right to all but the master,

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// maxSetupTime limits a step of a connection's set-up that no request waits for, such as a call of a credentials
+// maxSetupTime limits a step of a connection's setup that no request waits for, such as a call of a credentials
 // provider. A step that hangs would otherwise keep the next one from starting.
 const maxSetupTime = time.Minute
 
-// backgroundTask runs a slow step of a connection's set-up apart from the request that needs it.
+// backgroundTask runs a slow step of a connection's setup apart from the request that needs it.
 //
 // A request gives up after a node timeout. If that cancelled the step, a step that takes longer would be started
 // again and again, and never finish. So a run goes on until it returns, maxSetupTime has passed, or the client is

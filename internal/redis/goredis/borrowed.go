@@ -28,7 +28,7 @@ type borrowedClient struct {
 	// nodeNumber, if not 0, is a part of the node's name in errors.
 	nodeNumber int
 	// backgroundConnect makes a connection after a request has run out of time. The cause may be a slow step of the
-	// set-up, such as a credentials provider, which go-redis cancels together with the request.
+	// setup, such as a credentials provider, which go-redis cancels together with the request.
 	backgroundConnect backgroundTask
 	runner            atomic.Pointer[stoppableRunner]
 	// untilClosed ends backgroundConnect and runner, through signalClosed.

@@ -153,7 +153,7 @@ type ownConnectionsClient struct {
 }
 
 // dedicatedOptions returns the program's options without the features that the transport provides
-// itself, such as time-outs and retries.
+// itself, such as timeouts and retries.
 func (c *ownConnectionsClient) dedicatedOptions(o redis.Options, timeout time.Duration) *redis.Options {
 	o.Dialer = c.dial
 	o.DialTimeout = -1 // The dialer sets its own limits.

@@ -89,7 +89,7 @@ func (c *credentials) fetch(ctx context.Context) (user, password string, err err
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// The provider's error is quoted and not wrapped. Its time-out or certificate would be taken for the node's.
+	// The provider's error is quoted and not wrapped. Its timeout or certificate would be taken for the node's.
 	switch {
 	case callEnded && c.callErr != nil:
 		return "", "", fmt.Errorf("the client's credentials provider failed: %v", c.callErr)

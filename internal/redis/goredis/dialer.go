@@ -191,7 +191,7 @@ func (d *dialer) finishLateDial(dial *pendingDial) {
 	case <-dial.finished:
 	case <-dial.whileWanted.Done():
 	case <-time.After(d.timeout - time.Since(dial.began)):
-		// A Dialer that ignores its context may never return, and other dials must not wait for it for ever.
+		// A Dialer that ignores its context may never return, and other dials must not wait for it forever.
 		d.lateDials.remove(dial)
 		<-dial.finished
 	}
@@ -238,7 +238,7 @@ func (d *dialer) dial(ctx context.Context, network, addr string) (net.Conn, erro
 	}
 	conn, err := d.dialWithin(ctx, d.timeout, network, addr)
 	if d.sentinelChange != nil && mayHaveKeptUnreachableSentinel(err) {
-		d.sentinelChange.start() // The dial was not overdue if go-redis has remembered the time-out of an earlier one.
+		d.sentinelChange.start() // The dial was not overdue if go-redis has remembered the timeout of an earlier one.
 	}
 	return conn, err
 }
@@ -251,10 +251,10 @@ func (d *dialer) dialWithin(ctx context.Context, timeout time.Duration, network,
 
 // dialPastSilentSentinel reaches the master even if the Sentinel that go-redis has chosen hangs.
 //
-// go-redis keeps its Sentinel when a dial ends with a context error, and so asks the same one for ever. Without a
-// deadline it does give that Sentinel up, but only after eight read time-outs, which are 40 s by default. So the
+// go-redis keeps its Sentinel when a dial ends with a context error, and so asks the same one forever. Without a
+// deadline it does give that Sentinel up, but only after eight read timeouts, which are 40 s by default. So the
 // first try ends with an error of another kind, after which go-redis drops the Sentinel at once. In the second try
-// go-redis asks all Sentinels, and waits for one read time-out of the one that hangs.
+// go-redis asks all Sentinels, and waits for one read timeout of the one that hangs.
 //
 // Only one such dial may run at a time, or one whose time has run out would drop the Sentinel that another has just
 // found. Ordinary dials do not wait for it, because it may hang on an old master while Sentinel names a new one.
@@ -272,7 +272,7 @@ func (d *dialer) dialPastSilentSentinel(ctx context.Context, network, addr strin
 }
 
 // mayHaveKeptUnreachableSentinel reports whether a dial has ended with an error after which go-redis keeps a Sentinel whose
-// host has vanished. Older versions take the time-out of a dial to it for the end of the caller's context.
+// host has vanished. Older versions take the timeout of a dial to it for the end of the caller's context.
 func mayHaveKeptUnreachableSentinel(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) && neweroptions.MayKeepUnreachableSentinel()
 }

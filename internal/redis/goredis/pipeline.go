@@ -49,7 +49,7 @@ func runPipeline(
 	return translateError(err)
 }
 
-// ExecPipeline is Exec, but also fails the commands if the server has refused the set-up of the connection. Before
+// ExecPipeline is Exec, but also fails the commands if the server has refused the setup of the connection. Before
 // go-redis 9.24 they would seem to have succeeded, with empty results.
 func ExecPipeline(ctx context.Context, pipeline redis.Pipeliner) ([]redis.Cmder, error) {
 	cmds, err := pipeline.Exec(ctx)

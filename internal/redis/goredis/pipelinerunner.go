@@ -27,7 +27,7 @@ type pipelineRunner struct {
 	begin    chan context.Context
 	finished chan error
 
-	// The remaining fields hold the current pipeline, because its caller reuses its own memory after a time-out.
+	// The remaining fields hold the current pipeline, because its caller reuses its own memory after a timeout.
 
 	commands [][]any
 	results  []wire.Result

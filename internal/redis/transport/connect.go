@@ -51,7 +51,7 @@ func (n *Node) newPatientConnectContext() (context.Context, context.CancelFunc) 
 	return context.WithTimeout(n.patientCtx, n.facts.ConnectTimeout()+n.options.StallTimeout)
 }
 
-// connect makes the connection for the worker's batch. With a stall timeout, it tries again after each time-out until
+// connect makes the connection for the worker's batch. With a stall timeout, it tries again after each timeout until
 // the window is abandoned, because the client gives up on a dial much sooner.
 func (w *worker) connect() (*upstream.Conn, error) {
 	n := w.node
@@ -63,7 +63,7 @@ func (w *worker) connect() (*upstream.Conn, error) {
 	for w.window.ctx.Err() == nil {
 		began := time.Now()
 		conn, err := w.connectPatiently()
-		// A pool may return the time-out of an earlier dial at once, and asking it again would spin.
+		// A pool may return the timeout of an earlier dial at once, and asking it again would spin.
 		if !isSilence(err) || time.Since(began) < n.options.Timeout {
 			return conn, err
 		}

@@ -13,7 +13,7 @@ import (
 // again. Such a Node grants nothing, but it still serves Inspect and releases. The connection ends with Close, or as garbage.
 
 // monitorPauseBeforeRest is how long the periodic checks pause after Rest has found a request under way. Otherwise
-// those of a distant server could keep the Node busy for ever.
+// those of a distant server could keep the Node busy forever.
 const monitorPauseBeforeRest = 2 * time.Second
 
 // ClientClosed reports whether the program has closed its client.

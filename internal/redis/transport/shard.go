@@ -108,7 +108,7 @@ func (r *Router) recordShardStatusLocked(s *shard, err error) (isNews bool) {
 }
 
 // retireObsoleteShardsLocked closes the Nodes of obsolete shards. Otherwise each replaced master would leave goroutines
-// behind, and might count as down for ever.
+// behind, and might count as down forever.
 func (r *Router) retireObsoleteShardsLocked() {
 	if time.Since(r.sweptAt) < sweepInterval {
 		return

@@ -121,7 +121,7 @@ func (n *Node) reportSilenceLocked() {
 	}
 }
 
-// giveUpWindowLocked abandons the window, and fails its calls with a time-out.
+// giveUpWindowLocked abandons the window, and fails its calls with a timeout.
 func (n *Node) giveUpWindowLocked(now time.Time) {
 	timeoutErr, _ := n.facts.Explain(nodeerror.ErrTimeout)
 	for _, c := range n.abandonWindowLocked() {

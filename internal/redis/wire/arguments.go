@@ -2,7 +2,7 @@ package wire
 
 import "github.com/quorumlock/redlock/internal/protocol"
 
-// This file has the argument functions for locks, hand-overs and the restart guard. Each lists the ARGV of its script in
+// This file has the argument functions for locks, handoffs and the restart guard. Each lists the ARGV of its script in
 // order. The type argumentCodec explains how one function serves both to write and to read them.
 
 func acquireArguments(c *argumentCodec, req *protocol.Request) {

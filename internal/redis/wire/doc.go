@@ -1,7 +1,7 @@
 // Package wire translates between the requests of package protocol and Redis commands. It does no I/O.
 //
-// Each operation is one Lua script in the folder lua, whose header lists its keys, its arguments and
-// its result. The folder lua/lib has the pieces that scripts include. The folder lua/fast has the fast
+// Each operation is one Lua script in the directory lua, whose header lists its keys, its arguments and
+// its result. The directory lua/lib has the pieces that scripts include. The directory lua/fast has the fast
 // paths, which serve the usual case of a script at less cost, and their helpers. A row of the table
 // in operations.go ties an operation to its script:
 //

@@ -1,6 +1,6 @@
 package wire
 
-// This file has the arguments and results of the operations of waiting, other than a poll and a hand-over.
+// This file has the arguments and results of the operations of waiting, other than a poll and a handoff.
 
 import (
 	"github.com/quorumlock/redlock/internal/keyspace"

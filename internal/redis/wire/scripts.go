@@ -16,7 +16,7 @@ import (
 //go:embed lua/*.lua lua/lib/*.lua lua/fast/*.lua
 var sources embed.FS
 
-// These folders hold the Lua files. No two files share a name, so code and comments name a file without its folder.
+// These directories hold the Lua files. No two files share a name, so code and comments name a file without its directory.
 const (
 	scriptFolder   = "lua"
 	libraryFolder  = "lua/lib"
@@ -188,7 +188,7 @@ func loadLuaFile(name string) string {
 	return code
 }
 
-// readLuaFile returns the text of the named Lua file, from whichever folder has it.
+// readLuaFile returns the text of the named Lua file, from whichever directory has it.
 func readLuaFile(name string) string {
 	for _, folder := range []string{libraryFolder, scriptFolder, fastPathFolder} {
 		source, err := sources.ReadFile(folder + "/" + name + ".lua")
@@ -303,10 +303,10 @@ var (
 	// releaseLua defines what queueLua and unlistLua do.
 	releaseLua = join(queueLua, unlistLua)
 
-	// beforeFastPathLua defines the Lua functions that the fast paths of a poll and of a hand-over call.
+	// beforeFastPathLua defines the Lua functions that the fast paths of a poll and of a handoff call.
 	beforeFastPathLua = join(doubtLua, askReplicasLua, include("publish", "fasthelpers"))
 
-	// passFastPathsLua has the fast paths of a hand-over. beforeFastPathLua must come before it.
+	// passFastPathsLua has the fast paths of a handoff. beforeFastPathLua must come before it.
 	passFastPathsLua = include("counter", "passfast", "unconfirmed", "handed", "permitfast")
 
 	// afterFastPathLua defines guard, and what else of queueLua beforeFastPathLua lacks.

@@ -1,7 +1,7 @@
 // Package backlog sends the renewals that are due, no faster than the nodes answer them (R12).
 //
 // Sending them all at once would only move the wait into the queues of the nodes. There it uses up validity, and ends
-// in time-outs whose retries add to the load. So a [Backlog] keeps a limited amount of work in flight, and sends the
+// in timeouts whose retries add to the load. So a [Backlog] keeps a limited amount of work in flight, and sends the
 // renewals with the earliest deadlines next. Under overload, locks are then renewed less often but still in time: a
 // renewal is due after a third of the TTL, so a third of the usual rate keeps every lock.
 //

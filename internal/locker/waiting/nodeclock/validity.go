@@ -71,13 +71,13 @@ func (s Sample) nodeTimeUntil(nodeMicros uint64) time.Duration {
 type HandOver struct {
 	// Value is the value that the node stored in the key.
 	Value string
-	// NodeMicros is the node's time at the hand-over, in µs.
+	// NodeMicros is the node's time at the handoff, in µs.
 	NodeMicros uint64
 	// TTL is the TTL that the node gave the key.
 	TTL time.Duration
 	// IsPermit is true if the key is a slot of a semaphore, for which polls report no holder.
 	IsPermit bool
-	// EntryCreated is the local time at which the waiter's queue entry was created. The hand-over cannot be older,
+	// EntryCreated is the local time at which the waiter's queue entry was created. The handoff cannot be older,
 	// because until then nobody knew the waiter's random value.
 	EntryCreated time.Time
 }
@@ -95,7 +95,7 @@ type HandOver struct {
 func (e *Estimator) ValidFrom(now time.Time, sample Sample, handOver HandOver) time.Time {
 	afterPoll := sample.nodeTimeUntil(handOver.NodeMicros)
 	if !handOver.IsPermit && sample.NodeMicros > 0 && afterPoll < 0 && sample.holder != handOver.Value {
-		return time.Time{} // A poll after the hand-over found another value in the key.
+		return time.Time{} // A poll after the handoff found another value in the key.
 	}
 	// A step back prolongs a key that lives, but makes one that has expired look new. No call keeps a key that is older than a
 	// quarter of its TTL, so a step below half is harmless. A slow reply can hide a larger one, and so can a late first reply.

@@ -5,7 +5,7 @@
 // (poll.go). So the layers above have only one way of waiting.
 //
 // The node may also ignore the fields of a request that came with Poll, and the field Held of a Leave. That limits
-// hand-overs: see [canHandOver] and [AnyLacksPoll].
+// handoffs: see [canHandOver] and [AnyLacksPoll].
 package polladapter
 
 import (
@@ -48,7 +48,7 @@ func Wrap(n node.Node) node.Node {
 //
 //   - The key holds the value of the waiter's queue entry. A node that ignores Held deletes the key when that entry is
 //     removed, and a second client could take the lock. Leaving out the Leave would not do, since one that was sent
-//     before the hand-over can arrive after it.
+//     before the handoff can arrive after it.
 //   - The node reports no bound for the tokens of a semaphore, so a permit's token cannot be checked (R15).
 func AnyLacksPoll(nodes []node.Node) bool {
 	return slices.ContainsFunc(nodes, func(n node.Node) bool {
@@ -119,7 +119,7 @@ func isServerFault(err error) bool {
 }
 
 // canHandOver reports whether a node without Poll can carry out a Pass. Such a node cannot choose the waiter itself, and
-// hands over no permits. It would also hand a key to a set, which accepts no hand-over. In these cases a plain release
+// hands over no permits. It would also hand a key to a set, which accepts no handoff. In these cases a plain release
 // takes the place of the Pass, and wakes the first waiter.
 func canHandOver(pass protocol.Pass) bool {
 	value, _, isNamed := protocol.ParseWaiterName(pass.Successor)

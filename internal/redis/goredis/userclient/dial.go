@@ -17,7 +17,7 @@ func Dialer(options *redis.Options, hooks []redis.Hook) driver.DialFunc {
 	if len(hooks) > 0 {
 		dial = withDialHooks(dial, hooks)
 	}
-	// go-redis stores the time-out -2, with which it sets no deadlines, as -1.
+	// go-redis stores the timeout -2, with which it sets no deadlines, as -1.
 	if options.ReadTimeout < 0 || options.WriteTimeout < 0 {
 		dial = withDeadlines(dial)
 	}

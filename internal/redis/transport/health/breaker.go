@@ -131,7 +131,7 @@ func isRefusal(cause error) bool {
 	}
 	var opErr *net.OpError
 	failedToDial := errors.As(cause, &opErr) && opErr.Op == "dial"
-	// go-redis strips the OpError from an error in the set-up of a connection.
+	// go-redis strips the OpError from an error in the setup of a connection.
 	return failedToDial || errors.Is(cause, syscall.ECONNREFUSED)
 }
 

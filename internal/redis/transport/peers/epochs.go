@@ -55,7 +55,7 @@ func (v *EpochView) RecordStatus(member *Member, status protocol.EpochStatus) {
 	if status.MaxTTL == 0 {
 		return
 	}
-	// Drop old reports, so that a node that is gone does not prolong quarantines for ever. That is safe only when
+	// Drop old reports, so that a node that is gone does not prolong quarantines forever. That is safe only when
 	// a new report arrives: its node would know of any lock above the MaxTTL that is still being renewed.
 	maps.DeleteFunc(v.latestReports, func(_ *Member, old epochReport) bool {
 		return time.Since(old.receivedAt) > old.LongestTTL

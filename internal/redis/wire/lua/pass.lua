@@ -1,4 +1,4 @@
--- This script releases a key and hands it over to a waiter (R9, R10, R13). The hand-over happens only
+-- This script releases a key and hands it over to a waiter (R9, R10, R13). The handoff happens only
 -- if this node may vote, and if the waiter's Locker is still in the queue and subscribed. The waiter
 -- also gets a key that is free because the holder never had this node.
 --
@@ -53,8 +53,8 @@ local function new_value(entry, agent)
   return stem_of(value) .. suffix .. (string.match(value, ':.*$') or ''), score
 end
 
--- new_token returns the token of the hand-over. A permit that comes straight from its holder gets the
--- proposed token. Hand-overs of other slots raise the same counter in a different order on each node,
+-- new_token returns the token of the handoff. A permit that comes straight from its holder gets the
+-- proposed token. Handoffs of other slots raise the same counter in a different order on each node,
 -- so with raise_counter the nodes would seldom agree. The proposal is above the holder's token, and
 -- the agent checks that it exceeds the other tokens (R15).
 local function new_token(floor)
@@ -70,7 +70,7 @@ local function new_token(floor)
 end
 
 -- find_served_and_rival returns two things for the agent that owns named_entry. The first is the entry
--- that the agent will serve: its first that accepts a hand-over, or nil. The second is the ticket of
+-- that the agent will serve: its first that accepts a handoff, or nil. The second is the ticket of
 -- the rival, which is the first waiter of any other Locker, or 0. To bound the cost, the search ends
 -- 32 entries behind the rival. For a lock it ends at the rival: the agent may pass the key on, and its
 -- later entries must then still be in the queue.

@@ -264,6 +264,6 @@ local counter = 0
 if slots > 0 and ARGV[6] ~= '' then
   counter = math.max(floor, tonumber(redis.call('ZSCORE', KEYS[4], ARGV[6]) or 0))
 end
--- The message about a hand-over may have been lost.
+-- The message about a handoff may have been lost.
 local handed = slots == 0 and find_handed_lock(own_entries) or find_handed_permits()
 return {string.format('%.0f', now_micros()), string.format('%.0f', counter), left, holder, free, others, handed}

@@ -1,4 +1,4 @@
--- The fast paths of a poll and of a hand-over include this file, after doubt.lua. Every function here costs each of their runs
+-- The fast paths of a poll and of a handoff include this file, after doubt.lua. Every function here costs each of their runs
 -- its definition, so they do without queue.lua, which describes the members of a queue.
 
 -- guard_fast returns the token floor and the node's MaxTTL, as numbers or as text, if the node certainly votes

@@ -4,7 +4,7 @@
 -- It hands a lock over to the agent of the first waiter, if that waiter is a single writer, or releases a lock
 -- for which nobody waits. It applies if all of this holds, and otherwise leaves the key and the queue as they are:
 --   - The key is no permit (see permitfast.lua), and holds the holder's value.
---   - The node has no long locks and no eviction policy. For a hand-over it must also vote.
+--   - The node has no long locks and no eviction policy. For a handoff it must also vote.
 --   - The request names no waiter, or a single writer of the same Locker as the first.
 --   - No member of the queue has lapsed.
 -- TestFastPathsOfQueues checks that the script does the same without this function.

@@ -1,6 +1,6 @@
 -- Scripts that hand permits over, or look for those, include this file (R13). A poll cannot read all
 -- slots of a large semaphore. So each agent of one has a sorted set with the keys that it was handed, and
--- the time of the hand-over in ms as the score.
+-- the time of the handoff in ms as the score.
 
 -- max_handed_read equals MaxSlotsReadDirectly in package protocol.
 local max_handed_read = 100

@@ -4,7 +4,7 @@ local function locker_of(value)
   return string.sub(value, 1, 11)
 end
 
--- stem_of returns the part of a value that a hand-over keeps; see Stem in package protocol.
+-- stem_of returns the part of a value that a handoff keeps; see Stem in package protocol.
 local function stem_of(value)
   return string.sub(value, 1, 30)
 end

@@ -141,7 +141,7 @@ local function accepts_handover(entry)
   return not is_reader(value_of(entry)) and not set_size(entry) and not has_fair_mark(entry)
 end
 
--- successor returns the first entry for a slot if that entry accepts a hand-over, and otherwise ''.
+-- successor returns the first entry for a slot if that entry accepts a handoff, and otherwise ''.
 local function successor(queue, slot)
   local first = first_entry_for(queue, slot)
   return first and accepts_handover(first) and first or ''
