@@ -5,10 +5,11 @@
 // one lock or semaphore, such as its [Queue], and are named so that a Redis Cluster puts them
 // into the hash slot of that lock. docs/internals/rules.md lists what each key holds.
 //
-// A [Namespace] comes before all of these names. The constants and functions for the library's own keys return
-// the names in the default namespace, so pass their results to [Namespace.Qualify].
+// A [Namespace] is a prefix for all of these names. The constants and functions for the library's own keys return names
+// in the default namespace, so pass their results to [Namespace.Qualify].
 //
-// On a Redis Cluster each node adds a hash tag to all names; see [NodeSpace].
+// On a Redis Cluster, each node is a hash slot, called a voter, and adds its hash tag to all names; see [NodeSpace]. A
+// group is one of several fleets across which locks are sharded; see [GroupOf].
 //
 // The Lua scripts build some keys themselves. They take the fixed parts of those keys from
 // [ScriptConstants], so that each name is defined only here.

@@ -7,7 +7,8 @@ import "strings"
 // Usually the two are the same. A node that is a hash slot has its hash tag after the namespace of every key
 // and channel. Only requests on the wire carry the tag, so that all nodes get the same requests.
 type NodeSpace struct {
-	// HookPrefix is what a hook of the program's client puts before each key. On the node it is a part of the namespace.
+	// HookPrefix is what a hook of the application's client puts before each key. On the node it is a part of the
+	// namespace.
 	HookPrefix string
 	Namespace  Namespace
 	// HashTag is the [SlotTag] of the node, or empty if the node is a master.

@@ -12,7 +12,7 @@ const (
 	// freeSlotListSuffix is appended to the key of a semaphore's queue. The result is the key of the
 	// semaphore's list of free slots.
 	freeSlotListSuffix = ":free"
-	// SlotOverhead is how many bytes the name of a slot has at most beside the two copies of its semaphore's name.
+	// SlotOverhead is the maximum number of bytes in a slot's name, excluding the two copies of its semaphore's name.
 	SlotOverhead = len(":{}" + semaphoreFamilySuffix + ":9999")
 )
 

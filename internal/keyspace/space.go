@@ -8,7 +8,7 @@ type Space struct {
 	Namespace Namespace
 	// Prefix is the user's key prefix, which comes before every name. It may be empty.
 	Prefix string
-	// HookPrefix is what a hook of the program's client was seen to put before each key. It serves only for advice.
+	// HookPrefix is what a hook of the application's client was seen to put before each key. It serves only for advice.
 	HookPrefix string
 }
 

@@ -10,7 +10,8 @@ import (
 const ClusterMemberAdvice = "the node is part of a Redis Cluster: use redis+cluster://HOST:PORT to connect to the " +
 	"whole cluster (rediss+cluster:// for TLS), or pass a redis.ClusterClient to redlock.NewUniversal; " + VotersWarning
 
-// VotersWarning goes with each advice to use cluster voters, because a program may follow it in the middle of a migration.
+// VotersWarning goes with each advice to use cluster voters, because an application may follow it in the middle of a
+// migration.
 const VotersWarning = "except in best-effort mode, locks on a cluster use different keys and are not mutually " +
 	"exclusive with locks from redsync or other libraries: follow docs/migration.md"
 

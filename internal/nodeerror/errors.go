@@ -1,9 +1,9 @@
-// Package nodeerror defines the errors of a node, and explains those of Redis and of the network.
+// Package nodeerror defines node errors, and adds explanations to Redis and network errors.
 //
-// An error is permanent if somebody has to correct a setting before the node can vote, as with a
-// wrong password. [Explain] recognises such errors and adds advice to their text. All other errors
-// are expected to end by themselves, so callers retry after them. So are the faults that
-// [IsSessionFault] recognises, on a node that has worked before; package transport decides that.
+// An error is permanent if the node cannot vote until a setting is corrected, such as a wrong password. [Explain]
+// recognises these errors and adds advice to their messages. All other errors are considered transient, so callers
+// retry. The errors that [IsSessionFault] recognises are also transient if the node has worked before; package
+// transport makes that decision.
 package nodeerror
 
 import (
@@ -38,7 +38,7 @@ var (
 
 // These errors say why a node does not vote.
 var (
-	// ErrClientClosed means that the program has closed its Redis client while the node still uses it.
+	// ErrClientClosed means that the application has closed its Redis client while the node still uses it.
 	ErrClientClosed = fmt.Errorf(
 		"%w: the Redis client was closed: create a new client and Locker, and close the client only after the Locker",
 		ErrClientConfig)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// maxAlertWait limits the read for a TLS alert. A socket that has been reset answers at once, but the program's
+// maxAlertWait limits the read for a TLS alert. A socket that has been reset answers at once, but the application's
 // Dialer may have put TLS on top of something else, such as a tunnel.
 const maxAlertWait = 100 * time.Millisecond
 

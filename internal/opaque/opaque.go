@@ -6,8 +6,9 @@
 //	type Lock struct{ handleBox }
 //	type handleBox = opaque.Box[*held.Handle]
 //
-// So the struct gets no exported field or method, and go doc shows no internal type. It does get the unexported method
-// of Box, through which the functions here reach the implementation. The compiler checks the types of each call.
+// The struct gains no exported field or method, and go doc shows no internal type. The unexported method of Box is
+// promoted to the struct, and this package's functions use it to reach the implementation. Every call is type-checked
+// at compile time.
 package opaque
 
 // Box holds the implementation of a public struct.

@@ -1,8 +1,8 @@
-// Package padding recognises what files and shells leave around a value: the carriage return of a Windows line
-// end, blanks, a byte-order mark, or the quotes of an environment file whose reader keeps them.
+// Package padding detects stray characters that files and shells leave around a value: the carriage return of a Windows
+// line ending, whitespace, a byte-order mark, or quotes that the parser of an environment file did not remove.
 //
-// Padding is dangerous in a namespace. Any text is valid there, so nothing fails: the client locks other keys
-// than its peers, and does not exclude them.
+// Such padding is dangerous in a namespace. Any text is a valid namespace, so no error occurs, but the client locks
+// different keys from its peers and mutual exclusion is lost.
 package padding
 
 import (

@@ -76,8 +76,8 @@ func ScanOf(req *Request) Scan {
 	return Scan{Pattern: req.Other, Cursor: req.Value}
 }
 
-// Vouch is a request that lets a new node vote at once, without a quarantine. Unless it is forced, a node
-// refuses if it already has an epoch (a membership record).
+// Vouch is a request that lets a new node vote immediately, without a quarantine. Unless it is forced, a node refuses
+// if it already has an epoch (a membership record).
 type Vouch struct {
 	// Identity is the ID of the node's data, as an earlier Survey reported it. The node refuses if the ID
 	// has changed, as it does in a restart.

@@ -1,15 +1,15 @@
-// Package protocol defines what a client and a node say to each other. It does no I/O.
+// Package protocol defines the requests, replies and messages that a client and a node exchange. It does no I/O.
 //
 // Each operation has two forms:
 //
-//   - A typed request, such as [Settle], names the parameters of the operation. The library builds
-//     and reads requests in this form.
-//   - [Request] is the flat envelope in which any request travels to a node. It is public API, and
-//     operations share its fields. The method Request of a typed request fills the envelope, and a
-//     function such as [SettleOf] reads it. These pairs define which field carries what.
+//   - A typed request, such as [Settle], has a named field for each parameter. The library builds and reads requests in
+//     this form.
+//   - [Request] is the flat envelope in which every request is sent to a node. It is public API, and operations share
+//     its fields. The Request method of a typed request fills the envelope, and a function such as [SettleOf] reads it.
+//     Together they define the mapping between parameters and fields.
 //
-// [Reply] is the flat envelope of all replies. Where an operation gives its fields a special
-// meaning, a typed reply such as [MarkReply] names them. A [Message] is what a node publishes.
+// [Reply] is the flat envelope for all replies. If an operation gives its fields a special meaning, a typed reply such
+// as [MarkReply] names them. A [Message] is a notification that a node publishes.
 //
 // Package wire turns requests into calls of Lua scripts, and their results into replies.
 //

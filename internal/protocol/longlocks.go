@@ -57,7 +57,7 @@ func (f *longLockFields) orZero() longLockFields {
 }
 
 // withTTLs returns the reply with the longest TTLs of a node's unlisted and long locks. The exported field Left gets
-// the longer of the two, so that a program that knows nothing of long locks waits them out.
+// the longer of the two, so that an application that knows nothing of long locks waits them out.
 func withTTLs(reply Reply, unlisted, long time.Duration) Reply {
 	reply.Left = max(unlisted, long)
 	if long > 0 {
@@ -170,7 +170,7 @@ type Tombstone int64
 const (
 	// NoTombstone proves nothing: the node may never have had the value, or may have forgotten its release.
 	NoTombstone Tombstone = iota
-	// TombstoneOfRelease means that the value was given up for good.
+	// TombstoneOfRelease means that the value was released permanently.
 	TombstoneOfRelease
 	// TombstoneOfForce means that a ForceUnlock has deleted the value on this node. It may be held on the others.
 	TombstoneOfForce

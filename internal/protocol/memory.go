@@ -9,7 +9,7 @@ import (
 // copy them.
 func MarkMemoryAsOwned(req *Request) { req.ownsMemory = true }
 
-// OwnMemory replaces the strings and slices of a request by copies, because a program may reuse their memory while
+// OwnMemory replaces the strings and slices of a request by copies, because an application may reuse their memory while
 // the request is in flight.
 func OwnMemory(req *Request) {
 	if req.ownsMemory {

@@ -6,8 +6,8 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
-// ReplicaLag is how long a master behind Sentinel may go on voting after its replicas have left it: the silence_limit
-// of replicas.lua, and half a second for the network and for clocks that differ.
+// ReplicaLag is how long a master behind Sentinel may continue voting after its replicas have left it: the
+// silence_limit of replicas.lua, and half a second for the network and for clocks that differ.
 const ReplicaLag = 3500 * time.Millisecond
 
 // Rules holds the client settings that determine when a node may vote.

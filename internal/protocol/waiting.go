@@ -58,7 +58,7 @@ func PollOf(req *Request) Poll {
 // the score of a sorted set.
 const WatcherTicketOffset = 4_000_000_000_000_000
 
-// PermitConfirmationTimeout is how long a node goes on handing permits to a Locker that has not polled since it was
+// PermitConfirmationTimeout is how long a node keeps handing permits to a Locker that has not polled since it was
 // handed one. That Locker may have died; see unconfirmed.lua.
 const PermitConfirmationTimeout = 250 * time.Millisecond
 

@@ -1,20 +1,24 @@
-// Package acquire runs the calls that take locks: a name, a permit, or a set of either.
+// Package acquire implements the calls that acquire a lock, a semaphore permit, or a set of either (a multi-lock).
 //
-// Every call goes through the same steps:
+// A call is one invocation of Lock or a similar method. Every call follows the same steps:
 //
-//  1. An entry point checks the options and makes a call: [Acquirer.Lock], [Acquirer.Resume],
+//  1. An entry point validates the options and creates the call: [Acquirer.Lock], [Acquirer.Resume],
 //     [Semaphore.Acquire], [LockSet] or [Semaphore.AcquireSet].
-//  2. The call makes attempts until one wins (wait.go). Between attempts it waits in the queues of the
-//     nodes (queue.go). Where there are no queues, it backs off and retries.
-//  3. An attempt for names is one round (round.go): admission, a claim for each name, a bid, and after a
-//     win a held lock for each claim. An attempt for a permit first has to find a free slot (permits.go).
-//  4. A waiter may also get the key without a round, by a handoff (grant.go).
+//  2. The call makes attempts until one succeeds (wait.go). Between attempts it waits in the nodes' queues (queue.go).
+//     If there are no queues, it retries with backoff.
+//  3. An attempt to acquire locks is one round (round.go). It waits for admission, creates a claim for each name,
+//     broadcasts a [claim.Bid], and on success turns each claim into a held lock. An attempt to acquire a permit must
+//     first find a free slot, which is one of the locks that make up a semaphore (permits.go).
+//  4. A waiting call may also receive the lock by handoff, without a round (grant.go).
 //
-// A failed attempt returns a *claim.Refusal if the nodes have decided against it. Any other error ends the
-// call. deadline.go has the rules of the option Wait. A try waits for no holder, but breaks ties (try.go)
-// and may wait for the nodes (waitfornodes.go).
-// A set is split into one part per Locker (parts.go), and several parts are taken in turn (join.go).
-// The calls that extend or release a lock by its value take none, and only check it and pass it on (byvalue.go).
+// An attempt that the nodes refuse returns a *claim.Refusal. Any other error ends the call. deadline.go implements the
+// option Wait.
+//
+// A non-blocking call, such as TryLock, does not wait for a holder, but may wait for the nodes (waitfornodes.go). It
+// also breaks ties: rounds in which concurrent clients split the votes so that none has a majority (try.go).
+//
+// A set is split into one part per Locker (parts.go), and the parts are acquired one after another (join.go). Calls
+// that extend or release a lock by its value acquire nothing. They only validate the value and pass it on (byvalue.go).
 package acquire
 
 import (

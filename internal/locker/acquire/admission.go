@@ -32,9 +32,9 @@ func (c *call) awaitAdmission(cost int) error {
 	return err
 }
 
-// awaitPendingAdmission waits for an admission that was not immediate. An overload may last for hours, so it ends
-// the wait in LanePrompt. A call in that lane is a try, or is in the middle of an attempt and may hold part of a set.
-// A call in another lane goes on waiting, and emits WaitStarted.
+// awaitPendingAdmission waits for an admission that was not immediate. An overload may last for hours, so it ends the
+// wait in LanePrompt. A call in that lane is non-blocking, or is in the middle of an attempt and may hold part of a
+// set. A call in another lane keeps waiting, and emits WaitStarted.
 func (c *call) awaitPendingAdmission(pending *admission.Admission, lane admission.Lane) error {
 	timeout := c.waitTimeout()
 	if lane == admission.LanePrompt {

@@ -45,7 +45,7 @@ func (a *Acquirer) Extend(ctx context.Context, name, value string, ttl time.Dura
 	return a.Group.Clock.ToGoTime(validUntil), nil
 }
 
-// resolveValue checks a name and a value that a program has stored. It returns their lock if this Locker has it.
+// resolveValue checks a name and a value that an application has stored. It returns their lock if this Locker has it.
 func (a *Acquirer) resolveValue(name, value string) (lock *held.Lock, faults []error) {
 	if err := a.Group.Settings.CheckName(name); err != nil {
 		faults = append(faults, err)

@@ -38,8 +38,8 @@ type call struct {
 	// queues.
 	beganOnLockerClock time.Time
 
-	// sawQuarantineAt is when a try last found that a quarantine keeps all clients from the lock, on the Locker's clock.
-	// It is zero until then.
+	// sawQuarantineAt is when a non-blocking call last found that a quarantine prevents all clients from acquiring the
+	// lock, on the Locker's clock. It is zero until then.
 	sawQuarantineAt time.Time
 
 	// waitBegan is when WaitStarted was emitted. It is zero until then.
@@ -70,10 +70,10 @@ type call struct {
 	// slotAssignedByQueue is the semaphore slot to ask for when the call's turn in the queue has come.
 	slotAssignedByQueue int
 
-	// lostSlotRound is the refusal of the last round for a slot in the current attempt of a try, or nil.
+	// lostSlotRound is the refusal of the last round for a slot in the current attempt of a non-blocking call, or nil.
 	lostSlotRound *claim.Refusal
 
-	// firstSeenByValue has, for each value that a try has met in a tie, when the first such round began.
+	// firstSeenByValue maps each value that a non-blocking call has seen in a tie to the start of the first such round.
 	firstSeenByValue map[string]time.Time
 
 	// lastListing is the call's last listing of free slots, or nil.

@@ -56,8 +56,8 @@ func (c *call) patienceLeft() time.Duration {
 	return c.timeToTakeLock()
 }
 
-// rollBackTimeout returns a channel that fires when the option Wait ends the wait for a rollback, or nil. A try gives
-// a silent node one node timeout for its vote, and one for the release.
+// rollBackTimeout returns a channel that fires when the option Wait ends the wait for a rollback, or nil. A
+// non-blocking call gives an unresponsive node one node timeout for its vote, and another for the release.
 func (c *call) rollBackTimeout() <-chan time.Time {
 	if c.options.SilentNodeWait > 0 {
 		return time.After(max(c.patienceLeft(), 2*c.settings().NodeTimeout))

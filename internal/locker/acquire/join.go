@@ -62,10 +62,10 @@ func cancelOnAnyClose(ctx context.Context, parts []*setPart) (context.Context, c
 
 // partOrder decides which of its parts a set waits for.
 //
-// A set that always waited for the first part would take those names again and again while a later one is held. So
-// it moves to the part that refuses it. But sets that wait for different parts get their handoffs at the same time,
-// and refuse each other. If all of them moved at once, they would swap places forever. So a set moves back at once,
-// but on only after several refusals, which gathers rival sets in one queue.
+// A set that always waited for the first part would take those names again and again while a later one is held. So it
+// moves to the part that refuses it. But sets that wait for different parts get their handoffs at the same time, and
+// refuse each other. If all of them moved at once, they would swap places forever. A set therefore moves to an earlier
+// part immediately, but to a later part only after several refusals, which gathers competing sets in one queue.
 type partOrder struct {
 	sorted []*setPart
 
@@ -85,7 +85,7 @@ func (o *partOrder) next() []*setPart {
 
 // recordRefusal records that an attempt has failed at part, and may make that the awaited one.
 func (o *partOrder) recordRefusal(part *setPart) {
-	// Tries break their ties only if all use the same order.
+	// Non-blocking calls can break ties only if they all use the same order.
 	if part.options.IsTry() {
 		return
 	}
@@ -178,8 +178,9 @@ func (c *call) waitForPart(part *setPart) ([]*held.Handle, error) {
 	return handles, err
 }
 
-// tryPart asks the nodes for the names that belong to one Locker, without waiting for a holder. A try breaks a tie
-// here, while it keeps the earlier parts. A call that may wait asks once, because it will retry the whole set.
+// tryPart asks the nodes for the names that belong to one Locker, without waiting for a holder. A non-blocking call
+// breaks ties here, while it holds the earlier parts. A call that may wait asks once, because it will retry the whole
+// set.
 func (c *call) tryPart(part *setPart) ([]*held.Handle, error) {
 	inner := c.newCallForPart(part)
 	inner.late = c.late

@@ -13,8 +13,9 @@ import (
 
 // lateRounds counts the rounds of one call that a majority has granted, but after their validity.
 //
-// Nodes that are too slow for a brief lock still answer within the node timeout. So no event reports them, and a call
-// that waits would block the name with one useless round after another (R4).
+// A brief lock has a validity of at most two node timeouts. Nodes that are too slow for such a lock still answer within
+// the node timeout. So no event reports them, and a call that waits would block the name with one useless round after
+// another (R4).
 type lateRounds struct {
 	count int
 

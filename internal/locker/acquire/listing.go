@@ -41,8 +41,8 @@ func (l slotListing) isSplit(wanted int) bool {
 
 // listFreeSlots asks the nodes for the wanted number of free semaphore slots.
 //
-// Just after a lost round, some nodes may still have keys that this call or its rival is rolling back. A try would
-// then report a full semaphore, so it repeats a split listing once.
+// Just after a lost round, some nodes may still have keys that this call or a competing call is rolling back. A
+// non-blocking call would then report a full semaphore, so it repeats a split listing once.
 func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 	listing, err := c.listPages(wanted)
 	if err != nil {

@@ -22,9 +22,9 @@ const (
 	unlockOrDowngrade nestedAdvice = unlockFirst + ", or acquire the lock with Lock and call Downgrade later"
 )
 
-// selfWaitError returns the ErrHeld for a call whose ctx comes from the locks that origin describes. A context does
-// not show whether the holder waits for the call, so the error advises both cases. Waiting comes first, because
-// Reentrant would silently let another goroutine run beside the holder.
+// selfWaitError returns the ErrHeld for a call whose ctx comes from the locks that origin describes. A context does not
+// show whether the holder waits for the call, so the error advises both cases. Waiting comes first, because Reentrant
+// would silently let another goroutine run concurrently with the holder.
 func selfWaitError(origin string, advice nestedAdvice) error {
 	return errs.Detail(errs.ErrHeld, fmt.Errorf("this call would deadlock because ctx is derived from %s: "+
 		"to wait in another goroutine, use context.Background, or context.WithoutCancel of a context created before "+

@@ -23,8 +23,8 @@ const baseTriesPerPermitSearch = 4
 // attemptPermit makes one attempt to take one permit of a semaphore.
 func (c *call) attemptPermit() error {
 	if c.options.IsTry() && c.firstAttemptDone {
-		// After its first search, a try asks for one slot at a time. A whole search would repeat lost rounds without
-		// the pause that breaks ties.
+		// After its first search, a non-blocking call asks for one slot at a time. A whole search would repeat lost
+		// rounds without the pause that breaks ties.
 		_, err := c.listAndTakeSlot(true)
 		return err
 	}
@@ -137,7 +137,7 @@ func lostToAnotherClient(err error) bool {
 }
 
 // lostSpareSlotsToRival reports whether err is the loss of a round for slots that no waiter needs, and that the call
-// would have won if no rival had taken one of them since the last listing.
+// would have won if no competing call had taken one of them since the last listing.
 //
 // It returns false if the loss has a lasting cause, which another listing would not show either. The slot may be
 // reserved for a waiter, or a node that has listed it may be in quarantine.

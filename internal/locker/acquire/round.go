@@ -191,7 +191,7 @@ func (c *call) awaitRollBack(refusal *claim.Refusal) error {
 	for _, lost := range refusal.RolledBack {
 		err := c.Group.AwaitUntil(c.ctx, lost.Gone(), timeout)
 		if err == errs.ErrWaitOver && c.options.IsTry() {
-			return nil // The Wait of a try ends only its wait for silent nodes.
+			return nil // In a non-blocking call, Wait limits only the wait for unresponsive nodes.
 		}
 		if err != nil {
 			return err

@@ -20,9 +20,9 @@ import (
 // MaxPermits is the largest number of permits of a semaphore.
 const MaxPermits = 10_000
 
-// Semaphore is a name with a number of permits. It has one key, called a slot, per permit, and holding a permit
-// is holding an ordinary lock on a slot (R15). The public type redlock.Semaphore contains this struct, which
-// must stay comparable because programs may compare that type.
+// Semaphore is a name with a number of permits. It has one key, called a slot, per permit, and holding a permit is
+// holding an ordinary lock on a slot (R15). The public type redlock.Semaphore contains this struct, which must stay
+// comparable because applications may compare that type.
 type Semaphore struct {
 	acquirer *Acquirer
 	name     string

@@ -13,17 +13,20 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// A try is a call that does not wait for a holder: one of the Try methods, or any call with a Wait of 0. In a tie,
-// simultaneous clients split the votes so that none has a majority. If all of them gave up, a job that each host
-// tries once would run nowhere. So every try, for names or for permits, goes through the method try.
+// A non-blocking call ("try" in identifiers) does not wait for a holder. It is one of the Try methods, or any call with
+// a Wait of 0. In a tie, simultaneous clients split the votes so that none has a majority. If all of them gave up, a
+// job that each host tries once would run nowhere. Every non-blocking call, for locks or for permits, therefore uses
+// the method try to break ties.
 //
-// Programs take ErrHeld to mean that another host runs the job. So a try that gives up in a tie returns ErrNoQuorum.
+// Applications take ErrHeld to mean that another host runs the job. So a non-blocking call that gives up in a tie
+// returns ErrNoQuorum.
 
-// minRoundsPerTie is how many rounds a try makes before its time limit applies. With a silent or distant node, a
-// single round and its rollback can use up that time.
+// minRoundsPerTie is how many rounds a non-blocking call makes before its time limit applies. With a silent or distant
+// node, a single round and its rollback can use up that time.
 const minRoundsPerTie = 5
 
-// tryOrWait makes attempts as wait does. If the call is a try, each attempt includes the rounds that break a tie.
+// tryOrWait makes attempts as wait does. If the call is non-blocking, each attempt includes the rounds that break a
+// tie.
 func (c *call) tryOrWait(attempt func() error) error {
 	if c.options.IsTry() {
 		return c.wait(func() error { return c.try(attempt) })
@@ -31,10 +34,11 @@ func (c *call) tryOrWait(attempt func() error) error {
 	return c.wait(attempt)
 }
 
-// try makes the attempt of a try. A try for permits repeats it while rivals are quicker to take the slots that it picks,
-// since other slots may be free. It stops after as many losses as there are permits: the rivals could have taken all.
+// try makes the attempt of a non-blocking call. A call for permits repeats the attempt while competing calls win the
+// slots that it picks, since other slots may be free. It stops after as many losses as there are permits, because its
+// competitors could then hold all of them.
 func (c *call) try(attempt func() error) error {
-	c.firstAttemptDone = false // A try that has waited for the nodes begins anew.
+	c.firstAttemptDone = false // A call that has waited for the nodes starts over.
 	for losses := 1; ; losses++ {
 		err := c.attemptAndRetryTies(attempt)
 		if c.semaphore == nil || !c.lostSpareSlotsToRival(err) {
@@ -68,10 +72,10 @@ func (c *call) attemptAndRetryTies(attempt func() error) error {
 		case c.tooManyNodesFailed(refusal) && mayAskAgain:
 			continue // A lost round stops waiting out a stall, so the silent nodes may have been about to answer.
 		case c.tooManyNodesFailed(refusal):
-			refusal.Err = refusal.Tally.NoQuorumError() // The rounds of the rivals may fail for the same reason.
+			refusal.Err = refusal.Tally.NoQuorumError() // Competing rounds may fail for the same reason.
 			return refusal
 		case gotNoVote(refusal):
-			return err // The rivals that have votes go on. A crowd would never settle a tie if all of it did.
+			return err // Only calls that got votes continue. Otherwise a tie among many calls would never end.
 		}
 
 		c.recordTie(refusal)
@@ -107,8 +111,8 @@ func gotNoVote(refusal *claim.Refusal) bool {
 
 // lostRound returns the refusal of the round whose loss may have caused err, the result of an attempt, or nil.
 //
-// A search for a permit goes on after a lost round, and may end with a listing that has no free slot. The lost
-// round still counts then, because the listing may have seen a key that the rival in a tie is about to release.
+// A search for a permit continues after a lost round, and may end with a listing that has no free slot. The lost round
+// still counts then, because the listing may have seen a key that the competing call in a tie is about to release.
 func (c *call) lostRound(err error) *claim.Refusal {
 	refusal := claim.AsRefusal(err)
 	switch {
@@ -129,7 +133,7 @@ func (c *call) awaitAllVotes(refusal *claim.Refusal) error {
 	return err
 }
 
-// recordTie makes the tie the error of refusal and of the call, and records the rivals' values for outlastsRound.
+// recordTie makes the tie the error of refusal and of the call, and records the competing values for outlastsRound.
 func (c *call) recordTie(refusal *claim.Refusal) {
 	refusal.Err = refusal.Tally.Explain(errs.ErrNoQuorum,
 		"concurrent attempts split the vote, and no client is known to have acquired the lock")
@@ -145,9 +149,9 @@ func (c *call) recordTie(refusal *claim.Refusal) {
 }
 
 // outlastsRound reports whether the call has also met this value in a round that began at least a node timeout before
-// bid. A rival uses a new value for each round. So this shows a holder whose key looks fresh, as after a renewal or
-// with a longer TTL. Readers have one marker for all rounds, so a writer leaves a long tie to them.
-// bid is nil if the refusal is not that of a round.
+// bid. A competing call uses a new value for each round. So this shows a holder whose key looks fresh, as after a
+// renewal or with a longer TTL. Readers have one marker for all rounds, so a writer leaves a long tie to them. bid is
+// nil if the refusal is not that of a round.
 func (c *call) outlastsRound(value string, bid *claim.Bid) bool {
 	firstSeen, seen := c.firstSeenByValue[value]
 	return seen && bid != nil && bid.Start.Sub(firstSeen) >= c.settings().NodeTimeout
@@ -156,16 +160,16 @@ func (c *call) outlastsRound(value string, bid *claim.Bid) bool {
 // lostToHolder reports whether the votes so far show a client that holds the lock, and is not merely acquiring it.
 //
 // An old key may be left from an earlier lock, so it is no such proof while the other nodes can make a majority. That
-// includes nodes whose vote is pending: a round is lost as soon as the old key and a rival's key are known, which may
-// be before the call has learned of its own grant.
+// includes nodes whose vote is pending: a round is lost as soon as the old key and a competitor's key are known, which
+// may be before the call has learned of its own grant.
 func (c *call) lostToHolder(refusal *claim.Refusal) bool {
 	voters, holderSeen := c.votersWithoutHolder(refusal)
 	return holderSeen && len(voters)+refusal.Tally.Count(quorum.Pending) < c.Group.Majority()
 }
 
-// votersWithoutHolder returns the nodes that have voted, except those that name an established holder. holderSeen
-// is true if there are such nodes. A holder is established if a majority names it, or if one of its keys is too
-// old for a rival's.
+// votersWithoutHolder returns the nodes that have voted, except those that name an established holder. holderSeen is
+// true if there are such nodes. A holder is established if a majority names it, or if one of its keys is too old to
+// belong to a competing round.
 func (c *call) votersWithoutHolder(refusal *claim.Refusal) (voters []int, holderSeen bool) {
 	t := refusal.Tally
 	nodesByHolder := make(map[string]int)
@@ -208,7 +212,7 @@ func (c *call) isFresh(reply *node.Reply) bool {
 // TTLs may all have let another go first.
 func (c *call) pauseAfterTie(refusal *claim.Refusal, rounds int) time.Duration {
 	nodeTimeout := c.settings().NodeTimeout
-	voters, _ := c.votersWithoutHolder(refusal) // Without a voter, lostToHolder would have ended the try.
+	voters, _ := c.votersWithoutHolder(refusal) // Without a voter, lostToHolder would have ended the call.
 	tieBreaker := tieBreakingNode(c.Group.Nodes, voters, contestedKey(refusal))
 	// The pause is capped, because the function given to WithRetry may return long pauses meant for Lock.
 	pause := min(c.settings().Backoff(rounds), nodeTimeout)
@@ -223,11 +227,11 @@ func (c *call) pauseAfterTie(refusal *claim.Refusal, rounds int) time.Duration {
 	return min(time.Duration(rounds)*roundDuration, nodeTimeout) + pause
 }
 
-// contestedKey returns the key that a tie is about. For a set, that is the smallest key that the nodes have named
-// as taken. Two rivals thus find the smallest key that both want, also if one of them wants only that key.
+// contestedKey returns the key that a tie is about. For a set, that is the smallest key that the nodes have named as
+// taken. Two competing calls thus find the smallest key that both want, even if one of them wants only that key.
 //
-// The set's own smallest key would not do: {a, b} would pick a, and its rival {b, c} would pick b. Nor can the key be
-// left out of the hash, because older clients include it, and would then pick another node.
+// The set's own smallest key would not work: {a, b} would pick a, and the competing set {b, c} would pick b. Nor can
+// the key be left out of the hash, because older clients include it, and would then pick another node.
 func contestedKey(refusal *claim.Refusal) string {
 	smallest := ""
 	for _, reply := range refusal.Tally.Replies {

@@ -146,7 +146,7 @@ func (c *call) backOff(attempts int, refusal *claim.Refusal, refusedAt time.Time
 // longestPause returns how long the call may sleep before its next attempt.
 func (c *call) longestPause() time.Duration {
 	if c.options.IsTry() {
-		// A try that slept for longer than a heartbeat could miss the MinHold of another host.
+		// A non-blocking call that slept for longer than a heartbeat could miss the MinHold of another host.
 		return min(c.waitForNodesLeft(), c.settings().Heartbeat())
 	}
 	if c.options.FailOnNoQuorum {

@@ -13,19 +13,21 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// This file has the option WaitForNodes, with which a try goes on while too few nodes vote, or a tie is unsettled.
+// This file implements the option WaitForNodes, which makes a non-blocking call retry while too few nodes vote or a tie
+// is unresolved.
 //
-// With MinHold the try stands for one run of a job, and waiting must not repeat that run. Suppose that hosts A and B
-// ask at 0 s with a MinHold of 5 s, and B is cut off until 8 s. A runs the job, and at 8 s the name is free again. So
-// B takes the lock only within half a MinHold of a time at which nobody can have had it: the beginning of the call, or
-// a reply that shows a quarantine. The other half is for the difference between the clocks of the hosts.
+// With MinHold the call represents one run of a job, and waiting must not repeat that run. Suppose that hosts A and B
+// ask at 0 s with a MinHold of 5 s, and B is cut off until 8 s. A runs the job, and at 8 s the name is free again. So B
+// takes the lock only within half a MinHold of a time at which nobody can have had it: the beginning of the call, or a
+// reply that shows a quarantine. The other half is for the difference between the clocks of the hosts.
 //
 // Stretching the winner's MinHold over the whole wait would be simpler, but would also keep out the next runs.
 
 var errMayHaveRun = errors.New("the nodes were unreachable, or the vote was split between clients, " +
 	"for more than half of MinHold: another client may have held the lock in the meantime")
 
-// waitForNodes is wait for a try. It repeats the attempt only while it lacks votes, and WaitForNodes allows it.
+// waitForNodes is the counterpart of wait for a non-blocking call. It repeats the attempt only while it lacks votes,
+// and WaitForNodes allows it.
 func (c *call) waitForNodes(attempt func() error) error {
 	probe := c.probeForQuarantine // Bound inside the loop, the method would move every call to the heap.
 	next := attempt
@@ -38,7 +40,7 @@ func (c *call) waitForNodes(attempt func() error) error {
 		if c.waitForNodesLeft() <= 0 || !c.lacksOnlyVotes(refusal) {
 			return refusal
 		}
-		// A quarantine beside a tie keeps nobody from the lock.
+		// In a tie enough nodes vote, so a quarantine does not prevent other clients from acquiring the lock.
 		if refusal.Tally.TooFewVoted() && isDueToQuarantine(refusal.Tally) {
 			c.recordQuarantine()
 		}
@@ -55,10 +57,11 @@ func (c *call) waitForNodes(attempt func() error) error {
 
 func (c *call) waitForNodesLeft() time.Duration { return c.options.WaitForNodes - time.Since(c.began) }
 
-// lacksOnlyVotes reports whether a try was refused for want of votes, and not because of a holder or an overload.
+// lacksOnlyVotes reports whether a non-blocking call was refused for lack of votes, and not because of a holder or an
+// overload.
 func (c *call) lacksOnlyVotes(refusal *claim.Refusal) bool {
 	if refusal.HeldByAnother() && refusal.Tally.TooFewVoted() {
-		// The first nodes that vote again may have fresh keys of rivals, whose rounds fail too.
+		// The first nodes that vote again may have fresh keys from competing calls, whose rounds fail too.
 		_, holderSeen := c.votersWithoutHolder(refusal)
 		return !holderSeen
 	}
@@ -83,8 +86,8 @@ func isDueToQuarantine(t broadcast.Tally) bool {
 	return quarantined > 0 && len(t.Replies)-failed >= quorum.Majority(len(t.Replies))
 }
 
-// recordQuarantine records that nobody can take the lock now, and makes a short MinHold long enough for the hosts
-// that wait beside this one.
+// recordQuarantine records that no client can acquire the lock now, and makes a short MinHold long enough for the other
+// waiting hosts.
 func (c *call) recordQuarantine() {
 	c.sawQuarantineAt = c.Group.Clock.Now()
 	if c.options.MinHold > 0 {
@@ -97,8 +100,8 @@ func (c *call) recordQuarantine() {
 
 func (c *call) minHold() time.Duration { return max(c.options.MinHold, c.options.DeferredMinHold) }
 
-// timeToTakeLock returns for how much longer a try can take its lock without repeating another host's run. It is
-// settings.Forever unless the try has both WaitForNodes and MinHold.
+// timeToTakeLock returns for how much longer a non-blocking call can acquire its lock without repeating another host's
+// run. It is settings.Forever unless the call has both WaitForNodes and MinHold.
 func (c *call) timeToTakeLock() time.Duration {
 	if c.options.WaitForNodes == 0 || c.minHold() == 0 {
 		return settings.Forever
@@ -111,7 +114,7 @@ func (c *call) timeToTakeLock() time.Duration {
 }
 
 // probeForQuarantine takes the place of an attempt that could repeat a run, and never succeeds. Nodes that come back
-// from a restart or a failover are in quarantine, and that lets the try go on.
+// from a restart or a failover are in quarantine, which allows the call to continue.
 func (c *call) probeForQuarantine() error {
 	if err := c.confirmGroupCount(); err != nil {
 		return err

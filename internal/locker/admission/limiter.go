@@ -1,18 +1,18 @@
 // Package admission limits how many broadcasts a Locker has in flight, so that the nodes can answer them
 // in time (R7).
 //
-// Rounds that acquire a lock, and the polls of waiters, ask a [Limiter] for admission first. Those above
-// the limit wait inside the process, where they cost the nodes nothing and use up no validity. Releases,
-// renewals and Resume bypass the Limiter, since they cannot wait.
+// Acquisition rounds and waiters' polls must first be admitted by a [Limiter]. Callers above the limit wait inside the
+// process, where they put no load on the nodes and consume no validity. Releases, renewals and Resume cannot wait, so
+// they bypass the Limiter.
 //
-// The limit adapts as the congestion window of TCP does. It doubles per round trip while replies are
-// quick, then grows by one per round trip, and is halved when replies are late.
+// The limit adapts like TCP's congestion window. It doubles per round trip while replies are fast, then grows by one
+// per round trip, and is halved when replies are late.
 //
-// Callers wait in three lanes, which are served in rotation, so a crowd in one lane does not hold up the
-// others. During an outage the lane of retries is also paced, because thousands of retrying waiters would
-// overload the nodes that are left.
+// Callers wait in three queues, called lanes. The lanes are served round-robin, so a long queue in one does not block
+// the others. During an outage the retry lane is also rate-limited, because thousands of retrying waiters would
+// overload the remaining nodes.
 //
-// While the Locker is overloaded, which means that its renewals are late, nobody is admitted (R12).
+// No caller is admitted while the Locker is overloaded, which means that its renewals are late (R12).
 package admission
 
 import (

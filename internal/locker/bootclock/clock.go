@@ -1,8 +1,8 @@
 // Package bootclock provides a clock that keeps running while the machine is suspended.
 //
-// Go's monotonic clock stops during a suspension, but the clocks of the nodes do not, and keys go on
-// expiring. So every time that must agree with the nodes is taken from a [Clock]: the start of a round,
-// the end of a lock's validity, the next renewal, and a waiter's ticket.
+// Go's monotonic clock stops during system suspend, but the nodes' clocks do not, and keys continue to expire. Every
+// timestamp that must agree with the nodes therefore comes from a [Clock]: the start of a round, the end of a lock's
+// validity, the next renewal, and a waiter's ticket.
 //
 // A Clock is Go's clock plus the total time that the machine has spent suspended. Only Linux reports
 // that time. [Clock.ToGoTime] converts a time back, for timers and for users.

@@ -1,12 +1,12 @@
 // Package broadcast sends one request to all nodes, and counts their votes.
 //
-// A [Group] is the set of nodes of one Locker. A [Broadcast] gives its request to every node and records
-// each reply in a [quorum.Round], which decides as soon as the votes allow. Replies that arrive after
-// the decision are still recorded. A caller waits for the decision, or for all replies, and then reads a
-// [Tally]: a snapshot that also turns the replies into the error that a user sees.
+// A [Group] is the set of nodes of one Locker. A [Broadcast] sends its request to every node and records each reply in
+// a [quorum.Round], which decides the outcome as early as possible. Replies that arrive after the decision are still
+// recorded. A caller waits for the decision or for all replies, and then reads a [Tally]: a snapshot of the replies,
+// which also converts them into a user-facing error.
 //
-// A broadcast has no goroutine. Its code runs in the goroutines that deliver the replies, and a node
-// may deliver a reply before its Send returns. So no mutex may be held while a broadcast is sent.
+// A broadcast has no goroutine of its own. Its code runs in the goroutines that deliver the replies, and a node may
+// deliver a reply before its Send returns. Callers must therefore hold no mutex while they send a broadcast.
 package broadcast
 
 import (

@@ -27,7 +27,8 @@ type Bid struct {
 	OnDecided func(*Bid)
 
 	// OnRepairBlocked, if set, is called under the claim's mutex when a repair finds another value in the key. The vote
-	// of that node is then unknown, because the value may be that of a try which is about to be rolled back.
+	// of that node is then unknown, because the value may belong to a competing attempt that is about to be rolled
+	// back.
 	OnRepairBlocked func()
 
 	// WroteTokenBack is true if Confirm has needed a second round trip for the fencing token.
@@ -135,7 +136,8 @@ func (b *Bid) recordInClaimsLocked(i int, reply *node.Reply) (setAfterRelease []
 
 // precededRelease reports whether a node has certainly executed the request before any release of its values, however
 // late the reply is. A release is sent only after the acquire, and the Locker's own nodes keep that order among the
-// requests that are answered. The case is frequent: a brief lock is unlocked before the slowest nodes have granted it.
+// requests that are answered. The case is frequent: a briefly held lock is unlocked before the slowest nodes have
+// granted it.
 func (b *Bid) precededRelease(reply *node.Reply) bool {
 	isAcquire := b.Request.Op == node.Acquire || b.Request.Op == node.AcquireAll
 	return isAcquire && reply.Vote == quorum.Granted && len(b.Claims[0].registry.group.OwnedNodes) > 0

@@ -51,7 +51,8 @@ func compareTTLs(a, b *Bid) int { return cmp.Compare(a.Request.TTL, b.Request.TT
 //
 //   - A request waits out a stall only for as long as its shortest TTL allows (R7). No lock gives up more than half of
 //     its patience for that. So even TTLs from milliseconds to days make only a few bundles.
-//   - A node does not replace its connection for a brief lock, and judges a request by its shortest TTL.
+//   - A node does not replace its connection for a brief lock (see package held), and classifies a request by its
+//     shortest TTL.
 //   - A long extension may stay undecided for seconds during a quarantine (R19), while the others win at once. It would
 //     keep their cost in flight, and so stop the backlog.
 func mayShareBundle(shortest, b *Bid) bool {

@@ -34,7 +34,7 @@ func (c *Claim) AwaitReleaseDecision(ctx context.Context) (decided bool) {
 		c.awaitReleaseWritten()
 	case <-ctx.Done():
 	}
-	// If ctx has ended, the program may be about to exit, so wait until all nodes have answered. The check is
+	// If ctx has ended, the application may be about to exit, so wait until all nodes have answered. The check is
 	// outside the select, because that picks at random when both of its cases are ready.
 	if ctx.Err() != nil {
 		c.endPatienceOfReleases()

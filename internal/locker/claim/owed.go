@@ -17,7 +17,7 @@ import (
 // A value that is left on the other nodes, as on one of three that is down, keeps nobody out.
 //
 // The Registry remembers a claim whose release has failed for as long as that release is owed. So a shutdown can repeat
-// it, wait for it, and name it to the program (R5).
+// it, wait for it, and name it to the application (R5).
 
 // owedPruneInterval is how often the Registry looks for owed releases whose keys have expired, while any are owed.
 const owedPruneInterval = 10 * time.Second
@@ -26,9 +26,10 @@ const owedPruneInterval = 10 * time.Second
 type releaseResult struct {
 	// confirmed is true once the node is known to be without the value.
 	confirmed bool
-	// err is why the latest try has failed. It is nil until a try has ended, and means nothing once confirmed is true.
+	// err is why the latest attempt failed. It is nil until an attempt has finished, and means nothing once confirmed
+	// is true.
 	err error
-	// permanent is true if a repetition would fail like the latest try.
+	// permanent is true if a repetition would fail like the latest attempt.
 	permanent bool
 }
 
@@ -51,7 +52,7 @@ type Unreleased struct {
 	Permanent bool
 }
 
-// recordReleaseReply records the reply of node i to the release or to a repetition, once any try has failed.
+// recordReleaseReply records the reply of node i to the release or to a repetition, once any attempt has failed.
 func (c *Claim) recordReleaseReply(i int, reply *node.Reply) {
 	r := c.registry
 	c.mu.Lock()
@@ -60,7 +61,8 @@ func (c *Claim) recordReleaseReply(i int, reply *node.Reply) {
 		c.releaseResults = make([]releaseResult, r.group.Size())
 	}
 	result := &c.releaseResults[i]
-	// A node that rejects the key for good, as for want of a permission, has rejected the acquire too.
+	// A node that rejects the key permanently, for example because of a missing permission, has rejected the acquire
+	// too.
 	neverStored := reply.Permanent && reply.Sent && !c.presence.Had(i)
 	result.confirmed = result.confirmed || reply.Vote != quorum.Unknown || neverStored
 	result.err = cmp.Or(reply.Err, node.ErrTimeout)
@@ -149,7 +151,7 @@ func (r *Registry) Owed() []*Claim {
 	return claims
 }
 
-// RecordLateRelease records that node i has confirmed the release of a value after the first try had failed.
+// RecordLateRelease records that node i has confirmed the release of a value after the first attempt had failed.
 func (r *Registry) RecordLateRelease(i int, value string) {
 	r.mu.Lock()
 	owed, isOwed := r.owedByValue[value]

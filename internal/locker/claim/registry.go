@@ -1,28 +1,30 @@
-// Package claim follows one random value on the nodes, from the first request that may set it until its
-// release.
+// Package claim tracks one random lock value on the nodes, from the first request that may set it until its release.
 //
-// A [Claim] is that value for one key. It can outlive its lock, because a node may answer late, and it
-// exists even if its round is lost, because a minority may have granted. Which nodes may have the value
-// is tracked by a [quorum.Claim].
+// A [Claim] represents that value for one key. It can outlive its lock, because a node may reply late, and it exists
+// even if its round fails, because a minority may have granted the request. A [quorum.Claim] records which nodes may
+// store the value.
 //
-// # The life of a claim
+// # Lifecycle
 //
-//  1. [Registry.New] makes the claim, and [Registry.Track] lets Close wait for its release.
-//  2. A [Bid] is a broadcast that sets or extends the value (bid.go). After a win, [Bid.Confirm] makes
-//     sure that a majority has the same fencing token (fence.go) and that validity is left (confirm.go).
-//     The renewals of many claims travel together (bundle.go).
-//  3. While the claim is a lock, its inbox collects the messages of the nodes about it (inbox.go).
-//  4. [Claim.Release] deletes the value wherever it may be, or hands the key over to a waiter (release.go).
-//     During a MinHold it leaves a placeholder instead (minhold.go). outcome.go judges the replies.
-//  5. If so many nodes fail that the name stays taken, the release is owed until they confirm it (owed.go).
+//  1. [Registry.New] creates the claim, and [Registry.Track] makes Close wait for its release.
+//  2. A [Bid] is a broadcast that sets or extends the value (bid.go). If it succeeds, [Bid.Confirm] ensures that a
+//     majority has the same fencing token (fence.go) and that validity remains (confirm.go). The renewals of many
+//     claims are sent together, as a bundle (bundle.go).
+//  3. While the lock is held, the claim's inbox collects the nodes' messages about it (inbox.go).
+//  4. [Claim.Release] deletes the value from every node that may store it, or hands the key off to a waiter
+//     (release.go). During a MinHold it replaces the value with a placeholder, which has no holder and expires with the
+//     MinHold (minhold.go). outcome.go evaluates the replies.
+//  5. If the release fails on so many nodes that the lock stays unavailable, the Registry tracks the release as "owed"
+//     until they confirm it (owed.go).
 //
-// A value that a program has stored gets a new claim for each call that extends or releases it (stored.go).
+// A stored value is a lock value that the application keeps instead of the lock's handle. It gets a new claim for each
+// call that extends or releases it (stored.go).
 //
 // # Locking
 //
-// One mutex guards a claim, its broadcasts, its inbox and the held lock that it becomes. The claims of a
-// set share one mutex, and so do the two claims of a Downgrade. A method whose name ends in Locked needs
-// that mutex. A node may reply before its Send returns, so nothing is sent while the mutex is held.
+// One mutex guards a claim, its broadcasts, its inbox and the resulting held lock. The claims of a multi-lock share one
+// mutex, as do the two claims of a Downgrade. Methods whose names end in Locked require that mutex. A node may reply
+// before its Send returns, so nothing is sent while the mutex is held.
 package claim
 
 import (

@@ -26,8 +26,8 @@ func (b *Bid) RepairsAny() bool {
 	return false
 }
 
-// RepairMetNewHolder reports whether a value that has blocked a repair is on a majority. It is then no passing try, and
-// the lock is lost.
+// RepairMetNewHolder reports whether a value that has blocked a repair is on a majority. It is then not from a failed
+// attempt, and the lock is lost.
 func (b *Bid) RepairMetNewHolder() bool {
 	if b.OnRepairBlocked == nil {
 		return false

@@ -12,8 +12,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// A stored value is one that a program has kept in place of its lock. Nothing else is known of it: not its token, not
-// its validity, and not which nodes have it. So each call makes a claim of its own, which any node may have.
+// A stored value is one that an application has kept in place of its lock. Nothing else is known of it: not its token,
+// not its validity, and not which nodes have it. So each call makes a claim of its own, which any node may have.
 
 // ReleaseStored releases a stored value, and returns the error for the user.
 func (r *Registry) ReleaseStored(ctx context.Context, key, value string) error {

@@ -1,12 +1,11 @@
-// Package engine puts the parts of a Locker together, and shuts them down in the right order (shutdown.go). It also
-// notices a Locker that the program has dropped, or whose clients it has closed (ref.go, idle.go).
+// Package engine assembles the components of a Locker, and shuts them down in the correct order (shutdown.go). It also
+// detects when the application no longer references a Locker, or has closed its clients (ref.go, idle.go).
 //
-// The parts form the layers that package locker describes. Each part is given the parts that it uses, and none refers
-// back to the Engine.
+// The components form the layers that package locker describes. Each component is given its dependencies, and none
+// refers back to the Engine.
 //
-// A lower layer reaches a higher one only through a callback. This package connects the callbacks that last
-// as long as the Locker: the subscriptions deliver messages to the layers above, and the nodes report
-// changes of their state.
+// A lower layer calls a higher one only through a callback. This package connects the callbacks that last for the
+// lifetime of the Locker: the subscriptions deliver messages to the layers above, and the nodes report state changes.
 package engine
 
 import (
@@ -31,7 +30,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// Engine is the implementation of one Locker. The program reaches it through a [Ref].
+// Engine is the implementation of one Locker. The application reaches it through a [Ref].
 type Engine struct {
 	settings settings.Locker
 	group    broadcast.Group
@@ -94,7 +93,7 @@ func New(config Config, nodeCount int, newNode NodeFactory) (Ref, error) {
 	for i := range nodeCount {
 		e.warnIfGuardIsBypassed(i)
 	}
-	// A program whose first call fails may exit without Close, and the warnings about its nodes say why.
+	// An application whose first call fails may exit without Close, and the warnings about its nodes say why.
 	e.settings.Events.FlushLog()
 	return e.newRef(), nil
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Many programs never close a Locker, and some make one for each request. So an Engine that is idle lets each node rest
-// whose client the program has closed, and closes itself if the program has dropped the Locker (ref.go).
+// Many applications never close a Locker, and some make one for each request. So an Engine that is idle lets each node
+// rest whose client the application has closed, and closes itself if the application has dropped the Locker (ref.go).
 //
 // Neither go-redis nor the garbage collector can wake the Engine, so a timer looks at their flags. It sends nothing.
 // It stops when all nodes rest, and an Engine that is dropped after that is ordinary garbage.
@@ -17,7 +17,7 @@ const idleCheckInterval = time.Second
 
 // idleChecks is the state of the timer that runs checkIdle.
 type idleChecks struct {
-	// isDropped is set when the program has no way left to use the Engine.
+	// isDropped is set when the application has no way left to use the Engine.
 	isDropped *atomic.Bool
 
 	// mu guards timer. It may be taken while the mutex of a node is held.

@@ -8,8 +8,8 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/held"
 )
 
-// Ref is a program's reference to an Engine. The public type redlock.Locker contains one. Copies of a
-// Ref share its Anchor, so each of them keeps the Engine open.
+// Ref is an application's reference to an Engine. The public type redlock.Locker contains one. Copies of a Ref share
+// its Anchor, so each of them keeps the Engine open.
 //
 // An Engine is never garbage while its timers run, so its [held.Anchor] stands in for it. Semaphores, sets and calls
 // that take locks reach the Anchor through the Acquirer of the Ref, and handles refer to it directly. A method that

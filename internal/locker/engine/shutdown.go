@@ -99,7 +99,7 @@ func (e *Engine) Shutdown(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	stopWaiting()
-	// A program may pass the ctx that a signal has ended, and must still get all that Close does.
+	// An application may pass the ctx that a signal has ended, and must still get all that Close does.
 	<-s.firstStepDone
 	if _, othersWait := s.waitContext(); othersWait {
 		if unreleased := e.parts.Claims.Unreleased(); len(unreleased) > 0 {

@@ -1,8 +1,7 @@
-// Package errs has the errors of the library, and joins them with their reasons.
+// Package errs defines the library's errors, and combines them with their causes.
 //
-// Package redlock exports the sentinel errors under the same names, and documents what each means to a
-// user. An error with reasons is made by [Detail]. Its text is one line, and errors.Is matches both its
-// sentinel and each of its reasons.
+// Package redlock exports the sentinel errors under the same names, and documents their meaning. [Detail] creates an
+// error with causes. Its message is a single line, and errors.Is matches both the sentinel and each cause.
 package errs
 
 import (

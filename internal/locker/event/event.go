@@ -1,8 +1,8 @@
-// Package event delivers the events of a Locker to the user's observer and to the log.
+// Package event delivers a Locker's events to the application's observer and to the log.
 //
-// [Event] and [Kind] mirror the public types of package redlock, which documents when each kind is
-// emitted and which fields it sets. The observer gets every event. The log gets only those that a caller
-// cannot learn from a return value, and is written in the background (log.go).
+// [Event] and [Kind] mirror the public types of package redlock, which documents when each kind is emitted and which
+// fields it sets. The observer receives every event. The log records only events that a caller cannot infer from a
+// return value, and is written in the background (log.go).
 package event
 
 import (

@@ -90,8 +90,8 @@ func (m *Emitter) LogInBackground() {
 	m.Logger = slog.New(backgroundHandler{Handler: m.Logger.Handler(), log: m.log})
 }
 
-// FlushLog waits until the lines so far are written, as far as [Queue.Flush] does. It is for moments after which a
-// program may exit.
+// FlushLog waits until the lines so far are written, as far as [Queue.Flush] does. It is for moments after which an
+// application may exit.
 func (m *Emitter) FlushLog() { m.log.lines.Flush() }
 
 // CloseLog is FlushLog for a Locker that is closed. It also limits how long a slow logger keeps a goroutine running.

@@ -62,8 +62,8 @@ func (q *Queue) advance() func() {
 	return q.jobs[0]
 }
 
-// Flush waits for the jobs that have been added so far. It gives up on a job that is blocked, and after flushLimit.
-// The jobs go on in either case.
+// Flush waits for the jobs that have been added so far. It gives up on a job that is blocked, and after flushLimit. The
+// jobs keep running in either case.
 func (q *Queue) Flush() {
 	if q.Len() == 0 || q.timeUntilStall() <= 0 {
 		return

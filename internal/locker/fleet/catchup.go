@@ -32,9 +32,9 @@ func (a *Admin) CatchUp(i int) <-chan struct{} {
 	return done
 }
 
-// Rejoin brings restarted nodes back. It starts the quarantine of nodes that have lost their data, and waits
-// until those whose quarantine is over vote again. A new Locker calls it once. Taking locks triggers both steps
-// too, but only in the background, where a program that exits after one lock would never finish them.
+// Rejoin brings restarted nodes back. It starts the quarantine of nodes that have lost their data, and waits until
+// those whose quarantine is over vote again. A new Locker calls it once. Taking locks triggers both steps too, but only
+// in the background, where an application that exits after one lock would never finish them.
 func (a *Admin) Rejoin() {
 	ctx, cancel := context.WithTimeout(context.Background(), 8*a.group.Settings.NodeTimeout)
 	defer cancel()

@@ -189,7 +189,7 @@ func (j *copyJob) keepTurn() error {
 	return j.writePage(nil)
 }
 
-// endTurn lets another client try at once, which may have rights that this one lacks.
+// endTurn lets another client try immediately, since it may have permissions that this one lacks.
 func (j *copyJob) endTurn() {
 	req := j.request
 	req.Turn = 0

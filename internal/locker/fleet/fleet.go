@@ -1,19 +1,21 @@
-// Package fleet administers the nodes of a Locker as a whole: which of them may vote, and with which
-// MaxTTL, token floor and long locks (R8, R9, R10, R19).
+// Package fleet administers the nodes of a Locker as a whole: which nodes may vote, and with which MaxTTL, token floor
+// and long locks (R8, R9, R10, R19). The token floor is a lower bound for a node's fencing tokens, which keeps them
+// increasing after the node has lost its counters.
 //
-// The nodes enforce the quarantine themselves, but they do not talk to each other. Whatever one node must
-// learn from the others is carried by a client, through an [Admin]:
+// The nodes enforce the quarantine themselves, but do not communicate with each other. A client transfers state between
+// them, through an [Admin]:
 //
-//   - check.go checks the list of nodes when a Locker is made.
-//   - catchup.go and settle.go let a node vote again after its quarantine, with a token floor and the MaxTTL.
-//   - longlocks.go, longlist.go and copy.go give such a node the locks whose TTL is above the MaxTTL, and tombstones.go
-//     keeps released ones from coming back.
-//   - bootstrap.go lets the empty nodes of a new fleet vote without a quarantine, and force.go those that are not empty.
+//   - check.go validates the list of nodes when a Locker is created.
+//   - catchup.go and settle.go readmit a node after its quarantine, and give it a token floor and the MaxTTL.
+//   - longlocks.go, longlist.go and copy.go copy the locks whose TTL exceeds the MaxTTL to such a node.
+//   - tombstones.go uses the nodes' records of releases, called tombstones, to keep released locks from being restored.
+//   - bootstrap.go lets the empty nodes of a new fleet vote without a quarantine. force.go does the same for nodes that
+//     are not empty.
 //   - maxttl.go changes the MaxTTL while the fleet is in use.
-//   - marks.go reads all nodes for an operator's call.
+//   - marks.go reads the state of all nodes for an administrative call.
 //   - layout.go lets the Lockers of other groups check the number of groups.
 //
-// While all nodes vote, this package sends no request.
+// While all nodes are voting, this package sends no requests.
 package fleet
 
 import (

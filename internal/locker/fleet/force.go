@@ -141,8 +141,8 @@ type fleetReading struct {
 	mayHaveLongLocks []int
 }
 
-// readFleet reads all nodes. It reads the identities first: a node that restarts afterwards refuses its Vouch, so
-// the counters belong to the data that is vouched for. If the survey fails, the result still has its replies.
+// readFleet reads all nodes. It reads the identities first: a node that restarts afterwards refuses its Vouch, so the
+// counters belong to the data that the Vouch applies to. If the survey fails, the result still has its replies.
 func (a *Admin) readFleet(ctx context.Context) (fleetReading, error) {
 	survey, err := a.surveyFirstPage(ctx)
 	if err != nil {
@@ -186,7 +186,7 @@ func (r fleetReading) checkNoNodeVotes() error {
 		r.voting, group.Size(), r.admin.QuarantineDuration())})
 }
 
-// checkNoLongLock returns ErrConfig if a node has a long lock. The operator may have stopped all programs, but a
+// checkNoLongLock returns ErrConfig if a node has a long lock. The operator may have stopped all applications, but a
 // detached lease outlives them, and only a catch-up would copy it to the other nodes (R19).
 func (r fleetReading) checkNoLongLock() error {
 	a := r.admin

@@ -36,7 +36,7 @@ func (a *Admin) chooseSources(others otherNodesSummary) []int {
 
 // settle asks node i to vote again, and returns its answer. If there are long locks, it copies them first. Where that
 // fails, the node agrees only when those that it may have forgotten have expired. retry then says whether another
-// try may succeed soon.
+// attempt may succeed soon.
 func (a *Admin) settle(i int, plan catchUpPlan) (vote quorum.Vote, retry bool) {
 	req := plan.request
 	if req.LongLockTTL == 0 {

@@ -1,8 +1,8 @@
-// Package freeslots remembers which slots of a Locker's semaphores were free a moment ago (R15).
+// Package freeslots caches which slots of a Locker's semaphores were recently free (R15).
 //
-// Taking a permit normally costs two round trips: one to find a free slot, and one to acquire it. A slot
-// from the [Cache] saves the first. The Cache also keeps the calls of one Locker from asking for the same
-// slot at once. Everything in it is a hint: a wrong entry costs one lost round and no more.
+// Acquiring a permit normally takes two round trips: one to find a free slot, and one to lock it. A hit in the [Cache]
+// saves the first. The Cache also prevents concurrent calls of one Locker from requesting the same slot. Its entries
+// are only hints: a stale entry costs just one failed round.
 package freeslots
 
 import (

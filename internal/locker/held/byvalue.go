@@ -8,9 +8,9 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/event"
 )
 
-// A program may release or extend a lock by its value while a handle still has that lock. Such a call must go through
-// the Lock. Otherwise the handle would count as held after the release, or would end at its old expiry.
-// Detach gives up the handle for the value.
+// An application may release or extend a lock by its value while a handle still has that lock. Such a call must go
+// through the Lock. Otherwise the handle would count as held after the release, or would end at its old expiry. Detach
+// gives up the handle for the value.
 
 // errAlreadyReleased is the error for the value of a lock whose release has begun. It matches what the nodes would say
 // a moment later.
@@ -63,7 +63,7 @@ func (l *Lock) mayLeaveKeysLocked() bool {
 		return false
 	}
 	// An extension that has failed may have reached the nodes, and must not keep the name taken. One by value is the
-	// exception, since the program may have repeated it on another Locker.
+	// exception, since the application may have repeated it on another Locker.
 	extensionHasFailed := l.requestedUntil.After(l.validUntil)
 	return l.isManagedByValue || !extensionHasFailed
 }

@@ -71,8 +71,8 @@ func (h *Handle) Nest(ctx context.Context, shared bool) *Handle {
 	return inner
 }
 
-// Pin lets the lock go on being renewed after its handle is garbage-collected. A caller may keep nothing
-// but the Done channel of the lock's context, and that must not end the lock.
+// Pin keeps renewals running after the lock's handle is garbage-collected. A caller may keep nothing but the Done
+// channel of the lock's context, and that must not end the lock.
 func (h *Handle) Pin() {
 	if h.keepRenewingAfterGC.Swap(true) {
 		return
@@ -174,7 +174,7 @@ func (l *Lock) removeHandle() (last bool) {
 }
 
 // onHandleGarbageCollected is called when the lock's handle has been garbage-collected without Unlock. Renewal stops.
-// The lock stays valid until it expires, because the program may rely on the time that Until has returned.
+// The lock stays valid until it expires, because the application may rely on the time that Until has returned.
 func (l *Lock) onHandleGarbageCollected() {
 	l.mu.Lock()
 	l.renewal.isAutomatic = false

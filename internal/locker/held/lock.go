@@ -62,7 +62,8 @@ type Lock struct {
 	// keysReleased is true once the release of the keys has begun.
 	keysReleased bool
 
-	// isManagedByValue is true once the program has passed the value to this Locker's Extend, until the nodes refuse it.
+	// isManagedByValue is true once the application has passed the value to this Locker's Extend, until the nodes
+	// refuse it.
 	isManagedByValue bool
 
 	// leavesKeys is true if the lock has run out, and its keys are left to expire; see mayLeaveKeysLocked.

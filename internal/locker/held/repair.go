@@ -6,15 +6,16 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/claim"
 )
 
-// A repair is blocked if the node has another value in the key. That is usually the value of a rival's try, which is gone
-// a round trip later. So the repair is repeated soon, and the node keeps further tries away meanwhile (R12).
+// A repair is blocked if the node has another value in the key. That value usually belongs to a competing attempt, and
+// is gone a round trip later. The repair is therefore repeated soon, and the node refuses further attempts meanwhile
+// (R12).
 
 const (
 	// repairPause is the pause before a blocked repair is repeated.
 	repairPause = 100 * time.Millisecond
 
-	// maxRepairRepeats limits the repetitions after one renewal, since the other value may stay. More than one is needed
-	// for rivals that are slow, or that ignore the node's wait for the repair, as older clients do.
+	// maxRepairRepeats limits the repetitions after one renewal, since the other value may stay. More than one is
+	// needed for competing clients that are slow, or that ignore the node's wait for the repair, as older clients do.
 	maxRepairRepeats = 8
 )
 

@@ -15,8 +15,8 @@ import (
 // would give it, it is therefore also renewed for the MaxTTL. That is the request of ExtendFor(MaxTTL), which a
 // quarantine covers.
 //
-// Short renewals have their own schedule, and run beside the long extensions and checks. Taking turns with those
-// would be wrong in two ways. A long extension stays undecided for seconds if one node is silent and another in
+// Short renewals have their own schedule, and run concurrently with the long extensions and checks. Taking turns with
+// those would be wrong in two ways. A long extension stays undecided for seconds if one node is silent and another in
 // quarantine, whereas a short one wins at once. And a check must not be put off, since it tells the holder of a loss.
 type shortRenewals struct {
 	// entry is the lock's entry in the Table's schedule of short renewals.

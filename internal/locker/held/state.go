@@ -145,8 +145,8 @@ func (l *Lock) Lose(cause error) {
 	l.table.queueLoss(l)
 }
 
-// emitLossAndReleaseIfExpired emits LockLost for a lost lock, and releases its keys if its validity is over. Until
-// then the keys must stay. The program may rely on the time that Until has returned, and only the keys may keep other
+// emitLossAndReleaseIfExpired emits LockLost for a lost lock, and releases its keys if its validity is over. Until then
+// the keys must stay. The application may rely on the time that Until has returned, and only the keys may keep other
 // clients out. The expiry timer causes another call when the validity ends.
 func (l *Lock) emitLossAndReleaseIfExpired() {
 	l.mu.Lock()

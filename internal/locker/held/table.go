@@ -1,24 +1,25 @@
-// Package held keeps the locks that a Locker holds, from the end of their acquisition until their release.
+// Package held manages the locks that a Locker holds, from acquisition until release.
 //
-// A [Lock] is the state of one held lock (lock.go). Users never see it. They get a [Handle], which is what
-// a *redlock.Lock really is (handle.go). A lock has several handles if it was taken again with Reentrant.
-// The Lock does not refer to its handles, except while a Do runs, so that the garbage collector can report
-// a handle that the program has dropped without Unlock.
+// A [Lock] is the internal state of one held lock (lock.go). The application receives a [Handle], which implements
+// *redlock.Lock (handle.go). A lock has several handles if it was acquired again with Reentrant. The Lock does not
+// refer to its handles, except during Do, so that the garbage collector can report a handle that the application has
+// dropped without calling Unlock.
 //
-// A lock is valid until a time that each confirmed renewal moves forward (renew.go). It ends exactly once:
-// it is released, lost, closed or detached (state.go). Ending a lock cancels its contexts at once
-// (context.go, workcontext.go). Releasing its keys is a separate step (unlock.go), because the keys of a
-// lost lock must stay on the nodes until its validity is over. A lock that another Locker may have extended
-// leaves its keys to expire (byvalue.go).
+// Each confirmed renewal extends a lock's validity (renew.go). A lock ends exactly once: it is released, lost, closed
+// or detached (state.go). Ending a lock cancels its contexts immediately (context.go, workcontext.go). Releasing its
+// keys is a separate step (unlock.go), because the keys of a lost lock must stay on the nodes until its validity
+// expires. If another Locker may have extended the lock, its keys are left to expire (byvalue.go).
 //
-// The [Table] has all locks of one Locker, and the schedules that renew and expire them. Renewals that are
-// due are sent in bundles, whatever their TTLs (bundles.go). While nodes are in quarantine, a long lock is checked
-// (longlocks.go) and lives on short renewals (shortrenewal.go).
+// The [Table] contains all locks of one Locker, and the schedules that renew and expire them. Renewals that are due are
+// sent together in bundles, regardless of their TTLs (bundles.go). While nodes are in quarantine, a long lock is
+// checked for loss (longlocks.go) and kept alive by short renewals, which request only the MaxTTL (shortrenewal.go).
+//
+// A lease is a lock that is not renewed automatically. A brief lock has a validity of at most two node timeouts.
 //
 // # Locking
 //
-// A Lock is guarded by the mutex of its claim. The mutexes of the Table, of its schedules, of the claim
-// registry and of the subscriptions may be taken while that mutex is held, and never the other way round.
+// A Lock is guarded by the mutex of its claim. The mutexes of the Table, its schedules, the claim registry and the
+// subscriptions may be acquired while that mutex is held, but never in the reverse order.
 package held
 
 import (

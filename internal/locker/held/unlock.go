@@ -27,7 +27,7 @@ func (h *Handle) Unlock(ctx context.Context) error {
 	return h.AwaitUnlock(ctx, began)
 }
 
-// unlockLost is Unlock for a lock that is lost. Its keys have stayed on the nodes in case the program still relied
+// unlockLost is Unlock for a lock that is lost. Its keys have stayed on the nodes in case the application still relied
 // on them. Unlocking the last handle shows that it does not, so the keys are then released at once.
 func (h *Handle) unlockLost(ctx context.Context) {
 	// The garbage collector's callback is stopped, or it would count a nested handle as closed a second time.
@@ -116,10 +116,10 @@ func (l *Lock) newestClaim() *claim.Claim {
 	return cmp.Or(l.downgradeClaim, l.claim)
 }
 
-// awaitReleaseOfLostLock waits for the release of a lost lock, so that the program may exit afterwards. If a
+// awaitReleaseOfLostLock waits for the release of a lost lock, so that the application may exit afterwards. If a
 // Downgrade was under way, each node may have either value.
 //
-// If the lock has left its keys, their release begins here, because the program has asked for it.
+// If the lock has left its keys, their release begins here, because the application has asked for it.
 func (l *Lock) awaitReleaseOfLostLock(ctx context.Context) {
 	current := l.Claim()
 	if l.LeavesKeys() {

@@ -6,8 +6,8 @@ import "context"
 // ordinary child of the caller's context, whose deadline, error and cause it shares. It also ends when
 // any of its locks ends.
 //
-// Package context allows only one parent, so each lock cancels the workContext directly. context.AfterFunc would
-// cancel it later, in a goroutine. Until then the work could go on under a lock that is known to be lost.
+// Package context allows only one parent, so each lock cancels the workContext directly. context.AfterFunc would cancel
+// it later, in a goroutine. Until then the work could continue under a lock that is known to be lost.
 type workContext struct {
 	// Context is the cancellable child of callerCtx.
 	context.Context

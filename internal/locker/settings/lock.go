@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// MinHoldAfterQuarantine is the shortest MinHold of a try that has waited out a quarantine. Clients notice its end
-	// up to a Heartbeat and a catch-up apart, whatever their clocks say, and that must fit into half of the hold.
+	// MinHoldAfterQuarantine is the shortest MinHold of a non-blocking call that has waited out a quarantine. Clients
+	// notice its end up to a Heartbeat and a catch-up apart, whatever their clocks say, and that must fit into half of
+	// the hold.
 	MinHoldAfterQuarantine = 4 * time.Second
 
 	maxMetaBytes = 1024
@@ -40,7 +41,7 @@ type Lock struct {
 	// SilentNodeWait is the Wait that was given to a call such as TryLock, or 0. It limits only the wait for silent nodes.
 	SilentNodeWait time.Duration
 
-	// WaitForNodes is how long a try goes on while too few nodes vote.
+	// WaitForNodes is how long a non-blocking call retries while too few nodes vote.
 	WaitForNodes time.Duration
 	// FailOnNoQuorum is true if the call waits only for holders, and not for the nodes.
 	FailOnNoQuorum bool

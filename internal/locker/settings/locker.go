@@ -1,8 +1,8 @@
-// Package settings holds the options of a Locker and of a single lock, with their defaults and checks.
+// Package settings defines the options of a Locker and of a single lock, with their defaults and validation.
 //
-// The option functions of package redlock set fields of [Locker] and [Lock], and document their meaning.
-// [Locker.Resolve] and [Locker.ResolveLock] then derive what was not set. The checks return every fault
-// that they find, so that a user can correct all of them at once.
+// The option functions of package redlock set the fields of [Locker] and [Lock], and document their meaning.
+// [Locker.Resolve] and [Locker.ResolveLock] then derive the unset values. Validation reports every error that it finds,
+// so that the user can correct them all in one pass.
 package settings
 
 import (
@@ -31,8 +31,8 @@ const (
 	// MaxDefaultNodeTimeout is the upper bound of the node timeout that is derived from the TTL.
 	MaxDefaultNodeTimeout = 250 * time.Millisecond
 
-	// MaxLateRounds is how many rounds for a brief lock may come after their validity before a call gives up. That
-	// many outlast a burst of load, since each is followed by a backoff.
+	// MaxLateRounds is how many rounds for a brief lock (see package held) may come after their validity before a call
+	// gives up. That many outlast a burst of load, since each is followed by a backoff.
 	MaxLateRounds = 10
 
 	// minLockValidity is what a lock's validity must exceed, unless two node timeouts are less. Timers and schedulers

@@ -3,7 +3,7 @@ package settings
 import "time"
 
 // longestSeedingTTL is the longest TTL that becomes the MaxTTL of new nodes without WithMaxTTL. The MaxTTL is the
-// quarantine for every client of the nodes, so one program's long TTL would stop all others for that long.
+// quarantine for every client of the nodes, so one application's long TTL would stop all others for that long.
 const longestSeedingTTL = time.Minute
 
 // MaxTTLForNewNodes returns the MaxTTL that new nodes get if this Locker is the first to ask them for a lock. A

@@ -8,8 +8,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// Close ends the subscriptions for good, once no key that was handed over to this Locker can be left behind, or when
-// ctx ends.
+// Close ends the subscriptions permanently, once no key that was handed off to this Locker can be left behind, or when
+// ctx is done.
 //
 // After the last Release the waiters have left the queues, and no node hands them a key any more. The message about an
 // earlier handoff may still be on its way, since messages take another connection than replies. But a node's messages

@@ -1,13 +1,13 @@
 // Package subscriptions receives the messages that nodes publish to a Locker, and routes them (R13).
 //
-// Each Locker has a random ID, which names its channel on every node and begins all its values. The
-// Locker subscribes only while somebody needs messages: from the first [Manager.Retain] until a few
-// seconds after the last [Manager.Release].
+// Each Locker has a random ID, which identifies its channel on every node and is the prefix of all its lock values. The
+// Locker subscribes only while it needs messages: from the first [Manager.Retain] until a few seconds after the last
+// [Manager.Release].
 //
-// A message is offered to the waiters of the Locker first, and then to the [Receiver] that is registered
-// for its value. If nobody wants it, the Manager undoes what it announces, so that no key or queue entry
-// is left behind for a call that has gone (routing.go). [Manager.Close] does so for the messages that are
-// still on their way (close.go). Lockers also release values for each other (relay.go).
+// A message is offered first to the Locker's waiters, and then to the [Receiver] that is registered for its value. If
+// neither accepts it, the Manager undoes the change that the message announces, so that a finished call leaves no key
+// or queue entry behind (routing.go). [Manager.Close] does the same for messages that are still in flight (close.go). A
+// Locker can also relay a release, which asks other Lockers to complete it on nodes where it failed (relay.go).
 package subscriptions
 
 import (

@@ -1,10 +1,10 @@
 // Package tokens proposes fencing tokens (R10).
 //
-// A client proposes a token with each acquire, and a node grants the proposal if it is above the node's
-// counter. When a majority grants the same proposal, the lock has its token after one round trip. So a
-// proposal is the current time in microseconds, or more if the Locker has seen a larger token.
+// A client proposes a token with each acquire request, and a node accepts the proposal if it exceeds the node's
+// counter. If a majority accepts the same proposal, the lock has its token after one round trip. To make that likely, a
+// proposal is the current time in microseconds, or higher if the Locker has seen a larger token.
 //
-// Proposals affect only speed. That tokens rise is ensured by the counters of the nodes.
+// Proposals affect only performance. The nodes' counters guarantee that tokens increase.
 package tokens
 
 import (

@@ -19,8 +19,8 @@ func (a *agent) pollIfHolderIsForeign() {
 	a.pollWithin(max(pause, time.Millisecond))
 }
 
-// hasForeignHolder reports whether only foreign values keep the lock from being free on a majority. So a stale foreign
-// key beside a holder of this library causes no polls.
+// hasForeignHolder reports whether only foreign values keep the lock from being free on a majority. A stale foreign key
+// therefore causes no polls while a client of this library holds the lock.
 func (a *agent) hasForeignHolder() bool {
 	isForeignOrOpen := func(view *nodeview.View) bool { return view.HasForeignValue || view.AdmitsReaders() }
 	return a.isHeldByWriter() && a.viewsByNode.OnMajority(isForeignOrOpen)

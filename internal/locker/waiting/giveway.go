@@ -61,7 +61,8 @@ func (a *agent) makeBlockedSetsGiveWay(kind node.MessageKind, freeSlots int) {
 
 // placesToLeave returns the entries that a set takes out of their queues when it has to give way at this one. That is
 // only this entry, if the set still awaits its turn at another name: that turn will make it rejoin. Otherwise it is all
-// of them. A place at a free name would keep that name from others, and bring no message when this one is released.
+// of them. Staying in the queue of a free lock would block other calls, and would bring no message when this entry's
+// lock is released.
 func (e *queueEntry) placesToLeave() []*queueEntry {
 	awaitsTurn := func(other *queueEntry) bool {
 		return other != e && other.inLocalQueue() && other.availability != fullyAvailable

@@ -8,7 +8,7 @@ import (
 )
 
 // The message about a handoff can be lost, and only a poll then shows the key (R13). The agent recognises such a key by
-// the entry that it was handed to. So it remembers the entries of departed calls, and goes on polling, until the nodes
+// the entry that it was handed to. So it remembers the entries of departed calls, and keeps polling, until the nodes
 // have answered. A value without an entry is left alone, since it may be that of a lock that was detached.
 
 // recordGrantsFoundByPoll records the keys that a poll found handed over to this agent on node i. The

@@ -107,7 +107,7 @@ func (a *agent) detectLongLine(entry *queueEntry) {
 }
 
 // expectsCancellations reports whether calls are likely to be cancelled after the same time as one that was lately
-// cancelled in vain. That is how the timeout of a program's own clients shows. Unless the queue has collapsed, the
+// cancelled in vain. That is how the timeout of an application's own clients shows. Unless the queue has collapsed, the
 // expectation soon ends, because it costs polls and may be wrong.
 func (a *agent) expectsCancellations() bool {
 	isRecent := a.now().Sub(a.lastCancelledInVainAt) < a.machine.cfg.Heartbeat/4
@@ -177,7 +177,7 @@ func (a *agent) hasLostItsPlace(entry *queueEntry) bool {
 }
 
 // expiresTooEarly reports whether the nodes drop an entry long before they should, as after one slow poll. Its call
-// would hear of no release, and time out at a free name.
+// would not be notified of a release, and would time out although the lock is free.
 func (a *agent) expiresTooEarly(entry *queueEntry) bool {
 	due := a.now().Add(a.entryLifetime(entry))
 	return !entry.expiresEarlyAt.IsZero() && due.Sub(entry.expiresEarlyAt) > a.propagationGracePeriod()

@@ -8,9 +8,9 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// This file bounds how long a set keeps free names or permits from later waiters (R14). Without a bound, one held name
-// would delay every call that shares another name with a waiting set. A program that holds A and waits for B would even
-// deadlock with a set that waits for both.
+// This file bounds reservations: the periods in which a waiting set withholds free locks or permits from later waiters
+// (R14). Without a bound, one held name would delay every call that shares another name with a waiting set. An
+// application that holds A and waits for B would even deadlock with a set that waits for both.
 //
 // A reservation is of use only if the holders leave. So it is short until the set has seen each thing that it needs
 // free at some time. A name that stays held prevents that. A set that has seen it, and has then reserved in vain, is
@@ -20,8 +20,8 @@ const (
 	// shortReservation lets a set outlast brief holders of its other names. Most sets need no more, and this is all
 	// that a name which stays held costs the callers of other names.
 	shortReservation = 15 * time.Millisecond
-	// longReservation is that of a set of permits, and the first of a set that has seen all its names free. With the
-	// time for messages, a free name is still served within half a second.
+	// longReservation is that of a set of permits, and the first of a set that has seen all its names free. Including
+	// the time for messages, a free lock is still granted within half a second.
 	longReservation = 350 * time.Millisecond
 	// reservationGrowth is the factor by which the reservations of a starved or Fair set grow, so that the set outlasts
 	// long holders. Each ends all the same, so that there is no deadlock.

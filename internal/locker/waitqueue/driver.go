@@ -1,17 +1,17 @@
-// Package waitqueue lets calls wait in the queues of the nodes (R13, R14).
+// Package waitqueue performs the I/O for calls that wait in the nodes' queues (R13, R14).
 //
-// Every decision about waiting is made by a [waiting.Machine], which does no I/O. The [Driver] feeds the
-// machine with events and the time, and carries out its effects: it sends polls (poll.go), wakes calls,
-// and returns grants that no call wants (handover.go). The Driver has no goroutine of its own. Whichever
-// goroutine brings an event also does the work that follows from it.
+// A [waiting.Machine], which does no I/O, makes every decision about waiting. The [Driver] passes events and the time
+// to the machine, and executes its effects: it sends polls (poll.go), wakes calls, and returns grants that no call
+// needs (handover.go). The Driver has no goroutine of its own. The goroutine that delivers an event also does the
+// resulting work. Package waiting defines the terms.
 //
 // A call joins with [Driver.Arrive], receives a [Wakeup] whenever it should act, and leaves with
 // [Driver.Depart].
 //
 // # Locking
 //
-// The Driver takes the mutexes of the subscriptions and of the admission limiter while it holds its own.
-// No caller may hold the mutex of a claim.
+// The Driver acquires the mutexes of the subscriptions and the admission limiter while it holds its own. Callers must
+// not hold a claim's mutex.
 package waitqueue
 
 import (
@@ -189,9 +189,9 @@ func (d *Driver) runOnMachineAndApplyEffects(event func(now time.Time)) {
 
 	// A node may reply before its Send returns, so nothing is sent while the mutex is held.
 	//
-	// The order matters for handed-over keys that no call wants. A key that goes on to another waiter is sent
-	// first, because a poll would delay it. A key that is only released is sent last. The poll must first restore
-	// the queue entry that the handoff removed, or a newcomer would find that nobody waits for the name.
+	// The order matters for handed-over keys that no call wants. A key that is passed to another waiter is sent first,
+	// because a poll would delay it. A key that is only released is sent last. The poll must first restore the queue
+	// entry that the handoff removed, or a newcomer would find that nobody waits for the name.
 	for _, unwanted := range effects.Returns {
 		if unwanted.PassOn {
 			d.broadcastGrantReturn(d.requestToReturnGrant(unwanted), unwanted.MayBeOn)

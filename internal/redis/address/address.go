@@ -1,15 +1,14 @@
-// Package address reads the addresses of nodes, and makes go-redis clients for them. docs/reference.md and
-// docs/internals/addresses.md list the forms and options.
+// Package address parses node addresses, and creates go-redis clients for them. docs/reference.md and
+// docs/internals/addresses.md list the formats and options.
 //
-// [Split] cuts a list into single addresses, and [Parse] reads one in three steps. First the text is taken
-// apart by its syntax, which is that of a URL (url.go) or of a connection string (connectionstring.go). Then each
-// option is translated from the spelling of its client library into a setting (options.go). Last, the settings
-// are checked against each other, and become an [Address] (resolve.go). [Fleet] turns a list of addresses into the
-// nodes of one group (fleet.go).
+// [Split] splits a list into individual addresses, and [Parse] parses one in three steps. First, it parses the text as
+// a URL (url.go) or a connection string (connectionstring.go). Next, it translates each option from its client
+// library's spelling into a setting (options.go). Finally, it checks the settings for conflicts and builds an [Address]
+// (resolve.go). [Fleet] converts a list of addresses into the nodes of one group (fleet.go).
 //
-// No error may show a password, and in a malformed address a password can be anywhere. So errors never wrap those
-// of net/url or go-redis, which quote their input. They show a host only after it has been found to be one, and
-// of all values only file names and namespaces. secrets.go keeps passwords out of the parts that are shown.
+// Errors must never reveal a password, which can appear anywhere in a malformed address. They therefore never wrap
+// errors from net/url or go-redis, which quote their input. They include a host only after it has been validated, and
+// no option values except file names and namespaces. secrets.go keeps passwords out of the parts that are shown.
 package address
 
 import (
@@ -80,7 +79,7 @@ type Address struct {
 	clusterNodeTimeout time.Duration
 	// login is for the master.
 	login credentials
-	// needsStandInPassword says that the address has auth_empty_password=true, which the program's go-redis lacks.
+	// needsStandInPassword says that the address has auth_empty_password=true, which the application's go-redis lacks.
 	needsStandInPassword bool
 	// sentinelLogin is empty unless the Sentinels have credentials of their own.
 	sentinelLogin credentials
@@ -141,7 +140,7 @@ var commentLine = regexp.MustCompile("(?m)^\\s*(#|//\\s|```)")
 
 // Parse reads one address. It opens no file and no connection.
 func Parse(text string) (*Address, error) {
-	text = strings.Clone(text) // The Address keeps parts of it, and the program may reuse its memory.
+	text = strings.Clone(text) // The Address keeps parts of it, and the application may reuse its memory.
 	takeApart := parseURL
 	switch {
 	case strings.TrimSpace(text) == "":

@@ -69,8 +69,8 @@ func parseConnectionString(text string) (*draft, error) {
 	return d, nil
 }
 
-// hasSwallowedNextAddress reports whether the value of an option goes on with another address of a list. That
-// node would be lost, and pieces of its password would be read as options.
+// hasSwallowedNextAddress reports whether the value of an option runs into another address of a list. That node would
+// be lost, and pieces of its password would be read as options.
 func hasSwallowedNextAddress(o option) bool {
 	hasSeparator := strings.Contains(o.value, "\n") || strings.Contains(o.value, ";") && !o.isPassword()
 	return hasSeparator || strings.Contains(o.value, "://") || endpointAtEnd.MatchString(o.value)

@@ -127,7 +127,7 @@ func (f *masterFinder) askAll() (answered <-chan *sentinel, askedCount int) {
 }
 
 // isSparedLocked reports whether an unlisted Sentinel has failed lately, while the last report of a listed one counts.
-// Sentinels go on naming peers that are gone, or whose certificates do not name their IP addresses. Asking those at
+// Sentinels keep reporting peers that are gone, or whose certificates do not name their IP addresses. Asking those at
 // each look-up would cost two TLS handshakes a second for each client.
 func (f *masterFinder) isSparedLocked(s *sentinel) bool {
 	hasFailedLately := s.err != nil && time.Since(s.failedAt) < pauseAfterSentinelFault

@@ -27,7 +27,7 @@ const (
 	settingIgnored
 	// settingTuning is for options that go-redis reads.
 	settingTuning
-	// settingEmptyPassword is for auth_empty_password, if the program's go-redis is too old to read it.
+	// settingEmptyPassword is for auth_empty_password, if the application's go-redis is too old to read it.
 	settingEmptyPassword
 	settingUser
 	settingPassword

@@ -44,7 +44,7 @@ var (
 	swallowedPassword = regexp.MustCompile(namedPasswordPattern + `|[?&;,\s]\w*` + passwordWordPattern + `:`)
 	// swallowedOption matches a separator and, as its group, the name of an option. JSON writes "&" as \u0026.
 	swallowedOption = regexp.MustCompile(`(?:[?&;,\s]|\\u0026)(` + optionNamePattern + `)=`)
-	// gluedPassword matches the name of an option for a password that goes on, because its "=" is missing.
+	// gluedPassword matches the name of a password option that runs into its value because the "=" is missing.
 	gluedPassword = regexp.MustCompile(passwordWordPattern + `.`)
 	// addressMark matches what shows that a text is an address or a part of one.
 	addressMark = regexp.MustCompile(`://|@`)

@@ -68,7 +68,7 @@ func isTimeout(err error) bool {
 	return ok && netErr.Timeout()
 }
 
-// connect dials by itself, because the dials of go-redis go on after their context has ended.
+// connect does its own dialing, because go-redis keeps dialing after the context is cancelled.
 func (c *sentinelConn) connect(ctx context.Context) error {
 	a := c.dialer.address
 	socket, err := c.dialer.dial(ctx, a.network, c.addr)

@@ -1,13 +1,13 @@
-// Package cluster makes go-redis clients that follow one hash slot of a Redis Cluster (R18).
+// Package cluster creates go-redis clients that follow one hash slot of a Redis Cluster (R18).
 //
-// Such a client is a plain *redis.Client. Its dialer asks the cluster which master has the slot (locator.go), and
-// connects there. So the client follows no redirection: after MOVED, the transport closes the connection and makes
-// a new one. The answer of the cluster may be outdated, and no vote depends on it. The handshake of each
-// connection checks the server that it has reached. For that, and for a roll call, it may ask other servers
-// directly (members.go).
+// Each client is a plain *redis.Client whose dialer asks the cluster which master owns the slot (locator.go), and
+// connects to that master. The client does not follow redirects: after MOVED, the transport closes the connection and
+// reconnects. The cluster's answer may be stale, but no vote depends on it, because each connection's handshake checks
+// the server that it has reached. That check and a roll call (see package servercheck) may query other servers directly
+// (members.go).
 //
-// A redis.ClusterClient would not do. It follows ASK, which would put one node on two servers, and it repeats
-// commands on other connections, where an acquire could overtake its release.
+// A redis.ClusterClient is unsuitable. It follows ASK, which would spread one node over two servers, and it retries
+// commands on other connections, where an acquire and its release could be reordered.
 package cluster
 
 import (
@@ -56,8 +56,9 @@ func FromOptions(options *redis.ClusterOptions, timeout time.Duration, skipsHook
 	return Cluster{Seeds: options.Addrs, NewClient: newClient, ReadSlots: options.ClusterSlots, Timeout: timeout}
 }
 
-// stopIdleDials replaces a client to which the program's factory has given MinIdleConns. Its pool reads the options on other
-// goroutines, so this package could not change them. The client keeps its address in memory, because its hooks may use it.
+// stopIdleDials replaces a client to which the application's factory has given MinIdleConns. Its pool reads the options
+// on other goroutines, so this package could not change them. The client keeps its address in memory, because its hooks
+// may use it.
 func stopIdleDials(client *redis.Client) {
 	options := *client.Options()
 	if options.MinIdleConns == 0 && neweroptions.PipelineMinIdleConns(&options) <= 0 {
@@ -147,11 +148,11 @@ func (c Cluster) NewSlotClient(hashSlot int) *redis.Client {
 // NewVoter is [Cluster.NewSlotClient] for the node of a Locker. It also returns the hash slot with its Members.
 func (c Cluster) NewVoter(slot driver.HashSlot) (*redis.Client, *driver.HashSlot) {
 	l := &locator{cluster: c, hashSlot: slot.Number}
-	// A program that lists the hash slots itself may have no use for the addresses that the servers announce.
+	// An application that lists the hash slots itself may have no use for the addresses that the servers announce.
 	if c.ReadSlots == nil {
 		slot.Members = l
 	}
-	seed := "cluster:6379" // The program's factory may expect a port.
+	seed := "cluster:6379" // The application's factory may expect a port.
 	if len(c.Seeds) > 0 {
 		seed = c.Seeds[0]
 	}

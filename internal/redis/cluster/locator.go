@@ -72,7 +72,7 @@ func (l *locator) dialMaster(ctx context.Context) (conn net.Conn, err error) {
 // address. That cluster has the same hash slot, which could vote at once.
 func (l *locator) checkSameCluster(ctx context.Context, conn *redis.Conn) error {
 	if l.cluster.ReadSlots != nil {
-		return nil // The program's own answer need not have IDs.
+		return nil // The application's own answer need not have IDs.
 	}
 	ranges, err := conn.ClusterSlots(ctx).Result()
 	if err == nil && !l.knowsAny(membersOf(ranges)) {
@@ -160,8 +160,8 @@ func (l *locator) askAnyServer(ctx context.Context) ([]redis.ClusterSlot, error)
 	return nil, bestErr
 }
 
-// serversToAsk returns a few members and then the seeds. The order is random, because a server that is cut off
-// from its cluster goes on naming the old masters.
+// serversToAsk returns a few members and then the seeds. The order is random, because a server that is partitioned from
+// its cluster keeps reporting the old masters.
 func (l *locator) serversToAsk() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

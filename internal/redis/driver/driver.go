@@ -1,4 +1,4 @@
-// Package driver defines what the transport needs from a Redis client library.
+// Package driver defines the interfaces that the transport requires from a Redis client library.
 //
 // An adapter for a library implements [Client] and [Conn]. Package goredis is the adapter for
 // go-redis. Other adapters live outside this module, and see these types through package node,

@@ -2,7 +2,7 @@ package driver
 
 import "context"
 
-// Hooked is a Client whose commands may pass through hooks of the program, which can trace or change them.
+// Hooked is a Client whose commands may pass through hooks of the application, which can trace or change them.
 type Hooked interface {
 	// HasHooks returns false only if nothing keeps a command after its pipeline, so that its memory can be reused.
 	HasHooks() bool
@@ -13,8 +13,8 @@ type HookSkipper interface {
 	CanSkipHooks() bool
 }
 
-// WithoutHooks marks the context of a pipeline that the program's hooks are not to see. It is only for a [HookSkipper]
-// that can skip them. A dial with such a context avoids the hooks if it can.
+// WithoutHooks marks the context of a pipeline that the application's hooks are not to see. It is only for a
+// [HookSkipper] that can skip them. A dial with such a context avoids the hooks if it can.
 func WithoutHooks(ctx context.Context) context.Context {
 	return context.WithValue(ctx, noHooksContextKey{}, true)
 }

@@ -25,7 +25,7 @@ type HandshakeLimiter interface {
 	// AllowRepeatedHandshake exempts the next dial from that limit. It does not block.
 	AllowRepeatedHandshake()
 	// DialAnotherServer returns true if a connection is ready for the next [Client.Connect]. It makes one only if the
-	// address leads to another server than at the last dial. It takes at most two node timeouts; a slower dial goes on,
-	// and a later call reports its connection.
+	// address leads to another server than at the last dial. It takes at most two node timeouts; a slower dial
+	// continues in the background, and a later call reports its connection.
 	DialAnotherServer() bool
 }

@@ -1,8 +1,8 @@
 package driver
 
-// Borrower is a Client that gets its connections from a client of the program.
+// Borrower is a Client that gets its connections from a client of the application.
 type Borrower interface {
-	// LenderClosed reports whether the program has closed that client. It must not block.
+	// LenderClosed reports whether the application has closed that client. It must not block.
 	LenderClosed() bool
 }
 

@@ -12,9 +12,9 @@ const maxSetupTime = time.Minute
 
 // backgroundTask runs a slow step of a connection's setup apart from the request that needs it.
 //
-// A request gives up after a node timeout. If that cancelled the step, a step that takes longer would be started
-// again and again, and never finish. So a run goes on until it returns, maxSetupTime has passed, or the client is
-// closed. There is one run at a time.
+// A request gives up after a node timeout. If that cancelled the step, a step that takes longer would be started again
+// and again, and never finish. So a run continues until it returns, maxSetupTime has passed, or the client is closed.
+// There is one run at a time.
 type backgroundTask struct {
 	// untilClosed ends when the client is closed.
 	untilClosed context.Context

@@ -15,9 +15,9 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// borrowedClient sends requests through the connection pool of the program's own client. The transport still
-// enforces the node timeout. The pool may reorder requests, so an acquire may arrive after its release. The
-// transport then repeats the release.
+// borrowedClient sends requests through the connection pool of the application's own client. The transport still
+// enforces the node timeout. The pool may reorder requests, so an acquire may arrive after its release. The transport
+// then repeats the release.
 type borrowedClient struct {
 	client redis.UniversalClient
 	// unwrapped is what Unwrap returned for client at the start. Prefer it to another call, which would race with a wrapper
@@ -34,7 +34,7 @@ type borrowedClient struct {
 	// untilClosed ends backgroundConnect and runner, through signalClosed.
 	untilClosed  context.Context
 	signalClosed context.CancelFunc
-	// isLenderClosed reports whether the program has closed client.
+	// isLenderClosed reports whether the application has closed client.
 	isLenderClosed func() bool
 }
 
@@ -117,8 +117,8 @@ func (b *borrowedClient) Connect() driver.Conn { return borrowedConn{owner: b} }
 // CarriesReceipts implements driver.ReceiptCarrier.
 func (*borrowedClient) CarriesReceipts() {}
 
-// Closed always reports false, because a wrapper may have replaced the client that the program has closed. If it has
-// not, the next request fails.
+// Closed always reports false, because a wrapper may have replaced the client that the application has closed. If it
+// has not, the next request fails.
 func (b *borrowedClient) Closed() bool { return false }
 
 // LenderClosed implements driver.Borrower.
@@ -132,8 +132,8 @@ func (b *borrowedClient) DropIdle() {
 	}
 }
 
-// Close leaves the client open, because it belongs to the program. It waits for the pipelines of a Ring, because go-redis
-// may panic if one is just beginning when the program closes that Ring.
+// Close leaves the client open, because it belongs to the application. It waits for the pipelines of a Ring, because
+// go-redis may panic if one is just beginning when the application closes that Ring.
 func (b *borrowedClient) Close() {
 	b.signalClosed()
 	if _, isRing := b.unwrapped.(*redis.Ring); isRing {

@@ -1,14 +1,14 @@
-// Package goredis adapts the clients of go-redis to the interfaces of package driver.
+// Package goredis adapts go-redis clients to the interfaces of package driver.
 //
-// The program's connection pool may be small, or full of blocking commands. So for a *redis.Client
-// the adapter copies the options and makes dedicated connections, over which the program's hooks
-// still run (forward.go). Such a connection takes several pipelines at a time (stream.go). Other
-// clients, such as a ClusterClient or a wrapper around a client, do not show their options and hooks.
-// The adapter borrows those clients and sends through their pools.
+// The application's connection pool may be small, or occupied by blocking commands. For a *redis.Client, the adapter
+// therefore copies the options and opens dedicated connections, on which the application's hooks still run
+// (forward.go). Such a connection can have several pipelines in flight (stream.go). Other clients, such as a
+// ClusterClient or a wrapper, do not expose their options and hooks. The adapter borrows these clients and sends
+// commands through their pools.
 //
-// Making a connection may take longer than a request waits, if it needs a credentials provider, an
-// OnConnect function, a DNS lookup or a Sentinel. Such a step goes on without the request, and a later
-// request uses its result (background.go, dialer.go).
+// Connecting may take longer than a request's timeout if it involves a credentials provider, an OnConnect function, a
+// DNS lookup or a Sentinel. Such a step continues in the background, and a later request uses its result
+// (background.go, dialer.go).
 package goredis
 
 import (
@@ -119,9 +119,9 @@ func withNodeNumber(name string, nodeNumber int) string {
 	return fmt.Sprintf("%s#%d", name, nodeNumber)
 }
 
-// ownConnectionsClient makes its own connections, with the options of the program's *redis.Client.
+// ownConnectionsClient makes its own connections, with the options of the application's *redis.Client.
 type ownConnectionsClient struct {
-	// userClient is the client that the program has passed in. Its connections are never used.
+	// userClient is the client that the application has passed in. Its connections are never used.
 	userClient *redis.Client
 	// userClientClosed reports whether the application has closed userClient.
 	userClientClosed func() bool
@@ -132,7 +132,7 @@ type ownConnectionsClient struct {
 	// ownHooks are for the clients that the adapter makes. They also see the commands that set a connection up.
 	ownHooks  []redis.Hook
 	helloHook helloHook
-	// hooksSendTwice says that the program's hooks have passed on one pipeline in several parts, or more than once.
+	// hooksSendTwice says that the application's hooks have passed on one pipeline in several parts, or more than once.
 	hooksSendTwice atomic.Bool
 	// timeout is the node timeout.
 	timeout time.Duration
@@ -152,8 +152,8 @@ type ownConnectionsClient struct {
 	lastWritten atomic.Pointer[pooledSocket]
 }
 
-// dedicatedOptions returns the program's options without the features that the transport provides
-// itself, such as timeouts and retries.
+// dedicatedOptions returns the application's options without the features that the transport provides itself, such as
+// timeouts and retries.
 func (c *ownConnectionsClient) dedicatedOptions(o redis.Options, timeout time.Duration) *redis.Options {
 	o.Dialer = c.dial
 	o.DialTimeout = -1 // The dialer sets its own limits.
@@ -179,8 +179,8 @@ func (c *ownConnectionsClient) dedicatedOptions(o redis.Options, timeout time.Du
 	neweroptions.DisablePipelinePool(&o)
 	neweroptions.ClearMaxConcurrentDials(&o)
 
-	// Push notifications are meant for the program's client, and looking for them costs two system
-	// calls per batch. go-redis also complains, or panics, if their handlers are registered twice.
+	// Push notifications are meant for the application's client, and looking for them costs two system calls per batch.
+	// go-redis also complains, or panics, if their handlers are registered twice.
 	o.Protocol = 2
 	o.PushNotificationProcessor = nil
 	o.MaintNotificationsConfig = neweroptions.NoMaintNotifications()

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// Connect returns a connection of the adapter's own, on which the program's hooks (tracing, metrics) still run.
+// Connect returns a connection of the adapter's own, on which the application's hooks (tracing, metrics) still run.
 func (c *ownConnectionsClient) Connect() driver.Conn {
 	conn := &dedicatedConn{owner: c, stream: newStream()}
 	if c.credentials != nil {
@@ -122,8 +122,8 @@ func (c *dedicatedConn) judgeLogin(err error, results []wire.Result) error {
 	return err
 }
 
-// reauthenticate logs in again if the user name or the password has changed. That has to wait for the pipelines in flight,
-// so it returns the context with which to go on.
+// reauthenticate logs in again if the user name or the password has changed. That has to wait for the pipelines in
+// flight, so it returns the context with which to continue.
 func (c *dedicatedConn) reauthenticate(ctx context.Context) (context.Context, error) {
 	credentials := c.owner.credentials
 	if credentials == nil {
@@ -184,8 +184,8 @@ func (c *dedicatedConn) Close(reusable bool) {
 	c.owner.pool.put(c.client, reusable)
 }
 
-// discardSocket closes the socket, and has go-redis notice that, so that its client can be used again. The program's
-// Limiter would take that for a failure, so with one the client ends too.
+// discardSocket closes the socket, and has go-redis notice that, so that its client can be used again. The
+// application's Limiter would take that for a failure, so with one the client ends too.
 func (c *dedicatedConn) discardSocket() {
 	c.client.socket.Load().discard()
 	if c.owner.options.Limiter == nil {

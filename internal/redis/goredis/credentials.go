@@ -17,9 +17,9 @@ const credentialsRefreshInterval = time.Minute
 
 var errProviderPending = errors.New("the client's credentials provider has not returned yet")
 
-// credentials tracks the user name and password from the program's credentials provider, which may change them at
-// any time. go-redis logs in again only when a connection returns to its pool, and a dedicatedConn stays out of
-// the pool. So a dedicatedConn checks for new credentials before each batch.
+// credentials tracks the user name and password from the application's credentials provider, which may change them at
+// any time. go-redis logs in again only when a connection returns to its pool, and a dedicatedConn stays out of the
+// pool. So a dedicatedConn checks for new credentials before each batch.
 //
 // The provider may be slow, so it is only called in the background. A new connection waits for that call for a
 // short time, and then logs in with the credentials that were delivered last.

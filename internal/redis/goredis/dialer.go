@@ -18,16 +18,16 @@ import (
 // maxLateConnAge is how long the connection of a late dial waits for a request. It exceeds the pause between two probes.
 const maxLateConnAge = 5 * time.Second
 
-// dialer calls the Dialer of the program's client.
+// dialer calls the Dialer of the application's client.
 //
 // A request waits for a dial only briefly, so that a host that is down delays nobody. But a DNS lookup, a proxy or a
-// Sentinel may need longer. So one late dial goes on for as long as the program's options allow, and its connection
-// goes to a later request. That request also starts a dial of its own, because a dial to a host that was down notices
-// the host's return only after seconds.
+// Sentinel may need longer. So one late dial continues for as long as the application's options allow, and its
+// connection goes to a later request. That request also starts a dial of its own, because a dial to a host that was
+// down notices the host's return only after seconds.
 //
 // With TLS, that dial yields if it leads to the server that a late dial has reached: it ends before its handshake. A
 // busy server would otherwise spend its time on handshakes that their clients have given up. For the same reason a dial
-// that has reached another server goes on, so there may be one late dial for each server.
+// that has reached another server continues, so there may be one late dial for each server.
 //
 // When a lock is about to expire, one dial does not yield. Behind a proxy, the same IP address and port may lead to a
 // successor by then.
@@ -116,7 +116,7 @@ func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 				return dial.conn, dial.err
 			}
 		}
-		// The request has yielded to the rival. It dials again if that ends without a connection for it.
+		// The request has yielded to the competing dial. It dials again if that dial ends without a connection for it.
 		select {
 		case offered := <-d.offers:
 			return d.accept(offered), nil
@@ -128,7 +128,8 @@ func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 }
 
 // dialAnotherServer reports whether a connection waits for the next request. If none does, it makes one, unless the
-// address leads to the server that was reached last. A dial that takes longer than maxWait goes on for a later call.
+// address leads to the server that was reached last. A dial that takes longer than maxWait continues in the background
+// for a later call.
 func (d *dialer) dialAnotherServer(network, addr string) bool {
 	if d.lateDials.find((*pendingDial).hasConn) != nil {
 		return true
@@ -174,7 +175,7 @@ func (d *dialer) startDial(network, addr string, avoided avoidance) *pendingDial
 	return dial
 }
 
-// keepAsLateDial lets a dial go on for a later request, or else discards it. It reports whether the dial was kept.
+// keepAsLateDial keeps a dial running for a later request, or else discards it. It reports whether the dial was kept.
 func (d *dialer) keepAsLateDial(dial *pendingDial) bool {
 	if !d.lateDials.add(dial) {
 		dial.discard()
@@ -221,7 +222,7 @@ func (d *dialer) accept(offered *pendingDial) net.Conn {
 	return offered.conn
 }
 
-// dial takes as long as the program's options allow. Behind Sentinel, a slow dial may mean that the Sentinel hangs.
+// dial takes as long as the application's options allow. Behind Sentinel, a slow dial may mean that the Sentinel hangs.
 func (d *dialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if d.sentinelChange != nil {
 		var hasReachedServer atomic.Bool
@@ -252,8 +253,8 @@ func (d *dialer) dialWithin(ctx context.Context, timeout time.Duration, network,
 // dialPastSilentSentinel reaches the master even if the Sentinel that go-redis has chosen hangs.
 //
 // go-redis keeps its Sentinel when a dial ends with a context error, and so asks the same one forever. Without a
-// deadline it does give that Sentinel up, but only after eight read timeouts, which are 40 s by default. So the
-// first try ends with an error of another kind, after which go-redis drops the Sentinel at once. In the second try
+// deadline it does give that Sentinel up, but only after eight read timeouts, which are 40 s by default. So the first
+// attempt ends with an error of another kind, after which go-redis drops the Sentinel at once. In the second attempt
 // go-redis asks all Sentinels, and waits for one read timeout of the one that hangs.
 //
 // Only one such dial may run at a time, or one whose time has run out would drop the Sentinel that another has just

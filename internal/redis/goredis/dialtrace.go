@@ -6,15 +6,15 @@ import (
 	"sync/atomic"
 )
 
-// dialTrace learns which server a dial has reached, before its TLS handshake begins. The program's Dialer hides that
-// behind a host name, a Sentinel or a cluster. But a net.Dialer reports each TCP connection to the hooks in its context,
-// and package httptrace is the public way to set those.
+// dialTrace learns which server a dial has reached, before its TLS handshake begins. The application's Dialer hides
+// that behind a host name, a Sentinel or a cluster. But a net.Dialer reports each TCP connection to the hooks in its
+// context, and package httptrace is the public way to set those.
 //
 // A server is an IP address and a port, so all servers behind one proxy count as one. The connections on which a Dialer
 // asks a cluster or a Sentinel are not reported, because the pools of go-redis dial with contexts of their own. The
 // exception is the subscription to a newly chosen Sentinel, and the connection to the master follows that.
 type dialTrace struct {
-	// isReported says that the program's Dialer has called the hooks. One that ignores its context never does.
+	// isReported says that the application's Dialer has called the hooks. One that ignores its context never does.
 	isReported atomic.Bool
 	// lastServer is the server that was reached last, or nil.
 	lastServer atomic.Pointer[string]

@@ -15,8 +15,8 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// encodingBuffers has the memory in which pipelines are encoded. A connection keeps none, because the large batches after
-// an outage would leave large buffers for good.
+// encodingBuffers has the memory in which pipelines are encoded. A connection keeps none, because the large batches
+// after an outage would leave it with large buffers permanently.
 var encodingBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // maxKeptEncoding limits the buffers that are used again. Usual batches need far less.
@@ -35,8 +35,8 @@ var (
 		"a pipeline hook called next after the hook had returned: the pipeline was dropped to preserve command order")
 )
 
-// hookChain runs the program's hooks around one pipeline of a dedicatedConn at a time. The pipeline starts on a redis.Conn
-// with those hooks, which never dials. The hookChain is the innermost hook of that Conn, and forwards the
+// hookChain runs the application's hooks around one pipeline of a dedicatedConn at a time. The pipeline starts on a
+// redis.Conn with those hooks, which never dials. The hookChain is the innermost hook of that Conn, and forwards the
 // pipeline to the real connection.
 //
 // A healthy server answers NOSCRIPT to the first use of each script. The command keeps that error, because it may be a hook's

@@ -6,8 +6,8 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 )
 
-// programHooks are the hooks that the program's client had when the adapter was made. Later ones never run: one that
-// changes keys would otherwise begin to do so at any new connection, while locks are held under the old keys.
+// programHooks are the hooks that the application's client had when the adapter was made. Later ones never run: one
+// that changes keys would otherwise begin to do so at any new connection, while locks are held under the old keys.
 type programHooks struct {
 	list []redis.Hook
 	// areUnreadable says that this version of go-redis does not show them. Only those for pipelines run then.
@@ -18,12 +18,12 @@ func programHooksOf(client *redis.Client) programHooks {
 	return programHooks{list: userclient.Hooks(client), areUnreadable: !userclient.CanReadHooks(client)}
 }
 
-// newHookedConn returns a redis.Conn that has the program's hooks. Nothing may be sent on its own connection.
+// newHookedConn returns a redis.Conn that has the application's hooks. Nothing may be sent on its own connection.
 func (c *ownConnectionsClient) newHookedConn() *redis.Conn {
 	if c.programHooks.areUnreadable {
 		return c.userClient.Conn()
 	}
-	conn := c.subscriptionClient.Conn() // Any client without hooks of the program would do.
+	conn := c.subscriptionClient.Conn() // Any client without hooks of the application would do.
 	for _, hook := range c.programHooks.list {
 		conn.AddHook(hook)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // PasswordHook applies [nodeerror.WithoutPassword] for those who get a client's errors without nodeerror.Explain: the
-// program's hooks, the log of go-redis, and callers that use no node.
+// application's hooks, the log of go-redis, and callers that use no node.
 type PasswordHook struct{}
 
 // DialHook implements redis.Hook.

@@ -80,8 +80,8 @@ func appendString[Text string | []byte](buffer []byte, text Text) []byte {
 // readValue reads one reply: an int64, a string, a server's error, nil, or a []any of these. depth is the number of lists
 // around it. After an error the position of in is unknown.
 //
-// The connections use RESP2, unless the program's OnConnect function changes that. So the three types of RESP3 that our
-// commands can get are read too, and given as in RESP2.
+// The connections use RESP2, unless the application's OnConnect function changes that. So the three types of RESP3 that
+// our commands can get are read too, and given as in RESP2.
 func readValue(in *bufio.Reader, depth int) (any, error) {
 	line, err := readLine(in)
 	if err != nil {

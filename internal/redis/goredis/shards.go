@@ -42,7 +42,7 @@ func (a keyAffixes) around(key string) string { return a.prefix + key + a.suffix
 
 // ringMap is the driver.ShardMap of a Ring.
 type ringMap struct {
-	// client is ring, or the program's wrapper around it.
+	// client is ring, or the application's wrapper around it.
 	client  redis.UniversalClient
 	ring    *redis.Ring
 	affixes keyAffixes
@@ -62,7 +62,7 @@ func (m ringMap) NewClient() driver.Client { return borrow(m.client, m.ring, noS
 
 // clusterMap is the driver.ShardMap of a ClusterClient.
 type clusterMap struct {
-	// client is cluster, or the program's wrapper around it.
+	// client is cluster, or the application's wrapper around it.
 	client  redis.UniversalClient
 	cluster *redis.ClusterClient
 	affixes keyAffixes

@@ -35,8 +35,8 @@ type pooledSocket struct {
 	awaitsReply atomic.Bool
 	// lingers says that Close must let the kernel deliver what was written; see driver.Lingerer.
 	lingers atomic.Bool
-	// readErr is the first failure of a read, with which all later reads and writes fail. The reply may still come, and would
-	// be taken for that of a later command. go-redis would go on if an OnConnect function ignores the error.
+	// readErr is the first failure of a read, with which all later reads and writes fail. The reply may still come, and
+	// would be taken for that of a later command. go-redis would continue if an OnConnect function ignores the error.
 	readErr atomic.Pointer[error]
 	// softDeadline, if set, is a read deadline whose expiry is not a failure, because the read will be resumed. Only the
 	// goroutine that reads may use it.
@@ -89,7 +89,7 @@ func (s *pooledSocket) Write(p []byte) (int, error) {
 // earlier pipeline.
 func (s *pooledSocket) writeOnly(p []byte) (int, error) {
 	if s.closed.Load() {
-		return 0, net.ErrClosed // Interrupt must go on reaching the connection that is in use.
+		return 0, net.ErrClosed // Interrupt must still reach the connection that is in use.
 	}
 	if earlier := s.readErr.Load(); earlier != nil {
 		return 0, *earlier
@@ -104,11 +104,11 @@ func (s *pooledSocket) writeOnly(p []byte) (int, error) {
 	return n, err
 }
 
-// Close closes the connection, with a reset if a request is unanswered. After an orderly close the kernel would go on
+// Close closes the connection, with a reset if a request is unanswered. After an orderly close the kernel would keep
 // sending that request for minutes (R5). And twemproxy would keep its socket, so that a server that hangs would use up
 // its file descriptors.
 //
-// The option is set only now, because the exit of a program must not discard the release that it has just written.
+// The option is set only now, because the exit of an application must not discard the release that it has just written.
 func (s *pooledSocket) Close() error {
 	if wasClosed := s.closed.Swap(true); wasClosed {
 		return nil

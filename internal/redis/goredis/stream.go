@@ -146,7 +146,8 @@ func (s *stream) tryReceive(cmd *redis.Cmd, deadline time.Time) (received bool) 
 // runAlone lets go-redis use the socket for one pipeline, after all earlier ones and before all later ones. run is told
 // how long it has waited. If the stream has failed, run is not called, and the commands get that error.
 func (s *stream) runAlone(own ticket, cmds []redis.Cmder, run func(waited time.Duration) error) error {
-	// go-redis calls the program's OnConnect function. If that panics and a hook recovers, the turns must end all the same.
+	// go-redis calls the application's OnConnect function. If that panics and a hook recovers, the turns must end all
+	// the same.
 	socketErr := errPanicked
 	defer func() {
 		s.endWriteTurn(socketErr)

@@ -128,7 +128,7 @@ func ClusterNodeTimeout(ctx context.Context, conn driver.Conn, slot driver.HashS
 	return time.Duration(millis) * time.Millisecond, nil
 }
 
-// ClusterLag returns how long a master that is cut off from its cluster may go on granting locks (R18). It pings
+// ClusterLag returns how long a master that is partitioned from its cluster may continue granting locks (R18). It pings
 // the others after half the cluster-node-timeout, and stops when most have not answered for a whole one.
 func ClusterLag(clusterNodeTimeout time.Duration) time.Duration {
 	return min(clusterNodeTimeout, protocol.MaxTimeout)*3/2 + failoverLagMargin

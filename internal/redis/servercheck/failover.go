@@ -14,10 +14,9 @@ import (
 // longer than that, and the clocks of a master and its replicas may differ a little.
 const failoverLagMargin = 2 * time.Second
 
-// FailoverLag returns how long a master behind Sentinel may go on granting locks that its replica
-// never receives. The quarantine of a promoted replica is longer by that time, so that those grants
-// have expired (R9). If the master's settings do not limit the lag, no quarantine is long enough,
-// and FailoverLag returns an error.
+// FailoverLag returns how long a master behind Sentinel may continue granting locks that its replica never receives.
+// The quarantine of a promoted replica is longer by that time, so that those grants have expired (R9). If the master's
+// settings do not limit the lag, no quarantine is long enough, and FailoverLag returns an error.
 func FailoverLag(ctx context.Context, conn driver.Conn) (time.Duration, error) {
 	values, err := Query(ctx, conn,
 		[]any{"config", "get", "min-replicas-to-write"},

@@ -76,8 +76,8 @@ func ExplainClosedConnection(ctx context.Context, client driver.Client, err erro
 	return err
 }
 
-// closesOnInfo reports whether a server closes a working connection on INFO, while another connection goes on
-// working. That second connection rules out a server that has stopped at just that moment.
+// closesOnInfo reports whether a server closes a working connection on INFO, while another connection keeps working.
+// That second connection rules out a server that has stopped at just that moment.
 func closesOnInfo(ctx context.Context, dialer RawDialer) bool {
 	control := dialAndPing(ctx, dialer)
 	if control == nil {

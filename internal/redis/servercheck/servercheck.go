@@ -1,8 +1,12 @@
-// Package servercheck finds out whether a Redis server is fit to hold locks.
+// Package servercheck determines whether a Redis server is suitable for locks.
 //
-// [Describe] asks a new connection about its server in one round trip. The methods of the resulting
-// [Description] judge the answers, and return errors that tell the operator what to change. The
-// package keeps no state, and changes nothing on a server.
+// [Describe] queries the server over a new connection in one round trip. The methods of the resulting [Description]
+// check the replies, and return errors that tell the operator what to change. The package is stateless, and changes
+// nothing on the server.
+//
+// A master's lag is how long it may keep granting locks after losing contact with its replicas or its cluster. A roll
+// call asks every other cluster member to confirm that it is not a hash slot's master (rollcall.go). A second opinion
+// is another master's confirmation that a server owns a hash slot (secondopinion.go).
 package servercheck
 
 import (

@@ -61,9 +61,9 @@ func (w *worker) enterWindowLocked() {
 	}
 }
 
-// fillBatchLocked moves calls from a queue into the batch until the batch has the given size. If the
-// program has closed its client, requests that take or extend a lock are rejected. Releases are
-// still sent, over the connection that is open.
+// fillBatchLocked moves calls from a queue into the batch until the batch has the given size. If the application has
+// closed its client, requests that take or extend a lock are rejected. Releases are still sent, over the connection
+// that is open.
 func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 	n := w.node
 	clientClosed := queue.nextBatchContains((*call).takesOrExtends) && n.client.Closed()

@@ -106,9 +106,9 @@ func (c *call) isObsoleteForce() bool {
 	return c.req.Op == protocol.OpForce && c.outcomeDecidedByOtherNodes()
 }
 
-// travelsAlone reports whether the call's batch must be the only one in flight. A request that is not safe to repeat would
-// fail behind a batch that finds the connection broken. And if the server lacks the script of a Resume, the release of
-// its old value in a later batch would run before the second try.
+// travelsAlone reports whether the call's batch must be the only one in flight. A request that is not safe to repeat
+// would fail behind a batch that finds the connection broken. And if the server lacks the script of a Resume, the
+// release of its old value in a later batch would run before the second attempt.
 func (c *call) travelsAlone() bool {
 	return !wire.IsSafeToRepeat(c.req.Op) || c.req.Op == protocol.OpResume
 }

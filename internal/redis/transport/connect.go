@@ -8,8 +8,8 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/transport/upstream"
 )
 
-// Check connects, and returns what is wrong with the node. nil means that the node is reachable, is
-// a master that is fit for locks, and is listed only once.
+// Check connects, and returns what is wrong with the node. nil means that the node is reachable, is a master that is
+// suitable for locks, and is listed only once.
 func (n *Node) Check(ctx context.Context) error {
 	ctx, cancel := n.facts.WithConnectTimeout(ctx)
 	defer cancel()

@@ -2,14 +2,14 @@
 //
 // # Structure
 //
-// A [Node] schedules requests: it has the queues, the batches in flight, the workers and the timers. Subpackages own
+// A [Node] schedules requests: it owns the queues, the batches in flight, the workers and the timers. Subpackages own
 // the rest of its state, and none of them imports this package:
 //
 //   - upstream makes connections and decides which server may vote. It shares the Node's mutex, and calls the Node
-//     through upstreamadapter.go. The Node has it check the server periodically (monitor.go).
+//     through upstreamadapter.go. The Node triggers its periodic server check (monitor.go).
 //   - pipeline turns a batch into commands, and selects the requests that may be sent again.
 //   - ledger tracks unanswered acquires, and the releases that must be retried.
-//   - health has the circuit breaker, and decides which status changes the application is told about.
+//   - health implements the circuit breaker, and decides which status changes to report to the application.
 //   - peers holds the state that all nodes of one Locker share.
 //
 // The queues and timeouts are not packages of their own, because scheduling depends on the kind of request: renewals
@@ -23,21 +23,22 @@
 // per key, and a busy node gets larger batches instead of more connections. The results become replies (finish.go).
 // A caller that has nothing else to wait for may do the work of an idle worker itself (direct.go).
 //
-// The batches in flight form the window, which keeps their order (window.go). It has one batch, unless the latency is
-// so high that calls should not wait for the previous reply (pace.go). [Node.Rest] closes the connection of an unused
-// Node and stops its goroutines until the next request (rest.go).
+// The batches in flight form the window, which preserves their order (window.go). It contains one batch, unless the
+// latency is so high that calls should not wait for the previous reply (pace.go). [Node.Rest] closes the connection of
+// an unused Node and stops its goroutines until the next request (rest.go).
 //
 // # Failures
 //
 //   - A timer, not the worker, fails the calls whose node timeout has passed, so a client library that hangs blocks no
 //     caller (deadlines.go, timeout.go, R7).
-//   - If the sender cannot proceed without this node's reply, the call waits for up to the stall timeout (stall.go).
+//   - If the sender cannot proceed without this node's reply, the call waits up to a longer limit, the stall timeout
+//     (stall.go).
 //   - After the stall timeout, or a few failed batches, the circuit breaker opens. Requests then fail immediately until
 //     a probe reaches the server (probe.go).
 //   - A release whose effect is uncertain is retried in the background (release.go, R5), and immediately before Close
 //     (flush.go). So is a release that a failover may have undone (recentreleases.go).
 //   - A batch that finds its old connection closed is repeated once on a new one (repeat.go, R6).
-//   - A result without its command's receipt counts as a broken connection (receipts.go, R21).
+//   - A result without its command's random ID, the receipt, counts as a broken connection (receipts.go, R21).
 //   - [upstream.Facts.IsPermanent] decides whether callers give up after an error.
 //
 // # Shards

@@ -75,7 +75,7 @@ func (c *call) signalAfterReply(signals chan<- struct{}) {
 	})
 }
 
-// skipWorkerIfBlockedFor lets the other workers go on, if the first has been delivering its replies for that long. It
+// skipWorkerIfBlockedFor lets the other workers proceed if the first has been delivering its replies for that long. It
 // is then running a callback, such as an observer that has called Close and so waits for the Flush.
 func (n *Node) skipWorkerIfBlockedFor(limit time.Duration) {
 	n.mu.Lock()

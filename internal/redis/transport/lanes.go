@@ -19,8 +19,8 @@ const (
 	lanePeriod = 30 * time.Second
 	// maxLanes limits the connections to a proxy. A request that gets no lane goes to the embedded Node.
 	maxLanes = 128
-	// maxPooledLanes takes the place of maxLanes if lanes use the pool of the program's client. Each lane that hangs
-	// occupies a connection there, and a full pool would hold up the program's own commands.
+	// maxPooledLanes takes the place of maxLanes if lanes use the pool of the application's client. Each lane that
+	// hangs occupies a connection there, and a full pool would hold up the application's own commands.
 	maxPooledLanes = 8
 )
 

@@ -23,7 +23,7 @@ func (n *Node) recordFailedBatchLocked(err error) {
 // ProbeUrgently has the node probed often for a while, if it refuses connections.
 func (n *Node) ProbeUrgently() {
 	if n.target.Pooled || n.target.Failover || n.facts.IsHashSlot() {
-		return // Each probe would burden the program's own pool, the Sentinels, or the rest of the cluster.
+		return // Each probe would burden the application's own pool, the Sentinels, or the rest of the cluster.
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

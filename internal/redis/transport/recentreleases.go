@@ -7,13 +7,13 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/transport/ledger"
 )
 
-// A master goes on confirming releases for a moment after its replica has been promoted, and one that crashes may not have
-// replicated its last. The successor then has those keys, and its quarantine does not outlast a long lock. So a Node
-// remembers such releases, and makes them pending again if it finds another server (R5).
+// A master keeps confirming releases for a moment after its replica has been promoted, and a master that crashes may
+// not have replicated its last releases. The successor then has those keys, and its quarantine does not outlast a long
+// lock. So a Node remembers such releases, and makes them pending again if it finds another server (R5).
 
 const (
-	// replicationTime is how long, beyond its lag, a master must go on voting until a release is taken to be on its
-	// replicas. Without the guard, a replaced master votes until Sentinel demotes it some 10 s later.
+	// replicationTime is how long, beyond its lag, a master must continue voting before a release is assumed to be on
+	// its replicas. Without the guard, a replaced master votes until Sentinel demotes it some 10 s later.
 	replicationTime = 30 * time.Second
 
 	// shortTTLWithoutGuard is the longest TTL whose release is not remembered where no quarantine waits a key out.

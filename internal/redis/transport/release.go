@@ -29,7 +29,7 @@ func (n *Node) followOutcomeLocked(c *call, outcome ledger.Outcome, now time.Tim
 	n.releaseAlarm.ringBy(outcome.RetryAt)
 }
 
-// retryReleaseLocked schedules another try of a release that got no result.
+// retryReleaseLocked schedules another attempt at a release that got no result.
 func (n *Node) retryReleaseLocked(c *call) {
 	now := time.Now()
 	n.followOutcomeLocked(c, n.ledger.Failed(c.asAttempt(), now), now)

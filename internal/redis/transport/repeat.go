@@ -16,10 +16,9 @@ import (
 // resendOpenRequests completes the results in w.sent, for a worker that is alone in its window. connErr is the error of the connection
 // so far, and the result is the final one.
 //
-// Servers and proxies close idle connections, often those of all nodes at once, and only the next batch notices.
-// So a batch that finds an old connection broken is repeated once on a new one (R6). Its calls stay in flight
-// meanwhile, and their node timeout goes on running (R7). With a stall timeout, the same holds for an old connection
-// that stays silent.
+// Servers and proxies close idle connections, often those of all nodes at once, and only the next batch notices. So a
+// batch that finds an old connection broken is repeated once on a new one (R6). Its calls stay in flight meanwhile, and
+// their node timeout keeps running (R7). With a stall timeout, the same holds for an old connection that stays silent.
 func (w *worker) resendOpenRequests(connErr error) error {
 	if connErr == nil {
 		connErr = w.sendOtherEncodings(w.sent)

@@ -16,7 +16,7 @@ import (
 // those of a distant server could keep the Node busy forever.
 const monitorPauseBeforeRest = 2 * time.Second
 
-// ClientClosed reports whether the program has closed its client.
+// ClientClosed reports whether the application has closed its client.
 func (n *Node) ClientClosed() bool {
 	if borrower, ok := n.client.(driver.Borrower); ok && borrower.LenderClosed() {
 		return true
@@ -71,7 +71,7 @@ func (n *Node) stopBackgroundWorkLocked() (stopped bool) {
 }
 
 // hasUsefulReleasesLocked reports whether a pending release may still free a key. While the circuit is open, releases
-// stay pending after their keys have expired, and a server that is gone for good must not keep the Node awake.
+// stay pending after their keys have expired, and a server that is permanently down must not keep the Node awake.
 func (n *Node) hasUsefulReleasesLocked() bool {
 	return n.ledger.ReleaseCount() > 0 && (!n.breaker.IsOpen() || n.ledger.HasLiveKeys(time.Now()))
 }

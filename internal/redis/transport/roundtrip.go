@@ -171,8 +171,8 @@ func (w *worker) finishPass(calls []sentCall, began time.Time, err error) error 
 	return nil
 }
 
-// batchContext returns the context for a batch of these calls. The periodic check avoids the program's hooks, because a
-// hook for tracing would start a trace for each.
+// batchContext returns the context for a batch of these calls. The periodic check avoids the application's hooks,
+// because a hook for tracing would start a trace for each.
 func (n *Node) batchContext(conn *upstream.Conn, calls []sentCall) context.Context {
 	servesProgram := func(sent sentCall) bool {
 		op := sent.Req.Op

@@ -102,8 +102,8 @@ func (n *Node) failOverdueLocked(now time.Time) {
 	n.queues.removeMatchingQueuedBefore(cutoff, failIfLate)
 }
 
-// timeOutCallLocked answers a call whose batch goes on. An acquire that has waited out a stall in vain, and
-// still has no connection, is left out of that batch. Its caller then knows that no key can be left here. Any other
+// timeOutCallLocked answers a call whose batch is still in progress. An acquire that has waited out a stall in vain,
+// and still has no connection, is left out of that batch. Its caller then knows that no key can be left here. Any other
 // acquire may belong to a lock that is held, and so is worth sending late.
 func (w *worker) timeOutCallLocked(c *call, err error) {
 	n := w.node

@@ -19,7 +19,7 @@ import (
 //  3. Before anything is sent again, the first batch absorbs all later ones. Otherwise an acquire that is sent again
 //     could run after its release, which a later batch has carried.
 //
-// Within one batch, a later request may run before the second try of an earlier one, and all share the fate of the
+// Within one batch, a later request may run before the second attempt of an earlier one, and all share the fate of the
 // connection. The few requests that this could harm get the window to themselves; see call.travelsAlone.
 //
 // If the oldest batch times out, the whole window is abandoned. Another takes over on a new connection, and late

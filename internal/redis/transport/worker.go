@@ -8,8 +8,8 @@ import (
 )
 
 // worker is a goroutine that carries one batch at a time from the queues to the server, and delivers the replies. Each
-// batch in flight needs one, because the program's hooks run around each pipeline. A worker without a batch waits for
-// more work, because a new goroutine for every burst would have to grow its stack again.
+// batch in flight needs one, because the application's hooks run around each pipeline. A worker without a batch waits
+// for more work, because a new goroutine for every burst would have to grow its stack again.
 //
 // Node.mu guards window, stage and isWritten. Other goroutines read the remaining fields only with that mutex, and only while
 // the worker is in a window.

@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// A program may exit right after an Unlock, and a release that was not written by then never reaches the server. So
-// Unlock waits for the writes that need no help from the server.
+// An application may exit right after an Unlock, and a release that was not written by then never reaches the server.
+// So Unlock waits for the writes that need no help from the server.
 
 // socketWriteState is what a Node needs to tell when its requests are written.
 type socketWriteState struct {

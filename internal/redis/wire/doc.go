@@ -1,15 +1,15 @@
 // Package wire translates between the requests of package protocol and Redis commands. It does no I/O.
 //
-// Each operation is one Lua script in the directory lua, whose header lists its keys, its arguments and
-// its result. The directory lua/lib has the pieces that scripts include. The directory lua/fast has the fast
-// paths, which serve the usual case of a script at less cost, and their helpers. A row of the table
-// in operations.go ties an operation to its script:
+// Each operation is one Lua script in the lua directory. The script's header lists its keys, arguments and result.
+// lua/lib contains the fragments that scripts include. lua/fast contains the fast paths, which handle a script's common
+// case more cheaply, and their helpers. The table in operations.go maps each operation to its script:
 //
-//   - An [Encoder] writes the EVALSHA command for a request, and [ParseCommand] reads such a command.
-//     Both run the operation's argument function, so they cannot disagree.
-//   - A [Receipt] shows that a result belongs to its command.
-//   - [ParseReply] turns the script's result into a reply.
+//   - An [Encoder] writes the EVALSHA command for a request, and [ParseCommand] parses such a command. Both use the
+//     operation's argument function, so they stay consistent.
+//   - A [Receipt] is a random ID that the script echoes, to show that a result belongs to its command. A result that
+//     belongs to another command is called a stray reply.
+//   - [ParseReply] converts the script's result into a reply.
 //
-// To add an operation, write its typed request in package protocol, and here its script, its
-// argument function and its row. Package model must then answer it as the script does.
+// To add an operation, define its typed request in package protocol, and add its script, argument function and table
+// row here. Then implement the same behaviour in package model.
 package wire

@@ -2,8 +2,8 @@ package wire
 
 import "strings"
 
-// A fragment returns a piece of Lua code. It is a function rather than a string so that package initialisation
-// loads no Lua, and a program assembles only the scripts that it uses.
+// A fragment returns a piece of Lua code. It is a function rather than a string so that package initialisation loads no
+// Lua, and an application assembles only the scripts that it uses.
 type fragment func() string
 
 // include returns a fragment with the code of the named Lua files.

@@ -2,7 +2,7 @@ package wire
 
 // This file has the scripts of a handshake that are no operations, and have no receipts.
 
-// VoidEpoch returns a command after which a node has no valid epoch, and so must sit out a quarantine.
+// VoidEpoch returns a command after which a node has no valid epoch, and so must go through a quarantine.
 func VoidEpoch(epochKey string) []any { return []any{"eval", voidEpochLua(), 1, epochKey} }
 
 // MissingCommandsProbe returns a command that checks whether scripts on a server can call the named Redis

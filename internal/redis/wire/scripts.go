@@ -28,7 +28,7 @@ const (
 // namespace ends with the slot's tag.
 //
 // The namespace is an argument rather than a part of the source, because a server caches each distinct source
-// for good. Most clients have no namespace, and their variant saves the server that argument.
+// permanently. Most clients have no namespace, and their variant saves the server that argument.
 type variant uint8
 
 const (

@@ -22,8 +22,9 @@ func unpackList(result any, targets ...any) bool {
 	return true
 }
 
-// unpackAtLeast is like unpackList, but accepts a list that ends after the required number of elements or later. A
-// program may implement node.Client by itself, and then gives the shorter results of the release that it was written for.
+// unpackAtLeast is like unpackList, but accepts a list that ends after the required number of elements or later. An
+// application may implement node.Client by itself, and then gives the shorter results of the release that it was
+// written for.
 func unpackAtLeast(required int, result any, targets ...any) bool {
 	list, _ := result.([]any)
 	return len(list) >= required && unpackList(result, targets[:min(len(list), len(targets))]...)

@@ -1,14 +1,15 @@
-// Package backlog sends the renewals that are due, no faster than the nodes answer them (R12).
+// Package backlog queues the renewals that are due, and sends them no faster than the nodes can reply (R12).
 //
-// Sending them all at once would only move the wait into the queues of the nodes. There it uses up validity, and ends
-// in timeouts whose retries add to the load. So a [Backlog] keeps a limited amount of work in flight, and sends the
-// renewals with the earliest deadlines next. Under overload, locks are then renewed less often but still in time: a
-// renewal is due after a third of the TTL, so a third of the usual rate keeps every lock.
+// Sending all of them immediately would only move the delay into the nodes' queues, where it consumes validity and
+// causes timeouts, whose retries add to the load. A [Backlog] therefore limits the work in flight, and sends the
+// renewals with the earliest deadlines first. Under overload, locks are renewed less often but still in time: a renewal
+// is due after a third of the TTL, so a third of the usual rate is enough to keep every lock.
 //
-// Renewals wait one by one, and are bundled only when there is room to send them. So those that became due at
-// different times still share a request, and none gets ahead of others because an urgent one was due with it.
+// Renewals are queued individually, and are bundled only when there is capacity to send them. As a result, renewals
+// that became due at different times can share a request, and no renewal jumps the queue just because it became due
+// together with an urgent one.
 //
-// The Backlog reports when it becomes overloaded, so that the Locker takes no new locks until it is empty.
+// The Backlog reports when it becomes overloaded, so that the Locker acquires no new locks until the Backlog is empty.
 package backlog
 
 import (

@@ -1,11 +1,11 @@
-// Package timers runs many deadlines on one Go timer.
+// Package timers multiplexes many deadlines onto one Go timer.
 //
 // With one Go timer for each of 10,000 locks, the last ones fire hundreds of milliseconds late. A
 // [Schedule] keeps its entries in a heap instead, and sets a single timer for the earliest.
 //
-// The times of the entries are on a [bootclock.Clock]. Go's timers stop while the machine is suspended, so
-// the timer is never set for longer than a fixed interval. An entry that became due during a
-// suspension is therefore noticed within that interval after the machine wakes.
+// Deadlines are measured on a [bootclock.Clock]. Go's timers stop during system suspend, so the timer is never set for
+// longer than a fixed interval. An entry that became due while the machine was suspended is therefore detected within
+// that interval after it resumes.
 package timers
 
 import (
@@ -168,8 +168,8 @@ func (s *Schedule[T]) removeDue(now time.Time) []T {
 // entryHeap implements heap.Interface, with the earliest entry at the top.
 type entryHeap[T any] []heapElement[T]
 
-// heapElement has the time of an entry beside it. Reading that from the entry would miss the CPU's cache at each
-// comparison, once there are many locks.
+// heapElement stores an entry together with its time. Reading the time from the entry would miss the CPU's cache at
+// each comparison, once there are many locks.
 type heapElement[T any] struct {
 	// dueAfter counts from the Schedule's origin.
 	dueAfter time.Duration

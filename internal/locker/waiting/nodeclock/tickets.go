@@ -6,8 +6,8 @@
 //   - A ticket, the sort key of a waiter in the queues, is the waiter's arrival time by the median
 //     clock of the nodes. The order of waiters then does not depend on the clocks of the clients
 //     (R14). See [Estimator.Ticket].
-//   - The validity of a key that was handed over must start no later than the moment at which the
-//     node set the key (R13). Mutual exclusion depends on this. See [Estimator.ValidFrom].
+//   - The validity of a key that was handed off must start no later than the moment at which the node set the key
+//     (R13). Mutual exclusion depends on this. See [Estimator.ValidFrom].
 package nodeclock
 
 import (

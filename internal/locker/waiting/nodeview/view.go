@@ -1,13 +1,12 @@
-// Package nodeview keeps what a Locker knows about one lock or semaphore on each node: which slots
-// are free, and which waiters of other Lockers are queued (R13, R14, R15). A lock counts as a
-// semaphore whose only slot is 0. The package does no I/O and reads no clock.
+// Package nodeview stores the last known state of one lock or semaphore on each node: which slots are free, and which
+// waiters of other Lockers are queued (R13, R14, R15). A lock is treated as a semaphore whose only slot is 0. The
+// package does no I/O and reads no clock.
 //
-// A [View] describes one node. It is replaced by each reply to a poll, and amended by the offers that
-// arrive between polls. An offer is a node's message that a slot is free and that it is the turn
-// of a certain queue entry to take it. [Views] answers questions about a majority of the nodes.
+// A [View] describes one node. Each poll reply replaces it, and offers update it between polls. An offer is a node's
+// message that a slot is free and that a particular queue entry is next. [Views] answers queries about a majority of
+// the nodes.
 //
-// A view can be out of date. Acting on a stale view costs a lost round but cannot break mutual
-// exclusion, because the nodes vote on every round.
+// Acting on a stale view costs a failed round but cannot break mutual exclusion, because the nodes vote on every round.
 package nodeview
 
 import (

@@ -1,10 +1,10 @@
 // Package slotlist combines the lists of free semaphore slots that the nodes report (R15). It does
 // no I/O.
 //
-// Each node lists its free slots in ascending order, at most protocol.MaxFreeSlotsListed of them per reply. Such a
-// list is called a page. A permit that was won on a bare majority leaves its slot free on the other
-// nodes, so after many races a page may be full of slots that are not free on any majority. [Free]
-// finds the usable slots in the nodes' pages, and [NextPage] says where to continue the search.
+// Each node lists its free slots in ascending order, in pages of at most protocol.MaxFreeSlotsListed, one page per
+// reply. A permit that was acquired on a bare majority leaves its slot free on the other nodes, so after many races a
+// page may contain only slots that are not free on a majority. [Free] finds the usable slots in the nodes' pages, and
+// [NextPage] returns where to continue the search.
 package slotlist
 
 import (

@@ -1,5 +1,5 @@
-// Package timerheap provides timers for code that may not read a clock. The owner of a [Heap] asks
-// for the earliest deadline, waits for that time by its own means, and then calls [Heap.FireDue].
+// Package timerheap provides timers for code that must not read a clock. The owner of a [Heap] queries the earliest
+// deadline, waits until then, and calls [Heap.FireDue].
 package timerheap
 
 import (

@@ -1,11 +1,11 @@
-// Package polladapter lets calls wait in the queues of a [node.Listener] that lacks the operation Poll (R13, R14).
+// Package polladapter supports waiting on a [node.Listener] that does not implement the Poll operation (R13, R14).
 //
-// Such a node has an older interface, with one request per waiter: Enter and Leave for a lock, Slots and LeaveSlots
-// for a semaphore. The adapter sends those in place of a poll, and joins their replies into the reply to that poll
-// (poll.go). So the layers above have only one way of waiting.
+// Such a node has an older interface, with one request per waiter: Enter and Leave for a lock, Slots and LeaveSlots for
+// a semaphore. The adapter translates a poll into these requests, and merges their replies into one poll reply
+// (poll.go), so the layers above need only one implementation of waiting.
 //
-// The node may also ignore the fields of a request that came with Poll, and the field Held of a Leave. That limits
-// handoffs: see [canHandOver] and [AnyLacksPoll].
+// The node may also ignore the request fields that were introduced with Poll, and the Held field of a Leave. This
+// restricts handoffs: see [canHandOver] and [AnyLacksPoll].
 package polladapter
 
 import (

@@ -96,7 +96,7 @@ func (a *adapter) probeQueue(poll protocol.Poll, result protocol.PollReply, done
 	probe.Ticket = result.Now + uint64(probeTicketDelay.Microseconds())
 	probe.Live = time.Millisecond
 	a.Listener.Send(enterRequest(poll, probe), func(reply node.Reply) {
-		// A node may go on naming an entry that has lapsed.
+		// A node may keep reporting an entry that has expired.
 		a.Listener.Send(leaveRequest(poll, probe), func(node.Reply) {})
 		if reply.First {
 			result.OtherEntries = nil

@@ -1,7 +1,7 @@
-// Package neweroptions reads and sets the options that go-redis has gained since the version in go.mod.
+// Package neweroptions reads and sets options that were added to go-redis after the version in go.mod.
 //
-// A program chooses its own go-redis, so the library cannot name these fields, and finds them by reflection. Where a
-// field is missing, so is the feature that it controls, and there is nothing to do.
+// The application chooses the go-redis version, so the library cannot refer to these fields directly and uses
+// reflection. If a field is missing, so is the feature that it controls, and no action is needed.
 package neweroptions
 
 import (

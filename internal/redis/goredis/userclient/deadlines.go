@@ -39,7 +39,8 @@ func newPipedConn(inner net.Conn) pipedConn {
 	return pipedConn{Conn: near, inner: inner}
 }
 
-// Write returns only when the connection has taken the bytes, because a program may exit once a release is written.
+// Write returns only when the connection has taken the bytes, because an application may exit once a release is
+// written.
 func (c pipedConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	if err == nil {

@@ -12,9 +12,9 @@ const maxUnwrapDepth = 32
 // autoPipeliner is the [TypeName] of the wrapper that go-redis has had since 9.22.
 const autoPipeliner = "AutoPipeliner"
 
-// Unwrap returns the innermost go-redis client inside client. It looks through a redis.AutoPipeliner and through
-// the program's own wrapper structs, at any depth. In a struct it follows the embedded client, or else the only
-// field that holds a client. If there is nothing to follow, it returns client itself.
+// Unwrap returns the innermost go-redis client inside client. It looks through a redis.AutoPipeliner and through the
+// application's own wrapper structs, at any depth. In a struct it follows the embedded client, or else the only field
+// that holds a client. If there is nothing to follow, it returns client itself.
 func Unwrap(client redis.UniversalClient) redis.UniversalClient {
 	for range maxUnwrapDepth {
 		inner := innerClientOf(client)

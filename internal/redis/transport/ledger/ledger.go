@@ -6,7 +6,8 @@
 // answered. See [Ledger.Track], [Ledger.Untrack] and [Ledger.Unanswered].
 //
 // A pending release must be retried, because it failed or because an unconfirmed acquire may arrive after it. The
-// caller reports each attempt to [Ledger.Failed] or [Ledger.Answered], and gets the retries from [Ledger.StartDue].
+// caller reports each attempt to [Ledger.Failed] or [Ledger.Answered], and gets the retries from [Ledger.StartDue]. A
+// release is abandoned if it will not be retried although the key may still exist.
 //
 // A recent release has succeeded, but a failover may undo it. See [Ledger.Remember] and [Ledger.Review].
 //

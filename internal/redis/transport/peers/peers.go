@@ -1,9 +1,9 @@
-// Package peers holds what the nodes of one client share with each other.
+// Package peers holds the state that the nodes of one client share.
 //
-// A [Group] makes sure that no server votes as two nodes (R8). A server may be listed twice, or a
-// host name may come to lead to another node's server. Therefore every connection that carries votes
-// must first bind its server to its node. An [EpochView] collects what the nodes report about their
-// epochs, from which an empty node gets its MaxTTL (R9).
+// A [Group] ensures that no server votes as two nodes (R8). A server may be listed twice, or a host name may later
+// resolve to another node's server, so every connection that carries votes must first bind its server to its node. An
+// [EpochView] collects the epochs (membership records) that the nodes report, from which an empty node gets its MaxTTL
+// (R9).
 package peers
 
 import (
@@ -20,7 +20,7 @@ type Member struct {
 	Name string
 	// Timeout is the node timeout.
 	Timeout time.Duration
-	// MaxProbeDelay is the node's longest pause between two tries to reconnect after a failed handshake.
+	// MaxProbeDelay is the node's longest pause between two attempts to reconnect after a failed handshake.
 	MaxProbeDelay time.Duration
 	// OnContested is called in a new goroutine when another node connects to the server that belongs to this
 	// node.

@@ -28,8 +28,8 @@ func (s *Server) CanGuard(ctx context.Context) error {
 // Connect makes a connection and performs the handshake. onReply, if set, is called after each round trip of the
 // handshake, so that the caller can restart its timeout.
 //
-// The client's pool may hand out idle connections that the server has closed; go-redis cannot check them under
-// TLS. The program's pool may also have some to a demoted master. Each failed handshake removes at least one from the pool,
+// The client's pool may hand out idle connections that the server has closed; go-redis cannot check them under TLS. The
+// application's pool may also have some to a demoted master. Each failed handshake removes at least one from the pool,
 // so Connect tries again.
 func (s *Server) Connect(ctx context.Context, onReply func()) (*Conn, error) {
 	for tries := 1; ; tries++ {
@@ -45,8 +45,8 @@ func (s *Server) Connect(ctx context.Context, onReply func()) (*Conn, error) {
 	}
 }
 
-// mayDrainPool reports whether the node may close connections of the program's pool now, to leave a demoted master. After a
-// while it does so only at intervals, because the address may stay a replica from which the program reads.
+// mayDrainPool reports whether the node may close connections of the application's pool now, to leave a demoted master.
+// After a while it does so only at intervals, because the address may stay a replica from which the application reads.
 func (s *Server) mayDrainPool() bool {
 	const interval = 30 * time.Second
 	s.mu.Lock()

@@ -22,8 +22,8 @@ var errHasReplicas = errors.New("the master has replicas but is not accessed thr
 	"connect through the Sentinels instead (redis+sentinel://HOST:26379/NAME, or redis.NewFailoverClient), " +
 	"or use masters without replicas")
 
-// endpoint lets a node follow a failover behind a plain address, such as a Kubernetes Service or the primary
-// endpoint of a rented service.
+// endpoint lets a node follow a failover behind a plain address, such as a Kubernetes Service or the primary endpoint
+// of a managed service.
 //
 // Such an endpoint sends new connections to the promoted replica, but leaves the open ones with the old master. After
 // a planned failover that one grants locks for some ten seconds more, and they outlast the quarantine of its successor.

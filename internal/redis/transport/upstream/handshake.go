@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
 )
 
-// handshake prepares a new connection. It makes sure that no other node uses the same server, checks that the
-// server is fit for locks, and starts the server's quarantine if it needs one.
+// handshake prepares a new connection. It makes sure that no other node uses the same server, checks that the server is
+// suitable for locks, and starts the server's quarantine if it needs one.
 func (s *Server) handshake(ctx context.Context, conn *Conn) error {
 	server, err := s.describeServer(ctx, conn)
 	if err != nil && !s.everReplied.Load() {
@@ -72,7 +72,7 @@ func (s *Server) handshake(ctx context.Context, conn *Conn) error {
 
 // checkRole returns an error unless the server is a master that has all keys of the node.
 func (s *Server) checkRole(ctx context.Context, conn *Conn, server servercheck.Description) error {
-	// The address of a rented cluster may lead to a replica. On a node that has worked, that is a failover.
+	// The address of a managed cluster may lead to a replica. On a node that has worked, that is a failover.
 	startsAtReplica := !server.IsMaster && !s.everWorked.Load()
 	switch {
 	case server.IsMiniredis:

@@ -17,8 +17,8 @@ type connectResult struct {
 // afterwards.
 //
 // The answer may never come, as when a proxy has lost its backend or a master is paused for its failover. Held locks
-// would expire during that wait. So further handshakes, the hedges, begin beside the first, and the first result
-// counts.
+// would expire during that wait. Additional handshakes, called hedges, therefore run concurrently with the first, and
+// the earliest result is used.
 func (s *Server) ConnectWithHedges(ctx context.Context, onReply func()) (*Conn, error) {
 	results := make(chan connectResult)
 	decided := make(chan struct{})

@@ -1,11 +1,11 @@
 package upstream
 
-// This file has what a node does about the hooks of the program's client.
+// This file has what a node does about the hooks of the application's client.
 //
-// go-redis has no option for a key prefix, so programs add a hook for that. It sees only the keys that a command
-// declares, but scripts derive further keys, and name keys in their results and messages. So the first handshake finds the
-// prefix, and the node makes it a part of its namespace. Commands are encoded with the keys that the server is to get, and
-// lose the prefix just before the hook adds it.
+// go-redis has no option for a key prefix, so applications add a hook for that. It sees only the keys that a command
+// declares, but scripts derive further keys, and name keys in their results and messages. So the first handshake finds
+// the prefix, and the node makes it a part of its namespace. Commands are encoded with the keys that the server is to
+// get, and lose the prefix just before the hook adds it.
 
 import (
 	"context"

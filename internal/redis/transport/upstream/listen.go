@@ -77,8 +77,8 @@ func (l *listener) subscribe(ctx context.Context) (worked bool) {
 	stopWatchingServer := context.AfterFunc(s.untilServerChanges, s.cancel)
 	defer stopWatchingServer()
 
-	// A subscription ends after two such silences. It must outlast a stall as requests do, because the server may hand a
-	// key over as soon as it goes on.
+	// A subscription ends after two such silences. It must outlast a stall as requests do, because the server may hand
+	// off a key as soon as it resumes.
 	maxSilence := max(l.options.Timeout, l.options.StallTimeout/2, minSubscriptionSilence)
 	// If a handshake finds the prefix of a hook only later, the Echo misses this channel and ends the subscription.
 	channel := l.space().Qualify(keyspace.Channel(l.lockerID))

@@ -47,8 +47,8 @@ func (f *Facts) describeServer(ctx context.Context, conn driver.Conn) (serverche
 	return server, err
 }
 
-// adaptToProxy takes the error of a handshake. If best effort allows it, the node goes on without handshakes where a proxy
-// closes each connection that has one. adaptToProxy reports whether it has made that change.
+// adaptToProxy takes the error of a handshake. If best effort allows it, the node continues without handshakes where a
+// proxy closes each connection that has one. adaptToProxy reports whether it has made that change.
 func (f *Facts) adaptToProxy(err error) bool {
 	if err != servercheck.ErrClosesOnInfo || !f.options.BestEffort {
 		return false

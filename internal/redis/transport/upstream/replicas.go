@@ -63,7 +63,7 @@ func (s *sentinel) reconnectIfReplicasLeftLocked(replyErr error, now time.Time) 
 }
 
 // awaitAcknowledgement prolongs a handshake until a replica has confirmed a master that no client has used for a time.
-// Otherwise the first TryLock of a program would fail. If none does, the handshake succeeds all the same.
+// Otherwise the first TryLock of an application would fail. If none does, the handshake succeeds all the same.
 func (s *sentinel) awaitAcknowledgement(ctx context.Context, conn *Conn) error {
 	if conn.abstention != nodeerror.ErrReplicaUnconfirmed {
 		return nil

@@ -44,9 +44,9 @@ end
 local old_sentinel = read_sentinel_record('%x+')
 identify(KEYS[2], identity, ARGV[5])
 if reason == 'new' or reason == 'evicted' then
-  -- If MaxTTL was lowered and all nodes have lost their data, only clients remember the longer locks. A
-  -- node that has evicted other keys still has that TTL in its record, and must not renew it from what it
-  -- has told the client. Otherwise the record would never end while the node goes on evicting.
+  -- If MaxTTL was lowered and all nodes have lost their data, only clients remember the longer locks. A node that has
+  -- evicted other keys still has that TTL in its record, and must not renew it from what it has told the client.
+  -- Otherwise the record would never end while the node keeps evicting.
   if tonumber(ARGV[8]) > longest_unlisted_ttl(max_ttl) and (reason == 'new' or not redis.call('ZSCORE', ttls_key, ARGV[8])) then
     record_ttl_in_use(ARGV[8], ARGV[7])
   end

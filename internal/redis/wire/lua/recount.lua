@@ -1,5 +1,5 @@
--- This script makes a master behind Sentinel expect only the replicas that it has now, because an operator
--- says that the others are gone for good (R9).
+-- This script makes a master behind Sentinel expect only the replicas that it has now, because an operator says that
+-- the others have been removed permanently (R9).
 --
 -- KEYS[1]     the epoch, which only tells a cluster or a proxy where the script belongs
 -- Result      {the number of replicas that the master has expected, the number that it expects now}

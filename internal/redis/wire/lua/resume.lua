@@ -41,8 +41,7 @@ if tonumber(ARGV[2]) > max_ttl then
   end
 end
 if holds_old then
-  -- The record of the replacement lives as long as the old value would, or for a TTL if that is for
-  -- ever.
+  -- The record of the replacement lives as long as the old value would, or for a TTL if the old value never expires.
   local left = is_reader(old) and reader_time_left(key, old) or redis.call('PTTL', key)
   redis.pcall('SET', replacement_key(key, old), value, 'PX', left < 0 and ARGV[2] or math.max(1, left))
 end

@@ -1,7 +1,6 @@
--- This script makes the epoch of a hash slot invalid while the slot is being moved (R18). If the move is
--- called off, the slot stays on a master that has given some of its locks away. With an invalid epoch it
--- sits out a quarantine then. The script touches no other key, because a key that is missing from a
--- moving slot makes a script fail.
+-- This script makes the epoch of a hash slot invalid while the slot is being moved (R18). If the move is called off,
+-- the slot stays on a master that has given some of its locks away. The invalid epoch then puts the node in quarantine.
+-- The script touches no other key, because a key that is missing from a moving slot makes a script fail.
 --
 -- KEYS[1]     the epoch
 -- Result      1

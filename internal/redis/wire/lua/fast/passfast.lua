@@ -9,8 +9,8 @@
 --   - No member of the queue has lapsed.
 -- TestFastPathsOfQueues checks that the script does the same without this function.
 
--- find_rival_fast returns the ticket of the first waiter that is not of this Locker, as text, or '0'. A watcher is
--- no rival. page has the first two entries of the queue.
+-- find_rival_fast returns the ticket of the first waiter that is not of this Locker, as text, or '0'. Watchers are
+-- skipped. page has the first two entries of the queue.
 local function find_rival_fast(queue, locker, page)
   local skipped, page_size = 0, 2
   while true do

@@ -1,4 +1,5 @@
--- Scripts that set or extend long locks, or report on them, include this file (R19).
+-- Scripts that set or extend long locks, or report on them, include this file (R19). A note is a record of a long
+-- lock's TTL among the node's TTLs in use. Unlike the list entry, it remains after the lock is released.
 
 -- list_exists returns false if the node has no long lock, as is usual.
 local function list_exists()

@@ -11,7 +11,8 @@ local function record_evictions(eviction, is_reason)
     redis.call('DEL', namespace .. '${evictions_key}')
     return
   end
-  -- A node that was vouched for has had no quarantine. It gets the member too, since evicted_since_epoch looks for it.
+  -- A node that was admitted by a Vouch request has had no quarantine. It gets the member too, since
+  -- evicted_since_epoch looks for it.
   redis.call('ZADD', namespace .. '${counters_key}', 'NX', '-1', '${quarantine_start}')
   redis.call('SET', namespace .. '${evictions_key}', count .. '|counters' .. (is_reason and '|evicted' or ''))
 end

@@ -1,7 +1,7 @@
--- The script that extends locks includes this file (R12). Each try for a held lock has the key
--- for a round trip on a node that lacks the lock, and frequent tries leave no gap for the repair. So a
--- repair that finds the key taken leaves a member in the key's queue, which keeps newcomers out until
--- the repair is repeated. It lapses as an agent does; see queue.lua.
+-- The script that extends locks includes this file (R12). On a node that lacks a held lock, each competing attempt
+-- occupies the key for a round trip, and frequent attempts leave no gap for the repair. So a repair that finds the key
+-- taken leaves a member in the key's queue, which keeps newcomers out until the repair is repeated. It lapses as an
+-- agent does; see queue.lua.
 
 local repair_member = '@repair'
 -- repair_wait is how long the member lasts, in ms. It covers the holder's pause and a round trip.

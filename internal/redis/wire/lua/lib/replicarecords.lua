@@ -6,7 +6,7 @@ local follow_key = namespace .. '${follow_key}'
 
 -- read_sentinel_record returns the Sentinel record of the data with this identity as a table, or nil:
 --   replicas  the number of replicas that the master expects
---   lag       the longest time for which any client may go on using the master after its replicas have left
+--   lag       the longest time for which any client may keep using the master after its replicas have left
 --
 -- The record takes the place of the identity record, as identity|replicas|lag. Older clients read and write
 -- it too, with a longer lag. identity may be a pattern.
