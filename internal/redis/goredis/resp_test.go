@@ -73,7 +73,7 @@ func TestMalformedRepliesAreRefused(t *testing.T) {
 		"too long a line":     "+" + strings.Repeat("x", 2*maxLineLength),
 		"too long a string":   fmt.Sprintf("$%d\r\n", maxStringLength+1),
 		"too long a list":     fmt.Sprintf("*%d\r\n", maxListLength+1),
-		"too long a map":      fmt.Sprintf("%%%d\r\n", math.MaxInt64),
+		"too long a map":      fmt.Sprintf("%%%d\r\n", int64(math.MaxInt64)),
 		"too deep a nesting":  strings.Repeat("*1\r\n", maxListDepth+1),
 		"a null map":          "%-1\r\n",
 		"a null text":         "=-1\r\n",

@@ -24,7 +24,7 @@ func inLine(entries ...string) (commands []string) {
 	for i, entry := range entries {
 		_, value, _ := strings.Cut(entry, "|")
 		agent := fmt.Sprintf("@%s#%d", protocol.LockerIDOf(value), protocol.SlotCount(value))
-		commands = append(commands, fmt.Sprintf("ZADD $queue %d %s -9e12 !%[2]s -9e12 %s", ownTicket+i, entry, agent))
+		commands = append(commands, fmt.Sprintf("ZADD $queue %d %s -9e12 !%[2]s -9e12 %s", ownTicket+int64(i), entry, agent))
 	}
 	return commands
 }
