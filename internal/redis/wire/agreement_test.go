@@ -11,26 +11,20 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 )
-
-func want(t *testing.T, what string, got, expected any) {
-	t.Helper()
-	if got != expected {
-		t.Errorf("%s: got %v, want %v", what, got, expected)
-	}
-}
 
 // evalFunc runs a script with the arguments of EVAL, and returns its result.
 type evalFunc func(args ...any) any
 
-// onBothServers runs a test on an embedded server and on a real one.
-func onBothServers(t *testing.T, test func(*testing.T, evalFunc)) {
+// onEmbeddedAndRealServer runs a test on an embedded server and on a real one.
+func onEmbeddedAndRealServer(t *testing.T, test func(*testing.T, evalFunc)) {
 	run := func(t *testing.T, kind redlocktest.Option) {
 		client := redlocktest.New(t, 1, kind).Node(0).Client()
 		test(t, func(args ...any) any {
 			result, err := client.Do(t.Context(), append([]any{"EVAL"}, args...)...).Result()
-			want(t, "error of the script", err, nil)
+			require.Equal(t, "error of the script", err, nil)
 			return result
 		})
 	}
@@ -41,37 +35,38 @@ func onBothServers(t *testing.T, test func(*testing.T, evalFunc)) {
 	})
 }
 
-// The marks of a waiter read the same in Go and in the scripts, whatever text its holder gives.
+// Go and Lua must parse the same slot count and multi-lock size from a waiter's value, whatever metadata the value
+// contains. The expected value is "slotCount setSize".
 func TestMarksOfWaiters(t *testing.T) {
 	t.Parallel()
-	onBothServers(t, func(t *testing.T, eval evalFunc) {
+	onEmbeddedAndRealServer(t, func(t *testing.T, eval evalFunc) {
 		for _, value := range []string{"v-_", "v~", "v:", "v:#7*8|", "v:a:b"} {
 			for marked, marks := range map[string]string{
 				value: "0 0", protocol.WithSlotCount(value, 10_000): "10000 0", protocol.WithSetSize(value, 1): "0 1", protocol.WithSetSize(protocol.WithSlotCount(value, 3), 2): "3 2",
 			} {
-				want(t, marked+" in Go", fmt.Sprint(protocol.SlotCount(marked), protocol.SetSize(marked)), marks)
+				require.Equal(t, marked+" in Go", fmt.Sprint(protocol.SlotCount(marked), protocol.SetSize(marked)), marks)
 				script := wire.QueueLua + "return (slot_count_of(ARGV[1]) or 0) .. ' ' .. (set_size(ARGV[1]) or 0)"
-				want(t, marked+" in Lua", eval(script, 0, protocol.WaiterName(marked, time.Second)), any(marks))
+				require.Equal(t, marked+" in Lua", eval(script, 0, protocol.WaiterName(marked, time.Second)), any(marks))
 			}
 		}
 	})
 }
 
-// The Fair mark reads the same in Go and in the scripts. It leaves the slot count as it is, also for the pattern
-// with which the oldest clients read that.
+// Go and Lua must agree on the Fair mark. The mark must not change the parsed slot count, even with the pattern that
+// the oldest clients use. The expected value is "slotCount isFair".
 func TestFairMark(t *testing.T) {
 	t.Parallel()
-	onBothServers(t, func(t *testing.T, eval evalFunc) {
+	onEmbeddedAndRealServer(t, func(t *testing.T, eval evalFunc) {
 		for _, value := range []string{"v-_", "v:#07"} {
 			plain := protocol.WithSlotCount(value, 10)
 			for marked, marks := range map[string]string{plain: "10 false", protocol.WithFairMark(plain): "10 true"} {
-				want(t, marked+" in Go", fmt.Sprint(protocol.SlotCount(marked), protocol.HasFairMark(marked)), marks)
+				require.Equal(t, marked+" in Go", fmt.Sprint(protocol.SlotCount(marked), protocol.HasFairMark(marked)), marks)
 				script := wire.QueueLua + "return slot_count_of(ARGV[1]) .. ' ' .. tostring(has_fair_mark(ARGV[1]))"
-				want(t, marked+" in Lua", eval(script, 0, protocol.WaiterName(marked, time.Second)), any(marks))
+				require.Equal(t, marked+" in Lua", eval(script, 0, protocol.WaiterName(marked, time.Second)), any(marks))
 			}
 		}
 		entry := protocol.WaiterName(protocol.WithFairMark(protocol.WithSlotCount("v-_", 10)), time.Second)
-		want(t, entry+" for the oldest clients", eval("return tonumber(string.match(ARGV[1], '^%d+|[%w_-]+#(%d+)$'))", 0, entry), any(int64(10)))
+		require.Equal(t, entry+" for the oldest clients", eval("return tonumber(string.match(ARGV[1], '^%d+|[%w_-]+#(%d+)$'))", 0, entry), any(int64(10)))
 	})
 }
 
@@ -83,20 +78,20 @@ func TestQueueKey(t *testing.T) {
 		"{}:permit:1", "{}{s}:permit:1", "a{s}b:permit:permit:0", "}{s}:permit:1", "{s:permit:1", "{s}\n:permit:1", "{s}permit:1",
 		"{s}:permit:1}", "{{}", "{}}", "}{", "{}{", "{}{}",
 	}
-	onBothServers(t, func(t *testing.T, eval evalFunc) {
+	onEmbeddedAndRealServer(t, func(t *testing.T, eval evalFunc) {
 		for _, key := range keys {
-			want(t, key, eval(wire.KeyNamesLua+"return queue_key(KEYS[1])", 1, key), any(keyspace.Queue(key)))
-			want(t, key, eval(wire.ReadersLua+"return readers_key(KEYS[1])", 1, key), any(keyspace.Readers(key)))
+			require.Equal(t, key, eval(wire.KeyNamesLua+"return queue_key(KEYS[1])", 1, key), any(keyspace.Queue(key)))
+			require.Equal(t, key, eval(wire.ReadersLua+"return readers_key(KEYS[1])", 1, key), any(keyspace.Readers(key)))
 		}
 	})
 }
 
-// A search that began anew at each brace would block the server for minutes, and so time out.
+// A quadratic search that restarted at each brace would block the server for minutes, and the test would time out.
 func TestKeyOfManyBraces(t *testing.T) {
 	t.Parallel()
 	key := strings.Repeat("{", 256<<10)
-	onBothServers(t, func(t *testing.T, eval evalFunc) {
-		want(t, "queue", eval(wire.KeyNamesLua+"return queue_key(KEYS[1])", 1, key) == keyspace.Queue(key), true)
-		want(t, "readers", eval(wire.ReadersLua+"return readers_key(KEYS[1])", 1, key) == keyspace.Readers(key), true)
+	onEmbeddedAndRealServer(t, func(t *testing.T, eval evalFunc) {
+		require.Equal(t, "queue", eval(wire.KeyNamesLua+"return queue_key(KEYS[1])", 1, key) == keyspace.Queue(key), true)
+		require.Equal(t, "readers", eval(wire.ReadersLua+"return readers_key(KEYS[1])", 1, key) == keyspace.Readers(key), true)
 	})
 }

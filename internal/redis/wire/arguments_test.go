@@ -14,21 +14,26 @@ import (
 
 const second, minute, hour = time.Second, time.Minute, time.Hour
 
-// sentSettings says which settings of the client a script judges by.
+// sentSettings lists which client settings are sent to a script.
 type sentSettings struct{ layout, eviction, lag, fencing bool }
 
-// fullRequests has a request of each operation, with a value of its own in every field that goes to the node.
+var (
+	allSettings = sentSettings{layout: true, eviction: true, lag: true, fencing: true}
+	allButLag   = sentSettings{layout: true, eviction: true, fencing: true}
+)
+
+// fullRequests lists requests whose transmitted fields have distinguishable values, and the settings sent with each.
 var fullRequests = []struct {
 	typed interface{ Request() protocol.Request }
 	sends sentSettings
 }{
-	{protocol.Acquire{Key: "k", Value: "v", TTL: second, ProposedToken: 7, Standing: protocol.InTurn}, sentSettings{true, true, false, true}},
-	{protocol.AcquireAll{Entries: []protocol.Entry{{Key: "a", Value: "v"}}, TTL: second, ProposedToken: 7}, sentSettings{true, true, false, true}},
-	{protocol.Extend{Key: "k", Value: "v", TTL: second, Token: 7, Repair: true, Check: true}, sentSettings{true, true, true, true}},
-	{protocol.Resume{Key: "k", Value: "v", TTL: second, ProposedToken: 7, OldValue: "o"}, sentSettings{true, true, false, true}},
+	{protocol.Acquire{Key: "k", Value: "v", TTL: second, ProposedToken: 7, Standing: protocol.InTurn}, allButLag},
+	{protocol.AcquireAll{Entries: []protocol.Entry{{Key: "a", Value: "v"}}, TTL: second, ProposedToken: 7}, allButLag},
+	{protocol.Extend{Key: "k", Value: "v", TTL: second, Token: 7, Repair: true, Check: true}, allSettings},
+	{protocol.Resume{Key: "k", Value: "v", TTL: second, ProposedToken: 7, OldValue: "o"}, allButLag},
 	{protocol.Fence{Key: "k", Value: "v", Token: 7}, sentSettings{layout: true, lag: true}},
-	{protocol.Poll{Key: "k", LockerID: "id", SlotCount: 200, FirstSlot: 3, WakeOthers: true, Announce: protocol.MessageIdle}, sentSettings{true, true, false, true}},
-	{protocol.Pass{Key: "k", Value: "v", Successor: "1|w", ProposedToken: 7, Suffix: "s", SlotCount: 3}, sentSettings{true, true, false, true}},
+	{protocol.Poll{Key: "k", LockerID: "id", SlotCount: 200, FirstSlot: 3, WakeOthers: true, Announce: protocol.MessageIdle}, allButLag},
+	{protocol.Pass{Key: "k", Value: "v", Successor: "1|w", ProposedToken: 7, Suffix: "s", SlotCount: 3}, allButLag},
 	{protocol.Slots{Family: "k", Value: "v", TTL: second, Ticket: 7, EntryLifetime: minute, SlotCount: 200, FirstSlot: 3}, sentSettings{}},
 	{protocol.Mark{}, sentSettings{layout: true, eviction: true}},
 	{protocol.Settle{
@@ -60,14 +65,15 @@ func TestEveryFieldOfARequestReachesTheNode(t *testing.T) {
 				t.Errorf("%#v arrives as %+v", c.typed, command.Requests)
 			}
 			require.Equal(t, "namespace", command.Rules.Namespace, namespace)
-			require.Equal(t, fmt.Sprint(command.Op, " tells the layout"), protocol.LayoutOf(&command.Rules) == protocol.LayoutOf(&rules), c.sends.layout)
-			require.Equal(t, fmt.Sprint(command.Op, " tells the lag"), command.Rules.Lag == second, c.sends.lag)
+			require.Equal(t, fmt.Sprint(command.Op, " sends the layout"), protocol.LayoutOf(&command.Rules) == protocol.LayoutOf(&rules), c.sends.layout)
+			require.Equal(t, fmt.Sprint(command.Op, " sends the lag"), command.Rules.Lag == second, c.sends.lag)
 		}
 	}
 }
 
-// One Encoder serves all settings here, as that of a node does when they change.
-func TestEachScriptGetsTheCurrentSettingsThatItJudgesBy(t *testing.T) {
+// A setting counts as sent if changing it changes the command. The test reuses one Encoder, as a node does when its
+// settings change.
+func TestEachScriptReceivesTheCurrentSettingsThatItNeeds(t *testing.T) {
 	t.Parallel()
 	var encoder Encoder
 	for _, c := range fullRequests {
@@ -93,7 +99,7 @@ func TestEachScriptGetsTheCurrentSettingsThatItJudgesBy(t *testing.T) {
 	}
 }
 
-func TestTheUsualCommandsAllocateOnlyTheirOwnList(t *testing.T) {
+func TestCommonCommandsAllocateOnce(t *testing.T) {
 	rules := protocol.Rules{Guard: true, Fencing: true, N: 5}
 	var encoder Encoder
 	for _, req := range []protocol.Request{
@@ -133,7 +139,7 @@ func TestOnlyRequestsThatAgreeInTheSharedArgumentsShareACommand(t *testing.T) {
 	}
 }
 
-func TestOtherCommandsAreNotTakenForThoseOfAnOperation(t *testing.T) {
+func TestForeignAndMalformedCommandsAreNotParsed(t *testing.T) {
 	t.Parallel()
 	source, hash := ScriptOf(protocol.OpRelease)
 	_, hashInShop := ScriptWith(protocol.OpRelease, &protocol.Rules{Namespace: "shop:"})
@@ -146,7 +152,7 @@ func TestOtherCommandsAreNotTakenForThoseOfAnOperation(t *testing.T) {
 		"too few arguments":      {"evalsha", hashOfFence, 1, "k", "v", ""},
 		"no namespace":           {"evalsha", hashInShop, 0},
 		"a hash without keys":    {"evalsha", hash, 0},
-		"a key that is left out": {"eval", source, 1},
+		"a key that is omitted":  {"eval", source, 1},
 		"an argument but no key": {"eval", source, 0, "v"},
 	} {
 		_, isCommand := ParseCommand(words)
@@ -155,13 +161,13 @@ func TestOtherCommandsAreNotTakenForThoseOfAnOperation(t *testing.T) {
 	}
 }
 
-func TestABundleReadsAsItsRenewals(t *testing.T) {
+func TestExtendManyParsesAsIndividualRenewals(t *testing.T) {
 	t.Parallel()
 	for _, repair := range []bool{false, true} {
 		for _, otherTTL := range []time.Duration{second, minute} {
 			extends := []protocol.Extend{{Key: "a", Value: "v", TTL: second}, {Key: "b", Value: "w", TTL: otherTTL}}
 			bundle := protocol.ExtendMany{Repair: repair}
-			var wanted []protocol.Request
+			var want []protocol.Request
 			for _, extend := range extends {
 				extend.Token = 7
 				bundle.Extends = append(bundle.Extends, new(extend.Request()))
@@ -169,19 +175,19 @@ func TestABundleReadsAsItsRenewals(t *testing.T) {
 				if !repair {
 					extend.Token = 0
 				}
-				wanted = append(wanted, extend.Request())
+				want = append(want, extend.Request())
 			}
 			command, _ := ParseCommand(encode(protocol.Rules{Fencing: true}, []protocol.Request{bundle.Request()}, false))
-			require.Equal(t, "renewals", fmt.Sprint(command.Requests), fmt.Sprint(wanted))
+			require.Equal(t, "renewals", fmt.Sprint(command.Requests), fmt.Sprint(want))
 		}
 	}
 }
 
-func TestAVoteIsAskedForAsTheGuardOfTheClientWould(t *testing.T) {
+func TestAskVoteUsesTheGuardOfTheClient(t *testing.T) {
 	t.Parallel()
 	for _, witness := range []bool{false, true} {
 		command := AskVote(&protocol.Rules{Guard: true, Witness: witness, N: 3, Namespace: "shop:"}, MayEvict)
 		require.Equal(t, "keys and arguments", fmt.Sprintln(command[2:]...), "1 shop:redlock:epoch 3 may shop: \n")
-		require.Equal(t, "it has the witness", strings.Contains(command[1].(string), loadLuaFiles("readonlywitness")), witness)
+		require.Equal(t, "the script includes the witness check", strings.Contains(command[1].(string), loadLuaFiles("readonlywitness")), witness)
 	}
 }

@@ -5,10 +5,11 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// recordingServerLua stands in for a server that reports the Valkey version in ARGV[1], if any. It notes each
-// command, and finds every key but one that is called "denied".
+// recordingServerLua is a stub server that reports the Valkey version in ARGV[1], if any. It records each command.
+// Every key exists, but a command whose first key is "denied" fails.
 const recordingServerLua = `
 local commands = {}
 local function record(...)
@@ -21,14 +22,15 @@ end
 local redis = {call = record, pcall = record, VALKEY_VERSION_NUM = tonumber(table.remove(ARGV, 1))}
 `
 
-// The cluster tests of package acceptance show the fault that this avoids, if they run on Valkey 9.1.
+// On Valkey 9, scripts must split multi-key commands that may span hash slots. The expected value is "commands sent ->
+// reply". The cluster tests in package acceptance cover the underlying failure when they run on Valkey 9.1.
 func TestValkey9GetsNoCommandAcrossHashSlots(t *testing.T) {
 	t.Parallel()
 	const valkey8, valkey9 = 0x080101, 0x090102
 	script := recordingServerLua + wire.CrossSlotLua + `
 		local reply = redis.pcall(unpack(ARGV))
 		return table.concat(commands, ', ') .. ' -> ' .. (type(reply) == 'table' and reply.err or reply)`
-	onBothServers(t, func(t *testing.T, eval evalFunc) {
+	onEmbeddedAndRealServer(t, func(t *testing.T, eval evalFunc) {
 		for _, c := range []struct {
 			args []any
 			want string
@@ -43,7 +45,7 @@ func TestValkey9GetsNoCommandAcrossHashSlots(t *testing.T) {
 			{[]any{valkey9, "EXISTS", "a", "denied", "b"}, "EXISTS a, EXISTS denied -> denied"},
 			{[]any{valkey9, "SET", "a", "b"}, "SET a b -> 2"},
 		} {
-			want(t, fmt.Sprint(c.args), eval(append([]any{script, 0}, c.args...)...), c.want)
+			require.Equal(t, fmt.Sprint(c.args), eval(append([]any{script, 0}, c.args...)...), any(c.want))
 		}
 	})
 }

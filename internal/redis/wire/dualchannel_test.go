@@ -10,76 +10,78 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // attachRDBChannel connects an RDB channel. It never goes online, so it shows no lag even if it is partitioned.
 func (m *master) attachRDBChannel(address string) {
-	m.attach(address, time.Hour).fields = ",type=rdb-channel"
+	m.attach(address, time.Hour).extraInfoFields = ",type=rdb-channel"
 }
 
 func TestRDBChannelAllowsRenewalsOnlyDuringTheLag(t *testing.T) {
 	t.Parallel()
-	old := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	old := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
 	old.detach("a", "b")
-	successor := old.promote()
-	successor.pass(time.Second)
+	successor := old.promoteReplica()
+	successor.advance(time.Second)
 	successor.attachRDBChannel("peer address of a")
-	successor.pass(groupStep)
-	report, _ := wire.ParseVoteReport(successor.run(wire.AskVote(&successor.rules, wire.NoEviction)), &successor.rules)
-	want(t, "replicas reported to operators", report.Replicas, wire.ReplicaCounts{Attached: 1})
-	want(t, "a key that expires within the lag", successor.renew(3*time.Second), nodeerror.ErrRecentlyPromoted)
-	want(t, "a key that outlives the lag", successor.renew(groupTTL), nil)
-	successor.pass(protocol.ReplicaLag + groupStep)
-	want(t, "after the lag", successor.renew(groupTTL), nodeerror.ErrReplicaSyncing)
+	successor.advance(attemptInterval)
+	report, _ := wire.ParseVoteReport(successor.mustEval(wire.AskVote(&successor.rules, wire.NoEviction)), &successor.rules)
+	require.Equal(t, "replicas reported to operators", report.Replicas, wire.ReplicaCounts{Attached: 1})
+	require.Equal(t, "a key that expires within the lag", successor.renewKeyExpiringIn(3*time.Second), nodeerror.ErrRecentlyPromoted)
+	require.Equal(t, "a key that outlives the lag", successor.renewKeyExpiringIn(lockTTL), nil)
+	successor.advance(protocol.ReplicaLag + attemptInterval)
+	require.Equal(t, "after the lag", successor.renewKeyExpiringIn(lockTTL), nodeerror.ErrReplicaSyncing)
 
-	successor.attach("a", time.Second).fields = ",type=main-channel"
-	successor.pass(groupStep)
-	want(t, "once the copy has begun", successor.renew(groupTTL/2), nil)
-	successor.pass(afterAnyQuarantine)
-	want(t, "error at the end", successor.lastErr, nil)
-	want(t, "two holders", successor.hasHadTwoHolders(), false)
+	successor.attach("a", time.Second).extraInfoFields = ",type=main-channel"
+	successor.advance(attemptInterval)
+	require.Equal(t, "once the full sync has begun", successor.renewKeyExpiringIn(lockTTL/2), nil)
+	successor.advance(afterAnyQuarantine)
+	require.Equal(t, "error at the end", successor.lastLockErr, nil)
+	require.Equal(t, "two holders", successor.hasHadTwoHolders(), false)
 }
 
-// No script sees the channel before the partition, so its sync could pass for a replica that has just returned.
+// No script sees the channel before the partition, so its sync could be mistaken for a replica that has just
+// reconnected.
 func TestDeposedMasterWithStaleRDBChannelNeitherGrantsNorRenews(t *testing.T) {
 	t.Parallel()
-	old := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	old := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
 	old.hasClient = false
 	old.attachRDBChannel("a")
-	successor := failOverInSilence(old)
-	old.pass(protocol.ReplicaLag)
+	successor := failOverDuringPartition(old)
+	old.advance(protocol.ReplicaLag)
 	old.hasClient = true
 	for range afterAnyQuarantine / time.Second {
-		old.pass(time.Second)
-		want(t, "the old master renews", old.renew(groupTTL) == nil, false)
+		old.advance(time.Second)
+		require.Equal(t, "the old master renews", old.renewKeyExpiringIn(lockTTL) == nil, false)
 	}
-	want(t, "error on the successor", successor.lastErr, nil)
-	want(t, "two holders", old.hasHadTwoHolders(), false)
+	require.Equal(t, "error on the successor", successor.lastLockErr, nil)
+	require.Equal(t, "two holders", old.hasHadTwoHolders(), false)
 }
 
 // The replica has returned to the old master, which votes until it becomes a replica itself.
 func TestStaleRDBChannelDoesNotShortenTheQuarantine(t *testing.T) {
 	t.Parallel()
-	old := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	old := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
 	old.detach("b")
-	successor := old.promote()
+	successor := old.promoteReplica()
 	successor.attachRDBChannel("a")
-	old.pass(afterAnyQuarantine)
+	old.advance(afterAnyQuarantine)
 	old.hasClient = false
-	successor.attach("the old master", 0)
-	successor.pass(afterAnyQuarantine)
-	want(t, "error at the end", successor.lastErr, nil)
-	want(t, "two holders", successor.hasHadTwoHolders(), false)
+	successor.attach("the old master", instantSync)
+	successor.advance(afterAnyQuarantine)
+	require.Equal(t, "error at the end", successor.lastLockErr, nil)
+	require.Equal(t, "two holders", successor.hasHadTwoHolders(), false)
 }
 
 func TestStaleRDBChannelDoesNotLetAClockStepReviveAReplica(t *testing.T) {
 	t.Parallel()
-	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	m := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
 	m.attachRDBChannel("a")
-	m.pass(time.Second)
-	m.cut("a", "b")
-	m.pass(4 * time.Second)
+	m.advance(time.Second)
+	m.partition("a", "b")
+	m.advance(4 * time.Second)
 	m.now = m.now.Add(-2500 * time.Millisecond)
 	m.tryLock()
-	want(t, "the master grants again", m.lastErr == nil, false)
+	require.Equal(t, "the master grants again", m.lastLockErr == nil, false)
 }

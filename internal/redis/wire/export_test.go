@@ -2,7 +2,7 @@ package wire
 
 import "github.com/quorumlock/redlock/internal/protocol"
 
-// These pieces of scripts are for package wire_test. Tests that start servers must be there, because package
+// These script fragments are exported for package wire_test. Tests that start servers must be in that package, because
 // redlocktest imports this one.
 var (
 	AcquireFastLua = loadLuaFiles("acquirefast")

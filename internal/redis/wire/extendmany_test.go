@@ -8,14 +8,15 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// extendMany returns a request that extends each key of the writer by the TTL with the same index.
+// extendMany returns a request that extends keys[i], held with writerValue, by ttls[i].
 func extendMany(repair bool, keys []string, ttls ...time.Duration) *protocol.Request {
 	many := protocol.ExtendMany{Repair: repair}
 	for i, key := range keys {
-		extend := protocol.Extend{Key: key, Value: writer, TTL: time.Second, Token: 7}.Request()
-		extend.Prepare() // A renewal reuses the arguments of its acquire, whose TTL may be another.
+		extend := protocol.Extend{Key: key, Value: writerValue, TTL: time.Second, Token: 7}.Request()
+		extend.Prepare() // A renewal reuses the arguments of its acquire, whose TTL may differ.
 		extend.TTL = ttls[i]
 		many.Extends = append(many.Extends, &extend)
 	}
@@ -34,22 +35,24 @@ func TestExtendManySendsTTLsOnlyIfTheyDiffer(t *testing.T) {
 	for _, repair := range []bool{false, true} {
 		same := encodeWithGuard(extendMany(repair, keys, time.Minute, time.Minute))
 		mixed := encodeWithGuard(extendMany(repair, keys, time.Minute, time.Second))
-		want(t, "further words", len(mixed)-len(same), len(keys))
+		require.Equal(t, "additional arguments", len(mixed)-len(same), len(keys))
 		command, _ := wire.ParseCommand(mixed)
 		var decoded []any
 		for _, req := range command.Requests {
 			decoded = append(decoded, req.TTL, req.Repair)
 		}
-		want(t, "decoded", fmt.Sprint(decoded), fmt.Sprint([]any{time.Minute, repair, time.Second, repair}))
+		require.Equal(t, "decoded", fmt.Sprint(decoded), fmt.Sprint([]any{time.Minute, repair, time.Second, repair}))
 	}
-	want(t, "TTL of plain renewals", extendMany(false, keys, time.Minute, time.Second).TTL, time.Second)
-	want(t, "TTL of repairs", extendMany(true, keys, time.Second, time.Minute).TTL, time.Minute)
+	require.Equal(t, "TTL of plain renewals", extendMany(false, keys, time.Minute, time.Second).TTL, time.Second)
+	require.Equal(t, "TTL of repairs", extendMany(true, keys, time.Second, time.Minute).TTL, time.Minute)
 }
 
-// The MaxTTL is 2 h, and the key k is missing.
+// The request extends three keys by 30 min, 1 h and lastTTL. The outer keys have 10 min left, and k does not exist. A
+// TTL above the MaxTTL of 2 h makes a long lock. effects lists each key's remaining minutes, the number of listed long
+// locks, and the TTLs in ms recorded in redlock:ttls.
 func TestExtendManyTreatsEachKeyByItsOwnTTL(t *testing.T) {
 	t.Parallel()
-	b := newFastPathBed(t)
+	f := newScriptFixture(t)
 	keys := []string{"held1", "k", "held2"}
 	for _, c := range []struct {
 		title, server string
@@ -65,20 +68,20 @@ func TestExtendManyTreatsEachKeyByItsOwnTTL(t *testing.T) {
 		{"a shorter TTL needs no record", "no epoch", false, 20 * time.Minute, "minutes [30 0 20], 0 listed, recorded [1800000]"},
 	} {
 		ctx := t.Context()
-		b.setUp("k", []string{serverStates[c.server]})
+		f.resetServer("k", []string{serverStates[c.server]})
 		command := encodeWithGuard(extendMany(c.repair, keys, 30*time.Minute, time.Hour, c.lastTTL))
-		want(t, c.title+": error", b.client.Do(ctx, command...).Err(), nil)
+		require.Equal(t, c.title+": error", f.client.Do(ctx, command...).Err(), nil)
 		var minutes []float64
 		for _, key := range keys {
-			minutes = append(minutes, b.client.PTTL(ctx, key).Val().Round(10*time.Minute).Minutes())
+			minutes = append(minutes, f.client.PTTL(ctx, key).Val().Round(10*time.Minute).Minutes())
 		}
-		listed := b.client.ZCard(ctx, "redlock:long").Val()
+		listed := f.client.ZCard(ctx, "redlock:long").Val()
 		var recorded []string
-		for _, member := range b.client.ZRange(ctx, "redlock:ttls", 0, -1).Val() {
-			if isNote := strings.HasSuffix(member, ".0"); !isNote {
+		for _, member := range f.client.ZRange(ctx, "redlock:ttls", 0, -1).Val() {
+			if isOfLongLocks := strings.HasSuffix(member, ".0"); !isOfLongLocks {
 				recorded = append(recorded, member)
 			}
 		}
-		want(t, c.title, fmt.Sprintf("minutes %v, %d listed, recorded %v", minutes, listed, recorded), c.effects)
+		require.Equal(t, c.title, fmt.Sprintf("minutes %v, %d listed, recorded %v", minutes, listed, recorded), c.effects)
 	}
 }

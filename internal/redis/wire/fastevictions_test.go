@@ -9,20 +9,21 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // evictTwoKeys makes the server evict held1 and held2, and leaves it with an eviction policy.
 const evictTwoKeys = "CONFIG SET maxmemory-policy volatile-lru; CONFIG SET maxmemory 1; CONFIG SET maxmemory 1gb; "
 
-// evictionStates lists server states, and for which clients the fast path must grant a lock in each.
+// evictionStates lists server states, and for each guard mode whether the fast path must grant a lock.
 var evictionStates = []struct {
 	name string
-	// setup has commands that are separated by semicolons.
+	// setup is a semicolon-separated list of commands.
 	setup                                string
 	withGuard, withWitness, withoutGuard bool
 }{
 	{"nothing evicted", "", true, true, true},
-	// With the witness it is the client that counts evictions.
+	// With the witness guard, the client counts evictions instead of the script.
 	{"evicted since the epoch", evictTwoKeys, false, true, false},
 	{"evicted before the epoch", evictTwoKeys + "SET redlock:evictions 2|counters|evicted", true, false, false},
 	{"policy removed", evictTwoKeys + "CONFIG SET maxmemory 0", false, true, false},
@@ -36,7 +37,7 @@ var evictionStates = []struct {
 // Under an eviction policy the fast path must agree with the general path, and must serve a node that is healthy.
 func TestFastPathsWithEvictions(t *testing.T) {
 	t.Parallel()
-	b := newFastPathBed(t)
+	f := newScriptFixture(t)
 	for mode, rules := range map[string]protocol.Rules{
 		"default":   {N: 1, Guard: true, Fencing: true},
 		"no tokens": {N: 1, Guard: true},
@@ -60,10 +61,10 @@ func TestFastPathsWithEvictions(t *testing.T) {
 			}
 			for _, eviction := range []wire.EvictionState{wire.MayEvict, wire.HasEvicted} {
 				what := fmt.Sprintf("%s, %s, eviction state %q", mode, state.name, eviction)
-				run := func(script string) string { return b.acquireEffects(script, rules, eviction, state.setup) }
-				want(t, what, run(source), run(generalOnly))
+				run := func(script string) string { return f.acquireEffects(script, rules, eviction, state.setup) }
+				require.Equal(t, what, run(source), run(generalOnly))
 				gaveUp := strings.Contains(run(fastOnly), "gave up")
-				want(t, what+": served by the fast path", !gaveUp, isServed && eviction == wire.MayEvict)
+				require.Equal(t, what+": served by the fast path", !gaveUp, isServed && eviction == wire.MayEvict)
 			}
 		}
 	}
@@ -72,30 +73,30 @@ func TestFastPathsWithEvictions(t *testing.T) {
 // If the fast path gives up after its eviction check, the general path must not pay for a second one.
 func TestAcquireCountsEvictionsOnce(t *testing.T) {
 	t.Parallel()
-	b := newFastPathBed(t)
+	f := newScriptFixture(t)
 	source, _ := wire.ScriptOf(protocol.OpAcquire)
 	infoCalls := func(setup string) string {
-		b.acquireEffects(source, protocol.Rules{N: 1, Guard: true, Fencing: true}, wire.MayEvict, setup)
-		_, stats, _ := strings.Cut(b.client.Info(t.Context(), "commandstats").Val(), "cmdstat_info:")
+		f.acquireEffects(source, protocol.Rules{N: 1, Guard: true, Fencing: true}, wire.MayEvict, setup)
+		_, stats, _ := strings.Cut(f.client.Info(t.Context(), "commandstats").Val(), "cmdstat_info:")
 		calls, _, _ := strings.Cut(stats, ",")
 		return calls
 	}
-	want(t, "INFO", infoCalls(serverStates["counter ahead"]), infoCalls(serverStates["usual"]))
+	require.Equal(t, "INFO", infoCalls(serverStates["counter ahead"]), infoCalls(serverStates["usual"]))
 }
 
 // acquireEffects prepares a voting node for a client with these rules, runs the setup, and acquires a free lock
 // with the given script.
-func (b fastPathBed) acquireEffects(script string, rules protocol.Rules, eviction wire.EvictionState, setup string) string {
+func (f scriptFixture) acquireEffects(script string, rules protocol.Rules, eviction wire.EvictionState, setup string) string {
 	space := protocol.NodeSpaceOf(&rules)
 	// SETRANGE gives the witness the raw encoding that makes it valid.
 	commands := slices.Concat(votingNode, []string{"SETRANGE redlock:witness 0 $id"}, strings.Split(setup, ";"))
 	for i, command := range commands {
 		commands[i] = strings.ReplaceAll(command, "redlock:", space.Qualify("redlock:"))
 	}
-	req := protocol.Acquire{Key: rules.Namespace + "k", Value: writer, TTL: time.Hour, ProposedToken: b.token()}.Request()
+	req := protocol.Acquire{Key: rules.Namespace + "k", Value: writerValue, TTL: time.Hour, ProposedToken: f.proposedToken()}.Request()
 	var encoder wire.Encoder
 	encoder.Configure(rules, 2*time.Hour, eviction)
 	command := encoder.Encode([]*protocol.Request{&req}, true, wire.NoReceipt)
 	command[1] = script
-	return b.effects(space.ToNode(req.Key), commands, command)
+	return f.runAndDescribe(space.ToNode(req.Key), commands, command)
 }

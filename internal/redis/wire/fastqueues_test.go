@@ -14,17 +14,20 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// The holder is of Locker A. Nobody subscribes for Locker D.
+// Locker A holds the lock, B sends the polls, and C competes with B. Locker D has no subscription, so it counts as
+// dead. In an entry, "~" marks a reader and "*2" a multi-lock of two names. See lua/lib/queue.lua for the queue format,
+// and for the terms "agent" and "watcher".
 var (
-	holder      = valueOf("A", "w")
-	ownEntry    = entryOf("B", "w") + ":text*2"
-	laterEntry  = entryOf("B", "x")
-	rivalEntry  = entryOf("C", "w")
-	readerEntry = entryOf("C", "~")
-	setEntry    = entryOf("C", "w") + "*2"
-	deadEntry   = entryOf("D", "w")
+	holderValue    = valueOf("A", "w")
+	ownEntry       = entryOf("B", "w") + ":text*2"
+	laterEntry     = entryOf("B", "x")
+	rivalEntry     = entryOf("C", "w")
+	readerEntry    = entryOf("C", "~")
+	multiLockEntry = entryOf("C", "w") + "*2"
+	deadEntry      = entryOf("D", "w")
 )
 
 func lockerID(letter string) string { return strings.Repeat(letter, protocol.LockerIDLength) }
@@ -40,51 +43,52 @@ func entryOf(locker, letter string) string {
 // ownTicket is the ticket that the polls give ownEntry.
 const ownTicket = 1_800_000_000_000_000
 
-// queued returns the command that puts an entry and its agent into the queue for good, so far behind ownTicket.
-func queued(entry string, behind int64) string {
+// enqueue returns a command that adds an entry and its agent to the queue, with the ticket ownTicket+ticketOffset.
+// Neither expires during the test.
+func enqueue(entry string, ticketOffset int64) string {
 	_, value, _ := strings.Cut(entry, "|")
-	return fmt.Sprintf("ZADD $queue %d %s -9e12 !%[2]s -9e12 @%s#0", ownTicket+behind, entry, value[:protocol.LockerIDLength])
+	return fmt.Sprintf("ZADD $queue %d %s -9e12 !%[2]s -9e12 @%s#0", ownTicket+ticketOffset, entry, value[:protocol.LockerIDLength])
 }
 
 // usualQueue is the state that the fast paths are made for.
-var usualQueue = []string{queued(ownEntry, 0), queued(rivalEntry, 1)}
+var usualQueue = []string{enqueue(ownEntry, 0), enqueue(rivalEntry, 1)}
 
-// queueStates has the commands that lead to each state of the queue and of the key.
+// queueStates maps a state of the queue and the lock key to the commands that produce it.
 var queueStates = map[string][]string{
-	"usual":            usualQueue,
-	"empty":            {},
-	"alone":            {queued(ownEntry, 0)},
-	"second":           {queued(rivalEntry, -1), queued(ownEntry, 0)},
-	"third":            {queued(rivalEntry, -2), queued(deadEntry, -1), queued(ownEntry, 0)},
-	"not stored yet":   {queued(rivalEntry, 1)},
-	"late ticket":      {queued(rivalEntry, 1), queued(ownEntry, 2)},
-	"equal tickets":    {queued(ownEntry, 0), queued(rivalEntry, 0)},
-	"two of a Locker":  {queued(ownEntry, 0), queued(laterEntry, 1), queued(rivalEntry, 2)},
-	"three of one":     {queued(ownEntry, 0), queued(laterEntry, 1), queued(entryOf("B", "y"), 2), queued(setEntry, protocol.WatcherTicketOffset)},
-	"behind a reader":  {queued(readerEntry, -2), queued(deadEntry, -1), queued(ownEntry, 0)},
-	"before a reader":  {queued(ownEntry, 0), queued(readerEntry, 1), queued(deadEntry, 2)},
-	"behind a set":     {queued(setEntry, -1), queued(ownEntry, 0)},
-	"before a set":     {queued(ownEntry, 0), queued(setEntry, 1)},
-	"only a watcher":   {queued(setEntry, protocol.WatcherTicketOffset)},
-	"before a watcher": {queued(ownEntry, 0), queued(setEntry, protocol.WatcherTicketOffset)},
-	"behind the dead":  {queued(deadEntry, -1), queued(ownEntry, 0)},
-	"without an agent": {queued(ownEntry, 0), "ZREM $queue @" + lockerID("B") + "#0"},
-	"only an agent":    {queued(ownEntry, 0), "ZREM $queue " + ownEntry + " !" + ownEntry},
-	"lapsed entry":     {queued(ownEntry, 0), queued(rivalEntry, -1), "ZADD $queue -1 !" + rivalEntry},
-	"lapsed agent":     {queued(ownEntry, 0), "ZADD $queue -1 @" + lockerID("B") + "#0"},
-	"another type":     {"SET $queue x"},
-	"free":             {queued(ownEntry, 0), "DEL k"},
-	"readers":          {queued(ownEntry, 0), "SET k " + protocol.ReadersMarker},
-	"handed over":      {queued(ownEntry, 0), "SET k " + valueOf("B", "w") + "suffix"},
-	"other readers":    {queued(ownEntry, 0), "SET k " + protocol.ReadersMarkerIn("other:")},
-	"barrier":          {queued(ownEntry, 0), "SET k " + protocol.BarrierMarker},
-	"no expiry":        {queued(ownEntry, 0), "PERSIST k"},
-	"long lock":        {queued(ownEntry, 0), "ZADD redlock:long $token 1:k" + holder},
-	"full":             {queued(ownEntry, 0), "CONFIG SET maxmemory 1"},
+	"usual":               usualQueue,
+	"empty":               {},
+	"alone":               {enqueue(ownEntry, 0)},
+	"second":              {enqueue(rivalEntry, -1), enqueue(ownEntry, 0)},
+	"third":               {enqueue(rivalEntry, -2), enqueue(deadEntry, -1), enqueue(ownEntry, 0)},
+	"not stored yet":      {enqueue(rivalEntry, 1)},
+	"late ticket":         {enqueue(rivalEntry, 1), enqueue(ownEntry, 2)},
+	"equal tickets":       {enqueue(ownEntry, 0), enqueue(rivalEntry, 0)},
+	"two of a Locker":     {enqueue(ownEntry, 0), enqueue(laterEntry, 1), enqueue(rivalEntry, 2)},
+	"three of a Locker":   {enqueue(ownEntry, 0), enqueue(laterEntry, 1), enqueue(entryOf("B", "y"), 2), enqueue(multiLockEntry, protocol.WatcherTicketOffset)},
+	"behind a reader":     {enqueue(readerEntry, -2), enqueue(deadEntry, -1), enqueue(ownEntry, 0)},
+	"before a reader":     {enqueue(ownEntry, 0), enqueue(readerEntry, 1), enqueue(deadEntry, 2)},
+	"behind a multi-lock": {enqueue(multiLockEntry, -1), enqueue(ownEntry, 0)},
+	"before a multi-lock": {enqueue(ownEntry, 0), enqueue(multiLockEntry, 1)},
+	"only a watcher":      {enqueue(multiLockEntry, protocol.WatcherTicketOffset)},
+	"before a watcher":    {enqueue(ownEntry, 0), enqueue(multiLockEntry, protocol.WatcherTicketOffset)},
+	"behind dead waiter":  {enqueue(deadEntry, -1), enqueue(ownEntry, 0)},
+	"without an agent":    {enqueue(ownEntry, 0), "ZREM $queue @" + lockerID("B") + "#0"},
+	"only an agent":       {enqueue(ownEntry, 0), "ZREM $queue " + ownEntry + " !" + ownEntry},
+	"expired entry":       {enqueue(ownEntry, 0), enqueue(rivalEntry, -1), "ZADD $queue -1 !" + rivalEntry},
+	"expired agent":       {enqueue(ownEntry, 0), "ZADD $queue -1 @" + lockerID("B") + "#0"},
+	"another type":        {"SET $queue x"},
+	"free":                {enqueue(ownEntry, 0), "DEL k"},
+	"readers":             {enqueue(ownEntry, 0), "SET k " + protocol.ReadersMarker},
+	"handed over":         {enqueue(ownEntry, 0), "SET k " + valueOf("B", "w") + "suffix"},
+	"other readers":       {enqueue(ownEntry, 0), "SET k " + protocol.ReadersMarkerIn("other:")},
+	"barrier":             {enqueue(ownEntry, 0), "SET k " + protocol.BarrierMarker},
+	"no expiry":           {enqueue(ownEntry, 0), "PERSIST k"},
+	"long lock":           {enqueue(ownEntry, 0), "ZADD redlock:long $token 1:k" + holderValue},
+	"out of memory":       {enqueue(ownEntry, 0), "CONFIG SET maxmemory 1"},
 }
 
 // queueRequests returns the requests that the fast paths serve with usualQueue, and similar ones that they do not.
-func (b fastPathBed) queueRequests() (served, others []protocol.Request) {
+func (f scriptFixture) queueRequests() (served, others []protocol.Request) {
 	poll := func(entries ...protocol.QueueEntry) protocol.Request {
 		return protocol.Poll{Key: "k", LockerID: lockerID("B"), Entries: entries, WakeOthers: true}.Request()
 	}
@@ -92,7 +96,7 @@ func (b fastPathBed) queueRequests() (served, others []protocol.Request) {
 		return protocol.QueueEntry{Waiter: entry, Ticket: ownTicket, Live: time.Hour}
 	}
 	pass := func(successor, suffix string) protocol.Request {
-		return protocol.Pass{Key: "k", Value: holder, Successor: successor, Suffix: suffix, ProposedToken: b.token()}.Request()
+		return protocol.Pass{Key: "k", Value: holderValue, Successor: successor, Suffix: suffix, ProposedToken: f.proposedToken()}.Request()
 	}
 	served = []protocol.Request{
 		poll(stored(ownEntry)), poll(protocol.QueueEntry{Waiter: ownEntry}), poll(),
@@ -105,39 +109,40 @@ func (b fastPathBed) queueRequests() (served, others []protocol.Request) {
 	return served, others
 }
 
-// queueBed is a fastPathBed that also shows the queue and the messages.
-type queueBed struct {
-	fastPathBed
+// queueFixture is a scriptFixture that also captures the queue and the published messages.
+type queueFixture struct {
+	scriptFixture
 	messages *redis.PubSub
 }
 
-func newQueueBed(t *testing.T) queueBed {
-	b := queueBed{fastPathBed: newFastPathBed(t)}
-	b.messages = b.client.Subscribe(t.Context())
-	t.Cleanup(func() { _ = b.messages.Close() })
+func newQueueFixture(t *testing.T) queueFixture {
+	f := queueFixture{scriptFixture: newScriptFixture(t)}
+	f.messages = f.client.Subscribe(t.Context())
+	t.Cleanup(func() { _ = f.messages.Close() })
 	for _, locker := range []string{"A", "B", "C"} {
-		want(t, "error", b.messages.Subscribe(t.Context(), keyspace.Channel(lockerID(locker))), nil)
-		_, err := b.messages.Receive(t.Context())
-		want(t, "error", err, nil)
+		require.NoError(t, f.messages.Subscribe(t.Context(), keyspace.Channel(lockerID(locker))))
+		_, err := f.messages.Receive(t.Context())
+		require.NoError(t, err)
 	}
-	return b
+	return f
 }
 
 // timeInMessage matches the first part of a message.
 var timeInMessage = regexp.MustCompile(`^16:\d{16}`)
 
-// effects runs the setup and then a request. It describes the reply, the data afterwards and the messages, without times.
-func (b queueBed) effects(setup []string, req *protocol.Request, command []any) string {
-	ctx := b.Context()
+// runAndDescribe resets the server, and runs the setup and the command. It describes the reply, the resulting data and
+// the published messages, omitting exact times.
+func (f queueFixture) runAndDescribe(setup []string, req *protocol.Request, command []any) string {
+	ctx := f.Context()
 	queue := keyspace.Queue(req.Key)
 	if req.Slots > 0 {
 		queue = keyspace.SemaphoreQueue(keyspace.Family(req.Key))
 	}
-	lines := []string{"SET $key " + holder + " EX 600"}
+	lines := []string{"SET $key " + holderValue + " EX 600"}
 	for _, line := range setup {
 		lines = append(lines, strings.ReplaceAll(line, "$queue", queue))
 	}
-	pipe := b.setUp(req.Key, lines)
+	pipe := f.resetServer(req.Key, lines)
 	result := pipe.Do(ctx, command...)
 	pipe.ConfigSet(ctx, "maxmemory", "0")
 	value := pipe.Get(ctx, req.Key)
@@ -155,17 +160,17 @@ func (b queueBed) effects(setup []string, req *protocol.Request, command []any) 
 	text += fmt.Sprintf("%d long locks\n", longLockCount.Val())
 	for _, member := range members.Val() {
 		if member.Score < 0 {
-			lapsesIn := time.UnixMilli(int64(-member.Score)).Sub(b.began)
+			expiresIn := time.UnixMilli(int64(-member.Score)).Sub(f.began)
 			unconfirmedShare := member.Score - math.Floor(member.Score) // unconfirmed.lua keeps a count there.
-			text += fmt.Sprintf("%s lapses in %v; %v\n", member.Member, lapsesIn.Round(10*time.Minute), unconfirmedShare)
+			text += fmt.Sprintf("%s expires in %v; %v\n", member.Member, expiresIn.Round(10*time.Minute), unconfirmedShare)
 		} else {
 			text += fmt.Sprintf("%s has ticket %.0f\n", member.Member, member.Score)
 		}
 	}
 	for {
-		message, err := b.messages.ReceiveMessage(ctx)
+		message, err := f.messages.ReceiveMessage(ctx)
 		if err != nil {
-			b.Fatal(err)
+			f.Fatal(err)
 		}
 		if message.Payload == "end" {
 			return text
@@ -183,13 +188,13 @@ func describeReply(req *protocol.Request, result *redis.Cmd) string {
 		reply.Holder, reply.Free, reply.QueueEntries, reply.Handed)
 }
 
-// command returns the command of a request, with a script that edit has changed.
-func (b queueBed) command(req *protocol.Request, rules protocol.Rules, eviction wire.EvictionState, edit func(string) string) []any {
+// encodeWithScript loads the request's script as transformed by edit, and returns the EVALSHA command for it.
+func (f queueFixture) encodeWithScript(req *protocol.Request, rules protocol.Rules, eviction wire.EvictionState, edit func(string) string) []any {
 	var encoder wire.Encoder
 	encoder.Configure(rules, 2*time.Hour, eviction)
 	command := encoder.Encode([]*protocol.Request{req}, true, wire.NoReceipt)
 	command[0] = "evalsha"
-	command[1] = b.client.ScriptLoad(b.Context(), edit(command[1].(string))).Val()
+	command[1] = f.client.ScriptLoad(f.Context(), edit(command[1].(string))).Val()
 	return command
 }
 
@@ -204,23 +209,23 @@ func onlyFastPath(source string) string {
 
 var usualRules = protocol.Rules{N: 1, Guard: true, Fencing: true}
 
-// compare checks that a request has the same effects without the fast path, in each of the states.
-func (b queueBed) compare(req *protocol.Request, rules protocol.Rules, eviction wire.EvictionState, states map[string][]string) {
-	fast := b.command(req, rules, eviction, unchanged)
-	general := b.command(req, rules, eviction, withoutFastPath)
-	want(b.T, "the scripts differ", fast[1] != general[1], true)
+// requireSameWithoutFastPath checks that a request has the same effects with and without the fast path in each state.
+func (f queueFixture) requireSameWithoutFastPath(req *protocol.Request, rules protocol.Rules, eviction wire.EvictionState, states map[string][]string) {
+	fast := f.encodeWithScript(req, rules, eviction, unchanged)
+	general := f.encodeWithScript(req, rules, eviction, withoutFastPath)
+	require.Equal(f.T, "the scripts differ", fast[1] != general[1], true)
 	for state, setup := range states {
-		want(b.T, fmt.Sprintf("%v; %s", fast[2:], state), b.effects(setup, req, fast), b.effects(setup, req, general))
+		require.Equal(f.T, fmt.Sprintf("%v; %s", fast[2:], state), f.runAndDescribe(setup, req, fast), f.runAndDescribe(setup, req, general))
 	}
 }
 
-// The fast paths of a poll and of a hand-over may only save time.
+// The fast paths for polls and handoffs are only optimisations, so the scripts must have the same effects without them.
 func TestFastPathsOfQueues(t *testing.T) {
 	t.Parallel()
-	b := newQueueBed(t)
-	served, others := b.queueRequests()
+	f := newQueueFixture(t)
+	served, others := f.queueRequests()
 	for _, req := range append(served, others...) {
-		b.compare(&req, usualRules, wire.NoEviction, queueStates)
+		f.requireSameWithoutFastPath(&req, usualRules, wire.NoEviction, queueStates)
 	}
 	statesOfServer := make(map[string][]string)
 	for state, setup := range serverStates {
@@ -228,21 +233,21 @@ func TestFastPathsOfQueues(t *testing.T) {
 	}
 	usual := map[string][]string{"usual": usualQueue}
 	for _, req := range []*protocol.Request{&served[0], &served[3]} {
-		b.compare(req, usualRules, wire.NoEviction, statesOfServer)
-		b.compare(req, usualRules, wire.HasEvicted, usual)
-		b.compare(req, protocol.Rules{N: 1}, wire.NoEviction, usual)
-		b.compare(req, protocol.Rules{N: 1, Guard: true, Sentinel: true, Lag: time.Hour}, wire.NoEviction, usual)
+		f.requireSameWithoutFastPath(req, usualRules, wire.NoEviction, statesOfServer)
+		f.requireSameWithoutFastPath(req, usualRules, wire.HasEvicted, usual)
+		f.requireSameWithoutFastPath(req, protocol.Rules{N: 1}, wire.NoEviction, usual)
+		f.requireSameWithoutFastPath(req, protocol.Rules{N: 1, Guard: true, Sentinel: true, Lag: time.Hour}, wire.NoEviction, usual)
 	}
 }
 
 // A fast path that never applies would pass TestFastPathsOfQueues.
 func TestFastPathsOfQueuesServeTheUsualCase(t *testing.T) {
 	t.Parallel()
-	b := newQueueBed(t)
-	served, _ := b.queueRequests()
+	f := newQueueFixture(t)
+	served, _ := f.queueRequests()
 	for _, req := range served {
-		fast := b.command(&req, usualRules, wire.NoEviction, onlyFastPath)
-		general := b.command(&req, usualRules, wire.NoEviction, withoutFastPath)
-		want(t, fmt.Sprint(fast[2:]), b.effects(usualQueue, &req, fast), b.effects(usualQueue, &req, general))
+		fast := f.encodeWithScript(&req, usualRules, wire.NoEviction, onlyFastPath)
+		general := f.encodeWithScript(&req, usualRules, wire.NoEviction, withoutFastPath)
+		require.Equal(t, fmt.Sprint(fast[2:]), f.runAndDescribe(usualQueue, &req, fast), f.runAndDescribe(usualQueue, &req, general))
 	}
 }

@@ -1,6 +1,6 @@
 package wire_test
 
-// These tests cover replicas.lua on a master that has no long-running client, for example because only cron jobs use it.
+// These tests cover replicas.lua on a master that has no long-running client, such as one that only cron jobs use.
 
 import (
 	"testing"
@@ -10,14 +10,15 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // runShortLivedClient simulates a process that acquires one lock on an idle master and exits. Its handshake sends WAIT,
 // so the replicas acknowledge within a millisecond. It returns the error of the acquisition.
 func (m *master) runShortLivedClient() error {
 	m.tryLock()
-	if m.lastErr != nodeerror.ErrReplicaUnconfirmed {
-		return m.lastErr
+	if m.lastLockErr != nodeerror.ErrReplicaUnconfirmed {
+		return m.lastLockErr
 	}
 	m.now = m.now.Add(time.Millisecond)
 	for _, replica := range m.links {
@@ -27,7 +28,7 @@ func (m *master) runShortLivedClient() error {
 		}
 	}
 	m.tryLock()
-	return m.lastErr
+	return m.lastLockErr
 }
 
 // One replica stays connected between any two clients, so no other master can have voted.
@@ -36,7 +37,7 @@ func TestReplicaRestartsBetweenShortLivedClientsStartNoQuarantine(t *testing.T) 
 	server := newScriptServer(t)
 	for name, clockStep := range map[string]time.Duration{"steady clock": 0, "clock set back": -24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
-			m := newGroup(t, server, edit{}, "a", "b")
+			m := newVotingMaster(t, server, unpatched, "a", "b")
 			m.hasClient = false
 			m.now = m.now.Add(clockStep)
 			for _, replica := range m.links {
@@ -44,9 +45,9 @@ func TestReplicaRestartsBetweenShortLivedClientsStartNoQuarantine(t *testing.T) 
 				replica.acknowledgedAt = m.now
 			}
 			for _, replica := range []string{"a", "b"} {
-				m.attach(replica, 0)
-				m.pass(time.Hour)
-				want(t, "error after the restart of "+replica, m.runShortLivedClient(), nil)
+				m.attach(replica, instantSync)
+				m.advance(time.Hour)
+				require.Equal(t, "error after the restart of "+replica, m.runShortLivedClient(), nil)
 			}
 		})
 	}
@@ -55,9 +56,9 @@ func TestReplicaRestartsBetweenShortLivedClientsStartNoQuarantine(t *testing.T) 
 // Every write is replicated, so a master must not write the follow record for each request.
 func TestFollowRecordIsNotWrittenForEachRequest(t *testing.T) {
 	t.Parallel()
-	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	m := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
 	m.hasClient = false
-	m.pass(time.Hour)
+	m.advance(time.Hour)
 	nextRequestChangesRecord := func() bool {
 		followKey := m.rules.Namespace + keyspace.Follow
 		before := m.server.Get(t.Context(), followKey).Val()
@@ -65,20 +66,20 @@ func TestFollowRecordIsNotWrittenForEachRequest(t *testing.T) {
 		m.tryLock()
 		return m.server.Get(t.Context(), followKey).Val() != before
 	}
-	want(t, "the first request writes", nextRequestChangesRecord(), true)
-	want(t, "a retry before the acknowledgement writes", nextRequestChangesRecord(), false)
-	want(t, "error after the acknowledgement", m.runShortLivedClient(), nil)
-	want(t, "the next lock writes", nextRequestChangesRecord(), false)
+	require.Equal(t, "the first request writes", nextRequestChangesRecord(), true)
+	require.Equal(t, "a retry before the acknowledgement writes", nextRequestChangesRecord(), false)
+	require.Equal(t, "error after the acknowledgement", m.runShortLivedClient(), nil)
+	require.Equal(t, "the next lock writes", nextRequestChangesRecord(), false)
 }
 
 func TestAskVoteReportsANewQuarantineWhileTheReplicaSyncs(t *testing.T) {
 	t.Parallel()
-	successor := newGroup(t, newScriptServer(t), edit{}, "a", "b").promote()
+	successor := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b").promoteReplica()
 	successor.attach("a", time.Minute)
 	successor.tryLock()
-	result := successor.run(wire.AskVote(&successor.rules, wire.NoEviction))
+	result := successor.mustEval(wire.AskVote(&successor.rules, wire.NoEviction))
 	report, _ := wire.ParseVoteReport(result, &successor.rules)
-	want(t, "remaining quarantine", report.QuarantineLeft, groupTTL+protocol.ReplicaLag)
+	require.Equal(t, "remaining quarantine", report.QuarantineLeft, lockTTL+protocol.ReplicaLag)
 }
 
 // A replica that is still syncing may be partitioned, so the outcome depends on whether the other has stayed connected.
@@ -93,19 +94,19 @@ func TestAskVotePredictsTheNextLockOnAnIdleMaster(t *testing.T) {
 		"the online replica reconnects":      {reconnects: true, wantErr: nodeerror.ErrNoValidEpoch},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := newGroup(t, server, edit{}, "a", "b")
+			m := newVotingMaster(t, server, unpatched, "a", "b")
 			m.attach("b", time.Hour)
-			m.pass(time.Second)
+			m.advance(time.Second)
 			m.hasClient = false
 			if test.reconnects {
-				m.attach("a", 0)
+				m.attach("a", instantSync)
 			}
-			m.pass(time.Minute)
+			m.advance(time.Minute)
 
-			report, ok := wire.ParseVoteReport(m.run(wire.AskVote(&m.rules, wire.NoEviction)), &m.rules)
-			want(t, "the report is valid", ok, true)
-			want(t, "predicted error", report.Abstention, test.wantErr)
-			want(t, "error of the lock", m.runShortLivedClient(), test.wantErr)
+			report, ok := wire.ParseVoteReport(m.mustEval(wire.AskVote(&m.rules, wire.NoEviction)), &m.rules)
+			require.Equal(t, "the report is valid", ok, true)
+			require.Equal(t, "predicted error", report.Abstention, test.wantErr)
+			require.Equal(t, "error of the lock", m.runShortLivedClient(), test.wantErr)
 		})
 	}
 }

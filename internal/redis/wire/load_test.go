@@ -7,11 +7,12 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestLoadCommandsChangeNothing(t *testing.T) {
 	t.Parallel()
-	onBothServers(t, func(t *testing.T, eval evalFunc) {
+	onEmbeddedAndRealServer(t, func(t *testing.T, eval evalFunc) {
 		for _, rules := range []protocol.Rules{{}, {Namespace: "shop:"}, {Witness: true}, {Sentinel: true}, {HashTag: "{tag}"}} {
 			var encoder wire.Encoder
 			encoder.Configure(rules, time.Minute, wire.NoEviction)
@@ -20,14 +21,14 @@ func TestLoadCommandsChangeNothing(t *testing.T) {
 					continue
 				}
 				load := encoder.EncodeLoad(op)
-				want(t, fmt.Sprint("result for ", op), eval(load[1:]...), int64(0))
+				require.Equal(t, fmt.Sprint("result for ", op), eval(load[1:]...), any(int64(0)))
 			}
 		}
-		want(t, "keys", eval("return redis.call('DBSIZE')", 0), int64(0))
+		require.Equal(t, "keys", eval("return redis.call('DBSIZE')", 0), any(int64(0)))
 	})
 }
 
-// Only with the same script does a load command spare the others a second try.
+// A load command prevents NOSCRIPT retries only if it loads the same script variant that the requests use.
 func TestLoadCommandHasTheScriptOfItsRequests(t *testing.T) {
 	t.Parallel()
 	pass := new(protocol.Pass{Key: "shop:k", Value: "v"}.Request())
@@ -35,11 +36,11 @@ func TestLoadCommandHasTheScriptOfItsRequests(t *testing.T) {
 	encoder.Configure(protocol.Rules{Namespace: "shop:"}, time.Minute, wire.NoEviction)
 	load := encoder.EncodeLoad(pass.Op)
 	command := encoder.Encode([]*protocol.Request{pass}, true, wire.NoReceipt)
-	want(t, "same script", load[1] == command[1], true)
+	require.Equal(t, "same script", load[1] == command[1], true)
 
 	op, isLoad := wire.ParseLoad(load)
-	want(t, "the load command is one", isLoad, true)
-	want(t, "its operation", op, pass.Op)
+	require.Equal(t, "the load command is recognised", isLoad, true)
+	require.Equal(t, "operation", op, pass.Op)
 	_, isLoad = wire.ParseLoad(command)
-	want(t, "the request is a load command", isLoad, false)
+	require.Equal(t, "the request is a load command", isLoad, false)
 }

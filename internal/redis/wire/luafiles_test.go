@@ -12,11 +12,11 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// luaFile is one Lua file of this package. Its name has neither folder nor extension.
+// luaFile is one Lua file of this package. name omits the directory and the extension.
 type luaFile struct{ path, name, text string }
 
-// luaFiles returns all Lua files. It reads the disk, so that it also finds a file that is not embedded.
-func luaFiles(t *testing.T) []luaFile {
+// mustReadLuaFiles returns all Lua files. It reads the disk, so that it also finds a file that is not embedded.
+func mustReadLuaFiles(t *testing.T) []luaFile {
 	t.Helper()
 	var files []luaFile
 	err := fs.WalkDir(os.DirFS("."), scriptFolder, func(file string, _ fs.DirEntry, err error) error {
@@ -51,27 +51,27 @@ func assembledScripts() []string {
 	return assembled
 }
 
-// A file with which the body of a script ends belongs in lua. A file whose first words say that it is a fast path, or serves
-// fast paths, belongs in lua/fast. Every other file that a script includes belongs in lua/lib.
+// A file that ends the body of a script belongs in lua. A file whose header comment declares it part of a fast path
+// belongs in lua/fast. Every other included file belongs in lua/lib.
 func TestLuaFilesAreInTheirFolders(t *testing.T) {
 	t.Parallel()
 	fastPathHeader := regexp.MustCompile(`^-- (This is the|This file has the|The) fast path`)
 	scripts := assembledScripts()
-	for _, file := range luaFiles(t) {
+	for _, file := range mustReadLuaFiles(t) {
 		code := loadLuaFile(file.name)
 		includesFile := func(script string) bool { return strings.Contains(script, code) }
 		endsWithFile := func(script string) bool { return strings.HasSuffix(strings.TrimSuffix(script, ScriptEnd), code) }
-		folder := libraryFolder
+		wantDir := libraryFolder
 		switch {
 		case !slices.ContainsFunc(scripts, includesFile):
 			t.Errorf("no script of assembledScripts includes %s", file.path)
 			continue
 		case slices.ContainsFunc(scripts, endsWithFile):
-			folder = scriptFolder
+			wantDir = scriptFolder
 		case fastPathHeader.MatchString(file.text):
-			folder = fastPathFolder
+			wantDir = fastPathFolder
 		}
-		require.Equal(t, "the folder of "+file.path, path.Dir(file.path), folder)
+		require.Equal(t, "the directory of "+file.path, path.Dir(file.path), wantDir)
 	}
 }
 
@@ -79,7 +79,7 @@ func TestLuaFilesAreInTheirFolders(t *testing.T) {
 func TestLuaFileNamesAreUnique(t *testing.T) {
 	t.Parallel()
 	pathByName := map[string]string{}
-	for _, file := range luaFiles(t) {
+	for _, file := range mustReadLuaFiles(t) {
 		if other, isTaken := pathByName[file.name]; isTaken {
 			t.Errorf("%s and %s have the same name", other, file.path)
 		}

@@ -6,6 +6,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "6") // Tests on real servers wait for each reply. The command line can still choose another number.
+	_ = flag.Set("test.parallel", "6") // These tests mostly wait for servers. The -parallel flag overrides this default.
 	m.Run()
 }

@@ -12,8 +12,9 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// A server reads from a command what the client has asked, and with which rules. ValuesInCommand
-// knows the commands that are about values, and no others.
+// ParseCommand must recover the requests and rules from an encoded command. ValuesInCommand must find the lock values
+// listed in the table, and reject commands without any. Operations that accept several locks get a second request with
+// the value "v2".
 func TestParseCommand(t *testing.T) {
 	t.Parallel()
 	const family = "{s}:permit"
@@ -58,8 +59,8 @@ func TestParseCommand(t *testing.T) {
 			requests = append(requests, c.req)
 		}
 		for _, rules := range []protocol.Rules{{N: 5}, {Fencing: true, N: 5}, {Guard: true, Fencing: true, MaxTTL: time.Hour, N: 5}} {
-			roundTrip(t, rules, requests, true, c.values)
-			roundTrip(t, rules, requests, false, c.values)
+			requireRoundTrip(t, rules, requests, true, c.values)
+			requireRoundTrip(t, rules, requests, false, c.values)
 		}
 	}
 	c, _ := ParseCommand([]any{"evalsha", operations[protocol.OpInspect].script[defaultVariant]().hash, 1, 7, "", ""})
@@ -72,7 +73,7 @@ func TestParseCommand(t *testing.T) {
 	}
 }
 
-func roundTrip(t *testing.T, rules protocol.Rules, requests []protocol.Request, bySource bool, values string) {
+func requireRoundTrip(t *testing.T, rules protocol.Rules, requests []protocol.Request, bySource bool, values string) {
 	op := requests[0].Op
 	command := encode(rules, requests, bySource)
 	c, ok := ParseCommand(command)
@@ -82,27 +83,27 @@ func roundTrip(t *testing.T, rules protocol.Rules, requests []protocol.Request, 
 	}
 	var words []string
 	for _, word := range command {
-		_, _, _ = ValuesInCommand(words) // a part of it must not panic
+		_, _, _ = ValuesInCommand(words) // A truncated command must not cause a panic.
 		words = append(words, fmt.Sprint(word))
 	}
 	got, found, ok := ValuesInCommand(words)
 	require.Equal(t, "recognised", fmt.Sprint(got, ok, strings.Join(found, " ")), fmt.Sprint(op, values != "", values))
 }
 
-// Each operation reads the answers of its own script, and those of a node that does not
-// vote. All others are errors.
+// Each row lists the operations that must accept a script result. All other operations must report an unexpected reply.
+// Every operation accepts an abstention such as "replica" or "quarantine".
 func TestReplies(t *testing.T) {
 	t.Parallel()
 	list := func(parts ...any) any { return parts }
 	const no, one, two, three = int64(0), int64(1), int64(2), int64(3)
 	grants := []protocol.Op{protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpResume}
-	done := slices.Concat(grants, []protocol.Op{protocol.OpRelease, protocol.OpFence, protocol.OpForce, protocol.OpLeave, protocol.OpLeaveSlots, protocol.OpEcho, protocol.OpRelay, protocol.OpPass, protocol.OpExpire, protocol.OpSettle, protocol.OpVouch, protocol.OpSetMaxTTL})
-	every := slices.Concat(done, []protocol.Op{protocol.OpWatch, protocol.OpExtend, protocol.OpInspect, protocol.OpMark, protocol.OpSurvey, protocol.OpEnter, protocol.OpSlots, protocol.OpScan, protocol.OpPoll})
+	yesOrNo := slices.Concat(grants, []protocol.Op{protocol.OpRelease, protocol.OpFence, protocol.OpForce, protocol.OpLeave, protocol.OpLeaveSlots, protocol.OpEcho, protocol.OpRelay, protocol.OpPass, protocol.OpExpire, protocol.OpSettle, protocol.OpVouch, protocol.OpSetMaxTTL})
+	every := slices.Concat(yesOrNo, []protocol.Op{protocol.OpWatch, protocol.OpExtend, protocol.OpInspect, protocol.OpMark, protocol.OpSurvey, protocol.OpEnter, protocol.OpSlots, protocol.OpScan, protocol.OpPoll})
 	for _, c := range []struct {
-		said any
-		to   []protocol.Op
+		result     any
+		acceptedBy []protocol.Op
 	}{
-		{no, done}, {one, slices.Concat(done, []protocol.Op{protocol.OpExtend})}, {two, slices.Concat(grants, []protocol.Op{protocol.OpExtend, protocol.OpSetMaxTTL})},
+		{no, yesOrNo}, {one, slices.Concat(yesOrNo, []protocol.Op{protocol.OpExtend})}, {two, slices.Concat(grants, []protocol.Op{protocol.OpExtend, protocol.OpSetMaxTTL})},
 		{list(two, one, three), []protocol.Op{protocol.OpWatch}}, {list("id", "blank", "8"), []protocol.Op{protocol.OpSurvey}}, {list("7", "key"), []protocol.Op{protocol.OpScan}},
 		{list(one, "7", "8", two, three), []protocol.Op{protocol.OpMark}}, {list(one, "7", "8"), []protocol.Op{protocol.OpMark, protocol.OpInspect}},
 		{list(one, "x"), []protocol.Op{protocol.OpAcquire, protocol.OpResume, protocol.OpExtend, protocol.OpInspect}}, {list(one, "x", "reader"), []protocol.Op{protocol.OpInspect}},
@@ -119,10 +120,10 @@ func TestReplies(t *testing.T) {
 		{list("quarantine"), nil}, {list("config", "9"), nil}, {list("other"), nil}, {list(), nil}, {"OK", nil},
 	} {
 		for _, op := range every {
-			reply := ParseReply(&protocol.Request{Op: op, Slots: 3, All: make([]protocol.Entry, 2)}, Result{Value: c.said}, &protocol.Rules{})
-			read := reply.Err == nil || !strings.Contains(reply.Err.Error(), "unexpected reply")
-			if read != slices.Contains(c.to, op) || !reply.Sent {
-				t.Errorf("%s: %v is read as %+v", op, c.said, reply)
+			reply := ParseReply(&protocol.Request{Op: op, Slots: 3, All: make([]protocol.Entry, 2)}, Result{Value: c.result}, &protocol.Rules{})
+			accepted := reply.Err == nil || !strings.Contains(reply.Err.Error(), "unexpected reply")
+			if accepted != slices.Contains(c.acceptedBy, op) || !reply.Sent {
+				t.Errorf("%s: %v is parsed as %+v", op, c.result, reply)
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // The semaphore has ten permits. Locker A holds the last, and hands it over to Locker B.
@@ -19,8 +20,9 @@ var (
 	permitRival  = entryOf("C", "w") + "#10"
 )
 
-// inLine returns the commands that queue the entries in this order for good, each with its agent.
-func inLine(entries ...string) (commands []string) {
+// enqueueInOrder returns the commands that queue the entries in order, each with its agent. None expires during the
+// test.
+func enqueueInOrder(entries ...string) (commands []string) {
 	for i, entry := range entries {
 		_, value, _ := strings.Cut(entry, "|")
 		agent := fmt.Sprintf("@%s#%d", protocol.LockerIDOf(value), protocol.SlotCount(value))
@@ -29,7 +31,7 @@ func inLine(entries ...string) (commands []string) {
 	return commands
 }
 
-// waitersOf returns so many entries of one Locker.
+// waitersOf returns count queue entries of one Locker.
 func waitersOf(locker string, count int) (entries []string) {
 	for i := range count {
 		entries = append(entries, fmt.Sprintf("%s%d#10", entryOf(locker, "n"), i))
@@ -38,9 +40,9 @@ func waitersOf(locker string, count int) (entries []string) {
 }
 
 // usualPermitQueue is the state that the fast path is made for.
-var usualPermitQueue = inLine(permitRival, permitWaiter)
+var usualPermitQueue = enqueueInOrder(permitRival, permitWaiter)
 
-// permitQueueStates returns the commands that lead to each state of the queue and of the key.
+// permitQueueStates maps a state of the queue and the permit key to the commands that produce it.
 func permitQueueStates() map[string][]string {
 	usualWith := func(commands ...string) []string { return slices.Concat(usualPermitQueue, commands) }
 	agent := "@" + lockerID("B") + "#10"
@@ -49,85 +51,86 @@ func permitQueueStates() map[string][]string {
 	states := map[string][]string{
 		"usual":              usualPermitQueue,
 		"empty":              {},
-		"alone":              inLine(permitWaiter),
-		"first":              inLine(permitWaiter, permitRival),
-		"many of its own":    inLine(append(waitersOf("B", 45), permitRival)...),
-		"only its own":       inLine(waitersOf("B", 40)...),
-		"the last to be met": inLine(append(waitersOf("C", 32), waitersOf("B", 1)...)...),
-		"too far back":       inLine(append(waitersOf("C", 33), waitersOf("B", 1)[0], permitWaiter)...),
-		"behind the dead":    inLine(entryOf("D", "w")+"#10", permitWaiter),
-		"before a watcher":   append(inLine(permitWaiter), queued(permitRival+"*2", protocol.WatcherTicketOffset)),
+		"alone":              enqueueInOrder(permitWaiter),
+		"first":              enqueueInOrder(permitWaiter, permitRival),
+		"many of its own":    enqueueInOrder(append(waitersOf("B", 45), permitRival)...),
+		"only its own":       enqueueInOrder(waitersOf("B", 40)...),
+		"last entry scanned": enqueueInOrder(append(waitersOf("C", 32), waitersOf("B", 1)...)...),
+		"too far back":       enqueueInOrder(append(waitersOf("C", 33), waitersOf("B", 1)[0], permitWaiter)...),
+		"behind dead waiter": enqueueInOrder(entryOf("D", "w")+"#10", permitWaiter),
+		"before a watcher":   append(enqueueInOrder(permitWaiter), enqueue(permitRival+"*2", protocol.WatcherTicketOffset)),
 		"without an agent":   usualWith("ZREM $queue " + agent),
 		"only an agent":      usualWith("ZREM $queue " + permitWaiter + " !" + permitWaiter),
 		"four unconfirmed":   usualWith(withUnconfirmed(4)),
 		"eight unconfirmed":  usualWith(withUnconfirmed(8)),
 		"unconfirmed giver":  usualWith(strings.Replace(withUnconfirmed(8), agent, giver, 1)),
-		"lapsed entry":       usualWith("ZADD $queue -1 !" + permitRival),
-		"lapsed own entry":   usualWith("ZADD $queue -1 !" + permitWaiter),
-		"lapsed agent":       usualWith("ZADD $queue -1 " + agent),
+		"expired entry":      usualWith("ZADD $queue -1 !" + permitRival),
+		"expired own entry":  usualWith("ZADD $queue -1 !" + permitWaiter),
+		"expired agent":      usualWith("ZADD $queue -1 " + agent),
 		"another type":       {"SET $queue x"},
 		"free":               usualWith("DEL $key"),
-		"another's":          usualWith("SET $key other"),
+		"held by another":    usualWith("SET $key other"),
 		"barrier":            usualWith("SET $key " + protocol.BarrierMarker),
-		"long lock":          usualWith(fmt.Sprintf("ZADD redlock:long $token %d:$key%s", len(lastPermit), holder)),
+		"long lock":          usualWith(fmt.Sprintf("ZADD redlock:long $token %d:$key%s", len(lastPermit), holderValue)),
 		"counter ahead":      usualWith("ZADD redlock:tokens 9e15 " + keyspace.CounterMember(lastPermit)),
-		"full":               usualWith("CONFIG SET maxmemory 1"),
+		"out of memory":      usualWith("CONFIG SET maxmemory 1"),
 	}
 	for _, mark := range []string{"", "#9", "#11", "#010", "#10*2"} {
-		states["own entry with "+mark] = inLine(entryOf("B", "x")+mark, permitRival, permitWaiter)
-		states["rival with "+mark] = inLine(entryOf("C", "x")+mark, permitWaiter, permitRival)
+		states["own entry with "+mark] = enqueueInOrder(entryOf("B", "x")+mark, permitRival, permitWaiter)
+		states["rival with "+mark] = enqueueInOrder(entryOf("C", "x")+mark, permitWaiter, permitRival)
 	}
 	return states
 }
 
-func (b queueBed) passPermit(key string, slots int, value, successor string) *protocol.Request {
-	pass := protocol.Pass{Key: key, Value: value, Successor: successor, Suffix: "suffix00", ProposedToken: b.token(), SlotCount: slots}
+func (f queueFixture) permitHandoff(key string, slots int, value, successor string) *protocol.Request {
+	pass := protocol.Pass{Key: key, Value: value, Successor: successor, Suffix: "suffix00", ProposedToken: f.proposedToken(), SlotCount: slots}
 	return new(pass.Request())
 }
 
-// The fast path of a permit's hand-over may only save time.
+// The fast path for a permit handoff is only an optimisation, so the script must have the same effects without it.
 func TestFastPathOfPermits(t *testing.T) {
 	t.Parallel()
-	b := newQueueBed(t)
+	f := newQueueFixture(t)
 	for _, successor := range []string{permitWaiter, "", entryOf("B", "x") + "#010", entryOf("D", "w") + "#10"} {
-		b.compare(b.passPermit(lastPermit, 10, holder, successor), usualRules, wire.NoEviction, permitQueueStates())
+		f.requireSameWithoutFastPath(f.permitHandoff(lastPermit, 10, holderValue, successor), usualRules, wire.NoEviction, permitQueueStates())
 	}
 
-	req := b.passPermit(lastPermit, 10, holder, permitWaiter)
+	req := f.permitHandoff(lastPermit, 10, holderValue, permitWaiter)
 	statesOfServer := make(map[string][]string)
 	for state, setup := range serverStates {
 		statesOfServer[state] = append(slices.Clone(usualPermitQueue), setup)
 	}
-	b.compare(req, usualRules, wire.NoEviction, statesOfServer)
+	f.requireSameWithoutFastPath(req, usualRules, wire.NoEviction, statesOfServer)
 	usual := map[string][]string{"usual": usualPermitQueue}
-	b.compare(req, usualRules, wire.HasEvicted, usual)
-	b.compare(req, protocol.Rules{N: 1}, wire.NoEviction, usual)
-	b.compare(b.passPermit("{s}:permit:10", 10, holder, permitWaiter), usualRules, wire.NoEviction, usual)
-	withoutSuffix := protocol.Pass{Key: lastPermit, Value: holder, Successor: permitWaiter, ProposedToken: b.token(), SlotCount: 10}
-	b.compare(new(withoutSuffix.Request()), usualRules, wire.NoEviction, usual)
+	f.requireSameWithoutFastPath(req, usualRules, wire.HasEvicted, usual)
+	f.requireSameWithoutFastPath(req, protocol.Rules{N: 1}, wire.NoEviction, usual)
+	f.requireSameWithoutFastPath(f.permitHandoff("{s}:permit:10", 10, holderValue, permitWaiter), usualRules, wire.NoEviction, usual)
+	withoutSuffix := protocol.Pass{Key: lastPermit, Value: holderValue, Successor: permitWaiter, ProposedToken: f.proposedToken(), SlotCount: 10}
+	f.requireSameWithoutFastPath(new(withoutSuffix.Request()), usualRules, wire.NoEviction, usual)
 
-	// A Locker gets any number of its own permits, and that of a semaphore with one permit.
+	// The limit on unconfirmed permits does not apply when a Locker hands a permit to itself, or when the semaphore has
+	// only one permit.
 	ownValue := valueOf("B", "h")
 	toItself := map[string][]string{}
 	for _, state := range []string{"usual", "eight unconfirmed"} {
 		toItself[state] = append(permitQueueStates()[state], "SET $key "+ownValue)
 	}
-	b.compare(b.passPermit(lastPermit, 10, ownValue, permitWaiter), usualRules, wire.NoEviction, toItself)
-	onlyPermit := map[string][]string{"usual": inLine(entryOf("B", "w") + "#1")}
-	b.compare(b.passPermit(permit, 1, holder, ""), usualRules, wire.NoEviction, onlyPermit)
+	f.requireSameWithoutFastPath(f.permitHandoff(lastPermit, 10, ownValue, permitWaiter), usualRules, wire.NoEviction, toItself)
+	onlyPermit := map[string][]string{"usual": enqueueInOrder(entryOf("B", "w") + "#1")}
+	f.requireSameWithoutFastPath(f.permitHandoff(firstPermit, 1, holderValue, ""), usualRules, wire.NoEviction, onlyPermit)
 }
 
 // A fast path that never applies would pass TestFastPathOfPermits.
 func TestFastPathOfPermitsServesTheUsualCase(t *testing.T) {
 	t.Parallel()
-	b := newQueueBed(t)
+	f := newQueueFixture(t)
 	for _, successor := range []string{permitWaiter, ""} {
-		req := b.passPermit(lastPermit, 10, holder, successor)
-		fast := b.command(req, usualRules, wire.NoEviction, onlyFastPath)
-		general := b.command(req, usualRules, wire.NoEviction, withoutFastPath)
+		req := f.permitHandoff(lastPermit, 10, holderValue, successor)
+		fast := f.encodeWithScript(req, usualRules, wire.NoEviction, onlyFastPath)
+		general := f.encodeWithScript(req, usualRules, wire.NoEviction, withoutFastPath)
 		for _, state := range []string{"usual", "many of its own", "too far back", "four unconfirmed"} {
 			setup := permitQueueStates()[state]
-			want(t, fmt.Sprint(fast[2:], state), b.effects(setup, req, fast), b.effects(setup, req, general))
+			require.Equal(t, fmt.Sprint(fast[2:], state), f.runAndDescribe(setup, req, fast), f.runAndDescribe(setup, req, general))
 		}
 	}
 }
@@ -135,19 +138,20 @@ func TestFastPathOfPermitsServesTheUsualCase(t *testing.T) {
 // The cap depends on the time, so TestFastPathOfPermits cannot compare it.
 func TestFastPathOfPermitsCapsTheToken(t *testing.T) {
 	t.Parallel()
-	b := newQueueBed(t)
-	pass := protocol.Pass{Key: lastPermit, Value: holder, Successor: permitWaiter, Suffix: "suffix00", ProposedToken: 2 * b.token(), SlotCount: 10}
+	f := newQueueFixture(t)
+	pass := protocol.Pass{Key: lastPermit, Value: holderValue, Successor: permitWaiter, Suffix: "suffix00", ProposedToken: 2 * f.proposedToken(), SlotCount: 10}
 	req := new(pass.Request())
-	b.effects(usualPermitQueue, req, b.command(req, usualRules, wire.NoEviction, onlyFastPath))
-	counter := b.client.ZScore(t.Context(), keyspace.Counters, keyspace.CounterMember(lastPermit)).Val()
-	want(t, "counter", b.describeNumber(int64(counter)), "at the cap")
+	f.runAndDescribe(usualPermitQueue, req, f.encodeWithScript(req, usualRules, wire.NoEviction, onlyFastPath))
+	counter := f.client.ZScore(t.Context(), keyspace.Counters, keyspace.CounterMember(lastPermit)).Val()
+	require.Equal(t, "counter", f.describeNumber(int64(counter)), "at the cap")
 }
 
-// A search for the slot's number that began anew at each digit would block the server for minutes, and so time out.
+// A quadratic search for the slot number that restarted at each digit would block the server for minutes, and the test
+// would time out.
 func TestPermitWithANameOfManyDigits(t *testing.T) {
 	t.Parallel()
-	b := newQueueBed(t)
-	req := b.passPermit(strings.Repeat("1", 128<<10)+lastPermit, 10, holder, permitWaiter)
-	command := b.command(req, usualRules, wire.NoEviction, unchanged)
-	want(t, "error", b.client.Do(t.Context(), command...).Err(), nil)
+	f := newQueueFixture(t)
+	req := f.permitHandoff(strings.Repeat("1", 128<<10)+lastPermit, 10, holderValue, permitWaiter)
+	command := f.encodeWithScript(req, usualRules, wire.NoEviction, unchanged)
+	require.NoError(t, f.client.Do(t.Context(), command...).Err())
 }

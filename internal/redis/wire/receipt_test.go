@@ -12,7 +12,10 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-func TestOnlyTheOwnReceiptMakesAVote(t *testing.T) {
+// A receipt is a random number that a script echoes, to prove which command a result belongs to. Either the whole
+// result carries the receipt, or its i-th element carries the receipt minus i, counting from 1. want lists the votes
+// for a command with two locks, where "stray" means ErrStrayReply.
+func TestOnlyAMatchingReceiptCountsAsAVote(t *testing.T) {
 	t.Parallel()
 	receipt := NewReceipt()
 	own := int64(receipt)
@@ -80,7 +83,7 @@ func TestUsualGrantHasTheProposedTokenOnlyWithFencing(t *testing.T) {
 }
 
 // A repair that is sent again may find the value that its first copy has set (R12).
-func TestUsualGrantMayFollowTheOwnRepair(t *testing.T) {
+func TestUsualGrantMayResultFromARepeatedRepair(t *testing.T) {
 	t.Parallel()
 	grant := Result{Value: usualGrant{}}
 	for _, op := range []protocol.Op{protocol.OpExtend, protocol.OpExtendMany} {
@@ -90,7 +93,7 @@ func TestUsualGrantMayFollowTheOwnRepair(t *testing.T) {
 	require.Equal(t, "unrepeatable release", IsUnrepeatable(protocol.OpRelease, grant), true)
 }
 
-func TestGrantedBundleIsReadWithoutAllocations(t *testing.T) {
+func TestGrantedExtendManyIsParsedWithoutAllocations(t *testing.T) {
 	receipt := NewReceipt()
 	req := &protocol.Request{Op: protocol.OpExtendMany, All: make([]protocol.Entry, 3)}
 	whole := Result{Value: list(int64(receipt), 1, 1)}

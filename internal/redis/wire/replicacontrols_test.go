@@ -8,131 +8,135 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// promoteWithStuckCopy promotes the replica b. It lists a as getting its copy, although a is back at the old master.
-func promoteWithStuckCopy(old *master) *master {
+// promoteWithStuckSync promotes replica b. The new master lists a as syncing, although a has returned to the old
+// master.
+func promoteWithStuckSync(old *master) *master {
 	old.detach("b")
-	successor := old.promote()
+	successor := old.promoteReplica()
 	successor.attach("a", time.Hour)
 	return successor
 }
 
-// Each schedule ends with a master that votes. It has two holders if one part of the rule is taken out, and only then.
+// Each scenario runs twice and returns a master that must eventually vote. With the original scripts, two masters never
+// grant locks within one TTL of each other. With the patch that disables the rule, they must. A "break" is a period in
+// which a master may have had too few replicas, allowing another to vote.
 func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 	t.Parallel()
 	server := newScriptServer(t)
 	for _, c := range []struct {
 		rule     string
-		without  edit
+		disable  scriptPatch
 		replicas []string
-		play     func(old *master) (voter *master)
+		scenario func(old *master) (voter *master)
 	}{
 		{
-			rule:     "a silent replica does not count",
-			without:  edit{"lag_seconds * 1000 < silence_limit", "true"},
+			rule:     "an unresponsive replica does not count",
+			disable:  scriptPatch{"lag_seconds * 1000 < silence_limit", "true"},
 			replicas: []string{"a", "b"},
-			play:     failOverInSilence,
+			scenario: failOverDuringPartition,
 		},
 		{
 			rule:     "the quarantine covers the lag",
-			without:  edit{"ARGV[3] + 0) + lag", "ARGV[3] + 0)"},
+			disable:  scriptPatch{"ARGV[3] + 0) + lag", "ARGV[3] + 0)"},
 			replicas: []string{"a", "b"},
-			play:     failOverInSilence,
+			scenario: failOverDuringPartition,
 		},
 		{
 			rule:     "a successor without a replica does not vote",
-			without:  edit{"if count.attached < needed then", "if count.attached == 0 then return nil\nelseif count.attached < needed then"},
+			disable:  scriptPatch{"if count.attached < needed then", "if count.attached == 0 then return nil\nelseif count.attached < needed then"},
 			replicas: []string{"a", "b"},
-			play: func(old *master) *master {
+			scenario: func(old *master) *master {
 				old.detach("b")
-				old.promote()
+				old.promoteReplica()
 				return old
 			},
 		},
 		{
 			rule:     "at most one replica is missing",
-			without:  edit{"math.max(1, sentinel.replicas - 1)", "1"},
+			disable:  scriptPatch{"math.max(1, sentinel.replicas - 1)", "1"},
 			replicas: []string{"a", "b", "c"},
-			play:     failOverInSilence,
+			scenario: failOverDuringPartition,
 		},
 		{
 			rule:     "the quarantine counts from the first replica",
-			without:  edit{"was_reset or attached - connected < needed", "false"},
+			disable:  scriptPatch{"was_reset or attached - connected < needed", "false"},
 			replicas: []string{"a", "b"},
-			play: func(old *master) *master {
+			scenario: func(old *master) *master {
 				old.detach("b")
-				successor := old.promote()
-				old.pass(afterAnyQuarantine)
+				successor := old.promoteReplica()
+				old.advance(afterAnyQuarantine)
 				old.detach("a")
-				successor.attach("a", 0)
+				successor.attach("a", instantSync)
 				return successor
 			},
 		},
 		{
-			rule:     "a break that nobody has seen restarts the quarantine",
-			without:  edit{"was_reset or attached - connected < needed", "false"},
+			rule:     "an unobserved break restarts the quarantine",
+			disable:  scriptPatch{"was_reset or attached - connected < needed", "false"},
 			replicas: []string{"a", "b"},
-			play: func(old *master) *master {
+			scenario: func(old *master) *master {
 				old.hasClient = false
-				successor := failOverInSilence(old)
-				old.pass(afterAnyQuarantine)
+				successor := failOverDuringPartition(old)
+				old.advance(afterAnyQuarantine)
 				successor.detach("a")
-				old.attach("a", 0)
+				old.attach("a", instantSync)
 				old.hasClient = true
 				return old
 			},
 		},
 		{
 			rule:     "CONFIG RESETSTAT hides no break",
-			without:  edit{" or count_commands() < follow.commands", ""},
+			disable:  scriptPatch{" or count_commands() < follow.commands", ""},
 			replicas: []string{"a", "b"},
-			play: func(old *master) *master {
+			scenario: func(old *master) *master {
 				old.hasClient = false
-				successor := failOverInSilence(old)
-				old.pass(afterAnyQuarantine)
+				successor := failOverDuringPartition(old)
+				old.advance(afterAnyQuarantine)
 				old.resetStatistics()
 				successor.detach("a")
 				successor.hasClient = false
-				old.attach("a", 0)
-				old.attach("b", 0)
+				old.attach("a", instantSync)
+				old.attach("b", instantSync)
 				old.hasClient = true
 				return old
 			},
 		},
 		{
 			rule:     "a CONFIG RESETSTAT that a client has seen stays known, however many commands follow",
-			without:  edit{"follow.commands = unreachable_count", ""},
+			disable:  scriptPatch{"follow.commands = unreachable_count", ""},
 			replicas: []string{"a", "b"},
-			play: func(old *master) *master {
-				successor := failOverInSilence(old)
-				old.pass(4 * time.Second)
+			scenario: func(old *master) *master {
+				successor := failOverDuringPartition(old)
+				old.advance(4 * time.Second)
 				old.resetStatistics()
-				old.pass(afterAnyQuarantine)
+				old.advance(afterAnyQuarantine)
 				successor.detach("a")
 				successor.hasClient = false
-				old.attach("a", 0)
-				old.attach("b", 0)
+				old.attach("a", instantSync)
+				old.attach("b", instantSync)
 				return old
 			},
 		},
 		{
-			rule:     "a replica that loads its copy does not follow",
-			without:  edit{"count.following >= needed", "count.attached >= needed"},
+			rule:     "a replica that is loading its snapshot does not follow",
+			disable:  scriptPatch{"count.following >= needed", "count.attached >= needed"},
 			replicas: []string{"a", "b"},
-			play: func(old *master) *master {
+			scenario: func(old *master) *master {
 				old.attach("a", time.Hour)
-				return failOverInSilence(old)
+				return failOverDuringPartition(old)
 			},
 		},
 		{
 			rule:     "a master that wakes needs a new acknowledgement",
-			without:  edit{"follow.min_offset = next_offset()", ""},
+			disable:  scriptPatch{"follow.min_offset = next_offset()", ""},
 			replicas: []string{"a", "b"},
-			play: func(old *master) *master {
+			scenario: func(old *master) *master {
 				old.hasClient = false
-				successor := failOverInSilence(old)
-				old.pass(afterAnyQuarantine)
+				successor := failOverDuringPartition(old)
+				old.advance(afterAnyQuarantine)
 				old.links["a"].acknowledged = old.offset // This acknowledgement has waited in the socket.
 				old.links["a"].acknowledgedAt = old.now
 				old.hasClient = true
@@ -141,21 +145,21 @@ func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 		},
 		{
 			rule:     "the quarantine covers the longer lag of older clients",
-			without:  edit{"old_sentinel and old_sentinel.lag or 0", "0"},
+			disable:  scriptPatch{"old_sentinel and old_sentinel.lag or 0", "0"},
 			replicas: []string{"a", "b"},
-			play: func(old *master) *master {
-				old.set(keyspace.Identity, old.identity+"|2|12000", 0)
+			scenario: func(old *master) *master {
+				old.mustSet(keyspace.Identity, old.identity+"|2|12000", 0)
 				old.send(protocol.Admit{}.Request()) // A current client that connects later must keep the lag.
 				old.grants = append(old.grants, old.now.Add(11*time.Second))
-				return failOverInSilence(old)
+				return failOverDuringPartition(old)
 			},
 		},
 		{
 			rule:     "an admission without a lag is repeated",
-			without:  edit{"not sentinel and has_other_masters_record", "false"},
+			disable:  scriptPatch{"not sentinel and has_other_masters_record", "false"},
 			replicas: []string{"a", "b"},
-			play: func(old *master) *master {
-				successor := failOverInSilence(old)
+			scenario: func(old *master) *master {
+				successor := failOverDuringPartition(old)
 				rules := successor.rules
 				successor.rules.Sentinel = false
 				successor.rules.Lag = 0
@@ -165,76 +169,76 @@ func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 			},
 		},
 		{
-			rule:     "a replica whose copy never arrives does not follow",
-			without:  edit{"follow.min_offset = 1", ""},
+			rule:     "a replica whose snapshot never arrives does not follow",
+			disable:  scriptPatch{"follow.min_offset = 1", ""},
 			replicas: []string{"a", "b"},
-			play: func(old *master) *master {
+			scenario: func(old *master) *master {
 				old.attach("a", 5*time.Second)
-				return failOverInSilence(old)
+				return failOverDuringPartition(old)
 			},
 		},
 		{
-			rule:     "time that nobody has watched does not make a master forget a replica",
-			without:  edit{"follow.short_since = 0\nfollow.min_offset", "follow.min_offset"},
+			rule:     "unobserved time does not make a master forget a replica",
+			disable:  scriptPatch{"follow.short_since = 0\nfollow.min_offset", "follow.min_offset"},
 			replicas: []string{"a", "b", "c"},
-			play: func(old *master) *master {
-				old.cut("a")
-				old.pass(4 * time.Second)
+			scenario: func(old *master) *master {
+				old.partition("a")
+				old.advance(4 * time.Second)
 				old.hasClient = false
-				old.links["a"].isCut = false
-				old.pass(time.Hour)
-				old.cut("b")
-				old.pass(4 * time.Second)
+				old.links["a"].isPartitioned = false
+				old.advance(time.Hour)
+				old.partition("b")
+				old.advance(4 * time.Second)
 				old.hasClient = true
-				old.pass(2 * time.Second)
-				return failOverInSilence(old)
+				old.advance(2 * time.Second)
+				return failOverDuringPartition(old)
 			},
 		},
 		{
-			rule:     "a replica that was cut off during its copy does not hide a break",
-			without:  edit{"count.attached - may_have_left", "count.attached"},
+			rule:     "a replica that was partitioned during its sync does not hide a break",
+			disable:  scriptPatch{"count.attached - may_have_left", "count.attached"},
 			replicas: []string{"a", "b"},
-			play: func(old *master) *master {
+			scenario: func(old *master) *master {
 				old.attach("a", time.Minute)
-				old.pass(time.Second)
-				successor := failOverInSilence(old)
-				old.pass(afterAnyQuarantine)
+				old.advance(time.Second)
+				successor := failOverDuringPartition(old)
+				old.advance(afterAnyQuarantine)
 				successor.detach("a")
-				old.attach("a at a new address", 0)
+				old.attach("a at a new address", instantSync)
 				return old
 			},
 		},
 		{
-			rule:     "the stuck copy of a successor's first replica hides no break",
-			without:  edit{"loading = table.concat(count.loading, ' '),", "loading = '',"},
+			rule:     "the stuck sync of a successor's first replica hides no break",
+			disable:  scriptPatch{"loading = table.concat(count.loading, ' '),", "loading = '',"},
 			replicas: []string{"a", "b"},
-			play: func(old *master) *master {
-				successor := promoteWithStuckCopy(old)
-				old.pass(afterAnyQuarantine)
+			scenario: func(old *master) *master {
+				successor := promoteWithStuckSync(old)
+				old.advance(afterAnyQuarantine)
 				old.hasClient = false
-				successor.attach("the old master", 0)
+				successor.attach("the old master", instantSync)
 				return successor
 			},
 		},
 		{
-			rule:     "a stuck copy hides no break in the first seconds of a quarantine",
-			without:  edit{"have_followed and ", ""},
+			rule:     "a stuck sync hides no break in the first seconds of a quarantine",
+			disable:  scriptPatch{"have_followed and ", ""},
 			replicas: []string{"a", "b"},
-			play: func(old *master) *master {
-				successor := promoteWithStuckCopy(old)
-				old.pass(2 * time.Second)
-				old.cut("a")
-				successor.attach("a", 0)
+			scenario: func(old *master) *master {
+				successor := promoteWithStuckSync(old)
+				old.advance(2 * time.Second)
+				old.partition("a")
+				successor.attach("a", instantSync)
 				return successor
 			},
 		},
 	} {
-		for name, broken := range map[string]edit{"with": {}, "without": c.without} {
+		for name, patch := range map[string]scriptPatch{"with": {}, "without": c.disable} {
 			t.Run(c.rule+"/"+name, func(t *testing.T) {
-				voter := c.play(newGroup(t, server, broken, c.replicas...))
-				voter.pass(afterAnyQuarantine)
-				want(t, "error at the end", voter.lastErr, nil)
-				want(t, "two holders", voter.hasHadTwoHolders(), name == "without")
+				voter := c.scenario(newVotingMaster(t, server, patch, c.replicas...))
+				voter.advance(afterAnyQuarantine)
+				require.Equal(t, "error at the end", voter.lastLockErr, nil)
+				require.Equal(t, "two holders", voter.hasHadTwoHolders(), name == "without")
 			})
 		}
 	}

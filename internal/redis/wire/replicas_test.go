@@ -1,6 +1,7 @@
 package wire_test
 
-// These tests are about the rule for a master behind Sentinel (R9), in replicas.lua.
+// These tests cover the voting rule for a master behind Sentinel (R9), which replicas.lua implements. A replica
+// "follows" a master if it is online and has recently acknowledged the master's writes.
 
 import (
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -25,213 +27,217 @@ func newScriptServer(t *testing.T) redis.UniversalClient {
 	return redlocktest.New(t, 1, redlocktest.Processes()).Node(0).Client()
 }
 
-// failOverInSilence promotes the replica b and lets a follow it, while the old master hears nothing of that.
-func failOverInSilence(old *master) *master {
-	old.cut("a", "b")
-	successor := old.promote()
-	successor.attach("a", 0)
+// failOverDuringPartition partitions replicas a and b from the old master, promotes b, and attaches a to it. It returns
+// the new master.
+func failOverDuringPartition(old *master) *master {
+	old.partition("a", "b")
+	successor := old.promoteReplica()
+	successor.attach("a", instantSync)
 	return successor
 }
 
-func TestRoutineOfReplicasCostsNoVote(t *testing.T) {
+// A client tries to acquire a lock every attemptInterval. None of these routine operations may make an attempt fail.
+func TestRoutineReplicaChangesDoNotInterruptVoting(t *testing.T) {
 	t.Parallel()
 	server := newScriptServer(t)
-	for name, play := range map[string]func(m *master){
+	for name, scenario := range map[string]func(m *master){
 		"the replicas restart in turn": func(m *master) {
 			for _, replica := range []string{"a", "b"} {
 				m.detach(replica)
-				m.pass(5 * time.Second)
+				m.advance(5 * time.Second)
 				m.attach(replica, 5*time.Second)
-				m.pass(7 * time.Second)
+				m.advance(7 * time.Second)
 			}
 		},
 		"the replicas return at other addresses": func(m *master) {
 			for _, replica := range []string{"a", "b"} {
-				m.cut(replica)
-				m.pass(4 * time.Second)
-				m.attach("new "+replica, 0)
-				m.pass(2 * time.Second)
+				m.partition(replica)
+				m.advance(4 * time.Second)
+				m.attach("new "+replica, instantSync)
+				m.advance(2 * time.Second)
 			}
 			m.detach("new a")
 		},
-		"a replica is listed twice while it gets its copy": func(m *master) {
+		"a replica is listed twice during its sync": func(m *master) {
 			m.attach("b", 5*time.Second)
-			m.attach("other name of b", 0).fields = ",type=rdb-channel"
-			m.pass(2 * time.Second)
+			m.attach("other name of b", instantSync).extraInfoFields = ",type=rdb-channel"
+			m.advance(2 * time.Second)
 			m.detach("b", "other name of b")
 		},
-		"two new replicas take long to load their copy": func(m *master) {
+		"two new replicas take long to load their snapshot": func(m *master) {
 			m.hasClient = false
-			m.pass(4 * time.Second)
+			m.advance(4 * time.Second)
 			m.hasClient = true
-			m.pass(2 * time.Second)
-			m.grants = nil // The pause after the idle time is not at issue.
+			m.advance(2 * time.Second)
+			m.grants = nil // The pause after the idle time is expected.
 			for _, replica := range []string{"c", "d"} {
-				m.attach(replica, 0).loadedAt = m.now.Add(20 * time.Second)
+				m.attach(replica, instantSync).loadedAt = m.now.Add(20 * time.Second)
 			}
-			m.pass(time.Second)
+			m.advance(time.Second)
 			m.send(protocol.Admit{}.Request()) // Another client connects.
-			m.pass(20 * time.Second)
+			m.advance(20 * time.Second)
 		},
-		"replicas leave for good, five minutes apart": func(m *master) {
-			m.attach("c", 0)
-			m.pass(2 * time.Second)
+		"replicas are removed permanently, five minutes apart": func(m *master) {
+			m.attach("c", instantSync)
+			m.advance(2 * time.Second)
 			m.detach("c")
-			m.pass(5*time.Minute + time.Second)
+			m.advance(5*time.Minute + time.Second)
 			m.detach("b")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := newGroup(t, server, edit{}, "a", "b")
-			play(m)
-			m.pass(5 * time.Second)
-			want(t, "longest pause", m.longestPause(), groupStep)
+			m := newVotingMaster(t, server, unpatched, "a", "b")
+			scenario(m)
+			m.advance(5 * time.Second)
+			require.Equal(t, "longest gap between grants", m.longestGapBetweenGrants(), attemptInterval)
 		})
 	}
 }
 
-// An operator who took such a replica for a spare one would restart the only one that follows.
-func TestOperatorsSeeThatAReplicaStillLoadsItsCopy(t *testing.T) {
+// An operator who mistook a loading replica for a healthy one might restart the only replica that is in sync.
+func TestVoteReportShowsALoadingReplica(t *testing.T) {
 	t.Parallel()
-	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
-	m.attach("b", 0).loadedAt = m.now.Add(time.Minute)
-	m.pass(2 * time.Second)
-	report, _ := wire.ParseVoteReport(m.run(wire.AskVote(&m.rules, wire.NoEviction)), &m.rules)
-	want(t, "replicas", report.Replicas, wire.ReplicaCounts{Expected: 2, Attached: 2, Online: 1})
-	_, expected, _ := wire.ParseRecount(m.run(wire.RecountReplicas(&m.rules)))
-	want(t, "expected after a recount", expected, int64(1))
+	m := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
+	m.attach("b", instantSync).loadedAt = m.now.Add(time.Minute)
+	m.advance(2 * time.Second)
+	report, _ := wire.ParseVoteReport(m.mustEval(wire.AskVote(&m.rules, wire.NoEviction)), &m.rules)
+	require.Equal(t, "replicas", report.Replicas, wire.ReplicaCounts{Expected: 2, Attached: 2, Online: 1})
+	_, expected, _ := wire.ParseRecount(m.mustEval(wire.RecountReplicas(&m.rules)))
+	require.Equal(t, "expected after a recount", expected, int64(1))
 }
 
-// The fast path counts the new replicas, sets the key, and then leaves the token to the general path.
-func TestReplicasAreAskedOnceForALock(t *testing.T) {
+// The fast path counts the new replicas and sets the key, but leaves the token to the general path. A second replica
+// check there would expect the new replicas, and fail.
+func TestReplicasAreCheckedOncePerLock(t *testing.T) {
 	t.Parallel()
-	m := newGroup(t, newScriptServer(t), edit{}, "a")
+	m := newVotingMaster(t, newScriptServer(t), unpatched, "a")
 	m.rules.Fencing = true
 	m.hasClient = false
-	m.pass(4 * time.Second)
+	m.advance(4 * time.Second)
 	m.tryLock() // From now on a replica follows only if it acknowledges a later write.
-	m.pass(time.Second)
+	m.advance(time.Second)
 	for _, name := range []string{"b", "c"} {
-		m.attach(name, 0).acknowledged = 1
+		m.attach(name, instantSync).acknowledged = 1
 	}
 	key := m.rules.Namespace + "k"
 	token := uint64(m.now.UnixMicro())
 	counter := redis.Z{Score: float64(token), Member: keyspace.CounterMember(key)}
-	want(t, "error of ZADD", m.server.ZAdd(t.Context(), m.rules.Namespace+keyspace.Counters, counter).Err(), nil)
-	reply := m.send(protocol.Acquire{Key: key, Value: writer, TTL: groupTTL, ProposedToken: token}.Request())
-	want(t, "error", reply.Err, nil)
-	want(t, "token", reply.Token, token+1)
+	require.Equal(t, "error of ZADD", m.server.ZAdd(t.Context(), m.rules.Namespace+keyspace.Counters, counter).Err(), nil)
+	reply := m.send(protocol.Acquire{Key: key, Value: writerValue, TTL: lockTTL, ProposedToken: token}.Request())
+	require.NoError(t, reply.Err)
+	require.Equal(t, "token", reply.Token, token+1)
 }
 
-// Nobody may have watched the replicas for hours. One that has never reconnected proves that there was no break.
+// No client may have checked the replicas for hours. A replica that has stayed connected throughout proves that no
+// other master can have voted.
 func TestIdleMasterVotesAfterOneAcknowledgement(t *testing.T) {
 	t.Parallel()
-	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	m := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
 	m.hasClient = false
-	m.attach("b", 0)
-	m.pass(time.Hour)
+	m.attach("b", instantSync)
+	m.advance(time.Hour)
 	m.hasClient = true
-	m.pass(groupStep)
-	want(t, "error at first", m.lastErr, nodeerror.ErrReplicaUnconfirmed)
-	m.pass(time.Second)
-	want(t, "error a second later", m.lastErr, nil)
+	m.advance(attemptInterval)
+	require.Equal(t, "error at first", m.lastLockErr, nodeerror.ErrReplicaUnconfirmed)
+	m.advance(time.Second)
+	require.Equal(t, "error a second later", m.lastLockErr, nil)
 }
 
-func TestRenewalsOnASuccessorWhoseReplicaLoadsItsCopy(t *testing.T) {
+func TestRenewalsOnANewMasterWhileItsReplicaSyncs(t *testing.T) {
 	t.Parallel()
-	old := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	old := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
 	old.detach("a", "b")
-	successor := old.promote()
-	successor.pass(time.Second)
-	want(t, "before the replica is there", successor.renew(groupTTL), nodeerror.ErrNoReplica)
-	successor.pass(3 * time.Second)
+	successor := old.promoteReplica()
+	successor.advance(time.Second)
+	require.Equal(t, "before the replica is there", successor.renewKeyExpiringIn(lockTTL), nodeerror.ErrNoReplica)
+	successor.advance(3 * time.Second)
 	successor.attach("a", 6*time.Second)
-	successor.pass(groupStep)
-	want(t, "a key that expires within the lag", successor.renew(3*time.Second), nodeerror.ErrRecentlyPromoted)
-	want(t, "a key that outlives the lag", successor.renew(groupTTL), nil)
-	successor.pass(protocol.ReplicaLag - groupStep)
-	want(t, "at the end of the lag", successor.renew(groupTTL), nil)
-	successor.pass(groupStep)
-	want(t, "after the lag", successor.renew(groupTTL), nodeerror.ErrReplicaSyncing)
-	successor.pass(4 * time.Second)
-	want(t, "once the replica follows", successor.renew(time.Second), nil)
+	successor.advance(attemptInterval)
+	require.Equal(t, "a key that expires within the lag", successor.renewKeyExpiringIn(3*time.Second), nodeerror.ErrRecentlyPromoted)
+	require.Equal(t, "a key that outlives the lag", successor.renewKeyExpiringIn(lockTTL), nil)
+	successor.advance(protocol.ReplicaLag - attemptInterval)
+	require.Equal(t, "at the end of the lag", successor.renewKeyExpiringIn(lockTTL), nil)
+	successor.advance(attemptInterval)
+	require.Equal(t, "after the lag", successor.renewKeyExpiringIn(lockTTL), nodeerror.ErrReplicaSyncing)
+	successor.advance(4 * time.Second)
+	require.Equal(t, "once the replica follows", successor.renewKeyExpiringIn(time.Second), nil)
 }
 
-func TestCopiesThatArriveCostASuccessorNoSecondQuarantine(t *testing.T) {
+func TestCompletedSyncsDoNotRestartTheQuarantine(t *testing.T) {
 	t.Parallel()
-	old := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	old := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
 	old.detach("a", "b")
-	successor := old.promote()
+	successor := old.promoteReplica()
 	successor.attach("a", 5*time.Second)
-	successor.pass(time.Second)
+	successor.advance(time.Second)
 	successor.attach("the old master", 6*time.Second)
-	successor.pass(groupTTL + protocol.ReplicaLag)
-	want(t, "error", successor.lastErr, nil)
+	successor.advance(lockTTL + protocol.ReplicaLag)
+	require.NoError(t, successor.lastLockErr)
 }
 
-func TestRecountOfReplicasThatAreGoneForGood(t *testing.T) {
+func TestRecountAfterReplicasAreRemovedPermanently(t *testing.T) {
 	t.Parallel()
-	m := newGroup(t, newScriptServer(t), edit{}, "a", "b", "c")
+	m := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b", "c")
 	m.detach("b", "c")
-	m.pass(groupStep)
+	m.advance(attemptInterval)
 	m.hasClient = false
-	m.pass(time.Hour)
+	m.advance(time.Hour)
 	m.tryLock()
-	want(t, "replicas are missing", errors.Is(m.lastErr, nodeerror.ErrReplicaMissing), true)
-	want(t, "the error names the command", strings.Contains(m.lastErr.Error(), "--recount-replicas"), true)
+	require.Equal(t, "replicas are missing", errors.Is(m.lastLockErr, nodeerror.ErrReplicaMissing), true)
+	require.Equal(t, "the error names the command", strings.Contains(m.lastLockErr.Error(), "--recount-replicas"), true)
 
-	before, after, ok := wire.ParseRecount(m.run(wire.RecountReplicas(&m.rules)))
-	want(t, "expected before and after", [2]int64{before, after}, [2]int64{3, 1})
-	want(t, "the result is understood", ok, true)
+	before, after, ok := wire.ParseRecount(m.mustEval(wire.RecountReplicas(&m.rules)))
+	require.Equal(t, "expected before and after", [2]int64{before, after}, [2]int64{3, 1})
+	require.Equal(t, "the result is understood", ok, true)
 	m.hasClient = true
-	m.pass(time.Second + groupStep)
-	want(t, "error after the recount", m.lastErr, nil)
+	m.advance(time.Second + attemptInterval)
+	require.Equal(t, "error after the recount", m.lastLockErr, nil)
 }
 
-// An operator's question must not count as a sign of life, or store anything else.
+// A diagnostic query must not refresh the follow record, which tracks when the replicas were last checked.
 func TestAskVoteChangesNothing(t *testing.T) {
 	t.Parallel()
-	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	m := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
 	m.hasClient = false
-	m.pass(time.Second)
+	m.advance(time.Second)
 	readRecord := func() string { return m.server.Get(t.Context(), m.rules.Namespace+keyspace.Follow).Val() }
 	record := readRecord()
-	_, abstains := wire.ParseAbstention(m.run(wire.AskVote(&m.rules, wire.NoEviction)), &m.rules)
-	want(t, "the master abstains", abstains, false)
-	want(t, "the follow record", readRecord(), record)
+	_, abstains := wire.ParseAbstention(m.mustEval(wire.AskVote(&m.rules, wire.NoEviction)), &m.rules)
+	require.Equal(t, "the master abstains", abstains, false)
+	require.Equal(t, "the follow record", readRecord(), record)
 }
 
 func TestClockThatIsSetBackRevivesNoReplica(t *testing.T) {
 	t.Parallel()
 	server := newScriptServer(t)
-	without := edit{"distrust_acknowledgements(epoch.identity, follow)", ""}
-	for name, broken := range map[string]edit{"with the rule": {}, "without it": without} {
+	disableRule := scriptPatch{"distrust_acknowledgements(epoch.identity, follow)", ""}
+	for name, patch := range map[string]scriptPatch{"with the rule": {}, "without it": disableRule} {
 		t.Run(name, func(t *testing.T) {
-			m := newGroup(t, server, broken, "a", "b")
-			m.cut("a", "b")
+			m := newVotingMaster(t, server, patch, "a", "b")
+			m.partition("a", "b")
 			cutAt := m.now
-			m.pass(afterAnyQuarantine)
+			m.advance(afterAnyQuarantine)
 			m.now = cutAt
-			m.pass(groupStep)
-			want(t, "the master grants again", m.lastErr == nil, broken == without)
+			m.advance(attemptInterval)
+			require.Equal(t, "the master grants again", m.lastLockErr == nil, patch == disableRule)
 		})
 	}
 }
 
-// The step is too small for the follow record to show it, so only the negative lag does.
+// The clock step is too small to be detected from the follow record, so only the negative lag reveals it.
 func TestReplicaWhoseLastAcknowledgementIsInTheFutureDoesNotFollow(t *testing.T) {
 	t.Parallel()
-	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
-	m.cut("a", "b")
+	m := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
+	m.partition("a", "b")
 	m.now = m.now.Add(-2 * time.Second)
-	m.pass(groupStep)
-	want(t, "error", m.lastErr, nodeerror.ErrNoReplica)
+	m.advance(attemptInterval)
+	require.Equal(t, "error", m.lastLockErr, nodeerror.ErrNoReplica)
 }
 
 func TestFastPathServesAMasterWhoseReplicasFollow(t *testing.T) {
 	t.Parallel()
-	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
-	m.broken = edit{"if fast_result then", "assert(fast_result, 'the fast path has given up')\nif fast_result then"}
-	m.pass(2 * time.Second)
-	want(t, "error", m.lastErr, nil)
+	m := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
+	m.patch = scriptPatch{"if fast_result then", "assert(fast_result, 'the fast path has given up')\nif fast_result then"}
+	m.advance(2 * time.Second)
+	require.NoError(t, m.lastLockErr)
 }

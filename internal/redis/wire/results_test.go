@@ -19,7 +19,7 @@ import (
 
 const ms = time.Millisecond
 
-// list returns a result as a client library gives it, with every integer as an int64.
+// list builds a result as a client library returns it, with every integer converted to int64.
 func list(elements ...any) []any {
 	for i, element := range elements {
 		if number, isInt := element.(int); isInt {
@@ -34,7 +34,7 @@ func parse(op protocol.Op, result any, rules protocol.Rules) protocol.Reply {
 	return ParseReply(&req, Result{Value: result}, &rules)
 }
 
-// resultsInFull has the longest result of each script, and what it means.
+// resultsInFull lists the longest form of each script's result, and the expected reply.
 var resultsInFull = []struct {
 	op     protocol.Op
 	result []any
@@ -77,13 +77,13 @@ func TestEveryPartOfAResultReachesTheReply(t *testing.T) {
 	for _, c := range resultsInFull {
 		c.reply.Sent = true
 		if got := parse(c.op, c.result, protocol.Rules{}); !reflect.DeepEqual(got, c.reply) {
-			t.Errorf("%s: %v is read as %+v, want %+v", c.op, c.result, got, c.reply)
+			t.Errorf("%s: %v is parsed as %+v, want %+v", c.op, c.result, got, c.reply)
 		}
 	}
 	for _, tombstone := range []protocol.Tombstone{protocol.NoTombstone, protocol.TombstoneOfRelease, protocol.TombstoneOfForce} {
 		reply := parse(protocol.OpFindTombstone, int64(tombstone), protocol.Rules{})
 		require.Equal(t, "tombstone", protocol.TombstoneOf(&reply), tombstone)
-		require.Equal(t, "the vote on it", reply.Vote, protocol.GrantedIf(tombstone != protocol.NoTombstone))
+		require.Equal(t, "vote", reply.Vote, protocol.GrantedIf(tombstone != protocol.NoTombstone))
 	}
 	for old, vote := range map[int64]quorum.Vote{0: quorum.Refused, 1: quorum.Granted} {
 		reply := parse(protocol.OpSetMaxTTL, old, protocol.Rules{})
@@ -92,7 +92,8 @@ func TestEveryPartOfAResultReachesTheReply(t *testing.T) {
 	}
 }
 
-// corruptions returns a copy of a result for each of its parts, in which that part has a type that no script returns.
+// corruptions returns one copy of a result per nested element, with that element replaced by a type that no script
+// returns.
 func corruptions(result any) []any {
 	corrupted := []any{1.5}
 	elements, _ := result.([]any)
@@ -106,7 +107,7 @@ func corruptions(result any) []any {
 	return corrupted
 }
 
-func TestAResultWithAWrongPartIsNoVote(t *testing.T) {
+func TestMalformedResultIsNotAVote(t *testing.T) {
 	t.Parallel()
 	wrongResults := map[protocol.Op][]any{
 		protocol.OpAcquireAll:    {list(5, "x", 0)},
@@ -126,7 +127,7 @@ func TestAResultWithAWrongPartIsNoVote(t *testing.T) {
 		for _, result := range results {
 			reply := parse(op, result, protocol.Rules{})
 			if reply.Vote != quorum.Unknown || !strings.Contains(fmt.Sprint(reply.Err), "unexpected reply") {
-				t.Errorf("%s: %v is read as %+v", op, result, reply)
+				t.Errorf("%s: %v is parsed as %+v", op, result, reply)
 			}
 		}
 	}
@@ -136,7 +137,7 @@ func TestAnAbstentionSaysWhyAndWhetherWaitingHelps(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		result    []any
-		says      string
+		wantText  string
 		left      time.Duration
 		permanent bool
 	}{
@@ -150,14 +151,14 @@ func TestAnAbstentionSaysWhyAndWhetherWaitingHelps(t *testing.T) {
 	} {
 		rules := protocol.Rules{N: 3}
 		reply := parse(protocol.OpAcquire, c.result, rules)
-		wanted := protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: reply.Err, Left: c.left, Permanent: c.permanent, Behind: c.result[0] == "behind"}
-		if !reflect.DeepEqual(reply, wanted) || !strings.Contains(fmt.Sprint(reply.Err), c.says) {
-			t.Errorf("%v is read as %+v", c.result, reply)
+		want := protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: reply.Err, Left: c.left, Permanent: c.permanent, Behind: c.result[0] == "behind"}
+		if !reflect.DeepEqual(reply, want) || !strings.Contains(fmt.Sprint(reply.Err), c.wantText) {
+			t.Errorf("%v is parsed as %+v", c.result, reply)
 		}
 		require.Equal(t, "in a status", fmt.Sprint(WhyNodeAbstains(list(2, 0, 3, 0, c.result), &rules)), reply.Err.Error())
 
 		report, ok := ParseVoteReport(list(3, 2, 1, 4, c.result), &rules)
-		require.Equal(t, "the report is read", ok, true)
+		require.Equal(t, "the report is accepted", ok, true)
 		require.Equal(t, "in a report", fmt.Sprint(report.Abstention), reply.Err.Error())
 		require.Equal(t, "report", report, VoteReport{report.Abstention, c.left, ReplicaCounts{Expected: 3, Attached: 2, Online: 1}, 4 * ms})
 	}
@@ -169,7 +170,7 @@ func TestAnAbstentionSaysWhyAndWhetherWaitingHelps(t *testing.T) {
 	}
 }
 
-func TestAHashSlotListsTheKeysOfTheFleet(t *testing.T) {
+func TestHashTagIsRemovedFromReturnedKeys(t *testing.T) {
 	t.Parallel()
 	rules := protocol.Rules{HashTag: keyspace.SlotTag(7)}
 	key := protocol.NodeSpaceOf(&rules).ToNode("k")
@@ -179,7 +180,9 @@ func TestAHashSlotListsTheKeysOfTheFleet(t *testing.T) {
 	require.Equal(t, "long locks", protocol.LongLockPageOf(&page).Locks[0].Key, "k")
 }
 
-func TestWhichResultsASecondRunMayFalsify(t *testing.T) {
+// A request may be resent after its reply was lost. isUnrepeatable means that a second run would not give this result
+// again. mayFollowOwnRun means that the result may have been caused by an earlier run of the same request.
+func TestResultsAffectedByResending(t *testing.T) {
 	t.Parallel()
 	release := protocol.Request{Op: protocol.OpRelease}
 	repair := protocol.Request{Op: protocol.OpExtend, Repair: true}
@@ -189,16 +192,16 @@ func TestWhichResultsASecondRunMayFalsify(t *testing.T) {
 		result                          Result
 		isUnrepeatable, mayFollowOwnRun bool
 	}{
-		"a release has deleted":       {release, Result{Value: resultYes}, true, false},
-		"a release finds nothing":     {release, Result{Value: resultNo}, false, true},
-		"a release fails with a 0":    {release, Result{Value: resultNo, Err: errors.ErrUnsupported}, false, false},
-		"a release fails with a 1":    {release, Result{Value: resultYes, Err: errors.ErrUnsupported}, false, false},
-		"a fence is refused":          {protocol.Request{Op: protocol.OpFence}, Result{Value: resultNo}, false, false},
-		"a renewal finds its value":   {protocol.Request{Op: protocol.OpExtend}, Result{Value: resultYes}, false, false},
-		"a repair finds its value":    {repair, Result{Value: resultYes}, false, true},
-		"a repair has set the key":    {repair, Result{Value: resultKeyRestored}, true, false},
-		"a repair finds another":      {repair, Result{Value: list(5, "x")}, false, false},
-		"repairs have either outcome": {repairMany, Result{Value: list(1, 2)}, true, true},
+		"a release has deleted":        {release, Result{Value: resultYes}, true, false},
+		"a release finds nothing":      {release, Result{Value: resultNo}, false, true},
+		"a release fails with a 0":     {release, Result{Value: resultNo, Err: errors.ErrUnsupported}, false, false},
+		"a release fails with a 1":     {release, Result{Value: resultYes, Err: errors.ErrUnsupported}, false, false},
+		"a fence is refused":           {protocol.Request{Op: protocol.OpFence}, Result{Value: resultNo}, false, false},
+		"a renewal finds its value":    {protocol.Request{Op: protocol.OpExtend}, Result{Value: resultYes}, false, false},
+		"a repair finds its value":     {repair, Result{Value: resultYes}, false, true},
+		"a repair has set the key":     {repair, Result{Value: resultKeyRestored}, true, false},
+		"a repair finds another value": {repair, Result{Value: list(5, "x")}, false, false},
+		"repairs have either outcome":  {repairMany, Result{Value: list(1, 2)}, true, true},
 	} {
 		require.Equal(t, name+", and is unrepeatable", IsUnrepeatable(c.req.Op, c.result), c.isUnrepeatable)
 		require.Equal(t, name+", and may follow its own change", MayFollowOwnChange(&c.req, c.result), c.mayFollowOwnRun)

@@ -10,11 +10,11 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// Only package keyspace spells the names of keys, and the scripts get all of them from there.
-func TestScriptsSpellNoKeyName(t *testing.T) {
+// Key names are defined only in package keyspace, and reach the scripts through placeholders.
+func TestScriptsHardCodeNoKeyName(t *testing.T) {
 	t.Parallel()
-	for _, file := range luaFiles(t) {
-		require.Equal(t, file.path+" spells a name", strings.Contains(file.text, "'redlock:"), false)
+	for _, file := range mustReadLuaFiles(t) {
+		require.Equal(t, file.path+" hard-codes a key name", strings.Contains(file.text, "'redlock:"), false)
 		code := loadLuaFiles(file.name)
 		require.Equal(t, file.path+" has an unknown placeholder", strings.Contains(code, "${"), false)
 	}
@@ -24,7 +24,7 @@ func TestScriptsSpellNoKeyName(t *testing.T) {
 func TestScriptsQualifyEveryName(t *testing.T) {
 	t.Parallel()
 	namePlaceholder := regexp.MustCompile(`(namespace \.\. ')?\$\{\w+_(key|prefix)\}`)
-	for _, file := range luaFiles(t) {
+	for _, file := range mustReadLuaFiles(t) {
 		for _, use := range namePlaceholder.FindAllString(file.text, -1) {
 			require.Equal(t, file.path+" qualifies "+use, strings.HasPrefix(use, "namespace"), true)
 		}
@@ -35,12 +35,12 @@ func TestScriptsQualifyEveryName(t *testing.T) {
 func TestWithoutNamespaceDamagesNoIdentifier(t *testing.T) {
 	t.Parallel()
 	longerIdentifier := regexp.MustCompile(`[\w.]namespace \.\. `)
-	for _, file := range luaFiles(t) {
+	for _, file := range mustReadLuaFiles(t) {
 		require.Equal(t, "identifier in "+file.path, longerIdentifier.FindString(loadLuaFile(file.name)), "")
 	}
 }
 
-// Every key of every command is in the namespace, and the command reads back with that namespace.
+// Every key of every command must be in the namespace, and ParseCommand must recover that namespace.
 func TestCommandsStayInTheirNamespace(t *testing.T) {
 	t.Parallel()
 	for op := range protocol.Op(protocol.OpCount) {

@@ -20,13 +20,13 @@ func keyWithCounterOf(key string) string {
 	}
 }
 
-// Each token of a batch exceeds what its counter was before, and is stored (R10). That holds however the proposals
-// lie to the counters, and whichever locks share one.
-func TestTokensOfABatchRise(t *testing.T) {
+// Each token in a batch must exceed the previous value of its counter, and the counter must then cover it (R10). This
+// holds whether a proposed token is below, at or above the counter, and when locks share a counter.
+func TestTokensOfABatchIncrease(t *testing.T) {
 	t.Parallel()
 	const before = 100
 	keys := []string{"a", "b", keyWithCounterOf("b"), "c"}
-	onBothServers(t, func(t *testing.T, eval evalFunc) {
+	onEmbeddedAndRealServer(t, func(t *testing.T, eval evalFunc) {
 		var encoder wire.Encoder
 		encoder.Configure(protocol.Rules{N: 1, Fencing: true}, 0, wire.NoEviction)
 		random := rand.New(rand.NewPCG(1, 0))
@@ -35,7 +35,7 @@ func TestTokensOfABatchRise(t *testing.T) {
 			for _, key := range keys {
 				reset := "redis.call('DEL', KEYS[1]) return redis.call('ZADD', KEYS[2], ARGV[1], ARGV[2])"
 				eval(reset, 2, key, keyspace.Counters, before, keyspace.CounterMember(key))
-				acquire := protocol.Acquire{Key: key, Value: writer, TTL: time.Hour, ProposedToken: before - 1 + random.Uint64N(4)}
+				acquire := protocol.Acquire{Key: key, Value: writerValue, TTL: time.Hour, ProposedToken: before - 1 + random.Uint64N(4)}
 				batch = append(batch, new(acquire.Request()))
 			}
 			command := encoder.Encode(batch, true, wire.NoReceipt)

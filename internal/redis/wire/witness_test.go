@@ -8,12 +8,13 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// encodingStandIn comes before a script. It makes OBJECT ENCODING answer by the last command that has changed a key.
-// Its verbs are the encodings after SET, INCRBY and APPEND.
-const encodingStandIn = `local encoding_after, encoding = {SET = %q, INCRBY = %q, APPEND = %q}, false
+// fakeEncodingLua is prepended to a script. It makes the result of OBJECT ENCODING depend on the last write command.
+// Its format arguments are the encodings after SET, INCRBY and APPEND.
+const fakeEncodingLua = `local encoding_after, encoding = {SET = %q, INCRBY = %q, APPEND = %q}, false
 local function with_encodings(run_command)
   return function(command, ...)
     if command == 'OBJECT' then return encoding end
@@ -24,8 +25,9 @@ end
 local redis = setmetatable({call = with_encodings(redis.call), pcall = with_encodings(redis.pcall)}, {__index = redis})
 `
 
-// The rows for Valkey 9.1 have the encodings that 9.1.2 reports, so that any server can show how the script takes them.
-// The tests of the witness in package acceptance show that copies are noticed, on the server that is installed.
+// The witness guard detects a restart from the encoding of a key, so it must reject servers whose encodings are
+// unsuitable. The encodings are stubbed, and the Valkey 9.1 rows use those of 9.1.2. The witness tests in package
+// acceptance check on the installed server that copied data is detected.
 func TestEncodingsThatServeAsAWitness(t *testing.T) {
 	t.Parallel()
 	redlocktest.RequireServer(t)
@@ -33,7 +35,7 @@ func TestEncodingsThatServeAsAWitness(t *testing.T) {
 	for _, server := range []struct {
 		name                               string
 		afterSet, afterIncrBy, afterAppend string
-		serves, needsIncrBy                bool
+		isUsable, needsIncrBy              bool
 	}{
 		{"Redis", "int", "int", "raw", true, false},
 		{"Valkey 9.1", "embstr", "int", "raw", true, false},
@@ -44,22 +46,22 @@ func TestEncodingsThatServeAsAWitness(t *testing.T) {
 	} {
 		t.Run(server.name, func(t *testing.T) {
 			ctx := t.Context()
-			want(t, "error of FLUSHALL", client.FlushAll(ctx).Err(), nil)
-			want(t, "error of RESETSTAT", client.ConfigResetStat(ctx).Err(), nil)
+			require.Equal(t, "error of FLUSHALL", client.FlushAll(ctx).Err(), nil)
+			require.Equal(t, "error of RESETSTAT", client.ConfigResetStat(ctx).Err(), nil)
 			var encoder wire.Encoder
 			encoder.Configure(protocol.Rules{N: 1, Guard: true, Witness: true}, 0, wire.NoEviction)
 			command := encoder.Encode([]*protocol.Request{new(protocol.Watch{}.Request())}, true, wire.NoReceipt)
-			standIn := fmt.Sprintf(encodingStandIn, server.afterSet, server.afterIncrBy, server.afterAppend)
-			command[1] = standIn + command[1].(string)
+			stub := fmt.Sprintf(fakeEncodingLua, server.afterSet, server.afterIncrBy, server.afterAppend)
+			command[1] = stub + command[1].(string)
 
 			err := client.Do(ctx, command...).Err()
-			if server.serves {
-				want(t, "error", err, nil)
+			if server.isUsable {
+				require.NoError(t, err)
 			} else {
-				want(t, "refused", strings.Contains(fmt.Sprint(err), wire.WitnessUnusable), true)
+				require.Equal(t, "refused", strings.Contains(fmt.Sprint(err), wire.WitnessUnusable), true)
 			}
-			want(t, "the witness stays", client.Exists(ctx, keyspace.Witness).Val() == 1, server.serves)
-			want(t, "INCRBY has run", strings.Contains(client.Info(ctx, "commandstats").Val(), "incrby"), server.needsIncrBy)
+			require.Equal(t, "the witness key exists", client.Exists(ctx, keyspace.Witness).Val() == 1, server.isUsable)
+			require.Equal(t, "INCRBY has run", strings.Contains(client.Info(ctx, "commandstats").Val(), "incrby"), server.needsIncrBy)
 		})
 	}
 }
