@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// describe returns all that an address says, leaving out what has its default value.
+// describe lists the endpoints and all non-default settings of an address.
 func describe(a *Address) string {
 	words := []string{strings.Join(a.endpoints, "+")}
 	add := func(given bool, format string, args ...any) {
@@ -49,8 +49,10 @@ func describe(a *Address) string {
 	return strings.Join(words, " ")
 }
 
-// forms maps an address to what it says.
-var forms = map[string]string{
+// validAddresses maps an address to its expected endpoints, joined by "+", and its non-default settings. Credentials
+// are shown as {user password}: "login" is for the server, "sentinels" is for the Sentinels, and "asked" is sent only
+// if authentication is demanded. "as" is the TLS server name, and "pair" is the client certificate and key.
+var validAddresses = map[string]string{
 	"valkey://h":                          "h:6379",
 	"VALKEYS://u:p@h:1/2":                 "h:1 db=2 login={u p} tls",
 	"unix:///a,db%3D1/s":                  "/a,db=1/s unix",
@@ -111,17 +113,17 @@ var forms = map[string]string{
 	"redis+sentinel://a/m?sentinel_username=s&sentinel_password=q": "a:26379 master=m sentinels={s q}",
 }
 
-func TestForms(t *testing.T) {
-	for text, says := range forms {
+func TestParseValidAddresses(t *testing.T) {
+	for text, want := range validAddresses {
 		a, err := Parse(text)
 		require.Equal(t, text, err, nil)
-		if got := describe(a); got != says {
-			t.Errorf("%s: %s, want %s", text, got, says)
+		if got := describe(a); got != want {
+			t.Errorf("%s: %s, want %s", text, got, want)
 		}
 	}
 }
 
-// What go-redis reads means the same here.
+// ParseOptions must return the same options as redis.ParseURL for these URLs.
 func TestAgreesWithGoRedis(t *testing.T) {
 	for _, text := range []string{
 		"redis://", "redis:", "redis:///3", "redis://:7", "REDIS://h/", "redis://h//2/", "redis://h#x", "redis://[fe80::1%25eth0]:1",
@@ -129,11 +131,11 @@ func TestAgreesWithGoRedis(t *testing.T) {
 		"rediss://h?skip_verify=true&skip_verify=", "rediss://[::1]:1?skip_verify=1", "unix:/s", "unix://u:p@h/my dir/s?db=1",
 		"redis://h?protocol=3&client_name=a+b&dial_timeout=3&max_retries=-1&conn_max_lifetime=1m",
 	} {
-		wantAgreementWithGoRedis(t, text)
+		assertSameOptionsAsGoRedis(t, text)
 	}
 }
 
-func wantAgreementWithGoRedis(t *testing.T, text string) {
+func assertSameOptionsAsGoRedis(t *testing.T, text string) {
 	t.Helper()
 	theirs, err := redis.ParseURL(text)
 	require.Equal(t, text, err, nil)
@@ -144,14 +146,14 @@ func wantAgreementWithGoRedis(t *testing.T, text string) {
 	}
 }
 
-// An address must not depend on the go-redis of the program that reads it.
+// The validity of an address must not depend on the application's go-redis version.
 func TestOptionsOfNewerGoRedis(t *testing.T) {
 	for _, name := range newerTuningOptions {
 		_, err := Parse("redis://h?" + name + "=1")
 		require.Equal(t, name, err, nil)
 	}
 
-	// To ignore this option would be to log in as the default user.
+	// Ignoring this option would authenticate the client as the default user.
 	const emptyPassword = "redis://u@h?auth_empty_password=1"
 	a, err := Parse(emptyPassword)
 	require.Equal(t, emptyPassword, err, nil)
@@ -162,8 +164,8 @@ func TestOptionsOfNewerGoRedis(t *testing.T) {
 	require.Equal(t, "behind a proxy", strings.Contains(a.URLOfProxy("p:1"), "auth_empty_password="), true)
 }
 
-func TestMistakes(t *testing.T) {
-	for text, says := range map[string]string{
+func TestParseInvalidAddresses(t *testing.T) {
+	for text, wantText := range map[string]string{
 		"h:6379":                                   "invalid URL: use redis://",
 		"redis:6379":                               "invalid URL: use redis://",
 		"redis://h,password=p":                     "mixes a URL and a connection string",
@@ -222,14 +224,14 @@ func TestMistakes(t *testing.T) {
 		"redis+sentinel://h/m?addr=":               "addr must be the host:port",
 		"redis+sentinel://h/m?replica_only=true":   "replica_only is not supported",
 	} {
-		if _, err := Parse(text); !strings.Contains(fmt.Sprint(err), says) {
-			t.Errorf("%s: %v, want %q", text, err, says)
+		if _, err := Parse(text); !strings.Contains(fmt.Sprint(err), wantText) {
+			t.Errorf("%s: %v, want %q", text, err, wantText)
 		}
 	}
 }
 
-// What redis.Options cannot hold is never dropped.
-func TestParseOptionsRefusesWhatItWouldLose(t *testing.T) {
+// A setting that redis.Options cannot represent must cause an error instead of being dropped silently.
+func TestParseOptionsRejectsUnrepresentableSettings(t *testing.T) {
 	for text, advice := range map[string]string{
 		"redis://h?namespace=a:":  "WithNamespace",
 		"redis://h?guard=witness": "WithWitnessGuard",
@@ -244,12 +246,13 @@ func TestParseOptionsRefusesWhatItWouldLose(t *testing.T) {
 }
 
 func TestAllAddressesHaveOneNamespace(t *testing.T) {
-	_, faults := ParseList([]string{"redis://a?namespace=x:", "redis://b", "c:1,namespace=x:", "redis://d?namespace=y:"})
-	require.Equal(t, "faults", len(faults), 2)
-	require.Equal(t, "the first", faults[0].Error(),
+	_, errs := ParseList([]string{"redis://a?namespace=x:", "redis://b", "c:1,namespace=x:", "redis://d?namespace=y:"})
+	require.Equal(t, "errors", len(errs), 2)
+	require.Equal(t, "first error", errs[0].Error(),
 		`node 2 has no namespace, but node 1 has namespace "x:": use the same ?namespace= in every URL`)
 }
 
+// The expected value lists the node names of each group. A cluster address expands to one node per voting hash slot.
 func TestFleets(t *testing.T) {
 	for list, fleets := range map[string]string{
 		"redis://a,redis://b":                                        "[[a:6379 b:6379]]",
@@ -258,8 +261,8 @@ func TestFleets(t *testing.T) {
 		"redis+cluster://a:1?voters=1&groups=2":                      "[[a:1/slot-16320] [a:1/slot-8128]]",
 		"redis://a:1?groups=2,redis+cluster://b:2?voters=1&groups=2": "[[a:1] [b:2/slot-8128]]",
 	} {
-		addresses, faults := ParseList(Split(list))
-		require.Equal(t, list, len(faults), 0)
+		addresses, errs := ParseList(Split(list))
+		require.Equal(t, list, len(errs), 0)
 		var names [][]string
 		for group, fleet := range Fleets(addresses) {
 			names = append(names, nil)
@@ -271,7 +274,7 @@ func TestFleets(t *testing.T) {
 	}
 }
 
-// Any two forms make a list, with any separator.
+// Split must separate any two address formats, whichever separator is used.
 func TestSplitMixedForms(t *testing.T) {
 	addresses := []string{
 		"a.redis.cache.windows.net:6380,password=ab+/c=,ssl=True,abortConnect=False",
@@ -288,7 +291,7 @@ func TestSplitMixedForms(t *testing.T) {
 				if slices.Equal(got, []string{first, second}) {
 					continue
 				}
-				// Without a line end it can be unclear where the hosts of a connection string begin.
+				// Without a line break, it can be ambiguous where the hosts of a connection string begin.
 				endsLikeHost := strings.HasSuffix(first, ",v:4") || strings.HasSuffix(first, ",b")
 				ambiguous := isConnectionString(second) && (endsLikeHost || strings.Contains(second, "serviceName"))
 				if !ambiguous || strings.Contains(format, "\n") {
@@ -299,7 +302,7 @@ func TestSplitMixedForms(t *testing.T) {
 	}
 }
 
-func TestSplitTakesNoOtherOptionForAPassword(t *testing.T) {
+func TestSplitDoesNotMistakeOtherOptionsForAPassword(t *testing.T) {
 	require.Equal(t, "addresses", len(Split("redis://h?auth_empty_password=true,unix:/s")), 2)
 }
 
@@ -314,16 +317,17 @@ func TestSplitLeavesPasswordsWhole(t *testing.T) {
 	}
 }
 
-func TestSplitAfterAPasswordThatEndsWithThatWord(t *testing.T) {
+func TestSplitAfterAPasswordEndingInTheWordPassword(t *testing.T) {
 	list := []string{"a,password=mypassword", "b,ssl=true"}
 	if got := Split(strings.Join(list, "\n")); !slices.Equal(got, list) {
 		t.Errorf("got %q, want %q", got, list)
 	}
 }
 
-// Padding in a namespace would start a second fleet. Percent-encoding shows that it is meant.
-func TestNamespaceWithASlip(t *testing.T) {
-	for text, says := range map[string]string{
+// Accidental whitespace or quotes in a namespace would create a separate set of locks, so they are rejected.
+// Percent-encoding marks them as intentional.
+func TestNamespaceWithATypo(t *testing.T) {
+	for text, wantText := range map[string]string{
 		"redis://h?namespace=shop: ":               `the namespace ends with " "`,
 		"redis://h?namespace=c++":                  "%2B for a plus sign",
 		"redis://h?namespace= shop:&db=1":          `the namespace begins with " "`,
@@ -336,8 +340,8 @@ func TestNamespaceWithASlip(t *testing.T) {
 		`redis://h?namespace=shop:\u0026guard=off`: "namespace contains another option",
 		"h:1,namespace=shop:&ssl=true":             "separate the options with a comma",
 	} {
-		if _, err := Parse(text); !strings.Contains(fmt.Sprint(err), says) {
-			t.Errorf("%s: %v, want %q", text, err, says)
+		if _, err := Parse(text); !strings.Contains(fmt.Sprint(err), wantText) {
+			t.Errorf("%s: %v, want %q", text, err, wantText)
 		}
 	}
 	for written, namespace := range map[string]string{

@@ -18,9 +18,9 @@ func TestBestEffortRefusesOptionsThatChooseHashSlots(t *testing.T) {
 	for _, text := range []string{"redis+cluster://h?voters=3", "redis+cluster://h?groups=2", "redis://h?slot=1"} {
 		_, inURL := ParseList([]string{text + "&guard=best-effort"})
 		addresses, _ := ParseList([]string{text})
-		for _, faults := range [][]error{inURL, SetBestEffort(addresses)} {
-			if !strings.Contains(fmt.Sprint(faults), "best-effort mode treats a cluster as a single node") {
-				t.Errorf("%s has the faults %v", text, faults)
+		for _, errs := range [][]error{inURL, SetBestEffort(addresses)} {
+			if !strings.Contains(fmt.Sprint(errs), "best-effort mode treats a cluster as a single node") {
+				t.Errorf("%s: got errors %v", text, errs)
 			}
 		}
 	}
@@ -28,9 +28,9 @@ func TestBestEffortRefusesOptionsThatChooseHashSlots(t *testing.T) {
 
 func TestAllAddressesHaveBestEffortOrNone(t *testing.T) {
 	for _, other := range []string{"redis://a", "redis://a?guard=off"} {
-		_, faults := ParseList([]string{other, "redis://b?guard=best-effort"})
-		if !strings.Contains(fmt.Sprint(faults), "node 2 has guard=best-effort, but node 1 does not") {
-			t.Errorf("beside %s the faults are %v", other, faults)
+		_, errs := ParseList([]string{other, "redis://b?guard=best-effort"})
+		if !strings.Contains(fmt.Sprint(errs), "node 2 has guard=best-effort, but node 1 does not") {
+			t.Errorf("together with %s: got errors %v", other, errs)
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-func TestEachKindOfClientLeavesRetriesAndTimeOutsToTheLibrary(t *testing.T) {
+func TestClientsIgnoreRetryAndTimeoutOptionsInTheURL(t *testing.T) {
 	const timeout = time.Second
 	const tuning = "?max_retries=5&read_timeout=1m&write_timeout=1m&protocol=3&pool_size=50"
 	for text, wantAddr := range map[string]string{
@@ -34,20 +34,20 @@ func TestEachKindOfClientLeavesRetriesAndTimeOutsToTheLibrary(t *testing.T) {
 		for _, client := range []*redis.Client{a.NewClient(timeout), forLocker.Client} {
 			o := client.Options()
 			require.Equal(t, text+": address", o.Addr, wantAddr)
-			require.Equal(t, text+": retries and tries to dial", [2]int{o.MaxRetries, o.DialerRetries}, [2]int{0, 1})
-			require.Equal(t, text+": time-outs", [2]time.Duration{o.ReadTimeout, o.WriteTimeout}, [2]time.Duration{timeout, timeout})
-			require.Equal(t, text+": deadlines count", o.ContextTimeoutEnabled, true)
+			require.Equal(t, text+": retries and dial attempts", [2]int{o.MaxRetries, o.DialerRetries}, [2]int{0, 1})
+			require.Equal(t, text+": timeouts", [2]time.Duration{o.ReadTimeout, o.WriteTimeout}, [2]time.Duration{timeout, timeout})
+			require.Equal(t, text+": context deadlines are enabled", o.ContextTimeoutEnabled, true)
 			require.Equal(t, text+": protocol", o.Protocol, 2)
 			require.Equal(t, text+": pool", o.PoolSize, poolSize)
 			require.Equal(t, text+": notifications", o.MaintNotificationsConfig.Mode, maintnotifications.ModeDisabled)
-			require.Equal(t, text+": CLIENT SETINFO is left out", o.DisableIdentity, true)
+			require.Equal(t, text+": CLIENT SETINFO is omitted", o.DisableIdentity, true)
 			_ = client.Close()
 		}
 		_ = forLocker.Close()
 	}
 }
 
-func TestNameThatACertificateMustHave(t *testing.T) {
+func TestTLSServerName(t *testing.T) {
 	for text, name := range map[string]string{
 		"rediss://h": "h", "rediss://h?sslHost=n": "n", "rediss+cluster://h": "", "rediss+sentinel://h/m": "",
 	} {
@@ -55,11 +55,12 @@ func TestNameThatACertificateMustHave(t *testing.T) {
 	}
 }
 
-// unusedStream is a stream of credentials that only has to be present.
-type unusedStream struct {
+// unusedCredentialsStream is a streaming credentials provider that is never called.
+type unusedCredentialsStream struct {
 	auth.StreamingCredentialsProvider
 }
 
+// In redis://word@h, the word is tried as a password unless the caller supplies credentials in another way.
 func TestLoneWordIsAUserNameOnceTheCallerAddsCredentials(t *testing.T) {
 	for name, add := range map[string]func(*redis.Options){
 		"nothing":    func(*redis.Options) {},
@@ -68,7 +69,7 @@ func TestLoneWordIsAUserNameOnceTheCallerAddsCredentials(t *testing.T) {
 		"a provider with a context": func(o *redis.Options) {
 			o.CredentialsProviderContext = func(context.Context) (string, string, error) { return "", "", nil }
 		},
-		"a stream": func(o *redis.Options) { o.StreamingCredentialsProvider = unusedStream{} },
+		"a stream": func(o *redis.Options) { o.StreamingCredentialsProvider = unusedCredentialsStream{} },
 	} {
 		a := mustParse(t, "redis://word@h")
 		d := &dialer{address: a, options: a.Options()}
@@ -77,8 +78,9 @@ func TestLoneWordIsAUserNameOnceTheCallerAddsCredentials(t *testing.T) {
 	}
 }
 
-// playLogin lets a dialer log in at a server that gives these replies, and then hangs up. It needs a synctest bubble.
-func playLogin(ctx context.Context, d *dialer, replies ...string) string {
+// runLogin authenticates against a fake server that sends the given replies and then disconnects. It returns the
+// commands that were answered, followed by the outcome. It must run in a synctest bubble.
+func runLogin(ctx context.Context, d *dialer, replies ...string) string {
 	conn, server := net.Pipe()
 	defer conn.Close()
 	var commands []string
@@ -96,8 +98,10 @@ func playLogin(ctx context.Context, d *dialer, replies ...string) string {
 	return fmt.Sprintf("%s: usable=%t failed=%t", strings.Join(commands, ", "), usable, err != nil)
 }
 
+// The expected value lists the commands that the server answered, whether the connection is still usable, and whether
+// logInIfAsked returned an error.
 func TestPasswordGoesOnlyToAServerThatAsksForIt(t *testing.T) {
-	const asks = "-NOAUTH Authentication required."
+	const noAuth = "-NOAUTH Authentication required."
 	for _, c := range []struct {
 		replies []string
 		want    string
@@ -105,21 +109,21 @@ func TestPasswordGoesOnlyToAServerThatAsksForIt(t *testing.T) {
 		{[]string{"+PONG"}, "PING: usable=true failed=false"},
 		{[]string{"-DENIED protected mode"}, "PING: usable=false failed=false"},
 		{nil, ": usable=false failed=true"},
-		{[]string{asks, "+OK"}, "PING, AUTH u p: usable=true failed=false"},
-		{[]string{asks, "-WRONGPASS invalid"}, "PING, AUTH u p: usable=true failed=false"},
-		{[]string{asks, "-ERR max number of clients reached"}, "PING, AUTH u p: usable=false failed=false"},
-		{[]string{asks}, "PING: usable=false failed=true"},
+		{[]string{noAuth, "+OK"}, "PING, AUTH u p: usable=true failed=false"},
+		{[]string{noAuth, "-WRONGPASS invalid"}, "PING, AUTH u p: usable=true failed=false"},
+		{[]string{noAuth, "-ERR max number of clients reached"}, "PING, AUTH u p: usable=false failed=false"},
+		{[]string{noAuth}, "PING: usable=false failed=true"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			a := mustParse(t, "redis+sentinel://u:p@h/m")
-			require.Equal(t, fmt.Sprint(c.replies), playLogin(t.Context(), &dialer{address: a, options: a.Options()}, c.replies...), c.want)
+			require.Equal(t, fmt.Sprint(c.replies), runLogin(t.Context(), &dialer{address: a, options: a.Options()}, c.replies...), c.want)
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
 		a := mustParse(t, "redis://p@h")
 		d := &dialer{address: a, options: a.Options()}
-		playLogin(t.Context(), d, asks, "+OK")
-		require.Equal(t, "a server that has asked before", playLogin(t.Context(), d, "+OK"), "AUTH p: usable=true failed=false")
+		runLogin(t.Context(), d, noAuth, "+OK")
+		require.Equal(t, "a server that has asked before", runLogin(t.Context(), d, "+OK"), "AUTH p: usable=true failed=false")
 	})
 }
 
@@ -143,39 +147,39 @@ func TestLoginLeavesNoDeadlineOrCancellationOnTheConnection(t *testing.T) {
 	})
 }
 
-// refusal is a reply of a server.
-type refusal string
+// serverError is an error reply from a Redis server.
+type serverError string
 
-func (r refusal) Error() string { return string(r) }
-func (refusal) RedisError()     {}
+func (e serverError) Error() string { return string(e) }
+func (serverError) RedisError()     {}
 
-func TestErrorsOfSentinelsBlameTheAddressOnlyIfAllRefuseFromTheStart(t *testing.T) {
-	const wrongPassword = refusal("WRONGPASS invalid username-password pair")
+func TestSentinelErrorsAreConfigErrorsOnlyIfAllRefuseFromTheStart(t *testing.T) {
+	const wrongPassword = serverError("WRONGPASS invalid username-password pair")
 	a := mustParse(t, "redis+sentinel://h/m")
 	for _, c := range []struct {
 		causes        []error
 		everConnected bool
-		says          string
+		wantText      string
 		isConfig      bool
 	}{
 		{[]error{redis.Nil, redis.Nil}, false, `master's address: unknown master name "m"`, true},
 		{[]error{redis.Nil}, true, `master's address: unknown master name "m"`, false},
 		{[]error{wrongPassword}, false, "set sentinel_username and sentinel_password)", true},
-		{[]error{refusal("ERR unknown command 'sentinel'")}, false, "usually 26379)", true},
+		{[]error{serverError("ERR unknown command 'sentinel'")}, false, "usually 26379)", true},
 		{[]error{nodeerror.ErrReplica}, false, nodeerror.ErrReplica.Error(), true},
 		{[]error{redis.Nil, io.EOF, redis.Nil}, false, `master's address: EOF; unknown master name "m"`, false},
-		{[]error{refusal("LOADING wait")}, false, "master's address: LOADING wait", false},
+		{[]error{serverError("LOADING wait")}, false, "master's address: LOADING wait", false},
 	} {
 		err := a.explainSentinelErrors(errors.Join(c.causes...), c.everConnected)
-		require.Equal(t, err.Error()+" ends with "+c.says, strings.HasSuffix(err.Error(), c.says), true)
+		require.Equal(t, err.Error()+" ends with "+c.wantText, strings.HasSuffix(err.Error(), c.wantText), true)
 		require.Equal(t, err.Error()+" is an ErrConfig", errors.Is(err, nodeerror.ErrConfig), c.isConfig)
-		require.Equal(t, err.Error()+" passes for a reply of the master", nodeerror.ServerReplied(err), false)
-		require.Equal(t, err.Error()+" is an EOF", errors.Is(err, io.EOF), strings.Contains(c.says, "EOF"))
+		require.Equal(t, err.Error()+" is treated as a reply from the master", nodeerror.ServerReplied(err), false)
+		require.Equal(t, err.Error()+" is an EOF", errors.Is(err, io.EOF), strings.Contains(c.wantText, "EOF"))
 	}
 	require.Equal(t, "the error of a closed client", a.explainSentinelErrors(redis.ErrClosed, false), redis.ErrClosed)
 }
 
-// The connection has been closed to interrupt the login, but the error must still name the reason.
+// Cancellation interrupts authentication by closing the connection, but the error must still be context.Canceled.
 func TestCancelledLoginGivesNoConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := mustParse(t, "redis://p@h")
@@ -189,7 +193,7 @@ func TestCancelledLoginGivesNoConnection(t *testing.T) {
 	})
 }
 
-// The lone word before an "@" may be a password, and the user name of a client is shown in traces.
+// A single word before the "@" may be a password, and a client's user name appears in traces.
 func TestClientHasAUserNameOnlyTogetherWithAPassword(t *testing.T) {
 	for text, user := range map[string]string{"redis://word@h": "", "redis://u:p@h": "u"} {
 		require.Equal(t, text, mustParse(t, text).tunedOptions(time.Second, time.Second).Username, user)

@@ -18,10 +18,10 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// listen serves each connection on a free port of this machine, and returns the address.
-func listen(t *testing.T, serve func(net.Conn)) string {
+// startServer listens on a free loopback port, calls serve for each connection, and returns the address.
+func startServer(t *testing.T, serve func(net.Conn)) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.Equal(t, "listen", err, nil)
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
 	go func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
@@ -35,11 +35,11 @@ func listen(t *testing.T, serve func(net.Conn)) string {
 }
 
 // A TLS handshake may take two node timeouts.
-func TestDialHasTwoNodeTimeouts(t *testing.T) {
+func TestDialTimesOutAfterTwoNodeTimeouts(t *testing.T) {
 	t.Parallel()
 	const timeout = 100 * time.Millisecond
-	a, err := Parse("rediss://" + listen(t, func(net.Conn) { <-t.Context().Done() }))
-	require.Equal(t, "error", err, nil)
+	a, err := Parse("rediss://" + startServer(t, func(net.Conn) { <-t.Context().Done() }))
+	require.NoError(t, err)
 	client := a.NewClient(timeout)
 	defer client.Close()
 	began := time.Now()
@@ -48,7 +48,8 @@ func TestDialHasTwoNodeTimeouts(t *testing.T) {
 	require.Equal(t, fmt.Sprint(err), errors.Is(err, context.DeadlineExceeded) && time.Since(began) >= 2*timeout, true)
 }
 
-// The client of a Locker has time for a slow DNS lookup or Sentinel.
+// A Locker's dial timeout defaults to 5 s, to allow for a slow DNS lookup or Sentinel. It is never shorter than two
+// node timeouts.
 func TestDialTimeoutOfALocker(t *testing.T) {
 	for text, dialTimeout := range map[string]time.Duration{
 		"redis://h":                   5 * time.Second,
@@ -65,11 +66,11 @@ func TestDialTimeoutOfALocker(t *testing.T) {
 	}
 }
 
-// A server that accepts the connection and then hangs does not get the whole time of the dial.
-func TestLoginHasTheTimeOfCommands(t *testing.T) {
+// If a server accepts the connection and then hangs, authentication fails long before the dial timeout.
+func TestLoginUsesTheCommandTimeout(t *testing.T) {
 	t.Parallel()
-	a, err := Parse("redis://secret@" + listen(t, func(net.Conn) { <-t.Context().Done() }) + "?dial_timeout=1m")
-	require.Equal(t, "error", err, nil)
+	a, err := Parse("redis://secret@" + startServer(t, func(net.Conn) { <-t.Context().Done() }) + "?dial_timeout=1m")
+	require.NoError(t, err)
 	client := a.NewLockerClient(20 * time.Millisecond)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -79,32 +80,33 @@ func TestLoginHasTheTimeOfCommands(t *testing.T) {
 	require.Equal(t, "gave up early", time.Since(began) < 5*time.Second, true)
 }
 
-// The question whether a server wants a password does not swallow its refusal of the connection.
+// The dialer probes whether the server requires a password. If the server rejects the connection instead, the client
+// must still see that error.
 func TestRefusalReachesTheClient(t *testing.T) {
 	t.Parallel()
 	var closed atomic.Int32
-	options, err := ParseOptions("redis://secret@" + listen(t, func(conn net.Conn) {
+	options, err := ParseOptions("redis://secret@" + startServer(t, func(conn net.Conn) {
 		fmt.Fprint(conn, "-ERR max number of clients reached\r\n")
 		_, _ = io.Copy(io.Discard, conn)
 		closed.Add(1)
 	}))
-	require.Equal(t, "error", err, nil)
+	require.NoError(t, err)
 	conn, err := options.Dialer(t.Context(), "tcp", options.Addr)
-	require.Equal(t, "error", err, nil)
+	require.NoError(t, err)
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
 	line, _ := bufio.NewReader(conn).ReadString('\n')
 	require.Equal(t, line, strings.Contains(line, "max number"), true)
-	eventually(t, "the connection that has asked is closed", func() bool { return closed.Load() == 1 })
+	require.Eventually(t, hangTimeout, "the probe connection is closed", func() bool { return closed.Load() == 1 })
 }
 
-// The old address of a cluster's master may belong to anybody by now, so only members get the password.
+// A master's former address may have been reassigned, so the password is sent only to members with a known ID.
 func TestOnlyMembersOfAClusterGetThePassword(t *testing.T) {
 	t.Parallel()
 	for _, login := range []string{"user:secret@", "secret@"} {
 		for id, isMember := range map[string]bool{"id": true, "": false} {
 			var gotPassword atomic.Bool
-			addr := listen(t, func(conn net.Conn) {
+			addr := startServer(t, func(conn net.Conn) {
 				reader := bufio.NewReader(conn)
 				for words, err := readCommand(reader); err == nil; words, err = readCommand(reader) {
 					if slices.Contains(words, "secret") {
@@ -114,7 +116,7 @@ func TestOnlyMembersOfAClusterGetThePassword(t *testing.T) {
 				}
 			})
 			a, err := Parse("redis+cluster://" + login + addr)
-			require.Equal(t, "error", err, nil)
+			require.NoError(t, err)
 			client, slot := a.Cluster(hangTimeout).NewVoter(driver.HashSlot{})
 			_, err = slot.Members.Ask(t.Context(), driver.Member{ID: id, Addr: addr})
 			_ = client.Close()

@@ -14,43 +14,43 @@ import (
 	"time"
 )
 
-// sentinelView is what a fakeSentinel tells, and how.
+// sentinelView configures the replies and the behaviour of a fakeSentinel.
 type sentinelView struct {
 	id string
-	// master is the host of the master, and port its port if that is not 6379.
+	// master is the master's host. port defaults to 6379.
 	master, port string
 	epoch        int
 	peers        []*fakeSentinel
-	// peerFlags and replicaFlags have the flags of the first peers, and of all replicas.
+	// peerFlags overrides the flags of the first len(peerFlags) peers. replicaFlags has one entry per replica.
 	peerFlags, replicaFlags []string
-	// refused has the subcommands to which the user has no right.
-	refused []string
+	// deniedCommands lists the subcommands that fail with NOPERM.
+	deniedCommands []string
 	// hangsAt is the subcommand that is never answered.
 	hangsAt string
-	// delay is the time that the Sentinel takes to name the master.
+	// delay postpones the reply to GET-MASTER-ADDR-BY-NAME.
 	delay time.Duration
 }
 
-// fakeSentinel answers the questions of a masterFinder from its view.
+// fakeSentinel is a TCP server that answers SENTINEL commands according to its view.
 type fakeSentinel struct {
 	addr string
-	// firstID is the ID by which its peers know it.
-	firstID string
-	view    atomic.Pointer[sentinelView]
-	// open is the set of its connections.
+	// advertisedID is the run ID that peers report for this Sentinel, even if view.id changes.
+	advertisedID string
+	view         atomic.Pointer[sentinelView]
+	// open is the set of open connections.
 	open sync.Map
-	// accepted counts its connections, and asked the questions for the master.
-	accepted, asked atomic.Int64
+	// accepted counts connections, and masterQueries counts GET-MASTER-ADDR-BY-NAME commands.
+	accepted, masterQueries atomic.Int64
 }
 
 func newFakeSentinel(t *testing.T, view sentinelView) *fakeSentinel {
-	s := &fakeSentinel{firstID: view.id}
+	s := &fakeSentinel{advertisedID: view.id}
 	s.view.Store(&view)
-	s.addr = listen(t, s.serve)
+	s.addr = startServer(t, s.serve)
 	return s
 }
 
-func (s *fakeSentinel) change(edit func(*sentinelView)) {
+func (s *fakeSentinel) update(edit func(*sentinelView)) {
 	view := *s.view.Load()
 	edit(&view)
 	s.view.Store(&view)
@@ -77,7 +77,7 @@ func (s *fakeSentinel) serve(conn net.Conn) {
 		view := s.view.Load()
 		subcommand := strings.ToLower(words[min(1, len(words)-1)])
 		if subcommand == "get-master-addr-by-name" {
-			s.asked.Add(1)
+			s.masterQueries.Add(1)
 			time.Sleep(view.delay)
 		}
 		if subcommand == view.hangsAt {
@@ -103,7 +103,7 @@ func readCommand(reader *bufio.Reader) ([]string, error) {
 }
 
 func (v *sentinelView) reply(subcommand string) string {
-	if slices.Contains(v.refused, subcommand) {
+	if slices.Contains(v.deniedCommands, subcommand) {
 		return "-NOPERM this user has no permissions to run the command\r\n"
 	}
 	switch subcommand {
@@ -121,7 +121,7 @@ func (v *sentinelView) reply(subcommand string) string {
 				flags = v.peerFlags[i]
 			}
 			host, port, _ := net.SplitHostPort(peer.addr)
-			reply += respStrings("ip", host, "port", port, "runid", peer.firstID, "flags", flags)
+			reply += respStrings("ip", host, "port", port, "runid", peer.advertisedID, "flags", flags)
 		}
 		return reply
 	case "replicas":
@@ -142,13 +142,13 @@ func respStrings(words ...string) string {
 	return reply
 }
 
-// newFakeGroup returns three Sentinels that know each other, and name the master "old".
-func newFakeGroup(t *testing.T) (a, b, c *fakeSentinel) {
+// startThreeSentinels starts three fake Sentinels that know each other and report the host "old" as the master.
+func startThreeSentinels(t *testing.T) (a, b, c *fakeSentinel) {
 	a = newFakeSentinel(t, sentinelView{id: "a", master: "old"})
 	b = newFakeSentinel(t, sentinelView{id: "b", master: "old"})
 	c = newFakeSentinel(t, sentinelView{id: "c", master: "old"})
-	a.change(func(v *sentinelView) { v.peers = []*fakeSentinel{b, c} })
-	b.change(func(v *sentinelView) { v.peers = []*fakeSentinel{a, c} })
-	c.change(func(v *sentinelView) { v.peers = []*fakeSentinel{a, b} })
+	a.update(func(v *sentinelView) { v.peers = []*fakeSentinel{b, c} })
+	b.update(func(v *sentinelView) { v.peers = []*fakeSentinel{a, c} })
+	c.update(func(v *sentinelView) { v.peers = []*fakeSentinel{a, b} })
 	return a, b, c
 }

@@ -17,8 +17,9 @@ func mustParse(t *testing.T, text string) *Address {
 	return a
 }
 
+// The expected value is a substring of the error, or "<nil>" if the address is valid.
 func TestValuesAtAndBeyondTheirLimits(t *testing.T) {
-	for text, says := range map[string]string{
+	for text, wantText := range map[string]string{
 		"redis+cluster://h?cluster_node_timeout=1ns":    "<nil>",
 		"redis+cluster://h?cluster_node_timeout=24h":    "<nil>",
 		"redis+cluster://h?cluster_node_timeout=0s":     "must be a duration",
@@ -56,8 +57,8 @@ func TestValuesAtAndBeyondTheirLimits(t *testing.T) {
 		" ":                                             "is empty",
 		"redis://a redis://b":                           "multiple URLs in a single list element",
 	} {
-		if _, err := Parse(text); !strings.Contains(fmt.Sprint(err), says) {
-			t.Errorf("%q: %v, want %q", text, err, says)
+		if _, err := Parse(text); !strings.Contains(fmt.Sprint(err), wantText) {
+			t.Errorf("%q: %v, want %q", text, err, wantText)
 		}
 	}
 }
@@ -79,7 +80,7 @@ func TestStrayCharacterIsNamedOnlyInTheDetail(t *testing.T) {
 }
 
 func TestListMustAgreeOnGroupsAndGuard(t *testing.T) {
-	for list, says := range map[string]string{
+	for list, wantText := range map[string]string{
 		"redis://a?groups=2 redis://b":                             "[node 2 has groups=1, but node 1 has groups=2",
 		"redis://a?groups=2 redis://b?groups=2 redis://c?groups=2": "[3 URLs cannot be divided into 2 groups",
 		"redis://a?groups=2":                                       "[1 URLs cannot be divided into 2 groups",
@@ -88,19 +89,19 @@ func TestListMustAgreeOnGroupsAndGuard(t *testing.T) {
 		"redis://a rediss://b?cacert=/nowhere":                     "[node 2: rediss://b: certificates",
 		"redis://a redis://b/x":                                    "[node 2: redis://b: the path",
 	} {
-		addresses, faults := ParseList(strings.Fields(list))
-		if addresses != nil || !strings.HasPrefix(fmt.Sprint(faults), says) {
-			t.Errorf("%s: %v, want %q", list, faults, says)
+		addresses, errs := ParseList(strings.Fields(list))
+		if addresses != nil || !strings.HasPrefix(fmt.Sprint(errs), wantText) {
+			t.Errorf("%s: %v, want %q", list, errs, wantText)
 		}
 	}
 }
 
-func TestWhatAListSaysAboutItsFleet(t *testing.T) {
+func TestFleetSettingsOfAnAddressList(t *testing.T) {
 	type fleet struct {
 		groups                   int
 		isGuardOff, isBestEffort bool
 	}
-	for list, says := range map[string]fleet{
+	for list, want := range map[string]fleet{
 		"":                                  {1, false, false},
 		"redis://a?guard=witness redis://b": {1, false, false},
 		"redis://a?guard=off":               {1, true, false},
@@ -108,21 +109,21 @@ func TestWhatAListSaysAboutItsFleet(t *testing.T) {
 		"redis+cluster://a?groups=2":        {2, false, false},
 		"redis://a?guard=best-effort&groups=2 redis://b?guard=best-effort&groups=2": {2, true, true},
 	} {
-		addresses, faults := ParseList(strings.Fields(list))
-		require.Equal(t, list, len(faults), 0)
-		require.Equal(t, list, fleet{GroupCount(addresses), IsGuardOff(addresses), IsBestEffort(addresses)}, says)
-		require.Equal(t, list, len(Fleets(addresses)), says.groups)
+		addresses, errs := ParseList(strings.Fields(list))
+		require.Equal(t, list, len(errs), 0)
+		require.Equal(t, list, fleet{GroupCount(addresses), IsGuardOff(addresses), IsBestEffort(addresses)}, want)
+		require.Equal(t, list, len(Fleets(addresses)), want.groups)
 	}
 }
 
-// A program may ask for more groups than its address names.
+// An application may request more groups than its address specifies.
 func TestFleetRefusesMoreVotersThanAClusterHas(t *testing.T) {
 	_, err := Fleet([]*Address{mustParse(t, "redis+cluster://h")}, 0, 34)
-	require.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "34 groups of 3 voters"), true)
+	require.ErrorContains(t, err, "34 groups of 3 voters")
 }
 
-func TestNodeBehindAProxyLocksAsWithoutIt(t *testing.T) {
-	for text, says := range map[string]string{
+func TestURLOfProxyPreservesLockSettings(t *testing.T) {
+	for text, wantText := range map[string]string{
 		"redis://h":                                "p:1",
 		"rediss://u:a%40b@h/2?client_name=c":       "p:1 db=2 login={u a@b} client=c",
 		"redis://secret@h":                         "p:1 login={secret } asked={ secret}",
@@ -130,12 +131,12 @@ func TestNodeBehindAProxyLocksAsWithoutIt(t *testing.T) {
 		"redis://h?slot=7&cluster_node_timeout=5s": "p:1 timeout=5s p:1/slot-7",
 		"redis+sentinel://:a@h/m/1?namespace=n:":   "p:1 db=1 login={ a} namespace=n:",
 	} {
-		require.Equal(t, text, describe(mustParse(t, mustParse(t, text).URLOfProxy("p:1"))), says)
+		require.Equal(t, text, describe(mustParse(t, mustParse(t, text).URLOfProxy("p:1"))), wantText)
 	}
 	require.Equal(t, "without options", mustParse(t, "redis://h").URLOfProxy("p:1"), "redis://p:1")
 }
 
-func TestAddressKnowsOfEachPasswordInIt(t *testing.T) {
+func TestAddressHasPassword(t *testing.T) {
 	for text, hasPassword := range map[string]bool{
 		"redis://h":            false,
 		"redis://h?username=u": false,
@@ -145,7 +146,7 @@ func TestAddressKnowsOfEachPasswordInIt(t *testing.T) {
 	} {
 		require.Equal(t, text, mustParse(t, text).HasPassword(), hasPassword)
 	}
-	require.Equal(t, "a piece with a password", MayBeFragment("ssl=true,password=p"), true)
+	require.Equal(t, "a fragment with a password", MayBeFragment("ssl=true,password=p"), true)
 	require.Equal(t, "a plain word", MayBeFragment("backup"), false)
 }
 
@@ -170,8 +171,8 @@ func TestSplitFindsWhereEachAddressBegins(t *testing.T) {
 	}
 }
 
-// Each library spells the schemes in its own way, but the parts of a name always mean the same.
-func TestEachSchemeMeansWhatItsNameSays(t *testing.T) {
+// Client libraries spell their schemes differently, but each component of a scheme always has the same meaning.
+func TestSchemeComponentsDetermineTransportAndTopology(t *testing.T) {
 	for name := range schemes {
 		parts := strings.FieldsFunc(name, func(r rune) bool { return r == '+' || r == '-' })
 		hasPart := func(words ...string) bool {

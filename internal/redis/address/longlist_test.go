@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A search that read the text again at each comma would take minutes.
+// Split limits its backtracking, because rescanning the text at every comma could take minutes.
 func TestSplitGivesUpAfterManyFalseStarts(t *testing.T) {
 	list := "a:6380,password=a" + strings.Repeat(",b,ssl=True", 200) + "\nb:6380,password=b"
 	if got := len(Split(list)); got != 1 {

@@ -11,129 +11,129 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// hangTimeout is only there to catch a hang.
+// hangTimeout is a generous limit that only detects hangs.
 const hangTimeout = 20 * time.Second
 
-// addressOf returns the address that lists these Sentinels. login ends with an "@", or is empty.
-func addressOf(t *testing.T, login string, listed ...*fakeSentinel) *Address {
+// mustSentinelAddress returns an address that lists the given Sentinels. login is empty or ends with "@". In these
+// tests, a "listed" Sentinel appears in the address, and an "unlisted" one is discovered through its peers.
+func mustSentinelAddress(t *testing.T, login string, listed ...*fakeSentinel) *Address {
 	var addrs []string
 	for _, s := range listed {
 		addrs = append(addrs, s.addr)
 	}
 	a, err := Parse("redis+sentinel://" + login + strings.Join(addrs, ",") + "/m")
-	require.Equal(t, "error", err, nil)
+	require.NoError(t, err)
 	return a
 }
 
-// newFinder returns a finder that gives each reply this long.
+// newFinder returns a finder that waits up to timeout for each reply.
 func newFinder(t *testing.T, a *Address, timeout time.Duration) *masterFinder {
-	f := newMasterFinder(&dialer{address: a, options: a.tunedOptions(timeout, timeout)})
-	t.Cleanup(f.Close)
-	return f
+	finder := newMasterFinder(&dialer{address: a, options: a.tunedOptions(timeout, timeout)})
+	t.Cleanup(finder.Close)
+	return finder
 }
 
-// patientFinder returns a finder for which a Sentinel that hangs never times out.
-func patientFinder(t *testing.T, listed ...*fakeSentinel) *masterFinder {
-	return newFinder(t, addressOf(t, "", listed...), time.Hour)
+// newFinderWithoutTimeout returns a finder whose queries do not time out during a test.
+func newFinderWithoutTimeout(t *testing.T, listed ...*fakeSentinel) *masterFinder {
+	return newFinder(t, mustSentinelAddress(t, "", listed...), time.Hour)
 }
 
-// lookUp returns the host of the master, or the text of the error.
-func lookUp(t *testing.T, f *masterFinder) string {
+// findMaster returns the master's host, or the error message.
+func findMaster(t *testing.T, finder *masterFinder) string {
 	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
-	master, err := f.find(ctx)
+	master, err := finder.find(ctx)
 	if err != nil {
 		return err.Error()
 	}
 	return strings.TrimSuffix(master, ":6379")
 }
 
-// lookUpKnowingAll is lookUp after all Sentinels have reported, so that the result does not depend on their speed.
-func lookUpKnowingAll(t *testing.T, f *masterFinder) string {
-	for range 2 { // The first look-up finds the unlisted Sentinels.
-		lookUp(t, f)
-		f.questions.Wait()
+// findMasterAfterAllReports calls findMaster after all Sentinels have reported, so that the result does not depend on
+// their speed.
+func findMasterAfterAllReports(t *testing.T, finder *masterFinder) string {
+	for range 2 { // The first lookup finds the unlisted Sentinels.
+		findMaster(t, finder)
+		finder.questions.Wait()
 	}
-	return lookUp(t, f)
+	return findMaster(t, finder)
 }
 
-func eventually(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	for began := time.Now(); !condition(); time.Sleep(5 * time.Millisecond) {
-		if time.Since(began) > hangTimeout {
-			t.Fatalf("waited in vain until %s", what)
-		}
-	}
+func reportNewMaster(v *sentinelView) {
+	v.master = "new"
+	v.epoch = 1
 }
 
-func promote(v *sentinelView) { v.master, v.epoch = "new", 1 }
-
-func cutOff(v *sentinelView) {
+// reportPartition makes a Sentinel report both of its peers and two replicas as down.
+func reportPartition(v *sentinelView) {
 	v.peerFlags = []string{"s_down,sentinel", "s_down,sentinel"}
 	v.replicaFlags = []string{"s_down,slave", "s_down,slave"}
 }
 
-// The Sentinel that leads a failover knows the new master before the others do. It may be the farthest, and unlisted.
+// The Sentinel that leads a failover knows the new master first. Its report must win even if that Sentinel is the
+// slowest and is not listed in the address.
 func TestHighestEpochWins(t *testing.T) {
 	t.Parallel()
-	a, b, leader := newFakeGroup(t)
-	leader.change(promote)
-	leader.change(func(v *sentinelView) { v.delay = 3 * maxWaitForOtherSentinels })
-	require.Equal(t, "listed", lookUpKnowingAll(t, patientFinder(t, a, b, leader)), "new")
-	require.Equal(t, "unlisted", lookUpKnowingAll(t, patientFinder(t, a)), "new")
+	a, b, leader := startThreeSentinels(t)
+	leader.update(reportNewMaster)
+	leader.update(func(v *sentinelView) { v.delay = 3 * maxWaitForOtherSentinels })
+	require.Equal(t, "listed", findMasterAfterAllReports(t, newFinderWithoutTimeout(t, a, b, leader)), "new")
+	require.Equal(t, "unlisted", findMasterAfterAllReports(t, newFinderWithoutTimeout(t, a)), "new")
 }
 
-// A report that comes a moment after the first is waited for, also by a new client.
+// Even on its first lookup, a finder waits for reports that arrive shortly after the first one.
 func TestFirstReportDoesNotDecide(t *testing.T) {
 	t.Parallel()
-	a, _, leader := newFakeGroup(t)
-	leader.change(promote)
-	leader.change(func(v *sentinelView) { v.delay = time.Second })
-	f := patientFinder(t, a, leader)
-	f.waitForOthers = time.Hour
-	require.Equal(t, "master", lookUp(t, f), "new")
+	a, _, leader := startThreeSentinels(t)
+	leader.update(reportNewMaster)
+	leader.update(func(v *sentinelView) { v.delay = time.Second })
+	finder := newFinderWithoutTimeout(t, a, leader)
+	finder.waitForOthers = time.Hour
+	require.Equal(t, "master", findMaster(t, finder), "new")
 }
 
-func TestMostSentinelsDecideWithoutEpochs(t *testing.T) {
+func TestMajorityOfSentinelsDecidesWithoutEpochs(t *testing.T) {
 	t.Parallel()
-	a, b, c := newFakeGroup(t)
+	a, b, c := startThreeSentinels(t)
 	for _, s := range []*fakeSentinel{a, b, c} {
-		s.change(func(v *sentinelView) { v.refused = []string{"master", "myid", "replicas"} })
+		s.update(func(v *sentinelView) { v.deniedCommands = []string{"master", "myid", "replicas"} })
 	}
-	b.change(promote)
-	c.change(promote)
-	a.change(func(v *sentinelView) { v.delay = maxWaitForOtherSentinels / 5 })
-	require.Equal(t, "master", lookUpKnowingAll(t, patientFinder(t, a)), "new")
+	b.update(reportNewMaster)
+	c.update(reportNewMaster)
+	a.update(func(v *sentinelView) { v.delay = maxWaitForOtherSentinels / 5 })
+	require.Equal(t, "master", findMasterAfterAllReports(t, newFinderWithoutTimeout(t, a)), "new")
 }
 
-// A Sentinel that hangs delays no look-up for long, and is not asked again meanwhile.
-func TestSilentSentinel(t *testing.T) {
+// An unresponsive Sentinel does not block lookups, and is not queried again while its first query is pending.
+func TestUnresponsiveSentinel(t *testing.T) {
 	t.Parallel()
-	a, _, silent := newFakeGroup(t)
-	silent.change(func(v *sentinelView) { v.hangsAt = "master" })
-	f := patientFinder(t, silent, a)
-	eventually(t, "it is asked", func() bool { return lookUp(t, f) != "old" || silent.accepted.Load() > 0 })
+	a, _, unresponsive := startThreeSentinels(t)
+	unresponsive.update(func(v *sentinelView) { v.hangsAt = "master" })
+	finder := newFinderWithoutTimeout(t, unresponsive, a)
+	require.Eventually(t, hangTimeout, "the unresponsive Sentinel is contacted", func() bool { return findMaster(t, finder) != "old" || unresponsive.accepted.Load() > 0 })
 	for range 3 {
-		require.Equal(t, "master", lookUp(t, f), "old")
+		require.Equal(t, "master", findMaster(t, finder), "old")
 	}
-	require.Equal(t, "its connections", silent.accepted.Load(), int64(1))
+	require.Equal(t, "connections to the unresponsive Sentinel", unresponsive.accepted.Load(), int64(1))
 }
 
-// The last report of a Sentinel that has gone silent does not outvote the others for long. They may have been set up anew.
+// The last report of an unresponsive Sentinel expires despite its higher epoch, because the other Sentinels may have
+// been rebuilt in the meantime.
 func TestOldReportIsForgotten(t *testing.T) {
 	t.Parallel()
-	a, _, silent := newFakeGroup(t)
-	silent.change(promote)
-	f := patientFinder(t, a, silent)
-	require.Equal(t, "master", lookUpKnowingAll(t, f), "new")
-	f.questions.Wait()
-	silent.change(func(v *sentinelView) { v.hangsAt = "master" })
-	f.sentinels[silent.addr].reportedAt = time.Now().Add(-maxReportAge)
-	require.Equal(t, "master", lookUp(t, f), "old")
+	a, _, unresponsive := startThreeSentinels(t)
+	unresponsive.update(reportNewMaster)
+	finder := newFinderWithoutTimeout(t, a, unresponsive)
+	require.Equal(t, "master", findMasterAfterAllReports(t, finder), "new")
+	finder.questions.Wait()
+	unresponsive.update(func(v *sentinelView) { v.hangsAt = "master" })
+	finder.sentinels[unresponsive.addr].reportedAt = time.Now().Add(-maxReportAge)
+	require.Equal(t, "master", findMaster(t, finder), "old")
 }
 
-// R9: the master of a Sentinel that is cut off may have a successor that votes.
-func TestSentinelThatIsCutOff(t *testing.T) {
+// A partitioned Sentinel is ignored, because its master may have been replaced by one that already votes (R9). Each
+// case is named after the servers that the Sentinel cannot reach.
+func TestPartitionedSentinelIsIgnored(t *testing.T) {
 	t.Parallel()
 	const down, disconnected, up = "s_down,slave", "slave,disconnected", "slave"
 	for name, c := range map[string]struct {
@@ -146,135 +146,141 @@ func TestSentinelThatIsCutOff(t *testing.T) {
 		"pods that have long been replaced": {[]string{down, down, down, up}, []string{down, down, down, up}, false},
 		"one Sentinel":                      {[]string{down}, []string{down, down}, false},
 	} {
-		a, _, _ := newFakeGroup(t)
-		a.change(func(v *sentinelView) {
+		a, _, _ := startThreeSentinels(t)
+		a.update(func(v *sentinelView) {
 			for len(v.peers) < len(c.peers) {
 				v.peers = append(v.peers, newFakeSentinel(t, sentinelView{}))
 			}
 			v.peerFlags, v.replicaFlags = c.peers, c.replicas
 		})
-		require.Equal(t, name, lookUp(t, patientFinder(t, a)) == errSentinelCutOff.Error(), c.isIgnored)
+		require.Equal(t, name, findMaster(t, newFinderWithoutTimeout(t, a)) == errSentinelCutOff.Error(), c.isIgnored)
 	}
 }
 
-// A Sentinel that is cut off still leads to the others, for which a look-up waits as long as it takes.
-func TestCutOffSentinelNamesTheOthers(t *testing.T) {
+// The finder still discovers peers through a partitioned Sentinel, and the next lookup waits for them even if they are
+// slow.
+func TestPeersAreDiscoveredThroughAPartitionedSentinel(t *testing.T) {
 	t.Parallel()
-	a, b, c := newFakeGroup(t)
-	a.change(cutOff)
+	a, b, c := startThreeSentinels(t)
+	a.update(reportPartition)
 	for _, s := range []*fakeSentinel{b, c} {
-		s.change(promote)
-		s.change(func(v *sentinelView) { v.delay = 3 * maxWaitForOtherSentinels })
+		s.update(reportNewMaster)
+		s.update(func(v *sentinelView) { v.delay = 3 * maxWaitForOtherSentinels })
 	}
-	f := patientFinder(t, a)
-	require.Equal(t, "first", lookUp(t, f), errSentinelCutOff.Error())
-	require.Equal(t, "second", lookUp(t, f), "new")
+	finder := newFinderWithoutTimeout(t, a)
+	require.Equal(t, "first", findMaster(t, finder), errSentinelCutOff.Error())
+	require.Equal(t, "second", findMaster(t, finder), "new")
 }
 
-func TestCutOffSentinelIsAPassingFault(t *testing.T) {
+func TestPartitionedSentinelIsATransientError(t *testing.T) {
 	t.Parallel()
-	a, _, _ := newFakeGroup(t)
-	a.change(cutOff)
-	client := addressOf(t, "", a).NewClient(hangTimeout)
+	a, _, _ := startThreeSentinels(t)
+	a.update(reportPartition)
+	client := mustSentinelAddress(t, "", a).NewClient(hangTimeout)
 	defer client.Close()
 	_, err := client.Options().Dialer(t.Context(), "tcp", "")
 	_, permanent := nodeerror.Explain(err)
 	require.Equal(t, err.Error(), !permanent && strings.Contains(err.Error(), "SENTINEL RESET"), true)
 }
 
-func TestReportThatBreaksOffDoesNotCount(t *testing.T) {
+func TestIncompleteReportIsIgnored(t *testing.T) {
 	t.Parallel()
-	a, _, _ := newFakeGroup(t)
-	a.change(func(v *sentinelView) { v.hangsAt = "replicas" })
-	_, err := newFinder(t, addressOf(t, "", a), time.Second).find(t.Context())
+	a, _, _ := startThreeSentinels(t)
+	a.update(func(v *sentinelView) { v.hangsAt = "replicas" })
+	_, err := newFinder(t, mustSentinelAddress(t, "", a), time.Second).find(t.Context())
 	require.Equal(t, "timed out", isTimeout(err), true)
 }
 
-// An unlisted Sentinel stands in for the listed ones, unless its address has gone to a Sentinel of another group.
+// A discovered Sentinel is used when the others fail, unless its address now belongs to another deployment.
 func TestUnlistedSentinel(t *testing.T) {
 	t.Parallel()
 	for name, refused := range map[string][]string{"with its ID": nil, "without its ID": {"myid"}} {
-		listed, b, c := newFakeGroup(t)
-		_, stranger, _ := newFakeGroup(t)
-		stranger.firstID = "y"
-		b.change(func(v *sentinelView) { v.refused = refused })
-		f := patientFinder(t, listed)
-		require.Equal(t, name, lookUpKnowingAll(t, f), "old")
+		listed, b, c := startThreeSentinels(t)
+		_, stranger, _ := startThreeSentinels(t)
+		stranger.advertisedID = "y"
+		b.update(func(v *sentinelView) { v.deniedCommands = refused })
+		finder := newFinderWithoutTimeout(t, listed)
+		require.Equal(t, name, findMasterAfterAllReports(t, finder), "old")
 
 		for _, s := range []*fakeSentinel{listed, c} {
-			s.change(func(v *sentinelView) { v.refused = []string{"get-master-addr-by-name"} })
+			s.update(func(v *sentinelView) { v.deniedCommands = []string{"get-master-addr-by-name"} })
 		}
-		b.change(promote)
-		require.Equal(t, name+", alone", lookUpKnowingAll(t, f), "new")
+		b.update(reportNewMaster)
+		require.Equal(t, name+", alone", findMasterAfterAllReports(t, finder), "new")
 
-		b.change(func(v *sentinelView) { v.id, v.master, v.peers = "x", "foreign", []*fakeSentinel{stranger} })
-		result := lookUpKnowingAll(t, f)
+		b.update(func(v *sentinelView) {
+			v.id = "x"
+			v.master = "foreign"
+			v.peers = []*fakeSentinel{stranger}
+		})
+		result := findMasterAfterAllReports(t, finder)
 		require.Equal(t, name+": "+result, strings.Contains(result, b.addr+" is no longer a known Sentinel of this deployment"), true)
 	}
 }
 
-// If the listed name leads to a new group, a client that knew the old one goes where new clients go.
-func TestListedSentinelsDecideWhatTheGroupIs(t *testing.T) {
+// If the listed address now belongs to a new deployment, an existing client must switch to it, so that it agrees with
+// new clients.
+func TestListedSentinelsDetermineTheDeployment(t *testing.T) {
 	t.Parallel()
-	listed, b, _ := newFakeGroup(t)
-	b.change(func(v *sentinelView) { v.epoch = 7 })
-	f := patientFinder(t, listed)
-	require.Equal(t, "master", lookUpKnowingAll(t, f), "old")
+	listed, b, _ := startThreeSentinels(t)
+	b.update(func(v *sentinelView) { v.epoch = 7 })
+	finder := newFinderWithoutTimeout(t, listed)
+	require.Equal(t, "master", findMasterAfterAllReports(t, finder), "old")
 	listed.view.Store(&sentinelView{id: "x", master: "new"})
-	require.Equal(t, "master", lookUpKnowingAll(t, f), "new")
-	eventually(t, "the old group is left", func() bool { return len(b.connections()) == 0 })
+	require.Equal(t, "master", findMasterAfterAllReports(t, finder), "new")
+	require.Eventually(t, hangTimeout, "the old deployment is disconnected", func() bool { return len(b.connections()) == 0 })
 }
 
-func TestLookUpsShareOneConnection(t *testing.T) {
+func TestLookupsShareOneConnection(t *testing.T) {
 	t.Parallel()
-	a, _, _ := newFakeGroup(t)
-	f := patientFinder(t, a)
-	lookUpKnowingAll(t, f)
-	f.questions.Wait()
+	a, _, _ := startThreeSentinels(t)
+	finder := newFinderWithoutTimeout(t, a)
+	findMasterAfterAllReports(t, finder)
+	finder.questions.Wait()
 	require.Equal(t, "connections", a.accepted.Load(), int64(1))
 
 	_ = a.connections()[0].Close()
-	lookUp(t, f)
-	f.questions.Wait()
-	require.Equal(t, "error after a closed connection", f.sentinels[a.addr].err, nil)
+	findMaster(t, finder)
+	finder.questions.Wait()
+	require.Equal(t, "error after a closed connection", finder.sentinels[a.addr].err, nil)
 
-	f.sentinels[a.addr].conn.usedAt = time.Now().Add(-maxSentinelIdleTime)
-	lookUp(t, f)
-	f.questions.Wait()
+	finder.sentinels[a.addr].conn.usedAt = time.Now().Add(-maxSentinelIdleTime)
+	findMaster(t, finder)
+	finder.questions.Wait()
 	require.Equal(t, "connections after a long pause", a.accepted.Load(), int64(3))
 }
 
 func TestSentinelWithTwoAddressesIsAskedOnce(t *testing.T) {
 	t.Parallel()
-	a, b, _ := newFakeGroup(t)
+	a, b, _ := startThreeSentinels(t)
 	otherNameOfB := newFakeSentinel(t, *b.view.Load())
-	f := patientFinder(t, a, otherNameOfB)
-	lookUpKnowingAll(t, f)
-	require.Equal(t, "questions at the unlisted address", b.asked.Load(), int64(0))
+	finder := newFinderWithoutTimeout(t, a, otherNameOfB)
+	findMasterAfterAllReports(t, finder)
+	require.Equal(t, "queries to the unlisted address", b.masterQueries.Load(), int64(0))
 }
 
-// Close interrupts the login and the questions, and leaves no connection.
-func TestCloseHangsUpOnTheSentinels(t *testing.T) {
+// Close interrupts pending authentication and queries, and leaves no connection open.
+func TestCloseDisconnectsFromSentinels(t *testing.T) {
 	t.Parallel()
-	a, b, c := newFakeGroup(t)
-	b.change(func(v *sentinelView) { v.hangsAt = "ping" })
-	c.change(func(v *sentinelView) { v.hangsAt = "master" })
-	f := newFinder(t, addressOf(t, "secret@", a, b, c), time.Hour)
-	require.Equal(t, "master", lookUp(t, f), "old")
+	a, b, c := startThreeSentinels(t)
+	b.update(func(v *sentinelView) { v.hangsAt = "ping" })
+	c.update(func(v *sentinelView) { v.hangsAt = "master" })
+	finder := newFinder(t, mustSentinelAddress(t, "secret@", a, b, c), time.Hour)
+	require.Equal(t, "master", findMaster(t, finder), "old")
 	openCount := func() int { return len(a.connections()) + len(b.connections()) + len(c.connections()) }
-	eventually(t, "all are connected", func() bool { return openCount() == 3 })
+	require.Eventually(t, hangTimeout, "all Sentinels are connected", func() bool { return openCount() == 3 })
 
-	go f.Close()
-	eventually(t, "all connections are closed", func() bool { return openCount() == 0 })
-	require.Equal(t, "after Close", lookUp(t, f), "redis: client is closed")
+	go finder.Close()
+	require.Eventually(t, hangTimeout, "all connections are closed", func() bool { return openCount() == 0 })
+	require.Equal(t, "after Close", findMaster(t, finder), "redis: client is closed")
 }
 
-// The client of a command cannot close the connections to the Sentinels later, so its dial does.
-func TestDialHangsUpOnTheSentinels(t *testing.T) {
+// A client from NewClient, which the CLI uses, cannot close its Sentinel connections later, so each dial closes them.
+func TestCancelledDialDisconnectsFromSentinels(t *testing.T) {
 	t.Parallel()
-	a, _, _ := newFakeGroup(t)
-	a.change(func(v *sentinelView) { v.hangsAt = "master" })
-	client := addressOf(t, "", a).NewClient(time.Hour)
+	a, _, _ := startThreeSentinels(t)
+	a.update(func(v *sentinelView) { v.hangsAt = "master" })
+	client := mustSentinelAddress(t, "", a).NewClient(time.Hour)
 	defer client.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	dialEnded := make(chan error)
@@ -282,36 +288,37 @@ func TestDialHangsUpOnTheSentinels(t *testing.T) {
 		_, err := client.Options().Dialer(ctx, "tcp", "")
 		dialEnded <- err
 	}()
-	eventually(t, "it is connected", func() bool { return len(a.connections()) == 1 })
+	require.Eventually(t, hangTimeout, "the Sentinel is connected", func() bool { return len(a.connections()) == 1 })
 	cancel()
 	require.Equal(t, "cancelled", errors.Is(<-dialEnded, context.Canceled), true)
-	eventually(t, "the connection is closed", func() bool { return len(a.connections()) == 0 })
+	require.Eventually(t, hangTimeout, "the connection is closed", func() bool { return len(a.connections()) == 0 })
 }
 
-// Sentinels go on naming peers that are gone, or whose certificates do not name their IP addresses. Each try may cost
-// a TLS handshake, and sends the password to whoever has the address now.
-func TestFailedUnlistedSentinelIsSpared(t *testing.T) {
+// Sentinels keep reporting peers that are gone, or whose certificates do not cover their IP addresses. The finder backs
+// off from such a peer until it is needed, because each attempt may cost a TLS handshake and sends the password to the
+// current owner of the address.
+func TestFinderBacksOffFromAFailedUnlistedSentinel(t *testing.T) {
 	t.Parallel()
-	listed, failing, other := newFakeGroup(t)
-	refuse := func(v *sentinelView) { v.refused = []string{"get-master-addr-by-name"} }
-	failing.change(refuse)
-	f := patientFinder(t, listed)
+	listed, failing, other := startThreeSentinels(t)
+	refuse := func(v *sentinelView) { v.deniedCommands = []string{"get-master-addr-by-name"} }
+	failing.update(refuse)
+	finder := newFinderWithoutTimeout(t, listed)
 	lookUpTimes := func(count int) {
 		for range count {
-			lookUp(t, f)
-			f.questions.Wait()
+			findMaster(t, finder)
+			finder.questions.Wait()
 		}
 	}
 	lookUpTimes(5)
-	require.Equal(t, "connections while the listed one serves", failing.accepted.Load(), int64(1))
+	require.Equal(t, "connections while the listed Sentinel works", failing.accepted.Load(), int64(1))
 
-	f.sentinels[failing.addr].failedAt = time.Now().Add(-pauseAfterSentinelFault)
+	finder.sentinels[failing.addr].failedAt = time.Now().Add(-pauseAfterSentinelFault)
 	lookUpTimes(2)
 	require.Equal(t, "connections after the pause", failing.accepted.Load(), int64(2))
 
-	listed.change(refuse)
-	other.change(refuse)
-	failing.change(func(v *sentinelView) { v.refused = nil })
+	listed.update(refuse)
+	other.update(refuse)
+	failing.update(func(v *sentinelView) { v.deniedCommands = nil })
 	lookUpTimes(1)
-	require.Equal(t, "master once it is needed", lookUp(t, f), "old")
+	require.Equal(t, "master once the failed Sentinel is needed", findMaster(t, finder), "old")
 }

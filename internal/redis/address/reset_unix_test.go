@@ -13,7 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-func TestClientOfAWholeClusterResetsASilentConnection(t *testing.T) {
+func TestClusterClientResetsAnUnresponsiveConnection(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +25,7 @@ func TestClientOfAWholeClusterResetsASilentConnection(t *testing.T) {
 	defer cluster.Close()
 	client := cluster.Options().NewClient(&redis.Options{Addr: addr})
 	if client.Ping(t.Context()).Err() == nil {
-		t.Error("a silent server has answered")
+		t.Error("PING succeeded although the server never replied")
 	}
 	_ = client.Close()
 	server, err := listener.Accept()

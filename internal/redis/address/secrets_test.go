@@ -11,11 +11,11 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// secretMark is in every piece of the passwords of these tests.
+// secretMark occurs in every fragment of the passwords in these tests.
 const secretMark = addresstest.Mark
 
-// passwordPlaces are addresses with a place for a password. Some have another fault too.
-var passwordPlaces = []string{
+// passwordTemplates are addresses with a placeholder for a password. Some are deliberately invalid.
+var passwordTemplates = []string{
 	"redis://u:%s@h:1/0", "valkeys://%s@h", "redis://%s@h/x", "redis+socket://:%s@/s", "http://:%s@h", "u:%s@h:1",
 	"redis://h?password=%s", "redis://h:1/0?password=%s&ssl=true", "redis://h?password=%s&db=x", "unix:///s?password=%s",
 	"redis://h,password=%s", "redis://h:1,password=%s,ssl=true",
@@ -24,8 +24,9 @@ var passwordPlaces = []string{
 	"redis+sentinel://s?password=%s", "s:1,serviceName=m,sentinelPassword=%s",
 }
 
-// checkHidesPassword fails if a piece of the password is in an error, or in anything that names or selects a node.
-func checkHidesPassword(t *testing.T, list string) {
+// assertPasswordHidden fails if a fragment of the password appears in a parse error, or in a field that names or
+// selects a node.
+func assertPasswordHidden(t *testing.T, list string) {
 	t.Helper()
 	for _, text := range append(Split(list), list) {
 		a, err := Parse(text)
@@ -39,13 +40,13 @@ func checkHidesPassword(t *testing.T, list string) {
 	}
 }
 
-// randomPassword returns marked pieces with characters between them that have a meaning in addresses.
+// randomPassword returns copies of secretMark mixed with characters that are special in addresses.
 func randomPassword(random *rand.Rand) string {
-	joints := strings.Split("@ / # ? : % [ ] & = + ; , . \\ ' \" :1 :1, :1/ ,, == é \xff \t", " ")
-	joints = append(joints, " ", ", ")
+	separators := strings.Split("@ / # ? : % [ ] & = + ; , . \\ ' \" :1 :1, :1/ ,, == é \xff \t", " ")
+	separators = append(separators, " ", ", ")
 	password := secretMark
 	for range random.IntN(5) {
-		password += joints[random.IntN(len(joints))]
+		password += separators[random.IntN(len(separators))]
 		if random.IntN(4) > 0 {
 			password += secretMark
 		}
@@ -59,10 +60,10 @@ func TestNoPasswordIsShownOrDialled(t *testing.T) {
 	for range 3000 {
 		var list []string
 		for range 1 + random.IntN(2) {
-			place := passwordPlaces[random.IntN(len(passwordPlaces))]
-			list = append(list, fmt.Sprintf(place, randomPassword(random)))
+			template := passwordTemplates[random.IntN(len(passwordTemplates))]
+			list = append(list, fmt.Sprintf(template, randomPassword(random)))
 		}
-		checkHidesPassword(t, strings.Join(list, []string{",", ";", "\n"}[random.IntN(3)]))
+		assertPasswordHidden(t, strings.Join(list, []string{",", ";", "\n"}[random.IntN(3)]))
 	}
 }
 
@@ -71,7 +72,7 @@ func TestNoPasswordIsShownAfterATypingMistake(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	for range 5000 {
 		text := addresstest.Damaged(random, "h:6379", "/s")
-		checkHidesPassword(t, text)
+		assertPasswordHidden(t, text)
 		if a, err := Parse(text); err == nil && strings.Contains(a.tunedOptions(0, 0).Username, secretMark) {
 			t.Errorf("%q: the password is in the user name", text)
 		}
@@ -81,7 +82,7 @@ func TestNoPasswordIsShownAfterATypingMistake(t *testing.T) {
 	}
 }
 
-func TestHasPasswordSparesOrdinaryNames(t *testing.T) {
+func TestHasPasswordIgnoresOrdinaryNames(t *testing.T) {
 	for _, name := range []string{
 		"user:alice@example.com", "deploy@web:8080", "https://example.com/@alice", "ssh://git@host/repo", "redis://h:1",
 		"nginx:1@sha256:123abc", "password-reset:7", "redis/cache:warm", "redis-jobs/alice@example.com", "node_modules/@scope/bin",
@@ -92,7 +93,7 @@ func TestHasPasswordSparesOrdinaryNames(t *testing.T) {
 	}
 }
 
-func TestHasPasswordWithoutASchemeOfRedis(t *testing.T) {
+func TestHasPasswordWithoutARedisScheme(t *testing.T) {
 	for _, text := range []string{"u:p@h:6379", ":p/q@h:6380/0", "u:p@[::1]:26379", "https://u:p@h/a"} {
 		require.Equal(t, text, HasPassword(text), true)
 	}
@@ -107,7 +108,7 @@ func TestLooksLikeAddress(t *testing.T) {
 	}
 }
 
-// A percent-encoded password arrives unchanged, and is not shown if the address has a fault.
+// A percent-encoded password is decoded unchanged, and never appears in the error for an invalid address.
 func FuzzPassword(f *testing.F) {
 	for _, password := range []string{"", "a,b:1,password=c", "redis://h", "@/?#%&= \n\xff"} {
 		f.Add(password)
@@ -115,20 +116,20 @@ func FuzzPassword(f *testing.F) {
 	f.Fuzz(func(t *testing.T, password string) {
 		password = secretMark + password + secretMark
 		encoded := strings.ReplaceAll(url.QueryEscape(password), "+", "%20")
-		for _, place := range passwordPlaces {
-			checkHidesPassword(t, fmt.Sprintf(place, encoded))
+		for _, template := range passwordTemplates {
+			assertPasswordHidden(t, fmt.Sprintf(template, encoded))
 		}
-		for _, place := range []string{"redis://u:%s@h", "redis://h?password=%s", "redis+sentinel://:%s@s,t/m"} {
-			addresses, faults := ParseList(Split(fmt.Sprintf(place+",redis://g", encoded)))
-			require.Equal(t, "faults", len(faults), 0)
+		for _, template := range []string{"redis://u:%s@h", "redis://h?password=%s", "redis+sentinel://:%s@s,t/m"} {
+			addresses, errs := ParseList(Split(fmt.Sprintf(template+",redis://g", encoded)))
+			require.Equal(t, "errors", len(errs), 0)
 			require.Equal(t, "password", addresses[0].login.password, password)
 		}
 	})
 }
 
-// No text makes the parser panic, and whatever it accepts can be dialled.
+// The parser must not panic on any input, and every address that it accepts must have an endpoint.
 func FuzzParse(f *testing.F) {
-	for text := range forms {
+	for text := range validAddresses {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, list string) {

@@ -14,11 +14,11 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// selfSigned writes "a b.crt", a certificate that is its own authority, and its key "a b.key".
-func selfSigned(t *testing.T, dir string) (cert []byte) {
+// mustWriteSelfSignedCert writes a self-signed certificate to "a b.crt" and its key to "a b.key".
+func mustWriteSelfSignedCert(t *testing.T, dir string) (cert []byte) {
 	public, private, _ := ed25519.GenerateKey(nil)
 	cert, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, public, private)
-	require.Equal(t, "certificate", err, nil)
+	require.NoError(t, err)
 	key, _ := x509.MarshalPKCS8PrivateKey(private)
 	for file, block := range map[string]*pem.Block{"crt": {Type: "CERTIFICATE", Bytes: cert}, "key": {Type: "PRIVATE KEY", Bytes: key}} {
 		require.Equal(t, file, os.WriteFile(dir+"/a b."+file, pem.EncodeToMemory(block), 0o600), nil)
@@ -26,26 +26,26 @@ func selfSigned(t *testing.T, dir string) (cert []byte) {
 	return cert
 }
 
-// The files of a URL are used for TLS. After a certificate was renewed, the new one is sent.
+// The certificate files in a URL configure TLS. A client certificate that is renewed on disk is picked up.
 func TestTLSFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	files := strings.NewReplacer("CRT", dir+"/a%20b.crt", "KEY", dir+"/a%20b.key")
-	authority, _ := x509.ParseCertificate(selfSigned(t, dir))
+	authority, _ := x509.ParseCertificate(mustWriteSelfSignedCert(t, dir))
 	o, err := ParseOptions(files.Replace("rediss://me:secret@host:7000/3?cacert=CRT&cert=CRT&key=KEY&client_name=x"))
-	require.Equal(t, "error", err, nil)
+	require.NoError(t, err)
 	require.Equal(t, "options", fmt.Sprint([]any{o.Addr, o.Username, o.Password, o.DB, o.ClientName, o.TLSConfig.ServerName}),
 		"[host:7000 me secret 3 x host]")
 	pool := x509.NewCertPool()
 	pool.AddCert(authority)
 	require.Equal(t, "authorities", pool.Equal(o.TLSConfig.RootCAs), true)
-	renewed := selfSigned(t, dir)
+	renewed := mustWriteSelfSignedCert(t, dir)
 	pair, err := o.TLSConfig.GetClientCertificate(nil)
-	require.Equal(t, "the renewed one is shown", err == nil && string(pair.Certificate[0]) == string(renewed), true)
+	require.Equal(t, "the renewed certificate is presented", err == nil && string(pair.Certificate[0]) == string(renewed), true)
 
 	o, err = ParseOptions("rediss://host:7000")
 	require.Equal(t, "without files", err == nil && o.TLSConfig.RootCAs == nil && o.TLSConfig.GetClientCertificate == nil, true)
-	for query, says := range map[string]string{
+	for query, wantText := range map[string]string{
 		"cacert=/nowhere/ca.pem":         "certificates: open /nowhere/ca.pem: no such file or directory",
 		"cacert=KEY":                     "a b.key contains no PEM certificate",
 		"cacert=":                        "cacert requires a file path",
@@ -55,12 +55,12 @@ func TestTLSFiles(t *testing.T) {
 		"cert=CRT&key=CRT":               "certificates: tls: ",
 	} {
 		_, err := ParseOptions("rediss://me:secret@host:7000?" + files.Replace(query))
-		if !errors.Is(err, ErrCertificate) || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%s: %v, want %q", query, err, says)
+		if !errors.Is(err, ErrCertificate) || !strings.Contains(err.Error(), wantText) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: %v, want %q", query, err, wantText)
 		}
 	}
 	for _, raw := range []string{
-		"redis://host:7000?cacert=CRT", // without TLS the parameter would have no effect
+		"redis://host:7000?cacert=CRT", // Without TLS, the parameter would have no effect.
 		"rediss://host:7000?cacert=CRT&colour=red", "rediss://host:7000?cacert=%zz",
 	} {
 		if _, err := ParseOptions(files.Replace(raw)); err == nil || errors.Is(err, ErrCertificate) {

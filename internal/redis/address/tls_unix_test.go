@@ -12,15 +12,15 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// Reading such a file to its end would block for ever, or use up the memory.
+// Reading a pipe, a device or a huge file to its end could block forever or exhaust memory.
 func TestEndlessTLSFilesAreRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	selfSigned(t, dir)
+	mustWriteSelfSignedCert(t, dir)
 	require.Equal(t, "pipe", exec.Command("mkfifo", dir+"/pipe").Run(), nil)
 	require.Equal(t, "file", os.WriteFile(dir+"/huge", nil, 0o600), nil)
 	require.Equal(t, "size", os.Truncate(dir+"/huge", maxTLSFileMiB<<20+1), nil)
-	for file, says := range map[string]string{
+	for file, wantText := range map[string]string{
 		dir + "/huge": "is larger than 16 MiB",
 		dir + "/pipe": "is not a regular file",
 		dir:           "is not a regular file",
@@ -29,8 +29,8 @@ func TestEndlessTLSFilesAreRefused(t *testing.T) {
 		files := strings.NewReplacer("BAD", file, "CRT", dir+"/a%20b.crt", "KEY", dir+"/a%20b.key")
 		for _, query := range []string{"cacert=BAD", "cert=BAD&key=KEY", "cert=CRT&key=BAD"} {
 			_, err := ParseOptions("rediss://h?" + files.Replace(query))
-			if !errors.Is(err, ErrCertificate) || !strings.Contains(err.Error(), file+" "+says) {
-				t.Errorf("%s with %s: %v, want %q", query, file, err, says)
+			if !errors.Is(err, ErrCertificate) || !strings.Contains(err.Error(), file+" "+wantText) {
+				t.Errorf("%s with %s: %v, want %q", query, file, err, wantText)
 			}
 		}
 	}

@@ -24,7 +24,7 @@ func TestNumbersOfVoters(t *testing.T) {
 		voters, groups     int
 		clusterNodeTimeout time.Duration
 		wantCount          int
-		says               string
+		wantErr            string
 	}{
 		{0, 1, 0, DefaultVoters, "<nil>"},
 		{1, 100, time.Second, 1, "<nil>"},
@@ -36,7 +36,7 @@ func TestNumbersOfVoters(t *testing.T) {
 		{3, 1, -1, 0, "must be positive"},
 	} {
 		slots, err := Voters(c.voters, 0, c.groups, c.clusterNodeTimeout)
-		if len(slots) != c.wantCount || !strings.Contains(fmt.Sprint(err), c.says) {
+		if len(slots) != c.wantCount || !strings.Contains(fmt.Sprint(err), c.wantErr) {
 			t.Errorf("%+v: %d voters, %v", c, len(slots), err)
 		}
 		for _, slot := range slots {
@@ -45,8 +45,9 @@ func TestNumbersOfVoters(t *testing.T) {
 	}
 }
 
-// listing returns a Cluster whose program lists the hash slots itself. Each dial fails with the address as its error.
-func listing(ranges []redis.ClusterSlot, err error) Cluster {
+// clusterWithSlots returns a Cluster whose ClusterSlots callback returns ranges and err. Every dial fails with the
+// error "dial ADDR".
+func clusterWithSlots(ranges []redis.ClusterSlot, err error) Cluster {
 	return FromOptions(&redis.ClusterOptions{
 		NewClient:    redis.NewClient,
 		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) { return ranges, err },
@@ -54,7 +55,7 @@ func listing(ranges []redis.ClusterSlot, err error) Cluster {
 	}, timeout, false)
 }
 
-func servedBy(start, end int, addrs ...string) redis.ClusterSlot {
+func slotRange(start, end int, addrs ...string) redis.ClusterSlot {
 	r := redis.ClusterSlot{Start: start, End: end}
 	for _, addr := range addrs {
 		r.Nodes = append(r.Nodes, redis.ClusterNode{ID: addr, Addr: addr})
@@ -63,7 +64,7 @@ func servedBy(start, end int, addrs ...string) redis.ClusterSlot {
 }
 
 func TestMasterOfEachHashSlot(t *testing.T) {
-	c := listing([]redis.ClusterSlot{servedBy(10, 19, "b:1", "replica:1"), servedBy(0, 9, "a:1"), servedBy(20, 29)}, nil)
+	c := clusterWithSlots([]redis.ClusterSlot{slotRange(10, 19, "b:1", "replica:1"), slotRange(0, 9, "a:1"), slotRange(20, 29)}, nil)
 	for hashSlot, master := range map[int]string{0: "a:1", 9: "a:1", 10: "b:1", 19: "b:1", 20: "", 30: ""} {
 		got, err := c.MasterOf(t.Context(), hashSlot)
 		require.Equal(t, fmt.Sprint("master of ", hashSlot), got, master)
@@ -71,25 +72,27 @@ func TestMasterOfEachHashSlot(t *testing.T) {
 	}
 }
 
+// Each map key is a substring of the expected error. All dials fail here, so "dial master:1" shows that the right
+// address was dialled.
 func TestFailoverClientDialsOnlyASingleMaster(t *testing.T) {
-	for says, c := range map[string]Cluster{
-		"dial master:1":                         listing([]redis.ClusterSlot{servedBy(0, 16383, "master:1", "replica:1")}, nil),
-		"no Sentinel":                           listing(nil, errors.New("no Sentinel")),
-		"did not report exactly one master: []": listing(nil, nil),
-		"master: [{0 16383 []}]":                listing([]redis.ClusterSlot{servedBy(0, 16383)}, nil),
-		"master: [{0 1 ":                        listing([]redis.ClusterSlot{servedBy(0, 1, "a:1"), servedBy(2, 16383, "b:1")}, nil),
+	for wantErr, c := range map[string]Cluster{
+		"dial master:1":                         clusterWithSlots([]redis.ClusterSlot{slotRange(0, 16383, "master:1", "replica:1")}, nil),
+		"no Sentinel":                           clusterWithSlots(nil, errors.New("no Sentinel")),
+		"did not report exactly one master: []": clusterWithSlots(nil, nil),
+		"master: [{0 16383 []}]":                clusterWithSlots([]redis.ClusterSlot{slotRange(0, 16383)}, nil),
+		"master: [{0 1 ":                        clusterWithSlots([]redis.ClusterSlot{slotRange(0, 1, "a:1"), slotRange(2, 16383, "b:1")}, nil),
 	} {
 		client := c.NewFailoverClient()
 		_, err := client.Options().Dialer(t.Context(), "tcp", userclient.FailoverAddr)
-		if !strings.Contains(fmt.Sprint(err), says) {
-			t.Errorf("got %v, want %q", err, says)
+		if !strings.Contains(fmt.Sprint(err), wantErr) {
+			t.Errorf("got %v, want %q", err, wantErr)
 		}
 		_ = client.Close()
 	}
 }
 
 func TestVoterIsNamedByItsSeedAndAsksOnlyAnnouncedMembers(t *testing.T) {
-	for name, c := range map[string]Cluster{"seed:1/slot-7": new(network).cluster("seed:1", "other:1"), "cluster:6379/slot-7": listing(nil, nil)} {
+	for name, c := range map[string]Cluster{"seed:1/slot-7": new(fakeNetwork).cluster("seed:1", "other:1"), "cluster:6379/slot-7": clusterWithSlots(nil, nil)} {
 		client, slot := c.NewVoter(driver.HashSlot{Number: 7})
 		require.Equal(t, "name", client.Options().Addr, name)
 		require.Equal(t, name+" has members", slot.Members != nil, c.ReadSlots == nil)
@@ -98,21 +101,21 @@ func TestVoterIsNamedByItsSeedAndAsksOnlyAnnouncedMembers(t *testing.T) {
 }
 
 func TestNewConnectionRunsOnConnectAndChecksItsCluster(t *testing.T) {
-	errOfProgram := errors.New("the program's OnConnect has failed")
+	errOnConnect := errors.New("the application's OnConnect has failed")
 	for name, c := range map[string]struct {
 		onConnectErr error
 		masterReply  string
-		says         string
+		wantErr      string
 	}{
 		"the same cluster": {nil, allSlotsAt("master", "replica", "id"), "<nil>"},
 		"another cluster":  {nil, allSlotsAt("master", "replica", "stranger"), errOtherCluster.Error()},
 		"a refusal":        {nil, "-NOPERM no right\r\n", "NOPERM no right"},
-		"OnConnect fails":  {errOfProgram, allSlotsAt("master", "replica", "id"), errOfProgram.Error()},
+		"OnConnect fails":  {errOnConnect, allSlotsAt("master", "replica", "id"), errOnConnect.Error()},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n := newNetwork(t)
-			n.answers.Store("seed:1", allSlotsAt("master", "replica", "id"))
-			n.answers.Store("master:1", c.masterReply)
+			n := newFakeNetwork(t)
+			n.slotsReplies.Store("seed:1", allSlotsAt("master", "replica", "id"))
+			n.slotsReplies.Store("master:1", c.masterReply)
 			isFirst := true
 			onConnect := func(context.Context, *redis.Conn) error {
 				if isFirst { // This is the connection that asks the seed.
@@ -126,71 +129,72 @@ func TestNewConnectionRunsOnConnectAndChecksItsCluster(t *testing.T) {
 			defer client.Close()
 			// A Locker connects through package goredis, which closes the sockets that go-redis 9.19 to 9.22 leak.
 			closeConnsWhenDone(t.Context(), client)
-			require.Equal(t, name, fmt.Sprint(client.Ping(t.Context()).Err()), c.says)
+			require.Equal(t, name, fmt.Sprint(client.Ping(t.Context()).Err()), c.wantErr)
 		})
 	}
 }
 
-func TestAnswerOfTheClusterServesSubscriptionsLongerThanRequests(t *testing.T) {
+func TestMasterAddressIsCachedLongerForSubscriptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := listing(nil, nil)
-		questions := 0
+		c := clusterWithSlots(nil, nil)
+		queries := 0
 		c.ReadSlots = func(context.Context) ([]redis.ClusterSlot, error) {
-			questions++
-			return []redis.ClusterSlot{servedBy(0, 16383, "master:1")}, nil
+			queries++
+			return []redis.ClusterSlot{slotRange(0, 16383, "master:1")}, nil
 		}
 		l := &locator{cluster: c}
-		questionsAfter := func(ctx context.Context, pause time.Duration) int {
+		queriesAfter := func(ctx context.Context, pause time.Duration) int {
 			time.Sleep(pause)
 			_, err := l.dialMaster(ctx)
 			require.Equal(t, "dial", fmt.Sprint(err), "dial master:1")
-			return questions
+			return queries
 		}
 		subscription := driver.ForSubscription(t.Context())
-		require.Equal(t, "the first dial", questionsAfter(t.Context(), 0), 1)
-		require.Equal(t, "a request soon afterwards", questionsAfter(t.Context(), maxAnswerAge-1), 1)
-		require.Equal(t, "a later request", questionsAfter(t.Context(), 2), 2)
-		require.Equal(t, "a subscription", questionsAfter(subscription, maxAnswerAgeForSubscription-1), 2)
-		require.Equal(t, "a later subscription", questionsAfter(subscription, 2), 3)
+		require.Equal(t, "the first dial", queriesAfter(t.Context(), 0), 1)
+		require.Equal(t, "a request soon afterwards", queriesAfter(t.Context(), maxAnswerAge-1), 1)
+		require.Equal(t, "a later request", queriesAfter(t.Context(), 2), 2)
+		require.Equal(t, "a subscription", queriesAfter(subscription, maxAnswerAgeForSubscription-1), 2)
+		require.Equal(t, "a later subscription", queriesAfter(subscription, 2), 3)
 	})
 }
 
+// None of the four servers replies. The locator queries them one at a time, with a growing delay in between.
 func TestLocatorAsksEachServerOnceAndWaitsLongerForEach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t)
+		n := newFakeNetwork(t)
 		var askedAt []time.Duration
 		began := time.Now()
 		c := n.cluster("a:1", "b:1", "c:1")
 		newClient := c.NewClient
 		asked := make(chan time.Duration, 10)
 		c.NewClient = func(addr string) *redis.Client {
-			n.answers.Store(addr, "")
+			n.slotsReplies.Store(addr, noReply)
 			asked <- time.Since(began)
 			return newClient(addr)
 		}
-		l := &locator{cluster: c, members: membersOf([]redis.ClusterSlot{servedBy(0, 1, "a:1", "d:1"), servedBy(2, 3, "a:1", "d:1")})}
+		l := &locator{cluster: c, members: membersOf([]redis.ClusterSlot{slotRange(0, 1, "a:1", "d:1"), slotRange(2, 3, "a:1", "d:1")})}
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(20*timeout, cancel)
 		_, err := l.findMaster(ctx)
-		require.Equal(t, "it fails", err != nil, true)
+		require.Equal(t, "findMaster fails", err != nil, true)
 		for len(asked) > 0 {
 			askedAt = append(askedAt, <-asked)
 		}
-		require.Equal(t, "times of the questions", fmt.Sprint(askedAt), "[0s 50ms 150ms 300ms]")
+		require.Equal(t, "query times", fmt.Sprint(askedAt), "[0s 50ms 150ms 300ms]")
 	})
 }
 
-func TestMemberNeedsToTellOnlyItsClusterAndItsTime(t *testing.T) {
+func TestAskRequiresOnlyClusterNodesAndTime(t *testing.T) {
 	const refusal = "-NOPERM no right\r\n"
 	for refused, wantFailure := range map[string]bool{"nothing": false, "info": false, "time": true, "nodes": true} {
 		synctest.Test(t, func(t *testing.T) {
-			n := newNetwork(t)
-			n.answers.Store("member:1", "*0\r\n")
+			n := newFakeNetwork(t)
+			n.slotsReplies.Store("member:1", "*0\r\n")
 			n.otherReplies = map[string]string{"nodes": "+nodes\r\n", "time": "*2\r\n+7\r\n+0\r\n", "info": "+info\r\n"}
 			n.otherReplies[refused] = refusal
 			l := &locator{cluster: n.cluster()}
 			reply, err := l.Ask(t.Context(), driver.Member{ID: "id", Addr: "member:1"})
-			require.Equal(t, "it fails without "+refused, err != nil, wantFailure)
+			require.Equal(t, "Ask fails without "+refused, err != nil, wantFailure)
 			if !wantFailure {
 				require.Equal(t, "nodes", reply.ClusterNodes, "nodes")
 				require.Equal(t, "time", reply.Now.Unix(), 7)
@@ -200,30 +204,30 @@ func TestMemberNeedsToTellOnlyItsClusterAndItsTime(t *testing.T) {
 }
 
 func TestVoterReportsWhyNoSeedHasNamedItsMaster(t *testing.T) {
-	for reply, says := range map[string]string{"down": "seed:1 is down", "-NOAUTH log in\r\n": "NOAUTH log in", "*0\r\n": "seed:1: the hash slot is not assigned"} {
+	for reply, wantErr := range map[string]string{"down": "seed:1 is down", "-NOAUTH log in\r\n": "NOAUTH log in", "*0\r\n": "seed:1: the hash slot is not assigned"} {
 		synctest.Test(t, func(t *testing.T) {
-			n := newNetwork(t)
+			n := newFakeNetwork(t)
 			if reply != "down" {
-				n.answers.Store("seed:1", reply)
+				n.slotsReplies.Store("seed:1", reply)
 			}
 			client := n.cluster("seed:1").NewSlotClient(0)
 			defer client.Close()
-			if err := client.Ping(t.Context()).Err(); !strings.Contains(fmt.Sprint(err), says) {
-				t.Errorf("got %v, want %q", err, says)
+			if err := client.Ping(t.Context()).Err(); !strings.Contains(fmt.Sprint(err), wantErr) {
+				t.Errorf("got %v, want %q", err, wantErr)
 			}
 		})
 	}
 }
 
-func TestMasterWithoutAHostIsAtThatOfTheSeed(t *testing.T) {
+func TestMasterWithoutAHostUsesTheSeedHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t)
-		n.answers.Store("seed:2", allSlotsAt("", "replica", "id"))
-		wantMaster(t, &locator{cluster: n.cluster("seed:2")}, "seed:1")
+		n := newFakeNetwork(t)
+		n.slotsReplies.Store("seed:2", allSlotsAt("", "replica", "id"))
+		requireMaster(t, &locator{cluster: n.cluster("seed:2")}, "seed:1")
 	})
 }
 
-func TestQuestionToAMemberThatHangsEndsWithItsContext(t *testing.T) {
+func TestAskOfAnUnresponsiveMemberHonoursItsContext(t *testing.T) {
 	for name, newContext := range map[string]func(context.Context) (context.Context, context.CancelFunc){
 		"cancellation": func(parent context.Context) (context.Context, context.CancelFunc) {
 			ctx, cancel := context.WithCancel(parent)
@@ -235,13 +239,13 @@ func TestQuestionToAMemberThatHangsEndsWithItsContext(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n := newNetwork(t)
-			n.answers.Store("member:1", "")
+			n := newFakeNetwork(t)
+			n.slotsReplies.Store("member:1", noReply)
 			ctx, cancel := newContext(t.Context())
 			defer cancel()
 			began := time.Now()
 			_, err := (&locator{cluster: n.cluster()}).Ask(ctx, driver.Member{ID: "id", Addr: "member:1"})
-			require.Equal(t, "it fails after a "+name, err != nil, true)
+			require.Equal(t, "Ask fails after a "+name, err != nil, true)
 			require.Equal(t, "the wait for a "+name, time.Since(began), timeout)
 		})
 	}
@@ -249,7 +253,7 @@ func TestQuestionToAMemberThatHangsEndsWithItsContext(t *testing.T) {
 
 func TestOptionsOfAnOrdinaryClusterFollowNoSentinel(t *testing.T) {
 	require.Equal(t, "without ClusterSlots", FollowsSentinel(new(redis.ClusterOptions)), false)
-	require.Equal(t, "with the program's own", FollowsSentinel(&redis.ClusterOptions{ClusterSlots: listing(nil, nil).ReadSlots}), false)
+	require.Equal(t, "with the application's ClusterSlots", FollowsSentinel(&redis.ClusterOptions{ClusterSlots: clusterWithSlots(nil, nil).ReadSlots}), false)
 }
 
 func TestCreatingAClientSendsNoDNSQuery(t *testing.T) {

@@ -30,10 +30,10 @@ func (r *dialRecorder) DialHook(next redis.DialHook) redis.DialHook {
 	}
 }
 
-// A hook that gets no error may take the connection for a *net.TCPConn, and panic.
+// A dial hook must see the error. Otherwise it may assume that the connection is a *net.TCPConn, and panic.
 func TestDialHookSeesAFailedDialOnceUnlessItIsSkipped(t *testing.T) {
 	errNoRoute := errors.New("no route")
-	for skipsHooks, wanted := range map[bool][]error{false: {errNoRoute}, true: nil} {
+	for skipsHooks, want := range map[bool][]error{false: {errNoRoute}, true: nil} {
 		var recorder dialRecorder
 		options := &redis.ClusterOptions{
 			Dialer: func(context.Context, string, string) (net.Conn, error) { return nil, errNoRoute },
@@ -46,15 +46,15 @@ func TestDialHookSeesAFailedDialOnceUnlessItIsSkipped(t *testing.T) {
 		client := FromOptions(options, time.Second, skipsHooks).NewClient("127.0.0.1:1")
 		_ = client.Ping(t.Context()).Err()
 		_ = client.Close()
-		if !slices.Equal(recorder.errors, wanted) {
-			t.Errorf("skipsHooks=%v: the hook has seen %v, want %v", skipsHooks, recorder.errors, wanted)
+		if !slices.Equal(recorder.errors, want) {
+			t.Errorf("skipsHooks=%v: the hook has seen %v, want %v", skipsHooks, recorder.errors, want)
 		}
 	}
 }
 
-// Such a pool reads the options on goroutines of its own, so the race detector would report each change to them.
+// With MinIdleConns, the pool reads its options from background goroutines, so changing them would be a data race.
 func TestFactoryMayAskForIdleConnections(t *testing.T) {
-	var made *redis.Client
+	var firstClient *redis.Client
 	var optionsOfPool *redis.Options
 	options := &redis.ClusterOptions{
 		Addrs:  []string{"127.0.0.1:1"},
@@ -63,8 +63,8 @@ func TestFactoryMayAskForIdleConnections(t *testing.T) {
 			options.MinIdleConns = 2
 			client := redis.NewClient(options)
 			client.AddHook(new(errorMarker))
-			if made == nil {
-				made, optionsOfPool = client, client.Options()
+			if firstClient == nil {
+				firstClient, optionsOfPool = client, client.Options()
 			}
 			return client
 		},
@@ -74,7 +74,7 @@ func TestFactoryMayAskForIdleConnections(t *testing.T) {
 	if optionsOfPool.Addr != options.Addrs[0] {
 		t.Errorf("the address has become %q while the pool was dialling", optionsOfPool.Addr)
 	}
-	if err := made.Ping(t.Context()).Err(); !errors.Is(err, errFromHook) || errors.Is(err, redis.ErrClosed) {
+	if err := firstClient.Ping(t.Context()).Err(); !errors.Is(err, errFromHook) || errors.Is(err, redis.ErrClosed) {
 		t.Errorf("the factory's client must stay open and keep its hook: got %v", err)
 	}
 }

@@ -20,21 +20,24 @@ import (
 
 const timeout = 100 * time.Millisecond
 
-// network has servers that answer CLUSTER SLOTS and PING, and refuse HELLO.
-type network struct {
-	// answers maps an address to its reply. A server with an empty reply hangs, and a missing one is down.
-	answers sync.Map
-	// otherReplies has the replies of all servers to further commands, by a word of the command.
+// noReply, as a value in slotsReplies, makes a server accept connections but never answer.
+const noReply = ""
+
+// fakeNetwork is a set of in-memory servers that answer CLUSTER SLOTS and PING, and reject HELLO.
+type fakeNetwork struct {
+	// slotsReplies maps an address to its reply to CLUSTER SLOTS. A server without an entry is down.
+	slotsReplies sync.Map
+	// otherReplies maps a word of any other command to the reply that all servers give.
 	otherReplies map[string]string
 	openSockets  atomic.Int32
-	// clients is the set of all clients that the clusters of this network have made.
+	// clients is the set of all clients created for this network.
 	clients sync.Map
 }
 
-// newNetwork returns a network on which all connections and clients must be closed when the test ends. It needs a
-// synctest bubble.
-func newNetwork(t *testing.T) *network {
-	n := new(network)
+// newFakeNetwork returns a network that checks at the end of the test that all connections and clients are closed. It
+// must run in a synctest bubble.
+func newFakeNetwork(t *testing.T) *fakeNetwork {
+	n := new(fakeNetwork)
 	t.Cleanup(func() {
 		synctest.Wait()
 		require.Equal(t, "open sockets", n.openSockets.Load(), 0)
@@ -45,19 +48,19 @@ func newNetwork(t *testing.T) *network {
 	return n
 }
 
-func (n *network) cluster(seeds ...string) Cluster {
+func (n *fakeNetwork) cluster(seeds ...string) Cluster {
 	options := &redis.ClusterOptions{Addrs: seeds, Dialer: n.dial, NewClient: n.newClient}
 	return FromOptions(options, timeout, false)
 }
 
-func (n *network) newClient(options *redis.Options) *redis.Client {
+func (n *fakeNetwork) newClient(options *redis.Options) *redis.Client {
 	client := redis.NewClient(options)
 	n.clients.Store(client, true)
 	return client
 }
 
-func (n *network) dial(_ context.Context, _, addr string) (net.Conn, error) {
-	reply, isUp := n.answers.Load(addr)
+func (n *fakeNetwork) dial(_ context.Context, _, addr string) (net.Conn, error) {
+	reply, isUp := n.slotsReplies.Load(addr)
 	if !isUp {
 		return nil, fmt.Errorf("%s is down", addr)
 	}
@@ -67,7 +70,7 @@ func (n *network) dial(_ context.Context, _, addr string) (net.Conn, error) {
 		defer n.openSockets.Add(-1)
 		for lines := bufio.NewScanner(server); lines.Scan(); {
 			switch word := strings.ToLower(lines.Text()); {
-			case reply == "":
+			case reply == noReply:
 			case word == "hello":
 				_, _ = io.WriteString(server, "-ERR unknown command\r\n")
 			case word == "slots":
@@ -82,7 +85,8 @@ func (n *network) dial(_ context.Context, _, addr string) (net.Conn, error) {
 	return client, nil
 }
 
-// allSlotsAt returns the reply of a cluster with one master, which has this ID, and one replica.
+// allSlotsAt returns the CLUSTER SLOTS reply of a cluster with one master, which has the given ID, and one replica.
+// Both use port 1.
 func allSlotsAt(masterHost, replicaHost, id string) string {
 	server := func(host, id string) string {
 		return fmt.Sprintf("*3\r\n$%d\r\n%s\r\n:1\r\n$%d\r\n%s\r\n", len(host), host, len(id), id)
@@ -90,24 +94,24 @@ func allSlotsAt(masterHost, replicaHost, id string) string {
 	return "*1\r\n*4\r\n:0\r\n:16383\r\n" + server(masterHost, id) + server(replicaHost, id+"'")
 }
 
-func wantMaster(t *testing.T, l *locator, want string) {
+func requireMaster(t *testing.T, l *locator, want string) {
 	t.Helper()
 	if got, err := l.findMaster(t.Context()); got != want || err != nil {
 		t.Fatalf("the master is %q, %v; want %s", got, err, want)
 	}
 }
 
-func TestLocatorPassesSeedsThatHangOrAreDown(t *testing.T) {
+func TestLocatorSkipsSeedsThatHangOrAreDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t)
-		n.answers.Store("10.0.0.1:1", "")
-		n.answers.Store("10.0.0.2:1", "*0\r\n")
-		n.answers.Store("10.0.0.3:1", allSlotsAt("10.0.0.8", "10.0.0.9", "id"))
+		n := newFakeNetwork(t)
+		n.slotsReplies.Store("10.0.0.1:1", noReply)
+		n.slotsReplies.Store("10.0.0.2:1", "*0\r\n")
+		n.slotsReplies.Store("10.0.0.3:1", allSlotsAt("10.0.0.8", "10.0.0.9", "id"))
 		for range 20 {
 			began := time.Now()
-			wantMaster(t, &locator{cluster: n.cluster("10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1", "10.0.0.4:1")}, "10.0.0.8:1")
+			requireMaster(t, &locator{cluster: n.cluster("10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1", "10.0.0.4:1")}, "10.0.0.8:1")
 			if took := time.Since(began); took > timeout/2 {
-				t.Fatalf("it took %v", took)
+				t.Fatalf("the lookup took %v", took)
 			}
 			synctest.Wait()
 			require.Equal(t, "sockets that are left open", n.openSockets.Load(), 0)
@@ -115,26 +119,28 @@ func TestLocatorPassesSeedsThatHangOrAreDown(t *testing.T) {
 	})
 }
 
+// The seed goes down, and the old master's address is taken over by a server of another cluster. The locator must find
+// the new master through the replica that it learned of earlier.
 func TestLocatorOutlastsItsSeedButIgnoresAnotherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t)
+		n := newFakeNetwork(t)
 		l := &locator{cluster: n.cluster("10.0.0.1:1")}
-		n.answers.Store("10.0.0.1:1", allSlotsAt("10.0.0.8", "10.0.0.9", "id"))
-		wantMaster(t, l, "10.0.0.8:1")
+		n.slotsReplies.Store("10.0.0.1:1", allSlotsAt("10.0.0.8", "10.0.0.9", "id"))
+		requireMaster(t, l, "10.0.0.8:1")
 
-		n.answers.Delete("10.0.0.1:1")
-		n.answers.Store("10.0.0.8:1", allSlotsAt("10.0.0.8", "10.0.0.7", "stranger"))
-		n.answers.Store("10.0.0.9:1", allSlotsAt("10.0.0.9", "10.0.0.8", "id"))
+		n.slotsReplies.Delete("10.0.0.1:1")
+		n.slotsReplies.Store("10.0.0.8:1", allSlotsAt("10.0.0.8", "10.0.0.7", "stranger"))
+		n.slotsReplies.Store("10.0.0.9:1", allSlotsAt("10.0.0.9", "10.0.0.8", "id"))
 		for range 20 {
-			wantMaster(t, l, "10.0.0.9:1")
+			requireMaster(t, l, "10.0.0.9:1")
 		}
 	})
 }
 
 func TestLocatorPrefersAnErrorThatCanBeCorrected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t)
-		n.answers.Store("10.0.0.1:1", "-NOAUTH Authentication required.\r\n")
+		n := newFakeNetwork(t)
+		n.slotsReplies.Store("10.0.0.1:1", "-NOAUTH Authentication required.\r\n")
 		for range 20 {
 			_, err := n.cluster("10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1").MasterOf(t.Context(), 0)
 			if !redis.HasErrorPrefix(err, "NOAUTH") {

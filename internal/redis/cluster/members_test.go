@@ -26,7 +26,7 @@ func TestAddressOfAMember(t *testing.T) {
 	} {
 		l := &locator{master: c.master, members: []redis.ClusterNode{{ID: "listed", Addr: "as-listed:2"}, {Addr: "without-id:4"}}}
 		if got := l.addrOf(c.member); got != c.want {
-			t.Errorf("%+v beside %s: %s, want %s", c.member, c.master, got, c.want)
+			t.Errorf("%+v with master %s: %s, want %s", c.member, c.master, got, c.want)
 		}
 	}
 }

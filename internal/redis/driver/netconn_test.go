@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// failingConn takes one byte of each write, and then fails.
+// failingConn accepts one byte of each write, and then fails.
 type failingConn struct{ net.Conn }
 
 func (failingConn) Write([]byte) (int, error) { return 1, io.ErrShortWrite }

@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// newUnreachableFailoverClient returns a client that only counts its dials.
+// newUnreachableFailoverClient returns a client whose dials are counted and always fail.
 func newUnreachableFailoverClient(dials *atomic.Int32) *redis.Client {
 	return redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName:    "m",
@@ -24,7 +24,9 @@ func newUnreachableFailoverClient(dials *atomic.Int32) *redis.Client {
 	})
 }
 
-func TestOnlyTheCurrentClientOfAWrapperLeavesASilentSentinel(t *testing.T) {
+// The application replaces the client inside its wrapper. The dial that gets past an unresponsive Sentinel must use the
+// new client.
+func TestSentinelRecoveryUsesTheCurrentClientOfAWrapper(t *testing.T) {
 	t.Parallel()
 	var dialsOfClosed, dialsOfCurrent atomic.Int32
 	wrapper := &struct{ *redis.Client }{newUnreachableFailoverClient(&dialsOfClosed)}

@@ -23,7 +23,7 @@ import (
 
 func refuseDial(context.Context, string, string) (net.Conn, error) { return nil, errHostDown }
 
-func TestTuningOfTheProgramDoesNotReachOwnConnections(t *testing.T) {
+func TestDedicatedConnectionsIgnoreApplicationTuning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		options := newScriptedServer().options()
 		options.ReadTimeout, options.WriteTimeout = time.Hour, time.Hour
@@ -31,20 +31,20 @@ func TestTuningOfTheProgramDoesNotReachOwnConnections(t *testing.T) {
 		options.PoolSize, options.MinIdleConns, options.MaxIdleConns, options.MaxActiveConns = 9, 2, 3, 9
 		options.Protocol = 3
 		options.PushNotificationProcessor = redis.NewPushNotificationProcessor()
-		program := redis.NewClient(options)
-		own := adapt(t, program, time.Second).(*ownConnectionsClient).subscriptionClient.Options()
+		appClient := redis.NewClient(options)
+		own := newAdapter(t, appClient, time.Second).(*ownConnectionsClient).subscriptionClient.Options()
 		synctest.Wait()
 
-		require.Equal(t, "time-outs", [2]time.Duration{own.ReadTimeout, own.WriteTimeout}, [2]time.Duration{time.Second, time.Second})
+		require.Equal(t, "timeouts", [2]time.Duration{own.ReadTimeout, own.WriteTimeout}, [2]time.Duration{time.Second, time.Second})
 		require.Equal(t, "go-redis limits a dial", own.DialTimeout > 0, false)
-		require.Equal(t, "deadlines count", own.ContextTimeoutEnabled, true)
+		require.Equal(t, "context deadlines are enabled", own.ContextTimeoutEnabled, true)
 		require.Equal(t, "retries", own.MaxRetries, 0)
 		require.Equal(t, "pool", [4]int{own.PoolSize, own.MinIdleConns, own.MaxIdleConns, own.MaxActiveConns}, [4]int{1, 0, 0, 0})
 		require.Equal(t, "protocol", own.Protocol, 2)
-		require.Equal(t, "the program's processor is shared", own.PushNotificationProcessor == options.PushNotificationProcessor, false)
+		require.Equal(t, "the application's processor is shared", own.PushNotificationProcessor == options.PushNotificationProcessor, false)
 		require.Equal(t, "notifications", own.MaintNotificationsConfig.Mode, maintnotifications.ModeDisabled)
-		require.Equal(t, "CLIENT SETINFO is left out", own.DisableIdentity, true)
-		require.Equal(t, "the program's retries", program.Options().MaxRetries, 5)
+		require.Equal(t, "CLIENT SETINFO is omitted", own.DisableIdentity, true)
+		require.Equal(t, "the application's retries", appClient.Options().MaxRetries, 5)
 	})
 }
 
@@ -54,7 +54,7 @@ func TestTargetOfEachKindOfClient(t *testing.T) {
 		failover := redis.NewClient(newDialScript().options(userclient.FailoverAddr))
 		cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"127.0.0.1:1", "127.0.0.1:2"}, Dialer: refuseDial})
 		for _, c := range []struct {
-			program    redis.UniversalClient
+			appClient  redis.UniversalClient
 			nodeNumber int
 			want       driver.Target
 		}{
@@ -65,15 +65,15 @@ func TestTargetOfEachKindOfClient(t *testing.T) {
 			{cluster, 3, driver.Target{Name: "cluster 127.0.0.1:1,127.0.0.1:2", Cluster: true, Deaf: true, Pooled: true}},
 			{redis.NewRing(&redis.RingOptions{}), 0, driver.Target{Name: "*redis.Ring", Cluster: true, Deaf: true, Pooled: true}},
 		} {
-			client := New(c.program, time.Second, c.nodeNumber)
+			client := New(c.appClient, time.Second, c.nodeNumber)
 			require.Equal(t, "target", client.Target(), c.want)
 			client.Close()
-			_ = c.program.Close()
+			_ = c.appClient.Close()
 		}
 	})
 }
 
-// writeRecorder is a connection that appends what is written to a text.
+// writeRecorder is a connection that records everything written to it.
 type writeRecorder struct {
 	net.Conn
 	written *strings.Builder
@@ -85,7 +85,7 @@ func (r writeRecorder) Write(p []byte) (int, error) {
 }
 
 // A proxy such as twemproxy closes the connection on HELLO.
-func TestLanesToAProxyOmitHello(t *testing.T) {
+func TestOmitHelloAppliesToAllConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var written strings.Builder
 		options := newScriptedServer().options()
@@ -97,11 +97,11 @@ func TestLanesToAProxyOmitHello(t *testing.T) {
 		sendsHello := func(client driver.Client) bool {
 			defer client.Close()
 			written.Reset()
-			connectStream(t, client).Close(false)
+			mustConnect(t, client).Close(discardConn)
 			return strings.Contains(written.String(), "hello")
 		}
-		program := redis.NewClient(options)
-		own := adapt(t, program, time.Second).(*ownConnectionsClient)
+		appClient := redis.NewClient(options)
+		own := newAdapter(t, appClient, time.Second).(*ownConnectionsClient)
 		require.Equal(t, "a duplicate", sendsHello(own.Duplicate()), true)
 		own.OmitHello()
 		require.Equal(t, "a duplicate after OmitHello", sendsHello(own.Duplicate()), false)
@@ -112,28 +112,29 @@ func TestLanesToAProxyOmitHello(t *testing.T) {
 	})
 }
 
+// FindPeer, ConnectUnpooled, Subscribe and DialRaw connect outside the pool.
 func TestSideConnectionsAreClosedOrReportTheirFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		options := newScriptedServer().options()
 		sockets := countOpenSockets(options)
-		client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
+		client := newAdapter(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
 		peer, err := client.FindPeer(t.Context())
 		require.Equal(t, "FindPeer", err, nil)
 		require.Equal(t, "peer", peer, "pipe")
 		unpooled := client.ConnectUnpooled()
 		_, err = send(t, unpooled, "ping")
-		require.Equal(t, "ping", err, nil)
-		unpooled.Close(true)
+		require.NoError(t, err)
+		unpooled.Close(keepForReuse)
 		require.Equal(t, "open sockets", sockets.Load(), 0)
 
 		for _, dial := range []driver.DialFunc{refuseDial, driver.WithoutDialErrors(refuseDial)} {
-			down := adapt(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: dial}), time.Second)
+			down := newAdapter(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: dial}), time.Second)
 			_, err := down.(driver.PeerFinder).FindPeer(t.Context())
 			require.Equal(t, "FindPeer at a host that is down", err, errHostDown)
 			err = down.Subscribe(t.Context(), "news", time.Second, nil, nil)
 			require.Equal(t, "Subscribe fails for that reason", errors.Is(err, errHostDown), true)
 		}
-		_, err = adapt(t, redis.NewRing(&redis.RingOptions{}), time.Second).(*borrowedClient).DialRaw(t.Context())
+		_, err = newAdapter(t, redis.NewRing(&redis.RingOptions{}), time.Second).(*borrowedClient).DialRaw(t.Context())
 		require.Equal(t, "DialRaw of a Ring", err, errors.ErrUnsupported)
 	})
 }
@@ -141,10 +142,10 @@ func TestSideConnectionsAreClosedOrReportTheirFailure(t *testing.T) {
 func TestClosedConnectionStaysClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
-		client := adapt(t, redis.NewClient(server.options()), time.Second)
-		for _, conn := range []driver.Conn{client.Connect(), connectStream(t, client)} {
-			conn.Close(true)
-			conn.Close(true)
+		client := newAdapter(t, redis.NewClient(server.options()), time.Second)
+		for _, conn := range []driver.Conn{client.Connect(), mustConnect(t, client)} {
+			conn.Close(keepForReuse)
+			conn.Close(keepForReuse)
 			_, err := send(t, conn, "ping")
 			require.Equal(t, "ping", err, net.ErrClosed)
 		}
@@ -152,14 +153,14 @@ func TestClosedConnectionStaysClosed(t *testing.T) {
 	})
 }
 
-// Each failure must give its place in the pool back, or later ones would wait and report a time-out.
-func TestClosedClientRefusesEveryConnectionAtOnce(t *testing.T) {
+// Each failed attempt must free its pool slot. Otherwise later attempts would block and report a timeout.
+func TestClosedClientRejectsConnectionsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
-		client := adapt(t, redis.NewClient(server.options()), time.Second).(*ownConnectionsClient)
-		inUse := connectStream(t, client)
+		client := newAdapter(t, redis.NewClient(server.options()), time.Second).(*ownConnectionsClient)
+		inUse := mustConnect(t, client)
 		client.Close()
-		inUse.Close(true)
+		inUse.Close(keepForReuse)
 		for range 2 * poolSize {
 			_, err := send(t, client.Connect(), "ping")
 			require.Equal(t, "ping", err, nodeerror.ErrClientClosed)
@@ -171,32 +172,35 @@ func TestClosedClientRefusesEveryConnectionAtOnce(t *testing.T) {
 	})
 }
 
+// If the pool reused a client that DropIdle has closed, the next connection would fail.
 func TestDropIdleForgetsTheClientsThatItHasClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := adapt(t, redis.NewClient(newScriptedServer().options()), time.Second).(*ownConnectionsClient)
+		client := newAdapter(t, redis.NewClient(newScriptedServer().options()), time.Second).(*ownConnectionsClient)
 		for _, reusable := range []bool{false, true, false} {
-			connectStream(t, client).Close(reusable)
+			mustConnect(t, client).Close(reusable)
 			client.DropIdle()
 		}
 	})
 }
 
-func TestFullPoolServesTheWaiterOrLetsItGo(t *testing.T) {
+func TestFullPoolWaitsForAConnectionOrCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := adapt(t, redis.NewClient(newScriptedServer().options()), time.Second).(*ownConnectionsClient)
+		client := newAdapter(t, redis.NewClient(newScriptedServer().options()), time.Second).(*ownConnectionsClient)
 		var last driver.Conn
 		for range poolSize {
-			last = connectStream(t, client)
+			last = mustConnect(t, client)
 		}
 		cancelled, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Minute, cancel)
 		_, err := client.pool.get(cancelled)
 		require.Equal(t, "a wait without a deadline", err, context.Canceled)
-		time.AfterFunc(time.Millisecond, func() { last.Close(true) })
-		connectStream(t, client)
+		time.AfterFunc(time.Millisecond, func() { last.Close(keepForReuse) })
+		mustConnect(t, client)
 	})
 }
 
+// OnConnect takes 30 s, so requests with a 1 s deadline fail. Meanwhile a connection is set up in the background, and a
+// later request uses it without calling OnConnect again.
 func TestConnectionOfASlowOnConnectIsLeftForTheNextRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
@@ -207,22 +211,22 @@ func TestConnectionOfASlowOnConnectIsLeftForTheNextRequest(t *testing.T) {
 			time.Sleep(time.Minute / 2)
 			return nil
 		}
-		client := adapt(t, redis.NewClient(options), time.Second)
-		wantPending := func() {
+		client := newAdapter(t, redis.NewClient(options), time.Second)
+		requireOnConnectPending := func() {
 			conn := client.Connect()
-			hurried := driver.WithPassiveDeadline(t.Context(), time.Now().Add(time.Second))
-			require.Equal(t, "ping", conn.Do(hurried, [][]any{{"ping"}}, make([]wire.Result, 1)), errOnConnectPending)
-			conn.Close(false)
+			shortCtx := driver.WithPassiveDeadline(t.Context(), time.Now().Add(time.Second))
+			require.Equal(t, "ping", conn.Do(shortCtx, [][]any{{"ping"}}, make([]wire.Result, 1)), errOnConnectPending)
+			conn.Close(discardConn)
 			synctest.Wait()
 		}
-		wantPending()
-		inBackground := server.newest.Load()
-		wantPending()
-		server.newest.Store(inBackground)
+		requireOnConnectPending()
+		inBackground := server.newestConn.Load()
+		requireOnConnectPending()
+		server.newestConn.Store(inBackground)
 		time.Sleep(time.Minute / 2)
-		require.Equal(t, "the command that sets the connection up", server.newCommands(), "info server")
+		require.Equal(t, "the command that sets the connection up", server.takeCommands(), "info server")
 		server.reply("+ok")
-		connectStream(t, client)
+		mustConnect(t, client)
 		require.Equal(t, "calls of OnConnect", calls, 2)
 	})
 }
@@ -230,10 +234,10 @@ func TestConnectionOfASlowOnConnectIsLeftForTheNextRequest(t *testing.T) {
 func TestEachRoundTripEndsAfterTheNodeTimeoutOrTheDeadline(t *testing.T) {
 	for deadline, wantWait := range map[time.Duration]time.Duration{time.Millisecond: time.Millisecond, time.Hour: time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			client := adapt(t, redis.NewClient(newScriptedServer().options()), time.Second)
+			client := newAdapter(t, redis.NewClient(newScriptedServer().options()), time.Second)
 			for name, conn := range map[string]driver.Conn{
 				"first pipeline": client.Connect(),
-				"stream":         connectStream(t, client),
+				"stream":         mustConnect(t, client),
 				"unpooled":       client.(driver.UnpooledConnector).ConnectUnpooled(),
 			} {
 				began := time.Now()
@@ -241,26 +245,27 @@ func TestEachRoundTripEndsAfterTheNodeTimeoutOrTheDeadline(t *testing.T) {
 				err := conn.Do(ctx, [][]any{{"get", "a"}}, make([]wire.Result, 1))
 				require.Equal(t, name+" has a reply", nodeerror.ServerReplied(err), false)
 				require.Equal(t, name+" waits", time.Since(began), wantWait)
-				conn.Close(false)
+				conn.Close(discardConn)
 			}
 		})
 	}
 }
 
+// A context marked with driver.Patient is exempt from the node timeout.
 func TestPatientPipelineWithoutADeadlineWaitsForItsReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
-		conn := connectStream(t, adapt(t, redis.NewClient(server.options()), time.Second))
+		conn := mustConnect(t, newAdapter(t, redis.NewClient(server.options()), time.Second))
 		returned := make(chan error, 1)
-		startExchange(t, conn, "a")
+		startGets(t, conn, "a")
 		go func() {
 			returned <- conn.Do(driver.Patient(t.Context()), [][]any{{"get", "b"}}, make([]wire.Result, 1))
 		}()
 		time.Sleep(time.Millisecond)
 		server.reply(":1")
 		time.Sleep(time.Hour)
-		require.Equal(t, "it has given up", len(returned), 0)
+		require.Equal(t, "calls that have returned", len(returned), 0)
 		server.reply(":2")
-		require.Equal(t, "error", <-returned, nil)
+		require.NoError(t, <-returned)
 	})
 }

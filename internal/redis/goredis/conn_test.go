@@ -23,10 +23,10 @@ import (
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
-// adapt returns the adapter for a client, and closes both at the end of the test.
-func adapt(t *testing.T, program redis.UniversalClient, timeout time.Duration) driver.Client {
-	client := New(program, timeout, 0)
-	t.Cleanup(func() { _ = program.Close() })
+// newAdapter wraps an application's client in a driver.Client, and closes both at the end of the test.
+func newAdapter(t *testing.T, appClient redis.UniversalClient, timeout time.Duration) driver.Client {
+	client := New(appClient, timeout, 0)
+	t.Cleanup(func() { _ = appClient.Close() })
 	t.Cleanup(client.Close)
 	return client
 }
@@ -60,12 +60,14 @@ func (h *recordingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redi
 	}
 }
 
+// The application's hooks see failed commands, but NOSCRIPT alone does not fail the pipeline. Closed is invisible to
+// hooks.
 func TestHooksSeeServerErrorsButNoClosedCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		program := redis.NewClient(testnode.New(t, testnode.Piped()).Options())
+		appClient := redis.NewClient(testnode.New(t, testnode.Piped()).Options())
 		hook := new(recordingHook)
-		program.AddHook(hook)
-		client := adapt(t, program, time.Second)
+		appClient.AddHook(hook)
+		client := newAdapter(t, appClient, time.Second)
 		require.Equal(t, "closed", client.Closed(), false)
 
 		conn := client.Connect()
@@ -73,16 +75,17 @@ func TestHooksSeeServerErrorsButNoClosedCheck(t *testing.T) {
 		result, _ := send(t, conn, unknownScript...)
 		require.Equal(t, "the transport gets NOSCRIPT", isUnknownScript(result.Err), true)
 		_ = conn.Do(t.Context(), [][]any{unknownScript, {"get"}}, make([]wire.Result, 2))
-		conn.Close(false)
+		conn.Close(discardConn)
 
-		_ = program.Close()
+		_ = appClient.Close()
 		require.Equal(t, "closed", client.Closed(), true)
 		require.Equal(t, "the hook has seen", strings.Join(hook.seen, ", "),
 			"evalsha failed=true, pipeline failed=false, evalsha failed=true, get failed=true, pipeline failed=true")
 	})
 }
 
-// The dialer hides its sockets from the pool, which also cannot see that a firewall has forgotten one.
+// The dialer wraps its sockets, so the pool's health check cannot inspect them. This simulates connections that a
+// firewall has dropped silently.
 func TestIdleConnectionsAreDiscardedAfterOneHasFailed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := testnode.New(t, testnode.Piped())
@@ -92,22 +95,22 @@ func TestIdleConnectionsAreDiscardedAfterOneHasFailed(t *testing.T) {
 			conn, err := dial(ctx, network, addr)
 			return struct{ net.Conn }{conn}, err
 		}
-		client := adapt(t, redis.NewClient(options), time.Second)
+		client := newAdapter(t, redis.NewClient(options), time.Second)
 		conns := []driver.Conn{client.Connect(), client.Connect(), client.Connect()}
 		for _, conn := range conns {
 			_, err := send(t, conn, "ping")
-			require.Equal(t, "ping", err, nil)
+			require.NoError(t, err)
 		}
-		conns[1].Close(true)
-		conns[2].Close(true)
+		conns[1].Close(keepForReuse)
+		conns[2].Close(keepForReuse)
 		server.ResetConnections()
 		synctest.Wait()
 		_, err := send(t, conns[0], "ping")
 		require.Equal(t, "the connection in use fails", err != nil, true)
-		conns[0].Close(true)
+		conns[0].Close(keepForReuse)
 
 		next := client.Connect()
-		defer next.Close(true)
+		defer next.Close(keepForReuse)
 		_, err = send(t, next, "ping")
 		require.Equal(t, "ping on the next connection", err, nil)
 	})
@@ -118,7 +121,7 @@ func TestPoolCanInspectTheSocketOfTLS(t *testing.T) {
 	server := httptest.NewTLSServer(http.NotFoundHandler())
 	defer server.Close()
 	conn, err := tls.Dial("tcp", server.Listener.Addr().String(), server.Client().Transport.(*http.Transport).TLSClientConfig)
-	require.Equal(t, "dial", err, nil)
+	require.NoError(t, err)
 	defer conn.Close()
 	socket := &pooledSocket{Conn: conn, poolFailures: new(atomic.Uint64), lastWritten: new(atomic.Pointer[pooledSocket])}
 	isInspected := func() bool {
@@ -139,6 +142,7 @@ func TestClosedSocketFailsThePoolCheck(t *testing.T) {
 	require.Equal(t, "error", err, net.ErrClosed)
 }
 
+// The first dial fails after its request has timed out. The next request must not receive that error.
 func TestErrorOfALateDialIsNotReplayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		options := testnode.New(t, testnode.Piped()).Options()
@@ -151,22 +155,22 @@ func TestErrorOfALateDialIsNotReplayed(t *testing.T) {
 			}
 			return dial(ctx, network, addr)
 		}
-		client := adapt(t, redis.NewClient(options), time.Second)
-		hurried, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		client := newAdapter(t, redis.NewClient(options), time.Second)
+		shortCtx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		first := client.Connect()
-		_ = first.Do(hurried, [][]any{{"ping"}}, make([]wire.Result, 1))
-		first.Close(false)
+		_ = first.Do(shortCtx, [][]any{{"ping"}}, make([]wire.Result, 1))
+		first.Close(discardConn)
 		time.Sleep(2 * time.Second)
 
 		next := client.Connect()
-		defer next.Close(true)
+		defer next.Close(keepForReuse)
 		_, err := send(t, next, "ping")
-		require.Equal(t, "ping", err, nil)
+		require.NoError(t, err)
 	})
 }
 
-// A wrapped client keeps the program's protocol, which is RESP3 by default.
+// A wrapped client keeps the application's protocol, which is RESP3 by default.
 func TestResultsAreAlikeInBothProtocols(t *testing.T) {
 	t.Parallel()
 	server := testnode.New(t, testnode.Processes())
@@ -179,26 +183,26 @@ func TestResultsAreAlikeInBothProtocols(t *testing.T) {
 	} {
 		resultIn := func(protocol int) string {
 			wrapped := struct{ *redis.Client }{redis.NewClient(&redis.Options{Addr: server.Addr(), Protocol: protocol})}
-			result, _ := send(t, adapt(t, wrapped, time.Minute).Connect(), words...)
+			result, _ := send(t, newAdapter(t, wrapped, time.Minute).Connect(), words...)
 			return fmt.Sprintf("%T %q", result.Value, result)
 		}
 		require.Equal(t, fmt.Sprint(words), resultIn(3), resultIn(2))
 	}
 }
 
-// While the provider is fetching a new password, a refusal of the old one is not a mistake in the settings.
+// While the provider is fetching a new password, a rejection of the old password is not a configuration error.
 func TestRefusalOfOutdatedCredentialsBlamesTheProvider(t *testing.T) {
 	t.Parallel()
 	server := testnode.New(t, testnode.Processes(), testnode.Args("--requirepass", "new"))
 	passwords := make(chan string)
 	defer close(passwords)
-	program := redis.NewClient(&redis.Options{Addr: server.Addr(), CredentialsProvider: func() (string, string) { return "", <-passwords }})
-	client := adapt(t, program, time.Second)
+	appClient := redis.NewClient(&redis.Options{Addr: server.Addr(), CredentialsProvider: func() (string, string) { return "", <-passwords }})
+	client := newAdapter(t, appClient, time.Second)
 	credentials := client.(*ownConnectionsClient).credentials
 	credentials.setUserAndPassword("", "old")
 	ping := func() error {
 		conn := client.Connect()
-		defer conn.Close(false)
+		defer conn.Close(discardConn)
 		_, err := send(t, conn, "ping")
 		return err
 	}
@@ -209,12 +213,12 @@ func TestRefusalOfOutdatedCredentialsBlamesTheProvider(t *testing.T) {
 	require.Equal(t, "with the new password", ping(), nil)
 }
 
-// Redis repeats the arguments of a command that it does not know.
+// Redis echoes the arguments of an unknown command in its error reply.
 func TestRefusalOfAuthShowsNoPassword(t *testing.T) {
 	t.Parallel()
 	withoutLogin := testnode.Args("--rename-command", "AUTH", "", "--rename-command", "HELLO", "")
 	addr := testnode.New(t, testnode.Processes(), withoutLogin).Addr()
-	check := func(what string, err error) {
+	assertRedacted := func(what string, err error) {
 		t.Helper()
 		text := fmt.Sprint(err)
 		if strings.Contains(text, "secret") || !strings.Contains(text, "unknown command 'auth'") {
@@ -227,17 +231,17 @@ func TestRefusalOfAuthShowsNoPassword(t *testing.T) {
 		seenByHook = next(ctx, cmds)
 		return seenByHook
 	}
-	program := redis.NewClient(options)
-	program.AddHook(pipelineHook(recordError))
-	_, _ = send(t, adapt(t, program, time.Minute).Connect(), "time")
-	check("hook", seenByHook)
-	check("subscription", adapt(t, redis.NewClient(options), time.Minute).Subscribe(t.Context(), "news", time.Minute, nil, nil))
+	appClient := redis.NewClient(options)
+	appClient.AddHook(pipelineHook(recordError))
+	_, _ = send(t, newAdapter(t, appClient, time.Minute).Connect(), "time")
+	assertRedacted("hook", seenByHook)
+	assertRedacted("subscription", newAdapter(t, redis.NewClient(options), time.Minute).Subscribe(t.Context(), "news", time.Minute, nil, nil))
 
-	client := adapt(t, redis.NewClient(&redis.Options{Addr: addr, CredentialsProvider: func() (string, string) { return "", "" }}), time.Minute)
+	client := newAdapter(t, redis.NewClient(&redis.Options{Addr: addr, CredentialsProvider: func() (string, string) { return "", "" }}), time.Minute)
 	conn := client.Connect()
 	_, err := send(t, conn, "ping")
-	require.Equal(t, "ping", err, nil)
+	require.NoError(t, err)
 	client.(*ownConnectionsClient).credentials.setUserAndPassword("", "secret")
 	_, err = send(t, conn, "ping")
-	check("new login", err)
+	assertRedacted("reauthentication", err)
 }

@@ -17,40 +17,44 @@ import (
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
-// provider gives the credentials of the user app, as a stream (as for Entra ID) or when asked.
-type provider struct {
+// fakeProvider supplies credentials for the user "app", either as a stream (like Entra ID) or on request.
+type fakeProvider struct {
 	mu        sync.Mutex
 	password  string
 	listeners sync.Map
 }
 
-func (p *provider) ask() (user, password string) {
+func (p *fakeProvider) current() (user, password string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return "app", p.password
 }
 
-func (p *provider) Subscribe(l auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
+func (p *fakeProvider) Subscribe(l auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
 	p.listeners.Store(l, true)
-	return auth.NewBasicCredentials(p.ask()), func() error { p.listeners.Delete(l); return nil }, nil
+	unsubscribe := func() error {
+		p.listeners.Delete(l)
+		return nil
+	}
+	return auth.NewBasicCredentials(p.current()), unsubscribe, nil
 }
 
-func (p *provider) change(password string) {
+func (p *fakeProvider) setPassword(password string) {
 	p.mu.Lock()
 	p.password = password
 	p.mu.Unlock()
 	for l := range p.listeners.Range {
-		l.(auth.CredentialsListener).OnNext(auth.NewBasicCredentials(p.ask()))
+		l.(auth.CredentialsListener).OnNext(auth.NewBasicCredentials(p.current()))
 	}
 }
 
-// After a change of the password, a connection that is kept must log in again. Servers end
-// connections whose login has expired.
+// After a password change, an open connection must authenticate again, because servers close connections whose
+// credentials have expired.
 func TestNewPasswordReachesTheConnection(t *testing.T) {
 	t.Parallel()
-	p := new(provider)
-	for _, options := range []*redis.Options{{StreamingCredentialsProvider: p}, {CredentialsProvider: p.ask}} {
-		p.change("one")
+	p := new(fakeProvider)
+	for _, options := range []*redis.Options{{StreamingCredentialsProvider: p}, {CredentialsProvider: p.current}} {
+		p.setPassword("one")
 		server := testnode.New(t, testnode.Processes(), testnode.Args("--requirepass", "secret"))
 		admin := func(words ...any) any {
 			result, err := server.Client().Do(t.Context(), words...).Result()
@@ -59,29 +63,29 @@ func TestNewPasswordReachesTheConnection(t *testing.T) {
 		}
 		admin("ACL", "SETUSER", "app", "on", ">one", ">two", "~*", "&*", "+@all")
 		options.Addr = server.Addr()
-		program := redis.NewClient(options)
-		defer program.Close()
-		client := New(program, time.Minute, 0).(*ownConnectionsClient)
+		appClient := redis.NewClient(options)
+		defer appClient.Close()
+		client := New(appClient, time.Minute, 0).(*ownConnectionsClient)
 		conn := client.Connect()
-		ping := func() { require.Equal(t, "ping", conn.Do(t.Context(), [][]any{{"ping"}}, make([]wire.Result, 1)), nil) }
+		ping := func() { require.NoError(t, conn.Do(t.Context(), [][]any{{"ping"}}, make([]wire.Result, 1))) }
 		ping()
 		ping()
 
 		admin("CONFIG", "RESETSTAT")
 		admin("ACL", "SETUSER", "app", "<one")
-		p.change("two")
+		p.setPassword("two")
 		client.credentials.mu.Lock()
 		client.credentials.fetchedAt = client.credentials.fetchedAt.Add(-credentialsRefreshInterval)
 		client.credentials.mu.Unlock()
 		deadline := time.Now().Add(time.Minute)
 		for !strings.Contains(fmt.Sprint(admin("INFO", "commandstats")), "cmdstat_auth:calls=1,") {
-			require.Equal(t, "it logs in with the new password in time", time.Now().Before(deadline), true)
+			require.Equal(t, "the connection authenticates with the new password in time", time.Now().Before(deadline), true)
 			ping()
 		}
-		conn.Close(true)
+		conn.Close(keepForReuse)
 		client.Close()
 		for range p.listeners.Range {
-			t.Error("a subscription is left")
+			t.Error("a credentials subscription has leaked")
 		}
 	}
 }
@@ -97,16 +101,17 @@ func (overtakingStream) Subscribe(l auth.CredentialsListener) (auth.Credentials,
 func TestInitialCredentialsDoNotReplaceNewerOnes(t *testing.T) {
 	c := newCredentials(t.Context(), &redis.Options{StreamingCredentialsProvider: overtakingStream{}}, time.Minute)
 	_, password, err := c.fetch(t.Context())
-	require.Equal(t, "error", err, nil)
+	require.NoError(t, err)
 	require.Equal(t, "password", password, "new")
 }
 
-// Each new connection calls the provider, so a slow one is always at work when the server refuses a login.
+// Each new connection calls the provider, so a slow provider is always pending when the server rejects the credentials.
+// The error may blame the pending call at first, but must then report the real cause.
 func TestSlowProviderDoesNotHideARefusal(t *testing.T) {
 	t.Parallel()
 	server := testnode.New(t, testnode.Processes(), testnode.Args("--requirepass", "right"))
 	answers := make(chan func() (string, error))
-	client := adapt(t, redis.NewClient(&redis.Options{
+	client := newAdapter(t, redis.NewClient(&redis.Options{
 		Addr: server.Addr(),
 		CredentialsProviderContext: func(ctx context.Context) (user, password string, err error) {
 			select {
@@ -118,29 +123,29 @@ func TestSlowProviderDoesNotHideARefusal(t *testing.T) {
 		},
 	}), time.Second)
 	credentials := client.(*ownConnectionsClient).credentials
-	answer := func(password string, err error) {
+	finishProviderCall := func(password string, err error) {
 		callEnded := credentials.call.start()
 		answers <- func() (string, error) { return password, err }
 		<-callEnded
 	}
-	wantPing := func(phrase string) {
+	assertPingError := func(phrase string) {
 		t.Helper()
 		conn := client.Connect()
-		defer conn.Close(false)
+		defer conn.Close(discardConn)
 		if _, err := send(t, conn, "ping"); !strings.Contains(fmt.Sprint(err), phrase) {
 			t.Errorf("got %v, want %q", err, phrase)
 		}
 	}
-	answer("expired", nil)
-	wantPing("has not returned yet")
-	answer("", errors.New("no token"))
-	wantPing("failed: no token")
-	answer("wrong", nil)
-	wantPing("WRONGPASS")
+	finishProviderCall("expired", nil)
+	assertPingError("has not returned yet")
+	finishProviderCall("", errors.New("no token"))
+	assertPingError("failed: no token")
+	finishProviderCall("wrong", nil)
+	assertPingError("WRONGPASS")
 
-	// After a login has worked, the next refusal may again be one of outdated credentials.
-	answer("right", nil)
-	wantPing("<nil>")
+	// After a successful authentication, the next rejection may again be due to outdated credentials.
+	finishProviderCall("right", nil)
+	assertPingError("<nil>")
 	require.Equal(t, "rotation", server.Client().ConfigSet(t.Context(), "requirepass", "newer").Err(), nil)
-	wantPing("has not returned yet")
+	assertPingError("has not returned yet")
 }

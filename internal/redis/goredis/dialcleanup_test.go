@@ -22,27 +22,28 @@ import (
 )
 
 const (
-	// requestWait is how long a request waits for a dial of a dialScript.
+	// requestWait is how long a request waits for a dial: two node timeouts.
 	requestWait         = time.Second
 	scriptedDialTimeout = 10 * time.Second
 	scriptedReadTimeout = 3 * time.Second
-	forEver             = time.Hour
+	forever             = time.Hour
 )
 
 var errHostDown = errors.New("the host is down")
 
-// scriptedDial is what one call of the program's Dialer does.
+// scriptedDial describes one call of the application's Dialer. The zero value connects immediately.
 type scriptedDial struct {
-	// server, if set, is reported to the hooks of the context, with a TCP connection that takes connectTime.
+	// server, if set, is reported to the context's httptrace hooks as a TCP connection that takes connectTime.
 	server      string
 	connectTime time.Duration
-	// takes is the time from then until the Dialer returns err, or a connection.
+	// takes is the additional time until the Dialer returns err or a connection.
 	takes          time.Duration
 	err            error
 	ignoresContext bool
 }
 
-// dialScript is a program's Dialer that plays its dials in turn, and fails after the last. It needs a synctest bubble.
+// dialScript is an application's Dialer that runs scripted dials in order. Any further dial fails. It must run in a
+// synctest bubble.
 type dialScript struct {
 	dials []scriptedDial
 	began time.Time
@@ -53,7 +54,7 @@ type dialScript struct {
 	open     atomic.Int32
 }
 
-// numberedConn is the connection of the dial with this number, counted from 1.
+// numberedConn is a connection that records which dial created it, counting from 1.
 type numberedConn struct {
 	countedSocket
 	number int
@@ -78,7 +79,7 @@ func (s *dialScript) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	s.mu.Unlock()
 	err := errHostDown
 	if number <= len(s.dials) {
-		err = s.dials[number-1].play(ctx)
+		err = s.dials[number-1].run(ctx)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +92,7 @@ func (s *dialScript) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	return numberedConn{countedSocket: countedSocket{Conn: driver.NoConn{}, count: &s.open}, number: number}, nil
 }
 
-func (d scriptedDial) play(ctx context.Context) error {
+func (d scriptedDial) run(ctx context.Context) error {
 	if trace := httptrace.ContextClientTrace(ctx); trace != nil && d.server != "" {
 		trace.ConnectStart("tcp", d.server)
 		if ctx.Err() == nil {
@@ -114,19 +115,19 @@ func (d scriptedDial) play(ctx context.Context) error {
 	}
 }
 
-// wantOutcomes lets all dials end, and checks how they have, and that they have left nothing behind.
-func (s *dialScript) wantOutcomes(t *testing.T, outcomes string) {
+// requireOutcomes waits for all dials to finish, and checks their outcomes and that no connection is left open.
+func (s *dialScript) requireOutcomes(t *testing.T, outcomes string) {
 	t.Helper()
-	time.Sleep(2 * forEver)
-	synctest.Wait() // The race detector takes no sleep for a synchronisation.
+	time.Sleep(2 * forever)
+	synctest.Wait() // The race detector does not treat a sleep as synchronisation.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	require.Equal(t, "dials", strings.Join(s.outcomes, ", "), outcomes)
 	require.Equal(t, "open connections", s.open.Load(), 0)
 }
 
-// describeDial closes the connection that a dial has returned, and says which it was and when it has come.
-func (s *dialScript) describeDial(conn net.Conn, err error) string {
+// closeAndDescribe closes the connection that a dial returned, and returns "dial N at TIME" or "error at TIME".
+func (s *dialScript) closeAndDescribe(conn net.Conn, err error) string {
 	if err != nil {
 		return fmt.Sprintf("error at %v", time.Since(s.began))
 	}
@@ -134,8 +135,8 @@ func (s *dialScript) describeDial(conn net.Conn, err error) string {
 	return fmt.Sprintf("dial %d at %v", conn.(numberedConn).number, time.Since(s.began))
 }
 
-// childCounter is a context that counts the contexts derived from it which have not been cancelled. Each of those would
-// stay in memory until the client is closed.
+// childCounter is a context that counts its uncancelled children. Each of them would stay in memory until the client is
+// closed.
 type childCounter struct {
 	context.Context
 	children atomic.Int32
@@ -160,14 +161,14 @@ func (c *childCounter) AfterFunc(f func()) (stop func() bool) {
 // dialCase is a series of requests for a connection.
 type dialCase struct {
 	dials []scriptedDial
-	// requestsAt has the time of each request, and closesAt that at which the client is closed, or 0.
+	// requestsAt lists the start time of each request. closesAt is when the client is closed, or 0 for never.
 	requestsAt []time.Duration
 	closesAt   time.Duration
-	// wantRequests has what each request gets, and wantDials how each dial ends.
+	// wantRequests lists the result of each request, and wantDials the outcome of each dial.
 	wantRequests, wantDials string
 }
 
-func playDialCases(t *testing.T, addr string, config *tls.Config, cases map[string]dialCase) {
+func runDialCases(t *testing.T, addr string, config *tls.Config, cases map[string]dialCase) {
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -184,12 +185,12 @@ func playDialCases(t *testing.T, addr string, config *tls.Config, cases map[stri
 				var requests []string
 				for _, at := range c.requestsAt {
 					time.Sleep(at - time.Since(script.began))
-					requests = append(requests, script.describeDial(d.dialForRequest("tcp", addr)))
+					requests = append(requests, script.closeAndDescribe(d.dialForRequest("tcp", addr)))
 				}
-				script.wantOutcomes(t, c.wantDials)
+				script.requireOutcomes(t, c.wantDials)
 				require.Equal(t, "requests", strings.Join(requests, ", "), c.wantRequests)
-				require.Equal(t, "late dials in the end", len(d.lateDials.dials), 0)
-				require.Equal(t, "contexts in the end", parent.children.Load(), 0)
+				require.Equal(t, "late dials remaining", len(d.lateDials.dials), 0)
+				require.Equal(t, "contexts remaining", parent.children.Load(), 0)
 			})
 		})
 	}
@@ -202,52 +203,57 @@ func milliseconds(times ...time.Duration) []time.Duration {
 	return times
 }
 
+// A request waits 1 s for its dial. A "late" dial continues after that, so that a later request can use its connection.
+// In wantRequests, "dial 2 at 7s" means that the request received the connection of the second dial at that time.
+// wantDials lists the outcome of each dial, in the order in which they started.
 func TestEachConnectionOfADialIsUsedOrClosed(t *testing.T) {
 	const s = time.Second
-	playDialCases(t, "master", nil, map[string]dialCase{
+	runDialCases(t, "master", nil, map[string]dialCase{
 		"a late connection serves one later request": {
 			dials: []scriptedDial{{takes: 2 * s}, {}}, requestsAt: milliseconds(0, 6900, 6950),
 			wantRequests: "error at 1s, dial 1 at 6.9s, dial 2 at 6.95s", wantDials: "connects at 2s, connects at 6.95s",
 		},
-		"a late connection grows too old": {
+		"a late connection expires": {
 			dials: []scriptedDial{{takes: 2 * s}, {}}, requestsAt: milliseconds(0, 7100),
 			wantRequests: "error at 1s, dial 2 at 7.1s", wantDials: "connects at 2s, connects at 7.1s",
 		},
-		"a late connection ends the dial of the request that gets it": {
-			dials: []scriptedDial{{takes: 2 * s}, {takes: forEver}}, requestsAt: milliseconds(0, 1500),
+		"a late connection cancels the dial of the request that gets it": {
+			dials: []scriptedDial{{takes: 2 * s}, {takes: forever}}, requestsAt: milliseconds(0, 1500),
 			wantRequests: "error at 1s, dial 1 at 2s", wantDials: "connects at 2s, fails at 2s",
 		},
-		"the dial of that request connects all the same": {
+		"the request's own dial connects despite being cancelled": {
 			dials: []scriptedDial{{takes: 2 * s}, {takes: s, ignoresContext: true}}, requestsAt: milliseconds(0, 1500),
 			wantRequests: "error at 1s, dial 1 at 2s", wantDials: "connects at 2s, connects at 2.5s",
 		},
 		"only one dial outlasts its request, until the DialTimeout": {
-			dials: []scriptedDial{{takes: forEver}, {takes: forEver}}, requestsAt: milliseconds(0, 2000),
+			dials: []scriptedDial{{takes: forever}, {takes: forever}}, requestsAt: milliseconds(0, 2000),
 			wantRequests: "error at 1s, error at 3s", wantDials: "fails at 10s, fails at 3s",
 		},
 		"a late dial that has failed makes room for the next": {
 			dials: []scriptedDial{{takes: 2 * s, err: errHostDown}, {takes: 2 * s}}, requestsAt: milliseconds(0, 3000, 6000),
 			wantRequests: "error at 1s, error at 4s, dial 2 at 6s", wantDials: "fails at 2s, connects at 5s",
 		},
-		"a dial to an unknown server does not end a late one": {
+		"a dial to an unknown server does not cancel a late one": {
 			dials: []scriptedDial{{takes: 3 * s}, {}}, requestsAt: milliseconds(0, 2000, 4000),
 			wantRequests: "error at 1s, dial 2 at 2s, dial 1 at 4s", wantDials: "connects at 3s, connects at 2s",
 		},
-		"Close comes during a request": {
+		"Close during a request": {
 			dials: []scriptedDial{{takes: 2 * s, ignoresContext: true}}, requestsAt: milliseconds(0), closesAt: s / 2,
 			wantRequests: "error at 500ms", wantDials: "connects at 2s",
 		},
-		"Close comes during a late dial": {
+		"Close during a late dial": {
 			dials: []scriptedDial{{takes: 3 * s, ignoresContext: true}}, requestsAt: milliseconds(0), closesAt: 2 * s,
 			wantRequests: "error at 1s", wantDials: "connects at 3s",
 		},
 	})
 }
 
+// To avoid a second TLS handshake with the same server, a new dial is cancelled in favour of ("yields to") a late dial.
+// See TestEachConnectionOfADialIsUsedOrClosed for the notation.
 func TestDialWithTLSYieldsOnlyToADialOfTheSameServer(t *testing.T) {
 	const s = time.Second
 	slow := scriptedDial{server: "a", takes: 3 * s}
-	playDialCases(t, "master", new(tls.Config), map[string]dialCase{
+	runDialCases(t, "master", new(tls.Config), map[string]dialCase{
 		"the request gets the connection of the late dial": {
 			dials: []scriptedDial{slow, slow}, requestsAt: milliseconds(0, 2500),
 			wantRequests: "error at 1s, dial 1 at 3s", wantDials: "connects at 3s, fails at 2.5s",
@@ -256,11 +262,11 @@ func TestDialWithTLSYieldsOnlyToADialOfTheSameServer(t *testing.T) {
 			dials: []scriptedDial{{server: "a", takes: 3 * s, err: errHostDown}, slow, {server: "a"}}, requestsAt: milliseconds(0, 2500),
 			wantRequests: "error at 1s, dial 3 at 3s", wantDials: "fails at 3s, fails at 2.5s, connects at 3s",
 		},
-		"a dial that has connected although it was to yield is used": {
+		"a dial that connects despite being cancelled is used": {
 			dials: []scriptedDial{slow, {server: "a", ignoresContext: true}}, requestsAt: milliseconds(0, 1500),
 			wantRequests: "error at 1s, dial 2 at 1.5s", wantDials: "connects at 3s, connects at 1.5s",
 		},
-		"the server is not even connected to a second time": {
+		"no second TCP connection is made to the server": {
 			dials: []scriptedDial{slow, {server: "a", connectTime: s / 4}}, requestsAt: milliseconds(0, 2500),
 			wantRequests: "error at 1s, dial 1 at 3s", wantDials: "connects at 3s, fails at 2.5s",
 		},
@@ -269,24 +275,24 @@ func TestDialWithTLSYieldsOnlyToADialOfTheSameServer(t *testing.T) {
 			requestsAt:   milliseconds(0, 1750),
 			wantRequests: "error at 1s, dial 1 at 2.5s", wantDials: "connects at 2.5s, fails at 2.25s",
 		},
-		"a connection to another server ends the late dial": {
-			dials: []scriptedDial{{server: "a", takes: forEver}, {server: "b"}}, requestsAt: milliseconds(0, 2000),
+		"a connection to another server cancels the late dial": {
+			dials: []scriptedDial{{server: "a", takes: forever}, {server: "b"}}, requestsAt: milliseconds(0, 2000),
 			wantRequests: "error at 1s, dial 2 at 2s", wantDials: "fails at 2s, connects at 2s",
 		},
-		"the ended dial connects all the same": {
+		"the cancelled late dial connects anyway": {
 			dials: []scriptedDial{{server: "a", takes: 3 * s, ignoresContext: true}, {server: "b"}}, requestsAt: milliseconds(0, 2000, 4000),
 			wantRequests: "error at 1s, dial 2 at 2s, error at 4s", wantDials: "connects at 3s, connects at 2s, fails at 4s",
 		},
-		"a failure at another server leaves the late dial": {
+		"a failure at another server does not cancel the late dial": {
 			dials: []scriptedDial{slow, {server: "b", err: errHostDown}}, requestsAt: milliseconds(0, 2000, 4000),
 			wantRequests: "error at 1s, error at 2s, dial 1 at 4s", wantDials: "connects at 3s, fails at 2s",
 		},
-		"a late connection leaves a younger late dial": {
+		"a late connection does not cancel a newer late dial": {
 			dials: []scriptedDial{slow, {server: "b", takes: 3 * s}}, requestsAt: milliseconds(0, 1500),
 			wantRequests: "error at 1s, error at 2.5s", wantDials: "connects at 3s, connects at 4.5s",
 		},
 		"a dial that has reached no server does not become a second late one": {
-			dials: []scriptedDial{slow, {takes: forEver}}, requestsAt: milliseconds(0, 1500),
+			dials: []scriptedDial{slow, {takes: forever}}, requestsAt: milliseconds(0, 1500),
 			wantRequests: "error at 1s, error at 2.5s", wantDials: "connects at 3s, fails at 2.5s",
 		},
 	})

@@ -27,7 +27,7 @@ type frozenServer struct {
 
 func startFrozenServer(t *testing.T) *frozenServer {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.Equal(t, "listen", err, nil)
+	require.NoError(t, err)
 	s := &frozenServer{listener: listener}
 	s.goroutines.Go(func() {
 		for {
@@ -54,15 +54,18 @@ func (s *frozenServer) stop() {
 	s.goroutines.Wait()
 }
 
+// Repeated dials to a server that never answers must start only one TLS handshake, and must succeed once the address
+// points to a healthy server.
 func TestDialWithTLSAvoidsAFrozenServerAndFindsTheNext(t *testing.T) {
 	t.Parallel()
-	wantDialPastFrozenServer(t, func(options *redis.Options) driver.DialFunc {
+	requireDialSkipsFrozenServer(t, func(options *redis.Options) driver.DialFunc {
 		return (&tls.Dialer{Config: options.TLSConfig}).DialContext
 	})
 }
 
-// wantDialPastFrozenServer has real sockets, because it checks that the program's Dialer reports to a dialTrace.
-func wantDialPastFrozenServer(t *testing.T, newProgramDialer func(*redis.Options) driver.DialFunc) {
+// requireDialSkipsFrozenServer uses real sockets, because it checks that the application's Dialer reports to a
+// dialTrace.
+func requireDialSkipsFrozenServer(t *testing.T, newAppDialer func(*redis.Options) driver.DialFunc) {
 	const nodeTimeout = 100 * time.Millisecond
 	frozen := startFrozenServer(t)
 	successor := httptest.NewTLSServer(http.NotFoundHandler())
@@ -70,7 +73,7 @@ func wantDialPastFrozenServer(t *testing.T, newProgramDialer func(*redis.Options
 	options := &redis.Options{TLSConfig: successor.Client().Transport.(*http.Transport).TLSClientConfig, DialTimeout: time.Minute}
 	var master atomic.Value
 	master.Store(frozen.listener.Addr().String())
-	dial := newProgramDialer(options)
+	dial := newAppDialer(options)
 	options.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return dial(ctx, network, master.Load().(string))
 	}

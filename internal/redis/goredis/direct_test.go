@@ -30,14 +30,15 @@ type directFixture struct {
 func withDirectConn(t *testing.T, test func(f *directFixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &directFixture{T: t, server: newScriptedServer(), results: make([]wire.Result, 1)}
-		f.client = adapt(t, redis.NewClient(f.server.options()), time.Second)
-		f.conn = connectStream(t, f.client).(driver.DirectConn)
+		f.client = newAdapter(t, redis.NewClient(f.server.options()), time.Second)
+		f.conn = mustConnect(t, f.client).(driver.DirectConn)
 		test(f)
 	})
 }
 
-// get sends a GET directly, and checks how long that blocks.
-func (f *directFixture) get(key string, wantBlocked time.Duration) (finish func() error) {
+// getAndRequireBlocked sends a GET with ExchangeDirectly, which does its I/O on the calling goroutine, and checks how
+// long the call blocks. finish completes the exchange. It is nil if the exchange has already succeeded.
+func (f *directFixture) getAndRequireBlocked(key string, wantBlocked time.Duration) (finish func() error) {
 	f.Helper()
 	began := time.Now()
 	ctx := driver.WithPassiveDeadline(driver.Patient(f.Context()), began.Add(exchangeTimeout))
@@ -47,25 +48,25 @@ func (f *directFixture) get(key string, wantBlocked time.Duration) (finish func(
 }
 
 func (f *directFixture) replyAfter(delay time.Duration, data string) {
-	time.AfterFunc(delay, func() { _, _ = io.WriteString(*f.server.newest.Load(), data) })
+	time.AfterFunc(delay, func() { _, _ = io.WriteString(*f.server.newestConn.Load(), data) })
 }
 
-// wantUsableConn checks that the next pipeline gets its own reply.
-func (f *directFixture) wantUsableConn() {
+// requireUsableConn checks that the next pipeline gets its own reply.
+func (f *directFixture) requireUsableConn() {
 	f.Helper()
-	next := startExchange(f.T, f.conn, "next")
+	next := startGets(f.T, f.conn, "next")
 	f.server.reply("+next")
-	require.Equal(f.T, "the next reply", next.outcome(), "next")
+	require.Equal(f.T, "the next reply", next.waitForResults(), "next")
 }
 
 func TestDirectExchangeReadsAPromptReply(t *testing.T) {
 	withDirectConn(t, func(f *directFixture) {
 		f.replyAfter(time.Millisecond, "+value\r\n")
-		finish := f.get("a", time.Millisecond)
+		finish := f.getAndRequireBlocked("a", time.Millisecond)
 		require.Equal(f.T, "is complete", finish == nil, true)
 		require.Equal(f.T, "result", f.results[0], wire.Result{Value: "value"})
 		time.Sleep(time.Second)
-		f.wantUsableConn()
+		f.requireUsableConn()
 	})
 }
 
@@ -79,11 +80,11 @@ func TestDirectExchangeResumesAReplyThatStallsAtAnyByte(t *testing.T) {
 				f.replyAfter(time.Millisecond, reply[:split])
 			}
 			f.replyAfter(exchangeTimeout/2, reply[split:])
-			finish := f.get("a", wantBlocked)
-			require.Equal(f.T, "error", finish(), nil)
+			finish := f.getAndRequireBlocked("a", wantBlocked)
+			require.NoError(f.T, finish())
 			require.Equal(f.T, "result", f.results[0], wire.Result{Value: "value"})
-			f.wantUsableConn()
-			require.Equal(f.T, "written", f.server.newCommands(), "get a, get next")
+			f.requireUsableConn()
+			require.Equal(f.T, "written", f.server.takeCommands(), "get a, get next")
 		})
 	}
 }
@@ -92,11 +93,11 @@ func TestDirectExchangeLeavesTheReplyOfALaterPipeline(t *testing.T) {
 	second := strings.Repeat("b", 5000) // This exceeds the buffer of bufferParser.
 	withDirectConn(t, func(f *directFixture) {
 		later := make(chan *pendingExchange, 1)
-		time.AfterFunc(time.Millisecond, func() { later <- startExchange(f.T, f.conn, "b") })
+		time.AfterFunc(time.Millisecond, func() { later <- startGets(f.T, f.conn, "b") })
 		f.replyAfter(2*time.Millisecond, "+first\r\n+"+second+"\r\n")
-		f.get("a", 2*time.Millisecond)
+		f.getAndRequireBlocked("a", 2*time.Millisecond)
 		require.Equal(f.T, "first", f.results[0], wire.Result{Value: "first"})
-		require.Equal(f.T, "second", (<-later).outcome(), second)
+		require.Equal(f.T, "second", (<-later).waitForResults(), second)
 	})
 }
 
@@ -116,7 +117,7 @@ func TestDirectExchangeReportsFailures(t *testing.T) {
 		withDirectConn(t, func(f *directFixture) {
 			began := time.Now()
 			time.AfterFunc(failsAt, func() { test.fail(f) })
-			finish := f.get("a", min(test.wantTime, driver.DirectWait))
+			finish := f.getAndRequireBlocked("a", min(test.wantTime, driver.DirectWait))
 			require.Equal(f.T, name+": error", errors.Is(finish(), test.wantErr), true)
 			require.Equal(f.T, name+": result", errors.Is(f.results[0].Err, test.wantErr), true)
 			require.Equal(f.T, name+": time", time.Since(began), test.wantTime)
@@ -126,10 +127,10 @@ func TestDirectExchangeReportsFailures(t *testing.T) {
 
 func TestDirectExchangeDefersAWriteThatCouldBlock(t *testing.T) {
 	withDirectConn(t, func(f *directFixture) {
-		finish := f.get(strings.Repeat("a", maxDirectWrite), 0)
-		require.Equal(f.T, "bytes written by the caller", len(f.server.newCommands()), 0)
+		finish := f.getAndRequireBlocked(strings.Repeat("a", maxDirectWrite), 0)
+		require.Equal(f.T, "bytes written by the caller", len(f.server.takeCommands()), 0)
 		f.replyAfter(time.Millisecond, "+value\r\n")
-		require.Equal(f.T, "error", finish(), nil)
+		require.NoError(f.T, finish())
 		require.Equal(f.T, "result", f.results[0], wire.Result{Value: "value"})
 	})
 }
@@ -141,10 +142,10 @@ func TestDirectExchangeDefersOtherPipelines(t *testing.T) {
 	} {
 		withDirectConn(t, func(f *directFixture) {
 			finish := f.conn.ExchangeDirectly(f.Context(), commands, make([]wire.Result, len(commands)), func() {})
-			require.Equal(f.T, "written by the caller", f.server.newCommands(), "")
+			require.Equal(f.T, "written by the caller", f.server.takeCommands(), "")
 			f.replyAfter(time.Millisecond, strings.Repeat("+value\r\n", len(commands)))
-			require.Equal(f.T, "error", finish(), nil)
-			require.Equal(f.T, "written", f.server.newCommands(), written)
+			require.NoError(f.T, finish())
+			require.Equal(f.T, "written", f.server.takeCommands(), written)
 		})
 	}
 }
@@ -152,7 +153,7 @@ func TestDirectExchangeDefersOtherPipelines(t *testing.T) {
 func TestDirectExchangeDoesNotReadAfterAFailedWrite(t *testing.T) {
 	withDirectConn(t, func(f *directFixture) {
 		f.conn.(*dedicatedConn).stream.writes.err = io.ErrShortWrite
-		finish := f.get("a", 0)
+		finish := f.getAndRequireBlocked("a", 0)
 		require.Equal(f.T, "error", errors.Is(finish(), io.ErrShortWrite), true)
 	})
 }
@@ -160,32 +161,34 @@ func TestDirectExchangeDoesNotReadAfterAFailedWrite(t *testing.T) {
 func TestDirectExchangeDefersAuthenticationWithNewCredentials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &directFixture{T: t, server: newScriptedServer(), results: make([]wire.Result, 1)}
-		rotating := &provider{password: "old"}
+		rotating := &fakeProvider{password: "old"}
 		options := f.server.options()
 		options.StreamingCredentialsProvider = rotating
-		f.client = adapt(t, redis.NewClient(options), time.Second)
+		f.client = newAdapter(t, redis.NewClient(options), time.Second)
 		credentials := f.client.(*ownConnectionsClient).credentials
 		<-credentials.call.start()
-		f.conn = connectStream(t, f.client).(driver.DirectConn)
+		f.conn = mustConnect(t, f.client).(driver.DirectConn)
 
 		credentials.refused.Store(true)
 		f.replyAfter(time.Millisecond, "+value\r\n")
-		f.get("a", time.Millisecond)
+		f.getAndRequireBlocked("a", time.Millisecond)
 		require.Equal(t, "credentials count as refused after a success", credentials.refused.Load(), false)
 
 		time.Sleep(time.Second) // The expired read deadline of the direct exchange must not affect AUTH.
-		rotating.change("new")
-		finish := f.get("b", 0)
+		rotating.setPassword("new")
+		finish := f.getAndRequireBlocked("b", 0)
 		f.replyAfter(time.Millisecond, "+OK\r\n")
 		f.replyAfter(2*time.Millisecond, "+value\r\n")
-		require.Equal(t, "error", finish(), nil)
-		require.Equal(t, "written", f.server.newCommands(), "get a, auth app new, get b")
+		require.NoError(t, finish())
+		require.Equal(t, "written", f.server.takeCommands(), "get a, auth app new, get b")
 	})
 }
 
+// The short read timeout of a direct exchange is "soft": unlike the request's own timeout, it does not count as a
+// connection failure.
 func TestOnlyTheTimeoutOfADirectReadIsSoft(t *testing.T) {
 	withDirectConn(t, func(f *directFixture) {
-		_ = f.get("a", driver.DirectWait)()
+		_ = f.getAndRequireBlocked("a", driver.DirectWait)()
 		socket := f.conn.(*dedicatedConn).stream.socket
 		require.Equal(f.T, "failures after both timeouts", socket.poolFailures.Load(), 1)
 		socket.softDeadline = time.Now()

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// failureCounter is a redis.Limiter that allows everything.
+// failureCounter is a redis.Limiter that allows every request and counts the reported failures.
 type failureCounter struct{ failures atomic.Int32 }
 
 func (*failureCounter) Allow() error { return nil }
@@ -24,44 +24,44 @@ func (c *failureCounter) ReportResult(err error) {
 	}
 }
 
-// A Limiter is often the program's circuit breaker, which must see only failures that have happened.
+// A Limiter is often the application's circuit breaker, so it must see only real failures.
 func TestDiscardingAConnectionIsNoFailureForTheLimiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limiter := new(failureCounter)
 		options := newScriptedServer().options()
 		options.Limiter = limiter
-		connectStream(t, adapt(t, redis.NewClient(options), time.Second)).Close(false)
+		mustConnect(t, newAdapter(t, redis.NewClient(options), time.Second)).Close(discardConn)
 		require.Equal(t, "failures", limiter.failures.Load(), 0)
 	})
 }
 
-// The idle connection may lead to the same old master.
+// After a failover, the idle connections may also point to the old master.
 func TestDiscardingAConnectionDiscardsTheIdleOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		options := newScriptedServer().options()
 		sockets := countOpenSockets(options)
-		client := adapt(t, redis.NewClient(options), time.Second)
-		inUse := connectStream(t, client)
-		connectStream(t, client).Close(true)
+		client := newAdapter(t, redis.NewClient(options), time.Second)
+		inUse := mustConnect(t, client)
+		mustConnect(t, client).Close(keepForReuse)
 		idle := client.(*ownConnectionsClient).lastWritten.Load()
-		inUse.Close(false)
-		defer connectStream(t, client).Close(false)
+		inUse.Close(discardConn)
+		defer mustConnect(t, client).Close(discardConn)
 		require.Equal(t, "the idle socket is closed", idle.closed.Load(), true)
 		require.Equal(t, "open sockets", sockets.Load(), 1)
 	})
 }
 
-// tunnel ignores deadlines, as the usual wrapper around an SSH channel does. It loses what is written while it is cut.
+// tunnel ignores deadlines, like the usual wrapper around an SSH channel. It discards writes while dropsWrites is set.
 type tunnel struct {
 	net.Conn
-	isCut *atomic.Bool
+	dropsWrites *atomic.Bool
 }
 
 func (tunnel) SetReadDeadline(time.Time) error  { return nil }
 func (tunnel) SetWriteDeadline(time.Time) error { return nil }
 
 func (c tunnel) Write(p []byte) (int, error) {
-	if c.isCut.Load() {
+	if c.dropsWrites.Load() {
 		return len(p), nil
 	}
 	return c.Conn.Write(p)
@@ -72,20 +72,20 @@ func TestDiscardingAConnectionWithoutDeadlinesDoesNotWait(t *testing.T) {
 		server := newScriptedServer()
 		options := server.options()
 		dial := options.Dialer
-		var isCut, hasReturned atomic.Bool
+		var dropsWrites, hasReturned atomic.Bool
 		options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			conn, err := dial(ctx, network, addr)
-			return tunnel{Conn: conn, isCut: &isCut}, err
+			return tunnel{Conn: conn, dropsWrites: &dropsWrites}, err
 		}
-		conn := connectStream(t, adapt(t, redis.NewClient(options), time.Second))
-		isCut.Store(true)
+		conn := mustConnect(t, newAdapter(t, redis.NewClient(options), time.Second))
+		dropsWrites.Store(true)
 		go func() {
-			conn.Close(false)
+			conn.Close(discardConn)
 			hasReturned.Store(true)
 		}()
 		time.Sleep(time.Minute)
 		returnedInTime := hasReturned.Load()
-		_ = (*server.newest.Load()).Close()
+		_ = (*server.newestConn.Load()).Close()
 		synctest.Wait()
 		require.Equal(t, "Close has returned", returnedInTime, true)
 	})

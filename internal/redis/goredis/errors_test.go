@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-func TestOnlyAReplyAboutTheLoginIsARefusedLogin(t *testing.T) {
+func TestIsRefusedLogin(t *testing.T) {
 	for err, isRefused := range map[error]bool{
 		serverError("NOAUTH Authentication required."):                      true,
 		serverError("WRONGPASS invalid username-password pair"):             true,
@@ -25,18 +25,19 @@ func TestOnlyAReplyAboutTheLoginIsARefusedLogin(t *testing.T) {
 	}
 }
 
-// go-redis wraps the error of an earlier command, and fails later ones with that although it has not sent them.
-func TestReplayedServerErrorIsNoReply(t *testing.T) {
+// go-redis wraps the error of an earlier command, and returns it for later commands that it never sent.
+func TestReplayedServerErrorIsNotAReply(t *testing.T) {
 	reply := serverError("READONLY a replica")
 	replayed := fmt.Errorf("bad state: %w", reply)
-	require.Equal(t, "it is a reply", nodeerror.ServerReplied(stripReplayedServerError(replayed)), false)
+	require.Equal(t, "ServerReplied", nodeerror.ServerReplied(stripReplayedServerError(replayed)), false)
 	require.Equal(t, "text", stripReplayedServerError(replayed).Error(), replayed.Error())
 	for _, err := range []error{nil, reply, io.EOF, fmt.Errorf("read: %w", io.EOF)} {
 		require.Equal(t, "any other error", stripReplayedServerError(err), err)
 	}
 }
 
-// go-redis takes any reply to HELLO for a sign of an old server, and carries on.
+// go-redis treats any error reply to HELLO as a sign of an old server, and continues. A rejected connection must
+// therefore not look like a server reply until the error reaches the transport.
 func TestOnlyARefusalOfTheConnectionIsHiddenFromGoRedis(t *testing.T) {
 	for _, c := range []struct {
 		command, reply string

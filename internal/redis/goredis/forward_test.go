@@ -16,28 +16,29 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
+// The hook retries after BUSY. Its retry is rejected if a later pipeline has been written in the meantime.
 func TestHookRetriesOnlyWhileThatKeepsTheOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
-		conn := connectWithHook(t, server.options(), func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+		conn := mustConnectWithHook(t, server.options(), func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
 			if err := next(ctx, cmds); !redis.HasErrorPrefix(err, "BUSY") {
 				return err
 			}
 			return next(ctx, cmds)
 		})
-		first := startExchange(t, conn, "a")
-		second := startExchange(t, conn, "b")
+		first := startGets(t, conn, "a")
+		second := startGets(t, conn, "b")
 		server.reply("-BUSY script", ":2")
-		require.Equal(t, "written", server.newCommands(), "get a, get b")
-		require.Equal(t, "first", first.outcome(), "BUSY script")
+		require.Equal(t, "written", server.takeCommands(), "get a, get b")
+		require.Equal(t, "first", first.waitForResults(), "BUSY script")
 		require.Equal(t, "the error of the first", first.err, errOvertaken)
-		require.Equal(t, "second", second.outcome(), "2")
+		require.Equal(t, "second", second.waitForResults(), "2")
 
-		third := startExchange(t, conn, "c")
+		third := startGets(t, conn, "c")
 		server.reply("-BUSY script")
 		server.reply(":3")
-		require.Equal(t, "written", server.newCommands(), "get c, get c")
-		require.Equal(t, "third", third.outcome(), "3")
+		require.Equal(t, "written", server.takeCommands(), "get c, get c")
+		require.Equal(t, "third", third.waitForResults(), "3")
 		require.Equal(t, "write reports", third.writeReports.Load(), 0)
 	})
 }
@@ -78,20 +79,21 @@ func TestHooksMayChangeAPipeline(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				server := newScriptedServer()
-				exchange := startExchange(t, connectWithHook(t, server.options(), test.hook), "a", "b")
+				exchange := startGets(t, mustConnectWithHook(t, server.options(), test.hook), "a", "b")
 				for _, reply := range test.replies {
 					server.reply(reply)
 				}
-				require.Equal(t, "results", exchange.outcome(), "1, 2")
-				require.Equal(t, "written", server.newCommands(), test.wantCommands)
+				require.Equal(t, "results", exchange.waitForResults(), "1, 2")
+				require.Equal(t, "written", server.takeCommands(), test.wantCommands)
 				require.Equal(t, "write reports", exchange.writeReports.Load(), test.wantReports)
 			})
 		})
 	}
 }
 
-// impatientHook returns after a millisecond, and calls next in a goroutine after the delay.
-func impatientHook(delay time.Duration) pipelineHook {
+// earlyReturnHook returns a hook that, for the key "slow", fails after 1 ms and calls next from a goroutine after
+// delay.
+func earlyReturnHook(delay time.Duration) pipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
 		if cmds[0].Args()[1] != "slow" {
 			return next(ctx, cmds)
@@ -105,36 +107,38 @@ func impatientHook(delay time.Duration) pipelineHook {
 	}
 }
 
-// An acquire that is sent late could run after its release.
+// The hook returns after 1 ms and forwards its pipeline after 10 ms. That pipeline must be dropped, because an acquire
+// that is sent late could run after its release.
 func TestNothingIsSentAfterTheHooksHaveReturned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
-		conn := connectWithHook(t, server.options(), impatientHook(10*time.Millisecond))
-		<-startExchange(t, conn, "slow").returned
-		second := startExchange(t, conn, "b")
+		conn := mustConnectWithHook(t, server.options(), earlyReturnHook(10*time.Millisecond))
+		<-startGets(t, conn, "slow").returned
+		second := startGets(t, conn, "b")
 		time.Sleep(20 * time.Millisecond)
 		server.reply(":2")
-		require.Equal(t, "written", server.newCommands(), "get b")
-		require.Equal(t, "second", second.outcome(), "2")
+		require.Equal(t, "written", server.takeCommands(), "get b")
+		require.Equal(t, "second", second.waitForResults(), "2")
 	})
 }
 
+// The hook forwards its pipeline from a goroutine and returns before the reply. Exchange must still wait for the reply.
 func TestExchangeOutlastsAHookThatLeavesItsPipelineRunning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
-		exchange := startExchange(t, connectWithHook(t, server.options(), impatientHook(0)), "slow")
+		exchange := startGets(t, mustConnectWithHook(t, server.options(), earlyReturnHook(0)), "slow")
 		time.Sleep(20 * time.Millisecond)
 		server.reply(":1")
-		require.Equal(t, "result", exchange.outcome(), "1")
+		require.Equal(t, "result", exchange.waitForResults(), "1")
 	})
 }
 
 func TestRecoveredPanicLeavesNoPipelineWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		options := newScriptedServer().options()
-		options.OnConnect = func(context.Context, *redis.Conn) error { panic("a bug of the program") }
-		program := redis.NewClient(options)
-		program.AddHook(pipelineHook(func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) (err error) {
+		options.OnConnect = func(context.Context, *redis.Conn) error { panic("an application bug") }
+		appClient := redis.NewClient(options)
+		appClient.AddHook(pipelineHook(func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) (err error) {
 			defer func() {
 				if reason := recover(); reason != nil {
 					err = fmt.Errorf("recovered: %v", reason)
@@ -142,8 +146,8 @@ func TestRecoveredPanicLeavesNoPipelineWaiting(t *testing.T) {
 			}()
 			return next(ctx, cmds)
 		}))
-		conn := adapt(t, program, time.Second).Connect()
-		defer conn.Close(false)
+		conn := newAdapter(t, appClient, time.Second).Connect()
+		defer conn.Close(discardConn)
 		for range 2 {
 			_, err := send(t, conn, "get", "a")
 			require.Equal(t, "the pipeline fails", err != nil, true)
@@ -168,25 +172,25 @@ func (l *scriptedLimiter) Allow() error {
 
 func (l *scriptedLimiter) ReportResult(err error) { l.reported = append(l.reported, fmt.Sprint(err)) }
 
-func TestLimiterJudgesEachPipelineAndKeepsTheConnection(t *testing.T) {
+func TestLimiterChecksEachPipelineAndKeepsTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
 		limiter := &scriptedLimiter{refusals: make(chan error, 1)}
 		options := server.options()
 		options.Limiter = limiter
-		conn := connectStream(t, adapt(t, redis.NewClient(options), time.Second))
+		conn := mustConnect(t, newAdapter(t, redis.NewClient(options), time.Second))
 		limiter.reported = nil
 
-		first := startExchange(t, conn, "a")
+		first := startGets(t, conn, "a")
 		limiter.refusals <- errors.New("too many")
-		refused := startExchange(t, conn, "b")
+		refused := startGets(t, conn, "b")
 		server.reply("-OOM full")
-		require.Equal(t, "first", first.outcome(), "OOM full")
-		require.Equal(t, "refused", refused.outcome(), "too many")
-		third := startExchange(t, conn, "c")
-		require.Equal(t, "written", server.newCommands(), "get a, get c")
+		require.Equal(t, "first", first.waitForResults(), "OOM full")
+		require.Equal(t, "refused", refused.waitForResults(), "too many")
+		third := startGets(t, conn, "c")
+		require.Equal(t, "written", server.takeCommands(), "get a, get c")
 		server.reply(":3")
-		require.Equal(t, "third", third.outcome(), "3")
+		require.Equal(t, "third", third.waitForResults(), "3")
 		require.Equal(t, "reported", strings.Join(limiter.reported, ", "), "OOM full, <nil>")
 	})
 }
@@ -194,54 +198,54 @@ func TestLimiterJudgesEachPipelineAndKeepsTheConnection(t *testing.T) {
 func TestBufferOfALargePipelineIsNotKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
-		conn := connectStream(t, adapt(t, redis.NewClient(server.options()), time.Second))
-		exchange := startExchange(t, conn, strings.Repeat("k", 1<<20))
+		conn := mustConnect(t, newAdapter(t, redis.NewClient(server.options()), time.Second))
+		exchange := startGets(t, conn, strings.Repeat("k", 1<<20))
 		server.reply(":1")
-		require.Equal(t, "result", exchange.outcome(), "1")
+		require.Equal(t, "result", exchange.waitForResults(), "1")
 		require.Equal(t, "the buffer is small", cap(*encodingBuffers.Get().(*[]byte)) < 1<<20, true)
 	})
 }
 
-func TestHookMayPassOnNothing(t *testing.T) {
+func TestHookMayForwardAnEmptyPipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
 		options := server.options()
 		options.Limiter = new(failureCounter)
-		conn := connectWithHook(t, options, func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+		conn := mustConnectWithHook(t, options, func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
 			return cmp.Or(next(ctx, nil), next(ctx, cmds))
 		})
-		exchange := startExchange(t, conn, "a")
+		exchange := startGets(t, conn, "a")
 		server.reply(":1")
-		require.Equal(t, "result", exchange.outcome(), "1")
+		require.Equal(t, "result", exchange.waitForResults(), "1")
 		require.Equal(t, "write reports", exchange.writeReports.Load(), 1)
 	})
 }
 
-// Only go-redis can send a typed command, and it must keep the order too.
+// Typed commands are sent through go-redis instead of the stream, and that path must preserve the order too.
 func TestHookCannotRetryWithATypedCommandOutOfOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
-		conn := connectWithHook(t, server.options(), func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+		conn := mustConnectWithHook(t, server.options(), func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
 			if err := next(ctx, cmds); err == nil {
 				return nil
 			}
 			return next(ctx, []redis.Cmder{redis.NewStringCmd(ctx, "get", "again")})
 		})
-		first := startExchange(t, conn, "a")
-		startExchange(t, conn, "b")
+		first := startGets(t, conn, "a")
+		startGets(t, conn, "b")
 		server.reply("-BUSY script", ":2")
 		<-first.returned
 		require.Equal(t, "error", first.err, errOvertaken)
-		require.Equal(t, "written", server.newCommands(), "get a, get b")
+		require.Equal(t, "written", server.takeCommands(), "get a, get b")
 	})
 }
 
-// A hook that has given up on its first try may still make a second, which must not pass for the next pipeline.
+// A hook may retry after it has returned. The retry must not be mistaken for the next pipeline.
 func TestHookThatHasGivenUpCannotRetryDuringTheNextPipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
 		retried := make(chan error, 1)
-		conn := connectWithHook(t, server.options(), func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+		conn := mustConnectWithHook(t, server.options(), func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
 			if cmds[0].Args()[1] != "a" {
 				return next(ctx, cmds)
 			}
@@ -249,28 +253,28 @@ func TestHookThatHasGivenUpCannotRetryDuringTheNextPipeline(t *testing.T) {
 			time.AfterFunc(time.Millisecond, func() { retried <- next(ctx, cmds) })
 			return context.DeadlineExceeded
 		})
-		startExchange(t, conn, "a")
+		startGets(t, conn, "a")
 		server.reply("-BUSY script")
-		startExchange(t, conn, "b")
+		startGets(t, conn, "b")
 		require.Equal(t, "the retry", <-retried, errHooksReturned)
 		server.reply(":2")
-		require.Equal(t, "written", server.newCommands(), "get a, get b")
+		require.Equal(t, "written", server.takeCommands(), "get a, get b")
 	})
 }
 
-// Each chain has a redis.Conn with all hooks of the program, which costs many allocations.
-func TestPipelinesInTurnShareOneHookChain(t *testing.T) {
+// Each chain has a redis.Conn with all hooks of the application, which costs many allocations.
+func TestSequentialPipelinesShareOneHookChain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
-		conn := connectStream(t, adapt(t, redis.NewClient(server.options()), time.Second)).(*dedicatedConn)
+		conn := mustConnect(t, newAdapter(t, redis.NewClient(server.options()), time.Second)).(*dedicatedConn)
 		require.Equal(t, "idle chains", len(conn.idleHookChains), 1)
 		chain := conn.idleHookChains[0]
 		for _, reply := range []string{":1", "-NOSCRIPT no such script", "-OOM full"} {
-			exchange := startExchange(t, conn, "a")
+			exchange := startGets(t, conn, "a")
 			server.reply(reply)
-			require.Equal(t, "result", exchange.outcome(), reply[1:])
+			require.Equal(t, "result", exchange.waitForResults(), reply[1:])
 			require.Equal(t, "only the first chain is idle", slices.Equal(conn.idleHookChains, []*hookChain{chain}), true)
-			require.Equal(t, "errors that it has kept", len(chain.serverErrors), 0)
+			require.Equal(t, "errors retained by the chain", len(chain.serverErrors), 0)
 		}
 	})
 }

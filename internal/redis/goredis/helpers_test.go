@@ -19,12 +19,12 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// scriptedServer accepts any login and answers PING. It records all other commands, and the test writes their replies.
-// It must be used in a synctest bubble.
+// scriptedServer answers HELLO and PING. It records all other commands, and the test writes their replies. It must run
+// in a synctest bubble.
 type scriptedServer struct {
 	received chan string
-	// newest is the server's end of the connection that was dialled last.
-	newest             atomic.Pointer[net.Conn]
+	// newestConn is the server's end of the connection that was dialled last.
+	newestConn         atomic.Pointer[net.Conn]
 	dials, openSockets atomic.Int32
 }
 
@@ -33,7 +33,7 @@ func newScriptedServer() *scriptedServer { return &scriptedServer{received: make
 func (s *scriptedServer) options() *redis.Options {
 	return &redis.Options{Addr: "127.0.0.1:1", Dialer: func(context.Context, string, string) (net.Conn, error) {
 		clientEnd, serverEnd := net.Pipe()
-		s.newest.Store(&serverEnd)
+		s.newestConn.Store(&serverEnd)
 		s.dials.Add(1)
 		s.openSockets.Add(1)
 		go s.serve(serverEnd)
@@ -60,15 +60,15 @@ func (s *scriptedServer) serve(conn net.Conn) {
 	}
 }
 
-// reply writes lines to the newest connection, once the client has done all that it can.
+// reply writes RESP lines to the newest connection. It waits before and after until all client goroutines are blocked.
 func (s *scriptedServer) reply(lines ...string) {
 	synctest.Wait()
-	_, _ = io.WriteString(*s.newest.Load(), strings.Join(lines, "\r\n")+"\r\n")
+	_, _ = io.WriteString(*s.newestConn.Load(), strings.Join(lines, "\r\n")+"\r\n")
 	synctest.Wait()
 }
 
-// newCommands returns the commands that have come since its last call.
-func (s *scriptedServer) newCommands() string {
+// takeCommands returns the commands received since the previous call, separated by commas.
+func (s *scriptedServer) takeCommands() string {
 	synctest.Wait()
 	var commands []string
 	for len(s.received) > 0 {
@@ -77,21 +77,28 @@ func (s *scriptedServer) newCommands() string {
 	return strings.Join(commands, ", ")
 }
 
-// connectStream returns a connection that has logged in, so that its stream carries the next pipeline.
-func connectStream(t *testing.T, client driver.Client) driver.DuplexConn {
+// mustConnect returns a connection that has completed its setup and a PING, so that the next pipeline uses its stream.
+func mustConnect(t *testing.T, client driver.Client) driver.DuplexConn {
 	t.Helper()
 	conn := client.Connect().(driver.DuplexConn)
-	t.Cleanup(func() { conn.Close(false) })
+	t.Cleanup(func() { conn.Close(discardConn) })
 	_, err := send(t, conn, "ping")
-	require.Equal(t, "ping", err, nil)
+	require.NoError(t, err)
 	return conn
 }
 
-// exchangeTimeout is the time that startExchange gives a pipeline.
+// These constants name the argument of driver.Conn.Close.
+const (
+	keepForReuse = true
+	discardConn  = false
+)
+
+// exchangeTimeout is the timeout of a pipeline sent by startGets.
 const exchangeTimeout = time.Second
 
-// pendingExchange is a call of Exchange in a goroutine of its own.
+// pendingExchange is an Exchange call that runs in the background.
 type pendingExchange struct {
+	// writeReports counts how often Exchange has reported that the pipeline was written.
 	writeReports atomic.Int32
 	// returned is closed when results and err are set.
 	returned chan struct{}
@@ -99,8 +106,8 @@ type pendingExchange struct {
 	err      error
 }
 
-// startExchange sends a GET for each key, and returns when the client has done all that it can.
-func startExchange(t *testing.T, conn driver.DuplexConn, keys ...string) *pendingExchange {
+// startGets starts a pipeline with one GET per key, and returns when all client goroutines are blocked.
+func startGets(t *testing.T, conn driver.DuplexConn, keys ...string) *pendingExchange {
 	var commands [][]any
 	for _, key := range keys {
 		commands = append(commands, []any{"get", key})
@@ -115,8 +122,8 @@ func startExchange(t *testing.T, conn driver.DuplexConn, keys ...string) *pendin
 	return e
 }
 
-// outcome waits for the exchange, and returns the value or the error of each command.
-func (e *pendingExchange) outcome() string {
+// waitForResults waits for the exchange, and returns the value or the error of each command.
+func (e *pendingExchange) waitForResults() string {
 	<-e.returned
 	var texts []string
 	for _, result := range e.results {
@@ -129,7 +136,7 @@ func (e *pendingExchange) outcome() string {
 	return strings.Join(texts, ", ")
 }
 
-// pipelineHook is a hook for pipelines only. It leaves out the PING of connectStream.
+// pipelineHook is a hook for pipelines only. It skips the PING that mustConnect sends.
 type pipelineHook func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error
 
 func (pipelineHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
@@ -144,9 +151,9 @@ func (h pipelineHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.
 	}
 }
 
-// connectWithHook is connectStream for a new program that has the hook.
-func connectWithHook(t *testing.T, options *redis.Options, hook pipelineHook) driver.DuplexConn {
-	program := redis.NewClient(options)
-	program.AddHook(hook)
-	return connectStream(t, adapt(t, program, time.Second))
+// mustConnectWithHook is like mustConnect, for a new application client with the given hook.
+func mustConnectWithHook(t *testing.T, options *redis.Options, hook pipelineHook) driver.DuplexConn {
+	appClient := redis.NewClient(options)
+	appClient.AddHook(hook)
+	return mustConnect(t, newAdapter(t, appClient, time.Second))
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-func TestTimeLimitHoldsWhateverContextAHookPassesOn(t *testing.T) {
+func TestTimeoutAppliesEvenIfAHookReplacesTheContext(t *testing.T) {
 	for name, limit := range map[string]time.Duration{"none": 0, "longer": time.Hour, "shorter": time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -27,16 +27,16 @@ func TestTimeLimitHoldsWhateverContextAHookPassesOn(t *testing.T) {
 					defer cancel()
 					return next(ctx, cmds)
 				}
-				conn := connectWithHook(t, newScriptedServer().options(), replaceContext)
+				conn := mustConnectWithHook(t, newScriptedServer().options(), replaceContext)
 				began := time.Now()
-				<-startExchange(t, conn, "a").returned
-				require.Equal(t, "the wait for a silent server", time.Since(began), exchangeTimeout)
+				<-startGets(t, conn, "a").returned
+				require.Equal(t, "time waited for an unresponsive server", time.Since(began), exchangeTimeout)
 			})
 		})
 	}
 }
 
-// annotatedReply is the error of a hook that keeps the marker of a server's errors.
+// annotatedReply is a hook's error wrapper that still implements redis.Error.
 type annotatedReply struct{ cause error }
 
 func (e annotatedReply) Error() string { return "cache: " + e.cause.Error() }
@@ -52,7 +52,7 @@ func TestServerErrorIsFoundInTheErrorOfAHook(t *testing.T) {
 	require.Equal(t, "nil", translateError(fmt.Errorf("no Sentinel: %w", redis.Nil)).Error(), "no Sentinel: redis: nil")
 }
 
-func TestHookCannotHideAServerErrorOnAnOwnConnection(t *testing.T) {
+func TestHookCannotHideAServerErrorOnADedicatedConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
 		replaceError := func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
@@ -60,9 +60,9 @@ func TestHookCannotHideAServerErrorOnAnOwnConnection(t *testing.T) {
 			cmds[0].SetErr(errors.New("the cache has failed"))
 			return cmds[0].Err()
 		}
-		exchange := startExchange(t, connectWithHook(t, server.options(), replaceError), "a")
+		exchange := startGets(t, mustConnectWithHook(t, server.options(), replaceError), "a")
 		server.reply("-MOVED 1 other:1")
-		require.Equal(t, "the result", exchange.outcome(), "MOVED 1 other:1")
+		require.Equal(t, "the result", exchange.waitForResults(), "MOVED 1 other:1")
 	})
 }
 
@@ -74,13 +74,13 @@ func TestNoScriptSurvivesAHookThatClearsIt(t *testing.T) {
 			cmds[0].SetErr(nil)
 			return nil
 		}
-		exchange := startExchange(t, connectWithHook(t, server.options(), clearError), "a")
+		exchange := startGets(t, mustConnectWithHook(t, server.options(), clearError), "a")
 		server.reply("-" + errNoScript.Error())
-		require.Equal(t, "the result", exchange.outcome(), errNoScript.Error())
+		require.Equal(t, "the result", exchange.waitForResults(), errNoScript.Error())
 	})
 }
 
-func TestReplyThatOnConnectHasLeftUnreadGoesToNoRequest(t *testing.T) {
+func TestLateReplyToOnConnectIsNotGivenToARequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
 		options := server.options()
@@ -89,13 +89,13 @@ func TestReplyThatOnConnectHasLeftUnreadGoesToNoRequest(t *testing.T) {
 			go server.reply("+late")
 			return nil
 		}
-		conn := adapt(t, redis.NewClient(options), time.Second).Connect()
-		defer conn.Close(false)
+		conn := newAdapter(t, redis.NewClient(options), time.Second).Connect()
+		defer conn.Close(discardConn)
 		results := make([]wire.Result, 1)
 		err := conn.Do(t.Context(), [][]any{{"get", "a"}}, results)
 		require.Equal(t, "the value", results[0].Value, nil)
-		require.Equal(t, "the error is the time-out", errors.Is(err, os.ErrDeadlineExceeded), true)
+		require.Equal(t, "the error is the timeout", errors.Is(err, os.ErrDeadlineExceeded), true)
 		time.Sleep(time.Second)
-		require.Equal(t, "commands", server.newCommands(), "client setname orders")
+		require.Equal(t, "commands", server.takeCommands(), "client setname orders")
 	})
 }

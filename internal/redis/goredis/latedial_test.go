@@ -27,22 +27,22 @@ const (
 	frozenHandshake = time.Hour
 )
 
-// tlsServers stands for the Dialer of a program, and for the servers to which its address leads.
+// tlsServers simulates an application's Dialer and the servers that its address resolves to.
 type tlsServers struct {
-	// handshakeTimes has the time of a TLS handshake by server. A server without an entry refuses connections.
+	// handshakeTimes maps a server to the duration of its TLS handshake. A server without an entry refuses connections.
 	handshakeTimes map[string]time.Duration
 	// ignoresContext makes the Dialer act like tls.Dial.
 	ignoresContext bool
 	untilTestEnds  context.Context
 
 	mu sync.Mutex
-	// route has the servers to which the address leads in turn.
+	// route lists the servers that successive dials reach, in rotation.
 	route      []string
 	dials      int
 	handshakes map[string]int
 }
 
-// serverConn is a connection that tells to which server it leads.
+// serverConn is a connection that records which server it reached.
 type serverConn struct {
 	net.Conn
 	server string
@@ -55,7 +55,7 @@ func (s *tlsServers) newDialer(t *testing.T, addr string) *dialer {
 	return newDialer(t.Context(), options, tlsNodeTimeout)
 }
 
-func (s *tlsServers) leadTo(route ...string) {
+func (s *tlsServers) routeTo(route ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.route = route
@@ -106,7 +106,7 @@ func (s *tlsServers) connectTCP(ctx context.Context) (server string, err error) 
 	return server, nil
 }
 
-// dialUntilConnected makes one request after the other, and returns the server that it has reached and the time taken.
+// dialUntilConnected retries until a dial succeeds, and returns the server reached and the total time.
 func dialUntilConnected(t *testing.T, d *dialer) (server string, took time.Duration) {
 	t.Helper()
 	began := time.Now()
@@ -119,11 +119,12 @@ func dialUntilConnected(t *testing.T, d *dialer) (server string, took time.Durat
 	return "", 0
 }
 
-// leaveLateDial makes a request that times out at the server "frozen".
-func leaveLateDial(t *testing.T, servers *tlsServers, d *dialer) {
+// startDialToFrozenServer makes a request that times out on the server "frozen". Its dial continues in the background
+// as a "late dial".
+func startDialToFrozenServer(t *testing.T, servers *tlsServers, d *dialer) {
 	t.Helper()
 	servers.handshakeTimes["frozen"] = frozenHandshake
-	servers.leadTo("frozen")
+	servers.routeTo("frozen")
 	_, err := d.dialForRequest("tcp", "master")
 	require.Equal(t, "dial to the frozen server", err, context.DeadlineExceeded)
 }
@@ -132,8 +133,8 @@ func TestSlowSuccessorGetsOneHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"next": slowHandshake}}
 		d := servers.newDialer(t, "master")
-		leaveLateDial(t, &servers, d)
-		servers.leadTo("next")
+		startDialToFrozenServer(t, &servers, d)
+		servers.routeTo("next")
 		_, took := dialUntilConnected(t, d)
 		require.Equal(t, "time", took, slowHandshake)
 		require.Equal(t, "handshakes", servers.handshakesWith("next"), 1)
@@ -143,7 +144,7 @@ func TestSlowSuccessorGetsOneHandshake(t *testing.T) {
 func TestSlowServerGetsOneHandshakeAtEachOfItsAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"a": slowHandshake, "b": slowHandshake}}
-		servers.leadTo("a", "b")
+		servers.routeTo("a", "b")
 		_, took := dialUntilConnected(t, servers.newDialer(t, "master"))
 		require.Equal(t, "time", took, slowHandshake)
 		require.Equal(t, "handshakes", servers.handshakesWith("a")+servers.handshakesWith("b"), 2)
@@ -154,8 +155,8 @@ func TestLateDialDoesNotHideTheErrorOfASuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{}}
 		d := servers.newDialer(t, "master")
-		leaveLateDial(t, &servers, d)
-		servers.leadTo("next")
+		startDialToFrozenServer(t, &servers, d)
+		servers.routeTo("next")
 		_, err := d.dialForRequest("tcp", "master")
 		require.Equal[error](t, "error", err, syscall.ECONNREFUSED)
 	})
@@ -166,8 +167,8 @@ func TestDialerThatIgnoresItsContextBlocksOnlyForTheDialTimeout(t *testing.T) {
 		const handshakeTime = time.Millisecond
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"next": handshakeTime}, ignoresContext: true}
 		d := servers.newDialer(t, "master")
-		leaveLateDial(t, &servers, d)
-		servers.leadTo("next")
+		startDialToFrozenServer(t, &servers, d)
+		servers.routeTo("next")
 		_, took := dialUntilConnected(t, d)
 		require.Equal(t, "time since the first dial", d.maxWait+took, tlsDialTimeout+handshakeTime)
 	})
@@ -177,7 +178,7 @@ func TestRepeatedHandshakeReplacesALateDialToTheSameAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{}}
 		d := servers.newDialer(t, "master")
-		leaveLateDial(t, &servers, d)
+		startDialToFrozenServer(t, &servers, d)
 		synctest.Wait()
 		servers.handshakeTimes["frozen"] = time.Millisecond // A proxy has changed its backend.
 		d.mayRepeatHandshake.Store(true)
@@ -188,14 +189,15 @@ func TestRepeatedHandshakeReplacesALateDialToTheSameAddress(t *testing.T) {
 	})
 }
 
+// A hedge is a speculative dial by dialAnotherServer. It connects only if the address now points to a different server.
 func TestHedgeUsesTheConnectionToAnotherServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"paused": 0, "next": time.Millisecond}}
 		d := servers.newDialer(t, "master")
-		servers.leadTo("paused")
+		servers.routeTo("paused")
 		dialUntilConnected(t, d)
 		require.Equal(t, "hedge before the move", d.dialAnotherServer("tcp", "master"), false)
-		servers.leadTo("next")
+		servers.routeTo("next")
 		require.Equal(t, "first hedge", d.dialAnotherServer("tcp", "master"), true)
 		// The pool may have given that hedge an idle connection to the paused server.
 		require.Equal(t, "second hedge", d.dialAnotherServer("tcp", "master"), true)
@@ -210,7 +212,7 @@ func TestHedgeUsesTheConnectionToAnotherServer(t *testing.T) {
 func TestSlowMasterBehindSentinelGetsOneHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"slow": slowHandshake}}
-		servers.leadTo("slow")
+		servers.routeTo("slow")
 		dialUntilConnected(t, servers.newDialer(t, userclient.FailoverAddr))
 		require.Equal(t, "handshakes", servers.handshakesWith("slow"), 1)
 	})
@@ -219,9 +221,9 @@ func TestSlowMasterBehindSentinelGetsOneHandshake(t *testing.T) {
 func TestSubscriptionBehindSentinelMakesOneHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"slow": slowHandshake}}
-		servers.leadTo("slow")
+		servers.routeTo("slow")
 		_, err := servers.newDialer(t, userclient.FailoverAddr).dial(t.Context(), "tcp", "master")
-		require.Equal(t, "dial", err, nil)
+		require.NoError(t, err)
 		require.Equal(t, "handshakes", servers.handshakesWith("slow"), 1)
 	})
 }

@@ -1,4 +1,5 @@
 package goredis_test
 
-// The tests inside the package get their nodes through this import, which they cannot have themselves.
+// This import provides the nodes of package testnode. The in-package tests cannot import it, because that would be an
+// import cycle.
 import _ "github.com/quorumlock/redlock/internal/test/testnode/link"

@@ -8,6 +8,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "8") // Tests in real time mostly wait. The command line can still choose another number.
+	_ = flag.Set("test.parallel", "8") // These tests mostly wait. The -parallel flag overrides this default.
 	m.Run()
 }

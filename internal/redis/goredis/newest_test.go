@@ -17,7 +17,7 @@ var _ cancellableStream = auth.ContextStreamingCredentialsProvider(nil)
 // With TLS, the dialer of older versions ignores its context, and so reports nothing to a dialTrace.
 func TestDialerOfGoRedisAvoidsAFrozenServer(t *testing.T) {
 	t.Parallel()
-	wantDialPastFrozenServer(t, func(options *redis.Options) driver.DialFunc { return redis.NewDialer(options) })
+	requireDialSkipsFrozenServer(t, func(options *redis.Options) driver.DialFunc { return redis.NewDialer(options) })
 }
 
 func TestUnwrapAutoPipeliner(t *testing.T) {
@@ -28,11 +28,12 @@ func TestUnwrapAutoPipeliner(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantSentinelInside(t, "an AutoPipeliner", pipeliner, sentinel)
-	wantSentinelInside(t, "an embedded AutoPipeliner", struct{ *redis.AutoPipeliner }{pipeliner}, sentinel)
+	assertUnwrapsToFailoverClient(t, "an AutoPipeliner", pipeliner, sentinel)
+	assertUnwrapsToFailoverClient(t, "an embedded AutoPipeliner", struct{ *redis.AutoPipeliner }{pipeliner}, sentinel)
 }
 
-// Newer versions have a type for each of these errors, which a hook can test only through such functions.
+// Newer go-redis versions have a type for each of these errors. Hooks detect them with these predicates, which must
+// also match this package's serverError.
 func TestHooksRecogniseTheErrorsOfAStream(t *testing.T) {
 	isMoved := func(err error) bool {
 		addr, ok := redis.IsMovedError(err)

@@ -25,7 +25,7 @@ func (h slowEchoHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Proce
 		time.Sleep(h.delay)
 		for _, cmd := range cmds {
 			if cmd.Args()[1] == nil {
-				panic("the command has changed while it was under way")
+				panic("the command has changed while it was in flight")
 			}
 			cmd.(*redis.Cmd).SetVal(cmd.Args()[1])
 		}
@@ -33,7 +33,7 @@ func (h slowEchoHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Proce
 	}
 }
 
-func TestRunnerLeavesAPipelineBehindAtTheDeadline(t *testing.T) {
+func TestRunnerAbandonsAPipelineAtTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const delay = 5 * time.Second
 		client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
@@ -51,12 +51,12 @@ func TestRunnerLeavesAPipelineBehindAtTheDeadline(t *testing.T) {
 		require.Equal(t, "error", runner.run(within(time.Second), commands, results), context.DeadlineExceeded)
 		require.Equal(t, "time", time.Since(began), time.Second)
 		clear(commands[0])
-		require.Equal(t, "reservation beside the pipeline", runner.reserve(), false)
+		require.Equal(t, "reservation during the pipeline", runner.reserve(), false)
 
 		time.Sleep(delay)
 		require.Equal(t, "result after the deadline", results[0].Value, nil)
 		require.Equal(t, "reservation after the pipeline", runner.reserve(), true)
-		require.Equal(t, "error", runner.run(within(2*delay), [][]any{{"echo", "second"}}, results), nil)
+		require.NoError(t, runner.run(within(2*delay), [][]any{{"echo", "second"}}, results))
 		require.Equal(t, "result", results[0].Value, "second")
 	})
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-func (p *provider) subscriptions() int {
+func (p *fakeProvider) subscriptions() int {
 	count := 0
 	for range p.listeners.Range {
 		count++
@@ -26,18 +26,18 @@ func (p *provider) subscriptions() int {
 	return count
 }
 
-func TestStreamOfCredentialsHasOneSubscriptionAndNoneAtRest(t *testing.T) {
+func TestCredentialsStreamHasOneSubscriptionAndNoneAfterDropIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := new(provider)
+		p := new(fakeProvider)
 		options := newScriptedServer().options()
 		options.StreamingCredentialsProvider = p
-		client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
+		client := newAdapter(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
 		for range 2 {
-			connectStream(t, client).Close(false)
-			connectStream(t, client).Close(false)
+			mustConnect(t, client).Close(discardConn)
+			mustConnect(t, client).Close(discardConn)
 			require.Equal(t, "subscriptions in use", p.subscriptions(), 1)
 			client.DropIdle()
-			require.Equal(t, "subscriptions at rest", p.subscriptions(), 0)
+			require.Equal(t, "subscriptions after DropIdle", p.subscriptions(), 0)
 		}
 	})
 }
@@ -47,9 +47,9 @@ func TestConnectionLogsInOnceForEachChangeOfCredentials(t *testing.T) {
 		server := newScriptedServer()
 		options := server.options()
 		options.CredentialsProvider = func() (string, string) { return "app", "one" }
-		client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
+		client := newAdapter(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
 		_, _, _ = client.credentials.fetch(t.Context())
-		conn := connectStream(t, client)
+		conn := mustConnect(t, client)
 		for _, change := range []struct{ user, password, wantLogin string }{
 			{"app", "one", ""},
 			{"app", "two", "auth app two"},
@@ -58,14 +58,14 @@ func TestConnectionLogsInOnceForEachChangeOfCredentials(t *testing.T) {
 			{"", "two", "auth two"},
 		} {
 			client.credentials.setUserAndPassword(change.user, change.password)
-			exchange := startExchange(t, conn, "a")
+			exchange := startGets(t, conn, "a")
 			if change.wantLogin != "" {
-				require.Equal(t, "login", server.newCommands(), change.wantLogin)
+				require.Equal(t, "login", server.takeCommands(), change.wantLogin)
 				server.reply("+OK")
 			}
-			require.Equal(t, "written", server.newCommands(), "get a")
+			require.Equal(t, "written", server.takeCommands(), "get a")
 			server.reply(":1")
-			require.Equal(t, "result", exchange.outcome(), "1")
+			require.Equal(t, "result", exchange.waitForResults(), "1")
 		}
 	})
 }
@@ -116,15 +116,15 @@ func TestOnlyTheFirstConnectionWaitsLongForTheProvider(t *testing.T) {
 				}
 				_, _, err := c.fetch(ctx)
 				require.Equal(t, "error", err, errProviderPending)
-				require.Equal(t, "the wait", time.Since(began), wantWait)
+				require.Equal(t, "time waited", time.Since(began), wantWait)
 			}
 		})
 	}
 }
 
-// The transport would take the server's refusal for a wrong password, which no retry can mend.
-func TestExcusedRefusalLeavesNoReplyInTheResults(t *testing.T) {
-	for reply, isExcused := range map[string]bool{"NOAUTH log in": true, "OOM full": false} {
+// The transport would treat the server's error as a wrong password, which is permanent.
+func TestAuthErrorIsHiddenWhileTheProviderIsPending(t *testing.T) {
+	for reply, isHidden := range map[string]bool{"NOAUTH log in": true, "OOM full": false} {
 		synctest.Test(t, func(t *testing.T) {
 			server := newScriptedServer()
 			options := server.options()
@@ -132,19 +132,19 @@ func TestExcusedRefusalLeavesNoReplyInTheResults(t *testing.T) {
 				<-ctx.Done()
 				return "", "", ctx.Err()
 			}
-			client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
+			client := newAdapter(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
 			client.credentials.setUserAndPassword("", "")
-			exchange := startExchange(t, connectStream(t, client), "a")
+			exchange := startGets(t, mustConnect(t, client), "a")
 			server.reply("-" + reply)
-			require.Equal(t, reply+" is among the results", strings.Contains(exchange.outcome(), reply), !isExcused)
-			require.Equal(t, reply+" is the error", nodeerror.ServerReplied(exchange.err), !isExcused)
+			require.Equal(t, reply+" is among the results", strings.Contains(exchange.waitForResults(), reply), !isHidden)
+			require.Equal(t, reply+" is the error", nodeerror.ServerReplied(exchange.err), !isHidden)
 		})
 	}
 }
 
-// failingStream refuses its first subscription, and counts all.
+// failingStream counts Subscribe calls, and fails the first one.
 type failingStream struct {
-	provider
+	fakeProvider
 	calls atomic.Int32
 }
 
@@ -152,7 +152,7 @@ func (s *failingStream) Subscribe(l auth.CredentialsListener) (auth.Credentials,
 	if s.calls.Add(1) == 1 {
 		return nil, nil, errors.New("no token")
 	}
-	return s.provider.Subscribe(l)
+	return s.fakeProvider.Subscribe(l)
 }
 
 func TestSubscriptionToCredentialsIsRepeatedOnlyAfterAFailure(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// cannedConn gives its reader the replies, and records what is written.
+// cannedConn returns fixed replies from Read, and records all writes.
 type cannedConn struct {
 	driver.NoConn
 	replies io.Reader
@@ -88,7 +88,7 @@ func TestMalformedRepliesAreRefused(t *testing.T) {
 	}
 }
 
-// describe spells out a value with its types. All errors of a server count as one type.
+// describe formats a value with its types. All server errors are treated as one type.
 func describe(value any) string {
 	switch value := value.(type) {
 	case redis.Error:
@@ -109,6 +109,7 @@ func allocatedBytes() uint64 {
 	return stats.TotalAlloc
 }
 
+// readValue must allocate memory in proportion to its input, reject truncated replies, and agree with go-redis.
 func FuzzReadValue(f *testing.F) {
 	for _, seed := range []string{
 		"+OK\r\n", "-NOSCRIPT No matching script\r\n", ":-12\r\n", "$0\r\n\r\n", "$4\r\na\r\nb\r\n", "$-1\r\n", "*-1\r\n", "_\r\n",
@@ -149,10 +150,10 @@ func FuzzReadValue(f *testing.F) {
 	})
 }
 
-// The program's OnConnect function may switch to RESP3.
+// The application's OnConnect function may switch to RESP3.
 func TestMapIsReadAsAList(t *testing.T) {
 	value, err := readValue(bufio.NewReader(strings.NewReader("%2\r\n+a\r\n:1\r\n+b\r\n_\r\n")), 0)
-	require.Equal(t, "error", err, nil)
+	require.NoError(t, err)
 	require.Equal(t, "value", describe(value), describe([]any{"a", int64(1), "b", nil}))
 }
 
@@ -172,8 +173,8 @@ func TestBufferOfLargeCommandsDoublesWhenItGrows(t *testing.T) {
 	}
 }
 
-// A reply that is cut off is a broken connection, and no sign of a server that speaks another protocol.
-func TestReplyThatBreaksOffReportsTheErrorOfTheSocket(t *testing.T) {
+// A truncated reply indicates a broken connection, not a server that speaks another protocol.
+func TestTruncatedReplyReportsTheSocketError(t *testing.T) {
 	for _, reply := range []string{
 		"+OK\r\n", "$2\r\nab\r\n", "=4\r\ntxt:\r\n", "*2\r\n:1\r\n:2\r\n", "%1\r\n+a\r\n:1\r\n", strings.Repeat("*1\r\n", maxListDepth) + "_\r\n",
 	} {

@@ -25,14 +25,14 @@ func TestLenderClosed(t *testing.T) {
 		"cluster":  redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{addr}, Dialer: refuse}),
 		"ring":     redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": addr}, Dialer: refuse}),
 	} {
-		client := adapt(t, struct{ redis.UniversalClient }{lender}, time.Second).(driver.Borrower)
+		client := newAdapter(t, struct{ redis.UniversalClient }{lender}, time.Second).(driver.Borrower)
 		require.Equal(t, name+" is closed before Close", client.LenderClosed(), false)
 		_ = lender.Close()
 		require.Equal(t, name+" is closed after Close", client.LenderClosed(), true)
 	}
 }
 
-// countOpenSockets changes the dialer of the options, and returns the count of its connections that are not closed.
+// countOpenSockets wraps options.Dialer, and returns a live count of its open connections.
 func countOpenSockets(options *redis.Options) *atomic.Int32 {
 	count := new(atomic.Int32)
 	dial := options.Dialer
@@ -58,15 +58,15 @@ func TestDropIdleEmptiesThePool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		options := testnode.New(t, testnode.Piped()).Options()
 		sockets := countOpenSockets(options)
-		client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
+		client := newAdapter(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
 		for range 2 {
 			conns := []driver.Conn{client.Connect(), client.Connect()}
 			for _, conn := range conns {
 				_, err := send(t, conn, "ping")
-				require.Equal(t, "ping", err, nil)
+				require.NoError(t, err)
 			}
 			for _, conn := range conns {
-				conn.Close(true)
+				conn.Close(keepForReuse)
 			}
 			require.Equal(t, "connections before", sockets.Load(), 2)
 			client.DropIdle()
@@ -75,19 +75,19 @@ func TestDropIdleEmptiesThePool(t *testing.T) {
 	})
 }
 
-// go-redis gives each client a label in its metrics, so their number must not grow while a node is down or unfit.
+// go-redis labels its metrics per client, so the number of clients must not grow while a node is down or unusable.
 func TestFailedConnectionsShareTheirClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := testnode.New(t, testnode.Piped())
 		options := server.Options()
 		sockets := countOpenSockets(options)
-		client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
+		client := newAdapter(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
 		clients := make(map[*socketClient]bool)
 		connectAndDiscard := func() {
 			conn := client.Connect()
 			_, _ = send(t, conn, "ping")
 			clients[conn.(*dedicatedConn).client] = true
-			conn.Close(false)
+			conn.Close(discardConn)
 		}
 		connectAndDiscard()
 		connectAndDiscard()

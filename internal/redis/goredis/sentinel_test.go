@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 )
 
-// answerAsSentinel names the master "master:1", and knows no other Sentinel.
+// answerAsSentinel reports "master:1" as the master, and reports no other Sentinels.
 func answerAsSentinel(conn net.Conn) {
 	for lines := bufio.NewScanner(conn); lines.Scan(); {
 		switch strings.ToLower(lines.Text()) {
@@ -27,21 +27,22 @@ func answerAsSentinel(conn net.Conn) {
 	}
 }
 
-// This test runs in real time, because a wait for a mutex of go-redis would stop the clock of a synctest bubble.
-func TestDialLeavesASentinelWhoseHostHasVanished(t *testing.T) {
+// The client uses the first Sentinel until that host becomes unreachable, and must then switch to the second. The test
+// runs in real time, because waiting for a go-redis mutex would stop the clock of a synctest bubble.
+func TestDialSwitchesFromAnUnreachableSentinel(t *testing.T) {
 	t.Parallel()
 	const dialTimeout = 300 * time.Millisecond
-	for name, programDialsFirst := range map[string]bool{"slow time-out": false, "time-out that the pool remembers": true} {
+	for name, appDialsFirst := range map[string]bool{"slow timeout": false, "timeout that the pool remembers": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			host, vanish := context.WithCancel(t.Context())
-			defer vanish()
-			var isChosen atomic.Bool
-			program := redis.NewFailoverClient(&redis.FailoverOptions{
+			host, stopHost := context.WithCancel(t.Context())
+			defer stopHost()
+			var isFirstChosen atomic.Bool
+			appClient := redis.NewFailoverClient(&redis.FailoverOptions{
 				MasterName: "m", SentinelAddrs: []string{"first:1", "second:1"},
 				DialTimeout: dialTimeout, ReadTimeout: dialTimeout / 2, PoolSize: 2, DisableIdentity: true,
 				Dialer: func(ctx context.Context, _, addr string) (net.Conn, error) {
-					if addr == "first:1" && host.Err() != nil || addr == "second:1" && !isChosen.Load() {
+					if addr == "first:1" && host.Err() != nil || addr == "second:1" && !isFirstChosen.Load() {
 						limited, cancel := context.WithTimeout(ctx, dialTimeout)
 						defer cancel()
 						<-limited.Done()
@@ -49,29 +50,30 @@ func TestDialLeavesASentinelWhoseHostHasVanished(t *testing.T) {
 					}
 					near, far := net.Pipe()
 					if addr == "first:1" {
-						context.AfterFunc(host, func() { _ = far.SetDeadline(time.Now()) }) // It falls silent.
+						context.AfterFunc(host, func() { _ = far.SetDeadline(time.Now()) }) // The Sentinel stops responding.
 					}
 					go answerAsSentinel(far)
 					return near, nil
 				},
 			})
-			defer program.Close()
-			d := newDialer(t.Context(), program.Options(), 50*time.Millisecond)
-			awaitConnection(t, d)
-			isChosen.Store(true)
-			vanish()
+			defer appClient.Close()
+			d := newDialer(t.Context(), appClient.Options(), 50*time.Millisecond)
+			waitForConnection(t, d)
+			isFirstChosen.Store(true)
+			stopHost()
 			time.Sleep(50 * time.Millisecond)
-			if programDialsFirst {
+			if appDialsFirst {
 				for range 3 {
-					_, _ = program.Options().Dialer(t.Context(), "tcp", userclient.FailoverAddr)
+					_, _ = appClient.Options().Dialer(t.Context(), "tcp", userclient.FailoverAddr)
 				}
 			}
-			awaitConnection(t, d)
+			waitForConnection(t, d)
 		})
 	}
 }
 
-func awaitConnection(t *testing.T, d *dialer) {
+// waitForConnection retries at a fixed, slow rate, because each attempt affects go-redis's choice of Sentinel.
+func waitForConnection(t *testing.T, d *dialer) {
 	t.Helper()
 	for limit := time.Now().Add(10 * time.Second); ; time.Sleep(200 * time.Millisecond) {
 		conn, err := d.dialForRequest("tcp", userclient.FailoverAddr)

@@ -19,33 +19,33 @@ func TestRefusedSetupFailsEachCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		options := testnode.New(t, testnode.Piped()).Options()
 		options.OnConnect = func(ctx context.Context, conn *redis.Conn) error { return conn.Do(ctx, "get").Err() }
-		program := redis.NewClient(options)
+		appClient := redis.NewClient(options)
 		hook := new(recordingHook)
-		program.AddHook(hook)
-		own := adapt(t, program, time.Second)
+		appClient.AddHook(hook)
+		own := newAdapter(t, appClient, time.Second)
 		for name, conn := range map[string]driver.Conn{
 			"dedicated": own.Connect(),
 			"unpooled":  own.(driver.UnpooledConnector).ConnectUnpooled(),
-			"borrowed":  adapt(t, unexportedWrapper{redis.NewClient(options)}, time.Second).Connect(),
+			"borrowed":  newAdapter(t, unexportedWrapper{redis.NewClient(options)}, time.Second).Connect(),
 		} {
 			result, err := send(t, conn, "ping")
 			require.Equal(t, name+": the batch and the command fail", err != nil && result.Err != nil, true)
-			conn.Close(false)
+			conn.Close(discardConn)
 		}
-		require.Equal(t, "the program's hook has seen", hook.seen[0], "ping failed=true")
+		require.Equal(t, "the application's hook has seen", hook.seen[0], "ping failed=true")
 	})
 }
 
 func TestOwnHooksSeeTheSetupOfAConnectionOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		program := redis.NewClient(testnode.New(t, testnode.Piped()).Options())
-		client := adapt(t, program, time.Second).(*ownConnectionsClient)
+		appClient := redis.NewClient(testnode.New(t, testnode.Piped()).Options())
+		client := newAdapter(t, appClient, time.Second).(*ownConnectionsClient)
 		hook := new(recordingHook)
 		client.ownHooks = append(client.ownHooks, hook)
 		conn := client.Connect()
-		defer conn.Close(false)
+		defer conn.Close(discardConn)
 		_, err := send(t, conn, "ping")
-		require.Equal(t, "ping", err, nil)
+		require.NoError(t, err)
 		require.Equal(t, "the hook has seen", strings.Join(hook.seen, ", "), "hello, ping failed=false, pipeline failed=false")
 	})
 }

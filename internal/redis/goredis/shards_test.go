@@ -16,7 +16,8 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// newClusterOfOneMaster returns a client that learns of its master "127.0.0.1:1" from a function, unless that fails.
+// newClusterOfOneMaster returns a client whose ClusterSlots callback reports the master "127.0.0.1:1", along with the
+// error of readSlots.
 func newClusterOfOneMaster(readSlots func() error) *redis.ClusterClient {
 	return redis.NewClusterClient(&redis.ClusterOptions{
 		Dialer: refuseDial,
@@ -32,13 +33,13 @@ func TestShardOfAKeyIsUnknownUntilTheClusterHasAnswered(t *testing.T) {
 			time.Sleep(time.Second)
 			return nil
 		})
-		shards := adapt(t, cluster, time.Second).(driver.Sharded).NewShardMap()
+		shards := newAdapter(t, cluster, time.Second).(driver.Sharded).NewShardMap()
 		require.Equal(t, "at first", shards.AddrOf("key"), "")
 		time.Sleep(2 * time.Second)
 		began := time.Now()
 		// An older go-redis leaves out a loopback host that comes from ClusterSlots.
 		require.Equal(t, "later", strings.TrimPrefix(shards.AddrOf("key"), "127.0.0.1"), ":1")
-		require.Equal(t, "the wait", time.Since(began), 0)
+		require.Equal(t, "time waited", time.Since(began), 0)
 	})
 }
 
@@ -54,7 +55,7 @@ func TestLoadTriesFurtherKeysOnlyIfThatMayHelp(t *testing.T) {
 				tries.Add(1)
 				return failure
 			})
-			shards := adapt(t, cluster, time.Second).(driver.Sharded).NewShardMap()
+			shards := newAdapter(t, cluster, time.Second).(driver.Sharded).NewShardMap()
 			shards.Load(t.Context())
 			require.Equal(t, "more tries after "+failure.Error(), tries.Load() > 1, wantMoreTries)
 			require.Equal(t, "shard", shards.AddrOf("key"), "")
@@ -63,11 +64,11 @@ func TestLoadTriesFurtherKeysOnlyIfThatMayHelp(t *testing.T) {
 }
 
 func TestRingWithoutShardsHasNoneForAKey(t *testing.T) {
-	shards := adapt(t, redis.NewRing(&redis.RingOptions{}), time.Second).(driver.Sharded).NewShardMap()
+	shards := newAdapter(t, redis.NewRing(&redis.RingOptions{}), time.Second).(driver.Sharded).NewShardMap()
 	require.Equal(t, "shard", shards.AddrOf("key"), "")
 }
 
-// A master that is frozen or cut off sends no MOVED.
+// A frozen or partitioned master sends no MOVED, so a missing reply must trigger a reload of the hash slots.
 func TestOnlyAPipelineWithoutAReplyLooksForAFailover(t *testing.T) {
 	for outcome, wantReads := range map[error]int32{nil: 0, serverError("OOM full"): 0, errHostDown: 1} {
 		synctest.Test(t, func(t *testing.T) {
@@ -77,7 +78,7 @@ func TestOnlyAPipelineWithoutAReplyLooksForAFailover(t *testing.T) {
 				return nil
 			})
 			cluster.AddHook(pipelineHook(func(context.Context, []redis.Cmder, redis.ProcessPipelineHook) error { return outcome }))
-			shard := adapt(t, cluster, time.Second).(driver.Sharded).NewShardMap().NewClient()
+			shard := newAdapter(t, cluster, time.Second).(driver.Sharded).NewShardMap().NewClient()
 			defer shard.Close()
 			_, err := send(t, shard.Connect(), "get", "a")
 			require.Equal(t, "error", err, outcome)
@@ -87,7 +88,7 @@ func TestOnlyAPipelineWithoutAReplyLooksForAFailover(t *testing.T) {
 	}
 }
 
-// In the queue of another shard, a request would share that shard's outages.
+// A hook may rewrite keys. A request that is queued for the wrong shard would be affected by that shard's outages.
 func TestShardIsChosenByTheKeyAfterTheHooks(t *testing.T) {
 	affix := pipelineHook(func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
 		cmds[0].Args()[3] = "prod:" + cmds[0].Args()[3].(string) + ":v2"
@@ -99,20 +100,20 @@ func TestShardIsChosenByTheKeyAfterTheHooks(t *testing.T) {
 			{Start: 8192, End: 16383, Nodes: []redis.ClusterNode{{Addr: "127.0.0.1:2"}}},
 		}, nil
 	}
-	for _, program := range []redis.UniversalClient{
+	for _, appClient := range []redis.UniversalClient{
 		redis.NewRing(&redis.RingOptions{Dialer: refuseDial, Addrs: map[string]string{"a": "127.0.0.1:1", "b": "127.0.0.1:2"}}),
 		redis.NewClusterClient(&redis.ClusterOptions{Dialer: refuseDial, ClusterSlots: readSlots}),
 	} {
-		client := newBorrowedClient(program, time.Second, 0)
+		client := newBorrowedClient(appClient, time.Second, 0)
 		plain := client.NewShardMap()
 		plain.Load(t.Context())
-		program.AddHook(affix)
+		appClient.AddHook(affix)
 		hooked := client.NewShardMap()
 		hooked.Load(t.Context())
 		for key := range strings.SplitSeq("abcdefghijklmnop", "") {
 			require.Equal(t, key, hooked.AddrOf(key), plain.AddrOf("prod:"+key+":v2"))
 		}
 		client.Close()
-		_ = program.Close()
+		_ = appClient.Close()
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/driver"
 )
 
-func connectOverTCP(t *testing.T) (client, server net.Conn) {
+func mustConnectOverTCP(t *testing.T) (client, server net.Conn) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -32,23 +32,25 @@ func connectOverTCP(t *testing.T) (client, server net.Conn) {
 	return client, server
 }
 
-func TestSocketIsResetOnlyIfARequestIsGivenUp(t *testing.T) {
+// A TCP reset discards unsent data, so that an abandoned request is not delivered later. A release should still be
+// delivered, so its socket is closed normally.
+func TestSocketIsResetOnlyIfARequestIsAbandoned(t *testing.T) {
 	for name, row := range map[string]struct {
 		beforeClose func(s *pooledSocket, server net.Conn)
 		wantErr     error
 	}{
-		"it is unanswered":   {func(*pooledSocket, net.Conn) {}, syscall.ECONNRESET},
-		"under TLS":          {func(s *pooledSocket, _ net.Conn) { s.Conn = tls.Client(s.Conn, nil) }, syscall.ECONNRESET},
-		"under node.Telling": {func(s *pooledSocket, _ net.Conn) { s.Conn = driver.ReportWrites(s.Conn, nil) }, syscall.ECONNRESET},
-		"it is a release":    {func(s *pooledSocket, _ net.Conn) { s.lingers.Store(true) }, nil},
-		"the program exits":  {func(s *pooledSocket, _ net.Conn) { _ = s.Conn.Close() }, nil},
-		"it is answered": {func(s *pooledSocket, server net.Conn) {
+		"unanswered request":    {func(*pooledSocket, net.Conn) {}, syscall.ECONNRESET},
+		"under TLS":             {func(s *pooledSocket, _ net.Conn) { s.Conn = tls.Client(s.Conn, nil) }, syscall.ECONNRESET},
+		"under ReportWrites":    {func(s *pooledSocket, _ net.Conn) { s.Conn = driver.ReportWrites(s.Conn, nil) }, syscall.ECONNRESET},
+		"unanswered release":    {func(s *pooledSocket, _ net.Conn) { s.lingers.Store(true) }, nil},
+		"the application exits": {func(s *pooledSocket, _ net.Conn) { _ = s.Conn.Close() }, nil},
+		"answered request": {func(s *pooledSocket, server net.Conn) {
 			_, _ = server.Write([]byte("1"))
 			_, _ = s.Read(make([]byte, 1))
 		}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			client, server := connectOverTCP(t)
+			client, server := mustConnectOverTCP(t)
 			socket := &pooledSocket{Conn: client, poolFailures: new(atomic.Uint64), lastWritten: new(atomic.Pointer[pooledSocket])}
 			if _, err := socket.Write([]byte("request")); err != nil {
 				t.Fatal(err)

@@ -18,16 +18,16 @@ import (
 func TestStreamGivesEachPipelineItsOwnResults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
-		conn := connectStream(t, adapt(t, redis.NewClient(server.options()), time.Second))
-		first := startExchange(t, conn, "a", "b")
-		second := startExchange(t, conn, "c")
-		third := startExchange(t, conn, "d")
-		require.Equal(t, "written", server.newCommands(), "get a, get b, get c, get d")
+		conn := mustConnect(t, newAdapter(t, redis.NewClient(server.options()), time.Second))
+		first := startGets(t, conn, "a", "b")
+		second := startGets(t, conn, "c")
+		third := startGets(t, conn, "d")
+		require.Equal(t, "written", server.takeCommands(), "get a, get b, get c, get d")
 		require.Equal(t, "write reports", third.writeReports.Load(), 1)
 		server.reply(":1", "-OOM full", "$-1", "+4")
-		require.Equal(t, "first", first.outcome(), "1, OOM full")
-		require.Equal(t, "second", second.outcome(), "redis: nil")
-		require.Equal(t, "third", third.outcome(), "4")
+		require.Equal(t, "first", first.waitForResults(), "1, OOM full")
+		require.Equal(t, "second", second.waitForResults(), "redis: nil")
+		require.Equal(t, "third", third.waitForResults(), "4")
 	})
 }
 
@@ -36,29 +36,29 @@ func TestFailureOfTheStreamEndsLaterPipelines(t *testing.T) {
 		fail    func(*scriptedServer, driver.Client)
 		wantErr error
 	}{
-		"time-out":  {func(*scriptedServer, driver.Client) { time.Sleep(exchangeTimeout) }, os.ErrDeadlineExceeded},
+		"timeout":   {func(*scriptedServer, driver.Client) { time.Sleep(exchangeTimeout) }, os.ErrDeadlineExceeded},
 		"interrupt": {func(_ *scriptedServer, c driver.Client) { c.(driver.Interrupter).Interrupt() }, os.ErrDeadlineExceeded},
 		"garbage":   {func(s *scriptedServer, _ driver.Client) { s.reply("HTTP/1.1 400", ":2", ":3") }, errMalformedReply},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				server := newScriptedServer()
-				client := adapt(t, redis.NewClient(server.options()), time.Second)
-				conn := connectStream(t, client)
-				first := startExchange(t, conn, "a", "b")
-				second := startExchange(t, conn, "c")
+				client := newAdapter(t, redis.NewClient(server.options()), time.Second)
+				conn := mustConnect(t, client)
+				first := startGets(t, conn, "a", "b")
+				second := startGets(t, conn, "c")
 				server.reply(":1")
 				test.fail(server, client)
 				failedAt := time.Now()
 				<-first.returned
 				<-second.returned
-				require.Equal(t, "the wait", time.Since(failedAt), 0)
-				require.Equal(t, "the result that has come", first.results[0].Value, any(int64(1)))
+				require.Equal(t, "time waited", time.Since(failedAt), 0)
+				require.Equal(t, "the result received before the failure", first.results[0].Value, any(int64(1)))
 				require.Equal(t, "the first fails", errors.Is(first.results[1].Err, test.wantErr), true)
 				require.Equal(t, "the second fails", errors.Is(second.results[0].Err, test.wantErr), true)
 
-				<-startExchange(t, conn, "d").returned
-				require.Equal(t, "written", server.newCommands(), "get a, get b, get c")
+				<-startGets(t, conn, "d").returned
+				require.Equal(t, "written", server.takeCommands(), "get a, get b, get c")
 				require.Equal(t, "dials", server.dials.Load(), 1)
 			})
 		})
@@ -69,14 +69,14 @@ func TestFailedReadEndsABlockedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
 		server.received = make(chan string) // The server reads nothing more until its first command is taken.
-		conn := connectStream(t, adapt(t, redis.NewClient(server.options()), time.Second))
-		startExchange(t, conn, "a")
+		conn := mustConnect(t, newAdapter(t, redis.NewClient(server.options()), time.Second))
+		startGets(t, conn, "a")
 		time.Sleep(exchangeTimeout / 2)
 		began := time.Now()
-		blocked := startExchange(t, conn, "b")
+		blocked := startGets(t, conn, "b")
 		<-blocked.returned
 		<-server.received
-		require.Equal(t, "the wait", time.Since(began), exchangeTimeout/2)
+		require.Equal(t, "time waited", time.Since(began), exchangeTimeout/2)
 		require.Equal(t, "write reports", blocked.writeReports.Load(), 0)
 	})
 }
@@ -87,19 +87,19 @@ func TestWaitForEarlierPipelinesPostponesTheDeadline(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				server := newScriptedServer()
-				conn := connectWithHook(t, server.options(), func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+				conn := mustConnectWithHook(t, server.options(), func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
 					if words := cmds[0].Args(); words[1] == "b" {
 						words[1] = key
 					}
 					return next(ctx, cmds)
 				})
 				began := time.Now()
-				startExchange(t, conn, "a")
-				second := startExchange(t, conn, "b")
+				startGets(t, conn, "a")
+				second := startGets(t, conn, "b")
 				time.Sleep(exchangeTimeout / 2)
 				server.reply(":1")
 				<-second.returned
-				require.Equal(t, "the wait", time.Since(began), exchangeTimeout/2+exchangeTimeout)
+				require.Equal(t, "time waited", time.Since(began), exchangeTimeout/2+exchangeTimeout)
 			})
 		})
 	}
@@ -120,16 +120,16 @@ func TestOnlyACleanSocketIsReused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				server := newScriptedServer()
-				client := adapt(t, redis.NewClient(server.options()), time.Second)
-				conn := connectStream(t, client)
-				exchange := startExchange(t, conn, "a")
+				client := newAdapter(t, redis.NewClient(server.options()), time.Second)
+				conn := mustConnect(t, client)
+				exchange := startGets(t, conn, "a")
 				server.reply(test.replies...)
 				<-exchange.returned
 				conn.Close(test.reusable)
 
-				exchange = startExchange(t, connectStream(t, client), "b")
+				exchange = startGets(t, mustConnect(t, client), "b")
 				server.reply(":3")
-				require.Equal(t, "the result on the next connection", exchange.outcome(), "3")
+				require.Equal(t, "the result on the next connection", exchange.waitForResults(), "3")
 				require.Equal(t, "dials", server.dials.Load(), test.wantDials)
 				require.Equal(t, "open sockets", server.openSockets.Load(), 1)
 			})
@@ -142,43 +142,43 @@ func TestNewCredentialsWaitForThePipelinesInFlight(t *testing.T) {
 		server := newScriptedServer()
 		options := server.options()
 		options.CredentialsProvider = func() (string, string) { return "", "" }
-		client := adapt(t, redis.NewClient(options), time.Second)
-		conn := connectStream(t, client)
-		first := startExchange(t, conn, "a")
+		client := newAdapter(t, redis.NewClient(options), time.Second)
+		conn := mustConnect(t, client)
+		first := startGets(t, conn, "a")
 		client.(*ownConnectionsClient).credentials.setUserAndPassword("user", "new")
-		second := startExchange(t, conn, "b")
-		require.Equal(t, "written at first", server.newCommands(), "get a")
+		second := startGets(t, conn, "b")
+		require.Equal(t, "written at first", server.takeCommands(), "get a")
 
 		time.Sleep(exchangeTimeout * 3 / 4)
 		server.reply(":1")
-		require.Equal(t, "written after the reply", server.newCommands(), "auth user new")
+		require.Equal(t, "written after the reply", server.takeCommands(), "auth user new")
 		time.Sleep(exchangeTimeout * 3 / 4)
 		server.reply("+OK")
-		require.Equal(t, "written after the login", server.newCommands(), "get b")
+		require.Equal(t, "written after the login", server.takeCommands(), "get b")
 		server.reply(":2")
-		require.Equal(t, "first", first.outcome(), "1")
-		require.Equal(t, "second", second.outcome(), "2")
+		require.Equal(t, "first", first.waitForResults(), "1")
+		require.Equal(t, "second", second.waitForResults(), "2")
 	})
 }
 
 func TestPoolLimitsItsConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
-		client := adapt(t, redis.NewClient(server.options()), time.Second)
+		client := newAdapter(t, redis.NewClient(server.options()), time.Second)
 		var conns []driver.Conn
 		for range poolSize {
-			conns = append(conns, connectStream(t, client))
+			conns = append(conns, mustConnect(t, client))
 		}
 		_, err := send(t, client.Connect(), "ping")
 		require.Equal(t, "one connection too many", err, context.DeadlineExceeded)
 
 		for _, conn := range conns {
-			conn.Close(true)
+			conn.Close(keepForReuse)
 		}
 		synctest.Wait()
 		require.Equal(t, "idle sockets", server.openSockets.Load(), maxIdleClients)
 
-		inFlight := startExchange(t, connectStream(t, client), "a")
+		inFlight := startGets(t, mustConnect(t, client), "a")
 		client.Close()
 		synctest.Wait()
 		require.Equal(t, "sockets after Close", server.openSockets.Load(), 0)
@@ -193,35 +193,36 @@ func TestFailedWriteEndsTheStreamAndDiscardsIdleSockets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
 		server.received = make(chan string) // The server reads nothing more until its first command is taken.
-		client := adapt(t, redis.NewClient(server.options()), time.Second)
-		idle := connectStream(t, client)
-		conn := connectStream(t, client)
-		idle.Close(true)
-		startExchange(t, conn, "a")
+		client := newAdapter(t, redis.NewClient(server.options()), time.Second)
+		idle := mustConnect(t, client)
+		conn := mustConnect(t, client)
+		idle.Close(keepForReuse)
+		startGets(t, conn, "a")
 		server.reply(":1")
-		blocked := startExchange(t, conn, "b")
+		blocked := startGets(t, conn, "b")
 		<-blocked.returned
 		require.Equal(t, "the write times out", errors.Is(blocked.err, os.ErrDeadlineExceeded), true)
-		connectStream(t, client)
+		mustConnect(t, client)
 		require.Equal(t, "dials", server.dials.Load(), 3)
 
 		<-server.received
-		later := startExchange(t, conn, "c")
+		later := startGets(t, conn, "c")
 		<-later.returned
 		require.Equal(t, "the error of a later pipeline", later.err, blocked.err)
-		require.Equal(t, "its write reports", later.writeReports.Load(), 0)
+		require.Equal(t, "write reports", later.writeReports.Load(), 0)
 	})
 }
 
-// The connection that has failed may stay open for long, while its successor is already being chosen.
-func TestFailedReadDiscardsIdleSocketsAtOnce(t *testing.T) {
+// The failed connection may stay open while its replacement is chosen, so idle sockets must be discarded before it is
+// closed.
+func TestFailedReadDiscardsIdleSocketsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
-		client := adapt(t, redis.NewClient(server.options()), time.Second)
-		conn := connectStream(t, client)
-		connectStream(t, client).Close(true)
-		<-startExchange(t, conn, "a").returned
-		connectStream(t, client)
+		client := newAdapter(t, redis.NewClient(server.options()), time.Second)
+		conn := mustConnect(t, client)
+		mustConnect(t, client).Close(keepForReuse)
+		<-startGets(t, conn, "a").returned
+		mustConnect(t, client)
 		require.Equal(t, "dials", server.dials.Load(), 3)
 	})
 }

@@ -20,7 +20,7 @@ import (
 
 const maxSilence = time.Minute
 
-// listener is a subscription to the channel "news" in a goroutine of its own.
+// listener is a background subscription to the channel "news".
 type listener struct {
 	events   []string
 	cancel   context.CancelFunc
@@ -37,41 +37,42 @@ func startListener(t *testing.T, client driver.Client) *listener {
 	return l
 }
 
+// After maxSilence without traffic, the client repeats SUBSCRIBE as a heartbeat.
 func TestSubscriptionSendsHeartbeatsUntilOneIsUnanswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
-		l := startListener(t, adapt(t, redis.NewClient(server.options()), time.Second))
+		l := startListener(t, newAdapter(t, redis.NewClient(server.options()), time.Second))
 		for range 3 {
-			require.Equal(t, "written", server.newCommands(), "subscribe news")
+			require.Equal(t, "written", server.takeCommands(), "subscribe news")
 			server.reply("*3", "+subscribe", "+news", ":1")
 			server.reply("*3", "+message", "+news", "+hello")
 			time.Sleep(maxSilence)
 		}
 		began := time.Now()
-		require.Equal(t, "it times out", errors.Is(<-l.returned, os.ErrDeadlineExceeded), true)
-		require.Equal(t, "the wait for the heartbeat", time.Since(began), maxSilence)
+		require.Equal(t, "Subscribe times out", errors.Is(<-l.returned, os.ErrDeadlineExceeded), true)
+		require.Equal(t, "time waited for the heartbeat", time.Since(began), maxSilence)
 		require.Equal(t, "events", strings.Join(l.events, " "), "subscribed hello hello hello")
-		require.Equal(t, "written", server.newCommands(), "subscribe news")
+		require.Equal(t, "written", server.takeCommands(), "subscribe news")
 		require.Equal(t, "open sockets", server.openSockets.Load(), 0)
 	})
 }
 
-func TestSubscriptionEndsAtOnceAndLeavesNoSocket(t *testing.T) {
+func TestSubscriptionEndsImmediatelyAndLeavesNoSocket(t *testing.T) {
 	for name, end := range map[string]func(*scriptedServer, *listener){
 		"the caller cancels it":   func(_ *scriptedServer, l *listener) { l.cancel() },
 		"the server unsubscribes": func(s *scriptedServer, _ *listener) { s.reply("*3", "+unsubscribe", "+news", ":0") },
 		"the server refuses":      func(s *scriptedServer, _ *listener) { s.reply("-NOPERM no channel") },
-		"the server hangs up":     func(s *scriptedServer, _ *listener) { _ = (*s.newest.Load()).Close() },
+		"the server disconnects":  func(s *scriptedServer, _ *listener) { _ = (*s.newestConn.Load()).Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				server := newScriptedServer()
-				l := startListener(t, adapt(t, redis.NewClient(server.options()), time.Second))
+				l := startListener(t, newAdapter(t, redis.NewClient(server.options()), time.Second))
 				server.reply("*3", "+subscribe", "+news", ":1")
 				began := time.Now()
 				end(server, l)
-				require.Equal(t, "it fails", <-l.returned != nil, true)
-				require.Equal(t, "the wait", time.Since(began), 0)
+				require.Equal(t, "Subscribe fails", <-l.returned != nil, true)
+				require.Equal(t, "time waited", time.Since(began), 0)
 				synctest.Wait()
 				require.Equal(t, "open sockets", server.openSockets.Load(), 0)
 			})
@@ -79,25 +80,25 @@ func TestSubscriptionEndsAtOnceAndLeavesNoSocket(t *testing.T) {
 	}
 }
 
-func TestHashSlotSubscribesWithoutShardsOnlyIfTheServerLacksThem(t *testing.T) {
+func TestHashSlotFallsBackToSubscribeOnlyIfSSubscribeIsUnknown(t *testing.T) {
 	for refusal, wantNext := range map[string]string{"-ERR unknown command 'ssubscribe'": "subscribe news", "-NOPERM no channel": ""} {
 		synctest.Test(t, func(t *testing.T) {
 			server := newScriptedServer()
-			program := redis.NewClient(server.options())
-			defer program.Close()
-			client := NewInSlot(program, &driver.HashSlot{Number: 7}, time.Second)
+			appClient := redis.NewClient(server.options())
+			defer appClient.Close()
+			client := NewInSlot(appClient, &driver.HashSlot{Number: 7}, time.Second)
 			defer client.Close()
 			l := startListener(t, client)
-			require.Equal(t, "written at first", server.newCommands(), "ssubscribe news")
+			require.Equal(t, "written at first", server.takeCommands(), "ssubscribe news")
 			server.reply(refusal)
-			require.Equal(t, "written after "+refusal, server.newCommands(), wantNext)
+			require.Equal(t, "written after "+refusal, server.takeCommands(), wantNext)
 			l.cancel()
 			<-l.returned
 		})
 	}
 }
 
-// resetConn reports the end of its connection as a reset, which is a net.Error but no time-out.
+// resetConn reports EOF as a connection reset, which is a net.Error but not a timeout.
 type resetConn struct{ net.Conn }
 
 func (c resetConn) Read(p []byte) (int, error) {
@@ -108,7 +109,7 @@ func (c resetConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Messages may have been lost, so the caller has to learn of it although go-redis would subscribe again.
+// Messages may have been lost, so the caller must see the reset even though go-redis would resubscribe.
 func TestResetEndsTheSubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
@@ -118,9 +119,9 @@ func TestResetEndsTheSubscription(t *testing.T) {
 			conn, err := dial(ctx, network, addr)
 			return resetConn{Conn: conn}, err
 		}
-		l := startListener(t, adapt(t, redis.NewClient(options), time.Second))
+		l := startListener(t, newAdapter(t, redis.NewClient(options), time.Second))
 		server.reply("*3", "+subscribe", "+news", ":1")
-		_ = (*server.newest.Load()).Close()
-		require.Equal(t, "it fails with the reset", errors.Is(<-l.returned, syscall.ECONNRESET), true)
+		_ = (*server.newestConn.Load()).Close()
+		require.Equal(t, "Subscribe fails with the reset", errors.Is(<-l.returned, syscall.ECONNRESET), true)
 	})
 }

@@ -10,7 +10,7 @@ import (
 
 type unexportedWrapper struct{ redis.UniversalClient }
 
-func wantSentinelInside(t *testing.T, name string, wrapper, sentinel redis.UniversalClient) {
+func assertUnwrapsToFailoverClient(t *testing.T, name string, wrapper, sentinel redis.UniversalClient) {
 	t.Helper()
 	target := New(wrapper, 0, 1).Target()
 	if userclient.Unwrap(wrapper) != sentinel || !target.Failover {
@@ -25,7 +25,7 @@ func TestUnwrap(t *testing.T) {
 	defer sentinel.Close()
 	other := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
 	defer other.Close()
-	// A nil embedded interface stands for methods that a decorator has written out.
+	// The nil embedded interface stands in for the methods that a real decorator would implement.
 	type decorator struct {
 		redis.UniversalClient
 		next, spare redis.UniversalClient
@@ -36,20 +36,20 @@ func TestUnwrap(t *testing.T) {
 		spare *redis.Client
 	}
 	for name, wrapper := range map[string]redis.UniversalClient{
-		"an unexported struct":    struct{ unexportedWrapper }{unexportedWrapper{sentinel}},
-		"an unexported pointer":   &struct{ *unexportedWrapper }{&unexportedWrapper{sentinel}},
-		"a nil pointer beside it": &withNilPointer{next: sentinel, spare: nil},
-		"a named field":           &decorator{next: sentinel},
-		"a second client":         decorator{UniversalClient: sentinel, spare: other},
+		"an unexported struct":      struct{ unexportedWrapper }{unexportedWrapper{sentinel}},
+		"an unexported pointer":     &struct{ *unexportedWrapper }{&unexportedWrapper{sentinel}},
+		"an additional nil pointer": &withNilPointer{next: sentinel, spare: nil},
+		"a named field":             &decorator{next: sentinel},
+		"a second client":           decorator{UniversalClient: sentinel, spare: other},
 	} {
-		wantSentinelInside(t, name, wrapper, sentinel)
+		assertUnwrapsToFailoverClient(t, name, wrapper, sentinel)
 	}
 
 	circular := new(decorator)
 	circular.next = circular
 	for _, opaque := range []redis.UniversalClient{circular, &decorator{next: sentinel, spare: other}, sentinel.WithTimeout(1), nil} {
 		if userclient.Unwrap(opaque) != opaque {
-			t.Errorf("a %T was taken for a wrapper of a %T", opaque, userclient.Unwrap(opaque))
+			t.Errorf("a %T was mistaken for a wrapper of a %T", opaque, userclient.Unwrap(opaque))
 		}
 	}
 }

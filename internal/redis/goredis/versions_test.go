@@ -28,7 +28,7 @@ func TestFailedSetupLeavesNoSocket(t *testing.T) {
 		},
 	}
 	pingTwice := func(t *testing.T, conn driver.Conn) {
-		defer conn.Close(true)
+		defer conn.Close(keepForReuse)
 		for range 2 {
 			_, err := send(t, conn, "ping")
 			require.Equal(t, "the request fails", err != nil, true)
@@ -49,7 +49,7 @@ func TestFailedSetupLeavesNoSocket(t *testing.T) {
 					server := newScriptedServer()
 					options := server.options()
 					configure(options)
-					use(t, adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient))
+					use(t, newAdapter(t, redis.NewClient(options), time.Second).(*ownConnectionsClient))
 					synctest.Wait()
 					require.Equal(t, "has dialled", server.dials.Load() > 0, true)
 					require.Equal(t, "open sockets", server.openSockets.Load(), 0)
@@ -63,6 +63,6 @@ func TestAdapterSendsNoDNSQuery(t *testing.T) {
 	options := newScriptedServer().options()
 	options.Addr = "redis.invalid:1"
 	application := redis.NewClient(options)
-	queries := nodns.CountQueries(func() { connectStream(t, adapt(t, application, time.Minute)) })
+	queries := nodns.CountQueries(func() { mustConnect(t, newAdapter(t, application, time.Minute)) })
 	require.Equal(t, "DNS queries", queries, 0)
 }

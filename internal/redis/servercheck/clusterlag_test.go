@@ -9,6 +9,6 @@ import (
 func TestHugeClusterLagDoesNotOverflow(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	if lag := ClusterLag(100 * year); lag < year {
-		t.Errorf("a lag of %v", lag)
+		t.Errorf("got a lag of %v, want at least a year", lag)
 	}
 }

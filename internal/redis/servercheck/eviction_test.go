@@ -5,8 +5,8 @@ import "testing"
 func TestEvictionsThatTheGuardCanHandle(t *testing.T) {
 	t.Parallel()
 	for _, server := range []struct {
-		policy, count      string
-		needsWitness, fits bool
+		policy, count                string
+		needsWitness, wantDetectable bool
 	}{
 		{"volatile-lru", "7", false, true},
 		{"volatile-lru", "0", true, true},
@@ -16,7 +16,7 @@ func TestEvictionsThatTheGuardCanHandle(t *testing.T) {
 		{"unknown", "0", false, false},
 	} {
 		description := Description{EvictionPolicy: server.policy, EvictedKeys: server.count, NeedsWitness: server.needsWitness}
-		if err := description.CheckEvictionsDetectable(); (err == nil) != server.fits {
+		if err := description.CheckEvictionsDetectable(); (err == nil) != server.wantDetectable {
 			t.Errorf("%+v: got %v", server, err)
 		}
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// healthyNodes is a cluster whose master a has the hash slot 7, and the replica r. The ID of each server is its host.
+// healthyNodes is the CLUSTER NODES output of a cluster in which master a owns hash slot 7 and has the replica r. Each
+// server's ID is also its host name.
 const healthyNodes = `a a:1@2 master - 0 0 1 connected 0-9
 b b:1@2 master - 0 0 2 connected 10-19
 c c:1@2 master - 0 0 3 connected 20-16383
@@ -26,7 +27,7 @@ r r:1@2 slave a 0 0 1 connected
 var replacedNodes = strings.NewReplacer("1 connected 0-9", "1 connected", "slave a 0 0 1 connected", "master - 0 0 4 connected 0-9").
 	Replace(healthyNodes)
 
-// fakeMembers has the reply at each address. Any other address is silent.
+// fakeMembers maps an address to its reply. Queries to any other address block until their context is done.
 type fakeMembers map[string]driver.MemberReply
 
 func (f fakeMembers) Ask(ctx context.Context, member driver.Member) (driver.MemberReply, error) {
@@ -41,7 +42,7 @@ func (f fakeMembers) Ask(ctx context.Context, member driver.Member) (driver.Memb
 	return driver.MemberReply{}, ctx.Err()
 }
 
-// needsLogin marks the ServerInfo of a server that answers only after a login.
+// needsLogin marks the ServerInfo of a server that requires authentication.
 const needsLogin = "\nneeds_login:1"
 
 type loginError struct{}
@@ -49,7 +50,7 @@ type loginError struct{}
 func (loginError) Error() string { return "NOAUTH Authentication required." }
 func (loginError) RedisError()   {}
 
-// replyOf returns the reply of the member with this ID, if it believes in these nodes.
+// replyOf returns the reply of the member with the given ID, whose view of the cluster is nodes.
 func replyOf(id, nodes string) driver.MemberReply {
 	ownLine := id + " " + id + ":1@2 "
 	return driver.MemberReply{
@@ -59,7 +60,7 @@ func replyOf(id, nodes string) driver.MemberReply {
 	}
 }
 
-func membersBelieving(nodes string) fakeMembers {
+func membersWithView(nodes string) fakeMembers {
 	members := fakeMembers{}
 	for _, id := range []string{"a", "b", "c", "r"} {
 		members[id+":1"] = replyOf(id, nodes)
@@ -71,6 +72,9 @@ func viewOfA() ClusterView {
 	return ClusterView{Members: ParseClusterNodes(replyOf("a", healthyNodes).ClusterNodes), Now: time.Now()}
 }
 
+// A roll call asks every other member to confirm that it does not own hash slot 7, which belongs to master a. On
+// success it returns the latest clock among them. previousOwner has the format ID@address, and a "twin" is a second
+// process with the same cluster ID as a.
 func TestRollCall(t *testing.T) {
 	twin := replyOf("a", healthyNodes)
 	twin.ServerInfo = "run_id:other"
@@ -79,23 +83,23 @@ func TestRollCall(t *testing.T) {
 		change        func(fakeMembers)
 		want          error
 	}{
-		"no previous owner":          {},
-		"the owner has restarted":    {previousOwner: "a@a:1"},
-		"the owner has changed":      {previousOwner: "r@r:1"},
-		"the old address is silent":  {previousOwner: "a@old:1"},
-		"the old address is another": {previousOwner: "a@b:1"},
-		"the owner was forgotten":    {previousOwner: "x@x:1", want: errOwnerForgotten},
+		"no previous owner":                         {},
+		"the owner has restarted":                   {previousOwner: "a@a:1"},
+		"the owner has changed":                     {previousOwner: "r@r:1"},
+		"the old address is unresponsive":           {previousOwner: "a@old:1"},
+		"the old address belongs to another member": {previousOwner: "a@b:1"},
+		"the owner was forgotten":                   {previousOwner: "x@x:1", want: errOwnerForgotten},
 		"a twin is at the old address": {
 			previousOwner: "a@old:1",
 			change:        func(m fakeMembers) { m["old:1"] = twin },
 			want:          errTwin,
 		},
-		"a server at the old address wants a login": {
+		"a server at the old address requires authentication": {
 			previousOwner: "a@old:1",
 			change:        func(m fakeMembers) { m["old:1"] = m["a:1"] },
 			want:          errMayBeTwin,
 		},
-		"a replica is silent": {
+		"a replica is unresponsive": {
 			change: func(m fakeMembers) { delete(m, "r:1") },
 			want:   context.DeadlineExceeded,
 		},
@@ -107,14 +111,14 @@ func TestRollCall(t *testing.T) {
 			change: func(m fakeMembers) { m["r:1"] = m["b:1"] },
 			want:   errOtherMember,
 		},
-		"a member knows one more": {
+		"a member knows an additional server": {
 			change: func(m fakeMembers) { m["c:1"] = replyOf("c", healthyNodes+"x x:1@2 slave a 0 0 1 connected\n") },
 			want:   errKnowsStranger,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				members := membersBelieving(healthyNodes)
+				members := membersWithView(healthyNodes)
 				ahead := members["b:1"]
 				ahead.Now = ahead.Now.Add(time.Minute)
 				members["b:1"] = ahead
@@ -138,7 +142,8 @@ func TestRollCall(t *testing.T) {
 	}
 }
 
-// The server has last heard from the other masters 5 s ago by its own clock, which is enough for a timeout of 15 s.
+// By its own clock, master a heard from the other masters 5 s ago, which is recent enough for a timeout of 15 s. If
+// that clock is behind or the timeout was supplied by the user, another master must confirm that a still owns the slot.
 func TestSecondOpinion(t *testing.T) {
 	const timeout = 15 * time.Second
 	inMinority := fakeMembers{
@@ -151,11 +156,11 @@ func TestSecondOpinion(t *testing.T) {
 		members      fakeMembers
 		want         error
 	}{
-		"no doubt":                  {members: membersBelieving(replacedNodes)},
-		"given timeout, confirmed":  {givenTimeout: timeout, members: membersBelieving(healthyNodes)},
-		"given timeout, replaced":   {givenTimeout: timeout, members: membersBelieving(replacedNodes), want: nodeerror.ErrUnconfirmed},
-		"clock behind, confirmed":   {clockBehind: time.Minute, members: membersBelieving(healthyNodes)},
-		"clock behind, replaced":    {clockBehind: time.Minute, members: membersBelieving(replacedNodes), want: nodeerror.ErrUnconfirmed},
+		"no confirmation needed":    {members: membersWithView(replacedNodes)},
+		"given timeout, confirmed":  {givenTimeout: timeout, members: membersWithView(healthyNodes)},
+		"given timeout, replaced":   {givenTimeout: timeout, members: membersWithView(replacedNodes), want: nodeerror.ErrUnconfirmed},
+		"clock behind, confirmed":   {clockBehind: time.Minute, members: membersWithView(healthyNodes)},
+		"clock behind, replaced":    {clockBehind: time.Minute, members: membersWithView(replacedNodes), want: nodeerror.ErrUnconfirmed},
 		"only the first answers":    {givenTimeout: timeout, members: fakeMembers{"b:1": replyOf("b", healthyNodes)}},
 		"only the second answers":   {givenTimeout: timeout, members: fakeMembers{"c:1": replyOf("c", healthyNodes)}},
 		"confirmed from a minority": {givenTimeout: timeout, members: inMinority, want: nodeerror.ErrUnconfirmed},
@@ -188,12 +193,13 @@ func TestParseHostname(t *testing.T) {
 func TestAMasterConfirmsAnOwnerOnlyWithTheSlotAndAMajority(t *testing.T) {
 	const owner = "a a:1@2 master - 0 0 1 connected 0-9\n"
 	const failed = "b b:1@2 master,fail - 0 0 2 connected 10-19\n"
-	require.Equal(t, "its hash slot", ClusterView{Members: ParseClusterNodes(owner)}.confirmsOwner("a", 7), true)
+	require.Equal(t, "owned hash slot", ClusterView{Members: ParseClusterNodes(owner)}.confirmsOwner("a", 7), true)
 	require.Equal(t, "another hash slot", ClusterView{Members: ParseClusterNodes(owner)}.confirmsOwner("a", 10), false)
 	require.Equal(t, "half of the masters", ClusterView{Members: ParseClusterNodes(owner + failed)}.confirmsOwner("a", 7), false)
 }
 
-// The chance that 100 fair draws begin with the same master is negligible.
+// The healthy masters b and c are queried in random order, and the failed master d last. The probability that 100
+// shuffles all give the same order is negligible.
 func TestSecondOpinionsAreSpreadOverTheHealthyMasters(t *testing.T) {
 	view := viewOfA()
 	view.Members = append(ParseClusterNodes("d d:1@2 master,fail - 0 0 4 connected 30"), view.Members...)
@@ -208,17 +214,17 @@ func TestSecondOpinionsAreSpreadOverTheHealthyMasters(t *testing.T) {
 	require.Equal(t, "orders", fmt.Sprint(orders), "map[bcd:true cbd:true]")
 }
 
-// A question that is left open would end the bubble with a panic.
-func TestNoQuestionToAMemberOutlivesItsAnswer(t *testing.T) {
+// A leaked query would stay blocked, which makes synctest.Test panic.
+func TestPendingMemberQueriesAreCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		members := fakeMembers{"b:1": {}}
 		slot := driver.HashSlot{Number: 7, ClusterNodeTimeout: time.Second, Members: members}
 		_, err := RollCall{Slot: slot, View: viewOfA()}.Run(context.Background())
 		require.Equal(t, "the roll call fails", errors.Is(err, errOtherMember), true)
 
-		synctest.Wait() // The question to the silent master may still be reading the replies.
+		synctest.Wait() // The query to the unresponsive master may still be reading the replies.
 		members["b:1"] = replyOf("b", healthyNodes)
-		for range 20 { // The silent master is asked first in about half of these.
+		for range 20 { // The unresponsive master is asked first in about half of these.
 			require.Equal(t, "second opinion", viewOfA().ConfirmContact(context.Background(), slot, time.Second, time.Second), nil)
 		}
 	})

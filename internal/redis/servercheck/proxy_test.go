@@ -13,7 +13,8 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// pipeDialer has a script for each connection that it accepts: the replies to its commands, after which it is closed.
+// pipeDialer accepts one connection per script. A script lists the replies to successive commands, and the next command
+// after those closes the connection.
 type pipeDialer struct {
 	driver.Client
 	scripts [][]string
@@ -32,7 +33,7 @@ func (d *pipeDialer) DialRaw(context.Context) (net.Conn, error) {
 	return client, nil
 }
 
-// serveScript returns only when the script or the client closes the connection. So a bubble finds one that is left open.
+// serveScript returns only when the script ends or the client disconnects, so synctest detects a leaked connection.
 func serveScript(conn net.Conn, replies []string) {
 	defer conn.Close()
 	command := make([]byte, 64)
@@ -47,6 +48,8 @@ func serveScript(conn net.Conn, replies []string) {
 	_, _ = conn.Read(command)
 }
 
+// ExplainClosedConnection opens two connections, sends INFO on the second, and checks that the first still works.
+// scripts lists the replies on each connection, after which the server closes it.
 func TestAProxyIsBlamedOnlyIfINFOAloneClosesAConnection(t *testing.T) {
 	const pong, noAuth = "+PONG", "-NOAUTH Authentication required."
 	for name, c := range map[string]struct {
@@ -54,15 +57,15 @@ func TestAProxyIsBlamedOnlyIfINFOAloneClosesAConnection(t *testing.T) {
 		scripts [][]string
 		want    error
 	}{
-		"twemproxy":                    {io.EOF, [][]string{{pong, pong}, {pong}}, ErrClosesOnInfo},
-		"twemproxy with a password":    {io.EOF, [][]string{{noAuth, noAuth}, {noAuth}}, ErrClosesOnInfo},
-		"the error was another":        {syscall.ETIMEDOUT, [][]string{{pong, pong}, {pong}}, syscall.ETIMEDOUT},
-		"INFO is answered":             {io.EOF, [][]string{{pong, pong}, {pong, "$0"}}, io.EOF},
-		"INFO is slow":                 {io.EOF, [][]string{{pong, pong}, {pong, noReply}}, io.EOF},
-		"the server is down":           {io.EOF, nil, io.EOF},
-		"it stops between the dials":   {io.EOF, [][]string{{pong, pong}}, io.EOF},
-		"it stops at the time of INFO": {io.EOF, [][]string{{pong}, {pong}}, io.EOF},
-		"it has too many clients":      {io.EOF, [][]string{{pong, pong}, {"-ERR max number of clients reached"}}, io.EOF},
+		"twemproxy":                            {io.EOF, [][]string{{pong, pong}, {pong}}, ErrClosesOnInfo},
+		"twemproxy with a password":            {io.EOF, [][]string{{noAuth, noAuth}, {noAuth}}, ErrClosesOnInfo},
+		"a different error":                    {syscall.ETIMEDOUT, [][]string{{pong, pong}, {pong}}, syscall.ETIMEDOUT},
+		"INFO is answered":                     {io.EOF, [][]string{{pong, pong}, {pong, "$0"}}, io.EOF},
+		"INFO is slow":                         {io.EOF, [][]string{{pong, pong}, {pong, noReply}}, io.EOF},
+		"the server is down":                   {io.EOF, nil, io.EOF},
+		"the server stops between the dials":   {io.EOF, [][]string{{pong, pong}}, io.EOF},
+		"the server stops at the time of INFO": {io.EOF, [][]string{{pong}, {pong}}, io.EOF},
+		"the server has too many clients":      {io.EOF, [][]string{{pong, pong}, {"-ERR max number of clients reached"}}, io.EOF},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -23,7 +23,7 @@ func (c constantConn) Do(_ context.Context, _ [][]any, results []wire.Result) er
 	return c.err
 }
 
-func TestOnlyWhatAnOldServerCannotServeIsRefused(t *testing.T) {
+func TestCheckVersionRejectsOnlyUnsupportedFeatures(t *testing.T) {
 	t.Parallel()
 	syntaxError := errors.New("ERR syntax error")
 	both := protocol.Rules{Guard: true, Fencing: true}
@@ -31,8 +31,8 @@ func TestOnlyWhatAnOldServerCannotServeIsRefused(t *testing.T) {
 		version string
 		rules   protocol.Rules
 		zaddErr error
-		// says is a part of the ErrConfig, or empty if the server is fit.
-		says string
+		// wantText is a substring of the expected ErrConfig, or empty if the server is usable.
+		wantText string
 	}{
 		{"6.0.20", both, syntaxError, "Redis 6.0.20, but fencing tokens require ZADD GT"},
 		{"6.0.20", protocol.Rules{Fencing: true}, syntaxError, "WithoutFencing"},
@@ -44,20 +44,20 @@ func TestOnlyWhatAnOldServerCannotServeIsRefused(t *testing.T) {
 		{"4.0.14", protocol.Rules{}, syntaxError, ""},
 		// Another implementation reports an old version, but has the command.
 		{"4.0.0", both, nil, ""},
-		// These servers are not even asked.
+		// These versions are accepted without probing ZADD.
 		{"6.2.0", both, syntaxError, ""},
 		{"10.0.0", both, syntaxError, ""},
 		{"", both, syntaxError, ""},
 	} {
 		err := Description{version: c.version}.CheckVersion(t.Context(), constantConn{c.zaddErr}, &c.rules)
 		what := fmt.Sprintf("%q with %+v gives %v", c.version, c.rules, err)
-		require.Equal(t, what, err == nil, c.says == "")
-		require.Equal(t, what, errors.Is(err, nodeerror.ErrConfig), c.says != "")
-		require.Equal(t, what, strings.Contains(fmt.Sprint(err), c.says), true)
+		require.Equal(t, what, err == nil, c.wantText == "")
+		require.Equal(t, what, errors.Is(err, nodeerror.ErrConfig), c.wantText != "")
+		require.Equal(t, what, strings.Contains(fmt.Sprint(err), c.wantText), true)
 	}
 }
 
-func TestAnotherErrorSaysNothingAboutTheVersion(t *testing.T) {
+func TestCheckVersionReturnsUnrelatedErrorsUnchanged(t *testing.T) {
 	t.Parallel()
 	loading := errors.New("LOADING the dataset")
 	err := Description{version: "4.0.0"}.CheckVersion(t.Context(), constantConn{loading}, &protocol.Rules{Fencing: true})

@@ -1,4 +1,4 @@
-// Package addresstest makes addresses with typing mistakes, for the tests that no password is ever shown.
+// Package addresstest generates addresses with typos, for tests that check that passwords never appear in output.
 package addresstest
 
 import (
@@ -7,11 +7,12 @@ import (
 	"strings"
 )
 
-// Mark is in every piece of every password.
+// Mark occurs in every fragment of every generated password, so a test can detect a partial leak by searching for it.
 const Mark = "zq9"
 
-// forms has every form of address, with each place for a password, and with each part that may be shown before it.
-var forms = strings.Fields(`
+// templates covers every address format, every position of a password, and every printable option that may precede the
+// password.
+var templates = strings.Fields(`
 	redis://u:SECRET@HOST/0
 	rediss://:SECRET@HOST?sslHost=n&namespace=shop:
 	valkey://SECRET@HOST
@@ -37,31 +38,32 @@ var forms = strings.Fields(`
 	redis+cluster://HOST?addr=HOST&password=SECRET`)
 
 var (
-	// token matches a placeholder, a word, or one character of a form.
+	// token matches a placeholder, a word or a single character of a template.
 	token = regexp.MustCompile(`\w+|.`)
-	// slips are what a separator may be replaced by.
-	slips     = []string{"", " ", "?", "&", "&amp;", ",", ", ", ";", ":", "/", "#", "=", "@", "\r\n", `"`, `\`, "%26"}
+	// typos are the strings that may replace or follow a separator.
+	typos     = []string{"", " ", "?", "&", "&amp;", ",", ", ", ";", ":", "/", "#", "=", "@", "\r\n", `"`, `\`, "%26"}
 	passwords = []string{Mark + "Tr0ub", Mark + "%2F" + Mark, Mark + "," + Mark, Mark + "+" + Mark + "==", Mark + " " + Mark}
 )
 
-// Damaged returns an address with a password and one typing mistake. Its servers are host, or the path socket.
+// Damaged returns a random address that contains a password and one typo. The address refers to the given host or Unix
+// socket path.
 func Damaged(random *rand.Rand, host, socket string) string {
-	form := pick(random, forms)
-	tokens := token.FindAllString(form, -1)
+	template := pick(random, templates)
+	tokens := token.FindAllString(template, -1)
 	for isDamaged := false; !isDamaged; {
 		at := random.IntN(len(tokens))
 		switch text := tokens[at]; {
 		case text == "SECRET", text == "HOST", text == "SOCKET":
 			continue
-		case text == "@" && strings.Contains(form, "//SECRET@"):
-			continue // Without its "@" a lone password cannot be told from a host.
+		case text == "@" && strings.Contains(template, "//SECRET@"):
+			continue // Without its "@" a lone password cannot be distinguished from a host.
 		case len(text) > 1:
-			lost := random.IntN(len(text))
-			tokens[at] = text[:lost] + text[lost+1:]
+			dropped := random.IntN(len(text))
+			tokens[at] = text[:dropped] + text[dropped+1:]
 		case random.IntN(4) == 0:
-			tokens[at] += pick(random, slips)
+			tokens[at] += pick(random, typos)
 		default:
-			tokens[at] = pick(random, slips)
+			tokens[at] = pick(random, typos)
 		}
 		isDamaged = true
 	}

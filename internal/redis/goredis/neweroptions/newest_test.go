@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A name that go-redis does not have is skipped in silence, so only this test notices a misspelt or renamed one.
+// Unknown field names are skipped silently, so only this test detects a misspelt or renamed option.
 func TestEachOptionIsReached(t *testing.T) {
 	options := &redis.Options{
 		Addr:                                   "server:1",

@@ -17,7 +17,7 @@ import (
 	_ "github.com/quorumlock/redlock/internal/test/nodns"
 )
 
-// Another address would switch the rules for Sentinel off, and nothing else would show it.
+// If go-redis changed this address, the safety rules for Sentinel would be disabled silently.
 func TestGoRedisMarksClientsOfSentinelByFailoverAddr(t *testing.T) {
 	options := &redis.UniversalOptions{MasterName: "m", Addrs: []string{"127.0.0.1:1"}}
 	for _, client := range []redis.UniversalClient{redis.NewFailoverClient(options.Failover()), redis.NewUniversalClient(options)} {
@@ -56,7 +56,9 @@ func TestHooksAreFoundInTheirOrder(t *testing.T) {
 	}
 }
 
-func TestDialSkipsHooksOnlyWhileTheDialerFindsTheWay(t *testing.T) {
+// Despite WithoutHooks, the first dial and the dial after a failure (the third dial fails) run the hooks. The hook
+// appends "hooked" to the address.
+func TestDialSkipsHooksOnlyWhileThePlainDialerWorks(t *testing.T) {
 	var dialed []string
 	dial := func(_ context.Context, _, addr string) (net.Conn, error) {
 		dialed = append(dialed, addr)
@@ -104,7 +106,7 @@ func TestDialerRunsHooksAndAddsDeadlines(t *testing.T) {
 			t.Fatalf("dialed %q: %v", dialedAddr, err)
 		}
 		defer conn.Close()
-		wantErr := func(step string, got, want error) {
+		requireErrorIs := func(step string, got, want error) {
 			t.Helper()
 			if !errors.Is(got, want) {
 				t.Fatalf("%s: got %v, want %v", step, got, want)
@@ -112,19 +114,19 @@ func TestDialerRunsHooksAndAddsDeadlines(t *testing.T) {
 		}
 
 		buffer := make([]byte, 1)
-		wantErr("setting a deadline", conn.SetReadDeadline(time.Now().Add(time.Second)), nil)
+		requireErrorIs("setting a deadline", conn.SetReadDeadline(time.Now().Add(time.Second)), nil)
 		_, err = conn.Read(buffer)
-		wantErr("a read from a silent server", err, os.ErrDeadlineExceeded)
+		requireErrorIs("a read from an unresponsive server", err, os.ErrDeadlineExceeded)
 
-		// A subscription reads on after a time-out.
+		// A subscription continues to read after a timeout.
 		go io.WriteString(server, "x")
-		wantErr("removing the deadline", conn.SetReadDeadline(time.Time{}), nil)
+		requireErrorIs("removing the deadline", conn.SetReadDeadline(time.Time{}), nil)
 		_, err = conn.Read(buffer)
-		wantErr("a later read", err, nil)
+		requireErrorIs("a later read", err, nil)
 
-		wantErr("setting a deadline", conn.SetWriteDeadline(time.Now().Add(time.Second)), nil)
+		requireErrorIs("setting a deadline", conn.SetWriteDeadline(time.Now().Add(time.Second)), nil)
 		_, err = conn.Write(buffer)
-		wantErr("a write that the tunnel does not take", err, os.ErrDeadlineExceeded)
+		requireErrorIs("a write that the tunnel does not accept", err, os.ErrDeadlineExceeded)
 
 		driver.ResetOnClose(conn)
 		if !tunnel.isReset {
@@ -133,6 +135,6 @@ func TestDialerRunsHooksAndAddsDeadlines(t *testing.T) {
 
 		_ = server.Close()
 		synctest.Wait()
-		wantErr("a deadline after the server has closed", conn.SetWriteDeadline(time.Time{}), io.EOF)
+		requireErrorIs("a deadline after the server has closed", conn.SetWriteDeadline(time.Time{}), io.EOF)
 	})
 }

@@ -15,9 +15,11 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
+// If a dial hangs for the request's whole 1 s wait, the Sentinel may be unresponsive, so a second dial starts in the
+// background. wantRequests says which dial served each request and when. wantDials lists the outcome of each dial.
 func TestOnlyASlowDialBehindSentinelStartsAnother(t *testing.T) {
-	hangs := scriptedDial{takes: forEver, err: errHostDown, ignoresContext: true}
-	playDialCases(t, userclient.FailoverAddr, nil, map[string]dialCase{
+	hangs := scriptedDial{takes: forever, err: errHostDown, ignoresContext: true}
+	runDialCases(t, userclient.FailoverAddr, nil, map[string]dialCase{
 		"a quick connection": {
 			dials: []scriptedDial{{}}, requestsAt: milliseconds(0),
 			wantRequests: "dial 1 at 0s", wantDials: "connects at 0s",
@@ -30,7 +32,7 @@ func TestOnlyASlowDialBehindSentinelStartsAnother(t *testing.T) {
 			dials: []scriptedDial{hangs, {takes: time.Second}}, requestsAt: milliseconds(0, 3000),
 			wantRequests: "error at 1s, dial 2 at 3s", wantDials: "fails at 1h0m0s, connects at 2s",
 		},
-		"no request comes for it": {
+		"no request uses the second dial": {
 			dials: []scriptedDial{hangs, {takes: time.Second}}, requestsAt: milliseconds(0),
 			wantRequests: "error at 1s", wantDials: "fails at 1h0m0s, connects at 2s",
 		},
@@ -39,7 +41,7 @@ func TestOnlyASlowDialBehindSentinelStartsAnother(t *testing.T) {
 			wantRequests: "error at 1s, dial 3 at 3s", wantDials: "fails at 1h0m0s, fails at 2s, connects at 3s",
 		},
 	})
-	playDialCases(t, userclient.FailoverAddr, new(tls.Config), map[string]dialCase{
+	runDialCases(t, userclient.FailoverAddr, new(tls.Config), map[string]dialCase{
 		"with TLS no server is reached": {
 			dials: []scriptedDial{hangs, {takes: time.Second}}, requestsAt: milliseconds(0, 3000),
 			wantRequests: "error at 1s, dial 2 at 3s", wantDials: "fails at 1h0m0s, connects at 2s",
@@ -47,8 +49,9 @@ func TestOnlyASlowDialBehindSentinelStartsAnother(t *testing.T) {
 	})
 }
 
+// wantDials lists the outcome of each dial. The dial timeout is 10 s, and the read timeout is 3 s.
 func TestDialPastASilentSentinelTriesTwice(t *testing.T) {
-	hangs := scriptedDial{takes: forEver}
+	hangs := scriptedDial{takes: forever}
 	timesOut := scriptedDial{takes: time.Second, err: context.DeadlineExceeded, ignoresContext: true}
 	for name, c := range map[string]struct {
 		dials             []scriptedDial
@@ -56,22 +59,22 @@ func TestDialPastASilentSentinelTriesTwice(t *testing.T) {
 		needsOlderGoRedis bool
 		wantDials         string
 	}{
-		"the Sentinel answers": {dials: []scriptedDial{{}}, limit: forEver, wantDials: "connects at 0s"},
-		"the master is down":   {dials: []scriptedDial{{err: errHostDown}}, limit: forEver, wantDials: "fails at 0s"},
-		"the first try connects after its time": {
-			dials: []scriptedDial{{takes: 11 * time.Second, ignoresContext: true}}, limit: forEver, wantDials: "connects at 11s",
+		"the Sentinel answers": {dials: []scriptedDial{{}}, limit: forever, wantDials: "connects at 0s"},
+		"the master is down":   {dials: []scriptedDial{{err: errHostDown}}, limit: forever, wantDials: "fails at 0s"},
+		"the first attempt connects after its timeout": {
+			dials: []scriptedDial{{takes: 11 * time.Second, ignoresContext: true}}, limit: forever, wantDials: "connects at 11s",
 		},
-		"the second try also has a read time-out": {
-			dials: []scriptedDial{hangs, hangs}, limit: forEver, wantDials: "fails at 10s, fails at 23s",
+		"the second attempt also has a read timeout": {
+			dials: []scriptedDial{hangs, hangs}, limit: forever, wantDials: "fails at 10s, fails at 23s",
 		},
-		"the caller's time runs out":        {dials: []scriptedDial{hangs}, limit: time.Second, wantDials: "fails at 1s"},
-		"it runs out with the dial's error": {dials: []scriptedDial{timesOut}, limit: time.Second / 2, wantDials: "fails at 1s"},
-		"the Sentinel's host has vanished": {
-			dials: []scriptedDial{timesOut, hangs, {}}, limit: forEver, needsOlderGoRedis: true,
+		"the caller's deadline expires":              {dials: []scriptedDial{hangs}, limit: time.Second, wantDials: "fails at 1s"},
+		"the deadline expires before the dial fails": {dials: []scriptedDial{timesOut}, limit: time.Second / 2, wantDials: "fails at 1s"},
+		"the Sentinel's host is unreachable": {
+			dials: []scriptedDial{timesOut, hangs, {}}, limit: forever, needsOlderGoRedis: true,
 			wantDials: "fails at 1s, fails at 1s, connects at 1s",
 		},
 		"the dial that drops the Sentinel connects": {
-			dials: []scriptedDial{timesOut, {ignoresContext: true}, {}}, limit: forEver, needsOlderGoRedis: true,
+			dials: []scriptedDial{timesOut, {ignoresContext: true}, {}}, limit: forever, needsOlderGoRedis: true,
 			wantDials: "fails at 1s, connects at 1s, connects at 1s",
 		},
 	} {
@@ -84,8 +87,8 @@ func TestDialPastASilentSentinelTriesTwice(t *testing.T) {
 				d := newDialer(t.Context(), script.options(userclient.FailoverAddr), requestWait/2)
 				ctx, cancel := context.WithTimeout(t.Context(), c.limit)
 				defer cancel()
-				script.describeDial(d.dialPastSilentSentinel(ctx, "tcp", userclient.FailoverAddr))
-				script.wantOutcomes(t, c.wantDials)
+				script.closeAndDescribe(d.dialPastSilentSentinel(ctx, "tcp", userclient.FailoverAddr))
+				script.requireOutcomes(t, c.wantDials)
 			})
 		})
 	}
@@ -102,7 +105,7 @@ func TestWrapperDialsPastASentinelOnlyIfItFollowsOne(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				script := newDialScript(scriptedDial{})
 				wrapper := &unexportedWrapper{redis.NewClient(script.options(c.firstAddr))}
-				borrowed := adapt(t, wrapper, time.Second).(*borrowedClient)
+				borrowed := newAdapter(t, wrapper, time.Second).(*borrowedClient)
 				_ = wrapper.Close()
 				if c.currentAddr == "" {
 					wrapper.UniversalClient = redis.NewClusterClient(&redis.ClusterOptions{Dialer: script.dial})
@@ -111,18 +114,20 @@ func TestWrapperDialsPastASentinelOnlyIfItFollowsOne(t *testing.T) {
 				}
 				wrapper.AddHook(pipelineHook(func(context.Context, []redis.Cmder, redis.ProcessPipelineHook) error { return nil }))
 				<-borrowed.backgroundConnect.start()
-				script.wantOutcomes(t, c.wantDials)
+				script.requireOutcomes(t, c.wantDials)
 			})
 		})
 	}
 }
 
+// After a connection to server "a", DialAnotherServer makes a speculative dial (a hedge) that reaches server "b". A
+// slow hedge continues in the background, and a later call reports its connection.
 func TestHedgeGivesUpOrKeepsItsDial(t *testing.T) {
 	for name, c := range map[string]struct {
 		hedge scriptedDial
-		// wantLater is whether a connection waits three seconds after the hedge.
-		wantAtOnce, wantLater bool
-		wantDials             string
+		// wantImmediately and wantLater are the results of the first hedge and of another call 3 s later.
+		wantImmediately, wantLater bool
+		wantDials                  string
 	}{
 		"quick":   {scriptedDial{server: "b"}, true, true, "connects at 0s, connects at 0s"},
 		"slow":    {scriptedDial{server: "b", takes: 2 * time.Second}, false, true, "connects at 0s, connects at 2s"},
@@ -133,39 +138,41 @@ func TestHedgeGivesUpOrKeepsItsDial(t *testing.T) {
 				script := newDialScript(scriptedDial{server: "a"}, c.hedge)
 				options := script.options("127.0.0.1:1")
 				options.TLSConfig = new(tls.Config)
-				client := adapt(t, redis.NewClient(options), requestWait/2).(*ownConnectionsClient)
+				client := newAdapter(t, redis.NewClient(options), requestWait/2).(*ownConnectionsClient)
 				require.Equal(t, "before any server is known", client.DialAnotherServer(), false)
-				script.describeDial(client.dialer.dialForRequest("tcp", "127.0.0.1:1"))
-				require.Equal(t, "at once", client.DialAnotherServer(), c.wantAtOnce)
+				script.closeAndDescribe(client.dialer.dialForRequest("tcp", "127.0.0.1:1"))
+				require.Equal(t, "immediately", client.DialAnotherServer(), c.wantImmediately)
 				time.Sleep(3*time.Second - time.Since(script.began))
 				require.Equal(t, "later", client.DialAnotherServer(), c.wantLater)
-				script.wantOutcomes(t, c.wantDials)
+				script.requireOutcomes(t, c.wantDials)
 			})
 		})
 	}
 }
 
-// The lock that is about to expire may depend on a successor at the same address, whose handshake is slow too.
+// The handshake permitted by AllowRepeatedHandshake continues after its request times out. A lock that is about to
+// expire may depend on a new master at the same address, whose handshake is also slow.
 func TestOneRepeatedHandshakeOutlastsItsRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		frozen := scriptedDial{server: "a", takes: forEver}
+		frozen := scriptedDial{server: "a", takes: forever}
 		script := newDialScript(frozen, scriptedDial{server: "a", takes: 3 * time.Second}, frozen)
 		options := script.options("127.0.0.1:1")
 		options.TLSConfig = new(tls.Config)
-		client := adapt(t, redis.NewClient(options), requestWait/2).(*ownConnectionsClient)
-		request := func() string { return script.describeDial(client.dialer.dialForRequest("tcp", "127.0.0.1:1")) }
+		client := newAdapter(t, redis.NewClient(options), requestWait/2).(*ownConnectionsClient)
+		request := func() string { return script.closeAndDescribe(client.dialer.dialForRequest("tcp", "127.0.0.1:1")) }
 		request()
 		client.AllowRepeatedHandshake()
 		request()
 		request()
 		time.Sleep(2 * time.Second)
 		require.Equal(t, "the last request", request(), "dial 2 at 5s")
-		script.wantOutcomes(t, "fails at 4s, connects at 4s, fails at 2s")
+		script.requireOutcomes(t, "fails at 4s, connects at 4s, fails at 2s")
 	})
 }
 
-// The Dialer of a cluster reports its failure as a connection that cannot be used.
-func TestHedgeNeitherTakesAFailureForAConnectionNorRepeatsAHandshake(t *testing.T) {
+// A cluster's Dialer reports a failure as an unusable connection, which a speculative dial (a hedge) must not count as
+// a success. The last dial is cancelled because a handshake with "b" is still pending.
+func TestHedgeIgnoresFailedDialsAndRepeatsNoHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := scriptedDial{server: "b", takes: 4 * time.Second, err: errHostDown}
 		script := newDialScript(scriptedDial{server: "a"}, scriptedDial{err: errHostDown}, slow, scriptedDial{server: "c", err: errHostDown}, slow)
@@ -173,10 +180,10 @@ func TestHedgeNeitherTakesAFailureForAConnectionNorRepeatsAHandshake(t *testing.
 		options.TLSConfig = new(tls.Config)
 		options.Dialer = driver.WithoutDialErrors(options.Dialer)
 		d := newDialer(t.Context(), options, requestWait/2)
-		script.describeDial(d.dialForRequest("tcp", "127.0.0.1:1"))
+		script.closeAndDescribe(d.dialForRequest("tcp", "127.0.0.1:1"))
 		for range 4 {
-			require.Equal(t, "a connection waits", d.dialAnotherServer("tcp", "127.0.0.1:1"), false)
+			require.Equal(t, "a connection is ready", d.dialAnotherServer("tcp", "127.0.0.1:1"), false)
 		}
-		script.wantOutcomes(t, "connects at 0s, fails at 0s, fails at 4s, fails at 1s, fails at 1s")
+		script.requireOutcomes(t, "connects at 0s, fails at 0s, fails at 4s, fails at 1s, fails at 1s")
 	})
 }

@@ -1,0 +1,114 @@
+package goredis
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
+)
+
+const lenderDelay = 5 * time.Second
+
+// newSlowBorrowedClient returns an adapter that borrows connections from the application's client, the lender. Every
+// pipeline takes lenderDelay, regardless of its deadline.
+func newSlowBorrowedClient(t *testing.T, lender redis.UniversalClient) *borrowedClient {
+	lender.AddHook(pipelineHook(func(context.Context, []redis.Cmder, redis.ProcessPipelineHook) error {
+		time.Sleep(lenderDelay)
+		return nil
+	}))
+	return newAdapter(t, unexportedWrapper{lender}, time.Second).(*borrowedClient)
+}
+
+// measureEcho sends ECHO with a passive deadline, and returns how long the call blocked.
+func measureEcho(ctx context.Context, client driver.Client, limit time.Duration) time.Duration {
+	began := time.Now()
+	_ = client.Connect().Do(driver.WithPassiveDeadline(ctx, began.Add(limit)), [][]any{{"echo", "a"}}, make([]wire.Result, 1))
+	return time.Since(began)
+}
+
+// The application's client ignores deadlines. A driver.Patient pipeline still returns on time, because it is left
+// running in the background. Only one pipeline at a time can be abandoned like this.
+func TestOnlyOnePatientPipelineIsAbandoned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := newSlowBorrowedClient(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseDial}))
+		patient := driver.Patient(t.Context())
+		require.Equal(t, "an ordinary pipeline", measureEcho(t.Context(), client, time.Second), lenderDelay)
+		require.Equal(t, "a patient pipeline", measureEcho(patient, client, time.Second), time.Second)
+		client.DropIdle()
+		require.Equal(t, "a second one while the first is running", measureEcho(patient, client, time.Second), lenderDelay)
+
+		idleRunner := client.runner.Load()
+		client.DropIdle()
+		idleRunner.awaitEnd()
+		require.Equal(t, "a patient pipeline after DropIdle", measureEcho(patient, client, time.Second), time.Second)
+		time.Sleep(2 * lenderDelay)
+	})
+}
+
+// go-redis may panic if a pipeline is just beginning when the application closes its Ring.
+func TestCloseWaitsOnlyForThePipelinesOfARing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		measureClose := func(client driver.Client) time.Duration {
+			began := time.Now()
+			client.Close()
+			return time.Since(began)
+		}
+		plain := newSlowBorrowedClient(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseDial}))
+		go measureEcho(driver.Patient(t.Context()), plain, time.Minute)
+		synctest.Wait()
+		require.Equal(t, "a Client", measureClose(plain), 0)
+
+		ring := newSlowBorrowedClient(t, redis.NewRing(&redis.RingOptions{}))
+		go measureEcho(driver.Patient(t.Context()), ring, time.Minute)
+		synctest.Wait()
+		require.Equal(t, "a Ring with a request", measureClose(ring), lenderDelay)
+
+		ring = newSlowBorrowedClient(t, redis.NewRing(&redis.RingOptions{}))
+		ring.backgroundConnect.start()
+		synctest.Wait()
+		require.Equal(t, "a Ring that connects in the background", measureClose(ring), lenderDelay)
+	})
+}
+
+func TestBorrowedClientConnectsInTheBackgroundOnlyAfterATimeout(t *testing.T) {
+	for name, c := range map[string]struct {
+		takes         time.Duration
+		err           error
+		wantPipelines int32
+	}{
+		"a quick failure":           {time.Millisecond, errHostDown, 1},
+		"a slow success":            {2 * time.Second, nil, 1},
+		"a failure at the deadline": {time.Second, errHostDown, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var pipelines atomic.Int32
+			lender := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseDial})
+			lender.AddHook(pipelineHook(func(context.Context, []redis.Cmder, redis.ProcessPipelineHook) error {
+				pipelines.Add(1)
+				time.Sleep(c.takes)
+				return c.err
+			}))
+			measureEcho(t.Context(), newAdapter(t, unexportedWrapper{lender}, time.Second), time.Second)
+			time.Sleep(time.Minute)
+			require.Equal(t, "pipelines after "+name, pipelines.Load(), c.wantPipelines)
+		})
+	}
+}
+
+// The runner lives as long as its node, so any data retained per pipeline would accumulate.
+func TestRunnerKeepsNothingOfEarlierPipelines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := newSlowBorrowedClient(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseDial}))
+		measureEcho(driver.Patient(t.Context()), client, time.Minute)
+		r := client.runner.Load()
+		require.Equal(t, "elements", len(r.commands)+len(r.results)+len(r.buffer), 0)
+		require.Equal(t, "the last command", r.buffer[:1][0], nil)
+	})
+}
