@@ -14,11 +14,11 @@ func TestAdviceCanBePastedIntoAShell(t *testing.T) {
 	require.Equal(t, "escapes", Namespace("a\t~ \\\u200bb").Flag(), ` --namespace=$'a\011~ \134\342\200\213b'`)
 }
 
-func TestKeysThatOnlyResembleThoseOfSlots(t *testing.T) {
+func TestParseSlotRejectsSimilarKeys(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"{s}:permit:", "{s}:permit1", "{s}:permit:x1", "{s}:permits:1", "s:permit:1", "{s}:1"} {
 		family, _, isSlot := ParseSlot(key)
 		require.Equal(t, key+" is a slot", isSlot, false)
-		require.Equal(t, "its family", family, key)
+		require.Equal(t, "family", family, key)
 	}
 }

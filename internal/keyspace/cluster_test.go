@@ -26,7 +26,8 @@ func TestVotersAndGroupsNeverChange(t *testing.T) {
 	}
 }
 
-// Tools split the hash slots by rounding, or give the remainder to the first masters.
+// The voters must be on different masters for both ways in which cluster tools distribute hash slots evenly: by
+// rounding, or by giving the remainder to the first masters.
 func TestVotersAreOnDifferentMasters(t *testing.T) {
 	splits := map[string]func(slot, masters int) int{
 		"rounded": func(slot, masters int) int {
@@ -60,20 +61,21 @@ func TestVotersAreOnDifferentMasters(t *testing.T) {
 	}
 }
 
-// Whichever names and prefixes lead to one key, they are in one group.
+// All combinations of prefix and name that produce the same key must map to the same group, and a semaphore must be in
+// the same group as its permits.
 func TestOneKeyIsInOneGroup(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	pieces := []string{"a", "b", "{", "}", ":", ":{a}", "{a}", ":permit", ":permit:0"}
-	text := func(longest int) (s string) {
-		for range random.IntN(longest + 1) {
+	randomText := func(maxPieces int) (s string) {
+		for range random.IntN(maxPieces + 1) {
 			s += pieces[random.IntN(len(pieces))]
 		}
 		return s
 	}
 	const groups = 97
 	for range 50_000 {
-		space := keyspace.Space{Prefix: text(2)}
-		name := text(4)
+		space := keyspace.Space{Prefix: randomText(2)}
+		name := randomText(4)
 		group := space.GroupOf(name, groups)
 		if unprefixed := (keyspace.Space{}).GroupOf(space.Key(name), groups); unprefixed != group {
 			t.Fatalf("%+v: %q is in group %d, and its key in group %d", space, name, group, unprefixed)

@@ -7,7 +7,9 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-func TestKeysOfSlots(t *testing.T) {
+// A family is the common prefix of a semaphore's permit keys. An empty family in the table means that the name is
+// rejected.
+func TestSemaphoreKeys(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ prefix, name, family string }{
 		{"", "s", "s:{s}:permit"},
@@ -32,7 +34,7 @@ func TestKeysOfSlots(t *testing.T) {
 func TestNamesAreStable(t *testing.T) {
 	t.Parallel()
 	space := Space{Prefix: "a*[b]:"}
-	for got, wanted := range map[string]string{
+	for got, want := range map[string]string{
 		space.Key("n"):                "a*[b]:n",
 		space.Name("a*[b]:n"):         "n",
 		space.Pattern(`?\`):           `a\*\[b\]:\?\\*`,
@@ -44,7 +46,7 @@ func TestNamesAreStable(t *testing.T) {
 		Vacancies("{s}:permit"):       "redlock:queue:{s}:permit:free",
 		CounterMember("{s}:permit:7"): CounterMember("{s}:permit"),
 	} {
-		require.Equal(t, "name", got, wanted)
+		require.Equal(t, "name", got, want)
 	}
 	for _, name := range []string{"epoch", "identity", "ttls", "tokens", "evictions", "witness", "queue:x", "readers:x"} {
 		require.Equal(t, name+" is reserved", Space{Prefix: "redlock:"}.IsReserved(name), true)
@@ -56,7 +58,7 @@ func TestNamespace(t *testing.T) {
 	t.Parallel()
 	space := Space{Namespace: "a*:", Prefix: "p:"}
 	family, _ := space.SemaphoreFamily("s")
-	for got, wanted := range map[string]string{
+	for got, want := range map[string]string{
 		space.Key("n"):                 "a*:p:n",
 		space.Name("a*:p:n"):           "n",
 		family:                         "a*:p:s:{s}:permit",
@@ -67,18 +69,19 @@ func TestNamespace(t *testing.T) {
 		Namespace("shop:").Flag():      " --namespace=shop:",
 		Namespace("Bob's $1").Flag():   ` --namespace='Bob'\''s $1'`,
 	} {
-		require.Equal(t, "name", got, wanted)
+		require.Equal(t, "name", got, want)
 	}
 	require.Equal(t, "own epoch is reserved", Space{Namespace: "shop:"}.IsReserved(Epoch), true)
 	require.Equal(t, "default epoch is reserved", Space{Namespace: "redlock:"}.IsReserved("epoch"), true)
 }
 
-// With --verbatim, the command would keep the padding of REDLOCK_NAMESPACE too.
+// The suggested flag omits --verbatim, which would also make the command keep any whitespace or quotes around
+// REDLOCK_NAMESPACE.
 func TestFlagOfAPaddedPrefix(t *testing.T) {
 	require.Equal(t, "flag", PrefixFlag("job: "), ` --prefix='job: '`)
 }
 
-// Advice to run the command must work for a program whose namespace has padding.
+// A suggested command line must also work for an application whose namespace is surrounded by whitespace or quotes.
 func TestFlagOfAPaddedNamespace(t *testing.T) {
 	for namespace, want := range map[Namespace]string{
 		"my shop:":  ` --namespace='my shop:'`,

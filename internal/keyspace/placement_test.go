@@ -11,7 +11,7 @@ func TestPlacementKeepsKeysTogether(t *testing.T) {
 		{"{x}a", "b{x}", true},
 		{"{x}a", "x", true},
 		{"{x}{y}", "{y}{x}", false},
-		{"{}{x}a", "{}{x}b", false}, // Only the first braces count, and empty ones are no tag.
+		{"{}{x}a", "{}{x}b", false}, // Only the first braces count, and empty braces are not a hash tag.
 	} {
 		if got := ByHashTag.KeepsTogether(c.a, c.b); got != c.byHashTag {
 			t.Errorf("by hash tag, %q and %q are together: %t", c.a, c.b, got)

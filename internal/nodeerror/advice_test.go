@@ -17,8 +17,8 @@ func TestAdviceAboutURLsAlsoNamesTheGoSetting(t *testing.T) {
 		usesTLS bool
 		setting string
 	}{
-		{said("ERR Unknown Redis command called from script"), false, "WithWitnessGuard"},
-		{said("ERR DB index is out of range"), false, "client options"},
+		{serverError("ERR Unknown Redis command called from script"), false, "WithWitnessGuard"},
+		{serverError("ERR DB index is out of range"), false, "client options"},
 		{io.EOF, false, "TLSConfig"},
 		{ErrTimeout, true, "TLSConfig"},
 		{tls.RecordHeaderError{}, true, "TLSConfig"},
@@ -38,7 +38,7 @@ func TestUndeclaredKeysAreAConfigurationErrorOnlyOnDragonfly(t *testing.T) {
 		"ERR script tried accessing undeclared key, key: a":                                                                   true,
 		"ERR Unable to execute command 'exists' in script because undeclared keys were accessed during rehashing of the slot": false,
 	} {
-		explained, _ := Explain(said(text))
+		explained, _ := Explain(serverError(text))
 		if errors.Is(explained, ErrConfig) != isDragonfly {
 			t.Errorf("%q: want ErrConfig to match: %t", explained, isDragonfly)
 		}

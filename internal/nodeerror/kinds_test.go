@@ -18,7 +18,9 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-func alert(text string) error { return &net.OpError{Op: "remote error", Err: errors.New(text)} }
+func remoteTLSAlert(text string) error {
+	return &net.OpError{Op: "remote error", Err: errors.New(text)}
+}
 
 // kindsOf returns the names of all kinds that an error belongs to.
 func kindsOf(err error) string {
@@ -45,27 +47,29 @@ func kindsOf(err error) string {
 	return strings.Join(names, " ")
 }
 
+// Each map key lists all the classifications that must apply to its errors. "key" stands for MayConcernOneKey, and
+// "unexecuted" for IsRefusalBeforeScript.
 func TestKindsOfErrors(t *testing.T) {
 	t.Parallel()
 	for kinds, errs := range map[string][]error{
-		"":                          {ErrClosed, said("OOM command not allowed")},
-		"busy":                      {said("BUSY Redis is busy")},
+		"":                          {ErrClosed, serverError("OOM command not allowed")},
+		"busy":                      {serverError("BUSY Redis is busy")},
 		"broken":                    {errors.New("redis: connection is in a bad state")},
 		"closed broken unreachable": {io.EOF, syscall.ECONNRESET, syscall.EPIPE},
 		"broken unreachable": {
-			syscall.EHOSTUNREACH, alert("tls: internal error"), &net.OpError{Op: "dial", Err: errors.New("no certificate")},
+			syscall.EHOSTUNREACH, remoteTLSAlert("tls: internal error"), &net.OpError{Op: "dial", Err: errors.New("no certificate")},
 		},
 		"timeout":                    {context.Canceled, context.DeadlineExceeded, fmt.Errorf("dial: %w", context.Canceled)},
 		"timeout unreachable":        {ErrTimeout, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}},
 		"timeout broken unreachable": {syscall.ETIMEDOUT},
-		"session":                    {ErrSlotMoving, said("LOADING")},
-		"permanent":                  {ErrDuplicate, ErrClientClosed, said("NOPERM no permissions to run the 'select' command in script: 1")},
+		"session":                    {ErrSlotMoving, serverError("LOADING")},
+		"permanent":                  {ErrDuplicate, ErrClientClosed, serverError("NOPERM no permissions to run the 'select' command in script: 1")},
 		"permanent session": {
 			ErrReplica, x509.HostnameError{Certificate: &x509.Certificate{}}, &tls.CertificateVerificationError{Err: io.ErrNoProgress},
-			alert("tls: certificate required"), alert("tls: error decrypting message"),
+			remoteTLSAlert("tls: certificate required"), remoteTLSAlert("tls: error decrypting message"),
 		},
-		"permanent key":            {said("WRONGTYPE Operation on 'select'"), said("NOPERM No permissions to access a key script: 01")},
-		"permanent key unexecuted": {said("NOPERM No permissions to access a key"), said("CROSSSLOT Keys"), said("MOVED 7 127.0.0.1:1")},
+		"permanent key":            {serverError("WRONGTYPE Operation on 'select'"), serverError("NOPERM No permissions to access a key script: 01")},
+		"permanent key unexecuted": {serverError("NOPERM No permissions to access a key"), serverError("CROSSSLOT Keys"), serverError("MOVED 7 127.0.0.1:1")},
 	} {
 		for _, err := range errs {
 			require.Equal(t, err.Error(), kindsOf(err), kinds)
@@ -73,8 +77,8 @@ func TestKindsOfErrors(t *testing.T) {
 	}
 }
 
-// Otherwise a caller would think that its own context has ended.
-func TestNoExplanationIsAContextError(t *testing.T) {
+// A context error would make the caller think that its own context was cancelled or timed out.
+func TestExplainNeverReturnsAContextError(t *testing.T) {
 	t.Parallel()
 	for _, err := range []error{context.Canceled, context.DeadlineExceeded} {
 		explained, _ := Explain(err)
@@ -89,7 +93,7 @@ func TestAdviceAtTheFirstContact(t *testing.T) {
 	for _, c := range []struct {
 		err     error
 		usesTLS bool
-		// advice is a part of what is added in parentheses, or empty if nothing is.
+		// advice is a substring of the text appended to the error. It is empty if nothing may be appended.
 		advice string
 	}{
 		{io.EOF, false, "if so, use rediss://"},
@@ -109,9 +113,9 @@ func TestAdviceAtTheFirstContact(t *testing.T) {
 	}
 }
 
-func TestBestEffortIsOfferedOnlyForRightsThatItDoesNotNeed(t *testing.T) {
+func TestBestEffortIsSuggestedOnlyIfItAvoidsTheMissingPermission(t *testing.T) {
 	t.Parallel()
-	for text, isOffered := range map[said]bool{
+	for text, isOffered := range map[serverError]bool{
 		"NOPERM no permissions to run the 'info' command":    true,
 		"NOPERM no permissions to run the 'evalsha' command": false,
 		"NOPERM no permissions to run the 'select' command":  false,
@@ -126,9 +130,9 @@ func TestALayoutMismatchNamesWhatDiffersAndHowToChangeIt(t *testing.T) {
 	t.Parallel()
 	recorded := protocol.Layout{N: 3, Groups: 2}
 	for _, c := range []struct {
-		listed  protocol.Layout
-		hashTag string
-		says    string
+		listed   protocol.Layout
+		hashTag  string
+		wantText string
 	}{
 		{protocol.Layout{N: 3, Groups: 4}, "", "groups=2, but this client uses groups=4: configure all clients with the same number of groups; to change the number"},
 		{protocol.Layout{N: 3, Groups: 2, Group: 1}, "", "to group 0, but this client assigns it to group 1: configure all clients with the same node order; to change the order"},
@@ -136,13 +140,13 @@ func TestALayoutMismatchNamesWhatDiffersAndHowToChangeIt(t *testing.T) {
 		{protocol.Layout{N: 5, Groups: 2}, "{tag}", "?voters= (ClusterOptions.Voters); to change the number, follow docs/operations.md#changing-nodes"},
 	} {
 		err := LayoutMismatch(recorded, c.listed, keyspace.NodeSpace{Namespace: "shop:", HashTag: c.hashTag})
-		require.Equal(t, err.Error(), errors.Is(err, ErrLayout) && strings.Contains(err.Error(), c.says), true)
+		require.Equal(t, err.Error(), errors.Is(err, ErrLayout) && strings.Contains(err.Error(), c.wantText), true)
 	}
 }
 
-func TestOnlyAServerCanSpeakOfItsCluster(t *testing.T) {
+func TestUnrelatedErrorsAreNotTranslatedToClusterErrors(t *testing.T) {
 	t.Parallel()
-	for _, err := range []error{nil, errors.New("MOVED 7"), errors.New("cluster support disabled"), said("LOADING")} {
+	for _, err := range []error{nil, errors.New("MOVED 7"), errors.New("cluster support disabled"), serverError("LOADING")} {
 		require.Equal(t, "for a hash slot", ForHashSlot(err), err)
 		require.Equal(t, "for a CLUSTER command", ForClusterCommand(err), err)
 	}

@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-func TestExplainRemovesARepeatedPassword(t *testing.T) {
+func TestExplainRemovesAnEchoedPassword(t *testing.T) {
 	t.Parallel()
 	for refusal, arguments := range map[string]string{
 		"ERR unknown command 'auth'":   ", with args beginning with: 'user' 'it' 's); hunter2' ",
 		"ERR unknown command `HELLO`":  ", with args beginning with: `3`, `AUTH`, `default`, `hunt",
 		`ERR unsupported command AUTH`: " a\nhunter2",
 	} {
-		reply := said(refusal + arguments)
+		reply := serverError(refusal + arguments)
 		for _, err := range []error{
 			reply,
 			fmt.Errorf("cache: %w", reply),
@@ -29,22 +29,22 @@ func TestExplainRemovesARepeatedPassword(t *testing.T) {
 				}
 			}
 			if ServerReplied(explained) != ServerReplied(err) || errors.Is(explained, ErrConfig) != errors.Is(err, ErrConfig) {
-				t.Errorf("%q has changed its meaning", err)
+				t.Errorf("%q is classified differently after redaction", err)
 			}
 			if again := WithoutPassword(explained); again != explained {
-				t.Errorf("%q was cut again: %q", explained, again)
+				t.Errorf("%q was redacted twice: %q", explained, again)
 			}
 		}
 	}
 }
 
-func TestErrorsWithoutAPasswordStayWhole(t *testing.T) {
+func TestErrorsWithoutAPasswordAreUnchanged(t *testing.T) {
 	t.Parallel()
 	for _, err := range []error{
 		nil,
-		said("ERR unknown command 'evalsha', with args beginning with: 'auth' 'hello' "),
-		said("ERR unknown command 'author', with args beginning with: 'a' "),
-		said("NOAUTH HELLO must be called with the client already authenticated"),
+		serverError("ERR unknown command 'evalsha', with args beginning with: 'auth' 'hello' "),
+		serverError("ERR unknown command 'author', with args beginning with: 'a' "),
+		serverError("NOAUTH HELLO must be called with the client already authenticated"),
 	} {
 		if got := WithoutPassword(err); got != err {
 			t.Errorf("%q became %q", err, got)

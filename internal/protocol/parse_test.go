@@ -14,58 +14,58 @@ func TestMalformedEpochs(t *testing.T) {
 		"", "x", "|||||", "ab|1|2|3|4", "ab|1|2|3|4|5|6", "AB|1|2|3|4|", "ab|99999999999999999999|2|3|4|", "ab|9223372036854775807|2|3|4|",
 	} {
 		_, ok := ParseEpoch(text)
-		require.Equal(t, text+" is read", ok, false)
+		require.Equal(t, text+" is accepted", ok, false)
 	}
 }
 
 func TestRecordedTTLs(t *testing.T) {
 	t.Parallel()
 	until := time.UnixMilli(5000)
-	for member, wanted := range map[string]RecordedTTL{
+	for member, want := range map[string]RecordedTTL{
 		"30000":   {TTL: 30 * time.Second, Until: until},
 		"30000.0": {TTL: 30 * time.Second, IsOfLongLocks: true, Until: until},
 		"x":       {Until: until},
 	} {
-		require.Equal(t, member, ParseRecordedTTL(member, 5000), wanted)
+		require.Equal(t, member, ParseRecordedTTL(member, 5000), want)
 	}
 	recorded := RecordedTTL{Until: until}
-	require.Equal(t, "it has ended in its last millisecond", recorded.HasEnded(until.Add(time.Millisecond-1)), false)
-	require.Equal(t, "it has ended afterwards", recorded.HasEnded(until.Add(time.Millisecond)), true)
+	require.Equal(t, "expired in its last millisecond", recorded.HasEnded(until.Add(time.Millisecond-1)), false)
+	require.Equal(t, "expired afterwards", recorded.HasEnded(until.Add(time.Millisecond)), true)
 }
 
-// message writes a message as publish in messages.lua does.
-func message(parts ...string) (text string) {
+// encodeMessage encodes a Pub/Sub message as length-prefixed parts, like publish in messages.lua.
+func encodeMessage(parts ...string) (text string) {
 	for _, p := range parts {
 		text += fmt.Sprint(len(p), ":", p)
 	}
 	return text
 }
 
-// Texts that messages.lua does not write are refused, since anybody can publish anything.
+// Any client can publish to the channel, so text that messages.lua would not produce must be rejected.
 func TestMalformedMessages(t *testing.T) {
 	t.Parallel()
-	good := message("17", "granted", "k", "v", "5", "60000|w")
+	good := encodeMessage("17", "granted", "k", "v", "5", "60000|w")
 	bad := []string{
 		good + "0:", good + "x", "-1:" + good, "99999999999999999999:" + good, ":" + good, "2", "granted",
-		message("x", "granted", "k", "v", "5", ""), message("17", "granted", "k", "v", "x", ""),
-		message("17", "granted", "k", "v", "-1", ""), message("", "", "", "", "", ""),
-		message("17", "granted", "k", "v", "5"), message("17", "granted", "k", "v", "5", "", ""),
-		good + message("x"), good + message("-1"), good + message("7", "7"), good + "2:7",
+		encodeMessage("x", "granted", "k", "v", "5", ""), encodeMessage("17", "granted", "k", "v", "x", ""),
+		encodeMessage("17", "granted", "k", "v", "-1", ""), encodeMessage("", "", "", "", "", ""),
+		encodeMessage("17", "granted", "k", "v", "5"), encodeMessage("17", "granted", "k", "v", "5", "", ""),
+		good + encodeMessage("x"), good + encodeMessage("-1"), good + encodeMessage("7", "7"), good + "2:7",
 	}
 	for i := range good {
 		bad = append(bad, good[:i])
 	}
 	for _, text := range bad {
 		_, ok := ParseMessage(text)
-		require.Equal(t, text+" is read", ok, false)
+		require.Equal(t, text+" is accepted", ok, false)
 	}
 }
 
-// Any text is read without a panic, and every message reads as it was written.
+// ParseMessage must not panic on any input, and every message must survive an encode/parse round trip.
 func FuzzMessage(f *testing.F) {
-	f.Add(message("17", "granted", "k", "v", "5", "60000|w"), "k", "v", uint64(5))
-	f.Add(message("17", "granted", "k", "v", "5", "", "16"), "k", "v", uint64(2))
-	f.Add(message("17", "idle", "k", "v", "2", "60000|v"), "k", "v", uint64(2))
+	f.Add(encodeMessage("17", "granted", "k", "v", "5", "60000|w"), "k", "v", uint64(5))
+	f.Add(encodeMessage("17", "granted", "k", "v", "5", "", "16"), "k", "v", uint64(2))
+	f.Add(encodeMessage("17", "idle", "k", "v", "2", "60000|v"), "k", "v", uint64(2))
 	f.Add("9223372036854775807:x", "", ":", uint64(1)<<63)
 	f.Add("-1:1:1:1:1:1:", "k:1\r\n", "\x00:", uint64(0))
 	f.Fuzz(func(t *testing.T, s, key, value string, n uint64) {
@@ -76,14 +76,14 @@ func FuzzMessage(f *testing.F) {
 				m.Token = 0
 				number = fmt.Sprint(uint64(m.FreeSlots))
 			}
-			text := message(fmt.Sprint(m.At), string(m.Kind), m.Key, m.Value, number, m.Next)
-			again, ok := ParseMessage(text + message(fmt.Sprint(m.Rival)))
-			require.Equal(t, "it is read", ok, true)
+			text := encodeMessage(fmt.Sprint(m.At), string(m.Kind), m.Key, m.Value, number, m.Next)
+			again, ok := ParseMessage(text + encodeMessage(fmt.Sprint(m.Rival)))
+			require.Equal(t, "accepted", ok, true)
 			require.Equal(t, "message", again, m)
 			m.Rival = 0
 			again, ok = ParseMessage(text)
-			require.Equal(t, "it is read without a rival", ok, true)
-			require.Equal(t, "message without a rival", again, m)
+			require.Equal(t, "accepted without the Rival field", ok, true)
+			require.Equal(t, "message without the Rival field", again, m)
 		}
 	})
 }

@@ -10,33 +10,34 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-func TestTheEndOfAPatienceIsToldOnceToEachRequest(t *testing.T) {
+// A Patience lets requests wait beyond the node timeout until End is called or its context is cancelled.
+func TestPatienceNotifiesEachRequestOnceWhenItEnds(t *testing.T) {
 	for _, endsByContext := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			patience := &Patience{Context: ctx}
-			var told atomic.Int32
-			tell := func() { told.Add(1) }
-			require.Equal(t, "the first may wait", patience.NotifyOfEnd(tell), true)
-			require.Equal(t, "the second may wait", patience.NotifyOfEnd(tell), true)
-			require.Equal(t, "it lasts", patience.Lasts(), true)
+			var notifications atomic.Int32
+			notify := func() { notifications.Add(1) }
+			require.Equal(t, "the first request may wait", patience.NotifyOfEnd(notify), true)
+			require.Equal(t, "the second request may wait", patience.NotifyOfEnd(notify), true)
+			require.Equal(t, "Lasts", patience.Lasts(), true)
 			if endsByContext {
 				cancel()
 			} else {
 				patience.End()
 			}
 			synctest.Wait()
-			require.Equal(t, "it lasts after its end", patience.Lasts(), false)
-			require.Equal(t, "a later one may wait", patience.NotifyOfEnd(tell), false)
+			require.Equal(t, "Lasts after the end", patience.Lasts(), false)
+			require.Equal(t, "a later request may wait", patience.NotifyOfEnd(notify), false)
 			patience.End()
 			synctest.Wait()
-			require.Equal(t, "requests that were told", told.Load(), 2)
+			require.Equal(t, "notifications", notifications.Load(), 2)
 		})
 	}
 }
 
-// watchedContext never ends, and counts the functions that wait for its end.
+// watchedContext is never cancelled. It counts the callbacks that are currently registered through AfterFunc.
 type watchedContext struct {
 	context.Context
 	watchers int
@@ -52,8 +53,8 @@ func (c *watchedContext) AfterFunc(func()) (stop func() bool) {
 	}
 }
 
-// A program may use one context for all its calls, which would keep each Patience in memory.
-func TestAPatienceLeavesNothingInItsContext(t *testing.T) {
+// An application may use one context for all its calls, so a leftover callback would leak every Patience.
+func TestEndedPatienceUnregistersFromItsContext(t *testing.T) {
 	t.Parallel()
 	ctx := &watchedContext{Context: context.Background()}
 	patience := &Patience{Context: ctx}
@@ -67,6 +68,6 @@ func TestAPatienceLeavesNothingInItsContext(t *testing.T) {
 func TestARequestWithoutPatienceMayNotWait(t *testing.T) {
 	t.Parallel()
 	patience := PatienceOf(&Request{})
-	require.Equal(t, "it lasts", patience.Lasts(), false)
-	require.Equal(t, "it may wait", patience.NotifyOfEnd(func() {}), false)
+	require.Equal(t, "Lasts", patience.Lasts(), false)
+	require.Equal(t, "the request may wait", patience.NotifyOfEnd(func() {}), false)
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// filled returns a struct in which every field has a value of its own, and none is zero.
-func filled[T any]() T {
+// withAllFieldsSet returns a struct whose fields are all non-zero and, except for booleans, distinct.
+func withAllFieldsSet[T any]() T {
 	var typed T
 	number := int64(1)
 	for _, field := range reflect.ValueOf(&typed).Elem().Fields() {
@@ -29,55 +29,56 @@ func filled[T any]() T {
 	return typed
 }
 
-func checkRequest[T interface{ Request() Request }](t *testing.T, op Op, read func(*Request) T) {
+func assertRequestRoundTrip[T interface{ Request() Request }](t *testing.T, op Op, read func(*Request) T) {
 	t.Helper()
 	var zero T
-	for _, typed := range []T{zero, filled[T]()} {
+	for _, typed := range []T{zero, withAllFieldsSet[T]()} {
 		req := typed.Request()
 		if got := read(&req); req.Op != op || !reflect.DeepEqual(got, typed) {
-			t.Errorf("%#v travels as %v, and arrives as %#v", typed, req.Op, got)
+			t.Errorf("%#v is encoded as %v and decoded as %#v", typed, req.Op, got)
 		}
 	}
 }
 
-func checkReply[T interface{ Reply() Reply }](t *testing.T, read func(*Reply) T) {
+func assertReplyRoundTrip[T interface{ Reply() Reply }](t *testing.T, read func(*Reply) T) {
 	t.Helper()
 	var zero T
-	for _, typed := range []T{zero, filled[T]()} {
+	for _, typed := range []T{zero, withAllFieldsSet[T]()} {
 		reply := typed.Reply()
 		if got := read(&reply); !reflect.DeepEqual(got, typed) {
-			t.Errorf("%#v arrives as %#v", typed, got)
+			t.Errorf("%#v is decoded as %#v", typed, got)
 		}
 	}
 }
 
-func TestTypedFormsSurviveTheirEnvelopes(t *testing.T) {
+// Converting a typed request or reply to the generic Request or Reply and back must preserve every field.
+func TestTypedRequestsAndRepliesRoundTrip(t *testing.T) {
 	t.Parallel()
-	checkRequest(t, OpAcquire, AcquireOf)
-	checkRequest(t, OpExtend, ExtendOf)
-	checkRequest(t, OpRelease, ReleaseOf)
-	checkRequest(t, OpResume, ResumeOf)
-	checkRequest(t, OpFence, FenceOf)
-	checkRequest(t, OpSettle, SettleOf)
-	checkRequest(t, OpSurvey, SurveyOf)
-	checkRequest(t, OpVouch, VouchOf)
-	checkRequest(t, OpEnter, EnterOf)
-	checkRequest(t, OpLeave, LeaveOf)
-	checkRequest(t, OpPass, PassOf)
-	checkRequest(t, OpAcquireAll, AcquireAllOf)
-	checkRequest(t, OpSlots, SlotsOf)
-	checkRequest(t, OpLeaveSlots, LeaveSlotsOf)
-	checkRequest(t, OpEcho, EchoOf)
-	checkRequest(t, OpRelay, RelayOf)
-	checkRequest(t, OpSetMaxTTL, SetMaxTTLOf)
-	checkRequest(t, OpExpire, ExpireOf)
-	checkRequest(t, OpScan, ScanOf)
-	checkRequest(t, OpPoll, PollOf)
-	checkRequest(t, OpWatch, WatchOf)
-	checkRequest(t, OpAdmit, AdmitOf)
-	checkReply(t, MarkReplyOf)
-	checkReply(t, EpochStatusOf)
-	checkReply(t, SurveyReplyOf)
-	checkReply(t, ScanReplyOf)
-	checkReply(t, PollReplyOf)
+	assertRequestRoundTrip(t, OpAcquire, AcquireOf)
+	assertRequestRoundTrip(t, OpExtend, ExtendOf)
+	assertRequestRoundTrip(t, OpRelease, ReleaseOf)
+	assertRequestRoundTrip(t, OpResume, ResumeOf)
+	assertRequestRoundTrip(t, OpFence, FenceOf)
+	assertRequestRoundTrip(t, OpSettle, SettleOf)
+	assertRequestRoundTrip(t, OpSurvey, SurveyOf)
+	assertRequestRoundTrip(t, OpVouch, VouchOf)
+	assertRequestRoundTrip(t, OpEnter, EnterOf)
+	assertRequestRoundTrip(t, OpLeave, LeaveOf)
+	assertRequestRoundTrip(t, OpPass, PassOf)
+	assertRequestRoundTrip(t, OpAcquireAll, AcquireAllOf)
+	assertRequestRoundTrip(t, OpSlots, SlotsOf)
+	assertRequestRoundTrip(t, OpLeaveSlots, LeaveSlotsOf)
+	assertRequestRoundTrip(t, OpEcho, EchoOf)
+	assertRequestRoundTrip(t, OpRelay, RelayOf)
+	assertRequestRoundTrip(t, OpSetMaxTTL, SetMaxTTLOf)
+	assertRequestRoundTrip(t, OpExpire, ExpireOf)
+	assertRequestRoundTrip(t, OpScan, ScanOf)
+	assertRequestRoundTrip(t, OpPoll, PollOf)
+	assertRequestRoundTrip(t, OpWatch, WatchOf)
+	assertRequestRoundTrip(t, OpAdmit, AdmitOf)
+	assertReplyRoundTrip(t, MarkReplyOf)
+	assertReplyRoundTrip(t, EpochStatusOf)
+	assertReplyRoundTrip(t, SurveyReplyOf)
+	assertReplyRoundTrip(t, ScanReplyOf)
+	assertReplyRoundTrip(t, PollReplyOf)
 }

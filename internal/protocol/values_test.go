@@ -9,13 +9,15 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-func TestAFairWaiterAsksForASlotOfItsOwnSemaphore(t *testing.T) {
+// A Fair waiter picks the first free slot at or after the one that its ticket selects (here 6 mod 4 = 2), and wraps
+// around at its own slot count. Other waiters pick the lowest free slot.
+func TestIndexOfSlotFor(t *testing.T) {
 	t.Parallel()
 	fair := WithFairMark(WithSlotCount("v", 4))
 	for _, c := range []struct {
-		value string
-		free  []int
-		index int
+		value     string
+		free      []int
+		wantIndex int
 	}{
 		{fair, []int{0, 2, 3}, 1},
 		{fair, []int{0, 1, 3}, 2},
@@ -25,11 +27,11 @@ func TestAFairWaiterAsksForASlotOfItsOwnSemaphore(t *testing.T) {
 		{WithSlotCount("v", 0), []int{0, 2}, 0},
 	} {
 		entry := QueueEntry{Waiter: WaiterName(c.value, time.Second), Ticket: 6}
-		require.Equal(t, fmt.Sprint(c.value, c.free), IndexOfSlotFor(entry, c.free), c.index)
+		require.Equal(t, fmt.Sprint(c.value, c.free), IndexOfSlotFor(entry, c.free), c.wantIndex)
 	}
 }
 
-func TestOnlyATTLAndAValueNameAWaiter(t *testing.T) {
+func TestParseWaiterNameRequiresATTLAndASeparator(t *testing.T) {
 	t.Parallel()
 	for name, isName := range map[string]bool{"1|v": true, "1|": true, "1": false, "x|v": false, "|v": false} {
 		_, _, ok := ParseWaiterName(name)
@@ -37,7 +39,7 @@ func TestOnlyATTLAndAValueNameAWaiter(t *testing.T) {
 	}
 }
 
-func TestEntriesWithOneTicketStandInTheOrderOfTheirNames(t *testing.T) {
+func TestQueueEntriesAreOrderedByTicketThenName(t *testing.T) {
 	t.Parallel()
 	queue := []QueueEntry{{Waiter: "c", Ticket: 1}, {Waiter: "a", Ticket: 2}, {Waiter: "b", Ticket: 2}}
 	for i, a := range queue {
@@ -47,11 +49,11 @@ func TestEntriesWithOneTicketStandInTheOrderOfTheirNames(t *testing.T) {
 	}
 }
 
-func TestWhatTheContentOfAKeyStandsFor(t *testing.T) {
+func TestReaderAndMarkerValuesAreRecognised(t *testing.T) {
 	t.Parallel()
 	id := strings.Repeat("i", LockerIDLength)
 	type kind struct{ reader, readers, marker bool }
-	for content, wanted := range map[string]kind{
+	for content, want := range map[string]kind{
 		id:                       {},
 		id + "x" + ReaderMark:    {},
 		id + ReaderMark:          {reader: true},
@@ -60,16 +62,16 @@ func TestWhatTheContentOfAKeyStandsFor(t *testing.T) {
 		ReadersMarker + "x":      {},
 		BarrierMarker:            {marker: true},
 	} {
-		require.Equal(t, content, kind{IsReader(content), IsReadersMarker(content), IsMarker(content)}, wanted)
+		require.Equal(t, content, kind{IsReader(content), IsReadersMarker(content), IsMarker(content)}, want)
 	}
 }
 
-func TestAnEpochReadsAsTheNodeHasWrittenIt(t *testing.T) {
+func TestParseEpoch(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{{N: 5, Groups: 1}, {N: 3, Groups: 2, Group: 1}} {
 		for floor, caughtUp := range map[string]bool{"": false, "7": true} {
 			record, ok := ParseEpoch(fmt.Sprintf("ab|1000|%d|5000|60000|%s", layout.Code(), floor))
-			require.Equal(t, "it is read", ok, true)
+			require.Equal(t, "accepted", ok, true)
 			require.Equal(t, "record", record, EpochRecord{
 				Identity: "ab", MaxTTL: time.Second, N: layout.N, Admitted: time.Unix(5, 0), Quarantine: time.Minute,
 				CaughtUp: caughtUp, Groups: layout.Groups, Group: layout.Group,
@@ -78,7 +80,9 @@ func TestAnEpochReadsAsTheNodeHasWrittenIt(t *testing.T) {
 	}
 }
 
-func TestABundleReportsTheTTLThatGuidesTheClient(t *testing.T) {
+// The shortest TTL determines how soon an unresponsive connection must be replaced. With Repair, the longest TTL
+// determines how long a key set by the request may live.
+func TestExtendManyRequestTTL(t *testing.T) {
 	t.Parallel()
 	var extends []*Request
 	for _, ttl := range []time.Duration{time.Minute, time.Second, time.Hour, time.Minute} {
@@ -88,7 +92,8 @@ func TestABundleReportsTheTTLThatGuidesTheClient(t *testing.T) {
 	require.Equal(t, "with repairs", ExtendMany{Extends: extends, Repair: true}.Request().TTL, time.Hour)
 }
 
-func TestASetIsPreparedWithEachOfItsCountersOnce(t *testing.T) {
+// The two permits belong to the same semaphore, so they share a fencing token counter.
+func TestPreparedMultiLockDeduplicatesCounters(t *testing.T) {
 	t.Parallel()
 	req := Acquire{}.Request()
 	req.Prepare()
@@ -115,7 +120,9 @@ func TestWhichRequestsSetAndWhichRemoveAValue(t *testing.T) {
 	require.Equal(t, "a repair sets", MaySetKey(new(Extend{Repair: true}.Request())), true)
 }
 
-func TestAProgramThatKnowsNoLongLocksWaitsThemOut(t *testing.T) {
+// A long lock has a TTL above the MaxTTL. Code that is unaware of long locks reads only Left, and must still wait until
+// they expire.
+func TestMarkReplyLeftCoversLongLocks(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, "left", MarkReply{LongestTTL: time.Second, LongLockTTL: time.Hour}.Reply().Left, time.Hour)
 	require.Equal(t, "left without long locks", MarkReply{LongestTTL: time.Second}.Reply().Left, time.Second)
@@ -130,7 +137,7 @@ func TestAReleaseReusesTheArgumentsOfItsAcquire(t *testing.T) {
 	require.Equal(t, "arguments", EnsurePrepared(&release), prepared)
 }
 
-func TestWhichContentsOfAKeyAreForeign(t *testing.T) {
+func TestIsForeign(t *testing.T) {
 	t.Parallel()
 	own := strings.Repeat("v", StemLength+SuffixLength)
 	tests := []struct {
