@@ -33,7 +33,7 @@ func TestDocumentedServerVersionsMatchCI(t *testing.T) {
 	for step, function := range map[string]string{"servers": "servers", "newest": "newest_servers"} {
 		_, body, _ := strings.Cut(script, "\n"+function+"() {\n")
 		body, _, _ = strings.Cut(body, "\n}\n")
-		required := serverVersions(`require_version "\$folder/(\w+)" (\d+\.\d+)`, body)
+		required := serverVersions(`require_version "\$directory/(\w+)" (\d+\.\d+)`, body)
 		documented := serverVersions(`\| (\w+) (\d+\.\d+)\.\d+ \| .\.ci/run `+step, text)
 		if len(required) == 0 || !slices.Equal(documented, required) {
 			t.Errorf(".ci/run %s tests %q, but docs/internals/servers.md names %q", step, required, documented)
