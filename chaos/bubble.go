@@ -21,7 +21,7 @@ import (
 // for [Run]. In a child process, Main performs that work and exits. Otherwise it returns immediately.
 func Main() {
 	procs.ClientMain()
-	if parent, ok := child.Is("bubble"); ok {
+	if parent, ok := child.ConnectToParent("bubble"); ok {
 		asTest(func(t *testing.T) { servePlans(t, parent) })
 	}
 }
@@ -51,7 +51,7 @@ type planReply struct {
 
 // servePlans runs the plans that the parent sends, until the parent closes the pipe. Closing it also cancels the
 // context of the running plan.
-func servePlans(t *testing.T, parent child.Line) {
+func servePlans(t *testing.T, parent child.Conn) {
 	ctx, stop := context.WithCancel(t.Context())
 	requests := make(chan planRequest)
 	go func() {
@@ -119,8 +119,8 @@ func (b *bubbleProcess) stop() error {
 	if c == nil {
 		return nil
 	}
-	if err := c.End(); err != nil {
-		return crashError{error: err, stderr: c.Said.String()}
+	if err := c.Stop(); err != nil {
+		return crashError{error: err, stderr: c.StderrOutput.String()}
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (b *bubbleProcess) runPlan(ctx context.Context, _ *testing.T, p fault.Plan)
 		return reply.Outcome
 	}
 	exit := b.stop()
-	failure := crashError{stderr: c.Said.String()}
+	failure := crashError{stderr: c.StderrOutput.String()}
 	switch {
 	case inTime:
 		failure.error = fmt.Errorf("%v", exit)

@@ -44,7 +44,7 @@ fault 21.5s +3s node ? kill-empty on acquire after 1
 func TestCluster(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	if raceEnabled && !seeds.IsLongRun() {
-		t.Skip("the race detector sees the same code in the shorter cluster tests of other packages: set " + seeds.Long)
+		t.Skip("the race detector sees the same code in the shorter cluster tests of other packages: set " + seeds.LongEnv)
 	}
 	redlocktest.RequireServer(t)
 	t.Parallel()
@@ -55,7 +55,7 @@ func TestCluster(t *testing.T) {
 // Each workload must pass one generated plan on a real cluster. The workload "any" uses five nodes instead of three.
 func TestClusterSeeds(t *testing.T) {
 	if !seeds.IsLongRun() {
-		t.Skip("each plan takes a minute: set " + seeds.Long)
+		t.Skip("each plan takes a minute: set " + seeds.LongEnv)
 	}
 	redlocktest.RequireServer(t)
 	t.Parallel()

@@ -27,7 +27,7 @@ func hostedFloors(n int) check.Tally {
 // Leader election must survive the faults of managed services: closed connections, endpoint failovers and
 // authentication failures.
 func TestLeaderOnHostedEndpoints(t *testing.T) {
-	n := cmp.Or(*seedCount, scaledPlanCount(seeds.Some(9, 200)))
+	n := cmp.Or(*seedCount, scaledPlanCount(seeds.ShortOrLong(9, 200)))
 	floors := hostedFloors(n)
 	floors.Lost = n / 4
 	floors.Points = n / 2
@@ -71,7 +71,7 @@ func TestLeaderOnRealServers(t *testing.T) {
 		cfg.Plan = plan.Slower(raceSlowdown).String()
 		assertRunPassed(t, RunInTest(t, cfg))
 	})
-	for i := range uint64(cmp.Or(*seedCount, seeds.Some(0, 12))) {
+	for i := range uint64(cmp.Or(*seedCount, seeds.ShortOrLong(0, 12))) {
 		t.Run("generated", func(t *testing.T) {
 			t.Parallel()
 			cfg := cfg

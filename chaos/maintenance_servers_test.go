@@ -65,7 +65,7 @@ func assertAllPassConcurrently(t *testing.T, runs map[string]Config) {
 func TestMaintenanceOfRealServers(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	if raceEnabled && !seeds.IsLongRun() {
-		t.Skip("the race detector sees the same code in the shorter tests of other packages: set " + seeds.Long)
+		t.Skip("the race detector sees the same code in the shorter tests of other packages: set " + seeds.LongEnv)
 	}
 	redlocktest.RequireServer(t)
 	t.Parallel()
@@ -84,7 +84,7 @@ func TestMaintenanceOfRealServers(t *testing.T) {
 // operations of a tier.
 func TestMaintenanceSeedsOnRealServers(t *testing.T) {
 	if !seeds.IsLongRun() {
-		t.Skip("each plan takes a minute or two: set " + seeds.Long)
+		t.Skip("each plan takes a minute or two: set " + seeds.LongEnv)
 	}
 	redlocktest.RequireServer(t)
 	t.Parallel()

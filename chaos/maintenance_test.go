@@ -17,7 +17,7 @@ import (
 
 // Held locks must survive routine restarts and stalls, and acquisitions may pause only briefly.
 func TestMaintenanceInSimulatedTime(t *testing.T) {
-	for tier, plans := range map[Tier]int{Sim: seeds.Some(18, 400), Stack: seeds.Some(6, 60)} {
+	for tier, plans := range map[Tier]int{Sim: seeds.ShortOrLong(18, 400), Stack: seeds.ShortOrLong(6, 60)} {
 		n := cmp.Or(*seedCount, scaledPlanCount(plans))
 		floors := check.Tally{Renewed: 6 * n, Refused: 20 * n, Writes: 6 * n, Faults: map[fault.Kind]int{fault.KillKeep: n / 2, fault.Pause: n / 10}}
 		assertRunPassed(t, RunInTest(t, Config{Tier: tier, Seed: *firstSeed, Runs: n, Work: fault.MaintenanceWork, Dir: Dir(t), Floors: floors}))

@@ -161,7 +161,7 @@ func (c *coverage) assertFeaturePairsCovered(t *testing.T) {
 // TestSim runs generated plans on simulated nodes. Every plan must pass, and together they must exercise each fault,
 // feature and rare protocol event a minimum number of times.
 func TestSim(t *testing.T) {
-	n := cmp.Or(*seedCount, scaledPlanCount(seeds.Some(111, 2400)))
+	n := cmp.Or(*seedCount, scaledPlanCount(seeds.ShortOrLong(111, 2400)))
 	hundreds := n / 100 // Rare events are not required of fewer than 100 plans.
 	c := assertSeedsPass(t, Sim, n, check.Tally{
 		Holds: 20 * n, Contended: 8 * n, Renewed: n / 2, Lost: 30 * hundreds, Crashed: 5 * hundreds, Writes: n,
@@ -180,7 +180,7 @@ func TestSim(t *testing.T) {
 // TestStack runs generated plans through go-redis and the Lua scripts, in simulated time. Every plan must pass, and
 // together they must meet the coverage minimums.
 func TestStack(t *testing.T) {
-	n := cmp.Or(*seedCount, scaledPlanCount(seeds.Some(30, 450)))
+	n := cmp.Or(*seedCount, scaledPlanCount(seeds.ShortOrLong(30, 450)))
 	thirties := n / 30 // Rare events are not required of fewer than 30 plans.
 	c := assertSeedsPass(t, Stack, n, check.Tally{
 		Holds: 15 * n, Contended: 5 * n, Renewed: 5 * thirties, Lost: 5 * thirties, Crashed: n / 50, Writes: n, Points: n / 50,

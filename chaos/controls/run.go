@@ -70,7 +70,7 @@ func (p probe) binary() string { return filepath.Join(p.dir, "probe.test") }
 func (p probe) command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(os.Environ(), "TMPDIR="+p.dir)
-	child.OwnGroup(cmd)
+	child.SetProcessGroup(cmd)
 	return cmd
 }
 

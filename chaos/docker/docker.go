@@ -40,7 +40,7 @@ func runDocker(ctx context.Context, args ...string) error {
 func dockerWithoutTimeout(ctx context.Context, in io.Reader, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "docker", args...)
 	cmd.Stdin = in
-	child.OwnGroup(cmd) // A Ctrl-C that ends a run must not end the commands that heal its nodes.
+	child.SetProcessGroup(cmd) // A Ctrl-C that ends a run must not end the commands that heal its nodes.
 	out, err := cmd.Output()
 	if failed := (*exec.ExitError)(nil); errors.As(err, &failed) {
 		err = fmt.Errorf("%w: %s", err, bytes.TrimSpace(failed.Stderr))

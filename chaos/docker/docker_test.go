@@ -337,6 +337,6 @@ func TestTier(t *testing.T) {
 	t.Parallel()
 	floors := check.Tally{Holds: 20, Contended: 5, Renewed: 1, Writes: 5,
 		Faults: map[fault.Kind]int{fault.KillEmpty: 1, fault.Pause: 1, fault.Cut: 1, fault.Flush: 1}}
-	cfg := chaos.Config{Tier: chaos.Docker, Plan: seeds.Some(shortPlan, ""), Work: chaos.Exclusive, Dir: chaos.Dir(t), Floors: floors}
+	cfg := chaos.Config{Tier: chaos.Docker, Plan: seeds.ShortOrLong(shortPlan, ""), Work: chaos.Exclusive, Dir: chaos.Dir(t), Floors: floors}
 	require.NoError(t, chaos.RunInTest(t, cfg).Err())
 }

@@ -50,7 +50,7 @@ type clientMessage struct {
 // ClientMain runs a chaos client and exits if the current process was started as a client. Otherwise it returns
 // immediately.
 func ClientMain() {
-	if parent, ok := child.Is("client"); ok {
+	if parent, ok := child.ConnectToParent("client"); ok {
 		if err := runClient(parent); err != nil {
 			log.Fatal("chaos client: ", err)
 		}
@@ -58,7 +58,7 @@ func ClientMain() {
 	}
 }
 
-func runClient(parent child.Line) (err error) {
+func runClient(parent child.Conn) (err error) {
 	var j job
 	if err := parent.Decode(&j); err != nil {
 		return err

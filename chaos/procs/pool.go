@@ -89,7 +89,7 @@ func (p *pool) assignJob(c *process, number int) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if err != nil && !c.killed {
-			p.errs = append(p.errs, fmt.Errorf("client %d exited unexpectedly: %w %s", number, err, &c.Said))
+			p.errs = append(p.errs, fmt.Errorf("client %d exited unexpectedly: %w %s", number, err, &c.StderrOutput))
 		}
 	})
 }
@@ -149,7 +149,7 @@ func (p *pool) kill(_ context.Context, f fault.Fault, _ int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ended {
-		_ = c.End() // The replacement has no job, so its exit status does not matter.
+		_ = c.Stop() // The replacement has no job, so its exit status does not matter.
 	} else {
 		p.assignJob(c, number)
 	}

@@ -57,7 +57,7 @@ func Play(ctx context.Context, p fault.Plan) stage.Result {
 	}
 	if err != nil {
 		for _, c := range clientPool.clients {
-			_ = c.End()
+			_ = c.Stop()
 		}
 		return stage.Result{Err: err}
 	}

@@ -17,25 +17,26 @@ import (
 // partEnv is the environment variable that tells a child which part of the suite to run.
 const partEnv = "REDLOCK_CHAOS_PART"
 
-// Line is one end of the connection between a parent and its child.
-type Line struct {
+// Conn is one end of the connection between a parent and its child.
+type Conn struct {
 	*gob.Encoder
 	*gob.Decoder
 }
 
 // Process is the parent's handle on a child.
 type Process struct {
-	Line
+	Conn
 	*exec.Cmd
 	// Input is the child's standard input. Closing it asks the child to exit.
 	Input io.Closer
-	// Said collects the child's standard error. Read it only after Wait.
-	Said bytes.Buffer
+	// StderrOutput collects the child's standard error. Read it only after Wait.
+	StderrOutput bytes.Buffer
 }
 
-// Start starts a child for a part, with additional environment variables. It returns when the child has called Is.
+// Start starts a child for a part, with additional environment variables. It returns when the child has called
+// ConnectToParent.
 func Start(part string, env ...string) (*Process, error) {
-	// A child that missed its call of Is runs the parent's code, and would start further children without end.
+	// A child that does not call ConnectToParent runs the parent's code, and would start children recursively.
 	if os.Getenv(partEnv) != "" {
 		return nil, errors.New("chaos: chaos.Main must be called at the start of main or TestMain")
 	}
@@ -46,39 +47,39 @@ func Start(part string, env ...string) (*Process, error) {
 	p := &Process{Cmd: exec.Command(self)}
 	p.Env = append(os.Environ(), env...)
 	p.Env = append(p.Env, partEnv+"="+part)
-	p.Stderr = &p.Said
+	p.Stderr = &p.StderrOutput
 	in, inErr := p.StdinPipe()
 	out, outErr := p.StdoutPipe()
 	if err := errors.Join(inErr, outErr, p.Cmd.Start()); err != nil {
 		return nil, err
 	}
-	p.Line = Line{gob.NewEncoder(in), gob.NewDecoder(out)}
+	p.Conn = Conn{gob.NewEncoder(in), gob.NewDecoder(out)}
 	p.Input = in
 	if err := p.Decode(&part); err != nil {
 		_ = p.Process.Kill()
 		err = errors.Join(err, p.Wait())
-		return nil, fmt.Errorf("chaos: the child process did not reach chaos.Main (call it at the start of main or TestMain): %w\n%.2000s", err, &p.Said)
+		return nil, fmt.Errorf("chaos: the child process did not reach chaos.Main (call it at the start of main or TestMain): %w\n%.2000s", err, &p.StderrOutput)
 	}
 	return p, nil
 }
 
-// End asks the child to exit, and waits until it has.
-func (p *Process) End() error {
+// Stop asks the child to exit, and waits until it has.
+func (p *Process) Stop() error {
 	_ = p.Input.Close()
 	return p.Wait()
 }
 
-// Is reports whether this process was started for the given part. If so, it tells the parent that the child is ready,
-// and returns the connection to the parent.
-func Is(part string) (Line, bool) {
+// ConnectToParent tells the parent that the child is ready, and returns the connection to the parent. It does nothing
+// and returns false unless this process was started for the given part.
+func ConnectToParent(part string) (Conn, bool) {
 	if os.Getenv(partEnv) != part {
-		return Line{}, false
+		return Conn{}, false
 	}
 	// A terminal, timeout(1) and systemd signal all processes of a run. Only the parent may stop a child, because it
 	// would report any other exit as a crash.
 	signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	l := Line{gob.NewEncoder(os.Stdout), gob.NewDecoder(os.Stdin)}
+	conn := Conn{gob.NewEncoder(os.Stdout), gob.NewDecoder(os.Stdin)}
 	os.Stdout = os.Stderr // Printed text must not corrupt the gob stream.
-	_ = l.Encode(part)    // If the parent is gone, the next read fails.
-	return l, true
+	_ = conn.Encode(part) // If the parent is gone, the next read fails.
+	return conn, true
 }

@@ -4,5 +4,5 @@ package child
 
 import "os/exec"
 
-// OwnGroup does nothing on systems without process groups.
-func OwnGroup(*exec.Cmd) {}
+// SetProcessGroup does nothing on systems without process groups.
+func SetProcessGroup(*exec.Cmd) {}

@@ -3,16 +3,16 @@ package seeds
 
 import "os"
 
-// Long is the environment variable that asks for all plans, as the nightly run does. Any non-empty value counts.
-const Long = "REDLOCK_TEST_LONG"
+// LongEnv is the environment variable that asks for all plans, as the nightly run does. Any non-empty value counts.
+const LongEnv = "REDLOCK_TEST_LONG"
 
-// IsLongRun reports whether the environment variable named by Long is set.
-func IsLongRun() bool { return os.Getenv(Long) != "" }
+// IsLongRun reports whether the environment variable named by LongEnv is set.
+func IsLongRun() bool { return os.Getenv(LongEnv) != "" }
 
-// Some returns all in a long run, and otherwise few.
-func Some[T any](few, all T) T {
+// ShortOrLong returns long if IsLongRun reports true, and otherwise short.
+func ShortOrLong[T any](short, long T) T {
 	if IsLongRun() {
-		return all
+		return long
 	}
-	return few
+	return short
 }
