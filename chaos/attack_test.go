@@ -67,7 +67,8 @@ func TestUsersNodesKeepTheirQuarantine(t *testing.T) {
 	}
 }
 
-// Because each run takes seconds, this test also checks that Attack ignores keys outside its namespace.
+// Attack announces the quarantine of a new user node once, waits for it to end, and passes. Because each run takes
+// seconds, this test also checks that Attack ignores keys outside its namespace.
 func TestAttackWaitsForTheQuarantineAndSaysWhy(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()

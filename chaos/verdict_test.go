@@ -210,8 +210,8 @@ func TestFailedInjectionIsCounted(t *testing.T) {
 	})
 }
 
-// wantTTLs lists the TTL of each plan: the first part of the run, its stretched extensions, and finally the second
-// part, which is never extended.
+// A timed run that misses its coverage minimums continues with slower plans, unless it has found a violation. wantTTLs
+// lists the TTL of each plan: the first part of the run, its extensions, and the second part, which is never extended.
 func TestTimedRunIsExtendedUntilCovered(t *testing.T) {
 	for _, c := range []struct {
 		name string

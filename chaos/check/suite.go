@@ -65,7 +65,8 @@ func (r run) summary(floors Tally, planErr, readErr error) Summary {
 	guaranteed := r.truncateHoldsAtRisk()
 	sum := Summary{Verdict: True, Stats: r.stats()}
 	sum.Results = []Result{
-		guaranteed.checkOverlap(), guaranteed.checkTokens(), r.checkStore(), guaranteed.checkLinearizable(), r.checkRecovery(), r.checkLeftovers(), r.checkProgress(), r.checkCost(),
+		guaranteed.checkOverlap(), guaranteed.checkTokens(), r.checkStore(), guaranteed.checkLinearizable(),
+		r.checkRecovery(), r.checkLeftovers(), r.checkProgress(), r.checkCost(),
 		r.checkComplete(planErr, readErr), checkCoverage(sum.Stats.Tally, floors),
 	}
 	if r.isSimulation() && plan.Work != fault.MaintenanceWork {

@@ -183,7 +183,7 @@ type Control struct {
 	Caught  bool   `json:"caught"`
 	// Evidence is a one-sentence description of the suite's finding.
 	Evidence string `json:"evidence,omitempty"`
-	// Schedule is the text of the plan that exposes the bug.
+	// Schedule identifies the directed test that exposes the bug, as file:line.
 	Schedule string `json:"schedule,omitempty"`
 	// Directed is the result of running Schedule.
 	Directed *Detection `json:"directed,omitempty"`

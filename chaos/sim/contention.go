@@ -13,7 +13,8 @@ func (d *draft) generateContention() {
 	d.Calm = true
 	d.Nodes = min(d.Nodes, 5)
 	d.setTTL(d.Between(400*time.Millisecond, 700*time.Millisecond))
-	fault.Pick(d.Dice, d.eagerWorkload, d.eagerWorkload, d.manyPermitsWorkload, d.manyPermitsWorkload, d.bankWorkload, d.nestedWorkload, d.loopsWorkload, d.deadlinesWorkload, d.deadlinesWorkload)()
+	fault.Pick(d.Dice, d.eagerWorkload, d.eagerWorkload, d.manyPermitsWorkload, d.manyPermitsWorkload,
+		d.bankWorkload, d.nestedWorkload, d.loopsWorkload, d.deadlinesWorkload, d.deadlinesWorkload)()
 	if d.OneIn(4) { // The order of Fair calls is only observable under contention.
 		d.Features = []fault.Feature{fault.FairFeature}
 	}
@@ -113,7 +114,7 @@ func (d *draft) deadlinesWorkload() {
 	// The last client has its own Locker. That Locker has never waited, so it does not hand the lock off.
 	d.Clients = 121
 	d.Cancel = d.OneIn(2)
-	d.Patience = 90 * time.Millisecond // That is 20 round trips, and too long for newcomers to get ahead.
+	d.Patience = 90 * time.Millisecond // That is 20 round trips, longer than new calls may overtake a waiter.
 	d.setTTL(500 * time.Millisecond)
 	d.Duration = 3 * d.TTL / 2
 }

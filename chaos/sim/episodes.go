@@ -74,7 +74,7 @@ func (d *draft) episodes() []episode {
 // clients' machine, and clock drift.
 func (d *draft) addBackgroundFaults() {
 	if d.OneIn(3) {
-		kinds := slices.DeleteFunc(d.randomKinds(), func(lock fault.Kind) bool { return !lock.OfNetwork() && !lock.OfClient() })
+		kinds := slices.DeleteFunc(d.randomKinds(), func(kind fault.Kind) bool { return !kind.OfNetwork() && !kind.OfClient() })
 		d.addFaults(fault.Generate(d.Plan, kinds, false).Faults...)
 	}
 	// If nodes lose their data one at a time, tokens depend on reaching the other nodes, so no partitions are added.
@@ -148,7 +148,7 @@ func (d *draft) loseDataWhileIdle() {
 // independentKinds returns the fault kinds that may occur at any time. It omits SetMaxTTL, whose value has to suit the
 // TTLs of the plan, and MixUp, which maybeAddMixUp schedules.
 func (d *draft) independentKinds() []fault.Kind {
-	return slices.DeleteFunc(Kinds(d.Tier), func(lock fault.Kind) bool { return lock == fault.SetMaxTTL || lock == fault.MixUp })
+	return slices.DeleteFunc(Kinds(d.Tier), func(kind fault.Kind) bool { return kind == fault.SetMaxTTL || kind == fault.MixUp })
 }
 
 // randomKinds returns at least two random fault kinds.
@@ -156,7 +156,7 @@ func (d *draft) randomKinds() []fault.Kind {
 	kinds := d.independentKinds()
 	if d.OneIn(2) {
 		// A clock jump waives mutual exclusion (C1), so such faults are omitted half of the time.
-		kinds = slices.DeleteFunc(kinds, func(lock fault.Kind) bool { return !lock.Inside() })
+		kinds = slices.DeleteFunc(kinds, func(kind fault.Kind) bool { return !kind.Inside() })
 	}
 	if d.OneIn(4) { // Plans without data loss can have a large clock skew (see clockSkew).
 		kinds = slices.DeleteFunc(kinds, fault.Kind.Forgets)

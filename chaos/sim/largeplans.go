@@ -43,7 +43,7 @@ func largePlan(tier string, seed uint64) fault.Plan {
 func (d *draft) overloadFromManyProcesses() {
 	d.deadlinesWorkload()
 	d.Share = 3 + d.IntN(4)
-	// All calls have a deadline because of a known limitation: a Locker with few calls wastes too few turns to learn
+	// All calls have a deadline because of a known limitation: a Locker with few calls has too few samples to predict
 	// when its calls are cancelled. That also rules out Do, because the workload cancels the context to end its wait.
 	d.Cancel = false
 	if d.OneIn(2) {

@@ -115,8 +115,8 @@ func (l *ledger) recordFailedResume(name string) {
 	l.unreleased = append(l.unreleased, name)
 }
 
-// wasNotified reports whether the application has received an error that names a lock. A permit has the name of its
-// slot.
+// wasNotified reports whether the application has received an error that names a lock. For a permit, name is the
+// name of its slot.
 func (l *ledger) wasNotified(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// fakeLock is a fake lock that only has a value.
+// fakeLock is a workload.Held that implements only Value.
 type fakeLock struct {
 	workload.Held
 	value string

@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// This file implements the MixUp fault (R21). No decision in it depends on a receipt, because receipts differ between
-// runs.
+// This file implements the MixUp fault (R21). It never inspects receipts, the request identifiers that replies carry,
+// because they differ between runs.
 
 // These keys of Result.Seen count the mix-ups that have reached a client.
 const (
@@ -105,7 +105,7 @@ func (n *network) remember(replies []*trackedReply) {
 	}
 }
 
-// corruptReplies introduces one error into the replies to a batch. It prefers the errors that few batches allow.
+// corruptReplies introduces one error into the replies to a batch. It prefers errors that are rarely possible.
 func (b *batch) corruptReplies(dice fault.Dice, replies []*trackedReply) []*trackedReply {
 	seen := b.network.seen
 	i := dice.IntN(len(replies))

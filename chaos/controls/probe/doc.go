@@ -7,8 +7,8 @@
 // Schedules rarely assert their result. They record a history, and the checkers look for violations in it. A final
 // AttemptLock, for example, fails with the unmodified library but produces a second holder with the control active.
 // Each schedule is named after its control, whose entry in package controls states the broken rule and the expected
-// finding.
+// finding. Regression schedules have no control.
 //
 // Unless a schedule runs a fault plan, it has five nodes, numbered from 1. A client's link faults, such as partition,
-// apply to the listed nodes, or to all nodes if none is listed. References such as R13 are to docs/internals/rules.md.
+// apply to the listed nodes, or to all nodes if none is listed.
 package probe

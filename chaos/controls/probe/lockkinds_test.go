@@ -40,7 +40,7 @@ var lockKindSchedules = schedules{
 		time.Sleep(ttl)
 		f.newClient().AssertCanLockWithin(plain, f.RecoveryLimit())
 	},
-	// The function that a passes to Do works for two TTLs, and only watches its context.
+	// The function that client a passes to Do works for two TTLs, and only watches its context.
 	"Do goes on": func(f *fixture) {
 		a, b := f.newTwoClients()
 		r := history.Record{Kind: history.Hold, Client: 1, Name: lockName, Call: f.Log.Now(), Outcome: history.OK}
