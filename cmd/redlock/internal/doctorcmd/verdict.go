@@ -75,50 +75,69 @@ func compareWorstFirst(a, b outcome) int {
 	return cmp.Or(byVerdict, a.Voting-b.Voting)
 }
 
+// describeVotes returns a phrase such as "2 of 3 nodes voting, 2 required".
+func (o outcome) describeVotes(fleetSize int) string {
+	return fmt.Sprintf("%d of %d nodes voting, %d required", o.Voting, fleetSize, o.Majority)
+}
+
 // verdictOf returns the verdict for one fleet whose votes have been counted, and the sentence that explains it.
 func (r *fleetReport) verdictOf(fleet []*nodeReport, counted outcome) (verdict, string) {
-	size := len(fleet)
-	votes := fmt.Sprintf("%d of %d nodes voting, %d required", counted.Voting, size, counted.Majority)
-	spare := counted.Voting - counted.Majority
+	votes := counted.describeVotes(len(fleet))
 	votingEventually := counted.Voting + countNodes(fleet, stateQuarantined, stateNew, stateRestarted, stateMoving, stateSyncing)
-	isNew := countNodes(fleet, stateNew) == size
-	allNodesAre, haveLostData := fmt.Sprintf("all %d nodes are", size), "have lost their data"
-	if size == 1 {
-		allNodesAre, haveLostData = "the node is", "has lost its data"
-	}
 	switch {
 	case slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.makesNewLockerFail }):
 		return verdictFailing, fmt.Sprintf("NEW CLIENTS CANNOT START with this configuration (for clients that are "+
-			"already running: %d of %d nodes voting, %d required)",
-			counted.Voting, size, counted.Majority)
-	case counted.Usable && r.hasFinding(problem):
-		return verdictDegraded, fmt.Sprintf("quorum available, but problems were found (%s, failure tolerance %d)",
-			votes, spare)
+			"already running: %s)", votes)
 	case counted.Usable:
-		summary := fmt.Sprintf("quorum available (%s, failure tolerance %d)", votes, spare)
-		if r.hasFinding(warning) {
-			return verdictWarnings, summary
-		}
-		return verdictOK, summary
+		return r.verdictWithQuorum(fleet, counted)
 	case votingEventually < counted.Majority && votingEventually+countWaitingForCluster(fleet) >= counted.Majority:
-		// A cluster that was left half made looks the same, so the verdict must not tell a script to wait.
+		// A cluster whose creation was abandoned looks the same, so the verdict must not tell a script to wait.
 		return verdictFailing, fmt.Sprintf("NO QUORUM (%s). Locks cannot be acquired because the cluster is down or "+
 			"incomplete. If it is being created or is failing over, run doctor again in a few seconds", votes)
 	case votingEventually < counted.Majority:
 		return verdictFailing, fmt.Sprintf("NO QUORUM (%s). "+
 			"Locks cannot be acquired until the reported problems are fixed", votes)
-	case isNew && r.hasVoters() && r.hasFinding(problem):
-		// The library cannot notice an unsafe ?cluster_node_timeout=, so it must not pass before the first lock either.
+	case countNodes(fleet, stateNew) == len(fleet):
+		return r.verdictOfNewFleet(fleet)
+	}
+	return verdictWaiting, r.describeWaitForQuorum(fleet, counted)
+}
+
+// verdictWithQuorum returns the verdict and its explanation for a fleet that can grant locks now.
+func (r *fleetReport) verdictWithQuorum(fleet []*nodeReport, counted outcome) (verdict, string) {
+	details := fmt.Sprintf("(%s, failure tolerance %d)", counted.describeVotes(len(fleet)), counted.Voting-counted.Majority)
+	if r.hasFinding(problem) {
+		return verdictDegraded, "quorum available, but problems were found " + details
+	}
+	summary := "quorum available " + details
+	if r.hasFinding(warning) {
+		return verdictWarnings, summary
+	}
+	return verdictOK, summary
+}
+
+// verdictOfNewFleet returns the verdict and its explanation for a fleet whose nodes are all uninitialized.
+func (r *fleetReport) verdictOfNewFleet(fleet []*nodeReport) (verdict, string) {
+	allNodesAre, haveLostData := fmt.Sprintf("all %d nodes are", len(fleet)), "have lost their data"
+	if len(fleet) == 1 {
+		allNodesAre, haveLostData = "the node is", "has lost its data"
+	}
+	if r.hasVoters() && r.hasFinding(problem) {
+		// The library cannot detect an unsafe ?cluster_node_timeout=, so doctor must fail even before the first lock.
 		return verdictDegraded, fmt.Sprintf("%s uninitialized, and problems were found. Fix the "+
 			"problems before acquiring the first lock", allNodesAre)
-	case isNew:
-		return verdictNew, fmt.Sprintf("%s new or %s. The first lock will be delayed "+
-			"by a quarantine of at least %v. If no client holds a lock, run %s to skip the quarantine",
-			allNodesAre, haveLostData, shortestFirstQuarantine(fleet), r.initCommandFor(fleet))
 	}
+	return verdictNew, fmt.Sprintf("%s new or %s. The first lock will be delayed "+
+		"by a quarantine of at least %v. If no client holds a lock, run %s to skip the quarantine",
+		allNodesAre, haveLostData, shortestFirstQuarantine(fleet), r.initCommandFor(fleet))
+}
+
+// describeWaitForQuorum explains verdictWaiting: what must happen before the fleet has a quorum.
+func (r *fleetReport) describeWaitForQuorum(fleet []*nodeReport, counted outcome) string {
+	votes := counted.describeVotes(len(fleet))
 	advice := ""
 	hasLongLock := slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.Epoch != nil && n.Epoch.holdsLongLocks })
-	if countNodes(fleet, stateQuarantined, stateNew, stateRestarted) == size && !hasLongLock {
+	if countNodes(fleet, stateQuarantined, stateNew, stateRestarted) == len(fleet) && !hasLongLock {
 		advice = fmt.Sprintf(". If no client holds a lock and no master has just failed over, "+
 			"run %s --force to skip the quarantine", r.initCommand())
 	}
@@ -127,18 +146,18 @@ func (r *fleetReport) verdictOf(fleet []*nodeReport, counted outcome) (verdict, 
 		if r.hasVoters() {
 			length += " at most" // A roll call may end the lag.
 		}
-		return verdictWaiting, fmt.Sprintf("locks cannot be acquired for another %s because nodes are quarantined "+
+		return fmt.Sprintf("locks cannot be acquired for another %s because nodes are quarantined "+
 			"(%s)%s", length, votes, advice)
 	}
 	if slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.State != stateVoting && r.longLockWaitOf(n) > 0 }) {
-		return verdictWaiting, fmt.Sprintf("locks cannot be acquired until all nodes respond or "+
+		return fmt.Sprintf("locks cannot be acquired until all nodes respond or "+
 			"all long locks are certain to have expired (%s)", votes)
 	}
 	if countNodes(fleet, stateSyncing) > 0 {
-		return verdictWaiting, fmt.Sprintf("locks cannot be acquired until the replicas have synchronized and "+
+		return fmt.Sprintf("locks cannot be acquired until the replicas have synchronized and "+
 			"any quarantines have ended (%s)", votes)
 	}
-	return verdictWaiting, fmt.Sprintf("locks cannot be acquired until the nodes complete a quarantine, "+
+	return fmt.Sprintf("locks cannot be acquired until the nodes complete a quarantine, "+
 		"which starts with the next lock request (%s)%s", votes, advice)
 }
 
