@@ -1,10 +1,10 @@
-# A job that tells the process of its shell and its own, and tidies up when it is asked to end.
-# Then it tells by which signal, how often it was asked, and whether it has the lock still.
-# Its arguments are the program and the nodes.
+# This job prints its parent's PID and its own, waits for a terminating signal, and simulates a cleanup. It then prints
+# the last signal, the number of signals received, and whether the lock is still held, as in "TERM 1, is held". The
+# arguments are the path of redlock and the node list.
 for s in TERM INT HUP QUIT; do trap "n=\$((n+1)) by=$s" $s; done
 
-# The supervisor learns that the job has begun. Of a signal before that it cannot know whether
-# the job has got it too, and so the job may get it twice.
+# The pause lets the supervisor finish starting the job. Until then, the supervisor cannot know whether a signal has
+# also reached the job, so the job could receive it twice.
 sleep 0.3
 
 echo $PPID
