@@ -14,11 +14,11 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// The path of a socket need not be UTF-8, neither in --nodes nor in its variable.
-func TestNodesKeepTheirBytes(t *testing.T) {
+// A socket path need not be valid UTF-8, either in --nodes or in REDLOCK_NODES.
+func TestNonUTF8SocketPath(t *testing.T) {
 	t.Parallel()
 	s := newScript(t, nil)
-	s.play("nodes 1", "")
+	s.run("nodes 1")
 	path := t.TempDir() + "/caf\xe9"
 	listener, err := net.Listen("unix", path)
 	require.NoError(t, err)
@@ -30,7 +30,7 @@ func TestNodesKeepTheirBytes(t *testing.T) {
 		{flags: []string{"--nodes", "unix://" + path}},
 		{env: []string{"REDLOCK_NODES=unix://" + path}},
 	} {
-		status, stdout, stderr := s.redlock(c.env, slices.Concat([]string{"exec"}, c.flags, job))
+		status, stdout, stderr := s.runRedlock(c.env, slices.Concat([]string{"exec"}, c.flags, job))
 		if status != cli.ExitOK || stdout != "ran\n" {
 			t.Errorf("%q: status %d, output %q, errors %q", c, status, stdout, stderr)
 		}
@@ -58,11 +58,11 @@ func relay(listener net.Listener, address string) {
 	}
 }
 
-// Names that just fit into $REDLOCK_NAME reach the job. One byte more is refused before anything is locked.
-func TestNamesFitIntoTheirVariable(t *testing.T) {
+// Names that exactly fill $REDLOCK_NAME reach the job. One more byte is a usage error.
+func TestLockNamesAtEnvironmentSizeLimit(t *testing.T) {
 	t.Parallel()
 	s := newScript(t, nil)
-	s.play("nodes 1", "")
+	s.run("nodes 1")
 	const count = 64
 	length := execcmd.MaxNameBytes() / count
 	args := []string{"exec"}
@@ -78,7 +78,7 @@ func TestNamesFitIntoTheirVariable(t *testing.T) {
 	if os.Getpagesize() > 4096 {
 		return // So many bytes may not fit into a command line either.
 	}
-	status, stdout, stderr := s.redlock(nil, slices.Concat(args, []string{"--name", last, "--", "printenv", "REDLOCK_NAME"}))
+	status, stdout, stderr := s.runRedlock(nil, slices.Concat(args, []string{"--name", last, "--", "printenv", "REDLOCK_NAME"}))
 	if status != cli.ExitOK || len(stdout) != execcmd.MaxNameBytes()+1 {
 		t.Errorf("status %d, %d bytes of output, errors %.200q", status, len(stdout), stderr)
 	}

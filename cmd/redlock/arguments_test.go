@@ -18,7 +18,7 @@ func TestLongCommandLines(t *testing.T) {
 		}
 		return words
 	}
-	const noNodes = "no nodes" // The command line was accepted.
+	const noNodes = "no nodes" // This error shows that parsing succeeded.
 	longestPrefix := "--prefix=" + strings.Repeat("p", 4096)
 	for _, c := range []struct {
 		flags, command []string
@@ -39,11 +39,11 @@ func TestLongCommandLines(t *testing.T) {
 		args := slices.Concat([]string{"exec"}, c.flags, []string{"--", binary}, c.command)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		status, _, said := runInProcess(args...)
+		status, _, stderr := runInProcess(args...)
 		runtime.ReadMemStats(&after)
 		megabytes := (after.TotalAlloc - before.TotalAlloc) >> 20
-		if status != execcmd.ExitUsage || !strings.Contains(said, c.want) || megabytes > 50 {
-			t.Errorf("%d arguments: status %d after %d MB, want %q in %.200q", len(args), status, megabytes, c.want, said)
+		if status != execcmd.ExitUsage || !strings.Contains(stderr, c.want) || megabytes > 50 {
+			t.Errorf("%d arguments: status %d after %d MB, want %q in %.200q", len(args), status, megabytes, c.want, stderr)
 		}
 	}
 }
@@ -64,8 +64,8 @@ func TestArgumentsBeyondTheirLimits(t *testing.T) {
 		{"list --namespace p" + longest, "the namespace is too long: got 4097 bytes, the limit is 4096"},
 		{"list --nodes unix:///missing?namespace=p" + longest, "the namespace is too long: got 4097 bytes"},
 	} {
-		if _, _, said := runInProcess(strings.Fields(c.line)...); !strings.Contains(said, c.want) {
-			t.Errorf("%.40s: want %q in %.200q", c.line, c.want, said)
+		if _, _, stderr := runInProcess(strings.Fields(c.line)...); !strings.Contains(stderr, c.want) {
+			t.Errorf("%.40s: want %q in %.200q", c.line, c.want, stderr)
 		}
 	}
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// checkBench runs a short benchmark, which must succeed on all nodes and without a warning.
-func checkBench(t *testing.T, flags ...string) {
+// assertBenchSucceeds runs a short benchmark, which must succeed on all nodes and without a warning.
+func assertBenchSucceeds(t *testing.T, flags ...string) {
 	t.Helper()
 	args := []string{"bench", "--each=1ms", "--ttl", clitest.SlowTTL.String(), "--node-timeout", clitest.SlowTimeout.String()}
 	status, stdout, stderr := runInProcess(append(args, flags...)...)
@@ -27,8 +27,8 @@ func checkBench(t *testing.T, flags ...string) {
 	}
 }
 
-// dumpKeys returns the serialized value of every key on a server.
-func dumpKeys(t *testing.T, server *redlocktest.Node) map[string]string {
+// mustDumpKeys returns the serialized value of every key on a server.
+func mustDumpKeys(t *testing.T, server *redlocktest.Node) map[string]string {
 	t.Helper()
 	keys, err := server.Client().Keys(t.Context(), "*").Result()
 	require.NoError(t, err)
@@ -43,16 +43,16 @@ func TestConcurrentBenchRunsLeaveTheFleetUnchanged(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	s := newScript(t, nil)
-	s.play("nodes 3 processes", "")
-	before := dumpKeys(t, s.Node(0))
+	s.run("nodes 3 processes")
+	before := mustDumpKeys(t, s.Node(0))
 
 	var runs sync.WaitGroup
-	runs.Go(func() { checkBench(t, "--nodes", s.nodesFlag()) })
-	runs.Go(func() { checkBench(t, "--nodes", s.Node(0).URL()) })
-	runs.Go(func() { checkBench(t, "--nodes", s.nodesFlag(), "--best-effort") })
+	runs.Go(func() { assertBenchSucceeds(t, "--nodes", s.nodesFlag()) })
+	runs.Go(func() { assertBenchSucceeds(t, "--nodes", s.Node(0).URL()) })
+	runs.Go(func() { assertBenchSucceeds(t, "--nodes", s.nodesFlag(), "--best-effort") })
 	runs.Wait()
 
-	if after := dumpKeys(t, s.Node(0)); len(before) == 0 || !maps.Equal(before, after) {
+	if after := mustDumpKeys(t, s.Node(0)); len(before) == 0 || !maps.Equal(before, after) {
 		t.Errorf("keys before: %q\nkeys after: %q", before, after)
 	}
 }
@@ -63,25 +63,25 @@ func TestBenchWithDocumentedACL(t *testing.T) {
 	if len(rules) != 2 {
 		t.Fatalf("want one ACL for masters and one for a cluster, got %q", rules)
 	}
-	t.Run("masters", func(t *testing.T) { checkBenchWithACL(t, "nodes 3 processes new", rules[0]) })
+	t.Run("masters", func(t *testing.T) { assertBenchWorksWithACL(t, "nodes 3 processes new", rules[0]) })
 	t.Run("masters without SCAN", func(t *testing.T) {
 		slowtest.SkipUnlessEnabled(t)
-		checkBenchWithACL(t, "nodes 3 processes new", rules[0]+" -scan")
+		assertBenchWorksWithACL(t, "nodes 3 processes new", rules[0]+" -scan")
 	})
 	t.Run("cluster", func(t *testing.T) {
 		slowtest.SkipUnlessEnabled(t)
-		checkBenchWithACL(t, "cluster 3", rules[1])
+		assertBenchWorksWithACL(t, "cluster 3", rules[1])
 	})
 }
 
-// checkBenchWithACL checks that a run is denied no key or channel, and leaves no key behind.
-func checkBenchWithACL(t *testing.T, startServers, rule string) {
+// assertBenchWorksWithACL checks that a run is denied no key or channel, and leaves no key behind.
+func assertBenchWorksWithACL(t *testing.T, startServers, rule string) {
 	s := newScript(t, nil)
-	s.play(startServers, "")
-	s.play("node 123 "+rule, "")
-	checkBench(t, "--prefix=lock:", "--nodes", strings.ReplaceAll(s.vars["nodes"], "://", "://locks:secret@"))
+	s.run(startServers)
+	s.run("node 123 " + rule)
+	assertBenchSucceeds(t, "--prefix=lock:", "--nodes", strings.ReplaceAll(s.vars["nodes"], "://", "://locks:secret@"))
 	for i := range 3 {
-		if left := dumpKeys(t, s.server(i)); len(left) > 0 {
+		if left := mustDumpKeys(t, s.server(i)); len(left) > 0 {
 			t.Errorf("server %d still has %q", i+1, left)
 		}
 		denials, err := s.server(i).Client().ACLLog(t.Context(), 100).Result()
@@ -101,11 +101,11 @@ func TestBenchLocalOverridesTheEnvironmentAndRemovesItsServers(t *testing.T) {
 	redlocktest.RequireServer(t)
 	dir := t.TempDir()
 	env := []string{"TMPDIR=" + dir, "REDLOCK_NODES=unix://" + dir + "/missing"}
-	status, stdout, stderr := newScript(t, nil).redlock(env, strings.Fields("bench --local --each 1ms --ttl 30s --node-timeout 3s"))
+	status, stdout, stderr := newScript(t, nil).runRedlock(env, strings.Fields("bench --local --each 1ms --ttl 30s --node-timeout 3s"))
 	if status != cli.ExitOK {
 		t.Fatalf("exit status %d: %s", status, stderr)
 	}
-	clitest.WantAll(t, stdout, `"source": "local"`, `On 5 local nodes`)
+	clitest.AssertMatches(t, stdout, `"source": "local"`, `On 5 local nodes`)
 	left, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	if len(left) > 0 {
@@ -116,19 +116,19 @@ func TestBenchLocalOverridesTheEnvironmentAndRemovesItsServers(t *testing.T) {
 func TestBenchOnMiniredis(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
-	checkBench(t, "--nodes", "redis://"+miniredis.RunT(t).Addr())
+	assertBenchSucceeds(t, "--nodes", "redis://"+miniredis.RunT(t).Addr())
 }
 
 func TestBenchStaysBelowMaxClients(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	s := newScript(t, nil)
-	s.play("nodes 1 processes new", "")
-	s.play("node 1 CONFIG SET maxclients 30", "")
+	s.run("nodes 1 processes new")
+	s.run("node 1 CONFIG SET maxclients 30")
 	admin := s.Node(0).Client()
 	if !strings.Contains(admin.Info(t.Context(), "clients").Val(), "maxclients") {
 		t.Skip("this server does not report its limit")
 	}
-	checkBench(t, "--nodes", s.nodesFlag())
-	clitest.WantAll(t, admin.Info(t.Context(), "stats").Val(), `rejected_connections:0`)
+	assertBenchSucceeds(t, "--nodes", s.nodesFlag())
+	clitest.AssertMatches(t, admin.Info(t.Context(), "stats").Val(), `rejected_connections:0`)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-func requireNoResult(t *testing.T, cmd *exec.Cmd) {
+func requireExitNoResult(t *testing.T, cmd *exec.Cmd) {
 	t.Helper()
 	if err := cmd.Run(); cmd.ProcessState.ExitCode() != cli.ExitNoResult {
 		t.Fatalf("%v ended with %v, want exit status %d", cmd, err, cli.ExitNoResult)
@@ -21,7 +21,7 @@ func requireNoResult(t *testing.T, cmd *exec.Cmd) {
 
 func TestChaosReportSaysWhyNothingRan(t *testing.T) {
 	dir := t.TempDir()
-	requireNoResult(t, exec.Command(binary, "chaos", "replay", "redis://:hunter2@not-a-plan", "--report", dir))
+	requireExitNoResult(t, exec.Command(binary, "chaos", "replay", "redis://:hunter2@not-a-plan", "--report", dir))
 	for _, name := range []string{"junit.xml", "summary.md", "summary.json", "report.html"} {
 		text := clitest.ReadFile(filepath.Join(dir, name))
 		if !strings.Contains(text, "replay could not be run") || strings.Contains(text, "hunter2") {
@@ -35,7 +35,7 @@ func TestChaosReportFailureLeavesNoJUnitFile(t *testing.T) {
 	junit := filepath.Join(dir, "junit.xml")
 	require.NoError(t, os.WriteFile(junit, []byte("an earlier result"), 0o644))
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "report.html"), 0o755))
-	requireNoResult(t, exec.Command(binary, "chaos", "replay", "testdata/sim.plan", "--report", dir))
+	requireExitNoResult(t, exec.Command(binary, "chaos", "replay", "testdata/sim.plan", "--report", dir))
 	if _, err := os.Stat(junit); err == nil {
 		t.Errorf("junit.xml exists: %s", clitest.ReadFile(junit))
 	}
@@ -48,7 +48,7 @@ func TestChaosReportIncludesAnOutputError(t *testing.T) {
 	dir := t.TempDir()
 	cmd := exec.Command(binary, "chaos", "replay", "testdata/sim.plan", "--report", dir)
 	cmd.Stdout = readOnly
-	requireNoResult(t, cmd)
+	requireExitNoResult(t, cmd)
 	if text := clitest.ReadFile(filepath.Join(dir, "junit.xml")); !strings.Contains(text, `<error message="printing the result`) {
 		t.Errorf("junit.xml lacks the error: %s", text)
 	}

@@ -17,9 +17,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// sessionMembers returns the live processes of a session but its leader, each with the clock
-// ticks of 10 ms for which it has run.
-func sessionMembers(leader int) map[int]int {
+// cpuTicksByPID returns the CPU time, in 10 ms ticks, of each live process in a session except the leader.
+func cpuTicksByPID(leader int) map[int]int {
 	members := map[int]int{}
 	files, _ := filepath.Glob("/proc/[0-9]*/stat") // The pattern is well-formed.
 	for _, file := range files {
@@ -37,8 +36,9 @@ func sessionMembers(leader int) map[int]int {
 	return members
 }
 
-// hasTakenUpItsPart reports whether a process is a child of a chaos run whose start is over. Such a child ignores SIGTERM.
-func hasTakenUpItsPart(pid int) bool {
+// isInitializedChaosChild reports whether a process is a child of a chaos run and has finished starting. Such a child
+// ignores SIGTERM.
+func isInitializedChaosChild(pid int) bool {
 	if !strings.Contains(clitest.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)), "REDLOCK_CHAOS_PART=") {
 		return false
 	}
@@ -48,16 +48,16 @@ func hasTakenUpItsPart(pid int) bool {
 	return ignored&(1<<(syscall.SIGTERM-1)) != 0
 }
 
-// awaitChildAtWork returns a child that plays or takes locks. The processor time of a child's start does not count as
-// work, because it has no upper limit.
-func awaitChildAtWork(t *testing.T, leader int) (child int) {
+// waitForBusyChild waits until a child is running plans or acquiring locks, and returns its PID. CPU time spent on
+// startup does not count, because it has no upper bound.
+func waitForBusyChild(t *testing.T, leader int) (child int) {
 	t.Helper()
 	const ticksOfWork = 4
 	ticksAfterStart := map[int]int{}
-	clitest.Eventually(t, "a child is at work", func() bool {
-		for pid, ticks := range sessionMembers(leader) {
+	require.Eventually(t, clitest.HangTimeout, "a child process is busy", func() bool {
+		for pid, ticks := range cpuTicksByPID(leader) {
 			before, hasStarted := ticksAfterStart[pid]
-			if !hasStarted && hasTakenUpItsPart(pid) {
+			if !hasStarted && isInitializedChaosChild(pid) {
 				ticksAfterStart[pid] = ticks
 			}
 			if hasStarted && ticks >= before+ticksOfWork {
@@ -69,8 +69,8 @@ func awaitChildAtWork(t *testing.T, leader int) (child int) {
 	return child
 }
 
-// longProcessesPlan returns the file of a plan that goes on until a signal ends it.
-func longProcessesPlan(t *testing.T) string {
+// mustWriteLongPlan writes a ten-minute plan for the processes tier, and returns its path.
+func mustWriteLongPlan(t *testing.T) string {
 	plan := filepath.Join(t.TempDir(), "processes.plan")
 	const text = "tier processes\nnodes 3\nclients 2\nnames 1\nttl 600ms\nmaxttl 600ms\nduration 10m\nguard on\nfencing on\n"
 	require.NoError(t, os.WriteFile(plan, []byte(text), 0o644))
@@ -80,7 +80,7 @@ func longProcessesPlan(t *testing.T) string {
 // A signal to all processes of a run is not reported as a failure, and leaves no process behind.
 func TestChaosEndsOnSignals(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	plan := longProcessesPlan(t)
+	plan := mustWriteLongPlan(t)
 	simulation := []string{"--tier", "sim", "--duration", "10m"}
 	for _, c := range []struct {
 		signal syscall.Signal
@@ -97,17 +97,17 @@ func TestChaosEndsOnSignals(t *testing.T) {
 			}
 			cmd := exec.Command(binary, append(append([]string{"chaos"}, c.args...), "--report", t.TempDir())...)
 			cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-			process := start(t, cmd, "GOMAXPROCS=1")
-			awaitChildAtWork(t, cmd.Process.Pid)
+			process := mustStart(t, cmd, "GOMAXPROCS=1")
+			waitForBusyChild(t, cmd.Process.Pid)
 			require.NoError(t, syscall.Kill(-cmd.Process.Pid, c.signal))
-			_ = cmd.Wait() // The status is looked at below.
+			_ = cmd.Wait() // The exit status is checked below.
 			status := cmd.ProcessState.ExitCode()
-			reportsError := strings.Contains(process.text(), "could not be") || strings.Contains(process.text(), "encountered an error")
+			reportsError := strings.Contains(process.plainStdout(), "could not be") || strings.Contains(process.plainStdout(), "encountered an error")
 			if status != cli.ExitOK && status != cli.ExitNoResult || reportsError {
-				t.Errorf("it ended with %v", cmd.ProcessState)
+				t.Errorf("redlock chaos exited with %v", cmd.ProcessState)
 			}
-			if left := sessionMembers(cmd.Process.Pid); len(left) > 0 {
-				t.Errorf("processes are left: %v", left)
+			if left := cpuTicksByPID(cmd.Process.Pid); len(left) > 0 {
+				t.Errorf("processes are still running: %v", left)
 			}
 		})
 	}
@@ -116,19 +116,19 @@ func TestChaosEndsOnSignals(t *testing.T) {
 // A signal does not hide that a client has crashed before it.
 func TestChaosReportsACrashBeforeTheSignal(t *testing.T) {
 	redlocktest.RequireServer(t)
-	cmd := exec.Command(binary, "chaos", "replay", longProcessesPlan(t), "--report", t.TempDir())
+	cmd := exec.Command(binary, "chaos", "replay", mustWriteLongPlan(t), "--report", t.TempDir())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	process := start(t, cmd)
-	client := awaitChildAtWork(t, cmd.Process.Pid)
+	process := mustStart(t, cmd)
+	client := waitForBusyChild(t, cmd.Process.Pid)
 	require.NoError(t, syscall.Kill(client, syscall.SIGKILL))
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
-	_ = cmd.Wait() // The status is looked at below.
-	if cmd.ProcessState.ExitCode() != cli.ExitNoResult || !strings.Contains(process.text(), "exited unexpectedly: signal: killed") {
-		t.Errorf("it ended with %v", cmd.ProcessState)
+	_ = cmd.Wait() // The exit status is checked below.
+	if cmd.ProcessState.ExitCode() != cli.ExitNoResult || !strings.Contains(process.plainStdout(), "exited unexpectedly: signal: killed") {
+		t.Errorf("redlock chaos exited with %v", cmd.ProcessState)
 	}
 }
 
-// In "redlock chaos | tee log", Ctrl-C ends tee too.
+// In "redlock chaos | tee log", Ctrl-C also terminates tee. The broken pipe must not prevent the report.
 func TestChaosWritesItsReportWithoutAReader(t *testing.T) {
 	reader, writer, err := os.Pipe()
 	require.NoError(t, err)
@@ -137,12 +137,12 @@ func TestChaosWritesItsReportWithoutAReader(t *testing.T) {
 	cmd := exec.Command(binary, "chaos", "--tier", "sim", "--duration", "10m", "--report", dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Stdout = writer
-	start(t, cmd, "GOMAXPROCS=1")
-	awaitChildAtWork(t, cmd.Process.Pid)
+	mustStart(t, cmd, "GOMAXPROCS=1")
+	waitForBusyChild(t, cmd.Process.Pid)
 	require.NoError(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
 	require.NoError(t, reader.Close())
-	_ = cmd.Wait() // Too little may have been tried.
+	_ = cmd.Wait() // The exit status is ignored, because such a short run may be inconclusive.
 	if _, err := os.Stat(filepath.Join(dir, "summary.json")); err != nil {
-		t.Errorf("it ended with %v: %v", cmd.ProcessState, err)
+		t.Errorf("redlock chaos exited with %v: %v", cmd.ProcessState, err)
 	}
 }

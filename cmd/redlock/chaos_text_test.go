@@ -18,7 +18,7 @@ func TestChaosPrintsNoControlCharacters(t *testing.T) {
 	const raw, escaped = "\x1b[2J\u009b", `\u001b[2J\u009b\r`
 	dir := t.TempDir()
 	write := func(name, text string) string {
-		path := filepath.Join(dir, name+"\u009b") // Every system allows this one in a name.
+		path := filepath.Join(dir, name+"\u009b") // Every OS allows this control character in file names.
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 		return path
 	}
@@ -32,7 +32,7 @@ func TestChaosPrintsNoControlCharacters(t *testing.T) {
 		{"replay", write("tier", plan+"tier "+raw), "--report", report},
 		{"replay", write("fault", plan+"fault 1s node 1 flush "+raw), "--report", report},
 	} {
-		process := start(t, exec.Command(binary, append([]string{"chaos"}, args...)...))
+		process := mustStart(t, exec.Command(binary, append([]string{"chaos"}, args...)...))
 		_ = process.Wait() // Only the output matters.
 		printed := clitest.ReadFile(process.stdoutFile) + clitest.ReadFile(process.stderrFile)
 		if printed == "" || strings.ContainsFunc(printed, func(r rune) bool { return r != '\n' && unicode.IsControl(r) }) {

@@ -15,18 +15,24 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// guardCase is a state of a fleet of two nodes. The first node always votes. A lock needs both, so it shows whether
-// the second one does.
+// guardCase describes the state of a two-node fleet. The first node always votes and a quorum needs both, so TryLock
+// succeeds only if the second node votes.
 type guardCase struct {
 	// prepare changes the nodes, which both vote with a MaxTTL of 30 s at first.
 	prepare func(s *script)
-	// wantState is what the doctor calls the second node.
+	// wantState is the state that doctor should report for the second node.
 	wantState string
-	// wantLock is true if a lock can be taken now.
+	// wantLock is true if TryLock should succeed.
 	wantLock bool
-	// wantWait is how long the quarantine of the second node lasts from now on, or 0 if none is due.
+	// wantWait is the remaining quarantine of the second node, or 0 if it needs none.
 	wantWait time.Duration
 }
+
+// These are members of a node's TTL record, in milliseconds. The suffix ".0" marks a TTL above the MaxTTL.
+const (
+	oneHourTTL         = "3600000"
+	oneHourLongLockTTL = "3600000.0"
+)
 
 var guardCases = map[string]guardCase{
 	"unchanged": {
@@ -35,75 +41,75 @@ var guardCases = map[string]guardCase{
 		wantLock:  true,
 	},
 	"flushed": {
-		prepare:   func(s *script) { s.play("node 2 FLUSHALL", "") },
+		prepare:   func(s *script) { s.run("node 2 FLUSHALL") },
 		wantState: "new",
 		wantWait:  clitest.SlowTTL,
 	},
 	"restarted with its data": {
-		prepare:   func(s *script) { s.play("node 2 restarted", "") },
+		prepare:   func(s *script) { s.run("node 2 restarted") },
 		wantState: "restarted",
 		wantWait:  clitest.SlowTTL,
 	},
 	"in quarantine": {
-		prepare:   func(s *script) { s.storeQuarantine(10*time.Minute, time.Hour) },
+		prepare:   func(s *script) { s.storeQuarantineStartedAgo(10*time.Minute, time.Hour) },
 		wantState: "quarantine",
 		wantWait:  50 * time.Minute,
 	},
 	"its clock was set back during the quarantine": {
-		prepare:   func(s *script) { s.storeQuarantine(-time.Hour, clitest.SlowTTL) },
+		prepare:   func(s *script) { s.storeQuarantineStartedAgo(-time.Hour, clitest.SlowTTL) },
 		wantState: "restarted",
 		wantWait:  clitest.SlowTTL,
 	},
 	"after its quarantine": {
-		prepare:   func(s *script) { s.storeQuarantine(10*time.Minute, clitest.SlowTTL) },
+		prepare:   func(s *script) { s.storeQuarantineStartedAgo(10*time.Minute, clitest.SlowTTL) },
 		wantState: "catching up",
 		wantLock:  true,
 	},
 	"locks from before the MaxTTL was lowered prolong the quarantine": {
 		prepare: func(s *script) {
-			s.storeQuarantine(10*time.Minute, clitest.SlowTTL)
-			s.storeRecordedTTL("3600000", time.Hour)
+			s.storeQuarantineStartedAgo(10*time.Minute, clitest.SlowTTL)
+			s.storeRecordedTTL(oneHourTTL, time.Hour)
 		},
 		wantState: "quarantine",
 		wantWait:  50 * time.Minute,
 	},
 	"expired locks do not prolong the quarantine": {
 		prepare: func(s *script) {
-			s.storeQuarantine(10*time.Minute, clitest.SlowTTL)
-			s.storeRecordedTTL("3600000", -time.Minute)
+			s.storeQuarantineStartedAgo(10*time.Minute, clitest.SlowTTL)
+			s.storeRecordedTTL(oneHourTTL, -time.Minute)
 		},
 		wantState: "catching up",
 		wantLock:  true,
 	},
 	"long locks do not prolong the quarantine": {
 		prepare: func(s *script) {
-			s.storeQuarantine(10*time.Minute, clitest.SlowTTL)
-			s.storeRecordedTTL("3600000.0", time.Hour)
+			s.storeQuarantineStartedAgo(10*time.Minute, clitest.SlowTTL)
+			s.storeRecordedTTL(oneHourLongLockTTL, time.Hour)
 		},
 		wantState: "catching up",
 		wantLock:  true,
 	},
 }
 
-// The doctor may not write, so it predicts from the stored records what the restart guard will do with a node. Here
-// both meet the same states. Replicas, evictions and the witness guard are in testdata/unix/doctor-vote.txt.
+// Doctor must not write, so it predicts the restart guard's decision from the stored records. This test compares the
+// prediction with a real TryLock call. testdata/unix/doctor-vote.txt covers replicas, evictions and the witness guard.
 func TestDoctorAgreesWithGuard(t *testing.T) {
 	t.Parallel()
 	for name, c := range guardCases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newScript(t, nil)
-			s.play("nodes 2 processes durable", "")
+			s.run("nodes 2 processes durable")
 			began := time.Now()
 			c.prepare(s)
-			// The doctor goes first, because a lock changes the nodes.
-			c.checkDoctor(s, began)
-			c.checkGuard(s, began)
+			// Doctor runs first, because TryLock modifies the nodes.
+			c.assertDoctorReport(s, began)
+			c.assertTryLockResult(s, began)
 		})
 	}
 }
 
-func (c guardCase) checkDoctor(s *script, began time.Time) {
+func (c guardCase) assertDoctorReport(s *script, began time.Time) {
 	var report struct {
 		Usable        bool
 		RestartMillis float64 `json:"restart_ms"`
@@ -114,7 +120,7 @@ func (c guardCase) checkDoctor(s *script, began time.Time) {
 			}
 		}
 	}
-	_, stdout, _ := s.redlock(nil, []string{"doctor"})
+	_, stdout, _ := s.runRedlock(nil, []string{"doctor"})
 	require.NoError(s.t, json.Unmarshal([]byte(stdout), &report))
 	second := report.Nodes[1]
 	millis := second.Epoch.LeftMillis
@@ -129,11 +135,11 @@ func (c guardCase) checkDoctor(s *script, began time.Time) {
 	}
 }
 
-func (c guardCase) checkGuard(s *script, began time.Time) {
-	_, err := s.openLocker().TryLock(s.t.Context(), "a")
+func (c guardCase) assertTryLockResult(s *script, began time.Time) {
+	_, err := s.mustOpenLocker().TryLock(s.t.Context(), "a")
 	wait := connect.QuarantineLeft(err, s.Len())
 	if (err == nil) != c.wantLock || !c.isWantedWait(wait, began) {
-		s.t.Errorf("TryLock ends with %v; want a lock: %t, and a wait of %v", err, c.wantLock, c.wantWait)
+		s.t.Errorf("TryLock returned %v; want a lock: %t, and a wait of %v", err, c.wantLock, c.wantWait)
 	}
 }
 
@@ -145,8 +151,8 @@ func (c guardCase) isWantedWait(wait time.Duration, began time.Time) bool {
 	return wait <= c.wantWait+time.Second && wait >= c.wantWait-time.Since(began)-time.Second
 }
 
-// storeQuarantine gives the second node the epoch of a quarantine that began some time ago.
-func (s *script) storeQuarantine(ago, length time.Duration) {
+// storeQuarantineStartedAgo gives the second node the epoch of a quarantine that began some time ago.
+func (s *script) storeQuarantineStartedAgo(ago, length time.Duration) {
 	ctx := s.t.Context()
 	client := s.Node(1).Client()
 	epoch, ok := protocol.ParseEpoch(client.Get(ctx, keyspace.Epoch).Val())
@@ -158,7 +164,7 @@ func (s *script) storeQuarantine(ago, length time.Duration) {
 	require.NoError(s.t, client.Set(ctx, keyspace.Epoch, text, 0).Err())
 }
 
-// storeRecordedTTL adds a member to the TTL record of the first node. Its last lock expires after the time left.
+// storeRecordedTTL records on the first node that locks with a certain TTL may exist for the duration left.
 func (s *script) storeRecordedTTL(member string, left time.Duration) {
 	entry := redis.Z{Member: member, Score: float64(time.Now().Add(left).UnixMilli())}
 	require.NoError(s.t, s.Node(0).Client().ZAdd(s.t.Context(), keyspace.TTLs, entry).Err())

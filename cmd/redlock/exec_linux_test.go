@@ -21,7 +21,7 @@ import (
 
 func TestLinux(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	playAll(t, "testdata/linux", (*script).linux)
+	runScripts(t, "testdata/linux", (*script).executeLinuxCommand)
 }
 
 // supervisorName is the name under which the supervisor appears in the list of processes.
@@ -44,39 +44,41 @@ func init() {
 	}
 }
 
-// linux runs the commands of the script language that deal with terminals and with the supervisor.
-func (s *script) linux(words []string) (status int, stdout, stderr string) {
+// executeLinuxCommand implements the script commands for terminals and the supervisor.
+func (s *script) executeLinuxCommand(words []string) (status int, stdout, stderr string) {
 	switch verb, args := words[0], words[1:]; verb {
 	case "terminal":
-		s.terminal(args)
+		s.startInTerminal(args)
 	case "type":
-		_, err := s.last().keyboard.WriteString(args[0])
+		_, err := s.currentChild().keyboard.WriteString(args[0])
 		require.NoError(s.t, err)
-		for _, shows := range args[1:] {
-			clitest.Eventually(s.t, shows, func() bool { return strings.Contains(s.last().text(), shows) })
+		for _, wantText := range args[1:] {
+			require.Eventually(s.t, clitest.HangTimeout, "the terminal shows "+wantText, func() bool {
+				return strings.Contains(s.currentChild().plainStdout(), wantText)
+			})
 		}
 	case "need":
 		if _, err := exec.LookPath(args[1]); err != nil || args[0] == "root" && os.Getuid() != 0 {
-			skipUnlessRequired(s.t, args[0], "it takes "+strings.Join(args, " and "))
+			skipUnlessRequired(s.t, args[0], "the session requires "+strings.Join(args, " and "))
 		}
 	case "find":
-		s.vars["supervisor"] = s.findSupervisor(args[1:])
+		s.vars["supervisor"] = s.waitForSupervisor(args[1:])
 	case "jolt":
 		for range 2000 {
 			for _, sig := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGCONT} {
-				_ = syscall.Kill(s.number(args[0]), sig)
+				_ = syscall.Kill(s.mustParseInt(args[0]), sig)
 				time.Sleep(200 * time.Microsecond)
 			}
 		}
 	default:
-		return s.unix(words)
+		return s.executeUnixCommand(words)
 	}
 	return 0, "", ""
 }
 
-// findSupervisor returns the process number of the supervisor, once that has left the process group
-// of redlock. It is the parent of the command if that is given, and else a child of $pid.
-func (s *script) findSupervisor(command []string) string {
+// waitForSupervisor waits until the supervisor has left redlock's process group, and returns its PID. The supervisor is
+// the parent of the given command or, if none is given, a child of $pid.
+func (s *script) waitForSupervisor(command []string) string {
 	var candidates []string
 	for _, pid := range command {
 		process, _ := proctree.ReadProcess(pid)
@@ -90,7 +92,7 @@ func (s *script) findSupervisor(command []string) string {
 		if clitest.ReadFile("/proc/"+pid+"/comm") != supervisorName+"\n" {
 			continue
 		}
-		clitest.Eventually(s.t, "the supervisor leads a process group", func() bool {
+		require.Eventually(s.t, clitest.HangTimeout, "the supervisor leads a process group", func() bool {
 			process, _ := proctree.ReadProcess(pid)
 			return process.GroupID == process.PID
 		})
@@ -100,11 +102,11 @@ func (s *script) findSupervisor(command []string) string {
 	return ""
 }
 
-// terminal starts a command in the foreground of a new pseudo-terminal with 80 columns.
-func (s *script) terminal(words []string) {
+// startInTerminal starts a command in the foreground of a new pseudo-terminal with 80 columns.
+func (s *script) startInTerminal(words []string) {
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
-		skipUnlessRequired(s.t, "terminal", "no terminals here: "+err.Error())
+		skipUnlessRequired(s.t, "terminal", "cannot open a pseudo-terminal: "+err.Error())
 	}
 	s.t.Cleanup(func() { _ = master.Close() })
 	control := func(request uintptr, arg unsafe.Pointer) {
@@ -122,7 +124,7 @@ func (s *script) terminal(words []string) {
 	cmd := exec.Command(words[0], words[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = slave, slave, slave
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	process := start(s.t, cmd, "REDLOCK_NODES="+s.nodesFlag(), "TERM=xterm", "CI=", "NO_COLOR=")
+	process := mustStart(s.t, cmd, "REDLOCK_NODES="+s.nodesFlag(), "TERM=xterm", "CI=", "NO_COLOR=")
 	screen, err := os.Create(process.stdoutFile)
 	require.NoError(s.t, err)
 	process.keyboard = master

@@ -19,34 +19,34 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-func TestJobs(t *testing.T) { playAll(t, "testdata/unix", (*script).unix) }
+func TestJobs(t *testing.T) { runScripts(t, "testdata/unix", (*script).executeUnixCommand) }
 
 var signalNames = map[string]syscall.Signal{"TERM": syscall.SIGTERM, "INT": syscall.SIGINT, "HUP": syscall.SIGHUP,
 	"QUIT": syscall.SIGQUIT, "USR1": syscall.SIGUSR1, "USR2": syscall.SIGUSR2, "WINCH": syscall.SIGWINCH, "KILL": syscall.SIGKILL,
 	"STOP": syscall.SIGSTOP, "TSTP": syscall.SIGTSTP, "CONT": syscall.SIGCONT}
 
-// unix runs the commands of the script language that start and signal processes.
-func (s *script) unix(words []string) (status int, stdout, stderr string) {
+// executeUnixCommand runs the commands of the script language that start and signal processes.
+func (s *script) executeUnixCommand(words []string) (status int, stdout, stderr string) {
 	switch verb, args := words[0], words[1:]; verb {
 	case "start": // The child gets a new session, so that it has no terminal even if the tests have one.
 		cmd := exec.Command(args[0], args[1:]...)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-		s.addChild(start(s.t, cmd))
+		s.addChild(mustStart(s.t, cmd))
 	case "readline":
 		for _, name := range args {
-			s.vars[name] = s.nextLine()
-			s.killOnFailure(s.number(s.vars[name]))
+			s.vars[name] = s.waitForLine()
+			s.killOnFailure(s.mustParseInt(s.vars[name]))
 		}
 		if len(args) == 0 {
-			stdout = s.nextLine()
+			stdout = s.waitForLine()
 		}
 	case "screen":
-		stdout, stderr = s.last().unreadOutput()
+		stdout, stderr = s.currentChild().unreadOutput()
 		if len(args) > 0 {
-			stdout = strings.ReplaceAll(clitest.ReadFile(s.last().stdoutFile), "\x1b", "^[")
+			stdout = strings.ReplaceAll(clitest.ReadFile(s.currentChild().stdoutFile), "\x1b", "^[")
 		}
 	case "end":
-		process := s.last()
+		process := s.currentChild()
 		_ = process.Wait()
 		process.screenCopied.Wait()
 		stdout, stderr = process.unreadOutput()
@@ -57,16 +57,16 @@ func (s *script) unix(words []string) (status int, stdout, stderr string) {
 		s.children = s.children[:len(s.children)-1]
 	case "kill":
 		for _, pid := range args[1:] {
-			_ = syscall.Kill(s.number(pid), signalNames[args[0]])
+			_ = syscall.Kill(s.mustParseInt(pid), signalNames[args[0]])
 		}
 	case "ps":
-		stdout = processState(s.number(args[0]))
+		stdout = processState(s.mustParseInt(args[0]))
 	case "sleep":
-		time.Sleep(s.duration(args[0]))
+		time.Sleep(s.mustParseDuration(args[0]))
 	case "proxies":
-		s.proxies(args[0] == "open")
+		s.setProxiesOpen(args[0] == "open")
 	default:
-		s.t.Fatalf("no command %q", verb)
+		s.t.Fatalf("unknown command %q", verb)
 	}
 	return status, stdout, stderr
 }
@@ -77,9 +77,9 @@ func (s *script) addChild(process *child) {
 	s.vars["pid"] = fmt.Sprint(process.Process.Pid)
 }
 
-func (s *script) last() *child { return s.children[len(s.children)-1] }
+func (s *script) currentChild() *child { return s.children[len(s.children)-1] }
 
-func (s *script) number(word string) int {
+func (s *script) mustParseInt(word string) int {
 	n, err := strconv.Atoi(word)
 	require.NoError(s.t, err)
 	return n
@@ -95,15 +95,17 @@ func (s *script) killOnFailure(pid int) {
 	})
 }
 
-// nextLine waits for the next line of output of the current background process, and returns it.
-func (s *script) nextLine() string {
-	process := s.last()
+// waitForLine waits for the next line of output of the current background process, and returns it.
+func (s *script) waitForLine() string {
+	process := s.currentChild()
 	process.linesConsumed++
-	clitest.Eventually(s.t, "another line", func() bool { return strings.Count(process.text(), "\n") >= process.linesConsumed })
-	return strings.Split(process.text(), "\n")[process.linesConsumed-1]
+	require.Eventually(s.t, clitest.HangTimeout, "the process prints another line", func() bool {
+		return strings.Count(process.plainStdout(), "\n") >= process.linesConsumed
+	})
+	return strings.Split(process.plainStdout(), "\n")[process.linesConsumed-1]
 }
 
-// unreadOutput returns the output that nextLine has not returned. Of standard error it returns only the lines
+// unreadOutput returns the output that waitForLine has not returned. Of standard error it returns only the lines
 // of redlock, because shells differ in what they print about signals.
 func (process *child) unreadOutput() (stdout, stderr string) {
 	for line := range strings.Lines(clitest.ReadFile(process.stderrFile)) {
@@ -111,7 +113,7 @@ func (process *child) unreadOutput() (stdout, stderr string) {
 			stderr += line
 		}
 	}
-	return strings.SplitN(process.text(), "\n", process.linesConsumed+1)[process.linesConsumed], stderr
+	return strings.SplitN(process.plainStdout(), "\n", process.linesConsumed+1)[process.linesConsumed], stderr
 }
 
 // processState describes whether a process runs. A zombie counts as ended, because init may be slow to reap it.
@@ -128,8 +130,8 @@ func processState(pid int) string {
 	return cmp.Or(map[string]string{"Z": "ended, a zombie", "T": "stopped"}[letter], "runs")
 }
 
-// proxies starts proxies in front of the nodes, or kills those proxies.
-func (s *script) proxies(open bool) {
+// setProxiesOpen starts or kills the proxies in front of the nodes.
+func (s *script) setProxiesOpen(open bool) {
 	if !open {
 		for _, n := range s.proxyFleet.Nodes() {
 			n.Kill()
@@ -142,30 +144,34 @@ func (s *script) proxies(open bool) {
 	s.proxyFleet, s.vars["proxies"] = before, strings.Join(before.URLs(), ",")
 }
 
-// A terminating signal ends the wait for locks. While exec waits for several names, it holds none of them.
+// Exec waits for the locks a and b while another client holds b. It must not hold a in the meantime, and a terminating
+// signal must end the wait with status 128 plus the signal number.
 func TestExecInterrupted(t *testing.T) {
 	t.Parallel()
-	s := newScript(t, (*script).unix)
-	s.play("nodes 3 tapped", "")
-	s.play("hold b web-3", "")
-	rounds := make(chan bool, 1000)
+	s := newScript(t, (*script).executeUnixCommand)
+	s.run("nodes 3 tapped")
+	s.run("hold b web-3")
+	// The channel receives one value for each acquire or poll request: whether any node has lock a at that time.
+	heldAtRequest := make(chan bool, 1000)
 	s.Node(0).Tap(func(c redlocktest.Command) redlocktest.Action {
 		if op, _, ok := node.Recognise(c.Args()); ok && (op == node.AcquireAll || op == node.Poll) && c.Point == redlocktest.BeforeReply {
-			rounds <- len(s.Keys("a")) > 0
+			heldAtRequest <- len(s.Keys("a")) > 0
 		}
 		return redlocktest.Action{}
 	})
 	for _, name := range []string{"TERM", "INT", "HUP"} {
-		s.play("start $exec --name b :: echo ran", "")
-		clitest.Eventually(t, "it asks for both at once, and then stands in their queues", func() bool { return len(rounds) >= 3 })
-		s.play("kill USR1 $pid", "") // SIGUSR1 is dropped, because no command runs yet.
+		s.run("start $exec --name b :: echo ran")
+		require.Eventually(t, clitest.HangTimeout, "exec has requested both locks and is polling their queues", func() bool {
+			return len(heldAtRequest) >= 3
+		})
+		s.run("kill USR1 $pid") // SIGUSR1 is dropped, because no command runs yet.
 		// Without a pause, the signal with the smaller number could be delivered first.
 		time.Sleep(100 * time.Millisecond)
-		s.play("kill "+name+" $pid", "")
-		s.play("end", fmt.Sprint("exit ", 128+int(signalNames[name])))
-		for len(rounds) > 0 {
-			if <-rounds || len(s.Keys("a")) > 0 {
-				t.Errorf("%v: it has a without b", name)
+		s.run("kill " + name + " $pid")
+		s.requireOutput("end", fmt.Sprint("exit ", 128+int(signalNames[name])))
+		for len(heldAtRequest) > 0 {
+			if <-heldAtRequest || len(s.Keys("a")) > 0 {
+				t.Errorf("%v: exec holds lock a while waiting for b", name)
 			}
 		}
 	}

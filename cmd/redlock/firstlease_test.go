@@ -11,8 +11,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// On a server with other data, a first long Lease meets only the quarantine, and the advice of init ends that.
-func TestAdviceForAFirstLongLeaseLeadsSomewhere(t *testing.T) {
+// On an uninitialized server with unrelated data, a Lease above the default MaxTTL fails with a quarantine error rather
+// than a configuration error. It succeeds after "redlock init --force".
+func TestInitForceUnblocksFirstLongLease(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 1)
 	require.NoError(t, fleet.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())

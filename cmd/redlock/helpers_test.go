@@ -104,8 +104,8 @@ type child struct {
 	screenCopied sync.WaitGroup
 }
 
-// start starts a child with additional environment variables. The child is killed when the test ends.
-func start(t *testing.T, cmd *exec.Cmd, env ...string) *child {
+// mustStart starts a child with additional environment variables. The child is killed when the test ends.
+func mustStart(t *testing.T, cmd *exec.Cmd, env ...string) *child {
 	t.Helper()
 	createFile := func() *os.File {
 		file, err := os.CreateTemp(t.TempDir(), "")
@@ -132,5 +132,5 @@ func start(t *testing.T, cmd *exec.Cmd, env ...string) *child {
 	return &child{Cmd: cmd, stdoutFile: stdout.Name(), stderrFile: stderr.Name()}
 }
 
-// text returns what the child has written to standard output so far, without escape sequences.
-func (c *child) text() string { return clitest.StripEscapes(clitest.ReadFile(c.stdoutFile)) }
+// plainStdout returns what the child has written to standard output so far, without escape sequences.
+func (c *child) plainStdout() string { return clitest.StripEscapes(clitest.ReadFile(c.stdoutFile)) }

@@ -13,11 +13,11 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Every row is measured, also where the confirmation of a release is lost, and no key is left on the nodes.
+// Bench measures every row and leaves no keys behind, even if the replies to a release are lost.
 func TestBench(t *testing.T) {
 	t.Parallel()
 	s := newScript(t, nil)
-	s.play("nodes 3 tapped", "")
+	s.run("nodes 3 tapped")
 	for _, n := range s.Nodes() { // All nodes are tapped, since a release that cancels an unsent acquire counts as confirmed.
 		var lost sync.Map // The first lock may take several rounds, each with its own value.
 		n.Tap(func(c redlocktest.Command) (a redlocktest.Action) {
@@ -30,22 +30,23 @@ func TestBench(t *testing.T) {
 			return a
 		})
 	}
-	status, out, errs := s.do(strings.Fields("redlock bench --each 30ms"))
+	status, out, errs := s.execute(strings.Fields("redlock bench --each 30ms"))
 	var measured struct{ Rows []map[string]any }
 	if err := json.Unmarshal([]byte(out), &measured); err != nil || status != cli.ExitOK || len(measured.Rows) != 8 {
 		t.Fatalf("exit status %d:\n%s%s", status, out, errs)
 	}
-	clitest.WantAll(t, selectJSONFields(out, []string{"nodes.2.rtt_ms", "unconfirmed_releases"}), `rtt_ms: [\d.]*[1-9]`, `releases: [1-9]`)
+	clitest.AssertMatches(t, selectJSONFields(out, []string{"nodes.2.rtt_ms", "unconfirmed_releases"}), `rtt_ms: [\d.]*[1-9]`, `releases: [1-9]`)
 	for _, m := range measured.Rows {
-		p50, p99, most := m["p50_ms"].(float64), m["p99_ms"].(float64), m["max_ms"].(float64)
-		if m["what"].(string) == "" || m["per_second"].(float64) <= 0 || p50 <= 0 || p99 < p50 || most < p99 {
-			t.Error(m)
+		p50, p99, maximum := m["p50_ms"].(float64), m["p99_ms"].(float64), m["max_ms"].(float64)
+		if m["what"].(string) == "" || m["per_second"].(float64) <= 0 || p50 <= 0 || p99 < p50 || maximum < p99 {
+			t.Errorf("implausible row: %v", m)
 		}
 	}
-	s.play("keys *bench*", "")
+	const noKeys = ""
+	s.requireOutput("keys *bench*", noKeys)
 }
 
-// Saved histories are judged as they are in package check.
+// Recheck accepts exactly those sample histories whose file names start with "good".
 func TestChaosRecheck(t *testing.T) {
 	t.Parallel()
 	all, err := filepath.Glob("../../chaos/testdata/histories/*.jsonl")

@@ -18,8 +18,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// TestMoveToAnotherDataCentre replaces each of three servers as docs/operations.md says, while
-// programs contend for one name and others are held throughout.
+// TestMoveToAnotherDataCentre replaces each of three servers as docs/operations.md describes. Meanwhile two
+// applications contend for one lock, and 20 other locks must stay held throughout.
 func TestMoveToAnotherDataCentre(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
@@ -28,36 +28,37 @@ func TestMoveToAnotherDataCentre(t *testing.T) {
 	fleet := redlocktest.New(t, 6, redlocktest.Processes())
 	list := fleet.URLs()[:3:3]
 	open := func() *redlock.Locker {
-		l, err := redlock.Open(list, redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(time.Second))
+		locker, err := redlock.Open(list, redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(time.Second))
 		require.NoError(t, err)
-		t.Cleanup(func() { _ = l.Close() })
-		return l
+		t.Cleanup(func() { _ = locker.Close() })
+		return locker
 	}
-	keeper := open()
-	require.NoError(t, keeper.Bootstrap(t.Context()))
+	holder := open()
+	require.NoError(t, holder.Bootstrap(t.Context()))
 	held := make([]*redlock.Lock, 20)
 	for i := range held {
 		var err error
-		held[i], err = keeper.Lock(t.Context(), fmt.Sprint("held/", i))
+		held[i], err = holder.Lock(t.Context(), fmt.Sprint("held/", i))
 		require.NoError(t, err)
 	}
 
-	var holders, turns atomic.Int64
+	var holders, acquisitions atomic.Int64
 	var token atomic.Uint64
-	start := func() (stop func()) { // start simulates a program that uses the current list of nodes.
-		l := open()
+	// startApplication starts three workers that contend for one lock, using the current node list.
+	startApplication := func() (stop func()) {
+		locker := open()
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		for range 3 {
 			wg.Go(func() {
 				for ctx.Err() == nil {
-					err := l.Do(ctx, "busy", func(_ context.Context, k *redlock.Lock) error {
-						if n, last := holders.Add(1), token.Swap(k.Token()); n != 1 || last >= k.Token() {
-							t.Errorf("%d holders, token %d after %d", n, k.Token(), last)
+					err := locker.Do(ctx, "busy", func(_ context.Context, lock *redlock.Lock) error {
+						if n, last := holders.Add(1), token.Swap(lock.Token()); n != 1 || last >= lock.Token() {
+							t.Errorf("%d holders, token %d after %d", n, lock.Token(), last)
 						}
 						time.Sleep(15 * time.Millisecond)
 						holders.Add(-1)
-						turns.Add(1)
+						acquisitions.Add(1)
 						return nil
 					})
 					if err != nil && ctx.Err() == nil {
@@ -66,53 +67,59 @@ func TestMoveToAnotherDataCentre(t *testing.T) {
 				}
 			})
 		}
-		stop = func() { cancel(); wg.Wait(); _ = l.Close() }
+		stop = func() {
+			cancel()
+			wg.Wait()
+			_ = locker.Close()
+		}
 		t.Cleanup(stop)
 		return stop
 	}
-	served := func(when string) {
+	waitForAcquisitions := func(when string) {
 		t.Helper()
-		before := turns.Load()
-		clitest.Eventually(t, "locks are taken "+when, func() bool { return turns.Load() > before+20 })
+		before := acquisitions.Load()
+		require.Eventually(t, clitest.HangTimeout, "locks are acquired "+when, func() bool {
+			return acquisitions.Load() > before+20
+		})
 	}
-	nextMayGo := func() bool {
+	isSafeToReplaceNode := func() bool {
 		_, out, _ := runInProcess("doctor", "--json", "--node-timeout", "5s", "--nodes", strings.Join(list, ","))
 		time.Sleep(100 * time.Millisecond)
 		return strings.Contains(out, `"next_may_go": true`)
 	}
 
 	onAllNodes := func() bool { return len(fleet.Node(2).Client().Keys(t.Context(), "held/*").Val()) == len(held) }
-	clitest.Eventually(t, "the third node has all locks", onAllNodes)
-	programs := []func(){start(), start()}
+	require.Eventually(t, clitest.HangTimeout, "the third node has all locks", onAllNodes)
+	stopFuncs := []func(){startApplication(), startApplication()}
 	for old := range 3 {
-		clitest.Eventually(t, "doctor lets the next node go", nextMayGo)
+		require.Eventually(t, clitest.HangTimeout, "doctor allows replacing the next node", isSafeToReplaceNode)
 		if keys := fleet.Node(2+old).Client().Keys(t.Context(), "held/*").Val(); len(keys) != len(held) {
-			t.Errorf("step %d may come, but the newest node has only %d of the locks", old+1, len(keys))
+			t.Errorf("doctor allows step %d, but the newest node has only %d of the locks", old+1, len(keys))
 		}
 		fleet.Node(old).Kill()
-		served("without the old server")
+		waitForAcquisitions("without the old server")
 		list = slices.Clone(list)
 		list[old] = fleet.Node(3 + old).URL()
-		for i, stop := range programs {
-			programs[i] = start()
+		for i, stop := range stopFuncs {
+			stopFuncs[i] = startApplication()
 			stop()
-			served("while lists differ")
+			waitForAcquisitions("while lists differ")
 		}
-		heir := open()
-		for i, k := range held {
-			value, err := k.Detach()
+		nextHolder := open()
+		for i, lock := range held {
+			value, err := lock.Detach()
 			require.NoError(t, err)
-			held[i], err = heir.Resume(t.Context(), k.Name(), value)
+			held[i], err = nextHolder.Resume(t.Context(), lock.Name(), value)
 			require.NoError(t, err)
 		}
-		_ = keeper.Close()
-		keeper = heir
+		_ = holder.Close()
+		holder = nextHolder
 	}
-	clitest.Eventually(t, "the move is over", nextMayGo)
-	served("on the new servers")
-	for _, k := range held {
-		if _, err := open().TryLock(t.Context(), k.Name()); !errors.Is(err, redlock.ErrHeld) || k.Unlock(t.Context()) != nil {
-			t.Errorf("%s: another client: %v; its holder: %v", k.Name(), err, k.Err())
+	require.Eventually(t, clitest.HangTimeout, "the move is complete", isSafeToReplaceNode)
+	waitForAcquisitions("on the new servers")
+	for _, lock := range held {
+		if _, err := open().TryLock(t.Context(), lock.Name()); !errors.Is(err, redlock.ErrHeld) || lock.Unlock(t.Context()) != nil {
+			t.Errorf("%s: another client: %v; its holder: %v", lock.Name(), err, lock.Err())
 		}
 	}
 }

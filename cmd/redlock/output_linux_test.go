@@ -33,7 +33,7 @@ func TestOutputToAFullDisk(t *testing.T) {
 		}
 	}
 
-	// A job meets the error itself, and its status is not taken for bad usage.
+	// A job handles the write error itself, and its exit status 2 is not mistaken for a usage error.
 	args := strings.Fields("exec --name a" + nodes + " -- sh -c")
 	job := exec.Command(binary, append(args, "echo text 2>/dev/null || exit 2")...)
 	var stderr strings.Builder

@@ -14,11 +14,11 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// This file has what the script language needs for a Redis Cluster and for groups.
+// This file implements the script commands for Redis Cluster and groups.
 
 // startCluster starts the session's cluster, and sets the variables that describe it.
 func (s *script) startCluster(masters int, replicated bool) {
-	// With the default of Redis, a busy machine does not make a master look failed.
+	// The Redis default is long enough that a busy machine does not make a master look failed.
 	opts := []redlocktest.Option{redlocktest.ClusterNodeTimeout(15 * time.Second)}
 	if replicated {
 		opts = append(opts, redlocktest.ClusterReplicas(1))
@@ -55,10 +55,10 @@ func (s *script) nodesWithAllLocks() []*redlocktest.Node {
 	return nil
 }
 
-// lockerFor returns a Locker for a name, which plays another client beside the command.
+// lockerFor returns a new Locker for the group that stores name. It acts as another client.
 func (s *script) lockerFor(name string) *redlock.Locker {
 	if s.usesWholeFleet() {
-		return s.openLocker()
+		return s.mustOpenLocker()
 	}
 	lockers, err := groups.Open(redlock.SplitNodes(s.vars["nodes"]),
 		redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
@@ -67,9 +67,9 @@ func (s *script) lockerFor(name string) *redlock.Locker {
 	return lockers.For(name)
 }
 
-// followDoctor runs the commands that "redlock doctor" advises, and waits until the cluster has settled.
-func (s *script) followDoctor() {
-	_, stdout, _ := s.redlock(nil, []string{"doctor"})
+// runSuggestedCommands runs the commands that "redlock doctor" advises, and waits until the cluster has settled.
+func (s *script) runSuggestedCommands() {
+	_, stdout, _ := s.runRedlock(nil, []string{"doctor"})
 	var report struct{ Findings []struct{ Commands []string } }
 	require.NoError(s.t, json.Unmarshal([]byte(stdout), &report))
 	for _, finding := range report.Findings {

@@ -22,12 +22,12 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// This file has the commands of the script language that work on every operating system.
+// This file implements the script commands that work on every operating system.
 
-// do runs one command whose syntax has been checked.
-func (s *script) do(words []string) (status int, stdout, stderr string) {
+// execute runs one command whose syntax has been checked.
+func (s *script) execute(words []string) (status int, stdout, stderr string) {
 	if env, rest := cutEnvironment(words); rest[0] == "redlock" {
-		return s.redlock(env, slices.Clone(rest[1:]))
+		return s.runRedlock(env, slices.Clone(rest[1:]))
 	}
 	ctx := s.t.Context()
 	switch verb, args := words[0], words[1:]; verb {
@@ -46,7 +46,7 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 		require.NoError(s.t, s.cluster.MoveSlot(hashSlot, s.cluster.Servers()[args[1][0]-'1']))
 		require.NoError(s.t, s.cluster.AwaitHealthy())
 	case "follow":
-		s.followDoctor()
+		s.runSuggestedCommands()
 	case "compare":
 		return s.compareDoctorWithLock()
 	case "sentinel":
@@ -61,15 +61,15 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 			s.vars[name] = value
 		}
 	case "hold":
-		s.noteAcquired(s.lockerFor(args[0]).Lock(ctx, args[0], redlock.Meta(args[1]), redlock.Wait(clitest.SlowTTL)))
+		s.requireAcquired(s.lockerFor(args[0]).Lock(ctx, args[0], redlock.Meta(args[1]), redlock.Wait(clitest.SlowTTL)))
 	case "share":
 		var opts []redlock.LockOption
 		if len(args) > 1 {
 			opts = append(opts, redlock.Meta(args[1]))
 		}
-		s.noteAcquired(s.lockerFor(args[0]).RLock(ctx, args[0], opts...))
+		s.requireAcquired(s.lockerFor(args[0]).RLock(ctx, args[0], opts...))
 	case "permit":
-		s.noteAcquired(s.lockerFor(args[0]).Semaphore(args[0], int(args[1][0]-'0')).Acquire(ctx, redlock.Meta(args[2])))
+		s.requireAcquired(s.lockerFor(args[0]).Semaphore(args[0], int(args[1][0]-'0')).Acquire(ctx, redlock.Meta(args[2])))
 	case "release":
 		require.NoError(s.t, s.locks[args[0]].Unlock(ctx))
 	case "force":
@@ -94,8 +94,9 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 	return 0, stdout, ""
 }
 
-// redlock runs the program with additional environment variables, on the session's nodes unless it names others.
-func (s *script) redlock(env, args []string) (status int, stdout, stderr string) {
+// runRedlock runs the program with additional environment variables. It passes the session's nodes, unless args
+// contains --nodes or env is not empty.
+func (s *script) runRedlock(env, args []string) (status int, stdout, stderr string) {
 	hasNodes := s.Fleet != nil || s.cluster != nil
 	if hasNodes && !slices.Contains([]string{"chaos", "version"}, args[0]) {
 		var defaults []string
@@ -115,7 +116,7 @@ func (s *script) redlock(env, args []string) (status int, stdout, stderr string)
 	if len(env) == 0 && (!hasNodes || !slices.Contains([]string{"exec", "demo", "chaos"}, args[0])) {
 		return runInProcess(args...)
 	}
-	process := start(s.t, exec.Command(binary, args...), env...)
+	process := mustStart(s.t, exec.Command(binary, args...), env...)
 	_ = process.Wait()
 	return process.ProcessState.ExitCode(), clitest.ReadFile(process.stdoutFile), clitest.ReadFile(process.stderrFile)
 }
@@ -123,8 +124,8 @@ func (s *script) redlock(env, args []string) (status int, stdout, stderr string)
 // nodesFlag returns the value of --nodes for the session's nodes.
 func (s *script) nodesFlag() string { return strings.Join(s.URLs(), ",") }
 
-// openLocker returns a Locker for the session's nodes, which plays another client beside the command.
-func (s *script) openLocker() *redlock.Locker {
+// mustOpenLocker returns a new Locker for the session's nodes. It acts as another client.
+func (s *script) mustOpenLocker() *redlock.Locker {
 	locker, err := redlock.Open(s.URLs(), redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = locker.Close() })
@@ -171,19 +172,19 @@ func (s *script) startNodes(count int, kinds []string) {
 		}
 	}
 	if !slices.Contains(kinds, "new") {
-		locker := s.openLocker()
+		locker := s.mustOpenLocker()
 		require.NoError(s.t, locker.Bootstrap(s.t.Context()))
 		require.NoError(s.t, locker.Close()) // No client may remain, because it would notice a later restart.
 	}
 }
 
-// noteAcquired waits until a new lock is on all running nodes, not just a majority, and sets the
-// variables that describe the lock.
-func (s *script) noteAcquired(lock *redlock.Lock, err error) {
+// requireAcquired checks the result of an acquisition, waits until the lock is on all running nodes rather than just a
+// majority, and sets the variables that describe the lock.
+func (s *script) requireAcquired(lock *redlock.Lock, err error) {
 	require.NoError(s.t, err)
 	pattern := lock.Name() + "*"
 	for _, n := range s.nodesWithAllLocks() {
-		clitest.Eventually(s.t, n.Addr()+" has "+lock.Name(), func() bool {
+		require.Eventually(s.t, clitest.HangTimeout, n.Addr()+" has "+lock.Name(), func() bool {
 			return !n.Running() || len(n.Client().Keys(s.t.Context(), pattern).Val()) == len(s.Keys(pattern))
 		})
 	}
@@ -209,13 +210,13 @@ func (s *script) actOnNode(n *redlocktest.Node, action string, args []string) er
 	case "freezing":
 		n.Tap(pauseAtAcquire)
 	case "delayed":
-		n.Delay(s.duration(args[0]))
+		n.Delay(s.mustParseDuration(args[0]))
 	case "restarted":
 		return n.Restart()
 	case "emptied":
 		return n.RestartEmpty()
 	case "ahead":
-		return n.SetClock(s.duration(args[0]))
+		return n.SetClock(s.mustParseDuration(args[0]))
 	default:
 		redisCommand := []any{action}
 		for _, arg := range args {
@@ -234,8 +235,8 @@ func pauseAtAcquire(c redlocktest.Command) redlocktest.Action {
 	return redlocktest.Action{}
 }
 
-// duration parses a duration, and ends the test if that fails.
-func (s *script) duration(word string) time.Duration {
+// mustParseDuration parses a duration, and ends the test if that fails.
+func (s *script) mustParseDuration(word string) time.Duration {
 	d, err := time.ParseDuration(word)
 	require.NoError(s.t, err)
 	return d

@@ -81,7 +81,7 @@ func checkSyntax(words []string) error {
 	if !known {
 		return fmt.Errorf("unknown command %q", words[0])
 	}
-	// The patterns separate words by spaces, so blanks within a word, and empty words, get a stand-in.
+	// The patterns separate words by spaces, so empty words and whitespace within a word become underscores.
 	var args []string
 	for _, word := range words[1:] {
 		if word == "" {
@@ -95,8 +95,9 @@ func checkSyntax(words []string) error {
 	return nil
 }
 
+// Each row has a valid command, followed by invalid variations of it.
 func TestScriptsRejectBadCommands(t *testing.T) {
-	for good, mistakes := range map[string][]string{
+	for valid, mistakes := range map[string][]string{
 		"nodes 3 processes new": {"nods 3", "nodes", "nodes 12", "nodes three", "nodes 3 proceses"},
 		"node 12 delayed 60ms":  {"node 12 delayed 60", "node 12 delayed 1x", "node 12 delayed", "node 1 kiled", "node 1 killed 5s"},
 		"sleep 20ms":            {"sleep 20", "sleep 20ms 30ms"},
@@ -110,8 +111,8 @@ func TestScriptsRejectBadCommands(t *testing.T) {
 		"A=1 redlock list":      {"untill redlock list", "A=1", "A=1 end"},
 		"start a | json x":      {"start a | json ", "end :: true"},
 	} {
-		if _, err := parseCommand(good); err != nil {
-			t.Errorf("%q: %v", good, err)
+		if _, err := parseCommand(valid); err != nil {
+			t.Errorf("%q: %v", valid, err)
 		}
 		for _, line := range mistakes {
 			if _, err := parseCommand(line); err == nil {

@@ -21,10 +21,10 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-func TestScripts(t *testing.T) { playAll(t, "testdata", nil) }
+func TestScripts(t *testing.T) { runScripts(t, "testdata", nil) }
 
-// quickSlots and slowSlots each limit their kind of sessions to the number of the flag -parallel. Slow sessions spend
-// nearly all of their time waiting, so they run beside the others.
+// quickSlots and slowSlots are semaphores that each admit -parallel sessions. Slow sessions have a separate limit,
+// because they spend nearly all of their time waiting.
 var quickSlots, slowSlots chan struct{}
 
 // namedSession is a session with the name of its subtest.
@@ -33,39 +33,39 @@ type namedSession struct {
 	name string
 }
 
-// playAll plays all sessions of the scripts in a folder concurrently. The README of testdata describes the format.
-// The sessions do not use t.Parallel, which might start a long one last.
-func playAll(t *testing.T, dir string, systemCommands commandFunc) {
+// runScripts concurrently runs all sessions of the scripts in a directory. testdata/README.md describes the format. The
+// sessions do not use t.Parallel, which might start a long session last.
+func runScripts(t *testing.T, dir string, systemCommands commandFunc) {
 	t.Parallel()
-	play := func(session namedSession) {
+	runSession := func(session namedSession) {
 		t.Run(session.name, func(t *testing.T) {
 			if runtime.GOOS == "windows" && slices.ContainsFunc(session.Steps, mentionsExec) {
-				t.Skip("its jobs are those of Unix")
+				t.Skip("the session runs Unix commands")
 			}
 			s := newScript(t, systemCommands)
 			for _, step := range session.Steps {
-				s.play(step.Command, step.Want)
+				s.requireOutput(step.Command, step.Want)
 			}
 		})
 	}
-	var playing sync.WaitGroup
-	playInOrder := func(sessions []namedSession, slots chan struct{}) {
+	var running sync.WaitGroup
+	startInOrder := func(sessions []namedSession, slots chan struct{}) {
 		for _, session := range sessions {
 			slots <- struct{}{}
-			playing.Go(func() {
+			running.Go(func() {
 				defer func() { <-slots }()
-				play(session)
+				runSession(session)
 			})
 		}
 	}
-	slow, quick := readSessions(t, dir)
-	playing.Go(func() { playInOrder(slow, slowSlots) })
-	playInOrder(quick, quickSlots)
-	playing.Wait()
+	slow, quick := mustReadSessions(t, dir)
+	running.Go(func() { startInOrder(slow, slowSlots) })
+	startInOrder(quick, quickSlots)
+	running.Wait()
 }
 
-// readSessions returns the sessions of the scripts in a folder: those that begin with the command "slow", and the others.
-func readSessions(t *testing.T, dir string) (slow, quick []namedSession) {
+// mustReadSessions parses the scripts in a directory. A session is slow if it starts with the command "slow".
+func mustReadSessions(t *testing.T, dir string) (slow, quick []namedSession) {
 	files, _ := filepath.Glob(dir + "/*.txt")
 	if len(files) == 0 {
 		t.Fatal("no scripts")
@@ -95,7 +95,7 @@ func readSessions(t *testing.T, dir string) (slow, quick []namedSession) {
 
 func mentionsExec(step clitest.Step) bool { return strings.Contains(step.Command+step.Want, " exec ") }
 
-// script is the state of a session that is being played.
+// script is the state of a running session. Go tests also use it to run individual script commands.
 type script struct {
 	// Fleet holds the nodes of the session. It is nil until the command "nodes" has run.
 	*redlocktest.Fleet
@@ -178,8 +178,11 @@ func parseCommand(line string) (command, error) {
 	return parsed, checkSyntax(words)
 }
 
-// play runs one command line, and ends the test unless the output matches want.
-func (s *script) play(line, want string) {
+// run runs one script command, and stops the test unless it succeeds without output.
+func (s *script) run(line string) { s.requireOutput(line, "") }
+
+// requireOutput runs one script command, and stops the test unless the output matches the pattern want.
+func (s *script) requireOutput(line, want string) {
 	cmd, err := parseCommand(s.expand(line))
 	if err != nil {
 		s.t.Fatalf("$ %s\n%v", line, err)
@@ -193,10 +196,10 @@ func (s *script) play(line, want string) {
 		// A command that waits for keys to vanish must not pass merely because they expire.
 		retryLimit = clitest.SlowTTL / 2
 	}
-	for began := time.Now(); ; clitest.PauseBetweenLooks(began) {
-		status, stdout, stderr := s.do(cmd.words)
+	for began := time.Now(); ; clitest.SleepBeforeRetry(began) {
+		status, stdout, stderr := s.execute(cmd.words)
 		if slices.ContainsFunc(forbidden, func(text string) bool { return strings.Contains(stdout+stderr, text) }) {
-			s.t.Errorf("$ %s\ntells a password, a value, or of a broken promise:\n%s%s", line, stdout, stderr)
+			s.t.Errorf("$ %s\nthe output contains a password, a lock value or a safety violation:\n%s%s", line, stdout, stderr)
 		}
 		got := cmd.transcript(status, stdout, stderr)
 		statusExpected := status == 0 || strings.Contains(want, "exit ")

@@ -21,15 +21,15 @@ func (s *script) startTwemproxy() {
 	if err != nil {
 		skipUnlessRequired(s.t, "twemproxy", "nutcracker is not installed")
 	}
-	addr := "127.0.0.1:" + s.freePort()
+	addr := "127.0.0.1:" + s.mustReservePort()
 	config := fmt.Sprintf("pool:\n  listen: %s\n  redis: true\n  redis_auth: hunter2\n  hash: md5\n  servers:\n", addr)
 	for _, n := range s.Nodes() {
 		config += fmt.Sprintf("    - %s:1\n", n.Addr())
 	}
 	file := filepath.Join(s.t.TempDir(), "twemproxy.yml")
 	require.NoError(s.t, os.WriteFile(file, []byte(config), 0o600))
-	start(s.t, exec.Command(program, "-c", file, "--stats-addr", "127.0.0.1", "--stats-port", s.freePort()))
-	clitest.Eventually(s.t, "twemproxy listens", func() bool {
+	mustStart(s.t, exec.Command(program, "-c", file, "--stats-addr", "127.0.0.1", "--stats-port", s.mustReservePort()))
+	require.Eventually(s.t, clitest.HangTimeout, "twemproxy listens", func() bool {
 		conn, err := net.Dial("tcp", addr)
 		if err == nil {
 			_ = conn.Close()
@@ -39,8 +39,8 @@ func (s *script) startTwemproxy() {
 	s.vars["nodes"] = "redis://:hunter2@" + addr
 }
 
-// freePort returns a port that no other test takes until this one ends.
-func (s *script) freePort() string {
+// mustReservePort returns a port that no other test takes until this one ends.
+func (s *script) mustReservePort() string {
 	addr, reservation, err := ports.Reserve()
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = reservation.Close() })

@@ -20,8 +20,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// checkHidesPassword runs a command line, with text in place of the word TEXT.
-func checkHidesPassword(t *testing.T, line, text string) {
+// assertHidesPassword runs a command line with text in place of TEXT, and checks the output for the password.
+func assertHidesPassword(t *testing.T, line, text string) {
 	t.Helper()
 	args := strings.Fields(line)
 	for i, arg := range args {
@@ -32,7 +32,7 @@ func checkHidesPassword(t *testing.T, line, text string) {
 	}
 }
 
-// A slip on the command line can put an address anywhere.
+// A typo can put an address anywhere on the command line. Its password must never be printed.
 func TestMisplacedAddressesAreHidden(t *testing.T) {
 	t.Parallel()
 	nodes := " --node-timeout 3s --nodes " + redlocktest.New(t, 1).URLs()[0]
@@ -49,13 +49,13 @@ func TestMisplacedAddressesAreHidden(t *testing.T) {
 		addressesPerLine = 10
 	}
 	for i := range addressesPerLine * len(lines) {
-		checkHidesPassword(t, lines[i%len(lines)], addresstest.Damaged(random, "h:6379", "/s"))
+		assertHidesPassword(t, lines[i%len(lines)], addresstest.Damaged(random, "h:6379", "/s"))
 	}
 }
 
-// An address that is accepted despite its mistake gives its node a name, which is in errors, logs and the events
-// of which metrics take their labels.
-func TestDamagedAddressesInUseShowNoPassword(t *testing.T) {
+// A malformed address may still be accepted. The node name derived from it must not contain the password, because it
+// appears in errors, logs, and the events that supply metric labels.
+func TestMalformedAddressesDoNotLeakPasswords(t *testing.T) {
 	t.Parallel()
 	host := redlocktest.New(t, 1).Node(0).Addr()
 	dir := t.TempDir()
@@ -64,7 +64,7 @@ func TestDamagedAddressesInUseShowNoPassword(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	slots := make(chan struct{}, 4) // With all at once, the embedded nodes of other tests would answer seconds late.
+	slots := make(chan struct{}, 4) // Unlimited concurrency would delay the embedded nodes of other tests by seconds.
 	for range 200 {
 		text := addresstest.Damaged(random, host, filepath.Join(dir, "s"))
 		if addresses, _ := address.ParseList(redlock.SplitNodes(text)); slices.ContainsFunc(addresses, leadsElsewhere) {
@@ -73,25 +73,26 @@ func TestDamagedAddressesInUseShowNoPassword(t *testing.T) {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			checkHidesPassword(t, "doctor --node-timeout 50ms --nodes TEXT", text)
-			if said := allThatALockerSays(text); strings.Contains(said, addresstest.Mark) {
-				t.Errorf("%q: the password is in %s", text, said)
+			assertHidesPassword(t, "doctor --node-timeout 50ms --nodes TEXT", text)
+			if output := collectLockerOutput(text); strings.Contains(output, addresstest.Mark) {
+				t.Errorf("%q: the password is in %s", text, output)
 			}
 		})
 	}
 }
 
-// Redis repeats the first 128 bytes of the arguments of a command that it does not know.
+// The Redis error for an unknown command echoes the first 128 bytes of the arguments. With AUTH and HELLO disabled, the
+// error contains the password, which must not reach any output.
 func TestPasswordThatAServerRepeatsIsHidden(t *testing.T) {
 	t.Parallel()
 	redlocktest.RequireServer(t)
-	withoutLogin := redlocktest.Args("--rename-command", "AUTH", "", "--rename-command", "HELLO", "")
-	host := redlocktest.New(t, 1, redlocktest.Processes(), withoutLogin).Node(0).Addr()
+	withoutAuth := redlocktest.Args("--rename-command", "AUTH", "", "--rename-command", "HELLO", "")
+	host := redlocktest.New(t, 1, redlocktest.Processes(), withoutAuth).Node(0).Addr()
 	_, port, _ := strings.Cut(host, ":")
-	login := ":" + strings.Repeat(addresstest.Mark, 100) + "@"
+	credentials := ":" + strings.Repeat(addresstest.Mark, 100) + "@"
 
 	// The chaos suite puts the errors of this client into its report.
-	proxied, err := redlocktest.Before([]string{"redis://" + login + host})
+	proxied, err := redlocktest.Before([]string{"redis://" + credentials + host})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,46 +101,46 @@ func TestPasswordThatAServerRepeatsIsHidden(t *testing.T) {
 		t.Errorf("the password is in %v", err)
 	}
 
-	// Only beside a usable majority does a subcommand get to send its own commands.
-	withMajority := append(redlocktest.New(t, 3).URLs()[:2], "redis://"+login+host)
-	checkHidesPassword(t, "max-ttl --nodes TEXT", strings.Join(withMajority, ","))
+	// A subcommand sends its own Redis commands only if a majority of the nodes is usable.
+	withMajority := append(redlocktest.New(t, 3).URLs()[:2], "redis://"+credentials+host)
+	assertHidesPassword(t, "max-ttl --nodes TEXT", strings.Join(withMajority, ","))
 
 	subcommands := []string{"doctor", "doctor --table", "list", "inspect a", "unlock a --force", "max-ttl", "init", "init --recount-replicas"}
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, url := range []string{
-		"redis://" + login + host,
-		"redis://" + login + host + "?guard=best-effort",
-		"redis+cluster://" + login + host,
-		"redis+cluster://" + login + host + "?guard=best-effort",
-		"redis+sentinel://" + login + sentineltest.Start(t, port) + "/m",
+		"redis://" + credentials + host,
+		"redis://" + credentials + host + "?guard=best-effort",
+		"redis+cluster://" + credentials + host,
+		"redis+cluster://" + credentials + host + "?guard=best-effort",
+		"redis+sentinel://" + credentials + sentineltest.Start(t, port) + "/m",
 		"redis+sentinel://" + host + "/m?sentinel_password=" + addresstest.Mark,
 	} {
 		wg.Go(func() {
 			for _, subcommand := range subcommands {
-				checkHidesPassword(t, subcommand+" --nodes TEXT", url)
+				assertHidesPassword(t, subcommand+" --nodes TEXT", url)
 			}
-			if said := allThatALockerSays(url); strings.Contains(said, addresstest.Mark) {
-				t.Errorf("%q: the password is in %s", url, said)
+			if output := collectLockerOutput(url); strings.Contains(output, addresstest.Mark) {
+				t.Errorf("%q: the password is in %s", url, output)
 			}
 		})
 	}
 }
 
-// allThatALockerSays returns the errors, the log and the events of one attempt to lock.
-func allThatALockerSays(list string) string {
-	var said lockedBuffer
+// collectLockerOutput returns the errors, logs and events of one TryLock call.
+func collectLockerOutput(list string) string {
+	var output lockedBuffer
 	locker, err := redlock.Open(redlock.SplitNodes(list),
-		redlock.WithLogger(slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: slog.LevelDebug}))),
-		redlock.WithObserver(func(_ context.Context, e redlock.Event) { fmt.Fprintf(&said, "%+v\n", e) }))
+		redlock.WithLogger(slog.New(slog.NewTextHandler(&output, &slog.HandlerOptions{Level: slog.LevelDebug}))),
+		redlock.WithObserver(func(_ context.Context, e redlock.Event) { fmt.Fprintf(&output, "%+v\n", e) }))
 	if err != nil {
 		return err.Error()
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	_, err = locker.TryLock(ctx, "a")
-	fmt.Fprintln(&said, err, locker.Close())
-	return said.String()
+	fmt.Fprintln(&output, err, locker.Close())
+	return output.String()
 }
 
 // lockedBuffer collects what several goroutines write.

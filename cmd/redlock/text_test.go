@@ -12,7 +12,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// controls has every kind of character that controls a terminal: C0, DEL, C1, line separators and bidirectional controls.
+// controls has every kind of character that controls a terminal: C0, DEL, C1, line separators and bidirectional
+// controls.
 const controls = "\a\b\t\r\x1b\x7f\u0085\u009b\u2028\u2029\u061c\u200f\u202e\u2066"
 
 func TestOperatorCommandsShowNoControlCharacters(t *testing.T) {
@@ -37,7 +38,7 @@ func TestOperatorCommandsShowNoControlCharacters(t *testing.T) {
 	require.NoError(t, fleet.Node(0).Client().Set(ctx, "wide", "锁锁锁锁锁锁锁", 0).Err())
 
 	url := fleet.URLs()[0]
-	run := func(args ...string) string {
+	runAndAssertPrintable := func(args ...string) string {
 		t.Helper()
 		_, stdout, stderr := runInProcess(append(args, "--node-timeout", clitest.SlowTimeout.String(), "--nodes", url)...)
 		if all := stdout + stderr; all == "" || strings.ContainsAny(all, controls) || !utf8.ValidString(all) {
@@ -46,35 +47,35 @@ func TestOperatorCommandsShowNoControlCharacters(t *testing.T) {
 		return stdout
 	}
 	for _, format := range []string{"--table", "--json"} {
-		run("list", format)
+		runAndAssertPrintable("list", format)
 		for _, held := range []string{name, "shared" + controls, "gpu" + controls, "foreign"} {
-			run("inspect", held, format)
-			run("inspect", held, format, "--values")
+			runAndAssertPrintable("inspect", held, format)
+			runAndAssertPrintable("inspect", held, format, "--values")
 		}
-		run("inspect", "gpu"+controls, "--permits", "1", format)
+		runAndAssertPrintable("inspect", "gpu"+controls, "--permits", "1", format)
 	}
 
 	var lock struct{ Name, Holder, Value string }
-	require.NoError(t, json.Unmarshal([]byte(run("inspect", name)), &lock))
+	require.NoError(t, json.Unmarshal([]byte(runAndAssertPrintable("inspect", name)), &lock))
 	if lock.Name != name || lock.Holder != meta || !strings.HasSuffix(lock.Value, " "+meta) {
 		t.Errorf("the JSON of inspect decodes to %q", lock)
 	}
-	require.NoError(t, json.Unmarshal([]byte(run("inspect", "wide")), &lock))
+	require.NoError(t, json.Unmarshal([]byte(runAndAssertPrintable("inspect", "wide")), &lock))
 	if lock.Value != "…锁锁锁" {
 		t.Errorf("the end of a value is %q", lock.Value)
 	}
 
-	run("unlock", "gpu"+controls, "--force")
-	run("unlock", "gpu"+controls, "--force", "--permits", "1")
-	run("unlock", name, "--force")
-	run("unlock", name, "--force")
+	runAndAssertPrintable("unlock", "gpu"+controls, "--force")
+	runAndAssertPrintable("unlock", "gpu"+controls, "--force", "--permits", "1")
+	runAndAssertPrintable("unlock", name, "--force")
+	runAndAssertPrintable("unlock", name, "--force")
 
-	url = "unix://" + t.TempDir() + "/%1b%7f%c2%9b%9b" // Nobody listens there, so its path is in the errors.
+	url = "unix://" + t.TempDir() + "/%1b%7f%c2%9b%9b" // The socket does not exist, so its path appears in the errors.
 	for _, format := range []string{"--table", "--json"} {
-		run("inspect", name, format)
-		run("inspect", name, "--permits", "1", format)
-		run("list", format)
-		run("doctor", format)
+		runAndAssertPrintable("inspect", name, format)
+		runAndAssertPrintable("inspect", name, "--permits", "1", format)
+		runAndAssertPrintable("list", format)
+		runAndAssertPrintable("doctor", format)
 	}
-	run("unlock", name, "--force")
+	runAndAssertPrintable("unlock", name, "--force")
 }

@@ -1,7 +1,9 @@
-// Package benchcmd implements "redlock bench", which measures what a quorum costs compared with a plain lock on one node.
+// Package benchcmd implements "redlock bench", which measures what a quorum costs compared with a plain lock on one
+// node.
 //
-// A run (runner.go) first checks which nodes are usable (nodes.go). It then compares a plain SET NX lock (plain.go) with
-// the library on one, three and all nodes (comparison.go), and measures contended locks on all nodes (contention.go).
+// A run (runner.go) first checks which nodes are usable (nodes.go). It then compares a plain SET NX lock (plain.go)
+// with the library on one, three and all nodes (comparison.go), and measures contended locks on all nodes
+// (contention.go).
 //
 // The library records the size of a fleet on its nodes. Each node count therefore gets a temporary fleet in a private
 // namespace (fleet.go, lockers.go), and nothing is written to the user's own fleet.
@@ -57,7 +59,8 @@ func (c *Command) Validate(parsed *kong.Context) error {
 func (c *Command) Run(streams cli.Streams) int {
 	ctx, stop := cli.InterruptContext()
 	defer stop()
-	// The private keys do not expire, so they must also be deleted when the terminal closes. Under nohup the run continues.
+	// The private keys do not expire, so they must also be deleted when the terminal closes. Under nohup the run
+	// continues.
 	if !signal.Ignored(syscall.SIGHUP) {
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
 		defer stop()

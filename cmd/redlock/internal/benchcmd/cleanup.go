@@ -29,8 +29,8 @@ func deleteKeys(nodes []connect.Node, fleets []*privateFleet, timeout time.Durat
 	})
 }
 
-// keysOn returns every key that the fleet may have written to a node. Finding them with SCAN would read the user's whole
-// database, and would not work through a proxy.
+// keysOn returns every key that the fleet may have written to a node. Finding them with SCAN would read the user's
+// whole database, and would not work through a proxy.
 func (f *privateFleet) keysOn(n connect.Node) []string {
 	if !f.contains(n) {
 		return nil

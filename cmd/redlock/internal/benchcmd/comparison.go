@@ -14,7 +14,8 @@ import (
 
 const (
 	maxCallers = 64
-	// maxRounds is the number of rounds into which --each is divided, unless they would be shorter than minRoundDuration.
+	// maxRounds is the number of rounds into which --each is divided, unless they would be shorter than
+	// minRoundDuration.
 	maxRounds        = 5
 	minRoundDuration = 100 * time.Millisecond
 )

@@ -44,5 +44,5 @@ func TestCleanupNamesANodeThatFailedDuringTheRun(t *testing.T) {
 	r.report.Nodes = r.checkNodes(t.Context(), r.flags.AllNodes())
 	nodes.Node(0).Kill()
 	r.cleanUp()
-	clitest.WantAll(t, stderr.String(), `cannot clean up node `+nodes.Node(0).Addr()+`: .* match \*redlock:bench:`+r.id+`\*`)
+	clitest.AssertMatches(t, stderr.String(), `cannot clean up node `+nodes.Node(0).Addr()+`: .* match \*redlock:bench:`+r.id+`\*`)
 }

@@ -22,7 +22,8 @@ type plainLock struct {
 	nodeName string
 	ttl      time.Duration
 	keys     [maxCallers]string
-	// connections has one entry for each caller if the server has room, so that sharing does not slow the baseline down.
+	// connections has one entry for each caller if the server has room, so that sharing does not slow the baseline
+	// down.
 	connections []plainConnection
 }
 

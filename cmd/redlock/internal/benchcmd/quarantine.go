@@ -18,7 +18,7 @@ import (
 // skipQuarantine lets the reachable nodes of a private fleet vote immediately. This is safe only because the namespace
 // is new and its locks protect nothing.
 //
-// Locker.Bootstrap does not fit. It needs a reply from every node and scans the whole database. It also starts the
+// Locker.Bootstrap is unsuitable. It needs a reply from every node and scans the whole database. It also starts the
 // fencing tokens a minute ahead of the clocks, so that Lockers propose outdated tokens and need extra round trips.
 func skipQuarantine(ctx context.Context, locker *redlock.Locker) error {
 	group := opaque.Pointer(locker).Acquirer().Group

@@ -30,12 +30,12 @@ func TestReportFitsATerminal(t *testing.T) {
 
 	var out strings.Builder
 	r.Print(&display.Page{Out: &out, Width: 80})
-	clitest.WantAll(t, out.String(),
+	clitest.AssertMatches(t, out.String(),
 		`^  redlock, 3 nodes       1,234,567    1\.00 ms    1500 ms      0\.40x  0 failures$`,
 		`^  1  a:1   0\.125 ms$`,
 		`^  2  b:2   no response$`,
 		`^  Node b:2 is unavailable: connection refused$`,
 		`limits the plain lock to 9 connections`,
 		`^  A quorum did not confirm 1 release`)
-	clitest.WantAll(t, r.Summary, `has 0\.050x the throughput .* with 1 caller, and 3\.20x with 64 callers\.$`)
+	clitest.AssertMatches(t, r.Summary, `has 0\.050x the throughput .* with 1 caller, and 3\.20x with 64 callers\.$`)
 }

@@ -1,5 +1,5 @@
-// Package chans has the channel operations that never block. The code that watches a job uses them
-// wherever waiting for a slow reader could delay a signal or the release of a lock.
+// Package chans provides non-blocking channel operations. Job supervision uses them wherever a slow reader could
+// otherwise delay a signal or the release of a lock.
 package chans
 
 // TrySend sends a value on a channel, or drops the value if the channel is full or nil.

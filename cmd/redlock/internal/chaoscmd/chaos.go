@@ -1,9 +1,8 @@
 // Package chaoscmd implements "redlock chaos", the command line of the chaos suite in package chaos.
 //
-// It has three subcommands. "run" plays random plans of faults on the user's nodes, or on each tier. A tier is a
-// test environment, such as a simulation or real Redis processes. "replay" plays one saved plan again. "recheck"
-// runs the checkers on a saved history. The first two work through a session, which prints the progress, collects
-// all results, and writes the report.
+// It has three subcommands. "run" runs random fault plans on the user's nodes, or on each tier. A tier is a test
+// environment, such as a simulation or real Redis processes. "replay" replays a saved plan. "recheck" runs the checkers
+// on a saved history. The first two use a session, which prints progress, collects the results and writes the report.
 package chaoscmd
 
 import (
@@ -44,10 +43,10 @@ type replayCommand struct {
 	Times     int              `default:"1" placeholder:"N" group:"Replay" help:"Number of replays (default: ${default})."`
 	Nodes     connect.NodeList `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" group:"Connection" help:"URLs of the masters, for a plan saved by a run with --nodes."`
 	Namespace string           `group:"Connection" help:"Namespace for the locks on --nodes (default: the ?namespace= parameter of the URLs)."`
-	// Report is the output folder. Its default differs from that of "redlock chaos run", so that a replay does not
+	// Report is the output directory. Its default differs from that of "redlock chaos run", so that a replay does not
 	// overwrite the report of the original run.
 	Report string `placeholder:"DIR" default:"chaos-replay" group:"Output" help:"Directory for report.html, summary.json, summary.md, junit.xml, and the plans and histories of runs that had violations or warnings (default: ${default})."`
-	// BestEffort is only there to be refused with a reason.
+	// BestEffort exists only so that Validate can explain why it is unsupported.
 	BestEffort connect.Switch `hidden:""`
 	connect.VerbatimFlag
 }
@@ -67,7 +66,7 @@ func (c *replayCommand) Validate() error {
 	return mistakes.Err()
 }
 
-// Run plays the saved plan, writes a report, and returns the exit status.
+// Run runs the saved plan, writes a report, and returns the exit status.
 func (c *replayCommand) Run(streams cli.Streams) int {
 	reproCommandLine := "redlock chaos replay " + keyspace.ShellPath(redact(c.Plan))
 	if len(c.Nodes) > 0 {
@@ -76,8 +75,7 @@ func (c *replayCommand) Run(streams cli.Streams) int {
 	return runSession(streams, c.Report, reproCommandLine, c.replay)
 }
 
-// replay plays the saved plan of faults on the user's nodes, if any are given. Otherwise it uses the test
-// environment (tier) that the plan names.
+// replay runs the saved fault plan on the user's nodes, if any are given, and otherwise on the plan's tier.
 func (c *replayCommand) replay(s *session) {
 	config := chaos.Config{Runs: c.Times, Dir: c.Report}
 	if len(c.Nodes) == 0 {

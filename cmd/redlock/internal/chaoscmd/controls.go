@@ -54,7 +54,7 @@ func (s *session) runOnMutatedLibrary() error {
 	return nil
 }
 
-// findModuleRoot returns the folder with this module's source, searching from the working directory upwards.
+// findModuleRoot returns the directory with this module's source, searching from the working directory upwards.
 func findModuleRoot() (string, error) {
 	errNotFound := errors.New("cannot find the redlock source: " +
 		"run \"go run ./cmd/redlock chaos --controls\" in a clone of the repository")

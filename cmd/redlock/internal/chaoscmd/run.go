@@ -29,7 +29,7 @@ type runCommand struct {
 	Strict    bool             `group:"Test" help:"Treat warnings as failures. By default, an isolated, minor timing problem does not fail the run."`
 	Controls  bool             `group:"Test" help:"Also verify that the suite detects known flaws in simpler lock algorithms (the ladder) and in deliberately broken builds (negative controls). Requires this module's source and the go tool."`
 	Report    string           `placeholder:"DIR" default:"chaos-report" group:"Output" help:"Directory for report.html, summary.json, summary.md, junit.xml, and the plans and histories of runs that had violations or warnings (default: ${default})."`
-	// BestEffort is only there to be refused with a reason.
+	// BestEffort exists only so that Validate can explain why it is unsupported.
 	BestEffort connect.Switch `hidden:""`
 	connect.VerbatimFlag
 
@@ -37,10 +37,10 @@ type runCommand struct {
 	firstSeed uint64
 }
 
-// allTiers lists the test environments (tiers) in the order in which they are played and reported.
+// allTiers lists the tiers in the order in which they are run and reported.
 var allTiers = []string{"core", "sim", "stack", "processes", "cluster", "sentinel", "docker"}
 
-// timePerTierInRotation is how long one test environment (tier) runs before the next one does. The tiers alternate so
+// timePerTierInRotation is how long one tier runs before the next one does. The tiers alternate so
 // that a long run has results from all of them even if it is interrupted.
 const timePerTierInRotation = time.Minute
 
@@ -59,7 +59,7 @@ func (c *runCommand) Validate() error {
 		mistakes.AddIf(len(mistakes) == 0 && err != nil, "%v", err)
 	}
 	if len(mistakes) == 0 && len(c.Tiers) == 0 && len(c.Nodes) == 0 && c.Work == fault.MaintenanceWork {
-		// Otherwise only the tier core would be played, and would pass.
+		// Otherwise only the core tier would run, and it would pass.
 		err := c.checkTierSupportsFlags("sim")
 		mistakes.AddIf(err != nil, "%v; --tier cluster and --tier sentinel support other maintenance faults", err)
 	}
@@ -74,7 +74,7 @@ func (c *runCommand) Validate() error {
 	return mistakes.Err()
 }
 
-// checkTierSupportsFlags returns an error if a test environment (tier) does not support the requested faults or
+// checkTierSupportsFlags returns an error if a tier does not support the requested faults or
 // workload. The tier "core" never gives an error, because it ignores both.
 func (c *runCommand) checkTierSupportsFlags(tier string) error {
 	if tier == "core" {
@@ -83,7 +83,7 @@ func (c *runCommand) checkTierSupportsFlags(tier string) error {
 	return c.tierConfig(tier).Possible()
 }
 
-// tierConfig returns the configuration of the chaos suite for one test environment (tier). The field Floors sets
+// tierConfig returns the configuration of the chaos suite for one tier. The field Floors sets
 // the minimum activity. A run with less activity proves nothing, and counts as undecided.
 func (c *runCommand) tierConfig(tier string) chaos.Config {
 	config := chaos.Config{
@@ -109,18 +109,18 @@ func (c *runCommand) tierConfig(tier string) chaos.Config {
 		config.Floors.MinHolds = 5
 	}
 	if c.Work == fault.LeaderWork {
-		// Terms are long, so a plan in real time has few holds.
+		// Leadership terms are long, so a real-time plan has few acquisitions.
 		config.Floors.Holds = 5
 		config.Floors.Terms = 2
 	}
 	if c.Work == fault.LeaderWork && config.Tier == chaos.Processes && len(c.Faults) == 0 {
-		// These plans end before the check "leader" can object to an office that stays vacant after the last fault.
+		// These plans end before the "leader" checker can report that no leader was elected after the last fault.
 		config.Floors.Reelected = 1
 	}
 	return config
 }
 
-// Run runs the suite in the selected test environments (tiers), or on the user's nodes. With --controls it also
+// Run runs the suite in the selected tiers, or on the user's nodes. With --controls it also
 // runs locks with known flaws. It writes a report and returns the exit status.
 func (c *runCommand) Run(streams cli.Streams) int {
 	c.firstSeed = cli.SeedOrRandom(c.Seed)
@@ -154,9 +154,9 @@ func (c *runCommand) reproCommandLine() string {
 	return strings.Join(parts, " ")
 }
 
-// skipReason returns why a test environment (tier) is left out, or "" if it is to be played. Without --tier, a
-// tier is left out if it needs Docker, has plans as long as those of a cluster or of Sentinel, cannot run on this machine, or does
-// not support the requested faults and workload.
+// skipReason returns why a tier is skipped, or "" if it should run. Without --tier, a tier is skipped if it needs
+// Docker, has long plans (cluster and sentinel), cannot run on this machine, or does not support the requested faults
+// and workload.
 func (c *runCommand) skipReason(tier string) string {
 	switch {
 	case slices.Contains(c.Tiers, tier):
@@ -174,7 +174,7 @@ func (c *runCommand) skipReason(tier string) string {
 	return ""
 }
 
-// runTiersInRotation alternates between the selected test environments (tiers), until each has run for the whole
+// runTiersInRotation alternates between the selected tiers, until each has run for the whole
 // duration or has failed.
 func (c *runCommand) runTiersInRotation(s *session) {
 	var active []string

@@ -18,8 +18,8 @@ import (
 // shortDuration replaces --duration, whose minimum is one second.
 const shortDuration = 10 * time.Millisecond
 
-// playWithMinorDelay returns a history that meets the coverage minimums, and in which one handoff takes 100 ms.
-func playWithMinorDelay(_ context.Context, _ *testing.T, plan fault.Plan) chaos.Outcome {
+// runWithMinorDelay returns a history that meets the coverage minimums, and in which one handoff takes 100 ms.
+func runWithMinorDelay(_ context.Context, _ *testing.T, plan fault.Plan) chaos.Outcome {
 	time.Sleep(2 * shortDuration) // A second plan with a warning would fail the run.
 	const name = "chaos/1"
 	hold := func(client int, call, granted time.Duration) history.Record {
@@ -64,6 +64,7 @@ func requireResult(t *testing.T, wantStatus int, wantText string, args ...string
 	}
 }
 
+// A single slow handoff is only a warning by default. It fails a replay, a recheck and a run with --strict.
 func TestOnlyADefaultRunAcceptsAMinorDelay(t *testing.T) {
 	plan, err := fault.ParsePlan("tier sim\nnodes 3\nclients 2\nnames 1\nttl 1s\nmaxttl 1s\nduration 1m")
 	if err != nil {
@@ -72,7 +73,7 @@ func TestOnlyADefaultRunAcceptsAMinorDelay(t *testing.T) {
 	// The tier is replaced because a real seed would lose its finding as soon as the library is fixed.
 	chaos.Register(chaos.Sim, chaos.Player{
 		Plan: func(uint64, chaos.Config) fault.Plan { return plan },
-		Play: playWithMinorDelay,
+		Play: runWithMinorDelay,
 	})
 	t.Setenv("REDLOCK_CHAOS_NODES", "")
 	dir := t.TempDir()

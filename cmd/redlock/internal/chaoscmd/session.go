@@ -38,12 +38,12 @@ type session struct {
 	lastTotalsLine string
 }
 
-// runSession calls play with a new session. Then it prints the verdict, writes the report into reportDir,
-// and returns the exit status. The report quotes reproCommandLine as the way to repeat the run.
-func runSession(streams cli.Streams, reportDir, reproCommandLine string, play func(*session)) int {
+// runSession calls run with a new session. Then it prints the verdict, writes the report into reportDir, and returns
+// the exit status. The report quotes reproCommandLine as the way to repeat the run.
+func runSession(streams cli.Streams, reportDir, reproCommandLine string, run func(*session)) int {
 	ctx, stop := cli.InterruptContext()
 	defer stop()
-	if !signal.Ignored(syscall.SIGHUP) { // Under nohup, which ignores SIGHUP, the run is meant to go on.
+	if !signal.Ignored(syscall.SIGHUP) { // Under nohup, which ignores SIGHUP, the run is meant to continue.
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
 		defer stop()
 	}
@@ -53,7 +53,7 @@ func runSession(streams cli.Streams, reportDir, reproCommandLine string, play fu
 		report: &report.Report{Began: time.Now(), Command: redact(reproCommandLine)},
 	}
 	removeCIResults(reportDir)
-	play(s)
+	run(s)
 	s.report.Took = time.Since(s.report.Began)
 	s.report.Versions = report.Versions{
 		Library:  cli.Version(),
@@ -122,7 +122,7 @@ func formatCount(width, count int, noun string) string {
 	return fmt.Sprintf("%*d %s", width, count, noun)
 }
 
-// runTierOnce runs one test environment (tier) for config.Duration, and adds the result to totals. It reports whether
+// runTierOnce runs one tier for config.Duration, and adds the result to totals. It reports whether
 // the tier should run again. The tier "core" runs only once: it checks the counting of votes against a reference
 // implementation, which does not depend on time.
 func (s *session) runTierOnce(config chaos.Config, totals map[chaos.Tier]*chaos.Found) (again bool) {
@@ -183,15 +183,15 @@ func (s *session) addCouldNotRun(part string, err error) {
 	s.report.Skipped = append(s.report.Skipped, report.Skip{What: part, Why: display.Printable(redact(err.Error())), Failed: true})
 }
 
-// describeServers names the real servers on which the run took locks, or returns "" if all were simulated.
+// describeServers names the real servers on which the run acquired locks, or returns "" if all were simulated.
 func (s *session) describeServers() string {
-	played := func(name string) bool {
+	ran := func(name string) bool {
 		return slices.ContainsFunc(s.report.Tiers, func(tier report.Tier) bool { return tier.Name == name })
 	}
 	switch {
-	case played("nodes"):
+	case ran("nodes"):
 		return "the servers in --nodes"
-	case played("processes"), played("cluster"), played("sentinel"), played("docker"), len(s.report.Ladder) > 0:
+	case ran("processes"), ran("cluster"), ran("sentinel"), ran("docker"), len(s.report.Ladder) > 0:
 		return redlocktest.ServerVersion()
 	}
 	return ""

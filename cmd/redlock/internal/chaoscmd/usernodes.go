@@ -19,11 +19,11 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// runOnUserNodes plays on the user's masters. Faults are injected only by proxies in front of them.
+// runOnUserNodes runs the suite on the user's masters. Faults are injected only by proxies in front of them.
 func (s *session) runOnUserNodes(nodes connect.Flags, config chaos.Config) {
-	result, err := s.attackThroughProxies(nodes, config)
+	result, err := s.runThroughProxies(nodes, config)
 	if err != nil {
-		// The suite refuses best effort, so that is no way out here.
+		// The suite does not support best effort, so the error must not suggest it.
 		if text, found := cli.CutBestEffortAdvice(err.Error()); found {
 			err = errors.New(text)
 		}
@@ -31,7 +31,7 @@ func (s *session) runOnUserNodes(nodes connect.Flags, config chaos.Config) {
 	s.addResult("nodes", result, err)
 }
 
-func (s *session) attackThroughProxies(nodes connect.Flags, config chaos.Config) (*chaos.Found, error) {
+func (s *session) runThroughProxies(nodes connect.Flags, config chaos.Config) (*chaos.Found, error) {
 	addresses, _ := address.ParseList(nodes.Nodes) // OpenUnguarded reports what is wrong with them.
 	if address.GroupCount(addresses) > 1 {
 		return nil, errors.New("the chaos suite does not support multiple groups: " +
@@ -65,8 +65,8 @@ func (s *session) attackThroughProxies(nodes connect.Flags, config chaos.Config)
 // checkWithoutProxies connects to each node directly. Behind a proxy, an untrusted certificate, a missing socket and
 // a dead Sentinel all look like a closed connection.
 //
-// It returns an error if the faults that somebody has to correct leave no majority. Otherwise it only prints the
-// faults, since the suite waits for nodes that are still starting.
+// It returns an error if permanent errors rule out a quorum. Otherwise it only prints the errors, because the suite
+// waits for nodes that are still starting.
 func (s *session) checkWithoutProxies(fleet []*address.Address) error {
 	errs := make([]error, len(fleet))
 	var checks sync.WaitGroup

@@ -7,17 +7,17 @@ import (
 )
 
 const (
-	// BestEffortPrice says what --best-effort gives up.
-	BestEffortPrice = "a restart, failover or eviction can give the same lock to two clients, and there are no fencing tokens"
-	// BestEffortAdvice is the advice of the library in the words of the command.
-	BestEffortAdvice = "if your locks only prevent duplicate work, you can use this server with --best-effort; in that mode, " + BestEffortPrice
-	// BestEffortAdviceForClusterMember is for the URL of one server of a cluster, which has only some of the names.
+	// BestEffortRisks describes the guarantees that --best-effort gives up.
+	BestEffortRisks = "a restart, failover or eviction can give the same lock to two clients, and there are no fencing tokens"
+	// BestEffortAdvice is the library's suggestion to use best effort, reworded for the command line.
+	BestEffortAdvice = "if your locks only prevent duplicate work, you can use this server with --best-effort; in that mode, " + BestEffortRisks
+	// BestEffortAdviceForClusterMember applies to the URL of a single cluster member, which stores only some locks.
 	BestEffortAdviceForClusterMember = "if your locks only prevent duplicate work, " +
-		"you can use --best-effort with the URL of the whole cluster; in that mode, " + BestEffortPrice
+		"you can use --best-effort with the URL of the whole cluster; in that mode, " + BestEffortRisks
 )
 
 // CutBestEffortAdvice removes the library's advice to use best effort from a message, and reports whether it was there.
-// The library gives that advice once for each node, and names an option of Go.
+// The library repeats the advice for each node, and refers to a Go option instead of the flag.
 func CutBestEffortAdvice(message string) (rest string, found bool) {
 	rest = strings.ReplaceAll(message, "; "+nodeerror.BestEffortAdviceForClusterMember, "")
 	rest = strings.ReplaceAll(rest, "; "+nodeerror.BestEffortAdvice, "")

@@ -26,7 +26,7 @@ const (
 	// ExitOK means that the subcommand succeeded and found nothing wrong.
 	ExitOK = 0
 	// ExitFailure means that the subcommand found something wrong, such as two holders of one lock,
-	// tokens that do not rise, or an unhealthy fleet.
+	// tokens that do not increase, or an unhealthy fleet.
 	ExitFailure = 1
 	// ExitUsage means that the command line or the list of nodes is invalid.
 	ExitUsage = 2
@@ -44,8 +44,8 @@ type Streams struct {
 	checked *checkedWriter
 }
 
-// Failf prints a message on standard error and returns status, for the caller to return from Run. If the
-// message names best effort as a way out, that advice follows once, on a line of its own.
+// Failf prints a message on standard error and returns status, for the caller to return from Run. If the message
+// suggests best effort, the suggestion is printed once, on a separate line.
 func (s Streams) Failf(status int, format string, args ...any) int {
 	message, hadAdvice := CutBestEffortAdvice(fmt.Sprintf(format, args...))
 	fmt.Fprintln(s.Stderr, display.Printable(message))

@@ -1,6 +1,5 @@
-// Package clitest supports the tests of the command and of its internal packages. It has a few
-// assertions, and the parser for the session scripts that cmd/redlock/testdata/README.md describes.
-// Only tests import it.
+// Package clitest provides test helpers for the command and its internal packages, including the parser for the scripts
+// that cmd/redlock/testdata/README.md describes. Only tests import it.
 package clitest
 
 import (
@@ -15,11 +14,13 @@ const (
 	SlowTTL = 30 * time.Second
 	// SlowTimeout is a node timeout that is long enough for a node to answer on a busy machine.
 	SlowTimeout = 3 * time.Second
+	// HangTimeout limits how long a test waits for a condition. It only serves to detect a hang.
+	HangTimeout = time.Minute
 )
 
-// WantAll fails the test for each regular expression that does not match the text. In the expressions,
+// AssertMatches fails the test for each regular expression that does not match the text. In the expressions,
 // ^ and $ match at the start and the end of each line.
-func WantAll(t *testing.T, text string, patterns ...string) {
+func AssertMatches(t *testing.T, text string, patterns ...string) {
 	t.Helper()
 	for _, pattern := range patterns {
 		if !regexp.MustCompile(`(?m)` + pattern).MatchString(text) {
@@ -28,21 +29,9 @@ func WantAll(t *testing.T, text string, patterns ...string) {
 	}
 }
 
-// Eventually waits until the condition is true, and ends the test if that takes more than a minute.
-func Eventually(t *testing.T, description string, condition func() bool) {
-	t.Helper()
-	began := time.Now()
-	for !condition() {
-		if time.Since(began) > time.Minute {
-			t.Fatalf("timed out after one minute: %s", description)
-		}
-		PauseBetweenLooks(began)
-	}
-}
-
-// PauseBetweenLooks sleeps between two checks of a condition. The pauses grow with the time since the first check, so
-// that a long wait takes little processor time from the other tests.
-func PauseBetweenLooks(began time.Time) {
+// SleepBeforeRetry sleeps between two attempts of a script command. The delay grows with the time since the first
+// attempt, so that a long wait takes little CPU time from other tests.
+func SleepBeforeRetry(began time.Time) {
 	time.Sleep(min(10*time.Millisecond+time.Since(began)/5, 250*time.Millisecond))
 }
 

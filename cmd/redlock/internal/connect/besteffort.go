@@ -17,8 +17,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Switch is a flag that is on or off, and that an environment variable can set. Unlike a bool of kong, it takes
-// an empty variable for off, and ignores the padding that environment files add.
+// Switch is a boolean flag that an environment variable can set. Unlike kong's bool, it treats an empty variable as
+// false, and ignores the whitespace and quotes that environment files add.
 type Switch bool
 
 // IsBool tells kong that the flag needs no value.
@@ -54,21 +54,21 @@ func (f *Flags) addresses() []*address.Address {
 // IsBestEffort reports whether the flag or the URLs ask for best effort.
 func (f *Flags) IsBestEffort() bool { return bool(f.BestEffort) || address.IsBestEffort(f.addresses()) }
 
-// RefuseBestEffort returns an error if a subcommand that checks the promises of locks is asked for best effort.
+// RefuseBestEffort returns an error if best effort is enabled. Subcommands that verify the lock guarantees call it.
 func (f *Flags) RefuseBestEffort(subcommand string) error {
 	if !f.IsBestEffort() {
 		return nil
 	}
 	return fmt.Errorf("best-effort mode does not provide the guarantees that this command checks (%s); "+
-		"run %s without best-effort mode, or test these nodes with redlock doctor or redlock bench", cli.BestEffortPrice, subcommand)
+		"run %s without best-effort mode, or test these nodes with redlock doctor or redlock bench", cli.BestEffortRisks, subcommand)
 }
 
-// ErrKeysAreSpread says why the locks on a cluster or behind a proxy cannot be listed with best effort.
-var ErrKeysAreSpread = errors.New("cannot scan keys that are sharded across several servers: " +
+// ErrKeysAreSharded says why the locks on a cluster or behind a proxy cannot be listed with best effort.
+var ErrKeysAreSharded = errors.New("cannot scan keys that are sharded across several servers: " +
 	"use redlock inspect to check a single lock")
 
-// FindSpreadNode returns the name of a node that has been found to have its keys on several servers, if there is one.
-func FindSpreadNode(lockers ...*redlock.Locker) (name string, found bool) {
+// FindShardedNode returns the name of a node that has been found to have its keys on several servers, if there is one.
+func FindShardedNode(lockers ...*redlock.Locker) (name string, found bool) {
 	for _, locker := range lockers {
 		for _, n := range opaque.Pointer(locker).Acquirer().Group.OwnedNodes {
 			if !n.HasOneServer() {

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// LockTimeout is the longest node timeout that the library chooses by default for taking locks.
+	// LockTimeout is the longest node timeout that the library chooses by default for acquiring locks.
 	LockTimeout = 250 * time.Millisecond
 	// DiagnosticTimeout is the default node timeout for checks that should also reach a slow node.
 	DiagnosticTimeout = time.Second
@@ -38,7 +38,7 @@ type Flags struct {
 	VerbatimFlag
 }
 
-// TTLFlags are the flags that set the lifetime of locks, for subcommands that take locks.
+// TTLFlags are the flags that set the lifetime of locks, for subcommands that acquire locks.
 type TTLFlags struct {
 	TTL    time.Duration `name:"ttl" default:"10s" placeholder:"DUR" group:"Lock" help:"Time until a lock expires unless it is renewed. Locks are renewed about three times per TTL (default: ${default})."`
 	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" group:"Lock" help:"Maximum TTL to request (default: no limit). If all nodes are new, this flag also sets their MaxTTL (at least 10s), which is the quarantine duration on first use and after each restart. Without this flag, a --ttl between 10s and 1m becomes the MaxTTL of the new nodes."`

@@ -27,8 +27,8 @@ func (n Node) IsVoter() bool { return n.HashSlot != nil }
 // Fleet holds the nodes of one group, in the order in which its Locker has them.
 type Fleet []Node
 
-// Fleets returns the nodes of each group. Without ?groups= there is one. Their number is not that of the URLs,
-// because the URL of a cluster may stand for several voters.
+// Fleets returns the nodes of each group. Without ?groups= there is one group. There may be more nodes than URLs,
+// because a cluster URL can stand for several voters.
 //
 // If a URL is not valid, Fleets returns one fleet without nodes, and leaves the error to [Flags.Open].
 func (f *Flags) Fleets() []Fleet {

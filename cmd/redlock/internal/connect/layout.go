@@ -77,12 +77,12 @@ func (f *Flags) ReadEpochs(nodes []Node) ([]EpochReply, error) {
 func checkEnoughAnswered(replies []EpochReply) error {
 	answered := 0
 	anyEpoch := false
-	anySilentVoter := false
+	anyUnresponsiveVoter := false
 	var lastFailure error
 	for _, reply := range replies {
 		if reply.Err != nil {
 			lastFailure = fmt.Errorf("node %s: %w", reply.Node.Name(), reply.Err)
-			anySilentVoter = anySilentVoter || reply.Node.IsVoter()
+			anyUnresponsiveVoter = anyUnresponsiveVoter || reply.Node.IsVoter()
 			continue
 		}
 		answered++
@@ -92,8 +92,8 @@ func checkEnoughAnswered(replies []EpochReply) error {
 	case answered < quorum.Majority(len(replies)):
 		return fmt.Errorf("%w: too few nodes responded to verify that the node list is complete; %v",
 			redlock.ErrNoQuorum, lastFailure)
-	case anySilentVoter && !anyEpoch:
-		// Fleets with different numbers of voters may have only one hash slot in common, which may be the silent one.
+	case anyUnresponsiveVoter && !anyEpoch:
+		// Fleets with different numbers of voters may share only one hash slot, and that slot may be unresponsive.
 		return fmt.Errorf("%w: the hash slots (voters) that responded appear to be unused: "+
 			"other clients may use a different ?voters= value; %v",
 			redlock.ErrNoQuorum, lastFailure)
@@ -170,9 +170,9 @@ func EpochKeyOfAnyVoters(namespace keyspace.Namespace) string {
 	return space.Qualify(keyspace.Epoch)
 }
 
-// isEpochUnreadable reports whether an error means that a node's epoch key can never be read: the user has no right
-// to the key, the key holds other data, or it is on another server of a Redis Cluster. The restart guard cannot work
-// on such a node, so these errors are treated like a missing key. A voter is redirected only while it moves.
+// isEpochUnreadable reports whether an error means that a node's epoch key can never be read: the user lacks
+// permission, the key holds other data, or it is on another server of a Redis Cluster. The restart guard cannot work on
+// such a node, so these errors are treated like a missing key. A voter is redirected only while it migrates.
 //
 // With best effort any error counts, because the key may be on another server than the lock, and that one may be down.
 func isEpochUnreadable(n Node, err error) bool {

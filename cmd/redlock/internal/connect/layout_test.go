@@ -15,7 +15,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Nodes that answered the Locker, and fail before their epochs are read, do not confirm the list.
+// Nodes can fail between a successful read and VerifyRead. The node list counts as verified only if a majority still
+// responds.
 func TestListLengthMustBeConfirmedByAMajority(t *testing.T) {
 	fleet := redlocktest.New(t, 3)
 	flags := Flags{Nodes: fleet.URLs(), NodeTimeout: clitest.SlowTimeout}
@@ -27,13 +28,13 @@ func TestListLengthMustBeConfirmedByAMajority(t *testing.T) {
 	}
 }
 
-// The library gives a node two node timeouts to connect, since TLS takes several round trips.
-// A node that it has reached must not count as silent when its epoch is read.
+// The library allows two node timeouts for connecting, because TLS takes several round trips. VerifyRead must also
+// accept a handshake that takes slightly longer than one node timeout.
 func TestListLengthAllowsForTheHandshake(t *testing.T) {
 	t.Parallel()
 	const timeout = 2 * time.Second
 	fleet := redlocktest.New(t, 1)
-	web := httptest.NewTLSServer(nil) // It lends its certificate.
+	web := httptest.NewTLSServer(nil) // Only the server's certificate is used.
 	defer web.Close()
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", web.TLS)
 	require.NoError(t, err)

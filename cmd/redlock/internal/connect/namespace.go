@@ -15,10 +15,11 @@ type VerbatimFlag struct {
 	Verbatim bool `group:"Connection" help:"Use the namespace exactly as given, including surrounding whitespace, quotes or line breaks."`
 }
 
-// CleanNamespace keeps padding out of the namespace, unless the command line has --verbatim.
+// CleanNamespace keeps padding (surrounding whitespace, quotes or a byte-order mark) out of the namespace, unless
+// --verbatim is set.
 //
-// The variable loses its padding, which environment files add. Padding in the flag is refused instead: somebody may
-// have typed it on purpose, and dropping it would then let this client run beside the holder of the lock.
+// Padding is trimmed from the environment variable, because environment files add it. In the flag it is rejected
+// instead: it may be intentional, and trimming it would break mutual exclusion with clients that use the exact value.
 func CleanNamespace(selected *kong.Context) error {
 	namespace := flagNamed(selected, "namespace")
 	if namespace == nil || flagNamed(selected, "verbatim").Target.Bool() {
@@ -46,15 +47,15 @@ func isOnCommandLine(selected *kong.Context, flag *kong.Flag) bool {
 	return slices.ContainsFunc(selected.Path, func(element *kong.Path) bool { return element.Flag == flag })
 }
 
-// checkNamespace returns an error if a namespace is clearly a slip. source names its flag or variable.
+// checkNamespace returns an error if a namespace is clearly a mistake. source names its flag or variable.
 func checkNamespace(source, value string) error {
 	if address.HasPassword(value) {
 		return fmt.Errorf("%s looks like an address with a password: pass it to --nodes instead, "+
 			"or add --verbatim if this is intentional", source)
 	}
-	if slip := padding.Describe(value); slip != "" {
+	if mistake := padding.Describe(value); mistake != "" {
 		return fmt.Errorf("%s %s, so locks would not be mutually exclusive with other clients: "+
-			"remove the extra characters, or add --verbatim if all clients use this exact value", source, slip)
+			"remove the extra characters, or add --verbatim if all clients use this exact value", source, mistake)
 	}
 	return nil
 }

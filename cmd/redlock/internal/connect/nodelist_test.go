@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A password that net/url has encoded is accepted, and so is a blank in the path of a socket.
+// A password encoded by net/url is accepted, and so is a space in a socket path.
 func TestNodeListAcceptsValidURLs(t *testing.T) {
 	userInfo := url.UserPassword("app", `a,b:c/d?e#f%g@h "i"`).String()
 	list := NodeList{"redis://" + userInfo + "@[::1]:2", "rediss://c:3/0?cacert=/x", "unix:///my dir/redis.sock"}

@@ -33,7 +33,7 @@ const (
 // extraWaitAfterQuarantine is how long AwaitQuarantine keeps waiting after the quarantine should have ended.
 const extraWaitAfterQuarantine = 10 * time.Second
 
-// LongQuarantine is more than any quarantine lasts with the default settings, also on a cluster.
+// LongQuarantine exceeds every quarantine with the default settings, even on a cluster.
 const LongQuarantine = time.Minute
 
 // DescribeQuarantine explains to the user a wait of this length for nodes in quarantine, and how to end it.
@@ -53,11 +53,11 @@ func (f *Flags) DescribeQuarantine(left time.Duration) string {
 	return text
 }
 
-// AwaitQuarantine waits while too few nodes of a group vote because some are in quarantine, the period in which a new or
-// restarted node grants no locks. It explains the wait on out. It tests the nodes by taking and releasing a
-// lock whose name begins with namePrefix. It returns an error if the quarantine does not end when it should,
-// as on nodes that keep evicting keys or restarting. It ignores other faults of the nodes, which the caller
-// will see at its next lock.
+// AwaitQuarantine waits while too few nodes of a group vote because some are in quarantine, the period in which a new
+// or restarted node grants no locks. It explains the wait on out. It tests the nodes by acquiring and releasing a lock
+// whose name begins with namePrefix. It returns an error if the quarantine does not end when it should, as on nodes
+// that keep evicting keys or restarting. It ignores other faults of the nodes, which the caller will see at its next
+// lock.
 //
 // Calling Bootstrap would skip the wait, but is not safe here. A node that has lost its data looks like a new
 // one, and only an operator can know that nobody holds a lock there (R9).
@@ -141,7 +141,7 @@ func QuarantineLeft(err error, fleetSize int) time.Duration {
 	return longest
 }
 
-// FindLongLockWait returns the part of err in which a node says that it waits out the long locks, or nil.
+// FindLongLockWait returns the error of a node that is waiting for long locks to expire, or nil if err contains none.
 func FindLongLockWait(err error) *redlock.NodeError {
 	for _, failure := range allNodeErrors(err) {
 		if nodeerror.IsWaitingOutLongLocks(failure) {

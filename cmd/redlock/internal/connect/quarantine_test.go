@@ -17,15 +17,16 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-func TestAwaitQuarantineWaitsOnlyWhereThatHelps(t *testing.T) {
+// AwaitQuarantine waits if the responsive nodes will form a quorum after their quarantine, and otherwise returns early.
+func TestAwaitQuarantineWaitsOnlyIfQuorumIsPossible(t *testing.T) {
 	t.Parallel()
 	const maxTTL = time.Minute
 	for name, c := range map[string]struct {
-		paused int
-		votes  bool
+		pausedNodes int
+		wantReady   bool
 	}{
-		"a minority is down": {paused: 2, votes: true},
-		"a majority is down": {paused: 3, votes: false},
+		"a minority is down": {pausedNodes: 2, wantReady: true},
+		"a majority is down": {pausedNodes: 3, wantReady: false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -38,7 +39,7 @@ func TestAwaitQuarantineWaitsOnlyWhereThatHelps(t *testing.T) {
 				_ = l.Ready(t.Context()) // The quarantine begins.
 				time.Sleep(time.Second)
 				for i, n := range fleet.Nodes() {
-					if i < c.paused {
+					if i < c.pausedNodes {
 						n.Pause()
 					}
 				}
@@ -48,17 +49,19 @@ func TestAwaitQuarantineWaitsOnlyWhereThatHelps(t *testing.T) {
 				require.NoError(t, flags.AwaitQuarantine(t.Context(), l, "", io.Discard))
 				waited := time.Since(began)
 				err = l.Ready(t.Context())
-				if c.votes && err != nil {
+				if c.wantReady && err != nil {
 					t.Errorf("after %v: %v", waited, err)
 				}
-				if !c.votes && waited > maxTTL/2 {
-					t.Errorf("waited %v in vain", waited)
+				if !c.wantReady && waited > maxTTL/2 {
+					t.Errorf("waited %v although no quorum is possible", waited)
 				}
 			})
 		})
 	}
 }
 
+// One node is unresponsive and another has lost its data, so the one-hour lease cannot be copied. The output must
+// mention this longer wait.
 func TestAwaitQuarantineExplainsTheWaitForLongLocks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -74,10 +77,10 @@ func TestAwaitQuarantineExplainsTheWaitForLongLocks(t *testing.T) {
 		fleet.Node(2).Pause()
 		require.NoError(t, fleet.Node(1).Client().FlushAll(t.Context()).Err())
 
-		var said strings.Builder
+		var output strings.Builder
 		flags := Flags{Nodes: slices.Repeat(NodeList{"redis://never-dialled"}, 3)}
-		require.NoError(t, flags.AwaitQuarantine(t.Context(), l, "", &said))
-		clitest.WantAll(t, said.String(), `waiting about \d+s .* may also have to wait for locks with a TTL above the MaxTTL`, `^redlock: node .* is waiting up to 1h`)
+		require.NoError(t, flags.AwaitQuarantine(t.Context(), l, "", &output))
+		clitest.AssertMatches(t, output.String(), `waiting about \d+s .* may also have to wait for locks with a TTL above the MaxTTL`, `^redlock: node .* is waiting up to 1h`)
 	})
 }
 

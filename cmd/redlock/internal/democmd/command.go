@@ -1,11 +1,11 @@
 // Package democmd implements "redlock demo", which shows locks at work while nodes fail.
 //
-// A demo starts five embedded nodes (servers inside this process), or uses the user's nodes. Workers then take
-// locks of every kind (worker.go). Meanwhile a plan of faults, derived from a seed, kills, pauses and cuts off the
-// embedded nodes (plan.go, nodes.go). The user's nodes get no faults.
+// A demo starts five embedded nodes (servers inside this process), or uses the user's nodes. Workers then acquire locks
+// of every kind (worker.go). Meanwhile a fault plan, derived from a seed, kills, pauses and partitions the embedded
+// nodes (plan.go, nodes.go). No faults are injected on the user's nodes.
 //
 // Workers and faults record what happens in one [demo] struct. The checkers of the chaos suite search those
-// records for two holders of one lock, and for fencing tokens that do not rise (record.go). The screen is redrawn
+// records for two holders of one lock, and for fencing tokens that do not increase (record.go). The screen is redrawn
 // from the struct (screen.go, frame.go). A summary with the verdict ends the run (summary.go).
 package democmd
 
@@ -30,7 +30,7 @@ type Command struct {
 	Workers   int              `group:"Demo" placeholder:"N" default:"8" help:"Number of workers that contend for locks (default: ${default})."`
 	TTL       time.Duration    `name:"ttl" group:"Lock" placeholder:"DUR" default:"2s" help:"Lock TTL, which also determines the node timeout and the length of an embedded node's quarantine (default: ${default})."`
 	MaxTTL    time.Duration    `name:"max-ttl" group:"Lock" placeholder:"DUR" default:"10s" help:"MaxTTL to store on the nodes given with --nodes, if all of them are new (default: ${default})."`
-	// BestEffort is only there to be refused with a reason.
+	// BestEffort exists only so that Validate can explain why it is unsupported.
 	BestEffort connect.Switch `hidden:"" env:"REDLOCK_BEST_EFFORT"`
 	connect.VerbatimFlag
 }
@@ -62,7 +62,7 @@ func (c *Command) connectFlags() *connect.Flags {
 	return &connect.Flags{Nodes: c.Nodes, Namespace: c.Namespace, Prefix: keyPrefix, BestEffort: c.BestEffort}
 }
 
-// Run plays the demo and returns the exit status.
+// Run runs the demo and returns the exit status.
 func (c *Command) Run(streams cli.Streams) int {
 	ctx, stopCatchingSignals := cli.InterruptContext()
 	defer stopCatchingSignals()
@@ -78,8 +78,7 @@ func (c *Command) Run(streams cli.Streams) int {
 		d.Nodes = fleet.URLs()
 	}
 	d.dial = func(opts ...redlock.Option) (*groups.Groups, error) { return groups.Open(d.Nodes, opts...) }
-	// runAndPrintSummary stops catching signals when the workers are done, so that Ctrl-C then ends the process
-	// at once.
+	// Signal handling stops when the workers are done, so that Ctrl-C then terminates the process immediately.
 	return d.runAndPrintSummary(ctx, streams, stopCatchingSignals)
 }
 

@@ -54,7 +54,7 @@ type demo struct {
 	outageLogged bool
 	// overlapChecker finds holds of one name that overlap although they must exclude each other.
 	overlapChecker *check.Overlap
-	// tokenChecker finds fencing tokens that do not rise.
+	// tokenChecker finds fencing tokens that do not increase.
 	tokenChecker *check.Tokens
 	// alreadyLoggedMessages is the set of messages about violations and quarantines that were already logged. It keeps
 	// each of them from being logged twice.
@@ -83,8 +83,8 @@ type event struct {
 const maxEvents = 500
 
 func newDemo(command Command) *demo {
-	// The header tells the checkers what to verify: rising fencing tokens, and mutual exclusion.
-	promises := history.Header{Tokens: true, Leases: true}
+	// The header tells the checkers what to verify: increasing fencing tokens, and mutual exclusion.
+	guarantees := history.Header{Tokens: true, Leases: true}
 	d := &demo{
 		Command:               command,
 		seed:                  cli.SeedOrRandom(command.Seed),
@@ -92,8 +92,8 @@ func newDemo(command Command) *demo {
 		lockWaitTimeout:       500 * time.Millisecond,
 		workerPauseMultiplier: 1,
 		statusByName:          map[string]*nameStatus{},
-		overlapChecker:        check.NewOverlap(promises),
-		tokenChecker:          check.NewTokens(promises),
+		overlapChecker:        check.NewOverlap(guarantees),
+		tokenChecker:          check.NewTokens(guarantees),
 		alreadyLoggedMessages: map[string]bool{},
 	}
 	for _, name := range displayedNames {

@@ -24,9 +24,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// simulate plays a demo in simulated time, so that the load of the machine does not matter. The demo is
-// interrupted when meanwhile returns. The result is the output of the demo, followed by its exit status.
-func simulate(t *testing.T, d Command, meanwhile func(*redlocktest.Fleet)) (text string) {
+// runDemoDuring runs a demo in simulated time, so that machine load does not matter, and interrupts it when scenario
+// returns. It returns the demo's output followed by "exit N".
+func runDemoDuring(t *testing.T, d Command, scenario func(*redlocktest.Fleet)) (text string) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := newDemo(d)
@@ -37,11 +37,12 @@ func simulate(t *testing.T, d Command, meanwhile func(*redlocktest.Fleet)) (text
 			})
 		}
 		for _, n := range sim.fleet.Nodes() {
-			n.Delay(15 * time.Millisecond) // Without a delay no simulated time would pass. Workers also rest longer.
+			// Without a delay, no simulated time would pass. It also lengthens the workers' pauses.
+			n.Delay(15 * time.Millisecond)
 		}
 		ctx, interrupt := context.WithCancel(t.Context())
 		go func() {
-			meanwhile(sim.fleet)
+			scenario(sim.fleet)
 			interrupt()
 		}()
 		var out strings.Builder
@@ -54,10 +55,10 @@ func simulate(t *testing.T, d Command, meanwhile func(*redlocktest.Fleet)) (text
 
 // A demo shows a node that restarts empty, the end of a quarantine, an outage, a renewed lock, and a lock
 // that an operator deletes.
-func TestDemoShowsAll(t *testing.T) {
+func TestDemoReportsFaultsAndRecovery(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	d := Command{Duration: 15 * time.Second, Seed: new(uint64(1)), Workers: 2, TTL: 2 * time.Second}
-	clitest.WantAll(t, simulate(t, d, func(*redlocktest.Fleet) { time.Sleep(13 * time.Second) }),
+	clitest.AssertMatches(t, runDemoDuring(t, d, func(*redlocktest.Fleet) { time.Sleep(13 * time.Second) }),
 		`node \d: restart without data$`, `node \d: voting again \S+s after the restart`,
 		`quorum lost: 2 of 5 nodes voting, 3 required$`, `quorum restored: [34] of 5 nodes voting$`, `  renewed [1-9]\d*  lost [1-9]`,
 		`operator: ForceUnlock of "backup" \(held by w\d+\)$`, `w\d+ lost "backup": force-unlocked \S+ ago \(token \d+\)$`,
@@ -68,11 +69,11 @@ func TestDemoShowsAll(t *testing.T) {
 // userNodes makes a simulated demo treat its nodes as the user's nodes.
 var userNodes = slices.Repeat(connect.NodeList{"redis://never-dialled"}, embeddedNodeCount)
 
-// New nodes of the user grant no lock before their quarantine is over,
-// however long that is, and the run has its whole duration afterwards.
-func TestDemoWaitsOutTheQuarantine(t *testing.T) {
+// On new external nodes, the demo waits for the whole quarantine instead of skipping it. The wait does not count
+// towards --duration.
+func TestDemoWaitsForQuarantine(t *testing.T) {
 	d := Command{Duration: time.Second, Nodes: userNodes, Workers: 2, TTL: 2 * time.Second, MaxTTL: 30 * time.Second}
-	text := simulate(t, d, func(fleet *redlocktest.Fleet) {
+	text := runDemoDuring(t, d, func(fleet *redlocktest.Fleet) {
 		time.Sleep(d.MaxTTL - time.Second)
 		l, err := redlock.New(fleet.Clients())
 		if err != nil {
@@ -85,22 +86,22 @@ func TestDemoWaitsOutTheQuarantine(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 	})
-	clitest.WantAll(t, text, `\Aredlock: waiting about (29|30)s for quarantined nodes`, `^verdict  passed:`, `^exit 0$`)
+	clitest.AssertMatches(t, text, `\Aredlock: waiting about (29|30)s for quarantined nodes`, `^verdict  passed:`, `^exit 0$`)
 	if n := strings.Count(text, "quarantined") + strings.Count(text, "in quarantine"); n != 1 {
-		t.Errorf("the quarantine is told %d times:\n%s", n, text)
+		t.Errorf("the quarantine is reported %d times, want once:\n%s", n, text)
 	}
 }
 
 // Ctrl-C ends the wait for a quarantine, and there is no verdict on a run that never began.
 func TestDemoIsInterruptedInTheQuarantine(t *testing.T) {
 	d := Command{Duration: time.Second, Nodes: userNodes, Workers: 2, TTL: 2 * time.Second}
-	clitest.WantAll(t, simulate(t, d, func(*redlocktest.Fleet) { time.Sleep(3 * time.Second) }), `skip the wait with redlock init --force\.\nredlock: interrupted\nexit 3\z`)
+	clitest.AssertMatches(t, runDemoDuring(t, d, func(*redlocktest.Fleet) { time.Sleep(3 * time.Second) }), `skip the wait with redlock init --force\.\nredlock: interrupted\nexit 3\z`)
 }
 
 // Each eviction restarts the quarantine, so waiting does not help.
 func TestDemoGivesUpOnNodesThatKeepEvicting(t *testing.T) {
 	d := Command{Duration: time.Second, Nodes: userNodes, Workers: 2, TTL: 2 * time.Second}
-	text := simulate(t, d, func(fleet *redlocktest.Fleet) {
+	text := runDemoDuring(t, d, func(fleet *redlocktest.Fleet) {
 		ctx := context.Background()
 		for range 20 {
 			for _, n := range fleet.Nodes() {
@@ -111,13 +112,13 @@ func TestDemoGivesUpOnNodesThatKeepEvicting(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 	})
-	clitest.WantAll(t, text, `^redlock: stopped waiting because the nodes were quarantined again: .*has evicted keys.*noeviction`, `^exit 3$`)
+	clitest.AssertMatches(t, text, `^redlock: stopped waiting because the nodes were quarantined again: .*has evicted keys.*noeviction`, `^exit 3$`)
 }
 
-// On nodes that forget locks, the demo ends with status 1.
-func TestDemoFails(t *testing.T) {
+// Deleting a held lock from the nodes lets two workers hold it. The demo must report that and exit with status 1.
+func TestDemoFailsOnOverlap(t *testing.T) {
 	d := Command{Duration: time.Minute, Nodes: userNodes, Workers: 2, TTL: 2 * time.Second}
-	clitest.WantAll(t, simulate(t, d, func(fleet *redlocktest.Fleet) {
+	clitest.AssertMatches(t, runDemoDuring(t, d, func(fleet *redlocktest.Fleet) {
 		time.Sleep(connect.DefaultMaxTTL + time.Second) // The nodes are new.
 		for range 10 {
 			time.Sleep(200 * time.Millisecond)
@@ -128,7 +129,7 @@ func TestDemoFails(t *testing.T) {
 	}), `OVERLAP: w\d+ and w\d+ held "backup" concurrently`, `^exit 1$`)
 }
 
-// TestPlanKeepsItsRules checks the plans of many seeds against these rules:
+// TestFaultPlanInvariants checks the plans of many seeds against these rules:
 //
 //   - Each seed gives its own plan, and always the same one.
 //   - A majority votes, except during outages, in which exactly a majority does not.
@@ -136,14 +137,14 @@ func TestDemoFails(t *testing.T) {
 //   - At most one node at a time is without its data.
 //   - Every fault ends before the run does.
 //   - A run that is long enough has an outage and a complete quarantine.
-func TestPlanKeepsItsRules(t *testing.T) {
+func TestFaultPlanInvariants(t *testing.T) {
 	for _, d := range []time.Duration{time.Second, 2 * time.Second, 5 * time.Second, 8 * time.Second, 15 * time.Second, time.Minute} {
 		for _, ttl := range []time.Duration{100 * time.Millisecond, 2 * time.Second, 30 * time.Second} {
 			used := map[fault.Kind]int{}
 			for seed := range uint64(100) {
 				faults := planFaults(seed, d, ttl)
 				if !reflect.DeepEqual(faults, planFaults(seed, d, ttl)) || reflect.DeepEqual(faults, planFaults(seed+1, d, ttl)) {
-					t.Fatalf("seed %d gives two plans, or that of the next: %v", seed, faults)
+					t.Fatalf("seed %d is not deterministic, or gives the same plan as the next seed: %v", seed, faults)
 				}
 				for _, f := range faults {
 					used[f.Kind]++
@@ -154,7 +155,7 @@ func TestPlanKeepsItsRules(t *testing.T) {
 			}
 			for _, s := range faultDescriptions {
 				if used[s.kind] == 0 {
-					t.Errorf("%s, TTL %s: no seed of 100 has a %s", d, ttl, s.kind)
+					t.Errorf("%s, TTL %s: none of 100 seeds generates a %s fault", d, ttl, s.kind)
 				}
 			}
 		}
@@ -170,40 +171,43 @@ func brokenRule(faults []fault.Fault, d, ttl time.Duration) string {
 		}
 		return f.At + f.For
 	}
-	outages, over, whole := 0, time.Duration(0), false
+	outages := 0
+	var outageEnd time.Duration
+	hasCompleteQuarantine := false
 	slices.SortFunc(faults, func(f, g fault.Fault) int { return cmp.Compare(f.At, g.At) })
 	for _, f := range faults {
-		// At the start of f, these count the faults of its node, the nodes that do not vote, and the nodes without data.
-		var same, mute, empty int
+		// Count the faults that are active when f starts.
+		var faultsOnSameNode, nonVotingNodes, emptyNodes int
 		for _, g := range faults {
 			if g.At > f.At || f.At >= end(g) {
 				continue
 			}
 			if g.Nodes[0] == f.Nodes[0] {
-				same++
+				faultsOnSameNode++
 			}
 			if g.Kind != fault.Slow {
-				mute++
+				nonVotingNodes++
 			}
 			if g.Kind == fault.KillEmpty {
-				empty++
+				emptyNodes++
 			}
 		}
 		switch {
 		case f.For <= 0 || f.At < min(d, 10*time.Second)/20 || f.At+f.For > d:
-			return "a fault out of time"
-		case same > 1 || empty > 1 || mute > quorum.Majority(embeddedNodeCount):
-			return fmt.Sprintf("at %v: %d faults of one node, %d nodes empty, %d down", f.At, same, empty, mute)
-		case mute == quorum.Majority(embeddedNodeCount) && f.Kind != fault.Slow && f.At >= over:
-			outages, over = outages+1, f.At+min(d, 10*time.Second)/4
+			return "a fault outside the allowed time range"
+		case faultsOnSameNode > 1 || emptyNodes > 1 || nonVotingNodes > quorum.Majority(embeddedNodeCount):
+			return fmt.Sprintf("at %v: %d faults of one node, %d nodes empty, %d down", f.At, faultsOnSameNode, emptyNodes, nonVotingNodes)
+		case nonVotingNodes == quorum.Majority(embeddedNodeCount) && f.Kind != fault.Slow && f.At >= outageEnd:
+			outages++
+			outageEnd = f.At + min(d, 10*time.Second)/4
 		}
-		whole = whole || f.Kind == fault.KillEmpty && end(f) <= d
+		hasCompleteQuarantine = hasCompleteQuarantine || f.Kind == fault.KillEmpty && end(f) <= d
 	}
 	switch {
 	case outages != max(1, int((d+2*time.Second)/(10*time.Second))):
 		return fmt.Sprint(outages, " outages")
-	case d >= 8*time.Second && ttl <= 2*time.Second && !whole:
-		return "no whole quarantine"
+	case d >= 8*time.Second && ttl <= 2*time.Second && !hasCompleteQuarantine:
+		return "no complete quarantine"
 	}
 	return ""
 }

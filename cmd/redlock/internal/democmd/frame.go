@@ -115,7 +115,7 @@ func (d *demo) nameLinesLocked(now time.Duration) []display.Line {
 		line = append(line, display.Tab(acquisitionsColumn), display.Normal.Sprintf("%8s", display.Number(status.acquisitions)))
 		switch {
 		case status.lastToken >= 1e9:
-			// The last nine digits are enough to see the token rise.
+			// The last nine digits are enough to see the token increase.
 			line = append(line, display.Tab(tokenColumn), display.Normal.Sprintf("…%09d", status.lastToken%1e9))
 		case status.lastToken > 0:
 			line = append(line, display.Tab(tokenColumn), display.Normal.Sprintf("%d", status.lastToken))

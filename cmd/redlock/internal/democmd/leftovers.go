@@ -24,8 +24,8 @@ type leftoverReport struct {
 type leftoverCount struct {
 	// keys is the number of keys found. A lock that remains on three nodes counts three times.
 	keys int
-	// unansweringNodeCount is the number of nodes that did not answer.
-	unansweringNodeCount int
+	// unresponsiveNodeCount is the number of nodes that did not answer.
+	unresponsiveNodeCount int
 	// askedNodeCount is the number of nodes that were asked: those of the groups that have one of the names.
 	askedNodeCount int
 }
@@ -37,7 +37,7 @@ func awaitNoLeftovers(lockers *groups.Groups, runTag string, timeout time.Durati
 	for {
 		found := countLeftovers(lockers, runTag)
 		elapsed := time.Since(began)
-		if found.keys == 0 && found.unansweringNodeCount == 0 || elapsed >= timeout {
+		if found.keys == 0 && found.unresponsiveNodeCount == 0 || elapsed >= timeout {
 			return found.report(elapsed)
 		}
 		time.Sleep(20 * time.Millisecond)
@@ -48,23 +48,23 @@ func awaitNoLeftovers(lockers *groups.Groups, runTag string, timeout time.Durati
 func (c leftoverCount) report(elapsed time.Duration) leftoverReport {
 	when := display.Duration(elapsed) + " after last unlock"
 	switch {
-	case c.unansweringNodeCount == 0 && c.keys == 0 && c.askedNodeCount > 1:
+	case c.unresponsiveNodeCount == 0 && c.keys == 0 && c.askedNodeCount > 1:
 		return leftoverReport{
 			styledKeyCount: formatViolationCount(0), explanation: fmt.Sprintf("on all %d nodes, %s", c.askedNodeCount, when),
 		}
-	case c.unansweringNodeCount == 0:
+	case c.unresponsiveNodeCount == 0:
 		return leftoverReport{
 			styledKeyCount: formatViolationCount(c.keys),
 			explanation:    fmt.Sprintf("on %s, %s", display.Plural(c.askedNodeCount, "node"), when),
 		}
 	}
-	figure := display.Red.Sprintf("unknown")
+	value := display.Red.Sprintf("unknown")
 	if c.keys > 0 {
-		figure = display.Red.Sprintf("%s or more", display.Number(c.keys))
+		value = display.Red.Sprintf("%s or more", display.Number(c.keys))
 	}
 	return leftoverReport{
-		styledKeyCount: figure,
-		explanation:    fmt.Sprintf("%d of %d nodes unchecked, %s", c.unansweringNodeCount, c.askedNodeCount, when),
+		styledKeyCount: value,
+		explanation:    fmt.Sprintf("%d of %d nodes unchecked, %s", c.unresponsiveNodeCount, c.askedNodeCount, when),
 	}
 }
 
@@ -72,7 +72,7 @@ func (c leftoverCount) report(elapsed time.Duration) leftoverReport {
 func countLeftovers(lockers *groups.Groups, runTag string) leftoverCount {
 	var found leftoverCount
 	asked := map[string]bool{}
-	silent := map[string]bool{}
+	unresponsive := map[string]bool{}
 	isOfOtherRun := func(value string) bool { return !strings.HasSuffix(value, runTag) }
 	for _, state := range inspectAllNames(lockers) {
 		// A node's reply says only that the key has readers, not which run they belong to. Such a key is counted
@@ -81,14 +81,14 @@ func countLeftovers(lockers *groups.Groups, runTag string) leftoverCount {
 		for _, reply := range state.Nodes {
 			asked[reply.Node] = true
 			if reply.Err != nil {
-				silent[reply.Node] = true
+				unresponsive[reply.Node] = true
 			} else if !isOfOtherRun(reply.Value) || protocol.IsReadersMarker(reply.Value) && readersAreOurs {
 				found.keys++
 			}
 		}
 	}
 	found.askedNodeCount = len(asked)
-	found.unansweringNodeCount = len(silent)
+	found.unresponsiveNodeCount = len(unresponsive)
 	return found
 }
 

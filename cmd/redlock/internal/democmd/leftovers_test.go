@@ -27,33 +27,34 @@ func TestLeftovers(t *testing.T) {
 		}
 		return count
 	}
-	want := func(runTag, pattern string) {
+	// assertLeftovers checks the summary row for one run: the number of keys, followed by an explanation.
+	assertLeftovers := func(runTag, pattern string) {
 		t.Helper()
 		report := awaitNoLeftovers(lockers, runTag, 0)
-		clitest.WantAll(t, report.styledKeyCount.Text+" "+report.explanation, pattern)
+		clitest.AssertMatches(t, report.styledKeyCount.Text+" "+report.explanation, pattern)
 	}
 
 	reader, err := locker.RLock(ctx, sharedName, redlock.Meta("demo-reads"))
 	require.NoError(t, err)
 	_, err = locker.Semaphore(semaphoreName, semaphorePermits).Acquire(ctx, redlock.Meta("demo-permit"))
 	require.NoError(t, err)
-	clitest.Eventually(t, "all nodes have both locks", func() bool {
+	require.Eventually(t, clitest.HangTimeout, "all nodes have both locks", func() bool {
 		return copies(sharedName) == 3 && copies(semaphoreName+":*") == 3
 	})
-	want("demo-reads", `^3 on 3 nodes, \S+ after last unlock`)
-	want("demo-permit", `^3 on 3 nodes, \S+ after last unlock`)
-	want("demo-x", `^0 on all 3 nodes`)
+	assertLeftovers("demo-reads", `^3 on 3 nodes, \S+ after last unlock`)
+	assertLeftovers("demo-permit", `^3 on 3 nodes, \S+ after last unlock`)
+	assertLeftovers("demo-x", `^0 on all 3 nodes`)
 
 	require.NoError(t, reader.Unlock(ctx))
-	clitest.Eventually(t, "no node has readers", func() bool { return copies(sharedName) == 0 })
+	require.Eventually(t, clitest.HangTimeout, "no node has readers", func() bool { return copies(sharedName) == 0 })
 	require.NoError(t, fleet.Node(0).Client().Set(ctx, "accounts", "v:demo-x", 0).Err())
 	require.NoError(t, fleet.Node(1).Client().Set(ctx, "accounts", "v:demo-x", 0).Err())
 	require.NoError(t, fleet.Node(1).Client().Set(ctx, "invoices", "v:demo-other", 0).Err())
-	want("demo-x", `^2 on 3 nodes, \S+ after last unlock`)
+	assertLeftovers("demo-x", `^2 on 3 nodes, \S+ after last unlock`)
 
 	// A node that does not answer must not count as an empty one.
 	fleet.Node(1).Kill()
-	want("demo-x", `^1 or more 1 of 3 nodes unchecked`)
+	assertLeftovers("demo-x", `^1 or more 1 of 3 nodes unchecked`)
 	fleet.Node(0).Kill()
-	want("demo-x", `^unknown 2 of 3 nodes unchecked`)
+	assertLeftovers("demo-x", `^unknown 2 of 3 nodes unchecked`)
 }

@@ -110,7 +110,7 @@ func (d *demo) setConditionLocked(i int, condition nodeCondition, cause display.
 	d.quorumLost = voting < majority
 }
 
-// injectFaults has the chaos suite apply the planned faults to the embedded nodes. When ctx ends, the
+// injectFaults has the chaos suite apply the planned faults to the embedded nodes. When ctx is cancelled, the
 // suite ends all faults that are still active.
 func (d *demo) injectFaults(ctx context.Context) {
 	discardingLog := history.NewLogAt(d.start, func(history.Record) {})
@@ -225,7 +225,7 @@ func inspectEachGroup(ctx context.Context, lockers *groups.Groups) [][]redlock.N
 	return repliesByGroup
 }
 
-// monitorUserNodes checks once a second whether each of the user's nodes answers, until ctx ends.
+// monitorUserNodes checks once a second whether each of the user's nodes answers, until ctx is cancelled.
 func (d *demo) monitorUserNodes(ctx context.Context, lockers *groups.Groups) {
 	for ctx.Err() == nil {
 		replies := slices.Concat(inspectEachGroup(ctx, lockers)...)

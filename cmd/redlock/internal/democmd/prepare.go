@@ -60,8 +60,8 @@ func (d *demo) prepareNodes(ctx context.Context, stderr io.Writer) error {
 	return nil
 }
 
-// bootstrap lets the embedded nodes grant locks at once, without the quarantine of a new node. This is safe
-// because the demo has just started them, so nobody holds a lock there.
+// bootstrap skips the initial quarantine of the embedded nodes. This is safe because the demo has just started them, so
+// they hold no locks.
 func (d *demo) bootstrap(ctx context.Context, lockers *groups.Groups) {
 	err := lockers.Bootstrap(ctx)
 	// On a busy machine the nodes may need longer than a node timeout to start answering.
@@ -104,8 +104,8 @@ func (d *demo) adaptTimeoutsToMachineSpeed(ctx context.Context, lockers *groups.
 	}
 }
 
-// checkMajorityHasNoPermanentFault returns an error if a majority of the nodes has a fault that waiting cannot cure.
-// Lock fails at once in that case, whereas it waits through all other faults.
+// checkMajorityHasNoPermanentFault returns an error if permanent node errors rule out a quorum. Lock fails immediately
+// in that case, whereas it retries after all other errors.
 func (d *demo) checkMajorityHasNoPermanentFault(ctx context.Context, lockers *groups.Groups) error {
 	ctx, cancel := context.WithTimeout(ctx, d.lockWaitTimeout)
 	defer cancel()

@@ -22,38 +22,39 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// withSimulatedDemo calls play with a started demo of 15 s on five made-up nodes, in simulated time.
-func withSimulatedDemo(t *testing.T, play func(*testing.T, *demo)) {
+// withSimulatedDemo calls run with a started 15 s demo on five fake nodes, in simulated time.
+func withSimulatedDemo(t *testing.T, run func(*testing.T, *demo)) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDemo(Command{Duration: 15 * time.Second, Seed: new(uint64(42)), Workers: 8, TTL: 2 * time.Second})
 		d.onLockerEvent(t.Context(), redlock.Event{Kind: redlock.NodeUp, Node: "n2"}) // An event before the start must be harmless.
 		d.startClockWithNodesUp([]redlock.NodeState{{Node: "n1"}, {Node: "n2"}, {Node: "n3"}, {Node: "n4"}, {Node: "n5"}})
-		play(t, d)
+		run(t, d)
 	})
 }
 
 // A restarted node does not count as voting until a Locker reports that it votes again. Both Lockers may report that.
 func TestQuarantine(t *testing.T) {
 	withSimulatedDemo(t, func(t *testing.T, d *demo) {
-		emit := func(kind redlock.EventKind, addr, want string) {
+		// emitAndAssert emits an event after 100 ms. The pattern want is "<state of node 2>; <number of voting nodes>".
+		emitAndAssert := func(kind redlock.EventKind, addr, want string) {
 			t.Helper()
 			time.Sleep(100 * time.Millisecond)
 			d.onLockerEvent(t.Context(), redlock.Event{Kind: kind, Node: addr, Err: errors.New("rests on clocks")})
-			clitest.WantAll(t, d.nodeLinesLocked(d.now())[1].Render(0, false)+fmt.Sprint("; ", d.votingNodesLocked()), want+"$")
+			clitest.AssertMatches(t, d.nodeLinesLocked(d.now())[1].Render(0, false)+fmt.Sprint("; ", d.votingNodesLocked()), want+"$")
 		}
-		emit(redlock.NodeSettled, "n2", "up; 5")
+		emitAndAssert(redlock.NodeSettled, "n2", "up; 5")
 		d.recordFaultBegan(1, fault.KillEmpty, nil)
-		emit(redlock.NodeSettled, "n2", "killed +for 0.1s; 4")
+		emitAndAssert(redlock.NodeSettled, "n2", "killed +for 0.1s; 4")
 		d.recordFaultEnded(1, fault.KillEmpty, nil)
-		emit(redlock.NodeSettled, "n3", "quarantined  1.9s remaining; 4")
-		emit(redlock.NodeUp, "n2", "2.0s remaining; 4") // The quarantine begins now.
-		emit(redlock.NodeUp, "n2", "1.9s remaining; 4") // The report of the second Locker changes nothing.
+		emitAndAssert(redlock.NodeSettled, "n3", "quarantined  1.9s remaining; 4")
+		emitAndAssert(redlock.NodeUp, "n2", "2.0s remaining; 4") // The quarantine begins now.
+		emitAndAssert(redlock.NodeUp, "n2", "1.9s remaining; 4") // The report of the second Locker changes nothing.
 		d.recordFaultBegan(0, fault.Pause, nil)
 		d.recordFaultBegan(2, fault.Cut, nil)
-		emit(redlock.NodeSettled, "elsewhere", "1.8s remaining; 2")
-		emit(redlock.NodeSettled, "n2", "up; 3")
-		emit(redlock.NodeSettled, "n2", "up; 3")
-		clitest.WantAll(t, d.newPlainLogRenderer()()+fmt.Sprint(d.quarantinesEnded), `partition\n.*quorum lost: 2 of 5 nodes voting, 3 required\n`+
+		emitAndAssert(redlock.NodeSettled, "elsewhere", "1.8s remaining; 2")
+		emitAndAssert(redlock.NodeSettled, "n2", "up; 3")
+		emitAndAssert(redlock.NodeSettled, "n2", "up; 3")
+		clitest.AssertMatches(t, d.newPlainLogRenderer()()+fmt.Sprint(d.quarantinesEnded), `partition\n.*quorum lost: 2 of 5 nodes voting, 3 required\n`+
 			`.*node 2: voting again 500ms after the restart: rests on clocks\n.*quorum restored: 3 of 5 nodes voting\n1\z`)
 	})
 }
@@ -62,16 +63,16 @@ func TestQuarantine(t *testing.T) {
 func TestFailuresAreCounted(t *testing.T) {
 	withSimulatedDemo(t, func(t *testing.T, d *demo) {
 		c := lockAttempt{Record: history.Record{Client: 1, Return: time.Second}, role: rolePlain, names: exclusiveNames[:1]}
-		silent := fmt.Errorf("%w; node n1: refused", redlock.ErrNoQuorum)
-		for _, err := range []error{nil, redlock.ErrHeld, silent, silent, io.EOF, io.EOF} {
+		noQuorum := fmt.Errorf("%w; node n1: refused", redlock.ErrNoQuorum)
+		for _, err := range []error{nil, redlock.ErrHeld, noQuorum, noQuorum, io.EOF, io.EOF} {
 			d.recordGaveUp(c, err)
 		}
 		d.recordAcquired(c)
-		d.recordUnlocked(c, 0, silent)
+		d.recordUnlocked(c, 0, noQuorum)
 		d.recordUnlocked(c, 0, redlock.ErrLost)
 		var out strings.Builder
 		d.printSummary(&display.Page{Out: &out}, leftoverReport{})
-		clitest.WantAll(t, d.newPlainLogRenderer()()+out.String(),
+		clitest.AssertMatches(t, d.newPlainLogRenderer()()+out.String(),
 			`\A.*\n.* w1 failed to acquire "accounts" after 1.00s: redlock: no quorum\n.* w1 failed to acquire "accounts": EOF\n`+
 				`.* recovered: w1 acquired "accounts" after a gap of 1.00s\n.* w1 lost "accounts": not renewed in time \(token 0\)\n\n`,
 			`^  failed calls  5 .*: 2 without quorum, 1 contended, 2 other errors\n  late releases 1 `, `^  lost locks    1 .*, 1 not renewed`)
@@ -102,7 +103,7 @@ func (p fakeLock) Unlock(context.Context) error {
 	return p.Err()
 }
 
-// fakeLocker hands out locks without any nodes, and can be configured to break their promises.
+// fakeLocker grants locks without any nodes, and can be configured to violate the lock guarantees.
 type fakeLocker struct {
 	// capacity is how many holders of each role a name admits, regardless of holders with other roles.
 	capacity map[role]int
@@ -114,13 +115,13 @@ type fakeLocker struct {
 	operator bool
 }
 
-// play runs the workers of a demo on fake locks, and returns the demo's exit status and output.
-func (p fakeLocker) play(t *testing.T, d *demo) (status int, text string) {
+// runDemo runs the workers of a demo on fake locks, and returns the demo's exit status and output.
+func (p fakeLocker) runDemo(t *testing.T, d *demo) (status int, text string) {
 	var mu sync.Mutex
 	var n uint64
 	var deleteLongHold func()
 	semaphores := map[string]chan bool{}
-	take := func(ctx context.Context, c lockAttempt) (workload.Held, error) {
+	acquire := func(ctx context.Context, c lockAttempt) (workload.Held, error) {
 		key := fmt.Sprint(c.role, c.names)
 		mu.Lock()
 		semaphore := cmp.Or(semaphores[key], make(chan bool, p.capacity[c.role]))
@@ -137,20 +138,20 @@ func (p fakeLocker) play(t *testing.T, d *demo) (status int, text string) {
 		n++
 		held, lose := context.WithCancel(t.Context())
 		t.Cleanup(lose)
-		k := fakeLock{ctx: held, until: time.Now().Add(time.Minute), token: n, unlock: sync.OnceFunc(func() { <-semaphore })}
+		lock := fakeLock{ctx: held, until: time.Now().Add(time.Minute), token: n, unlock: sync.OnceFunc(func() { <-semaphore })}
 		if p.expired {
-			k.until = time.Now().Add(-1)
+			lock.until = time.Now().Add(-1)
 		}
 		if p.token != nil {
-			k.token = p.token(n)
+			lock.token = p.token(n)
 		}
 		if c.role == roleLongHolder {
 			deleteLongHold = func() { // Another worker gets the lock before its holder learns of the loss.
-				k.unlock()
+				lock.unlock()
 				time.AfterFunc(330*time.Millisecond, lose)
 			}
 		}
-		return k, nil
+		return lock, nil
 	}
 	force := func(context.Context, string) error {
 		mu.Lock()
@@ -166,114 +167,114 @@ func (p fakeLocker) play(t *testing.T, d *demo) (status int, text string) {
 		d.Duration = 8 * time.Second
 		d.Workers = 1
 	}
-	d.runWorkers(t.Context(), take, force, func(context.Context) {})
+	d.runWorkers(t.Context(), acquire, force, func(context.Context) {})
 	var out strings.Builder
 	return d.printSummary(&display.Page{Out: &out}, leftoverReport{}), d.newPlainLogRenderer()() + out.String()
 }
 
-// The demo fails for each kind of lock that admits too many holders or whose tokens do not rise, and only then.
+// The demo fails if, and only if, a lock admits too many holders or its fencing tokens do not increase.
 func TestDemoDetectsBrokenLocks(t *testing.T) {
-	const fine = `^verdict  passed: mutual exclusion held and fencing tokens increased$`
-	const crowded = `^verdict  MUTUAL EXCLUSION VIOLATED$`
-	const fallen = `^verdict  FENCING TOKENS DID NOT INCREASE$`
-	const none, several = `^  overlaps      0 `, `^  overlaps      [1-9]`
-	const two = `OVERLAP: w\d+ and w\d+ held "\w+" concurrently for \S+, until \d\.\d+s$`
-	alone := map[role]int{rolePlain: 1}
+	const verdictPassed = `^verdict  passed: mutual exclusion held and fencing tokens increased$`
+	const verdictOverlap = `^verdict  MUTUAL EXCLUSION VIOLATED$`
+	const verdictBadTokens = `^verdict  FENCING TOKENS DID NOT INCREASE$`
+	const noOverlaps, someOverlaps = `^  overlaps      0 `, `^  overlaps      [1-9]`
+	const twoHoldersEvent = `OVERLAP: w\d+ and w\d+ held "\w+" concurrently for \S+, until \d\.\d+s$`
+	oneHolder := map[role]int{rolePlain: 1}
 	oneTokenTooLow := func(n uint64) uint64 {
 		if n == 20 {
 			return 1
 		}
 		return n
 	}
-	for what, c := range map[string]struct {
+	for name, c := range map[string]struct {
 		locker fakeLocker
 		// want holds patterns that the output must match. The first one is the verdict.
 		want []string
 	}{
-		"one at a time": {
-			locker: fakeLocker{capacity: alone},
-			want:   []string{fine, none, `^  tokens        increasing  [1-9]`},
+		"one exclusive holder": {
+			locker: fakeLocker{capacity: oneHolder},
+			want:   []string{verdictPassed, noOverlaps, `^  tokens        increasing  [1-9]`},
 		},
-		"everybody": {
+		"several exclusive holders": {
 			locker: fakeLocker{capacity: map[role]int{rolePlain: 8}},
-			want:   []string{crowded, several, two},
+			want:   []string{verdictOverlap, someOverlaps, twoHoldersEvent},
 		},
-		"over before they were returned": {
+		"locks that expire before Lock returns": {
 			locker: fakeLocker{capacity: map[role]int{rolePlain: 8}, expired: true},
-			want:   []string{fine, none, `increasing  0 compared`},
+			want:   []string{verdictPassed, noOverlaps, `increasing  0 compared`},
 		},
-		"the same token": {
-			locker: fakeLocker{capacity: alone, token: func(uint64) uint64 { return 7 }},
-			want: []string{fallen, none, `TOKEN: w\d+ acquired "\w+" with token 7 after w\d+ had token 7$`,
+		"a repeated token": {
+			locker: fakeLocker{capacity: oneHolder, token: func(uint64) uint64 { return 7 }},
+			want: []string{verdictBadTokens, noOverlaps, `TOKEN: w\d+ acquired "\w+" with token 7 after w\d+ had token 7$`,
 				`^  tokens        \d+ violations `},
 		},
-		"one too low": {
-			locker: fakeLocker{capacity: alone, token: oneTokenTooLow},
-			want:   []string{fallen, `TOKEN: w\d+ acquired "\w+" with token 1 after`, `^  tokens        1 violation `},
+		"one decreasing token": {
+			locker: fakeLocker{capacity: oneHolder, token: oneTokenTooLow},
+			want:   []string{verdictBadTokens, `TOKEN: w\d+ acquired "\w+" with token 1 after`, `^  tokens        1 violation `},
 		},
 		"readers": {
 			locker: fakeLocker{capacity: map[role]int{roleReader: 3}},
-			want:   []string{fine, none, `^  shared locks  0 +violations in [1-9]\d* reads`},
+			want:   []string{verdictPassed, noOverlaps, `^  shared locks  0 +violations in [1-9]\d* reads`},
 		},
-		"a writer beside readers": {
+		"a writer concurrent with readers": {
 			locker: fakeLocker{capacity: map[role]int{roleReader: 3, roleWriter: 1}},
-			want: []string{crowded, several, `^  shared locks  [1-9]`,
+			want: []string{verdictOverlap, someOverlaps, `^  shared locks  [1-9]`,
 				`OVERLAP: (reader w\d+ and w\d+|w\d+ and reader w\d+) held "catalog" concurrently for `},
 		},
 		"two permits": {
 			locker: fakeLocker{capacity: map[role]int{rolePermit: 2}},
-			want:   []string{fine, none, `^  semaphore     0 +violations in [1-9]\d* grants of "uploads" \(2 permits\)`},
+			want:   []string{verdictPassed, noOverlaps, `^  semaphore     0 +violations in [1-9]\d* grants of "uploads" \(2 permits\)`},
 		},
 		"three permits": {
 			locker: fakeLocker{capacity: map[role]int{rolePermit: 3}},
-			want: []string{crowded, several, `^  semaphore     [1-9]`,
+			want: []string{verdictOverlap, someOverlaps, `^  semaphore     [1-9]`,
 				`OVERLAP: w\d+ and w\d+ and w\d+ held "uploads" concurrently for `},
 		},
-		"a pair beside others": {
+		"a multi-lock concurrent with single locks": {
 			locker: fakeLocker{capacity: map[role]int{rolePlain: 1, roleTwoNames: 1}},
-			want:   []string{crowded, two, `^  multi-locks   [1-9]`},
+			want:   []string{verdictOverlap, twoHoldersEvent, `^  multi-locks   [1-9]`},
 		},
 		"long holders": {
 			locker: fakeLocker{capacity: map[role]int{rolePlain: 1, roleLongHolder: 1}},
-			want:   []string{fine, `^  renewed locks [23] `, `^  lost locks    0 `},
+			want:   []string{verdictPassed, `^  renewed locks [23] `, `^  lost locks    0 `},
 		},
-		"two long holders at once": {
+		"two concurrent long holders": {
 			locker: fakeLocker{capacity: map[role]int{roleLongHolder: 2}},
-			want:   []string{crowded, `held "backup" concurrently`},
+			want:   []string{verdictOverlap, `held "backup" concurrently`},
 		},
-		"what an operator deleted": {
+		"a force-unlocked lock": {
 			locker: fakeLocker{capacity: map[role]int{rolePlain: 1, roleLongHolder: 1}, operator: true},
-			want:   []string{fine, none, `force-unlocked 330ms ago \(token \d+\)$`, `^  lost locks    1 +1 deleted by ForceUnlock, 0 not`},
+			want:   []string{verdictPassed, noOverlaps, `force-unlocked 330ms ago \(token \d+\)$`, `^  lost locks    1 +1 deleted by ForceUnlock, 0 not`},
 		},
 	} {
-		t.Run(what, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			withSimulatedDemo(t, func(t *testing.T, d *demo) {
-				status, text := c.locker.play(t, d)
+				status, text := c.locker.runDemo(t, d)
 				wantExit := "exit 1"
-				if c.want[0] == fine {
+				if c.want[0] == verdictPassed {
 					wantExit = "exit 0"
 				}
-				clitest.WantAll(t, text+fmt.Sprint("exit ", status), append(c.want, wantExit)...)
+				clitest.AssertMatches(t, text+fmt.Sprint("exit ", status), append(c.want, wantExit)...)
 			})
 		})
 	}
 }
 
-// A run with very few acquisitions has no result, unless it has found an overlap.
+// A 15 s run with fewer than 75 acquisitions is inconclusive, unless it has found an overlap.
 func TestTooFewAcquisitions(t *testing.T) {
-	for tried, want := range map[int]int{0: cli.ExitNoResult, 8: cli.ExitNoResult, 74: cli.ExitNoResult, 75: cli.ExitOK} {
-		d := demo{elapsed: 15 * time.Second, stats: stats{acquisitionsByRole: [roleCount]int{rolePlain: tried / 2, roleReader: tried - tried/2}}}
+	for acquisitions, want := range map[int]int{0: cli.ExitNoResult, 8: cli.ExitNoResult, 74: cli.ExitNoResult, 75: cli.ExitOK} {
+		d := demo{elapsed: 15 * time.Second, stats: stats{acquisitionsByRole: [roleCount]int{rolePlain: acquisitions / 2, roleReader: acquisitions - acquisitions/2}}}
 		headline, status := d.verdictLocked()
 		d.overlaps = 1
 		_, overlapped := d.verdictLocked()
 		if status != want || overlapped != cli.ExitFailure || (headline.Style == display.Green) != (want == cli.ExitOK) || len(headline.Text) > 70 {
-			t.Errorf("%d acquisitions: status %d, %q; with an overlap %d", tried, status, headline.Text, overlapped)
+			t.Errorf("%d acquisitions: status %d, %q; with an overlap %d", acquisitions, status, headline.Text, overlapped)
 		}
 	}
 }
 
-// TestFrame draws a moment during an outage, with an overlap. Nothing may be conveyed by colour alone, all but
-// the events must fit into 80 columns, and a server's error message must not control the terminal.
+// TestFrame renders the screen during an outage, with an overlap. Colour must not be the only carrier of information,
+// everything except the events must fit in 80 columns, and server errors must not control the terminal.
 func TestFrame(t *testing.T) {
 	withSimulatedDemo(t, func(t *testing.T, d *demo) {
 		const ms = time.Millisecond
@@ -302,7 +303,7 @@ func TestFrame(t *testing.T) {
 
 		plain, coloured := d.renderFullScreen(&display.Page{Width: 80}, 24), d.renderFullScreen(&display.Page{Width: 80, Colour: true}, 24)
 		if got := clitest.StripEscapes(coloured) + "\n"; got != clitest.ReadFile("testdata/demo.frame") {
-			t.Errorf("not as testdata/demo.frame:\n%s", got)
+			t.Errorf("the frame differs from testdata/demo.frame:\n%s", got)
 		}
 		if !strings.Contains(coloured, "\x1b[32m") || plain != regexp.MustCompile("\x1b\\[[0-9;]*m").ReplaceAllString(coloured, "") {
 			t.Errorf("with colours:\n%q\nwithout:\n%q", coloured, plain)
@@ -316,7 +317,8 @@ func TestFrame(t *testing.T) {
 	})
 }
 
-// A bucket that has not ended yet does not count towards the availability.
+// Availability counts only complete 100 ms intervals. Times are in milliseconds. Each expected value lists the
+// intervals with an acquisition, all intervals, and the percentage.
 func TestAvailability(t *testing.T) {
 	var s stats
 	for _, at := range []time.Duration{10, 20, 130, 450, 460, 700} {

@@ -99,7 +99,7 @@ func (s *stats) sharedAcquisitions() int {
 	return s.acquisitionsByRole[roleReader] + s.acquisitionsByRole[rolePermit]
 }
 
-// tokenVerdict returns "increasing", or the number of tokens that did not rise.
+// tokenVerdict returns "increasing", or the number of tokens that did not increase.
 func (s *stats) tokenVerdict() display.Span {
 	if s.tokenViolations == 0 {
 		return display.Green.Sprintf("increasing")

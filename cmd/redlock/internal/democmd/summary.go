@@ -11,9 +11,9 @@ import (
 // summaryTable prints the rows of the summary that ends a demo.
 type summaryTable struct{ page *display.Page }
 
-// row prints a label, a figure, and an explanation of the figure.
-func (t summaryTable) row(label string, figure display.Span, format string, args ...any) {
-	t.page.Line(display.Normal.Sprintf("  %-14s", label), figure, display.Tab(28), display.Dim.Sprintf(format, args...))
+// row prints a label, a value, and an explanation of the value.
+func (t summaryTable) row(label string, value display.Span, format string, args ...any) {
+	t.page.Line(display.Normal.Sprintf("  %-14s", label), value, display.Tab(28), display.Dim.Sprintf(format, args...))
 }
 
 // formatNeutralCount formats a count that is neither good nor bad.
@@ -27,7 +27,7 @@ func formatViolationCount(n int) display.Span {
 	return display.Red.Sprintf("%s", display.Number(n))
 }
 
-// printSummary prints the verdict and the figures of the run, and returns the exit status.
+// printSummary prints the verdict and the statistics of the run, and returns the exit status.
 func (d *demo) printSummary(page *display.Page, leftovers leftoverReport) int {
 	d.mu.Lock() // The Lockers are still open, and may emit events.
 	defer d.mu.Unlock()
@@ -71,7 +71,7 @@ func (d *demo) verdictLocked() (verdict display.Span, status int) {
 	return display.Green.Sprintf("passed: mutual exclusion held and fencing tokens increased"), cli.ExitOK
 }
 
-// printSafetyRowsLocked prints how many locks of each kind were taken, and whether any promise was broken.
+// printSafetyRowsLocked prints how many locks of each kind were acquired, and whether any guarantee was violated.
 func (d *demo) printSafetyRowsLocked(table summaryTable) {
 	length := display.Duration(d.elapsed)
 	if d.elapsed < d.Duration {

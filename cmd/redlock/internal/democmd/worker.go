@@ -17,22 +17,22 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// role is the kind of lock that a worker takes.
+// role is the kind of lock that a worker acquires.
 type role uint8
 
 const (
-	// rolePlain is the role of an ordinary worker, which briefly takes an exclusive lock on one name.
+	// rolePlain is the role of an ordinary worker, which briefly acquires an exclusive lock on one name.
 	rolePlain role = iota
-	// roleLongHolder takes an exclusive lock for longer than the TTL, so that the lock must be renewed.
+	// roleLongHolder acquires an exclusive lock for longer than the TTL, so that the lock must be renewed.
 	roleLongHolder
-	// roleTwoNames takes exclusive locks on two names together.
+	// roleTwoNames acquires exclusive locks on two names together.
 	roleTwoNames
-	// roleReader takes a shared lock.
+	// roleReader acquires a shared lock.
 	roleReader
-	// roleWriter takes an exclusive lock on the name that the readers share. No worker has this role permanently:
-	// a reader occasionally plays it.
+	// roleWriter acquires an exclusive lock on the name that the readers share. No worker has this role permanently:
+	// a reader occasionally acts as a writer.
 	roleWriter
-	// rolePermit takes one permit of a semaphore.
+	// rolePermit acquires one permit of a semaphore.
 	rolePermit
 	// roleCount is the number of roles.
 	roleCount
@@ -43,7 +43,7 @@ const (
 	longHoldName = "backup"
 	// sharedName is the lock that readers and writers contend for.
 	sharedName = "catalog"
-	// semaphoreName is the semaphore whose permits are taken.
+	// semaphoreName is the semaphore whose permits are acquired.
 	semaphoreName = "uploads"
 	// semaphorePermits is the number of permits of the demo's semaphore.
 	semaphorePermits = 2
@@ -51,7 +51,7 @@ const (
 	// extraWorkerRoles.
 	longHolderCount = 2
 
-	// readerAcquisitionsPerWriteLock says how rarely a reader takes a write lock: on average once in this many
+	// readerAcquisitionsPerWriteLock says how rarely a reader acquires a write lock: on average once in this many
 	// acquisitions.
 	readerAcquisitionsPerWriteLock = 8
 	// holdsPerForceUnlock says how rarely a simulated operator force-unlocks the long-held lock: once in this many
@@ -76,7 +76,7 @@ var (
 	}
 )
 
-// lockAttempt is one attempt of a worker to take a lock, with its record for the checkers. The record covers
+// lockAttempt is one attempt of a worker to acquire a lock, with its record for the checkers. The record covers
 // the time in which the worker could rely on the lock. That time begins when Lock returns. It ends when
 // the worker calls Unlock, the lock expires, or the simulated operator deletes it, whichever comes first.
 type lockAttempt struct {
@@ -100,7 +100,7 @@ type acquireFunc func(context.Context, lockAttempt) (workload.Held, error)
 // forceUnlockFunc deletes a lock in the way that an operator would.
 type forceUnlockFunc func(ctx context.Context, name string) error
 
-// newAcquireFunc returns the function with which workers take locks. That function spreads the workers over the
+// newAcquireFunc returns the function with which workers acquire locks. That function spreads the workers over the
 // Lockers, and attaches runTag to each lock with redlock.Meta. For a single name it calls the library through the
 // same adapter as the chaos suite.
 func (d *demo) newAcquireFunc(lockers [lockerCount]*groups.Groups, runTag string) acquireFunc {
@@ -131,7 +131,7 @@ func tokensOfSet(held workload.Held) map[string]uint64 {
 	return tokenByName
 }
 
-// worker is one goroutine that takes locks again and again.
+// worker is one goroutine that acquires locks again and again.
 type worker struct {
 	*demo
 	// number identifies the worker in the output. Numbers begin at 1.
@@ -144,7 +144,7 @@ type worker struct {
 	random fault.Dice
 }
 
-// runWorkers runs all workers for the duration of the demo, or until ctx ends. It concurrently runs driveNodes,
+// runWorkers runs all workers for the duration of the demo, or until ctx is cancelled. It concurrently runs driveNodes,
 // which injects faults or monitors the nodes. It returns when all workers have unlocked and driveNodes has
 // returned.
 func (d *demo) runWorkers(
@@ -175,7 +175,7 @@ func (d *demo) runWorkers(
 	d.elapsed = min(d.now(), d.Duration)
 }
 
-// nextLockAttempt chooses the lock that the worker takes next.
+// nextLockAttempt chooses the lock that the worker acquires next.
 func (w worker) nextLockAttempt() lockAttempt {
 	i := w.random.IntN(len(exclusiveNames))
 	h := lockAttempt{
@@ -245,7 +245,7 @@ func (w worker) holdOnce(ctx context.Context) {
 	w.recordUnlocked(h, forcedAt, lock.Unlock(context.Background()))
 }
 
-// holdBeyondTTL keeps a lock for longer than the TTL, or until ctx ends. If toBeDeleted is true, a
+// holdBeyondTTL keeps a lock for longer than the TTL, or until ctx is cancelled. If toBeDeleted is true, a
 // simulated operator deletes the lock partway through, and holdBeyondTTL returns when that happened.
 //
 // The holder learns of the deletion only at its next renewal. ForceUnlock is documented to suspend mutual

@@ -12,18 +12,18 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/address"
 )
 
-// hidden stands in the output for a text that may have a password.
+// hidden replaces text that may contain a password.
 const hidden = "[hidden]"
 
-// redactingWriter replaces some texts in all that is written to a stream. It finds a text only within one call of
-// Write, so a [Page] has it redact before lines are cut or wrapped.
+// redactingWriter replaces secrets in everything written to a stream. It matches only within a single Write call, so
+// [Page] redacts text before truncating or wrapping it.
 type redactingWriter struct {
 	stream   io.Writer
 	replacer *strings.Replacer
 }
 
-// Redacting returns a stream that never shows those arguments of the program that have a password. A slip on the
-// command line can make an address the value of any flag, the name of a lock, a file, or the command of exec.
+// Redacting returns a stream that hides the arguments that contain a password. A typo can turn an address into a flag
+// value, a lock name, a file name or the command of exec.
 func Redacting(stream io.Writer, args []string) io.Writer {
 	return &redactingWriter{stream: stream, replacer: newRedactor(args, address.HasPassword)}
 }
@@ -57,7 +57,7 @@ func RedactRejected(message string, args []string) string {
 	})
 }
 
-// flagName matches the name of a flag that nothing has run into.
+// flagName matches a well-formed flag name, without a value accidentally joined to it.
 var flagName = regexp.MustCompile(`^--[a-z-]+$`)
 
 // secretParts returns what must be hidden of one argument. The parser cuts a flag at its first "=", even if that is

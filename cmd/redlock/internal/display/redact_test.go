@@ -34,7 +34,7 @@ func TestRedactingAdvice(t *testing.T) {
 	}
 }
 
-func TestRedactRejectedHidesAFlagThatRanIntoAnAddress(t *testing.T) {
+func TestRedactRejectedHidesAddressJoinedToFlag(t *testing.T) {
 	got := RedactRejected("unknown flag --nodesu:secret", []string{"--nodesu:secret=@h:1"})
 	if want := "unknown flag [hidden]"; got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -20,10 +20,11 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// This file examines nodes that are used with best effort. Such a server need not tell anything about itself, and has
-// no quarantine that a lock could begin. So the doctor takes locks on random names, and reports what came of that.
+// This file checks nodes in best-effort mode. Such a server may not expose its configuration, and a lock cannot start a
+// quarantine on it. Doctor therefore acquires locks with random names and reports the results.
 
-// trialLockCount is the number of names that are tried on each node. They reach all servers of a small cluster or proxy.
+// trialLockCount is the number of names that are tried on each node. They reach all servers of a small cluster or
+// proxy.
 const trialLockCount = 32
 
 // trialReport holds the results of trying locks on one node.
@@ -37,11 +38,11 @@ type trialReport struct {
 	hasVoters bool
 }
 
-// probeWithBestEffort tries locks on the node. If one server has all its keys, it also reads the facts about that.
+// probeWithBestEffort tests locks on the node. If the node is a single server, it also reads its settings and clock.
 func (n *nodeReport) probeWithBestEffort(ctx context.Context, listed connect.Node, keys keyspace.Space, timeout time.Duration) {
 	n.trial = &trialReport{}
-	if login := listed.Options(); login.Password != "" { // Without a password, the user name may be one.
-		n.User = cmp.Or(login.Username, n.User)
+	if credentials := listed.Options(); credentials.Password != "" { // Without a password, the user name may be one.
+		n.User = cmp.Or(credentials.Username, n.User)
 	}
 	client := listed.NewPlainClient(timeout)
 	defer client.Close()
@@ -61,14 +62,14 @@ func (n *nodeReport) probeWithBestEffort(ctx context.Context, listed connect.Nod
 	}
 	n.Reachable = true
 	if n.trial.refusal != nil {
-		return // Other kinds would fail by chance, with the names that they get.
+		return // Other kinds of lock would succeed or fail depending on their random names.
 	}
 	n.trial.tryOtherKinds(ctx, locker, namePrefix, timeout)
 	switch {
 	case listed.IsWholeCluster():
 		n.Mode = "cluster"
 		n.trial.hasVoters = client.Exists(ctx, connect.EpochKeyOfAnyVoters(keys.Namespace)).Val() == 1
-	case !errors.Is(n.trial.listErr, connect.ErrKeysAreSpread):
+	case !errors.Is(n.trial.listErr, connect.ErrKeysAreSharded):
 		n.readSettings(ctx, client)
 		n.measureClock(ctx, client)
 	}
@@ -93,11 +94,11 @@ func (t *trialReport) tryOtherKinds(ctx context.Context, locker *redlock.Locker,
 	t.sharedErr = unlockIfGranted(locker.TryRLock(ctx, namePrefix+"shared"))
 	t.permitErr = unlockIfGranted(locker.Semaphore(namePrefix+"permits", 2).TryAcquire(ctx))
 	t.setErr = unlockIfGranted(multilock.New(locker, namePrefix+"a", namePrefix+"b").TryLock(ctx))
-	if _, isSpread := connect.FindSpreadNode(locker); isSpread {
-		t.listErr = connect.ErrKeysAreSpread
+	if _, isSharded := connect.FindShardedNode(locker); isSharded {
+		t.listErr = connect.ErrKeysAreSharded
 		return
 	}
-	// A refusal comes at once, whereas the search through a large database may take long.
+	// An error arrives immediately, whereas scanning a large database may take a long time.
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if _, err := locker.List(ctx, namePrefix); ctx.Err() == nil {
@@ -105,7 +106,7 @@ func (t *trialReport) tryOtherKinds(ctx context.Context, locker *redlock.Locker,
 	}
 }
 
-// unlockIfGranted takes the results of a try. It returns the node's error for the try, or else for the release.
+// unlockIfGranted releases a lock if it was acquired. It returns the node's error from the acquisition or the release.
 func unlockIfGranted(lock interface{ Unlock(context.Context) error }, err error) error {
 	if err == nil {
 		err = lock.Unlock(context.Background())
@@ -116,7 +117,7 @@ func unlockIfGranted(lock interface{ Unlock(context.Context) error }, err error)
 // diagnoseWithBestEffort adds the findings about nodes that are used with best effort, and sets their states.
 func (r *fleetReport) diagnoseWithBestEffort() {
 	r.addFleetFinding(note, "in best-effort mode, %s. "+
-		"Use this mode for locks whose only purpose is to avoid duplicate work", cli.BestEffortPrice)
+		"Use this mode for locks whose only purpose is to avoid duplicate work", cli.BestEffortRisks)
 	for i, n := range r.Nodes {
 		if !n.Reachable {
 			r.checkConnectError(n)

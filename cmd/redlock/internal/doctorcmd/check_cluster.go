@@ -93,9 +93,9 @@ func (r *fleetReport) checkCluster(n *nodeReport) {
 // checkClusterNodeTimeout reports a cluster-node-timeout that makes the quarantine of a voter too short. The
 // quarantine must outlast a master that was replaced, so it needs the highest value of any server.
 func (r *fleetReport) checkClusterNodeTimeout(n *nodeReport) {
-	told := slices.DeleteFunc(slices.Clone(n.Voter.cluster.servers), func(s clusterServer) bool { return s.nodeTimeout == 0 })
+	withTimeout := slices.DeleteFunc(slices.Clone(n.Voter.cluster.servers), func(s clusterServer) bool { return s.nodeTimeout == 0 })
 	inURL := n.Voter.listed.ClusterNodeTimeout
-	if len(told) == 0 {
+	if len(withTimeout) == 0 {
 		if inURL != 0 && n.Reachable {
 			r.addFinding(note, n, "cannot read cluster-node-timeout with CONFIG GET, so ?cluster_node_timeout=%v and "+
 				"cluster-require-full-coverage were not checked. "+
@@ -103,8 +103,8 @@ func (r *fleetReport) checkClusterNodeTimeout(n *nodeReport) {
 		}
 		return
 	}
-	slices.SortStableFunc(told, func(a, b clusterServer) int { return cmp.Compare(a.nodeTimeout, b.nodeTimeout) })
-	lowest, highest := told[0], told[len(told)-1]
+	slices.SortStableFunc(withTimeout, func(a, b clusterServer) int { return cmp.Compare(a.nodeTimeout, b.nodeTimeout) })
+	lowest, highest := withTimeout[0], withTimeout[len(withTimeout)-1]
 	const consequence = "a voter may leave quarantine while its previous master is still granting locks"
 	const differ = "cluster-node-timeout differs between servers, from %v on %s to %v on %s"
 	switch {

@@ -10,13 +10,13 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
 )
 
-// clusterDown is how a server refuses a key while its cluster is down.
+// clusterDown is the error that a server returns while its cluster is down.
 type clusterDown struct{}
 
 func (clusterDown) Error() string { return "CLUSTERDOWN The cluster is down" }
 func (clusterDown) RedisError()   {}
 
-// A cluster goes through these stages while it is created, and leaves them within seconds.
+// A new cluster passes through these stages within seconds, so doctor fails but suggests running it again.
 func TestVerdictOnAClusterThatIsBeingCreated(t *testing.T) {
 	const withoutSlots = "a1 127.0.0.1:7000@17000 myself,master - 0 0 0 connected\n"
 	for _, c := range []struct {

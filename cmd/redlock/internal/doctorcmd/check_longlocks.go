@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// This file checks the long locks, whose TTL is above the MaxTTL (R19). No quarantine waits them out. A restarted
-// node gets a copy of them instead, so they are safe only while some node keeps them.
+// This file checks long locks, whose TTL exceeds the MaxTTL (R19). They can outlast a quarantine, so a restarted node
+// copies them from other nodes. They are safe only while some node stores them.
 
 // longLockTTLOf returns the longest TTL of a long lock that may exist in a fleet, or 0.
 func longLockTTLOf(fleet []*nodeReport) (longest time.Duration) {
@@ -26,11 +26,11 @@ func longLockTTLOf(fleet []*nodeReport) (longest time.Duration) {
 // hasCaughtUp reports whether the node has a valid epoch and a token floor, so that others may rely on its data.
 func (n *nodeReport) hasCaughtUp() bool { return n.Epoch != nil && n.Epoch.Current && n.Epoch.CaughtUp }
 
-// isSilent reports whether a Locker gets no answer from the node when it lets another one catch up. An error counts as
-// no answer. The cases of a node that has caught up are those of check_voter in the scripts.
-func (n *nodeReport) isSilent() bool {
-	isUnfitForHashSlot := n.Voter != nil && n.Voter.fault != nil
-	if !n.Reachable || n.Role == "slave" || isUnfitForHashSlot || n.voteErr != nil {
+// isUnresponsive reports whether the node would fail to respond, or return an error, while a Locker helps another node
+// catch up. For a node that has caught up, the cases match check_voter in the Lua scripts.
+func (n *nodeReport) isUnresponsive() bool {
+	hasClusterError := n.Voter != nil && n.Voter.fault != nil
+	if !n.Reachable || n.Role == "slave" || hasClusterError || n.voteErr != nil {
 		return true
 	}
 	abstention := n.vote.Abstention
@@ -47,12 +47,12 @@ func (n *nodeReport) isSilent() bool {
 func (r *fleetReport) longLockWaitOf(n *nodeReport) time.Duration {
 	fleet := r.fleets()[n.layout.Group]
 	ttl := longLockTTLOf(fleet)
-	if n.guardOff || n.isSilent() || ttl <= r.quarantineWithoutLag() || !slices.ContainsFunc(fleet, (*nodeReport).isSilent) {
+	if n.guardOff || n.isUnresponsive() || ttl <= r.quarantineWithoutLag() || !slices.ContainsFunc(fleet, (*nodeReport).isUnresponsive) {
 		return 0
 	}
 	sources := 0
 	for _, other := range fleet {
-		if other != n && !other.isSilent() && other.hasCaughtUp() && other.vote.Abstention == nil {
+		if other != n && !other.isUnresponsive() && other.hasCaughtUp() && other.vote.Abstention == nil {
 			sources++
 		}
 	}
@@ -62,14 +62,14 @@ func (r *fleetReport) longLockWaitOf(n *nodeReport) time.Duration {
 	return ttl + n.failoverLag()
 }
 
-// computeWaitsForSilentNodes adds the wait for long locks to the quarantines that have begun, and to that of a restart.
-func (r *fleetReport) computeWaitsForSilentNodes() {
+// computeLongLockWaits adds the wait for long locks to the quarantines that have begun, and to that of a restart.
+func (r *fleetReport) computeLongLockWaits() {
 	for _, n := range r.Nodes {
 		wait := r.longLockWaitOf(n)
 		if wait == 0 {
 			continue
 		}
-		r.restartAwaitsSilentNode = true
+		r.restartAwaitsUnresponsiveNode = true
 		r.RestartQuarantine = max(r.RestartQuarantine, display.Millis(wait))
 		epoch := n.Epoch
 		if epoch == nil || !epoch.Current || epoch.CaughtUp {
@@ -77,7 +77,7 @@ func (r *fleetReport) computeWaitsForSilentNodes() {
 		}
 		sinceStart := epoch.quarantineLength + epoch.timeSinceQuarantineEnded
 		if left := display.Millis(wait - sinceStart); left > max(epoch.QuarantineLeft, 0) {
-			epoch.awaitsSilentNode = true
+			epoch.awaitsUnresponsiveNode = true
 			epoch.QuarantineLeft = left
 		}
 	}
@@ -116,7 +116,7 @@ func (r *fleetReport) checkLongLocks(fleet []*nodeReport) {
 	}
 }
 
-// persistenceAdvice says how a single node keeps its long locks. It warns of a restart, because a server that starts
-// with appendonly yes ignores its snapshot, and so is empty the first time.
+// persistenceAdvice explains how a single node can keep its long locks. It advises against a restart, because a server
+// that first starts with appendonly yes ignores its snapshot and comes up empty.
 const persistenceAdvice = "Use three nodes, or set appendonly yes and appendfsync always without restarting the " +
 	"server (see docs/operations.md#persistence)"

@@ -17,7 +17,7 @@ func (n *nodeReport) hasEvictionPolicy() bool {
 	return n.EvictionPolicy != "" && n.EvictionPolicy != "noeviction"
 }
 
-// mayEvictRecords reports whether the node's policy also deletes keys that never expire, as the library's records.
+// mayEvictRecords reports whether the node's policy also evicts keys without an expiry, such as the library's records.
 func (n *nodeReport) mayEvictRecords() bool {
 	return n.mayEvict() && !strings.HasPrefix(n.EvictionPolicy, "volatile-")
 }
@@ -45,7 +45,7 @@ func (n *nodeReport) evictionState() wire.EvictionState {
 // checkMemory reports a node that evicts keys, or that may soon do so.
 func (r *fleetReport) checkMemory(n *nodeReport) {
 	const evicts = "key eviction is enabled (maxmemory-policy %s)"
-	// Where no quarantine follows an eviction, the new policy lets the node grant an evicted lock at once.
+	// If no quarantine follows an eviction, changing the policy lets the node grant an evicted lock immediately.
 	const adviceAfterEviction = "Wait until all existing locks have been released or have expired, then set " +
 		"maxmemory-policy to noeviction"
 	switch {

@@ -10,11 +10,12 @@ import (
 
 // This file reports on the replicas of a master behind Sentinel, without which it has no vote (R9).
 
-// checkReplicas reports replicas that are missing or still get their copy. It returns stateVoting unless they keep
-// the node from voting.
+// checkReplicas reports replicas that are missing or still synchronizing. It returns stateVoting unless they keep the
+// node from voting.
 func (r *fleetReport) checkReplicas(n *nodeReport) nodeState {
 	abstention, replicas := n.vote.Abstention, n.vote.Replicas
-	// A master without a valid epoch names only that fault, but no quarantine would give it a vote.
+	// A master without a valid epoch reports only that error, but without replicas it cannot vote after a quarantine
+	// either.
 	isAlone := n.needsReplicas() && replicas.Attached == 0
 	switch {
 	case isAlone, errors.Is(abstention, nodeerror.ErrNoReplica):
@@ -51,7 +52,7 @@ func (r *fleetReport) checkSpareReplica(n *nodeReport) {
 		r.addFinding(warning, n, "a replica is still synchronizing and cannot take over from another server yet")
 	case replicas.Online > 1:
 	case quorum.Majority(n.layout.N) == n.layout.N:
-		// A promoted master does not know how many servers its deployment had, so its old master may be the one that is away.
+		// A promoted master does not know how many servers there were, so the previous master may still be down.
 		r.lacksSpareReplica = true
 		r.addFinding(warning, n, onlyOne+". Restore or add a third server")
 	default:

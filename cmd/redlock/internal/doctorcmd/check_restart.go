@@ -58,7 +58,7 @@ func longestLagOf(nodes []*nodeReport) (longest time.Duration) {
 func (r *fleetReport) addNoteOnRestartQuarantine() {
 	maxTTL := time.Duration(r.MaxTTL)
 	quarantine := time.Duration(r.RestartQuarantine)
-	if r.restartAwaitsSilentNode {
+	if r.restartAwaitsUnresponsiveNode {
 		r.addFleetFinding(warning, "MaxTTL is %v, but a restart or failover now would block all new locks for up to "+
 			"%s. A node is down or unusable, which leaves too few voting nodes to copy long locks from, so those "+
 			"locks would have to expire first. Restore that node, or see docs/operations.md#non-voting-nodes",

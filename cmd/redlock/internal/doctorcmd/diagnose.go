@@ -22,7 +22,7 @@ func (r *fleetReport) diagnose() {
 // runAllChecks adds the findings about nodes that are used without best effort, and sets their states.
 func (r *fleetReport) runAllChecks() {
 	r.computeRestartQuarantine()
-	r.computeWaitsForSilentNodes()
+	r.computeLongLockWaits()
 	for i := range r.Nodes {
 		r.checkNode(i)
 	}

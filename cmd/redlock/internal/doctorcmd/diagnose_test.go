@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// TestFindings plays testdata/findings.txt, whose first lines explain its only command.
+// TestFindings runs testdata/findings.txt. The comment at the top of that file explains its format.
 func TestFindings(t *testing.T) {
 	sessions, err := clitest.ParseScript(clitest.ReadFile("testdata/findings.txt"))
 	require.NoError(t, err)
@@ -30,15 +30,15 @@ func TestFindings(t *testing.T) {
 			}
 			size, err := strconv.Atoi(words[1])
 			require.NoError(t, err)
-			if got := diagnoseMadeUpFleet(t, size, words[2:]); !clitest.Matches(step.Want, got) {
+			if got := diagnoseFakeFleet(t, size, words[2:]); !clitest.Matches(step.Want, got) {
 				t.Errorf("$ %s\n%s\nwant:\n%s", step.Command, got, step.Want)
 			}
 		}
 	}
 }
 
-// diagnoseMadeUpFleet returns the findings and the verdict for a fleet that is healthy except for the given changes.
-func diagnoseMadeUpFleet(t *testing.T, size int, changes []string) (text string) {
+// diagnoseFakeFleet returns the findings and the verdict for a fleet that is healthy except for the given changes.
+func diagnoseFakeFleet(t *testing.T, size int, changes []string) (text string) {
 	report := &fleetReport{nodeTimeout: connect.LockTimeout}
 	for i := range size {
 		report.Nodes = append(report.Nodes, healthyNode(i+1, size))
@@ -67,7 +67,7 @@ func diagnoseMadeUpFleet(t *testing.T, size int, changes []string) (text string)
 	return fmt.Sprintf("%s%s: %s\n", text, report.Verdict, report.Summary)
 }
 
-// healthyNode returns the facts about a node that has no fault.
+// healthyNode returns the probe results of a healthy node.
 func healthyNode(number, fleetSize int) *nodeReport {
 	layout := protocol.Layout{N: fleetSize, Groups: 1}
 	return &nodeReport{
@@ -90,7 +90,7 @@ func healthyNode(number, fleetSize int) *nodeReport {
 	}
 }
 
-// setVote makes a node abstain for a reason of vote.lua, and gives it the epoch that goes with that.
+// setVote makes a node abstain for one of the reasons in vote.lua, and updates its epoch to match.
 func setVote(t *testing.T, n *nodeReport, reason string) {
 	switch reason {
 	case "new":

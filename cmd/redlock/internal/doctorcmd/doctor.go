@@ -1,15 +1,15 @@
-// Package doctorcmd implements "redlock doctor", which reports whether each node is fit to vote on
-// locks, and whether a majority is.
+// Package doctorcmd implements "redlock doctor", which checks each node's health and configuration, and whether a
+// quorum is available.
 //
 // The work has two separate steps. First probeNodes reads the facts about each node into a nodeReport.
 // It writes nothing, and does not even begin the quarantine of a restarted node. Whether a node votes is one of those
 // facts: the node answers that by the same Lua function as for a lock. Then fleetReport.diagnose
 // derives findings, the state of each node and a verdict from those facts alone, without any I/O.
 //
-// A voter of a Redis Cluster is examined on the master that has its hash slot. probeClusters adds the facts about
-// the other servers of that cluster, since any of them may get the voter later.
+// A voter is a hash slot of a Redis Cluster that acts as a node. It is probed on the master that owns the slot.
+// probeClusters also probes the cluster's other servers, because the slot may move to any of them.
 //
-// With best effort the first step takes and releases locks on random names instead, and most checks do not apply.
+// With best effort the first step acquires and releases locks on random names instead, and most checks do not apply.
 package doctorcmd
 
 import (

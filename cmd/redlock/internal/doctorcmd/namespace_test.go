@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// The search checks 128 prefix lengths per pipeline. These namespaces lie on the boundaries between pipelines.
 func TestShorterNamespacesAreFoundInEachPipeline(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Addr: redlocktest.New(t, 1).Node(0).Addr()})
 	defer client.Close()

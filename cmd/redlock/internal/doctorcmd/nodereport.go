@@ -12,8 +12,8 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// nodeReport holds the facts about one node. A field stays empty if the user lacks the right to read
-// it, or if the server does not support the command.
+// nodeReport holds the probe results for one node. A field stays empty if the user lacks permission to read it, or if
+// the server does not support the command.
 type nodeReport struct {
 	Addr      string    `json:"node"`
 	State     nodeState `json:"state"`
@@ -73,12 +73,12 @@ type nodeReport struct {
 	rules protocol.Rules
 	// vote is the node's own answer to whether it votes. It is empty if voteErr is set.
 	vote wire.VoteReport
-	// voteErr says why the node has not told whether it votes.
+	// voteErr is the error from asking the node whether it votes.
 	voteErr error
 	// lagBySettings is the failover lag that follows from the settings of a master behind Sentinel. Only the witness
 	// guard relies on it.
 	lagBySettings time.Duration
-	// mayNotWait is true if the node is behind Sentinel, and the user lacks the right to WAIT.
+	// mayNotWait is true if the node is behind Sentinel and the user lacks permission to run WAIT.
 	mayNotWait bool
 	// hasPassword is true if the node's URL contains a password.
 	hasPassword bool
@@ -168,7 +168,7 @@ const (
 	stateRestarted nodeState = "restarted"
 	// stateMoving means that the node is a voter whose hash slot is being moved to another master.
 	stateMoving nodeState = "moving"
-	// stateSyncing means that the node is a master behind Sentinel, and waits for a replica to get its copy.
+	// stateSyncing means that the node is a master behind Sentinel that is waiting for a replica to synchronize.
 	stateSyncing nodeState = "syncing"
 	// stateUnusable means that the node answers, but has a problem that keeps it from voting.
 	stateUnusable nodeState = "unusable"
@@ -196,9 +196,9 @@ type epochReport struct {
 	longLockTTL time.Duration
 	// holdsLongLocks is true if the node lists a long lock that has neither been released nor expired.
 	holdsLongLocks bool
-	// awaitsSilentNode is true if the node cannot get a copy of the long locks after its quarantine, because another
-	// node does not answer. QuarantineLeft is then the time until those must have expired.
-	awaitsSilentNode bool
+	// awaitsUnresponsiveNode is true if the node cannot get a copy of the long locks after its quarantine, because
+	// another node does not answer. QuarantineLeft is then the time until those must have expired.
+	awaitsUnresponsiveNode bool
 	// quarantineLength is the length of the node's last quarantine, as far as the node knows it.
 	quarantineLength time.Duration
 	// timeSinceQuarantineEnded is the time since the node's last quarantine ended. It is negative during the

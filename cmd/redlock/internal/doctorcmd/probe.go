@@ -123,7 +123,7 @@ func (n *nodeReport) probeServer(ctx context.Context, client *redis.Client, keys
 	}
 }
 
-// isMiniredis reports whether a Locker would take the server for miniredis.
+// isMiniredis reports whether a Locker would identify the server as miniredis.
 func isMiniredis(ctx context.Context, client *redis.Client) bool {
 	adapter := goredis.New(client, client.Options().ReadTimeout, 0)
 	defer adapter.Close()

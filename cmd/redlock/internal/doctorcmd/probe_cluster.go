@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
 )
 
-// clusterReport holds the facts about all servers of a Redis Cluster. Its lists are empty if no seed told them.
+// clusterReport describes all servers of a Redis Cluster. Its lists are empty if no seed returned them.
 type clusterReport struct {
 	// members are the servers as the first seed that answered sees them.
 	members []servercheck.ClusterMember
@@ -34,7 +34,7 @@ type clusterServer struct {
 
 // clusterSettings are the settings of a server that matter only in a cluster.
 type clusterSettings struct {
-	// nodeTimeout is the cluster-node-timeout, or 0 if the server did not tell it.
+	// nodeTimeout is the cluster-node-timeout, or 0 if it could not be read.
 	nodeTimeout time.Duration
 	// requiresFullCoverage is true if the server has said that cluster-require-full-coverage is yes.
 	requiresFullCoverage bool

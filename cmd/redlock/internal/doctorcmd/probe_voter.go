@@ -20,16 +20,16 @@ import (
 // voterReport holds the facts about a node that is a hash slot of a Redis Cluster.
 type voterReport struct {
 	HashSlot int `json:"hash_slot"`
-	// Master is the address at which the master of the hash slot is dialled. It is empty if the cluster did not tell.
+	// Master is the address of the master that owns the hash slot, or empty if it is unknown.
 	Master string `json:"master,omitempty"`
-	// ClusterNodeTimeout is the cluster-node-timeout of the master, or 0 if it did not tell.
+	// ClusterNodeTimeout is the master's cluster-node-timeout, or 0 if it could not be read.
 	ClusterNodeTimeout display.Millis `json:"cluster_node_timeout_ms,omitempty"`
 
 	// listed is what the URL says about the voter.
 	listed driver.HashSlot
 	// isAnnounced is true if Master comes from the cluster, and false if it comes from a URL with ?slot=.
 	isAnnounced bool
-	// fault is why the library would refuse the master because of what that knows about its cluster, or nil.
+	// fault is the error with which the library would reject the master's view of its cluster, or nil.
 	fault error
 	// cluster holds the facts about all servers of the voter's cluster.
 	cluster *clusterReport
@@ -52,7 +52,7 @@ func (n *nodeReport) probeVoter(ctx context.Context, listed connect.Node, keys k
 			return
 		}
 		n.Voter.isAnnounced = true
-		// Only the hash slot of a Locker's client can reach the other masters, for a second opinion.
+		// Confirming this master's view with the other masters requires the HashSlot of a Locker's client.
 		lockerClient, slot := servers.NewVoter(n.Voter.listed)
 		defer lockerClient.Close()
 		_ = lockerClient.Time(ctx) // It learns their addresses when it connects.
@@ -73,8 +73,8 @@ func (n *nodeReport) recordMasterNotFound(err error) {
 	}
 }
 
-// readClusterView makes the checks with which the library begins each connection to a voter. The library's own
-// handshake would not do, because it writes to a hash slot that is being moved.
+// readClusterView runs the checks that the library runs on each new connection to a voter. It cannot use the library's
+// handshake, which writes to a migrating hash slot.
 func (n *nodeReport) readClusterView(ctx context.Context, client *redis.Client) {
 	n.Voter.ClusterNodeTimeout = display.Millis(readClusterSettings(ctx, client).nodeTimeout)
 	adapter := goredis.New(client, client.Options().ReadTimeout, 0)

@@ -14,11 +14,11 @@ import (
 
 // fleetReport is the output of "redlock doctor". The method diagnose computes all exported fields from Nodes.
 type fleetReport struct {
-	// outcome is that of the worst group, if there are several.
+	// outcome describes the least healthy group, if there are several.
 	outcome
 	// Groups has the outcome of each group. It is empty without ?groups=.
 	Groups []outcome `json:"groups,omitempty"`
-	// MaxTTL is the longest TTL that a restarted node waits out, or 0 if the nodes are new.
+	// MaxTTL is the longest TTL that a quarantine covers, or 0 if the nodes are new.
 	MaxTTL display.Millis `json:"max_ttl_ms"`
 	// RestartQuarantine is how long a node would have no vote if it restarted now.
 	RestartQuarantine display.Millis `json:"restart_ms"`
@@ -40,12 +40,13 @@ type fleetReport struct {
 	lacksSpareReplica bool
 	// restartLosesLongLocks is true if some long lock is held only by a node that keeps nothing on disk.
 	restartLosesLongLocks bool
-	// restartAwaitsSilentNode is true if a node that restarts now would get no copy of the long locks, and wait them out.
-	restartAwaitsSilentNode bool
-	// longestTTL is the longest TTL that any existing lock may have, apart from long locks. It exceeds MaxTTL for a while
-	// after MaxTTL was lowered.
+	// restartAwaitsUnresponsiveNode is true if a node that restarts now could not copy the long locks, and would have
+	// to wait until they expire.
+	restartAwaitsUnresponsiveNode bool
+	// longestTTL is the longest TTL that any existing lock may have, apart from long locks. It exceeds MaxTTL for a
+	// while after MaxTTL was lowered.
 	longestTTL time.Duration
-	// nodeTimeout is how long a node has to answer when locks are taken.
+	// nodeTimeout is how long a node has to answer when locks are acquired.
 	nodeTimeout time.Duration
 }
 

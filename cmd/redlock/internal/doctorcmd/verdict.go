@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// outcome says whether locks can be taken on the nodes of one group.
+// outcome says whether locks can be acquired on the nodes of one group.
 type outcome struct {
 	Verdict verdict `json:"verdict"`
 	// Summary is the sentence that explains the verdict.
@@ -32,13 +32,13 @@ const (
 	verdictOK verdict = "ok"
 	// verdictWarnings means that a majority votes, and there are warnings but no problems.
 	verdictWarnings verdict = "ok, with warnings"
-	// verdictNew means that the nodes are fit, and nobody has taken a lock on them yet.
+	// verdictNew means that all nodes are usable but uninitialized.
 	verdictNew verdict = "new"
 	// verdictDegraded means that a majority votes, or will after its first quarantine, but some node has a problem.
 	verdictDegraded verdict = "degraded"
 	// verdictWaiting means that a majority will vote once quarantines are over.
 	verdictWaiting verdict = "waiting"
-	// verdictFailing means that an operator must act: programs refuse to start, or no majority will ever vote.
+	// verdictFailing means that an operator must act: applications cannot start, or no majority will ever vote.
 	verdictFailing verdict = "failing"
 )
 
@@ -168,12 +168,12 @@ func shortestFirstQuarantine(fleet []*nodeReport) time.Duration {
 	return connect.DefaultMaxTTL + longestLagOf(masters)
 }
 
-// initCommandFor returns the command that lets a fleet without epochs vote. Only --force serves nodes that show use.
+// initCommandFor returns the command that lets a fleet without epochs vote. Nodes with signs of use need --force.
 func (r *fleetReport) initCommandFor(fleet []*nodeReport) string {
 	if slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.needsForcedInit }) {
 		return r.initCommand() + " --force"
 	}
-	// Without the prefix, init would take all other keys for locks.
+	// Without the prefix, init would mistake all other keys for locks.
 	return r.initCommand() + keyspace.PrefixFlag(r.keyPrefix)
 }
 

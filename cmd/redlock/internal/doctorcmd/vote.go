@@ -132,9 +132,9 @@ func (r *fleetReport) checkQuarantine(n *nodeReport) nodeState {
 	epoch := n.Epoch
 	left := display.Duration(time.Duration(epoch.QuarantineLeft))
 	switch {
-	case epoch.awaitsSilentNode && epoch.timeSinceQuarantineEnded < 0:
+	case epoch.awaitsUnresponsiveNode && epoch.timeSinceQuarantineEnded < 0:
 		r.addFinding(warning, n, "the node is quarantined and will not vote for up to %s, because it "+noCopyOfLongLocks, left)
-	case epoch.awaitsSilentNode:
+	case epoch.awaitsUnresponsiveNode:
 		r.addFinding(warning, n, "the quarantine has ended, but the node "+noCopyOfLongLocks+". Alternatively, if no "+
 			"client holds a lock with a TTL above the MaxTTL, run redlock init%s --force. Otherwise, this node "+
 			"resumes voting in %s, when the long locks are certain to have expired",

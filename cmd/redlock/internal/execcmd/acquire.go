@@ -18,8 +18,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// waitBeyondQuarantine is how much longer --try waits than the nodes have announced. They must also catch up, and behind
-// Sentinel they announce no time until a replica follows the master.
+// waitBeyondQuarantine is how much longer --try waits than the nodes have announced. They must also catch up, and
+// behind Sentinel they announce no time until a replica follows the master.
 const waitBeyondQuarantine = 20 * time.Second
 
 // acquireUnlessSignalled acquires the locks. If a terminating signal arrives first, it releases any
@@ -69,7 +69,7 @@ func (c *Command) acquireOrWaitForNodes(ctx context.Context, lockers *groups.Gro
 	fleetSize := len(progress.fleets[0])
 	left := connect.QuarantineLeft(err, fleetSize)
 	if left == 0 {
-		// The quarantine may begin only when a replica or another node is back, and is then waited out in full.
+		// The quarantine may begin only when a replica or another node recovers. Exec then waits for all of it.
 		held, err = c.tryWaitingForNodes(ctx, lockers, progress, waitBeyondQuarantine)
 		left = connect.QuarantineLeft(err, fleetSize)
 		if left == 0 || !errors.Is(err, redlock.ErrNoQuorum) {
@@ -86,8 +86,8 @@ func (c *Command) tryWaitingForNodes(
 	if c.Shared || c.MinHold == 0 {
 		return c.acquire(ctx, lockers, redlock.WaitForNodes(limit))
 	}
-	// With MinHold the library does not take the lock so late that another host may have run the job. The hold itself
-	// is left to completeMinHold, because a job that was stopped or never started must leave none.
+	// With MinHold the library does not acquire the lock so late that another host may have run the job. The hold
+	// itself is left to completeMinHold, because a job that was stopped or never started must leave none.
 	held, err := c.acquire(ctx, lockers, redlock.WaitForNodes(limit), redlock.MinHold(c.MinHold))
 	if err != nil {
 		return held, err

@@ -1,8 +1,8 @@
 // Package execcmd implements "redlock exec", which holds one or more locks while a command runs.
 //
-// The function acquireRunAndRelease has the whole sequence: acquire the locks, run the command as a job, keep the
-// names taken for the rest of --min-hold, release the locks, and report what went wrong. Package job runs
-// the command, and package supervisor ends it before the locks expire.
+// The function acquireRunAndRelease contains the whole sequence: acquire the locks, run the command as a job, hold the
+// locks for the rest of --min-hold, release them, and report any errors. Package job runs the command, and package
+// supervisor terminates it before the locks expire.
 //
 // Standard error may block, as on a full pipe. So while locks are held, all messages go through a
 // noticePrinter in the background, and errors are printed after the release.
@@ -81,7 +81,7 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 	held, interruptedBy, err := c.acquireAndExplainWait(lockers, received, progress, printer.lines)
 	minHoldEnd := time.Now().Add(c.MinHold)
 	if interruptedBy != nil {
-		// After a signal the program exits at once. It waits neither for absent nodes nor for output that blocks.
+		// After a signal, exec exits without waiting for unreachable nodes or blocked output.
 		c.warnOfUnreleased(lockers, c.shutDown(lockers, 0, received), printer.lines)
 		printer.closeWithoutBlocking()
 		return signals.ExitStatus(interruptedBy.(syscall.Signal))
@@ -145,8 +145,8 @@ func (c *Command) runJob(
 	return outcome, grace.withAdvice(lossErr, renewalErr, c.Advise("max-ttl"))
 }
 
-// releaseAndShutDown releases the held locks and closes the Lockers. It returns the error of the release, unless the
-// shutdown has made up for it.
+// releaseAndShutDown releases the locks and closes the Lockers. It returns the release error, unless a retry succeeded
+// during the shutdown.
 func (c *Command) releaseAndShutDown(lockers *groups.Groups, held heldLocks, received <-chan os.Signal, notices chan<- string) error {
 	err := held.release()
 	isUnconfirmed := errors.Is(err, redlock.ErrNoQuorum) && !errors.Is(err, redlock.ErrLost)
@@ -156,7 +156,7 @@ func (c *Command) releaseAndShutDown(lockers *groups.Groups, held heldLocks, rec
 	unreleased := c.shutDown(lockers, releaseWait, received)
 	c.warnOfUnreleased(lockers, unreleased, notices)
 	if isUnconfirmed && len(unreleased) == 0 {
-		return nil // The shutdown has repeated the release with success.
+		return nil // The shutdown retried the release successfully.
 	}
 	return err
 }

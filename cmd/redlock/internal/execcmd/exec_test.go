@@ -17,8 +17,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// The parser alone is the judge of what a command line means.
-func TestLongListsKeepTheirMeaning(t *testing.T) {
+// TakeLongLists removes arguments before kong parses them. The result must equal what kong returns on its own.
+func TestTakeLongListsMatchesParser(t *testing.T) {
 	parse := func(args []string, takesLists bool) string {
 		var line struct {
 			Exec Command `cmd:""`
@@ -45,8 +45,8 @@ func TestLongListsKeepTheirMeaning(t *testing.T) {
 	}
 }
 
-// Several names are lost as soon as one is, and are valid only as long as the one that was renewed longest ago.
-func TestSeveralNamesActAsOne(t *testing.T) {
+// A group of locks expires with its least recently renewed lock, and is lost as soon as any lock is no longer held.
+func TestHeldLocksExpireAndAreLostTogether(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		ctx := t.Context()
 		locker, err := groups.Open(redlocktest.New(t, 3).URLs(),
@@ -58,14 +58,14 @@ func TestSeveralNamesActAsOne(t *testing.T) {
 		command := Command{Names: []string{"a", "b", "c"}, Shared: shared}
 		held, err := command.acquire(ctx, locker)
 		require.NoError(t, err)
-		clitest.WantAll(t, held.environment(nil)[0], `=a\nb\nc\z`)
+		clitest.AssertMatches(t, held.environment(nil)[0], `=a\nb\nc\z`)
 		require.NoError(t, held.locks[0].Extend(ctx))
 		require.NoError(t, held.locks[2].Extend(ctx))
 		require.NoError(t, held.LossError())
-		clitest.WantAll(t, held.firstToExpire().Name(), `^b$`)
+		clitest.AssertMatches(t, held.firstToExpire().Name(), `^b$`)
 		require.NoError(t, held.locks[1].Unlock(ctx))
 		if held.LossError() == nil {
-			t.Error("one of three is over, and the three are not")
+			t.Error("LossError returned nil after one of the three locks was released")
 		}
 	}
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// graceRule says how long before its locks expire a job is asked to end.
+// graceRule determines how long before its locks expire a job receives SIGTERM.
 //
-// Nodes in quarantine renew a long lock only for their MaxTTL. A job whose grace is longer than that would be ended
-// although its lock lives on. So the default grace gives way: while a majority confirms the lock, the job's end is
-// postponed until only the least grace is left. If the nodes cannot be reached, the job gets its whole grace.
-// A grace that the user has chosen never gives way. In every case the job is killed before its locks expire.
+// Quarantined nodes renew a long lock only for their MaxTTL (a short renewal). A job with a longer grace period would
+// be terminated although its lock is still held. The default grace period therefore shrinks: while a majority confirms
+// the lock, SIGTERM is postponed until only leastGrace remains. If the nodes are unreachable, the job gets the full
+// grace period. An explicit --grace never shrinks. In every case the job is killed before its locks expire.
 type graceRule struct {
 	// grace is the usual time between SIGTERM and SIGKILL.
 	grace time.Duration
@@ -43,15 +43,15 @@ func (r graceRule) killMargin() time.Duration { return min(r.ttl/50, r.maxTTL/10
 // of 5 s. That matches a job with a TTL of 10 s, which keeps 6.7 s and has a grace of 2 s.
 func (r graceRule) leastGrace() time.Duration { return r.maxTTL * 2 / 5 }
 
-// postponement returns how long a job may go on after a majority has confirmed its lock. A job with the MaxTTL and the
-// default grace may go on for as long.
+// postponement returns how long a job may continue after a majority has confirmed its lock. It equals the time allowed
+// to a job whose TTL is the MaxTTL and whose grace period is the default.
 func (r graceRule) postponement() time.Duration { return r.maxTTL / 5 * 4 }
 
-// exceedsShortRenewals reports whether the grace is too long for a lock that lives on short renewals.
+// exceedsShortRenewals reports whether the grace period is too long for a lock that gets only short renewals.
 func (r graceRule) exceedsShortRenewals() bool { return r.ttl > r.maxTTL && r.grace > r.leastGrace() }
 
-// startPostponing returns a channel with the times until which the job need not be asked to end, and a function that
-// stops them. The channel is nil if the grace does not give way.
+// startPostponing returns a channel of times until which SIGTERM can be postponed, and a function that stops the
+// updates. The channel is nil if the grace period cannot shrink or does not need to.
 func (r graceRule) startPostponing(held heldLocks) (postponements <-chan time.Time, stop func()) {
 	if r.chosen || !r.exceedsShortRenewals() {
 		return nil, func() {}

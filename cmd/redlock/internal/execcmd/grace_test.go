@@ -13,26 +13,28 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-func TestDefaultGraceGivesWayOnlyWhileNodesInQuarantineConfirmTheLock(t *testing.T) {
+// A quarantined node renews a one-minute lock only for the 10 s MaxTTL, which is less than the default grace period of
+// 12 s. SIGTERM is then postponed so that the job survives, but not if the node is down or the user has set --grace.
+func TestDefaultGraceShrinksOnlyDuringQuarantine(t *testing.T) {
 	const (
 		ttl    = time.Minute
 		maxTTL = 10 * time.Second
 	)
 	quarantine := func(n *redlocktest.Node) { n.Client().Del(context.Background(), keyspace.Epoch) }
 	for title, c := range map[string]struct {
-		grace             *time.Duration
-		fault             func(*redlocktest.Node)
-		postponed, spared bool
+		grace                       *time.Duration
+		fault                       func(*redlocktest.Node)
+		wantPostponed, wantSurvives bool
 	}{
-		"healthy nodes":       {fault: func(*redlocktest.Node) {}, spared: true},
-		"nodes in quarantine": {fault: quarantine, postponed: true, spared: true},
+		"healthy nodes":       {fault: func(*redlocktest.Node) {}, wantSurvives: true},
+		"nodes in quarantine": {fault: quarantine, wantPostponed: true, wantSurvives: true},
 		"nodes that are down": {fault: (*redlocktest.Node).Kill},
-		"a short --grace":     {grace: new(4 * time.Second), fault: quarantine, spared: true},
+		"a short --grace":     {grace: new(4 * time.Second), fault: quarantine, wantSurvives: true},
 		"a long --grace":      {grace: new(12 * time.Second), fault: quarantine},
 	} {
 		t.Run(title, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				t.Cleanup(func() { time.Sleep(time.Minute) }) // This lets go-redis end its attempts to dial.
+				t.Cleanup(func() { time.Sleep(time.Minute) }) // This lets go-redis finish its dial attempts.
 				fleet := redlocktest.New(t, 1, redlocktest.Piped())
 				locker, err := redlock.New(fleet.Clients())
 				require.NoError(t, err)
@@ -48,21 +50,21 @@ func TestDefaultGraceGivesWayOnlyWhileNodesInQuarantineConfirmTheLock(t *testing
 				defer stop()
 
 				var postponedUntil time.Time
-				spared := true
+				survives := true
 				faults := time.Tick(5 * time.Second)
-				looks := time.Tick(100 * time.Millisecond)
-				for end := time.Now().Add(2 * ttl); spared && time.Now().Before(end); {
+				checks := time.Tick(100 * time.Millisecond)
+				for end := time.Now().Add(2 * ttl); survives && time.Now().Before(end); {
 					select {
 					case postponedUntil = <-postponements:
 					case <-faults:
 						c.fault(fleet.Node(0))
-					case <-looks:
+					case <-checks:
 						left := time.Until(lock.Until())
-						spared = left > rule.grace || left > rule.leastGrace() && time.Now().Before(postponedUntil)
+						survives = left > rule.grace || left > rule.leastGrace() && time.Now().Before(postponedUntil)
 					}
 				}
-				if postponed := !postponedUntil.IsZero(); postponed != c.postponed || spared != c.spared {
-					t.Errorf("postponed: %v, spared: %v; want %v and %v", postponed, spared, c.postponed, c.spared)
+				if postponed := !postponedUntil.IsZero(); postponed != c.wantPostponed || survives != c.wantSurvives {
+					t.Errorf("postponed: %v, job survives: %v; want %v and %v", postponed, survives, c.wantPostponed, c.wantSurvives)
 				}
 			})
 		})
@@ -84,6 +86,7 @@ func TestKillMarginFitsIntoAShortRenewal(t *testing.T) {
 	}
 }
 
+// The calculations must not overflow with the largest allowed MaxTTL.
 func TestGraceWithTheLongestMaxTTL(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	rule := graceRule{maxTTL: 100 * year}

@@ -14,7 +14,8 @@ import (
 
 // This file tells the user what the restart guard means for this run.
 
-// longLockWaitCheckInterval is how often a wait with a node down checks whether the others wait out long locks.
+// longLockWaitCheckInterval is how often exec checks, while a node is down, whether other nodes are waiting for long
+// locks to expire.
 const longLockWaitCheckInterval = 5 * time.Second
 
 // startExplainingGuard starts a goroutine that tells the user if the restart guard holds up the locks. A long wait is
@@ -30,7 +31,7 @@ func (c *Command) startExplainingGuard(lockers *groups.Groups, progress *progres
 		defer close(done)
 		sleep(ctx, firstNoticeDelay)
 		c.explainQuarantine(ctx, lockers, progress, notices)
-		if !c.Try { // A try ends soon, and its error has the explanation.
+		if !c.Try { // With --try, exec exits soon and its error contains the explanation.
 			c.explainLongLockWait(ctx, lockers, progress, notices)
 		}
 	}()
@@ -56,8 +57,8 @@ func (c *Command) explainQuarantine(ctx context.Context, lockers *groups.Groups,
 	}
 }
 
-// explainLongLockWait says once that no majority votes because a restarted node waits out the long locks while another
-// node is down (R19). That may begin at any time during the wait for the locks, so it keeps checking until ctx ends.
+// explainLongLockWait reports once that there is no quorum because a restarted node is waiting for long locks to expire
+// while another node is down (R19). This can happen at any time, so it keeps checking until ctx is cancelled.
 func (c *Command) explainLongLockWait(ctx context.Context, lockers *groups.Groups, progress *progressMonitor, notices chan<- string) {
 	for ; ctx.Err() == nil; sleep(ctx, longLockWaitCheckInterval) {
 		for _, fleet := range progress.fleets {

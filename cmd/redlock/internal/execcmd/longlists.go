@@ -8,9 +8,9 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// TakeLongLists keeps the two lists that may be too long for the parser: the names after the first, and the arguments
-// of the job. args begin with "exec", whose flags are given. toParse is what is left for the parser. own is args up to
-// and including the job's program: all that a message may repeat.
+// TakeLongLists extracts the two lists that may be too long for the parser: the lock names after the first, and the
+// job's arguments. args starts with "exec", and flags describes that subcommand's flags. toParse is the remainder for
+// the parser. own is args up to and including the job's program, the only part that messages may repeat.
 func (c *Command) TakeLongLists(flags []*kong.Flag, args []string) (toParse, own []string) {
 	toParse = []string{args[0]}
 	rest := args[1:]

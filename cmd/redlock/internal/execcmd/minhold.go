@@ -31,13 +31,13 @@ func wasInterrupted(outcome supervisor.Outcome) bool {
 	return outcome.StopRequested && !succeededFirst
 }
 
-// completeMinHold implements --min-hold: after the command has ended, it keeps the names taken until
+// completeMinHold implements --min-hold: after the command has ended, it keeps the names locked until
 // minHoldEnd. Otherwise a host whose clock is behind could run the same job again. It returns an error if the
 // locks are lost meanwhile, or if the rest of the hold may not reach a quorum.
 //
 // Waiting for the whole time would delay a calling script, or the mail that cron sends. So completeMinHold
 // waits only until the remaining time is at most the MaxTTL. Then it sets a MinHold on the locks. Their
-// release then leaves placeholder keys on the nodes, which keep the names taken for the rest of the time.
+// release then leaves placeholder keys on the nodes, which keep the names locked for the rest of the time.
 //
 // A terminating signal ends the wait early. SIGINT is the user's way to cancel the hold. The other signals, as
 // from a reboot or a closed terminal, leave the rest of the hold on the nodes. The parameter stopRequested says
@@ -55,7 +55,7 @@ func (c *Command) completeMinHold(
 	for firstAttempt := true; time.Now().Before(minHoldEnd); firstAttempt = false {
 		// The locks are extended first, for two reasons. The extension shows that a majority is reachable
 		// now, which matters because nobody retries the release after the process exits. It also restores the
-		// lock on nodes that lack it, and only a node that has the lock can keep the name taken.
+		// lock on nodes that lack it, and only a node that has the lock can keep the name locked.
 		err := c.extendAll(held)
 		pause := time.Until(minHoldEnd) - c.longestPlaceholder(lockers)
 		if exitDeadline != nil {

@@ -123,8 +123,9 @@ func (m *progressMonitor) guardBypassWarning() string {
 	return m.guardBypass
 }
 
-// lastRenewalError returns why the last renewal failed, or nil if it succeeded. A success does not hide the refusal by
-// nodes in quarantine within the last ttl: they confirm short renewals, and vote again, while the job cleans up.
+// lastRenewalError returns why the last renewal failed, or nil if it succeeded. A quarantine error within the last ttl
+// is returned even after a success, because the nodes may confirm short renewals or resume voting while the job cleans
+// up.
 func (m *progressMonitor) lastRenewalError(ttl time.Duration) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -245,7 +246,7 @@ func (c *Command) listHolders(lockers *groups.Groups) string {
 	return strings.Join(holders, ", ")
 }
 
-// sleep returns after the duration, or as soon as ctx ends.
+// sleep returns after the duration, or as soon as ctx is cancelled.
 func sleep(ctx context.Context, duration time.Duration) {
 	select {
 	case <-time.After(duration):

@@ -12,8 +12,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// A wait that began behind a holder says when too few nodes are left, and when they are back. Only the nodes of the
-// name's own group count.
+// While exec waits for a held lock, it reports the loss of the quorum, and reports the holder again after recovery.
+// Only the nodes in the lock's group count.
 func TestWaitExplainsAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		notices := make(chan string, 10)
@@ -28,7 +28,7 @@ func TestWaitExplainsAnOutage(t *testing.T) {
 				m.onEvent(t.Context(), redlock.Event{Kind: kind, Node: addr, Err: err})
 			}
 		}
-		expect := func(want string) {
+		assertNewNotices := func(want string) {
 			t.Helper()
 			time.Sleep(3 * firstNoticeDelay)
 			var got []string
@@ -42,16 +42,17 @@ func TestWaitExplainsAnOutage(t *testing.T) {
 		emit(redlock.NodeAdded, nil, "/a", "/b", "/c", "/d", "/e", "/f")
 		stop := m.startPrintingWaitReasons([]string{"x"}, func() string { return "held by web-3" })
 		defer stop()
-		expect("held by web-3")
+		assertNewNotices("held by web-3")
 		emit(redlock.NodeDown, node.ErrTimeout, "/a", "/d", "/e")
-		expect("")
+		assertNewNotices("")
 		emit(redlock.NodeDown, node.ErrReplica, "/c")
-		expect("no quorum: 2 of 3 nodes did not vote: /a: " + node.ErrTimeout.Error() + "; /c: " + node.ErrReplica.Error())
+		assertNewNotices("no quorum: 2 of 3 nodes did not vote: /a: " + node.ErrTimeout.Error() + "; /c: " + node.ErrReplica.Error())
 		emit(redlock.NodeUp, nil, "/c")
-		expect("held by web-3")
+		assertNewNotices("held by web-3")
 	})
 }
 
+// A quarantine error is still reported for one TTL, even if a later renewal succeeds.
 func TestShortRenewalDoesNotHideTheQuarantineThatEndedAJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ttl = 30 * time.Second

@@ -38,7 +38,7 @@ func (c *Command) announceReleaseWait(lockers *groups.Groups, notices chan<- str
 	}
 }
 
-// shutDown closes the Lockers, and returns the names that may stay taken. For long locks it waits through an outage
+// shutDown closes the Lockers, and returns the names that may stay locked. For long locks it waits through an outage
 // for up to limit, or until a terminating signal arrives.
 func (c *Command) shutDown(lockers *groups.Groups, limit time.Duration, received <-chan os.Signal) (unreleased []string) {
 	if !c.hasLongTTL(lockers) {
@@ -63,7 +63,7 @@ func (c *Command) shutDown(lockers *groups.Groups, limit time.Duration, received
 	}
 }
 
-// warnOfUnreleased tells the user which long locks may stay taken, and how to free them.
+// warnOfUnreleased tells the user which long locks may stay locked, and how to free them.
 func (c *Command) warnOfUnreleased(lockers *groups.Groups, unreleased []string, notices chan<- string) {
 	if len(unreleased) == 0 || !c.hasLongTTL(lockers) {
 		return
@@ -75,7 +75,7 @@ func (c *Command) warnOfUnreleased(lockers *groups.Groups, unreleased []string, 
 	advice += c.Advise("unlock") + keyspace.PrefixFlag(c.Prefix) + keyspace.NameArgument(unreleased[0])
 	condition := "no other client has acquired the lock"
 	if c.Shared {
-		// A forced unlock deletes all readers, also those that have held the lock beside this one.
+		// A forced unlock deletes all readers, including other clients that share the lock.
 		condition = "no other client holds or shares the lock"
 	}
 	chans.TrySend(notices, fmt.Sprintf("%s may remain locked for up to %v because too few nodes confirmed the "+

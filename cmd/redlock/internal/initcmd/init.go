@@ -2,8 +2,8 @@
 // Locker.Bootstrap, so that they vote without waiting for their quarantine. On nodes that are in use,
 // with --max-ttl, it calls Locker.SetMaxTTL. That use stays for existing scripts, but no message advises it,
 // because nodes that have just lost their data look new. Package maxttlcmd is the safe way.
-// With --force it calls Locker.ForceBootstrap, for nodes that cannot be seen to be new, or that wait for a silent one.
-// With --recount-replicas it makes masters behind Sentinel forget replicas that are gone for good.
+// With --force it calls Locker.ForceBootstrap, for nodes that cannot be verified as new or are waiting for an
+// unresponsive node. With --recount-replicas it makes masters behind Sentinel forget permanently removed replicas.
 package initcmd
 
 import (
@@ -57,7 +57,7 @@ func (c *Command) Run(streams cli.Streams) int {
 }
 
 // initialize changes the MaxTTL of nodes that are in use, if --max-ttl asks for another value. Otherwise it
-// bootstraps the nodes, so that new nodes vote at once. It reports what it has done.
+// bootstraps the nodes, so that new nodes vote immediately. It reports what it has done.
 func (c *Command) initialize(streams cli.Streams) error {
 	switch {
 	case c.IsGuardOff():
@@ -107,8 +107,8 @@ func (c *Command) setMaxTTL() (changed bool, err error) {
 	return changed, c.explainEmptyGroups(lockers, err)
 }
 
-// errSomeGroupsEmpty keeps a change of the MaxTTL from bootstrapping a group beside others that are in use. That
-// change is allowed while locks are held, and the empty group may have forgotten some.
+// errSomeGroupsEmpty prevents a MaxTTL change from bootstrapping an empty group while other groups are in use. The
+// change is allowed while locks are held, and the empty group may have lost some of them.
 var errSomeGroupsEmpty = errors.New("some groups are empty while others are in use")
 
 // explainEmptyGroups returns the error for a change of the MaxTTL that has found an empty group, and failed with err.
@@ -160,7 +160,7 @@ func (c *Command) whatTurnsGuardOff() string {
 	return "?guard=off"
 }
 
-// bootstrap lets new nodes vote at once, and reports that.
+// bootstrap lets new nodes vote immediately, and reports that.
 func (c *Command) bootstrap(streams cli.Streams) error {
 	lockers, err := c.open()
 	if err != nil {
@@ -171,7 +171,7 @@ func (c *Command) bootstrap(streams cli.Streams) error {
 		return err
 	}
 	err = lockers.Bootstrap(context.Background())
-	warnIfVouched(streams.Stderr, lockers)
+	warnIfQuarantineSkipped(streams.Stderr, lockers)
 	if err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func (c *Command) bootstrap(streams cli.Streams) error {
 	return nil
 }
 
-// forceBootstrap lets nodes vote at once although they may not be new, and reports that. They keep their
+// forceBootstrap lets nodes vote immediately although they may not be new, and reports that. They keep their
 // longest MaxTTL. If --max-ttl asks for a longer one, that is then set as on nodes in use.
 func (c *Command) forceBootstrap(streams cli.Streams) error {
 	lockers, err := c.open()
@@ -187,14 +187,14 @@ func (c *Command) forceBootstrap(streams cli.Streams) error {
 		return err
 	}
 	defer lockers.Close()
-	if ended := c.endWaitsForSilentNodes(lockers, streams.Stdout); ended {
+	if ended := c.endWaitsForUnresponsiveNodes(lockers, streams.Stdout); ended {
 		return nil
 	}
 	if err := c.checkReplicas(); err != nil {
 		return err
 	}
 	err = lockers.ForceBootstrap(context.Background())
-	warnIfVouched(streams.Stderr, lockers)
+	warnIfQuarantineSkipped(streams.Stderr, lockers)
 	if err != nil {
 		return err
 	}
@@ -211,9 +211,10 @@ func (c *Command) forceBootstrap(streams cli.Streams) error {
 	return nil
 }
 
-// endWaitsForSilentNodes lets the nodes vote that wait out long locks because another is silent, and reports on out if
-// there were any. ForceBootstrap does so too, but its result would not tell that from a fleet whose nodes all vote.
-func (c *Command) endWaitsForSilentNodes(lockers *groups.Groups, out io.Writer) (ended bool) {
+// endWaitsForUnresponsiveNodes restores the vote of nodes that are waiting for long locks to expire because another
+// node is unresponsive, and lists them on out. ForceBootstrap also restores them, but its result would not distinguish
+// this case from a fleet whose nodes all vote.
+func (c *Command) endWaitsForUnresponsiveNodes(lockers *groups.Groups, out io.Writer) (ended bool) {
 	caughtUp := fleet.EndWaitsForSilentNodes(context.Background(), adminsOf(lockers)...)
 	for _, name := range caughtUp {
 		fmt.Fprintf(out, "%s is voting again after copying the long locks from the reachable nodes\n", name)
@@ -224,16 +225,16 @@ func (c *Command) endWaitsForSilentNodes(lockers *groups.Groups, out io.Writer) 
 	return len(caughtUp) > 0
 }
 
-// warnIfVouched says on out if the Lockers have let nodes skip their quarantine. The user may have taken those nodes
-// to be in use, and only wanted another MaxTTL.
-func warnIfVouched(out io.Writer, lockers *groups.Groups) {
-	vouched := 0
+// warnIfQuarantineSkipped prints a warning if any node has skipped its quarantine. The user may have assumed that the
+// nodes were in use, and only intended to change the MaxTTL.
+func warnIfQuarantineSkipped(out io.Writer, lockers *groups.Groups) {
+	skipped := 0
 	for _, admin := range adminsOf(lockers) {
-		vouched += admin.VouchedNodes()
+		skipped += admin.VouchedNodes()
 	}
-	if vouched > 0 {
+	if skipped > 0 {
 		fmt.Fprintf(out, "redlock: skipped the quarantine on %s: if an earlier lock is still held, "+
-			"a second client can acquire it\n", display.Plural(vouched, "node"))
+			"a second client can acquire it\n", display.Plural(skipped, "node"))
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// This file has what concerns the replicas of masters behind Sentinel, without which those have no vote (R9).
+// This file handles the replicas that a master behind Sentinel needs in order to vote (R9).
 
 var errNoReplicaOnline = errors.New("no replica is online, and a Sentinel master cannot vote without one: " +
 	"start a replica, wait for it to synchronize, and retry")
@@ -48,7 +48,7 @@ func (c *Command) checkReplicas() error {
 	return cmp.Or(faults...)
 }
 
-// recountResult is what has become of one node.
+// recountResult is the result of recounting the replicas of one node.
 type recountResult struct {
 	// text says what was done, or why there was nothing to do. It is empty if err is set.
 	text string
@@ -147,7 +147,7 @@ func (c *Command) countReplicas(ctx context.Context, n connect.Node, client redi
 	return report.Replicas, err
 }
 
-// statusOfRecountError tells a node that has refused from one that has not answered.
+// statusOfRecountError returns ExitFailure if the node rejected the recount, and ExitNoResult if it did not respond.
 func statusOfRecountError(err error) int {
 	isRefusal := errors.Is(err, errNoReplicaOnline) || errors.Is(err, errTooFewReplicasToWrite) ||
 		errors.Is(err, node.ErrConfig) || errors.Is(err, node.ErrReplica)

@@ -16,7 +16,7 @@ import (
 //
 // A process cannot tell whether a signal was sent to it alone or to its whole group. But redlock needs to
 // know: it must forward "kill -INT pid", and must not forward Ctrl-C, which the job has received already. If
-// the listener receives the signal too, the signal was sent to the group. The supervisor cannot play this
+// the listener receives the signal too, the signal was sent to the group. The supervisor cannot fill this
 // role, because it has to stay outside the group.
 //
 // The methods discardSignals and stop do nothing on a nil listener.

@@ -56,8 +56,8 @@ func (c *Command) Run(streams cli.Streams) int {
 	}
 	defer lockers.Close()
 	states, readErr := lockers.List(context.Background(), c.NamePrefix)
-	if name, isSpread := connect.FindSpreadNode(lockers.Lockers()...); isSpread && readErr != nil {
-		return streams.Failf(cli.ExitUsage, "redlock: node %s: %v", name, connect.ErrKeysAreSpread)
+	if name, isSharded := connect.FindShardedNode(lockers.Lockers()...); isSharded && readErr != nil {
+		return streams.Failf(cli.ExitUsage, "redlock: node %s: %v", name, connect.ErrKeysAreSharded)
 	}
 	if err := c.VerifyRead(readErr, c.Fleets()...); err != nil {
 		return streams.Fail(err)
@@ -109,7 +109,7 @@ func (r *report) Print(page *display.Page) {
 	case r.prefix == "":
 		page.Paragraph(display.Span{}, "no locks are held", 2)
 	default:
-		// A paragraph would change the blanks in the prefix.
+		// Paragraph would collapse whitespace in the prefix.
 		page.Line(display.Tab(0), display.Normal.Sprintf("no held locks match the prefix %q", r.prefix))
 		lockview.NoteIfPattern(page, r.prefix)
 	}

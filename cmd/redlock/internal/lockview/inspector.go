@@ -54,7 +54,7 @@ func (in Inspector) Inspect(name string, permits *int) (cli.Report, error) {
 type tokenAndWaiterCounts struct {
 	// tokenCounter is the counter from which the name's fencing tokens are taken.
 	tokenCounter uint64
-	// waiters is the number of unexpired entries in the queue of those who wait for the name.
+	// waiters is the number of unexpired entries in the lock's wait queue.
 	waiters int
 }
 
@@ -75,11 +75,11 @@ func (in Inspector) readTokenAndWaiterCounts(fleet connect.Fleet, name string) [
 	})
 }
 
-// queuesOf returns the queues of those who wait for a key, as they are named in the default namespace.
+// queuesOf returns the keys of a lock's wait queues in the default namespace.
 func queuesOf(keyOnNode string) []string {
 	queueKeys := []string{keyspace.Queue(keyOnNode)}
 	if family := keyspace.Family(keyOnNode); family != keyOnNode {
-		// The key is that of one permit of a semaphore. Those who wait for a permit are in the semaphore's queue.
+		// The key belongs to a semaphore permit, whose waiters are in the semaphore's queue.
 		queueKeys = append(queueKeys, keyspace.SemaphoreQueue(family))
 	}
 	return queueKeys

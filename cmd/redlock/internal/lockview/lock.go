@@ -54,8 +54,8 @@ type Lock struct {
 
 	// State is the library's result, with whole values. It must never be printed.
 	State redlock.State `json:"-"`
-	// SilentNodes is the number of nodes that did not answer.
-	SilentNodes int `json:"-"`
+	// UnresponsiveNodes is the number of nodes that did not answer.
+	UnresponsiveNodes int `json:"-"`
 	// DistinctValues is the number of different values that the nodes have for the name.
 	DistinctValues int `json:"-"`
 }
@@ -113,7 +113,7 @@ func (in Inspector) newLock(state redlock.State, counts []tokenAndWaiterCounts) 
 		}
 		if reply.Err != nil {
 			onNode.Error = connect.WithoutAddress(reply.Err).Error()
-			lock.SilentNodes++
+			lock.UnresponsiveNodes++
 		} else {
 			onNode.Token = counts[i].tokenCounter
 			onNode.Waiting = counts[i].waiters
@@ -130,7 +130,7 @@ func (in Inspector) newLock(state redlock.State, counts []tokenAndWaiterCounts) 
 		lock.Nodes = append(lock.Nodes, onNode)
 	}
 	lock.DistinctValues = len(nodesByValue)
-	lock.MayBeHeld = !lock.Held && lock.SilentNodes+mostNodes >= lock.Majority
+	lock.MayBeHeld = !lock.Held && lock.UnresponsiveNodes+mostNodes >= lock.Majority
 	return lock
 }
 
@@ -226,6 +226,6 @@ func (l *Lock) describeAgreement() string {
 	clauses.AddIf(l.DistinctValues == 1 && !l.Held && !l.MayBeHeld,
 		"a minority of the nodes store a stale value from an earlier holder or attempt, which will expire automatically")
 	clauses.AddIf(l.Waiting > 0, "waiters: %d", l.Waiting)
-	clauses.AddIf(l.SilentNodes > 0, "unresponsive nodes: %d", l.SilentNodes)
+	clauses.AddIf(l.UnresponsiveNodes > 0, "unresponsive nodes: %d", l.UnresponsiveNodes)
 	return cmp.Or(clauses.String(), "no node stores a value for this lock")
 }

@@ -24,6 +24,8 @@ func TestSlotsThatWouldFillTheMemoryAreRefused(t *testing.T) {
 	}
 }
 
+// The name is so long that Inspect cannot read every slot and must scan instead. It must count the last permit, but not
+// the two other locks with the same prefix.
 func TestPermitBeyondTheReadableSlotsIsCounted(t *testing.T) {
 	fleet := redlocktest.New(t, 1)
 	flags := &connect.Flags{Nodes: fleet.URLs(), NodeTimeout: time.Minute}

@@ -1,7 +1,7 @@
 // Package maxttlcmd implements "redlock max-ttl", which shows or changes the MaxTTL of nodes that are in use.
 //
-// Unlike "redlock init", it never vouches for a node. Its Lockers have no restart guard, so they neither begin
-// nor end a quarantine.
+// Unlike "redlock init", it never skips a quarantine. Its Lockers have no restart guard, so they do not start one
+// either.
 package maxttlcmd
 
 import (

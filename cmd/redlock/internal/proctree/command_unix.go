@@ -28,7 +28,7 @@ const (
 
 // FindCommand returns the path of the file that execvp(3) would run for a name, or the reason why none would start.
 //
-// exec.LookPath differs in that it refuses relative folders of the PATH, such as node_modules/.bin.
+// exec.LookPath differs in that it refuses relative directories of the PATH, such as node_modules/.bin.
 func FindCommand(name string) (path string, err error) {
 	if strings.Contains(name, "/") {
 		return name, checkStartable(name)
@@ -37,13 +37,13 @@ func FindCommand(name string) (path string, err error) {
 	if !isSet {
 		searchPath = defaultSearchPath
 	}
-	var firstFault error
-	for folder := range strings.SplitSeq(searchPath, ":") {
-		if folder == "" {
-			folder = "."
+	var firstErr error
+	for dir := range strings.SplitSeq(searchPath, ":") {
+		if dir == "" {
+			dir = "."
 		}
 		// filepath.Join would resolve ".." without regard to symbolic links.
-		path := folder + "/" + name
+		path := dir + "/" + name
 		if info, err := os.Stat(path); err != nil || info.IsDir() {
 			continue
 		}
@@ -51,12 +51,12 @@ func FindCommand(name string) (path string, err error) {
 		if err == nil {
 			return path, nil
 		}
-		if firstFault == nil {
-			firstFault = fmt.Errorf("%s: %w", path, err)
+		if firstErr == nil {
+			firstErr = fmt.Errorf("%s: %w", path, err)
 		}
 	}
-	if firstFault != nil {
-		return "", firstFault
+	if firstErr != nil {
+		return "", firstErr
 	}
 	return "", exec.ErrNotFound
 }

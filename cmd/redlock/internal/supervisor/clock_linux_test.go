@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The alarm rings by the boot clock although Go's timer is far from due, as after a suspension of the machine.
+// The alarm fires by the boot clock even if Go's timer has an hour left, as after the machine was suspended.
 func TestAlarmFollowsTheBootClock(t *testing.T) {
 	a := newAlarm()
 	<-a.rings // A new alarm rings once.
@@ -15,9 +15,9 @@ func TestAlarmFollowsTheBootClock(t *testing.T) {
 	select {
 	case <-a.rings:
 		if early := deadline - Now(); early > 0 {
-			t.Errorf("it rang %v too early", early)
+			t.Errorf("the alarm fired %v too early", early)
 		}
 	case <-time.After(30 * time.Second):
-		t.Error("it did not ring")
+		t.Error("the alarm did not fire")
 	}
 }

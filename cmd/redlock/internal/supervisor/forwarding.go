@@ -66,7 +66,7 @@ type signalDelivery struct {
 }
 
 // sendSIGTERMUnlessReceived sends SIGTERM to those of the given processes that have not had SIGTERM yet.
-// Many programs abandon their clean-up at a second SIGTERM.
+// Many programs abandon their cleanup at a second SIGTERM.
 func (s *supervisor) sendSIGTERMUnlessReceived(parts proctree.Part) {
 	s.sigtermRecipients |= s.partsSignalledByOthers(syscall.SIGTERM)
 	parts &^= s.sigtermRecipients

@@ -11,8 +11,8 @@
 // A job moves through these phases, and never back:
 //
 //   - running: The command runs.
-//   - settling: The command has ended and has left processes behind. If the command ended by itself,
-//     those processes may go on, and the supervisor is done. But a shell that is signalled ends at once,
+//   - awaiting a late signal: The command has ended and has left processes behind. If it exited normally,
+//     those processes may continue, and the supervisor is done. But a shell that is signalled exits immediately,
 //     possibly before the same signal reaches redlock, so the supervisor waits briefly before it decides.
 //   - stopping: The job was asked to end, and has the grace period to clean up while the locks are held.
 //   - killing: The job is killed repeatedly until none of its processes is left.
@@ -164,7 +164,7 @@ func (s *supervisor) needsTicks() bool {
 }
 
 // enterDuePhaseAndSignal moves the job to the phase that is due, and sends the signals of that phase. It returns true
-// if the command has ended by itself, so that its remaining processes may go on without supervision.
+// if the command has ended by itself, so that its remaining processes may continue without supervision.
 func (s *supervisor) enterDuePhaseAndSignal(state proctree.State) (done bool) {
 	if !s.lockLost && s.now() >= s.terminateAt() {
 		s.outcome.Expired = true

@@ -18,8 +18,7 @@ import (
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
-// fixture is a supervisor with a job that only records what is done to it. Its locks end
-// after 10 s, the grace is 2 s and at least 1 s, and the job is killed 200 ms before the end at the latest.
+// fixture is a supervisor with a fake job that records the signals it receives.
 type fixture struct {
 	*supervisor
 	updates    chan Update
@@ -29,26 +28,26 @@ type fixture struct {
 	done       chan struct{}
 	began      time.Time
 
-	mu         sync.Mutex
-	state      proctree.State
-	suspended  time.Duration
-	killsToEnd int
-	log        []string
+	mu             sync.Mutex
+	state          proctree.State
+	suspended      time.Duration
+	killsUntilExit int
+	sentSignals    []string
 }
 
 func newFixture() *fixture {
 	spec := Spec{OwnGroup: true, ValidUntil: 10 * time.Second, Grace: 2 * time.Second, LeastGrace: time.Second,
 		KillMargin: 200 * time.Millisecond}
 	f := &fixture{
-		supervisor: newSupervisor(spec, make(chan string)), // Nobody reads the notices.
-		updates:    make(chan Update),
-		ownSignals: make(chan os.Signal),
-		alarm:      newAlarm(),
-		events:     make(chan os.Signal, 1),
-		done:       make(chan struct{}),
-		began:      time.Now(),
-		state:      proctree.State{Running: true},
-		killsToEnd: 1,
+		supervisor:     newSupervisor(spec, make(chan string)), // Nobody reads the notices.
+		updates:        make(chan Update),
+		ownSignals:     make(chan os.Signal),
+		alarm:          newAlarm(),
+		events:         make(chan os.Signal, 1),
+		done:           make(chan struct{}),
+		began:          time.Now(),
+		state:          proctree.State{Running: true},
+		killsUntilExit: 1,
 	}
 	f.processes = f
 	f.supervisor.now = f.now
@@ -82,13 +81,13 @@ func (f *fixture) Signal(n syscall.Signal, parts proctree.Part) {
 		proctree.CommandOnly:                      "command only",
 		proctree.WholeJob &^ proctree.CommandOnly: "descendants",
 	}
-	f.log = append(f.log, fmt.Sprint(f.now(), " ", n, " ", names[parts]))
+	f.sentSignals = append(f.sentSignals, fmt.Sprint(f.now(), " ", n, " ", names[parts]))
 }
 
 func (f *fixture) Kill() {
-	f.log = append(f.log, fmt.Sprint(f.now(), " killed"))
-	f.killsToEnd--
-	if f.killsToEnd == 0 {
+	f.sentSignals = append(f.sentSignals, fmt.Sprint(f.now(), " killed"))
+	f.killsUntilExit--
+	if f.killsUntilExit == 0 {
 		f.setState(proctree.State{CommandEnded: true})
 	}
 }
@@ -100,107 +99,111 @@ func (f *fixture) setState(state proctree.State) {
 	chans.TrySend[os.Signal](f.events, syscall.SIGCHLD)
 }
 
-// endCommand ends the command, which leaves other processes behind.
+// endCommand simulates the exit of the command while its descendants keep running. Signal 0 means a normal exit.
 func (f *fixture) endCommand(by syscall.Signal) {
 	f.setState(proctree.State{Running: true, CommandEnded: true, EndedBy: by})
 }
 
+// Each case runs a supervisor in simulated time. The locks expire after 10 s, the grace period is 2 s (at least 1 s
+// after a postponement), and SIGKILL comes at least 200 ms before the expiry.
 func TestSupervisor(t *testing.T) {
 	const second = time.Second
 	for name, c := range map[string]struct {
 		commandOnly bool
-		play        func(*fixture)
-		want        []string
-		expired     bool
+		scenario    func(*fixture)
+		// wantSignals lists "<time> <signal> <recipients>", where "terminated" is SIGTERM. "killed" is SIGKILL for the
+		// whole job. The recipients "command" and "others" are processes that have left the job's process group.
+		wantSignals []string
+		wantExpired bool
 	}{
-		"without news the job ends before its locks": {
-			play:    func(*fixture) {},
-			want:    []string{"8s terminated all", "9.8s killed"},
-			expired: true,
+		"without renewals the job is killed before its locks expire": {
+			scenario:    func(*fixture) {},
+			wantSignals: []string{"8s terminated all", "9.8s killed"},
+			wantExpired: true,
 		},
-		"the latest Until counts": {
-			play: func(f *fixture) {
+		"an earlier expiry does not replace a later one": {
+			scenario: func(f *fixture) {
 				f.updates <- Update{ValidUntil: 20 * second}
 				f.updates <- Update{ValidUntil: second}
 			},
-			want:    []string{"18s terminated all", "19.8s killed"},
-			expired: true,
+			wantSignals: []string{"18s terminated all", "19.8s killed"},
+			wantExpired: true,
 		},
 		"a postponement delays only SIGTERM": {
-			play:    func(f *fixture) { f.updates <- Update{PostponedUntil: 8500 * time.Millisecond} },
-			want:    []string{"8.5s terminated all", "9.8s killed"},
-			expired: true,
+			scenario:    func(f *fixture) { f.updates <- Update{PostponedUntil: 8500 * time.Millisecond} },
+			wantSignals: []string{"8.5s terminated all", "9.8s killed"},
+			wantExpired: true,
 		},
-		"a postponement leaves the least grace": {
-			play:    func(f *fixture) { f.updates <- Update{PostponedUntil: time.Hour} },
-			want:    []string{"9s terminated all", "9.8s killed"},
-			expired: true,
+		"a postponement leaves the minimum grace period": {
+			scenario:    func(f *fixture) { f.updates <- Update{PostponedUntil: time.Hour} },
+			wantSignals: []string{"9s terminated all", "9.8s killed"},
+			wantExpired: true,
 		},
 		"a postponement does not save a job whose lock is lost": {
-			play: func(f *fixture) {
+			scenario: func(f *fixture) {
 				f.updates <- Update{PostponedUntil: time.Hour}
 				f.updates <- Update{LockLost: true}
 			},
-			want: []string{"0s terminated all", "2s killed"},
+			wantSignals: []string{"0s terminated all", "2s killed"},
 		},
-		"a lock that is lost early leaves the grace": {
-			play: func(f *fixture) {
+		"a lock that is lost early allows the full grace period": {
+			scenario: func(f *fixture) {
 				time.Sleep(second)
 				f.updates <- Update{LockLost: true}
 			},
-			want: []string{"1s terminated all", "3s killed"},
+			wantSignals: []string{"1s terminated all", "3s killed"},
 		},
-		"a machine that wakes after Until leaves none": {
-			play: func(f *fixture) {
+		"the job is killed immediately if the machine resumes after the expiry": {
+			scenario: func(f *fixture) {
 				f.mu.Lock()
 				f.suspended = time.Hour
 				f.mu.Unlock()
 				f.alarm.ring()
 			},
-			want:    []string{"1h0m0s killed"},
-			expired: true,
+			wantSignals: []string{"1h0m0s killed"},
+			wantExpired: true,
 		},
-		"without redlock the job is killed until nothing is left": {
-			play: func(f *fixture) {
-				f.killsToEnd = 3
+		"if redlock dies, SIGKILL is repeated until no process remains": {
+			scenario: func(f *fixture) {
+				f.killsUntilExit = 3
 				close(f.updates)
 			},
-			want: []string{"0s killed", "1ms killed", "2ms killed"},
+			wantSignals: []string{"0s killed", "1ms killed", "2ms killed"},
 		},
-		"what a finished command leaves behind goes on": {
-			play: func(f *fixture) { f.endCommand(0) },
+		"descendants keep running after the command exits normally": {
+			scenario: func(f *fixture) { f.endCommand(0) },
 		},
-		"unless a signal for all comes a moment later": {
-			play: func(f *fixture) {
+		"descendants are killed if every process is signalled just after the command exits": {
+			scenario: func(f *fixture) {
 				f.endCommand(0)
 				time.Sleep(55 * time.Millisecond)
 				f.ownSignals <- syscall.SIGTERM
 				time.Sleep(200 * time.Millisecond)
 				f.updates <- Update{Signal: syscall.SIGTERM}
 			},
-			want: []string{"2.1s killed"},
+			wantSignals: []string{"2.1s killed"},
 		},
 		"Ctrl-C is not repeated, and other groups get SIGTERM when the command has ended": {
-			play: func(f *fixture) {
+			scenario: func(f *fixture) {
 				f.endCommand(syscall.SIGINT)
 				time.Sleep(5 * time.Millisecond)
 				f.updates <- Update{Signal: syscall.SIGINT}
 				f.updates <- Update{GroupSignal: syscall.SIGINT}
 			},
-			want: []string{"100ms interrupt command", "100ms terminated others", "1.1s terminated group", "2.1s killed"},
+			wantSignals: []string{"100ms interrupt command", "100ms terminated others", "1.1s terminated group", "2.1s killed"},
 		},
-		"two signals at once, as from timeout(1), are passed on as one": {
-			play: func(f *fixture) {
+		"two signals in quick succession, as from timeout(1), are forwarded once": {
+			scenario: func(f *fixture) {
 				f.updates <- Update{Signal: syscall.SIGTERM}
 				time.Sleep(25 * time.Millisecond)
 				f.updates <- Update{Signal: syscall.SIGTERM}
 				time.Sleep(second)
 				f.setState(proctree.State{CommandEnded: true})
 			},
-			want: []string{"100ms terminated all"},
+			wantSignals: []string{"100ms terminated all"},
 		},
-		"an earlier signal for all does not hide a later one for redlock": {
-			play: func(f *fixture) {
+		"a signal to every process does not suppress a later signal to redlock alone": {
+			scenario: func(f *fixture) {
 				f.ownSignals <- syscall.SIGHUP
 				f.updates <- Update{Signal: syscall.SIGHUP}
 				time.Sleep(second + 5*time.Millisecond)
@@ -208,48 +211,48 @@ func TestSupervisor(t *testing.T) {
 				time.Sleep(second)
 				f.setState(proctree.State{CommandEnded: true})
 			},
-			want: []string{"1.105s hangup group"},
+			wantSignals: []string{"1.105s hangup group"},
 		},
-		"a signal for the supervisor alone is passed on, and one that redlock got first is not": {
-			play: func(f *fixture) {
+		"a signal to the supervisor is forwarded only if redlock did not receive it too": {
+			scenario: func(f *fixture) {
 				f.updates <- Update{Signal: syscall.SIGINT}
 				f.ownSignals <- syscall.SIGINT
 				f.ownSignals <- syscall.SIGTERM
 				time.Sleep(2 * second)
 				f.setState(proctree.State{CommandEnded: true})
 			},
-			want: []string{"1.1s terminated all"},
+			wantSignals: []string{"1.1s terminated all"},
 		},
 		"command scope: a lost lock ends the whole job": {
 			commandOnly: true,
-			play:        func(f *fixture) { f.updates <- Update{LockLost: true} },
-			want:        []string{"0s terminated all", "2s killed"},
+			scenario:    func(f *fixture) { f.updates <- Update{LockLost: true} },
+			wantSignals: []string{"0s terminated all", "2s killed"},
 		},
 		"command scope: expiry during shutdown does not repeat the command's SIGTERM": {
 			commandOnly: true,
-			play:        func(f *fixture) { f.updates <- Update{Signal: syscall.SIGTERM} },
-			want:        []string{"100ms terminated command only", "8s terminated descendants", "9.8s killed"},
-			expired:     true,
+			scenario:    func(f *fixture) { f.updates <- Update{Signal: syscall.SIGTERM} },
+			wantSignals: []string{"100ms terminated command only", "8s terminated descendants", "9.8s killed"},
+			wantExpired: true,
 		},
 		"command scope: descendants that outlive the command get the full grace": {
 			commandOnly: true,
-			play: func(f *fixture) {
+			scenario: func(f *fixture) {
 				f.updates <- Update{Signal: syscall.SIGTERM}
 				time.Sleep(5 * second)
 				f.endCommand(0)
 			},
-			want: []string{"100ms terminated command only", "5.1s terminated descendants", "7.1s killed"},
+			wantSignals: []string{"100ms terminated command only", "5.1s terminated descendants", "7.1s killed"},
 		},
 		"command scope: only job control reaches the descendants": {
 			commandOnly: true,
-			play: func(f *fixture) {
+			scenario: func(f *fixture) {
 				for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGWINCH, syscall.SIGTSTP} {
 					f.updates <- Update{Signal: sig}
 					time.Sleep(second)
 				}
 				f.setState(proctree.State{CommandEnded: true})
 			},
-			want: []string{
+			wantSignals: []string{
 				"100ms hangup command only", "1.1s interrupt command only", "2.1s quit command only",
 				"3s " + syscall.SIGWINCH.String() + " command only", "4s " + syscall.SIGTSTP.String() + " all",
 			},
@@ -264,10 +267,10 @@ func TestSupervisor(t *testing.T) {
 					f.run(f.updates, f.ownSignals, f.alarm)
 				}()
 				synctest.Wait()
-				c.play(f)
+				c.scenario(f)
 				<-f.done
-				if !slices.Equal(f.log, c.want) || f.outcome.Expired != c.expired {
-					t.Errorf("expired: %v\n%s\nwant %v\n%s", f.outcome.Expired, strings.Join(f.log, "\n"), c.expired, strings.Join(c.want, "\n"))
+				if !slices.Equal(f.sentSignals, c.wantSignals) || f.outcome.Expired != c.wantExpired {
+					t.Errorf("expired: %v\n%s\nwant %v\n%s", f.outcome.Expired, strings.Join(f.sentSignals, "\n"), c.wantExpired, strings.Join(c.wantSignals, "\n"))
 				}
 			})
 		})
@@ -277,11 +280,11 @@ func TestSupervisor(t *testing.T) {
 func TestSupervisorStartsNoJobOnAnExpiringLock(t *testing.T) {
 	s := newSupervisor(Spec{Path: "/no/such/command", ValidUntil: Now() + time.Second, Grace: time.Second}, nil)
 	if s.startJob(nil) || s.outcome != (Outcome{Expired: true}) {
-		t.Errorf("%+v", s.outcome)
+		t.Errorf("got outcome %+v, want an expired job that never started", s.outcome)
 	}
 }
 
-func TestATenthOfTheGraceIsKeptForTheKilling(t *testing.T) {
+func TestKillMarginIsAtLeastATenthOfTheGracePeriod(t *testing.T) {
 	spec := Spec{ValidUntil: time.Hour, Grace: 12 * time.Minute, LeastGrace: 4 * time.Second, KillMargin: time.Second}
 	for left, want := range map[time.Duration]time.Duration{spec.Grace: 72 * time.Second, spec.LeastGrace: spec.KillMargin} {
 		s := newSupervisor(spec, nil)
@@ -292,6 +295,7 @@ func TestATenthOfTheGraceIsKeptForTheKilling(t *testing.T) {
 	}
 }
 
+// A SIGTERM that the supervisor receives is assumed to have reached the job too. SIGHUP is not a request to stop.
 func TestDirectSignalCountsAsDelivered(t *testing.T) {
 	for sig, want := range map[syscall.Signal]bool{syscall.SIGTERM: true, syscall.SIGHUP: false} {
 		s := newSupervisor(Spec{}, nil)

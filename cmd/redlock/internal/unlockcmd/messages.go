@@ -18,7 +18,7 @@ const inspectAgainAdvice = "; verify with redlock inspect"
 // returns the message to print in that case.
 func describeIfFree(state cli.Report) (text string, free bool) {
 	if lock, isLock := state.(*lockview.Lock); isLock {
-		return "the lock is not held", lock.DistinctValues == 0 && lock.SilentNodes == 0
+		return "the lock is not held", lock.DistinctValues == 0 && lock.UnresponsiveNodes == 0
 	}
 	semaphore := state.(*lockview.Semaphore)
 	inUse := slices.ContainsFunc(semaphore.Slots, func(slot lockview.Slot) bool { return slot.Held || slot.MayBeHeld })
@@ -39,17 +39,17 @@ func describeDeletion(operation *forceunlock.Operation, before, after cli.Report
 }
 
 func describeLockDeletion(before, after *lockview.Lock) string {
-	silentNodes := display.Plural(after.SilentNodes, "node")
+	unresponsiveNodes := display.Plural(after.UnresponsiveNodes, "node")
 	text := "deleted"
 	switch {
 	case after.Held && haveHolderInCommon(before.State, after.State):
 		text = "deleted, but the holder's renewal restored it: check with redlock inspect and retry"
 	case after.Held:
 		text = "deleted, and already acquired by another client"
-	case after.SilentNodes > 0 && before.DistinctValues == 0:
-		text = "not held on the nodes that responded, but " + silentNodes + " did not respond" + inspectAgainAdvice
-	case after.SilentNodes > 0:
-		text = "deleted, but " + silentNodes + " did not respond, so the holder may restore the lock" +
+	case after.UnresponsiveNodes > 0 && before.DistinctValues == 0:
+		text = "not held on the nodes that responded, but " + unresponsiveNodes + " did not respond" + inspectAgainAdvice
+	case after.UnresponsiveNodes > 0:
+		text = "deleted, but " + unresponsiveNodes + " did not respond, so the holder may restore the lock" +
 			inspectAgainAdvice
 	}
 	switch {

@@ -59,7 +59,8 @@ func (c *Command) Run(streams cli.Streams) int {
 		if c.Permits == nil {
 			before, err = inspector.Inspect(c.Name, nil)
 		} else {
-			// One slot shows whether they are back. A later slot that cannot be read must not keep the other permits.
+			// One slot shows whether the nodes have recovered. A later unreadable slot must not prevent the deletion of
+			// the other permits.
 			_, err = inspector.Inspect(c.Name, new(1))
 		}
 		if err == nil {

@@ -35,12 +35,14 @@ func TestWithoutAQuorumNotEverySlotIsTried(t *testing.T) {
 	}
 }
 
+// If the first inspection fails, unlock inspects again. It must then find the held permit and fail, because --permits
+// is missing.
 func TestSemaphoreIsRecognisedOnNodesThatComeBack(t *testing.T) {
 	redlocktest.RequireServer(t)
 	fleet := redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Tapped())
 	node := fleet.Node(0)
 	require.NoError(t, node.Client().Set(t.Context(), "{a}:permit:0", "holder", 0).Err())
-	// The node is away until the list of nodes is checked, which follows the first inspection.
+	// Requests for the lock fail until unlock reads the epoch, which it does after the first inspection.
 	node.Tap(func(command redlocktest.Command) redlocktest.Action {
 		if slices.Equal(command.Args(), []string{"get", keyspace.Epoch}) {
 			node.Tap(nil)

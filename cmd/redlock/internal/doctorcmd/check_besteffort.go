@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
-// This file offers best effort as the second way out for servers that are refused. Their findings name the first.
+// This file suggests best effort as an alternative for unsupported servers. Their other findings give the primary fix.
 
 // permissionsOfEveryLock are the ACL rules that even best effort needs.
 var permissionsOfEveryLock = []string{"+eval", "+evalsha", "+set", "+get", "+del", "+pttl", "+pexpire"}
@@ -24,33 +24,33 @@ func (r *fleetReport) offerBestEffort() {
 	}
 }
 
-// isRefused reports whether the node lacks a vote for a reason that does not pass by itself.
+// isRefused reports whether the node cannot vote for a reason that waiting does not resolve.
 func (n *nodeReport) isRefused() bool {
 	losesVoteByEvictions := n.mayEvict() && n.evictionCount() > 0
 	return n.State == stateUnusable || losesVoteByEvictions
 }
 
-// suitsBestEffort reports whether the facts show no fault that best effort would meet too.
+// suitsBestEffort reports whether the node has no problem that would also affect best effort.
 func (n *nodeReport) suitsBestEffort() bool {
 	lacksPermission := slices.ContainsFunc(n.MissingPermissions, func(permission string) bool {
 		return slices.Contains(permissionsOfEveryLock, permission)
 	})
 	switch {
 	case !n.Reachable:
-		return isCuredByBestEffort(n.connectErr)
+		return isResolvedByBestEffort(n.connectErr)
 	case lacksPermission, n.keyAccessDenied:
 		return false
-	case slices.ContainsFunc(n.commandErrs, func(err error) bool { return !isCuredByBestEffort(err) }):
+	case slices.ContainsFunc(n.commandErrs, func(err error) bool { return !isResolvedByBestEffort(err) }):
 		return false
 	case n.Voter != nil && n.Voter.fault != nil:
-		return isCuredByBestEffort(n.Voter.fault)
+		return isResolvedByBestEffort(n.Voter.fault)
 	}
-	// A Locker also fails for a mistake in its list of nodes, which is no fault of the server.
+	// A Locker also fails because of a mistake in its node list, which best effort does not fix.
 	return n.Role != "slave" && !n.makesNewLockerFail
 }
 
-// isCuredByBestEffort reports whether the library names best effort as a way out of an error.
-func isCuredByBestEffort(err error) bool {
+// isResolvedByBestEffort reports whether the library suggests best effort for an error.
+func isResolvedByBestEffort(err error) bool {
 	explained, _ := nodeerror.Explain(err)
 	_, found := cli.CutBestEffortAdvice(explained.Error())
 	return found
