@@ -38,8 +38,10 @@ func TestAdmissionIsFirstInFirstOut(t *testing.T) {
 	})
 }
 
-// While thousands of calls wait for admission, non-blocking calls are not delayed and blocking calls keep their
-// deadlines.
+// While thousands of calls wait for admission, Extend and Unlock are not delayed, non-blocking acquisitions take at
+// most one extra round trip, and blocking calls keep their deadlines.
+// While thousands of calls wait for admission, Extend and Unlock are not delayed, non-blocking acquisitions take at
+// most one extra round trip, and blocking calls keep their deadlines.
 func TestAdmissionBacklogDoesNotDelayOtherCalls(t *testing.T) {
 	modelNodes(3, withoutObserver).run(t, func(c *client) {
 		const trip = 100 * ms
@@ -164,7 +166,10 @@ func TestFailingLocksDoNotThrottleOthers(t *testing.T) {
 	})
 }
 
-// R7: a request may wait for the batch before it, and for its script to be sent.
+// A round trip takes almost a node timeout. A request may also wait for the previous batch and for its script to be
+// loaded, which must not mark the node as down (R7).
+// A round trip takes almost a node timeout. A request may also wait for the previous batch and for its script to be
+// loaded, which must not mark the node as down (R7).
 func TestDistantNodesAreNotMarkedDown(t *testing.T) {
 	embeddedNodes(3).run(t, func(f *client) {
 		c := f.newDirectClient()
@@ -196,7 +201,8 @@ func TestTryLockIsNotDelayedByWokenWaiters(t *testing.T) {
 	})
 }
 
-// ForceUnlock waits for a slow node too, and deletes nothing if its caller has gone before that has answered.
+// ForceUnlock also waits for a slow node. A call whose context expires before that node replies deletes nothing.
+// ForceUnlock also waits for a slow node. A call whose context expires before that node replies deletes nothing.
 func TestManyConcurrentForceUnlocks(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	embeddedNodes(3).run(t, func(c *client) {

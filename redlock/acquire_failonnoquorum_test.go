@@ -34,12 +34,12 @@ var (
 type blockedCall struct{ blocked, blocker acquireFunc }
 
 var blockedCalls = map[string]blockedCall{
-	"Lock":           {blockingLock, tryLock},
-	"Fair":           {fairLock, tryLock},
-	"RLock":          {blockingRLock, tryLock},
-	"permit":         {acquirePermit(1), tryAcquirePermit(1)},
-	"multi-lock":     {doWithTwoLocks, tryLock},
-	"set of permits": {doWithTwoPermits, tryAcquirePermit(2)},
+	"Lock":                  {blockingLock, tryLock},
+	"Fair":                  {fairLock, tryLock},
+	"RLock":                 {blockingRLock, tryLock},
+	"permit":                {acquirePermit(1), tryAcquirePermit(1)},
+	"multi-lock":            {doWithTwoLocks, tryLock},
+	"multi-lock of permits": {doWithTwoPermits, tryAcquirePermit(2)},
 }
 
 func TestFailOnNoQuorumEndsEveryCallInEveryOutage(t *testing.T) {

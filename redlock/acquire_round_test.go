@@ -82,11 +82,11 @@ func TestTryLockWithEveryMixOfNodeStates(t *testing.T) {
 		n := len(c.links)
 		free := subsets[0]
 		held := subsets[1]
-		fault := subsets[2]
+		unresponsive := subsets[2]
 		c.plantForeignLock(time.Minute, held...)
-		c.setLinks(dropRequests, fault...)
+		c.setLinks(dropRequests, unresponsive...)
 		lock, err := tryLock(c, background)
-		if len(fault) == 0 {
+		if len(unresponsive) == 0 {
 			c.assertElapsedBetween(0, time.Duration(2*n)*ms)
 		}
 		switch {
@@ -117,7 +117,7 @@ func TestTryLockWithEverySubsetDown(t *testing.T) {
 		least, most time.Duration
 	}{
 		"refuses connections": {refuseConnections, 0, 0},
-		"hung":                {dropRequests, nodeTimeout, nodeTimeout},
+		"drops requests":      {dropRequests, nodeTimeout, nodeTimeout},
 		"reply lost":          {dropOp(node.Acquire, lostReply), nodeTimeout, nodeTimeout},
 		"faulty":              {temporaryError(errors.New("LOADING")), 0, 10 * ms},
 	} {

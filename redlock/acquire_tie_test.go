@@ -77,7 +77,8 @@ func TestTieWithALeftoverKeyWhenTheGrantsComeLast(t *testing.T) {
 	})
 }
 
-// Each node lacks another slot, so a multi-lock has to take its permits one by one.
+// A different slot is taken on each node, so a multi-lock has to acquire its permits one by one.
+// A different slot is taken on each node, so a multi-lock has to acquire its permits one by one.
 func TestTieOfMultiLocksThatTakePermitsOneByOne(t *testing.T) {
 	modelNodes(3, retryEvery(4*ms)).run(t, func(a *client) {
 		b := newTiedCompetitor(a, healthy, retryEvery(4*ms))
@@ -236,7 +237,10 @@ func TestWaitForNodesOutlastsATie(t *testing.T) {
 	})
 }
 
-// A competitor may win at any time, even if a minority is in quarantine. A later lock could repeat its run.
+// During a tie, a competitor may win and run the job at any time, even if a minority is in quarantine. The call must
+// give up after half of its MinHold, or it could run the job a second time.
+// During a tie, a competitor may win and run the job at any time, even if a minority is in quarantine. The call must
+// give up after half of its MinHold, or it could run the job a second time.
 func TestJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
 		c := newClientInEndlessTie(direct)
@@ -249,7 +253,8 @@ func TestJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 	})
 }
 
-// Each attempt of a Join makes new inner calls, which must not count the time anew.
+// Each attempt of a Join makes new inner calls, which must not restart the limit of half the MinHold.
+// Each attempt of a Join makes new inner calls, which must not restart the limit of half the MinHold.
 func TestJoinedJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
 		c := newClientInEndlessTie(direct)
@@ -271,7 +276,8 @@ func TestTryLockWithoutAVoteLeavesTheTieToItsCompetitors(t *testing.T) {
 	})
 }
 
-// The Wait ends the wait for each rollback before the client has learned of its grant.
+// The only grant arrives late. With a short Wait, the call stops waiting for each rollback before it sees that grant.
+// The only grant arrives late. With a short Wait, the call stops waiting for each rollback before it sees that grant.
 func TestTryLockWhoseVoteIsLateStaysInATieForFiveRounds(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
 		c := newClientInEndlessTie(direct)
@@ -379,8 +385,10 @@ func TestWaitForAHungNodeDoesNotMakeACompetitorAHolder(t *testing.T) {
 	})
 }
 
-// The call has one vote, and two competitors have two each. The context is cancelled while the call awaits the release
-// of its key.
+// The call has one vote, and two competitors have two each. The context expires while the call awaits the release of
+// its key.
+// The call has one vote, and two competitors have two each. The context expires while the call awaits the release of
+// its key.
 func TestTryLockCancelledInATieDoesNotRetry(t *testing.T) {
 	modelNodes(5).run(t, func(c *client) {
 		for i, competitor := range []string{"a", "a", "b", "b"} {

@@ -9,7 +9,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// extendFromNewClient has another Locker extend x by the value of k, and returns that Locker.
+// extendFromNewClient extends "x" by the lock's value from a new client, and returns that client.
+// extendFromNewClient extends "x" by the lock's value from a new client, and returns that client.
 func (c *client) extendFromNewClient(lock *redlock.Lock, d time.Duration) *client {
 	c.Helper()
 	other := c.newDirectClient()
@@ -66,7 +67,10 @@ func TestUnlockAfterTheLeaseReleasesWhatAnotherLockerHasExtended(t *testing.T) {
 	})
 }
 
-// The timer of a Lease is late after a suspension, so each call may be the first to find that it is over.
+// After a suspension, a lease has expired locally but its timer has not fired. Another Locker has extended the keys, so
+// Extend and Release must go to the nodes, and Close must leave the keys alone.
+// After a suspension, a lease has expired locally but its timer has not fired. Another Locker has extended the keys, so
+// Extend and Release must go to the nodes, and Close must leave the keys alone.
 func TestCallsByValueAskTheNodesAboutALeaseThatIsJustOver(t *testing.T) {
 	overdue := func(c *client) *redlock.Lock {
 		lock := c.mustHoldOnAllNodes(redlock.Lease(5 * sec))

@@ -182,8 +182,10 @@ func TestSingleTryDoSucceedsAfterQuarantine(t *testing.T) {
 	})
 }
 
-// A call that waits for nodes in quarantine asks them seldom, although they report free slots. It gets
-// the lock when they vote.
+// A waiter sends few requests to quarantined nodes, although they report free slots. It acquires the lock when the
+// quarantine ends.
+// A waiter sends few requests to quarantined nodes, although they report free slots. It acquires the lock when the
+// quarantine ends.
 func TestWaiterSendsFewRequestsDuringQuarantine(t *testing.T) {
 	forEachCase(t, embeddedNodes(3), map[string]acquireFunc{
 		"lock":   blockingLock,
@@ -222,7 +224,8 @@ func TestPartialBootstrapCanBeRetried(t *testing.T) {
 	})
 }
 
-// After Close, the calls that need every node say so, and do not blame the nodes.
+// After Close, SetMaxTTL and Bootstrap return ErrClosed rather than errors of the nodes.
+// After Close, SetMaxTTL and Bootstrap return ErrClosed rather than errors of the nodes.
 func TestFleetCallsOfAClosedLocker(t *testing.T) {
 	for name, option := range map[string]redlock.Option{"with the guard": nil, "without": redlock.WithoutRestartGuard()} {
 		t.Run(name, func(t *testing.T) {
@@ -232,7 +235,7 @@ func TestFleetCallsOfAClosedLocker(t *testing.T) {
 					t.Fatal(err)
 				}
 				_ = locker.Close()
-				for range 20 { // A select that could take either way does so at random.
+				for range 20 { // Repeat, because select chooses randomly among ready cases.
 					if _, err := locker.SetMaxTTL(background, time.Minute); err != redlock.ErrClosed {
 						t.Fatalf("SetMaxTTL: %v", err)
 					}

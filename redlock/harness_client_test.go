@@ -345,7 +345,8 @@ func (c *client) assertLockerIdle() {
 	}, "[0 0 0]")
 }
 
-// mustDetach returns the value of k for a Resume, and starts the stopwatch.
+// mustDetach detaches the lock, resets the stopwatch, and returns the value to pass to Resume.
+// mustDetach detaches the lock, resets the stopwatch, and returns the value to pass to Resume.
 func (c *client) mustDetach(lock *redlock.Lock) string {
 	c.Helper()
 	value, err := lock.Detach()

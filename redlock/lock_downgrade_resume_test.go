@@ -18,7 +18,7 @@ func TestCallsDuringDowngrade(t *testing.T) {
 	faults := map[string]func(c *client){
 		"healthy":             func(*client) {},
 		"refuses connections": func(c *client) { c.setLinks(refuseConnections, node0) },
-		"hung":                func(c *client) { c.setLinks(dropRequests, node1) },
+		"drops requests":      func(c *client) { c.setLinks(dropRequests, node1) },
 		"slow":                func(c *client) { c.setLinks(blockSend(2 * ms)) },
 		"slow releases":       func(c *client) { c.setLinks(func(state *linkState) { state.releaseBlocksFor = 2 * ms }) },
 		"write-back":          func(c *client) { c.models[0].advanceTokenCounter(time.Hour) },
@@ -142,8 +142,10 @@ func TestDowngradeWithoutQuorum(t *testing.T) {
 	}
 }
 
-// The holder may have read the Until of an ExtendFor. No Downgrade moves that back, or asks for more than
-// the MaxTTL, and writers stay out for that long.
+// The holder may rely on the Until that ExtendFor has set. Downgrade must keep writers out until then, without
+// requesting more than the MaxTTL.
+// The holder may rely on the Until that ExtendFor has set. Downgrade must keep writers out until then, without
+// requesting more than the MaxTTL.
 func TestDowngradeKeepsUntil(t *testing.T) {
 	random := newLockedRand(1)
 	for _, drift := range []float64{0.01, 0.2} {

@@ -187,7 +187,7 @@ func TestDroppedLockerRepeatsItsReleases(t *testing.T) {
 		c.assertTrue(c.keyExpiry(node0) <= c.elapsed(), "the key is left")
 	})
 	embeddedNodes(3).subtest(t, "until the key has expired", func(c *client) {
-		fixture := dropInOutage(c, 0)
+		fixture := dropInOutage(c, node0)
 		time.Sleep(lease)
 		fixture.assertClosedAfterGC()
 	})

@@ -94,7 +94,7 @@ func (fx *pairFixture) newLocker(opts ...redlock.Option) *redlock.Locker {
 const matrixMaxTTL = 2 * defaultTTL
 
 func (fx *pairFixture) newLockerOn(clients []node.Client, opts ...redlock.Option) *redlock.Locker {
-	if fx.traits&longLease == 0 { // The option refuses long locks.
+	if fx.traits&longLease == 0 { // WithMaxTTL would reject a long lease.
 		opts = append(opts, redlock.WithMaxTTL(matrixMaxTTL))
 	}
 	locker, err := redlock.NewClients(clients, append(opts, redlock.WithObserver(fx.observe))...)

@@ -24,6 +24,8 @@ import (
 //	TABLE='permit/Extend/*/*/healthy'  cases that match kind/first call/delay/second call/fleet state
 //	TABLE=usual                        all cases from which the default sample is taken (2 minutes)
 //	REDLOCK_TEST_LONG=1                all cases (80 minutes), or a thirteenth of them with -day N
+//
+// In a case name, the delay is a duration, "afterwards" (afterFirstReturns) or "often" (beforeEachRenewal).
 func TestConcurrentCallPairs(t *testing.T) {
 	var mu sync.Mutex
 	found := make(violationReport)
@@ -332,7 +334,7 @@ var pairCalls = []pairCall{
 	{"Lock by another Locker", acquiresSeparately, acquireErrs, func(fx *pairFixture, h *subjectHandle) error {
 		return fx.recordLock(fx.peer.Lock(background, "x", waitTwoSeconds))
 	}},
-	{"Lock by another, given up", acquiresSeparately | ctxExpires, acquireErrs, func(fx *pairFixture, h *subjectHandle) error {
+	{"Lock by another Locker, given up", acquiresSeparately | ctxExpires, acquireErrs, func(fx *pairFixture, h *subjectHandle) error {
 		return fx.recordLock(fx.peer.Lock(shortDeadline(3*ms), "x", waitTwoSeconds))
 	}},
 	{"Fair by another Locker", acquiresSeparately, acquireErrs, func(fx *pairFixture, h *subjectHandle) error {

@@ -88,8 +88,8 @@ func TestKeyOutlivesTwoMissedRenewals(t *testing.T) {
 	}
 }
 
-// Locks end exactly at their Until, however long it takes to renew all others, and to release those that
-// have ended.
+// Each lock's context is cancelled exactly at Until, even while the renewals and releases of other locks block in Send.
+// Each lock's context is cancelled exactly at Until, even while the renewals and releases of other locks block in Send.
 func TestExpiryIsNotDelayedByRenewals(t *testing.T) {
 	modelNodes(5, withoutObserver).run(t, func(c *client) {
 		var over sync.WaitGroup

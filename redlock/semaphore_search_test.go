@@ -78,14 +78,14 @@ func (c *client) newJitteryClients(size int) (clients []*client) {
 // TryLock calls of different Lockers may pick the same slot. The call that loses the round must find another slot.
 func TestConcurrentCallsAllSucceedWithEnoughPermits(t *testing.T) {
 	type testCase struct{ nodes, tries, permitsOfEach, permits int }
-	groups := map[string]testCase{
+	cases := map[string]testCase{
 		"single permits on one node":    {1, 60, 1, 60},
 		"single permits on three nodes": {3, 60, 1, 60},
 		"multi-locks on one node":       {1, 10, 3, 30},
 		"multi-locks on three nodes":    {3, 10, 3, 30},
 		"multi-locks that fill a page":  {3, 8, 80, 2000},
 	}
-	for name, row := range groups {
+	for name, row := range cases {
 		modelNodes(row.nodes).subtest(t, name, func(f *client) {
 			clients := f.newJitteryClients(row.tries)
 			acquire := tryPermits(row.permitsOfEach, row.permits)

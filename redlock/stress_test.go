@@ -75,8 +75,12 @@ func (s *stressTest) injectUntilDone(pause time.Duration, inject func(i int)) {
 	}
 }
 
-// assertSafety checks that there were never more holders than permits, and that each token exceeds all tokens that were
-// held before its call started. It returns the highest number of concurrent holders.
+// assertSafety checks that there were never more holders than permits, and that each token exceeds the tokens that were
+// held before its call started. It compares each hold with the previous 100, and returns the highest number of
+// concurrent holders.
+// assertSafety checks that there were never more holders than permits, and that each token exceeds the tokens that were
+// held before its call started. It compares each hold with the previous 100, and returns the highest number of
+// concurrent holders.
 func (s *stressTest) assertSafety(permits int) (most int) {
 	slices.SortFunc(s.holds, func(a, b holdInterval) int { return a.from.Compare(b.from) })
 	changes := 0
@@ -122,7 +126,11 @@ func (s *stressTest) lossyLink(share float64) linkFault {
 }
 
 // runStressTest runs six clients on nodes whose clocks drift by up to 1%. Holders randomly extend their locks or are
-// partitioned. If restarts is set, the clients' clocks differ too, and the nodes lose their data in turn.
+// partitioned. If restarts is set, the clients' clocks differ too, and in fleets of three or more the nodes lose their
+// data in turn. It returns the highest number of concurrent holders.
+// runStressTest runs six clients on nodes whose clocks drift by up to 1%. Holders randomly extend their locks or are
+// partitioned. If restarts is set, the clients' clocks differ too, and in fleets of three or more the nodes lose their
+// data in turn. It returns the highest number of concurrent holders.
 func runStressTest(t *testing.T, seed uint64, acquire acquireFunc, permits int, restarts bool) (most int) {
 	modelNodes([]int{3, 5, 5, 4, 3, 2, 1, 5}[seed%8]).subtest(t, fmt.Sprint("seed=", seed), func(f *client) {
 		s := &stressTest{lockedRand: newLockedRand(seed), fleet: f.fleet}
@@ -173,6 +181,8 @@ func stressSeedCount() uint64 {
 	return 8
 }
 
+// Six clients compete for a lock under packet loss, partitions and clock drift. Their holds must not overlap, and their
+// tokens must increase.
 func TestNeverTwoHolders(t *testing.T) {
 	t.Parallel()
 	for seed := range stressSeedCount() {
@@ -181,6 +191,8 @@ func TestNeverTwoHolders(t *testing.T) {
 	}
 }
 
+// Six clients compete for permits under packet loss, partitions, clock drift and data loss. There must never be more
+// holders than permits.
 func TestNeverMoreThanPermits(t *testing.T) {
 	t.Parallel()
 	var full uint64
@@ -255,8 +267,8 @@ func TestTokensRise(t *testing.T) {
 		s.assertSafety(1)
 		written, settled := 0, 0
 		for _, c := range f.clients {
-			written = written + len(c.events(redlock.TokenWrittenBack))
-			settled = settled + len(c.events(redlock.NodeSettled))
+			written += len(c.events(redlock.TokenWrittenBack))
+			settled += len(c.events(redlock.NodeSettled))
 		}
 		f.assertTrue(len(s.holds) > 2000 && written > 50 && settled >= 5, "%d locks, %d written back, %d nodes settled",
 			len(s.holds), written, settled)

@@ -150,13 +150,13 @@ func TestQueueEntryExpires(t *testing.T) {
 		fault func(c *client)
 		after time.Duration
 	}
-	silent := func(c *client) {
+	goOffline := func(c *client) {
 		c.setLinks(dropRequests)
 		c.setLinks(dropMessages)
 	}
 	forEachCase(t, embeddedNodes(3), map[string]row{
-		"its host is gone":           {nil, silent, 3*heartbeatInterval + 100*ms},
-		"gone, and its Wait is over": {redlock.Wait(400 * ms), silent, 500 * ms},
+		"its host is gone":           {nil, goOffline, 3*heartbeatInterval + 100*ms},
+		"gone, and its Wait is over": {redlock.Wait(400 * ms), goOffline, 500 * ms},
 		"it reaches only the last node": {nil, func(c *client) {
 			c.setLinks(refuseConnections, node0, node1)
 		}, 3*heartbeatInterval + 100*ms},

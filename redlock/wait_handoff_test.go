@@ -360,7 +360,7 @@ func TestEachRelayedValueIsReleasedOnce(t *testing.T) {
 		c.unlock(readers[:2]...)
 		time.Sleep(defaultTTL)
 		for _, lock := range readers[:2] {
-			releases := c.requestsMatching(func(s sentRequest) bool { return s.Value == lock.Value() }, 2)
+			releases := c.requestsMatching(func(s sentRequest) bool { return s.Value == lock.Value() }, node2)
 			c.assertEqual("releases", len(releases), 1)
 		}
 	})

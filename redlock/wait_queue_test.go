@@ -280,7 +280,10 @@ func TestWaiterAtBackOfQueueReportsTheReason(t *testing.T) {
 	})
 }
 
-// R15: a writer bars later readers, however many earlier ones its Locker has. With Fair it waits for all of those.
+// A waiting writer blocks later readers, however many earlier readers its Locker has. If those readers use Fair, they
+// all precede the writer (R15).
+// A waiting writer blocks later readers, however many earlier readers its Locker has. If those readers use Fair, they
+// all precede the writer (R15).
 func TestWriterBehindManyReaders(t *testing.T) {
 	forEachCase(t, embeddedNodes(1), map[string]redlock.LockOption{"plain": nil, "Fair": redlock.Fair()},
 		func(a *client, opt redlock.LockOption) {

@@ -54,7 +54,8 @@ func TestContextEndsWithTheRound(t *testing.T) {
 	})
 }
 
-// If a majority of the nodes has a fault that waiting cannot cure, Lock returns immediately.
+// If permanent errors leave too few nodes for a quorum, Lock returns after one round.
+// If permanent errors leave too few nodes for a quorum, Lock returns after one round.
 func TestLockFailsFastOnPermanentErrors(t *testing.T) {
 	wrongpass := errors.New("WRONGPASS invalid username-password pair")
 	forEachNodeSplit(t, 2, func(c *client, subsets [][]int) {
@@ -69,8 +70,10 @@ func TestLockFailsFastOnPermanentErrors(t *testing.T) {
 	})
 }
 
-// A free lock is taken, and a held one is ErrHeld, however short the wait, and even if another call of the
-// same Locker waits for it. The nodes are 10 ms away.
+// However short the Wait, a call acquires a free lock and returns ErrHeld for a held one, even if another call of the
+// same Locker is waiting for it. The nodes are 10 ms away.
+// However short the Wait, a call acquires a free lock and returns ErrHeld for a held one, even if another call of the
+// same Locker is waiting for it. The nodes are 10 ms away.
 func TestShortWaits(t *testing.T) {
 	for _, wait := range []time.Duration{0, 1, 15 * ms, 30 * ms, 60 * ms, 90 * ms, 200 * ms} {
 		forEachCase(t, embeddedNodes(3), map[string]acquireFunc{
