@@ -40,8 +40,6 @@ func TestAdmissionIsFirstInFirstOut(t *testing.T) {
 
 // While thousands of calls wait for admission, Extend and Unlock are not delayed, non-blocking acquisitions take at
 // most one extra round trip, and blocking calls keep their deadlines.
-// While thousands of calls wait for admission, Extend and Unlock are not delayed, non-blocking acquisitions take at
-// most one extra round trip, and blocking calls keep their deadlines.
 func TestAdmissionBacklogDoesNotDelayOtherCalls(t *testing.T) {
 	modelNodes(3, withoutObserver).run(t, func(c *client) {
 		const trip = 100 * ms
@@ -168,8 +166,6 @@ func TestFailingLocksDoNotThrottleOthers(t *testing.T) {
 
 // A round trip takes almost a node timeout. A request may also wait for the previous batch and for its script to be
 // loaded, which must not mark the node as down (R7).
-// A round trip takes almost a node timeout. A request may also wait for the previous batch and for its script to be
-// loaded, which must not mark the node as down (R7).
 func TestDistantNodesAreNotMarkedDown(t *testing.T) {
 	embeddedNodes(3).run(t, func(f *client) {
 		c := f.newDirectClient()
@@ -201,7 +197,6 @@ func TestTryLockIsNotDelayedByWokenWaiters(t *testing.T) {
 	})
 }
 
-// ForceUnlock also waits for a slow node. A call whose context expires before that node replies deletes nothing.
 // ForceUnlock also waits for a slow node. A call whose context expires before that node replies deletes nothing.
 func TestManyConcurrentForceUnlocks(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)

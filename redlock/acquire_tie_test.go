@@ -78,7 +78,6 @@ func TestTieWithALeftoverKeyWhenTheGrantsComeLast(t *testing.T) {
 }
 
 // A different slot is taken on each node, so a multi-lock has to acquire its permits one by one.
-// A different slot is taken on each node, so a multi-lock has to acquire its permits one by one.
 func TestTieOfMultiLocksThatTakePermitsOneByOne(t *testing.T) {
 	modelNodes(3, retryEvery(4*ms)).run(t, func(a *client) {
 		b := newTiedCompetitor(a, healthy, retryEvery(4*ms))
@@ -239,8 +238,6 @@ func TestWaitForNodesOutlastsATie(t *testing.T) {
 
 // During a tie, a competitor may win and run the job at any time, even if a minority is in quarantine. The call must
 // give up after half of its MinHold, or it could run the job a second time.
-// During a tie, a competitor may win and run the job at any time, even if a minority is in quarantine. The call must
-// give up after half of its MinHold, or it could run the job a second time.
 func TestJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
 		c := newClientInEndlessTie(direct)
@@ -253,7 +250,6 @@ func TestJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 	})
 }
 
-// Each attempt of a Join makes new inner calls, which must not restart the limit of half the MinHold.
 // Each attempt of a Join makes new inner calls, which must not restart the limit of half the MinHold.
 func TestJoinedJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
@@ -276,7 +272,6 @@ func TestTryLockWithoutAVoteLeavesTheTieToItsCompetitors(t *testing.T) {
 	})
 }
 
-// The only grant arrives late. With a short Wait, the call stops waiting for each rollback before it sees that grant.
 // The only grant arrives late. With a short Wait, the call stops waiting for each rollback before it sees that grant.
 func TestTryLockWhoseVoteIsLateStaysInATieForFiveRounds(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
@@ -385,8 +380,6 @@ func TestWaitForAHungNodeDoesNotMakeACompetitorAHolder(t *testing.T) {
 	})
 }
 
-// The call has one vote, and two competitors have two each. The context expires while the call awaits the release of
-// its key.
 // The call has one vote, and two competitors have two each. The context expires while the call awaits the release of
 // its key.
 func TestTryLockCancelledInATieDoesNotRetry(t *testing.T) {

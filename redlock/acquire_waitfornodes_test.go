@@ -172,8 +172,6 @@ func TestWaitForNodes(t *testing.T) {
 
 // withGroupCountCheck returns an option that lets a Locker acquire locks only after confirm has returned nil. The
 // confirm function replaces the check that group 0 agrees on the number of groups.
-// withGroupCountCheck returns an option that lets a Locker acquire locks only after confirm has returned nil. The
-// confirm function replaces the check that group 0 agrees on the number of groups.
 func withGroupCountCheck(confirm func() error) redlock.Option {
 	check := func(context.Context, time.Duration) error { return confirm() }
 	return settings.InGroup[redlock.Option](settings.Group{Count: 1, ConfirmLayoutOfGroup0: check})

@@ -10,7 +10,6 @@ import (
 )
 
 // extendFromNewClient extends "x" by the lock's value from a new client, and returns that client.
-// extendFromNewClient extends "x" by the lock's value from a new client, and returns that client.
 func (c *client) extendFromNewClient(lock *redlock.Lock, d time.Duration) *client {
 	c.Helper()
 	other := c.newDirectClient()
@@ -67,8 +66,6 @@ func TestUnlockAfterTheLeaseReleasesWhatAnotherLockerHasExtended(t *testing.T) {
 	})
 }
 
-// After a suspension, a lease has expired locally but its timer has not fired. Another Locker has extended the keys, so
-// Extend and Release must go to the nodes, and Close must leave the keys alone.
 // After a suspension, a lease has expired locally but its timer has not fired. Another Locker has extended the keys, so
 // Extend and Release must go to the nodes, and Close must leave the keys alone.
 func TestCallsByValueAskTheNodesAboutALeaseThatIsJustOver(t *testing.T) {

@@ -96,7 +96,6 @@ func TestOpenBadURLs(t *testing.T) {
 }
 
 // Open succeeds although the nodes are unreachable (R8). Later calls fail, and the error contains the addresses.
-// Open succeeds although the nodes are unreachable (R8). Later calls fail, and the error contains the addresses.
 func TestOpenUnreachable(t *testing.T) {
 	for url, addr := range map[string]string{
 		"redis://user:pass@127.0.0.1:2/3": "127.0.0.1:2", "unix:///nowhere/redis.sock": "/nowhere/redis.sock",

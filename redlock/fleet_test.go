@@ -184,8 +184,6 @@ func TestSingleTryDoSucceedsAfterQuarantine(t *testing.T) {
 
 // A waiter sends few requests to quarantined nodes, although they report free slots. It acquires the lock when the
 // quarantine ends.
-// A waiter sends few requests to quarantined nodes, although they report free slots. It acquires the lock when the
-// quarantine ends.
 func TestWaiterSendsFewRequestsDuringQuarantine(t *testing.T) {
 	forEachCase(t, embeddedNodes(3), map[string]acquireFunc{
 		"lock":   blockingLock,
@@ -224,7 +222,6 @@ func TestPartialBootstrapCanBeRetried(t *testing.T) {
 	})
 }
 
-// After Close, SetMaxTTL and Bootstrap return ErrClosed rather than errors of the nodes.
 // After Close, SetMaxTTL and Bootstrap return ErrClosed rather than errors of the nodes.
 func TestFleetCallsOfAClosedLocker(t *testing.T) {
 	for name, option := range map[string]redlock.Option{"with the guard": nil, "without": redlock.WithoutRestartGuard()} {

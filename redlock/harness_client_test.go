@@ -346,7 +346,6 @@ func (c *client) assertLockerIdle() {
 }
 
 // mustDetach detaches the lock, resets the stopwatch, and returns the value to pass to Resume.
-// mustDetach detaches the lock, resets the stopwatch, and returns the value to pass to Resume.
 func (c *client) mustDetach(lock *redlock.Lock) string {
 	c.Helper()
 	value, err := lock.Detach()

@@ -144,8 +144,6 @@ func TestDowngradeWithoutQuorum(t *testing.T) {
 
 // The holder may rely on the Until that ExtendFor has set. Downgrade must keep writers out until then, without
 // requesting more than the MaxTTL.
-// The holder may rely on the Until that ExtendFor has set. Downgrade must keep writers out until then, without
-// requesting more than the MaxTTL.
 func TestDowngradeKeepsUntil(t *testing.T) {
 	random := newLockedRand(1)
 	for _, drift := range []float64{0.01, 0.2} {

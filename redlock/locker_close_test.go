@@ -60,7 +60,6 @@ func TestCloseEndsWaiters(t *testing.T) {
 }
 
 // Close runs concurrently with another call. Either may be first, so each race is run many times.
-// Close runs concurrently with another call. Either may be first, so each race is run many times.
 func TestCloseRaces(t *testing.T) {
 	for name, race := range map[string]func(c *client){
 		"with a win": func(c *client) {

@@ -180,7 +180,6 @@ func TestJoinRetriesDoNotUseUpTheAdmissionLimit(t *testing.T) {
 }
 
 // If the context expires in the middle of a retry, the error still says why the Join had to wait.
-// If the context expires in the middle of a retry, the error still says why the Join had to wait.
 func TestJoinThatGivesUpInARetryReportsTheLastRefusal(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		set := joinWithHeldSecondName(c, time.Hour, sec)

@@ -89,7 +89,6 @@ func TestKeyOutlivesTwoMissedRenewals(t *testing.T) {
 }
 
 // Each lock's context is cancelled exactly at Until, even while the renewals and releases of other locks block in Send.
-// Each lock's context is cancelled exactly at Until, even while the renewals and releases of other locks block in Send.
 func TestExpiryIsNotDelayedByRenewals(t *testing.T) {
 	modelNodes(5, withoutObserver).run(t, func(c *client) {
 		var over sync.WaitGroup

@@ -78,9 +78,6 @@ func (s *stressTest) injectUntilDone(pause time.Duration, inject func(i int)) {
 // assertSafety checks that there were never more holders than permits, and that each token exceeds the tokens that were
 // held before its call started. It compares each hold with the previous 100, and returns the highest number of
 // concurrent holders.
-// assertSafety checks that there were never more holders than permits, and that each token exceeds the tokens that were
-// held before its call started. It compares each hold with the previous 100, and returns the highest number of
-// concurrent holders.
 func (s *stressTest) assertSafety(permits int) (most int) {
 	slices.SortFunc(s.holds, func(a, b holdInterval) int { return a.from.Compare(b.from) })
 	changes := 0
@@ -125,9 +122,6 @@ func (s *stressTest) lossyLink(share float64) linkFault {
 	}
 }
 
-// runStressTest runs six clients on nodes whose clocks drift by up to 1%. Holders randomly extend their locks or are
-// partitioned. If restarts is set, the clients' clocks differ too, and in fleets of three or more the nodes lose their
-// data in turn. It returns the highest number of concurrent holders.
 // runStressTest runs six clients on nodes whose clocks drift by up to 1%. Holders randomly extend their locks or are
 // partitioned. If restarts is set, the clients' clocks differ too, and in fleets of three or more the nodes lose their
 // data in turn. It returns the highest number of concurrent holders.

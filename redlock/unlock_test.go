@@ -106,7 +106,6 @@ func TestUnlockOfALostMultiLock(t *testing.T) {
 }
 
 // An observer may call Unlock on LockLost, although the release needs the node whose reply caused the event.
-// An observer may call Unlock on LockLost, although the release needs the node whose reply caused the event.
 func TestUnlockFromObserverOfALoss(t *testing.T) {
 	embeddedNodes(1).run(t, func(f *client) {
 		var held atomic.Pointer[redlock.Lock]

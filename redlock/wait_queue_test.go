@@ -282,8 +282,6 @@ func TestWaiterAtBackOfQueueReportsTheReason(t *testing.T) {
 
 // A waiting writer blocks later readers, however many earlier readers its Locker has. If those readers use Fair, they
 // all precede the writer (R15).
-// A waiting writer blocks later readers, however many earlier readers its Locker has. If those readers use Fair, they
-// all precede the writer (R15).
 func TestWriterBehindManyReaders(t *testing.T) {
 	forEachCase(t, embeddedNodes(1), map[string]redlock.LockOption{"plain": nil, "Fair": redlock.Fair()},
 		func(a *client, opt redlock.LockOption) {

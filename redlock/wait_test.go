@@ -55,7 +55,6 @@ func TestContextEndsWithTheRound(t *testing.T) {
 }
 
 // If permanent errors leave too few nodes for a quorum, Lock returns after one round.
-// If permanent errors leave too few nodes for a quorum, Lock returns after one round.
 func TestLockFailsFastOnPermanentErrors(t *testing.T) {
 	wrongpass := errors.New("WRONGPASS invalid username-password pair")
 	forEachNodeSplit(t, 2, func(c *client, subsets [][]int) {
@@ -70,8 +69,6 @@ func TestLockFailsFastOnPermanentErrors(t *testing.T) {
 	})
 }
 
-// However short the Wait, a call acquires a free lock and returns ErrHeld for a held one, even if another call of the
-// same Locker is waiting for it. The nodes are 10 ms away.
 // However short the Wait, a call acquires a free lock and returns ErrHeld for a held one, even if another call of the
 // same Locker is waiting for it. The nodes are 10 ms away.
 func TestShortWaits(t *testing.T) {
