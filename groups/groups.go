@@ -69,7 +69,7 @@ type Groups struct {
 //
 // The options apply to every Locker. Open returns the same errors as redlock.Open.
 func Open(urls []string, opts ...redlock.Option) (*Groups, error) {
-	addresses, _ := address.ParseList(urls) // redlock.Open reports the faults, together with those of the options.
+	addresses, _ := address.ParseList(urls) // redlock.Open reports invalid addresses together with invalid options.
 	return New(address.GroupCount(addresses), func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
 		return redlock.Open(urls, append(slices.Clip(opts), inGroup)...)
 	})
@@ -216,8 +216,8 @@ func (g *Groups) Shutdown(ctx context.Context) error {
 	return g.shutDownAll(func(locker *redlock.Locker) error { return locker.Shutdown(ctx) })
 }
 
-// shutDownAll calls shutDown for all Lockers concurrently, so that an outage of one group holds up no release in
-// another. It merges their names into one error, because errors.As finds only the first.
+// shutDownAll calls shutDown for all Lockers concurrently, so that an outage of one group does not delay releases in
+// another. It merges all UnreleasedErrors into one, because errors.As finds only the first.
 func (g *Groups) shutDownAll(shutDown func(*redlock.Locker) error) error {
 	results := make([]error, len(g.lockers))
 	var calls sync.WaitGroup
@@ -266,8 +266,8 @@ func nameGroup(err error, index, count int) error {
 	return fmt.Errorf("group %d: %w", index, err)
 }
 
-// newLayoutCheck returns the function with which other groups ask group 0. It keeps that group's Locker open, since a
-// program may keep only the Locker of another group.
+// newLayoutCheck returns the function that other groups use to verify the group count with group 0. The function keeps
+// group 0's Locker reachable, because an application may retain only the Locker of another group.
 func newLayoutCheck(group0 *redlock.Locker) func(context.Context, time.Duration) error {
 	return func(ctx context.Context, patience time.Duration) error {
 		defer runtime.KeepAlive(group0)

@@ -4,17 +4,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-func TestWaitBoundsTheQuestionToGroup0(t *testing.T) {
+// Before its first lock, a client verifies the group count with group 0. Wait limits how long that check waits for
+// unresponsive nodes.
+func TestWaitBoundsGroupCountCheck(t *testing.T) {
 	const wait = 400 * time.Millisecond
-	inBubble(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
+	runWithThreeFleets(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
 		fleets = fleets[:2]
-		want(t, open(t, fleets).Bootstrap(t.Context()), nil)
-		g := open(t, fleets)
-		name := nameIn(g, 1)
+		require.NoError(t, mustOpenGroups(t, fleets).Bootstrap(t.Context()))
+		g := mustOpenGroups(t, fleets)
+		name := lockNameInGroup(g, 1)
 		locker := g.For(name)
 		for _, n := range fleets[0].Nodes() {
 			n.Pause()
@@ -26,72 +29,75 @@ func TestWaitBoundsTheQuestionToGroup0(t *testing.T) {
 			func() error { return errOf(locker.Semaphore(name, 2).Acquire(t.Context(), redlock.Wait(wait))) },
 		}
 		for i, call := range calls {
-			began := time.Now()
-			want(t, call(), redlock.ErrNoQuorum, "group 0 must confirm")
-			if took := time.Since(began); took > wait+wait/4 {
+			start := time.Now()
+			requireErrorWithText(t, call(), redlock.ErrNoQuorum, "group 0 must confirm")
+			if took := time.Since(start); took > wait+wait/4 {
 				t.Errorf("call %d took %v", i, took)
 			}
 		}
 
-		// Nodes that answer are never cut short.
+		// Even a tiny Wait does not interrupt nodes that respond within the node timeout.
 		for _, n := range fleets[0].Nodes() {
 			n.Resume()
 			n.Delay(10 * time.Millisecond)
 		}
-		want(t, errOf(open(t, fleets).For(name).Lock(t.Context(), name, redlock.Wait(time.Nanosecond))), nil)
+		require.NoError(t, errOf(mustOpenGroups(t, fleets).For(name).Lock(t.Context(), name, redlock.Wait(time.Nanosecond))))
 	})
 }
 
-// A majority stalls. Neither the release of its lost round nor its probes may wait out that stall.
-func TestWaitBoundsTheLaterStepsOfATry(t *testing.T) {
-	inBubble(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
-		g := open(t, fleets[:1])
-		want(t, g.Bootstrap(t.Context()), nil)
+// A majority of the nodes is paused. Wait also limits the rollback of the failed attempt and the subsequent probes, so
+// TryLock returns soon after WaitForNodes has elapsed.
+func TestWaitBoundsTryLockRollbackAndProbes(t *testing.T) {
+	runWithThreeFleets(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
+		g := mustOpenGroups(t, fleets[:1])
+		require.NoError(t, g.Bootstrap(t.Context()))
 		fleets[0].Node(1).Pause()
 		fleets[0].Node(2).Pause()
-		began := time.Now()
+		start := time.Now()
 		_, err := g.For("x").TryLock(t.Context(), "x",
 			redlock.Wait(time.Millisecond), redlock.WaitForNodes(time.Second), redlock.MinHold(time.Second))
-		want(t, err, redlock.ErrNoQuorum)
-		if took := time.Since(began); took > 1500*time.Millisecond {
-			t.Errorf("the try took %v", took)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		if took := time.Since(start); took > 1500*time.Millisecond {
+			t.Errorf("TryLock took %v", took)
 		}
 	})
 }
 
-// The first attempt uses up the Wait, so the second gives silent nodes only the node timeout.
-func TestWaitOfATryForTwoGroupsCountsFromItsBeginning(t *testing.T) {
-	inBubble(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
+// Wait is measured from the start of the call. The first attempt uses it up, so the second attempt waits only one node
+// timeout for the paused nodes.
+func TestWaitSpansAllAttemptsOfMultiGroupTryLock(t *testing.T) {
+	runWithThreeFleets(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
 		fleets = fleets[:2]
-		g := open(t, fleets)
-		want(t, g.Bootstrap(t.Context()), nil)
+		g := mustOpenGroups(t, fleets)
+		require.NoError(t, g.Bootstrap(t.Context()))
 		for _, n := range fleets[1].Nodes() {
 			n.Pause()
 		}
-		began := time.Now()
-		set := g.Set(nameIn(g, 0), nameIn(g, 1))
+		start := time.Now()
+		set := g.Set(lockNameInGroup(g, 0), lockNameInGroup(g, 1))
 		_, err := set.TryLock(t.Context(), redlock.Wait(time.Second), redlock.WaitForNodes(1100*time.Millisecond))
-		want(t, err, redlock.ErrNoQuorum)
-		if took := time.Since(began); took > 2*time.Second {
-			t.Errorf("the try took %v", took)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		if took := time.Since(start); took > 2*time.Second {
+			t.Errorf("TryLock took %v", took)
 		}
 	})
 }
 
-// The nodes stall after they have replaced the value, and before they get the release of the old one.
+// The nodes are paused after Resume has replaced the value, but before they receive the release of the old value.
+// Resume succeeds as soon as Wait has elapsed.
 func TestWaitBoundsTheLastStepOfResume(t *testing.T) {
-	inBubble(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
-		g := open(t, fleets[:1])
-		want(t, g.Bootstrap(t.Context()), nil)
+	runWithThreeFleets(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
+		g := mustOpenGroups(t, fleets[:1])
+		require.NoError(t, g.Bootstrap(t.Context()))
 		lock, err := g.For("x").Lock(t.Context(), "x")
-		want(t, err, nil)
+		require.NoError(t, err)
 		for _, n := range fleets[0].Nodes() {
 			n.Delay(10 * time.Millisecond)
 			time.AfterFunc(15*time.Millisecond, n.Pause)
 		}
-		began := time.Now()
-		want(t, errOf(g.For("x").Resume(t.Context(), "x", lock.Value(), redlock.Wait(time.Second))), nil)
-		if took := time.Since(began); took != time.Second {
+		start := time.Now()
+		require.NoError(t, errOf(g.For("x").Resume(t.Context(), "x", lock.Value(), redlock.Wait(time.Second))))
+		if took := time.Since(start); took != time.Second {
 			t.Errorf("Resume took %v", took)
 		}
 	})

@@ -27,8 +27,8 @@ func New(locker *redlock.Locker, name, identity string) *Election {
 // Leadership ends if the returned [Term] is no longer referenced. Keep it reachable with defer term.Resign(ctx), or use
 // [Election.RunGracefully].
 func (e *Election) Campaign(ctx context.Context) (*Term, error) {
-	// Without Fair, a leader that has just resigned could take the office again before
-	// the next candidate learns that the office is free.
+	// Without Fair, a leader that has just resigned could reacquire the lock before the next candidate learns that it
+	// is free.
 	lock, err := e.locker.Lock(ctx, e.lockName, redlock.Meta(e.identity), redlock.Fair())
 	if err != nil {
 		return nil, err

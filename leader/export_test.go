@@ -2,5 +2,5 @@ package leader
 
 import "time"
 
-// Until returns the end of the validity of the term's lock. No other candidate leads before that time.
+// Until returns the validity deadline of the term's lock.
 func (t *Term) Until() time.Time { return t.lock.Until() }

@@ -13,7 +13,7 @@ import (
 // from a later term. No data was written.
 var ErrDeposed = errors.New("leader: there has been a later leader")
 
-// errZeroToken rejects a token of 0, because a fence with that token would keep no earlier leader out.
+// errZeroToken rejects a token of 0, which would not fence off any earlier leader.
 var errZeroToken = errors.New("leader: the token is 0, which is not a valid fencing token:" +
 	" pass the token of a lock whose Locker uses neither WithoutFencing nor WithBestEffort")
 
@@ -83,9 +83,8 @@ func fenceTable(table string, token uint64, exec func(string) (int64, error), qu
 	}
 	wrapError := func(err error) error { return fmt.Errorf("leader: fence %s: %w", table, err) }
 
-	// The token is in the text of the statements, since each database has its own syntax
-	// for arguments. The column writes makes every update change the row: MySQL does not
-	// count a row that stays the same.
+	// The token is inlined in the statements, because placeholder syntax differs between databases. Incrementing the
+	// writes column makes every update change the row, because MySQL does not count unchanged rows as affected.
 	tokenText := strconv.FormatUint(token, 10)
 	updatePrefix := "UPDATE " + table + " SET writes = coalesce(writes, 0) + 1"
 

@@ -10,30 +10,31 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/leader"
 )
 
-// These tests show what a fence makes of each answer of a database. examples/leader runs its statements on a real one.
+// These tests check how a SQL fence handles each database result. examples/leader uses a real database.
 
 var errDatabase = errors.New("could not serialize access")
 
-// failure stands for errDatabase among the answers of a cannedDatabase.
+// failure is the result that makes a stubDatabase return errDatabase.
 const failure = -1
 
-// cannedDatabase answers each statement with the next number: the rows that it has changed, or the result of a query.
-type cannedDatabase struct{ answers []int64 }
+// stubDatabase returns the next result for each statement, either as the number of affected rows or as a query result.
+type stubDatabase struct{ results []int64 }
 
-func (d *cannedDatabase) next() (int64, error) {
-	answer := d.answers[0]
-	d.answers = d.answers[1:]
-	if answer == failure {
+func (d *stubDatabase) next() (int64, error) {
+	result := d.results[0]
+	d.results = d.results[1:]
+	if result == failure {
 		return 0, errDatabase
 	}
-	return answer, nil
+	return result, nil
 }
 
-// sqlConn is a cannedDatabase as a driver of database/sql.
-type sqlConn struct{ *cannedDatabase }
+// sqlConn adapts a stubDatabase to a database/sql driver.
+type sqlConn struct{ *stubDatabase }
 
 func (c sqlConn) Connect(context.Context) (driver.Conn, error) { return c, nil }
 func (c sqlConn) Begin() (driver.Tx, error)                    { return c, nil }
@@ -66,8 +67,8 @@ func (r *sqlRows) Next(row []driver.Value) error {
 	return nil
 }
 
-// pgxTx is a cannedDatabase as a transaction of pgx. It also serves as the row of a query.
-type pgxTx struct{ *cannedDatabase }
+// pgxTx adapts a stubDatabase to a pgx transaction. It also serves as the row of a query.
+type pgxTx struct{ *stubDatabase }
 
 type pgxTag int64
 
@@ -87,44 +88,47 @@ func (tx pgxTx) Scan(targets ...any) error {
 	return err
 }
 
-func fenceWithSQL(t *testing.T, database *cannedDatabase, table string, token uint64) error {
+func fenceWithSQL(t *testing.T, database *stubDatabase, table string, token uint64) error {
 	db := sql.OpenDB(sqlConn{database})
 	defer db.Close()
 	tx, err := db.Begin()
-	is(t, err, nil)
+	require.NoError(t, err)
 	defer tx.Rollback()
 	return leader.FenceSQL(t.Context(), tx, table, token)
 }
 
-func fenceWithPgx(t *testing.T, database *cannedDatabase, table string, token uint64) error {
+func fenceWithPgx(t *testing.T, database *stubDatabase, table string, token uint64) error {
 	return leader.FencePgx(t.Context(), pgxTx{database}, table, token)
 }
 
-func TestAFenceLetsATransactionGoOnOnlyIfNoRowHasALaterToken(t *testing.T) {
+// FenceSQL and FencePgx succeed only if the table has at least one row and no row has a higher token.
+func TestSQLFenceResults(t *testing.T) {
 	for name, c := range map[string]struct {
-		table   string
-		token   uint64
-		answers []int64
-		// says is a part of the error, which also matches sentinel if that is set.
-		says     string
-		sentinel error
+		table string
+		token uint64
+		// results has the result of each statement. The first is the number of rows updated with the token. The second
+		// is the number of rows with a higher token or, if no row was updated, the total number of rows.
+		results  []int64
+		wantText string
+		// wantErr is the sentinel that the error must match, if any.
+		wantErr error
 	}{
-		"the token is the latest":       {"app.term", 1, []int64{1, 0}, "<nil>", nil},
-		"all rows have a later token":   {"term", 7, []int64{0, 1}, "later leader", leader.ErrDeposed},
-		"another row has a later token": {"term", 7, []int64{1, 1}, "later leader", leader.ErrDeposed},
-		"the table has no row":          {"term", 7, []int64{0, 0}, "INSERT INTO term", nil},
-		"the update fails":              {"term", 7, []int64{failure}, "fence term", errDatabase},
-		"the count fails":               {"term", 7, []int64{0, failure}, "fence term", errDatabase},
-		"the search fails":              {"term", 7, []int64{1, failure}, "fence term", errDatabase},
-		"there is no token":             {"term", 0, nil, "the token is 0", nil},
-		"the name is no identifier":     {"term; --", 7, nil, "invalid table name", nil},
+		"the token is the highest":       {"app.term", 1, []int64{1, 0}, "<nil>", nil},
+		"all rows have a higher token":   {"term", 7, []int64{0, 1}, "later leader", leader.ErrDeposed},
+		"another row has a higher token": {"term", 7, []int64{1, 1}, "later leader", leader.ErrDeposed},
+		"the table is empty":             {"term", 7, []int64{0, 0}, "INSERT INTO term", nil},
+		"the update fails":               {"term", 7, []int64{failure}, "fence term", errDatabase},
+		"the row count fails":            {"term", 7, []int64{0, failure}, "fence term", errDatabase},
+		"the higher-token search fails":  {"term", 7, []int64{1, failure}, "fence term", errDatabase},
+		"the token is zero":              {"term", 0, nil, "the token is 0", nil},
+		"the table name is invalid":      {"term; --", 7, nil, "invalid table name", nil},
 	} {
-		for _, fence := range []func(*testing.T, *cannedDatabase, string, uint64) error{fenceWithSQL, fenceWithPgx} {
-			err := fence(t, &cannedDatabase{answers: c.answers}, c.table, c.token)
-			what := fmt.Sprintf("%s: %v", name, err)
-			same(t, what, strings.Contains(fmt.Sprint(err), c.says), true)
-			same(t, what+" is ErrDeposed", errors.Is(err, leader.ErrDeposed), c.sentinel == leader.ErrDeposed)
-			same(t, what+" is that of the database", errors.Is(err, errDatabase), c.sentinel == errDatabase)
+		for _, fence := range []func(*testing.T, *stubDatabase, string, uint64) error{fenceWithSQL, fenceWithPgx} {
+			err := fence(t, &stubDatabase{results: c.results}, c.table, c.token)
+			label := fmt.Sprintf("%s: %v", name, err)
+			require.Equal(t, label+" contains "+c.wantText, strings.Contains(fmt.Sprint(err), c.wantText), true)
+			require.Equal(t, label+" is ErrDeposed", errors.Is(err, leader.ErrDeposed), c.wantErr == leader.ErrDeposed)
+			require.Equal(t, label+" is errDatabase", errors.Is(err, errDatabase), c.wantErr == errDatabase)
 		}
 	}
 }

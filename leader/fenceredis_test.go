@@ -5,58 +5,61 @@ import (
 	"math"
 	"math/rand/v2"
 	"reflect"
-	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// FenceRedis refuses a command with an older token than the fence has seen, and else returns its reply.
-// The example shows it on an embedded node.
+// FenceRedis rejects a command whose token is lower than the highest it has seen, and otherwise returns the command's
+// reply. This test uses a real server; ExampleFenceRedis covers embedded nodes.
 func TestFenceRedis(t *testing.T) {
 	redlocktest.RequireServer(t)
 	client := redlocktest.New(t, 1, redlocktest.Processes()).Node(0).Client()
-	do := func(token uint64, command ...any) *redis.Cmd {
+	runFenced := func(token uint64, command ...any) *redis.Cmd {
 		return leader.FenceRedis(t.Context(), client, "term", token, command...)
 	}
-	const large, last = 1<<53 + 1, 1<<63 - 1 // Lua would read the first and its neighbours as the same number
+	const large = 1<<53 + 1 // As a Lua number, this would be equal to large-1.
+	const maxToken = 1<<63 - 1
 	for _, step := range []struct {
 		token uint64
 		want  error
 	}{
 		{9, nil}, {9, nil}, {10, nil}, {9, leader.ErrDeposed},
-		{large, nil}, {large - 1, leader.ErrDeposed}, {10, leader.ErrDeposed}, {last, nil}, {last - 1, leader.ErrDeposed},
+		{large, nil}, {large - 1, leader.ErrDeposed}, {10, leader.ErrDeposed},
+		{maxToken, nil}, {maxToken - 1, leader.ErrDeposed},
 	} {
-		is(t, do(step.token, "INCR", "n").Err(), step.want)
+		require.ErrorIs(t, runFenced(step.token, "INCR", "n").Err(), step.want)
 	}
-	for says, cmd := range map[string]*redis.Cmd{
-		"the token is 0":   do(0, "INCR", "n"),
-		"WRONGTYPE":        do(last, "HGET", "n", "x"),
-		"fewer than 8,000": do(last, append([]any{"RPUSH", "list"}, make([]any, 8100)...)...),
+	for wantText, cmd := range map[string]*redis.Cmd{
+		"the token is 0":   runFenced(0, "INCR", "n"),
+		"WRONGTYPE":        runFenced(maxToken, "HGET", "n", "x"),
+		"fewer than 8,000": runFenced(maxToken, append([]any{"RPUSH", "list"}, make([]any, 8100)...)...),
 	} {
-		same(t, fmt.Sprintf("%q says %s", cmd.Err(), says), strings.Contains(fmt.Sprint(cmd.Err()), says), true)
+		require.ErrorContains(t, cmd.Err(), wantText)
 	}
-	same(t, "10 more than were let through", do(last, "INCRBY", "n", 10).Val(), any(int64(15)))
-	is(t, do(last, "GET", "none").Err(), redis.Nil)
-	is(t, do(last, "SET", "s", []byte("v"), "PX", 60_000).Err(), nil)
+	require.Equal(t, "counter after 5 accepted INCRs and INCRBY 10", runFenced(maxToken, "INCRBY", "n", 10).Val(), any(int64(15)))
+	require.ErrorIs(t, runFenced(maxToken, "GET", "none").Err(), redis.Nil)
+	require.NoError(t, runFenced(maxToken, "SET", "s", []byte("v"), "PX", 60_000).Err())
 }
 
-// twins sends each command through FenceRedis to one key, and directly to another.
-type twins struct {
+// fenceFixture compares commands sent through FenceRedis with commands sent directly to a real server.
+type fenceFixture struct {
 	*testing.T
 	client redis.UniversalClient
 }
 
-func newTwins(t *testing.T) twins {
+func newFenceFixture(t *testing.T) fenceFixture {
 	redlocktest.RequireServer(t)
-	return twins{t, redlocktest.New(t, 1, redlocktest.Processes()).Node(0).Client()}
+	return fenceFixture{t, redlocktest.New(t, 1, redlocktest.Processes()).Node(0).Client()}
 }
 
-// compare fails unless the replies are equal, with their Go types, and the keys are too.
-func (t twins) compare(name any, args ...any) {
+// requireSameAsDirect runs a command through FenceRedis on the key "fenced", and directly on the key "direct". Both
+// must produce the same reply, including its Go type, and the same stored value.
+func (t fenceFixture) requireSameAsDirect(name any, args ...any) {
 	t.Helper()
 	ctx := t.Context()
 	got, gotErr := leader.FenceRedis(ctx, t.client, "term", 5, append([]any{name, "fenced"}, args...)...).Result()
@@ -69,31 +72,34 @@ func (t twins) compare(name any, args ...any) {
 	}
 }
 
+// Counter commands behave the same through FenceRedis as when sent directly, even beyond 2^53, where Lua numbers lose
+// precision.
 func TestFenceRedisReturnsCountersExactly(tt *testing.T) {
-	t := newTwins(tt)
+	t := newFenceFixture(tt)
 	for _, start := range []int64{0, 1<<53 - 1, -(1<<53 - 1), 1<<60 + 1, math.MaxInt64 - 1, math.MinInt64 + 3} {
-		t.compare("SET", start)
-		t.compare("INCR")
-		t.compare([]byte("incr"))
-		t.compare("DECR")
-		t.compare("DecrBy", 4)
-		t.compare("INCRBY", -1)
-		t.compare("GET") // Text that looks like a number stays text.
-		t.compare("DEL")
-		t.compare("HINCRBY", "field", start)
-		t.compare("HINCRBY", "field", 2)
-		t.compare("HMGET", "field", "none")
-		t.compare("INCR") // The key has the wrong type.
+		t.requireSameAsDirect("SET", start)
+		t.requireSameAsDirect("INCR")
+		t.requireSameAsDirect([]byte("incr"))
+		t.requireSameAsDirect("DECR")
+		t.requireSameAsDirect("DecrBy", 4)
+		t.requireSameAsDirect("INCRBY", -1)
+		t.requireSameAsDirect("GET") // Text that looks like a number stays text.
+		t.requireSameAsDirect("DEL")
+		t.requireSameAsDirect("HINCRBY", "field", start)
+		t.requireSameAsDirect("HINCRBY", "field", 2)
+		t.requireSameAsDirect("HMGET", "field", "none")
+		t.requireSameAsDirect("INCR") // The key has the wrong type.
 	}
 }
 
+// BITFIELD behaves the same through FenceRedis as when sent directly, even for fields too wide for a Lua number.
 func TestFenceRedisReturnsBitFieldsExactly(tt *testing.T) {
-	t := newTwins(tt)
-	t.compare("BITFIELD")
-	t.compare("BITFIELD", "SET", "i64", 0, int64(math.MinInt64), "SET", "i64", 0, int64(math.MaxInt64), "GET", "i64", 0)
-	t.compare("BITFIELD_RO", "GET", "u63", 1, "GET", "u8", 0)
+	t := newFenceFixture(tt)
+	t.requireSameAsDirect("BITFIELD")
+	t.requireSameAsDirect("BITFIELD", "SET", "i64", 0, int64(math.MinInt64), "SET", "i64", 0, int64(math.MaxInt64), "GET", "i64", 0)
+	t.requireSameAsDirect("BITFIELD_RO", "GET", "u63", 1, "GET", "u8", 0)
 
-	// The operations overlap, so each overwrites what the one before has replied with.
+	// The fields overlap, so an operation may overwrite the value that an earlier one returned.
 	random := rand.New(rand.NewPCG(1, 2))
 	pick := func(words ...any) any { return words[random.IntN(len(words))] }
 	for range 200 {
@@ -106,32 +112,33 @@ func TestFenceRedisReturnsBitFieldsExactly(tt *testing.T) {
 				args = append(args, int64(random.Uint64())>>random.IntN(16))
 			}
 		}
-		t.compare("BITFIELD", args...)
+		t.requireSameAsDirect("BITFIELD", args...)
 	}
 
-	// A malformed operation keeps the one before it from writing.
+	// A malformed operation also prevents the preceding operation from writing.
 	for _, malformed := range [][]any{
 		{"GET", "u64", 0}, {"GET", "i64", -1}, {"GET", "i64"}, {"INCRBY", "i64", 0}, {"SET", "i64", 0, "x"}, {"OVERFLOW"}, {"PUT", "i64", 0},
 	} {
-		t.compare("BITFIELD", append([]any{"INCRBY", "i64", 0, 1}, malformed...)...)
+		t.requireSameAsDirect("BITFIELD", append([]any{"INCRBY", "i64", 0, 1}, malformed...)...)
 	}
 
-	// This command leaves no room for reading its fields in halves.
+	// This command has so many arguments that the script cannot add operations to read each field in two halves.
 	var many []any
 	for range 1900 {
 		many = append(many, "INCRBY", "i64", "#9", 1)
 	}
-	t.compare("BITFIELD", many...)
+	t.requireSameAsDirect("BITFIELD", many...)
 }
 
-// An integer that cannot be read again is an error, at any depth of the reply.
+// If the script cannot recover the exact value of a large integer, FenceRedis returns ErrInexactReply, even if the
+// integer is nested in the reply.
 func TestFenceRedisReturnsNoRoundedInteger(tt *testing.T) {
-	t := newTwins(tt)
+	t := newFenceFixture(tt)
 	ctx := t.Context()
 	const large = int64(1<<53 + 1)
-	t.compare("XADD", "1-1", "field", "value")
-	t.compare("PEXPIREAT", large)
-	is(tt, leader.FenceRedis(ctx, t.client, "term", 5, "PEXPIRETIME", "fenced").Err(), leader.ErrInexactReply)
-	is(tt, t.client.Do(ctx, "XSETID", "fenced", "1-1", "ENTRIESADDED", large).Err(), nil)
-	is(tt, leader.FenceRedis(ctx, t.client, "term", 5, "XINFO", "STREAM", "fenced").Err(), leader.ErrInexactReply)
+	t.requireSameAsDirect("XADD", "1-1", "field", "value") // This creates the key "fenced".
+	t.requireSameAsDirect("PEXPIREAT", large)
+	require.ErrorIs(tt, leader.FenceRedis(ctx, t.client, "term", 5, "PEXPIRETIME", "fenced").Err(), leader.ErrInexactReply)
+	require.NoError(tt, t.client.Do(ctx, "XSETID", "fenced", "1-1", "ENTRIESADDED", large).Err())
+	require.ErrorIs(tt, leader.FenceRedis(ctx, t.client, "term", 5, "XINFO", "STREAM", "fenced").Err(), leader.ErrInexactReply)
 }

@@ -2,105 +2,100 @@ package leader_test
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // prevents synctest crashes under -race
 )
 
 const (
-	ttl    = 10 * time.Second // the default
-	office = "leader/indexer"
+	ttl      = 10 * time.Second // the default
+	lockName = "leader/indexer"
 )
 
 func init() { logging.Disable() }
 
-// bubble runs f with three nodes that vote, on a clock that moves only when all goroutines wait.
-func bubble(t *testing.T, f func(t *testing.T, fleet *redlocktest.Fleet)) {
+// runWithFakeClock runs f in a synctest bubble with three bootstrapped nodes.
+func runWithFakeClock(t *testing.T, f func(t *testing.T, fleet *redlocktest.Fleet)) {
 	synctest.Test(t, func(t *testing.T) {
-		watchdog := time.AfterFunc(5*time.Minute, func() { panic(t.Name() + ": waits for ever") })
+		watchdog := time.AfterFunc(5*time.Minute, func() { panic(t.Name() + ": timed out") })
 		t.Cleanup(func() { watchdog.Stop() })
 		fleet := redlocktest.New(t, 3, redlocktest.Piped())
-		is(t, newLocker(t, fleet).Bootstrap(t.Context()), nil)
+		require.NoError(t, newLocker(t, fleet).Bootstrap(t.Context()))
 		f(t, fleet)
 	})
 }
 
 func newLocker(t *testing.T, fleet *redlocktest.Fleet) *redlock.Locker {
-	l, err := redlock.New(fleet.Clients())
-	is(t, err, nil)
-	t.Cleanup(func() { _ = l.Close() })
-	return l
+	locker, err := redlock.New(fleet.Clients())
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = locker.Close() })
+	return locker
 }
 
-// candidate is a process that runs for office, and records its callbacks.
+// candidate takes part in the election with its own Locker, and records the callbacks that it receives.
 type candidate struct {
-	locker  *redlock.Locker
-	end     context.CancelFunc // of the ctx of Run
-	terms   chan *leader.Term
-	stopped chan time.Time
-	heard   chan string
-	result  chan error
+	locker     *redlock.Locker
+	cancel     context.CancelFunc // cancels the context passed to Run
+	terms      chan *leader.Term  // receives the term of each OnStartedLeading call
+	stoppedAt  chan time.Time     // receives the time of each OnStoppedLeading call
+	newLeaders chan string        // receives the identity of each OnNewLeader call
+	result     chan error         // receives the result of Run
 }
 
-// stand starts a candidate. work runs after its start was recorded.
-func stand(t *testing.T, fleet *redlocktest.Fleet, who string, work func(ctx context.Context)) *candidate {
-	return startCandidate(t, fleet, (*leader.Election).Run, who, work)
+// startCandidate calls Election.Run in a goroutine. OnStartedLeading records the term and then calls work.
+func startCandidate(t *testing.T, fleet *redlocktest.Fleet, identity string, work func(ctx context.Context)) *candidate {
+	return startCandidateWith(t, fleet, (*leader.Election).Run, identity, work)
 }
 
 // runMethod is Election.Run or Election.RunGracefully.
 type runMethod func(*leader.Election, context.Context, leader.Callbacks) error
 
-// startCandidate is like stand, but campaigns with the given method.
-func startCandidate(t *testing.T, fleet *redlocktest.Fleet, run runMethod, who string, work func(ctx context.Context)) *candidate {
-	ctx, end := context.WithCancel(t.Context())
-	c := &candidate{newLocker(t, fleet), end, make(chan *leader.Term, 9), make(chan time.Time, 9), make(chan string, 9), make(chan error, 1)}
+// startCandidateWith is like startCandidate, but campaigns with the given method.
+func startCandidateWith(
+	t *testing.T, fleet *redlocktest.Fleet, run runMethod, identity string, work func(ctx context.Context),
+) *candidate {
+	ctx, cancel := context.WithCancel(t.Context())
+	c := &candidate{
+		locker:     newLocker(t, fleet),
+		cancel:     cancel,
+		terms:      make(chan *leader.Term, 9),
+		stoppedAt:  make(chan time.Time, 9),
+		newLeaders: make(chan string, 9),
+		result:     make(chan error, 1),
+	}
 	go func() {
-		c.result <- run(leader.New(c.locker, office, who), ctx, leader.Callbacks{
+		c.result <- run(leader.New(c.locker, lockName, identity), ctx, leader.Callbacks{
 			OnStartedLeading: func(ctx context.Context, term *leader.Term) {
 				c.terms <- term
 				work(ctx)
 			},
-			OnStoppedLeading: func() { c.stopped <- time.Now() },
-			OnNewLeader:      func(identity string) { c.heard <- identity },
+			OnStoppedLeading: func() { c.stoppedAt <- time.Now() },
+			OnNewLeader:      func(identity string) { c.newLeaders <- identity },
 		})
 	}()
 	return c
 }
 
-// obeys is work that ends with its context.
-func obeys(ctx context.Context) { <-ctx.Done() }
+func workUntilCancelled(ctx context.Context) { <-ctx.Done() }
 
-// idles fails if c comes to lead in the next two TTLs.
-func (c *candidate) idles(t *testing.T) {
+// requireNotElectedForTwoTTLs sleeps for two TTLs, and fails the test if c has started a new term.
+func (c *candidate) requireNotElectedForTwoTTLs(t *testing.T) {
 	t.Helper()
 	time.Sleep(2 * ttl)
-	same(t, "terms beside that of another", len(c.terms), 0)
+	require.Equal(t, "new terms", len(c.terms), 0)
 }
 
-func (c *candidate) quit() error {
-	c.end()
+// cancelAndWait cancels the context passed to Run, and returns Run's result.
+func (c *candidate) cancelAndWait() error {
+	c.cancel()
 	return <-c.result
-}
-
-func is(t *testing.T, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Fatalf("error %v, want %v", err, want)
-	}
-}
-
-func same[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: %v, want %v", what, got, want)
-	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// observeInterval is how often Observe asks the nodes who leads. Observe has to ask, because nodes send
-// messages only to clients that wait for a lock. A follower does not need to learn of a change sooner.
+// observeInterval is how often Observe polls the nodes. Polling is necessary because nodes notify only clients that are
+// waiting for a lock. A follower does not need to learn of a change sooner.
 const observeInterval = time.Second
 
 // Leader queries the nodes and returns the identity of the current leader, or "" if there is none. The result may
@@ -31,8 +31,7 @@ func (e *Election) Leader(ctx context.Context) (string, error) {
 // that interval and may miss shorter terms. It yields no values while too few nodes are responding.
 func (e *Election) Observe(ctx context.Context) iter.Seq[string] { return e.observe(ctx, nil) }
 
-// observe implements Observe. A value on checkNow makes it ask the nodes at once, without waiting for
-// observeInterval.
+// observe implements Observe. A value on checkNow triggers an immediate poll.
 func (e *Election) observe(ctx context.Context, checkNow <-chan struct{}) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		ticker := time.NewTicker(observeInterval)

@@ -105,8 +105,8 @@ func (e *Election) run(ctx context.Context, c Callbacks, policy drainPolicy) err
 	return nil
 }
 
-// requestLeaderCheck makes the goroutine that calls OnNewLeader ask for the leader at once, instead of at its next
-// tick. It does nothing if such a request is already pending.
+// requestLeaderCheck makes the goroutine that calls OnNewLeader poll immediately, instead of at its next tick. It does
+// nothing if such a request is already pending.
 func requestLeaderCheck(refresh chan<- struct{}) {
 	select {
 	case refresh <- struct{}{}:
@@ -115,9 +115,9 @@ func requestLeaderCheck(refresh chan<- struct{}) {
 }
 
 // runLeaderCallbacks runs the callbacks of one term, and returns when the term is over and OnStartedLeading has
-// returned. Once ctx has ended too, it waits only for callbackReturnGracePeriod, and then returns ErrStillWorking.
+// returned. If ctx is also cancelled, it waits only for callbackReturnGracePeriod, and then returns ErrStillWorking.
 func (t *Term) runLeaderCallbacks(ctx context.Context, c Callbacks, policy drainPolicy) error {
-	// The callback's context is a child of ctx that also ends with the lock, as in Locker.Do.
+	// As in Locker.Do, the callback's context derives from ctx and is also cancelled when the lock is lost or released.
 	work, stop := held.NewWorkContext(ctx, t.lock.Context(), opaque.Value(t.lock))
 	defer stop()
 	done := make(chan struct{})
@@ -130,7 +130,7 @@ func (t *Term) runLeaderCallbacks(ctx context.Context, c Callbacks, policy drain
 
 	<-work.Done()
 	if t.lock.Err() == nil {
-		// The lock is still held, so the work was stopped by the end of ctx.
+		// The lock is still held, so ctx must have been cancelled.
 		t.resignAfterWork(ctx, done, policy)
 	}
 	if c.OnStoppedLeading != nil {
@@ -151,7 +151,7 @@ func (t *Term) runLeaderCallbacks(ctx context.Context, c Callbacks, policy drain
 	}
 }
 
-// callbackReturnGracePeriod is how long Run still waits for OnStartedLeading after ctx has ended and the term is
+// callbackReturnGracePeriod is how long Run still waits for OnStartedLeading after ctx is cancelled and the term is
 // over, since the callback may be just about to return.
 const callbackReturnGracePeriod = time.Second
 
@@ -165,11 +165,11 @@ func (t *Term) resignAfterWork(ctx context.Context, done <-chan struct{}, policy
 	case <-done:
 	case <-timeout:
 	case <-t.Context().Done():
-		// The lock has ended in the meantime, so there is nothing to resign from.
+		// The lock was lost or released in the meantime, so there is no need to resign.
 		return
 	}
 	resignCtx, cancel := context.WithDeadline(context.WithoutCancel(ctx), t.lock.Until())
 	defer cancel()
-	// The error is ignored, because the Locker repeats the release, and its Shutdown reports one that is still owed.
+	// The error is ignored, because the Locker retries the release, and Shutdown reports it if it remains unconfirmed.
 	_ = t.Resign(resignCtx)
 }

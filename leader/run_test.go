@@ -7,251 +7,261 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// When ctx ends, Run waits for the work. The next candidate leads as soon as it is done. Each candidate
-// is told who leads, and the leader itself at once.
+// After ctx is cancelled, Run waits for OnStartedLeading, and the next candidate is elected as soon as it returns.
+// OnNewLeader reports the leader to every candidate, and to the leader itself without waiting for the next poll.
 func TestShutdown(t *testing.T) {
-	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		const tidying = 3300 * time.Millisecond // between two looks of an observer
-		one := stand(t, fleet, "one", func(ctx context.Context) {
+	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		const cleanupTime = 3300 * time.Millisecond // The cleanup ends between two polls of Observe.
+		one := startCandidate(t, fleet, "one", func(ctx context.Context) {
 			<-ctx.Done()
-			time.Sleep(tidying)
+			time.Sleep(cleanupTime)
 		})
-		first, began := <-one.terms, time.Now()
-		same(t, "one hears of", <-one.heard, "one")
-		same(t, "after", time.Since(began), 0)
-		two := stand(t, fleet, "two", obeys)
-		same(t, "two hears of", <-two.heard, "one")
-		two.idles(t) // the lock renews itself
+		first, start := <-one.terms, time.Now()
+		require.Equal(t, "leader reported to one", <-one.newLeaders, "one")
+		require.Equal(t, "time until OnNewLeader", time.Since(start), 0)
+		two := startCandidate(t, fleet, "two", workUntilCancelled)
+		require.Equal(t, "leader reported to two", <-two.newLeaders, "one")
+		two.requireNotElectedForTwoTTLs(t) // The leader's lock is renewed automatically.
 
-		began = time.Now()
-		is(t, one.quit(), nil)
-		same(t, "the token rises", (<-two.terms).Token() > first.Token(), true)
-		same(t, "two hears of", <-two.heard, "two")
-		same(t, "after", time.Since(began), tidying)
-		same(t, "one stopped after", (<-one.stopped).Sub(began), tidying)
-		is(t, context.Cause(first.Context()), redlock.ErrReleased)
-		is(t, two.quit(), nil)
-		same(t, "more callbacks", len(one.terms)+len(one.stopped)+len(one.heard)+len(two.heard), 0)
+		start = time.Now()
+		require.NoError(t, one.cancelAndWait())
+		require.Equal(t, "the token increased", (<-two.terms).Token() > first.Token(), true)
+		require.Equal(t, "leader reported to two", <-two.newLeaders, "two")
+		require.Equal(t, "time until the handoff", time.Since(start), cleanupTime)
+		require.Equal(t, "time until OnStoppedLeading", (<-one.stoppedAt).Sub(start), cleanupTime)
+		require.ErrorIs(t, context.Cause(first.Context()), redlock.ErrReleased)
+		require.NoError(t, two.cancelAndWait())
+		extraCallbacks := len(one.terms) + len(one.stoppedAt) + len(one.newLeaders) + len(two.newLeaders)
+		require.Equal(t, "extra callbacks", extraCallbacks, 0)
 	})
 }
 
-// A leader that cannot reach the nodes is told by its Until, even if its work ignores the context.
-// It stands again when that work is done.
+// When a leader is partitioned from a majority, OnStoppedLeading is called at the lock's deadline (Until), even if
+// OnStartedLeading ignores its context. The candidate campaigns again only after OnStartedLeading has returned.
 func TestLoss(t *testing.T) {
-	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		deaf := make(chan struct{})
-		one := stand(t, fleet, "one", func(context.Context) { <-deaf })
+	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		finishWork := make(chan struct{})
+		one := startCandidate(t, fleet, "one", func(context.Context) { <-finishWork })
 		term := <-one.terms
 		time.Sleep(ttl)
 		fleet.Node(0).Cut()
 		fleet.Node(1).Cut()
-		same(t, "told after Until", (<-one.stopped).Sub(term.Until()), 0)
-		is(t, context.Cause(term.Context()), redlock.ErrLost)
+		require.Equal(t, "time from Until to OnStoppedLeading", (<-one.stoppedAt).Sub(term.Until()), 0)
+		require.ErrorIs(t, context.Cause(term.Context()), redlock.ErrLost)
 
 		fleet.Node(0).Mend()
-		two := stand(t, fleet, "two", obeys)
-		same(t, "the token rises", (<-two.terms).Token() > term.Token(), true)
-		is(t, two.quit(), nil)
-		one.idles(t)
-		close(deaf)
+		two := startCandidate(t, fleet, "two", workUntilCancelled)
+		require.Equal(t, "the token increased", (<-two.terms).Token() > term.Token(), true)
+		require.NoError(t, two.cancelAndWait())
+		one.requireNotElectedForTwoTTLs(t)
+		close(finishWork)
 		<-one.terms
-		is(t, one.quit(), nil)
+		require.NoError(t, one.cancelAndWait())
 	})
 }
 
-// When ctx ends, work that ignores it does not keep others from leading.
+// If OnStartedLeading ignores the cancellation, Run resigns at the lock's current deadline and returns ErrStillWorking.
 func TestStillWorking(t *testing.T) {
-	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		one := stand(t, fleet, "one", func(context.Context) { <-t.Context().Done() })
+	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		one := startCandidate(t, fleet, "one", func(context.Context) { <-t.Context().Done() })
 		term := <-one.terms
-		two := stand(t, fleet, "two", obeys)
-		two.idles(t)
+		two := startCandidate(t, fleet, "two", workUntilCancelled)
+		two.requireNotElectedForTwoTTLs(t)
 		until := term.Until()
-		one.end()
+		one.cancel()
 		<-two.terms
-		same(t, "the next one leads after Until", time.Since(until), 0)
-		is(t, <-one.result, leader.ErrStillWorking)
-		same(t, "calls of OnStoppedLeading", len(one.stopped), 1)
-		is(t, two.quit(), nil)
+		require.Equal(t, "time from Until to the handoff", time.Since(until), 0)
+		require.ErrorIs(t, <-one.result, leader.ErrStillWorking)
+		require.Equal(t, "calls of OnStoppedLeading", len(one.stoppedAt), 1)
+		require.NoError(t, two.cancelAndWait())
 	})
 }
 
-// A leader does not resign by returning. After it has resigned, it is at the end of the queue.
-// Run returns an error if waiting cannot help.
+// Returning from OnStartedLeading does not end the term. Resign does, and moves the candidate to the back of the queue.
+// Run returns errors that waiting cannot resolve: a closed Locker, an empty lock name or an oversized identity.
 func TestResign(t *testing.T) {
-	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		one := stand(t, fleet, "one", func(context.Context) {})
+	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		one := startCandidate(t, fleet, "one", func(context.Context) {})
 		term := <-one.terms
-		two := stand(t, fleet, "two", obeys)
-		two.idles(t)
-		is(t, term.Context().Err(), nil)
-		is(t, term.Resign(t.Context()), nil)
-		one.idles(t)
-		is(t, (<-two.terms).Resign(t.Context()), nil)
+		two := startCandidate(t, fleet, "two", workUntilCancelled)
+		two.requireNotElectedForTwoTTLs(t)
+		require.NoError(t, term.Context().Err())
+		require.NoError(t, term.Resign(t.Context()))
+		one.requireNotElectedForTwoTTLs(t)
+		require.NoError(t, (<-two.terms).Resign(t.Context()))
 		<-one.terms
-		is(t, term.Resign(t.Context()), redlock.ErrReleased)
-		is(t, two.quit(), nil)
+		require.ErrorIs(t, term.Resign(t.Context()), redlock.ErrReleased)
+		require.NoError(t, two.cancelAndWait())
 
-		is(t, one.locker.Close(), nil)
-		is(t, <-one.result, redlock.ErrClosed)
-		same(t, "calls of OnStoppedLeading", len(one.stopped), 2)
-		is(t, leader.New(two.locker, "", "one").Run(t.Context(), leader.Callbacks{}), redlock.ErrConfig)
-		is(t, leader.New(two.locker, office, strings.Repeat("x", 2000)).Run(t.Context(), leader.Callbacks{}), redlock.ErrConfig)
+		require.NoError(t, one.locker.Close())
+		require.ErrorIs(t, <-one.result, redlock.ErrClosed)
+		require.Equal(t, "calls of OnStoppedLeading", len(one.stoppedAt), 2)
+		require.ErrorIs(t, leader.New(two.locker, "", "one").Run(t.Context(), leader.Callbacks{}), redlock.ErrConfig)
+		oversizedIdentity := strings.Repeat("x", 2000)
+		require.ErrorIs(t, leader.New(two.locker, lockName, oversizedIdentity).Run(t.Context(), leader.Callbacks{}), redlock.ErrConfig)
 	})
 }
 
-// The context of the work ends in the same step as that of Run.
-func TestWorkEndsWithRun(t *testing.T) {
-	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+// Cancelling the context of Run synchronously cancels the context of OnStartedLeading.
+func TestCancellingRunCancelsWork(t *testing.T) {
+	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		var seen error
+		var workErr error
 		work := func(ctx context.Context, _ *leader.Term) {
 			cancel()
-			seen = ctx.Err()
+			workErr = ctx.Err()
 		}
-		is(t, leader.New(newLocker(t, fleet), office, "one").Run(ctx, leader.Callbacks{OnStartedLeading: work}), nil)
-		is(t, seen, context.Canceled)
+		require.NoError(t, leader.New(newLocker(t, fleet), lockName, "one").Run(ctx, leader.Callbacks{OnStartedLeading: work}))
+		require.ErrorIs(t, workErr, context.Canceled)
 	})
 }
 
-// An observer sees each change within a second, and nothing that is not known. It outlasts an outage in which
-// a node answers that it has other settings. It ends with its context, the loop over it, or its Locker.
+// Observe reports each leadership change within a second, and reports nothing without a quorum. It survives an outage
+// in which one node reports conflicting settings. It stops when its context is cancelled, the loop exits, or the Locker
+// is closed.
 func TestObserve(t *testing.T) {
-	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		locker, heard := newLocker(t, fleet), make(chan string, 9)
-		ctx, end := context.WithCancel(t.Context())
-		e := leader.New(locker, office, "nobody")
+	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		locker, newLeaders := newLocker(t, fleet), make(chan string, 9)
+		ctx, cancel := context.WithCancel(t.Context())
+		election := leader.New(locker, lockName, "nobody")
 		go func() {
-			defer close(heard)
-			for who := range e.Observe(ctx) {
-				heard <- who
+			defer close(newLeaders)
+			for identity := range election.Observe(ctx) {
+				newLeaders <- identity
 			}
 		}()
-		same(t, "at first", <-heard, "")
-		odd := fleet.Node(2)
-		odd.Client().Set(ctx, keyspace.Epoch, strings.Replace(odd.Client().Get(ctx, keyspace.Epoch).Val(), "|10000|3|", "|10000|4|", 1), 0)
-		odd.ResetConnections()
+		require.Equal(t, "initial leader", <-newLeaders, "")
+
+		// Node 2 now records a fleet of four nodes instead of three. With node 0 partitioned, there is no quorum.
+		misconfigured := fleet.Node(2)
+		epoch := misconfigured.Client().Get(ctx, keyspace.Epoch).Val()
+		misconfigured.Client().Set(ctx, keyspace.Epoch, strings.Replace(epoch, "|10000|3|", "|10000|4|", 1), 0)
+		misconfigured.ResetConnections()
 		fleet.Node(0).Cut()
 		time.Sleep(ttl)
 		fleet.Node(0).Mend()
 		time.Sleep(ttl + 300*time.Millisecond)
 
-		hears := func(want string) {
-			began := time.Now()
-			same(t, "then", <-heard, want)
-			same(t, "within a second", time.Since(began) <= time.Second, true)
+		requireReported := func(want string) {
+			start := time.Now()
+			require.Equal(t, "reported leader", <-newLeaders, want)
+			require.Equal(t, "reported within a second", time.Since(start) <= time.Second, true)
 		}
-		term, err := leader.New(locker, office, "one").Campaign(ctx)
-		is(t, err, nil)
-		hears("one")
-		is(t, term.Resign(ctx), nil)
-		hears("")
-		term, err = leader.New(locker, office, "two").Campaign(ctx)
-		is(t, err, nil)
-		defer term.Resign(ctx) // a term that is dropped is not renewed
-		hears("two")
-		time.Sleep(ttl + 300*time.Millisecond) // what stays is not told again; then between two looks
-		for range e.Observe(ctx) {
+		term, err := leader.New(locker, lockName, "one").Campaign(ctx)
+		require.NoError(t, err)
+		requireReported("one")
+		require.NoError(t, term.Resign(ctx))
+		requireReported("")
+		term, err = leader.New(locker, lockName, "two").Campaign(ctx)
+		require.NoError(t, err)
+		defer term.Resign(ctx) // An unreferenced term would no longer be renewed.
+		requireReported("two")
+		// An unchanged leader is not reported again. The sleep ends between two polls.
+		time.Sleep(ttl + 300*time.Millisecond)
+		for range election.Observe(ctx) {
 			break
 		}
 		for range leader.New(locker, "", "one").Observe(ctx) {
-			t.Error("an office without a name")
+			t.Error("Observe yielded a value for an empty lock name")
 		}
 		fleet.Node(0).Cut()
 		fleet.Node(1).Cut()
 		time.Sleep(2 * ttl)
-		end()
-		_, more := <-heard
-		same(t, "news in an outage", more, false)
+		cancel()
+		_, more := <-newLeaders
+		require.Equal(t, "Observe yielded a value during an outage", more, false)
 		time.AfterFunc(time.Second, func() { _ = locker.Close() })
-		for range e.Observe(t.Context()) {
-			t.Error("news in an outage")
+		for range election.Observe(t.Context()) {
+			t.Error("Observe yielded a value during an outage")
 		}
 	})
 }
 
-// Run waits for its observer, which the end of ctx alone would never stop here.
-func TestRunThatFailsEndsItsObserver(t *testing.T) {
-	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		election := leader.New(newLocker(t, fleet), office, strings.Repeat("x", 2000))
-		is(t, election.Run(t.Context(), leader.Callbacks{OnNewLeader: func(string) {}}), redlock.ErrConfig)
+// Run waits for its OnNewLeader goroutine. When Run fails, here because the identity is too long, ctx is still active,
+// so Run would hang unless it stopped that goroutine itself.
+func TestFailedRunStopsItsObserver(t *testing.T) {
+	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		election := leader.New(newLocker(t, fleet), lockName, strings.Repeat("x", 2000))
+		require.ErrorIs(t, election.Run(t.Context(), leader.Callbacks{OnNewLeader: func(string) {}}), redlock.ErrConfig)
 	})
 }
 
-// After ctx has ended, work gets a second from the end of its term, and a lock that is lost ends the term.
-func TestWorkHasASecondAfterItsTerm(t *testing.T) {
+// After ctx is cancelled, OnStartedLeading has one second from the end of the term to return. Here the term ends
+// because the Locker is closed, and the callback returns 1 ns before or after that limit.
+func TestGracePeriodAfterTermEnds(t *testing.T) {
 	for overtime, result := range map[time.Duration]error{time.Second - 1: nil, time.Second + 1: leader.ErrStillWorking} {
-		bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
 			finish := make(chan struct{})
-			one := stand(t, fleet, "one", func(context.Context) { <-finish })
+			one := startCandidate(t, fleet, "one", func(context.Context) { <-finish })
 			<-one.terms
-			one.end()
+			one.cancel()
 			time.Sleep(time.Millisecond)
 			closed := time.Now()
-			is(t, one.locker.Close(), nil)
-			same(t, "stopped after", (<-one.stopped).Sub(closed), 0)
+			require.NoError(t, one.locker.Close())
+			require.Equal(t, "time from Close to OnStoppedLeading", (<-one.stoppedAt).Sub(closed), 0)
 			time.Sleep(overtime)
 			close(finish)
-			is(t, <-one.result, result)
+			require.ErrorIs(t, <-one.result, result)
 		})
 	}
 }
 
 func TestNoCallOfOnNewLeaderOutlivesRun(t *testing.T) {
-	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		ctx, end := context.WithCancel(t.Context())
-		defer end()
-		began := time.Now()
+	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		start := time.Now()
 		onNewLeader := func(string) {
-			end()
+			cancel()
 			time.Sleep(ttl)
 		}
-		is(t, leader.New(newLocker(t, fleet), office, "one").Run(ctx, leader.Callbacks{OnNewLeader: onNewLeader}), nil)
-		same(t, "Run has waited", time.Since(began) >= ttl, true)
+		require.NoError(t, leader.New(newLocker(t, fleet), lockName, "one").Run(ctx, leader.Callbacks{OnNewLeader: onNewLeader}))
+		require.Equal(t, "Run waited for OnNewLeader", time.Since(start) >= ttl, true)
 	})
 }
 
 func TestRunGracefullyKeepsLockWhileDraining(t *testing.T) {
-	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
 		const drainTime = 5 * ttl
-		active := startCandidate(t, fleet, (*leader.Election).RunGracefully, "active", func(ctx context.Context) {
+		active := startCandidateWith(t, fleet, (*leader.Election).RunGracefully, "active", func(ctx context.Context) {
 			<-ctx.Done()
 			time.Sleep(drainTime)
 		})
 		<-active.terms
-		standby := stand(t, fleet, "standby", obeys)
-		standby.idles(t)
+		standby := startCandidate(t, fleet, "standby", workUntilCancelled)
+		standby.requireNotElectedForTwoTTLs(t)
 
 		cancelledAt := time.Now()
-		active.end()
+		active.cancel()
 		<-standby.terms
-		same(t, "time until the handoff", time.Since(cancelledAt), drainTime)
-		same(t, "time until OnStoppedLeading", (<-active.stopped).Sub(cancelledAt), drainTime)
-		is(t, <-active.result, nil)
-		is(t, standby.quit(), nil)
+		require.Equal(t, "time until the handoff", time.Since(cancelledAt), drainTime)
+		require.Equal(t, "time until OnStoppedLeading", (<-active.stoppedAt).Sub(cancelledAt), drainTime)
+		require.NoError(t, <-active.result)
+		require.NoError(t, standby.cancelAndWait())
 	})
 }
 
 func TestRunGracefullyReportsLossWhileDraining(t *testing.T) {
-	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
 		stuck := func(context.Context) { <-t.Context().Done() }
-		active := startCandidate(t, fleet, (*leader.Election).RunGracefully, "active", stuck)
+		active := startCandidateWith(t, fleet, (*leader.Election).RunGracefully, "active", stuck)
 		term := <-active.terms
-		active.end()
+		active.cancel()
 		time.Sleep(2 * ttl)
-		is(t, term.Context().Err(), nil)
+		require.NoError(t, term.Context().Err())
 
 		fleet.Node(0).Cut()
 		fleet.Node(1).Cut()
-		same(t, "time from Until to OnStoppedLeading", (<-active.stopped).Sub(term.Until()), 0)
-		is(t, context.Cause(term.Context()), redlock.ErrLost)
-		is(t, <-active.result, leader.ErrStillWorking)
-		same(t, "time from Until to the return", time.Since(term.Until()), time.Second)
+		require.Equal(t, "time from Until to OnStoppedLeading", (<-active.stoppedAt).Sub(term.Until()), 0)
+		require.ErrorIs(t, context.Cause(term.Context()), redlock.ErrLost)
+		require.ErrorIs(t, <-active.result, leader.ErrStillWorking)
+		require.Equal(t, "time from Until to the return", time.Since(term.Until()), time.Second)
 	})
 }

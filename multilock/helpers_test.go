@@ -13,66 +13,68 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // prevents synctest crashes under -race
 )
 
 const (
-	ttl   = 10 * time.Second           // the default
-	valid = ttl - 102*time.Millisecond // less 1 % and 2 ms
+	ttl      = 10 * time.Second           // the default
+	validity = ttl - 102*time.Millisecond // the TTL minus the drift allowance of 1% and 2 ms
 )
 
 func init() { logging.Disable() }
 
-// site is three nodes and a Locker of them.
+// site is an independent fleet of nodes, together with a Locker that uses it.
 type site struct {
 	*redlocktest.Fleet
-	l *redlock.Locker
+	locker *redlock.Locker
 }
 
-// bed is a test with its sites, and what their Lockers have told.
-type bed struct {
+// fixture holds the sites of a test and records the events of their Lockers.
+type fixture struct {
 	*testing.T
 	sites  []site
 	mu     sync.Mutex
 	events []redlock.Event
 }
 
-// bubble runs f on a clock that moves only when all goroutines wait. No key may be left after it.
-func bubble(t *testing.T, f func(t *bed, a, b site)) {
+// runWithTwoSites runs f in a synctest bubble, and then checks that no keys matching lock:* remain.
+func runWithTwoSites(t *testing.T, f func(t *fixture, a, b site)) {
 	synctest.Test(t, func(tt *testing.T) {
-		t := &bed{T: tt}
-		f(t, t.site(), t.site())
-		t.quiet()
+		t := &fixture{T: tt}
+		f(t, t.addSite(), t.addSite())
+		t.assertKeysReleased()
 	})
 }
 
-// site adds one. Sets ask the sites in the order in which they were added, by the names of their nodes.
-func (t *bed) site(opts ...redlock.Option) site {
+// addSite starts and bootstraps three nodes, named "site<index>", "2" and "3". Multi-locks order their Lockers by node
+// name, so they lock the sites in the order in which they were added.
+func (t *fixture) addSite(opts ...redlock.Option) site {
 	s := site{Fleet: redlocktest.New(t, 3, redlocktest.Piped(), redlocktest.Tapped())}
-	s.l = t.locker(s, append(opts, redlock.WithNodeNames(fmt.Sprint("site", len(t.sites)), "2", "3"))...)
-	t.is(s.l.Bootstrap(t.Context()))
+	s.locker = t.newLocker(s, append(opts, redlock.WithNodeNames(fmt.Sprint("site", len(t.sites)), "2", "3"))...)
+	require.NoError(t, s.locker.Bootstrap(t.Context()))
 	t.sites = append(t.sites, s)
 	return s
 }
 
-func (t *bed) locker(s site, opts ...redlock.Option) *redlock.Locker {
-	l, err := redlock.New(s.Clients(), append(opts, redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+func (t *fixture) newLocker(s site, opts ...redlock.Option) *redlock.Locker {
+	locker, err := redlock.New(s.Clients(), append(opts, redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.events = append(t.events, e)
 	}))...)
-	t.is(err)
-	t.Cleanup(func() { _ = l.Close() })
-	return l
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = locker.Close() })
+	return locker
 }
 
-// told counts the events of a kind about names with this prefix. Of acquisitions, those count that got a lock.
-func (t *bed) told(kind redlock.EventKind, prefix string) int {
+// countEvents counts the events of one kind whose lock name has the prefix. Failed acquisitions are not counted.
+func (t *fixture) countEvents(kind redlock.EventKind, prefix string) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(slices.DeleteFunc(slices.Clone(t.events), func(e redlock.Event) bool {
@@ -80,76 +82,78 @@ func (t *bed) told(kind redlock.EventKind, prefix string) int {
 	}))
 }
 
-// both is the set of lock:x and lock:y at each of the sites.
-func both(sites ...site) *multilock.Set {
+// setOfXAndY returns the Set of the locks "lock:x" and "lock:y" on each of the sites.
+func setOfXAndY(sites ...site) *multilock.Set {
 	var members []multilock.Member
 	for _, s := range sites {
-		members = append(members, multilock.On(s.l, "lock:x"), multilock.On(s.l, "lock:y"))
+		members = append(members, multilock.On(s.locker, "lock:x"), multilock.On(s.locker, "lock:y"))
 	}
 	return multilock.Join(members...)
 }
 
-func names(n int) (list []string) {
+// lockNames returns the n names "lock:0", "lock:1", and so on.
+func lockNames(n int) (list []string) {
 	for i := range n {
 		list = append(list, fmt.Sprint("lock:", i))
 	}
 	return list
 }
 
-func (t *bed) lock(set *multilock.Set, opts ...redlock.LockOption) *multilock.Lock {
+func (t *fixture) mustLock(set *multilock.Set, opts ...redlock.LockOption) *multilock.Lock {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	k, err := set.Lock(ctx, opts...)
-	t.is(err)
-	return k
+	lock, err := set.Lock(ctx, opts...)
+	require.NoError(t, err)
+	return lock
 }
 
-func (t *bed) unlock(k interface{ Unlock(context.Context) error }) {
+func (t *fixture) mustUnlock(lock interface{ Unlock(context.Context) error }) {
 	t.Helper()
-	t.is(k.Unlock(t.Context()))
+	require.NoError(t, lock.Unlock(t.Context()))
 }
 
 func errOf[T any](_ T, err error) error { return err }
 
-// is wants an error that matches these kinds and no other; without kinds, nil.
-func (t *bed) is(err error, kinds ...error) {
+// requireErrorIsOnly fails the test unless err matches all of the kinds and none of the other sentinels listed below.
+func (t *fixture) requireErrorIsOnly(err error, kinds ...error) {
 	t.Helper()
 	for _, kind := range []error{
 		redlock.ErrHeld, redlock.ErrNoQuorum, redlock.ErrLost, redlock.ErrReleased, redlock.ErrNotHeld,
 		redlock.ErrClosed, redlock.ErrDuplicateNode, redlock.ErrConfig, context.Canceled, context.DeadlineExceeded,
 	} {
-		if errors.Is(err, kind) != slices.Contains(kinds, kind) || err != nil && kinds == nil {
+		if errors.Is(err, kind) != slices.Contains(kinds, kind) {
 			t.Fatalf("error %v, want %v", err, kinds)
 		}
 	}
 }
 
-func (t *bed) check(holds bool, otherwise string, args ...any) {
+func (t *fixture) assertTrue(condition bool, format string, args ...any) {
 	t.Helper()
-	if !holds {
-		t.Errorf(otherwise, args...)
+	if !condition {
+		t.Errorf(format, args...)
 	}
 }
 
-// quiet waits until all that is under way has ended, long before any TTL does. It fails if a key is left.
-func (t *bed) quiet() {
+// assertKeysReleased checks that no keys matching lock:* remain after one second. That is long enough for pending
+// releases to finish, and much shorter than the default TTL.
+func (t *fixture) assertKeysReleased() {
 	t.Helper()
 	time.Sleep(time.Second)
 	for i, s := range t.sites {
-		t.check(len(s.Keys("lock:*")) == 0, "left at site %d: %v", i, s.Keys("lock:*"))
+		t.assertTrue(len(s.Keys("lock:*")) == 0, "keys remain on site %d: %v", i, s.Keys("lock:*"))
 	}
 }
 
-// do runs a command at all nodes of a site.
-func (t *bed) do(s site, words ...any) {
+// runOnAllNodes runs a Redis command on every node of a site.
+func (t *fixture) runOnAllNodes(s site, words ...any) {
 	for _, n := range s.Nodes() {
-		t.is(n.Client().Do(t.Context(), words...).Err())
+		require.NoError(t, n.Client().Do(t.Context(), words...).Err())
 	}
 }
 
-// onWire calls f for each request about locks that leaves for a node of the site.
-func (s site) onWire(f func(op node.Op, values int)) {
+// onLockRequest calls f before each lock request is sent to a node of the site, with the number of lock values in it.
+func (s site) onLockRequest(f func(op node.Op, values int)) {
 	for _, n := range s.Nodes() {
 		n.Tap(func(c redlocktest.Command) redlocktest.Action {
 			if op, values, ok := node.Recognise(c.Args()); ok && c.Point == redlocktest.BeforeSend {
@@ -160,7 +164,7 @@ func (s site) onWire(f func(op node.Op, values int)) {
 	}
 }
 
-func (s site) each(f func(*redlocktest.Node)) {
+func (s site) forEachNode(f func(*redlocktest.Node)) {
 	for _, n := range s.Nodes() {
 		f(n)
 	}

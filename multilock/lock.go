@@ -127,7 +127,7 @@ func (lock *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
 	return lock.forEachLock(func(member *held.Handle) error { return member.ExtendFor(ctx, d) })
 }
 
-// forEachLock calls f for all locks concurrently. If the set has ended afterwards, the error is its Err.
+// forEachLock calls f for all members concurrently. If the multi-lock is no longer held afterwards, it returns Err.
 func (lock *Lock) forEachLock(f func(*held.Handle) error) error {
 	if lock.isZero() {
 		return redlock.ErrNotHeld
@@ -141,7 +141,7 @@ func (lock *Lock) forEachLock(f func(*held.Handle) error) error {
 	return cmp.Or(lock.Err(), lock.joinErrors(results))
 }
 
-// joinErrors makes one error from the result of each lock, and names the lock in each.
+// joinErrors joins the members' errors, prefixing each with its lock name.
 func (lock *Lock) joinErrors(results []error) error {
 	for i, err := range results {
 		if err != nil {

@@ -7,205 +7,220 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// A set renews itself. If one name is lost, which the next renewal notices, all are.
-func TestLossOfOne(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
-		for _, set := range []*multilock.Set{both(a), multilock.Join(multilock.On(b.l, "lock:x"), multilock.On(a.l, "lock:y"))} {
-			k := t.lock(set)
+// A multi-lock is renewed automatically. When a renewal finds that one member was lost, all members are marked as lost.
+// The keys of the other members remain until Unlock.
+func TestLosingOneMemberLosesAll(t *testing.T) {
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		for _, set := range []*multilock.Set{
+			setOfXAndY(a), multilock.Join(multilock.On(b.locker, "lock:x"), multilock.On(a.locker, "lock:y")),
+		} {
+			lock := t.mustLock(set)
 			time.Sleep(2 * ttl)
-			t.check(k.Err() == nil && time.Until(k.Until()) > valid/2, "%v, with %v left", k.Err(), time.Until(k.Until()))
-			t.do(a, "DEL", "lock:y")
+			t.assertTrue(lock.Err() == nil && time.Until(lock.Until()) > validity/2,
+				"%v, with %v left", lock.Err(), time.Until(lock.Until()))
+			t.runOnAllNodes(a, "DEL", "lock:y")
 			time.Sleep(ttl/3 + time.Second)
-			t.is(context.Cause(k.Context()), redlock.ErrLost)
-			t.is(k.Err(), redlock.ErrLost)
-			t.check(len(a.Keys("lock:x"))+len(b.Keys("lock:x")) == 1, "nothing keeps others out until the Until that was told")
-			for _, lock := range k.Locks() {
-				t.is(lock.Err(), redlock.ErrLost)
-				why := lock.Reason().Error()
-				t.check(strings.Contains(why, `"lock:y" in the same multi-lock was lost`) == (lock.Name() != "lock:y"), "%s: %s", lock.Name(), why)
+			t.requireErrorIsOnly(context.Cause(lock.Context()), redlock.ErrLost)
+			t.requireErrorIsOnly(lock.Err(), redlock.ErrLost)
+			t.assertTrue(len(a.Keys("lock:x"))+len(b.Keys("lock:x")) == 1, "lock:x was deleted before its deadline")
+			for _, member := range lock.Locks() {
+				t.requireErrorIsOnly(member.Err(), redlock.ErrLost)
+				reason := member.Reason().Error()
+				blamesY := strings.Contains(reason, `"lock:y" in the same multi-lock was lost`)
+				t.assertTrue(blamesY == (member.Name() != "lock:y"), "wrong reason for %s: %s", member.Name(), reason)
 			}
-			t.is(k.Unlock(t.Context()), redlock.ErrLost)
-			t.quiet()
-			t.is(k.Unlock(t.Context()), redlock.ErrLost)
+			t.requireErrorIsOnly(lock.Unlock(t.Context()), redlock.ErrLost)
+			t.assertKeysReleased()
+			t.requireErrorIsOnly(lock.Unlock(t.Context()), redlock.ErrLost)
 		}
 	})
 }
 
-// The Until of a set is the earliest of its members, and it ends exactly then: if the nodes of one Locker
-// fall silent, or if it is a Lease, which is not renewed.
+// Until is the earliest deadline among the members. The multi-lock is lost at exactly that time if one Locker is
+// partitioned from its nodes, or if the multi-lock is a lease, which is not renewed.
 func TestUntil(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
-		long := t.site(redlock.WithTTL(2 * ttl))
-		for _, set := range []*multilock.Set{both(long, a), both(b, long)} {
-			k := t.lock(set)
-			t.check(time.Until(k.Until()) == valid, "valid for %v", time.Until(k.Until()))
-			a.each((*redlocktest.Node).Cut)
-			b.each((*redlocktest.Node).Cut)
-			time.Sleep(valid - 1)
-			t.is(k.Err())
-			t.is(k.Context().Err())
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		longTTL := t.addSite(redlock.WithTTL(2 * ttl))
+		for _, set := range []*multilock.Set{setOfXAndY(longTTL, a), setOfXAndY(b, longTTL)} {
+			lock := t.mustLock(set)
+			t.assertTrue(time.Until(lock.Until()) == validity, "valid for %v", time.Until(lock.Until()))
+			a.forEachNode((*redlocktest.Node).Cut)
+			b.forEachNode((*redlocktest.Node).Cut)
+			time.Sleep(validity - 1)
+			require.NoError(t, lock.Err())
+			require.NoError(t, lock.Context().Err())
 			time.Sleep(time.Nanosecond)
-			t.is(k.Err(), redlock.ErrLost)
-			t.is(context.Cause(k.Context()), redlock.ErrLost)
-			a.each((*redlocktest.Node).Mend)
-			b.each((*redlocktest.Node).Mend)
-			time.Sleep(2 * ttl) // the validity of the other locks was longer
-			t.quiet()
+			t.requireErrorIsOnly(lock.Err(), redlock.ErrLost)
+			t.requireErrorIsOnly(context.Cause(lock.Context()), redlock.ErrLost)
+			a.forEachNode((*redlocktest.Node).Mend)
+			b.forEachNode((*redlocktest.Node).Mend)
+			time.Sleep(2 * ttl) // Wait for the members with the longer TTL to expire.
+			t.assertKeysReleased()
 		}
-		began := time.Now()
-		<-t.lock(both(a, b), redlock.Lease(2*time.Second)).Context().Done()
-		t.check(time.Since(began) == 2*time.Second-22*time.Millisecond, "a Lease ended after %v", time.Since(began))
+		start := time.Now()
+		<-t.mustLock(setOfXAndY(a, b), redlock.Lease(2*time.Second)).Context().Done()
+		const driftAllowance = 22 * time.Millisecond // 1% of the lease, plus 2 ms
+		t.assertTrue(time.Since(start) == 2*time.Second-driftAllowance,
+			"the lease expired after %v", time.Since(start))
 	})
 }
 
-// Unlock starts the release of all members, even if its ctx has ended, and joins their errors.
+// Unlock tries to release every member, even if one site has no quorum or ctx is cancelled, and joins the errors.
+// The fixture checks at the end that no keys remain.
 func TestUnlockReleasesAll(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
-		c := t.site()
-		k := t.lock(both(a, b, c))
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		c := t.addSite()
+		lock := t.mustLock(setOfXAndY(a, b, c))
 		time.Sleep(time.Second)
 		b.Node(0).Kill()
 		b.Node(1).Kill()
-		err := k.Unlock(t.Context())
-		t.is(err, redlock.ErrNoQuorum)
-		t.check(strings.Count(err.Error(), "\n") == 1, "want two errors: %v", err)
-		t.quiet()
+		err := lock.Unlock(t.Context())
+		t.requireErrorIsOnly(err, redlock.ErrNoQuorum)
+		t.assertTrue(strings.Count(err.Error(), "\n") == 1, "want two errors: %v", err)
+		t.assertKeysReleased()
 
-		over, cancel := context.WithCancel(t.Context())
+		cancelled, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := t.lock(both(a, c)).Unlock(over); err != nil {
-			t.is(err, redlock.ErrNoQuorum, context.Canceled)
+		if err := t.mustLock(setOfXAndY(a, c)).Unlock(cancelled); err != nil {
+			t.requireErrorIsOnly(err, redlock.ErrNoQuorum, context.Canceled)
 		}
 	})
 }
 
-// Close of one Locker ends the set, and who waits for it, also at another Locker.
+// Closing one Locker invalidates the multi-lock. It also fails a waiting call, even one queued on another Locker.
 func TestClose(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
-		k, began := t.lock(both(a, b)), time.Now()
-		time.AfterFunc(time.Second, func() { _ = b.l.Close() })
-		t.is(errOf(both(a, b).Lock(t.Context(), redlock.Wait(2*time.Second))), redlock.ErrClosed)
-		t.check(time.Since(began) == time.Second, "the waiter has gone on")
-		<-k.Context().Done()
-		t.is(context.Cause(k.Context()), redlock.ErrClosed)
-		t.is(k.Err(), redlock.ErrReleased, redlock.ErrClosed)
-		t.is(k.Unlock(t.Context()), redlock.ErrReleased, redlock.ErrClosed)
-		t.is(errOf(both(b).Lock(t.Context())), redlock.ErrClosed)
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		lock, start := t.mustLock(setOfXAndY(a, b)), time.Now()
+		time.AfterFunc(time.Second, func() { _ = b.locker.Close() })
+		t.requireErrorIsOnly(errOf(setOfXAndY(a, b).Lock(t.Context(), redlock.Wait(2*time.Second))), redlock.ErrClosed)
+		t.assertTrue(time.Since(start) == time.Second, "the waiter did not return at Close")
+		<-lock.Context().Done()
+		t.requireErrorIsOnly(context.Cause(lock.Context()), redlock.ErrClosed)
+		t.requireErrorIsOnly(lock.Err(), redlock.ErrReleased, redlock.ErrClosed)
+		t.requireErrorIsOnly(lock.Unlock(t.Context()), redlock.ErrReleased, redlock.ErrClosed)
+		t.requireErrorIsOnly(errOf(setOfXAndY(b).Lock(t.Context())), redlock.ErrClosed)
 	})
 }
 
-// The context has the values of Lock's ctx, and the locks of the set, for Reentrant. If one name is unlocked
-// by itself, the set ends, even if another handle keeps that name. The others stay locked until Unlock.
+// The multi-lock's context inherits the values of Lock's ctx, and lets Reentrant acquire a member again. Unlocking one
+// member invalidates the multi-lock, even if a reentrant handle still holds that member. The other members stay locked
+// until Unlock.
 func TestContext(t *testing.T) {
 	type key struct{}
-	bubble(t, func(t *bed, a, _ site) {
-		for _, keeps := range []bool{false, true} {
+	runWithTwoSites(t, func(t *fixture, a, _ site) {
+		for _, keepNested := range []bool{false, true} {
 			ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), key{}, 7), time.Hour)
-			k, err := both(a).Lock(ctx)
+			lock, err := setOfXAndY(a).Lock(ctx)
 			cancel()
-			inside := k.Context()
-			_, bounded := inside.Deadline()
-			t.check(inside.Value(key{}) == 7 && inside.Err() == nil && !bounded, "%v; the context: %v", err, inside)
-			t.is(errOf(a.l.TryLock(inside, "lock:y")), redlock.ErrHeld)
-			nested, err := a.l.TryLock(context.WithoutCancel(inside), "lock:y", redlock.Reentrant())
-			t.check(nested.Value() == k.Locks()[1].Value(), "nested: %v", err)
-			if !keeps {
-				t.unlock(nested)
+			lockCtx := lock.Context()
+			_, hasDeadline := lockCtx.Deadline()
+			t.assertTrue(lockCtx.Value(key{}) == 7 && lockCtx.Err() == nil && !hasDeadline,
+				"%v; the context: %v", err, lockCtx)
+			t.requireErrorIsOnly(errOf(a.locker.TryLock(lockCtx, "lock:y")), redlock.ErrHeld)
+			nested, err := a.locker.TryLock(context.WithoutCancel(lockCtx), "lock:y", redlock.Reentrant())
+			t.assertTrue(nested.Value() == lock.Locks()[1].Value(), "nested: %v", err)
+			if !keepNested {
+				t.mustUnlock(nested)
 			}
-			t.is(k.Err())
-			t.unlock(k.Locks()[1])
-			if !keeps {
-				<-inside.Done()
+			require.NoError(t, lock.Err())
+			t.mustUnlock(lock.Locks()[1])
+			if !keepNested {
+				<-lockCtx.Done()
 			}
-			t.is(k.Err(), redlock.ErrReleased)
-			t.is(k.Locks()[0].Err())
-			t.is(k.Unlock(t.Context()), redlock.ErrReleased)
-			t.is(k.Locks()[0].Err(), redlock.ErrReleased)
-			if keeps {
-				t.unlock(nested)
+			t.requireErrorIsOnly(lock.Err(), redlock.ErrReleased)
+			require.NoError(t, lock.Locks()[0].Err())
+			t.requireErrorIsOnly(lock.Unlock(t.Context()), redlock.ErrReleased)
+			t.requireErrorIsOnly(lock.Locks()[0].Err(), redlock.ErrReleased)
+			if keepNested {
+				t.mustUnlock(nested)
 			}
-			t.quiet()
+			t.assertKeysReleased()
 		}
 	})
 }
 
-// A set that is dropped without Unlock is not renewed any more, like a lock; but only when neither its
-// context nor the channel of that is in use. The garbage collector does not reach into a bubble.
-func TestDropped(tt *testing.T) {
-	t := &bed{T: tt}
-	l := t.locker(site{Fleet: redlocktest.New(t, 1)}, redlock.WithoutRestartGuard(), redlock.WithNodeTimeout(3*time.Second))
-	forgotten := func() int {
+// A multi-lock that is garbage collected without Unlock reports LockForgotten for each member. This must not happen
+// while its context is referenced, or after Done has been called. The test uses real time, because garbage collector
+// cleanups run outside synctest bubbles.
+func TestGarbageCollectedMultiLock(tt *testing.T) {
+	t := &fixture{T: tt}
+	locker := t.newLocker(site{Fleet: redlocktest.New(t, 1)}, redlock.WithoutRestartGuard(), redlock.WithNodeTimeout(3*time.Second))
+	countForgottenAfterGC := func() int {
 		runtime.GC()
 		time.Sleep(5 * time.Millisecond)
-		return t.told(redlock.LockForgotten, "")
+		return t.countEvents(redlock.LockForgotten, "")
 	}
-	ctx := t.lock(multilock.New(l, names(3)...)).Context()
-	t.lock(multilock.New(l, "a", "b")).Context().Done()
+	ctx := t.mustLock(multilock.New(locker, lockNames(3)...)).Context()
+	t.mustLock(multilock.New(locker, "a", "b")).Context().Done()
 	for range 5 {
-		t.check(forgotten() == 0, "forgotten while it is in use")
+		t.assertTrue(countForgottenAfterGC() == 0, "LockForgotten was reported for a lock in use")
 	}
-	t.is(ctx.Err())
-	for end := time.Now().Add(30 * time.Second); forgotten() != 3; {
-		if time.Now().After(end) {
-			t.Fatalf("%d of 3 names are forgotten", forgotten())
+	require.NoError(t, ctx.Err()) // This is the last use of ctx, so its three locks can now be collected.
+	for deadline := time.Now().Add(30 * time.Second); countForgottenAfterGC() != 3; {
+		if time.Now().After(deadline) {
+			t.Fatalf("got %d LockForgotten events, want 3", countForgottenAfterGC())
 		}
 	}
 }
 
-// Do holds all names while fn runs, and then for their MinHold. If one is lost, it says which.
+// TryDo holds all members while fn runs, and afterwards for their MinHold. If a member is lost, Do's error names it.
 func TestDo(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
-		set := both(a, b)
-		t.is(set.TryDo(t.Context(), func(ctx context.Context, k *multilock.Lock) error {
-			t.is(b.l.Do(ctx, "lock:y", func(context.Context, *redlock.Lock) error { return nil }, redlock.Reentrant()))
-			k.SetMinHold(2 * ttl)
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		set := setOfXAndY(a, b)
+		t.requireErrorIsOnly(set.TryDo(t.Context(), func(ctx context.Context, lock *multilock.Lock) error {
+			require.NoError(t, b.locker.Do(ctx, "lock:y", func(context.Context, *redlock.Lock) error { return nil }, redlock.Reentrant()))
+			lock.SetMinHold(2 * ttl)
 			return set.TryDo(t.Context(), nil)
 		}), redlock.ErrHeld)
-		began := time.Now()
-		t.is(set.TryDo(t.Context(), nil), redlock.ErrHeld)
+		start := time.Now()
+		t.requireErrorIsOnly(set.TryDo(t.Context(), nil), redlock.ErrHeld)
 		err := set.Do(t.Context(), func(ctx context.Context, _ *multilock.Lock) error {
-			t.check(time.Since(began).Round(time.Second) == 2*ttl, "it had the set after %v", time.Since(began))
-			t.is(b.l.ForceUnlock(ctx, "lock:y"))
+			t.assertTrue(time.Since(start).Round(time.Second) == 2*ttl, "acquired after %v", time.Since(start))
+			require.NoError(t, b.locker.ForceUnlock(ctx, "lock:y"))
 			<-ctx.Done()
 			return ctx.Err()
 		})
-		t.is(err, redlock.ErrLost)
-		t.check(strings.Contains(err.Error(), `"lock:y"`), "%v does not say which", err)
+		t.requireErrorIsOnly(err, redlock.ErrLost)
+		t.assertTrue(strings.Contains(err.Error(), `"lock:y"`), "the error does not name the lost member: %v", err)
 	})
 }
 
-// A set that Unlock finds lost keeps none of its names for the MinHold.
+// If Unlock finds that a member was lost, MinHold applies to none of the members.
 func TestLostSetHasNoMinHold(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
-		k := t.lock(both(a, b), redlock.MinHold(time.Hour))
-		t.is(b.l.ForceUnlock(t.Context(), "lock:y"))
-		t.is(k.Unlock(t.Context()), redlock.ErrLost)
-		t.quiet()
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		lock := t.mustLock(setOfXAndY(a, b), redlock.MinHold(time.Hour))
+		require.NoError(t, b.locker.ForceUnlock(t.Context(), "lock:y"))
+		t.requireErrorIsOnly(lock.Unlock(t.Context()), redlock.ErrLost)
+		t.assertKeysReleased()
 	})
 }
 
-// The MinHold of a set begins only if its caller gets it. Here Close releases the first names earlier.
-func TestSetThatCloseEndsHasNoMinHold(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
-		b.each(func(n *redlocktest.Node) { n.Delay(50 * time.Millisecond) })
-		time.AfterFunc(40*time.Millisecond, func() { _ = a.l.Close() })
-		t.is(errOf(both(a, b).TryLock(t.Context(), redlock.MinHold(time.Hour))), redlock.ErrClosed)
-		t.check(t.told(redlock.AcquireEnded, "lock:x") == 1, "the first names were not held")
-		t.quiet()
+// MinHold applies only if the whole multi-lock was acquired. Here site a's Locker is closed after granting its members,
+// while the request to site b is still in flight.
+func TestCloseDuringAcquireSkipsMinHold(t *testing.T) {
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		b.forEachNode(func(n *redlocktest.Node) { n.Delay(50 * time.Millisecond) })
+		time.AfterFunc(40*time.Millisecond, func() { _ = a.locker.Close() })
+		t.requireErrorIsOnly(errOf(setOfXAndY(a, b).TryLock(t.Context(), redlock.MinHold(time.Hour))), redlock.ErrClosed)
+		t.assertTrue(t.countEvents(redlock.AcquireEnded, "lock:x") == 1, "site a's members were not acquired")
+		t.assertKeysReleased()
 	})
 }
 
-// Names and permits are kept for the MinHold that the call has asked for.
+// After Unlock, both locks and permits remain unavailable because of the requested MinHold.
 func TestMinHoldOfASet(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
-		for _, set := range []*multilock.Set{both(a), both(a, b), multilock.Permits(a.l.Semaphore("lock:s", 2), 2)} {
-			t.unlock(t.lock(set, redlock.MinHold(time.Minute)))
-			t.is(errOf(set.TryLock(t.Context())), redlock.ErrHeld)
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		for _, set := range []*multilock.Set{
+			setOfXAndY(a), setOfXAndY(a, b), multilock.Permits(a.locker.Semaphore("lock:s", 2), 2),
+		} {
+			t.mustUnlock(t.mustLock(set, redlock.MinHold(time.Minute)))
+			t.requireErrorIsOnly(errOf(set.TryLock(t.Context())), redlock.ErrHeld)
 			time.Sleep(time.Minute)
 		}
 	})

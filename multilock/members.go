@@ -12,13 +12,13 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// heldSet is the state of a set that is held: a handle for each of its locks, and their common lifetime.
+// heldSet is the state of an acquired multi-lock: a handle for each member, and their shared lifetime.
 type heldSet struct {
 	handles  []*held.Handle
 	lifetime *lifetime
 
 	// publicLocks has a redlock.Lock for each handle, so that Locks always returns the same pointers. publicLocksOnce
-	// makes them at the first call, because many callers never ask.
+	// creates them on the first call, because many callers never need them.
 	publicLocks     []*redlock.Lock
 	publicLocksOnce sync.Once
 
@@ -26,20 +26,21 @@ type heldSet struct {
 	unlocked atomic.Bool
 }
 
-// lifetime ends a set when any of its locks ends. Each lock refers to the lifetime, so the lifetime must not
-// refer to the handles. Otherwise a dropped handle would never be garbage-collected.
+// lifetime invalidates a multi-lock when any member is lost or released. Each member refers to the lifetime, so the
+// lifetime must not refer to the handles. Otherwise a dropped handle would never be garbage collected.
 type lifetime struct {
-	// ctx ends with the set, and its cause says why.
+	// ctx is cancelled when the multi-lock is lost or released, with the reason as its cause.
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	locks   []*held.Lock
 	endOnce sync.Once
 
-	// endedByLock is the lock that has ended the set, or nil if the set's own Unlock has. It is set before ctx ends.
+	// endedByLock is the member that invalidated the multi-lock, or nil if Unlock did. It is set before ctx is
+	// cancelled.
 	endedByLock *held.Lock
 }
 
-// newHeldSet ties locks together. The context of the set has the values of ctx.
+// newHeldSet combines locks into a multi-lock, whose context inherits the values of ctx.
 func newHeldSet(ctx context.Context, handles []*held.Handle) *heldSet {
 	t := &lifetime{locks: make([]*held.Lock, len(handles))}
 	t.ctx, t.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -60,9 +61,9 @@ func (s *heldSet) makePublicLocks() {
 	}
 }
 
-// end ends the set. endedBy is the lock whose end caused this, or nil if the set is being unlocked. Only the first
-// call counts. If its cause is a loss, all locks of the set are lost. Otherwise the other locks stay held until
-// Unlock.
+// end invalidates the multi-lock. endedBy is the member that was lost or released, or nil when called by Unlock. Only
+// the first call has an effect. If cause is ErrLost, all members are marked as lost. Otherwise the other members stay
+// held until Unlock.
 func (t *lifetime) end(endedBy *held.Lock, cause error) {
 	first := false
 	t.endOnce.Do(func() {
@@ -75,7 +76,7 @@ func (t *lifetime) end(endedBy *held.Lock, cause error) {
 	}
 }
 
-// loseAllLocksIfSetIsLost ends all locks as lost if the set is lost.
+// loseAllLocksIfSetIsLost marks all members as lost if the multi-lock is lost.
 func (t *lifetime) loseAllLocksIfSetIsLost() {
 	if context.Cause(t.ctx) != redlock.ErrLost {
 		return
@@ -85,8 +86,8 @@ func (t *lifetime) loseAllLocksIfSetIsLost() {
 	}
 }
 
-// expireIfDue ends the set if one of its locks has expired, without waiting for the lock's timer. It returns why
-// the set has ended, or nil while all locks are held.
+// expireIfDue invalidates the multi-lock if a member has expired, without waiting for the member's timer. It returns
+// the reason why the multi-lock is no longer held, or nil while all members are held.
 func (s *heldSet) expireIfDue() error {
 	if cause := context.Cause(s.lifetime.ctx); cause != nil {
 		return cause
@@ -101,7 +102,7 @@ func (s *heldSet) expireIfDue() error {
 	return context.Cause(s.lifetime.ctx)
 }
 
-// setContext is the context of a held set, and behaves like that of a single lock. Err checks the clock for
+// setContext is the context of a multi-lock, and behaves like a single lock's context. Err checks the clock for
 // expiry. Done keeps the locks from being garbage-collected, so that they stay renewed. Value finds their handles.
 type setContext struct {
 	context.Context

@@ -12,21 +12,21 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// willing is a node that grants everything at once.
-type willing struct{}
+// grantingNode grants every request immediately.
+type grantingNode struct{}
 
-func (willing) Addr() string { return "willing" }
+func (grantingNode) Addr() string { return "granting" }
 
-func (willing) Send(_ node.Request, done func(node.Reply)) {
+func (grantingNode) Send(_ node.Request, done func(node.Reply)) {
 	done(node.Reply{Vote: quorum.Granted, Sent: true})
 }
 
-// An Unlock may come at the moment at which a set is lost. Each lock of the set then ends
-// with one event, as always.
-func TestUnlockMeetsTheLossOfASet(t *testing.T) {
-	for what, halfway := range map[string]func(f *lifetime){
-		"Unlock has ended the set": func(f *lifetime) { f.end(nil, redlock.ErrReleased) },
-		"the loss has ended the set, but not the other locks": func(f *lifetime) {
+// Unlock can race with the loss of a member. Each case starts from a state in the middle of that race. Every member
+// must still emit exactly one final event, either LockLost or ReleaseEnded.
+func TestUnlockRacesWithMemberLoss(t *testing.T) {
+	for name, startRace := range map[string]func(f *lifetime){
+		"Unlock has marked the multi-lock as released": func(f *lifetime) { f.end(nil, redlock.ErrReleased) },
+		"the multi-lock is marked as lost, but its members are not": func(f *lifetime) {
 			f.endOnce.Do(func() {
 				f.endedByLock = f.locks[1]
 				f.cancel(redlock.ErrLost)
@@ -35,7 +35,7 @@ func TestUnlockMeetsTheLossOfASet(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var lost, released atomic.Int64
-			l, err := redlock.NewNodes([]node.Node{willing{}}, redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			locker, err := redlock.NewNodes([]node.Node{grantingNode{}}, redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 				switch e.Kind {
 				case redlock.LockLost:
 					lost.Add(1)
@@ -46,42 +46,43 @@ func TestUnlockMeetsTheLossOfASet(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer l.Close()
-			k, err := New(l, "x", "y", "z").TryLock(t.Context())
+			defer locker.Close()
+			lock, err := New(locker, "x", "y", "z").TryLock(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
-			halfway(k.lifetime)
-			k.lifetime.locks[1].Lose(nil)
-			err = k.Unlock(t.Context())
+			startRace(lock.lifetime)
+			lock.lifetime.locks[1].Lose(nil)
+			err = lock.Unlock(t.Context())
 			synctest.Wait()
-			if !errors.Is(err, redlock.ErrLost) || lost.Load()+released.Load() != 3 || (k.Err() == redlock.ErrLost) != (lost.Load() == 3) {
-				t.Errorf("%s: error %v, %d lost, %d released", what, err, lost.Load(), released.Load())
+			if !errors.Is(err, redlock.ErrLost) || lost.Load()+released.Load() != 3 || (lock.Err() == redlock.ErrLost) != (lost.Load() == 3) {
+				t.Errorf("%s: error %v, %d lost, %d released", name, err, lost.Load(), released.Load())
 			}
 		})
 	}
 }
 
-// A lock tells its set of its end only after it has ended, and Err may come in between.
-func TestSetFindsTheEndOfALockThatHasNotToldItYet(t *testing.T) {
+// A member notifies the multi-lock only after its own state has changed, so Err must not rely on the notification.
+// The test reproduces that window by removing the OnEnd callbacks.
+func TestErrDetectsReleasedMemberBeforeNotification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, err := redlock.NewNodes([]node.Node{willing{}})
+		locker, err := redlock.NewNodes([]node.Node{grantingNode{}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		k, err := New(l, "y", "x").TryLock(t.Context())
+		lock, err := New(locker, "y", "x").TryLock(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if name := k.Name(); name != "y,x" {
+		if name := lock.Name(); name != "y,x" {
 			t.Errorf("the name is %q", name)
 		}
-		for _, lock := range k.lifetime.locks {
-			lock.OnEnd(nil)
+		for _, member := range lock.lifetime.locks {
+			member.OnEnd(nil)
 		}
-		_ = l.Close()
-		err = k.Err()
-		if cause := context.Cause(k.Context()); !errors.Is(err, redlock.ErrReleased) || cause != redlock.ErrClosed {
+		_ = locker.Close()
+		err = lock.Err()
+		if cause := context.Cause(lock.Context()); !errors.Is(err, redlock.ErrReleased) || cause != redlock.ErrClosed {
 			t.Errorf("Err is %v, and the cause %v", err, cause)
 		}
 	})

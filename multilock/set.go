@@ -31,7 +31,7 @@ type Set struct {
 	// acquirerOfName[i] is the part of a Locker that acquires names[i].
 	acquirerOfName []*acquire.Acquirer
 
-	// semaphore and permits are set for a set of permits, which has no names.
+	// semaphore and permitCount are used instead of names in a Set created by Permits.
 	semaphore   *redlock.Semaphore
 	permitCount int
 }
@@ -124,7 +124,7 @@ func (s *Set) acquireAndRun(
 	return held.Run(ctx, lock, lock.handles, func(ctx context.Context) error { return fn(ctx, lock) })
 }
 
-// acquire takes all names or permits of the set. With try it does not wait.
+// acquire acquires all locks or permits of the set. If try is true, it does not wait for other holders.
 func (s *Set) acquire(ctx context.Context, opts []redlock.LockOption, try bool) (*Lock, error) {
 	options := settings.ApplyLockOptions(opts)
 	var handles []*held.Handle
@@ -140,5 +140,5 @@ func (s *Set) acquire(ctx context.Context, opts []redlock.LockOption, try bool) 
 	return &Lock{newHeldSet(ctx, handles)}, nil
 }
 
-// acquirerOf returns the part of a Locker that takes locks, or nil for a nil Locker.
+// acquirerOf returns the part of a Locker that acquires locks, or nil for a nil Locker.
 func acquirerOf(locker *redlock.Locker) *acquire.Acquirer { return opaque.Pointer(locker).Acquirer() }

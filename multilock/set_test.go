@@ -10,220 +10,243 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// All names are taken or none, and each becomes a lock with a value of its own. They share a token. If the
-// nodes have different counters, a majority has it for each name before the set is returned (R10).
+// Either all members are acquired or none. Each has its own value, and all share one fencing token. Even if the nodes'
+// token counters differ, a majority stores that token for every member before Lock returns (rule R10).
 func TestAllOrNothing(t *testing.T) {
-	bubble(t, func(t *bed, a, _ site) {
-		theirs, list := t.locker(a), []string{"lock:b", "lock:a", "lock:c"}
-		ahead := uint64(time.Now().Add(20 * time.Second).UnixMicro())
+	runWithTwoSites(t, func(t *fixture, a, _ site) {
+		otherLocker, names := t.newLocker(a), []string{"lock:b", "lock:a", "lock:c"}
+		// Give each node a different token counter for lock:a, far ahead of the clock.
+		highCounter := uint64(time.Now().Add(20 * time.Second).UnixMicro())
 		for i, n := range a.Nodes() {
-			t.is(n.Client().Do(t.Context(), "ZADD", keyspace.Counters, ahead+uint64(i), keyspace.CounterMember("lock:a")).Err())
+			counter := keyspace.CounterMember("lock:a")
+			require.NoError(t, n.Client().Do(t.Context(), "ZADD", keyspace.Counters, highCounter+uint64(i), counter).Err())
 		}
-		set := multilock.New(a.l, list...)
-		k, seen := t.lock(set, redlock.Meta("m")), map[string]bool{}
-		for i, lock := range k.Locks() {
-			t.check(lock.Name() == list[i] && lock.Token() == k.Token() && k.Token() > ahead, "%s has token %d", lock.Name(), lock.Token())
-			without := slices.DeleteFunc(a.Nodes(), func(n *redlocktest.Node) bool {
-				return uint64(n.Client().ZScore(t.Context(), keyspace.Counters, keyspace.CounterMember(list[i])).Val()) >= k.Token()
+		set := multilock.New(a.locker, names...)
+		lock, seen := t.mustLock(set, redlock.Meta("m")), map[string]bool{}
+		for i, member := range lock.Locks() {
+			t.assertTrue(member.Name() == names[i] && member.Token() == lock.Token() && lock.Token() > highCounter,
+				"%s has token %d", member.Name(), member.Token())
+			nodesWithoutToken := slices.DeleteFunc(a.Nodes(), func(n *redlocktest.Node) bool {
+				return uint64(n.Client().ZScore(t.Context(), keyspace.Counters, keyspace.CounterMember(names[i])).Val()) >= lock.Token()
 			})
-			t.check(len(without) <= 1, "no majority has the token of %s", list[i])
-			state, err := theirs.Inspect(t.Context(), list[i])
-			t.check(state.Value == lock.Value() && state.Meta == "m" && !seen[state.Value], "%+v, %v", state, err)
+			t.assertTrue(len(nodesWithoutToken) <= 1, "no majority has the token of %s", names[i])
+			state, err := otherLocker.Inspect(t.Context(), names[i])
+			t.assertTrue(state.Value == member.Value() && state.Meta == "m" && !seen[state.Value],
+				"%+v, %v", state, err)
 			seen[state.Value] = true
 		}
-		_, err := multilock.New(theirs, "lock:x", "lock:c", "lock:y").TryLock(t.Context())
-		t.is(err, redlock.ErrHeld)
-		t.check(strings.Contains(err.Error(), `"lock:c"`) && !strings.Contains(err.Error(), "lock:x"), "the name in the way: %v", err)
-		t.is(errOf(set.TryLock(t.Context())), redlock.ErrHeld)
+		_, err := multilock.New(otherLocker, "lock:x", "lock:c", "lock:y").TryLock(t.Context())
+		t.requireErrorIsOnly(err, redlock.ErrHeld)
+		t.assertTrue(strings.Contains(err.Error(), `"lock:c"`) && !strings.Contains(err.Error(), "lock:x"),
+			"the error must name only the contended lock: %v", err)
+		t.requireErrorIsOnly(errOf(set.TryLock(t.Context())), redlock.ErrHeld)
 
-		t.unlock(k)
-		t.is(context.Cause(k.Context()), redlock.ErrReleased)
-		t.is(k.Err(), redlock.ErrReleased)
-		t.is(k.Unlock(t.Context()), redlock.ErrReleased)
-		next := t.lock(multilock.New(theirs, "lock:c"))
-		t.check(next.Token() > k.Token(), "token %d after %d", next.Token(), k.Token())
-		t.unlock(next)
-		t.is((*multilock.Lock)(nil).Unlock(t.Context()), redlock.ErrNotHeld)
-		t.is(new(multilock.Lock).Extend(t.Context()), redlock.ErrNotHeld) // as a mock returns it
+		t.mustUnlock(lock)
+		t.requireErrorIsOnly(context.Cause(lock.Context()), redlock.ErrReleased)
+		t.requireErrorIsOnly(lock.Err(), redlock.ErrReleased)
+		t.requireErrorIsOnly(lock.Unlock(t.Context()), redlock.ErrReleased)
+		next := t.mustLock(multilock.New(otherLocker, "lock:c"))
+		t.assertTrue(next.Token() > lock.Token(), "token %d after %d", next.Token(), lock.Token())
+		t.mustUnlock(next)
+		t.requireErrorIsOnly((*multilock.Lock)(nil).Unlock(t.Context()), redlock.ErrNotHeld)
+		t.requireErrorIsOnly(new(multilock.Lock).Extend(t.Context()), redlock.ErrNotHeld) // A mock may return a zero Lock.
 	})
 }
 
-// A set takes one round trip: each node gets one request for 100 names.
+// Acquiring 100 locks takes one round trip: each of the three nodes receives a single AcquireAll request.
 func TestOneRoundTrip(t *testing.T) {
-	bubble(t, func(t *bed, a, _ site) {
-		set := multilock.New(a.l, names(100)...)
-		k := t.lock(set)
-		time.Sleep(1500 * time.Millisecond) // all nodes know the scripts, also the one by which a Locker looks after them
-		t.unlock(k)
-		t.quiet()
-		var asked atomic.Int64
-		a.onWire(func(op node.Op, values int) {
-			t.check(op == node.Release || op == node.AcquireAll && values == 100 && asked.Add(1) <= 3, "%v of %d", op, values)
+	runWithTwoSites(t, func(t *fixture, a, _ site) {
+		set := multilock.New(a.locker, lockNames(100)...)
+		lock := t.mustLock(set)
+		time.Sleep(1500 * time.Millisecond) // Let the nodes load all scripts, including the periodic health check.
+		t.mustUnlock(lock)
+		t.assertKeysReleased()
+		var requests atomic.Int64
+		a.onLockRequest(func(op node.Op, values int) {
+			t.assertTrue(op == node.Release || op == node.AcquireAll && values == 100 && requests.Add(1) <= 3,
+				"unexpected %v request with %d values", op, values)
 		})
-		k = t.lock(set)
+		lock = t.mustLock(set)
 		time.Sleep(time.Second)
-		t.check(len(a.Keys("lock:*")) == 100 && asked.Load() == 3, "%d keys by %d requests", len(a.Keys("lock:*")), asked.Load())
-		t.unlock(k)
+		t.assertTrue(len(a.Keys("lock:*")) == 100 && requests.Load() == 3,
+			"got %d keys from %d requests, want 100 from 3", len(a.Keys("lock:*")), requests.Load())
+		t.mustUnlock(lock)
 	})
 }
 
-// Some nodes have a name of the set that somebody else holds, or are silent and execute later what they
-// were sent. The set is won and renewed if a majority is left. Otherwise it is lost. No key is left.
-func TestEveryMask(t *testing.T) {
-	bubble(t, func(t *bed, a, _ site) {
-		set := multilock.New(a.l, names(3)...)
-		for _, lost := range []error{redlock.ErrHeld, redlock.ErrNoQuorum} {
-			for _, bad := range [][]int{{0}, {1}, {2}, {0, 1}, {0, 2}, {1, 2}, {0, 1, 2}} {
-				for _, i := range bad {
-					if lost == redlock.ErrNoQuorum {
+// For every subset of the three nodes, those nodes either store another client's value for one member (ErrHeld), or are
+// paused and execute their requests late (ErrNoQuorum). The multi-lock is acquired and renewed if a majority is
+// unaffected; otherwise TryLock fails. In both cases, none of its keys remain afterwards.
+func TestEverySubsetOfUnavailableNodes(t *testing.T) {
+	runWithTwoSites(t, func(t *fixture, a, _ site) {
+		set := multilock.New(a.locker, lockNames(3)...)
+		for _, wantErr := range []error{redlock.ErrHeld, redlock.ErrNoQuorum} {
+			for _, affected := range [][]int{{0}, {1}, {2}, {0, 1}, {0, 2}, {1, 2}, {0, 1, 2}} {
+				for _, i := range affected {
+					if wantErr == redlock.ErrNoQuorum {
 						a.Node(i).Pause()
-					} else { // not the same name everywhere
-						t.is(a.Node(i).Client().Set(t.Context(), names(3)[i], "stranger", 0).Err())
+					} else { // A different member is held on each node.
+						require.NoError(t, a.Node(i).Client().Set(t.Context(), lockNames(3)[i], "stranger", 0).Err())
 					}
 				}
-				if len(bad) == 1 {
-					k, err := set.TryLock(t.Context())
-					t.is(err)
+				if len(affected) == 1 {
+					lock, err := set.TryLock(t.Context())
+					require.NoError(t, err)
 					time.Sleep(ttl)
-					t.unlock(k)
+					t.mustUnlock(lock)
 				}
-				for tries := 0; len(bad) > 1 && tries < 5; tries++ { // the silent are left out, which is known when the others are asked
-					t.is(errOf(set.TryLock(t.Context())), lost)
-					time.Sleep(300 * time.Millisecond) // the keys of this try are released
+				// Repeat the call, so that it also runs after the paused nodes have been marked as down.
+				for attempt := 0; len(affected) > 1 && attempt < 5; attempt++ {
+					t.requireErrorIsOnly(errOf(set.TryLock(t.Context())), wantErr)
+					time.Sleep(300 * time.Millisecond) // Wait for the rollback of this attempt.
 				}
-				a.each((*redlocktest.Node).Resume)
-				time.Sleep(3 * time.Second) // a node that was left out is back
-				for _, i := range bad {
-					value := a.Node(i).Client().GetDel(t.Context(), names(3)[i]).Val()
-					t.check((value == "stranger") == (lost == redlock.ErrHeld), "%v: node %d has %q", bad, i, value)
+				a.forEachNode((*redlocktest.Node).Resume)
+				time.Sleep(3 * time.Second) // Wait until the resumed nodes are in use again.
+				for _, i := range affected {
+					value := a.Node(i).Client().GetDel(t.Context(), lockNames(3)[i]).Val()
+					t.assertTrue((value == "stranger") == (wantErr == redlock.ErrHeld),
+						"%v: node %d has %q", affected, i, value)
 				}
-				t.quiet()
+				t.assertKeysReleased()
 			}
 		}
 	})
 }
 
-// All faults are reported together, each once, and no node is asked.
-func TestFaults(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
-		refused := func(set *multilock.Set, opts []redlock.LockOption, faults ...string) {
+// One ErrConfig lists every invalid name and option exactly once, and nothing is written to the nodes.
+func TestInvalidNamesAndOptions(t *testing.T) {
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		requireConfigErrors := func(set *multilock.Set, opts []redlock.LockOption, wantTexts ...string) {
 			t.Helper()
-			for _, take := range []func(context.Context, ...redlock.LockOption) (*multilock.Lock, error){set.Lock, set.TryLock} {
-				k, err := take(t.Context(), opts...)
-				t.is(err, redlock.ErrConfig)
-				t.check(k == nil && strings.Count(err.Error(), ";") < len(faults), "a lock, or more faults: %q", err)
-				for _, fault := range faults {
-					t.check(strings.Count(err.Error(), fault) == 1, "%q is not once in %q", fault, err)
+			for _, acquire := range []func(context.Context, ...redlock.LockOption) (*multilock.Lock, error){set.Lock, set.TryLock} {
+				lock, err := acquire(t.Context(), opts...)
+				t.requireErrorIsOnly(err, redlock.ErrConfig)
+				t.assertTrue(lock == nil && strings.Count(err.Error(), ";") < len(wantTexts),
+					"got a lock or too many errors: %q", err)
+				for _, wantText := range wantTexts {
+					t.assertTrue(strings.Count(err.Error(), wantText) == 1, "want %q exactly once in %q", wantText, err)
 				}
 			}
 		}
-		l, on := a.l, multilock.On
-		twin, prefixed := t.locker(a), t.locker(a, redlock.WithKeyPrefix("b/"))
-		refused(multilock.New(l), nil, "at least one lock name")
-		refused(multilock.Join(), nil, "at least one lock name")
-		refused(multilock.New(l, "a", "", "b", "a", "a", "b", "", "redlock:epoch"), []redlock.LockOption{redlock.Lease(-1), redlock.Wait(-1)},
+		locker, on := a.locker, multilock.On
+		sameNodes, prefixed := t.newLocker(a), t.newLocker(a, redlock.WithKeyPrefix("b/"))
+		requireConfigErrors(multilock.New(locker), nil, "at least one lock name")
+		requireConfigErrors(multilock.Join(), nil, "at least one lock name")
+		requireConfigErrors(multilock.New(locker, "a", "", "b", "a", "a", "b", "", "redlock:epoch"),
+			[]redlock.LockOption{redlock.Lease(-1), redlock.Wait(-1)},
 			"lock name is empty", `duplicate lock name "a"`, `duplicate lock name "b"`, `"redlock:epoch"`, "Lease -1ns", "Wait -1ns")
-		refused(multilock.New(l, append(names(100), "")...), nil, "too many lock names (101)", "100", "lock name is empty")
-		refused(multilock.New(l, "a"), []redlock.LockOption{redlock.Reentrant()}, "Reentrant")
-		refused(multilock.New(nil, "a", ""), nil, `the Locker for lock "a" is nil`, `the Locker for lock "" is nil`)
-		refused(multilock.Join(on(l, "a"), on(b.l, ""), on(l, "a"), on(nil, "b")), []redlock.LockOption{redlock.MaxHold(-1)},
+		requireConfigErrors(multilock.New(locker, append(lockNames(100), "")...), nil,
+			"too many lock names (101)", "100", "lock name is empty")
+		requireConfigErrors(multilock.New(locker, "a"), []redlock.LockOption{redlock.Reentrant()}, "Reentrant")
+		requireConfigErrors(multilock.New(nil, "a", ""), nil, `the Locker for lock "a" is nil`, `the Locker for lock "" is nil`)
+		requireConfigErrors(multilock.Join(on(locker, "a"), on(b.locker, ""), on(locker, "a"), on(nil, "b")),
+			[]redlock.LockOption{redlock.MaxHold(-1)},
 			`duplicate lock name "a"`, "lock name is empty", `the Locker for lock "b" is nil`, "MaxHold -1ns")
-		refused(multilock.Join(on(l, "a"), on(b.l, "a"), on(twin, "b"), on(twin, "a"), on(prefixed, "c"), on(l, "b/c")), nil,
+		requireConfigErrors(multilock.Join(on(locker, "a"), on(b.locker, "a"), on(sameNodes, "b"), on(sameNodes, "a"),
+			on(prefixed, "c"), on(locker, "b/c")), nil,
 			`"a" and "a" refer to the same lock`, `"b/c" and "c" refer to the same lock`)
 		for _, n := range []int{0, -1, 6} {
-			refused(multilock.Permits(l.Semaphore("pool", 5), n), nil, "of 5 permits")
+			requireConfigErrors(multilock.Permits(locker.Semaphore("pool", 5), n), nil, "of 5 permits")
 		}
-		t.check(len(a.Keys("*")) == 2, "more keys than the epoch and the identity: %v", a.Keys("*"))
-		t.unlock(t.lock(multilock.Join(on(l, "a"), on(b.l, "a"), on(twin, "b"))))
+		t.assertTrue(len(a.Keys("*")) == 2, "want only the epoch and identity keys: %v", a.Keys("*"))
+		t.mustUnlock(t.mustLock(multilock.Join(on(locker, "a"), on(b.locker, "a"), on(sameNodes, "b"))))
 	})
 }
 
 // Each database of a server has its own locks.
 func TestDatabases(tt *testing.T) {
-	t := &bed{T: tt}
+	t := &fixture{T: tt}
 	url := redlocktest.New(t, 1).Node(0).URL()
 	var sites []site
 	for db := range 3 {
-		l, err := redlock.Open([]string{fmt.Sprint(url, "/", db)}, redlock.WithNodeTimeout(3*time.Second), redlock.WithoutRestartGuard())
-		t.is(err)
-		defer l.Close()
-		sites = append(sites, site{l: l})
+		locker, err := redlock.Open([]string{fmt.Sprint(url, "/", db)}, redlock.WithNodeTimeout(3*time.Second), redlock.WithoutRestartGuard())
+		require.NoError(t, err)
+		defer locker.Close()
+		sites = append(sites, site{locker: locker})
 	}
-	k := t.lock(both(sites...))
-	t.is(errOf(both(sites[2]).TryLock(t.Context())), redlock.ErrHeld)
-	t.unlock(k)
+	lock := t.mustLock(setOfXAndY(sites...))
+	t.requireErrorIsOnly(errOf(setOfXAndY(sites[2]).TryLock(t.Context())), redlock.ErrHeld)
+	t.mustUnlock(lock)
 }
 
-// Several permits are taken all or none, and released together.
+// Multiple permits are acquired together or not at all, and are released together.
 func TestPermits(t *testing.T) {
-	bubble(t, func(t *bed, a, _ site) {
-		s := a.l.Semaphore("pool", 5)
-		permit := func(i int) string { return fmt.Sprint("pool:{pool}:permit:", i) }
-		two, all, began := t.lock(multilock.Permits(s, 2)), multilock.Permits(s, 5), time.Now()
-		t.is(errOf(multilock.Permits(s, 4).TryLock(t.Context())), redlock.ErrHeld)
-		three := t.lock(multilock.Permits(s, 3))
-		t.is(errOf(s.TryAcquire(t.Context())), redlock.ErrHeld)
-		time.AfterFunc(time.Second, func() { t.unlock(two) })
-		time.AfterFunc(2*time.Second, func() { t.unlock(three) })
-		t.unlock(t.lock(all))
-		t.check(time.Since(began) >= 2*time.Second, "5 while 3 are held")
+	runWithTwoSites(t, func(t *fixture, a, _ site) {
+		s := a.locker.Semaphore("pool", 5)
+		permitKey := func(i int) string { return fmt.Sprint("pool:{pool}:permit:", i) }
+		two, all, start := t.mustLock(multilock.Permits(s, 2)), multilock.Permits(s, 5), time.Now()
+		t.requireErrorIsOnly(errOf(multilock.Permits(s, 4).TryLock(t.Context())), redlock.ErrHeld)
+		three := t.mustLock(multilock.Permits(s, 3))
+		t.requireErrorIsOnly(errOf(s.TryAcquire(t.Context())), redlock.ErrHeld)
+		time.AfterFunc(time.Second, func() { t.mustUnlock(two) })
+		time.AfterFunc(2*time.Second, func() { t.mustUnlock(three) })
+		t.mustUnlock(t.mustLock(all))
+		t.assertTrue(time.Since(start) >= 2*time.Second, "acquired all 5 permits while 3 were held")
 
-		// Each permit is free on a majority, but only one node has them all. They are then taken one by one.
+		// Each permit is free on a majority, but all five are free on only one node, so they are acquired one at a
+		// time.
 		time.Sleep(time.Second)
 		for i, n := range a.Nodes()[:2] {
-			t.is(n.Client().Set(t.Context(), permit(i), "left", time.Hour).Err())
+			require.NoError(t, n.Client().Set(t.Context(), permitKey(i), "left", time.Hour).Err())
 		}
-		k, err := all.TryLock(t.Context())
-		t.is(err)
-		t.unlock(k)
-		fails := func(afterTheFirst func(), want error) {
+		lock, err := all.TryLock(t.Context())
+		require.NoError(t, err)
+		t.mustUnlock(lock)
+
+		// Interfere after the first permit has been acquired, which takes three requests. TryLock must fail and release
+		// the permits that it already has.
+		requireFailsAfter := func(interfere func(), want error) {
 			time.Sleep(2 * time.Second)
-			var asked atomic.Int64
-			a.onWire(func(op node.Op, _ int) {
+			var requests atomic.Int64
+			a.onLockRequest(func(op node.Op, _ int) {
 				if op != node.Acquire {
 					return
 				}
-				request := asked.Add(1)
+				request := requests.Add(1)
 				if request == 4 {
-					go afterTheFirst()
+					go interfere()
 				}
-				if request >= 4 { // All later requests wait, since any two nodes would grant the remaining permits at once.
+				if request >= 4 { // Delay all later requests, or two nodes could grant the remaining permits first.
 					time.Sleep(time.Millisecond)
 				}
 			})
-			t.is(errOf(all.TryLock(t.Context())), want)
+			t.requireErrorIsOnly(errOf(all.TryLock(t.Context())), want)
 		}
-		fails(func() {
+		requireFailsAfter(func() {
+			// Another client occupies every free slot: five permits on each of three nodes.
 			for i := range 15 {
-				a.Node(i/5).Client().SetNX(t.Context(), permit(i%5), "other", time.Second)
+				a.Node(i/5).Client().SetNX(t.Context(), permitKey(i%5), "other", time.Second)
 			}
 		}, redlock.ErrHeld)
-		fails(func() { _ = a.l.Close() }, redlock.ErrClosed)
+		requireFailsAfter(func() { _ = a.locker.Close() }, redlock.ErrClosed)
 		time.Sleep(2 * time.Second)
-		t.check(t.told(redlock.AcquireEnded, "") == t.told(redlock.ReleaseEnded, ""), "by the events some are still held")
+		t.assertTrue(t.countEvents(redlock.AcquireEnded, "") == t.countEvents(redlock.ReleaseEnded, ""),
+			"the numbers of acquire and release events differ")
 	})
 }
 
-// A Fair set keeps its free name from later callers. It must be able to queue for all its names.
+// While a Fair multi-lock waits for x, it reserves y, so a later caller cannot acquire y. Fair also works for permits,
+// but is rejected for a set that spans Lockers, which cannot queue for all of its members.
 func TestFairSet(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
-		theirs := t.locker(a)
-		held := t.lock(multilock.New(theirs, "x"))
-		served := make(chan *multilock.Lock)
-		go func() { served <- t.lock(multilock.New(a.l, "x", "y"), redlock.Fair()) }()
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		otherLocker := t.newLocker(a)
+		held := t.mustLock(multilock.New(otherLocker, "x"))
+		acquired := make(chan *multilock.Lock)
+		go func() { acquired <- t.mustLock(multilock.New(a.locker, "x", "y"), redlock.Fair()) }()
 		time.Sleep(100 * time.Millisecond)
-		t.is(errOf(theirs.Lock(t.Context(), "y", redlock.Wait(time.Second/2))), redlock.ErrHeld)
-		t.unlock(held)
-		t.unlock(<-served)
+		t.requireErrorIsOnly(errOf(otherLocker.Lock(t.Context(), "y", redlock.Wait(time.Second/2))), redlock.ErrHeld)
+		t.mustUnlock(held)
+		t.mustUnlock(<-acquired)
 
-		t.unlock(t.lock(multilock.Permits(a.l.Semaphore("pool", 3), 2), redlock.Fair()))
-		joined := multilock.Join(multilock.On(a.l, "x"), multilock.On(b.l, "y"))
-		t.is(errOf(joined.Lock(t.Context(), redlock.Fair())), redlock.ErrConfig)
+		t.mustUnlock(t.mustLock(multilock.Permits(a.locker.Semaphore("pool", 3), 2), redlock.Fair()))
+		joined := multilock.Join(multilock.On(a.locker, "x"), multilock.On(b.locker, "y"))
+		t.requireErrorIsOnly(errOf(joined.Lock(t.Context(), redlock.Fair())), redlock.ErrConfig)
 	})
 }

@@ -17,206 +17,220 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// A set waits until all its names are free, and takes them then. Meanwhile it holds the others for short
-// moments only, and the events tell the end of each. Each name has its own events of the call.
-func TestWaits(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
-		waits := func(set *multilock.Set, busy site) {
+// Another client holds lock:y for two seconds, and Lock must succeed within a second of its release. In the meantime,
+// the multi-lock may hold lock:x only briefly. Each member emits its own events, and every acquisition event has a
+// matching release event.
+func TestLockWaitsForContendedMember(t *testing.T) {
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		assertWaitsForY := func(set *multilock.Set, contended site) {
 			t.Helper()
-			t.do(busy, "SET", "lock:y", "stranger")
-			free, seen := time.Now().Add(2*time.Second), 0
+			t.runOnAllNodes(contended, "SET", "lock:y", "stranger")
+			releaseAt, samplesHeld := time.Now().Add(2*time.Second), 0
 			go func() {
-				for time.Now().Before(free) {
+				for time.Now().Before(releaseAt) {
 					time.Sleep(20 * time.Millisecond)
-					seen += len(a.Keys("lock:x")) + len(b.Keys("lock:x"))
+					samplesHeld += len(a.Keys("lock:x")) + len(b.Keys("lock:x"))
 				}
-				t.check(seen <= 5, "held in %d of 100 looks", seen)
-				t.do(busy, "DEL", "lock:y")
+				t.assertTrue(samplesHeld <= 5, "lock:x was held in %d of 100 samples", samplesHeld)
+				t.runOnAllNodes(contended, "DEL", "lock:y")
 			}()
-			t.unlock(t.lock(set))
-			t.check(time.Since(free) >= 0 && time.Since(free) <= time.Second, "taken %v after it was free", time.Since(free))
-			t.quiet()
+			t.mustUnlock(t.mustLock(set))
+			t.assertTrue(time.Since(releaseAt) >= 0 && time.Since(releaseAt) <= time.Second,
+				"acquired %v after the release", time.Since(releaseAt))
+			t.assertKeysReleased()
 		}
-		waits(both(a), a)
+		assertWaitsForY(setOfXAndY(a), a)
 		for _, kind := range []redlock.EventKind{
 			redlock.AcquireStarted, redlock.WaitStarted, redlock.WaitEnded, redlock.AcquireEnded, redlock.ReleaseEnded,
 		} {
-			t.check(t.told(kind, "lock:x") == 1 && t.told(kind, "lock:y") == 1, "%v: not once for each name", kind)
+			t.assertTrue(t.countEvents(kind, "lock:x") == 1 && t.countEvents(kind, "lock:y") == 1,
+				"%v: want one event per member", kind)
 		}
-		waits(multilock.Join(multilock.On(a.l, "lock:y"), multilock.On(b.l, "lock:x")), a)
-		waits(both(a, b), a)
-		waits(both(a, b), b)
-		t.check(t.told(redlock.AcquireEnded, "") == t.told(redlock.ReleaseEnded, ""), "by the events some are still held")
+		assertWaitsForY(multilock.Join(multilock.On(a.locker, "lock:y"), multilock.On(b.locker, "lock:x")), a)
+		assertWaitsForY(setOfXAndY(a, b), a)
+		assertWaitsForY(setOfXAndY(a, b), b)
+		t.assertTrue(t.countEvents(redlock.AcquireEnded, "") == t.countEvents(redlock.ReleaseEnded, ""),
+			"the numbers of acquire and release events differ")
 	})
 }
 
-// Wait and ctx limit the whole call, whichever member is held. The error is that of redlock's Lock.
+// Wait and ctx limit the whole call, whichever site has the contended member. The errors are those of Locker.Lock.
+// Expected times are cumulative within each iteration.
 func TestTotalWaitIsBounded(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
-		set := both(a, b)
-		for _, busy := range []site{a, b} {
-			t.do(busy, "SET", "lock:y", "stranger")
-			began := time.Now()
-			ends := func(at time.Duration, err error, kinds ...error) {
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		set := setOfXAndY(a, b)
+		for _, contended := range []site{a, b} {
+			t.runOnAllNodes(contended, "SET", "lock:y", "stranger")
+			start := time.Now()
+			requireFailsAt := func(at time.Duration, err error, kinds ...error) {
 				t.Helper()
-				t.is(err, kinds...)
-				t.check(time.Since(began) == at, "ended at %v, want %v", time.Since(began), at)
+				t.requireErrorIsOnly(err, kinds...)
+				t.assertTrue(time.Since(start) == at, "returned at %v, want %v", time.Since(start), at)
 			}
-			ends(0, errOf(set.TryLock(t.Context(), redlock.Wait(time.Hour))), redlock.ErrHeld)
-			ends(time.Second, errOf(set.Lock(t.Context(), redlock.Wait(time.Second))), redlock.ErrHeld)
+			requireFailsAt(0, errOf(set.TryLock(t.Context(), redlock.Wait(time.Hour))), redlock.ErrHeld)
+			requireFailsAt(time.Second, errOf(set.Lock(t.Context(), redlock.Wait(time.Second))), redlock.ErrHeld)
 			timed, cancel := context.WithTimeout(t.Context(), time.Second)
-			ends(2*time.Second, errOf(set.Lock(timed)), redlock.ErrHeld, context.DeadlineExceeded)
+			requireFailsAt(2*time.Second, errOf(set.Lock(timed)), redlock.ErrHeld, context.DeadlineExceeded)
 			cancel()
 			ctx, cancel := context.WithCancel(t.Context())
 			time.AfterFunc(time.Second, cancel)
-			ends(3*time.Second, errOf(set.Lock(ctx, redlock.Wait(time.Hour))), redlock.ErrHeld, context.Canceled)
-			ends(3*time.Second, errOf(set.Lock(ctx)), context.Canceled)
-			t.do(busy, "DEL", "lock:y")
-			t.quiet()
+			requireFailsAt(3*time.Second, errOf(set.Lock(ctx, redlock.Wait(time.Hour))), redlock.ErrHeld, context.Canceled)
+			requireFailsAt(3*time.Second, errOf(set.Lock(ctx)), context.Canceled)
+			t.runOnAllNodes(contended, "DEL", "lock:y")
+			t.assertKeysReleased()
 		}
 		// The cause of a ctx does not change which error is returned, even if it is ErrClosed.
-		caused, end := context.WithCancelCause(t.Context())
-		end(redlock.ErrClosed)
-		t.is(errOf(set.TryLock(caused)), context.Canceled, redlock.ErrClosed)
-		t.is(errOf(both(a).Lock(caused)), context.Canceled, redlock.ErrClosed)
+		caused, cancelWithCause := context.WithCancelCause(t.Context())
+		cancelWithCause(redlock.ErrClosed)
+		t.requireErrorIsOnly(errOf(set.TryLock(caused)), context.Canceled, redlock.ErrClosed)
+		t.requireErrorIsOnly(errOf(setOfXAndY(a).Lock(caused)), context.Canceled, redlock.ErrClosed)
 	})
 }
 
-// The Lockers are asked in the same order, however the members are listed. If one in the middle fails, all
-// is released, also what it granted, and those after it are not asked.
+// The sites are locked in the order a, b, c, regardless of how the members are listed. When b has no quorum, everything
+// granted so far is released, including on b's remaining node, and c receives no request.
 func TestMemberFailsInTheMiddle(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
-		c := t.site()
-		c.onWire(func(op node.Op, _ int) { t.Errorf("the last one is asked: %v", op) })
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		c := t.addSite()
+		c.onLockRequest(func(op node.Op, _ int) { t.Errorf("site c received a request: %v", op) })
 		b.Node(0).Kill()
 		b.Node(1).Kill()
-		for i, set := range []*multilock.Set{both(a, b, c), both(b, c, a), both(c, b, a), both(c, a, b)} {
-			_, err := set.TryLock(t.Context(), redlock.MinHold(ttl)) // which is for sets that were had
-			t.is(err, redlock.ErrNoQuorum)
-			var fault *redlock.NodeError
-			t.check(errors.As(err, &fault) && (fault.Node == "site1" || fault.Node == "2"), "%v", err)
-			t.check(t.told(redlock.AcquireEnded, "lock:x") == i+1, "the first one was not asked")
-			t.quiet()
+		for i, set := range []*multilock.Set{setOfXAndY(a, b, c), setOfXAndY(b, c, a), setOfXAndY(c, b, a), setOfXAndY(c, a, b)} {
+			_, err := set.TryLock(t.Context(), redlock.MinHold(ttl)) // MinHold must not apply to a failed attempt.
+			t.requireErrorIsOnly(err, redlock.ErrNoQuorum)
+			var nodeErr *redlock.NodeError
+			// "site1" and "2" are the names of the killed nodes.
+			t.assertTrue(errors.As(err, &nodeErr) && (nodeErr.Node == "site1" || nodeErr.Node == "2"), "%v", err)
+			t.assertTrue(t.countEvents(redlock.AcquireEnded, "lock:x") == i+1, "site a was not locked first")
+			t.assertKeysReleased()
 		}
-		t.is(errOf(both(a, b, c).Lock(t.Context(), redlock.Wait(time.Second))), redlock.ErrNoQuorum)
-		t.quiet()
+		t.requireErrorIsOnly(errOf(setOfXAndY(a, b, c).Lock(t.Context(), redlock.Wait(time.Second))), redlock.ErrNoQuorum)
+		t.assertKeysReleased()
 
-		d := t.site() // with a fault that waiting does not cure, which ends the wait at once
-		t.do(d, "RPUSH", "lock:y", "a list")
+		// A key of the wrong type is a permanent error, so Lock fails without waiting for its deadline.
+		d := t.addSite()
+		t.runOnAllNodes(d, "RPUSH", "lock:y", "a list")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		t.is(errOf(both(a, d).Lock(ctx)), redlock.ErrNoQuorum)
-		t.do(d, "DEL", "lock:y")
+		t.requireErrorIsOnly(errOf(setOfXAndY(a, d).Lock(ctx)), redlock.ErrNoQuorum)
+		t.runOnAllNodes(d, "DEL", "lock:y")
 	})
 }
 
-// On slow nodes ctx ends in the middle of a round, or the first names are lost before the others are held.
+// With slow nodes, a context deadline at any point of the acquisition leaves no keys behind. If the first members
+// expire before the last ones are acquired, TryLock fails and reports that.
 func TestSlowNodes(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
+	runWithTwoSites(t, func(t *fixture, a, b site) {
 		for i, n := range append(a.Nodes(), b.Nodes()...) {
 			n.Delay(time.Duration(i%3+1) * 5 * time.Millisecond)
 		}
 		for ms := range 50 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(ms)*time.Millisecond)
-			k, err := both(a, b).Lock(ctx)
+			lock, err := setOfXAndY(a, b).Lock(ctx)
 			cancel()
 			if err == nil {
-				t.unlock(k)
+				t.mustUnlock(lock)
 			} else {
-				t.is(err, context.DeadlineExceeded)
+				t.requireErrorIsOnly(err, context.DeadlineExceeded)
 			}
-			t.quiet()
+			t.assertKeysReleased()
 		}
 
-		set := both(a, b, t.site(), t.site())
-		t.unlock(t.lock(set))
-		t.quiet() // all are connected
+		set := setOfXAndY(a, b, t.addSite(), t.addSite())
+		t.mustUnlock(t.mustLock(set))
+		t.assertKeysReleased() // All Lockers are now connected.
+
+		// Four round trips of 240 ms each take longer than the lease.
 		for _, s := range t.sites {
-			s.each(func(n *redlocktest.Node) { n.Delay(120 * time.Millisecond) })
+			s.forEachNode(func(n *redlocktest.Node) { n.Delay(120 * time.Millisecond) })
 		}
-		began := time.Now()
+		start := time.Now()
 		_, err := set.TryLock(t.Context(), redlock.Lease(520*time.Millisecond))
-		t.is(err, redlock.ErrNoQuorum)
-		took := time.Since(began)
-		t.check(took == 4*240*time.Millisecond && strings.Contains(err.Error(), "expired before the rest was acquired"), "after %v: %v", took, err)
-		t.check(!strings.Contains(err.Error(), "too late"), "a single attempt is reported as repeated: %v", err)
+		t.requireErrorIsOnly(err, redlock.ErrNoQuorum)
+		took := time.Since(start)
+		t.assertTrue(took == 4*240*time.Millisecond && strings.Contains(err.Error(), "expired before the rest was acquired"),
+			"after %v: %v", took, err)
+		t.assertTrue(!strings.Contains(err.Error(), "too late"),
+			"a single attempt is reported as repeated: %v", err)
 	})
 }
 
-// Many clients lock sets that overlap, at the same time. No name ever has two holders, and every client gets its set.
+// Eight clients concurrently lock random overlapping sets. No lock ever has two holders, and every call succeeds.
 func TestOverlappingSets(t *testing.T) {
-	bubble(t, func(t *bed, a, b site) {
+	runWithTwoSites(t, func(t *fixture, a, b site) {
 		var holders [8]atomic.Int64
-		var users sync.WaitGroup
-		for u := range uint64(8) {
-			lockers, random := []*redlock.Locker{t.locker(a), t.locker(b)}, rand.New(rand.NewPCG(u, 1))
-			users.Go(func() {
+		var clients sync.WaitGroup
+		for seed := range uint64(8) {
+			lockers, random := []*redlock.Locker{t.newLocker(a), t.newLocker(b)}, rand.New(rand.NewPCG(seed, 1))
+			clients.Go(func() {
 				for range 6 {
 					var members []multilock.Member
 					picked := random.Perm(len(holders))[:1+random.IntN(4)]
 					for _, i := range picked {
-						members = append(members, multilock.On(lockers[i%2], names(4)[i/2]))
+						members = append(members, multilock.On(lockers[i%2], lockNames(4)[i/2]))
 					}
-					k := t.lock(multilock.Join(members...))
+					lock := t.mustLock(multilock.Join(members...))
 					for _, i := range picked {
-						t.check(holders[i].Add(1) == 1, "name %d has two holders", i)
+						t.assertTrue(holders[i].Add(1) == 1, "lock %d has two holders", i)
 						time.AfterFunc(time.Millisecond, func() { holders[i].Add(-1) })
 					}
 					time.Sleep(2 * time.Millisecond)
-					t.unlock(k)
+					t.mustUnlock(lock)
 				}
 			})
 		}
-		users.Wait()
+		clients.Wait()
 	})
 }
 
-// Half of the sets queue at the second Locker when the others arrive at the first, so both queues move at once.
+// Half of the multi-locks queue on the second Locker and the other half on the first. Both blocking locks are then
+// released concurrently. The two halves must not keep displacing each other: all calls finish within 200 ms.
 func TestSetsThatWaitAtDifferentLockersAreServedPromptly(t *testing.T) {
 	const setsPerLocker = 6
 	synctest.Test(t, func(tt *testing.T) {
-		t := &bed{T: tt}
-		// With short pauses, a few sets keep both queues filled.
-		shortPauses := redlock.WithRetry(func(int) time.Duration { return time.Millisecond })
-		a, b := t.site(shortPauses), t.site(shortPauses)
+		t := &fixture{T: tt}
+		// With a short retry delay, a few multi-locks are enough to keep both queues occupied.
+		shortRetryDelay := redlock.WithRetry(func(int) time.Duration { return time.Millisecond })
+		a, b := t.addSite(shortRetryDelay), t.addSite(shortRetryDelay)
 		for _, n := range append(a.Nodes(), b.Nodes()...) {
 			n.Delay(time.Millisecond)
 		}
-		joined := multilock.Join(multilock.On(a.l, "lock:x"), multilock.On(b.l, "lock:y"))
+		joined := multilock.Join(multilock.On(a.locker, "lock:x"), multilock.On(b.locker, "lock:y"))
 		work := func(context.Context, *multilock.Lock) error { return nil }
 		var sets sync.WaitGroup
 		startSets := func() {
 			for range setsPerLocker {
 				sets.Go(func() {
 					err := joined.Do(t.Context(), work, redlock.Wait(time.Second))
-					t.check(err == nil, "a set was not served: %v", err)
+					t.assertTrue(err == nil, "Do failed: %v", err)
 				})
 			}
 			time.Sleep(300 * time.Millisecond)
 		}
-		second := t.lock(multilock.New(b.l, "lock:y"))
+		second := t.mustLock(multilock.New(b.locker, "lock:y"))
 		startSets()
-		first := t.lock(multilock.New(a.l, "lock:x"))
+		first := t.mustLock(multilock.New(a.locker, "lock:x"))
 		startSets()
 
 		released := time.Now()
-		sets.Go(func() { t.unlock(first) })
-		t.unlock(second)
+		sets.Go(func() { t.mustUnlock(first) })
+		t.mustUnlock(second)
 		sets.Wait()
-		t.check(time.Since(released) < 200*time.Millisecond, "served after %v", time.Since(released))
-		t.quiet()
+		t.assertTrue(time.Since(released) < 200*time.Millisecond,
+			"the last call finished after %v", time.Since(released))
+		t.assertKeysReleased()
 	})
 }
 
-func TestSetThatWaitsAtALaterLockerEndsWhenAnyIsClosed(t *testing.T) {
+func TestClosingEitherLockerFailsWaiterOnSecondLocker(t *testing.T) {
 	for closed := range 2 {
-		bubble(t, func(t *bed, a, b site) {
-			t.do(b, "SET", "lock:y", "stranger")
-			began := time.Now()
-			time.AfterFunc(time.Second, func() { _ = t.sites[closed].l.Close() })
-			t.is(errOf(both(a, b).Lock(t.Context(), redlock.Wait(3*time.Second))), redlock.ErrClosed)
-			t.check(time.Since(began) == time.Second, "ended after %v", time.Since(began))
-			t.do(b, "DEL", "lock:y")
+		runWithTwoSites(t, func(t *fixture, a, b site) {
+			t.runOnAllNodes(b, "SET", "lock:y", "stranger")
+			start := time.Now()
+			time.AfterFunc(time.Second, func() { _ = t.sites[closed].locker.Close() })
+			t.requireErrorIsOnly(errOf(setOfXAndY(a, b).Lock(t.Context(), redlock.Wait(3*time.Second))), redlock.ErrClosed)
+			t.assertTrue(time.Since(start) == time.Second, "returned after %v", time.Since(start))
+			t.runOnAllNodes(b, "DEL", "lock:y")
 		})
 	}
 }

@@ -9,15 +9,19 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// A deferred call may get the nil Lock of a failed attempt.
+// All methods accept a nil or zero Lock, because a deferred call may run on the result of a failed acquisition.
 func TestNilAndZeroLockAreNotHeld(tt *testing.T) {
-	t := &bed{T: tt}
-	for _, k := range []*multilock.Lock{nil, {}} {
-		k.SetMinHold(time.Second)
+	t := &fixture{T: tt}
+	for _, lock := range []*multilock.Lock{nil, {}} {
+		lock.SetMinHold(time.Second)
 		ctx := t.Context()
-		for _, err := range []error{k.Err(), k.Reason(), context.Cause(k.Context()), k.Extend(ctx), k.ExtendFor(ctx, ttl), k.Unlock(ctx)} {
-			t.is(err, redlock.ErrNotHeld)
+		for _, err := range []error{
+			lock.Err(), lock.Reason(), context.Cause(lock.Context()),
+			lock.Extend(ctx), lock.ExtendFor(ctx, ttl), lock.Unlock(ctx),
+		} {
+			t.requireErrorIsOnly(err, redlock.ErrNotHeld)
 		}
-		t.check(k.Name() == "" && k.Token() == 0 && k.Until().IsZero() && k.Locks() == nil, "it has a name, a token, a time or locks")
+		t.assertTrue(lock.Name() == "" && lock.Token() == 0 && lock.Until().IsZero() && lock.Locks() == nil,
+			"Name, Token, Until and Locks must return zero values")
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// aliasMembers lists the exported fields and methods of each alias. Tools that compare APIs do not
-// look behind an alias, so this list is what keeps its members from changing.
+// aliasMembers lists the exported fields and methods of each alias. API comparison tools do not resolve aliases, so
+// only this list protects the members from incompatible changes.
 var aliasMembers = map[reflect.Type]string{
 	reflect.TypeFor[node.Request](): "Op Op, Key string, Value string, TTL Duration, Token uint64, Repair bool, " +
 		"Held bool, Other string, Next string, Live Duration, Quarantine Duration, All []Entry, Slots int, " +
@@ -92,7 +92,8 @@ func typeComments(t *testing.T) map[string]string {
 	return comments
 }
 
-// go doc shows no members of an alias, so its comment must name each of them.
+// Each alias must keep the members listed in aliasMembers. Its doc comment must mention all of them, because go doc
+// does not show the members of an alias.
 func TestAliasesKeepAndDocumentTheirMembers(t *testing.T) {
 	t.Parallel()
 	comments := typeComments(t)

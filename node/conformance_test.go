@@ -23,7 +23,7 @@ func dialingClient(t *testing.T, n *redlocktest.Node, dial conformance.Dial) *re
 func TestGoRedisDuplex(t *testing.T) {
 	t.Parallel()
 	conformance.TestDuplex(t, func(t *testing.T, n *redlocktest.Node, dial conformance.Dial) node.Client {
-		const nodeTimeout = time.Minute // The deadlines of the tests come first.
+		const nodeTimeout = time.Minute // The tests' own deadlines expire first.
 		return goredis.New(dialingClient(t, n, dial), nodeTimeout, 0)
 	})
 }

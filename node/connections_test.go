@@ -19,31 +19,31 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// nodeTimeout is the node timeout of the tests in this file, which run on the fake clock of synctest.
+// nodeTimeout is the default node timeout for the tests in this package.
 const nodeTimeout = 100 * time.Millisecond
 
 // serverState is the state of the server behind a grantingClient.
 type serverState struct {
-	// runIDs are the identities that INFO reports in turn. Several of them stand for several servers.
+	// runIDs are the run_id values that INFO reports in rotation. Multiple values simulate multiple servers.
 	runIDs []string
 	// mode and role are the values of redis_mode and role in INFO.
 	mode, role string
 	// latency is the time that every batch takes.
 	latency time.Duration
-	// failure, if set, is the connection error with which every batch ends.
+	// failure, if set, is the connection error that every batch returns.
 	failure error
 }
 
 // grantingClient is a node.Client whose server completes the handshake and grants every acquire.
 type grantingClient struct {
 	target node.Target
-	// openConns counts the connections that the node has made and not closed.
+	// openConns counts the connections that the node has opened and not yet closed.
 	openConns atomic.Int32
 
 	mu     sync.Mutex
 	server serverState
-	// identified counts the replies to INFO server, which selects the next of the runIDs.
-	identified int
+	// infoCalls counts the INFO server commands, and selects the next of the runIDs.
+	infoCalls int
 	// echoText is the text that the node first published to test its subscription.
 	echoText string
 }
@@ -90,8 +90,8 @@ func (c *grantingClient) Subscribe(ctx context.Context, _ string, _ time.Duratio
 // reply returns the server's reply to one command. The caller holds c.mu.
 func (c *grantingClient) reply(words []any) any {
 	if words[0] == "info" && words[1] == "server" {
-		c.identified++
-		runID := c.server.runIDs[c.identified%len(c.server.runIDs)]
+		c.infoCalls++
+		runID := c.server.runIDs[c.infoCalls%len(c.server.runIDs)]
 		return fmt.Sprintf("redis_mode:%s\nrun_id:%s\n", c.server.mode, runID)
 	}
 	if words[0] == "info" {
@@ -154,13 +154,13 @@ func TestPooledClientOfAClusterAcceptsEveryServer(t *testing.T) {
 	})
 }
 
-// While a Redis Cluster is down, every probe closes the connection that it has made.
+// While a Redis Cluster is down, every health probe closes the connection that it opened.
 func TestFailedProbesLeaveNoConnectionOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newGrantingClient(node.Target{Cluster: true})
 		client.changeServer(func(s *serverState) { s.failure = io.EOF })
 		n := client.newNode(t)
-		for range 3 { // Three failures open the circuit.
+		for range 3 { // Three failures open the circuit breaker, which starts the probes.
 			sendAcquire(n)
 		}
 		time.Sleep(5 * time.Second)
@@ -171,7 +171,7 @@ func TestFailedProbesLeaveNoConnectionOpen(t *testing.T) {
 	})
 }
 
-// A handshake that ends after Close does not keep its connection, since nothing would close it later.
+// A handshake that finishes after Close must close its connection, because nothing else would.
 func TestCloseDuringCheckLeavesNoConnectionOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newGrantingClient(node.Target{})
@@ -186,9 +186,9 @@ func TestCloseDuringCheckLeavesNoConnectionOpen(t *testing.T) {
 	})
 }
 
-// The error of an open circuit names the latest fault. With TLS, a server that rejects a certificate
-// sometimes only closes the connection, so a closed connection does not replace a permanent fault.
-func TestClosedConnectionReplacesAPermanentFaultUnlessTLS(t *testing.T) {
+// While the circuit breaker is open, requests fail with the most recent error. With TLS, however, EOF does not replace
+// a permanent error, because a server that rejects a certificate sometimes just closes the connection.
+func TestEOFReplacesPermanentErrorUnlessTLS(t *testing.T) {
 	for usesTLS, want := range map[bool]error{false: io.EOF, true: node.ErrReplica} {
 		synctest.Test(t, func(t *testing.T) {
 			client := newGrantingClient(node.Target{TLS: usesTLS})
@@ -206,8 +206,9 @@ func TestClosedConnectionReplacesAPermanentFaultUnlessTLS(t *testing.T) {
 	}
 }
 
-// A subscription to a server that the node has left is never reported as working, even if its echo
-// still arrives. Waiters would otherwise rely on messages that do not come.
+// A node verifies a subscription by publishing an echo message. The fake client delivers the echo only after the server
+// has been replaced. The subscription must not be reported as working, or waiters would rely on messages that never
+// come.
 func TestSubscriptionToAReplacedServerIsNotReportedUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newGrantingClient(node.Target{})
@@ -228,7 +229,7 @@ func TestSubscriptionToAReplacedServerIsNotReportedUp(t *testing.T) {
 	})
 }
 
-// A slow provider of credentials gets one call at a time, and requests do not wait for that call.
+// A slow credentials provider is not called concurrently, and requests do not wait for it.
 func TestSlowCredentialsProviderIsNotCalledAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var slow atomic.Bool
@@ -250,7 +251,7 @@ func TestSlowCredentialsProviderIsNotCalledAgain(t *testing.T) {
 
 		sendAcquire(n)
 		slow.Store(true)
-		time.Sleep(61 * time.Second) // The provider is asked for changes once a minute.
+		time.Sleep(61 * time.Second) // Credentials are refreshed once a minute.
 		for range 3 {
 			if reply := sendAcquire(n); reply.Vote != quorum.Granted {
 				t.Fatalf("vote %v with error %v, want a grant", reply.Vote, reply.Err)
@@ -258,7 +259,7 @@ func TestSlowCredentialsProviderIsNotCalledAgain(t *testing.T) {
 		}
 		synctest.Wait()
 		if got := slowCalls.Load(); got != 1 {
-			t.Errorf("the provider has %d calls under way, want 1", got)
+			t.Errorf("the provider has %d calls in progress, want 1", got)
 		}
 	})
 }

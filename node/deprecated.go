@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// The names in this file expose details of how the library stores locks. They keep working. No Client
-// needs them, and a Node can rely on the comments of Request and of the operations instead.
+// The declarations in this file expose details of how the library stores locks, and remain for compatibility. A Client
+// does not need them, and a Node can rely on the documentation of Request and the operations instead.
 
 // These constants expose implementation details of how locks are stored.
 //

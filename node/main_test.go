@@ -8,6 +8,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "16") // Tests in real time mostly wait. The command line can still choose another number.
+	// The real-time tests mostly sleep, so many can run in parallel. The -parallel flag overrides this default.
+	_ = flag.Set("test.parallel", "16")
 	m.Run()
 }

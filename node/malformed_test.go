@@ -8,9 +8,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// The refusal of an AcquireAll gives the position of the held key, counted from 1. A reply with a
-// position outside the request is no vote.
-func TestRefusalOfASetMustNameOneOfItsKeys(t *testing.T) {
+// A refused AcquireAll reports the 1-based position of the held key. An out-of-range position makes the vote Unknown.
+func TestAcquireAllRefusalMustIdentifyRequestedKey(t *testing.T) {
 	request := node.Request{Op: node.AcquireAll, All: []node.Entry{{Key: "a"}, {Key: "b"}}}
 	for position, wantKey := range map[int64]string{-1: "", 0: "", 1: "a", 2: "b", 3: ""} {
 		wantVote := quorum.Refused
@@ -25,12 +24,11 @@ func TestRefusalOfASetMustNameOneOfItsKeys(t *testing.T) {
 	}
 }
 
-// A key that only resembles the key of a slot is an ordinary lock, with a queue and a token counter
-// of its own.
+// A key that only resembles a semaphore slot's key is an ordinary lock, with its own queue and token counter.
 func TestKeysThatOnlyResembleASlot(t *testing.T) {
 	for _, key := range []string{"{x}:permit:", "{x}:permit", "{x}:permit:1a", "{x}:1", "x:permit:1"} {
 		if _, _, isSlot := keyspace.ParseSlot(key); isSlot {
-			t.Errorf("ParseSlot takes %q for a slot", key)
+			t.Errorf("ParseSlot accepted %q", key)
 		}
 		if family := keyspace.Family(key); family != key {
 			t.Errorf("Family(%q) = %q, want the key itself", key, family)

@@ -2,7 +2,7 @@ package node
 
 import "testing"
 
-// Nodes without a group skip the check for a server that is listed twice (R8), so only nil Peers may have none.
+// Nodes without a peer group skip the duplicate-server check (rule R8), so only a nil *Peers may lack a group.
 func TestZeroPeersShareOneGroup(t *testing.T) {
 	var zero Peers
 	group := zero.sharedGroup()

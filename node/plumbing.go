@@ -1,6 +1,7 @@
 package node
 
-// This file has what only a Locker needs of a Redis. It is released, so it stays. New plumbing goes through package opaque.
+// This file contains the methods of Redis that only a Locker needs. They remain exported for compatibility. Use package
+// opaque for new internal methods.
 
 import (
 	"context"

@@ -1,6 +1,6 @@
 package node_test
 
-// These tests run in real time, because a wait for a mutex of go-redis would stop the clock of a synctest bubble.
+// These tests run in real time, because blocking on a go-redis mutex would stop the clock of a synctest bubble.
 
 import (
 	"bufio"
@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// fixedMasterSentinel names the master "127.0.0.1:1" after its latency, unless it hangs.
+// fixedMasterSentinel is a fake Sentinel that reports "127.0.0.1:1" as the master after latency, unless hangs is set.
 type fixedMasterSentinel struct {
 	latency time.Duration
 	hangs   atomic.Bool
@@ -51,7 +51,8 @@ func (s *fixedMasterSentinel) serve(conn net.Conn) {
 	}
 }
 
-// By itself go-redis would ask the Sentinel that hangs for ever, because each dial ends with a context error.
+// The node must switch to the second Sentinel when the first hangs. On its own, go-redis would keep querying the first,
+// because each dial fails with a context error.
 func TestMasterIsReachedWhileASentinelHangs(t *testing.T) {
 	t.Parallel()
 	master := redlocktest.New(t, 1, redlocktest.Piped()).Node(0)
@@ -68,9 +69,9 @@ func TestMasterIsReachedWhileASentinelHangs(t *testing.T) {
 			if sentinels[addr] == nil {
 				return master.Options().Dialer(ctx, network, addr)
 			}
-			near, far := net.Pipe()
-			go sentinels[addr].serve(far)
-			return near, nil
+			clientConn, serverConn := net.Pipe()
+			go sentinels[addr].serve(serverConn)
+			return clientConn, nil
 		},
 	})
 	defer client.Close()
@@ -78,10 +79,10 @@ func TestMasterIsReachedWhileASentinelHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	sentinels["127.0.0.1:2"].hangs.Store(true)
-	awaitGrant(t, newNodeOf(t, client), 30*time.Second)
+	waitForGrant(t, newNode(t, client), 30*time.Second)
 }
 
-// A dial to a master that has vanished hangs until its time-out. It must not delay the dial to the new master.
+// A dial to an unreachable master hangs until it times out. It must not delay the dial to the new master.
 func TestNewMasterIsReachedWhileADialToTheOldOneHangs(t *testing.T) {
 	t.Parallel()
 	newMaster := redlocktest.New(t, 1).Node(0)
@@ -92,9 +93,9 @@ func TestNewMasterIsReachedWhileADialToTheOldOneHangs(t *testing.T) {
 		DialTimeout:   time.Minute,
 		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if addr == "127.0.0.1:2" {
-				near, far := net.Pipe()
-				go new(fixedMasterSentinel).serve(far)
-				return near, nil
+				clientConn, serverConn := net.Pipe()
+				go new(fixedMasterSentinel).serve(serverConn)
+				return clientConn, nil
 			}
 			if masterDials.Add(1) == 1 {
 				<-ctx.Done()
@@ -104,5 +105,5 @@ func TestNewMasterIsReachedWhileADialToTheOldOneHangs(t *testing.T) {
 		},
 	})
 	defer client.Close()
-	awaitGrant(t, newNodeOf(t, client), 20*time.Second)
+	waitForGrant(t, newNode(t, client), 20*time.Second)
 }

@@ -1,6 +1,6 @@
 package node_test
 
-// The steps of making a go-redis connection that may take longer than a request waits.
+// These tests cover go-redis connection setup steps that can outlast a request: dialing, credentials and OnConnect.
 
 import (
 	"context"
@@ -22,10 +22,10 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// slowStepTime is far above the time for a connection, which is eight node timeouts.
+// slowStepTime is much longer than the connection timeout, which is eight node timeouts.
 const slowStepTime = 30 * nodeTimeout
 
-// slowStep takes slowStepTime at every call, and counts the calls.
+// slowStep simulates a setup step that takes slowStepTime, and tracks concurrent calls.
 type slowStep struct {
 	// err is what a call returns if it is not cancelled.
 	err        error
@@ -46,7 +46,7 @@ func (s *slowStep) run(ctx context.Context) error {
 	}
 }
 
-// slowStream is a stream of credentials whose subscription cannot be cancelled.
+// slowStream is a streaming credentials provider whose Subscribe is slow and cannot be cancelled.
 type slowStream struct {
 	step          *slowStep
 	subscriptions atomic.Int32
@@ -76,7 +76,7 @@ func (s cancellableStream) SubscribeWithContext(
 	return s.subscribe(ctx)
 }
 
-// slowOptions has a function for each option of go-redis that can be given a slow step.
+// slowOptions maps the name of a go-redis callback to a function that makes the callback run a slowStep.
 var slowOptions = map[string]func(*redis.Options, *slowStep){
 	"CredentialsProvider": func(o *redis.Options, step *slowStep) {
 		o.CredentialsProvider = func() (string, string) {
@@ -107,7 +107,7 @@ var slowOptions = map[string]func(*redis.Options, *slowStep){
 	},
 }
 
-// newSlowClient returns a client of a new server, with a slow step in one option.
+// newSlowClient starts a server and returns a client whose callback named by option runs step.
 func newSlowClient(t *testing.T, option string, step *slowStep) *redis.Client {
 	options := redlocktest.New(t, 1, redlocktest.Piped()).Node(0).Options()
 	slowOptions[option](options, step)
@@ -116,34 +116,36 @@ func newSlowClient(t *testing.T, option string, step *slowStep) *redis.Client {
 	return client
 }
 
-func newNodeOf(t *testing.T, client redis.UniversalClient) *node.Redis {
+func newNode(t *testing.T, client redis.UniversalClient) *node.Redis {
 	n := node.New(client, node.Options{Timeout: nodeTimeout})
 	t.Cleanup(n.Close)
 	return n
 }
 
-// awaitGrant repeats an acquire until it is granted, and returns the errors on the way.
-func awaitGrant(t *testing.T, n node.Node, within time.Duration) (errs []error) {
+// waitForGrant retries an acquire until it is granted, and returns the errors of the failed attempts.
+func waitForGrant(t *testing.T, n node.Node, timeout time.Duration) (errs []error) {
 	t.Helper()
-	for deadline := time.Now().Add(within); time.Now().Before(deadline); time.Sleep(nodeTimeout) {
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(nodeTimeout) {
 		reply := sendAcquire(n)
 		if reply.Vote == quorum.Granted {
 			return errs
 		}
 		errs = append(errs, reply.Err)
 	}
-	t.Fatalf("no grant within %v: %v", within, errs[len(errs)-1])
+	t.Fatalf("no grant within %v: %v", timeout, errs[len(errs)-1])
 	return nil
 }
 
-func TestSlowProviderFinishesAndGetsTheBlame(t *testing.T) {
+// A credentials provider that outlasts the connection timeout is allowed to finish, and is not called concurrently.
+// Until it returns, errors name the provider as the cause.
+func TestSlowProviderFinishesAndIsNamedInErrors(t *testing.T) {
 	for _, option := range []string{"CredentialsProvider", "CredentialsProviderContext", "Subscribe", "SubscribeWithContext"} {
 		t.Run(option, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				step := new(slowStep)
-				n := newNodeOf(t, newSlowClient(t, option, step))
+				n := newNode(t, newSlowClient(t, option, step))
 				checkErr := n.Check(t.Context())
-				for _, err := range append(awaitGrant(t, n, 2*slowStepTime), checkErr) {
+				for _, err := range append(waitForGrant(t, n, 2*slowStepTime), checkErr) {
 					if !strings.Contains(fmt.Sprint(err), "credentials provider has not returned") {
 						t.Fatalf("the error does not blame the provider: %v", err)
 					}
@@ -152,7 +154,7 @@ func TestSlowProviderFinishesAndGetsTheBlame(t *testing.T) {
 					t.Errorf("a new connection does not use the known credentials: %v", err)
 				}
 				if step.overlapped.Load() {
-					t.Error("the provider had two calls at a time")
+					t.Error("the provider was called concurrently")
 				}
 				time.Sleep(slowStepTime) // A provider without a context cannot be cancelled.
 			})
@@ -171,11 +173,12 @@ func TestFirstCheckWaitsForTheProvider(t *testing.T) {
 	})
 }
 
-// The time-out of a provider is not that of the node. Its text shows even while the next call is under way.
+// A provider's timeout is not reported as a node timeout. Its message is reported even while the provider is being
+// retried.
 func TestErrorOfASlowProviderIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		step := &slowStep{err: fmt.Errorf("token service: %w", context.DeadlineExceeded)}
-		n := newNodeOf(t, newSlowClient(t, "CredentialsProviderContext", step))
+		n := newNode(t, newSlowClient(t, "CredentialsProviderContext", step))
 		_ = n.Check(t.Context())
 		time.Sleep(slowStepTime)
 		err := sendAcquire(n).Err
@@ -185,16 +188,18 @@ func TestErrorOfASlowProviderIsReported(t *testing.T) {
 	})
 }
 
+// The node eventually connects even if every call of Dialer or OnConnect outlasts the connection timeout.
 func TestSlowDialerAndOnConnectFinish(t *testing.T) {
 	for _, option := range []string{"Dialer", "OnConnect"} {
 		t.Run(option, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				awaitGrant(t, newNodeOf(t, newSlowClient(t, option, new(slowStep))), 2*slowStepTime)
+				waitForGrant(t, newNode(t, newSlowClient(t, option, new(slowStep))), 2*slowStepTime)
 			})
 		})
 	}
 }
 
+// With a wrapped client, the node uses the application's connection pool. Slow setup steps must finish there too.
 func TestSlowStepsOfAWrappedClientFinish(t *testing.T) {
 	for _, option := range []string{"CredentialsProviderContext", "SubscribeWithContext", "OnConnect", "Dialer"} {
 		// go-redis 9.17 has a data race of its own if a pool sets up two connections with a streaming provider.
@@ -204,8 +209,8 @@ func TestSlowStepsOfAWrappedClientFinish(t *testing.T) {
 		t.Run(option, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				wrapped := struct{ *redis.Client }{newSlowClient(t, option, new(slowStep))}
-				awaitGrant(t, newNodeOf(t, wrapped), 2*slowStepTime)
-				time.Sleep(slowStepTime) // The dials of the program's pool cannot be cancelled.
+				waitForGrant(t, newNode(t, wrapped), 2*slowStepTime)
+				time.Sleep(slowStepTime) // Dials started by the application's pool cannot be cancelled.
 			})
 		})
 	}
@@ -216,22 +221,23 @@ func TestCloseCancelsASlowStep(t *testing.T) {
 		t.Run(option, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				step := new(slowStep)
-				n := newNodeOf(t, newSlowClient(t, option, step))
+				n := newNode(t, newSlowClient(t, option, step))
 				sendAcquire(n)
 				n.Close()
 				synctest.Wait()
 				if running := step.running.Load(); running != 0 {
-					t.Errorf("%d calls are under way after Close", running)
+					t.Errorf("%d calls are still running after Close", running)
 				}
 			})
 		})
 	}
 }
 
+// If a streaming credentials provider's Subscribe returns after Close, the node unsubscribes.
 func TestSubscriptionThatFinishesAfterCloseIsEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newSlowClient(t, "Subscribe", new(slowStep))
-		n := newNodeOf(t, client)
+		n := newNode(t, client)
 		sendAcquire(n)
 		n.Close()
 		time.Sleep(slowStepTime)
